@@ -18,7 +18,7 @@
 
 struct inbound {
 	int fd;
-	uint32_t host;
+	struct in6_addr host; /* The peer's IPv6 address, or its IPv4 address padded with zeros. */
 	uint32_t idle_ms;
 	/* The rank of this connection among those from the same host. The connection that has been
 	 * idle longest has the highest rank. */
@@ -41,23 +41,45 @@ void conn_limit_close(struct conn_limit *v)
 	v->descriptors = NULL;
 }
 
+union ip_address {
+	struct sockaddr any;
+	struct sockaddr_in in;
+	struct sockaddr_in6 in6;
+};
+
+/* Returns the port of an IP socket address, and 0 for any other family. */
+static uint16_t port_of(const union ip_address *a)
+{
+	if (a->any.sa_family == AF_INET6)
+		return ntohs(a->in6.sin6_port);
+	return a->any.sa_family == AF_INET ? ntohs(a->in.sin_port) : 0;
+}
+
+static struct in6_addr host_of(const union ip_address *a)
+{
+	struct in6_addr host = {0};
+
+	if (a->any.sa_family == AF_INET6)
+		return a->in6.sin6_addr;
+	memcpy(&host, &a->in.sin_addr, sizeof(a->in.sin_addr));
+	return host;
+}
+
 /* Returns true and fills `out` if `fd` is an established inbound TCP connection to the port. */
 static bool inbound_from_fd(const struct conn_limit *v, int fd, struct inbound *out)
 {
-	struct sockaddr_in here = {0}, there = {0};
+	union ip_address here = {0}, there = {0};
 	struct tcp_info info = {0};
 	socklen_t here_size = sizeof(here), there_size = sizeof(there), info_size = sizeof(info);
 
-	if (getsockname(fd, (struct sockaddr *)&here, &here_size) != 0 ||
-	    here.sin_family != AF_INET || ntohs(here.sin_port) != v->port)
+	if (getsockname(fd, &here.any, &here_size) != 0 || port_of(&here) != v->port)
 		return false;
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0 ||
-	    info.tcpi_state != ESTABLISHED ||
-	    getpeername(fd, (struct sockaddr *)&there, &there_size) != 0)
+	    info.tcpi_state != ESTABLISHED || getpeername(fd, &there.any, &there_size) != 0)
 		return false;
 	bool only_greeted = info.tcpi_bytes_received <= GREETING_BYTES;
 	uint32_t idle_ms = only_greeted ? UINT32_MAX : info.tcpi_last_data_recv;
-	*out = (struct inbound){.fd = fd, .host = there.sin_addr.s_addr, .idle_ms = idle_ms};
+	*out = (struct inbound){.fd = fd, .host = host_of(&there), .idle_ms = idle_ms};
 	return true;
 }
 
@@ -86,8 +108,9 @@ static struct inbound *inbound_list(struct conn_limit *v, unsigned *count)
 static int by_host(const void *a, const void *b)
 {
 	const struct inbound *x = a, *y = b;
-	if (x->host != y->host)
-		return x->host < y->host ? -1 : 1;
+	int order = memcmp(&x->host, &y->host, sizeof(x->host));
+	if (order != 0)
+		return order;
 	return (x->idle_ms > y->idle_ms) - (x->idle_ms < y->idle_ms);
 }
 
@@ -104,7 +127,8 @@ static void inbound_sort(struct inbound *list, unsigned count)
 {
 	qsort(list, count, sizeof(*list), by_host);
 	for (unsigned i = 1; i < count; i++)
-		list[i].rank = list[i].host == list[i - 1].host ? list[i - 1].rank + 1 : 0;
+		if (IN6_ARE_ADDR_EQUAL(&list[i].host, &list[i - 1].host))
+			list[i].rank = list[i - 1].rank + 1;
 	qsort(list, count, sizeof(*list), highest_rank_first);
 }
 

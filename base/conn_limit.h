@@ -8,7 +8,7 @@
  * that floods the port does not displace other hosts. A member or client that is disconnected by
  * mistake reconnects at once.
  *
- * Only TCP over IPv4 is covered. The struct belongs to one thread. */
+ * Each IPv4 or IPv6 address counts as one host. The struct belongs to one thread. */
 #ifndef TALLY_BASE_CONN_LIMIT_H
 #define TALLY_BASE_CONN_LIMIT_H
 

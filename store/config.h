@@ -13,12 +13,13 @@
 #define STORE_HOLDS_MAX 1024u
 #define STORE_DEFER_NS INT64_C(10000000)
 #define STORE_NAME_MAX 64
+#define STORE_ADDRESS_MAX 128
 #define STORE_HEALTH_BYTES 320
 
 struct store_member {
 	char name[STORE_NAME_MAX];
 	/* The address as HOST:PORT. It is empty on a single node without a network. */
-	char address[128];
+	char address[STORE_ADDRESS_MAX];
 };
 
 struct store_config {

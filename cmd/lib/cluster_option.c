@@ -1,7 +1,7 @@
 /* Parses the list of members in the option cluster=. */
 #include "cmd/lib/cluster_option.h"
 
-#include "cmd/lib/quantity.h"
+#include "base/host_port.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -42,6 +42,7 @@ static bool address_used(const struct store_config *c, const char *address)
 static int parse_member(const char *text, size_t size, struct store_member *m, char *why,
 			size_t why_size)
 {
+	char typed[sizeof(m->address)];
 	const char *equals = memchr(text, '=', size);
 	size_t name_size = equals ? (size_t)(equals - text) : 0;
 	size_t address_size = equals ? size - name_size - 1 : 0;
@@ -52,15 +53,14 @@ static int parse_member(const char *text, size_t size, struct store_member *m, c
 	}
 	memcpy(m->name, text, name_size);
 	m->name[name_size] = '\0';
-	memcpy(m->address, equals + 1, address_size);
-	m->address[address_size] = '\0';
+	memcpy(typed, equals + 1, address_size);
+	typed[address_size] = '\0';
 	if (!cluster_option_name(m->name)) {
 		snprintf(why, why_size, "cluster=: '%s' is not a name for a node", m->name);
 		return -EINVAL;
 	}
-	if (quantity_address(m->address)) {
-		snprintf(why, why_size, "cluster=: '%s' of %s is not HOST:PORT", m->address,
-			 m->name);
+	if (host_port_parse(typed, HOST_PORT_MEMBER, m->address, sizeof(m->address))) {
+		snprintf(why, why_size, "cluster=: '%s' of %s is not HOST:PORT", typed, m->name);
 		return -EINVAL;
 	}
 	return 0;

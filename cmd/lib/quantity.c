@@ -68,22 +68,3 @@ const char *quantity_size_text(uint64_t bytes, char text[QUANTITY_TEXT_BYTES])
 	snprintf(text, QUANTITY_TEXT_BYTES, "%.*f%c", size < 10 && *unit != 'B', size, *unit);
 	return text;
 }
-
-int quantity_address(const char *text)
-{
-	const char *colon = strrchr(text, ':');
-	uint64_t port;
-	static const struct unit none[] = {{"", 1}, {NULL, 0}};
-
-	if (!colon || colon == text || number_with_unit(colon + 1, none, 65535, &port) || port == 0)
-		return -EINVAL;
-	size_t host_size = (size_t)(colon - text);
-	bool brackets = text[0] == '[' && text[host_size - 1] == ']' && host_size > 2;
-	for (size_t i = 0; i < host_size; i++) {
-		if (text[i] <= ' ' || text[i] > '~' || strchr("/,=;@", text[i]))
-			return -EINVAL;
-		if (strchr(":[]", text[i]) && !brackets)
-			return -EINVAL;
-	}
-	return 0;
-}

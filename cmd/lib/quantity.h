@@ -14,7 +14,5 @@ int quantity_size(const char *text, uint64_t *bytes);
 /* quantity_size_text formats a size for people, such as 512B, 1.5M or 64G, and returns `text`. */
 #define QUANTITY_TEXT_BYTES 16
 const char *quantity_size_text(uint64_t bytes, char text[QUANTITY_TEXT_BYTES]);
-/* Returns 0 if the text has the form HOST:PORT, or else -EINVAL. An IPv6 host needs brackets. */
-int quantity_address(const char *text);
 
 #endif

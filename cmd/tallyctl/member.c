@@ -1,6 +1,6 @@
 /* tallyctl member and move-leader: these commands list and change the members of the cluster. */
+#include "base/host_port.h"
 #include "cmd/lib/cluster_option.h"
-#include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/table.h"
 
@@ -111,19 +111,21 @@ static struct span member_argument(const char *s)
 
 static int member_add_command(struct ctl *ctl)
 {
+	char address[STORE_ADDRESS_MAX];
+
 	if (ctl->args_count != 3)
 		return member_usage();
 	if (!cluster_option_name(ctl->args[1])) {
 		ctl_message("member add: '%s' is not a name for a node", ctl->args[1]);
 		return CTL_USAGE;
 	}
-	if (quantity_address(ctl->args[2])) {
-		ctl_message("member add: '%s' is not HOST:PORT", ctl->args[2]);
+	if (host_port_parse_known(ctl->args[2], HOST_PORT_MEMBER, address, sizeof(address))) {
+		ctl_message("member add: '%s' is not HOST:PORT, nor a known host", ctl->args[2]);
 		return CTL_USAGE;
 	}
 	const struct rpc_request r = {.type = REQUEST_MEMBER_ADD,
 				      .key = member_argument(ctl->args[1]),
-				      .value = member_argument(ctl->args[2]),
+				      .value = member_argument(address),
 				      .limit = ctl->options->given & GIVEN_LEARNER ? 1 : 0};
 	return request_member_change(ctl, &r, "added");
 }

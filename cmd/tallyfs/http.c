@@ -1,6 +1,8 @@
 /* Serves /metrics, /livez and /readyz with libmicrohttpd. */
 #include "cmd/tallyfs/http.h"
 
+#include "base/host_port.h"
+
 #include <errno.h>
 #include <microhttpd.h>
 #include <netdb.h>
@@ -65,27 +67,19 @@ static enum MHD_Result http_answer(void *ctx, struct MHD_Connection *connection,
 static int http_resolve(const char *address, struct addrinfo **out)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-	const char *colon = strrchr(address, ':');
-	int bracket = address[0] == '[';
-	char host[NI_MAXHOST];
+	char numeric[HOST_PORT_NUMERIC_BYTES], host[HOST_BYTES];
+	uint16_t port;
 
-	snprintf(host, sizeof(host), "%.*s", (int)(colon - address) - 2 * bracket,
-		 address + bracket);
-	return getaddrinfo(host, colon + 1, &hints, out);
+	if (host_port_resolve_local(address, numeric) || !host_port_split(numeric, host, &port))
+		return EAI_NONAME;
+	return getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, out);
 }
 
-/*
- * Returns a listening socket, or a negative errno. An IPv4 address is preferred over IPv6, as on
- * the other ports of the daemon.
- */
-static int http_listen(const struct addrinfo *found)
+/* Returns a listening socket, or a negative errno. */
+static int http_listen(const struct addrinfo *a)
 {
-	const struct addrinfo *a = found;
 	int on = 1;
 
-	while (a && a->ai_family != AF_INET)
-		a = a->ai_next;
-	a = a ? a : found;
 	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		return -errno;

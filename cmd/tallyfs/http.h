@@ -23,7 +23,7 @@ struct http {
 };
 
 /*
- * Listens on HOST:PORT, which must have passed quantity_address. The server threads inherit the
+ * Listens on HOST:PORT, which must have passed host_port_parse. The server threads inherit the
  * caller's signal mask. On failure, returns a negative errno and writes one line into `why`.
  */
 int http_start(struct http *h, const char *address, char *why, size_t why_size);

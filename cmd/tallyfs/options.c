@@ -1,6 +1,7 @@
 /* Parses and checks the command line and the mount options of the daemon. */
 #include "cmd/tallyfs/options.h"
 
+#include "base/host_port.h"
 #include "base/log.h"
 #include "base/loopback.h"
 #include "cmd/lib/cluster_option.h"
@@ -48,16 +49,18 @@ static int set_text(char *to, size_t to_size, const char *name, const char *valu
 	return 0;
 }
 
-static int set_address(char *to, size_t to_size, const char *name, const char *value, char *why,
-		       size_t why_size)
+static int set_address(char *to, size_t to_size, uint16_t default_port, const char *name,
+		       const char *value, char *why, size_t why_size)
 {
-	int error = set_text(to, to_size, name, value, why, why_size);
-
-	if (!error && quantity_address(value)) {
+	if (require_value(value, name, why, why_size))
+		return -EINVAL;
+	if (strlen(value) >= to_size)
+		return reject_option(why, why_size, name, "too long");
+	if (host_port_parse(value, default_port, to, to_size)) {
 		snprintf(why, why_size, "option %s: '%s' is not HOST:PORT", name, value);
-		error = -EINVAL;
+		return -EINVAL;
 	}
-	return error;
+	return 0;
 }
 
 static int set_duration(int64_t *to, const char *name, const char *value, char *why,
@@ -147,17 +150,19 @@ static int on_cluster(struct options *o, const char *value, char *why, size_t wh
 
 static int on_listen(struct options *o, const char *value, char *why, size_t why_size)
 {
-	return set_address(o->listen, sizeof(o->listen), "listen", value, why, why_size);
+	return set_address(o->listen, sizeof(o->listen), HOST_PORT_MEMBER, "listen", value, why,
+			   why_size);
 }
 
 static int on_client(struct options *o, const char *value, char *why, size_t why_size)
 {
-	return set_address(o->client, sizeof(o->client), "client", value, why, why_size);
+	return set_address(o->client, sizeof(o->client), HOST_PORT_CLIENT, "client", value, why,
+			   why_size);
 }
 
 static int on_metrics(struct options *o, const char *value, char *why, size_t why_size)
 {
-	return set_address(o->metrics, sizeof(o->metrics), "metrics", value, why, why_size);
+	return set_address(o->metrics, sizeof(o->metrics), 0, "metrics", value, why, why_size);
 }
 
 static int on_secret(struct options *o, const char *value, char *why, size_t why_size)

@@ -1,4 +1,4 @@
-/* address.h: parses and resolves the HOST:PORT addresses of members. Private to raft/transport. */
+/* address.h: turns the addresses of members into nanomsg URLs. Private to raft/transport. */
 #ifndef TALLY_RAFT_TRANSPORT_ADDRESS_H
 #define TALLY_RAFT_TRANSPORT_ADDRESS_H
 
@@ -9,12 +9,11 @@
 
 /* Returns true if the address has the form HOST:PORT. */
 bool peer_address_valid(const char *address);
-/* Returns true if the host is a numeric IPv4 address, for which peer_address_url never blocks. */
-bool peer_address_is_numeric(const char *address);
-/* Resolves an address to tcp://A.B.C.D:PORT, because nanomsg handles host names poorly. May
- * block on DNS. Returns 0, -EINVAL for a malformed address, or -ENOENT if the host has no IPv4
- * address. */
+/* Resolves an address to a numeric tcp:// URL, because nanomsg handles host names poorly. May block
+ * on DNS. Returns 0, -EINVAL for a malformed address, or -ENOENT for an unknown name. */
 int peer_address_url(const char *address, char url[PEER_URL_BYTES]);
+/* The same for the address to listen on. */
+int peer_address_listen_url(const char *address, char url[PEER_URL_BYTES]);
 /* Writes the address at which the peer at `url` can reach this node. That is `listen`, with a
  * wildcard host replaced by the local source address. Sends nothing, and never blocks. */
 void peer_address_toward(const char *listen, const char *url, char *out, size_t size);

@@ -28,6 +28,7 @@
  * full or there is no connection. A link reconnects after 2 s of sending without any reply. */
 #include "raft/transport/peer.h"
 
+#include "base/tcp_url.h"
 #include "base/clock.h"
 #include "base/conn_limit.h"
 #include "base/loopback.h"
@@ -199,14 +200,13 @@ static int open_listener(struct peer_net *n, const char *listen, char *why, size
 {
 	char url[PEER_URL_BYTES];
 
-	int rc = peer_address_url(listen, url);
+	int rc = peer_address_listen_url(listen, url);
 	if (rc == -EINVAL)
-		return address_error(
-			why, why_size, rc, "listen=", listen,
-			"not an address of the form HOST:PORT (a name or an IPv4 address)");
+		return address_error(why, why_size, rc, "listen=", listen,
+				     "not an address of the form HOST:PORT");
 	if (rc != 0)
 		return address_error(why, why_size, rc, "listen=", listen,
-				     "the name has no IPv4 address");
+				     "the name has no address");
 	rc = check_open(n, "listen=", listen, why, why_size);
 	if (rc != 0)
 		return rc;
@@ -219,6 +219,7 @@ static int open_listener(struct peer_net *n, const char *listen, char *why, size
 	set_option(n->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE,
 		   (int)peer_frame_bytes(n->secret, PEER_PAYLOAD_MAX));
 	set_option(n->socket, NN_TCP, NN_TCP_NODELAY, 1);
+	tcp_url_set_family(n->socket, url);
 	if (nn_bind(n->socket, url) < 0)
 		return refuse_bind(listen, errno, why, why_size);
 	conn_limit_open(&n->inbound, listen, INBOUND_MAX);
@@ -265,6 +266,7 @@ static void finish_lookup(struct peer_net *n, struct link *l)
 	backlog_drop(n, l);
 	if (l->connection >= 0)
 		nn_shutdown(l->socket, l->connection);
+	tcp_url_set_family(l->socket, url);
 	l->connection = nn_connect(l->socket, url);
 	peer_address_toward(n->listen, url, n->address, sizeof(n->address));
 }
@@ -310,7 +312,7 @@ static int open_link(struct peer_net *n, const struct peer_member *m, char *why,
 
 	if (!peer_address_valid(m->address) || strlen(m->address) >= sizeof(l->address))
 		return address_error(why, why_size, -EINVAL, "member address ", m->address,
-				     "not of the form HOST:PORT (a name or an IPv4 address)");
+				     "not of the form HOST:PORT");
 	int rc = check_open(n, "member address ", m->address, why, why_size);
 	if (rc != 0)
 		return rc;

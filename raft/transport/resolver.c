@@ -1,6 +1,7 @@
 /* resolver.c: runs DNS lookups in background threads. */
 #include "raft/transport/resolver.h"
 
+#include "base/host_port.h"
 #include "base/thread.h"
 
 #include <assert.h>
@@ -45,7 +46,7 @@ struct peer_lookup *resolver_start(const char *address)
 	memcpy(l->address, address, strlen(address) + 1);
 	atomic_init(&l->users, 2);
 	atomic_init(&l->result, -EAGAIN);
-	if (peer_address_is_numeric(address)) {
+	if (host_port_is_numeric(address)) {
 		lookup_thread(l);
 	} else if (thread_start(&thread, "lookup", lookup_thread, l) == 0) {
 		pthread_detach(thread);

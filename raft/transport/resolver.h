@@ -1,4 +1,4 @@
-/* resolver.h: resolves HOST:PORT to an IPv4 address without blocking. Private to raft/transport.
+/* resolver.h: resolves HOST:PORT to an IP address without blocking. Private to raft/transport.
  *
  * nanomsg's own resolver rejects names with underscores, and does not report unknown names. DNS
  * can take half a minute, so each lookup runs in its own detached thread. */
@@ -11,8 +11,8 @@ struct peer_lookup;
 
 /* Starts a DNS lookup of a valid HOST:PORT. A numeric address is resolved at once. */
 struct peer_lookup *resolver_start(const char *address);
-/* Polls a DNS lookup. Returns 0 and writes tcp://A.B.C.D:PORT, -EAGAIN while it runs, or -ENOENT if
- * the host has no IPv4 address. */
+/* Polls a DNS lookup. Returns 0 and writes a numeric URL, -EAGAIN while it runs, or -ENOENT if
+ * the host has no address. */
 int resolver_poll(struct peer_lookup *l, char url[PEER_URL_BYTES]);
 /* Releases a DNS lookup, even if it is still running. Accepts NULL. */
 void resolver_release(struct peer_lookup *l);

@@ -1,6 +1,8 @@
 /* Receives requests and sends replies on a raw nanomsg REP socket. */
 #include "store/api/listener.h"
 
+#include "base/tcp_url.h"
+
 #include <errno.h>
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
@@ -37,6 +39,7 @@ int listener_open(const char *url, size_t message_max, struct listener *out)
 			    (int)(message_max + LISTENER_ROUTE_MAX));
 	listener_set_option(s, NN_SOL_SOCKET, NN_SNDBUF, SEND_BUFFER_BYTES);
 	listener_set_option(s, NN_TCP, NN_TCP_NODELAY, 1);
+	tcp_url_set_family(s, url);
 	if (nn_getsockopt(s, NN_SOL_SOCKET, NN_RCVFD, &fd, &size) < 0 || nn_bind(s, url) < 0) {
 		int error = nn_errno();
 		nn_close(s);

@@ -1,6 +1,7 @@
 /* One client connection over a raw nanomsg REQ socket, with the session handshake for TCP. */
 #include "store/client/channel.h"
 
+#include "base/tcp_url.h"
 #include "base/clock.h"
 
 #include <errno.h>
@@ -56,6 +57,7 @@ struct channel *channel_open(const char *url, const struct secret *secret, int *
 	channel_set_option(s, NN_SOL_SOCKET, NN_RCVMAXSIZE, -1);
 	channel_set_option(s, NN_SOL_SOCKET, NN_RECONNECT_IVL, RECONNECT_MS);
 	channel_set_option(s, NN_TCP, NN_TCP_NODELAY, 1);
+	tcp_url_set_family(s, url);
 	int send_fd = channel_poll_fd(s, NN_SNDFD);
 	int receive_fd = channel_poll_fd(s, NN_RCVFD);
 	if (send_fd < 0 || receive_fd < 0 || nn_connect(s, url) < 0) {

@@ -321,7 +321,8 @@ static bool find_self(struct identity *i, const char *listen)
 		if (strcmp(i->first[m].name, i->name) != 0)
 			continue;
 		/* A wildcard in listen= is no address that other nodes can connect to. */
-		bool tells = listen && strncmp(listen, "0.0.0.0:", 8) != 0 && listen[0] != '*';
+		bool tells = listen && strncmp(listen, "0.0.0.0:", 8) != 0 &&
+			     strncmp(listen, "[::]:", 5) != 0 && listen[0] != '*';
 		snprintf(i->address, sizeof(i->address), "%s",
 			 i->first[m].address[0] || !tells ? i->first[m].address : listen);
 		return true;

@@ -1,18 +1,17 @@
 /* Parses endpoint addresses, and turns them into nanomsg URLs. */
 #include "store/rpc/address.h"
 
+#include "base/host_port.h"
+
 #include <errno.h>
 #include <fcntl.h>
-#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #define UNIX_PATH_MAX 107u
-#define HOST_MAX 256
 
 /* Parses all `size` bytes of `text` as a decimal number from 1 to `max`. */
 static bool address_number_parse(const char *text, size_t size, unsigned long max,
@@ -31,47 +30,16 @@ static bool address_number_parse(const char *text, size_t size, unsigned long ma
 	return n >= 1 && n <= max;
 }
 
-/* Splits HOST:PORT into its host and its port. Returns -EINVAL if the text is malformed. */
-static int host_port_split(const char *text, char host[HOST_MAX], char port[8])
-{
-	const char *colon = strrchr(text, ':');
-	unsigned long number;
-
-	if (!colon || !address_number_parse(colon + 1, strlen(colon + 1), 65535, &number))
-		return -EINVAL;
-	size_t size = (size_t)(colon - text);
-	if (size == 0 || size >= HOST_MAX || memchr(text, ':', size))
-		return -EINVAL;
-	snprintf(host, HOST_MAX, "%.*s", (int)size, text);
-	snprintf(port, 8, "%lu", number);
-	return 0;
-}
-
 int address_tcp_url(const char *host_port, bool listening, char *url)
 {
-	char host[HOST_MAX];
-	char port[8];
-	char numeric[NI_MAXHOST];
-	struct addrinfo hints = {.ai_family = AF_INET,
-				 .ai_socktype = SOCK_STREAM,
-				 .ai_flags = AI_NUMERICSERV | (listening ? AI_PASSIVE : 0)};
-	struct addrinfo *found = NULL;
+	char numeric[HOST_PORT_NUMERIC_BYTES];
 
-	if (host_port_split(host_port, host, port))
-		return -EINVAL;
-	if (listening && strcmp(host, "*") == 0) {
-		snprintf(url, ADDRESS_URL_MAX, "tcp://*:%s", port);
-		return 0;
-	}
-	if (getaddrinfo(host, port, &hints, &found) != 0 || !found)
-		return -EHOSTUNREACH;
-	int rc = getnameinfo(found->ai_addr, found->ai_addrlen, numeric, sizeof(numeric), NULL, 0,
-			     NI_NUMERICHOST);
-	freeaddrinfo(found);
-	if (rc != 0)
-		return -EHOSTUNREACH;
-	int size = snprintf(url, ADDRESS_URL_MAX, "tcp://%s:%s", numeric, port);
-	return size < ADDRESS_URL_MAX ? 0 : -EINVAL;
+	int rc = listening ? host_port_resolve_local(host_port, numeric)
+			   : host_port_resolve(host_port, numeric);
+	if (rc)
+		return rc == -ENOENT ? -EHOSTUNREACH : rc;
+	snprintf(url, ADDRESS_URL_MAX, "tcp://%s", numeric);
+	return 0;
 }
 
 int address_ipc_url(const char *data, char *url, int *dir_fd)
@@ -116,10 +84,22 @@ static int weight_strip(char *text, uint32_t *weight)
 	return 0;
 }
 
+/* Replaces the HOST[:PORT] in a->text by HOST:PORT. */
+static int complete_host_port(struct address *a)
+{
+	char full[HOST_BYTES + 8];
+
+	if (host_port_parse_known(a->text, HOST_PORT_CLIENT, full, sizeof(full)))
+		return -EINVAL;
+	free(a->text);
+	a->text = strdup(full);
+	if (!a->text)
+		abort();
+	return 0;
+}
+
 int address_parse(const char *text, size_t size, struct address *out, char *why, size_t why_size)
 {
-	char host[HOST_MAX];
-	char port[8];
 	struct address a = {.text = strndup(text, size), .dir_fd = -1};
 
 	if (!a.text)
@@ -128,7 +108,7 @@ int address_parse(const char *text, size_t size, struct address *out, char *why,
 	if (rc == 0) {
 		a.local = names_data_directory(a.text);
 		if (!a.local)
-			rc = host_port_split(a.text, host, port);
+			rc = complete_host_port(&a);
 	}
 	if (rc) {
 		snprintf(why, why_size,

@@ -5,8 +5,7 @@
  *   HOST:PORT*WEIGHT  The same, with a weight from 1 to 1000 for load balancing.
  *   DATA              The data directory of a local node. It has a slash, or is a directory.
  *
- * Only IPv4 is supported: nanomsg 1.1.5 aborts the process when a socket with IPv6 enabled connects
- * a second time.
+ * base/host_port.h describes HOST. The port defaults to 7800.
  */
 #ifndef TALLY_STORE_RPC_ADDRESS_H
 #define TALLY_STORE_RPC_ADDRESS_H
@@ -19,7 +18,7 @@
 #define ADDRESS_WEIGHT_MAX 1000u
 
 struct address {
-	/* The address as the user wrote it, without the weight. The struct owns this string. */
+	/* The address with its port, and without the weight. The struct owns this string. */
 	char *text;
 	uint32_t weight;
 	bool local; /* True if the address is the data directory of a node on this machine. */
@@ -30,8 +29,8 @@ struct address {
 };
 
 /*
- * Parses an address without any DNS lookup. If the address is malformed, returns -EINVAL and writes
- * one line into `why`.
+ * Parses an address. Only a host name without a port causes a DNS lookup. If the address is
+ * malformed, returns -EINVAL and writes one line into `why`.
  */
 int address_parse(const char *text, size_t size, struct address *out, char *why, size_t why_size);
 void address_done(struct address *a);

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "base/host_port.h"
 #include "base/loopback.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyfs/options.h"
@@ -72,18 +73,33 @@ static void sizes_count_in_powers_of_1024(void **state)
 	assert_int_equal(quantity_size("99999999999G", &bytes), -ERANGE);
 }
 
+/* Returns the canonical form of an address, or "bad". */
+static const char *parsed(const char *text, uint16_t default_port)
+{
+	static char out[STORE_ADDRESS_MAX];
+	return host_port_parse(text, default_port, out, sizeof(out)) == 0 ? out : "bad";
+}
+
 static void addresses_are_host_and_port(void **state)
 {
+	static const char *const bad[] = {"",        ":7701",
+					  "h:",      "h:0",
+					  "h:65536", "h:77x",
+					  "7701",    "::1:7701",
+					  "[::1",    "[::1]7701",
+					  "[h]:1",   "[10.0.0.1]:1",
+					  "[]:1",    "[fe80::1%eth0]:1",
+					  "a;b:1",   "a b"};
 	(void)state;
-	assert_int_equal(quantity_address("10.0.0.1:7701"), 0);
-	assert_int_equal(quantity_address("[::1]:7701"), 0);
-	assert_int_equal(quantity_address("node-1.example:1"), 0);
-	assert_int_equal(quantity_address("10.0.0.1"), -EINVAL);
-	assert_int_equal(quantity_address(":7701"), -EINVAL);
-	assert_int_equal(quantity_address("h:0"), -EINVAL);
-	assert_int_equal(quantity_address("h:65536"), -EINVAL);
-	assert_int_equal(quantity_address("h:77x"), -EINVAL);
-	assert_int_equal(quantity_address("::1:7701"), -EINVAL);
+	assert_string_equal(parsed("10.0.0.1:7701", 0), "10.0.0.1:7701");
+	assert_string_equal(parsed("node-1.example:1", 7701), "node-1.example:1");
+	assert_string_equal(parsed("[FD00:0::01]:7", 0), "[fd00::1]:7");
+	assert_string_equal(parsed("10.0.0.1", 7701), "10.0.0.1:7701");
+	assert_string_equal(parsed("[fd00::1]", 7800), "[fd00::1]:7800");
+	assert_string_equal(parsed("fd00::1", 7701), "[fd00::1]:7701");
+	assert_string_equal(parsed("10.0.0.1", 0), "bad");
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
+		assert_string_equal(parsed(bad[i], 7701), "bad");
 }
 
 static void loopback_is_what_never_leaves_this_machine(void **state)
@@ -152,7 +168,7 @@ static void a_wrong_cluster_is_refused_by_its_fault(void **state)
 	assert_refused("cluster=", "cluster");
 	assert_refused("cluster", "cluster");
 	assert_refused("name=a,cluster=a", "'a'");
-	assert_refused("name=a,cluster=a=host", "'host'");
+	assert_refused("name=a,cluster=a=host:x", "'host:x'");
 	assert_refused("name=a,cluster=a=127.0.0.1:1/", "''");
 	assert_refused("name=a,cluster=a=127.0.0.1:1/a=127.0.0.1:2", "a is there twice");
 	assert_refused("name=a,cluster=a=127.0.0.1:1/b=127.0.0.1:1", "127.0.0.1:1 is there twice");

@@ -1,0 +1,235 @@
+/* Parses HOST:PORT, and chooses among the IPv4 and IPv6 addresses of a name. */
+#include "base/host_port.h"
+
+#include "base/loopback.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define DIGITS "0123456789"
+
+static bool is_ipv6(const char *host)
+{
+	struct in6_addr in6;
+
+	return inet_pton(AF_INET6, host, &in6) == 1;
+}
+
+static bool is_name_or_ipv4(const char *host)
+{
+	for (const char *c = host; *c; c++)
+		if (*c <= ' ' || *c > '~' || strchr("/,=;@:[]", *c))
+			return false;
+	return host[0] != '\0';
+}
+
+/* Copies the HOST at the start of `text`. Returns the rest of the text, or NULL for a bad HOST. */
+static const char *take_host(const char *text, char host[HOST_BYTES])
+{
+	bool brackets = text[0] == '[';
+	const char *start = text + brackets;
+	size_t size = strcspn(start, brackets ? "]" : ":");
+
+	if (size >= HOST_BYTES || (brackets && start[size] != ']'))
+		return NULL;
+	memcpy(host, start, size);
+	host[size] = '\0';
+	return (brackets ? is_ipv6(host) : is_name_or_ipv4(host)) ? start + size + brackets : NULL;
+}
+
+/* Returns the port in ":PORT", or 0 if the text is anything else. */
+static uint16_t parse_port(const char *text)
+{
+	if (text[0] != ':' || strlen(text + 1) > 5 || text[1 + strspn(text + 1, DIGITS)])
+		return 0;
+	unsigned long port = strtoul(text + 1, NULL, 10);
+	return port <= UINT16_MAX ? (uint16_t)port : 0;
+}
+
+bool host_port_split(const char *text, char host[HOST_BYTES], uint16_t *port)
+{
+	const char *rest = take_host(text, host);
+
+	*port = rest ? parse_port(rest) : 0;
+	return *port != 0;
+}
+
+static int join_host_port(const char *host, uint16_t port, char *out, size_t out_size)
+{
+	char canonical[INET6_ADDRSTRLEN];
+	struct in6_addr in6;
+	int size;
+
+	if (inet_pton(AF_INET6, host, &in6) == 1)
+		size = snprintf(out, out_size, "[%s]:%u",
+				inet_ntop(AF_INET6, &in6, canonical, sizeof(canonical)), port);
+	else
+		size = snprintf(out, out_size, "%s:%u", host, port);
+	return (size_t)size < out_size ? 0 : -EINVAL;
+}
+
+int host_port_parse(const char *text, uint16_t default_port, char *out, size_t out_size)
+{
+	char host[HOST_BYTES];
+
+	/* fd00::1:7701 is a valid IPv6 address, but the user has probably forgotten brackets. */
+	if (default_port && is_ipv6(text) && strspn(strrchr(text, ':') + 1, DIGITS) < 4)
+		return join_host_port(text, default_port, out, out_size);
+	const char *rest = take_host(text, host);
+	if (!rest)
+		return -EINVAL;
+	uint16_t port = rest[0] ? parse_port(rest) : default_port;
+	/* A number alone is a port without a host. The C library would read it as an address. */
+	if (port == 0 || !text[strspn(text, DIGITS)])
+		return -EINVAL;
+	return join_host_port(host, port, out, out_size);
+}
+
+int host_port_parse_known(const char *text, uint16_t default_port, char *out, size_t out_size)
+{
+	char numeric[HOST_PORT_NUMERIC_BYTES];
+
+	if (host_port_parse(text, default_port, out, out_size))
+		return -EINVAL;
+	return strchr(text, ':') || host_port_resolve(out, numeric) == 0 ? 0 : -EINVAL;
+}
+
+bool host_port_is_numeric(const char *text)
+{
+	char host[HOST_BYTES];
+	uint16_t port;
+	struct in_addr in;
+
+	return host_port_split(text, host, &port) &&
+	       (is_ipv6(host) || inet_pton(AF_INET, host, &in) == 1);
+}
+
+static void format_numeric(const void *socket_address, uint16_t port,
+			   char numeric[HOST_PORT_NUMERIC_BYTES])
+{
+	const struct sockaddr_in *in = socket_address;
+	const struct sockaddr_in6 *in6 = socket_address;
+	char host[INET6_ADDRSTRLEN] = "";
+
+	if (in->sin_family == AF_INET)
+		inet_ntop(AF_INET, &in->sin_addr, host, sizeof(host));
+	else
+		inet_ntop(AF_INET6, &in6->sin6_addr, host, sizeof(host));
+	join_host_port(host, port, numeric, HOST_PORT_NUMERIC_BYTES);
+}
+
+/* Writes the source address for a connection to `to`. Returns false if there is no route.
+ * Connecting a UDP socket sends nothing, but makes the kernel choose a source address. */
+static bool find_source(const struct addrinfo *to, struct sockaddr_storage *source)
+{
+	socklen_t size = sizeof(*source);
+	int fd = socket(to->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+	if (fd < 0)
+		return false;
+	bool found = connect(fd, to->ai_addr, to->ai_addrlen) == 0 &&
+		     getsockname(fd, (struct sockaddr *)source, &size) == 0;
+	close(fd);
+	return found;
+}
+
+static bool is_local(const struct addrinfo *a)
+{
+	int fd = socket(a->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+	if (fd < 0)
+		return false;
+	bool bound = bind(fd, a->ai_addr, a->ai_addrlen) == 0;
+	close(fd);
+	return bound;
+}
+
+/* The two rank functions rate one address of a name. The highest rank is chosen. */
+static int rank_remote(const struct addrinfo *a)
+{
+	struct sockaddr_storage source;
+
+	return 2 * find_source(a, &source) + (a->ai_family == AF_INET);
+}
+
+static int rank_local(const struct addrinfo *a)
+{
+	char numeric[HOST_PORT_NUMERIC_BYTES];
+
+	format_numeric(a->ai_addr, 1, numeric);
+	return 4 * is_local(a) + 2 * !is_loopback(numeric) + (a->ai_family == AF_INET);
+}
+
+static int resolve_best(const char *text, int (*rank)(const struct addrinfo *),
+			char numeric[HOST_PORT_NUMERIC_BYTES])
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+	struct addrinfo *found = NULL;
+	char host[HOST_BYTES];
+	uint16_t port;
+
+	if (!host_port_split(text, host, &port))
+		return -EINVAL;
+	if (getaddrinfo(host, NULL, &hints, &found) != 0)
+		return -ENOENT;
+	const struct addrinfo *best = found;
+	for (const struct addrinfo *a = found->ai_next; a; a = a->ai_next)
+		if (rank(a) > rank(best))
+			best = a;
+	format_numeric(best->ai_addr, port, numeric);
+	freeaddrinfo(found);
+	return 0;
+}
+
+int host_port_resolve(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES])
+{
+	return resolve_best(text, rank_remote, numeric);
+}
+
+/* Returns true if a socket that is bound to [::] accepts both IPv6 and IPv4 on this machine. */
+static bool has_dual_stack(void)
+{
+	int ipv6_only = 1;
+	socklen_t size = sizeof(ipv6_only);
+	int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	if (fd < 0)
+		return false;
+	getsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &ipv6_only, &size);
+	close(fd);
+	return !ipv6_only;
+}
+
+int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES])
+{
+	char host[HOST_BYTES];
+	uint16_t port;
+
+	if (host_port_split(text, host, &port) && strcmp(host, "*") == 0)
+		return join_host_port(has_dual_stack() ? "::" : "0.0.0.0", port, numeric,
+				      HOST_PORT_NUMERIC_BYTES);
+	return resolve_best(text, rank_local, numeric);
+}
+
+bool host_port_source(const char *to, uint16_t port, char numeric[HOST_PORT_NUMERIC_BYTES])
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
+	struct addrinfo *found = NULL;
+	struct sockaddr_storage source = {0};
+	char host[HOST_BYTES];
+	uint16_t their_port;
+
+	if (!host_port_split(to, host, &their_port) || getaddrinfo(host, NULL, &hints, &found) != 0)
+		return false;
+	bool routed = find_source(found, &source);
+	freeaddrinfo(found);
+	if (routed)
+		format_numeric(&source, port, numeric);
+	return routed;
+}
