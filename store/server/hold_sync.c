@@ -122,23 +122,22 @@ static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry 
 
 /* Returns whether this node's mount already serves the data of its own held save to readers. It
  * does not if the file has changed in the store since the writer began. */
-static bool hold_sync_mount_shows(struct hold_sync *s, const struct hold_entry *h, struct span key)
+static bool hold_sync_mount_shows(const struct hold_entry *h, const struct hold_target *target)
 {
-	struct rev stored;
-	uint64_t ino;
-	if (mvcc_locate(s->node.mvcc, key, &ino, &stored) != 0 || ino == h->command.dir_ino)
+	if (target->revision == 0 || target->ino == h->command.dir_ino)
 		return true;
-	return ino == h->command.ino && stored.main == h->command.base;
+	return target->ino == h->command.ino && target->revision == h->command.base;
 }
 
+/* Returns whether a read of `scope` depends on the held save. If the scope is a key, `target` is
+ * what the key leads to. */
 static bool hold_sync_concerns(struct hold_sync *s, const struct hold_entry *h,
-			       const struct store_scope *scope)
+			       const struct store_scope *scope, const struct hold_target *target)
 {
-	const struct span key = {scope->key, scope->key_size};
 	if (scope->ino != 0)
 		return hold_affects_ino(h, scope->ino) && !hold_sync_is_own(s, h);
-	return hold_affects_key(h, s->node.mvcc, key) &&
-	       !(hold_sync_is_own(s, h) && hold_sync_mount_shows(s, h, key));
+	return hold_affects(h, target) &&
+	       !(hold_sync_is_own(s, h) && hold_sync_mount_shows(h, target));
 }
 
 /* Returns whether the operation must wait for a held save. With `asks`, it also schedules a
@@ -147,16 +146,19 @@ static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct store_scope scope;
+	struct hold_target target = {0};
 	bool scoped = op->scope && op->scope(op, &scope), waits = false;
 	uint64_t own = op->done == hold_sync_retry_done ? ((struct retry *)op)->own : 0;
 
+	if (scoped && scope.ino == 0)
+		hold_target_find(s->node.mvcc, (struct span){scope.key, scope.key_size}, &target);
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
 		if (h->index > op->hold_sync_index || h->answered >= op->hold_sync_question)
 			continue;
 		if ((h->id.number == own && hold_sync_is_own(s, h)) ||
-		    (scoped && !hold_sync_concerns(s, h, &scope)))
+		    (scoped && !hold_sync_concerns(s, h, &scope, &target)))
 			continue;
 		waits = true;
 		if (asks && h->wanted < op->hold_sync_question) {

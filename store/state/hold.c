@@ -130,20 +130,34 @@ bool hold_affects_ino(const struct hold_entry *h, uint64_t ino)
 	       (h->command.ino == ino || (hold_creates(h) && h->command.dir_ino == ino));
 }
 
-bool hold_affects_key(const struct hold_entry *h, struct mvcc *m, struct span key)
+void hold_target_find(struct mvcc *m, struct span key, struct hold_target *out)
 {
-	char own[MVCC_KEY_MAX];
-	struct rev stored;
-	uint64_t ino = MVCC_ROOT_INO;
-	if ((key.size == 0 || mvcc_locate(m, key, &ino, &stored) == 0) && hold_affects_ino(h, ino))
-		return true;
-	if (!hold_creates(h) || !span_equal(hold_last_name(key), hold_last_name(h->command.key)))
-		return false;
-	int size = hold_key(h, m, own);
-	return size > 0 && span_equal(key, (struct span){own, (size_t)size});
+	struct rev stored = {0};
+
+	*out = (struct hold_target){.name = hold_last_name(key)};
+	if (key.size == 0) {
+		out->ino = MVCC_ROOT_INO;
+		return;
+	}
+	if (mvcc_locate(m, key, &out->ino, &stored) == 0)
+		out->revision = stored.main;
+	if (out->name.size == key.size)
+		out->dir_ino = MVCC_ROOT_INO;
+	else
+		mvcc_locate(m, (struct span){key.data, key.size - out->name.size - 1},
+			    &out->dir_ino, &stored);
 }
 
-static bool hold_conflicts(const struct hold_entry *h, struct mvcc *m, const struct command *c)
+bool hold_affects(const struct hold_entry *h, const struct hold_target *target)
+{
+	return hold_affects_ino(h, target->ino) ||
+	       (hold_creates(h) && h->command.dir_ino == target->dir_ino &&
+		span_equal(target->name, hold_last_name(h->command.key)));
+}
+
+/* `targets` holds what the keys `key` and `key2` of the command lead to. */
+static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
+			   const struct hold_target targets[2])
 {
 	switch (c->type) {
 	/* These commands conflict with every held save, because they can read or change any key.
@@ -161,10 +175,10 @@ static bool hold_conflicts(const struct hold_entry *h, struct mvcc *m, const str
 	case COMMAND_UNLOCK:
 		return h->id.origin == c->id.origin;
 	case COMMAND_RENAME:
-		return hold_affects_key(h, m, c->key) || hold_affects_key(h, m, c->key2);
+		return hold_affects(h, &targets[0]) || hold_affects(h, &targets[1]);
 	default:
 		return hold_affects_ino(h, c->ino) ||
-		       (c->key.size > 0 && hold_affects_key(h, m, c->key));
+		       (c->key.size > 0 && hold_affects(h, &targets[0]));
 	}
 }
 
@@ -175,9 +189,14 @@ bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct 
 	 * is already fixed. */
 	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_AS_HELD)
 		return false;
-	for (uint32_t i = 0; !c->settled && i < t->count; i++) {
+	if (c->settled || t->count == 0)
+		return false;
+	struct hold_target targets[2];
+	hold_target_find(m, c->key, &targets[0]);
+	hold_target_find(m, c->key2, &targets[1]);
+	for (uint32_t i = 0; i < t->count; i++) {
 		const struct hold_entry *h = t->entries[i];
-		if (memcmp(&h->id, &own, sizeof(own)) != 0 && hold_conflicts(h, m, c))
+		if (memcmp(&h->id, &own, sizeof(own)) != 0 && hold_conflicts(h, c, targets))
 			return true;
 	}
 	return false;

@@ -5,7 +5,8 @@
  * protocol.
  *
  * The table is replicated state, so only commands change it. The apply thread changes it under
- * the mutex, and reads it without. Other threads take the mutex. Private to store/. */
+ * the mutex, and reads it without. Other threads take the mutex. Apply takes it under the lock of
+ * mvcc, so no thread may call mvcc while it holds the mutex. Private to store/. */
 #ifndef TALLY_STORE_STATE_HOLD_H
 #define TALLY_STORE_STATE_HOLD_H
 
@@ -78,8 +79,19 @@ int hold_key(const struct hold_entry *h, struct mvcc *m, char *key);
 /* Returns true if publishing the held save changes the file `ino`, or adds a name to the
  * directory `ino`. */
 bool hold_affects_ino(const struct hold_entry *h, uint64_t ino);
-/* Returns true if publishing the held save changes or creates the file or directory at `key`. */
-bool hold_affects_key(const struct hold_entry *h, struct mvcc *m, struct span key);
+
+/* What a key leads to in the store at present. */
+struct hold_target {
+	uint64_t ino; /* The inode number of the key's file or directory, or 0 if it is missing. */
+	uint64_t revision; /* The revision of the key's current record. */
+	uint64_t dir_ino;  /* The inode number of the key's directory, or 0 if it is missing. */
+	struct span name;  /* The last component of the key. It points into the key. */
+};
+/* Looks a key up. It takes the lock of mvcc, so do not hold the table's mutex. */
+void hold_target_find(struct mvcc *m, struct span key, struct hold_target *out);
+/* Returns true if publishing the held save changes or creates the target. */
+bool hold_affects(const struct hold_entry *h, const struct hold_target *target);
+
 /* Returns true if the command conflicts with a held save. Its issuer must then ask the node that
  * wrote the save whether the file is closed. */
 bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct command *c);
