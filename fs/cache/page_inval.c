@@ -17,8 +17,15 @@ struct page_inval {
 	bool ending;
 };
 
+bool page_inval_attr_may_cache(struct fs *fs, const struct inode *n)
+{
+	return n != &fs->inodes.root || fs->root_getattrs >= 2 || ++fs->root_getattrs >= 2;
+}
+
 void page_inval_attr(struct fs *fs, struct inode *n)
 {
+	if (n == &fs->inodes.root && fs->root_getattrs < 2)
+		return;
 	fuse_lowlevel_notify_inval_inode(fs->session, inode_id(&fs->inodes, n), -1, 0);
 }
 

@@ -105,6 +105,8 @@ struct fs {
 	/* True if fs_unmount must leave a dead mount behind (fs_keep_mountpoint). */
 	bool keeps_mountpoint;
 	atomic_bool ready_told;
+	/* The number of GETATTR requests for the root directory, counted up to 2 (page_inval.h). */
+	atomic_uint root_getattrs;
 	atomic_bool answered; /* True once the kernel's INIT request has been answered. */
 	int init_error;       /* The error in the reply to INIT, or 0. */
 	/* The number of writes to /dev/fuse in flight (connection.c). */

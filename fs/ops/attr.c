@@ -83,6 +83,7 @@ static void getattr_file(struct request *rq, int error)
 static void getattr_dir(struct request *rq)
 {
 	struct stat st;
+	bool cached = page_inval_attr_may_cache(rq->fs, rq->inode);
 	/* The root stays accessible when the store is unreadable, because users need @status to
 	 * learn the reason. */
 	int error = rq->inode == &rq->fs->inodes.root ? 0 : store_readable(rq->fs->store);
@@ -92,7 +93,7 @@ static void getattr_dir(struct request *rq)
 	if (error)
 		request_reply(rq, error);
 	else
-		request_attr(rq, &st, ATTR_DAY_SECONDS);
+		request_attr(rq, &st, cached ? ATTR_DAY_SECONDS : 0);
 }
 
 void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
@@ -201,7 +202,9 @@ static void setattr_done(struct request *rq, int error)
 	} else {
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
 		entry_stat_dir(rq->inode, &rq->op.result.attr, &rq->attr);
-		request_attr(rq, &rq->attr, ATTR_DAY_SECONDS);
+		/* The kernel may cache the root's attributes only from a GETATTR (page_inval.h). */
+		request_attr(rq, &rq->attr,
+			     rq->inode == &rq->fs->inodes.root ? 0 : ATTR_DAY_SECONDS);
 	}
 }
 

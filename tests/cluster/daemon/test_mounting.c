@@ -532,6 +532,22 @@ static void a_user_mounts_and_unmounts_it(void **state)
 	adopt(false);
 }
 
+/* The daemon gives the root directory to the user just before it reports that it is ready. The
+ * invalidation for this change must not overtake the user's first call. */
+static void a_user_can_write_as_soon_as_it_is_mounted(void **state)
+{
+	(void)state;
+	struct cluster *c = folders_of_nobody();
+	adopt(true);
+	expect_shell(as_nobody(c, "mkdir $MNT"));
+	for (int i = 0; i < rounds(200); i++) {
+		expect_shell(as_nobody(c, "rm -rf $DATA; tallyfs $DATA $MNT\n"
+					  "trap 'fusermount3 -u $MNT' EXIT; echo one > $MNT/f\n"));
+		expect_ended();
+	}
+	adopt(false);
+}
+
 static void a_user_who_may_not_is_told_so_in_a_line(void **state)
 {
 	(void)state;
@@ -572,6 +588,7 @@ int main(void)
 		STORY(places_where_it_would_stand_in_its_own_way_are_refused),
 		STORY(a_time_limit_for_requests_is_refused),
 		STORY(a_user_mounts_and_unmounts_it),
+		STORY(a_user_can_write_as_soon_as_it_is_mounted),
 		STORY(a_user_who_may_not_is_told_so_in_a_line),
 	};
 	return cmocka_run_group_tests(tests, enter_own_namespace, NULL);
