@@ -43,6 +43,17 @@ int pidfile_read_pid(const char *data)
 	return pid;
 }
 
+dev_t pidfile_read_device(const char *data)
+{
+	FILE *f = open_pidfile(data, "re");
+	unsigned high, low;
+	bool found = f && fscanf(f, "%*d %u:%u", &high, &low) == 2;
+
+	if (f)
+		fclose(f);
+	return found ? makedev(high, low) : 0;
+}
+
 bool pidfile_wait_for_exit(int *tries)
 {
 	const struct timespec pause = {.tv_nsec = END_PAUSE_NS};

@@ -20,6 +20,8 @@ void pidfile_write(const char *data, dev_t device);
  * exited since.
  */
 int pidfile_read_pid(const char *data);
+/* Returns the device number of the daemon's mount from DATA/lock, or 0 if there is none. */
+dev_t pidfile_read_device(const char *data);
 /*
  * Sleeps briefly before the caller tries again to lock the data directory. The previous daemon may
  * still hold the lock, because umount returns before that daemon has exited. *tries starts at 0.

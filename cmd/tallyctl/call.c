@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -49,6 +50,17 @@ int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request
 	int rc = client_call(ctl->client, call, r);
 
 	return rc == 0 && call->response.error == 0 ? CTL_DONE : ctl_report_failure(ctl, call);
+}
+
+uint64_t ctl_status_cluster_id(struct span status)
+{
+	static const char name[] = "\ncluster_id: ";
+	char digits[17] = "";
+	const char *line =
+		status.size > 16 ? memmem(status.data, status.size - 16, name, strlen(name)) : NULL;
+	if (line)
+		memcpy(digits, line + strlen(name), 16);
+	return strtoull(digits, NULL, 16);
 }
 
 int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size)

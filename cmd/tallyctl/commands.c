@@ -1,6 +1,8 @@
 /* The table of all tallyctl commands, with their arguments and help texts. */
 #include "cmd/tallyctl/commands.h"
 
+#include "cmd/lib/suggest.h"
+
 #include <limits.h>
 #include <string.h>
 
@@ -11,7 +13,7 @@ static const struct ctl_command commands[] = {
 	 1, 1,
 	 GIVEN_PREFIX | GIVEN_REV | GIVEN_CONSISTENCY | GIVEN_LIMIT | GIVEN_KEYS_ONLY |
 		 GIVEN_COUNT_ONLY,
-	 ctl_get, .summary = "print a file, or list files",
+	 ctl_get, .path = MARK_KEY_FIRST, .summary = "print a file, or list files",
 	 .help = "Prints the content of the file KEY: its path below the mount, without a leading\n"
 		 "slash.\n"
 		 "\n"
@@ -22,7 +24,7 @@ static const struct ctl_command commands[] = {
 		 "  --keys-only      print no content\n"
 		 "  --count-only     print only the number of keys\n",
 	 .example = "  tallyctl get conf/ --prefix --keys-only\n"},
-	{"put", "KEY [VALUE | -] [--lease ID]", 1, 2, GIVEN_LEASE, ctl_put,
+	{"put", "KEY [VALUE | -] [--lease ID]", 1, 2, GIVEN_LEASE, ctl_put, .path = MARK_KEY_FIRST,
 	 .summary = "write a file",
 	 .help = "Writes VALUE to the file KEY, and creates missing directories. Without VALUE,\n"
 		 "or with \"-\", it reads standard input.\n"
@@ -30,16 +32,17 @@ static const struct ctl_command commands[] = {
 		 "  --lease ID  delete the file when this lease ends\n",
 	 .example = "  tallyctl put conf/app colour=green\n"},
 	{"del", "KEY [--recursive]", 1, 1, GIVEN_RECURSIVE | GIVEN_PREFIX, ctl_del,
-	 .summary = "delete a file or a directory",
+	 .path = MARK_KEY_FIRST, .summary = "delete a file or a directory",
 	 .help = "Deletes KEY. Its earlier versions stay in the history.\n"
 		 "\n"
 		 "  --recursive  also delete everything below KEY\n",
 	 .example = "  tallyctl del conf --recursive\n"},
-	{"history", "KEY", 1, 1, 0, ctl_history, .summary = "list the versions of a file",
+	{"history", "KEY", 1, 1, 0, ctl_history, .path = MARK_KEY_FIRST,
+	 .summary = "list the versions of a file",
 	 .help = "Lists the revision, size and time of each kept version of KEY, oldest first.\n",
 	 .example = "  tallyctl history conf/app\n"},
 	{"log", "[PATH] [--since T] [--limit N]", 0, 1, GIVEN_SINCE | GIVEN_LIMIT, ctl_log,
-	 .summary = "show who changed what, when and from which node",
+	 .path = MARK_PATH_FIRST, .summary = "show who changed what, when and from which node",
 	 .help = "Lists the changes of PATH and of everything below it, newest first:\n"
 		 "REV TIME NODE USER WHAT KEY.\n"
 		 "\n"
@@ -47,6 +50,7 @@ static const struct ctl_command commands[] = {
 		 "  --limit N  at most N changes\n",
 	 .example = "  tallyctl log nginx --since 2h\n"},
 	{"diff", "REV [REV2] [PATH] [--keys-only]", 1, 3, GIVEN_KEYS_ONLY, ctl_diff,
+	 .path = MARK_PATH_OR_REVISION_LAST,
 	 .summary = "show what changed between two revisions or times",
 	 .help = "Shows what was added, changed or deleted from REV to REV2 (default: now). Each\n"
 		 "is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so long ago.\n"
@@ -54,7 +58,7 @@ static const struct ctl_command commands[] = {
 		 "  --keys-only  do not print the changed lines\n",
 	 .example = "  tallyctl diff 120 nginx\n"},
 	{"rollback", "PATH REV [--dry-run]", 2, 2, GIVEN_DRY_RUN, ctl_rollback,
-	 .summary = "bring back an earlier state of a file or directory",
+	 .path = MARK_PATH_FIRST, .summary = "bring back an earlier state of a file or directory",
 	 .help = "Makes PATH what it was at REV, as one new revision. It deletes what was added\n"
 		 "since. REV is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so\n"
 		 "long ago. The PATH / means everything.\n"
@@ -62,7 +66,7 @@ static const struct ctl_command commands[] = {
 		 "  --dry-run  only list what would change\n",
 	 .example = "  tallyctl rollback nginx 120\n"},
 	{"publish", "DIR PATH [--dry-run] [--confirm T] [--exclude NAME] | confirm REV", 2, 2,
-	 GIVEN_DRY_RUN | GIVEN_CONFIRM | GIVEN_EXCLUDE, ctl_publish,
+	 GIVEN_DRY_RUN | GIVEN_CONFIRM | GIVEN_EXCLUDE, ctl_publish, .path = MARK_PATH_SECOND,
 	 .summary = "replace a shared directory with a local one",
 	 .help = "Makes PATH what the local directory DIR holds, as one revision, with modes,\n"
 		 "owners and links. It deletes from PATH what DIR lacks.\n"
@@ -82,14 +86,14 @@ static const struct ctl_command commands[] = {
 	 .example = "  printf 'create(\"owner\") = \"0\"\\n\\nput owner n1\\n\\nget owner\\n' | "
 		    "tallyctl txn\n"},
 	{"watch", "KEY [--prefix] [--rev N]", 1, 1, GIVEN_PREFIX | GIVEN_REV, ctl_watch,
-	 .summary = "print changes as they happen",
+	 .path = MARK_KEY_FIRST, .summary = "print changes as they happen",
 	 .help = "Prints a line for each change of KEY, until you interrupt it.\n"
 		 "\n"
 		 "  --prefix  all keys that begin with KEY; end a directory with a slash\n"
 		 "  --rev N   begin at revision N\n",
 	 .example = "  tallyctl watch conf/ --prefix\n"},
 	{"on-change", "PATH [--settle T] [--test CMD] -- COMMAND...", 2, INT_MAX,
-	 GIVEN_SETTLE | GIVEN_TEST, ctl_on_change,
+	 GIVEN_SETTLE | GIVEN_TEST, ctl_on_change, .path = MARK_PATH_FIRST,
 	 .summary = "run a command when changes have settled",
 	 .help = "Runs COMMAND each time that changes of PATH, or below it, have settled. It goes\n"
 		 "on until you interrupt it. A change during COMMAND leads to one more run.\n"
@@ -177,6 +181,17 @@ const struct ctl_command *ctl_command_find(const char *name)
 	return NULL;
 }
 
+const char *ctl_command_suggest(const char *name)
+{
+	struct suggestion s = {.typed = name};
+
+	for (size_t i = 0; i < COMMANDS_COUNT; i++)
+		suggestion_consider(&s, commands[i].name);
+	suggestion_consider(&s, "help");
+	suggestion_consider(&s, "version");
+	return s.best;
+}
+
 void ctl_command_help(const struct ctl_command *command)
 {
 	printf("usage: tallyctl %s %s\n\n%s\nExample:\n%s\n", command->name, command->arguments,
@@ -192,16 +207,20 @@ void ctl_commands_help(FILE *to)
 	fprintf(to,
 		"\n"
 		"Options:\n"
-		"  --endpoints E[,E...]  HOST:PORT, or the DATA directory of a node on this\n"
-		"                        machine (default: TALLYCTL_ENDPOINTS)\n"
+		"  --endpoints E[,E...]  HOST:PORT, or a mount point or DATA directory here\n"
+		"                        (default: TALLYCTL_ENDPOINTS, else the node of PATH, of\n"
+		"                        the working directory, or of this machine)\n"
 		"  --secret FILE         the key of the cluster, for HOST:PORT\n"
 		"                        (default: TALLYCTL_SECRET)\n"
 		"  --balance POLICY      round_robin, random, least_connections,\n"
 		"                        or weighted (HOST:PORT*WEIGHT)\n"
 		"  --timeout T           how long to wait for an answer (5s)\n"
 		"  --output text|json    json is for programs\n"
+		"  --json                the same as --output json\n"
 		"  -h, --help            after COMMAND: its arguments, options and an example\n"
 		"  -V, --version         print the version\n"
 		"\n"
+		"A PATH in a mount means what it means to the shell. Others start at the top.\n"
+		"\"tallyctl help [COMMAND]\" and \"tallyctl version\" work too.\n"
 		"Exit status: 0 done; 1 refused or not found; 2 bad usage; 3 no answer in time.\n");
 }

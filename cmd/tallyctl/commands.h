@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYCTL_COMMANDS_H
 #define TALLY_CMD_TALLYCTL_COMMANDS_H
 
-#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/locate/locate.h"
 
 #include <stdio.h>
 
@@ -16,11 +16,14 @@ struct ctl_command {
 	/* A short description for the list of commands in `tallyctl --help`. */
 	const char *summary;
 	const char *help; /* The help text of the command, in whole lines of at most 80 columns. */
-	const char *example; /* An example of the command, in whole indented lines. */
+	const char *example;     /* An example of the command, in whole indented lines. */
+	enum ctl_path_mark path; /* The argument that becomes a key before the command runs. */
 };
 
 /* Returns the command with this name, or NULL. */
 const struct ctl_command *ctl_command_find(const char *name);
+/* Returns the name of the command that is closest to a mistyped name, or NULL. */
+const char *ctl_command_suggest(const char *name);
 /* Prints the text of `tallyctl COMMAND --help` on stdout. */
 void ctl_command_help(const struct ctl_command *command);
 /* Prints the text of `tallyctl --help`, which lists all commands. */

@@ -77,6 +77,8 @@ struct ctl {
 	struct secret *secret;
 	char **args; /* The arguments of the command, without the command name. */
 	int args_count;
+	/* The node and the path of the command (locate/locate.h), or NULL if it works offline. */
+	const struct ctl_location *location;
 };
 
 /* Opens a client for the endpoints in the options. Returns the errors of client_open. */
@@ -136,6 +138,9 @@ int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
  * long poll) of this client.
  */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
+
+/* Returns the cluster ID in the text of a node's status, or 0 if the text has none. */
+uint64_t ctl_status_cluster_id(struct span status);
 
 /* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
 bool ctl_lease_parse(const char *text, uint64_t *id);

@@ -16,7 +16,11 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 	const struct ctl_command *e = ctl_command_find(o->args[0]);
 
 	if (!e) {
-		ctl_message("%s: no such command: try tallyctl --help", o->args[0]);
+		const char *meant = ctl_command_suggest(o->args[0]);
+		if (meant)
+			ctl_message("%s: no such command: did you mean %s?", o->args[0], meant);
+		else
+			ctl_message("%s: no such command: try tallyctl --help", o->args[0]);
 		return NULL;
 	}
 	if (!o->help && (o->args_count - 1 < e->arguments_min ||
@@ -40,11 +44,27 @@ static int print_requested_help(const struct ctl_options *o)
 	return CTL_DONE;
 }
 
-static int connect_and_run(const struct ctl_options *o, const struct ctl_command *e)
+static int print_version(const struct ctl_options *o)
+{
+	if (o->json)
+		ctl_json_print_line(json_pack("{s:s}", "version", TALLYFS_VERSION));
+	else
+		printf("tallyctl %s\n", TALLYFS_VERSION);
+	return CTL_DONE;
+}
+
+static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 {
 	char why[CLIENT_WHY_MAX];
-	struct ctl ctl = {.options = o, .args = o->args + 1, .args_count = o->args_count - 1};
+	struct ctl_location location;
+	struct ctl ctl = {.options = o,
+			  .args = o->args + 1,
+			  .args_count = o->args_count - 1,
+			  .location = &location};
+	int status = ctl_locate(o, e->path, e->arguments_max, &location);
 
+	if (status != CTL_DONE)
+		return status;
 	if (o->secret && secret_load(o->secret, &ctl.secret, why, sizeof(why))) {
 		ctl_message("%s", why);
 		return CTL_USAGE;
@@ -54,7 +74,9 @@ static int connect_and_run(const struct ctl_options *o, const struct ctl_command
 		secret_free(ctl.secret);
 		return CTL_USAGE;
 	}
-	int status = e->run(&ctl);
+	status = ctl_location_check(&ctl);
+	if (status == CTL_DONE)
+		status = e->run(&ctl);
 	client_close(ctl.client);
 	secret_free(ctl.secret);
 	if (fflush(stdout) == EOF || ferror(stdout)) {
@@ -72,10 +94,8 @@ int main(int argc, char **argv)
 	ctl_options_parse(argc, argv, &o);
 	if (o.help)
 		return print_requested_help(&o);
-	if (o.version) {
-		printf("tallyctl %s\n", TALLYFS_VERSION);
-		return CTL_DONE;
-	}
+	if (o.version)
+		return print_version(&o);
 	if (o.wrong[0]) {
 		ctl_message("%s", o.wrong);
 		return CTL_USAGE;
@@ -90,10 +110,5 @@ int main(int argc, char **argv)
 	if (e->run == ctl_recover || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
 		return e->run(&(struct ctl){
 			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
-	if (!o.endpoints) {
-		ctl_message("no endpoint: give a node's data directory, or its client= address, in "
-			    "--endpoints or TALLYCTL_ENDPOINTS");
-		return CTL_USAGE;
-	}
 	return connect_and_run(&o, e);
 }

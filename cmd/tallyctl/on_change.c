@@ -138,17 +138,6 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 	return true;
 }
 
-static uint64_t on_change_cluster_id(struct span status)
-{
-	static const char name[] = "\ncluster_id: ";
-	char digits[17] = "";
-	const char *line =
-		status.size > 16 ? memmem(status.data, status.size - 16, name, strlen(name)) : NULL;
-	if (line)
-		memcpy(digits, line + strlen(name), 16);
-	return strtoull(digits, NULL, 16);
-}
-
 /*
  * Checks whether the node's mount ID or cluster ID has changed since the last check. Returns true
  * if the node has answered.
@@ -165,7 +154,7 @@ static bool on_change_check_node(struct on_change *w)
 			ctl_message("on-change: waiting for the mount");
 	}
 	w->ran = 0;
-	uint64_t id = on_change_cluster_id(answer->text);
+	uint64_t id = ctl_status_cluster_id(answer->text);
 	if (id && w->cluster_id && id != w->cluster_id)
 		on_change_skip_to(w, answer->revision + 1, "the cluster was restored or recovered");
 	if (id)

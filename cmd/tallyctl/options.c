@@ -1,5 +1,6 @@
 /* Parses the command line of tallyctl. */
 #include "cmd/lib/quantity.h"
+#include "cmd/lib/suggest.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/state/lease.h"
@@ -105,6 +106,12 @@ static bool set_output(struct ctl_options *o, const char *text)
 	return choice_parse(text, "text", "json", &o->json);
 }
 
+static bool set_json(struct ctl_options *o, const char *text)
+{
+	(void)text;
+	return o->json = true;
+}
+
 static bool set_rev(struct ctl_options *o, const char *text)
 {
 	return ctl_number_parse(text, &o->rev);
@@ -195,6 +202,7 @@ static const struct option_rule {
 	{"balance", required_argument, 0, set_balance, 0},
 	{"timeout", required_argument, 0, set_timeout, 0},
 	{"output", required_argument, 0, set_output, 0},
+	{"json", no_argument, 0, set_json, 0},
 	{"help", no_argument, 0, set_help, 'h'},
 	{"version", no_argument, 0, set_version, 'V'},
 	{"prefix", no_argument, GIVEN_PREFIX, NULL, 0},
@@ -257,6 +265,33 @@ static void option_take(struct ctl_options *o, int code, const char *text)
 		option_value_error(o, options[i].name, text);
 }
 
+static void option_unknown(struct ctl_options *o, const char *text)
+{
+	const char *start = text + strspn(text, "-");
+	char name[64], what[96] = "unknown option";
+	struct suggestion s = {.typed = name};
+
+	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
+	for (size_t i = 0; i < OPTIONS_COUNT; i++)
+		suggestion_consider(&s, options[i].name);
+	if (s.best)
+		snprintf(what, sizeof(what), "unknown option: did you mean --%s?", s.best);
+	option_error(o, what, text);
+}
+
+/* Treats the leading words "help" and "version" as the options of the same names. */
+static void take_option_words(struct ctl_options *o)
+{
+	for (; o->args_count > 0; o->args++, o->args_count--) {
+		if (strcmp(o->args[0], "help") == 0)
+			o->help = true;
+		else if (strcmp(o->args[0], "version") == 0)
+			o->version = true;
+		else
+			return;
+	}
+}
+
 /* Returns true if the next argument starts the child command of `lock` or `on-change`. */
 static bool command_begins(char **args, int count)
 {
@@ -281,7 +316,7 @@ static void parse_arguments(int argc, char **argv, struct ctl_options *o)
 		if (code == ':')
 			option_error(o, "needs a value", argv[optind - 1]);
 		else if (code == '?')
-			option_error(o, "unknown option", argv[optind - 1]);
+			option_unknown(o, argv[before]);
 		else if (code != -1)
 			option_take(o, code, optarg);
 		if (code != -1)
@@ -302,6 +337,7 @@ void ctl_options_parse(int argc, char **argv, struct ctl_options *out)
 				.timeout_ns = TIMEOUT_DEFAULT_NS};
 
 	parse_arguments(argc, argv, &o);
+	take_option_words(&o);
 	if (o.wrong[0] == '\0' && o.endpoints && !*o.endpoints)
 		option_error(&o, "is empty", "--endpoints");
 	*out = o;

@@ -4,8 +4,10 @@
  */
 #include "base/clock.h"
 #include "cmd/tallyctl/listing.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/table.h"
 #include "store/cluster/identity.h"
 #include "store/state/draft.h"
 
@@ -93,6 +95,8 @@ static void upload_print(const struct upload *u, uint32_t confirm_s)
 {
 	const struct draft_outcome *o = &u->outcome;
 	bool changed = o->added + o->changed + o->deleted > 0;
+	const char *whole = u->ctl->location->whole_path;
+	const struct span path = {whole, strlen(whole)};
 
 	if (u->ctl->options->json) {
 		json_t *result = json_pack("{s:o}", "revision", ctl_json_u64(u->revision));
@@ -101,6 +105,7 @@ static void upload_print(const struct upload *u, uint32_t confirm_s)
 		json_object_set_new(result, "deleted", ctl_json_u64(o->deleted));
 		json_object_set_new(result, "confirm_seconds",
 				    json_integer(changed ? confirm_s : 0));
+		ctl_json_set_bytes(result, "path", path);
 		ctl_json_print_line(result);
 		return;
 	}
@@ -110,6 +115,9 @@ static void upload_print(const struct upload *u, uint32_t confirm_s)
 		       o->changed, o->deleted);
 	else
 		printf("nothing to change\n");
+	printf("path ");
+	terminal_print_name(path);
+	putchar('\n');
 	if (changed && confirm_s > 0)
 		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm "
 		       "%" PRIu64 "\n",
@@ -155,8 +163,8 @@ static int upload_end(struct upload *u, int status)
 }
 
 /*
- * Parses the target path in the cluster. It rejects ".", which names the root: a user in a
- * subdirectory of the mount would not expect to replace all files.
+ * Parses the target path in the cluster. It rejects a "." from outside a mount, which would name
+ * the root: the user would not expect to replace all files.
  */
 static int upload_path(struct upload *u, const char *text)
 {
@@ -164,10 +172,9 @@ static int upload_path(struct upload *u, const char *text)
 
 	if (status != CTL_DONE || u->path.size > 0 || text[0] == '/')
 		return status;
-	ctl_message(
-		"\"%.300s\": paths do not start at the current directory: give the path below the "
-		"mount point, or / for everything",
-		text);
+	ctl_message("\"%.300s\": the current directory is not in a mount: give the path below the "
+		    "mount point, or / for everything",
+		    text);
 	return CTL_REFUSED;
 }
 

@@ -71,8 +71,8 @@ int ctl_tree_path(const char *text, struct span *out)
 		size--;
 	*out = (struct span){key + slashes, size};
 	/*
-	 * Reject an empty path, which is probably an unset shell variable. Also reject an absolute
-	 * path, which probably includes the mount point.
+	 * Reject an empty path, which is probably an unset shell variable. ctl_locate has already
+	 * turned each valid absolute path into a key.
 	 */
 	if (size == 0 ? text[0] != '\0'
 		      : text[0] != '/' && command_key_valid(*out) && !ctl_key_reserved(*out))

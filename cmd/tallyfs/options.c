@@ -6,6 +6,7 @@
 #include "base/loopback.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/quantity.h"
+#include "cmd/lib/suggest.h"
 #include "fs/inode/path.h"
 
 #include <errno.h>
@@ -388,6 +389,26 @@ static bool is_in_word_list(const char *const *list, const char *name)
 	return false;
 }
 
+/* Describes an unknown option, and suggests one of the daemon's options or of `generic`. */
+static int refuse_unknown(const struct options *o, const char *name, bool has_value,
+			  const char *const *generic, char *why, size_t why_size)
+{
+	struct suggestion s = {.typed = name};
+
+	for (const struct option_rule *r = rules; r->name; r++)
+		suggestion_consider(&s, r->name);
+	for (; *generic && !has_value; generic++)
+		suggestion_consider(&s, *generic);
+	if (s.best)
+		snprintf(why, why_size, "unknown option '%s'; did you mean '%s'?", name, s.best);
+	else
+		snprintf(why, why_size, "unknown option '%s'%s", name,
+			 has_value && o->store.members_count == 1
+				 ? "; members of cluster= are separated by /"
+				 : "");
+	return -EINVAL;
+}
+
 /*
  * Handles the generic options of mount(8) and fstab. Each is either passed on to libfuse or
  * ignored.
@@ -412,13 +433,8 @@ static int set_mount_word(struct options *o, const char *name, bool has_value, c
 	    strcmp(name, "subtype") == 0 || strcmp(name, "default_permissions") == 0 ||
 	    strcmp(name, "comment") == 0 || (!has_value && is_in_word_list(ignored, name)))
 		return 0;
-	if (has_value || !is_in_word_list(passed, name)) {
-		snprintf(why, why_size, "unknown option '%s'%s", name,
-			 has_value && o->store.members_count == 1
-				 ? "; members of cluster= are separated by /"
-				 : "");
-		return -EINVAL;
-	}
+	if (has_value || !is_in_word_list(passed, name))
+		return refuse_unknown(o, name, has_value, passed, why, why_size);
 	/*
 	 * Under mount(8), mount.fuse3 adds suid and dev by itself, so the daemon cannot tell
 	 * whether the user wants them. It ignores both options there.

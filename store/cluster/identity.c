@@ -418,6 +418,15 @@ int identity_read(const char *data, struct identity *out, char *why, size_t why_
 	return rc;
 }
 
+uint64_t identity_read_cluster_id(const char *data)
+{
+	struct identity i = {.lock_fd = -1};
+	char path[4200], why[256];
+
+	snprintf(path, sizeof(path), "%s/node", data);
+	return read_node_file(path, &i, why, sizeof(why)) == 0 ? i.cluster_id : 0;
+}
+
 int identity_use(struct identity *i, const char *data)
 {
 	struct identity used = *i;

@@ -16,7 +16,8 @@ import sys
 ROOT, DATA = os.getcwd(), sys.argv[2]
 os.environ.update(PATH=os.path.dirname(os.path.abspath(sys.argv[1])) + ":" + os.environ["PATH"],
                   LC_ALL="C.UTF-8", MANWIDTH="80", TERM="dumb", INPUTRC="/dev/null", HISTFILE="")
-os.environ.pop("TALLYCTL_ENDPOINTS", None)
+# The examples must never reach a real node of this machine.
+os.environ["TALLYCTL_ENDPOINTS"] = "*0"
 failures = []
 
 
@@ -75,9 +76,9 @@ def check_command(name, tags):
     same(f"tallyctl.1, {name}", find(r"^\S+ ([a-z]+)", "\n".join(tags)), actions(name))
     words = shlex.split(example.split("\n")[0].split("tallyctl ", 1)[1])
     same(f"the example of {name}", words[0], name)
-    # A valid command line gets as far as the missing endpoint. These two can act without one.
+    # A valid command line gets as far as the malformed endpoint. These two can act without one.
     if name != "recover" and words[:2] != ["snapshot", "restore"]:
-        same(f"the example of {name}", run("tallyctl", *words).stderr[:21], "tallyctl: no endpoint")
+        same(f"the example of {name}", run("tallyctl", *words).stderr[:23], 'tallyctl: endpoint "*0"')
 
 
 def check_tallyctl():
@@ -94,7 +95,7 @@ def check_tallyctl():
 def check_commands_in_docs():
     for doc in ["README.md"] + glob.glob("docs/*.md"):
         for name, rest in find(r"(?:^    |[$#] |`)tallyctl (?:--[a-z]+ [^\s`]+ )*([a-z][a-z-]*)([^`#|;&\n]*)", read(doc)):
-            same(f"{doc}: tallyctl", {name} - set(COMMANDS), set())
+            same(f"{doc}: tallyctl", {name} - set(COMMANDS) - {"help", "version"}, set())
             used = long_options(rest.split(" -- ")[0])
             same(f"{doc}: tallyctl {name}", used - COMMON - long_options(USAGE.get(name, "")), set())
 

@@ -36,7 +36,7 @@ _tallyctl_members() {
 }
 
 _tallyctl_options() {
-	_tallyctl_words '--endpoints --secret --balance --timeout --output --help --version'
+	_tallyctl_words '--endpoints --secret --balance --timeout --output --json --help --version'
 	case ${args[0]-} in
 	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
 	put) _tallyctl_words --lease ;;

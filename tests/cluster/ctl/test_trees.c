@@ -126,8 +126,8 @@ static void a_published_tree_is_like_its_source_and_can_be_rolled_back(void **st
 	     "-sf same link",
 	     "");
 	says("ctl1 publish a etc/t; " DIFFERENCES "-t a/ $m1/etc/t",
-	     "revision 2\n13 added, 0 changed, 0 deleted\n");
-	says("touch a/same; ctl1 publish a/ etc/t/", "revision 2\nnothing to change\n");
+	     "revision 2\n13 added, 0 changed, 0 deleted\npath etc/t\n");
+	says("touch a/same; ctl1 publish a/ etc/t/", "revision 2\nnothing to change\npath etc/t\n");
 	static const char changes[] =
 		"changed etc/t/conf (content, mode 0644 -> 0600)\nchanged etc/t/dir "
 		"(type)\ndeleted etc/t/dir/sub\n"
@@ -137,7 +137,8 @@ static void a_published_tree_is_like_its_source_and_can_be_rolled_back(void **st
 	says("ctl1 publish b etc/t --exclude .git --dry-run", changes);
 	says("ls -i $m1/etc/t/medium > inode; ctl1 publish b etc/t --exclude '.g*' --output json; "
 	     "rmdir b/.git",
-	     "{\"revision\":3,\"added\":0,\"changed\":7,\"deleted\":2,\"confirm_seconds\":0}\n");
+	     "{\"revision\":3,\"added\":0,\"changed\":7,\"deleted\":2,\"confirm_seconds\":0,"
+	     "\"path\":\"etc/t\"}\n");
 	eventually("test -f $m1/etc/t/dir"); /* The kernel had cached it as a directory. */
 	says(DIFFERENCES "b/ $m1/etc/t; ls -i $m1/etc/t/medium | cmp inode", "");
 	says("ctl1 diff 2 --keys-only", changes);
@@ -148,7 +149,7 @@ static void a_published_tree_is_like_its_source_and_can_be_rolled_back(void **st
 	     "[{\"what\":\"added\",\"key\":\"etc/t/dir/sub/x\",\"differs\":[],\"old\":null,"
 	     "\"new\":{\"type\":\"file\",\"mode\":\"0644\",\"uid\":0,\"gid\":0,\"size\":2}}]\n");
 	says("echo > $m1/etc/t/added; ctl1 rollback / 2; ctl1 diff 2",
-	     "revision 5\n2 added, 7 changed, 1 deleted\n");
+	     "revision 5\n2 added, 7 changed, 1 deleted\npath /\n");
 	eventually("test -p $m1/etc/t/fifo");
 	says("ctl1 log etc/t/same | cut -c1; ctl1 compact 5 >/dev/null", "2\n");
 	eventually("grep -qx 'deleted_revision: 5' $m1/@status");
@@ -166,7 +167,7 @@ static void what_is_refused_changes_nothing(void **state)
 	refuses("ctl1 publish a ''", 1, "not a valid key");
 	refuses("ctl1 publish a .", 1, "or / for everything");
 	refuses("ctl1 rollback ./ 3 --dry-run", 1, "or / for everything");
-	refuses("ctl1 publish a $m1/t", 1, "below the mount point");
+	refuses("ctl1 publish a $PWD/t", 1, "below the mount point");
 	refuses("ctl1 publish a f/t", 1, "a file is in the place");
 	refuses("touch a/x@1; ctl1 publish a t", 1, "a/x@1: a name reserved");
 	refuses("rm a/*; truncate -s 2M a/x; ctl1 publish a t", 1, "t/x: larger than max_file=");
@@ -187,7 +188,8 @@ static void the_cluster_undoes_what_is_not_confirmed(void **state)
 	(void)state;
 	c = cluster_up(3, PATIENT);
 	says("mkdir a b; seq 9000 > a/old; echo > b/new; ctl1 publish a t --confirm 1h",
-	     "revision 2\n2 added, 0 changed, 0 deleted\nthe cluster undoes this in 3600 s, unless "
+	     "revision 2\n2 added, 0 changed, 0 deleted\npath t\nthe cluster undoes this in 3600 "
+	     "s, unless "
 	     "you run: tallyctl publish confirm 2\n");
 	refuses("ctl2 publish b t/below", 1, "revision 2 is unconfirmed");
 	refuses("ctl2 compact 2", 1, "unconfirmed publish");
@@ -367,7 +369,7 @@ static void no_reader_on_any_node_sees_a_mixture(void **state)
 		assert_int_equal(file_write(path("%s/%s/%d", c->dir, i % 2 ? "a" : "b", i / 2),
 					    i % 2 ? "a" : "b"),
 				 0);
-	says("ctl3 publish a t", "revision 2\n5003 added, 0 changed, 0 deleted\n");
+	says("ctl3 publish a t", "revision 2\n5003 added, 0 changed, 0 deleted\npath t\n");
 	change_under_readers("ctl1 publish b t", "a", "b");
 	change_under_readers("ctl2 rollback t 2", "b", "a");
 	says("ctl1 log | cut -c1 | uniq -c; ctl1 diff 3 --keys-only | wc -l; ctl1 diff 2",

@@ -1,0 +1,144 @@
+/*
+ * Lists the nodes of this machine. The mount table names most of them. The running daemons add the
+ * nodes without a mount, and the data directories that fsname= hides.
+ */
+#include "cmd/tallyctl/locate/local_nodes.h"
+
+#include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/locate/mount_table.h"
+
+#include <dirent.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct node_list {
+	struct local_node *nodes;
+	size_t count;
+};
+
+static struct local_node *node_add(struct node_list *l, dev_t device)
+{
+	l->nodes = reallocarray(l->nodes, l->count + 1, sizeof(*l->nodes));
+	if (!l->nodes)
+		abort();
+	l->nodes[l->count] = (struct local_node){.device = device};
+	return &l->nodes[l->count++];
+}
+
+static struct local_node *node_of_device(struct node_list *l, dev_t device)
+{
+	for (size_t i = 0; i < l->count; i++)
+		if (l->nodes[i].device == device)
+			return &l->nodes[i];
+	return NULL;
+}
+
+static void add_mounts(struct node_list *l)
+{
+	struct mount_table t;
+
+	mount_table_read(&t);
+	for (const struct mount_entry *m = t.entries; m < t.entries + t.count; m++) {
+		if (!m->tallyfs || !owner_trusted(m->owner))
+			continue;
+		struct local_node *n = node_of_device(l, m->device);
+		if (!n)
+			n = node_add(l, m->device);
+		if (m->source[0] == '/')
+			snprintf(n->data, sizeof(n->data), "%s", m->source);
+		if (!n->mountpoint[0] && strcmp(m->root, "/") == 0)
+			snprintf(n->mountpoint, sizeof(n->mountpoint), "%s", m->target);
+	}
+	mount_table_free(&t);
+}
+
+/*
+ * Returns true if the process is named tallyfs, and has a trusted real user. The effective user
+ * proves nothing, because any user can run a set-user-ID program under that name.
+ */
+static bool is_trusted_daemon(pid_t pid)
+{
+	char path[64], line[128];
+	unsigned uid;
+	bool trusted = false;
+
+	snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
+	FILE *f = fopen(path, "re");
+	if (!f)
+		return false;
+	bool named = fgets(line, sizeof(line), f) && strcmp(line, "Name:\ttallyfs\n") == 0;
+	while (named && !trusted && fgets(line, sizeof(line), f))
+		trusted = sscanf(line, "Uid: %u", &uid) == 1 && owner_trusted(uid);
+	fclose(f);
+	return trusted;
+}
+
+static bool shares_mount_namespace(pid_t pid)
+{
+	char path[64], own[64] = "", other[64] = "";
+
+	snprintf(path, sizeof(path), "/proc/%d/ns/mnt", (int)pid);
+	return readlink("/proc/self/ns/mnt", own, sizeof(own) - 1) > 0 &&
+	       readlink(path, other, sizeof(other) - 1) > 0 && strcmp(own, other) == 0;
+}
+
+/* Finds the data directory of a daemon, which keeps DATA/lock open. */
+static bool find_data(pid_t pid, char data[PATH_MAX])
+{
+	static const char lock[] = "/lock";
+	char path[64];
+	bool found = false;
+
+	snprintf(path, sizeof(path), "/proc/%d/fd", (int)pid);
+	DIR *fds = opendir(path);
+	for (struct dirent *e; fds && !found && (e = readdir(fds));) {
+		ssize_t end = readlinkat(dirfd(fds), e->d_name, data, PATH_MAX - 1) -
+			      (ssize_t)strlen(lock);
+		if (end <= 0 || memcmp(data + end, lock, strlen(lock)) != 0)
+			continue;
+		data[end] = '\0';
+		found = pidfile_read_pid(data) == pid;
+	}
+	if (fds)
+		closedir(fds);
+	return found;
+}
+
+static void add_daemon(struct node_list *l, pid_t pid)
+{
+	char data[PATH_MAX];
+
+	if (!is_trusted_daemon(pid) || !find_data(pid, data))
+		return;
+	dev_t device = pidfile_read_device(data);
+	struct local_node *n = device ? node_of_device(l, device) : NULL;
+	/* A daemon that is starting has no device yet, but the mount table may show its DATA. */
+	for (size_t i = 0; !device && i < l->count; i++)
+		if (strcmp(l->nodes[i].data, data) == 0)
+			n = &l->nodes[i];
+	if (!n && !device && shares_mount_namespace(pid))
+		n = node_add(l, 0);
+	if (!n)
+		return;
+	snprintf(n->data, sizeof(n->data), "%s", data);
+	n->pid = pid;
+}
+
+size_t local_nodes_list(struct local_node **out)
+{
+	struct node_list l = {0};
+	DIR *processes = opendir("/proc");
+
+	add_mounts(&l);
+	for (struct dirent *e; processes && (e = readdir(processes));) {
+		pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
+		if (pid > 0)
+			add_daemon(&l, pid);
+	}
+	if (processes)
+		closedir(processes);
+	*out = l.nodes;
+	return l.count;
+}

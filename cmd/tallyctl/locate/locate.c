@@ -1,0 +1,328 @@
+/* Finds the node that a command asks, and the key that its path argument names. */
+#include "cmd/tallyctl/locate/locate.h"
+
+#include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/locate/path_walk.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "store/cluster/identity.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct search {
+	struct ctl_options *options;
+	struct ctl_location *out;
+	struct mount_table mounts;
+	const struct mount_entry *here;  /* The tallyfs mount of the working directory, or NULL. */
+	const struct mount_entry *there; /* The tallyfs mount of the path argument, or NULL. */
+	bool lost;                       /* True if the working directory is unknown. */
+};
+
+static const struct mount_entry *tallyfs_mount(const struct search *s, const char *real)
+{
+	const struct mount_entry *m = mount_table_find(&s->mounts, real);
+
+	return m && m->tallyfs ? m : NULL;
+}
+
+/* Resolves a local path into `real`. *mount becomes its tallyfs mount, or NULL. */
+static int resolve(const struct search *s, const char *path, char real[PATH_MAX],
+		   const struct mount_entry **mount)
+{
+	int error = path_walk(&s->mounts, path, s->options->timeout_ns, real);
+
+	if (error == -ETIMEDOUT) {
+		ctl_message("%s: the mount does not answer: cd out of it, and give a key instead",
+			    path);
+		return CTL_NO_ANSWER;
+	}
+	if (error) {
+		ctl_message("%.300s: %s", path,
+			    error == -ENOENT ? "the working directory is gone" : strerror(-error));
+		return CTL_REFUSED;
+	}
+	*mount = tallyfs_mount(s, real);
+	return CTL_DONE;
+}
+
+static int refuse_untrusted(const struct mount_entry *m)
+{
+	ctl_message("%s was mounted by user %u, and may be a fake: if you trust that user, give "
+		    "the node's data directory in --endpoints",
+		    m->target, (unsigned)m->owner);
+	return CTL_REFUSED;
+}
+
+/* Finds the node of a trusted mount. Returns false if its data directory is unknown. */
+static bool node_of_mount(const struct mount_entry *m, struct local_node *out)
+{
+	struct local_node *nodes;
+	size_t count = local_nodes_list(&nodes);
+
+	*out = (struct local_node){0};
+	for (size_t i = 0; i < count; i++)
+		if (nodes[i].device == m->device)
+			*out = nodes[i];
+	free(nodes);
+	return out->data[0] != '\0';
+}
+
+static int endpoint_append(struct ctl_location *l, const char *endpoint, bool first)
+{
+	size_t used = strlen(l->endpoints), room = sizeof(l->endpoints) - used;
+
+	if ((size_t)snprintf(l->endpoints + used, room, "%s%s", first ? "" : ",", endpoint) < room)
+		return CTL_DONE;
+	ctl_message("the list of endpoints is too long");
+	return CTL_USAGE;
+}
+
+static int use_node(struct search *s, const struct local_node *n, bool first)
+{
+	if (!n->data[0]) {
+		ctl_message("%s: fsname= hides the data directory of this mount: give that "
+			    "directory in --endpoints",
+			    n->mountpoint);
+		return CTL_USAGE;
+	}
+	if (first)
+		snprintf(s->out->mountpoint, sizeof(s->out->mountpoint), "%s", n->mountpoint);
+	return endpoint_append(s->out, n->data, first);
+}
+
+static int use_mount(struct search *s, const struct mount_entry *m, bool first)
+{
+	struct local_node node;
+
+	if (!owner_trusted(m->owner))
+		return refuse_untrusted(m);
+	node_of_mount(m, &node);
+	return use_node(s, &node, first);
+}
+
+static int use_only_node(struct search *s)
+{
+	struct local_node *nodes;
+	size_t count = local_nodes_list(&nodes);
+	int status = count == 1 ? use_node(s, nodes, true) : CTL_USAGE;
+	char names[400] = "";
+
+	for (size_t i = 0; i < count; i++)
+		snprintf(names + strlen(names), sizeof(names) - strlen(names), "%s%.150s",
+			 i ? ", " : "",
+			 nodes[i].mountpoint[0] ? nodes[i].mountpoint : nodes[i].data);
+	if (count == 0)
+		ctl_message("no endpoint: this machine runs no node; give a node's client= address "
+			    "in --endpoints or TALLYCTL_ENDPOINTS");
+	else if (count > 1)
+		ctl_message("no endpoint: this machine has %zu nodes; cd into a mount, or give one "
+			    "in --endpoints: %s",
+			    count, names);
+	free(nodes);
+	return status;
+}
+
+/* Copies the endpoints that the user gave, and replaces each mount point with its node's DATA. */
+static int use_given_endpoints(struct search *s)
+{
+	char *copy = strdup(s->options->endpoints), *rest = copy, real[PATH_MAX];
+	int status = CTL_DONE;
+
+	if (!copy)
+		abort();
+	for (char *one; status == CTL_DONE && (one = strsep(&rest, ","));) {
+		const struct mount_entry *m = NULL;
+
+		if (strchr(one, '/') || (one[0] && !strchr(one, ':')))
+			status = resolve(s, one, real, &m);
+		/* A bare word inside a mount may be a host name. */
+		if (m && !strchr(one, '/') && one[0] != '.' && strcmp(real, m->target) != 0)
+			m = NULL;
+		if (status == CTL_DONE)
+			status = m ? use_mount(s, m, one == copy)
+				   : endpoint_append(s->out, one, one == copy);
+	}
+	free(copy);
+	return status;
+}
+
+/* Notes the cluster of the path's mount, if the given endpoints might belong to another cluster. */
+static int note_cluster(struct search *s)
+{
+	struct local_node node;
+
+	if (strcmp(s->there->source, s->out->endpoints) == 0)
+		return CTL_DONE;
+	if (!owner_trusted(s->there->owner))
+		return refuse_untrusted(s->there);
+	if (node_of_mount(s->there, &node))
+		s->out->cluster_id = identity_read_cluster_id(node.data);
+	return CTL_DONE;
+}
+
+static int choose_endpoints(struct search *s)
+{
+	const struct mount_entry *m = s->there ? s->there : s->here;
+
+	if (!s->options->endpoints)
+		return m ? use_mount(s, m, true) : use_only_node(s);
+	int status = use_given_endpoints(s);
+	return status == CTL_DONE && s->there ? note_cluster(s) : status;
+}
+
+/* Returns the place of the marked argument in o->args, or NULL if the user gave none. */
+static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max)
+{
+	int count = o->args_count - 1;
+
+	if (mark == MARK_NONE || count < (mark == MARK_PATH_SECOND ? 2 : 1))
+		return NULL;
+	if (mark == MARK_PATH_SECOND)
+		return strcmp(o->args[1], "confirm") == 0 ? NULL : &o->args[2];
+	if (mark != MARK_PATH_OR_REVISION_LAST)
+		return &o->args[1];
+	bool must_be_path = count > 1 && count == arguments_max;
+	return must_be_path || !revision_arg_parse(o->args[count], &(struct revision_arg){0})
+		       ? &o->args[count]
+		       : NULL;
+}
+
+/* Stores the key of the file `real`, which lies in the mount s->there, as the new argument. */
+static void take_file(struct search *s, const char *text, const char *real, bool is_path)
+{
+	const char *top = s->there->root + 1, *below = path_below(s->there->target, real);
+	char key[2 * PATH_MAX - 4];
+
+	snprintf(key, sizeof(key), "%s%s%s", top, *top && *below ? "/" : "", below);
+	const char *before = "", *after = "";
+	if (is_path && !key[0])
+		before = "/";
+	else if (is_path && revision_arg_parse(key, &(struct revision_arg){0}))
+		before = "./";
+	else if (!is_path && key[0] && text[strlen(text) - 1] == '/')
+		after = "/";
+	snprintf(s->out->argument, sizeof(s->out->argument), "%s%s%s", before, key, after);
+	snprintf(s->out->whole_path, sizeof(s->out->whole_path), "%s", real);
+}
+
+/* Stores an absolute PATH that leads into no mount as a key from the top. */
+static void take_key_from_top(struct search *s, const char *text)
+{
+	const char *key = text + strspn(text, "/");
+	char first[PATH_MAX];
+
+	snprintf(first, sizeof(first), "/%.*s", (int)strcspn(key, "/"), key);
+	s->out->also_local = access(first, F_OK) == 0;
+	snprintf(s->out->argument, sizeof(s->out->argument), "%s%s",
+		 revision_arg_parse(key, &(struct revision_arg){0}) ? "./" : "", key);
+}
+
+/* Turns the marked argument into a key. An argument that is a key already stays as it is. */
+static int translate(struct search *s, char **argument, bool is_path)
+{
+	const char *text = *argument;
+	char real[PATH_MAX];
+	bool absolute = text[0] == '/';
+	bool relative = is_path && (s->here || s->lost || strncmp(text, "../", 3) == 0);
+
+	if (text[strspn(text, "/")] == '\0' || (!absolute && !relative))
+		return CTL_DONE;
+	int status = resolve(s, text, real, &s->there);
+	if (status != CTL_DONE || (!s->there && !is_path))
+		return status;
+	if (s->there) {
+		take_file(s, text, real, is_path);
+	} else if (absolute) {
+		take_key_from_top(s, text);
+	} else {
+		ctl_message("%s is %s, which is not in a tallyfs mount", text, real);
+		return CTL_REFUSED;
+	}
+	*argument = s->out->argument;
+	return CTL_DONE;
+}
+
+/* Fills in the whole path for an argument that was given as a key. */
+static void describe_key(struct ctl_location *l, const char *text)
+{
+	const char *key = text + (strncmp(text, "./", 2) == 0 ? 2 : 0);
+	size_t size = strlen(key += strspn(key, "/"));
+
+	while (size > 0 && key[size - 1] == '/')
+		size--;
+	bool slash = l->mountpoint[0] ? size > 0 : size == 0;
+	snprintf(l->whole_path, sizeof(l->whole_path), "%s%s%.*s", l->mountpoint, slash ? "/" : "",
+		 (int)size, key);
+}
+
+int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max,
+	       struct ctl_location *out)
+{
+	struct search s = {.options = o, .out = out};
+	char **argument = marked_argument(o, mark, arguments_max);
+	char directory[PATH_MAX];
+
+	*out = (struct ctl_location){0};
+	mount_table_read(&s.mounts);
+	s.lost = !path_working_directory(directory);
+	s.here = s.lost ? NULL : tallyfs_mount(&s, directory);
+	int status = argument ? translate(&s, argument, mark != MARK_KEY_FIRST) : CTL_DONE;
+	if (status == CTL_DONE)
+		status = choose_endpoints(&s);
+	if (status == CTL_DONE && !s.there)
+		describe_key(out, argument ? *argument : "/");
+	if (status == CTL_DONE)
+		o->endpoints = out->endpoints;
+	mount_table_free(&s.mounts);
+	return status;
+}
+
+static int check_cluster(struct ctl *ctl)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int status = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_STATUS});
+	uint64_t id = status == CTL_DONE ? ctl_status_cluster_id(call.response.text) : 0;
+
+	client_call_done(&call);
+	if (id == 0 || id == ctl->location->cluster_id)
+		return status;
+	ctl_message("%s belongs to another cluster than %s: leave out --endpoints and "
+		    "TALLYCTL_ENDPOINTS",
+		    ctl->location->whole_path, ctl->location->endpoints);
+	return CTL_REFUSED;
+}
+
+/*
+ * Accepts a key such as /etc/nginx only if the cluster has a directory "etc" too. Otherwise the
+ * user has meant a local path, perhaps in a mount that is missing.
+ */
+static int check_top_directory(struct ctl *ctl)
+{
+	const char *key = ctl->location->argument;
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const struct rpc_request r = {
+		.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = {key, strcspn(key, "/")}};
+	int error = client_call(ctl->client, &call, &r);
+	int status = error ? ctl_report_failure(ctl, &call) : CTL_DONE;
+
+	if (!error && call.response.error && call.response.error != -ENOENT) {
+		status = ctl_report_failure(ctl, &call);
+	} else if (!error && call.response.kvs_count == 0) {
+		ctl_message("/%s is not in a tallyfs mount: give a path below the mount point, or "
+			    "a key without the first slash",
+			    key);
+		status = CTL_REFUSED;
+	}
+	client_call_done(&call);
+	return status;
+}
+
+int ctl_location_check(struct ctl *ctl)
+{
+	if (ctl->location->cluster_id)
+		return check_cluster(ctl);
+	return ctl->location->also_local ? check_top_directory(ctl) : CTL_DONE;
+}

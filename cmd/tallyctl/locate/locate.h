@@ -1,0 +1,45 @@
+/*
+ * locate.h: finds the node that a command asks, and the key that its path argument names. See
+ * "Finding the node, and paths" in docs/guide.md. A function that returns an int returns an enum
+ * ctl_exit, and has printed any error.
+ */
+#ifndef TALLY_CMD_TALLYCTL_LOCATE_LOCATE_H
+#define TALLY_CMD_TALLYCTL_LOCATE_LOCATE_H
+
+#include "cmd/tallyctl/ctl.h"
+
+#include <limits.h>
+
+/* Tells which argument of a command names a file. Only a PATH starts at the working directory. */
+enum ctl_path_mark {
+	MARK_NONE,
+	MARK_KEY_FIRST,
+	MARK_PATH_FIRST,
+	MARK_PATH_SECOND,
+	/* The last argument is a PATH, unless it is a revision or a time, as in `diff 120 130`. */
+	MARK_PATH_OR_REVISION_LAST,
+};
+
+struct ctl_location {
+	char endpoints[2 * PATH_MAX]; /* The endpoints, with DATA in place of each mount point. */
+	/* The mount point of the node that tallyctl has found by itself, or an empty string. */
+	char mountpoint[PATH_MAX];
+	/* The path argument for messages: absolute if its mount is known, and otherwise its key. */
+	char whole_path[2 * PATH_MAX];
+	/* The remaining fields are private to locate.c. */
+	char argument[2 * PATH_MAX];
+	uint64_t cluster_id; /* The cluster that the endpoints must belong to, or 0 for any. */
+	bool also_local;     /* True if the path argument is a key that looks like a local path. */
+};
+
+/*
+ * Fills *out. Replaces the marked argument in o->args with its key, and o->endpoints with the
+ * endpoints to use. Both then point into *out. A PATH gets the form that ctl_tree_path takes.
+ * `arguments_max` is the largest number of arguments that the command takes.
+ */
+int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max,
+	       struct ctl_location *out);
+/* Refuses a path that does not belong to the cluster which `ctl` has connected to. */
+int ctl_location_check(struct ctl *ctl);
+
+#endif

@@ -1,0 +1,168 @@
+/* Resolves a path one component at a time, as path_resolution(7) describes. */
+#include "cmd/tallyctl/locate/path_walk.h"
+
+#include "base/clock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define LINKS_MAX 40
+
+struct walk {
+	const struct mount_table *mounts;
+	int64_t deadline_ns;
+	char done[PATH_MAX]; /* The resolved part. It is empty for the root directory. */
+	char rest[PATH_MAX];
+	const char *next; /* The first unresolved byte in `rest`. */
+	unsigned links;
+};
+
+/* The result of readlink(2). It fits into one atomic write to a pipe. */
+struct link {
+	int error;
+	char target[PIPE_BUF - sizeof(int)];
+};
+
+bool path_working_directory(char out[PATH_MAX])
+{
+	const char *shell = getenv("PWD");
+
+	if (getcwd(out, PATH_MAX))
+		return true;
+	return shell && shell[0] == '/' && snprintf(out, PATH_MAX, "%s", shell) < PATH_MAX;
+}
+
+static void link_read(const char *path, struct link *out)
+{
+	*out = (struct link){0};
+	ssize_t size = readlink(path, out->target, sizeof(out->target));
+
+	if (size < 0 || size == sizeof(out->target))
+		out->error = size < 0 ? -errno : -ENAMETOOLONG;
+}
+
+/*
+ * Reads a link in a child process, because a hung FUSE mount can block its caller even after
+ * SIGKILL. The child closes the other descriptors, so that it can't keep a shell's pipe open.
+ */
+static void link_read_until(const char *path, int64_t deadline_ns, struct link *out)
+{
+	int ends[2];
+	pid_t child;
+
+	if (pipe2(ends, O_CLOEXEC) != 0 || (child = fork()) < 0) {
+		link_read(path, out);
+		return;
+	}
+	if (child == 0) {
+		dup2(ends[1], 0);
+		closefrom(1);
+		link_read(path, out);
+		_exit(write(0, out, sizeof(*out)) < 0);
+	}
+	close(ends[1]);
+	int64_t left_ms = (deadline_ns - clock_mono_ns()) / 1000000;
+	struct pollfd answer = {.fd = ends[0], .events = POLLIN};
+	if (poll(&answer, 1, left_ms > 0 ? (int)left_ms : 0) == 1 &&
+	    read(ends[0], out, sizeof(*out)) == sizeof(*out)) {
+		waitpid(child, NULL, 0);
+	} else {
+		kill(child, SIGKILL);
+		out->error = -ETIMEDOUT;
+	}
+	close(ends[0]);
+}
+
+/* Replaces the last resolved component, a symlink, with its target. */
+static int walk_follow(struct walk *w, const char *target)
+{
+	char rest[PATH_MAX];
+
+	if (++w->links > LINKS_MAX)
+		return -ELOOP;
+	if (snprintf(rest, sizeof(rest), "%s%s", target, w->next) >= (int)sizeof(rest))
+		return -ENAMETOOLONG;
+	w->next = memcpy(w->rest, rest, sizeof(rest));
+	*(target[0] == '/' ? w->done : strrchr(w->done, '/')) = '\0';
+	return 0;
+}
+
+/*
+ * Returns true if fs.protected_symlinks forbids following the link at w->done. Such a link belongs
+ * to another user, and lies in a sticky directory that all can write, such as /tmp.
+ */
+static bool walk_link_protected(const struct walk *w)
+{
+	char parent[PATH_MAX];
+	struct stat link, directory;
+
+	snprintf(parent, sizeof(parent), "%.*s/", (int)(strrchr(w->done, '/') - w->done), w->done);
+	return lstat(w->done, &link) == 0 && stat(parent, &directory) == 0 &&
+	       (directory.st_mode & (S_ISVTX | S_IWOTH)) == (S_ISVTX | S_IWOTH) &&
+	       link.st_uid != directory.st_uid && !owner_trusted(link.st_uid);
+}
+
+/* Follows the last resolved component if it is a symlink. */
+static int walk_examine(struct walk *w)
+{
+	const struct mount_entry *m = mount_table_find(w->mounts, w->done);
+	bool shared = m && m->tallyfs;
+	struct link link;
+
+	if (m && (!owner_trusted(m->owner) || strcmp(m->target, w->done) == 0))
+		return 0;
+	if (shared && *w->next == '\0')
+		return 0;
+	if (shared)
+		link_read_until(w->done, w->deadline_ns, &link);
+	else
+		link_read(w->done, &link);
+	if (link.error)
+		return link.error == -ETIMEDOUT ? link.error : 0;
+	return walk_link_protected(w) ? -EACCES : walk_follow(w, link.target);
+}
+
+static int walk_step(struct walk *w)
+{
+	const char *name = w->next + strspn(w->next, "/");
+	size_t size = strcspn(name, "/"), used = strlen(w->done);
+
+	w->next = name + size;
+	if (size == 0 || (size == 1 && name[0] == '.'))
+		return 0;
+	if (size == 2 && strncmp(name, "..", 2) == 0) {
+		if (used > 0)
+			*strrchr(w->done, '/') = '\0';
+		return 0;
+	}
+	if (used + 1 + size >= sizeof(w->done))
+		return -ENAMETOOLONG;
+	snprintf(w->done + used, sizeof(w->done) - used, "/%.*s", (int)size, name);
+	return walk_examine(w);
+}
+
+int path_walk(const struct mount_table *mounts, const char *path, int64_t timeout_ns,
+	      char out[PATH_MAX])
+{
+	struct walk w = {.mounts = mounts, .deadline_ns = clock_mono_ns() + timeout_ns};
+	char start[PATH_MAX] = "";
+	int error = 0;
+
+	if (path[0] != '/' && !path_working_directory(start))
+		return -ENOENT;
+	if (snprintf(w.rest, sizeof(w.rest), "%s/%s", start, path) >= (int)sizeof(w.rest))
+		return -ENAMETOOLONG;
+	for (w.next = w.rest; *w.next && !error;)
+		error = walk_step(&w);
+	if (!error)
+		snprintf(out, PATH_MAX, "%s", w.done[0] ? w.done : "/");
+	return error;
+}

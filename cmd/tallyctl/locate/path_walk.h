@@ -1,0 +1,27 @@
+/* path_walk.h: resolves a path like `realpath -m`, without hanging in a tallyfs mount. */
+#ifndef TALLY_CMD_TALLYCTL_LOCATE_PATH_WALK_H
+#define TALLY_CMD_TALLYCTL_LOCATE_PATH_WALK_H
+
+#include "cmd/tallyctl/locate/mount_table.h"
+
+#include <limits.h>
+#include <stdint.h>
+
+/*
+ * Writes the working directory into `out`. If that directory was deleted or its mount was detached,
+ * $PWD takes its place. Returns false if both are unknown.
+ */
+bool path_working_directory(char out[PATH_MAX]);
+
+/*
+ * Writes into `out` the absolute form of `path`, without symlinks, "." and "..". Components need
+ * not exist. A symlink inside a tallyfs mount is not followed if it is the last component, because
+ * such a link has its own history. Symlinks in another user's FUSE mount are never read.
+ *
+ * Errors: -ETIMEDOUT if a mount does not answer within `timeout_ns`; -EACCES for a symlink that the
+ * kernel would not follow; -ENOENT without a working directory; -ELOOP; -ENAMETOOLONG.
+ */
+int path_walk(const struct mount_table *mounts, const char *path, int64_t timeout_ns,
+	      char out[PATH_MAX]);
+
+#endif
