@@ -29,6 +29,7 @@ struct difference {
 	 */
 	const struct listing_item *item[SIDES];
 	uint64_t revision[SIDES];
+	const struct local_tree *local[SIDES]; /* The directory of a local side, or NULL. */
 	const char *what;
 	/*
 	 * The properties in which the old and the new file differ, as bits of enum aspect. The
@@ -84,6 +85,32 @@ static uint64_t diff_size(const struct difference *d, enum side side)
 	return d->item[side] ? d->item[side]->entry.size : 0;
 }
 
+struct local_copy {
+	FILE *to;
+	bool *binary;
+};
+
+static int diff_copy_block(void *ctx, struct span block)
+{
+	struct local_copy *copy = ctx;
+
+	*copy->binary |= memchr(block.data, 0, block.size) != NULL;
+	fwrite(block.data, 1, block.size, copy->to);
+	return CTL_DONE;
+}
+
+static int diff_read_local(const struct difference *d, enum side side, FILE *to, bool *binary)
+{
+	const struct tree_entry *e = &d->item[side]->entry;
+	int status =
+		listing_read(d->local[side], e, diff_copy_block, &(struct local_copy){to, binary});
+
+	if (S_ISLNK(e->mode))
+		fputc('\n', to);
+	return status == CTL_DONE && (fflush(to) == EOF || ferror(to)) ? diff_failed(errno)
+								       : status;
+}
+
 static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side side, FILE *to,
 		      bool *binary)
 {
@@ -91,6 +118,8 @@ static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side sid
 
 	if (diff_size(d, side) == 0)
 		return CTL_DONE;
+	if (d->local[side])
+		return diff_read_local(d, side, to, binary);
 	int status =
 		ctl_call(ctl, &call,
 			 &(struct rpc_request){
@@ -156,7 +185,10 @@ static void diff_print_lines(const struct difference *d, FILE *from)
 		if (number < SIDES) {
 			printf(number == OLD ? "--- " : "+++ ");
 			diff_print_key(d->key);
-			printf("@%" PRIu64 "\n", d->revision[number]);
+			if (d->local[number])
+				puts(" (local)");
+			else
+				printf("@%" PRIu64 "\n", d->revision[number]);
 			continue;
 		}
 		fputs(colour_code(diff_line_colour(line)), stdout);
@@ -273,9 +305,10 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 				    : tree_order(from->items[i].entry.key, to->items[j].entry.key);
 		struct difference d = {.item = {order <= 0 ? &from->items[i++] : NULL,
 						order >= 0 ? &to->items[j++] : NULL},
-				       .revision = {from->revision, to->revision}};
-		if (order == 0 &&
-		    (d.aspects = diff_aspects(d.item[OLD], d.item[NEW], to->revision != 0)) == 0)
+				       .revision = {from->revision, to->revision},
+				       .local = {from->tree, to->tree}};
+		if (order == 0 && (d.aspects = diff_aspects(d.item[OLD], d.item[NEW],
+							    !from->tree && !to->tree)) == 0)
 			continue;
 		d.what = order < 0 ? "deleted" : order > 0 ? "added" : "changed";
 		d.key = d.item[order < 0 ? OLD : NEW]->entry.key;

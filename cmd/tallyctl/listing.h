@@ -34,6 +34,8 @@ struct listing {
 	 * entries as unchanged.
 	 */
 	bool exists;
+	/* The borrowed directory of a local listing, or NULL for a listing from the cluster. */
+	const struct local_tree *tree;
 	struct writer bytes;
 };
 
@@ -74,8 +76,7 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 /* --- output (diff.c) --- */
 
 /*
- * Prints the changes that turn `from` into `to`. With `content`, also prints the changed lines;
- * both listings must then come from the cluster.
+ * Prints the changes that turn `from` into `to`. With `content`, also prints the changed lines.
  */
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
 			  bool content);

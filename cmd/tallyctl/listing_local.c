@@ -229,6 +229,7 @@ int listing_scan(const struct local_tree *tree, struct listing *out)
 
 	if (sodium_init() < 0)
 		abort();
+	out->tree = tree;
 	memcpy(s.key, tree->path.data, tree->path.size);
 	int status = local_scan(&s, tree->path.size, tree->fd, ".");
 	return status == CTL_DONE ? listing_index(out) : status;

@@ -2,14 +2,14 @@
  * tallyctl publish and rollback: both build a tree in the cluster that readers cannot see yet (a
  * draft, store/state/draft.h). They then commit the draft as one revision.
  */
+#include "cmd/tallyctl/publish.h"
+
 #include "base/clock.h"
-#include "cmd/tallyctl/listing.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
 #include "store/cluster/identity.h"
-#include "store/state/draft.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -39,6 +39,7 @@ struct upload {
 	 */
 	uint64_t lease;
 	bool begun;
+	bool quiet;   /* True if the caller prints the result itself. */
 	int endpoint; /* The index of the endpoint that answered the last request. */
 	int64_t sent_ns;
 	/*
@@ -136,10 +137,10 @@ static int upload_commit(struct upload *u)
 			total_bytes = u->outcome.left_bytes;
 		progress_show("copying", total_bytes - u->outcome.left_bytes, total_bytes);
 	}
-	if (status == CTL_DONE) {
+	if (status == CTL_DONE)
 		progress_finish();
+	if (status == CTL_DONE && !u->quiet)
 		upload_print(u, step.confirm_s);
-	}
 	return status;
 }
 
@@ -288,6 +289,23 @@ static int publish_send(struct upload *u)
 			status = listing_read(&u->tree, &u->local.items[i].entry, publish_block, u);
 	}
 	return status == CTL_DONE ? upload_commit(u) : status;
+}
+
+int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
+		    struct published *out)
+{
+	struct upload u = {.ctl = ctl,
+			   .path = local->tree->path,
+			   .quiet = true,
+			   .tree = *local->tree,
+			   .local = *local,
+			   .shared = *shared};
+	int status = publish_send(&u);
+
+	*out = (struct published){u.revision, u.outcome};
+	/* The listings belong to the caller, so upload_end must not free them. */
+	u.local = u.shared = (struct listing){0};
+	return upload_end(&u, status);
 }
 
 static int publish_confirm(struct ctl *ctl)

@@ -1,0 +1,20 @@
+/* publish.h: uploads a local directory as one revision, for commands other than `publish`. */
+#ifndef TALLY_CMD_TALLYCTL_PUBLISH_H
+#define TALLY_CMD_TALLYCTL_PUBLISH_H
+
+#include "cmd/tallyctl/listing.h"
+#include "store/state/draft.h"
+
+struct published {
+	uint64_t revision;
+	struct draft_outcome outcome;
+};
+
+/*
+ * Makes the path of `shared` equal to `local`, which comes from listing_scan. Both listings are
+ * borrowed. Prints no result. Returns CTL_DONE, or prints the error and returns an exit status.
+ */
+int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
+		    struct published *out);
+
+#endif

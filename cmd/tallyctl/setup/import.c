@@ -1,0 +1,67 @@
+/* Compares a local directory with a key, and copies the directory in as one revision. */
+#include "cmd/tallyctl/setup/import.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+int import_open(struct ctl *ctl, const char *directory, struct span key, struct import *out)
+{
+	*out = (struct import){.tree = {.name = directory,
+					.fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+					.path = key.size ? key : (struct span){"", 0},
+					.excludes = ctl->options->excludes}};
+	if (out->tree.fd < 0) {
+		ctl_message("%s: %s", directory, strerror(errno));
+		return CTL_REFUSED;
+	}
+	int status = listing_scan(&out->tree, &out->local);
+	return status == CTL_DONE ? listing_fetch(ctl, key, 0, 0, &out->shared) : status;
+}
+
+void import_close(struct import *i)
+{
+	if (i->tree.fd >= 0)
+		close(i->tree.fd);
+	listing_free(&i->local);
+	listing_free(&i->shared);
+}
+
+bool import_key_is_vacant(const struct import *i)
+{
+	return i->shared.count == 0 ||
+	       (i->shared.count == 1 && S_ISDIR(i->shared.items[0].entry.mode));
+}
+
+int import_commit(struct ctl *ctl, const struct import *i, struct published *out)
+{
+	return publish_listing(ctl, &i->local, &i->shared, out);
+}
+
+static bool same_file(const struct listing_item *a, const struct listing_item *b)
+{
+	return a->entry.mode == b->entry.mode && a->entry.uid == b->entry.uid &&
+	       a->entry.gid == b->entry.gid && listing_same_content(a, b) &&
+	       listing_same_links(a, b);
+}
+
+size_t import_count_differences(const struct import *i)
+{
+	size_t differences = 0, only_shared = i->shared.count;
+
+	for (size_t n = 0; n < i->local.count; n++) {
+		const struct listing_item *here = &i->local.items[n];
+		const struct listing_item *there = listing_find(&i->shared, here->entry.key);
+
+		only_shared -= there != NULL;
+		differences += !there || !same_file(here, there);
+	}
+	return differences + only_shared;
+}
+
+int import_print_differences(struct ctl *ctl, const struct import *i)
+{
+	return listing_print_changes(ctl, &i->local, &i->shared, true);
+}

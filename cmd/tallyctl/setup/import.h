@@ -1,0 +1,35 @@
+/*
+ * import.h: compares a local directory with a key, and copies the directory in as one revision.
+ * Nothing here changes the local directory. A function that returns an int returns an enum
+ * ctl_exit, and has printed any error. `ctl` needs only its options and a connected client.
+ */
+#ifndef TALLY_CMD_TALLYCTL_SETUP_IMPORT_H
+#define TALLY_CMD_TALLYCTL_SETUP_IMPORT_H
+
+#include "cmd/tallyctl/publish.h"
+
+/* The struct points into itself, so it must not be copied. */
+struct import {
+	struct local_tree tree;
+	struct listing local;  /* The local directory itself, and then all files below it. */
+	struct listing shared; /* The same for the key. It is empty if the key does not exist. */
+};
+
+/*
+ * Lists `directory`, and `key` in the cluster. The empty key is the top. Both are borrowed until
+ * import_close, which the caller must call after an error too.
+ */
+int import_open(struct ctl *ctl, const char *directory, struct span key, struct import *out);
+void import_close(struct import *i);
+
+/* Returns true if the key is missing or an empty directory, so that an import deletes nothing. */
+bool import_key_is_vacant(const struct import *i);
+/* Makes the key equal to the directory, as one revision. Prints no result. */
+int import_commit(struct ctl *ctl, const struct import *i, struct published *out);
+
+/* Returns the number of names whose presence, content, mode, owner or links differ. */
+size_t import_count_differences(const struct import *i);
+/* Prints, as `tallyctl diff` does, the changes that lead from the directory to the key. */
+int import_print_differences(struct ctl *ctl, const struct import *i);
+
+#endif
