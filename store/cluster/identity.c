@@ -233,10 +233,10 @@ int identity_persist(const struct identity *i, const char *data)
 		rc = -errno;
 	if (rc == 0 && rename(temporary, path) < 0)
 		rc = -errno;
+	/* Sync the data directory and its parent, because the data directory itself may have just
+	 * been created. */
 	if (rc == 0)
 		rc = dir_sync_entries(data);
-	/* Sync the parent directory too, because the data directory itself may have just been
-	 * created. */
 	return rc < 0 ? rc : dir_sync_parent(data);
 }
 
