@@ -205,7 +205,7 @@ lint:
 # Each target of tests/fuzz for FUZZ_SECONDS (60), in a build of its own by clang. FUZZ_SAN is what the targets are linked with besides.
 FUZZ_SAN := -fsanitize=address,undefined
 FUZZ     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/fuzz/fuzz_*.c))
-FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/lib/intern.o libcmd.a libtally.a)
+FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/lib/intern.o tests/lib/shorthand.o libcmd.a libtally.a)
 fuzz: fuzz-programs
 	@tests/fuzz/run.sh build-fuzz
 

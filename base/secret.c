@@ -93,16 +93,6 @@ static struct secret *secret_of(struct derived_keys *d)
 	return s;
 }
 
-int secret_new(struct span content, struct secret **out)
-{
-	struct derived_keys *d;
-	int error = derive_keys(content, &d);
-
-	if (!error)
-		*out = secret_of(d);
-	return error;
-}
-
 void secret_free(struct secret *s)
 {
 	if (!s)

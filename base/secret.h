@@ -43,9 +43,6 @@ int secret_load(const char *file, struct secret **out, char *why, size_t why_siz
  * Fails like secret_load, and then the old keys stay. Also returns -EINVAL if the file holds none
  * of the current keys, since the other nodes would then reject this node. */
 int secret_reload(struct secret *s, const char *file, char *why, size_t why_size);
-/* Creates a secret from bytes in memory instead of a file. Returns -EINVAL if there are fewer than
- * SECRET_BYTES_MIN bytes. */
-int secret_new(struct span content, struct secret **out);
 /* Wipes the keys and frees the secret. `s` may be NULL. */
 void secret_free(struct secret *s);
 

@@ -223,11 +223,6 @@ uint64_t wal_base_term(const struct wal *w)
 	return w->segments[0].base_term;
 }
 
-uint64_t wal_last_term(const struct wal *w)
-{
-	return w->last_term;
-}
-
 uint64_t wal_bytes(const struct wal *w)
 {
 	uint64_t sum = w->spare.filled;
@@ -245,18 +240,6 @@ uint64_t wal_within(const struct wal *w, uint64_t bytes)
 	       sum <= bytes - w->segments[i - 1].bytes)
 		sum += w->segments[--i].bytes;
 	return w->segments[i].first;
-}
-
-int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries,
-	     uint32_t count)
-{
-	if (w->error != 0)
-		return w->error;
-	writer_clear(&w->scratch);
-	wal_record_save(&w->scratch, hard, entries, count);
-	size_t done = 0;
-	w->error = wal_append(w, w->scratch.data, w->scratch.size, &done);
-	return w->error;
 }
 
 /* Returns the position of the oldest segment that must stay when the log is trimmed up to `index`.

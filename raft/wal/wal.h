@@ -70,18 +70,11 @@ uint64_t wal_first(const struct wal *w);
 uint64_t wal_last(const struct wal *w);
 /* Returns the term of the entry just before the first entry in the log. */
 uint64_t wal_base_term(const struct wal *w);
-uint64_t wal_last_term(const struct wal *w);
 /* Returns the disk space that the log's files take. */
 uint64_t wal_bytes(const struct wal *w);
 /* Finds the newest segments that together take at most `bytes`, and returns the index of their
  * first entry. The last segment always counts, even if it is larger. */
 uint64_t wal_within(const struct wal *w, uint64_t bytes);
-
-/* Appends a hard state, which may be NULL, and entries. They are durable when the call returns 0.
- * An entry at or below wal_last replaces the log from its index on. After an error such as -EIO or
- * -ENOSPC, all later saves fail, and the node must acknowledge nothing more. */
-int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries,
-	     uint32_t count);
 
 typedef int wal_entry_fn(void *ctx, const struct raft_entry *entry);
 /* Calls `fn` for the entries lo..hi-1 in order, until their data would exceed `bytes_max`. At least
@@ -99,7 +92,7 @@ int wal_trim(struct wal *w, uint64_t index);
  * term is lower than `term`.
  *
  * The reset is atomic: after a crash, either the old log or the new log opens. -ENOSPC leaves the
- * old log intact, and the call may be repeated. Other errors are final, as in wal_save. */
+ * old log intact, and the call may be repeated. After any other error, all later writes fail. */
 int wal_reset(struct wal *w, uint64_t index, uint64_t term);
 /* Fills another 256 KiB of the next segment file with zeros, ahead of its use. Returns 1 while work
  * remains, and 0 when the segment is ready. An error is harmless, because the segment is then

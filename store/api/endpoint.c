@@ -638,11 +638,6 @@ void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *c
 	e->mount_id = identity_draw();
 }
 
-const struct hook_counters *endpoint_counters(const struct endpoint *e)
-{
-	return &e->counters;
-}
-
 bool endpoint_metrics(const struct endpoint *e, unsigned type, struct endpoint_metrics *out)
 {
 	_Static_assert((int)HOOK_LATENCIES == (int)HISTOGRAM_BUCKETS, "the same buckets");

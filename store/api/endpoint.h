@@ -49,8 +49,6 @@ void endpoint_stop(struct endpoint *e);
  * `present` to check whether the mount still exists. Call this function once, from any thread.
  */
 void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *ctx);
-/* Returns the request counters. They are updated in place, and are valid until endpoint_stop. */
-const struct hook_counters *endpoint_counters(const struct endpoint *e);
 /* The metrics of the endpoint for one type of request. */
 struct endpoint_metrics {
 	const char *type;

@@ -1,4 +1,4 @@
-/* Handles the write requests PUT, DELETE, LOAD, TXN and COMPACT. */
+/* Handles the write requests PUT, DELETE, TXN and COMPACT. */
 #include "store/api/handler.h"
 
 #include "store/command/txn.h"
@@ -50,29 +50,6 @@ static int delete_command(const struct rpc_request *r, struct command *c, struct
 	c->type = COMMAND_DELETE;
 	c->key = r->key;
 	c->recursive = r->flags & REQUEST_RECURSIVE;
-	return 0;
-}
-
-static int load_command(struct store *s, const struct rpc_request *r, struct command *c,
-			struct answer *out)
-{
-	struct reader in = reader_over(r->value.data, r->value.size);
-
-	if (r->value.size > PROTOCOL_LOAD_MAX)
-		return refuse_key(out, -EMSGSIZE, r->key, "load: too large a batch");
-	while (reader_left(&in) > 0) {
-		struct span key = reader_bytes(&in, PROTOCOL_KEY_MAX);
-		(void)reader_bytes(&in, PROTOCOL_LOAD_MAX);
-		if (!in.failed && !command_key_valid(key))
-			return refuse_key(out, -EINVAL, key, "not a valid key");
-	}
-	if (!reader_done(&in))
-		return refuse_key(out, -EBADMSG, r->key, "load: malformed batch");
-	int rc = store_admit(s, r->value.size, 0);
-	if (rc)
-		return refuse_key(out, rc, r->key, "load: no room: the store is at its quota=");
-	c->type = COMMAND_LOAD;
-	c->value = r->value;
 	return 0;
 }
 
@@ -162,9 +139,7 @@ int handler_command(struct store *s, const struct rpc_request *r, struct command
 		return txn_command(s, r, c, out);
 	if (r->type == REQUEST_COMPACT)
 		return compact_command(r, c, out);
-	if (handler_is_lease(r->type))
-		return handler_lease_command(r, c, out);
-	return load_command(s, r, c, out);
+	return handler_lease_command(r, c, out);
 }
 
 const char *handler_error_text(int error)

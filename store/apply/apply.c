@@ -44,7 +44,6 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_REMOVEXATTR] = apply_removexattr,
 	[COMMAND_PUT] = apply_put,
 	[COMMAND_DELETE] = apply_delete,
-	[COMMAND_LOAD] = apply_load,
 	[COMMAND_RESERVE] = apply_reserve,
 	[COMMAND_COMPACT] = apply_compact,
 	[COMMAND_TXN] = apply_txn,

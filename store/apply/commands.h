@@ -20,7 +20,6 @@ int apply_setxattr(struct plan *p, const struct command *c);
 int apply_removexattr(struct plan *p, const struct command *c);
 int apply_put(struct plan *p, const struct command *c);
 int apply_delete(struct plan *p, const struct command *c);
-int apply_load(struct plan *p, const struct command *c);
 int apply_reserve(struct plan *p, const struct command *c);
 int apply_txn(struct plan *p, const struct command *c);
 int apply_lease_grant(struct plan *p, const struct command *c);

@@ -42,17 +42,3 @@ int apply_put(struct plan *p, const struct command *c)
 		       : put_whole(p, c, c->key, (struct span){p->staged.data, p->staged.size},
 				   c->lease);
 }
-
-int apply_load(struct plan *p, const struct command *c)
-{
-	struct reader pairs = reader_over(c->value.data, c->value.size);
-	while (reader_left(&pairs) > 0) {
-		struct span key = reader_bytes(&pairs, MVCC_KEY_MAX);
-		struct span value = reader_bytes(&pairs, UINT32_MAX);
-		int err = put_whole(p, c, key, value, 0);
-		if (err < 0)
-			return err;
-	}
-	p->target = NULL;
-	return 0;
-}

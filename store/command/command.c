@@ -51,8 +51,7 @@
  *           in a WRITE that sets mode, owner or group: the permissions `before`
  *
  *   ranges  u32 count, then count times: u64 offset, bytes
- *   bytes   u32 length, then that many; the value of a LOAD is bytes key, bytes value, ... to
- *           its end
+ *   bytes   u32 length, then that many
  *
  * A valid command has a known type, fields within their limits, keys that pass
  * command_key_valid, and no missing or trailing bytes. */
@@ -129,7 +128,6 @@ static const uint32_t fields_of[] = {
 	[COMMAND_STAGE] = FIELD_STAGE | FIELD_VALUE,
 	[COMMAND_PUT] = FIELD_KEY | FIELD_STAGED | FIELD_VALUE,
 	[COMMAND_DELETE] = FIELD_KEY | FIELD_PREFIX,
-	[COMMAND_LOAD] = FIELD_VALUE,
 	[COMMAND_RESERVE] = FIELD_KEY | FIELD_RESERVE,
 	[COMMAND_COMPACT] = FIELD_REVISION,
 	[COMMAND_TXN] = FIELD_VALUE,
@@ -614,18 +612,6 @@ static bool without_nul(struct span s)
 	return s.size == 0 || !memchr(s.data, 0, s.size);
 }
 
-static bool load_valid(struct span pairs)
-{
-	struct reader r = reader_over(pairs.data, pairs.size);
-	while (reader_left(&r) > 0 && !r.failed) {
-		struct span key = reader_bytes(&r, MVCC_KEY_MAX);
-		reader_bytes(&r, UINT32_MAX);
-		if (r.failed || !command_key_valid(key))
-			return false;
-	}
-	return reader_done(&r);
-}
-
 static bool names_valid(const struct command *c)
 {
 	switch (c->type) {
@@ -663,8 +649,6 @@ static bool names_valid(const struct command *c)
 	/* The key prefix of a DELETE need not be a valid path. */
 	case COMMAND_DELETE:
 		return c->prefix ? without_nul(c->key) : command_key_valid(c->key);
-	case COMMAND_LOAD:
-		return load_valid(c->value);
 	case COMMAND_RESERVE:
 		return c->reservation ? c->key.size == 0 : command_key_valid(c->key);
 	case COMMAND_COMPACT:

@@ -38,17 +38,13 @@ enum command_type {
 	/* Deletes the file, symlink or empty directory `key`. With `recursive`, it deletes a
 	 * whole tree. */
 	COMMAND_DELETE = 13,
-	/* Puts many files in one revision. `value` holds pairs of length-prefixed keys and
-	 * values. */
-	COMMAND_LOAD = 14,
-	COMMAND_RESERVE =
-		/* Reserves the absent `key` for the issuer's O_EXCL create. If `reservation` is
-		 * set, it releases that reservation instead. */
-	15,
-	COMMAND_COMPACT =
-		/* Discards the history below `revision`. Fails with -ENODATA if it is already
-		 * compacted, -ENOENT for a future revision, and -EALREADY if a draft needs it. */
-	16,
+	/* The number 14 is retired. Do not use it again. */
+	/* Reserves the absent `key` for the issuer's O_EXCL create. If `reservation` is set, it
+	 * releases that reservation instead. */
+	COMMAND_RESERVE = 15,
+	/* Discards the history below `revision`. Fails with -ENODATA if it is already compacted,
+	 * -ENOENT for a future revision, and -EALREADY if a draft needs it. */
+	COMMAND_COMPACT = 16,
 	COMMAND_TXN = 17, /* Runs the transaction that is encoded in `value` (txn.h). */
 	/* Creates the lease `lease` with a TTL of ttl_s. Fails with -EEXIST, or with -ENOSPC at
 	 * LEASES_MAX leases. */
@@ -164,7 +160,7 @@ struct command_id {
 #define COMMAND_WINDOW 4096u
 
 /* The maximum number of hard links to a file. Each change writes a record under every name. A
- * LOAD or TXN that puts one file under two of its names fails with -EINVAL. */
+ * TXN that puts one file under two of its names fails with -EINVAL. */
 #define COMMAND_LINKS_MAX 1000u
 
 /* The number of inode numbers that one COMMAND_NUMBERS allocates. */
@@ -366,11 +362,10 @@ struct command_result {
 	 * content may be stale. It is false if the WRITE created the file. */
 	bool merged;
 	uint64_t revision; /* The store's revision after the command. */
-	uint64_t
-		/* The number of keys that DELETE or LEASE_REVOKE deleted, or that LOAD put. For
-		 * TXN it is 1 if all comparisons held. For other lease commands it is the TTL in
-		 * seconds. enum command_type describes the remaining cases. */
-		count;
+	/* The number of keys that DELETE or LEASE_REVOKE deleted. For TXN it is 1 if all
+	 * comparisons held. For other lease commands it is the TTL in seconds. enum command_type
+	 * describes the remaining cases. */
+	uint64_t count;
 	/* The target's attributes after the command, without key or content. `ino` is 0 if there
 	 * is no target. */
 	struct record attr;

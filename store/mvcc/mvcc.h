@@ -355,9 +355,6 @@ int mvcc_names_of(struct mvcc *m, uint64_t ino, struct mvcc_list *out);
  * the callback. Returns 0 or a negative errno. */
 int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
 	       uint64_t limit, int (*fn)(void *ctx, const struct record *r), void *ctx);
-/* Counts the keys in [start, end) that exist at a revision, without reading their records. */
-int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
-	       uint64_t *out);
 
 /* One revision in the history of a key. `tombstone` is true if the revision deleted the key. */
 struct mvcc_version {

@@ -1,11 +1,11 @@
-/* Reads and counts ranges of keys. A scan works in chunks, so that it never holds the store's lock
+/* Reads ranges of keys. A scan works in chunks, so that it never holds the store's lock
  * for long. All chunks read the same revision, so the result is consistent. */
 #include "store/mvcc/internal.h"
 
 #include <string.h>
 
 #define RANGE_CHUNK 256u
-#define COUNT_CHUNK 8192u
+#define VISIT_CHUNK 8192u
 
 struct range {
 	struct mvcc *m;
@@ -21,13 +21,12 @@ struct range {
 	char next[MVCC_KEY_MAX + 1];
 };
 
-/* Scans up to `visit` keys of the index, and stops after `count_max` keys that exist at the
- * revision. *out gets their number, and `marks` their revisions unless it is NULL. Returns -ENODATA
- * if the revision has been compacted. */
-static int next_chunk(struct range *g, struct mark *marks, size_t count_max, size_t visit,
-		      uint64_t *out)
+/* Scans up to VISIT_CHUNK keys of the index, and stops after RANGE_CHUNK keys that exist at the
+ * revision. *out gets their number, and `marks` their revisions. Returns -ENODATA if the revision
+ * has been compacted. */
+static int next_chunk(struct range *g, struct mark marks[RANGE_CHUNK], uint64_t *out)
 {
-	uint64_t count = 0, bound;
+	uint64_t count = 0, visit = VISIT_CHUNK, bound;
 	const struct index_node *n = NULL;
 	mvcc_lock_shared(g->m);
 	int error = mvcc_resolve_revision(g->m, g->bound, &bound);
@@ -36,7 +35,7 @@ static int next_chunk(struct range *g, struct mark *marks, size_t count_max, siz
 		return error;
 	}
 	struct index_cursor c = index_seek(&g->m->index, (struct span){g->next, g->next_size});
-	for (; visit > 0 && count < count_max && g->left > 0; visit--, index_next(&c)) {
+	for (; visit > 0 && count < RANGE_CHUNK && g->left > 0; visit--, index_next(&c)) {
 		struct index_view view;
 		n = index_at(&c);
 		if (!n || (g->end.size > 0 && key_compare(index_node_key(n), g->end) >= 0)) {
@@ -45,9 +44,7 @@ static int next_chunk(struct range *g, struct mark *marks, size_t count_max, siz
 		}
 		if (n->key_size == 0 || !index_view_at(n, g->bound, &view))
 			continue;
-		if (marks)
-			marks[count] = view.mark;
-		count++;
+		marks[count++] = view.mark;
 		g->left--;
 	}
 	if (g->left == 0)
@@ -89,7 +86,7 @@ int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_
 	bool stop = false;
 	while (!error && !stop && !g.over) {
 		uint64_t count = 0;
-		error = next_chunk(&g, marks, RANGE_CHUNK, COUNT_CHUNK, &count);
+		error = next_chunk(&g, marks, &count);
 		for (uint64_t i = 0; i < count && !error && !stop; i++) {
 			struct record r;
 			error = mvcc_load(m, mark_rev(marks[i]), g.bound, &r);
@@ -99,19 +96,5 @@ int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_
 			}
 		}
 	}
-	return error;
-}
-
-int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_main, uint64_t *out)
-{
-	struct range g;
-	uint64_t total = 0, count = 0;
-	int error = range_begin(&g, m, start, end, rev_main, 0);
-	while (!error && !g.over) {
-		error = next_chunk(&g, NULL, COUNT_CHUNK, COUNT_CHUNK, &count);
-		total += count;
-	}
-	if (!error)
-		*out = total;
 	return error;
 }

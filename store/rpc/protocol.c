@@ -57,7 +57,6 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_HISTORY] = "history",
 		[REQUEST_STATUS] = "status",
 		[REQUEST_HEALTH] = "health",
-		[REQUEST_LOAD] = "load",
 		[REQUEST_TXN] = "txn",
 		[REQUEST_COMPACT] = "compact",
 		[REQUEST_HASH] = "hash",
@@ -88,8 +87,8 @@ static bool request_type_known(uint8_t type)
 
 bool request_changes_files(uint8_t type)
 {
-	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_LOAD ||
-	       type == REQUEST_TXN || type == REQUEST_LEASE_REVOKE || type == REQUEST_DRAFT;
+	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_TXN ||
+	       type == REQUEST_LEASE_REVOKE || type == REQUEST_DRAFT;
 }
 
 bool request_writes(uint8_t type)

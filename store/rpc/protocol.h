@@ -34,8 +34,6 @@
  */
 #define PROTOCOL_PAGE_BYTES (512u << 10)
 #define PROTOCOL_PAGE_KEYS 4096u
-/* The limit on the key-value pairs of one LOAD request, which must fit into one log entry. */
-#define PROTOCOL_LOAD_MAX (384u << 10)
 
 /*
  * A STATUS response has this value in `count`, instead of a mount ID, while the node starts and
@@ -68,10 +66,7 @@ enum request_type {
 	 * not heard from recently come after it.
 	 */
 	REQUEST_HEALTH = 6,
-	/*
-	 * Writes many keys in one revision. `value` holds pairs of length-prefixed keys and values.
-	 */
-	REQUEST_LOAD = 7,
+	/* The number 7 is retired. Do not use it again. */
 	/*
 	 * Runs the transaction in `value` (txn.h). The response's `count` is 1 if all comparisons
 	 * held. Each executed operation yields one key-value entry (kv) in the response, with an

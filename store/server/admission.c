@@ -442,10 +442,6 @@ int admission_check(struct admission *a, const struct command *c)
 		return c->author.known ? 0 : -EPROTONOSUPPORT;
 	case COMMAND_TXN:
 		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
-	case COMMAND_LOAD:
-		return c->value.size > RAFT_ENTRY_BYTES_MAX - 4096
-			       ? -EMSGSIZE
-			       : admission_check_bytes(a, c->value.size, c->uid);
 	case COMMAND_MKDIR:
 	case COMMAND_SYMLINK:
 	case COMMAND_MKNOD:

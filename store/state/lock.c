@@ -282,14 +282,6 @@ bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request
 	return waits;
 }
 
-bool locks_holds(struct locks *l, const struct lock *want)
-{
-	pthread_mutex_lock(&l->lock);
-	bool holds = rules_covered(table_file(&l->has, want->ino), want);
-	pthread_mutex_unlock(&l->lock);
-	return holds;
-}
-
 bool locks_owner_has(struct locks *l, const struct lock *of)
 {
 	bool has = false;
@@ -307,14 +299,6 @@ uint64_t locks_of_handle(struct locks *l, const struct lock *of)
 	uint64_t count = drop_handle(l, of, false);
 	pthread_mutex_unlock(&l->lock);
 	return count;
-}
-
-void locks_counts(struct locks *l, uint32_t *held, uint32_t *waiting)
-{
-	pthread_mutex_lock(&l->lock);
-	*held = l->has.held_count;
-	*waiting = l->has.waiting_count;
-	pthread_mutex_unlock(&l->lock);
 }
 
 void locks_listen(struct locks *l, void (*wake)(void *ctx), void *ctx)

@@ -60,15 +60,10 @@ void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease);
  * there is none. */
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out);
 bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request);
-/* Returns true if the owner of `want` holds its whole range in the same mode (shared or
- * exclusive). */
-bool locks_holds(struct locks *l, const struct lock *want);
 /* Returns true if the owner of `of` holds any lock on the file. */
 bool locks_owner_has(struct locks *l, const struct lock *of);
 /* Returns the number of locks on the file that were set through the handle in `of`. */
 uint64_t locks_of_handle(struct locks *l, const struct lock *of);
-/* Gets the total numbers of held locks and of waiters. */
-void locks_counts(struct locks *l, uint32_t *held, uint32_t *waiting);
 
 /* Sets the single callback that the apply thread calls when waiters may have been granted or
  * dropped. `wake` must not block. Passing NULL removes the callback, and waits for a running

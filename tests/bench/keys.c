@@ -6,6 +6,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <math.h>
@@ -54,7 +55,7 @@ static void encode_batch(struct writer *w, unsigned first, unsigned count)
 	}
 }
 
-/* Waits for the reply to one REQUEST_LOAD. Returns 0 or a negative errno. */
+/* Waits for the reply to one transaction. Returns 0 or a negative errno. */
 static int take_reply(int socket, unsigned count)
 {
 	void *message = NULL;
@@ -64,7 +65,7 @@ static int take_reply(int socket, unsigned count)
 		return -nn_errno();
 	int error = response_decode((struct span){message, (size_t)n}, &r);
 	if (!error)
-		error = r.error ? r.error : r.count != count ? -EBADMSG : 0;
+		error = r.error ? r.error : r.kvs_count != count ? -EBADMSG : 0;
 	response_done(&r);
 	nn_freemsg(message);
 	return error;
@@ -74,9 +75,11 @@ static int load_batch(int socket, struct writer *pairs, struct writer *message, 
 		      unsigned count)
 {
 	encode_batch(pairs, first, count);
+	struct writer txn = txn_of_pairs(pairs);
 	writer_clear(message);
-	request_encode(message, &(struct rpc_request){.type = REQUEST_LOAD,
-						      .value = {pairs->data, pairs->size}});
+	request_encode(message,
+		       &(struct rpc_request){.type = REQUEST_TXN, .value = {txn.data, txn.size}});
+	writer_free(&txn);
 	if (nn_send(socket, message->data, message->size, 0) < 0)
 		return -nn_errno();
 	return take_reply(socket, count);

@@ -6,6 +6,7 @@
 
 #include "store/api/handler.h"
 #include "store/api/replay_guard.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -289,7 +289,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		struct command c = draw_command(in, mvcc_revision(w->m));
 		/* The encoder cannot encode unknown command types, so only raw input covers
 		 * them. */
-		if (c.type > COMMAND_LINK)
+		if (c.type > COMMAND_LINK || (c.type > COMMAND_DELETE && c.type < COMMAND_RESERVE))
 			c.type = COMMAND_PUT;
 		if (how >= 128)
 			draw_budget(in, &c);

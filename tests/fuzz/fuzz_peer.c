@@ -6,6 +6,7 @@
 #include "raft/transport/frame.h"
 #include "raft/transport/peer.h"
 #include "raft/transport/replay_window.h"
+#include "tests/lib/shorthand.h"
 
 static struct secret *secret(void)
 {

@@ -8,6 +8,7 @@
 
 #include "raft/wal/record.h"
 #include "raft/wal/wal.h"
+#include "tests/lib/shorthand.h"
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -15,6 +15,7 @@
 #include "store/snapshot/protocol.h"
 #include "store/state/dedup.h"
 #include "store/state/draft.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <sys/stat.h>

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "base/secret.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -9,6 +9,7 @@
 #include "raft/transport/frame.h"
 #include "raft/transport/peer.h"
 #include "tests/lib/port.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <nanomsg/nn.h>

@@ -11,6 +11,7 @@
 #include "raft/transport/peer.h"
 #include "raft/transport/replay_window.h"
 #include "tests/lib/port.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <nanomsg/nn.h>

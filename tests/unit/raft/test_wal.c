@@ -1,6 +1,7 @@
 /* Tests the write-ahead log through its public interface: saved data is still there after the log
  * is reopened. */
 #include "tests/unit/fixtures/wal.h"
+#include "tests/lib/shorthand.h"
 
 static void a_new_log_is_empty_and_counts_its_first_boot(void **state)
 {

@@ -2,6 +2,7 @@
  * can cause is refused. */
 #include "base/crc32c.h"
 #include "tests/unit/fixtures/wal.h"
+#include "tests/lib/shorthand.h"
 
 /* A copy in memory of the last segment of a closed log, and the position of its last frame. */
 struct tail {

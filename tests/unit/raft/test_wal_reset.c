@@ -1,6 +1,7 @@
 /* Tests resetting the log after a snapshot. Nothing of the old log remains visible, and a crash
  * during the reset leaves either the old log or the new one. */
 #include "tests/unit/fixtures/wal.h"
+#include "tests/lib/shorthand.h"
 
 #define FILES_MAX 32
 

@@ -2,6 +2,7 @@
 #include "tests/unit/fixtures/wal.h"
 
 #include "base/clock.h"
+#include "tests/lib/shorthand.h"
 
 #include <dlfcn.h>
 #include <pthread.h>

@@ -1,6 +1,7 @@
 /* Tests what apply guarantees for every command: it runs once, and has the same result on every
  * node and across restarts. */
 #include "tests/unit/fixtures/apply_store.h"
+#include "tests/lib/shorthand.h"
 
 #include <stdint.h>
 
@@ -186,11 +187,13 @@ static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 {
 	char keys[2][16];
 	struct command_range range;
-	struct command c = {.type = (uint8_t)(1 + roll(d, COMMAND_LOAD + 2)),
+	struct command c = {.type = (uint8_t)(1 + roll(d, COMMAND_DELETE + 3)),
 			    .truncate_to = COMMAND_NO_TRUNCATE};
-	if (c.type > COMMAND_LOAD)
+	if (c.type == COMMAND_DELETE + 1)
+		c.type = COMMAND_TXN;
+	else if (c.type > COMMAND_DELETE)
 		c.type = COMMAND_LINK;
-	struct writer pairs = {0};
+	struct writer pairs = {0}, txn = {0};
 	c.id = (struct command_id){1 + roll(d, 3), 1, sequence, sequence > 3 ? sequence - 3 : 1};
 	c.time_ns = (int64_t)roll(d, 1000) * SECOND;
 	c.uid = roll(d, 2) * 1000;
@@ -209,15 +212,17 @@ static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 		c.write_flags = 0;
 	if (c.type == COMMAND_STAGE)
 		c.stage = sequence + roll(d, 2);
-	if (c.type == COMMAND_LOAD) {
+	if (c.type == COMMAND_TXN) {
 		writer_bytes(&pairs, c.key.data, c.key.size);
 		writer_bytes(&pairs, d->value, 5);
 		writer_bytes(&pairs, c.key2.data, c.key2.size);
 		writer_bytes(&pairs, d->value, 5000);
-		c.value = (struct span){pairs.data, pairs.size};
+		txn = txn_of_pairs(&pairs);
+		c.value = (struct span){txn.data, txn.size};
 	}
 	command_encode(out, &c);
 	writer_free(&pairs);
+	writer_free(&txn);
 }
 
 struct dump {

@@ -1,4 +1,4 @@
-/* Tests COMMAND_PUT, COMMAND_LOAD and staged writes. */
+/* Tests COMMAND_PUT, transactions of many puts, and staged writes. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <stdint.h>
@@ -11,7 +11,7 @@ static void pair(struct writer *w, const char *key, const char *value)
 
 static int load(struct world *w, struct writer *pairs)
 {
-	int err = RUN(w, .type = COMMAND_LOAD, .value = {pairs->data, pairs->size});
+	int err = put_pairs(w, pairs);
 	writer_clear(pairs);
 	return err;
 }
@@ -74,7 +74,7 @@ static void a_file_and_a_directory_cannot_share_a_name(void **state)
 	writer_free(&pairs);
 }
 
-static void a_load_is_one_revision_in_which_the_last_value_wins(void **state)
+static void many_puts_make_one_revision(void **state)
 {
 	struct world *w = *state;
 	struct writer pairs = {0};
@@ -84,14 +84,10 @@ static void a_load_is_one_revision_in_which_the_last_value_wins(void **state)
 	big[50000] = 0;
 	put(w, "was/large", big);
 	uint64_t before = mvcc_revision(w->m);
-	pair(&pairs, "was/large", big);
 	pair(&pairs, "was/large", "small");
-	pair(&pairs, "x/f", "first");
-	pair(&pairs, "x/large", "first");
 	pair(&pairs, "x/f", "last");
 	pair(&pairs, "x/large", big);
 	assert_int_equal(load(w, &pairs), 0);
-	assert_int_equal(w->out.result.count, 3);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 	assert_content(w, "was/large", "small");
 	assert_content(w, "x/f", "last");
@@ -125,7 +121,6 @@ static void a_thousand_pairs_touch_each_directory_once(void **state)
 		pair(&pairs, key, key);
 	}
 	assert_int_equal(load(w, &pairs), 0);
-	assert_int_equal(w->out.result.count, 1000);
 	assert_int_equal(mvcc_range(w->m, text(""), text(""), 0, 0, count_one, &count), 0);
 	assert_int_equal(count, 1000 + 2 + 10);
 	assert_int_equal(stat_of(w, "d").nlink, 7);
@@ -293,7 +288,7 @@ int main(void)
 		STORY(a_put_makes_the_directories_that_are_missing),
 		STORY(a_put_replaces_the_content_and_nothing_else),
 		STORY(a_file_and_a_directory_cannot_share_a_name),
-		STORY(a_load_is_one_revision_in_which_the_last_value_wins),
+		STORY(many_puts_make_one_revision),
 		STORY(a_thousand_pairs_touch_each_directory_once),
 		STORY(a_staged_write_takes_its_ranges_from_the_chunks),
 		STORY(a_staged_write_whose_chunks_are_not_all_there_fails),

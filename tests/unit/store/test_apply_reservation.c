@@ -189,9 +189,11 @@ static void writers_that_do_not_insist_win_and_the_holder_writes_into_theirs(voi
 	put(w, "src", "theirs-r");
 	assert_int_equal(write_at(w, "written", WRITE_CREATE, 0, "theirs-w"), 0);
 	assert_int_equal(put(w, "was-put", "theirs-p"), 0);
-	assert_int_equal(ISSUE(&b, .type = COMMAND_LOAD,
-			       .value = {"\x06\0\0\0loaded\x08\0\0\0theirs-l", 22}),
-			 0);
+	struct writer pair = {0};
+	writer_string(&pair, "loaded");
+	writer_string(&pair, "theirs-l");
+	assert_int_equal(put_pairs(w, &pair), 0);
+	writer_free(&pair);
 	assert_int_equal(rename_by(&b, "src", "renamed", 0), 0);
 	const uint64_t tokens[] = {written, was_put, loaded, renamed};
 	static const char *const keys[] = {"written", "was-put", "loaded", "renamed"};

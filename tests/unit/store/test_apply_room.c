@@ -2,6 +2,7 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/state/ledger.h"
+#include "tests/lib/shorthand.h"
 
 #include <time.h>
 
@@ -91,13 +92,19 @@ static void the_quota_counts_what_lmdb_takes(void **state)
 		struct writer pairs = {0};
 		char name[16];
 		uint64_t used = used_bytes(w), live = stats_of(w).live_bytes;
-		for (size_t k = 0; k < 2 * MIB / (sizes[i] + 100); k++) {
+		size_t count = 2 * MIB / (sizes[i] + 100);
+		for (size_t k = 0; k < count; k++) {
 			snprintf(name, sizeof(name), "%zu/%zu", i, k);
 			writer_string(&pairs, name);
 			writer_bytes(&pairs, zeros, sizes[i]);
+			if (pairs.size < 384 * KIB && k + 1 < count)
+				continue;
+			struct writer txn = txn_of_pairs(&pairs);
+			assert_int_equal(
+				CHECKED(w, .type = COMMAND_TXN, .value = {txn.data, txn.size}), 0);
+			writer_free(&txn);
+			writer_clear(&pairs);
 		}
-		assert_int_equal(
-			CHECKED(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}), 0);
 		writer_free(&pairs);
 		live = stats_of(w).live_bytes - live;
 		assert_in_range(used_bytes(w) - used, live * 8 / 10, live * 11 / 10);

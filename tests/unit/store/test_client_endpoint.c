@@ -4,6 +4,7 @@
 
 #include "store/client/client.h"
 #include "tests/lib/port.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <ftw.h>
@@ -183,8 +184,11 @@ static void what_was_put_can_be_got_at_each_revision(void **state)
 	assert_value("config/app", 0, 0, "two");
 	assert_value("config/app", 0, REQUEST_SERIAL, "two");
 	assert_value("config/app", first, 0, "one");
-	assert_int_equal(endpoint_counters(endpoint)->types[REQUEST_PUT].requests, 2);
-	assert_int_equal(endpoint_counters(endpoint)->types[REQUEST_GET].errors, 0);
+	struct endpoint_metrics metrics;
+	assert_true(endpoint_metrics(endpoint, REQUEST_PUT, &metrics));
+	assert_int_equal(metrics.requests, 2);
+	assert_true(endpoint_metrics(endpoint, REQUEST_GET, &metrics));
+	assert_int_equal(metrics.errors, 0);
 }
 
 static void each_refusal_says_what_is_wrong(void **state)
@@ -241,7 +245,7 @@ static void each_refusal_says_what_is_wrong(void **state)
 			 "no such key"),
 		-ENOENT);
 	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_LOAD, .value = span_of("junk")},
+		error_of(&(struct rpc_request){.type = REQUEST_TXN, .value = span_of("cut")},
 			 "malformed"),
 		-EBADMSG);
 }
@@ -300,11 +304,12 @@ static void load_pages(void)
 		writer_bytes(&pairs, value, sizeof(value));
 		if (i % 30 < 29)
 			continue;
-		assert_int_equal(
-			ask(&call, &(struct rpc_request){.type = REQUEST_LOAD,
-							 .value = {pairs.data, pairs.size}}),
-			0);
-		assert_int_equal(call.response.count, 30);
+		struct writer txn = txn_of_pairs(&pairs);
+		assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_TXN,
+								  .value = {txn.data, txn.size}}),
+				 0);
+		assert_int_equal(call.response.kvs_count, 30);
+		writer_free(&txn);
 		client_call_done(&call);
 		writer_clear(&pairs);
 	}

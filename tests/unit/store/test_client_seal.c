@@ -6,6 +6,7 @@
 #include "store/client/channel.h"
 #include "store/client/client.h"
 #include "tests/lib/port.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <ftw.h>

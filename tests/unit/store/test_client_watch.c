@@ -219,7 +219,9 @@ static void many_wait_for_one_key_and_all_are_told(void **state)
 				revision + 1);
 		client_call_done(&calls[i]);
 	}
-	assert_int_equal(endpoint_counters(endpoint)->types[REQUEST_WATCH].requests, WATCHES);
+	struct endpoint_metrics metrics;
+	assert_true(endpoint_metrics(endpoint, REQUEST_WATCH, &metrics));
+	assert_int_equal(metrics.requests, WATCHES);
 }
 
 static void an_endpoint_that_stops_ends_who_watches(void **state)

@@ -23,11 +23,10 @@ static void assert_same(struct span a, struct span b)
 		assert_memory_equal(a.data, b.data, a.size);
 }
 
-#define PAIRS "\x03\0\0\0a/b\x02\0\0\0hi\x01\0\0\0c\0\0\0\0"
-
 /* `one_of_each` has a valid command of every type, with all fields of that type. */
 static const struct command_range two_ranges[] = {{5, {"hello", 5}}, {UINT64_C(1) << 33, {"x", 1}}};
 
+#define RETIRED_TYPE 14
 #define TEXT(literal)                                                                              \
 	{                                                                                          \
 		literal, sizeof(literal) - 1                                                       \
@@ -94,7 +93,6 @@ static const struct command one_of_each[] = {
 	 .checked = true,
 	 .budget = {1, 2, 3, UINT64_MAX, 5, 6}},
 	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checked = true, .fence = 7},
-	{.type = COMMAND_LOAD, .value = {PAIRS, sizeof(PAIRS) - 1}},
 	{.type = COMMAND_RESERVE, .key = TEXT("d/lock")},
 	{.type = COMMAND_RESERVE, .reservation = 12},
 	{.type = COMMAND_TXN, .value = TEXT("a transaction")},
@@ -321,9 +319,10 @@ static void the_root_is_a_target_of_attributes_only(void **state)
 {
 	(void)state;
 	for (uint8_t type = COMMAND_WRITE; type <= COMMAND_RESERVE; type++) {
+		if (type == RETIRED_TYPE)
+			continue;
 		bool allowed = type == COMMAND_SETATTR || type == COMMAND_SETXATTR ||
-			       type == COMMAND_REMOVEXATTR || type == COMMAND_STAGE ||
-			       type == COMMAND_LOAD;
+			       type == COMMAND_REMOVEXATTR || type == COMMAND_STAGE;
 		assert_int_equal(decode_of((struct command){.type = type, .key2 = text("x")}),
 				 allowed ? 0 : -EBADMSG);
 	}
@@ -375,12 +374,18 @@ static void invalid_fields_are_refused(void **state)
 		decode_of((struct command){
 			.type = COMMAND_DELETE, .key = text("a/"), .prefix = true, .dir_ino = 1}),
 		-EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_LOAD,
-						    .value = {"\x01\0\0\0/\0\0\0\0", 9}}),
-			 -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_LOAD,
-						    .value = {"\x01\0\0\0a\0\0\0", 8}}),
-			 -EBADMSG);
+}
+
+static void the_retired_type_is_refused(void **state)
+{
+	struct writer w = encoded((struct command){.type = COMMAND_TXN});
+	struct command c;
+	(void)state;
+	assert_int_equal(decode(&w, w.size, &c), 0);
+	command_done(&c);
+	w.data[1] = RETIRED_TYPE;
+	assert_int_equal(decode(&w, w.size, &c), -EBADMSG);
+	writer_free(&w);
 }
 
 /* Entries had this format before optional fields were added. */
@@ -472,6 +477,7 @@ int main(void)
 		cmocka_unit_test(keys_are_relative_paths_without_empty_or_dot_segments),
 		cmocka_unit_test(the_root_is_a_target_of_attributes_only),
 		cmocka_unit_test(invalid_fields_are_refused),
+		cmocka_unit_test(the_retired_type_is_refused),
 		cmocka_unit_test(an_entry_without_optional_fields_is_read_as_ever),
 		cmocka_unit_test(attributes_are_kept_in_order_of_name),
 	};

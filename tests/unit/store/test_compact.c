@@ -1,6 +1,7 @@
 /* Tests compaction: retained data stays readable and unreachable data is deleted, whatever
  * interrupts the work. */
 #include "tests/unit/fixtures/compact.h"
+#include "tests/lib/shorthand.h"
 
 #include <signal.h>
 #include <sys/wait.h>

@@ -109,10 +109,9 @@ static void a_batch_has_whole_revisions(void **state)
 	writer_string(&pairs, "");
 	writer_string(&pairs, "b");
 	writer_string(&pairs, "");
-	/* A load writes three records: two keys, and the updated root directory. */
+	/* The transaction writes three records: two keys, and the updated root directory. */
 	for (int i = 0; i < 3; i++) {
-		assert_int_equal(RUN(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}),
-				 0);
+		assert_int_equal(put_pairs(w, &pairs), 0);
 		assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("a")), 0);
 	}
 	writer_free(&pairs);
@@ -153,15 +152,20 @@ static void thousands_of_keys_in_one_revision_are_all_told_once(void **state)
 		snprintf(key, sizeof(key), "many/%05d", i);
 		writer_string(&pairs, key);
 		writer_string(&pairs, "");
+		if (i % 3000 < 2999)
+			continue;
+		assert_int_equal(put_pairs(w, &pairs), 0);
+		writer_clear(&pairs);
 	}
-	assert_int_equal(RUN(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("many"), .recursive = true), 0);
+	uint64_t deleted = mvcc_revision(w->m);
 	writer_free(&pairs);
 	struct told *t = calloc(1, sizeof(*t));
 	assert_non_null(t);
 	for (int disk = 0; disk < 2; disk++) {
-		struct rev at = {1, 0};
+		struct rev at = {deleted, 0};
 		t->count = 0;
-		for (int calls = 0; calls < 100 && at.main < 3; calls++)
+		for (int calls = 0; calls < 100 && at.main <= deleted; calls++)
 			assert_int_equal(mvcc_events(w->m, &at, 1024, tell, t), 0);
 		assert_int_equal(t->count, 9001);
 		assert_int_equal(mvcc_flush(w->m), 0);

@@ -3,6 +3,7 @@
 
 #include "store/command/txn.h"
 #include "tests/lib/intern.h"
+#include "tests/lib/shorthand.h"
 
 #include <inttypes.h>
 

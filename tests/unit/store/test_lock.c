@@ -2,6 +2,7 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/state/lock.h"
+#include "store/state/lock_internal.h"
 
 #include <stdint.h>
 
@@ -109,15 +110,13 @@ static int end_lease(struct locked *x, uint64_t id)
 
 static void assert_counts(struct locked *x, uint32_t held, uint32_t waiting)
 {
-	uint32_t h, w;
-	locks_counts(x->l, &h, &w);
-	assert_int_equal(h, held);
-	assert_int_equal(w, waiting);
+	assert_int_equal(x->l->has.held_count, held);
+	assert_int_equal(x->l->has.waiting_count, waiting);
 }
 
 static bool holds(struct locked *x, struct lock l)
 {
-	return locks_holds(x->l, &l);
+	return rules_covered(table_file(&x->l->has, l.ino), &l);
 }
 
 static void one_writer_or_many_readers(void **state)
@@ -493,15 +492,13 @@ static void assert_like_model(struct locked *x, const struct model *m)
 						    .end = b,
 						    .exclusive = m->has[o][b] == EXCLUSIVE};
 			struct lock l = lock_of(&byte);
-			assert_int_equal(locks_holds(x->l, &l), m->has[o][b] != FREE);
+			assert_int_equal(holds(x, l), m->has[o][b] != FREE);
 		}
 	}
 	for (int i = 0; i < m->count; i++)
 		assert_true(locks_waits(x->l, 50, lock_of(&m->waiters[i]).lease,
 					m->waiters[i].request));
-	uint32_t held, waiting;
-	locks_counts(x->l, &held, &waiting);
-	assert_int_equal(waiting, m->count);
+	assert_int_equal(x->l->has.waiting_count, m->count);
 }
 
 static void model_get(struct locked *x, struct model *m, struct model_waiter w)

@@ -2,6 +2,7 @@
  * restart. */
 #include "tests/lib/intern.h"
 #include "tests/unit/fixtures/mvcc.h"
+#include "tests/lib/shorthand.h"
 
 static void a_new_store_has_a_root_and_nothing_else(void **state)
 {

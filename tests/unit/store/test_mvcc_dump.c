@@ -4,6 +4,7 @@
 
 #include "base/crc32c.h"
 #include "store/mvcc/dump.h"
+#include "tests/lib/shorthand.h"
 
 #include <dirent.h>
 #include <endian.h>

@@ -7,6 +7,7 @@
 #include "store/mvcc/internal.h"
 #include "store/snapshot/receive.h"
 #include "store/snapshot/send.h"
+#include "tests/lib/shorthand.h"
 
 #include <ftw.h>
 

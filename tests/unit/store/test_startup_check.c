@@ -5,6 +5,7 @@
 #include "store/mvcc/dump.h"
 #include "store/recovery/startup_check.h"
 #include "tests/lib/intern.h"
+#include "tests/lib/shorthand.h"
 
 #include <errno.h>
 #include <ftw.h>

@@ -13,6 +13,7 @@
 #include "tests/lib/intern.h"
 #include "tests/lib/port.h"
 #include "tests/lib/run.h"
+#include "tests/lib/shorthand.h"
 
 #include <dlfcn.h>
 #include <errno.h>

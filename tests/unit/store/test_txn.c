@@ -2,6 +2,7 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/command/txn.h"
+#include "tests/lib/shorthand.h"
 
 #include <stdint.h>
 

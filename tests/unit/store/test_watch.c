@@ -122,7 +122,7 @@ static void a_batch_is_made_of_whole_revisions(void **state)
 		writer_string(&pairs, "v");
 	}
 	for (int i = 0; i < 4; i++)
-		RUN(&x->w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size});
+		assert_int_equal(put_pairs(&x->w, &pairs), 0);
 	writer_free(&pairs);
 	/* A line is 8 bytes, so a revision is 64. */
 	struct watch_batch b = {.format = watch_format_line, .bytes_soft = 130, .bytes_hard = 1000};
@@ -160,20 +160,20 @@ static void who_comes_late_misses_nothing(void **state)
 	struct writer pairs = {0};
 	struct watch slow, fast;
 	char key[32];
-	for (int i = 0; i < 5000; i++) {
+	for (int i = 0; i < 4000; i++) {
 		snprintf(key, sizeof(key), "k%05d", i);
 		writer_string(&pairs, key);
 		writer_string(&pairs, "");
 	}
-	watch_begin(x->h, &slow, text("k04999"), false, 0);
+	watch_begin(x->h, &slow, text("k03999"), false, 0);
 	watch_begin(x->h, &fast, text("k00000"), false, 0);
 	char expected[256] = "";
-	for (int i = 2; i < 10; i++) {
-		RUN(&x->w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size});
+	for (int i = 2; i < 12; i++) {
+		assert_int_equal(put_pairs(&x->w, &pairs), 0);
 		snprintf(key, sizeof(key), "%d\tput\tk00000\n", i);
 		assert_string_equal(all_lines(x, &fast), key);
 		snprintf(expected + strlen(expected), sizeof(expected) - strlen(expected),
-			 "%d\tput\tk04999\n", i);
+			 "%d\tput\tk03999\n", i);
 	}
 	assert_string_equal(all_lines(x, &slow), expected);
 	writer_free(&pairs);

@@ -1,0 +1,77 @@
+/* shorthand.c: implements shorthand.h. */
+#include "tests/lib/shorthand.h"
+
+#include "raft/wal/internal.h"
+#include "store/command/txn.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+int secret_new(struct span content, struct secret **out)
+{
+	char file[32], why[256];
+	int fd = memfd_create("secret", MFD_CLOEXEC);
+	if (fd < 0)
+		return -errno;
+	snprintf(file, sizeof(file), "/proc/self/fd/%d", fd);
+	bool written = fchmod(fd, 0600) == 0 &&
+		       write(fd, content.data, content.size) == (ssize_t)content.size;
+	int error = written ? secret_load(file, out, why, sizeof(why)) : -EIO;
+	close(fd);
+	return error;
+}
+
+int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries,
+	     uint32_t count)
+{
+	if (w->error != 0)
+		return w->error;
+	struct writer records = {0};
+	size_t done = 0;
+	wal_record_save(&records, hard, entries, count);
+	w->error = wal_append(w, records.data, records.size, &done);
+	writer_free(&records);
+	return w->error;
+}
+
+uint64_t wal_last_term(const struct wal *w)
+{
+	return w->last_term;
+}
+
+static int count_key(void *ctx, const struct record *r)
+{
+	uint64_t *count = ctx;
+	(void)r;
+	++*count;
+	return 0;
+}
+
+int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_main, uint64_t *out)
+{
+	*out = 0;
+	return mvcc_range(m, start, end, rev_main, 0, count_key, out);
+}
+
+struct writer txn_of_pairs(const struct writer *pairs)
+{
+	struct reader in = reader_over(pairs->data, pairs->size);
+	struct txn t = {.ops[TXN_THEN] = calloc(TXN_OPS_MAX, sizeof(struct txn_op))};
+	struct writer out = {0};
+	assert(t.ops[TXN_THEN]);
+	while (reader_left(&in) > 0 && t.ops_count[TXN_THEN] < TXN_OPS_MAX) {
+		struct txn_op *op = &t.ops[TXN_THEN][t.ops_count[TXN_THEN]++];
+		op->type = TXN_PUT;
+		op->key = reader_bytes(&in, MVCC_KEY_MAX);
+		op->value = reader_bytes(&in, UINT32_MAX);
+	}
+	assert(reader_done(&in));
+	txn_encode(&out, &t);
+	free(t.ops[TXN_THEN]);
+	return out;
+}
