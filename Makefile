@@ -108,6 +108,7 @@ $(call fixture,mvcc.h,mvcc)
 $(call fixture,raft_net.h,raft_net raft_net_view)
 $(call fixture,raft_net_members.h,raft_net_members raft_net raft_net_view)
 $(call fixture,wal.h,wal)
+$(call fixture,wal_memory.h,wal_memory)
 
 # The production code over the simulated disk, LMDB and network, which come first and so take the place of the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a

@@ -17,10 +17,10 @@
 
 bool mapping_possible(const struct inode *n)
 {
-	const struct handle *h = n->writing;
+	const struct handle *h = LIST_FIRST(&n->writing);
 
 	while (h && !h->mappable)
-		h = h->writing_next;
+		h = LIST_NEXT(h, writing);
 	return h != NULL;
 }
 
@@ -63,7 +63,7 @@ static void mapping_grow(struct mapping *m, size_t count)
 static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *page)
 {
 	struct mapping *m = &n->mapping;
-	uint32_t uid = n->writing->uid;
+	uint32_t uid = LIST_FIRST(&n->writing)->uid;
 
 	if (mapping_base(m, offset))
 		return 0;

@@ -23,11 +23,7 @@ struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 	h->opener = opener;
 	inode_hold(&fs->inodes, n);
 	pthread_mutex_lock(&fs->open_lock);
-	h->next = fs->handles;
-	h->at = &fs->handles;
-	if (h->next)
-		h->next->at = &h->next;
-	fs->handles = h;
+	LIST_INSERT_HEAD(&fs->handles, h, link);
 	pthread_mutex_unlock(&fs->open_lock);
 	return h;
 }
@@ -46,20 +42,8 @@ static int load_past(struct fs *fs, struct inode *n)
 static void add_writing(struct inode *n, struct handle *h)
 {
 	h->opened_ns = clock_mono_ns();
-	h->writing_next = n->writing;
-	h->writing_at = &n->writing;
-	if (h->writing_next)
-		h->writing_next->writing_at = &h->writing_next;
-	n->writing = h;
-}
-
-static void remove_writing(struct handle *h)
-{
-	if (!h->writing_at)
-		return;
-	*h->writing_at = h->writing_next;
-	if (h->writing_next)
-		h->writing_next->writing_at = h->writing_at;
+	h->in_writing = true;
+	LIST_INSERT_HEAD(&n->writing, h, writing);
 }
 
 int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct handle **out)
@@ -141,18 +125,17 @@ void handle_close(struct fs *fs, struct handle *h)
 	struct inode *n = h->inode;
 
 	pthread_mutex_lock(&fs->open_lock);
-	*h->at = h->next;
-	if (h->next)
-		h->next->at = h->at;
+	LIST_REMOVE(h, link);
 	pthread_mutex_unlock(&fs->open_lock);
 	if (n->kind == INODE_FILE || n->kind == INODE_PAST) {
 		pthread_mutex_lock(&n->file.lock);
-		remove_writing(h);
+		if (h->in_writing)
+			LIST_REMOVE(h, writing);
 		end_hold(h);
 		n->writers -= h->writes;
 		n->executors -= h->executes;
 		n->direct_handles -= h->direct;
-		if (!n->writing)
+		if (LIST_EMPTY(&n->writing))
 			n->mapping.shared_memory = false;
 		/* n->lost is the error for written data that was dropped. It is cleared once all
 		 * writers have closed the file, because close(2) has returned it to each of
@@ -175,8 +158,8 @@ void handle_close(struct fs *fs, struct handle *h)
 
 void handles_drop(struct fs *fs)
 {
-	while (fs->handles)
-		handle_close(fs, fs->handles);
+	while (!LIST_EMPTY(&fs->handles))
+		handle_close(fs, LIST_FIRST(&fs->handles));
 }
 
 static bool same_process(pid_t thread, pid_t other)
@@ -195,7 +178,7 @@ bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 	 * not compared again. */
 	pid_t other = -1;
 
-	for (const struct handle *h = n->writing; h; h = h->writing_next) {
+	for (const struct handle *h = LIST_FIRST(&n->writing); h; h = LIST_NEXT(h, writing)) {
 		/* FUSE reports pid 0 for all processes of another PID namespace, so the uid must
 		 * match too. */
 		if (!h->writes || h->opener == other || (thread == 0 && h->uid != uid))
@@ -213,7 +196,8 @@ bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread)
 	size_t count = 0;
 
 	pthread_mutex_lock(&fs->open_lock);
-	for (const struct handle *h = fs->handles; h && count < OPENERS_MAX; h = h->next)
+	for (const struct handle *h = LIST_FIRST(&fs->handles); h && count < OPENERS_MAX;
+	     h = LIST_NEXT(h, link))
 		if (h->inode == n && (count == 0 || openers[count - 1] != h->opener))
 			openers[count++] = h->opener;
 	pthread_mutex_unlock(&fs->open_lock);
@@ -230,10 +214,10 @@ static bool handle_is_finished(const struct handle *h)
 
 bool handle_others_write(const struct inode *n, const struct handle *but)
 {
-	const struct handle *h = n->writers ? n->writing : NULL;
+	const struct handle *h = n->writers ? LIST_FIRST(&n->writing) : NULL;
 
 	while (h && !(h != but && h->writes && !handle_is_finished(h)))
-		h = h->writing_next;
+		h = LIST_NEXT(h, writing);
 	return h != NULL;
 }
 

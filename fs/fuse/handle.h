@@ -5,6 +5,8 @@
 
 #include "fs/fuse/mount.h"
 
+#include <sys/queue.h>
+
 #define OPEN_EXEC 0x20 /* The kernel sets this open flag (__FMODE_EXEC) for execve(2). */
 
 /* The bytes that a user is charged for an open file, including its loaded record. */
@@ -13,10 +15,9 @@
 struct stream;
 
 struct handle {
-	struct inode *inode; /* The handle holds a reference to its inode. */
-	struct handle *next; /* These link the list fs->handles. fs->open_lock guards them. */
-	struct handle **at;
-	pid_t opener; /* The id of the thread that opened the file. */
+	struct inode *inode;     /* The handle holds a reference to its inode. */
+	LIST_ENTRY(handle) link; /* Links the list fs->handles, which fs->open_lock guards. */
+	pid_t opener;            /* The id of the thread that opened the file. */
 	/* The user who opened the file, and is charged for writes through the handle. The kernel
 	 * names no user when it writes back a mapped page. */
 	uint32_t uid;
@@ -39,9 +40,9 @@ struct handle {
 	 * to another user. */
 	bool holds;
 	LIST_ENTRY(handle) of_users;
-	struct handle *writing_next;
-	/* The handle's link in inode->writing, or NULL for a handle that only reads. */
-	struct handle **writing_at;
+	/* True if the handle is in the list inode->writing. It stays there until handle_close. */
+	bool in_writing;
+	LIST_ENTRY(handle) writing;
 
 	/* True until RELEASE if the handle is writable, or was opened with O_CREAT or O_TRUNC. */
 	bool writes;

@@ -7,6 +7,7 @@
 #include "fs/inode/inode.h"
 
 #include <fuse_lowlevel.h>
+#include <sys/queue.h>
 
 #define TIMEOUTS 64u
 #define OPEN_BYTES_MAX (UINT64_C(256) << 20)
@@ -71,8 +72,8 @@ struct fs {
 	uint64_t numbers_next;
 	uint64_t numbers_end;
 	pthread_mutex_t open_lock; /* This lock guards the lists `directories` and `handles`. */
-	struct directory *directories;
-	struct handle *handles;
+	LIST_HEAD(, directory) directories;
+	LIST_HEAD(, handle) handles;
 
 	/* The memory budget for the files and directories that users other than root have open. */
 	struct budget open_budget;

@@ -70,7 +70,7 @@ static uint64_t hash_past(uint64_t ino, uint64_t rev)
 
 /* Returns the inode's hash bucket. Directories hash by parent and name, files by inode number, and
  * old revisions by inode number and revision. Other inodes are never searched for. */
-static struct inode **bucket_of(const struct inodes *t, const struct inode *n)
+static struct inode_list *bucket_of(const struct inodes *t, const struct inode *n)
 {
 	uint64_t hash = n->found ? hash_name(n->parent, n->name)
 			: n->kind == INODE_PAST
@@ -80,18 +80,14 @@ static struct inode **bucket_of(const struct inodes *t, const struct inode *n)
 	return &t->buckets[hash & (t->buckets_count - 1)];
 }
 
-static void chain_insert(struct inode **bucket, struct inode *n)
+static void chain_insert(struct inode_list *bucket, struct inode *n)
 {
-	n->next = *bucket;
-	n->at = bucket;
-	if (n->next)
-		n->next->at = &n->next;
-	*bucket = n;
+	LIST_INSERT_HEAD(bucket, n, chain);
 }
 
 static void table_grow(struct inodes *t)
 {
-	struct inode **old = t->buckets;
+	struct inode_list *old = t->buckets;
 	size_t count = t->buckets_count;
 
 	t->buckets_count *= 2;
@@ -99,8 +95,8 @@ static void table_grow(struct inodes *t)
 	if (!t->buckets)
 		abort();
 	for (size_t i = 0; i < count; i++)
-		for (struct inode *n = old[i], *next; n; n = next) {
-			next = n->next;
+		for (struct inode *n = LIST_FIRST(&old[i]), *next; n; n = next) {
+			next = LIST_NEXT(n, chain);
 			chain_insert(bucket_of(t, n), n);
 		}
 	free(old);
@@ -116,12 +112,10 @@ static void table_add(struct inodes *t, struct inode *n)
 
 static void table_remove(struct inodes *t, struct inode *n)
 {
-	if (!n->at)
+	if (!n->chain.le_prev)
 		return;
-	*n->at = n->next;
-	if (n->next)
-		n->next->at = n->at;
-	n->at = NULL;
+	LIST_REMOVE(n, chain);
+	n->chain.le_prev = NULL;
 	t->count--;
 }
 
@@ -131,7 +125,7 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 {
 	while (n && !n->lookups && !n->refs) {
 		struct inode *parent = n->parent;
-		assert(!n->changed_at);
+		assert(!n->changed.le_prev);
 		node_ids_remove(&t->ids, n->id);
 		t->bytes -= n->bytes;
 		budget_count(&t->budget, &n->charged, n->charged.uid, 0);
@@ -178,10 +172,10 @@ static void inode_set_name(struct inode *n, struct inode *parent, const char *na
 
 static struct inode *dir_find(const struct inodes *t, const struct inode *parent, const char *name)
 {
-	struct inode *n = t->buckets[hash_name(parent, name) & (t->buckets_count - 1)];
+	struct inode *n = LIST_FIRST(&t->buckets[hash_name(parent, name) & (t->buckets_count - 1)]);
 
 	while (n && !(n->found && n->parent == parent && strcmp(n->name, name) == 0))
-		n = n->next;
+		n = LIST_NEXT(n, chain);
 	return n;
 }
 
@@ -190,21 +184,21 @@ static struct inode *dir_find(const struct inodes *t, const struct inode *parent
 static struct inode *created_find(const struct inodes *t, const struct inode *parent,
 				  const char *name)
 {
-	struct inode *n = t->changed;
+	struct inode *n = LIST_FIRST(&t->changed);
 
 	while (n && !(n->parent == parent && strcmp(n->name, name) == 0))
-		n = n->changed_next;
+		n = LIST_NEXT(n, changed);
 	return n;
 }
 
 static struct inode *past_find(const struct inodes *t, const struct record *r, uint64_t rev,
 			       uint64_t via)
 {
-	struct inode *n = t->buckets[hash_past(r->ino, rev) & (t->buckets_count - 1)];
+	struct inode *n = LIST_FIRST(&t->buckets[hash_past(r->ino, rev) & (t->buckets_count - 1)]);
 
 	while (n && !(n->kind == INODE_PAST && n->rev == rev && n->via == via &&
 		      span_equal((struct span){n->key, n->key_size}, r->key)))
-		n = n->next;
+		n = LIST_NEXT(n, chain);
 	return n;
 }
 
@@ -254,10 +248,8 @@ static void inode_move(struct inodes *t, struct inode *n, struct inode *parent, 
 
 static void changed_remove(struct inode *n)
 {
-	*n->changed_at = n->changed_next;
-	if (n->changed_next)
-		n->changed_next->changed_at = n->changed_at;
-	n->changed_at = NULL;
+	LIST_REMOVE(n, changed);
+	n->changed.le_prev = NULL;
 	n->refs--;
 }
 
@@ -277,11 +269,11 @@ static void add_held(struct inode ***list, size_t *count, struct inode *n)
 
 void inodes_done(struct inodes *t)
 {
-	while (t->changed)
-		inode_clear_changed(t, t->changed);
+	while (!LIST_EMPTY(&t->changed))
+		inode_clear_changed(t, LIST_FIRST(&t->changed));
 	for (size_t i = 0; i < t->buckets_count; i++)
-		while (t->buckets[i]) {
-			struct inode *n = t->buckets[i];
+		while (!LIST_EMPTY(&t->buckets[i])) {
+			struct inode *n = LIST_FIRST(&t->buckets[i]);
 			table_remove(t, n);
 			if (n->kind == INODE_FILE || n->kind == INODE_PAST)
 				file_done(&n->file);
@@ -336,7 +328,8 @@ static uint64_t chain_cost(const struct inodes *t, const struct inode *n)
 {
 	uint64_t length = 0;
 
-	for (const struct inode *other = *bucket_of(t, n); other; other = other->next)
+	for (const struct inode *other = LIST_FIRST(bucket_of(t, n)); other;
+	     other = LIST_NEXT(other, chain))
 		length++;
 	return length > CHAIN_USUAL ? length * CHAIN_COST : 0;
 }
@@ -406,7 +399,8 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 {
 	struct inode *best = NULL;
 
-	for (struct inode *n = t->buckets[hash_ino(ino) & (t->buckets_count - 1)]; n; n = n->next) {
+	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
+	     n = LIST_NEXT(n, chain)) {
 		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->apart &&
 			      (n->file.version == version || (mine && n->writing_back));
 		if (stands && (!best || n->writers > best->writers))
@@ -667,7 +661,8 @@ size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
 
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
-	for (struct inode *n = t->buckets[hash_ino(ino) & (t->buckets_count - 1)]; n; n = n->next)
+	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
+	     n = LIST_NEXT(n, chain))
 		if (n->kind == INODE_FILE && n->ino == ino)
 			add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
@@ -680,7 +675,7 @@ size_t inodes_changed(struct inodes *t, struct inode ***out)
 
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
-	for (struct inode *n = t->changed; n; n = n->changed_next)
+	for (struct inode *n = LIST_FIRST(&t->changed); n; n = LIST_NEXT(n, changed))
 		add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;
@@ -694,7 +689,7 @@ size_t inodes_live(struct inodes *t, struct inode ***out)
 	pthread_mutex_lock(&t->lock);
 	add_held(out, &count, &t->root);
 	for (size_t i = 0; i < t->buckets_count; i++)
-		for (struct inode *n = t->buckets[i]; n; n = n->next)
+		for (struct inode *n = LIST_FIRST(&t->buckets[i]); n; n = LIST_NEXT(n, chain))
 			if (n->kind == INODE_DIR || n->kind == INODE_FILE)
 				add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
@@ -704,9 +699,9 @@ size_t inodes_live(struct inodes *t, struct inode ***out)
 bool inode_has_created(struct inodes *t, const struct inode *dir)
 {
 	pthread_mutex_lock(&t->lock);
-	const struct inode *n = t->changed;
+	const struct inode *n = LIST_FIRST(&t->changed);
 	while (n && n->parent != dir)
-		n = n->changed_next;
+		n = LIST_NEXT(n, changed);
 	pthread_mutex_unlock(&t->lock);
 	return n != NULL;
 }
@@ -726,14 +721,10 @@ void inode_created_name(struct inodes *t, const struct inode *n, const struct in
 bool inode_mark_changed(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
-	bool first = !t->changed;
-	if (!n->changed_at) {
+	bool first = LIST_EMPTY(&t->changed);
+	if (!n->changed.le_prev) {
 		n->refs++;
-		n->changed_next = t->changed;
-		n->changed_at = &t->changed;
-		if (n->changed_next)
-			n->changed_next->changed_at = &n->changed_next;
-		t->changed = n;
+		LIST_INSERT_HEAD(&t->changed, n, changed);
 	}
 	pthread_mutex_unlock(&t->lock);
 	return first;
@@ -742,7 +733,7 @@ bool inode_mark_changed(struct inodes *t, struct inode *n)
 void inode_clear_changed(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
-	if (n->changed_at) {
+	if (n->changed.le_prev) {
 		changed_remove(n);
 		inode_free_unused(t, n);
 	}

@@ -106,9 +106,8 @@ struct inode {
 	uint64_t lookups;
 	/* The number of references that the daemon holds. */
 	uint64_t refs;
-	struct inode *next;
-	/* The link to this inode in its hash chain, or NULL. */
-	struct inode **at;
+	/* Links the inode's hash chain. le_prev is NULL while the inode is not in the table. */
+	LIST_ENTRY(inode) chain;
 	/* A reference to the parent directory, or NULL if the inode has no name. */
 	struct inode *parent;
 	char *name;
@@ -117,9 +116,8 @@ struct inode {
 	/* True if this mount has removed or replaced the directory. */
 	atomic_bool gone;
 	struct cached_permissions cached;
-	struct inode *changed_next;
-	/* The link to this inode in the list of dirty files, or NULL. */
-	struct inode **changed_at;
+	/* Links the list of dirty files. le_prev is NULL while the inode is not in that list. */
+	LIST_ENTRY(inode) changed;
 	/* The inode's memory use, which inode_charge sets once. */
 	_Atomic uint32_t bytes;
 	struct budget_part charged;
@@ -153,7 +151,7 @@ struct inode {
 	/* The number of handles that root has open. */
 	uint32_t of_root;
 	/* The list of handles that were opened for writing. */
-	struct handle *writing;
+	LIST_HEAD(, handle) writing;
 
 	/* --- New files that are not in the store yet. file.lock guards these fields. --- */
 	/* The id under which an open with O_EXCL has reserved the file's name in the cluster, or
@@ -252,12 +250,14 @@ struct inode {
 	uint64_t spared_ino;
 };
 
+LIST_HEAD(inode_list, inode);
+
 struct inodes {
 	pthread_mutex_t lock;
-	struct inode **buckets;
-	size_t buckets_count; /* The number of hash buckets is a power of two. */
-	size_t count;         /* The number of inodes in the hash table. */
-	struct inode *changed;
+	struct inode_list *buckets;
+	size_t buckets_count;      /* The number of hash buckets is a power of two. */
+	size_t count;              /* The number of inodes in the hash table. */
+	struct inode_list changed; /* The dirty files. */
 	uint64_t numbered;
 	struct node_ids ids;
 	/* The slot of the node id table at which inodes_sweep continues its search for inodes to

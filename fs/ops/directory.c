@@ -43,11 +43,7 @@ struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid)
 	pthread_mutex_init(&d->lock, NULL);
 	inode_hold(&fs->inodes, n);
 	pthread_mutex_lock(&fs->open_lock);
-	d->next = fs->directories;
-	d->at = &fs->directories;
-	if (d->next)
-		d->next->at = &d->next;
-	fs->directories = d;
+	LIST_INSERT_HEAD(&fs->directories, d, link);
 	pthread_mutex_unlock(&fs->open_lock);
 	return d;
 }
@@ -78,9 +74,7 @@ static void clear_directory(struct directory *d)
 void directory_close(struct fs *fs, struct directory *d)
 {
 	pthread_mutex_lock(&fs->open_lock);
-	*d->at = d->next;
-	if (d->next)
-		d->next->at = d->at;
+	LIST_REMOVE(d, link);
 	pthread_mutex_unlock(&fs->open_lock);
 	clear_directory(d);
 	budget_count(&fs->open_budget, &d->part, d->part.uid, 0);
@@ -91,8 +85,8 @@ void directory_close(struct fs *fs, struct directory *d)
 
 void directories_drop(struct fs *fs)
 {
-	while (fs->directories)
-		directory_close(fs, fs->directories);
+	while (!LIST_EMPTY(&fs->directories))
+		directory_close(fs, LIST_FIRST(&fs->directories));
 }
 
 static struct span span_of(const struct writer *w)

@@ -14,6 +14,8 @@
 
 #include "fs/fuse/request.h"
 
+#include <sys/queue.h>
+
 /* The bytes that an open directory is charged to its user's memory budget, besides the memory that
  * it points to. */
 #define DIRECTORY_COST 1024u
@@ -48,8 +50,7 @@ struct directory_listing {
 struct directory {
 	struct inode *inode; /* The directory's inode. This struct holds a reference to it. */
 	/* Links the list of all open directories, which fs->open_lock guards. */
-	struct directory *next;
-	struct directory **at;
+	LIST_ENTRY(directory) link;
 	uint32_t uid;         /* The user who opened the directory. */
 	pthread_mutex_t lock; /* Guards all fields below. */
 	bool filled;

@@ -324,7 +324,7 @@ void fence_drop_lost_writes(struct fs *fs, struct inode *n)
 	n->lease = 0;
 	if (!file_pending(&n->file))
 		return;
-	for (struct handle *h = n->writing; h; h = h->writing_next) {
+	for (struct handle *h = LIST_FIRST(&n->writing); h; h = LIST_NEXT(h, writing)) {
 		if (h->wrote > n->published) {
 			h->fenced = true;
 			h->refused = -EIO;

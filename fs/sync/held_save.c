@@ -24,7 +24,8 @@ static bool held_save_suits(struct fs *fs, const struct inode *n, const struct h
 	/* A close commits the changes at once, instead of holding them until RELEASE, if a
 	 * different handle also has uncommitted writes. This handle's RELEASE would commit those
 	 * writes unfinished. */
-	for (const struct handle *other = n->writing; other; other = other->writing_next)
+	for (const struct handle *other = LIST_FIRST(&n->writing); other;
+	     other = LIST_NEXT(other, writing))
 		if (other != h && other->writes && other->wrote > n->published)
 			return false;
 	return true;

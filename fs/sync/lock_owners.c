@@ -317,7 +317,7 @@ void lock_owners_watch(struct request *rq, request_step *next)
 	const struct lock *lock = &rq->ask->lock;
 
 	/* A process in another PID namespace may have PID 0 here, and cannot be watched. */
-	if (lock->kind != LOCK_KIND_POSIX || rq->handle->writing_at || !rq->fs->skips_flush ||
+	if (lock->kind != LOCK_KIND_POSIX || rq->handle->in_writing || !rq->fs->skips_flush ||
 	    !lock->pid || rq->pid <= 0) {
 		next(rq, 0);
 		return;

@@ -5,6 +5,8 @@
 #include "fs/fuse/request.h"
 #include "store/state/lock.h"
 
+#include <sys/queue.h>
+
 /* The state of a walk over the in-memory inodes that stand for versions of one locked file
  * (lock_sync.h). */
 struct lock_sync {
@@ -40,8 +42,9 @@ struct lock_ask {
 	int error; /* The error of the writeback that preceded an unlock, or 0. */
 	/* In a cancel request, the interrupted lock request that waits for the outcome, or NULL. */
 	struct request *rq;
-	struct request *next;
-	struct request *prev;
+	/* The request that owns this struct. It is set when the request begins to wait. */
+	struct request *waiter;
+	LIST_ENTRY(lock_ask) link;
 
 	struct lock_sync sync;
 	/* True if the lock protects the writes of all users of this mount, not only of the locking

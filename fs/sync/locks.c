@@ -18,10 +18,12 @@
 #include <errno.h>
 #include <stdlib.h>
 
+LIST_HEAD(waiter_list, lock_ask);
+
 struct lock_waits {
 	/* Guards this struct. Take it before the mutex of the store's lock table. */
 	pthread_mutex_t lock;
-	struct request *parked;
+	struct waiter_list parked;
 	bool ended;
 	/* The last id that was given to a lock request, for the cluster's queue of lock waiters. */
 	uint64_t requests;
@@ -291,16 +293,11 @@ static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struc
 
 /* --- requests that wait for a lock --- */
 
-/* Removes a request from the list of lock waiters. The caller holds w->lock. */
-static void unpark_waiter(struct lock_waits *w, struct request *rq)
+/* Removes a request from the list of lock waiters. The caller holds that list's mutex. */
+static void unpark_waiter(struct lock_ask *ask)
 {
-	struct lock_ask *ask = rq->ask;
-
 	ask->parked = false;
-	*(ask->prev ? &ask->prev->ask->next : &w->parked) = ask->next;
-	if (ask->next)
-		ask->next->ask->prev = ask->prev;
-	ask->next = ask->prev = NULL;
+	LIST_REMOVE(ask, link);
 }
 
 /* Handles a signal for a waiting lock request. libfuse holds the mutex of `req`, which keeps the
@@ -316,7 +313,7 @@ static void parked_interrupted(fuse_req_t req, void *data)
 	bool parked = rq->ask->parked;
 	rq->ask->interrupted = true;
 	if (parked)
-		unpark_waiter(w, rq);
+		unpark_waiter(rq->ask);
 	pthread_mutex_unlock(&w->lock);
 	if (parked)
 		cancel_lock_request(rq->fs, rq->ask, rq);
@@ -332,11 +329,8 @@ static void park_waiter(struct request *rq)
 	bool interrupted = ask->interrupted, ended = w->ended;
 	if (!interrupted && !ended) {
 		ask->parked = true;
-		ask->prev = NULL;
-		ask->next = w->parked;
-		if (ask->next)
-			ask->next->ask->prev = rq;
-		w->parked = rq;
+		ask->waiter = rq;
+		LIST_INSERT_HEAD(&w->parked, ask, link);
 	}
 	pthread_mutex_unlock(&w->lock);
 	if (ended)
@@ -347,24 +341,21 @@ static void park_waiter(struct request *rq)
 		lock_waits_lost(rq->fs);
 }
 
-/* Removes the waiters for which `over` returns true, and returns them linked by ask->next. */
-static struct request *take_waiters(struct fs *fs,
-				    bool (*over)(struct fs *fs, const struct lock_ask *ask))
+/* Moves the waiters for which `over` returns true to the empty list `taken`, oldest first. */
+static void take_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask),
+			 struct waiter_list *taken)
 {
 	struct lock_waits *w = fs->lock_waits;
-	struct request *taken = NULL;
 
 	pthread_mutex_lock(&w->lock);
-	for (struct request *rq = w->parked, *next; rq; rq = next) {
-		next = rq->ask->next;
-		if (!over(fs, rq->ask))
+	for (struct lock_ask *ask = LIST_FIRST(&w->parked), *next; ask; ask = next) {
+		next = LIST_NEXT(ask, link);
+		if (!over(fs, ask))
 			continue;
-		unpark_waiter(w, rq);
-		rq->ask->next = taken;
-		taken = rq;
+		unpark_waiter(ask);
+		LIST_INSERT_HEAD(taken, ask, link);
 	}
 	pthread_mutex_unlock(&w->lock);
-	return taken;
 }
 
 static bool waiter_is_decided(struct fs *fs, const struct lock_ask *ask)
@@ -398,29 +389,29 @@ static bool lease_is_in_store(struct fs *fs, uint64_t lease)
 static void wake_lock_waiters(void *ctx)
 {
 	struct fs *fs = ctx;
-	struct request *taken = take_waiters(fs, waiter_is_decided);
+	struct waiter_list taken = {0};
 
-	while (taken) {
-		struct request *rq = taken;
-		taken = rq->ask->next;
-		rq->ask->next = NULL;
-		finish_lock_request(rq, lease_is_in_store(fs, rq->ask->lock.lease) ? 0 : -EIO);
+	take_waiters(fs, waiter_is_decided, &taken);
+	for (struct lock_ask *ask; (ask = LIST_FIRST(&taken));) {
+		LIST_REMOVE(ask, link);
+		finish_lock_request(ask->waiter, lease_is_in_store(fs, ask->lock.lease) ? 0 : -EIO);
 	}
 }
 
-static void fail_waiters(struct request *taken)
+static void fail_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask))
 {
-	while (taken) {
-		struct request *rq = taken;
-		taken = rq->ask->next;
-		rq->ask->next = NULL;
-		finish_lock_request(rq, -EIO);
+	struct waiter_list taken = {0};
+
+	take_waiters(fs, over, &taken);
+	for (struct lock_ask *ask; (ask = LIST_FIRST(&taken));) {
+		LIST_REMOVE(ask, link);
+		finish_lock_request(ask->waiter, -EIO);
 	}
 }
 
 void lock_waits_lost(struct fs *fs)
 {
-	fail_waiters(take_waiters(fs, waiter_is_lost));
+	fail_waiters(fs, waiter_is_lost);
 }
 
 void lock_waits_end(struct fs *fs)
@@ -428,7 +419,7 @@ void lock_waits_end(struct fs *fs)
 	pthread_mutex_lock(&fs->lock_waits->lock);
 	fs->lock_waits->ended = true;
 	pthread_mutex_unlock(&fs->lock_waits->lock);
-	fail_waiters(take_waiters(fs, any_waiter));
+	fail_waiters(fs, any_waiter);
 }
 
 /* --- taking a lock --- */

@@ -15,7 +15,7 @@ static uint64_t mix(uint64_t hash, char c)
 
 /* `hash` is the key's FNV-1a hash. It is incremental, so one pass over a path also hashes all
  * ancestors. */
-static struct watcher **bucket_of(struct watchers *t, uint64_t hash, bool below)
+static struct watcher_list *bucket_of(struct watchers *t, uint64_t hash, bool below)
 {
 	hash ^= below;
 	return &t->buckets[(hash ^ hash >> 32) % WATCHERS_BUCKETS];
@@ -28,19 +28,13 @@ void watchers_add(struct watchers *t, struct watcher *w)
 
 	for (size_t i = 0; i < w->key.size; i++)
 		hash = mix(hash, key[i]);
-	struct watcher **bucket = bucket_of(t, hash, w->below);
-	w->next = *bucket;
-	w->at = bucket;
-	if (w->next)
-		w->next->at = &w->next;
-	*bucket = w;
+	struct watcher_list *bucket = bucket_of(t, hash, w->below);
+	LIST_INSERT_HEAD(bucket, w, link);
 }
 
 void watchers_remove(struct watcher *w)
 {
-	*w->at = w->next;
-	if (w->next)
-		w->next->at = w->at;
+	LIST_REMOVE(w, link);
 }
 
 /* The arguments of one search for matching watchers. */
@@ -53,7 +47,8 @@ struct look {
 static void match_bucket(const struct look *l, const char *key, size_t size, uint64_t hash,
 			 bool below)
 {
-	for (struct watcher *w = *bucket_of(l->t, hash, below); w; w = w->next)
+	for (struct watcher *w = LIST_FIRST(bucket_of(l->t, hash, below)); w;
+	     w = LIST_NEXT(w, link))
 		if (w->below == below && w->key.size == size &&
 		    (size == 0 || memcmp(w->key.data, key, size) == 0))
 			l->fn(l->ctx, w);
@@ -78,6 +73,6 @@ void watchers_match(struct watchers *t, struct span changed,
 void watchers_each(struct watchers *t, void (*fn)(void *ctx, struct watcher *w), void *ctx)
 {
 	for (size_t i = 0; i < WATCHERS_BUCKETS; i++)
-		for (struct watcher *w = t->buckets[i]; w; w = w->next)
+		for (struct watcher *w = LIST_FIRST(&t->buckets[i]); w; w = LIST_NEXT(w, link))
 			fn(ctx, w);
 }

@@ -10,6 +10,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/queue.h>
 
 #define WATCHERS_BUCKETS 4096u
 
@@ -19,12 +20,13 @@ struct watcher {
 	/* If true, the watcher matches all keys below the directory `key` ("" is the root), but not
 	 * `key` itself. If false, it matches only `key`. */
 	bool below;
-	struct watcher *next;
-	struct watcher **at;
+	LIST_ENTRY(watcher) link;
 };
 
+LIST_HEAD(watcher_list, watcher);
+
 struct watchers {
-	struct watcher *buckets[WATCHERS_BUCKETS];
+	struct watcher_list buckets[WATCHERS_BUCKETS];
 };
 
 void watchers_add(struct watchers *t, struct watcher *w);

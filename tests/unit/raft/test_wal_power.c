@@ -4,10 +4,12 @@
 #include "raft/wal/internal.h"
 #include "tests/unit/fixtures/wal_memory.h"
 
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <inttypes.h>
+#include <string.h>
 #include <cmocka.h>
 
 #define SEGMENT 12288u
