@@ -1,6 +1,7 @@
 #!/bin/sh
 # check-deb.sh PACKAGE: makes a fresh Debian 12, and lets operations.py boot it and follow docs/operations.md with the package. Needs root.
 # MIRROR  where Debian comes from; by default, where apt on this machine has it from
+# DEBIAN_CACHE  a directory that keeps the bootstrapped system for later runs; by default, none
 set -eu
 package=$1 here=$(dirname "$0")
 mirror=${MIRROR:-$(apt-get indextargets --format '$(REPO_URI)' 'Codename: bookworm' 'Origin: Debian' | head -n 1)}
@@ -14,8 +15,13 @@ trap 'rm -rf --one-file-system "$work"; find "$cgroup" -depth -type d -exec rmdi
 trap 'exit 130' INT TERM
 quietly() { "$@" >"$work/log" 2>&1 || { tail -n 30 "$work/log"; exit 1; }; }
 
-echo "debootstrap: this takes some minutes"
-quietly unshare --mount debootstrap --variant=minbase --include=systemd,dbus,curl,man-db bookworm "$tree" "$mirror"
+fresh=${DEBIAN_CACHE:-$tree}
+# debootstrap removes its own directory from the system when it has finished.
+if [ ! -e "$fresh/etc/debian_version" ] || [ -e "$fresh/debootstrap" ]; then
+	echo "debootstrap: this takes some minutes"
+	quietly unshare --mount debootstrap --variant=minbase --include=systemd,dbus,curl,man-db bookworm "$fresh" "$mirror"
+fi
+[ "$fresh" = "$tree" ] || cp -a "$fresh" "$tree"
 # The machines reach only each other. So the dependencies of the package wait in apt's cache.
 cp "$package" "$tree"
 quietly chroot "$tree" sh -c 'apt-get update && apt-get install -y --download-only ./tallyfs_*.deb'

@@ -109,6 +109,34 @@ def kill_below_a_process_in_the_mount():
     share(1, 2, 3)
 
 
+def services_follow_the_mount():
+    """Only real systemd can show this. The unit "plain" lacks PartOf=, and must lose the files."""
+    if not args.tree:
+        return
+    section = next(text for text in SECTIONS if text.startswith("Services that use the files"))
+    drop_in, path_unit = re.findall(r"^```ini\n(.*?)^```", section, re.M | re.S)
+    sandboxed = "[Service]\nType=exec\nBindReadOnlyPaths=/etc/shared:/mnt\nReadOnlyPaths=/etc/shared\nExecStart=sleep infinity\n"
+    units = {"app.service": sandboxed, "app.service.d/override.conf": drop_in, "plain.service": sandboxed, "copy.path": path_unit,
+             "copy.service": "[Unit]\nStartLimitIntervalSec=0\n[Service]\nType=oneshot\nExecStart=cp /etc/shared/app.conf /run/copy\n"}
+    for name, text in units.items():
+        file = n[3].file("/etc/systemd/system/" + name)
+        file.parent.mkdir(exist_ok=True)
+        file.write_text(text)
+    n[3].run("touch /etc/shared/app.conf; systemctl reenable app.service copy.path; systemctl start app plain copy.path")
+    n[3].prints("systemd-analyze verify --man=no multi-user.target app.service copy.path", "")
+    inside = "nsenter -m -t $(systemctl show -P MainPID {}) ".format
+    n[3].run(inside("plain") + "cat /mnt/hello")
+    for i, way in enumerate(("systemctl restart tallyfs@shared", "systemctl stop tallyfs@shared; systemctl start tallyfs@shared", KILL)):
+        old = n[3].run("systemctl show -P MainPID app")
+        n[3].run(way)
+        n[3].until(f"[ $(systemctl show -P MainPID app) != {old} ]; systemctl is-active app; systemctl is-active copy.path")
+        n[3].run(inside("app") + "cat /mnt/hello /etc/shared/hello")
+        n[3].fails(inside("app") + "touch /etc/shared/hello", "Read-only file system")
+        n[3].until(f"echo {i} >/etc/shared/app.conf; grep -x {i} /run/copy")
+    n[3].fails(inside("plain") + "cat /mnt/hello", "not connected")
+    n[3].run("systemctl disable --now app copy.path; systemctl stop plain; rm /etc/shared/app.conf")
+
+
 def a_dead_mount_of_another_type_stays():
     service = ("/usr" if args.tree else "/run/tallyfs") + "/libexec/tallyfs/service"
     n[2].run("mkdir /run/other; mount -i -t fuse.other -o fd=3,rootmode=40000,user_id=0,group_id=0 other /run/other 3<>/dev/fuse")
@@ -285,6 +313,7 @@ if not args.tree:
     install(args.work, args.build)
 try:
     for step in (bootstrap, start_and_stop_and_logs, guard_the_mount_point, kill_below_a_process_in_the_mount,
+                 services_follow_the_mount,
                  a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up, restore, lost_majority, grow,
                  upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall,
                  two_machines_and_a_witness, not_ready_without_a_majority, a_node_alone_with_damaged_data, from_one_node_to_a_cluster):
