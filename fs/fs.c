@@ -209,6 +209,14 @@ static void build_options(const struct fs_config *c, struct fuse_args *args)
 		abort();
 }
 
+/* Returns advice for a failed mount. The kernel answers a bad SELinux option only with EINVAL. */
+static const char *context_advice(const struct fs_config *c)
+{
+	return c->mount_options && strstr(c->mount_options, "context=")
+		       ? "; is SELinux enabled, and does its policy have this context?"
+		       : "";
+}
+
 static int mount_session(struct fs *fs, char *why, size_t why_size)
 {
 	struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
@@ -227,9 +235,10 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
 	if (!error)
 		error = connection_open(fs);
 	if (error)
-		snprintf(why, why_size, "cannot mount on %s: %s", fs->config.mountpoint,
+		snprintf(why, why_size, "cannot mount on %s: %s%s", fs->config.mountpoint,
 			 libfuse_message[0] ? libfuse_message
-					    : "is /dev/fuse there, and may this user mount?");
+					    : "is /dev/fuse there, and may this user mount?",
+			 context_advice(&fs->config));
 	else
 		fs->mounted = true;
 	if (fs->mounted && !mountpoint_device(fs->config.mountpoint, &fs->device))

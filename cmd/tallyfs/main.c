@@ -72,7 +72,10 @@ static const char usage[] =
 	"  noacl                             ignore POSIX ACLs on this mount\n"
 	"  allow_suid, allow_dev             lift the default nosuid, nodev\n"
 	"  max_threads=N                     threads that take requests (4)\n"
-	"  ro, allow_other, fsname=NAME, max_read=N, and options of mount(8)\n";
+	"  allow_other, noallow_other        let other users in, or not (root's mount does)\n"
+	"  context=C, fscontext=C, defcontext=C, rootcontext=C\n"
+	"                                    SELinux labels, as in mount(8)\n"
+	"  ro, fsname=NAME, max_read=N, and options of mount(8)\n";
 
 struct daemon {
 	struct options options;

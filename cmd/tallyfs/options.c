@@ -280,6 +280,11 @@ static int on_allow_other(struct options *o, const char *value, char *why, size_
 	return set_flag(&o->allow_other, true, "allow_other", value, why, why_size);
 }
 
+static int on_noallow_other(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_flag(&o->allow_other, false, "noallow_other", value, why, why_size);
+}
+
 static int on_allow_suid(struct options *o, const char *value, char *why, size_t why_size)
 {
 	return set_flag(&o->allow_suid, true, "allow_suid", value, why, why_size);
@@ -346,6 +351,50 @@ static int on_max_read(struct options *o, const char *value, char *why, size_t w
 	return 0;
 }
 
+/* The SELinux options of mount(8), in the order of `contexts` in struct options. */
+static const char *const context_names[OPTIONS_CONTEXTS] = {"context", "fscontext", "defcontext",
+							    "rootcontext"};
+
+/* Stores an SELinux context without the double quotes that protect its commas. */
+static int set_context(struct options *o, int which, const char *value, char *why, size_t why_size)
+{
+	const char *name = context_names[which];
+
+	if (require_value(value, name, why, why_size))
+		return -EINVAL;
+	bool quoted = value[0] == '"';
+	size_t size = strcspn(value + quoted, "\"\\");
+	if (size == 0 || strcmp(value + quoted + size, quoted ? "\"" : "") != 0)
+		return reject_option(
+			why, why_size, name,
+			"must be an SELinux context, in double quotes if it has commas");
+	if (size >= OPTIONS_CONTEXT_MAX)
+		return reject_option(why, why_size, name, "too long");
+	memset(o->contexts[which], 0, OPTIONS_CONTEXT_MAX);
+	memcpy(o->contexts[which], value + quoted, size);
+	return 0;
+}
+
+static int on_context(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_context(o, 0, value, why, why_size);
+}
+
+static int on_fscontext(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_context(o, 1, value, why, why_size);
+}
+
+static int on_defcontext(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_context(o, 2, value, why, why_size);
+}
+
+static int on_rootcontext(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_context(o, 3, value, why, why_size);
+}
+
 static const struct option_rule rules[] = {
 	{"consistency", on_consistency},
 	{"degraded", on_degraded},
@@ -369,6 +418,11 @@ static const struct option_rule rules[] = {
 	{"rw", on_rw},
 	{"remount", on_remount},
 	{"allow_other", on_allow_other},
+	{"noallow_other", on_noallow_other},
+	{"context", on_context},
+	{"fscontext", on_fscontext},
+	{"defcontext", on_defcontext},
+	{"rootcontext", on_rootcontext},
 	{"allow_suid", on_allow_suid},
 	{"allow_dev", on_allow_dev},
 	{"acl", on_acl},
@@ -424,7 +478,7 @@ static int set_mount_word(struct options *o, const char *name, bool has_value, c
 		"owner",    "noowner",    "group",       "nogroup",       "nofail",   "defaults",
 		"relatime", "norelatime", "strictatime", "nostrictatime", "lazytime", "nolazytime",
 		"diratime", "nodiratime", "silent",      "loud",          "mand",     "nomand",
-		"iversion", "noiversion", "nonempty",    "clone_fd",      NULL};
+		"iversion", "noiversion", "nonempty",    "clone_fd",      "seclabel", NULL};
 
 	/* On a remount, mount(8) repeats user_id and group_id from the kernel's mount table. */
 	if (o->remount && (strcmp(name, "user_id") == 0 || strcmp(name, "group_id") == 0))
@@ -466,6 +520,23 @@ static int set_option(struct options *o, char *text, char *why, size_t why_size)
 	return set_mount_word(o, text, value != NULL, why, why_size);
 }
 
+/*
+ * Splits the first option off a list, like strsep(3) with a comma. As in mount(8), a comma between
+ * double quotes belongs to the value.
+ */
+static char *next_option(char **rest)
+{
+	char *first = *rest, *at = first;
+
+	if (!first)
+		return NULL;
+	for (bool quoted = false; *at && (quoted || *at != ','); at++)
+		quoted ^= *at == '"' && (quoted || strchr(at + 1, '"'));
+	*rest = *at ? at + 1 : NULL;
+	*at = '\0';
+	return first;
+}
+
 static int set_list(struct options *o, const char *list, char *why, size_t why_size)
 {
 	char *copy = strdup(list), *rest = copy;
@@ -473,7 +544,7 @@ static int set_list(struct options *o, const char *list, char *why, size_t why_s
 
 	if (!copy)
 		abort();
-	for (char *one = strsep(&rest, ","); one && !error; one = strsep(&rest, ",")) {
+	for (char *one = next_option(&rest); one && !error; one = next_option(&rest)) {
 		if (*one)
 			error = set_option(o, one, why, why_size);
 	}
@@ -484,6 +555,7 @@ static int set_list(struct options *o, const char *list, char *why, size_t why_s
 static void set_defaults(struct options *o)
 {
 	*o = (struct options){.acl = true,
+			      .allow_other = geteuid() == 0,
 			      .max_threads = 4,
 			      .lock_ttl_s = 10,
 			      .publish_idle_ns = 1000 * NS_PER_MS,
@@ -652,11 +724,28 @@ int options_check_remount(int argc, char **argv, const struct options *running, 
 	optind = 0;
 	while (!error && (letter = getopt(argc, argv, "o:fdVh")) != -1) {
 		char *copy = letter == 'o' ? strdup(optarg) : NULL, *rest = copy;
-		for (char *one = strsep(&rest, ","); one && !error; one = strsep(&rest, ","))
+		for (char *one = next_option(&rest); one && !error; one = next_option(&rest))
 			error = check_option_unchanged(running, one, why, why_size);
 		free(copy);
 	}
 	return error;
+}
+
+/*
+ * Appends ",NAME=CONTEXT" at `end`, and returns the new end. A comma in the context needs a
+ * backslash for libfuse, and double quotes for the kernel.
+ */
+static char *append_context(char *end, const char *name, const char *context)
+{
+	const char *quote = strchr(context, ',') ? "\"" : "";
+
+	end += snprintf(end, OPTIONS_CONTEXT_MAX, ",%s=%s", name, quote);
+	for (; *context; context++) {
+		if (*context == ',')
+			*end++ = '\\';
+		*end++ = *context;
+	}
+	return stpcpy(end, quote);
 }
 
 void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX])
@@ -670,6 +759,10 @@ void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX])
 	 * come before the user's options.
 	 */
 	snprintf(out, OPTIONS_WORDS_MAX, "%s,%s%s%s", suid, dev, comma, o->mount_words);
+	char *end = out + strlen(out);
+	for (int i = 0; i < OPTIONS_CONTEXTS; i++)
+		if (o->contexts[i][0])
+			end = append_context(end, context_names[i], o->contexts[i]);
 }
 
 static void warn_ignored(const char *name)

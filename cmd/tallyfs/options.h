@@ -10,6 +10,8 @@
 #include <limits.h>
 
 #define OPTIONS_TEXT_MAX 1024
+#define OPTIONS_CONTEXTS 4
+#define OPTIONS_CONTEXT_MAX 512
 
 struct options {
 	bool foreground;
@@ -22,7 +24,7 @@ struct options {
 	 */
 	bool remount;
 	bool read_only;
-	bool allow_other;
+	bool allow_other; /* The default is true for root, and false for other users. */
 	bool allow_suid;
 	bool allow_dev;
 	/* True if rw or ro was given, which indicates that mount(8) has started the daemon. */
@@ -43,6 +45,8 @@ struct options {
 	char fsname[PATH_MAX];
 	/* The generic mount options for the kernel, such as noexec, separated by commas. */
 	char mount_words[OPTIONS_TEXT_MAX];
+	/* The values of context=, fscontext=, defcontext= and rootcontext=, or empty strings. */
+	char contexts[OPTIONS_CONTEXTS][OPTIONS_CONTEXT_MAX];
 	char name[STORE_NAME_MAX];
 	/* The address for peer connections. If it is empty, the address in cluster= is used. */
 	char listen[128];
@@ -71,11 +75,13 @@ int options_parse(int argc, char **argv, struct options *out, char *why, size_t 
 int options_check_remount(int argc, char **argv, const struct options *running, char *why,
 			  size_t why_size);
 
-#define OPTIONS_WORDS_MAX (OPTIONS_TEXT_MAX + 16)
+#define OPTIONS_WORDS_MAX                                                                          \
+	(OPTIONS_TEXT_MAX + 16 + OPTIONS_CONTEXTS * (2 * OPTIONS_CONTEXT_MAX + 16))
 
 /*
  * Writes the mount options for the kernel into `out`, separated by commas. They contain nosuid and
- * nodev, unless allow_suid and allow_dev are set. An explicit nosuid or nodev always stays.
+ * nodev, unless allow_suid and allow_dev are set. An explicit nosuid or nodev always stays. The
+ * SELinux contexts come last, escaped for libfuse.
  */
 void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX]);
 /* Logs a warning if the option suid or dev was given and has no effect. */

@@ -18,6 +18,7 @@ _tallyfs() {
 		*) how=(-W 'consistency= degraded= name= cluster= listen= client= metrics= secret= timeout=
 			heartbeat= election= lock_ttl= publish_idle= max_file= quota= retain= rev_mark= inotify
 			nomount ro rw remount allow_other allow_suid allow_dev acl noacl
+			noallow_other context= fscontext= defcontext= rootcontext=
 			fsname= max_threads= max_read=') ;;
 		esac
 	elif [[ $cur == -* ]]; then

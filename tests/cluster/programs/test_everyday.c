@@ -479,13 +479,13 @@ static void dotlockfile_and_lockfile_create_exclude_others(void **state)
 {
 	(void)state;
 	shape_enter("dotlockfile");
-	/* Use a copy, because dotlockfile is set-group-ID. FUSE admits such a program only with
-	 * allow_other. */
-	shell(0, "", "cp $(command -v dotlockfile) $BESIDE/lock && $BESIDE/lock -r 0 f.lock");
-	shell(4, "", "cd $THERE && $BESIDE/lock -r 0 f.lock");
-	shell(4, "", "$BESIDE/lock -r 0 f.lock");
+	/* dotlockfile is set-group-ID. FUSE admits such a program only with allow_other, which is the
+ * default for root. */
+	shell(0, "", "dotlockfile -r 0 f.lock");
+	shell(4, "", "cd $THERE && dotlockfile -r 0 f.lock");
+	shell(4, "", "dotlockfile -r 0 f.lock");
 	shell(0, "",
-	      "$BESIDE/lock -u f.lock && cd $THERE && $BESIDE/lock -r 0 f.lock && $BESIDE/lock -u "
+	      "dotlockfile -u f.lock && cd $THERE && dotlockfile -r 0 f.lock && dotlockfile -u "
 	      "f.lock");
 	shell(0, "", "lockfile-create -r 0 f");
 	shell(4, "", "cd $THERE && lockfile-create -r 0 f");

@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 static char why[256];
 
@@ -129,7 +130,8 @@ static void without_options_the_defaults_hold(void **state)
 	assert_string_equal(o.data, "/data");
 	assert_string_equal(o.mountpoint, "/mnt");
 	assert_false(o.store.serial);
-	assert_false(o.foreground || o.nomount || o.read_only || o.allow_other);
+	assert_false(o.foreground || o.nomount || o.read_only);
+	assert_int_equal(o.allow_other, geteuid() == 0);
 	assert_true(o.acl);
 	assert_int_equal(o.store.members_count, 0);
 	assert_null(o.store.listen);
@@ -353,6 +355,27 @@ static void a_remount_may_repeat_any_option_and_change_few(void **state)
 	}
 }
 
+static void selinux_contexts_are_passed_on_with_their_commas(void **state)
+{
+	static struct options o;
+	char words[OPTIONS_WORDS_MAX];
+
+	(void)state;
+	assert_int_equal(parse_list("context=\"u:r:t:s0:c1,c2\",noallow_other,rootcontext=u:r:t:s0,"
+				    "fscontext=\"u:r:f\",defcontext=u:r:d",
+				    &o),
+			 0);
+	assert_false(o.allow_other);
+	options_mount_words(&o, words);
+	assert_string_equal(words, "nosuid,nodev,context=\"u:r:t:s0:c1\\,c2\",fscontext=u:r:f,"
+				   "defcontext=u:r:d,rootcontext=u:r:t:s0");
+	assert_refused("context=", "context");
+	assert_refused("context=\"u:r:t,ro", "double quotes");
+	assert_refused("context=\"a\"b,suid\"", "double quotes");
+	assert_int_equal(check_remount("context=\"a,b\"", "remount,seclabel,context=\"a,b\""), 0);
+	assert_int_equal(check_remount("context=\"a,b\"", "remount,context=\"a,c\""), -EINVAL);
+}
+
 static void flags_and_paths_may_come_in_any_order(void **state)
 {
 	static struct options o;
@@ -396,6 +419,7 @@ int main(void)
 		cmocka_unit_test(words_of_mount_are_taken),
 		cmocka_unit_test(what_the_kernel_shows_of_a_mount_is_taken_back_to_change_it),
 		cmocka_unit_test(a_remount_may_repeat_any_option_and_change_few),
+		cmocka_unit_test(selinux_contexts_are_passed_on_with_their_commas),
 		cmocka_unit_test(flags_and_paths_may_come_in_any_order),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
