@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #define CHECK_MS 10
+#define TIMED_OUT 124
 #define NOT_FOUND 127
 #define BY_SIGNAL 128
 
@@ -34,8 +35,10 @@ static int child_spawn(char *const argv[], bool to_stderr, pid_t *pid)
 	return rc;
 }
 
-int child_run(char *const argv[], bool to_stderr, int64_t grace_ns)
+int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grace_ns)
 {
+	int64_t end_ns = limit_ns ? clock_mono_ns() + limit_ns : INT64_MAX;
+	bool late = false;
 	int64_t kill_ns = INT64_MAX;
 	int status = 0;
 	pid_t pid;
@@ -46,13 +49,18 @@ int child_run(char *const argv[], bool to_stderr, int64_t grace_ns)
 		return NOT_FOUND;
 	}
 	while (waitpid(pid, &status, WNOHANG) == 0) {
-		if (ctl_interrupted() && kill_ns == INT64_MAX) {
-			kill(-pid, ctl_interrupted());
+		late = clock_mono_ns() > end_ns;
+		if ((late || ctl_interrupted()) && kill_ns == INT64_MAX) {
+			kill(-pid, late ? SIGTERM : ctl_interrupted());
 			kill_ns = clock_mono_ns() + grace_ns;
 		}
 		if (clock_mono_ns() > kill_ns)
 			kill(-pid, SIGKILL);
 		poll(NULL, 0, CHECK_MS);
+	}
+	if (late) {
+		ctl_message("%s: ended after %.3g s (--max-time)", argv[0], (double)limit_ns / 1e9);
+		return TIMED_OUT;
 	}
 	return WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
 }

@@ -92,14 +92,20 @@ static const struct ctl_command commands[] = {
 		 "  --prefix  all keys that begin with KEY; end a directory with a slash\n"
 		 "  --rev N   begin at revision N\n",
 	 .example = "  tallyctl watch conf/ --prefix\n"},
-	{"on-change", "PATH [--settle T] [--test CMD] -- COMMAND...", 2, INT_MAX,
-	 GIVEN_SETTLE | GIVEN_TEST, ctl_on_change, .path = MARK_PATH_FIRST,
+	{"on-change",
+	 "PATH [--settle T] [--test CMD] [--verify CMD] [--rolling] [--max-time T] [--ttl SECONDS] "
+	 "-- COMMAND...",
+	 2, INT_MAX, GIVEN_SETTLE | GIVEN_TEST | GIVEN_TTL, ctl_on_change, .path = MARK_PATH_FIRST,
 	 .summary = "run a command when changes have settled",
 	 .help = "Runs COMMAND each time that changes of PATH, or below it, have settled. It goes\n"
 		 "on until you interrupt it. A change during COMMAND leads to one more run.\n"
 		 "\n"
-		 "  --settle T  how long nothing must change (1s)\n"
-		 "  --test CMD  run this shell command first, and COMMAND only if it succeeds\n",
+		 "  --settle T     how long nothing must change (1s)\n"
+		 "  --test CMD     run this shell command first, and COMMAND only if it succeeds\n"
+		 "  --verify CMD   run this shell command afterwards; its failure fails the run\n"
+		 "  --rolling      one machine at a time; all stop at the first failure\n"
+		 "  --max-time T   end each command after T, as failed (5m with --rolling)\n"
+		 "  --ttl SECONDS  how long a dead machine keeps its turn (15)\n",
 	 .example = "  tallyctl on-change nginx --test 'nginx -t' -- systemctl reload nginx\n"},
 	{"status", "[--watch]", 0, 0, GIVEN_WATCH, ctl_status,
 	 .summary = "show all members in one table",

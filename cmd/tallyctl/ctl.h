@@ -32,7 +32,7 @@ enum ctl_given {
 	GIVEN_EXCLUDE = 1 << 15,
 	GIVEN_WATCH = 1 << 16,
 	GIVEN_SETTLE = 1 << 17,
-	GIVEN_TEST = 1 << 18,
+	GIVEN_TEST = 1 << 18, /* It also stands for --verify, --rolling and --max-time. */
 };
 
 #define CTL_EXCLUDES_MAX 64
@@ -50,6 +50,9 @@ struct ctl_options {
 	uint64_t limit;
 	int64_t settle_ns;
 	const char *test;
+	const char *verify;
+	bool rolling;
+	int64_t max_time_ns; /* The value of --max-time, or 0. */
 	bool serial;
 	uint64_t lease;
 	uint64_t ttl_s;
@@ -144,7 +147,10 @@ uint64_t ctl_status_cluster_id(struct span status);
 
 /* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
 bool ctl_lease_parse(const char *text, uint64_t *id);
-/* Grants a lease. Returns CTL_DONE, or prints the error and returns an exit status. */
+/*
+ * Grants the lease *id. If *id is 0, it receives an ID that the node has picked. Returns CTL_DONE,
+ * or prints the error and returns an exit status.
+ */
 int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id);
 
 /*

@@ -115,11 +115,12 @@ static void keepalive_free(struct keepalive *k)
 	free(k);
 }
 
-int keepalive_start(struct ctl *ctl, uint64_t ttl_s, struct keepalive **out)
+int keepalive_start(struct ctl *ctl, uint64_t id, uint64_t ttl_s, struct keepalive **out)
 {
 	char why[CLIENT_WHY_MAX];
 	struct keepalive *k = keepalive_new(ctl, ttl_s);
 	k->until_ns = clock_mono_ns() + keepalive_ttl_ns(k);
+	k->lease = id;
 	int status = ctl_lease_grant(ctl, ttl_s, &k->lease);
 	if (status == CTL_DONE &&
 	    (ctl_connect(ctl, &k->client, why, sizeof(why)) || keepalive_start_thread(k))) {

@@ -46,8 +46,9 @@ static bool ttl_parse(const char *text, uint64_t *seconds)
 int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int status = ctl_call(ctl, &call,
-			      &(struct rpc_request){.type = REQUEST_LEASE_GRANT, .limit = ttl_s});
+	int status = ctl_call(
+		ctl, &call,
+		&(struct rpc_request){.type = REQUEST_LEASE_GRANT, .rev = *id, .limit = ttl_s});
 
 	if (status == CTL_DONE) {
 		struct reader in = reader_over(call.response.text.data, call.response.text.size);

@@ -195,7 +195,7 @@ int ctl_mutex_lock(struct ctl *ctl, const char *name, const char *value, uint64_
 		ctl_message("%s: not a valid name: its keys are to be NAME/ID", name);
 		return CTL_REFUSED;
 	}
-	int rc = keepalive_start(ctl, ttl_s, &c.keepalive);
+	int rc = keepalive_start(ctl, 0, ttl_s, &c.keepalive);
 	if (rc != CTL_DONE)
 		return rc;
 	size_t prefix_size = strlen(name) + 1;

@@ -10,6 +10,7 @@
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/rolling.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -19,6 +20,11 @@
 
 #define SETTLE_NS INT64_C(1000000000)
 #define RETRY_MS 100
+/* The default of --max-time with --rolling, where the other machines wait for each command. */
+#define ROLLING_MAX_TIME_NS INT64_C(300000000000)
+/* How often a machine asks for its turn, and how often it asks whether a stop was lifted. */
+#define TURN_POLL_NS INT64_C(200000000)
+#define STOP_POLL_NS INT64_C(1000000000)
 
 struct on_change {
 	struct ctl *ctl;
@@ -50,6 +56,10 @@ struct on_change {
 	bool unanswered;
 	/* The exit status of `tallyctl on-change`. Any value but CTL_DONE ends the main loop. */
 	int status;
+	struct rolling rolling;
+	/* The last verdict of rolling_try_turn that the user was told, and its revision. */
+	enum rolling_verdict told;
+	uint64_t told_revision;
 };
 
 static void on_change_note(struct on_change *w, uint64_t revision)
@@ -203,16 +213,28 @@ static bool on_change_is_quiet(struct on_change *w)
 
 static int on_change_spawn(const struct on_change *w, char *const argv[])
 {
-	return child_run(argv, w->ctl->options->json, w->ctl->options->timeout_ns);
+	const struct ctl_options *o = w->ctl->options;
+	int64_t limit_ns = o->max_time_ns || !o->rolling ? o->max_time_ns : ROLLING_MAX_TIME_NS;
+
+	return child_run(argv, o->json, limit_ns, o->timeout_ns);
+}
+
+static int on_change_shell(const struct on_change *w, const char *script)
+{
+	return on_change_spawn(w, (char *const[]){"/bin/sh", "-c", (char *)script, NULL});
+}
+
+static json_t *on_change_event(const struct on_change *w, const char *event, int status)
+{
+	return json_pack("{s:o, s:s, s:i}", "revision", ctl_json_u64(w->changed), "event", event,
+			 "status", status);
 }
 
 static void on_change_report(const struct on_change *w, bool ran, int status)
 {
 	const char *name = w->ctl->args[1];
 	if (w->ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o, s:s, s:i}", "revision",
-					      ctl_json_u64(w->changed), "event",
-					      ran ? "ran" : "test_failed", "status", status));
+		ctl_json_print_line(on_change_event(w, ran ? "ran" : "test_failed", status));
 	else if (!ran)
 		ctl_message("on-change: revision %" PRIu64
 			    ": the test failed with status %d, so %s does not run",
@@ -225,23 +247,92 @@ static void on_change_report(const struct on_change *w, bool ran, int status)
 	fflush(stdout);
 }
 
+/* Runs the command of --verify, and reports and returns its status. */
+static int on_change_verify(const struct on_change *w)
+{
+	int status = on_change_shell(w, w->ctl->options->verify);
+
+	if (w->ctl->options->json)
+		ctl_json_print_line(
+			on_change_event(w, status ? "verify_failed" : "verified", status));
+	else if (status)
+		ctl_message("on-change: revision %" PRIu64
+			    ": the verification failed with status %d",
+			    w->changed, status);
+	else
+		ctl_message("on-change: revision %" PRIu64 ": verified", w->changed);
+	fflush(stdout);
+	return status;
+}
+
+/* Runs the test, the command and the verification. With --rolling, the caller has the turn. */
 static void on_change_act(struct on_change *w)
 {
-	char *const test[] = {"/bin/sh", "-c", (char *)w->ctl->options->test, NULL};
-	int status = test[2] ? on_change_spawn(w, test) : 0;
+	const struct ctl_options *o = w->ctl->options;
+	int status = o->test ? on_change_shell(w, o->test) : 0;
 	/*
-	 * Discard the result of the user's --test command if watched files have changed while it
-	 * ran.
+	 * Start again if watched files have changed during the user's --test command, or while this
+	 * machine got its turn.
 	 */
-	if (test[2] && !on_change_is_quiet(w))
+	if ((o->test || o->rolling) && !on_change_is_quiet(w))
+		return;
+	if (o->rolling && !rolling_record_stop(&w->rolling))
 		return;
 	bool runs = status == 0;
 	if (runs)
 		status = on_change_spawn(w, w->ctl->args + 1);
 	on_change_report(w, runs, status);
+	if (status == 0 && o->verify)
+		status = on_change_verify(w);
+	if (o->rolling && status == 0)
+		rolling_lift_stop(&w->rolling);
+	else if (o->rolling)
+		ctl_message("on-change: revision %" PRIu64
+			    ": all machines stop until the next change",
+			    w->changed);
 	w->ran = w->changed;
 	w->changed = 0;
 	on_change_check_node(w);
+}
+
+static void on_change_report_stop(const struct on_change *w)
+{
+	const struct rolling *r = &w->rolling;
+
+	if (w->ctl->options->json) {
+		json_t *event = on_change_event(w, "stopped", CTL_REFUSED);
+		json_object_set_new(event, "node", ctl_json_string_or_null(r->failed));
+		json_object_set_new(event, "lease", ctl_json_hex(r->stop));
+		ctl_json_print_line(event);
+		fflush(stdout);
+		return;
+	}
+	ctl_message("on-change: revision %" PRIu64
+		    ": stopped, because the run on %s failed or did not finish; "
+		    "change the files again, or go on with `tallyctl lease revoke %016" PRIx64 "`",
+		    w->changed, r->failed[0] ? r->failed : "another machine", r->stop);
+}
+
+/* Acts if this machine gets the turn. Otherwise the change stays due, and the main loop retries. */
+static void on_change_act_in_turn(struct on_change *w)
+{
+	enum rolling_verdict verdict = rolling_try_turn(&w->rolling, w->cluster_id, w->changed);
+	bool news = verdict != w->told || w->changed != w->told_revision;
+
+	w->told = verdict;
+	w->told_revision = w->changed;
+	if (verdict == ROLLING_GO) {
+		on_change_act(w);
+		rolling_end_turn(&w->rolling);
+		return;
+	}
+	if (news && verdict == ROLLING_STOPPED)
+		on_change_report_stop(w);
+	else if (news)
+		ctl_message("on-change: revision %" PRIu64 ": waiting for this machine's turn",
+			    w->changed);
+	w->settled_ns =
+		clock_mono_ns() + (verdict == ROLLING_STOPPED ? STOP_POLL_NS : TURN_POLL_NS);
 }
 
 /*
@@ -267,6 +358,7 @@ int ctl_on_change(struct ctl *ctl)
 
 	if (ctl_tree_path(path, &w.key) != CTL_DONE)
 		return CTL_REFUSED;
+	w.rolling = (struct rolling){.ctl = ctl, .path = w.key};
 	ctl_catch_interrupts();
 	if (on_change_check_node(&w) && on_change_read(&w, 0))
 		ctl_message("on-change: watching %s", w.key.size > 0 ? path : "everything");
@@ -279,7 +371,7 @@ int ctl_on_change(struct ctl *ctl)
 		 * endpoint, and the watch then moves to another endpoint.
 		 */
 		if (on_change_is_quiet(&w) && w.changed)
-			on_change_act(&w);
+			(ctl->options->rolling ? on_change_act_in_turn : on_change_act)(&w);
 	}
 	client_call_done(&w.call);
 	writer_free(&w.sub);

@@ -143,6 +143,23 @@ static bool set_test(struct ctl_options *o, const char *text)
 	return *text != '\0';
 }
 
+static bool set_verify(struct ctl_options *o, const char *text)
+{
+	o->verify = text;
+	return *text != '\0';
+}
+
+static bool set_rolling(struct ctl_options *o, const char *text)
+{
+	(void)text;
+	return o->rolling = true;
+}
+
+static bool set_max_time(struct ctl_options *o, const char *text)
+{
+	return timeout_parse(text, &o->max_time_ns);
+}
+
 static bool set_ttl(struct ctl_options *o, const char *text)
 {
 	return ctl_number_parse(text, &o->ttl_s) && o->ttl_s > 0;
@@ -224,6 +241,9 @@ static const struct option_rule {
 	{"watch", no_argument, GIVEN_WATCH, NULL, 0},
 	{"settle", required_argument, GIVEN_SETTLE, set_settle, 0},
 	{"test", required_argument, GIVEN_TEST, set_test, 0},
+	{"verify", required_argument, GIVEN_TEST, set_verify, 0},
+	{"rolling", no_argument, GIVEN_TEST, set_rolling, 0},
+	{"max-time", required_argument, GIVEN_TEST, set_max_time, 0},
 };
 #define OPTIONS_COUNT (sizeof(options) / sizeof(*options))
 

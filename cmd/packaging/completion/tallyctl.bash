@@ -46,7 +46,7 @@ _tallyctl_options() {
 	rollback) _tallyctl_words --dry-run ;;
 	publish) _tallyctl_words '--dry-run --confirm --exclude' ;;
 	watch) _tallyctl_words '--prefix --rev' ;;
-	on-change) _tallyctl_words '--settle --test' ;;
+	on-change) _tallyctl_words '--settle --test --verify --rolling --max-time --ttl' ;;
 	status) _tallyctl_words --watch ;;
 	member) _tallyctl_words --learner ;;
 	lease) _tallyctl_words '--once --keys' ;;
@@ -59,7 +59,7 @@ _tallyctl_value() {
 	case $option in
 	--endpoints) _tallyctl_local -d ;;
 	--secret) _tallyctl_local -f ;;
-	--test) _tallyctl_local -c ;;
+	--test | --verify) _tallyctl_local -c ;;
 	--balance) _tallyctl_words 'round_robin random least_connections weighted' ;;
 	--output) _tallyctl_words 'text json' ;;
 	--consistency) _tallyctl_words 'serial linearizable' ;;
@@ -100,7 +100,7 @@ _tallyctl() {
 		case $ended${option:+$option=}$word in
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
 		--endpoints | --secret | --balance | --timeout | --output | --rev | --consistency | --limit | \
-			--lease | --ttl | --since | --confirm | --exclude | --settle | --test)
+			--lease | --ttl | --since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue
 			;;
