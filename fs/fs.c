@@ -108,9 +108,9 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	fs->skips_flush = conn->proto_minor >= 35;
 	fs->prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
-	/* The limit is as high as possible, because the kernel delays RELEASE requests beyond
-	 * max_background. held_save.c needs each RELEASE to be queued before its close(2)
-	 * returns. */
+	/* max_background is as high as possible, because the kernel delays RELEASE requests beyond
+	 * that limit. A file's changes may become visible only at RELEASE (held_save.h), so RELEASE
+	 * must be queued before close(2) returns. */
 	conn->max_background = UINT16_MAX;
 	conn->max_read = fs->config.max_read;
 	/* An inode represents one version of a file, so the kernel may cache pages and symlink
@@ -435,9 +435,9 @@ void fs_free(struct fs *fs)
 	if (!fs)
 		return;
 	offload_end(fs);
-	/* The @watch streams are ended again, because a read on the offload thread may have queued
-	 * one since. This must happen while the FUSE session exists, which a stream's poll handle
-	 * needs. */
+	/* fs_unmount has already failed the blocked reads of @watch files, but the offload thread
+	 * may have added one since. So this is repeated, while the FUSE session that the streams'
+	 * poll handles need still exists. */
 	streams_end(fs->streams);
 	event_thread_end(fs->changes);
 	dentry_inval_end(fs);

@@ -99,16 +99,16 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 		return n;
 	}
 	attr_from_record(r, 0, st);
-	/* After a read barrier that a quorum has confirmed, this mount knows the outcome of all its
-	 * earlier writebacks. Without such a barrier, `r` may be the result of a writeback that
-	 * still counts as in flight. */
+	/* A file lookup may find `r` just after a writeback of this mount has created it, while
+	 * that writeback still counts as in flight. That can't happen after a read barrier that a
+	 * quorum has confirmed, because the outcome of all earlier writebacks is then known. */
 	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
 	return inode_file(t, r, !settled);
 }
 
-/* Replies with an inode of the current tree. The kernel must not cache the dentry if another
- * machine has moved or replaced the parent directory (rq->by_path). Any process that still uses the
- * old directory could otherwise use that dentry. */
+/* Replies to a LOOKUP with an inode of the current tree. If another machine has moved or replaced
+ * the parent directory (rq->by_path), the kernel must not cache the dentry. A process that is still
+ * inside the old directory would otherwise find this file there. */
 static void reply_live(struct request *rq, struct inode *n)
 {
 	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : entry_name_seconds(rq->fs, n),

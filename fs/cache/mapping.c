@@ -83,9 +83,10 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 	int error = 0;
 
 	n->mapping.grown = n->mapping.grown || newer->size > size;
-	/* Old pages need no copies unless this mount has locked the file, or the kernel has written
-	 * back a mapped page of it. Pages that were dirty before a lock are flushed when the lock
-	 * is requested. */
+	/* Copies of the file's old pages serve to find the bytes that a program changes through
+	 * mmap(2). They are made only if this mount has locked the file, or the kernel has already
+	 * written back a mapped page of it. Pages that were dirty before a lock are flushed when
+	 * the lock is requested. */
 	if (!mapping_possible(n) || !(n->mapping.writebacks || locked))
 		return;
 	uint8_t *old = malloc(2 * COMPARE_BYTES);

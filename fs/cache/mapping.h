@@ -23,8 +23,9 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 /* Frees the page copies that mapping_save_bases has made. Call it once the kernel has dropped all
  * pages of the old version. */
 void mapping_drop_bases(struct inode *n);
-/* Updates the page copies of mapping_save_bases with bytes that enter the page cache, by a read or
- * by write(2). */
+/* Call this when file data enters the kernel's page cache, by a read or by write(2). It updates the
+ * daemon's copies of those pages (mapping_save_bases), so that the data is not mistaken for a
+ * change made through mmap(2). */
 void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t size);
 /* Handles mapped pages that the kernel writes back: only the bytes that programs have changed enter
  * the write buffer. Returns an error of file_read_at or file_write_at, or -ENOSPC if

@@ -59,8 +59,9 @@ void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 		rq->queued = n->answers;
 		n->answers = rq;
 	} else {
-		/* These attributes cannot become stale in the kernel: a later change of the inode
-		 * sends an invalidation, which makes the kernel discard them. */
+		/* It is safe to read the attributes for the reply now, although the file may change
+		 * before the reply is sent. Such a change sends an invalidation, which makes the
+		 * kernel discard the reply's attributes. */
 		file_stat(&n->file, &rq->attr);
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -96,9 +97,10 @@ static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint
 	uint64_t id = inode_id(&p->fs->inodes, n);
 
 	pthread_mutex_lock(&n->file.lock);
-	/* The size of a file that may be mapped is pushed even if the file is open for writing
-	 * here. Otherwise access to bytes that another machine appended would raise SIGBUS. The
-	 * push overwrites no local change, because the appended bytes are not dirty. */
+	/* The daemon normally does not tell the kernel the new size of a file that is open for
+	 * writing here. It must if the file has grown and may be mapped: access to bytes that
+	 * another machine appended would raise SIGBUS. Storing the last byte in the page cache
+	 * overwrites no local change, because the appended bytes are not dirty. */
 	bool holds = size > 0 && (!n->writers || (grown && mapping_possible(n))) &&
 		     file_size(&n->file) >= size;
 	pthread_mutex_unlock(&n->file.lock);

@@ -25,9 +25,10 @@ void page_inval_await(struct request *rq, struct inode *n, request_step *next);
 /* Invalidates only the attributes that the kernel has cached for the inode. It never blocks. */
 void page_inval_attr(struct fs *fs, struct inode *n);
 /* Returns whether the kernel may cache the reply to a GETATTR of the directory `n`. Call it before
- * reading the attributes. It is false for the first GETATTR of the root, so that this reply needs
- * no invalidation. The kernel drops a reply that an invalidation overtakes. It would then refuse
- * the caller by the root's initial mode, which is 0 (findings/fuse-first-root-getattr-lost.sh). */
+ * reading the attributes. It is false for the first GETATTR of the root. A cached reply could need
+ * an invalidation, and the kernel drops a reply that an invalidation overtakes. The root would then
+ * keep its initial mode 0, and the caller would get EACCES
+ * (findings/fuse-first-root-getattr-lost.sh). */
 bool page_inval_attr_may_cache(struct fs *fs, const struct inode *n);
 
 #endif

@@ -139,8 +139,9 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 	int error = file_newest_record(rq->fs->mvcc, n->ino, r);
 	if (error != -ENOENT)
 		return error;
-	/* The file is deleted. If this inode stands for an earlier version than the last one, the
-	 * file's final permissions are unknown. */
+	/* The file is deleted, so it has no newest record to check against. If it had also changed
+	 * after this inode's version, its last permissions are unknown, and the call gets
+	 * ESTALE. */
 	if (n->superseded)
 		return -ESTALE;
 	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
@@ -233,8 +234,9 @@ static int permission_check_at(const struct request *rq, struct inode *n, struct
 	int error = mvcc_get(fs->mvcc, key, 0, &r);
 	if (!error)
 		permission_follow(fs, n, &r);
-	/* A directory that was moved away and back is stale too. The move has given its record a
-	 * newer `created` revision. */
+	/* The call gets ESTALE if the directory was not at this path during the whole request. That
+	 * includes a directory that was moved away and back, which has a newer `created`
+	 * revision. */
 	if (error == -ENOENT || (!error && (r.ino != n->ino || r.created.main > revision)))
 		error = -ESTALE;
 	if (!error)
@@ -287,9 +289,9 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
 
-	/* n->checked caches a successful check, as the revision of the last directory change plus
-	 * 1. Without the 1, a new inode (`checked` is 0) would count as checked in a store without
-	 * directories. */
+	/* A successful permission check of this directory stays valid until any directory changes.
+	 * n->checked holds the revision of the last directory change at that check, plus 1, so that
+	 * 0 can mean "never checked". */
 	if (n->checked == directories + 1)
 		return 0;
 	bool quiet = directories <= followed &&
@@ -386,8 +388,9 @@ void permission_attach(const struct request *rq, struct inode *n, struct command
 void permission_attach_target(const struct request *rq, struct inode *n, struct command *c)
 {
 	permission_attach_since(rq, n, PERMISSION_EVER_NS, c);
-	/* The caller's supplementary groups are read in advance. Asking for them later would need
-	 * an ESTALE, after which the kernel does not retry a call on a file descriptor. */
+	/* If the caller does not own the file, the command carries the caller's supplementary
+	 * groups from the start. Adding them on demand would take an ESTALE and a retry, but the
+	 * kernel does not retry calls such as fchmod(2). */
 	if (rq->uid && inode_permissions(&rq->fs->inodes, n).permissions.uid != rq->uid)
 		caller_complete(&c->rights.caller, rq->pid);
 }
@@ -401,8 +404,8 @@ void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_c
 		return;
 	file_stat(&n->file, &st);
 	bool outsider = st.st_mode & S_ISGID && !caller_in_group(caller, st.st_gid);
-	/* The write will be applied to the file's newest version. So it also clears set-group-ID if
-	 * the caller is not in the group of that version. */
+	/* A write by a user outside the file's group clears set-group-ID. Another machine may have
+	 * changed the group, so the file's newest version in the store is checked too. */
 	if (n->superseded && file_newest_record(fs->mvcc, n->ino, &r) == 0)
 		outsider = outsider || (r.mode & S_ISGID && !caller_in_group(caller, r.gid));
 	record_done(&r);

@@ -19,9 +19,9 @@
  * change. */
 #define PERMISSION_SETTLE_NS INT64_C(1000000000)
 
-/* As the argument `since_ns` of permission_cached, this value means the whole life of the inode.
- * Ownership checks need it, because the kernel does not refresh attributes before it checks who
- * owns a file. */
+/* Pass this as `since_ns` to permission_cached to ask for permissions that no other machine has
+ * ever changed during the inode's life. Calls such as chmod(2) need that, because the kernel checks
+ * ownership against cached attributes of any age. */
 #define PERMISSION_EVER_NS 0
 
 /* Records that a reply or notification gives the kernel the permissions of `r` for `n`. For a file,
@@ -81,10 +81,11 @@ bool permission_has_rewalked(const struct request *rq, const struct inode *n);
  * after ESTALE. */
 void permission_note_walk(const struct request *rq, struct inode *n);
 /* Returns whether the kernel may cache the dentry of the directory `n`. It may not for a while
- * after a repeated path walk found `n`. The caller's next call could otherwise be mistaken for that
- * walk, and use a stale dentry. */
+ * after a system call was retried because of ESTALE, and found `n`. The daemon could otherwise
+ * mistake the caller's next system call for that retry, and let it use a stale dentry. */
 bool permission_may_cache_name(const struct inode *n);
-/* Records that the caller's path walk has reached its last component. */
+/* Records that the kernel has looked up the last name of the caller's path. Later requests of that
+ * thread no longer count as the retry of a system call after ESTALE. */
 void permission_end_walk(const struct request *rq);
 
 /* Adds to the command what the state machine needs to check the caller's rights on the directory

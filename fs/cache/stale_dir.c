@@ -22,7 +22,8 @@ struct walk {
 	const struct request *rq;
 	struct credentials caller;
 	uint64_t revision;
-	char key[INODE_KEY_SIZE]; /* The key that the walk has reached. */
+	/* The path, as a key of the store, that the path walk has resolved so far. */
+	char key[INODE_KEY_SIZE];
 	size_t size;
 	struct record at; /* The record stored under `key`. */
 	int steps;
@@ -37,7 +38,8 @@ static int walk_read(struct walk *w)
 	return error && error != -ENOENT ? -ESTALE : error;
 }
 
-/* Goes from the directory that the walk has reached to a name in it, without following a link. */
+/* Advances a path walk in the store by one path component, `name`, without following a symbolic
+ * link. */
 static int walk_step(struct walk *w, const char *name, size_t size)
 {
 	size_t from = w->size + (w->size > 0);

@@ -12,11 +12,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define CLOSED (1u << 31) /* This bit of fs->writers forbids further writes to the kernel. */
+/* This bit is set in fs->writers at shutdown. Replies and notifications are then no longer written
+ * to /dev/fuse. */
+#define CLOSED (1u << 31)
 #define CLOSE_NS INT64_C(5000000000)
-/* The descriptor of /dev/fuse is duplicated to a number at least this much higher
- * (connection_open). The margin covers descriptors that other threads open and close during the
- * mount. */
+/* For auto_unmount to work, the /dev/fuse descriptor needs a higher number than the socket to
+ * fusermount3 (see connection_open). So it is duplicated to a number at least this much higher. The
+ * margin covers descriptors that other threads open and close during the mount. */
 #define RAISE_DESCRIPTORS 32
 
 /* FUSE_NOTIFY_PRUNE belongs to protocol 7.45, which the headers of Debian 12 lack. */
@@ -105,7 +107,8 @@ int connection_open(struct fs *fs)
 	int high = fcntl(fd, F_DUPFD_CLOEXEC, fd + RAISE_DESCRIPTORS);
 	int error = fuse_session_custom_io(fs->session, &io, high >= 0 ? high : fd);
 	if (high >= 0)
-		/* The unused duplicate is closed. libfuse owns the other descriptor. */
+		/* Of the two descriptors of /dev/fuse, libfuse now owns one. The other is
+		 * closed. */
 		close(error ? high : fd);
 	return error;
 }

@@ -105,7 +105,8 @@ void handle_hold(struct handle *h)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-/* Undoes handle_hold. The caller holds the inode's file.lock. */
+/* Removes a closing handle from its inode's record of which users have the file open. The caller
+ * holds the inode's file.lock. */
 static void end_hold(struct handle *h)
 {
 	if (!h->holds)
@@ -174,8 +175,8 @@ static bool same_process(pid_t thread, pid_t other)
 
 bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 {
-	/* The last opening thread that was found not to belong to the process of `thread`. It is
-	 * not compared again. */
+	/* Comparing the processes of two threads is slow. So the loop remembers the last opener
+	 * that belongs to a different process, and skips that opener's further handles. */
 	pid_t other = -1;
 
 	for (const struct handle *h = LIST_FIRST(&n->writing); h; h = LIST_NEXT(h, writing)) {

@@ -28,7 +28,7 @@ struct handle {
 	/* The content of a control file, generated when the file was opened. */
 	struct writer text;
 	struct stream *stream; /* The event stream of an @watch file, or NULL. */
-	/* handle_close calls this function to end `stream`. */
+	/* The function that handle_close calls to end the event stream of an @watch file. */
 	void (*close_stream)(struct stream *s);
 
 	/* The memory that this handle counts against the budget for open files
@@ -36,21 +36,23 @@ struct handle {
 	struct budget_part part;
 
 	/* The inode's file.lock guards the fields from here on. */
-	/* True after handle_hold has registered the handle with its inode, as belonging to root or
-	 * to another user. */
+	/* True once the inode counts this handle among its openers (handle_hold). The openers
+	 * decide whose quota is charged for the open file version. */
 	bool holds;
 	LIST_ENTRY(handle) of_users;
 	/* True if the handle is in the list inode->writing. It stays there until handle_close. */
 	bool in_writing;
 	LIST_ENTRY(handle) writing;
 
-	/* True until RELEASE if the handle is writable, or was opened with O_CREAT or O_TRUNC. */
+	/* True if the handle counts as a writer of the file: it is writable, or was opened with
+	 * O_CREAT or O_TRUNC. RELEASE clears the flag. */
 	bool writes;
 	/* The sequence number (inode->generation) of the writeback that includes this handle's last
 	 * change. It is 0 if the handle has changed nothing. */
 	uint64_t wrote;
-	/* True after a duplicate of the descriptor was closed, or ftruncate(2) was called. The next
-	 * close then starts a writeback even if the file is empty. */
+	/* True if the next close commits the file even if it is empty. The first close does not,
+	 * because a shell closes a duplicate of `> f` before any write. That first close, or
+	 * ftruncate(2), sets the flag. */
 	bool may_end_empty;
 	/* True if the handle's last close or fsync(2) timed out, and no write has followed. */
 	bool timed_out;

@@ -17,8 +17,8 @@ struct timed_out {
 	_Atomic int64_t at_ns;
 	/* A hash of the name that was looked up, if the LOOKUP failed with ETIMEDOUT. */
 	_Atomic uint64_t name;
-	/* The `number` (struct inode) of the directory that the LOOKUP returned from local state
-	 * after the timeout, or 0. */
+	/* A LOOKUP that times out may still return a directory from this node's local state. This
+	 * is the serial `number` of that directory's inode, or 0. */
 	_Atomic uint64_t dir;
 };
 
@@ -90,7 +90,8 @@ struct fs {
 	/* The threads that got ESTALE because they reached a file through an outdated dentry
 	 * (stale_name.h). */
 	struct rewalks walks;
-	/* fs/cache/permission.c uses the next three fields. */
+	/* The next three fields serve to detect calls that the kernel has checked against outdated
+	 * permissions (fs/cache/permission.c). */
 	/* The kernel has been notified of all changes up to this revision. */
 	_Atomic uint64_t followed;
 	/* The monotonic time when the kernel was last notified of a directory's new permissions. */
@@ -98,7 +99,8 @@ struct fs {
 	/* The threads that got ESTALE because another machine had moved or replaced a directory on
 	 * their path. */
 	struct rewalks rewalks;
-	/* handle_close calls this function, unless it is NULL, with the file's lock held. */
+	/* An optional callback that runs whenever a handle of a file is closed, with the file's
+	 * lock held. */
 	void (*file_closed)(struct fs *fs, struct inode *n);
 	struct fuse_session *session;
 	dev_t device; /* The device number of the mount, or 0 if it is unknown. */
@@ -106,7 +108,8 @@ struct fs {
 	/* True if fs_unmount must leave a dead mount behind (fs_keep_mountpoint). */
 	bool keeps_mountpoint;
 	atomic_bool ready_told;
-	/* The number of GETATTR requests for the root directory, counted up to 2 (page_inval.h). */
+	/* The number of GETATTR requests for the root directory, counted up to 2. The kernel must
+	 * not cache the reply to the first one (page_inval.h). */
 	atomic_uint root_getattrs;
 	atomic_bool answered; /* True once the kernel's INIT request has been answered. */
 	int init_error;       /* The error in the reply to INIT, or 0. */

@@ -163,8 +163,9 @@ static enum state probe_mount(const char *path)
 	bool silent = ended.fd >= 0 && poll(&ended, 1, SILENCE_MS) == 0;
 	if (ended.fd >= 0)
 		close(ended.fd);
-	/* The killed child is not waited for. If a FUSE daemon has read the child's STATFS request,
-	 * the child can't exit until that daemon replies. */
+	/* If the child process that probes the mount hangs in statfs(2), it is killed but not
+	 * waited for. Once a FUSE daemon has read the STATFS request, the child can't exit until
+	 * that daemon replies. */
 	if (silent)
 		kill(child, SIGKILL);
 	else if (child > 0)

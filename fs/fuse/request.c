@@ -118,9 +118,10 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	return size >= 0;
 }
 
-/* Starts a store operation. It submits the command `c`, or waits for the command of the background
- * request `detached`, or calls `wait`. The operation may complete on another thread before this
- * function returns. The extra reference keeps `rq` alive, and `stage` detects that case. */
+/* Starts a store operation for the request. It submits the command `c`, or waits for the command of
+ * the background request `detached`, or calls `wait`. Another thread may complete the operation
+ * before this function returns. So the function holds a reference to `rq`, and detects the
+ * completion by a change of rq->stage. */
 static bool request_start_op(struct request *rq, struct request *detached, const struct command *c,
 			     void (*wait)(struct store *s, struct store_op *op), request_step *next)
 {
@@ -257,8 +258,9 @@ void request_data(struct request *rq, const void *data, size_t size)
 
 void request_end(struct request *rq)
 {
-	/* This records the request's metrics only if request_record_reply has not. By now the reply
-	 * may be sent, and the program may have started another system call. */
+	/* Requests normally record their metrics before the reply (request_record_reply). This call
+	 * is the fallback for those that did not, and may come after the program has got its
+	 * reply. */
 	metrics_answer(&rq->call, 0);
 	request_unref(rq);
 }

@@ -111,9 +111,9 @@ bool request_has_looked(const struct request *rq);
 bool request_may_be_behind(const struct request *rq);
 /* Proposes a command; its result is in rq->op.result when `next` is called. */
 void request_submit(struct request *rq, const struct command *c, request_step *next);
-/* Like request_submit, but the command survives a timeout or signal (rq->op.inherited). The
- * background request `detached` then takes the command over, and `next` is called again, for `detached`,
- * with the outcome. */
+/* Like request_submit, but a timeout or signal ends only the caller's wait, and the command stays
+ * in flight (rq->op.inherited). The background request `detached` then takes the command over.
+ * `next` is called a second time, for `detached`, when the outcome is known. */
 void request_submit_detachable(struct request *rq, struct request *detached,
 			       const struct command *c, request_step *next);
 /* Makes `rq` wait for the command that the background request `detached` has taken over. Returns false

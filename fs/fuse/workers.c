@@ -32,15 +32,18 @@
 /* A worker that waits for another worker yields this many times before it sleeps. */
 #define YIELDS_MAX 256
 
-/* A counter for one worker. It is odd while the worker reads a request or serves a RELEASE, so that
- * other workers can wait for that RELEASE. */
+/* A worker increments its counter before and after it reads a request or serves a RELEASE. An odd
+ * value tells other workers that a RELEASE may be in progress, which their own requests must not
+ * overtake. */
 struct progress {
 	_Alignas(64) atomic_uint count;
 };
 
 struct workers {
 	const atomic_uint *ordered;
-	struct progress *progress; /* This array has one entry for each worker. */
+	/* One progress counter for each worker thread, which shows whether it may be serving a
+	 * RELEASE. */
+	struct progress *progress;
 	atomic_uint started;
 	struct fuse_session *session;
 	uint32_t count;
@@ -124,8 +127,8 @@ static void worker_advance(void)
 	own_progress->count++;
 }
 
-/* Waits for each RELEASE that another worker may have read before this worker read its request. The
- * wait is short, because RELEASE never waits for the cluster. */
+/* Keeps this worker's request from overtaking an earlier RELEASE: waits for each worker that may
+ * have read one. The wait is short, because RELEASE never waits for the cluster. */
 static void worker_await_releases(struct workers *w)
 {
 	for (uint32_t i = 0; i < w->started; i++) {

@@ -40,8 +40,8 @@ struct attr_change {
 	/* The file's permissions against which the kernel checked the user `setter`. They are
 	 * zeroed if unknown. */
 	struct permissions cached;
-	/* The file's permissions in the store when this change was requested. They are copied to
-	 * the field `before` of struct command. */
+	/* The permissions that the file had in the store when the program requested this attribute
+	 * change. The command passes them to the state machine. */
 	struct permissions before;
 };
 

@@ -302,15 +302,16 @@ void file_override_attr(struct file *f, const struct attr_change *a)
 		return;
 	file_set_attr(f, a);
 	f->attr.setter = setter;
-	/* The new permissions go in their own command, which the state machine may refuse. So they
-	 * must not also stay pending, or a later writeback would set them with the rights of a
-	 * different user. */
+	/* A chmod or chown that is sent as its own command is removed from the file's pending
+	 * attributes. If the state machine refuses that command, a later writeback must not make
+	 * the same change with another user's rights. */
 	pending &= ~(a->mask & SET_PERMISSIONS);
 	/* A user's uncommitted chmod is dropped when the file is given to a different user. */
 	if (a->mask & SET_UID && setter && a->uid != setter)
 		pending &= ~(uint32_t)SET_MODE;
-	/* A writeback of content also sets the mtime. So an mtime that `a` sets stays pending, or
-	 * that writeback would overwrite it. */
+	/* Writing back the file's pending content would overwrite an mtime that was set in the
+	 * meantime, as by utimes(2). So that mtime also stays pending, and is sent again with the
+	 * content. */
 	if (!write_buffer_empty(&f->written))
 		pending |= SET_MTIME;
 	f->attr.mask &= pending;
@@ -479,8 +480,9 @@ void file_show_attr(struct file *f, const struct record *r)
 	struct stat now;
 
 	attr_from_record(r, 0, &now);
-	/* The set-ID bits of the newer record were granted to its content, not to the old content
-	 * of this inode. So the inode does not show them. */
+	/* The inode takes the attributes of a newer version but keeps its old content. It must not
+	 * show that version's set-ID bits, or the old content could run with privileges meant for
+	 * the new. */
 	now.st_mode = mode_without_privileges(now.st_mode);
 	now.st_size = f->st.st_size;
 	now.st_blocks = f->st.st_blocks;

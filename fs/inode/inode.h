@@ -80,7 +80,9 @@ struct held {
 	uint32_t parts;
 	/* True if the file's pending changes differ from the held save that the cluster stores. */
 	bool changed;
-	uint32_t flags; /* The command_hold_flag bits of the command in flight. */
+	/* The command_hold_flag bits of the file's write command in flight. They say whether it
+	 * stores a held save or commits one. */
+	uint32_t flags;
 	/* The request that carries the file's next held save, if that save was sent while the
 	 * previous one was still being committed. */
 	struct request *next;
@@ -146,7 +148,8 @@ struct inode {
 	uint32_t executors;
 	/* The number of handles that were opened with O_DIRECT. */
 	_Atomic uint32_t direct_handles;
-	/* The handles of users other than root. */
+	/* The open handles of users other than root. One of these users is charged for keeping the
+	 * file's version from compaction. */
 	LIST_HEAD(, handle) of_users;
 	/* The number of handles that root has open. */
 	uint32_t of_root;
@@ -212,7 +215,8 @@ struct inode {
 	/* --- Cached pages and versions. file.lock guards the fields that are not atomic. --- */
 	/* True if lookups must not return this inode any more (inode_set_apart). */
 	atomic_bool apart;
-	/* True once fs/sync/revalidate.c has seen an open of this inode. */
+	/* True once the inode has been opened. Only the first open asks the store whether a newer
+	 * version exists (fs/sync/revalidate.c). */
 	atomic_bool opened;
 	/* True if the store has a newer version of the file. */
 	atomic_bool superseded;
@@ -231,7 +235,8 @@ struct inode {
 	/* --- Cached dentries and attributes. These fields need no lock. --- */
 	/* The monotonic time when the kernel last got a cacheable dentry for this inode. */
 	_Atomic int64_t named_ns;
-	/* The kernel's newest dentry of the file was valid at this revision. */
+	/* The revision at which the file's name was valid when the kernel last got a dentry for it.
+	 * A later rename makes that dentry stale. */
 	_Atomic uint64_t named_revision;
 	/* True if the file had several hard links when the kernel got a dentry. */
 	atomic_bool named_linked;
@@ -242,7 +247,8 @@ struct inode {
 	/* The revision at which permission.c last found the file or directory unchanged in the
 	 * store. It saves repeated permission checks. */
 	_Atomic uint64_t checked;
-	/* The time when a path walk, repeated after ESTALE, found this directory. */
+	/* The monotonic time when this directory was last looked up by a system call that the
+	 * kernel was retrying after ESTALE. */
 	_Atomic int64_t rewalked_ns;
 	/* The inode number of one file in this directory that is never pruned, or 0. The kernel
 	 * would forget the directory with its last child. Only the thread that calls

@@ -118,8 +118,8 @@ static void range_grow(struct write_buffer *d, uint32_t at, uint64_t end)
 			d->bytes -= other->size;
 			continue;
 		}
-		/* The other range ends after the write, so its remaining bytes are copied into the
-		 * merged range. */
+		/* This buffered range extends beyond the end of the new write. Its bytes after that
+		 * end are copied into the merged range. */
 		size_t kept = (size_t)(range_end(other) - end);
 		range_reserve(r, (size_t)(range_end(other) - r->offset));
 		memcpy(r->data + (end - r->offset), other->data + (other->size - kept), kept);

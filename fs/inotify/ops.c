@@ -198,8 +198,9 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		request_reply(rq, -ENOENT);
 }
 
-/* Returns the inode that the replay creates under this name. If the replay creates nothing there,
- * the request is failed and the returned inode is NULL. */
+/* Answers a creation by the inotify replay thread: returns the inode of the file that another
+ * machine has created under this name. For any other name, it fails the request and returns a NULL
+ * inode. */
 static struct found replay_create(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);

@@ -164,8 +164,9 @@ static void setattr_deleted(struct request *rq)
 	struct stat st;
 
 	revalidate_names(rq->fs, n->ino);
-	/* The state machine has not checked the caller's permissions, so they are checked here.
-	 * They still matter, because a deleted file can be executed. */
+	/* An attribute change of a deleted file never reaches the state machine, so the caller's
+	 * permissions are checked here. They still matter, because a deleted file can be
+	 * executed. */
 	int error = permission_check_setattr(rq, n, &a);
 	pthread_mutex_lock(&n->file.lock);
 	file_stat(&n->file, &st);
@@ -202,7 +203,8 @@ static void setattr_done(struct request *rq, int error)
 	} else {
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
 		entry_stat_dir(rq->inode, &rq->op.result.attr, &rq->attr);
-		/* The kernel may cache the root's attributes only from a GETATTR (page_inval.h). */
+		/* For the root directory, the kernel must not cache the attributes in a SETATTR
+		 * reply. It may cache them only from a GETATTR (page_inval.h explains the race). */
 		request_attr(rq, &rq->attr,
 			     rq->inode == &rq->fs->inodes.root ? 0 : ATTR_DAY_SECONDS);
 	}
@@ -230,8 +232,8 @@ static void setattr_submit(struct request *rq, int error)
 	struct command c = request_command(rq, COMMAND_SETATTR);
 	struct attr_change a = requested_attr_change(rq);
 
-	/* A command that a read-only store would reject must not alter the file's pending
-	 * attributes. */
+	/* Preparing the SETATTR command alters the file's pending attributes. So a read-only store,
+	 * which would reject the command, is detected first. */
 	if (!error)
 		error = store_writable(rq->fs->store);
 	if (error) {
@@ -354,10 +356,11 @@ static bool joins_content(const struct request *rq, bool *own)
 
 /* The ways in which an attribute change reaches the store while the file has pending content. */
 enum route {
-	/* The change removes no permission from any user, so it is written back with the content at
-	 * close(2). */
+	/* The attribute change takes no permission away from any user, so it can wait. It is
+	 * written back with the file's content at close(2). */
 	ROUTE_CLOSE,
-	/* The change exposes no old content, so it is sent at once as its own command. */
+	/* The attribute change gives no user new access to the file's old content in the store. So
+	 * it is sent at once as its own command, ahead of the pending content. */
 	ROUTE_AHEAD,
 	/* The attribute change is written back now, in one command with the file's pending
 	 * content. */

@@ -173,7 +173,8 @@ static int find_live(struct fs *fs, struct directory *d, struct directory_listin
 	return size < 0 ? size : -ESTALE;
 }
 
-/* Makes `l` the newest listing. It replaces the previous listing if both have the same names. */
+/* Adds `l` as the newest listing (snapshot of names) of an open directory. If the directory has not
+ * changed since the previous listing, `l` replaces that listing. */
 static void add_listing(struct directory *d, struct directory_listing *l)
 {
 	struct directory_listing *before = d->listing, **end = &d->listing;
@@ -260,8 +261,8 @@ struct reading {
 	struct directory_listing *l;
 	size_t index;  /* The index of the next entry to emit, counting "." and "..". */
 	size_t wanted; /* The index of the first name to emit, not counting "." and "..". */
-	/* The number of uncommitted new files (l->created) that sort before the listing's read
-	 * position, l->end. */
+	/* How many of the directory's uncommitted new files (l->created) the listing has already
+	 * passed. */
 	size_t created;
 	directory_take *take;
 	void *ctx;

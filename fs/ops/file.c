@@ -122,9 +122,9 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	/* make(1) sets O_APPEND on its output. If the file was just opened with O_TRUNC (`> f`),
-	 * such appends become plain writes. Unlike appends, plain writes can stay invisible until
-	 * the last close (held_save.h). */
+	/* In `make > f`, make(1) turns on O_APPEND after the shell has truncated the file. Such
+	 * appends are treated as plain writes at the end of the file. Plain writes can stay
+	 * invisible to other machines until the last close, which appends can't (held_save.h). */
 	if (append && n->emptied_ns && !h->appends && !n->file.written.tail.size) {
 		append = false;
 		at = end;
@@ -355,13 +355,14 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 			writeback_discard(fs, n, h);
 		} else if (h->writes) {
 			publish = (wrote || n->writers <= 1) && file_pending(&n->file);
-			/* From now on no program can get an error for this handle's changes. That
-			 * does not matter for changes that the cluster already stores as a held
-			 * save. */
+			/* The handle is closed, so if the writeback of its changes fails, no
+			 * program can be told. Changes that the cluster already stores as a held
+			 * save are not at that risk. */
 			n->unreported |= !(held && n->held.parts) && h->wrote > n->published &&
 					 (n->writing_back || file_pending(&n->file));
 		}
-		/* Later changes are committed by another handle's close, or by the idle timer. */
+		/* The released handle stops counting as a writer. Any later changes to the file are
+		 * committed by another handle's close, or by the idle timer. */
 		n->writers -= h->writes;
 		h->writes = false;
 		pthread_mutex_unlock(&n->file.lock);

@@ -188,10 +188,10 @@ static void lookup_live(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Checks the parent directory in a LOOKUP of a special name, such as NAME@120 or @watch. Those
- * lookups check current permissions themselves, but could reveal that a name exists. They go by the
- * directory's path. So root needs no repeated path walk after the directory was replaced, unless
- * the path contains a symlink. */
+/* Checks the caller's access to the parent directory in a LOOKUP of a special name, such as
+ * NAME@120 or @watch. Without this check, the lookup's error could reveal that a name exists.
+ * Special names are resolved by the directory's path. So if another machine has replaced the
+ * directory, root gets no ESTALE, unless the path now contains a symlink. */
 static int lookup_check_special(struct request *rq, int error)
 {
 	if (error)

@@ -387,8 +387,9 @@ static void rename_submit(struct request *rq, int error)
 }
 
 /* Returns the file of this name that was created on this mount and is not committed yet, with a
- * reference, or NULL. If the store has the name too, another user's uncommitted file is ignored.
- * The caller has seen only the stored file, and must not fail because of the other. */
+ * reference, or NULL. If the store also has a file of this name, an uncommitted file of another
+ * user is ignored. The caller means the stored file, and that other user must not be able to make
+ * the call fail. */
 static struct inode *created_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct inode *n = inode_created_at(&rq->fs->inodes, parent, name);

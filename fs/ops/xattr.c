@@ -249,9 +249,9 @@ static void xattr_change_done(struct request *rq, int error)
 {
 	if (!error && rq->inode->kind == INODE_FILE)
 		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
-	/* The reply to SETXATTR carries no attributes, so the kernel learns only the new ACL. The
-	 * new permissions are therefore recorded as cached by the kernel only if it already has the
-	 * right owner. */
+	/* After an ACL change, the kernel learns the directory's new ACL but not its owner, because
+	 * the reply carries no attributes. So the kernel's cached permissions count as current only
+	 * if it already had the right owner. */
 	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name) && has_cached_owner(rq))
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
 	/* If the file was replaced after the lookup, the call succeeds: the change counts as made

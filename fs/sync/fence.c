@@ -311,7 +311,8 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 	bool any_lost = !TAILQ_EMPTY(&t->all) && fence_is_lost(fs, TAILQ_FIRST(&t->all));
 	int error = holds ? 0 : fence_check_file(fs, n->ino, uid, lease);
 	pthread_mutex_unlock(&t->lock);
-	/* The file's path needs checking only if some lock has been lost. */
+	/* A lost lock also blocks changes to the path that its file had. Finding this file's path
+	 * costs a read of the store, so it is done only if the mount has lost some lock. */
 	int size = !error && !holds && any_lost ? mvcc_key_of(fs->mvcc, n->ino, key) : 0;
 	return size > 0 ? fence_name(fs, (struct span){key, (size_t)size}, n->ino, uid, lease)
 			: error;
@@ -347,9 +348,9 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 	int error = fence_check_inode(fs, n, h, uid, &lease);
 	if (error)
 		return error;
-	/* Earlier pending writes are dropped if they were made under a lock lease that is lost.
-	 * Under the same lease they stay: the cluster accepts or rejects them together with this
-	 * write. */
+	/* If the file's pending writes were made under an earlier file lock that is lost, they are
+	 * dropped before this write. Pending writes under the same lock lease stay: the cluster
+	 * accepts or rejects them together with this write. */
 	if (n->lease != lease)
 		fence_drop_lost_writes(fs, n);
 	if (h && h->fenced)

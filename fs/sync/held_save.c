@@ -41,8 +41,9 @@ bool held_save_is_current(const struct inode *n)
 	return n->held.number && !n->held.changed;
 }
 
-/* Gives the directory of a new file the times that the publication of the held save will give it.
- * The directory would change after close(2) has returned otherwise, which tar reports. */
+/* Advances the mtime and ctime of a new file's directory at close(2), although the file is
+ * committed only at RELEASE. Otherwise the directory's times would change after close(2) has
+ * returned, and tar would warn about that. */
 static void held_save_date_parent(struct fs *fs, struct inode *n)
 {
 	struct inode *parent = inode_parent(&fs->inodes, n);

@@ -44,10 +44,10 @@ void held_save_settle(struct fs *fs, struct inode *n, int error);
  * which is not committed yet. */
 bool held_save_release(struct inode *n, const struct handle *h);
 
-/* A shell loop of `echo x > f` would wait for two log commits in each turn: one stores the held
- * save, and one makes it visible. So in such a loop the second command is deferred (struct
- * store_op), and the next open does not wait for it. The next turn's held save is sent right behind
- * it. */
+/* Each turn of a shell loop of `echo x > f` would wait for two log commits: one stores the held
+ * save, and one makes it visible. The functions below save one of these waits. The command that
+ * makes a save visible is delayed briefly, so that it shares a log commit with the next turn's held
+ * save. */
 
 /* Call this at RELEASE of a handle with a held save. Returns whether the handle was opened right
  * after the previous such RELEASE, as in a shell loop that rewrites a file. */
@@ -55,13 +55,14 @@ bool held_save_in_loop(struct fs *fs, const struct handle *h);
 /* Returns whether the file's command in flight commits a held save after its last close. It returns
  * false for a file that is not in the store yet. */
 bool held_save_is_committing(const struct inode *n);
-/* Sends the changes of the close `rq` as a held save, if possible, although the file's previous
- * writeback is still in flight. `done` gets the result if held_save_adopt_next has been called.
- * Otherwise the cluster's copy is dropped. */
+/* Tries to send the changes of the close(2) request `rq` to the cluster as a held save, without
+ * waiting for the file's previous writeback. If held_save_adopt_next later accepts this early
+ * command, `done` gets its result. Otherwise the cluster is told to drop the save. */
 void held_save_send_next(struct request *rq, request_step *done);
-/* Makes `next`, the request that held_save_send_next has sent, the file's command in flight. The
- * pending changes move to `sent` (file_freeze). Call it after the previous writeback has succeeded.
- * `next` is the value that n->held.next had before held_save_settle. */
+/* Call this when the file's writeback has succeeded, and held_save_send_next has already sent the
+ * next held save. That save becomes the file's command in flight, and the pending changes move to
+ * `sent` (file_freeze). `next` is the save's request: the value of n->held.next before
+ * held_save_settle. */
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 
 /* Forgets the file's held save, and returns the command that ends it in the cluster. The command

@@ -16,11 +16,13 @@ struct lock_sync {
 	size_t count;
 	size_t visited;
 	struct inode *locked; /* The inode on which the lock was requested. */
-	/* How many mapped pages the kernel had written to the visited inode before it was told to
-	 * drop that inode's pages. A higher count afterwards shows that pages were dirty. */
+	/* The inode's count of mapped pages written back, taken before the kernel is told to drop
+	 * the inode's pages. A higher count afterwards shows that a program had changed pages
+	 * through mmap(2). */
 	uint64_t writebacks;
-	/* This callback runs for the inode of each version. It returns false if that inode needs no
-	 * work, and otherwise takes ownership of the request. */
+	/* This callback runs for each in-memory inode that stands for a version of the locked file.
+	 * It returns false if that inode needs no work, and otherwise takes ownership of the
+	 * request. */
 	bool (*visit)(struct request *rq);
 	request_step *next;
 };

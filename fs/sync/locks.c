@@ -105,8 +105,8 @@ static int begin_lock_request(struct request *rq)
 		h->lock_asks++;
 	}
 	pthread_mutex_unlock(&h->inode->file.lock);
-	/* This request has added a reference to the lock lease. A handle that already had locks has
-	 * its own reference, so the new one is dropped. */
+	/* Each handle with file locks holds one reference to the mount's lock lease. If the handle
+	 * already had locks, the extra reference that this lock request took is dropped. */
 	if (had)
 		lock_lease_use(rq->fs->lock_lease, -1);
 	return lost ? -EIO : 0;

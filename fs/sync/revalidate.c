@@ -284,9 +284,9 @@ static void follow_directory(struct fs *fs, const char *path, size_t size)
 	inode_put(&fs->inodes, n);
 }
 
-/* Updates the cached permissions of a directory that was created, moved or changed in `revision`. A
- * later change is skipped: it has its own event, and this mount may not have replied to its request
- * yet. */
+/* Updates the cached permissions of a directory that was created, moved or changed in `revision`.
+ * It does nothing if the directory has changed again since. That later change has its own event,
+ * and may come from a local request that has not been answered yet. */
 static void follow_permissions(struct fs *fs, struct span key, uint64_t revision)
 {
 	struct inode *n = inode_walk(&fs->inodes, key.data, key.size);

@@ -110,8 +110,9 @@ void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told
 		return;
 	if (f->attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
-	/* Changes that the cluster already stores as a held save are committed, because close(2)
-	 * has reported success for them. They are dropped only if a later call has failed. */
+	/* Although the pending changes are discarded, a copy that the cluster already stores (a
+	 * held save) is committed, because close(2) has reported success for it. The copy is
+	 * dropped only if a later call has failed. */
 	if (!n->writing_back)
 		held_save_end(fs, n, !told && held_save_is_current(n));
 	n->held.changed = true;
@@ -163,8 +164,8 @@ static bool is_unanswered(int error)
 static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 {
 	thaw(&n->file);
-	/* If the changes that are pending again were made under a file lock, they may still commit
-	 * only while that lock's lease lasts. */
+	/* The changes of the unfinished writeback are pending again. If they were made under a file
+	 * lock, their next writeback must also fail once that lock's lease has ended. */
 	if (n->sent_lease)
 		n->lease = n->sent_lease;
 }

@@ -97,8 +97,8 @@ static int past_departure(struct check *c, struct span key, uint64_t rev, uint64
 	size_t high = count;
 
 	past_spend(c, 1 + count / VERSIONS_PER_READ);
-	/* Invariant: the key has the inode in version `low`, and no longer has it in version
-	 * `high`. */
+	/* This binary search finds the version at which the file left the key. The key still holds
+	 * the file in version `low`, and no longer in version `high`. */
 	while (!error && low + 1 < high) {
 		size_t middle = (low + high) / 2;
 		struct record r = {0};
@@ -135,9 +135,10 @@ static void past_search_event(void *ctx, const struct mvcc_event *e)
 		writer_raw(&s->key, key.data, key.size);
 }
 
-/* Writes the key to which the file with the record `last` moved in the change `departure`, or
- * nothing if it was deleted. A rename shows in the two events that start at `departure`. An
- * exchange or another hard link can show in any event of that revision. */
+/* Finds where a file went when it left its key in the change `departure`. `last` is the file's
+ * record before that change. Writes the new key to `out`, or nothing if the file was deleted. For a
+ * rename, two events suffice. For an exchange or a hard-linked file, all events of that revision
+ * are searched. */
 static int past_successor(struct check *c, const struct record *last,
 			  const struct mvcc_version *departure, struct writer *out)
 {

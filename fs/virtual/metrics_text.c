@@ -1,6 +1,5 @@
-/* metrics_text.c: generates the text of @metrics. */
-/* metrics_text.c: The output has the Prometheus text format, version 0.0.4. Names begin with
- * tallyfs_, units are seconds and bytes, and counters end in _total. */
+/* metrics_text.c: generates the text of @metrics, in the Prometheus text format, version 0.0.4.
+ * Names begin with tallyfs_, units are seconds and bytes, and counters end in _total. */
 #include "fs/fuse/counters.h"
 
 #include "fs/fuse/mount.h"

@@ -323,7 +323,8 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 	watchers_match(&t->watchers, e->key, stream_matched, &rev);
 	if (rename)
 		watchers_match(&t->watchers, e->to, stream_matched, &rev);
-	/* A rename takes two records in the store's history. */
+	/* The position in the store's history advances past this event: by two records for a
+	 * rename, and by one otherwise. */
 	t->seen = (struct rev){rev.main, rev.sub + (rename ? 2u : 1u)};
 	bool enough = ++t->events >= ANSWER_EVENTS;
 	pthread_mutex_unlock(&t->lock);

@@ -21,8 +21,8 @@
 #define STREAM_BYTES 32768u
 /* If the event lines of one revision exceed this size, the stream delivers them in pieces. */
 #define STREAM_BYTES_HARD 262144u
-/* For users other than root, this limit on a stream's buffered lines replaces both STREAM_BYTES and
- * STREAM_BYTES_HARD. */
+/* An @watch stream of a user other than root buffers about this many bytes of event lines. Root's
+ * streams have the larger limits STREAM_BYTES and STREAM_BYTES_HARD. */
 #define STREAM_USER_BYTES 16384u
 
 struct stream;
