@@ -26,7 +26,8 @@ int dir_sync_entries(const char *folder)
 
 int dir_sync_parent(const char *path)
 {
-	char *copy = strdup(path); /* dirname(3) modifies its argument. */
+	/* The path is copied, because dirname(3) modifies its argument. */
+	char *copy = strdup(path);
 	if (!copy)
 		abort();
 	int rc = dir_sync_entries(dirname(copy));

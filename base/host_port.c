@@ -78,14 +78,16 @@ int host_port_parse(const char *text, uint16_t default_port, char *out, size_t o
 {
 	char host[HOST_BYTES];
 
-	/* fd00::1:7701 is a valid IPv6 address, but the user has probably forgotten brackets. */
+	/* A bare IPv6 address gets the default port, unless it ends in four or more digits. In
+	 * fd00::1:7701, the user has probably meant port 7701 and forgotten the brackets. */
 	if (default_port && is_ipv6(text) && strspn(strrchr(text, ':') + 1, DIGITS) < 4)
 		return join_host_port(text, default_port, out, out_size);
 	const char *rest = take_host(text, host);
 	if (!rest)
 		return -EINVAL;
 	uint16_t port = rest[0] ? parse_port(rest) : default_port;
-	/* A number alone is a port without a host. The C library would read it as an address. */
+	/* Text that has only digits, such as 7701, is a port without a host, and is rejected. The C
+	 * library would read it as an IPv4 address. */
 	if (port == 0 || !text[strspn(text, DIGITS)])
 		return -EINVAL;
 	return join_host_port(host, port, out, out_size);
@@ -150,7 +152,8 @@ static bool is_local(const struct addrinfo *a)
 	return bound;
 }
 
-/* The two rank functions rate one address of a name. The highest rank is chosen. */
+/* A host name can resolve to several IP addresses, of which the one with the highest rank is used.
+ * rank_remote ranks an address to connect to, and rank_local an address to listen on. */
 static int rank_remote(const struct addrinfo *a)
 {
 	struct sockaddr_storage source;

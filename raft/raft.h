@@ -143,8 +143,8 @@ enum raft_message_type {
 	RAFT_LEASE_REPLY = 13
 };
 
-/* The Raft core ignores the field `round` in an append, and `log_term` in a heartbeat. The calling
- * code may carry its own data in them. */
+/* A message between two members. The Raft core does not use the field `round` in an append, nor
+ * `log_term` in a heartbeat. So the calling code may send its own data in these fields. */
 struct raft_message {
 	uint8_t type;
 	bool reject;
@@ -370,7 +370,8 @@ struct raft_lease {
 	/* The timestamp of this member's latest read lease request that the leader granted, or 0.
 	 * The lease lasts RAFT_LEASE_MS from then. */
 	uint64_t stamp;
-	/* While the read lease lasts, no member has committed an entry above this log index. */
+	/* A read under the read lease must wait until this log index is applied. While the lease
+	 * lasts, no member has committed a later entry. */
 	uint64_t index;
 };
 /* Returns this member's read lease, which any call into the Raft core may change. The calling code

@@ -21,10 +21,8 @@ static int parent_death_signal(void)
 	return SIGRTMAX;
 }
 
-/*
- * Returns a descriptor of a detached fusectl mount, which has the abort files. Only root can do
- * this.
- */
+/* Mounts the fusectl file system, whose `abort` files end FUSE connections, without attaching it to
+ * a path. Returns a descriptor of that mount. Only root can do this. */
 static int mount_fusectl(void)
 {
 	int fs = fsopen("fusectl", FSOPEN_CLOEXEC);

@@ -9,11 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-/*
- * Returns true for the file names that a new disk, or an interrupted first start, leaves in the
- * data directory. The log and the database are among them: the store itself rejects these if the
- * identity file DATA/node is missing.
- */
+/* Returns true for the file names that may be in a data directory that no node has used yet. A new
+ * disk or an interrupted first start leaves them. The log and the database pass here too, because
+ * the store itself rejects them if the identity file DATA/node is missing. */
 static bool is_datadir_entry(const char *name)
 {
 	static const char *const names[] = {".",   "..",  "lost+found", "lock", "node.new",

@@ -96,7 +96,8 @@ struct daemon {
 	struct readiness readiness;
 	struct notify notify;
 	struct http http;
-	/* True if the store has detected a rollback of this node, so the daemon must reopen it. */
+	/* True if the store has found that this node's disk or machine was rolled back to an
+	 * earlier state. The daemon must then close the store and open it again. */
 	atomic_bool went_back;
 	/*
 	 * True if the daemon has restarted in this process, and its old, disconnected mount still
@@ -345,10 +346,9 @@ static int start_reporting(struct daemon *d)
 	d->http.readiness = &d->readiness;
 	d->http.clients = d->endpoint;
 	int error = o->metrics[0] ? http_start(&d->http, o->metrics, d->why, WHY_SIZE) : 0;
-	/*
-	 * Notify systemd only in the foreground. A background daemon has inherited NOTIFY_SOCKET
-	 * from another service, which ran mount(8).
-	 */
+	/* Notify systemd only if the daemon runs in the foreground. In the background,
+	 * NOTIFY_SOCKET is inherited from whichever service ran mount(8), and is not meant for this
+	 * daemon. */
 	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))
 		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
 	return error;

@@ -489,10 +489,8 @@ static int set_mount_word(struct options *o, const char *name, bool has_value, c
 		return 0;
 	if (has_value || !is_in_word_list(passed, name))
 		return refuse_unknown(o, name, has_value, passed, why, why_size);
-	/*
-	 * Under mount(8), mount.fuse3 adds suid and dev by itself, so the daemon cannot tell
-	 * whether the user wants them. It ignores both options there.
-	 */
+	/* When mount(8) starts the daemon, mount.fuse3 adds the options suid and dev even if the
+	 * user has not asked for them. So the daemon ignores both in that case. */
 	if (strcmp(name, "suid") == 0)
 		*(o->by_mount ? &o->ignored_suid : &o->allow_suid) = true;
 	else if (strcmp(name, "dev") == 0)

@@ -24,13 +24,19 @@ struct options {
 	 */
 	bool remount;
 	bool read_only;
-	bool allow_other; /* The default is true for root, and false for other users. */
+	/* True if all users may access the mount (allow_other). The default is true if root mounts,
+	 * and false otherwise. */
+	bool allow_other;
 	bool allow_suid;
 	bool allow_dev;
 	/* True if rw or ro was given, which indicates that mount(8) has started the daemon. */
 	bool by_mount;
-	bool ignored_suid; /* True if the option suid was given, but is ignored. */
-	bool ignored_dev;  /* True if the option dev was given, but is ignored. */
+	/* True if the option suid was given but is ignored, because mount.fuse3 may have added
+	 * it. */
+	bool ignored_suid;
+	/* True if the option dev was given but is ignored, because mount.fuse3 may have added
+	 * it. */
+	bool ignored_dev;
 	bool acl;
 	uint32_t max_threads;
 	uint32_t lock_ttl_s;

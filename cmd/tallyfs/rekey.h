@@ -21,7 +21,8 @@ struct rekey {
  * wait for it. `secret` and `file` are borrowed until rekey_stop. Returns 0 or a negative errno.
  */
 int rekey_start(struct rekey *r, struct secret *secret, const char *file);
-/* Stops the thread. A zeroed struct, whose thread never started, is allowed. */
+/* Stops the thread that reloads the secret file on SIGHUP. It does nothing for a zeroed struct,
+ * whose thread never started. */
 void rekey_stop(struct rekey *r);
 
 #endif

@@ -15,8 +15,9 @@ static bool follow_leader(struct raft *r, uint64_t leader)
 		core_read_reset(r);
 	}
 	r->heard_ms = r->now_ms;
-	/* Shorten the election timer to half of its random range, because clients wait for the
-	 * first election after a leader fails. Elections after a split vote use the whole range. */
+	/* A follower that has a leader uses only the first half of the random range of election
+	 * timeouts. Clients then wait less for an election if that leader fails. Elections after a
+	 * split vote use the whole range. */
 	r->election_due_ms = r->now_ms + (r->election_ms + r->timeout_ms) / 2;
 	return true;
 }

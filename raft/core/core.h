@@ -29,12 +29,12 @@ enum progress_state {
 
 /* A request for a read lease that the leader has not granted yet. */
 struct lease_request {
-	/* Identifies the process run of the member that requests the read lease. The leader's grant
-	 * echoes this value and the request's timestamp `stamp`. */
+	/* Identifies the run of the process that requests the read lease, and changes with each
+	 * restart. The leader's grant echoes this value and the request's timestamp `stamp`. */
 	uint64_t boot;
 	uint64_t stamp;
-	/* The number of the leader's heartbeat round when the lease request arrived. Only promises
-	 * not to vote from later rounds count towards granting the lease. */
+	/* The number of the leader's heartbeat round when the read lease request arrived. The lease
+	 * is granted once a majority has answered a later round with a promise not to vote. */
 	uint64_t round;
 	uint64_t last; /* The leader's last log index when the lease request arrived. */
 	/* The time at which the requested lease expires, or 0 if there is no request. */
@@ -83,8 +83,9 @@ struct progress {
 	uint64_t inflight_bytes;
 	uint32_t inflight_head;
 	uint32_t inflight_count;
-	/* The number of a heartbeat round that was sent after all appends up to index sample_sent,
-	 * or 0. The member's reply to that heartbeat shows whether those appends were lost. */
+	/* The leader detects lost appends by a heartbeat that it sends after them: the reply shows
+	 * whether they arrived. This is the round number of that heartbeat, or 0. The appends reach
+	 * up to index sample_sent. */
 	uint64_t sample_round;
 	uint64_t sample_sent;
 	/* True if the member was in the majority that completed the last commit or heartbeat round.
@@ -138,8 +139,8 @@ struct message_queue {
 /* A log write that the calling code has not yet reported as durable. */
 struct save {
 	uint64_t number;
-	/* The index of the last entry in this log write that a log truncation has not removed
-	 * since, or 0. */
+	/* The index of the last entry that this log write makes durable, or 0. If the log is
+	 * truncated while the write is pending, the removed entries no longer count. */
 	uint64_t last;
 	uint64_t term;
 	uint64_t vote;
@@ -273,9 +274,9 @@ struct raft {
 	uint64_t snapshot[RAFT_MEMBERS_MAX];
 	uint32_t snapshot_count;
 	uint64_t listed_snapshot[RAFT_MEMBERS_MAX];
-	/* The buffers of log entries that were read back from disk, and that queued messages point
-	 * to. listed_fetched holds the buffers for the messages that the last raft_ready
-	 * returned. */
+	/* Log entries that were read back from disk for a lagging follower must stay in memory
+	 * until the messages that carry them are sent. `fetched` holds the buffers of queued
+	 * messages, and listed_fetched those of the messages that the last raft_ready returned. */
 	void **fetched;
 	size_t fetched_count;
 	void **listed_fetched;
@@ -313,8 +314,9 @@ void core_truncate(struct raft *r, uint64_t from);
 /* After a snapshot has replaced the log, discards the entries of pending log writes and their
  * queued acknowledgements. */
 void core_forget_saved(struct raft *r);
-/* Takes ownership of a buffer of log entries that were read back from disk. The second raft_ready
- * from now frees it, when the messages that point to it have been sent. */
+/* Takes ownership of a buffer of log entries that were read back from disk for a follower. The next
+ * raft_ready returns the messages that point to the buffer, and the raft_ready after that frees
+ * it. */
 void core_keep_fetched(struct raft *r, void *memory);
 void core_queues_free(struct raft *r);
 
@@ -374,8 +376,8 @@ void configuration_free(struct raft *r);
  * malformed or has no voters. */
 bool configuration_decode(const struct raft_entry *e, struct raft_members *out);
 /* Returns true if this member may campaign: it is a voter, or its removal is not known to be
- * committed. A removed member may be the only old voter that has the removal entry, so no other
- * voter could win (4.2.2, figure 4.6). A removed member does not count its own vote. */
+ * committed. A member whose removal is uncommitted may have the longest log, so that no other voter
+ * can win (dissertation 4.2.2, figure 4.6). Such a member does not count its own vote. */
 bool configuration_eligible(const struct raft *r);
 /* Returns true if the current configuration is committed. */
 bool configuration_committed(const struct raft *r);

@@ -145,8 +145,8 @@ void core_election_tick(struct raft *r)
 {
 	bool at_once = core_only_voter(r) && r->role == RAFT_FOLLOWER;
 	if (!configuration_eligible(r)) {
-		/* A member that may not campaign only forgets its leader when the election timer
-		 * expires. */
+		/* A member that may not campaign, such as a learner, starts no election when its
+		 * election timer expires. It just notes that it has no leader. */
 		if (r->now_ms >= r->election_due_ms)
 			core_become_follower(r, r->term, 0);
 		return;
@@ -187,9 +187,9 @@ void core_handle_vote(struct raft *r, const struct raft_message *m)
 {
 	bool informed = raft_members_now(r)->voters_count > 0;
 	bool granted = informed && may_vote(r, m) && up_to_date(r, m);
-	/* This member promised not to vote while read leases last, so it drops the vote request,
-	 * which the candidate repeats. This member has the new term now, so the old leader cannot
-	 * renew the promise. */
+	/* This member has promised not to vote while read leases last. So it drops the vote request
+	 * for now, and the candidate repeats it. The promise will expire: this member has moved to
+	 * the candidate's term, so the old leader cannot renew it. */
 	if (granted && m->type == RAFT_VOTE && core_promised(r)) {
 		/* Postpone this member's own election, which would disrupt the leadership
 		 * transfer. */

@@ -240,9 +240,9 @@ static bool accepted_from_nonmembers(const struct raft *r, const struct raft_mes
 	}
 }
 
-/* Returns the replication state of a message's sender, or NULL if the sender counts as unknown.
- * Only a leader recognizes a removed member, and a higher term from that member cannot depose the
- * leader. */
+/* Returns the replication state of a message's sender, or NULL if the sender counts as unknown. A
+ * removed member counts as known only on the leader, which still has to tell it of its removal.
+ * Even there it is unknown if its term is higher, so that it cannot depose the leader. */
 static struct progress *sender(struct raft *r, const struct raft_message *m)
 {
 	struct progress *p = core_member(r, m->from);
@@ -317,8 +317,8 @@ bool core_log_full(const struct raft *r, uint32_t size)
 {
 	if (r->uncommitted_bytes > 0 && r->uncommitted_bytes + size > r->uncommitted_bytes_max)
 		return true;
-	/* Also refuse proposals if too many entries wait in memory because the followers have
-	 * committed them but the leader's disk has not stored them. */
+	/* If the leader's disk is slower than the followers', committed entries pile up in memory
+	 * until that disk has stored them. Proposals are refused when they take too much memory. */
 	return r->log.bytes > r->cache_bytes_max + r->uncommitted_bytes_max;
 }
 

@@ -21,8 +21,9 @@ static uint64_t lease_max(uint64_t a, uint64_t b)
 
 bool core_promise(struct raft *r)
 {
-	/* A member without a term on disk cannot promise not to vote. After a restart it would look
-	 * like a new member, and vote at once. */
+	/* A member keeps its promise not to vote across a restart by not voting for a while after
+	 * startup. It does that only if it finds a term on disk, so a member without a durable term
+	 * makes no promise. */
 	if (r->durable_term == 0)
 		return false;
 	r->promised_ms = r->now_ms + RAFT_PROMISE_MS;

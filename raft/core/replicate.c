@@ -89,8 +89,9 @@ static bool quorum_silent(const struct raft *r)
 	return r->now_ms - configuration_reached(r, heard) >= r->election_ms;
 }
 
-/* Returns false if entries that the leader began to write an election timeout ago are still
- * uncommitted, so the followers are not committing either. */
+/* Returns whether the followers still commit entries while the leader's own log writes are pending.
+ * They do not if an entry that the leader began to write an election timeout ago is still
+ * uncommitted. */
 static bool others_commit(const struct raft *r)
 {
 	for (size_t i = 0; i < r->saves_count; i++)
@@ -299,7 +300,9 @@ void core_leader_flush(struct raft *r)
 static void back_off(struct raft *r, struct progress *p, const struct raft_message *m)
 {
 	if (p->state == PROGRESS_REPLICATE ? m->log_index <= p->match : m->log_index != p->next - 1)
-		return; /* The rejection refers to an older append. */
+		/* Ignore an outdated rejection, which answers an append that the leader has moved
+		 * past. */
+		return;
 	if (m->hint_index < p->match)
 		/* The follower has lost entries that it acknowledged. Do not resend the append now,
 		 * because the follower would only reject it again. */
@@ -415,8 +418,8 @@ void raft_fetched(struct raft *r, uint64_t to, const struct raft_entry *entries,
 		core_keep_fetched(r, copy);
 		send_ahead(r, p, copy, fit);
 	}
-	/* Schedule the next read of log entries from disk for this follower. Read at once if this
-	 * result was outdated, or after a heartbeat interval if the read failed. */
+	/* If the follower needs more log entries from disk, the leader may read them at once. Only
+	 * after a failed read does it wait for a heartbeat interval. */
 	p->fetching = p->fetching && count == 0;
 	p->fetch_due_ms = r->now_ms + r->heartbeat_ms;
 	r->flush = true;

@@ -12,7 +12,8 @@ bool peer_address_valid(const char *address);
 /* Resolves an address to a numeric tcp:// URL, because nanomsg handles host names poorly. May block
  * on DNS. Returns 0, -EINVAL for a malformed address, or -ENOENT for an unknown name. */
 int peer_address_url(const char *address, char url[PEER_URL_BYTES]);
-/* The same for the address to listen on. */
+/* Resolves the HOST:PORT that this node listens on to a numeric tcp:// URL. It blocks and fails
+ * like peer_address_url. */
 int peer_address_listen_url(const char *address, char url[PEER_URL_BYTES]);
 /* Writes the address at which the peer at `url` can reach this node. That is `listen`, with a
  * wildcard host replaced by the local source address. Sends nothing, and never blocks. */

@@ -62,8 +62,9 @@
 #define RECONNECT_MAX_MS 250
 #define BAD_FRAMES_A_CALL 256
 #define SILENCE_NS INT64_C(2000000000)
-/* A silent peer is normally reconnected. A frame of this size or more postpones that by its
- * transfer time at 256 kbit/s, up to BUSY_NS_MAX in total. */
+/* This node reconnects to a peer that does not reply, but a large frame on a slow link delays
+ * replies too. So a frame of this size or more postpones the reconnect by its transfer time at 256
+ * kbit/s, up to BUSY_NS_MAX in total. */
 #define LARGE_FRAME_BYTES (16u << 10)
 #define SLOW_BYTE_NS INT64_C(31250)
 #define BUSY_NS_MAX INT64_C(10000000000)
@@ -292,13 +293,15 @@ static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 	    (l->unanswered_ns == 0 || now - l->unanswered_ns < SILENCE_NS))
 		l->busy_ns = MIN(MAX(l->busy_ns, now) + (int64_t)bytes * SLOW_BYTE_NS,
 				 now + BUSY_NS_MAX);
-	/* After a pause in sending, restart the timer that reconnects a silent peer. Occasional
-	 * frames need no reply, so silence after them means nothing. */
+	/* This node reconnects to a peer that stays silent while frames are sent to it. After a
+	 * pause in sending, that timer starts again, because an occasional frame may need no
+	 * reply. */
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
-	/* Wait longer before reconnecting while this node has no cluster yet. Joining nodes reply
-	 * under member ids that match no connection, so their connections seem silent. */
+	/* While this node has no cluster yet, it waits longer before it reconnects to a silent
+	 * peer. In that phase replies carry member ids that match none of its connections, so even
+	 * a peer that answers seems silent. */
 	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
 	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns &&
 	    now >= l->busy_ns)

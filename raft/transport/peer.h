@@ -36,7 +36,9 @@ enum peer_kind {
 	PEER_HASH = 6,
 	PEER_CLOCK = 7,
 	PEER_DISK_SPACE = 8,
-	/* Release 0.2.0 of tallyfs knows neither this kind of frame nor the next. */
+	/* The kinds from here on are newer than release 0.2.0 of tallyfs. PEER_CONTACTS reports how
+	 * many members the sender reaches. PEER_HOLD asks or answers about file content that the
+	 * cluster stores but does not show yet. */
 	PEER_CONTACTS = 9,
 	PEER_HOLD = 10
 };
@@ -127,8 +129,8 @@ void peer_net_upgrade(struct peer_net *n, uint8_t upgrades);
  * non-members are cached. */
 int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum peer_kind kind,
 		     struct span payload);
-/* Counts a join request in the statistics as a foreign frame, after the caller found that it
- * belongs to another cluster. */
+/* Counts a frame from another cluster in the transport's statistics. Call it for a join request
+ * that turns out to be meant for another cluster, which the transport cannot tell by itself. */
 void peer_net_count_foreign(struct peer_net *n);
 /* Sends a copy of the payload to a member. Returns 0, -EAGAIN if the frame was dropped, -ENOENT
  * for an unknown member, or -EMSGSIZE. */

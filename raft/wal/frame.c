@@ -71,8 +71,9 @@ void wal_head_encode(struct wal_head *head, uint8_t *out)
 	memcpy(out, &image, sizeof(image));
 }
 
-/* Tells a corrupt segment header from one that a newer release wrote. Returns true, meaning
- * corrupt, if the CRC matches once a known format number and known flags are substituted. */
+/* A segment header with an unknown format number or flags is either corrupt or from a newer
+ * release. Returns true if it is corrupt, which shows in a CRC that matches once a known format
+ * number and known flags are put in. */
 static bool head_has_corrupt_format(struct head_image image)
 {
 	image.format = WAL_FORMAT;
@@ -125,8 +126,8 @@ bool wal_all_zero(const uint8_t *p, uint64_t size)
 }
 
 /* Returns true if a frame's payload might fill a whole disk sector with zeros, which recovery would
- * mistake for a torn write. At any sector alignment, such a run includes 128 zero bytes at an
- * offset that is a multiple of 128. */
+ * mistake for a torn write. It suffices to look for an aligned block of 128 zero bytes, since any
+ * sector of zeros contains one. */
 static bool has_long_zeros(const uint8_t *payload, size_t size)
 {
 	for (size_t i = 0; i + 128 <= size; i += 128)

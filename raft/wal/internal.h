@@ -72,9 +72,9 @@ struct wal {
 	uint64_t last_term;
 	/* The disk positions of all entries. index.first is the first index in the log. */
 	struct wal_index index;
-	/* The replay at startup sets this flag when a record replaces an entry from before the
-	 * oldest segment. The segments read so far are then obsolete: a crash interrupted their
-	 * removal. */
+	/* True if the replay at startup has found a record that overwrites an entry of an already
+	 * removed segment. That shows that a crash interrupted the removal of old segments, and
+	 * that those read so far are obsolete. */
 	bool needs_removed_segment;
 
 	struct wal_window window;

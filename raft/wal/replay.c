@@ -172,9 +172,9 @@ static int replay_segment(struct wal *w, struct image *m, const struct wal_segme
 	rc = check_follows(w, m, &h, why);
 	if (rc != 0)
 		return rc;
-	/* A crash while old segments were being removed, oldest first, can leave segments that
-	 * refer to removed ones. The first segment that was meant to stay has no such reference, so
-	 * the log starts there. */
+	/* If the previous segment overwrote entries of a segment that is already removed, a crash
+	 * interrupted the trimming of the log. The earlier segments are then obsolete, and the log
+	 * starts again with this segment. */
 	s.resets_log = h.resets_log || w->needs_removed_segment;
 	w->needs_removed_segment = false;
 	if (s.resets_log)

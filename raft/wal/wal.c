@@ -243,8 +243,8 @@ uint64_t wal_within(const struct wal *w, uint64_t bytes)
 }
 
 /* Returns the position of the oldest segment that must stay when the log is trimmed up to `index`.
- * No retained segment may overwrite an entry below the new start of the log. Otherwise the term of
- * the entry before that start would be unknown. */
+ * After a leader change, a segment can overwrite entries of earlier segments. Those segments are
+ * retained with it, or the term of the entry before the log's new start would be unknown. */
 static uint32_t first_segment_to_retain(const struct wal *w, uint64_t index)
 {
 	uint32_t keep = 0;

@@ -61,8 +61,9 @@ struct raft_hard_state wal_hard_state(const struct wal *w);
 uint64_t wal_epoch(const struct wal *w);
 /* Extracts from a boot epoch how many times the log had been opened. */
 uint64_t wal_epoch_count(uint64_t epoch);
-/* Returns true if the boot epoch `other` differs from `epoch`, but counts at least as many starts.
- * It then cannot be an earlier run of the same log. */
+/* Compares two boot epochs, each of which identifies one run of a node. Returns true if `other`
+ * differs from `epoch` but counts at least as many starts. `other` then cannot be an earlier run on
+ * the same log. */
 bool wal_epoch_conflicts(uint64_t epoch, uint64_t other);
 /* Returns the index of the first entry in the log, or wal_last + 1 if the log is empty. */
 uint64_t wal_first(const struct wal *w);

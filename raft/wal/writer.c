@@ -39,8 +39,8 @@ struct batch {
 	uint64_t reset_index;
 	uint64_t reset_term;
 	size_t done; /* The number of bytes of the batch's records that are durable already. */
-	/* True once the snapshot that empties the log in this batch is durable, that is once the
-	 * callback events.resetting has succeeded. */
+	/* If this batch empties the log for a snapshot, the snapshot must be made durable first
+	 * (events.resetting). True once that has succeeded. */
 	bool switched;
 };
 
@@ -147,8 +147,8 @@ static void store_batch(struct wal_writer *t)
 		fail_once(t, rc);
 	}
 	clear_batch(b);
-	/* Fill a part of the next segment file with zeros after a write too, because under steady
-	 * load the thread is never idle. */
+	/* The writer thread normally fills the next segment file with zeros while it is idle. Under
+	 * steady load it is never idle, so it also fills a part after a write. */
 	if (wal_prepare_due(t->wal, false))
 		wal_prepare(t->wal);
 }
