@@ -18,7 +18,7 @@ static const struct ctl_command commands[] = {
 		 "slash.\n"
 		 "\n"
 		 "  --prefix         all keys that begin with KEY; end a directory with a slash\n"
-		 "  --rev N          as of revision N\n"
+		 "  --rev N          as of a revision (120), a time, or 10m ago\n"
 		 "  --consistency C  serial needs no majority, but can return old data\n"
 		 "  --limit N        at most N keys\n"
 		 "  --keys-only      print no content\n"
@@ -77,6 +77,14 @@ static const struct ctl_command commands[] = {
 		 "  --exclude NAME  treat names that match this pattern as absent from DIR\n",
 	 .example = "  tallyctl publish ./checkout nginx --exclude .git --confirm 10m\n"
 		    "  tallyctl publish confirm 121\n"},
+	{"adopt", "DIR [PATH] [--dry-run]", 1, 2, GIVEN_DRY_RUN, ctl_adopt, .path = MARK_KEY_SECOND,
+	 .summary = "move a local directory into the mount, and link to it",
+	 .help = "Copies DIR to PATH (default: the last name of DIR) as one revision, and makes\n"
+		 "DIR a link to it. The original stays in DIR.before-tallyfs. If PATH has files\n"
+		 "already, they stay as they are, and adopt first shows how they differ.\n"
+		 "\n"
+		 "  --dry-run  only show the warnings, and what would change\n",
+	 .example = "  tallyctl adopt /etc/nginx\n"},
 	{"txn",
 	 "(reads comparisons, then, else from stdin: one a line, a blank line between the parts)",
 	 0, 0, 0, ctl_txn, .summary = "compare and write in one step",
@@ -90,7 +98,7 @@ static const struct ctl_command commands[] = {
 	 .help = "Prints a line for each change of KEY, until you interrupt it.\n"
 		 "\n"
 		 "  --prefix  all keys that begin with KEY; end a directory with a slash\n"
-		 "  --rev N   begin at revision N\n",
+		 "  --rev N   begin at a revision (120), a time, or 10m ago\n",
 	 .example = "  tallyctl watch conf/ --prefix\n"},
 	{"on-change",
 	 "PATH [--settle T] [--test CMD] [--verify CMD] [--rolling] [--max-time T] [--ttl SECONDS] "
@@ -154,7 +162,8 @@ static const struct ctl_command commands[] = {
 		 "Prints PASS or FAIL.\n",
 	 .example = "  tallyctl check perf\n"},
 	{"compact", "REV", 1, 1, 0, ctl_compact, .summary = "delete old history",
-	 .help = "Deletes the history before revision REV on all members. You can't undo this.\n",
+	 .help = "Deletes the history before revision REV on all members. You can't undo this.\n"
+		 "REV may be a time (2026-11-22T10:00:00Z), or 7d for so long ago.\n",
 	 .example = "  tallyctl compact 120\n"},
 	{"endpoint", "status | health | hash", 1, 1, 0, ctl_endpoint,
 	 .summary = "ask each endpoint about itself",

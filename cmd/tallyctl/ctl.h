@@ -45,8 +45,8 @@ struct ctl_options {
 	bool json;
 	bool help;
 	bool version;
-	unsigned given; /* The options that the user has given, as bits of enum ctl_given. */
-	uint64_t rev;
+	unsigned given;  /* The options that the user has given, as bits of enum ctl_given. */
+	const char *rev; /* The revision or time in --rev. It is "0" without that option. */
 	uint64_t limit;
 	int64_t settle_ns;
 	const char *test;
@@ -105,6 +105,7 @@ int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const 
 		     bool content);
 int ctl_rollback(struct ctl *ctl);
 int ctl_publish(struct ctl *ctl);
+int ctl_adopt(struct ctl *ctl);
 int ctl_endpoint(struct ctl *ctl);
 int ctl_compact(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);

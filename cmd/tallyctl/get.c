@@ -1,5 +1,6 @@
 /* tallyctl get and history: these commands read files, and list the versions of a file. */
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
 
 #include <inttypes.h>
@@ -109,10 +110,12 @@ int ctl_get(struct ctl *ctl)
 	char from[PROTOCOL_KEY_MAX];
 	struct rpc_request r = {.type = REQUEST_GET,
 				.flags = get_flags(o),
-				.rev = o->rev,
 				.limit = o->limit,
 				.key = {ctl->args[0], strlen(ctl->args[0])}};
+	int status = revision_arg_number(ctl, o->rev, &r.rev);
 
+	if (status != CTL_DONE)
+		return status;
 	for (bool first = true;; first = false) {
 		int rc = ctl_call(ctl, &call, &r);
 		if (rc) {

@@ -114,7 +114,8 @@ static bool set_json(struct ctl_options *o, const char *text)
 
 static bool set_rev(struct ctl_options *o, const char *text)
 {
-	return ctl_number_parse(text, &o->rev);
+	o->rev = text;
+	return strcmp(text, "0") == 0 || revision_arg_parse(text, &(struct revision_arg){0});
 }
 
 static bool set_consistency(struct ctl_options *o, const char *text)
@@ -325,6 +326,7 @@ static bool command_begins(char **args, int count)
 static void parse_arguments(int argc, char **argv, struct ctl_options *o)
 {
 	struct getopt_table table;
+	int unknown = 0; /* The index of the last unknown option in argv. */
 
 	getopt_table_fill(&table);
 	opterr = 0;
@@ -336,8 +338,8 @@ static void parse_arguments(int argc, char **argv, struct ctl_options *o)
 		if (code == ':')
 			option_error(o, "needs a value", argv[optind - 1]);
 		else if (code == '?')
-			option_unknown(o, argv[before]);
-		else if (code != -1)
+			option_unknown(o, argv[unknown = before]);
+		else if (code != -1 && before != unknown) /* The h in -since=1h is no option. */
 			option_take(o, code, optarg);
 		if (code != -1)
 			continue;
@@ -354,6 +356,7 @@ void ctl_options_parse(int argc, char **argv, struct ctl_options *out)
 	const char *endpoints = getenv("TALLYCTL_ENDPOINTS"), *secret = getenv("TALLYCTL_SECRET");
 	struct ctl_options o = {.endpoints = endpoints && *endpoints ? endpoints : NULL,
 				.secret = secret && *secret ? secret : NULL,
+				.rev = "0",
 				.timeout_ns = TIMEOUT_DEFAULT_NS};
 
 	parse_arguments(argc, argv, &o);

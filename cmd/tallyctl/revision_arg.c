@@ -2,7 +2,6 @@
 #include "cmd/tallyctl/revision_arg.h"
 
 #include "base/clock.h"
-#include "cmd/lib/quantity.h"
 #include "fs/inode/path.h"
 #include "store/command/command.h"
 
@@ -11,26 +10,13 @@
 
 bool revision_arg_parse(const char *text, struct revision_arg *out)
 {
-	char name[64];
-	int64_t ago_ns;
+	const struct path_name p =
+		path_parse_revision(text + (text[0] == PATH_MARK), clock_wall_ns());
 
-	*out = (struct revision_arg){0};
-	if (strcmp(text, "now") == 0)
-		return true;
-	if (ctl_number_parse(text, &out->revision))
-		return out->revision > 0;
-	snprintf(name, sizeof(name), "%c%s%s", PATH_MARK, text,
-		 strchr(text, 'T') ? "" : "T00:00:00Z");
-	const struct path_name p = path_parse(name, false, PATH_MARK);
-	if (p.shape == PATH_TIME && p.base_len == 0 && !p.no_date)
-		out->time_ns = p.time_ns;
-	else if (quantity_duration(text, &ago_ns) == 0)
-		out->time_ns = clock_wall_ns() - ago_ns;
-	else
-		return false;
-	if (out->time_ns < 1)
-		out->time_ns = 1;
-	return true;
+	*out = (struct revision_arg){.revision = p.shape == PATH_REVISION ? p.number : 0};
+	if (p.shape == PATH_TIME && !p.now)
+		out->time_ns = p.time_ns < 1 ? 1 : p.time_ns;
+	return p.shape == PATH_TIME ? !p.no_date : out->revision > 0;
 }
 
 int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
@@ -60,6 +46,13 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	*revision = call.response.revision;
 	client_call_done(&call);
 	return status;
+}
+
+int revision_arg_number(struct ctl *ctl, const char *text, uint64_t *revision)
+{
+	return ctl_number_parse(text + (text[0] == PATH_MARK), revision)
+		       ? CTL_DONE
+		       : revision_arg_resolve(ctl, text, revision);
 }
 
 int ctl_tree_path(const char *text, struct span *out)

@@ -14,11 +14,13 @@ struct revision_arg {
 
 /*
  * Parses a revision ("120"), a time ("2026-11-22T10:00:00Z"), a date at 00:00 UTC ("2026-11-22"),
- * an age ("10m"), or "now".
+ * an age ("10m"), or "now". An "@" may come first, as in a path.
  */
 bool revision_arg_parse(const char *text, struct revision_arg *out);
 /* Asks the cluster which revision an argument names. Fails if this revision cannot be read. */
 int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision);
+/* Works like revision_arg_resolve, but takes any number as it is, without asking the cluster. */
+int revision_arg_number(struct ctl *ctl, const char *text, uint64_t *revision);
 /*
  * Turns a path argument into a key, which points into `text`. A leading "./" and trailing slashes
  * are dropped. "/" and "." give the empty key of the root.

@@ -1,5 +1,6 @@
 /* tallyctl watch: prints a line for each change as it happens, until the user interrupts it. */
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/revision_arg.h"
 #include "store/watch/watch.h"
 
 #include <errno.h>
@@ -136,13 +137,20 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 int ctl_watch(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	struct position at = {.rev = o->rev};
+	struct position at = {0};
+	struct revision_arg given;
 	struct rpc_request r = {.type = REQUEST_WATCH,
 				.flags = o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0,
 				.key = {ctl->args[0], strlen(ctl->args[0])}};
+	int status = revision_arg_number(ctl, o->rev, &at.rev);
 
+	if (status != CTL_DONE)
+		return status;
+	/* The revision at a time was made before that time, so the watch begins after it. */
+	if (revision_arg_parse(o->rev, &given) && given.revision == 0)
+		at.rev++;
 	ctl_catch_interrupts();
-	int status = watch_until_interrupted(ctl, &r, &at);
+	status = watch_until_interrupted(ctl, &r, &at);
 	writer_free(&at.sub);
 	return status;
 }

@@ -8,6 +8,7 @@
 #include "cmd/tallyfs/catch_up.h"
 #include "cmd/tallyfs/daemonize.h"
 #include "cmd/tallyfs/datadir_check.h"
+#include "cmd/tallyfs/hidden_files.h"
 #include "cmd/tallyfs/http.h"
 #include "cmd/tallyfs/immutable.h"
 #include "cmd/tallyfs/notify.h"
@@ -272,8 +273,10 @@ static int clear_dead_mount(struct daemon *d, char *why, size_t why_size)
 
 static int replace_mount(struct daemon *d, const struct fs_config *config)
 {
-	if (!d->dead_mount)
+	if (!d->dead_mount) {
+		hidden_files_warn(d->mountpoint);
 		d->below_fd = open(d->mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	}
 	bool protected = d->dead_mount && immutable_set(d->below_fd, true);
 	int error = clear_dead_mount(d, d->why, WHY_SIZE);
 

@@ -32,6 +32,8 @@ struct path_name {
 	uint64_t number;
 	/* True if a PATH_TIME names an impossible date, such as February 30. */
 	bool no_date;
+	/* True if a PATH_TIME is the word "now", which selects the newest revision. */
+	bool now;
 	/* The time of a PATH_TIME since 1970, clamped to the range of int64_t. */
 	int64_t time_ns;
 };
@@ -39,6 +41,15 @@ struct path_name {
 /* Classifies a name in a directory of the current tree (not of an old revision), by the text after
  * its last `mark` character. */
 struct path_name path_parse(const char *name, bool in_root, char mark);
+
+/* Parses the forms that paths and tallyctl share: a revision ("120"), a time
+ * ("2026-11-22T10:00:00Z"), a date at 00:00 UTC, an age before `now_ns` ("10m"), or "now". The shape
+ * is PATH_REVISION or PATH_TIME, and PATH_PLAIN for any other text. `now_ns` is not negative. */
+struct path_name path_parse_revision(const char *text, int64_t now_ns);
+
+/* Applies path_parse_revision to the suffix of a name that path_parse calls plain. Files may have
+ * names such as NAME@10m or NAME@2026-11-22. Such a name selects a time only if no file has it. */
+struct path_name path_parse_unreserved(const char *name, char mark, int64_t now_ns);
 
 /* Returns whether rev_mark= may be this character. It must be ASCII punctuation, but neither a
  * slash nor a character that occurs in revision suffixes. */

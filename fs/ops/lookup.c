@@ -156,6 +156,14 @@ static void lookup_follow(struct request *rq, struct inode *n, struct span key)
 	record_done(&r);
 }
 
+static void lookup_revision(struct request *rq, int error);
+
+/* Returns true for a name such as NAME@10m, which selects a time unless a file has that name. */
+static bool may_name_a_time(const struct request *rq)
+{
+	return path_parse_unreserved(rq->name, rq->fs->config.rev_mark, 0).shape != PATH_PLAIN;
+}
+
 static void lookup_live(struct request *rq, int error)
 {
 	struct inode *there = NULL;
@@ -174,6 +182,11 @@ static void lookup_live(struct request *rq, int error)
 			lookup_follow(rq, there, r.key);
 		if (there->kind == INODE_DIR)
 			permission_note_walk(rq, there);
+	}
+	if (error == -ENOENT && may_name_a_time(rq)) {
+		record_done(&r);
+		offload(rq, lookup_revision);
+		return;
 	}
 	if (error ? error != -ESTALE : there->kind != INODE_DIR && there->type != S_IFLNK)
 		permission_end_walk(rq);
@@ -271,7 +284,8 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	request_name(rq, inode_of(fs, parent), name);
 	switch (rq->inode->kind) {
 	case INODE_DIR:
-		if (fs->holds && entry_parse(fs, rq->inode, name).shape != PATH_PLAIN)
+		if (fs->holds &&
+		    (entry_parse(fs, rq->inode, name).shape != PATH_PLAIN || may_name_a_time(rq)))
 			held_save_await_closed(rq, lookup_special);
 		else
 			lookup_in_live(rq);

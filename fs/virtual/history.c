@@ -95,6 +95,10 @@ static int find_time(struct fs *fs, const struct path_name *p, uint64_t *rev)
 {
 	if (p->no_date)
 		return -ENOENT;
+	if (p->now) {
+		*rev = mvcc_revision(fs->mvcc);
+		return 0;
+	}
 	if (!time_passed(fs, p->time_ns) && p->time_ns > clock_wall_ns())
 		return -ENOENT;
 	return mvcc_revision_at(fs->mvcc, p->time_ns, rev);
@@ -125,6 +129,9 @@ void history_lookup(struct request *rq, int error)
 	struct record r = {0};
 	uint64_t rev;
 
+	bool unreserved = p.shape == PATH_PLAIN;
+	if (unreserved)
+		p = path_parse_unreserved(rq->name, rq->fs->config.rev_mark, clock_wall_ns());
 	snprintf(base, sizeof(base), "%.*s", (int)p.base_len, rq->name);
 	int size = inode_key(&rq->fs->inodes, rq->inode, p.base_len ? base : NULL, text, NULL);
 	if (!error && size < 0)
@@ -142,7 +149,10 @@ void history_lookup(struct request *rq, int error)
 	if (!error)
 		error = get_at(rq, key, rev, &r);
 	if (error) {
-		request_reply(rq, error == -ESTALE ? -ENOENT : error);
+		/* An unreserved name that shows no old version must stay free for a new file. */
+		bool absent =
+			error == -ESTALE || (unreserved && (error == -ENODATA || error == -EACCES));
+		request_reply(rq, absent ? -ENOENT : error);
 		return;
 	}
 	reply_past(rq, &r, rev);

@@ -187,6 +187,8 @@ def check_completion(shell):
     shell.completes("tallyctl --endpoints h:1,h:2 --output=json sna", "pshot")
     shell.completes("tallyctl status --output=j", "son")
     shell.completes("tallyctl snapshot save /dev/nul", "l")
+    shell.completes("tallyctl log /dev/nul", "l")
+    shell.completes("tallyctl get /dev/nul", "l")
     shell.completes("tallyctl lock a tallyf", "s")
     shell.completes("tallyctl on-change a --settle 2s -- tallyf", "s")
     shell.completes(f"tallyctl --endpoints {DATA} member remove n", "1")

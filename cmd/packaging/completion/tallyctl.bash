@@ -28,6 +28,15 @@ _tallyctl_keys() {
 	[[ ${COMPREPLY[0]-} == */ ]] && compopt -o nospace 2>/dev/null
 }
 
+# Completes a PATH. Inside a mount, and after / or a dot, a PATH is a file name of the shell.
+_tallyctl_paths() {
+	if [[ $cur == [/.]* || $(findmnt -nfo FSTYPE -T . 2>/dev/null) == fuse.tallyfs ]]; then
+		_tallyctl_local -f
+	else
+		_tallyctl_keys
+	fi
+}
+
 _tallyctl_members() {
 	local name _
 	while read -r _ name _; do
@@ -44,6 +53,7 @@ _tallyctl_options() {
 	log) _tallyctl_words '--since --limit' ;;
 	diff) _tallyctl_words --keys-only ;;
 	rollback) _tallyctl_words --dry-run ;;
+	adopt) _tallyctl_words --dry-run ;;
 	publish) _tallyctl_words '--dry-run --confirm --exclude' ;;
 	watch) _tallyctl_words '--prefix --rev' ;;
 	on-change) _tallyctl_words '--settle --test --verify --rolling --max-time --ttl' ;;
@@ -68,7 +78,7 @@ _tallyctl_value() {
 
 _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
-	0:*) _tallyctl_words 'get put del history log diff rollback publish txn watch on-change status
+	0:*) _tallyctl_words 'get put del history log diff rollback publish adopt txn watch on-change status
 		member move-leader lease lock elect check compact endpoint snapshot recover' ;;
 	1:member:) _tallyctl_words 'list add promote remove' ;;
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
@@ -77,8 +87,12 @@ _tallyctl_argument() {
 	1:check:) _tallyctl_words perf ;;
 	1:publish:) _tallyctl_words confirm && _tallyctl_local -d ;;
 	2:publish:confirm) ;;
-	1:get: | 1:put: | 1:del: | 1:history: | 1:log: | 1:rollback: | 1:watch: | 1:on-change: | \
-		[23]:diff:* | 2:publish:*) _tallyctl_keys ;;
+	1:adopt:) _tallyctl_local -d ;;
+	2:adopt:*) _tallyctl_keys ;;
+	1:get: | 1:put: | 1:del: | 1:history: | 1:watch:)
+		if [[ $cur == /* ]]; then _tallyctl_local -f; else _tallyctl_keys; fi
+		;;
+	1:log: | 1:rollback: | 1:on-change: | [23]:diff:* | 2:publish:*) _tallyctl_paths ;;
 	1:move-leader: | 2:member:promote | 2:member:remove) _tallyctl_members ;;
 	1:recover: | 3:snapshot:restore) _tallyctl_local -d ;;
 	2:lock:* | 2:on-change:*) _tallyctl_local -c ;;

@@ -177,11 +177,13 @@ static int choose_endpoints(struct search *s)
 static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max)
 {
 	int count = o->args_count - 1;
+	bool second = mark == MARK_KEY_SECOND || mark == MARK_PATH_SECOND;
 
-	if (mark == MARK_NONE || count < (mark == MARK_PATH_SECOND ? 2 : 1))
+	if (mark == MARK_NONE || count < (second ? 2 : 1))
 		return NULL;
-	if (mark == MARK_PATH_SECOND)
-		return strcmp(o->args[1], "confirm") == 0 ? NULL : &o->args[2];
+	if (second)
+		return mark == MARK_PATH_SECOND && strcmp(o->args[1], "confirm") == 0 ? NULL
+										      : &o->args[2];
 	if (mark != MARK_PATH_OR_REVISION_LAST)
 		return &o->args[1];
 	bool must_be_path = count > 1 && count == arguments_max;
@@ -269,7 +271,8 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 	mount_table_read(&s.mounts);
 	s.lost = !path_working_directory(directory);
 	s.here = s.lost ? NULL : tallyfs_mount(&s, directory);
-	int status = argument ? translate(&s, argument, mark != MARK_KEY_FIRST) : CTL_DONE;
+	bool is_path = mark != MARK_KEY_FIRST && mark != MARK_KEY_SECOND;
+	int status = argument ? translate(&s, argument, is_path) : CTL_DONE;
 	if (status == CTL_DONE)
 		status = choose_endpoints(&s);
 	if (status == CTL_DONE && !s.there)

@@ -14,6 +14,7 @@
 enum ctl_path_mark {
 	MARK_NONE,
 	MARK_KEY_FIRST,
+	MARK_KEY_SECOND,
 	MARK_PATH_FIRST,
 	MARK_PATH_SECOND,
 	/* The last argument is a PATH, unless it is a revision or a time, as in `diff 120 130`. */

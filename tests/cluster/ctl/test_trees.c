@@ -2,6 +2,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <dirent.h>
 #include <poll.h>
@@ -20,46 +21,20 @@
 
 static struct cluster *c;
 
-/* Runs a script in the cluster's directory. The script has the mounts as $m1 to $m3, and tallyctl
- * for each node as ctl1 to ctl3. */
-static void script_run(struct run_result *r, const char *script)
-{
-	char text[8192];
-	int size = snprintf(text, sizeof(text),
-			    "set -e; umask 022; export LC_ALL=C; ctl=$(realpath %s); cd %s\n",
-			    tallyctl_binary(), c->dir);
-	for (int i = 0; i < c->count; i++)
-		size += snprintf(text + size, sizeof(text) - (size_t)size,
-				 "m%d=%s; ctl%d() { $ctl --timeout 30s --endpoints %s \"$@\"; }\n",
-				 i + 1, c->nodes[i].mount, i + 1, c->nodes[i].data);
-	snprintf(text + size, sizeof(text) - (size_t)size, "%s", script);
-	run_command(r, (const char *[]){"sh", "-c", text, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
-}
-
-/* The script must succeed. Unless `out` is NULL, it must print exactly `out`. */
 static void says(const char *script, const char *out)
 {
-	struct run_result r;
-	script_run(&r, script);
-	if (r.status != 0 || r.err_size > 0 || (out && strcmp(r.out, out) != 0))
-		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
-	run_done(&r);
+	script_says(c, script, out);
 }
 
 static void refuses(const char *script, int status, const char *words)
 {
-	struct run_result r;
-	script_run(&r, script);
-	if (r.status != status || r.out_size > 0 || !strstr(r.err, words) ||
-	    strchr(r.err, '\n') != r.err + r.err_size - 1)
-		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
-	run_done(&r);
+	script_refuses(c, script, status, words);
 }
 
 static bool succeeds(void *script)
 {
 	struct run_result r;
-	script_run(&r, script);
+	script_run(c, &r, script);
 	bool done = r.status == 0;
 	run_done(&r);
 	if (!done)

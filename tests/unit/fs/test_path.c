@@ -89,6 +89,25 @@ static void times_in_utc_are_a_shape_and_others_are_not(void **state)
 		expect(others[i], PATH_PLAIN, strlen(others[i]), 0);
 }
 
+static void dates_and_ages_are_times_but_not_reserved(void **state)
+{
+	static const char *const plain[] = {"a",     "10m",         "a@m",
+					    "a@10x", "a@10m.timer", "a@-1m",
+					    "a@Now", "a@1.5h",      "a@2026-11-22x"};
+	const int64_t now_ns = INT64_C(1000) * 1000000000;
+
+	(void)state;
+	expect("app@10m", PATH_PLAIN, 7, 0);
+	struct path_name p = path_parse_unreserved("app@10m", PATH_MARK, now_ns);
+	assert_true(p.shape == PATH_TIME && p.base_len == 3 && p.time_ns == INT64_C(400000000000));
+	assert_true(path_parse_revision("2026-11-22", 0).time_ns == INT64_C(1795305600000000000));
+	assert_true(path_parse_revision("2026-02-30", 0).no_date);
+	assert_true(path_parse_revision("99999999999999999999999d", now_ns).time_ns < 0);
+	assert_true(path_parse_revision("now", now_ns).now);
+	for (size_t i = 0; i < sizeof(plain) / sizeof(*plain); i++)
+		assert_int_equal(path_parse_unreserved(plain[i], PATH_MARK, 0).shape, PATH_PLAIN);
+}
+
 static void fractions_of_a_second_go_down_to_the_nanosecond(void **state)
 {
 	(void)state;
@@ -184,6 +203,7 @@ int main(void)
 		cmocka_unit_test(a_minus_counts_versions_back),
 		cmocka_unit_test(nothing_after_the_mark_lists_versions),
 		cmocka_unit_test(times_in_utc_are_a_shape_and_others_are_not),
+		cmocka_unit_test(dates_and_ages_are_times_but_not_reserved),
 		cmocka_unit_test(fractions_of_a_second_go_down_to_the_nanosecond),
 		cmocka_unit_test(the_calendar_is_the_gregorian_one),
 		cmocka_unit_test(times_beyond_what_nanoseconds_can_count_are_the_end_of_it),

@@ -1,0 +1,19 @@
+/* adopt_check.h: finds what would break if a local directory became a link into the mount. */
+#ifndef TALLY_CMD_TALLYCTL_SETUP_ADOPT_CHECK_H
+#define TALLY_CMD_TALLYCTL_SETUP_ADOPT_CHECK_H
+
+#include "cmd/tallyctl/setup/import.h"
+
+/*
+ * Refuses a directory that can't be renamed, or that a node of this machine needs in order to
+ * start. `directory` is absolute, without symlinks. Returns an enum ctl_exit, and has printed any
+ * error.
+ */
+int adopt_check_directory(const char *directory);
+/*
+ * Warns on stderr of files that booting or a login needs, of symlinks that leave the tree, and of
+ * files that more users can reach in the mount. The directory's name is absolute, without symlinks.
+ */
+void adopt_warn(const struct import *i);
+
+#endif

@@ -1,0 +1,8 @@
+/* hidden_files.h: warns if a mount is about to hide local files. */
+#ifndef TALLY_CMD_TALLYFS_HIDDEN_FILES_H
+#define TALLY_CMD_TALLYFS_HIDDEN_FILES_H
+
+/* Logs one warning if the directory is not empty. Call this before anything is mounted there. */
+void hidden_files_warn(const char *mountpoint);
+
+#endif

@@ -1,0 +1,95 @@
+/* Tests tallyctl adopt, and the warning of a mount that hides files. */
+#include "tests/lib/files.h"
+#include "tests/lib/script.h"
+
+#include <stdio.h>
+
+#define PATIENT "timeout=30s,publish_idle=0"
+/* `adopt N ARG...` prints both streams of the command on node N, with short paths. */
+#define WORDS                                                                                      \
+	"chmod 755 .; adopt() { n=$1; shift; ctl$n adopt \"$@\" > out 2>&1 || echo failed >> out;" \
+	"sed \"s|$m1|M1|g; s|${m2:-M2}|M2|g; s|$PWD/||g; /keeps other users out/{/vault/!d}\" "    \
+	"out; }\n"
+
+static struct cluster *c;
+
+static void says(const char *script, const char *out)
+{
+	script_says(c, path(WORDS "%s", script), out);
+}
+
+static void two_machines_adopt_and_lose_nothing(void **state)
+{
+	(void)state;
+	c = cluster_up(2, PATIENT);
+	says("mkdir -p a/web/sub b; echo one > a/web/conf; chmod 640 a/web/conf; ln -s ../conf "
+	     "a/web/sub/l;"
+	     "cp -a a/web b; echo two > b/web/conf; echo mine > b/web/local; mkdir "
+	     "b/web.before-tallyfs",
+	     "");
+	says("adopt 1 a/web --dry-run; ls a $m1 | wc -l",
+	     "added   web\nadded   web/conf\nadded   web/sub\nadded   web/sub/l\n4\n");
+	says("adopt 1 a/web/; rsync -nica a/web.before-tallyfs/ a/web/ -OJ",
+	     "revision 2\n4 added\npath M1/web\na/web now links to M1/web\n"
+	     "the original is kept in a/web.before-tallyfs\n"
+	     "to go back: rm a/web && mv a/web.before-tallyfs a/web\n");
+	says("adopt 1 a/web; adopt 1 a/web web; adopt 1 a/web other; ls a",
+	     "a/web is shared already, as M1/web\na/web is shared already, as M1/web\n"
+	     "tallyctl: a/web is shared already, but as M1/web\nfailed\nweb\nweb.before-tallyfs\n");
+	says("adopt 2 b/web | head -10; cat b/web/conf b/web.before-tallyfs-2/conf "
+	     "b/web.before-tallyfs-2/local",
+	     "M2/web exists, and stays as it is. Programs that read b/web will see these changes:\n"
+	     "changed web/conf (content)\n--- web/conf (local)\n+++ web/conf@2\n@@ -1 +1 "
+	     "@@\n-two\n+one\n"
+	     "deleted web/local\n--- web/local (local)\n+++ web/local@2\none\ntwo\nmine\n");
+	says("adopt 2 web; adopt 2 nothing; grep ^revision: $m2/@status",
+	     "web now links to M2/web\ntallyctl: nothing: No such file or "
+	     "directory\nfailed\nrevision: 2\n");
+
+	/* A crash before the exchange leaves the files in the cluster, and the link beside DIR. */
+	says("mkdir d; echo x > d/f; ctl1 publish d deep/d >/dev/null; ln -s $m1/deep/d "
+	     "d.before-tallyfs;"
+	     "adopt 1 d $m1/deep/d --json; ls -d d d.*; cat d.before-tallyfs/f; test ! -L "
+	     "d.before-tallyfs",
+	     "{\"directory\":\"d\",\"path\":\"M1/deep/d\",\"original\":\"d.before-tallyfs\","
+	     "\"revision\":null,\"differences\":0}\nd\nd.before-tallyfs\nx\n");
+}
+
+static void adopt_warns_and_refuses(void **state)
+{
+	(void)state;
+	cluster_require();
+	c = cluster_new(1, PATIENT);
+	const char *key = cluster_secret(c);
+	assert_int_equal(file_write(path("%s/forgotten", c->nodes[0].mount), "x"), 0);
+	cluster_start(c);
+	says(path("grep -c 'the mount hides its files, such as forgotten' %s", c->nodes[0].log),
+	     "1\n");
+	says("mkdir -p e/ssh e/s; touch e/hosts; ln -s ../../x e/s/out; ln -s /usr e/abs; ln -s "
+	     "$PWD/e/s e/in;"
+	     "adopt 1 e --dry-run | grep warning | cut -d' ' -f3-5; adopt 1 e/ssh | grep -c 'to "
+	     "log in'",
+	     "the link e/abs\ne/hosts may be\nthe link e/s/out\ne/ssh may be\n1\n");
+	says("mkdir -m 700 vault; mkdir vault/v; adopt 1 vault/v --dry-run | grep -c 'vault keeps'",
+	     "1\n");
+	script_refuses(c, "ctl1 adopt $d1", 1, "the data that the node needs");
+	script_refuses(c, "ctl1 adopt $d1/wal", 1, "the data that the node needs");
+	script_refuses(c, path("mkdir k; mv %s k/key; ln -s k/key %s; ctl1 adopt k", key, key), 1,
+		       "the key that the node needs");
+	script_refuses(c, "ctl1 adopt /proc", 1, "is a mount point");
+	script_refuses(c, "ctl1 adopt e/hosts", 1, "Not a directory");
+	script_refuses(c, "ctl1 adopt e/s /", 1, "below the top");
+	script_refuses(c, "touch $m1/s; ctl1 adopt e/s", 1, "is not a directory");
+	script_refuses(c, "mkdir $m1/u; chown 4711 $m1/u; ctl1 adopt e/s u", 1,
+		       "belongs to user 4711");
+	says("ls e; test ! -L e/s", "abs\nhosts\nin\ns\nssh\nssh.before-tallyfs\n");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(two_machines_adopt_and_lose_nothing, cluster_teardown),
+		cmocka_unit_test_teardown(adopt_warns_and_refuses, cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,176 @@
+/* Tests how tallyctl finds its node, and what its paths, times and mistyped words mean. */
+#include "tests/lib/files.h"
+#include "tests/lib/script.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PATIENT "timeout=30s,publish_idle=0"
+/* `t` is tallyctl without endpoints. `keys` prints the keys that a PATH covers. */
+#define WORDS                                                                                      \
+	"t() { $ctl --timeout 30s \"$@\"; }\n"                                                     \
+	"keys() { t diff 1 \"$@\" --keys-only | cut -c9- | xargs; }\n"
+
+static struct cluster *c;
+
+static void says(const char *script, const char *out)
+{
+	script_says(c, path(WORDS "%s", script), out);
+}
+
+static void refuses(const char *script, int status, const char *words)
+{
+	script_refuses(c, path(WORDS "%s", script), status, words);
+}
+
+/* Returns a script that runs `script` in a mount namespace without the nodes of other clusters. */
+static const char *alone(const char *script)
+{
+	assert_int_equal(
+		file_write(path("%s/alone", c->dir),
+			   path(WORDS
+				"findmnt -rn -t fuse.tallyfs -o TARGET | grep -v \"^$PWD/\" | "
+				"xargs -rn1 umount -ilc 2>/dev/null || :\n%s",
+				script)),
+		0);
+	return "export ctl m1 m2 d1 d2; unshare -m sh -e alone";
+}
+
+static void a_path_means_what_it_means_to_the_shell(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("cd $m1; mkdir -p web/conf conf; touch web/conf/a conf/db web/7; ln -s web/conf short;"
+	     "ln -s $m1/web ../outside; ln -s outside/gone ../dangling",
+	     "");
+	says("cd $m1/web; keys conf; keys ./conf/; keys ../conf; keys /conf; keys ./7; keys now 7",
+	     "web/conf web/conf/a\nweb/conf web/conf/a\nconf conf/db\nconf "
+	     "conf/db\nweb/7\nweb/7\n");
+	says("keys $m1/web/7; keys $PWD/outside/7; cd $m1; keys short; keys short/a; keys "
+	     "short/../7",
+	     "web/7\nweb/7\nshort\nweb/conf/a\nweb/7\n");
+	says("cd $m1/web; t put k 1 >/dev/null; t get $m1/k; t get $m1/conf/ --prefix --keys-only",
+	     "1conf/db\n");
+	says("ctl1 diff 1 conf --keys-only; $ctl --endpoints $m1 get k",
+	     "added   conf\nadded   conf/db\n1");
+	refuses("cd $m1; t log ..", 1, "not in a tallyfs mount");
+	refuses("ln -s loop loop; t log $PWD/loop", 1, "Too many levels");
+	refuses("mkdir -m 1777 tmp; ln -s $m1/web tmp/trap; chown -h 4711 tmp/trap; t log "
+		"$PWD/tmp/trap",
+		1, "Permission denied");
+
+	/* The path and even the working directory may be gone. */
+	says("r=$(t put web/gone 1 --endpoints $m1 | cut -d' ' -f2); rm $m1/web/gone;"
+	     "t rollback $PWD/dangling $r | tail -1; cd $m1/web/conf; rm -r ../conf;"
+	     "t rollback . $r | tail -1; ls $m1/web/conf",
+	     path("path %s/web/gone\npath %s/web/conf\na\n", c->nodes[0].mount, c->nodes[0].mount));
+	says(alone("mkdir bound; mount --bind $m1/web bound; t get k; cd bound; keys conf/a;"
+		   "mount -t tmpfs none conf; t log conf 2>&1 | grep -c 'not in a tallyfs mount'"),
+	     "1web/conf/a\n1\n");
+}
+
+static void the_node_is_that_of_the_path_of_the_directory_or_of_the_machine(void **state)
+{
+	(void)state;
+	cluster_require();
+	c = cluster_new(2, PATIENT);
+	for (int i = 0; i < 2; i++) {
+		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "n%d=127.0.0.1:%d",
+			 i + 1, c->nodes[i].port);
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
+			 i ? "fsname=x" : "allow_other");
+		node_start(c, i);
+	}
+	says("echo 1 > $m1/f; echo 2 > $m2/f; cd $m1; t get f; t get $m2/f; cd $m2; t get f",
+	     "1\n2\n2\n");
+	refuses(alone("t get f"), 2, "has 2 nodes");
+	says(alone("umount -l $m1; t get f"), "2\n");
+	refuses(alone("umount -l $m1 $m2; t get f"), 2, "runs no node");
+	refuses("cd $m2; ctl1 rollback f 1", 1, "another cluster");
+	refuses("chmod 755 .; cp $ctl copy; cd $m1; setpriv --reuid 4711 ../copy get f", 1,
+		c->nodes[0].data);
+
+	/* Only a path below the top makes tallyctl look into the mount. */
+	says("mkdir -p $m1/d/e", "");
+	node_stop(c, 0);
+	refuses("$ctl --timeout 100ms log $m1/x/f", 3, "the mount does not answer");
+	refuses("$ctl --timeout 100ms --endpoints $m1 get f", 3, "no answer");
+	says("t get $m2/f", "2\n");
+	node_kill(c, 0);
+	refuses("$ctl --timeout 100ms log $m1/x/f", 3, c->nodes[0].data);
+}
+
+static void a_node_without_a_mount_is_found(void **state)
+{
+	(void)state;
+	cluster_require();
+	c = cluster_new(1, PATIENT);
+	says(alone(path("%s $PWD/witness -o nomount; trap 'kill $(cut -d\" \" -f1 witness/lock); "
+			"flock witness/lock true' EXIT; t put k v",
+			realpath(tallyfs_binary(), (char[PATH_MAX]){0}))),
+	     "revision 2\n");
+}
+
+/* The fake names the real node as its source, and hangs whoever looks into it. */
+#define FAKE                                                                                       \
+	"mkdir -p fake; cd fake; exec 7<>/dev/fuse; mount -ic -t fuse.tallyfs -o "                 \
+	"fd=7,rootmode=40000,user_id=4711,group_id=4711,allow_other $d1 $PWD; f=$PWD;"
+
+static void the_mount_of_another_user_catches_nothing(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	refuses(alone(FAKE "t put k v"), 1, "mounted by user 4711");
+	refuses(alone(FAKE "cd /; t put $f/d/k v"), 1, "mounted by user 4711");
+	refuses(alone(FAKE "cd /; t --endpoints $f put k v"), 1, "mounted by user 4711");
+	refuses(alone(FAKE "cd /; t --endpoints h:1 log $f/k"), 1, "mounted by user 4711");
+	refuses(alone(FAKE "cd /; umount -l $m1; t put k v"), 2, "runs no node");
+	says(alone(FAKE "cd /; t put k v"), "revision 2\n");
+}
+
+static void paths_and_commands_take_the_same_times(void **state)
+{
+	(void)state;
+	c = cluster_up(1, "allow_other," PATIENT);
+	says("chmod 755 .; cd $m1; echo old | t put f >../out; w=$(date -u +%FT%T.%NZ); echo new | "
+	     "t put f >../out;"
+	     "for x in $w 0s now; do cat f@$x @$x/f; t get f --rev $x; t get f --rev @$x; done | "
+	     "uniq -c; setpriv --reuid 4711 cat f@0s; t compact now >/dev/null",
+	     "      4 old\n      8 new\nnew\n");
+	/* Dates and ages are not reserved, even where the history is gone. */
+	says("cd $m1; for x in 2020-01-01 1h; do echo $x > f@$x; cat f@$x; done; echo g > g@now;"
+	     "echo other > g; cat g@now; chmod 600 f; setpriv --reuid 4711 cat f@0s 2>/dev/null || "
+	     "echo no",
+	     "2020-01-01\n1h\ng\nno\n");
+	refuses("ctl1 get f --rev soon", 2, "--rev");
+}
+
+static void help_and_suggestions(void **state)
+{
+	(void)state;
+	c = cluster_new(1, NULL);
+	says("t help | head -1; t help put | head -1; t version | cut -c1-9; t version --json | "
+	     "cut -c1-11",
+	     "usage: tallyctl [OPTION...] COMMAND [ARG...]\nusage: tallyctl put KEY [VALUE | -] "
+	     "[--lease ID]\ntallyctl \n{\"version\":\n");
+	refuses("t stauts", 2, "did you mean status?");
+	refuses("t help rolback", 2, "did you mean rollback?");
+	refuses("t rollback a 1 --dryrun", 2, "--dryrun: unknown option: did you mean --dry-run?");
+	refuses("t log -since=1h", 2, "did you mean --since?");
+	refuses("t frobnicate", 2, "try tallyctl --help");
+	refuses("${ctl%ctl}fs $d1 $m1 -o alow_other", 1, "did you mean 'allow_other'?");
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_path_means_what_it_means_to_the_shell),
+		STORY(the_node_is_that_of_the_path_of_the_directory_or_of_the_machine),
+		STORY(a_node_without_a_mount_is_found),
+		STORY(the_mount_of_another_user_catches_nothing),
+		STORY(paths_and_commands_take_the_same_times),
+		STORY(help_and_suggestions),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,17 @@
+/* script.h: runs shell scripts against a cluster, and checks what they print.
+ *
+ * A script runs with `set -e` in the cluster's directory. It has the mounts as $m1, $m2 and so on,
+ * and the data directories as $d1, $d2. $ctl is tallyctl, and ctl1, ctl2 run it for one node. */
+#ifndef TALLY_TESTS_LIB_SCRIPT_H
+#define TALLY_TESTS_LIB_SCRIPT_H
+
+#include "tests/lib/cluster.h"
+#include "tests/lib/run.h"
+
+void script_run(const struct cluster *c, struct run_result *r, const char *script);
+/* The script must succeed without a word on stderr. Unless `out` is NULL, it must print `out`. */
+void script_says(const struct cluster *c, const char *script, const char *out);
+/* The script must end with `status`, and print only one line on stderr, which contains `words`. */
+void script_refuses(const struct cluster *c, const char *script, int status, const char *words);
+
+#endif
