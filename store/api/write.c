@@ -142,31 +142,6 @@ int handler_command(struct store *s, const struct rpc_request *r, struct command
 	return handler_lease_command(r, c, out);
 }
 
-const char *handler_error_text(int error)
-{
-	switch (error) {
-	case -ENOENT:
-		return "no such key";
-	case -ENOTEMPTY:
-		return "a directory that is not empty: use --recursive";
-	case -ENOTDIR:
-		return "a part of its path is a file";
-	case -EISDIR:
-		return "is a directory";
-	case -ENOSPC:
-		return "no room: this does not fit quota=, the disk of a member, or one revision; "
-		       "nothing has changed";
-	case -ETIMEDOUT:
-		return "the cluster did not answer in time; the write may still take effect";
-	case -ESHUTDOWN:
-		return "the node is stopping; the write may still take effect";
-	case -EIO:
-		return "this node takes no writes: see its health";
-	default:
-		return strerror(-error);
-	}
-}
-
 static void txn_answer(const struct command_result *result, struct answer *out)
 {
 	struct reader in = reader_over(result->reply.data, result->reply.size);

@@ -1,9 +1,7 @@
 /* Reads single records by key, by inode number or by revision. */
-#include "base/escape.h"
 #include "store/mvcc/internal.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -101,18 +99,6 @@ static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struc
 	}
 	*out = r;
 	return 0;
-}
-
-void mvcc_note_damage(struct mvcc *m, struct span key)
-{
-	pthread_mutex_lock(&m->committer.lock);
-	if (!atomic_load(&m->damaged)) {
-		snprintf(m->damaged_key, sizeof m->damaged_key, "%.*s", (int)key.size,
-			 (const char *)key.data);
-		escape_message(m->damaged_key);
-	}
-	atomic_store(&m->damaged, true);
-	pthread_mutex_unlock(&m->committer.lock);
 }
 
 bool mvcc_damaged(struct mvcc *m, char key[MVCC_DAMAGED_BYTES])

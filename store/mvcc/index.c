@@ -195,6 +195,24 @@ void index_put(struct index *x, struct span key, struct mark mark, const struct 
 	leaf_split_insert(x, leaf, slot, after, &path);
 }
 
+void index_put_record(struct index *x, struct rev rev, const struct record_outline *r)
+{
+	const struct index_put put = {
+		.ino = r->ino,
+		.size = r->size,
+		.mode = r->mode,
+		.uid = r->uid,
+		.inline_bytes = r->inline_bytes,
+		.xattr_block_bytes = r->xattr_block_bytes,
+	};
+	struct mark mark = {rev.main, rev.sub};
+	if (r->flags & RECORD_TOMBSTONE)
+		mark.sub |= MARK_TOMBSTONE;
+	if (r->flags & RECORD_TOUCH)
+		mark.sub |= MARK_TOUCH;
+	index_put(x, r->key, mark, &put);
+}
+
 /* Returns how many entries the left one of two sibling B+ tree nodes gets when they are rebalanced.
  * It gets all if they fit, and half otherwise. */
 static unsigned share_of_left(unsigned a, unsigned b)

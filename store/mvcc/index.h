@@ -15,6 +15,8 @@
 #include "store/mvcc/pool.h"
 #include "store/mvcc/record.h"
 
+#include <string.h>
+
 #define MARK_TOMBSTONE 0x80000000u
 #define MARK_TOUCH 0x40000000u
 #define MARK_SUB 0x3fffffffu
@@ -175,6 +177,11 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 			  bool (*fn)(void *ctx, const struct index_node *n, struct span name),
 			  void *ctx);
 
-int key_compare(struct span a, struct span b);
+static inline int key_compare(struct span a, struct span b)
+{
+	size_t shared = a.size < b.size ? a.size : b.size;
+	int order = shared > 0 ? memcmp(a.data, b.data, shared) : 0;
+	return order ? order : (a.size > b.size) - (a.size < b.size);
+}
 
 #endif

@@ -9,13 +9,6 @@
 
 _Static_assert(offsetof(struct index_node, key) == 39, "a node with a key of 25 bytes fills 64");
 
-int key_compare(struct span a, struct span b)
-{
-	size_t shared = a.size < b.size ? a.size : b.size;
-	int order = shared > 0 ? memcmp(a.data, b.data, shared) : 0;
-	return order ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 const struct mark *index_marks(const struct index_node *n, struct mark *one, size_t *count)
 {
 	if (n->bits & NODE_MANY) {
@@ -198,22 +191,4 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 	if (!(mark.sub & MARK_TOMBSTONE))
 		node_register(x, n, put);
 	return n;
-}
-
-void index_put_record(struct index *x, struct rev rev, const struct record_outline *r)
-{
-	const struct index_put put = {
-		.ino = r->ino,
-		.size = r->size,
-		.mode = r->mode,
-		.uid = r->uid,
-		.inline_bytes = r->inline_bytes,
-		.xattr_block_bytes = r->xattr_block_bytes,
-	};
-	struct mark mark = {rev.main, rev.sub};
-	if (r->flags & RECORD_TOMBSTONE)
-		mark.sub |= MARK_TOMBSTONE;
-	if (r->flags & RECORD_TOUCH)
-		mark.sub |= MARK_TOUCH;
-	index_put(x, r->key, mark, &put);
 }

@@ -136,6 +136,8 @@ struct mvcc {
 	char damaged_key[MVCC_DAMAGED_BYTES];
 };
 
+/* The store in which this thread is applying a command, or NULL. Only mvcc.c sets it. */
+extern _Thread_local const struct mvcc *mvcc_writer_in;
 /* Returns true if this thread is between mvcc_begin and mvcc_end, and so holds the store's lock. */
 bool mvcc_is_writer(const struct mvcc *m);
 void mvcc_lock_shared(struct mvcc *m);

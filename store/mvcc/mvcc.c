@@ -12,26 +12,6 @@
  * retains as much again for the pages of its largest transaction. */
 #define BUFFER_FULL_BYTES MVCC_COMMIT_BYTES
 
-/* The store in which this thread is applying a command, or NULL. */
-static _Thread_local const struct mvcc *writer_in;
-
-bool mvcc_is_writer(const struct mvcc *m)
-{
-	return writer_in == m;
-}
-
-void mvcc_lock_shared(struct mvcc *m)
-{
-	if (!mvcc_is_writer(m))
-		pthread_rwlock_rdlock(&m->lock);
-}
-
-void mvcc_unlock_shared(struct mvcc *m)
-{
-	if (!mvcc_is_writer(m))
-		pthread_rwlock_unlock(&m->lock);
-}
-
 void mvcc_publish(struct mvcc *m)
 {
 	atomic_store(&m->revision, m->state.revision);
@@ -51,22 +31,16 @@ static bool buffer_is_full(struct mvcc *m)
 
 void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 {
-	assert(!writer_in);
+	assert(!mvcc_writer_in);
 	pthread_rwlock_wrlock(&m->lock);
 	while (buffer_is_full(m)) {
 		if (!m->committing)
 			committer_request(m, COMMIT_NOW);
 		committer_wait_locked(m);
 	}
-	writer_in = m;
+	mvcc_writer_in = m;
 	m->writing = (struct writing){
 		.index = index, .term = term, .records_first = m->active->records_count};
-}
-
-uint64_t mvcc_next_revision(const struct mvcc *m)
-{
-	assert(mvcc_is_writer(m));
-	return m->state.revision + 1;
 }
 
 uint64_t mvcc_next_ino(struct mvcc *m)
@@ -203,7 +177,7 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	if (m->writing.urgent && urgency < COMMIT_SOON)
 		urgency = COMMIT_SOON;
 	mvcc_publish(m);
-	writer_in = NULL;
+	mvcc_writer_in = NULL;
 	pthread_rwlock_unlock(&m->lock);
 	committer_request(m, urgency);
 	return revision;
@@ -212,11 +186,6 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 uint64_t mvcc_revision(const struct mvcc *m)
 {
 	return atomic_load(&m->revision);
-}
-
-uint64_t mvcc_compact_revision(const struct mvcc *m)
-{
-	return atomic_load(&m->compact_revision);
 }
 
 uint64_t mvcc_applied(const struct mvcc *m)
