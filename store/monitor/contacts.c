@@ -26,13 +26,6 @@ void contacts_set_members(struct contacts *c, const struct raft_status *status)
 	memcpy(c->of, next, sizeof(next));
 }
 
-void contacts_record_frame(struct contacts *c, uint64_t from, int64_t now_ns)
-{
-	struct contact *member = contacts_find(c, from);
-	if (member)
-		member->heard_ns = now_ns;
-}
-
 void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
@@ -44,28 +37,30 @@ void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
 	member->count = count;
 }
 
-static bool contact_is_heard(const struct contact *member, int64_t now_ns)
+static bool contact_is_heard(const struct contacts *c, const struct contact *member, int64_t now_ns)
 {
-	return member->heard_ns != 0 && now_ns - member->heard_ns < CONTACTS_SILENCE_NS;
+	return liveness_ever(c->heard, member->id) &&
+	       liveness_ago_ns(c->heard, member->id, now_ns) < CONTACTS_SILENCE_NS;
 }
 
-static bool contact_is_mutual(const struct contact *member, int64_t now_ns)
+static bool contact_is_mutual(const struct contacts *c, const struct contact *member,
+			      int64_t now_ns)
 {
-	return member->hears_us && contact_is_heard(member, now_ns);
+	return member->hears_us && contact_is_heard(c, member, now_ns);
 }
 
 static uint8_t contacts_count(const struct contacts *c, int64_t now_ns)
 {
 	uint8_t count = 0;
 	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
-		count += contact_is_mutual(&c->of[i], now_ns);
+		count += contact_is_mutual(c, &c->of[i], now_ns);
 	return count;
 }
 
 void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
 			  int64_t now_ns, struct writer *out)
 {
-	writer_u8(out, contact_is_heard(to, now_ns));
+	writer_u8(out, contact_is_heard(c, to, now_ns));
 	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
 }
 
@@ -80,7 +75,7 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 		if (!member)
 			continue;
 		if (status->role != RAFT_LEADER || !progress->voter ||
-		    !contact_is_mutual(member, now_ns) || member->count <= own) {
+		    !contact_is_mutual(c, member, now_ns) || member->count <= own) {
 			member->better_ns = 0;
 		} else if (member->better_ns == 0) {
 			member->better_ns = now_ns;

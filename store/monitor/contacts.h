@@ -10,6 +10,7 @@
 #define TALLY_STORE_MONITOR_CONTACTS_H
 
 #include "raft/raft.h"
+#include "store/monitor/liveness.h"
 #include "store/monitor/peers.h"
 
 #define CONTACTS_NOTE_NS INT64_C(500000000)
@@ -23,8 +24,7 @@
 #define CONTACTS_PAUSE_NS INT64_C(10000000000)
 
 struct contact {
-	uint64_t id;      /* The id of the member, or 0 if the slot is free. */
-	int64_t heard_ns; /* The time of the member's last frame, or 0 for never. */
+	uint64_t id; /* The id of the member, or 0 if the slot is free. */
 	/* The member's last PEER_CONTACTS frame says that it receives this node's frames. */
 	bool hears_us;
 	/* The number of members that this member reaches in both directions, by its last
@@ -38,9 +38,10 @@ struct contact {
 	uint64_t commit;
 };
 
-/* What this node knows about the network links of each other member. A zeroed struct is an empty
- * table. */
+/* What this node knows about the network links of each other member. */
 struct contacts {
+	/* The time of each member's last frame. The owner sets this pointer and zeroes the rest. */
+	const struct liveness_table *heard;
 	struct contact of[RAFT_MEMBERS_MAX];
 	int64_t attempt_ns; /* This node attempts no leadership transfer before this time. */
 	/* The monotonic time at which this node next tells the other members how many members it
@@ -50,8 +51,6 @@ struct contacts {
 
 /* Updates the table to list the members in Raft's `status`, except this node. */
 void contacts_set_members(struct contacts *c, const struct raft_status *status);
-/* Records that a frame from a member has arrived. Unknown senders are ignored. */
-void contacts_record_frame(struct contacts *c, uint64_t from, int64_t now_ns);
 /* Records how many members the sender of a PEER_CONTACTS frame reaches, and whether it hears this
  * node. A malformed payload is ignored. */
 void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);

@@ -11,6 +11,7 @@ void monitors_init(struct monitors *m, const struct store_config *config, struct
 	m->reports.peers = m->version.peers = &m->peers;
 	m->clocks.mvcc = m->disks.mvcc = m->hashes.mvcc = mvcc;
 	m->clocks.status_mutex = m->reports.status_mutex = status_mutex;
+	m->contacts.heard = &m->liveness.heard;
 	m->clocks.heartbeat_ms = config->heartbeat_ms;
 	m->disks.config = config;
 	m->disks.apply = apply;

@@ -243,11 +243,8 @@ static void take_frames(struct store *s)
 			hold_sync_frame(s->hold_sync, frame.from, frame.payload);
 		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
 			take_replica_frame(s, &frame);
-		if (frame.known) {
+		if (frame.known)
 			liveness_record(&s->monitors.liveness.heard, frame.from, clock_mono_ns());
-			contacts_record_frame(&s->monitors.contacts, frame.from,
-					      s->monitors.liveness.reach.now_ns);
-		}
 		peer_frame_done(&frame);
 	}
 }

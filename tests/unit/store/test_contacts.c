@@ -13,6 +13,7 @@
 /* The arrays are indexed by member id. */
 struct world {
 	struct contacts contacts[NODES + 1];
+	struct liveness_table heard[NODES + 1];
 	bool cut[NODES + 1][NODES + 1];
 	bool unfit[NODES + 1];
 	bool lags[NODES + 1];
@@ -28,16 +29,20 @@ static void run_node(struct world *w, uint64_t id)
 				     .commit = 9,
 				     .members_count = NODES};
 	struct contacts *c = &w->contacts[id];
-	for (uint64_t i = 1; i <= NODES; i++)
+	c->heard = &w->heard[id];
+	w->heard[id].count = NODES;
+	for (uint64_t i = 1; i <= NODES; i++) {
+		w->heard[id].of[i - 1].id = i;
 		status.members[i - 1] =
 			(struct raft_progress){.id = i, .voter = true, .match = w->lags[i] ? 8 : 9};
+	}
 	contacts_set_members(c, &status);
 	for (const struct contact *to = c->of; to < c->of + NODES; to++) {
 		struct writer note = {0};
 		if (to->id == 0 || w->cut[id][to->id])
 			continue;
 		contacts_encode_note(c, to, !w->unfit[id], w->now_ns, &note);
-		contacts_record_frame(&w->contacts[to->id], id, w->now_ns);
+		liveness_record(&w->heard[to->id], id, w->now_ns);
 		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
 		writer_free(&note);
 	}
