@@ -133,7 +133,9 @@ void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told
 	page_inval(fs, n);
 }
 
-void writeback_discard_deleted(struct fs *fs, struct inode *n)
+/* Frees the write buffer of a file that is deleted and no longer open. The caller holds
+ * n->file.lock. */
+static void writeback_discard_deleted(struct fs *fs, struct inode *n)
 {
 	if (!n->file.unlinked || n->handles || !file_discard_deleted(&n->file))
 		return;

@@ -48,9 +48,6 @@ int writeback_run_timer(struct fs *fs);
  * is that writer's handle, or NULL. Does nothing if other handles still write to the file. A file
  * that was never committed loses its name. The caller holds n->file.lock. */
 void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told);
-/* Frees the write buffer of a file that is deleted and no longer open. The caller holds
- * n->file.lock. */
-void writeback_discard_deleted(struct fs *fs, struct inode *n);
 /* Call this after a handle is closed. It drops the buffered data and cached pages that no other
  * handle needs. The caller holds n->file.lock. */
 void writeback_file_closed(struct fs *fs, struct inode *n);

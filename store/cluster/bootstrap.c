@@ -117,7 +117,9 @@ enum join_verdict join_notes_take(struct join_notes *n, const char *name, uint64
 	return JOIN_NOTED;
 }
 
-void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnation)
+/* Records that the node with this incarnation (data directory ID) is a founder of the cluster that
+ * this node is founding. */
+static void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnation)
 {
 	struct join_note *known = note_of(n, name);
 	if (!known && n->count < STORE_MEMBERS_MAX)

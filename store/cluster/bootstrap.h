@@ -114,9 +114,6 @@ struct join_notes {
  * before it sends the answer. */
 enum join_verdict join_notes_take(struct join_notes *n, const char *name, uint64_t incarnation,
 				  bool *added);
-/* Records that the node with this incarnation (data directory ID) is a founder of the cluster that
- * this node is founding. */
-void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnation);
 
 /* --- the node that requests to join --- */
 
