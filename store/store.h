@@ -57,16 +57,16 @@ bool store_cut_off(struct store *s);
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
 /* Sends a command that was submitted with op->deferred now, without further delay. */
 void store_hurry(struct store *s);
-/* Makes `op` wait for the command that `successor` took over from a timed-out or cancelled operation
- * (op.h). If `op` times out too, `successor` takes the command back. Returns false if another operation
- * already waits for the command, or if its result is being delivered. `successor` must still be
- * allocated. */
+/* Makes `op` wait for the command that `successor` took over from a timed-out or cancelled
+ * operation (op.h). If `op` times out too, `successor` takes the command back. Returns false if
+ * another operation already waits for the command, or if its result is being delivered. `successor`
+ * must still be allocated. */
 bool store_join(struct store *s, struct store_op *successor, struct store_op *op);
-/* Limits how long the command that `successor` took over (op.h) is resent, after a call that began at
- * `began_ns` has timed out. The command enters a log within 1.5 timeouts from `began_ns`, or ends
- * with -ECANCELED and no effect. Without this call, the command is resent until it is decided. Only
- * the first call counts. `successor` must have been zeroed before store_submit, and must still be
- * allocated. */
+/* Limits how long the command that `successor` took over (op.h) is resent, after a call that began
+ * at `began_ns` has timed out. The command enters a log within 1.5 timeouts from `began_ns`, or
+ * ends with -ECANCELED and no effect. Without this call, the command is resent until it is decided.
+ * Only the first call counts. `successor` must have been zeroed before store_submit, and must still
+ * be allocated. */
 void store_expire(struct store *s, struct store_op *successor, int64_t began_ns);
 /* Cancels an operation. op->done runs soon, with -EINTR unless the result came first. The caller's
  * own lock must ensure that `op` is not done yet. */

@@ -126,8 +126,9 @@ struct wal_writer_events {
 int wal_writer_start(struct wal *w, const struct wal_writer_events *events,
 		     struct wal_writer **out);
 /* Copies entries and hard state into the writer thread's queue, and never waits for the disk.
- * `save_id` numbers this write, and must increase with each call. Only one thread may submit writes.
- * The queue has no limit of its own, since Raft limits uncommitted and in-flight entries. */
+ * `save_id` numbers this write, and must increase with each call. Only one thread may submit
+ * writes. The queue has no limit of its own, since Raft limits uncommitted and in-flight
+ * entries. */
 void wal_writer_save(struct wal_writer *t, uint64_t save_id, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count);
 /* Asks the writer thread to empty the log for a snapshot (wal_reset). That happens after the

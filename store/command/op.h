@@ -25,8 +25,8 @@ struct store_op {
 	struct store_op *prev;
 	int64_t deadline_ns;
 	int64_t resend_ns;
-	/* After `successor` (below) has taken over a command, the command is not sent from this time on.
-	 * 0 means no limit. */
+	/* After `successor` (below) has taken over a command, the command is not sent from this
+	 * time on. 0 means no limit. */
 	int64_t expires_ns;
 	/* The command has expired, and `bytes` holds the no-op that replaces it. */
 	bool withdrawn;
@@ -58,8 +58,8 @@ struct store_op {
 	 * stale. */
 	bool unconfirmed;
 	/* An optional second operation that takes over the command if this one ends with -ETIMEDOUT
-	 * or -EINTR. Such a detached command keeps its id. successor->done is called once the outcome is
-	 * known, or with -ESHUTDOWN. It may run before this operation's `done`. */
+	 * or -EINTR. Such a detached command keeps its id. successor->done is called once the
+	 * outcome is known, or with -ESHUTDOWN. It may run before this operation's `done`. */
 	struct store_op *successor;
 	/* The caller of store_submit sets this to let the command wait up to STORE_DEFER_NS.
 	 * The command then shares a Raft round and a sync with the next one. */

@@ -68,13 +68,13 @@ void disk_table_retain(struct disk_table *r, const struct raft_members *members,
 const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
 
 /* Returns the limit that the members' disks set for live data plus history, or UINT64_MAX for none.
- * `used` is the current size of both, and `compact_rev` is the compact revision. A disk of which the
- * store takes less than an eighth is ignored, because compaction would hardly help it. */
+ * `used` is the current size of both, and `compact_rev` is the compact revision. A disk of which
+ * the store takes less than an eighth is ignored, because compaction would hardly help it. */
 uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t compact_rev,
 				  int64_t now_ns);
 
-/* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted. A longer payload is a
- * status report (PEER_REPORT in report.h). */
+/* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted. A longer payload
+ * is a status report (PEER_REPORT in report.h). */
 void disk_space_encode(struct writer *w, struct free_space bytes);
 /* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
  * malformed. */

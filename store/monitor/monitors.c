@@ -18,8 +18,8 @@ void monitors_init(struct monitors *m, const struct store_config *config, struct
 	m->disks.capacity = config->quota;
 }
 
-/* Messages about free disk space (PEER_DISK_SPACE) and status reports (PEER_REPORT) are the same frame
- * kind. The length of the payload tells them apart. */
+/* Messages about free disk space (PEER_DISK_SPACE) and status reports (PEER_REPORT) are the same
+ * frame kind. The length of the payload tells them apart. */
 static void receive_space_or_report(struct monitors *m, const struct peer_frame *frame)
 {
 	struct free_space bytes;

@@ -46,8 +46,8 @@ struct overview_member {
 	bool voter;
 	/* The time since the member's last frame, or OVERVIEW_UNKNOWN if none has arrived. */
 	int64_t heard_ns;
-	/* How far the member's clock is ahead of the majority's time, or OVERVIEW_UNKNOWN. Without a
-	 * majority, this node's clock is the reference. */
+	/* How far the member's clock is ahead of the majority's time, or OVERVIEW_UNKNOWN. Without
+	 * a majority, this node's clock is the reference. */
 	int64_t clock_ahead_ns;
 	struct member_report report; /* The member's latest report. */
 };

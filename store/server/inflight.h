@@ -14,8 +14,8 @@
 #include "store/store.h"
 
 /* An expired command is replaced by a no-op of this type, which releases a name reservation that
- * does not exist. All versions refuse the no-op with -ENOENT. No command that op->successor takes over
- * has this type. */
+ * does not exist. All versions refuse the no-op with -ENOENT. No command that op->successor takes
+ * over has this type. */
 #define INFLIGHT_WITHDRAWAL COMMAND_RESERVE
 
 struct inflight;
@@ -48,8 +48,8 @@ void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequenc
 void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
 /* Restarts the timeout of a write. Returns false if the write has ended. */
 bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
-/* Makes `op` wait for the command that `successor` took over from an earlier operation. store_join in
- * store.h has the contract. */
+/* Makes `op` wait for the command that `successor` took over from an earlier operation. store_join
+ * in store.h has the contract. */
 bool inflight_join(struct inflight *p, struct store_op *successor, struct store_op *op,
 		   int64_t now_ns);
 /* Limits how long the command that `successor` took over is resent. store_expire in store.h has the

@@ -40,12 +40,12 @@ int ledger_load(struct mvcc *m, struct ledger *out);
 /* Stores the ledger. Call it between mvcc_begin and mvcc_end. */
 void ledger_save(struct mvcc *m, const struct ledger *l);
 
-/* Reduces the history charged to each user, according to the elapsed time. `capacity` is the space for
- * history in bytes. A user's account is removed once the compact revision `compact_rev` reaches the
- * account's last revision. */
+/* Reduces the history charged to each user, according to the elapsed time. `capacity` is the space
+ * for history in bytes. A user's account is removed once the compact revision `compact_rev` reaches
+ * the account's last revision. */
 void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t capacity, uint64_t compact_rev);
-/* Returns true if the user may create `bytes` more history. Users share `capacity` bytes by the rule
- * in user_share.h. */
+/* Returns true if the user may create `bytes` more history. Users share `capacity` bytes by the
+ * rule in user_share.h. */
 bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t capacity);
 /* Adds `bytes` to the user's history account, which is capped at `most`. */
 void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most,

@@ -479,8 +479,8 @@ static void dotlockfile_and_lockfile_create_exclude_others(void **state)
 {
 	(void)state;
 	shape_enter("dotlockfile");
-	/* dotlockfile is set-group-ID. FUSE admits such a program only with allow_other, which is the
- * default for root. */
+	/* dotlockfile is set-group-ID. FUSE admits such a program only with allow_other, which is
+	 * the default for root. */
 	shell(0, "", "dotlockfile -r 0 f.lock");
 	shell(4, "", "cd $THERE && dotlockfile -r 0 f.lock");
 	shell(4, "", "dotlockfile -r 0 f.lock");
