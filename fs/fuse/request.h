@@ -116,8 +116,8 @@ void request_submit(struct request *rq, const struct command *c, request_step *n
  * `next` is called a second time, for `detached`, when the outcome is known. */
 void request_submit_detachable(struct request *rq, struct request *detached,
 			       const struct command *c, request_step *next);
-/* Makes `rq` wait for the command that the background request `detached` has taken over. Returns false
- * and does nothing if `detached` is not waiting for a command (store_join). */
+/* Makes `rq` wait for the command that the background request `detached` has taken over. Returns
+ * false and does nothing if `detached` is not waiting for a command (store_join). */
 bool request_join(struct request *rq, struct request *detached, request_step *next);
 /* Returns a command of this type with the caller's uid and gid, and defaults in all other
  * fields. */
