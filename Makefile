@@ -145,7 +145,7 @@ test-programs: $(UNIT) $(BUILD)/tests/sim/test_sim
 unit: $(UNIT)
 	@tests/scripts/run.sh $(UNIT)
 
-$(call cluster_tests,clocks faults status) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
+$(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
 
 cluster: all $(CLUSTER)
 	@tests/scripts/run.sh $(CLUSTER)

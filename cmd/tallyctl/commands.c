@@ -1,6 +1,8 @@
 /* The table of all tallyctl commands, with their arguments and help texts. */
 #include "cmd/tallyctl/commands.h"
 
+#include "cmd/tallyctl/doctor/doctor.h"
+
 #include "cmd/lib/suggest.h"
 
 #include <limits.h>
@@ -122,6 +124,13 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --watch  show it again every second, until you interrupt it\n",
 	 .example = "  tallyctl status --watch\n"},
+	{"doctor", "(takes no arguments)", 0, 0, 0, ctl_doctor,
+	 .summary = "find faults, and say how to mend them",
+	 .help = "Checks keys, each address in both directions, clocks, disks, versions, options\n"
+		 "that differ between members, files hidden below the mount point, and the number\n"
+		 "of voters. It works without a majority, and while the local node is down.\n"
+		 "The exit status is 1 if there is a fault.\n",
+	 .example = "  tallyctl doctor\n"},
 	{"member", "list | add NAME HOST:PORT [--learner] | promote NAME|ID | remove NAME|ID", 1, 3,
 	 GIVEN_LEARNER, ctl_member, .summary = "list, add, promote or remove members",
 	 .help = "Lists or changes the members of the cluster. Start a node after you have added\n"

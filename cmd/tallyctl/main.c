@@ -2,6 +2,7 @@
  * The main function of tallyctl, the command-line client for keys and for cluster administration.
  */
 #include "cmd/tallyctl/commands.h"
+#include "cmd/tallyctl/doctor/doctor.h"
 #include "store/store.h"
 
 #include <errno.h>
@@ -110,5 +111,7 @@ int main(int argc, char **argv)
 	if (e->run == ctl_recover || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
 		return e->run(&(struct ctl){
 			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
+	if (e->run == ctl_doctor)
+		doctor_find_stopped_node(&o);
 	return connect_and_run(&o, e);
 }

@@ -87,18 +87,22 @@ static void status_table(const struct overview *v)
 		status_row(&t, v, &v->members[i]);
 	table_end(&t);
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
-		if (!status_is_unhealthy(m))
+		const char *reason = overview_down_reason(v, m);
+		if (!status_is_unhealthy(m) && !*reason)
 			continue;
 		if (first)
 			putchar('\n');
 		first = false;
-		table_cell(&notes, COLOUR_YELLOW, "%s: %s", m->who.name, m->report.health);
+		if (*reason)
+			table_cell(&notes, COLOUR_RED, "%s: down: %s", m->who.name, reason);
+		else
+			table_cell(&notes, COLOUR_YELLOW, "%s: %s", m->who.name, m->report.health);
 		table_row(&notes);
 	}
 	table_end(&notes);
 }
 
-/* --- JSON output: every field is always present, and null if its value is unknown --- */
+/* --- JSON output: a field is null if its value is unknown; only a down member has "reason" --- */
 
 static void status_set_text(json_t *object, const char *name, const char *text)
 {
@@ -134,6 +138,8 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	status_set_number(object, "disk_bytes",
 			  r->disk_bytes ? (int64_t)r->disk_bytes : OVERVIEW_UNKNOWN, 1);
 	status_set_number(object, "heard_ms", m->heard_ns, 1000000);
+	if (!overview_is_up(m))
+		status_set_text(object, "reason", overview_down_reason(v, m));
 	return object;
 }
 

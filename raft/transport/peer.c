@@ -695,6 +695,18 @@ const char *peer_net_unresolved(const struct peer_net *n)
 	return NULL;
 }
 
+bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out)
+{
+	const struct link *l = find_link(n, id);
+
+	if (l)
+		*out = (struct peer_link){
+			.connected = is_connected(l),
+			.unresolved = l->unresolved,
+			.connect_errors = nn_get_statistic(l->socket, NN_STAT_CONNECT_ERRORS)};
+	return l != NULL;
+}
+
 const char *peer_net_address(const struct peer_net *n)
 {
 	return n->address;

@@ -142,6 +142,14 @@ void peer_frame_done(struct peer_frame *f);
 /* Returns the address of a member whose last DNS lookup failed, or NULL. The string is valid until
  * a peer connection is added, changed or removed. */
 const char *peer_net_unresolved(const struct peer_net *n);
+/* The state of the connection to one member. */
+struct peer_link {
+	bool connected;
+	bool unresolved;         /* The last DNS lookup failed. */
+	uint64_t connect_errors; /* Counts the attempts to connect that have failed. */
+};
+/* Describes the connection to a member. Returns false if the transport does not know this id. */
+bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out);
 /* Returns HOST:PORT at which others can reach this process. If it listens on all addresses, HOST is
  * the one from which it connects to members. Valid until the next call on `n`. */
 const char *peer_net_address(const struct peer_net *n);

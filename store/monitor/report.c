@@ -7,6 +7,8 @@
  *	u64    revision, commit_index, applied_index, snapshot_taken_bytes, snapshot_bytes
  *	u64    data_bytes, disk_free_bytes, disk_bytes
  *	u8     matches, then for each: u64 id, index
+ *	text   options; a report of version 0.2.0 ends before this field
+ *	u8     links, then for each: u64 id, u8 heard, u8 state
  *
  * An overview:
  *
@@ -24,6 +26,8 @@
 #include "store/monitor/report.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 /* A member counts as catching up if it lags by more entries than this. A small lag is normal under
@@ -48,6 +52,26 @@ void member_report_encode(struct writer *w, const struct member_report *r)
 	for (unsigned i = 0; i < r->matches_count; i++) {
 		writer_u64(w, r->matches[i].id);
 		writer_u64(w, r->matches[i].index);
+	}
+	writer_string(w, r->options);
+	writer_u8(w, r->links_count);
+	for (unsigned i = 0; i < r->links_count; i++) {
+		writer_u64(w, r->links[i].id);
+		writer_u8(w, r->links[i].heard);
+		writer_u8(w, r->links[i].state);
+	}
+}
+
+static void decode_options_and_links(struct reader *in, struct member_report *r)
+{
+	reader_text(in, r->options, sizeof(r->options));
+	r->links_count = reader_u8(in);
+	if (r->links_count > STORE_MEMBERS_MAX)
+		reader_fail(in);
+	for (unsigned i = 0; i < r->links_count && !in->failed; i++) {
+		r->links[i].id = reader_u64(in);
+		r->links[i].heard = reader_u8(in);
+		r->links[i].state = reader_u8(in);
 	}
 }
 
@@ -74,6 +98,8 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		r.matches[i].id = reader_u64(&in);
 		r.matches[i].index = reader_u64(&in);
 	}
+	if (reader_left(&in) > 0)
+		decode_options_and_links(&in, &r);
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;
@@ -125,6 +151,66 @@ int overview_decode(struct span bytes, struct overview *out)
 		return -EBADMSG;
 	*out = v;
 	return 0;
+}
+
+struct link_report member_report_link(const struct member_report *r, uint64_t id)
+{
+	for (unsigned i = 0; i < r->links_count; i++)
+		if (r->links[i].id == id)
+			return r->links[i];
+	return (struct link_report){0};
+}
+
+/* A unit of a mount option's value. Each table of units ends with the factor 1. */
+struct unit {
+	uint64_t factor;
+	const char *name;
+};
+
+/* Appends NAME=VALUE in the largest unit that is exact, so that equal values give equal texts. */
+static void append_option(struct member_report *r, const char *name, uint64_t value,
+			  const struct unit *unit)
+{
+	size_t used = strlen(r->options);
+
+	while (value % unit->factor != 0)
+		unit++;
+	snprintf(r->options + used, sizeof(r->options) - used, "%s%s=%" PRIu64 "%s",
+		 used ? "," : "", name, value / unit->factor, unit->name);
+}
+
+void member_report_set_options(struct member_report *r, const struct store_config *config)
+{
+	static const struct unit bytes[] = {
+		{1u << 30, "G"}, {1u << 20, "M"}, {1u << 10, "K"}, {1, ""}};
+	static const struct unit ms[] = {
+		{86400000, "d"}, {3600000, "h"}, {60000, "m"}, {1000, "s"}, {1, "ms"}};
+
+	r->options[0] = '\0';
+	append_option(r, "max_file", config->max_file, bytes);
+	append_option(r, "quota", config->quota, bytes);
+	if (config->retain_revisions)
+		append_option(r, "retain", config->retain_revisions, &(struct unit){1, ""});
+	else
+		append_option(r, "retain", (uint64_t)config->retain_ns / 1000000, ms);
+	append_option(r, "heartbeat", config->heartbeat_ms, ms);
+	append_option(r, "election", config->election_ms, ms);
+}
+
+const struct overview_member *overview_self(const struct overview *v)
+{
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
+		if (strcmp(m->who.name, v->node) == 0)
+			return m;
+	return v->members;
+}
+
+const char *overview_down_reason(const struct overview *v, const struct overview_member *m)
+{
+	return overview_is_up(m)
+		       ? ""
+		       : link_state_text(
+				 member_report_link(&overview_self(v)->report, m->id).state);
 }
 
 bool overview_is_up(const struct overview_member *m)
@@ -250,6 +336,30 @@ bool report_monitor_begin(struct report_monitor *monitor, const struct members *
 	monitor->reported_to = *members;
 	pthread_mutex_unlock(monitor->status_mutex);
 	return true;
+}
+
+void report_monitor_sample_links(struct report_monitor *monitor, const struct liveness_table *heard,
+				 int64_t now_ns)
+{
+	const struct members *members = &monitor->reported_to;
+	struct link_report links[STORE_MEMBERS_MAX];
+	uint8_t count = 0;
+
+	for (uint32_t i = 0; i < members->count; i++) {
+		uint64_t id = members->table[i].id;
+		if (id == monitor->peers->self || !members_find(members, id))
+			continue;
+		const struct reporter *r = report_monitor_find(monitor, id);
+		bool hears = (r && now_ns - r->at_ns < OVERVIEW_DOWN_NS) ||
+			     (liveness_ever(heard, id) &&
+			      liveness_ago_ns(heard, id, now_ns) < OVERVIEW_DOWN_NS);
+		links[count++] = link_monitor_sample(&monitor->link_monitor, monitor->peers->net, i,
+						     id, hears, now_ns);
+	}
+	pthread_mutex_lock(monitor->status_mutex);
+	memcpy(monitor->links, links, count * sizeof(*links));
+	monitor->links_count = count;
+	pthread_mutex_unlock(monitor->status_mutex);
 }
 
 void report_monitor_send(struct report_monitor *monitor, const struct member_report *own)

@@ -9,6 +9,8 @@
 #include "store/cluster/members.h"
 #include "store/command/op.h"
 #include "store/config.h"
+#include "store/monitor/links.h"
+#include "store/monitor/liveness.h"
 #include "store/monitor/peers.h"
 
 #include <pthread.h>
@@ -38,6 +40,11 @@ struct member_report {
 		uint64_t id;
 		uint64_t index;
 	} matches[STORE_MEMBERS_MAX];
+	/* The mount options that all members should share, as "quota=8G,...". Version 0.2.0 reports
+	 * neither options nor links. */
+	char options[160];
+	uint8_t links_count;
+	struct link_report links[STORE_MEMBERS_MAX]; /* The member's links to the other members. */
 };
 
 struct overview_member {
@@ -66,6 +73,15 @@ struct store;
 /* Collects the latest reports of all members, without waiting. Any thread may call it. */
 void store_overview(struct store *s, struct overview *out);
 
+/* Returns the member's link to the member `id`. The result is zeroed if the report lacks it. */
+struct link_report member_report_link(const struct member_report *r, uint64_t id);
+/* Fills r->options from the node's settings. */
+void member_report_set_options(struct member_report *r, const struct store_config *config);
+
+/* Returns the entry of the node that has collected the overview. */
+const struct overview_member *overview_self(const struct overview *v);
+/* Returns why a member is down, or "" if the member is up or the reason is unknown. */
+const char *overview_down_reason(const struct overview *v, const struct overview_member *m);
 bool overview_is_up(const struct overview_member *m);
 /* Returns "leader", "follower", "candidate" or "learner". A voter that is down gives "voter". */
 const char *overview_role(const struct overview *v, const struct overview_member *m);
@@ -95,11 +111,14 @@ struct reporter {
  * the loop thread changes it. */
 struct report_monitor {
 	const struct peers *peers;
-	pthread_mutex_t *status_mutex; /* This mutex protects `reporters` and `reported_to`. */
+	pthread_mutex_t *status_mutex; /* This mutex protects the next four fields. */
 	struct reporter reporters[STORE_MEMBERS_MAX];
 	struct members reported_to; /* The members that were sent the last report. */
-	int64_t due_ns;             /* The monotonic time of the next report. */
-	uint64_t reported_leader;   /* The leader at the time of the last report, or 0. */
+	struct link_report links[STORE_MEMBERS_MAX]; /* This node's links at the last report. */
+	uint8_t links_count;
+	struct link_monitor link_monitor;
+	int64_t due_ns;           /* The monotonic time of the next report. */
+	uint64_t reported_leader; /* The leader at the time of the last report, or 0. */
 };
 
 /* Returns true if this node's status report is due, which it is at once when `leader` changes. The
@@ -107,6 +126,9 @@ struct report_monitor {
  * be newer than Raft's configuration. */
 bool report_monitor_begin(struct report_monitor *monitor, const struct members *members,
 			  uint64_t leader, int64_t now_ns);
+/* Updates `links` after report_monitor_begin. `heard` tells when each member was last heard. */
+void report_monitor_sample_links(struct report_monitor *monitor, const struct liveness_table *heard,
+				 int64_t now_ns);
 void report_monitor_send(struct report_monitor *monitor, const struct member_report *own);
 /* Stores the report in a PEER_REPORT frame. A malformed report is ignored. */
 void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struct span payload,

@@ -356,7 +356,10 @@ static void build_own_report(struct store *s, struct member_report *r)
 	snprintf(r->health, sizeof(r->health), "%s", status.health);
 	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
+	member_report_set_options(r, &s->config);
 	pthread_mutex_lock(&s->status.mutex);
+	r->links_count = s->monitors.reports.links_count;
+	memcpy(r->links, s->monitors.reports.links, sizeof(r->links));
 	r->matches_count =
 		s->status.raft.role == RAFT_LEADER ? (uint8_t)s->status.raft.members_count : 0;
 	for (unsigned i = 0; i < r->matches_count; i++) {
@@ -438,6 +441,7 @@ void loop_send_report(struct store *s, int64_t now_ns)
 	struct member_report own;
 	if (!report_monitor_begin(reports, membership_newest(s->membership), leader, now_ns))
 		return;
+	report_monitor_sample_links(reports, &s->monitors.liveness.heard, now_ns);
 	build_own_report(s, &own);
 	report_monitor_send(reports, &own);
 }

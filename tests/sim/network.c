@@ -364,6 +364,14 @@ const char *peer_net_unresolved(const struct peer_net *n)
 	return NULL;
 }
 
+bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out)
+{
+	(void)n;
+	(void)id;
+	*out = (struct peer_link){.connected = true};
+	return true;
+}
+
 const char *peer_net_address(const struct peer_net *n)
 {
 	return n->address;

@@ -92,6 +92,15 @@ def start_and_stop_and_logs():
     assert "n1: " in follow("Logs")
 
 
+def find_a_fault():
+    n[1].until(take("Find a fault", 0)[1])
+    n[2].run("systemctl stop tallyfs@shared; touch /etc/shared/stray; chmod 644 /etc/tallyfs.key")
+    status, out = n[2].attempt("unset TALLYCTL_ENDPOINTS; tallyctl doctor")
+    for words in "run `systemctl start tallyfs@shared`", "its key file", "hidden below /etc/shared", "n3 accepts connections":
+        assert status == 1 and words in out, out
+    n[2].run("rm /etc/shared/stray; chmod 600 /etc/tallyfs.key; systemctl start tallyfs@shared")
+
+
 def guard_the_mount_point():
     follow("Guard the mount point")
     share(1, 2, 3)
@@ -312,7 +321,7 @@ isolate(args.work)
 if not args.tree:
     install(args.work, args.build)
 try:
-    for step in (bootstrap, start_and_stop_and_logs, guard_the_mount_point, kill_below_a_process_in_the_mount,
+    for step in (bootstrap, start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
                  services_follow_the_mount,
                  a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up, restore, lost_majority, grow,
                  upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall,

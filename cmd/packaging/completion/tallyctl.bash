@@ -79,7 +79,7 @@ _tallyctl_value() {
 _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
 	0:*) _tallyctl_words 'get put del history log diff rollback publish adopt txn watch on-change status
-		member move-leader lease lock elect check compact endpoint snapshot recover' ;;
+		member doctor move-leader lease lock elect check compact endpoint snapshot recover' ;;
 	1:member:) _tallyctl_words 'list add promote remove' ;;
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;

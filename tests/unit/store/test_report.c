@@ -78,11 +78,16 @@ static void a_report_can_grow_and_is_never_taken_for_room(void **state)
 	struct free_space room;
 	struct writer w = {0};
 	member_report_encode(&w, &r);
-	size_t matches_at = w.size - 1;
+	/* The options and the links follow the matches. Version 0.2.0 sends neither. */
+	size_t matches_at = w.size - 6, links_at = w.size - 1;
+	assert_int_equal(member_report_decode((struct span){w.data, matches_at + 1}, &r), 0);
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &room), -EBADMSG);
 	for (int i = 0; i < 100; i++)
 		writer_u64(&w, 0);
 	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);
+	w.data[links_at] = STORE_MEMBERS_MAX + 1;
+	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), -EBADMSG);
+	w.data[links_at] = 0;
 	w.data[matches_at] = STORE_MEMBERS_MAX + 1;
 	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), -EBADMSG);
 	writer_free(&w);

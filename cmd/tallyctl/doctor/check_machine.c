@@ -1,0 +1,138 @@
+/* The checks of doctor that look at this machine's files, and work while its node is down. */
+#include "cmd/lib/quantity.h"
+#include "cmd/tallyctl/doctor/checks.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+/* A node needs room for a few segments of its log. */
+#define DISK_FREE_BYTES_MIN (UINT64_C(64) << 20)
+#define NAMES_SHOWN 3
+
+void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint64_t disk_bytes)
+{
+	char left[QUANTITY_TEXT_BYTES], all[QUANTITY_TEXT_BYTES];
+	bool full = free_bytes < DISK_FREE_BYTES_MIN;
+
+	if (disk_bytes == 0 || (!full && free_bytes >= disk_bytes / 10))
+		return;
+	findings_add(f, full ? FINDING_FAULT : FINDING_WARNING, "disks",
+		     "the disk of %s has only %s of %s free", where,
+		     quantity_size_text(free_bytes, left), quantity_size_text(disk_bytes, all));
+	findings_remedy(f, "remove other files from this disk, enlarge it, or delete old history "
+			   "with `tallyctl compact`");
+}
+
+static void check_key_file(struct findings *f, const struct node_config *c)
+{
+	struct secret *secret = NULL;
+	char why[PATH_MAX + 256];
+
+	if (c->secret[0] && secret_load(c->secret, &secret, why, sizeof(why)) != 0) {
+		findings_add(f, FINDING_FAULT, "keys", "the node can't start with its key file: %s",
+			     why);
+		findings_remedy(f, "it must be a copy of the other members' key, with owner root "
+				   "and mode 600");
+	}
+	secret_free(secret);
+}
+
+/*
+ * Opens the local directory that the mount covers, or returns NULL and sets errno. A clone of the
+ * parent's mount lacks the mounts on top of it. Only root may make such a clone.
+ */
+static DIR *open_below_mount(const struct node_config *c)
+{
+	char parent[PATH_MAX];
+
+	if (!c->mounted)
+		return opendir(c->mountpoint);
+	memcpy(parent, c->mountpoint, sizeof(parent));
+	int clone = open_tree(AT_FDCWD, dirname(parent), OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+	if (clone < 0)
+		return NULL;
+	int fd = openat(clone, strrchr(c->mountpoint, '/') + 1,
+			O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	int error = errno;
+	close(clone);
+	errno = error;
+	return fd < 0 ? NULL : fdopendir(fd);
+}
+
+static void check_hidden_files(struct findings *f, const struct node_config *c)
+{
+	char names[NAMES_SHOWN * (NAME_MAX + 2) + 1] = "";
+	unsigned count = 0;
+	DIR *below = open_below_mount(c);
+
+	if (!below && !c->mounted && errno == ENOENT) {
+		findings_add(f, FINDING_FAULT, "mount", "the mount point %s is missing",
+			     c->mountpoint);
+		findings_remedy(f, "run `mkdir %s`", c->mountpoint);
+		return;
+	}
+	if (!below) {
+		findings_add(f, FINDING_SKIPPED, "mount", "can't look below %s: %s", c->mountpoint,
+			     strerror(errno));
+		return;
+	}
+	for (struct dirent *e; (e = readdir(below));)
+		if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
+		    count++ < NAMES_SHOWN)
+			snprintf(names + strlen(names), sizeof(names) - strlen(names), "%s%s",
+				 count > 1 ? ", " : "", e->d_name);
+	closedir(below);
+	if (count == 0) {
+		findings_pass(f, "mount", "the mount point covers no local files");
+		return;
+	}
+	findings_add(f, FINDING_FAULT, "mount",
+		     "local files %s hidden below %s, and reach no other machine: %s%s",
+		     c->mounted ? "are" : "will be", c->mountpoint, names,
+		     count > NAMES_SHOWN ? ", ..." : "");
+	findings_remedy(
+		f,
+		"move them away while the node is stopped; `chattr +i %s` then keeps new files out",
+		c->mountpoint);
+}
+
+/* Checks the data directory of a node that can't report on its disk itself. */
+static void check_data_directory(struct findings *f, const struct node_config *c)
+{
+	struct statvfs disk;
+
+	if (statvfs(c->data, &disk) != 0) {
+		findings_add(f, FINDING_FAULT, "disks", "the data directory %s: %s", c->data,
+			     strerror(errno));
+		findings_remedy(f, "check the path, and mount its disk; if the data is gone, see "
+				   "\"Lost disk\" in operations.md");
+	} else if (disk.f_flag & ST_RDONLY) {
+		findings_add(f, FINDING_FAULT, "disks", "the disk of %s is read-only", c->data);
+		findings_remedy(f, "look for disk errors in `dmesg`, and mount it for writing");
+	} else {
+		check_disk(f, c->data, (uint64_t)disk.f_bavail * disk.f_frsize,
+			   (uint64_t)disk.f_blocks * disk.f_frsize);
+	}
+}
+
+void check_machine(struct findings *f, const struct node_config *c, bool answers)
+{
+	check_key_file(f, c);
+	if (!answers)
+		check_data_directory(f, c);
+	if (answers && c->mountpoint[0] && !c->mounted) {
+		findings_add(f, FINDING_FAULT, "mount", "the node runs, but %s is not mounted",
+			     c->mountpoint);
+		findings_remedy(f, "a node that is catching up mounts when it is done; otherwise "
+				   "restart the node");
+	} else if (c->mountpoint[0]) {
+		check_hidden_files(f, c);
+	}
+}

@@ -1,0 +1,127 @@
+/* The checks of doctor that compare the members' status reports. */
+#include "cmd/tallyctl/doctor/checks.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* NTP keeps clocks within milliseconds. The margin covers slow answers of a loaded machine. */
+#define CLOCK_OFFSET_NS_MAX INT64_C(2000000000)
+
+static bool starts_with(const char *text, const char *start)
+{
+	return strncmp(text, start, strlen(start)) == 0;
+}
+
+static void check_voters(struct findings *f, const struct overview *v)
+{
+	unsigned voters = 0, up = 0;
+
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		voters += m->voter;
+		up += m->voter && overview_is_up(m);
+	}
+	if (voters == 0)
+		return;
+	if (up <= voters / 2) {
+		findings_add(f, FINDING_FAULT, "majority",
+			     "no majority: %s hears %u of %u voters, and needs %u", v->node, up,
+			     voters, voters / 2 + 1);
+		findings_remedy(f, "bring the other members back; only if they are lost for good, "
+				   "see \"Lost majority\" in operations.md");
+	} else {
+		findings_add(f, FINDING_OK, "majority", "%u of %u voters are up", up, voters);
+	}
+	if (voters % 2 == 0) {
+		findings_add(f, FINDING_WARNING, "voters",
+			     "an even number of voters: %u survive no more failures than %u",
+			     voters, voters - 1);
+		findings_remedy(f, "add a voter; a witness without a mount is enough");
+	}
+}
+
+static void check_health(struct findings *f, const struct overview_member *m)
+{
+	const char *health = m->report.health;
+
+	if (!health[0] || strcmp(health, "ok") == 0)
+		return;
+	bool passes = starts_with(health, "catching up");
+	findings_add(f, passes ? FINDING_WARNING : FINDING_FAULT, "health", "%s: %s", m->who.name,
+		     health);
+	if (passes)
+		findings_remedy(f, "wait; `tallyctl status --watch` shows the progress");
+	else if (strstr(health, "secret="))
+		findings_remedy(f, "give all members the same key file in secret=, and restart the "
+				   "nodes that you changed");
+	else if (starts_with(health, "no leader: a majority"))
+		findings_remedy(f, "mend the faults of keys and addresses first");
+	else
+		findings_remedy(f, "\"Health\" in operations.md has the steps for this message");
+}
+
+static void check_clock(struct findings *f, const struct overview_member *m)
+{
+	if (m->clock_ahead_ns == OVERVIEW_UNKNOWN || llabs(m->clock_ahead_ns) < CLOCK_OFFSET_NS_MAX)
+		return;
+	findings_add(f, FINDING_FAULT, "clocks", "the clock of %s is %.1f s %s", m->who.name,
+		     (double)llabs(m->clock_ahead_ns) / 1e9,
+		     m->clock_ahead_ns > 0 ? "ahead" : "behind");
+	findings_remedy(f, "run NTP on all members, for example with `timedatectl set-ntp true`");
+}
+
+static void check_version(struct findings *f, const struct overview_member *self,
+			  const struct overview_member *m)
+{
+	if (!m->report.version[0] || strcmp(m->report.version, self->report.version) == 0)
+		return;
+	findings_add(f, FINDING_FAULT, "versions", "%s runs version %s, but %s runs %s",
+		     m->who.name, m->report.version, self->who.name, self->report.version);
+	findings_remedy(f, "finish the upgrade: install the newer version on each member, and "
+			   "restart one node at a time");
+}
+
+/* Compares two lists of options, which name the same options in the same order. */
+static void check_options(struct findings *f, const struct overview_member *self,
+			  const struct overview_member *m)
+{
+	const char *ours = self->report.options, *theirs = m->report.options;
+
+	while (*ours && *theirs) {
+		int our_size = (int)strcspn(ours, ","), their_size = (int)strcspn(theirs, ",");
+		if (our_size != their_size || memcmp(ours, theirs, (size_t)our_size) != 0) {
+			findings_add(f, FINDING_FAULT, "options", "%s has %.*s, but %s has %.*s",
+				     m->who.name, their_size, theirs, self->who.name, our_size,
+				     ours);
+			findings_remedy(f, "set the same value on all members, and restart one "
+					   "node at a time");
+		}
+		ours += our_size + (ours[our_size] == ',');
+		theirs += their_size + (theirs[their_size] == ',');
+	}
+}
+
+void check_members(struct findings *f, const struct overview *v)
+{
+	const struct overview_member *self = overview_self(v);
+	unsigned up = 0;
+
+	check_voters(f, v);
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		if (!overview_is_up(m))
+			continue;
+		up++;
+		check_health(f, m);
+		check_clock(f, m);
+		check_disk(f, m->who.name, m->report.disk_free_bytes, m->report.disk_bytes);
+		check_version(f, self, m);
+		check_options(f, self, m);
+	}
+	findings_pass(f, "health", "the members that are up are healthy");
+	findings_pass(f, "disks", "the members that are up have room");
+	if (up < 2)
+		return;
+	findings_pass(f, "clocks", "the members that are up agree on the time");
+	findings_pass(f, "versions", "the members that are up run the same version");
+	findings_pass(f, "options", "the members that are up agree on limits and timers");
+}

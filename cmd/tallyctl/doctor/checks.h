@@ -1,0 +1,24 @@
+/* checks.h: the checks of doctor. Each function adds its results to `f`. */
+#ifndef TALLY_CMD_TALLYCTL_DOCTOR_CHECKS_H
+#define TALLY_CMD_TALLYCTL_DOCTOR_CHECKS_H
+
+#include "cmd/tallyctl/doctor/findings.h"
+#include "cmd/tallyctl/doctor/node_config.h"
+#include "store/monitor/report.h"
+
+/* Checks the key file and the mount point of a local node. `answers` tells whether it runs. */
+void check_machine(struct findings *f, const struct node_config *c, bool answers);
+/* Checks the free space of one disk. `where` names a member or a directory. */
+void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint64_t disk_bytes);
+
+/* Checks each link between the members in both directions, from their reports. */
+void check_network(struct findings *f, const struct overview *v);
+/* Checks that a running local node accepts connections at its member address. */
+void check_listener(struct findings *f, const struct overview *v);
+/* Tries the addresses in DATA/node, for a local node that is down or knows no members yet. */
+void check_known_addresses(struct findings *f, const struct node_config *c, bool answers);
+
+/* Checks the majority, and the members' health, clocks, disks, versions and options. */
+void check_members(struct findings *f, const struct overview *v);
+
+#endif

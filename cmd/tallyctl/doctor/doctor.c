@@ -1,0 +1,133 @@
+/* tallyctl doctor: asks one node for its view of the cluster, and runs all checks. */
+#include "cmd/tallyctl/doctor/doctor.h"
+
+#include "cmd/tallyctl/doctor/checks.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+/* The members exchange their reports twice a second. After this time, all reports are new. */
+#define FRESH_REPORTS_MS 1500
+
+void doctor_find_stopped_node(struct ctl_options *o)
+{
+	static struct node_config config;
+	struct local_node *nodes;
+	size_t running = local_nodes_list(&nodes);
+
+	free(nodes);
+	if ((o->endpoints || running == 0) && node_config_find(o->endpoints, &config))
+		o->endpoints = config.data;
+}
+
+/* Returns true if no daemon listens in DATA. The client would find that out only by a timeout. */
+static bool doctor_is_stopped(const char *data)
+{
+	struct sockaddr_un to = {.sun_family = AF_UNIX};
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	bool fits = (size_t)snprintf(to.sun_path, sizeof(to.sun_path), "%s/ctl", data) <
+		    sizeof(to.sun_path);
+	bool stopped = fd >= 0 && fits && connect(fd, (struct sockaddr *)&to, sizeof(to)) != 0 &&
+		       (errno == ECONNREFUSED || errno == ENOENT);
+
+	if (fd >= 0)
+		close(fd);
+	return stopped;
+}
+
+static void doctor_report_stopped(struct findings *f, const struct node_config *c)
+{
+	findings_add(f, FINDING_FAULT, "node", "the node in %s is not running%s", c->data,
+		     c->mounted ? ", and has left a dead mount" : "");
+	findings_remedy(f, "%s%s%s; `journalctl -t tallyfs` tells why it has stopped",
+			c->start[0] ? "run `" : "start it again", c->start, c->start[0] ? "`" : "");
+}
+
+/* Fetches the overview from the first endpoint. If that fails, adds a fault and returns false. */
+static bool doctor_ask(struct ctl *ctl, struct findings *f, struct overview *out)
+{
+	struct client_call call = {.endpoint = 0, .only = true};
+	int error = client_call(ctl->client, &call,
+				&(struct rpc_request){.type = REQUEST_MEMBER_LIST, .limit = 1});
+	bool answered = !error && !call.response.error && call.response.count > 0 &&
+			overview_decode(call.response.text, out) == 0 && out->count > 0;
+
+	if (error) {
+		findings_add(f, FINDING_FAULT, "node", "the node does not answer: %s", call.why);
+		findings_remedy(f, error == -EACCES
+					   ? "run doctor as root on the node's machine, or give "
+					     "the cluster's key in --secret"
+					   : "check on its machine that its daemon runs and is not "
+					     "stuck, and read `journalctl -t tallyfs`");
+	} else if (!answered) {
+		findings_add(f, FINDING_FAULT, "node", "the node gives no status reports");
+		findings_remedy(f, "restart it, so that it runs the same version as tallyctl");
+	}
+	client_call_done(&call);
+	return answered;
+}
+
+static bool doctor_sees_network_fault(const struct overview *v)
+{
+	struct findings trial = {.list = json_array()};
+
+	check_network(&trial, v);
+	json_decref(trial.list);
+	return trial.faults > 0 || v->leader == 0;
+}
+
+/* Fetches the overview. A member that has just started looks faulty, so a fault must last. */
+static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *out)
+{
+	if (!doctor_ask(ctl, f, out))
+		return false;
+	if (!doctor_sees_network_fault(out))
+		return true;
+	ctl_pause(FRESH_REPORTS_MS);
+	return doctor_ask(ctl, f, out);
+}
+
+int ctl_doctor(struct ctl *ctl)
+{
+	static struct node_config config;
+	static struct overview overview;
+	struct findings f = {.list = json_array()};
+	struct client_stats endpoint;
+	bool answers = false;
+
+	client_stats(ctl->client, 0, &endpoint);
+	bool local = strchr(endpoint.name, '/') || access(endpoint.name, F_OK) == 0;
+	if (local)
+		node_config_read(endpoint.name, &config);
+	if (local && doctor_is_stopped(config.data))
+		doctor_report_stopped(&f, &config);
+	else
+		answers = doctor_fetch(ctl, &f, &overview);
+	if (local)
+		check_machine(&f, &config, answers);
+	else
+		findings_add(&f, FINDING_SKIPPED, "mount",
+			     "only doctor on the node's machine sees its files");
+	if (answers) {
+		findings_add(&f, FINDING_OK, "node", "%s answers at %s", overview.node,
+			     endpoint.name);
+		check_network(&f, &overview);
+		check_members(&f, &overview);
+	} else {
+		findings_add(&f, FINDING_SKIPPED, "members",
+			     "clocks, versions and options need a node that answers");
+	}
+	/* Behind NAT a node may not reach its own address, so only a node with trouble tries. */
+	if (local && answers && doctor_sees_network_fault(&overview))
+		check_listener(&f, &overview);
+	if (local && (!answers || (overview.count == 1 && overview.leader == 0)))
+		check_known_addresses(&f, &config, answers);
+	findings_print(&f, ctl->options->json);
+	return f.faults > 0 ? CTL_REFUSED : CTL_DONE;
+}

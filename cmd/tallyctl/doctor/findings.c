@@ -1,0 +1,85 @@
+/* Keeps the results of doctor as JSON objects, and prints them. */
+#include "cmd/tallyctl/doctor/findings.h"
+
+#include "base/escape.h"
+#include "cmd/tallyctl/table.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+static const char *const level_names[] = {"ok", "skipped", "warning", "fault"};
+static const enum colour level_colours[] = {COLOUR_GREEN, COLOUR_DIM, COLOUR_YELLOW, COLOUR_RED};
+
+/* Formats a text. Control characters are replaced, because it may hold names of local files. */
+__attribute__((format(printf, 1, 0))) static json_t *finding_text(const char *format, va_list args)
+{
+	char text[2048];
+
+	vsnprintf(text, sizeof(text), format, args);
+	escape_message(text);
+	return ctl_json_string_or_null(text);
+}
+
+static const char *finding_field(const json_t *finding, const char *name)
+{
+	return json_string_value(json_object_get(finding, name));
+}
+
+void findings_add(struct findings *f, enum finding_level level, const char *check,
+		  const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	json_array_append_new(f->list, json_pack("{s:s, s:s, s:o, s:n}", "check", check, "result",
+						 level_names[level], "message",
+						 finding_text(format, args), "remedy"));
+	va_end(args);
+	f->faults += level == FINDING_FAULT;
+	f->warnings += level == FINDING_WARNING;
+}
+
+void findings_remedy(struct findings *f, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	json_object_set_new(json_array_get(f->list, json_array_size(f->list) - 1), "remedy",
+			    finding_text(format, args));
+	va_end(args);
+}
+
+void findings_pass(struct findings *f, const char *check, const char *text)
+{
+	for (size_t i = 0; i < json_array_size(f->list); i++)
+		if (strcmp(finding_field(json_array_get(f->list, i), "check"), check) == 0)
+			return;
+	findings_add(f, FINDING_OK, check, "%s", text);
+}
+
+static void findings_print_level(const struct findings *f, enum finding_level level)
+{
+	for (size_t i = 0; i < json_array_size(f->list); i++) {
+		const json_t *one = json_array_get(f->list, i);
+		if (strcmp(finding_field(one, "result"), level_names[level]) != 0)
+			continue;
+		printf("%s%-7s%s  %-9s  %s\n", colour_code(level_colours[level]),
+		       level_names[level], colour_code(COLOUR_NONE), finding_field(one, "check"),
+		       finding_field(one, "message"));
+		if (finding_field(one, "remedy"))
+			printf("%20s-> %s\n", "", finding_field(one, "remedy"));
+	}
+}
+
+void findings_print(struct findings *f, bool json)
+{
+	if (json) {
+		ctl_json_print_line(json_pack("{s:i, s:i, s:o}", "faults", (int)f->faults,
+					      "warnings", (int)f->warnings, "findings", f->list));
+		return;
+	}
+	for (enum finding_level level = FINDING_OK; level <= FINDING_FAULT; level++)
+		findings_print_level(f, level);
+	json_decref(f->list);
+}

@@ -1,0 +1,27 @@
+/* findings.h: collects the results of doctor's checks, and prints them. */
+#ifndef TALLY_CMD_TALLYCTL_DOCTOR_FINDINGS_H
+#define TALLY_CMD_TALLYCTL_DOCTOR_FINDINGS_H
+
+#include "cmd/tallyctl/json.h"
+
+enum finding_level { FINDING_OK, FINDING_SKIPPED, FINDING_WARNING, FINDING_FAULT };
+
+/* Start with {.list = json_array()}. findings_print frees the list. */
+struct findings {
+	json_t *list;
+	unsigned faults;
+	unsigned warnings;
+};
+
+/* Adds a result. `check` is one word that names its subject, such as "clocks". */
+void findings_add(struct findings *f, enum finding_level level, const char *check,
+		  const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* Says how to mend the fault or warning that was added last. */
+void findings_remedy(struct findings *f, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+/* Adds `text` as a good result, unless this check has a result already. */
+void findings_pass(struct findings *f, const char *check, const char *text);
+/* Prints the results on stdout. The faults come last, where a terminal still shows them. */
+void findings_print(struct findings *f, bool json);
+
+#endif

@@ -1,0 +1,175 @@
+/* Tests tallyctl doctor, and the reasons that tallyctl status gives for a member that is down. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/netns.h"
+#include "tests/lib/run.h"
+#include "tests/lib/wall_clock.h"
+
+#include <regex.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static struct cluster *c;
+static char printed[16384];
+
+struct awaited {
+	int node;
+	const char *command;
+	const char *output;
+	int status;
+	const char *pattern;
+};
+
+static bool has_printed(const char *pattern)
+{
+	regex_t compiled;
+
+	assert_int_equal(regcomp(&compiled, pattern, REG_EXTENDED | REG_NEWLINE | REG_NOSUB), 0);
+	bool found = regexec(&compiled, printed, 0, NULL, 0) == 0;
+	regfree(&compiled);
+	return found;
+}
+
+static bool prints(void *ctx)
+{
+	const struct awaited *a = ctx;
+	struct run_result r;
+
+	tallyctl(c, a->node, &r, a->command, "--output", a->output, NULL);
+	snprintf(printed, sizeof(printed), "%s%s", r.out, r.err);
+	int status = r.status;
+	run_done(&r);
+	return status == a->status && has_printed(a->pattern);
+}
+
+static void await(struct awaited a)
+{
+	if (!wait_until(prints, &a, CLUSTER_WAIT_MS))
+		cluster_fail("%s does not print %s, but:\n%s", a.command, a.pattern, printed);
+}
+
+static void await_fault(int node, const char *pattern)
+{
+	await((struct awaited){node, "doctor", "text", 1, path("^fault +%s.*\n +-> ", pattern)});
+}
+
+static void await_reason(const char *pattern)
+{
+	await((struct awaited){0, "status", "text", 0, pattern});
+}
+
+static void expect(const char *pattern)
+{
+	if (!has_printed(pattern))
+		cluster_fail("no %s in:\n%s", pattern, printed);
+}
+
+static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
+{
+	(void)state;
+	cluster_require();
+	c = cluster_new(3, "timeout=30s");
+	wall_clocks(c);
+	cluster_start(c);
+	await((struct awaited){0, "doctor", "text", 0, "^ok +addresses +each member reaches"});
+	expect("^ok +mount ");
+	assert_int_equal(node_end(c, 2), 0);
+	assert_int_equal(file_write(path("%s/lost\033[2J", c->nodes[2].mount), ""), 0);
+	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "quota=1G,retain=50");
+	wall_clock_set(c, 2, 95);
+	node_start(c, 2);
+	await_fault(2, "clocks +the clock of n3 is 9[45]\\.. s ahead");
+	expect("^fault +options +n1 has quota=8G, but n3 has quota=1G$");
+	expect("^fault +options +n2 has retain=7d, but n3 has retain=50$");
+	expect("^fault +mount +local files are hidden below .*: lost[^\033]*$");
+	await((struct awaited){2, "doctor", "json", 1,
+			       "^\\{\"faults\":[1-9].*\\{\"check\":\"mount\",\"result\":\"fault\","
+			       "\"message\":\"local[^\"]*\",\"remedy\":\"move"});
+}
+
+static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(void **state)
+{
+	struct run_result r;
+
+	(void)state;
+	cluster_require();
+	c = cluster_new(2, "timeout=30s");
+	const char *key = cluster_secret(c), *other = path("%s/other.key", c->dir);
+	struct cluster_node *n2 = &c->nodes[1];
+	n2->nomount = true;
+	cluster_start(c);
+	await((struct awaited){0, "doctor", "text", 0, "^warning +voters +an even number"});
+
+	assert_int_equal(node_end(c, 1), 0);
+	await_reason("^n2: down: connection refused");
+	await((struct awaited){0, "status", "json", 0, "\"reason\":\"connection refused"});
+	await_fault(1, "node +the node in .* is not running");
+	expect("^ok +addresses +n1 accepts connections");
+
+	assert_int_equal(file_write(other, "another key of sufficient length"), 0);
+	assert_int_equal(chmod(other, 0600), 0);
+	snprintf(n2->options, sizeof(n2->options), "secret=%s", other);
+	node_start(c, 1);
+	await_reason("^n2: down: wrong key");
+	assert_int_equal(chmod(key, 0644), 0);
+	await_fault(0, "keys +n2 at .* wrong key");
+	expect("^fault +majority +no majority: n1 hears 1 of 2 voters");
+	expect("^fault +keys +the node can't start with its key file");
+	assert_int_equal(chmod(key, 0600), 0);
+
+	assert_int_equal(node_end(c, 1), 0);
+	dir_remove(n2->data);
+	n2->options[0] = '\0';
+	snprintf(n2->cluster, sizeof(n2->cluster), "n2=127.0.0.1:%d", n2->port);
+	node_start(c, 1);
+	await((struct awaited){1, "doctor", "text", 0, "^ok +majority +1 of 1"});
+	/* n2 has founded its own cluster. It would refuse the address of n1 if n1 answered. */
+	assert_int_equal(node_end(c, 0), 0);
+	tallyctl(c, 1, &r, "--timeout=30s", "member", "add", "n9",
+		 path("127.0.0.1:%d", c->nodes[0].port), "--learner", NULL);
+	assert_string_equal(r.err, "");
+	run_done(&r);
+	c->nodes[0].nomount = true;
+	node_start(c, 0);
+	await_reason("^n2: down: it belongs to another cluster");
+}
+
+static void a_firewall_that_blocks_one_direction_is_named_from_all_sides(void **state)
+{
+	struct run_result r;
+
+	(void)state;
+	cluster_require();
+	if (netns_missing()) {
+		printf("# skip: %s\n", netns_missing());
+		skip();
+	}
+	c = cluster_new(3, "timeout=30s");
+	cluster_secret(c);
+	netns_up(c);
+	cluster_start(c);
+	await((struct awaited){0, "doctor", "text", 0, "^ok +addresses +each member reaches"});
+	run_shell(&r,
+		  "ip netns exec %s nft 'add table ip wall; "
+		  "add chain ip wall in { type filter hook input priority 0; }; "
+		  "add rule ip wall in ip saddr %s tcp dport %d drop'",
+		  netns_name(2), netns_address(1), c->nodes[2].port);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	await_fault(
+		0, "addresses +(the messages of n2 do not reach n3|n3 runs, but n2 can't connect)");
+	await_fault(2, "addresses +n2 runs and reaches n1, but not n3 at");
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_good_cluster_passes_and_each_difference_is_a_fault),
+		STORY(each_reason_for_a_member_that_is_down_is_named_without_a_majority),
+		STORY(a_firewall_that_blocks_one_direction_is_named_from_all_sides),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
