@@ -297,6 +297,9 @@ static void option_unknown(struct ctl_options *o, const char *text)
 		suggestion_consider(&s, options[i].name);
 	if (s.best)
 		snprintf(what, sizeof(what), "unknown option: did you mean --%s?", s.best);
+	else if (ctl_number_parse(text + 1, &(uint64_t){0}))
+		snprintf(what, sizeof(what),
+			 "only paths count versions back: use NAME@%.9s, or tallyctl undo", text);
 	option_error(o, what, text);
 }
 

@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYFS_HIDDEN_FILES_H
 #define TALLY_CMD_TALLYFS_HIDDEN_FILES_H
 
-/* Logs one warning if the directory is not empty. Call this before anything is mounted there. */
+/* Warns on stderr if the directory is not empty. Call this before the daemon forks. */
 void hidden_files_warn(const char *mountpoint);
 
 #endif

@@ -273,10 +273,8 @@ static int clear_dead_mount(struct daemon *d, char *why, size_t why_size)
 
 static int replace_mount(struct daemon *d, const struct fs_config *config)
 {
-	if (!d->dead_mount) {
-		hidden_files_warn(d->mountpoint);
+	if (!d->dead_mount)
 		d->below_fd = open(d->mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	}
 	bool protected = d->dead_mount && immutable_set(d->below_fd, true);
 	int error = clear_dead_mount(d, d->why, WHY_SIZE);
 
@@ -555,6 +553,8 @@ int main(int argc, char **argv)
 		fprintf(stderr, "tallyfs: %s\n", d.why);
 		return 1;
 	}
+	if (!d.options.nomount)
+		hidden_files_warn(d.mountpoint);
 	daemonize_start(&d.background, d.options.foreground, cache_control_dentries, &d);
 	if (!d.options.nomount)
 		abort_helper_start(&d.abort_helper, argc, argv);

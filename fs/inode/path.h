@@ -43,8 +43,8 @@ struct path_name {
 struct path_name path_parse(const char *name, bool in_root, char mark);
 
 /* Parses the forms that paths and tallyctl share: a revision ("120"), a time
- * ("2026-11-22T10:00:00Z"), a date at 00:00 UTC, an age before `now_ns` ("10m"), or "now". The shape
- * is PATH_REVISION or PATH_TIME, and PATH_PLAIN for any other text. `now_ns` is not negative. */
+ * ("2026-11-22T10:00:00Z"), a date at 00:00 UTC, an age before `now_ns` ("10m"), or "now". The
+ * shape is PATH_REVISION or PATH_TIME, or PATH_PLAIN for other text. `now_ns` is not negative. */
 struct path_name path_parse_revision(const char *text, int64_t now_ns);
 
 /* Applies path_parse_revision to the suffix of a name that path_parse calls plain. Files may have

@@ -70,6 +70,8 @@ static int check_nodes(const char *directory)
 	for (size_t i = 0; i < count && status == CTL_DONE; i++)
 		status = check_node(directory, &nodes[i]);
 	free(nodes);
+	if (status == CTL_DONE)
+		status = refuse_if_needed(directory, "/etc/passwd", "list of users");
 	return status == CTL_DONE ? refuse_if_needed(directory, CONFIG_DIRECTORY, "configuration")
 				  : status;
 }

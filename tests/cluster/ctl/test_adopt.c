@@ -61,9 +61,9 @@ static void adopt_warns_and_refuses(void **state)
 	cluster_require();
 	c = cluster_new(1, PATIENT);
 	const char *key = cluster_secret(c);
-	assert_int_equal(file_write(path("%s/forgotten", c->nodes[0].mount), "x"), 0);
 	cluster_start(c);
-	says(path("grep -c 'the mount hides its files, such as forgotten' %s", c->nodes[0].log),
+	says("mkdir full; touch full/forgotten; ${ctl%ctl}fs data full 2> said; umount full; "
+	     "flock data/lock grep -c 'the mount hides its files, such as forgotten' said",
 	     "1\n");
 	says("mkdir -p e/ssh e/s; touch e/hosts; ln -s ../../x e/s/out; ln -s /usr e/abs; ln -s "
 	     "$PWD/e/s e/in;"
@@ -76,6 +76,7 @@ static void adopt_warns_and_refuses(void **state)
 	script_refuses(c, "ctl1 adopt $d1/wal", 1, "the data that the node needs");
 	script_refuses(c, path("mkdir k; mv %s k/key; ln -s k/key %s; ctl1 adopt k", key, key), 1,
 		       "the key that the node needs");
+	script_refuses(c, "ctl1 adopt /etc --dry-run", 1, "it must stay local");
 	script_refuses(c, "ctl1 adopt /proc", 1, "is a mount point");
 	script_refuses(c, "ctl1 adopt e/hosts", 1, "Not a directory");
 	script_refuses(c, "ctl1 adopt e/s /", 1, "below the top");

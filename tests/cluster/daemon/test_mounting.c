@@ -304,11 +304,12 @@ static void expect_usable(struct cluster *c, const char *name, const char *shown
 	snprintf(as, sizeof(as), "%s", name);
 	snprintf(real, sizeof(real), "%s", shown);
 	const char *const argv[] = {tallyfs_binary(), c->nodes[0].data, as, "-o", "name=n1", NULL};
+	bool hides = file_is(path("%s/below", real), "x");
 	for (int round = 0; round < 2; round++) {
 		struct run_result r;
 		int status, pid;
 		run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
-		if (r.status != 0 || r.err_size > 0)
+		if (r.status != 0 || (hides ? !strstr(r.err, "such as below") : r.err_size > 0))
 			cluster_fail("on %s: status %d, said: %s", as, r.status, r.err);
 		run_done(&r);
 		assert_true(mount_answers(real));
@@ -348,7 +349,7 @@ static void any_name_will_do_for_a_mount_point(void **state)
 	}
 	assert_int_equal(symlink(c->nodes[0].mount, path("%s/link", c->dir)), 0);
 	expect_usable(c, path("%s/link", c->dir), c->nodes[0].mount);
-	/* The mount point is not empty, which fuse(8) allows. Its files are visible again after the
+	/* The mount point is not empty, so the daemon warns. Its files are visible again after the
 	 * unmount. */
 	assert_int_equal(file_write(path("%s/below", c->nodes[0].mount), "x"), 0);
 	expect_usable(c, path("%s/", c->nodes[0].mount), c->nodes[0].mount);
