@@ -43,8 +43,9 @@ void store_barrier(struct store *s, struct store_op *op);
  * back. With config.leased, op->done may run on the caller's thread before this function
  * returns. */
 void store_read(struct store *s, struct store_op *op);
-/* Returns whether a save of this node's mount is held (store/state/hold.h). Its close(2) may have
- * returned, so a serial read must pass store_await_held_saves to see this machine's own writes. */
+/* Returns whether a write from this node's mount is stored but not applied yet (a held save,
+ * store/state/hold.h). The writer's close(2) may have returned already. So a read without a barrier
+ * must first call store_await_held_saves, to see this machine's own writes. */
 bool store_has_held_saves(struct store *s);
 /* Works like store_barrier, but also succeeds while this node has no quorum. */
 void store_await_held_saves(struct store *s, struct store_op *op);
@@ -136,8 +137,8 @@ struct store_progress {
 	bool unchecked;
 	bool joins; /* The node started without data, as a member of an existing cluster. */
 	bool heard; /* A frame from another node has arrived. */
-	/* Raft is running on this node, but knows no leader. This flag is never set together with
-	 * `joins`. */
+	/* Raft is running on this node, but knows no leader. This flag is never set while the node
+	 * is still joining a cluster (`joins`). */
 	bool elects;
 	/* This number changes whenever the startup advances, for example by an applied entry or
 	 * more bytes of a snapshot. */

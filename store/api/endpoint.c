@@ -40,14 +40,16 @@ struct pending_request {
 	struct listener *listener;
 	struct listener_route route;
 	struct rpc_request request;
-	/* The header of the encrypted message. Its kind is 0 if the request was not encrypted. */
+	/* The header of the request's encrypted message, with its session and nonce. `sealed.kind`
+	 * is 0 if the request was not encrypted. */
 	struct sealed_head sealed;
 	void *message;    /* The received message. The spans of `request` point into this buffer. */
 	struct span body; /* The encoded request within `message`. */
 	struct hook_call call;
 	/* The state of waiting for an event, if the request is a WATCH. */
 	struct long_poll long_poll;
-	/* The command of a write request that must first wait for a read barrier, or NULL. */
+	/* Set if this write request waits for a read barrier before it is proposed: the command to
+	 * propose afterwards. Otherwise NULL. */
 	struct command *deferred;
 	bool completed;
 	STAILQ_ENTRY(pending_request) completed_link;
@@ -222,8 +224,8 @@ static bool submit_member_change(struct endpoint *e, struct pending_request *inc
 }
 
 /*
- * Limits how long a health check waits for its read barrier, so that the node can report its
- * problem before tallyctl times out.
+ * Limits how long a health check waits for its read barrier. A node without a quorum can then
+ * report that problem before tallyctl times out.
  */
 static void limit_health_wait(struct endpoint *e, struct pending_request *w)
 {

@@ -13,7 +13,8 @@
  * reuse.
  */
 struct answer {
-	/* The header of the response. Its spans point into `text` and `next` below. */
+	/* The header of the response. Its variable-length fields point into the buffers `text` and
+	 * `next` of this struct. */
 	struct response head;
 	struct writer kvs;
 	struct writer text;

@@ -81,8 +81,8 @@ static int history_log(struct mvcc *m, const struct rpc_request *r, struct answe
 struct tree_page {
 	struct mvcc *m;
 	/*
-	 * The revision to compare with. The listing omits keys that are the same at that revision.
-	 * 0 omits nothing.
+	 * A second revision, against which a TREE request compares the listed one. Keys that are
+	 * the same at both revisions are left out of the listing. With 0, all keys are listed.
 	 */
 	uint64_t other;
 	uint32_t seen;
@@ -120,8 +120,8 @@ static int history_tree_record(void *ctx, const struct record *r)
 	struct answer *out = p->out;
 	struct record other = {0};
 	/*
-	 * A file with hard links is listed even if it is unchanged, so that the client sees which
-	 * names share a file.
+	 * A listing that compares two revisions normally omits unchanged files. A file with hard
+	 * links is always listed, so that the client sees which names share a file.
 	 */
 	int error = p->other && tree_entry_of(r).file == 0
 			    ? mvcc_get(p->m, r->key, p->other, &other)

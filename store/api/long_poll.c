@@ -41,8 +41,8 @@ void long_polls_close(struct long_polls *ws)
 }
 
 /*
- * Decodes the offset within a revision at which a WATCH continues. Returns false if it is
- * malformed.
+ * Decodes from a WATCH request how far the client has read within a revision whose events were
+ * split over several responses. Returns false if that offset is malformed.
  */
 static bool decode_sub_revision(const struct rpc_request *r, uint32_t *out)
 {
@@ -79,8 +79,9 @@ bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rp
 		return false;
 	}
 	/*
-	 * A running watch may continue from compacted events that are still in memory. A new watch
-	 * may not start there, so that its result does not depend on which node it asks.
+	 * Refuse a new watch that starts at a compacted revision, even if this node still has those
+	 * events in memory. So all nodes give the same answer. A watch that is already running may
+	 * still read such events.
 	 */
 	uint64_t first = r->rev == 1 ? 2 : r->rev;
 	if (wait_ms == 0 && r->value.size == 0 && first > 0 && first < watch_oldest(ws->hub)) {

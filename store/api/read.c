@@ -97,8 +97,8 @@ struct page {
 	uint64_t seen;
 	size_t last_size; /* The length of the last key visited. The key itself is in out->next. */
 	/*
-	 * True if the response has no room for more keys. The scan then only checks whether more
-	 * keys follow.
+	 * True once this page of the key listing is full. The scan then only checks whether another
+	 * key follows, which means that there is a next page.
 	 */
 	bool full;
 	bool more;

@@ -18,8 +18,9 @@ struct rpc_session {
 	/* The sequence number of the last request that was accepted in this session. */
 	uint64_t seq;
 	/*
-	 * The number of messages that the guard had received when this session was last used. It
-	 * orders the sessions for eviction. 0 marks a free slot.
+	 * A logical timestamp of the session's last use, by which the least recently used session
+	 * is evicted. It is the count of messages that the endpoint had received by then. 0 marks a
+	 * free slot.
 	 */
 	uint64_t used;
 	int64_t used_ns; /* The session was created or last used at this monotonic time. */
@@ -34,7 +35,8 @@ struct replay_guard {
 	 * limit.
 	 */
 	int64_t delay_ns_max;
-	/* The total size of the pieces of incomplete requests, in all sessions. */
+	/* The total bytes that all sessions have buffered for large requests, which arrive in
+	 * several pieces and are not complete yet. */
 	size_t parts_bytes;
 	struct rpc_session sessions[REPLAY_GUARD_SESSIONS];
 };
@@ -130,8 +132,9 @@ static struct rpc_session *oldest_session_with_parts(struct replay_guard *g)
 }
 
 /*
- * Stores a piece of a large request. If the stored pieces exceed their memory limit, a whole
- * session is evicted instead of single pieces. So a request with a missing piece is never executed.
+ * Buffers one piece of a request that is too large for one message. If the buffered pieces exceed
+ * their memory limit, a client's whole session is evicted, never a single piece. So a request with
+ * a missing piece is never executed.
  */
 static enum replay_guard_verdict accept_part(struct replay_guard *g, struct rpc_session *s,
 					     const struct sealed_head *received, struct span piece,
@@ -164,8 +167,9 @@ static enum replay_guard_verdict accept_request(struct replay_guard *g,
 	if (received->seq <= s->seq)
 		return REPLAY_GUARD_REPLAYED;
 	/*
-	 * Compute the least time that this request was in transit. A client sends the first request
-	 * of a session at once, and each later one within CHANNEL_IDLE_NS of the previous one.
+	 * Compute a lower bound for the time that the network has delayed this request. A client
+	 * sends a session's first request at once, and each later request within CHANNEL_IDLE_NS of
+	 * the previous one. Any time beyond that was spent in transit.
 	 */
 	int64_t now_ns = clock_mono_ns();
 	int64_t delay_ns = now_ns - s->used_ns - (s->seq == 0 ? 0 : CHANNEL_IDLE_NS);

@@ -32,11 +32,12 @@ void replay_guard_free(struct replay_guard *g);
 void replay_guard_limit_delay(struct replay_guard *g, int64_t delay_ns);
 
 enum replay_guard_verdict {
-	/* The request in *body is accepted. Encrypt its response with replay_guard_seal. */
+	/* The message is an authentic, new request, which is now decrypted in *body. The caller
+	 * executes it, and encrypts the response with replay_guard_seal. */
 	REPLAY_GUARD_PASS,
 	/*
-	 * The message was a handshake, a piece of a large request, or from an unknown session. Send
-	 * `reply` back to the client.
+	 * There is no request to execute: the message was a handshake, a piece of a large request,
+	 * or from an unknown session. The caller sends the buffer `reply` to the client.
 	 */
 	REPLAY_GUARD_REPLY,
 	/*
@@ -51,8 +52,9 @@ enum replay_guard_verdict replay_guard_check(struct replay_guard *g, uint8_t *me
 					     struct sealed_head *received, struct span *body,
 					     struct writer *reply);
 /*
- * Returns the pieces of a large request that arrived before its last, accepted message. Most
- * requests have none. The caller frees the buffer.
+ * A large request arrives in several messages. Once the last message is accepted, this function
+ * returns the earlier pieces, concatenated. The result is empty for a request of one message. The
+ * caller frees the buffer.
  */
 struct writer replay_guard_take_parts(struct replay_guard *g, const struct sealed_head *received);
 /*

@@ -14,20 +14,23 @@ struct apply {
 	struct mvcc *m;
 	struct dedup_table dedup;
 	struct reservations reservations;
-	/* The lease table that apply owns itself, or NULL after apply_share_leases. */
+	/* The lease table that the state machine has allocated and must free. It is NULL once the
+	 * caller has supplied a table of its own (apply_share_leases). */
 	struct leases *own_leases;
-	/* The lock table that apply owns itself, or NULL after apply_share_locks. */
+	/* The file lock table that the state machine has allocated and must free. It is NULL once
+	 * the caller has supplied a table of its own (apply_share_locks). */
 	struct locks *own_locks;
 	struct draft_cache drafts;
 	struct hold_table holds;
 	struct ledger ledger;
-	/* A copy of ledger.written for other threads, updated once the revision is visible. */
+	/* The total bytes that commands have ever stored, copied from the ledger for other threads
+	 * to read. It is updated only once a command's revision is visible. */
 	_Atomic uint64_t written;
 	struct plan plan;
 	struct writer window_bytes;
 	struct writer author_bytes;
-	/* The last applied Raft configuration, without its context. It is empty until a
-	 * configuration entry has been applied. */
+	/* The voters and learners of the last applied Raft configuration, without their names and
+	 * addresses. It is empty until a configuration entry has been applied. */
 	struct raft_members members;
 };
 
@@ -200,20 +203,22 @@ int apply_share_locks(struct apply *a, struct locks *l)
 struct step {
 	struct apply *a;
 	const struct command *c;
-	/* The command to plan. It is `c` itself, unless `c` tells apply to run a WRITE that was
-	 * stored earlier as a held save. */
+	/* The command whose changes are computed. Usually this is the log entry's command `c`. If
+	 * `c` publishes a write that was stored earlier but not applied (a held save), it is that
+	 * write. */
 	const struct command *planned;
 	struct dedup_window *window;
 	bool fresh;
-	/* True if the low-water mark or the epoch of the issuing node's dedup window has
+	/* True if the command shows that its node has restarted, or has finished more of its
+	 * operations. In the node's dedup window, the boot epoch or the low-water mark has then
 	 * advanced. */
 	bool moved;
 	int error;
 };
 
-/* Rejects a chunk of a large write whose operation number is outside the dedup window. Such a
- * chunk would never be dropped, or belongs to no operation. The size of the window also limits
- * the chunk number. */
+/* Validates one chunk of a write that spans several log entries. The write's sequence number must
+ * lie in its node's dedup window, or else the chunk might never be deleted. The chunk's index must
+ * be below the window's size too. */
 static int check_stage(const struct dedup_window *s, const struct command *c)
 {
 	return c->stage < s->low_water || c->stage - s->low_water >= COMMAND_WINDOW ||
@@ -273,8 +278,8 @@ static void drop_stages(struct step *s)
 	window->stages = window->low_water < window->stages_end;
 }
 
-/* Updates the issuing node's preallocated inode numbers: marks one as used, or allocates a
- * batch. */
+/* Each node gets batches of inode numbers in advance, for the files that its mount creates. Marks
+ * the number that this command has used, or allocates a new batch if the command asks for one. */
 static void commit_numbers(struct step *s)
 {
 	struct plan *p = &s->a->plan;

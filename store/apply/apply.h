@@ -16,13 +16,13 @@
 struct apply;
 
 struct apply_outcome {
-	/* False if the command is a duplicate, or is from an older boot of its node. The result
-	 * is then meaningless. */
+	/* False if apply has ignored the command as a duplicate, or because its node has restarted
+	 * since issuing it. The command's result is then meaningless. */
 	bool fresh;
-	/* True if the command was skipped because it conflicts with a held save
-	 * (store/state/hold.h). The issuing node must wait until each such save is published or its
-	 * file is known to be open. It then sends the command again. `own_hold` is the number of
-	 * the held save that the command names, or 0. */
+	/* True if the command was skipped because it conflicts with a held save, which is a write
+	 * that is stored but not applied yet (store/state/hold.h). The issuing node resends the
+	 * command once each such save is applied, or its file is known to be still open. `own_hold`
+	 * is the number of the command's own held save, or 0. */
 	bool blocked;
 	uint64_t own_hold;
 	struct command_id id;
@@ -44,9 +44,11 @@ void apply_close(struct apply *a);
 int apply_reload(struct apply *a);
 /* Returns true if the operation was applied, or if its issuing node has abandoned it. */
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence);
-/* Returns the cache of drafts, which lives as long as `a`. Any thread may call this. */
+/* Returns the in-memory list of drafts, the directory trees that are being prepared for an atomic
+ * publish or rollback. The list lives as long as `a`. Any thread may call this. */
 struct draft_cache *apply_drafts(struct apply *a);
-/* Returns the table of held saves, which lives as long as `a`. Any thread may call this. */
+/* Returns the table of held saves, the writes that are stored but not applied yet. The table lives
+ * as long as `a`. Any thread may call this. */
 struct hold_table *apply_holds(struct apply *a);
 /* Returns the total bytes that commands have ever stored (ledger.h). Any thread may call this. */
 uint64_t apply_written(struct apply *a);

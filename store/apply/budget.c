@@ -10,11 +10,11 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* A deletion may store this many bytes more than it frees, which is enough to update a few hard
- * links. */
+/* A deletion is exempt from the space limits if it stores at most this many bytes more than it
+ * frees. That is enough to update the link count under a few other hard links. */
 #define DELETION_EXTRA_BYTES (16u << 10)
-/* The users together may always make capacity / HISTORY_PART_MIN bytes of history, however full the
- * store is. */
+/* However full the store is, users may together create old file versions (history) of up to 1/16 of
+ * the store's capacity. */
 #define HISTORY_PART_MIN 16u
 
 static uint64_t budget_stored(const struct plan_cost *cost)
@@ -28,17 +28,18 @@ static uint64_t budget_tombstones(const struct plan_cost *cost)
 	return (uint64_t)MAX(cost->tombstones, 0);
 }
 
-/* Returns the bytes that the plan turns into history. A deletion is never refused, so a new key
- * pays in advance for its tombstone and for the update of its directory. */
+/* Returns the bytes of history (old versions and tombstones) to charge for a command. A deletion is
+ * not refused for lack of space. So creating a key pays in advance for deleting it: for its
+ * tombstone, and for the update of its directory. */
 static uint64_t budget_history_made(const struct plan_cost *cost)
 {
 	int64_t made = (int64_t)budget_stored(cost) - cost->growth;
 	return (uint64_t)MAX(made, 0) + 2 * budget_tombstones(cost);
 }
 
-/* Returns true if the plan only frees space, and so needs no budget. The disks reserve space for
- * all tombstones. Emptying a file counts as deleting. A partial truncation does not, because it
- * can be repeated many times. */
+/* Returns true if the command only frees space, and so is exempt from the space limits. The disks
+ * keep room for the tombstones of all keys. Emptying a file counts as deleting. A partial
+ * truncation does not, because it can be repeated many times. */
 static bool budget_only_deletes(const struct plan *p)
 {
 	const struct plan_cost *cost = &p->cost;
@@ -68,8 +69,9 @@ static bool budget_allows_growth(struct plan *p, uint32_t uid, uint64_t live)
 				 b->shared, growth);
 }
 
-/* A held save reserved space for its growth when it was stored. Publishing it needs more space if
- * the file has shrunk or got hard links since, so only that case is checked again. */
+/* Checks the quota when a write that was stored earlier (a held save) is finally applied. Its space
+ * was reserved when it was stored. So it is checked again only if it now needs more, because the
+ * file has shrunk or got hard links since. */
 static bool budget_allows_held_save(struct plan *p, const struct command *c)
 {
 	struct mvcc_stats stats;

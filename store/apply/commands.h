@@ -33,27 +33,28 @@ int apply_lock(struct plan *p, const struct command *c);
 int apply_unlock(struct plan *p, const struct command *c);
 int apply_lock_cancel(struct plan *p, const struct command *c);
 
-/* Returns -ESTALE unless the parent directories of the command's keys have the inode numbers
- * that the command expects. This is the first check of every command. */
+/* Returns -ESTALE if a parent directory in the command's paths has been replaced since the caller
+ * looked it up, which shows in its inode number. This is the first check of every command. */
 int name_check_dirs(struct plan *p, const struct command *c);
-/* Checks the permissions of the command's caller, after name_check_dirs. Returns 0, -EACCES or
- * -EPERM. If the answer depends on groups that the command does not list, returns -ESTALE, or
- * -EAGAIN for a WRITE. */
+/* Checks the permissions of the user who made the command. Call it after name_check_dirs. Returns
+ * 0, -EACCES or -EPERM. The command may carry only some of the user's groups. If the answer depends
+ * on the others, returns -ESTALE, or -EAGAIN for a WRITE. */
 int rights_check(struct plan *p, const struct command *c);
 /* Returns true if the command's caller may act as the owner of the file `r`. */
 bool rights_may_own(const struct command *c, const struct record *r);
 /* Returns true if the command's caller may set the set-group-ID bit of the file `r`. */
 bool rights_may_setgid(const struct command *c, const struct record *r);
-/* Checks whether a WRITE's new file `made` may merge into the file `at`, which took the name
- * first. The existing file may get a narrower mode. Returns -EEXIST if the merge is unsafe,
- * -EISDIR, or -EAGAIN if the command must list the caller's groups. */
+/* Handles two machines that have created a file under the same name. Checks whether the later file
+ * `made` may be written into the existing file `at`, whose mode may then be narrowed. Returns
+ * -EEXIST if that is unsafe, -EISDIR, or -EAGAIN if the command must be resent with all of the
+ * caller's groups. */
 int merge_plan(struct plan *p, const struct command *c, struct change *at,
 	       const struct record *made);
 /* Returns true if the WRITE identifies its file by inode number, not by key. */
 bool write_by_ino(const struct command *c);
-/* Checks that c->key can be created, and returns the changes of the key and its parent. Returns
- * -EEXIST if the key exists or another caller has reserved it. Returns -ENOENT or -ENOTDIR for a
- * bad parent. */
+/* Checks that the path c->key can be created, and returns the plan's entries for it and for its
+ * parent directory. Returns -EEXIST if the path exists, or another caller has reserved it with
+ * open(O_EXCL). Returns -ENOENT or -ENOTDIR for a bad parent. */
 int name_free(struct plan *p, const struct command *c, struct change **parent, struct change **at);
 /* Enforces the sticky bit of `parent`. Returns -EPERM unless the caller is root, or owns the
  * file or the directory. */
@@ -72,7 +73,8 @@ int regular_only(const struct record *r);
 /* Updates a record whose content has changed. Sets the mtime, and clears the set-ID bits unless
  * the writer is root. */
 void content_changed(const struct command *c, struct record *r);
-/* Concatenates the chunks of a large write in p->staged. Returns -EIO if a chunk is missing. */
+/* Reads the chunks in which a large write arrived over several log entries, and concatenates them
+ * in p->staged. Returns -EIO if a chunk is missing. */
 int staged_join(struct plan *p, const struct command *c);
 
 #endif

@@ -29,16 +29,17 @@ static uint8_t *alloc_zeroed(size_t size)
 	return memory;
 }
 
-/* The layout of a file after an edit. The old bytes remain up to offset `cut`, and the ranges
- * are written over them. Zeros fill all gaps up to `size`. */
+/* Describes a file's content after a write or truncation. The old bytes remain up to offset `cut`,
+ * and the written byte ranges lie over them. Zeros fill all gaps up to `size`. */
 struct result {
 	struct plan *p;
 	struct change *at;
-	/* The ranges of the edit, except for an appended range. */
+	/* The byte ranges to write at fixed offsets of the file. Data to append is in `last`
+	 * instead. */
 	const struct command_range *ranges;
 	uint32_t ranges_count;
-	/* The ranges that go at the end of the file: the bytes of edit.kept, then the appended
-	 * data. */
+	/* The two byte ranges that go at the new end of the file. The first holds what other
+	 * writers have appended meanwhile, and the second what this write appends. */
 	struct command_range last[2];
 	uint32_t count; /* The total number of ranges in `ranges` and `last`. */
 	uint64_t cut;
@@ -72,8 +73,8 @@ static int read_old(const struct result *r, uint64_t offset, uint8_t *to, size_t
 	return 0;
 }
 
-/* Copies the overlapping part of a range into `to`, which holds file bytes [start, start +
- * size). */
+/* Copies the part of a written byte range that falls into the file offsets [start, start + size) to
+ * `to`, the buffer for those offsets. */
 static void overlay_range(const struct command_range *range, uint64_t start, uint8_t *to,
 			  size_t size)
 {
@@ -115,7 +116,8 @@ static size_t block_size(const struct result *r, uint64_t number)
 	return (size_t)min_u64(MVCC_BLOCK_BYTES, r->size - number * MVCC_BLOCK_BYTES);
 }
 
-/* Gives a block a private, writable buffer that holds its current content. */
+/* Gives a file block a private, writable copy of its current content, so that a write can change
+ * part of the block. */
 static int block_own(const struct result *r, uint64_t number)
 {
 	struct block *b = block_at(r, number);
@@ -156,9 +158,9 @@ static int lay_range(const struct result *r, const struct command_range *range)
 	return 0;
 }
 
-/* Allocates content.blocks for all blocks that the edit touches. Besides the ranges, the edit
- * can touch one old block: a partly truncated block, or block 0 of a file that outgrows its
- * record. */
+/* Allocates the array of the file's changed blocks (content.blocks). It spans all blocks that the
+ * written byte ranges touch, and at most one more: a block that is partly truncated, or block 0 of
+ * a file that becomes too large to be stored inline. */
 static void blocks_span(const struct result *r, bool old_block, uint64_t old_number)
 {
 	struct content *content = &r->at->content;
@@ -252,7 +254,8 @@ static int lay_out(struct result *r, const struct edit *e)
 	return r->size > CONTENT_BYTES_MAX ? -EFBIG : 0;
 }
 
-/* Reads the bytes at the old end of the file that the edit must preserve (edit.kept). */
+/* Reads the bytes that other writers have appended to the file (edit.kept), so that this write can
+ * put them back at the file's new end. */
 static int read_kept_tail(struct result *r)
 {
 	struct span *kept = &r->last[0].data;

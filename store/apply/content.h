@@ -8,11 +8,13 @@
  * one truncation can drop. */
 #define CONTENT_BYTES_MAX (UINT64_C(1) << 40)
 
-/* The limit on edit.kept, because those bytes are in memory while the command is applied. */
+/* A write that truncates a file preserves at most this many bytes that other writers have appended
+ * meanwhile. The limit exists because apply holds those bytes in memory. */
 #define CONTENT_KEPT_MAX (64u << 20)
 
-/* A change to a file's content. The steps are: truncate, write the ranges in order, and extend
- * with zeros. Then the `kept` bytes and an appended range are added at the end. */
+/* A change to a file's content, made in this order: truncate, write the byte ranges, and extend
+ * with zeros. Then the bytes that other writers have appended (`kept`) go at the end, followed by
+ * any data that this change appends. */
 struct edit {
 	/* The number of bytes at the end of the file that other writers have appended. The edit
 	 * sets these bytes aside, and adds them again at the new end. */

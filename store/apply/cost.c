@@ -10,9 +10,9 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* Extended attributes that are stored in blocks are read for each new record, but not stored again.
- * To bound the time of a command, their size divided by READ_PART counts towards a revision's size
- * limit. */
+/* Rewriting a file's record reads its large extended attributes, but does not store them again. To
+ * bound a command's run time, 1/16 of the bytes read counts towards the size limit of a
+ * revision. */
 #define READ_PART 16u
 
 static int64_t cost_live_name(uint64_t record_cost)
@@ -20,8 +20,8 @@ static int64_t cost_live_name(uint64_t record_cost)
 	return (int64_t)MAX(record_cost, MVCC_KEY_COST);
 }
 
-/* Subtracts the current record of a deleted or rewritten key from the live data. Returns the
- * cost that the key had until now. */
+/* Subtracts the record of a key that is being deleted or rewritten from the size of the live data.
+ * Returns the space that the key and its file took until now. */
 static struct cost_live cost_leave(struct plan *p, struct span key)
 {
 	const struct cost_live was = cost_at_key(p->m, key);
@@ -30,8 +30,9 @@ static struct cost_live cost_leave(struct plan *p, struct span key)
 	return was;
 }
 
-/* Subtracts a file's blocks from the live data when the file loses its only name. A draft
- * replaces whole trees, so it subtracts an equal share of the blocks for each name. */
+/* Subtracts a file's blocks from the size of the live data when its only name is deleted. A command
+ * that replaces a whole tree (a draft) may delete several hard links, so each link subtracts an
+ * equal share. */
 static void cost_unlink(struct plan *p, const struct cost_live *was)
 {
 	if (was->names == 1 || (p->drafting && was->names > 0))
@@ -53,8 +54,8 @@ static void cost_record(struct plan *p, const struct record *r, size_t key_size)
 	p->cost.read += cost_of_xattrs(r) / READ_PART;
 }
 
-/* Adds the cost of moving extended attributes into blocks. This happens when a record of an
- * older format, which has them inline, is stored again. */
+/* Older store formats keep large extended attributes inside the record. Rewriting such a record
+ * moves them into blocks, and this function adds the space for those blocks. */
 static void cost_convert(struct plan *p, const struct record *r, const struct cost_live *was)
 {
 	uint64_t cost = was->xattrs == 0 ? cost_of_xattrs(r) : 0;

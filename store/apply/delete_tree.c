@@ -8,8 +8,12 @@
 struct deletion {
 	struct plan *p;
 	uint64_t count;
-	size_t parent_size; /* The key length of the surviving parent directory. */
-	int32_t dirs;       /* The number of subdirectories that the surviving parent loses. */
+	/* The length of the path of the directory that contains the deleted subtrees, and is not
+	 * deleted itself. */
+	size_t parent_size;
+	/* The number of subdirectories that are deleted directly below the remaining parent
+	 * directory, whose link count drops by as much. */
+	int32_t dirs;
 };
 
 static int add_to_delete(void *ctx, const struct record *r)

@@ -7,8 +7,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A value for draft.undo_ns that lies far in the past. It makes the automatic rollback of an
- * unconfirmed publish continue at once, if that rollback has already started. */
+/* A deadline (draft.undo_ns) that lies far in the past. The automatic rollback of an unconfirmed
+ * `tallyctl publish` may take several commands. Once it has started, this deadline makes it
+ * continue at once. */
 #define UNDO_NOW_NS 1
 
 enum drafting_action {
@@ -19,14 +20,17 @@ enum drafting_action {
 	DRAFTING_DROP
 };
 
-/* The planned effect of one command on the table of drafts. */
+/* The planned effect of one step of `tallyctl publish` or `rollback` on the table of drafts, which
+ * are the trees that these commands prepare. */
 struct drafting {
 	uint8_t action; /* enum drafting_action */
 	/* A copy of the table of drafts, which is saved only if the command succeeds. */
 	struct drafts drafts;
 	struct draft *draft;
 	struct draft_step step;
-	struct span entries; /* The encoded tree entries that the command adds to the draft. */
+	/* The encoded list of files and directories that this command adds to the tree being
+	 * uploaded. */
+	struct span entries;
 	struct span blocks;
 	struct swap swap;
 };
@@ -70,8 +74,8 @@ static int drafting_count(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* Returns true if the draft `undo` waits to roll back an unconfirmed publish, and restoring `path`
- * to `revision` reverts that publish anyway. */
+/* Returns true if restoring `path` to `revision` makes a pending automatic rollback unnecessary.
+ * `undo` is that rollback, which would revert an unconfirmed `tallyctl publish`. */
 static bool drafting_takes_back(struct span path, uint64_t revision, const struct draft *undo)
 {
 	return undo->lease != 0 && undo->undo_ns != 0 && revision <= undo->revision &&
@@ -151,12 +155,13 @@ static int drafting_add_blocks(const struct command *c, struct drafting *g)
 static int drafting_admit(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
-	/* A draft that only deletes keys needs no free disk space. */
+	/* Replacing the tree needs free disk space only if keys are added or changed, not if keys
+	 * are only deleted. */
 	uint64_t disk_bytes =
 		s->puts ? s->records_bytes + s->edited_bytes + s->outcome.left_bytes : 0;
-	/* The automatic rollback of an unconfirmed publish was promised to the user, so only a lack
-	 * of disk space delays it. A LEASE_REVOKE carries the free space (c->room) only if it also
-	 * carries an author. */
+	/* The user relies on the automatic rollback of an unconfirmed `tallyctl publish`. So no
+	 * quota applies to it, and only a full disk delays it. Commands of the oldest format have
+	 * no author and do not state the free disk space, so they skip this check. */
 	if (g->draft->undo_ns != 0)
 		return c->author.known && disk_bytes > c->room ? -ENOSPC : 0;
 	if (s->records_bytes > DRAFT_RECORDS_BYTES_MAX)
@@ -183,8 +188,8 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	int err = swap_read(s);
 	if (err < 0 || (err = swap_judge(s)) < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;
-	/* The commit may copy old blocks into the draft, and uploaded blocks must not follow those.
-	 * So refuse further uploads. */
+	/* Refuse further uploads of file blocks to this draft. Committing it may copy blocks from
+	 * an old revision into it, and uploaded blocks must not follow those. */
 	d->block_entry = d->count;
 	g->blocks = (struct span){s->blocks.data, s->blocks.size};
 	g->action = s->outcome.left_bytes > 0 ? DRAFTING_FILL : DRAFTING_SWAP;
@@ -269,8 +274,9 @@ static void drafting_fill(struct plan *p, struct drafting *g)
 	leases_renew(p->leases, p->m, g->draft->lease);
 }
 
-/* Frees the entries, blocks and lease of a draft. If the draft was committed, `swapped` describes
- * that commit, and the blocks of its new files remain. */
+/* Frees the entry list, file blocks and lease of a draft (a tree prepared for publish or rollback).
+ * `swapped` is NULL if the draft was abandoned. Otherwise the draft was committed, and the blocks
+ * of its new files are retained. */
 static void drafting_close(struct plan *p, struct draft *d, const struct swap *swapped)
 {
 	struct stage_id behind = draft_stage(d);
@@ -301,9 +307,9 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 				   .path = g->draft->path};
 	drafting_close(p, g->draft, &g->swap);
 	bool changes = !plan_is_empty(p);
-	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed publish
-	 * that it reverts. Under the rules of version 0.2.0, a rollback that changes no key cancels
-	 * nothing. */
+	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed
+	 * `tallyctl publish` that it reverts. For commands in the format of version 0.2.0, this
+	 * happens only if the user's rollback changes a key. */
 	if (!changes && !g->swap.checked)
 		return;
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)

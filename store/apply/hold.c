@@ -12,13 +12,15 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* Held saves may use up to quota / QUOTA_PART bytes, in addition to the live data. */
+/* Writes that are stored but not applied yet (held saves) may together take 1/4 of the quota, in
+ * addition to the live data. */
 #define QUOTA_PART 4u
-/* A held save with this many parts can't be extended. Its node must send it again as one part. */
+/* At most this many commands may add data to one stored but unapplied write (a held save). After
+ * that, the writing node must resend all the data in one command. */
 #define PARTS_MAX 1024u
 
-/* Builds the WRITE that publishes the held save. Returns false if the save creates a file whose
- * path is no longer valid. */
+/* Builds the WRITE command that finally applies a write that was stored earlier (a held save).
+ * Returns false if that write creates a file whose path is no longer valid. */
 static bool hold_plan_forced(struct plan *p)
 {
 	struct plan_hold *ph = &p->hold;
@@ -28,8 +30,9 @@ static bool hold_plan_forced(struct plan *p)
 	c->hold_parts = ph->entry->parts;
 	if (!hold_creates(ph->entry))
 		return true;
-	/* The new file's inode number was preallocated to the node that wrote the held save, so
-	 * this command can't use it. */
+	/* Let the new file get a fresh inode number. The number in the stored write was
+	 * preallocated to the node that wrote the file, and any node may have issued this
+	 * command. */
 	c->ino = 0;
 	int size = hold_key(ph->entry, p->m, p->ino_key);
 	c->key = (struct span){p->ino_key, (size_t)MAX(size, 0)};
@@ -47,8 +50,9 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	ph->entry = hold_find(p->holds, &id);
 	if (c->type != COMMAND_HOLD_END || !ph->entry)
 		return c;
-	/* The node that wrote the held save has added data to it since that node was asked about
-	 * it. So the node is alive, and the save stays held. */
+	/* This command ends a stored but unapplied write (a held save), because its writing node
+	 * seemed dead. If that node has added data to the save since, the node is alive, and the
+	 * command does nothing. */
 	if (c->hold_index != 0 && c->hold_index != ph->entry->index)
 		ph->entry = NULL;
 	bool publishes = ph->entry && c->hold_publishes && ph->entry->parts > 0;
@@ -72,7 +76,8 @@ bool plan_hold_was_checked(const struct plan *p, const struct command *c)
 	return c->write_flags & WRITE_AS_HELD && c->hold_parts > 0 && p->hold.entry;
 }
 
-/* Inserts the ranges of the held save before the ranges of the edit. */
+/* Puts the byte ranges that earlier commands have stored for this write (its held save) in front of
+ * the current command's ranges in `e`. */
 static int hold_prepend(struct plan *p, struct edit *e)
 {
 	struct plan_hold *ph = &p->hold;
@@ -144,8 +149,9 @@ int plan_hold_admit(struct plan *p, const struct command *c)
 		return -EBUSY;
 	if (user_share_allows(uid, u.own.bytes, u.all.bytes, most, bytes))
 		return 0;
-	/* -ERANGE makes the writing node resend the whole held save in one command. That takes less
-	 * space if its earlier writes overlap. */
+	/* The stored but unapplied write (held save) exceeds its user's share. If it has earlier
+	 * parts, -ERANGE makes its node resend all the data in one command, which is smaller if the
+	 * parts overlap. */
 	return c->hold_parts > 0 ? -ERANGE : -EBUSY;
 }
 

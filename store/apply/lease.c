@@ -82,8 +82,9 @@ void plan_commit_lease(struct plan *p, const struct change *at)
 		leases_detach(p->leases, p->m, at->key);
 }
 
-/* The plan's changes borrow their keys from the lease that is being revoked. So the revocation,
- * which frees those keys, comes last. */
+/* Detaches deleted and moved keys from their leases, and then grants, renews or revokes the
+ * command's lease. Revoking must come last, because it frees key names that the plan still points
+ * to. */
 void plan_commit_leases(struct plan *p)
 {
 	const struct command *c = p->lease;

@@ -66,8 +66,8 @@ int apply_link(struct plan *p, const struct command *c)
 	if (from->record.nlink >= COMMAND_LINKS_MAX)
 		return -EMLINK;
 	at->record = from->record;
-	/* `from` keeps ownership of the record's memory, and of the reference that protects the
-	 * version from compaction. */
+	/* The new link's record is a shallow copy. The existing link `from` still owns the memory,
+	 * and the reference that protects the file version from compaction. */
 	at->record.memory = NULL;
 	at->record.hold = NULL;
 	at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
@@ -85,7 +85,8 @@ int apply_link(struct plan *p, const struct command *c)
 struct group {
 	struct plan *p;
 	uint64_t ino;
-	/* The name through which the command changes the file, or NULL. */
+	/* The hard link through which the command modifies the file, or NULL if the command only
+	 * removes or moves links. */
 	const struct linked *put;
 	struct mvcc_list names; /* The names of the file before the command. */
 	uint32_t left;          /* The number of names that the file has after the command. */
@@ -109,9 +110,9 @@ static struct span link_name_key(const struct mvcc_name *name)
 	return (struct span){name->name, strlen(name->name)};
 }
 
-/* Adds the file's names that the command does not touch itself to plan->followers. Their records
- * are read here to detect disk errors. plan_commit reads them again, because there may be too many
- * to keep in memory. */
+/* Lists in plan->followers the file's hard links that the command does not name, but that must be
+ * updated too. Their records are read here only to count their space and to detect disk errors
+ * early. plan_commit reads them again, because there may be too many to keep in memory. */
 static int plan_followers(const struct group *g)
 {
 	struct plan *p = g->p;
@@ -134,8 +135,8 @@ static int plan_followers(const struct group *g)
 	return 0;
 }
 
-/* Plans the new link count and the other hard links of one file. `items` are all that
- * plan_note_link has recorded for that file. */
+/* For one file with hard links, computes the new link count, and plans to update the links that the
+ * command does not name. `items` lists the command's changes to that file (plan_note_link). */
 static int plan_link_group(struct plan *p, const struct linked *items, size_t count)
 {
 	struct group g = {.p = p, .ino = items[0].ino};
@@ -182,7 +183,8 @@ int plan_links(struct plan *p)
 	return err;
 }
 
-/* Stores the new record under one other hard link. `r` is the old record of that name. */
+/* Updates a hard link that the command did not name, so that it shows the file's new state and link
+ * count. `r` is that link's old record. */
 static void commit_follower(struct plan *p, const struct change *put, uint32_t nlink,
 			    struct record *r)
 {
@@ -206,8 +208,9 @@ void plan_commit_links(struct plan *p)
 		struct record r = {0};
 		uint32_t put = reader_u32(&in);
 		uint32_t nlink = reader_u32(&in);
-		/* Planning has read this record, so the disk has just failed. The command is
-		 * half stored, and only a restart from the last commit is safe. */
+		/* This record was readable when the command was planned, so an error means that the
+		 * disk has just failed. The command is half stored by now. So abort, and restart
+		 * from the last LMDB commit. */
 		if (mvcc_get(p->m, reader_bytes(&in, MVCC_KEY_MAX), before, &r) < 0)
 			abort();
 		commit_follower(p, put == UINT32_MAX ? NULL : p->linked[put].at, nlink, &r);

@@ -13,9 +13,9 @@
 #include <errno.h>
 #include <unistd.h>
 
-/* Returns true if the owner of the existing file can be assumed to be in the group class (acl(5))
- * of the new file with the same name. This holds if both files got their group or ACL in the same
- * way, and the directory is not world-writable. */
+/* Two machines have created a file under the same name. Returns true if the first file's owner can
+ * be assumed to be in the group class (acl(5)) of the later file. That is assumed if the directory
+ * is not world-writable, and the files have the same group or the later file has an ACL. */
 static bool merge_owner_is_member(const struct record *dir, const struct record *there,
 				  const struct record *made)
 {
@@ -23,8 +23,9 @@ static bool merge_owner_is_member(const struct record *dir, const struct record 
 	       (there->gid == made->gid || acl_access(made->xattrs).size > 0);
 }
 
-/* Returns true if the existing file, with the permission bits `mode`, is readable by a user who
- * could not read the new file. */
+/* Returns true if writing a new file's content into the existing file of the same name would
+ * disclose it. That is so if the existing file, with the permissions `mode`, is readable by a user
+ * who could not read the new file. */
 static bool merge_discloses(const struct record *dir, const struct record *there, uint32_t mode,
 			    const struct record *made)
 {
@@ -39,8 +40,9 @@ static bool merge_discloses(const struct record *dir, const struct record *there
 	return there->uid != made->uid && there->uid != 0 && !(member && made->mode & S_IRGRP);
 }
 
-/* Applies the rule of fs.protected_regular to sticky directories. In other directories, the
- * creator of the first file could replace the later file anyway. */
+/* Returns true if a new file must not merge into another user's file of the same name in a sticky
+ * directory, as with fs.protected_regular. Other directories need no such rule, because that user
+ * could replace the new file there anyway. */
 static bool merge_is_foreign(const struct record *dir, const struct record *there,
 			     const struct record *made)
 {
@@ -48,10 +50,10 @@ static bool merge_is_foreign(const struct record *dir, const struct record *ther
 	return dir->mode & S_ISVTX && !trusted && !(made->mode & S_IWOTH);
 }
 
-/* Returns true if the existing file and the new file have the same permissions. By a merge, users
- * who have the new file open gain access to the existing file. But open(2) checked them only
- * against the new file. If the command also changes mode or owner, the permissions at their open
- * are unknown. */
+/* Returns true if a new file and the existing file of the same name have equal group, mode and ACL.
+ * Merging the two gives all users who have the new file open access to the existing file, which
+ * open(2) never checked. Returns false if the command also changes mode or owner, because the
+ * permissions that open(2) checked are then unknown. */
 static bool merge_suits_holders(const struct command *c, const struct record *there,
 				const struct record *made)
 {

@@ -219,8 +219,8 @@ int plan_parent(struct plan *p, struct span key, struct change **out)
 	return 0;
 }
 
-/* Counts the missing ancestors of `key`. A reserved name will become a file, so it gives
- * -ENOTDIR. */
+/* Counts the parent directories of `key` that do not exist yet. Returns -ENOTDIR if one of them is
+ * a file, or is a name that open(O_EXCL) has reserved for a file. */
 static int missing_above(struct plan *p, const struct command *c, struct span key, uint32_t *out)
 {
 	struct change *at;
@@ -423,8 +423,8 @@ static void commit_delete(struct plan *p, struct change *at)
 	mvcc_tombstone(p->m, at->key);
 }
 
-/* Updates the lease table. A revocation drops all attachments of its lease, so its keys are not
- * detached one by one. */
+/* Attaches and detaches the changed keys in the lease table, and then applies any lease command.
+ * Revoking a lease detaches all its keys at once, so they are skipped here. */
 static void commit_leases(struct plan *p)
 {
 	bool revokes = p->lease && p->lease->type == COMMAND_LEASE_REVOKE;

@@ -43,10 +43,12 @@ struct content {
 	struct block *blocks; /* blocks[i] is block number `first + i` of the file. */
 	uint64_t first;
 	uint64_t count;
-	/* Stored blocks from this block number on are dropped, unless `blocks` replaces them. */
+	/* The first block number that a truncation cuts off. The file's stored blocks from here on
+	 * are dropped, unless `blocks` has new content for them. */
 	uint64_t dead_from;
 	void *memory; /* The allocation that holds new inline content. */
-	/* A copy of the old end of the file, which moves to another offset (edit.kept). */
+	/* A copy of the bytes that other writers have appended to the file. The write puts them
+	 * back at the file's new end (edit.kept). */
 	void *kept;
 };
 
@@ -57,13 +59,14 @@ struct change {
 	bool live;       /* True if the key exists once the changes planned so far are made. */
 	bool created;    /* True if this command creates the key, whose version then starts at 1. */
 	bool attributes; /* True if only the attributes of the file change. */
-	/* True if the content is replaced. The key is then detached from its lease, unless
-	 * `lease` attaches it again. */
+	/* True if the command replaces the file's whole content. As with a put in etcd, the key
+	 * then loses its lease, unless the field `lease` attaches it to one. */
 	bool replaced;
-	/* True if the key must survive when a draft replaces its tree, although the draft lacks the
-	 * key. */
+	/* True if `tallyctl publish` or `rollback` must not delete this key, although the new tree
+	 * lacks it. That applies to keys with a lease, and to their ancestors. */
 	bool spared;
-	int32_t links; /* The amount to add to record.nlink. */
+	/* The amount by which the command changes this key's link count (record.nlink). */
+	int32_t links;
 	/* The number of blocks that the file has before the command; 0 if its content is inline. */
 	uint64_t stored_blocks;
 	/* The record, which is read from the store and then edited in place. */
@@ -72,9 +75,11 @@ struct change {
 	/* The memory behind record.xattrs, if this command changes the extended attributes. */
 	struct writer xattrs;
 	uint64_t lease; /* The lease to attach the key to, or 0. */
-	/* The new content, if put_whole has replaced all of it. It is borrowed from the command. */
+	/* The file's new content, if the command replaces all of it, as `tallyctl put` does. The
+	 * bytes are borrowed from the command. */
 	struct span whole;
-	/* The next change in the order of storing. A directory comes before its children. */
+	/* The next changed key, in the order in which the keys are stored. A directory comes before
+	 * its children. */
 	struct change *next_put;
 };
 
@@ -83,7 +88,8 @@ struct linked {
 	uint64_t ino;
 	/* The position of this item in plan->linked before sorting, which makes the sort stable. */
 	size_t order;
-	/* The changed name, or NULL if the name is deleted or moves with its directory. */
+	/* The planned change of the hard link through which the file is modified. It is NULL if the
+	 * link is deleted, or moves with a renamed directory. */
 	struct change *at;
 };
 
@@ -91,28 +97,44 @@ struct linked {
 struct plan_cost {
 	/* The size of all new records, including tombstones and touched directories. */
 	uint64_t records;
-	uint64_t touches; /* The part of `records` for directories that only get new times. */
+	/* The bytes within `records` that are for parent directories which are rewritten only
+	 * because a child was added or removed. */
+	uint64_t touches;
 	uint64_t blocks;
-	uint64_t holes; /* The size of the markers for blocks that a truncation drops. */
-	/* A nominal charge for extended attributes that the plan reads but does not store. */
+	/* The bytes needed for the empty blocks (holes) that replace the blocks which a truncation
+	 * cuts off. */
+	uint64_t holes;
+	/* A nominal number of bytes for the large extended attributes that the command only reads.
+	 * It counts towards the revision's size limit, which bounds the command's run time. */
 	uint64_t read;
 	uint64_t freed_names; /* The size of the live records of the keys that the plan deletes. */
 	int64_t growth;       /* The change in the size of the live data. */
-	int64_t tombstones;   /* The change in the space that deleting all keys would need. */
-	bool replaces;        /* True if the plan turns a version of a file into history. */
-	bool moves;           /* True if the plan renames the keys below a directory. */
+	/* The change in the space that tombstones would take if all keys in the store were
+	 * deleted. */
+	int64_t tombstones;
+	/* True if the command overwrites or deletes a file, whose old version then becomes
+	 * history. */
+	bool replaces;
+	bool moves; /* True if the plan renames the keys below a directory. */
 };
 
 /* The part of a plan that concerns a held save, which is a WRITE that is stored but not applied yet
  * (hold.c). */
 struct plan_hold {
-	struct hold_entry *entry; /* The held save that the command names, or NULL. */
-	struct hold_part part;    /* The data that a WRITE_HOLD adds to the held save. */
-	/* The WRITE that is applied when a HOLD_END publishes the held save. */
+	/* The stored but unapplied write (held save) that the command extends, applies or drops, or
+	 * NULL. */
+	struct hold_entry *entry;
+	/* The data that the command stores without applying it yet, if the command has the flag
+	 * WRITE_HOLD. */
+	struct hold_part part;
+	/* The WRITE to apply if the command is a HOLD_END, which makes a previously stored write (a
+	 * held save) take effect. */
 	struct command forced;
-	/* The data that earlier commands stored in the held save, concatenated. */
+	/* The encoded byte ranges that earlier commands have stored for this write without applying
+	 * them (its held save), concatenated. */
 	struct writer content;
-	/* The ranges of the held save, followed by those of the command. */
+	/* All byte ranges to write to the file: first those that earlier commands have stored (the
+	 * held save), then those of the current command. */
 	struct command_range *joined;
 };
 
@@ -127,8 +149,8 @@ struct plan {
 	struct locks *locks;
 	struct draft_cache *drafts;
 	struct ledger *ledger;
-	/* The command's space limits, or NULL if the command is older than format 4 (not
-	 * `checked`). */
+	/* The quota and disk space limits that the command carries. It is NULL for a command older
+	 * than format 4, which carries none. */
 	const struct command_budget *budget;
 	struct plan_cost cost;
 	/* The time of the new revision, which is later than that of all earlier revisions. */
@@ -163,25 +185,36 @@ struct plan {
 	struct writer unreserved; /* The slot numbers (u32) of the name reservations that end. */
 	/* The name reservations that a rename moves. Each is a u32 slot number and the new key. */
 	struct writer reserved_moves;
-	/* The key of the target file, if the command identifies the file by inode number. */
+	/* A buffer for the path of the command's file, used if the command names the file by inode
+	 * number. */
 	char ino_key[MVCC_KEY_MAX];
 	struct writer staged;
-	struct command_range *ranges; /* The ranges of a large write, decoded from `staged`. */
-	struct change *target; /* The change whose record is returned in command_result.attr. */
-	/* True if a WRITE found a version of the file other than its base
-	 * (command_result.merged). */
+	/* The byte ranges of a write that arrived in several log entries, decoded from its
+	 * concatenated chunks in `staged`. */
+	struct command_range *ranges;
+	/* The file or directory whose new attributes the command returns to its caller
+	 * (command_result.attr). */
+	struct change *target;
+	/* True if the file has changed since the revision on which the writer based this WRITE. The
+	 * writer learns this through command_result.merged. */
 	bool merged;
 	/* The count that the command returns, such as the number of deleted keys
 	 * (command_result.count). */
 	uint64_t done;
-	/* The revision of an unconfirmed publish that can never be rolled back, or 0. */
+	/* Set if the command gives up the automatic rollback of an unconfirmed `tallyctl publish`,
+	 * because the rollback can never succeed: the revision of that publish. Otherwise 0. */
 	uint64_t abandoned;
-	/* The revision of an unconfirmed publish that this command rolls back, or 0. */
+	/* If this command automatically rolls back a `tallyctl publish` that was not confirmed in
+	 * time: the revision of that publish. Otherwise 0. */
 	uint64_t undone;
-	uint64_t number; /* The preallocated inode number that the command uses up, or 0. */
+	/* The inode number that the command's new file takes from those preallocated to its node,
+	 * or 0. */
+	uint64_t number;
 	/* The encoded data that the command returns to its caller (command_result.reply). */
 	struct writer reply;
-	struct drafting *drafting; /* The private state of draft.c, or NULL. */
+	/* The planned step of a `tallyctl publish` or `rollback`, or NULL for other commands. Only
+	 * draft.c looks inside. */
+	struct drafting *drafting;
 	/* The remaining fields serve link.c, which handles hard links. */
 	struct span moved[2]; /* The old keys of the directories that the command renames. */
 	struct linked *linked;
@@ -228,12 +261,13 @@ int64_t plan_ctime(const struct plan *p, int64_t ctime_ns);
 /* Plans a new version of an existing key, and updates its ctime. */
 void plan_update(struct plan *p, struct change *at);
 
-/* Notes for plan_links that the command changes the file `r` through the name `at`. If `at` is
- * NULL, the command removes one of the file's names. Does nothing unless the file has several
- * names. */
+/* Records that the command modifies the file `r` through the hard link `at`, so that plan_links
+ * later updates the file's other links. If `at` is NULL, the command removes one link. Does nothing
+ * for a file with a single name. */
 void plan_note_link(struct plan *p, const struct record *r, struct change *at);
-/* Returns the change that holds the planned state of the file: `at`, or the change of another
- * hard link. *changes is true if the file gets a new version. */
+/* Returns the plan's entry that holds the new state of the file at `at`. That is `at` itself,
+ * unless the command changes the file through another hard link. *changes is true if the file gets
+ * a new version. */
 const struct change *plan_file(const struct plan *p, const struct change *at, bool *changes);
 /* Extends each change of a file with hard links to all its names, after the command is planned.
  * Returns -EINVAL if the command writes one file through two names. */
@@ -242,13 +276,15 @@ int plan_links(struct plan *p);
  * keys. */
 void plan_commit_links(struct plan *p);
 
-/* Returns true if an open(O_EXCL) other than the command's own has reserved the missing key. */
+/* Returns true if another caller has reserved the path `key` with open(O_EXCL), and has not created
+ * the file yet. */
 bool plan_reserved(struct plan *p, const struct command *c, struct span key);
 /* Returns true if a user other than `uid` has reserved the key, or with `below`, a key below it. */
 bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid);
 /* Plans to end all reservations of a key, because the key is being created. */
 void plan_unreserve(struct plan *p, struct span key);
-/* Plans to end the name reservation that the command refers to. Returns false if there is none. */
+/* Plans to release the file name that the command's caller reserved earlier with open(O_EXCL).
+ * Returns false if there is no such reservation. */
 bool plan_unreserve_own(struct plan *p, const struct command *c);
 /* Plans to move the name reservations below a renamed directory to their new keys. */
 void plan_move_reserved(struct plan *p, struct span from, struct span to);
@@ -267,20 +303,22 @@ int plan_check_fence(struct plan *p, const struct command *c);
 /* Updates the lock table. plan_commit calls this after it has updated the leases. */
 void plan_commit_locks(struct plan *p);
 
-/* Looks up the held save that the command names. Returns the command to plan, which is the held
- * WRITE if a HOLD_END publishes it. */
+/* Looks up the stored but unapplied write (held save) that the command refers to, if any. Returns
+ * the command to plan. That is `c`, unless `c` is a HOLD_END that makes the stored WRITE take
+ * effect. */
 const struct command *plan_hold_begin(struct plan *p, const struct command *c);
-/* These functions classify a command that publishes a held save unchanged (WRITE_AS_HELD). The
- * first returns true if another node has already ended the held save. The second returns true if
- * the held save exists, and so has passed the quota checks. */
+/* These functions examine a command that applies a previously stored write (a held save) unchanged.
+ * The first returns true if the save is gone, because another node has already ended it. The second
+ * returns true if the save still exists, and so passed the quota checks when it was stored. */
 bool plan_hold_was_ended(const struct plan *p, const struct command *c);
 bool plan_hold_was_checked(const struct plan *p, const struct command *c);
-/* Prepends the ranges of the held save to the edit `e`, if the command publishes that save.
- * Returns -ERANGE if the command does not match the held save, or would make it too large. */
+/* If the command applies a previously stored write (a held save), puts that write's byte ranges in
+ * front of those in `e`. Returns -ERANGE if the command expects a different number of stored parts,
+ * or if the save would become too large. */
 struct edit;
 int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e);
-/* The resources that held saves use, in total and for one user. The held save that the command
- * names is not counted. */
+/* The count and size of the writes that are stored but not applied yet (held saves), for all users
+ * and for one user. The current command's own held save is not counted. */
 struct hold_usage {
 	struct hold_sums {
 		uint64_t count;
@@ -289,18 +327,21 @@ struct hold_usage {
 	} all, own;
 };
 struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid);
-/* Checks the limits on held saves, as the last step of planning a WRITE_HOLD. Returns -EBUSY or
- * -ERANGE if a limit is exceeded. */
+/* Checks the limits on the count and size of stored but unapplied writes (held saves). Call it last
+ * when planning a WRITE with WRITE_HOLD. Returns -EBUSY or -ERANGE if a limit is exceeded. */
 int plan_hold_admit(struct plan *p, const struct command *c);
-/* Stores the command as a held save if it is a successful WRITE_HOLD. Otherwise drops the held save
- * that the command names, if the command succeeded or is a HOLD_END. Call it after plan_commit. */
+/* Updates the table of stored but unapplied writes (held saves), after plan_commit. A successful
+ * WRITE with WRITE_HOLD is added to it. Any other command removes the save that it refers to, if
+ * the command succeeded or is a HOLD_END. */
 void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64_t index);
 void plan_reset_hold(struct plan *p);
 
-/* Plans the end of a draft whose lease is revoked. Returns 1 if the lease belongs to a draft and
- * planning is complete, 0 for an ordinary lease, or a negative errno. */
+/* Handles the revocation of a lease that may belong to a draft, a tree prepared for publish or
+ * rollback. Returns 1 if it does, and the draft's end is then fully planned. Returns 0 for an
+ * ordinary lease, or a negative errno. */
 int plan_end_draft(struct plan *p, const struct command *c);
-/* These are the steps of plan_commit and plan_reset that handle drafts. */
+/* These functions store and free the planned step of a `tallyctl publish` or `rollback`.
+ * plan_commit and plan_reset call them. */
 void plan_commit_draft(struct plan *p);
 void plan_reset_draft(struct plan *p);
 
@@ -312,9 +353,10 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 /* Returns true if a recursive delete in this plan covers the key. */
 bool plan_deletes_key(const struct plan *p, struct span key);
 
-/* These functions add the cost of a record that has no struct change: a moved key, another hard
- * link, and a tombstone. `to_size` is the length of the new key. -ENOSPC means that the revision
- * is already too large. */
+/* These functions add to the command's space needs for keys that the plan does not list one by one:
+ * a key below a renamed directory, another hard link of a changed file, and a recursively deleted
+ * key. `to_size` is the length of the new key. -ENOSPC means that the revision is already too
+ * large. */
 int plan_cost_move(struct plan *p, const struct record *r, size_t to_size);
 int plan_cost_follower(struct plan *p, const struct record *r, struct span key);
 void plan_cost_deleted(struct plan *p, struct span key);
@@ -322,7 +364,8 @@ void plan_cost_deleted(struct plan *p, struct span key);
 void plan_cost_change(struct plan *p, const struct change *at);
 /* Returns -ENOSPC if the plan exceeds the command's budget. Call it after plan_links. */
 int plan_check_budget(struct plan *p, const struct command *c);
-/* Charges the cost of the plan to the ledger. Call it before plan_commit. */
+/* Adds the bytes that the command stores to the cluster's running total, and charges its user for
+ * the history that it creates (ledger.h). Call it before plan_commit. */
 void plan_commit_budget(struct plan *p, const struct command *c);
 
 void plan_each_change(struct plan *p, void (*fn)(struct plan *p, const struct change *at));
@@ -334,8 +377,8 @@ void plan_commit(struct plan *p);
  * neither content nor name has changed. */
 void plan_commit_record(struct plan *p, struct record *r, bool created, bool attributes);
 
-/* Filters the result of an mvcc call. Success and -ENOENT pass through. Any other error sets
- * p->broken and becomes -EIO. */
+/* Checks the result `err` of a read from the store. Success and -ENOENT are returned unchanged. Any
+ * other error is a local disk failure: it sets p->broken, and becomes -EIO. */
 int plan_checked(struct plan *p, int err);
 
 static inline bool change_is_dir(const struct change *at)

@@ -9,11 +9,12 @@
  * value. */
 #define SWEEP_EVERY 64u
 
-/* A reservation counts once more for each WEIGHT_BYTES of its key. This limits the table to 2
- * MiB. */
+/* A name that open(O_EXCL) reserves counts once towards RESERVATIONS_MAX, plus once for each
+ * WEIGHT_BYTES of its path. So all reservations together take at most 2 MiB. */
 #define WEIGHT_BYTES 256u
 
-/* Returns how much a reservation counts towards the limit. Before format 4, each counts once. */
+/* Returns how many times a reserved name of this length counts towards RESERVATIONS_MAX. For
+ * commands older than format 4, each name counts once. */
 static uint32_t reserve_weight(const struct plan *p, size_t key_size)
 {
 	return p->budget ? 1 + (uint32_t)key_size / WEIGHT_BYTES : 1;
@@ -66,8 +67,9 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 	return false;
 }
 
-/* Plans to move a name that an O_EXCL open has reserved, because its directory `from` is renamed to
- * `to`. */
+/* Plans to move a name that open(O_EXCL) has reserved, because its directory `from` is renamed to
+ * `to`. The reservation ends instead if the new path is too long, or would count for more in the
+ * table. */
 static void move_reservation(struct plan *p, uint32_t slot, struct span from, struct span to)
 {
 	struct span key = p->reservations->slots[slot].key;
@@ -115,8 +117,8 @@ void plan_commit_reserved(struct plan *p)
 		reservations_add(p->reservations, p->m, p->reserve, p->time_ns);
 }
 
-/* Plans to drop all expired reservations. Returns true if the user's share then allows a new
- * reservation of weight `more`. */
+/* Plans to drop all expired reservations of file names. Returns true if the user may then add a
+ * reservation that counts `more` times towards the table's limit. */
 static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
 {
 	const struct reservations *all = p->reservations;
@@ -145,7 +147,9 @@ static int plan_reservation(struct plan *p, const struct command *c)
 	uint32_t count = p->reservations->count;
 	uint32_t most = count * reserve_weight(p, MVCC_KEY_MAX),
 		 more = reserve_weight(p, c->key.size);
-	/* Fast path: assume that all reservations are this user's, and have the longest keys. */
+	/* Check the user's share of name reservations for the worst case, in which all existing
+	 * ones are this user's and have the longest paths. If even that fits, the table need not be
+	 * scanned. */
 	bool roomy = user_share_allows(c->uid, most, most, RESERVATIONS_MAX, more);
 	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) &&
 	    !sweep_reservations(p, c->uid, more))

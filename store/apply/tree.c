@@ -8,8 +8,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* Updates the parent of an added or deleted key, unless the parent is deleted too or becomes a
- * file. */
+/* Plans new times and a new link count for the directory in which a key is added or deleted. Does
+ * nothing if that directory is itself deleted, or replaced by a file. */
 static int swap_touch_parent(struct plan *p, struct span key, int32_t links)
 {
 	struct change *parent;
@@ -19,8 +19,8 @@ static int swap_touch_parent(struct plan *p, struct span key, int32_t links)
 	return err;
 }
 
-/* Creates the missing ancestors of the draft's path. A rollback restores their old permissions,
- * so that they protect the tree as before. */
+/* Creates the missing parent directories of the tree that is being published or rolled back. A
+ * rollback gives them their old owner and permissions, so that they protect the tree as before. */
 static int swap_make_parents(struct swap *s, const struct command *c)
 {
 	struct change *at;
@@ -65,7 +65,8 @@ static int swap_published_xattrs(struct swap *s, const struct change *at, const 
 	return 0;
 }
 
-/* Plans the new blocks of a file that keeps its inode. */
+/* Plans to overwrite a large file in place with its content from the new tree, so that the file
+ * keeps its inode. */
 static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const struct record *want)
 {
 	struct record source = *want;
@@ -84,7 +85,8 @@ static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const 
 	return err < 0 ? err : content_edit(s->p, at, &whole, &changed);
 }
 
-/* Builds the new record of a file, for the first of its names. */
+/* Builds the record of a file in the tree that is being published or restored. It runs once for
+ * each file, and further hard links copy the result. */
 static int swap_first_record(struct swap *s, struct wanted *w, struct change *at, struct record *r)
 {
 	const struct record *now = &at->record;
@@ -101,7 +103,8 @@ static int swap_first_record(struct swap *s, struct wanted *w, struct change *at
 	r->nlink = w->fate != FATE_NEW ? now->nlink : S_ISDIR(r->mode) ? 2 : w->names;
 	r->ctime_ns = plan_ctime(s->p, now->ctime_ns);
 	r->rewritten = w->fate == FATE_ATTRIBUTES ? now->rewritten : mvcc_revision(s->p->m) + 1;
-	/* A directory gets a new mtime, because its children may change in the same revision. */
+	/* If only attributes change, a file keeps its mtime. A directory gets a new one, because
+	 * its children may change in the same revision. */
 	if (w->fate == FATE_ATTRIBUTES)
 		r->mtime_ns = S_ISDIR(r->mode) ? r->ctime_ns : now->mtime_ns;
 	return err;
@@ -120,8 +123,9 @@ static int swap_put(struct swap *s, struct wanted *w)
 		err = swap_first_record(s, w, at, &r);
 	} else {
 		r = plan_find(p, first->entry.key)->record;
-		/* The file's first hard link keeps ownership of the record's memory, and of the
-		 * reference that protects the version from compaction. */
+		/* A further hard link gets a shallow copy of the first link's record. The first
+		 * link still owns the memory, and the reference that protects the file version from
+		 * compaction. */
 		r.memory = NULL;
 		r.hold = NULL;
 	}
@@ -134,8 +138,9 @@ static int swap_put(struct swap *s, struct wanted *w)
 	s->outcome.added += !at->live;
 	r.created = at->record.created;
 	r.version = at->record.version;
-	/* The draft itself stores all hard links of the file, so plan_links must not. Clearing the
-	 * record first stops plan_put from passing the file to plan_links. */
+	/* Replacing a tree stores each hard link of a file explicitly, so plan_links must not store
+	 * the links again. Clear the old record first, so that plan_put sees no link count and does
+	 * not pass the file to plan_links. */
 	record_done(&at->record);
 	plan_put(p, at);
 	at->record = r;
@@ -146,8 +151,9 @@ static int swap_put(struct swap *s, struct wanted *w)
 	return err;
 }
 
-/* Protects a key with a lease from deletion, although the draft lacks it. Its ancestors are
- * protected too, unless the draft replaces an ancestor with a file. */
+/* Keeps `tallyctl publish` and `rollback` from deleting a key that is attached to a lease, although
+ * the new tree lacks the key. Its parent directories stay too. The key is not protected if the new
+ * tree replaces one of them with a file. */
 static int swap_spare(struct swap *s, struct span key)
 {
 	const struct wanted *above = NULL;

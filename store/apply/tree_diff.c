@@ -8,21 +8,22 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* One command compares at most this many bytes of large files. The remaining files count as
- * changed. */
+/* To find the unchanged files in a new tree, one command compares at most this many bytes of large
+ * files. The remaining files are treated as changed. */
 #define COMPARE_BYTES_MAX (128u << 20)
-/* These values limit the bytes of old content that one command copies into a draft. Each such
- * command compares all keys again, so a tree with many keys is copied in fewer and larger
- * rounds. */
+/* A rollback copies the content of old files in several commands, and these values limit the bytes
+ * for each command. Each command compares all keys again, so a tree with many keys gets fewer and
+ * larger commands. */
 #define COPY_BYTES_MIN (8u << 20)
 #define COPY_BYTES_PER_KEY UINT64_C(2048)
 #define COPY_BYTES_MAX (64u << 20)
-/* New content for an existing inode must be in memory all at once. These values limit it, for
- * one file and for the whole commit. */
+/* When a tree is replaced, a file can keep its inode only if its new content is in memory all at
+ * once. These values limit that memory, for one file and for the whole tree. */
 #define EDIT_FILE_BYTES_MAX (1u << 20)
 #define EDIT_BYTES_MAX (16u << 20)
 
-/* Returns the bytes of live data that one of a file's `names` hard links accounts for. */
+/* Returns the bytes of live data to count for one key. A file's size is divided equally among its
+ * hard links, whose number is `names`. */
 static int64_t judge_live_bytes(const struct record *r, uint32_t names)
 {
 	return MVCC_KEY_COST + (S_ISREG(r->mode) && names > 0 ? (int64_t)(r->size / names) : 0);
@@ -42,8 +43,9 @@ static int judge_present(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* Adds the space that a rollback would need to restore one present key. A file's blocks count
- * once for each hard link, which overestimates safely. */
+/* Adds the space needed to restore one key of the current tree, in case the replacement of that
+ * tree is rolled back. A file's blocks count once for each hard link, which overestimates
+ * safely. */
 static int judge_undo_cost(void *ctx, const struct record *r)
 {
 	struct swap *s = ctx;
@@ -93,7 +95,8 @@ static bool judge_same_content(struct swap *s, const struct record *now, const s
 	return true;
 }
 
-/* Returns true if the present file has exactly the hard links in the tree that the draft wants. */
+/* Returns true if the existing file has the same hard links inside the replaced directory as the
+ * new tree gives it. */
 static bool judge_same_names(struct swap *s, const struct wanted *w, const struct record *now)
 {
 	struct mvcc_list list = {0};
@@ -111,7 +114,8 @@ static bool judge_same_names(struct swap *s, const struct wanted *w, const struc
 	return inside == w->names && wanted == w->names;
 }
 
-/* Returns true if the mode grants `bits`, and no ACL can take them away from a user. */
+/* Returns true if the mode has all the permission `bits`, and the file has no ACL that could deny
+ * them to some user. */
 static bool judge_open_to_all(uint32_t mode, struct span xattrs, uint32_t bits)
 {
 	return (mode & bits) == bits && acl_access(xattrs).size == 0;
@@ -155,8 +159,8 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 	if (content && xattrs && now->mode == want->mode && now->uid == want->uid &&
 	    now->gid == want->gid)
 		return FATE_KEEP;
-	/* The file also has hard links outside the tree, and those must keep the old inode
-	 * unchanged. */
+	/* If the file also has hard links outside the replaced tree, those must not change. So the
+	 * name inside the tree gets a new inode. */
 	if (!S_ISDIR(now->mode) && now->nlink != w->names)
 		return FATE_NEW;
 	if (content)
@@ -171,8 +175,8 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 	return FATE_EDIT;
 }
 
-/* Checks that the draft has all blocks of a new inode or an uploaded file. Copies missing blocks
- * from the old revision, up to the limit for one command. */
+/* Checks that all content blocks of a file in the new tree have been stored. If the file comes from
+ * an old revision, copies the missing blocks from there, up to the limit for one command. */
 static int judge_blocks(struct swap *s, const struct wanted *w, const struct record *want)
 {
 	uint8_t block[MVCC_BLOCK_BYTES];
@@ -226,8 +230,9 @@ bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const str
 	return ((now->mode ^ want->mode) & S_IFMT) == 0 && !foreign;
 }
 
-/* Returns the maximum size of the extended attributes that a published key keeps or inherits.
- * `now` is zeroed if the key is new. */
+/* Returns the most bytes of extended attributes that a file will have after `tallyctl publish`. It
+ * either keeps those of its current record `now`, or inherits its directory's default ACL. `now` is
+ * zeroed if the file is new. */
 static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now,
 				     const struct record *want)
 {

@@ -59,8 +59,8 @@ static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
 	return 0;
 }
 
-/* Gives a new file the inode number that the issuing node chose, if that node may use the
- * number. */
+/* Gives a new file the inode number that its mount chose in advance. The number must have been
+ * preallocated to that mount's node, and must still be unused. */
 static void use_preallocated_ino(struct plan *p, const struct command *c, struct change *at)
 {
 	const struct dedup_window *s = dedup_table_find(p->dedup, c->id.origin);
@@ -76,8 +76,8 @@ int apply_numbers(struct plan *p, const struct command *c)
 	return 0;
 }
 
-/* Builds a record with the permissions that a mount gave its new file at open(2). made->xattrs
- * borrows from `xattrs`. */
+/* Builds a record with the owner, mode and ACL that the writer's mount gave a new file at open(2).
+ * made->xattrs borrows from the buffer `xattrs`. */
 static int write_made(const struct command *c, struct record *made, struct writer *xattrs)
 {
 	const struct span name = {ACL_ACCESS, sizeof(ACL_ACCESS) - 1};
@@ -111,7 +111,8 @@ static int keep_permissions(const struct command *c, struct change *at)
 }
 
 /* Handles a WRITE that creates a file under a name that exists already. If the existing file has
- * the same inode number, the command is a repeat. Otherwise the two files must merge (merge.c). */
+ * the same inode number, this file was created before, and nothing is to be done. Otherwise two
+ * machines have created the name, and their files must become one (merge.c). */
 static int write_merge(struct plan *p, const struct command *c, struct change *at)
 {
 	struct writer xattrs = {0};
@@ -159,8 +160,9 @@ static int write_target(struct plan *p, const struct command *c, struct change *
 	return (c->write_flags & WRITE_CREATE) ? make_target(p, c, *out) : plan_absent(p, c->key);
 }
 
-/* Returns the number of bytes that other writers have appended since revision c->base. Returns 0
- * if they also rewrote the file, or if the key now names another file. */
+/* Returns how many bytes other writers have appended to the file since the revision on which this
+ * WRITE is based (c->base). Returns 0 if they also rewrote the file, or if the path now names
+ * another file. */
 static uint64_t appended_since(const struct command *c, const struct record *r)
 {
 	bool same = c->ino != 0 || r->created.main <= c->base;
@@ -168,9 +170,9 @@ static uint64_t appended_since(const struct command *c, const struct record *r)
 									 : 0;
 }
 
-/* Returns the mask of the command's attributes that still apply. The attributes were deferred
- * until close. Meanwhile the caller may have lost ownership, or another caller may have set the
- * mode. */
+/* A mount defers changes of an open file's attributes, such as a chmod, until close. Returns the
+ * mask of those changes that still apply. Meanwhile the caller may have lost ownership of the file,
+ * or another caller may have set the mode. */
 static uint32_t attributes_left(const struct command *c, const struct change *at)
 {
 	const struct permissions now = permissions_of(&at->record), *before = &c->before;
@@ -184,8 +186,9 @@ static uint32_t attributes_left(const struct command *c, const struct change *at
 	return set_since ? set & ~(uint32_t)SET_MODE : set;
 }
 
-/* Looks up the file of a held save that another node has already published, and writes nothing.
- * Writing the save again would undo later changes. */
+/* Handles a WRITE whose data was stored earlier (a held save), and has since been applied at
+ * another node's request. Only looks the file up, because writing the data again would undo later
+ * changes. */
 static int write_find_published(struct plan *p, const struct command *c)
 {
 	struct command existing = *c;
@@ -195,9 +198,9 @@ static int write_find_published(struct plan *p, const struct command *c)
 	return err < 0 ? err : regular_only(&p->target->record);
 }
 
-/* Returns true if a held save without data comes too late. Another node has dropped its placeholder
- * (WRITE_MARK) because the writing node was silent, and the file was rewritten since. That newer
- * content must not be emptied. */
+/* Returns true if a delayed write (a held save) without data comes too late. Its node was silent,
+ * so another node dropped the write's placeholder (WRITE_MARK), and the file was rewritten since.
+ * The write must not empty that newer content. */
 static bool write_is_overtaken(const struct plan *p, const struct command *c,
 			       const struct change *at)
 {
@@ -232,8 +235,9 @@ int apply_write(struct plan *p, const struct command *c)
 		e.kept = appended_since(c, &at->record);
 	if ((err = content_edit(p, at, &e, &wrote)) < 0)
 		return err;
-	/* The node that wrote this held save may send the same bytes again. Marking the file as
-	 * rewritten stops that later WRITE from preserving them as another writer's append. */
+	/* This stored write (held save) is applied on behalf of a silent node, which may later
+	 * resend the same bytes. Mark the file as rewritten. Otherwise the resent WRITE would take
+	 * these bytes for another writer's append, and duplicate them. */
 	if (wrote && c == &p->hold.forced)
 		at->record.rewritten = mvcc_revision(p->m) + 1;
 	p->target = at;

@@ -182,7 +182,8 @@ static void receive_session(struct channel *c)
 	nn_freemsg(message);
 }
 
-/* Sends the next piece of a large request. The last piece is sent as SEALED_REQUEST. */
+/* Sends the next piece of a request that is too large for one message. The last piece has the kind
+ * SEALED_REQUEST, which makes the endpoint execute the request. */
 static int send_next_piece(struct channel *c)
 {
 	size_t left = c->rest.size - c->rest_at;

@@ -24,9 +24,12 @@
 
 enum channel_seal {
 	CHANNEL_PLAIN = 0,
-	CHANNEL_NEW,        /* The channel has no session yet, and must send HELLO. */
-	CHANNEL_HELLO_SENT, /* The channel has sent HELLO, and waits for a session. */
-	CHANNEL_OPEN,       /* The channel has a session, and can send requests. */
+	/* The connection has no RPC session yet, and must request one with a HELLO message. */
+	CHANNEL_NEW,
+	/* The client has requested an RPC session with a HELLO message, and waits for the
+	 * answer. */
+	CHANNEL_HELLO_SENT,
+	CHANNEL_OPEN, /* The channel has a session, and can send requests. */
 	/* The endpoint has rejected this channel's request for a session (HELLO). */
 	CHANNEL_DENIED
 };

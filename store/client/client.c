@@ -46,8 +46,8 @@ struct client_endpoint {
 	struct address address;
 	struct channel *idle;
 	/*
-	 * The number of open connections to this endpoint that have carried a request, including
-	 * idle connections.
+	 * The number of open connections to this endpoint that are known to work, because they have
+	 * carried a request. Idle connections count too.
 	 */
 	unsigned connected;
 	uint64_t answered;

@@ -27,14 +27,14 @@
 
 #define MS INT64_C(1000000)
 #define HELLO_NS (500 * MS)
-/* Until the handshake with a member is complete, hellos are repeated at this interval. This lasts
- * for HURRY_NS after either node has started. */
+/* Until a member has completed the handshake that detects rolled-back machines, this node repeats
+ * its message at this short interval. This lasts for HURRY_NS after either node has started. */
 #define HELLO_SOON_NS (25 * MS)
 #define HURRY_NS (2000 * MS)
 #define GRACE_NS_MAX (2000 * MS)
-/* For this many grace periods after its start, a node also refuses candidates that lack an
- * uncommitted entry of another member. A grace period is one election timeout, at most
- * GRACE_NS_MAX. */
+/* Shortly after its start, this node refuses to vote for a candidate that lacks any log entry that
+ * a member has reported, even an uncommitted one. This lasts for this many grace periods. A grace
+ * period is one election timeout, at most GRACE_NS_MAX. */
 #define CAUTIOUS_GRACES 4
 
 enum { FLAG_ASKS = 1, FLAG_CLONE = 2 };
@@ -42,7 +42,8 @@ enum { FLAG_ASKS = 1, FLAG_CLONE = 2 };
 /* What one member remembers about another member, so that it can detect a rollback of that
  * member. */
 struct boot_record {
-	/* The ID (epoch) of the one run of the member whose messages are accepted, or 0. */
+	/* Each start of a member has its own ID, the epoch. Only messages with this epoch are
+	 * accepted from the member. It is 0 if none is accepted yet. */
 	uint64_t epoch;
 	struct boots_position acked; /* The member has acknowledged this term and index. */
 	uint64_t applied;            /* The member has applied the log up to this index. */
@@ -54,15 +55,17 @@ struct hello {
 	uint64_t from;
 	uint64_t to;
 	uint64_t epoch;
-	/* The sequence number of the hello. It rises until the sender restarts. */
+	/* The sequence number of this handshake message. It rises until the sender restarts. */
 	uint64_t serial;
-	/* The ID (epoch) of the receiver's run from which the sender last got a hello. */
+	/* Each start of a node has its own ID, the epoch. This is the receiver's epoch in the last
+	 * handshake message (hello) that the sender got from the receiver. */
 	uint64_t heard_epoch;
-	/* The highest hello sequence number that the sender has received from the receiver's run
-	 * `heard_epoch`. */
+	/* The highest sequence number that the sender has seen in the receiver's handshake messages
+	 * (hellos). It refers to the receiver's start with the ID `heard_epoch`. */
 	uint64_t heard_serial;
-	/* The ID (epoch) of a run of the receiver. The sender has compared its own state with that
-	 * run's record about it, and has found no rollback. */
+	/* The sender confirms here that it was not rolled back, judging by what the receiver
+	 * remembers about it. The value is the ID (epoch) of the receiver's run that supplied those
+	 * facts. */
 	uint64_t passed_epoch;
 	/* What the sender remembers about the receiver. The receiver compares this with its own
 	 * state to detect a rollback. */
@@ -85,8 +88,9 @@ struct boot_peer {
 	/* The ID (epoch) of a second run of the member, whose messages are not accepted yet. The
 	 * member has either restarted or been cloned. */
 	uint64_t rival_epoch;
-	/* The sequence number of the last hello that this node had sent when it first heard from
-	 * the member's second run, `rival_epoch`. */
+	/* The sequence number of this node's last handshake message (hello) when a second process
+	 * with the member's id first appeared. If the first process answers a later hello, both are
+	 * running, so the second is a clone. */
 	uint64_t rival_serial;
 	char rival_address[PEER_ADDRESS_BYTES];
 };
@@ -200,8 +204,8 @@ static struct boot_peer *boot_peer_of(struct boots *b, uint64_t id, int64_t now_
 
 /* --- sending --- */
 
-/* Sends a hello to a member. With FLAG_CLONE, the hello goes to the address of the member's
- * clone. */
+/* Sends a handshake message (hello) to a member. With FLAG_CLONE, the message goes to the second
+ * process that uses the member's id, and tells it that it is a clone. */
 static void send_hello(struct boots *b, const struct boot_peer *p, uint8_t flags)
 {
 	const struct boots_config *c = &b->config;
@@ -273,9 +277,9 @@ int64_t boots_deadline_ns(const struct boots *b)
 
 /* --- receiving --- */
 
-/* Checks whether this node was rolled back, by comparing its state with what the hello's sender
- * remembers about it. A leader of a later term may legitimately have truncated the log, but never
- * below an applied entry. */
+/* Checks whether this node was rolled back to an earlier state, by comparing its log with what
+ * another member remembers about it. A leader of a later term may legitimately have truncated the
+ * log, but never below an applied entry. */
 static enum boots_verdict check_own_record(const struct boots *b, const struct hello *h)
 {
 	struct boots_state now;
@@ -292,8 +296,9 @@ static enum boots_verdict check_own_record(const struct boots *b, const struct h
 	return BOOTS_OK;
 }
 
-/* Detects a clone of a member. Two runs of a daemon from one disk never overlap. So a second run is
- * a clone if the first still answers a hello that was sent after the second appeared. */
+/* Detects a clone of a member, when two processes have used the same member id. After a normal
+ * restart, the first process is gone before the second starts. So the second is a clone if the
+ * first still answers a handshake message that was sent after the second appeared. */
 static void look_for_clone(struct boots *b, struct boot_peer *p, const struct hello *h)
 {
 	if (h->epoch != p->record.epoch) {
@@ -309,9 +314,9 @@ static void look_for_clone(struct boots *b, struct boot_peer *p, const struct he
 	}
 }
 
-/* Starts to accept messages from a member's current run, once the member has checked itself against
- * this node's record of it. Records go only to the member's configured address. So that run listens
- * there, and has forgotten nothing that this node knows of. */
+/* Starts to accept messages from a member's current process, once it confirms that it has not lost
+ * anything that this node remembers about it. This node sends what it remembers only to the
+ * member's configured address. So the confirmation also proves that the process listens there. */
 static void accept_checked_boot(struct boots *b, struct boot_peer *p, const struct hello *h)
 {
 	p->passed_epoch = h->epoch;
@@ -353,9 +358,9 @@ bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
 	struct hello h = {0};
 	if (!hello_decode(payload, &h))
 		return false;
-	/* A clone from an old machine snapshot may address this node by an earlier member id. Its
-	 * hello is processed, but what it remembers about that id is not used to check this
-	 * node. */
+	/* A clone from an old machine snapshot may address this node by an earlier member id.
+	 * Process its handshake message, but do not use what it remembers about that id to decide
+	 * whether this node was rolled back. */
 	if (h.to != b->config.self)
 		h.heard_epoch = 0;
 	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id &&
@@ -391,11 +396,11 @@ void boots_note(struct boots *b, const struct raft_message *m)
 				 (struct boots_position){m->term, acks ? m->log_index : 0});
 }
 
-/* Refuses a candidate that lacks entries which other members have reported. Raft never elects a
- * candidate that lacks a committed entry, so the check against b->commit matters only after a
- * voter's rollback. The check against b->last, the newest reported entry, covers entries whose
- * commit only the rolled-back node knew of. That check ends soon after this node's start, because
- * the member with those entries may be gone. */
+/* Returns false for a vote request whose candidate lacks log entries that other members have
+ * reported. A voter whose machine was rolled back has forgotten entries, and might elect such a
+ * candidate. Committed entries (b->commit) are always required. Uncommitted ones (b->last) are
+ * required too, because only the rolled-back node may have known of their commit. That second check
+ * ends soon after this node's start, because the member with those entries may be gone. */
 bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t now_ns)
 {
 	const struct boots_position candidate = {m->log_term, m->log_index};

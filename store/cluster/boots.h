@@ -29,8 +29,8 @@ struct boots_state {
 
 enum boots_verdict {
 	BOOTS_OK,
-	/* A member remembers a different run of this node whose start counter is the same or
-	 * higher. So this node was rolled back. */
+	/* This node was rolled back, because its count of starts has not advanced. Another member
+	 * remembers a different start of this node with the same or a higher count. */
 	BOOTS_REPEATED,
 	BOOTS_FORGOTTEN, /* This node lacks entries or a term that it had made durable. */
 	/* This process was resumed from a memory snapshot. The proof is that another member has
@@ -43,7 +43,8 @@ enum boots_verdict {
 struct boots_config {
 	uint64_t cluster_id;
 	uint64_t self;
-	uint64_t epoch; /* The ID (epoch) of this run of the node, from wal_epoch. */
+	/* The ID (epoch) of this start of the node. Each start gets a new one, from wal_epoch. */
+	uint64_t epoch;
 	uint32_t election_ms;
 	void *ctx;
 	/* Sends a handshake message (a PEER_JOIN frame) to a member, or to `address` if that is not
@@ -71,8 +72,9 @@ int64_t boots_deadline_ns(const struct boots *b);
 /* Returns true once the startup check for a rollback of this node has passed. All other voters have
  * then answered the handshake, or have had time to do so. */
 bool boots_is_checked(const struct boots *b);
-/* Returns true if this node may process messages that the member `from` has sent in its run with
- * the ID `epoch`. */
+/* Returns true if the member `from` has passed the check for rollbacks and clones, so that its
+ * messages may be processed. `epoch` identifies the start of that member in which they were
+ * sent. */
 bool boots_accepts(const struct boots *b, uint64_t from, uint64_t epoch);
 /* Records the term and index that a received Raft message proves durable on its sender. */
 void boots_note(struct boots *b, const struct raft_message *m);

@@ -192,8 +192,9 @@ static struct join_heard *heard_of(struct join *j, const char *name)
 
 static void remember_verdict(struct join *j, const struct join_answer *a)
 {
-	/* Only the leader can admit a node. So an inconclusive answer from another member does not
-	 * replace the earlier answer, which the status line shows to the user. */
+	/* Remember the answer, which the status line shows as the reason for waiting to join. Only
+	 * the leader can admit a node, so an inconclusive answer from another member does not
+	 * replace an earlier answer. */
 	bool from_leader = a->challenge != 0 || a->verdict == JOIN_GRANTED;
 	bool vague = a->verdict == JOIN_TAKEN || a->verdict == JOIN_RUNS || a->verdict == JOIN_WAIT;
 	if (!from_leader && vague && j->last != 0 && j->last != JOIN_STRANGER)

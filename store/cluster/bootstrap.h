@@ -23,16 +23,18 @@
 
 /* The answer to a join request. */
 enum join_verdict {
-	/* The responder has recorded the requester's incarnation (the random ID of its data
-	 * directory), and has seen no other under this name. */
+	/* The answering node has durably recorded that the joining node's name belongs to its data
+	 * directory, whose random ID is the incarnation. It has seen no other data directory under
+	 * that name. */
 	JOIN_NOTED = 1,
-	/* The responder counted the requester, with its present data directory, among the nodes
-	 * that founded the cluster. */
+	/* The answering node has founded the cluster, and counted the joining node with its present
+	 * data directory as a founding member. */
 	JOIN_FOUNDED = 2,
 	/* A node with another data directory (incarnation) has used the requester's name before, so
 	 * only the leader can admit the requester. */
 	JOIN_TAKEN = 3,
-	JOIN_WAIT = 4, /* The request can't be decided yet, and the requester must repeat it. */
+	/* The join request can't be decided yet, and the joining node must repeat it. */
+	JOIN_WAIT = 4,
 	/* The requester is now a member. Its member id is its incarnation, the random ID of its
 	 * data directory. */
 	JOIN_GRANTED = 5,
@@ -59,9 +61,9 @@ struct join_request {
 	/* The nonce that the leader gave the sender. The leader changes no member for a request
 	 * with a missing or old nonce, which prevents replays. */
 	uint64_t challenge;
-	/* True if the sender has given up the member id derived from its name, and needs the leader
-	 * to admit it. When a leader probes a new member's address, true means that the receiver is
-	 * already in the leader's configuration. */
+	/* In a join request: true if the sender can't start as an initial member, and needs the
+	 * leader to admit it under a new id. In a leader's probe of a new member's address: true if
+	 * the receiver is already in the leader's configuration. */
 	bool needs_slot;
 	struct store_member who;
 };
@@ -105,8 +107,9 @@ struct join_note {
 struct join_notes {
 	struct join_note of[STORE_MEMBERS_MAX];
 	uint32_t count;
-	/* True if this node may have forgotten which incarnations it saw earlier, after data loss
-	 * or with format 1 of DATA/node. It then answers every join request with JOIN_TAKEN. */
+	/* True if this node may have forgotten which data directories have used each member name.
+	 * That is so after data loss, and with format 1 of DATA/node. The node then tells every
+	 * joining node that its name was used before (JOIN_TAKEN). */
 	bool lost;
 };
 /* Records the requester's incarnation (the random ID of its data directory) under its name. Returns
@@ -139,8 +142,9 @@ struct join {
 	uint32_t others_count;
 	uint32_t majority;
 	bool needs_slot;
-	/* The last answer to this node's join requests other than JOIN_NOTED, or 0. Status messages
-	 * use it to say why the node waits. */
+	/* The last answer that did not accept this node as a new initial member (any but
+	 * JOIN_NOTED), or 0. Status messages use it to say why the node is still waiting to
+	 * join. */
 	enum join_verdict last;
 	char last_name[STORE_NAME_MAX];
 };
@@ -150,10 +154,10 @@ enum join_outcome { JOIN_GO_ON, JOIN_INITIAL, JOIN_ADMITTED };
 void join_begin(struct join *j, const struct store_member *list, uint32_t count, const char *name,
 		uint64_t incarnation, uint64_t origin);
 void join_make_request(const struct join *j, struct join_request *out);
-/* Processes an answer to a join request. The result JOIN_INITIAL tells the node to use the member
- * id derived from its name, with `origin` as the cluster id. JOIN_ADMITTED tells it to use its
- * random incarnation as its member id, in the responder's cluster. `waited` is true once the other
- * nodes have had time to answer. */
+/* Processes an answer to this node's join request. JOIN_INITIAL means that the node starts as an
+ * initial member: its id derives from its name, and the cluster id from cluster=. JOIN_ADMITTED
+ * means that the leader has admitted the node, whose id is then the random ID of its data
+ * directory. `waited` is true once the other nodes have had time to answer. */
 enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool waited);
 /* Decides whether the node can take a member id when time has passed, but no new answer has
  * arrived. The results are those of join_receive. */

@@ -219,8 +219,8 @@ int identity_persist(const struct identity *i, const char *data)
 {
 	char path[4200], temporary[4300];
 	if (i->notes.lost)
-		/* DATA/node is not rewritten if it has format 1, or while the node waits to be
-		 * admitted again after data loss. */
+		/* Leave the identity file DATA/node unchanged if it has the old format 1, or while
+		 * this node waits to be admitted again after losing its data. */
 		return 0;
 	snprintf(path, sizeof(path), "%s/node", data);
 	snprintf(temporary, sizeof(temporary), "%s.new", path);
@@ -370,8 +370,9 @@ static int load_or_create_identity(const struct store_config *config, struct ide
 			why, why_size, -EBADMSG, path,
 			"is missing although DATA holds a log or a store; put it back, or "
 			"give another DATA");
-	/* A data directory without DATA/node holds no older log or store at this point. So the
-	 * cleanup after a failed first start (identity_withdraw) removes only new files. */
+	/* If the identity file is missing, the check above has shown that there is no log or store
+	 * either. So the cleanup after a failed first start (identity_withdraw) can't delete older
+	 * data. */
 	i->fresh = rc == -ENOENT;
 	rc = complete_identity(config, i, rc, &changed, why, why_size);
 	if (rc < 0)

@@ -95,8 +95,8 @@ int identity_forget(struct identity *i, const struct store_config *config, char 
 uint64_t identity_draw(void);
 /* Durably writes the node file of a restored data directory, which holds only the cluster id. */
 int identity_write_unnamed(const char *data, uint64_t cluster_id);
-/* Replaces DATA/node atomically and durably. Does nothing if i->notes.lost is set, which is the
- * case for file format 1 and after data loss. */
+/* Writes the identity to the file DATA/node, atomically and durably. Does nothing if that file has
+ * the old format 1, or after the node has lost its data (i->notes.lost). */
 int identity_persist(const struct identity *i, const char *data);
 /* Returns true if this node still has the member id derived from its name, in the cluster that the
  * members in cluster= founded. */

@@ -5,8 +5,8 @@
 #include "store/cluster/membership.h"
 
 #define MS INT64_C(1000000)
-/* The interval between a new node's join requests during its first YOUNG_NS, while its connections
- * come up. */
+/* A node that has just started repeats its join requests at this short interval, while its
+ * connections come up. This phase lasts for YOUNG_NS. */
 #define ASK_YOUNG_NS (25 * MS)
 #define ASK_NS (200 * MS)
 #define YOUNG_NS (2000 * MS)
@@ -65,8 +65,8 @@ struct membership {
 	/* The newest configuration that other nodes have gossiped. It may be newer than this node's
 	 * own Raft configuration, `now`. */
 	struct members gossiped;
-	/* The id of the cluster that the gossiped configuration belongs to. It is used while this
-	 * node has no member id. */
+	/* The id of the cluster whose member list other nodes have sent to this node (`gossiped`).
+	 * It is used only until this node has joined a cluster. */
 	uint64_t gossiped_cluster;
 	struct departed departed[DEPARTED_MAX];
 	struct wiped wiped[STORE_MEMBERS_MAX];
@@ -107,8 +107,8 @@ void membership_ask_all(struct membership *m);
 void membership_tick_fresh(struct membership *m);
 void membership_take_ask(struct membership *m, const struct join_request *a);
 void membership_take_answer(struct membership *m, const struct join_answer *a);
-/* Returns the nonce that the requester `who` must echo to this leader, which prevents replays. The
- * nonce is never 0, and changes with each configuration. */
+/* Returns the nonce that the node `who` must echo in its request to this leader, so that an old
+ * request can't be replayed. The nonce is never 0, and changes with each Raft configuration. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who);
 
 /* --- admin.c --- */

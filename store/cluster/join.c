@@ -85,8 +85,9 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.id = wanted.incarnation;
 	wanted.unused = true;
 	wanted.lost = false;
-	/* Drop the records of which data directories used the other members' names. Only initial
-	 * members need them, and the leader has admitted this node under a new id. */
+	/* Forget which data directory has used each member name. Only initial members need those
+	 * records, to answer join requests. This node is not an initial member now, because the
+	 * leader has admitted it under a new id. */
 	wanted.notes = (struct join_notes){0};
 	wanted.admitted = m->gossiped.version;
 	wanted.peers_count = 0;
@@ -136,9 +137,9 @@ static void learn_fresh(struct membership *m, const struct join_answer *a, const
 	membership_learn(m, t);
 }
 
-/* Tells a newly added node without data that this cluster expects it as a member. Its cluster=
- * option may name only other new nodes, with which it would otherwise found a second cluster. The
- * initial members of a cluster know each other, and need no such message. */
+/* Tells an empty node that was just added as a member to wait for this cluster to admit it. The
+ * node's cluster= option may name only other empty nodes, with which it would otherwise found a
+ * second cluster. The initial members of a cluster know each other, and need no such message. */
 static void invite_new_member(struct membership *m, const struct join_answer *a)
 {
 	const struct member *one = members_find(&m->now, a->asked);

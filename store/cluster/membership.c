@@ -163,9 +163,9 @@ static void tick_member(struct membership *m)
 	raft_status(m->raft, &status);
 	if (status.leader != 0) {
 		m->leader_ns = m->now_ns;
-		/* This node hears from a leader, so it no longer counts as removed. The exceptions
-		 * are that its own configuration lacks it, or that a newer configuration was
-		 * gossiped. */
+		/* Hearing from a leader shows that this node is a member, so clear the `removed`
+		 * flag. The flag stays if this node's own Raft configuration lacks it, or if other
+		 * nodes have reported a newer configuration. */
 		m->removed &= !members_find(&m->now, m->identity->id) ||
 			      m->gossiped.version > m->now.version;
 	}

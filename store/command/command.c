@@ -322,8 +322,9 @@ static void encode_checks(struct writer *w, const struct command *c)
 		permissions_encode(w, &c->before);
 }
 
-/* Returns the fields that a command encodes. A LEASE_REVOKE with an author also carries the free
- * space, because it may undo a `tallyctl publish`. */
+/* Returns the bit mask of the fields that a command of this type encodes. Revoking a lease may undo
+ * a `tallyctl publish`, which needs disk space. So a LEASE_REVOKE also carries the free space,
+ * except in the old format without an author. */
 static unsigned command_fields(uint8_t type, unsigned present)
 {
 	return fields_of[type] |
@@ -658,7 +659,8 @@ static bool names_valid(const struct command *c)
 	}
 }
 
-/* A command may name a key's parent directory only if the key is a valid path. */
+/* Returns false if the command gives the expected inode number of a key's parent directory,
+ * although the key is not a valid path. */
 static bool dirs_valid(const struct command *c)
 {
 	return (c->dir_ino == 0 || c->key.size == 0 || command_key_valid(c->key)) &&

@@ -38,9 +38,10 @@ enum command_type {
 	/* Deletes the file, symlink or empty directory `key`. With `recursive`, it deletes a
 	 * whole tree. */
 	COMMAND_DELETE = 13,
-	/* The number 14 is retired. Do not use it again. */
-	/* Reserves the absent `key` for the issuer's O_EXCL create. If `reservation` is set, it
-	 * releases that reservation instead. */
+	/* The command type 14 is retired. Do not assign that number again. */
+	/* Reserves the name `key`, which must not exist, for an open(O_CREAT|O_EXCL) on the issuing
+	 * node. If the field `reservation` is set, the command instead releases that earlier
+	 * reservation. */
 	COMMAND_RESERVE = 15,
 	/* Discards the history below `revision`. Fails with -ENODATA if it is already compacted,
 	 * -ENOENT for a future revision, and -EALREADY if a draft needs it. */
@@ -102,11 +103,11 @@ enum command_write_flag {
 	/* A PUT attaches the key to `lease`. A PUT without this flag detaches the key from its
 	 * lease. */
 	WRITE_LEASED = 16,
-	/* With WRITE_CREATE, looks the file up by key, and creates it with the inode number `ino`.
-	 * `ino` must be unused, and allocated by COMMAND_NUMBERS since the issuing node last
-	 * started. Otherwise the file gets a fresh number. The group is `gid`, even if the
-	 * directory has become set-group-ID since. If another file has the key, the two merge or
-	 * the result is -EEXIST (merge.c). */
+	/* Used with WRITE_CREATE: the mount has already chosen the new file's inode number, `ino`.
+	 * The number must be unused, and allocated to the issuing node by COMMAND_NUMBERS since its
+	 * last start. Otherwise the file gets a fresh number. The file's group is `gid`, even if
+	 * the directory has become set-group-ID since the open. If another file has taken `key`
+	 * meanwhile, the data goes into that file or the result is -EEXIST (merge.c). */
 	WRITE_NUMBERED = 32,
 	/* The WRITE fails with -EIO if `lease` has ended, because the writer's file locks are
 	 * then lost. */
@@ -116,18 +117,22 @@ enum command_write_flag {
 	WRITE_STAGED = 8
 };
 
-/* These write_flags of a WRITE concern held saves (hold.h). Each needs WRITE_NAMES_HOLD. */
+/* These flags of a WRITE concern held saves, which are writes that are stored but not applied yet
+ * (hold.h). The other flags here are valid only together with WRITE_NAMES_HOLD. */
 enum command_hold_flag {
-	/* The command carries hold.number and hold_parts. Applying it ends that held save. */
+	/* The WRITE refers to a stored but unapplied write (a held save), through hold.number and
+	 * hold_parts. Applying the WRITE removes that save from the table. */
 	WRITE_NAMES_HOLD = 1 << 12,
 	/* The command is checked and stored as a held save, and is not applied yet. Fails with
 	 * -EBUSY if the table of held saves is full. */
 	WRITE_HOLD = 1 << 13,
-	/* With WRITE_HOLD, stores a placeholder for a held save, without data. Only the node that
-	 * stored the placeholder can publish that save. */
+	/* Together with WRITE_HOLD, stores only a placeholder that announces a pending write,
+	 * without its data. Only the writing node has the data, so no other node can have that
+	 * write applied. */
 	WRITE_MARK = 1 << 14,
-	/* The command publishes the held save unchanged. If another node has already published
-	 * it, the result is the current file with `merged` set. */
+	/* The WRITE applies a previously stored write (a held save) without adding to it. If
+	 * another node has already had it applied, the result describes the current file and has
+	 * `merged` set. */
 	WRITE_AS_HELD = 1 << 15
 };
 
@@ -171,8 +176,8 @@ struct command_range {
 	struct span data;
 };
 
-/* An xattr flag for setting an access ACL. The caller is not in the file's group, so
- * set-group-ID is cleared as in chmod(2). */
+/* A flag for setting a file's access ACL. It says that the caller is not in the file's group, so
+ * the file's set-group-ID bit is cleared as in chmod(2). */
 #define COMMAND_XATTR_OUTSIDER (1u << 16)
 
 #define COMMAND_RANGES_MAX 65536u
@@ -182,19 +187,21 @@ struct command_range {
  * amount. */
 struct command_budget {
 	uint64_t live_max; /* The limit on the store's total live data. */
-	/* The bytes of live data that are divided among the users by the rule in
-	 * store/state/user_share.h. */
+	/* The space for live data that all users share, in bytes. One user may take only a part of
+	 * it (store/state/user_share.h). */
 	uint64_t shared;
 	/* The limit on the size of the records in this command's revision. */
 	uint64_t revision_max;
-	/* The command must not raise the count of all bytes ever stored (ledger.h) above this
-	 * value. */
+	/* The store counts all bytes that commands have ever stored (ledger.h). The command is
+	 * refused if it would raise that count above this value, where a disk or the quota is
+	 * full. */
 	uint64_t written_max;
-	/* The space for live data and history before compaction starts. With 0, the history that
-	 * the command creates is not charged to its user. */
+	/* The bytes that live data and old versions (history) may take before compaction starts.
+	 * With 0, the history that the command creates is not charged to its user. */
 	uint64_t capacity;
-	/* The per-user limit on history applies only once the count of all bytes ever stored
-	 * (ledger.h) reaches this value. */
+	/* Users may create old versions (history) without a per-user limit while space is
+	 * plentiful. That ends when the count of all bytes ever stored (ledger.h) exceeds this
+	 * value. */
 	uint64_t written_free;
 };
 
@@ -249,19 +256,19 @@ struct command {
 	uint64_t extend_to;
 	const struct command_range *ranges;
 	uint32_t ranges_count;
-	/* The revision (modified.main) of the file on which a WRITE is based, or 0 if unknown.
-	 * If others have only appended since then, truncate_to preserves their bytes. These
-	 * bytes follow the ranges and the padding, and precede a WRITE_APPEND range. After any
-	 * other change, truncate_to cuts as usual. The WRITE fails with -EFBIG if more than 64
-	 * MiB were appended. */
+	/* The revision (modified.main) of the file that the writer saw, or 0 if unknown. If other
+	 * writers have only appended to the file since then, the WRITE's truncation preserves their
+	 * bytes. These bytes go after the written ranges and the zero padding, and before any data
+	 * that the WRITE appends. After any other change, the truncation cuts as usual. The WRITE
+	 * fails with -EFBIG if others have appended more than 64 MiB. */
 	uint64_t base;
 	/* The time of the last write(2) in a WRITE. It becomes the file's ctime, and the
 	 * directory's times if the file is new. So these times do not jump at commit. clock_ns
 	 * is used instead if this is 0 or not later than the stored times. */
 	int64_t changed_ns;
-	/* The id of a staged (chunked) write, which is the sequence number of its operation. The
-	 * chunks are dropped when the issuer's low-water mark passes this number, or the issuer
-	 * restarts. */
+	/* The id of a large write that is sent as chunks in several log entries. It equals the
+	 * sequence number of the final command. The chunks are deleted once the issuing node has
+	 * finished that command, or has restarted. */
 	uint64_t stage;
 	/* In a STAGE, the chunk's index from 0. With WRITE_STAGED, the expected number of
 	 * chunks, or 0 for no check. A mismatch fails with -EIO. */
@@ -288,14 +295,15 @@ struct command {
 	struct lock lock;
 	uint8_t lock_flags; /* enum command_lock_flag */
 	uint64_t lock_request;
-	/* The file's size at revision `base`. A WRITE treats bytes after this offset as appended
-	 * by others. */
+	/* The size of the file when the writer saw it, at revision `base`. A WRITE assumes that
+	 * other writers have appended any bytes after this offset. */
 	uint64_t base_size;
-	/* The limit on live data for a DRAFT command, or 0 for no limit. The store fills in `quota`
-	 * and `room`. */
+	/* The limit on live data for a step of `tallyctl publish` or `rollback` (COMMAND_DRAFT), or
+	 * 0 for no limit. The store fills in `quota` and `room`. */
 	uint64_t quota;
-	/* The free disk space in bytes. DRAFT carries it, and so does a LEASE_REVOKE that has an
-	 * author. */
+	/* The free disk space in bytes, for commands that may replace a whole tree. These are
+	 * DRAFT, and a LEASE_REVOKE in a format with authors, which may undo a `tallyctl
+	 * publish`. */
 	uint64_t room;
 	/* The author of the change. The store fills in the node, and derives the user from `uid`
 	 * unless `known` is set. Format 2 has no author. */
@@ -312,34 +320,37 @@ struct command {
 	/* True if the caller is not in the file's group, so a write or a chown clears
 	 * set-group-ID. */
 	bool outsider;
-	/* With WRITE_NUMBERED, true if users other than the creator have used the new file before
-	 * this command stores it. */
+	/* For a WRITE that creates a file (WRITE_NUMBERED): true if users other than the creator
+	 * have already used the file, while it existed only in the creator's mount. */
 	bool shared;
 	/* With WRITE_NUMBERED, the access ACL that the new file inherited, or an empty span. */
 	struct span acl;
-	/* The file's permissions at the time when the writer changed the mode. If the mode or
-	 * ACL differs at apply, another caller changed it later, and that change wins. If
-	 * zeroed, the command's mode always applies. */
+	/* For a chmod that a WRITE carries: the file's permissions just before the writer's chmod.
+	 * If the stored mode or ACL differs from these at apply, another caller has changed it
+	 * since, and that change wins. If zeroed, the command's mode always applies. */
 	struct permissions before;
 	/* The id of the lease behind the caller's file locks, or 0. The command fails with -EIO if
 	 * that lease has ended, because the locks are then lost. A WRITE uses WRITE_FENCED instead,
 	 * which older formats have too. */
 	uint64_t fence;
-	/* The held save that the command refers to. Origin 0 means the issuer's current boot. A
-	 * WRITE encodes only the number. */
+	/* The id of the stored but unapplied write (held save) that the command refers to. If
+	 * hold.origin is 0, the issuing node stored that write since its last start. A WRITE
+	 * encodes only hold.number. */
 	struct hold_id hold;
-	/* If nonzero, the held save has this many parts, whose ranges precede the WRITE's own.
-	 * The WRITE fails with -ERANGE if the count differs or the held save is full. The issuer
-	 * must then resend all ranges. */
+	/* The number of earlier commands that have stored data for this WRITE without applying it
+	 * (its held save), or 0. Their byte ranges are written before the WRITE's own. If the count
+	 * is wrong or the save is full, the WRITE fails with -ERANGE, and its node must resend all
+	 * ranges. */
 	uint32_t hold_parts;
-	/* If nonzero, HOLD_END takes effect only if the held save's last part came from this log
-	 * index. */
+	/* A guard for HOLD_END, which ends a stored but unapplied write. If nonzero, the command
+	 * takes effect only if no data was added to that write after this log index. */
 	uint64_t hold_index;
-	/* True if HOLD_END publishes the held save, and false if it drops the save. */
+	/* For HOLD_END, which ends a stored but unapplied write (a held save): true to apply that
+	 * write, and false to discard it. */
 	bool hold_publishes;
-	/* True if the issuer has already waited for the held saves that conflict with this command
-	 * (hold_sync.h). Without this flag, apply skips a conflicting command, and the issuer
-	 * resends it. */
+	/* Apply skips a command that conflicts with a stored but unapplied write (a held save). The
+	 * issuing node then waits for that save (hold_sync.h), and resends the command with this
+	 * flag, so that it is not skipped again. */
 	bool settled;
 };
 
@@ -358,8 +369,8 @@ static inline uint32_t command_payer(const struct command *c)
 struct command_result {
 	int error;    /* 0 on success, or a negative errno. */
 	bool changed; /* True if the command created a new revision. */
-	/* True if a WRITE found a version of the file other than `base`, so the writer's cached
-	 * content may be stale. It is false if the WRITE created the file. */
+	/* True if the file had changed since the revision on which the WRITE was based, so the
+	 * writer's cached content may be stale. It is false if the WRITE created the file. */
 	bool merged;
 	uint64_t revision; /* The store's revision after the command. */
 	/* The number of keys that DELETE or LEASE_REVOKE deleted. For TXN it is 1 if all

@@ -4,8 +4,8 @@
 
 #include "store/command/command.h"
 
-/* The data that a mount reads after a barrier. It is the file `ino`, or if `ino` is 0, the key and
- * its directory entries. */
+/* Names what a mount is about to read after a read barrier: the file `ino`, or if `ino` is 0, the
+ * path `key` and its directory entries. */
 struct store_scope {
 	uint64_t ino;
 	size_t key_size;
@@ -28,7 +28,8 @@ struct store_op {
 	/* After `successor` (below) has taken over a command, the command is not sent from this
 	 * time on. 0 means no limit. */
 	int64_t expires_ns;
-	/* The command has expired, and `bytes` holds the no-op that replaces it. */
+	/* True if the command has expired before its outcome was known. `bytes` then holds a no-op
+	 * with the same id, which is sent instead. */
 	bool withdrawn;
 	uint64_t request_id; /* The id of the read index request, or of the membership request. */
 	uint64_t read_index; /* A confirmed read completes once this log index is applied. */
@@ -36,7 +37,8 @@ struct store_op {
 	 * the leader has sent the nonce. */
 	uint64_t challenge;
 	int refusal; /* The negative errno of a command that was refused before it was proposed. */
-	/* The count of sequence numbers that are reserved for the chunks of this large write. */
+	/* For a write that is sent in chunks: how many sequence numbers are set aside for those
+	 * chunks. */
 	uint32_t reserve;
 	void *staging;
 	uint8_t kind;
@@ -49,10 +51,11 @@ struct store_op {
 	bool blocked;
 	uint64_t hold_sync_index;
 	uint64_t hold_sync_question;
-	/* A mount may set this callback to name the data that it reads after a barrier. The barrier
-	 * then waits only for held saves in that scope, except those that the mount already shows
-	 * to its readers. Returning false selects all saves. A thread of the store may call it
-	 * several times, but only while saves are held. */
+	/* A mount may set this callback to name the file or directory that it reads after a read
+	 * barrier. The barrier then waits only for the stored but unapplied writes (held saves)
+	 * that affect it, except those that the mount already shows to its readers. If the callback
+	 * returns false, all held saves count. A thread of the store may call it several times, but
+	 * only while saves are held. */
 	bool (*scope)(struct store_op *op, struct store_scope *out);
 	/* The store sets this if a store_read succeeded without a quorum, so the data may be
 	 * stale. */
@@ -64,7 +67,9 @@ struct store_op {
 	/* The caller of store_submit sets this to let the command wait up to STORE_DEFER_NS.
 	 * The command then shares a Raft round and a sync with the next one. */
 	bool deferred;
-	bool inherited; /* The store sets this if `successor` has taken over the command. */
+	/* The store sets this if the operation has timed out or was cancelled, but its command
+	 * stays in flight. The operation `successor` then receives the outcome. */
+	bool inherited;
 	/* The store sets this with -ETIMEDOUT if the command was applied, but this node cannot know
 	 * its result. */
 	bool decided;

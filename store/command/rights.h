@@ -26,8 +26,8 @@ struct permissions {
 	uint32_t uid;
 	uint32_t gid;
 	uint32_t mode; /* The file type and the permission bits. */
-	/* The CRC32C of the access ACL, or 0. Only the file's owner could forge a collision, and
-	 * would gain nothing. */
+	/* The CRC32C of the file's access ACL, or 0 if it has none. A weak checksum suffices: only
+	 * the owner can set a colliding ACL, and the owner may grant any access anyway. */
 	uint32_t acl_crc;
 };
 

@@ -12,7 +12,9 @@
 enum tree_source {
 	TREE_INLINE, /* The content is in `data`. Entries without content use this value too. */
 	TREE_BLOCKS, /* The content is in blocks that were uploaded to the draft. */
-	TREE_PAST,   /* The content is that of the same key at the draft's base revision. */
+	/* The content is not included. It is taken from the same path at an earlier revision, such
+	 * as the one that a rollback restores. */
+	TREE_PAST,
 	/* Used in listings: `data` holds the BLAKE2b digests of the content and of the xattrs. */
 	TREE_DIGESTS
 };

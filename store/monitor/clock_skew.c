@@ -128,8 +128,9 @@ bool clock_monitor_stamp(struct clock_monitor *m, struct span command)
 		m->due_ns = 0;
 		return false;
 	}
-	/* If the majority's lower bound is far behind the last command's time, a slow clock has
-	 * caused that. The upper bound is used instead. */
+	/* A command normally gets the latest time that a majority of the clocks has reached. If
+	 * that is far behind the previous revision's time, a slow clock is among them. Then use the
+	 * earliest time that a majority has not passed. */
 	bool behind = least_ns < mvcc_last_time(m->mvcc) - CLOCKS_APART_NS;
 	int64_t agreed_ns = behind ? most_ns : least_ns;
 	command_stamp_time((void *)command.data, clocks_date(agreed_ns, clock_wall_ns()));

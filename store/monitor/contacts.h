@@ -30,11 +30,12 @@ struct contact {
 	/* The number of members that this member reaches in both directions, by its last
 	 * PEER_CONTACTS frame. */
 	uint8_t count;
-	/* The time since which the member has reached more members than this node, the leader. It
-	 * is 0 if the member does not. */
+	/* The time since which this member has had working links to more members than the leader
+	 * (this node) has. It is 0 if the member is not better connected. */
 	int64_t better_ns;
-	/* The leader's commit index at better_ns. The member must have stored this index before it
-	 * may lead. */
+	/* The leader's commit index when this member became better connected than the leader.
+	 * Leadership is transferred to the member only once it has stored the log up to this
+	 * index. */
 	uint64_t commit;
 };
 

@@ -11,11 +11,11 @@
 
 #define MIB (UINT64_C(1) << 20)
 #define SEGMENTS_SHARE 32u /* A log segment takes 1/32 of a small disk. */
-/* Beyond WAL_KEEP_SEGMENTS, the log has one segment in preparation, and one that LMDB still
- * needs. */
+/* The Raft log needs this many segment files on top of the WAL_KEEP_SEGMENTS that it retains. One
+ * is being prepared, and one holds entries that are not durable in LMDB yet. */
 #define SEGMENTS_MORE 2u
-/* A long Raft log is harmless while the free space is 8 times the size that is set aside for the
- * log (log_allowance). */
+/* A Raft log that outgrows the space set aside for it (log_allowance) is trimmed early. That is
+ * unnecessary while the disk has at least 8 times that space free. */
 #define LOG_FREE_TIMES 8u
 /* The space that a disk keeps in reserve is 1/16 of its size, between HELD_MIN and HELD_MAX. */
 #define HELD_SHARE 16u
@@ -24,7 +24,8 @@
 /* Retained history must leave an eighth of the disk free for new writes, but no more than this many
  * bytes. */
 #define WRITES_MAX (64 * MIB)
-/* A nearly full disk causes early compaction only if the store takes at least 1/8 of that disk. */
+/* History is compacted early on a nearly full disk only if the store takes at least 1/8 of that
+ * disk. Otherwise compaction would hardly help. */
 #define HISTORY_SHARE 8u
 
 static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
@@ -49,7 +50,8 @@ static uint64_t log_allowance(const struct disk_measurement *d)
 
 bool disk_log_is_long(const struct disk_measurement *d)
 {
-	/* The log cannot use free pages in LMDB's file. */
+	/* Only the file system's free space counts here, because the Raft log cannot use the free
+	 * pages inside LMDB's file. */
 	uint64_t segment = disk_segment_bytes(d->size);
 	bool cramped = d->free < SEGMENTS_MORE * segment && d->log > (SEGMENTS_MORE + 1) * segment;
 	return cramped ||
@@ -98,8 +100,8 @@ void disk_table_retain(struct disk_table *r, const struct raft_members *members,
 			r->members[i] = (struct disk_table_entry){0};
 }
 
-/* Compares two disks by free space. Among full disks, the one with the least reserve counts as
- * fuller. */
+/* Returns true if the disk `m` has less free space than the disk `than`. On a tie, as when both are
+ * full, the disk with less of its emergency reserve left counts as fuller. */
 static bool has_less(const struct disk_table_entry *m, const struct disk_table_entry *than)
 {
 	return m->bytes.left < than->bytes.left ||
@@ -220,8 +222,9 @@ uint64_t disk_used_by_store(const struct mvcc_stats *stats)
 	return stats->used_bytes - MIN(stats->staged_bytes, stats->used_bytes);
 }
 
-/* Returns quota=, or less if a disk is too small. A disk counts only once its member has deleted
- * history up to `compact_rev`. */
+/* Returns the limit for live data plus history: the option quota=, or less if a member's disk is
+ * too small. A member's disk counts only once that member has deleted history up to `compact_rev`,
+ * because until then it is about to free space. */
 static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_stats *stats,
 			      uint64_t compact_rev, int64_t now_ns)
 {

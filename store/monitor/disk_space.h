@@ -37,8 +37,8 @@ struct free_space {
 	 * keeps in reserve. */
 	uint64_t spare;
 	uint64_t size; /* The size of the disk in bytes. */
-	/* The member has deleted history below this revision. If the compact revision is higher,
-	 * the member is still to free that space. */
+	/* The member has physically deleted the history below this revision. If the cluster's
+	 * compact revision is higher, the member will soon free more space. */
 	uint64_t compacted;
 };
 struct free_space disk_space_of(const struct disk_measurement *d);
@@ -94,8 +94,8 @@ struct disk_monitor {
 	struct disk_table room;
 	struct free_space sent; /* The free space that this node last sent to the other members. */
 	int64_t sent_ns;
-	/* The limit for live data plus history at each measurement of the last second. An item is 0
-	 * if only quota= set the limit. */
+	/* The most that live data plus history could take on the members' disks, for each disk
+	 * measurement of the last second. An item is 0 if the disks allowed more than quota=. */
 	uint64_t capacities[DISK_MEASUREMENTS];
 	uint32_t measurements;
 
@@ -120,15 +120,16 @@ struct disk_monitor {
 
 	/* The following counters hold the bytes of recent writes, which the disk measurements
 	 * cannot show yet. The writing threads add to them. */
-	/* The bytes of file content that throttle.c has let pass since the last disk
-	 * measurement. */
+	/* The bytes of file content that were let into the Raft log since the last disk
+	 * measurement. throttle.c delays writes when this grows too fast. */
 	atomic_uint_fast64_t log_taken;
 	/* The bytes of file content that this node has accepted since the last disk measurement. */
 	atomic_uint_fast64_t admitted;
 	/* The bytes of file content that this node accepted between the last two disk
 	 * measurements. */
 	atomic_uint_fast64_t admitted_before;
-	atomic_uint_fast64_t staged; /* The space that chunked writes in flight still need. */
+	/* The disk space that large writes in progress, which are sent in chunks, still need. */
+	atomic_uint_fast64_t staged;
 };
 
 /* Measures the disk, informs the other members, and updates the limits. Call it ten times a second.

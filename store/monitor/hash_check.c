@@ -145,8 +145,9 @@ static uint32_t add_points(struct hash_monitor *m, uint64_t applied, uint64_t st
 	return count;
 }
 
-/* Chooses the log indexes whose hashes this node sends. The latest index suits idle members, which
- * all stop there. Multiples of fixed steps suit busy members, which all pass them. */
+/* Chooses the log indexes for which this node sends its data hash. Members can compare hashes only
+ * at the same index. So it sends the latest index, where all idle members stop, and multiples of
+ * fixed steps, which all busy members pass. */
 static uint32_t own_points(struct hash_monitor *m,
 			   struct divergence_point points[DIVERGENCE_POINTS_MAX])
 {

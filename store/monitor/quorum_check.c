@@ -1,8 +1,9 @@
 /* quorum_check.c: counts the voters that this node has recently heard from. */
 #include "store/monitor/quorum_check.h"
 
-/* One iteration of the loop adds at most this much to the time for which this node has been reading
- * frames. */
+/* A member's silence is measured only while this node is reading from the network. Each iteration
+ * of the event loop counts for at most this long, so that a stall of this process does not make
+ * others seem silent. */
 #define TURN_NS INT64_C(100000000)
 /* A longer gap between two loop iterations means that the process was paused, because the loop
  * sleeps for a second at most. */

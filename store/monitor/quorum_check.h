@@ -18,7 +18,8 @@ struct quorum_check {
 	/* The total time for which this node has been reading frames, without pauses of the
 	 * process. paused_ns and heard_ns use this clock. */
 	int64_t listened_ns;
-	/* The value of listened_ns when the process last resumed after a pause. */
+	/* The total listening time (listened_ns) at the moment when this process last resumed after
+	 * being paused. */
 	int64_t paused_ns;
 	/* The node started, or went on after a pause, at this monotonic time. */
 	int64_t resumed_ns;
@@ -43,8 +44,8 @@ bool quorum_check_lost(const struct quorum_check *r, const struct raft_members *
  * majority. */
 bool quorum_check_timed_out(const struct quorum_check *r, const struct raft_members *m,
 			    uint64_t self, uint32_t strangers, int64_t timeout_ns);
-/* Restarts the timer of quorum_check_timed_out. A node calls it when the members have received
- * their ids. */
+/* Restarts the period without a majority after which quorum_check_timed_out returns true. A new
+ * node calls it when the cluster has formed, and the members have their ids. */
 void quorum_check_restart(struct quorum_check *r);
 
 #endif

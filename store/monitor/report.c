@@ -250,8 +250,9 @@ static uint64_t overview_excess(uint64_t a, uint64_t b)
 	return a > b ? a - b : 0;
 }
 
-/* The members' status reports differ in age. So the entries that a member lacks are counted from
- * the leader's report, and its unapplied entries from its own report. */
+/* Returns how many committed entries a member has not applied. Status reports differ in age, so the
+ * lag is added up from two parts. The leader's report gives the entries that the member has not
+ * stored, and the member's own report gives those that it has not applied. */
 int64_t overview_lag(const struct overview *v, const struct overview_member *m)
 {
 	const struct member_report *front = overview_front(v);

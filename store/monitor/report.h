@@ -96,8 +96,9 @@ int member_report_decode(struct span bytes, struct member_report *out);
 void overview_encode(struct writer *w, const struct overview *v);
 int overview_decode(struct span bytes, struct overview *out);
 
-/* A status report shares its frame kind with the message about free space, and is always longer.
- * Older versions ignore such a frame, whereas they would count a new kind as malformed. */
+/* Status reports reuse the frame kind of the message about free disk space, and are told apart by
+ * their greater length. Older versions ignore such a frame, whereas they would count a new frame
+ * kind as malformed. */
 #define PEER_REPORT PEER_DISK_SPACE
 
 /* The last status report of another member. */

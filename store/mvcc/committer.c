@@ -14,9 +14,9 @@
 /* Counting LMDB's used pages can be slow. So after each count, the next one waits this many times
  * the duration of that count. */
 #define USED_PAUSES 20
-/* A compaction pass starts at once if the compact revision has risen far enough. That is at least
- * 1/PASS_SHARE of the number of records that the last pass visited. Otherwise it waits for
- * PASS_PAUSES times the duration of the last pass. */
+/* A compaction pass scans many records, so it should have enough to delete. It starts at once if
+ * the compact revision has risen by 1/PASS_SHARE of the number of records that the last pass
+ * scanned. Otherwise it first waits PASS_PAUSES times as long as the last pass took. */
 #define PASS_SHARE 8u
 #define STEP_PAUSES 2
 #define PASS_PAUSES 20

@@ -128,8 +128,8 @@ struct candidate {
 	struct rev rev;
 	struct record_outline outline;
 	struct index_node *node;
-	/* The next revision of this record's key, if that is at or below the compact revision.
-	 * Otherwise next.main is 0. */
+	/* The revision of the next newer record of the same key, if that is at or below the compact
+	 * revision. Otherwise next.main is 0. */
 	struct rev next;
 	bool obsolete;
 	bool alive; /* True if the record's inode still exists at the current revision. */
@@ -222,9 +222,9 @@ static int by_inode_number(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Sets *out to true if the revision `main` stored a record of the inode, other than a tombstone.
- * This tells a renamed file from a deleted one. That revision still has all its records, because
- * compaction deletes in order of revision. */
+/* Tells a renamed file from a deleted one, when its key has vanished at the revision `main`. Sets
+ * *out to true if that revision also stored a record of the inode, other than a tombstone. That
+ * revision still has all its records, because compaction deletes in order of revision. */
 static int inode_has_record_at(struct mvcc *m, MDB_txn *txn, uint64_t main, uint64_t ino, bool *out)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -333,8 +333,8 @@ struct pruning {
 	bool full;
 };
 
-/* Decides whether compaction deletes the block version that the scan saw last (p->last). The
- * revision `end` superseded that version, unless `newest` is true. */
+/* Decides whether compaction deletes one version of a file block (p->last). `newest` is true if it
+ * is the block's newest version. Otherwise `end` is the revision that overwrote it. */
 static void examine_block(struct pruning *p, uint64_t end, bool newest)
 {
 	struct compaction *c = p->c;

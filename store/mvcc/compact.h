@@ -31,8 +31,9 @@ struct index_node;
 /* A pending task to delete the obsolete blocks of one file. */
 struct prune {
 	uint64_t ino;
-	/* Each block retains its newest version at or below this revision. UINT64_MAX means that
-	 * the file was deleted, and no block is retained. */
+	/* For each block of the file, compaction keeps the newest version at or below this
+	 * revision, and deletes the older ones. UINT64_MAX means that the file was deleted, so all
+	 * its blocks go. */
 	uint64_t bound;
 };
 
@@ -57,7 +58,8 @@ struct pruned_to {
 	 * deletes. `block` is the next block to examine in that file. */
 	size_t prune;
 	struct block_id block;
-	/* True if compaction retained an older version of the block that it examines next. */
+	/* True if compaction has kept an older version of the file block that it is examining. A
+	 * newer hole must then be kept too, because it hides that version. */
 	bool older_kept;
 	/* True if a block of the current file was retained only because a reader pins it. */
 	bool spared;
@@ -91,9 +93,9 @@ struct compaction {
 	/* A direct-mapped cache of the inode numbers whose blocks this compaction pass has already
 	 * queued for deletion. */
 	uint64_t pruned[COMPACT_PRUNED];
-	/* The revision for which the array `moved` is valid. That array caches the sorted inode
-	 * numbers with a record, other than a tombstone, at this revision. It tells renamed files
-	 * from deleted ones. */
+	/* Compaction tells a renamed file from a deleted one by whether the same revision stored
+	 * another record of its inode. The array `moved` caches the sorted inode numbers with such
+	 * a record for one revision, which is this one. */
 	uint64_t moved_main;
 	uint64_t *moved;
 	size_t moved_count;

@@ -93,8 +93,8 @@ static int batch_fill_and_unlock(struct mvcc *m, struct batch *b)
 	} else {
 		error = backend_begin(backend, &txn);
 	}
-	/* Scan LMDB. If it has no matching record, the caller retries from the first buffered
-	 * revision. */
+	/* The requested events are older than the write buffers, so scan LMDB. If it has no record
+	 * from that revision on, the caller retries from the first buffered revision. */
 	if (!error && txn) {
 		bool committing = m->committing && m->committing->records_count > 0;
 		const struct buffer *first = committing ? m->committing : m->active;
@@ -167,8 +167,9 @@ static struct mvcc_event event_from_item(const struct batch *b, const struct ite
 	return e;
 }
 
-/* Delivers the first `count` records as watch events, plus one more if it completes a rename.
- * Returns the number of records consumed. */
+/* Delivers the first `count` records of a batch as watch events. A rename consists of two records,
+ * so one more record is consumed if the last one begins a rename. Returns the number of records
+ * consumed. */
 static size_t deliver_events(const struct batch *b, size_t count,
 			     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {

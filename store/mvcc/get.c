@@ -37,9 +37,10 @@ static void *copy_of(struct span bytes)
 	return memcpy(copy, bytes.data, bytes.size);
 }
 
-/* Pins the blocks of the file version `r`, so that compaction does not delete them. Compaction
- * checks pins only after the compact revision has risen. So no block was lost if `bound`, the
- * revision being read, is still readable after pinning. */
+/* Pins the blocks of the file version `r`, so that compaction does not delete them. Returns
+ * -ENODATA if the revision being read (`bound`) has been compacted meanwhile, because the pin may
+ * then have come too late. Otherwise no block is lost, because the compact revision rises before
+ * any block is deleted. */
 static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 {
 	if (!S_ISREG(r->mode) || record_inline(r))
@@ -48,9 +49,9 @@ static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 	return bound < mvcc_compact_revision(m) ? -ENODATA : 0;
 }
 
-/* Reads the extended attributes that are stored in blocks. Compaction deletes blocks only after the
- * compact revision has risen. So the result is valid if `bound`, the revision being read, is still
- * readable afterwards. */
+/* Reads a record's large extended attributes from their blocks. Returns -ENODATA if the revision
+ * being read (`bound`) was compacted during the read, because the blocks may then have been
+ * deleted. */
 static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
 {
 	r->flags &= (uint8_t)~RECORD_XATTRS_IN_BLOCKS;
@@ -197,8 +198,9 @@ int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
 	int error = mvcc_load(m, rev, UINT64_MAX, &r);
 	if (error)
 		return error == -EIO && mvcc_compact_revision(m) > rev.main ? -ENODATA : error;
-	/* The record's blocks are now pinned against compaction. If some uncompacted revision still
-	 * contains the record, compaction deleted none of them before the pin. */
+	/* Loading the record has pinned the file's blocks, but compaction may have deleted them
+	 * just before. That can't have happened if a readable revision still contains the record,
+	 * so check this now. */
 	mvcc_lock_shared(m);
 	bool visible = record_is_visible(m, r.key, rev);
 	mvcc_unlock_shared(m);

@@ -87,9 +87,9 @@ struct index_put {
 	uint64_t size;
 	uint32_t mode;
 	uint32_t uid;
-	/* The bytes of key, extended attributes and data inside the record. The next field is the
-	 * size of extended attributes that are stored in blocks. Both are copied from struct
-	 * record_outline. */
+	/* The total size of the key, extended attributes and data that are stored inside the
+	 * record. The next field is the size of the extended attributes if they are stored in
+	 * blocks instead. */
 	uint32_t inline_bytes;
 	uint32_t xattr_block_bytes;
 };

@@ -57,10 +57,10 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 	if (until == 0 || marks[until - 1].sub & MARK_TOMBSTONE)
 		return false;
 	out->mark = marks[until - 1];
-	/* The node caches the inode number and type of the key's newest record. They apply to this
-	 * revision if all later records are tombstones or only update a directory's times
-	 * (RECORD_TOUCH). A directory can have very many such records, so at most TRAIL_MAX are
-	 * checked. */
+	/* The index caches a key's inode number and file type only for its newest record. The cache
+	 * also holds for an older revision if all later records are tombstones or only update a
+	 * directory's times. A directory can have very many of those, so give up if there are more
+	 * than TRAIL_MAX. */
 	out->known = count - until <= TRAIL_MAX;
 	for (size_t i = until; i < count && out->known; i++)
 		out->known = marks[i].sub & (MARK_TOMBSTONE | MARK_TOUCH);

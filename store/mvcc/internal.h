@@ -178,7 +178,8 @@ void committer_stop(struct mvcc *m);
 /* Waits for the backend thread to finish its current job, and keeps it idle until
  * committer_resume. */
 void committer_pause(struct mvcc *m);
-/* Resumes the backend thread, which from now on treats the store's current state as committed. */
+/* Resumes the thread that commits to LMDB, after committer_pause. The thread assumes that LMDB
+ * already holds the store's current state, as it does after a snapshot was installed. */
 void committer_resume(struct mvcc *m);
 /* Asks the backend thread for a commit with the given urgency. The apply thread calls it after each
  * command. */

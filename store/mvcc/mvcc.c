@@ -22,9 +22,9 @@ void mvcc_publish(struct mvcc *m)
 
 static bool buffer_is_full(struct mvcc *m)
 {
-	/* If no commit to LMDB is running, the backend thread is about to swap the write buffers.
-	 * So let the active buffer grow to 1.5 times its limit. Some limit is still needed, because
-	 * that thread may get no CPU time. */
+	/* Apply blocks while the write buffer is full. If no commit to LMDB is running, the backend
+	 * thread will soon supply an empty buffer, so allow 1.5 times the usual size. Some limit is
+	 * still needed, because that thread may get no CPU time. */
 	size_t most = m->committing ? BUFFER_FULL_BYTES : BUFFER_FULL_BYTES + BUFFER_FULL_BYTES / 2;
 	return m->active->bytes > most && !atomic_load(&m->error);
 }
@@ -239,8 +239,9 @@ uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid)
 	return bytes;
 }
 
-/* Returns the larger of two estimates of a write buffer's size. `cost` omits metadata values and
- * the chunks of large writes, and `bytes` omits the rounding to LMDB pages. */
+/* Estimates the disk space that a write buffer will take in LMDB, as the larger of two incomplete
+ * counts. b->cost omits metadata values and the chunks of large writes. b->bytes omits the rounding
+ * to LMDB pages. */
 static uint64_t buffered_bytes_of(const struct buffer *b)
 {
 	return !b ? 0 : b->cost > b->bytes ? b->cost : b->bytes;

@@ -224,8 +224,9 @@ void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, s
  * call it outside of a command. */
 int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 		    int (*fn)(void *ctx, struct span data), void *ctx);
-/* Deletes the chunks of all large writes that the node below->origin issued before `below`, in the
- * order of (epoch, number). The call is cheap if there are none. */
+/* Deletes the stored chunks of a node's earlier large writes. The node is below->origin, and a
+ * write is earlier if its (boot epoch, sequence number) is less than that in `below`. The call is
+ * cheap if there are none. */
 void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below);
 /* Deletes the stored chunks of one large write that spans several log entries, if there are any. */
 void mvcc_stage_drop_one(struct mvcc *m, const struct stage_id *id);

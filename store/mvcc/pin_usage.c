@@ -54,8 +54,9 @@ uint64_t mvcc_pinned_bytes(struct mvcc *m, uint32_t uid)
 	return pins_bytes_of(&m->pins, uid);
 }
 
-/* Revoking a pin lets compaction delete blocks of an open file. The store's exclusive lock ensures
- * that no reader has already checked its pin but not yet started its LMDB transaction. */
+/* Revoking a pin lets compaction delete the blocks of a file that is still open. Take the store's
+ * lock exclusively. Otherwise a reader could find its pin valid, and then lose the blocks before
+ * its LMDB transaction starts. */
 uint32_t mvcc_revoke_pins(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);

@@ -13,8 +13,8 @@ struct pin {
 	uint64_t ino;
 	uint64_t main;
 	uint64_t size;
-	/* The size of the superseded blocks that this pin keeps from compaction. It counts towards
-	 * the quota of the user `uid`. */
+	/* The bytes of overwritten or deleted file blocks that compaction must keep for this open
+	 * file version. They count towards the quota of the user `uid`. */
 	uint64_t charged;
 	uint32_t uid;
 	uint32_t count;

@@ -62,8 +62,9 @@ void pin_release(struct pin *h);
 void *pin_context(const struct pin *h);
 bool pins_any(const struct pins *t);
 
-/* Records that a new version of the file has replaced at least `part` of each pinned version. The
- * replaced blocks then count towards the quota of each pin's user. */
+/* Records that a file has changed while readers have older versions of it open. `part` says whether
+ * the last block or all blocks were replaced. The replaced blocks then count towards the quota of
+ * each such reader's user. */
 void pins_supersede(struct pins *t, uint64_t ino, enum pin_part part);
 /* Makes a pinned file version count towards the quota of the user `uid`. Also records that newer
  * versions have replaced at least `part` of it. Until this call, a pin is charged to root. */

@@ -100,9 +100,9 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);
 	exchange_stores(m, with);
-	/* Publish the snapshot's compact revision before checking which open file versions are
-	 * lost. A reader that pins a version after this check then sees that revision, and notices
-	 * the loss itself (get.c). */
+	/* Make the snapshot's compact revision visible before revoking the open file versions that
+	 * the snapshot lacks. A reader that opens such a version afterwards then sees that it is
+	 * compacted, and fails by itself (get.c). */
 	atomic_store(&m->directories_revision, m->state.revision);
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);

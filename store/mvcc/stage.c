@@ -89,8 +89,9 @@ void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
 		else
 			m->stages[kept++] = s;
 	}
-	/* Add only the bound `below` to the store's hash of changes, not each deleted write. The
-	 * hash has covered those writes since their chunks were stored. */
+	/* Update the running hash that detects diverged replicas. Hashing the argument `below` is
+	 * enough to describe the deletion, because the deleted chunks were hashed when they were
+	 * stored. */
 	if (kept < m->stages_count)
 		m->state.hash = hash_stage_drop(m->state.hash, below);
 	m->stages_count = kept;

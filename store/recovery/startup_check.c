@@ -76,9 +76,10 @@ int startup_check_log(struct wal *w, struct mvcc *m, const char *data, char *why
 	if (rc == -ERANGE && applied == 0)
 		return refuse_without_store(w, data, why, why_size);
 	if (rc == 0 || rc == -ERANGE) {
-		/* If the log begins beyond the entry that follows the store's snapshot, the node
-		 * has acknowledged later entries. Such a log must not be reset to the snapshot's
-		 * index. */
+		/* If the store is a freshly installed snapshot, the log may be emptied and
+		 * restarted after it. That is not allowed if the log begins with a gap after the
+		 * snapshot, because this node has then acknowledged later entries, which it would
+		 * forget. */
 		bool beyond = wal_first(w) > applied + 1;
 		if (!beyond && mvcc_origin(m, &index, &term) && index == applied)
 			rc = reset_log_to_snapshot(w, index, term);

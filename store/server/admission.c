@@ -24,15 +24,19 @@
  * root. */
 #define EXCESS_PART_USER 8u
 #define EXCESS_PART_ROOT 6u
-/* This allowance keeps LMDB's own pages from using up a tiny quota. */
+/* This many bytes of the LMDB file do not count towards quota=, so that LMDB's own bookkeeping
+ * pages do not use up a tiny quota. */
 #define OVERHEAD_BYTES (256u << 10)
 /* Root may always write this much, so it can rename files and change attributes on a full disk. */
 #define ROOT_BYTES_MIN (128u << 10)
-/* A write waits for compaction only if history takes more than 1/16 of the capacity. */
+/* A write that lacks space waits for compaction only if old versions take more than 1/16 of the
+ * store's capacity. Otherwise compaction would free too little. */
 #define WAIT_PART 16u
-/* Old versions that users keep open may always take 1/8 of the capacity, even in a full store. */
+/* Deleted or overwritten files that users still have open may always take 1/8 of the store's
+ * capacity. Beyond that, a full store may revoke access to them. */
 #define HELD_PART 8u
-/* Admission assumes that this many members write at the same time. */
+/* This node can't see the writes that other members have just accepted. So its check of disk space
+ * assumes that this many members each accept as much as this node. */
 #define MEMBERS 3u
 /* The last 1/32 of a disk's usable space is reserved for root. */
 #define ROOT_SHARE 32u
@@ -72,12 +76,14 @@ uint64_t admission_quota(const struct admission *a, uint32_t uid)
 	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
 }
 
-/* Returns whether all disks can take `bytes`. `staged` is what other chunked writes still need. */
+/* Returns whether every member's disk has room for a write of `bytes`. `staged` is the space that
+ * other large writes in progress still need. */
 static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t staged,
 			     uint32_t uid)
 {
-	/* The disk measurements do not show recently accepted writes yet. The other members may
-	 * each have accepted as much as this node. */
+	/* Count the writes that this node has accepted too recently for the disk measurements to
+	 * show them. For users other than root, assume that the other members have each accepted as
+	 * much. */
 	uint64_t in_flight =
 		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
 	uint64_t held =
@@ -124,7 +130,8 @@ bool admission_disk_is_full(const struct admission *a)
 
 /* --- live data --- */
 
-/* Returns how many bytes of the quota a write of this user must leave free. */
+/* Returns the bytes of the quota that are reserved for root, and that this user therefore must
+ * leave free. */
 static uint64_t quota_reserve(const struct admission *a, uint32_t uid)
 {
 	return uid == 0 ? 0 : admission_quota(a, uid) / STORE_RESERVE;
@@ -145,9 +152,10 @@ static uint64_t quota_live_max(struct admission *a, const struct mvcc_stats *sta
 	return a->config->quota == 0 ? 0 : MAX(beyond(a->config->quota, taken), 1);
 }
 
-/* Returns the space that is divided among the users, or 0 for no limit. History counts as free,
- * because compaction can delete it. Old versions that this user keeps open are subtracted twice, as
- * user_share_allows counts a user's data both as owned and as used. */
+/* Returns the total space from which each user may take a share (user_share.h), or 0 for no limit.
+ * History counts as free, because compaction can delete it. Old file versions that this user keeps
+ * open are subtracted twice, because the share rule counts a user's data both as that user's own
+ * and as used space. */
 static uint64_t quota_shared(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
 	uint64_t total = admission_quota(a, uid);
@@ -224,8 +232,9 @@ static uint64_t quota_store_max(const struct admission *a, uint32_t uid)
 	return quota == 0 || quota > INT64_MAX / 2 ? INT64_MAX : quota + excess + OVERHEAD_BYTES;
 }
 
-/* Returns whether the command may replace a directory tree by a draft. For such a command only live
- * data counts against quota=, because a draft retains the old tree too. */
+/* Returns whether the command may replace a whole directory tree, for `tallyctl publish`,
+ * `rollback` or an automatic undo. For such a command only live data counts against quota=, because
+ * the old tree may have to be retained too. */
 static bool quota_swaps_trees(const struct command *c)
 {
 	return c->type == COMMAND_DRAFT || c->type == COMMAND_LEASE_REVOKE;
@@ -239,8 +248,9 @@ static uint64_t quota_written_max(struct admission *a, const struct command *c, 
 		return disks;
 	if (command_payer(c) == 0)
 		disks = MAX(disks, written + ROOT_BYTES_MIN);
-	/* Only the disks limit root and the node's user, because compaction frees quota for them.
-	 * That fails while a draft still needs the history. */
+	/* Root and the user who runs the node may exceed quota= as far as the disks allow, because
+	 * compaction then deletes history to make room. They may not while a pending publish or
+	 * rollback (a draft) keeps history from being compacted. */
 	if (quota_trusts(a, command_payer(c)) &&
 	    draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
 		return disks;
@@ -310,8 +320,8 @@ bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid)
 	mvcc_stats(a->mvcc, &stats);
 	/* A large write is briefly stored twice: as chunks, and as the file. */
 	bytes = 2 * bytes + atomic_load(&a->disks->staged);
-	/* After a burst of writes, only the next disk measurement shows whether compaction can
-	 * help. */
+	/* If the write does not fit on the disks but data was stored since they were last measured,
+	 * wait. Only the next measurement shows whether compaction can free enough. */
 	if (bytes > on_disks && written != atomic_load(&a->disks->written_last))
 		return true;
 	bool fits =
@@ -343,7 +353,8 @@ uint64_t quota_estimate(struct admission *a, const struct command *c)
 		c->ino ? cost_at_inode(a->mvcc, c->ino) : cost_at_key(a->mvcc, c->key);
 	if (c->type == COMMAND_RENAME && (file.directory || c->rename_flags != 0))
 		return 2 * (cost_below(a->mvcc, c->key, most) + cost_below(a->mvcc, c->key2, most));
-	/* Before format 4, each name has all extended attributes in its record. */
+	/* In commands older than format 4, a new extended attribute is copied into the record of
+	 * each hard link, so count it once for each link. */
 	bool copies = c->type == COMMAND_SETXATTR && !c->checked;
 	return file.names * (file.name + (copies ? c->value.size : 0));
 }
@@ -407,9 +418,9 @@ bool admission_sets_times(const struct command *c)
 	}
 }
 
-/* Returns the size of the content to admit now. Chunked writes return 0, because
- * admission_reserve_disk admits them. Root's extended attributes are free, so root can set ACLs on
- * a full disk. */
+/* Returns the bytes of a command's content that must be checked against the free disk space now. A
+ * write that spans several log entries gives 0, because admission_reserve_disk checks it. Extended
+ * attributes that root sets give 0 too, so root can set ACLs on a full disk. */
 static size_t content_in_one_entry(const struct command *c)
 {
 	struct draft_step step;

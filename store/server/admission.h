@@ -48,8 +48,8 @@ bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
 /* Estimates the size of the records that a command rewrites, from this node's index of keys. The
  * command's space limits must be filled in. */
 uint64_t quota_estimate(struct admission *a, const struct command *c);
-/* Returns whether the store is still too full, under quota=, for the last write that was
- * refused. */
+/* Returns whether the store counts as full under quota=, because the last write that was refused
+ * for lack of space would still not fit. */
 bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats);
 /* Frees space if the store is full of deleted or replaced files that users keep open. One user then
  * loses access to such files. The loop thread calls it. */

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* This entry type marks a queue item that holds a pointer to a store that replaces the current
- * one. */
+/* This pseudo entry type tells the apply thread to install a snapshot. The queue item holds a
+ * pointer to the store that was built from the snapshot. */
 #define REPLACE 0xff
 
 /* Queued entries lie in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
@@ -46,8 +46,9 @@ static bool is_other_command(const struct store_op *op, const struct apply_outco
 	return c.clock_ns != outcome->clock_ns;
 }
 
-/* Reports that this node was rolled back to an earlier state, if the log holds a command with its
- * id that it does not know. `op` is the operation with the command's sequence number, or NULL. */
+/* Checks a log entry that carries this node's id. If this process cannot have issued the command,
+ * reports that the node was rolled back to an earlier state. `op` is the operation in flight with
+ * the command's sequence number, or NULL. */
 static void check_own_command(struct applier *a, const struct store_op *op,
 			      struct apply_outcome *outcome)
 {
@@ -108,8 +109,9 @@ static void install_snapshot(struct applier *a, struct mvcc *with)
 		a->stopped = true;
 		a->events.stopped(a->events.ctx, error);
 	}
-	/* Sequence UINT64_MAX counts as applied only if the cluster knows a later boot of this
-	 * node. Deduplication would then drop all commands of this boot. */
+	/* Check whether the snapshot knows of a later start of this node, which means that this
+	 * node was rolled back. Only then does the highest possible sequence number count as
+	 * applied. All commands of this process would be dropped as duplicates. */
 	if (!a->stopped && was_applied(a, UINT64_MAX))
 		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
 	else if (!a->stopped)

@@ -18,12 +18,13 @@
 
 #define CHUNK_BYTES (256u << 10)
 #define BYTES_AT_ONCE (1u << 20)
-/* Small stores use chunks of the size of a block. LMDB needs adjacent free pages for a larger
- * chunk, and would grow its file far beyond a small quota. */
+/* In a small store, a large write is split into chunks of the size of a file block, which fit into
+ * freed LMDB pages. A larger chunk needs more adjacent free pages, and would grow LMDB's file far
+ * beyond a small quota. */
 #define SMALL_CHUNK_BYTES (MVCC_BLOCK_BYTES - 4)
 #define SMALL_STORE_BYTES (UINT64_C(1) << 30)
-/* Writes above this size use large chunks even in a small store, because each chunk takes a
- * sequence number. */
+/* A write above this size is split into large chunks even in a small store. Each chunk takes a
+ * sequence number, and a node may have only COMMAND_WINDOW numbers in flight. */
 #define SMALL_CONTENT_BYTES (16u << 20)
 /* All chunks and the final command must fit in the dedup window, which limits a write to 512
  * MiB. */
@@ -43,8 +44,10 @@ struct staging {
 	struct command last; /* The final command, which points into `last_bytes`. */
 	struct writer last_bytes;
 	bool waits;
-	struct throttle_need need; /* The space that the write waits for, if `waits` is set. */
-	struct writer content;     /* The data that is sent in chunks. */
+	/* The space that compaction or log trimming must free before this write may start. It is
+	 * valid only if `waits` is set. */
+	struct throttle_need need;
+	struct writer content; /* The data that is sent in chunks. */
 	size_t chunk_bytes;
 	size_t sent;
 	uint32_t next_chunk;
@@ -84,8 +87,9 @@ static void send_chunk(struct staging *g)
 	inflight_add_part(g->owner->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
 }
 
-/* Sends as many chunks as are allowed now. Returns true when no chunk is in flight, because all are
- * stored or one has failed. The content needs twice its size on disk until the final command. */
+/* Sends further chunks of a large write, up to the limit on bytes in flight. Returns true when no
+ * chunk is in flight, because all are stored or one has failed. Disk space is reserved for the data
+ * twice, as chunks and as the final file. */
 static bool send_more_chunks(struct staging *g)
 {
 	if (g->error == 0 && !inflight_extend(g->owner->pending, g->sequence, clock_mono_ns()))
@@ -178,7 +182,8 @@ void chunked_write_admitted(void *staging, uint64_t sequence)
 		chunked_write_resume(g);
 }
 
-/* Moves the command's content into g->content, and makes `last` refer to the chunks. */
+/* Moves a large write's data out of its command `last` into g->content, from where it is sent in
+ * chunks. The command then only states the number of chunks, and is sent after them. */
 static void stage_take_content(struct staging *g, struct command *last)
 {
 	if (last->type == COMMAND_WRITE)

@@ -14,9 +14,9 @@ struct chunked_writes {
 	struct waker *waker;
 };
 
-/* Takes over a write that must be split into chunks or wait for space, and returns true. Otherwise
- * the caller sends the command as one log entry. `waits` is the space to wait for, or NULL if the
- * write need not wait. */
+/* Takes charge of a write that is too large for one log entry, or that must wait for free space,
+ * and returns true. Returns false for any other write, which the caller then proposes itself.
+ * `waits` is the space to wait for, or NULL if the write need not wait. */
 bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 			  const struct throttle_need *waits, struct store_op *op);
 /* Starts to send a write. The throttle calls it when the write's wait is over. */

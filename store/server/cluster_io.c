@@ -92,8 +92,9 @@ int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_memb
 	return raft_members_decode((struct span){bytes->data, bytes->size}, out);
 }
 
-/* Returns whether the node was stopped while it joined, and so holds only the start of the history.
- * A node that was removed has a later configuration instead. */
+/* Returns whether this node was stopped before it had caught up after joining. Its applied
+ * configuration then lacks the node, and is older than the one that admitted it. A removed node is
+ * missing from its configuration too, but that configuration is newer. */
 static bool catch_up_was_cut_short(struct store *s)
 {
 	struct writer bytes = {0};

@@ -18,14 +18,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Waits for an answer are counted in ticks of this length. So if this process is paused, the node
- * that it has asked does not seem silent. */
+/* The wait for another node's answer about its open files is counted in timer ticks of this length,
+ * not by the clock. So a pause of this process does not make the other node seem silent. */
 #define TICK_NS INT64_C(100000000)
-/* If an operation waits for a held save, this node publishes the save after its writing node has
- * been silent for this many ticks. */
+/* An operation may be blocked by another node's stored but unapplied write (a held save). If that
+ * node does not answer for this many ticks, this node has the write applied. */
 #define URGENT_TICKS 10u
-/* Every PROBE_TICKS, the leader asks whether the file of each held save is still open. It waits
- * PATIENT_TICKS for the answer. */
+/* Every PROBE_TICKS, the leader asks each node with stored but unapplied writes (held saves)
+ * whether their files are still open. The leader waits PATIENT_TICKS for the answer. */
 #define PROBE_TICKS 5u
 #define PATIENT_TICKS 20u
 #define ENDINGS_MAX 64u
@@ -39,8 +39,9 @@ struct question {
 	uint64_t peer; /* The id of the other node, or 0 if the slot is free. */
 	uint64_t epoch;
 	uint64_t question_id;
-	/* For a received question, the number of the first query to the local mount (`ask`) that is
-	 * recent enough to answer it. */
+	/* To answer another node's question about open files, this node asks its own mount, in
+	 * numbered rounds. Only this round and later ones are recent enough to answer the
+	 * question. */
 	uint64_t round;
 	bool open;
 	int64_t used_ns;
@@ -50,7 +51,8 @@ struct hold_sync {
 	struct hold_sync_config node;
 	/* The id of the last question about held saves that this node has asked. */
 	_Atomic uint64_t question_id;
-	/* True if a waiting operation needs this node to send a new question about held saves. */
+	/* True if an operation is blocked by a stored but unapplied write (a held save), so this
+	 * node must ask the writing node again whether the file is still open. */
 	atomic_bool asks;
 	atomic_uint endings; /* The number of COMMAND_HOLD_END commands in flight. */
 
@@ -58,8 +60,8 @@ struct hold_sync {
 	struct question sent[PEERS_MAX];
 	struct question received[PEERS_MAX];
 	int64_t tick_ns;
-	/* How many times the local mount has been asked which of its held saves belong to open
-	 * files. */
+	/* The number of the latest query to the local mount, which asks which of its stored but
+	 * unapplied writes (held saves) belong to files that are still open. */
 	uint64_t round;
 	bool in_round;
 
@@ -98,7 +100,8 @@ void hold_sync_free(struct hold_sync *t)
 
 /* --- operations that wait --- */
 
-/* An operation that waits for held saves on behalf of a command that apply has skipped. */
+/* Apply skips a command that conflicts with a stored but unapplied write (a held save). This
+ * operation waits until the conflict is resolved, and then has the command resent. */
 struct retry {
 	/* `op` must be the first field, because its callback casts the pointer to struct retry. */
 	struct store_op op;
@@ -120,8 +123,9 @@ static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry 
 	return h->id.origin == s->node.self && h->id.epoch == s->node.epoch;
 }
 
-/* Returns whether this node's mount already serves the data of its own held save to readers. It
- * does not if the file has changed in the store since the writer began. */
+/* Returns whether this node's mount already shows readers the data of its own stored but unapplied
+ * write (held save). The mount does not if the file has changed in the store since the writer
+ * began. */
 static bool hold_sync_mount_shows(const struct hold_entry *h, const struct hold_target *target)
 {
 	if (target->revision == 0 || target->ino == h->command.dir_ino)
@@ -129,8 +133,8 @@ static bool hold_sync_mount_shows(const struct hold_entry *h, const struct hold_
 	return target->ino == h->command.ino && target->revision == h->command.base;
 }
 
-/* Returns whether a read of `scope` depends on the held save. If the scope is a key, `target` is
- * what the key leads to. */
+/* Returns whether a stored but unapplied write (held save) could change the result of a read of
+ * `scope`. If the scope is a path, `target` is the result of looking that path up. */
 static bool hold_sync_concerns(struct hold_sync *s, const struct hold_entry *h,
 			       const struct store_scope *scope, const struct hold_target *target)
 {
@@ -140,8 +144,9 @@ static bool hold_sync_concerns(struct hold_sync *s, const struct hold_entry *h,
 	       !(hold_sync_is_own(s, h) && hold_sync_mount_shows(h, target));
 }
 
-/* Returns whether the operation must wait for a held save. With `asks`, it also schedules a
- * question to the writing node, whether the save's file is still open. */
+/* Returns whether the operation must wait for a write that is stored but not applied yet (a held
+ * save). If `asks` is true, also arranges to ask the writing node whether that file is still
+ * open. */
 static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);

@@ -40,16 +40,18 @@ void hold_sync_on_question(struct hold_sync *s, void (*ask)(void *ctx), void *ct
 void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t count);
 void hold_sync_free(struct hold_sync *s);
 
-/* Returns whether the cluster holds a save of this node's mount. Any thread may call it, after
- * hold_sync_start. */
+/* Returns whether a write from this node's mount is stored but not applied yet (a held save). Any
+ * thread may call it, after hold_sync_start. */
 bool hold_sync_has_own(struct hold_sync *s);
-/* Returns whether a read has to wait for a held save. The caller must have paused the applier. */
+/* Returns whether a read has to wait for a write that is stored but not applied yet (a held save).
+ * The caller must have paused the apply thread (applier.h). */
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op);
 /* Completes the reads that have passed their barrier, and reads that were waiting already. A read
  * that must wait for a held save stays pending. The apply thread calls it. */
 void hold_sync_reads(struct hold_sync *s, struct store_op *reads);
-/* Resends a command that apply has skipped, once it need no longer wait for conflicting held saves.
- * `own` is the number of the command's own held save, or 0. The apply thread calls it. */
+/* Apply has skipped the command `sequence`, because it conflicts with stored but unapplied writes
+ * (held saves). This function resends it once it need not wait for them any more. `own` is the
+ * number of the command's own held save, or 0. The apply thread calls it. */
 void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own);
 
 /* Only the loop thread calls these three functions. The first handles another node's question or

@@ -27,13 +27,16 @@ struct inflight {
 	struct queue writes; /* The writes, ordered by sequence number. */
 	/* The writes that have no sequence number yet, because this node's dedup window is full. */
 	struct queue waiting;
-	struct queue parked; /* The operations that wait for held saves. */
+	/* The operations that are blocked by a write that is stored but not applied yet (a held
+	 * save). */
+	struct queue parked;
 	/* The writes that were refused at once, each with its error in op->refusal. */
 	struct queue failed;
 	/* The writes, indexed by sequence number modulo COMMAND_WINDOW. */
 	struct store_op *window[COMMAND_WINDOW];
 	uint64_t next_sequence;
-	/* Every write with a lower sequence number has been sent, or waits for inflight_release. */
+	/* The search for writes to send starts at this sequence number. Each earlier write has been
+	 * sent, or is withheld until its chunks are stored (inflight_release). */
 	uint64_t unsent_from;
 	_Atomic int64_t deferred_ns;
 	uint64_t new_reads;
@@ -41,8 +44,8 @@ struct inflight {
 	void (*admitted)(void *staging, uint64_t sequence);
 };
 
-/* The chunked writes that got a sequence number while the table's mutex was held. The `admitted`
- * callback runs for each of them after the unlock. */
+/* A list of the large writes that have just got their sequence number, collected while the table's
+ * mutex is held. After the unlock, each is told its number through the callback `admitted`. */
 struct news {
 	struct {
 		void *staging;
@@ -354,8 +357,8 @@ static void time_out(struct inflight *p, const struct queue *q)
 		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX ||
 		    (op->kind == KIND_READ && op->allow_stale))
 			continue;
-		/* Use 1 as a deadline in the past, because 0 would mean that the operation was
-		 * cancelled. */
+		/* Make the operation time out at once, with a deadline in the past. The value is 1,
+		 * because 0 would mean that the operation was cancelled. */
 		op->deadline_ns = 1;
 		p->cancelled++;
 	}
@@ -375,8 +378,8 @@ bool inflight_time_out(struct inflight *p, bool writes)
 	return any;
 }
 
-/* Returns how long after its deadline a command may still enter a log, which is half a timeout. The
- * other half of a timeout is left for the commit. */
+/* Returns how long after its caller's timeout a command may still be appended to the Raft log. That
+ * is half of timeout=, which leaves the other half for committing the entry. */
 static int64_t grace_ns(const struct inflight *p)
 {
 	return p->timeout_ns / 2;
@@ -640,7 +643,8 @@ struct store_op *inflight_take_passed(struct inflight *p,
 	return taken.head;
 }
 
-/* Moves the command of `from` to `op`, which then receives its result. */
+/* Hands a command in flight over from the operation `from` to the operation `op`, which then
+ * receives its result. The command keeps its sequence number. */
 static void transfer_command(struct inflight *p, struct store_op *from, struct store_op *op)
 {
 	op->state = from->state;

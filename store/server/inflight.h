@@ -20,8 +20,9 @@
 
 struct inflight;
 
-/* Creates the table of operations in flight. Sequence numbers start at 1 for each node and boot.
- * `admitted` is called without the mutex, as inflight_add_held describes. */
+/* Creates the table of operations in flight. Sequence numbers start at 1 each time the node starts.
+ * The callback `admitted` tells a large write its sequence number (inflight_add_held), and runs
+ * without the table's mutex. */
 struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
 			      void (*admitted)(void *staging, uint64_t sequence));
 /* Sets the node's id in a table that was created with origin 0. Writes wait until this call. */
@@ -33,14 +34,14 @@ void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
 /* Adds a write whose encoded command is in op->bytes. The command gets its id once a sequence
  * number is free in the dedup window. */
 void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
-/* Adds the final command of a chunked write, which is not sent before inflight_release. The write
- * reserves `parts` more sequence numbers, so its chunks never wait for space in the dedup window.
- * The `admitted` callback gets `staging` and the sequence number, or 0 if the write ends before it
- * has a number. */
+/* Adds the final command of a write that is sent in chunks. The command is withheld until
+ * inflight_release. `parts` more sequence numbers are reserved, so the chunks never wait for a
+ * number. The table's `admitted` callback later gets `staging` and the command's sequence number,
+ * or 0 if the write ends before it has one. */
 void inflight_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
 		       int64_t now_ns);
-/* Adds chunk number `part`, counted from 0, of the write `sequence`. The chunk has its own
- * deadline. */
+/* Adds one chunk of a large write to the table. `sequence` identifies that write, and `part` counts
+ * its chunks from 0. Each chunk has its own deadline. */
 void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
 		       int64_t now_ns);
 /* Gives a write from inflight_add_held its encoded command and a new deadline, and lets it be sent.
@@ -52,8 +53,8 @@ bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
  * in store.h has the contract. */
 bool inflight_join(struct inflight *p, struct store_op *successor, struct store_op *op,
 		   int64_t now_ns);
-/* Limits how long the command that `successor` took over is resent. store_expire in store.h has the
- * contract. */
+/* Limits how long a command is resent after its caller has timed out. `successor` is the operation
+ * that holds the command. store_expire in store.h has the contract. */
 void inflight_expire(struct inflight *p, struct store_op *successor, int64_t began_ns);
 /* Adds a write that was refused at once. inflight_take_overdue returns it with `error`. */
 void inflight_add_failed(struct inflight *p, struct store_op *op, int error);
@@ -84,27 +85,30 @@ void inflight_assign_read_id(struct inflight *p, uint64_t read_id);
 /* Gives the read index to all reads with an id up to `read_id`. Returns whether there were any. */
 bool inflight_confirm_reads(struct inflight *p, uint64_t read_id, uint64_t index);
 
-/* Parks an operation that waits for held saves, until its deadline or inflight_take_parked. Returns
- * true if the operation has been cancelled meanwhile. */
+/* Sets aside an operation that is blocked by a stored but unapplied write (a held save), until its
+ * deadline or inflight_take_parked. Returns true if the operation has been cancelled meanwhile. */
 bool inflight_park(struct inflight *p, struct store_op *op);
-/* Marks a write as skipped by apply, because it conflicts with a held save. Returns false if the
- * write has ended or is already marked. */
+/* Records that apply has skipped a write, because it conflicts with another write that is stored
+ * but not applied yet (a held save). Returns false if the write has ended or is already marked. */
 bool inflight_block(struct inflight *p, uint64_t sequence);
-/* Clears the mark of inflight_block. With `settled`, it also resends the write, with a flag that
- * tells apply not to skip it for held saves again. */
+/* Ends the wait of a write that apply has skipped, because it conflicted with a stored but
+ * unapplied write (see inflight_block). If `settled` is true, the write is resent with a flag that
+ * tells apply not to skip it again. */
 void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled);
 
 /* The take functions remove operations, and return them as a list linked by op->next, or NULL. Each
  * operation has its result.error set. */
 struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied);
 struct store_op *inflight_take_parked(struct inflight *p);
-/* Takes the reads that may proceed without a quorum, and marks them as unconfirmed. */
+/* Removes and returns the reads that accept stale data when there is no quorum. Each is marked as
+ * possibly stale (op->unconfirmed). */
 struct store_op *inflight_take_stale_reads(struct inflight *p);
 struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence);
 /* Returns whether this boot of the node has assigned the sequence number. */
 bool inflight_has_issued(struct inflight *p, uint64_t sequence);
-/* Takes the writes that an installed snapshot already contains, according to `applied`. Their
- * results are unknown, so they end with -ETIMEDOUT. Chunks cannot fail, so they end with 0. */
+/* Removes and returns the writes in flight that a newly installed snapshot already contains,
+ * according to the callback `applied`. Their results are unknown, so they end with -ETIMEDOUT. The
+ * chunks of a large write cannot fail, so they end with 0. */
 struct store_op *inflight_take_passed(struct inflight *p,
 				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
 /* Takes the operations that timed out (-ETIMEDOUT) or were cancelled (-EINTR). If a write may have

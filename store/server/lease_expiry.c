@@ -18,7 +18,9 @@ struct ending {
 	struct store_op op;
 	struct lease_expiry *expiry;
 	uint64_t id;
-	bool undoes; /* The command undoes a publish that was not confirmed. */
+	/* True if this command rolls back a `tallyctl publish --confirm` that was not confirmed in
+	 * time. */
+	bool undoes;
 };
 
 static void on_ended(struct store_op *op)

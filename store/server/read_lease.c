@@ -5,8 +5,9 @@
 
 #define LEASE_NS (RAFT_LEASE_MS * INT64_C(1000000))
 #define RENEW_NS (LEASE_NS / 5)
-/* Writes must wait for a node with a read lease, even if its leases have expired when they arrive.
- * So after this many late leases in a row, the node renews only every LATE_RENEW_NS. */
+/* Every write must wait for each node that holds a read lease. That is wasted if the node's grants
+ * arrive so late that they have already expired. So after this many such grants in a row, the node
+ * renews only every LATE_RENEW_NS. */
 #define LATE_MAX 3
 #define LATE_RENEW_NS INT64_C(10000000000)
 

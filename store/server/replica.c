@@ -7,8 +7,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* If a forwarded write is not applied within this time, a probe (struct probe) checks whether it
- * was lost. The node waits as long again before it resends the write. */
+/* If a write that was forwarded to the leader is not applied within this time, this node checks
+ * whether the write was lost (struct probe). The node then waits as long again before it resends
+ * the write. */
 #define PROBE_NS 250000000
 /* While operations are in flight, their deadlines are checked at this interval. */
 #define TICK_NS 50000000
@@ -30,13 +31,14 @@ struct probe {
 	enum { PROBE_NONE, PROBE_ASKED, PROBE_ANSWERED, PROBE_COMMITTED } state;
 	uint64_t read_id;
 	uint64_t index; /* The read index with which the leader answered the probe. */
-	/* This node's last log index when the probe was answered. A write that reached the leader
-	 * is at or below this index or the read index. */
+	/* This node's last log index when the leader answered the check for lost writes. Each
+	 * forwarded write that reached the leader is at or below this index or `index`. */
 	uint64_t last;
 	/* The time at which the probe was sent. It covers the writes that were forwarded before
 	 * then. */
 	int64_t sent_ns;
-	/* By this time, the applier should have applied the writes that reached the leader. */
+	/* Forwarded writes that reached the leader should have been applied on this node by this
+	 * time. Those that are still pending then count as lost, and are resent. */
 	int64_t due_ns;
 };
 
@@ -55,8 +57,8 @@ struct replica {
 	/* The id of the last write to the Raft log that was requested (the callback `save`). */
 	uint64_t saved;
 	uint64_t stored; /* The id of the last write to the Raft log that is durable. */
-	/* The id of the log write (`save`) that installs a snapshot. It is UINT64_MAX before that
-	 * write is requested, and 0 without a snapshot. */
+	/* The id of the disk write that installs a received snapshot, or 0 if no snapshot is being
+	 * installed. It is UINT64_MAX until that write has been requested (the callback `save`). */
 	uint64_t installing;
 	uint64_t read_id; /* The id of the last read index request for callers' reads. */
 	uint64_t leader;  /* Writes were last sent to this leader, in the term `term`. */
@@ -265,7 +267,8 @@ static bool forward_command(void *ctx, struct span command, int64_t expires_ns)
 static void find_lost_writes(struct replica *r, const struct raft_status *status)
 {
 	struct probe *p = &r->probe;
-	/* The log may have been truncated since the probe was answered, so p->last is capped at the
+	/* Compute the log index that must be committed before a forwarded write can count as lost.
+	 * A new leader may have truncated the log meanwhile, so cap the remembered index at the
 	 * log's end. */
 	uint64_t needed = MAX(p->index, MIN(p->last, status->log_last));
 	if (p->state == PROBE_NONE && inflight_has_sent(r->pending, r->now_ns - PROBE_NS)) {

@@ -23,8 +23,9 @@ struct replica_callbacks {
 	 * Once they are durable, the replica's owner calls replica_stored. */
 	void (*save)(void *ctx, uint64_t save, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count);
-	/* Announces that the next call of `save` installs the snapshot from replica_install. That
-	 * call durably replaces the store, and restarts the log after (index, term). */
+	/* Announces that the next call of the callback `save` must install the received snapshot.
+	 * That call durably replaces the store, and restarts the Raft log after the entry (index,
+	 * term). */
 	void (*reset)(void *ctx, uint64_t index, uint64_t term);
 	/* The snapshot is now durable. The applier must switch to it after the entries already
 	 * passed to `apply`. */

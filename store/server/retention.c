@@ -30,8 +30,8 @@ bool retention_is_tight(const struct retention_rules *rules, const struct retent
 	return rules->quota > 0 && v->used_bytes > retention_tight_bytes(rules->quota);
 }
 
-/* Returns the revision to compact to because of the quota, or 0. The last compaction must have
- * finished, or its space would be counted again. */
+/* Returns the revision to compact to because the store is near its quota, or 0. Returns 0 while the
+ * previous compaction is still deleting, because the space that it will free still looks used. */
 static uint64_t crowded_out(const struct retention_rules *rules, const struct retention_view *v)
 {
 	uint64_t window = v->revision - v->compact_rev;

@@ -624,8 +624,8 @@ void store_expire(struct store *s, struct store_op *successor, int64_t began_ns)
 
 void store_cancel(struct store *s, struct store_op *op)
 {
-	/* Only the shutdown of the client API cancels membership requests, so all of them are
-	 * dropped. */
+	/* Cancelling one membership change cancels all of them. That is acceptable, because they
+	 * are cancelled only when the client API shuts down. */
 	if (op->kind == OP_MEMBERS)
 		atomic_store(&s->loop.requests_dropped, true);
 	else

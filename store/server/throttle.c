@@ -13,7 +13,8 @@
 #define WAIT_NS_MAX INT64_C(2000000000)
 /* Between two disk measurements, this node's writes may take 1/8 of the free space on its disk. */
 #define LOG_PART 8u
-/* A write by root of up to this size never waits for log space. */
+/* Root's writes of up to this size never wait for the Raft log to be trimmed, unless they are steps
+ * of a `tallyctl publish` or `rollback`. */
 #define SMALL_BYTES (128u << 10)
 
 struct throttled {

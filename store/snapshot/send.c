@@ -156,10 +156,10 @@ static void send_offer(struct sender *s, struct transfer *x, int64_t now_ns)
 						  .manifest = mvcc_dump_manifest(x->dump)});
 }
 
-/* Closes a transfer's snapshot, and queues the transfer again if this node is the leader. Only a
- * leader may open a new snapshot. A follower's snapshot could hold entries from terms that the
- * receiver does not know. The receiver would then wrongly acknowledge them to its outdated
- * leader. */
+/* Ends an attempt to send a snapshot, and queues another attempt if this node is still the leader.
+ * Only a leader may take a new snapshot for a member. A follower's snapshot could hold entries from
+ * terms that the receiver does not know. The receiver would then wrongly acknowledge them to its
+ * outdated leader. */
 static void defer_transfer(struct sender *s, struct transfer *x, int64_t until_ns)
 {
 	uint64_t to = x->to;

@@ -224,8 +224,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 		return -EBADMSG;
 	struct dedup_window *one = dedup_table_get(s, origin);
 	int err = dedup_decode(value, one);
-	/* The stored value does not say whether the node has staged writes, so assume that it
-	 * does. */
+	/* The stored dedup window does not say whether chunks of this node's large writes are still
+	 * in the store. Assume that they are, so that they get deleted. */
 	one->stages = true;
 	one->stages_end = one->low_water + COMMAND_WINDOW;
 	return err;

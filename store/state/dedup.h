@@ -33,10 +33,11 @@ struct dedup_window {
 	uint64_t seen[DEDUP_WORDS];
 	/* The inode number ranges allocated to the node in this boot, newest first. */
 	struct dedup_ino_range numbers[DEDUP_RANGES];
-	/* True if the store may hold chunks of large writes from this window's node. */
+	/* True if the store may hold chunks of large writes from the node whose commands this dedup
+	 * window tracks. */
 	bool stages;
-	/* All chunked (staged) writes of the node's current boot have sequence numbers below this
-	 * value. */
+	/* All writes that the node has sent in chunks since its last start have sequence numbers
+	 * below this value. */
 	uint64_t stages_end;
 	char name[DEDUP_NAME_BYTES];
 };
@@ -51,8 +52,8 @@ int dedup_table_load(struct dedup_table *s, struct mvcc *m);
 void dedup_table_done(struct dedup_table *s);
 /* Returns a node's dedup window, and creates it if needed. `s` owns the window. */
 struct dedup_window *dedup_table_get(struct dedup_table *s, uint64_t origin);
-/* Returns a node's dedup window, or NULL. It creates none, so a lookup cannot make replicas
- * diverge. */
+/* Returns a node's dedup window, or NULL. Unlike dedup_table_get it never creates a window, so it
+ * is safe to call on only some replicas. */
 struct dedup_window *dedup_table_find(const struct dedup_table *s, uint64_t origin);
 
 /* Deletes the dedup windows and staged writes of nodes that are no longer members. Call it
@@ -60,15 +61,15 @@ struct dedup_window *dedup_table_find(const struct dedup_table *s, uint64_t orig
 struct raft_members;
 void dedup_table_retain(struct dedup_table *s, struct mvcc *m, const struct raft_members *members);
 
-/* Returns true and marks the operation as applied, unless it was applied or abandoned before. In
- * both cases the window adopts the low-water mark in the command's id. Sets *moved if that mark or
- * the boot epoch advanced. */
+/* Marks a command as applied and returns true, unless it is a duplicate or its node has abandoned
+ * it. Either way, the dedup window advances to the low-water mark in `id`, below which the node has
+ * finished all commands. Sets *moved if that mark or the node's boot epoch advanced. */
 bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *moved);
 /* Returns true if the operation was already applied, or was abandoned by its node. Changes
  * nothing. */
 bool dedup_has_seen(const struct dedup_window *s, uint64_t epoch, uint64_t sequence);
-/* Allocates the inode numbers from `first` on to the node, for its current boot. Only the two
- * newest ranges stay valid. */
+/* Preallocates a range of inode numbers, starting at `first`, to the node for its new files. The
+ * range is valid until the node restarts, or until it has two newer ranges. */
 void dedup_allocate_inos(struct dedup_window *s, uint64_t first);
 bool dedup_ino_available(const struct dedup_window *s, uint64_t ino);
 void dedup_use_ino(struct dedup_window *s, uint64_t ino);

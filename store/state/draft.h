@@ -19,8 +19,9 @@
 #define DRAFT_RECORDS_BYTES_MAX (1u << 30)
 #define DRAFT_KEY_COST 512u
 
-/* The steps of a draft. All but the first two fail with -ESRCH if the draft does not exist, and
- * with -EINVAL if the step does not match it. */
+/* The commands that build and commit a draft, the hidden tree of `tallyctl publish` or `rollback`.
+ * All but the first two fail with -ESRCH if the draft does not exist, and with -EINVAL if the
+ * command does not fit the draft. */
 enum draft_verb {
 	/* Starts a draft of `count` entries for `path`. Its TREE_PAST entries refer to
 	 * `revision`. Errors:
@@ -92,18 +93,22 @@ struct draft {
 	uint64_t cluster_id; /* The id of the cluster in which the draft was started. */
 	/* True if the draft restores the tree of `revision`, and has no uploaded entries. */
 	bool restores;
-	uint64_t revision; /* The draft's base revision, which compaction must preserve. */
-	/* If nonzero, this draft is the automatic undo of the unconfirmed publish that made
-	 * `revision` + 1. The undo runs at this cluster time, or when the draft's lease ends. */
+	/* The old revision from which this draft takes the files that are not uploaded. Compaction
+	 * must keep that revision readable. */
+	uint64_t revision;
+	/* If nonzero, this draft is the automatic rollback of an unconfirmed `tallyctl publish`,
+	 * which made revision `revision` + 1. The rollback runs at this cluster time, or when the
+	 * draft's lease ends. */
 	int64_t undo_ns;
-	/* Tree entry i gets the inode number first_ino + i, if its file needs a new inode. */
+	/* The first of the inode numbers that are preallocated for the draft's files. If entry i of
+	 * the tree needs a new inode, it gets first_ino + i. */
 	uint64_t first_ino;
 	uint32_t count;
 	uint32_t chunks; /* The number of stored chunks of tree entries. */
 	uint64_t entries_bytes;
 	uint64_t blocks_bytes;
-	/* The tree entry, and the block of its file, at which the upload of file blocks
-	 * continues. */
+	/* The position at which the upload of file content continues: the index of the file in the
+	 * draft's list of entries, and the block number within that file. */
 	uint32_t block_entry;
 	uint32_t block_number;
 	struct span path;

@@ -155,7 +155,9 @@ bool hold_affects(const struct hold_entry *h, const struct hold_target *target)
 		span_equal(target->name, hold_last_name(h->command.key)));
 }
 
-/* `targets` holds what the keys `key` and `key2` of the command lead to. */
+/* Returns true if the command may depend on a write that is stored but not applied yet (the held
+ * save `h`). `targets` holds the results of looking up the command's two paths, `key` and
+ * `key2`. */
 static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 			   const struct hold_target targets[2])
 {
@@ -169,8 +171,8 @@ static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 		return true;
 	case COMMAND_LOCK:
 		return h->command.ino == c->lock.ino;
-	/* The next owner of a lock must see the saves made under that lock, even on a mount with
-	 * serial reads. */
+	/* An unlock waits for all stored but unapplied writes of its node. So the lock's next owner
+	 * sees the writes made under the lock, even if its mount reads without a read barrier. */
 	case COMMAND_UNLOCK:
 		return h->id.origin == c->id.origin;
 	case COMMAND_RENAME:
@@ -184,8 +186,8 @@ static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct command *c)
 {
 	const struct hold_id own = {c->id.origin, c->id.epoch, c->hold.number};
-	/* Publishing a held save unchanged never conflicts, because its order among the changes
-	 * is already fixed. */
+	/* A WRITE that only applies a previously stored write (a held save) never waits for other
+	 * such writes. Its place in the order of changes was fixed when it was stored. */
 	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_AS_HELD)
 		return false;
 	if (c->settled || t->count == 0)
@@ -298,8 +300,9 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	}
 	if (!(c.write_flags & WRITE_MARK))
 		hold_add_ranges(h, m, part);
-	/* A WRITE without a base revision directly followed the writeback that made the current
-	 * version. Use that version as its base. */
+	/* A WRITE names the file version on which it is based, unless it directly follows a
+	 * writeback from the same mount. That writeback made the file's current version, so use
+	 * this version as the base. */
 	if (c.base == 0 && !(c.write_flags & WRITE_NUMBERED) &&
 	    mvcc_locate_inode(m, c.ino, &stored) == 0) {
 		c.base = stored.main;

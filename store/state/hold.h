@@ -23,10 +23,14 @@
 struct hold_entry {
 	struct hold_id id;
 	uint32_t slot;
-	uint64_t index;  /* The log index of the command that last added to this held save. */
-	uint64_t stage;  /* The id of the staged write that stores the held byte ranges. */
-	uint32_t chunks; /* The number of chunks in that staged write. */
-	/* The number of commands that have added byte ranges. It is 0 for a WRITE_MARK. */
+	uint64_t index; /* The log index of the command that last added to this held save. */
+	/* The id under which the data of this held save is stored, in the same chunk storage as
+	 * large writes (mvcc.h). */
+	uint64_t stage;
+	/* The number of chunks in which the data of this held save is stored. */
+	uint32_t chunks;
+	/* The number of commands that have added data to this held save. It is 0 for a placeholder
+	 * without data (WRITE_MARK). */
 	uint32_t parts;
 	uint32_t ranges; /* The total number of held byte ranges. */
 	uint64_t bytes;  /* The total encoded size of the held byte ranges. */
@@ -38,18 +42,20 @@ struct hold_entry {
 	struct command command; /* The decoded form of `encoded`. */
 
 	/* The fields below are not replicated. hold_sync.c uses them under the table's mutex. */
-	/* Nodes ask the writing node whether a held save's file is still open. This is the id of
-	 * the newest such query whose answer an operation waits for. */
+	/* Before using the file of a held save, a node asks the writing node whether the file is
+	 * still open. These queries have rising ids. This is the highest id whose answer a local
+	 * operation waits for. */
 	uint64_t wanted;
-	/* The id of the newest query to which the node that wrote this held save answered that its
-	 * file is still open. */
+	/* The writing node has confirmed that this held save's file is still open. This is the id
+	 * of the newest query that got that answer. */
 	uint64_t answered;
-	/* The number of timer ticks for which a query about this held save has been unanswered. */
+	/* The number of timer ticks for which the writing node has not answered whether this held
+	 * save's file is still open. */
 	uint32_t waited;
 	/* The number of timer ticks since a command last added to this held save. */
 	uint32_t age;
-	/* True if a read or write waits for the answer about this held save. False if only the
-	 * leader's periodic check asks. */
+	/* True if a read or write is blocked until the writing node says whether this held save's
+	 * file is still open. False if only the leader's periodic check is asking. */
 	bool urgent;
 };
 
@@ -80,7 +86,8 @@ int hold_key(const struct hold_entry *h, struct mvcc *m, char *key);
  * directory `ino`. */
 bool hold_affects_ino(const struct hold_entry *h, uint64_t ino);
 
-/* What a key leads to in the store at present. */
+/* The result of looking up a path in the store's current state, used to check whether a held save
+ * affects that path. */
 struct hold_target {
 	uint64_t ino; /* The inode number of the key's file or directory, or 0 if it is missing. */
 	uint64_t revision; /* The revision of the key's current record. */
@@ -89,7 +96,8 @@ struct hold_target {
 };
 /* Looks a key up. It takes the lock of mvcc, so do not hold the table's mutex. */
 void hold_target_find(struct mvcc *m, struct span key, struct hold_target *out);
-/* Returns true if publishing the held save changes or creates the target. */
+/* Returns true if applying the held save would change or create the file or directory that `target`
+ * describes. */
 bool hold_affects(const struct hold_entry *h, const struct hold_target *target);
 
 /* Returns true if the command conflicts with a held save. Its issuer must then ask the node that

@@ -37,10 +37,13 @@ struct lease {
 	uint32_t ttl_s;
 	uint64_t renewals;
 	struct attached **slots;
-	/* One past the highest index in `slots` that holds an attached key. */
+	/* One past the highest used index in `slots`, the array of the keys that are attached to
+	 * this lease. */
 	uint32_t slots_count;
 	uint32_t slots_capacity;
-	uint32_t free_from; /* All slots below this index hold an attached key. */
+	/* The search for a free entry in the lease's array of attached keys starts at this index.
+	 * All earlier entries are in use. */
+	uint32_t free_from;
 	/* The fields below are local to this node, and are not replicated. */
 	/* The value of `renewals` when this node last restarted the lease's timer. */
 	uint64_t noted;
@@ -272,8 +275,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 	return valid ? 0 : -EBADMSG;
 }
 
-/* The mvcc lock must be taken before the lease mutex. So load into a temporary table, and then
- * swap. */
+/* Reloads the leases from the store. Reading the store takes its lock, which must not be taken
+ * under the lease table's mutex. So load into a temporary table, and then swap the tables. */
 int leases_load(struct leases *l, struct mvcc *m)
 {
 	struct leases *loaded = leases_new();

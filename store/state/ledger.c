@@ -90,8 +90,9 @@ static uint32_t ledger_slot(const struct ledger *l, uint32_t uid)
 	return i;
 }
 
-/* The history of each user other than `uid` counts for at most half of the remaining space.
- * Otherwise one user who has deleted much data would block all others. */
+/* Returns true if the user may create `bytes` more of old file versions (history). Each other
+ * user's history counts for at most half of the space that is still left. Otherwise one user who
+ * has deleted much data would block all others. */
 bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t capacity)
 {
 	uint32_t slot = ledger_slot(l, uid);

@@ -10,8 +10,8 @@
 
 /* The maximum number of per-user history accounts. Further users share the last account. */
 #define LEDGER_ACCOUNTS_MAX 64u
-/* In this period, the history charged to each user shrinks by half of the space available for
- * history. */
+/* The old file versions (history) that are charged to a user are forgiven over time. In each period
+ * of this length, the charge falls by half of the total space for history. */
 #define LEDGER_PERIOD_S 3600
 
 struct ledger_account {
@@ -23,8 +23,10 @@ struct ledger_account {
 
 /* The history accounts of all users. A new store has a zeroed ledger. */
 struct ledger {
-	uint64_t written;   /* The total bytes that commands have ever stored. */
-	int64_t decayed_ns; /* The cluster time up to which the accounts have been decayed. */
+	uint64_t written; /* The total bytes that commands have ever stored. */
+	/* The cluster time at which each user's charge for history was last reduced
+	 * (ledger_decay). */
+	int64_t decayed_ns;
 	/* The last revision that replaced or deleted a file, and the user who made that
 	 * revision. */
 	uint64_t replaced_revision;

@@ -28,8 +28,8 @@ void locks_free(struct locks *l)
 	free(l);
 }
 
-/* Returns true if the user may add two more lock entries, both in the whole table and under this
- * lock lease. */
+/* Returns true if the user may take two more entries in the table of file locks. Two limits apply:
+ * the user's share of the whole table, and of the entries allowed for one mount. */
 static bool has_room(const struct table *t, const struct lock *want)
 {
 	uint32_t own = 0, own_here = 0;
@@ -111,8 +111,9 @@ static bool locks_mergeable(const struct lock *a, const struct lock *b)
 	       touch;
 }
 
-/* Adds a lock, which replaces its owner's locks in that range and merges with similar adjacent
- * ones. Dropping an entry can free the file's struct, so the loop looks it up again. */
+/* Adds a file lock. As in POSIX, it replaces its owner's locks in that range. It merges with the
+ * owner's adjacent locks that have the same type and file handle. Dropping a lock can free the
+ * file's struct, so the loop looks the file up again. */
 static void insert_and_merge(struct locks *l, struct lock lock)
 {
 	struct locked_file *f;

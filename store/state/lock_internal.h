@@ -84,8 +84,9 @@ bool lock_same_owner(const struct lock *a, const struct lock *b);
 bool lock_overlaps(const struct lock *a, const struct lock *b);
 /* Returns true if the two locks cannot be held at the same time. */
 bool lock_conflicts(const struct lock *a, const struct lock *b);
-/* Returns the next held lock, or waiter among the first `upto`, that blocks `want`. Returns NULL
- * if none is left. *at is the iteration cursor, which starts at 0. */
+/* Iterates over what blocks the lock request `want`: the file's conflicting held locks, and the
+ * conflicting waiters among the first `upto` in its queue. Returns NULL if none is left. *at is the
+ * cursor, which starts at 0. */
 const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want,
 				  uint32_t upto, uint32_t *at);
 bool rules_deadlock(const struct table *t, const struct lock *want);

@@ -56,9 +56,9 @@ static bool list_has_other_owner(const struct list *l, const struct lock *of)
 	return false;
 }
 
-/* Returns true if the lock's owner may be an open file description (F_OFD_SETLKW) and not a
- * process. FUSE does not say which, so the sign is that the lock's pid has several owners. Any
- * thread can release such a lock, so waiting for it is no deadlock. */
+/* Returns true if the lock may belong to an open file description (F_OFD_SETLKW) rather than to a
+ * process. FUSE does not say which, so this is assumed if the same pid appears with several lock
+ * owners. Any thread can release such a lock, so waiting for it is no deadlock. */
 static bool may_be_description(const struct table *t, const struct lock *of)
 {
 	for (uint32_t i = 0; i < t->files_count; i++)
@@ -119,8 +119,9 @@ bool rules_deadlock(const struct table *t, const struct lock *want)
 	return found;
 }
 
-/* An owner's locks never overlap, so adding up their lengths shows whether they cover the range of
- * `want`. `missing` starts at the range's length minus one, because 2^64 bytes would overflow. */
+/* Returns true if the owner of the request `want` already holds such a lock on the whole range. An
+ * owner's locks never overlap, so adding up their lengths suffices. `missing` starts at the range's
+ * length minus one, because 2^64 bytes would overflow. */
 bool rules_covered(const struct locked_file *f, const struct lock *want)
 {
 	uint64_t missing = want->end - want->start;

@@ -201,8 +201,9 @@ struct reading {
 	const struct watch *w;
 	struct watch_batch *b;
 	uint64_t main; /* The revision whose events are being added to the batch. */
-	/* The size of the batch before the events of revision `main`. `events` is the batch's event
-	 * count at that point. */
+	/* The size of the output batch before the events of the current revision were added.
+	 * `events` is the event count at that point. Both allow a revision that does not fit to be
+	 * taken out again. */
 	size_t bytes;
 	uint32_t events;
 	bool full;

@@ -174,8 +174,8 @@ void backend_fill_abort(MDB_txn *txn);
 
 /* --- Helpers that the files which use LMDB share. --- */
 
-/* Commits a write transaction if the LMDB code `rc` is 0, and aborts it otherwise. Returns the same
- * errors as backend_commit. */
+/* Commits a write transaction if `rc`, the LMDB result of its writes, is 0. Otherwise aborts it.
+ * Returns -EAGAIN if the disk is full, or another negative errno, as backend_commit does. */
 int backend_write_end(struct backend *b, MDB_txn *txn, int rc);
 /* Writes the buffered changes and the store's global counters into an open write transaction.
  * Returns an LMDB code. */
