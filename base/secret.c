@@ -38,6 +38,7 @@ static const char *const labels[SECRET_USES] = {
 	[SECRET_PEER] = "tallyfs 1 frames between members",
 	[SECRET_REQUEST] = "tallyfs 1 requests of clients",
 	[SECRET_ANSWER] = "tallyfs 1 answers to clients",
+	[SECRET_TOKEN] = "tallyfs 1 join tokens",
 };
 
 /* Splits the content of the secret file into keys, and returns their number. Exactly two printable
@@ -145,8 +146,7 @@ static ssize_t read_secret_bytes(int fd, uint8_t *buffer, size_t size)
 	return (ssize_t)at;
 }
 
-static int load_keys_from(int fd, const char *file, struct derived_keys **out, char *why,
-			  size_t why_size)
+static int read_secret_file(int fd, const char *file, struct span *out, char *why, size_t why_size)
 {
 	int error = check_secret_file(fd, file, why, why_size);
 	if (error)
@@ -155,21 +155,15 @@ static int load_keys_from(int fd, const char *file, struct derived_keys **out, c
 	if (!content)
 		abort();
 	ssize_t size = read_secret_bytes(fd, content, SECRET_FILE_MAX + 1);
-	if (size > 0 && content[size - 1] == '\n')
-		size--;
-	if (size < 0)
-		error = secret_fail(why, why_size, (int)size, file, strerror((int)-size));
-	else if ((size_t)size > SECRET_FILE_MAX)
-		error = secret_fail(why, why_size, -EFBIG, file,
-				    "too long for a secret: at most 64 KiB");
-	else if (derive_keys((struct span){content, (size_t)size}, out) != 0)
-		error = secret_fail(why, why_size, -EINVAL, file,
-				    "too short for a secret: at least 16 bytes");
-	sodium_free(content);
-	return error;
+	if (size < 0) {
+		sodium_free(content);
+		return secret_fail(why, why_size, (int)size, file, strerror((int)-size));
+	}
+	*out = (struct span){content, (size_t)size};
+	return 0;
 }
 
-static int load_keys(const char *file, struct derived_keys **out, char *why, size_t why_size)
+int secret_file_read(const char *file, struct span *out, char *why, size_t why_size)
 {
 	/* O_NONBLOCK prevents open(2) from hanging if the path is a FIFO. */
 	int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
@@ -180,8 +174,32 @@ static int load_keys(const char *file, struct derived_keys **out, char *why, siz
 		close(fd);
 		return secret_fail(why, why_size, -EIO, file, "libsodium finds no randomness");
 	}
-	int error = load_keys_from(fd, file, out, why, why_size);
+	int error = read_secret_file(fd, file, out, why, why_size);
 	close(fd);
+	return error;
+}
+
+void secret_file_free(struct span content)
+{
+	sodium_free((void *)content.data);
+}
+
+static int load_keys(const char *file, struct derived_keys **out, char *why, size_t why_size)
+{
+	struct span content = {0};
+	int error = secret_file_read(file, &content, why, why_size);
+
+	if (error)
+		return error;
+	if (content.size > 0 && ((const char *)content.data)[content.size - 1] == '\n')
+		content.size--;
+	if (content.size > SECRET_FILE_MAX)
+		error = secret_fail(why, why_size, -EFBIG, file,
+				    "too long for a secret: at most 64 KiB");
+	else if (derive_keys(content, out) != 0)
+		error = secret_fail(why, why_size, -EINVAL, file,
+				    "too short for a secret: at least 16 bytes");
+	secret_file_free(content);
 	return error;
 }
 
@@ -255,6 +273,14 @@ bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *non
 		d->keys[first ? 0 : 1][use]);
 	pthread_rwlock_unlock(s->lock);
 	return rc == 0;
+}
+
+void secret_derive(const struct secret *s, enum secret_use use, struct span input, uint8_t *out,
+		   size_t size)
+{
+	pthread_rwlock_rdlock(s->lock);
+	crypto_generichash(out, size, input.data, input.size, s->current->keys[0][use], KEY_BYTES);
+	pthread_rwlock_unlock(s->lock);
 }
 
 void secret_random(void *out, size_t size)

@@ -25,6 +25,7 @@ enum secret_use {
 	SECRET_PEER,    /* The key for frames between cluster members. */
 	SECRET_REQUEST, /* The key for requests from a client to a node. */
 	SECRET_ANSWER,  /* The key for a node's replies to a client. */
+	SECRET_TOKEN,   /* The key from which join tokens are derived. */
 	SECRET_USES
 };
 
@@ -54,6 +55,17 @@ void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *non
  * altered, or was encrypted for another secret or use. `text` is then undefined. */
 bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad,
 		 uint8_t *text, size_t size);
+
+/* Derives `size` bytes, from 16 to 64, from the first key and `input`. The result reveals nothing
+ * about the key, or about the result for another input. */
+void secret_derive(const struct secret *s, enum secret_use use, struct span input, uint8_t *out,
+		   size_t size);
+
+/* Reads the bytes of a secret file into locked memory, to hand them to a new member. Checks the
+ * file's type, owner and mode like secret_load. secret_file_free wipes and frees the bytes, and
+ * accepts a zeroed span. */
+int secret_file_read(const char *file, struct span *out, char *why, size_t why_size);
+void secret_file_free(struct span content);
 
 /* Fills `out` with cryptographically secure random bytes. */
 void secret_random(void *out, size_t size);

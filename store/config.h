@@ -52,6 +52,11 @@ struct store_config {
 	 * It may be NULL. */
 	void (*went_back)(void *ctx);
 	void *went_back_ctx;
+	/* The store passes on each message on the port for members that is not a frame, such as a
+	 * knock of store/join. The callback must not block, and returns false for garbage. It may
+	 * be NULL. */
+	bool (*other_message)(void *ctx, struct span message);
+	void *other_ctx;
 };
 
 #endif

@@ -8,7 +8,45 @@
 #include <limits.h>
 #include <string.h>
 
+#define SETUP_TAKES (GIVEN_SETUP | GIVEN_ADDRESS | GIVEN_NO_SERVICE)
+#define SETUP_ARGUMENTS                                                                            \
+	"[--name NAME] [--address HOST[:PORT]] [--data DIR] [--config DIR] [--options LIST] "      \
+	"[--no-service]"
+#define SETUP_HELP                                                                                 \
+	"  --name NAME            the name of this node (the host name)\n"                         \
+	"  --address HOST[:PORT]  where others reach it (on the default route, port 7701)\n"       \
+	"  --data DIR             where it stores the files (/var/lib/tallyfs)\n"                  \
+	"  --config DIR           where its key and configuration go (/etc/tallyfs)\n"             \
+	"  --options, -o LIST     mount options, as in tallyfs -h\n"                               \
+	"  --no-service           start the daemon itself, not a systemd service\n"
+
 static const struct ctl_command commands[] = {
+	{"init", "MOUNTPOINT " SETUP_ARGUMENTS, 1, 1, SETUP_TAKES, ctl_init,
+	 .summary = "make this machine a new cluster",
+	 .help = "Makes a key and a configuration, starts the node, and prints the command with\n"
+		 "which other machines join. Files in MOUNTPOINT become the first revision.\n"
+		 "\n" SETUP_HELP,
+	 .example = "  tallyctl init /etc/shared\n"},
+	{"token", "[--ttl T]", 0, 0, GIVEN_TTL, ctl_token,
+	 .summary = "print the command with which a machine joins",
+	 .help = "Prints a line \"tallyctl join TOKEN\". Until the token expires, anybody who has\n"
+		 "it can join, and so read and change all files.\n"
+		 "\n"
+		 "  --ttl T  how long the token lasts (24h)\n",
+	 .example = "  tallyctl token --ttl 10m\n"},
+	{"join", "TOKEN [MOUNTPOINT] [--replace NAME] [--witness] " SETUP_ARGUMENTS, 1, 2,
+	 SETUP_TAKES | GIVEN_REPLACE | GIVEN_WITNESS, ctl_join,
+	 .summary = "add this machine to a cluster",
+	 .help = "Fetches the key, starts the node, and returns when the files can be read. Mount\n"
+		 "point and options are those of the cluster, unless you give others.\n"
+		 "\n"
+		 "  --replace NAME         take the place of this dead member\n"
+		 "  --witness              vote, but mount nothing\n" SETUP_HELP,
+	 .example = "  tallyctl join AcBxNGv3kX0aT5mVq8Zr1uYw7LhEo2sdiQAKAAABFR4x9Kfe\n"},
+	{"leave", "", 0, 0, 0, ctl_leave, .summary = "take this machine out of its cluster",
+	 .help = "Removes this machine from the members, stops its node, and deletes its key and\n"
+		 "configuration. Its data directory is renamed, and stays until you delete it.\n",
+	 .example = "  tallyctl leave\n"},
 	{"get",
 	 "KEY [--prefix] [--rev N] [--consistency serial|linearizable] [--limit N] [--keys-only] "
 	 "[--count-only]",

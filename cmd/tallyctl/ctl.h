@@ -33,6 +33,11 @@ enum ctl_given {
 	GIVEN_WATCH = 1 << 16,
 	GIVEN_SETTLE = 1 << 17,
 	GIVEN_TEST = 1 << 18, /* It also stands for --verify, --rolling and --max-time. */
+	GIVEN_ADDRESS = 1 << 19,
+	GIVEN_SETUP = 1 << 27, /* One of --name, --data, --config and -o. */
+	GIVEN_NO_SERVICE = 1 << 28,
+	GIVEN_REPLACE = 1 << 29,
+	GIVEN_WITNESS = 1 << 30,
 };
 
 #define CTL_EXCLUDES_MAX 64
@@ -58,9 +63,16 @@ struct ctl_options {
 	uint64_t ttl_s;
 	const char *since;
 	uint32_t confirm_s;
+	const char *address; /* The value of --address as it was typed, or NULL. */
 	/* The patterns of all --exclude options. The array ends with NULL. */
 	const char *excludes[CTL_EXCLUDES_MAX + 1];
 	unsigned excludes_count;
+	/* The values of the options of `init` and `join` with these names, or NULL. */
+	const char *name;
+	const char *data;
+	const char *config;
+	const char *replace;
+	char mount_options[2048]; /* The values of all -o options, joined by commas. */
 	char **args; /* The command name and its arguments. The array ends with NULL. */
 	int args_count;
 	char wrong[160]; /* The first error in the command line, or an empty string. */
@@ -127,6 +139,10 @@ int ctl_status(struct ctl *ctl);
 int ctl_lease(struct ctl *ctl);
 int ctl_lock(struct ctl *ctl);
 int ctl_elect(struct ctl *ctl);
+int ctl_init(struct ctl *ctl);
+int ctl_token(struct ctl *ctl);
+int ctl_join(struct ctl *ctl);
+int ctl_leave(struct ctl *ctl);
 int ctl_check(struct ctl *ctl);
 
 /*

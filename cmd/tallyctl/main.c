@@ -108,7 +108,8 @@ int main(int argc, char **argv)
 	const struct ctl_command *e = find_command(&o);
 	if (!e)
 		return CTL_USAGE;
-	if (e->run == ctl_recover || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
+	if (e->run == ctl_init || e->run == ctl_join || e->run == ctl_recover ||
+	    (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
 		return e->run(&(struct ctl){
 			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
 	if (e->run == ctl_doctor)

@@ -79,6 +79,38 @@ static void option_refuse_slash(struct ctl_options *o, const char *text)
 			 "%s: write a name without a slash instead of \"%s\"", rule, text);
 }
 
+static bool set_name(struct ctl_options *o, const char *text)
+{
+	o->name = text;
+	return *text != '\0';
+}
+
+static bool set_data(struct ctl_options *o, const char *text)
+{
+	o->data = text;
+	return *text != '\0';
+}
+
+static bool set_config(struct ctl_options *o, const char *text)
+{
+	o->config = text;
+	return *text != '\0';
+}
+
+static bool set_replace(struct ctl_options *o, const char *text)
+{
+	o->replace = text;
+	return *text != '\0';
+}
+
+static bool set_mount_options(struct ctl_options *o, const char *text)
+{
+	size_t used = strlen(o->mount_options), left = sizeof(o->mount_options) - used;
+
+	return (size_t)snprintf(o->mount_options + used, left, "%s%s", used ? "," : "", text) <
+	       left;
+}
+
 static bool set_endpoints(struct ctl_options *o, const char *text)
 {
 	o->endpoints = text;
@@ -163,7 +195,11 @@ static bool set_max_time(struct ctl_options *o, const char *text)
 
 static bool set_ttl(struct ctl_options *o, const char *text)
 {
-	return ctl_number_parse(text, &o->ttl_s) && o->ttl_s > 0;
+	int64_t ns = 0;
+
+	if (!ctl_number_parse(text, &o->ttl_s) && quantity_duration(text, &ns) == 0)
+		o->ttl_s = ns % 1000000000 ? 0 : (uint64_t)ns / 1000000000;
+	return o->ttl_s > 0;
 }
 
 static bool set_since(struct ctl_options *o, const char *text)
@@ -191,6 +227,12 @@ static bool set_exclude(struct ctl_options *o, const char *text)
 		return false;
 	o->excludes[o->excludes_count++] = text;
 	return true;
+}
+
+static bool set_address(struct ctl_options *o, const char *text)
+{
+	o->address = text;
+	return *text != '\0';
 }
 
 static bool set_help(struct ctl_options *o, const char *text)
@@ -223,6 +265,13 @@ static const struct option_rule {
 	{"json", no_argument, 0, set_json, 0},
 	{"help", no_argument, 0, set_help, 'h'},
 	{"version", no_argument, 0, set_version, 'V'},
+	{"name", required_argument, GIVEN_SETUP, set_name, 0},
+	{"data", required_argument, GIVEN_SETUP, set_data, 0},
+	{"config", required_argument, GIVEN_SETUP, set_config, 0},
+	{"options", required_argument, GIVEN_SETUP, set_mount_options, 'o'},
+	{"no-service", no_argument, GIVEN_NO_SERVICE, NULL, 0},
+	{"replace", required_argument, GIVEN_REPLACE, set_replace, 0},
+	{"witness", no_argument, GIVEN_WITNESS, NULL, 0},
 	{"prefix", no_argument, GIVEN_PREFIX, NULL, 0},
 	{"rev", required_argument, GIVEN_REV, set_rev, 0},
 	{"consistency", required_argument, GIVEN_CONSISTENCY, set_consistency, 0},
@@ -245,6 +294,7 @@ static const struct option_rule {
 	{"verify", required_argument, GIVEN_TEST, set_verify, 0},
 	{"rolling", no_argument, GIVEN_TEST, set_rolling, 0},
 	{"max-time", required_argument, GIVEN_TEST, set_max_time, 0},
+	{"address", required_argument, GIVEN_ADDRESS, set_address, 0},
 };
 #define OPTIONS_COUNT (sizeof(options) / sizeof(*options))
 

@@ -18,6 +18,7 @@
 #include "fs/fs.h"
 #include "store/api/endpoint.h"
 #include "store/command/users.h"
+#include "store/join/server.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -91,6 +92,7 @@ struct daemon {
 	struct abort_helper abort_helper;
 	struct store *store;
 	struct endpoint *endpoint;
+	struct join_server *join; /* Admits new machines. It is NULL without secret=. */
 	struct fs *fs;
 	/* The device number of the mount. It is 0 without a mount, or if it is unknown. */
 	dev_t device;
@@ -363,6 +365,19 @@ static void went_back(void *ctx)
 	kill(getpid(), SIGNAL_AGAIN);
 }
 
+static void prepare_joins(struct daemon *d, struct store_config *config)
+{
+	const struct options *o = &d->options;
+
+	d->join = join_server_new(&(struct join_offer){
+		.key = d->secret,
+		.key_file = d->secret_file,
+		.mountpoint = o->nomount ? o->inherited.mountpoint : d->mountpoint,
+		.options = o->inherited.list});
+	config->other_message = join_server_knock;
+	config->other_ctx = d->join;
+}
+
 static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
@@ -376,8 +391,12 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	config.secret = d->secret;
 	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
 		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
+	if (!error && d->secret)
+		prepare_joins(d, &config);
 	if (!error)
 		error = daemon_open_store(d, &config);
+	if (!error && d->join)
+		join_server_start(d->join, d->store);
 	if (!error)
 		store_settle(d->store);
 	/* Serve clients before the mount, so that tallyctl can show the progress of catching up. */
@@ -431,10 +450,12 @@ static void daemon_stop(struct daemon *d)
 	if (d->fs)
 		fs_unmount(d->fs);
 	endpoint_stop(d->endpoint);
+	join_server_stop(d->join);
 	if (d->store)
 		store_stop(d->store);
 	fs_free(d->fs);
 	store_close(d->store);
+	join_server_free(d->join);
 	rekey_stop(&d->rekey);
 	secret_free(d->secret);
 }
@@ -494,6 +515,7 @@ static void daemon_reset(struct daemon *d)
 	d->secret = NULL;
 	d->store = NULL;
 	d->endpoint = NULL;
+	d->join = NULL;
 	d->fs = NULL;
 	d->device = 0;
 	d->went_back = false;

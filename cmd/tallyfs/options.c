@@ -507,6 +507,7 @@ static int set_option(struct options *o, char *text, char *why, size_t why_size)
 
 	if (value)
 		*value++ = '\0';
+	inherited_note(&o->inherited, text, value);
 	for (const struct option_rule *r = rules; r->name; r++) {
 		if (strcmp(r->name, text) == 0)
 			return r->set(o, value, why, why_size);

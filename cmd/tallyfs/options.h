@@ -5,6 +5,7 @@
 #ifndef TALLY_CMD_TALLYFS_OPTIONS_H
 #define TALLY_CMD_TALLYFS_OPTIONS_H
 
+#include "cmd/tallyfs/inherited.h"
 #include "store/store.h"
 
 #include <limits.h>
@@ -60,6 +61,7 @@ struct options {
 	char metrics[128]; /* The address of the HTTP server, or an empty string for none. */
 	/* The path of the file with the cluster's secret key, or an empty string for none. */
 	char secret[PATH_MAX];
+	struct inherited inherited; /* What a machine gets that joins through this node. */
 	/*
 	 * The configuration of the store, without its fields `data` and `secret`. Its strings point
 	 * into this struct options, so the strings of a copy still point into the original.

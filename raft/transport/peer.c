@@ -115,6 +115,8 @@ struct peer_net {
 	const struct secret *secret;
 	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
 	void *ctx;
+	bool (*other_message)(void *ctx, struct span message);
+	void *other_ctx;
 	char listen[PEER_ADDRESS_BYTES];
 	/* The address at which peers can reach this node (see peer_net_address). */
 	char address[PEER_ADDRESS_BYTES];
@@ -365,6 +367,8 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, char 
 	n->secret = config->secret;
 	n->accepts = config->accepts;
 	n->ctx = config->ctx;
+	n->other_message = config->other_message;
+	n->other_ctx = config->other_ctx;
 	snprintf(n->listen, sizeof(n->listen), "%s", config->listen);
 	n->socket = n->epoll_fd = -1;
 	int rc = open_all(n, config, why, why_size);
@@ -628,6 +632,9 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 					      [PEER_FRAME_FORGED] = &n->forged};
 	enum peer_frame_verdict verdict = peer_frame_decode(message, size, n->secret, head);
 
+	if (verdict == PEER_FRAME_MALFORMED && n->other_message &&
+	    n->other_message(n->other_ctx, (struct span){message, size}))
+		return false;
 	if (verdict != PEER_FRAME_GOOD) {
 		count(counters[verdict]);
 		return false;

@@ -65,6 +65,10 @@ struct peer_config {
 	 * not called for the frames that non-members may send. */
 	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
 	void *ctx;
+	/* An optional callback for messages that are not frames. It returns true if it takes the
+	 * message, which then does not count as malformed. The message is not authenticated. */
+	bool (*other_message)(void *ctx, struct span message);
+	void *other_ctx;
 };
 
 struct peer_frame {

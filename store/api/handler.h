@@ -41,6 +41,8 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
  * for a disk commit.
  */
 void handler_snapshot(struct store *s, const struct rpc_request *r, struct answer *out);
+/* Answers a TOKEN request for handler_read. */
+void handler_token(struct store *s, const struct rpc_request *r, struct answer *out);
 /*
  * Builds the command for a write request. The spans of the command are borrowed from `r`. On
  * failure, returns a negative errno and puts the reason into `out`.

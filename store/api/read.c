@@ -324,6 +324,8 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 		handler_lease_read(s, r, out);
 	} else if (handler_is_history(r->type)) {
 		handler_history(s, r, out);
+	} else if (r->type == REQUEST_TOKEN) {
+		handler_token(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {
 		handler_snapshot(s, r, out);
 	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key)

@@ -72,6 +72,7 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_LEASE_KEEPALIVE] = "lease keepalive",
 		[REQUEST_LEASE_TTL] = "lease timetolive",
 		[REQUEST_LEASE_LIST] = "lease list",
+		[REQUEST_TOKEN] = "token",
 		[REQUEST_LOG] = "log",
 		[REQUEST_TREE] = "tree",
 		[REQUEST_REVISION] = "revision",

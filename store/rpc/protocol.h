@@ -150,6 +150,11 @@ enum request_type {
 	 */
 	REQUEST_SNAPSHOT = 22,
 	/*
+	 * Issues a join token (store/join/token.h) that lasts `limit` seconds. The response has the
+	 * token in `text`, and its expiry in `count`, in seconds since 1970.
+	 */
+	REQUEST_TOKEN = 23,
+	/*
 	 * Lists up to `limit` changes at or below `key`, from revision `rev` backwards. An empty
 	 * key is the root. `value` holds a u32 offset within `rev`, the earliest time as an i64,
 	 * and the earliest revision as a u64.

@@ -149,6 +149,8 @@ static int open_net(struct store *s, char *why, size_t why_size)
 				     .epoch = s->epoch,
 				     .listen = s->config.listen ? s->config.listen : me->address,
 				     .secret = s->config.secret,
+				     .other_message = s->config.other_message,
+				     .other_ctx = s->config.other_ctx,
 				     .accepts = loop_boots_accepts,
 				     .ctx = s};
 	return peer_net_open(&config, &s->net, why, why_size);

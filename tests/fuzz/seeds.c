@@ -10,6 +10,8 @@
 #include "store/cluster/bootstrap.h"
 #include "store/cluster/member_request.h"
 #include "store/command/txn.h"
+#include "store/join/handshake.h"
+#include "store/join/message.h"
 #include "store/rpc/protocol.h"
 #include "store/snapshot/file.h"
 #include "store/snapshot/protocol.h"
@@ -68,6 +70,24 @@ static void peer(void)
 	seed("peer", 2, frame, peer_frame_bytes(s, 5));
 	secret_free(s);
 	seed("peer", 3, "\1\1\0\1\2\0\1\1\0\2\1\0\1\377\0", 15);
+}
+
+static void join(void)
+{
+	static const char token[] = "\1timesaltthe sixteen byte\0\12\0\0\1\25\36\3n2\25\36\0\0\0\0";
+	struct writer w = {0};
+	struct handshake h;
+
+	seed("join", 0, token, sizeof(token) - 1);
+	handshake_knock(&h, &(struct token){.terms = {TOKEN_MEMBER, 1, 2}}, "10.0.0.2:7701", &w);
+	seed_writer("join", 1, &w);
+	seed("join", 1, "[fd00::2]:7701", 14);
+	seed("join", 2, "\21\0\0\0seventeen bytes..", 21);
+	admit_request_encode(&w, &(struct admit_request){{"n2", "10.0.0.2:7701"}, "n3"});
+	seed_writer("join", 3, &w);
+	admit_reply_encode(&w, &(struct admit_reply){.key = {"key", 3}, .mountpoint = "/mnt"});
+	seed_writer("join", 3, &w);
+	writer_free(&w);
 }
 
 static void raft(void)
@@ -469,6 +489,7 @@ int main(int argc, char **argv)
 	}
 	top = argv[1];
 	peer();
+	join();
 	raft();
 	wal();
 	command();

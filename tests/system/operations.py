@@ -28,13 +28,13 @@ def take(title, i):
     return BLOCKS[title][i]
 
 
-def follow(title, *which):
+def follow(title, *which, token=""):
     """Runs these blocks of a section, or all. Returns what the last one printed."""
     for i in which or range(len(BLOCKS[title])):
         where, commands = take(title, i)
         for name in where.removeprefix("# on ").split(", "):
             machine = n[int(name[1:])]
-            out = machine.run('scp() { echo scp "$@"; }\n' + commands)
+            out = machine.run('scp() { echo scp "$@"; }\n' + commands.replace("TOKEN", token))
             for source, number, target in re.findall(r"^scp -p (\S+) n(\d):(\S+)$", out, re.M):
                 shutil.copy(machine.file(source), n[int(number)].file(target))
     return out
@@ -69,6 +69,30 @@ def share(*numbers):
 
 def status(number, field):
     return n[number].run(f"grep '^{field}:' /etc/shared/@status")
+
+
+def init_and_join():
+    boot(1, 2, 3, 4)
+    for machine in n.values():
+        machine.run("mkdir -p /run/systemd/system")
+    token = follow("Init and join", 0).split()[-1]
+    follow("Init and join", 1, token=token)
+    n[1].run("echo n1 n2 n3 >/etc/shared/hello")
+    n[2].run("systemctl restart tallyfs@shared")
+    voters(1, 2, 3)
+    share(1, 2, 3)
+    power_off(3)
+    follow("Init and join", 2, token=token)
+    voters(1, 2, 4)
+    share(1, 2, 4)
+    assert "With a third" in follow("Init and join", 3)
+    n[4].run(f"! {MOUNTED} && [ ! -e /etc/tallyfs/shared.conf ] && [ ! -e /var/lib/tallyfs ]")
+    if args.tree:
+        n[1].prints("systemctl is-enabled tallyfs@shared", "enabled")
+        n[4].fails("systemctl is-enabled tallyfs@shared", "disabled")
+    voters(1, 2)
+    share(1, 2)
+    power_off(*n)
 
 
 def bootstrap():
@@ -321,7 +345,7 @@ isolate(args.work)
 if not args.tree:
     install(args.work, args.build)
 try:
-    for step in (bootstrap, start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
+    for step in (init_and_join, bootstrap, start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
                  services_follow_the_mount,
                  a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up, restore, lost_majority, grow,
                  upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall,

@@ -47,6 +47,9 @@ _tallyctl_members() {
 _tallyctl_options() {
 	_tallyctl_words '--endpoints --secret --balance --timeout --output --json --help --version'
 	case ${args[0]-} in
+	init) _tallyctl_words '--name --address --data --config --options --no-service' ;;
+	join) _tallyctl_words '--name --address --data --config --options --no-service --replace --witness' ;;
+	token) _tallyctl_words --ttl ;;
 	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
 	put) _tallyctl_words --lease ;;
 	del) _tallyctl_words --recursive ;;
@@ -69,6 +72,7 @@ _tallyctl_value() {
 	case $option in
 	--endpoints) _tallyctl_local -d ;;
 	--secret) _tallyctl_local -f ;;
+	--data | --config) _tallyctl_local -d ;;
 	--test | --verify) _tallyctl_local -c ;;
 	--balance) _tallyctl_words 'round_robin random least_connections weighted' ;;
 	--output) _tallyctl_words 'text json' ;;
@@ -78,8 +82,10 @@ _tallyctl_value() {
 
 _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
-	0:*) _tallyctl_words 'get put del history log diff rollback publish adopt txn watch on-change status
+	0:*) _tallyctl_words 'init token join leave
+		get put del history log diff rollback publish adopt txn watch on-change status
 		member doctor move-leader lease lock elect check compact endpoint snapshot recover' ;;
+	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:member:) _tallyctl_words 'list add promote remove' ;;
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;
@@ -114,6 +120,7 @@ _tallyctl() {
 		case $ended${option:+$option=}$word in
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
 		--endpoints | --secret | --balance | --timeout | --output | --rev | --consistency | --limit | \
+			--name | --data | --config | --options | -o | --replace | \
 			--lease | --ttl | --since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue

@@ -1,0 +1,200 @@
+/* The defaults of a new node, and the checks that come before anything is changed. */
+#include "base/host_port.h"
+#include "cmd/lib/cluster_option.h"
+#include "cmd/tallyctl/locate/path_walk.h"
+#include "cmd/tallyctl/setup/setup.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define DATA_DEFAULT "/var/lib/tallyfs"
+/* These addresses are reserved for documentation, so only a default route leads to them. */
+#define FAR_IPV4 "203.0.113.1:9"
+#define FAR_IPV6 "[2001:db8:ffff::1]:9"
+
+int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
+{
+	struct mount_table mounts;
+
+	mount_table_read(&mounts);
+	int error = *path ? path_walk(&mounts, path, s->options.timeout_ns, out) : -ENOENT;
+	mount_table_free(&mounts);
+	if (!error && !strpbrk(out, "',\n"))
+		return CTL_DONE;
+	ctl_message("%s: %s", path,
+		    error ? strerror(-error) : "choose a path without commas, quotes and newlines");
+	return CTL_USAGE;
+}
+
+/* Finds the first address of a network interface, for a machine without a default route. */
+static bool interface_address(int family, char out[HOST_PORT_NUMERIC_BYTES])
+{
+	struct ifaddrs *all = NULL;
+	char host[HOST_PORT_NUMERIC_BYTES];
+	bool found = false;
+
+	if (getifaddrs(&all) != 0)
+		return false;
+	for (const struct ifaddrs *i = all; i && !found; i = i->ifa_next)
+		found = i->ifa_addr && i->ifa_addr->sa_family == family &&
+			(i->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP &&
+			getnameinfo(i->ifa_addr,
+				    family == AF_INET ? sizeof(struct sockaddr_in)
+						      : sizeof(struct sockaddr_in6),
+				    host, sizeof(host), NULL, 0, NI_NUMERICHOST) == 0 &&
+			!strchr(host, '%') &&
+			host_port_parse(host, HOST_PORT_MEMBER, out, HOST_PORT_NUMERIC_BYTES) == 0;
+	freeifaddrs(all);
+	return found;
+}
+
+/* A machine that joins takes an address of the same family as the member's. */
+static bool default_address(const char *member, char out[HOST_PORT_NUMERIC_BYTES])
+{
+	char to[HOST_PORT_NUMERIC_BYTES];
+
+	if (member && host_port_resolve(member, to) == 0 &&
+	    (host_port_source(to[0] == '[' ? FAR_IPV6 : FAR_IPV4, HOST_PORT_MEMBER, out) ||
+	     host_port_source(to, HOST_PORT_MEMBER, out)))
+		return true;
+	return host_port_source(FAR_IPV4, HOST_PORT_MEMBER, out) ||
+	       host_port_source(FAR_IPV6, HOST_PORT_MEMBER, out) ||
+	       interface_address(AF_INET, out) || interface_address(AF_INET6, out);
+}
+
+static int choose_address(struct setup *s, const char *member)
+{
+	const char *given = s->options.address;
+	char *address = s->who.address, listen[PATH_MAX];
+
+	if (!given && !default_address(member, address)) {
+		ctl_message("this machine has no network address: give --address");
+		return CTL_REFUSED;
+	}
+	if (given && (host_port_parse(given, HOST_PORT_MEMBER, address, sizeof(s->who.address)) ||
+		      address[0] == '*' || !strncmp(address, "0.0.0.0:", 8) ||
+		      !strncmp(address, "[::]:", 5))) {
+		ctl_message("--address %s: give HOST[:PORT] at which the others reach this machine",
+			    given);
+		return CTL_USAGE;
+	}
+	if (!option_list_get(s->options.mount_options, "listen", listen) ||
+	    host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0)
+		snprintf(s->listen, sizeof(s->listen), "%s", address);
+	return CTL_DONE;
+}
+
+static int choose_name(struct setup *s)
+{
+	char host[HOST_NAME_MAX + 1] = "";
+
+	gethostname(host, sizeof(host) - 1);
+	const char *name = s->options.name ? s->options.name : host;
+	if (!cluster_option_name(name) || strchr(name, '\'')) {
+		ctl_message("'%s' is not a name for a node: give another --name", name);
+		return CTL_USAGE;
+	}
+	memcpy(s->who.name, name, strlen(name) + 1);
+	return CTL_DONE;
+}
+
+static int check_mount_options(const char *list)
+{
+	static const char *const reserved[][2] = {{"name", "give --name"},
+						  {"cluster", "the token names the members"},
+						  {"secret", "the key is written to --config"},
+						  {"nomount", "give join --witness"}};
+	char value[PATH_MAX];
+
+	for (size_t i = 0; i < sizeof(reserved) / sizeof(*reserved); i++) {
+		if (option_list_get(list, reserved[i][0], value)) {
+			ctl_message("-o %s is not for this command: %s", reserved[i][0],
+				    reserved[i][1]);
+			return CTL_USAGE;
+		}
+	}
+	if (!strpbrk(list, "'\n"))
+		return CTL_DONE;
+	ctl_message("-o: single quotes and newlines are not allowed");
+	return CTL_USAGE;
+}
+
+int setup_dir_has_files(const char *path)
+{
+	DIR *dir = opendir(path);
+	int found = 0;
+
+	if (!dir)
+		return errno == ENOENT ? 0 : -errno;
+	for (struct dirent *e; !found && (e = readdir(dir));)
+		found = strcmp(e->d_name, ".") && strcmp(e->d_name, "..") &&
+			strcmp(e->d_name, "lost+found");
+	closedir(dir);
+	return found;
+}
+
+static int choose_data(struct setup *s)
+{
+	char *data = s->config.data;
+	int status = setup_path(s, s->options.data ? s->options.data : DATA_DEFAULT, data);
+	int used = status == CTL_DONE ? setup_dir_has_files(data) : 0;
+
+	if (used < 0)
+		ctl_message("%s: %s", data, strerror(-used));
+	else if (used)
+		ctl_message("%s is not empty: run tallyctl leave if a node of another cluster uses "
+			    "it, or move it away, or give another --data",
+			    data);
+	return used ? CTL_REFUSED : status;
+}
+
+int setup_choose(struct setup *s, const char *member)
+{
+	int status = check_mount_options(s->options.mount_options);
+
+	if (status == CTL_DONE)
+		status = choose_name(s);
+	if (status == CTL_DONE)
+		status = choose_address(s, member);
+	return status == CTL_DONE ? choose_data(s) : status;
+}
+
+static bool is_in_tallyfs(const char *path)
+{
+	struct mount_table mounts;
+
+	mount_table_read(&mounts);
+	const struct mount_entry *m = mount_table_find(&mounts, path);
+	bool inside = m && m->tallyfs;
+	mount_table_free(&mounts);
+	return inside;
+}
+
+int setup_check_place(const struct setup *s)
+{
+	const struct service_conf *c = &s->config;
+	const char *at = c->mountpoint;
+	char file[NODE_FILE_BYTES];
+
+	if (access(service_conf_path(c, "conf", file), F_OK) == 0 ||
+	    access(service_conf_path(c, "key", file), F_OK) == 0)
+		ctl_message("%s belongs to another node: run tallyctl leave first, or give another "
+			    "mount point",
+			    file);
+	else if (at[0] && (path_below(at, c->dir) || path_below(at, c->data)))
+		ctl_message("a mount at %s would hide %s: give another mount point", at,
+			    path_below(at, c->dir) ? c->dir : c->data);
+	else if (path_below(c->data, c->dir) || (at[0] && path_below(c->data, at)))
+		ctl_message("%s must hold only the node's data: give another --data", c->data);
+	else if (at[0] && is_in_tallyfs(at))
+		ctl_message("%s is in a tallyfs mount already: give another mount point", at);
+	else
+		return CTL_DONE;
+	return CTL_REFUSED;
+}

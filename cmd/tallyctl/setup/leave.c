@@ -1,0 +1,138 @@
+/* tallyctl leave: takes this machine out of its cluster, and stops its node. */
+#include "base/dir_sync.h"
+#include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/setup/setup.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static bool has_data(const struct service_conf *c, const void *data)
+{
+	char real[PATH_MAX];
+
+	return realpath(c->data, real) && strcmp(real, data) == 0;
+}
+
+/* Finds the directory of the key in the daemon's command line. */
+static bool key_directory(const char *data, char out[PATH_MAX])
+{
+	char path[64], *word = NULL;
+	size_t size = 0;
+	bool found = false;
+
+	snprintf(path, sizeof(path), "/proc/%d/cmdline", pidfile_read_pid(data));
+	FILE *f = fopen(path, "re");
+	while (f && !found && getdelim(&word, &size, '\0', f) > 0)
+		found = option_list_get(word, "secret", out) && out[0] == '/';
+	free(word);
+	if (f)
+		fclose(f);
+	if (found)
+		*strrchr(out, '/') = '\0';
+	return found;
+}
+
+/* Looks for the node's configuration in /etc/tallyfs, and beside the key, where --config put it. */
+static bool find_config(const char *data, struct service_conf *c)
+{
+	snprintf(c->dir, sizeof(c->dir), SERVICE_CONF_DIR);
+	return service_conf_find(c, has_data, data) ||
+	       (key_directory(data, c->dir) && service_conf_find(c, has_data, data));
+}
+
+/* Removes the node from the membership, unless that has happened. Counts the other voters. */
+static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *voters)
+{
+	const struct rpc_request r = {.type = REQUEST_MEMBER_REMOVE,
+				      .key = {v->node, strlen(v->node)}};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	bool removed = false;
+
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		if (strcmp(m->who.name, v->node) != 0)
+			*voters += m->voter;
+		else
+			removed = setup_health_removed(m->report.health);
+	}
+	if (removed)
+		return CTL_DONE;
+	if (*voters == 0) {
+		ctl_message(
+			"%s is the last voter, so the files would go with it: let another machine "
+			"join first, or just stop the node",
+			v->node);
+		return CTL_REFUSED;
+	}
+	int error = client_call(ctl->client, &call, &r);
+	removed = !error && (call.response.error == 0 || call.response.error == -ENOENT);
+	int status = removed ? CTL_DONE : ctl_report_failure(ctl, &call);
+	client_call_done(&call);
+	return status;
+}
+
+/* Renames DATA, so that the machine can join again. */
+static int set_data_aside(const char *data, char old[PATH_MAX + 16])
+{
+	snprintf(old, PATH_MAX + 16, "%s.old.XXXXXX", data);
+	if (!mkdtemp(old))
+		return -errno;
+	int error = rename(data, old) != 0 ? -errno : dir_sync_parent(data);
+	if (error)
+		rmdir(old);
+	return error;
+}
+
+static int dismantle(struct ctl *ctl, const char *name, const char *data,
+		     const struct service_conf *config)
+{
+	char old[PATH_MAX + 16];
+
+	if (config && service_possible(config))
+		service_disable(config);
+	int status = daemon_terminate(data);
+	if (status != CTL_DONE)
+		return status;
+	int error = config ? service_conf_delete(config) : 0;
+	if (error) {
+		ctl_message("%s has left, but its files in %s stay: %s", name, config->dir,
+			    strerror(-error));
+		return CTL_REFUSED;
+	}
+	setup_say(ctl, "%s has left the cluster, and its node is stopped.", name);
+	setup_say(ctl, "Its copy of the files is in %s. Delete that when you no longer need it.",
+		  set_data_aside(data, old) == 0 ? old : data);
+	if (!config)
+		setup_say(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
+	return CTL_DONE;
+}
+
+int ctl_leave(struct ctl *ctl)
+{
+	struct service_conf config;
+	struct overview v;
+	char data[PATH_MAX];
+	unsigned voters = 0;
+
+	if (!realpath(ctl->options->endpoints, data) || !daemon_runs(data) ||
+	    !setup_overview(ctl, &v)) {
+		ctl_message("%s: leave needs root and a node that runs on this machine; for a dead "
+			    "node, run tallyctl member remove on a member",
+			    ctl->options->endpoints);
+		return CTL_REFUSED;
+	}
+	bool configured = find_config(data, &config);
+	/* A signal must not leave a removed node running. Each next step has a time limit. */
+	ctl_catch_interrupts();
+	int status = remove_self(ctl, &v, &voters);
+	if (status == CTL_DONE)
+		status = dismantle(ctl, v.node, data, configured ? &config : NULL);
+	if (status == CTL_DONE)
+		setup_advise(ctl, voters);
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:s}", "left", v.node));
+	return status;
+}

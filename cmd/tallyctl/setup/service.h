@@ -1,0 +1,25 @@
+/*
+ * service.h: starts and stops the daemon of a node, by itself or as a systemd service. Functions
+ * that return an int return an enum ctl_exit, and have printed any error.
+ */
+#ifndef TALLY_CMD_TALLYCTL_SETUP_SERVICE_H
+#define TALLY_CMD_TALLYCTL_SETUP_SERVICE_H
+
+#include "cmd/tallyctl/setup/service_conf.h"
+
+/* Returns true if systemd runs, and its units would read this configuration. */
+bool service_possible(const struct service_conf *c);
+/* Enables and starts tallyfs@NAME, and waits until the node is ready. */
+int service_enable(const struct service_conf *c);
+/* Stops and disables tallyfs@NAME. The service need not run. Prints nothing. */
+void service_disable(const struct service_conf *c);
+
+/* Returns true if a daemon holds the lock on this data directory. */
+bool daemon_runs(const char *data);
+/* Starts the daemon in the background, and waits until it has mounted. The daemon itself gives up
+ * if it makes no progress. After a signal, the daemon can be left running. */
+int daemon_launch(const struct service_conf *c);
+/* Stops the daemon of this data directory, if one runs, and waits for its end. */
+int daemon_terminate(const char *data);
+
+#endif

@@ -1,0 +1,45 @@
+/*
+ * service_conf.h: the file NAME.conf that describes a node to the service tallyfs@NAME. Functions
+ * return 0 or a negative errno, and print nothing.
+ */
+#ifndef TALLY_CMD_TALLYCTL_SETUP_SERVICE_CONF_H
+#define TALLY_CMD_TALLYCTL_SETUP_SERVICE_CONF_H
+
+#include "base/codec.h"
+
+#include <limits.h>
+
+#define SERVICE_CONF_DIR "/etc/tallyfs"
+#define NODE_OPTIONS_BYTES 16384
+
+struct service_conf {
+	char dir[PATH_MAX];
+	char instance[64]; /* The NAME in NAME.conf, NAME.key and tallyfs@NAME. */
+	char data[PATH_MAX];
+	char mountpoint[PATH_MAX]; /* It is empty for a witness. */
+	char options[NODE_OPTIONS_BYTES];
+};
+
+#define NODE_FILE_BYTES (PATH_MAX + 80)
+
+/* Writes the path DIR/NAME.SUFFIX into `out`, and returns `out`. */
+const char *service_conf_path(const struct service_conf *c, const char *suffix,
+			      char out[NODE_FILE_BYTES]);
+/* Sets c->instance from the last component of a mount point. An empty one gives "shared". */
+void service_conf_name(struct service_conf *c, const char *mountpoint);
+/* Reads DIR/NAME.conf into the other fields. */
+int service_conf_read(struct service_conf *c);
+/* Reads each configuration in c->dir into *c, until `wanted` returns true. Returns false if it
+ * never does. */
+bool service_conf_find(struct service_conf *c,
+		       bool (*wanted)(const struct service_conf *c, const void *ctx),
+		       const void *ctx);
+/* Durably creates NAME.conf and NAME.key, or neither. Returns -EEXIST if one of them exists. */
+int service_conf_create(const struct service_conf *c, struct span key);
+/* Deletes NAME.conf and NAME.key. */
+int service_conf_delete(const struct service_conf *c);
+
+/* Returns true if a list of mount options has this option. Copies its last value into `value`. */
+bool option_list_get(const char *list, const char *name, char value[PATH_MAX]);
+
+#endif

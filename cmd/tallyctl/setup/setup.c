@@ -1,0 +1,307 @@
+/* Installs and starts a new node, and takes all of that back after a failure. */
+#include "cmd/tallyctl/setup/setup.h"
+
+#include "base/clock.h"
+#include "base/dir_sync.h"
+#include "base/escape.h"
+#include "cmd/tallyctl/setup/service.h"
+
+#include <errno.h>
+#include <ftw.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define RETRY_MS 20
+/* A node that can't be read is given up after so many times --timeout without progress. */
+#define STALL_TIMEOUTS 4
+#define KEPT_TRIES 1000
+#define WALK_FDS 16
+
+int setup_begin(struct setup *s, const struct ctl *ctl)
+{
+	*s = (struct setup){.ctl = *ctl, .options = *ctl->options};
+	s->ctl.options = &s->options;
+	s->options.endpoints = s->config.data;
+	ctl_catch_interrupts();
+	signal(SIGPIPE, SIG_IGN);
+	return setup_path(s, s->options.config ? s->options.config : SERVICE_CONF_DIR,
+			  s->config.dir);
+}
+
+int setup_end(struct setup *s, int status)
+{
+	if (status != CTL_DONE && ctl_interrupted())
+		ctl_message("interrupted");
+	client_close(s->ctl.client);
+	while (s->made_count > 0)
+		free(s->made[--s->made_count]);
+	return status;
+}
+
+void setup_say(const struct ctl *ctl, const char *format, ...)
+{
+	char text[3 * PATH_MAX];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	escape_message(text);
+	fprintf(ctl->options->json ? stderr : stdout, "%s\n", text);
+}
+
+void setup_advise(const struct ctl *ctl, unsigned voters)
+{
+	if (voters != 2)
+		return;
+	setup_say(
+		ctl,
+		"Two machines stop working when either one fails. With a third, any one may fail.");
+	setup_say(ctl,
+		  "The third can be a small machine that mounts nothing: join it with --witness.");
+}
+
+bool setup_overview(struct ctl *ctl, struct overview *out)
+{
+	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .limit = 1};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	bool read = client_call(ctl->client, &call, &r) == 0 && call.response.error == 0 &&
+		    overview_decode(call.response.text, out) == 0;
+
+	client_call_done(&call);
+	return read;
+}
+
+bool setup_health_removed(const char *health)
+{
+	return strncmp(health, "removed", strlen("removed")) == 0;
+}
+
+int setup_refuse_removed(void)
+{
+	ctl_message(
+		"this node was removed from the cluster: run tallyctl leave, and then join again");
+	return CTL_REFUSED;
+}
+
+/* Creates a directory and its parents, and records them for setup_undo. */
+static int make_directory(struct setup *s, const char *path, mode_t mode)
+{
+	char part[PATH_MAX];
+
+	for (size_t size = 1; size <= strlen(path); size++) {
+		if (path[size] != '/' && path[size] != '\0')
+			continue;
+		snprintf(part, sizeof(part), "%.*s", (int)size, path);
+		if (access(part, F_OK) == 0)
+			continue;
+		if (mkdir(part, path[size] ? 0755 : mode) != 0 && errno != EEXIST) {
+			ctl_message("cannot make %s: %s%s", part, strerror(errno),
+				    errno == EACCES ? "; run this command as root" : "");
+			return CTL_REFUSED;
+		}
+		dir_sync_parent(part);
+		if (s->made_count < SETUP_MADE_MAX && (s->made[s->made_count] = strdup(part)))
+			s->made_count++;
+	}
+	return CTL_DONE;
+}
+
+/* Renames a mount point that has files to MOUNTPOINT.local, or to a numbered name beside that. */
+static int keep_local_files(struct setup *s)
+{
+	const char *at = s->config.mountpoint;
+	int found = setup_dir_has_files(at), error = found < 0 ? found : -EEXIST;
+
+	if (found == 0)
+		return CTL_DONE;
+	for (int i = 1; error == -EEXIST && i <= KEPT_TRIES; i++) {
+		snprintf(s->kept, sizeof(s->kept), i == 1 ? "%s.local" : "%s.local.%d", at, i);
+		error = access(s->kept, F_OK) == 0 ? -EEXIST : rename(at, s->kept) ? -errno : 0;
+	}
+	if (!error)
+		return CTL_DONE;
+	s->kept[0] = '\0';
+	ctl_message("%s: %s%s", at,
+		    found < 0 ? "" : "cannot move its files aside: ", strerror(-error));
+	return CTL_REFUSED;
+}
+
+static void append_option(char *list, const char *option, size_t size)
+{
+	size_t used = strlen(list);
+
+	if (size > 0)
+		snprintf(list + used, NODE_OPTIONS_BYTES - used, "%s%.*s", used ? "," : "",
+			 (int)size, option);
+}
+
+static void compose_options(struct setup *s, const char *own, const char *inherited)
+{
+	const char *given = s->options.mount_options;
+	char *list = s->config.options, key_file[NODE_FILE_BYTES], name[64], value[PATH_MAX];
+
+	snprintf(list, NODE_OPTIONS_BYTES, "name=%s,secret=%s", s->who.name,
+		 service_conf_path(&s->config, "key", key_file));
+	append_option(list, own, strlen(own));
+	for (const char *at = inherited; *at; at += strspn(at, ",")) {
+		size_t size = strcspn(at, ",");
+		snprintf(name, sizeof(name), "%.*s", (int)strcspn(at, ",="), at);
+		if (!option_list_get(given, name, value))
+			append_option(list, at, size);
+		at += size;
+	}
+	append_option(list, given, strlen(given));
+}
+
+/* Returns a number that rises while the node catches up, and copies the node's health. */
+static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
+{
+	struct overview v;
+
+	for (unsigned i = 0, count = setup_overview(&s->ctl, &v) ? v.count : 0; i < count; i++) {
+		const struct member_report *r = &v.members[i].report;
+		if (strcmp(v.members[i].who.name, v.node) != 0)
+			continue;
+		memcpy(health, r->health, STORE_HEALTH_BYTES);
+		return r->applied_index + r->snapshot_taken_bytes;
+	}
+	return 0;
+}
+
+/* Waits until a linearizable read succeeds on the node. */
+static int await_readable(struct setup *s)
+{
+	/* The list of leases is a small read that succeeds in any store. */
+	const struct rpc_request read = {.type = REQUEST_LEASE_LIST};
+	char why[CLIENT_WHY_MAX], health[STORE_HEALTH_BYTES] = "it does not answer";
+	int64_t moved_ns = clock_mono_ns();
+	uint64_t progress = 0;
+
+	client_close(s->ctl.client);
+	s->ctl.client = NULL;
+	if (ctl_connect(&s->ctl, &s->ctl.client, why, sizeof(why)) != 0) {
+		ctl_message("%s", why);
+		return CTL_REFUSED;
+	}
+	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * s->options.timeout_ns) {
+		struct client_call call = {.endpoint = CLIENT_ANY};
+		bool done =
+			ctl_call_interruptible(&s->ctl, &call, &read) == 0 && !call.response.error;
+		client_call_done(&call);
+		if (done || ctl_interrupted())
+			return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
+		uint64_t now = node_progress(s, health);
+		if (!s->launched && setup_health_removed(health))
+			return setup_refuse_removed();
+		moved_ns = now != progress ? clock_mono_ns() : moved_ns;
+		progress = now;
+		ctl_pause(RETRY_MS);
+	}
+	ctl_message("the node in %s cannot be read: %s", s->config.data, health);
+	return CTL_NO_ANSWER;
+}
+
+static int write_config(struct setup *s, struct span key)
+{
+	int error = service_conf_create(&s->config, key);
+
+	s->configured = !error;
+	if (error)
+		ctl_message("cannot write to %s: %s%s", s->config.dir, strerror(-error),
+			    error == -EACCES ? "; run this command as root" : "");
+	return error ? CTL_REFUSED : CTL_DONE;
+}
+
+int setup_install(struct setup *s, struct span key, const char *own, const char *inherited)
+{
+	const struct service_conf *c = &s->config;
+	int status = make_directory(s, c->dir, 0755);
+
+	compose_options(s, own, inherited);
+	if (status == CTL_DONE)
+		status = write_config(s, key);
+	if (status == CTL_DONE)
+		status = make_directory(s, c->data, 0700);
+	if (status == CTL_DONE && c->mountpoint[0])
+		status = keep_local_files(s);
+	if (status == CTL_DONE)
+		status = make_directory(s, c->mountpoint, 0755);
+	if (status != CTL_DONE)
+		return status;
+	/* The first start is never left to systemd, which would hide an error and retry forever. */
+	s->launched = true;
+	status = daemon_launch(c);
+	return status == CTL_DONE ? await_readable(s) : status;
+}
+
+static bool wants_service(const struct setup *s)
+{
+	return !(s->options.given & GIVEN_NO_SERVICE) && service_possible(&s->config);
+}
+
+int setup_enable(struct setup *s)
+{
+	if (!wants_service(s))
+		return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
+	int status = daemon_terminate(s->config.data);
+	s->enabled = status == CTL_DONE;
+	if (status == CTL_DONE)
+		status = service_enable(&s->config);
+	return status == CTL_DONE ? await_readable(s) : status;
+}
+
+int setup_resume(struct setup *s)
+{
+	int status = CTL_DONE;
+
+	if (!daemon_runs(s->config.data))
+		status = wants_service(s) ? service_enable(&s->config) : daemon_launch(&s->config);
+	return status == CTL_DONE ? await_readable(s) : status;
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+	(void)st;
+	(void)type;
+	if (walk->level > 0 && !strstr(path + walk->base, "lost+found") &&
+	    !strstr(path, "/lost+found/"))
+		remove(path);
+	return 0;
+}
+
+void setup_undo(struct setup *s)
+{
+	if (s->enabled)
+		service_disable(&s->config);
+	if (s->launched && daemon_terminate(s->config.data) != CTL_DONE)
+		return;
+	/* DATA was empty before, so it holds only what the new node has written. */
+	if (s->launched)
+		nftw(s->config.data, remove_entry, WALK_FDS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+	if (s->configured)
+		service_conf_delete(&s->config);
+	for (unsigned i = s->made_count; i-- > 0;)
+		rmdir(s->made[i]);
+	if (s->kept[0] && rename(s->kept, s->config.mountpoint) != 0)
+		ctl_message("the files of %s are now in %s", s->config.mountpoint, s->kept);
+}
+
+void setup_describe(const struct setup *s, const char *what)
+{
+	const struct service_conf *c = &s->config;
+	char file[NODE_FILE_BYTES];
+
+	setup_say(&s->ctl, "%s %s, at %s. %s%s.", s->who.name, what, s->who.address,
+		  c->mountpoint[0] ? "The files are in " : "It is a witness", c->mountpoint);
+	if (s->enabled)
+		setup_say(&s->ctl, "The service tallyfs@%s runs the node, as %s describes it.",
+			  c->instance, service_conf_path(c, "conf", file));
+	else
+		setup_say(&s->ctl, "No service runs the node: repeat this command after a reboot.");
+}

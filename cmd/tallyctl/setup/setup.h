@@ -1,0 +1,69 @@
+/*
+ * setup.h: the steps that `init` and `join` share, and their undo. Functions that return an int
+ * return an enum ctl_exit. They have printed any error, unless a signal has interrupted them.
+ */
+#ifndef TALLY_CMD_TALLYCTL_SETUP_SETUP_H
+#define TALLY_CMD_TALLYCTL_SETUP_SETUP_H
+
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/setup/service_conf.h"
+#include "store/monitor/report.h"
+
+#define SETUP_MADE_MAX 32
+
+struct setup {
+	struct ctl ctl;             /* Its client talks to the new node, once that runs. */
+	struct ctl_options options; /* The user's options, with the new node as the endpoint. */
+	struct service_conf config;
+	struct store_member who;
+	char listen[PATH_MAX]; /* The address to bind: that of -o listen=, or who.address. */
+	/* The remaining fields record what setup_undo must take back. */
+	char kept[PATH_MAX + 32]; /* Where the mount point's files are kept, or an empty string. */
+	char *made[SETUP_MADE_MAX]; /* The directories that were created, in this order. */
+	unsigned made_count;
+	bool configured;
+	bool launched;
+	bool enabled;
+};
+
+/* Catches signals, and sets config.dir. Always call setup_end afterwards. */
+int setup_begin(struct setup *s, const struct ctl *ctl);
+/* Closes the client, and returns `status`. Reports an interruption that has caused a failure. */
+int setup_end(struct setup *s, int status);
+/* Makes a path absolute, and checks that it can stand in the configuration. */
+int setup_path(const struct setup *s, const char *path, char out[PATH_MAX]);
+/* Chooses name, address and DATA of a new node. `member` is HOST:PORT of a member, or NULL. */
+int setup_choose(struct setup *s, const char *member);
+/* Returns 1 if a directory has more than lost+found, 0 if not or if it is missing, or -errno. */
+int setup_dir_has_files(const char *path);
+/* Checks that config.mountpoint and config.instance are free for a new node. */
+int setup_check_place(const struct setup *s);
+/*
+ * Writes key and configuration, moves the mount point's files aside, and starts the daemon. Returns
+ * when the node can be read. `own` and `inherited` are mount options, which those of -o override.
+ */
+int setup_install(struct setup *s, struct span key, const char *own, const char *inherited);
+/* Hands the running node over to systemd, if that is possible and wanted. */
+int setup_enable(struct setup *s);
+/* Starts the node of an existing configuration unless it runs, and waits until it can be read. */
+int setup_resume(struct setup *s);
+/* Stops the new node, and takes back all that setup_install and setup_enable have done. */
+void setup_undo(struct setup *s);
+
+/* Reads the table of members from the node. Prints nothing, and returns false on failure. */
+bool setup_overview(struct ctl *ctl, struct overview *out);
+/* Returns true if a node with this health knows that it is no longer a member. */
+bool setup_health_removed(const char *health);
+/* Tells the user how a removed node joins again. Returns CTL_REFUSED. */
+int setup_refuse_removed(void);
+/* Prints a line for the user. With --json, the line goes to stderr. */
+void setup_say(const struct ctl *ctl, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+/* Tells the user about the new node. `what` is a verb phrase, such as "has joined". */
+void setup_describe(const struct setup *s, const char *what);
+/* Tells what a third voter would give, if there are two. */
+void setup_advise(const struct ctl *ctl, unsigned voters);
+/* Asks the node for a token, and prints the command that joins with it. */
+int setup_print_token(struct ctl *ctl, uint64_t ttl_s);
+
+#endif

@@ -1,0 +1,16 @@
+/* inherited.h: collects the mount options that `tallyctl join` copies to a new machine. */
+#ifndef TALLY_CMD_TALLYFS_INHERITED_H
+#define TALLY_CMD_TALLYFS_INHERITED_H
+
+#include <limits.h>
+
+struct inherited {
+	char list[2048]; /* The options that do not depend on the machine, separated by commas. */
+	/* The value of x-mountpoint=, in which a witness remembers the cluster's mount point. */
+	char mountpoint[PATH_MAX];
+};
+
+/* Records one mount option, if a new machine needs it. `value` is NULL if the option has none. */
+void inherited_note(struct inherited *in, const char *name, const char *value);
+
+#endif

@@ -1,0 +1,63 @@
+/* Answers TOKEN requests, with which `tallyctl token` and `init` get a join token. */
+#include "store/join/token.h"
+#include "base/clock.h"
+#include "base/host_port.h"
+#include "store/api/handler.h"
+#include "store/monitor/report.h"
+
+#include <errno.h>
+#include <string.h>
+
+static void add_address(struct token *t, const char *address)
+{
+	if (t->addresses_count < TOKEN_ADDRESSES_MAX &&
+	    host_port_parse(address, 0, t->addresses[t->addresses_count], TOKEN_ADDRESS_BYTES) == 0)
+		t->addresses_count++;
+}
+
+/* Names this node first, and then other voters that are up. */
+static void add_members(struct store *s, struct token *t)
+{
+	struct overview v;
+
+	store_overview(s, &v);
+	for (const struct overview_member *m = v.members; m < v.members + v.count; m++)
+		if (strcmp(m->who.name, v.node) == 0)
+			add_address(t, m->who.address);
+	/* A single node enters its address into the table of members a moment after its start. */
+	if (t->addresses_count == 0 && store_settings(s)->listen)
+		add_address(t, store_settings(s)->listen);
+	for (const struct overview_member *m = v.members; m < v.members + v.count; m++)
+		if (strcmp(m->who.name, v.node) != 0 && m->voter && overview_is_up(m))
+			add_address(t, m->who.address);
+}
+
+void handler_token(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	const struct secret *key = store_settings(s)->secret;
+	/* The time is rounded up, so that a token lasts at least as long as was asked. */
+	uint64_t expires_s = (uint64_t)clock_wall_ns() / 1000000000 + 1 + r->limit;
+	char text[TOKEN_TEXT_BYTES];
+	struct token t = {0};
+
+	if (r->limit == 0 || r->limit > TOKEN_TTL_S_MAX || expires_s > UINT32_MAX) {
+		answer_refuse(out, -EINVAL, "token: not a valid lifetime");
+		return;
+	}
+	if (store_writable(s) != 0) {
+		answer_refuse(out, -EIO, "token: this node's clock is wrong: see tallyctl status");
+		return;
+	}
+	if (key) {
+		token_issue(key, (uint32_t)expires_s, &t);
+		add_members(s, &t);
+	}
+	if (t.addresses_count == 0) {
+		answer_refuse(out, -EINVAL,
+			      "token: start this node with secret= and listen= first");
+		return;
+	}
+	token_format(&t, text);
+	writer_raw(&out->text, text, strlen(text));
+	out->head.count = expires_s;
+}

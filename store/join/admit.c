@@ -1,0 +1,152 @@
+/* Adds the learner of a new machine, and removes it if the machine's set-up fails. */
+#include "store/join/admit.h"
+
+#include "base/clock.h"
+#include "store/cluster/identity.h"
+#include "store/cluster/member_request.h"
+#include "store/monitor/report.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <semaphore.h>
+#include <stdio.h>
+#include <string.h>
+
+#define CHECK_MS 100
+/* A member that has just died still counts as up. The wait for that to end is this long. */
+#define DOWN_WAIT_NS (OVERVIEW_DOWN_NS + INT64_C(1000000000))
+
+struct waited_op {
+	struct store_op op;
+	sem_t done;
+};
+
+static void waited_op_done(struct store_op *op)
+{
+	sem_post(&((struct waited_op *)op)->done);
+}
+
+/* Runs a change of the membership, or a read barrier if `q` is NULL, and waits for its end. */
+static int run_and_wait(struct store *s, const struct member_request *q, char why[JOIN_WHY_BYTES])
+{
+	struct waited_op w = {.op.done = waited_op_done};
+	const struct writer *reply = &w.op.result.reply;
+
+	sem_init(&w.done, 0, 0);
+	if (q)
+		store_member_request(s, q, &w.op);
+	else
+		store_barrier(s, &w.op);
+	while (sem_wait(&w.done) != 0)
+		;
+	sem_destroy(&w.done);
+	if (w.op.result.error && reply->size > 0)
+		snprintf(why, JOIN_WHY_BYTES, "%.*s", (int)reply->size, (const char *)reply->data);
+	else if (w.op.result.error)
+		snprintf(why, JOIN_WHY_BYTES,
+			 "the cluster has no majority now: see tallyctl status");
+	writer_free(&w.op.result.reply);
+	return w.op.result.error;
+}
+
+static int remove_member(struct store *s, const char *name, char why[JOIN_WHY_BYTES])
+{
+	struct member_request q = {.type = MEMBER_REMOVE};
+
+	snprintf(q.target, sizeof(q.target), "%s", name);
+	return run_and_wait(s, &q, why);
+}
+
+static const struct overview_member *find_member(const struct overview *v, const char *name)
+{
+	for (unsigned i = 0; i < v->count; i++)
+		if (strcmp(v->members[i].who.name, name) == 0)
+			return &v->members[i];
+	return NULL;
+}
+
+/* Checks that the member to replace is down, and removes it if it is in the new machine's way. */
+static int make_way(struct store *s, const struct admit_request *q, char why[JOIN_WHY_BYTES])
+{
+	int64_t deadline_ns = clock_mono_ns() + DOWN_WAIT_NS;
+	const struct overview_member *old;
+	struct overview v;
+
+	for (;; poll(NULL, 0, CHECK_MS)) {
+		store_overview(s, &v);
+		old = find_member(&v, q->replaces);
+		if (!old || !overview_is_up(old) || clock_mono_ns() >= deadline_ns)
+			break;
+	}
+	if (!old || overview_is_up(old)) {
+		snprintf(why, JOIN_WHY_BYTES, "--replace %s: %s", q->replaces,
+			 old ? "that member still runs; stop it, or run tallyctl leave there"
+			     : "no such member");
+		return old ? -EBUSY : -ENOENT;
+	}
+	for (unsigned i = 0; i < v.count; i++) {
+		const struct store_member *m = &v.members[i].who;
+		/* The leader will refuse this name or address, so the old member must stay. */
+		if (m != &old->who &&
+		    (!strcmp(m->name, q->who.name) || !strcmp(m->address, q->who.address)))
+			return 0;
+	}
+	if (strcmp(old->who.name, q->who.name) != 0 &&
+	    strcmp(old->who.address, q->who.address) != 0)
+		return 0;
+	return remove_member(s, q->replaces, why);
+}
+
+static void list_voters(struct store *s, const struct admit_request *q, char *out, size_t size)
+{
+	struct overview v;
+	size_t used = 0;
+
+	store_overview(s, &v);
+	for (unsigned i = 0; i < v.count && used < size; i++) {
+		const struct store_member *m = &v.members[i].who;
+		if (v.members[i].voter && strcmp(m->name, q->replaces) != 0)
+			used += (size_t)snprintf(out + used, size - used, "%s%s=%s",
+						 used ? "/" : "", m->name, m->address);
+	}
+}
+
+int admit_learner(struct store *s, const struct admit_request *q, struct admit_reply *out)
+{
+	const struct member_request add = {
+		.type = MEMBER_ADD, .id = identity_draw(), .who = q->who};
+	char *why = out->refusal;
+
+	if (!member_request_valid(&add)) {
+		snprintf(why, JOIN_WHY_BYTES, "not a name for a node and its HOST:PORT");
+		return -EINVAL;
+	}
+	int error = run_and_wait(s, NULL, why);
+	if (!error && q->replaces[0])
+		error = make_way(s, q, why);
+	if (error)
+		return error;
+	error = run_and_wait(s, &add, why);
+	if (error == -EEXIST)
+		snprintf(why + strlen(why), JOIN_WHY_BYTES - strlen(why),
+			 ": give another --name or --address, or --replace it if it is gone");
+	/* After a timeout, the change may still have taken effect. */
+	if (error == -ETIMEDOUT)
+		admit_undo(s, q);
+	if (!error)
+		list_voters(s, q, out->voters, sizeof(out->voters));
+	return error;
+}
+
+int admit_undo(struct store *s, const struct admit_request *q)
+{
+	char why[JOIN_WHY_BYTES];
+	struct overview v;
+
+	store_overview(s, &v);
+	const struct overview_member *m = find_member(&v, q->who.name);
+	if (m && (m->voter || strcmp(m->who.address, q->who.address) != 0))
+		return -EEXIST;
+	int error = remove_member(s, q->who.name, why);
+	return error == -ENOENT ? 0 : error;
+}

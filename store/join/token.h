@@ -1,0 +1,54 @@
+/* token.h: the token with which a new machine joins a cluster.
+ *
+ * A token holds a pre-shared key (PSK), its terms, and the addresses of some members. The PSK is a
+ * one-way function of the cluster's key and the terms. So no token is stored anywhere, every member
+ * can check one, and nobody can change its terms. Any thread may call these functions. */
+#ifndef TALLY_STORE_JOIN_TOKEN_H
+#define TALLY_STORE_JOIN_TOKEN_H
+
+#include "base/secret.h"
+#include "store/config.h"
+
+#define TOKEN_PSK_BYTES 16u
+#define TOKEN_ADDRESSES_MAX 3u
+#define TOKEN_ADDRESS_BYTES 128u
+#define TOKEN_TEXT_BYTES 600u
+#define TOKEN_TTL_S_DEFAULT 86400u
+#define TOKEN_TTL_S_MAX (366u * 86400u)
+
+/* What the holder of a token may become. */
+enum token_role { TOKEN_MEMBER = 1 };
+
+/* The public part of a token, from which a member derives the PSK again. */
+struct token_terms {
+	uint8_t role;       /* An enum token_role. */
+	uint32_t expires_s; /* The token is void from this time on, in seconds since 1970. */
+	uint32_t salt;      /* A random number, which makes each token different. */
+};
+
+struct token {
+	struct token_terms terms;
+	uint8_t psk[TOKEN_PSK_BYTES];
+	unsigned addresses_count;                                 /* At least 1. */
+	char addresses[TOKEN_ADDRESSES_MAX][TOKEN_ADDRESS_BYTES]; /* Each is HOST:PORT. */
+};
+
+/* Makes a token without addresses. The caller adds at least one. */
+void token_issue(const struct secret *key, uint32_t expires_s, struct token *out);
+void token_derive_psk(const struct secret *key, const struct token_terms *terms,
+		      uint8_t psk[TOKEN_PSK_BYTES]);
+/* Returns true if the token was issued under this cluster key, even if it has expired. */
+bool token_is_of(const struct token *t, const struct secret *key);
+bool token_expired(const struct token_terms *terms, int64_t wall_ns);
+
+void token_terms_encode(struct writer *w, const struct token_terms *terms);
+/* Puts the reader into its error state if the role is unknown. */
+void token_terms_decode(struct reader *r, struct token_terms *out);
+
+/* Writes the token as one word of letters, digits, `-` and `_`. It never begins with `-`. */
+void token_format(const struct token *t, char text[TOKEN_TEXT_BYTES]);
+/* Returns -EBADMSG for a mistyped or truncated token, and -EPROTONOSUPPORT for an intact token that
+ * this version does not understand. */
+int token_parse(const char *text, struct token *out);
+
+#endif

@@ -1,0 +1,183 @@
+"""setup.py WORK BUILD: tests tallyctl init, token, join and leave on machines that are namespaces, without systemd."""
+import base64
+import socket
+import struct
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from machines import Machine, install, isolate, shell
+
+WORK, BUILD = map(Path, sys.argv[1:])
+PATIENT = 'tallyctl() { command tallyctl --timeout 30s "$@"; }\n'
+TRACES = "ls -d /etc/tallyfs /etc/shared* /var/lib/tallyfs* 2>/dev/null || :; grep -h tallyfs /proc/mounts || :"
+ALL_PROTOCOLS = 3
+
+
+def members(machine=1):
+    return n[machine].run("tallyctl member list | cut -d' ' -f2,4 | sort | xargs")
+
+
+def new_token(machine=1, options=""):
+    out = n[machine].run("tallyctl token " + options)
+    assert out.startswith("tallyctl join "), out
+    return out.split()[2]
+
+
+def refused(machine, command, words):
+    """The command fails with one line, and changes neither the machine nor the members."""
+    before = n[machine].run(TRACES), members()
+    status, out = n[machine].attempt(command)
+    assert status != 0 and words in out and "\n" not in out, f"{command}\nstatus {status}: {out}"
+    assert (n[machine].run(TRACES), members()) == before, (command, n[machine].run(TRACES), members())
+
+
+class Recorder(threading.Thread):
+    """Records the packets to and from one machine."""
+
+    def __init__(self, machine):
+        super().__init__(daemon=True)
+        self.packets, self.wanted = [], True
+        self.tap = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
+        self.tap.bind((f"v{machine.pid}", ALL_PROTOCOLS))
+        self.start()
+
+    def run(self):
+        while self.wanted:
+            self.packets.append(self.tap.recv(1 << 17))
+
+    def stop(self):
+        self.wanted = False
+        self.join()
+        return self.packets
+
+
+def a_failed_init_leaves_the_files_where_they_were():
+    n[1].run("mkdir -p /etc/shared/conf; echo one >/etc/shared/conf/a; chmod 640 /etc/shared/conf/a")
+    for options, words in (("-o nonsense", "unknown option 'nonsense'"), ("--address 10.9.9.9", "10.9.9.9"),
+                           ("--data /etc/shared/data", "would hide"), ("--name a/b", "not a name")):
+        n[1].fails("tallyctl init /etc/shared " + options, words)
+        n[1].prints(TRACES + "; cat /etc/shared/conf/a", "/etc/shared\none")
+    n[1].fails("tallyctl init /etc", "would hide /etc/tallyfs")
+
+
+def init_makes_the_files_the_first_revision():
+    out = n[1].run("tallyctl init /etc/shared -o retain=3d,timeout=30s,metrics=10.0.0.1:7702")
+    assert len(out.split("\ntallyctl join ")[1]) == 48 and "/etc/shared.local" in out, out
+    n[1].prints("stat -c %a /etc/shared/conf/a /etc/tallyfs/shared.key; grep ^revision /etc/shared/@status", "640\n600\nrevision: 2")
+    before = n[1].run("cat /etc/tallyfs/* /var/lib/tallyfs/lock")
+    assert "\ntallyctl join " in n[1].run("tallyctl init /etc/shared")
+    n[1].prints("cat /etc/tallyfs/* /var/lib/tallyfs/lock", before)
+    n[1].fails("tallyctl leave", "last voter")
+    n[1].fails("setpriv --reuid 1000 tallyctl --endpoints /var/lib/tallyfs token", "tallyctl: ")
+
+
+def each_failed_join_is_one_line_and_leaves_nothing():
+    token = new_token()
+    foreign = n[4].run("tallyctl init /run/m --data /run/d --config /run/c --address 10.0.0.4:7000").split()[-1]
+    n[4].run("read pid rest </run/d/lock; kill $pid; flock /run/d/lock true")
+    refused(2, "tallyctl join " + foreign, "cannot reach 10.0.0.4:7000")
+    n[4].run("rm -r /run/c /run/d; tallyctl init /run/m --data /run/d --config /run/c --address 10.0.0.4:7000")
+    refused(2, "tallyctl --timeout 200ms join " + foreign, "another cluster")
+    n[4].run("read pid rest </run/d/lock; kill $pid; flock /run/d/lock true")
+    refused(2, "tallyctl join " + token[:-1], "mistyped")
+    refused(2, f"tallyctl join {token} --name n1", "n1 is a member already")
+    refused(2, f"tallyctl join {token} --address 10.0.0.9", "does not have that address")
+    refused(2, f"tallyctl join {token} --replace n9", "no such member")
+    refused(2, f"tallyctl join {token} -o nonsense", "unknown option 'nonsense'")
+
+
+def an_interrupted_or_killed_join_leaves_no_member():
+    """A stand-in for systemctl holds the join at its last step."""
+    n[2].run("""mkdir -p /run/systemd/system /run/slow; printf '#!/bin/sh\n[ $1 = disable ] || { touch /run/held; exec sleep 600; }\n' >/run/slow/systemctl
+                chmod +x /run/slow/systemctl; mkdir /etc/shared; echo mine >/etc/shared/b""")
+    held = f"rm -f /run/held; PATH=/run/slow:$PATH env tallyctl --timeout 30s join {new_token()} & until [ -e /run/held ]; do sleep 0.05; done; "
+    refused(2, held + "kill -INT $!; wait $!", "interrupted")
+    n[2].prints("cat /etc/shared/b", "mine")
+    n[2].run(held + "kill -KILL $!")
+    n[1].until("[ $(tallyctl member list | wc -l) = 1 ]")
+    n[2].run("rmdir /run/systemd/system")
+    n[2].fails("tallyctl --timeout 2s join " + new_token(), "run tallyctl leave")
+    n[2].run("tallyctl leave; rm -r /var/lib/tallyfs.old.*; rmdir /etc/shared; mv /etc/shared.local /etc/shared")
+
+
+def neither_the_token_nor_the_traffic_gives_the_key_later():
+    recorder = Recorder(n[2])
+    token = new_token()
+    out = n[2].run("tallyctl join " + token)
+    packets = recorder.stop()
+    assert all(words in out for words in ("/etc/shared.local", "conf/a", "mine", "With a third", "--witness")), out
+    n[2].prints("cat /etc/shared/conf/a /etc/shared.local/b", "one\nmine")
+    options = n[2].run("cat /etc/tallyfs/shared.conf")
+    assert "retain=3d" in options and "metrics" not in options, options
+    key = n[1].file("/etc/tallyfs/shared.key").read_bytes().strip()
+    assert n[2].file("/etc/tallyfs/shared.key").read_bytes().strip() == key
+    decoded = base64.urlsafe_b64decode(token + "==")
+    assert sum(b"tlyJ" in packet for packet in packets) >= 2, "the recording lacks the handshake"
+    for secret in key[:12], base64.b64decode(key)[:12]:
+        assert secret not in b"".join(packets) + decoded + token.encode()
+    n[1].run("tallyctl snapshot save /run/snapshot")
+    assert decoded[9:25] not in b"".join(packets) + n[1].file("/run/snapshot").read_bytes()
+    # tallyctl knocks with an expired token too, so it is the member that refuses.
+    brief = new_token(options="--ttl 1s")
+    n[3].until(f"[ $(date +%s) -ge {struct.unpack_from('<I', base64.urlsafe_b64decode(brief + '=='), 1)[0]} ]")
+    refused(3, "tallyctl join " + brief, "expired at")
+
+
+def a_second_join_does_no_harm():
+    token = new_token()
+    before = n[2].run("cat /etc/tallyfs/* /var/lib/tallyfs/node")
+    n[2].run("read pid rest </var/lib/tallyfs/lock; kill $pid; flock /var/lib/tallyfs/lock true")
+    assert "member already" in n[2].run(f"tallyctl join {token}")
+    n[2].prints("cat /etc/tallyfs/* /var/lib/tallyfs/node", before)
+    n[2].prints("cat /etc/shared/conf/a", "one")
+
+
+def two_machines_join_at_once():
+    token = new_token(2)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda i, more: n[i].run(f"tallyctl join {token} {more}"), (3, 4), ("--witness", "/run/elsewhere --config /run/own")))
+    n[1].until("[ $(tallyctl member list | grep -c voter) = 4 ]")
+    n[3].run("! grep tallyfs /proc/mounts")
+    n[4].prints("cat /run/elsewhere/conf/a; tallyctl leave >/dev/null; ls /run/own; grep tallyfs /proc/mounts || :", "one")
+
+
+def a_token_outlives_its_machine():
+    """The witness answers, and the new machine takes the name and address of the dead one."""
+    n[1].run("tallyctl move-leader n3")
+    token = new_token(3)
+    assert "has joined" in n[4].run(f"tallyctl join {token}; cat /etc/shared/conf/a; tallyctl leave")
+    token = new_token(2)
+    n.pop(2).power_off()
+    boot(2)
+    n[2].prints(f"tallyctl join {token} --replace n2 >/dev/null; cat /etc/shared/conf/a", "one")
+    assert members(2) == "n1 voter n2 voter n3 voter", members(2)
+
+
+def a_cluster_comes_up_over_ipv6_alone():
+    for i in 5, 6:
+        boot(i)
+        shell('printf "address flush dev eth0\naddress add $2 dev eth0 nodad\n" | nsenter -t "$1" -n ip -batch -', n[i].pid, f"fd00::{i}/64")
+    token = n[5].run("tallyctl init /etc/shared -o timeout=30s").split()[-1]
+    assert "[fd00::6]:7701" in n[6].run(f"tallyctl join {token}; echo six >/etc/shared/f")
+    n[5].prints("cat /etc/shared/f", "six")
+
+
+def boot(number):
+    n[number] = Machine(number, PATIENT, WORK, None, None)
+
+
+isolate(WORK)
+install(WORK, BUILD)
+n = {}
+for number in 1, 2, 3, 4:
+    boot(number)
+for step in (a_failed_init_leaves_the_files_where_they_were, init_makes_the_files_the_first_revision,
+             each_failed_join_is_one_line_and_leaves_nothing, an_interrupted_or_killed_join_leaves_no_member,
+             neither_the_token_nor_the_traffic_gives_the_key_later, a_second_join_does_no_harm,
+             two_machines_join_at_once, a_token_outlives_its_machine, a_cluster_comes_up_over_ipv6_alone):
+    began = time.monotonic()
+    step()
+    print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}", flush=True)
