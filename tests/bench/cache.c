@@ -146,7 +146,7 @@ static bool read_it(const char *name)
 static unsigned requests(const char *consistency, bool allow_other)
 {
 	struct cluster *c = cluster_up(
-		3, path("consistency=%s%s", consistency, allow_other ? ",allow_other" : ""));
+		3, path("consistency=%s%s", consistency, allow_other ? "" : ",noallow_other"));
 	char name[160], mount[40];
 	bool whole = true;
 	snprintf(mount, sizeof(mount), "%s%s", consistency, allow_other ? "_allow_other" : "");

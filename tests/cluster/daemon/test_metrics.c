@@ -463,7 +463,7 @@ static void read_without_a_quorum(const char *options)
 static void they_are_read_without_a_quorum(void **state)
 {
 	(void)state;
-	read_without_a_quorum("timeout=30s");
+	read_without_a_quorum("timeout=30s,noallow_other");
 	/* With allow_other, the kernel also sends requests for the root during the path walk. */
 	read_without_a_quorum("timeout=30s,allow_other");
 }
