@@ -1,10 +1,11 @@
 /* tallyctl leave: takes this machine out of its cluster, and stops its node. */
 #include "base/dir_sync.h"
-#include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/doctor/node_config.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
 #include <errno.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,31 +18,17 @@ static bool has_data(const struct service_conf *c, const void *data)
 	return realpath(c->data, real) && strcmp(real, data) == 0;
 }
 
-/* Finds the directory of the key in the daemon's command line. */
-static bool key_directory(const char *data, char out[PATH_MAX])
-{
-	char path[64], *word = NULL;
-	size_t size = 0;
-	bool found = false;
-
-	snprintf(path, sizeof(path), "/proc/%d/cmdline", pidfile_read_pid(data));
-	FILE *f = fopen(path, "re");
-	while (f && !found && getdelim(&word, &size, '\0', f) > 0)
-		found = option_list_get(word, "secret", out) && out[0] == '/';
-	free(word);
-	if (f)
-		fclose(f);
-	if (found)
-		*strrchr(out, '/') = '\0';
-	return found;
-}
-
 /* Looks for the node's configuration in /etc/tallyfs, and beside the key, where --config put it. */
 static bool find_config(const char *data, struct service_conf *c)
 {
+	struct node_config running;
+
 	snprintf(c->dir, sizeof(c->dir), SERVICE_CONF_DIR);
-	return service_conf_find(c, has_data, data) ||
-	       (key_directory(data, c->dir) && service_conf_find(c, has_data, data));
+	if (service_conf_find(c, has_data, data))
+		return true;
+	node_config_read(data, &running);
+	snprintf(c->dir, sizeof(c->dir), "%s", dirname(running.secret));
+	return c->dir[0] == '/' && service_conf_find(c, has_data, data);
 }
 
 /* Removes the node from the membership, unless that has happened. Counts the other voters. */
