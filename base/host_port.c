@@ -220,6 +220,32 @@ int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYT
 	return resolve_best(text, rank_local, numeric);
 }
 
+int host_port_can_bind(const char *numeric)
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
+	struct addrinfo *a = NULL;
+	char host[HOST_BYTES];
+	uint16_t port;
+	int on = 1;
+
+	if (!host_port_split(numeric, host, &port) ||
+	    getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, &a) != 0)
+		return -EINVAL;
+	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	bool bound = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
+		     bind(fd, a->ai_addr, a->ai_addrlen) == 0;
+	int error = bound ? 0 : -errno;
+	if (fd >= 0)
+		close(fd);
+	freeaddrinfo(a);
+	return error;
+}
+
+bool host_port_hides_loopback(const char *text, const char *numeric)
+{
+	return is_loopback(numeric) && !is_loopback(text);
+}
+
 bool host_port_source(const char *to, uint16_t port, char numeric[HOST_PORT_NUMERIC_BYTES])
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};

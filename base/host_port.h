@@ -36,6 +36,11 @@ int host_port_resolve(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES]);
 /* Resolves HOST:PORT to the numeric address to bind. Addresses of this machine are preferred, among
  * them those that are not loopback, and then IPv4. Blocks and fails like host_port_resolve. */
 int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES]);
+/* Returns 0 if a TCP socket could bind the numeric address now, or else the error of bind(2). */
+int host_port_can_bind(const char *numeric);
+/* Returns true if `text` is a name other than localhost, but `numeric`, its address, is loopback.
+ * Debian maps a machine's own name to 127.0.1.1, where no other machine can connect. */
+bool host_port_hides_loopback(const char *text, const char *numeric);
 /* Writes the source address that this machine uses to reach the numeric address `to`, with `port`
  * as its port. Sends nothing, and never blocks. Returns false if there is no route. */
 bool host_port_source(const char *to, uint16_t port, char numeric[HOST_PORT_NUMERIC_BYTES]);

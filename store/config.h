@@ -59,4 +59,8 @@ struct store_config {
 	void *other_ctx;
 };
 
+/* Reads the name of the node that owns the data directory, without locking it. Returns false, and
+ * leaves `name` unchanged, if the directory is new or unreadable. */
+bool store_read_name(const char *data, char name[STORE_NAME_MAX]);
+
 #endif

@@ -169,10 +169,13 @@ static const struct ctl_command commands[] = {
 		 "of voters. It works without a majority, and while the local node is down.\n"
 		 "The exit status is 1 if there is a fault.\n",
 	 .example = "  tallyctl doctor\n"},
-	{"member", "list | add NAME HOST:PORT [--learner] | promote NAME|ID | remove NAME|ID", 1, 3,
-	 GIVEN_LEARNER, ctl_member, .summary = "list, add, promote or remove members",
+	{"member",
+	 "list | add NAME HOST[:PORT] [--learner] | update NAME|ID HOST[:PORT] | "
+	 "promote NAME|ID | remove NAME|ID",
+	 1, 3, GIVEN_LEARNER, ctl_member, .summary = "list, add, update, promote or remove members",
 	 .help = "Lists or changes the members of the cluster. Start a node after you have added\n"
-		 "it. It copies the data and then becomes a voter.\n"
+		 "it. It copies the data and then becomes a voter. update changes the address of\n"
+		 "a member, before or after its machine has moved.\n"
 		 "\n"
 		 "  --learner  the new member does not vote until you promote it\n",
 	 .example = "  tallyctl member add n4 10.0.0.4:7701\n"},
@@ -226,10 +229,18 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --consistency C  serial needs no majority, but can save old data\n",
 	 .example = "  tallyctl snapshot save /var/backups/shared.snap\n"},
-	{"recover", "DATA", 1, 1, 0, ctl_recover, .summary = "make a new cluster from one survivor",
+	{"renumber", "DATA NAME=HOST[:PORT]/...", 2, 2, 0, ctl_renumber,
+	 .summary = "tell a stopped node the new addresses of all members",
+	 .help = "Use it when a majority of the machines change their addresses at once. Run it\n"
+		 "with the same list on each machine, and start the nodes. No data is lost.\n",
+	 .example = "  tallyctl renumber /var/lib/tallyfs n1=10.1.0.1/n2=10.1.0.2/n3=10.1.0.3\n"},
+	{"recover", "DATA [--address HOST[:PORT]]", 1, 1, GIVEN_ADDRESS, ctl_recover,
+	 .summary = "make a new cluster from one survivor",
 	 .help = "Makes the stopped node in DATA a cluster of its own. Use it only if the "
 		 "majority\n"
-		 "is lost for good. Changes that had not reached this node are lost.\n",
+		 "is lost for good. Changes that had not reached this node are lost.\n"
+		 "\n"
+		 "  --address HOST[:PORT]  the address of this machine, if it has changed\n",
 	 .example = "  tallyctl recover /var/lib/tallyfs\n"},
 };
 

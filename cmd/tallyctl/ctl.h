@@ -130,6 +130,7 @@ bool ctl_snapshot_needs_node(const struct ctl_options *o);
 void ctl_print_restored(const struct ctl *ctl, const struct restored *r);
 /* Runs `tallyctl recover`, which works offline on a data directory. */
 int ctl_recover(struct ctl *ctl);
+int ctl_renumber(struct ctl *ctl);
 int ctl_txn(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);
 int ctl_move_leader(struct ctl *ctl);

@@ -109,7 +109,7 @@ int main(int argc, char **argv)
 	if (!e)
 		return CTL_USAGE;
 	if (e->run == ctl_init || e->run == ctl_join || e->run == ctl_recover ||
-	    (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
+	    e->run == ctl_renumber || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
 		return e->run(&(struct ctl){
 			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
 	if (e->run == ctl_doctor)

@@ -98,9 +98,8 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 
 static int member_usage(void)
 {
-	ctl_message(
-		"usage: tallyctl member list | add NAME HOST:PORT [--learner] | promote NAME|ID | "
-		"remove NAME|ID");
+	ctl_message("usage: tallyctl member list | add NAME HOST[:PORT] [--learner] | "
+		    "update NAME|ID HOST[:PORT] | promote NAME|ID | remove NAME|ID");
 	return CTL_USAGE;
 }
 
@@ -109,25 +108,27 @@ static struct span member_argument(const char *s)
 	return (struct span){s, strlen(s)};
 }
 
-static int member_add_command(struct ctl *ctl)
+/* Runs `member add` or `member update`, which both take a name and an address. */
+static int member_address_command(struct ctl *ctl, uint8_t type, const char *done)
 {
 	char address[STORE_ADDRESS_MAX];
 
 	if (ctl->args_count != 3)
 		return member_usage();
 	if (!cluster_option_name(ctl->args[1])) {
-		ctl_message("member add: '%s' is not a name for a node", ctl->args[1]);
+		ctl_message("member %s: '%s' is not a name for a node", ctl->args[0], ctl->args[1]);
 		return CTL_USAGE;
 	}
 	if (host_port_parse_known(ctl->args[2], HOST_PORT_MEMBER, address, sizeof(address))) {
-		ctl_message("member add: '%s' is not HOST:PORT, nor a known host", ctl->args[2]);
+		ctl_message("member %s: '%s' is not HOST:PORT, nor a known host", ctl->args[0],
+			    ctl->args[2]);
 		return CTL_USAGE;
 	}
-	const struct rpc_request r = {.type = REQUEST_MEMBER_ADD,
+	const struct rpc_request r = {.type = type,
 				      .key = member_argument(ctl->args[1]),
 				      .value = member_argument(address),
 				      .limit = ctl->options->given & GIVEN_LEARNER ? 1 : 0};
-	return request_member_change(ctl, &r, "added");
+	return request_member_change(ctl, &r, done);
 }
 
 int ctl_member(struct ctl *ctl)
@@ -140,9 +141,11 @@ int ctl_member(struct ctl *ctl)
 		       {"remove", REQUEST_MEMBER_REMOVE, "removed"}};
 	const char *what = ctl->args[0];
 	if (strcmp(what, "add") == 0)
-		return member_add_command(ctl);
+		return member_address_command(ctl, REQUEST_MEMBER_ADD, "added");
 	if (ctl->options->given & GIVEN_LEARNER)
 		return member_usage();
+	if (strcmp(what, "update") == 0)
+		return member_address_command(ctl, REQUEST_MEMBER_UPDATE, "updated");
 	if (strcmp(what, "list") == 0 && ctl->args_count == 1)
 		return member_list_command(ctl);
 	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {

@@ -2,6 +2,8 @@
  * tallyctl recover: makes a new cluster from the data of one node, after the quorum is lost for
  * good.
  */
+#include "store/config.h"
+#include "base/host_port.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
 #include "store/recovery/force_new_cluster.h"
@@ -24,12 +26,18 @@ int ctl_recover(struct ctl *ctl)
 	char why[WHY_BYTES];
 	struct restored got;
 	const struct mvcc_salvage_events events = {NULL, print_lost_record};
+	const char *typed = ctl->options->address;
+	char address[STORE_ADDRESS_MAX];
+	if (typed && host_port_parse_known(typed, HOST_PORT_MEMBER, address, sizeof(address))) {
+		ctl_message("--address: '%s' is not HOST:PORT, nor a known host", typed);
+		return CTL_USAGE;
+	}
 	int tries = 0;
 	int rc = store_salvage(data, &events, why, sizeof(why));
 	while (rc == -EBUSY && pidfile_wait_for_exit(&tries))
 		rc = store_salvage(data, &events, why, sizeof(why));
 	if (rc == 0)
-		rc = store_recover(data, &got, why, sizeof(why));
+		rc = store_recover(data, typed ? address : NULL, &got, why, sizeof(why));
 	if (rc == -EBUSY)
 		pidfile_describe_owner(data, why, sizeof(why));
 	if (rc < 0) {

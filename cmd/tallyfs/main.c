@@ -1,6 +1,7 @@
 /*
  * The main function of the daemon. One process runs a node of the store and its FUSE file system.
  */
+#include "base/host_port.h"
 #include "base/fd_limit.h"
 #include "base/log.h"
 #include "cmd/lib/pidfile.h"
@@ -49,7 +50,7 @@ static const char usage[] =
 	"                                    how this mount reads (linearizable)\n"
 	"  degraded=fail|serial              what reads do without a majority: fail, or answer "
 	"from own state (fail)\n"
-	"  name=NAME                         the name of this node in the cluster (the host name)\n"
+	"  name=NAME                         the name of this node (from DATA, or the host name)\n"
 	"  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when "
 	"DATA is new\n"
 	"  listen=HOST:PORT                  accept connections of nodes here (the address in "
@@ -549,6 +550,19 @@ static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **a
 	}
 }
 
+/* Warns if the name in client= or metrics= stands for a loopback address on this machine. */
+static void warn_hidden_loopback(const char *option, const char *address)
+{
+	char numeric[HOST_PORT_NUMERIC_BYTES];
+
+	if (host_port_resolve_local(address, numeric) == 0 &&
+	    host_port_hides_loopback(address, numeric))
+		log_warn("%s=%s resolves to the loopback address %s, where no other machine can "
+			 "connect; "
+			 "give an IP address, or * for all",
+			 option, address, numeric);
+}
+
 int main(int argc, char **argv)
 {
 	static struct daemon d;
@@ -582,6 +596,8 @@ int main(int argc, char **argv)
 		abort_helper_start(&d.abort_helper, argc, argv);
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
 		  !d.options.foreground);
+	warn_hidden_loopback("client", d.options.client);
+	warn_hidden_loopback("metrics", d.options.metrics);
 	fd_limit_raise();
 	block_signals(d.secret_file[0] != '\0', &ends);
 	users_start();

@@ -565,6 +565,13 @@ static void set_defaults(struct options *o)
 	o->store.max_file = UINT64_C(64) << 20;
 	o->store.quota = UINT64_C(8) << 30;
 	o->store.retain_ns = INT64_C(7 * 86400) * 1000 * NS_PER_MS;
+}
+
+/* Without name=, a node keeps the name that DATA records. A new node is named after the host. */
+static void set_default_name(struct options *o)
+{
+	if (o->name[0] || store_read_name(o->data, o->name))
+		return;
 	if (gethostname(o->name, sizeof(o->name) - 1) != 0 || !cluster_option_name(o->name))
 		snprintf(o->name, sizeof(o->name), "localhost");
 }
@@ -684,6 +691,7 @@ int options_parse(int argc, char **argv, struct options *out, char *why, size_t 
 	if (error || out->help || out->version)
 		return error;
 	error = set_paths(out, argc - optind, argv + optind, why, why_size);
+	set_default_name(out);
 	return error ? error : check_combination(out, why, why_size);
 }
 

@@ -18,14 +18,27 @@ bool peer_address_valid(const char *address)
 
 int peer_address_url(const char *address, char url[PEER_URL_BYTES])
 {
-	strcpy(url, SCHEME);
+	memcpy(url, SCHEME, sizeof(SCHEME));
 	return host_port_resolve(address, url + strlen(SCHEME));
 }
 
 int peer_address_listen_url(const char *address, char url[PEER_URL_BYTES])
 {
-	strcpy(url, SCHEME);
+	memcpy(url, SCHEME, sizeof(SCHEME));
 	return host_port_resolve_local(address, url + strlen(SCHEME));
+}
+
+const char *peer_url_address(const char *url)
+{
+	return url + strlen(SCHEME);
+}
+
+void peer_url_widen(char url[PEER_URL_BYTES])
+{
+	char all[HOST_PORT_NUMERIC_BYTES];
+
+	snprintf(all, sizeof(all), "*%s", strrchr(url, ':'));
+	peer_address_listen_url(all, url);
 }
 
 void peer_address_toward(const char *listen, const char *url, char *out, size_t size)
@@ -36,6 +49,6 @@ void peer_address_toward(const char *listen, const char *url, char *out, size_t 
 	bool wildcard =
 		host_port_split(listen, host, &port) &&
 		(strcmp(host, "*") == 0 || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0);
-	bool routed = wildcard && host_port_source(url + strlen(SCHEME), port, source);
+	bool routed = wildcard && host_port_source(peer_url_address(url), port, source);
 	snprintf(out, size, "%s", routed ? source : listen);
 }

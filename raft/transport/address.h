@@ -15,6 +15,10 @@ int peer_address_url(const char *address, char url[PEER_URL_BYTES]);
 /* Resolves the HOST:PORT that this node listens on to a numeric tcp:// URL. It blocks and fails
  * like peer_address_url. */
 int peer_address_listen_url(const char *address, char url[PEER_URL_BYTES]);
+/* Returns the numeric HOST:PORT in a URL. */
+const char *peer_url_address(const char *url);
+/* Turns a URL into the URL for all addresses of this machine, with the same port. */
+void peer_url_widen(char url[PEER_URL_BYTES]);
 /* Writes the address at which the peer at `url` can reach this node. That is `listen`, with a
  * wildcard host replaced by the local source address. Sends nothing, and never blocks. */
 void peer_address_toward(const char *listen, const char *url, char *out, size_t size);

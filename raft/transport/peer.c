@@ -28,6 +28,7 @@
  * full or there is no connection. A link reconnects after 2 s of sending without any reply. */
 #include "raft/transport/peer.h"
 
+#include "base/host_port.h"
 #include "base/tcp_url.h"
 #include "base/clock.h"
 #include "base/conn_limit.h"
@@ -68,6 +69,7 @@
 #define LARGE_FRAME_BYTES (16u << 10)
 #define SLOW_BYTE_NS INT64_C(31250)
 #define BUSY_NS_MAX INT64_C(10000000000)
+#define SOURCE_CHECK_NS INT64_C(1000000000)
 #define NEW_SILENCE_NS INT64_C(10000000000)
 
 struct queued {
@@ -92,8 +94,12 @@ struct link {
 	/* The running DNS lookup of the peer's host name, which precedes each reconnect, or
 	 * NULL. */
 	struct peer_lookup *lookup;
-	bool unresolved; /* True if the last DNS lookup failed. */
-	int64_t sent_ns; /* The time at which this node last sent a frame to the peer. */
+	char url[PEER_URL_BYTES]; /* The URL of the connection, or an empty string. */
+	/* The local address from which the connection was opened, or an empty string. */
+	char source[HOST_PORT_NUMERIC_BYTES];
+	int64_t source_checked_ns; /* The time when `source` was last compared with the route. */
+	bool unresolved;           /* True if the last DNS lookup failed. */
+	int64_t sent_ns;           /* The time at which this node last sent a frame to the peer. */
 	/* The time since which this node has been sending without any reply, or 0 after a reply. */
 	int64_t unanswered_ns;
 	int64_t connected_ns; /* The time of the last connection attempt. */
@@ -118,6 +124,9 @@ struct peer_net {
 	bool (*other_message)(void *ctx, struct span message);
 	void *other_ctx;
 	char listen[PEER_ADDRESS_BYTES];
+	char listen_url[PEER_URL_BYTES];   /* The URL that `socket` is bound to. */
+	struct peer_lookup *listen_lookup; /* The running DNS lookup of peer_net_listen, or NULL. */
+	char listen_wanted[PEER_ADDRESS_BYTES]; /* The address in `listen_lookup`. */
 	/* The address at which peers can reach this node (see peer_net_address). */
 	char address[PEER_ADDRESS_BYTES];
 	int socket; /* The nanomsg PULL socket that receives all frames. */
@@ -199,35 +208,149 @@ static int refuse_bind(const char *listen, int error, char *why, size_t why_size
 	return address_error(why, why_size, -error, "listen=", listen, what);
 }
 
-static int open_listener(struct peer_net *n, const char *listen, char *why, size_t why_size)
+/* Binds a new receiving socket, and closes the previous one. `listen` is for error messages. */
+static int bind_listener(struct peer_net *n, const char *listen, const char *url, char *why,
+			 size_t why_size)
 {
+	int rc = host_port_can_bind(peer_url_address(url));
+	if (rc != 0)
+		return refuse_bind(listen, -rc, why, why_size);
+	int socket = nn_socket(AF_SP, NN_PULL);
+	if (socket < 0)
+		return address_error(why, why_size, -errno, "listen=", listen, nn_strerror(errno));
+	set_option(socket, NN_SOL_SOCKET, NN_RCVBUF, BUFFER_BYTES);
+	/* nanomsg buffers a message of up to this size for each connection, even an
+	 * unauthenticated one. */
+	set_option(socket, NN_SOL_SOCKET, NN_RCVMAXSIZE,
+		   (int)peer_frame_bytes(n->secret, PEER_PAYLOAD_MAX));
+	set_option(socket, NN_TCP, NN_TCP_NODELAY, 1);
+	tcp_url_set_family(socket, url);
+	rc = nn_bind(socket, url) < 0 ? -errno
+				      : epoll_update(n, EPOLL_CTL_ADD, get_fd(socket, NN_RCVFD));
+	if (rc != 0) {
+		nn_close(socket);
+		return refuse_bind(listen, -rc, why, why_size);
+	}
+	if (n->socket >= 0) {
+		epoll_update(n, EPOLL_CTL_DEL, get_fd(n->socket, NN_RCVFD));
+		nn_close(n->socket);
+	}
+	n->socket = socket;
+	snprintf(n->listen_url, sizeof(n->listen_url), "%s", url);
+	conn_limit_close(&n->inbound);
+	conn_limit_open(&n->inbound, url, INBOUND_MAX);
+	return 0;
+}
+
+/* Returns true for the address that Debian's /etc/hosts gives to the machine's own name. */
+static bool is_own_name_alias(const char *listen, const char *url)
+{
+	return !is_loopback(listen) && strncmp(peer_url_address(url), "127.0.1.1:", 10) == 0;
+}
+
+/* Changes `url` to all addresses if no member could reach this node at it. Writes any warning. */
+static void widen_if_unreachable(struct peer_net *n, const struct peer_config *config,
+				 char url[PEER_URL_BYTES], char *warning, size_t size)
+{
+	const char *listen = config->listen, *numeric = peer_url_address(url);
+
+	if (config->is_member_address && is_own_name_alias(listen, url)) {
+		snprintf(warning, size,
+			 "%s resolves to the loopback address 127.0.1.1 here (see /etc/hosts), so "
+			 "this "
+			 "node listens on all addresses; listen= chooses one",
+			 listen);
+		peer_url_widen(url);
+	} else if (config->may_have_moved && n->secret &&
+		   host_port_can_bind(numeric) == -EADDRNOTAVAIL) {
+		snprintf(warning, size,
+			 "this machine does not have the address %s, so this node listens on all "
+			 "addresses; if it has moved, run tallyctl member update",
+			 listen);
+		peer_url_widen(url);
+		snprintf(n->listen, sizeof(n->listen), "*%s", strrchr(listen, ':'));
+	} else if (host_port_hides_loopback(listen, numeric)) {
+		snprintf(warning, size,
+			 "%s resolves to the loopback address %s, where no other machine can "
+			 "connect; "
+			 "mend /etc/hosts, or give an IP address in listen=",
+			 listen, numeric);
+	}
+}
+
+static int open_listener(struct peer_net *n, const struct peer_config *config, char *why,
+			 size_t why_size)
+{
+	const char *listen = config->listen;
 	char url[PEER_URL_BYTES];
 
 	int rc = peer_address_listen_url(listen, url);
-	if (rc == -EINVAL)
-		return address_error(why, why_size, rc, "listen=", listen,
-				     "not an address of the form HOST:PORT");
 	if (rc != 0)
 		return address_error(why, why_size, rc, "listen=", listen,
-				     "the name has no address");
+				     rc == -EINVAL ? "not an address of the form HOST:PORT"
+						   : "the name has no address");
 	rc = check_open(n, "listen=", listen, why, why_size);
 	if (rc != 0)
 		return rc;
-	n->socket = nn_socket(AF_SP, NN_PULL);
-	if (n->socket < 0)
-		return address_error(why, why_size, -errno, "listen=", listen, nn_strerror(errno));
-	set_option(n->socket, NN_SOL_SOCKET, NN_RCVBUF, BUFFER_BYTES);
-	/* nanomsg buffers a message of up to this size for each connection, even an
-	 * unauthenticated one. */
-	set_option(n->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE,
-		   (int)peer_frame_bytes(n->secret, PEER_PAYLOAD_MAX));
-	set_option(n->socket, NN_TCP, NN_TCP_NODELAY, 1);
-	tcp_url_set_family(n->socket, url);
-	if (nn_bind(n->socket, url) < 0)
-		return refuse_bind(listen, errno, why, why_size);
-	conn_limit_open(&n->inbound, listen, INBOUND_MAX);
-	rc = epoll_update(n, EPOLL_CTL_ADD, get_fd(n->socket, NN_RCVFD));
-	return rc == 0 ? 0 : address_error(why, why_size, rc, "listen=", listen, strerror(-rc));
+	widen_if_unreachable(n, config, url, why, why_size);
+	return bind_listener(n, listen, url, why, why_size);
+}
+
+static void note_listener(struct peer_net *n, const char *address)
+{
+	snprintf(n->listen, sizeof(n->listen), "%s", address);
+	snprintf(n->address, sizeof(n->address), "%s", address);
+}
+
+/* If the machine has lost the address of the listener, moves the listener to the address from which
+ * this node now connects to its peers. The port stays the same. */
+static void replace_lost_listener(struct peer_net *n)
+{
+	char all[HOST_PORT_NUMERIC_BYTES], source[HOST_PORT_NUMERIC_BYTES], url[PEER_URL_BYTES];
+
+	if (!n->secret || n->links_count == 0 || !n->links[0].url[0] ||
+	    host_port_can_bind(peer_url_address(n->listen_url)) != -EADDRNOTAVAIL)
+		return;
+	snprintf(all, sizeof(all), "*%s", strrchr(n->listen_url, ':'));
+	peer_address_toward(all, n->links[0].url, source, sizeof(source));
+	if (host_port_is_numeric(source) && peer_address_listen_url(source, url) == 0 &&
+	    bind_listener(n, source, url, (char[PEER_URL_BYTES]){0}, PEER_URL_BYTES) == 0)
+		note_listener(n, source);
+}
+
+int peer_net_listen(struct peer_net *n, const char *address, char *why, size_t why_size)
+{
+	char url[PEER_URL_BYTES], all[PEER_URL_BYTES];
+
+	int rc = check_open(n, "listen=", address, why, why_size);
+	if (rc != 0)
+		return rc;
+	if (!n->listen_lookup || strcmp(n->listen_wanted, address) != 0) {
+		resolver_release(n->listen_lookup);
+		n->listen_lookup = resolver_start(address, true);
+		snprintf(n->listen_wanted, sizeof(n->listen_wanted), "%s", address);
+	}
+	rc = resolver_poll(n->listen_lookup, url);
+	if (rc == -EAGAIN)
+		return rc;
+	resolver_release(n->listen_lookup);
+	n->listen_lookup = NULL;
+	if (rc != 0)
+		return address_error(why, why_size, rc, "listen=", address,
+				     "the name has no address");
+	memcpy(all, url, sizeof(all));
+	peer_url_widen(all);
+	if (strcmp(n->listen_url, all) == 0)
+		return 0;
+	if (strcmp(n->listen_url, url) != 0 ||
+	    host_port_can_bind(peer_url_address(url)) == -EADDRNOTAVAIL)
+		rc = bind_listener(n, address, is_own_name_alias(address, url) ? all : url, why,
+				   why_size);
+	if (rc == 0)
+		note_listener(n, address);
+	else
+		replace_lost_listener(n);
+	return rc;
 }
 
 /* Removes and returns the oldest frame in the send queue of a peer connection. */
@@ -271,6 +394,9 @@ static void finish_lookup(struct peer_net *n, struct link *l)
 		nn_shutdown(l->socket, l->connection);
 	tcp_url_set_family(l->socket, url);
 	l->connection = nn_connect(l->socket, url);
+	memcpy(l->url, url, sizeof(url));
+	if (!host_port_source(peer_url_address(url), 1, l->source))
+		l->source[0] = '\0';
 	peer_address_toward(n->listen, url, n->address, sizeof(n->address));
 }
 
@@ -281,8 +407,21 @@ static void reconnect_link(struct peer_net *n, struct link *l, int64_t now)
 {
 	l->connected_ns = now;
 	if (!l->lookup)
-		l->lookup = resolver_start(l->address);
+		l->lookup = resolver_start(l->address, false);
 	finish_lookup(n, l);
+}
+
+/* Reconnects if this machine now reaches the peer from another address. A connection from a lost
+ * address delivers nothing, while the peer's frames may still arrive and hide the silence. */
+static void watch_source(struct peer_net *n, struct link *l, int64_t now)
+{
+	char source[HOST_PORT_NUMERIC_BYTES];
+
+	if (!l->source[0] || now - l->source_checked_ns < SOURCE_CHECK_NS)
+		return;
+	l->source_checked_ns = now;
+	if (host_port_source(peer_url_address(l->url), 1, source) && strcmp(source, l->source) != 0)
+		reconnect_link(n, l, now);
 }
 
 static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
@@ -301,6 +440,7 @@ static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
+	watch_source(n, l, now);
 	/* While this node has no cluster yet, it waits longer before it reconnects to a silent
 	 * peer. In that phase replies carry member ids that match none of its connections, so even
 	 * a peer that answers seems silent. */
@@ -344,7 +484,7 @@ static int open_all(struct peer_net *n, const struct peer_config *config, char *
 	if (n->epoll_fd < 0)
 		return address_error(why, why_size, -errno, "listen=", config->listen,
 				     strerror(errno));
-	int rc = open_listener(n, config->listen, why, why_size);
+	int rc = open_listener(n, config, why, why_size);
 	for (uint32_t i = 0; rc == 0 && i < config->members_count; i++)
 		if (config->members[i].id != config->self)
 			rc = open_link(n, &config->members[i], why, why_size);
@@ -447,6 +587,7 @@ void peer_net_close(struct peer_net *n)
 	if (n->epoll_fd >= 0)
 		close(n->epoll_fd);
 	conn_limit_close(&n->inbound);
+	resolver_release(n->listen_lookup);
 	free(n->links);
 	free(n);
 }

@@ -54,6 +54,12 @@ struct peer_config {
 	/* This node's boot epoch, a number that rises with each start (see wal_epoch). */
 	uint64_t epoch;
 	const char *listen; /* The HOST:PORT to listen on. */
+	/* True if others connect to `listen` itself. If its name resolves to 127.0.1.1 here, the
+	 * transport then listens on all addresses. */
+	bool is_member_address;
+	/* If this is true, and the machine does not have the address, the transport listens on all
+	 * addresses. That needs a secret. */
+	bool may_have_moved;
 	/* The members to connect to, borrowed for the call. An entry for `self` is skipped. */
 	const struct peer_member *members;
 	uint32_t members_count;
@@ -109,9 +115,14 @@ struct peer_net;
 
 /* Starts listening, and connects to the members. On failure, returns a negative errno and writes
  * a message to `why`. -EADDRINUSE means that the port is taken. -EACCES means that a
- * non-loopback address lacks a secret. */
+ * non-loopback address lacks a secret. On success, `why` is unchanged or holds a warning. */
 int peer_net_open(const struct peer_config *config, struct peer_net **out, char *why,
 		  size_t why_size);
+/* Listens at another member address, in place of the present one. Never blocks: returns -EAGAIN
+ * while a DNS lookup runs, so call it again. Other errors are those of peer_net_open, and leave the
+ * present listener open. If the machine has lost the present address too, the transport listens
+ * at its source address instead, so that members can still answer (see peer_net_address). */
+int peer_net_listen(struct peer_net *n, const char *address, char *why, size_t why_size);
 void peer_net_close(struct peer_net *n);
 /* Returns a descriptor that is readable when peer_net_receive has frames to receive or queued
  * frames to send. It is valid until close. */

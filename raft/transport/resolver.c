@@ -13,6 +13,7 @@
 
 struct peer_lookup {
 	char address[PEER_URL_BYTES];
+	bool listening;
 	char url[PEER_URL_BYTES];
 	/* The result of the lookup, which is -EAGAIN until the lookup has finished. */
 	atomic_int result;
@@ -30,12 +31,13 @@ static void *lookup_thread(void *arg)
 {
 	struct peer_lookup *l = arg;
 
-	atomic_store(&l->result, peer_address_url(l->address, l->url));
+	atomic_store(&l->result, l->listening ? peer_address_listen_url(l->address, l->url)
+					      : peer_address_url(l->address, l->url));
 	lookup_unref(l);
 	return NULL;
 }
 
-struct peer_lookup *resolver_start(const char *address)
+struct peer_lookup *resolver_start(const char *address, bool listening)
 {
 	struct peer_lookup *l = calloc(1, sizeof(*l));
 	pthread_t thread;
@@ -44,6 +46,7 @@ struct peer_lookup *resolver_start(const char *address)
 		abort();
 	assert(strlen(address) < sizeof(l->address));
 	memcpy(l->address, address, strlen(address) + 1);
+	l->listening = listening;
 	atomic_init(&l->users, 2);
 	atomic_init(&l->result, -EAGAIN);
 	if (host_port_is_numeric(address)) {

@@ -9,8 +9,9 @@
 
 struct peer_lookup;
 
-/* Starts a DNS lookup of a valid HOST:PORT. A numeric address is resolved at once. */
-struct peer_lookup *resolver_start(const char *address);
+/* Starts a DNS lookup of a valid HOST:PORT. A numeric address is resolved at once. Set
+ * `listening` for an address to bind. */
+struct peer_lookup *resolver_start(const char *address, bool listening);
 /* Polls a DNS lookup. Returns 0 and writes a numeric URL, -EAGAIN while it runs, or -ENOENT if
  * the host has no address. */
 int resolver_poll(struct peer_lookup *l, char url[PEER_URL_BYTES]);

@@ -1,4 +1,4 @@
-/* Handles the requests that add, promote or remove a member, or transfer leadership. */
+/* Handles the requests that add, promote, move or remove a member, or transfer leadership. */
 #include "store/api/handler.h"
 #include "store/cluster/member_request.h"
 
@@ -7,7 +7,8 @@
 
 bool handler_changes_members(uint8_t type)
 {
-	return type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER;
+	return (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER) ||
+	       type == REQUEST_MEMBER_UPDATE;
 }
 
 static bool copy_text(struct span from, char *to, size_t to_size)
@@ -25,12 +26,18 @@ int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struc
 {
 	static const uint8_t types[] = {MEMBER_ADD, MEMBER_PROMOTE, MEMBER_REMOVE,
 					MEMBER_MOVE_LEADER};
-	*q = (struct member_request){.type = types[r->type - REQUEST_MEMBER_ADD]};
+	*q = (struct member_request){.type = r->type == REQUEST_MEMBER_UPDATE
+						     ? MEMBER_UPDATE
+						     : types[r->type - REQUEST_MEMBER_ADD]};
 	bool fits;
 	if (q->type == MEMBER_ADD) {
 		q->id = fresh_id;
 		q->votes = r->limit == 0;
 		fits = copy_text(r->key, q->who.name, sizeof(q->who.name)) &&
+		       copy_text(r->value, q->who.address, sizeof(q->who.address));
+	} else if (q->type == MEMBER_UPDATE) {
+		q->id = fresh_id;
+		fits = copy_text(r->key, q->target, sizeof(q->target)) &&
 		       copy_text(r->value, q->who.address, sizeof(q->who.address));
 	} else {
 		fits = copy_text(r->key, q->target, sizeof(q->target));
@@ -38,8 +45,8 @@ int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struc
 	if (fits && member_request_valid(q))
 		return 0;
 	answer_refuse(out, -EINVAL,
-		      q->type == MEMBER_ADD ? "not a name for a node and its HOST:PORT"
-					    : "not a name or an id of a member");
+		      q->id != 0 ? "not a name for a node and its HOST:PORT"
+				 : "not a name or an id of a member");
 	return -EINVAL;
 }
 

@@ -17,29 +17,31 @@ static void link_add(struct links *l, uint64_t id, const char *address)
 		l->of[l->count++] = (struct peer_member){id, address};
 }
 
-static void links_of(const struct members *t, struct links *l)
+static void links_of(const struct membership *m, const struct members *t, struct links *l)
 {
 	for (uint32_t i = 0; i < t->count; i++)
 		if (members_find(t, t->table[i].id))
-			link_add(l, t->table[i].id, t->table[i].who.address);
+			link_add(l, t->table[i].id,
+				 membership_address_of(m, t->table[i].id, &t->table[i].who));
 }
 
 void membership_set_links(struct membership *m)
 {
 	struct links l = {.count = 0};
 	const struct identity *me = m->identity;
-	links_of(&m->now, &l);
+	links_of(m, &m->now, &l);
 	/* Keep links to the members of the last committed configuration too. Until a newer
 	 * configuration is committed, a member that it removes may still become leader. This node
 	 * must then receive that leader's entries, which revert the change. */
-	links_of(&m->committed, &l);
+	links_of(m, &m->committed, &l);
 	if (m->gossiped.version >= m->now.version)
-		links_of(&m->gossiped, &l);
+		links_of(m, &m->gossiped, &l);
 	for (uint32_t i = 0; i < DEPARTED_MAX; i++)
 		if (m->departed[i].until_ns > m->now_ns)
 			link_add(&l, m->departed[i].who.id, m->departed[i].who.who.address);
 	for (uint32_t i = 0; m->now.count == 0 && i < me->peers_count; i++)
-		link_add(&l, me->peers[i].id, me->peers[i].who.address);
+		link_add(&l, me->peers[i].id,
+			 membership_address_of(m, me->peers[i].id, &me->peers[i].who));
 	/* Connections to the members in cluster= stay until Raft has started, even if this node
 	 * already has its member id. */
 	for (uint32_t i = 0; !m->raft && i < me->first_count; i++)
@@ -112,6 +114,8 @@ void membership_take_gossip(struct membership *m, bool committed, struct span by
 	if (!membership_read(bytes, &t))
 		return;
 	membership_learn(m, &t);
+	if (committed && m->raft)
+		membership_learn_addresses(m, &t);
 	if (committed && m->raft && t.version > m->now.version && m->now.count > 0 &&
 	    !members_find(&t, m->identity->id))
 		m->removed = true;

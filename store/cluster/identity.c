@@ -120,6 +120,7 @@ static int parse_note(struct identity *i, const char *line)
 static int parse_line(struct identity *i, const char *line)
 {
 	struct store_member *m = &i->first[i->first_count];
+	struct store_member *r = &i->renumbered[i->renumbered_count];
 	struct identity_peer *p = &i->peers[i->peers_count];
 	if (sscanf(line, "cluster %" SCNx64, &i->cluster_id) == 1 ||
 	    sscanf(line, "id %" SCNx64, &i->id) == 1 ||
@@ -129,6 +130,15 @@ static int parse_line(struct identity *i, const char *line)
 	    sscanf(line, "name %63s", i->name) == 1 ||
 	    sscanf(line, "incarnation %" SCNx64, &i->incarnation) == 1)
 		return 0;
+	if (sscanf(line, "address %127s", i->address) == 1) {
+		i->moved = true;
+		return 0;
+	}
+	if (i->renumbered_count < STORE_MEMBERS_MAX &&
+	    sscanf(line, "renumbered %63s %127s", r->name, r->address) == 2) {
+		i->renumbered_count++;
+		return 0;
+	}
 	if (strcmp(line, "unused\n") == 0) {
 		i->unused = true;
 		return 0;
@@ -205,6 +215,10 @@ static void print_node_file(FILE *f, const struct identity *i)
 			i->unused ? "unused\n" : "");
 	for (uint32_t m = 0; m < i->first_count; m++)
 		fprintf(f, "member %s %s\n", i->first[m].name, i->first[m].address);
+	if (i->moved)
+		fprintf(f, "address %s\n", i->address);
+	for (uint32_t m = 0; m < i->renumbered_count; m++)
+		fprintf(f, "renumbered %s %s\n", i->renumbered[m].name, i->renumbered[m].address);
 	if (i->admitted)
 		fprintf(f, "admitted %" PRIu64 "\n", i->admitted);
 	for (uint32_t p = 0; p < i->peers_count; p++)
@@ -320,6 +334,8 @@ static bool find_self(struct identity *i, const char *listen)
 	for (uint32_t m = 0; m < i->first_count; m++) {
 		if (strcmp(i->first[m].name, i->name) != 0)
 			continue;
+		if (i->moved)
+			return true;
 		/* A wildcard in listen= is no address that other nodes can connect to. */
 		bool tells = listen && strncmp(listen, "0.0.0.0:", 8) != 0 &&
 			     strncmp(listen, "[::]:", 5) != 0 && listen[0] != '*';
@@ -428,6 +444,26 @@ uint64_t identity_read_cluster_id(const char *data)
 	return read_node_file(path, &i, why, sizeof(why)) == 0 ? i.cluster_id : 0;
 }
 
+bool store_read_name(const char *data, char name[STORE_NAME_MAX])
+{
+	char path[4200], why[1];
+	struct identity i = {.lock_fd = -1};
+	snprintf(path, sizeof(path), "%s/node", data);
+	if (read_node_file(path, &i, why, sizeof(why)) < 0 || !i.name[0])
+		return false;
+	memcpy(name, i.name, sizeof(i.name));
+	return true;
+}
+
+/* Returns the address that the list of initial members has for this node, or an empty string. */
+static const char *initial_address(const struct identity *i)
+{
+	for (uint32_t m = 0; m < i->first_count; m++)
+		if (strcmp(i->first[m].name, i->name) == 0)
+			return i->first[m].address;
+	return "";
+}
+
 int identity_use(struct identity *i, const char *data)
 {
 	struct identity used = *i;
@@ -457,6 +493,8 @@ int identity_forget(struct identity *i, const struct store_config *config, char 
 	now.origin = origin_of(&now);
 	now.notes = (struct join_notes){.lost = true};
 	now.lost = true;
+	/* An address that the operator has edited in cluster= wins over the recorded address. */
+	now.moved &= strcmp(initial_address(&now), initial_address(i)) == 0;
 	find_self(&now, config->listen);
 	*i = now;
 	return 0;

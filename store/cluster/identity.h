@@ -10,6 +10,8 @@
  *   incarnation 93ab...            random number, drawn when DATA was new (bootstrap.h)
  *   unused                         present until the log exists: the id has promised nothing
  *   member n1 10.0.0.1:7701        an initial member, from cluster=
+ *   address 10.1.0.1:7701          this node's address, if it has changed since
+ *   renumbered n2 10.1.0.2:7701    from `tallyctl renumber`, until the configuration has it
  *   peer 77de... n2 10.0.0.2:7701  a member at the time when the leader admitted this node
  *   admitted 7                     the version of the configuration at that time
  *   noted n2 4be1... founder       another node's incarnation; "founder" is optional
@@ -49,7 +51,11 @@ struct identity {
 	char name[STORE_NAME_MAX];
 	/* The address at which other members reach this node. It comes from cluster=, or from
 	 * listen= for a single node. It is empty if there is none. */
-	char address[128];
+	char address[STORE_ADDRESS_MAX];
+	bool moved; /* True if the address has changed since, so that DATA/node records it. */
+	/* The addresses from `tallyctl renumber` that no committed configuration has yet. */
+	struct store_member renumbered[STORE_MEMBERS_MAX];
+	uint32_t renumbered_count;
 	struct store_member first[STORE_MEMBERS_MAX]; /* The initial members, sorted by name. */
 	uint32_t first_count;
 	struct identity_peer peers[STORE_MEMBERS_MAX];

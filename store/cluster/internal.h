@@ -43,6 +43,8 @@ struct probe {
 	bool answered;
 	/* The cluster id in the probed node's answer; 0 if that node belongs to no cluster yet. */
 	uint64_t cluster_id;
+	char name[STORE_NAME_MAX]; /* The name in the probed node's answer. */
+	uint64_t epoch;            /* The boot epoch of the probed node. */
 };
 
 struct membership {
@@ -68,6 +70,14 @@ struct membership {
 	/* The id of the cluster whose member list other nodes have sent to this node (`gossiped`).
 	 * It is used only until this node has joined a cluster. */
 	uint64_t gossiped_cluster;
+	/* The newest configuration that any member knows to be committed. It decides where the
+	 * members are. */
+	struct members addresses;
+	/* A member that wrote from another address than the known one. It may have moved while this
+	 * node was down. The id is 0 if there is none. */
+	struct identity_peer elsewhere;
+	int64_t follow_ns;     /* The time when this node next checks its own address. */
+	bool identity_unsaved; /* True if an address in `identity` is not in DATA/node yet. */
 	struct departed departed[DEPARTED_MAX];
 	struct wiped wiped[STORE_MEMBERS_MAX];
 	struct probe probes[PROBES_MAX];
@@ -100,13 +110,29 @@ void membership_learn(struct membership *m, const struct members *t);
 void membership_gossip(struct membership *m);
 void membership_take_gossip(struct membership *m, bool committed, struct span bytes);
 
+/* --- addresses.c --- */
+/* Returns the address at which to reach a member. `who` is its entry in any configuration. */
+const char *membership_address_of(const struct membership *m, uint64_t id,
+				  const struct store_member *who);
+/* Takes the addresses from a committed configuration, unless a newer one is known. */
+void membership_learn_addresses(struct membership *m, const struct members *committed);
+/* Notes a member whose request names an unknown address, so that this node asks there too. */
+void membership_note_sender(struct membership *m, const struct join_request *a);
+/* Makes this node listen at the address that the cluster has for it, and records the address. */
+void membership_follow_address(struct membership *m);
+/* Computes the configuration with the renumbered addresses of all members that respond. Returns
+ * false if there is nothing to change. Only the leader calls this. */
+bool membership_renumber_due(const struct membership *m, const struct raft_status *status,
+			     struct members *next);
+
 /* --- join.c --- */
 void membership_ask_all(struct membership *m);
 /* Does the periodic work of a node without a member id: sends join requests, or founds the
  * cluster. */
 void membership_tick_fresh(struct membership *m);
 void membership_take_ask(struct membership *m, const struct join_request *a);
-void membership_take_answer(struct membership *m, const struct join_answer *a);
+/* `epoch` is the boot epoch of the answer's sender. */
+void membership_take_answer(struct membership *m, const struct join_answer *a, uint64_t epoch);
 /* Returns the nonce that the node `who` must echo in its request to this leader, so that an old
  * request can't be replayed. The nonce is never 0, and changes with each Raft configuration. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who);
@@ -121,12 +147,12 @@ void membership_take_challenge(struct membership *m, struct reader *r);
 void membership_run_requests(struct membership *m, const struct raft_status *status);
 
 /* --- probe.c --- */
-/* Asks the node at the address of a member to be added whether it belongs to another cluster. The
- * leader calls this through member_judge.look. */
+/* Asks the node at the address of a member to be added or moved who it is. The leader
+ * calls this through member_judge.look. */
 int membership_probe_address(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 /* Records a node's answer to the leader's probe of its address. Returns false if the answer belongs
  * to no probe. */
-bool membership_note_probe(struct membership *m, const struct join_answer *a);
+bool membership_note_probe(struct membership *m, const struct join_answer *a, uint64_t epoch);
 /* Asks each member that has never answered whether it belongs to another cluster. The leader calls
  * this once a second. */
 void membership_probe_silent(struct membership *m, const struct raft_status *status);

@@ -1,9 +1,13 @@
 /* join.c: sends and answers join requests, for nodes that need a member id or have no leader. */
 #include "store/cluster/internal.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+
+/* An answer to a member needs no challenge. There, this value marks a committed configuration. */
+#define ANSWER_COMMITTED 1
 
 static void send_join_answer(struct membership *m, const struct join_request *asked,
 			     struct join_answer *a);
@@ -20,7 +24,8 @@ static void request_join_at(struct membership *m, const char *address, uint64_t 
 static void request_join_from(struct membership *m, const struct members *t)
 {
 	for (uint32_t i = 0; i < t->count; i++)
-		request_join_at(m, t->table[i].who.address, t->table[i].id);
+		request_join_at(m, membership_address_of(m, t->table[i].id, &t->table[i].who),
+				t->table[i].id);
 }
 
 /* Returns true if a member in the table has this address. A match by name would not do, because a
@@ -41,9 +46,18 @@ void membership_ask_all(struct membership *m)
 	join_make_request(&m->join, &a);
 	a.cluster_id = me->cluster_id;
 	a.id = me->id;
+	/* A member gets its answers where it listens now. A node without an id names the address
+	 * under which it wants to be admitted. */
+	const char *here = me->id && m->callbacks.listens_at
+				   ? m->callbacks.listens_at(m->callbacks.ctx)
+				   : NULL;
+	if (here || me->moved)
+		snprintf(a.who.address, sizeof(a.who.address), "%s", here ? here : me->address);
 	writer_clear(&m->payload);
 	join_request_encode(&a, &m->payload);
 	request_join_from(m, known);
+	request_join_at(m, m->elsewhere.who.address, m->elsewhere.id);
+	m->elsewhere = (struct identity_peer){0};
 	for (uint32_t i = 0; i < me->first_count; i++)
 		if (!lists_address(known, me->first[i].address))
 			request_join_at(m, me->first[i].address,
@@ -154,10 +168,10 @@ static void invite_new_member(struct membership *m, const struct join_answer *a)
 	send_join_answer(m, &asked, &out);
 }
 
-void membership_take_answer(struct membership *m, const struct join_answer *a)
+void membership_take_answer(struct membership *m, const struct join_answer *a, uint64_t epoch)
 {
 	struct members t = {0};
-	if (membership_note_probe(m, a)) {
+	if (membership_note_probe(m, a, epoch)) {
 		invite_new_member(m, a);
 		return;
 	}
@@ -173,6 +187,9 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 			m->removed = true;
 		if (tells && a->cluster_id == m->identity->cluster_id)
 			membership_learn(m, &t);
+		if (tells && a->cluster_id == m->identity->cluster_id &&
+		    a->challenge == ANSWER_COMMITTED)
+			membership_learn_addresses(m, &t);
 		return;
 	}
 	if (tells)
@@ -183,6 +200,9 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 	else if (outcome == JOIN_ADMITTED && m->gossiped.count > 0 &&
 		 m->gossiped_cluster == a->cluster_id)
 		become_member(m, a);
+	/* The leader grants a request only under a committed configuration. */
+	if (outcome == JOIN_ADMITTED && m->identity->id != 0)
+		membership_learn_addresses(m, &t);
 }
 
 /* --- answering join requests --- */
@@ -319,6 +339,8 @@ void membership_take_ask(struct membership *m, const struct join_request *a)
 		out.verdict = members_find(&m->now, a->id) || !membership_is_committed(m)
 				      ? JOIN_WAIT
 				      : JOIN_STRANGER;
+		out.challenge = membership_is_committed(m) ? ANSWER_COMMITTED : 0;
+		membership_note_sender(m, a);
 	} else if (m->identity->id == 0) {
 		out.verdict = (uint8_t)(a->origin == m->identity->origin ? note_incarnation(m, a)
 									 : JOIN_DIFFERS);

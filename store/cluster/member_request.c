@@ -7,7 +7,8 @@
  *   bytes name (<= STORE_NAME_MAX - 1), bytes address (<= 127)
  *
  * A valid request has a known type. MEMBER_ADD needs an id, an address, and a name of printable
- * characters without blanks or any of "=/,:@". The other types need a target. */
+ * characters without blanks or any of "=/,:@". The other types need a target.
+ * MEMBER_UPDATE also needs an id and an address. */
 #include "store/cluster/member_request.h"
 
 #include <errno.h>
@@ -38,9 +39,11 @@ static bool is_word(const char *s, const char *without)
 
 bool member_request_valid(const struct member_request *q)
 {
+	bool has_address = is_word(q->who.address, "=/,@") && strchr(q->who.address, ':');
 	if (q->type == MEMBER_ADD)
-		return q->id != 0 && is_word(q->who.name, "=/,:@") &&
-		       is_word(q->who.address, "=/,@") && strchr(q->who.address, ':');
+		return q->id != 0 && is_word(q->who.name, "=/,:@") && has_address;
+	if (q->type == MEMBER_UPDATE)
+		return q->id != 0 && is_word(q->target, "") && has_address;
 	return q->type >= MEMBER_PROMOTE && q->type <= MEMBER_MOVE_LEADER && is_word(q->target, "");
 }
 
@@ -150,6 +153,22 @@ static int execute_add(struct member_judge *j, const struct member_request *q, c
 	return rc < 0 ? rc : propose_change(j, &next, NULL, why);
 }
 
+static int execute_update(struct member_judge *j, const struct member_request *q,
+			  const struct member *who, char *why)
+{
+	struct members next;
+	struct member_request named = *q;
+	memcpy(named.who.name, who->who.name, sizeof(named.who.name));
+	int rc = members_move(j->now, &named.who, 1, &next);
+	if (rc == -EALREADY)
+		return j->committed ? 0 : -EINPROGRESS;
+	if (rc == -EEXIST)
+		return refuse_change(why, rc, "%s is the address of another member",
+				     q->who.address);
+	rc = rc < 0 ? -EINPROGRESS : j->look(j->look_ctx, &named, why);
+	return rc < 0 ? rc : propose_change(j, &next, NULL, why);
+}
+
 static int execute_promote(struct member_judge *j, bool seen, const struct member *who, char *why)
 {
 	struct members next;
@@ -217,6 +236,8 @@ int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number,
 		rc = j->committed ? 0 : -EINPROGRESS;
 	else if (!who)
 		rc = refuse_change(why, -ENOENT, "%s: no such member", q->target);
+	else if (q->type == MEMBER_UPDATE)
+		rc = execute_update(j, q, who, why);
 	else if (q->type == MEMBER_PROMOTE)
 		rc = execute_promote(j, begun, who, why);
 	else if (q->type == MEMBER_REMOVE)

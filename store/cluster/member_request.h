@@ -1,5 +1,5 @@
-/* member_request.h: admin requests to the leader, which add, promote or remove a member, or
- * transfer leadership. Private to store/.
+/* member_request.h: admin requests to the leader, which add, promote, move or remove a member,
+ * or transfer leadership. Private to store/.
  *
  * The sender repeats a request under the same number until it is answered or times out. So the
  * leader answers from its current state: done, in progress, or refused. A change is done once
@@ -15,7 +15,8 @@ enum member_request_type {
 	MEMBER_ADD = 1,
 	MEMBER_PROMOTE = 2,
 	MEMBER_REMOVE = 3,
-	MEMBER_MOVE_LEADER = 4
+	MEMBER_MOVE_LEADER = 4,
+	MEMBER_UPDATE = 5 /* Changes a member's address. It needs format 4. */
 };
 
 struct member_request {
@@ -23,9 +24,12 @@ struct member_request {
 	/* For MEMBER_ADD: true if the new member, which starts as a learner, is to become a voter
 	 * once it has caught up. */
 	bool votes;
-	uint64_t id;      /* For MEMBER_ADD: a random id for the new member, drawn by the sender. */
+	/* For MEMBER_ADD: a random id for the new member, drawn by the sender. For MEMBER_UPDATE: a
+	 * random id for the probe of the address. */
+	uint64_t id;
 	char target[128]; /* For all types but MEMBER_ADD: the member's name, or its id in hex. */
-	struct store_member who; /* For MEMBER_ADD: the name and address of the new member. */
+	/* For MEMBER_ADD: the name and address of the member. For MEMBER_UPDATE: the address. */
+	struct store_member who;
 };
 
 /* Encodes a request. member_request.c describes the format. */
@@ -54,7 +58,7 @@ struct member_judge {
 	int64_t again_ns;
 	struct member_asked asked[MEMBER_ASKED_MAX];
 	uint32_t asked_next;
-	/* Checks whether the node at the address of a MEMBER_ADD may join. Returns 0 if so,
+	/* Checks whether the node at the address of a new or moved member fits. Returns 0 if so,
 	 * -EINPROGRESS while the probe runs, or another error with one line in `why`. */
 	int (*look)(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 	void *look_ctx;

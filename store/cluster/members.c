@@ -307,6 +307,39 @@ int members_locate(const struct members *now, uint64_t id, const char *address,
 	return -ENOENT;
 }
 
+static bool has_shared_address(const struct members *m)
+{
+	for (uint32_t i = 0; i < m->count; i++)
+		for (uint32_t k = 0; k < i; k++)
+			if (strcmp(m->table[i].who.address, m->table[k].who.address) == 0)
+				return true;
+	return false;
+}
+
+int members_move(const struct members *now, const struct store_member *moves, uint32_t count,
+		 struct members *next)
+{
+	struct members m;
+	bool changed = false;
+	int rc = begin_next_version(now, &m);
+	if (rc < 0)
+		return rc;
+	drop_stale_entries(&m);
+	for (uint32_t i = 0; i < count; i++) {
+		const struct member *one = members_named(&m, moves[i].name);
+		if (!one)
+			return -ENOENT;
+		changed |= strcmp(one->who.address, moves[i].address) != 0;
+		m.table[one - m.table].who = moves[i];
+	}
+	if (has_shared_address(&m))
+		return -EEXIST;
+	if (!changed)
+		return -EALREADY;
+	*next = m;
+	return 0;
+}
+
 const struct raft_progress *members_progress(const struct raft_status *s, uint64_t id)
 {
 	for (uint32_t i = 0; i < s->members_count; i++)

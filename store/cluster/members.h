@@ -80,6 +80,11 @@ int members_replace(const struct members *now, uint64_t old, uint64_t id, const 
 int members_locate(const struct members *now, uint64_t id, const char *address,
 		   struct members *next);
 
+/* Gives the members named in `moves` their new addresses in one step, so two members can swap.
+ * Returns -EEXIST if two members would share an address, and -EALREADY if nothing would change. */
+int members_move(const struct members *now, const struct store_member *moves, uint32_t count,
+		 struct members *next);
+
 /* Returns true if the voters that currently respond would be a quorum after `id` is removed. */
 bool members_quorum_without(const struct members *m, uint64_t id, const struct raft_status *status);
 /* Computes the configuration that promotes a learner which has caught up and is meant to vote

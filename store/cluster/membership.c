@@ -79,6 +79,7 @@ void membership_start(struct membership *m, struct raft *raft, const struct raft
 	if (members_decode(committed, &t) == 0)
 		m->committed = t;
 	membership_changed(m, raft_members_now(raft));
+	membership_learn_addresses(m, &m->committed);
 }
 
 void membership_changed(struct membership *m, const struct raft_members *in_force)
@@ -100,6 +101,7 @@ void membership_committed(struct membership *m, const struct raft_members *commi
 	struct members t;
 	if (members_decode(committed, &t) == 0)
 		m->committed = t;
+	membership_learn_addresses(m, &m->committed);
 }
 
 void membership_frame(struct membership *m, const struct peer_frame *f)
@@ -111,7 +113,7 @@ void membership_frame(struct membership *m, const struct peer_frame *f)
 		if (join_request_decode(f->payload, &asked) == 0)
 			membership_take_ask(m, &asked);
 		else if (join_answer_decode(f->payload, &answered) == 0)
-			membership_take_answer(m, &answered);
+			membership_take_answer(m, &answered, f->epoch);
 		return;
 	}
 	uint8_t what = reader_u8(&r);
@@ -137,6 +139,8 @@ static void tick_leader(struct membership *m, const struct raft_status *status)
 	if (!due && membership_is_committed(m) && self && !self->who.address[0] &&
 	    m->identity->address[0])
 		due = members_locate(&m->now, self->id, m->identity->address, &next) == 0;
+	if (!due && membership_is_committed(m))
+		due = membership_renumber_due(m, status, &next);
 	if (due)
 		membership_propose(m, &next);
 	if (m->now_ns >= m->gossip_ns) {
@@ -176,6 +180,7 @@ static void tick_member(struct membership *m)
 	else if (m->now_ns - m->leader_ns >= 2 * m->election_ns)
 		tick_leaderless(m);
 	membership_run_requests(m, &status);
+	membership_follow_address(m);
 }
 
 void membership_tick(struct membership *m, int64_t now_ns)

@@ -28,6 +28,14 @@ struct membership_callbacks {
 	int (*keep)(void *ctx, const struct identity *identity);
 	/* Reports a join request from a node that is not a member. */
 	void (*foreign)(void *ctx);
+	/* Makes this node listen at its member address, if it does not yet. Returns 0 once it
+	 * does. The callback may be NULL. */
+	int (*listen)(void *ctx, const char *address);
+	/* Returns the address at which this process listens now, or NULL for its member address.
+	 * The callback may be NULL. */
+	const char *(*listens_at)(void *ctx);
+	/* Returns true if `epoch` is the boot of the member `id` that takes part in the cluster. */
+	bool (*is_current_boot)(void *ctx, uint64_t id, uint64_t epoch);
 };
 
 struct membership;

@@ -1,4 +1,4 @@
-/* probe.c: finds out which node listens at the address of a new member.
+/* probe.c: finds out which node listens at the address of a new or moved member.
  *
  * A node that already belongs to a cluster would never join. So the leader probes the address
  * before it adds the member, and afterwards until the member responds. */
@@ -36,10 +36,37 @@ static void send_probe(struct membership *m, struct probe *g, const char *addres
 	if (!self)
 		return;
 	a.who = self->who;
+	if (m->identity->moved)
+		memcpy(a.who.address, m->identity->address, sizeof(a.who.address));
 	writer_clear(&m->payload);
 	join_request_encode(&a, &m->payload);
 	g->reached |= m->callbacks.send_to(m->callbacks.ctx, address, g->id,
 					   (struct span){m->payload.data, m->payload.size}) == 0;
+}
+
+/* Judges the node that has answered at the new address of a member. It must be that member, and
+ * not a clone that runs beside the member. */
+static int judge_moved(struct membership *m, const struct member_request *q, const struct probe *g,
+		       char why[MEMBER_WHY_BYTES])
+{
+	const struct member *who = members_named(&m->now, q->who.name);
+	const struct raft_progress *p = members_progress(m->judge.status, who->id);
+	bool foreign = g->cluster_id != 0 && g->cluster_id != m->identity->cluster_id;
+	bool alive = who->id == m->identity->id || (p && p->recent);
+	if (foreign || strcmp(g->name, who->who.name) != 0) {
+		snprintf(why, MEMBER_WHY_BYTES, "%s is the address of %s%s", q->who.address,
+			 g->name, foreign ? ", a node of another cluster" : "");
+		return -EEXIST;
+	}
+	if (!alive || m->callbacks.is_current_boot(m->callbacks.ctx, who->id, g->epoch))
+		return 0;
+	/* A member that has just stopped counts as alive for one more election timeout. */
+	if (m->now_ns - g->began_ns < m->election_ns + NOBODY_NS)
+		return -EINPROGRESS;
+	snprintf(why, MEMBER_WHY_BYTES,
+		 "%s still runs elsewhere, so the node at %s is a clone: stop one of the two",
+		 who->who.name, q->who.address);
+	return -EEXIST;
 }
 
 int membership_probe_address(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES])
@@ -47,6 +74,8 @@ int membership_probe_address(void *ctx, const struct member_request *q, char why
 	struct membership *m = ctx;
 	struct probe *g = probe_of(m, q->id);
 	int64_t waited_ns = m->now_ns - g->began_ns;
+	if (g->answered && q->type == MEMBER_UPDATE)
+		return judge_moved(m, q, g, why);
 	if (g->answered && g->cluster_id == 0)
 		return 0;
 	if (g->answered) {
@@ -72,7 +101,7 @@ int membership_probe_address(void *ctx, const struct member_request *q, char why
 	return -EINPROGRESS;
 }
 
-bool membership_note_probe(struct membership *m, const struct join_answer *a)
+bool membership_note_probe(struct membership *m, const struct join_answer *a, uint64_t epoch)
 {
 	for (uint32_t i = 0; i < PROBES_MAX; i++) {
 		struct probe *g = &m->probes[i];
@@ -80,6 +109,8 @@ bool membership_note_probe(struct membership *m, const struct join_answer *a)
 			continue;
 		g->answered = true;
 		g->cluster_id = a->cluster_id;
+		g->epoch = epoch;
+		memcpy(g->name, a->name, sizeof(g->name));
 		return true;
 	}
 	return false;

@@ -24,6 +24,7 @@
 
 struct survivor {
 	const char *data;
+	const char *address; /* The new address of the node, or NULL to keep the old one. */
 	/* The cluster id, member id and name that the node has after the recovery. */
 	struct identity me;
 	bool resumed;
@@ -173,6 +174,8 @@ static int survivor_begin_log(struct survivor *s)
 static int survivor_run(struct survivor *s)
 {
 	int rc = survivor_plan(s);
+	if (s->address)
+		snprintf(s->me.first[0].address, STORE_ADDRESS_MAX, "%s", s->address);
 	if (rc == 0)
 		rc = survivor_open(s);
 	if (rc == 0)
@@ -187,9 +190,10 @@ static int survivor_run(struct survivor *s)
 	return rc < 0 ? rc : survivor_persist(s);
 }
 
-int store_recover(const char *data, struct restored *out, char *why, size_t why_size)
+int store_recover(const char *data, const char *address, struct restored *out, char *why,
+		  size_t why_size)
 {
-	struct survivor s = {.data = data, .why = why, .why_size = why_size};
+	struct survivor s = {.data = data, .address = address, .why = why, .why_size = why_size};
 	struct mvcc_stats stats;
 	int rc = identity_read(data, &s.me, why, why_size);
 	if (rc < 0)

@@ -65,6 +65,7 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_MEMBER_ADD] = "member add",
 		[REQUEST_MEMBER_PROMOTE] = "member promote",
 		[REQUEST_MEMBER_REMOVE] = "member remove",
+		[REQUEST_MEMBER_UPDATE] = "member-update",
 		[REQUEST_MOVE_LEADER] = "move-leader",
 		[REQUEST_WATCH] = "watch",
 		[REQUEST_LEASE_GRANT] = "lease grant",
@@ -96,6 +97,7 @@ bool request_writes(uint8_t type)
 {
 	return request_changes_files(type) || type == REQUEST_COMPACT ||
 	       type == REQUEST_LEASE_GRANT || type == REQUEST_LEASE_KEEPALIVE ||
+	       type == REQUEST_MEMBER_UPDATE ||
 	       (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER);
 }
 

@@ -182,13 +182,15 @@ enum request_type {
 	 * (store/state/draft.h). `rev` is the ID of the draft's lease, and `value` is the encoded
 	 * step. The response's `text` is the result of the step.
 	 */
-	REQUEST_DRAFT = 27
+	REQUEST_DRAFT = 27,
+	/* Gives the member whose name or ID is in `key` the HOST:PORT in `value`. */
+	REQUEST_MEMBER_UPDATE = 28
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 28
+#define REQUEST_TYPES 29
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

@@ -36,7 +36,7 @@ static void membership_cb_links(void *ctx, const struct peer_member *members, ui
 }
 
 /* Persists the node's identity. This is the loop's only disk write. It happens when the node gets
- * its id, and once for each other initial member. */
+ * its id, once for each other initial member, and when an address changes. */
 static int persist_identity(void *ctx, const struct identity *identity)
 {
 	struct store *s = ctx;
@@ -53,6 +53,38 @@ static void membership_cb_foreign(void *ctx)
 		peer_net_count_foreign(s->net);
 }
 
+static int membership_cb_listen(void *ctx, const char *address)
+{
+	struct store *s = ctx;
+	char why[STORE_HEALTH_BYTES] = "";
+	if (!s->net)
+		return -ENOTCONN;
+	int rc = s->config.listen ? 0 : peer_net_listen(s->net, address, why, sizeof(why));
+	if (rc == -EAGAIN)
+		return rc;
+	if (rc == 0 && strcmp(address, s->identity.address) != 0)
+		log_info("the address of this node is now %s%s", address,
+			 s->config.listen ? "; listen= must match it" : "");
+	if (why[0] && rc != s->loop.listen_error)
+		log_warn("this node cannot listen at its member address, and tries again: %s", why);
+	s->loop.listen_error = rc;
+	return rc;
+}
+
+static const char *membership_cb_listens_at(void *ctx)
+{
+	const struct store *s = ctx;
+	const char *address = s->net && !s->config.listen ? peer_net_address(s->net) : "";
+	return address[0] ? address : NULL;
+}
+
+static bool membership_cb_is_current_boot(void *ctx, uint64_t id, uint64_t epoch)
+{
+	const struct store *s = ctx;
+	return id == s->identity.id ? epoch == s->epoch
+				    : s->boots && boots_accepts(s->boots, id, epoch);
+}
+
 void loop_cluster_open(struct store *s)
 {
 	const struct membership_callbacks callbacks = {s,
@@ -60,7 +92,10 @@ void loop_cluster_open(struct store *s)
 						       membership_cb_send_to,
 						       membership_cb_links,
 						       persist_identity,
-						       membership_cb_foreign};
+						       membership_cb_foreign,
+						       membership_cb_listen,
+						       membership_cb_listens_at,
+						       membership_cb_is_current_boot};
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
 	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &callbacks);
@@ -248,6 +283,13 @@ void loop_cluster_close(struct store *s)
 
 void store_member_request(struct store *s, const struct member_request *q, struct store_op *op)
 {
+	static const char too_old[] = "this needs version 0.3.0 on all members";
+	if (q->type == MEMBER_UPDATE && store_format(s) < MVCC_FORMAT_CHECKS) {
+		op->result = (struct command_result){.error = -EOPNOTSUPP};
+		writer_raw(&op->result.reply, too_old, strlen(too_old));
+		op->done(op);
+		return;
+	}
 	op->bytes = (struct writer){0};
 	member_request_encode(q, &op->bytes);
 	op->kind = OP_MEMBERS;

@@ -65,6 +65,7 @@ struct loop {
 	int64_t gave_way_ns;
 	/* If a full disk kept Raft from starting, the next attempt waits until this time. */
 	int64_t begin_again_ns;
+	int listen_error; /* The result of the last attempt to listen at a new address. */
 };
 
 struct store {

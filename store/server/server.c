@@ -148,12 +148,19 @@ static int open_net(struct store *s, char *why, size_t why_size)
 				     .self = me->id ? me->id : me->incarnation,
 				     .epoch = s->epoch,
 				     .listen = s->config.listen ? s->config.listen : me->address,
+				     .is_member_address = !s->config.listen,
+				     .may_have_moved =
+					     !s->config.listen && me->id != 0 && !me->unused,
 				     .secret = s->config.secret,
 				     .other_message = s->config.other_message,
 				     .other_ctx = s->config.other_ctx,
 				     .accepts = loop_boots_accepts,
 				     .ctx = s};
-	return peer_net_open(&config, &s->net, why, why_size);
+	why[0] = '\0';
+	int rc = peer_net_open(&config, &s->net, why, why_size);
+	if (rc == 0 && why[0])
+		log_warn("%s", why);
+	return rc;
 }
 
 /* Checks that the log and the store still exist. They can be missing while the identity file

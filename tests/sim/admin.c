@@ -199,6 +199,16 @@ static void move_leader(struct machine *asks, struct machine *m)
 	ask(asks, &q);
 }
 
+/* Gives a member another port. The simulated network delivers by machine, whatever the port. */
+static void update(struct machine *asks, struct machine *m)
+{
+	struct member_request q = {.type = MEMBER_UPDATE, .id = draw() | 1};
+	name_of(m, q.target, sizeof(q.target));
+	snprintf(q.who.address, sizeof(q.who.address), "m%u:%u", m->number,
+		 7701 + (unsigned)draw_below(3));
+	ask(asks, &q);
+}
+
 /* Makes two changes in one step, through a joint configuration: removes one member and promotes
  * another. The store has no request for that yet, so this calls Raft between two turns of the
  * loop. */
@@ -226,7 +236,7 @@ static void *act(void *arg)
 {
 	struct machine *m = arg;
 	struct machine *idle = any_of(true), *other = any_of(false);
-	uint64_t what = draw_below(10);
+	uint64_t what = draw_below(12);
 	/* The machine may have stopped before this thread first ran. */
 	if (!m->store || m->stopping)
 		return NULL;
@@ -238,6 +248,8 @@ static void *act(void *arg)
 		promote(m, other);
 	else if (what < 8)
 		change_two(m);
+	else if (what < 10)
+		update(m, other);
 	else
 		move_leader(m, other);
 	return NULL;

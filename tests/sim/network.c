@@ -235,6 +235,15 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, char 
 	return 0;
 }
 
+int peer_net_listen(struct peer_net *n, const char *address, char *why, size_t why_size)
+{
+	(void)why, (void)why_size;
+	if (machine_at(address) != n->machine->number)
+		return -EADDRNOTAVAIL;
+	snprintf(n->address, sizeof(n->address), "%s", address);
+	return 0;
+}
+
 void peer_net_close(struct peer_net *n)
 {
 	network_machine_died(n->machine);

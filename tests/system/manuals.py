@@ -77,7 +77,7 @@ def check_command(name, tags):
     words = shlex.split(example.split("\n")[0].split("tallyctl ", 1)[1])
     same(f"the example of {name}", words[0], name)
     # A valid command line gets as far as the malformed endpoint. These can act without one.
-    if name not in ("init", "join", "recover") and words[:2] != ["snapshot", "restore"]:
+    if name not in ("init", "join", "recover", "renumber") and words[:2] != ["snapshot", "restore"]:
         same(f"the example of {name}", run("tallyctl", *words).stderr[:23], 'tallyctl: endpoint "*0"')
 
 

@@ -262,6 +262,28 @@ def lost_majority():
     share(1, 2, 3)
 
 
+def addresses(*expected):
+    for i in n:
+        n[i].until(f"""[ "$(tallyctl member list | cut -d' ' -f3 | sort | xargs)" = '{" ".join(expected)}' ]""")
+
+
+def change_addresses():
+    boot(1, 2, 3)
+    follow("Bootstrap")
+    old = status(2, "id")
+    follow("Change an address")
+    addresses("10.0.0.12:7701", "10.0.0.1:7701", "10.0.0.3:7701")
+    n[2].until("tallyctl endpoint health")
+    share(1, 2, 3)
+    follow("Renumber all machines")
+    for i in n:
+        n[i].run("systemctl start tallyfs@shared")
+    addresses("10.1.0.1:7701", "10.1.0.2:7701", "10.1.0.3:7701")
+    share(1, 2, 3)
+    assert status(2, "id") == old
+    power_off(*n)
+
+
 def mount_from_fstab():
     follow("Mount from fstab")
     share(1, 2, 3)
@@ -348,7 +370,7 @@ try:
     for step in (init_and_join, bootstrap, start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
                  services_follow_the_mount,
                  a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up, restore, lost_majority, grow,
-                 upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall,
+                 upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall, change_addresses,
                  two_machines_and_a_witness, not_ready_without_a_majority, a_node_alone_with_damaged_data, from_one_node_to_a_cluster):
         began = time.monotonic()
         step()

@@ -62,6 +62,7 @@ _tallyctl_options() {
 	on-change) _tallyctl_words '--settle --test --verify --rolling --max-time --ttl' ;;
 	status) _tallyctl_words --watch ;;
 	member) _tallyctl_words --learner ;;
+	recover) _tallyctl_words --address ;;
 	lease) _tallyctl_words '--once --keys' ;;
 	lock | elect) _tallyctl_words --ttl ;;
 	snapshot) _tallyctl_words --consistency ;;
@@ -84,9 +85,9 @@ _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
 	0:*) _tallyctl_words 'init token join leave
 		get put del history log diff rollback publish adopt txn watch on-change status
-		member doctor move-leader lease lock elect check compact endpoint snapshot recover' ;;
+		member doctor move-leader lease lock elect check compact endpoint snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
-	1:member:) _tallyctl_words 'list add promote remove' ;;
+	1:member:) _tallyctl_words 'list add update promote remove' ;;
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;
 	1:snapshot:) _tallyctl_words 'save restore status' ;;
@@ -99,8 +100,8 @@ _tallyctl_argument() {
 		if [[ $cur == /* ]]; then _tallyctl_local -f; else _tallyctl_keys; fi
 		;;
 	1:log: | 1:rollback: | 1:on-change: | [23]:diff:* | 2:publish:*) _tallyctl_paths ;;
-	1:move-leader: | 2:member:promote | 2:member:remove) _tallyctl_members ;;
-	1:recover: | 3:snapshot:restore) _tallyctl_local -d ;;
+	1:move-leader: | 2:member:update | 2:member:promote | 2:member:remove) _tallyctl_members ;;
+	1:recover: | 1:renumber: | 3:snapshot:restore) _tallyctl_local -d ;;
 	2:lock:* | 2:on-change:*) _tallyctl_local -c ;;
 	2:snapshot:* | *:lock:?* | *:on-change:?*) _tallyctl_local -f ;;
 	esac
@@ -120,7 +121,7 @@ _tallyctl() {
 		case $ended${option:+$option=}$word in
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
 		--endpoints | --secret | --balance | --timeout | --output | --rev | --consistency | --limit | \
-			--name | --data | --config | --options | -o | --replace | \
+			--address | --name | --data | --config | --options | -o | --replace | \
 			--lease | --ttl | --since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue

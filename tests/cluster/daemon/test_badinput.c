@@ -139,7 +139,8 @@ static void a_malformed_cluster_is_refused(void **state)
 	static const char *const malformed[] = {
 		"n1",
 		"n1=",
-		"n1=127.0.0.1",
+		"n1=::1:7701",
+		"n1=[::1",
 		"n1=127.0.0.1:",
 		"n1=127.0.0.1:0",
 		"n1=127.0.0.1:99999",

@@ -1,4 +1,5 @@
-/* Tests the procedures of docs/operations.md. tests/system/operations.py does the work. */
+/* Tests the procedures of docs/operations.md, and changes of addresses. Scripts in tests/system do
+ * the work. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -16,9 +17,8 @@ static int limit_ms(void)
 	return (seconds && *seconds ? (int)strtol(seconds, NULL, 10) : 300) * 950;
 }
 
-static void each_procedure_works_as_it_is_written(void **state)
+static void run_script(const char *script)
 {
-	(void)state;
 	struct run_result r;
 	cluster_require();
 	const char *missing = netns_missing(), *daemon = tallyfs_binary();
@@ -28,9 +28,7 @@ static void each_procedure_works_as_it_is_written(void **state)
 	}
 	const char *work = cluster_new(1, NULL)->dir,
 		   *build = path("%.*s", (int)(strrchr(daemon, '/') - daemon), daemon);
-	run_command(&r,
-		    (const char *[]){"python3", "-B", "tests/system/operations.py", work, "--build",
-				     build, NULL},
+	run_command(&r, (const char *[]){"python3", "-B", script, work, "--build", build, NULL},
 		    NULL, 0, limit_ms());
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
@@ -38,10 +36,24 @@ static void each_procedure_works_as_it_is_written(void **state)
 	assert_int_equal(status, 0);
 }
 
+static void each_procedure_works_as_it_is_written(void **state)
+{
+	(void)state;
+	run_script("tests/system/operations.py");
+}
+
+static void machines_change_their_addresses_and_names(void **state)
+{
+	(void)state;
+	run_script("tests/system/addresses.py");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(each_procedure_works_as_it_is_written, cluster_teardown),
+		cmocka_unit_test_teardown(machines_change_their_addresses_and_names,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -205,6 +205,7 @@ static void only_changes_count_as_writes(void **state)
 		[REQUEST_MEMBER_PROMOTE] = true,
 		[REQUEST_MEMBER_REMOVE] = true,
 		[REQUEST_MOVE_LEADER] = true,
+		[REQUEST_MEMBER_UPDATE] = true,
 		[REQUEST_COMPACT] = true,
 		[REQUEST_LEASE_GRANT] = true,
 		[REQUEST_LEASE_REVOKE] = true,

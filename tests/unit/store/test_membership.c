@@ -181,8 +181,12 @@ static void take_part(struct node *n)
 static void start(struct world *w, int i)
 {
 	struct node *n = &w->nodes[i];
-	const struct membership_callbacks ports = {n,          port_send, port_send_to,
-						   port_links, port_keep, port_foreign};
+	const struct membership_callbacks ports = {.ctx = n,
+						   .send = port_send,
+						   .send_to = port_send_to,
+						   .links = port_links,
+						   .keep = port_keep,
+						   .foreign = port_foreign};
 	n->world = w;
 	n->number = i;
 	n->memory = n->disk;

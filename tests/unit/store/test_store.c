@@ -538,7 +538,7 @@ static void recover_the_rest(struct losses *lost)
 	assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EBADMSG);
 	assert_non_null(strstr(why, "tallyctl recover"));
 	if (store_salvage(data, &events, why, sizeof(why)) < 0 ||
-	    store_recover(data, &got, why, sizeof(why)) < 0)
+	    store_recover(data, NULL, &got, why, sizeof(why)) < 0)
 		fail_msg("%s", why);
 }
 
@@ -644,7 +644,7 @@ static void a_survivor_gets_back_what_its_node_has_set_aside(void **state)
 		store_close(s);
 	}
 	if (store_salvage(data, &events, why, sizeof(why)) < 0 ||
-	    store_recover(data, &got, why, sizeof(why)) < 0)
+	    store_recover(data, NULL, &got, why, sizeof(why)) < 0)
 		fail_msg("%s", why);
 	assert_string_equal(lost.lines, "revision 3 of b\n");
 	assert_int_equal(got.keys, 1);
@@ -744,7 +744,7 @@ static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **s
 static void recover_and_go_on(void)
 {
 	struct restored got;
-	if (store_recover(data, &got, why, sizeof(why)) < 0)
+	if (store_recover(data, NULL, &got, why, sizeof(why)) < 0)
 		fail_msg("%s", why);
 	assert_int_equal(got.keys, 2);
 	struct store *s = start();
@@ -809,16 +809,16 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	(void)state;
 
 	snprintf(data, sizeof(data), "%s/d", base);
-	assert_int_equal(store_recover(data, &got, why, sizeof(why)), -ENOENT);
+	assert_int_equal(store_recover(data, NULL, &got, why, sizeof(why)), -ENOENT);
 	struct store *s = start();
 	put(s, "a", "1", 1);
-	assert_int_equal(store_recover(data, &got, why, sizeof(why)), -EBUSY);
+	assert_int_equal(store_recover(data, NULL, &got, why, sizeof(why)), -EBUSY);
 	uint64_t old_entries = mvcc_applied(store_mvcc(s));
 	store_close(s);
 	struct identity was = identity_now();
 	lose_the_majority(&was);
 	shell("cp -a d old");
-	assert_int_equal(store_recover(data, &got, why, sizeof(why)), 0);
+	assert_int_equal(store_recover(data, NULL, &got, why, sizeof(why)), 0);
 	shell("cp -a d new");
 	struct identity now = identity_now();
 	assert_int_not_equal(now.cluster_id, was.cluster_id);

@@ -1,0 +1,49 @@
+/* tallyctl renumber: tells a stopped node the new addresses of the members. */
+#include "cmd/lib/cluster_option.h"
+#include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/ctl.h"
+#include "store/recovery/renumber.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#define WHY_BYTES 4608
+
+static void print_moves(const struct ctl *ctl, const struct store_config *list)
+{
+	json_t *object = ctl->options->json ? json_object() : NULL;
+
+	for (uint32_t i = 0; i < list->members_count; i++) {
+		const struct store_member *m = &list->members[i];
+		if (object)
+			json_object_set_new(object, m->name, json_string(m->address));
+		else
+			printf("%s %s\n", m->name, m->address);
+	}
+	if (object)
+		ctl_json_print_line(object);
+}
+
+int ctl_renumber(struct ctl *ctl)
+{
+	const char *data = ctl->args[0];
+	struct store_config list = {0};
+	char why[WHY_BYTES];
+	int rc, tries = 0;
+
+	if (cluster_option_parse(ctl->args[1], &list, why, sizeof(why))) {
+		ctl_message("renumber: write the list like %s", why);
+		return CTL_USAGE;
+	}
+	do
+		rc = store_renumber(data, list.members, list.members_count, why, sizeof(why));
+	while (rc == -EBUSY && pidfile_wait_for_exit(&tries));
+	if (rc == -EBUSY)
+		pidfile_describe_owner(data, why, sizeof(why));
+	if (rc < 0) {
+		ctl_message("%s", why);
+		return CTL_REFUSED;
+	}
+	print_moves(ctl, &list);
+	return CTL_DONE;
+}
