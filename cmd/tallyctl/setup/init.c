@@ -18,11 +18,9 @@ static int install_with_new_key(struct setup *s)
 	secret_random(random, sizeof(random));
 	sodium_bin2base64(key, sizeof(key), random, sizeof(random), sodium_base64_VARIANT_ORIGINAL);
 	key[sizeof(key) - 1] = '\n';
-	/* A node without cluster= draws a random cluster id, and takes listen= as its address. */
-	if (strcmp(s->listen, s->who.address) == 0)
-		snprintf(own, sizeof(own), "listen=%s", s->who.address);
-	else
-		snprintf(own, sizeof(own), "cluster=%s=%s", s->who.name, s->who.address);
+	/* A single node draws a random cluster id. With listen= instead of cluster=, the node could
+	 * not follow a later `member update`. */
+	snprintf(own, sizeof(own), "cluster=%s=%s", s->who.name, s->who.address);
 	return setup_install(s, (struct span){key, sizeof(key)}, own, "");
 }
 
