@@ -81,14 +81,33 @@ static const struct ctl_command commands[] = {
 	 .summary = "list the versions of a file",
 	 .help = "Lists the revision, size and time of each kept version of KEY, oldest first.\n",
 	 .example = "  tallyctl history conf/app\n"},
-	{"log", "[PATH] [--since T] [--limit N]", 0, 1, GIVEN_SINCE | GIVEN_LIMIT, ctl_log,
-	 .path = MARK_PATH_FIRST, .summary = "show who changed what, when and from which node",
-	 .help = "Lists the changes of PATH and of everything below it, newest first:\n"
+	{"log", "[PATH] [-p|--patch] [--all] [--since T] [--limit N]", 0, 1,
+	 GIVEN_SINCE | GIVEN_LIMIT | GIVEN_PATCH | GIVEN_ALL, ctl_log, .path = MARK_PATH_FIRST,
+	 .summary = "show who changed what, when and from which node",
+	 .help = "Prints a line for each save and name at or below PATH, newest first:\n"
 		 "REV TIME NODE USER WHAT KEY.\n"
 		 "\n"
-		 "  --since T  from a revision (120), a time (2026-11-22T10:00:00Z), or 10m ago\n"
-		 "  --limit N  at most N changes\n",
-	 .example = "  tallyctl log nginx --since 2h\n"},
+		 "  --patch, -p  also print the changed lines\n"
+		 "  --all        list each revision, also those of temporary files\n"
+		 "  --since T    from a revision (120), a time (2026-11-22T10:00:00Z), or 10m ago\n"
+		 "  --limit N    at most N changes\n",
+	 .example = "  tallyctl log -p nginx --since 2h\n"},
+	{"show", "REV", 1, 1, 0, ctl_show, .summary = "show one change with its lines",
+	 .help = "Prints the lines of the log that have the revision REV, and the changed lines.\n",
+	 .example = "  tallyctl show 121\n"},
+	{"blame", "FILE", 1, 1, 0, ctl_blame, .path = MARK_PATH_FIRST,
+	 .summary = "show who wrote each line of a file",
+	 .help = "Prints each line of FILE with the change that brought it:\n"
+		 "REV TIME NODE USER LINE.\n",
+	 .example = "  tallyctl blame nginx/site.conf\n"},
+	{"undo", "[PATH | REV] [--dry-run]", 0, 1, GIVEN_DRY_RUN, ctl_undo,
+	 .path = MARK_PATH_OR_REVISION_LAST, .summary = "take back the last save, or one change",
+	 .help = "Takes back the last save at or below PATH, or the change that `show REV` "
+		 "prints,\n"
+		 "as one new revision. It refuses if one of the names has changed again.\n"
+		 "\n"
+		 "  --dry-run  only list what would change\n",
+	 .example = "  tallyctl undo nginx\n"},
 	{"diff", "REV [REV2] [PATH] [--keys-only]", 1, 3, GIVEN_KEYS_ONLY, ctl_diff,
 	 .path = MARK_PATH_OR_REVISION_LAST,
 	 .summary = "show what changed between two revisions or times",

@@ -34,6 +34,8 @@ enum ctl_given {
 	GIVEN_SETTLE = 1 << 17,
 	GIVEN_TEST = 1 << 18, /* It also stands for --verify, --rolling and --max-time. */
 	GIVEN_ADDRESS = 1 << 19,
+	GIVEN_PATCH = 1 << 25,
+	GIVEN_ALL = 1 << 26,
 	GIVEN_SETUP = 1 << 27, /* One of --name, --data, --config and -o. */
 	GIVEN_NO_SERVICE = 1 << 28,
 	GIVEN_REPLACE = 1 << 29,
@@ -108,6 +110,9 @@ int ctl_put(struct ctl *ctl);
 int ctl_del(struct ctl *ctl);
 int ctl_history(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
+int ctl_show(struct ctl *ctl);
+int ctl_blame(struct ctl *ctl);
+int ctl_undo(struct ctl *ctl);
 int ctl_diff(struct ctl *ctl);
 /*
  * Prints the differences of `path` between two revisions or times, given as the user wrote them.

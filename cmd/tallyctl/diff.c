@@ -1,4 +1,6 @@
 /* tallyctl diff, and the list of changes that --dry-run prints. diff(1) finds the changed lines. */
+#include "cmd/tallyctl/diff.h"
+
 #include "base/escape.h"
 #include "cmd/tallyctl/listing.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -16,11 +18,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The changed lines are printed only for files up to this size. */
-#define TEXT_BYTES_MAX (1u << 20)
-
-enum side { OLD, NEW, SIDES };
-
 struct difference {
 	struct span key;
 	/*
@@ -36,16 +33,6 @@ struct difference {
 	 * value is 0 for an added or deleted key.
 	 */
 	unsigned aspects;
-};
-
-static const char *const aspects[] = {"type", "content", "mode", "owner", "links", "xattrs"};
-enum aspect {
-	ASPECT_TYPE = 1,
-	ASPECT_CONTENT = 2,
-	ASPECT_MODE = 4,
-	ASPECT_OWNER = 8,
-	ASPECT_LINKS = 16,
-	ASPECT_XATTRS = 32
 };
 
 static unsigned diff_aspects(const struct listing_item *a, const struct listing_item *b,
@@ -137,14 +124,10 @@ static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side sid
 	return status;
 }
 
-/*
- * Runs diff(1) on the old and the new content, which are the first two of `files`. The output goes
- * into the third file.
- */
-static int diff_run(FILE *files[SIDES + 1])
+int diff_run(FILE *files[SIDES + 1], const char *format)
 {
 	char names[SIDES][32];
-	char *const argv[] = {"diff", "-a", "-u", names[OLD], names[NEW], NULL};
+	char *const argv[] = {"diff", "-a", (char *)format, names[OLD], names[NEW], NULL};
 	posix_spawn_file_actions_t actions;
 	int status = 0;
 	pid_t pid;
@@ -201,7 +184,8 @@ static void diff_print_lines(const struct difference *d, FILE *from)
 static int diff_content(struct ctl *ctl, const struct difference *d)
 {
 	FILE *files[SIDES + 1] = {0};
-	bool binary = diff_size(d, OLD) > TEXT_BYTES_MAX || diff_size(d, NEW) > TEXT_BYTES_MAX;
+	bool binary =
+		diff_size(d, OLD) > DIFF_TEXT_BYTES_MAX || diff_size(d, NEW) > DIFF_TEXT_BYTES_MAX;
 	int status = CTL_DONE;
 
 	if (diff_size(d, OLD) + diff_size(d, NEW) == 0 ||
@@ -214,7 +198,7 @@ static int diff_content(struct ctl *ctl, const struct difference *d)
 		else if (i < SIDES)
 			status = diff_fetch(ctl, d, i, files[i], &binary);
 		else
-			status = diff_run(files);
+			status = diff_run(files, "-u");
 	}
 	if (binary)
 		printf("\\ binary or large: %" PRIu64 " -> %" PRIu64 " bytes\n", diff_size(d, OLD),
@@ -240,7 +224,7 @@ static void diff_print_text(const struct difference *d)
 		const struct tree_entry *x = &d->item[OLD]->entry, *y = &d->item[NEW]->entry;
 		if (!(d->aspects >> i & 1))
 			continue;
-		printf("%s%s", before, aspects[i]);
+		printf("%s%s", before, aspect_name(i));
 		if (1u << i == ASPECT_MODE)
 			printf(" %04o -> %04o", x->mode & 07777, y->mode & 07777);
 		if (1u << i == ASPECT_OWNER)
@@ -272,21 +256,67 @@ static json_t *diff_side_json(const struct listing_item *item)
 	return side;
 }
 
-static void diff_print_json(const struct difference *d, bool first)
+static json_t *diff_json(const struct difference *d)
 {
 	json_t *change = json_pack("{s:s}", "what", d->what);
 	json_t *differs = json_array();
 
 	for (unsigned i = 0; d->aspects >> i; i++)
 		if (d->aspects >> i & 1)
-			json_array_append_new(differs, json_string(aspects[i]));
+			json_array_append_new(differs, json_string(aspect_name(i)));
 	ctl_json_set_bytes(change, "key", d->key);
 	json_object_set_new(change, "differs", differs);
 	json_object_set_new(change, "old", diff_side_json(d->item[OLD]));
 	json_object_set_new(change, "new", diff_side_json(d->item[NEW]));
+	return change;
+}
+
+static void diff_print_json(const struct difference *d, bool first)
+{
 	if (!first)
 		putchar(',');
-	ctl_json_print(change);
+	ctl_json_print(diff_json(d));
+}
+
+/* Returns the difference that a change describes. The difference points into `items`. */
+static struct difference diff_of_change(const struct name_change *c,
+					struct listing_item items[SIDES])
+{
+	struct difference d = {.key = c->key,
+			       .aspects = c->aspects & ~(unsigned)(ASPECT_ADDED | ASPECT_DELETED)};
+
+	for (int side = OLD; side < SIDES; side++) {
+		items[side] = (struct listing_item){.entry = c->entry[side]};
+		d.item[side] = c->entry[side].mode ? &items[side] : NULL;
+		d.revision[side] = c->revision[side];
+	}
+	d.what = !d.item[NEW] ? "deleted" : !d.item[OLD] ? "added" : "changed";
+	return d;
+}
+
+void diff_print_change(const struct name_change *c, struct span shown)
+{
+	struct listing_item items[SIDES];
+	struct difference d = diff_of_change(c, items);
+
+	d.key = shown;
+	diff_print_text(&d);
+}
+
+int diff_print_change_lines(struct ctl *ctl, const struct name_change *c)
+{
+	struct listing_item items[SIDES];
+	const struct difference d = diff_of_change(c, items);
+
+	return diff_content(ctl, &d);
+}
+
+json_t *diff_change_json(const struct name_change *c)
+{
+	struct listing_item items[SIDES];
+	const struct difference d = diff_of_change(c, items);
+
+	return diff_json(&d);
 }
 
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,

@@ -285,6 +285,8 @@ static const struct option_rule {
 	{"lease", required_argument, GIVEN_LEASE, set_lease, 0},
 	{"recursive", no_argument, GIVEN_RECURSIVE, NULL, 0},
 	{"since", required_argument, GIVEN_SINCE, set_since, 0},
+	{"patch", no_argument, GIVEN_PATCH, NULL, 'p'},
+	{"all", no_argument, GIVEN_ALL, NULL, 0},
 	{"dry-run", no_argument, GIVEN_DRY_RUN, NULL, 0},
 	{"confirm", required_argument, GIVEN_CONFIRM, set_confirm, 0},
 	{"exclude", required_argument, GIVEN_EXCLUDE, set_exclude, 0},

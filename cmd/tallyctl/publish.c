@@ -308,6 +308,26 @@ int publish_listing(struct ctl *ctl, const struct listing *local, const struct l
 	return upload_end(&u, status);
 }
 
+int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
+		  struct published *out)
+{
+	struct upload u = {.ctl = ctl, .quiet = true};
+	struct draft_step begin = {.verb = DRAFT_REVERT, .count = count, .revision = UINT64_MAX};
+
+	for (uint32_t i = 0; i < count; i++)
+		if (names[i].revision < begin.revision)
+			begin.revision = names[i].revision;
+	int status = upload_step(&u, begin);
+	for (uint32_t i = 0; i < count && status == CTL_DONE; i++) {
+		draft_name_encode(&u.data, &names[i]);
+		status = publish_flush(&u, DRAFT_NAMES, i + 1 == count);
+	}
+	if (status == CTL_DONE)
+		status = upload_commit(&u);
+	*out = (struct published){u.revision, u.outcome};
+	return upload_end(&u, status);
+}
+
 static int publish_confirm(struct ctl *ctl)
 {
 	struct draft_step step = {.verb = DRAFT_CONFIRM};

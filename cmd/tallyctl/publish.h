@@ -1,4 +1,4 @@
-/* publish.h: uploads a local directory as one revision, for commands other than `publish`. */
+/* publish.h: changes many files in one revision, for commands other than `publish`. */
 #ifndef TALLY_CMD_TALLYCTL_PUBLISH_H
 #define TALLY_CMD_TALLYCTL_PUBLISH_H
 
@@ -16,5 +16,11 @@ struct published {
  */
 int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
 		    struct published *out);
+/*
+ * Restores single names as one revision (DRAFT_REVERT). Prints no result. Returns CTL_DONE, or
+ * prints the error and returns an exit status.
+ */
+int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
+		  struct published *out);
 
 #endif

@@ -162,6 +162,20 @@ void table_cell(struct table *t, enum colour colour, const char *format, ...)
 	table_add(t, colour, &escaped);
 }
 
+void table_content(struct table *t, struct span line)
+{
+	struct writer text = {0};
+
+	if (isatty(STDOUT_FILENO))
+		escape_content(&text, line);
+	else
+		writer_raw(&text, line.data, line.size);
+	/* libsmartcols would print a tab as an escape sequence. */
+	for (size_t i = 0; t->aligned && i < text.size; i++)
+		text.data[i] = text.data[i] == '\t' ? ' ' : text.data[i];
+	table_add(t, COLOUR_NONE, &text);
+}
+
 void table_name(struct table *t, enum colour colour, struct span name)
 {
 	struct writer escaped = {0};

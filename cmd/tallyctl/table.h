@@ -67,6 +67,8 @@ void table_cell(struct table *t, enum colour colour, const char *format, ...)
  * Adds a cell with a name of any length. The name is escaped as by `ls -b`, including its blanks.
  */
 void table_name(struct table *t, enum colour colour, struct span name);
+/* Adds a cell with a line of a file. A terminal gets it escaped, and a pipe its exact bytes. */
+void table_content(struct table *t, struct span line);
 /*
  * Ends the current row, which may omit its last cells. A long table is printed in parts, whose
  * column widths may differ.

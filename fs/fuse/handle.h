@@ -21,6 +21,7 @@ struct handle {
 	/* The user who opened the file, and is charged for writes through the handle. The kernel
 	 * names no user when it writes back a mapped page. */
 	uint32_t uid;
+	uint32_t login_uid; /* The person who opened the file for writing as root, or 0. */
 	/* True if execve(2) opened the file. The program runs until the handle is released. */
 	bool executes;
 	bool appends;      /* True if the file was opened with O_APPEND. */

@@ -81,6 +81,12 @@ void offload_read(struct request *rq, request_step *next)
 	request_read(rq, rq->uid ? offload_put : next);
 }
 
+void offload_read_always(struct request *rq, request_step *next)
+{
+	rq->after = next;
+	request_read(rq, offload_put);
+}
+
 static void offload_free(struct offload *o)
 {
 	pthread_cond_destroy(&o->more);

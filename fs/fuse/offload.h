@@ -2,7 +2,7 @@
  * on old revisions.
  *
  * On a FUSE worker or a store thread, such work would delay all requests. This thread serves users
- * round-robin, one request each. Root's requests bypass it. */
+ * round-robin, one request each. Most of root's requests bypass it. */
 #ifndef TALLY_FS_FUSE_OFFLOAD_H
 #define TALLY_FS_FUSE_OFFLOAD_H
 
@@ -19,5 +19,7 @@ void offload_end(struct fs *fs);
 void offload(struct request *rq, request_step *next);
 /* Like offload, but it first waits until this node may serve a read (request_read). */
 void offload_read(struct request *rq, request_step *next);
+/* Like offload_read, but also for root. Use it for work that is long whoever asks. */
+void offload_read_always(struct request *rq, request_step *next);
 
 #endif

@@ -2,6 +2,7 @@
 #include "fs/fuse/request.h"
 
 #include "base/clock.h"
+#include "base/login_uid.h"
 #include "fs/fuse/interrupt.h"
 #include "fs/fuse/own_revisions.h"
 
@@ -212,11 +213,20 @@ bool request_join(struct request *rq, struct request *detached, request_step *ne
 	return request_start_op(rq, detached, NULL, NULL, next);
 }
 
+uint32_t request_login_uid(const struct request *rq)
+{
+	return rq->uid == 0 ? login_uid_of(rq->pid) : 0;
+}
+
 struct command request_command(const struct request *rq, enum command_type type)
 {
+	/* A WRITE may be sent after its writer has ended, so the inode keeps its login uid. */
+	uint32_t login_uid = type == COMMAND_WRITE ? 0 : request_login_uid(rq);
+
 	return (struct command){.type = (uint8_t)type,
 				.uid = rq->uid,
 				.gid = rq->gid,
+				.author.login_uid = login_uid,
 				.truncate_to = COMMAND_NO_TRUNCATE};
 }
 

@@ -119,6 +119,9 @@ void request_submit_detachable(struct request *rq, struct request *detached,
 /* Makes `rq` wait for the command that the background request `detached` has taken over. Returns
  * false and does nothing if `detached` is not waiting for a command (store_join). */
 bool request_join(struct request *rq, struct request *detached, request_step *next);
+/* Returns the person behind a caller who is root, or 0. The caller must still wait for the
+ * reply. */
+uint32_t request_login_uid(const struct request *rq);
 /* Returns a command of this type with the caller's uid and gid, and defaults in all other
  * fields. */
 struct command request_command(const struct request *rq, enum command_type type);

@@ -52,6 +52,8 @@ struct file {
 	/* A user other than root who has changed the content, or 0. Such a write clears
 	 * set-user-ID. */
 	uint32_t writer;
+	/* The login uid of the handle that last wrote to the file, or was last opened to write. */
+	_Atomic uint32_t login_uid;
 	/* True if an unprivileged writer is not in the file's group. That always clears
 	 * set-group-ID. */
 	bool outsider;

@@ -137,6 +137,7 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 		error = mapping_write(fs, n, at, data, size);
 	} else if (!error) {
 		permission_before_write(fs, n, fuse_req_ctx(req));
+		n->file.login_uid = h->login_uid;
 		error = file_write_at(&n->file, data, size, &at, append, fuse_req_ctx(req)->uid);
 	}
 	error = record_write_result(fs, h, error);

@@ -251,6 +251,8 @@ static void lookup_in_live(struct request *rq)
 			offload_read(rq, lookup_revision);
 		break;
 	case PATH_BACK:
+		offload_read_always(rq, lookup_revision);
+		break;
 	case PATH_VERSIONS:
 		offload_read(rq, lookup_revision);
 		break;

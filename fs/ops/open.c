@@ -71,6 +71,8 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		handle_close(rq->fs, *out);
 		return -EAGAIN;
 	}
+	if (rq->file.flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC))
+		n->file.login_uid = (*out)->login_uid = request_login_uid(rq);
 	mapping_claim_check(rq->fs, *out);
 	if ((*out)->direct)
 		page_inval_attr(rq->fs, n);

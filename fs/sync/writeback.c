@@ -518,6 +518,7 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->write_flags |= WRITE_FENCED;
 		c->lease = n->sent_lease;
 	}
+	c->author.login_uid = n->file.login_uid;
 	file_command(&n->file, c);
 	held_save_fill(n, c);
 	return 0;

@@ -5,11 +5,13 @@
 #include "base/clock.h"
 #include "fs/cache/entry.h"
 #include "fs/virtual/history_access.h"
+#include "store/history/content.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define VERSIONS_MODE (S_IFDIR | 0555)
 
@@ -24,31 +26,34 @@ static void drop_tombstones(struct mvcc_version *v, size_t *count)
 	*count = kept;
 }
 
-/* Finds the revision that lies `back` versions before the present. For a deleted key, one step back
- * is its last version before the deletion. */
-static int step_back(struct fs *fs, struct span key, uint64_t back, uint64_t *rev)
+static bool step_may_read(struct content_walk *w, uint64_t revision)
 {
-	struct mvcc_version *v;
-	size_t count;
-	int error = mvcc_history(fs->mvcc, key, &v, &count);
+	struct past_reader *reader = w->ctx;
+	struct record r = {0};
+	uint64_t before = reader->reads;
+	bool may = past_read(reader, w->key, revision, R_OK, &r) == 0;
 
-	if (error)
-		return error;
-	bool deleted = count && v[count - 1].tombstone;
-	/* If the oldest version is at or below the compact revision, earlier versions may have been
-	 * compacted. */
-	bool compacted = count && v[0].rev.main <= mvcc_compact_revision(fs->mvcc);
-	drop_tombstones(v, &count);
-	/* `index` counts the key's versions from the newest, starting at 1. If the key still
-	 * exists, its current version is number 1, so one step back is number 2. */
-	uint64_t index = deleted ? back : back + 1;
-	if (index > count && compacted)
-		error = -ENODATA;
-	else if (index == 0 || index > count)
-		error = -ENOENT;
-	else
-		*rev = v[count - (size_t)index].rev.main;
-	free(v);
+	w->work += reader->reads - before;
+	record_done(&r);
+	return may;
+}
+
+/* Finds the revision that lies `back` different contents before the present. For a deleted key, one
+ * step back is its last content. Only versions that the caller may read are compared. */
+static int step_back(const struct request *rq, struct span key, uint64_t back, uint64_t *rev)
+{
+	struct past_reader reader = past_reader_of(rq);
+	struct content_walk w = {.m = rq->fs->mvcc,
+				 .key = key,
+				 .may_read = rq->uid ? step_may_read : NULL,
+				 .ctx = &reader};
+	int error = content_walk_begin(&w, mvcc_revision(w.m));
+
+	for (; !error && back > 0; back--)
+		error = content_walk_step(&w);
+	*rev = w.revision;
+	content_walk_done(&w);
+	past_reader_done(&reader);
 	return error;
 }
 
@@ -105,12 +110,14 @@ static int find_time(struct fs *fs, const struct path_name *p, uint64_t *rev)
 }
 
 /* Finds the revision that the parsed name selects. */
-static int find_revision(struct fs *fs, const struct path_name *p, struct span key, uint64_t *rev)
+static int find_revision(const struct request *rq, const struct path_name *p, struct span key,
+			 uint64_t *rev)
 {
 	*rev = p->number;
 	if (p->shape == PATH_REVISION)
 		return 0;
-	return p->shape == PATH_BACK ? step_back(fs, key, p->number, rev) : find_time(fs, p, rev);
+	return p->shape == PATH_BACK ? step_back(rq, key, p->number, rev)
+				     : find_time(rq->fs, p, rev);
 }
 
 /* Replies with an inode of an old revision. The dentry is not cached, because each caller needs its
@@ -145,7 +152,7 @@ void history_lookup(struct request *rq, int error)
 		return;
 	}
 	if (!error)
-		error = find_revision(rq->fs, &p, key, &rev);
+		error = find_revision(rq, &p, key, &rev);
 	if (!error)
 		error = get_at(rq, key, rev, &r);
 	if (error) {

@@ -44,7 +44,8 @@ static const char *draft_error_text(int error)
 {
 	switch (error) {
 	case -EPROTONOSUPPORT:
-		return "publish and rollback need this version of tallyfs on all members: upgrade "
+		return "publish, rollback and undo need this version of tallyfs on all members: "
+		       "upgrade "
 		       "and start the others, or remove them";
 	case -ENOSPC:
 		return "no room: the tree does not fit quota=, or the disk of a member; nothing "
@@ -61,6 +62,11 @@ static const char *draft_error_text(int error)
 	case -ESRCH:
 		return "the cluster has dropped the prepared tree, because its lease ended: try "
 		       "again";
+	case -ESTALE:
+		return "one of the names has just been changed again; nothing was undone";
+	case -ENOTEMPTY:
+		return "a directory that would go has files that were added later; nothing was "
+		       "undone";
 	case -EMLINK:
 		return "a file has more than 1000 hard links";
 	case -ENOENT:

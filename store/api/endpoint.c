@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "store/api/handler.h"
 #include "store/api/listener.h"
+#include "store/api/local_author.h"
 #include "store/api/long_poll.h"
 #include "store/api/replay_guard.h"
 #include "store/cluster/identity.h"
@@ -60,6 +61,7 @@ struct endpoint {
 	struct store *store;
 	struct listener listeners[LISTENERS_MAX];
 	unsigned listeners_count;
+	int local_client_fd; /* The connection that local_author_check tries first. */
 	/*
 	 * A descriptor of the data directory, through which the unix socket is reached if its path
 	 * is too long. Otherwise -1.
@@ -289,6 +291,8 @@ static bool submit_to_store(struct endpoint *e, struct pending_request *incoming
 		return submit_member_change(e, incoming);
 	if (handler_command(e->store, &incoming->request, &c, &e->answer))
 		return false;
+	if (incoming->listener == &e->listeners[0])
+		local_author_check(e->socket_path, &e->local_client_fd, &c.author);
 	submit_write(e, pending_request_add(e, incoming), &c);
 	return true;
 }

@@ -86,11 +86,14 @@ int handler_draft_command(struct store *s, const struct rpc_request *r, struct c
 			  struct answer *out);
 void handler_draft_written(struct store *s, const struct rpc_request *r,
 			   const struct command_result *result, struct answer *out);
-/* Answers LOG, TREE and REVISION requests for handler_read. */
+/* Answers a SAVES request at out->head.revision. Returns a negative errno that `out` does not
+ * explain yet, or 0. */
+int handler_saves(struct mvcc *m, const struct rpc_request *r, struct answer *out);
+/* Answers SAVES, LOG, TREE and REVISION requests for handler_read. */
 void handler_history(struct store *s, const struct rpc_request *r, struct answer *out);
 static inline bool handler_is_history(uint8_t type)
 {
-	return type >= REQUEST_LOG && type <= REQUEST_REVISION;
+	return (type >= REQUEST_LOG && type <= REQUEST_REVISION) || type == REQUEST_SAVES;
 }
 /* Builds the error response for a key or revision that the MVCC store could not read. */
 void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error,

@@ -174,6 +174,8 @@ void handler_history(struct store *s, const struct rpc_request *r, struct answer
 		error = -EINVAL;
 	else if (revision > mvcc_revision(m))
 		error = -ENOENT;
+	else if (r->type == REQUEST_SAVES)
+		error = handler_saves(m, r, out);
 	else if (r->type == REQUEST_LOG)
 		error = history_log(m, r, out);
 	else if (r->type == REQUEST_TREE)

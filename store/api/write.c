@@ -128,7 +128,7 @@ int handler_command(struct store *s, const struct rpc_request *r, struct command
 	struct reader user = reader_over(r->from.data, r->from.size);
 
 	*c = (struct command){.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644};
-	author_decode(&user, &c->author);
+	author_decode_all(&user, &c->author);
 	if (r->type == REQUEST_DRAFT)
 		return handler_draft_command(s, r, c, out);
 	if (r->type == REQUEST_PUT)

@@ -103,12 +103,13 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 		return -ENODATA;
 	struct draft *d = g->draft = &g->drafts.all[g->drafts.count++];
 	*d = (struct draft){.lease = c->lease,
-			    .restores = s->verb == DRAFT_ROLLBACK,
+			    .restores = s->verb != DRAFT_PUBLISH,
+			    .by_name = s->verb == DRAFT_REVERT,
 			    .revision = s->revision,
 			    .path = s->path};
 	d->cluster_id = mvcc_cluster_id(p->m);
 	g->action = DRAFTING_BEGIN;
-	if (d->restores) {
+	if (d->restores && !d->by_name) {
 		struct change *now;
 		int err = plan_checked(p, tree_each(p->m, d->path, (struct span){0}, d->revision,
 						    drafting_count, &d->count));
@@ -121,6 +122,8 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 	d->count = s->count;
 	if (d->count == 0 || d->count > DRAFT_RECORDS_BYTES_MAX / TREE_ENTRY_BYTES_MIN)
 		return -EINVAL;
+	if (d->by_name)
+		return d->path.size == 0 ? 0 : -EINVAL;
 	if (drafts_unconfirmed(&g->drafts, d->path))
 		return -EALREADY;
 	return drafting_fits(p, c, s->growth) ? 0 : -ENOSPC;
@@ -185,7 +188,9 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	if (!d->restores && drafts_unconfirmed(&g->drafts, d->path))
 		return -EALREADY;
 	*s = (struct swap){.p = p, .draft = d, .checked = c->checked};
-	int err = swap_read(s);
+	if (d->by_name && g->step.confirm_s > 0)
+		return -EINVAL;
+	int err = d->by_name ? swap_read_names(s, &g->drafts) : swap_read(s);
 	if (err < 0 || (err = swap_judge(s)) < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;
 	/* Refuse further uploads of file blocks to this draft. Committing it may copy blocks from
@@ -217,7 +222,10 @@ int apply_draft(struct plan *p, const struct command *c)
 	struct drafting *g = p->drafting;
 	if (err < 0 || (err = draft_step_decode(c->value, &g->step)) < 0)
 		return err;
-	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK)
+	if (g->step.verb >= DRAFT_REVERT && !c->checked)
+		return -EBADMSG;
+	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK ||
+	    g->step.verb == DRAFT_REVERT)
 		return drafting_begin(p, c, g);
 	if (g->step.verb == DRAFT_CONFIRM)
 		return drafting_confirm(g);
@@ -225,6 +233,8 @@ int apply_draft(struct plan *p, const struct command *c)
 		return -ESRCH;
 	if (g->step.verb == DRAFT_COMMIT)
 		return drafting_swap(p, c, g);
+	if (g->step.verb == DRAFT_NAMES)
+		return g->draft->by_name ? drafting_add_entries(g) : -EINVAL;
 	if (g->draft->restores)
 		return -EINVAL;
 	return g->step.verb == DRAFT_ENTRIES ? drafting_add_entries(g) : drafting_add_blocks(c, g);
@@ -310,7 +320,7 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed
 	 * `tallyctl publish` that it reverts. For commands in the format of version 0.2.0, this
 	 * happens only if the user's rollback changes a key. */
-	if (!changes && !g->swap.checked)
+	if (g->draft->by_name || (!changes && !g->swap.checked))
 		return;
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)
 		if (drafting_takes_back(undo.path, g->draft->revision, d))

@@ -20,6 +20,7 @@ enum fate {
 /* One key of the tree that a draft describes. */
 struct wanted {
 	struct tree_entry entry;
+	uint64_t revision; /* The revision that a TREE_PAST entry refers to. */
 	/* The index of the tree entry that holds this file's first hard link, which may be this
 	 * entry itself. The fields below are valid only in that first entry. */
 	uint32_t first;
@@ -77,6 +78,13 @@ static inline struct stage_id draft_stage(const struct draft *d)
 }
 
 int swap_read(struct swap *s);
+/* Takes the place of swap_read for a draft that restores single names. It also checks that no name
+ * has changed, or lies in a tree that awaits its confirmation. */
+int swap_read_names(struct swap *s, const struct drafts *drafts);
+/* Groups the entries that are hard links to one file. */
+int swap_join_names(struct swap *s);
+/* Counts a record of the present tree, and marks it for deletion if the draft lacks its key. */
+int swap_judge_present(void *swap, const struct record *r);
 /* Returns the draft's entry for a key, or NULL if the draft does not contain the key. */
 const struct wanted *swap_find(const struct swap *s, struct span key);
 /* Builds the record that a file should have in the new tree. `w` is the file's first hard link.

@@ -29,9 +29,9 @@ static int64_t judge_live_bytes(const struct record *r, uint32_t names)
 	return MVCC_KEY_COST + (S_ISREG(r->mode) && names > 0 ? (int64_t)(r->size / names) : 0);
 }
 
-static int judge_present(void *ctx, const struct record *r)
+int swap_judge_present(void *swap, const struct record *r)
 {
-	struct swap *s = ctx;
+	struct swap *s = swap;
 	s->present++;
 	bool wanted = swap_find(s, r->key);
 	if (wanted || !leases_has_key(s->p->leases, r->key))
@@ -270,8 +270,10 @@ static int judge_file(struct swap *s, struct wanted *w)
 
 int swap_judge(struct swap *s)
 {
-	int err = plan_checked(
-		s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_present, s));
+	int err = 0;
+	if (!s->draft->by_name)
+		err = plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0,
+						   swap_judge_present, s));
 	for (uint32_t i = 0; i < s->count && err == 0; i++)
 		if (s->wanted[i].first == i)
 			err = judge_file(s, &s->wanted[i]);

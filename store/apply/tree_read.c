@@ -45,7 +45,7 @@ static int swap_by_file(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-static int swap_join_names(struct swap *s)
+int swap_join_names(struct swap *s)
 {
 	struct wanted **linked = calloc((size_t)s->count + 1, sizeof(*linked));
 	size_t count = 0;
@@ -82,7 +82,7 @@ int swap_read(struct swap *s)
 		abort();
 	for (; s->count < d->count; s->count++) {
 		struct wanted *w = &s->wanted[s->count];
-		*w = (struct wanted){.first = s->count, .names = 1};
+		*w = (struct wanted){.revision = d->revision, .first = s->count, .names = 1};
 		tree_entry_decode(&r, &w->entry);
 		if (r.failed || w->entry.source == TREE_DIGESTS ||
 		    !swap_may_follow(s, w->entry.key))
@@ -96,7 +96,7 @@ int swap_record(struct swap *s, const struct wanted *w, struct record *out)
 	const struct tree_entry *e = &w->entry;
 	struct record r = {.size = e->size, .data = e->data, .atime_ns = s->p->clock_ns};
 	if (e->source == TREE_PAST) {
-		int err = plan_checked(s->p, mvcc_get(s->p->m, e->key, s->draft->revision, &r));
+		int err = plan_checked(s->p, mvcc_get(s->p->m, e->key, w->revision, &r));
 		if (err < 0 || ((r.mode ^ e->mode) & S_IFMT) || tree_entry_of(&r).size != e->size) {
 			record_done(&r);
 			return -EINVAL;

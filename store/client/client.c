@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "store/client/channel.h"
+#include "base/login_uid.h"
 #include "store/command/author.h"
 #include "store/rpc/address.h"
 
@@ -452,6 +453,9 @@ static void client_encode(struct client *c, struct rpc_request r, struct writer 
 		if (c->author.size == 0) {
 			struct author a = {.uid = getuid()};
 			users_look_up(a.uid, a.user);
+			a.login_uid = a.uid == 0 ? login_uid_of_self() : 0;
+			if (a.login_uid != 0)
+				users_look_up(a.login_uid, a.login);
 			author_encode(&c->author, &a);
 		}
 		r.from = (struct span){c->author.data, c->author.size};

@@ -14,7 +14,7 @@
  *       52     .  the fields of the type (table below), in the order of enum field; then the
  *                 optional fields, each a nonzero u64: dir_ino, dir2_ino, base, changed_ns,
  *                 umask, base_size, clock_ns. The next two bits of the mask announce the
- *                 author (author.h) and the checks. Bit 15 is `settled`.
+ *                 author (author.h), the checks, and the author's details. Bit 15 is `settled`.
  *
  *   ino     u64
  *   key     bytes
@@ -109,6 +109,7 @@ enum field {
 #define OPTIONAL_FIELDS 7u
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
+#define HAS_AUTHOR_DETAILS (HAS_CHECKS << 1)
 #define HAS_SETTLED 0x8000u
 #define HOLD_FLAGS (WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD)
 
@@ -339,6 +340,8 @@ void command_encode(struct writer *w, const struct command *c)
 		c->base_size, (uint64_t)c->clock_ns};
 	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->checked ? HAS_CHECKS : 0) |
 			   (c->settled ? HAS_SETTLED : 0);
+	if (c->author.known && author_has_details(&c->author))
+		present |= HAS_AUTHOR_DETAILS;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		present |= (unsigned)(optional[i] != 0) << i;
 	writer_u8(w, COMMAND_FORMAT);
@@ -601,6 +604,8 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 			reader_fail(r);
 	if (present & HAS_AUTHOR)
 		author_decode(r, &c->author);
+	if (present & HAS_AUTHOR_DETAILS)
+		author_decode_details(r, &c->author);
 	if (present & HAS_CHECKS)
 		decode_checks(r, c);
 	c->settled = present & HAS_SETTLED;
@@ -674,7 +679,8 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if ((present & ~HAS_SETTLED) >= 2 * HAS_CHECKS)
+	if ((present & ~HAS_SETTLED) >= 2 * HAS_AUTHOR_DETAILS ||
+	    (present & (HAS_AUTHOR | HAS_AUTHOR_DETAILS)) == HAS_AUTHOR_DETAILS)
 		reader_fail(r);
 	c->id.origin = reader_u64(r);
 	c->id.epoch = reader_u64(r);

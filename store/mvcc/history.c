@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* Converts a key's list of revisions to the versions that can still be read. The record that is
  * current at the compact revision is listed under that revision, even if it only updated a
@@ -51,4 +52,49 @@ int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, siz
 	}
 	mvcc_unlock_shared(m);
 	return error;
+}
+
+int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct mvcc_version *out)
+{
+	struct mark mark;
+	mvcc_lock_shared(m);
+	uint64_t floor = m->state.compact_revision;
+	const struct index_node *n = index_find(&m->index, key);
+	bool found = n && index_version_at(n, rev_main, floor, &mark);
+	mvcc_unlock_shared(m);
+	if (rev_main < floor)
+		return -ENODATA;
+	if (!found || (mark.main < floor && mark.sub & MARK_TOMBSTONE))
+		return -ENOENT;
+	*out = (struct mvcc_version){mark.main < floor ? (struct rev){floor, 0} : mark_rev(mark),
+				     (mark.sub & MARK_TOMBSTONE) != 0};
+	return 0;
+}
+
+static uint64_t later_version(const struct index_node *n, uint64_t bound, uint64_t newest)
+{
+	struct mark mark;
+	return n && index_version_at(n, bound, newest, &mark) && mark.main > newest ? mark.main
+										    : newest;
+}
+
+uint64_t mvcc_last_change(struct mvcc *m, struct span path, uint64_t rev_main, size_t keys_max,
+			  size_t *keys)
+{
+	char below[MVCC_KEY_MAX + 1];
+	const struct span prefix = {below, path.size + 1};
+	uint64_t newest = 0;
+	*(char *)mempcpy(below, path.data, path.size) = '/';
+	*keys = 0;
+	mvcc_lock_shared(m);
+	struct index_cursor c = index_seek(&m->index, prefix);
+	for (const struct index_node *n; (n = index_at(&c)); index_next(&c)) {
+		if (n->key_size < prefix.size || memcmp(n->key, below, prefix.size) != 0 ||
+		    ++*keys > keys_max)
+			break;
+		newest = later_version(n, rev_main, newest);
+	}
+	newest = later_version(index_find(&m->index, path), rev_main, newest);
+	mvcc_unlock_shared(m);
+	return newest;
 }

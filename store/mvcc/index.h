@@ -153,6 +153,10 @@ struct index_view {
  * a tombstone. */
 bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view *out);
 
+/* Finds the key's newest revision at or below `bound` that is no RECORD_TOUCH. Returns false if
+ * there is none. Revisions at or below `floor` count even if they are a RECORD_TOUCH. */
+bool index_version_at(const struct index_node *n, uint64_t bound, uint64_t floor, struct mark *out);
+
 /* An iterator over the keys of the index. It is valid until the index changes. */
 struct index_cursor {
 	struct index_leaf *leaf;

@@ -48,6 +48,19 @@ static size_t marks_until(const struct mark *marks, size_t count, uint64_t bound
 	return low;
 }
 
+bool index_version_at(const struct index_node *n, uint64_t bound, uint64_t floor, struct mark *out)
+{
+	struct mark one;
+	size_t count;
+	const struct mark *marks = index_marks(n, &one, &count);
+	size_t until = marks_until(marks, count, bound);
+	while (until > 0 && marks[until - 1].sub & MARK_TOUCH && marks[until - 1].main > floor)
+		until--;
+	if (until > 0)
+		*out = marks[until - 1];
+	return until > 0;
+}
+
 bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view *out)
 {
 	struct mark one;

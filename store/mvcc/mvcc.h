@@ -367,6 +367,15 @@ struct mvcc_version {
  * the compact revision, so that each can be read. The caller frees *out. Returns -ENOENT if the key
  * has no retained version. */
 int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, size_t *count);
+/* Finds the newest of the versions that mvcc_history lists, at or before `rev_main`. Only the
+ * in-memory index is consulted. Returns -ENOENT if there is none. */
+int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct mvcc_version *out);
+/* Returns the newest revision up to `rev_main` that made a version of `path` or of a key below it,
+ * or 0. `path` must not be the root. *keys gets the number of keys below the path, including
+ * deleted keys. If *keys exceeds `keys_max`, the search was given up, and the result is void. */
+uint64_t mvcc_last_change(struct mvcc *m, struct span path, uint64_t rev_main, size_t keys_max,
+			  size_t *keys);
+
 /* The kinds of change that a revision can make to a key. */
 enum mvcc_event_type {
 	/* The key was created or changed in any way. Swapping two keys by a rename gives two such

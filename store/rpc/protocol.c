@@ -74,6 +74,7 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_LEASE_TTL] = "lease timetolive",
 		[REQUEST_LEASE_LIST] = "lease list",
 		[REQUEST_TOKEN] = "token",
+		[REQUEST_SAVES] = "saves",
 		[REQUEST_LOG] = "log",
 		[REQUEST_TREE] = "tree",
 		[REQUEST_REVISION] = "revision",

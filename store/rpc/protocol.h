@@ -184,13 +184,19 @@ enum request_type {
 	 */
 	REQUEST_DRAFT = 27,
 	/* Gives the member whose name or ID is in `key` the HOST:PORT in `value`. */
-	REQUEST_MEMBER_UPDATE = 28
+	REQUEST_MEMBER_UPDATE = 28,
+	/*
+	 * Reads history at or below `key` as saves, from revision `rev` backwards. `value` is a
+	 * struct change_query, and the value of each kv is a struct name_change
+	 * (store/history/change.h). Pages continue as for LOG.
+	 */
+	REQUEST_SAVES = 29
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 29
+#define REQUEST_TYPES 30
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

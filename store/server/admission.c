@@ -450,7 +450,9 @@ int admission_check(struct admission *a, const struct command *c)
 			       ? -EFBIG
 			       : admission_check_value(a, c->key, c->value.size, c->uid);
 	case COMMAND_DRAFT:
-		return c->author.known ? 0 : -EPROTONOSUPPORT;
+		return c->author.known && (c->checked || !draft_step_needs_checks(c->value))
+			       ? 0
+			       : -EPROTONOSUPPORT;
 	case COMMAND_TXN:
 		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
 	case COMMAND_MKDIR:

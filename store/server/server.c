@@ -582,8 +582,16 @@ static void store_stamp(struct store *s, struct command *c)
 	if (!a->known)
 		return;
 	if (!named)
-		users_name(a->uid = c->uid, a->user);
+		a->uid = c->uid;
+	if (!a->user[0] && a->uid != AUTHOR_NOBODY)
+		users_name(a->uid, a->user);
 	memcpy(a->node, s->author_node, sizeof(a->node));
+	a->own_save = c->checked && c->type == COMMAND_DRAFT;
+	/* A process without a login uid may choose any. So only root's login uid is recorded. */
+	if (!c->checked || a->uid != 0)
+		a->login_uid = 0;
+	if (a->login_uid != 0 && !a->login[0])
+		users_name(a->login_uid, a->login);
 }
 
 static bool store_must_wait(struct store *s, const struct command *c, struct throttle_need *need)

@@ -2,9 +2,10 @@
  *
  * step     u8 verb, u32 count, u32 confirm_s, u64 revision, u64 growth, bytes path, bytes data
  * block    u32 entry, u32 number, bytes data
+ * name     bytes key, u64 revision, u64 expected
  * outcome  u64 left_bytes, added, changed, deleted
- * drafts   the metadata value "drafts": the fields of each struct draft in order; `restores` is
- *          a u8
+ * drafts   the metadata value "drafts": the fields of each struct draft in order; `restores` and
+ *          `by_name` are bits 0 and 1 of one u8
  *
  * The verb must be known, and the path a valid key or empty. Oversized fields and trailing bytes
  * are invalid. */
@@ -48,11 +49,30 @@ int draft_step_decode(struct span bytes, struct draft_step *out)
 	s.growth = reader_u64(&r);
 	s.path = draft_path_decode(&r);
 	s.data = reader_bytes(&r, DRAFT_DATA_MAX);
-	if (!reader_done(&r) || s.verb < DRAFT_PUBLISH || s.verb > DRAFT_CONFIRM ||
+	if (!reader_done(&r) || s.verb < DRAFT_PUBLISH || s.verb > DRAFT_NAMES ||
 	    s.confirm_s > LEASE_TTL_S_MAX)
 		return -EBADMSG;
 	*out = s;
 	return 0;
+}
+
+bool draft_step_needs_checks(struct span bytes)
+{
+	return bytes.size > 0 && *(const uint8_t *)bytes.data >= DRAFT_REVERT;
+}
+
+void draft_name_encode(struct writer *w, const struct draft_name *n)
+{
+	writer_bytes(w, n->key.data, n->key.size);
+	writer_u64(w, n->revision);
+	writer_u64(w, n->expected);
+}
+
+void draft_name_decode(struct reader *r, struct draft_name *out)
+{
+	out->key = draft_path_decode(r);
+	out->revision = reader_u64(r);
+	out->expected = reader_u64(r);
 }
 
 void draft_block_encode(struct writer *w, const struct draft_block *b)
@@ -92,7 +112,7 @@ static void draft_encode(struct writer *w, const struct draft *d)
 {
 	writer_u64(w, d->lease);
 	writer_u64(w, d->cluster_id);
-	writer_u8(w, d->restores);
+	writer_u8(w, (uint8_t)(d->restores | d->by_name << 1));
 	writer_u64(w, d->revision);
 	writer_u64(w, (uint64_t)d->undo_ns);
 	writer_u64(w, d->first_ino);
@@ -109,7 +129,9 @@ static void draft_decode(struct reader *r, struct draft *d)
 {
 	d->lease = reader_u64(r);
 	d->cluster_id = reader_u64(r);
-	d->restores = reader_u8(r);
+	uint8_t kind = reader_u8(r);
+	d->restores = kind & 1;
+	d->by_name = kind & 2;
 	d->revision = reader_u64(r);
 	d->undo_ns = (int64_t)reader_u64(r);
 	d->first_ino = reader_u64(r);

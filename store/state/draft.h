@@ -20,8 +20,8 @@
 #define DRAFT_KEY_COST 512u
 
 /* The commands that build and commit a draft, the hidden tree of `tallyctl publish` or `rollback`.
- * All but the first two fail with -ESRCH if the draft does not exist, and with -EINVAL if the
- * command does not fit the draft. */
+ * A command that continues a draft fails with -ESRCH if the draft does not exist, and with -EINVAL
+ * if it does not fit the draft. */
 enum draft_verb {
 	/* Starts a draft of `count` entries for `path`. Its TREE_PAST entries refer to
 	 * `revision`. Errors:
@@ -48,8 +48,26 @@ enum draft_verb {
 	DRAFT_COMMIT,
 	/* Confirms the tree that was published as `revision`, which cancels its undo. The
 	 * command's lease is ignored. */
-	DRAFT_CONFIRM
+	DRAFT_CONFIRM,
+	/* Starts a draft that restores `count` single names, from format 4 on. `revision` is the
+	 * oldest revision that a name refers to. The commit fails with -ESTALE if a name has
+	 * changed, and with -ENOTEMPTY if a directory that must go has other children. */
+	DRAFT_REVERT,
+	/* Adds the names in `data` (struct draft_name) to such a draft. Can fail with -E2BIG. */
+	DRAFT_NAMES
 };
+
+/* One name of a DRAFT_REVERT. The names are sorted, and include all their ancestors and the
+ * root. */
+struct draft_name {
+	struct span key;
+	uint64_t revision; /* The name gets the state that it had at this revision. */
+	/* The revision of the name's last change (record.modified), or 0 if the name must be
+	 * absent. The commit compares this value with the store. */
+	uint64_t expected;
+};
+void draft_name_encode(struct writer *w, const struct draft_name *n);
+void draft_name_decode(struct reader *r, struct draft_name *out);
 
 /* One step of a draft, which is encoded as the value of a COMMAND_DRAFT. */
 struct draft_step {
@@ -64,6 +82,8 @@ struct draft_step {
 void draft_step_encode(struct writer *w, const struct draft_step *s);
 /* Decodes a draft step, which borrows from `bytes`. Returns -EBADMSG if the input is malformed. */
 int draft_step_decode(struct span bytes, struct draft_step *out);
+/* Returns true if an encoded step may only be sent from format 4 on. */
+bool draft_step_needs_checks(struct span bytes);
 
 struct draft_block {
 	/* The index, from 0, of the first tree entry that names this block's file. */
@@ -93,6 +113,8 @@ struct draft {
 	uint64_t cluster_id; /* The id of the cluster in which the draft was started. */
 	/* True if the draft restores the tree of `revision`, and has no uploaded entries. */
 	bool restores;
+	/* True if the draft restores only the names that were uploaded (DRAFT_REVERT). */
+	bool by_name;
 	/* The old revision from which this draft takes the files that are not uploaded. Compaction
 	 * must keep that revision readable. */
 	uint64_t revision;

@@ -2,8 +2,8 @@
  *
  * Usage: bench [PART]...
  *
- * The parts are serial, linearizable, failover, inotify, cache, keys, publish, snapshot, compaction
- * and soak. Without an argument, all parts except soak run.
+ * The parts are serial, linearizable, failover, inotify, cache, keys, publish, history, snapshot,
+ * compaction and soak. Without an argument, all parts except soak run.
  *
  * Each case prints a line `bench NAME ...`. Each baseline of the machine prints `limit NAME ...`.
  * Each performance target then prints `floor NAME value=X bound=X met|MISSED`. A missed target is a
@@ -20,6 +20,7 @@
 #include "tests/bench/compaction.h"
 #include "tests/bench/failover.h"
 #include "tests/bench/guard.h"
+#include "tests/bench/history.h"
 #include "tests/bench/inotify.h"
 #include "tests/bench/keys.h"
 #include "tests/bench/publish.h"
@@ -118,6 +119,12 @@ static int work_publish(const char *root)
 	return end_part(bench_publish_run());
 }
 
+static int work_history(const char *root)
+{
+	(void)root;
+	return end_part(bench_history_run((unsigned)setting("BENCH_VERSIONS", 1000000)));
+}
+
 static int work_snapshot(const char *root)
 {
 	(void)root;
@@ -147,7 +154,8 @@ static const struct part {
 	{"failover", work_failover, false}, {"inotify", work_inotify, false},
 	{"cache", work_cache, false},       {"keys", work_keys, false},
 	{"snapshot", work_snapshot, false}, {"compaction", work_compaction, false},
-	{"publish", work_publish, false},   {"soak", work_soak, true},
+	{"publish", work_publish, false},   {"history", work_history, false},
+	{"soak", work_soak, true},
 };
 #define PARTS (sizeof(parts) / sizeof(parts[0]))
 
@@ -174,7 +182,7 @@ int main(int argc, char **argv)
 		if (!known(argv[i])) {
 			fprintf(stderr, "usage: bench "
 					"[serial|linearizable|failover|inotify|cache|keys|publish|"
-					"snapshot|compaction|soak]...\n");
+					"history|snapshot|compaction|soak]...\n");
 			return 2;
 		}
 	}

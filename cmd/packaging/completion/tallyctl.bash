@@ -53,9 +53,9 @@ _tallyctl_options() {
 	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
 	put) _tallyctl_words --lease ;;
 	del) _tallyctl_words --recursive ;;
-	log) _tallyctl_words '--since --limit' ;;
+	log) _tallyctl_words '--patch --all --since --limit' ;;
 	diff) _tallyctl_words --keys-only ;;
-	rollback) _tallyctl_words --dry-run ;;
+	rollback | undo) _tallyctl_words --dry-run ;;
 	adopt) _tallyctl_words --dry-run ;;
 	publish) _tallyctl_words '--dry-run --confirm --exclude' ;;
 	watch) _tallyctl_words '--prefix --rev' ;;
@@ -83,7 +83,7 @@ _tallyctl_value() {
 
 _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
-	0:*) _tallyctl_words 'init token join leave
+	0:*) _tallyctl_words 'init token join leave show blame undo
 		get put del history log diff rollback publish adopt txn watch on-change status
 		member doctor move-leader lease lock elect check compact endpoint snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
@@ -99,7 +99,7 @@ _tallyctl_argument() {
 	1:get: | 1:put: | 1:del: | 1:history: | 1:watch:)
 		if [[ $cur == /* ]]; then _tallyctl_local -f; else _tallyctl_keys; fi
 		;;
-	1:log: | 1:rollback: | 1:on-change: | [23]:diff:* | 2:publish:*) _tallyctl_paths ;;
+	1:log: | 1:blame: | 1:undo: | 1:rollback: | 1:on-change: | [23]:diff:* | 2:publish:*) _tallyctl_paths ;;
 	1:move-leader: | 2:member:update | 2:member:promote | 2:member:remove) _tallyctl_members ;;
 	1:recover: | 1:renumber: | 3:snapshot:restore) _tallyctl_local -d ;;
 	2:lock:* | 2:on-change:*) _tallyctl_local -c ;;

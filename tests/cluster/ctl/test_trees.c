@@ -57,15 +57,17 @@ static void the_log_names_node_and_user_for_as_long_as_the_history_lasts(void **
 	says("umask 0; mkdir $m1/d; cd $m3/d; setpriv --reuid 1 sh -c 'echo x > a'; ctl2 put dx 1;"
 	     "setpriv --reuid 4711 mv a 'b c'; ctl1 del 'd/b c'",
 	     NULL);
-	says("ctl2 log | cut -d' ' -f1,3-", all);
-	says("ctl2 log d/ --limit 3 --since 1h | cut -c1", "6\n5\n3\n");
-	says("ctl2 log 'd/b c' | cut -c1; ctl2 log --since 6 | cut -c1; ctl2 log --since "
+	says("ctl2 log --all | cut -d' ' -f1,3-", all);
+	says("ctl2 log --all d/ --limit 3 --since 1h | cut -c1", "6\n5\n3\n");
+	says("ctl2 log --all 'd/b c' | cut -c1; ctl2 log --all --since 6 | cut -c1; ctl2 log --all "
+	     "--since "
 	     "2100-01-01 --output json",
 	     "6\n5\n6\n[]\n");
-	says("ctl2 log dx --output json | sed 's/\"20[^\"]*Z\"/T/'",
+	says("ctl2 log --all dx --output json | sed 's/\"20[^\"]*Z\"/T/'",
 	     "[{\"revision\":4,\"time\":T,\"node\":\"n2\",\"user\":\"root\",\"uid\":0,\"what\":"
 	     "\"put\",\"key\":\"dx\"}]\n");
-	says("t=$(ctl2 log dx --output json | cut -d'\"' -f6); ctl2 log --since $t | cut -c1; ctl2 "
+	says("t=$(ctl2 log --all dx --output json | cut -d'\"' -f6); ctl2 log --all --since $t | "
+	     "cut -c1; ctl2 "
 	     "diff 3 $t --keys-only",
 	     "6\n5\n4\nadded   dx\n");
 	refuses("ctl1 log nothing", 1, "no change");
@@ -80,8 +82,8 @@ static void the_log_names_node_and_user_for_as_long_as_the_history_lasts(void **
 	snprintf(c->nodes[0].cluster, sizeof(c->nodes[0].cluster), "n1=127.0.0.1:%d",
 		 c->nodes[0].port);
 	node_start(c, 0);
-	says("ctl1 log | cut -d' ' -f1,3-", all);
-	says("ctl1 compact 4 >/dev/null; ctl1 log | cut -c1", "6\n5\n");
+	says("ctl1 log --all | cut -d' ' -f1,3-", all);
+	says("ctl1 compact 4 >/dev/null; ctl1 log --all | cut -c1", "6\n5\n");
 }
 
 /* rsync compares content, modes, owners, and links of both kinds. */
@@ -126,7 +128,7 @@ static void a_published_tree_is_like_its_source_and_can_be_rolled_back(void **st
 	says("echo > $m1/etc/t/added; ctl1 rollback / 2; ctl1 diff 2",
 	     "revision 5\n2 added, 7 changed, 1 deleted\npath /\n");
 	eventually("test -p $m1/etc/t/fifo");
-	says("ctl1 log etc/t/same | cut -c1; ctl1 compact 5 >/dev/null", "2\n");
+	says("ctl1 log --all etc/t/same | cut -c1; ctl1 compact 5 >/dev/null", "2\n");
 	eventually("grep -qx 'deleted_revision: 5' $m1/@status");
 	node_kill(c, 0);
 	node_start(c, 0);
@@ -177,7 +179,7 @@ static void the_cluster_undoes_what_is_not_confirmed(void **state)
 	says(path("ctl%d publish b t --confirm 2s", leader + 1), NULL);
 	node_kill(c, leader);
 	eventually(path("grep -qx 'revision: 6' $m%d/@status", other));
-	says(path("diff -r a $m%d/t; ctl%d log --since 6 | cut -d' ' -f4-", other, other),
+	says(path("diff -r a $m%d/t; ctl%d log --all --since 6 | cut -d' ' -f4-", other, other),
 	     "- delete t/new\n- put t/old\n");
 	refuses(path("ctl%d publish confirm 5", other), 1, "awaits no confirmation");
 }
@@ -220,17 +222,17 @@ static void new_commands_wait_until_all_members_can_apply_them(void **state)
 {
 	(void)state;
 	c = cluster_up(3, PATIENT);
-	says("ctl1 log; ctl2 log; ctl3 log; mkdir a", "");
+	says("ctl1 log --all; ctl2 log --all; ctl3 log --all; mkdir a", "");
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(node_end(c, i), 0);
 	node_spawn(c, 0);
 	node_start(c, 1);
 	node_wait(c, 0);
-	says("echo > $m1/f; ctl2 log | cut -d' ' -f3-", "- - put f\n");
+	says("echo > $m1/f; ctl2 log --all | cut -d' ' -f3-", "- - put f\n");
 	refuses("ctl1 publish a t", 1, "on all members");
 	node_start(c, 2);
 	eventually("ctl1 publish a t");
-	says("ctl3 log | cut -d' ' -f3-", "n1 root put t\n- - put f\n");
+	says("ctl3 log --all | cut -d' ' -f3-", "n1 root put t\n- - put f\n");
 }
 
 static void a_replaced_inode_raises_inotify_events(void **state)
@@ -347,7 +349,7 @@ static void no_reader_on_any_node_sees_a_mixture(void **state)
 	says("ctl3 publish a t", "revision 2\n5003 added, 0 changed, 0 deleted\npath t\n");
 	change_under_readers("ctl1 publish b t", "a", "b");
 	change_under_readers("ctl2 rollback t 2", "b", "a");
-	says("ctl1 log | cut -c1 | uniq -c; ctl1 diff 3 --keys-only | wc -l; ctl1 diff 2",
+	says("ctl1 log --all | cut -c1 | uniq -c; ctl1 diff 3 --keys-only | wc -l; ctl1 diff 2",
 	     "   5004 4\n   5004 3\n   5003 2\n5004\n");
 }
 

@@ -396,7 +396,9 @@ static void attributes_are_those_of_then(struct cluster *c)
 	assert_int_equal(
 		getxattr(path("%s/@%llu/conf/app", m, then), "user.note", NULL, 0) < 0 ? -errno : 0,
 		-ENODATA);
-	assert_int_equal(getxattr(path("%s/conf/app@-1", m), "user.note", NULL, 0), 5);
+	int64_t newest = xattr_number(path("%s/conf/app", m), "user.tallyfs.mod_revision");
+	assert_int_equal(getxattr(path("%s/conf/app@%d", m, (int)newest - 1), "user.note", NULL, 0),
+			 5);
 	assert_int_equal(
 		xattr_number(path("%s/@%llu/conf/app", m, then), "user.tallyfs.create_revision"),
 		xattr_number(path("%s/conf/app", m), "user.tallyfs.create_revision"));

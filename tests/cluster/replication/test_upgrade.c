@@ -41,8 +41,8 @@ static const struct expectation old_state[] = {
 	{"cat gone@$((r + 4)) before@$((r + 6))", "it was heremoved"},
 	{"cat site/@$((r + 23))/*", "firstdropped"},
 	{"ctl history $d/conf | cut -d' ' -f2,3", "put 3\nput 3\nput 13\n"},
-	{"ctl log home/own | cut -d' ' -f3-5", "n1 1234 put\n"},
-	{"ctl log after | cut -d' ' -f5", "rename\n"},
+	{"ctl log --all home/own | cut -d' ' -f3-5", "n1 1234 put\n"},
+	{"ctl log --all after | cut -d' ' -f5", "rename\n"},
 };
 
 /* These scripts change what the old version stored. They run in this order. */

@@ -1,0 +1,84 @@
+/* login_uid.c: reads /proc/PID/loginuid.
+ *
+ * Opening the file costs more than reading it, so the descriptors of recent callers stay open. A
+ * descriptor refers to one thread, not to its number. It fails once that thread has ended. */
+#include "base/login_uid.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define SLOTS 4u
+
+static struct slot {
+	pthread_mutex_t lock;
+	pid_t thread; /* The thread whose file is open as `fd`, or 0. */
+	int fd;
+} slots[SLOTS];
+static pthread_once_t once = PTHREAD_ONCE_INIT;
+static bool proc_is_ours;
+
+/* /proc shows this process's own PID namespace if the line NSpid has a single number. */
+static void login_uid_init(void)
+{
+	FILE *status = fopen("/proc/self/status", "re");
+	char *line = NULL;
+	size_t size = 0;
+
+	while (status && getline(&line, &size, status) > 0)
+		if (strncmp(line, "NSpid:\t", 7) == 0)
+			proc_is_ours = !strchr(line + 7, '\t');
+	free(line);
+	if (status)
+		fclose(status);
+	for (unsigned i = 0; i < SLOTS; i++)
+		pthread_mutex_init(&slots[i].lock, NULL);
+}
+
+static bool login_uid_read(int fd, uint32_t *out)
+{
+	char text[16] = {0};
+
+	if (fd < 0 || pread(fd, text, sizeof(text) - 1, 0) <= 0)
+		return false;
+	unsigned long uid = strtoul(text, NULL, 10);
+	*out = uid < UINT32_MAX ? (uint32_t)uid : 0;
+	return true;
+}
+
+uint32_t login_uid_of(pid_t thread)
+{
+	struct slot *s = &slots[(unsigned)thread % SLOTS];
+	uint32_t uid = 0;
+	char name[32];
+
+	pthread_once(&once, login_uid_init);
+	if (thread <= 0 || !proc_is_ours)
+		return 0;
+	pthread_mutex_lock(&s->lock);
+	if (s->thread != thread || !login_uid_read(s->fd, &uid)) {
+		if (s->thread)
+			close(s->fd);
+		snprintf(name, sizeof(name), "/proc/%d/loginuid", (int)thread);
+		s->fd = open(name, O_RDONLY | O_CLOEXEC);
+		s->thread = s->fd >= 0 ? thread : 0;
+		login_uid_read(s->fd, &uid);
+	}
+	pthread_mutex_unlock(&s->lock);
+	return uid;
+}
+
+uint32_t login_uid_of_self(void)
+{
+	int fd = open("/proc/self/loginuid", O_RDONLY | O_CLOEXEC);
+	uint32_t uid = 0;
+
+	login_uid_read(fd, &uid);
+	if (fd >= 0)
+		close(fd);
+	return uid;
+}

@@ -1,0 +1,24 @@
+/* diff.h: prints and compares single files of the cluster, for the commands in history/. A function
+ * that returns an int returns an enum ctl_exit, and has printed any error. */
+#ifndef TALLY_CMD_TALLYCTL_DIFF_H
+#define TALLY_CMD_TALLYCTL_DIFF_H
+
+#include "cmd/tallyctl/ctl.h"
+#include "store/history/change.h"
+
+#include <stdio.h>
+
+/* Lines are compared only in files up to this size. */
+#define DIFF_TEXT_BYTES_MAX (1u << 20)
+
+/* Prints a change as `tallyctl diff` does, but under the name `shown`. */
+void diff_print_change(const struct name_change *c, struct span shown);
+/* Prints the changed lines of a change. */
+int diff_print_change_lines(struct ctl *ctl, const struct name_change *c);
+/* Returns a change as `tallyctl diff` prints it in JSON. */
+json_t *diff_change_json(const struct name_change *c);
+/* Runs diff(1) with one option for the format on the first two of `files`, which must have been
+ * flushed. The output goes into the third file. */
+int diff_run(FILE *files[SIDES + 1], const char *format);
+
+#endif

@@ -1,0 +1,144 @@
+/* Fetches pages of changes, and formats their revision, time, node and user. */
+#include "cmd/tallyctl/history/changes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#define TIME_BYTES 32
+
+static int changes_decode(struct changes *c)
+{
+	const struct response *page = &c->call.response;
+
+	c->all = calloc((size_t)page->kvs_count + 1, sizeof(*c->all));
+	if (!c->all)
+		abort();
+	for (; c->count < page->kvs_count; c->count++) {
+		if (change_decode(page->kvs[c->count].value, &c->all[c->count]) != 0) {
+			ctl_message("the node has sent a malformed list of changes");
+			return CTL_REFUSED;
+		}
+	}
+	c->more = page->flags & PROTOCOL_MORE;
+	c->revision = page->revision;
+	c->query.sub = (uint32_t)page->count;
+	return CTL_DONE;
+}
+
+int changes_fetch(struct ctl *ctl, struct changes *c)
+{
+	struct writer value = {0};
+
+	changes_done(c);
+	change_query_encode(&value, &c->query);
+	int error = client_call(ctl->client, &c->call,
+				&(struct rpc_request){.type = REQUEST_SAVES,
+						      .key = c->path,
+						      .rev = c->revision,
+						      .limit = c->limit,
+						      .value = {value.data, value.size}});
+	writer_free(&value);
+	if (!error && c->call.response.error == -EBADMSG) {
+		ctl_message("the node runs an older tallyfs: upgrade it, or use `log --all` and "
+			    "`rollback`");
+		return CTL_REFUSED;
+	}
+	return error || c->call.response.error ? ctl_report_failure(ctl, &c->call)
+					       : changes_decode(c);
+}
+
+void changes_done(struct changes *c)
+{
+	client_call_done(&c->call);
+	free(c->all);
+	c->call = (struct client_call){.endpoint = CLIENT_ANY};
+	c->all = NULL;
+	c->count = 0;
+	c->more = false;
+}
+
+/*
+ * Looks a missing user name up on this machine. A daemon records only the uid if it has not cached
+ * the name yet.
+ */
+static void changes_complete_name(uint32_t uid, char name[USERS_NAME_BYTES])
+{
+	static uint32_t last_uid = AUTHOR_NOBODY;
+	static char last_name[USERS_NAME_BYTES];
+
+	if (name[0] || uid == AUTHOR_NOBODY)
+		return;
+	if (last_uid != uid)
+		users_look_up(last_uid = uid, last_name);
+	memcpy(name, last_name, USERS_NAME_BYTES);
+}
+
+static struct author changes_complete(const struct author *a)
+{
+	struct author whole = *a;
+
+	changes_complete_name(whole.uid, whole.user);
+	if (whole.login_uid != 0)
+		changes_complete_name(whole.login_uid, whole.login);
+	return whole;
+}
+
+/* Writes a UTC time in whole seconds, without the trailing "Z". */
+static void changes_format_time(int64_t time_ns, char out[TIME_BYTES])
+{
+	time_t seconds = time_ns / 1000000000;
+	struct tm tm;
+
+	out[0] = '\0';
+	if (gmtime_r(&seconds, &tm))
+		strftime(out, TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &tm);
+}
+
+static void changes_name_cell(struct table *t, const char *name)
+{
+	table_name(t, COLOUR_NONE,
+		   name[0] ? (struct span){name, strlen(name)} : (struct span){"-", 1});
+}
+
+void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *author)
+{
+	const struct author a = changes_complete(author);
+	char time[TIME_BYTES];
+
+	changes_format_time(time_ns, time);
+	table_cell(t, COLOUR_YELLOW, "%" PRIu64, revision);
+	table_cell(t, COLOUR_NONE, time_ns ? "%sZ" : "-", time);
+	changes_name_cell(t, a.node);
+	if (a.login_uid != 0 && a.login[0])
+		table_cell(t, COLOUR_NONE, "%s (as root)", a.login);
+	else if (a.login_uid != 0)
+		table_cell(t, COLOUR_NONE, "%" PRIu32 " (as root)", a.login_uid);
+	else if (a.user[0] || a.uid == AUTHOR_NOBODY)
+		changes_name_cell(t, a.user);
+	else
+		table_cell(t, COLOUR_NONE, "%" PRIu32, a.uid);
+}
+
+json_t *changes_json(uint64_t revision, int64_t time_ns, const struct author *author)
+{
+	const struct author a = changes_complete(author);
+	json_t *o = json_pack("{s:o}", "revision", ctl_json_u64(revision));
+	char time[TIME_BYTES];
+
+	changes_format_time(time_ns, time);
+	json_object_set_new(o, "time",
+			    time_ns ? json_sprintf("%s.%09" PRId64 "Z", time, time_ns % 1000000000)
+				    : json_null());
+	json_object_set_new(o, "node", ctl_json_string_or_null(a.node));
+	json_object_set_new(o, "user", ctl_json_string_or_null(a.user));
+	json_object_set_new(o, "uid", a.uid != AUTHOR_NOBODY ? json_integer(a.uid) : json_null());
+	if (a.login_uid != 0) {
+		json_object_set_new(o, "login", ctl_json_string_or_null(a.login));
+		json_object_set_new(o, "login_uid", json_integer(a.login_uid));
+	}
+	return o;
+}

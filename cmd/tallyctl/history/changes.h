@@ -1,0 +1,31 @@
+/* changes.h: asks a node for changes (REQUEST_SAVES), and prints who made them. A function that
+ * returns an int returns an enum ctl_exit, and has printed any error. */
+#ifndef TALLY_CMD_TALLYCTL_HISTORY_CHANGES_H
+#define TALLY_CMD_TALLYCTL_HISTORY_CHANGES_H
+
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/table.h"
+#include "store/history/change.h"
+
+/* One page of changes. The caller sets the fields up to `limit`, and zeroes the rest. */
+struct changes {
+	struct span path;
+	struct change_query query;
+	uint64_t revision; /* The revision to start at, or 0 for the newest. */
+	uint64_t limit;    /* The largest number of changes in the page, or 0. */
+	struct name_change *all;
+	uint32_t count;
+	bool more; /* True if another call of changes_fetch gives the next page. */
+	struct client_call call;
+};
+
+/* Fetches the first or the next page, which replaces the previous one. Always call changes_done. */
+int changes_fetch(struct ctl *ctl, struct changes *c);
+void changes_done(struct changes *c);
+
+/* Adds the cells REV, TIME, NODE and USER. A time of 0 is unknown. */
+void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *a);
+/* Returns a JSON object with the same facts. */
+json_t *changes_json(uint64_t revision, int64_t time_ns, const struct author *a);
+
+#endif

@@ -1,0 +1,187 @@
+/* tallyctl undo: asks the node which names a save has changed, and restores them in one
+ * revision. */
+#include "cmd/tallyctl/diff.h"
+#include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/locate/locate.h"
+#include "cmd/tallyctl/publish.h"
+#include "cmd/tallyctl/revision_arg.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* A longer save may include the changes of a busy program that runs as the same user. */
+#define LONG_SAVE_NS INT64_C(10000000000)
+#define SHOWN_BYTES (PATH_MAX + MVCC_KEY_MAX + 2)
+
+/* Writes the whole path of a key, or the key alone if no mount is known. */
+static struct span undo_shown(const struct ctl *ctl, struct span key, char out[SHOWN_BYTES])
+{
+	const char *top = ctl->location->mountpoint;
+
+	snprintf(out, SHOWN_BYTES, "%s%s%.*s", top, *top ? "/" : "", (int)key.size,
+		 (const char *)key.data);
+	return (struct span){out, strlen(out)};
+}
+
+/* Orders by key. Of two entries for one key, the entry that changes the name comes first. */
+static int undo_by_key(const void *a, const void *b)
+{
+	const struct name_change *x = a, *y = b;
+	int order = tree_order(x->key, y->key);
+
+	return order ? order : x->role != y->role ? x->role - y->role : y->aspects - x->aspects;
+}
+
+/* Names the temporary files that are left out and the first conflict. Then leaves only the names
+ * of the draft in `plan`, sorted. *newest gets the newest change, or stays zeroed. */
+static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change *newest)
+{
+	char shown[SHOWN_BYTES];
+	uint32_t kept = 0;
+
+	qsort(plan->all, plan->count, sizeof(*plan->all), undo_by_key);
+	for (uint32_t i = 0; i < plan->count; i++) {
+		const struct name_change *c = &plan->all[i];
+		undo_shown(ctl, c->key, shown);
+		if (c->role == ROLE_CONFLICT) {
+			ctl_message("%.300s has changed again since revision %" PRIu64
+				    ": nothing was undone; `tallyctl log -p` shows how",
+				    shown, c->revision[NEW]);
+			return CTL_REFUSED;
+		}
+		if (c->role == ROLE_TEMPORARY) {
+			ctl_message("skipped %.300s of revision %" PRIu64 ": it looks temporary",
+				    shown, c->revision[NEW]);
+			continue;
+		}
+		if (c->role == ROLE_CHANGED && c->revision[NEW] > newest->revision[NEW])
+			*newest = *c;
+		if (kept == 0 || !span_equal(plan->all[kept - 1].key, c->key))
+			plan->all[kept++] = *c;
+	}
+	plan->count = kept;
+	if (newest->revision[NEW] != 0)
+		return CTL_DONE;
+	ctl_message("%s: nothing to undo: no change of more than times is in the history",
+		    ctl->args_count > 0 ? ctl->args[0] : "/");
+	return CTL_REFUSED;
+}
+
+/* Asks on a terminal whether to undo a long save. A script gets only a warning. */
+static int undo_confirm(const struct name_change *newest)
+{
+	char answer[16];
+
+	if (newest->save_duration_ns <= LONG_SAVE_NS)
+		return CTL_DONE;
+	ctl_message("this save took %" PRId64 " s, and may include another program's changes: "
+		    "--dry-run lists them",
+		    newest->save_duration_ns / 1000000000);
+	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
+		return CTL_DONE;
+	fputs("Undo all of it? [y/N] ", stderr);
+	return fgets(answer, sizeof(answer), stdin) && (*answer == 'y' || *answer == 'Y')
+		       ? CTL_DONE
+		       : CTL_REFUSED;
+}
+
+static int undo_commit(struct ctl *ctl, const struct changes *plan, struct published *out)
+{
+	struct draft_name *names = calloc(plan->count, sizeof(*names));
+
+	if (!names)
+		abort();
+	for (uint32_t i = 0; i < plan->count; i++) {
+		const struct name_change *c = &plan->all[i];
+		names[i] = (struct draft_name){c->key, c->revision[OLD], c->expected};
+	}
+	int status = publish_names(ctl, names, plan->count, out);
+	free(names);
+	return status;
+}
+
+/* Returns the change that the undo makes, which is the opposite of `c`. */
+static struct name_change undo_opposite(const struct name_change *c)
+{
+	return (struct name_change){.key = c->key,
+				    .aspects = c->aspects,
+				    .revision = {c->revision[NEW], c->revision[OLD]},
+				    .entry = {c->entry[NEW], c->entry[OLD]}};
+}
+
+/* Prints the changes of the undo. `done` has the revision 0 after --dry-run. */
+static void undo_print_text(struct ctl *ctl, const struct changes *plan,
+			    const struct name_change *newest, const struct published *done)
+{
+	char shown[SHOWN_BYTES];
+	struct table t = table_begin(NULL);
+
+	table_cell(&t, COLOUR_NONE, done->revision ? "undid" : "would undo");
+	changes_cells(&t, newest->revision[NEW], newest->time_ns, &newest->author);
+	table_row(&t);
+	table_end(&t);
+	for (const struct name_change *c = plan->all; c < plan->all + plan->count; c++) {
+		const struct name_change opposite = undo_opposite(c);
+		if (c->aspects)
+			diff_print_change(&opposite, undo_shown(ctl, c->key, shown));
+	}
+	if (done->revision)
+		printf("revision %" PRIu64 "\nthe way back: tallyctl undo %" PRIu64 "\n",
+		       done->revision, done->revision);
+}
+
+static void undo_print_json(const struct changes *plan, const struct name_change *newest,
+			    const struct published *done)
+{
+	json_t *head = json_pack("{s:o, s:o}", "revision",
+				 done->revision ? ctl_json_u64(done->revision) : json_null(),
+				 "undone", ctl_json_u64(newest->revision[NEW]));
+	bool first = true;
+
+	ctl_json_list_begin(head, "changes");
+	for (const struct name_change *c = plan->all; c < plan->all + plan->count; c++) {
+		const struct name_change opposite = undo_opposite(c);
+		if (c->aspects)
+			ctl_json_list_item(diff_change_json(&opposite), first);
+		first &= !c->aspects;
+	}
+	ctl_json_list_end(json_object());
+}
+
+static int undo_run(struct ctl *ctl, struct changes *plan)
+{
+	struct name_change newest = {0};
+	struct published done = {0};
+	int status = undo_review(ctl, plan, &newest);
+
+	if (status == CTL_DONE && !(ctl->options->given & GIVEN_DRY_RUN) &&
+	    (status = undo_confirm(&newest)) == CTL_DONE &&
+	    (status = undo_commit(ctl, plan, &done)) == CTL_DONE &&
+	    done.outcome.added + done.outcome.changed + done.outcome.deleted == 0) {
+		ctl_message("nothing was undone: files that belong to a lease stay as they are");
+		return CTL_REFUSED;
+	}
+	if (status == CTL_DONE && ctl->options->json)
+		undo_print_json(plan, &newest, &done);
+	else if (status == CTL_DONE)
+		undo_print_text(ctl, plan, &newest, &done);
+	return status;
+}
+
+int ctl_undo(struct ctl *ctl)
+{
+	const char *text = ctl->args_count > 0 ? ctl->args[0] : "/";
+	bool by_revision = revision_arg_parse(text, &(struct revision_arg){0});
+	struct changes plan = {.query.question = by_revision ? ASK_UNDO_REVISION : ASK_UNDO_PATH};
+	int status = by_revision ? revision_arg_resolve(ctl, text, &plan.revision)
+				 : ctl_tree_path(text, &plan.path);
+
+	if (status == CTL_DONE)
+		status = changes_fetch(ctl, &plan);
+	if (status == CTL_DONE)
+		status = undo_run(ctl, &plan);
+	changes_done(&plan);
+	return status;
+}

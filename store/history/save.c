@@ -1,0 +1,209 @@
+/* save.c: reads revisions backwards, and collects the names of each save. */
+#include "store/history/save.h"
+
+#include "store/command/tree.h"
+
+#include <errno.h>
+#include <search.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Most revisions change few keys, and a large first batch would read on into later revisions. */
+#define FIRST_RECORDS 4u
+#define MORE_RECORDS 256u
+#define CHANGE_BYTES 128u
+/* The index finds the next change below a path with at most this many keys. Below a larger path,
+ * the walk reads every revision. */
+#define INDEX_KEYS_MAX 4096u
+#define INDEX_KEYS_PER_WORK 32u
+
+/* One revision while its changes are added to a save. */
+struct reading {
+	struct save_walk *walk;
+	struct save *save;
+	uint64_t revision;
+	struct mvcc_commit commit;
+	struct author author;
+	bool joins;    /* True if the revision may belong to the save. */
+	bool relevant; /* True if the revision has changed a key at or below the path. */
+};
+
+static int save_name_by_key(const void *a, const void *b)
+{
+	return tree_order(((const struct save_name *)a)->key, ((const struct save_name *)b)->key);
+}
+
+static struct save_name *save_name_new(struct save *s, struct span key)
+{
+	struct save_name *n = calloc(1, sizeof(*n) + key.size);
+
+	if (s->count == s->capacity) {
+		s->capacity = 2 * s->capacity + 4;
+		s->names = reallocarray(s->names, s->capacity, sizeof(*s->names));
+	}
+	if (!n || !s->names)
+		abort();
+	n->key = (struct span){memcpy(n + 1, key.data, key.size), key.size};
+	if (!tsearch(n, &s->by_key, save_name_by_key))
+		abort();
+	return s->names[s->count++] = n;
+}
+
+static void save_touch(struct reading *r, struct span key, bool renamed_away)
+{
+	struct save *s = r->save;
+
+	if (!tree_has(r->walk->path, key))
+		return;
+	r->relevant = true;
+	if (!r->joins)
+		return;
+	struct save_name **found =
+		tfind(&(struct save_name){.key = key}, &s->by_key, save_name_by_key);
+	struct save_name *n = found ? *found : save_name_new(s, key);
+	if (!found) {
+		n->last = r->revision;
+		n->time_ns = r->commit.time_ns;
+		n->renamed_away = renamed_away;
+	}
+	s->repeats_too_often |= ++n->repeats >= SAVE_REPEATS_MAX;
+	s->bytes += CHANGE_BYTES + key.size;
+}
+
+static void save_add_event(void *ctx, const struct mvcc_event *e)
+{
+	struct reading *r = ctx;
+
+	if (e->rev.main != r->revision)
+		return;
+	save_touch(r, e->key, e->type == MVCC_EVENT_RENAME);
+	if (e->type == MVCC_EVENT_RENAME)
+		save_touch(r, e->to, false);
+}
+
+/* Reads changes of the revision from w->at on, and advances w->at. It stops early at the first
+ * change of a revision that does not join the save, and if the save is full. */
+static int save_add_revision(struct reading *r)
+{
+	struct save_walk *w = r->walk;
+	struct rev at = w->at;
+	int error = 0;
+
+	while (!error && at.main == r->revision && r->save->bytes < w->bytes_max) {
+		uint32_t batch = at.sub == 0 ? FIRST_RECORDS : MORE_RECORDS;
+		error = mvcc_events(w->m, &at, batch, save_add_event, r);
+		w->work += batch / 2;
+		if (r->relevant && !r->joins)
+			return error;
+	}
+	w->at = at.main == r->revision ? at : (struct rev){r->revision - 1, 0};
+	return error;
+}
+
+/* Moves w->at back to the next revision that may have changed the path. Returns true if no key lies
+ * below the path, so that this revision has changed the path's own key. */
+static bool save_seek(struct save_walk *w)
+{
+	size_t keys;
+
+	if (w->at.sub > 0 || w->path.size == 0 || w->large)
+		return false;
+	uint64_t found = mvcc_last_change(w->m, w->path, w->at.main, INDEX_KEYS_MAX, &keys);
+	w->work += keys / INDEX_KEYS_PER_WORK;
+	w->large = keys > INDEX_KEYS_MAX;
+	w->at.main = w->large ? w->at.main : found;
+	return keys == 0;
+}
+
+static bool save_same_author(const struct author *a, const struct author *b)
+{
+	return !a->own_save && !b->own_save && a->uid == b->uid && a->login_uid == b->login_uid &&
+	       strcmp(a->node, b->node) == 0;
+}
+
+/* Reads the time and the author of the revision w->at, and decides whether it joins the save. */
+static int save_begin_revision(struct reading *r, int64_t previous_ns)
+{
+	struct save_walk *w = r->walk;
+	int error = mvcc_commit_of(w->m, r->revision, &r->commit);
+
+	if (error)
+		return error;
+	struct reader author = reader_over(r->commit.author, r->commit.author_size);
+	author_decode_all(&author, &r->author);
+	w->work++;
+	w->ended = r->commit.time_ns < w->since_ns;
+	r->joins = r->save->count == 0 || (previous_ns - r->commit.time_ns < SAVE_PAUSE_NS &&
+					   save_same_author(&r->save->author, &r->author));
+	return 0;
+}
+
+/* Adds the revision w->at, which is known to have changed the path's own key and no other. */
+static void save_add_own_key(struct reading *r)
+{
+	save_touch(r, r->walk->path, false);
+	r->walk->at.main -= r->joins;
+}
+
+static int save_read_some(struct save_walk *w, struct save *s, bool single)
+{
+	int64_t previous_ns = 0;
+	bool seeks = !single;
+
+	*s = (struct save){0};
+	while (!s->repeats_too_often) {
+		bool own_key = seeks && save_seek(w);
+		struct reading r = {.walk = w, .save = s, .revision = w->at.main};
+		s->cut = s->bytes >= w->bytes_max || (w->work_max && w->work >= w->work_max);
+		w->ended |= r.revision < 2 || r.revision < w->since ||
+			    r.revision <= mvcc_compact_revision(w->m);
+		if (w->ended || s->cut)
+			break;
+		int error = save_begin_revision(&r, previous_ns);
+		if (error || w->ended ||
+		    (s->count && previous_ns - r.commit.time_ns >= SAVE_PAUSE_NS))
+			return error;
+		if (own_key)
+			save_add_own_key(&r);
+		else if ((error = save_add_revision(&r)))
+			return error;
+		if (r.relevant && !r.joins)
+			break;
+		if (r.relevant) {
+			s->author = s->last ? s->author : r.author;
+			s->last = s->last ? s->last : r.revision;
+			s->first = r.revision;
+			s->duration_ns = s->names[0]->time_ns - (previous_ns = r.commit.time_ns);
+		}
+		if (single) {
+			s->cut = w->at.main == r.revision;
+			break;
+		}
+		/* The next revision is likely to be relevant too, which saves a search in the
+		 * index. */
+		seeks = own_key || !r.relevant;
+	}
+	s->cut &= !w->ended;
+	return 0;
+}
+
+int save_read(struct save_walk *w, struct save *out)
+{
+	int error = save_read_some(w, out, false);
+
+	/* Compaction has overtaken the walk. */
+	w->ended |= error == -ENODATA;
+	return error == -ENODATA ? 0 : error;
+}
+
+int save_read_revision(struct save_walk *w, struct save *out)
+{
+	return save_read_some(w, out, true);
+}
+
+void save_done(struct save *s)
+{
+	tdestroy(s->by_key, free);
+	free(s->names);
+	*s = (struct save){0};
+}

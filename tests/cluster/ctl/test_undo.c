@@ -1,0 +1,168 @@
+/* Tests tallyctl log, show, blame and undo after real tools, on real mounts. */
+#include "store/client/client.h"
+#include "store/command/author.h"
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define PATIENT "allow_other,timeout=30s,publish_idle=0"
+
+static struct cluster *c;
+
+/* Runs a script in the mount of n1, with tallyctl as `ctl`. The mount of the last node is $far, and
+ * a local directory is $tmp. The script must succeed and print exactly `out`. */
+static void says(const char *script, const char *out)
+{
+	struct run_result r;
+	const char *text = path(
+		"set -e; umask 022; export LC_ALL=C; exe=$(realpath %s); tmp=%s; far=%s;"
+		"cd %s; ctl() { $exe --timeout 30s \"$@\"; }\n%s",
+		tallyctl_binary(), c->dir, c->nodes[c->count - 1].mount, c->nodes[0].mount, script);
+	run_command(&r, (const char *[]){"sh", "-c", text, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
+	if (r.status != 0 || strcmp(r.out, out) != 0)
+		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
+	run_done(&r);
+}
+
+static bool has_passed(void *time)
+{
+	return now_seconds() > *(double *)time;
+}
+
+/* A pause of a second is what ends a save. */
+static void end_the_save(void)
+{
+	assert_true(wait_until(has_passed, &(double){now_seconds() + 1.1}, CLUSTER_WAIT_MS));
+}
+
+/* Returns the number of pauses that divide the revisions below a path into saves. */
+static int pauses_below(const char *key)
+{
+	struct run_result r;
+	double newer = -1, second;
+	int hour, minute, pauses = 0;
+	tallyctl(c, 0, &r, "log", key, "--all", "--json", NULL);
+	for (char *at = r.out; (at = strstr(at, "\"time\":")); at++) {
+		assert_int_equal(sscanf(at, "%*[^T]T%d:%d:%lf", &hour, &minute, &second), 3);
+		second += 3600 * hour + 60 * minute;
+		pauses += newer >= 0 && (newer - second >= 1 || newer < second);
+		newer = second;
+	}
+	run_done(&r);
+	return pauses;
+}
+
+static void real_tools_make_one_save_each(void **state)
+{
+	(void)state;
+	static const char *const tools[][2] = {
+		{"vim",
+		 "vim -u DEFAULTS -i NONE --cmd 'set backupskip=' --not-a-term -c s/old/new/ "
+		 "-c wq f </dev/null >/dev/null"},
+		{"sed", "sed -i s/old/new/ f"},
+		{"install", "install -m 644 $tmp/src/f f"},
+		{"rsync", "rsync -I $tmp/src/f f"},
+		{"tar", "tar xf $tmp/f.tar"},
+		{"git", "git --git-dir=$tmp/src/.git --work-tree=. checkout -q HEAD -- f"}};
+	c = cluster_up(1, PATIENT);
+	says("for t in vim sed install rsync tar git; do mkdir $t; echo old > $t/f; done;"
+	     "mkdir $tmp/src; cd $tmp/src; echo new > f; tar cf ../f.tar f; git init -q; git add f;"
+	     "git -c user.name=a -c user.email=a@b commit -qm new",
+	     "");
+	end_the_save();
+	for (size_t i = 0; i < sizeof(tools) / sizeof(*tools); i++) {
+		const char *name = tools[i][0];
+		says(path("cd %s; %s; cat f", name, tools[i][1]), "new\n");
+		if (pauses_below(name) > 1) {
+			note("%s stalled for a second, and so made two saves: not checked", name);
+			continue;
+		}
+		says(path("cd %s; cat f@-1; setpriv --reuid 1234 cat f@-1; ctl log . --limit 1 -p |"
+			  "grep -o 'content.*\\|^[-+][a-z].*'; ctl undo . >/dev/null; ls -A; cat f",
+			  name),
+		     path("old\nold\ncontent %s/f\n-old\n+new\nf\nold\n", name));
+	}
+}
+
+static void undo_restores_every_kind_of_file_and_has_a_way_back(void **state)
+{
+	(void)state;
+	c = cluster_up(2, PATIENT ",acl");
+	says("mkdir -p d/sub/deep; cd d/sub; head -c 9000000 /dev/urandom > large; ln -s large "
+	     "link;"
+	     "echo 1 > a; ln a b; mkfifo fifo; chown 12:34 a deep; chmod 2750 deep; echo 2 > x.tmp;"
+	     "setfacl -m u:77:r a; setfattr -n user.colour -v red large; cd ../..;"
+	     "cat > $tmp/state <<'END'\n"
+	     "cd $1/d; find . -printf '%p %M %U %G %n %l\\n' | sort; cksum sub/large sub/a;"
+	     "getfattr -dm 'colour|acl' sub/a sub/large\nEND\n"
+	     "sh $tmp/state . > $tmp/before; cd $far; ctl del d/sub --recursive > /dev/null;"
+	     "ctl undo d --dry-run | grep -c '^added'; ls d; ctl undo d > $tmp/said;"
+	     "sh $tmp/state $far | diff $tmp/before -;"
+	     "ctl $(sed -n 's/^the way back: tallyctl //p' $tmp/said) | grep -c '^deleted'; ls d",
+	     "8\n8\n");
+	/* One change is undone, and a later change of another name stays. */
+	says("echo 1 > f; (cd $far; chmod 600 f; ctl log f --limit 1 | cut -d' ' -f1 > $tmp/rev);"
+	     "echo 2 > g; ctl show $(cat $tmp/rev) | tail -1; ctl undo $(cat $tmp/rev) >/dev/null;"
+	     "stat -c %a f; cat g; echo 3 > f; ctl undo $(cat $tmp/rev) 2>&1 | grep -c 'changed "
+	     "again'",
+	     "changed f (mode 0644 -> 0600)\n644\n2\n1\n");
+}
+
+static void blame_and_log_name_the_person_who_logged_in(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("as() { sh -c \"echo $1 > /proc/self/loginuid; $2\"; };"
+	     "as 1 'printf \"a\\nb\\nc\\n\" > f'; as 4711 'sed -i \"s/b/B\\nB2/\" f'; as 0 'sed -i "
+	     "1d f';"
+	     "as 2 \"printf 'B\\nB2\\nc\\nd\\n' | $exe put f\" > /dev/null; as 1 'chmod 666 f';"
+	     "as 1 'setpriv --reuid 2 sh -c \"echo e >> f\"'; ctl blame f | cut -d' ' -f3-;"
+	     "ctl log f --limit 2 | cut -d' ' -f4-",
+	     "n1 4711 (as root) B\nn1 4711 (as root) B2\nn1 daemon (as root) c\nn1 bin (as root) "
+	     "d\n"
+	     "n1 bin e\nbin content f\ndaemon (as root) mode f\n");
+}
+
+static void a_client_of_the_socket_cannot_claim_another_name(void **state)
+{
+	(void)state;
+	static const struct author claims[] = {{.uid = 4711, .user = "alice"},
+					       {.user = "alice"},
+					       {.login_uid = 4711, .login = "alice"}};
+	struct client *client;
+	char why[CLIENT_WHY_MAX];
+	c = cluster_up(1, PATIENT);
+	const struct client_config config = {.endpoints = c->nodes[0].data,
+					     .timeout_ns = CLUSTER_WAIT_MS * INT64_C(1000000)};
+	assert_int_equal(client_open(&config, &client, why, sizeof(why)), 0);
+	for (size_t i = 0; i < sizeof(claims) / sizeof(*claims); i++) {
+		struct client_call call = {.endpoint = CLIENT_ANY};
+		struct writer from = {0};
+		author_encode(&from, &claims[i]);
+		client_call(client, &call,
+			    &(struct rpc_request){.type = REQUEST_PUT,
+						  .key = {"f", 1},
+						  .from = {from.data, from.size}});
+		client_call_done(&call);
+		writer_free(&from);
+	}
+	client_close(client);
+	says("ctl log --all | grep -v 'alice\\|4711 ' | grep -c root", "3\n");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(real_tools_make_one_save_each, cluster_teardown),
+		cmocka_unit_test_teardown(undo_restores_every_kind_of_file_and_has_a_way_back,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(blame_and_log_name_the_person_who_logged_in,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_client_of_the_socket_cannot_claim_another_name,
+					  cluster_teardown),
+	};
+	return cmocka_run_group_tests_name("undo", tests, NULL, NULL);
+}

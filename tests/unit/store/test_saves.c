@@ -1,0 +1,323 @@
+/* Replays the revisions that real tools make, and checks NAME@-1, the log and undo on each. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "store/api/handler.h"
+#include "store/history/change.h"
+#include "store/history/content.h"
+#include "store/state/draft.h"
+
+#define CHANGES_MAX 64
+
+/* Each history changes the file f from "old" to "new", in the directory d. The steps are:
+ *
+ *   +t:x  creates t with mode 0600      =t:x  replaces the content      -t  deletes t
+ *   ~t    sets the mode 0644            t>f   renames t                 ... pauses for 5 s */
+static const struct history {
+	const char *tools;
+	const char *steps;
+	const char *slow_name; /* The log also has a line for this name, which lived for seconds. */
+} histories[] = {
+	{"echo, cp, cp -a, ed, sudoedit", "=f:new", NULL},
+	{"truncate, then write", "=f: =f:new", NULL},
+	{"tar x, git checkout", "-f +f:new ~f", NULL},
+	{"install, mv from another disk", "-f +f: =f:new ~f", NULL},
+	{"perl -pi, patch, Python", "+t:new ~t t>f", NULL},
+	{"rsync", "+.f.a1B2c3:new ~.f.a1B2c3 ~.f.a1B2c3 .f.a1B2c3>f", NULL},
+	{"sed -i", "+sedAb1: ~sedAb1 =sedAb1:new sedAb1>f", NULL},
+	{"ansible", "+t: =t:new ~t ~t ~t t>f ~f", NULL},
+	{"dpkg", "+f.dpkg-new:new ~f.dpkg-new +f.dpkg-tmp:old f.dpkg-new>f -f.dpkg-tmp", NULL},
+	{"vim",
+	 "+.f.swp: -.f.swp +.f.swx: -.f.swx +.f.swp:a ... =.f.swp:b ... +4913: -4913 f>f~ +f:new "
+	 "~f "
+	 "-f~ ... -.f.swp",
+	 NULL},
+	{"nano", "+.f.swp:a ... =f:new -.f.swp", NULL},
+	{"emacs", "+.#f:a ... +#f#:n ... f>f~ +f:new -.#f ~f -#f# -f~", NULL},
+	{"visudo", "+f.tmp:old ... =f.tmp:new ~f.tmp ~f.tmp f.tmp>f", NULL},
+	{"mktemp in a slow script", "+tmp.Xy: ... =tmp.Xy:new ~tmp.Xy tmp.Xy>f", "d/tmp.Xy"},
+	{"a save, and the same content again", "=f:new ... =f:new ... -f +f:new ~f", NULL},
+};
+
+static int64_t now_ns;
+static struct answer answer;
+static struct name_change changes[CHANGES_MAX];
+
+static int run_now(struct world *w, struct command c)
+{
+	c.time_ns = now_ns += SECOND / 100;
+	c.author = (struct author){.known = true, .uid = w->uid, .node = "n1"};
+	c.truncate_to = c.type == COMMAND_WRITE ? 0 : COMMAND_NO_TRUNCATE;
+	return run(w, c);
+}
+
+static void play_step(struct world *w, char *step)
+{
+	char key[64], key2[64], *to = strchr(step, '>'), *value = strchr(step, ':');
+	if (to || value)
+		*(to ? to++ : value++) = '\0';
+	snprintf(key, sizeof(key), "d/%s", to ? step : step + 1);
+	snprintf(key2, sizeof(key2), "d/%s", to ? to : "");
+	const struct command_range range = {0, text(value ? value : "")};
+	struct command c = {.key = text(key), .mode = 0644};
+	if (to) {
+		c.type = COMMAND_RENAME;
+		c.key2 = text(key2);
+	} else if (value) {
+		c.type = COMMAND_WRITE;
+		c.mode = 0600;
+		c.write_flags = *step == '+' ? WRITE_CREATE : 0;
+		c.ranges = &range;
+		c.ranges_count = range.data.size > 0;
+	} else {
+		c.type = *step == '-'   ? COMMAND_UNLINK
+			 : *step == '/' ? COMMAND_MKDIR
+					: COMMAND_SETATTR;
+		c.set_mask = *step == '~' ? SET_MODE : 0;
+	}
+	assert_int_equal(run_now(w, c), 0);
+}
+
+static void play(struct world *w, const char *steps)
+{
+	char copy[512], *rest = copy;
+	snprintf(copy, sizeof(copy), "%s", steps);
+	for (char *step; (step = strsep(&rest, " "));) {
+		if (strcmp(step, "...") == 0)
+			now_ns += 5 * SECOND;
+		else
+			play_step(w, step);
+	}
+}
+
+static void begin(struct world *w, const char *steps)
+{
+	world_make(w);
+	assert_int_equal(
+		run_now(w, (struct command){.type = COMMAND_MKDIR, .key = text("d"), .mode = 0755}),
+		0);
+	play(w, "... +f:old ~f ...");
+	play(w, steps);
+}
+
+/* Fills `changes`, and returns their number. */
+static uint32_t ask(struct world *w, enum change_question question, const char *path, uint64_t rev)
+{
+	struct writer value = {0}, message = {0};
+	struct response response;
+	change_query_encode(&value, &(struct change_query){.question = question});
+	answer_clear(&answer);
+	answer.head.revision = rev ? rev : mvcc_revision(w->m);
+	const struct rpc_request r = {.key = text(path), .value = {value.data, value.size}};
+	assert_int_equal(handler_saves(w->m, &r, &answer), 0);
+	response_encode_head(&message, &answer.head);
+	size_t head_size = message.size;
+	writer_raw(&message, answer.kvs.data, answer.kvs.size);
+	assert_int_equal(response_decode((struct span){message.data, message.size}, &response), 0);
+	assert_in_range(response.kvs_count, 0, CHANGES_MAX);
+	for (uint32_t i = 0; i < response.kvs_count; i++) {
+		/* The changes must point into `answer`, which outlives `message`. */
+		struct span bytes = response.kvs[i].value;
+		bytes.data =
+			answer.kvs.data + ((const uint8_t *)bytes.data - message.data - head_size);
+		assert_int_equal(change_decode(bytes, &changes[i]), 0);
+	}
+	response_done(&response);
+	writer_free(&value);
+	writer_free(&message);
+	return answer.head.kvs_count;
+}
+
+static int step(struct world *w, struct draft_step s)
+{
+	struct writer value = {0};
+	draft_step_encode(&value, &s);
+	int error = run_now(w, (struct command){.type = COMMAND_DRAFT,
+						.lease = 77,
+						.checked = true,
+						.room = UINT64_MAX,
+						.value = {value.data, value.size}});
+	writer_free(&w->out.result.reply);
+	writer_free(&value);
+	return error;
+}
+
+static int by_key(const void *a, const void *b)
+{
+	const struct name_change *x = a, *y = b;
+	return tree_order(x->key, y->key) ? tree_order(x->key, y->key) : x->role - y->role;
+}
+
+/* Sends the names of an undo, but does not commit them. Returns false if there is a conflict. */
+static bool prepare_undo(struct world *w, const char *path, uint64_t rev)
+{
+	uint32_t count = ask(w, rev ? ASK_UNDO_REVISION : ASK_UNDO_PATH, path, rev), names = 0;
+	struct writer data = {0};
+	qsort(changes, count, sizeof(*changes), by_key);
+	for (uint32_t i = 0; i < count; i++)
+		if (changes[i].role == ROLE_CONFLICT)
+			return false;
+	for (const struct name_change *c = changes; c < changes + count; c++) {
+		if (c->role == ROLE_TEMPORARY || (c > changes && span_equal(c->key, c[-1].key)))
+			continue;
+		draft_name_encode(&data,
+				  &(struct draft_name){c->key, c->revision[OLD], c->expected});
+		names++;
+	}
+	assert_int_equal(step(w, (struct draft_step){DRAFT_REVERT, names, .revision = 1}), 0);
+	assert_int_equal(step(w, (struct draft_step){DRAFT_NAMES, .data = {data.data, data.size}}),
+			 0);
+	writer_free(&data);
+	return true;
+}
+
+static int commit(struct world *w)
+{
+	return step(w, (struct draft_step){.verb = DRAFT_COMMIT});
+}
+
+static void assert_only_the_old_file(struct world *w)
+{
+	struct mvcc_list list;
+	assert_int_equal(mvcc_list(w->m, text("d"), 0, &list), 0);
+	assert_int_equal(list.count, 1);
+	mvcc_list_done(&list);
+	assert_content(w, "d/f", "old");
+	assert_int_equal(stat_of(w, "d/f").mode, S_IFREG | 0644);
+}
+
+static void assert_previous(struct world *w, bool (*may_read)(struct content_walk *, uint64_t),
+			    const char *content)
+{
+	struct content_walk walk = {.m = w->m, .key = text("d/f"), .may_read = may_read};
+	assert_int_equal(content_walk_begin(&walk, mvcc_revision(w->m)), 0);
+	assert_int_equal(content_walk_step(&walk), 0);
+	assert_true(span_equal(walk.record.data, text(content)));
+	content_walk_done(&walk);
+}
+
+/* Checks that the log has the save, and before it only the creation of f and d. Returns the
+ * revision of the save. */
+static uint64_t check_log(struct world *w, const struct history *h)
+{
+	uint32_t count = ask(w, ASK_LOG, "d", 0), at = 0;
+	while (at < count && changes[at].aspects == 0)
+		at++;
+	assert_int_equal(count - at, h->slow_name ? 4 : 3);
+	assert_true(span_equal(changes[at].key, text("d/f")));
+	assert_int_equal(changes[at].aspects, ASPECT_CONTENT);
+	return changes[at].revision[NEW];
+}
+
+static void every_tool_makes_one_save_that_can_be_undone(void **state)
+{
+	(void)state;
+	for (size_t i = 0; i < 3 * sizeof(histories) / sizeof(*histories); i++) {
+		const struct history *h = &histories[i / 3];
+		struct world w;
+		begin(&w, h->steps);
+		print_message("%s, undo %zu\n", h->tools, i % 3);
+		assert_previous(&w, NULL, "old");
+		uint64_t revision = check_log(&w, h);
+		assert_true(prepare_undo(&w,
+					 i % 3 == 0   ? "d"
+					 : i % 3 == 1 ? "d/f"
+						      : "",
+					 i % 3 == 2 ? revision : 0));
+		assert_int_equal(commit(&w), 0);
+		assert_only_the_old_file(&w);
+		world_end(&w);
+	}
+}
+
+static void an_undo_fails_if_a_name_changes_before_its_commit(void **state)
+{
+	(void)state;
+	static const struct {
+		const char *save, *meanwhile;
+		int error;
+	} races[] = {{"=f:new", "=f:newer", -ESTALE},
+		     {"=f:new", "-f", -ESTALE},
+		     {"-f", "+f:other", -ESTALE},
+		     {"/sub +sub/a:1", "+sub/b:2", -ENOTEMPTY},
+		     {"=f:new", "+g:unrelated", 0}};
+	for (size_t i = 0; i < sizeof(races) / sizeof(*races); i++) {
+		struct world w;
+		begin(&w, races[i].save);
+		assert_true(prepare_undo(&w, "d", 0));
+		play(&w, races[i].meanwhile);
+		uint64_t revision = mvcc_revision(w.m);
+		assert_int_equal(commit(&w), races[i].error);
+		assert_int_equal(mvcc_revision(w.m), revision + (races[i].error == 0));
+		world_end(&w);
+	}
+}
+
+static void another_user_ends_a_save_and_a_later_change_conflicts(void **state)
+{
+	(void)state;
+	struct world w;
+	begin(&w, "=f:new");
+	uint64_t revision = mvcc_revision(w.m);
+	w.uid = 1000;
+	play(&w, "=f:newer");
+	assert_int_equal(ask(&w, ASK_LOG, "d/f", 0), 3);
+	assert_false(prepare_undo(&w, "", revision));
+	world_end(&w);
+}
+
+static void a_file_is_never_undone_beyond_its_previous_content(void **state)
+{
+	(void)state;
+	struct world w;
+	begin(&w, "=f:1 =f:2 =f:3");
+	assert_true(prepare_undo(&w, "d/f", 0));
+	assert_int_equal(commit(&w), 0);
+	assert_content(&w, "d/f", "2");
+	world_end(&w);
+}
+
+static bool may_read_public(struct content_walk *w, uint64_t revision)
+{
+	struct record r = {0};
+	bool may = mvcc_get(w->m, w->key, revision, &r) == 0 && r.mode & S_IROTH;
+	record_done(&r);
+	return may;
+}
+
+/* Whether or not a reader guesses a secret, NAME@-1 must stop at the secret. */
+static void a_version_that_the_reader_cannot_open_is_never_compared(void **state)
+{
+	(void)state;
+	static const char *const guesses[] = {"+t:key ~t t>f", "+t:kez ~t t>f"};
+	struct world w;
+	for (int i = 0; i < 2; i++) {
+		begin(&w, "+t:key t>f ...");
+		play(&w, guesses[i]);
+		assert_previous(&w, may_read_public, "key");
+		assert_previous(&w, NULL, i == 0 ? "old" : "key");
+		world_end(&w);
+	}
+	/* The same file under a narrower mode, as after install(1), is no secret. */
+	begin(&w, "-f +f:new ~f");
+	assert_previous(&w, may_read_public, "old");
+	world_end(&w);
+}
+
+static int end(void **state)
+{
+	(void)state;
+	answer_free(&answer);
+	return 0;
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(every_tool_makes_one_save_that_can_be_undone),
+		cmocka_unit_test(an_undo_fails_if_a_name_changes_before_its_commit),
+		cmocka_unit_test(another_user_ends_a_save_and_a_later_change_conflicts),
+		cmocka_unit_test(a_file_is_never_undone_beyond_its_previous_content),
+		cmocka_unit_test(a_version_that_the_reader_cannot_open_is_never_compared),
+	};
+	return cmocka_run_group_tests_name("saves", tests, NULL, end);
+}
