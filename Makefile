@@ -26,10 +26,12 @@ OPT     ?= -O2
 SAN     ?=
 # Only tallyctl links these libraries.
 CTL_PKGS := jansson smartcols
+# store/etcd needs these libraries. http-parser has no file for pkg-config.
+ETCD_LIBS = $(shell pkg-config --libs libnghttp2 libprotobuf-c gnutls jansson) -lhttp_parser
 
 # Asked for late, and once: `make check` may install these packages on its way.
 PKG_CFLAGS = $(eval PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS) $(CTL_PKGS)))$(PKG_CFLAGS)
-PKG_LIBS   = $(eval PKG_LIBS := $(shell pkg-config --libs $(PKGS)))$(PKG_LIBS)
+PKG_LIBS   = $(eval PKG_LIBS := $(shell pkg-config --libs $(PKGS)) $(ETCD_LIBS))$(PKG_LIBS)
 
 DEBUG_INFO ?= -g
 CFLAGS  ?= $(DEBUG_INFO) $(OPT)
@@ -41,7 +43,8 @@ objects        = $(patsubst %.c,$(BUILD)/%.o,$1)
 cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
 
 LIB_SRC   := $(sort $(shell find base raft store fs -name '*.c'))
-LIB_OBJ   := $(LIB_SRC:%.c=$(BUILD)/%.o)
+ETCD_PB   := $(BUILD)/store/etcd/etcd.pb-c
+LIB_OBJ   := $(LIB_SRC:%.c=$(BUILD)/%.o) $(ETCD_PB).o
 CMD_OBJ   := $(call objects,$(filter-out %/main.c,$(wildcard cmd/*/*.c cmd/*/*/*.c)))
 TESTLIB_OBJ := $(call objects,$(wildcard tests/lib/*.c))
 UNIT      := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/*/test_*.c))
@@ -73,6 +76,20 @@ $(BUILD)/%.o: %.c
 	@mkdir -p $(@D)
 	@echo "  CC   $<"
 	@$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
+
+$(ETCD_PB).c $(ETCD_PB).h &: store/etcd/etcd.proto
+	@mkdir -p $(@D)
+	@echo "  GEN  $(ETCD_PB).c"
+	@protoc-c --c_out=$(BUILD) $<
+
+$(ETCD_PB).o: $(ETCD_PB).c
+	@echo "  CC   $<"
+	@$(CC) $(ALL_CFLAGS) -c -o $@ $<
+
+# Only files with "etcd" in their path may include the generated header.
+ETCD_OBJ := $(call objects,$(shell find store tests -path '*etcd*.c')) $(ETCD_PB).o
+$(ETCD_OBJ): private ALL_CFLAGS += -I$(BUILD)
+$(ETCD_OBJ): $(ETCD_PB).h
 
 $(BUILD)/libtally.a: $(LIB_OBJ)
 	@rm -f $@
@@ -252,8 +269,6 @@ bench-peers:
 	@tests/scripts/deps.sh peers
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh
-
-$(BUILD)/tests/bench/peers/etcd_load: private LIBS += -lnghttp2
 
 # Two minutes, or SOAK_MINUTES=30: memory and disk under overwrites.
 bench-soak: all $(BENCH)

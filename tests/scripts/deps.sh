@@ -21,6 +21,11 @@ need_to_build() {
 	need_library mount libmount-dev
 	need_library jansson libjansson-dev
 	need_library smartcols libsmartcols-dev
+	need_library libnghttp2 libnghttp2-dev
+	need_library libprotobuf-c libprotobuf-c-dev
+	need_command protoc-c protobuf-c-compiler
+	need_library gnutls libgnutls28-dev
+	[ -e /usr/include/http_parser.h ] || missing="$missing libhttp-parser-dev"
 	need_library cmocka libcmocka-dev
 }
 
@@ -31,7 +36,6 @@ elif [ "${1:-}" = stress ]; then
 	need_command fuser psmisc
 elif [ "${1:-}" = peers ]; then
 	"$0"
-	need_library libnghttp2 libnghttp2-dev
 elif [ "${1:-}" = fuzz ]; then
 	"$0"
 	need_command clang clang
@@ -58,6 +62,8 @@ else
 	need_command stress-ng stress-ng
 	need_command dbench dbench
 	need_command curl curl
+	need_command etcdctl etcd-client
+	need_command openssl openssl
 	need_command pgrep procps
 	need_command git git
 	need_command inotifywait inotify-tools
