@@ -4,22 +4,17 @@ set -u
 cd "$(dirname "$0")/../.." || exit 2
 export PATH="$PWD/${BUILD:-build}:$PATH" LC_ALL=C
 work=$(mktemp -d "${TMPDIR:-/tmp}/tally-demo.XXXXXX")
-export TALLY_DEMO="$work" # marks our daemons
 timeout_ms=2000
 
-# "PID DATA" of each daemon that we started.
-daemons() {
-	local dir
-	for dir in /proc/[0-9]*; do
-		[ "$(cat "$dir/comm" 2>/dev/null)" = tallyfs ] || continue
-		tr '\0' '\n' 2>/dev/null <"$dir/environ" | grep -qxF "TALLY_DEMO=$work" || continue
-		echo "${dir#/proc/} $(tr '\0' '\n' 2>/dev/null <"$dir/cmdline" | sed -n 2p)"
-	done
+# Prints the process ID of node N, if it runs. The daemon holds the lock that names it.
+pid_of() {
+	local lock=$work/data$1/lock
+	[ ! -e "$lock" ] || flock -n "$lock" true || cut -d' ' -f1 "$lock"
 }
 mounts() { awk -v top="$work/" 'index($2, top) == 1 { print $2 }' /proc/mounts; }
 clean_up() {
-	local pid data m
-	while read -r pid data; do kill -9 "$pid"; done < <(daemons)
+	local pid m
+	for pid in $(pid_of 1; pid_of 2; pid_of 3); do kill -9 "$pid"; done
 	while read -r m; do umount -l "$m"; done < <(mounts)
 	cd / && rm -rf --one-file-system "$work"
 }
@@ -76,40 +71,53 @@ led() {
 	[ -n "$leader" ] || return 1
 	for i in $alive; do [ "$(field "$i" leader)" = "n$leader" ] || return 1; done
 }
-pid_of() { daemons | sed -n "s/ data$1\$//p"; }
 ended() { [ -z "$(pid_of "$1")" ]; }
 even() { [ "$(field "$1" revision)" = "$(field "$2" revision)" ]; }
 
+# These options let three nodes share one machine. Real machines need none of them.
+apart() { echo "--name n$1 --address 127.0.0.1:${ports[$1]} --data data$1 --config etc$1"; }
+# Sets node N up. Without systemd, the same command starts it again.
 start() {
-	local extra=
-	[ "$1" != 3 ] || extra=,consistency=serial
-	must "tallyfs data$1 mnt$1 -o name=n$1,cluster=\$CLUSTER,timeout=2s$extra"
+	case $1 in
+	1) must "tallyctl init mnt1 $(apart 1) -o timeout=2s" ;;
+	2) must "tallyctl join $token mnt2 $(apart 2)" ;;
+	3) must "tallyctl join $token mnt3 $(apart 3) -o consistency=serial" ;;
+	esac
 }
 stop() {
 	must "fusermount3 -u mnt$1"
 	await ended "$1"
 }
-pick_cluster() {
-	local port=$((21000 + RANDOM % 8000)) i=1
-	CLUSTER=
-	while [ $i -le 3 ]; do
-		if ! (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then
-			CLUSTER="$CLUSTER/n$i=127.0.0.1:$port"
-			i=$((i + 1))
-		fi
+pick_ports() {
+	local port=$((21000 + RANDOM % 8000))
+	ports=(none)
+	while [ ${#ports[@]} -le 3 ]; do
+		(exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || ports+=("$port")
 		port=$((port + 1))
 	done
-	export CLUSTER="${CLUSTER#/}"
 }
 
 three_nodes() {
-	say "Three nodes on this machine, each with its own data and its own mount. n3 reads serially: at once, from its own state."
-	echo "\$ export CLUSTER=$CLUSTER"
-	must "mkdir mnt1 mnt2 mnt3"
-	start 1 && start 2 && start 3
+	say "Three commands make a cluster. The options only keep three nodes apart on one machine."
+	start 1
+	token=$(sed -n 's/^tallyctl join //p' <<<"$out")
+	start 2
+	say "n3 reads serially: at once, from its own state."
+	start 3
 	alive="1 2 3"
 	await led
-	must "head -n 9 mnt1/@status"
+	must "tallyctl --endpoints mnt1 status"
+}
+
+edit_and_undo() {
+	say "An editor saves through a temporary file. The log shows one change, and undo takes it back."
+	must "echo 'listen 80;' > mnt1/site.conf"
+	must "sed -i s/80/8o/ mnt2/site.conf"
+	must "tallyctl log -p --limit 1 \$PWD/mnt1/site.conf"
+	grep -qx '+listen 8o;' <<<"$out" || die "the log should show the new line"
+	must "tallyctl undo \$PWD/mnt1/site.conf"
+	must_say "cat mnt2/site.conf" "listen 80;"
+	must_say "ls mnt2" "site.conf"
 }
 
 write_and_read() {
@@ -203,9 +211,10 @@ together_again() {
 }
 
 if [ "$(id -u)" != 0 ] || [ ! -w /dev/fuse ]; then die "it needs root and /dev/fuse"; fi
-pick_cluster
+pick_ports
 cd "$work" || exit 2
 three_nodes
+edit_and_undo
 write_and_read
 look_back
 two_ways_to_read
