@@ -68,7 +68,7 @@ SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup clock_gettim
 	cond_init cond_destroy cond_wait cond_timedwait cond_signal cond_broadcast \
 	rwlock_init rwlock_destroy rwlock_rdlock rwlock_wrlock rwlock_unlock) \
 	wal_open wal_append wal_reset raft_new raft_restore raft_ready raft_stored raft_status trim_point \
-	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_stage_put
+	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_stage_put leases_revoke
 
 all: $(BUILD)/tallyfs $(BUILD)/tallyctl
 

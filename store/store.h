@@ -43,6 +43,9 @@ void store_barrier(struct store *s, struct store_op *op);
  * back. With config.leased, op->done may run on the caller's thread before this function
  * returns. */
 void store_read(struct store *s, struct store_op *op);
+/* Works like store_barrier, and also fetches the timer of a lease from the leader. Without this,
+ * leases_get on a follower knows only of the renewals that this node has made. */
+void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op);
 /* Returns whether a write from this node's mount is stored but not applied yet (a held save,
  * store/state/hold.h). The writer's close(2) may have returned already. So a read without a barrier
  * must first call store_await_held_saves, to see this machine's own writes. */
@@ -54,7 +57,10 @@ bool store_cut_off(struct store *s);
 /* Proposes a copy of a command, and calls op->done once this node has applied it. The store sets
  * id, time_ns and clock_ns, and splits a large WRITE or PUT into chunks. A command is applied at
  * most once, however often the leader changes. After -ETIMEDOUT the command may still take effect,
- * but it enters no log more than half a timeout later. */
+ * but it enters no log more than half a timeout later.
+ *
+ * From MVCC_FORMAT_CHECKS on, a LEASE_KEEPALIVE enters no log (store/server/lease_renewal.h). If it
+ * succeeds, the lease does not expire within its TTL from the start of this call. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
 /* Sends a command that was submitted with op->deferred now, without further delay. */
 void store_hurry(struct store *s);

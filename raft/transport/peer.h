@@ -38,9 +38,10 @@ enum peer_kind {
 	PEER_DISK_SPACE = 8,
 	/* The kinds from here on are newer than release 0.2.0 of tallyfs. PEER_CONTACTS reports how
 	 * many members the sender reaches. PEER_HOLD asks or answers about file content that the
-	 * cluster stores but does not show yet. */
+	 * cluster stores but does not show yet. PEER_LEASE renews a lease on the leader. */
 	PEER_CONTACTS = 9,
-	PEER_HOLD = 10
+	PEER_HOLD = 10,
+	PEER_LEASE = 11
 };
 
 struct peer_member {

@@ -282,7 +282,10 @@ static bool submit_to_store(struct endpoint *e, struct pending_request *incoming
 	}
 	if (handler_needs_barrier(&incoming->request)) {
 		struct pending_request *w = pending_request_add(e, incoming);
-		store_barrier(e->store, &w->op);
+		if (incoming->request.type == REQUEST_LEASE_TTL)
+			store_lease_barrier(e->store, incoming->request.rev, &w->op);
+		else
+			store_barrier(e->store, &w->op);
 		if (incoming->request.type == REQUEST_HEALTH)
 			limit_health_wait(e, w);
 		return true;

@@ -268,7 +268,7 @@ int plan_end_draft(struct plan *p, const struct command *c)
 static void drafting_open(struct plan *p, struct draft *d, uint32_t ttl_s)
 {
 	d->first_ino = mvcc_next_inos(p->m, d->count);
-	leases_grant(p->leases, p->m, d->lease, ttl_s);
+	leases_grant(p->leases, p->m, d->lease, ttl_s, 1);
 }
 
 static void drafting_fill(struct plan *p, struct drafting *g)

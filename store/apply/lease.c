@@ -82,6 +82,13 @@ void plan_commit_lease(struct plan *p, const struct change *at)
 		leases_detach(p->leases, p->m, at->key);
 }
 
+/* The count starts at the grant's log index. So a late expiry of an earlier lease with the same id
+ * does not match it. Older formats start at 1. */
+static uint64_t first_renewal_count(const struct plan *p, const struct command *c)
+{
+	return c->checked ? mvcc_applied(p->m) + 1 : 1;
+}
+
 /* Detaches deleted and moved keys from their leases, and then grants, renews or revokes the
  * command's lease. Revoking must come last, because it frees key names that the plan still points
  * to. */
@@ -91,7 +98,7 @@ void plan_commit_leases(struct plan *p)
 	detach_all(p, &p->to_delete);
 	detach_all(p, &p->moves);
 	if (c && c->type == COMMAND_LEASE_GRANT)
-		leases_grant(p->leases, p->m, c->lease, c->ttl_s);
+		leases_grant(p->leases, p->m, c->lease, c->ttl_s, first_renewal_count(p, c));
 	else if (c && c->type == COMMAND_LEASE_KEEPALIVE)
 		leases_renew(p->leases, p->m, c->lease);
 	else if (c)

@@ -49,6 +49,9 @@ struct store_op {
 	/* Apply has skipped the command, because it conflicts with a write that is stored but not
 	 * applied yet (a held save). */
 	bool blocked;
+	/* After its barrier, the operation asks the leader about this lease, unless the id is 0. */
+	uint64_t lease;
+	bool renews; /* The leader is asked to restart the timer of `lease`. */
 	uint64_t hold_sync_index;
 	uint64_t hold_sync_question;
 	/* A mount may set this callback to name the file or directory that it reads after a read
@@ -67,6 +70,9 @@ struct store_op {
 	/* The caller of store_submit sets this to let the command wait up to STORE_DEFER_NS.
 	 * The command then shares a Raft round and a sync with the next one. */
 	bool deferred;
+	/* The leader may set this to its Raft term before store_submit. The command then enters the
+	 * log in this term or never, and a later term ends the operation with -EINTR. */
+	uint64_t only_in_term;
 	/* The store sets this if the operation has timed out or was cancelled, but its command
 	 * stays in flight. The operation `successor` then receives the outcome. */
 	bool inherited;

@@ -30,6 +30,8 @@ struct inflight {
 	/* The operations that are blocked by a write that is stored but not applied yet (a held
 	 * save). */
 	struct queue parked;
+	/* The operations that have passed their barrier, and ask the leader about a lease. */
+	struct queue lease_ops;
 	/* The writes that were refused at once, each with its error in op->refusal. */
 	struct queue failed;
 	/* The writes, indexed by sequence number modulo COMMAND_WINDOW. */
@@ -108,7 +110,7 @@ static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind
 {
 	op->kind = kind;
 	op->state = STATE_NEW;
-	op->request_id = op->sequence = op->read_index = 0;
+	op->request_id = op->sequence = op->read_index = op->lease = 0;
 	op->refusal = 0;
 	op->deadline_ns = now_ns + p->timeout_ns;
 	op->resend_ns = 0;
@@ -119,13 +121,52 @@ static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind
 	op->result = (struct command_result){0};
 }
 
-void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns)
+static void queue_read(struct inflight *p, struct store_op *op)
 {
-	init_operation(p, op, KIND_READ, now_ns);
 	pthread_mutex_lock(&p->mutex);
 	queue_push(&p->reads, op);
 	p->new_reads++;
 	pthread_mutex_unlock(&p->mutex);
+}
+
+void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns)
+{
+	init_operation(p, op, KIND_READ, now_ns);
+	queue_read(p, op);
+}
+
+void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease, bool renews,
+			int64_t now_ns)
+{
+	init_operation(p, op, KIND_READ, now_ns);
+	op->allow_stale = false;
+	op->lease = lease;
+	op->renews = renews;
+	queue_read(p, op);
+}
+
+bool inflight_has_lease_ops(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool any = p->lease_ops.head != NULL;
+	pthread_mutex_unlock(&p->mutex);
+	return any;
+}
+
+struct store_op *inflight_take_lease_ops(struct inflight *p,
+					 bool (*ends)(void *ctx, struct store_op *op), void *ctx)
+{
+	struct queue taken = {0};
+	pthread_mutex_lock(&p->mutex);
+	for (struct store_op *op = p->lease_ops.head, *next; op; op = next) {
+		next = op->next;
+		if (!ends(ctx, op))
+			continue;
+		queue_remove(&p->lease_ops, op);
+		queue_push(&taken, op);
+	}
+	pthread_mutex_unlock(&p->mutex);
+	return taken.head;
 }
 
 static void queue_refused(struct inflight *p, struct store_op *op, int error)
@@ -369,6 +410,7 @@ bool inflight_time_out(struct inflight *p, bool writes)
 	pthread_mutex_lock(&p->mutex);
 	time_out(p, &p->reads);
 	time_out(p, &p->parked);
+	time_out(p, &p->lease_ops);
 	if (writes) {
 		time_out(p, &p->writes);
 		time_out(p, &p->waiting);
@@ -468,6 +510,24 @@ void inflight_resend(struct inflight *p, int64_t before_ns)
 	pthread_mutex_unlock(&p->mutex);
 }
 
+static void cancel_earlier_terms(struct inflight *p, const struct queue *q, uint64_t term)
+{
+	for (struct store_op *op = q->head; op; op = op->next) {
+		if (op->only_in_term == 0 || op->only_in_term >= term)
+			continue;
+		op->deadline_ns = 0;
+		p->cancelled++;
+	}
+}
+
+void inflight_begin_term(struct inflight *p, uint64_t term)
+{
+	pthread_mutex_lock(&p->mutex);
+	cancel_earlier_terms(p, &p->writes, term);
+	cancel_earlier_terms(p, &p->waiting, term);
+	pthread_mutex_unlock(&p->mutex);
+}
+
 bool inflight_has_sent(struct inflight *p, int64_t before_ns)
 {
 	pthread_mutex_lock(&p->mutex);
@@ -521,7 +581,7 @@ struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied)
 	       p->reads.head->read_index <= applied) {
 		struct store_op *op = p->reads.head;
 		queue_remove(&p->reads, op);
-		queue_push(&taken, op);
+		queue_push(op->lease ? &p->lease_ops : &taken, op);
 	}
 	pthread_mutex_unlock(&p->mutex);
 	return taken.head;
@@ -715,6 +775,7 @@ struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns)
 	pthread_mutex_lock(&p->mutex);
 	take_overdue_from(p, &p->reads, now_ns, &taken);
 	take_overdue_from(p, &p->parked, now_ns, &taken);
+	take_overdue_from(p, &p->lease_ops, now_ns, &taken);
 	take_overdue_from(p, &p->writes, now_ns, &taken);
 	take_overdue_from(p, &p->waiting, now_ns, &taken);
 	take_overdue_from(p, &p->failed, now_ns, &taken);
@@ -754,7 +815,7 @@ bool inflight_empty(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head &&
-		     !p->parked.head;
+		     !p->parked.head && !p->lease_ops.head;
 	pthread_mutex_unlock(&p->mutex);
 	return empty;
 }

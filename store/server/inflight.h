@@ -31,6 +31,12 @@ void inflight_free(struct inflight *p); /* Frees the table, which must be empty.
 
 /* Adds a read barrier to the table. The loop thread requests its Raft read index later. */
 void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
+/* Adds a read barrier that does not end its operation. The operation then waits for the leader's
+ * answer about `lease` (inflight_take_lease_ops). */
+void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease, bool renews,
+			int64_t now_ns);
+/* Returns whether an operation from inflight_add_lease has passed its barrier, and still waits. */
+bool inflight_has_lease_ops(struct inflight *p);
 /* Adds a write whose encoded command is in op->bytes. The command gets its id once a sequence
  * number is free in the dedup window. */
 void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
@@ -77,6 +83,8 @@ int64_t inflight_deferred_ns(struct inflight *p);
 bool inflight_hurry(struct inflight *p);
 /* Marks the writes that were sent before `before_ns` as unsent, because they may have been lost. */
 void inflight_resend(struct inflight *p, int64_t before_ns);
+/* Cancels the writes whose op->only_in_term names a term before `term`. */
+void inflight_begin_term(struct inflight *p, uint64_t term);
 /* Returns whether a write still waits that was last sent before `before_ns`. */
 bool inflight_has_sent(struct inflight *p, int64_t before_ns);
 
@@ -100,6 +108,10 @@ void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled);
  * operation has its result.error set. */
 struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied);
 struct store_op *inflight_take_parked(struct inflight *p);
+/* Calls `ends` under the table's mutex for each operation from inflight_add_lease that has passed
+ * its barrier. Takes the operations for which the callback sets the result and returns true. */
+struct store_op *inflight_take_lease_ops(struct inflight *p,
+					 bool (*ends)(void *ctx, struct store_op *op), void *ctx);
 /* Removes and returns the reads that accept stale data when there is no quorum. Each is marked as
  * possibly stale (op->unconfirmed). */
 struct store_op *inflight_take_stale_reads(struct inflight *p);

@@ -17,6 +17,7 @@
 #include "store/server/group_commit.h"
 #include "store/server/hold_sync.h"
 #include "store/server/lease_expiry.h"
+#include "store/server/lease_renewal.h"
 #include "store/server/read_lease.h"
 #include "store/server/replica.h"
 #include "store/server/status.h"
@@ -60,6 +61,7 @@ struct loop {
 	struct store_op *requests;    /* The membership requests that the loop has not taken yet. */
 	atomic_bool requests_dropped; /* All membership requests must be cancelled. */
 	struct group_commit gather;
+	struct lease_renewal renewal;
 	struct mvcc *incoming; /* A snapshot that Raft has accepted, and that is being installed. */
 	/* When this node last gave up leadership because its store is damaged. */
 	int64_t gave_way_ns;

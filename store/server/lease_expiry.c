@@ -2,6 +2,7 @@
  * commands. */
 #include "store/server/lease_expiry.h"
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "store/state/draft.h"
 
@@ -46,7 +47,8 @@ static void on_ended(struct store_op *op)
 	free(e);
 }
 
-static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *due)
+/* The command is never passed on to a later leader, which may have renewed the lease since. */
+static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *due, uint64_t term)
 {
 	struct command c = {.type = COMMAND_LEASE_REVOKE,
 			    .truncate_to = COMMAND_NO_TRUNCATE,
@@ -60,6 +62,7 @@ static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *du
 	e->id = due->id;
 	e->undoes = due->renewals == 0;
 	e->op.done = on_ended;
+	e->op.only_in_term = term;
 	atomic_fetch_add(&expiry->endings, 1);
 	expiry->submitter.submit(expiry->submitter.ctx, &c, &e->op);
 }
@@ -67,7 +70,7 @@ static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *du
 /* Undoes each unconfirmed `tallyctl publish` whose deadline has passed. Waiting for its lease to
  * expire is not enough, because a new leader restarts all lease timers. An undo that needs several
  * commands also continues here. */
-static void expiry_undo(struct lease_expiry *expiry, int64_t now_ns)
+static void expiry_undo(struct lease_expiry *expiry, uint64_t term, int64_t now_ns)
 {
 	struct drafts drafts;
 	int64_t least_ns, most_ns;
@@ -80,7 +83,7 @@ static void expiry_undo(struct lease_expiry *expiry, int64_t now_ns)
 		atomic_store(&expiry->undo_waits, false);
 	for (uint32_t i = 0; i < drafts.count; i++)
 		if (drafts.all[i].undo_ns != 0 && drafts.all[i].undo_ns <= least_ns)
-			revoke_lease(expiry, &(struct lease_due){.id = drafts.all[i].lease});
+			revoke_lease(expiry, &(struct lease_due){.id = drafts.all[i].lease}, term);
 }
 
 void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *status,
@@ -89,6 +92,8 @@ void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *st
 	struct lease_due due[AT_ONCE];
 	if (now_ns < expiry->due_ns)
 		return;
+	/* The caller's time can be from before an election or a grant, and would shorten a TTL. */
+	now_ns = clock_mono_ns();
 	expiry->due_ns = now_ns + TICK_NS;
 	uint32_t revokes_in_flight = atomic_load(&expiry->endings);
 	uint32_t room = revokes_in_flight < REVOKES_IN_FLIGHT_MAX
@@ -98,10 +103,10 @@ void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *st
 		leases_tick(expiry->leases, now_ns, status->term, status->role == RAFT_LEADER, due,
 			    room < AT_ONCE ? room : AT_ONCE);
 	for (uint32_t i = 0; i < count; i++)
-		revoke_lease(expiry, &due[i]);
+		revoke_lease(expiry, &due[i], status->term);
 	if (status->role == RAFT_LEADER && revokes_in_flight + count == 0 &&
 	    leases_any(expiry->leases))
-		expiry_undo(expiry, now_ns);
+		expiry_undo(expiry, status->term, now_ns);
 }
 
 int64_t lease_expiry_deadline_ns(struct lease_expiry *expiry)

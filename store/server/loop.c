@@ -62,6 +62,8 @@ static void on_reads(void *ctx, struct store_op *reads)
 {
 	struct store *s = ctx;
 	hold_sync_reads(s->hold_sync, reads);
+	if (inflight_has_lease_ops(s->pending))
+		waker_wake(&s->waker);
 }
 
 static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
@@ -241,6 +243,8 @@ static void take_frames(struct store *s)
 			snapshots_frame(s->snapshots, frame.from, frame.payload);
 		else if (frame.kind == PEER_HOLD)
 			hold_sync_frame(s->hold_sync, frame.from, frame.payload);
+		else if (frame.kind == PEER_LEASE && s->replica)
+			lease_renewal_frame(&s->loop.renewal, frame.from, frame.payload);
 		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
 			take_replica_frame(s, &frame);
 		if (frame.known)
@@ -350,6 +354,8 @@ static void wait_for_work(struct store *s)
 		due_ns = s->read_lease.due_ns;
 	if (s->loop.gather.due_ns != 0 && s->loop.gather.due_ns < due_ns)
 		due_ns = s->loop.gather.due_ns;
+	if (s->loop.renewal.due_ns != 0 && s->loop.renewal.due_ns < due_ns)
+		due_ns = s->loop.renewal.due_ns;
 	int64_t left_ns = due_ns - clock_mono_ns();
 	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / 1000000 + 1;
 
@@ -514,6 +520,7 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	publish_counts(s);
 	handle_lost_quorum(s, t);
 	lease_expiry_tick(&s->expiry, &t->status, now_ns);
+	lease_renewal_run(&s->loop.renewal, now_ns);
 	hold_sync_run(s->hold_sync, &t->status, now_ns);
 	if (now_ns - t->house_ns >= HOUSEKEEPING_NS) {
 		run_each_second(s, &t->status, &t->trimmed);

@@ -305,6 +305,7 @@ static void send_writes(struct replica *r, const struct raft_status *status)
 	if (status->leader == 0)
 		return;
 	if (status->leader != r->leader || status->term != r->term) {
+		inflight_begin_term(r->pending, status->term);
 		inflight_resend(r->pending, INT64_MAX);
 		r->probe.state = PROBE_NONE;
 	} else if (status->role != RAFT_LEADER) {

@@ -242,6 +242,8 @@ static void connect_parts(struct store *s)
 					  .apply = s->apply,
 					  .clocks = &m->clocks,
 					  .submitter = submitter};
+	s->loop.renewal = (struct lease_renewal){
+		.leases = s->leases, .mvcc = s->mvcc, .pending = s->pending, .peers = &m->peers};
 	s->catch_up.pending = s->pending;
 }
 
@@ -526,6 +528,25 @@ void store_barrier(struct store *s, struct store_op *op)
 	begin_read(s, op, false);
 }
 
+/* Asks the leader about a lease (lease_renewal.h). Returns false while the cluster has members of
+ * an older format, which renew leases through the log. */
+static bool begin_lease_op(struct store *s, uint64_t lease, bool renews, struct store_op *op)
+{
+	if (lease == 0 || store_format(s) < MVCC_FORMAT_CHECKS)
+		return false;
+	op->bytes = (struct writer){0};
+	inflight_add_lease(s->pending, op, lease, renews, clock_mono_ns());
+	if (group_commit_add(&s->loop.gather))
+		waker_wake(&s->waker);
+	return true;
+}
+
+void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op)
+{
+	if (!begin_lease_op(s, lease, false, op))
+		store_barrier(s, op);
+}
+
 bool store_has_held_saves(struct store *s)
 {
 	return atomic_load(&s->is_started) && hold_sync_has_own(s->hold_sync);
@@ -607,6 +628,8 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 {
 	struct command stamped = *c;
 	struct throttle_need need;
+	if (c->type == COMMAND_LEASE_KEEPALIVE && begin_lease_op(s, c->lease, true, op))
+		return;
 	store_stamp(s, &stamped);
 	int error = admission_check(&s->admission, &stamped);
 	op->bytes = (struct writer){0};

@@ -49,6 +49,7 @@ struct lease {
 	uint64_t noted;
 	int64_t until_ns;
 	int64_t asked_ns;
+	bool expiring; /* This node has proposed the expiry, which may still take effect. */
 };
 
 /* The replicated leases and their attached keys. */
@@ -65,7 +66,9 @@ struct leases {
 	/* The apply thread takes this mutex to change the table. Other threads take it to read. */
 	pthread_mutex_t lock;
 	struct table has;
+	/* The arguments of the last leases_tick. */
 	uint64_t term;
+	bool leads;
 };
 
 struct leases *leases_new(void)
@@ -342,13 +345,13 @@ static void persist_lease_key(struct mvcc *m, const struct lease *one, uint32_t 
 	mvcc_put_meta(m, (struct span){name, strlen(name)}, key);
 }
 
-void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s)
+void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s, uint64_t renewals)
 {
 	assert(!find_lease(l, id));
 	pthread_mutex_lock(&l->lock);
 	struct lease *one = add_lease(l, id);
 	one->ttl_s = ttl_s;
-	one->renewals = 1;
+	one->renewals = renewals;
 	pthread_mutex_unlock(&l->lock);
 	persist_lease(m, one, false);
 }
@@ -407,6 +410,7 @@ static void restart_ttl(struct lease *one, int64_t now_ns)
 	one->noted = one->renewals;
 	one->until_ns = now_ns + (int64_t)one->ttl_s * 1000000000;
 	one->asked_ns = now_ns - LEASE_AGAIN_NS;
+	one->expiring = false;
 }
 
 uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads,
@@ -416,17 +420,41 @@ uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads
 	pthread_mutex_lock(&l->lock);
 	for (uint32_t i = 0; i < l->has.count; i++) {
 		struct lease *one = l->has.items[i];
-		if (one->noted != one->renewals || term != l->term)
+		if (one->noted != one->renewals || term != l->term || leads != l->leads)
 			restart_ttl(one, now_ns);
 		if (!leads || count == max || now_ns < one->until_ns ||
 		    now_ns - one->asked_ns < LEASE_AGAIN_NS)
 			continue;
 		due[count++] = (struct lease_due){one->id, one->renewals};
 		one->asked_ns = now_ns;
+		one->expiring = true;
 	}
 	l->term = term;
+	l->leads = leads;
 	pthread_mutex_unlock(&l->lock);
 	return count;
+}
+
+bool leases_prolong(struct leases *l, uint64_t id, int64_t now_ns)
+{
+	pthread_mutex_lock(&l->lock);
+	struct lease *one = find_lease(l, id);
+	bool lives = one && !one->expiring;
+	if (lives)
+		restart_ttl(one, now_ns);
+	pthread_mutex_unlock(&l->lock);
+	return lives;
+}
+
+void leases_set_expiry(struct leases *l, uint64_t id, int64_t until_ns)
+{
+	pthread_mutex_lock(&l->lock);
+	struct lease *one = find_lease(l, id);
+	if (one) {
+		one->noted = one->renewals;
+		one->until_ns = until_ns;
+	}
+	pthread_mutex_unlock(&l->lock);
 }
 
 int leases_get(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,

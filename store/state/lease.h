@@ -1,10 +1,10 @@
 /* lease.h: leases as in etcd. A lease has a TTL, and a put can attach a key to it. When the
  * lease is revoked or expires, its keys are deleted in one revision.
  *
- * Leases, renewal counts and attached keys are replicated state. Time is not: each node counts
- * from when it saw the last renewal, and only the leader expires leases. A new leader restarts
- * all TTLs, so no lease ends early. A proposed expiry carries the renewal count, and apply
- * ignores it after a later renewal.
+ * Leases and attached keys are replicated state. Timers are not: only the leader's timers count,
+ * and most renewals change nothing else (leases_prolong). A new leader restarts all timers, so no
+ * lease ends early. A renewal through the log raises the lease's replicated renewal count. A
+ * proposed expiry carries that count, and apply ignores the expiry if the count has changed.
  *
  * Callers pass in the time. Only apply changes the table, between mvcc_begin and mvcc_end. Any
  * thread may read it. */
@@ -27,8 +27,7 @@ int leases_load(struct leases *l, struct mvcc *m);
 
 /* --- For the apply thread only --- */
 
-/* Returns a lease's renewal count, in which the grant counts as 1. Returns 0 if the lease does
- * not exist. */
+/* Returns a lease's renewal count, or 0 if the lease does not exist. */
 uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s);
 bool leases_full(struct leases *l);
 bool leases_has_key(struct leases *l, struct span key);
@@ -38,8 +37,8 @@ int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct s
 		    void *ctx);
 
 /* These functions change the table and the store. leases_grant needs an unused id, and the
- * others need an existing lease. */
-void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s);
+ * others need an existing lease. `renewals` is the first renewal count, and is not 0. */
+void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s, uint64_t renewals);
 void leases_renew(struct leases *l, struct mvcc *m, uint64_t id);
 void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id);
 /* Attaches a key to a lease, and detaches it from any other lease. */
@@ -52,11 +51,16 @@ struct lease_due {
 	uint64_t id;
 	uint64_t renewals;
 };
-/* Restarts the timers of renewed leases, or of all leases if the Raft term has changed. Every
+/* Restarts the timers of renewed leases, or of all leases if `term` or `leads` has changed. Every
  * node must call this often. On the leader, it writes up to `max` expired leases to `due`, and
  * returns their number. */
 uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads,
 		     struct lease_due *due, uint32_t max);
+/* Restarts a lease's timer on the leader. Returns false if the lease does not exist, or if
+ * leases_tick has reported it as expired. */
+bool leases_prolong(struct leases *l, uint64_t id, int64_t now_ns);
+/* Sets a lease's timer on a follower to the leader's value. An unknown id is ignored. */
+void leases_set_expiry(struct leases *l, uint64_t id, int64_t until_ns);
 
 /* --- For any thread --- */
 

@@ -6,6 +6,7 @@
 #include "tests/sim/clients.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/trees.h"
+#include "tests/sim/renewals.h"
 #include "tests/sim/uses.h"
 
 #include <errno.h>
@@ -54,6 +55,7 @@ static struct {
 	int64_t tick;
 	uint64_t values;
 	struct fiber *watcher[MACHINES_MAX];
+	struct fiber *renewer[MACHINES_MAX];
 	bool finishing;
 	bool finished[MACHINES_MAX];
 	struct version_seen *versions;
@@ -564,6 +566,8 @@ void clients_start(struct machine *m)
 	store_on_hold_question(m->store, answer_holds, m);
 	if (W->habits.uses_more)
 		W->watcher[m->number - 1] = fiber_start(m, uses_watch, m);
+	if (W->habits.uses_more)
+		W->renewer[m->number - 1] = fiber_start(m, renewals_main, m);
 }
 
 void clients_await_end(struct machine *m)
@@ -571,7 +575,8 @@ void clients_await_end(struct machine *m)
 	for (uint32_t i = 0; i < W->habits.per_machine; i++)
 		while (W->clients[m->number - 1][i].at_work)
 			fiber_sleep(MS);
-	while (W->habits.uses_more && !fiber_over(W->watcher[m->number - 1]))
+	while (W->habits.uses_more &&
+	       !(fiber_over(W->watcher[m->number - 1]) && fiber_over(W->renewer[m->number - 1])))
 		fiber_sleep(MS);
 }
 
@@ -589,6 +594,7 @@ void clients_machine_died(struct machine *m)
 
 void clients_finish(void)
 {
+	renewals_finish();
 	W->finishing = true;
 }
 

@@ -11,6 +11,7 @@
 #include "tests/sim/network.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/trees.h"
+#include "tests/sim/renewals.h"
 #include "tests/sim/uses.h"
 
 #define HEAL_AT (44 * SECOND)
@@ -86,6 +87,7 @@ static void begin_clients(void)
 	};
 	clients_begin(&habits);
 	uses_begin();
+	renewals_begin();
 	trees_begin();
 }
 

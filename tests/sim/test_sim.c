@@ -26,6 +26,8 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_true(c.counts[HAPPENED_write_done] > 50 * seeds);
 	assert_true(c.counts[HAPPENED_read_done] > 50 * seeds);
 	assert_true(c.counts[HAPPENED_leased_read] > seeds);
+	assert_true(c.counts[HAPPENED_lease_renewed] > 10 * seeds);
+	assert_true(c.counts[HAPPENED_lease_expired] > seeds);
 	assert_true(c.counts[HAPPENED_tree_published] > seeds);
 	assert_true(c.counts[HAPPENED_tree_rolled_back] > seeds / 2);
 	assert_true(c.counts[HAPPENED_tree_confirmed] > 0 && c.counts[HAPPENED_tree_undone] > 0);

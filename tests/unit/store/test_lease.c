@@ -252,6 +252,49 @@ static void another_leader_gives_every_lease_its_whole_time_again(void **state)
 	assert_int_equal(tick(x, 132, 3, true, due), 1);
 }
 
+static void the_time_of_a_lease_counts_from_the_end_of_the_election(void **state)
+{
+	struct leased *x = *state;
+	struct lease_due due[8];
+	grant(x, 7, 10);
+	assert_int_equal(tick(x, 100, 2, false, due), 0);
+	assert_int_equal(tick(x, 105, 2, true, due), 0);
+	assert_int_equal(tick(x, 114.9, 2, true, due), 0);
+	assert_int_equal(tick(x, 115, 2, true, due), 1);
+}
+
+static void a_lease_is_prolonged_until_its_expiry_is_proposed(void **state)
+{
+	struct leased *x = *state;
+	struct lease_due due[8];
+	assert_false(leases_prolong(x->l, 7, S(100)));
+	grant(x, 7, 10);
+	assert_int_equal(tick(x, 100, 1, true, due), 0);
+	assert_true(leases_prolong(x->l, 7, S(109)));
+	assert_int_equal(tick(x, 118.9, 1, true, due), 0);
+	assert_int_equal(tick(x, 119, 1, true, due), 1);
+	assert_false(leases_prolong(x->l, 7, S(119)));
+	/* The expiry was lost with its term. */
+	assert_int_equal(tick(x, 120, 2, true, due), 0);
+	assert_true(leases_prolong(x->l, 7, S(121)));
+}
+
+static void a_late_expiry_spares_a_new_lease_with_the_same_id(void **state)
+{
+	struct leased *x = *state;
+	struct lease_due due[8];
+	assert_int_equal(
+		RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 10, .checked = true),
+		0);
+	assert_int_equal(tick(x, 100, 1, true, due), 0);
+	assert_int_equal(tick(x, 110, 1, true, due), 1);
+	assert_int_equal(end_lease(x, 7, 0), 0);
+	assert_int_equal(
+		RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 10, .checked = true),
+		0);
+	assert_int_equal(end_lease(x, 7, due[0].renewals), -ESTALE);
+}
+
 static void what_remains_is_told(void **state)
 {
 	struct leased *x = *state;
@@ -341,6 +384,9 @@ int main(void)
 		STORY(a_lease_runs_out_after_its_time_and_not_before),
 		STORY(another_leader_gives_every_lease_its_whole_time_again),
 		STORY(what_remains_is_told),
+		STORY(the_time_of_a_lease_counts_from_the_end_of_the_election),
+		STORY(a_lease_is_prolonged_until_its_expiry_is_proposed),
+		STORY(a_late_expiry_spares_a_new_lease_with_the_same_id),
 		STORY(a_lease_with_thousands_of_keys_ends_in_one_revision),
 		STORY(thousands_of_leases_and_keys_come_and_go),
 	};

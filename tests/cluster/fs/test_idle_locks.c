@@ -1,0 +1,136 @@
+/* Tests that held locks and renewed leases write nothing to the disk of any member. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/intern.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/inotify.h>
+#include <unistd.h>
+
+#define TTL_S 3
+
+struct watched {
+	int inotify_fd;
+	double changed; /* The last time at which a file in a data directory was seen to change. */
+};
+
+static int watch_data(const struct cluster *c)
+{
+	static const char *const folders[] = {".", "wal", "store"};
+	int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+	for (int i = 0; i < c->count; i++)
+		for (size_t k = 0; k < 3; k++)
+			assert_true(inotify_add_watch(
+					    fd, path("%s/%s", c->nodes[i].data, folders[k]),
+					    IN_MODIFY | IN_CREATE | IN_DELETE | IN_MOVE) >= 0);
+	return fd;
+}
+
+static bool data_has_changed(void *ctx)
+{
+	struct watched *w = ctx;
+	char events[4096];
+	bool any = false;
+	while (read(w->inotify_fd, events, sizeof(events)) > 0)
+		any = true;
+	if (any)
+		w->changed = now_seconds();
+	return any;
+}
+
+/* A renewal is due after each third of the TTL, so renewals through the log never allow this. */
+static bool data_is_at_rest(void *ctx)
+{
+	struct watched *w = ctx;
+	data_has_changed(w);
+	return now_seconds() - w->changed > TTL_S * 2 / 3.0;
+}
+
+static bool has_a_line(void *ctx)
+{
+	char text[128] = "";
+	return file_read(ctx, text, sizeof(text)) > 0 && strchr(text, '\n');
+}
+
+static int hold_with_tallyctl(const struct cluster *c, int node)
+{
+	const char *log = path("%s/holder", c->dir);
+	const char *const argv[] = {
+		tallyctl_binary(), "--endpoints", c->nodes[node].data, "lock", "l", "--ttl",
+		path("%d", TTL_S), NULL};
+	int pid = run_spawn(argv, log);
+	assert_true(pid > 0 && wait_until(has_a_line, (void *)log, CLUSTER_WAIT_MS));
+	return pid;
+}
+
+static int hold_with_flock(const struct cluster *c, int node)
+{
+	int fd = open(path("%s/f%d", c->nodes[node].mount, node), O_RDWR | O_CLOEXEC);
+	assert_int_equal(flock(fd, LOCK_EX), 0);
+	return fd;
+}
+
+/* Returns the seconds that remain of a lease, according to a node. */
+static long remaining_s(const struct cluster *c, int node, const char *lease)
+{
+	struct run_result r;
+	tallyctl(c, node, &r, "lease", "timetolive", lease, NULL);
+	const char *text = strstr(r.out, "remaining(");
+	if (r.status != 0 || !text)
+		cluster_fail("lease timetolive: %s%s", r.out, r.err);
+	long seconds = strtol(text + strlen("remaining("), NULL, 10);
+	run_done(&r);
+	return seconds;
+}
+
+static void held_locks_write_nothing(void **state)
+{
+	(void)state;
+	const char *given = getenv("IDLE_SECONDS");
+	int seconds = given ? (int)strtol(given, NULL, 10) : TTL_S + 1, held[3], status;
+	struct cluster *c = cluster_up(3, path("lock_ttl=%ds", TTL_S));
+	int follower = (cluster_leader(c) + 1) % 3;
+	char lease[64];
+	for (int i = 0; i < 3; i++) {
+		assert_int_equal(file_write(path("%s/f%d", c->nodes[i].mount, i), "x"), 0);
+		held[i] = hold_with_flock(c, i);
+	}
+	int pid = hold_with_tallyctl(c, follower);
+	struct watched w = {watch_data(c), now_seconds()};
+	assert_true(wait_until(data_is_at_rest, &w, CLUSTER_WAIT_MS));
+	uint64_t index = node_number(c, follower, "raft_index");
+	assert_false(wait_until(data_has_changed, &w, seconds * 1000));
+	assert_int_equal(node_number(c, follower, "raft_index"), index);
+	note("no write for %d s", seconds);
+
+	/* The third node has seen no renewal of tallyctl's lease, so it has to ask the leader. */
+	dir_names(path("%s/l", c->nodes[0].mount), lease, sizeof(lease));
+	lease[16] = '\0';
+	assert_true(remaining_s(c, (follower + 1) % 3, lease) > 0);
+	for (int i = 0; i < 3; i++) {
+		int other = open(path("%s/f%d", c->nodes[(i + 1) % 3].mount, i), O_RDWR);
+		assert_true(flock(other, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK);
+		close(other);
+		assert_int_equal(write(held[i], "y", 1), 1);
+		assert_int_equal(close(held[i]), 0);
+	}
+	assert_int_equal(kill(pid, SIGTERM), 0);
+	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_int_equal(status, 0);
+	close(w.inotify_fd);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(held_locks_write_nothing, cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
