@@ -163,6 +163,7 @@ unit: $(UNIT)
 	@tests/scripts/run.sh $(UNIT)
 
 $(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
+$(call cluster_tests,cache_hunt stat_cached): | $(BUILD)/tests/cluster/no_notifications.so
 
 cluster: all $(CLUSTER)
 	@tests/scripts/run.sh $(CLUSTER)

@@ -124,9 +124,11 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	conn->want &=
 		~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE |
 			    FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE);
-	/* READDIRPLUS saves lookups only if the kernel caches names, which it does not on a
-	 * linearizable mount. */
-	if (fs->config.linearizable)
+	/* READDIRPLUS saves lookups only if the kernel caches names, which a linearizable mount
+	 * allows only with stat=cached. Each listing then renews all of its names. */
+	if (fs->config.stat_cached)
+		conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO;
+	else if (fs->config.linearizable)
 		conn->want &= ~(unsigned)(FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO);
 	if (should_claim_root(fs))
 		claim_root(fs);

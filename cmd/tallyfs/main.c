@@ -48,6 +48,7 @@ static const char usage[] =
 	"options (times take ms, s, m, h, d; sizes take K, M, G):\n"
 	"  consistency=linearizable|leased|serial\n"
 	"                                    how this mount reads (linearizable)\n"
+	"  stat=fresh|cached                 cached: stat(2) of a known name may lag (fresh)\n"
 	"  degraded=fail|serial              what reads do without a majority: fail, or answer "
 	"from own state (fail)\n"
 	"  name=NAME                         the name of this node (from DATA, or the host name)\n"
@@ -296,6 +297,7 @@ static int daemon_mount(struct daemon *d)
 		.fsname = o->fsname[0] ? o->fsname : d->data,
 		.mount_options = d->mount_words,
 		.linearizable = !o->store.serial,
+		.stat_cached = o->stat_cached && !o->store.serial,
 		.read_only = o->read_only,
 		.allow_other = o->allow_other,
 		.acl = o->acl,

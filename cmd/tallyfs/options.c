@@ -123,6 +123,14 @@ static int on_consistency(struct options *o, const char *value, char *why, size_
 	return 0;
 }
 
+static int on_stat(struct options *o, const char *value, char *why, size_t why_size)
+{
+	if (!value || (strcmp(value, "fresh") != 0 && strcmp(value, "cached") != 0))
+		return reject_option(why, why_size, "stat", "must be fresh or cached");
+	o->stat_cached = strcmp(value, "cached") == 0;
+	return 0;
+}
+
 static int on_degraded(struct options *o, const char *value, char *why, size_t why_size)
 {
 	if (!value || (strcmp(value, "fail") != 0 && strcmp(value, "serial") != 0))
@@ -397,6 +405,7 @@ static int on_rootcontext(struct options *o, const char *value, char *why, size_
 
 static const struct option_rule rules[] = {
 	{"consistency", on_consistency},
+	{"stat", on_stat},
 	{"degraded", on_degraded},
 	{"name", on_name},
 	{"cluster", on_cluster},

@@ -95,7 +95,7 @@ static bool is_current(struct fs *fs, uint64_t ino, uint64_t revision)
 }
 
 /* Returns whether the store's change event `e` makes the kernel's dentry for `name` stale. On a
- * linearizable mount, the kernel caches only the dentries of directories. */
+ * linearizable mount without stat=cached, the kernel caches only the dentries of directories. */
 static bool dentry_is_stale(struct fs *fs, struct inode *parent, const char *name,
 			    const struct mvcc_event *e)
 {
@@ -104,7 +104,7 @@ static bool dentry_is_stale(struct fs *fs, struct inode *parent, const char *nam
 	     same = is_dir && dir->ino == e->ino && e->type != MVCC_EVENT_DELETE;
 
 	inode_put(&fs->inodes, dir);
-	if (is_dir || fs->config.linearizable)
+	if (is_dir || (fs->config.linearizable && !fs->config.stat_cached))
 		return is_dir && !same;
 	return e->type == MVCC_EVENT_DELETE || !is_current(fs, e->ino, e->rev.main);
 }

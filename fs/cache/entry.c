@@ -101,8 +101,10 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	attr_from_record(r, 0, st);
 	/* A file lookup may find `r` just after a writeback of this mount has created it, while
 	 * that writeback still counts as in flight. That can't happen after a read barrier that a
-	 * quorum has confirmed, because the outcome of all earlier writebacks is then known. */
-	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
+	 * quorum has confirmed, because the outcome of all earlier writebacks is then known.
+	 * With stat=cached, a listing and the LOOKUP of a scan have no barrier of their own. */
+	bool waited = !rq->fs->config.stat_cached || (rq->name && rq->op.done);
+	bool settled = rq->fs->config.linearizable && waited && !rq->op.unconfirmed;
 	return inode_file(t, r, !settled);
 }
 
@@ -111,8 +113,9 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
  * inside the old directory would otherwise find this file there. */
 static void reply_live(struct request *rq, struct inode *n)
 {
-	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : entry_name_seconds(rq->fs, n),
-		    entry_attr_seconds(n));
+	double seconds = rq->caches_name ? ENTRY_NAME_SECONDS : entry_name_seconds(rq->fs, n);
+
+	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : seconds, entry_attr_seconds(n));
 }
 
 static void reply_file(struct request *rq, int error)

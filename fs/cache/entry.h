@@ -33,7 +33,7 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
 			 struct stat *st);
 /* Returns how long the kernel may cache the dentry of an inode of the current tree, as opposed to
- * an old revision. */
+ * an old revision. With stat=cached, cached_name_bind can allow more for a file. */
 double entry_name_seconds(const struct fs *fs, const struct inode *n);
 /* Returns how long the kernel may cache the attributes in an entry reply. */
 double entry_attr_seconds(const struct inode *n);

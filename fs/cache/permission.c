@@ -325,7 +325,7 @@ static void permission_revalidated(struct request *rq, int error)
 void permission_revalidate(struct request *rq, request_step *next)
 {
 	rq->after = next;
-	if (rq->inode == &rq->fs->inodes.root && !rq->inode2)
+	if (rq->inode == &rq->fs->inodes.root && !rq->inode2 && !rq->fs->config.stat_cached)
 		next(rq, 0);
 	else if (rq->fs->config.linearizable)
 		request_read(rq, permission_revalidated);

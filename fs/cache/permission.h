@@ -80,7 +80,7 @@ bool permission_has_rewalked(const struct request *rq, const struct inode *n);
 /* Records that a LOOKUP has found the directory `n`, in case the kernel is repeating a path walk
  * after ESTALE. */
 void permission_note_walk(const struct request *rq, struct inode *n);
-/* Returns whether the kernel may cache the dentry of the directory `n`. It may not for a while
+/* Returns whether the kernel may cache the dentry of the inode `n`. It may not for a while
  * after a system call was retried because of ESTALE, and found `n`. The daemon could otherwise
  * mistake the caller's next system call for that retry, and let it use a stale dentry. */
 bool permission_may_cache_name(const struct inode *n);

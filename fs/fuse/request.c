@@ -109,6 +109,15 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 
 	if (rq->resumes)
 		return false;
+	/* A call through a cached name waits for the same saves as a LOOKUP of that name. */
+	int named = rq->by_cached_name && n->kind == INODE_FILE
+			    ? mvcc_key_of(rq->fs->mvcc, n->ino, out->key)
+			    : -ENOENT;
+	if (named >= 0) {
+		out->ino = 0;
+		out->key_size = (size_t)named;
+		return true;
+	}
 	out->ino = n && n->kind == INODE_FILE ? n->ino : 0;
 	out->key_size = 0;
 	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) ||
@@ -189,7 +198,7 @@ bool request_may_be_behind(const struct request *rq)
 {
 	struct inode *n = rq->inode;
 
-	if (rq->uid == 0)
+	if (rq->uid == 0 || rq->by_cached_name)
 		return !request_has_looked(rq);
 	pthread_mutex_lock(&n->file.lock);
 	bool held = n->handles && n->file.version;

@@ -59,6 +59,11 @@ struct request {
 	/* True if another machine has moved or replaced the directory of this LOOKUP
 	 * (stale_dir.h). */
 	bool by_path;
+	/* True if the kernel may cache the name of the file that this LOOKUP has found
+	 * (cached_name.h). */
+	bool caches_name;
+	/* True if the request's read barrier stands in for that of a LOOKUP (cached_name.h). */
+	bool by_cached_name;
 	uint64_t number; /* The inode number that ino_alloc_take has allocated. */
 	request_step *number_taken;
 	/* The arguments of a lock request. The request frees them when it ends. */
@@ -103,7 +108,8 @@ void request_barrier(struct request *rq, request_step *next);
  * (store_read), and while a new node is still catching up. */
 void request_read(struct request *rq, request_step *next);
 /* Returns whether each LOOKUP on this mount passes a read barrier with a quorum. The rest of the
- * same system call then needs no other barrier. */
+ * same system call then needs no other barrier. With stat=cached, cached_name_check takes the place
+ * of a LOOKUP that the kernel has left out. */
 bool request_has_looked(const struct request *rq);
 /* Returns whether a call that changes the file rq->inode needs its own read barrier, because the
  * call may have sent no LOOKUP. For example, a user can reach an open file without a LOOKUP,

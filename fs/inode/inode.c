@@ -402,6 +402,7 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
 	     n = LIST_NEXT(n, chain)) {
 		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->apart &&
+			      (!n->bound.retired || n->writers || n->writing_back) &&
 			      (n->file.version == version || (mine && n->writing_back));
 		if (stands && (!best || n->writers > best->writers))
 			best = n;

@@ -45,6 +45,19 @@ struct cached_permissions {
 	int64_t changed_ns;
 };
 
+/* The one name of a file that the kernel may cache with stat=cached (fs/cache/cached_name.h).
+ * file.lock guards all but reads of atomics. */
+struct bound_name {
+	/* A revision at which the file had only this name, or 0 if no name was ever cached. */
+	_Atomic uint64_t revision;
+	/* The serial `number` of the directory's inode. */
+	uint64_t parent;
+	/* True if this mount has removed the name, so that the kernel has no dentry for it. */
+	bool removed;
+	/* True if lookups return the inode only while it is being written. */
+	atomic_bool retired;
+};
+
 /* The state of the shared mappings of a file (mapping.h, mapping_claim.h). */
 struct mapping {
 	uint64_t writebacks; /* This counts the kernel's writes of mapped pages. */
@@ -240,6 +253,7 @@ struct inode {
 	_Atomic uint64_t named_revision;
 	/* True if the file had several hard links when the kernel got a dentry. */
 	atomic_bool named_linked;
+	struct bound_name bound;
 	/* The time when a file not yet in the store entered or left this directory. */
 	_Atomic int64_t names_ns;
 	/* A directory's last known attributes, shown after its removal. */
@@ -247,7 +261,7 @@ struct inode {
 	/* The revision at which permission.c last found the file or directory unchanged in the
 	 * store. It saves repeated permission checks. */
 	_Atomic uint64_t checked;
-	/* The monotonic time when this directory was last looked up by a system call that the
+	/* The monotonic time when this inode was last looked up by a system call that the
 	 * kernel was retrying after ESTALE. */
 	_Atomic int64_t rewalked_ns;
 	/* The inode number of one file in this directory that is never pruned, or 0. The kernel

@@ -1,6 +1,7 @@
 /* attr.c: GETATTR, SETATTR, READLINK and STATFS. */
 #include "fs/ops/ops.h"
 
+#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -71,6 +72,9 @@ static void stat_file(struct inode *n, struct stat *st)
 static void getattr_file(struct request *rq, int error)
 {
 	(void)error;
+	/* The kernel would refuse link(2) of a file without links, instead of asking the daemon. */
+	if (rq->attr.st_nlink == 0 && cached_name_may_remain(rq->inode))
+		rq->attr.st_nlink = 1;
 	/* With O_DIRECT handles the kernel must not cache attributes, so that each read sees
 	 * whether the file has grown. */
 	if (rq->inode->direct_handles)

@@ -1,6 +1,7 @@
 /* dir.c: OPENDIR, READDIR, READDIRPLUS and RELEASEDIR. */
 #include "fs/ops/ops.h"
 
+#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
@@ -143,12 +144,13 @@ static size_t add_plus_entry(struct request *rq, char *at, size_t left, const ch
 	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
 	    attr_ino(r.ino, 0) == st->st_ino) {
 		n = entry_live(rq, name, &r, &e.attr);
+		double seconds = cached_name_bind(rq, name, &n) ? ENTRY_NAME_SECONDS
+								: entry_name_seconds(fs, n);
 		/* An inode that the kernel already caches is listed without attributes, because new
 		 * attributes would make the kernel forget the inode's cached ACL. */
 		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_listed_file(n, &e.attr))) {
 			prune_charge(rq, n);
-			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n),
-					entry_attr_seconds(n));
+			e = entry_param(fs, n, &e.attr, seconds, entry_attr_seconds(n));
 		} else {
 			inode_forget(&fs->inodes, n, 1);
 			n = NULL;
@@ -192,6 +194,10 @@ static void readdir_now(struct request *rq, int error)
 	pthread_mutex_lock(&d->lock);
 	if (!error && (rq->offset == 0 || !d->filled))
 		error = directory_fill(rq->fs, d);
+	/* Attributes need the right to search the directory, as in a LOOKUP. */
+	if (rq->fs->config.stat_cached && rq->inode->kind == INODE_DIR &&
+	    permission_check_found(rq, rq->inode, mvcc_revision(rq->fs->mvcc)) != 0)
+		rq->names_only = true;
 	if (!error)
 		error = directory_read(rq->fs, d, rq->offset, add_entry, &a);
 	pthread_mutex_unlock(&d->lock);

@@ -2,6 +2,7 @@
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
+#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/sync/fence.h"
@@ -236,8 +237,10 @@ static void name_changed(struct request *rq, uint64_t ino)
 
 static void unlink_done(struct request *rq, int error)
 {
-	if (!error && rq->number)
+	if (!error && rq->number) {
+		cached_name_moved(rq, rq->number, rq->inode, rq->name, NULL);
 		name_changed(rq, rq->number);
+	}
 	request_reply(rq, error);
 }
 
@@ -295,6 +298,14 @@ static void unlink_created(struct request *rq, int error)
 	}
 }
 
+static void unlink_revalidated(struct request *rq, int error)
+{
+	if (error)
+		request_reply(rq, error);
+	else
+		unlink_submit(rq);
+}
+
 void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
@@ -306,7 +317,11 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	}
 	struct inode *n = inode_created_at(&rq->fs->inodes, rq->inode, name);
 	if (!n) {
-		unlink_submit(rq);
+		/* With stat=cached, no LOOKUP may have checked the directories above the name. */
+		if (rq->fs->config.stat_cached)
+			permission_revalidate(rq, unlink_revalidated);
+		else
+			unlink_submit(rq);
 		return;
 	}
 	rq->held = n;
@@ -333,7 +348,12 @@ static void rename_done(struct request *rq, int error)
 	}
 	inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
 		     rq->flags & RENAME_EXCHANGE);
-	name_changed(rq, ino_at(fs, rq->inode2, rq->name2));
+	uint64_t moved = ino_at(fs, rq->inode2, rq->name2);
+	if (!(rq->flags & RENAME_EXCHANGE)) {
+		cached_name_moved(rq, rq->number, rq->inode2, rq->name2, NULL);
+		cached_name_moved(rq, moved, rq->inode, rq->name, rq->inode2);
+	}
+	name_changed(rq, moved);
 	if (rq->number)
 		name_changed(rq, rq->number);
 	request_reply(rq, 0);
@@ -499,8 +519,10 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 	    replaced->ino == ino_at(fs, rq->inode2, name2))
 		error = -ENOTEMPTY;
 	inode_put(&fs->inodes, replaced);
-	if (!error && rq->uid &&
-	    (is_known_dir(fs, rq->inode, name) || is_known_dir(fs, rq->inode2, name2)))
+	bool moves_dir = rq->uid &&
+			 (is_known_dir(fs, rq->inode, name) || is_known_dir(fs, rq->inode2, name2));
+	/* The kernel sends no LOOKUP for a source whose name it has cached. */
+	if (!error && (moves_dir || (rq->uid && fs->config.stat_cached)))
 		permission_revalidate(rq, rename_begin);
 	else
 		rename_begin(rq, error);

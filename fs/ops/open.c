@@ -2,6 +2,7 @@
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
+#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -140,6 +141,20 @@ static void open_newest(struct request *rq, int error)
 	open_live(rq, error ? error : stale_name_check_open(rq, opens_for_writing(rq->file.flags)));
 }
 
+/* Opens a file of the current tree. On a linearizable mount, the same call has passed a read
+ * barrier already. A writer needs a barrier on any mount. */
+static void open_named(struct request *rq, int error)
+{
+	request_step *next = rq->fs->config.linearizable ? open_live : open_newest;
+
+	if (error)
+		request_reply(rq, error);
+	else if (opens_for_writing(rq->file.flags) && request_may_be_behind(rq))
+		request_barrier(rq, next);
+	else
+		next(rq, store_readable(rq->fs->store));
+}
+
 static void open_past(struct request *rq, int error)
 {
 	const struct inode *n = rq->inode;
@@ -167,7 +182,6 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
-	request_step *next = fs->config.linearizable ? open_live : open_newest;
 
 	rq->inode = inode_of(fs, ino);
 	rq->file = *file;
@@ -180,12 +194,8 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		break;
 	case INODE_FILE:
 		revalidate_catch_up(fs, rq->inode);
-		/* On a linearizable mount, the LOOKUP of the same call has passed a read barrier. A
-		 * writer needs a barrier on any mount. */
-		if (opens_for_writing(file->flags) && request_may_be_behind(rq))
-			request_barrier(rq, next);
-		else
-			next(rq, store_readable(fs->store));
+		if (!cached_name_check(rq, CACHED_NAME_OPEN, open_named))
+			open_named(rq, 0);
 		break;
 	default:
 		request_reply(rq, -EISDIR);

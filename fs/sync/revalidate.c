@@ -105,8 +105,11 @@ void revalidate_catch_up(struct fs *fs, struct inode *n)
 		return;
 	pthread_mutex_lock(&n->file.lock);
 	if (n->superseded && !n->handles && !n->writing_back && !n->marked &&
-	    clock_mono_ns() - n->superseded_ns > CATCH_UP_NS)
+	    clock_mono_ns() - n->superseded_ns > CATCH_UP_NS) {
+		/* With stat=cached, a call by name must get a new inode for the new version. */
+		n->bound.retired = n->bound.revision != 0;
 		advance_inode(fs, n);
+	}
 	pthread_mutex_unlock(&n->file.lock);
 }
 

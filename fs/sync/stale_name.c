@@ -3,6 +3,7 @@
 #include "fs/sync/stale_name.h"
 
 #include "base/clock.h"
+#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/fuse/handle.h"
 #include "fs/sync/revalidate.h"
@@ -73,6 +74,8 @@ static void stale_name_checked(struct request *rq, int error)
 
 void stale_name_check(struct request *rq, request_step *next)
 {
+	if (cached_name_check(rq, CACHED_NAME_PATH, next))
+		return;
 	rq->after = next;
 	if (stale_name_is_cached(rq))
 		request_barrier(rq, stale_name_checked);
@@ -103,6 +106,9 @@ static bool stale_name_is_writer(const struct request *rq)
 
 void stale_name_check_attributes(struct request *rq, request_step *next)
 {
+	if (rq->fs->config.stat_cached && !stale_name_is_writer(rq) &&
+	    cached_name_check(rq, CACHED_NAME_ATTRIBUTES, next))
+		return;
 	rq->after = next;
 	if (stale_name_is_cached(rq) && !stale_name_is_writer(rq))
 		request_barrier(rq, stale_name_attributes_checked);

@@ -4,7 +4,8 @@
  * The kernel caches the names of files on a serial mount. A call such as chmod(2) can therefore
  * arrive for a file that another machine has replaced, moved or deleted. Such a call passes a read
  * barrier, and gets ESTALE if the name may be stale. The kernel then walks the path again and
- * repeats the call (rewalk.h). Any thread may call these functions. */
+ * repeats the call (rewalk.h). With stat=cached, the checks are those of cached_name.h. Any
+ * thread may call these functions. */
 #ifndef TALLY_FS_SYNC_STALE_NAME_H
 #define TALLY_FS_SYNC_STALE_NAME_H
 
@@ -13,7 +14,7 @@
 /* Checks that the file rq->inode still has the name by which the kernel reached it. Use it for
  * calls that the kernel always repeats after ESTALE, such as truncate(2) or link(2). The inode must
  * also stand for the newest version. Calls `next` with 0, -ESTALE, or the error of the barrier.
- * Without consistency=serial it calls `next` at once. It overwrites rq->after. */
+ * If the kernel caches no name of the file, it calls `next` at once. It overwrites rq->after. */
 void stale_name_check(struct request *rq, request_step *next);
 /* Like stale_name_check, for a change of attributes. FUSE does not tell chmod(2) from fchmod(2),
  * and the kernel repeats no call through a descriptor. So a process that has the file open never

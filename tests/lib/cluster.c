@@ -148,9 +148,9 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 		argv[k++] = path("--net=%s", n->netns);
 		argv[k++] = "--";
 	}
-	if (c->clock_library[0]) {
+	if (c->preload[0]) {
 		argv[k++] = "env";
-		argv[k++] = path("LD_PRELOAD=%s", c->clock_library);
+		argv[k++] = path("LD_PRELOAD=%s", c->preload);
 		argv[k++] = path("WRONG_CLOCK=%s/clock%d", c->dir, i);
 	}
 	argv[k++] = tallyfs_binary();

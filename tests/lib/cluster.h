@@ -45,9 +45,9 @@ struct cluster {
 	char dir[96];
 	char options[256]; /* The options of every node. */
 	char secret[112];  /* The key file that cluster_secret created. */
-	/* A library that each daemon preloads to fake its clock (wall_clock.h). Empty means
+	/* A library that each daemon preloads (wall_clock.h, notifications.h). Empty means
 	 * none. */
-	char clock_library[PATH_MAX];
+	char preload[PATH_MAX];
 	/* An optional callback that runs after all daemons have ended, possibly in a signal
 	 * handler. */
 	void (*on_end)(void);

@@ -16,7 +16,7 @@ void wall_clocks(struct cluster *c)
 		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
 	assert_non_null(
 		realpath(path("%.*s/tests/cluster/wrong_clock.so", (int)(slash - binary), binary),
-			 c->clock_library));
+			 c->preload));
 	for (int i = 0; i < c->count; i++)
 		wall_clock_set(c, i, 0);
 }

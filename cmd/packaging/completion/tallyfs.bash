@@ -12,12 +12,13 @@ _tallyfs() {
 		compopt -o nospace 2>/dev/null
 		case $option in
 		consistency=*) how=(-W 'linearizable leased serial') ;;
+		stat=*) how=(-W 'fresh cached') ;;
 		degraded=*) how=(-W 'fail serial') ;;
 		secret=*) how=(-f) ;;
 		*=*) how=(-W '') ;;
 		*) how=(-W 'consistency= degraded= name= cluster= listen= client= metrics= secret= timeout=
 			heartbeat= election= lock_ttl= publish_idle= max_file= quota= retain= rev_mark= inotify
-			nomount ro rw remount allow_other allow_suid allow_dev acl noacl
+			stat= nomount ro rw remount allow_other allow_suid allow_dev acl noacl
 			noallow_other context= fscontext= defcontext= rootcontext=
 			fsname= max_threads= max_read=') ;;
 		esac

@@ -10,14 +10,17 @@
  *
  * The floor of a read is the oldest version that it may return. On a linearizable mount, that is
  * the last write completed on any node before the read began. On a serial mount, it is the newest
- * version that this mount has shown or written. */
+ * version that this mount has shown or written. With stat=cached, stat(2) by path may lag, and is
+ * left out. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/notifications.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -40,6 +43,7 @@
 struct hunt {
 	struct cluster *c;
 	bool linearizable;
+	bool stat_lags;
 	double until;
 	_Atomic long begun[FILES];
 	_Atomic long done[FILES];
@@ -459,7 +463,7 @@ static void read_on(struct actor *a)
 			map_it(a);
 			break;
 		case 2:
-			stat_by_path(a);
+			a->h->stat_lags ? read_by_path(a) : stat_by_path(a);
 			break;
 		case 3:
 		case 4:
@@ -518,7 +522,21 @@ static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct act
 	_exit(0);
 }
 
-static void hunt(const char *options, bool linearizable)
+/* Stops one daemon after another for a moment, until the hunt is over. node_stop could wait
+ * forever here, because a thread can't stop while its notification waits for a caller. */
+static void stop_daemons(struct hunt *h)
+{
+	const struct timespec stopped = {.tv_nsec = 30000000}, running = {.tv_nsec = 100000000};
+
+	for (int node = 0; goes_on(h); node = (node + 1) % NODES) {
+		assert_int_equal(kill(h->c->nodes[node].pid, SIGSTOP), 0);
+		nanosleep(&stopped, NULL);
+		assert_int_equal(kill(h->c->nodes[node].pid, SIGCONT), 0);
+		nanosleep(&running, NULL);
+	}
+}
+
+static void hunt(struct cluster *c)
 {
 	pid_t actors[FILES + NODES * READERS];
 	unsigned seed = (unsigned)time(NULL);
@@ -527,13 +545,16 @@ static void hunt(const char *options, bool linearizable)
 	int status = 0, failed = 0;
 
 	assert_ptr_not_equal(h, MAP_FAILED);
-	h->c = cluster_up(NODES, options);
-	h->linearizable = linearizable;
+	h->c = c;
+	h->linearizable = !strstr(c->options, "consistency=serial");
+	h->stat_lags = strstr(c->options, "stat=cached");
 	make_files(h);
-	note("%s: seed %u", options, seed);
+	note("%s: seed %u", c->options, seed);
 	h->until = now_seconds() + rounds(4);
 	for (int i = 0; i < FILES + NODES * READERS; i++)
 		actors[i] = start(h, i, seed, i < FILES ? write_on : read_on);
+	if (h->stat_lags)
+		stop_daemons(h);
 	for (int i = 0; i < FILES + NODES * READERS; i++)
 		failed +=
 			actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;
@@ -549,19 +570,31 @@ static void hunt(const char *options, bool linearizable)
 static void linearizable_mounts_show_nothing_torn_and_nothing_old(void **state)
 {
 	(void)state;
-	hunt("timeout=30s", true);
+	hunt(cluster_up(NODES, "timeout=30s"));
 }
 
 static void leased_mounts_show_nothing_torn_and_nothing_old(void **state)
 {
 	(void)state;
-	hunt("timeout=30s,consistency=leased", true);
+	hunt(cluster_up(NODES, "timeout=30s,consistency=leased"));
 }
 
 static void serial_mounts_show_nothing_torn_and_never_go_back(void **state)
 {
 	(void)state;
-	hunt("timeout=30s,consistency=serial", false);
+	hunt(cluster_up(NODES, "timeout=30s,consistency=serial"));
+}
+
+static void cached_names_lead_to_nothing_torn_and_nothing_old(void **state)
+{
+	(void)state;
+	hunt(cluster_up(NODES, "timeout=30s,stat=cached,consistency=leased"));
+}
+
+static void nor_do_they_without_notifications(void **state)
+{
+	(void)state;
+	hunt(cluster_up_without_notifications(NODES, "timeout=30s,stat=cached"));
 }
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
@@ -572,6 +605,8 @@ int main(void)
 		TEST(linearizable_mounts_show_nothing_torn_and_nothing_old),
 		TEST(leased_mounts_show_nothing_torn_and_nothing_old),
 		TEST(serial_mounts_show_nothing_torn_and_never_go_back),
+		TEST(cached_names_lead_to_nothing_torn_and_nothing_old),
+		TEST(nor_do_they_without_notifications),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

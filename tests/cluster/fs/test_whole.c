@@ -111,8 +111,11 @@ static void try_way(struct cluster *c, size_t i, bool is_new, bool serial, bool 
 	struct run_result r;
 	int whole;
 
-	if (!is_new)
+	/* The reader's kernel caches what it may of the old file. */
+	if (!is_new) {
 		assert_int_equal(file_write(here, "old\n"), 0);
+		assert_true(serial || file_is(there, "old\n"));
+	}
 	run_shell(&r, "f=%s g=%s/generate src=%s/source; %s", here, c->dir, c->dir, w->script);
 	if (r.status != 0)
 		cluster_fail("`%s` ends with %d: %s", w->script, r.status, r.err);
@@ -154,6 +157,12 @@ static void on_leased_mounts(void **state)
 	try_ways(cluster_up(2, "timeout=20s,consistency=leased"), 1, false, true);
 }
 
+static void with_cached_names(void **state)
+{
+	(void)state;
+	try_ways(cluster_up(2, "timeout=20s,stat=cached"), 1, false, true);
+}
+
 static void on_serial_mounts(void **state)
 {
 	(void)state;
@@ -183,6 +192,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(on_linearizable_mounts, cluster_teardown),
 		cmocka_unit_test_teardown(on_leased_mounts, cluster_teardown),
+		cmocka_unit_test_teardown(with_cached_names, cluster_teardown),
 		cmocka_unit_test_teardown(on_serial_mounts, cluster_teardown),
 		cmocka_unit_test_teardown(with_the_daemon_in_a_container, cluster_teardown),
 	};

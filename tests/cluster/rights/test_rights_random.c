@@ -1,6 +1,6 @@
 /* Tests permissions against a local directory. Root and two users make random calls on three
  * mounts, and hold descriptors of files and directories across each other's changes. The same calls
- * run on the local directory.
+ * run on the local directory. The last mount has stat=cached.
  *
  * tallyfs must never allow what the local disk refuses. It may refuse more through a descriptor
  * whose file has changed elsewhere, and the local disk is then left alone. A call by path that the
@@ -379,7 +379,10 @@ static void no_user_gets_what_a_local_disk_refuses(void **state)
 	posix_start();
 	t.seed = seed ? (unsigned)strtoul(seed, NULL, 10) : (unsigned)time(NULL);
 	note("SEED=%u", t.seed);
-	t.c = cluster_up(NODES, "allow_other,timeout=30s,election=2s");
+	cluster_require();
+	t.c = cluster_new(NODES, "allow_other,timeout=30s,election=2s");
+	strcpy(t.c->nodes[NODES - 1].options, "stat=cached");
+	cluster_start(t.c);
 	for (int node = 0; node < NODES; node++) {
 		t.top[node][TALLY] = path("%s/top", t.c->nodes[node].mount);
 		t.top[node][LOCAL] = path("%s/local", t.c->dir);

@@ -195,6 +195,7 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	assert_refused("noatime=3", "'noatime'");
 	assert_refused("consistency=strong", "consistency");
 	assert_refused("degraded=maybe", "degraded");
+	assert_refused("stat=maybe", "stat");
 	assert_refused("timeout=soon", "timeout");
 	assert_refused("timeout=0", "timeout");
 	assert_refused("heartbeat=500us", "heartbeat");

@@ -1,0 +1,314 @@
+/* cached_name.c: binds inodes to names, and checks that a name still leads to its inode. */
+#include "fs/cache/cached_name.h"
+
+#include "base/clock.h"
+#include "fs/cache/permission.h"
+#include "fs/fuse/handle.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* A request that arrives within this time after its thread got ESTALE may be the kernel's retry of
+ * the same system call. */
+#define REPEAT_NS INT64_C(5000000000)
+/* The table of rewalks records a refused call as the inode's number times CALLS, plus the kind of
+ * the call. The kinds below CALL_PATH are the access modes of open(2). */
+enum { CALL_PATH = O_ACCMODE + 1, CALL_ATTRIBUTES, CALLS };
+
+/* Returns whether the file of the bound inode `n` has had the name `key` ever since the inode was
+ * bound. Each rename, also of a directory above, gives a key a new `created` revision. *version
+ * receives the file's newest version. The caller holds n->file.lock. */
+static bool has_kept_key(struct fs *fs, struct inode *n, struct span key, uint64_t *version)
+{
+	struct record r = {0};
+	struct rev stored;
+	uint64_t ino;
+
+	if (mvcc_locate(fs->mvcc, key, &ino, &stored) != 0 || ino != n->ino)
+		return false;
+	*version = stored.main;
+	if (stored.main <= n->bound.revision)
+		return true;
+	bool kept = mvcc_get(fs->mvcc, key, 0, &r) == 0 && r.ino == n->ino &&
+		    r.created.main <= n->bound.revision;
+	if (kept && r.nlink == 1)
+		n->bound.revision = r.modified.main;
+	record_done(&r);
+	return kept;
+}
+
+/* --- Binding --- */
+
+bool cached_name_is_rewalk(const struct request *rq)
+{
+	return rewalk_since(&rq->fs->walks, rq->pid, REPEAT_NS, NULL) != 0 ||
+	       rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) != 0;
+}
+
+static bool was_refused(const struct request *rq, const struct inode *n)
+{
+	uint64_t call;
+
+	return rewalk_since(&rq->fs->walks, rq->pid, REPEAT_NS, &call) != 0 &&
+	       call / CALLS == n->number;
+}
+
+/* Returns whether the kernel may begin to cache a name of `n` for this caller. */
+static bool may_bind(const struct request *rq, const struct inode *n)
+{
+	struct fs *fs = rq->fs;
+
+	/* FUSE reports thread 0 for all callers outside the daemon's PID namespace. The retry of
+	 * such a caller can't be told from a new call. */
+	if (rq->pid == 0 || n->file.unlinked || n->file.st.st_nlink != 1)
+		return false;
+	/* The kernel must first have heard of all new permissions of directories. Otherwise a user
+	 * could get an O_PATH descriptor of a file that was put behind a closed directory. */
+	return permission_may_cache_name(n) && mvcc_directories_revision(fs->mvcc) <= fs->followed;
+}
+
+/* Binds an inode that has no cached name yet. The caller holds n->file.lock. */
+static bool bind_first(const struct request *rq, struct inode *n, struct span key)
+{
+	struct rev stored;
+	uint64_t ino;
+
+	if (!may_bind(rq, n) || mvcc_locate(rq->fs->mvcc, key, &ino, &stored) != 0 ||
+	    ino != n->ino || stored.main != n->file.version)
+		return false;
+	n->bound.parent = rq->inode->number;
+	n->bound.revision = stored.main;
+	return true;
+}
+
+enum outcome { NAME_CACHED, NAME_UNCACHED, INODE_RETIRED };
+
+/* Decides whether a lookup of `key` may return an inode that is bound already. An inode that is in
+ * use stays if possible, because programs share unpublished writes through it. The caller holds
+ * n->file.lock. */
+static enum outcome bind_again(const struct request *rq, struct inode *n, struct span key,
+			       bool rewalk)
+{
+	uint64_t version;
+	bool written = n->writers || n->writing_back || n->marked;
+	bool same = n->bound.parent == rq->inode->number && has_kept_key(rq->fs, n, key, &version);
+
+	if (same && (!rewalk || written))
+		return NAME_CACHED;
+	/* A call through this name gets ESTALE once. Its retry passes, because it reaches the inode
+	 * that was refused. */
+	if (n->handles && rq->pid != 0 && (!rewalk || was_refused(rq, n)))
+		return NAME_UNCACHED;
+	n->bound.retired = true;
+	if (written)
+		n->apart = true;
+	return INODE_RETIRED;
+}
+
+static enum outcome bind_inode(const struct request *rq, struct inode *n, struct span key,
+			       bool rewalk)
+{
+	enum outcome outcome;
+
+	pthread_mutex_lock(&n->file.lock);
+	if (n->bound.revision) {
+		outcome = bind_again(rq, n, key, rewalk);
+	} else {
+		/* The inode stays unbound until the repeated call has reached it. */
+		if (rewalk)
+			n->rewalked_ns = clock_mono_ns();
+		outcome = bind_first(rq, n, key) ? NAME_CACHED : NAME_UNCACHED;
+	}
+	pthread_mutex_unlock(&n->file.lock);
+	return outcome;
+}
+
+/* Replaces the retired inode *n by another inode of the same version. */
+static int replace_inode(struct fs *fs, struct inode **n)
+{
+	struct record r = {0};
+	int error = file_record(&(*n)->file, fs->mvcc, &r);
+
+	if (!error) {
+		struct inode *retired = *n;
+		*n = inode_file(&fs->inodes, &r, false);
+		inode_forget(&fs->inodes, retired, 1);
+	}
+	record_done(&r);
+	return error;
+}
+
+bool cached_name_bind(const struct request *rq, const char *name, struct inode **n)
+{
+	char text[INODE_KEY_SIZE];
+	enum outcome outcome;
+
+	if (!rq->fs->config.stat_cached || (*n)->type != S_IFREG || !(*n)->file.version)
+		return false;
+	int size = inode_key(&rq->fs->inodes, rq->inode, name, text, NULL);
+	const struct span key = {text, size < 0 ? 0 : (size_t)size};
+	/* A READDIRPLUS has no rq->name, and is never part of a path walk. */
+	bool rewalk = rq->name && (rq->by_path || cached_name_is_rewalk(rq));
+	do
+		outcome = bind_inode(rq, *n, key, rewalk);
+	while (outcome == INODE_RETIRED && replace_inode(rq->fs, n) == 0);
+	return outcome == NAME_CACHED;
+}
+
+void cached_name_moved(const struct request *rq, uint64_t ino, struct inode *parent,
+		       const char *name, const struct inode *to)
+{
+	struct fs *fs = rq->fs;
+	char key[INODE_KEY_SIZE];
+	struct record r = {0};
+	struct inode **found = NULL;
+	uint64_t revision = rq->op.result.revision;
+	int size = fs->config.stat_cached ? inode_key(&fs->inodes, parent, name, key, NULL) : -1;
+	bool had = size >= 0 && rq->op.result.changed &&
+		   mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, revision - 1, &r) == 0 &&
+		   r.ino == ino;
+	size_t count = had ? inodes_of(&fs->inodes, ino, &found) : 0;
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *n = found[i];
+		pthread_mutex_lock(&n->file.lock);
+		bool same =
+			n->bound.parent == parent->number && r.created.main <= n->bound.revision;
+		if (same && to && r.nlink == 1) {
+			n->bound.parent = to->number;
+			n->bound.revision = revision;
+		} else if (same && !to) {
+			n->bound.removed = true;
+		}
+		pthread_mutex_unlock(&n->file.lock);
+		inode_put(&fs->inodes, n);
+	}
+	free(found);
+	record_done(&r);
+}
+
+bool cached_name_may_remain(struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool remains = n->bound.revision && !n->bound.removed && !n->handles;
+	pthread_mutex_unlock(&n->file.lock);
+	return remains;
+}
+
+/* --- Checking --- */
+
+/* Returns whether the directory with the serial number `number` still contains `key`, and the
+ * caller may search that directory. */
+static bool may_reach(const struct request *rq, struct span key, uint64_t number, uint64_t revision)
+{
+	const char *text = key.data, *slash = memrchr(text, '/', key.size);
+	struct inode *dir = inode_walk(&rq->fs->inodes, text, slash ? (size_t)(slash - text) : 0);
+	bool reaches =
+		dir && dir->number == number && permission_check_found(rq, dir, revision) == 0;
+
+	inode_put(&rq->fs->inodes, dir);
+	return reaches;
+}
+
+/* Returns whether a LOOKUP of this version of the file would give the inode `n`. */
+static bool stands_for(struct fs *fs, const struct inode *n, uint64_t version)
+{
+	struct inode *found = inode_known(&fs->inodes, n->ino, version);
+	bool same = found == n;
+
+	if (found)
+		inode_forget(&fs->inodes, found, 1);
+	return same;
+}
+
+/* Returns whether the caller would reach rq->inode by a LOOKUP of the bound name. With
+ * `any_version`, it is enough to reach the same file. */
+static bool is_current(const struct request *rq, bool any_version)
+{
+	struct fs *fs = rq->fs;
+	struct inode *n = rq->inode;
+	char text[MVCC_KEY_MAX];
+	uint64_t revision = mvcc_revision(fs->mvcc), version;
+	int size = mvcc_key_of(fs->mvcc, n->ino, text);
+
+	if (size < 0)
+		return false;
+	const struct span key = {text, (size_t)size};
+	pthread_mutex_lock(&n->file.lock);
+	bool kept = has_kept_key(fs, n, key, &version);
+	uint64_t parent = n->bound.parent;
+	pthread_mutex_unlock(&n->file.lock);
+	return kept && (any_version || stands_for(fs, n, version)) &&
+	       may_reach(rq, key, parent, revision);
+}
+
+static void end_rewalk(const struct request *rq)
+{
+	rewalk_end(&rq->fs->walks, rq->pid);
+	permission_end_walk(rq);
+}
+
+/* Returns -ESTALE for a stale name, unless the request repeats a call that was refused for the same
+ * inode. Such a retry has either looked the name up, or comes through a path such as
+ * /proc/self/fd/3, which always leads to this inode. */
+static int refuse_once(const struct request *rq, unsigned kind, bool stale)
+{
+	struct fs *fs = rq->fs;
+	uint64_t call = rq->inode->number * CALLS + kind, refused;
+	bool repeated = stale && rq->pid != 0 &&
+			rewalk_since(&fs->walks, rq->pid, REPEAT_NS, &refused) && refused == call;
+
+	if (!stale || repeated) {
+		end_rewalk(rq);
+		return 0;
+	}
+	rewalk_begin(&fs->walks, rq->pid, call);
+	/* The kernel retries only once, so a directory on the path must not give ESTALE either. */
+	rewalk_begin(&fs->rewalks, rq->pid, rq->inode->number);
+	return -ESTALE;
+}
+
+static void open_checked(struct request *rq, int error)
+{
+	unsigned kind = (unsigned)rq->file.flags & O_ACCMODE;
+
+	rq->after(rq, error ? error : refuse_once(rq, kind, !is_current(rq, false)));
+}
+
+static void path_checked(struct request *rq, int error)
+{
+	rq->after(rq, error ? error : refuse_once(rq, CALL_PATH, !is_current(rq, false)));
+}
+
+static void attributes_checked(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool is_open = n->handles > 0, removed = n->bound.removed;
+	pthread_mutex_unlock(&n->file.lock);
+	bool stale = !error && !removed && !is_current(rq, is_open) &&
+		     !(is_open && handle_opened_by(rq->fs, n, rq->pid));
+	rq->after(rq, error ? error : refuse_once(rq, CALL_ATTRIBUTES, stale));
+}
+
+bool cached_name_check(struct request *rq, enum cached_name_use use, request_step *next)
+{
+	static request_step *const checks[] = {[CACHED_NAME_OPEN] = open_checked,
+					       [CACHED_NAME_PATH] = path_checked,
+					       [CACHED_NAME_ATTRIBUTES] = attributes_checked};
+
+	if (!rq->fs->config.stat_cached)
+		return false;
+	scan_end(&rq->fs->scans, rq->pid);
+	if (!rq->inode->bound.revision) {
+		end_rewalk(rq);
+		return false;
+	}
+	rq->after = next;
+	rq->by_cached_name = true;
+	request_read(rq, checks[use]);
+	return true;
+}

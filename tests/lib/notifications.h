@@ -1,0 +1,11 @@
+/* notifications.h: starts daemons whose notifications never reach the kernel. A test can then show
+ * that a promise does not depend on them. */
+#ifndef TALLY_TESTS_LIB_NOTIFICATIONS_H
+#define TALLY_TESTS_LIB_NOTIFICATIONS_H
+
+#include "tests/lib/cluster.h"
+
+/* Like cluster_up, but the daemons never invalidate the kernel's names, attributes or pages. */
+struct cluster *cluster_up_without_notifications(int count, const char *options);
+
+#endif
