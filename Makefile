@@ -177,18 +177,21 @@ check-long: deps previous
 	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
+# The benchmark's baseline is the same commit, compiled with the flags of this build.
 PREVIOUS_COMMIT := c9b2c27
-PREVIOUS_SOURCE := $(BUILD)/previous/source
+PREVIOUS_SOURCE = $(@D)/source
 .PHONY: previous
 previous: $(BUILD)/previous/tallyfs
-$(BUILD)/previous/tallyfs: | deps
+$(BUILD)/previous/tallyfs: private PREVIOUS_CFLAGS = -O1
+$(BUILD)/baseline/tallyfs: private PREVIOUS_CFLAGS = $(CFLAGS)
+$(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
 	@if git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
 		echo "  MAKE $(@D)" && rm -rf $(@D) && mkdir -p $(PREVIOUS_SOURCE) && \
 		git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_SOURCE) && \
-		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) BUILD=out CFLAGS="-O1 -w" SAN= all && \
+		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) BUILD=out CFLAGS="$(PREVIOUS_CFLAGS) -w" SAN= all && \
 		mv $(PREVIOUS_SOURCE)/out/tallyctl $(PREVIOUS_SOURCE)/out/tallyfs $(@D) && \
 		rm -r $(PREVIOUS_SOURCE); \
-	else echo "this checkout lacks commit $(PREVIOUS_COMMIT): no rolling upgrade is tested"; fi
+	else echo "this checkout lacks commit $(PREVIOUS_COMMIT): what needs the last release cannot run"; fi
 
 # Longer still: the power is cut some thousand times.
 power: all $(POWER)
@@ -262,8 +265,9 @@ stress: deps
 
 $(addprefix $(BUILD)/tests/bench/,bench load_main peers/etcd_load peers/mount_load): $(BENCH_OBJ)
 
-bench: all $(BENCH)
-	@BUILD="$(BUILD)" tests/bench/run.sh
+# BENCH_ONLY="name name" runs only these parts. tests/bench/run.sh tells where they are listed.
+bench: all $(BENCH) $(BUILD)/tests/bench/peers/mount_load $(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
+	@BUILD="$(BUILD)" tests/bench/run.sh $(BENCH_ONLY)
 
 # Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
 bench-peers:

@@ -1,0 +1,66 @@
+"""Measures two sides in turns, and prints their figures and whether an aim is met."""
+import operator
+import os
+import time
+from statistics import median
+
+from cluster import run
+
+PAIRS = int(os.environ.get("PAIRS", 3))
+verdicts = []
+
+
+def verdict(what, value, aim):
+    """Prints and records whether `value` meets `aim`, which is a text such as ">= 1.8"."""
+    relation, bound = aim.split()
+    met = {">=": operator.ge, "<=": operator.le, "<": operator.lt}[relation](value, float(bound))
+    line = f"{what:<60} {value:9.3f}   aim {aim}: {'met' if met else 'MISSED'}"
+    verdicts.append((met, line))
+    print(f"    {line}")
+
+
+class Pairs:
+    """Calls measure(side, turn) for two sides, PAIRS times. The side that goes first alternates.
+
+    `sides` maps two labels to what is measured, with the reference first. Each call returns a
+    dictionary of figures.
+    """
+
+    def __init__(self, title, sides, measure):
+        self.title = title
+        figures = {label: [] for label in sides}
+        for turn in range(PAIRS):
+            for label in reversed(sides) if turn % 2 else sides:
+                figures[label].append(measure(sides[label], turn))
+        self.reference, self.subject = figures.values()
+        print(title)
+        for label, runs in figures.items():
+            medians = (f"{name}={median(one[name] for one in runs):.3f}" for name in runs[0])
+            print(f"    {label:<9}", *medians)
+
+    def ratio(self, name):
+        """Returns the median of subject / reference over the pairs."""
+        return median(b[name] / a[name] for a, b in zip(self.reference, self.subject))
+
+    def expect_speedup(self, aim):
+        verdict(f"{self.title}: times as fast", 1 / self.ratio("seconds"), aim)
+
+    def expect_ratio(self, name, aim):
+        verdict(f"{self.title}: ratio of {name}", self.ratio(name), aim)
+
+    def expect(self, name, aim):
+        verdict(f"{self.title}: {name}", median(one[name] for one in self.subject), aim)
+
+
+def timed(script, directory):
+    began = time.monotonic()
+    run("sh", "-ec", f"exec >/dev/null; {script}", cwd=directory)
+    return {"seconds": time.monotonic() - began}
+
+
+def counted(node, script, entries):
+    """Times a shell script in the node's mount, and adds the node's counters for each entry."""
+    before = node.counters()
+    figures = timed(script, node.mount)
+    after = node.counters()
+    return figures | {name: (after[name] - before[name]) / entries for name in after}

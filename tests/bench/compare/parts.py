@@ -1,0 +1,258 @@
+"""The workloads and their aims. Each function in PARTS runs alone, with its own clusters."""
+import contextlib
+import fcntl
+import os
+import random
+import shutil
+import time
+from pathlib import Path
+from statistics import median, quantiles
+
+from cluster import Cluster, Node, run, wait_for
+from pairs import Pairs, counted, timed, verdict
+
+BUILD = Path(os.environ.get("BUILD", "build")).resolve()
+BASELINE = Path(os.environ.get("BENCH_BASELINE", BUILD / "baseline")).resolve()
+SCALE = float(os.environ.get("BENCH_SCALE", 1))
+LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.5))
+LOCK_SECONDS = float(os.environ.get("BENCH_LOCK_SECONDS", 10))
+FILES_IN_DIR = 20
+
+
+def scaled(count):
+    return max(1, round(count * SCALE))
+
+
+@contextlib.contextmanager
+def old_and_new(*new_options, **both):
+    with Cluster(BASELINE, **both) as old, Cluster(BUILD, *new_options, **both) as new:
+        yield {"old": old, "new": new}
+
+
+def make_tree(top):
+    """Makes 2,000 files of up to 4 KiB, and returns the number of files and directories."""
+    chance = random.Random(1)
+    for i in range(scaled(2000)):
+        directory = top / f"dir{i // FILES_IN_DIR}"
+        directory.mkdir(parents=True, exist_ok=True)
+        (directory / f"file{i}.conf").write_text(chance.randbytes(chance.randint(32, 2048)).hex())
+    return 1 + sum(1 for _ in top.rglob("*"))
+
+
+def make_flat(top, count):
+    top.mkdir()
+    for i in range(count):
+        (top / f"file{i:06}").touch()
+
+
+def load_rate(cluster, operation, clients, seconds=LOAD_SECONDS):
+    """Runs the load generator on the follower. With 0 seconds, it only creates its files."""
+    program = BUILD / "tests/bench/peers/mount_load"
+    output = run(program, cluster.follower().mount, operation, clients, seconds)
+    return {"per_second": float(output or 0)}
+
+
+def trees(work):
+    """Copies a tree of small files into the mount."""
+    entries = make_tree(work / "tree")
+    run("tar", "cf", "tree.tar", "-C", "tree", ".", cwd=work)
+    cases = [("cp -a", f"cp -a {work}/tree $to", ">= 1.8", "<= 1.7"),
+             ("tar x", f"mkdir $to; tar xf {work}/tree.tar -C $to", ">= 1.5", "<= 1.7"),
+             ("rsync -a", f"rsync -a {work}/tree/ $to", ">= 1.3", None)]
+    with old_and_new() as sides:
+        for name, script, speedup, commits in cases:
+            tool = name.split()[0]
+            pairs = Pairs(f"{name} of {entries} entries", sides, lambda cluster, turn:
+                          counted(cluster.follower(), f"to={tool}{turn}; {script}", entries))
+            run("diff", "-r", work / "tree", sides["new"].leader.mount / f"{tool}0")
+            pairs.expect_speedup(speedup)
+            if commits:
+                pairs.expect("commits", commits)
+
+
+def walks(work):
+    """Walks a tree that the kernel has seen before. Only the new build has stat=cached."""
+    entries = make_tree(work / "tree")
+    timed("git init -q; git add .; git -c user.name=bench -c user.email=bench@localhost "
+          "commit -qm tree; git gc -q", work / "tree")
+    cases = [("ls -lR", "ls -lR tree", ">= 4"),
+             ("find -mtime", "find tree -name .git -prune -o -mtime -1 -print", ">= 3.5"),
+             ("git status", "git -C tree status", ">= 2.5")]
+    with old_and_new("stat=cached") as sides:
+        for cluster in sides.values():
+            cluster.publish(work / "tree", "tree")
+            # The first git status rewrites the index, because all inode numbers are new.
+            timed("git -C tree status", cluster.follower().mount)
+        for name, script, aim in cases:
+            Pairs(f"{name}, stat=cached", sides, lambda cluster, _:
+                  counted(cluster.follower(), script, entries)).expect_speedup(aim)
+
+
+def distance(work):
+    """Lists a directory for the first time, with a round trip of 20 ms between all nodes."""
+    count = scaled(200)
+    make_flat(work / "flat", count)
+
+    def measure(cluster, turn):
+        cluster.publish(work / "flat", f"flat{turn}")
+        return counted(cluster.follower(), f"ls -l flat{turn}", count)
+
+    with old_and_new("stat=cached", round_trip_ms=20) as sides:
+        Pairs(f"ls -l of {count} files at 20 ms, stat=cached", sides, measure) \
+            .expect_speedup(">= 50")
+
+
+def leased(_):
+    """Opens, reads and closes files on a leased and on a serial mount of the new build."""
+    with Cluster(BUILD, "consistency=serial") as serial, \
+            Cluster(BUILD, "consistency=leased", "stat=cached") as cached:
+        for cluster in serial, cached:
+            load_rate(cluster, "read", 64, 0)
+        wait_for("a read lease", lambda: cached.follower().status().get("read_lease") == "held")
+        for clients in 1, 64:
+            for cluster in serial, cached:
+                load_rate(cluster, "read", clients)
+            Pairs(f"leased reads, stat=cached, clients={clients}",
+                  {"serial": serial, "leased": cached},
+                  lambda cluster, _: load_rate(cluster, "read", clients)) \
+                .expect_ratio("per_second", ">= 0.9")
+
+
+def listing(work):
+    """Lists a huge directory on the local disk, and on a follower that has just started."""
+    count = scaled(100_000)
+    make_flat(work / "many", count)
+
+    def measure(cluster, _):
+        if not cluster:
+            return timed("ls -l many", work)
+        cluster.follower().restart()
+        return counted(cluster.follower(), "ls -l many", count)
+
+    with Cluster(BUILD, "stat=cached", "noacl", "timeout=60s") as new:
+        new.publish(work / "many", "many")
+        Pairs(f"ls -l of {count} files, stat=cached,noacl", {"local": None, "new": new}, measure) \
+            .expect_ratio("seconds", "<= 1.5")
+
+
+def large(work):
+    """Writes a large file. Write amplification is that of the node that writes the most."""
+    size = scaled(60 << 20)
+    (work / "large").write_bytes(os.urandom(size))
+
+    def measure(cluster, turn):
+        before = cluster.settled_disk_bytes()
+        figures = counted(cluster.follower(), f"cp {work}/large large{turn}", 1)
+        written = max(b - a for a, b in zip(before, cluster.settled_disk_bytes()))
+        return figures | {"write_amplification": written / size}
+
+    with old_and_new() as sides:
+        pairs = Pairs(f"a file of {size / (1 << 20):.0f} MiB", sides, measure)
+        run("cmp", work / "large", sides["new"].leader.mount / "large0")
+        pairs.expect_speedup(">= 2")
+        pairs.expect("write_amplification", "<= 3")
+
+
+def read_latencies_ms(path, is_done):
+    """Reads a file every 5 ms until is_done() is true, and returns how long each read took."""
+    latencies = []
+
+    def read():
+        began = time.monotonic()
+        path.read_bytes()
+        latencies.append(1000 * (time.monotonic() - began))
+        return len(latencies) % 10 == 0 and is_done()
+
+    wait_for("the end of the reads", read, step_s=0.005)
+    return latencies
+
+
+def join_once(cluster, turn):
+    cluster.restore_leader()
+    probe, usual_end = cluster.leader.mount / "probe", time.monotonic() + 0.5
+    usual = read_latencies_ms(probe, lambda: time.monotonic() > usual_end)
+    revision = int(cluster.leader.status()["revision"])
+    node = Node(cluster, f"new{turn}")
+    cluster.nodes.append(node)
+    cluster.tallyctl("member", "add", node.name, node.address, "--learner")
+    began = time.monotonic()
+    node.start()
+    during = read_latencies_ms(probe, lambda: node.has_revision(revision))
+    seconds = time.monotonic() - began
+    cluster.tallyctl("member", "remove", node.name)
+    cluster.nodes.pop().kill()
+    shutil.rmtree(node.data)
+    return {"seconds": seconds, "usual_read_ms": median(usual), "read_ms": median(during),
+            "read_p99_ms": quantiles(during, n=100, method="inclusive")[98],
+            "read_slowdown": median(during) / median(usual)}
+
+
+def join(work):
+    """Adds a member that has to copy the store, and meanwhile reads a file on the leader."""
+    count = scaled(50)
+    (work / "part").mkdir()
+    with old_and_new() as sides:
+        for i in range(count):
+            (work / "part/file").write_bytes(os.urandom(10_000_000))
+            for cluster in sides.values():
+                cluster.publish(work / "part", f"part{i}")
+        for cluster in sides.values():
+            cluster.tallyctl("put", "probe", "x")
+            cluster.settled_disk_bytes()
+        pairs = Pairs(f"a new member copies {10 * count} MB", sides, join_once)
+        pairs.expect_speedup(">= 3")
+        pairs.expect("read_slowdown", "< 2")
+
+
+def lock(_):
+    """Holds a file lock on both clusters at once, and counts what all their nodes write."""
+    with old_and_new() as sides, contextlib.ExitStack() as files:
+        for cluster in sides.values():
+            path = cluster.follower().mount / "lock"
+            path.write_text("x")
+            fcntl.flock(files.enter_context(open(path)), fcntl.LOCK_EX)
+        before = {label: sum(cluster.settled_disk_bytes()) for label, cluster in sides.items()}
+        time.sleep(LOCK_SECONDS)
+        written = {label: sum(sides[label].disk_bytes()) - before[label] for label in sides}
+        # A lock that has expired writes nothing either, so another node must still be refused.
+        run("sh", "-c", 'flock -n -E 9 "$0" true; [ $? = 9 ]', sides["new"].leader.mount / "lock")
+    title = f"a lock held for {LOCK_SECONDS:g} s"
+    print(title, *(f"    {label:<9} disk_bytes={written[label]}" for label in written), sep="\n")
+    verdict(f"{title}: disk_bytes", written["new"], "<= 0")
+
+
+def memory(_):
+    """Measures the anonymous memory of a single node after a restart."""
+    count, batch = scaled(1_000_000), 4000
+
+    def measure(cluster, _):
+        cluster.leader.restart()
+        cluster.tallyctl("get", f"load/0000/key-{0:018}")
+        return {"anonymous_mb": cluster.leader.proc_field("status", "RssAnon") * 1024 / 1e6}
+
+    with old_and_new(size=1) as sides:
+        for first in range(0, count, batch):
+            puts = "".join(f"put load/{i // 1000:04}/key-{i:018} {i}\n"
+                           for i in range(first, min(first + batch, count)))
+            for cluster in sides.values():
+                cluster.tallyctl("txn", input=f"\n{puts}\n")
+        Pairs(f"memory with {count} keys", sides, measure).expect_ratio("anonymous_mb", "<= 1")
+
+
+def defaults(_):
+    """Repeats single operations with default options."""
+    count = scaled(300)
+    echo = f"for i in $(seq {count}); do echo $i > echo; done"
+    with old_and_new() as sides:
+        for cluster in sides.values():
+            load_rate(cluster, "read", 64, 0)
+        for operation in "read", "stat", "readdir", "overwrite", "create":
+            for clients in 1, 64:
+                Pairs(f"{operation}, clients={clients}", sides, lambda cluster, _:
+                      load_rate(cluster, operation, clients)).expect_ratio("per_second", ">= 0.95")
+        Pairs("echo x > f", sides, lambda cluster, _:
+              counted(cluster.follower(), echo, count)).expect_speedup(">= 0.95")
+
+
+PARTS = {part.__name__: part for part in
+         (trees, walks, distance, leased, listing, large, join, lock, memory, defaults)}
