@@ -13,6 +13,7 @@ from pairs import Pairs, counted, timed, verdict
 
 BUILD = Path(os.environ.get("BUILD", "build")).resolve()
 BASELINE = Path(os.environ.get("BENCH_BASELINE", BUILD / "baseline")).resolve()
+MOUNT_LOAD = BUILD / "tests/bench/peers/mount_load"
 SCALE = float(os.environ.get("BENCH_SCALE", 1))
 LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.5))
 LOCK_SECONDS = float(os.environ.get("BENCH_LOCK_SECONDS", 10))
@@ -45,11 +46,17 @@ def make_flat(top, count):
         (top / f"file{i:06}").touch()
 
 
-def load_rate(cluster, operation, clients, seconds=LOAD_SECONDS):
-    """Runs the load generator on the follower. With 0 seconds, it only creates its files."""
-    program = BUILD / "tests/bench/peers/mount_load"
-    output = run(program, cluster.follower().mount, operation, clients, seconds)
-    return {"per_second": float(output or 0)}
+def load_prepare(work, clusters):
+    """Gives each cluster the files of the load generator, and reads them into the kernel."""
+    run(MOUNT_LOAD, work, "read", 64, 0)
+    for cluster in clusters:
+        cluster.publish(work / "dbench", "dbench")
+        load_rate(cluster, "read", 64)
+
+
+def load_rate(cluster, operation, clients):
+    output = run(MOUNT_LOAD, cluster.follower().mount, operation, clients, LOAD_SECONDS)
+    return {"per_second": float(output)}
 
 
 def trees(work):
@@ -102,16 +109,13 @@ def distance(work):
             .expect_speedup(">= 50")
 
 
-def leased(_):
+def leased(work):
     """Opens, reads and closes files on a leased and on a serial mount of the new build."""
     with Cluster(BUILD, "consistency=serial") as serial, \
             Cluster(BUILD, "consistency=leased", "stat=cached") as cached:
-        for cluster in serial, cached:
-            load_rate(cluster, "read", 64, 0)
         wait_for("a read lease", lambda: cached.follower().status().get("read_lease") == "held")
+        load_prepare(work, (serial, cached))
         for clients in 1, 64:
-            for cluster in serial, cached:
-                load_rate(cluster, "read", clients)
             Pairs(f"leased reads, stat=cached, clients={clients}",
                   {"serial": serial, "leased": cached},
                   lambda cluster, _: load_rate(cluster, "read", clients)) \
@@ -239,13 +243,12 @@ def memory(_):
         Pairs(f"memory with {count} keys", sides, measure).expect_ratio("anonymous_mb", "<= 1")
 
 
-def defaults(_):
+def defaults(work):
     """Repeats single operations with default options."""
     count = scaled(300)
     echo = f"for i in $(seq {count}); do echo $i > echo; done"
     with old_and_new() as sides:
-        for cluster in sides.values():
-            load_rate(cluster, "read", 64, 0)
+        load_prepare(work, sides.values())
         for operation in "read", "stat", "readdir", "overwrite", "create":
             for clients in 1, 64:
                 Pairs(f"{operation}, clients={clients}", sides, lambda cluster, _:
