@@ -159,12 +159,13 @@ bool key_is_below(struct span key, struct span dir)
 	       memcmp(key.data, dir.data, dir.size) == 0;
 }
 
-int plan_at(struct plan *p, struct span key, struct change **out)
+/* Implements plan_at. `ino` is the inode number of the key, or 0 if the caller does not know it. */
+static int plan_load(struct plan *p, struct span key, uint64_t ino, struct change **out)
 {
 	struct change *at = plan_find(p, key);
 	if (!at) {
 		struct record r = {0};
-		int err = plan_checked(p, mvcc_get(p->m, key, 0, &r));
+		int err = plan_checked(p, mvcc_get_hinted(p->m, key, ino, 0, &r));
 		if (err < 0 && err != -ENOENT)
 			return err;
 		at = append_change(p, key);
@@ -174,6 +175,11 @@ int plan_at(struct plan *p, struct span key, struct change **out)
 	}
 	*out = at;
 	return 0;
+}
+
+int plan_at(struct plan *p, struct span key, struct change **out)
+{
+	return plan_load(p, key, 0, out);
 }
 
 int plan_absent(struct plan *p, struct span key)
@@ -199,7 +205,7 @@ int plan_target(struct plan *p, const struct command *c, struct change **out)
 			return size == -ENOENT ? -ESTALE : size;
 		key = (struct span){p->ino_key, (size_t)size};
 	}
-	int err = plan_at(p, key, out);
+	int err = plan_load(p, key, c->ino, out);
 	if (err < 0)
 		return err;
 	return (*out)->live ? 0 : plan_absent(p, key);

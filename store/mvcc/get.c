@@ -118,14 +118,17 @@ int mvcc_load(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out
 	return load_and_unlock(m, rev, bound, out);
 }
 
-static int get_record_at(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
+static int get_record_at(struct mvcc *m, struct span key, uint64_t ino, uint64_t rev_main,
+			 struct record *out)
 {
 	uint64_t bound;
 	struct index_view view;
 	mvcc_lock_shared(m);
 	int error = mvcc_resolve_revision(m, rev_main, &bound);
 	if (!error) {
-		const struct index_node *n = index_find(&m->index, key);
+		const struct index_node *n = index_find_by_inode(&m->index, key, ino);
+		if (!n)
+			n = index_find(&m->index, key);
 		if (!n || !index_view_at(n, bound, &view))
 			error = -ENOENT;
 	}
@@ -139,15 +142,21 @@ static int get_record_at(struct mvcc *m, struct span key, uint64_t rev_main, str
 	return error;
 }
 
-int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
+int mvcc_get_hinted(struct mvcc *m, struct span key, uint64_t ino, uint64_t rev_main,
+		    struct record *out)
 {
 	int error;
 	/* The newest revision may become old and get compacted before this read has pinned the
 	 * file's blocks. In that case, retry at the revision that is now the newest. */
 	do {
-		error = get_record_at(m, key, rev_main, out);
+		error = get_record_at(m, key, ino, rev_main, out);
 	} while (error == -ENODATA && rev_main == 0);
 	return error;
+}
+
+int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
+{
+	return mvcc_get_hinted(m, key, 0, rev_main, out);
 }
 
 int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored)

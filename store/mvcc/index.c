@@ -174,6 +174,11 @@ static unsigned leaf_slot(const struct index_leaf *leaf, struct span key)
 
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put)
 {
+	struct index_node *known = index_find_by_inode(x, key, put->ino);
+	if (known) {
+		index_node_put(x, known, key, mark, put);
+		return;
+	}
 	if (!x->root)
 		x->root = x->first = index_calloc(sizeof *x->first);
 	struct path path;
@@ -365,6 +370,12 @@ struct index_node *index_find(const struct index *x, struct span key)
 {
 	struct index_cursor c = index_seek(x, key);
 	struct index_node *n = index_at(&c);
+	return n && key_compare(index_node_key(n), key) == 0 ? n : NULL;
+}
+
+struct index_node *index_find_by_inode(const struct index *x, struct span key, uint64_t ino)
+{
+	struct index_node *n = ino != 0 ? ino_index_find(&x->inodes, ino) : NULL;
 	return n && key_compare(index_node_key(n), key) == 0 ? n : NULL;
 }
 

@@ -296,6 +296,9 @@ int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out);
 /* Reads a key at the revision `rev_main`, where 0 means the newest. The caller frees the record
  * with record_done. */
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out);
+/* Gives the same result as mvcc_get, but faster if `ino` is the key's current inode number. */
+int mvcc_get_hinted(struct mvcc *m, struct span key, uint64_t ino, uint64_t rev_main,
+		    struct record *out);
 /* Gets the inode number of a key that currently exists, and the revision of its current record.
  * Only the in-memory index is consulted. */
 int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored);

@@ -11,6 +11,8 @@
  * whether the write was lost (struct probe). The node then waits as long again before it resends
  * the write. */
 #define PROBE_NS 250000000
+/* The search for overdue writes visits all writes in flight, so it runs only this often. */
+#define PROBE_SEARCH_NS 10000000
 /* While operations are in flight, their deadlines are checked at this interval. */
 #define TICK_NS 50000000
 /* The queue of unsent replies is bounded, because vote requests keep arriving while a disk
@@ -63,6 +65,7 @@ struct replica {
 	uint64_t read_id; /* The id of the last read index request for callers' reads. */
 	uint64_t leader;  /* Writes were last sent to this leader, in the term `term`. */
 	uint64_t term;
+	int64_t probe_search_ns; /* The earliest time of the next search for overdue writes. */
 	struct probe probe;
 	struct forward_clock leader_clock;
 	/* The time at which the disk last finished a write to the Raft log, or was given one while
@@ -262,6 +265,14 @@ static bool forward_command(void *ctx, struct span command, int64_t expires_ns)
 	return true;
 }
 
+static bool has_overdue_write(struct replica *r)
+{
+	if (r->now_ns < r->probe_search_ns)
+		return false;
+	r->probe_search_ns = r->now_ns + PROBE_SEARCH_NS;
+	return inflight_has_sent(r->pending, r->now_ns - PROBE_NS);
+}
+
 /* Detects forwarded writes that never reached the leader, and resends them. Each call advances the
  * probe (struct probe) by at most one state. */
 static void find_lost_writes(struct replica *r, const struct raft_status *status)
@@ -271,7 +282,7 @@ static void find_lost_writes(struct replica *r, const struct raft_status *status
 	 * A new leader may have truncated the log meanwhile, so cap the remembered index at the
 	 * log's end. */
 	uint64_t needed = MAX(p->index, MIN(p->last, status->log_last));
-	if (p->state == PROBE_NONE && inflight_has_sent(r->pending, r->now_ns - PROBE_NS)) {
+	if (p->state == PROBE_NONE && has_overdue_write(r)) {
 		*p = (struct probe){
 			.state = PROBE_ASKED, .read_id = raft_read(r->raft), .sent_ns = r->now_ns};
 	} else if (p->state == PROBE_ANSWERED && status->commit >= needed &&
