@@ -47,6 +47,16 @@ bool cached_name_is_rewalk(const struct request *rq)
 	       rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) != 0;
 }
 
+void cached_name_lookup_failed(const struct request *rq, int error)
+{
+	uint64_t call;
+
+	rewalk_since(&rq->fs->walks, rq->pid, REPEAT_NS, &call);
+	/* The retry of link(2) goes on after it has found that the new name is free. */
+	if (error != -ENOENT || call % CALLS != CALL_PATH)
+		rewalk_end(&rq->fs->walks, rq->pid);
+}
+
 static bool was_refused(const struct request *rq, const struct inode *n)
 {
 	uint64_t call;

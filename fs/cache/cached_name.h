@@ -19,6 +19,8 @@
 bool cached_name_bind(const struct request *rq, const char *name, struct inode **n);
 /* Returns whether the caller's system call has got ESTALE, so that this LOOKUP may repeat it. */
 bool cached_name_is_rewalk(const struct request *rq);
+/* Records that a LOOKUP has failed. The thread's next request then belongs to a new call. */
+void cached_name_lookup_failed(const struct request *rq, int error);
 /* Returns whether the kernel may still have a name for the deleted file `n`, which is not open. */
 bool cached_name_may_remain(struct inode *n);
 

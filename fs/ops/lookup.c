@@ -244,7 +244,9 @@ static void lookup_live(struct request *rq, int error)
 		  : there->kind != INODE_DIR && there->type != S_IFLNK &&
 			    !rq->fs->config.stat_cached)
 		permission_end_walk(rq);
-	if (error && (error != -ESTALE || rq->fs->config.stat_cached))
+	if (error && rq->fs->config.stat_cached)
+		cached_name_lookup_failed(rq, error);
+	else if (error && error != -ESTALE)
 		rewalk_end(&rq->fs->walks, rq->pid);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);

@@ -300,6 +300,22 @@ static void descriptors_and_unpublished_writes_survive_a_rename(void **state)
 	assert_int_equal(close(fd), 0);
 }
 
+/* The retry of link(2) looks up the new name, which is missing. */
+static void an_overwritten_file_can_be_linked_through_its_descriptor(void **state)
+{
+	(void)state;
+	choose_nodes(cluster_up(2, OPTIONS));
+	make_scene(there("s"));
+	cache(here("s/d/f"));
+	int fd = open(here("s/d/f"), O_RDONLY);
+	overwrite(there("s"));
+	assert_int_equal(linkat(AT_FDCWD, path("/proc/self/fd/%d", fd), AT_FDCWD, here("g"),
+				AT_SYMLINK_FOLLOW),
+			 0);
+	assert_true(file_is(here("g"), "new"));
+	assert_int_equal(close(fd), 0);
+}
+
 /* --- rights: the user owns d/f, until root takes the file or its directory away --- */
 
 static int try_call(size_t number, const char *file)
@@ -402,6 +418,7 @@ int main(void)
 		TEST(nor_is_it_under_a_lease),
 		TEST(a_file_that_is_replaced_over_and_over_can_always_be_opened),
 		TEST(descriptors_and_unpublished_writes_survive_a_rename),
+		TEST(an_overwritten_file_can_be_linked_through_its_descriptor),
 		TEST(a_cached_name_gives_no_right_that_was_taken_away),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
