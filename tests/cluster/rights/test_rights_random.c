@@ -381,7 +381,7 @@ static void no_user_gets_what_a_local_disk_refuses(void **state)
 	note("SEED=%u", t.seed);
 	cluster_require();
 	t.c = cluster_new(NODES, "allow_other,timeout=30s,election=2s");
-	strcpy(t.c->nodes[NODES - 1].options, "stat=cached");
+	snprintf(t.c->nodes[NODES - 1].options, sizeof(t.c->nodes[0].options), "stat=cached");
 	cluster_start(t.c);
 	for (int node = 0; node < NODES; node++) {
 		t.top[node][TALLY] = path("%s/top", t.c->nodes[node].mount);
