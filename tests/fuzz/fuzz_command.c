@@ -180,18 +180,36 @@ static void draw_draft_data(struct reader *in, uint8_t verb, struct writer *out)
 		tree_entry_encode(out, &e);
 }
 
-static struct command draw_draft(struct reader *in, uint64_t revision)
+/* Generates the root and further names for a DRAFT_REVERT. Most names expect their present state. */
+static void draw_draft_names(struct reader *in, struct mvcc *m, uint32_t count, struct writer *out)
+{
+	for (uint32_t i = 0; i < count; i++) {
+		struct draft_name n = {.key = i > 0 ? draw_key(in) : (struct span){"", 0}};
+		uint8_t how = reader_u8(in);
+		struct record now = {0};
+		n.revision = mvcc_revision(m) - how % 8u;
+		if (how < 240 && mvcc_get(m, n.key, 0, &now) == 0)
+			n.expected = now.modified.main;
+		record_done(&now);
+		draft_name_encode(out, &n);
+	}
+}
+
+static struct command draw_draft(struct reader *in, struct mvcc *m)
 {
 	static struct writer value, data;
 	uint8_t how = reader_u8(in);
-	struct draft_step s = {
-		.verb = 1 + reader_u8(in) % 6, .count = 1 + how % 4u, .confirm_s = how / 4u % 2u};
-	s.revision = revision - reader_u8(in) % 8u;
-	s.path = draw_key(in);
+	struct draft_step s = {.verb = 1 + reader_u8(in) % DRAFT_NAMES,
+			       .count = 1 + how % 4u,
+			       .confirm_s = how / 4u % 2u};
+	s.revision = mvcc_revision(m) - reader_u8(in) % 8u;
+	s.path = s.verb == DRAFT_REVERT && how % 32u < 28 ? (struct span){0} : draw_key(in);
 	writer_clear(&value);
 	writer_clear(&data);
 	if (s.verb == DRAFT_ENTRIES || s.verb == DRAFT_BLOCKS)
 		draw_draft_data(in, s.verb, &data);
+	if (s.verb == DRAFT_NAMES)
+		draw_draft_names(in, m, s.count, &data);
 	s.data = (struct span){data.data, data.size};
 	draft_step_encode(&value, &s);
 	return (struct command){.type = COMMAND_DRAFT,
@@ -278,7 +296,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 	writer_clear(out);
 	uint8_t how = reader_u8(in), kind = how % 4;
 	if (kind == 2) {
-		struct command c = draw_draft(in, mvcc_revision(w->m));
+		struct command c = draw_draft(in, w->m);
 		if (how >= 128)
 			draw_budget(in, &c);
 		command_encode(out, &c);

@@ -10,6 +10,7 @@
 #include "store/cluster/bootstrap.h"
 #include "store/cluster/member_request.h"
 #include "store/command/txn.h"
+#include "store/history/change.h"
 #include "store/join/handshake.h"
 #include "store/join/message.h"
 #include "store/rpc/protocol.h"
@@ -248,10 +249,38 @@ static void entry(void)
 	writer_free(&w);
 }
 
+/* Writes an encoded command as a seed, and adds it to the sequence `all`. */
+static void seed_command(struct writer *all, struct writer *command)
+{
+	writer_raw(all, "\1\4", 2);
+	writer_bytes(all, command->data, command->size);
+	writer_u8(all, 1);
+	seed_writer("command", 0, command);
+}
+
+/* Writes a step of a draft as a request and as a command, which also joins the sequence `all`. */
+static void seed_draft_step(struct writer *all, const struct draft_step *s, bool checked)
+{
+	struct writer value = {0}, w = {0};
+	draft_step_encode(&value, s);
+	const struct span step = {value.data, value.size};
+	request_encode(&w, &(struct rpc_request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
+	seed_writer("client", 0, &w);
+	command_encode(&w, &(struct command){.type = COMMAND_DRAFT,
+					     .lease = 1,
+					     .checked = checked,
+					     .value = step,
+					     .room = 1u << 20,
+					     .author.known = true});
+	seed_command(all, &w);
+	writer_free(&value);
+	writer_free(&w);
+}
+
 /* Writes seeds for a publish and its rollback, as requests and as commands. */
 static void draft(void)
 {
-	struct writer entries = {0}, block = {0}, value = {0}, w = {0}, all = {0};
+	struct writer entries = {0}, block = {0}, all = {0};
 	tree_entry_encode(&entries, &(struct tree_entry){.key = {"a", 1}, .mode = S_IFDIR});
 	tree_entry_encode(&entries, &(struct tree_entry){.key = {"a/b", 3},
 							 .mode = S_IFREG,
@@ -273,27 +302,56 @@ static void draft(void)
 		{.verb = DRAFT_COMMIT},
 		{.verb = DRAFT_COMMIT},
 	};
-	for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++) {
-		writer_clear(&value);
-		draft_step_encode(&value, &steps[i]);
-		const struct span step = {value.data, value.size};
-		request_encode(
-			&w, &(struct rpc_request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
-		seed_writer("client", 0, &w);
-		command_encode(&w, &(struct command){.type = COMMAND_DRAFT,
-						     .lease = 1,
-						     .value = step,
-						     .room = 1u << 20,
-						     .author.known = true});
-		writer_raw(&all, "\1\4", 2);
-		writer_bytes(&all, w.data, w.size);
-		writer_u8(&all, 1);
-		seed_writer("command", 0, &w);
-	}
+	for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++)
+		seed_draft_step(&all, &steps[i], false);
 	seed_writer("command", 1, &all);
-	struct writer *used[] = {&entries, &block, &value, &w, &all};
+	struct writer *used[] = {&entries, &block, &all};
 	for (size_t i = 0; i < sizeof(used) / sizeof(*used); i++)
 		writer_free(used[i]);
+}
+
+/* Writes seeds for each question of a SAVES request. */
+static void saves(void)
+{
+	static const struct span paths[] = {{"", 0}, {"a", 1}, {"d", 1}};
+	struct writer value = {0}, w = {0};
+	for (uint8_t question = ASK_LOG; question <= ASK_UNDO_REVISION; question++) {
+		writer_clear(&value);
+		change_query_encode(&value, &(struct change_query){.question = question});
+		for (size_t i = 0; i < sizeof(paths) / sizeof(*paths); i++) {
+			request_encode(&w,
+				       &(struct rpc_request){.type = REQUEST_SAVES,
+							     .key = paths[i],
+							     .rev = 2 * i,
+							     .value = {value.data, value.size}});
+			seed_writer("client", 0, &w);
+		}
+	}
+	writer_free(&value);
+	writer_free(&w);
+}
+
+/* Writes seeds for the undo of a new directory with a file, as requests and as commands. */
+static void undo(void)
+{
+	struct writer names = {0}, w = {0}, all = {0};
+	const struct draft_name list[] = {{{"", 0}, 2, 1}, {{"a", 1}, 1, 2}, {{"a/b", 3}, 1, 2}};
+	for (size_t i = 0; i < sizeof(list) / sizeof(*list); i++)
+		draft_name_encode(&names, &list[i]);
+	const struct draft_step steps[] = {{.verb = DRAFT_REVERT, .revision = 1, .count = 3},
+					   {.verb = DRAFT_NAMES, .data = {names.data, names.size}},
+					   {.verb = DRAFT_COMMIT}};
+	command_encode(&w, &(struct command){.type = COMMAND_PUT,
+					     .key = {"a/b", 3},
+					     .mode = 0644,
+					     .truncate_to = COMMAND_NO_TRUNCATE});
+	seed_command(&all, &w);
+	for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++)
+		seed_draft_step(&all, &steps[i], true);
+	seed_writer("command", 1, &all);
+	writer_free(&names);
+	writer_free(&w);
+	writer_free(&all);
 }
 
 static void client(void)
@@ -496,6 +554,8 @@ int main(int argc, char **argv)
 	entry();
 	client();
 	draft();
+	undo();
+	saves();
 	payload();
 	snapshot(0);
 	snapshot(1);
