@@ -24,6 +24,14 @@ static inline int64_t clock_boot_ns(void)
 	return (int64_t)ts.tv_sec * 1000000000 + ts.tv_nsec;
 }
 
+/* Returns the CPU time that the calling thread has used. */
+static inline int64_t clock_thread_ns(void)
+{
+	struct timespec ts;
+	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &ts);
+	return (int64_t)ts.tv_sec * 1000000000 + ts.tv_nsec;
+}
+
 /* Returns the wall-clock time since 1970. Use this clock for the timestamps of files. */
 static inline int64_t clock_wall_ns(void)
 {

@@ -1,13 +1,20 @@
 /* offload.c: a thread that runs users' expensive requests, and serves their queues round-robin. */
 #include "fs/fuse/offload.h"
 
+#include "base/clock.h"
 #include "base/thread.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
+/* A request fails once the thread has spent this much CPU time on earlier requests of its queue.
+ * The kernel locks a directory during a LOOKUP, so a long queue would stall the directory's
+ * writers. */
+#define BACKLOG_NS_MAX INT64_C(1000000000)
+
 struct offload_queue {
-	struct request *first; /* The requests are linked by their field `queued`. */
+	_Atomic int64_t served_ns; /* The CPU time that this queue's requests have taken so far. */
+	struct request *first;     /* The requests are linked by their field `queued`. */
 	struct request *last;
 };
 
@@ -42,22 +49,40 @@ static struct request *offload_take(struct offload *o)
 	return rq;
 }
 
+static struct offload_queue *offload_queue_of(const struct request *rq)
+{
+	return &rq->fs->offload->queues[rq->uid % OFFLOAD_QUEUES];
+}
+
+static void offload_serve(struct request *rq)
+{
+	struct offload_queue *q = offload_queue_of(rq);
+	int error = rq->fs->ending ? -ESHUTDOWN : store_readable(rq->fs->store);
+	int64_t start_ns = clock_thread_ns();
+
+	if (!error && q->served_ns - rq->queue_served_ns > BACKLOG_NS_MAX)
+		error = -EBUSY;
+	rq->after(rq, error);
+	q->served_ns += clock_thread_ns() - start_ns;
+}
+
 static void *offload_run(void *arg)
 {
 	for (struct request *rq = offload_take(arg); rq; rq = offload_take(arg))
-		rq->after(rq, rq->fs->ending ? -ESHUTDOWN : store_readable(rq->fs->store));
+		offload_serve(rq);
 	return NULL;
 }
 
 static void offload_put(struct request *rq, int error)
 {
 	struct offload *o = rq->fs->offload;
-	struct offload_queue *q = &o->queues[rq->uid % OFFLOAD_QUEUES];
+	struct offload_queue *q = offload_queue_of(rq);
 
 	if (error) {
 		rq->after(rq, error);
 		return;
 	}
+	rq->queue_served_ns = q->served_ns;
 	pthread_mutex_lock(&o->lock);
 	*(q->first ? &q->last->queued : &q->first) = rq;
 	q->last = rq;

@@ -2,7 +2,8 @@
  * on old revisions.
  *
  * On a FUSE worker or a store thread, such work would delay all requests. This thread serves users
- * round-robin, one request each. Most of root's requests bypass it. */
+ * round-robin, one request each. Most of root's requests bypass it. A request that has waited
+ * behind a second of its own queue's work gets the error -EBUSY. */
 #ifndef TALLY_FS_FUSE_OFFLOAD_H
 #define TALLY_FS_FUSE_OFFLOAD_H
 

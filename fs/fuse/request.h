@@ -76,6 +76,8 @@ struct request {
 	 * (held_save_await_closed). */
 	request_step *resumes;
 	struct request *queued; /* The next request in the same wait queue. */
+	/* The CPU time that the request's offload queue had taken when the request joined it. */
+	int64_t queue_served_ns;
 	/* True if the request waits for a writeback in flight, but starts none itself. */
 	bool only_waits;
 	/* True if this close(2) may only store the changes in the cluster, without making them

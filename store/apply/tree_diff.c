@@ -147,6 +147,18 @@ static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct 
 	return !s->checked || (same && public && judge_way_is_public(s, w->entry.key));
 }
 
+/* Returns true if a file with the wanted content may keep its inode for new attributes. A user may
+ * have planted the file, and still hold it open. That user must not get hold of the restored or
+ * published file. */
+static bool judge_may_relabel(const struct swap *s, const struct record *now,
+			      const struct record *want)
+{
+	bool other_file = s->draft->restores && now->ino != want->ino;
+	bool other_writers =
+		(now->uid != 0 && now->uid != want->uid) || now->mode & (S_IWGRP | S_IWOTH);
+	return !s->checked || S_ISDIR(now->mode) || !(other_file || other_writers);
+}
+
 static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct record *now,
 			    const struct record *want)
 {
@@ -164,7 +176,7 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 	if (!S_ISDIR(now->mode) && now->nlink != w->names)
 		return FATE_NEW;
 	if (content)
-		return FATE_ATTRIBUTES;
+		return judge_may_relabel(s, now, want) ? FATE_ATTRIBUTES : FATE_NEW;
 	if (!judge_may_edit(s, w, now, want))
 		return FATE_NEW;
 	uint64_t bytes = content_blocks(want) * MVCC_BLOCK_BYTES;

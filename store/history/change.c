@@ -143,7 +143,7 @@ int change_decode(struct span bytes, struct name_change *out)
 		c.entry[side].size = reader_u64(&r);
 	}
 	author_decode_all(&r, &c.author);
-	if (!reader_done(&r) || c.role > ROLE_CONFLICT)
+	if (!reader_done(&r) || c.role > ROLE_REPLACED)
 		return -EBADMSG;
 	*out = c;
 	return 0;

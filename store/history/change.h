@@ -28,7 +28,10 @@ enum change_role {
 	ROLE_CHANGED,   /* The save has changed the name, and the undo restores it. */
 	ROLE_ANCESTOR,  /* The name is a directory above such a name, and stays as it is. */
 	ROLE_TEMPORARY, /* The name looks like a temporary file, and is left out. */
-	ROLE_CONFLICT   /* The name has been changed again since the save. */
+	ROLE_CONFLICT,  /* The name has been changed again since the save. */
+	/* The name is an ancestor that has replaced a stricter directory. The undo must not run,
+	 * unless it restores this name too. */
+	ROLE_REPLACED
 };
 
 struct name_change {

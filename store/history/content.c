@@ -6,6 +6,8 @@
 #include <sys/stat.h>
 
 #define BYTES_PER_WORK 8192u
+/* A request that has done this much work compares no more bytes. A walk ends before it gets here. */
+#define COMPARE_WORK_MAX (2 * HISTORY_WORK_MAX)
 /* Programs create a file and fill it a moment later. So empty content counts only after this
  * time. */
 #define EMPTY_LASTS_NS INT64_C(1000000000)
@@ -49,7 +51,9 @@ int history_same_content(struct mvcc *m, const struct record *a, const struct re
 		return span_equal(a->data, b->data);
 	if (content_not_rewritten(a, b))
 		return 1;
-	return a->size > HISTORY_COMPARE_BYTES_MAX ? 0 : content_compare_blocks(m, a, b, work);
+	if (a->size > HISTORY_COMPARE_BYTES_MAX || *work > COMPARE_WORK_MAX)
+		return 0;
+	return content_compare_blocks(m, a, b, work);
 }
 
 /* Notes that the version at w->position, whose record is `r`, has the content of w->record. */

@@ -1,6 +1,7 @@
 /* undo.c: finds the save to take back, and checks its names for later changes. */
 #include "store/history/undo.h"
 
+#include "store/command/acl.h"
 #include "store/history/content.h"
 
 #include <errno.h>
@@ -9,6 +10,8 @@
 
 /* The size of the largest save that can be undone, in the unit of save_walk.bytes_max. */
 #define SAVE_BYTES_MAX (16u << 20)
+/* The work that reading one save may take, in addition to the search for that save. */
+#define SAVE_WORK_MAX (4 * HISTORY_WORK_MAX)
 /* An undo reports at most this many temporary files that it has left out. */
 #define TEMPORARY_MAX 16u
 
@@ -19,7 +22,8 @@ struct undo {
 	uint64_t work;
 	uint32_t changed;
 	uint32_t temporary;
-	struct writer directory; /* The last directory whose ancestors were listed. */
+	struct writer directory;     /* The last directory whose ancestors were listed. */
+	uint64_t directory_revision; /* The old revision for which those ancestors were checked. */
 };
 
 /* Moves the old side of a file's change forward to the file's previous content, if the save has
@@ -52,6 +56,9 @@ int change_in_revision(struct mvcc *m, const struct save *s, const struct save_n
 	/* More than two names move only together with their directory, and then all move back. */
 	if (n->renamed_away && s->count > 2)
 		return 0;
+	/* In a very large revision, the remaining names go back by that revision alone. */
+	if (*work > SAVE_WORK_MAX)
+		return 0;
 	w.work_max = HISTORY_WORK_MAX;
 	error = save_read(&w, &own);
 	*work += w.work;
@@ -78,6 +85,30 @@ static int undo_expect(struct undo *u, struct name_change *c, uint32_t *mode)
 	return error == -ENOENT ? 0 : error;
 }
 
+/* Returns true if the directory `now` may admit a user whom the directory `then` kept out. */
+static bool directory_admits_more(const struct record *then, const struct record *now)
+{
+	return (now->uid != 0 && now->uid != then->uid) ||
+	       now->mode & ~then->mode & (S_IRWXG | S_IRWXO) ||
+	       (now->gid != then->gid && now->mode & S_IRWXG) ||
+	       !span_equal(acl_access(now->xattrs), acl_access(then->xattrs));
+}
+
+/* Marks a directory that has taken the place of a stricter one since `revision`. A file that came
+ * back below it would lose the protection of the old directory. */
+static int undo_check_replaced(struct undo *u, struct name_change *c, uint64_t revision)
+{
+	struct record then = {0}, now = {0};
+	int error = mvcc_get(u->m, c->key, revision, &then);
+
+	if (!error && !(error = mvcc_get(u->m, c->key, u->now, &now)) && S_ISDIR(then.mode) &&
+	    now.ino != then.ino && directory_admits_more(&then, &now))
+		c->role = ROLE_REPLACED;
+	record_done(&then);
+	record_done(&now);
+	return error == -ENOENT ? 0 : error;
+}
+
 /* Lists one directory above a name. A missing directory comes back if the name comes back. */
 static int undo_add_ancestor(struct undo *u, const struct name_change *child, struct span key)
 {
@@ -88,6 +119,8 @@ static int undo_add_ancestor(struct undo *u, const struct name_change *child, st
 	if (!error && mode == 0 && child->entry[OLD].mode != 0) {
 		c.revision[OLD] = child->revision[OLD];
 		error = change_compare(u->m, &c, &u->work);
+	} else if (!error && S_ISDIR(mode)) {
+		error = undo_check_replaced(u, &c, child->revision[OLD]);
 	}
 	if (!error)
 		u->out->add(u->out->ctx, &c);
@@ -97,7 +130,9 @@ static int undo_add_ancestor(struct undo *u, const struct name_change *child, st
 static int undo_add_ancestors(struct undo *u, const struct name_change *c)
 {
 	const char *key = c->key.data;
-	const struct span listed = {u->directory.data, u->directory.size};
+	const struct span listed = {u->directory.data, u->directory_revision == c->revision[OLD]
+							       ? u->directory.size
+							       : 0};
 	int error = u->changed == 1 ? undo_add_ancestor(u, c, (struct span){key, 0}) : 0;
 	size_t size = 0;
 
@@ -106,6 +141,7 @@ static int undo_add_ancestors(struct undo *u, const struct name_change *c)
 			error = undo_add_ancestor(u, c, (struct span){key, i});
 	writer_clear(&u->directory);
 	writer_raw(&u->directory, key, size);
+	u->directory_revision = c->revision[OLD];
 	return error;
 }
 
@@ -176,8 +212,7 @@ int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *o
 
 	while (!error && u.changed == 0) {
 		struct save s = {0};
-		/* A save that has begun may take as much work again as the search for it. */
-		w.work_max = w.work + 4 * HISTORY_WORK_MAX;
+		w.work_max = w.work + SAVE_WORK_MAX;
 		if (w.ended || w.work + u.work > HISTORY_WORK_MAX)
 			error = w.ended ? -ESRCH : -E2BIG;
 		else if (!(error = save_read(&w, &s)) && s.cut)

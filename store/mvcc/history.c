@@ -71,11 +71,13 @@ int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct m
 	return 0;
 }
 
+/* A RECORD_TOUCH counts too, because a child of that directory has changed in the same revision.
+ * Skipping such records would cost a step for each. */
 static uint64_t later_version(const struct index_node *n, uint64_t bound, uint64_t newest)
 {
 	struct mark mark;
-	return n && index_version_at(n, bound, newest, &mark) && mark.main > newest ? mark.main
-										    : newest;
+	return n && index_version_at(n, bound, bound, &mark) && mark.main > newest ? mark.main
+										   : newest;
 }
 
 uint64_t mvcc_last_change(struct mvcc *m, struct span path, uint64_t rev_main, size_t keys_max,

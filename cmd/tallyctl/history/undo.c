@@ -51,6 +51,14 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 				    shown, c->revision[NEW]);
 			return CTL_REFUSED;
 		}
+		bool repeated = kept > 0 && span_equal(plan->all[kept - 1].key, c->key);
+		if (c->role == ROLE_REPLACED &&
+		    !(repeated && plan->all[kept - 1].role == ROLE_CHANGED)) {
+			ctl_message("%.300s has been replaced by a directory that lets other users "
+				    "in: nothing was undone; move it away first",
+				    shown);
+			return CTL_REFUSED;
+		}
 		if (c->role == ROLE_TEMPORARY) {
 			ctl_message("skipped %.300s of revision %" PRIu64 ": it looks temporary",
 				    shown, c->revision[NEW]);
@@ -58,7 +66,7 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 		}
 		if (c->role == ROLE_CHANGED && c->revision[NEW] > newest->revision[NEW])
 			*newest = *c;
-		if (kept == 0 || !span_equal(plan->all[kept - 1].key, c->key))
+		if (!repeated)
 			plan->all[kept++] = *c;
 	}
 	plan->count = kept;

@@ -5,10 +5,13 @@
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 
-#include <stdio.h>
+#include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #define PATIENT "allow_other,timeout=30s,publish_idle=0"
+#define STALLS_MAX 8
 
 static struct cluster *c;
 
@@ -38,23 +41,42 @@ static void end_the_save(void)
 	assert_true(wait_until(has_passed, &(double){now_seconds() + 1.1}, CLUSTER_WAIT_MS));
 }
 
-/* Returns the number of pauses that divide the revisions below a path into saves. */
-static int pauses_below(const char *key)
+/* Returns the number of pauses that divide the revisions below a directory, from revision `since`
+ * on, into saves. */
+static int pauses_below(const char *dir, uint64_t since)
 {
 	struct run_result r;
 	double newer = -1, second;
-	int hour, minute, pauses = 0;
-	tallyctl(c, 0, &r, "log", key, "--all", "--json", NULL);
-	for (char *at = r.out; (at = strstr(at, "\"time\":")); at++) {
-		assert_int_equal(sscanf(at, "%*[^T]T%d:%d:%lf", &hour, &minute, &second), 3);
-		second += 3600 * hour + 60 * minute;
-		pauses += newer >= 0 && (newer - second >= 1 || newer < second);
+	int pauses = 0;
+	tallyctl(c, 0, &r, "log", dir, "--all", "--json", "--since", path("%" PRIu64, since), NULL);
+	for (const char *at = r.out; (at = strstr(at, "\"time\":\""));) {
+		struct tm tm = {0};
+		assert_non_null(at = strptime(at, "\"time\":\"%Y-%m-%dT%H:%M:", &tm));
+		second = (double)timegm(&tm) + strtod(at, NULL);
+		pauses += newer - second >= 1;
 		newer = second;
 	}
 	run_done(&r);
+	assert_true(newer > 0);
 	return pauses;
 }
 
+/* Lets a tool change DIR/f from "old" to "new", and checks f@-1, the log and undo. Returns false
+ * without a check if the tool has stalled for a second, which by definition makes two saves. */
+static bool tool_makes_one_save(const char *dir, const char *command)
+{
+	uint64_t since = node_number(c, 0, "revision") + 1;
+	says(path("cd %s; %s; cat f", dir, command), "new\n");
+	if (pauses_below(dir, since) > 0)
+		return false;
+	says(path("cd %s; cat f@-1; setpriv --reuid 1234 cat f@-1; ctl log . --limit 1 -p |"
+		  "grep -o 'content.*\\|^[-+][a-z].*'; ctl undo . >/dev/null; ls -A; cat f",
+		  dir),
+	     path("old\nold\ncontent %s/f\n-old\n+new\nf\nold\n", dir));
+	return true;
+}
+
+/* Every tool must pass the check once. Only a stall earns a tool another of its directories. */
 static void real_tools_make_one_save_each(void **state)
 {
 	(void)state;
@@ -65,26 +87,23 @@ static void real_tools_make_one_save_each(void **state)
 		{"sed", "sed -i s/old/new/ f"},
 		{"install", "install -m 644 $tmp/src/f f"},
 		{"rsync", "rsync -I $tmp/src/f f"},
+		{"patch", "diff -u f $tmp/src/f | patch -s f"},
 		{"tar", "tar xf $tmp/f.tar"},
 		{"git", "git --git-dir=$tmp/src/.git --work-tree=. checkout -q HEAD -- f"}};
 	c = cluster_up(1, PATIENT);
-	says("for t in vim sed install rsync tar git; do mkdir $t; echo old > $t/f; done;"
-	     "mkdir $tmp/src; cd $tmp/src; echo new > f; tar cf ../f.tar f; git init -q; git add f;"
+	for (size_t i = 0; i < sizeof(tools) / sizeof(*tools); i++)
+		says(path("for d in $(seq -f %s%%g %d); do mkdir $d; echo old > $d/f; done",
+			  tools[i][0], STALLS_MAX),
+		     "");
+	says("mkdir $tmp/src; cd $tmp/src; echo new > f; tar cf ../f.tar f; git init -q; git add f;"
 	     "git -c user.name=a -c user.email=a@b commit -qm new",
 	     "");
 	end_the_save();
-	for (size_t i = 0; i < sizeof(tools) / sizeof(*tools); i++) {
-		const char *name = tools[i][0];
-		says(path("cd %s; %s; cat f", name, tools[i][1]), "new\n");
-		if (pauses_below(name) > 1) {
-			note("%s stalled for a second, and so made two saves: not checked", name);
-			continue;
-		}
-		says(path("cd %s; cat f@-1; setpriv --reuid 1234 cat f@-1; ctl log . --limit 1 -p |"
-			  "grep -o 'content.*\\|^[-+][a-z].*'; ctl undo . >/dev/null; ls -A; cat f",
-			  name),
-		     path("old\nold\ncontent %s/f\n-old\n+new\nf\nold\n", name));
-	}
+	for (size_t i = 0; i < sizeof(tools) / sizeof(*tools); i++)
+		for (int n = 1; !tool_makes_one_save(path("%s%d", tools[i][0], n), tools[i][1]);
+		     n++)
+			if (n == STALLS_MAX)
+				cluster_fail("%s has stalled in each of %d runs", tools[i][0], n);
 }
 
 static void undo_restores_every_kind_of_file_and_has_a_way_back(void **state)
@@ -109,6 +128,61 @@ static void undo_restores_every_kind_of_file_and_has_a_way_back(void **state)
 	     "stat -c %a f; cat g; echo 3 > f; ctl undo $(cat $tmp/rev) 2>&1 | grep -c 'changed "
 	     "again'",
 	     "changed f (mode 0644 -> 0600)\n644\n2\n1\n");
+}
+
+/* A user puts a copy in the place of root's file, and keeps it open. Descriptor 3 stands for the
+ * user's descriptor. */
+static void a_planted_file_never_becomes_roots_file(void **state)
+{
+	(void)state;
+	static const char *const plants[] = {"cp f t; chown 1234 t; mv t f",
+					     "cp f t; chmod 664 t; mv t f", "chown 1234 f",
+					     "chmod 666 f"};
+	static const char *const mends[] = {"undo $rev", "rollback . $before",
+					    "publish $tmp/src ."};
+	c = cluster_up(1, PATIENT);
+	says("mkdir $tmp/src; echo good > $tmp/src/f", "");
+	for (size_t i = 0; i < sizeof(plants) / sizeof(*plants); i++)
+		for (size_t j = 0; j < sizeof(mends) / sizeof(*mends); j++)
+			says(path("now() { ctl log . --all --limit 1 | cut -d' ' -f1; };"
+				  "ctl publish $tmp/src d%zu%zu > /dev/null; cd d%zu%zu;"
+				  "before=$(now); %s; rev=$(now); exec 3>> f; ctl %s > /dev/null;"
+				  "(echo evil >&3) 2> /dev/null || :; exec 3>&-;"
+				  "stat -c '%%a %%u' f; cat f",
+				  i, j, i, j, plants[i], mends[j]),
+			     "644 0\ngood\n");
+}
+
+static void a_file_does_not_come_back_into_a_more_open_directory(void **state)
+{
+	(void)state;
+	static const char *const replacements[][2] = {
+		{"mkdir -m 700 d; chown 1234 d", "1\n"},
+		{"mkdir -m 755 d", "1\n"},
+		{"mkdir -m 750 d; chgrp 1234 d", "1\n"},
+		{"mkdir -m 700 d", "0\nsecret\n"},
+	};
+	c = cluster_up(1, PATIENT);
+	says("mkdir -p $tmp/src/d/sub; chmod 750 $tmp/src/d; echo > $tmp/src/d/sub/secret", "");
+	for (size_t i = 0; i < sizeof(replacements) / sizeof(*replacements); i++)
+		says(path("ctl publish $tmp/src %zu/top > /dev/null; cd %zu/top;"
+			  "ctl del %zu/top/d --recursive > /dev/null; %s; mkdir d/sub;"
+			  "ctl undo d/sub/secret 2>&1 | grep -c 'top/d has been replaced' || :;"
+			  "ls d/sub",
+			  i, i, i, replacements[i][0]),
+		     replacements[i][1]);
+}
+
+/* Each lookup compares 1 GiB, while the kernel keeps writers out of the directory. */
+static void a_user_cannot_queue_expensive_lookups_without_bound(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("head -c 8M /dev/zero | tr '\\0' x > f; for i in $(seq 70); do printf %4d $i |"
+	     "dd of=f bs=4 seek=2097151 conv=notrunc status=none; done;"
+	     "seq -f f@-%g 100 199 | setpriv --reuid 1234 xargs -P100 -n1 stat 2>&1 |"
+	     "grep -o 'resource busy' | uniq; setpriv --reuid 1234 tail -c4 f@-1",
+	     "resource busy\n  69");
 }
 
 static void blame_and_log_name_the_person_who_logged_in(void **state)
@@ -158,6 +232,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(real_tools_make_one_save_each, cluster_teardown),
 		cmocka_unit_test_teardown(undo_restores_every_kind_of_file_and_has_a_way_back,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_planted_file_never_becomes_roots_file,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_file_does_not_come_back_into_a_more_open_directory,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_user_cannot_queue_expensive_lookups_without_bound,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(blame_and_log_name_the_person_who_logged_in,
 					  cluster_teardown),

@@ -15,13 +15,15 @@
 static const struct history {
 	const char *tools;
 	const char *steps;
-	const char *slow_name; /* The log also has a line for this name, which lived for seconds. */
+	const char *other_name; /* The log also has a line for this name. */
 } histories[] = {
 	{"echo, cp, cp -a, ed, sudoedit", "=f:new", NULL},
 	{"truncate, then write", "=f: =f:new", NULL},
-	{"tar x, git checkout", "-f +f:new ~f", NULL},
-	{"install, mv from another disk", "-f +f: =f:new ~f", NULL},
-	{"perl -pi, patch, Python", "+t:new ~t t>f", NULL},
+	{"tar x, git checkout", "-f +f:new", NULL},
+	{"install, mv from another disk", "-f +f:new ~f", NULL},
+	{"install, if the empty file is published first", "-f +f: =f:new ~f", NULL},
+	{"Python", "+t:new t>f", NULL},
+	{"perl -pi, patch", "+t:new ~t t>f", NULL},
 	{"rsync", "+.f.a1B2c3:new ~.f.a1B2c3 ~.f.a1B2c3 .f.a1B2c3>f", NULL},
 	{"sed -i", "+sedAb1: ~sedAb1 =sedAb1:new sedAb1>f", NULL},
 	{"ansible", "+t: =t:new ~t ~t ~t t>f ~f", NULL},
@@ -31,8 +33,11 @@ static const struct history {
 	 "~f "
 	 "-f~ ... -.f.swp",
 	 NULL},
+	{"vim, which is still running",
+	 "+.f.swp: -.f.swp +.f.swp:a ... +4913: -4913 f>f~ +f:new ~f -f~ =.f.swp:b", NULL},
 	{"nano", "+.f.swp:a ... =f:new -.f.swp", NULL},
-	{"emacs", "+.#f:a ... +#f#:n ... f>f~ +f:new -.#f ~f -#f# -f~", NULL},
+	{"emacs", "+.#f:a ... f>f~ +f:new -.#f ~f", "d/f~"},
+	{"emacs with an auto-save file", "+.#f:a ... +#f#:n ... f>f~ +f:new -.#f ~f -#f#", "d/f~"},
 	{"visudo", "+f.tmp:old ... =f.tmp:new ~f.tmp ~f.tmp f.tmp>f", NULL},
 	{"mktemp in a slow script", "+tmp.Xy: ... =tmp.Xy:new ~tmp.Xy tmp.Xy>f", "d/tmp.Xy"},
 	{"a save, and the same content again", "=f:new ... =f:new ... -f +f:new ~f", NULL},
@@ -175,11 +180,17 @@ static int commit(struct world *w)
 	return step(w, (struct draft_step){.verb = DRAFT_COMMIT});
 }
 
-static void assert_only_the_old_file(struct world *w)
+static bool exists(struct world *w, const char *key)
+{
+	return mvcc_locate(w->m, text(key), &(uint64_t){0}, &(struct rev){0}) == 0;
+}
+
+/* Checks that d has the old f, and `others` further names. */
+static void assert_the_old_file(struct world *w, size_t others)
 {
 	struct mvcc_list list;
 	assert_int_equal(mvcc_list(w->m, text("d"), 0, &list), 0);
-	assert_int_equal(list.count, 1);
+	assert_int_equal(list.count, 1 + others);
 	mvcc_list_done(&list);
 	assert_content(w, "d/f", "old");
 	assert_int_equal(stat_of(w, "d/f").mode, S_IFREG | 0644);
@@ -202,9 +213,12 @@ static uint64_t check_log(struct world *w, const struct history *h)
 	uint32_t count = ask(w, ASK_LOG, "d", 0), at = 0;
 	while (at < count && changes[at].aspects == 0)
 		at++;
-	assert_int_equal(count - at, h->slow_name ? 4 : 3);
+	assert_int_equal(count - at, h->other_name ? 4 : 3);
 	assert_true(span_equal(changes[at].key, text("d/f")));
-	assert_int_equal(changes[at].aspects, ASPECT_CONTENT);
+	assert_true(!h->other_name || span_equal(changes[at + 1].key, text(h->other_name)));
+	/* A file that the history makes without a chmod has the mode 0600. */
+	bool narrower = stat_of(w, "d/f").mode != (S_IFREG | 0644);
+	assert_int_equal(changes[at].aspects, ASPECT_CONTENT | (narrower ? ASPECT_MODE : 0));
 	return changes[at].revision[NEW];
 }
 
@@ -218,15 +232,59 @@ static void every_tool_makes_one_save_that_can_be_undone(void **state)
 		print_message("%s, undo %zu\n", h->tools, i % 3);
 		assert_previous(&w, NULL, "old");
 		uint64_t revision = check_log(&w, h);
+		size_t others = exists(&w, "d/.f.swp") + (i % 3 > 0 && exists(&w, "d/f~"));
 		assert_true(prepare_undo(&w,
 					 i % 3 == 0   ? "d"
 					 : i % 3 == 1 ? "d/f"
 						      : "",
 					 i % 3 == 2 ? revision : 0));
 		assert_int_equal(commit(&w), 0);
-		assert_only_the_old_file(&w);
+		/* An open session keeps its swap file. Only an undo of d removes a backup. */
+		assert_the_old_file(&w, others);
 		world_end(&w);
 	}
+}
+
+/* After `exec 3>f`, a shell publishes each write. So the one save has two contents. */
+static void a_save_of_two_contents_is_undone_whole_only_with_its_directory(void **state)
+{
+	(void)state;
+	for (int whole = 0; whole < 2; whole++) {
+		struct world w;
+		begin(&w, "=f:ne =f:new");
+		assert_previous(&w, NULL, "ne");
+		check_log(&w, &(struct history){0});
+		assert_true(prepare_undo(&w, whole ? "d" : "d/f", 0));
+		assert_int_equal(commit(&w), 0);
+		assert_content(&w, "d/f", whole ? "old" : "ne");
+		world_end(&w);
+	}
+}
+
+/* A user can give one large file many names, and each name would be compared. */
+static void a_request_stops_comparing_bytes_once_its_work_is_spent(void **state)
+{
+	(void)state;
+	static const char large[2 * MVCC_BLOCK_BYTES] = "x";
+	const struct command_range range = {0, {large, sizeof(large)}};
+	struct world w;
+	begin(&w, "-f");
+	for (int i = 0; i < 2; i++) {
+		assert_int_equal(run_now(&w, (struct command){.type = COMMAND_WRITE,
+							      .key = text("d/t"),
+							      .write_flags = WRITE_CREATE,
+							      .ranges = &range,
+							      .ranges_count = 1}),
+				 0);
+		play(&w, "t>f");
+	}
+	struct name_change c = {.key = text("d/f"),
+				.revision = {mvcc_revision(w.m) - 1, mvcc_revision(w.m)}};
+	assert_int_equal(change_compare(w.m, &c, &(uint64_t){0}), 0);
+	assert_int_equal(c.aspects, 0);
+	assert_int_equal(change_compare(w.m, &c, &(uint64_t){UINT32_MAX}), 0);
+	assert_int_equal(c.aspects, ASPECT_CONTENT);
+	world_end(&w);
 }
 
 static void an_undo_fails_if_a_name_changes_before_its_commit(void **state)
@@ -314,6 +372,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_tool_makes_one_save_that_can_be_undone),
+		cmocka_unit_test(a_save_of_two_contents_is_undone_whole_only_with_its_directory),
+		cmocka_unit_test(a_request_stops_comparing_bytes_once_its_work_is_spent),
 		cmocka_unit_test(an_undo_fails_if_a_name_changes_before_its_commit),
 		cmocka_unit_test(another_user_ends_a_save_and_a_later_change_conflicts),
 		cmocka_unit_test(a_file_is_never_undone_beyond_its_previous_content),
