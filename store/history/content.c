@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #define BYTES_PER_WORK 8192u
-/* A request that has done this much work compares no more bytes. A walk ends before it gets here. */
+/* After this much work, a request compares no more bytes. A content walk ends earlier. */
 #define COMPARE_WORK_MAX (2 * HISTORY_WORK_MAX)
 /* Programs create a file and fill it a moment later. So empty content counts only after this
  * time. */

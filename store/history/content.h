@@ -13,8 +13,8 @@
 #define HISTORY_COMPARE_BYTES_MAX (128u << 20)
 
 /* Returns 1 if two versions have the same type and content, 0 if not, or a negative errno. Adds the
- * cost to *work. Once *work is twice HISTORY_WORK_MAX, files whose blocks would have to be read count
- * as different. */
+ * cost to *work. Once *work is twice HISTORY_WORK_MAX, files whose blocks would have to be read
+ * count as different. */
 int history_same_content(struct mvcc *m, const struct record *a, const struct record *b,
 			 uint64_t *work);
 

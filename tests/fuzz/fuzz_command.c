@@ -180,7 +180,7 @@ static void draw_draft_data(struct reader *in, uint8_t verb, struct writer *out)
 		tree_entry_encode(out, &e);
 }
 
-/* Generates the root and further names for a DRAFT_REVERT. Most names expect their present state. */
+/* Generates the names of a DRAFT_REVERT, from the root on. Most expect their present state. */
 static void draw_draft_names(struct reader *in, struct mvcc *m, uint32_t count, struct writer *out)
 {
 	for (uint32_t i = 0; i < count; i++) {
