@@ -66,6 +66,7 @@ struct request {
 	bool by_cached_name;
 	uint64_t number; /* The inode number that ino_alloc_take has allocated. */
 	request_step *number_taken;
+	uint64_t delegation; /* The result of delegation_find for an O_EXCL create. */
 	/* The arguments of a lock request. The request frees them when it ends. */
 	struct lock_ask *ask;
 	/* The step to run after a wait, such as for a writeback or a page invalidation. */

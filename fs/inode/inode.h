@@ -256,6 +256,10 @@ struct inode {
 	struct bound_name bound;
 	/* The time when a file not yet in the store entered or left this directory. */
 	_Atomic int64_t names_ns;
+	/* The monotonic time when this mount made the directory, or 0 (fs/sync/delegation.h). */
+	_Atomic int64_t mkdir_ns;
+	/* The number of O_EXCL creates below this new directory that no delegation has covered. */
+	atomic_uint exclusive_creates;
 	/* A directory's last known attributes, shown after its removal. */
 	_Atomic uint32_t mode, uid, gid;
 	/* The revision at which permission.c last found the file or directory unchanged in the

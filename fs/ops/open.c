@@ -9,6 +9,7 @@
 #include "fs/cache/prune.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/ino_alloc.h"
+#include "fs/sync/delegation.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/mapping_claim.h"
@@ -249,8 +250,9 @@ static struct credentials *creator_of(const struct request *rq)
 }
 
 /* Creates a file that exists only on this mount until its first writeback, so that no other machine
- * sees it empty. */
-static void create_new(struct request *rq, const struct record *dir, uint64_t reservation)
+ * sees it empty. The inode's lookup count includes the reply. */
+static struct inode *create_inode(struct request *rq, const struct record *dir,
+				  uint64_t reservation)
 {
 	bool inherits = dir->mode & S_ISGID;
 	int64_t now = clock_wall_ns();
@@ -287,9 +289,14 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 		file_truncate(&n->file, 0, 0);
 		writeback_note_emptied(n, rq->file.flags);
 	}
-	rq->file.flags &= ~O_TRUNC;
 	writeback_mark_dirty(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
+	return n;
+}
+
+static void create_reply_new(struct request *rq, struct inode *n)
+{
+	rq->file.flags &= ~O_TRUNC;
 	create_reply(rq, n);
 }
 
@@ -337,7 +344,7 @@ static void create_now(struct request *rq, int error)
 		 * makes it look the name up again. */
 		request_reply(rq, -ESTALE);
 	else if (error == -ENOENT)
-		create_new(rq, &dir, 0);
+		create_reply_new(rq, create_inode(rq, &dir, 0));
 	else
 		request_reply(rq, error);
 	inode_put(t, made);
@@ -354,7 +361,7 @@ static void create_reserved(struct request *rq, int error)
 	if (!error)
 		error = find_directory(rq, &dir);
 	if (!error) {
-		create_new(rq, &dir, reservation);
+		create_reply_new(rq, create_inode(rq, &dir, reservation));
 	} else {
 		/* The open fails, but the cluster may have reserved the name, so the reservation is
 		 * released. The store no longer retries the reserving command, so that command
@@ -384,12 +391,60 @@ static void reserve_name(struct request *rq)
 	request_submit(rq, &c, create_reserved);
 }
 
+/* Creates a file with O_EXCL under the delegation rq->delegation. Returns NULL if the name is
+ * taken, if the caller is refused, or if the delegation has ended. */
+static struct inode *create_under_delegation(struct request *rq)
+{
+	struct inodes *t = &rq->fs->inodes;
+	struct record dir = {0}, r = {0};
+	/* The inode table is read first, because a writeback moves names to the store. */
+	struct inode *made = inode_created_at(t, rq->inode, rq->name), *n = NULL;
+
+	if (!made && find_directory(rq, &dir) == 0 && find_child(rq, &r) == -ENOENT)
+		n = create_inode(rq, &dir, COMMAND_RESERVATION_OF(rq->number));
+	if (n && !delegation_add_file(rq->fs, rq->delegation, n)) {
+		pthread_mutex_lock(&n->file.lock);
+		writeback_unlink(rq->fs, n);
+		pthread_mutex_unlock(&n->file.lock);
+		inode_forget(t, n, 1);
+		n = NULL;
+	}
+	inode_put(t, made);
+	record_done(&dir);
+	record_done(&r);
+	return n;
+}
+
+/* Continues an O_EXCL create after a read barrier. The cluster decides if the mount can't. */
+static void create_delegated(struct request *rq, int error)
+{
+	struct inode *n = error ? NULL : create_under_delegation(rq);
+
+	if (error)
+		request_reply(rq, error);
+	else if (n)
+		create_reply_new(rq, n);
+	else
+		reserve_name(rq);
+}
+
+static void create_exclusively(struct request *rq)
+{
+	rq->delegation = delegation_find(rq);
+	if (!rq->delegation)
+		reserve_name(rq);
+	else if (request_has_looked(rq))
+		create_delegated(rq, 0);
+	else
+		request_barrier(rq, create_delegated);
+}
+
 static void create_numbered(struct request *rq, int error)
 {
 	if (error)
 		request_reply(rq, error);
 	else if (rq->file.flags & O_EXCL)
-		reserve_name(rq);
+		create_exclusively(rq);
 	else if (request_has_looked(rq))
 		/* The kernel caches no negative dentries here, so a LOOKUP in this same open(2) has
 		 * just passed a read barrier. */

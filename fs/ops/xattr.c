@@ -320,9 +320,78 @@ static bool needs_writeback_first(const struct request *rq)
 	return created || (mode && is_acl(rq->name)) || (overwrites && acl_may_grant(rq));
 }
 
+/* Returns whether the request sets an access ACL that a mode can express, and updates *mode. */
+static bool acl_is_mode(const struct request *rq, uint32_t *mode)
+{
+	const struct span name = {ACL_ACCESS, sizeof(ACL_ACCESS) - 1},
+			  value = {rq->value.data, rq->value.size};
+	struct writer xattrs = {0};
+	bool plain = rq->to_set && strcmp(rq->name, ACL_ACCESS) == 0 && value.size > 0 &&
+		     acl_set((struct span){0}, name, value, mode, &xattrs) == 0 && xattrs.size == 0;
+
+	writer_free(&xattrs);
+	return plain;
+}
+
+/* Treats an ACL that only repeats a mode as fchmod(2), so that it joins the file's first writeback.
+ * cp -a sets such an ACL on each file. The file must be new, without ACL and set-ID bits, and its
+ * owner or root must be writing it. Returns false if the request needs a command. */
+static bool defer_as_mode(struct request *rq)
+{
+	struct inode *n = rq->inode;
+	struct file *f = &n->file;
+	struct attr_change a = {.mask = SET_MODE, .setter = rq->uid};
+	struct stat st;
+
+	if (rq->uid)
+		a.cached = permission_cached(rq->fs, n, PERMISSION_EVER_NS);
+	pthread_mutex_lock(&f->lock);
+	file_stat(f, &st);
+	uint32_t mode = st.st_mode;
+	bool fresh = !f->version && !f->unlinked && !n->writing_back && f->inherited.size == 0;
+	bool own = (rq->uid == 0 || rq->uid == f->st.st_uid) && n->writers &&
+		   handle_writes(n, rq->pid, rq->uid);
+	bool defers = fresh && own && !(mode & (S_ISUID | S_ISGID)) && acl_is_mode(rq, &mode);
+	if (defers) {
+		a.mode = mode & 07777;
+		file_set_attr(f, &a);
+		writeback_mark_dirty(rq->fs, n);
+	}
+	pthread_mutex_unlock(&f->lock);
+	return defers;
+}
+
+/* Returns whether root or the owner removes an ACL that the directory does not have, as cp -a does.
+ * The answer needs a read barrier with a quorum, which the root directory has not passed. */
+static bool removes_nothing(struct request *rq)
+{
+	struct record r = {0};
+	struct span value;
+
+	if (rq->to_set || !is_acl(rq->name) || rq->inode == &rq->fs->inodes.root ||
+	    rq->op.unconfirmed)
+		return false;
+	bool nothing = find_xattr_record(rq, &r) == 0 && r.ino == rq->inode->ino &&
+		       (rq->uid == 0 || rq->uid == r.uid) &&
+		       xattrs_find(r.xattrs, (struct span){rq->name, strlen(rq->name)}, &value) ==
+			       -ENODATA;
+	record_done(&r);
+	return nothing;
+}
+
+static void change_directory(struct request *rq, int error)
+{
+	if (!error && removes_nothing(rq))
+		request_reply(rq, 0);
+	else
+		change_submit(rq, error);
+}
+
 static void change_file(struct request *rq, int error)
 {
-	if (!error && needs_writeback_first(rq))
+	if (!error && defer_as_mode(rq))
+		request_reply(rq, 0);
+	else if (!error && needs_writeback_first(rq))
 		writeback_start(rq, change_submit);
 	else
 		change_submit(rq, error);
@@ -341,7 +410,7 @@ static void change_xattr(struct request *rq)
 	if (error)
 		request_reply(rq, error);
 	else if (n->kind == INODE_DIR)
-		permission_revalidate(rq, change_submit);
+		permission_revalidate(rq, change_directory);
 	else
 		stale_name_check_attributes(rq, change_file);
 }

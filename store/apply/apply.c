@@ -60,6 +60,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_LINK] = apply_link,
 	[COMMAND_DRAFT] = apply_draft,
 	[COMMAND_HOLD_END] = apply_hold_end,
+	[COMMAND_DELEGATE] = apply_delegate,
 };
 
 static int load_members(struct apply *a)
@@ -240,12 +241,11 @@ static int plan_command(struct plan *p, const struct command *c)
 static void step_plan(struct step *s)
 {
 	struct plan *p = &s->a->plan;
-	int64_t after_last = mvcc_last_time(s->a->m) + 1;
 	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
 	s->fresh = dedup_admit(s->window, &s->c->id, &s->moved);
 	if (!s->fresh)
 		return;
-	p->time_ns = s->c->time_ns > after_last ? s->c->time_ns : after_last;
+	p->time_ns = plan_time(p, s->c);
 	const struct command *c = s->planned = plan_hold_begin(p, s->c);
 	p->clock_ns = c->clock_ns > 0 ? c->clock_ns : p->time_ns;
 	p->changed_ns =
@@ -416,6 +416,19 @@ static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 	return hold_table_blocks(&a->holds, a->m, c);
 }
 
+/* Returns true if the command must wait for the end of a delegation. An expired delegation is
+ * recalled too, because the clock of its holder may have stood still. */
+static bool awaits_recall(struct apply *a, const struct command *c, struct apply_outcome *out)
+{
+	bool live;
+	if (a->reservations.count == 0 ||
+	    apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
+		return false;
+	const struct reservation *r = plan_conflicting_delegation(&a->plan, c, &live);
+	out->recalled = r ? r->origin : 0;
+	return live && !a->plan.broken;
+}
+
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
 		 struct apply_outcome *out)
 {
@@ -432,6 +445,10 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 		out->fresh = false;
 		out->blocked = true;
 		out->own_hold = c.hold.number;
+	} else if (!a->plan.broken && awaits_recall(a, &c, out)) {
+		skip_entry(a, index, term, out);
+		out->fresh = false;
+		out->awaits_recall = true;
 	} else if (!a->plan.broken && c.type == 0)
 		skip_entry(a, index, term, out);
 	else if (a->plan.broken || !step_run(&s, index, term, out))

@@ -25,6 +25,11 @@ struct apply_outcome {
 	 * is the number of the command's own held save, or 0. */
 	bool blocked;
 	uint64_t own_hold;
+	/* The node that must give back a delegation which conflicts with the command, or 0. */
+	uint64_t recalled;
+	/* True if the command was skipped because of that delegation (delegation.c). The issuing
+	 * node must send the command again. */
+	bool awaits_recall;
 	struct command_id id;
 	int64_t clock_ns; /* The time on the issuing node's clock when it issued the command. */
 	/* The enum command_type, or 0 if the entry can't be decoded. In that case result.error

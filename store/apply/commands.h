@@ -21,6 +21,7 @@ int apply_removexattr(struct plan *p, const struct command *c);
 int apply_put(struct plan *p, const struct command *c);
 int apply_delete(struct plan *p, const struct command *c);
 int apply_reserve(struct plan *p, const struct command *c);
+int apply_delegate(struct plan *p, const struct command *c);
 int apply_txn(struct plan *p, const struct command *c);
 int apply_lease_grant(struct plan *p, const struct command *c);
 int apply_lease_revoke(struct plan *p, const struct command *c);

@@ -139,6 +139,12 @@ void plan_free(struct plan *p)
 	writer_free(&p->followers);
 }
 
+int64_t plan_time(const struct plan *p, const struct command *c)
+{
+	int64_t after_last = mvcc_last_time(p->m) + 1;
+	return c->time_ns > after_last ? c->time_ns : after_last;
+}
+
 int plan_checked(struct plan *p, int err)
 {
 	if (err >= 0 || err == -ENOENT)

@@ -226,6 +226,8 @@ struct plan {
 
 void plan_reset(struct plan *p);
 void plan_free(struct plan *p);
+/* Returns the time at which the command takes effect, which is later than all revisions. */
+int64_t plan_time(const struct plan *p, const struct command *c);
 
 /* Returns the plan's change for a key, and reads the key from the store on first use. The change
  * borrows `key`, and lives until plan_reset. */
@@ -288,6 +290,13 @@ void plan_unreserve(struct plan *p, struct span key);
 bool plan_unreserve_own(struct plan *p, const struct command *c);
 /* Plans to move the name reservations below a renamed directory to their new keys. */
 void plan_move_reserved(struct plan *p, struct span from, struct span to);
+/* Plans to add the reservation of a RESERVE or DELEGATE command. Returns -EBUSY if the user's share
+ * of the table is used up. */
+int plan_add_reservation(struct plan *p, const struct command *c);
+/* Returns a delegation that the command conflicts with, or NULL. A live delegation is preferred,
+ * and sets *live. Call it before the command is planned. */
+const struct reservation *plan_conflicting_delegation(struct plan *p, const struct command *c,
+						      bool *live);
 /* Updates the table of name reservations, as a step of plan_commit. */
 void plan_commit_reserved(struct plan *p);
 

@@ -40,7 +40,7 @@ bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, ui
 	const struct reservations *all = p->reservations;
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		const struct reservation *r = &all->slots[slot];
-		if (!r->key.data || r->uid == uid ||
+		if (!r->key.data || r->delegation || r->uid == uid ||
 		    !(below ? key_is_below(r->key, key) : span_equal(r->key, key)))
 			continue;
 		if (slot_is_live(p, slot))
@@ -137,13 +137,8 @@ static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
 	return user_share_allows(uid, own, left, RESERVATIONS_MAX, more);
 }
 
-static int plan_reservation(struct plan *p, const struct command *c)
+int plan_add_reservation(struct plan *p, const struct command *c)
 {
-	struct change *at;
-	struct change *parent;
-	int err = name_free(p, c, &parent, &at);
-	if (err < 0)
-		return err;
 	uint32_t count = p->reservations->count;
 	uint32_t most = count * reserve_weight(p, MVCC_KEY_MAX),
 		 more = reserve_weight(p, c->key.size);
@@ -154,14 +149,24 @@ static int plan_reservation(struct plan *p, const struct command *c)
 	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) &&
 	    !sweep_reservations(p, c->uid, more))
 		return -EBUSY;
-	plan_unreserve(p, c->key);
 	p->reserve = c;
 	return 0;
 }
 
+static int plan_reservation(struct plan *p, const struct command *c)
+{
+	struct change *at;
+	struct change *parent;
+	int err = name_free(p, c, &parent, &at);
+	if (err < 0)
+		return err;
+	plan_unreserve(p, c->key);
+	return plan_add_reservation(p, c);
+}
+
 int apply_reserve(struct plan *p, const struct command *c)
 {
-	if (c->reservation == 0)
+	if (c->key.size > 0)
 		return plan_reservation(p, c);
 	return plan_unreserve_own(p, c) ? 0 : -ENOENT;
 }

@@ -142,6 +142,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_LINK] = FIELD_INO | FIELD_KEY,
 	[COMMAND_DRAFT] = FIELD_VALUE | FIELD_LEASE | FIELD_ROOM,
 	[COMMAND_HOLD_END] = FIELD_HOLD,
+	[COMMAND_DELEGATE] = FIELD_INO | FIELD_KEY,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -656,7 +657,9 @@ static bool names_valid(const struct command *c)
 	case COMMAND_DELETE:
 		return c->prefix ? without_nul(c->key) : command_key_valid(c->key);
 	case COMMAND_RESERVE:
-		return c->reservation ? c->key.size == 0 : command_key_valid(c->key);
+		if (c->key.size == 0)
+			return c->reservation != 0;
+		return command_key_valid(c->key) && (c->reservation == 0 || c->checked);
 	case COMMAND_COMPACT:
 		return c->revision > 0;
 	default:

@@ -78,6 +78,12 @@ enum command_type {
 	/* Applies or drops the held save `hold`, if it still exists. A held save is a WRITE that is
 	 * stored but not applied yet (hold.h). */
 	COMMAND_HOLD_END = 40,
+	/* Reserves all free names below the directory `key`, whose inode number is `ino`, for the
+	 * issuer's user `uid`. Until this delegation ends, apply skips the commands that compete
+	 * for such names (store/apply/delegation.c). A RESERVE releases the delegation like the
+	 * reservation of a name. Fails with -ESTALE, with -EPERM unless the user is root or owns
+	 * the directory, and with -EBUSY if others may be creating files there. Needs format 4. */
+	COMMAND_DELEGATE = 47,
 };
 
 enum command_set {
@@ -170,6 +176,11 @@ struct command_id {
 
 /* The number of inode numbers that one COMMAND_NUMBERS allocates. */
 #define COMMAND_NUMBERS_COUNT 256u
+
+/* A delegation that is not released ends after this much cluster time. */
+#define COMMAND_DELEGATION_NS INT64_C(3000000000)
+/* The reservation id of a file that was created under a delegation. No sequence number has it. */
+#define COMMAND_RESERVATION_OF(ino) (UINT64_C(1) << 63 | (ino))
 
 struct command_range {
 	uint64_t offset;
@@ -276,7 +287,8 @@ struct command {
 	/* The sequence number of an earlier RESERVE from the same boot of the issuer, or 0. A
 	 * WRITE creates the reserved key and ends the reservation. If the reservation is gone or
 	 * the key exists, it is an ordinary WRITE. A RESERVE with an empty key releases the
-	 * reservation, or fails with -ENOENT.
+	 * reservation, or fails with -ENOENT. From format 4 on, a RESERVE with a key may choose
+	 * the id of its reservation here (COMMAND_RESERVATION_OF).
 	 *
 	 * A reservation lasts 60 s, or until its node restarts. Meanwhile RESERVE, WRITE_EXCL,
 	 * MKDIR, SYMLINK, MKNOD and RENAME_NOREPLACE fail on its key with -EEXIST. Putting a

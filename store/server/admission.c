@@ -403,6 +403,7 @@ bool admission_sets_times(const struct command *c)
 	switch (c->type) {
 	case COMMAND_STAGE:
 	case COMMAND_RESERVE:
+	case COMMAND_DELEGATE:
 	case COMMAND_COMPACT:
 	case COMMAND_NUMBERS:
 	case COMMAND_HOLD_END:

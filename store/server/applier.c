@@ -12,6 +12,9 @@
 /* This pseudo entry type tells the apply thread to install a snapshot. The queue item holds a
  * pointer to the store that was built from the snapshot. */
 #define REPLACE 0xff
+/* A command that waits for a recall is resent after each RESERVE, which may be the release. If the
+ * holder is silent, the command is resent at this interval until the delegation has expired. */
+#define RECALL_POLL_NS INT64_C(250000000)
 
 /* Queued entries lie in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
  * The apply thread swaps the buffer out, and processes it without the mutex. */
@@ -63,6 +66,18 @@ static void check_own_command(struct applier *a, const struct store_op *op,
 	}
 }
 
+/* Passes a recall on to this node's mount, and resends the commands that wait for a recall. */
+static void follow_delegations(struct applier *a, const struct apply_outcome *outcome)
+{
+	if (outcome->recalled != 0 && outcome->recalled == a->self)
+		a->events.recalled(a->events.ctx);
+	if (outcome->awaits_recall && outcome->id.origin == a->self)
+		inflight_resend_at(a->pending, clock_mono_ns() + RECALL_POLL_NS);
+	else if (outcome->fresh && outcome->type == COMMAND_RESERVE &&
+		 inflight_resend_early(a->pending))
+		a->events.resends(a->events.ctx);
+}
+
 static void apply_one(struct applier *a, const struct raft_entry *e)
 {
 	struct apply_outcome outcome = {0};
@@ -80,6 +95,7 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	}
 	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
 		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
+	follow_delegations(a, &outcome);
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;
 	struct store_op *op = own ? inflight_take_write(a->pending, outcome.id.sequence) : NULL;
 	if (outcome.id.origin == a->self)

@@ -41,6 +41,7 @@ struct inflight {
 	 * sent, or is withheld until its chunks are stored (inflight_release). */
 	uint64_t unsent_from;
 	_Atomic int64_t deferred_ns;
+	_Atomic int64_t resend_at_ns; /* The time at which all sent writes are resent, or 0. */
 	uint64_t new_reads;
 	uint64_t cancelled;
 	void (*admitted)(void *staging, uint64_t sequence);
@@ -473,6 +474,10 @@ void inflight_send(struct inflight *p, int64_t now_ns,
 		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
 {
 	struct news news = {.count = 0};
+	if (p->resend_at_ns != 0 && p->resend_at_ns <= now_ns) {
+		p->resend_at_ns = 0;
+		inflight_resend(p, INT64_MAX);
+	}
 	pthread_mutex_lock(&p->mutex);
 	fill_window(p, &news);
 	if (p->unsent_from < lowest_open_sequence(p))
@@ -526,6 +531,19 @@ void inflight_begin_term(struct inflight *p, uint64_t term)
 	cancel_earlier_terms(p, &p->writes, term);
 	cancel_earlier_terms(p, &p->waiting, term);
 	pthread_mutex_unlock(&p->mutex);
+}
+
+void inflight_resend_at(struct inflight *p, int64_t at_ns)
+{
+	atomic_compare_exchange_strong(&p->resend_at_ns, &(int64_t){0}, at_ns);
+}
+
+bool inflight_resend_early(struct inflight *p)
+{
+	if (p->resend_at_ns == 0)
+		return false;
+	p->resend_at_ns = 1;
+	return true;
 }
 
 bool inflight_has_sent(struct inflight *p, int64_t before_ns)

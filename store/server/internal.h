@@ -114,6 +114,12 @@ struct store {
 	struct inflight *pending;
 	struct hold_sync *hold_sync;
 	struct read_lease read_lease;
+	/* The callback of store_on_recall. The mutex is held while the callback runs. */
+	struct {
+		pthread_mutex_t mutex;
+		void (*callback)(void *ctx);
+		void *ctx;
+	} recall;
 
 	/* The loop thread and its periodic jobs. */
 	struct loop loop;

@@ -72,6 +72,21 @@ static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
 	hold_sync_write(s->hold_sync, sequence, own_hold);
 }
 
+static void on_recalled(void *ctx)
+{
+	struct store *s = ctx;
+	pthread_mutex_lock(&s->recall.mutex);
+	if (s->recall.callback)
+		s->recall.callback(s->recall.ctx);
+	pthread_mutex_unlock(&s->recall.mutex);
+}
+
+static void on_resends(void *ctx)
+{
+	struct store *s = ctx;
+	waker_wake(&s->waker);
+}
+
 static void on_replaced(void *ctx)
 {
 	struct store *s = ctx;
@@ -80,6 +95,8 @@ static void on_replaced(void *ctx)
 		 (unsigned long long)mvcc_applied(s->mvcc));
 	atomic_store(&s->health.damaged, false);
 	snapshots_settled(s->snapshots, NULL);
+	/* The entries that the snapshot replaces may have recalled a delegation. */
+	on_recalled(s);
 }
 
 struct applier_events loop_applier_events(struct store *s)
@@ -91,6 +108,8 @@ struct applier_events loop_applier_events(struct store *s)
 				       .replaced = on_replaced,
 				       .reads = on_reads,
 				       .blocked = on_blocked,
+				       .recalled = on_recalled,
+				       .resends = on_resends,
 				       .durations = &s->counts.applies};
 }
 

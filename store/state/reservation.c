@@ -2,7 +2,7 @@
  * with SLOT in decimal. A new one takes the lowest free slot, so that names are reused.
  *
  * u64 origin, u64 epoch, u64 sequence, i64 time_ns, bytes key,
- * u32 uid (missing in older values, which means 0)
+ * u32 uid (missing in older values, which means 0), u8 1 (only in a delegation)
  *
  * The key must pass command_key_valid. */
 #include "store/state/reservation.h"
@@ -63,6 +63,9 @@ static int load_one(void *ctx, struct span name, struct span value)
 	one.time_ns = (int64_t)reader_u64(&r);
 	one.key = reader_bytes(&r, MVCC_KEY_MAX);
 	one.uid = reader_left(&r) > 0 ? reader_u32(&r) : 0;
+	one.delegation = reader_left(&r) > 0;
+	if (one.delegation && reader_u8(&r) != 1)
+		return -EBADMSG;
 	if (*end || one.time_ns < 0 || slot >= RESERVATIONS_MAX || all->slots[slot].key.data ||
 	    !reader_done(&r) || !command_key_valid(one.key))
 		return -EBADMSG;
@@ -91,8 +94,8 @@ uint32_t reservations_find(const struct reservations *r, struct span key, uint32
 	uint32_t hash = hash_of(key);
 	for (uint32_t slot = from; slot < r->end; slot++) {
 		const struct reservation *one = &r->slots[slot];
-		if (one->key.data && one->hash == hash && one->key.size == key.size &&
-		    memcmp(one->key.data, key.data, key.size) == 0)
+		if (one->key.data && !one->delegation && one->hash == hash &&
+		    one->key.size == key.size && memcmp(one->key.data, key.data, key.size) == 0)
 			return slot;
 	}
 	return RESERVATIONS_MAX;
@@ -108,7 +111,8 @@ bool reservation_is_live(const struct reservation *r, const struct dedup_table *
 			 int64_t now_ns)
 {
 	const struct dedup_window *origin = dedup_table_find(dedup, r->origin);
-	return now_ns - r->time_ns < RESERVATION_NS && origin && origin->epoch == r->epoch;
+	int64_t lasts_ns = r->delegation ? COMMAND_DELEGATION_NS : RESERVATION_NS;
+	return now_ns - r->time_ns < lasts_ns && origin && origin->epoch == r->epoch;
 }
 
 static void persist_reservation(struct mvcc *m, uint32_t slot, const struct reservation *one)
@@ -123,6 +127,8 @@ static void persist_reservation(struct mvcc *m, uint32_t slot, const struct rese
 		writer_u64(&w, (uint64_t)one->time_ns);
 		writer_bytes(&w, one->key.data, one->key.size);
 		writer_u32(&w, one->uid);
+		if (one->delegation)
+			writer_u8(&w, 1);
 	}
 	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
 	writer_free(&w);
@@ -133,9 +139,11 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 {
 	const struct reservation one = {.origin = c->id.origin,
 					.epoch = c->id.epoch,
-					.sequence = c->id.sequence,
+					.sequence =
+						c->reservation ? c->reservation : c->id.sequence,
 					.time_ns = time_ns,
 					.uid = c->uid,
+					.delegation = c->type == COMMAND_DELEGATE,
 					.key = c->key};
 	uint32_t slot = 0;
 	while (slot < r->end && r->slots[slot].key.data)

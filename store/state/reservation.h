@@ -5,6 +5,9 @@
  * RESERVATION_NS of command time, or when its node restarts. An expired one has no effect, but
  * occupies its slot until a command finds and removes it.
  *
+ * A delegation is a reservation of all free names below a directory (store/apply/delegation.c). It
+ * expires after COMMAND_DELEGATION_NS.
+ *
  * Only the apply thread uses these functions. Private to store/. */
 #ifndef TALLY_STORE_STATE_RESERVATION_H
 #define TALLY_STORE_STATE_RESERVATION_H
@@ -24,6 +27,7 @@ struct reservation {
 	int64_t time_ns;
 	uint32_t uid; /* The user whose share of the table this reservation counts against. */
 	uint32_t hash;
+	bool delegation; /* True if `key` is a directory, whose free names are all reserved. */
 	/* An owned copy of the reserved key. key.data is NULL if the slot is free. */
 	struct span key;
 };
@@ -40,7 +44,7 @@ int reservations_load(struct reservations *r, struct mvcc *m);
 void reservations_done(struct reservations *r);
 
 /* Returns the first slot at or after `from` that reserves `key`, or RESERVATIONS_MAX if there is
- * none. */
+ * none. Delegations are ignored. */
 uint32_t reservations_find(const struct reservations *r, struct span key, uint32_t from);
 /* Returns true if the reserved file name belongs to this command: the same node made the
  * reservation, and c->reservation has its number. */
@@ -49,7 +53,7 @@ bool reservation_is_live(const struct reservation *r, const struct dedup_table *
 			 int64_t now_ns);
 
 /* Call the functions below between mvcc_begin and mvcc_end. */
-/* Adds the reservation of the RESERVE command `c`. The table must have a free slot. */
+/* Adds the reservation of the RESERVE or DELEGATE command `c`. The table needs a free slot. */
 void reservations_add(struct reservations *r, struct mvcc *m, const struct command *c,
 		      int64_t time_ns);
 /* These functions change a reservation's key, or remove the reservation. Both ignore a free

@@ -31,6 +31,7 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_true(c.counts[HAPPENED_tree_published] > seeds);
 	assert_true(c.counts[HAPPENED_tree_rolled_back] > seeds / 2);
 	assert_true(c.counts[HAPPENED_tree_confirmed] > 0 && c.counts[HAPPENED_tree_undone] > 0);
+	assert_true(c.counts[HAPPENED_delegated] > seeds);
 	assert_true(c.counts[HAPPENED_leader] > seeds);
 }
 

@@ -16,7 +16,7 @@ static struct node node_of(struct world *w, uint64_t origin)
 	return (struct node){.w = w, .origin = origin, .epoch = 1};
 }
 
-static int issue(struct node *n, struct command c)
+static void submit(struct node *n, struct command c)
 {
 	struct writer bytes = {0};
 	c.id = (struct command_id){n->origin, n->epoch, ++n->sequence, n->sequence};
@@ -25,6 +25,11 @@ static int issue(struct node *n, struct command c)
 	command_encode(&bytes, &c);
 	apply_bytes(n->w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
+}
+
+static int issue(struct node *n, struct command c)
+{
+	submit(n, c);
 	assert_true(n->w->out.fresh);
 	return n->w->out.result.error;
 }
@@ -446,6 +451,90 @@ static void a_reservation_that_cannot_be_read_is_no_reservation(void **state)
 	}
 }
 
+/* --- delegations --- */
+
+static int delegate(struct node *n, const char *dir, uint32_t uid)
+{
+	return ISSUE(n, .type = COMMAND_DELEGATE, .key = text(dir), .ino = stat_of(n->w, dir).ino,
+		     .uid = uid);
+}
+
+/* Returns true if apply skips the command, and recalls a delegation of node 2. */
+#define WAITS(n, ...)                                                                              \
+	(submit((n), (struct command){.truncate_to = COMMAND_NO_TRUNCATE, __VA_ARGS__}),           \
+	 !(n)->w->out.fresh && (n)->w->out.awaits_recall && (n)->w->out.recalled == 2)
+
+static void commands_that_compete_for_delegated_names_wait(void **state)
+{
+	struct world *w = *state;
+	struct node holder = node_of(w, 2), other = node_of(w, 3);
+	const struct span name = text("top/d/sub/x");
+	assert_int_equal(put(w, "top/d/sub/f", "") | put(w, "outside", ""), 0);
+	assert_int_equal(delegate(&holder, "top/d", 0), 0);
+	uint64_t delegation = holder.sequence;
+	world_restart(w);
+
+	assert_true(WAITS(&other, .type = COMMAND_RESERVE, .key = name));
+	assert_true(WAITS(&other, .type = COMMAND_WRITE, .key = name, .write_flags = WRITE_CREATE));
+	assert_true(WAITS(&other, .type = COMMAND_MKDIR, .key = name));
+	assert_true(WAITS(&other, .type = COMMAND_MKNOD, .key = name));
+	assert_true(WAITS(&other, .type = COMMAND_SYMLINK, .key = name, .key2 = text("t")));
+	assert_true(WAITS(&other, .type = COMMAND_LINK, .key = name, .ino = 5));
+	assert_true(WAITS(&other, .type = COMMAND_RMDIR, .key = text("top/d")));
+	assert_true(WAITS(&other, .type = COMMAND_RENAME, .key = text("outside"), .key2 = name));
+	assert_true(WAITS(&other, .type = COMMAND_RENAME, .key = text("top"), .key2 = text("t")));
+	assert_true(WAITS(&holder, .type = COMMAND_RESERVE, .key = name, .uid = 1000));
+	assert_true(WAITS(&holder, .type = COMMAND_RENAME, .key = text("top/d/sub"),
+			  .key2 = text("s")));
+
+	assert_int_equal(rename_by(&holder, "top/d/sub/f", "top/d/g", 0), 0);
+	assert_int_equal(reserve(&other, "top/dd"), 0);
+	assert_int_equal(ISSUE(&other, .type = COMMAND_PUT, .key = text("top/d/put")), 0);
+	assert_int_equal(cancel(&holder, delegation), 0);
+	assert_int_equal(reserve(&other, "top/d/sub/x"), 0);
+}
+
+static void a_delegation_lapses_and_its_holder_is_told(void **state)
+{
+	struct world *w = *state;
+	struct node holder = node_of(w, 2), other = node_of(w, 3);
+	assert_int_equal(make_dir(w, "d"), 0);
+	int64_t end_ns = 100 * SECOND + COMMAND_DELEGATION_NS;
+	assert_int_equal(ISSUE(&holder, .type = COMMAND_DELEGATE, .key = text("d"),
+			       .ino = stat_of(w, "d").ino, .time_ns = 100 * SECOND),
+			 0);
+	assert_true(
+		WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/x"), .time_ns = end_ns - 1));
+	assert_int_equal(reserve_at(&other, "d/x", end_ns), 0);
+	assert_int_equal(w->out.recalled, 2);
+}
+
+static void only_an_uncontested_directory_is_delegated_to_its_owner(void **state)
+{
+	struct world *w = *state;
+	struct node holder = node_of(w, 2), other = node_of(w, 3);
+	assert_int_equal(put(w, "d/sub/f", ""), 0);
+	assert_int_equal(delegate(&holder, "d", 4242), -EPERM);
+	assert_int_equal(delegate(&holder, "d/sub/f", 0), -ESTALE);
+	uint64_t name = reserved(&other, "d/sub/x");
+	assert_int_equal(delegate(&holder, "d", 0), -EBUSY);
+	assert_int_equal(cancel(&other, name), 0);
+	assert_int_equal(delegate(&holder, "d", 0), 0);
+	assert_int_equal(delegate(&other, "d/sub", 0), -EBUSY);
+}
+
+static void a_holder_reserves_an_open_name_under_an_id_of_its_choice(void **state)
+{
+	struct world *w = *state;
+	struct node holder = node_of(w, 2), other = node_of(w, 3);
+	assert_int_equal(ISSUE(&holder, .type = COMMAND_RESERVE, .key = text("x"), .checked = true,
+			       .reservation = COMMAND_RESERVATION_OF(7)),
+			 0);
+	assert_int_equal(reserve(&other, "x"), -EEXIST);
+	assert_int_equal(cancel(&holder, COMMAND_RESERVATION_OF(7)), 0);
+	assert_int_equal(reserve(&other, "x"), 0);
+}
+
 int main(void)
 {
 #define RULE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -469,6 +558,10 @@ int main(void)
 		RULE(a_directory_with_nothing_but_reservations_is_empty),
 		RULE(their_number_is_bounded_and_dead_ones_make_room),
 		RULE(each_user_has_a_share_of_them),
+		RULE(commands_that_compete_for_delegated_names_wait),
+		RULE(a_delegation_lapses_and_its_holder_is_told),
+		RULE(only_an_uncontested_directory_is_delegated_to_its_owner),
+		RULE(a_holder_reserves_an_open_name_under_an_id_of_its_choice),
 		cmocka_unit_test(a_reservation_that_cannot_be_read_is_no_reservation),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

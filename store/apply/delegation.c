@@ -1,0 +1,113 @@
+/* delegation.c: reserves all free names below a directory for one user of one node. That node
+ * then decides O_EXCL creates there without a command (docs/design/speed.md).
+ *
+ * The cluster does not know which names the node has given out. So apply skips each command whose
+ * result could depend on those names, and reports a recall. The holder of the delegation then
+ * reserves its open names singly, and releases the delegation. The skipped command is resent. */
+#include "store/apply/commands.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+static bool is_at_or_below(struct span key, struct span dir)
+{
+	return span_equal(key, dir) || key_is_below(key, dir);
+}
+
+/* Returns true if the keys are equal, or if one key lies below the other. */
+static bool keys_overlap(struct span a, struct span b)
+{
+	return is_at_or_below(a, b) || key_is_below(b, a);
+}
+
+static bool is_holder(const struct reservation *r, const struct command *c)
+{
+	return r->origin == c->id.origin && r->epoch == c->id.epoch && r->uid == c->uid;
+}
+
+/* Returns true if another user or node may have a new file below the command's directory. The
+ * issuer could not tell the name of such a file from a free name. */
+static bool others_may_create(struct plan *p, const struct command *c)
+{
+	for (uint32_t slot = 0; slot < p->reservations->end; slot++) {
+		const struct reservation *r = &p->reservations->slots[slot];
+		if (r->key.data && !is_holder(r, c) && keys_overlap(r->key, c->key) &&
+		    reservation_is_live(r, p->dedup, p->time_ns))
+			return true;
+	}
+	for (uint32_t i = 0; i < p->holds->count; i++) {
+		const struct hold_entry *h = p->holds->entries[i];
+		if (h->id.origin != c->id.origin && hold_creates(h))
+			return true;
+	}
+	return false;
+}
+
+int apply_delegate(struct plan *p, const struct command *c)
+{
+	struct change *dir;
+	int err = plan_at(p, c->key, &dir);
+	if (err < 0)
+		return err;
+	if (!dir->live || !change_is_dir(dir) || dir->record.ino != c->ino)
+		return -ESTALE;
+	if (c->uid != 0 && c->uid != dir->record.uid)
+		return -EPERM;
+	return others_may_create(p, c) ? -EBUSY : plan_add_reservation(p, c);
+}
+
+/* Returns true if a reserved name could change the command's result. The commands of tallyctl
+ * take a name even if the name is reserved, so they never wait. */
+static bool respects_reservations(const struct command *c)
+{
+	switch (c->type) {
+	case COMMAND_WRITE:
+		return !write_by_ino(c);
+	case COMMAND_RESERVE:
+		return c->key.size > 0;
+	case COMMAND_MKDIR:
+	case COMMAND_MKNOD:
+	case COMMAND_SYMLINK:
+	case COMMAND_LINK:
+	case COMMAND_RMDIR:
+	case COMMAND_RENAME:
+		return true;
+	default:
+		return false;
+	}
+}
+
+/* Returns true if the command may rename a directory. Open names could then leave a delegation,
+ * and other users' reserved names could enter one. */
+static bool may_move_directory(struct plan *p, const struct command *c)
+{
+	struct change *from;
+	if (c->type != COMMAND_RENAME)
+		return false;
+	return c->rename_flags & RENAME_EXCHANGE || plan_at(p, c->key, &from) < 0 ||
+	       change_is_dir(from);
+}
+
+static bool conflicts(struct plan *p, const struct reservation *r, const struct command *c)
+{
+	bool touches = keys_overlap(c->key, r->key) ||
+		       (c->type == COMMAND_RENAME && keys_overlap(c->key2, r->key));
+	return touches && (!is_holder(r, c) || may_move_directory(p, c));
+}
+
+const struct reservation *plan_conflicting_delegation(struct plan *p, const struct command *c,
+						      bool *live)
+{
+	const struct reservation *found = NULL;
+	*live = false;
+	if (!respects_reservations(c))
+		return NULL;
+	for (uint32_t slot = 0; slot < p->reservations->end && !*live; slot++) {
+		const struct reservation *r = &p->reservations->slots[slot];
+		if (!r->delegation || !conflicts(p, r, c))
+			continue;
+		found = r;
+		*live = reservation_is_live(r, p->dedup, plan_time(p, c));
+	}
+	return found;
+}
