@@ -4,21 +4,28 @@
  * descriptor refers to one thread, not to its number. It fails once that thread has ended. */
 #include "base/login_uid.h"
 
+#include "base/fd_limit.h"
+
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
-#define SLOTS 4u
+/* Threads that share a slot reopen their files in turns, so many writers need many slots. */
+#define SLOTS_MAX 128u
+/* The slots take at most this fraction of the descriptors that the process may open. */
+#define FD_LIMIT_PART 32u
 
 static struct slot {
 	pthread_mutex_t lock;
 	pid_t thread; /* The thread whose file is open as `fd`, or 0. */
 	int fd;
-} slots[SLOTS];
+} slots[SLOTS_MAX];
+static unsigned slots_count;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static bool proc_is_ours;
 
@@ -35,7 +42,8 @@ static void login_uid_init(void)
 	free(line);
 	if (status)
 		fclose(status);
-	for (unsigned i = 0; i < SLOTS; i++)
+	slots_count = MAX(MIN(fd_limit_get() / FD_LIMIT_PART, SLOTS_MAX), 1);
+	for (unsigned i = 0; i < slots_count; i++)
 		pthread_mutex_init(&slots[i].lock, NULL);
 }
 
@@ -52,13 +60,13 @@ static bool login_uid_read(int fd, uint32_t *out)
 
 uint32_t login_uid_of(pid_t thread)
 {
-	struct slot *s = &slots[(unsigned)thread % SLOTS];
 	uint32_t uid = 0;
 	char name[32];
 
 	pthread_once(&once, login_uid_init);
 	if (thread <= 0 || !proc_is_ours)
 		return 0;
+	struct slot *s = &slots[(unsigned)thread % slots_count];
 	pthread_mutex_lock(&s->lock);
 	if (s->thread != thread || !login_uid_read(s->fd, &uid)) {
 		if (s->thread)

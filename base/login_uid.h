@@ -9,7 +9,7 @@
 #include <sys/types.h>
 
 /* Returns the login uid of a thread in this process's PID namespace. The result is 0 if `thread` is
- * 0, or if /proc shows another PID namespace. A few descriptors stay open between calls. */
+ * 0, or if /proc shows another PID namespace. Up to 128 descriptors stay open between calls. */
 uint32_t login_uid_of(pid_t thread);
 uint32_t login_uid_of_self(void);
 

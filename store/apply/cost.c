@@ -21,10 +21,10 @@ static int64_t cost_live_name(uint64_t record_cost)
 }
 
 /* Subtracts the record of a key that is being deleted or rewritten from the size of the live data.
- * Returns the space that the key and its file took until now. */
-static struct cost_live cost_leave(struct plan *p, struct span key)
+ * Returns the space that the key and its file took until now. `ino` is a hint for cost_at_key. */
+static struct cost_live cost_leave(struct plan *p, struct span key, uint64_t ino)
 {
-	const struct cost_live was = cost_at_key(p->m, key);
+	const struct cost_live was = cost_at_key(p->m, key, ino);
 	p->cost.growth -= (int64_t)was.name;
 	p->cost.replaces |= was.ino != 0 && !was.directory;
 	return was;
@@ -73,7 +73,7 @@ int plan_cost_move(struct plan *p, const struct record *r, size_t to_size)
 {
 	if (!p->budget)
 		return 0;
-	const struct cost_live was = cost_leave(p, r->key);
+	const struct cost_live was = cost_leave(p, r->key, r->ino);
 	cost_tombstone(p, r->key, &was);
 	cost_record(p, r, to_size);
 	cost_convert(p, r, &was);
@@ -86,7 +86,7 @@ int plan_cost_follower(struct plan *p, const struct record *r, struct span key)
 {
 	if (!p->budget)
 		return 0;
-	cost_leave(p, key);
+	cost_leave(p, key, 0);
 	cost_record(p, r, key.size);
 	return cost_check(p);
 }
@@ -95,7 +95,7 @@ void plan_cost_deleted(struct plan *p, struct span key)
 {
 	if (!p->budget)
 		return;
-	const struct cost_live was = cost_leave(p, key);
+	const struct cost_live was = cost_leave(p, key, 0);
 	cost_tombstone(p, key, &was);
 	cost_unlink(p, &was);
 }
@@ -117,7 +117,7 @@ static void cost_content(struct plan *p, const struct change *at)
 static void cost_put(struct plan *p, const struct change *at)
 {
 	const struct record *r = &at->record;
-	const struct cost_live was = cost_leave(p, at->key);
+	const struct cost_live was = cost_leave(p, at->key, at->record.ino);
 	const struct cost_live file = was.ino == r->ino ? was : cost_at_inode(p->m, r->ino);
 	int64_t names = p->drafting && !change_is_dir(at) ? MAX(r->nlink, 1) : 1;
 	uint64_t xattrs = cost_of_xattrs(r);
@@ -135,7 +135,7 @@ static void cost_put(struct plan *p, const struct change *at)
 
 static void cost_delete(struct plan *p, const struct change *at)
 {
-	const struct cost_live was = cost_leave(p, at->key);
+	const struct cost_live was = cost_leave(p, at->key, at->record.ino);
 	bool renamed =
 		p->target && p->target->action == CHANGE_PUT && p->target->record.ino == was.ino;
 	cost_tombstone(p, at->key, &was);
@@ -151,7 +151,7 @@ void plan_cost_change(struct plan *p, const struct change *at)
 		cost_delete(p, at);
 	} else if (at->action == CHANGE_TOUCH) {
 		uint64_t before = p->cost.records;
-		const struct cost_live was = cost_leave(p, at->key);
+		const struct cost_live was = cost_leave(p, at->key, at->record.ino);
 		cost_record(p, &at->record, at->key.size);
 		cost_convert(p, &at->record, &was);
 		p->cost.touches += p->cost.records - before;

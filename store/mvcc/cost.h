@@ -43,7 +43,8 @@ struct cost_live {
 };
 /* These functions return the bytes that the current version of a key or inode counts towards the
  * quota. Any thread may call them. */
-struct cost_live cost_at_key(struct mvcc *m, struct span key);
+/* The key's inode number `ino` only speeds up the search, and may be 0 or wrong. */
+struct cost_live cost_at_key(struct mvcc *m, struct span key, uint64_t ino);
 struct cost_live cost_at_inode(struct mvcc *m, uint64_t ino);
 /* Returns the LMDB space for the records of all keys that currently exist below a directory,
  * without their blocks. Counting stops once the sum exceeds `most`. */

@@ -23,10 +23,10 @@ static struct cost_live cost_at_node(const struct mvcc *m, const struct index_no
 	};
 }
 
-struct cost_live cost_at_key(struct mvcc *m, struct span key)
+struct cost_live cost_at_key(struct mvcc *m, struct span key, uint64_t ino)
 {
 	mvcc_lock_shared(m);
-	struct cost_live cost = cost_at_node(m, index_find(&m->index, key));
+	struct cost_live cost = cost_at_node(m, index_find_hinted(&m->index, key, ino));
 	mvcc_unlock_shared(m);
 	return cost;
 }

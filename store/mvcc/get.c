@@ -126,9 +126,7 @@ static int get_record_at(struct mvcc *m, struct span key, uint64_t ino, uint64_t
 	mvcc_lock_shared(m);
 	int error = mvcc_resolve_revision(m, rev_main, &bound);
 	if (!error) {
-		const struct index_node *n = index_find_by_inode(&m->index, key, ino);
-		if (!n)
-			n = index_find(&m->index, key);
+		const struct index_node *n = index_find_hinted(&m->index, key, ino);
 		if (!n || !index_view_at(n, bound, &view))
 			error = -ENOENT;
 	}
@@ -188,17 +186,19 @@ int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stor
 	return live ? 0 : -ENOENT;
 }
 
-/* Returns true if the key's record at `rev` is still the key's current version at some revision
- * that has not been compacted. The caller holds the store's lock. */
-static bool record_is_visible(const struct mvcc *m, struct span key, struct rev rev)
+/* Returns true if the record is still its key's current version at some revision that has not been
+ * compacted. The caller holds the store's lock. */
+static bool record_is_visible(const struct mvcc *m, const struct record *r)
 {
 	struct mark one;
-	size_t count = 0, i = 0;
-	const struct index_node *n = index_find(&m->index, key);
+	size_t count = 0;
+	const struct index_node *n = index_find_hinted(&m->index, r->key, r->ino);
 	const struct mark *marks = n ? index_marks(n, &one, &count) : NULL;
-	while (i < count && (marks[i].main != rev.main || (marks[i].sub & MARK_SUB) != rev.sub))
-		i++;
-	return i < count && (i + 1 == count || marks[i + 1].main > m->state.compact_revision);
+	/* Most reads are of the newest version, so the search starts there. */
+	for (size_t i = count; i-- > 0;)
+		if (marks[i].main == r->stored.main && (marks[i].sub & MARK_SUB) == r->stored.sub)
+			return i + 1 == count || marks[i + 1].main > m->state.compact_revision;
+	return false;
 }
 
 int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
@@ -211,7 +211,7 @@ int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
 	 * just before. That can't have happened if a readable revision still contains the record,
 	 * so check this now. */
 	mvcc_lock_shared(m);
-	bool visible = record_is_visible(m, r.key, rev);
+	bool visible = record_is_visible(m, &r);
 	mvcc_unlock_shared(m);
 	if (!visible) {
 		record_done(&r);

@@ -172,6 +172,13 @@ static unsigned leaf_slot(const struct index_leaf *leaf, struct span key)
 	return search_slots(leaf->nodes, 0, leaf->count, key, true);
 }
 
+/* Returns the node of `key` if the key is now the first path of the inode `ino`, or else NULL. */
+static struct index_node *index_find_by_inode(const struct index *x, struct span key, uint64_t ino)
+{
+	struct index_node *n = ino != 0 ? ino_index_find(&x->inodes, ino) : NULL;
+	return n && key_compare(index_node_key(n), key) == 0 ? n : NULL;
+}
+
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put)
 {
 	struct index_node *known = index_find_by_inode(x, key, put->ino);
@@ -373,10 +380,10 @@ struct index_node *index_find(const struct index *x, struct span key)
 	return n && key_compare(index_node_key(n), key) == 0 ? n : NULL;
 }
 
-struct index_node *index_find_by_inode(const struct index *x, struct span key, uint64_t ino)
+struct index_node *index_find_hinted(const struct index *x, struct span key, uint64_t ino)
 {
-	struct index_node *n = ino != 0 ? ino_index_find(&x->inodes, ino) : NULL;
-	return n && key_compare(index_node_key(n), key) == 0 ? n : NULL;
+	struct index_node *n = index_find_by_inode(x, key, ino);
+	return n ? n : index_find(x, key);
 }
 
 struct index_cursor index_seek(const struct index *x, struct span key)

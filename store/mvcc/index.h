@@ -111,9 +111,9 @@ bool index_node_remove_oldest(struct index_node *n);
 void index_node_free(struct index *x, struct index_node *n);
 /* Returns the node of a key, even of a deleted one, or NULL if the key has no retained revision. */
 struct index_node *index_find(const struct index *x, struct span key);
-/* A shortcut for index_find that skips the search of the tree. Returns NULL unless `key` is now the
- * first path of the inode `ino`. */
-struct index_node *index_find_by_inode(const struct index *x, struct span key, uint64_t ino);
+/* Gives the same result as index_find. If `ino` is the key's current inode number, the inode table
+ * usually saves the search of the tree. 0 means no hint. */
+struct index_node *index_find_hinted(const struct index *x, struct span key, uint64_t ino);
 
 static inline struct span index_node_key(const struct index_node *n)
 {

@@ -350,7 +350,7 @@ uint64_t quota_estimate(struct admission *a, const struct command *c)
 {
 	uint64_t most = c->budget.revision_max;
 	struct cost_live file =
-		c->ino ? cost_at_inode(a->mvcc, c->ino) : cost_at_key(a->mvcc, c->key);
+		c->ino ? cost_at_inode(a->mvcc, c->ino) : cost_at_key(a->mvcc, c->key, 0);
 	if (c->type == COMMAND_RENAME && (file.directory || c->rename_flags != 0))
 		return 2 * (cost_below(a->mvcc, c->key, most) + cost_below(a->mvcc, c->key2, most));
 	/* In commands older than format 4, a new extended attribute is copied into the record of
