@@ -241,6 +241,45 @@ int host_port_can_bind(const char *numeric)
 	return error;
 }
 
+/* Returns a listening socket, or a negative errno. */
+static int listen_at(const struct addrinfo *a, int backlog)
+{
+	int on = 1;
+
+	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0)
+		return -errno;
+	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
+	    bind(fd, a->ai_addr, a->ai_addrlen) == 0 && listen(fd, backlog) == 0)
+		return fd;
+	int error = -errno;
+	close(fd);
+	return error;
+}
+
+int host_port_listen(const char *option, const char *text, int backlog, char *why, size_t why_size)
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+	char numeric[HOST_PORT_NUMERIC_BYTES], host[HOST_BYTES];
+	struct addrinfo *found = NULL;
+	uint16_t port;
+	int code = host_port_resolve_local(text, numeric) || !host_port_split(numeric, host, &port)
+			   ? EAI_NONAME
+			   : getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, &found);
+
+	if (code) {
+		snprintf(why, why_size, "%s=%s: %s; give an address of this machine", option, text,
+			 gai_strerror(code));
+		return -EHOSTUNREACH;
+	}
+	int fd = listen_at(found, backlog);
+	freeaddrinfo(found);
+	if (fd < 0)
+		snprintf(why, why_size, "%s=%s: %s; give a free port on an address of this machine",
+			 option, text, strerror(-fd));
+	return fd;
+}
+
 bool host_port_hides_loopback(const char *text, const char *numeric)
 {
 	return is_loopback(numeric) && !is_loopback(text);

@@ -38,6 +38,9 @@ int host_port_resolve(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES]);
 int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES]);
 /* Returns 0 if a TCP socket could bind the numeric address now, or else the error of bind(2). */
 int host_port_can_bind(const char *numeric);
+/* Returns a non-blocking socket that listens on HOST:PORT. Blocks like host_port_resolve. On
+ * failure, returns a negative errno and writes one line about the option `option` into `why`. */
+int host_port_listen(const char *option, const char *text, int backlog, char *why, size_t why_size);
 /* Returns true if `text` is a name other than localhost, but `numeric`, its address, is loopback.
  * Debian maps a machine's own name to 127.0.1.1, where no other machine can connect. */
 bool host_port_hides_loopback(const char *text, const char *numeric);

@@ -14,6 +14,7 @@
 #define STORE_DEFER_NS INT64_C(10000000)
 #define STORE_NAME_MAX 64
 #define STORE_ADDRESS_MAX 128
+#define STORE_URL_MAX (STORE_ADDRESS_MAX + 8)
 #define STORE_HEALTH_BYTES 320
 
 struct store_member {
@@ -30,6 +31,9 @@ struct store_config {
 	struct store_member members[STORE_MEMBERS_MAX];
 	uint32_t members_count;
 	const char *listen; /* The address to listen on, or NULL for this node's member address. */
+	/* The URL at which this node serves etcd's API, or an empty string. The store only tells it
+	 * to the other members. */
+	char etcd_url[STORE_URL_MAX];
 	int64_t timeout_ns; /* Each operation times out after this duration. */
 	uint32_t heartbeat_ms;
 	uint32_t election_ms;

@@ -198,6 +198,14 @@ struct store_status {
 };
 /* Returns a recent status of this node, without waiting for the cluster or the disk. */
 void store_status(struct store *s, struct store_status *out);
+struct store_ids {
+	uint64_t cluster;
+	uint64_t member;
+	uint64_t leader; /* The member id of the leader, or 0 for none. */
+	uint64_t term;
+};
+/* Returns the ids and the term. Unlike store_status, this is cheap enough for every request. */
+struct store_ids store_ids(struct store *s);
 /* Writes the text of @status, as lines of the form "key: value" in their documented order. */
 void store_status_text(struct store *s, struct writer *out);
 /* Returns the value of the option consistency=, as a static string. */

@@ -63,55 +63,15 @@ static enum MHD_Result http_answer(void *ctx, struct MHD_Connection *connection,
 	return result;
 }
 
-/* Resolves HOST:PORT. Returns 0 or an error code of getaddrinfo(3). */
-static int http_resolve(const char *address, struct addrinfo **out)
-{
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-	char numeric[HOST_PORT_NUMERIC_BYTES], host[HOST_BYTES];
-	uint16_t port;
-
-	if (host_port_resolve_local(address, numeric) || !host_port_split(numeric, host, &port))
-		return EAI_NONAME;
-	return getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, out);
-}
-
-/* Returns a listening socket, or a negative errno. */
-static int http_listen(const struct addrinfo *a)
-{
-	int on = 1;
-
-	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd < 0)
-		return -errno;
-	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
-	    bind(fd, a->ai_addr, a->ai_addrlen) == 0 && listen(fd, HTTP_CONNECTIONS_MAX) == 0)
-		return fd;
-	int error = -errno;
-	close(fd);
-	return error;
-}
-
 int http_start(struct http *h, const char *address, char *why, size_t why_size)
 {
 	/* Each connection has its own thread, so that a slow /readyz does not delay /livez. */
 	const unsigned flags =
 		MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
-	struct addrinfo *found = NULL;
-	int code = http_resolve(address, &found);
+	int fd = host_port_listen("metrics", address, HTTP_CONNECTIONS_MAX, why, why_size);
 
-	if (code) {
-		snprintf(why, why_size, "metrics=%s: %s; give an address of this machine", address,
-			 gai_strerror(code));
-		return -EHOSTUNREACH;
-	}
-	int fd = http_listen(found);
-	freeaddrinfo(found);
-	if (fd < 0) {
-		snprintf(why, why_size,
-			 "metrics=%s: %s; give a free port on an address of this machine", address,
-			 strerror(-fd));
+	if (fd < 0)
 		return fd;
-	}
 	h->server = MHD_start_daemon(flags, 0, NULL, NULL, http_answer, h, MHD_OPTION_LISTEN_SOCKET,
 				     fd, MHD_OPTION_CONNECTION_LIMIT, HTTP_CONNECTIONS_MAX,
 				     MHD_OPTION_PER_IP_CONNECTION_LIMIT, HTTP_HOST_CONNECTIONS_MAX,

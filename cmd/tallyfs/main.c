@@ -60,6 +60,10 @@ static const char usage[] =
 	"(none)\n"
 	"  metrics=HOST:PORT                 serve /metrics, /livez and /readyz over HTTP here "
 	"(none)\n"
+	"  etcd=HOST:PORT                    serve etcd's v3 API here, as gRPC and JSON (none)\n"
+	"  etcd_tls=DIR|off                  ca.crt, server.crt and server.key; required with "
+	"etcd=\n"
+	"  etcd_root=DIR                     the directory of etcd's keys (the whole mount)\n"
 	"  secret=FILE                       the key of the cluster; required for client=, and "
 	"beyond loopback\n"
 	"  timeout=T                         how long an operation waits for the cluster (5s)\n"
@@ -94,6 +98,8 @@ struct daemon {
 	struct abort_helper abort_helper;
 	struct store *store;
 	struct endpoint *endpoint;
+	struct etcd_paths etcd_paths;
+	struct etcd_server *etcd; /* NULL without etcd=. */
 	struct join_server *join; /* Admits new machines. It is NULL without secret=. */
 	struct fs *fs;
 	/* The device number of the mount. It is 0 without a mount, or if it is unknown. */
@@ -232,6 +238,9 @@ static int check_paths(struct daemon *d)
 		error = prepare_data(d);
 	if (!error && !d->options.nomount)
 		error = prepare_mountpoint(d);
+	if (!error)
+		error = etcd_options_resolve(&d->options.etcd, d->mountpoint, &d->etcd_paths,
+					     d->why, WHY_SIZE);
 	return error ? error : datadir_check_unused(d->data, d->mountpoint, d->why, WHY_SIZE);
 }
 
@@ -406,6 +415,9 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	if (!error)
 		error = endpoint_start(d->store, d->data, client, &d->endpoint, d->why, WHY_SIZE);
 	if (!error)
+		error = etcd_options_start(&d->options.etcd, &d->etcd_paths, d->store, d->endpoint,
+					   &d->etcd, d->why, WHY_SIZE);
+	if (!error)
 		error = start_reporting(d);
 	if (!error && !d->options.nomount)
 		error = catch_up(d->store, &d->background, signals, d->why, WHY_SIZE);
@@ -452,6 +464,7 @@ static void daemon_stop(struct daemon *d)
 	http_stop(&d->http);
 	if (d->fs)
 		fs_unmount(d->fs);
+	etcd_server_stop(d->etcd);
 	endpoint_stop(d->endpoint);
 	join_server_stop(d->join);
 	if (d->store)
@@ -518,6 +531,7 @@ static void daemon_reset(struct daemon *d)
 	d->secret = NULL;
 	d->store = NULL;
 	d->endpoint = NULL;
+	d->etcd = NULL;
 	d->join = NULL;
 	d->fs = NULL;
 	d->device = 0;
@@ -552,7 +566,7 @@ static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **a
 	}
 }
 
-/* Warns if the name in client= or metrics= stands for a loopback address on this machine. */
+/* Warns if the name in an option stands for a loopback address on this machine. */
 static void warn_hidden_loopback(const char *option, const char *address)
 {
 	char numeric[HOST_PORT_NUMERIC_BYTES];
@@ -600,6 +614,7 @@ int main(int argc, char **argv)
 		  !d.options.foreground);
 	warn_hidden_loopback("client", d.options.client);
 	warn_hidden_loopback("metrics", d.options.metrics);
+	warn_hidden_loopback("etcd", d.options.etcd.address);
 	fd_limit_raise();
 	block_signals(d.secret_file[0] != '\0', &ends);
 	users_start();

@@ -174,6 +174,22 @@ static int on_metrics(struct options *o, const char *value, char *why, size_t wh
 	return set_address(o->metrics, sizeof(o->metrics), 0, "metrics", value, why, why_size);
 }
 
+static int on_etcd(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_address(o->etcd.address, sizeof(o->etcd.address), ETCD_PORT, "etcd", value, why,
+			   why_size);
+}
+
+static int on_etcd_root(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_text(o->etcd.root, sizeof(o->etcd.root), "etcd_root", value, why, why_size);
+}
+
+static int on_etcd_tls(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_text(o->etcd.tls, sizeof(o->etcd.tls), "etcd_tls", value, why, why_size);
+}
+
 static int on_secret(struct options *o, const char *value, char *why, size_t why_size)
 {
 	return set_text(o->secret, sizeof(o->secret), "secret", value, why, why_size);
@@ -412,6 +428,9 @@ static const struct option_rule rules[] = {
 	{"listen", on_listen},
 	{"client", on_client},
 	{"metrics", on_metrics},
+	{"etcd", on_etcd},
+	{"etcd_root", on_etcd_root},
+	{"etcd_tls", on_etcd_tls},
 	{"secret", on_secret},
 	{"timeout", on_timeout},
 	{"heartbeat", on_heartbeat},
@@ -631,7 +650,8 @@ static int check_combination(struct options *o, char *why, size_t why_size)
 			 o->store.heartbeat_ms, o->store.election_ms);
 		return -EINVAL;
 	}
-	if (check_network(o, why, why_size))
+	if (check_network(o, why, why_size) ||
+	    etcd_options_check(&o->etcd, o->store.etcd_url, why, why_size))
 		return -EINVAL;
 	o->store.name = o->name;
 	o->store.listen = o->listen[0] ? o->listen : NULL;

@@ -5,6 +5,7 @@
 #ifndef TALLY_CMD_TALLYFS_OPTIONS_H
 #define TALLY_CMD_TALLYFS_OPTIONS_H
 
+#include "cmd/tallyfs/etcd_options.h"
 #include "cmd/tallyfs/inherited.h"
 #include "store/store.h"
 
@@ -62,6 +63,7 @@ struct options {
 	char metrics[128]; /* The address of the HTTP server, or an empty string for none. */
 	/* The path of the file with the cluster's secret key, or an empty string for none. */
 	char secret[PATH_MAX];
+	struct etcd_options etcd;
 	struct inherited inherited; /* What a machine gets that joins through this node. */
 	/*
 	 * The configuration of the store, without its fields `data` and `secret`. Its strings point

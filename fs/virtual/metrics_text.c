@@ -218,7 +218,7 @@ static void write_fuse_metrics(struct metrics *m, struct writer *out)
 static void write_clients_metrics(const struct endpoint *e, const struct store_status *t,
 				  struct writer *out)
 {
-	struct kind kinds[REQUEST_TYPES];
+	struct kind kinds[HOOK_TYPES];
 	struct endpoint_metrics f;
 	size_t count = 0;
 

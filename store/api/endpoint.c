@@ -647,14 +647,19 @@ void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *c
 	e->mount_id = identity_draw();
 }
 
+struct hook_counters *endpoint_counters(struct endpoint *e)
+{
+	return &e->counters;
+}
+
 bool endpoint_metrics(const struct endpoint *e, unsigned type, struct endpoint_metrics *out)
 {
 	_Static_assert((int)HOOK_LATENCIES == (int)HISTOGRAM_BUCKETS, "the same buckets");
-	if (type >= REQUEST_TYPES)
+	if (type >= HOOK_TYPES || (type >= REQUEST_TYPES && !e->counters.types[type].name))
 		return false;
 	const struct hook_counter *c = &e->counters.types[type];
 	*out = (struct endpoint_metrics){
-		.type = request_type_name((uint8_t)type),
+		.type = type < REQUEST_TYPES ? request_type_name((uint8_t)type) : c->name,
 		.requests = atomic_load(&c->requests),
 		.errors = atomic_load(&c->errors),
 		.request_bytes = atomic_load(&c->request_bytes),

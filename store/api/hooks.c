@@ -36,7 +36,7 @@ static int limit_before(void *ctx, struct hook_call *call)
 {
 	struct hook_limit *l = ctx;
 
-	if (call->type == REQUEST_WATCH) {
+	if (call->type == REQUEST_WATCH || call->waits) {
 		if (l->watches >= l->watches_max)
 			return -EBUSY;
 		l->watches++;
@@ -59,7 +59,7 @@ static void limit_after(void *ctx, const struct hook_call *call)
 {
 	struct hook_limit *l = ctx;
 
-	if (call->type == REQUEST_WATCH) {
+	if (call->type == REQUEST_WATCH || call->waits) {
 		assert(l->watches > 0);
 		l->watches--;
 		return;
@@ -78,8 +78,9 @@ static void trace_after(void *ctx, const struct hook_call *call)
 {
 	(void)ctx;
 	log_debug("client %s: %zu bytes in, %zu out, error %d, %lld us",
-		  request_type_name(call->type), call->request_bytes, call->response_bytes,
-		  -call->error, (long long)(call->ended_ns - call->began_ns) / 1000);
+		  call->name ? call->name : request_type_name(call->type), call->request_bytes,
+		  call->response_bytes, -call->error,
+		  (long long)(call->ended_ns - call->began_ns) / 1000);
 }
 
 struct hook hook_trace(void)
@@ -95,7 +96,8 @@ static void counter_add(_Atomic uint64_t *counter, uint64_t n)
 static void count_after(void *ctx, const struct hook_call *call)
 {
 	struct hook_counters *counters = ctx;
-	struct hook_counter *c = &counters->types[call->type < REQUEST_TYPES ? call->type : 0];
+	struct hook_counter *c =
+		&counters->types[call->type < REQUEST_TYPES || call->name ? call->type : 0];
 	uint64_t us = (uint64_t)(call->ended_ns - call->began_ns) / 1000;
 	unsigned bucket = us ? 64u - (unsigned)__builtin_clzll(us) : 0;
 

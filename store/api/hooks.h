@@ -18,6 +18,9 @@
 /* The facts about one request that the hooks can see. */
 struct hook_call {
 	uint8_t type; /* An enum request_type, or 0 if the request is malformed. */
+	/* A call of etcd's API has a type from REQUEST_TYPES on, and sets the next two fields. */
+	const char *name;
+	bool waits; /* The call is a stream, which is limited like a WATCH request. */
 	size_t request_bytes;
 	size_t response_bytes; /* The size of the response. It is valid only in after(). */
 	int64_t began_ns;      /* The monotonic time at which the request arrived. */
@@ -79,7 +82,9 @@ struct hook hook_trace(void);
  * from 2^(i-1) up to 2^i microseconds. The last bucket also counts all slower requests.
  */
 #define HOOK_LATENCIES 24
+#define HOOK_TYPES (REQUEST_TYPES + 24)
 struct hook_counter {
+	_Atomic(const char *) name; /* The name of a type from REQUEST_TYPES on, or NULL. */
 	_Atomic uint64_t requests;
 	_Atomic uint64_t errors;
 	_Atomic uint64_t request_bytes;
@@ -88,7 +93,7 @@ struct hook_counter {
 	_Atomic uint64_t latency[HOOK_LATENCIES];
 };
 struct hook_counters {
-	struct hook_counter types[REQUEST_TYPES];
+	struct hook_counter types[HOOK_TYPES];
 };
 struct hook hook_count(struct hook_counters *counters);
 

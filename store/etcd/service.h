@@ -48,7 +48,7 @@ struct etcd_call {
 struct etcd_method {
 	const char *name;          /* The label in metrics and logs, such as "etcd_range". */
 	const char *grpc_path;     /* For example "/etcdserverpb.KV/Range". */
-	const char *json_paths[2]; /* The paths below /v3/, such as "kv/range". */
+	const char *json_paths[2]; /* "kv/range" is POST /v3/kv/range; "/health" is a GET. */
 	const ProtobufCMessageDescriptor *request_type;
 	bool stream; /* True if the call carries any number of requests and responses. */
 	size_t state_size;
@@ -83,6 +83,11 @@ void etcd_call_finish(struct etcd_call *call, enum etcd_error error);
 bool etcd_call_congested(struct etcd_call *call);
 /* Returns true if the call is finished, or its client has left. Long work can then stop. */
 bool etcd_call_closed(const struct etcd_call *call);
+/* Tells how many bytes the method holds for this call, such as a response that it collects or its
+ * watchers. They count towards the server's memory until the next such call, or the release. */
+void etcd_call_charge(struct etcd_call *call, size_t bytes);
+/* Writes the IP address at which the client has reached this node, or returns false. */
+bool etcd_call_local_host(const struct etcd_call *call, char *host, size_t host_size);
 /* Returns a header with the ids of cluster and member, the Raft term, and `revision`. */
 Etcd__ResponseHeader etcd_header(const struct etcd_service *service, uint64_t revision);
 

@@ -45,6 +45,7 @@ struct member_report {
 	char options[160];
 	uint8_t links_count;
 	struct link_report links[STORE_MEMBERS_MAX]; /* The member's links to the other members. */
+	char etcd_url[STORE_URL_MAX];                /* The member's store_config.etcd_url. */
 };
 
 struct overview_member {

@@ -210,6 +210,17 @@ void store_status(struct store *s, struct store_status *out)
 	describe_reads(s, &raft, out);
 }
 
+struct store_ids store_ids(struct store *s)
+{
+	pthread_mutex_lock(&s->status.mutex);
+	const struct store_ids ids = {.cluster = s->status.cluster.cluster_id,
+				      .member = s->status.cluster.id,
+				      .leader = s->status.raft.leader,
+				      .term = s->status.raft.term};
+	pthread_mutex_unlock(&s->status.mutex);
+	return ids;
+}
+
 void store_count_refused(struct store *s, bool replayed)
 {
 	atomic_fetch_add(replayed ? &s->counts.requests_replayed : &s->counts.requests_refused, 1);
@@ -357,6 +368,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
 	member_report_set_options(r, &s->config);
+	memcpy(r->etcd_url, s->config.etcd_url, sizeof(r->etcd_url));
 	pthread_mutex_lock(&s->status.mutex);
 	r->links_count = s->monitors.reports.links_count;
 	memcpy(r->links, s->monitors.reports.links, sizeof(r->links));

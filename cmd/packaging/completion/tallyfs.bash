@@ -15,12 +15,13 @@ _tallyfs() {
 		stat=*) how=(-W 'fresh cached') ;;
 		degraded=*) how=(-W 'fail serial') ;;
 		secret=*) how=(-f) ;;
+		etcd_tls=*) how=(-d -W off) ;;
 		*=*) how=(-W '') ;;
 		*) how=(-W 'consistency= degraded= name= cluster= listen= client= metrics= secret= timeout=
 			heartbeat= election= lock_ttl= publish_idle= max_file= quota= retain= rev_mark= inotify
 			stat= nomount ro rw remount allow_other allow_suid allow_dev acl noacl
 			noallow_other context= fscontext= defcontext= rootcontext=
-			fsname= max_threads= max_read=') ;;
+			etcd= etcd_tls= etcd_root= fsname= max_threads= max_read=') ;;
 		esac
 	elif [[ $cur == -* ]]; then
 		how=(-W '-o -f -d -V -h --version --help')

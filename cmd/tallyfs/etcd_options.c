@@ -1,0 +1,108 @@
+/* Checks the options of etcd's API, and starts its server. */
+#include "cmd/tallyfs/etcd_options.h"
+
+#include "base/log.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static bool has_tls(const struct etcd_options *o)
+{
+	return strcmp(o->tls, "off") != 0;
+}
+
+int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], char *why,
+		       size_t why_size)
+{
+	if (!o->address[0] && (o->root[0] || o->tls[0])) {
+		snprintf(why, why_size, "%s needs etcd=HOST:PORT",
+			 o->root[0] ? "etcd_root=" : "etcd_tls=");
+		return -EINVAL;
+	}
+	if (o->address[0] && !o->tls[0]) {
+		snprintf(why, why_size,
+			 "etcd=%s needs etcd_tls=DIR, with ca.crt, server.crt and server.key; or "
+			 "etcd_tls=off, which lets in anybody who reaches the port",
+			 o->address);
+		return -EINVAL;
+	}
+	if (o->address[0])
+		snprintf(url, STORE_URL_MAX, "%s://%s", has_tls(o) ? "https" : "http", o->address);
+	return 0;
+}
+
+/* Returns the rest of `path` after `top`, or NULL if the path is neither `top` nor below it. */
+static const char *path_below(const char *path, const char *top)
+{
+	size_t size = strlen(top);
+
+	return size > 0 && strncmp(path, top, size) == 0 && (!path[size] || path[size] == '/')
+		       ? path + size
+		       : NULL;
+}
+
+/* Copies a path without needless slashes and dots. Returns false for ".." or an overlong name. */
+static bool normalize(const char *path, char out[PATH_MAX])
+{
+	char *end = out;
+
+	for (size_t size; *(path += strspn(path, "/")); path += size) {
+		size = strcspn(path, "/");
+		if (size > NAME_MAX || (size == 2 && strncmp(path, "..", 2) == 0))
+			return false;
+		if (size == 1 && path[0] == '.')
+			continue;
+		if (end > out)
+			*end++ = '/';
+		end = mempcpy(end, path, size);
+	}
+	*end = '\0';
+	return true;
+}
+
+int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
+			 struct etcd_paths *out, char *why, size_t why_size)
+{
+	const char *in_mount = path_below(o->root, mountpoint);
+
+	if (!normalize(in_mount ? in_mount : o->root, out->root)) {
+		snprintf(why, why_size,
+			 "etcd_root=%s: give a directory from the top of the mount, without '..'",
+			 o->root);
+		return -EINVAL;
+	}
+	if (!o->address[0] || !has_tls(o))
+		return 0;
+	if (!realpath(o->tls, out->tls_dir)) {
+		int error = errno;
+		snprintf(why, why_size, "etcd_tls=%s: %s; give a directory, or off", o->tls,
+			 strerror(error));
+		return -error;
+	}
+	if (path_below(out->tls_dir, mountpoint)) {
+		snprintf(why, why_size, "etcd_tls=%s: give a directory outside the mount", o->tls);
+		return -EINVAL;
+	}
+	return 0;
+}
+
+int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,
+		       struct store *store, struct endpoint *endpoint, struct etcd_server **out,
+		       char *why, size_t why_size)
+{
+	const struct etcd_config config = {.address = o->address,
+					   .root = paths->root,
+					   .tls_dir = has_tls(o) ? paths->tls_dir : NULL,
+					   .counters = endpoint_counters(endpoint)};
+
+	if (!o->address[0])
+		return 0;
+	int error = etcd_server_start(store, &config, out, why, why_size);
+	if (!error && !has_tls(o))
+		log_warn("etcd_tls=off: anybody who reaches %s can read and write every file %s%s, "
+			 "whatever its permissions",
+			 o->address, paths->root[0] ? "below " : "of the mount", paths->root);
+	return error;
+}

@@ -1,0 +1,36 @@
+/* etcd_options.h: the options etcd=, etcd_root= and etcd_tls=, and the server that they start. */
+#ifndef TALLY_CMD_TALLYFS_ETCD_OPTIONS_H
+#define TALLY_CMD_TALLYFS_ETCD_OPTIONS_H
+
+#include "store/api/endpoint.h"
+#include "store/etcd/server.h"
+
+#include <limits.h>
+
+/* Each field is the value of an option, or empty if it was not given. */
+struct etcd_options {
+	char address[STORE_ADDRESS_MAX];
+	char root[PATH_MAX];
+	char tls[PATH_MAX];
+};
+
+/* The paths that the options name, resolved before the daemon changes its directory. */
+struct etcd_paths {
+	char root[PATH_MAX];    /* The directory of the keys, from the top of the mount. */
+	char tls_dir[PATH_MAX]; /* An absolute path, or empty without TLS. */
+};
+
+/* On failure, the functions return a negative errno and write one line into `why`. */
+
+/* Checks that the options fit together, and writes the URL for clients if etcd= was given. */
+int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], char *why,
+		       size_t why_size);
+/* `mountpoint` is absolute, or empty without a mount. */
+int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
+			 struct etcd_paths *out, char *why, size_t why_size);
+/* Starts the server if etcd= was given. Its calls count in the metrics of `endpoint`. */
+int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,
+		       struct store *store, struct endpoint *endpoint, struct etcd_server **out,
+		       char *why, size_t why_size);
+
+#endif
