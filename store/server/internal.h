@@ -70,6 +70,13 @@ struct loop {
 	int listen_error; /* The result of the last attempt to listen at a new address. */
 };
 
+/* The callback of store_on_recall. The mutex is held while the callback runs. */
+struct recall_callback {
+	pthread_mutex_t mutex;
+	void (*callback)(void *ctx);
+	void *ctx;
+};
+
 struct store {
 	struct store_config config;
 	char *strings[3]; /* The copies of the strings to which `config` points. */
@@ -114,12 +121,7 @@ struct store {
 	struct inflight *pending;
 	struct hold_sync *hold_sync;
 	struct read_lease read_lease;
-	/* The callback of store_on_recall. The mutex is held while the callback runs. */
-	struct {
-		pthread_mutex_t mutex;
-		void (*callback)(void *ctx);
-		void *ctx;
-	} recall;
+	struct recall_callback recall;
 
 	/* The loop thread and its periodic jobs. */
 	struct loop loop;

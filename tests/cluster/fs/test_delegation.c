@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #define EXCLUSIVE (O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC)
@@ -190,7 +191,7 @@ static void racer_start(struct racer *r, const struct cluster *c, int node, cons
 static void racer_await(const struct racer *r, int done)
 {
 	while (r->done < done && r->done < NAMES)
-		usleep(200);
+		nanosleep(&(struct timespec){.tv_nsec = 200000}, NULL);
 }
 
 /* A fault can hit the holder between an open and its close. That one file may lose its name, but
@@ -249,7 +250,7 @@ static void of_two_machines_one_wins_each_name(void **state)
 					    FAULT_NONE};
 	struct cluster *c = *state = cluster_up(3, OPTIONS);
 	const char *given = getenv("EXCL_RACES");
-	int races = given ? atoi(given) : rounds(4 * NAMES), number = 0;
+	int races = given ? (int)strtol(given, NULL, 10) : rounds(4 * NAMES), number = 0;
 
 	for (; number < 3 || number * NAMES < races; number++)
 		race_in_directory(c, number, faults[number % 5]);
