@@ -39,8 +39,9 @@ struct upload {
 	 */
 	uint64_t lease;
 	bool begun;
-	bool quiet;   /* True if the caller prints the result itself. */
-	int endpoint; /* The index of the endpoint that answered the last request. */
+	bool quiet;    /* True if the caller prints the result itself. */
+	bool only_new; /* True if the commit must replace no files (DRAFT_COMMIT_NEW). */
+	int endpoint;  /* The index of the endpoint that answered the last request. */
 	int64_t sent_ns;
 	/*
 	 * `revision` and `outcome` hold the result that the cluster reported for the last request
@@ -127,7 +128,7 @@ static void upload_print(const struct upload *u, uint32_t confirm_s)
 
 static int upload_commit(struct upload *u)
 {
-	const struct draft_step step = {.verb = DRAFT_COMMIT,
+	const struct draft_step step = {.verb = u->only_new ? DRAFT_COMMIT_NEW : DRAFT_COMMIT,
 					.confirm_s = u->ctl->options->confirm_s};
 	uint64_t total_bytes = 0;
 	int status;
@@ -297,6 +298,7 @@ int publish_listing(struct ctl *ctl, const struct listing *local, const struct l
 	struct upload u = {.ctl = ctl,
 			   .path = local->tree->path,
 			   .quiet = true,
+			   .only_new = local->tree->path.size > 0,
 			   .tree = *local->tree,
 			   .local = *local,
 			   .shared = *shared};

@@ -12,7 +12,8 @@ struct published {
 
 /*
  * Makes the path of `shared` equal to `local`, which comes from listing_scan. Both listings are
- * borrowed. Prints no result. Returns CTL_DONE, or prints the error and returns an exit status.
+ * borrowed. Any path but the top must be missing or an empty directory at the commit. Prints no
+ * result. Returns CTL_DONE, or prints the error and returns an exit status.
  */
 int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
 		    struct published *out);

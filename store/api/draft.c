@@ -44,9 +44,8 @@ static const char *draft_error_text(int error)
 {
 	switch (error) {
 	case -EPROTONOSUPPORT:
-		return "publish, rollback and undo need this version of tallyfs on all members: "
-		       "upgrade "
-		       "and start the others, or remove them";
+		return "publish, rollback, undo and adopt need this version of tallyfs on all "
+		       "members: upgrade and start the others, or remove them";
 	case -ENOSPC:
 		return "no room: the tree does not fit quota=, or the disk of a member; nothing "
 		       "has changed";
@@ -113,6 +112,8 @@ void handler_draft_written(struct store *s, const struct rpc_request *r,
 			      " awaits no confirmation: if it was undone, `tallyctl log` shows a "
 			      "later change by the user -",
 			      step.revision);
+	else if (error == -EEXIST && step.verb == DRAFT_COMMIT_NEW)
+		answer_refuse(out, error, "the path has just been filled, and is not replaced");
 	else if (error)
 		answer_refuse(out, error, "%s", draft_error_text(error));
 	if (error)

@@ -181,6 +181,17 @@ static int drafting_admit(struct plan *p, const struct command *c, struct drafti
 	return err < 0 || undoable ? err : -EDQUOT;
 }
 
+/* Checks the condition of DRAFT_COMMIT_NEW. swap_judge has counted the keys that are present. */
+static int drafting_check_vacant(struct plan *p, const struct drafting *g)
+{
+	struct change *top;
+	int err = plan_at(p, g->draft->path, &top);
+	if (err < 0 || !top->live)
+		return err;
+	bool unchanged = top->record.modified.main <= g->draft->revision;
+	return g->swap.present == 1 && change_is_dir(top) && unchanged ? 0 : -EEXIST;
+}
+
 static int drafting_swap(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
@@ -191,7 +202,11 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	if (d->by_name && g->step.confirm_s > 0)
 		return -EINVAL;
 	int err = d->by_name ? swap_read_names(s, &g->drafts) : swap_read(s);
-	if (err < 0 || (err = swap_judge(s)) < 0 || (err = drafting_admit(p, c, g)) < 0)
+	if (err == 0)
+		err = swap_judge(s);
+	if (err == 0 && g->step.verb == DRAFT_COMMIT_NEW)
+		err = drafting_check_vacant(p, g);
+	if (err < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;
 	/* Refuse further uploads of file blocks to this draft. Committing it may copy blocks from
 	 * an old revision into it, and uploaded blocks must not follow those. */
@@ -231,7 +246,7 @@ int apply_draft(struct plan *p, const struct command *c)
 		return drafting_confirm(g);
 	if (!g->draft || g->draft->undo_ns != 0 || plan_check_lease(p, c->lease) < 0)
 		return -ESRCH;
-	if (g->step.verb == DRAFT_COMMIT)
+	if (g->step.verb == DRAFT_COMMIT || g->step.verb == DRAFT_COMMIT_NEW)
 		return drafting_swap(p, c, g);
 	if (g->step.verb == DRAFT_NAMES)
 		return g->draft->by_name ? drafting_add_entries(g) : -EINVAL;

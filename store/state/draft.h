@@ -54,7 +54,11 @@ enum draft_verb {
 	 * changed, and with -ENOTEMPTY if a directory that must go has other children. */
 	DRAFT_REVERT,
 	/* Adds the names in `data` (struct draft_name) to such a draft. Can fail with -E2BIG. */
-	DRAFT_NAMES
+	DRAFT_NAMES,
+	/* Commits like DRAFT_COMMIT, but replaces no files, from format 4 on. Fails with -EEXIST
+	 * unless the path is missing, or an empty directory that is unchanged since `revision` of
+	 * the draft. */
+	DRAFT_COMMIT_NEW
 };
 
 /* One name of a DRAFT_REVERT. The names are sorted, and include all their ancestors and the

@@ -174,10 +174,6 @@ static int copy_in(struct adoption *a, const struct import *i)
 	if (!a->ctl->options->json)
 		printf("revision %" PRIu64 "\n%" PRIu64 " added\npath %s\n", result.revision,
 		       result.outcome.added, a->target);
-	if (result.outcome.deleted > 0 || result.outcome.changed > i->shared.count)
-		ctl_message("warning: another machine has filled %s meanwhile, and its files were "
-			    "replaced: see tallyctl diff %" PRIu64 " %s",
-			    a->target, result.revision - 1, a->target);
 	return CTL_DONE;
 }
 
@@ -195,6 +191,25 @@ static int show_differences(struct adoption *a, const struct import *i)
 	return import_print_differences(a->ctl, i);
 }
 
+/*
+ * Handles a refused import. If another machine has adopted the same path meanwhile, this machine
+ * goes on as if it had come later.
+ */
+static int compare_with_winner(struct adoption *a)
+{
+	struct import i;
+	int status = import_open(a->ctl, a->directory, a->key, &i);
+
+	if (status == CTL_DONE)
+		status = import_key_is_vacant(&i)
+				 ? CTL_REFUSED
+				 : check_shared(a, &i.shared, i.local.items[0].entry.uid);
+	if (status == CTL_DONE)
+		status = show_differences(a, &i);
+	import_close(&i);
+	return status;
+}
+
 /* Copies the directory in, or shows how it differs from the tree that the cluster has already. */
 static int copy_or_compare(struct adoption *a, bool dry_run)
 {
@@ -209,8 +224,11 @@ static int copy_or_compare(struct adoption *a, bool dry_run)
 	if (status == CTL_DONE && dry_run && (vacant || a->ctl->options->json))
 		status = vacant ? listing_print_changes(a->ctl, &i.shared, &i.local, false)
 				: import_print_differences(a->ctl, &i);
-	else if (status == CTL_DONE)
-		status = vacant ? copy_in(a, &i) : show_differences(a, &i);
+	else if (status == CTL_DONE && !vacant)
+		status = show_differences(a, &i);
+	else if (status == CTL_DONE && (status = copy_in(a, &i)) == CTL_REFUSED &&
+		 !ctl_interrupted())
+		status = compare_with_winner(a);
 	import_close(&i);
 	fflush(stdout);
 	return status;

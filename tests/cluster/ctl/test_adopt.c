@@ -55,6 +55,16 @@ static void two_machines_adopt_and_lose_nothing(void **state)
 	     "\"revision\":null,\"differences\":0}\nd\nd.before-tallyfs\nx\n");
 }
 
+static void of_two_first_adopts_one_wins(void **state)
+{
+	(void)state;
+	c = cluster_up(2, PATIENT);
+	says("mkdir a b; for i in 1 2 3 4; do mkdir a/$i b/$i; touch a/$i/a b/$i/b;"
+	     "ctl1 adopt a/$i ./$i >a$i 2>&1 & ctl2 adopt b/$i ./$i >b$i 2>&1; wait $!; done;"
+	     "cat a? b? | grep -c ^revision; cat a? b? | grep -c 'now links'",
+	     "4\n8\n");
+}
+
 static void adopt_warns_and_refuses(void **state)
 {
 	(void)state;
@@ -90,6 +100,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(two_machines_adopt_and_lose_nothing, cluster_teardown),
+		cmocka_unit_test_teardown(of_two_first_adopts_one_wins, cluster_teardown),
 		cmocka_unit_test_teardown(adopt_warns_and_refuses, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -198,6 +198,24 @@ static void an_abandoned_upload_leaves_nothing(void **state)
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 2), 0);
 }
 
+static void a_new_tree_replaces_nothing_that_came_meanwhile(void **state)
+{
+	struct world *w = *state;
+	checked = true;
+	begin_publish(w, &directory, 1);
+	assert_int_equal(make_dir(w, "t"), 0);
+	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
+	assert_int_equal(end_lease(w), 0);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = text("x")), 0);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
+	assert_true(is_there(w, "t/f"));
+	checked = false;
+	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EBADMSG);
+}
+
 static void only_a_whole_upload_becomes_the_tree(void **state)
 {
 	struct world *w = *state;
@@ -433,6 +451,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_rollback_restores_any_tree_and_nothing_around_it),
 		STORY(an_abandoned_upload_leaves_nothing),
+		STORY(a_new_tree_replaces_nothing_that_came_meanwhile),
 		STORY(only_a_whole_upload_becomes_the_tree),
 		STORY(entries_that_are_no_tree_are_refused),
 		STORY(an_undo_keeps_its_revision_and_copies_in_steps),
