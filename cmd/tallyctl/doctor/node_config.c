@@ -2,85 +2,39 @@
 #include "cmd/tallyctl/doctor/node_config.h"
 
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/setup/service_conf.h"
 
-#include <glob.h>
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define CONFIG_DIRECTORY "/etc/tallyfs/"
-#define CONFIG_SUFFIX ".conf"
-
-/* Takes the value of secret= from a list of mount options. */
-static void take_secret(struct node_config *c, const char *options)
-{
-	static const char name[] = "secret=";
-
-	for (const char *at = options; (at = strstr(at, name)); at++) {
-		const char *value = at + strlen(name);
-		if (at == options || at[-1] == ',')
-			snprintf(c->secret, sizeof(c->secret), "%.*s", (int)strcspn(value, ","),
-				 value);
-	}
-}
-
-/* Returns the value if the line of a systemd environment file assigns `name`, or else NULL. */
-static const char *assigned_value(char *line, const char *name)
-{
-	size_t size = strlen(name);
-
-	if (strncmp(line, name, size) != 0 || line[size] != '=')
-		return NULL;
-	char *value = line + size + 1;
-	bool quoted = *value == '"' || *value == '\'';
-	value[quoted + strcspn(value + quoted, !quoted ? "\n" : *value == '"' ? "\"" : "'")] = '\0';
-	return value + quoted;
-}
-
-static void read_service_file(const char *file, struct node_config *c)
-{
-	const char *instance = file + strlen(CONFIG_DIRECTORY), *value;
-	char line[2 * PATH_MAX];
-	FILE *f = fopen(file, "re");
-
-	*c = (struct node_config){0};
-	snprintf(c->start, sizeof(c->start), "systemctl start tallyfs@%.*s",
-		 (int)(strlen(instance) - strlen(CONFIG_SUFFIX)), instance);
-	while (f && fgets(line, sizeof(line), f)) {
-		if ((value = assigned_value(line, "DATA")))
-			snprintf(c->data, sizeof(c->data), "%s", value);
-		else if ((value = assigned_value(line, "MOUNTPOINT")))
-			snprintf(c->mountpoint, sizeof(c->mountpoint), "%s", value);
-		else if ((value = assigned_value(line, "OPTIONS")))
-			take_secret(c, value);
-	}
-	if (f)
-		fclose(f);
-}
-
 /* Compares a path with a node's paths. It resolves only DATA, because a mount point may hang. */
-static bool config_matches(const struct node_config *c, const char *path)
+static bool paths_match(const char *data, const char *mountpoint, const char *path)
 {
 	char real[PATH_MAX];
 
-	return c->data[0] &&
-	       (!path || strcmp(path, c->data) == 0 || strcmp(path, c->mountpoint) == 0 ||
-		(realpath(c->data, real) && strcmp(path, real) == 0));
+	return !path || strcmp(path, data) == 0 || strcmp(path, mountpoint) == 0 ||
+	       (realpath(data, real) && strcmp(path, real) == 0);
+}
+
+static bool service_matches(const struct service_conf *c, const void *path)
+{
+	return paths_match(c->data, c->mountpoint, path);
 }
 
 static bool find_service(const char *path, struct node_config *out)
 {
-	glob_t files = {0};
-	bool found = false;
+	struct service_conf c = {.dir = SERVICE_CONF_DIR};
 
-	glob(CONFIG_DIRECTORY "*" CONFIG_SUFFIX, 0, NULL, &files);
-	for (size_t i = 0; i < files.gl_pathc && !found; i++) {
-		read_service_file(files.gl_pathv[i], out);
-		found = config_matches(out, path);
-	}
-	globfree(&files);
-	return found;
+	if (!service_conf_find(&c, service_matches, path))
+		return false;
+	*out = (struct node_config){0};
+	memcpy(out->data, c.data, sizeof(out->data));
+	memcpy(out->mountpoint, c.mountpoint, sizeof(out->mountpoint));
+	snprintf(out->start, sizeof(out->start), "systemctl start tallyfs@%s", c.instance);
+	option_list_get(c.options, "secret", out->secret);
+	return true;
 }
 
 static bool find_fstab_line(const char *path, struct node_config *out)
@@ -95,8 +49,8 @@ static bool find_fstab_line(const char *path, struct node_config *out)
 		snprintf(out->data, sizeof(out->data), "%s", m->mnt_fsname);
 		snprintf(out->mountpoint, sizeof(out->mountpoint), "%s", m->mnt_dir);
 		snprintf(out->start, sizeof(out->start), "mount %s", m->mnt_dir);
-		take_secret(out, m->mnt_opts);
-		found = config_matches(out, path);
+		option_list_get(m->mnt_opts, "secret", out->secret);
+		found = paths_match(out->data, out->mountpoint, path);
 	}
 	if (f)
 		endmntent(f);
@@ -122,7 +76,8 @@ static void read_arguments(pid_t pid, struct node_config *c)
 	if (!f)
 		return;
 	while (getdelim(&argument, &size, '\0', f) > 0)
-		take_secret(c, argument + (strncmp(argument, "-o", 2) == 0 ? 2 : 0));
+		option_list_get(argument + (strncmp(argument, "-o", 2) == 0 ? 2 : 0), "secret",
+				c->secret);
 	if (c->secret[0] != '/')
 		c->secret[0] = '\0';
 	free(argument);
