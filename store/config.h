@@ -30,6 +30,8 @@ struct store_config {
 	 * directory uses this list. */
 	struct store_member members[STORE_MEMBERS_MAX];
 	uint32_t members_count;
+	/* True if the cluster exists already, so that a node without data must not found one. */
+	bool existing;
 	const char *listen; /* The address to listen on, or NULL for this node's member address. */
 	/* The URL at which this node serves etcd's API, or an empty string. The store only tells it
 	 * to the other members. */

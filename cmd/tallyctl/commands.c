@@ -38,7 +38,8 @@ static const struct ctl_command commands[] = {
 	 SETUP_TAKES | GIVEN_REPLACE | GIVEN_WITNESS, ctl_join,
 	 .summary = "add this machine to a cluster",
 	 .help = "Fetches the key, starts the node, and returns when the files can be read. Mount\n"
-		 "point and options are those of the cluster, unless you give others.\n"
+		 "point and options are those of the cluster, unless you give others. With - as\n"
+		 "TOKEN, reads the token from standard input, where other users can't see it.\n"
 		 "\n"
 		 "  --replace NAME         take the place of this dead member\n"
 		 "  --witness              vote, but mount nothing\n" SETUP_HELP,

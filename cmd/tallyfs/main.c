@@ -54,6 +54,7 @@ static const char usage[] =
 	"  name=NAME                         the name of this node (from DATA, or the host name)\n"
 	"  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when "
 	"DATA is new\n"
+	"  existing                          never found a cluster, even if DATA is empty\n"
 	"  listen=HOST:PORT                  accept connections of nodes here (the address in "
 	"cluster=)\n"
 	"  client=HOST:PORT                  accept connections of tallyctl here; needs secret= "

@@ -277,6 +277,11 @@ static int on_nomount(struct options *o, const char *value, char *why, size_t wh
 	return set_flag(&o->nomount, true, "nomount", value, why, why_size);
 }
 
+static int on_existing(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_flag(&o->store.existing, true, "existing", value, why, why_size);
+}
+
 static int on_inotify(struct options *o, const char *value, char *why, size_t why_size)
 {
 	return set_flag(&o->inotify, true, "inotify", value, why, why_size);
@@ -440,6 +445,7 @@ static const struct option_rule rules[] = {
 	{"max_file", on_max_file},
 	{"quota", on_quota},
 	{"retain", on_retain},
+	{"existing", on_existing},
 	{"nomount", on_nomount},
 	{"inotify", on_inotify},
 	{"ro", on_ro},

@@ -352,6 +352,13 @@ static int complete_identity(const struct store_config *config, struct identity 
 			     bool *changed, char *why, size_t why_size)
 {
 	*changed = true;
+	i->existing = config->existing;
+	if (i->fresh && config->existing && config->members_count <= 1)
+		return identity_error(
+			why, why_size, -ENODATA, config->data,
+			"has lost its data: mount its disk, or run the line that "
+			"`tallyctl token` prints on a member; to begin with no files, "
+			"remove the option `existing`");
 	if (i->fresh) {
 		describe_new(config, i);
 		return 0;

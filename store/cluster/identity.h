@@ -71,6 +71,7 @@ struct identity {
 	/* True if the node has lost its data, and waits to be admitted again. DATA/node still
 	 * holds the old identity. */
 	bool lost;
+	bool existing; /* A copy of store_config.existing. DATA/node does not record it. */
 };
 
 /* Creates DATA if it is missing, locks it, and reads or creates DATA/node. If config->name is

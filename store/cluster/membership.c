@@ -35,7 +35,7 @@ struct membership *membership_new(struct identity *identity, uint32_t election_m
 	m->judge.again_ns = 2 * m->election_ns;
 	join_begin(&m->join, identity->first, identity->first_count, identity->name,
 		   identity->incarnation, identity->origin);
-	m->join.needs_slot = identity->lost;
+	m->join.needs_slot = identity->lost || identity->existing;
 	return m;
 }
 

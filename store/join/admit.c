@@ -13,6 +13,8 @@
 #include <string.h>
 
 #define CHECK_MS 100
+/* No node listens on the port of the discard service. */
+#define UNUSED_PORT 9
 /* A member that has just died still counts as up. The wait for that to end is this long. */
 #define DOWN_WAIT_NS (OVERVIEW_DOWN_NS + INT64_C(1000000000))
 
@@ -57,6 +59,28 @@ static int remove_member(struct store *s, const char *name, char why[JOIN_WHY_BY
 	return run_and_wait(s, &q, why);
 }
 
+static int move_member(struct store *s, const char *name, const char *address,
+		       char why[JOIN_WHY_BYTES])
+{
+	struct member_request q = {.type = MEMBER_UPDATE, .id = identity_draw()};
+
+	snprintf(q.target, sizeof(q.target), "%s", name);
+	snprintf(q.who.name, sizeof(q.who.name), "%s", name);
+	snprintf(q.who.address, sizeof(q.who.address), "%s", address);
+	return run_and_wait(s, &q, why);
+}
+
+/* Moves a dead member to an unused port of its host, because no two members may share an address.
+ * Unlike a removal, this can be taken back. */
+static int displace_member(struct store *s, const struct store_member *m, char why[JOIN_WHY_BYTES])
+{
+	char address[STORE_ADDRESS_MAX];
+
+	snprintf(address, sizeof(address), "%.*s:%d", (int)(strrchr(m->address, ':') - m->address),
+		 m->address, UNUSED_PORT);
+	return move_member(s, m->name, address, why);
+}
+
 static const struct overview_member *find_member(const struct overview *v, const char *name)
 {
 	for (unsigned i = 0; i < v->count; i++)
@@ -65,8 +89,9 @@ static const struct overview_member *find_member(const struct overview *v, const
 	return NULL;
 }
 
-/* Checks that the member to replace is down, and removes it if it is in the new machine's way. */
-static int make_way(struct store *s, const struct admit_request *q, char why[JOIN_WHY_BYTES])
+/* Checks that the member to replace is down, and decides what the new machine takes from it. */
+static int make_way(struct store *s, const struct admit_request *q, struct admission *done,
+		    char why[JOIN_WHY_BYTES])
 {
 	int64_t deadline_ns = clock_mono_ns() + DOWN_WAIT_NS;
 	const struct overview_member *old;
@@ -78,6 +103,9 @@ static int make_way(struct store *s, const struct admit_request *q, char why[JOI
 		if (!old || !overview_is_up(old) || clock_mono_ns() >= deadline_ns)
 			break;
 	}
+	bool same_name = strcmp(q->replaces, q->who.name) == 0;
+	if (!old && same_name)
+		return 0;
 	if (!old || overview_is_up(old)) {
 		snprintf(why, JOIN_WHY_BYTES, "--replace %s: %s", q->replaces,
 			 old ? "that member still runs; stop it, or run tallyctl leave there"
@@ -86,15 +114,14 @@ static int make_way(struct store *s, const struct admit_request *q, char why[JOI
 	}
 	for (unsigned i = 0; i < v.count; i++) {
 		const struct store_member *m = &v.members[i].who;
-		/* The leader will refuse this name or address, so the old member must stay. */
+		/* The leader will refuse this name or address, so the old member stays as it is. */
 		if (m != &old->who &&
 		    (!strcmp(m->name, q->who.name) || !strcmp(m->address, q->who.address)))
 			return 0;
 	}
-	if (strcmp(old->who.name, q->who.name) != 0 &&
-	    strcmp(old->who.address, q->who.address) != 0)
-		return 0;
-	return remove_member(s, q->replaces, why);
+	done->added = !same_name;
+	done->displaced = !same_name && strcmp(old->who.address, q->who.address) == 0;
+	return done->displaced ? displace_member(s, &old->who, why) : 0;
 }
 
 static void list_voters(struct store *s, const struct admit_request *q, char *out, size_t size)
@@ -111,36 +138,38 @@ static void list_voters(struct store *s, const struct admit_request *q, char *ou
 	}
 }
 
-int admit_learner(struct store *s, const struct admit_request *q, struct admit_reply *out)
+int admit_learner(struct store *s, const struct admit_request *q, struct admission *done,
+		  struct admit_reply *out)
 {
 	const struct member_request add = {
 		.type = MEMBER_ADD, .id = identity_draw(), .who = q->who};
 	char *why = out->refusal;
 
+	*done = (struct admission){.added = true};
 	if (!member_request_valid(&add)) {
 		snprintf(why, JOIN_WHY_BYTES, "not a name for a node and its HOST:PORT");
 		return -EINVAL;
 	}
 	int error = run_and_wait(s, NULL, why);
 	if (!error && q->replaces[0])
-		error = make_way(s, q, why);
+		error = make_way(s, q, done, why);
 	if (error)
 		return error;
-	error = run_and_wait(s, &add, why);
+	error = done->added ? run_and_wait(s, &add, why) : 0;
 	if (error == -EEXIST)
 		snprintf(why + strlen(why), JOIN_WHY_BYTES - strlen(why),
 			 ": give another --name or --address, or --replace it if it is gone");
 	/* After a timeout, the change may still have taken effect. */
-	if (error == -ETIMEDOUT)
-		admit_undo(s, q);
+	done->added &= error == 0 || error == -ETIMEDOUT;
+	if (error)
+		admit_undo(s, q, done);
 	if (!error)
 		list_voters(s, q, out->voters, sizeof(out->voters));
 	return error;
 }
 
-int admit_undo(struct store *s, const struct admit_request *q)
+static int remove_learner(struct store *s, const struct admit_request *q, char why[JOIN_WHY_BYTES])
 {
-	char why[JOIN_WHY_BYTES];
 	struct overview v;
 
 	store_overview(s, &v);
@@ -149,4 +178,15 @@ int admit_undo(struct store *s, const struct admit_request *q)
 		return -EEXIST;
 	int error = remove_member(s, q->who.name, why);
 	return error == -ENOENT ? 0 : error;
+}
+
+int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done)
+{
+	char why[JOIN_WHY_BYTES];
+	int error = done->added ? remove_learner(s, q, why) : 0;
+
+	/* The leader refuses this while the new node still runs. The next --replace works anyway. */
+	if (!error && done->displaced)
+		move_member(s, q->replaces, q->who.address, why);
+	return error;
 }

@@ -7,11 +7,19 @@
 #include "store/join/message.h"
 #include "store/store.h"
 
-/* Adds the machine as a learner, and writes the voters into out->voters. The member to replace is
- * removed first only if it has the same name or address. On failure, returns a negative errno with
- * one line in out->refusal. */
-int admit_learner(struct store *s, const struct admit_request *q, struct admit_reply *out);
-/* Removes the learner again. Returns 0 if it is gone. Never removes a voter. */
-int admit_undo(struct store *s, const struct admit_request *q);
+/* What admit_learner has changed. */
+struct admission {
+	/* True if a learner was added. Otherwise the new node takes over the member of its name, as
+	 * after a lost disk. */
+	bool added;
+	bool displaced; /* True if the member to replace had to give up its address. */
+};
+
+/* Gives the machine a place in the cluster, and writes the voters into out->voters. Removes no
+ * member. On failure, returns a negative errno with one line in out->refusal. */
+int admit_learner(struct store *s, const struct admit_request *q, struct admission *done,
+		  struct admit_reply *out);
+/* Takes back an admission. Returns 0 if the learner is gone. Never removes a voter. */
+int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done);
 
 #endif

@@ -68,9 +68,9 @@ static int check_token(struct join_server *j, const struct knock *k, char why[JO
 	return why[0] ? -EKEYEXPIRED : 0;
 }
 
-/* Decides on the request, and sends the reply. Returns true if the learner was added. */
+/* Decides on the request, and sends the reply. Returns true if the machine was admitted. */
 static bool answer_request(struct join_server *j, struct join_conn *c, const struct knock *k,
-			   const struct admit_request *q)
+			   const struct admit_request *q, struct admission *admission)
 {
 	struct admit_reply reply = {0};
 	struct writer w = {0};
@@ -80,7 +80,7 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 	if (!error)
 		error = secret_file_read(j->offer.key_file, &key, reply.refusal, JOIN_WHY_BYTES);
 	if (!error)
-		error = admit_learner(j->store, q, &reply);
+		error = admit_learner(j->store, q, admission, &reply);
 	if (!error) {
 		reply.key = key;
 		snprintf(reply.mountpoint, sizeof(reply.mountpoint), "%s", j->offer.mountpoint);
@@ -96,7 +96,8 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 }
 
 /* Waits until the new node serves. Removes its learner if the new machine gives up or dies. */
-static void await_outcome(struct join_server *j, struct join_conn *c, const struct admit_request *q)
+static void await_outcome(struct join_server *j, struct join_conn *c, const struct admit_request *q,
+			  const struct admission *admission)
 {
 	struct writer done = {0};
 	struct span outcome;
@@ -106,9 +107,9 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	if (error == -EINTR ||
 	    (!error && span_equal(outcome, (struct span){&(uint8_t){ADMIT_KEEP}, 1})))
 		return;
-	error = admit_undo(j->store, q);
+	error = admit_undo(j->store, q, admission);
 	log_info("join of %s was not finished: %s", q->who.name,
-		 error ? "it may still be a member" : "it is removed again");
+		 error ? "it may still be a member" : "it is taken back");
 	if (error)
 		return;
 	writer_u8(&done, ADMIT_UNDO);
@@ -122,12 +123,13 @@ static void *slot_run(void *ctx)
 	struct join_server *j = slot->server;
 	struct join_conn c = {.fd = -1, .cancelled = server_stopping, .ctx = j};
 	struct admit_request q;
+	struct admission admission;
 	int error = receive_request(&c, &slot->knock, &q);
 
 	if (error)
 		log_debug("join from %s: %s", slot->knock.address, strerror(-error));
-	else if (answer_request(j, &c, &slot->knock, &q))
-		await_outcome(j, &c, &q);
+	else if (answer_request(j, &c, &slot->knock, &q, &admission))
+		await_outcome(j, &c, &q, &admission);
 	join_conn_close(&c);
 	slot->ended = true;
 	return NULL;

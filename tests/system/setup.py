@@ -13,11 +13,16 @@ from machines import Machine, install, isolate, shell
 WORK, BUILD = map(Path, sys.argv[1:])
 PATIENT = 'tallyctl() { command tallyctl --timeout 30s "$@"; }\n'
 TRACES = "ls -d /etc/tallyfs /etc/shared* /var/lib/tallyfs* 2>/dev/null || :; grep -h tallyfs /proc/mounts || :"
+STOP = "read pid rest </var/lib/tallyfs/lock; kill $pid; flock /var/lib/tallyfs/lock true; "
 ALL_PROTOCOLS = 3
 
 
 def members(machine=1):
     return n[machine].run("tallyctl member list | cut -d' ' -f2,4 | sort | xargs")
+
+
+def addresses():
+    return n[1].run("tallyctl member list | cut -d' ' -f1-4 | sort")
 
 
 def new_token(machine=1, options=""):
@@ -28,10 +33,10 @@ def new_token(machine=1, options=""):
 
 def refused(machine, command, words):
     """The command fails with one line, and changes neither the machine nor the members."""
-    before = n[machine].run(TRACES), members()
+    before = n[machine].run(TRACES), addresses()
     status, out = n[machine].attempt(command)
     assert status != 0 and words in out and "\n" not in out, f"{command}\nstatus {status}: {out}"
-    assert (n[machine].run(TRACES), members()) == before, (command, n[machine].run(TRACES), members())
+    assert (n[machine].run(TRACES), addresses()) == before, (command, n[machine].run(TRACES), addresses())
 
 
 class Recorder(threading.Thread):
@@ -96,10 +101,12 @@ def an_interrupted_or_killed_join_leaves_no_member():
     held = f"rm -f /run/held; PATH=/run/slow:$PATH env tallyctl --timeout 30s join {new_token()} & until [ -e /run/held ]; do sleep 0.05; done; "
     refused(2, held + "kill -INT $!; wait $!", "interrupted")
     n[2].prints("cat /etc/shared/b", "mine")
-    n[2].run(held + "kill -KILL $!")
+    n[2].run(held + "cat /proc/$!/cmdline >/run/seen; kill -KILL $!")
+    assert b"join\0" + b"x" * 48 in n[2].file("/run/seen").read_bytes()
     n[1].until("[ $(tallyctl member list | wc -l) = 1 ]")
     n[2].run("rmdir /run/systemd/system")
-    n[2].fails("tallyctl --timeout 2s join " + new_token(), "run tallyctl leave")
+    assert "has joined" in n[2].run(f"echo tallyctl join {new_token()} | tallyctl join -")
+    assert members() == "n1 voter n2 voter", members()
     n[2].run("tallyctl leave; rm -r /var/lib/tallyfs.old.*; rmdir /etc/shared; mv /etc/shared.local /etc/shared")
 
 
@@ -129,7 +136,7 @@ def neither_the_token_nor_the_traffic_gives_the_key_later():
 def a_second_join_does_no_harm():
     token = new_token()
     before = n[2].run("cat /etc/tallyfs/* /var/lib/tallyfs/node")
-    n[2].run("read pid rest </var/lib/tallyfs/lock; kill $pid; flock /var/lib/tallyfs/lock true")
+    n[2].run(STOP)
     assert "member already" in n[2].run(f"tallyctl join {token}")
     n[2].prints("cat /etc/tallyfs/* /var/lib/tallyfs/node", before)
     n[2].prints("cat /etc/shared/conf/a", "one")
@@ -152,8 +159,22 @@ def a_token_outlives_its_machine():
     token = new_token(2)
     n.pop(2).power_off()
     boot(2)
+    for name in "n2", "other":
+        refused(2, f"tallyctl join {token} --replace n2 --name {name} -o nonsense", "unknown option")
     n[2].prints(f"tallyctl join {token} --replace n2 >/dev/null; cat /etc/shared/conf/a", "one")
     assert members(2) == "n1 voter n2 voter n3 voter", members(2)
+
+
+def a_machine_that_lost_its_disk_founds_no_cluster():
+    n[1].run(STOP + "rm -r /var/lib/tallyfs")
+    n[1].fails("tallyctl init /etc/shared", "has lost its data")
+    n[1].prints(f"tallyctl join {new_token(2)} >/dev/null; cat /etc/shared/conf/a", "one")
+    assert members() == "n1 voter n2 voter n3 voter", members()
+    # From now on, the node finds the others without a token.
+    n[1].prints(STOP + "rm -r /var/lib/tallyfs; tallyctl init /etc/shared >/dev/null; cat /etc/shared/conf/a", "one")
+    n[1].until("[ $(tallyctl member list | grep -c voter) = 3 ]")
+    for i in 1, 2, 3:
+        n[i].run("tallyctl doctor")
 
 
 def a_cluster_comes_up_over_ipv6_alone():
@@ -177,7 +198,8 @@ for number in 1, 2, 3, 4:
 for step in (a_failed_init_leaves_the_files_where_they_were, init_makes_the_files_the_first_revision,
              each_failed_join_is_one_line_and_leaves_nothing, an_interrupted_or_killed_join_leaves_no_member,
              neither_the_token_nor_the_traffic_gives_the_key_later, a_second_join_does_no_harm,
-             two_machines_join_at_once, a_token_outlives_its_machine, a_cluster_comes_up_over_ipv6_alone):
+             two_machines_join_at_once, a_token_outlives_its_machine, a_machine_that_lost_its_disk_founds_no_cluster,
+             a_cluster_comes_up_over_ipv6_alone):
     began = time.monotonic()
     step()
     print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}", flush=True)

@@ -108,6 +108,7 @@ static int check_mount_options(const char *list)
 {
 	static const char *const reserved[][2] = {{"name", "give --name"},
 						  {"cluster", "the token names the members"},
+						  {"existing", "it is set anyway"},
 						  {"secret", "the key is written to --config"},
 						  {"nomount", "give join --witness"}};
 	char value[PATH_MAX];
@@ -154,14 +155,19 @@ static int choose_data(struct setup *s)
 	return used ? CTL_REFUSED : status;
 }
 
+int setup_choose_member(struct setup *s, const char *member)
+{
+	int status = choose_name(s);
+
+	return status == CTL_DONE ? choose_address(s, member) : status;
+}
+
 int setup_choose(struct setup *s, const char *member)
 {
 	int status = check_mount_options(s->options.mount_options);
 
 	if (status == CTL_DONE)
-		status = choose_name(s);
-	if (status == CTL_DONE)
-		status = choose_address(s, member);
+		status = setup_choose_member(s, member);
 	return status == CTL_DONE ? choose_data(s) : status;
 }
 

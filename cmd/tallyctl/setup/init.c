@@ -71,6 +71,9 @@ static int init_or_resume(struct setup *s, const char *mountpoint)
 		int status = setup_resume(s);
 		if (status == CTL_DONE)
 			setup_say(&s->ctl, "%s is set up already, and its node runs.", mountpoint);
+		if (s->removed)
+			ctl_message("this node was removed from the cluster: run tallyctl join "
+				    "TOKEN, or tallyctl leave");
 		return status;
 	}
 	snprintf(s->config.mountpoint, PATH_MAX, "%s", mountpoint);

@@ -2,23 +2,27 @@
 #include "base/clock.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/setup/import.h"
+#include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "store/cluster/identity.h"
 #include "store/join/client.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define RETRY_MS 20
 /* A learner that is not yet close enough to the leader is offered for so many times --timeout. */
 #define PROMOTE_TIMEOUTS 4
 
-struct join {
+struct joining {
 	struct setup setup;
 	struct token token;
 	struct join_conn connection; /* The connection to the member that admits this machine. */
 	struct admit_reply reply;
+	bool configured; /* True if this machine had a configuration for the cluster already. */
 };
 
 static bool is_interrupted(void *ctx)
@@ -27,12 +31,11 @@ static bool is_interrupted(void *ctx)
 	return ctl_interrupted();
 }
 
-static bool has_key_of(const struct service_conf *c, const void *token)
+static bool is_key_of(const char *file, const struct token *token)
 {
-	char file[PATH_MAX], why[JOIN_WHY_BYTES];
+	char why[JOIN_WHY_BYTES];
 	struct secret *key = NULL;
-	bool same = option_list_get(c->options, "secret", file) &&
-		    secret_load(file, &key, why, sizeof(why)) == 0 && token_is_of(token, key);
+	bool same = secret_load(file, &key, why, sizeof(why)) == 0 && token_is_of(token, key);
 
 	secret_free(key);
 	return same;
@@ -41,12 +44,13 @@ static bool has_key_of(const struct service_conf *c, const void *token)
 /* Several nodes of one cluster can share a machine and --config, if each has its own --data. */
 static bool is_this_node(const struct service_conf *c, const void *join)
 {
-	const struct join *j = join;
+	const struct joining *j = join;
 	const char *given = j->setup.options.data;
-	char data[PATH_MAX];
+	char file[PATH_MAX], data[PATH_MAX];
 
-	return has_key_of(c, &j->token) &&
-	       (!given || (realpath(given, data) && strcmp(data, c->data) == 0));
+	return option_list_get(c->options, "secret", file) && is_key_of(file, &j->token) &&
+	       (!given ||
+		(setup_path(&j->setup, given, data) == CTL_DONE && strcmp(data, c->data) == 0));
 }
 
 /* Promotes or removes a member. The error `done_before` means that there was nothing to do. */
@@ -62,9 +66,8 @@ static int change_member(struct setup *s, uint8_t type, const char *name, int do
 		bool done = error == 0 || error == done_before;
 		bool again =
 			(error == -ESTALE || error == -ETIMEDOUT) && clock_mono_ns() < deadline_ns;
-		if (!done && error == -ENOENT)
-			setup_refuse_removed();
-		else if (!done && !again)
+		s->removed = !done && error == -ENOENT;
+		if (!done && !again && !s->removed)
 			ctl_message(
 				"the node runs, but may not vote yet; run this command again: %.*s",
 				call.error ? (int)strlen(call.why) : (int)call.response.text.size,
@@ -82,6 +85,7 @@ static int become_voter(struct setup *s, unsigned *voters)
 	struct overview v;
 	bool old_is_there = false;
 
+	*voters = 0;
 	if (!setup_overview(&s->ctl, &v)) {
 		ctl_message("the node in %s does not answer: run this command again",
 			    s->config.data);
@@ -101,9 +105,20 @@ static int become_voter(struct setup *s, unsigned *voters)
 				  : status;
 }
 
-/* Sets the mount point and the name of the configuration. `mountpoint` may be empty. */
-static int choose_place(struct setup *s, const char *mountpoint)
+/* Deletes the key of a join that was killed before it had written the configuration. */
+static void drop_stray_key(const struct joining *j)
 {
+	char file[NODE_FILE_BYTES];
+
+	if (access(service_conf_path(&j->setup.config, "conf", file), F_OK) != 0 &&
+	    is_key_of(service_conf_path(&j->setup.config, "key", file), &j->token))
+		unlink(file);
+}
+
+/* Sets the mount point and the name of the configuration. `mountpoint` may be empty. */
+static int choose_place(struct joining *j, const char *mountpoint)
+{
+	struct setup *s = &j->setup;
 	bool witness = s->options.given & GIVEN_WITNESS;
 	int status = CTL_DONE;
 
@@ -116,17 +131,22 @@ static int choose_place(struct setup *s, const char *mountpoint)
 	if (!witness)
 		status = setup_path(s, mountpoint, s->config.mountpoint);
 	service_conf_name(&s->config, witness ? mountpoint : s->config.mountpoint);
-	return status == CTL_DONE ? setup_check_place(s) : status;
+	if (status != CTL_DONE)
+		return status;
+	drop_stray_key(j);
+	return setup_check_place(s);
 }
 
-static int ask_for_place(struct join *j)
+static int ask_for_place(struct joining *j)
 {
 	struct setup *s = &j->setup;
 	struct admit_request q = {.who = s->who};
 	char why[JOIN_WHY_BYTES];
+	/* A machine that has lost its data may still be listed as a member. */
+	const char *earlier = j->configured ? s->who.name : "";
 
 	snprintf(q.replaces, sizeof(q.replaces), "%s",
-		 s->options.replace ? s->options.replace : "");
+		 s->options.replace ? s->options.replace : earlier);
 	int error = join_connect(&j->connection, &j->token, s->who.address, s->listen,
 				 s->options.timeout_ns, why);
 	if (!error)
@@ -136,20 +156,22 @@ static int ask_for_place(struct join *j)
 	return error == 0 ? CTL_DONE : error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 }
 
-static int install_admitted(struct join *j)
+static int install_admitted(struct joining *j)
 {
 	struct setup *s = &j->setup;
 	const struct admit_reply *a = &j->reply;
 	char own[JOIN_OPTIONS_BYTES + PATH_MAX + 256];
-	bool witness = s->options.given & GIVEN_WITNESS;
-	int status = s->ctl.args_count > 1 ? CTL_DONE : choose_place(s, a->mountpoint);
+	bool witness = (s->options.given & GIVEN_WITNESS) && !j->configured;
+	int status =
+		s->ctl.args_count > 1 || j->configured ? CTL_DONE : choose_place(j, a->mountpoint);
 
 	/* A witness remembers the mount point for the machines that join through it. */
 	snprintf(own, sizeof(own), "cluster=%s/%s=%s%s%s", a->voters, s->who.name, s->who.address,
 		 witness ? ",nomount,x-mountpoint=" : "",
 		 witness && !strpbrk(a->mountpoint, "',\n") ? a->mountpoint : "");
 	if (status == CTL_DONE)
-		status = setup_install(s, a->key, own, a->options);
+		status = j->configured ? setup_reinstall(s, own)
+				       : setup_install(s, a->key, own, a->options);
 	if (status == CTL_DONE)
 		status = setup_enable(s);
 	if (status == CTL_DONE && join_keep(&j->connection) != 0) {
@@ -159,15 +181,12 @@ static int install_admitted(struct join *j)
 	return status;
 }
 
-static int join_new(struct join *j)
+/* Gets a place in the cluster, and starts an empty node. Takes both back after a failure. */
+static int enter_cluster(struct joining *j)
 {
 	struct setup *s = &j->setup;
-	int status = setup_choose(s, j->token.addresses[0]);
+	int status = ask_for_place(j);
 
-	if (status == CTL_DONE && s->ctl.args_count > 1)
-		status = choose_place(s, s->ctl.args[1]);
-	if (status == CTL_DONE)
-		status = ask_for_place(j);
 	if (status != CTL_DONE)
 		return status;
 	status = install_admitted(j);
@@ -181,10 +200,82 @@ static int join_new(struct join *j)
 	return status;
 }
 
-static int check_arguments(struct join *j)
+static int join_new(struct joining *j)
 {
-	const struct ctl *ctl = &j->setup.ctl;
-	int error = token_parse(ctl->args[0], &j->token);
+	struct setup *s = &j->setup;
+	int status = setup_choose(s, j->token.addresses[0]);
+
+	if (status == CTL_DONE && s->ctl.args_count > 1)
+		status = choose_place(j, s->ctl.args[1]);
+	return status == CTL_DONE ? enter_cluster(j) : status;
+}
+
+/* Takes name and address from the configuration. --address overrides the latter. */
+static int choose_as_configured(struct joining *j)
+{
+	struct setup *s = &j->setup;
+	const struct ctl_options given = s->options;
+	char name[PATH_MAX], list[PATH_MAX], why[JOIN_WHY_BYTES];
+	const struct store_member *own = NULL;
+	struct store_config first = {0};
+
+	if (option_list_get(s->config.options, "name", name) &&
+	    option_list_get(s->config.options, "cluster", list) &&
+	    cluster_option_parse(list, &first, why, sizeof(why)) == 0)
+		own = cluster_option_find(&first, name);
+	s->options.name = own ? own->name : given.name;
+	s->options.address = own && !given.address ? own->address : given.address;
+	if (option_list_get(s->config.options, "listen", list))
+		snprintf(s->options.mount_options, sizeof(given.mount_options), "listen=%.300s",
+			 list);
+	int status = setup_choose_member(s, j->token.addresses[0]);
+	s->options = given;
+	return status;
+}
+
+/* Joins under the existing configuration, after a lost disk, a removal or a killed join. */
+static int rejoin(struct joining *j)
+{
+	struct setup *s = &j->setup;
+	int status = choose_as_configured(j);
+
+	s->removed = false;
+	if (status == CTL_DONE && service_possible(&s->config))
+		service_disable(&s->config);
+	if (status == CTL_DONE)
+		status = daemon_terminate(s->config.data);
+	return status == CTL_DONE ? enter_cluster(j) : status;
+}
+
+/* Starts the configured node, and lets it vote. Sets setup.removed if it must join again. */
+static int resume(struct joining *j, unsigned *voters)
+{
+	struct setup *s = &j->setup;
+
+	/* Without a valid token, an empty node can still ask the members in its cluster=. */
+	s->removed = identity_read_cluster_id(s->config.data) == 0 &&
+		     !token_expired(&j->token.terms, clock_wall_ns());
+	int status = s->removed ? CTL_REFUSED : setup_resume(s);
+	return status == CTL_DONE ? become_voter(s, voters) : status;
+}
+
+/* Parses the token, and erases it from the arguments, which any user can see with ps(1). */
+static int take_token(char *argument, struct token *out)
+{
+	char line[TOKEN_TEXT_BYTES + 32] = "", *word = argument, *rest = NULL;
+
+	/* Standard input may hold the whole line that `tallyctl token` prints. */
+	if (strcmp(argument, "-") == 0 && fgets(line, sizeof(line), stdin))
+		for (char *at = line; (at = strtok_r(at, " \t\r\n", &rest)); at = NULL)
+			word = at;
+	int error = token_parse(word, out);
+	memset(argument, 'x', strlen(argument));
+	return error;
+}
+
+static int check_arguments(const struct ctl *ctl, struct token *token)
+{
+	int error = take_token(ctl->args[0], token);
 
 	if (error == -EBADMSG)
 		ctl_message("the token is mistyped or cut off: copy it again");
@@ -234,21 +325,28 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 
 int ctl_join(struct ctl *ctl)
 {
-	struct join j = {.connection = {.fd = -1, .cancelled = is_interrupted}};
+	struct joining j = {.connection = {.fd = -1, .cancelled = is_interrupted}};
 	struct setup *s = &j.setup;
 	unsigned voters = 0;
-	int status = setup_begin(s, ctl);
+	int status = check_arguments(ctl, &j.token);
 
-	if (status == CTL_DONE)
-		status = check_arguments(&j);
-	bool again = status == CTL_DONE && service_conf_find(&s->config, is_this_node, &j);
-	if (status == CTL_DONE)
-		status = again ? setup_resume(s) : join_new(&j);
+	if (status != CTL_DONE)
+		return status;
+	status = setup_begin(s, ctl);
+	j.configured = status == CTL_DONE && service_conf_find(&s->config, is_this_node, &j);
+	if (j.configured)
+		status = resume(&j, &voters);
+	bool enters = j.configured ? s->removed : status == CTL_DONE;
+	if (enters)
+		status = j.configured ? rejoin(&j) : join_new(&j);
 	join_conn_close(&j.connection);
 	/* From here on nothing is undone, because the cluster may depend on this node's vote. */
-	if (status == CTL_DONE)
+	if (enters && status == CTL_DONE)
 		status = become_voter(s, &voters);
+	if (s->removed)
+		ctl_message(
+			"this node has just been removed from the cluster: run this command again");
 	if (status == CTL_DONE)
-		report_joined(s, again, voters);
+		report_joined(s, !enters, voters);
 	return setup_end(s, status);
 }

@@ -1,5 +1,4 @@
 /* tallyctl leave: takes this machine out of its cluster, and stops its node. */
-#include "base/dir_sync.h"
 #include "cmd/tallyctl/doctor/node_config.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -9,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 static bool has_data(const struct service_conf *c, const void *data)
 {
@@ -61,18 +59,6 @@ static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *vote
 	return status;
 }
 
-/* Renames DATA, so that the machine can join again. */
-static int set_data_aside(const char *data, char old[PATH_MAX + 16])
-{
-	snprintf(old, PATH_MAX + 16, "%s.old.XXXXXX", data);
-	if (!mkdtemp(old))
-		return -errno;
-	int error = rename(data, old) != 0 ? -errno : dir_sync_parent(data);
-	if (error)
-		rmdir(old);
-	return error;
-}
-
 static int dismantle(struct ctl *ctl, const char *name, const char *data,
 		     const struct service_conf *config)
 {
@@ -91,7 +77,7 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	}
 	setup_say(ctl, "%s has left the cluster, and its node is stopped.", name);
 	setup_say(ctl, "Its copy of the files is in %s. Delete that when you no longer need it.",
-		  set_data_aside(data, old) == 0 ? old : data);
+		  setup_set_data_aside(data, old) == 0 ? old : data);
 	if (!config)
 		setup_say(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
 	return CTL_DONE;

@@ -179,11 +179,12 @@ int daemon_launch(const struct service_conf *c)
 int daemon_terminate(const char *data)
 {
 	int64_t deadline_ns = clock_mono_ns() + STOP_NS;
-	int pid = pidfile_read_pid(data);
+	int pid = 0;
 
-	if (pid > 0 && daemon_runs(data))
-		kill(pid, SIGTERM);
 	while (daemon_runs(data)) {
+		/* A daemon that has just started takes the lock before it records its process ID. */
+		if (pid <= 0 && (pid = pidfile_read_pid(data)) > 0)
+			kill(pid, SIGTERM);
 		if (is_late(&deadline_ns)) {
 			ctl_message("the daemon of %s does not stop: kill process %d", data, pid);
 			return CTL_NO_ANSWER;

@@ -46,6 +46,19 @@ bool option_list_get(const char *list, const char *name, char value[PATH_MAX])
 	return found;
 }
 
+void option_list_remove(char *list, const char *name)
+{
+	for (char *at = list; *at;) {
+		char *next = at + strcspn(at, ",");
+		if (strcspn(at, ",=") != strlen(name) || strncmp(at, name, strlen(name)) != 0)
+			at = next + (*next != '\0');
+		else if (*next)
+			memmove(at, next + 1, strlen(next));
+		else
+			*(at -= at > list) = '\0';
+	}
+}
+
 /* If the line assigns to `name`, copies the value without its quotes. */
 static void read_setting(const char *line, const char *name, char *out, size_t out_size)
 {
@@ -122,24 +135,38 @@ static int create_file(const char *path, mode_t mode, struct span content)
 	return error;
 }
 
-int service_conf_create(const struct service_conf *c, struct span key)
+static int create_conf_file(const struct service_conf *c, const char *path)
 {
-	char conf[NODE_FILE_BYTES], key_file[NODE_FILE_BYTES];
 	struct writer w = {0};
-	int error = create_file(service_conf_path(c, "key", key_file), 0600, key);
 
-	if (error)
-		return error;
 	write_setting(&w, "DATA=", c->data);
 	if (c->mountpoint[0])
 		write_setting(&w, "MOUNTPOINT=", c->mountpoint);
 	write_setting(&w, "OPTIONS=", c->options);
-	error = create_file(service_conf_path(c, "conf", conf), 0644,
-			    (struct span){w.data, w.size});
-	if (error)
-		unlink(key_file);
+	int error = create_file(path, 0644, (struct span){w.data, w.size});
 	writer_free(&w);
 	return error;
+}
+
+int service_conf_create(const struct service_conf *c, struct span key)
+{
+	char conf[NODE_FILE_BYTES], key_file[NODE_FILE_BYTES];
+	int error = create_file(service_conf_path(c, "key", key_file), 0600, key);
+
+	if (!error && (error = create_conf_file(c, service_conf_path(c, "conf", conf))))
+		unlink(key_file);
+	return error;
+}
+
+int service_conf_replace(const struct service_conf *c)
+{
+	char conf[NODE_FILE_BYTES], temporary[NODE_FILE_BYTES];
+
+	unlink(service_conf_path(c, "new", temporary));
+	int error = create_conf_file(c, temporary);
+	if (!error && rename(temporary, service_conf_path(c, "conf", conf)) != 0)
+		error = -errno;
+	return error ? error : dir_sync_parent(conf);
 }
 
 int service_conf_delete(const struct service_conf *c)

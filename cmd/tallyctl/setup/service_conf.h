@@ -36,10 +36,14 @@ bool service_conf_find(struct service_conf *c,
 		       const void *ctx);
 /* Durably creates NAME.conf and NAME.key, or neither. Returns -EEXIST if one of them exists. */
 int service_conf_create(const struct service_conf *c, struct span key);
+/* Replaces NAME.conf, atomically and durably. */
+int service_conf_replace(const struct service_conf *c);
 /* Deletes NAME.conf and NAME.key. */
 int service_conf_delete(const struct service_conf *c);
 
 /* Returns true if a list of mount options has this option. Copies its last value into `value`. */
 bool option_list_get(const char *list, const char *name, char value[PATH_MAX]);
+/* Removes each option of this name from a list. */
+void option_list_remove(char *list, const char *name);
 
 #endif

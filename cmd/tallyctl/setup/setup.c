@@ -82,13 +82,6 @@ bool setup_health_removed(const char *health)
 	return strncmp(health, "removed", strlen("removed")) == 0;
 }
 
-int setup_refuse_removed(void)
-{
-	ctl_message(
-		"this node was removed from the cluster: run tallyctl leave, and then join again");
-	return CTL_REFUSED;
-}
-
 /* Creates a directory and its parents, and records them for setup_undo. */
 static int make_directory(struct setup *s, const char *path, mode_t mode)
 {
@@ -118,7 +111,8 @@ static int keep_local_files(struct setup *s)
 	const char *at = s->config.mountpoint;
 	int found = setup_dir_has_files(at), error = found < 0 ? found : -EEXIST;
 
-	if (found == 0)
+	/* The daemon clears a dead mount itself. */
+	if (found == 0 || found == -ENOTCONN)
 		return CTL_DONE;
 	for (int i = 1; error == -EEXIST && i <= KEPT_TRIES; i++) {
 		snprintf(s->kept, sizeof(s->kept), i == 1 ? "%s.local" : "%s.local.%d", at, i);
@@ -197,8 +191,9 @@ static int await_readable(struct setup *s)
 		if (done || ctl_interrupted())
 			return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
 		uint64_t now = node_progress(s, health);
-		if (!s->launched && setup_health_removed(health))
-			return setup_refuse_removed();
+		s->removed = !s->launched && setup_health_removed(health);
+		if (s->removed)
+			return CTL_REFUSED;
 		moved_ns = now != progress ? clock_mono_ns() : moved_ns;
 		progress = now;
 		ctl_pause(RETRY_MS);
@@ -207,27 +202,26 @@ static int await_readable(struct setup *s)
 	return CTL_NO_ANSWER;
 }
 
-static int write_config(struct setup *s, struct span key)
+/* Writes the configuration with a new key, or replaces the configuration if `key` is NULL. */
+static int write_config(struct setup *s, const struct span *key)
 {
-	int error = service_conf_create(&s->config, key);
+	struct service_conf later = s->config;
 
-	s->configured = !error;
+	/* Only the first start may found a cluster. Later, an empty DATA means a lost disk. */
+	append_option(later.options, "existing", strlen("existing"));
+	int error = key ? service_conf_create(&later, *key) : service_conf_replace(&later);
+	s->configured = key && !error;
 	if (error)
 		ctl_message("cannot write to %s: %s%s", s->config.dir, strerror(-error),
 			    error == -EACCES ? "; run this command as root" : "");
 	return error ? CTL_REFUSED : CTL_DONE;
 }
 
-int setup_install(struct setup *s, struct span key, const char *own, const char *inherited)
+static int start_new_node(struct setup *s)
 {
 	const struct service_conf *c = &s->config;
-	int status = make_directory(s, c->dir, 0755);
+	int status = make_directory(s, c->data, 0700);
 
-	compose_options(s, own, inherited);
-	if (status == CTL_DONE)
-		status = write_config(s, key);
-	if (status == CTL_DONE)
-		status = make_directory(s, c->data, 0700);
 	if (status == CTL_DONE && c->mountpoint[0])
 		status = keep_local_files(s);
 	if (status == CTL_DONE)
@@ -238,6 +232,58 @@ int setup_install(struct setup *s, struct span key, const char *own, const char 
 	s->launched = true;
 	status = daemon_launch(c);
 	return status == CTL_DONE ? await_readable(s) : status;
+}
+
+int setup_install(struct setup *s, struct span key, const char *own, const char *inherited)
+{
+	int status = make_directory(s, s->config.dir, 0755);
+
+	compose_options(s, own, inherited);
+	if (status == CTL_DONE)
+		status = write_config(s, &key);
+	return status == CTL_DONE ? start_new_node(s) : status;
+}
+
+int setup_set_data_aside(const char *data, char old[PATH_MAX + 16])
+{
+	snprintf(old, PATH_MAX + 16, "%s.old.XXXXXX", data);
+	if (!mkdtemp(old))
+		return -errno;
+	int error = rename(data, old) != 0 ? -errno : dir_sync_parent(data);
+	if (error)
+		rmdir(old);
+	return error;
+}
+
+/* Empties DATA. A start without data leaves only a lock, which is not worth keeping. */
+static int clear_data(struct setup *s)
+{
+	const char *data = s->config.data;
+	char path[PATH_MAX + 16];
+
+	snprintf(path, sizeof(path), "%s/lock", data);
+	unlink(path);
+	if (setup_dir_has_files(data) == 0)
+		return CTL_DONE;
+	int error = setup_set_data_aside(data, path);
+	if (error)
+		ctl_message("cannot move %s aside (%s): empty it, and run this command again", data,
+			    strerror(-error));
+	else
+		setup_say(&s->ctl, "This node's earlier data is now in %s.", path);
+	return error ? CTL_REFUSED : CTL_DONE;
+}
+
+int setup_reinstall(struct setup *s, const char *cluster)
+{
+	int status = clear_data(s);
+
+	option_list_remove(s->config.options, "cluster");
+	option_list_remove(s->config.options, "existing");
+	append_option(s->config.options, cluster, strlen(cluster));
+	if (status == CTL_DONE)
+		status = write_config(s, NULL);
+	return status == CTL_DONE ? start_new_node(s) : status;
 }
 
 static bool wants_service(const struct setup *s)

@@ -17,6 +17,7 @@ struct setup {
 	struct service_conf config;
 	struct store_member who;
 	char listen[PATH_MAX]; /* The address to bind: that of -o listen=, or who.address. */
+	bool removed;          /* True once the node is known to be no member any more. */
 	/* The remaining fields record what setup_undo must take back. */
 	char kept[PATH_MAX + 32]; /* Where the mount point's files are kept, or an empty string. */
 	char *made[SETUP_MADE_MAX]; /* The directories that were created, in this order. */
@@ -34,6 +35,8 @@ int setup_end(struct setup *s, int status);
 int setup_path(const struct setup *s, const char *path, char out[PATH_MAX]);
 /* Chooses name, address and DATA of a new node. `member` is HOST:PORT of a member, or NULL. */
 int setup_choose(struct setup *s, const char *member);
+/* Does the same for name and address alone. */
+int setup_choose_member(struct setup *s, const char *member);
 /* Returns 1 if a directory has more than lost+found, 0 if not or if it is missing, or -errno. */
 int setup_dir_has_files(const char *path);
 /* Checks that config.mountpoint and config.instance are free for a new node. */
@@ -43,9 +46,15 @@ int setup_check_place(const struct setup *s);
  * when the node can be read. `own` and `inherited` are mount options, which those of -o override.
  */
 int setup_install(struct setup *s, struct span key, const char *own, const char *inherited);
+/* Does the same for a node that has a configuration, in which `cluster` replaces cluster=. Any old
+ * data is set aside. The daemon must be stopped. setup_undo leaves the configuration in place. */
+int setup_reinstall(struct setup *s, const char *cluster);
+/* Renames DATA to a free name beside it, which it writes into `old`. Returns 0 or -errno. */
+int setup_set_data_aside(const char *data, char old[PATH_MAX + 16]);
 /* Hands the running node over to systemd, if that is possible and wanted. */
 int setup_enable(struct setup *s);
-/* Starts the node of an existing configuration unless it runs, and waits until it can be read. */
+/* Starts the node of an existing configuration unless it runs, and waits until it can be read. If
+ * the node was removed, fails without a message, and sets s->removed. */
 int setup_resume(struct setup *s);
 /* Stops the new node, and takes back all that setup_install and setup_enable have done. */
 void setup_undo(struct setup *s);
@@ -54,8 +63,6 @@ void setup_undo(struct setup *s);
 bool setup_overview(struct ctl *ctl, struct overview *out);
 /* Returns true if a node with this health knows that it is no longer a member. */
 bool setup_health_removed(const char *health);
-/* Tells the user how a removed node joins again. Returns CTL_REFUSED. */
-int setup_refuse_removed(void);
 /* Prints a line for the user. With --json, the line goes to stderr. */
 void setup_say(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
