@@ -8,6 +8,7 @@
 #include "store/join/connection.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,18 +19,20 @@
 #define STEP_NS (10 * SECOND_NS)
 /* The limit on the new node's start, which includes copying all files. */
 #define SETUP_NS (86400 * SECOND_NS)
+#define CHECK_MS 20
 
 struct slot {
 	struct join_server *server;
 	struct knock knock;
 	pthread_t thread;
 	bool used;         /* True from the start of the thread until it is joined. */
+	bool admits;       /* True once the thread may change the membership. */
 	atomic_bool ended; /* True once the thread has done its work. */
 };
 
 struct join_server {
 	struct join_offer offer;
-	pthread_mutex_t lock; /* This lock guards `store`, and the start of a thread. */
+	pthread_mutex_t lock; /* This lock guards `store`, `admits` and thread starts. */
 	struct store *store;
 	atomic_bool stopping;
 	struct slot slots[JOIN_SERVER_SESSIONS_MAX];
@@ -117,6 +120,25 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	join_conn_send(c, &done);
 }
 
+/* Waits for an earlier join from the same address. If that join was killed, its learner is about to
+ * be removed, and is still in the way. */
+static void await_earlier_join(struct slot *own)
+{
+	struct join_server *j = own->server;
+	int64_t deadline_ns = clock_mono_ns() + STEP_NS;
+
+	while (!own->admits) {
+		bool busy = false;
+		pthread_mutex_lock(&j->lock);
+		for (struct slot *s = j->slots; s < j->slots + JOIN_SERVER_SESSIONS_MAX; s++)
+			busy |= s->admits && !s->ended &&
+				!strcmp(s->knock.address, own->knock.address);
+		own->admits = !busy || j->stopping || clock_mono_ns() >= deadline_ns;
+		pthread_mutex_unlock(&j->lock);
+		poll(NULL, 0, own->admits ? 0 : CHECK_MS);
+	}
+}
+
 static void *slot_run(void *ctx)
 {
 	struct slot *slot = ctx;
@@ -128,7 +150,9 @@ static void *slot_run(void *ctx)
 
 	if (error)
 		log_debug("join from %s: %s", slot->knock.address, strerror(-error));
-	else if (answer_request(j, &c, &slot->knock, &q, &admission))
+	else
+		await_earlier_join(slot);
+	if (!error && answer_request(j, &c, &slot->knock, &q, &admission))
 		await_outcome(j, &c, &q, &admission);
 	join_conn_close(&c);
 	slot->ended = true;

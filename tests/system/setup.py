@@ -68,6 +68,14 @@ def a_failed_init_leaves_the_files_where_they_were():
     n[1].fails("tallyctl init /etc", "would hide /etc/tallyfs")
 
 
+def a_killed_init_is_finished_by_the_next():
+    n[3].run("""mkdir /etc/shared; echo one >/etc/shared/a; env tallyctl init /etc/shared &
+                until [ -e /var/lib/tallyfs/node ]; do :; done; kill -KILL $! || :""")
+    n[3].attempt(STOP)
+    n[3].prints("tallyctl init /etc/shared >/dev/null; cat /etc/shared/a; grep -c ,existing /etc/tallyfs/shared.conf", "one\n1")
+    n[3].run(STOP + "rm -r /etc/shared* /etc/tallyfs /var/lib/tallyfs")
+
+
 def init_makes_the_files_the_first_revision():
     out = n[1].run("tallyctl init /etc/shared -o retain=3d,timeout=30s,metrics=10.0.0.1:7702")
     assert len(out.split("\ntallyctl join ")[1]) == 48 and "/etc/shared.local" in out, out
@@ -155,7 +163,9 @@ def a_token_outlives_its_machine():
     """The witness answers, and the new machine takes the name and address of the dead one."""
     n[1].run("tallyctl move-leader n3")
     token = new_token(3)
-    assert "has joined" in n[4].run(f"tallyctl join {token}; cat /etc/shared/conf/a; tallyctl leave")
+    # The first attempt dies while the member admits it. 1E15 is port 7701, and 01 is an open connection.
+    killed = f"env tallyctl join {token} & until grep -q '0400000A:1E15 .*:.... 01 ' /proc/net/tcp; do :; done; kill -KILL $!; "
+    assert "has joined" in n[4].run(killed + f"tallyctl join {token}; cat /etc/shared/conf/a; tallyctl leave")
     token = new_token(2)
     n.pop(2).power_off()
     boot(2)
@@ -195,7 +205,8 @@ install(WORK, BUILD)
 n = {}
 for number in 1, 2, 3, 4:
     boot(number)
-for step in (a_failed_init_leaves_the_files_where_they_were, init_makes_the_files_the_first_revision,
+for step in (a_failed_init_leaves_the_files_where_they_were, a_killed_init_is_finished_by_the_next,
+             init_makes_the_files_the_first_revision,
              each_failed_join_is_one_line_and_leaves_nothing, an_interrupted_or_killed_join_leaves_no_member,
              neither_the_token_nor_the_traffic_gives_the_key_later, a_second_join_does_no_harm,
              two_machines_join_at_once, a_token_outlives_its_machine, a_machine_that_lost_its_disk_founds_no_cluster,

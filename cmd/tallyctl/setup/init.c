@@ -1,5 +1,6 @@
 /* tallyctl init: makes this machine a new cluster of one. */
 #include "cmd/tallyctl/setup/import.h"
+#include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/join/token.h"
 
@@ -12,15 +13,19 @@
 
 static int install_with_new_key(struct setup *s)
 {
-	char key[KEY_TEXT_BYTES], own[512];
+	char key[KEY_TEXT_BYTES], own[PATH_MAX + 512], kept[sizeof(s->kept)];
 	uint8_t random[KEY_BYTES];
+	int status = setup_name_kept(s, kept);
 
+	if (status != CTL_DONE)
+		return status;
 	secret_random(random, sizeof(random));
 	sodium_bin2base64(key, sizeof(key), random, sizeof(random), sodium_base64_VARIANT_ORIGINAL);
 	key[sizeof(key) - 1] = '\n';
 	/* A single node draws a random cluster id. With listen= instead of cluster=, the node could
 	 * not follow a later `member update`. */
-	snprintf(own, sizeof(own), "cluster=%s=%s", s->who.name, s->who.address);
+	snprintf(own, sizeof(own), "cluster=%s=%s," SETUP_UNFINISHED "=%s", s->who.name,
+		 s->who.address, kept);
 	return setup_install(s, (struct span){key, sizeof(key)}, own, "");
 }
 
@@ -30,9 +35,34 @@ static int import_kept_files(struct setup *s)
 	struct published result;
 	int status = import_open(&s->ctl, s->kept, (struct span){"", 0}, &files);
 
-	if (status == CTL_DONE)
+	/* After a killed init, the cluster may have these files or newer ones already. */
+	if (status == CTL_DONE && import_key_is_vacant(&files))
 		status = import_commit(&s->ctl, &files, &result);
 	import_close(&files);
+	return status;
+}
+
+/* Does all that follows the first start of the node. */
+static int init_finish(struct setup *s)
+{
+	int status = s->kept[0] ? import_kept_files(s) : CTL_DONE;
+
+	if (status == CTL_DONE)
+		status = setup_enable(s);
+	return status == CTL_DONE ? setup_finish(s) : status;
+}
+
+/* Continues an init that was killed. Nothing is undone, because the mount may have been used. */
+static int init_continue(struct setup *s, const char *kept)
+{
+	snprintf(s->kept, sizeof(s->kept), "%s", kept);
+	int status = daemon_runs(s->config.data) ? setup_resume(s) : setup_start(s);
+
+	if (status == CTL_DONE)
+		status = init_finish(s);
+	if (status == CTL_DONE)
+		setup_say(&s->ctl, "%s is set up now.%s%s", s->config.mountpoint,
+			  s->kept[0] ? " A copy of its earlier files stays in " : "", s->kept);
 	return status;
 }
 
@@ -44,10 +74,8 @@ static int init_new(struct setup *s)
 		status = setup_check_place(s);
 	if (status == CTL_DONE)
 		status = install_with_new_key(s);
-	if (status == CTL_DONE && s->kept[0])
-		status = import_kept_files(s);
 	if (status == CTL_DONE)
-		status = setup_enable(s);
+		status = init_finish(s);
 	if (status != CTL_DONE) {
 		setup_undo(s);
 		return status;
@@ -67,7 +95,11 @@ static bool mounts_at(const struct service_conf *c, const void *mountpoint)
 
 static int init_or_resume(struct setup *s, const char *mountpoint)
 {
+	char kept[PATH_MAX];
+
 	if (service_conf_find(&s->config, mounts_at, mountpoint)) {
+		if (option_list_get(s->config.options, SETUP_UNFINISHED, kept))
+			return init_continue(s, kept);
 		int status = setup_resume(s);
 		if (status == CTL_DONE)
 			setup_say(&s->ctl, "%s is set up already, and its node runs.", mountpoint);

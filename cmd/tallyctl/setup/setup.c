@@ -105,25 +105,39 @@ static int make_directory(struct setup *s, const char *path, mode_t mode)
 	return CTL_DONE;
 }
 
-/* Renames a mount point that has files to MOUNTPOINT.local, or to a numbered name beside that. */
-static int keep_local_files(struct setup *s)
+/* The name is MOUNTPOINT.local, or a numbered name beside that. */
+int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32])
 {
 	const char *at = s->config.mountpoint;
-	int found = setup_dir_has_files(at), error = found < 0 ? found : -EEXIST;
+	int found = setup_dir_has_files(at);
 
+	out[0] = '\0';
 	/* The daemon clears a dead mount itself. */
 	if (found == 0 || found == -ENOTCONN)
 		return CTL_DONE;
-	for (int i = 1; error == -EEXIST && i <= KEPT_TRIES; i++) {
-		snprintf(s->kept, sizeof(s->kept), i == 1 ? "%s.local" : "%s.local.%d", at, i);
-		error = access(s->kept, F_OK) == 0 ? -EEXIST : rename(at, s->kept) ? -errno : 0;
+	for (int i = 1; found > 0 && i <= KEPT_TRIES; i++) {
+		snprintf(out, PATH_MAX + 32, i == 1 ? "%s.local" : "%s.local.%d", at, i);
+		if (access(out, F_OK) != 0)
+			return CTL_DONE;
 	}
-	if (!error)
-		return CTL_DONE;
-	s->kept[0] = '\0';
-	ctl_message("%s: %s%s", at,
-		    found < 0 ? "" : "cannot move its files aside: ", strerror(-error));
+	ctl_message("%s: %s", found < 0 ? at : out, strerror(found < 0 ? -found : EEXIST));
 	return CTL_REFUSED;
+}
+
+static int keep_local_files(struct setup *s)
+{
+	char kept[sizeof(s->kept)];
+	int status = setup_name_kept(s, kept);
+
+	if (status != CTL_DONE || !kept[0])
+		return status;
+	if (rename(s->config.mountpoint, kept) != 0) {
+		ctl_message("%s: cannot move its files aside: %s", s->config.mountpoint,
+			    strerror(errno));
+		return CTL_REFUSED;
+	}
+	memcpy(s->kept, kept, sizeof(kept));
+	return CTL_DONE;
 }
 
 static void append_option(char *list, const char *option, size_t size)
@@ -206,18 +220,26 @@ static int await_readable(struct setup *s)
 static int write_config(struct setup *s, const struct span *key)
 {
 	struct service_conf later = s->config;
+	char value[PATH_MAX];
 
-	/* Only the first start may found a cluster. Later, an empty DATA means a lost disk. */
-	append_option(later.options, "existing", strlen("existing"));
+	/* Only an unfinished init may found a cluster. Later, an empty DATA means a lost disk. */
+	if (!option_list_get(later.options, SETUP_UNFINISHED, value))
+		append_option(later.options, "existing", strlen("existing"));
 	int error = key ? service_conf_create(&later, *key) : service_conf_replace(&later);
-	s->configured = key && !error;
+	s->configured |= key && !error;
 	if (error)
 		ctl_message("cannot write to %s: %s%s", s->config.dir, strerror(-error),
 			    error == -EACCES ? "; run this command as root" : "");
 	return error ? CTL_REFUSED : CTL_DONE;
 }
 
-static int start_new_node(struct setup *s)
+int setup_finish(struct setup *s)
+{
+	option_list_remove(s->config.options, SETUP_UNFINISHED);
+	return write_config(s, NULL);
+}
+
+int setup_start(struct setup *s)
 {
 	const struct service_conf *c = &s->config;
 	int status = make_directory(s, c->data, 0700);
@@ -241,7 +263,7 @@ int setup_install(struct setup *s, struct span key, const char *own, const char 
 	compose_options(s, own, inherited);
 	if (status == CTL_DONE)
 		status = write_config(s, &key);
-	return status == CTL_DONE ? start_new_node(s) : status;
+	return status == CTL_DONE ? setup_start(s) : status;
 }
 
 int setup_set_data_aside(const char *data, char old[PATH_MAX + 16])
@@ -280,10 +302,11 @@ int setup_reinstall(struct setup *s, const char *cluster)
 
 	option_list_remove(s->config.options, "cluster");
 	option_list_remove(s->config.options, "existing");
+	option_list_remove(s->config.options, SETUP_UNFINISHED);
 	append_option(s->config.options, cluster, strlen(cluster));
 	if (status == CTL_DONE)
 		status = write_config(s, NULL);
-	return status == CTL_DONE ? start_new_node(s) : status;
+	return status == CTL_DONE ? setup_start(s) : status;
 }
 
 static bool wants_service(const struct setup *s)

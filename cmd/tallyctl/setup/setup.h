@@ -10,6 +10,8 @@
 #include "store/monitor/report.h"
 
 #define SETUP_MADE_MAX 32
+/* This option is in the configuration until `init` has finished. Its value is setup.kept. */
+#define SETUP_UNFINISHED "x-unfinished"
 
 struct setup {
 	struct ctl ctl;             /* Its client talks to the new node, once that runs. */
@@ -46,7 +48,13 @@ int setup_check_place(const struct setup *s);
  * when the node can be read. `own` and `inherited` are mount options, which those of -o override.
  */
 int setup_install(struct setup *s, struct span key, const char *own, const char *inherited);
-/* Does the same for a node that has a configuration, in which `cluster` replaces cluster=. Any old
+/* Writes the name to which the mount point's files will move, or an empty string if it has none. */
+int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32]);
+/* Moves the mount point's files aside, starts the daemon, and waits until the node can be read. */
+int setup_start(struct setup *s);
+/* Takes SETUP_UNFINISHED out of the configuration. */
+int setup_finish(struct setup *s);
+/* Does what setup_install does, for a node that has a configuration, in which `cluster` replaces cluster=. Any old
  * data is set aside. The daemon must be stopped. setup_undo leaves the configuration in place. */
 int setup_reinstall(struct setup *s, const char *cluster);
 /* Renames DATA to a free name beside it, which it writes into `old`. Returns 0 or -errno. */
