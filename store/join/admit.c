@@ -185,7 +185,7 @@ int admit_undo(struct store *s, const struct admit_request *q, const struct admi
 	char why[JOIN_WHY_BYTES];
 	int error = done->added ? remove_learner(s, q, why) : 0;
 
-	/* The leader refuses this while the new node still runs. The next --replace works anyway. */
+	/* The leader refuses this while the new node still runs. A new --replace still works. */
 	if (!error && done->displaced)
 		move_member(s, q->replaces, q->who.address, why);
 	return error;

@@ -182,7 +182,7 @@ int daemon_terminate(const char *data)
 	int pid = 0;
 
 	while (daemon_runs(data)) {
-		/* A daemon that has just started takes the lock before it records its process ID. */
+		/* A starting daemon takes the lock before it records its process ID. */
 		if (pid <= 0 && (pid = pidfile_read_pid(data)) > 0)
 			kill(pid, SIGTERM);
 		if (is_late(&deadline_ns)) {

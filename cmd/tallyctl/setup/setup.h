@@ -54,8 +54,8 @@ int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32]);
 int setup_start(struct setup *s);
 /* Takes SETUP_UNFINISHED out of the configuration. */
 int setup_finish(struct setup *s);
-/* Does what setup_install does, for a node that has a configuration, in which `cluster` replaces cluster=. Any old
- * data is set aside. The daemon must be stopped. setup_undo leaves the configuration in place. */
+/* Installs a node that has a configuration, in which `cluster` replaces cluster=. Any old data is
+ * set aside. The daemon must be stopped. setup_undo leaves the configuration in place. */
 int setup_reinstall(struct setup *s, const char *cluster);
 /* Renames DATA to a free name beside it, which it writes into `old`. Returns 0 or -errno. */
 int setup_set_data_aside(const char *data, char old[PATH_MAX + 16]);
