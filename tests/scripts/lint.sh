@@ -142,5 +142,18 @@ for folder in $order; do
 	[ "$count" -le 40 ] || { echo "$folder: $count .c files; at most 40"; bad=1; }
 done
 
+# Each planted bug quotes a piece of code that its layer has exactly once, whatever the white space.
+for file in tests/mutants/*.mutants; do
+	find "$(basename "$file" .mutants)" -name '*.c' -exec cat {} + | tr -d ' \t\n' | awk '
+	NR == FNR { code = $0; next }
+	/^[a-z0-9-]+: / { name = $1 }
+	/^- / {
+		piece = substr($0, 3); gsub(/[ \t]/, "", piece); at = index(code, piece)
+		if (at && !index(substr(code, at + 1), piece)) next
+		printf "%s:%d: %s the code is not there exactly once\n", FILENAME, FNR, name; found = 1
+	}
+	END { exit found }' - "$file" || bad=1
+done
+
 [ $bad -eq 0 ] && echo "lint: $(echo "$sources" | wc -l) files are clean"
 exit $bad
