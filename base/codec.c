@@ -1,6 +1,8 @@
 /* Implements the writer and the reader of codec.h, which encode and decode all binary formats. */
 #include "base/codec.h"
 
+#include "base/huge_pages.h"
+
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -27,6 +29,7 @@ void *writer_reserve(struct writer *w, size_t size)
 		if (!w->data)
 			abort();
 		w->capacity = capacity;
+		huge_pages_advise(w->data, capacity);
 	}
 	void *reserved = w->data + w->size;
 	w->size += size;

@@ -41,6 +41,8 @@ struct store_config {
 	uint32_t election_ms;
 	uint64_t max_file;
 	uint64_t quota;
+	/* This node sends snapshots at no more than this many bytes a second. 0 means no limit. */
+	uint64_t snapshot_rate;
 	int64_t retain_ns; /* History is retained for this duration. With 0, age sets no limit. */
 	/* This many revisions are retained. With 0, their number sets no limit. */
 	uint64_t retain_revisions;

@@ -74,6 +74,8 @@ static const char usage[] =
 	"(1s; 0: never)\n"
 	"  max_file=SIZE, quota=SIZE         the largest file, the largest store (64M, 8G)\n"
 	"  retain=T or N                     how long history is kept, or how many revisions (7d)\n"
+	"  snapshot_rate=SIZE                bytes a second when a snapshot is sent "
+	"(128M; 0: no limit)\n"
 	"  rev_mark=C                        the character that marks revision paths and control "
 	"files (@)\n"
 	"  inotify                           changes of other machines raise inotify events here\n"

@@ -250,6 +250,21 @@ static int on_quota(struct options *o, const char *value, char *why, size_t why_
 	return set_size(&o->store.quota, "quota", value, why, why_size);
 }
 
+/* At a lower rate, a receiver would give up between two chunks. */
+#define SNAPSHOT_RATE_MIN (64u << 10)
+
+static int on_snapshot_rate(struct options *o, const char *value, char *why, size_t why_size)
+{
+	uint64_t *rate = &o->store.snapshot_rate;
+
+	if (require_value(value, "snapshot_rate", why, why_size))
+		return -EINVAL;
+	if (quantity_size(value, rate) || (*rate != 0 && *rate < SNAPSHOT_RATE_MIN))
+		return reject_option(why, why_size, "snapshot_rate",
+				     "takes a size of at least 64K, or 0 for no limit");
+	return 0;
+}
+
 /* retain= takes a duration with a unit, or a bare number of revisions. */
 static int on_retain(struct options *o, const char *value, char *why, size_t why_size)
 {
@@ -443,6 +458,7 @@ static const struct option_rule rules[] = {
 	{"lock_ttl", on_lock_ttl},
 	{"publish_idle", on_publish_idle},
 	{"max_file", on_max_file},
+	{"snapshot_rate", on_snapshot_rate},
 	{"quota", on_quota},
 	{"retain", on_retain},
 	{"existing", on_existing},
@@ -597,6 +613,7 @@ static void set_defaults(struct options *o)
 	o->store.heartbeat_ms = 50;
 	o->store.election_ms = 500;
 	o->store.max_file = UINT64_C(64) << 20;
+	o->store.snapshot_rate = UINT64_C(128) << 20;
 	o->store.quota = UINT64_C(8) << 30;
 	o->store.retain_ns = INT64_C(7 * 86400) * 1000 * NS_PER_MS;
 }

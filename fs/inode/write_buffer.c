@@ -1,6 +1,7 @@
 /* write_buffer.c: merges writes and truncations into a sorted array of byte ranges. */
 #include "fs/inode/write_buffer.h"
 
+#include "base/huge_pages.h"
 #include "store/command/command.h"
 
 #include <errno.h>
@@ -40,6 +41,7 @@ static void range_reserve(struct written_range *r, size_t size)
 	if (!r->data)
 		abort();
 	r->capacity = capacity;
+	huge_pages_advise(r->data, capacity);
 }
 
 /* Shrinks the allocation if the range uses at most half. It copies, because realloc(3) could keep a

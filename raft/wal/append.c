@@ -4,9 +4,15 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define FRAME_PAYLOAD_MAX (4u << 20)
 #define PREPARE_SLICE_BYTES (256u << 10)
+/* Zeros under a frame shorten its sync by about 80 us, but double the bytes written. That does not
+ * pay from this frame size on. */
+#define LARGE_FRAME_BYTES (128u << 10)
+/* After a large frame, no zeros are written until this many small frames have followed. */
+#define SMALL_FRAMES_UNTIL_ZEROS 32u
 
 void wal_push_segment(struct wal *w, const struct wal_segment *s)
 {
@@ -59,6 +65,8 @@ bool wal_prepare_due(const struct wal *w, bool idle)
 {
 	if (w->error != 0 || w->spare.gave_up || w->spare.filled >= w->segment_bytes)
 		return false;
+	if (w->frames_until_zeros > 0)
+		return false;
 	uint64_t bytes = wal_current(w)->bytes;
 	return w->offset > bytes / 4 * (idle ? 2 : 3);
 }
@@ -72,9 +80,9 @@ void wal_drop_spare(struct wal *w)
 	w->spare = (struct wal_spare){.fd = -1, .gave_up = true};
 }
 
-/* Fills the file that will become the next log segment with zeros, up to the offset `bytes`.
- * Creates the file if needed. */
-static int fill_spare(struct wal *w, uint64_t bytes)
+/* Extends the file that will become the next log segment to the size `bytes`. Creates the file if
+ * needed. Without `zeros`, the space is only allocated, and reads as zeros all the same. */
+static int fill_spare(struct wal *w, uint64_t bytes, bool zeros)
 {
 	if (w->spare.fd < 0) {
 		int fd = wal_disk_open_temporary(&w->disk);
@@ -84,6 +92,8 @@ static int fill_spare(struct wal *w, uint64_t bytes)
 	}
 	if (w->spare.filled >= bytes)
 		return 0;
+	if (!zeros)
+		return wal_file_allocate(w->spare.fd, w->spare.filled, bytes);
 	int rc = wal_file_zero(w->spare.fd, w->spare.filled, bytes);
 	if (rc == 0)
 		w->spare.filled = bytes;
@@ -98,7 +108,7 @@ int wal_prepare(struct wal *w)
 
 	int rc = w->error;
 	if (rc == 0 && from < target)
-		rc = fill_spare(w, target);
+		rc = fill_spare(w, target, true);
 	if (rc == 0 && from < target)
 		wal_file_start_writing(w->spare.fd, from, target);
 	if (rc == 0 && target == w->segment_bytes)
@@ -163,7 +173,7 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	uint64_t used = WAL_HEAD_BYTES + wal_frame_extent(state.size);
 	if (s.bytes < used + extent)
 		s.bytes = (used + extent + WAL_HEAD_BYTES - 1) / WAL_HEAD_BYTES * WAL_HEAD_BYTES;
-	int rc = fill_spare(w, s.bytes);
+	int rc = fill_spare(w, s.bytes, w->frames_until_zeros == 0);
 	if (rc == 0)
 		rc = write_head(w, &s, &sealed, &state);
 	if (rc == 0)
@@ -174,6 +184,7 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	}
 	wal_file_close(w->fd);
 	w->fd = w->spare.fd;
+	w->unwritten_bytes = s.bytes - MIN(w->spare.filled, s.bytes);
 	w->spare = (struct wal_spare){.fd = -1};
 	wal_push_segment(w, &s);
 	w->offset = used;
@@ -197,14 +208,32 @@ int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term)
 	return begin_segment(w, s, 0);
 }
 
+/* Small frames can follow large ones in a segment that was only allocated. This function then
+ * writes a slice of zeros after the next frame, which ends at `frame_end`. */
+static int zero_ahead(struct wal *w, uint64_t frame_end)
+{
+	uint64_t bytes = wal_current(w)->bytes;
+	uint64_t to = MIN(frame_end + PREPARE_SLICE_BYTES, bytes);
+	if (w->frames_until_zeros > 0 || frame_end <= bytes - w->unwritten_bytes)
+		return 0;
+	w->unwritten_bytes = bytes - to;
+	return frame_end < to ? wal_file_zero(w->fd, frame_end, to) : 0;
+}
+
 static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 {
 	struct wal_sealed sealed;
 	uint64_t extent = wal_frame_extent(size);
 	int rc = 0;
 
+	if (size >= LARGE_FRAME_BYTES)
+		w->frames_until_zeros = SMALL_FRAMES_UNTIL_ZEROS;
+	else if (w->frames_until_zeros > 0)
+		w->frames_until_zeros--;
 	if (w->offset + extent > wal_current(w)->bytes)
 		rc = wal_begin_segment(w, extent);
+	if (rc == 0)
+		rc = zero_ahead(w, w->offset + extent);
 	if (rc != 0)
 		return rc;
 	struct wal_segment *s = wal_current(w);

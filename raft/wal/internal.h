@@ -65,6 +65,10 @@ struct wal {
 	uint64_t seq;  /* The sequence number of the next frame. */
 	uint32_t prev; /* The CRC of the last frame that was written. */
 	struct wal_spare spare;
+	/* No zeros are written until this many more small frames have been appended. */
+	uint32_t frames_until_zeros;
+	/* This many bytes at the end of the last segment were allocated without writing zeros. */
+	uint64_t unwritten_bytes;
 
 	struct raft_hard_state hard;
 	uint64_t epoch;

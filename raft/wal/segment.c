@@ -259,6 +259,13 @@ int wal_file_zero(int fd, uint64_t from, uint64_t to)
 	return 0;
 }
 
+int wal_file_allocate(int fd, uint64_t from, uint64_t to)
+{
+	if (fallocate(fd, 0, (off_t)from, (off_t)(to - from)) == 0)
+		return 0;
+	return errno == EOPNOTSUPP || errno == EINTR ? wal_file_zero(fd, from, to) : write_error();
+}
+
 void wal_file_start_writing(int fd, uint64_t from, uint64_t to)
 {
 	sync_file_range(fd, (off_t)from, (off_t)(to - from), SYNC_FILE_RANGE_WRITE);

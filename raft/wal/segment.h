@@ -60,6 +60,9 @@ int wal_file_size(int fd, uint64_t *out);
 int wal_file_read(int fd, uint64_t offset, void *out, size_t size);
 int wal_file_write(int fd, uint64_t offset, struct iovec *iov, int count);
 int wal_file_zero(int fd, uint64_t from, uint64_t to);
+/* Extends a file of the size `from` to the size `to`, and reserves the space. The new range reads
+ * as zeros, but is written only if the file system lacks fallocate(2). */
+int wal_file_allocate(int fd, uint64_t from, uint64_t to);
 /* Starts writeback of a byte range without waiting for it, so that a later sync is short. */
 void wal_file_start_writing(int fd, uint64_t from, uint64_t to);
 int wal_file_sync(int fd);

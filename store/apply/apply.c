@@ -269,6 +269,14 @@ static void store_stage_chunk(struct step *s)
 		s->window->stages_end = id.number + 1;
 }
 
+/* Drops the chunks of a large write with its final command. Chunks that are still in the write
+ * buffer then never reach LMDB. Older formats drop them only with the node's next command. */
+static void drop_own_stage(struct step *s)
+{
+	mvcc_stage_drop_one(s->a->m,
+			    &(struct stage_id){s->c->id.origin, s->c->id.epoch, s->c->stage});
+}
+
 /* Drops the stored chunks of large writes whose operations have finished. */
 static void drop_stages(struct step *s)
 {
@@ -311,6 +319,8 @@ static void step_commit(struct step *s)
 		if (s->c->type == COMMAND_STAGE)
 			store_stage_chunk(s);
 	}
+	if (s->fresh && s->c->checked && s->c->write_flags & WRITE_STAGED)
+		drop_own_stage(s);
 	if (s->moved && window->stages)
 		drop_stages(s);
 	if (s->fresh || s->moved) {

@@ -75,7 +75,7 @@ int regular_only(const struct record *r);
  * the writer is root. */
 void content_changed(const struct command *c, struct record *r);
 /* Reads the chunks in which a large write arrived over several log entries, and concatenates them
- * in p->staged. Returns -EIO if a chunk is missing. */
-int staged_join(struct plan *p, const struct command *c);
+ * if needed. *out is valid until the command ends. Returns -EIO if a chunk is missing. */
+int staged_join(struct plan *p, const struct command *c, struct span *out);
 
 #endif

@@ -35,10 +35,7 @@ int put_whole(struct plan *p, const struct command *c, struct span key, struct s
 
 int apply_put(struct plan *p, const struct command *c)
 {
-	if (!(c->write_flags & WRITE_STAGED))
-		return put_whole(p, c, c->key, c->value, c->lease);
-	int err = staged_join(p, c);
-	return err < 0 ? err
-		       : put_whole(p, c, c->key, (struct span){p->staged.data, p->staged.size},
-				   c->lease);
+	struct span value = c->value;
+	int err = c->write_flags & WRITE_STAGED ? staged_join(p, c, &value) : 0;
+	return err < 0 ? err : put_whole(p, c, c->key, value, c->lease);
 }

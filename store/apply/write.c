@@ -33,13 +33,16 @@ static int append_staged_chunk(void *ctx, struct span chunk)
 	return 0;
 }
 
-int staged_join(struct plan *p, const struct command *c)
+int staged_join(struct plan *p, const struct command *c, struct span *out)
 {
 	struct joined j = {.out = &p->staged};
 	struct stage_id id = {c->id.origin, c->id.epoch, c->stage};
+	if (mvcc_stage_borrow(p->m, &id, c->stage_chunk, out))
+		return 0;
 	int err = plan_checked(p, mvcc_stage_read(p->m, &id, append_staged_chunk, &j));
 	if (err < 0 || (c->stage_chunk != 0 && c->stage_chunk != j.chunks))
 		return -EIO;
+	*out = (struct span){p->staged.data, p->staged.size};
 	return 0;
 }
 
@@ -49,10 +52,11 @@ static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
 	e->count = c->ranges_count;
 	if (!(c->write_flags & WRITE_STAGED))
 		return 0;
-	int err = staged_join(p, c);
+	struct span content;
+	int err = staged_join(p, c, &content);
 	if (err < 0)
 		return err;
-	struct reader r = reader_over(p->staged.data, p->staged.size);
+	struct reader r = reader_over(content.data, content.size);
 	if (command_ranges_decode(&r, &p->ranges, &e->count) < 0 || !reader_done(&r))
 		return -EIO;
 	e->ranges = p->ranges;

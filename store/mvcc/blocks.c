@@ -15,7 +15,8 @@ void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span da
 {
 	assert(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
 	const struct block_id id = {.ino = ino, .block = block, .main = mvcc_next_revision(m)};
-	m->state.hash = hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data));
+	m->state.hash =
+		hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data, m->borrowed));
 }
 
 /* The part of a read request that falls into one block. */

@@ -16,6 +16,10 @@ void buffer_free(struct buffer *b)
 {
 	for (size_t i = 0; i < b->metas_count; i++)
 		free((void *)b->metas[i].value.data);
+	for (size_t i = 0; i < b->stages_count; i++)
+		stage_memory_release(b->stages[i].memory);
+	for (uint32_t i = 0; i < b->blocks_count; i++)
+		stage_memory_release(b->blocks[i].memory);
 	free(b->records);
 	free(b->blocks);
 	free(b->heads);
@@ -125,19 +129,30 @@ static struct buffer_block *find_buffered_block(const struct buffer *b, const st
 	return NULL;
 }
 
-uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data)
+static void set_block_data(struct buffer *b, struct buffer_block *block, struct span data,
+			   struct stage_memory *shared)
+{
+	stage_memory_release(block->memory);
+	block->memory = stage_memory_contains(shared, data) ? stage_memory_hold(shared) : NULL;
+	block->data = block->memory ? data : copy_in(b, data);
+	if (block->memory)
+		b->bytes += data.size + ENTRY_COST;
+}
+
+uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data,
+			  struct stage_memory *shared)
 {
 	struct buffer_block *same = find_buffered_block(b, id);
 	uint32_t crc = crc32c(0, data.data, data.size);
 	if (same && same->id.main == id->main) {
-		same->data = copy_in(b, data);
+		set_block_data(b, same, data, shared);
 		same->crc = crc;
 		return crc;
 	}
 	if (b->blocks_count == b->blocks_capacity)
 		grow_blocks(b);
-	b->blocks[b->blocks_count] =
-		(struct buffer_block){.id = *id, .crc = crc, .data = copy_in(b, data)};
+	b->blocks[b->blocks_count] = (struct buffer_block){.id = *id, .crc = crc};
+	set_block_data(b, &b->blocks[b->blocks_count], data, shared);
 	chain_block(b, b->blocks_count++);
 	b->cost += cost_of_entry(data.size);
 	return crc;
@@ -236,30 +251,67 @@ static void add_stage(struct buffer *b, const struct buffer_stage *entry)
 	if (b->stages_count == b->stages_capacity)
 		b->stages = grow_buffer_array(b->stages, &b->stages_capacity, sizeof *b->stages);
 	b->stages[b->stages_count++] = *entry;
+	b->bytes += ENTRY_COST;
+}
+
+/* Returns the newest live entry for a chunk, or NULL. */
+static const struct buffer_stage *find_chunk(const struct buffer *b, const struct stage_id *id,
+					     uint32_t chunk)
+{
+	for (size_t i = b->stages_count; i-- > 0;) {
+		const struct buffer_stage *s = &b->stages[i];
+		if (!s->drop && !s->dead && s->chunk == chunk && stage_id_equal(&s->id, id))
+			return s;
+	}
+	return NULL;
+}
+
+struct stage_memory *buffer_find_whole_stage(const struct buffer *b, const struct stage_id *id,
+					     uint32_t chunks)
+{
+	const struct buffer_stage *last = chunks > 0 ? find_chunk(b, id, chunks - 1) : NULL;
+	uint32_t live = 0;
+	if (!last || !last->memory->mapped || last->memory->chunks != chunks)
+		return NULL;
+	/* A chunk that was stored again lies elsewhere, and its newer content counts. */
+	for (size_t i = 0; i < b->stages_count; i++)
+		live += b->stages[i].memory && stage_id_equal(&b->stages[i].id, id);
+	return live == chunks ? last->memory : NULL;
 }
 
 void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chunk, struct span data)
 {
-	add_stage(b, &(struct buffer_stage){.id = *id, .chunk = chunk, .data = copy_in(b, data)});
+	struct stage_memory *memory = buffer_find_whole_stage(b, id, chunk);
+	if (memory && stage_memory_append(memory, data))
+		stage_memory_hold(memory);
+	else
+		memory = stage_memory_new(data, chunk == 0);
+	const struct span copy = {memory->data + memory->size - data.size, data.size};
+	add_stage(b, &(struct buffer_stage){
+			     .id = *id, .chunk = chunk, .data = copy, .memory = memory});
+	b->staged_bytes += data.size;
 }
 
 void buffer_drop_stage(struct buffer *b, const struct stage_id *id, uint32_t chunks)
 {
-	for (size_t i = 0; i < b->stages_count; i++)
-		if (stage_id_equal(&b->stages[i].id, id) && !b->stages[i].drop)
-			b->stages[i].dead = true;
+	for (size_t i = 0; i < b->stages_count; i++) {
+		struct buffer_stage *s = &b->stages[i];
+		if (!stage_id_equal(&s->id, id) || s->drop)
+			continue;
+		b->staged_bytes -= s->data.size;
+		stage_memory_release(s->memory);
+		s->memory = NULL;
+		s->data = (struct span){NULL, 0};
+		s->dead = true;
+	}
 	add_stage(b, &(struct buffer_stage){.id = *id, .chunk = chunks, .drop = true});
 }
 
 bool buffer_find_stage(const struct buffer *b, const struct stage_id *id, uint32_t chunk,
 		       struct span *out)
 {
-	for (size_t i = b->stages_count; i-- > 0;) {
-		const struct buffer_stage *s = &b->stages[i];
-		if (s->drop || s->dead || s->chunk != chunk || !stage_id_equal(&s->id, id))
-			continue;
+	const struct buffer_stage *s = find_chunk(b, id, chunk);
+	if (s)
 		*out = s->data;
-		return true;
-	}
-	return false;
+	return s != NULL;
 }

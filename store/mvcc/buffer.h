@@ -8,6 +8,7 @@
 
 #include "store/mvcc/arena.h"
 #include "store/mvcc/mvcc.h"
+#include "store/mvcc/stage_memory.h"
 
 struct buffer_record {
 	struct rev rev;
@@ -28,6 +29,8 @@ struct buffer_block {
 	uint32_t next;
 	uint32_t crc;
 	struct span data;
+	/* The reference that keeps `data` valid, or NULL if `data` is in the buffer's arena. */
+	struct stage_memory *memory;
 };
 
 struct buffer_meta {
@@ -50,12 +53,14 @@ struct buffer_stage {
 	 * is never written to LMDB. */
 	bool dead;
 	struct span data;
+	struct stage_memory *memory; /* The reference that keeps `data` valid, or NULL. */
 };
 
 /* A zeroed buffer is empty and ready for use. */
 struct buffer {
 	struct arena memory;
-	size_t bytes;
+	size_t bytes;        /* The memory that the buffer uses, apart from `staged_bytes`. */
+	size_t staged_bytes; /* The size of the chunks that are still to be written to LMDB. */
 	/* The space that the buffered records and blocks will take in LMDB (cost.h). */
 	uint64_t cost;
 	uint64_t commands;
@@ -97,8 +102,9 @@ void *buffer_add_record(struct buffer *b, struct rev rev, size_t size);
 bool buffer_find_record(const struct buffer *b, struct rev rev, struct span *out);
 
 /* Adds a copy of a file block, and returns its CRC32C. The versions of each block must be added in
- * order of revision. */
-uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data);
+ * order of revision. Data that lies in `shared`, which may be NULL, is not copied. */
+uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data,
+			  struct stage_memory *shared);
 /* Looks up the newest buffered version of a file block whose revision is at most id->main. */
 bool buffer_find_block(const struct buffer *b, const struct block_id *id, struct span *out);
 /* Gets only the revision of a file block's newest buffered version at or below id->main, without
@@ -115,6 +121,9 @@ void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chun
 void buffer_drop_stage(struct buffer *b, const struct stage_id *id, uint32_t chunks);
 bool buffer_find_stage(const struct buffer *b, const struct stage_id *id, uint32_t chunk,
 		       struct span *out);
+/* Returns the memory that holds all `chunks` chunks of a large write side by side, or NULL. */
+struct stage_memory *buffer_find_whole_stage(const struct buffer *b, const struct stage_id *id,
+					     uint32_t chunks);
 
 bool stage_id_equal(const struct stage_id *a, const struct stage_id *b);
 

@@ -7,6 +7,7 @@
 #include "store/mvcc/internal.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #define COMMIT_LAZY_MS 1000
 /* The pause before an LMDB write is retried while the disk is full. */
@@ -27,6 +28,13 @@ static void timed_wait(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t unti
 	pthread_cond_timedwait(cond, lock, &ts);
 }
 
+/* Returns the time of the next timed commit. The caller holds the backend thread's mutex. */
+static int64_t commit_ns(struct mvcc *m)
+{
+	const struct committer *c = &m->committer;
+	return atomic_load(&m->full) ? c->deadline_ns : MAX(c->deadline_ns, c->stage_wait_ns);
+}
+
 /* Returns true if a commit to LMDB is due now. The caller holds the backend thread's mutex. */
 static bool commit_is_due(struct mvcc *m, int urgency)
 {
@@ -35,8 +43,7 @@ static bool commit_is_due(struct mvcc *m, int urgency)
 		return true;
 	if (urgency == COMMIT_IDLE || atomic_load(&m->error))
 		return false;
-	return (urgency == COMMIT_NOW && !atomic_load(&m->full)) ||
-	       clock_mono_ns() >= c->deadline_ns;
+	return (urgency == COMMIT_NOW && !atomic_load(&m->full)) || clock_mono_ns() >= commit_ns(m);
 }
 
 /* Returns the time at which the next compaction step may run, or INT64_MAX if there is nothing to
@@ -67,7 +74,7 @@ static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 		int urgency = atomic_load(&c->urgency);
 		int64_t compact_ns = compaction_ns(m);
 		bool idle = urgency == COMMIT_IDLE || atomic_load(&m->error);
-		int64_t wake_ns = idle || compact_ns < c->deadline_ns ? compact_ns : c->deadline_ns;
+		int64_t wake_ns = idle ? compact_ns : MIN(compact_ns, commit_ns(m));
 		if (c->paused)
 			pthread_cond_wait(&c->wake, &c->lock);
 		else if (commit_is_due(m, urgency))
@@ -101,6 +108,7 @@ static bool swap_buffers(struct mvcc *m)
 		m->active =
 			m->active == &m->generations[0] ? &m->generations[1] : &m->generations[0];
 		m->committer.taken = m->state;
+		committer_await_stage(m, false);
 	}
 	pthread_rwlock_unlock(&m->lock);
 	return some;
@@ -266,7 +274,7 @@ void committer_resume(struct mvcc *m)
 	pthread_mutex_lock(&c->lock);
 	c->paused = false;
 	c->committed = m->state.applied;
-	c->compact_ns = c->used_ns = 0;
+	c->compact_ns = c->used_ns = c->stage_wait_ns = 0;
 	atomic_store(&m->full, false);
 	atomic_store(&c->urgency, COMMIT_IDLE);
 	pthread_cond_signal(&c->wake);
@@ -297,6 +305,15 @@ void committer_request(struct mvcc *m, enum commit_urgency urgency)
 		atomic_store(&c->urgency, urgency);
 		pthread_cond_signal(&c->wake);
 	}
+	pthread_mutex_unlock(&c->lock);
+}
+
+void committer_await_stage(struct mvcc *m, bool waits)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->stage_wait_ns = waits ? clock_mono_ns() + MVCC_STAGE_WAIT_MS * (int64_t)1000000 : 0;
+	pthread_cond_signal(&c->wake);
 	pthread_mutex_unlock(&c->lock);
 }
 
@@ -339,6 +356,7 @@ void mvcc_compact_soon(struct mvcc *m)
 	struct committer *c = &m->committer;
 	pthread_mutex_lock(&c->lock);
 	c->hurried = true;
+	c->stage_wait_ns = 0; /* Compaction learns of a new compact revision through a commit. */
 	pthread_cond_signal(&c->wake);
 	pthread_mutex_unlock(&c->lock);
 }

@@ -38,6 +38,8 @@ struct committer {
 	 * requires the mutex, but reading it does not. */
 	atomic_int urgency;
 	int64_t deadline_ns;
+	/* A commit that is only due by `deadline_ns` waits until this time for a large write. */
+	int64_t stage_wait_ns;
 	uint64_t flush_wanted;
 	uint64_t flush_done;
 	uint64_t cycles;
@@ -68,6 +70,7 @@ struct stage {
 
 /* The state of the command that is being applied, between mvcc_begin and mvcc_end. */
 struct writing {
+	bool had_large_stage; /* The active buffer held a large write's chunks at mvcc_begin. */
 	uint64_t index;
 	uint64_t term;
 	uint32_t sub; /* The sub-revision that the command's next record gets. */
@@ -112,6 +115,8 @@ struct mvcc {
 	struct stage *stages;
 	size_t stages_count;
 	size_t stages_capacity;
+	/* The memory that mvcc_stage_borrow has lent to the apply thread, or NULL. */
+	struct stage_memory *borrowed;
 	struct committer committer;
 	/* These atomic values can be read without the store's lock. Several are copies of the
 	 * store's global counters in `state`. */
@@ -184,6 +189,9 @@ void committer_resume(struct mvcc *m);
 /* Asks the backend thread for a commit with the given urgency. The apply thread calls it after each
  * command. */
 void committer_request(struct mvcc *m, enum commit_urgency urgency);
+/* Makes timed commits wait up to MVCC_STAGE_WAIT_MS for a large write to finish, or ends the wait.
+ * A flush or a full buffer does not wait. */
+void committer_await_stage(struct mvcc *m, bool waits);
 /* Wakes the backend thread because a reader has released an old file version, so that compaction
  * can delete its blocks. Any thread may call this function. */
 void committer_unpinned(void *ctx);
@@ -197,5 +205,7 @@ int load_find_origin(struct mvcc *m);
 /* Records in memory that LMDB has a chunk of a large write that spans several log entries.
  * mvcc_open calls it for each stored chunk. */
 void stage_note(struct mvcc *m, const struct stage_id *id, uint32_t chunk);
+/* Drops the reference that mvcc_stage_borrow has taken, if any. */
+void stage_end_borrow(struct mvcc *m);
 
 #endif

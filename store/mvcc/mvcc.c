@@ -12,6 +12,12 @@
  * retains as much again for the pages of its largest transaction. */
 #define BUFFER_FULL_BYTES MVCC_COMMIT_BYTES
 
+/* Fewer chunks are cheap to write twice, and do not delay a commit. */
+static bool has_large_stage(const struct buffer *b)
+{
+	return b->staged_bytes >= STAGE_LARGE_BYTES;
+}
+
 void mvcc_publish(struct mvcc *m)
 {
 	atomic_store(&m->revision, m->state.revision);
@@ -26,7 +32,8 @@ static bool buffer_is_full(struct mvcc *m)
 	 * thread will soon supply an empty buffer, so allow 1.5 times the usual size. Some limit is
 	 * still needed, because that thread may get no CPU time. */
 	size_t most = m->committing ? BUFFER_FULL_BYTES : BUFFER_FULL_BYTES + BUFFER_FULL_BYTES / 2;
-	return m->active->bytes > most && !atomic_load(&m->error);
+	bool full = m->active->bytes > most || m->active->staged_bytes > MVCC_STAGE_WAIT_BYTES;
+	return full && !atomic_load(&m->error);
 }
 
 void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
@@ -39,8 +46,10 @@ void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 		committer_wait_locked(m);
 	}
 	mvcc_writer_in = m;
-	m->writing = (struct writing){
-		.index = index, .term = term, .records_first = m->active->records_count};
+	m->writing = (struct writing){.index = index,
+				      .term = term,
+				      .records_first = m->active->records_count,
+				      .had_large_stage = has_large_stage(m->active)};
 }
 
 uint64_t mvcc_next_ino(struct mvcc *m)
@@ -128,7 +137,8 @@ void mvcc_tombstone(struct mvcc *m, struct span key)
 
 static enum commit_urgency urgency_of(const struct buffer *b)
 {
-	if (b->commands >= MVCC_COMMIT_COMMANDS || b->bytes >= MVCC_COMMIT_BYTES)
+	if (b->commands >= MVCC_COMMIT_COMMANDS || b->bytes >= MVCC_COMMIT_BYTES ||
+	    b->staged_bytes >= MVCC_STAGE_WAIT_BYTES)
 		return COMMIT_NOW;
 	return buffer_has_changes(b) ? COMMIT_SOON : COMMIT_LAZY;
 }
@@ -176,10 +186,13 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	enum commit_urgency urgency = urgency_of(b);
 	if (m->writing.urgent && urgency < COMMIT_SOON)
 		urgency = COMMIT_SOON;
+	if (has_large_stage(b) != m->writing.had_large_stage)
+		committer_await_stage(m, has_large_stage(b));
 	mvcc_publish(m);
 	mvcc_writer_in = NULL;
 	pthread_rwlock_unlock(&m->lock);
 	committer_request(m, urgency);
+	stage_end_borrow(m);
 	return revision;
 }
 
@@ -240,8 +253,8 @@ uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid)
 }
 
 /* Estimates the disk space that a write buffer will take in LMDB, as the larger of two incomplete
- * counts. b->cost omits metadata values and the chunks of large writes. b->bytes omits the rounding
- * to LMDB pages. */
+ * counts. b->cost omits metadata values. b->bytes omits the rounding to LMDB pages. Both omit the
+ * chunks of large writes. */
 static uint64_t buffered_bytes_of(const struct buffer *b)
 {
 	return !b ? 0 : b->cost > b->bytes ? b->cost : b->bytes;
@@ -255,6 +268,8 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 	uint64_t db_bytes = backend_file_bytes(m->backend);
 	uint64_t used_bytes = atomic_load(&m->used_bytes);
 	uint64_t buffered_bytes = buffered_bytes_of(m->active) + buffered_bytes_of(m->committing);
+	uint64_t chunks =
+		m->active->staged_bytes + (m->committing ? m->committing->staged_bytes : 0);
 	mvcc_unlock_shared(m);
 	*out = (struct mvcc_stats){
 		.keys = keys,
@@ -267,7 +282,8 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 		.delete_bytes = totals.tombstones,
 		.pinned_bytes = pins_bytes(&m->pins),
 		.commits = atomic_load(&m->commits),
-		.buffered_bytes = buffered_bytes,
+		.buffered_bytes = buffered_bytes + chunks,
+		.buffered_staged_bytes = chunks,
 		.compacted = atomic_load(&m->compacted),
 		.error = atomic_load(&m->error),
 		.full = atomic_load(&m->full),

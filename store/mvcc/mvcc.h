@@ -41,6 +41,10 @@
 #define MVCC_COMMIT_MS 100
 #define MVCC_COMMIT_COMMANDS 10000
 #define MVCC_COMMIT_BYTES (16u << 20)
+/* While the chunks of a large write arrive, a commit waits up to this time and this many bytes of
+ * chunks. The chunks are then usually dropped before they reach LMDB. */
+#define MVCC_STAGE_WAIT_MS 10000
+#define MVCC_STAGE_WAIT_BYTES (72u << 20)
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
 /* From version 4 of the store format on, extended attributes above this size are stored in blocks,
@@ -224,6 +228,11 @@ void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, s
  * call it outside of a command. */
 int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 		    int (*fn)(void *ctx, struct span data), void *ctx);
+/* Gets a large write of `chunks` chunks without a copy, or returns false if its chunks do not lie
+ * side by side in memory. *out is valid until the next mvcc_end, and mvcc_put_block does not copy
+ * from it. Only the apply thread may call this, before mvcc_begin. */
+bool mvcc_stage_borrow(struct mvcc *m, const struct stage_id *id, uint32_t chunks,
+		       struct span *out);
 /* Deletes the stored chunks of a node's earlier large writes. The node is below->origin, and a
  * write is earlier if its (boot epoch, sequence number) is less than that in `below`. The call is
  * cheap if there are none. */
@@ -444,6 +453,7 @@ struct mvcc_stats {
 	uint64_t commits; /* The number of LMDB commits since the store was opened. */
 	/* The size of the changes that are applied but not yet committed to LMDB. */
 	uint64_t buffered_bytes;
+	uint64_t buffered_staged_bytes; /* The part of buffered_bytes that holds chunks. */
 	/* The compact revision of the last compaction pass that has finished. */
 	uint64_t compacted;
 	/* The error that stopped the store, or 0. -ENOSPC means that LMDB's memory map is full. */

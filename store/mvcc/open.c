@@ -109,6 +109,7 @@ static void mvcc_free(struct mvcc *m)
 	buffer_free(&m->generations[1]);
 	compaction_free(&m->committer.compaction);
 	pins_done(&m->pins);
+	stage_end_borrow(m);
 	free(m->stages);
 	pthread_rwlock_destroy(&m->lock);
 	free(m);

@@ -12,7 +12,8 @@ void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct 
 {
 	assert(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
 	const struct block_id id = {.ino = ino, .block = block, .main = m->state.revision};
-	m->state.hash = hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data));
+	m->state.hash =
+		hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data, NULL));
 }
 
 void mvcc_drop_orphan_blocks(struct mvcc *m, uint64_t from, uint64_t end)

@@ -71,6 +71,27 @@ int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 	return error;
 }
 
+void stage_end_borrow(struct mvcc *m)
+{
+	stage_memory_release(m->borrowed);
+	m->borrowed = NULL;
+}
+
+bool mvcc_stage_borrow(struct mvcc *m, const struct stage_id *id, uint32_t chunks, struct span *out)
+{
+	const struct stage *s = find_stage(m, id);
+	if (m->borrowed || !s || s->chunks != chunks)
+		return false;
+	mvcc_lock_shared(m);
+	struct stage_memory *memory = buffer_find_whole_stage(m->active, id, chunks);
+	if (memory) {
+		m->borrowed = stage_memory_hold(memory);
+		*out = (struct span){memory->data, memory->size};
+	}
+	mvcc_unlock_shared(m);
+	return memory != NULL;
+}
+
 static bool is_below(const struct stage_id *id, const struct stage_id *below)
 {
 	return id->origin == below->origin &&

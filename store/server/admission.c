@@ -221,7 +221,7 @@ bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats)
 static uint64_t quota_kept(const struct mvcc_stats *stats)
 {
 	return beyond(stats->used_bytes, stats->staged_bytes + OVERHEAD_BYTES) +
-	       stats->buffered_bytes;
+	       stats->buffered_bytes - stats->buffered_staged_bytes;
 }
 
 /* Returns the largest size that the store may have after a command of this user. */

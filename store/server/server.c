@@ -282,6 +282,7 @@ int store_start_replica(struct store *s, char *why, size_t why_size)
 							   .data = s->config.data,
 							   .cluster_id = s->identity.cluster_id,
 							   .epoch = s->epoch,
+							   .bytes_per_s = s->config.snapshot_rate,
 							   .ctx = s,
 							   .wake = wake});
 	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch,

@@ -5,8 +5,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define TRANSFERS_MAX 16
+/* A sender that has woken late may make up for this much time. */
+#define CATCH_UP_NS INT64_C(5000000)
 
 enum transfer_state {
 	FREE,
@@ -48,6 +51,7 @@ struct sender {
 	struct sender_callbacks callbacks;
 	uint64_t last_id;
 	bool leads;
+	uint64_t bytes_per_s; /* The rate limit, or 0 for none. */
 	/* The rate limit allows the sender to send the next snapshot chunk only from this time
 	 * on. */
 	int64_t pace_ns;
@@ -58,12 +62,14 @@ struct sender {
 	struct writer chunk;
 };
 
-struct sender *sender_new(struct mvcc *m, uint64_t seed, const struct sender_callbacks *callbacks)
+struct sender *sender_new(struct mvcc *m, uint64_t seed, uint64_t bytes_per_s,
+			  const struct sender_callbacks *callbacks)
 {
 	struct sender *s = calloc(1, sizeof(*s));
 	if (!s)
 		abort();
 	s->mvcc = m;
+	s->bytes_per_s = bytes_per_s;
 	s->callbacks = *callbacks;
 	s->last_id = seed << 20;
 	return s;
@@ -293,7 +299,9 @@ static void send_chunk(struct sender *s, struct transfer *x, int64_t now_ns)
 						  .sum = x->sum,
 						  .chunk = {s->chunk.data, s->chunk.size}});
 	x->next++;
-	s->pace_ns = now_ns + (int64_t)(s->chunk.size * UINT64_C(1000000000) / SENDER_BYTES_PER_S);
+	if (s->bytes_per_s > 0)
+		s->pace_ns = MAX(s->pace_ns, now_ns - CATCH_UP_NS) +
+			     (int64_t)(s->chunk.size * UINT64_C(1000000000) / s->bytes_per_s);
 }
 
 static void send_one(struct sender *s, int64_t now_ns)

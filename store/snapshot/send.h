@@ -3,7 +3,7 @@
  *
  * When a member's turn comes, the sender opens a snapshot of the last LMDB commit, and offers it to
  * that member. It then sends the chunks that the member requests. At most SENDER_AT_ONCE transfers
- * run at a time. Together they send at most SENDER_BYTES_PER_S, which leaves disk and network
+ * run at a time. Together they keep to one rate limit, which leaves disk and network
  * capacity for other work. The log entries after a snapshot are retained until some time after its
  * installation (sender_retain_index).
  *
@@ -15,7 +15,6 @@
 #include "store/snapshot/protocol.h"
 
 #define SENDER_AT_ONCE 2
-#define SENDER_BYTES_PER_S (32u << 20)
 /* The sender offers the snapshot to the member again after this time without a request for
  * chunks. */
 #define SENDER_OFFER_NS INT64_C(1000000000)
@@ -44,8 +43,9 @@ struct sender_callbacks {
 struct sender;
 
 /* Creates the sender. `seed` must differ for each start of the node, so that snapshot ids are not
- * reused. */
-struct sender *sender_new(struct mvcc *m, uint64_t seed, const struct sender_callbacks *callbacks);
+ * reused. `bytes_per_s` is the rate limit, or 0 for none. */
+struct sender *sender_new(struct mvcc *m, uint64_t seed, uint64_t bytes_per_s,
+			  const struct sender_callbacks *callbacks);
 /* Frees the sender. `s` may be NULL. */
 void sender_free(struct sender *s);
 

@@ -255,7 +255,7 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 		abort();
 	t->config = *config;
 	sender.ctx = receiver.ctx = t;
-	t->sender = sender_new(config->mvcc, config->epoch, &sender);
+	t->sender = sender_new(config->mvcc, config->epoch, config->bytes_per_s, &sender);
 	t->receiver = receiver_new(&into, &receiver);
 	atomic_store(&t->retain_index, UINT64_MAX);
 	pthread_mutex_init(&t->mutex, NULL);

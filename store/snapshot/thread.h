@@ -16,6 +16,7 @@ struct snapshots_config {
 	const char *data; /* The path of the data directory, borrowed while the thread runs. */
 	uint64_t cluster_id;
 	uint64_t epoch;
+	uint64_t bytes_per_s; /* The rate limit for sending, or 0 for none. */
 	void *ctx;
 	/* Tells the replica loop that the snapshot thread has output, which the loop fetches with
 	 * snapshots_deliver. Any thread may call this callback. */

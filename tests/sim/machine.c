@@ -134,6 +134,7 @@ static void describe(struct machine *m, struct store_config *c)
 		.election_ms = machine_settings.election_ms,
 		.leased = machine_settings.leased >> (m->number - 1) & 1,
 		.max_file = 64u << 20,
+		.snapshot_rate = 32u << 20,
 		.retain_revisions = machine_settings.retain_revisions,
 		.retain_ns = machine_settings.retain_ns,
 	};

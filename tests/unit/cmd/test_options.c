@@ -139,6 +139,7 @@ static void without_options_the_defaults_hold(void **state)
 	assert_int_equal(o.store.heartbeat_ms, 50);
 	assert_int_equal(o.store.election_ms, 500);
 	assert_true(o.store.max_file == 64u << 20);
+	assert_true(o.store.snapshot_rate == 128u << 20);
 	assert_true(o.store.quota == UINT64_C(8) << 30);
 	assert_true(o.store.retain_ns == INT64_C(604800) * 1000000000);
 	assert_true(o.store.retain_revisions == 0);
@@ -200,6 +201,8 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	assert_refused("timeout=0", "timeout");
 	assert_refused("heartbeat=500us", "heartbeat");
 	assert_refused("max_file=big", "max_file");
+	assert_refused("snapshot_rate=fast", "snapshot_rate");
+	assert_refused("snapshot_rate=100", "snapshot_rate");
 	assert_refused("quota=0", "quota");
 	assert_refused("retain=0", "option retain: '0' is neither a time (as 7d, 12h) nor a number "
 				   "of revisions, above 0");

@@ -149,6 +149,24 @@ static int check_zeros(void *ctx, const struct raft_entry *entry)
 	return 0;
 }
 
+static void small_frames_follow_large_ones_in_a_segment_without_zeros(void **state)
+{
+	static uint8_t room[300u << 10];
+	struct fixture *f = *state;
+	uint64_t index = 1;
+	f->segment_bytes = 1u << 20;
+	fixture_must_open(f);
+	for (; index <= 4; index++) {
+		struct raft_entry large = fixture_entry(index, 1, room, sizeof(room));
+		assert_int_equal(wal_save(f->wal, NULL, &large, 1), 0);
+	}
+	for (; index < 100; index++)
+		fixture_save(f, index, 1, 100);
+	fixture_reopen(f);
+	assert_int_equal(wal_last(f->wal), index - 1);
+	fixture_must_read(f, 1, index, 1);
+}
+
 static void entries_full_of_zeros_survive_like_any_other(void **state)
 {
 	struct fixture *f = *state;
@@ -384,6 +402,7 @@ int main(void)
 		TEST(the_log_rolls_over_many_segments),
 		TEST(a_frame_larger_than_a_segment_gets_one_of_its_own),
 		TEST(a_save_of_many_megabytes_is_kept_whole),
+		TEST(small_frames_follow_large_ones_in_a_segment_without_zeros),
 		TEST(entries_full_of_zeros_survive_like_any_other),
 		TEST(trimming_drops_whole_segments_and_remembers_the_term_before),
 		TEST(the_newest_segments_within_a_size_are_known_by_their_first_entry),

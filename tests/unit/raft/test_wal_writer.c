@@ -301,10 +301,14 @@ static void the_next_segment_is_ready_before_it_is_needed(void **state)
 	struct wal_writer_stats s;
 	f->segment_bytes = 2 << 20;
 	fixture_must_open(f);
+	/* The frames are small, because no segment is prepared ahead of large frames. */
+	for (uint64_t index = 1; index <= 10; index++) {
+		static uint8_t room[100u << 10];
+		struct raft_entry entry = fixture_entry(index, 1, room, sizeof(room));
+		assert_int_equal(wal_save(f->wal, NULL, &entry, 1), 0);
+	}
 	struct wal_writer *w = start(f, &t);
-	queue_entry(w, 1, 1, 1, 440 << 10);
-	queue_entry(w, 2, 2, 1, 440 << 10);
-	queue_entry(w, 3, 3, 1, 440 << 10);
+	queue_entry(w, 1, 11, 1, 100 << 10);
 	int64_t until = clock_mono_ns() + WAIT_S * INT64_C(1000000000);
 	do {
 		wal_writer_stats(w, &s);

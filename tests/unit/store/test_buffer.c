@@ -49,7 +49,7 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 				buffer_put_block(&b,
 						 &(struct block_id){
 							 .ino = ino, .block = block, .main = main},
-						 text(data));
+						 text(data), NULL);
 			}
 		}
 	}
@@ -64,7 +64,8 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 5, .main = 105},
 				       &found));
 	/* A command may overwrite a block that it has already put. */
-	buffer_put_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108}, text("again"));
+	buffer_put_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108}, text("again"),
+			 NULL);
 	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108},
 				      &found));
 	expect(found, "again");

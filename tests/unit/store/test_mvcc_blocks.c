@@ -280,6 +280,34 @@ static void check_dropped(struct fixture *f)
 	assert_string_equal(staged(f, &(struct stage_id){2, 1, 1}), "k2");
 }
 
+static void borrowed_chunks_outlive_their_buffer_and_their_stage(void **state)
+{
+	static uint8_t chunk[256u << 10];
+	struct fixture *f = *state;
+	struct stage_id id = {1, 2, 3};
+	struct span all;
+	begin(f);
+	for (uint32_t i = 0; i < 2; i++)
+		mvcc_stage_put(
+			f->m, &id, i,
+			(struct span){memset(chunk, (int)i + 1, sizeof(chunk)), sizeof(chunk)});
+	end(f);
+	assert_false(mvcc_stage_borrow(f->m, &id, 1, &all));
+	assert_true(mvcc_stage_borrow(f->m, &id, 2, &all));
+	assert_int_equal(all.size, 2 * sizeof(chunk));
+	assert_int_equal(mvcc_flush(f->m), 0);
+	begin(f);
+	mvcc_put_block(f->m, 7, 0,
+		       (struct span){(const char *)all.data + sizeof(chunk) - 1, BLOCK});
+	put_large(f, 7, BLOCK);
+	mvcc_stage_drop_one(f->m, &id);
+	end(f);
+	assert_int_equal(byte_at(f, 0, 0), 1);
+	assert_int_equal(byte_at(f, 0, 1), 2);
+	store_restart(f);
+	assert_int_equal(byte_at(f, 0, BLOCK - 1), 2);
+}
+
 static void dropping_takes_the_older_stages_of_one_origin(void **state)
 {
 	struct fixture *f = *state;
@@ -310,6 +338,7 @@ int main(void)
 		STORY(a_version_extends_another_if_only_its_end_is_new),
 		STORY(small_files_are_compared),
 		STORY(chunks_come_back_in_order_from_wherever_they_are),
+		STORY(borrowed_chunks_outlive_their_buffer_and_their_stage),
 		STORY(dropping_takes_the_older_stages_of_one_origin),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

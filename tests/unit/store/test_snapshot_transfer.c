@@ -12,6 +12,7 @@
 #include <ftw.h>
 
 #define SOURCE 1u
+#define BYTES_PER_S (32u << 20)
 #define SINK 2u
 #define MS INT64_C(1000000)
 #define FRAMES_MAX 256
@@ -138,7 +139,7 @@ static void sink_says(void *ctx, const char *line)
 static void start_source(struct world *w)
 {
 	const struct sender_callbacks ports = {w, source_sends, source_is_over, source_is_damaged};
-	w->source = sender_new(w->a.m, ++w->seed, &ports);
+	w->source = sender_new(w->a.m, ++w->seed, BYTES_PER_S, &ports);
 }
 
 static void start_sink(struct world *w)
@@ -325,10 +326,10 @@ static void it_keeps_to_its_pace_and_is_never_far_ahead(void **state)
 	while (!w->ready) {
 		step(w);
 		assert_in_range(w->frames_count, 0, RECEIVER_AHEAD + 2);
-		int64_t due = (int64_t)(w->chunk_bytes * 1000000000u / SENDER_BYTES_PER_S);
-		/* The margin allows for the last chunk, which was just sent, and for the size of a
-		 * time step. */
-		assert_true(w->now_ns - began + 10 * MS >= due);
+		int64_t due = (int64_t)(w->chunk_bytes * 1000000000u / BYTES_PER_S);
+		/* The margin allows for the last chunk, which was just sent, for the size of a
+		 * time step, and for the 5 ms that a sender may make up. */
+		assert_true(w->now_ns - began + 15 * MS >= due);
 		assert_true(w->now_ns - began < 3000 * MS);
 	}
 	must_be_ready(w);
