@@ -277,10 +277,12 @@ static void on_alarm(int number)
 	(void)number;
 }
 
-static void alarm_soon(void)
+/* Raises SIGALRM every `ms` milliseconds, or stops it if `ms` is 0. A single signal could arrive
+ * before the call that it must interrupt. */
+static void alarm_every(int ms)
 {
-	struct itimerval in = {.it_value.tv_usec = 300000};
-	assert_int_equal(setitimer(ITIMER_REAL, &in, NULL), 0);
+	const struct timeval time = {.tv_usec = ms * 1000};
+	assert_int_equal(setitimer(ITIMER_REAL, &(struct itimerval){time, time}, NULL), 0);
 }
 
 static void a_waiter_can_be_interrupted(void **state)
@@ -292,11 +294,13 @@ static void a_waiter_can_be_interrupted(void **state)
 	open_everywhere(c, "f", fds);
 	assert_int_equal(whole(fds[0], LOCK_EX), 0);
 	assert_int_equal(sigaction(SIGALRM, &action, NULL), 0);
-	alarm_soon();
-	assert_int_equal(whole(fds[1], LOCK_EX), -EINTR);
-	alarm_soon();
 	assert_int_equal(range(fds[2], F_SETLK, F_WRLCK, 0, 0), 0);
-	assert_int_equal(range(fds[1], F_SETLKW, F_WRLCK, 0, 0), -EINTR);
+	alarm_every(300);
+	int whole_result = whole(fds[1], LOCK_EX);
+	int range_result = range(fds[1], F_SETLKW, F_WRLCK, 0, 0);
+	alarm_every(0);
+	assert_int_equal(whole_result, -EINTR);
+	assert_int_equal(range_result, -EINTR);
 	/* The interrupted request has left the queue, so the next request is granted at once. */
 	assert_int_equal(whole(fds[0], LOCK_UN), 0);
 	assert_int_equal(whole(fds[2], LOCK_EX | LOCK_NB), 0);

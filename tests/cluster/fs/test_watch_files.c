@@ -262,7 +262,8 @@ static void a_signal_ends_the_wait_unless_it_is_ignored(void **state)
 	struct cluster *c = cluster_up(1, NULL);
 	int fd = open_watch(path("%s/@watch", c->nodes[0].mount), 0);
 	struct sigaction action = {.sa_handler = caught}, before;
-	struct itimerval soon = {.it_value = {.tv_usec = 100000}}, off = {0};
+	/* The signal repeats, because the first one can arrive before the read. */
+	struct itimerval soon = {{.tv_usec = 100000}, {.tv_usec = 100000}}, off = {0};
 
 	sigaction(SIGALRM, &action, &before);
 	setitimer(ITIMER_REAL, &soon, NULL);
