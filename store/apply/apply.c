@@ -61,6 +61,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_DRAFT] = apply_draft,
 	[COMMAND_HOLD_END] = apply_hold_end,
 	[COMMAND_DELEGATE] = apply_delegate,
+	[COMMAND_KV] = apply_kv,
 };
 
 static int load_members(struct apply *a)
@@ -235,7 +236,9 @@ static int plan_command(struct plan *p, const struct command *c)
 		err = rights_check(p, c);
 	if (err == 0 && c->fence)
 		err = plan_check_fence(p, c);
-	return err < 0 ? err : commands[c->type](p, c);
+	if (err == 0)
+		err = commands[c->type](p, c);
+	return err != 0 ? err : spelling_check(p, c);
 }
 
 static void step_plan(struct step *s)

@@ -23,6 +23,7 @@ int apply_delete(struct plan *p, const struct command *c);
 int apply_reserve(struct plan *p, const struct command *c);
 int apply_delegate(struct plan *p, const struct command *c);
 int apply_txn(struct plan *p, const struct command *c);
+int apply_kv(struct plan *p, const struct command *c);
 int apply_lease_grant(struct plan *p, const struct command *c);
 int apply_lease_revoke(struct plan *p, const struct command *c);
 int apply_lease_keepalive(struct plan *p, const struct command *c);
@@ -65,6 +66,13 @@ int name_removable(const struct command *c, const struct change *parent, const s
  * detached if `lease` is 0. Returns -ENOENT for an unknown lease. */
 int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
 	      uint64_t lease);
+/* Returns -EEXIST if the finished plan gives one key of etcd's API two paths (store/kv/key.h).
+ * Returns -EINVAL if it renames a directory that holds a part of a long name. */
+int spelling_check(struct plan *p, const struct command *c);
+/* Adds `entries` to the count of an implicit directory. Does nothing for an ordinary directory. */
+void implicit_count(struct change *dir, int entries);
+/* Plans to remove the implicit directories below `root` that the plan has emptied. */
+int implicit_prune(struct plan *p, struct span root);
 /* Copies the attributes that `mask` selects from the command to the record, except SET_SIZE. */
 void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct change *at);
 /* Clears the set-ID bits that Linux clears when the command's caller writes or chowns the file. */

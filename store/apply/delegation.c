@@ -71,6 +71,7 @@ static bool respects_reservations(const struct command *c)
 	case COMMAND_LINK:
 	case COMMAND_RMDIR:
 	case COMMAND_RENAME:
+	case COMMAND_KV:
 		return true;
 	default:
 		return false;
@@ -90,6 +91,9 @@ static bool may_move_directory(struct plan *p, const struct command *c)
 
 static bool conflicts(struct plan *p, const struct reservation *r, const struct command *c)
 {
+	/* A transaction of etcd's API can create any name below its root, which may be empty. */
+	if (c->type == COMMAND_KV)
+		return c->key.size == 0 || keys_overlap(c->key, r->key);
 	bool touches = keys_overlap(c->key, r->key) ||
 		       (c->type == COMMAND_RENAME && keys_overlap(c->key2, r->key));
 	return touches && (!is_holder(r, c) || may_move_directory(p, c));

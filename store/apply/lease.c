@@ -11,7 +11,7 @@ int apply_lease_grant(struct plan *p, const struct command *c)
 		return -EINVAL;
 	if (leases_renewals(p->leases, c->lease, &ttl_s) > 0)
 		return -EEXIST;
-	if (leases_full(p->leases))
+	if (c->lease_scope ? leases_full_for_scopes(p->leases) : leases_full(p->leases))
 		return -ENOSPC;
 	p->lease = c;
 	p->done = c->ttl_s;
@@ -41,6 +41,7 @@ static int delete_attached(void *ctx, struct span key)
 	if ((err = plan_parent(p, key, &parent)) < 0)
 		return err;
 	plan_delete(p, parent, at);
+	implicit_count(parent, -1);
 	p->done++;
 	return 0;
 }
@@ -49,7 +50,8 @@ int apply_lease_revoke(struct plan *p, const struct command *c)
 {
 	uint32_t ttl_s;
 	uint64_t renewals = leases_renewals(p->leases, c->lease, &ttl_s);
-	if (renewals == 0)
+	if (renewals == 0 ||
+	    (c->lease_scope && c->lease_scope != leases_scope(p->leases, c->lease)))
 		return -ENOENT;
 	if (c->renewals != 0 && c->renewals != renewals)
 		return -ESTALE;
@@ -57,7 +59,8 @@ int apply_lease_revoke(struct plan *p, const struct command *c)
 	if (draft != 0)
 		return draft < 0 ? draft : 0;
 	p->lease = c;
-	return leases_each_key(p->leases, c->lease, delete_attached, p);
+	int err = leases_each_key(p->leases, c->lease, delete_attached, p);
+	return err < 0 ? err : implicit_prune(p, (struct span){NULL, 0});
 }
 
 int plan_check_lease(struct plan *p, uint64_t id)
@@ -103,4 +106,6 @@ void plan_commit_leases(struct plan *p)
 		leases_renew(p->leases, p->m, c->lease);
 	else if (c)
 		leases_revoke(p->leases, p->m, c->lease);
+	if (c && c->type == COMMAND_LEASE_GRANT && c->lease_scope)
+		leases_set_scope(p->leases, p->m, c->lease, c->lease_scope);
 }

@@ -193,6 +193,7 @@ static void commit_follower(struct plan *p, const struct change *put, uint32_t n
 	next.created = r->created;
 	next.version = r->version;
 	next.nlink = nlink;
+	next.lease = put && put->replaced ? 0 : r->lease;
 	if (!put && nlink != r->nlink)
 		next.ctime_ns = plan_ctime(p, r->ctime_ns);
 	plan_commit_record(p, &next, false, !put || put->created || put->attributes);

@@ -11,7 +11,7 @@
 #define LINEAR_MAX 8u
 #define CLOCKS_DIFFER_NS INT64_C(1000000000)
 
-static struct change *change_of(const struct plan *p, size_t i)
+struct change *plan_change(const struct plan *p, size_t i)
 {
 	return &p->chunks[i / CHANGES_PER_CHUNK][i % CHANGES_PER_CHUNK];
 }
@@ -27,7 +27,7 @@ static uint64_t hash_plan_key(struct span key)
 
 static void slot_add(struct plan *p, size_t i)
 {
-	size_t slot = hash_plan_key(change_of(p, i)->key) & (p->slots_count - 1);
+	size_t slot = hash_plan_key(plan_change(p, i)->key) & (p->slots_count - 1);
 	while (p->slots[slot])
 		slot = (slot + 1) & (p->slots_count - 1);
 	p->slots[slot] = (uint32_t)i + 1;
@@ -51,14 +51,14 @@ struct change *plan_find(const struct plan *p, struct span key)
 {
 	if (p->count <= LINEAR_MAX) {
 		for (size_t i = p->count; i-- > 0;)
-			if (span_equal(change_of(p, i)->key, key))
-				return change_of(p, i);
+			if (span_equal(plan_change(p, i)->key, key))
+				return plan_change(p, i);
 		return NULL;
 	}
 	for (size_t slot = hash_plan_key(key) & (p->slots_count - 1); p->slots[slot];
 	     slot = (slot + 1) & (p->slots_count - 1))
-		if (span_equal(change_of(p, p->slots[slot] - 1)->key, key))
-			return change_of(p, p->slots[slot] - 1);
+		if (span_equal(plan_change(p, p->slots[slot] - 1)->key, key))
+			return plan_change(p, p->slots[slot] - 1);
 	return NULL;
 }
 
@@ -73,7 +73,7 @@ static struct change *append_change(struct plan *p, struct span key)
 			abort();
 		p->chunks[p->chunks_count++] = fresh;
 	}
-	struct change *made = change_of(p, p->count++);
+	struct change *made = plan_change(p, p->count++);
 	*made = (struct change){.key = key};
 	if (p->count > LINEAR_MAX) {
 		if (p->slots_count < 2 * p->count)
@@ -87,9 +87,9 @@ static struct change *append_change(struct plan *p, struct span key)
 void plan_reset(struct plan *p)
 {
 	for (size_t i = 0; i < p->count; i++) {
-		content_done(&change_of(p, i)->content);
-		writer_free(&change_of(p, i)->xattrs);
-		record_done(&change_of(p, i)->record);
+		content_done(&plan_change(p, i)->content);
+		writer_free(&plan_change(p, i)->xattrs);
+		record_done(&plan_change(p, i)->record);
 	}
 	while (p->chunks_count > 1 && p->count > CHANGES_PER_CHUNK)
 		free(p->chunks[--p->chunks_count]);
@@ -103,6 +103,9 @@ void plan_reset(struct plan *p)
 		if (kept[i]->capacity > MVCC_XATTRS_MAX)
 			writer_free(kept[i]);
 	}
+	for (size_t i = 0; i < p->copies.size / sizeof(void *); i++)
+		free(((void **)p->copies.data)[i]);
+	writer_free(&p->copies);
 	free(p->ranges);
 	p->ranges = NULL;
 	p->swap = p->merged = false;
@@ -186,6 +189,19 @@ static int plan_load(struct plan *p, struct span key, uint64_t ino, struct chang
 int plan_at(struct plan *p, struct span key, struct change **out)
 {
 	return plan_load(p, key, 0, out);
+}
+
+int plan_at_copy(struct plan *p, struct span key, struct change **out)
+{
+	if ((*out = plan_find(p, key)))
+		return 0;
+	void *copy = malloc(key.size + 1);
+	if (!copy)
+		abort();
+	if (key.size > 0)
+		memcpy(copy, key.data, key.size);
+	writer_raw(&p->copies, &copy, sizeof(copy));
+	return plan_at(p, (struct span){copy, key.size}, out);
 }
 
 int plan_absent(struct plan *p, struct span key)
@@ -350,13 +366,13 @@ void plan_update(struct plan *p, struct change *at)
 void plan_each_change(struct plan *p, void (*fn)(struct plan *p, const struct change *at))
 {
 	for (size_t i = 0; i < p->count; i++)
-		fn(p, change_of(p, i));
+		fn(p, plan_change(p, i));
 }
 
 bool plan_is_empty(const struct plan *p)
 {
 	for (size_t i = 0; i < p->count; i++)
-		if (change_of(p, i)->action != CHANGE_NONE)
+		if (plan_change(p, i)->action != CHANGE_NONE)
 			return false;
 	return p->to_delete.size == 0 && p->moves.size == 0;
 }
@@ -379,6 +395,8 @@ static void commit_touch(struct plan *p, struct change *at)
 	r->nlink += (uint32_t)at->links;
 	r->mtime_ns = r->ctime_ns = plan_ctime(p, r->ctime_ns);
 	r->flags = RECORD_TOUCH;
+	if (!at->counted)
+		r->implicit_entries = 0;
 	mvcc_put(p->m, r);
 }
 
@@ -389,6 +407,11 @@ static void commit_put(struct plan *p, struct change *at)
 	r->nlink += (uint32_t)at->links;
 	if (r->ino == 0)
 		r->ino = mvcc_next_ino(p->m);
+	if (!at->counted)
+		r->implicit_entries = 0;
+	if (at->created || at->replaced)
+		r->lease =
+			at->lease != 0 && leases_scope(p->leases, at->lease) != 0 ? at->lease : 0;
 	content_commit(p, at);
 	plan_commit_record(p, r, at->created, at->attributes);
 }
@@ -417,6 +440,7 @@ static void commit_moves(struct plan *p)
 		if (!p->swap || !lives_at(p, to, before))
 			mvcc_tombstone(p->m, from);
 		r.key = to;
+		r.lease = r.implicit_entries = 0;
 		plan_commit_record(p, &r, true, false);
 		record_done(&r);
 	}
@@ -426,8 +450,8 @@ static void commit_all(struct plan *p, enum change_action action,
 		       void (*commit)(struct plan *p, struct change *at))
 {
 	for (size_t i = 0; i < p->count; i++)
-		if (change_of(p, i)->action == action)
-			commit(p, change_of(p, i));
+		if (plan_change(p, i)->action == action)
+			commit(p, plan_change(p, i));
 }
 
 static void commit_delete(struct plan *p, struct change *at)
@@ -441,7 +465,7 @@ static void commit_leases(struct plan *p)
 {
 	bool revokes = p->lease && p->lease->type == COMMAND_LEASE_REVOKE;
 	for (size_t i = 0; i < p->count && !revokes; i++)
-		plan_commit_lease(p, change_of(p, i));
+		plan_commit_lease(p, plan_change(p, i));
 	plan_commit_leases(p);
 }
 

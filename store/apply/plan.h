@@ -67,6 +67,9 @@ struct change {
 	bool spared;
 	/* The amount by which the command changes this key's link count (record.nlink). */
 	int32_t links;
+	/* True if the command keeps count of the entries of this implicit directory, in
+	 * record.implicit_entries. Any other change makes the directory an ordinary one. */
+	bool counted;
 	/* The number of blocks that the file has before the command; 0 if its content is inline. */
 	uint64_t stored_blocks;
 	/* The record, which is read from the store and then edited in place. */
@@ -189,6 +192,8 @@ struct plan {
 	 * number. */
 	char ino_key[MVCC_KEY_MAX];
 	struct writer staged;
+	/* Copies of keys that no field of the command holds, as an array of pointers. */
+	struct writer copies;
 	/* The byte ranges of a write that arrived in several log entries, decoded from its
 	 * concatenated chunks in `staged`. */
 	struct command_range *ranges;
@@ -232,6 +237,10 @@ int64_t plan_time(const struct plan *p, const struct command *c);
 /* Returns the plan's change for a key, and reads the key from the store on first use. The change
  * borrows `key`, and lives until plan_reset. */
 int plan_at(struct plan *p, struct span key, struct change **out);
+/* Works like plan_at, but the change has its own copy of `key`. */
+int plan_at_copy(struct plan *p, struct span key, struct change **out);
+/* Returns the change number `i`, which must be below p->count. */
+struct change *plan_change(const struct plan *p, size_t i);
 /* Returns the plan's change for a key, or NULL if the plan has not read the key yet. */
 struct change *plan_find(const struct plan *p, struct span key);
 /* Finds the existing file that a command names by inode number or key. Returns -ESTALE for an

@@ -138,6 +138,7 @@ static int swap_put(struct swap *s, struct wanted *w)
 	s->outcome.added += !at->live;
 	r.created = at->record.created;
 	r.version = at->record.version;
+	r.lease = at->record.lease;
 	/* Replacing a tree stores each hard link of a file explicitly, so plan_links must not store
 	 * the links again. Clear the old record first, so that plan_put sees no link count and does
 	 * not pass the file to plan_links. */

@@ -46,7 +46,8 @@
  *           u8 exclusive, u8 lock_flags, u64 lock_request
  *
  *   checks  u64 live_max, shared, revision_max, written_max, capacity, written_free;
- *           rights (rights.h), u8 (1 outsider, 2 shared, 128 fenced); if fenced: u64 fence, not 0;
+ *           rights (rights.h), u8 (1 outsider, 2 shared, 64 scoped, 128 fenced);
+ *           if fenced: u64 fence, not 0; if scoped: u64 lease_scope, not 0;
  *           with WRITE_NUMBERED: bytes acl;
  *           in a WRITE that sets mode, owner or group: the permissions `before`
  *
@@ -74,6 +75,7 @@
 #define SEGMENT_MAX 255u
 #define NAME_FIELD_MAX 65536u
 #define RANGE_BYTES_MIN 12u
+#define CHECKS_SCOPED 64u
 #define CHECKS_FENCED 128u
 
 _Static_assert(ID_OFFSET + 4 * sizeof(uint64_t) == TIME_OFFSET, "the time follows the identity");
@@ -143,6 +145,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_DRAFT] = FIELD_VALUE | FIELD_LEASE | FIELD_ROOM,
 	[COMMAND_HOLD_END] = FIELD_HOLD,
 	[COMMAND_DELEGATE] = FIELD_INO | FIELD_KEY,
+	[COMMAND_KV] = FIELD_KEY | FIELD_STAGED | FIELD_VALUE,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -315,9 +318,12 @@ static void encode_checks(struct writer *w, const struct command *c)
 {
 	encode_budget(w, &c->budget);
 	rights_encode(w, &c->rights);
-	writer_u8(w, (uint8_t)(c->outsider | c->shared << 1 | (c->fence ? CHECKS_FENCED : 0)));
+	writer_u8(w, (uint8_t)(c->outsider | c->shared << 1 | (c->fence ? CHECKS_FENCED : 0) |
+			       (c->lease_scope ? CHECKS_SCOPED : 0)));
 	if (c->fence)
 		writer_u64(w, c->fence);
+	if (c->lease_scope)
+		writer_u64(w, c->lease_scope);
 	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_NUMBERED)
 		writer_bytes(w, c->acl.data, c->acl.size);
 	if (c->type == COMMAND_WRITE && c->set_mask & SET_PERMISSIONS)
@@ -580,7 +586,9 @@ static void decode_checks(struct reader *r, struct command *c)
 	uint8_t flags = reader_u8(r);
 	if (flags & CHECKS_FENCED && (c->fence = reader_u64(r)) == 0)
 		reader_fail(r);
-	flags &= (uint8_t)~CHECKS_FENCED;
+	if (flags & CHECKS_SCOPED && (c->lease_scope = reader_u64(r)) == 0)
+		reader_fail(r);
+	flags &= (uint8_t) ~(CHECKS_FENCED | CHECKS_SCOPED);
 	if (flags > 3)
 		reader_fail(r);
 	c->outsider = flags & 1;
@@ -653,6 +661,8 @@ static bool names_valid(const struct command *c)
 	case COMMAND_PUT:
 		return command_key_valid(c->key) &&
 		       (!(c->write_flags & WRITE_STAGED) || c->value.size == 0);
+	case COMMAND_KV:
+		return c->checked && (c->key.size == 0 || command_key_valid(c->key));
 	/* The key prefix of a DELETE need not be a valid path. */
 	case COMMAND_DELETE:
 		return c->prefix ? without_nul(c->key) : command_key_valid(c->key);

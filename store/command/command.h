@@ -84,6 +84,9 @@ enum command_type {
 	 * reservation of a name. Fails with -ESTALE, with -EPERM unless the user is root or owns
 	 * the directory, and with -EBUSY if others may be creating files there. Needs format 4. */
 	COMMAND_DELEGATE = 47,
+	/* Runs a transaction of etcd's API (store/kv/txn.h), which is encoded in `value`. `key` is
+	 * the directory that holds the keys, and may be empty. Needs format 4. */
+	COMMAND_KV = 50,
 };
 
 enum command_set {
@@ -118,7 +121,7 @@ enum command_write_flag {
 	/* The WRITE fails with -EIO if `lease` has ended, because the writer's file locks are
 	 * then lost. */
 	WRITE_FENCED = 64,
-	/* The ranges of a WRITE, or the value of a PUT, were sent earlier in COMMAND_STAGE
+	/* The ranges of a WRITE, or the value of a PUT or KV, were sent earlier in COMMAND_STAGE
 	 * chunks. */
 	WRITE_STAGED = 8
 };
@@ -300,6 +303,9 @@ struct command {
 	/* The lease id for the LEASE commands, WRITE_FENCED and WRITE_LEASED. A PUT fails with
 	 * -ENOENT if the lease does not exist. */
 	uint64_t lease;
+	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/state/lease.h). A LEASE_REVOKE
+	 * then fails with -ENOENT for a lease of another scope. Needs format 4. */
+	uint64_t lease_scope;
 	uint32_t ttl_s;
 	uint64_t renewals;
 	/* How many inode numbers to allocate, which must be COMMAND_NUMBERS_COUNT. */

@@ -54,6 +54,8 @@ static int64_t compaction_ns(const struct mvcc *m)
 	const struct compaction *work = &c->compaction;
 	if (!compaction_pending(work) || atomic_load(&m->error))
 		return INT64_MAX;
+	if (!compaction_runs(work) && views_need(m, work->committed))
+		return INT64_MAX;
 	if (!compaction_runs(work) && c->hurried)
 		return 0;
 	if (!compaction_runs(work) &&

@@ -25,6 +25,7 @@ struct item {
  * read, to learn whether the last revision in the batch is complete. */
 struct batch {
 	struct rev from;
+	const struct mvcc_view *view; /* The view that is being read, or NULL. */
 	struct item *items;
 	size_t count;
 	size_t capacity;
@@ -117,7 +118,8 @@ static int batch_fill(struct mvcc *m, struct batch *b)
 	do {
 		asked = b->from;
 		mvcc_lock_shared(m);
-		if (b->from.main <= m->state.compact_revision)
+		if (b->view ? view_check(b->view, b->from.main) < 0
+			    : b->from.main <= m->state.compact_revision)
 			error = -ENODATA;
 		else if (b->from.main > m->state.revision)
 			error = -EAGAIN;
@@ -159,8 +161,10 @@ static struct mvcc_event event_from_item(const struct batch *b, const struct ite
 		.rev = at->rev, .ino = at->ino, .key = {b->text.data + at->key, at->key_size}};
 
 	e.type = at->flags & RECORD_TOMBSTONE ? MVCC_EVENT_DELETE : MVCC_EVENT_PUT;
-	if (e.type == MVCC_EVENT_DELETE)
+	if (e.type == MVCC_EVENT_DELETE) {
+		e.deleted_type = at->mode;
 		return e;
+	}
 	e.mode = at->mode;
 	e.created = at->created;
 	e.attributes = at->flags & RECORD_ATTRIBUTES;
@@ -190,10 +194,12 @@ static size_t deliver_events(const struct batch *b, size_t count,
 	return i;
 }
 
-int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
-		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+static int read_events(struct mvcc *m, const struct mvcc_view *view, struct rev *from,
+		       uint32_t records_max, void (*fn)(void *ctx, const struct mvcc_event *e),
+		       void *ctx)
 {
 	struct batch b = {.from = from->main > 0 ? *from : (struct rev){1, 0},
+			  .view = view,
 			  .capacity = (size_t)records_max + 1};
 	b.items = malloc(b.capacity * sizeof *b.items);
 	if (!b.items)
@@ -215,4 +221,16 @@ int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
 	free(b.items);
 	writer_free(&b.text);
 	return error == -EAGAIN ? 0 : error;
+}
+
+int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
+		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	return read_events(m, NULL, from, records_max, fn, ctx);
+}
+
+int mvcc_view_events(const struct mvcc_view *v, struct rev *from, uint32_t records_max,
+		     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	return read_events(v->m, v, from, records_max, fn, ctx);
 }

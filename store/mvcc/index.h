@@ -43,6 +43,8 @@ struct marks {
 /* This flag says that the key has several revisions, in the list `many`. Otherwise `main` and `sub`
  * hold its only revision. */
 #define NODE_MANY 0x10u
+/* This flag says that the key has had another file type in an earlier revision. */
+#define NODE_RETYPED 0x20u
 
 struct index_node {
 	/* The inode number in the key's last record that is not a tombstone. The cached size, owner
@@ -118,6 +120,12 @@ struct index_node *index_find_hinted(const struct index *x, struct span key, uin
 static inline struct span index_node_key(const struct index_node *n)
 {
 	return (struct span){n->key, n->key_size};
+}
+
+/* Returns the file type of the key's last record that is not a tombstone, as S_IFMT bits. */
+static inline uint32_t index_node_type(const struct index_node *n)
+{
+	return (uint32_t)(n->bits & NODE_TYPE) << 12;
 }
 
 /* These functions return the bytes that the current version of a key counts towards the quota

@@ -77,7 +77,7 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 	out->known = count - until <= TRAIL_MAX;
 	for (size_t i = until; i < count && out->known; i++)
 		out->known = marks[i].sub & (MARK_TOMBSTONE | MARK_TOUCH);
-	out->type = (uint32_t)(n->bits & NODE_TYPE) << 12;
+	out->type = index_node_type(n);
 	out->ino = n->ino;
 	return true;
 }
@@ -184,7 +184,9 @@ static void node_register(struct index *x, struct index_node *n, const struct in
 	n->name_cost = (uint16_t)(cost_of_record(put->inline_bytes) / COST_UNIT);
 	n->xattrs_cost = (uint16_t)(cost_of_blocks(put->xattr_block_bytes) / COST_UNIT);
 	n->size = S_ISREG(put->mode) ? put->size : 0;
-	n->bits = (uint8_t)((n->bits & NODE_MANY) | ((put->mode & S_IFMT) >> 12));
+	if (index_node_type(n) != 0 && index_node_type(n) != (put->mode & S_IFMT))
+		n->bits |= NODE_RETYPED;
+	n->bits = (uint8_t)((n->bits & ~NODE_TYPE) | ((put->mode & S_IFMT) >> 12));
 	ino_index_add(&x->inodes, n);
 	x->live++;
 }

@@ -16,6 +16,7 @@
 #include "store/mvcc/index.h"
 #include "store/mvcc/pins.h"
 #include "store/mvcc/time_index.h"
+#include "store/mvcc/view.h"
 
 #include <stdatomic.h>
 
@@ -48,6 +49,7 @@ struct committer {
 	/* True if the next compaction pass should start at once, without the usual pause after the
 	 * previous pass. */
 	bool hurried;
+	LIST_HEAD(, mvcc_view) views; /* The open views, which delay the next compaction pass. */
 	bool busy;
 	/* A copy of the store's global counters, taken when the write buffers were swapped, and
 	 * committed to LMDB with that buffer. Only the backend thread uses this field and those
@@ -127,6 +129,7 @@ struct mvcc {
 	_Atomic uint64_t durable;
 	_Atomic int64_t last_time_ns;
 	_Atomic uint64_t commits;
+	_Atomic uint64_t replacements; /* The number of snapshots that have replaced the store. */
 	struct histogram commit_durations;
 	_Atomic uint64_t used_bytes;
 	_Atomic uint64_t staged_bytes;
@@ -154,6 +157,12 @@ void mvcc_publish(struct mvcc *m);
 /* Resolves the revision of a read, where 0 means the newest. Returns -ENOENT for a future revision
  * and -ENODATA for a compacted one. The caller holds the store's lock. */
 int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out);
+/* Returns -ENODATA if a view cannot read the revision, which must not be 0. The caller holds the
+ * store's lock. */
+int view_check(const struct mvcc_view *v, uint64_t revision);
+/* Returns true if a view needs data that a pass up to `compact_rev` would delete. The caller holds
+ * the backend thread's mutex. */
+bool views_need(const struct mvcc *m, uint64_t compact_rev);
 /* Records that the data of this key failed its checksum, for mvcc_damaged to report. */
 void mvcc_note_damage(struct mvcc *m, struct span key);
 /* Reads the record stored at `rev`, which the index returned for a read at revision `bound`.

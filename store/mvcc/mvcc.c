@@ -132,6 +132,8 @@ void mvcc_tombstone(struct mvcc *m, struct span key)
 			   .key = key,
 			   .ino = n->ino,
 			   .modified = {mvcc_next_revision(m), 0}};
+	if (m->state.format >= MVCC_FORMAT_CHECKS)
+		r.mode = index_node_type(n);
 	store_record(m, &r);
 }
 

@@ -99,6 +99,11 @@ struct record {
 	/* The last main revision that changed a regular file's content other than by appending. It
 	 * is 0 if no such change was recorded. */
 	uint64_t rewritten;
+	/* The lease of a regular file if a client of etcd's API has granted that lease, or 0. */
+	uint64_t lease;
+	/* The number of entries of an implicit directory, or 0 for any other. A put of etcd's API
+	 * makes such a directory, which is removed with its last entry (store/kv/README.md). */
+	uint64_t implicit_entries;
 	uint64_t size;
 	int64_t atime_ns;
 	int64_t mtime_ns;
@@ -406,6 +411,8 @@ struct mvcc_event {
 	bool attributes;
 	uint32_t mode; /* The file type and permissions. The mode is 0 in a delete event. */
 	uint64_t ino;  /* The inode number of the file that was put, deleted or renamed. */
+	/* The file type (S_IFMT) of a deleted key. It is 0 in revisions before format 4. */
+	uint32_t deleted_type;
 	struct rev rev;
 	struct span key;
 	struct span to;

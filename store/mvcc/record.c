@@ -1,7 +1,7 @@
 /* Encodes and decodes records. Integers are little-endian, and times are in nanoseconds.
  *
  *   offset  size  field
- *   0       1     flags (enum record_flag, and RECORD_XATTRS_IN_BLOCKS from format 4 on)
+ *   0       1     flags (enum record_flag, and those of record.h from format 4 on)
  *   1       1     size of the author (from format 3 on, and only in a revision's first record)
  *   2       2     size of the key
  *   4       4     mode
@@ -22,11 +22,14 @@
  *   96      8     ctime
  *   104     4     size of the xattrs
  *   108     4     size of the data
- *   112           key, xattrs (unless they are stored in blocks), data, author
+ *   112           key, xattrs (unless they are stored in blocks), data, extension, author
+ *
+ * The extension exists only with RECORD_EXTENDED. It is a nonzero u64: `implicit_entries` for a
+ * directory, and `lease` for other types.
  *
  * A record is valid if its sizes add up and stay within their limits. The data of a regular file is
  * either its whole content or empty. In a tombstone, only flags, key, ino, time and revisions have
- * a meaning. */
+ * a meaning, and from format 4 on the file type in `mode`. */
 #include "store/mvcc/record.h"
 
 #include "store/mvcc/pins.h"
@@ -99,9 +102,15 @@ static struct span record_inline_xattrs(const struct record *r)
 	return r->flags & RECORD_XATTRS_IN_BLOCKS ? (struct span){NULL, 0} : r->xattrs;
 }
 
+static uint64_t record_extension(const struct record *r)
+{
+	return S_ISDIR(r->mode) ? r->implicit_entries : r->lease;
+}
+
 size_t record_bytes(const struct record *r)
 {
-	return HEADER_BYTES + r->key.size + record_inline_xattrs(r).size + r->data.size;
+	return HEADER_BYTES + r->key.size + record_inline_xattrs(r).size + r->data.size +
+	       (record_extension(r) ? sizeof(uint64_t) : 0);
 }
 
 static bool sizes_fit(const struct record *r)
@@ -118,7 +127,7 @@ void record_encode(const struct record *r, void *bytes)
 {
 	assert(sizes_fit(r));
 	uint8_t *p = bytes;
-	p[0] = r->flags;
+	p[0] = r->flags | (record_extension(r) ? RECORD_EXTENDED : 0);
 	p[1] = 0;
 	put16(p + 2, (uint16_t)r->key.size);
 	put32(p + 4, r->mode);
@@ -141,7 +150,9 @@ void record_encode(const struct record *r, void *bytes)
 	put32(p + 108, (uint32_t)r->data.size);
 	p = put_span(p + HEADER_BYTES, r->key);
 	p = put_span(p, record_inline_xattrs(r));
-	put_span(p, r->data);
+	p = put_span(p, r->data);
+	if (record_extension(r))
+		put64(p, record_extension(r));
 }
 
 void record_set_author(const struct record *r, void *bytes, struct span author)
@@ -192,7 +203,7 @@ int record_decode(struct span bytes, struct record *out)
 	if (bytes.size < HEADER_BYTES)
 		return -EIO;
 	struct record r = {
-		.flags = p[0],
+		.flags = p[0] & (uint8_t)~RECORD_EXTENDED,
 		.mode = get32(p + 4),
 		.ino = get64(p + 8),
 		.size = get64(p + 16),
@@ -213,8 +224,13 @@ int record_decode(struct span bytes, struct record *out)
 		return -EIO;
 	r.data = (struct span){p + HEADER_BYTES + r.key.size + record_inline_xattrs(&r).size,
 			       get32(p + 108)};
-	if (!sizes_fit(&r) || record_bytes(&r) + p[1] != bytes.size)
+	size_t extension_bytes = p[0] & RECORD_EXTENDED ? sizeof(uint64_t) : 0;
+	if (!sizes_fit(&r) || record_bytes(&r) + extension_bytes + p[1] != bytes.size)
 		return -EIO;
+	uint64_t extension = extension_bytes > 0 ? get64(p + record_bytes(&r)) : 0;
+	if (extension_bytes > 0 && extension == 0)
+		return -EIO;
+	*(S_ISDIR(r.mode) ? &r.implicit_entries : &r.lease) = extension;
 	*out = r;
 	return 0;
 }

@@ -9,6 +9,8 @@
  * encoded records carry it. Decoding such a record yields the size of the attributes, but not their
  * data. */
 #define RECORD_XATTRS_IN_BLOCKS 0x80u
+/* This flag says that an encoded record has the field `lease` or `implicit_entries`. */
+#define RECORD_EXTENDED 0x40u
 
 /* Returns true if the file's content is stored in its record rather than in blocks. */
 static inline bool record_inline(const struct record *r)

@@ -100,6 +100,7 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);
 	exchange_stores(m, with);
+	atomic_fetch_add(&m->replacements, 1);
 	/* Make the snapshot's compact revision visible before revoking the open file versions that
 	 * the snapshot lacks. A reader that opens such a version afterwards then sees that it is
 	 * compacted, and fails by itself (get.c). */

@@ -389,7 +389,7 @@ size_t admission_content_bytes(const struct command *c)
 
 bool admission_needs_chunks(const struct command *c)
 {
-	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) &&
+	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT || c->type == COMMAND_KV) &&
 	       admission_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
 }
 
@@ -454,6 +454,11 @@ int admission_check(struct admission *a, const struct command *c)
 		return c->author.known && (c->checked || !draft_step_needs_checks(c->value))
 			       ? 0
 			       : -EPROTONOSUPPORT;
+	case COMMAND_KV:
+		return c->checked ? 0 : -EPROTONOSUPPORT;
+	case COMMAND_LEASE_GRANT:
+	case COMMAND_LEASE_REVOKE:
+		return c->checked || c->lease_scope == 0 ? 0 : -EPROTONOSUPPORT;
 	case COMMAND_TXN:
 		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
 	case COMMAND_MKDIR:

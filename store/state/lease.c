@@ -3,6 +3,8 @@
  * lease/ID       u32 ttl_s, u64 renewals       ID has 16 hex digits, and is not 0
  * lease/ID/SLOT  a key attached to the lease   SLOT is decimal
  *
+ * A scope other than 0 follows `renewals` as a u64.
+ *
  * ttl_s is 1 to LEASE_TTL_S_MAX, and renewals is not 0. Each key passes command_key_valid, occurs
  * once, and belongs to an existing lease. A new key takes the lowest free slot. */
 #include "store/state/lease.h"
@@ -36,6 +38,7 @@ struct lease {
 	uint64_t id;
 	uint32_t ttl_s;
 	uint64_t renewals;
+	uint64_t scope;
 	struct attached **slots;
 	/* One past the highest used index in `slots`, the array of the keys that are attached to
 	 * this lease. */
@@ -273,6 +276,7 @@ static int load_one(void *ctx, struct span name, struct span value)
 	struct reader in = reader_over(value.data, value.size);
 	one->ttl_s = reader_u32(&in);
 	one->renewals = reader_u64(&in);
+	one->scope = reader_left(&in) > 0 ? reader_u64(&in) : 0;
 	bool valid = reader_done(&in) && one->ttl_s > 0 && one->ttl_s <= LEASE_TTL_S_MAX &&
 		     one->renewals > 0;
 	return valid ? 0 : -EBADMSG;
@@ -309,6 +313,11 @@ bool leases_full(struct leases *l)
 	return l->has.count >= LEASES_MAX;
 }
 
+bool leases_full_for_scopes(struct leases *l)
+{
+	return l->has.count >= LEASES_MAX - LEASES_MAX / 16;
+}
+
 bool leases_has_key(struct leases *l, struct span key)
 {
 	return find_key(l, key) != NULL;
@@ -332,6 +341,8 @@ static void persist_lease(struct mvcc *m, const struct lease *one, bool gone)
 	if (!gone) {
 		writer_u32(&w, one->ttl_s);
 		writer_u64(&w, one->renewals);
+		if (one->scope != 0)
+			writer_u64(&w, one->scope);
 	}
 	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
 	writer_free(&w);
@@ -352,6 +363,15 @@ void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s,
 	struct lease *one = add_lease(l, id);
 	one->ttl_s = ttl_s;
 	one->renewals = renewals;
+	pthread_mutex_unlock(&l->lock);
+	persist_lease(m, one, false);
+}
+
+void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t scope)
+{
+	struct lease *one = find_lease(l, id);
+	pthread_mutex_lock(&l->lock);
+	one->scope = scope;
 	pthread_mutex_unlock(&l->lock);
 	persist_lease(m, one, false);
 }
@@ -482,6 +502,15 @@ void leases_list(struct leases *l, struct writer *ids)
 	for (uint32_t i = 0; i < l->has.count; i++)
 		writer_u64(ids, l->has.items[i]->id);
 	pthread_mutex_unlock(&l->lock);
+}
+
+uint64_t leases_scope(struct leases *l, uint64_t id)
+{
+	pthread_mutex_lock(&l->lock);
+	const struct lease *one = find_lease(l, id);
+	uint64_t scope = one ? one->scope : 0;
+	pthread_mutex_unlock(&l->lock);
+	return scope;
 }
 
 bool leases_any(struct leases *l)

@@ -6,6 +6,9 @@
  * lease ends early. A renewal through the log raises the lease's replicated renewal count. A
  * proposed expiry carries that count, and apply ignores the expiry if the count has changed.
  *
+ * A client of etcd's API sees only the leases of its scope, a nonzero number that stands for its
+ * etcd_root=. The leases of locks, drafts and tallyctl have the scope 0.
+ *
  * Callers pass in the time. Only apply changes the table, between mvcc_begin and mvcc_end. Any
  * thread may read it. */
 #ifndef TALLY_STORE_STATE_LEASE_H
@@ -30,6 +33,8 @@ int leases_load(struct leases *l, struct mvcc *m);
 /* Returns a lease's renewal count, or 0 if the lease does not exist. */
 uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s);
 bool leases_full(struct leases *l);
+/* Returns true if no further lease with a scope fits. The rest of the table stays free for locks. */
+bool leases_full_for_scopes(struct leases *l);
 bool leases_has_key(struct leases *l, struct span key);
 /* Calls fn for each key of a lease. A key's memory is valid until the key is detached or the
  * lease is revoked. */
@@ -39,6 +44,7 @@ int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct s
 /* These functions change the table and the store. leases_grant needs an unused id, and the
  * others need an existing lease. `renewals` is the first renewal count, and is not 0. */
 void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s, uint64_t renewals);
+void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t scope);
 void leases_renew(struct leases *l, struct mvcc *m, uint64_t id);
 void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id);
 /* Attaches a key to a lease, and detaches it from any other lease. */
@@ -65,6 +71,8 @@ void leases_set_expiry(struct leases *l, uint64_t id, int64_t until_ns);
 /* --- For any thread --- */
 
 bool leases_any(struct leases *l);
+/* Returns the scope of a lease, or 0 if the lease does not exist. */
+uint64_t leases_scope(struct leases *l, uint64_t id);
 
 /* Gets a lease's TTL and its remaining time on this node's clock, or returns -ENOENT. Appends
  * the attached keys to `keys` as length-prefixed strings, unless `keys` is NULL. */

@@ -8,10 +8,29 @@
 #include "store/apply/apply.h"
 #include "store/command/acl.h"
 #include "store/command/txn.h"
+#include "store/kv/txn.h"
 #include "store/state/draft.h"
 
 #include <errno.h>
 #include <sys/stat.h>
+
+/* Takes the input as a transaction of etcd's API, and as a path. */
+static void round_trip_kv(struct span bytes)
+{
+	char key[MVCC_KEY_MAX];
+	struct kv_txn t = {0};
+	struct writer w = {0};
+	if (kv_txn_decode(bytes, &t) == 0) {
+		kv_txn_encode(&w, &t);
+		FUZZ_CHECK(span_equal(bytes, (struct span){w.data, w.size}));
+	}
+	if (command_key_valid(bytes)) {
+		FUZZ_CHECK(kv_key_of(bytes, key) <= bytes.size);
+		kv_other_spelling(bytes, bytes.size % 2, &w);
+	}
+	kv_txn_done(&t);
+	writer_free(&w);
+}
 
 static void round_trip(struct span bytes)
 {
@@ -19,6 +38,7 @@ static void round_trip(struct span bytes)
 	struct command_id id;
 	struct writer w = {0}, w2 = {0};
 
+	round_trip_kv(bytes);
 	if (command_decode(bytes, &c) != 0)
 		return;
 	FUZZ_CHECK(command_peek_id(bytes, &id) == 0 && id.sequence == c.id.sequence &&
@@ -60,7 +80,7 @@ static struct span draw_key(struct reader *in)
 {
 	static const char *const keys[] = {"a",       "b",   "a/b", "a/c",  "d",  "d/e",
 					   "d/e/f",   "g",   "",    "a//b", "..", "a/",
-					   "d/e/f/g", "h@1", "x",   "y"};
+					   "d/e/f/g", "h@1", "%a",  "%a="};
 	const char *key = keys[reader_u8(in) % 16];
 	return (struct span){key, strlen(key)};
 }
@@ -121,12 +141,47 @@ static struct span draw_txn(struct reader *in)
 	return (struct span){bytes.data, bytes.size};
 }
 
+/* Generates a transaction of etcd's API. Its steps and branches are often, but not always, valid. */
+static struct command draw_kv(struct reader *in)
+{
+	static struct writer bytes;
+	struct kv_txn t = {0};
+	uint8_t how = reader_u8(in);
+	uint16_t count = 1 + how % 8u, compares = 0;
+	for (uint16_t i = 0; i < count; i++) {
+		uint8_t kind = reader_u8(in), detail = reader_u8(in);
+		struct kv_step s = {.type = compares > 0     ? KV_COMPARE
+					    : kind % 4u == 0 ? KV_IF
+							     : KV_RANGE + kind % 3u,
+				    .target = detail % 5u,
+				    .relation = detail / 8u % 4u,
+				    .flags = detail >= 224 ? detail % 4u : 0,
+				    .number = kind / 64u};
+		s.range.key = draw_key(in);
+		s.range.end = detail & 32 ? draw_key(in) : (struct span){"", detail >> 6 & 1};
+		s.value = draw_bytes(in);
+		compares = s.type == KV_IF ? detail % 3u : compares - (compares > 0);
+		s.success = i + 1 + compares;
+		s.failure = s.success + detail / 4u % 3u;
+		s.end = count;
+		kv_txn_add(&t, &s);
+	}
+	writer_clear(&bytes);
+	kv_txn_encode(&bytes, &t);
+	kv_txn_done(&t);
+	return (struct command){.type = COMMAND_KV,
+				.checked = true,
+				.key = {"d", how >> 7},
+				.value = {bytes.data, bytes.size}};
+}
+
 /* Uses only a few lease ids, so that commands often refer to the same lease. */
 static void draw_lease(struct reader *in, struct command *c)
 {
 	c->lease = 1 + reader_u8(in) % 3u;
 	c->ttl_s = reader_u8(in) % 8u;
 	c->renewals = reader_u8(in) % 3u;
+	c->lease_scope = c->ttl_s % 2 ? kv_lease_scope((struct span){NULL, 0}) : 0;
 	if (c->type == COMMAND_PUT && reader_u8(in) % 2)
 		c->write_flags |= WRITE_LEASED;
 }
@@ -296,7 +351,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 	writer_clear(out);
 	uint8_t how = reader_u8(in), kind = how % 4;
 	if (kind == 2) {
-		struct command c = draw_draft(in, w->m);
+		struct command c = how & 4 ? draw_kv(in) : draw_draft(in, w->m);
 		if (how >= 128)
 			draw_budget(in, &c);
 		command_encode(out, &c);

@@ -88,6 +88,7 @@ else
 	need_command tdbtool tdb-tools
 fi
 
+etcd=$(cd "$(dirname "$0")/../.." && pwd)/build-etcd
 root=
 [ "$(id -u)" = 0 ] || root=sudo
 export DEBIAN_FRONTEND=noninteractive
@@ -112,4 +113,13 @@ if [ -z "${1:-}" ] && ! command -v promtool >/dev/null 2>&1; then
 	with_lists apt-get download -qq prometheus
 	dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x ./usr/bin/promtool
 	$root install -D usr/bin/promtool /usr/local/bin/promtool
+fi
+
+# Installing etcd-server would start a server too. The tests compare tallyfs with this unpacked copy.
+if [ -z "${1:-}" ] && [ ! -x "$etcd/usr/bin/etcd" ]; then
+	echo "unpacking: etcd-server, into build-etcd/"
+	mkdir -p "$etcd"
+	cd "$etcd"
+	with_lists apt-get download -qq -o APT::Sandbox::User=root etcd-server
+	dpkg -x etcd-server_*.deb .
 fi

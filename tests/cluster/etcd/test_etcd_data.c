@@ -1,0 +1,163 @@
+/* Tests what etcd's clients read, write and watch, and how that meets the mounts. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* tests/scripts/deps.sh unpacks Debian's etcd here. */
+#define ETCD_PROGRAM "build-etcd/usr/bin/etcd"
+
+/* The scripts below can use these functions. `await` repeats a command until it succeeds. `e` runs
+ * etcdctl on the first node, and `post` sends JSON to the last node. */
+static const char prelude[] =
+	"set -e; trap 'kill $pids 2>/dev/null || :' EXIT; export ETCDCTL_API=3 no_proxy='*'\n"
+	"await() { n=0; until eval \"$1\"; do [ $((n += 1)) -lt 400 ]; sleep 0.05; done; }\n"
+	"e() { etcdctl --command-timeout 20s --dial-timeout 20s --endpoints $FIRST \"$@\"; }\n"
+	"post() { curl -sN -d \"$2\" http://$LAST/v3/$1; }\n"
+	"start() { out=$1; shift; \"$@\" >$out 2>&1 & pids=\"$pids $!\"; }\n";
+
+static int ports[CLUSTER_NODES_MAX];
+
+static struct cluster *etcd_up(int count, const char *options)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(count, options);
+	for (int i = 0; i < count; i++) {
+		ports[i] = free_port();
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
+			 "etcd=127.0.0.1:%d,etcd_tls=off", ports[i]);
+	}
+	cluster_start(c);
+	return c;
+}
+
+/* Runs a script in the cluster's directory, and compares its output. $M is the last node's mount. */
+static void expect(const struct cluster *c, const char *script, const char *expected)
+{
+	struct run_result r;
+	const struct cluster_node *last = &c->nodes[c->count - 1];
+	char *ctl = realpath(tallyctl_binary(), NULL);
+	const char *all = path("%sFIRST=127.0.0.1:%d LAST=127.0.0.1:%d M=%s; cd %s\n"
+			       "ctl() { %s --endpoints %s \"$@\"; }\n%s",
+			       prelude, ports[0], ports[c->count - 1], last->mount, c->dir, ctl,
+			       last->data, script);
+	free(ctl);
+	run_command(&r, (const char *[]){"sh", "-c", all, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
+	if (r.status != 0 || strcmp(r.out, expected) != 0)
+		cluster_fail("%s\nstatus %d, output:\n%s%s\nexpected:\n%s", script, r.status, r.out,
+			     r.err, expected);
+	run_done(&r);
+}
+
+/* The members need a moment to learn that they all have the newest format. */
+static void await_format(const struct cluster *c)
+{
+	for (int i = 0; i < c->count; i++)
+		expect(c, path("FIRST=127.0.0.1:%d; await 'e del absent >/dev/null'", ports[i]),
+		       "");
+}
+
+static void keys_and_files_show_each_other_s_changes(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(3, "etcd_root=r");
+	await_format(c);
+	expect(c,
+	       "e put /a/b 1; cat $M/r/%/a/b; ctl log r/%/a/b | grep -c "
+	       "'n1[[:space:]]*etcd[[:space:]]'",
+	       "OK\n11\n");
+	expect(c,
+	       "start events etcdctl --endpoints $FIRST watch --rev 3 --prefix ''\n"
+	       "printf x >$M/outside; printf 2 >$M/r/f; mv $M/r/f $M/r/g; ln -s g $M/r/l; rm "
+	       "$M/r/g\n"
+	       "await '[ $(grep -c DELETE events) = 2 ]'; echo $(cat events)",
+	       "PUT f 2 DELETE f PUT g 2 DELETE g\n");
+	expect(c,
+	       "ls $M/r/%/a; start lines cat $M/r/@watch\n"
+	       "start notes inotifywait -m -e close_write,delete $M/r/%/a\n"
+	       "await 'grep -q established notes'\n"
+	       "await 'e put /a/b 2 >/dev/null && grep -q \"put.*%/a/b\" lines'\n"
+	       "await 'grep -q \"CLOSE_WRITE.* b\" notes'; e del /a/b; ls $M/r",
+	       "b\n1\nl\n");
+	/* A value of this size takes several log entries. */
+	expect(c,
+	       "head -c 1400000 /dev/urandom >big; e put big <big; cmp big $M/r/big\n"
+	       "e get big --print-value-only | head -c 1400000 | cmp big",
+	       "OK\n");
+}
+
+static void leases_expire_and_those_of_others_are_out_of_reach(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	expect(c,
+	       "exec 9>$M/locked; flock 9; id=$(ctl lease list | grep -o '[0-9a-f]\\{16\\}')\n"
+	       "id=$(python3 -c \"print((0x$id + 2**63) % 2**64 - 2**63)\"); e lease list\n"
+	       "post lease/revoke \"{\\\"ID\\\":$id}\" | grep -c 'lease not found'\n"
+	       "post kv/put \"{\\\"key\\\":\\\"YQ==\\\",\\\"lease\\\":$id}\" | grep -c 'lease not "
+	       "found'\n"
+	       "post lease/timetolive \"{\\\"ID\\\":$id}\" | grep -o '\"TTL\":[^,}]*'",
+	       "found 0 leases\n1\n1\n\"TTL\":\"-1\"\n");
+	expect(c,
+	       "await 'e put --lease $(e lease grant 2 | cut -d\" \" -f2) d/k v'\n"
+	       "await '[ ! -e $M/d ]'",
+	       "OK\n");
+}
+
+static void a_watch_starts_at_the_oldest_revision_and_tells_its_progress(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	expect(c, "e put a 1; e put a 2; e compact 3; e get --rev 2 a; ctl compact 3 >/dev/null",
+	       "OK\nOK\ncompacted revision 3\na\n1\n");
+	expect(c,
+	       "create='{\"create_request\":{\"key\":\"YQ==\",\"start_revision\":%d}}'\n"
+	       "start out curl -sN http://$LAST/v3/watch \\\n"
+	       "  -d \"$(printf \"$create\" 3 2){\\\"progress_request\\\":{}}\"\n"
+	       "await 'grep -q \\\"-1\\\" out'\n"
+	       "grep -c created out; grep -o '\"\\(mod\\|compact\\)_revision\":\"3\"' out | sort\n"
+	       "tail -1 out | grep -o '\"\\(revision\\|watch_id\\)\":[^,}]*'",
+	       "2\n\"compact_revision\":\"3\"\n\"mod_revision\":\"3\"\n\"revision\":\"3\"\n\"watch_"
+	       "id\":\"-1\"\n");
+}
+
+/* ETCD_REQUESTS=100000 makes a long run. */
+static void random_requests_get_the_answers_and_events_of_etcd(void **state)
+{
+	(void)state;
+	struct run_result r;
+	const char *requests = getenv("ETCD_REQUESTS");
+	if (access(ETCD_PROGRAM, X_OK) != 0) {
+		printf("# skip: %s is missing: make deps\n", ETCD_PROGRAM);
+		skip();
+	}
+	struct cluster *c = etcd_up(3, NULL);
+	await_format(c);
+	run_command(&r,
+		    (const char *[]){"python3", "-B", "tests/system/etcd_differential.py",
+				     ETCD_PROGRAM, c->dir, requests ? requests : "1500",
+				     path("%d", ports[0]), path("%d", ports[1]),
+				     path("%d", ports[2]), NULL},
+		    NULL, 0, requests ? 7200 * 1000 : 240 * 1000);
+	int status = r.status;
+	printf("%s%s", r.out, r.err);
+	run_done(&r);
+	assert_int_equal(status, 0);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(keys_and_files_show_each_other_s_changes),
+		TEST(leases_expire_and_those_of_others_are_out_of_reach),
+		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
+		TEST(random_requests_get_the_answers_and_events_of_etcd),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,311 @@
+"""Sends the same random requests to tallyfs and to etcd, and compares answers and events.
+
+    etcd_differential.py ETCD_PROGRAM DIRECTORY REQUESTS PORT...
+
+The ports are those of tallyfs nodes whose store has had no change yet. The script starts etcd
+itself, with its data in DIRECTORY. ETCD_SEED=n repeats a run. Both servers are asked through their
+JSON gateways. docs/etcd.md lists the differences that this script allows.
+"""
+import base64
+import collections
+import json
+import os
+import random
+import socket
+import subprocess
+import sys
+import threading
+import time
+
+WAIT_S = 60
+SEGMENTS = [b"a", b"a", b"b", b"b", b"", b"", b".", b"..", b"%", b"%a", b"%a=", b"a-", b"a0", b"!",
+            b"a@3", b"@watch", b"\0", b"\xff", b"x y\n", b"n" * 84, b"n" * 85, b"\1" * 300]
+LEASES = [1, 2, -3, 2**63 - 1]
+
+
+def b64(data):
+    return base64.b64encode(data).decode()
+
+
+class Connection:
+    """A minimal HTTP/1.1 client. http.client would take most of the test's time."""
+
+    def __init__(self, port):
+        self.socket = socket.create_connection(("127.0.0.1", port), WAIT_S)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.input = self.socket.makefile("rb")
+
+    def send(self, path, body):
+        head = f"POST /v3/{path} HTTP/1.1\r\nHost: test\r\nContent-Length: {len(body)}\r\n\r\n"
+        self.socket.sendall((head + body).encode())
+
+    def fields(self):
+        return dict(line.lower().partition(b":")[::2] for line in iter(self.line, b""))
+
+    def line(self):
+        line = self.input.readline()
+        if not line:
+            raise ConnectionError("the server has closed the connection")
+        return line.strip()
+
+    def chunks(self):
+        length = self.fields().get(b"content-length")
+        if length:
+            yield self.input.read(int(length))
+            return
+        while size := int(self.line(), 16):
+            yield self.input.read(size)
+            self.line()
+        self.fields()
+
+    def receive(self):
+        return json.loads(b"".join(self.chunks()))
+
+
+class Requests:
+    """Makes random requests on a small, changing set of keys, so that they often meet."""
+
+    def __init__(self, seed):
+        self.random = random.Random(seed)
+        self.revision = 1
+        self.keys = [self.fresh_key() for _ in range(40)]
+
+    def chance(self, share):
+        return self.random.random() < share
+
+    def fresh_key(self):
+        return b"/".join(self.random.choices(SEGMENTS, k=self.random.randint(1, 3))) or b"/"
+
+    def key(self):
+        if self.chance(0.005):
+            self.keys[self.random.randrange(len(self.keys))] = self.fresh_key()
+        return b"" if self.chance(0.002) else self.random.choice(self.keys)
+
+    def value(self):
+        size = 40000 if self.chance(0.002) else self.random.randint(0, 2)
+        return b64(self.random.choice([b"v", b"\0", b"w"]) * size)
+
+    def some_revision(self):
+        return max(0, self.revision + 1 - int(self.random.expovariate(0.05)))
+
+    def maybe(self, request, share, **fields):
+        request.update({name: value for name, value in fields.items() if self.chance(share)})
+        return request
+
+    def span(self, share, open_ended=True):
+        key = self.key()
+        if not self.chance(share):
+            return {"key": b64(key)}
+        key = key[:self.random.randint(1, 4)] if self.chance(0.5) else key
+        ends = [self.key(), key + b"\xff", key + b"0", key + b"\0"] + [b"\0"] * open_ended
+        end = self.random.choice(ends)
+        return {"key": b64(key), "range_end": b64(end if open_ended or end != b"\0" else b"\1")}
+
+    def range(self):
+        request = self.maybe(self.span(0.7), 0.3, limit=self.random.randint(1, 5),
+                             sort_order=self.random.randrange(3))
+        self.maybe(request, 0.1, keys_only=True, count_only=True, revision=self.some_revision())
+        self.maybe(request, 0.04, **{f"{bound}_{field}_revision": self.some_revision()
+                                     for bound in ("min", "max") for field in ("mod", "create")})
+        return self.maybe(request, 0.2, sort_target=self.random.randrange(5))
+
+    def put(self):
+        request = {"key": b64(self.key())}
+        self.maybe(request, 0.05, ignore_value=True, ignore_lease=True)
+        self.maybe(request, 0.1 if "ignore_value" in request else 1, value=self.value())
+        self.maybe(request, 0.15, lease=self.random.choice(LEASES))
+        return self.maybe(request, 0.4, prev_kv=True)
+
+    def delete(self, open_ended=True):
+        return self.maybe(self.span(0.2, open_ended), 0.5, prev_kv=True)
+
+    def compare(self):
+        target = self.random.randrange(5)
+        name, value = [("version", self.random.randrange(3)),
+                       ("create_revision", self.random.choice([0, self.some_revision()])),
+                       ("mod_revision", self.some_revision()), ("value", self.value()),
+                       ("lease", self.random.choice([0] + LEASES))][target]
+        return {**self.span(0.2), "target": target, "result": self.random.randrange(4), name: value}
+
+    def operation(self, depth):
+        kind = self.random.choices(["range", "put", "delete_range", "txn"], [3, 3, 1, depth < 2])[0]
+        make = {"range": self.range, "put": self.put, "delete_range": lambda: self.delete(False),
+                "txn": lambda: self.txn(depth + 1)}[kind]
+        return {"request_" + kind: make()}
+
+    def txn(self, depth=0):
+        branches = {name: [self.operation(depth) for _ in range(self.random.randrange(4))]
+                    for name in ("success", "failure")}
+        return {"compare": [self.compare() for _ in range(self.random.randrange(3))], **branches}
+
+    def lease(self):
+        return {"ID": self.random.choice(LEASES)}
+
+    def next(self):
+        path, make = self.random.choices([
+            ("kv/range", self.range), ("kv/put", self.put), ("kv/deleterange", self.delete),
+            ("kv/txn", self.txn), ("lease/grant", lambda: {**self.lease(), "TTL": 100000}),
+            ("lease/revoke", self.lease), ("lease/keepalive", self.lease), ("lease/leases", dict),
+            ("lease/timetolive", lambda: {**self.lease(), "keys": True}),
+        ], [25, 25, 6, 35, 4, 1, 1, 1, 2])[0]
+        return path, make()
+
+
+def normalize(path, answer):
+    """Removes the ids of the servers, the time that a lease has left, and unspecified orders."""
+    answer = answer.get("result", answer)
+    if "code" in answer:
+        return {"code": answer["code"], "message": answer["message"]}
+    answer["header"] = answer["header"].get("revision")
+    if path == "lease/timetolive":
+        answer["TTL"] = int(answer["TTL"]) > 0
+        answer.get("keys", []).sort()
+    answer.get("leases", []).sort(key=lambda lease: lease["ID"])
+    return answer
+
+
+def forget_ties(request, answer):
+    """etcd's sort is not stable beyond 12 keys. Reduces such a result to its sorted field."""
+    target = request.get("sort_target", 0)
+    if target and int(answer.get("count", 0)) > 12:
+        field = [None, "version", "create_revision", "mod_revision", "value"][target]
+        answer["kvs"] = [pair.get(field) for pair in answer.get("kvs", [])]
+    branch = request.get("success" if answer.get("succeeded") else "failure", [])
+    for operation, response in zip(branch, answer.get("responses", [])):
+        forget_ties(*operation.values(), *response.values())
+
+
+def writes(operation):
+    """Returns the puts and the deletions of an operation, in all its branches."""
+    (kind, request), = operation.items()
+    if kind == "request_txn":
+        return [w for inner in request["success"] + request["failure"] for w in writes(inner)]
+    return [] if kind == "request_range" else [(kind, request)]
+
+
+def deletes_nested_put(txn):
+    """etcd overlooks a key that one nested Txn puts and a later one deletes. tallyfs refuses it."""
+    for branch in txn["success"], txn["failure"]:
+        put = []
+        for operation in (o for o in branch if "request_txn" in o):
+            for deletion in (r for kind, r in writes(operation) if kind != "request_put"):
+                first, end = (base64.b64decode(deletion.get(n, "")) for n in ("key", "range_end"))
+                if any(first <= key < (end or first + b"\0") for key in put):
+                    return True
+            put += [base64.b64decode(r["key"]) for kind, r in writes(operation)
+                    if kind == "request_put"]
+            if deletes_nested_put(operation["request_txn"]):
+                return True
+    return False
+
+
+class Watcher(threading.Thread):
+    """Collects the events of one watch, up to the last put of the test."""
+
+    def __init__(self, port, request):
+        super().__init__(daemon=True)
+        self.connection, self.events = Connection(port), []
+        self.connection.socket.settimeout(None)
+        self.connection.send("watch", json.dumps({"create_request": request}))
+        self.start()
+
+    def run(self):
+        rest = b""
+        for chunk in self.connection.chunks():
+            *lines, rest = (rest + chunk).split(b"\n")
+            for line in lines:
+                self.events += json.loads(line)["result"].get("events", [])
+            if self.events and self.events[-1]["kv"].get("value") == b64(b"the end"):
+                return
+
+    def collected(self):
+        self.join(WAIT_S)
+        assert not self.is_alive(), "a watcher has not seen the last put"
+        revisions = [int(event["kv"]["mod_revision"]) for event in self.events]
+        assert revisions == sorted(revisions), "events are out of order"
+        return sorted(self.events, key=lambda e: (int(e["kv"]["mod_revision"]), e["kv"]["key"]))
+
+
+def watch_both(ports, request):
+    """Each watch includes the key `a`, whose last put ends it."""
+    return [Watcher(port, {"start_revision": 1, **request}) for port in ports]
+
+
+def require_equal(what, ours, theirs):
+    if ours != theirs:
+        sys.exit(f"{what}\ntallyfs: {json.dumps(ours)[:3000]}\netcd:    {json.dumps(theirs)[:3000]}")
+
+
+def compare(ports, etcd_port, count, seed):
+    requests, nodes, etcd = Requests(seed), [Connection(p) for p in ports], Connection(etcd_port)
+    both = (ports[-1], etcd_port)
+    watchers = [watch_both(both, request) for request in (
+        {"key": b64(b"\0"), "range_end": b64(b"\0"), "prev_kv": True}, {"key": b64(b"a")},
+        {"key": b64(b"/a"), "range_end": b64(b"a/b"), "filters": ["NODELETE"]})]
+    outcomes = collections.Counter()
+    while outcomes.total() < count:
+        path, request = requests.next()
+        if path == "kv/txn" and deletes_nested_put(request):
+            continue
+        body, pair = json.dumps(request), (requests.random.choice(nodes), etcd)
+        for connection in pair:
+            connection.send(path, body)
+        ours, theirs = (normalize(path, connection.receive()) for connection in pair)
+        for answer in ours, theirs:
+            forget_ties(request, answer)
+            # A node answers a keepalive from its own state, which may lag.
+            if path == "lease/keepalive":
+                del answer["header"]
+        require_equal(f"request {outcomes.total()}: {path} {body[:3000]}", ours, theirs)
+        requests.revision = int(theirs.get("header", requests.revision))
+        outcomes[theirs.get("message", "ok")] += 1
+    for connection in nodes[0], etcd:
+        connection.send("kv/put", json.dumps({"key": b64(b"a"), "value": b64(b"the end")}))
+        connection.receive()
+    watchers.append(watch_both(both, {"key": b64(b"."), "range_end": b64(b"b"), "prev_kv": True,
+                                      "start_revision": max(1, requests.revision - 2000)}))
+    for ours, theirs in ([watcher.collected() for watcher in pair] for pair in watchers):
+        for event, expected in zip(ours + [None], theirs + [None]):
+            require_equal("an event", event, expected)
+        print(f"# {len(ours)} equal events")
+    print(f"# {count} equal answers: {dict(outcomes)}")
+
+
+def start_etcd(program, directory):
+    """Returns the process and its client port, once etcd answers."""
+    with socket.create_server(("127.0.0.1", 0)) as a, socket.create_server(("127.0.0.1", 0)) as b:
+        port, peer_port = a.getsockname()[1], b.getsockname()[1]
+    client, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{peer_port}"
+    environment = {k: v for k, v in os.environ.items()
+                   if not k.startswith("ETCD_") and not k.lower().endswith("_proxy")}
+    with open(f"{directory}/etcd.log", "wb") as log:
+        process = subprocess.Popen(
+            ["setpriv", "--pdeathsig", "KILL", program, "--data-dir", f"{directory}/etcd",
+             "--unsafe-no-fsync", "--listen-client-urls", client, "--advertise-client-urls", client,
+             "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+             "--initial-cluster", f"default={peer}"], stdout=log, stderr=log, env=environment)
+    deadline = time.monotonic() + WAIT_S
+    while process.poll() is None and time.monotonic() < deadline:
+        try:
+            connection = Connection(port)
+            connection.send("kv/range", json.dumps({"key": b64(b"a")}))
+            if "header" in connection.receive():
+                return process, port
+        except ConnectionError:
+            time.sleep(0.05)
+    sys.exit("etcd has not started:\n" + open(f"{directory}/etcd.log").read()[-2000:])
+
+
+def main():
+    program, directory, count, *ports = sys.argv[1:]
+    seed = int(os.environ.get("ETCD_SEED", random.randrange(2**32)))
+    print(f"# ETCD_SEED={seed}", flush=True)
+    process, port = start_etcd(program, directory)
+    try:
+        compare([int(p) for p in ports], port, int(count), seed)
+    finally:
+        process.kill()
+        process.wait()
+
+
+main()

@@ -1,0 +1,437 @@
+/* Tests etcd's keys on the store: their spelling, ranges, transactions, rights and events. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "store/kv/events.h"
+#include "store/kv/query.h"
+
+#define CHECKED(w, ...) RUN(w, .checked = true, __VA_ARGS__)
+#define PUT(k, v, ...)                                                                             \
+	{                                                                                          \
+		.type = KV_PUT, .range.key = text(k), .value = text(v), __VA_ARGS__                \
+	}
+#define DELETE(k, e)                                                                               \
+	{                                                                                          \
+		.type = KV_DELETE, .range = { text(k), text(e) }                                   \
+	}
+#define TXN(w, root, ...)                                                                          \
+	run_steps(w, root, (struct kv_step[]){__VA_ARGS__},                                        \
+		  sizeof((struct kv_step[]){__VA_ARGS__}) / sizeof(struct kv_step))
+
+static const struct kv_range everything = {{"", 1}, {"", 1}};
+
+static int run_steps(struct world *w, const char *root, struct kv_step *steps, uint32_t count)
+{
+	struct writer bytes = {0};
+	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
+	int error = CHECKED(w, .type = COMMAND_KV, .key = text(root),
+			    .value = {bytes.data, bytes.size});
+	writer_free(&w->out.result.reply);
+	writer_free(&bytes);
+	return error;
+}
+
+static void put_key(struct world *w, const char *root, const char *key)
+{
+	assert_int_equal(TXN(w, root, PUT(key, "v", )), 0);
+}
+
+static void set_owner(struct world *w, const char *path, uint32_t uid, uint32_t mode)
+{
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text(path),
+				 .set_mask = SET_PERMISSIONS, .set_uid = uid, .set_gid = uid + 1,
+				 .mode = mode),
+			 0);
+}
+
+/* Appends the keys that a request returns, each followed by a blank. Returns the count. */
+static uint64_t list_keys(const struct kv_space *space, const struct kv_request *request,
+			  struct writer *out)
+{
+	struct kv_query q;
+	size_t budget = SIZE_MAX, steps;
+	struct kv_result result = {.budget = &budget};
+	int more;
+	kv_query_begin(&q, space, request, &result);
+	do {
+		steps = 3;
+	} while ((more = kv_query_run(&q, &steps)) > 0);
+	assert_int_equal(more, 0);
+	for (size_t i = 0; i < result.items_count; i++) {
+		writer_raw(out, result.items[i].pair.key.data, result.items[i].pair.key.size);
+		writer_u8(out, ' ');
+	}
+	writer_u8(out, 0);
+	kv_query_done(&q);
+	kv_result_done(&result);
+	assert_true(budget == SIZE_MAX);
+	return result.count;
+}
+
+static void assert_keys(struct world *w, const char *root, const char *expected)
+{
+	struct kv_space space = {.root = text(root)};
+	struct writer keys = {0};
+	mvcc_view_open(w->m, &space.view);
+	list_keys(&space,
+		  &(struct kv_request){.range = everything, .revision = mvcc_revision(w->m)},
+		  &keys);
+	mvcc_view_close(&space.view);
+	assert_string_equal((char *)keys.data, expected);
+	writer_free(&keys);
+}
+
+/* Checks the events of the last revision. A put is written as +KEY, and a deletion as -KEY. */
+static void assert_events(struct world *w, const char *root, const char *expected)
+{
+	struct kv_space space = {.root = text(root)};
+	struct kv_batch batch;
+	struct writer line = {0};
+	mvcc_view_open(w->m, &space.view);
+	assert_int_equal(kv_batch_read(&space, mvcc_revision(w->m), &batch), 0);
+	mvcc_view_close(&space.view);
+	for (size_t i = 0; i < batch.count; i++) {
+		writer_u8(&line, batch.events[i].deletes ? '-' : '+');
+		writer_raw(&line, batch.events[i].key.data, batch.events[i].key.size);
+	}
+	writer_u8(&line, 0);
+	assert_string_equal((char *)line.data, expected);
+	kv_batch_done(&batch);
+	writer_free(&line);
+}
+
+static void keys_get_their_documented_paths(void **state)
+{
+	static const char *const cases[][2] = {{"x/y", "x/y"},
+					       {"/s/pg", "%/s/pg"},
+					       {"a", "a"},
+					       {"a/b", "%a/b"},
+					       {"d/e", "d/e"},
+					       {"d", "%d="},
+					       {"t/", "t/%="},
+					       {"u/..", "u/%..="},
+					       {"app@3", "%app%403="},
+					       {"%x", "%%25x="},
+					       {"bob@example.org", "bob@example.org"},
+					       {"@status", "%%40status="}};
+	char key[MVCC_KEY_MAX];
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		put_key(*state, "", cases[i][0]);
+		assert_content(*state, cases[i][1], "v");
+		assert_true(span_equal((struct span){key, kv_key_of(text(cases[i][1]), key)},
+				       text(cases[i][0])));
+	}
+	assert_keys(*state, "", "%x /s/pg @status a a/b app@3 bob@example.org d d/e t/ u/.. x/y ");
+}
+
+static void a_name_that_no_put_would_write_is_no_key(void **state)
+{
+	static const char *const paths[] = {"%a",      "%%41=", "%%2f=", "%%2F=", "%a=/b",
+					    "%a+/%b=", "%a==",  "%=",    "%%4="};
+	char key[MVCC_KEY_MAX];
+	(void)state;
+	for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
+		assert_int_equal(kv_key_of(text(paths[i]), key), 0);
+}
+
+static void a_key_whose_path_is_too_long_is_refused(void **state)
+{
+	char key[2000] = {0};
+	memset(key, 0xff, sizeof(key) - 1);
+	assert_int_equal(TXN(*state, "", PUT(key, "v", )), -ENAMETOOLONG);
+	key[1000] = 0;
+	put_key(*state, "", key);
+	assert_int_equal(TXN(*state, "", DELETE(key, "")), 0);
+	assert_false(mvcc_has_children(((struct world *)*state)->m, text("")));
+}
+
+static void no_key_gets_two_paths(void **state)
+{
+	struct world *w = *state;
+	char plain[101] = {0};
+	struct writer escaped = {0};
+	assert_int_equal(
+		TXN(w, "", PUT("a", "", ), PUT("a/b", "", ), PUT("d/e", "", ), PUT("d", "", )), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_MKNOD, .key = text("%a=")), -EEXIST);
+	assert_int_equal(CHECKED(w, .type = COMMAND_RESERVE, .key = text("%a=")), -EEXIST);
+	assert_int_equal(CHECKED(w, .type = COMMAND_MKDIR, .key = text("%d")), -EEXIST);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_RENAME, .key = text("d/e"), .key2 = text("%a=")),
+		-EEXIST);
+	assert_int_equal(CHECKED(w, .type = COMMAND_RENAME, .key = text("a"), .key2 = text("%a=")),
+			 0);
+	assert_events(w, "", "-a+a");
+	assert_int_equal(CHECKED(w, .type = COMMAND_PUT, .key = text("a")), -EEXIST);
+	assert_int_equal(CHECKED(w, .type = COMMAND_PUT, .key = text("a/c")), -EEXIST);
+	memset(plain, 'n', sizeof(plain) - 1);
+	put_key(w, "", plain);
+	kv_segment_escape(text(plain), false, &escaped);
+	assert_int_equal(CHECKED(w, .type = COMMAND_PUT, .key = {escaped.data, escaped.size}),
+			 -EEXIST);
+	writer_free(&escaped);
+}
+
+static void implicit_directories_go_unless_they_were_changed(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(TXN(w, "r", PUT("a/b/1", "", ), PUT("a/b/2", "", ), PUT("m/1", "", ),
+			     PUT("f/1", "", )),
+			 0);
+	world_restart(w);
+	set_owner(w, "r/m", 0, 0750);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_SYMLINK, .key = text("r/f/l"), .key2 = text("1")), 0);
+	assert_int_equal(TXN(w, "r", DELETE("a/b/1", "")), 0);
+	assert_int_equal(TXN(w, "r", DELETE("a/b/2", ""), PUT("a/b/3", "", )), 0);
+	assert_true(is_there(w, "r/a/b/3"));
+	assert_int_equal(TXN(w, "r", DELETE("a", "z"), DELETE("a", "g")), 0);
+	assert_false(is_there(w, "r/a"));
+	assert_true(is_there(w, "r/m") && is_there(w, "r/f/l"));
+	assert_int_equal(stat_of(w, "r").nlink, 4);
+}
+
+static void a_transaction_runs_one_branch_wholly_or_not_at_all(void **state)
+{
+	struct world *w = *state;
+	const struct kv_step fork = {.type = KV_IF, .success = 2, .failure = 3, .end = 4};
+	const struct kv_step absent = {
+		.type = KV_COMPARE, .target = KV_CREATE, .range.key = text("k")};
+	assert_int_equal(TXN(w, "", fork, absent, PUT("k", "new", ), PUT("k", "old", )), 0);
+	assert_content(w, "k", "new");
+	assert_int_equal(TXN(w, "", fork, absent, PUT("k", "new", ), PUT("k", "old", )), 0);
+	assert_content(w, "k", "old");
+	assert_int_equal(TXN(w, "", PUT("x", "", ), PUT("x", "", )), -EINVAL);
+	assert_int_equal(TXN(w, "", PUT("x", "", ), DELETE("a", "z")), -EINVAL);
+	assert_int_equal(TXN(w, "", PUT("x", "", ), PUT("y", "", .flags = KV_KEEP_VALUE)), -ENOKEY);
+	assert_int_equal(TXN(w, "", PUT("x", "", ), {.type = KV_RANGE, .number = 99}), -ERANGE);
+	assert_int_equal(TXN(w, "", fork, absent, PUT("x", "", )), -EBADMSG);
+	assert_keys(w, "", "k ");
+}
+
+static void nothing_leads_out_of_the_root(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(put(w, "out/secret", "s") | put(w, "r-sibling", "s") | make_dir(w, "r"),
+			 0);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("../out")), 0);
+	assert_keys(w, "r", "");
+	assert_int_equal(CHECKED(w, .type = COMMAND_LINK, .key = text("r/h"),
+				 .ino = stat_of(w, "out/secret").ino),
+			 0);
+	assert_int_equal(TXN(w, "r", PUT("../out/secret", "x", ), PUT("l/secret", "x", ),
+			     PUT("l", "x", ), PUT("h", "x", )),
+			 0);
+	assert_keys(w, "r", "../out/secret h l l/secret ");
+	assert_content(w, "out/secret", "s");
+	assert_content(w, "r/h", "x");
+	assert_int_equal(stat_of(w, "out/secret").nlink, 1);
+	assert_int_equal(TXN(w, "r", {.type = KV_DELETE, .range = everything}), 0);
+	assert_keys(w, "", "out/secret r-sibling ");
+	assert_int_equal(TXN(w, "r/l", PUT("secret", "x", )), -ENOTDIR);
+}
+
+static void files_take_the_rights_of_their_directory(void **state)
+{
+	struct world *w = *state;
+	put_key(w, "r", "first");
+	assert_int_equal(stat_of(w, "r").mode, S_IFDIR | 0700);
+	set_owner(w, "r", 7, 0750);
+	put_key(w, "r", "d/k");
+	const struct record file = stat_of(w, "r/d/k");
+	assert_true(file.uid == 7 && file.gid == 8 && file.mode == (S_IFREG | 0640));
+	set_owner(w, "r/d/k", 0, 06755);
+	put_key(w, "r", "d/k");
+	assert_int_equal(stat_of(w, "r/d/k").mode, S_IFREG | 0755);
+	set_owner(w, "r/d", 0, 01733);
+	set_owner(w, "r/d/k", 9, 0666);
+	put_key(w, "r", "d/k");
+	assert_true(stat_of(w, "r/d/k").uid == 0 && stat_of(w, "r/d/k").ino != file.ino);
+	assert_int_equal(stat_of(w, "r/d/k").mode, S_IFREG | 0622);
+}
+
+static void reservations_and_the_quota_hold(void **state)
+{
+	struct world *w = *state;
+	struct writer bytes = {0};
+	put_key(w, "", "d/k");
+	assert_int_equal(CHECKED(w, .type = COMMAND_RESERVE, .key = text("d/new")), 0);
+	assert_int_equal(TXN(w, "", PUT("d/new", "", )), -EBUSY);
+	assert_int_equal(TXN(w, "", DELETE("d/k", "")), 0);
+	assert_true(is_there(w, "d"));
+	put_key(w, "", "d/new/below");
+	assert_true(is_there(w, "d/%new/below"));
+	kv_txn_encode(&bytes,
+		      &(struct kv_txn){.steps = &(struct kv_step)PUT("q", "v", ), .count = 1});
+	assert_int_equal(CHECKED(w, .type = COMMAND_KV, .value = {bytes.data, bytes.size},
+				 .budget.live_max = 1),
+			 -ENOSPC);
+	writer_free(&bytes);
+}
+
+static void a_put_recalls_a_delegation(void **state)
+{
+	struct world *w = *state;
+	struct writer txn = {0}, bytes = {0};
+	assert_int_equal(make_dir(w, "d"), 0);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_DELEGATE, .key = text("d"), .ino = stat_of(w, "d").ino),
+		0);
+	kv_txn_encode(&txn,
+		      &(struct kv_txn){.steps = &(struct kv_step)PUT("d/k", "v", ), .count = 1});
+	command_encode(&bytes, &(struct command){.type = COMMAND_KV,
+						 .id = {ORIGIN + 1, 1, 1, 1},
+						 .checked = true,
+						 .value = {txn.data, txn.size}});
+	apply_bytes(w, (struct span){bytes.data, bytes.size});
+	assert_true(w->out.awaits_recall && !is_there(w, "d/k"));
+	writer_free(&txn);
+	writer_free(&bytes);
+}
+
+static void clients_use_only_the_leases_of_their_root(void **state)
+{
+	struct world *w = *state;
+	uint64_t scope = kv_lease_scope(text("r"));
+	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_GRANT, .lease = 1, .ttl_s = 9), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_GRANT, .lease = 2, .ttl_s = 9,
+				 .lease_scope = scope),
+			 0);
+	world_restart(w);
+	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 1)), -ENOENT);
+	assert_int_equal(TXN(w, "other", PUT("d/k", "", .number = 2)), -ENOENT);
+	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_REVOKE, .lease = 1, .lease_scope = scope),
+			 -ENOENT);
+	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 2), PUT("written", "", .number = 2),
+			     PUT("moved", "", .number = 2)),
+			 0);
+	set_owner(w, "r/d/k", 0, 0600);
+	assert_int_equal(
+		write_at(w, "r/written", 0, 0, "x") | rename_flags(w, "r/moved", "r/to", 0), 0);
+	assert_int_equal(stat_of(w, "r/d/k").lease, 2);
+	assert_int_equal(stat_of(w, "r/written").lease | stat_of(w, "r/to").lease, 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_REVOKE, .lease = 2, .lease_scope = scope),
+			 0);
+	assert_keys(w, "r", "to written ");
+	assert_false(is_there(w, "r/d"));
+}
+
+static void changes_of_files_are_events_of_keys(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(TXN(w, "r", PUT("d/1", "", ), PUT("d/2", "", )), 0);
+	assert_events(w, "r", "+d/1+d/2");
+	assert_int_equal(rename_flags(w, "r/d", "r/e", 0), 0);
+	assert_events(w, "r", "-d/1-d/2+e/1+e/2");
+	assert_int_equal(rename_flags(w, "r/e/1", "out", 0), 0);
+	assert_events(w, "r", "-e/1");
+	assert_int_equal(CHECKED(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("e")),
+			 0);
+	assert_events(w, "r", "");
+	assert_int_equal(rename_flags(w, "r/l", "r/e/2", 0), 0);
+	assert_events(w, "r", "-e/2");
+}
+
+static void the_oldest_revision_has_its_events(void **state)
+{
+	struct world *w = *state;
+	put_key(w, "", "d/k");
+	assert_int_equal(TXN(w, "", DELETE("d/k", "")), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	world_restart(w);
+	assert_events(w, "", "-d/k");
+}
+
+static void a_view_outlives_a_compaction(void **state)
+{
+	struct world *w = *state;
+	struct kv_space space = {0};
+	struct writer keys = {0};
+	struct mvcc_stats stats;
+	put_key(w, "", "k");
+	mvcc_view_open(w->m, &space.view);
+	assert_int_equal(TXN(w, "", DELETE("k", "")), 0);
+	put_key(w, "", "k/now-a-directory");
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	for (int i = 0; i < 20; i++) {
+		mvcc_compact_soon(w->m);
+		put_key(w, "", "other");
+		assert_int_equal(mvcc_flush(w->m), 0);
+	}
+	list_keys(&space, &(struct kv_request){.range = everything, .revision = 2}, &keys);
+	assert_string_equal((char *)keys.data, "k ");
+	mvcc_view_close(&space.view);
+	do {
+		assert_int_equal(mvcc_flush(w->m), 0);
+		mvcc_stats(w->m, &stats);
+	} while (stats.compacted == 0);
+	writer_free(&keys);
+}
+
+static void random_key(unsigned *seed, char key[8])
+{
+	size_t size = 1 + (size_t)rand_r(seed) % 5;
+	for (size_t i = 0; i < size; i++)
+		key[i] = "//ab%.!0"[rand_r(seed) % 8];
+	key[size] = 0;
+}
+
+static void a_range_has_exactly_the_keys_between_its_ends(void **state)
+{
+	struct world *w = *state;
+	struct kv_space space = {.root = text("r")};
+	struct writer all = {0}, got = {0}, expected = {0};
+	char from[8], end[8];
+	unsigned seed = 1;
+	for (int i = 0; i < 600; i++) {
+		random_key(&seed, from);
+		put_key(w, "r", from);
+	}
+	mvcc_view_open(w->m, &space.view);
+	struct kv_request request = {.range = everything, .revision = mvcc_revision(w->m)};
+	assert_true(list_keys(&space, &request, &all) > 300);
+	for (int i = 0; i < 2000; i++) {
+		uint64_t count = 0;
+		random_key(&seed, from);
+		random_key(&seed, end);
+		request.range = (struct kv_range){text(from), text(end)};
+		request.limit = 1 + (uint64_t)i % 20;
+		got.size = expected.size = 0;
+		for (char *key = (char *)all.data, *blank; (blank = strchr(key, ' '));
+		     key = blank + 1)
+			if (kv_range_has(&request.range,
+					 (struct span){key, (size_t)(blank - key)}) &&
+			    count++ < request.limit)
+				writer_raw(&expected, key, (size_t)(blank + 1 - key));
+		writer_u8(&expected, 0);
+		assert_int_equal(list_keys(&space, &request, &got), count);
+		assert_string_equal((char *)got.data, (char *)expected.data);
+	}
+	mvcc_view_close(&space.view);
+	writer_free(&all);
+	writer_free(&got);
+	writer_free(&expected);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(keys_get_their_documented_paths),
+		TEST(a_name_that_no_put_would_write_is_no_key),
+		TEST(a_key_whose_path_is_too_long_is_refused),
+		TEST(no_key_gets_two_paths),
+		TEST(implicit_directories_go_unless_they_were_changed),
+		TEST(a_transaction_runs_one_branch_wholly_or_not_at_all),
+		TEST(nothing_leads_out_of_the_root),
+		TEST(files_take_the_rights_of_their_directory),
+		TEST(reservations_and_the_quota_hold),
+		TEST(a_put_recalls_a_delegation),
+		TEST(clients_use_only_the_leases_of_their_root),
+		TEST(changes_of_files_are_events_of_keys),
+		TEST(the_oldest_revision_has_its_events),
+		TEST(a_view_outlives_a_compaction),
+		TEST(a_range_has_exactly_the_keys_between_its_ends),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
