@@ -303,8 +303,8 @@ struct command {
 	/* The lease id for the LEASE commands, WRITE_FENCED and WRITE_LEASED. A PUT fails with
 	 * -ENOENT if the lease does not exist. */
 	uint64_t lease;
-	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/state/lease.h). A LEASE_REVOKE
-	 * then fails with -ENOENT for a lease of another scope. Needs format 4. */
+	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/state/lease.h). A
+	 * LEASE_REVOKE then fails with -ENOENT for a lease of another scope. Needs format 4. */
 	uint64_t lease_scope;
 	uint32_t ttl_s;
 	uint64_t renewals;

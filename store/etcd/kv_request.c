@@ -1,5 +1,5 @@
 /* kv_request.c: validates a request of the service KV, and turns it into the steps of a
- * transaction. The checks have etcd's order, so that a request with two faults gets etcd's error. */
+ * transaction. The checks have etcd's order, so a request with two faults gets etcd's error. */
 #include "store/etcd/methods.h"
 
 #include <stdlib.h>
@@ -67,7 +67,7 @@ static enum etcd_error translate_compare(struct etcd_kv *kv, const Etcd__Compare
 			       .range = {etcd_span(c->key), etcd_span(c->range_end)}};
 	if ((unsigned)c->target > KV_LEASE || (unsigned)c->result > KV_NOT_EQUAL)
 		return ETCD_MALFORMED;
-	/* The operands' field numbers are in the order of the targets. Numbers share one int64_t. */
+	/* The operands have the order of the targets. All numbers share one int64_t. */
 	bool fits =
 		(int)c->target_union_case == ETCD__COMPARE__TARGET_UNION_VERSION + (int)c->target;
 	if (fits && step.target == KV_VALUE)
@@ -100,7 +100,8 @@ static enum etcd_error translate_branch(struct etcd_kv *kv, Etcd__RequestOp *con
 			error = translate_txn(kv, ops[i]->request_txn, list_max);
 			break;
 		default:
-			error = ETCD_KEY_NOT_FOUND; /* etcd gives this error for an empty operation. */
+			/* etcd gives this error for an empty operation. */
+			error = ETCD_KEY_NOT_FOUND;
 		}
 	}
 	return error;

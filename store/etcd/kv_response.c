@@ -1,4 +1,4 @@
-/* kv_response.c: builds the response of the service KV from the results of a transaction's steps. */
+/* kv_response.c: builds the response of the service KV from the results of its steps. */
 #include "store/etcd/methods.h"
 
 #include <stdlib.h>

@@ -168,7 +168,7 @@ void etcd_watches_tick(struct etcd_watches *all, int64_t now_ns)
 	for (struct etcd_watch_stream *s = LIST_FIRST(&all->streams); s; s = LIST_NEXT(s, link)) {
 		for (size_t i = 0; i < s->count; i++) {
 			struct etcd_watcher *w = s->watchers[i];
-			/* A watcher that lags, or that starts in the future, has no progress to tell. */
+			/* A watcher that lags or starts in the future has no progress. */
 			bool current =
 				w->next >= all->head && w->next <= watch_revision(s->call) + 1;
 			if (w->progress_notify && !w->active && current &&

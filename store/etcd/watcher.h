@@ -27,7 +27,7 @@ struct watch_round {
 	uint64_t revision; /* The store's revision at the start of the round. */
 	struct watch_round_batch {
 		struct kv_batch batch;
-		/* For each event, its encodings without and with prev_kv. They are made on demand. */
+		/* Each event's encodings without and with prev_kv, made on demand. */
 		struct writer (*encoded)[2];
 	} batches[WATCH_ROUND_BATCHES];
 	uint32_t batches_count;

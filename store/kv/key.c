@@ -4,7 +4,7 @@
 #include <limits.h>
 #include <string.h>
 
-/* The number of a segment's bytes in one name. Even with each byte as %XX, the name fits NAME_MAX. */
+/* A name holds this many bytes of a segment. Even with each byte as %XX, it fits NAME_MAX. */
 #define PIECE_BYTES 84u
 
 static const char hex_digits[] = "0123456789ABCDEF";

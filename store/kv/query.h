@@ -16,7 +16,7 @@ struct kv_request {
 	uint64_t limit; /* The most pairs to return, or 0 for all. */
 	enum kv_sort sort;
 	bool descending; /* Pairs that sort equal are always in ascending order of their keys. */
-	/* Only the first limit + 1 keys are sorted, as etcd does for a request without a sort order. */
+	/* Only the first limit + 1 keys are sorted, as etcd does if no sort order is given. */
 	bool sorts_page;
 	bool keys_only;
 	bool count_only;

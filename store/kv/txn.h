@@ -31,7 +31,7 @@ struct kv_step {
 	uint16_t end;
 	struct kv_range range; /* The keys. A put has no range.end. */
 	struct span value;
-	/* The number to compare with, the lease of a put, or the revision of a range (0: newest). */
+	/* The number to compare with, a put's lease, or a range's revision (0: the newest). */
 	int64_t number;
 	/* The fields below are the outcome. */
 	bool runs;        /* True if the step lies in the branches that were taken. */

@@ -43,7 +43,8 @@ int mvcc_view_events(const struct mvcc_view *v, struct rev *from, uint32_t recor
 		     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx);
 
 /* An iterator over the index, in byte order. It copies a few hundred entries at a time, so it
- * holds the store's lock only briefly. The caller sets `view` and `revision`, and zeroes the rest. */
+ * holds the store's lock only briefly. The caller sets `view` and `revision`, and zeroes the
+ * other fields. */
 struct mvcc_walk {
 	const struct mvcc_view *view;
 	uint64_t revision;
@@ -55,7 +56,7 @@ struct mvcc_walk {
 /* Continues the walk at the first path that is not less than `path`. */
 void mvcc_walk_seek(struct mvcc_walk *w, struct span path);
 /* Returns 1 and the next entry, 0 after the last entry, or a negative errno. Entries include the
- * paths that exist only at other revisions. out->path is valid until the next call of this function. */
+ * paths that exist only at other revisions. out->path is valid until the next entry is read. */
 int mvcc_walk_next(struct mvcc_walk *w, struct mvcc_entry *out);
 void mvcc_walk_done(struct mvcc_walk *w);
 

@@ -33,7 +33,7 @@ int leases_load(struct leases *l, struct mvcc *m);
 /* Returns a lease's renewal count, or 0 if the lease does not exist. */
 uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s);
 bool leases_full(struct leases *l);
-/* Returns true if no further lease with a scope fits. The rest of the table stays free for locks. */
+/* Returns true if no further lease with a scope fits. The remaining slots are for locks. */
 bool leases_full_for_scopes(struct leases *l);
 bool leases_has_key(struct leases *l, struct span key);
 /* Calls fn for each key of a lease. A key's memory is valid until the key is detached or the

@@ -141,7 +141,7 @@ static struct span draw_txn(struct reader *in)
 	return (struct span){bytes.data, bytes.size};
 }
 
-/* Generates a transaction of etcd's API. Its steps and branches are often, but not always, valid. */
+/* Generates a transaction of etcd's API. Its branches are often, but not always, valid. */
 static struct command draw_kv(struct reader *in)
 {
 	static struct writer bytes;

@@ -35,7 +35,7 @@ static struct cluster *etcd_up(int count, const char *options)
 	return c;
 }
 
-/* Runs a script in the cluster's directory, and compares its output. $M is the last node's mount. */
+/* Runs a script in the cluster's directory, and checks its output. $M is the last node's mount. */
 static void expect(const struct cluster *c, const char *script, const char *expected)
 {
 	struct run_result r;
@@ -125,7 +125,7 @@ static void a_watch_starts_at_the_oldest_revision_and_tells_its_progress(void **
 	       "id\":\"-1\"\n");
 }
 
-/* ETCD_REQUESTS=100000 makes a long run. */
+/* ETCD_REQUESTS=100000 makes a long run, without the other tests. */
 static void random_requests_get_the_answers_and_events_of_etcd(void **state)
 {
 	(void)state;
@@ -159,5 +159,7 @@ int main(void)
 		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
 		TEST(random_requests_get_the_answers_and_events_of_etcd),
 	};
+	if (getenv("ETCD_REQUESTS"))
+		cmocka_set_test_filter("random_*");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
