@@ -209,6 +209,9 @@ static int kv_delete_file(struct transaction *t, const struct mvcc_entry *entry)
 	record_done(&r);
 	if (err < 0 || (err = plan_at_copy(p, key_parent(entry->path), &parent)) < 0)
 		return err;
+	/* Only a store that was salvaged can have a file without its directory. */
+	if (!parent->live || !change_is_dir(parent))
+		return -ENOTDIR;
 	implicit_count(parent, -1);
 	if (linked && (err = plan_at_copy(p, entry->path, &at)) == 0)
 		plan_delete(p, parent, at);

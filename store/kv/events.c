@@ -87,8 +87,9 @@ int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out)
 	do {
 		error = mvcc_view_events(&s->view, &next, BATCH_RECORDS, events_translate, &t);
 	} while (!error && !t.error && next.sub > 0);
+	/* The revision at which a store was restored may have no records. */
 	*out = (struct kv_batch){.from = from,
-				 .end = next.main,
+				 .end = next.main > from ? next.main : from + 1,
 				 .events = (struct kv_event *)t.events.data,
 				 .count = t.events.size / sizeof(struct kv_event),
 				 .keys = t.keys};

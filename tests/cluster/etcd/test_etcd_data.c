@@ -64,7 +64,7 @@ static void await_format(const struct cluster *c)
 static void keys_and_files_show_each_other_s_changes(void **state)
 {
 	(void)state;
-	struct cluster *c = etcd_up(3, "etcd_root=r");
+	struct cluster *c = etcd_up(3, "etcd_root=r,inotify");
 	await_format(c);
 	expect(c,
 	       "e put /a/b 1; cat $M/r/%/a/b; ctl log r/%/a/b | grep -c "
@@ -135,7 +135,7 @@ static void random_requests_get_the_answers_and_events_of_etcd(void **state)
 		printf("# skip: %s is missing: make deps\n", ETCD_PROGRAM);
 		skip();
 	}
-	struct cluster *c = etcd_up(3, NULL);
+	struct cluster *c = etcd_up(3, "timeout=50s");
 	await_format(c);
 	run_command(&r,
 		    (const char *[]){"python3", "-B", "tests/system/etcd_differential.py",
