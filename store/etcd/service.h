@@ -83,9 +83,6 @@ void etcd_call_finish(struct etcd_call *call, enum etcd_error error);
 bool etcd_call_congested(struct etcd_call *call);
 /* Returns true if the call is finished, or its client has left. Long work can then stop. */
 bool etcd_call_closed(const struct etcd_call *call);
-/* Tells how many bytes the method holds for this call, such as a response that it collects or its
- * watchers. They count towards the server's memory until the next such call, or the release. */
-void etcd_call_charge(struct etcd_call *call, size_t bytes);
 /* Writes the IP address at which the client has reached this node, or returns false. */
 bool etcd_call_local_host(const struct etcd_call *call, char *host, size_t host_size);
 /* Returns a header with the ids of cluster and member, the Raft term, and `revision`. */

@@ -539,6 +539,30 @@ static void snapshot(uint8_t weak)
 	fuzz_weak_crc = false;
 }
 
+/* fuzz_etcd.c describes the first byte. Each method gets the same JSON and the same protobuf. */
+static void etcd(void)
+{
+	static const char http1[] =
+		"POST /v3/kv/range HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
+		"e\r\n{\"key\":\"aw==\"}\r\n0\r\n\r\nGET /version HTTP/1.0\r\n\r\n";
+	static const char http2[] =
+		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
+		"\0\0\75\1\4\0\0\0\1\0\14content-type\20application/grpc"
+		"\0\5:path\26/etcdserverpb.KV/Range\0\0\10\0\1\0\0\0\1\0\0\0\0\3\n\1k";
+	static const char json[] =
+		"{\"key\":\"aw==\",\"range_end\":\"AA==\",\"value\":\"dg==\",\"TTL\":5,\"ID\":"
+		"\"7\","
+		"\"compare\":[{\"key\":\"aw==\",\"target\":\"MOD\",\"result\":1}],\"success\":[{"
+		"\"request_put\":{\"key\":\"YS9i\"}}],\"create_request\":{\"key\":\"aw==\"}}";
+
+	seed("etcd", 0, http1, sizeof(http1) - 1);
+	seed("etcd", 0, http2, sizeof(http2) - 1);
+	for (uint8_t method = 0; method < 16; method++) {
+		seed("etcd", 3 * method + 1, json, sizeof(json) - 1);
+		seed("etcd", 3 * method + 2, "\n\3\n\1k\22\5\22\3\n\1k", 12);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 2) {
@@ -557,6 +581,7 @@ int main(int argc, char **argv)
 	undo();
 	saves();
 	payload();
+	etcd();
 	snapshot(0);
 	snapshot(1);
 	return 0;

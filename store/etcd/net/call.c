@@ -32,14 +32,7 @@ static void call_set_memory(struct call *call, size_t memory)
 static void call_count_memory(struct call *call)
 {
 	call_set_memory(call, CALL_MEMORY_BYTES + call->input.buffer.capacity +
-				      call->output.buffer.capacity + call->request_memory +
-				      call->method_memory);
-}
-
-void etcd_call_charge(struct etcd_call *call, size_t bytes)
-{
-	call_of(call)->method_memory = bytes;
-	call_count_memory(call_of(call));
+				      call->output.buffer.capacity + call->request_memory);
 }
 
 struct call *call_open(struct conn *c, const struct etcd_method *method)

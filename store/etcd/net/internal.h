@@ -58,7 +58,6 @@ struct call {
 	struct byte_queue input; /* The requests that wait for the method, in gRPC's framing. */
 	struct byte_queue output;
 	size_t request_memory; /* An estimate for public.request, in bytes. */
-	size_t method_memory;  /* The argument of the last etcd_call_charge. */
 	size_t memory;         /* The bytes that this call has added to connection->memory. */
 	enum etcd_error status;
 	unsigned holds;

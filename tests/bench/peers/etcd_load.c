@@ -1,6 +1,9 @@
 /* etcd_load.c: prints the operations per second of an etcd server on a loopback port.
  *
  * Usage: etcd_load PORT read|overwrite CLIENTS SECONDS
+ *        etcd_load PORT fill CLIENTS KEYS       puts that many keys below many/
+ *        etcd_load PORT page CLIENTS SECONDS    reads the first 500 of those keys
+ *        etcd_load PORT watch WATCHERS SECONDS  puts a key whenever all watchers have seen it
  *
  * Like etcd's own client, the program uses one gRPC connection and one stream per request. One
  * thread simulates all clients, which leaves the most CPU time to etcd. Keys and values match
@@ -20,6 +23,9 @@
 #include <unistd.h>
 
 #define GRPC_PREFIX_BYTES 5
+#define PAGE_KEYS 500
+#define WATCHERS_MAX 1000u
+#define WATCHED_KEY "watched"
 #define HEADER(name, value)                                                                        \
 	((nghttp2_nv){(uint8_t *)(name), (uint8_t *)(value), strlen(name), strlen(value), 0})
 
@@ -31,20 +37,44 @@ struct client {
 	size_t sent;
 	size_t received;
 	bool ok;
+	bool watches;
+	uint8_t prefix[GRPC_PREFIX_BYTES]; /* The start of the message that a watcher receives. */
 };
 
+static enum operation { READ, OVERWRITE, FILL, PAGE, WATCH, OPERATIONS } operation;
 static bool writes, once;
-static uint64_t answers;
+static uint64_t answers, filled, keys;
+static struct client clients[WATCHERS_MAX + 1]; /* With WATCH, the first client puts. */
+static unsigned watchers;
+static unsigned awaited; /* The responses that are missing before the watched key is put again. */
 
-/* Encodes a RangeRequest or a PutRequest. Field 1 is the key, and field 2 of a put is the value. */
+static int write_key(struct client *c, char *out)
+{
+	if (operation == FILL)
+		return snprintf(out, 32, "many/%07llu", (unsigned long long)filled++);
+	if (operation == PAGE || operation == WATCH)
+		return snprintf(out, 32, operation == PAGE ? "many/" : WATCHED_KEY);
+	return snprintf(out, 32, "dbench/d%02u/f%03u", c->number, c->count++ % BENCH_FILES);
+}
+
+/* Encodes a request. Field 1 is the key, and field 2 is the value of a put or the end of a range.
+ * Field 3 of a range is its limit. A watcher wraps its key into field 1 of a WatchRequest. */
 static void encode(struct client *c)
 {
 	uint8_t *at = c->request + GRPC_PREFIX_BYTES;
+	if (c->watches) {
+		*at++ = 0x0a;
+		*at++ = 2 + strlen(WATCHED_KEY);
+	}
 	at[0] = 0x0a;
-	at[1] = (uint8_t)snprintf((char *)at + 2, 32, "dbench/d%02u/f%03u", c->number,
-				  c->count++ % BENCH_FILES);
+	at[1] = (uint8_t)write_key(c, (char *)at + 2);
 	at += 2 + at[1];
-	if (writes) {
+	if (operation == PAGE) {
+		at = mempcpy(at, "\x12\x05many0\x18", 8);
+		*at++ = 0x80 | (PAGE_KEYS & 0x7f);
+		*at++ = PAGE_KEYS >> 7;
+	}
+	if (writes && !c->watches) {
 		*at++ = 0x12;
 		*at++ = 0x80 | (BENCH_FILE_BYTES & 0x7f);
 		*at++ = BENCH_FILE_BYTES >> 7;
@@ -71,7 +101,9 @@ static ssize_t on_body(nghttp2_session *s, int32_t stream, uint8_t *out, size_t 
 
 static void ask(nghttp2_session *s, struct client *c)
 {
-	const char *method = writes ? "/etcdserverpb.KV/Put" : "/etcdserverpb.KV/Range";
+	const char *method = c->watches ? "/etcdserverpb.Watch/Watch"
+			     : writes   ? "/etcdserverpb.KV/Put"
+					: "/etcdserverpb.KV/Range";
 	const nghttp2_nv headers[] = {HEADER(":method", "POST"),
 				      HEADER(":scheme", "http"),
 				      HEADER(":path", method),
@@ -95,11 +127,46 @@ static int on_header(nghttp2_session *s, const nghttp2_frame *f, const uint8_t *
 	return 0;
 }
 
+static void await_one_less(nghttp2_session *s)
+{
+	if (--awaited > 0)
+		return;
+	answers++;
+	awaited = watchers + 1;
+	ask(s, &clients[0]);
+}
+
+/* Counts the messages that a watcher receives. `received` is the offset in the present one. */
+static void watcher_receive(nghttp2_session *s, struct client *c, const uint8_t *data, size_t size)
+{
+	uint32_t length;
+
+	while (size > 0) {
+		if (c->received < GRPC_PREFIX_BYTES) {
+			c->prefix[c->received++] = *data++;
+			size--;
+			continue;
+		}
+		memcpy(&length, c->prefix + 1, sizeof(length));
+		size_t left = GRPC_PREFIX_BYTES + ntohl(length) - c->received;
+		size_t taken = size < left ? size : left;
+		c->received = taken == left ? 0 : c->received + taken;
+		data += taken;
+		size -= taken;
+		if (taken == left)
+			await_one_less(s);
+	}
+}
+
 static int on_data(nghttp2_session *s, uint8_t flags, int32_t stream, const uint8_t *data,
 		   size_t size, void *ctx)
 {
-	(void)flags, (void)data, (void)ctx;
-	((struct client *)nghttp2_session_get_stream_user_data(s, stream))->received += size;
+	(void)flags, (void)ctx;
+	struct client *c = nghttp2_session_get_stream_user_data(s, stream);
+	if (c->watches)
+		watcher_receive(s, c, data, size);
+	else
+		c->received += size;
 	return 0;
 }
 
@@ -107,10 +174,15 @@ static int on_close(nghttp2_session *s, int32_t stream, uint32_t error, void *ct
 {
 	(void)error, (void)ctx;
 	struct client *c = nghttp2_session_get_stream_user_data(s, stream);
-	if (!c->ok || (!writes && c->received < BENCH_FILE_BYTES))
+	size_t expected = writes ? 0 : BENCH_FILE_BYTES * (operation == PAGE ? PAGE_KEYS : 1);
+	if (!c->ok || c->watches || c->received < expected)
 		errx(1, "etcd refused a request, or does not have the key");
+	if (operation == WATCH) {
+		await_one_less(s);
+		return 0;
+	}
 	answers++;
-	if (!once || c->count < BENCH_FILES)
+	if (operation == FILL ? filled < keys : !once || c->count < BENCH_FILES)
 		ask(s, c);
 	return 0;
 }
@@ -127,7 +199,8 @@ static nghttp2_session *session_new(void)
 	if (nghttp2_session_client_new(&s, callbacks, NULL) != 0)
 		abort();
 	nghttp2_session_callbacks_del(callbacks);
-	nghttp2_submit_settings(s, 0, NULL, 0);
+	nghttp2_submit_settings(
+		s, 0, &(nghttp2_settings_entry){NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 4 << 20}, 1);
 	nghttp2_session_set_local_window_size(s, 0, 0, 16 << 20);
 	return s;
 }
@@ -172,20 +245,27 @@ static double rate(nghttp2_session *s, FILE *out, double seconds)
 
 int main(int argc, char **argv)
 {
-	static struct client clients[BENCH_CLIENTS_MAX];
+	static const char *const names[] = {"read", "overwrite", "fill", "page", "watch"};
 	unsigned long count = argc == 5 ? strtoul(argv[3], NULL, 10) : 0;
-	if (count < 1 || count > BENCH_CLIENTS_MAX)
-		errx(2, "usage: etcd_load PORT read|overwrite CLIENTS SECONDS");
+	while (count > 0 && operation < OPERATIONS && strcmp(argv[2], names[operation]) != 0)
+		operation++;
+	if (count < 1 || count > (operation == WATCH ? WATCHERS_MAX : BENCH_CLIENTS_MAX) ||
+	    operation == OPERATIONS)
+		errx(2, "usage: etcd_load PORT read|overwrite|fill|page|watch CLIENTS SECONDS");
 	double seconds = strtod(argv[4], NULL);
 	FILE *out = connect_to((uint16_t)strtoul(argv[1], NULL, 10));
 	nghttp2_session *s = session_new();
-	writes = strcmp(argv[2], "overwrite") == 0;
-	once = seconds == 0;
+	writes = operation != READ && operation != PAGE;
+	once = seconds == 0 || operation == FILL;
+	keys = operation == FILL ? (uint64_t)seconds : count * BENCH_FILES;
+	awaited = watchers = operation == WATCH ? (unsigned)count : 0;
 	for (unsigned i = 0; i < count; i++) {
-		clients[i].number = i;
-		ask(s, &clients[i]);
+		struct client *c = &clients[watchers ? i + 1 : i];
+		c->number = i;
+		c->watches = watchers > 0;
+		ask(s, c);
 	}
-	while (once && answers < count * BENCH_FILES)
+	while (once ? answers < keys : watchers && answers == 0)
 		exchange(s, out);
 	if (!once) {
 		rate(s, out, seconds / 10); /* Warm up. */

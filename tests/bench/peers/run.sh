@@ -2,6 +2,8 @@
 # Run by `make bench-peers`: tallyfs and etcd side by side, three nodes each on this machine, with values of 256 bytes.
 #
 #	PAIRS=3 BENCH_SECONDS=1   how often each case is measured, and for how long
+#	PARTS="rates watchers keys mount"   what is measured; all but mount go through etcd's API
+#	WATCHERS=1000 KEYS=1000000          the sizes of those two parts
 #	BASE=COMMIT               compares with that commit of tallyfs too
 #	OPTIONS=allow_other       more mount options
 #
@@ -60,6 +62,7 @@ load() {
 	local node=$((($(leader "$1") + $2) % 3))
 	case $1 in
 	etcd) "$build/tests/bench/peers/etcd_load" "237$node" "${@:3}" ;;
+	api) "$build/tests/bench/peers/etcd_load" "247$node" "${@:3}" ;;
 	*) "$build/tests/bench/peers/mount_load" "$scratch/$1/$node" "${@:3}" ;;
 	esac
 }
@@ -82,6 +85,7 @@ start_tallyfs() {
 	for i in 0 1 2; do
 		mkdir -p "$scratch/$1/$i"
 		command[$1$i]="$2 $scratch/$1/data$i $scratch/$1/$i -f -o name=n$i,cluster=$members,consistency=$3${OPTIONS:+,$OPTIONS}"
+		[ "$1" != api ] || command[$1$i]+=,etcd=127.0.0.1:247$i,etcd_tls=off
 		start_node "$1$i"
 	done
 	for i in 0 1 2; do await_mount "$scratch/$1/$i"; done
@@ -119,7 +123,7 @@ measure() {
 	rm -f "$scratch"/rates.*
 	# The first read of a file fills the kernel's cache. Overwrites start cold: a follower meets the versions that the leader wrote.
 	for system in "${systems[@]}"; do
-		[ "$1" != read ] || [ "$system" = etcd ] || load "$system" "$2" "$1" "$3" 0.4 >/dev/null
+		[ "$1" != read ] || [ "$system" = etcd ] || [ "$system" = api ] || load "$system" "$2" "$1" "$3" 0.4 >/dev/null
 	done
 	for turn in $(seq "$pairs"); do
 		for i in "${!systems[@]}"; do
@@ -180,7 +184,17 @@ outage() {
 }
 
 "$etcd" --version | sed -n 1p
+wanted() { [[ " ${PARTS:-$1} " == *" $1 "* ]]; }
 start_etcd
+if wanted rates || wanted watchers || wanted keys; then
+	. tests/bench/peers/etcd_api.sh
+	wanted mount || exit 0
+	# The mounts are compared with an etcd that has no keys from the other parts.
+	for node in {etcd,api}{0,1,2}; do kill -KILL "${pid[$node]}"; done
+	for n in 0 1 2; do await test ! -e "/proc/${pid[etcd$n]}/fd/0"; done
+	rm -rf "$scratch"/etcd?
+	start_etcd
+fi
 for consistency in linearizable leased serial; do start_tallyfs $consistency "$build/tallyfs" $consistency; done
 if [ -n "$base" ]; then
 	start_tallyfs base "build-$BASE/build/tallyfs" linearizable

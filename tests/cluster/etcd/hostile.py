@@ -1,0 +1,110 @@
+"""hostile.py clients|strangers URL: sends bad input and floods, and checks what comes back."""
+import base64
+import http.client
+import json
+import resource
+import socket
+import ssl
+import struct
+import sys
+
+PORT = int(sys.argv[2].rsplit(":", 1)[1])
+DATA, HEADERS, SETTINGS = 0, 1, 4
+END_STREAM, END_HEADERS = 1, 4
+
+
+def connect(source="127.0.0.1"):
+    return socket.create_connection(("127.0.0.1", PORT), 60, (source, 0))
+
+
+def post(client, path, body, **headers):
+    client.request("POST", "/v3/" + path, body, headers)
+    response = client.getresponse()
+    return response.status, json.loads(response.read())
+
+
+def await_close(sock, data=b""):
+    try:
+        sock.sendall(data)
+        while sock.recv(65536):
+            pass
+    except ConnectionError:
+        pass
+
+
+def frame(kind, flags, stream, payload=b""):
+    return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
+
+
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0)
+
+
+def call(stream, method, message):
+    headers = (b":path", b"/etcdserverpb." + method), (b"content-type", b"application/grpc")
+    block = b"".join(bytes([0, len(k)]) + k + bytes([len(v)]) + v for k, v in headers)
+    return frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, END_STREAM, stream, message)
+
+
+def fails(method, message):
+    """Returns whether the call ends with a status and without a message."""
+    with connect() as sock, sock.makefile("rb") as reader:
+        sock.sendall(PREFACE + call(1, method, message))
+        while (head := reader.read(9))[3] != HEADERS:
+            reader.read(int.from_bytes(head[:3], "big"))
+        return bool(head[4] & END_STREAM)
+
+
+def framed(message):
+    return struct.pack(">BI", 0, len(message)) + message
+
+
+def clients():
+    good = http.client.HTTPConnection("127.0.0.1", PORT, 60)
+    value = base64.b64encode(bytes(1 << 20)).decode()
+    assert post(good, "kv/put", json.dumps({"key": "aw==", "value": value}))[0] == 200
+    for body in "{", "[]", '{"key":1}', '{"key":"*"}', '{"key":"aw==","limit":"1x"}', "{}{}":
+        assert "malformed" in post(good, "kv/range", body)[1]["error"], body
+    for copies in 2, 3:
+        large = '{"key":"aw==","value":"%s"}' % ("AAAA" * 300000 * copies)
+        assert post(good, "kv/put", large)[1]["message"] == "etcdserver: request is too large"
+    nested = '{"success":[{"request_txn":' * 30 + "{}" + "}]}" * 30
+    assert "too many operations" in post(good, "kv/txn", nested)[1]["error"]
+    assert post(good, "auth/enable", "{}")[1]["code"] == 12
+    assert post(good, "kv/range", '{"key":"aw=="}', Origin="http://example.org")[0] == 403
+
+    assert not fails(b"KV/Range", framed(b"\n\1x"))
+    for message in b"", b"\0\0", framed(b"\n\5x"), framed(b"\n\1x")[:-1], b"\0\x7f\0\0\0":
+        assert fails(b"KV/Range", message), message
+    assert fails(b"KV/Other", framed(b""))
+    await_close(connect(), b"neither protocol\r\n\r\n")
+    await_close(connect(), PREFACE + frame(DATA, 0, 0, b"x"))
+
+    # This client never opens its window, so its 300 responses of 1 MiB stay in the server.
+    reads = (call(2 * i + 1, b"KV/Range", framed(b"\n\1k")) for i in range(300))
+    await_close(connect(), PREFACE + b"".join(reads))
+
+    deaf = connect()
+    deaf.sendall(PREFACE + call(1, b"Watch/Watch", framed(b"\n\3\n\1k")))
+    watcher = http.client.HTTPConnection("127.0.0.1", PORT, 60)
+    watcher.request("POST", "/v3/watch", '{"create_request":{"key":"aw=="}}')
+    events = watcher.getresponse()
+    assert json.loads(events.readline())["result"]["created"]
+    for _ in range(3):
+        assert post(good, "kv/put", json.dumps({"key": "aw==", "value": value}))[0] == 200
+        assert json.loads(events.readline())["result"]["events"][0]["kv"]["value"] == value
+
+
+def strangers():
+    context = ssl.create_default_context(cafile="ca.crt")
+    context.load_cert_chain("client.crt", "client.key")
+    old, new = (http.client.HTTPSConnection("127.0.0.1", PORT, timeout=60, context=context)
+                for _ in range(2))
+    assert post(old, "maintenance/status", "")[0] == 200
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    silent = [connect("127.0.0.2") for _ in range(1200)]
+    for client in old, new:
+        assert post(client, "maintenance/status", "")[0] == 200
+    await_close(silent[0])
+
+
+{"clients": clients, "strangers": strangers}[sys.argv[1]]()

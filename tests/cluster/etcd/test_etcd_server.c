@@ -1,0 +1,103 @@
+/* The server of etcd's API, as etcdctl and hostile clients see it. */
+#include "tests/lib/script.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Gives each node a port. The scripts find its endpoint as $e1, $e2 and so on. */
+static void serve(struct cluster *c, bool tls)
+{
+	char name[16], url[64];
+
+	for (int i = 0; i < c->count; i++) {
+		int port = free_port();
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
+			 "etcd=127.0.0.1:%d,etcd_root=keys,etcd_tls=%s", port,
+			 tls ? c->dir : "off");
+		snprintf(name, sizeof(name), "e%d", i + 1);
+		snprintf(url, sizeof(url), "%s://127.0.0.1:%d", tls ? "https" : "http", port);
+		setenv(name, url, 1);
+	}
+	cluster_start(c);
+	script_says(c, "mkdir $m1/keys", "");
+}
+
+static struct cluster *certified_cluster(int count)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(count, "");
+	script_says(c, "sh $tests/certificates.sh", "");
+	serve(c, true);
+	return c;
+}
+
+static void etcdctl_works_over_tls_with_one_endpoint_dead(void **state)
+{
+	(void)state;
+	struct cluster *c = certified_cluster(3);
+
+	script_says(c, ". $tests/etcdctl.sh; members", "");
+	node_kill(c, 2);
+	script_says(c, ". $tests/etcdctl.sh; commands", "");
+	script_says(c, "ctl1 log keys/name | grep -q patroni", "");
+}
+
+static void only_certificates_of_the_ca_get_in(void **state)
+{
+	(void)state;
+	struct cluster *c = certified_cluster(1);
+
+	script_says(c,
+		    "mkdir other; (cd other; sh $tests/certificates.sh)\n"
+		    "ask() { curl -s --cacert ca.crt \"$@\" $e1/health || echo refused; }\n"
+		    "ask; ask --tls-max 1.2; ask --cert server.crt --key server.key\n"
+		    "ask --cert other/client.crt --key other/client.key\n"
+		    "ask --cert client.crt --key client.key --tls-max 1.2",
+		    "refused\nrefused\nrefused\nrefused\n{\"health\":\"true\"}");
+	script_says(c, "python3 $tests/hostile.py strangers $e1", "");
+}
+
+static void bad_input_and_floods_harm_nobody_else(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, "");
+
+	serve(c, false);
+	script_says(c, "grep -q 'etcd_tls=off: anybody .* every file below keys' log1", "");
+	script_says(c, "python3 $tests/hostile.py clients $e1; echo x >$m1/x", "");
+	script_says(c, "grep -q 'take too much memory' log1", "");
+	script_says(c, "grep -q 'requests_total{type=\"etcd_put\"} [1-9]' $m1/@metrics", "");
+}
+
+static void incomplete_options_are_refused(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, "");
+
+#define START "${ctl%ctl}fs $d1 -o nomount,"
+	script_refuses(c, START "etcd=127.0.0.1:1", 1, "needs etcd_tls=");
+	script_refuses(c, START "etcd_root=a", 1, "needs etcd=");
+	script_refuses(c, START "etcd=127.0.0.1:1,etcd_tls=off,etcd_root=a/..", 1, "without '..'");
+	script_refuses(c, START "etcd=127.0.0.1:1,etcd_tls=.", 1, "cannot read ca.crt");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(etcdctl_works_over_tls_with_one_endpoint_dead,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(only_certificates_of_the_ca_get_in, cluster_teardown),
+		cmocka_unit_test_teardown(bad_input_and_floods_harm_nobody_else, cluster_teardown),
+		cmocka_unit_test_teardown(incomplete_options_are_refused, cluster_teardown),
+	};
+	char folder[PATH_MAX];
+
+	if (!realpath("tests/cluster/etcd", folder))
+		return 1;
+	setenv("tests", folder, 1);
+	setenv("no_proxy", "*", 1);
+	return cmocka_run_group_tests_name("etcd_server", tests, NULL, NULL);
+}
