@@ -1,4 +1,5 @@
-/* cached_name.c: binds inodes to names, and checks that a name still leads to its inode. */
+/* cached_name.c: records which name the kernel may cache for a file's inode, and checks that this
+ * name still leads to the inode. */
 #include "fs/cache/cached_name.h"
 
 #include "base/clock.h"
@@ -13,13 +14,14 @@
 /* A request that arrives within this time after its thread got ESTALE may be the kernel's retry of
  * the same system call. */
 #define REPEAT_NS INT64_C(5000000000)
-/* The table of rewalks records a refused call as the inode's number times CALLS, plus the kind of
- * the call. The kinds below CALL_PATH are the access modes of open(2). */
+/* When a call gets ESTALE, one number is recorded so that the kernel's retry can be recognized: the
+ * inode's serial number times CALLS, plus the kind of the call. The kinds below CALL_PATH are the
+ * access modes of open(2). */
 enum { CALL_PATH = O_ACCMODE + 1, CALL_ATTRIBUTES, CALLS };
 
-/* Returns whether the file of the bound inode `n` has had the name `key` ever since the inode was
- * bound. Each rename, also of a directory above, gives a key a new `created` revision. *version
- * receives the file's newest version. The caller holds n->file.lock. */
+/* Returns whether the file has had the path `key` ever since the kernel was allowed to cache a name
+ * for its inode `n`. Each rename, also of a directory above, gives a key a new `created` revision.
+ * *version receives the file's newest version. The caller holds n->file.lock. */
 static bool has_kept_key(struct fs *fs, struct inode *n, struct span key, uint64_t *version)
 {
 	struct record r = {0};
@@ -52,7 +54,8 @@ void cached_name_lookup_failed(const struct request *rq, int error)
 	uint64_t call;
 
 	rewalk_since(&rq->fs->walks, rq->pid, REPEAT_NS, &call);
-	/* The retry of link(2) goes on after it has found that the new name is free. */
+	/* A failed LOOKUP normally ends the kernel's retry of a call after ESTALE. But link(2)
+	 * expects ENOENT for its new name, and continues. */
 	if (error != -ENOENT || call % CALLS != CALL_PATH)
 		rewalk_end(&rq->fs->walks, rq->pid);
 }
@@ -74,12 +77,14 @@ static bool may_bind(const struct request *rq, const struct inode *n)
 	 * such a caller can't be told from a new call. */
 	if (rq->pid == 0 || n->file.unlinked || n->file.st.st_nlink != 1)
 		return false;
-	/* The kernel must first have heard of all new permissions of directories. Otherwise a user
-	 * could get an O_PATH descriptor of a file that was put behind a closed directory. */
+	/* A file's name may be cached only once the kernel has been notified of all changes to
+	 * directories. Otherwise a user could get an O_PATH descriptor of a file in a directory
+	 * that the user may no longer search. */
 	return permission_may_cache_name(n) && mvcc_directories_revision(fs->mvcc) <= fs->followed;
 }
 
-/* Binds an inode that has no cached name yet. The caller holds n->file.lock. */
+/* Records `key` as the one name that the kernel may cache for an inode that has none yet. Returns
+ * false if the name must not be cached. The caller holds n->file.lock. */
 static bool bind_first(const struct request *rq, struct inode *n, struct span key)
 {
 	struct rev stored;
@@ -95,9 +100,9 @@ static bool bind_first(const struct request *rq, struct inode *n, struct span ke
 
 enum outcome { NAME_CACHED, NAME_UNCACHED, INODE_RETIRED };
 
-/* Decides whether a lookup of `key` may return an inode that is bound already. An inode that is in
- * use stays if possible, because programs share unpublished writes through it. The caller holds
- * n->file.lock. */
+/* Decides whether a lookup of `key` may return an inode for which the kernel may already cache a
+ * name. An open inode is reused if possible, because programs share uncommitted writes through it.
+ * The caller holds n->file.lock. */
 static enum outcome bind_again(const struct request *rq, struct inode *n, struct span key,
 			       bool rewalk)
 {
@@ -107,8 +112,9 @@ static enum outcome bind_again(const struct request *rq, struct inode *n, struct
 
 	if (same && (!rewalk || written))
 		return NAME_CACHED;
-	/* A call through this name gets ESTALE once. Its retry passes, because it reaches the inode
-	 * that was refused. */
+	/* The file is open, so the lookup returns the same inode, but the kernel must not cache
+	 * this name. A call through the name gets ESTALE once, and the kernel's retry is then
+	 * accepted. */
 	if (n->handles && rq->pid != 0 && (!rewalk || was_refused(rq, n)))
 		return NAME_UNCACHED;
 	n->bound.retired = true;
@@ -126,7 +132,8 @@ static enum outcome bind_inode(const struct request *rq, struct inode *n, struct
 	if (n->bound.revision) {
 		outcome = bind_again(rq, n, key, rewalk);
 	} else {
-		/* The inode stays unbound until the repeated call has reached it. */
+		/* The kernel is retrying a call after ESTALE. It must not cache the file's name
+		 * yet, or the retry could get a second ESTALE. */
 		if (rewalk)
 			n->rewalked_ns = clock_mono_ns();
 		outcome = bind_first(rq, n, key) ? NAME_CACHED : NAME_UNCACHED;
@@ -135,7 +142,8 @@ static enum outcome bind_inode(const struct request *rq, struct inode *n, struct
 	return outcome;
 }
 
-/* Replaces the retired inode *n by another inode of the same version. */
+/* Replaces the inode *n, which lookups must no longer return, by another inode for the same version
+ * of the file. */
 static int replace_inode(struct fs *fs, struct inode **n)
 {
 	struct record r = {0};
@@ -159,7 +167,8 @@ bool cached_name_bind(const struct request *rq, const char *name, struct inode *
 		return false;
 	int size = inode_key(&rq->fs->inodes, rq->inode, name, text, NULL);
 	const struct span key = {text, size < 0 ? 0 : (size_t)size};
-	/* A READDIRPLUS has no rq->name, and is never part of a path walk. */
+	/* The kernel may be repeating a path walk after ESTALE only if this is a LOOKUP. A
+	 * READDIRPLUS is recognized by having no rq->name. */
 	bool rewalk = rq->name && (rq->by_path || cached_name_is_rewalk(rq));
 	do
 		outcome = bind_inode(rq, *n, key, rewalk);
@@ -209,8 +218,8 @@ bool cached_name_may_remain(struct inode *n)
 
 /* --- Checking --- */
 
-/* Returns whether the directory with the serial number `number` still contains `key`, and the
- * caller may search that directory. */
+/* Returns whether the parent directory of the path `key` is still the inode with the serial number
+ * `number`, and the caller may search that directory. */
 static bool may_reach(const struct request *rq, struct span key, uint64_t number, uint64_t revision)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
@@ -233,8 +242,9 @@ static bool stands_for(struct fs *fs, const struct inode *n, uint64_t version)
 	return same;
 }
 
-/* Returns whether the caller would reach rq->inode by a LOOKUP of the bound name. With
- * `any_version`, it is enough to reach the same file. */
+/* Returns whether a LOOKUP of the name that the kernel has cached for rq->inode would still give
+ * the caller that inode. With `any_version`, an inode for another version of the same file is
+ * enough. */
 static bool is_current(const struct request *rq, bool any_version)
 {
 	struct fs *fs = rq->fs;

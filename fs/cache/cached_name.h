@@ -15,32 +15,38 @@
 
 /* Prepares a reply that gives the kernel the inode *n as `name` in the directory rq->inode. Returns
  * whether the kernel may cache the name of this file. The lookup count of *n must include the
- * reply. If *n is bound to another name, a new inode of the same version may take its place. */
+ * reply. An inode has at most one cached name, so *n may be replaced by a new inode for the same
+ * version. */
 bool cached_name_bind(const struct request *rq, const char *name, struct inode **n);
-/* Returns whether the caller's system call has got ESTALE, so that this LOOKUP may repeat it. */
+/* Returns whether the calling thread has just got ESTALE, so that this LOOKUP may belong to the
+ * kernel's retry of that system call. */
 bool cached_name_is_rewalk(const struct request *rq);
-/* Records that a LOOKUP has failed. The thread's next request then belongs to a new call. */
+/* Records that a LOOKUP has failed, which ends its system call. The thread's next request then does
+ * not count as the kernel's retry after ESTALE. */
 void cached_name_lookup_failed(const struct request *rq, int error);
 /* Returns whether the kernel may still have a name for the deleted file `n`, which is not open. */
 bool cached_name_may_remain(struct inode *n);
 
 enum cached_name_use {
-	/* The call is open(2) with the flags in rq->file. */
+	/* The system call that came through a cached name is open(2). Its flags are in rq->file. */
 	CACHED_NAME_OPEN,
-	/* The call always takes a path, as truncate(2) and link(2) do. */
+	/* The system call that came through a cached name always takes a path, never a descriptor.
+	 * Examples are truncate(2) and link(2). */
 	CACHED_NAME_PATH,
-	/* The call reads or sets attributes. FUSE does not tell chmod(2) from fchmod(2), and the
-	 * kernel does not repeat the latter. So a process that has the file open gets no ESTALE. */
+	/* The system call that came through a cached name reads or sets attributes. FUSE does not
+	 * tell chmod(2) from fchmod(2), and the kernel does not retry the latter after ESTALE. So a
+	 * process that has the file open gets no ESTALE. */
 	CACHED_NAME_ATTRIBUTES
 };
 
-/* If the inode rq->inode is bound, passes a read barrier and checks the name. Calls `next` with 0,
- * -ESTALE, or the error of the barrier, and returns true. It overwrites rq->after. Returns false
- * without calling `next` if the inode is not bound, which is always so without stat=cached. */
+/* If the kernel may have cached a name for rq->inode, passes a read barrier and checks that the
+ * name still leads to that inode. It then calls `next` with 0, -ESTALE or the barrier's error, and
+ * returns true. It overwrites rq->after. Otherwise, as always without stat=cached, it returns false
+ * and does not call `next`. */
 bool cached_name_check(struct request *rq, enum cached_name_use use, request_step *next);
 
-/* Records that the request's command has taken `name` in `parent` from the file `ino`. The kernel
- * moves its dentry to the directory `to`, or drops the dentry if `to` is NULL. */
+/* Records that this request has renamed or unlinked `name` in `parent`, a name of the file `ino`.
+ * The kernel moves its dentry to the directory `to`, or drops the dentry if `to` is NULL. */
 void cached_name_moved(const struct request *rq, uint64_t ino, struct inode *parent,
 		       const char *name, const struct inode *to);
 

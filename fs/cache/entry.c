@@ -99,10 +99,10 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 		return n;
 	}
 	attr_from_record(r, 0, st);
-	/* A file lookup may find `r` just after a writeback of this mount has created it, while
-	 * that writeback still counts as in flight. That can't happen after a read barrier that a
-	 * quorum has confirmed, because the outcome of all earlier writebacks is then known.
-	 * With stat=cached, a listing and the LOOKUP of a scan have no barrier of their own. */
+	/* A lookup may find a version of a file that this mount has just committed, while that
+	 * writeback still counts as in flight. The lookup must then return the writer's inode. The
+	 * case can't arise after a read barrier that a quorum has confirmed. With stat=cached,
+	 * listings and runs of stat(2) calls (scan.h) have no barrier of their own. */
 	bool waited = !rq->fs->config.stat_cached || (rq->name && rq->op.done);
 	bool settled = rq->fs->config.linearizable && waited && !rq->op.unconfirmed;
 	return inode_file(t, r, !settled);

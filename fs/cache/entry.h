@@ -40,8 +40,8 @@ double entry_attr_seconds(const struct inode *n);
 /* Returns whether the kernel got a dentry for the inode recently, and will cache it for a while
  * yet. */
 bool entry_is_kept(const struct inode *n);
-/* Replies to the kernel with an inode that entry_live has returned. It first waits until the kernel
- * has dropped the file's stale pages. */
+/* Replies to the kernel with an inode of the current tree, as opposed to an old revision. It first
+ * waits until the kernel has dropped the file's stale pages. */
 void entry_reply_live(struct request *rq, struct inode *n);
 /* Fills `st` for the directory with record `r`. Its mtime and ctime also reflect files that were
  * created in it on this mount, but are not in the store yet. */

@@ -74,8 +74,8 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
 void permission_revalidate(struct request *rq, request_step *next);
 
 /* Returns whether the kernel has just repeated this caller's path walk after ESTALE, and found the
- * directory `n`, which is stale by now. The kernel retries only once, so a second ESTALE would
- * reach the program. */
+ * directory `n`, which has been moved or replaced since. The kernel retries only once, so a second
+ * ESTALE would reach the program. */
 bool permission_has_rewalked(const struct request *rq, const struct inode *n);
 /* Records that a LOOKUP has found the directory `n`, in case the kernel is repeating a path walk
  * after ESTALE. */

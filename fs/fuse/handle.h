@@ -21,7 +21,9 @@ struct handle {
 	/* The user who opened the file, and is charged for writes through the handle. The kernel
 	 * names no user when it writes back a mapped page. */
 	uint32_t uid;
-	uint32_t login_uid; /* The person who opened the file for writing as root, or 0. */
+	/* If root opened the file for writing, this is the login uid of that process: the user who
+	 * ran sudo or su. Otherwise it is 0. */
+	uint32_t login_uid;
 	/* True if execve(2) opened the file. The program runs until the handle is released. */
 	bool executes;
 	bool appends;      /* True if the file was opened with O_APPEND. */
@@ -94,8 +96,9 @@ struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener);
 /* Creates a handle for a file, and loads the file's record. `flags` are those of open(2). Returns
  * -ESTALE if the version was compacted. */
 int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct handle **out);
-/* Assigns the handle to `uid`, and charges that user for the handle and its `text`. If the user has
- * too many open files, it closes the handle and returns -ENFILE. */
+/* Assigns the handle to `uid`, and charges that user for its memory, including the generated text
+ * of a control file. If the user has too many open files, it closes the handle and returns
+ * -ENFILE. */
 int handle_charge(struct fs *fs, struct handle *h, uint32_t uid);
 /* An open file keeps its version from being compacted. This function updates whose quota is charged
  * for that version. Root is charged while root has the file open. Otherwise one of the users who

@@ -108,7 +108,8 @@ struct fs {
 	struct fuse_session *session;
 	dev_t device; /* The device number of the mount, or 0 if it is unknown. */
 	bool mounted;
-	/* True if fs_unmount must leave a dead mount behind (fs_keep_mountpoint). */
+	/* True if unmounting must leave a disconnected mount behind, so that programs can't write
+	 * into the directory underneath. */
 	bool keeps_mountpoint;
 	atomic_bool ready_told;
 	/* The number of GETATTR requests for the root directory, counted up to 2. The kernel must

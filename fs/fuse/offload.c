@@ -7,9 +7,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A request fails once the thread has spent this much CPU time on earlier requests of its queue.
- * The kernel locks a directory during a LOOKUP, so a long queue would stall the directory's
- * writers. */
+/* A queued request fails if the offload thread has spent this much CPU time on the requests ahead
+ * of it in the same user's queue. The kernel locks a directory during a LOOKUP, so a long queue
+ * would stall the directory's writers. */
 #define BACKLOG_NS_MAX INT64_C(1000000000)
 
 struct offload_queue {

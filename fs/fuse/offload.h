@@ -20,7 +20,8 @@ void offload_end(struct fs *fs);
 void offload(struct request *rq, request_step *next);
 /* Like offload, but it first waits until this node may serve a read (request_read). */
 void offload_read(struct request *rq, request_step *next);
-/* Like offload_read, but also for root. Use it for work that is long whoever asks. */
+/* Waits until this node may serve a read, and then calls `next` on the offload thread, even if the
+ * caller is root. Use it for work that is slow for every user. */
 void offload_read_always(struct request *rq, request_step *next);
 
 #endif

@@ -109,7 +109,8 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 
 	if (rq->resumes)
 		return false;
-	/* A call through a cached name waits for the same saves as a LOOKUP of that name. */
+	/* A call through a name that the kernel has cached sent no LOOKUP. So it waits for the
+	 * file's stored but invisible changes (held saves), as that LOOKUP would have. */
 	int named = rq->by_cached_name && n->kind == INODE_FILE
 			    ? mvcc_key_of(rq->fs->mvcc, n->ino, out->key)
 			    : -ENOENT;
@@ -229,7 +230,8 @@ uint32_t request_login_uid(const struct request *rq)
 
 struct command request_command(const struct request *rq, enum command_type type)
 {
-	/* A WRITE may be sent after its writer has ended, so the inode keeps its login uid. */
+	/* A file's write command may be sent after the writing process has exited. So its login uid
+	 * is not read from /proc here, but is taken from the inode later. */
 	uint32_t login_uid = type == COMMAND_WRITE ? 0 : request_login_uid(rq);
 
 	return (struct command){.type = (uint8_t)type,

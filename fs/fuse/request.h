@@ -62,22 +62,26 @@ struct request {
 	/* True if the kernel may cache the name of the file that this LOOKUP has found
 	 * (cached_name.h). */
 	bool caches_name;
-	/* True if the request's read barrier stands in for that of a LOOKUP (cached_name.h). */
+	/* True if the kernel used a cached name and sent no LOOKUP, so that this request must pass
+	 * the read barrier instead (cached_name.h). */
 	bool by_cached_name;
 	uint64_t number; /* The inode number that ino_alloc_take has allocated. */
 	request_step *number_taken;
-	uint64_t delegation; /* The result of delegation_find for an O_EXCL create. */
+	/* For an O_EXCL create, the id of the delegation that lets this mount decide the create
+	 * without the cluster (delegation.h), or 0. */
+	uint64_t delegation;
 	/* The arguments of a lock request. The request frees them when it ends. */
 	struct lock_ask *ask;
 	/* The step to run after a wait, such as for a writeback or a page invalidation. */
 	request_step *after;
 	/* The step to run when the writeback that writeback_quietly started has ended. */
 	request_step *then;
-	/* The step to run once the cluster has committed the held saves of closed files
-	 * (held_save_await_closed). */
+	/* The step to run once the changes to files that were closed on this mount are committed
+	 * and visible (held_save_await_closed). */
 	request_step *resumes;
 	struct request *queued; /* The next request in the same wait queue. */
-	/* The CPU time that the request's offload queue had taken when the request joined it. */
+	/* The CPU time that the offload thread (offload.h) had spent on this user's queue when the
+	 * request joined that queue. */
 	int64_t queue_served_ns;
 	/* True if the request waits for a writeback in flight, but starts none itself. */
 	bool only_waits;
@@ -111,8 +115,8 @@ void request_barrier(struct request *rq, request_step *next);
  * (store_read), and while a new node is still catching up. */
 void request_read(struct request *rq, request_step *next);
 /* Returns whether each LOOKUP on this mount passes a read barrier with a quorum. The rest of the
- * same system call then needs no other barrier. With stat=cached, cached_name_check takes the place
- * of a LOOKUP that the kernel has left out. */
+ * same system call then needs no other barrier. With stat=cached, a call that sends no LOOKUP
+ * passes that barrier in cached_name_check. */
 bool request_has_looked(const struct request *rq);
 /* Returns whether a call that changes the file rq->inode needs its own read barrier, because the
  * call may have sent no LOOKUP. For example, a user can reach an open file without a LOOKUP,
@@ -128,8 +132,8 @@ void request_submit_detachable(struct request *rq, struct request *detached,
 /* Makes `rq` wait for the command that the background request `detached` has taken over. Returns
  * false and does nothing if `detached` is not waiting for a command (store_join). */
 bool request_join(struct request *rq, struct request *detached, request_step *next);
-/* Returns the person behind a caller who is root, or 0. The caller must still wait for the
- * reply. */
+/* If the caller is root, returns its login uid: the user who ran sudo or su. Otherwise it returns
+ * 0. Call it before the reply, while the calling process still exists. */
 uint32_t request_login_uid(const struct request *rq);
 /* Returns a command of this type with the caller's uid and gid, and defaults in all other
  * fields. */

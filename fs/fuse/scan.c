@@ -1,7 +1,8 @@
 /* scan.c: a lock-free table of the threads that look up one file after another. */
 #include "fs/fuse/scan.h"
 
-/* A scan is over if its thread has passed no read barrier for this long. */
+/* A thread that calls stat(2) on file after file stops counting as such a scan once it has passed
+ * no read barrier for this long. */
 #define SCAN_IDLE_NS (2 * SCAN_BARRIER_NS)
 
 static struct scan *scan_slot(struct scans *t, pid_t thread)

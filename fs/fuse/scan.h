@@ -13,9 +13,10 @@
 #include <sys/types.h>
 
 #define SCAN_SLOTS 256u
-/* A thread is scanning once it has looked up this many files in a row, and has opened none. */
+/* A thread counts as scanning files, as git status does, once it has looked up this many in a row
+ * without opening any. */
 #define SCAN_FILES_MIN 8u
-/* One read barrier serves a scan for this long. */
+/* A thread that calls stat(2) on file after file needs a new read barrier only after this time. */
 #define SCAN_BARRIER_NS INT64_C(200000000)
 
 struct scan {
@@ -25,16 +26,18 @@ struct scan {
 	_Atomic int64_t barrier_ns;
 };
 
-/* A zeroed table is empty. */
+/* The threads that are calling stat(2) on file after file. A zeroed table is empty. */
 struct scans {
 	struct scan slots[SCAN_SLOTS];
 };
 
 /* Records that the thread has looked up another file, after a barrier that began at `began_ns`. */
 void scan_note_file(struct scans *t, pid_t thread, int64_t began_ns);
-/* Records that the thread has done something else than stat(2) of an existing file. */
+/* Records that the thread has done something other than stat(2) of an existing file. Its next
+ * LOOKUPs each need their own read barrier again. */
 void scan_end(struct scans *t, pid_t thread);
-/* Returns whether the thread is scanning, and its last read barrier is recent at `now_ns`. */
+/* Returns whether the thread's LOOKUP may skip its read barrier. It may if the thread is calling
+ * stat(2) on file after file, and its last barrier is recent at `now_ns`. */
 bool scan_shares_barrier(struct scans *t, pid_t thread, int64_t now_ns);
 
 #endif

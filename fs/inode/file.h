@@ -52,7 +52,8 @@ struct file {
 	/* A user other than root who has changed the content, or 0. Such a write clears
 	 * set-user-ID. */
 	uint32_t writer;
-	/* The login uid of the handle that last wrote to the file, or was last opened to write. */
+	/* If root has last written the file or opened it for writing, this is the login uid of that
+	 * process: the user who ran sudo or su. Otherwise it is 0. */
 	_Atomic uint32_t login_uid;
 	/* True if an unprivileged writer is not in the file's group. That always clears
 	 * set-group-ID. */
@@ -126,8 +127,9 @@ void file_set_attr(struct file *f, const struct attr_change *a);
  * changes. It adjusts the pending attributes so that their writeback will not undo `a`. */
 void file_override_attr(struct file *f, const struct attr_change *a);
 
-/* Moves the ctime of pending changes past `ctime_ns`, which the store has just given the file. The
- * ctime then stays the same at writeback. The caller must not hold f->lock. */
+/* Call this when a separate command has given the file the ctime `ctime_ns` in the store. It moves
+ * the ctime of the file's uncommitted changes past that time, so that stat(2) shows the same ctime
+ * before and after their writeback. The caller must not hold f->lock. */
 void file_keep_ctime(struct file *f, int64_t ctime_ns);
 
 /* Starts a writeback: moves all pending changes to the write buffer `sent`, which must be empty. */

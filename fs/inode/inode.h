@@ -50,11 +50,12 @@ struct cached_permissions {
 struct bound_name {
 	/* A revision at which the file had only this name, or 0 if no name was ever cached. */
 	_Atomic uint64_t revision;
-	/* The serial `number` of the directory's inode. */
+	/* The directory that contains the cached name, given by its inode's serial `number`. */
 	uint64_t parent;
 	/* True if this mount has removed the name, so that the kernel has no dentry for it. */
 	bool removed;
-	/* True if lookups return the inode only while it is being written. */
+	/* True if the inode's cached name is outdated. Lookups then get a new inode for the file,
+	 * unless this inode is still being written. */
 	atomic_bool retired;
 };
 
@@ -258,7 +259,8 @@ struct inode {
 	_Atomic int64_t names_ns;
 	/* The monotonic time when this mount made the directory, or 0 (fs/sync/delegation.h). */
 	_Atomic int64_t mkdir_ns;
-	/* The number of O_EXCL creates below this new directory that no delegation has covered. */
+	/* The number of O_EXCL creates below this new directory that each needed a log entry. After
+	 * enough of them, the mount asks to decide such creates by itself (delegation.h). */
 	atomic_uint exclusive_creates;
 	/* A directory's last known attributes, shown after its removal. */
 	_Atomic uint32_t mode, uid, gid;
@@ -326,15 +328,16 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
  * inode_dir finds or creates the inode of the directory `name` in `parent`. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino);
 /* Finds or creates the inode for the file version `r`. Of several matches, it picks the inode with
- * the most writers. With `mine`, an inode with a writeback in flight also matches, because `r` may
- * be the result of that writeback. */
+ * the most writers. If `mine` is true, `r` may be the result of a writeback still in flight on this
+ * mount, so an inode with such a writeback also matches. */
 struct inode *inode_file(struct inodes *t, const struct record *r, bool mine);
 /* Finds or creates the inode for the record `r` at the old revision `rev`. A directory gets a
  * separate inode for each `parent`. Otherwise the kernel would move its dentry, which fails with
  * ESTALE while the other parent is locked. */
 struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
 			 uint64_t rev);
-/* Creates an INODE_VERSIONS or INODE_CONTROL. The caller sets the remaining fields. */
+/* Creates the inode of a version list (NAME@) or of a control file such as @status. The caller sets
+ * the remaining fields. */
 struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key,
 			uint64_t rev);
 /* Finds the inode for this version of a file. Returns NULL if the table has none. */

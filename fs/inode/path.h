@@ -47,8 +47,9 @@ struct path_name path_parse(const char *name, bool in_root, char mark);
  * shape is PATH_REVISION or PATH_TIME, or PATH_PLAIN for other text. `now_ns` is not negative. */
 struct path_name path_parse_revision(const char *text, int64_t now_ns);
 
-/* Applies path_parse_revision to the suffix of a name that path_parse calls plain. Files may have
- * names such as NAME@10m or NAME@2026-11-22. Such a name selects a time only if no file has it. */
+/* Parses a file name whose suffix after the last `mark` is an age, a date or "now", such as
+ * NAME@10m or NAME@2026-11-22. Unlike NAME@120, such names are also allowed for real files. So the
+ * caller uses the result only if no file has the name. */
 struct path_name path_parse_unreserved(const char *name, char mark, int64_t now_ns);
 
 /* Returns whether rev_mark= may be this character. It must be ASCII punctuation, but neither a

@@ -72,7 +72,9 @@ static void stat_file(struct inode *n, struct stat *st)
 static void getattr_file(struct request *rq, int error)
 {
 	(void)error;
-	/* The kernel would refuse link(2) of a file without links, instead of asking the daemon. */
+	/* A deleted file that the kernel may still reach by a cached name reports one link. With a
+	 * link count of 0, the kernel would refuse link(2) itself, and the daemon could not make it
+	 * look the name up again. */
 	if (rq->attr.st_nlink == 0 && cached_name_may_remain(rq->inode))
 		rq->attr.st_nlink = 1;
 	/* With O_DIRECT handles the kernel must not cache attributes, so that each read sees

@@ -194,7 +194,8 @@ static void readdir_now(struct request *rq, int error)
 	pthread_mutex_lock(&d->lock);
 	if (!error && (rq->offset == 0 || !d->filled))
 		error = directory_fill(rq->fs, d);
-	/* Attributes need the right to search the directory, as in a LOOKUP. */
+	/* A listing includes the files' attributes only if the caller may search the directory, as
+	 * a LOOKUP would require. */
 	if (rq->fs->config.stat_cached && rq->inode->kind == INODE_DIR &&
 	    permission_check_found(rq, rq->inode, mvcc_revision(rq->fs->mvcc)) != 0)
 		rq->names_only = true;

@@ -183,10 +183,10 @@ static void lookup_bind(struct request *rq, struct inode **found)
 		scan_note_file(&rq->fs->scans, rq->pid, rq->arrived_ns);
 }
 
-/* Answers a LOOKUP without a read barrier if it belongs to a scan (scan.h), and returns whether it
- * did. This applies only to a file whose name the kernel may cache, because an open or a change of
- * such a file passes a barrier of its own. A lease makes barriers cheap, so leased mounts pass them
- * all. */
+/* Answers a LOOKUP without a read barrier if its thread is calling stat(2) on file after file
+ * (scan.h), and returns whether it did. This applies only to a file whose name the kernel may
+ * cache, because an open or a change of such a file passes a barrier of its own. Mounts with
+ * lease-based reads skip no barrier, because theirs are cheap. */
 static bool lookup_in_scan(struct request *rq)
 {
 	struct fs *fs = rq->fs;
@@ -239,7 +239,8 @@ static void lookup_live(struct request *rq, int error)
 		offload(rq, lookup_revision);
 		return;
 	}
-	/* With stat=cached, the retry of a call lasts until its OPEN (cached_name_check). */
+	/* The LOOKUP of a path's last name normally ends the kernel's retry of a call after ESTALE.
+	 * With stat=cached, the retry lasts until the OPEN (cached_name_check). */
 	if (error ? error != -ESTALE
 		  : there->kind != INODE_DIR && there->type != S_IFLNK &&
 			    !rq->fs->config.stat_cached)

@@ -320,7 +320,8 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	}
 	struct inode *n = inode_created_at(&rq->fs->inodes, rq->inode, name);
 	if (!n) {
-		/* With stat=cached, no LOOKUP may have checked the directories above the name. */
+		/* With stat=cached, the kernel may have sent no LOOKUP for this unlink. So the
+		 * daemon checks here that the parent directory is still at its path. */
 		if (rq->fs->config.stat_cached)
 			permission_revalidate(rq, unlink_revalidated);
 		else
@@ -524,7 +525,9 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 	inode_put(&fs->inodes, replaced);
 	bool moves_dir = rq->uid &&
 			 (is_known_dir(fs, rq->inode, name) || is_known_dir(fs, rq->inode2, name2));
-	/* The kernel sends no LOOKUP for a source whose name it has cached. */
+	/* With stat=cached, the kernel may have sent no LOOKUP for the source of a rename. So the
+	 * daemon checks that both directories are still at their paths, as it does when a directory
+	 * is moved. */
 	if (!error && (moves_dir || (rq->uid && fs->config.stat_cached)))
 		permission_revalidate(rq, rename_begin);
 	else

@@ -391,13 +391,15 @@ static void reserve_name(struct request *rq)
 	request_submit(rq, &c, create_reserved);
 }
 
-/* Creates a file with O_EXCL under the delegation rq->delegation. Returns NULL if the name is
- * taken, if the caller is refused, or if the delegation has ended. */
+/* Creates a file with O_EXCL without a log entry, in a directory whose free names the cluster has
+ * reserved for this mount (a delegation). Returns NULL if the name is taken, if the caller lacks
+ * permission, or if the delegation has ended. */
 static struct inode *create_under_delegation(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
 	struct record dir = {0}, r = {0};
-	/* The inode table is read first, because a writeback moves names to the store. */
+	/* The name is sought among this mount's uncommitted files first, and in the store second.
+	 * In the other order, a file that is committed in between would be missed. */
 	struct inode *made = inode_created_at(t, rq->inode, rq->name), *n = NULL;
 
 	if (!made && find_directory(rq, &dir) == 0 && find_child(rq, &r) == -ENOENT)
@@ -415,7 +417,8 @@ static struct inode *create_under_delegation(struct request *rq)
 	return n;
 }
 
-/* Continues an O_EXCL create after a read barrier. The cluster decides if the mount can't. */
+/* Continues an O_EXCL create after a read barrier. The mount tries to create the file under its
+ * delegation (delegation.h), and otherwise asks the cluster to reserve the name. */
 static void create_delegated(struct request *rq, int error)
 {
 	struct inode *n = error ? NULL : create_under_delegation(rq);

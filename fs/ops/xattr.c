@@ -183,8 +183,9 @@ static void get_live_value(struct request *rq, int error)
 		get_value(rq, error);
 }
 
-/* A user attribute is protected like the file's content, so a cached name is checked as for an
- * open. An ACL is as public as the mode, and may lag like the mode. */
+/* With stat=cached, the kernel may reach the file through an outdated name. For a user.* attribute,
+ * that name is checked as for an open, because the value is protected like the file's content. An
+ * ACL is as public as the mode, and may be equally out of date. */
 void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
 	struct fs *fs = fs_of(req);
@@ -333,9 +334,10 @@ static bool acl_is_mode(const struct request *rq, uint32_t *mode)
 	return plain;
 }
 
-/* Treats an ACL that only repeats a mode as fchmod(2), so that it joins the file's first writeback.
- * cp -a sets such an ACL on each file. The file must be new, without ACL and set-ID bits, and its
- * owner or root must be writing it. Returns false if the request needs a command. */
+/* Treats the setting of an ACL that is equivalent to a mode as fchmod(2), which is committed with
+ * the file's content. cp -a sets such an ACL on each file. The file must be new, without ACL and
+ * set-ID bits, and its owner or root must be writing it. Returns false if the ACL must be sent to
+ * the cluster instead. */
 static bool defer_as_mode(struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -362,7 +364,8 @@ static bool defer_as_mode(struct request *rq)
 }
 
 /* Returns whether root or the owner removes an ACL that the directory does not have, as cp -a does.
- * The answer needs a read barrier with a quorum, which the root directory has not passed. */
+ * Such a call needs no log entry. The result is false unless a quorum has confirmed the call's read
+ * barrier, and always for the root directory, which gets no LOOKUP. */
 static bool removes_nothing(struct request *rq)
 {
 	struct record r = {0};

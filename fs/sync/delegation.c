@@ -12,40 +12,49 @@
 #include <sys/param.h>
 
 #define DELEGATIONS_MAX 8u
-/* A delegation covers at most this many files that are not in the store yet. */
+/* A delegation lets this mount decide O_EXCL creates in one directory tree. It covers at most this
+ * many files that are not in the store yet. */
 #define FILES_MAX 8u
-/* The mount uses a delegation for this long after it has asked. The rest of COMMAND_DELEGATION_NS
- * is left for reserving the names of open files. */
+/* The mount creates files under a delegation (delegation.h) for this long after requesting it. The
+ * rest of the delegation's lifetime is left for reserving the names of uncommitted files one by
+ * one. */
 #define USE_NS (COMMAND_DELEGATION_NS / 3)
-/* A directory counts as new for this long after its mkdir(2). Machines that compete for a lock file
- * use an older directory, where the log decides each name. */
+/* A mount asks to decide O_EXCL creates by itself only in a directory that it made at most this
+ * long ago. Lock files that machines compete for are normally in older directories. */
 #define NEW_DIRECTORY_NS INT64_C(60000000000)
-/* The mount asks for a delegation after this many O_EXCL creates in a new tree. */
+/* The mount asks for the right to decide O_EXCL creates by itself (a delegation) after this many
+ * such creates in a directory tree that it has just made. */
 #define CREATES_MIN 8u
 
 enum delegation_state { DELEGATION_FREE, DELEGATION_ASKED, DELEGATION_HELD, DELEGATION_ENDING };
 
 struct delegation {
 	enum delegation_state state;
-	uint64_t id; /* The sequence number of the DELEGATE command. */
+	/* The sequence number of the DELEGATE command that requested this delegation. */
+	uint64_t id;
 	uint32_t uid;
-	int64_t until_ns; /* The end of the delegation's use, by clock_boot_ns. */
+	/* The mount creates no more files under the delegation after this CLOCK_BOOTTIME time. */
+	int64_t until_ns;
 	char key[INODE_KEY_SIZE];
 	size_t key_size;
 	/* References to the files that were last created under the delegation, or NULL. */
 	struct inode *files[FILES_MAX];
-	uint32_t reserving; /* The number of RESERVE commands that the release waits for. */
+	/* The number of commands in flight that reserve the names of single files. The delegation
+	 * is given back only after they have all completed. */
+	uint32_t reserving;
 };
 
 struct delegations {
 	pthread_mutex_t lock;
-	/* Only directories that were made after this monotonic time are delegated. A recall moves
-	 * the time into the future, so that new delegations can't starve the waiting command. */
+	/* The mount asks for delegations only of directories made after this monotonic time. When
+	 * the cluster recalls a delegation for a conflicting command, this time moves into the
+	 * future. New delegations then can't starve that command. */
 	_Atomic int64_t made_after_ns;
 	struct delegation slots[DELEGATIONS_MAX];
 };
 
-/* Creates a background request, whose `number` is the slot of the delegation. */
+/* Creates a background request for a command about the delegation `d`. The request's field `number`
+ * holds the index of `d` in the table of delegations. */
 static struct request *request_for(struct fs *fs, const struct delegation *d)
 {
 	struct request *rq = request_new(fs, NULL);
@@ -55,7 +64,8 @@ static struct request *request_for(struct fs *fs, const struct delegation *d)
 	return rq;
 }
 
-/* Returns the id that reserves the name of a new file, or 0 if the file is stored or deleted. */
+/* A file created with O_EXCL has its name reserved in the cluster until its first commit. Returns
+ * the id of that reservation, or 0 if the file is already committed or deleted. */
 static uint64_t reservation_of(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -90,7 +100,8 @@ static void reserve_done(struct request *rq, int error)
 	struct fs *fs = rq->fs;
 	struct delegation *d = &fs->delegations->slots[rq->number];
 
-	/* The file's own release may have overtaken this RESERVE on the way to the log. */
+	/* If the file was committed or deleted while its name was being reserved, the reservation
+	 * may have come too late to end with it. So the reservation is released here. */
 	if (!error && !reservation_of(rq->held))
 		writeback_release_name(fs, COMMAND_RESERVATION_OF(rq->held->ino));
 	pthread_mutex_lock(&fs->delegations->lock);
@@ -100,8 +111,9 @@ static void reserve_done(struct request *rq, int error)
 	request_reply(rq, error);
 }
 
-/* Reserves the name of `n`, unless the file is stored or deleted. The command carries no rights,
- * because CREATE has checked them, and the writeback checks them again. */
+/* Reserves the name of the new file `n` in the cluster, so that the name stays taken after the
+ * delegation ends. Committed and deleted files are skipped. The command needs no permission check,
+ * because CREATE has made one, and the writeback makes another. */
 static void reserve_singly(struct fs *fs, struct delegation *d, struct inode *n)
 {
 	char key[INODE_KEY_SIZE];
@@ -123,7 +135,8 @@ static void reserve_singly(struct fs *fs, struct delegation *d, struct inode *n)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-/* Ends the use of a delegation, and starts to release it. The caller holds the table's lock. */
+/* Stops creating files under a delegation, reserves the names of its uncommitted files, and then
+ * returns it to the cluster. The caller holds the mutex of struct delegations. */
 static void give_back(struct fs *fs, struct delegation *d)
 {
 	d->state = DELEGATION_ENDING;
@@ -137,7 +150,8 @@ static void give_back(struct fs *fs, struct delegation *d)
 		release(fs, d);
 }
 
-/* Gives all delegations back. Recalls are rare, so the store does not say which one it needs. */
+/* Gives all of this mount's delegations back when the cluster asks for one of them (a recall).
+ * Recalls are rare, so the store does not say which delegation it needs. */
 static void recall_all(void *ctx)
 {
 	struct fs *fs = ctx;
@@ -180,7 +194,8 @@ static bool is_new_directory(struct fs *fs, const struct inode *dir)
 	       clock_mono_ns() - made_ns < NEW_DIRECTORY_NS;
 }
 
-/* Returns a reference to the top of the new tree in which the caller creates a file, or NULL. */
+/* Walks up from the directory in which the caller creates a file, through directories that this
+ * mount has just made. Returns a reference to the topmost of them, or NULL. */
 static struct inode *new_tree_of(const struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -201,7 +216,8 @@ static void ask_done(struct request *rq, int error)
 	struct fs *fs = rq->fs;
 	struct delegation *d = &fs->delegations->slots[rq->number];
 
-	/* After a failure, the mount does not ask for this directory again. */
+	/* If the request for a delegation has failed, the mount never repeats it for this
+	 * directory. */
 	if (error)
 		rq->held->mkdir_ns = 0;
 	pthread_mutex_lock(&fs->delegations->lock);
@@ -216,7 +232,8 @@ static void ask_done(struct request *rq, int error)
 	request_reply(rq, error);
 }
 
-/* Asks for the delegation of `top` in the free slot `d`. The caller holds the table's lock. */
+/* Asks the cluster to let this mount decide O_EXCL creates below the directory `top`. `d` is a free
+ * entry of the table of delegations, whose mutex the caller holds. */
 static void ask(struct fs *fs, struct delegation *d, struct inode *top, uint32_t uid)
 {
 	int size = inode_key(&fs->inodes, top, NULL, d->key, NULL);
@@ -238,7 +255,8 @@ static void ask(struct fs *fs, struct delegation *d, struct inode *top, uint32_t
 
 /* --- creating files --- */
 
-/* Returns true if the mount has the user's delegation for `key`, or has asked for it. */
+/* Returns whether `d` is a granted or requested delegation of this user, for a directory above the
+ * path `key`. */
 static bool covers(const struct delegation *d, const char *key, uint32_t uid)
 {
 	return (d->state == DELEGATION_ASKED || d->state == DELEGATION_HELD) && d->uid == uid &&
@@ -271,7 +289,8 @@ uint64_t delegation_find(const struct request *rq)
 	return id;
 }
 
-/* Stores a reference to `n` in place of a file that needs no reservation any more. */
+/* Records that the uncommitted file `n` was created under the delegation. It reuses the entry of a
+ * committed or deleted file, and returns false if all entries are in use. */
 static bool remember_file(struct fs *fs, struct delegation *d, struct inode *n)
 {
 	for (uint32_t i = 0; i < FILES_MAX; i++) {

@@ -11,9 +11,11 @@
 
 #include "fs/fuse/request.h"
 
-/* Creates fs->delegations, and subscribes to the store's recalls. */
+/* Creates the mount's table of delegations, and registers the callback by which the store asks for
+ * them back. */
 void delegations_start(struct fs *fs);
-/* Gives all delegations back in the background, and asks for no more. */
+/* Gives all of this mount's delegations back to the cluster in the background, and stops requesting
+ * new ones. */
 void delegations_stop(struct fs *fs);
 /* Frees fs->delegations. No request may be in flight. */
 void delegations_free(struct fs *fs);
@@ -21,13 +23,14 @@ void delegations_free(struct fs *fs);
  * -1 if the mount has no delegation. */
 int delegations_run_timer(struct fs *fs);
 
-/* Call this for each O_EXCL create of rq->name in the directory rq->inode. Returns the id of the
- * caller's delegation for that name, or 0. Without a delegation, the function may ask for one in
- * the background, for later creates. */
+/* Call this for each O_EXCL create of rq->name in the directory rq->inode. If the cluster has
+ * delegated that name to this mount and user, it returns the delegation's id. Otherwise it returns
+ * 0, and may request a delegation in the background, for later creates. */
 uint64_t delegation_find(const struct request *rq);
-/* Puts the new file `n` under the delegation `id`. The file's name must have been free after
- * delegation_find returned `id`. Returns false if the delegation has ended or has no room. The
- * caller has then not won the name, and must drop the file. */
+/* Records that the new file `n` was created with O_EXCL under the delegation `id`. The caller must
+ * have seen the name free after it got `id` from delegation_find. Returns false if the delegation
+ * has ended or covers too many files. The create is then not exclusive, and the caller must discard
+ * the file. */
 bool delegation_add_file(struct fs *fs, uint64_t id, struct inode *n);
 
 #endif

@@ -16,8 +16,9 @@ bool direct_read_is(const struct fuse_file_info *file)
 	return file->flags & O_DIRECT && file->lock_owner;
 }
 
-/* Reads the newest record, with pending writes laid over it. A new or deleted file has no newer
- * record. The caller holds file.lock, and no writeback is in flight. */
+/* Reads from the file's latest committed version, with this mount's uncommitted writes laid over
+ * it. If the file is not in the store, because it is new or deleted, the inode's own content is
+ * read. The caller holds file.lock, and no writeback is in flight. */
 static ssize_t direct_read_newest(struct request *rq, void *buffer)
 {
 	struct fs *fs = rq->fs;

@@ -76,8 +76,8 @@ static bool fence_is_lost(struct fs *fs, const struct fence *f)
 
 /* --- adding and removing --- */
 
-/* Creates the fence of rq->handle, which blocks changes to the file if the handle's lock is lost.
- * The caller holds t->lock. */
+/* Creates the entry (a fence) that blocks changes to the file if the request's handle loses its
+ * file lock. The caller holds the mutex of the table of fences. */
 static struct fence *fence_insert(struct fences *t, const struct request *rq, struct span key)
 {
 	struct fence *f = calloc(1, sizeof(*f) + key.size);
@@ -177,8 +177,8 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h)
 	return for_all;
 }
 
-/* Lets the pending writes of `n` commit even after the lock lease ends, if the file has no fence
- * left. Returns whether a writeback in flight still depends on that lease. */
+/* After the file's last lock is released, lets its uncommitted writes commit even if the lease of
+ * that lock ends. Returns whether a writeback in flight still depends on that lease. */
 static bool fence_detach(struct fs *fs, struct inode *n, uint64_t lease)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -238,7 +238,8 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t lease)
 
 /* --- checking --- */
 
-/* Logs the first rejection by this fence, and returns -EIO. The caller holds the table's mutex. */
+/* Returns -EIO for a change that is refused because a lock on the file was lost. Only the first
+ * refusal for each lock is logged. The caller holds the mutex of the table of fences. */
 static int fence_refuse(struct fence *f)
 {
 	if (!f->logged)

@@ -21,8 +21,8 @@
 struct fences *fences_new(void);
 void fences_free(struct fences *t);
 
-/* Call this after the lock in rq->ask was granted to rq->handle. It adds a fence, which blocks
- * changes to the file if that lock is lost. Takes file.lock. */
+/* Call this after a file lock was granted to the request's handle. It adds a fence, which blocks
+ * changes to the file if that lock is lost. Takes the inode's file.lock. */
 void fence_add(struct request *rq);
 /* Removes the handle's fence, if it has one. A lost lock of this handle then no longer blocks
  * changes to the file. */

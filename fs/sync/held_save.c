@@ -121,9 +121,10 @@ void held_save_settle(struct fs *fs, struct inode *n, int error)
 	} else if (!error && !(flags & WRITE_MARK)) {
 		held->parts = held->from > 0 ? held->parts + 1 : 1;
 	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {
-		/* Committing the held save has failed, but close(2) has already reported success
-		 * for its data. So the cluster is told to commit the copy that it stores. The state
-		 * machine finds the file even if this mount cannot. */
+		/* The command that makes the file's stored changes (its held save) visible has
+		 * failed, but close(2) has already reported success for them. So the cluster is
+		 * told to commit its copy by the save's id, which works even if this mount can't
+		 * find the file. */
 		held_save_end(fs, n, true);
 	} else if (error) {
 		held->changed = true;
@@ -287,8 +288,8 @@ void held_save_await_closed(struct request *rq, request_step *next)
 
 /* --- telling the cluster which held files are still open --- */
 
-/* Returns the id of the file's held save while the handle that made the save is still open. After
- * that handle's RELEASE it returns 0. */
+/* Returns the id of the changes that the cluster stores invisibly for the file (its held save).
+ * Returns 0 once the handle that wrote them has had its RELEASE. */
 static uint64_t held_save_if_open(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);

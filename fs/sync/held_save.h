@@ -13,35 +13,37 @@
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
-/* Start and stop answering the store's queries about which held saves are still open. */
+/* These register and remove the callback by which the store asks which files with stored but
+ * invisible changes (held saves) are still open on this mount. */
 void held_save_start(struct fs *fs);
 void held_save_stop(struct fs *fs);
-/* Handles FUSE_NOTIFY_REPLY: tells the store which held saves are still open. */
+/* Handles FUSE_NOTIFY_REPLY, which shows that the daemon has seen all earlier closes. It tells the
+ * store which files with stored but invisible changes (held saves) are still open. */
 void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset,
 			      struct fuse_bufvec *data);
 
-/* Waits until the held saves that were closed on this mount are committed. Use it for calls that
- * show revisions without a read barrier. It waits at most a second, and not at all without a
- * quorum. `next` always gets 0. */
+/* Waits until the changes to files that were closed on this mount are committed and visible. Use it
+ * for calls that show revisions without a read barrier. It waits at most a second, and not at all
+ * without a quorum. `next` always gets 0. */
 void held_save_await_closed(struct request *rq, request_step *next);
 
 /* Returns whether a close of this handle may store the pending changes in the cluster unseen (a
  * held save), instead of committing them. */
 bool held_save_is_possible(struct fs *fs, const struct inode *n, const struct handle *h);
-/* Returns whether the held save that the cluster stores for the file contains exactly the file's
- * pending changes. */
+/* Returns whether the invisible copy that the cluster stored at a close (the held save) contains
+ * exactly the file's uncommitted changes. */
 bool held_save_is_current(const struct inode *n);
 /* Prepares the file's next write command. Call it before file_freeze. With a handle `by`, the
  * cluster keeps the changes invisible until that handle's RELEASE. With NULL, it commits them. */
 void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by);
-/* Adds the id of the file's held save to a write command, and removes the byte ranges that the
- * cluster already stores. */
+/* Makes a write command refer to the changes that the cluster stored at an earlier close (the held
+ * save), and omits the byte ranges that are stored already. */
 void held_save_fill(const struct inode *n, struct command *c);
-/* Updates the state of the file's held save (n->held) with the result of the file's write
- * command. */
+/* Call this with the result of a file's write command. It updates the inode's record of which
+ * changes the cluster stores but does not show yet (n->held). */
 void held_save_settle(struct fs *fs, struct inode *n, int error);
-/* Call this at RELEASE of a handle. Returns whether that handle's closes have left a held save,
- * which is not committed yet. */
+/* Call this at RELEASE of a handle. Returns whether that handle's closes have sent changes that the
+ * cluster stores but does not show yet (a held save). */
 bool held_save_release(struct inode *n, const struct handle *h);
 
 /* Each turn of a shell loop of `echo x > f` would wait for two log commits: one stores the held
@@ -52,24 +54,24 @@ bool held_save_release(struct inode *n, const struct handle *h);
 /* Call this at RELEASE of a handle with a held save. Returns whether the handle was opened right
  * after the previous such RELEASE, as in a shell loop that rewrites a file. */
 bool held_save_in_loop(struct fs *fs, const struct handle *h);
-/* Returns whether the file's command in flight commits a held save after its last close. It returns
- * false for a file that is not in the store yet. */
+/* Returns whether the file's command in flight makes changes visible that the cluster stored at a
+ * close (a held save). It returns false for a file that is not in the store yet. */
 bool held_save_is_committing(const struct inode *n);
 /* Tries to send the changes of the close(2) request `rq` to the cluster as a held save, without
  * waiting for the file's previous writeback. If held_save_adopt_next later accepts this early
  * command, `done` gets its result. Otherwise the cluster is told to drop the save. */
 void held_save_send_next(struct request *rq, request_step *done);
-/* Call this when the file's writeback has succeeded, and held_save_send_next has already sent the
- * next held save. That save becomes the file's command in flight, and the pending changes move to
- * `sent` (file_freeze). `next` is the save's request: the value of n->held.next before
- * held_save_settle. */
+/* Call this when a file's writeback has succeeded, and the changes of a later close were already
+ * sent ahead (held_save_send_next). Their request `next` becomes the file's writeback in flight.
+ * The caller must read `next` from n->held.next before held_save_settle. */
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 
-/* Forgets the file's held save, and returns the command that ends it in the cluster. The command
- * commits the data if `publishes` is set, and drops it otherwise. */
+/* Returns the command that ends the file's held save: the changes that the cluster stores but does
+ * not show yet. The command commits them if `publishes` is set, and drops them otherwise. The inode
+ * forgets the save. */
 struct command held_save_take(struct fs *fs, struct inode *n, bool publishes);
-/* Tells the cluster in the background to commit the file's held save if `publishes` is set, or else
- * to drop it. It does nothing if the file has no held save. */
+/* Tells the cluster in the background to commit or drop the changes that it stores invisibly for
+ * the file (a held save), if there are any. `publishes` chooses the commit. */
 void held_save_end(struct fs *fs, struct inode *n, bool publishes);
 
 #endif

@@ -93,8 +93,8 @@ void lock_lease_free(struct lock_lease *s)
 	free(s);
 }
 
-/* Restarts the lease's lifetime from the time at which the command was sent. The caller holds
- * s->lock. */
+/* After a grant or renewal, sets the lease's expiry, counting from the time at which that command
+ * was sent. The caller holds s->lock. */
 static void start_ttl(struct lock_lease *s, int64_t sent_ns)
 {
 	s->until_ns = sent_ns + s->ttl_ns;

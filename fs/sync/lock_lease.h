@@ -24,8 +24,8 @@ struct lock_lease *lock_lease_new(struct fs *fs, void (*lost)(struct fs *fs));
 /* Frees the lease state. Call it after store_stop. */
 void lock_lease_free(struct lock_lease *s);
 
-/* Obtains the lease for this mount's file locks if there is none, and adds a reference to it. Then
- * calls `next` with the lease id in rq->ask->lock.lease, or with an error. */
+/* Obtains the lease for this mount's file locks if there is none, and adds a reference to it. It
+ * stores the lease's id in the request's lock parameters, and calls `next` with 0 or an error. */
 void lock_lease_join(struct request *rq, request_step *next);
 /* Returns whether `id` is the mount's current lease and has not expired by the local clock. */
 bool lock_lease_is_current(struct lock_lease *s, uint64_t id);

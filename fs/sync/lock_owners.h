@@ -18,9 +18,9 @@ void lock_owners_end(struct lock_owners *t);
 /* Frees the table of lock owners, which may be NULL. Call it when no request is left. */
 void lock_owners_free(struct lock_owners *t);
 
-/* Starts polling for the exit of the calling process, if the kernel would not report when the lock
- * in rq->ask must be released. Call it after the grant and before the reply. `next` always gets
- * 0. */
+/* The kernel does not report the close of a read-only descriptor, which should release fcntl(2)
+ * locks. For such a lock, this starts polling for the exit of the calling process. Call it after
+ * the grant and before the reply. `next` always gets 0. */
 void lock_owners_watch(struct request *rq, request_step *next);
 /* Calls `next` once the read locks that exited processes had on rq->inode are released. Every
  * fcntl(2) lock request must call this. The kernel soon gives an exited process's owner id to a new

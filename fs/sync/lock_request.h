@@ -7,8 +7,8 @@
 
 #include <sys/queue.h>
 
-/* The state of a walk over the in-memory inodes that stand for versions of one locked file
- * (lock_sync.h). */
+/* A mount has one inode for each version of a file that is in use. This is the state of a loop over
+ * those inodes when the file is locked or unlocked (lock_sync.h). */
 struct lock_sync {
 	/* The in-memory inodes for the file's versions, each with a reference. The array is
 	 * malloc'ed. */

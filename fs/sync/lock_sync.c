@@ -10,8 +10,8 @@
 
 #include <stdlib.h>
 
-/* Visits the in-memory inodes for the file's versions that are not visited yet. During a visit,
- * rq->inode points to the visited inode. */
+/* A mount has one inode for each version of a file that is in use. This continues the loop over the
+ * inodes of a locked file, and points rq->inode at each in turn. */
 static void sync_continue(struct request *rq, int error)
 {
 	struct lock_sync *s = &rq->ask->sync;

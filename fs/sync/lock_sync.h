@@ -11,9 +11,11 @@
 
 #include "fs/fuse/request.h"
 
-/* Makes the kernel write out and drop the pages of each version of the file that may have a
- * writable mapping. Sets rq->ask->found_dirty if a page was written. If rq->ask->publishes is set,
- * it then commits the changes that were made under the lock through inodes other than rq->inode. */
+/* Collects the changes made through mmap(2) before a file is locked or unlocked. The mount has one
+ * inode for each version of the file that is in use. The kernel writes out and drops the pages of
+ * each such inode that may be mapped writable. The request notes whether a page was dirty
+ * (`found_dirty`). If the lock protects the writes of all users (`publishes`), the changes made
+ * under it are then committed, except those of rq->inode, which the caller commits. */
 void lock_sync_write_back(struct request *rq, request_step *next);
 /* Call this after a lock is granted. The caller may have mapped older versions of the file, which
  * have their own in-memory inodes. This function switches those inodes to the newest version. */

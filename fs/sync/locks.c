@@ -341,7 +341,8 @@ static void park_waiter(struct request *rq)
 		lock_waits_lost(rq->fs);
 }
 
-/* Moves the waiters for which `over` returns true to the empty list `taken`, oldest first. */
+/* Moves the waiting lock requests that the predicate `over` selects to the empty list `taken`,
+ * oldest first. */
 static void take_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask),
 			 struct waiter_list *taken)
 {
@@ -663,8 +664,9 @@ bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t own
 
 static void drop_after_writeback(struct request *rq, int error);
 
-/* Writes the file back after a handle's RELEASE, before the handle's locks are released. rq->flags
- * is nonzero if that handle was allowed to start a writeback. */
+/* Writes the file back after a handle's RELEASE, before the handle's locks are released. It only
+ * waits for a writeback in flight, unless the handle may start one (rq->flags) or its lock protects
+ * the uncommitted writes. */
 static void drop_start_writeback(struct request *rq)
 {
 	if (rq->flags || covers_writes(rq))

@@ -22,13 +22,14 @@ void lock_waits_end(struct fs *fs);
 /* Fails all waiting lock requests that belong to a lease that has expired or ended, with -EIO. */
 void lock_waits_lost(struct fs *fs);
 
-/* Allocates the lock parameters rq->ask, for a lock on the whole file, through rq->handle. The
- * kernel must keep the handle open until the reply. */
+/* Allocates the parameters of a lock request, and attaches them to `rq`. They describe a lock on
+ * the whole file through the request's handle, which must stay open until the reply. */
 struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint64_t owner);
-/* Takes the lock in rq->ask, replies to the kernel, and ends the request. */
+/* Takes the file lock that the request describes (locks_request_new), replies to the kernel, and
+ * ends the request. */
 void locks_get(struct request *rq);
-/* Releases the lock in rq->ask, replies to the kernel, and ends the request. Pending changes are
- * written back first, unless `error` is already set. */
+/* Releases the file lock that the request describes, replies to the kernel, and ends the request.
+ * The file's uncommitted changes are written back first, unless `error` is already set. */
 void locks_unlock(struct request *rq, int error);
 
 /* Returns whether this lock owner has fcntl(2) locks on the file, through any handle. POSIX

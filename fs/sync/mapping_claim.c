@@ -50,8 +50,9 @@ void mapping_claim(struct request *rq, request_step *next)
 		next(rq, 0);
 		return;
 	}
-	/* The claim is a read lock on one byte, whose offset is the handle's id. So each handle has
-	 * a separate claim, although all claims of a mount have the same lock owner. */
+	/* A mount reserves a file as shared memory by a read lock on one byte, whose offset is the
+	 * handle's id. So each handle has a separate lock, although all these locks of a mount have
+	 * the same lock owner. */
 	struct command c = request_command(rq, COMMAND_LOCK);
 	c.lock = (struct lock){.lease = lock->lease,
 			       .ino = lock->ino | MAPPING_CLAIM_BIT,

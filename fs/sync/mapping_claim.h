@@ -17,8 +17,9 @@
  * set. */
 #define MAPPING_CLAIM_BIT (UINT64_C(1) << 63)
 
-/* Reserves the file for this machine if programs use it as shared memory. Call it after rq->handle
- * has taken or released the lock in rq->ask. A failed claim is logged, and `next` always gets 0. */
+/* Reserves the file for this machine if programs use it as shared memory. Call it after the
+ * request's handle has taken or released a file lock. A failure is logged, and `next` always gets
+ * 0. */
 void mapping_claim(struct request *rq, request_step *next);
 /* Call this for a newly opened handle. If another machine uses the file as shared memory, this
  * handle must not map it. The function then clears h->mappable, sets h->uncached and logs the

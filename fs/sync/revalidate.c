@@ -107,7 +107,8 @@ void revalidate_catch_up(struct fs *fs, struct inode *n)
 	pthread_mutex_lock(&n->file.lock);
 	if (n->superseded && !n->handles && !n->writing_back && !n->marked &&
 	    clock_mono_ns() - n->superseded_ns > CATCH_UP_NS) {
-		/* With stat=cached, a call by name must get a new inode for the new version. */
+		/* With stat=cached, the kernel may have cached a name for this inode. Later lookups
+		 * of that name must return a new inode for the file's new version. */
 		n->bound.retired = n->bound.revision != 0;
 		advance_inode(fs, n);
 	}

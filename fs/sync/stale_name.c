@@ -26,8 +26,9 @@ static bool stale_name_is_cached(const struct request *rq)
 	       rq->arrived_ns - named_ns < CACHED_NS;
 }
 
-/* Returns whether the file may have lost a name since the kernel cached it. A rename changes the
- * record's `created` revision. A file with hard links can lose a name with any new version. */
+/* Returns whether the file may have been renamed or unlinked since the kernel cached its name. A
+ * rename shows as a newer `created` revision in the store. For a file with hard links, any new
+ * version may mean that a name was removed. */
 static bool stale_name_is_lost(const struct request *rq)
 {
 	const struct inode *n = rq->inode;

@@ -24,7 +24,8 @@
 #define CHECKS_PER_IDLE 4
 /* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
 #define WRITEBACK_RETRY_NS INT64_C(1000000000)
-/* The idle timer skips a file for this long after the file was opened with O_TRUNC. */
+/* The timer that writes back idle dirty files skips a file for this long after an open with
+ * O_TRUNC. Other machines then don't see the file empty while its writer starts up. */
 #define EMPTIED_NS INT64_C(60000000000)
 
 /* Arms the timer that writes back idle dirty files. It wakes the event thread, which runs that
@@ -390,8 +391,8 @@ static bool settle_held(struct fs *fs, struct inode *n)
 	n->close_deferred = n->close_deferred || held_save_is_current(n);
 	if (!released || !n->abandoned)
 		return released;
-	/* The cluster is told to commit the copy that it already stores. Sending the changes again
-	 * could overwrite a later save of the file. */
+	/* The cluster is told to commit the copy of the changes that it stored at close(2). Sending
+	 * the changes again could overwrite a later save of the file. */
 	held_save_end(fs, n, true);
 	writeback_discard(fs, n, NULL);
 	return false;
@@ -486,8 +487,8 @@ static void fill_creator(struct request *rq, struct command *c)
 	inode_put(&rq->fs->inodes, dir);
 }
 
-/* Adds the user who set attributes to the command. That user's groups were already checked when the
- * attributes were set. */
+/* Adds the user who made an uncommitted chmod, chown or utimes to the write command, for the state
+ * machine's permission check. That user's groups were checked at the time of the call. */
 static void fill_setter(const struct attr_change *a, struct rights *rights)
 {
 	rights->caller.uid = a->setter;
@@ -495,8 +496,9 @@ static void fill_setter(const struct attr_change *a, struct rights *rights)
 	rights->cached_count = a->cached.ino != 0;
 }
 
-/* Builds the write command from the changes that file_freeze has moved to `sent`. They belong to
- * this request until the command completes. The caller holds n->file.lock. */
+/* Builds the write command from the file's write buffer `sent`, which holds the changes of this
+ * writeback. They belong to this request until the command completes. The caller holds
+ * n->file.lock. */
 static int fill_write_command(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 {
 	struct inode *n = rq->inode;
@@ -524,8 +526,8 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 	return 0;
 }
 
-/* Moves the pending changes to `sent` (file_freeze), and submits them as a write command. The
- * caller holds n->file.lock, and this function releases it. */
+/* Takes a file's uncommitted changes out of its write buffer, and submits them as one write
+ * command. The caller holds n->file.lock, and this function releases it. */
 static void send_writeback(struct request *rq)
 {
 	struct inode *n = rq->inode;

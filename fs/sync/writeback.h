@@ -25,7 +25,8 @@ void writeback_by_handle(struct request *rq, request_step *after);
 /* Like writeback_start, for a request that cannot report an error to a program. A failure is
  * logged, and retried if the cluster did not answer. */
 void writeback_quietly(struct request *rq, request_step *then);
-/* Starts a writeback of `n` in the background. A failure is handled as in writeback_quietly. */
+/* Starts a writeback of `n` in the background. A failure is logged, and the writeback is retried if
+ * the cluster did not answer. */
 void writeback_background(struct fs *fs, struct inode *n);
 /* Like writeback_background, but the command may wait briefly to share a log commit with the next
  * command (struct store_op). */
@@ -34,8 +35,8 @@ void writeback_deferred(struct fs *fs, struct inode *n);
 /* Marks the file as dirty after a change, and arms the idle timer. The caller holds
  * n->file.lock. */
 void writeback_mark_dirty(struct fs *fs, struct inode *n);
-/* Records that an open with these flags has emptied the file. The idle timer then gives the writer
- * a minute to fill it. The caller holds n->file.lock. */
+/* Records that an open with these flags has emptied the file. The timer that writes back idle files
+ * then gives the writer a minute to fill it. The caller holds n->file.lock. */
 void writeback_note_emptied(struct inode *n, int flags);
 /* Call this when a user opens a new file that is not in the store yet, or sets its attributes. It
  * records whether a user other than the creator has done so. Returns false if the caller must first

@@ -156,7 +156,9 @@ void history_lookup(struct request *rq, int error)
 	if (!error)
 		error = get_at(rq, key, rev, &r);
 	if (error) {
-		/* An unreserved name that shows no old version must stay free for a new file. */
+		/* Names such as NAME@10m are also allowed for real files. If such a name selects no
+		 * readable old version, the error must be ENOENT, so that a file of that name can
+		 * be created. */
 		bool absent =
 			error == -ESTALE || (unreserved && (error == -ENODATA || error == -EACCES));
 		request_reply(rq, absent ? -ENOENT : error);

@@ -14,8 +14,8 @@ void history_lookup_version(struct request *rq, int error);
 /* Writes the key of `name` in `n`, a directory of an old revision, or of `n` itself if `name` is
  * NULL. Returns the key's length, or -ENAMETOOLONG. */
 int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZE]);
-/* Returns whether the local store has already reached the revision or time in `p`. Its lookup then
- * needs no read barrier. */
+/* Returns whether this node has already applied the revision, or passed the time, that a name such
+ * as NAME@120 selects. The lookup of that name then needs no read barrier. */
 bool history_reached(struct fs *fs, const struct path_name *p);
 /* Lists the retained versions for the NAME@ directory `n`, oldest first and without deletions. The
  * caller frees *out. */

@@ -15,7 +15,8 @@ static void add_address(struct token *t, const char *address)
 		t->addresses_count++;
 }
 
-/* Names this node first, and then other voters that are up. */
+/* Puts into a join token the addresses that the joining machine will try: this node's address
+ * first, and then those of the other voters that are up. */
 static void add_members(struct store *s, struct token *t)
 {
 	struct overview v;

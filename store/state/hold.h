@@ -16,8 +16,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-/* The total size limit for held saves. Users share it, and the table slots, by the rule in
- * user_share.h. */
+/* The limit on the total size of held saves: file content that the cluster has stored at a
+ * close(2), but does not show until the last close. Each user gets a share of these bytes, and of
+ * the allowed number of held saves (user_share.h). */
 #define HOLD_BYTES_MAX (UINT64_C(256) << 20)
 
 struct hold_entry {
