@@ -16,8 +16,10 @@ struct ctl_command {
 	/* A short description for the list of commands in `tallyctl --help`. */
 	const char *summary;
 	const char *help; /* The help text of the command, in whole lines of at most 80 columns. */
-	const char *example;     /* An example of the command, in whole indented lines. */
-	enum ctl_path_mark path; /* The argument that becomes a key before the command runs. */
+	const char *example; /* An example of the command, in whole indented lines. */
+	/* Tells which argument of the command is a file's path, which is converted to a key before
+	 * the command runs. */
+	enum ctl_path_mark path;
 };
 
 /* Returns the command with this name, or NULL. */

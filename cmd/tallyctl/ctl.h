@@ -32,11 +32,13 @@ enum ctl_given {
 	GIVEN_EXCLUDE = 1 << 15,
 	GIVEN_WATCH = 1 << 16,
 	GIVEN_SETTLE = 1 << 17,
-	GIVEN_TEST = 1 << 18, /* It also stands for --verify, --rolling and --max-time. */
+	/* This bit is set for any of --test, --verify, --rolling and --max-time. */
+	GIVEN_TEST = 1 << 18,
 	GIVEN_ADDRESS = 1 << 19,
 	GIVEN_PATCH = 1 << 25,
 	GIVEN_ALL = 1 << 26,
-	GIVEN_SETUP = 1 << 27, /* One of --name, --data, --config and -o. */
+	/* This bit is set for any of --name, --data, --config and -o. */
+	GIVEN_SETUP = 1 << 27,
 	GIVEN_NO_SERVICE = 1 << 28,
 	GIVEN_REPLACE = 1 << 29,
 	GIVEN_WITNESS = 1 << 30,
@@ -69,7 +71,8 @@ struct ctl_options {
 	/* The patterns of all --exclude options. The array ends with NULL. */
 	const char *excludes[CTL_EXCLUDES_MAX + 1];
 	unsigned excludes_count;
-	/* The values of the options of `init` and `join` with these names, or NULL. */
+	/* The values of --name, --data, --config and --replace, for `init` and `join`. Each is NULL
+	 * if it was not given. */
 	const char *name;
 	const char *data;
 	const char *config;
@@ -94,7 +97,8 @@ struct ctl {
 	struct secret *secret;
 	char **args; /* The arguments of the command, without the command name. */
 	int args_count;
-	/* The node and the path of the command (locate/locate.h), or NULL if it works offline. */
+	/* The node that the command talks to, and its resolved path argument (locate/locate.h). It
+	 * is NULL for a command that works offline. */
 	const struct ctl_location *location;
 };
 

@@ -26,7 +26,9 @@ struct difference {
 	 */
 	const struct listing_item *item[SIDES];
 	uint64_t revision[SIDES];
-	const struct local_tree *local[SIDES]; /* The directory of a local side, or NULL. */
+	/* For each side of the comparison, the local directory that its files come from, or NULL if
+	 * they come from the cluster. */
+	const struct local_tree *local[SIDES];
 	const char *what;
 	/*
 	 * The properties in which the old and the new file differ, as bits of enum aspect. The
@@ -278,7 +280,8 @@ static void diff_print_json(const struct difference *d, bool first)
 	ctl_json_print(diff_json(d));
 }
 
-/* Returns the difference that a change describes. The difference points into `items`. */
+/* Converts a change that the node has reported into the form that this file prints. The result
+ * points into `items`. */
 static struct difference diff_of_change(const struct name_change *c,
 					struct listing_item items[SIDES])
 {

@@ -22,7 +22,8 @@
 #define RETRY_MS 100
 /* The default of --max-time with --rolling, where the other machines wait for each command. */
 #define ROLLING_MAX_TIME_NS INT64_C(300000000000)
-/* How often a machine asks for its turn, and how often it asks whether a stop was lifted. */
+/* With --rolling, a machine checks at these intervals whether it may run the command: while another
+ * machine runs it, and after it has failed on a machine. */
 #define TURN_POLL_NS INT64_C(200000000)
 #define STOP_POLL_NS INT64_C(1000000000)
 
@@ -57,7 +58,8 @@ struct on_change {
 	/* The exit status of `tallyctl on-change`. Any value but CTL_DONE ends the main loop. */
 	int status;
 	struct rolling rolling;
-	/* The last verdict of rolling_try_turn that the user was told, and its revision. */
+	/* With --rolling, the last result of asking for this machine's turn, and its revision. They
+	 * keep the same message from being printed twice. */
 	enum rolling_verdict told;
 	uint64_t told_revision;
 };
@@ -265,7 +267,8 @@ static int on_change_verify(const struct on_change *w)
 	return status;
 }
 
-/* Runs the test, the command and the verification. With --rolling, the caller has the turn. */
+/* Runs --test, the user's command, and --verify. With --rolling, it must be this machine's turn to
+ * run them. */
 static void on_change_act(struct on_change *w)
 {
 	const struct ctl_options *o = w->ctl->options;
@@ -313,7 +316,8 @@ static void on_change_report_stop(const struct on_change *w)
 		    w->changed, r->failed[0] ? r->failed : "another machine", r->stop);
 }
 
-/* Acts if this machine gets the turn. Otherwise the change stays due, and the main loop retries. */
+/* With --rolling, runs the user's command if it is this machine's turn. Otherwise the change stays
+ * pending, and the main loop retries. */
 static void on_change_act_in_turn(struct on_change *w)
 {
 	enum rolling_verdict verdict = rolling_try_turn(&w->rolling, w->cluster_id, w->changed);

@@ -394,7 +394,9 @@ static void parse_arguments(int argc, char **argv, struct ctl_options *o)
 			option_error(o, "needs a value", argv[optind - 1]);
 		else if (code == '?')
 			option_unknown(o, argv[unknown = before]);
-		else if (code != -1 && before != unknown) /* The h in -since=1h is no option. */
+		/* After an unknown option such as -since=1h, getopt_long goes on through its
+		 * letters. They must not count as options such as -h. */
+		else if (code != -1 && before != unknown)
 			option_take(o, code, optarg);
 		if (code != -1)
 			continue;

@@ -39,9 +39,11 @@ struct upload {
 	 */
 	uint64_t lease;
 	bool begun;
-	bool quiet;    /* True if the caller prints the result itself. */
-	bool only_new; /* True if the commit must replace no files (DRAFT_COMMIT_NEW). */
-	int endpoint;  /* The index of the endpoint that answered the last request. */
+	bool quiet; /* True if the caller prints the result itself. */
+	/* True if the commit must fail if the target path already holds files
+	 * (DRAFT_COMMIT_NEW). */
+	bool only_new;
+	int endpoint; /* The index of the endpoint that answered the last request. */
 	int64_t sent_ns;
 	/*
 	 * `revision` and `outcome` hold the result that the cluster reported for the last request

@@ -10,17 +10,14 @@ struct published {
 	struct draft_outcome outcome;
 };
 
-/*
- * Makes the path of `shared` equal to `local`, which comes from listing_scan. Both listings are
- * borrowed. Any path but the top must be missing or an empty directory at the commit. Prints no
- * result. Returns CTL_DONE, or prints the error and returns an exit status.
- */
+/* Copies the scanned local directory `local` to the cluster as one revision. `shared` is the
+ * cluster's listing of the target path. Both are borrowed. Unless the target is the root, it must
+ * be missing or an empty directory at the commit. Prints no result. Returns CTL_DONE, or prints the
+ * error and returns an exit status. */
 int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
 		    struct published *out);
-/*
- * Restores single names as one revision (DRAFT_REVERT). Prints no result. Returns CTL_DONE, or
- * prints the error and returns an exit status.
- */
+/* Restores each of the listed paths to an earlier state, all in one revision, for `tallyctl undo`.
+ * Prints no result. Returns CTL_DONE, or prints the error and returns an exit status. */
 int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
 		  struct published *out);
 

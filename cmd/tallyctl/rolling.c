@@ -26,11 +26,17 @@
 
 enum lease_kind { KIND_TURN = 1, KIND_STOP, KIND_SUSPECT };
 
-/* What the leases of the cluster say about one group. */
+/* The state of a rolling run, as read from the cluster's leases. It covers all `on-change
+ * --rolling` processes that watch the same path. */
 struct rolling_state {
-	bool taken;       /* Another process has the turn, or is trying to get it. */
-	uint64_t stop;    /* A stop that holds for the wanted revision, or 0. */
-	uint64_t suspect; /* The lease that names the machine that failed last, or 0. */
+	/* True if another process is running the command, or is trying to get its turn to do so. */
+	bool taken;
+	/* The ID of a lease which records that the command failed for this revision or a later one,
+	 * or 0. Such a lease stops all machines. */
+	uint64_t stop;
+	/* The ID of the lease that identifies the machine on which the command last failed, or
+	 * 0. */
+	uint64_t suspect;
 };
 
 static uint64_t rolling_id(const struct rolling *r, uint8_t kind, uint32_t value)
@@ -43,7 +49,8 @@ static bool rolling_is(const struct rolling *r, uint8_t kind, uint64_t id)
 	return id == rolling_id(r, kind, (uint32_t)id);
 }
 
-/* Returns how far a stop's revision is ahead of the wanted revision. The 32 bits wrap around. */
+/* The lease `id` records the revision for which the command failed. Returns how far that is ahead
+ * of the revision that this process wants to run for. The 32 bits wrap around. */
 static int32_t rolling_stop_ahead(const struct rolling *r, uint64_t id)
 {
 	return (int32_t)(uint32_t)(id - r->revision);
@@ -104,10 +111,8 @@ static bool rolling_read(struct rolling *r, struct rolling_state *out)
 	return !error;
 }
 
-/*
- * Finds this node's name, and the name behind the lease `suspect`. *up tells whether the node with
- * the latter name runs.
- */
+/* Finds this node's name, and the name of the node on which the command last failed, whose hash is
+ * in the lease ID `suspect`. *up tells whether that node is running. */
 static bool rolling_find_names(struct rolling *r, uint64_t suspect, bool *up)
 {
 	struct client_call call;
@@ -132,10 +137,9 @@ static bool rolling_find_names(struct rolling *r, uint64_t suspect, bool *up)
 	return true;
 }
 
-/*
- * Decides from the current leases. A machine that has failed may try the next change first, for one
- * TTL. Otherwise each unsuccessful repair would break one more machine.
- */
+/* Decides from the cluster's leases whether this machine may run the command now. A machine on
+ * which it failed may try the next change first, for one TTL. Otherwise each unsuccessful repair
+ * would break one more machine. */
 static enum rolling_verdict rolling_decide(struct rolling *r)
 {
 	struct rolling_state state;
@@ -170,16 +174,16 @@ enum rolling_verdict rolling_try_turn(struct rolling *r, uint64_t cluster_id, ui
 	verdict = rolling_decide(r);
 	if (verdict != ROLLING_GO) {
 		rolling_end_turn(r);
-		/* A random pause keeps two contenders from meeting again. */
+		/* Two processes that ask for their turn at the same moment both back off. A random
+		 * pause keeps them from colliding again. */
 		ctl_pause(random % RETRY_MS);
 	}
 	return verdict;
 }
 
-/*
- * Revokes the group's leases of one kind, but spares the stops of newer revisions. A process that
- * has lost its turn may meet such a stop. Returns false if the cluster has not answered.
- */
+/* Revokes the leases of one kind for the watched path. Leases that record a failure at a newer
+ * revision stay, because another machine may have run since this process lost its turn. Returns
+ * false if the cluster has not answered. */
 static bool rolling_revoke_all(struct rolling *r, uint8_t kind)
 {
 	struct client_call call;

@@ -15,36 +15,49 @@
 #include "store/config.h"
 
 enum rolling_verdict {
-	ROLLING_GO,     /* This process has the turn, and must call rolling_end_turn. */
-	ROLLING_WAIT,   /* Another machine goes first, or the cluster has not answered. */
-	ROLLING_STOPPED /* The revision has failed on a machine, or a machine died in its turn. */
+	/* It is this process's turn to run the command. It must call rolling_end_turn
+	 * afterwards. */
+	ROLLING_GO,
+	/* This process must ask again later: another machine runs the command first, or the cluster
+	 * has not answered. */
+	ROLLING_WAIT,
+	/* No machine may run the command for this revision, because it has failed on a machine, or
+	 * a machine died while running it. */
+	ROLLING_STOPPED
 };
 
 /* The caller sets `ctl` and `path`, and zeroes the other fields. */
 struct rolling {
 	struct ctl *ctl;
 	struct span path; /* The watched key. It is borrowed. */
-	/* After ROLLING_STOPPED, the lease whose end lets the machines go on. */
+	/* After ROLLING_STOPPED, the ID of the lease that records the failure. Revoking it lets the
+	 * machines continue. */
 	uint64_t stop;
 	/* After ROLLING_STOPPED, the name of the node that failed, or an empty string. */
 	char failed[STORE_NAME_MAX];
 	/* The remaining fields are private to rolling.c. */
-	uint32_t group; /* A hash of the cluster's ID and the path. */
+	/* A hash of the cluster's ID and the watched path. Processes with the same hash take turns
+	 * with each other. */
+	uint32_t group;
 	uint64_t revision;
-	uint64_t suspect; /* The ID of the lease that names this node. */
-	/* The monotonic time until which a machine that failed earlier may go first, or 0. */
+	/* The lease ID, derived from this node's name, that records that the command failed on this
+	 * node. */
+	uint64_t suspect;
+	/* Until this monotonic time, this process lets the machine on which the command last failed
+	 * run it first. It is 0 if no such wait has begun. */
 	int64_t yield_ns;
 	struct keepalive *turn;
 };
 
-/* Tries once to get the turn for `revision`, which is the newest change of the path. */
+/* Tries once to get the exclusive right to run the command (the turn) for `revision`, the newest
+ * change of the watched path. */
 enum rolling_verdict rolling_try_turn(struct rolling *r, uint64_t cluster_id, uint64_t revision);
-/*
- * Records the stop, which holds until rolling_lift_stop. Call it in the turn, before the command.
- * Returns false if the turn was lost or a signal has arrived. The command must not run then.
- */
+/* Records a failure in advance, which stops the other machines until rolling_lift_stop. Call it
+ * during this machine's turn, before the command. Returns false if the turn was lost or a signal
+ * has arrived. The command must not run then. */
 bool rolling_record_stop(struct rolling *r);
-/* Lifts the group's stops after a success. It waits for the cluster until a signal arrives. */
+/* Removes the recorded failures after the command has succeeded, so that the other machines may run
+ * it. It waits for the cluster until a signal arrives. */
 void rolling_lift_stop(struct rolling *r);
 void rolling_end_turn(struct rolling *r);
 

@@ -146,7 +146,8 @@ int ctl_watch(struct ctl *ctl)
 
 	if (status != CTL_DONE)
 		return status;
-	/* The revision at a time was made before that time, so the watch begins after it. */
+	/* A time in --rev selects the last revision made before that time. So the watch begins at
+	 * the following revision. */
 	if (revision_arg_parse(o->rev, &given) && given.revision == 0)
 		at.rev++;
 	ctl_catch_interrupts();

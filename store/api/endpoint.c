@@ -61,7 +61,9 @@ struct endpoint {
 	struct store *store;
 	struct listener listeners[LISTENERS_MAX];
 	unsigned listeners_count;
-	int local_client_fd; /* The connection that local_author_check tries first. */
+	/* The descriptor of the unix socket connection whose user matched the last request's
+	 * author. It is checked first for the next request (local_author.h). */
+	int local_client_fd;
 	/*
 	 * A descriptor of the data directory, through which the unix socket is reached if its path
 	 * is too long. Otherwise -1.

@@ -49,7 +49,8 @@ void endpoint_stop(struct endpoint *e);
  * `present` to check whether the mount still exists. Call this function once, from any thread.
  */
 void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *ctx);
-/* Returns the counters behind endpoint_metrics, to which the server of etcd's API adds its own. */
+/* Returns the endpoint's request counters, so that the server for etcd's API can count its calls in
+ * them too. */
 struct hook_counters *endpoint_counters(struct endpoint *e);
 /* The metrics of the endpoint for one type of request. */
 struct endpoint_metrics {

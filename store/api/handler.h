@@ -86,8 +86,8 @@ int handler_draft_command(struct store *s, const struct rpc_request *r, struct c
 			  struct answer *out);
 void handler_draft_written(struct store *s, const struct rpc_request *r,
 			   const struct command_result *result, struct answer *out);
-/* Answers a SAVES request at out->head.revision. Returns a negative errno that `out` does not
- * explain yet, or 0. */
+/* Answers a SAVES request, which lists past changes for `tallyctl log`, `show`, `blame` and `undo`.
+ * Returns 0, or a negative errno for which the caller must still build the error response. */
 int handler_saves(struct mvcc *m, const struct rpc_request *r, struct answer *out);
 /* Answers SAVES, LOG, TREE and REVISION requests for handler_read. */
 void handler_history(struct store *s, const struct rpc_request *r, struct answer *out);

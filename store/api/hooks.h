@@ -18,9 +18,12 @@
 /* The facts about one request that the hooks can see. */
 struct hook_call {
 	uint8_t type; /* An enum request_type, or 0 if the request is malformed. */
-	/* A call of etcd's API has a type from REQUEST_TYPES on, and sets the next two fields. */
+	/* The name of the method, for a call of etcd's API. Such calls have type numbers from
+	 * REQUEST_TYPES on. */
 	const char *name;
-	bool waits; /* The call is a stream, which is limited like a WATCH request. */
+	/* True for a streaming call of etcd's API. It counts against the limit for WATCH
+	 * requests. */
+	bool waits;
 	size_t request_bytes;
 	size_t response_bytes; /* The size of the response. It is valid only in after(). */
 	int64_t began_ns;      /* The monotonic time at which the request arrived. */
@@ -84,7 +87,9 @@ struct hook hook_trace(void);
 #define HOOK_LATENCIES 24
 #define HOOK_TYPES (REQUEST_TYPES + 24)
 struct hook_counter {
-	_Atomic(const char *) name; /* The name of a type from REQUEST_TYPES on, or NULL. */
+	/* The name of the method, if these counters are for a call of etcd's API. Otherwise
+	 * NULL. */
+	_Atomic(const char *) name;
 	_Atomic uint64_t requests;
 	_Atomic uint64_t errors;
 	_Atomic uint64_t request_bytes;

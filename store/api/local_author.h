@@ -9,11 +9,10 @@
 
 #include "store/command/author.h"
 
-/*
- * Replaces a claim that no client of `socket_path` backs: by the only client, or else by
- * AUTHOR_NOBODY. Always clears the claimed names. *last_fd remembers the matching connection for
- * the next call, and may start as any number.
- */
+/* Checks the user that a request names as its author against the processes connected to
+ * `socket_path`. If none matches, *claim becomes the only connected client's user, or AUTHOR_NOBODY
+ * if there is not exactly one. The names in *claim are always cleared. *last_fd remembers the
+ * matching connection for the next call, and may start as any number. */
 void local_author_check(const char *socket_path, int *last_fd, struct author *claim);
 
 #endif

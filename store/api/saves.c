@@ -9,9 +9,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* A page begins no further save after this much work (HISTORY_WORK_MAX has the unit). */
+/* A response to `tallyctl log` starts no further run of revisions (a save) once it has read this
+ * many records. */
 #define PAGE_WORK 8192u
-/* A listing cuts a save at this size (save_walk.bytes_max), which is about 7,000 changes. */
+/* A listing splits a run of revisions (a save) whose changes exceed this size, which is about 7,000
+ * changes. */
 #define SAVE_BYTES_MAX (1u << 20)
 
 static void saves_add(void *ctx, const struct name_change *c)
@@ -84,8 +86,9 @@ static int saves_revision(struct save_walk *w, struct answer *out)
 	return error;
 }
 
-/* Lists one content of a file. The old revision is that of the previous content, or 0. A content
- * whose first revision is unknown has no time and no author. */
+/* Adds one past content of a file to the response, as a change from the previous content (revision
+ * 0 if there is none). If the revision that first stored the content is unknown, the change has no
+ * time and no author. */
 static int saves_add_content(struct content_walk *w, struct name_change *c, int stepped,
 			     struct answer *out)
 {
@@ -125,7 +128,8 @@ static int saves_undo(struct mvcc *m, const struct rpc_request *r, bool by_path,
 	int error = by_path ? undo_last_save(m, r->key, &sink)
 			    : undo_revision(m, out->head.revision, &sink);
 
-	/* The client still names the temporary files that were left out. */
+	/* Having nothing to undo is no error here, so that the client can still print the temporary
+	 * files that were skipped. */
 	if (error == -ESRCH)
 		return 0;
 	if (error == -E2BIG)

@@ -25,7 +25,8 @@ static void add_members(struct store *s, struct token *t)
 	for (const struct overview_member *m = v.members; m < v.members + v.count; m++)
 		if (strcmp(m->who.name, v.node) == 0)
 			add_address(t, m->who.address);
-	/* A single node enters its address into the table of members a moment after its start. */
+	/* A cluster of one node records its address in the membership only a moment after it
+	 * starts. Until then, the token gets the address from listen=. */
 	if (t->addresses_count == 0 && store_settings(s)->listen)
 		add_address(t, store_settings(s)->listen);
 	for (const struct overview_member *m = v.members; m < v.members + v.count; m++)
@@ -36,7 +37,8 @@ static void add_members(struct store *s, struct token *t)
 void handler_token(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	const struct secret *key = store_settings(s)->secret;
-	/* The time is rounded up, so that a token lasts at least as long as was asked. */
+	/* The token's expiry time is rounded up to a second, so that the token lasts at least as
+	 * long as was asked. */
 	uint64_t expires_s = (uint64_t)clock_wall_ns() / 1000000000 + 1 + r->limit;
 	char text[TOKEN_TEXT_BYTES];
 	struct token t = {0};

@@ -65,7 +65,8 @@ int change_of(struct mvcc *m, const struct save *s, const struct save_name *n,
 	return change_compare(m, out, work);
 }
 
-/* Returns true for the names that vim, nano, emacs and visudo keep during a session. */
+/* Returns true for the names of the temporary files that vim, nano, emacs and visudo keep while a
+ * file is being edited. */
 static bool change_name_is_temporary(struct span name)
 {
 	static const char *const patterns[] = {".*.sw[a-px]", ".#*", "#*#", "*.tmp"};
@@ -91,7 +92,8 @@ int change_is_temporary(struct mvcc *m, struct span path, const struct save_name
 	if (c->author.own_save || span_equal(path, c->key) || S_ISDIR(old->mode) ||
 	    S_ISDIR(c->entry[NEW].mode))
 		return 0;
-	/* mktemp(1) makes an empty file, which is filled and renamed much later. */
+	/* A file that was empty, then filled, and then renamed away counts as temporary. Scripts
+	 * use mktemp(1) that way. */
 	bool filled = n->renamed_away && S_ISREG(old->mode) && old->size == 0 &&
 		      mvcc_get(m, c->key, n->last - 1, &moved) == 0 && moved.size > 0;
 	record_done(&moved);
@@ -99,7 +101,8 @@ int change_is_temporary(struct mvcc *m, struct span path, const struct save_name
 		return 0;
 	if (!slash)
 		return 1;
-	/* The directory of a deleted file goes later in the save than the file. */
+	/* A deleted file's directory may have been removed in a later revision, as by `rm -r`. So
+	 * the directory's present state is compared, not its state when the file went. */
 	if (c->aspects & ASPECT_DELETED)
 		parent.revision[NEW] = mvcc_revision(m);
 	int error = change_compare(m, &parent, &(uint64_t){0});

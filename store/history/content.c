@@ -6,10 +6,11 @@
 #include <sys/stat.h>
 
 #define BYTES_PER_WORK 8192u
-/* After this much work, a request compares no more bytes. A content walk ends earlier. */
+/* Once a request has made this many reads of history, it compares no more file content. The search
+ * for a file's previous content gives up at half this number. */
 #define COMPARE_WORK_MAX (2 * HISTORY_WORK_MAX)
-/* Programs create a file and fill it a moment later. So empty content counts only after this
- * time. */
+/* Programs create a file and fill it a moment later. So an empty version counts as one of the
+ * file's past contents only if it lasted this long. */
 #define EMPTY_LASTS_NS INT64_C(1000000000)
 
 static int content_compare_blocks(struct mvcc *m, const struct record *a, const struct record *b,
@@ -56,7 +57,8 @@ int history_same_content(struct mvcc *m, const struct record *a, const struct re
 	return content_compare_blocks(m, a, b, work);
 }
 
-/* Notes that the version at w->position, whose record is `r`, has the content of w->record. */
+/* Notes that the older version `r`, which is being visited, has the same content as the version
+ * that the walk back through the file's history has reached. */
 static void content_walk_note_equal(struct content_walk *w, const struct record *r)
 {
 	w->equal = true;
@@ -64,7 +66,7 @@ static void content_walk_note_equal(struct content_walk *w, const struct record 
 	w->equal_ino = r->ino;
 }
 
-/* Makes `r`, the version at w->position, the content that the walk has reached. */
+/* Makes the visited version `r` the current result of the walk back through a file's contents. */
 static void content_walk_take(struct content_walk *w, const struct record *r)
 {
 	record_done(&w->record);
@@ -93,7 +95,8 @@ static bool content_walk_may_read(struct content_walk *w, uint64_t revision)
 	return !w->may_read || w->may_read(w, revision);
 }
 
-/* Returns 1 if `r`, the version at w->position, repeats the content of w->record. */
+/* Returns 1 if the older version `r` has the same content as the version that the walk back through
+ * the file's history has reached. */
 static int content_walk_repeats(struct content_walk *w, const struct record *r)
 {
 	if (S_ISDIR(r->mode) || !content_same_shape(r, &w->record))
@@ -108,8 +111,8 @@ static int content_walk_repeats(struct content_walk *w, const struct record *r)
 	return history_same_content(w->m, r, &w->record, &w->work);
 }
 
-/* Returns 1 if `r`, the version at w->position, is an empty file that the revision `end` replaced
- * within a second. */
+/* Returns 1 if the visited version `r` is an empty file that the revision `end` replaced within a
+ * second. */
 static int content_walk_was_brief(struct content_walk *w, const struct record *r, uint64_t end)
 {
 	struct mvcc_commit from, to;
@@ -123,7 +126,8 @@ static int content_walk_was_brief(struct content_walk *w, const struct record *r
 	return to.time_ns - from.time_ns < EMPTY_LASTS_NS && content_walk_may_read(w, w->position);
 }
 
-/* Visits the version before w->position. Returns 1 if the walk skips this version. */
+/* Visits the next older version of the file. Returns 1 if that version is skipped: a deletion, a
+ * repeat of the same content, or a file that was briefly empty. */
 static int content_walk_visit(struct content_walk *w)
 {
 	uint64_t end = w->position;

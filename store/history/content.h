@@ -7,14 +7,16 @@
 
 #include "store/mvcc/mvcc.h"
 
-/* The work that one request may spend on history. The unit is one record, or 8 KiB of content. */
+/* The limit on the reads that one request may spend on searching history. One unit is one record,
+ * or 8 KiB of file content. */
 #define HISTORY_WORK_MAX 131072u
-/* Two different files above this size count as different, without a comparison of their bytes. */
+/* Two file versions above this size count as different unless their attributes prove them equal.
+ * Their bytes are not compared. */
 #define HISTORY_COMPARE_BYTES_MAX (128u << 20)
 
-/* Returns 1 if two versions have the same type and content, 0 if not, or a negative errno. Adds the
- * cost to *work. Once *work is twice HISTORY_WORK_MAX, files whose blocks would have to be read
- * count as different. */
+/* Returns 1 if two file versions have the same type and content, 0 if not, or a negative errno.
+ * Adds the number of reads to *work. Once *work is twice HISTORY_WORK_MAX, files whose blocks would
+ * have to be read count as different. */
 int history_same_content(struct mvcc *m, const struct record *a, const struct record *b,
 			 uint64_t *work);
 
@@ -25,33 +27,38 @@ struct content_walk {
 	struct mvcc *m;
 	struct span key; /* The key, which must stay valid during the walk. */
 	uint64_t floor;  /* The walk ends with the version that was current at this revision. */
-	/* An optional check of the reader's rights, which adds its cost to `work`. A version that
-	 * fails the check counts as different, and its bytes are never compared. */
+	/* An optional callback that checks whether the user may read the file at a revision, and
+	 * adds its reads to `work`. An unreadable version counts as different, and its bytes are
+	 * never compared. */
 	bool (*may_read)(struct content_walk *w, uint64_t revision);
 	void *ctx;
 	uint64_t work;
-	/* The content that the walk has reached. It is zeroed if the key did not exist. */
+	/* The file version that the walk back through history has reached. It is zeroed if the key
+	 * did not exist. */
 	struct record record;
-	uint64_t revision; /* The newest revision that stored this content. */
-	/* After a step: the oldest revision that stored the content which the step has left. */
+	/* The newest revision that stored the content which the walk has reached. */
+	uint64_t revision;
+	/* After a step back to an older content, the revision that first stored the newer
+	 * content. */
 	uint64_t left_since;
 	/* The remaining fields are private to content.c. */
 	uint64_t position; /* The revision of the last version that the walk has visited. */
-	int readable;      /* 1 if may_read has passed `record`, -1 if not, and 0 if not asked. */
-	/* True if the version at `position` has the content of `record`, in the inode
-	 * `equal_ino`. */
+	/* The cached result of the permission check for the version that the walk has reached: 1 if
+	 * readable, -1 if not, and 0 if unchecked. */
+	int readable;
+	/* True if the last visited version has the same content as the version that the walk has
+	 * reached. `equal_ino` is then its inode number. */
 	bool equal;
-	bool equal_by_attributes; /* True if that version changed only attributes. */
+	/* True if the last visited version changed only the file's attributes, not its content. */
+	bool equal_by_attributes;
 	uint64_t equal_ino;
 };
 
-/* Starts at the content that the key had at `revision`, which must not be 0. Always call
+/* Starts a walk back through a file's contents at `revision`, which must not be 0. Always call
  * content_walk_done. */
 int content_walk_begin(struct content_walk *w, uint64_t revision);
-/* Steps to the previous different content. Errors:
- *   -ENOENT   There is no earlier content.
- *   -ENODATA  Earlier versions were compacted.
- *   -E2BIG    The walk has spent HISTORY_WORK_MAX. */
+/* Steps back to the file's previous different content. Returns -ENOENT if there is none, -ENODATA
+ * if earlier versions were compacted, and -E2BIG after HISTORY_WORK_MAX reads. */
 int content_walk_step(struct content_walk *w);
 void content_walk_done(struct content_walk *w);
 

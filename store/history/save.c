@@ -1,4 +1,5 @@
-/* save.c: reads revisions backwards, and collects the names of each save. */
+/* save.c: reads revisions backwards, groups each quick run of revisions by one user into a "save",
+ * and collects the paths that it changed. */
 #include "store/history/save.h"
 
 #include "store/command/tree.h"
@@ -8,24 +9,30 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Most revisions change few keys, and a large first batch would read on into later revisions. */
+/* A revision's changes are read in batches, and the first batch is small. Most revisions change few
+ * keys, and a large batch would read on into later revisions. */
 #define FIRST_RECORDS 4u
 #define MORE_RECORDS 256u
 #define CHANGE_BYTES 128u
-/* The index finds the next change below a path with at most this many keys. Below a larger path,
- * the walk reads every revision. */
+/* If a directory has at most this many keys below it, its previous change is found in the key
+ * index. For a larger directory, every revision is read instead. */
 #define INDEX_KEYS_MAX 4096u
 #define INDEX_KEYS_PER_WORK 32u
 
-/* One revision while its changes are added to a save. */
+/* The state of reading one revision, whose changes may be added to the current run of revisions (a
+ * save). */
 struct reading {
 	struct save_walk *walk;
 	struct save *save;
 	uint64_t revision;
 	struct mvcc_commit commit;
 	struct author author;
-	bool joins;    /* True if the revision may belong to the save. */
-	bool relevant; /* True if the revision has changed a key at or below the path. */
+	/* True if this revision's author and time let it join the current run of revisions (a
+	 * save). */
+	bool joins;
+	/* True if the revision has changed a key at or below the path whose history is being
+	 * read. */
+	bool relevant;
 };
 
 static int save_name_by_key(const void *a, const void *b)
@@ -81,8 +88,9 @@ static void save_add_event(void *ctx, const struct mvcc_event *e)
 		save_touch(r, e->to, false);
 }
 
-/* Reads changes of the revision from w->at on, and advances w->at. It stops early at the first
- * change of a revision that does not join the save, and if the save is full. */
+/* Reads one revision's changes from the position w->at on, and advances that position. It stops
+ * early if the revision does not belong to the current run of revisions (a save), or if that run
+ * has reached its size limit. */
 static int save_add_revision(struct reading *r)
 {
 	struct save_walk *w = r->walk;
@@ -100,8 +108,9 @@ static int save_add_revision(struct reading *r)
 	return error;
 }
 
-/* Moves w->at back to the next revision that may have changed the path. Returns true if no key lies
- * below the path, so that this revision has changed the path's own key. */
+/* Moves the position w->at back to the previous revision that may have changed the path whose
+ * history is being read. Returns true if no key lies below that path, so that the revision has
+ * changed the path itself. */
 static bool save_seek(struct save_walk *w)
 {
 	size_t keys;
@@ -121,7 +130,8 @@ static bool save_same_author(const struct author *a, const struct author *b)
 	       strcmp(a->node, b->node) == 0;
 }
 
-/* Reads the time and the author of the revision w->at, and decides whether it joins the save. */
+/* Reads the time and the author of the revision at w->at, and decides whether it belongs to the
+ * current run of revisions (a save). */
 static int save_begin_revision(struct reading *r, int64_t previous_ns)
 {
 	struct save_walk *w = r->walk;
@@ -138,7 +148,8 @@ static int save_begin_revision(struct reading *r, int64_t previous_ns)
 	return 0;
 }
 
-/* Adds the revision w->at, which is known to have changed the path's own key and no other. */
+/* Adds the revision at w->at to the current run of revisions (a save). The revision is known to
+ * have changed the requested path itself, and nothing below it. */
 static void save_add_own_key(struct reading *r)
 {
 	save_touch(r, r->walk->path, false);
@@ -179,8 +190,8 @@ static int save_read_some(struct save_walk *w, struct save *s, bool single)
 			s->cut = w->at.main == r.revision;
 			break;
 		}
-		/* The next revision is likely to be relevant too, which saves a search in the
-		 * index. */
+		/* If this revision changed something below the path, the previous revision probably
+		 * did too. So it is read directly, without a search in the key index. */
 		seeks = own_key || !r.relevant;
 	}
 	s->cut &= !w->ended;
@@ -191,7 +202,7 @@ int save_read(struct save_walk *w, struct save *out)
 {
 	int error = save_read_some(w, out, false);
 
-	/* Compaction has overtaken the walk. */
+	/* If compaction has removed the next older revision, the history simply ends here. */
 	w->ended |= error == -ENODATA;
 	return error == -ENODATA ? 0 : error;
 }

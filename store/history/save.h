@@ -11,27 +11,34 @@
 #include "store/mvcc/mvcc.h"
 
 #define SAVE_PAUSE_NS INT64_C(1000000000)
-/* A save changes one name at most this often. So a busy writer's revisions form many saves. */
+/* One run of revisions (a save) changes the same path at most this often. So the revisions of a
+ * program that writes constantly form many saves. */
 #define SAVE_REPEATS_MAX 64u
 
-/* A name that a save has touched. */
+/* A path that was changed in one save, that is, in a quick run of revisions by one user. */
 struct save_name {
 	struct span key;
-	uint64_t last;   /* The last revision of the save that touched the name. */
-	int64_t time_ns; /* The time of that revision. */
+	/* The last revision in this run of revisions (a save) that changed the path. */
+	uint64_t last;
+	/* The commit time of the last revision in the run that changed the path. */
+	int64_t time_ns;
 	uint32_t repeats;
-	bool renamed_away; /* True if that revision moved the file to another name. */
+	/* True if the last change of the path in this run of revisions moved the file to another
+	 * name. */
+	bool renamed_away;
 };
 
 struct save {
-	uint64_t first; /* The oldest revision of the save. */
+	/* The oldest revision in this run of revisions. */
+	uint64_t first;
 	uint64_t last;
 	int64_t duration_ns;
 	struct author author;
-	/* True if the save was cut at save_walk.bytes_max. The next save of the walk is its
-	 * rest. */
+	/* True if this run of revisions was cut off at the size limit save_walk.bytes_max. The next
+	 * call of save_read returns the rest. */
 	bool cut;
-	struct save_name **names; /* The names, newest first. */
+	/* The paths that this run of revisions has changed, newest first. */
+	struct save_name **names;
 	size_t count;
 	/* The remaining fields are private to save.c. */
 	size_t capacity;
@@ -40,29 +47,36 @@ struct save {
 	void *by_key;
 };
 
-/* A walk through the saves at or below a path, newest first. The caller sets the fields up to
- * `bytes_max`, and zeroes the rest. */
+/* An iterator over the saves (quick runs of revisions by one user) at or below a path, newest
+ * first. The caller sets the fields up to `bytes_max`, and zeroes the rest. */
 struct save_walk {
 	struct mvcc *m;
 	struct span path; /* The path, which must stay valid during the walk. */
 	/* The revision to read next, and the first unread change within that revision. */
 	struct rev at;
-	uint64_t since;   /* The walk ends before revisions below this one. */
-	int64_t since_ns; /* The walk ends before revisions that are older than this time. */
-	/* The size at which a save is cut. Each change counts as its key plus 128 bytes. */
+	/* Revisions below this number are not read. */
+	uint64_t since;
+	/* Revisions that were committed before this time are not read. */
+	int64_t since_ns;
+	/* A run of revisions (a save) is split when its list of changes reaches this size. Each
+	 * change counts as its key plus 128 bytes. */
 	size_t bytes_max;
-	uint64_t work; /* The work so far, in the unit of HISTORY_WORK_MAX. */
-	/* The walk reads no further revision once `work` has reached this value. 0 is no limit. */
+	/* The cost of the walk so far. One unit is one record read, or 8 KiB of file content. */
+	uint64_t work;
+	/* The walk through history stops once its cost (`work`) has reached this value. 0 is no
+	 * limit. */
 	uint64_t work_max;
 	bool ended; /* True if the walk has read the oldest revision. */
-	/* True if the path has too many keys for a search in the index. Private to save.c. */
+	/* True if so many keys lie below the path that reading every revision is cheaper than
+	 * searching the key index. Private to save.c. */
 	bool large;
 };
 
-/* Reads the next older save. The save has no names if the walk has ended, or has reached
- * `work_max`. Always call save_done. */
+/* Reads the next older save: a quick run of revisions by one user. The result lists no paths if the
+ * history has ended, or the cost limit `work_max` is reached. Always call save_done. */
 int save_read(struct save_walk *w, struct save *out);
-/* Reads the single revision w->at as if it were a save. Always call save_done. */
+/* Lists the paths that the single revision w->at has changed, without grouping it with its
+ * neighbours. Always call save_done. */
 int save_read_revision(struct save_walk *w, struct save *out);
 void save_done(struct save *s);
 

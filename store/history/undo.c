@@ -1,4 +1,5 @@
-/* undo.c: finds the save to take back, and checks its names for later changes. */
+/* undo.c: finds the run of revisions (the save) that `tallyctl undo` takes back, and checks whether
+ * its paths have changed again since. */
 #include "store/history/undo.h"
 
 #include "store/command/acl.h"
@@ -8,9 +9,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* The size of the largest save that can be undone, in the unit of save_walk.bytes_max. */
+/* The limit on the changes that one undo can take back. Each change counts as its key plus 128
+ * bytes. */
 #define SAVE_BYTES_MAX (16u << 20)
-/* The work that reading one save may take, in addition to the search for that save. */
+/* The limit on the records that are read to list the changes to undo. The search for the first of
+ * these changes has its own limit. */
 #define SAVE_WORK_MAX (4 * HISTORY_WORK_MAX)
 /* An undo reports at most this many temporary files that it has left out. */
 #define TEMPORARY_MAX 16u
@@ -22,12 +25,16 @@ struct undo {
 	uint64_t work;
 	uint32_t changed;
 	uint32_t temporary;
-	struct writer directory;     /* The last directory whose ancestors were listed. */
-	uint64_t directory_revision; /* The old revision for which those ancestors were checked. */
+	/* The directory of the last restored file. Its ancestors are already listed, and are not
+	 * listed again for the next file. */
+	struct writer directory;
+	/* The revision to which the last listed file goes back. The directories above it were
+	 * checked against that revision. */
+	uint64_t directory_revision;
 };
 
-/* Moves the old side of a file's change forward to the file's previous content, if the save has
- * passed through several contents. */
+/* If a file had several contents between the two revisions of the change `c`, narrows `c` to the
+ * last step. An undo then restores the previous content, not the oldest. */
 static int change_stop_at_previous_content(struct mvcc *m, struct name_change *c, uint64_t *work)
 {
 	struct content_walk w = {.m = m, .key = c->key, .floor = c->revision[OLD]};
@@ -53,10 +60,13 @@ int change_in_revision(struct mvcc *m, const struct save *s, const struct save_n
 	if (error || s->author.own_save || S_ISDIR(out->entry[OLD].mode) ||
 	    S_ISDIR(out->entry[NEW].mode))
 		return error;
-	/* More than two names move only together with their directory, and then all move back. */
+	/* A revision that renames a file and touches more than two paths has moved a directory. Its
+	 * paths are all compared with the revision just before, so that an undo moves them all
+	 * back. */
 	if (n->renamed_away && s->count > 2)
 		return 0;
-	/* In a very large revision, the remaining names go back by that revision alone. */
+	/* Once a very large revision has used up the limit on reads, its remaining paths are simply
+	 * compared with the revision just before. */
 	if (*work > SAVE_WORK_MAX)
 		return 0;
 	w.work_max = HISTORY_WORK_MAX;
@@ -65,7 +75,8 @@ int change_in_revision(struct mvcc *m, const struct save *s, const struct save_n
 	if (!error && own.count > 0 && own.first < s->first) {
 		out->revision[OLD] = own.first - 1;
 		error = change_compare(m, out, work);
-		/* A name that was filled and renamed away within one save was a temporary name. */
+		/* A file that was new or empty, then filled, and then renamed away was a temporary
+		 * file. An undo does not restore its intermediate content. */
 		if (!error && !(n->renamed_away && out->entry[OLD].size == 0))
 			error = change_stop_at_previous_content(m, out, work);
 	}
@@ -73,7 +84,8 @@ int change_in_revision(struct mvcc *m, const struct save *s, const struct save_n
 	return error;
 }
 
-/* Sets c->expected from the present state of the name. */
+/* Records in c->expected the revision that last changed the path, so that the undo can detect a
+ * concurrent change. */
 static int undo_expect(struct undo *u, struct name_change *c, uint32_t *mode)
 {
 	struct record now = {0};
@@ -94,8 +106,8 @@ static bool directory_admits_more(const struct record *then, const struct record
 	       !span_equal(acl_access(now->xattrs), acl_access(then->xattrs));
 }
 
-/* Marks a directory that has taken the place of a stricter one since `revision`. A file that came
- * back below it would lose the protection of the old directory. */
+/* Marks a directory that has replaced one with stricter permissions since `revision`. A file that
+ * an undo restored below it would lose the protection of the old directory. */
 static int undo_check_replaced(struct undo *u, struct name_change *c, uint64_t revision)
 {
 	struct record then = {0}, now = {0};
@@ -109,7 +121,8 @@ static int undo_check_replaced(struct undo *u, struct name_change *c, uint64_t r
 	return error == -ENOENT ? 0 : error;
 }
 
-/* Lists one directory above a name. A missing directory comes back if the name comes back. */
+/* Adds a directory above a restored file to the undo's list. If the directory has been deleted, it
+ * is restored with the file. */
 static int undo_add_ancestor(struct undo *u, const struct name_change *child, struct span key)
 {
 	struct name_change c = {.key = key, .role = ROLE_ANCESTOR, .revision = {u->now, u->now}};
@@ -184,8 +197,8 @@ static int undo_add_name(struct undo *u, struct span path, const struct save *s,
 	return result ? result : undo_add_unless_temporary(u, path, n, &c);
 }
 
-/* Moves the walk back over the newest versions of a file that differ only in their times. This
- * reads one record for each, which is much cheaper than comparing their saves. */
+/* Skips the newest versions of a file that changed only its timestamps, as touch(1) does. This
+ * reads one record for each version, which is much cheaper than listing each revision's changes. */
 static int undo_skip_equal_versions(struct undo *u, struct save_walk *w)
 {
 	struct record now = {0}, older = {0};

@@ -10,18 +10,23 @@
 
 #include "store/history/change.h"
 
-/* Receives one name. The change is valid only during the call. An ancestor may come twice. */
+/* A callback that receives each path of an undo. The change is valid only during the call. A
+ * directory above the restored files may be passed twice. */
 struct change_sink {
 	void (*add)(void *ctx, const struct name_change *c);
 	void *ctx;
 };
 
-/* Lists the names of the last save at or below `path` that changed more than times. The save of a
- * single file reaches back no further than its previous content. */
+/* Lists the paths to restore in order to undo the last save (a quick run of revisions by one user)
+ * at or below `path`. Saves that changed only timestamps are skipped. A single file goes back no
+ * further than its previous content. */
 int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *out);
-/* Lists the names that a revision has touched, each as undo_last_save would for a single file. */
+/* Lists the paths to restore in order to undo one revision. A file that was saved in several quick
+ * revisions, ending with this one, goes back to its previous content. */
 int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *out);
-/* Compares a name of a single revision `s` with its state before the name's own save. */
+/* Fills *out with the change of the path `n` in the revision that `s` holds (save_read_revision).
+ * An editor may take several revisions to save a file. So the old side of the change is the file
+ * before those revisions, but no older than its previous content. */
 int change_in_revision(struct mvcc *m, const struct save *s, const struct save_name *n,
 		       struct name_change *out, uint64_t *work);
 

@@ -13,9 +13,11 @@
 #include <string.h>
 
 #define CHECK_MS 100
-/* No node listens on the port of the discard service. */
+/* The port of the discard service, on which no node listens. A dead member is moved to this port to
+ * free its address for a new machine. */
 #define UNUSED_PORT 9
-/* A member that has just died still counts as up. The wait for that to end is this long. */
+/* A member that has just died still counts as up for a while. So `join --replace` waits this long
+ * for the old member to count as down. */
 #define DOWN_WAIT_NS (OVERVIEW_DOWN_NS + INT64_C(1000000000))
 
 struct waited_op {
@@ -89,7 +91,9 @@ static const struct overview_member *find_member(const struct overview *v, const
 	return NULL;
 }
 
-/* Checks that the member to replace is down, and decides what the new machine takes from it. */
+/* For `join --replace`, checks that the old member is down. If the new machine has the old member's
+ * name, it takes that member over. If it has only the address, the old member is moved to an unused
+ * port. */
 static int make_way(struct store *s, const struct admit_request *q, struct admission *done,
 		    char why[JOIN_WHY_BYTES])
 {
@@ -114,7 +118,8 @@ static int make_way(struct store *s, const struct admit_request *q, struct admis
 	}
 	for (unsigned i = 0; i < v.count; i++) {
 		const struct store_member *m = &v.members[i].who;
-		/* The leader will refuse this name or address, so the old member stays as it is. */
+		/* A third member has the new machine's name or address, so the leader will refuse
+		 * the join. The member to replace is then left unchanged. */
 		if (m != &old->who &&
 		    (!strcmp(m->name, q->who.name) || !strcmp(m->address, q->who.address)))
 			return 0;
@@ -159,7 +164,8 @@ int admit_learner(struct store *s, const struct admit_request *q, struct admissi
 	if (error == -EEXIST)
 		snprintf(why + strlen(why), JOIN_WHY_BYTES - strlen(why),
 			 ": give another --name or --address, or --replace it if it is gone");
-	/* After a timeout, the change may still have taken effect. */
+	/* If adding the learner has timed out, it may still have taken effect, and must be undone
+	 * too. */
 	done->added &= error == 0 || error == -ETIMEDOUT;
 	if (error)
 		admit_undo(s, q, done);
@@ -185,7 +191,8 @@ int admit_undo(struct store *s, const struct admit_request *q, const struct admi
 	char why[JOIN_WHY_BYTES];
 	int error = done->added ? remove_learner(s, q, why) : 0;
 
-	/* The leader refuses this while the new node still runs. A new --replace still works. */
+	/* The replaced member gets its address back. The leader refuses that while the new node
+	 * still runs there, which is harmless: another `join --replace` still works. */
 	if (!error && done->displaced)
 		move_member(s, q->replaces, q->who.address, why);
 	return error;

@@ -7,19 +7,24 @@
 #include "store/join/message.h"
 #include "store/store.h"
 
-/* What admit_learner has changed. */
+/* The membership changes that were made for a joining machine, recorded so that they can be
+ * undone. */
 struct admission {
-	/* True if a learner was added. Otherwise the new node takes over the member of its name, as
-	 * after a lost disk. */
+	/* True if a learner was added for the joining machine. Otherwise the machine takes over the
+	 * existing member with the same name, as after a lost disk. */
 	bool added;
-	bool displaced; /* True if the member to replace had to give up its address. */
+	/* True if the member that `join --replace` names was moved to an unused port, because the
+	 * joining machine has its address. */
+	bool displaced;
 };
 
-/* Gives the machine a place in the cluster, and writes the voters into out->voters. Removes no
- * member. On failure, returns a negative errno with one line in out->refusal. */
+/* Adds a joining machine as a learner, or lets it take over a dead member of the same name. Writes
+ * the cluster's voters into out->voters. Removes no member. On failure, returns a negative errno
+ * with one line in out->refusal. */
 int admit_learner(struct store *s, const struct admit_request *q, struct admission *done,
 		  struct admit_reply *out);
-/* Takes back an admission. Returns 0 if the learner is gone. Never removes a voter. */
+/* Undoes the membership changes for a machine whose join has failed. Returns 0 if its learner is
+ * gone. Never removes a voter. */
 int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done);
 
 #endif

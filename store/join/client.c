@@ -1,4 +1,5 @@
-/* The new machine's side of a join: the knock, the handshake, and the request. */
+/* The new machine's side of a join: asks a member to connect back (the knock), exchanges keys with
+ * it, and requests admission. */
 #include "store/join/client.h"
 
 #include "base/clock.h"
@@ -10,24 +11,34 @@
 #include <string.h>
 
 #define SECOND_NS INT64_C(1000000000)
-/* The next member gets a knock if none has connected back after this time. */
+/* The joining machine asks the token's members, one by one, to connect back. It asks the next
+ * member if none has connected after this time. */
 #define NEXT_KNOCK_NS SECOND_NS
-/* A member sends its hello at once. A connection that stays silent for this time is a stranger. */
+/* A member that connects back to the joining machine sends its handshake message at once. A
+ * connection that stays silent for this time is not from such a member, and is closed. */
 #define HELLO_NS (2 * SECOND_NS)
-/* A member's answer can take several changes of the membership, each with its own timeout=. */
+/* The joining machine waits this long for the answer to its request. The member may need several
+ * membership changes first, each with its own timeout=. */
 #define REPLY_NS (120 * SECOND_NS)
 
 struct attempt {
 	struct handshake handshake;
-	struct writer knock; /* The bytes to send to a member's port. */
+	/* The message that asks a member to connect back to this machine (the knock), framed for
+	 * the member's Raft port. */
+	struct writer knock;
 	struct join_conn listener;
-	/* These connections stay open, because nanomsg drops unread messages of a closed one. */
+	/* The connections over which members were asked to connect back. They stay open, because
+	 * nanomsg drops the unread messages of a closed connection. */
 	struct join_conn knocks[TOKEN_ADDRESSES_MAX];
-	const char *reached; /* The first member that has taken the knock, or NULL. */
-	int first_error;     /* Why the token's first member was not reached. */
+	/* The address of the first member to which the request to connect back could be sent, or
+	 * NULL. */
+	const char *reached;
+	/* The error of connecting to the first member that the join token names. */
+	int first_error;
 };
 
-/* Frames the knock as nanomsg's TCP mapping does for a PUSH socket: a greeting, then a length. */
+/* Frames the first message of a join (the knock) for a member's nanomsg socket. As from a PUSH
+ * socket over TCP, a greeting and a length precede the message. */
 static void knock_build(struct attempt *a, const struct token *t, const char *address)
 {
 	static const uint8_t greeting[8] = {0, 'S', 'P', 0, 0, 0x50, 0, 0};
@@ -51,8 +62,8 @@ static int knock_send(struct attempt *a, struct join_conn *c, const char *member
 	return error ? error : join_conn_write(c, a->knock.data, a->knock.size);
 }
 
-/* Accepts connections until one brings a valid hello. Members may also connect to this port for
- * other reasons, if a dead member had the same address. */
+/* Accepts connections until a member answers the join's first message with a valid handshake.
+ * Members may also connect to this port for Raft, if a dead member had the same address. */
 static int await_hello(struct attempt *a, struct join_conn *c, int64_t wait_ns)
 {
 	uint8_t hello[HANDSHAKE_HELLO_BYTES];
@@ -87,7 +98,8 @@ static int knock_in_turn(struct attempt *a, struct join_conn *c, const struct to
 	}
 	if (!a->reached)
 		return a->first_error;
-	/* The members decide whether a token has expired. This machine's clock only saves time. */
+	/* Only the members decide whether a token has expired. If it looks expired by this
+	 * machine's clock, the wait for their answer is merely shortened. */
 	return await_hello(a, c,
 			   token_expired(&t->terms, clock_wall_ns()) ? SECOND_NS : timeout_ns);
 }
@@ -164,7 +176,8 @@ int join_admit(struct join_conn *c, const struct admit_request *q, struct admit_
 	struct writer w = {0};
 	struct span reply;
 
-	/* The member may be adding the learner. So this wait must end before join_undo begins. */
+	/* A signal must not cancel the wait for the member's reply. The member may be adding the
+	 * learner, and a request to undo that can only follow the reply. */
 	c->cancelled = NULL;
 	join_conn_allow(c, REPLY_NS);
 	admit_request_encode(&w, q);

@@ -58,7 +58,8 @@ static int join_conn_open(struct join_conn *c, const char *address,
 	c->fd = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	int error = c->fd < 0 ? -errno : 0;
 	if (!error) {
-		/* The new daemon binds the listener's port while a connection to it is open. */
+		/* SO_REUSEADDR is needed because the joining machine's daemon binds the same port
+		 * while the join's connection is still open. */
 		join_conn_set(c, SOL_SOCKET, SO_REUSEADDR, 1);
 		/* Keepalives reveal within a minute that the other machine has died. */
 		join_conn_set(c, SOL_SOCKET, SO_KEEPALIVE, 1);

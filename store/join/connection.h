@@ -11,16 +11,20 @@
 struct join_conn {
 	int fd;              /* The socket, or -1. */
 	int64_t deadline_ns; /* Waits end at this monotonic time. */
-	/* An optional function that a wait calls 20 times a second. True ends the wait. */
+	/* An optional callback that is polled 20 times a second during each wait. If it returns
+	 * true, the wait ends with -EINTR. */
 	bool (*cancelled)(void *ctx);
 	void *ctx;
-	struct session session; /* The keys of join_conn_send and join_conn_receive. */
-	struct writer received; /* The last message of join_conn_receive. */
+	/* The session keys with which the connection's messages are encrypted and decrypted. */
+	struct session session;
+	/* The buffer that holds the last message received. */
+	struct writer received;
 };
 
 /* Sets the deadline to `wait_ns` from now. */
 void join_conn_allow(struct join_conn *c, int64_t wait_ns);
-/* These three functions set c->fd. Call join_conn_close also if they fail. */
+/* These three functions open the connection's socket, and store it in c->fd. Call join_conn_close
+ * even if they fail. */
 int join_conn_connect(struct join_conn *c, const char *address);
 int join_conn_listen(struct join_conn *c, const char *address);
 int join_conn_accept(struct join_conn *listener, struct join_conn *c);

@@ -19,10 +19,12 @@ struct knock {
 	struct token_terms terms;
 	char address[TOKEN_ADDRESS_BYTES]; /* The numeric HOST:PORT of the new machine. */
 	uint8_t public_key[HANDSHAKE_KEY_BYTES];
-	uint8_t psk[TOKEN_PSK_BYTES]; /* Both sides know the PSK. It is never sent. */
+	/* The token's pre-shared key. Each side has its own copy, and the key is never sent. */
+	uint8_t psk[TOKEN_PSK_BYTES];
 };
 
-/* The state of the new machine between its knock and the member's hello. */
+/* The key exchange state of a joining machine that has sent its first message (the knock), and
+ * awaits a member's answer (the hello). */
 struct handshake {
 	struct knock knock;
 	uint8_t secret_key[HANDSHAKE_KEY_BYTES];
@@ -36,18 +38,22 @@ struct session {
 	uint64_t sent;
 };
 
-/* Begins a handshake on the new machine, and appends the knock to `out`. */
+/* Begins the key exchange on a joining machine. It appends to `out` the first message (the knock),
+ * which asks a member to connect back. */
 void handshake_knock(struct handshake *h, const struct token *t, const char *address,
 		     struct writer *out);
-/* Checks a knock on a member. Returns -EBADMSG if the message is no knock, -EACCES if its token is
- * not of this key, and -EKEYEXPIRED if the token has expired at `wall_ns`. */
+/* Checks, on a member, the first message of a joining machine (the knock). Returns -EBADMSG for any
+ * other message, -EACCES if its token was not made with this cluster's key, and -EKEYEXPIRED if the
+ * token has expired at `wall_ns`. */
 int handshake_check(const struct secret *key, struct span message, int64_t wall_ns,
 		    struct knock *out);
-/* Makes the member's session and its hello. Returns -EACCES for an unusable public key. */
+/* Derives a member's session keys from a joining machine's first message, and builds the answer
+ * (the hello). Returns -EACCES for an unusable public key. */
 int handshake_answer(const struct knock *k, uint8_t hello[HANDSHAKE_HELLO_BYTES],
 		     struct session *out);
-/* Makes the new machine's session, and wipes *h. Returns -EACCES if the hello does not answer this
- * knock. Then *h stays usable for another hello. */
+/* Derives the joining machine's session keys from a member's answer (the hello), and wipes *h.
+ * Returns -EACCES if the answer belongs to another handshake. *h then stays usable for another
+ * answer. */
 int handshake_finish(struct handshake *h, const uint8_t hello[HANDSHAKE_HELLO_BYTES],
 		     struct session *out);
 

@@ -14,22 +14,26 @@
 /* The new machine asks to become a learner. */
 struct admit_request {
 	struct store_member who;
-	char replaces[STORE_NAME_MAX]; /* The name of a member that is gone, or an empty string. */
+	/* The name of the dead member that the joining machine replaces, or an empty string. */
+	char replaces[STORE_NAME_MAX];
 };
 
-/* The member's answer. The other fields are empty if `refusal` is not. */
+/* A member's answer to a request to join. If `refusal` is set, the other fields are empty. */
 struct admit_reply {
 	char refusal[JOIN_WHY_BYTES]; /* One line that says why the machine was not admitted. */
-	struct span key;              /* The content of the key file. The bytes are borrowed. */
-	char mountpoint[PATH_MAX];    /* The cluster's mount point, or empty if it is unknown. */
+	/* The cluster's secret key, as stored in its key file. The bytes are borrowed. */
+	struct span key;
+	char mountpoint[PATH_MAX]; /* The cluster's mount point, or empty if it is unknown. */
 	char options[JOIN_OPTIONS_BYTES]; /* The mount options for the new node. */
 	char voters[JOIN_OPTIONS_BYTES];  /* The voters, in the form of cluster=. */
 };
 
-/* The last message of the new machine is one byte. */
+/* The joining machine's last message is one of these bytes. It tells the member whether the new
+ * node has started. */
 enum admit_outcome {
-	ADMIT_KEEP = 1, /* The new node serves, so its learner stays. */
-	ADMIT_UNDO = 2  /* The set-up has failed. The member removes the learner, and replies. */
+	/* The new node has started, so it stays in the cluster as a learner. */
+	ADMIT_KEEP = 1,
+	ADMIT_UNDO = 2 /* The set-up has failed. The member removes the learner, and replies. */
 };
 
 /* The decode functions return -EBADMSG for a malformed message. */

@@ -25,7 +25,9 @@ struct slot {
 	struct join_server *server;
 	struct knock knock;
 	pthread_t thread;
-	bool used;         /* True from the start of the thread until it is joined. */
+	/* True while this slot has a thread that serves a join, until pthread_join(3) has reaped
+	 * it. */
+	bool used;
 	bool admits;       /* True once the thread may change the membership. */
 	atomic_bool ended; /* True once the thread has done its work. */
 };
@@ -43,7 +45,9 @@ static bool server_stopping(void *ctx)
 	return ((struct join_server *)ctx)->stopping;
 }
 
-/* The request is encrypted with this handshake's keys. So a recorded knock gets no further. */
+/* Connects back to the joining machine, and receives its request. The request is encrypted with
+ * keys that are new for this handshake. So an attacker who replays the machine's first message gets
+ * no further. */
 static int receive_request(struct join_conn *c, const struct knock *k, struct admit_request *out)
 {
 	uint8_t hello[HANDSHAKE_HELLO_BYTES];
@@ -71,7 +75,8 @@ static int check_token(struct join_server *j, const struct knock *k, char why[JO
 	return why[0] ? -EKEYEXPIRED : 0;
 }
 
-/* Decides on the request, and sends the reply. Returns true if the machine was admitted. */
+/* Admits or refuses a machine that asks to join, and sends the reply. Returns true if the machine
+ * was admitted. */
 static bool answer_request(struct join_server *j, struct join_conn *c, const struct knock *k,
 			   const struct admit_request *q, struct admission *admission)
 {
@@ -159,7 +164,8 @@ static void *slot_run(void *ctx)
 	return NULL;
 }
 
-/* Returns a free slot, or NULL if there is none or this knock is being answered already. */
+/* Returns a free slot for the thread that serves a join. Returns NULL if there is none, or if a
+ * thread already serves the same handshake. */
 static struct slot *slot_for(struct join_server *j, const struct knock *k)
 {
 	struct slot *found = NULL;

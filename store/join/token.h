@@ -19,9 +19,11 @@
 /* What the holder of a token may become. */
 enum token_role { TOKEN_MEMBER = 1 };
 
-/* The public part of a token, from which a member derives the PSK again. */
+/* The public part of a join token: its role, expiry and salt. A member derives the token's
+ * pre-shared key from these and the cluster's key. */
 struct token_terms {
-	uint8_t role;       /* An enum token_role. */
+	/* What the token's holder may become, as an enum token_role. */
+	uint8_t role;
 	uint32_t expires_s; /* The token is void from this time on, in seconds since 1970. */
 	uint32_t salt;      /* A random number, which makes each token different. */
 };
@@ -29,11 +31,14 @@ struct token_terms {
 struct token {
 	struct token_terms terms;
 	uint8_t psk[TOKEN_PSK_BYTES];
-	unsigned addresses_count;                                 /* At least 1. */
-	char addresses[TOKEN_ADDRESSES_MAX][TOKEN_ADDRESS_BYTES]; /* Each is HOST:PORT. */
+	/* The number of member addresses in the token, at least 1. */
+	unsigned addresses_count;
+	/* The HOST:PORT of each member that a joining machine may contact. */
+	char addresses[TOKEN_ADDRESSES_MAX][TOKEN_ADDRESS_BYTES];
 };
 
-/* Makes a token without addresses. The caller adds at least one. */
+/* Makes a join token that names no member yet. The caller must add at least one member's
+ * address. */
 void token_issue(const struct secret *key, uint32_t expires_s, struct token *out);
 void token_derive_psk(const struct secret *key, const struct token_terms *terms,
 		      uint8_t psk[TOKEN_PSK_BYTES]);
@@ -42,7 +47,7 @@ bool token_is_of(const struct token *t, const struct secret *key);
 bool token_expired(const struct token_terms *terms, int64_t wall_ns);
 
 void token_terms_encode(struct writer *w, const struct token_terms *terms);
-/* Puts the reader into its error state if the role is unknown. */
+/* Decodes a token's role, expiry and salt. An unknown role puts the reader into its error state. */
 void token_terms_decode(struct reader *r, struct token_terms *out);
 
 /* Writes the token as one word of letters, digits, `-` and `_`. It never begins with `-`. */

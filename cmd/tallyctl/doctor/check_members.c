@@ -5,7 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* NTP keeps clocks within milliseconds. The margin covers slow answers of a loaded machine. */
+/* Doctor reports members whose clocks differ by more than this. NTP keeps clocks within
+ * milliseconds, but a loaded machine answers late. */
 #define CLOCK_OFFSET_NS_MAX INT64_C(2000000000)
 
 static bool starts_with(const char *text, const char *start)
@@ -81,7 +82,8 @@ static void check_version(struct findings *f, const struct overview_member *self
 			   "restart one node at a time");
 }
 
-/* Compares two lists of options, which name the same options in the same order. */
+/* Compares the mount options that two members have reported. Both lists name the same options in
+ * the same order. */
 static void check_options(struct findings *f, const struct overview_member *self,
 			  const struct overview_member *m)
 {

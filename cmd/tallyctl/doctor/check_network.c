@@ -35,7 +35,7 @@ static void link_remedy(struct findings *f, uint8_t state, const char *from,
 				to->name, to->address, from);
 }
 
-/* Returns a member that is up and hears the member `id`, or NULL. */
+/* Returns a running member that has recently received messages from the member `id`, or NULL. */
 static const struct overview_member *find_listener(const struct overview *v, uint64_t id)
 {
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
@@ -71,7 +71,7 @@ static void check_down_member(struct findings *f, const struct overview *v,
 		link_remedy(f, state, v->node, &m->who);
 }
 
-/* Checks the direction from one running member to another, by the reports of both. */
+/* Checks whether one running member's messages reach another, using the status reports of both. */
 static void check_direction(struct findings *f, const struct overview_member *from,
 			    const struct overview_member *to)
 {

@@ -12,7 +12,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* The members exchange their reports twice a second. After this time, all reports are new. */
+/* Members exchange status reports twice a second. Doctor waits this long before it asks again, so
+ * that all reports are new. */
 #define FRESH_REPORTS_MS 1500
 
 void doctor_find_stopped_node(struct ctl_options *o)
@@ -49,7 +50,8 @@ static void doctor_report_stopped(struct findings *f, const struct node_config *
 			c->start[0] ? "run `" : "start it again", c->start, c->start[0] ? "`" : "");
 }
 
-/* Fetches the overview from the first endpoint. If that fails, adds a fault and returns false. */
+/* Fetches the status of all members from the first endpoint. If that fails, records a fault and
+ * returns false. */
 static bool doctor_ask(struct ctl *ctl, struct findings *f, struct overview *out)
 {
 	struct client_call call = {.endpoint = 0, .only = true};
@@ -82,7 +84,8 @@ static bool doctor_sees_network_fault(const struct overview *v)
 	return trial.faults > 0 || v->leader == 0;
 }
 
-/* Fetches the overview. A member that has just started looks faulty, so a fault must last. */
+/* Fetches the status of all members. A member that has just started looks unreachable, so after a
+ * network fault the status is fetched once more. */
 static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *out)
 {
 	if (!doctor_ask(ctl, f, out))
@@ -123,7 +126,8 @@ int ctl_doctor(struct ctl *ctl)
 		findings_add(&f, FINDING_SKIPPED, "members",
 			     "clocks, versions and options need a node that answers");
 	}
-	/* Behind NAT a node may not reach its own address, so only a node with trouble tries. */
+	/* A node behind NAT may be unable to connect to its own address. So doctor tries that only
+	 * if the members report a network fault. */
 	if (local && answers && doctor_sees_network_fault(&overview))
 		check_listener(&f, &overview);
 	if (local && (!answers || (overview.count == 1 && overview.leader == 0)))

@@ -19,7 +19,8 @@ void findings_add(struct findings *f, enum finding_level level, const char *chec
 /* Says how to mend the fault or warning that was added last. */
 void findings_remedy(struct findings *f, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Adds `text` as a good result, unless this check has a result already. */
+/* Records that a check has passed, with the message `text`, unless the check has already recorded a
+ * result. */
 void findings_pass(struct findings *f, const char *check, const char *text);
 /* Prints the results on stdout. The faults come last, where a terminal still shows them. */
 void findings_print(struct findings *f, bool json);

@@ -12,14 +12,17 @@
 #include <string.h>
 #include <sys/mman.h>
 
-/* Each content costs a run of diff(1). Lines that are older than these contents have no author. */
+/* Blame compares at most this many past contents of a file, because each costs a run of diff(1).
+ * Older lines are shown without an author. */
 #define CONTENTS_MAX 1000u
 
 struct blame_line {
 	struct span text;
-	/* The number of the line, from 1, in the content that the comparison has reached. */
+	/* The line's number, from 1, in the oldest version of the file that blame has compared so
+	 * far. */
 	int64_t number;
-	const struct name_change *origin; /* The content that brought the line, or NULL so far. */
+	/* The change that added this line to the file, or NULL while it is unknown. */
+	const struct name_change *origin;
 };
 
 struct blame {
@@ -28,7 +31,8 @@ struct blame {
 	struct writer text;
 	struct blame_line *lines;
 	size_t count;
-	size_t open; /* The number of lines without an origin. */
+	/* The number of lines for which blame has not yet found the revision that added them. */
+	size_t open;
 	FILE *files[SIDES + 1];
 };
 
@@ -42,7 +46,8 @@ static int blame_new_file(FILE **file)
 	return CTL_REFUSED;
 }
 
-/* Fetches a content into files[OLD], and into `copy` unless that is NULL. */
+/* Downloads one past version of the file into the temporary file files[OLD], and also into `copy`
+ * unless that is NULL. */
 static int blame_fetch(struct blame *b, const struct name_change *c, struct writer *copy)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -112,7 +117,8 @@ static bool blame_next_hunk(FILE *diff, struct hunk *out)
 	return found;
 }
 
-/* Gives the lines that the diff adds their origin, and renumbers the others for the older side. */
+/* Reads the diff between two versions of the file, and attributes the lines that it adds to the
+ * change `newer`. The other lines get their line numbers in the older version. */
 static void blame_take_diff(struct blame *b, const struct name_change *newer)
 {
 	FILE *diff = b->files[SIDES];
@@ -134,7 +140,8 @@ static void blame_take_diff(struct blame *b, const struct name_change *newer)
 	}
 }
 
-/* Compares the content in files[OLD], which is `newer`, with the content before it. */
+/* Goes one version back: downloads the file's content before the change `newer`, and attributes the
+ * lines that this change added. */
 static int blame_step(struct blame *b, const struct name_change *newer)
 {
 	FILE *spare = b->files[NEW];
@@ -187,7 +194,8 @@ static int blame_run(struct blame *b)
 	       c[1].entry[NEW].size <= DIFF_TEXT_BYTES_MAX;
 	     c++)
 		status = blame_step(b, c);
-	/* The remaining lines may be older than the last content that was compared. */
+	/* If the file has older versions than blame has compared, the remaining lines may come from
+	 * those. They are then shown without an author. */
 	struct name_change oldest = *c;
 	if (c->revision[OLD] != 0)
 		oldest = (struct name_change){.revision[NEW] = c->revision[NEW],

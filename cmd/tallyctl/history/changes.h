@@ -25,7 +25,7 @@ void changes_done(struct changes *c);
 
 /* Adds the cells REV, TIME, NODE and USER. A time of 0 is unknown. */
 void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *a);
-/* Returns a JSON object with the same facts. */
+/* Returns a JSON object with the revision, time, node and user of a change. */
 json_t *changes_json(uint64_t revision, int64_t time_ns, const struct author *a);
 
 #endif

@@ -9,7 +9,8 @@
 #include <string.h>
 
 #define HEADING ">REV TIME NODE USER WHAT KEY"
-/* Without --since and --limit, the log of one file ends after this many pages. */
+/* Without --since and --limit, `tallyctl log` of one file stops after this many responses from the
+ * node. */
 #define FILE_PAGES_MAX 3u
 
 struct log_output {

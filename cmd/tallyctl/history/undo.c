@@ -1,5 +1,5 @@
-/* tallyctl undo: asks the node which names a save has changed, and restores them in one
- * revision. */
+/* tallyctl undo: asks the node which paths the last run of revisions (a save) has changed, and
+ * restores them in one revision. */
 #include "cmd/tallyctl/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/locate/locate.h"
@@ -11,7 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A longer save may include the changes of a busy program that runs as the same user. */
+/* Undo warns if the run of revisions that it takes back lasted longer than this. Such a run may
+ * include changes by a busy program of the same user. */
 #define LONG_SAVE_NS INT64_C(10000000000)
 #define SHOWN_BYTES (PATH_MAX + MVCC_KEY_MAX + 2)
 
@@ -34,8 +35,9 @@ static int undo_by_key(const void *a, const void *b)
 	return order ? order : x->role != y->role ? x->role - y->role : y->aspects - x->aspects;
 }
 
-/* Names the temporary files that are left out and the first conflict. Then leaves only the names
- * of the draft in `plan`, sorted. *newest gets the newest change, or stays zeroed. */
+/* Checks the node's list of paths to undo. It prints the temporary files that are skipped, and
+ * fails at the first conflict. `plan` then holds only the paths to send to the cluster, sorted.
+ * *newest gets the newest change, or stays zeroed. */
 static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change *newest)
 {
 	char shown[SHOWN_BYTES];
@@ -77,7 +79,8 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 	return CTL_REFUSED;
 }
 
-/* Asks on a terminal whether to undo a long save. A script gets only a warning. */
+/* Asks on a terminal whether to undo a run of revisions that lasted unusually long. A script gets
+ * only a warning. */
 static int undo_confirm(const struct name_change *newest)
 {
 	char answer[16];

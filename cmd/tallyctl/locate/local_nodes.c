@@ -114,7 +114,8 @@ static void add_daemon(struct node_list *l, pid_t pid)
 		return;
 	dev_t device = pidfile_read_device(data);
 	struct local_node *n = device ? node_of_device(l, device) : NULL;
-	/* A daemon that is starting has no device yet, but the mount table may show its DATA. */
+	/* A daemon that is still starting has not recorded its mount's device number. So it is
+	 * matched with the mount table by its data directory. */
 	for (size_t i = 0; !device && i < l->count; i++)
 		if (strcmp(l->nodes[i].data, data) == 0)
 			n = &l->nodes[i];

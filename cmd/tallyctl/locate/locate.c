@@ -149,7 +149,8 @@ static int use_given_endpoints(struct search *s)
 	return status;
 }
 
-/* Notes the cluster of the path's mount, if the given endpoints might belong to another cluster. */
+/* The user has given both endpoints and a path inside a mount. This records the mount's cluster ID,
+ * so that endpoints of another cluster can be refused. */
 static int note_cluster(struct search *s)
 {
 	struct local_node node;
@@ -173,7 +174,8 @@ static int choose_endpoints(struct search *s)
 	return status == CTL_DONE && s->there ? note_cluster(s) : status;
 }
 
-/* Returns the place of the marked argument in o->args, or NULL if the user gave none. */
+/* Returns the element of o->args that holds the command's path or key, or NULL if the user gave
+ * none. `mark` tells which argument that is. */
 static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max)
 {
 	int count = o->args_count - 1;
@@ -192,7 +194,8 @@ static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, in
 		       : NULL;
 }
 
-/* Stores the key of the file `real`, which lies in the mount s->there, as the new argument. */
+/* Converts `real`, a resolved path inside a tallyfs mount, to its key, and stores that as the
+ * command's argument. */
 static void take_file(struct search *s, const char *text, const char *real, bool is_path)
 {
 	const char *top = s->there->root + 1, *below = path_below(s->there->target, real);
@@ -210,7 +213,8 @@ static void take_file(struct search *s, const char *text, const char *real, bool
 	snprintf(s->out->whole_path, sizeof(s->out->whole_path), "%s", real);
 }
 
-/* Stores an absolute PATH that leads into no mount as a key from the top. */
+/* Treats an absolute path outside all tallyfs mounts as a key relative to the cluster's root
+ * directory. */
 static void take_key_from_top(struct search *s, const char *text)
 {
 	const char *key = text + strspn(text, "/");
@@ -222,7 +226,8 @@ static void take_key_from_top(struct search *s, const char *text)
 		 revision_arg_parse(key, &(struct revision_arg){0}) ? "./" : "", key);
 }
 
-/* Turns the marked argument into a key. An argument that is a key already stays as it is. */
+/* Converts the command's path argument into a key. An argument that is a key already stays as it
+ * is. */
 static int translate(struct search *s, char **argument, bool is_path)
 {
 	const char *text = *argument;
@@ -247,7 +252,8 @@ static int translate(struct search *s, char **argument, bool is_path)
 	return CTL_DONE;
 }
 
-/* Fills in the whole path for an argument that was given as a key. */
+/* Builds the path to show in messages for an argument that was given as a key, by putting the mount
+ * point in front. */
 static void describe_key(struct ctl_location *l, const char *text)
 {
 	const char *key = text + (strncmp(text, "./", 2) == 0 ? 2 : 0);

@@ -10,7 +10,8 @@
 
 #include <limits.h>
 
-/* Tells which argument of a command names a file. Only a PATH starts at the working directory. */
+/* Tells which argument of a command names a file, and whether it is a PATH or a KEY. A relative
+ * PATH starts at the working directory, and a KEY at the cluster's root. */
 enum ctl_path_mark {
 	MARK_NONE,
 	MARK_KEY_FIRST,
@@ -22,7 +23,9 @@ enum ctl_path_mark {
 };
 
 struct ctl_location {
-	char endpoints[2 * PATH_MAX]; /* The endpoints, with DATA in place of each mount point. */
+	/* The endpoints to connect to. Each mount point that the user gave is replaced by its
+	 * node's data directory. */
+	char endpoints[2 * PATH_MAX];
 	/* The mount point of the node that tallyctl has found by itself, or an empty string. */
 	char mountpoint[PATH_MAX];
 	/* The path argument for messages: absolute if its mount is known, and otherwise its key. */
@@ -33,11 +36,10 @@ struct ctl_location {
 	bool also_local;     /* True if the path argument is a key that looks like a local path. */
 };
 
-/*
- * Fills *out. Replaces the marked argument in o->args with its key, and o->endpoints with the
- * endpoints to use. Both then point into *out. A PATH gets the form that ctl_tree_path takes.
- * `arguments_max` is the largest number of arguments that the command takes.
- */
+/* Finds the node to ask, and fills *out. In `o`, it replaces the path argument with its key, and
+ * the endpoints with those to use. Both then point into *out. The key of a PATH argument must still
+ * be passed to ctl_tree_path. `arguments_max` is the largest number of arguments that the command
+ * takes. */
 int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max,
 	       struct ctl_location *out);
 /* Refuses a path that does not belong to the cluster which `ctl` has connected to. */

@@ -28,12 +28,17 @@
 
 struct adoption {
 	struct ctl *ctl;
-	char directory[PATH_MAX]; /* DIR as an absolute path without symlinks. */
+	/* The directory to adopt, as an absolute path without symlinks. */
+	char directory[PATH_MAX];
 	struct span key;
-	char target[2 * PATH_MAX];    /* The path of the key in this machine's mount. */
-	char original[PATH_MAX + 32]; /* Where the local files are kept, or an empty string. */
-	uint64_t revision;            /* The revision that the import has made, or 0. */
-	size_t differences;           /* The number of names that differ from the shared tree. */
+	/* The path in this machine's mount to which the adopted directory will link. */
+	char target[2 * PATH_MAX];
+	/* The path to which the original directory is moved, or an empty string. */
+	char original[PATH_MAX + 32];
+	uint64_t revision; /* The revision that the import has made, or 0. */
+	/* The number of files that differ between the local directory and the tree that the cluster
+	 * already has. */
+	size_t differences;
 };
 
 static void print_json(const struct adoption *a)
@@ -48,7 +53,8 @@ static void print_json(const struct adoption *a)
 
 static void print_linked(const struct adoption *a)
 {
-	/* A command is offered only if a shell would take its paths literally. */
+	/* The shell command that reverses the adoption is printed only if the directory's path
+	 * needs no quoting. */
 	bool plain = !strpbrk(a->directory, " \t\n!\"#$&'()*;<>?[\\`{|");
 
 	printf("%s now links to %s\nthe original is kept in %s\n", a->directory, a->target,
@@ -106,7 +112,8 @@ static bool links_to(const char *path, const char *target)
 	return readlink(path, found, sizeof(found) - 1) > 0 && strcmp(found, target) == 0;
 }
 
-/* Makes the symlink under a free name beside DIR. The link of an interrupted run is reused. */
+/* Creates the symlink into the mount under a free name next to the directory being adopted. The
+ * link of an interrupted run is reused. */
 static int link_beside(struct adoption *a)
 {
 	for (int n = 1; n <= ORIGINALS_MAX; n++) {
@@ -290,7 +297,8 @@ static int adopt_missing(struct adoption *a, bool dry_run)
 	return CTL_DONE;
 }
 
-/* Handles a DIR that leads into a mount already. a->directory is its place in that mount. */
+/* Handles `tallyctl adopt` of a path that already leads into a tallyfs mount. a->directory is the
+ * resolved path inside that mount. */
 static int adopt_again(struct adoption *a)
 {
 	const char *name = a->ctl->args[0];

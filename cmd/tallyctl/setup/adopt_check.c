@@ -13,10 +13,11 @@
 #include <unistd.h>
 
 #define CONFIG_DIRECTORY "/etc/tallyfs"
-/* The number of warnings about single files. One more line counts the rest. */
+/* `tallyctl adopt` warns about at most this many single files. One more line counts the rest. */
 #define WARNINGS_MAX 20u
 
-/* Refuses `directory` if it contains the existing file `path`, which a node needs as its `what`. */
+/* Refuses to adopt `directory` if it contains the existing file `path`, which a node needs in order
+ * to start. `what` names the file's purpose in the message. */
 static int refuse_if_needed(const char *directory, const char *path, const char *what)
 {
 	char real[PATH_MAX];
@@ -134,7 +135,8 @@ static void warn_needed_early(const char *directory, const char *below)
 		    directory, below[0] ? "/" : "", below);
 }
 
-/* Checks the directory's own name, and the name of its ancestor in /etc. */
+/* Returns true if booting, the network or a login needs this directory. It goes by the directory's
+ * name, and by the name of its ancestor directly below /etc. */
 static bool directory_is_needed_early(const char *directory)
 {
 	const char *name = strrchr(directory, '/') + 1, *in_etc = path_below("/etc", directory);
@@ -162,7 +164,8 @@ static bool climbs_out(const char *below, const char *target)
 	return depth < 0;
 }
 
-/* Returns the consequence if a symlink leaves the tree, or else NULL. Fills in `target`. */
+/* Returns a warning text if the symlink `below` points outside the directory being adopted, and
+ * otherwise NULL. `target` receives the link's target. */
 static const char *link_problem(const struct local_tree *tree, const char *below,
 				char target[PATH_MAX])
 {
@@ -200,7 +203,8 @@ static void warn_of_files(const struct import *i)
 		ctl_message("warning: %u more links leave the tree", count - WARNINGS_MAX);
 }
 
-/* Warns if only the mode of an ancestor keeps other users out. The mount lacks that ancestor. */
+/* Warns if only the mode of a directory above the adopted one keeps other users out. In the mount,
+ * the files lose that protection. */
 static void warn_of_exposure(const struct import *i)
 {
 	char copy[PATH_MAX];

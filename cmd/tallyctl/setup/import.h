@@ -11,8 +11,10 @@
 /* The struct points into itself, so it must not be copied. */
 struct import {
 	struct local_tree tree;
-	struct listing local;  /* The local directory itself, and then all files below it. */
-	struct listing shared; /* The same for the key. It is empty if the key does not exist. */
+	/* The listing of the local directory: the directory itself, and then all files below it. */
+	struct listing local;
+	/* The listing of the target key in the cluster. It is empty if the key does not exist. */
+	struct listing shared;
 };
 
 /*

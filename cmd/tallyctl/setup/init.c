@@ -22,8 +22,8 @@ static int install_with_new_key(struct setup *s)
 	secret_random(random, sizeof(random));
 	sodium_bin2base64(key, sizeof(key), random, sizeof(random), sodium_base64_VARIANT_ORIGINAL);
 	key[sizeof(key) - 1] = '\n';
-	/* A single node draws a random cluster id. With listen= instead of cluster=, the node could
-	 * not follow a later `member update`. */
+	/* The new node gets cluster= with only itself, which gives it a random cluster id. With
+	 * listen= instead, it would keep its old address after a later `tallyctl member update`. */
 	snprintf(own, sizeof(own), "cluster=%s=%s," SETUP_UNFINISHED "=%s", s->who.name,
 		 s->who.address, kept);
 	return setup_install(s, (struct span){key, sizeof(key)}, own, "");
@@ -35,14 +35,16 @@ static int import_kept_files(struct setup *s)
 	struct published result;
 	int status = import_open(&s->ctl, s->kept, (struct span){"", 0}, &files);
 
-	/* After a killed init, the cluster may have these files or newer ones already. */
+	/* The mount point's old files are imported only into an empty cluster. After an interrupted
+	 * `init`, the cluster may already have them, or newer ones. */
 	if (status == CTL_DONE && import_key_is_vacant(&files))
 		status = import_commit(&s->ctl, &files, &result);
 	import_close(&files);
 	return status;
 }
 
-/* Does all that follows the first start of the node. */
+/* Finishes `init` once the node runs: imports the mount point's old files, enables the service, and
+ * marks the configuration as complete. */
 static int init_finish(struct setup *s)
 {
 	int status = s->kept[0] ? import_kept_files(s) : CTL_DONE;

@@ -14,7 +14,8 @@
 #include <unistd.h>
 
 #define RETRY_MS 20
-/* A learner that is not yet close enough to the leader is offered for so many times --timeout. */
+/* The leader refuses to promote a learner that has not caught up. The promotion is retried for this
+ * many times --timeout. */
 #define PROMOTE_TIMEOUTS 4
 
 struct joining {
@@ -53,7 +54,8 @@ static bool is_this_node(const struct service_conf *c, const void *join)
 		(setup_path(&j->setup, given, data) == CTL_DONE && strcmp(data, c->data) == 0));
 }
 
-/* Promotes or removes a member. The error `done_before` means that there was nothing to do. */
+/* Promotes or removes a member. The errno passed in `done_before` counts as success, because it
+ * shows that the change was already made. */
 static int change_member(struct setup *s, uint8_t type, const char *name, int done_before)
 {
 	const struct rpc_request r = {.type = type, .key = {name, strlen(name)}};
@@ -142,7 +144,8 @@ static int ask_for_place(struct joining *j)
 	struct setup *s = &j->setup;
 	struct admit_request q = {.who = s->who};
 	char why[JOIN_WHY_BYTES];
-	/* A machine that has lost its data may still be listed as a member. */
+	/* A machine that joins again after losing its data may still be listed as a member. It then
+	 * asks to replace the member of its own name. */
 	const char *earlier = j->configured ? s->who.name : "";
 
 	snprintf(q.replaces, sizeof(q.replaces), "%s",
@@ -165,7 +168,8 @@ static int install_admitted(struct joining *j)
 	int status =
 		s->ctl.args_count > 1 || j->configured ? CTL_DONE : choose_place(j, a->mountpoint);
 
-	/* A witness remembers the mount point for the machines that join through it. */
+	/* A witness mounts nothing, but records the cluster's mount point to pass it on to machines
+	 * that join through it. */
 	snprintf(own, sizeof(own), "cluster=%s/%s=%s%s%s", a->voters, s->who.name, s->who.address,
 		 witness ? ",nomount,x-mountpoint=" : "",
 		 witness && !strpbrk(a->mountpoint, "',\n") ? a->mountpoint : "");
@@ -181,7 +185,8 @@ static int install_admitted(struct joining *j)
 	return status;
 }
 
-/* Gets a place in the cluster, and starts an empty node. Takes both back after a failure. */
+/* Has a member add this machine as a learner, and starts a node with no data. Undoes both after a
+ * failure. */
 static int enter_cluster(struct joining *j)
 {
 	struct setup *s = &j->setup;
@@ -210,7 +215,8 @@ static int join_new(struct joining *j)
 	return status == CTL_DONE ? enter_cluster(j) : status;
 }
 
-/* Takes name and address from the configuration. --address overrides the latter. */
+/* Takes the node's name and address from its existing configuration. --address overrides the
+ * address. */
 static int choose_as_configured(struct joining *j)
 {
 	struct setup *s = &j->setup;
@@ -247,12 +253,14 @@ static int rejoin(struct joining *j)
 	return status == CTL_DONE ? enter_cluster(j) : status;
 }
 
-/* Starts the configured node, and lets it vote. Sets setup.removed if it must join again. */
+/* Starts the node from its existing configuration, and promotes it to a voter. Sets setup.removed
+ * if the node is no member any more, and must join again. */
 static int resume(struct joining *j, unsigned *voters)
 {
 	struct setup *s = &j->setup;
 
-	/* Without a valid token, an empty node can still ask the members in its cluster=. */
+	/* A node without data joins anew if the token is still valid. Otherwise it is started
+	 * anyway, because it can still contact the members listed in its cluster= option. */
 	s->removed = identity_read_cluster_id(s->config.data) == 0 &&
 		     !token_expired(&j->token.terms, clock_wall_ns());
 	int status = s->removed ? CTL_REFUSED : setup_resume(s);

@@ -98,7 +98,8 @@ int ctl_leave(struct ctl *ctl)
 		return CTL_REFUSED;
 	}
 	bool configured = find_config(data, &config);
-	/* A signal must not leave a removed node running. Each next step has a time limit. */
+	/* Signals are caught from here on, so that Ctrl-C can't leave a node running after its
+	 * removal from the cluster. Each remaining step has a time limit. */
 	ctl_catch_interrupts();
 	int status = remove_self(ctl, &v, &voters);
 	if (status == CTL_DONE)

@@ -182,7 +182,8 @@ int daemon_terminate(const char *data)
 	int pid = 0;
 
 	while (daemon_runs(data)) {
-		/* A starting daemon takes the lock before it records its process ID. */
+		/* A starting daemon locks its data directory before it records its process ID. So
+		 * the ID is read again until it appears. */
 		if (pid <= 0 && (pid = pidfile_read_pid(data)) > 0)
 			kill(pid, SIGTERM);
 		if (is_late(&deadline_ns)) {

@@ -16,7 +16,8 @@ struct service_conf {
 	char dir[PATH_MAX];
 	char instance[64]; /* The NAME in NAME.conf, NAME.key and tallyfs@NAME. */
 	char data[PATH_MAX];
-	char mountpoint[PATH_MAX]; /* It is empty for a witness. */
+	/* The node's mount point. It is empty for a witness, which mounts nothing. */
+	char mountpoint[PATH_MAX];
 	char options[NODE_OPTIONS_BYTES];
 };
 
@@ -25,9 +26,10 @@ struct service_conf {
 /* Writes the path DIR/NAME.SUFFIX into `out`, and returns `out`. */
 const char *service_conf_path(const struct service_conf *c, const char *suffix,
 			      char out[NODE_FILE_BYTES]);
-/* Sets c->instance from the last component of a mount point. An empty one gives "shared". */
+/* Derives the NAME of the service tallyfs@NAME from the last component of a mount point. An empty
+ * mount point gives "shared". */
 void service_conf_name(struct service_conf *c, const char *mountpoint);
-/* Reads DIR/NAME.conf into the other fields. */
+/* Reads the configuration file that c->dir and c->instance name into the other fields of `c`. */
 int service_conf_read(struct service_conf *c);
 /* Reads each configuration in c->dir into *c, until `wanted` returns true. Returns false if it
  * never does. */

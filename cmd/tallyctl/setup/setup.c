@@ -17,7 +17,8 @@
 #include <unistd.h>
 
 #define RETRY_MS 20
-/* A node that can't be read is given up after so many times --timeout without progress. */
+/* The set-up fails if the new node serves no reads, and has made no progress for this many times
+ * --timeout. */
 #define STALL_TIMEOUTS 4
 #define KEPT_TRIES 1000
 #define WALK_FDS 16
@@ -105,14 +106,16 @@ static int make_directory(struct setup *s, const char *path, mode_t mode)
 	return CTL_DONE;
 }
 
-/* The name is MOUNTPOINT.local, or a numbered name beside that. */
+/* Files that are already in the mount point move to MOUNTPOINT.local, or to MOUNTPOINT.local.N if
+ * that name is taken. */
 int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32])
 {
 	const char *at = s->config.mountpoint;
 	int found = setup_dir_has_files(at);
 
 	out[0] = '\0';
-	/* The daemon clears a dead mount itself. */
+	/* An empty mount point has no files to move aside. Nor has a dead FUSE mount (ENOTCONN),
+	 * which the daemon detaches itself. */
 	if (found == 0 || found == -ENOTCONN)
 		return CTL_DONE;
 	for (int i = 1; found > 0 && i <= KEPT_TRIES; i++) {
@@ -185,7 +188,8 @@ static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
 /* Waits until a linearizable read succeeds on the node. */
 static int await_readable(struct setup *s)
 {
-	/* The list of leases is a small read that succeeds in any store. */
+	/* The node is probed by listing its leases, because that read is small and needs no key to
+	 * exist. */
 	const struct rpc_request read = {.type = REQUEST_LEASE_LIST};
 	char why[CLIENT_WHY_MAX], health[STORE_HEALTH_BYTES] = "it does not answer";
 	int64_t moved_ns = clock_mono_ns();
@@ -222,7 +226,9 @@ static int write_config(struct setup *s, const struct span *key)
 	struct service_conf later = s->config;
 	char value[PATH_MAX];
 
-	/* Only an unfinished init may found a cluster. Later, an empty DATA means a lost disk. */
+	/* The option `existing` keeps a node with an empty data directory from founding a new
+	 * cluster. Only an unfinished `init` omits it; later, an empty directory means a lost
+	 * disk. */
 	if (!option_list_get(later.options, SETUP_UNFINISHED, value))
 		append_option(later.options, "existing", strlen("existing"));
 	int error = key ? service_conf_create(&later, *key) : service_conf_replace(&later);
@@ -277,7 +283,8 @@ int setup_set_data_aside(const char *data, char old[PATH_MAX + 16])
 	return error;
 }
 
-/* Empties DATA. A start without data leaves only a lock, which is not worth keeping. */
+/* Empties the node's data directory by moving it aside. A directory that holds only the lock file
+ * of a failed start is simply cleared. */
 static int clear_data(struct setup *s)
 {
 	const char *data = s->config.data;
