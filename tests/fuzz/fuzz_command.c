@@ -160,7 +160,7 @@ static struct command draw_kv(struct reader *in)
 		s.range.key = draw_key(in);
 		s.range.end = detail & 32 ? draw_key(in) : (struct span){"", detail >> 6 & 1};
 		s.value = draw_bytes(in);
-		compares = s.type == KV_IF ? detail % 3u : compares - (compares > 0);
+		compares = s.type == KV_IF ? detail % 3 : compares - (compares > 0);
 		s.success = i + 1 + compares;
 		s.failure = s.success + detail / 4u % 3u;
 		s.end = count;
