@@ -229,14 +229,28 @@ static int prepare_mountpoint(struct daemon *d)
 	return error;
 }
 
+/* Refuses "tallyfs init DIR", which would otherwise start a node whose DATA is ./init. */
+static int refuse_tallyctl_command(struct daemon *d)
+{
+	const char *word = d->options.data;
+
+	if ((strcmp(word, "init") != 0 && strcmp(word, "join") != 0) || access(word, F_OK) == 0)
+		return 0;
+	snprintf(d->why, WHY_SIZE, "did you mean tallyctl %s? For a DATA of that name, write ./%s",
+		 word, word);
+	return -EINVAL;
+}
+
 /*
  * Runs all checks of the path arguments that are possible before the daemon forks into the
  * background.
  */
 static int check_paths(struct daemon *d)
 {
-	int error = prepare_secret(d);
+	int error = refuse_tallyctl_command(d);
 
+	if (!error)
+		error = prepare_secret(d);
 	if (!error)
 		error = prepare_data(d);
 	if (!error && !d->options.nomount)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# check-deb.sh PACKAGE: makes a fresh Debian 12, and lets operations.py boot it and follow docs/operations.md with the package. Needs root.
+# check-deb.sh PACKAGE: makes a fresh Debian 12, and lets first_use.py and operations.py boot it and try the package. Needs root.
 # MIRROR  where Debian comes from; by default, where apt on this machine has it from
 # DEBIAN_CACHE  a directory that keeps the bootstrapped system for later runs; by default, none
 set -eu
@@ -22,8 +22,11 @@ if [ ! -e "$fresh/etc/debian_version" ] || [ -e "$fresh/debootstrap" ]; then
 	quietly unshare --mount debootstrap --variant=minbase --include=systemd,dbus,curl,man-db bookworm "$fresh" "$mirror"
 fi
 [ "$fresh" = "$tree" ] || cp -a "$fresh" "$tree"
-# The machines reach only each other. So the dependencies of the package wait in apt's cache.
+# The machines reach only each other. So nginx and what the package recommends wait in apt's cache.
+# What the package depends on is installed once for all machines, which saves minutes.
 cp "$package" "$tree"
-quietly chroot "$tree" sh -c 'apt-get update && apt-get install -y --download-only ./tallyfs_*.deb'
+quietly chroot "$tree" sh -c 'apt-get update && apt-get satisfy -y -o Dpkg::Options::=--force-unsafe-io "$(dpkg-deb -f tallyfs_*.deb Depends)"'
+quietly chroot "$tree" sh -c 'apt-get install -y --download-only ./tallyfs_*.deb nginx'
 mkdir "$work/machines"
+python3 -B "$here/first_use.py" "$work/machines" "$tree" "$cgroup"
 python3 -B "$here/operations.py" "$work/machines" --tree "$tree" --cgroup "$cgroup"

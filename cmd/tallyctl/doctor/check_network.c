@@ -31,8 +31,9 @@ static void link_remedy(struct findings *f, uint8_t state, const char *from,
 	else
 		findings_remedy(f,
 				"check that %s is on and has the address %s, and that firewalls "
-				"let %s connect to it by TCP",
-				to->name, to->address, from);
+				"let %s connect to it by TCP; if it is gone for good, run "
+				"`tallyctl join TOKEN --replace %s` on a new machine",
+				to->name, to->address, from, to->name);
 }
 
 /* Returns a running member that has recently received messages from the member `id`, or NULL. */

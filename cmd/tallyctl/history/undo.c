@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* Undo warns if the run of revisions that it takes back lasted longer than this. Such a run may
@@ -74,8 +75,36 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 	plan->count = kept;
 	if (newest->revision[NEW] != 0)
 		return CTL_DONE;
-	ctl_message("%s: nothing to undo: no change of more than times is in the history",
+	ctl_message("%s: nothing to undo: the history has no change of this path, apart from "
+		    "timestamps",
 		    ctl->args_count > 0 ? ctl->args[0] : "/");
+	return CTL_REFUSED;
+}
+
+/*
+ * Refuses to delete the symlink PATH if its target file has been written since. The user has
+ * probably edited that file through the link, as is usual in nginx's sites-enabled.
+ */
+static int undo_check_link(const struct ctl *ctl, const struct changes *plan,
+			   const struct name_change *newest)
+{
+	const char *path = ctl->location->whole_path;
+	char target[PATH_MAX];
+	struct stat link, file;
+
+	if (!span_equal(newest->key, plan->path) || newest->entry[OLD].mode != 0 ||
+	    !S_ISLNK(newest->entry[NEW].mode) || path[0] != '/')
+		return CTL_DONE;
+	if (lstat(path, &link) != 0 || !realpath(path, target) || stat(target, &file) != 0 ||
+	    !S_ISREG(file.st_mode) || file.st_dev != link.st_dev)
+		return CTL_DONE;
+	if (file.st_mtim.tv_sec == link.st_ctim.tv_sec
+		    ? file.st_mtim.tv_nsec <= link.st_ctim.tv_nsec
+		    : file.st_mtim.tv_sec < link.st_ctim.tv_sec)
+		return CTL_DONE;
+	ctl_message("%.300s is a symbolic link to a file that has changed since: nothing was "
+		    "undone; undo %.300s, or delete the link with rm",
+		    path, target);
 	return CTL_REFUSED;
 }
 
@@ -167,6 +196,8 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 	struct published done = {0};
 	int status = undo_review(ctl, plan, &newest);
 
+	if (status == CTL_DONE)
+		status = undo_check_link(ctl, plan, &newest);
 	if (status == CTL_DONE && !(ctl->options->given & GIVEN_DRY_RUN) &&
 	    (status = undo_confirm(&newest)) == CTL_DONE &&
 	    (status = undo_commit(ctl, plan, &done)) == CTL_DONE &&

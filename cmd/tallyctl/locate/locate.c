@@ -115,8 +115,9 @@ static int use_only_node(struct search *s)
 			 i ? ", " : "",
 			 nodes[i].mountpoint[0] ? nodes[i].mountpoint : nodes[i].data);
 	if (count == 0)
-		ctl_message("no endpoint: this machine runs no node; give a node's client= address "
-			    "in --endpoints or TALLYCTL_ENDPOINTS");
+		ctl_message("no endpoint: this machine runs no node; make one with tallyctl init "
+			    "or join, start a stopped one (tallyfs@NAME.service), or give a node's "
+			    "client= address in --endpoints or TALLYCTL_ENDPOINTS");
 	else if (count > 1)
 		ctl_message("no endpoint: this machine has %zu nodes; cd into a mount, or give one "
 			    "in --endpoints: %s",

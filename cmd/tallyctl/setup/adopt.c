@@ -13,6 +13,7 @@
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
+#include "cmd/tallyctl/setup/service_conf.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -51,16 +52,27 @@ static void print_json(const struct adoption *a)
 				      "differences", ctl_json_u64(a->differences)));
 }
 
+static bool mounts_path(const struct service_conf *c, const void *path)
+{
+	return c->mountpoint[0] && path_below(c->mountpoint, path);
+}
+
 static void print_linked(const struct adoption *a)
 {
 	/* The shell command that reverses the adoption is printed only if the directory's path
 	 * needs no quoting. */
 	bool plain = !strpbrk(a->directory, " \t\n!\"#$&'()*;<>?[\\`{|");
+	struct service_conf c = {.dir = SERVICE_CONF_DIR};
 
 	printf("%s now links to %s\nthe original is kept in %s\n", a->directory, a->target,
 	       a->original);
 	if (plain)
 		printf("to go back: rm %s && mv %s %s\n", a->directory, a->original, a->directory);
+	if (service_conf_find(&c, mounts_path, a->target))
+		printf("a service that reads it must wait for the mount at boot: add "
+		       "After=tallyfs@%s.service\nto its unit; see \"Services that use the files\" "
+		       "in operations.md\n",
+		       c.instance);
 }
 
 /* Finds the mount point of the node whose data directory is the endpoint. */

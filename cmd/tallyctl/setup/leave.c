@@ -1,13 +1,16 @@
 /* tallyctl leave: takes this machine out of its cluster, and stops its node. */
 #include "cmd/tallyctl/doctor/node_config.h"
+#include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
 #include <errno.h>
+#include <fts.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static bool has_data(const struct service_conf *c, const void *data)
 {
@@ -59,6 +62,27 @@ static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *vote
 	return status;
 }
 
+/* Names the symlinks below /etc that lead into the former mount, such as those of adopt. */
+static void warn_of_links(const char *mountpoint)
+{
+	FTS *walk = fts_open((char *[]){"/etc", NULL}, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
+
+	if (!walk)
+		return;
+	for (const FTSENT *e; (e = fts_read(walk));) {
+		char target[PATH_MAX] = "";
+
+		if (e->fts_info == FTS_SL &&
+		    readlink(e->fts_path, target, sizeof(target) - 1) > 0 &&
+		    path_below(mountpoint, target))
+			ctl_message("warning: %s links into %s, whose files are gone: replace the "
+				    "link with a copy from a member, or with the original that "
+				    "adopt has kept beside it",
+				    e->fts_path, mountpoint);
+	}
+	fts_close(walk);
+}
+
 static int dismantle(struct ctl *ctl, const char *name, const char *data,
 		     const struct service_conf *config)
 {
@@ -80,6 +104,8 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 		  setup_set_data_aside(data, old) == 0 ? old : data);
 	if (!config)
 		setup_say(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
+	else if (config->mountpoint[0])
+		warn_of_links(config->mountpoint);
 	return CTL_DONE;
 }
 

@@ -1,0 +1,125 @@
+"""What README.md promises to a new user, on fresh Debian systems with systemd and a real nginx. See tests/README.md."""
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from machines import Machine, isolate, shell
+
+WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
+SITE = "/etc/nginx/sites-available/default"
+n = {}  # the machines that run, by their numbers
+
+
+def boot(numbers, packages=""):
+    for i in numbers:
+        n[i] = Machine(i, "", WORK, TREE, CGROUP)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda i: n[i].run("apt-get install -y ./tallyfs_*.deb " + packages), numbers))
+
+
+def members(*expected):
+    """Each machine lists these voters, finds no fault, and reads what each other one writes."""
+    listed = " ".join(f"{member}:7701 voter" for member in expected)
+    for machine in n.values():
+        machine.until(f"""[ "$(tallyctl member list | cut -d' ' -f2-4 | sort | xargs)" = '{listed}' ]; tallyctl doctor""")
+    for writer in n.values():
+        word = str(time.monotonic_ns())
+        writer.run(f"systemctl is-active tallyfs@shared; echo {word} >/etc/shared/word")
+        for reader in n.values():
+            reader.prints("cat /etc/shared/word", word)
+
+
+def three_commands():
+    join = n[1].run("tallyctl init /etc/shared").splitlines()[-1]
+    n[2].run(join)
+    n[3].run(join)
+
+
+def serves(text, *numbers):
+    for i in numbers:
+        n[i].run("systemctl reload nginx")
+        n[i].until(f"[ $(curl -fsS http://127.0.0.1/word) = {text} ]")
+
+
+def three_machines_in_three_commands():
+    boot((1, 2, 3), "nginx")
+    n[1].fails("tallyctl status", "tallyctl init")
+    n[1].fails("tallyfs init /mnt", "tallyctl init")
+    three_commands()
+    members("n1 10.0.0.1", "n2 10.0.0.2", "n3 10.0.0.3")
+
+
+def adopt_nginx():
+    for machine in n.values():
+        assert "After=tallyfs@shared.service" in machine.run("tallyctl adopt /etc/nginx")
+        machine.prints("readlink /etc/nginx; diff -r --no-dereference /etc/nginx/ /etc/nginx.before-tallyfs", "/etc/shared/nginx")
+    n[1].run(f"sed -i 's|^\tserver_name _;|&\\n\tlocation /word {{ return 200 green; }}|' {SITE}")
+    serves("green", 1, 2, 3)
+
+
+def break_nginx_and_undo():
+    good = n[1].run("cat " + SITE)
+    n[2].run(f"sed -i 's/return 200 green/retrun 200 blue/' {SITE}")
+    n[3].fails("nginx -t", 'unknown directive "retrun"')
+    n[3].fails("systemctl reload nginx", "failed")
+    log = n[3].run("tallyctl log -p --limit 1 /etc/nginx")
+    assert " n2 " in log and "+\tlocation /word { retrun" in log, log
+    n[3].fails("tallyctl undo /etc/nginx/sites-enabled/default", "sites-available/default")
+    n[3].run("tallyctl undo /etc/nginx")
+    for machine in n.values():
+        machine.prints(f"nginx -tq; ls -A /etc/nginx/sites-available; cat {SITE}", "default\n" + good)
+    serves("green", 1, 2, 3)
+
+
+def replace_a_machine():
+    n.pop(3).power_off()
+    boot((4,), "nginx")
+    n[1].until("tallyctl doctor | grep -e '--replace n3'")
+    n[4].run(n[1].run("tallyctl token") + " --replace n3")
+    members("n1 10.0.0.1", "n2 10.0.0.2", "n4 10.0.0.4")
+    assert "return 200 green" in n[4].run("tallyctl adopt /etc/nginx")
+    serves("green", 4)
+
+
+def change_an_address():
+    n[1].run("tallyctl member update n2 10.0.0.12")
+    n[2].run("ip address del 10.0.0.2/24 dev eth0; ip address add 10.0.0.12/24 dev eth0")
+    members("n1 10.0.0.1", "n2 10.0.0.12", "n4 10.0.0.4")
+    n[2].run("systemctl restart tallyfs@shared")
+    members("n1 10.0.0.1", "n2 10.0.0.12", "n4 10.0.0.4")
+
+
+def leave():
+    out = n[4].run("tallyctl leave")
+    assert "/etc/nginx links into /etc/shared" in out, out
+    n[4].fails("systemctl is-enabled tallyfs@shared", "disabled")
+    n[4].fails("grep -c fuse.tallyfs /proc/mounts", "0")
+    n[4].run("rm /etc/nginx; mv /etc/nginx.before-tallyfs /etc/nginx; systemctl reload nginx")
+    n.pop(4).power_off()
+    members("n1 10.0.0.1", "n2 10.0.0.12")
+    serves("green", 1, 2)
+    for i in 1, 2:
+        n.pop(i).power_off()
+
+
+def three_commands_over_ipv6_alone():
+    boot((1, 2, 3))
+    for i, machine in n.items():
+        shell('printf "address flush dev eth0\naddress add $2 dev eth0 nodad\n" | nsenter -t "$1" -n ip -batch -', machine.pid, f"fd00::{i}/64")
+    three_commands()
+    members("n1 [fd00::1]", "n2 [fd00::2]", "n3 [fd00::3]")
+    for i in 1, 2, 3:
+        n.pop(i).power_off()
+
+
+isolate(WORK)
+try:
+    for step in (three_machines_in_three_commands, adopt_nginx, break_nginx_and_undo, replace_a_machine, change_an_address, leave,
+                 three_commands_over_ipv6_alone):
+        began = time.monotonic()
+        step()
+        print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}", flush=True)
+finally:
+    for machine in n.values():
+        print(f"--- the log of {machine.name}", machine.attempt("journalctl | tail -n 20")[1], sep="\n")
