@@ -11,8 +11,8 @@ void huge_pages_advise(void *memory, size_t size)
 {
 	if (size < ADVISED_BYTES_MIN)
 		return;
-	/* The range includes the page with malloc's header. A mapping that is advised only in part
-	 * is split, and realloc(3) then has to copy it. */
+	/* The advice also covers the page with malloc's header. The kernel splits a mapping that is
+	 * advised only in part, and realloc(3) would then have to copy the buffer. */
 	size_t before = (uintptr_t)memory % (size_t)getpagesize();
 	madvise((char *)memory - before, before + size, MADV_HUGEPAGE);
 }

@@ -15,14 +15,17 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-/* Threads that share a slot reopen their files in turns, so many writers need many slots. */
+/* The size of the cache of open /proc/PID/loginuid files. Threads that share a cache slot evict
+ * each other's file, so many writers need many slots. */
 #define SLOTS_MAX 128u
-/* The slots take at most this fraction of the descriptors that the process may open. */
+/* The cached /proc/PID/loginuid descriptors take at most this fraction of the process's limit on
+ * open files. */
 #define FD_LIMIT_PART 32u
 
 static struct slot {
 	pthread_mutex_t lock;
-	pid_t thread; /* The thread whose file is open as `fd`, or 0. */
+	/* The thread whose /proc/PID/loginuid is open in this cache slot, or 0. */
+	pid_t thread;
 	int fd;
 } slots[SLOTS_MAX];
 static unsigned slots_count;

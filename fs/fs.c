@@ -126,7 +126,8 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 		~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE |
 			    FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE);
 	/* READDIRPLUS saves lookups only if the kernel caches names, which a linearizable mount
-	 * allows only with stat=cached. Each listing then renews all of its names. */
+	 * allows only with stat=cached. With that option every listing uses READDIRPLUS, and so
+	 * refreshes all cached names of the directory. */
 	if (fs->config.stat_cached)
 		conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO;
 	else if (fs->config.linearizable)

@@ -60,9 +60,9 @@ struct store_config {
 	 * It may be NULL. */
 	void (*went_back)(void *ctx);
 	void *went_back_ctx;
-	/* The store passes on each message on the port for members that is not a frame, such as a
-	 * knock of store/join. The callback must not block, and returns false for garbage. It may
-	 * be NULL. */
+	/* An optional callback for messages on the Raft port that are not Raft frames, such as a
+	 * new machine's request to join. It must not block, and returns false if it does not
+	 * recognize the message. */
 	bool (*other_message)(void *ctx, struct span message);
 	void *other_ctx;
 };

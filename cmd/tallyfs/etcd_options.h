@@ -16,8 +16,11 @@ struct etcd_options {
 
 /* The paths that the options name, resolved before the daemon changes its directory. */
 struct etcd_paths {
-	char root[PATH_MAX];    /* The directory of the keys, from the top of the mount. */
-	char tls_dir[PATH_MAX]; /* An absolute path, or empty without TLS. */
+	/* The directory that holds the keys of etcd's API (etcd_root=), relative to the root of the
+	 * mount. */
+	char root[PATH_MAX];
+	/* The absolute path of the directory with the TLS certificates, or empty without TLS. */
+	char tls_dir[PATH_MAX];
 };
 
 /* On failure, the functions return a negative errno and write one line into `why`. */
@@ -25,7 +28,8 @@ struct etcd_paths {
 /* Checks that the options fit together, and writes the URL for clients if etcd= was given. */
 int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], char *why,
 		       size_t why_size);
-/* `mountpoint` is absolute, or empty without a mount. */
+/* Resolves the paths in etcd_root= and etcd_tls= into *out. `mountpoint` is absolute, or empty if
+ * the node mounts nothing. */
 int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 			 struct etcd_paths *out, char *why, size_t why_size);
 /* Starts the server if etcd= was given. Its calls count in the metrics of `endpoint`. */

@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Names, addresses and paths belong to one machine. So do suid and dev, which mount(8) adds. */
+/* A joining machine does not inherit options with names, addresses or paths, which are specific to
+ * one machine. Nor does it inherit suid and dev, which mount(8) adds. */
 static const char *const names[] = {
 	"consistency",  "degraded",    "timeout",     "heartbeat",     "election",   "lock_ttl",
 	"publish_idle", "max_file",    "quota",       "retain",        "rev_mark",   "inotify",

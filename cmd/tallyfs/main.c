@@ -102,8 +102,11 @@ struct daemon {
 	struct store *store;
 	struct endpoint *endpoint;
 	struct etcd_paths etcd_paths;
-	struct etcd_server *etcd; /* NULL without etcd=. */
-	struct join_server *join; /* Admits new machines. It is NULL without secret=. */
+	/* The server for etcd's API, or NULL without the option etcd=. */
+	struct etcd_server *etcd;
+	/* The server that admits machines for `tallyctl join`, or NULL without the option
+	 * secret=. */
+	struct join_server *join;
 	struct fs *fs;
 	/* The device number of the mount. It is 0 without a mount, or if it is unknown. */
 	dev_t device;

@@ -250,7 +250,8 @@ static int on_quota(struct options *o, const char *value, char *why, size_t why_
 	return set_size(&o->store.quota, "quota", value, why, why_size);
 }
 
-/* At a lower rate, a receiver would give up between two chunks. */
+/* The lowest allowed rate limit for sending snapshots, in bytes a second. At a lower rate, the
+ * receiver would time out between two chunks. */
 #define SNAPSHOT_RATE_MIN (64u << 10)
 
 static int on_snapshot_rate(struct options *o, const char *value, char *why, size_t why_size)

@@ -64,7 +64,8 @@ struct options {
 	/* The path of the file with the cluster's secret key, or an empty string for none. */
 	char secret[PATH_MAX];
 	struct etcd_options etcd;
-	struct inherited inherited; /* What a machine gets that joins through this node. */
+	/* The mount options that a machine inherits if it joins the cluster through this node. */
+	struct inherited inherited;
 	/*
 	 * The configuration of the store, without its fields `data` and `secret`. Its strings point
 	 * into this struct options, so the strings of a copy still point into the original.

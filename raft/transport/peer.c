@@ -97,9 +97,11 @@ struct link {
 	char url[PEER_URL_BYTES]; /* The URL of the connection, or an empty string. */
 	/* The local address from which the connection was opened, or an empty string. */
 	char source[HOST_PORT_NUMERIC_BYTES];
-	int64_t source_checked_ns; /* The time when `source` was last compared with the route. */
-	bool unresolved;           /* True if the last DNS lookup failed. */
-	int64_t sent_ns;           /* The time at which this node last sent a frame to the peer. */
+	/* The time of the last check that this machine still reaches the peer from the connection's
+	 * local address. */
+	int64_t source_checked_ns;
+	bool unresolved; /* True if the last DNS lookup failed. */
+	int64_t sent_ns; /* The time at which this node last sent a frame to the peer. */
 	/* The time since which this node has been sending without any reply, or 0 after a reply. */
 	int64_t unanswered_ns;
 	int64_t connected_ns; /* The time of the last connection attempt. */
@@ -124,9 +126,12 @@ struct peer_net {
 	bool (*other_message)(void *ctx, struct span message);
 	void *other_ctx;
 	char listen[PEER_ADDRESS_BYTES];
-	char listen_url[PEER_URL_BYTES];   /* The URL that `socket` is bound to. */
-	struct peer_lookup *listen_lookup; /* The running DNS lookup of peer_net_listen, or NULL. */
-	char listen_wanted[PEER_ADDRESS_BYTES]; /* The address in `listen_lookup`. */
+	/* The URL at which this node receives its peers' messages. */
+	char listen_url[PEER_URL_BYTES];
+	/* The DNS lookup in progress for a new address to listen at, or NULL. */
+	struct peer_lookup *listen_lookup;
+	/* The new address to listen at, whose DNS lookup is in progress. */
+	char listen_wanted[PEER_ADDRESS_BYTES];
 	/* The address at which peers can reach this node (see peer_net_address). */
 	char address[PEER_ADDRESS_BYTES];
 	int socket; /* The nanomsg PULL socket that receives all frames. */
@@ -248,7 +253,9 @@ static bool is_own_name_alias(const char *listen, const char *url)
 	return !is_loopback(listen) && strncmp(peer_url_address(url), "127.0.1.1:", 10) == 0;
 }
 
-/* Changes `url` to all addresses if no member could reach this node at it. Writes any warning. */
+/* Makes this node listen on all addresses if other members could not reach it at `url`: its name
+ * resolves to 127.0.1.1, or the machine has lost the address. It may write a warning into
+ * `warning`. */
 static void widen_if_unreachable(struct peer_net *n, const struct peer_config *config,
 				 char url[PEER_URL_BYTES], char *warning, size_t size)
 {

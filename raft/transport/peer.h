@@ -55,11 +55,11 @@ struct peer_config {
 	/* This node's boot epoch, a number that rises with each start (see wal_epoch). */
 	uint64_t epoch;
 	const char *listen; /* The HOST:PORT to listen on. */
-	/* True if others connect to `listen` itself. If its name resolves to 127.0.1.1 here, the
-	 * transport then listens on all addresses. */
+	/* True if `listen` is also the address to which other members connect. If its host name
+	 * resolves to 127.0.1.1 here, the transport then listens on all addresses. */
 	bool is_member_address;
-	/* If this is true, and the machine does not have the address, the transport listens on all
-	 * addresses. That needs a secret. */
+	/* True if the machine's IP address may have changed. If it no longer has the address in
+	 * `listen`, the transport then listens on all addresses, provided that a secret is set. */
 	bool may_have_moved;
 	/* The members to connect to, borrowed for the call. An entry for `self` is skipped. */
 	const struct peer_member *members;

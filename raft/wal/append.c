@@ -8,10 +8,11 @@
 
 #define FRAME_PAYLOAD_MAX (4u << 20)
 #define PREPARE_SLICE_BYTES (256u << 10)
-/* Zeros under a frame shorten its sync by about 80 us, but double the bytes written. That does not
- * pay from this frame size on. */
+/* Log segments are filled with zeros in advance. That shortens each frame's sync by about 80 us,
+ * but doubles the bytes written. It does not pay for frames of this size or more. */
 #define LARGE_FRAME_BYTES (128u << 10)
-/* After a large frame, no zeros are written until this many small frames have followed. */
+/* After a large frame, the log stops filling its segments with zeros in advance. It resumes after
+ * this many small frames. */
 #define SMALL_FRAMES_UNTIL_ZEROS 32u
 
 void wal_push_segment(struct wal *w, const struct wal_segment *s)
@@ -208,8 +209,8 @@ int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term)
 	return begin_segment(w, s, 0);
 }
 
-/* Small frames can follow large ones in a segment that was only allocated. This function then
- * writes a slice of zeros after the next frame, which ends at `frame_end`. */
+/* Overwriting zeros syncs faster than writing into space that is only allocated. So if small frames
+ * reach such space, this writes some zeros ahead of the next frame, which ends at `frame_end`. */
 static int zero_ahead(struct wal *w, uint64_t frame_end)
 {
 	uint64_t bytes = wal_current(w)->bytes;

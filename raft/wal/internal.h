@@ -65,7 +65,8 @@ struct wal {
 	uint64_t seq;  /* The sequence number of the next frame. */
 	uint32_t prev; /* The CRC of the last frame that was written. */
 	struct wal_spare spare;
-	/* No zeros are written until this many more small frames have been appended. */
+	/* The number of small frames that must still be appended before log segments are filled
+	 * with zeros in advance again. */
 	uint32_t frames_until_zeros;
 	/* This many bytes at the end of the last segment were allocated without writing zeros. */
 	uint64_t unwritten_bytes;

@@ -429,8 +429,9 @@ static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 	return hold_table_blocks(&a->holds, a->m, c);
 }
 
-/* Returns true if the command must wait for the end of a delegation. An expired delegation is
- * recalled too, because the clock of its holder may have stood still. */
+/* Returns true if the command must wait because a node has reserved all free names of a directory
+ * that it affects (a delegation). That node is asked to give the delegation back even if it has
+ * expired, because the node's clock may have stood still. */
 static bool awaits_recall(struct apply *a, const struct command *c, struct apply_outcome *out)
 {
 	bool live;

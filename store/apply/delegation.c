@@ -25,8 +25,8 @@ static bool is_holder(const struct reservation *r, const struct command *c)
 	return r->origin == c->id.origin && r->epoch == c->id.epoch && r->uid == c->uid;
 }
 
-/* Returns true if another user or node may have a new file below the command's directory. The
- * issuer could not tell the name of such a file from a free name. */
+/* Returns true if another user or node may have an uncommitted new file below the directory to
+ * delegate. The requesting node would mistake the name of such a file for a free name. */
 static bool others_may_create(struct plan *p, const struct command *c)
 {
 	for (uint32_t slot = 0; slot < p->reservations->end; slot++) {
@@ -56,8 +56,8 @@ int apply_delegate(struct plan *p, const struct command *c)
 	return others_may_create(p, c) ? -EBUSY : plan_add_reservation(p, c);
 }
 
-/* Returns true if a reserved name could change the command's result. The commands of tallyctl
- * take a name even if the name is reserved, so they never wait. */
+/* Returns true if the command's result depends on whether a name is reserved for an O_EXCL create.
+ * The commands of tallyctl ignore reservations, so they never wait for a delegation to end. */
 static bool respects_reservations(const struct command *c)
 {
 	switch (c->type) {
@@ -78,8 +78,8 @@ static bool respects_reservations(const struct command *c)
 	}
 }
 
-/* Returns true if the command may rename a directory. Open names could then leave a delegation,
- * and other users' reserved names could enter one. */
+/* Returns true if the command may rename a directory. That could move uncommitted files out of a
+ * delegated tree, or other users' reserved names into one. */
 static bool may_move_directory(struct plan *p, const struct command *c)
 {
 	struct change *from;

@@ -181,7 +181,8 @@ static int drafting_admit(struct plan *p, const struct command *c, struct drafti
 	return err < 0 || undoable ? err : -EDQUOT;
 }
 
-/* Checks the condition of DRAFT_COMMIT_NEW. swap_judge has counted the keys that are present. */
+/* Checks that the target of an import (DRAFT_COMMIT_NEW) is missing, or is an empty directory that
+ * has not changed since the import began. swap_judge must have counted the keys there. */
 static int drafting_check_vacant(struct plan *p, const struct drafting *g)
 {
 	struct change *top;

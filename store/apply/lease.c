@@ -85,8 +85,9 @@ void plan_commit_lease(struct plan *p, const struct change *at)
 		leases_detach(p->leases, p->m, at->key);
 }
 
-/* The count starts at the grant's log index. So a late expiry of an earlier lease with the same id
- * does not match it. Older formats start at 1. */
+/* A lease's renewal count starts at the log index of its grant, or at 1 in older formats. An expiry
+ * command must match that count, so a late expiry of an earlier lease with the same id has no
+ * effect. */
 static uint64_t first_renewal_count(const struct plan *p, const struct command *c)
 {
 	return c->checked ? mvcc_applied(p->m) + 1 : 1;

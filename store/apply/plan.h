@@ -302,8 +302,9 @@ void plan_move_reserved(struct plan *p, struct span from, struct span to);
 /* Plans to add the reservation of a RESERVE or DELEGATE command. Returns -EBUSY if the user's share
  * of the table is used up. */
 int plan_add_reservation(struct plan *p, const struct command *c);
-/* Returns a delegation that the command conflicts with, or NULL. A live delegation is preferred,
- * and sets *live. Call it before the command is planned. */
+/* Returns a delegation (one node's reservation of all free names in a directory) that the command
+ * conflicts with, or NULL. An unexpired delegation is preferred, and sets *live. Call it before the
+ * command is planned. */
 const struct reservation *plan_conflicting_delegation(struct plan *p, const struct command *c,
 						      bool *live);
 /* Updates the table of name reservations, as a step of plan_commit. */

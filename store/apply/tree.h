@@ -78,12 +78,14 @@ static inline struct stage_id draft_stage(const struct draft *d)
 }
 
 int swap_read(struct swap *s);
-/* Takes the place of swap_read for a draft that restores single names. It also checks that no name
- * has changed, or lies in a tree that awaits its confirmation. */
+/* Loads the list of paths that `tallyctl undo` restores, as swap_read loads a whole tree. It also
+ * checks that no path has changed meanwhile, or lies in a published tree that awaits its
+ * confirmation. */
 int swap_read_names(struct swap *s, const struct drafts *drafts);
 /* Groups the entries that are hard links to one file. */
 int swap_join_names(struct swap *s);
-/* Counts a record of the present tree, and marks it for deletion if the draft lacks its key. */
+/* Counts an existing key of the tree that is being replaced, and marks it for deletion if the new
+ * tree lacks that key. */
 int swap_judge_present(void *swap, const struct record *r);
 /* Returns the draft's entry for a key, or NULL if the draft does not contain the key. */
 const struct wanted *swap_find(const struct swap *s, struct span key);

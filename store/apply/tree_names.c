@@ -79,7 +79,7 @@ static int names_check_child(void *ctx, const struct record *r)
 	return c->unlisted = !names_have(c->names, r->key);
 }
 
-/* Checks that the draft lists everything below a directory that it removes. */
+/* Before an undo removes a directory, checks that the undo also lists everything below it. */
 static int names_check_children(struct swap *s, const struct names *n, struct span dir)
 {
 	struct children c = {.names = n};
@@ -110,7 +110,8 @@ static int names_add(struct swap *s, const struct names *n, const struct draft_n
 		err = -EALREADY;
 	if (err == 0 && then.mode != 0)
 		err = names_want(s, name, &then);
-	/* A directory whose parent goes too has been checked with that parent. */
+	/* If the undo also removes this directory's parent, the check of the parent has already
+	 * covered this directory's children. */
 	const struct wanted *parent = swap_find(s, key_parent(name->key));
 	if (err == 0 && S_ISDIR(now.mode) && !S_ISDIR(then.mode) && parent &&
 	    S_ISDIR(parent->entry.mode))

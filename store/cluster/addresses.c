@@ -29,7 +29,8 @@ const char *membership_address_of(const struct membership *m, uint64_t id,
 	return known && known->who.address[0] ? known->who.address : who->address;
 }
 
-/* Forgets each renumbered address that the table `t` contains, or has replaced by another. */
+/* Forgets each address from `tallyctl renumber` once the committed member table `t` has adopted it,
+ * or has changed that member's address in another way. */
 static void settle_renumbered(struct membership *m, const struct members *t)
 {
 	struct identity *me = m->identity;
@@ -72,7 +73,8 @@ void membership_follow_address(struct membership *m)
 		return;
 	const char *address = membership_address_of(m, me->id, &self->who);
 	bool differs = strcmp(address, me->address) != 0;
-	/* A node may have no leader because its machine has lost or regained an address. */
+	/* A node without a leader checks its listening address again, because its machine may have
+	 * lost or regained that address. */
 	bool cut_off = m->now_ns - m->leader_ns >= 2 * m->election_ns;
 	m->follow_ns = m->now_ns + (differs ? FOLLOW_NS : CHECK_NS);
 	if (address[0] && (differs || cut_off) && m->callbacks.listen &&
@@ -95,7 +97,8 @@ bool membership_renumber_due(const struct membership *m, const struct raft_statu
 	for (uint32_t i = 0; i < me->renumbered_count; i++) {
 		const struct member *one = members_named(&m->now, me->renumbered[i].name);
 		const struct raft_progress *p = one ? members_progress(status, one->id) : NULL;
-		/* A member that acknowledges entries proves that its new address is right. */
+		/* An address from `tallyctl renumber` is proposed only once the member acknowledges
+		 * log entries there, which proves that the address is right. */
 		if (p && (one->id == me->id || (p->recent && p->match > 0)))
 			moves[count++] = me->renumbered[i];
 	}

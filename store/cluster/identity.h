@@ -52,7 +52,9 @@ struct identity {
 	/* The address at which other members reach this node. It comes from cluster=, or from
 	 * listen= for a single node. It is empty if there is none. */
 	char address[STORE_ADDRESS_MAX];
-	bool moved; /* True if the address has changed since, so that DATA/node records it. */
+	/* True if this node's address has changed since it was set up. DATA/node then records the
+	 * new address. */
+	bool moved;
 	/* The addresses from `tallyctl renumber` that no committed configuration has yet. */
 	struct store_member renumbered[STORE_MEMBERS_MAX];
 	uint32_t renumbered_count;

@@ -70,8 +70,8 @@ struct membership {
 	/* The id of the cluster whose member list other nodes have sent to this node (`gossiped`).
 	 * It is used only until this node has joined a cluster. */
 	uint64_t gossiped_cluster;
-	/* The newest configuration that any member knows to be committed. It decides where the
-	 * members are. */
+	/* The newest configuration that any member has reported as committed. This node takes the
+	 * members' addresses from it. */
 	struct members addresses;
 	/* A member that wrote from another address than the known one. It may have moved while this
 	 * node was down. The id is 0 if there is none. */
@@ -131,7 +131,8 @@ void membership_ask_all(struct membership *m);
  * cluster. */
 void membership_tick_fresh(struct membership *m);
 void membership_take_ask(struct membership *m, const struct join_request *a);
-/* `epoch` is the boot epoch of the answer's sender. */
+/* Handles a member's answer to this node's request to join. `epoch` identifies the sender's current
+ * boot. */
 void membership_take_answer(struct membership *m, const struct join_answer *a, uint64_t epoch);
 /* Returns the nonce that the node `who` must echo in its request to this leader, so that an old
  * request can't be replayed. The nonce is never 0, and changes with each Raft configuration. */
@@ -147,8 +148,8 @@ void membership_take_challenge(struct membership *m, struct reader *r);
 void membership_run_requests(struct membership *m, const struct raft_status *status);
 
 /* --- probe.c --- */
-/* Asks the node at the address of a member to be added or moved who it is. The leader
- * calls this through member_judge.look. */
+/* Before a member is added or moved, asks the node at the given address for its identity. The
+ * leader calls this through member_judge.look. */
 int membership_probe_address(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 /* Records a node's answer to the leader's probe of its address. Returns false if the answer belongs
  * to no probe. */

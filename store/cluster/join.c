@@ -6,7 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* An answer to a member needs no challenge. There, this value marks a committed configuration. */
+/* An answer to a node that is already a member needs no challenge nonce. This value in that field
+ * says instead that the answer's configuration is committed. */
 #define ANSWER_COMMITTED 1
 
 static void send_join_answer(struct membership *m, const struct join_request *asked,
@@ -200,7 +201,8 @@ void membership_take_answer(struct membership *m, const struct join_answer *a, u
 	else if (outcome == JOIN_ADMITTED && m->gossiped.count > 0 &&
 		 m->gossiped_cluster == a->cluster_id)
 		become_member(m, a);
-	/* The leader grants a request only under a committed configuration. */
+	/* The leader admits a node only while its configuration is committed. So the members'
+	 * addresses in an admission can be trusted. */
 	if (outcome == JOIN_ADMITTED && m->identity->id != 0)
 		membership_learn_addresses(m, &t);
 }

@@ -34,7 +34,8 @@ struct membership_callbacks {
 	/* Returns the address at which this process listens now, or NULL for its member address.
 	 * The callback may be NULL. */
 	const char *(*listens_at)(void *ctx);
-	/* Returns true if `epoch` is the boot of the member `id` that takes part in the cluster. */
+	/* Returns true if `epoch` identifies the process that currently acts as the member `id`,
+	 * and not an earlier boot or a clone. */
 	bool (*is_current_boot)(void *ctx, uint64_t id, uint64_t epoch);
 };
 

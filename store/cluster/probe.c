@@ -60,7 +60,9 @@ static int judge_moved(struct membership *m, const struct member_request *q, con
 	}
 	if (!alive || m->callbacks.is_current_boot(m->callbacks.ctx, who->id, g->epoch))
 		return 0;
-	/* A member that has just stopped counts as alive for one more election timeout. */
+	/* The member still seems to run at its old address. But a member that has just stopped
+	 * counts as alive for one more election timeout, so the leader waits before it reports a
+	 * clone. */
 	if (m->now_ns - g->began_ns < m->election_ns + NOBODY_NS)
 		return -EINPROGRESS;
 	snprintf(why, MEMBER_WHY_BYTES,

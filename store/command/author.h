@@ -21,9 +21,11 @@ struct author {
 	/* The user's name, or an empty string if only the uid is known. */
 	char user[USERS_NAME_BYTES];
 	char node[AUTHOR_NODE_BYTES];
-	/* True if the revision never joins its neighbours in a save (store/history/save.h). */
+	/* True if `tallyctl log` and `undo` must treat the revision on its own, and never group it
+	 * with the same user's adjacent revisions (store/history/save.h). */
 	bool own_save;
-	/* The person who logged in and then became root, or 0. The name may be empty. */
+	/* If the author is root, the login uid: the user who ran sudo or su. Otherwise 0. That
+	 * user's name may be empty. */
 	uint32_t login_uid;
 	char login[USERS_NAME_BYTES];
 };
@@ -33,13 +35,17 @@ static inline bool author_has_details(const struct author *a)
 	return a->own_save || a->login_uid != 0;
 }
 
-/* Encodes an author, with the details if there are any. */
+/* Encodes an author. The optional fields own_save, login_uid and login follow only if they are
+ * set. */
 void author_encode(struct writer *w, const struct author *a);
-/* Decodes an author without details. On malformed input, *out is AUTHOR_NOBODY without names. */
+/* Decodes an author's uid, user name and node name. On malformed input, *out is AUTHOR_NOBODY
+ * without names. */
 void author_decode(struct reader *r, struct author *out);
-/* Decodes the details that follow an author. Invalid input marks the reader as failed. */
+/* Decodes an author's optional fields: own_save, login_uid and login. Invalid input marks the
+ * reader as failed. */
 void author_decode_details(struct reader *r, struct author *a);
-/* Decodes an author that ends the reader's input, with or without details. */
+/* Decodes an author at the end of the reader's input, including the optional fields if they are
+ * present. */
 void author_decode_all(struct reader *r, struct author *out);
 
 #endif

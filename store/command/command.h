@@ -180,9 +180,11 @@ struct command_id {
 /* The number of inode numbers that one COMMAND_NUMBERS allocates. */
 #define COMMAND_NUMBERS_COUNT 256u
 
-/* A delegation that is not released ends after this much cluster time. */
+/* A node's reservation of all free names in a directory (a delegation) expires after this much
+ * cluster time, unless it is released earlier. */
 #define COMMAND_DELEGATION_NS INT64_C(3000000000)
-/* The reservation id of a file that was created under a delegation. No sequence number has it. */
+/* The id that reserves the name of a file created in a delegated directory (COMMAND_DELEGATE).
+ * Other reservations use their command's sequence number, which never equals such an id. */
 #define COMMAND_RESERVATION_OF(ino) (UINT64_C(1) << 63 | (ino))
 
 struct command_range {

@@ -273,7 +273,8 @@ struct stage_memory *buffer_find_whole_stage(const struct buffer *b, const struc
 	uint32_t live = 0;
 	if (!last || !last->memory->mapped || last->memory->chunks != chunks)
 		return NULL;
-	/* A chunk that was stored again lies elsewhere, and its newer content counts. */
+	/* If a chunk of the write was stored a second time, its newer copy counts. That copy lies
+	 * elsewhere, so the chunks are no longer contiguous. */
 	for (size_t i = 0; i < b->stages_count; i++)
 		live += b->stages[i].memory && stage_id_equal(&b->stages[i].id, id);
 	return live == chunks ? last->memory : NULL;

@@ -29,7 +29,8 @@ struct buffer_block {
 	uint32_t next;
 	uint32_t crc;
 	struct span data;
-	/* The reference that keeps `data` valid, or NULL if `data` is in the buffer's arena. */
+	/* A reference to the memory of a large write that `data` points into, or NULL if `data` is
+	 * in the buffer's arena. */
 	struct stage_memory *memory;
 };
 
@@ -53,7 +54,8 @@ struct buffer_stage {
 	 * is never written to LMDB. */
 	bool dead;
 	struct span data;
-	struct stage_memory *memory; /* The reference that keeps `data` valid, or NULL. */
+	/* A reference to the memory that holds this chunk of a large write, or NULL. */
+	struct stage_memory *memory;
 };
 
 /* A zeroed buffer is empty and ready for use. */

@@ -358,7 +358,9 @@ void mvcc_compact_soon(struct mvcc *m)
 	struct committer *c = &m->committer;
 	pthread_mutex_lock(&c->lock);
 	c->hurried = true;
-	c->stage_wait_ns = 0; /* Compaction learns of a new compact revision through a commit. */
+	/* Compaction can begin only after an LMDB commit, so that commit must not wait for a large
+	 * write. */
+	c->stage_wait_ns = 0;
 	pthread_cond_signal(&c->wake);
 	pthread_mutex_unlock(&c->lock);
 }

@@ -71,8 +71,9 @@ int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct m
 	return 0;
 }
 
-/* A RECORD_TOUCH counts too, because a child of that directory has changed in the same revision.
- * Skipping such records would cost a step for each. */
+/* Returns the key's newest revision up to `bound`, or `newest` if that is later. A version that
+ * only updates a directory's times (RECORD_TOUCH) counts too, because a child has changed in the
+ * same revision. */
 static uint64_t later_version(const struct index_node *n, uint64_t bound, uint64_t newest)
 {
 	struct mark mark;

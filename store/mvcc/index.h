@@ -164,8 +164,9 @@ struct index_view {
  * a tombstone. */
 bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view *out);
 
-/* Finds the key's newest revision at or below `bound` that is no RECORD_TOUCH. Returns false if
- * there is none. Revisions at or below `floor` count even if they are a RECORD_TOUCH. */
+/* Finds the key's newest revision at or below `bound`, skipping versions that only update a
+ * directory's times (RECORD_TOUCH). Versions at or below `floor` are never skipped. Returns false
+ * if there is none. */
 bool index_version_at(const struct index_node *n, uint64_t bound, uint64_t floor, struct mark *out);
 
 /* An iterator over the keys of the index. It is valid until the index changes. */

@@ -39,7 +39,8 @@ struct committer {
 	 * requires the mutex, but reading it does not. */
 	atomic_int urgency;
 	int64_t deadline_ns;
-	/* A commit that is only due by `deadline_ns` waits until this time for a large write. */
+	/* While the chunks of a large write arrive, the periodic LMDB commit is postponed until
+	 * this time. */
 	int64_t stage_wait_ns;
 	uint64_t flush_wanted;
 	uint64_t flush_done;

@@ -12,7 +12,8 @@
  * retains as much again for the pages of its largest transaction. */
 #define BUFFER_FULL_BYTES MVCC_COMMIT_BYTES
 
-/* Fewer chunks are cheap to write twice, and do not delay a commit. */
+/* Returns true if the buffer holds enough chunks of an unfinished write to postpone the LMDB
+ * commit. A few chunks are cheap to write twice, first as chunks and then as the file. */
 static bool has_large_stage(const struct buffer *b)
 {
 	return b->staged_bytes >= STAGE_LARGE_BYTES;

@@ -460,7 +460,8 @@ struct mvcc_stats {
 	uint64_t commits; /* The number of LMDB commits since the store was opened. */
 	/* The size of the changes that are applied but not yet committed to LMDB. */
 	uint64_t buffered_bytes;
-	uint64_t buffered_staged_bytes; /* The part of buffered_bytes that holds chunks. */
+	/* The part of buffered_bytes that holds the chunks of unfinished large writes. */
+	uint64_t buffered_staged_bytes;
 	/* The compact revision of the last compaction pass that has finished. */
 	uint64_t compacted;
 	/* The error that stopped the store, or 0. -ENOSPC means that LMDB's memory map is full. */

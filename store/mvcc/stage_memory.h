@@ -16,7 +16,8 @@
 struct stage_memory {
 	atomic_uint references;
 	uint32_t chunks; /* The number of chunks in `data`. */
-	bool mapped;     /* `data` is a mapping of its own, with room for more chunks. */
+	/* True if `data` has its own mmap(2) region, with room for more chunks of the write. */
+	bool mapped;
 	uint8_t *data;
 	size_t size;
 };

@@ -185,11 +185,10 @@ enum request_type {
 	REQUEST_DRAFT = 27,
 	/* Gives the member whose name or ID is in `key` the HOST:PORT in `value`. */
 	REQUEST_MEMBER_UPDATE = 28,
-	/*
-	 * Reads history at or below `key` as saves, from revision `rev` backwards. `value` is a
-	 * struct change_query, and the value of each kv is a struct name_change
-	 * (store/history/change.h). Pages continue as for LOG.
-	 */
+	/* Lists past changes at or below `key`, from revision `rev` backwards. Each quick run of
+	 * revisions by one user is merged into one "save". `value` is a struct change_query, and
+	 * the value of each kv is a struct name_change (store/history/change.h). Pages continue as
+	 * for LOG. */
 	REQUEST_SAVES = 29
 };
 /*

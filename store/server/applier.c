@@ -12,8 +12,9 @@
 /* This pseudo entry type tells the apply thread to install a snapshot. The queue item holds a
  * pointer to the store that was built from the snapshot. */
 #define REPLACE 0xff
-/* A command that waits for a recall is resent after each RESERVE, which may be the release. If the
- * holder is silent, the command is resent at this interval until the delegation has expired. */
+/* A command that conflicts with a directory delegated to a node is skipped, and resent after each
+ * RESERVE, which may end the delegation. If that node is silent, the command is resent at this
+ * interval until the delegation has expired. */
 #define RECALL_POLL_NS INT64_C(250000000)
 
 /* Queued entries lie in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
@@ -66,7 +67,8 @@ static void check_own_command(struct applier *a, const struct store_op *op,
 	}
 }
 
-/* Passes a recall on to this node's mount, and resends the commands that wait for a recall. */
+/* Tells this node's mount to give back its delegated directories if a command conflicts with one.
+ * Also resends this node's commands that were skipped because of a delegation. */
 static void follow_delegations(struct applier *a, const struct apply_outcome *outcome)
 {
 	if (outcome->recalled != 0 && outcome->recalled == a->self)

@@ -26,9 +26,11 @@ struct applier_events {
 	/* Apply has skipped a command of this node, because the command conflicts with a held save
 	 * (store/state/hold.h). */
 	void (*blocked)(void *ctx, uint64_t sequence, uint64_t own_hold);
-	/* A command conflicts with a delegation of this node (store/apply/delegation.c). */
+	/* This callback reports that a command conflicts with a directory that is delegated to this
+	 * node (store/apply/delegation.c). */
 	void (*recalled)(void *ctx);
-	/* A delegation may have ended, so this node's skipped commands must be sent again. */
+	/* This callback reports that a directory's delegation may have ended. This node's commands
+	 * that were skipped because of it must be sent again. */
 	void (*resends)(void *ctx);
 	/* The applier records here how long each entry takes, without its callbacks. */
 	struct histogram *durations;

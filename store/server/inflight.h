@@ -112,8 +112,9 @@ void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled);
  * operation has its result.error set. */
 struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied);
 struct store_op *inflight_take_parked(struct inflight *p);
-/* Calls `ends` under the table's mutex for each operation from inflight_add_lease that has passed
- * its barrier. Takes the operations for which the callback sets the result and returns true. */
+/* Calls `ends`, under the table's mutex, for each lease renewal or lease query that has passed its
+ * read barrier. Removes and returns the operations for which `ends` has set a result and returned
+ * true. */
 struct store_op *inflight_take_lease_ops(struct inflight *p,
 					 bool (*ends)(void *ctx, struct store_op *op), void *ctx);
 /* Removes and returns the reads that accept stale data when there is no quorum. Each is marked as

@@ -70,7 +70,8 @@ struct loop {
 	int listen_error; /* The result of the last attempt to listen at a new address. */
 };
 
-/* The callback of store_on_recall. The mutex is held while the callback runs. */
+/* The callback that tells the mount to give back its delegated directories (store_on_recall). The
+ * mutex is held while the callback runs. */
 struct recall_callback {
 	pthread_mutex_t mutex;
 	void (*callback)(void *ctx);

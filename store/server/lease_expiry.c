@@ -47,7 +47,8 @@ static void on_ended(struct store_op *op)
 	free(e);
 }
 
-/* The command is never passed on to a later leader, which may have renewed the lease since. */
+/* Proposes the revocation of an expired lease, in this Raft term only. A later leader may have
+ * renewed the lease, so the command must never be passed on to it. */
 static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *due, uint64_t term)
 {
 	struct command c = {.type = COMMAND_LEASE_REVOKE,
@@ -92,7 +93,8 @@ void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *st
 	struct lease_due due[AT_ONCE];
 	if (now_ns < expiry->due_ns)
 		return;
-	/* The caller's time can be from before an election or a grant, and would shorten a TTL. */
+	/* The clock is read again. The caller's time can be from before an election or a grant, and
+	 * a lease timer that started from it would end too early. */
 	now_ns = clock_mono_ns();
 	expiry->due_ns = now_ns + TICK_NS;
 	uint32_t revokes_in_flight = atomic_load(&expiry->endings);

@@ -28,7 +28,7 @@ struct lease_frame {
 	int64_t remaining_ns;
 };
 
-/* The context of one pass over the waiting operations. */
+/* The context of one pass over the lease renewals and queries that wait for the leader's answer. */
 struct pass {
 	struct lease_renewal *renewal;
 	struct raft_status status;
@@ -74,7 +74,8 @@ static bool renewal_may_answer(struct lease_renewal *r, const struct raft_status
 	return mvcc_applied(r->mvcc) >= r->inherited_index;
 }
 
-/* Turns a question into its answer. Returns false if this node cannot answer now. */
+/* On the leader, renews or looks up the lease that a message asks about, and turns the message into
+ * the answer. Returns false if this node cannot answer now. */
 static bool renewal_answer(struct lease_renewal *r, const struct raft_status *status,
 			   struct lease_frame *f)
 {
@@ -87,7 +88,8 @@ static bool renewal_answer(struct lease_renewal *r, const struct raft_status *st
 	return leases_get(r->leases, f->lease, now_ns, &(uint32_t){0}, &f->remaining_ns, NULL) == 0;
 }
 
-/* Sets the result of an operation from this node's table. Returns false if the lease is gone. */
+/* Fills in the result of a lease renewal or query from this node's lease table. Returns false if
+ * the lease is gone. */
 static bool renewal_set_result(const struct lease_renewal *r, struct store_op *op)
 {
 	uint32_t ttl_s = 0;
@@ -99,7 +101,8 @@ static bool renewal_set_result(const struct lease_renewal *r, struct store_op *o
 	return error == 0;
 }
 
-/* Asks the leader for one operation, if a question is due. Returns true if the operation ends. */
+/* Sends a waiting lease renewal or query to the leader, if it is time to send or repeat it. Returns
+ * true if the operation is finished. */
 static bool renewal_ask(void *ctx, struct store_op *op)
 {
 	struct pass *pass = ctx;
@@ -122,7 +125,8 @@ void lease_renewal_run(struct lease_renewal *r, int64_t now_ns)
 {
 	struct pass pass = {.renewal = r, .now_ns = now_ns};
 	raft_status(r->peers->raft, &pass.status);
-	/* A new leader notes the end of its log now, before the log grows. */
+	/* A new leader may renew leases only after it has applied all entries of earlier terms.
+	 * This call records where they end, before the log grows. */
 	renewal_may_answer(r, &pass.status);
 	r->due_ns = 0;
 	inflight_finish(inflight_take_lease_ops(r->pending, renewal_ask, &pass));

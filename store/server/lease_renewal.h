@@ -26,7 +26,9 @@ struct lease_renewal {
 	uint64_t led_term; /* The last term in which this node was the leader. */
 	/* The log entries from before the term `led_term` are all at or below this index. */
 	uint64_t inherited_index;
-	int64_t due_ns; /* The monotonic time at which a question must be repeated, or 0. */
+	/* The monotonic time at which an unanswered lease renewal or query is sent to the leader
+	 * again, or 0. */
+	int64_t due_ns;
 };
 
 /* Asks the leader on behalf of the operations that have passed their barrier (inflight_add_lease).

@@ -95,7 +95,8 @@ static void on_replaced(void *ctx)
 		 (unsigned long long)mvcc_applied(s->mvcc));
 	atomic_store(&s->health.damaged, false);
 	snapshots_settled(s->snapshots, NULL);
-	/* The entries that the snapshot replaces may have recalled a delegation. */
+	/* The log entries that the snapshot replaces may have asked this node to give back a
+	 * delegated directory. So the mount gives all its delegations back. */
 	on_recalled(s);
 }
 

@@ -611,7 +611,8 @@ static void store_stamp(struct store *s, struct command *c)
 		users_name(a->uid, a->user);
 	memcpy(a->node, s->author_node, sizeof(a->node));
 	a->own_save = c->checked && c->type == COMMAND_DRAFT;
-	/* A process without a login uid may choose any. So only root's login uid is recorded. */
+	/* The author's login uid is recorded only for root. An unprivileged process that has no
+	 * login uid yet can set any, and so could blame another user. */
 	if (!c->checked || a->uid != 0)
 		a->login_uid = 0;
 	if (a->login_uid != 0 && !a->login[0])

@@ -8,7 +8,8 @@
 #include <sys/param.h>
 
 #define TRANSFERS_MAX 16
-/* A sender that has woken late may make up for this much time. */
+/* If the rate-limited sender of snapshots wakes late, it may send extra bytes to make up for at
+ * most this much lost time. */
 #define CATCH_UP_NS INT64_C(5000000)
 
 enum transfer_state {

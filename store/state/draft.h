@@ -61,8 +61,8 @@ enum draft_verb {
 	DRAFT_COMMIT_NEW
 };
 
-/* One name of a DRAFT_REVERT. The names are sorted, and include all their ancestors and the
- * root. */
+/* One path that `tallyctl undo` restores (DRAFT_REVERT). The list of paths is sorted, and includes
+ * all their ancestors and the root. */
 struct draft_name {
 	struct span key;
 	uint64_t revision; /* The name gets the state that it had at this revision. */

@@ -52,7 +52,9 @@ struct lease {
 	uint64_t noted;
 	int64_t until_ns;
 	int64_t asked_ns;
-	bool expiring; /* This node has proposed the expiry, which may still take effect. */
+	/* True if this node has proposed the lease's expiry, and that command may still take
+	 * effect. */
+	bool expiring;
 };
 
 /* The replicated leases and their attached keys. */
@@ -69,7 +71,7 @@ struct leases {
 	/* The apply thread takes this mutex to change the table. Other threads take it to read. */
 	pthread_mutex_t lock;
 	struct table has;
-	/* The arguments of the last leases_tick. */
+	/* The Raft term, and whether this node was the leader, at the last call of leases_tick. */
 	uint64_t term;
 	bool leads;
 };

@@ -18,7 +18,9 @@
 #define LEASES 4u
 #define EXCLUSIVE_MAX 1024u
 #define EXCLUSIVE_KEY "excl/%llu"
-#define RESERVING_UID 1000u /* The user who reserves names singly. Root takes delegations. */
+/* The user who reserves one name for each O_EXCL create. Root instead reserves whole directories
+ * (delegations). */
+#define RESERVING_UID 1000u
 #define LINKED_NAMES 6u
 #define LINKED_BYTES 9000u /* This size needs blocks, and does not fit a record. */
 #define SEEN_NOTHING 1u    /* Replaces the hash if a watcher saw no event in the revision. */
@@ -303,7 +305,7 @@ static void make_under_delegation(struct machine *m)
 	    attributes_of(m, key).uid == RESERVING_UID &&
 	    mvcc_last_time(store_mvcc(m->store)) - before_ns < COMMAND_DELEGATION_NS)
 		violated("machine %u has lost %s during its delegation", m->number, key);
-	/* A holder that falls silent leaves its delegation to expire. */
+	/* Sometimes the client never releases its delegation, which must then expire. */
 	if (!m->stopping && !one_in(10))
 		submit(m, &(struct command){.type = COMMAND_RESERVE, .reservation = delegation},
 		       NULL);

@@ -35,7 +35,8 @@ static bool has_passed(void *time)
 	return now_seconds() > *(double *)time;
 }
 
-/* A pause of a second is what ends a save. */
+/* Revisions that are less than a second apart count as one save, so this pause begins a new
+ * save. */
 static void end_the_save(void)
 {
 	assert_true(wait_until(has_passed, &(double){now_seconds() + 1.1}, CLUSTER_WAIT_MS));
@@ -76,7 +77,8 @@ static bool tool_makes_one_save(const char *dir, const char *command)
 	return true;
 }
 
-/* Every tool must pass the check once. Only a stall earns a tool another of its directories. */
+/* Every tool must pass the check once. A tool is retried in a fresh directory only if it has
+ * stalled for a second. */
 static void real_tools_make_one_save_each(void **state)
 {
 	(void)state;

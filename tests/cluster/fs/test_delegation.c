@@ -17,7 +17,8 @@
 #include <unistd.h>
 
 #define EXCLUSIVE (O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC)
-/* A node that is paused or killed costs an election and the rest of a delegation. */
+/* Pausing or killing a node delays the others by an election, and until its delegation of the
+ * directory has expired. */
 #define OPTIONS "timeout=30,publish_idle=0"
 #define NAMES 100 /* The number of names that two machines race for in one directory. */
 
@@ -33,7 +34,8 @@ static uint64_t commits(const struct cluster *c, int node)
 
 /* --- counting commits --- */
 
-/* Each second of a copy adds a release, a new delegation and up to two single reservations. */
+/* A delegation lasts a second. Each renewal takes commits: the release, the new delegation, and up
+ * to two reservations of single names. */
 static void assert_commits(struct cluster *c, int node, const char *copy, double per_entry)
 {
 	uint64_t before = commits(c, node);
@@ -143,7 +145,8 @@ static void a_file_that_stays_open_keeps_its_name_through_a_pause(void **state)
 	int fd = open_delegated(c, holder, "d", name);
 
 	assert_true(fd >= 0);
-	/* The holder reserves the name, and then releases the delegation. */
+	/* The node that has the directory's delegation first reserves the open file's name, and
+	 * then releases the delegation. */
 	struct progress reserved = {c, holder, commits(c, holder) + 2};
 	wait_until(has_applied, &reserved, 5000);
 	node_stop(c, holder);
@@ -215,7 +218,8 @@ static void assert_one_winner_each(const struct racer *holder, const struct race
 	assert_true(opened_twice <= (fault == FAULT_NONE ? 0 : 1));
 }
 
-/* The holder makes the directory and begins alone, so that it gets a delegation. */
+/* One node makes the directory and creates the first files alone, so that the directory is
+ * delegated to it. */
 static void race_in_directory(struct cluster *c, int number, enum fault fault)
 {
 	static struct racer first, second;

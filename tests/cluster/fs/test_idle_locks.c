@@ -45,7 +45,8 @@ static bool data_has_changed(void *ctx)
 	return any;
 }
 
-/* A renewal is due after each third of the TTL, so renewals through the log never allow this. */
+/* A lease is renewed after each third of its TTL. If renewals went through the log, the disks would
+ * never stay idle this long. */
 static bool data_is_at_rest(void *ctx)
 {
 	struct watched *w = ctx;

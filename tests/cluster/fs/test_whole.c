@@ -111,7 +111,8 @@ static void try_way(struct cluster *c, size_t i, bool is_new, bool serial, bool 
 	struct run_result r;
 	int whole;
 
-	/* The reader's kernel caches what it may of the old file. */
+	/* The reader reads the old file first, so that its kernel caches whatever the mount
+	 * allows. */
 	if (!is_new) {
 		assert_int_equal(file_write(here, "old\n"), 0);
 		assert_true(serial || file_is(there, "old\n"));

@@ -274,7 +274,7 @@ static void a_lease_is_prolonged_until_its_expiry_is_proposed(void **state)
 	assert_int_equal(tick(x, 118.9, 1, true, due), 0);
 	assert_int_equal(tick(x, 119, 1, true, due), 1);
 	assert_false(leases_prolong(x->l, 7, S(119)));
-	/* The expiry was lost with its term. */
+	/* The command that expires the lease was lost when the leader's term ended. */
 	assert_int_equal(tick(x, 120, 2, true, due), 0);
 	assert_true(leases_prolong(x->l, 7, S(121)));
 }
