@@ -9,7 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Clients choose paths and features by the version. This is the etcd that tallyfs behaves like. */
+/* The etcd version that this server reports, which is the one that tallyfs behaves like. Clients
+ * choose URL paths and features by it. */
 #define SERVER_VERSION "3.5.16"
 #define CLUSTER_VERSION "3.5.0"
 
@@ -35,7 +36,8 @@ static bool client_url(struct etcd_call *call, const struct overview_member *m, 
 
 	if (!separator || !host_port_split(separator + 3, host, &port))
 		return false;
-	/* The loopback address of another machine would lead the client to its own machine. */
+	/* Another member's loopback URL is not reported, because it would lead the client to its
+	 * own machine. */
 	if (!self && is_loopback(separator + 3) && !is_loopback(m->who.address))
 		return false;
 	if (is_wildcard(host)) {
@@ -49,7 +51,7 @@ static bool client_url(struct etcd_call *call, const struct overview_member *m, 
 	return true;
 }
 
-/* A member of the response, with the memory that it points to. */
+/* One entry of a MemberList response, with the memory that it points to. */
 struct listed_member {
 	Etcd__Member message;
 	char *peer_urls[1];
@@ -121,7 +123,8 @@ void etcd_status(struct etcd_call *call)
 	response.islearner = strcmp(status.role, "learner") == 0;
 	response.errors = errors;
 	response.n_errors = strcmp(status.health, "ok") != 0;
-	/* The health text can name a damaged file outside etcd_root=. */
+	/* Only the part of the node's health text before the colon is sent. The rest can name a
+	 * damaged file outside etcd_root=, which clients must not see. */
 	status.health[strcspn(status.health, ":")] = '\0';
 	etcd_call_send(call, &response.base);
 }

@@ -6,7 +6,8 @@
 
 void etcd_member_list(struct etcd_call *call);
 void etcd_status(struct etcd_call *call);
-/* An alarm shows a present condition, and ends with it. Clients can neither raise nor clear one. */
+/* The Alarm method. An alarm reflects a present condition of the node, and ends with it. Clients
+ * can neither raise nor clear an alarm. */
 void etcd_alarm(struct etcd_call *call);
 void etcd_version(struct etcd_call *call);
 /* Succeeds if this node can serve a linearizable read. */

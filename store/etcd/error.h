@@ -41,7 +41,9 @@ enum etcd_error {
 struct etcd_error_info {
 	unsigned grpc_code;
 	unsigned http_status;
-	const char *text; /* Printable ASCII without '%', '"' or '\\', so it needs no escaping. */
+	/* The error's text. It is printable ASCII without '%', '"' or '\\', so neither gRPC nor
+	 * JSON must escape it. */
+	const char *text;
 };
 const struct etcd_error_info *etcd_error_info(enum etcd_error error);
 /* Translates a negative errno of the store that means the same for every method. */

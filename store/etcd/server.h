@@ -18,7 +18,9 @@
 
 struct etcd_config {
 	const char *address; /* HOST:PORT */
-	const char *root;    /* The value for etcd_service.root, as a string. */
+	/* The path of the directory that holds the keys (etcd_root=), without a slash at either
+	 * end. */
+	const char *root;
 	/* The directory with ca.crt, server.crt and server.key, or NULL for no TLS. */
 	const char *tls_dir;
 	/* The counters for the metrics. They must outlive the server. */

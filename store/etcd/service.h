@@ -42,13 +42,17 @@ struct etcd_call {
 	/* The decoded request. That of a unary call lives as long as the call. That of a stream
 	 * lives until the next request is delivered. */
 	const ProtobufCMessage *request;
-	void *state; /* method->state_size bytes for the method, zeroed at first. */
+	/* The method's own state for this call: method->state_size bytes, zeroed at first. */
+	void *state;
 };
 
 struct etcd_method {
-	const char *name;          /* The label in metrics and logs, such as "etcd_range". */
-	const char *grpc_path;     /* For example "/etcdserverpb.KV/Range". */
-	const char *json_paths[2]; /* "kv/range" is POST /v3/kv/range; "/health" is a GET. */
+	const char *name; /* The label in metrics and logs, such as "etcd_range". */
+	/* The method's gRPC path, such as "/etcdserverpb.KV/Range". */
+	const char *grpc_path;
+	/* The method's path in the JSON gateway: "kv/range" means POST /v3/kv/range, and "/health"
+	 * means GET /health. */
+	const char *json_paths[2];
 	const ProtobufCMessageDescriptor *request_type;
 	bool stream; /* True if the call carries any number of requests and responses. */
 	size_t state_size;
@@ -88,7 +92,9 @@ bool etcd_call_local_host(const struct etcd_call *call, char *host, size_t host_
 /* Returns a header with the ids of cluster and member, the Raft term, and `revision`. */
 Etcd__ResponseHeader etcd_header(const struct etcd_service *service, uint64_t revision);
 
-/* Steps. A call waits for at most one step at a time. `then` runs on the etcd thread. */
+/* The next functions make a call wait for a read barrier, a command, or the next turn of the event
+ * loop. Such a wait is a "step", and a call has at most one at a time. `then` runs on the etcd
+ * thread. */
 
 /* Calls `then` once this node has applied all writes that completed before this call. All calls of
  * one turn of the loop share one store_barrier. If the barrier fails or the store is not readable,
@@ -102,10 +108,12 @@ void etcd_call_submit(struct etcd_call *call, const struct command *command,
  * `then` is skipped for a closed call. */
 void etcd_call_yield(struct etcd_call *call, void (*then)(struct etcd_call *call));
 
-/* Work of the methods' own, such as a watch_listener or several store operations at once. */
+/* A callback that a method schedules on the etcd thread, for example when a watch event arrives or
+ * a store operation ends. */
 
 struct etcd_task {
-	void (*run)(struct etcd_task *task); /* The owner sets this, and zeroes the rest. */
+	/* The function to run. The task's owner sets this field, and zeroes the others. */
+	void (*run)(struct etcd_task *task);
 	struct etcd_task *next;
 	bool queued;
 };
@@ -113,7 +121,8 @@ struct etcd_task {
  * also a callback of the store. A task that posts itself runs again in the next turn of the loop.
  * The task's memory must stay valid until it has run, or until etcd_methods_stop. */
 void etcd_post(struct etcd_service *service, struct etcd_task *task);
-/* A hold delays method->release until the matching etcd_call_unhold. Shutdown waits for holds. */
+/* Keeps the call and its state alive until the matching etcd_call_unhold, even if the client
+ * leaves. Shutdown waits for that too. */
 void etcd_call_hold(struct etcd_call *call);
 void etcd_call_unhold(struct etcd_call *call);
 

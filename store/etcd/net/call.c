@@ -1,6 +1,6 @@
-/* The life of a call: delivers requests to its method, and passes responses to its protocol.
- *
- * A call is released once its protocol has detached it, and no step or hold is pending. */
+/* The life of a call: delivers requests to its method, and passes responses to gRPC or the JSON
+ * gateway. A call is freed once that protocol has let go of it, and neither the store nor the
+ * method still uses it. */
 #include "base/clock.h"
 #include "store/etcd/net/internal.h"
 #include "store/etcd/net/protobuf.h"
@@ -11,11 +11,14 @@
 
 /* Each call counts as this many bytes plus its buffers. That covers its state in libnghttp2. */
 #define CALL_MEMORY_BYTES 4096u
-/* A stream is congested with this much unread output. */
+/* A stream counts as congested once its client has left this much output unread. It then gets no
+ * more requests or events. */
 #define CALL_CONGESTED_BYTES (64u << 10)
-/* On a connection that uses this much memory, any unread output makes a stream congested. */
+/* Once a connection uses this much memory, each of its streams that has any unread output gets no
+ * more requests or events. */
 #define CONNECTION_CONGESTED_BYTES (8u << 20)
-/* The limit on the requests that wait for a stream's method. */
+/* The limit on the bytes of a stream's requests that have arrived, but that its method has not
+ * handled yet. */
 #define CALL_INPUT_BYTES_MAX (2 * ETCD_REQUEST_BYTES_MAX)
 
 static void call_set_memory(struct call *call, size_t memory)
@@ -189,7 +192,8 @@ Etcd__ResponseHeader etcd_header(const struct etcd_service *service, uint64_t re
 	return header;
 }
 
-/* Runs the hooks' before() callbacks, once for each call. */
+/* Passes a new call through the hooks that count and limit requests (store/api/hooks.h). This
+ * happens once for each call. */
 static enum etcd_error call_enter_hooks(struct call *call, size_t request_bytes)
 {
 	if (call->hooked)
@@ -285,7 +289,8 @@ void call_run(struct call *call)
 		return;
 	if (call->congested && byte_queue_size(&call->output) > 0)
 		return;
-	/* A request comes before the drained() callback, which may congest the stream again. */
+	/* Once the client has read a stream's output, its next request is handled before more
+	 * events are sent. Events could otherwise fill the output again, and starve the request. */
 	bool drained = call->congested;
 	call->congested = false;
 	if (call->step == STEP_NONE && !call->input_done && !etcd_call_congested(&call->public)) {

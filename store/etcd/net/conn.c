@@ -11,9 +11,11 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-/* A connection gets one read of this size in each turn, so it cannot starve the others. */
+/* A connection gets one read of this size in each turn of the event loop, so it cannot starve the
+ * others. */
 #define READ_BYTES (64u << 10)
-/* HTTP/2 begins with these bytes, and no request of the gateway does. */
+/* An HTTP/2 connection (gRPC) begins with these bytes. No HTTP/1 request to the JSON gateway
+ * does. */
 #define HTTP2_GREETING "PRI"
 #define GREETING_BYTES (sizeof(HTTP2_GREETING) - 1)
 
@@ -48,9 +50,11 @@ static bool conn_poll(struct conn *c, int operation)
 static void set_socket_options(int fd)
 {
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-	/* The kernel's buffers are outside ETCD_MEMORY_MAX, so little may wait there unsent. */
+	/* The kernel may buffer only a little unsent output, because its buffers do not count
+	 * against the server's memory limit. */
 	setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){CONNECTION_WRITE_BYTES}, sizeof(int));
-	/* The watchers of a dead machine end after about two minutes. */
+	/* TCP keepalives close the connection of a dead machine after about two minutes, which ends
+	 * its watches. */
 	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){30}, sizeof(int));
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){10}, sizeof(int));
@@ -86,7 +90,8 @@ static void conn_count_memory(struct conn *c)
 	c->buffer_memory = memory;
 }
 
-/* Collects the first bytes of a newcomer, and starts the protocol that they name. */
+/* Collects the first bytes of a new connection until they show whether it speaks gRPC or HTTP/1,
+ * and then starts that protocol. */
 static bool conn_greet(struct conn *c, struct span bytes)
 {
 	writer_raw(&c->greeting, bytes.data, bytes.size);
@@ -117,7 +122,8 @@ static bool conn_receive(struct conn *c, struct span bytes)
 		if (problem) {
 			if (*problem)
 				limits_warn(c, problem);
-			/* The alert tells the client why, unless the socket is full. */
+			/* Before the connection is closed, the pending TLS alert is sent to tell
+			 * the client why. It is lost if the socket is full. */
 			if (byte_queue_size(&c->output) > 0)
 				send(c->fd, byte_queue_front(&c->output),
 				     byte_queue_size(&c->output), MSG_NOSIGNAL);
@@ -177,7 +183,8 @@ static bool conn_produce(struct conn *c)
 	       tls_session_encrypt(c->tls, (struct span){plain->data, plain->size});
 }
 
-/* Makes one write, and arranges for the next. Returns false if the connection has ended. */
+/* Writes to the socket once, and schedules another write if output remains. Returns false if the
+ * connection has ended. */
 static bool conn_write(struct conn *c)
 {
 	size_t size = byte_queue_size(&c->output);
@@ -212,7 +219,8 @@ void conn_close(struct conn *c)
 
 	if (c->state == CONNECTION_CLOSED)
 		return;
-	/* A child process may share the socket, and close(2) alone would leave it in epoll. */
+	/* The socket is removed from epoll explicitly. A child process may share it, and close(2)
+	 * alone would then leave it registered. */
 	conn_poll(c, EPOLL_CTL_DEL);
 	close(c->fd);
 	conn_leave(c);
@@ -255,7 +263,8 @@ bool etcd_call_local_host(const struct etcd_call *call, char *host, size_t host_
 	    getnameinfo((struct sockaddr *)&address, size, host, (socklen_t)host_size, NULL, 0,
 			NI_NUMERICHOST) != 0)
 		return false;
-	/* A socket for both families shows an IPv4 address in a form that no certificate has. */
+	/* A dual-stack socket shows an IPv4 address as ::ffff:A.B.C.D. That form matches no TLS
+	 * certificate, so it is converted to plain IPv4. */
 	if (strncmp(host, "::ffff:", 7) == 0 && strchr(host, '.'))
 		memmove(host, host + 7, strlen(host + 7) + 1);
 	return true;

@@ -10,13 +10,14 @@
 #include <stdlib.h>
 #include <strings.h>
 
-/* Base64 makes the largest request a third longer. */
+/* The limit on an HTTP request body. It exceeds the limit on a gRPC request, because base64 makes
+ * keys and values a third longer. */
 #define BODY_BYTES_MAX (ETCD_REQUEST_BYTES_MAX / 2 * 3)
 /* The limit on the requests that a client sends before it has the previous response. */
 #define PIPELINED_BYTES_MAX (256u << 10)
 #define SIZE_DIGITS 10
 
-/* The beginning of a text that arrives in pieces. */
+/* The first bytes of a URL or header, which the HTTP parser delivers in pieces. */
 struct prefix {
 	char text[64];
 	size_t size;
@@ -34,7 +35,9 @@ struct http_request {
 struct gateway {
 	http_parser parser;
 	struct http_request request;
-	struct byte_queue input; /* The bytes that wait for the end of `call`. */
+	/* The bytes of pipelined HTTP requests, which are parsed only after the current call has
+	 * ended. */
+	struct byte_queue input;
 	struct call *call;
 	bool owes_continue; /* The client waits for "100 Continue" before it sends the body. */
 	bool keep_alive;
@@ -62,7 +65,8 @@ static void write_head(struct call *call, unsigned status)
 		    status, http_status_str(status), g->keep_alive ? "keep-alive" : "close");
 }
 
-/* Fills in a size that was not known when SIZE_DIGITS bytes were reserved for it. */
+/* Writes an HTTP body's or chunk's size into the SIZE_DIGITS bytes that were reserved for it before
+ * the size was known. */
 static void patch_size(struct writer *out, size_t offset, bool hexadecimal, size_t size)
 {
 	char digits[32];
@@ -222,7 +226,8 @@ static enum etcd_error feed_call(struct call *call, const struct http_request *r
 		return ETCD_UNIMPLEMENTED;
 	if (request->too_large)
 		return ETCD_REQUEST_TOO_LARGE;
-	/* Any web page could otherwise make a browser write to a port that the browser reaches. */
+	/* Requests from web browsers are refused. Any web page could otherwise make a visitor's
+	 * browser write keys through a port that the browser can reach. */
 	if (request->from_browser)
 		return ETCD_PERMISSION_DENIED;
 	enum etcd_error error =
@@ -298,7 +303,8 @@ static int on_message_complete(http_parser *parser)
 
 	path[strcspn(path, "?")] = '\0';
 	g->owes_continue = false;
-	/* The response has a body, which a client does not expect after HEAD. */
+	/* The connection is closed after a HEAD request, because the response has a body that the
+	 * client does not expect. */
 	g->keep_alive = http_should_keep_alive(parser) && parser->method != HTTP_HEAD;
 	g->chunked = parser->http_major == 1 && parser->http_minor >= 1;
 	g->call = call_open(parser->data, find_method(parser->method, path));
@@ -361,7 +367,7 @@ static bool gateway_produce(struct conn *c, struct writer *out)
 	http_parser_pause(&g->parser, 0);
 	if (byte_queue_size(&g->input) > 0 && !c->closing)
 		conn_want_flush(c);
-	/* A malformed next request must not cost the client the response to this one. */
+	/* The response to this request is sent even if the next pipelined request is malformed. */
 	c->closing |= !gateway_parse(c);
 	return true;
 }

@@ -9,7 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A client may send this much without waiting, to a stream and to the whole connection. */
+/* The HTTP/2 flow control window: a client may send this many bytes without waiting, to one stream
+ * and to the whole connection. */
 #define STREAM_WINDOW_BYTES (2 << 20)
 #define CONNECTION_WINDOW_BYTES (16 << 20)
 
@@ -136,7 +137,8 @@ static int grpc_open_stream(struct conn *c, int32_t stream_id)
 
 	if (!g->is_grpc)
 		return nghttp2_submit_response(g->session, stream_id, &unsupported, 1, NULL);
-	/* A call that the client has reset may still wait for the store, and counts until then. */
+	/* A call that the client has reset may still wait for the store. Such calls count against a
+	 * limit too, so that resets can't pile them up. */
 	if (c->calls_count >= 2 * ETCD_STREAMS_MAX)
 		return nghttp2_submit_rst_stream(g->session, 0, stream_id, NGHTTP2_REFUSED_STREAM);
 	struct call *call = call_open(c, g->method);
@@ -242,7 +244,8 @@ static bool grpc_receive(struct conn *c, struct span bytes)
 {
 	nghttp2_session *session = ((struct grpc *)c->session)->session;
 
-	/* A client that reads slowly could otherwise make libnghttp2 queue any number of resets. */
+	/* The connection is closed if too many frames wait to be sent. A client that reads slowly
+	 * could otherwise make libnghttp2 queue any number of RST_STREAM frames. */
 	return nghttp2_session_mem_recv(session, bytes.data, bytes.size) >= 0 &&
 	       nghttp2_session_get_outbound_queue_size(session) <= 16 * ETCD_STREAMS_MAX;
 }

@@ -16,7 +16,7 @@
 
 /* gRPC puts a flag for compression and a big-endian u32 size before each message. */
 #define GRPC_PREFIX_BYTES 5u
-/* A protocol hands a connection about this many bytes for one write. */
+/* gRPC or the JSON gateway produces about this many bytes for each write to a socket. */
 #define CONNECTION_WRITE_BYTES (256u << 10)
 #define HOST_BUCKETS 1024u
 
@@ -25,7 +25,8 @@ struct conn;
 TAILQ_HEAD(call_list, call);
 TAILQ_HEAD(conn_list, conn);
 
-/* A response as a method passes it: as `message`, or if that is NULL, as `packed`. */
+/* A method's response. It is the struct `message`, or if that is NULL, the already encoded bytes in
+ * `packed`. */
 struct outgoing {
 	const ProtobufCMessageDescriptor *type;
 	const ProtobufCMessage *message;
@@ -33,7 +34,8 @@ struct outgoing {
 	size_t size; /* The size in protobuf's encoding. */
 };
 
-/* What gRPC and the JSON gateway each do for a connection. A result of false closes it. */
+/* The operations that gRPC and the JSON gateway each implement for a connection. If one returns
+ * false, the connection is closed. */
 struct protocol {
 	void (*open)(struct conn *c); /* Sets c->session. */
 	bool (*receive)(struct conn *c, struct span bytes);
@@ -48,7 +50,9 @@ struct protocol {
 extern const struct protocol grpc_protocol, gateway_protocol;
 
 struct call {
-	struct etcd_call public; /* public.method is NULL if no method has the requested path. */
+	/* The part of a call that methods see. Its `method` is NULL if no method has the requested
+	 * path. */
+	struct etcd_call public;
 	struct etcd_server *server;
 	struct conn *connection;
 	TAILQ_ENTRY(call) connection_link;
@@ -61,22 +65,34 @@ struct call {
 	size_t memory;         /* The bytes that this call has added to connection->memory. */
 	enum etcd_error status;
 	unsigned holds;
-	bool attached;     /* The protocol still refers to the call. */
-	bool ready;        /* The call is in server->ready. */
-	bool responded;    /* The protocol has begun the response. */
-	bool finished;     /* The call takes no more responses, and `status` is final. */
-	bool input_ended;  /* The client has sent its last request. */
-	bool input_done;   /* The method has got all input that it will get. */
-	bool congested;    /* etcd_call_congested has returned true since `output` was empty. */
-	bool needs_leader; /* The client wants an error while this node is cut off. */
-	bool hooked;       /* The call has entered the chain of hooks. */
+	/* True while gRPC or the JSON gateway still refers to the call. */
+	bool attached;
+	/* True while the call is queued to run in the event loop (server->ready). */
+	bool ready;
+	/* True once gRPC or the JSON gateway has begun to send the response. */
+	bool responded;
+	bool finished;    /* The call takes no more responses, and `status` is final. */
+	bool input_ended; /* The client has sent its last request. */
+	/* True once no more requests, and no end of input, will be delivered to the call's
+	 * method. */
+	bool input_done;
+	/* True if the method was told that its client reads too slowly. It must then be told when
+	 * the output has drained. */
+	bool congested;
+	/* True if the client has asked for an error, instead of a wait, while this node has no
+	 * leader. */
+	bool needs_leader;
+	/* True once the call has entered the hooks that count and limit requests
+	 * (store/api/hooks.h). */
+	bool hooked;
 	struct hook_call hook;
 	enum { STEP_NONE, STEP_BARRIER, STEP_COMMAND, STEP_YIELD } step;
 	void (*then)(struct etcd_call *call);
 	void (*then_result)(struct etcd_call *call, const struct command_result *result);
 	struct etcd_task step_task;
 	struct store_op op;
-	max_align_t state[]; /* The memory of public.state. */
+	/* The storage for the method's own state of this call, to which public.state points. */
+	max_align_t state[];
 };
 
 /* A connection is a newcomer until it has finished the TLS handshake and named its protocol. */
@@ -88,26 +104,37 @@ struct conn {
 	TAILQ_ENTRY(conn) state_link;
 	TAILQ_ENTRY(conn) flush_link;
 	int fd;
-	struct tls_session *tls;         /* NULL without TLS. */
-	const struct protocol *protocol; /* NULL for a newcomer. */
-	void *session;                   /* The state of the protocol. */
-	struct writer greeting;          /* The first bytes, until they tell the protocol. */
-	struct byte_queue output;        /* The bytes that the socket has not taken yet. */
-	struct call_list calls;          /* The calls that are not released yet. */
+	/* The connection's TLS session, or NULL without TLS. */
+	struct tls_session *tls;
+	/* gRPC or the JSON gateway. It is NULL until the client's first bytes have shown which one
+	 * it speaks. */
+	const struct protocol *protocol;
+	/* The state that gRPC or the JSON gateway keeps for this connection. */
+	void *session;
+	/* The client's first bytes, collected until they show whether it speaks gRPC or HTTP/1. */
+	struct writer greeting;
+	struct byte_queue output; /* The bytes that the socket has not taken yet. */
+	struct call_list calls;   /* The calls that are not released yet. */
 	unsigned calls_count;
-	size_t memory;         /* The bytes of the calls and buffers of this connection. */
-	size_t buffer_memory;  /* The part of `memory` that is in `output` and the session. */
-	size_t session_memory; /* The protocol keeps the size of its own buffers here. */
-	int64_t active_ns;    /* The time of the accept, and once established, of the last input. */
+	size_t memory; /* The bytes of the calls and buffers of this connection. */
+	/* The part of the connection's memory that is in its output queue and its protocol's
+	 * buffers, as opposed to its calls. */
+	size_t buffer_memory;
+	/* The size of the buffers that gRPC or the JSON gateway holds for this connection. */
+	size_t session_memory;
+	/* The time of the connection's last input. Until its handshake is complete, this is the
+	 * time of accept(2). */
+	int64_t active_ns;
 	unsigned host_bucket; /* A hash of the client's address, below HOST_BUCKETS. */
-	bool flushing;        /* The connection is in server->flushing. */
-	bool blocked;         /* The socket is full. The connection reads nothing meanwhile. */
-	bool closing;         /* The connection closes once `output` is written. */
+	/* True while the connection is queued to have its output written (server->flushing). */
+	bool flushing;
+	bool blocked; /* The socket is full. The connection reads nothing meanwhile. */
+	bool closing; /* The connection closes once `output` is written. */
 	char host[HOST_PORT_NUMERIC_BYTES];
 	char user[USERS_NAME_BYTES];
 };
 
-/* The connections in one state. */
+/* All connections in the same state: in their handshake, established, or closed. */
 struct conn_set {
 	struct conn_list list;
 	unsigned count;
@@ -128,21 +155,31 @@ struct etcd_server {
 	struct etcd_service service;
 	pthread_t thread;
 	int epoll_fd;
-	int newcomers_fd; /* A second epoll instance, for the listener and the newcomers. */
+	/* A second epoll instance, for the listening socket and the connections that are still in
+	 * their handshake. */
+	int newcomers_fd;
 	int listen_fd;
 	int wake_fd;
-	struct tls_credentials *tls; /* NULL without TLS. */
+	/* The server's certificates and key, or NULL without TLS. */
+	struct tls_credentials *tls;
 	struct hooks hooks;
 	struct hook_limit limit;
 	struct conn_set connections[CONNECTION_CLOSED + 1];
-	struct conn_list flushing;       /* The connections that may have something to write. */
-	struct call_list ready;          /* The calls that may have something to do. */
-	struct call_list barrier_wanted; /* The calls for the next barrier. */
-	LIST_HEAD(, barrier) barriers;   /* The barriers in flight. */
-	size_t memory;                   /* The sum over all connections. */
-	int64_t now_ns;                  /* The monotonic time at which this turn began. */
+	struct conn_list flushing; /* The connections that may have something to write. */
+	/* The calls that may have a request or event to handle in the next turn of the event
+	 * loop. */
+	struct call_list ready;
+	/* The calls that wait for a read barrier which has not started yet. They will share one. */
+	struct call_list barrier_wanted;
+	LIST_HEAD(, barrier) barriers; /* The barriers in flight. */
+	/* The memory that all connections and their calls use, in bytes. */
+	size_t memory;
+	/* The monotonic time at which this turn of the event loop began. */
+	int64_t now_ns;
 	int64_t tick_due_ns;
-	int64_t newcomers_due_ns; /* Newcomers have used up their share of the CPU until then. */
+	/* Accepting connections and TLS handshakes have used up their share of the CPU, and pause
+	 * until this time. */
+	int64_t newcomers_due_ns;
 	bool newcomers_paused;
 	int64_t warn_due_ns;
 	struct writer decrypted; /* Scratch buffers for TLS. */
@@ -166,22 +203,24 @@ void etcd_loop_stop(struct etcd_server *s);
 
 /* conn.c */
 
-/* Takes over a non-blocking socket as a newcomer. `host` is the client's address, as text. */
+/* Takes over a newly accepted, non-blocking socket. `host` is the client's address, as text. */
 void conn_open(struct etcd_server *s, int fd, const char *host);
 /* Reads from the socket or writes to it, whichever the connection waits for. */
 void conn_handle_event(struct conn *c);
-/* Makes this turn of the loop call conn_flush. */
+/* Queues the connection, so that its output is written at the end of this turn of the event
+ * loop. */
 void conn_want_flush(struct conn *c);
 void conn_flush(struct conn *c);
-/* Closes the socket and detaches all calls. A protocol must not call this. The struct lives until
- * the end of a turn in which it has no calls. */
+/* Closes the socket and detaches all calls. gRPC and the JSON gateway must not call this. The
+ * struct is freed at the end of a turn of the event loop, once it has no calls. */
 void conn_close(struct conn *c);
 void conn_free_closed(struct etcd_server *s);
 
 /* limits.c */
 
 void limits_init(struct etcd_server *s);
-/* Closes a connection in `state` if there is no room for another. */
+/* If the limit on connections in `state` is reached, closes one of them to make room for
+ * another. */
 void limits_make_room(struct etcd_server *s, enum conn_state state);
 /* Closes connections until the memory is within ETCD_MEMORY_MAX. */
 void limits_enforce_memory(struct etcd_server *s);
@@ -198,16 +237,17 @@ void call_receive(struct call *call, struct span bytes);
 void call_end_input(struct call *call);
 /* Removes bytes that the protocol has taken from call->output. */
 void call_take_output(struct call *call, size_t size);
-/* Tells that the protocol is done with the call, which finishes it if necessary. */
+/* Tells that gRPC or the JSON gateway no longer refers to the call. An unfinished call is
+ * finished. */
 void call_detach(struct call *call);
-/* Adds the call to server->ready. */
+/* Queues the call to run in the event loop. */
 void call_wake(struct call *call);
 /* Delivers the next request or event to the method, or releases the call. */
 void call_run(struct call *call);
 
 /* step.c */
 
-/* Starts one barrier for all calls in server->barrier_wanted. */
+/* Starts one read barrier, which all calls that are waiting for one share. */
 void step_start_barrier(struct etcd_server *s);
 /* Cancels all barriers and commands in flight. */
 void step_cancel_all(struct etcd_server *s);

@@ -12,7 +12,8 @@ void limits_init(struct etcd_server *s)
 	unsigned quarter = fd_limit_get() / 4;
 	unsigned max = quarter < ETCD_CONNECTIONS_MAX ? quarter : ETCD_CONNECTIONS_MAX;
 
-	/* Newcomers have places of their own, so they cannot displace an authenticated client. */
+	/* Connections that are still in their handshake have a separate limit, so they cannot
+	 * displace an authenticated client. */
 	s->connections[CONNECTION_NEWCOMER].max = max / 4 + 1;
 	s->connections[CONNECTION_ESTABLISHED].max = max - max / 4 - 1;
 }

@@ -10,7 +10,8 @@
 #define NS_PER_MS INT64_C(1000000)
 #define TICK_NS (1000 * NS_PER_MS)
 #define EVENTS_MAX 64
-/* Newcomers get one part in NEWCOMERS_SHARE of the thread's time, after a burst. */
+/* Accepting connections and TLS handshakes get at most 1/NEWCOMERS_SHARE of the thread's time,
+ * after an initial burst. */
 #define NEWCOMERS_SHARE 4
 #define NEWCOMERS_BURST_NS (400 * NS_PER_MS)
 #define NEWCOMER_EVENTS_MAX 4

@@ -14,7 +14,8 @@
 
 static void server_add_hooks(struct etcd_server *s, struct hook_counters *counters)
 {
-	/* The first type after those of tallyctl counts the calls of unknown methods. */
+	/* Calls of etcd's API are counted under request types that follow those of tallyctl. The
+	 * first of these types counts the calls of unknown methods. */
 	unsigned type = REQUEST_TYPES;
 
 	counters->types[type++].name = "etcd_unimplemented";
@@ -22,7 +23,8 @@ static void server_add_hooks(struct etcd_server *s, struct hook_counters *counte
 		assert(type < HOOK_TYPES);
 		counters->types[type++].name = m->name;
 	}
-	/* ETCD_MEMORY_MAX bounds the streams, at the cost of the client that has the most. */
+	/* The number of streams has no limit here. The memory limit ETCD_MEMORY_MAX bounds it, by
+	 * closing a connection of the client that uses the most. */
 	s->limit = (struct hook_limit){.in_flight_max = ETCD_IN_FLIGHT_MAX,
 				       .bytes_max = ETCD_MEMORY_MAX / 4,
 				       .watches_max = UINT32_MAX};
@@ -69,7 +71,8 @@ static void server_free(struct etcd_server *s)
 	free(s);
 }
 
-/* Registers one of the server's own descriptors. Its events carry the address of the field. */
+/* Adds one of the server's own descriptors to epoll. Its events are recognized by the address of
+ * the struct field that holds the descriptor. */
 static bool server_watch(int epoll_fd, int *fd, uint32_t events)
 {
 	struct epoll_event event = {.events = events, .data.ptr = fd};

@@ -69,7 +69,8 @@ void step_start_barrier(struct etcd_server *s)
 static void submitted_continue(struct etcd_task *task)
 {
 	struct call *call = CONTAINER_OF(task, struct call, step_task);
-	/* The method may submit its next command, which overwrites call->op. */
+	/* The command's result is copied, because the method's callback may submit another command,
+	 * which overwrites call->op. */
 	struct command_result result = call->op.result;
 
 	step_end(call);

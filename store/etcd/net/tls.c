@@ -24,12 +24,15 @@ struct tls_credentials {
 struct tls_session {
 	gnutls_session_t session;
 	gnutls_typed_vdata_st purpose;
-	struct reader input; /* The bytes of the running tls_session_decrypt. */
+	/* The encrypted input that the current call of tls_session_decrypt has yet to pass to
+	 * GnuTLS. */
+	struct reader input;
 	struct writer *wire;
 	bool established;
 };
 
-/* Returns NULL, or what is wrong with the files. */
+/* Loads the certificates and the key. Returns NULL on success, or a text that says what is wrong
+ * with the files. */
 static const char *credentials_read(struct tls_credentials *c, const char *ca, const char *crt,
 				    const char *key)
 {
@@ -113,7 +116,8 @@ static ssize_t session_push(gnutls_transport_ptr_t ctx, const void *data, size_t
 
 struct tls_session *tls_session_new(struct tls_credentials *credentials, struct writer *wire)
 {
-	/* A client that offers both protocols wants JSON. A gRPC client offers only h2. */
+	/* In ALPN, a client that offers both HTTP/1.1 and h2 gets HTTP/1.1, for the JSON gateway. A
+	 * gRPC client offers only h2. */
 	static const gnutls_datum_t protocols[] = {{(unsigned char *)"http/1.1", 8},
 						   {(unsigned char *)"h2", 2}};
 	struct tls_session *t = calloc(1, sizeof(*t));
@@ -137,7 +141,9 @@ struct tls_session *tls_session_new(struct tls_credentials *credentials, struct 
 	gnutls_certificate_server_set_request(t->session, GNUTLS_CERT_REQUIRE);
 	gnutls_session_set_verify_cert2(t->session, &t->purpose, 1, 0);
 	gnutls_handshake_set_max_packet_length(t->session, HANDSHAKE_BYTES_MAX);
-	gnutls_handshake_set_timeout(t->session, 0); /* limits.c has the deadline. */
+	/* GnuTLS's own handshake timeout is turned off, because limits.c closes connections whose
+	 * handshake takes too long. */
+	gnutls_handshake_set_timeout(t->session, 0);
 	gnutls_transport_set_ptr(t->session, t);
 	gnutls_transport_set_pull_function(t->session, session_pull);
 	gnutls_transport_set_pull_timeout_function(t->session, session_poll);
