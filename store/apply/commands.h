@@ -66,12 +66,15 @@ int name_removable(const struct command *c, const struct change *parent, const s
  * detached if `lease` is 0. Returns -ENOENT for an unknown lease. */
 int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
 	      uint64_t lease);
-/* Returns -EEXIST if the finished plan gives one key of etcd's API two paths (store/kv/key.h).
- * Returns -EINVAL if it renames a directory that holds a part of a long name. */
+/* A key of etcd's API can be stored under a plain or an escaped file name (store/kv/README.md).
+ * Returns -EEXIST if the planned changes make both exist. Returns -EINVAL if they rename a
+ * directory that holds a part of a long escaped name. */
 int spelling_check(struct plan *p, const struct command *c);
-/* Adds `entries` to the count of an implicit directory. Does nothing for an ordinary directory. */
+/* A directory that a put of etcd's API has created counts its entries, so that it can be removed
+ * when empty. This adds `entries` to that count, and ignores other directories. */
 void implicit_count(struct change *dir, int entries);
-/* Plans to remove the implicit directories below `root` that the plan has emptied. */
+/* Plans to remove the directories below `root` that puts of etcd's API have created, and that this
+ * command leaves empty. */
 int implicit_prune(struct plan *p, struct span root);
 /* Copies the attributes that `mask` selects from the command to the record, except SET_SIZE. */
 void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct change *at);

@@ -55,7 +55,8 @@ static void kv_create(struct transaction *t, struct change *parent, struct chang
 	at->record.gid = parent->record.gid;
 }
 
-/* Creates the root if it is missing. Only its owner may enter a root that nobody has set up. */
+/* Creates the directory that holds the keys (etcd_root=) if it is missing. It gets mode 0700, so
+ * that other users can't read the keys by default. */
 static int kv_make_root(struct transaction *t, struct change **root)
 {
 	struct change *parent;
@@ -84,8 +85,9 @@ static int kv_type_at(struct transaction *t, uint32_t *type)
 	return plan_checked(t->p, err);
 }
 
-/* Appends the spelling of a segment to t->path. An existing entry of the wanted type keeps its
- * spelling. A new entry takes the plain spelling if that is free. */
+/* Appends to t->path the file name for one slash-separated segment of a key. An existing entry of
+ * the wanted type keeps its name, plain or escaped. A new entry takes the plain name if that is
+ * free. */
 static int kv_spell(struct transaction *t, struct span segment, uint32_t type)
 {
 	uint32_t plain = S_IFMT, escaped;
@@ -243,7 +245,8 @@ static int kv_delete(struct transaction *t, uint32_t index)
 	return found < 0 ? plan_checked(t->p, found) : err;
 }
 
-/* As in etcd, a missing lease is reported first for a lone put, and last within a branch. */
+/* Checks that a put's lease exists, and also its key if the put keeps the old value or lease. As in
+ * etcd, a missing lease is reported first for a lone put, and last within a Txn. */
 static int kv_check_put(struct transaction *t, const struct kv_step *s)
 {
 	struct mvcc_entry entry = {.type = S_IFREG};

@@ -6,7 +6,8 @@
 
 #include <errno.h>
 
-/* Returns -EEXIST if the other spelling of `path` exists with this type after the plan. */
+/* A key of etcd's API can be stored under a plain or an escaped file name. Returns -EEXIST if the
+ * alternative to `path` exists with this file type after the command. */
 static int spelling_check_path(struct plan *p, struct span path, uint32_t type,
 			       struct writer *other)
 {
@@ -36,11 +37,13 @@ int spelling_check(struct plan *p, const struct command *c)
 {
 	struct writer other = {0};
 	int err = 0;
-	/* A put of etcd's API has chosen its spellings itself. The undo of an unconfirmed publish,
-	 * which a LEASE_REVOKE runs, must not fail for a name. */
+	/* A transaction of etcd's API needs no check for duplicate keys, because it has chosen its
+	 * file names itself. A LEASE_REVOKE may roll back an unconfirmed publish, which must not
+	 * fail because of a name. */
 	if (!c->checked || c->type == COMMAND_KV || c->type == COMMAND_LEASE_REVOKE)
 		return 0;
-	/* Moving a part of a long name would respell all entries below it. */
+	/* A long escaped key is split over nested directories. Renaming one of them is refused,
+	 * because it would change how all paths below it decode into keys. */
 	if (p->moves.size > 0 && (spelling_continues(c->key) || spelling_continues(c->key2)))
 		return -EINVAL;
 	if (p->reserve && c->type == COMMAND_RESERVE)

@@ -67,7 +67,8 @@ static void kv_describe_range(const Etcd__RangeRequest *r, struct kv_request *ou
 	}
 }
 
-/* Starts the query for the step kv->reading. Returns false if the step returns no pairs. */
+/* Starts reading the result of the transaction's next operation (kv->reading). Returns false if
+ * that operation did not run, or returns no key-value pairs. */
 static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
 {
 	const struct kv_step *s = &kv->txn.steps[kv->reading];
@@ -168,7 +169,8 @@ static void kv_written(struct etcd_call *call, const struct command_result *resu
 		kv_read_results(call);
 }
 
-/* The owner of the root pays for the clients' writes, as if that user had made them. */
+/* Returns the owner of the directory that holds the keys (etcd_root=). The writes of etcd's clients
+ * count against that user's quota. */
 static uint32_t kv_payer(const struct kv_space *space)
 {
 	struct record root = {0};

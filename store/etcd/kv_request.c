@@ -67,7 +67,8 @@ static enum etcd_error translate_compare(struct etcd_kv *kv, const Etcd__Compare
 			       .range = {etcd_span(c->key), etcd_span(c->range_end)}};
 	if ((unsigned)c->target > KV_LEASE || (unsigned)c->result > KV_NOT_EQUAL)
 		return ETCD_MALFORMED;
-	/* The operands have the order of the targets. All numbers share one int64_t. */
+	/* A comparison's operand is a protobuf oneof, whose cases have the same order as the
+	 * comparison targets. All its numeric cases share one int64_t. */
 	bool fits =
 		(int)c->target_union_case == ETCD__COMPARE__TARGET_UNION_VERSION + (int)c->target;
 	if (fits && step.target == KV_VALUE)

@@ -30,7 +30,8 @@ Etcd__KeyValue etcd_key_value(const struct kv_pair *pair);
 /* --- KV. Range, Put, DeleteRange and Txn are all run as a transaction. --- */
 
 struct etcd_kv_step {
-	const ProtobufCMessage *request; /* The message from which the step was made. */
+	/* The protobuf message of this operation of the transaction. */
+	const ProtobufCMessage *request;
 	struct kv_result result; /* The pairs of a range, or the previous pairs of a write. */
 };
 
@@ -42,8 +43,10 @@ struct etcd_kv {
 	struct kv_space space;
 	uint64_t before; /* The revision before the transaction. */
 	uint64_t after;
-	uint32_t reading; /* The step whose result is being read. */
-	bool querying;    /* True if `query` is running for the step `reading`. */
+	/* The index of the transaction's operation whose result is being read from the store. */
+	uint32_t reading;
+	/* True while `query` is reading the result of one operation of the transaction. */
+	bool querying;
 	struct kv_query *query;
 };
 
@@ -58,15 +61,18 @@ void etcd_compact(struct etcd_call *call);
 /* --- Watch --- */
 
 struct etcd_watch_stream {
-	struct etcd_call *call; /* This is NULL before the first request. */
+	/* The gRPC call of this watch stream. It is NULL before the first request. */
+	struct etcd_call *call;
 	LIST_ENTRY(etcd_watch_stream) link;
 	struct etcd_watcher **watchers;
 	size_t count;
 	size_t turn; /* The index of the watcher that is served next. */
 	int64_t next_id;
-	uint32_t progress_requests; /* The number of requests that wait for their answer. */
-	/* All watchers must reach this revision for that answer. A client resumes each watcher from
-	 * the answer's revision, so no event that was sent may be newer. */
+	/* The number of the client's progress requests that are not answered yet. */
+	uint32_t progress_requests;
+	/* A progress request is answered only once all watchers of the stream have reached this
+	 * revision. A client resumes each watcher from the answer's revision, so no event that was
+	 * sent may be newer. */
 	uint64_t progress_revision;
 };
 

@@ -168,7 +168,8 @@ void etcd_watches_tick(struct etcd_watches *all, int64_t now_ns)
 	for (struct etcd_watch_stream *s = LIST_FIRST(&all->streams); s; s = LIST_NEXT(s, link)) {
 		for (size_t i = 0; i < s->count; i++) {
 			struct etcd_watcher *w = s->watchers[i];
-			/* A watcher that lags or starts in the future has no progress. */
+			/* A watcher gets no progress notification while it is behind the store, or
+			 * if it starts at a future revision. */
 			bool current =
 				w->next >= all->head && w->next <= watch_revision(s->call) + 1;
 			if (w->progress_notify && !w->active && current &&
@@ -188,7 +189,7 @@ static size_t stream_find(const struct etcd_watch_stream *s, int64_t id)
 	return i;
 }
 
-/* The range is copied. */
+/* Adds a watcher to the stream, with its own copy of the key range. */
 static struct etcd_watcher *stream_add(struct etcd_watch_stream *s, const struct kv_range *range)
 {
 	struct etcd_watcher *w = calloc(1, watcher_bytes(range));
@@ -255,7 +256,8 @@ static void watch_create(struct etcd_call *call)
 	etcd_post(call->service, &all->task);
 }
 
-/* The request counts from now, so the answer has at least the revision of any earlier read here. */
+/* Records a client's progress request. Its answer will have at least the present revision, and so
+ * that of any earlier read on this node. */
 static void watch_ask_progress(struct etcd_watch_stream *s)
 {
 	s->progress_revision = watch_revision(s->call);

@@ -7,12 +7,14 @@
 
 /* A response takes whole revisions until it has this size. */
 #define RESPONSE_BYTES (256u << 10)
-/* Beyond this size, a round no longer keeps the encodings of events for further watchers. */
+/* Encoded events are cached so that further watchers can reuse them. In one pass over the watchers,
+ * the cache grows to at most this size. */
 #define ENCODED_BYTES_MAX (16u << 20)
 /* A response leaves this much of ETCD_RESPONSE_BYTES_MAX for its header and the watcher's id. */
 #define HEAD_BYTES 128u
 
-/* Finds or reads the batch with this revision. *out is NULL if the round has read enough. */
+/* Returns in *out the batch of events that contains this revision, and reads it from the store if
+ * needed. *out is NULL if this pass over the watchers has read its limit of batches. */
 static int round_batch(struct watch_round *r, uint64_t revision, struct watch_round_batch **out)
 {
 	struct watch_round_batch *b = r->batches;

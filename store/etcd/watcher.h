@@ -20,7 +20,8 @@ struct etcd_watcher {
 	char keys[];
 };
 
-/* A round serves each watcher once. Watchers share its batches, and the encoding of each event. */
+/* A round is one pass that serves each watcher once. It reads at most this many batches of events.
+ * Its watchers share the batches, and the encoding of each event. */
 #define WATCH_ROUND_BATCHES 4u
 struct watch_round {
 	struct kv_space space;

@@ -49,7 +49,8 @@ bool kv_segment_is_plain(struct span segment)
 	       !key_is_text(segment, "..");
 }
 
-/* This test covers what fs/inode/path.c reserves. Apply depends on it, so it must never change. */
+/* Decides which names the mount treats as special, like fs/inode/path.c. All nodes must map keys to
+ * the same files, so this test must never change. */
 bool kv_segment_is_reserved(struct span segment)
 {
 	const char *name = segment.data;

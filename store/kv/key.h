@@ -20,9 +20,10 @@ bool kv_range_has(const struct kv_range *r, struct span key);
 /* Returns true if a file with the name `segment` stands for that segment. */
 bool kv_segment_is_plain(struct span segment);
 /* Returns true if the mount takes the name for a revision or a control file, as in NAME@3. A new
- * key gets the second spelling then. */
+ * key is then stored under an escaped name. */
 bool kv_segment_is_reserved(struct span segment);
-/* Appends the second spelling of a segment, which can have several components. */
+/* Appends the escaped file name for one slash-separated segment of a key. A long segment becomes
+ * several path components. */
 void kv_segment_escape(struct span segment, bool directory, struct writer *path);
 
 enum kv_spelling {
@@ -40,8 +41,8 @@ size_t kv_key_of(struct span path, char *key);
 
 /* Returns true if the name is a directory's that holds the continuation of a long segment. */
 bool kv_name_continues(struct span name);
-/* Appends `path` to `out`, with the other spelling of its last segment. Returns false if there is
- * no other spelling. */
+/* Appends `path` to `out`, with its last key segment changed from the plain to the escaped name, or
+ * the reverse. Returns false if the segment has only one form. */
 bool kv_other_spelling(struct span path, bool directory, struct writer *out);
 
 #endif

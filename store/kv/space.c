@@ -92,7 +92,8 @@ void kv_pair_done(struct kv_pair *pair)
 	*pair = (struct kv_pair){0};
 }
 
-/* Appends the spelling under which a segment exists with the wanted type, if there is any. */
+/* Appends the plain or escaped file name under which a segment of a key exists with the wanted
+ * type, if there is any. */
 static int space_find_segment(const struct kv_space *s, struct span segment, uint32_t type,
 			      uint64_t revision, struct writer *path, struct mvcc_entry *out)
 {
@@ -167,8 +168,9 @@ void kv_scan_done(struct kv_scan *scan)
 	writer_free(&scan->path);
 }
 
-/* Seeks past the plain names of a border that are on the same side of the range as the current
- * path. The border's path and key have `path_size` and `key_size` bytes, with their last slash. */
+/* In a directory that lies only partly within the key range, skips the unescaped names that are on
+ * the same side of the range as the current path. The directory's path and key have `path_size` and
+ * `key_size` bytes, with their last slash. */
 static void scan_pass_plain(struct kv_scan *scan, size_t path_size, size_t key_size)
 {
 	const struct span border = {scan->entry.path.data, path_size}, escaped = {"%", 1};

@@ -11,7 +11,8 @@ struct kv_space {
 	struct mvcc_view view;
 	struct span root; /* The borrowed path of the directory. It is empty for the whole store. */
 };
-/* Returns the scope of the leases that the clients of a directory may use. It is never 0. */
+/* Returns the nonzero number (the scope) that marks the leases of clients with this etcd_root=.
+ * Clients see only the leases of their own scope. */
 uint64_t kv_lease_scope(struct span root);
 /* Writes the key of the regular file `path` to `key`, which has MVCC_KEY_MAX bytes. Returns the
  * key's length, or 0 if the path is outside of `root` or spells no key. */
@@ -36,7 +37,7 @@ int kv_pair_load(const struct kv_space *s, struct span key, struct rev stored, b
 void kv_pair_done(struct kv_pair *pair);
 
 /* An iterator over the keys of a range at one revision. The order is that of the paths, which
- * differs from etcd's order wherever a second spelling is used. */
+ * differs from etcd's order wherever a key is stored under an escaped name. */
 struct kv_scan {
 	const struct kv_space *space;
 	struct kv_range range;
@@ -56,7 +57,8 @@ enum kv_scan_result {
 /* The scan borrows the space and the bytes of the range. */
 void kv_scan_begin(struct kv_scan *scan, const struct kv_space *s, const struct kv_range *range,
 		   uint64_t revision);
-/* Does a small step. Returns an enum kv_scan_result, or a negative errno. */
+/* Advances the scan by a bounded amount of work, which may not reach a key. Returns an enum
+ * kv_scan_result, or a negative errno. */
 int kv_scan_next(struct kv_scan *scan);
 void kv_scan_done(struct kv_scan *scan);
 

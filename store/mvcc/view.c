@@ -5,7 +5,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-/* A walk copies few entries after a seek, because another seek often follows. */
+/* An iterator copies only this many index entries after a seek, because another seek often
+ * follows. */
 #define STRIDE_MIN 4u
 #define STRIDE_MAX 512u
 /* The type of an entry whose file type only its record can tell. */
@@ -64,7 +65,8 @@ int mvcc_view_load(const struct mvcc_view *v, struct rev stored, struct record *
 	int error = mvcc_load(v->m, stored, UINT64_MAX, out);
 	if (!view_is_replaced(v))
 		return error;
-	/* The new store may have the record, but no longer its blocks. */
+	/* A snapshot may have replaced the store. The new store may still have this old record, but
+	 * no longer its content blocks. */
 	if (!error)
 		record_done(out);
 	return mvcc_get_stored(v->m, stored, out);
