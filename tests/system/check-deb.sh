@@ -23,9 +23,9 @@ if [ ! -e "$fresh/etc/debian_version" ] || [ -e "$fresh/debootstrap" ]; then
 fi
 [ "$fresh" = "$tree" ] || cp -a "$fresh" "$tree"
 # The machines reach only each other. So nginx and what the package recommends wait in apt's cache.
-# What the package depends on is installed once for all machines, which saves minutes.
+# What the package depends on is installed once for all machines, which saves minutes. The procedures also need ip(8).
 cp "$package" "$tree"
-quietly chroot "$tree" sh -c 'apt-get update && apt-get satisfy -y -o Dpkg::Options::=--force-unsafe-io "$(dpkg-deb -f tallyfs_*.deb Depends)"'
+quietly chroot "$tree" sh -c 'apt-get update && apt-get satisfy -y -o Dpkg::Options::=--force-unsafe-io "$(dpkg-deb -f tallyfs_*.deb Depends)" iproute2'
 quietly chroot "$tree" sh -c 'apt-get install -y --download-only ./tallyfs_*.deb nginx'
 mkdir "$work/machines"
 python3 -B "$here/first_use.py" "$work/machines" "$tree" "$cgroup"
