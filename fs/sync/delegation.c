@@ -100,8 +100,8 @@ static void reserve_done(struct request *rq, int error)
 	struct fs *fs = rq->fs;
 	struct delegation *d = &fs->delegations->slots[rq->number];
 
-	/* If the file was committed or deleted while its name was being reserved, the reservation
-	 * may have come too late to end with it. So the reservation is released here. */
+	/* Committing or deleting a new file ends the reservation of its name. If either happened
+	 * before this reservation was granted, nothing else would end it, so it is released here. */
 	if (!error && !reservation_of(rq->held))
 		writeback_release_name(fs, COMMAND_RESERVATION_OF(rq->held->ino));
 	pthread_mutex_lock(&fs->delegations->lock);

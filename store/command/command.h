@@ -431,7 +431,8 @@ void command_stamp_time(void *bytes, int64_t time_ns);
  * components have 1 to 255 bytes, and are not "." or "..". */
 bool command_key_valid(struct span key);
 
-/* Encodes the ranges of a WRITE for staging, in the same format as command_encode. */
+/* Encodes only the byte ranges of a WRITE, in the same format as command_encode. A write that is
+ * too large for one log entry sends these bytes ahead in chunks. */
 void command_ranges_encode(struct writer *w, const struct command_range *ranges, uint32_t count);
 /* Decodes ranges into a malloc'ed array in *out. Their data points into the reader's buffer.
  * Returns -EBADMSG if the input is malformed. */

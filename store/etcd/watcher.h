@@ -36,8 +36,9 @@ struct watch_round {
 	struct writer response;
 };
 
-/* Begins a round with the batch from the revision *head on, and advances *head past that batch.
- * Watchers that are up to date are at *head, so watchers that lag never delay them. */
+/* Begins one pass over all watchers. It reads the next events from the revision *head on, and
+ * advances *head past them. Watchers that are up to date are at *head, so watchers that lag
+ * never delay them. */
 void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint64_t *head);
 /* Sends a watcher at most one response, and advances the watcher. It may still lag afterwards.
  * Returns -ENODATA if its next revision is compacted, -EMSGSIZE if one revision does not fit into a

@@ -1,9 +1,10 @@
 /* hold_sync.h: makes an operation wait until it knows whether the files of held saves were closed.
  * A held save is a write that is stored, but not applied before its file's last close (hold.h).
  *
- * An operation stops waiting for a held save when the save ends or gets more data. It also stops
- * when the node that wrote the save answers that the file is still open. The question must have
- * been sent after the operation met the save. If no answer comes, this node publishes the save. */
+ * If an operation depends on a held save, this node asks the node that wrote the save whether the
+ * file is still open. The operation waits until a question that was sent after its start gets the
+ * answer "still open", or until the save ends or gets more data. If no answer comes, this node
+ * proposes a command that applies the save. */
 #ifndef TALLY_STORE_SERVER_HOLD_SYNC_H
 #define TALLY_STORE_SERVER_HOLD_SYNC_H
 

@@ -239,7 +239,8 @@ static int choose_as_configured(struct joining *j)
 	return status;
 }
 
-/* Joins under the existing configuration, after a lost disk, a removal or a killed join. */
+/* Joins again with the configuration file that this machine already has. That happens after a
+ * lost disk, after the member was removed, or after a killed join. */
 static int rejoin(struct joining *j)
 {
 	struct setup *s = &j->setup;
