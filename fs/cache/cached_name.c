@@ -3,6 +3,8 @@
 #include "fs/cache/cached_name.h"
 
 #include "base/clock.h"
+#include "base/crc32c.h"
+#include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/handle.h"
 
@@ -42,6 +44,11 @@ static bool has_kept_key(struct fs *fs, struct inode *n, struct span key, uint64
 }
 
 /* --- Binding --- */
+
+static uint32_t dentry_hash(const struct inode *dir, const char *name)
+{
+	return crc32c((uint32_t)dir->number, name, strlen(name));
+}
 
 bool cached_name_is_rewalk(const struct request *rq)
 {
@@ -85,7 +92,7 @@ static bool may_bind(const struct request *rq, const struct inode *n)
 
 /* Records `key` as the one name that the kernel may cache for an inode that has none yet. Returns
  * false if the name must not be cached. The caller holds n->file.lock. */
-static bool bind_first(const struct request *rq, struct inode *n, struct span key)
+static bool bind_first(const struct request *rq, struct inode *n, struct span key, uint32_t dentry)
 {
 	struct rev stored;
 	uint64_t ino;
@@ -94,8 +101,23 @@ static bool bind_first(const struct request *rq, struct inode *n, struct span ke
 	    ino != n->ino || stored.main != n->file.version)
 		return false;
 	n->bound.parent = rq->inode->number;
+	n->bound.dentry = dentry;
 	n->bound.revision = stored.main;
 	return true;
+}
+
+/* Returns whether the kernel may cache a name for `n` that the file has lost, other than `dentry`.
+ * A lookup must not return `n` then. The kernel would take a rename from the lost name to the new
+ * name for a no-op, and report success. The caller holds n->file.lock. */
+static bool has_lost_name(const struct request *rq, struct inode *n, uint32_t dentry)
+{
+	char key[MVCC_KEY_MAX];
+	uint64_t version;
+
+	if (n->bound.removed || n->bound.dentry == dentry || !entry_may_be_cached(rq, n))
+		return false;
+	int size = mvcc_key_of(rq->fs->mvcc, n->ino, key);
+	return size < 0 || !has_kept_key(rq->fs, n, (struct span){key, (size_t)size}, &version);
 }
 
 enum outcome { NAME_CACHED, NAME_UNCACHED, INODE_RETIRED };
@@ -104,7 +126,7 @@ enum outcome { NAME_CACHED, NAME_UNCACHED, INODE_RETIRED };
  * name. An open inode is reused if possible, because programs share uncommitted writes through it.
  * The caller holds n->file.lock. */
 static enum outcome bind_again(const struct request *rq, struct inode *n, struct span key,
-			       bool rewalk)
+			       uint32_t dentry, bool rewalk)
 {
 	uint64_t version;
 	bool written = n->writers || n->writing_back || n->marked;
@@ -115,7 +137,8 @@ static enum outcome bind_again(const struct request *rq, struct inode *n, struct
 	/* The file is open, so the lookup returns the same inode, but the kernel must not cache
 	 * this name. A call through the name gets ESTALE once, and the kernel's retry is then
 	 * accepted. */
-	if (n->handles && rq->pid != 0 && (!rewalk || was_refused(rq, n)))
+	if (n->handles && rq->pid != 0 &&
+	    (rewalk ? was_refused(rq, n) : !has_lost_name(rq, n, dentry)))
 		return NAME_UNCACHED;
 	n->bound.retired = true;
 	if (written)
@@ -124,19 +147,19 @@ static enum outcome bind_again(const struct request *rq, struct inode *n, struct
 }
 
 static enum outcome bind_inode(const struct request *rq, struct inode *n, struct span key,
-			       bool rewalk)
+			       uint32_t dentry, bool rewalk)
 {
 	enum outcome outcome;
 
 	pthread_mutex_lock(&n->file.lock);
 	if (n->bound.revision) {
-		outcome = bind_again(rq, n, key, rewalk);
+		outcome = bind_again(rq, n, key, dentry, rewalk);
 	} else {
 		/* The kernel is retrying a call after ESTALE. It must not cache the file's name
 		 * yet, or the retry could get a second ESTALE. */
 		if (rewalk)
 			n->rewalked_ns = clock_mono_ns();
-		outcome = bind_first(rq, n, key) ? NAME_CACHED : NAME_UNCACHED;
+		outcome = bind_first(rq, n, key, dentry) ? NAME_CACHED : NAME_UNCACHED;
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	return outcome;
@@ -171,13 +194,13 @@ bool cached_name_bind(const struct request *rq, const char *name, struct inode *
 	 * READDIRPLUS is recognized by having no rq->name. */
 	bool rewalk = rq->name && (rq->by_path || cached_name_is_rewalk(rq));
 	do
-		outcome = bind_inode(rq, *n, key, rewalk);
+		outcome = bind_inode(rq, *n, key, dentry_hash(rq->inode, name), rewalk);
 	while (outcome == INODE_RETIRED && replace_inode(rq->fs, n) == 0);
 	return outcome == NAME_CACHED;
 }
 
 void cached_name_moved(const struct request *rq, uint64_t ino, struct inode *parent,
-		       const char *name, const struct inode *to)
+		       const char *name, const struct inode *to, const char *to_name)
 {
 	struct fs *fs = rq->fs;
 	char key[INODE_KEY_SIZE];
@@ -195,6 +218,8 @@ void cached_name_moved(const struct request *rq, uint64_t ino, struct inode *par
 		pthread_mutex_lock(&n->file.lock);
 		bool same =
 			n->bound.parent == parent->number && r.created.main <= n->bound.revision;
+		if (to && n->bound.dentry == dentry_hash(parent, name))
+			n->bound.dentry = dentry_hash(to, to_name);
 		if (same && to && r.nlink == 1) {
 			n->bound.parent = to->number;
 			n->bound.revision = revision;

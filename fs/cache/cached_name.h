@@ -46,8 +46,8 @@ enum cached_name_use {
 bool cached_name_check(struct request *rq, enum cached_name_use use, request_step *next);
 
 /* Records that this request has renamed or unlinked `name` in `parent`, a name of the file `ino`.
- * The kernel moves its dentry to the directory `to`, or drops the dentry if `to` is NULL. */
+ * The kernel moves its dentry to `to_name` in `to`, or drops the dentry if `to` is NULL. */
 void cached_name_moved(const struct request *rq, uint64_t ino, struct inode *parent,
-		       const char *name, const struct inode *to);
+		       const char *name, const struct inode *to, const char *to_name);
 
 #endif

@@ -67,6 +67,14 @@ double entry_name_seconds(const struct fs *fs, const struct inode *n)
 	return cached ? ENTRY_NAME_SECONDS : 0;
 }
 
+bool entry_may_be_cached(const struct request *rq, const struct inode *n)
+{
+	int64_t named_ns = n->named_ns;
+
+	/* The extra second is for the request to arrive. */
+	return named_ns && rq->arrived_ns - named_ns < (int64_t)((ENTRY_NAME_SECONDS + 1) * 1e9);
+}
+
 double entry_attr_seconds(const struct inode *n)
 {
 	return n->kind == INODE_DIR ? ENTRY_DIR_ATTR_SECONDS : ATTR_DAY_SECONDS;

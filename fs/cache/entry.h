@@ -35,6 +35,8 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 /* Returns how long the kernel may cache the dentry of an inode of the current tree, as opposed to
  * an old revision. With stat=cached, cached_name_bind can allow more for a file. */
 double entry_name_seconds(const struct fs *fs, const struct inode *n);
+/* Returns whether the kernel may have used a cached name of `n` for the call that sent `rq`. */
+bool entry_may_be_cached(const struct request *rq, const struct inode *n);
 /* Returns how long the kernel may cache the attributes in an entry reply. */
 double entry_attr_seconds(const struct inode *n);
 /* Returns whether the kernel got a dentry for the inode recently, and will cache it for a while

@@ -52,6 +52,8 @@ struct bound_name {
 	_Atomic uint64_t revision;
 	/* The directory that contains the cached name, given by its inode's serial `number`. */
 	uint64_t parent;
+	/* A hash of the directory and the name under which the kernel has the dentry now. */
+	uint32_t dentry;
 	/* True if this mount has removed the name, so that the kernel has no dentry for it. */
 	bool removed;
 	/* True if the inode's cached name is outdated. Lookups then get a new inode for the file,

@@ -241,7 +241,7 @@ static void name_changed(struct request *rq, uint64_t ino)
 static void unlink_done(struct request *rq, int error)
 {
 	if (!error && rq->number) {
-		cached_name_moved(rq, rq->number, rq->inode, rq->name, NULL);
+		cached_name_moved(rq, rq->number, rq->inode, rq->name, NULL, NULL);
 		name_changed(rq, rq->number);
 	}
 	request_reply(rq, error);
@@ -353,10 +353,9 @@ static void rename_done(struct request *rq, int error)
 	inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
 		     rq->flags & RENAME_EXCHANGE);
 	uint64_t moved = ino_at(fs, rq->inode2, rq->name2);
-	if (!(rq->flags & RENAME_EXCHANGE)) {
-		cached_name_moved(rq, rq->number, rq->inode2, rq->name2, NULL);
-		cached_name_moved(rq, moved, rq->inode, rq->name, rq->inode2);
-	}
+	const struct inode *exchanged_to = rq->flags & RENAME_EXCHANGE ? rq->inode : NULL;
+	cached_name_moved(rq, rq->number, rq->inode2, rq->name2, exchanged_to, rq->name);
+	cached_name_moved(rq, moved, rq->inode, rq->name, rq->inode2, rq->name2);
 	name_changed(rq, moved);
 	if (rq->number)
 		name_changed(rq, rq->number);

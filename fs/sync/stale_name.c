@@ -14,16 +14,11 @@
 /* A request that arrives within this time after its thread got ESTALE may be the kernel's retry of
  * the same system call. */
 #define REPEAT_NS INT64_C(5000000000)
-/* How long the kernel may use a cached name, plus a second for the resulting request to arrive. */
-#define CACHED_NS ((int64_t)((ENTRY_NAME_SECONDS + 1) * 1e9))
 
 /* Returns whether the kernel may have reached the file through a cached name. */
 static bool stale_name_is_cached(const struct request *rq)
 {
-	int64_t named_ns = rq->inode->named_ns;
-
-	return !rq->fs->config.linearizable && named_ns != 0 &&
-	       rq->arrived_ns - named_ns < CACHED_NS;
+	return !rq->fs->config.linearizable && entry_may_be_cached(rq, rq->inode);
 }
 
 /* Returns whether the file may have been renamed or unlinked since the kernel cached its name. A

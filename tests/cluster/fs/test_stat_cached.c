@@ -292,12 +292,52 @@ static void descriptors_and_unpublished_writes_survive_a_rename(void **state)
 	assert_int_equal(write(fd, "own", 3), 3);
 	move(here("s"), "d", "e", 0);
 	assert_true(file_is(here("s/e/f"), "own"));
+	move(here("s"), "e/f", "next/f", RENAME_EXCHANGE);
+	assert_int_equal(pwrite(fd, "two", 3, 0), 3);
+	assert_true(file_is(here("s/next/f"), "two"));
+	move(here("s"), "e/f", "next/f", RENAME_EXCHANGE);
+	assert_int_equal(pwrite(fd, "own", 3, 0), 3);
 	assert_int_equal(fsync(fd), 0);
 	move(there("s"), "next/f", "e/f", 0);
 	assert_true(file_is(here("s/e/f"), "new"));
 	assert_true(file_is(path("/proc/self/fd/%d", fd), "own"));
 	assert_int_equal(pread(fd, text, sizeof(text), 0), 3);
 	assert_int_equal(close(fd), 0);
+}
+
+struct renamed {
+	int fd;
+	struct stat now;
+};
+
+static bool has_followed(void *ctx)
+{
+	const struct renamed *r = ctx;
+	struct statx held;
+
+	return statx(r->fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_CTIME, &held) == 0 &&
+	       held.stx_ctime.tv_nsec == r->now.st_ctim.tv_nsec;
+}
+
+/* The kernel does not send a rename whose two names lead to one inode, and reports success. */
+static void only_one_machine_renames_an_open_file(void **state)
+{
+	(void)state;
+	choose_nodes(cluster_up_without_notifications(2, OPTIONS));
+	for (int writes = 0; writes < 2; writes++) {
+		const char *dir = writes ? "written" : "read";
+		make_scene(there(dir));
+		cache(here(path("%s/d/f", dir)));
+		struct renamed r = {
+			.fd = open(here(path("%s/d/f", dir)), writes ? O_RDWR : O_RDONLY)};
+		rename_away(there(dir));
+		assert_int_equal(stat(there(path("%s/d/g", dir)), &r.now), 0);
+		assert_true(wait_until(has_followed, &r, CLUSTER_WAIT_MS));
+		int renamed = rename(here(path("%s/d/f", dir)), here(path("%s/d/g", dir)));
+		int error = renamed < 0 ? errno : 0;
+		assert_int_equal(close(r.fd), 0);
+		assert_int_equal(error, ENOENT);
+	}
 }
 
 /* The retry of link(2) looks up the new name, which is missing. */
@@ -418,6 +458,7 @@ int main(void)
 		TEST(nor_is_it_under_a_lease),
 		TEST(a_file_that_is_replaced_over_and_over_can_always_be_opened),
 		TEST(descriptors_and_unpublished_writes_survive_a_rename),
+		TEST(only_one_machine_renames_an_open_file),
 		TEST(an_overwritten_file_can_be_linked_through_its_descriptor),
 		TEST(a_cached_name_gives_no_right_that_was_taken_away),
 	};
