@@ -74,7 +74,8 @@ static void follow_delegations(struct applier *a, const struct apply_outcome *ou
 	if (outcome->recalled != 0 && outcome->recalled == a->self)
 		a->events.recalled(a->events.ctx);
 	if (outcome->awaits_recall && outcome->id.origin == a->self)
-		inflight_resend_at(a->pending, clock_mono_ns() + RECALL_POLL_NS);
+		inflight_resend_at(a->pending, outcome->id.sequence,
+				   clock_mono_ns() + RECALL_POLL_NS);
 	else if (outcome->fresh && outcome->type == COMMAND_RESERVE &&
 		 inflight_resend_early(a->pending))
 		a->events.resends(a->events.ctx);

@@ -41,7 +41,7 @@ struct inflight {
 	 * sent, or is withheld until its chunks are stored (inflight_release). */
 	uint64_t unsent_from;
 	_Atomic int64_t deferred_ns;
-	_Atomic int64_t resend_at_ns; /* The time at which all sent writes are resent, or 0. */
+	_Atomic int64_t resend_at_ns; /* When the writes that await a recall are resent, or 0. */
 	uint64_t new_reads;
 	uint64_t cancelled;
 	void (*admitted)(void *staging, uint64_t sequence);
@@ -118,7 +118,7 @@ static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind
 	op->reserve = 0;
 	op->staging = NULL;
 	op->blocked = op->withdrawn = op->interrupted = op->unconfirmed = op->inherited =
-		op->decided = false;
+		op->decided = op->awaits_recall = false;
 	op->result = (struct command_result){0};
 }
 
@@ -470,15 +470,30 @@ static int64_t prepare_copy(struct inflight *p, struct store_op *op, int64_t now
 	return last_ns != 0 && last_ns < copy_ns && !op->withdrawn ? last_ns : copy_ns;
 }
 
+static void mark_unsent(struct inflight *p, struct store_op *op)
+{
+	op->state = STATE_NEW;
+	if (p->unsent_from > op->sequence)
+		p->unsent_from = op->sequence;
+}
+
+static void resend_recalling(struct inflight *p)
+{
+	p->resend_at_ns = 0;
+	for (struct store_op *op = p->writes.head; op; op = op->next) {
+		if (op->awaits_recall && op->state == STATE_SENT)
+			mark_unsent(p, op);
+		op->awaits_recall = false;
+	}
+}
+
 void inflight_send(struct inflight *p, int64_t now_ns,
 		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
 {
 	struct news news = {.count = 0};
-	if (p->resend_at_ns != 0 && p->resend_at_ns <= now_ns) {
-		p->resend_at_ns = 0;
-		inflight_resend(p, INT64_MAX);
-	}
 	pthread_mutex_lock(&p->mutex);
+	if (p->resend_at_ns != 0 && p->resend_at_ns <= now_ns)
+		resend_recalling(p);
 	fill_window(p, &news);
 	if (p->unsent_from < lowest_open_sequence(p))
 		p->unsent_from = lowest_open_sequence(p);
@@ -505,13 +520,9 @@ void inflight_send(struct inflight *p, int64_t now_ns,
 void inflight_resend(struct inflight *p, int64_t before_ns)
 {
 	pthread_mutex_lock(&p->mutex);
-	for (struct store_op *op = p->writes.head; op; op = op->next) {
-		if (op->state != STATE_SENT || op->resend_ns >= before_ns)
-			continue;
-		op->state = STATE_NEW;
-		if (p->unsent_from > op->sequence)
-			p->unsent_from = op->sequence;
-	}
+	for (struct store_op *op = p->writes.head; op; op = op->next)
+		if (op->state == STATE_SENT && op->resend_ns < before_ns)
+			mark_unsent(p, op);
 	pthread_mutex_unlock(&p->mutex);
 }
 
@@ -533,9 +544,15 @@ void inflight_begin_term(struct inflight *p, uint64_t term)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-void inflight_resend_at(struct inflight *p, int64_t at_ns)
+void inflight_resend_at(struct inflight *p, uint64_t sequence, int64_t at_ns)
 {
-	atomic_compare_exchange_strong(&p->resend_at_ns, &(int64_t){0}, at_ns);
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	if (op)
+		op->awaits_recall = true;
+	if (op && p->resend_at_ns == 0)
+		p->resend_at_ns = at_ns;
+	pthread_mutex_unlock(&p->mutex);
 }
 
 bool inflight_resend_early(struct inflight *p)
@@ -643,9 +660,7 @@ void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled)
 		op->blocked = false;
 	if (op && settled) {
 		command_stamp_settled(op->bytes.data);
-		op->state = STATE_NEW;
-		if (p->unsent_from > sequence)
-			p->unsent_from = sequence;
+		mark_unsent(p, op);
 	}
 	pthread_mutex_unlock(&p->mutex);
 }
@@ -726,6 +741,7 @@ struct store_op *inflight_take_passed(struct inflight *p,
 static void transfer_command(struct inflight *p, struct store_op *from, struct store_op *op)
 {
 	op->state = from->state;
+	op->awaits_recall = from->awaits_recall;
 	op->sequence = from->sequence;
 	op->resend_ns = from->resend_ns;
 	op->withdrawn = from->withdrawn;
