@@ -71,6 +71,16 @@ void permission_follow(struct fs *fs, struct inode *n, const struct record *r)
 		page_inval_attr(fs, n);
 }
 
+void permission_follow_since(struct fs *fs, struct inode *n, struct span key, uint64_t revision)
+{
+	struct record r = {0};
+
+	if (n->kind == INODE_DIR && mvcc_directories_revision(fs->mvcc) > revision &&
+	    mvcc_get(fs->mvcc, key, 0, &r) == 0)
+		permission_follow(fs, n, &r);
+	record_done(&r);
+}
+
 struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t since_ns)
 {
 	const struct cached_permissions cached = inode_permissions(&fs->inodes, n);

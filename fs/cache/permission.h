@@ -36,6 +36,10 @@ void permission_forget(struct fs *fs, struct inode *n);
 /* Invalidates the cached attributes of the directory `n` if its permissions differ from those of
  * `r`. `r` is the newest record at the directory's path. */
 void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
+/* Rereads the permissions of a directory whose inode was just made from a record that was read at
+ * `revision` or later. The thread that follows the store's events may have handled a change before
+ * the inode existed. Does nothing if `n` is no directory. */
+void permission_follow_since(struct fs *fs, struct inode *n, struct span key, uint64_t revision);
 
 /* Decides by the permission rules of Linux whether a caller other than root has the access `want`
  * to the record `r`. It reads the caller's groups into `c` once, and only if the answer needs them.

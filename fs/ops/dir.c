@@ -140,10 +140,12 @@ static size_t add_plus_entry(struct request *rq, char *at, size_t left, const ch
 	bool plain = rq->names_only || rq->inode->kind != INODE_DIR || strcmp(name, ".") == 0 ||
 		     strcmp(name, "..") == 0;
 	int size = plain ? -1 : inode_key(&fs->inodes, rq->inode, name, key, NULL);
+	uint64_t revision = mvcc_revision(fs->mvcc);
 
 	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
 	    attr_ino(r.ino, 0) == st->st_ino) {
 		n = entry_live(rq, name, &r, &e.attr);
+		permission_follow_since(fs, n, r.key, revision);
 		double seconds = cached_name_bind(rq, name, &n) ? ENTRY_NAME_SECONDS
 								: entry_name_seconds(fs, n);
 		/* An inode that the kernel already caches is listed without attributes, because new

@@ -146,17 +146,6 @@ static int lookup_check(struct request *rq, uint64_t revision, int found, struct
 	return stale_dir_lookup(rq, rewalked, r);
 }
 
-/* Rereads the permissions of a directory whose inode was just created. The thread that follows the
- * store's events may have handled a permission change before the inode existed. */
-static void lookup_follow(struct request *rq, struct inode *n, struct span key)
-{
-	struct record r = {0};
-
-	if (mvcc_get(rq->fs->mvcc, key, 0, &r) == 0)
-		permission_follow(rq->fs, n, &r);
-	record_done(&r);
-}
-
 static void lookup_revision(struct request *rq, int error);
 
 /* Returns true for a name such as NAME@10m, which selects a time unless a file has that name. */
@@ -227,8 +216,7 @@ static void lookup_live(struct request *rq, int error)
 	}
 	if (!error && !there) {
 		there = entry_live(rq, rq->name, &r, &rq->attr);
-		if (there->kind == INODE_DIR && mvcc_directories_revision(rq->fs->mvcc) > revision)
-			lookup_follow(rq, there, r.key);
+		permission_follow_since(rq->fs, there, r.key, revision);
 		if (there->kind == INODE_DIR)
 			permission_note_walk(rq, there);
 	}
