@@ -249,6 +249,7 @@ static void step_plan(struct step *s)
 	if (!s->fresh)
 		return;
 	p->time_ns = plan_time(p, s->c);
+	p->delegation_ns = plan_delegation_time(p, s->c);
 	const struct command *c = s->planned = plan_hold_begin(p, s->c);
 	p->clock_ns = c->clock_ns > 0 ? c->clock_ns : p->time_ns;
 	p->changed_ns =

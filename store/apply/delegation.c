@@ -9,6 +9,17 @@
 #include <errno.h>
 #include <stdio.h>
 
+/* The leader's stamp on a command lags the newest revision by less, unless clocks were set back. */
+#define SET_BACK_NS INT64_C(5000000000)
+
+/* Revision times stand still after the clocks were set back. A silent holder would then block its
+ * directory until the clocks have caught up, so the leader's stamp counts instead. */
+int64_t plan_delegation_time(const struct plan *p, const struct command *c)
+{
+	int64_t time_ns = plan_time(p, c);
+	return time_ns - c->time_ns > SET_BACK_NS ? c->time_ns : time_ns;
+}
+
 static bool is_at_or_below(struct span key, struct span dir)
 {
 	return span_equal(key, dir) || key_is_below(key, dir);
@@ -32,7 +43,7 @@ static bool others_may_create(struct plan *p, const struct command *c)
 	for (uint32_t slot = 0; slot < p->reservations->end; slot++) {
 		const struct reservation *r = &p->reservations->slots[slot];
 		if (r->key.data && !is_holder(r, c) && keys_overlap(r->key, c->key) &&
-		    reservation_is_live(r, p->dedup, p->time_ns))
+		    plan_reservation_is_live(p, r))
 			return true;
 	}
 	for (uint32_t i = 0; i < p->holds->count; i++) {
@@ -111,7 +122,7 @@ const struct reservation *plan_conflicting_delegation(struct plan *p, const stru
 		if (!r->delegation || !conflicts(p, r, c))
 			continue;
 		found = r;
-		*live = reservation_is_live(r, p->dedup, plan_time(p, c));
+		*live = reservation_is_live(r, p->dedup, plan_delegation_time(p, c));
 	}
 	return found;
 }

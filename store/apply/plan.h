@@ -158,6 +158,7 @@ struct plan {
 	struct plan_cost cost;
 	/* The time of the new revision, which is later than that of all earlier revisions. */
 	int64_t time_ns;
+	int64_t delegation_ns; /* The result of plan_delegation_time for the command. */
 	/* The time when the command was issued, by the clock of the node that issued it. */
 	int64_t clock_ns;
 	/* The time when the caller made the change on the issuing node. It is at most clock_ns. */
@@ -299,6 +300,10 @@ void plan_unreserve(struct plan *p, struct span key);
 bool plan_unreserve_own(struct plan *p, const struct command *c);
 /* Plans to move the name reservations below a renamed directory to their new keys. */
 void plan_move_reserved(struct plan *p, struct span from, struct span to);
+/* Returns the time by which delegations age. This is plan_time, unless the clocks were set back. */
+int64_t plan_delegation_time(const struct plan *p, const struct command *c);
+/* Returns whether a reservation or delegation is still in force for the planned command. */
+bool plan_reservation_is_live(const struct plan *p, const struct reservation *r);
 /* Plans to add the reservation of a RESERVE or DELEGATE command. Returns -EBUSY if the user's share
  * of the table is used up. */
 int plan_add_reservation(struct plan *p, const struct command *c);

@@ -20,9 +20,19 @@ static uint32_t reserve_weight(const struct plan *p, size_t key_size)
 	return p->budget ? 1 + (uint32_t)key_size / WEIGHT_BYTES : 1;
 }
 
+static int64_t reservation_time(const struct plan *p, bool delegation)
+{
+	return delegation ? p->delegation_ns : p->time_ns;
+}
+
+bool plan_reservation_is_live(const struct plan *p, const struct reservation *r)
+{
+	return reservation_is_live(r, p->dedup, reservation_time(p, r->delegation));
+}
+
 static bool slot_is_live(const struct plan *p, uint32_t slot)
 {
-	return reservation_is_live(&p->reservations->slots[slot], p->dedup, p->time_ns);
+	return plan_reservation_is_live(p, &p->reservations->slots[slot]);
 }
 
 bool plan_reserved(struct plan *p, const struct command *c, struct span key)
@@ -114,7 +124,8 @@ void plan_commit_reserved(struct plan *p)
 		reservations_move(p->reservations, p->m, slot, reader_bytes(&moves, MVCC_KEY_MAX));
 	}
 	if (p->reserve)
-		reservations_add(p->reservations, p->m, p->reserve, p->time_ns);
+		reservations_add(p->reservations, p->m, p->reserve,
+				 reservation_time(p, p->reserve->type == COMMAND_DELEGATE));
 }
 
 /* Plans to drop all expired reservations of file names. Returns true if the user may then add a

@@ -111,8 +111,10 @@ bool reservation_is_live(const struct reservation *r, const struct dedup_table *
 			 int64_t now_ns)
 {
 	const struct dedup_window *origin = dedup_table_find(dedup, r->origin);
-	int64_t lasts_ns = r->delegation ? COMMAND_DELEGATION_NS : RESERVATION_NS;
-	return now_ns - r->time_ns < lasts_ns && origin && origin->epoch == r->epoch;
+	int64_t age_ns = now_ns - r->time_ns;
+	bool young =
+		r->delegation ? llabs(age_ns) < COMMAND_DELEGATION_NS : age_ns < RESERVATION_NS;
+	return young && origin && origin->epoch == r->epoch;
 }
 
 static void persist_reservation(struct mvcc *m, uint32_t slot, const struct reservation *one)

@@ -6,7 +6,7 @@
  * occupies its slot until a command finds and removes it.
  *
  * A delegation is a reservation of all free names below a directory (store/apply/delegation.c). It
- * expires after COMMAND_DELEGATION_NS.
+ * expires once the time has moved by COMMAND_DELEGATION_NS, forwards or backwards.
  *
  * Only the apply thread uses these functions. Private to store/. */
 #ifndef TALLY_STORE_STATE_RESERVATION_H

@@ -509,6 +509,25 @@ static void a_delegation_lapses_and_its_holder_is_told(void **state)
 	assert_int_equal(w->out.recalled, 2);
 }
 
+/* Revision times stand still after the clocks were set back, until the clocks have caught up. */
+static void a_delegation_lapses_after_the_clocks_were_set_back(void **state)
+{
+	struct world *w = *state;
+	struct node holder = node_of(w, 2), other = node_of(w, 3);
+	assert_int_equal(ISSUE(&other, .type = COMMAND_MKDIR, .key = text("d"),
+			       .mode = S_IFDIR | 0755, .time_ns = 3600 * SECOND),
+			 0);
+	assert_int_equal(ISSUE(&holder, .type = COMMAND_DELEGATE, .key = text("d"),
+			       .ino = stat_of(w, "d").ino, .time_ns = 100 * SECOND),
+			 0);
+	assert_true(WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/x"),
+			  .time_ns = 101 * SECOND));
+	assert_false(WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/x"),
+			   .time_ns = 100 * SECOND + COMMAND_DELEGATION_NS));
+	assert_false(
+		WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/y"), .time_ns = 50 * SECOND));
+}
+
 static void only_an_uncontested_directory_is_delegated_to_its_owner(void **state)
 {
 	struct world *w = *state;
@@ -560,6 +579,7 @@ int main(void)
 		RULE(each_user_has_a_share_of_them),
 		RULE(commands_that_compete_for_delegated_names_wait),
 		RULE(a_delegation_lapses_and_its_holder_is_told),
+		RULE(a_delegation_lapses_after_the_clocks_were_set_back),
 		RULE(only_an_uncontested_directory_is_delegated_to_its_owner),
 		RULE(a_holder_reserves_an_open_name_under_an_id_of_its_choice),
 		cmocka_unit_test(a_reservation_that_cannot_be_read_is_no_reservation),
