@@ -1,5 +1,6 @@
 /* faults.c: the program that `make faults` runs. It injects random faults, one after another, into
- * three hosts that take 2,000 writes per second through their mounts.
+ * three hosts that take 2,000 writes per second through their mounts. Clients and watchers of
+ * etcd's API take part too.
  *
  * Environment variables:
  *   FAULTS  The number of faults (30).
@@ -9,7 +10,7 @@
  *
  * The program prints the effect of each fault. It fails on a lost acknowledged write, a stale read,
  * a duplicated line, or a history that is not linearizable. It also fails if the nodes do not
- * converge within 10 s. */
+ * converge within 10 s, or if a watcher misses or repeats an event. */
 #include "tests/lib/fault_run.h"
 #include "tests/lib/run.h"
 
@@ -56,6 +57,7 @@ static void nothing_is_lost_by_many_faults(void **state)
 					 .writes_per_second = WRITES_PER_SECOND,
 					 .seed = seed},
 				.leased = (1u << setting("LEASED", 2) % 4) - 1,
+				.etcd = true,
 				.before_ms = 1000,
 				.after_ms = 1000};
 	fault_run_up(&run, 3);

@@ -2,6 +2,7 @@
 #include "tests/lib/fault_run.h"
 
 #include "store/client/client.h"
+#include "tests/lib/etcd_load.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
 #include "tests/lib/run.h"
@@ -36,7 +37,8 @@ void fault_run_up(struct fault_run *r, int nodes)
 	const char *secret = path("%s/secret", c->dir);
 	assert_int_equal(file_write(secret, "what all of these hosts know"), 0);
 	assert_int_equal(chmod(secret, 0600), 0);
-	snprintf(c->options, sizeof(c->options), "secret=%s", secret);
+	snprintf(c->options, sizeof(c->options), "secret=%s%s", secret,
+		 r->etcd ? "," ETCD_LOAD_OPTIONS : "");
 	for (int i = 0; i < nodes; i++)
 		if (r->leased >> i & 1)
 			snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
@@ -202,6 +204,7 @@ static void add_up(struct fault_run *r, const struct mixed_result *m, double con
 void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
 {
 	static struct mixed_result m;
+	struct etcd_load *etcd = r->etcd ? etcd_load_begin(r->cluster, r->rounds) : NULL;
 	struct mixed_load *load = mixed_begin(r->cluster, &r->load, r->rounds);
 	struct equality e = {.run = r, .round = r->rounds};
 
@@ -220,6 +223,8 @@ void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
 	pass_time(r->after_ms);
 	r->load_seconds += now_seconds() - loaded;
 	mixed_stop(load);
+	if (etcd)
+		etcd_load_stop(etcd);
 	double left_ms = CONVERGE_MS - (now_seconds() - healed) * 1e3;
 	bool equal = wait_until(nodes_equal, &e, left_ms > 0 ? (int)left_ms : 0);
 	double convergence = now_seconds() - healed;
@@ -231,6 +236,8 @@ void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
 	     r->rounds, f.what, lasted, m.writes, during, m.reads, reads, m.unknown,
 	     (double)m.longest_gap_ms / 1e3, m.lost, m.stale, m.duplicated, convergence, e.keys);
 	fail_if_broken(r, &f, &m);
+	if (etcd)
+		etcd_load_check(etcd);
 	if (reads == 0 && fault_lets_read(kind))
 		cluster_fail("round %d, %s: nothing could be read meanwhile", r->rounds, f.what);
 	if (!equal || convergence * 1e3 > CONVERGE_MS)
