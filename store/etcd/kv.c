@@ -36,6 +36,8 @@ static enum etcd_error kv_error(int error)
 		return ETCD_RESPONSE_TOO_LARGE;
 	case E2BIG:
 		return ETCD_TOO_MANY_KEYS;
+	case ETIME:
+		return ETCD_TOO_MUCH_WORK;
 	case EEXIST:
 		return ETCD_PATH_TAKEN;
 	case ENOTDIR:
@@ -145,7 +147,9 @@ static void kv_read(struct etcd_call *call)
 	struct etcd_kv *kv = call->state;
 	kv_open_space(call, kv);
 	kv->before = kv->after = mvcc_revision(kv->space.view.m);
-	int error = kv_txn_choose(&kv->txn, &kv->space, kv->before);
+	int error = kv_txn_check_work(&kv->txn, &kv->space);
+	if (!error)
+		error = kv_txn_choose(&kv->txn, &kv->space, kv->before);
 	if (!error)
 		error = kv_txn_check_revisions(&kv->txn, kv->space.view.floor, kv->before);
 	if (error)
@@ -185,6 +189,11 @@ static void kv_write(struct etcd_call *call)
 	struct command c = etcd_command(call, COMMAND_KV);
 	struct writer bytes = {0};
 	kv_open_space(call, kv);
+	int error = kv_txn_check_work(&kv->txn, &kv->space);
+	if (error) {
+		kv_fail(call, kv_error(error));
+		return;
+	}
 	kv_txn_encode(&bytes, &kv->txn);
 	c.uid = kv_payer(&kv->space);
 	c.key = call->service->root;

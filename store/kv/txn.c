@@ -130,6 +130,18 @@ int kv_txn_decode(struct span bytes, struct kv_txn *out)
 	return kv_txn_has_duplicate(out) ? -EINVAL : 0;
 }
 
+size_t kv_txn_put_bytes(struct span bytes)
+{
+	size_t sum = 0;
+	for (struct reader r = reader_over(bytes.data, bytes.size);
+	     !r.failed && reader_left(&r) > 0;) {
+		struct kv_step step = {0};
+		step_decode(&r, &step);
+		sum += step.type == KV_PUT ? step.range.key.size + step.value.size : 0;
+	}
+	return sum;
+}
+
 void kv_outcome_encode(struct writer *w, const struct kv_txn *t)
 {
 	for (const struct kv_step *s = t->steps; s < t->steps + t->count; s++) {

@@ -50,6 +50,8 @@ uint32_t kv_txn_add(struct kv_txn *t, const struct kv_step *step);
 void kv_txn_done(struct kv_txn *t);
 
 void kv_txn_encode(struct writer *w, const struct kv_txn *t);
+/* Returns the bytes of the keys and values that an encoded transaction puts, in all branches. */
+size_t kv_txn_put_bytes(struct span bytes);
 /* Decodes into the zeroed `out`, which needs kv_txn_done also after an error. Returns -EBADMSG if
  * the input is malformed, and -EINVAL if kv_txn_has_duplicate. */
 int kv_txn_decode(struct span bytes, struct kv_txn *out);
@@ -62,6 +64,10 @@ int kv_outcome_decode(struct span bytes, struct kv_txn *t);
 bool kv_txn_has_duplicate(const struct kv_txn *t);
 /* Returns true if a step of this type that runs before the step `index` covers the key. */
 bool kv_txn_covers(const struct kv_txn *t, uint32_t index, enum kv_step_type type, struct span key);
+
+/* Returns -ETIME if the steps of all branches together would take too much time or memory in the
+ * store as it is now. Otherwise returns 0, or an error of mvcc.h. Apply must not call this. */
+int kv_txn_check_work(const struct kv_txn *t, const struct kv_space *s);
 
 /* Evaluates the comparisons at a revision, and sets `runs` and `succeeded`. Returns -E2BIG beyond
  * KV_COMPARED_KEYS_MAX, or an error of mvcc.h. */

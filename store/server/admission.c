@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "store/command/txn.h"
+#include "store/kv/txn.h"
 #include "store/mvcc/cost.h"
 #include "store/server/retention.h"
 #include "store/state/draft.h"
@@ -427,6 +428,8 @@ static size_t content_in_one_entry(const struct command *c)
 	struct draft_step step;
 	if (c->type == COMMAND_DRAFT)
 		return draft_step_decode(c->value, &step) == 0 ? step.data.size : 0;
+	if (c->type == COMMAND_KV && !admission_needs_chunks(c))
+		return kv_txn_put_bytes(c->value);
 	if (c->type == COMMAND_SETXATTR && c->uid != 0)
 		return c->key2.size + c->value.size;
 	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !admission_needs_chunks(c)

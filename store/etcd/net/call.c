@@ -123,6 +123,8 @@ static void call_send(struct call *call, const struct outgoing *response)
 	call->connection->protocol->send(call, response);
 	call_count_memory(call);
 	conn_want_flush(call->connection);
+	/* One round of the watchers can send a large event to thousands of streams. */
+	limits_enforce_memory(call->server);
 }
 
 void etcd_call_send(struct etcd_call *call, const ProtobufCMessage *response)

@@ -1,7 +1,8 @@
-"""hostile.py clients|strangers URL: sends bad input and floods, and checks what comes back."""
+"""hostile.py clients|costs|strangers URL: sends bad input and floods, and checks what comes back."""
 import base64
 import http.client
 import json
+import os
 import resource
 import socket
 import ssl
@@ -94,6 +95,56 @@ def clients():
         assert json.loads(events.readline())["result"]["events"][0]["kv"]["value"] == value
 
 
+def encode(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def peak_megabytes():
+    with open(f"/proc/{os.environ['DAEMON']}/status") as status:
+        return next(int(line.split()[1]) for line in status if "VmHWM" in line) >> 10
+
+
+def costs():
+    """Sends small requests that would cost the node much time or memory."""
+    good = http.client.HTTPConnection("127.0.0.1", PORT, 60)
+
+    def txn(operations):
+        nested = [{"request_txn": {"success": operations[i:i + 64]}}
+                  for i in range(0, len(operations), 64)]
+        return post(good, "kv/txn", json.dumps({"success": nested}))[1].get("error", "")
+
+    def puts(keys):
+        return txn([{"request_put": {"key": encode(key)}} for key in keys])
+
+    def deletions(count):
+        return txn([{"request_delete_range": {"key": encode("d/"), "range_end": encode("d0")}}]
+                   * count)
+
+    # Each of these keys needs 2,000 directories, whose paths take 4 MB.
+    assert "too much work" in puts(f"{i}/" + "a/" * 2000 + "a" for i in range(10))
+    assert not puts(["/" * 999])
+    # Deleted keys stay in the index, and each deletion of their range visits them.
+    for first in 0, 1500:
+        assert not puts(f"d/{first + i}" for i in range(1500))
+    assert not deletions(2)
+    assert "too much work" in deletions(1900)
+
+    # One event of 1 MiB goes to 1,000 streams that never read.
+    with connect() as deaf, deaf.makefile("rb") as reader:
+        watches = (call(2 * i + 1, b"Watch/Watch", framed(b"\n\3\n\1k")) for i in range(1000))
+        deaf.sendall(PREFACE + b"".join(watches))
+        created = 0
+        while created < 1000:
+            head = reader.read(9)
+            reader.read(int.from_bytes(head[:3], "big"))
+            created += head[3] == DATA
+        before = peak_megabytes()
+        put = json.dumps({"key": "aw==", "value": encode("v" * (1 << 20))})
+        assert post(good, "kv/put", put)[0] == 200
+        await_close(deaf)
+    assert peak_megabytes() - before < 700, peak_megabytes()
+
+
 def strangers():
     context = ssl.create_default_context(cafile="ca.crt")
     context.load_cert_chain("client.crt", "client.key")
@@ -107,4 +158,4 @@ def strangers():
     await_close(silent[0])
 
 
-{"clients": clients, "strangers": strangers}[sys.argv[1]]()
+{"clients": clients, "costs": costs, "strangers": strangers}[sys.argv[1]]()

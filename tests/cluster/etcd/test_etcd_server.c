@@ -1,4 +1,6 @@
 /* The server of etcd's API, as etcdctl and hostile clients see it. */
+#include "tests/lib/faults.h"
+#include "tests/lib/files.h"
 #include "tests/lib/script.h"
 
 #include <stdio.h>
@@ -71,6 +73,35 @@ static void bad_input_and_floods_harm_nobody_else(void **state)
 	script_says(c, "grep -q 'requests_total{type=\"etcd_put\"} [1-9]' $m1/@metrics", "");
 }
 
+static void small_requests_cost_bounded_time_and_memory(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, "");
+
+	serve(c, false);
+	script_says(c, path("DAEMON=%d python3 $tests/hostile.py costs $e1", c->nodes[0].pid), "");
+}
+
+static void a_full_disk_refuses_puts_but_not_deletions(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, "");
+	const char *why = faults_disks(c, 256);
+
+	if (why) {
+		printf("# skip: %s\n", why);
+		skip();
+	}
+	serve(c, false);
+#define ETCDCTL "etcdctl --command-timeout 30s --dial-timeout 30s --endpoints $e1 "
+	script_says(c, ETCDCTL "put a 1", "OK\n");
+	fault_begin(c, FAULT_DISK_FULL, 0);
+	script_says(c, ETCDCTL "put b 1 2>&1 | grep -c '^Error.*space exceeded'", "1\n");
+	script_says(c, ETCDCTL "del a", "1\n");
+}
+
 static void incomplete_options_are_refused(void **state)
 {
 	(void)state;
@@ -91,6 +122,10 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(only_certificates_of_the_ca_get_in, cluster_teardown),
 		cmocka_unit_test_teardown(bad_input_and_floods_harm_nobody_else, cluster_teardown),
+		cmocka_unit_test_teardown(small_requests_cost_bounded_time_and_memory,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_full_disk_refuses_puts_but_not_deletions,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(incomplete_options_are_refused, cluster_teardown),
 	};
 	char folder[PATH_MAX];
