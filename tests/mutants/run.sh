@@ -62,7 +62,8 @@ fails() {
 	esac
 	case $2 in
 	sim*) RUNS=$runs JOBS=1 timeout -k 5 $((limit + runs)) "$(program "$2")" >"$out" 2>&1 ;;
-	*) CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 5 "$limit" "$(program "$2")" >"$out" 2>&1 ;;
+	# In a shared mount namespace, another test's copy of that namespace keeps a mount alive.
+	*) CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 5 "$limit" unshare --mount "$(program "$2")" >"$out" 2>&1 ;;
 	esac
 	status=$?
 	case $status in
@@ -114,9 +115,15 @@ begin=$(date +%s)
 tests=$(for name in $names; do killers "$name"; done | tr ' ' '\n' | sort -u)
 # shellcheck disable=SC2046,SC2086
 make -j"$jobs" $(targets $tests | sort -u) >"$scratch/make" 2>&1 || { cat "$scratch/make"; exit 2; }
-for test in $tests; do
-	! fails 0 "$test" || { echo "$test fails without a mutant: $(cat "$scratch/noticed.0")"; sed 's/^/    /' "$scratch/out.0"; exit 1; }
+for i in $(seq "$jobs"); do
+	for test in $(echo "$tests" | awk -v i="$i" -v jobs="$jobs" 'NR % jobs == i - 1'); do
+		fails "$i" "$test" || continue
+		echo "$test fails without a mutant: $(cat "$scratch/noticed.$i")"
+		sed 's/^/    /' "$scratch/out.$i"
+	done >"$scratch/unsound.$i" &
 done
+wait
+! cat "$scratch"/unsound.* | grep '' || exit 1
 i=0
 while [ $i -lt "$jobs" ]; do
 	mkdir "$scratch/tree.$i"
