@@ -337,7 +337,9 @@ static void revalidate_event(void *ctx, const struct mvcc_event *e)
 {
 	struct fs *fs = ctx;
 
-	if (e->type != MVCC_EVENT_PUT)
+	/* After another machine's rename, the new name must get a new inode. The kernel takes a
+	 * rename between two names of one inode for a no-op, and would report a second success. */
+	if (e->type == MVCC_EVENT_DELETE)
 		revalidate_names(fs, e->ino);
 	if (e->type != MVCC_EVENT_DELETE)
 		follow_files(fs, e);
