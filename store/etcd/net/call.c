@@ -236,9 +236,10 @@ static enum etcd_error call_deliver(struct call *call, size_t size)
 {
 	const struct etcd_method *method = call->public.method;
 	const struct span packed = {byte_queue_front(&call->input) + GRPC_PREFIX_BYTES, size};
+	bool first = !call->hooked;
 	enum etcd_error error = call_enter_hooks(call, size);
 
-	if (!error && call->needs_leader && store_cut_off(call->server->service.store))
+	if (!error && first && call->needs_leader && !store_ids(call->public.service->store).leader)
 		error = ETCD_NO_LEADER;
 	call_free_request(call);
 	if (!error)

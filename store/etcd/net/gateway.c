@@ -28,6 +28,7 @@ struct http_request {
 	struct prefix header_name;
 	bool expects_continue;
 	bool from_browser;
+	bool needs_leader;
 	bool too_large;
 	struct writer body;
 };
@@ -264,9 +265,11 @@ static int on_header_name(http_parser *parser, const char *data, size_t size)
 
 static int on_header_value(http_parser *parser, const char *data, size_t size)
 {
-	(void)data, (void)size;
 	struct http_request *request = &gateway_of(parser)->request;
 
+	/* Only the first piece of a value gets here with its name, so "true" may be cut short. */
+	if (strcasecmp(request->header_name.text, "Grpc-Metadata-Hasleader") == 0)
+		request->needs_leader = size > 0 && size <= 4 && memcmp(data, "true", size) == 0;
 	request->expects_continue |= strcasecmp(request->header_name.text, "Expect") == 0;
 	request->from_browser |= strcasecmp(request->header_name.text, "Origin") == 0;
 	request->header_name = (struct prefix){0};
@@ -308,6 +311,7 @@ static int on_message_complete(http_parser *parser)
 	g->keep_alive = http_should_keep_alive(parser) && parser->method != HTTP_HEAD;
 	g->chunked = parser->http_major == 1 && parser->http_minor >= 1;
 	g->call = call_open(parser->data, find_method(parser->method, path));
+	g->call->needs_leader = g->request.needs_leader;
 	enum etcd_error error = feed_call(g->call, &g->request);
 	if (error)
 		etcd_call_finish(&g->call->public, error);

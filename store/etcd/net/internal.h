@@ -177,6 +177,8 @@ struct etcd_server {
 	/* The monotonic time at which this turn of the event loop began. */
 	int64_t now_ns;
 	int64_t tick_due_ns;
+	/* Each tick since this time has found the node without a leader. It is 0 with a leader. */
+	int64_t leaderless_ns;
 	/* Accepting connections and TLS handshakes have used up their share of the CPU, and pause
 	 * until this time. */
 	int64_t newcomers_due_ns;

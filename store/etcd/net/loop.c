@@ -15,6 +15,8 @@
 #define NEWCOMERS_SHARE 4
 #define NEWCOMERS_BURST_NS (400 * NS_PER_MS)
 #define NEWCOMER_EVENTS_MAX 4
+/* As in etcd, a stream that requires a leader outlasts this many election timeouts without one. */
+#define LEADERLESS_ELECTIONS 3
 
 void etcd_post(struct etcd_service *service, struct etcd_task *task)
 {
@@ -167,6 +169,22 @@ static void loop_poll(struct etcd_server *s)
 	}
 }
 
+/* Returns true if this node lacks a leader, and an ordinary election does not explain that. */
+static bool loop_leader_is_lost(struct etcd_server *s)
+{
+	struct store *store = s->service.store;
+	int64_t election_ns = store_settings(store)->election_ms * NS_PER_MS;
+
+	if (store_ids(store).leader != 0) {
+		s->leaderless_ns = 0;
+		return false;
+	}
+	if (s->leaderless_ns == 0)
+		s->leaderless_ns = s->now_ns;
+	return store_cut_off(store) ||
+	       s->now_ns - s->leaderless_ns >= LEADERLESS_ELECTIONS * election_ns;
+}
+
 /* Ends the streams whose clients would rather move to another node than wait for a leader. */
 static void loop_end_leaderless_streams(struct etcd_server *s)
 {
@@ -187,7 +205,7 @@ static void loop_tick(struct etcd_server *s)
 {
 	s->tick_due_ns = s->now_ns + TICK_NS;
 	limits_expire_newcomers(s);
-	if (store_cut_off(s->service.store))
+	if (loop_leader_is_lost(s))
 		loop_end_leaderless_streams(s);
 	etcd_methods_tick(&s->service, s->now_ns);
 }

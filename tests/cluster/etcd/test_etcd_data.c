@@ -42,7 +42,7 @@ static void expect(const struct cluster *c, const char *script, const char *expe
 	const struct cluster_node *last = &c->nodes[c->count - 1];
 	char *ctl = realpath(tallyctl_binary(), NULL);
 	const char *all = path("%sFIRST=127.0.0.1:%d LAST=127.0.0.1:%d M=%s; cd %s\n"
-			       "ctl() { %s --endpoints %s \"$@\"; }\n%s",
+			       "CTL='%s --endpoints %s'; ctl() { $CTL \"$@\"; }\n%s",
 			       prelude, ports[0], ports[c->count - 1], last->mount, c->dir, ctl,
 			       last->data, script);
 	free(ctl);
@@ -125,6 +125,63 @@ static void a_watch_starts_at_the_oldest_revision_and_tells_its_progress(void **
 	       "id\":\"-1\"\n");
 }
 
+static void a_put_starts_on_change_and_an_idle_watcher_hears_of_progress(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	expect(c,
+	       "mkdir $M/d; start said $CTL on-change d/ -- sh -c \"cat $M/d/k >>$PWD/seen\"\n"
+	       "await 'grep -q watching said'; e put d/k new; await 'grep -qs new seen'",
+	       "OK\n");
+	/* Only the watcher 2 asks for progress. The put is no event for either watcher. */
+	expect(c,
+	       "create='{\"create_request\":{\"key\":\"YQ==\",\"watch_id\":%d,%s}}'\n"
+	       "notify='\"progress_notify\"'; start out curl -sN http://$LAST/v3/watch \\\n"
+	       "  -d \"$(printf \"$create\" 1 $notify:false 2 $notify:true)\"\n"
+	       "await '[ $(grep -c created out) = 2 ]'; e put other 1\n"
+	       "await 'grep -q \"revision.:.4\" out'\n"
+	       "grep -v created out | grep -o 'events\\|\"watch_id\":[^,}]*' | sort -u",
+	       "OK\n\"watch_id\":\"2\"\n");
+}
+
+/* The paused writer cannot say whether it has closed the file, so its save must come first. */
+static void a_put_does_not_overtake_a_held_save(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(3, "timeout=50s,publish_idle=0");
+	await_format(c);
+	expect(c,
+	       path("e put k old; daemon=%d\n"
+		    "hold='exec 8>$0; printf held >&8; mkdir ready; exec sleep 600'\n"
+		    "start out sh -c \"$hold\" $M/k\n"
+		    "await '[ -d ready ]'; kill -STOP $daemon\n"
+		    "e put --prev-kv k new || :; kill -CONT $daemon; kill $pids; wait\n"
+		    "cat $M/k",
+		    (int)c->nodes[2].pid),
+	       "OK\nOK\nk\nheld\nnew");
+}
+
+static void calls_that_require_a_leader_end_on_a_node_without_one(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(2, NULL);
+	await_format(c);
+	expect(c,
+	       path("e put a 1; create='{\"create_request\":{\"key\":\"YQ==\"}}'\n"
+		    "json() { out=$1; shift; start $out curl -sN -d $create \"$@\" \\\n"
+		    "  http://$FIRST/v3/watch; }; header='Grpc-Metadata-Hasleader: true'\n"
+		    "start grpc etcdctl --dial-timeout 20s --endpoints $FIRST watch --rev 1 a\n"
+		    "json needs -H \"$header\"; json patient\n"
+		    "await 'grep -q PUT grpc && grep -q created needs && grep -q created patient'\n"
+		    "peer=%d; kill -STOP $peer\n"
+		    "await 'grep -q \"no leader\" grpc && grep -q \"no leader\" needs'\n"
+		    "curl -s -H \"$header\" -d '{}' http://$FIRST/v3/maintenance/status |\n"
+		    "  grep -c 'etcdserver: no leader'\n"
+		    "kill -CONT $peer; await 'e put a 2 >/dev/null'; await 'grep -q Mg== patient'",
+		    (int)c->nodes[1].pid),
+	       "OK\n1\n");
+}
+
 /* ETCD_REQUESTS=100000 makes a long run, without the other tests. */
 static void random_requests_get_the_answers_and_events_of_etcd(void **state)
 {
@@ -157,6 +214,9 @@ int main(void)
 		TEST(keys_and_files_show_each_other_s_changes),
 		TEST(leases_expire_and_those_of_others_are_out_of_reach),
 		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
+		TEST(a_put_starts_on_change_and_an_idle_watcher_hears_of_progress),
+		TEST(a_put_does_not_overtake_a_held_save),
+		TEST(calls_that_require_a_leader_end_on_a_node_without_one),
 		TEST(random_requests_get_the_answers_and_events_of_etcd),
 	};
 	if (getenv("ETCD_REQUESTS"))
