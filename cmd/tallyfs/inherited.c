@@ -12,16 +12,20 @@ static const char *const names[] = {
 	"acl",          "noacl",       "allow_other", "noallow_other", "allow_suid", "allow_dev",
 	"noexec",       "max_threads", "max_read",    "snapshot_rate", "stat"};
 
-void inherited_note(struct inherited *in, const char *name, const char *value)
+void inherited_add(struct inherited *in, const char *name, const char *value)
 {
 	size_t used = strlen(in->list), left = sizeof(in->list) - used;
 
+	if ((size_t)snprintf(in->list + used, left, "%s%s%s%s", used ? "," : "", name,
+			     value ? "=" : "", value ? value : "") >= left)
+		in->list[used] = '\0';
+}
+
+void inherited_note(struct inherited *in, const char *name, const char *value)
+{
 	if (value && strcmp(name, "x-mountpoint") == 0)
 		snprintf(in->mountpoint, sizeof(in->mountpoint), "%s", value);
-	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
-		if (strcmp(name, names[i]) == 0 &&
-		    (size_t)snprintf(in->list + used, left, "%s%s%s%s", used ? "," : "", name,
-				     value ? "=" : "", value ? value : "") >= left)
-			in->list[used] = '\0';
-	}
+	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
+		if (strcmp(name, names[i]) == 0)
+			inherited_add(in, name, value);
 }

@@ -399,8 +399,11 @@ static void went_back(void *ctx)
 
 static void prepare_joins(struct daemon *d, struct store_config *config)
 {
-	const struct options *o = &d->options;
+	struct options *o = &d->options;
 
+	/* The resolved form of etcd_root= is passed on, because it contains no mount point. */
+	if (d->etcd_paths.root[0])
+		inherited_add(&o->inherited, "etcd_root", d->etcd_paths.root);
 	d->join = join_server_new(&(struct join_offer){
 		.key = d->secret,
 		.key_file = d->secret_file,

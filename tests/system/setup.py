@@ -77,7 +77,8 @@ def a_killed_init_is_finished_by_the_next():
 
 
 def init_makes_the_files_the_first_revision():
-    out = n[1].run("tallyctl init /etc/shared -o retain=3d,timeout=30s,metrics=10.0.0.1:7702")
+    out = n[1].run("tallyctl init /etc/shared -o retain=3d,timeout=30s,metrics=10.0.0.1:7702,stat=fresh,snapshot_rate=64M,"
+                   "etcd=10.0.0.1,etcd_tls=off,etcd_root=/etc/shared/keys")
     assert len(out.split("\ntallyctl join ")[1]) == 48 and "/etc/shared.local" in out, out
     n[1].prints("stat -c %a /etc/shared/conf/a /etc/tallyfs/shared.key; grep ^revision /etc/shared/@status", "640\n600\nrevision: 2")
     before = n[1].run("cat /etc/tallyfs/* /var/lib/tallyfs/lock")
@@ -106,7 +107,7 @@ def an_interrupted_or_killed_join_leaves_no_member():
     """A stand-in for systemctl holds the join at its last step."""
     n[2].run("""mkdir -p /run/systemd/system /run/slow; printf '#!/bin/sh\n[ $1 = disable ] || { touch /run/held; exec sleep 600; }\n' >/run/slow/systemctl
                 chmod +x /run/slow/systemctl; mkdir /etc/shared; echo mine >/etc/shared/b""")
-    held = f"rm -f /run/held; PATH=/run/slow:$PATH env tallyctl --timeout 30s join {new_token()} & until [ -e /run/held ]; do sleep 0.05; done; "
+    held = f"rm -f /run/held; PATH=/run/slow:$PATH env tallyctl --timeout 30s join {new_token()} -o etcd=10.0.0.2,etcd_tls=off & until [ -e /run/held ]; do sleep 0.05; done; "
     refused(2, held + "kill -INT $!; wait $!", "interrupted")
     n[2].prints("cat /etc/shared/b", "mine")
     n[2].run(held + "cat /proc/$!/cmdline >/run/seen; kill -KILL $!")
@@ -114,6 +115,7 @@ def an_interrupted_or_killed_join_leaves_no_member():
     n[1].until("[ $(tallyctl member list | wc -l) = 1 ]")
     n[2].run("rmdir /run/systemd/system")
     assert "has joined" in n[2].run(f"echo tallyctl join {new_token()} | tallyctl join -")
+    assert ",etcd_root=keys," in n[2].run("cat /etc/tallyfs/shared.conf")
     assert members() == "n1 voter n2 voter", members()
     n[2].run("tallyctl leave; rm -r /var/lib/tallyfs.old.*; rmdir /etc/shared; mv /etc/shared.local /etc/shared")
 
@@ -126,7 +128,8 @@ def neither_the_token_nor_the_traffic_gives_the_key_later():
     assert all(words in out for words in ("/etc/shared.local", "conf/a", "mine", "With a third", "--witness")), out
     n[2].prints("cat /etc/shared/conf/a /etc/shared.local/b", "one\nmine")
     options = n[2].run("cat /etc/tallyfs/shared.conf")
-    assert "retain=3d" in options and "metrics" not in options, options
+    assert all(option in options for option in ("retain=3d", "stat=fresh", "snapshot_rate=64M")), options
+    assert "metrics" not in options and "etcd" not in options, options
     key = n[1].file("/etc/tallyfs/shared.key").read_bytes().strip()
     assert n[2].file("/etc/tallyfs/shared.key").read_bytes().strip() == key
     decoded = base64.urlsafe_b64decode(token + "==")
