@@ -13,6 +13,11 @@ struct arena_chunk {
 
 #define ARENA_CHUNK_BYTES ((1u << 20) - sizeof(struct arena_chunk))
 
+/* LeakSanitizer looks for pointers in mapped memory only if that memory is registered. These
+ * functions of <sanitizer/lsan_interface.h> are NULL in a program without the sanitizer. */
+__attribute__((weak)) void __lsan_register_root_region(const void *begin, size_t size);
+__attribute__((weak)) void __lsan_unregister_root_region(const void *begin, size_t size);
+
 /* Allocates a chunk with mmap(2) rather than malloc(3). So freed memory returns to the system at
  * once, and untouched pages cost nothing. */
 static struct arena_chunk *chunk_new(struct arena *a, size_t size)
@@ -21,6 +26,8 @@ static struct arena_chunk *chunk_new(struct arena *a, size_t size)
 				     MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	if (c == MAP_FAILED)
 		abort();
+	if (__lsan_register_root_region)
+		__lsan_register_root_region(c, sizeof *c + size);
 	c->size = size;
 	a->bytes += sizeof *c + size;
 	return c;
@@ -63,6 +70,8 @@ void arena_free(struct arena *a)
 	while (a->chunks) {
 		struct arena_chunk *c = a->chunks;
 		a->chunks = c->next;
+		if (__lsan_unregister_root_region)
+			__lsan_unregister_root_region(c, sizeof *c + c->size);
 		munmap(c, sizeof *c + c->size);
 	}
 	*a = (struct arena){0};

@@ -14,13 +14,6 @@ static struct store *node;
 static struct etcd_server *server;
 static struct sockaddr_in address = {.sin_family = AF_INET};
 
-/* The index of the running store lives in mapped memory, which LeakSanitizer does not scan. */
-const char *__lsan_default_suppressions(void);
-const char *__lsan_default_suppressions(void)
-{
-	return "leak:index_node_put";
-}
-
 static void stop(void)
 {
 	etcd_server_stop(server);
