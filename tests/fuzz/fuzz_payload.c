@@ -1,17 +1,21 @@
 /* Fuzzes the payloads that members exchange, other than Raft messages.
  *
  * These are proposals to a leader, join requests and answers, member tables, member requests, clock
- * messages and snapshot transfers. The target also covers stored dedup windows, and file names with
- * the '@' mark. */
+ * messages, lease renewals and snapshot transfers. The target also covers stored dedup windows, and
+ * file names with the '@' mark. */
 #include "tests/fuzz/fuzz.h"
 
+#include "base/clock.h"
 #include "fs/inode/path.h"
 #include "store/cluster/bootstrap.h"
 #include "store/cluster/member_request.h"
 #include "store/monitor/clock_skew.h"
+#include "store/server/lease_renewal.h"
 #include "store/server/replica.h"
 #include "store/snapshot/receive.h"
 #include "store/state/dedup.h"
+
+#include <errno.h>
 
 static void same(const struct writer *w, struct span bytes)
 {
@@ -223,22 +227,27 @@ static bool port_date(void *ctx, struct span command)
 	return true;
 }
 
+static struct raft_config raft_config_of(const struct raft_members *all)
+{
+	return (struct raft_config){.id = 1,
+				    .members = all,
+				    .election_ms = 100,
+				    .heartbeat_ms = 10,
+				    .seed = 1,
+				    .now_ms = 1,
+				    .read_id_base = 1000,
+				    .log_first = 1,
+				    .cache_bytes_max = 4096,
+				    .inflight_max = 4,
+				    .uncommitted_bytes_max = 1 << 20};
+}
+
 /* The cluster has one member, so the replica leads at once and commits whatever it stores. */
 static void proposals(struct reader in)
 {
 	static const struct raft_members alone = {.voters = {1}, .voters_count = 1};
 	struct leading l = {0};
-	struct raft_config config = {.id = 1,
-				     .members = &alone,
-				     .election_ms = 100,
-				     .heartbeat_ms = 10,
-				     .seed = 1,
-				     .now_ms = 1,
-				     .read_id_base = 1000,
-				     .log_first = 1,
-				     .cache_bytes_max = 4096,
-				     .inflight_max = 4,
-				     .uncommitted_bytes_max = 1 << 20};
+	const struct raft_config config = raft_config_of(&alone);
 	struct replica_callbacks ports = {.ctx = &l,
 					  .send = port_send,
 					  .save = port_save,
@@ -274,6 +283,68 @@ static void proposals(struct reader in)
 	inflight_free(pending);
 }
 
+/* --- a node that gets a PEER_LEASE frame, and knows the lease 1 --- */
+
+static struct lease_renewal renewal;
+
+static void renewal_close(void)
+{
+	leases_free(renewal.leases);
+	mvcc_close(renewal.mvcc);
+}
+
+static void renewal_open(void)
+{
+	char why[256];
+	const struct mvcc_config config = {.dir = fuzz_path("leases"),
+					   .cluster_id = 7,
+					   .map_bytes = 64u << 20,
+					   .no_sync = true};
+
+	FUZZ_CHECK(mvcc_open(&config, &renewal.mvcc, why, sizeof(why)) == 0);
+	renewal.leases = leases_new();
+	mvcc_begin(renewal.mvcc, 1, 1);
+	leases_grant(renewal.leases, renewal.mvcc, 1, 60, 0);
+	mvcc_end(renewal.mvcc, 1);
+	atexit(renewal_close);
+}
+
+static void renewal_done(struct store_op *op)
+{
+	FUZZ_CHECK(op->result.error != 0 || (op->result.lease == 1 && op->result.count == 60));
+}
+
+/* The only voter is the leader, and answers questions. One of two voters is a follower in term 0,
+ * and takes answers. In both cases, a renewal with the read id 1 is waiting. */
+static void lease_frame(struct span bytes, uint32_t voters)
+{
+	const struct raft_members all = {.voters = {1, 2}, .voters_count = voters};
+	const struct raft_config config = raft_config_of(&all);
+	struct peers peers = {.self = 1};
+	struct store_op op = {.done = renewal_done};
+	int64_t remaining_ns;
+
+	if (!renewal.mvcc)
+		renewal_open();
+	FUZZ_CHECK(raft_new(&config, &peers.raft) == 0);
+	raft_tick(peers.raft, 2);
+	while (raft_has_ready(peers.raft))
+		raft_stored(peers.raft, raft_ready(peers.raft)->save);
+	renewal.peers = &peers;
+	renewal.pending = inflight_new(1, 1, INT64_C(1000000000), NULL);
+	inflight_add_lease(renewal.pending, &op, 1, true, 1);
+	inflight_assign_read_id(renewal.pending, 1);
+	inflight_confirm_reads(renewal.pending, 1, 0);
+	FUZZ_CHECK(!inflight_take_reads(renewal.pending, 0));
+	lease_renewal_frame(&renewal, 2, bytes);
+	FUZZ_CHECK(leases_get(renewal.leases, 1, clock_mono_ns(), &(uint32_t){0}, &remaining_ns,
+			      NULL) == 0);
+	FUZZ_CHECK(remaining_ns / 1000000000 <= LEASE_TTL_S_MAX);
+	inflight_finish(inflight_take_all(renewal.pending, -ESHUTDOWN));
+	inflight_free(renewal.pending);
+	raft_free(peers.raft);
+}
+
 static void name(struct span bytes)
 {
 	char text[256];
@@ -293,7 +364,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size < 2 || size > 1 << 16)
 		return 0;
 	struct span rest = {data + 1, size - 1};
-	switch (data[0] % 8) {
+	switch (data[0] % 9) {
 	case 0:
 		join(rest);
 		break;
@@ -317,6 +388,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		break;
 	case 6:
 		proposals(reader_over(rest.data, rest.size));
+		break;
+	case 8:
+		lease_frame(rest, 1);
+		lease_frame(rest, 2);
 		break;
 	default:
 		name(rest);

@@ -382,6 +382,20 @@ static void client(void)
 	writer_free(&t);
 }
 
+static void lease_frames(void)
+{
+	struct writer w = {0};
+
+	/* A PEER_LEASE frame asks for a renewal, and another one answers. */
+	for (uint8_t flags = 2; flags <= 3; flags++) {
+		writer_u8(&w, flags);
+		for (int field = 0; field < 4; field++)
+			writer_u64(&w, field != 2); /* Only the term is 0. */
+		seed_writer("payload", 8, &w);
+	}
+	writer_free(&w);
+}
+
 static void payload(void)
 {
 	struct writer w = {0}, all = {0}, members = {0};
@@ -581,6 +595,7 @@ int main(int argc, char **argv)
 	undo();
 	saves();
 	payload();
+	lease_frames();
 	etcd();
 	snapshot(0);
 	snapshot(1);

@@ -329,6 +329,8 @@ static void changes_of_files_are_events_of_keys(void **state)
 	assert_events(w, "r", "");
 	assert_int_equal(rename_flags(w, "r/l", "r/e/2", 0), 0);
 	assert_events(w, "r", "-e/2");
+	assert_int_equal(put(w, "r-sibling", "s"), 0);
+	assert_events(w, "r", "");
 }
 
 static void the_oldest_revision_has_its_events(void **state)
