@@ -101,7 +101,7 @@ static void reserve_done(struct request *rq, int error)
 	struct delegation *d = &fs->delegations->slots[rq->number];
 
 	/* Committing or deleting a new file ends the reservation of its name. If either happened
-	 * before this reservation was granted, nothing else would end it, so it is released here. */
+	 * before this reservation was granted, nothing else would end it. It is released here. */
 	if (!error && !reservation_of(rq->held))
 		writeback_release_name(fs, COMMAND_RESERVATION_OF(rq->held->ino));
 	pthread_mutex_lock(&fs->delegations->lock);
