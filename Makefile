@@ -10,6 +10,7 @@
 #   make faults     real faults on three hosts under load     make fuzz     the fuzz targets, a minute each: FUZZ_SECONDS=n
 #   make install    PREFIX=/usr/local DESTDIR=                make deps     the Debian packages that are missing
 #   make deb        the Debian package, checked by lintian    make check-deb    docs/operations.md with it, on fresh Debian 12 systems
+#   make check-etcd Patroni with PostgreSQL, two Python libraries, and ETCD_REQUESTS=n (100,000) requests compared with etcd
 
 ifeq ($(origin CC),default)
 CC := gcc
@@ -176,6 +177,14 @@ check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
 	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
+# Real clients of etcd's API. The namespaces give fixed ports, and end every server with the test.
+# The shell stays as their first process, because Patroni waits until a stopped PostgreSQL is reaped.
+check-etcd:
+	@tests/scripts/deps.sh etcd
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,etcd_data)
+	@unshare --net --pid --mount-proc --kill-child sh -c '/usr/bin/python3 -B tests/system/etcd_clients.py $(BUILD)/tallyfs; exit $$?'
+	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} $(call cluster_tests,etcd_data)
+
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
 # The benchmark's baseline is the same commit, compiled with the flags of this build.
 PREVIOUS_COMMIT := c9b2c27
@@ -319,6 +328,6 @@ check-deb: deb
 clean:
 	rm -rf build build-*
 
-.PHONY: all tests deps test test-programs unit cluster sim check check-long power mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
+.PHONY: all tests deps test test-programs unit cluster sim check check-long check-etcd power mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
 .SECONDARY:
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)

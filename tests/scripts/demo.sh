@@ -2,7 +2,7 @@
 # `make demo`: three nodes on this machine, and what a user would type. Ends 0 if every step did what it says; leaves nothing behind.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
-export PATH="$PWD/${BUILD:-build}:$PATH" LC_ALL=C
+export PATH="$PWD/${BUILD:-build}:$PATH" LC_ALL=C no_proxy='*'
 work=$(mktemp -d "${TMPDIR:-/tmp}/tally-demo.XXXXXX")
 timeout_ms=2000
 
@@ -80,7 +80,7 @@ apart() { echo "--name n$1 --address 127.0.0.1:${ports[$1]} --data data$1 --conf
 start() {
 	case $1 in
 	1) must "tallyctl init mnt1 $(apart 1) -o timeout=2s" ;;
-	2) must "tallyctl join $token mnt2 $(apart 2)" ;;
+	2) must "tallyctl join $token mnt2 $(apart 2) -o etcd=127.0.0.1:${ports[4]},etcd_tls=off,etcd_root=config" ;;
 	3) must "tallyctl join $token mnt3 $(apart 3) -o consistency=serial" ;;
 	esac
 }
@@ -91,7 +91,7 @@ stop() {
 pick_ports() {
 	local port=$((21000 + RANDOM % 8000))
 	ports=(none)
-	while [ ${#ports[@]} -le 3 ]; do
+	while [ ${#ports[@]} -le 4 ]; do
 		(exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || ports+=("$port")
 		port=$((port + 1))
 	done
@@ -101,6 +101,7 @@ three_nodes() {
 	say "Three commands make a cluster. The options only keep three nodes apart on one machine."
 	start 1
 	token=$(sed -n 's/^tallyctl join //p' <<<"$out")
+	say "n2 also serves etcd's API for the directory config, here without certificates."
 	start 2
 	say "n3 reads serially: at once, from its own state."
 	start 3
@@ -130,6 +131,11 @@ write_and_read() {
 	must "echo size=10 >> mnt3/config/app"
 	must_say "cat mnt1/config/app" $'colour=blue\nsize=10'
 	must_say "ls mnt2/config" "app"
+}
+
+etcd_clients() {
+	say "For etcd's clients, each file is a key."
+	must_say "etcdctl --endpoints 127.0.0.1:${ports[4]} get app" $'app\ncolour=blue\nsize=10'
 }
 
 look_back() {
@@ -216,6 +222,7 @@ cd "$work" || exit 2
 three_nodes
 edit_and_undo
 write_and_read
+etcd_clients
 look_back
 two_ways_to_read
 death_of_the_leader

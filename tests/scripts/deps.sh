@@ -1,11 +1,12 @@
 #!/bin/sh
-# deps.sh [lint|fuzz|stress|peers|deb|check-deb]: installs the Debian packages that are missing to build and run all tests, or for those. Prints nothing when all are there.
+# deps.sh [lint|fuzz|stress|peers|etcd|deb|check-deb]: installs the Debian packages that are missing to build and run all tests, or for those. Prints nothing when all are there.
 # deps.sh build: installs nothing; names the packages that are missing to build the programs and the unit tests, and fails.
 set -eu
 
 missing=
 need_command() { command -v "$1" >/dev/null 2>&1 || missing="$missing $2"; }
 need_library() { pkg-config --exists "$1" 2>/dev/null || missing="$missing $2"; }
+need_module() { [ -d "/usr/lib/python3/dist-packages/$1" ] || missing="$missing $2"; }
 need_to_build() {
 	compiler=${CC:-gcc}
 	need_command "${compiler%% *}" "${compiler%% *}"
@@ -36,6 +37,13 @@ elif [ "${1:-}" = stress ]; then
 	need_command fuser psmisc
 elif [ "${1:-}" = peers ]; then
 	"$0"
+elif [ "${1:-}" = etcd ]; then
+	"$0"
+	need_module patroni patroni
+	need_module etcd python3-etcd
+	need_module etcd3 python3-etcd3
+	need_module etcd3gw python3-etcd3gw
+	[ -x /usr/lib/postgresql/15/bin/postgres ] || missing="$missing postgresql-15"
 elif [ "${1:-}" = fuzz ]; then
 	"$0"
 	need_command clang clang
@@ -98,6 +106,14 @@ with_lists() {
 	$root apt-get update -qq
 	"$@"
 }
+
+# Without this setting, installing PostgreSQL would create a database and start its server.
+# Patroni's service does not start, because it has no configuration.
+case $missing in *postgresql*)
+	setting=/etc/postgresql-common/createcluster.d/tallyfs-tests.conf
+	trap '$root rm -f $setting' EXIT
+	echo 'create_main_cluster = false' | $root install -D -m 644 /dev/stdin $setting
+esac
 
 if [ -n "$missing" ]; then
 	echo "installing:$missing"
