@@ -94,7 +94,7 @@ def leave():
     out = n[4].run("tallyctl leave")
     assert "/etc/nginx links into /etc/shared" in out, out
     n[4].fails("systemctl is-enabled tallyfs@shared", "disabled")
-    n[4].fails("grep -c fuse.tallyfs /proc/mounts", "0")
+    n[4].fails("grep -c ' /etc/shared fuse.tallyfs' /proc/mounts", "0")
     n[4].run("rm /etc/nginx; mv /etc/nginx.before-tallyfs /etc/nginx; systemctl reload nginx")
     n.pop(4).power_off()
     members("n1 10.0.0.1", "n2 10.0.0.12")

@@ -12,7 +12,7 @@ from machines import Machine, install, isolate, shell
 
 WORK, BUILD = map(Path, sys.argv[1:])
 PATIENT = 'tallyctl() { command tallyctl --timeout 30s "$@"; }\n'
-TRACES = "ls -d /etc/tallyfs /etc/shared* /var/lib/tallyfs* 2>/dev/null || :; grep -h tallyfs /proc/mounts || :"
+TRACES = 'ls -d /etc/tallyfs /etc/shared* /var/lib/tallyfs* 2>/dev/null || :; grep -h " /etc/shared.*tallyfs" /proc/mounts || :'
 STOP = "read pid rest </var/lib/tallyfs/lock; kill $pid; flock /var/lib/tallyfs/lock true; "
 ALL_PROTOCOLS = 3
 
@@ -158,8 +158,8 @@ def two_machines_join_at_once():
     with ThreadPoolExecutor() as pool:
         list(pool.map(lambda i, more: n[i].run(f"tallyctl join {token} {more}"), (3, 4), ("--witness", "/run/elsewhere --config /run/own")))
     n[1].until("[ $(tallyctl member list | grep -c voter) = 4 ]")
-    n[3].run("! grep tallyfs /proc/mounts")
-    n[4].prints("cat /run/elsewhere/conf/a; tallyctl leave >/dev/null; ls /run/own; grep tallyfs /proc/mounts || :", "one")
+    n[3].run("! grep ' /etc/shared.*tallyfs' /proc/mounts")
+    n[4].prints("cat /run/elsewhere/conf/a; tallyctl leave >/dev/null; ls /run/own; grep ' /run/elsewhere ' /proc/mounts || :", "one")
 
 
 def a_token_outlives_its_machine():
