@@ -106,7 +106,9 @@ static bool dentry_is_stale(struct fs *fs, struct inode *parent, const char *nam
 	inode_put(&fs->inodes, dir);
 	if (is_dir || (fs->config.linearizable && !fs->config.stat_cached))
 		return is_dir && !same;
-	return e->type == MVCC_EVENT_DELETE || !is_current(fs, e->ino, e->rev.main);
+	/* An open file's inode also follows another machine's rename, so is_current says nothing
+	 * about the file's new name. */
+	return e->type != MVCC_EVENT_PUT || !is_current(fs, e->ino, e->rev.main);
 }
 
 void dentry_inval_queue(struct fs *fs, struct span key, const struct mvcc_event *e)

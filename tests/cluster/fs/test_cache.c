@@ -368,6 +368,24 @@ static void an_open_file_that_is_replaced_elsewhere_loses_its_link(void **state)
 	close(fd);
 }
 
+/* The inode of the open file follows the rename. That must not pass for a sign that this mount has
+ * made the rename, and that its kernel knows the new name already. */
+static void an_open_file_that_is_renamed_elsewhere_replaces_a_cached_name(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, "consistency=serial");
+	assert_int_equal(file_write(at(c, 0, "f"), "replaced"), 0);
+	assert_int_equal(file_write(at(c, 0, "g"), "new"), 0);
+	assert_int_equal(chmod(at(c, 0, "g"), 0600), 0);
+	cluster_agree(c);
+	int fd = open_warm(c, 1, "g", "new");
+	warm(c, 1, "f", "replaced");
+	assert_int_equal(rename(at(c, 0, "g"), at(c, 0, "f")), 0);
+	/* Without a notification, the kernel would keep the name for 10 s. */
+	assert_true(wait_until(mode_is, (void *)at(c, 1, "f"), 5000));
+	close(fd);
+}
+
 static void attributes_of_an_open_file_change_in_place(void **state)
 {
 	(void)state;
@@ -467,6 +485,7 @@ int main(void)
 		TEST(a_local_change_shows_at_once),
 		TEST(a_handle_goes_on_reading_what_it_opened),
 		TEST(an_open_file_that_is_replaced_elsewhere_loses_its_link),
+		TEST(an_open_file_that_is_renamed_elsewhere_replaces_a_cached_name),
 		TEST(attributes_of_an_open_file_change_in_place),
 		TEST(a_file_can_be_mapped_shared_for_reading),
 		TEST(writers_get_past_readers),
