@@ -305,6 +305,29 @@ static bool may_lag(const struct call *c)
 	return c->kind == REOPEN && c->flags == O_RDONLY;
 }
 
+/* With stat=cached, a process that has a replaced file open can change that file's attributes
+ * through its old name, until the notification arrives (docs/semantics.md). An open gets past the
+ * cached name. This function opens the name in that case only. */
+static void renew_name_of_held_file(const struct call *c)
+{
+	int dir = c->from ? c->from->fd[TALLY] : AT_FDCWD;
+	const char *name = c->from ? c->name : path("%s/%s", t.top[c->node][TALLY], c->name);
+	struct stat named, held;
+
+	if (c->node != NODES - 1 || c->by || c->dir || c->kind < CHMOD ||
+	    fstatat(dir, name, &named, 0) != 0)
+		return;
+	for (int i = 0; i < USERS * SLOTS; i++) {
+		if (fstat(t.files[i % USERS][c->node][i / USERS].fd[TALLY], &held) != 0 ||
+		    held.st_ino != named.st_ino)
+			continue;
+		int fd = openat(dir, name, O_RDONLY);
+		if (fd >= 0)
+			close(fd);
+		return;
+	}
+}
+
 /* Adds a line to the recent calls. A descriptor is named by its path on the local disk. */
 static void remember(const struct call *c, unsigned number)
 {
@@ -333,6 +356,7 @@ static void make_call(unsigned number)
 	bool held = c.by || c.from, lags = may_lag(&c);
 
 	remember(&c, number);
+	renew_name_of_held_file(&c);
 	int error = call_on(&c, TALLY);
 	int local = error && held ? error : call_on(&c, LOCAL);
 
