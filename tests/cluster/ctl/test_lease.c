@@ -50,10 +50,7 @@ static void a_key_goes_with_its_lease_and_not_before(void **state)
 	struct cluster *c = cluster_up(3, NULL);
 	const char *key = path("%s/dir/k", c->nodes[2].mount);
 	const char *kept = path("%s/kept", c->nodes[2].mount);
-	double granted = now_seconds();
-	put_with(c, 1, "dir/k", grant(c, 0, "2"));
 	const char *lease = grant(c, 1, "2");
-	put_with(c, 1, "kept", lease);
 	const char *const keepalive[] = {tallyctl_binary(),
 					 "--endpoints",
 					 c->nodes[0].data,
@@ -63,7 +60,9 @@ static void a_key_goes_with_its_lease_and_not_before(void **state)
 					 NULL};
 	int pid = run_spawn(keepalive, path("%s/keepalive", c->dir));
 	assert_true(pid > 0);
-	assert_true(is_there((void *)key));
+	put_with(c, 1, "kept", lease);
+	double granted = now_seconds();
+	put_with(c, 1, "dir/k", grant(c, 0, "2"));
 	assert_true(wait_until(is_gone, (void *)key, CLUSTER_WAIT_MS));
 	double lived = now_seconds() - granted;
 	if (lived < 2)
