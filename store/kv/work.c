@@ -10,7 +10,7 @@
 /* The limit on the paths of all keys and of their directories. Any single key fits. */
 #define PATH_BYTES_MAX (16u << 20)
 /* The limit on the index entries that the scans of comparisons and deletions visit. */
-#define VISITS_MAX (4u << 20)
+#define VISITS_MAX (256u << 10)
 /* A transaction with at most this many steps may scan ranges of any size. */
 #define FEW_STEPS 8u
 /* A deletion compares each key with all earlier steps. This many of them count as one visit. */
