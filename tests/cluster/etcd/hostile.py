@@ -3,6 +3,7 @@ import base64
 import http.client
 import json
 import os
+import re
 import resource
 import socket
 import ssl
@@ -142,7 +143,10 @@ def costs():
         put = json.dumps({"key": "aw==", "value": encode("v" * (1 << 20))})
         assert post(good, "kv/put", put)[0] == 200
         await_close(deaf)
-    assert peak_megabytes() - before < 700, peak_megabytes()
+    # A sanitizer's shadow memory multiplies the figure, so only the plain build is judged by it.
+    with open(f"/proc/{os.environ['DAEMON']}/maps") as maps:
+        sanitized = re.search(r"lib[at]san", maps.read())
+    assert sanitized or peak_megabytes() - before < 700, peak_megabytes()
 
 
 def strangers():
