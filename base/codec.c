@@ -9,6 +9,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+int span_compare(struct span a, struct span b)
+{
+	size_t size = a.size < b.size ? a.size : b.size;
+	int order = size ? memcmp(a.data, b.data, size) : 0;
+	return order ? order : (a.size > b.size) - (a.size < b.size);
+}
+
 bool span_equal(struct span a, struct span b)
 {
 	return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);

@@ -17,6 +17,8 @@ struct span {
 	size_t size;
 };
 bool span_equal(struct span a, struct span b);
+/* Compares two spans in byte order, like memcmp. A prefix sorts before the longer span. */
+int span_compare(struct span a, struct span b);
 
 struct writer {
 	uint8_t *data; /* The writer owns this buffer. It is NULL before the first write. */

@@ -9,13 +9,6 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-static int xattr_name_order(struct span a, struct span b)
-{
-	size_t size = a.size < b.size ? a.size : b.size;
-	int order = size ? memcmp(a.data, b.data, size) : 0;
-	return order ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 int xattrs_each(struct span xattrs, int (*fn)(void *ctx, struct span name, struct span value),
 		void *ctx)
 {
@@ -40,7 +33,7 @@ struct wanted {
 static int match(void *ctx, struct span name, struct span value)
 {
 	struct wanted *w = ctx;
-	if (xattr_name_order(name, w->name) != 0)
+	if (span_compare(name, w->name) != 0)
 		return 0;
 	*w->value = value;
 	return 1;
@@ -79,7 +72,7 @@ static void xattr_insert_pending(struct rewrite *w)
 static int copy(void *ctx, struct span name, struct span value)
 {
 	struct rewrite *w = ctx;
-	int order = xattr_name_order(name, w->name);
+	int order = span_compare(name, w->name);
 	if (order >= 0)
 		xattr_insert_pending(w);
 	if (order != 0)
