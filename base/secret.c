@@ -12,8 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define KEY_BYTES crypto_aead_xchacha20poly1305_ietf_KEYBYTES
+#define KEY_BYTES SECRET_KEY_BYTES
 
+_Static_assert(KEY_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES, "the key of XChaCha20");
 _Static_assert(SECRET_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES,
 	       "the nonce of XChaCha20");
 _Static_assert(SECRET_TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES,
@@ -39,6 +40,7 @@ static const char *const labels[SECRET_USES] = {
 	[SECRET_REQUEST] = "tallyfs 1 requests of clients",
 	[SECRET_ANSWER] = "tallyfs 1 answers to clients",
 	[SECRET_TOKEN] = "tallyfs 1 join tokens",
+	[SECRET_MIRROR] = "tallyfs 1 keys of mirrors",
 };
 
 /* Splits the content of the secret file into keys, and returns their number. Exactly two printable
@@ -196,6 +198,11 @@ static int load_keys(const char *file, struct derived_keys **out, char *why, siz
 	if (content.size > SECRET_FILE_MAX)
 		error = secret_fail(why, why_size, -EFBIG, file,
 				    "too long for a secret: at most 64 KiB");
+	else if (memmem(content.data, content.size, SECRET_MIRROR_PREFIX,
+			strlen(SECRET_MIRROR_PREFIX)))
+		error = secret_fail(why, why_size, -EINVAL, file,
+				    "this is a mirror's key, not the cluster's; it works only for "
+				    "a node with the option mirror=");
 	else if (derive_keys(content, out) != 0)
 		error = secret_fail(why, why_size, -EINVAL, file,
 				    "too short for a secret: at least 16 bytes");
@@ -281,6 +288,17 @@ void secret_derive(const struct secret *s, enum secret_use use, struct span inpu
 	pthread_rwlock_rdlock(s->lock);
 	crypto_generichash(out, size, input.data, input.size, s->current->keys[0][use], KEY_BYTES);
 	pthread_rwlock_unlock(s->lock);
+}
+
+unsigned secret_keys(const struct secret *s, enum secret_use use,
+		     uint8_t out[SECRET_KEYS_MAX][SECRET_KEY_BYTES])
+{
+	pthread_rwlock_rdlock(s->lock);
+	const unsigned count = s->current->count;
+	for (unsigned i = 0; i < count; i++)
+		memcpy(out[i], s->current->keys[i][use], KEY_BYTES);
+	pthread_rwlock_unlock(s->lock);
+	return count;
 }
 
 void secret_random(void *out, size_t size)

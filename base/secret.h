@@ -18,14 +18,18 @@
 #define SECRET_BYTES_MIN 16u
 #define SECRET_FILE_MAX 65536u
 #define SECRET_KEYS_MAX 2u
+#define SECRET_KEY_BYTES 32u
 #define SECRET_NONCE_BYTES 24u
 #define SECRET_TAG_BYTES 16u
+/* The text with which a mirror's key begins. Such a key is never a cluster's secret. */
+#define SECRET_MIRROR_PREFIX "tallyfs-mirror:"
 
 enum secret_use {
 	SECRET_PEER,    /* The key for frames between cluster members. */
 	SECRET_REQUEST, /* The key for requests from a client to a node. */
 	SECRET_ANSWER,  /* The key for a node's replies to a client. */
 	SECRET_TOKEN,   /* The key from which join tokens are derived. */
+	SECRET_MIRROR,  /* The key from which the keys of mirrors are derived. */
 	SECRET_USES
 };
 
@@ -60,6 +64,10 @@ bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *non
  * about the key, or about the result for another input. */
 void secret_derive(const struct secret *s, enum secret_use use, struct span input, uint8_t *out,
 		   size_t size);
+
+/* Copies the key for `use` of each key in the secret file, and returns their number. */
+unsigned secret_keys(const struct secret *s, enum secret_use use,
+		     uint8_t out[SECRET_KEYS_MAX][SECRET_KEY_BYTES]);
 
 /* Reads the bytes of a secret file into locked memory, to hand them to a new member. Checks the
  * file's type, owner and mode like secret_load. secret_file_free wipes and frees the bytes, and

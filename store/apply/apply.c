@@ -62,6 +62,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_HOLD_END] = apply_hold_end,
 	[COMMAND_DELEGATE] = apply_delegate,
 	[COMMAND_KV] = apply_kv,
+	[COMMAND_LABEL] = apply_label,
 };
 
 static int load_members(struct apply *a)

@@ -24,6 +24,7 @@ int apply_reserve(struct plan *p, const struct command *c);
 int apply_delegate(struct plan *p, const struct command *c);
 int apply_txn(struct plan *p, const struct command *c);
 int apply_kv(struct plan *p, const struct command *c);
+int apply_label(struct plan *p, const struct command *c);
 int apply_lease_grant(struct plan *p, const struct command *c);
 int apply_lease_revoke(struct plan *p, const struct command *c);
 int apply_lease_keepalive(struct plan *p, const struct command *c);

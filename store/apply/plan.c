@@ -123,6 +123,7 @@ void plan_reset(struct plan *p)
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};
 	plan_reset_draft(p);
+	plan_reset_label(p);
 	plan_reset_hold(p);
 }
 
@@ -484,6 +485,7 @@ void plan_commit(struct plan *p)
 	commit_leases(p);
 	plan_commit_locks(p);
 	plan_commit_draft(p);
+	plan_commit_label(p);
 	if (p->compact_rev > 0)
 		mvcc_compact(p->m, p->compact_rev);
 }

@@ -12,6 +12,7 @@
 #define TALLY_STORE_APPLY_PLAN_H
 
 #include "store/state/hold.h"
+#include "store/state/labels.h"
 #include "store/state/lease.h"
 #include "store/state/ledger.h"
 #include "store/state/reservation.h"
@@ -141,9 +142,17 @@ struct plan_hold {
 	struct command_range *joined;
 };
 
+/* The part of a plan that concerns the labels of mirrors (label.c). */
+struct plan_label {
+	const struct command *command; /* The command, if it is a COMMAND_LABEL; else NULL. */
+	char name[LABEL_BYTES];
+	struct labels table; /* The table of revoked labels, as the command leaves it. */
+};
+
 struct plan {
 	struct hold_table *holds;
 	struct plan_hold hold;
+	struct plan_label label;
 	struct mvcc *m;
 	/* The names reserved by open(O_EXCL). Planning does not change this table. */
 	struct reservations *reservations;
@@ -368,6 +377,10 @@ int plan_end_draft(struct plan *p, const struct command *c);
  * plan_commit and plan_reset call them. */
 void plan_commit_draft(struct plan *p);
 void plan_reset_draft(struct plan *p);
+/* These functions store and free the planned COMMAND_LABEL. plan_commit and plan_reset call
+ * them. */
+void plan_commit_label(struct plan *p);
+void plan_reset_label(struct plan *p);
 
 /* Plans to delete every key that begins with `prefix`, and adds the number of keys to *count.
  * `prefix` is borrowed. */

@@ -41,6 +41,7 @@
  *   ttl     u32 ttl_s
  *   renew   u64 renewals
  *   numbers u32 numbers, COMMAND_NUMBERS_COUNT
+ *   label   u8 label_action, u64 birth
  *   room    u64 quota, u64 room
  *   lock    u64 lease, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind,
  *           u8 exclusive, u8 lock_flags, u64 lock_request
@@ -103,6 +104,7 @@ enum field {
 	FIELD_RENEWALS = 131072,
 	FIELD_NUMBERS = 262144,
 	FIELD_LOCK = 524288,
+	FIELD_LABEL = 1 << 27,
 	FIELD_HOLD = 1 << 28,
 	FIELD_ROOM = 1048576
 };
@@ -146,6 +148,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_HOLD_END] = FIELD_HOLD,
 	[COMMAND_DELEGATE] = FIELD_INO | FIELD_KEY,
 	[COMMAND_KV] = FIELD_KEY | FIELD_STAGED | FIELD_VALUE,
+	[COMMAND_LABEL] = FIELD_KEY2 | FIELD_VALUE | FIELD_LABEL,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -298,6 +301,10 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 		encode_lock(w, c);
 	if (fields & FIELD_HOLD)
 		encode_hold(w, c);
+	if (fields & FIELD_LABEL) {
+		writer_u8(w, c->label_action);
+		writer_u64(w, c->birth);
+	}
 	if (fields & FIELD_ROOM) {
 		writer_u64(w, c->quota);
 		writer_u64(w, c->room);
@@ -562,6 +569,10 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 	}
 	if (fields & FIELD_HOLD)
 		decode_hold(r, c);
+	if (fields & FIELD_LABEL) {
+		c->label_action = reader_u8(r);
+		c->birth = reader_u64(r);
+	}
 	if (fields & FIELD_ROOM) {
 		c->quota = reader_u64(r);
 		c->room = reader_u64(r);
@@ -663,6 +674,9 @@ static bool names_valid(const struct command *c)
 		       (!(c->write_flags & WRITE_STAGED) || c->value.size == 0);
 	case COMMAND_KV:
 		return c->checked && (c->key.size == 0 || command_key_valid(c->key));
+	case COMMAND_LABEL:
+		return c->label_action >= LABEL_BIRTH && c->label_action <= LABEL_REVOKE &&
+		       without_nul(c->key2);
 	/* The key prefix of a DELETE need not be a valid path. */
 	case COMMAND_DELETE:
 		return c->prefix ? without_nul(c->key) : command_key_valid(c->key);

@@ -87,6 +87,19 @@ enum command_type {
 	/* Runs a transaction of etcd's API (store/kv/txn.h), which is encoded in `value`. `key` is
 	 * the directory that holds the keys, and may be empty. Needs format 4. */
 	COMMAND_KV = 50,
+	/* Changes what the cluster remembers about mirrors (store/state/labels.h), according to
+	 * label_action. It makes no revision, and needs no free space. Needs format 4. */
+	COMMAND_LABEL = 55,
+};
+
+enum command_label_action {
+	LABEL_BIRTH = 1, /* Sets the cluster's birth number to `birth`, unless it has one. */
+	/* Records that the label `key2` has a key for the encoded paths in `value`. Fails with
+	 * -ENOSPC at LABELS_ISSUED_MAX labels. */
+	LABEL_ISSUE = 2,
+	/* Revokes the keys of the label `key2`. Fails with -ENOENT unless that label or a label
+	 * above it is issued, and with -ENOSPC if the table is full. */
+	LABEL_REVOKE = 3
 };
 
 enum command_set {
@@ -312,6 +325,8 @@ struct command {
 	uint64_t renewals;
 	/* How many inode numbers to allocate, which must be COMMAND_NUMBERS_COUNT. */
 	uint32_t numbers;
+	uint8_t label_action; /* enum command_label_action */
+	uint64_t birth;
 	struct lock lock;
 	uint8_t lock_flags; /* enum command_lock_flag */
 	uint64_t lock_request;

@@ -11,14 +11,7 @@
 #define TALLY_STORE_FEED_KEYRING_H
 
 #include "base/secret.h"
-#include "store/feed/paths.h"
-#include "store/state/labels.h"
-
-/* What a mirror's key allows. */
-struct grant {
-	struct label label;
-	struct mirror_paths paths;
-};
+#include "store/feed/mirror_key.h"
 
 struct keyring;
 
@@ -33,6 +26,10 @@ int keyring_reload(struct keyring *k, const char *file, char *why, size_t why_si
 void keyring_free(struct keyring *k);
 /* Gets the grant of a mirror's first key. */
 void keyring_grant(struct keyring *k, struct grant *out);
+/* Copies the keys of a keyring, and returns their number. A member has the roots of the tree of
+ * keys. Wipe the copies with keyring_keys_wipe. */
+unsigned keyring_keys(struct keyring *k, struct mirror_key out[SECRET_KEYS_MAX]);
+void keyring_keys_wipe(struct mirror_key keys[SECRET_KEYS_MAX]);
 
 /* One request and its answer. The answer's tag covers the request's nonce, so an answer can't be
  * replayed for another request. */
@@ -49,6 +46,9 @@ bool exchange_is_request(struct span message);
  * two keys with the same paths uses the second one. */
 void exchange_seal_request(struct keyring *k, bool second, struct span body, struct exchange *x,
 			   struct writer *out);
+/* Works like exchange_seal_request, for a key that is in no keyring. */
+void exchange_seal_request_with(const struct mirror_key *key, struct span body, struct exchange *x,
+				struct writer *out);
 /* Decrypts a request in place, and tells what its key allows. Returns -EBADMSG if it is malformed.
  * Returns -EACCES unless its key is a key of this keyring, or was derived from one with paths that
  * each parent covers. Revocation is not checked here. */

@@ -408,6 +408,7 @@ bool admission_sets_times(const struct command *c)
 	case COMMAND_COMPACT:
 	case COMMAND_NUMBERS:
 	case COMMAND_HOLD_END:
+	case COMMAND_LABEL:
 	case COMMAND_LEASE_GRANT:
 	case COMMAND_LEASE_REVOKE:
 	case COMMAND_LEASE_KEEPALIVE:
@@ -458,6 +459,7 @@ int admission_check(struct admission *a, const struct command *c)
 			       ? 0
 			       : -EPROTONOSUPPORT;
 	case COMMAND_KV:
+	case COMMAND_LABEL:
 		return c->checked ? 0 : -EPROTONOSUPPORT;
 	case COMMAND_LEASE_GRANT:
 	case COMMAND_LEASE_REVOKE:
