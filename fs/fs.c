@@ -265,9 +265,8 @@ static void begin_inotify(struct fs *fs)
 {
 	if (!fs->config.inotify)
 		return;
-	if (fs->config.read_only || !fs->device) {
-		log_warn("remote changes raise no inotify events on a mount that is read-only or "
-			 "cannot be found");
+	if (!fs->device) {
+		log_warn("remote changes raise no inotify events on a mount that cannot be found");
 		return;
 	}
 	fs->inotify = inotify_start(fs);

@@ -30,8 +30,7 @@ static int check_on_mount(int directory, const char *name, dev_t device)
 	return makedev(st.stx_dev_major, st.stx_dev_minor) == device ? 0 : -EXDEV;
 }
 
-/* Opens the root of the mount. Returns -EXDEV if another file system is at the mount point. */
-static int open_root(const char *mountpoint, dev_t device)
+int calls_open_root(const char *mountpoint, dev_t device)
 {
 	int fd = open(mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
 
@@ -57,7 +56,10 @@ static int open_below(int directory, const char *name, int flags, mode_t mode)
 
 static int open_directory(const struct calls_target *s)
 {
-	int root = open_root(s->mountpoint, s->device);
+	if (s->clone >= 0)
+		return open_below(s->clone, *s->directory ? s->directory : ".",
+				  O_PATH | O_DIRECTORY, 0);
+	int root = calls_open_root(s->mountpoint, s->device);
 
 	if (root < 0 || !*s->directory)
 		return root;
@@ -164,7 +166,7 @@ int calls_rename(const struct calls_target *s, const struct calls_target *s2)
 int calls_statfs(const char *mountpoint, dev_t device)
 {
 	struct statfs st;
-	int root = open_root(mountpoint, device);
+	int root = calls_open_root(mountpoint, device);
 
 	if (root < 0)
 		return root;

@@ -15,11 +15,16 @@
 struct calls_target {
 	const char *mountpoint;
 	dev_t device;
+	/* The root of a writable clone (private_mount.h) to use instead of the mount, or -1. */
+	int clone;
 	/* The parent directory of the changed file, relative to the mount point. "" is the root. */
 	const char *directory;
 	const char *name; /* The name of the file within `directory`. */
 };
 
+/* Returns an O_PATH descriptor of the root of the mount, or -EXDEV if another file system is at the
+ * mount point. */
+int calls_open_root(const char *mountpoint, dev_t device);
 /* Raises IN_CREATE. A regular file also gets IN_OPEN, IN_MODIFY if `content` is set, and
  * IN_CLOSE_WRITE. */
 int calls_make(const struct calls_target *s, uint32_t mode, bool content,

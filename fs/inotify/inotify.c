@@ -7,6 +7,7 @@
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/own_revisions.h"
 #include "fs/inotify/calls.h"
+#include "fs/inotify/private_mount.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -34,6 +35,8 @@ struct inotify {
 	struct replay replay;
 	/* Only the replay thread uses the fields below. */
 	struct deleted_dir *deleted_dir;
+	/* The writable clone of a read-only mount, or -1. It lasts for one batch of events. */
+	int clone;
 	/* The old path of the last directory whose rename was replayed. */
 	struct writer renamed;
 	/* The revision of the last replayed directory rename. That revision's events for paths
@@ -156,11 +159,28 @@ static bool had_content(struct fs *fs, const struct mvcc_event *e)
 	return content;
 }
 
+/* Returns the writable clone of a read-only mount, or a negative number. Without a clone, a replay
+ * fails with EROFS. */
+static int open_clone(struct inotify *i)
+{
+	if (i->fs->config.read_only && i->clone < 0)
+		i->clone = private_mount_open(i->fs->config.mountpoint, i->fs->device);
+	return i->clone;
+}
+
+static void close_clone(struct inotify *i)
+{
+	if (i->clone >= 0)
+		close(i->clone);
+	i->clone = -1;
+}
+
 /* Returns the path on this mount at which the replay makes its system calls. */
 static struct calls_target target_of(struct inotify *i, const struct split_path *p)
 {
 	return (struct calls_target){.mountpoint = i->fs->config.mountpoint,
 				     .device = i->fs->device,
+				     .clone = open_clone(i),
 				     .directory = p->directory,
 				     .name = p->name};
 }
@@ -328,7 +348,14 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 static int replay_idle(void *ctx)
 {
 	replay_deleted_dirs(ctx);
+	close_clone(ctx);
 	return -1;
+}
+
+static void replay_passed(void *ctx, uint64_t revision)
+{
+	(void)revision;
+	close_clone(ctx);
 }
 
 static void replay_lost(void *ctx, uint64_t revision)
@@ -340,6 +367,20 @@ static void replay_lost(void *ctx, uint64_t revision)
 			 "could be raised",
 			 (unsigned long long)revision);
 	i->lost_logged = true;
+}
+
+/* Makes the superblock of a read-only mount writable. The mount began with both read-only flags, so
+ * its copies in other mount namespaces stay read-only too. */
+static void allow_replays(struct inotify *i)
+{
+	int clone = open_clone(i);
+	int error = clone < 0 ? clone : private_mount_allow_writes(clone);
+
+	close_clone(i);
+	if (error && !event_thread_stopping(i->follow))
+		log_warn("remote changes raise no inotify events: on a read-only mount, that needs "
+			 "root and Linux 5.12 (%s)",
+			 strerror(-error));
 }
 
 /* Waits until the mount answers, and checks that the FUSE handlers recognise this thread. Otherwise
@@ -355,6 +396,8 @@ static void replay_thread_started(void *ctx)
 		log_warn("remote changes raise no inotify events: the mount does not recognise its "
 			 "own process (%s)",
 			 error ? strerror(-error) : "another pid namespace?");
+	if (i->seen && fs->config.read_only)
+		allow_replays(i);
 }
 
 struct inotify *inotify_start(struct fs *fs)
@@ -364,6 +407,7 @@ struct inotify *inotify_start(struct fs *fs)
 	if (!i)
 		abort();
 	i->fs = fs;
+	i->clone = -1;
 	pthread_mutex_init(&i->replay_lock, NULL);
 	fs->own_revisions = own_revisions_new();
 	inotify_recognise(fs->operations, &i->operations);
@@ -371,6 +415,7 @@ struct inotify *inotify_start(struct fs *fs)
 					       .begun = replay_thread_started,
 					       .event = replay_event,
 					       .idle = replay_idle,
+					       .passed = replay_passed,
 					       .lost = replay_lost};
 	int error = event_thread_start(store_watch(fs->store), "inotify", &events, &i->follow);
 	if (!error)
@@ -392,6 +437,7 @@ void inotify_end(struct inotify *i)
 	if (!i)
 		return;
 	event_thread_end(i->follow);
+	close_clone(i);
 	while (i->deleted_dir) {
 		struct deleted_dir *next = i->deleted_dir->next;
 		free(i->deleted_dir);

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/inotify.h>
+#include <sys/pidfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -140,16 +141,21 @@ struct world {
 	int marks;
 };
 
-/* Starts two nodes, and watches the directory d on the first. */
-static void world_make(struct world *x, const char *options)
+/* Watches the directory d on the first of two running nodes. */
+static void world_watch(struct world *x, struct cluster *c)
 {
-	*x = (struct world){.c = cluster_up(2, options)};
+	*x = (struct world){.c = c};
 	x->here = x->c->nodes[0].mount;
 	x->there = x->c->nodes[1].mount;
 	assert_int_equal(mkdir(path("%s/d", x->there), 0755), 0);
 	cluster_agree(x->c);
 	watcher_open(&x->w);
 	watcher_add(&x->w, 0, path("%s/d", x->here));
+}
+
+static void world_make(struct world *x, const char *options)
+{
+	world_watch(x, cluster_up(2, options));
 }
 
 /* Exactly these events must have been raised since the last call. Events come in order, so a marker
@@ -244,6 +250,34 @@ static void on_a_serial_mount_too(void **state)
 {
 	(void)state;
 	every_kind_of_change("inotify,consistency=serial");
+}
+
+static void a_read_only_mount_has_events_and_stays_read_only(void **state)
+{
+	struct world x;
+
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(2, "inotify");
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "ro");
+	cluster_start(c);
+	world_watch(&x, c);
+	go_through_changes(&x, x.there);
+	shell(x.there, "echo one > d/f");
+	expect(&x, "create:f open:f modify:f close_write:f");
+	assert_int_equal(file_write(path("%s/d/f", x.here), "two\n"), -EROFS);
+	assert_true(mkdir(path("%s/d/sub", x.here), 0755) == -1 && errno == EROFS);
+	assert_true(access(path("%s/d/f", x.here), W_OK) == -1 && errno == EROFS);
+	shell(x.here, "unshare -Urm sh -c 'test -r d/f && ! mount -i -o remount,bind,rw \"$PWD\"'");
+	expect(&x, "");
+	/* The clone must not keep the file system alive. */
+	int daemon = pidfd_open(c->nodes[0].pid, 0);
+	shell("/", path("umount --lazy %s", x.here));
+	assert_int_equal(poll(&(struct pollfd){.fd = daemon, .events = POLLIN}, 1, CLUSTER_WAIT_MS),
+			 1);
+	close(daemon);
+	assert_int_equal(node_end(c, 0), 0);
+	world_end(&x);
 }
 
 /* Watches the files themselves while the mount `by` changes them. */
@@ -546,6 +580,8 @@ int main(void)
 		cmocka_unit_test_teardown(changes_made_elsewhere_raise_what_local_ones_raise,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(on_a_serial_mount_too, cluster_teardown),
+		cmocka_unit_test_teardown(a_read_only_mount_has_events_and_stays_read_only,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_watched_file_tells_its_own_end_and_its_moves,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_file_is_watched_without_its_directory,
