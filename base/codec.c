@@ -110,6 +110,13 @@ void writer_free(struct writer *w)
 	*w = (struct writer){0};
 }
 
+void writer_wipe(struct writer *w)
+{
+	if (w->data)
+		explicit_bzero(w->data, w->capacity);
+	writer_free(w);
+}
+
 struct reader reader_over(const void *data, size_t size)
 {
 	return (struct reader){.data = data, .size = size};

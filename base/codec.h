@@ -47,6 +47,8 @@ void writer_patch_u32(struct writer *w, size_t offset, uint32_t v);
 /* Empties the writer, but retains its buffer for reuse. */
 void writer_clear(struct writer *w);
 void writer_free(struct writer *w);
+/* Overwrites the buffer with zeros, and frees it. Use it for a writer that has held a key. */
+void writer_wipe(struct writer *w);
 
 struct reader {
 	const uint8_t *data; /* The input bytes, which the reader borrows from its caller. */

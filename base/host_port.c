@@ -102,6 +102,22 @@ int host_port_parse_known(const char *text, uint16_t default_port, char *out, si
 	return strchr(text, ':') || host_port_resolve(out, numeric) == 0 ? 0 : -EINVAL;
 }
 
+int host_port_join(const char *address, const char *port, char *out, size_t out_size)
+{
+	const char *colon = strrchr(address, ':');
+	char text[HOST_BYTES + 16];
+
+	if (!colon)
+		return -EINVAL;
+	snprintf(text, sizeof(text), "%.*s%s", (int)(colon - address), address, port);
+	return host_port_parse(text, 0, out, out_size);
+}
+
+bool host_is_wildcard(const char *host)
+{
+	return strcmp(host, "*") == 0 || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
+}
+
 bool host_port_is_numeric(const char *text)
 {
 	char host[HOST_BYTES];

@@ -26,6 +26,10 @@ int host_port_parse(const char *text, uint16_t default_port, char *out, size_t o
 /* Like host_port_parse, but a name without a port must resolve. Any mistyped word would otherwise
  * pass as an address. May block on DNS. */
 int host_port_parse_known(const char *text, uint16_t default_port, char *out, size_t out_size);
+/* Writes the HOST of `address` with `port`, which is ":PORT". Fails like host_port_parse. */
+int host_port_join(const char *address, const char *port, char *out, size_t out_size);
+/* Returns true if a HOST, as host_port_split gives it, stands for all addresses of the machine. */
+bool host_is_wildcard(const char *host);
 /* Returns true if HOST is an IP address, so that resolving it never blocks. */
 bool host_port_is_numeric(const char *text);
 

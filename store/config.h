@@ -36,6 +36,9 @@ struct store_config {
 	/* The URL at which this node serves etcd's API, or an empty string. The store only tells it
 	 * to the other members. */
 	char etcd_url[STORE_URL_MAX];
+	/* The value of client=, or an empty string. The store only tells it to the other
+	 * members. */
+	char client[STORE_ADDRESS_MAX];
 	int64_t timeout_ns; /* Each operation times out after this duration. */
 	uint32_t heartbeat_ms;
 	uint32_t election_ms;
@@ -64,6 +67,8 @@ struct store_config {
 	 * new machine's request to join. It must not block, and returns false if it does not
 	 * recognize the message. */
 	bool (*other_message)(void *ctx, struct span message);
+	/* The same for messages on the port of client=, which get the content of `answer` back. */
+	bool (*other_request)(void *ctx, struct span message, struct writer *answer);
 	void *other_ctx;
 };
 

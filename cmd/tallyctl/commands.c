@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/commands.h"
 
 #include "cmd/tallyctl/doctor/doctor.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 
 #include "cmd/lib/suggest.h"
 
@@ -27,13 +28,17 @@ static const struct ctl_command commands[] = {
 		 "which other machines join. Files in MOUNTPOINT become the first revision.\n"
 		 "\n" SETUP_HELP,
 	 .example = "  tallyctl init /etc/shared\n"},
-	{"token", "[--ttl T]", 0, 0, GIVEN_TTL, ctl_token,
+	{"token", "[--ttl T] [--mirror LABEL [--only PATH]...]", 0, 0,
+	 GIVEN_TTL | GIVEN_MIRROR | GIVEN_ONLY, ctl_token,
 	 .summary = "print the command with which a machine joins",
 	 .help = "Prints a line \"tallyctl join TOKEN\". Until the token expires, anybody who has\n"
 		 "it can join, and so read and change all files.\n"
 		 "\n"
-		 "  --ttl T  how long the token lasts (24h)\n",
-	 .example = "  tallyctl token --ttl 10m\n"},
+		 "  --ttl T         how long the token lasts (24h)\n"
+		 "  --mirror LABEL  the machines become mirrors, which can only read\n"
+		 "  --only PATH     the mirrors get only this file or directory; may be repeated\n",
+	 .example = "  tallyctl token --ttl 10m\n"
+		    "  tallyctl token --mirror web --only nginx --only tls/web\n"},
 	{"join", "TOKEN [MOUNTPOINT] [--replace NAME] [--witness] " SETUP_ARGUMENTS, 1, 2,
 	 SETUP_TAKES | GIVEN_REPLACE | GIVEN_WITNESS, ctl_join,
 	 .summary = "add this machine to a cluster",
@@ -199,6 +204,13 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --learner  the new member does not vote until you promote it\n",
 	 .example = "  tallyctl member add n4 10.0.0.4:7701\n"},
+	{"mirror", "key LABEL [--only PATH]... | revoke LABEL", 1, 2, GIVEN_ONLY, ctl_mirror,
+	 .summary = "manage mirrors, the machines that only read",
+	 .help = "key prints the key for the mirrors of a label, which is their secret= file.\n"
+		 "revoke ends the keys and tokens of a label, and of the labels below it.\n"
+		 "\n"
+		 "  --only PATH  the key opens only this file or directory; may be repeated\n",
+	 .example = "  tallyctl mirror key web --only nginx --only tls/web\n"},
 	{"move-leader", "NAME|ID", 1, 1, 0, ctl_move_leader,
 	 .summary = "make another member the leader",
 	 .help = "Makes this voter the leader, for example before you stop the present one.\n",

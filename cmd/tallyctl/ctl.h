@@ -35,6 +35,8 @@ enum ctl_given {
 	/* This bit is set for any of --test, --verify, --rolling and --max-time. */
 	GIVEN_TEST = 1 << 18,
 	GIVEN_ADDRESS = 1 << 19,
+	GIVEN_MIRROR = 1 << 23,
+	GIVEN_ONLY = 1 << 24,
 	GIVEN_PATCH = 1 << 25,
 	GIVEN_ALL = 1 << 26,
 	/* This bit is set for any of --name, --data, --config and -o. */
@@ -45,6 +47,7 @@ enum ctl_given {
 };
 
 #define CTL_EXCLUDES_MAX 64
+#define CTL_ONLY_MAX 128
 
 struct ctl_options {
 	const char *endpoints;
@@ -71,6 +74,9 @@ struct ctl_options {
 	/* The patterns of all --exclude options. The array ends with NULL. */
 	const char *excludes[CTL_EXCLUDES_MAX + 1];
 	unsigned excludes_count;
+	const char *mirror;             /* The label in --mirror, or NULL. */
+	const char *only[CTL_ONLY_MAX]; /* The values of all --only options, as they were typed. */
+	unsigned only_count;
 	/* The values of --name, --data, --config and --replace, for `init` and `join`. Each is NULL
 	 * if it was not given. */
 	const char *name;

@@ -229,6 +229,21 @@ static bool set_exclude(struct ctl_options *o, const char *text)
 	return true;
 }
 
+static bool set_mirror(struct ctl_options *o, const char *text)
+{
+	o->mirror = text;
+	return true;
+}
+
+static bool set_only(struct ctl_options *o, const char *text)
+{
+	if (o->only_count == CTL_ONLY_MAX)
+		option_error(o, "too many paths: give directories further up", "--only");
+	else
+		o->only[o->only_count++] = text;
+	return *text != '\0';
+}
+
 static bool set_address(struct ctl_options *o, const char *text)
 {
 	o->address = text;
@@ -297,6 +312,8 @@ static const struct option_rule {
 	{"rolling", no_argument, GIVEN_TEST, set_rolling, 0},
 	{"max-time", required_argument, GIVEN_TEST, set_max_time, 0},
 	{"address", required_argument, GIVEN_ADDRESS, set_address, 0},
+	{"mirror", required_argument, GIVEN_MIRROR, set_mirror, 0},
+	{"only", required_argument, GIVEN_ONLY, set_only, 0},
 };
 #define OPTIONS_COUNT (sizeof(options) / sizeof(*options))
 

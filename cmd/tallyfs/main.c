@@ -410,6 +410,7 @@ static void prepare_joins(struct daemon *d, struct store_config *config)
 		.mountpoint = o->nomount ? o->inherited.mountpoint : d->mountpoint,
 		.options = o->inherited.list});
 	config->other_message = join_server_knock;
+	config->other_request = join_server_knock_mirror;
 	config->other_ctx = d->join;
 }
 

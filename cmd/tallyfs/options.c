@@ -678,6 +678,8 @@ static int check_combination(struct options *o, char *why, size_t why_size)
 	    etcd_options_check(&o->etcd, o->store.etcd_url, why, why_size))
 		return -EINVAL;
 	o->store.name = o->name;
+	snprintf(o->store.client, sizeof(o->store.client), "%.*s", STORE_ADDRESS_MAX - 1,
+		 o->client);
 	o->store.listen = o->listen[0] ? o->listen : NULL;
 	return 0;
 }

@@ -364,6 +364,19 @@ static void join_parts(struct endpoint *e, struct pending_request *incoming)
 	writer_free(&parts);
 }
 
+/* Answers a machine that joins with a mirror's token. Returns false for any other message. */
+static bool answer_mirror_join(struct endpoint *e, struct pending_request *incoming)
+{
+	const struct store_config *config = store_settings(e->store);
+
+	if (!config->other_request ||
+	    !config->other_request(config->other_ctx, incoming->body, &e->sealed))
+		return false;
+	listener_reply(incoming->listener, &incoming->route,
+		       (struct span){e->sealed.data, e->sealed.size}, (struct span){NULL, 0});
+	return true;
+}
+
 /* Decrypts and checks a message from TCP. Returns true if the message holds a request to handle. */
 static bool authenticate_request(struct endpoint *e, struct pending_request *incoming, size_t size)
 {
@@ -374,6 +387,8 @@ static bool authenticate_request(struct endpoint *e, struct pending_request *inc
 	 */
 	if (incoming->listener == &e->listeners[0])
 		return true;
+	if (answer_mirror_join(e, incoming))
+		return false;
 	enum replay_guard_verdict verdict =
 		replay_guard_check(e->replay_guard, incoming->message, size, &incoming->sealed,
 				   &incoming->body, &e->sealed);
@@ -430,6 +445,8 @@ static void answer_completed(struct endpoint *e)
 			handler_member_done(&w->request, &w->op.result, &e->answer);
 		else if (w->request.type == REQUEST_DRAFT)
 			handler_draft_written(e->store, &w->request, &w->op.result, &e->answer);
+		else if (handler_changes_labels(w->request.type))
+			handler_label_written(e->store, &w->request, &w->op.result, &e->answer);
 		else if (request_writes(w->request.type))
 			handler_written(&w->request, &w->op.result, &e->answer);
 		else if (error)

@@ -41,8 +41,21 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
  * for a disk commit.
  */
 void handler_snapshot(struct store *s, const struct rpc_request *r, struct answer *out);
-/* Answers a TOKEN request for handler_read. */
-void handler_token(struct store *s, const struct rpc_request *r, struct answer *out);
+/* Answers with a token for a mirror with the key `mirror`, or for a member if `mirror` is NULL. */
+struct mirror_key;
+void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_key *mirror,
+		   struct answer *out);
+/* Answers a MIRROR_KEY request for handler_read. */
+void handler_mirror_key(struct store *s, const struct rpc_request *r, struct answer *out);
+/* These functions handle the requests that record or revoke a label of mirrors.
+ * handler_label_written builds their responses, in place of handler_written. */
+int handler_label_command(const struct rpc_request *r, struct command *c, struct answer *out);
+void handler_label_written(struct store *s, const struct rpc_request *r,
+			   const struct command_result *result, struct answer *out);
+static inline bool handler_changes_labels(uint8_t type)
+{
+	return type == REQUEST_MIRROR_ISSUE || type == REQUEST_MIRROR_REVOKE;
+}
 /*
  * Builds the command for a write request. The spans of the command are borrowed from `r`. On
  * failure, returns a negative errno and puts the reason into `out`.

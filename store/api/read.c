@@ -281,7 +281,7 @@ bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct a
 
 bool handler_needs_barrier(const struct rpc_request *r)
 {
-	if (r->type == REQUEST_HEALTH)
+	if (r->type == REQUEST_HEALTH || r->type == REQUEST_MIRROR_KEY)
 		return true;
 	if (r->type == REQUEST_SNAPSHOT)
 		return r->rev == 0 && !(r->flags & REQUEST_SERIAL);
@@ -325,7 +325,9 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 	} else if (handler_is_history(r->type)) {
 		handler_history(s, r, out);
 	} else if (r->type == REQUEST_TOKEN) {
-		handler_token(s, r, out);
+		handler_token(s, r, NULL, out);
+	} else if (r->type == REQUEST_MIRROR_KEY) {
+		handler_mirror_key(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {
 		handler_snapshot(s, r, out);
 	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key)

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/host_port.h"
 #include "store/api/handler.h"
+#include "store/join/upstreams.h"
 #include "store/monitor/report.h"
 
 #include <errno.h>
@@ -34,7 +35,17 @@ static void add_members(struct store *s, struct token *t)
 			add_address(t, m->who.address);
 }
 
-void handler_token(struct store *s, const struct rpc_request *r, struct answer *out)
+static void add_upstreams(struct store *s, struct token *t)
+{
+	struct upstreams u;
+
+	upstreams_collect(s, &u);
+	for (unsigned i = 0; i < u.count; i++)
+		add_address(t, u.addresses[i]);
+}
+
+void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_key *mirror,
+		   struct answer *out)
 {
 	const struct secret *key = store_settings(s)->secret;
 	/* The token's expiry time is rounded up to a second, so that the token lasts at least as
@@ -51,13 +62,19 @@ void handler_token(struct store *s, const struct rpc_request *r, struct answer *
 		answer_refuse(out, -EIO, "token: this node's clock is wrong: see tallyctl status");
 		return;
 	}
-	if (key) {
+	if (key && mirror) {
+		token_issue_mirror(key, (uint32_t)expires_s, mirror, &t);
+		add_upstreams(s, &t);
+	} else if (key) {
 		token_issue(key, (uint32_t)expires_s, &t);
 		add_members(s, &t);
 	}
 	if (t.addresses_count == 0) {
 		answer_refuse(out, -EINVAL,
-			      "token: start this node with secret= and listen= first");
+			      mirror ? "token: mirrors connect to the port of client=, which no "
+				       "member has: add client=HOST:7800 to the options of the "
+				       "members, and restart them"
+				     : "token: start this node with secret= and listen= first");
 		return;
 	}
 	token_format(&t, text);

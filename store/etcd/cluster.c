@@ -21,11 +21,6 @@ static Etcd__ResponseHeader current_header(const struct etcd_call *call)
 	return etcd_header(call->service, mvcc_revision(store_mvcc(call->service->store)));
 }
 
-static bool is_wildcard(const char *host)
-{
-	return strcmp(host, "*") == 0 || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
-}
-
 /* Writes the URL at which the client can reach a member. Returns false if there is none. */
 static bool client_url(struct etcd_call *call, const struct overview_member *m, bool self,
 		       char url[URL_BYTES])
@@ -40,7 +35,7 @@ static bool client_url(struct etcd_call *call, const struct overview_member *m, 
 	 * own machine. */
 	if (!self && is_loopback(separator + 3) && !is_loopback(m->who.address))
 		return false;
-	if (is_wildcard(host)) {
+	if (host_is_wildcard(host)) {
 		bool local = !m->who.address[0] || is_loopback(m->who.address);
 		if (local ? !etcd_call_local_host(call, host, sizeof(host))
 			  : !host_port_split(m->who.address, host, &member_port))

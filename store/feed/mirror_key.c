@@ -99,8 +99,8 @@ int mirror_key_derive(struct mirror_key *k, const char *component, uint64_t stam
 	return 0;
 }
 
-/* Replaces *k by the child that the ticket describes. */
-static bool key_open_ticket(struct mirror_key *k, struct span ticket)
+/* Replaces *k by the child that the ticket describes. `twin` takes the same step, or is NULL. */
+static bool key_open_ticket(struct mirror_key *k, struct mirror_key *twin, struct span ticket)
 {
 	uint8_t text[TICKET_TEXT_BYTES], key[MIRROR_KEY_BYTES];
 	char component[LABEL_COMPONENT_MAX + 1];
@@ -123,10 +123,10 @@ static bool key_open_ticket(struct mirror_key *k, struct span ticket)
 	if (!reader_done(&r) || grant_narrow(&k->grant, component, stamp, &paths) != 0)
 		return false;
 	key_add_ticket(k, ticket);
-	return true;
+	return !twin || mirror_key_derive(twin, component, stamp, &paths) == 0;
 }
 
-int mirror_key_descend(struct mirror_key *k, struct span tickets)
+int mirror_key_descend_twin(struct mirror_key *k, struct mirror_key *twin, struct span tickets)
 {
 	struct reader r = reader_over(tickets.data, tickets.size);
 
@@ -135,9 +135,14 @@ int mirror_key_descend(struct mirror_key *k, struct span tickets)
 			(struct span){k->tickets, k->tickets_size}))
 		return -EACCES;
 	while (reader_left(&r) > 0)
-		if (!key_open_ticket(k, reader_raw(&r, reader_u16(&r))))
+		if (!key_open_ticket(k, twin, reader_raw(&r, reader_u16(&r))))
 			return -EACCES;
 	return 0;
+}
+
+int mirror_key_descend(struct mirror_key *k, struct span tickets)
+{
+	return mirror_key_descend_twin(k, NULL, tickets);
 }
 
 void mirror_key_wipe(struct mirror_key *k)
@@ -167,8 +172,7 @@ void mirror_key_format(const struct mirror_key *k, struct writer *out)
 	const size_t size = sodium_base64_encoded_len(w.size, BASE64);
 	char *text = sodium_bin2base64(writer_reserve(out, size), size, w.data, w.size, BASE64);
 	text[size - 1] = '\n';
-	sodium_memzero(w.data, w.size);
-	writer_free(&w);
+	writer_wipe(&w);
 }
 
 /* Decodes the bytes of a key whose label is already in *k. */

@@ -101,20 +101,13 @@ int join_conn_accept(struct join_conn *listener, struct join_conn *c)
 	return error;
 }
 
-static void wipe_and_free(struct writer *w)
-{
-	if (w->data)
-		explicit_bzero(w->data, w->capacity);
-	writer_free(w);
-}
-
 void join_conn_close(struct join_conn *c)
 {
 	if (c->fd >= 0)
 		close(c->fd);
 	c->fd = -1;
 	explicit_bzero(&c->session, sizeof(c->session));
-	wipe_and_free(&c->received);
+	writer_wipe(&c->received);
 }
 
 int join_conn_write(struct join_conn *c, const void *data, size_t size)
@@ -149,7 +142,7 @@ int join_conn_send(struct join_conn *c, struct writer *message)
 
 	writer_u32(&w, (uint32_t)message->size + HANDSHAKE_TAG_BYTES);
 	session_seal(&c->session, (struct span){message->data, message->size}, &w);
-	wipe_and_free(message);
+	writer_wipe(message);
 	int error = join_conn_write(c, w.data, w.size);
 	writer_free(&w);
 	return error;
@@ -164,7 +157,7 @@ int join_conn_receive(struct join_conn *c, size_t size_max, struct span *message
 		return error;
 	if (size < HANDSHAKE_TAG_BYTES || size - HANDSHAKE_TAG_BYTES > size_max)
 		return -EACCES;
-	wipe_and_free(&c->received);
+	writer_wipe(&c->received);
 	error = join_conn_read(c, writer_reserve(&c->received, size), size);
 	return error ? error : session_open(&c->session, c->received.data, size, message);
 }

@@ -77,8 +77,9 @@ void handshake_knock(struct handshake *h, const struct token *t, const char *add
 	writer_raw(out, mac, MAC_BYTES);
 }
 
-int handshake_check(const struct secret *key, struct span message, int64_t wall_ns,
-		    struct knock *out)
+/* Decodes a knock whose token has the role `role`, and verifies its MAC. */
+static int knock_open(const struct secret *key, struct span message, enum token_role role,
+		      struct knock *out)
 {
 	const struct span magic = {HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES};
 	struct reader r = reader_over(message.data, message.size);
@@ -91,20 +92,37 @@ int handshake_check(const struct secret *key, struct span message, int64_t wall_
 	reader_text(&r, k.address, sizeof(k.address));
 	struct span public_key = reader_raw(&r, HANDSHAKE_KEY_BYTES);
 	struct span mac = reader_raw(&r, MAC_BYTES);
-	if (!reader_done(&r))
+	if (!reader_done(&r) || k.terms.role != role)
 		return -EBADMSG;
 	token_derive_psk(key, &k.terms, k.psk);
 	crypto_generichash(expected, MAC_BYTES, message.data, message.size - MAC_BYTES, k.psk,
 			   TOKEN_PSK_BYTES);
 	if (!secret_equal(expected, mac.data, MAC_BYTES))
 		return -EACCES;
+	memcpy(k.public_key, public_key.data, HANDSHAKE_KEY_BYTES);
+	*out = k;
+	return 0;
+}
+
+int handshake_check(const struct secret *key, struct span message, int64_t wall_ns,
+		    struct knock *out)
+{
+	struct knock k;
+	int error = knock_open(key, message, TOKEN_MEMBER, &k);
+
+	if (error)
+		return error;
 	if (token_expired(&k.terms, wall_ns))
 		return -EKEYEXPIRED;
 	if (!host_port_is_numeric(k.address))
 		return -EBADMSG;
-	memcpy(k.public_key, public_key.data, HANDSHAKE_KEY_BYTES);
 	*out = k;
 	return 0;
+}
+
+int handshake_check_mirror(const struct secret *key, struct span message, struct knock *out)
+{
+	return knock_open(key, message, TOKEN_MIRROR, out);
 }
 
 int handshake_answer(const struct knock *k, uint8_t hello[HANDSHAKE_HELLO_BYTES],

@@ -47,6 +47,9 @@ void handshake_knock(struct handshake *h, const struct token *t, const char *add
  * token has expired at `wall_ns`. */
 int handshake_check(const struct secret *key, struct span message, int64_t wall_ns,
 		    struct knock *out);
+/* Works like handshake_check, but accepts only a mirror's token, which handshake_check refuses. The
+ * caller must check the expiry. */
+int handshake_check_mirror(const struct secret *key, struct span message, struct knock *out);
 /* Derives a member's session keys from a joining machine's first message, and builds the answer
  * (the hello). Returns -EACCES for an unusable public key. */
 int handshake_answer(const struct knock *k, uint8_t hello[HANDSHAKE_HELLO_BYTES],

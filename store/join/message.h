@@ -25,7 +25,8 @@ struct admit_reply {
 	struct span key;
 	char mountpoint[PATH_MAX]; /* The cluster's mount point, or empty if it is unknown. */
 	char options[JOIN_OPTIONS_BYTES]; /* The mount options for the new node. */
-	char voters[JOIN_OPTIONS_BYTES];  /* The voters, in the form of cluster=. */
+	/* The voters, in the form of cluster=. A mirror gets the value of mirror= instead. */
+	char voters[JOIN_OPTIONS_BYTES];
 };
 
 /* The joining machine's last message is one of these bytes. It tells the member whether the new

@@ -6,6 +6,7 @@
 #include "base/thread.h"
 #include "store/join/admit.h"
 #include "store/join/connection.h"
+#include "store/join/mirror.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -198,6 +199,17 @@ bool join_server_knock(void *server, struct span message)
 		slot->used = thread_start(&slot->thread, "join", slot_run, slot) == 0;
 	}
 	pthread_mutex_unlock(&j->lock);
+	return true;
+}
+
+bool join_server_knock_mirror(void *server, struct span message, struct writer *answer)
+{
+	struct join_server *j = server;
+
+	if (message.size < HANDSHAKE_MAGIC_BYTES ||
+	    memcmp(message.data, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES) != 0)
+		return false;
+	join_mirror_answer(&j->offer, j->store, message, answer);
 	return true;
 }
 

@@ -28,6 +28,10 @@ void join_server_start(struct join_server *j, struct store *s);
  * if it is not, or if its token is not of this cluster. `server` is the struct join_server. Any
  * thread may call this. It never blocks. */
 bool join_server_knock(void *server, struct span message);
+/* Handles a message from the port of client=, which may be the first message of a machine with a
+ * mirror's token (mirror.h). Returns true if `answer` holds the reply. Call it only between
+ * join_server_start and join_server_stop. It never blocks. */
+bool join_server_knock_mirror(void *server, struct span message, struct writer *answer);
 /* Ends all joins in progress. Call it before store_stop. It can wait for a few times timeout=. */
 void join_server_stop(struct join_server *j);
 /* Frees the server. Call this after store_close, when no request to join can arrive any more. */

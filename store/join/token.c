@@ -3,6 +3,7 @@
  *   u8   role        enum token_role; the role decides what follows
  *   u32  expires_s
  *   u32  salt
+ *   u16  the size of the tickets, and then the tickets; only for TOKEN_MIRROR
  *   16   PSK
  *   1 to 3 addresses, each:
  *     u8   form      0: IPv4, 4 bytes follow; 1: IPv6, 16 bytes; else the length of a name + 1
@@ -10,7 +11,7 @@
  *     u16  port
  *   u32  CRC32C of all bytes before
  *
- * Integers are little-endian. A token with one IPv4 address has 48 characters. */
+ * Integers are little-endian. A member's token with one IPv4 address has 48 characters. */
 #include "store/join/token.h"
 
 #include "base/crc32c.h"
@@ -33,6 +34,10 @@ void token_terms_encode(struct writer *w, const struct token_terms *terms)
 	writer_u8(w, terms->role);
 	writer_u32(w, terms->expires_s);
 	writer_u32(w, terms->salt);
+	if (terms->role != TOKEN_MIRROR)
+		return;
+	writer_u16(w, (uint16_t)terms->tickets_size);
+	writer_raw(w, terms->tickets, terms->tickets_size);
 }
 
 void token_terms_decode(struct reader *r, struct token_terms *out)
@@ -40,8 +45,13 @@ void token_terms_decode(struct reader *r, struct token_terms *out)
 	out->role = reader_u8(r);
 	out->expires_s = reader_u32(r);
 	out->salt = reader_u32(r);
-	if (out->role != TOKEN_MEMBER)
+	if (out->role == TOKEN_MEMBER)
+		return;
+	const struct span tickets = reader_raw(r, reader_u16(r));
+	if (out->role != TOKEN_MIRROR || tickets.size == 0 || tickets.size > sizeof(out->tickets))
 		reader_fail(r);
+	else
+		memcpy(out->tickets, tickets.data, out->tickets_size = tickets.size);
 }
 
 void token_derive_psk(const struct secret *key, const struct token_terms *terms,
@@ -58,6 +68,15 @@ void token_issue(const struct secret *key, uint32_t expires_s, struct token *out
 {
 	*out = (struct token){.terms = {.role = TOKEN_MEMBER, .expires_s = expires_s}};
 	secret_random(&out->terms.salt, sizeof(out->terms.salt));
+	token_derive_psk(key, &out->terms, out->psk);
+}
+
+void token_issue_mirror(const struct secret *key, uint32_t expires_s,
+			const struct mirror_key *mirror, struct token *out)
+{
+	*out = (struct token){.terms = {.role = TOKEN_MIRROR, .expires_s = expires_s}};
+	secret_random(&out->terms.salt, sizeof(out->terms.salt));
+	memcpy(out->terms.tickets, mirror->tickets, out->terms.tickets_size = mirror->tickets_size);
 	token_derive_psk(key, &out->terms, out->psk);
 }
 

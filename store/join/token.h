@@ -8,16 +8,17 @@
 
 #include "base/secret.h"
 #include "store/config.h"
+#include "store/feed/mirror_key.h"
 
 #define TOKEN_PSK_BYTES 16u
 #define TOKEN_ADDRESSES_MAX 3u
 #define TOKEN_ADDRESS_BYTES 128u
-#define TOKEN_TEXT_BYTES 600u
+#define TOKEN_TEXT_BYTES (600u + MIRROR_TICKETS_BYTES / 3 * 4)
 #define TOKEN_TTL_S_DEFAULT 86400u
 #define TOKEN_TTL_S_MAX (366u * 86400u)
 
 /* What the holder of a token may become. */
-enum token_role { TOKEN_MEMBER = 1 };
+enum token_role { TOKEN_MEMBER = 1, TOKEN_MIRROR = 2 };
 
 /* The public part of a join token: its role, expiry and salt. A member derives the token's
  * pre-shared key from these and the cluster's key. */
@@ -26,6 +27,9 @@ struct token_terms {
 	uint8_t role;
 	uint32_t expires_s; /* The token is void from this time on, in seconds since 1970. */
 	uint32_t salt;      /* A random number, which makes each token different. */
+	/* For TOKEN_MIRROR, the tickets from which a member derives the mirror's key. */
+	size_t tickets_size;
+	uint8_t tickets[MIRROR_TICKETS_BYTES];
 };
 
 struct token {
@@ -33,13 +37,17 @@ struct token {
 	uint8_t psk[TOKEN_PSK_BYTES];
 	/* The number of member addresses in the token, at least 1. */
 	unsigned addresses_count;
-	/* The HOST:PORT of each member that a joining machine may contact. */
+	/* The HOST:PORT of each member that a joining machine may contact. For TOKEN_MIRROR, these
+	 * are addresses of client=. */
 	char addresses[TOKEN_ADDRESSES_MAX][TOKEN_ADDRESS_BYTES];
 };
 
 /* Makes a join token that names no member yet. The caller must add at least one member's
  * address. */
 void token_issue(const struct secret *key, uint32_t expires_s, struct token *out);
+/* Works like token_issue, for a machine that is to become a mirror with the key `mirror`. */
+void token_issue_mirror(const struct secret *key, uint32_t expires_s,
+			const struct mirror_key *mirror, struct token *out);
 void token_derive_psk(const struct secret *key, const struct token_terms *terms,
 		      uint8_t psk[TOKEN_PSK_BYTES]);
 /* Returns true if the token was issued under this cluster key, even if it has expired. */

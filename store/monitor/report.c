@@ -9,7 +9,7 @@
  *	u8     matches, then for each: u64 id, index
  *	text   options; a report of version 0.2.0 ends before this field
  *	u8     links, then for each: u64 id, u8 heard, u8 state
- *	text   etcd_url, unless it is empty
+ *	text   etcd_url, client, unless both are empty
  *
  * An overview:
  *
@@ -61,8 +61,10 @@ void member_report_encode(struct writer *w, const struct member_report *r)
 		writer_u8(w, r->links[i].heard);
 		writer_u8(w, r->links[i].state);
 	}
-	if (r->etcd_url[0])
+	if (r->etcd_url[0] || r->client[0]) {
 		writer_string(w, r->etcd_url);
+		writer_string(w, r->client);
+	}
 }
 
 static void decode_options_and_links(struct reader *in, struct member_report *r)
@@ -105,6 +107,8 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		decode_options_and_links(&in, &r);
 	if (reader_left(&in) > 0)
 		reader_text(&in, r.etcd_url, sizeof(r.etcd_url));
+	if (reader_left(&in) > 0)
+		reader_text(&in, r.client, sizeof(r.client));
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;

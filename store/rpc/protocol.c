@@ -79,6 +79,9 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_TREE] = "tree",
 		[REQUEST_REVISION] = "revision",
 		[REQUEST_DRAFT] = "draft",
+		[REQUEST_MIRROR_ISSUE] = "mirror issue",
+		[REQUEST_MIRROR_KEY] = "mirror key",
+		[REQUEST_MIRROR_REVOKE] = "mirror revoke",
 	};
 	return type < REQUEST_TYPES && names[type] ? names[type] : names[0];
 }
@@ -98,7 +101,8 @@ bool request_writes(uint8_t type)
 {
 	return request_changes_files(type) || type == REQUEST_COMPACT ||
 	       type == REQUEST_LEASE_GRANT || type == REQUEST_LEASE_KEEPALIVE ||
-	       type == REQUEST_MEMBER_UPDATE ||
+	       type == REQUEST_MEMBER_UPDATE || type == REQUEST_MIRROR_ISSUE ||
+	       type == REQUEST_MIRROR_REVOKE ||
 	       (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER);
 }
 

@@ -189,13 +189,24 @@ enum request_type {
 	 * revisions by one user is merged into one "save". `value` is a struct change_query, and
 	 * the value of each kv is a struct name_change (store/history/change.h). Pages continue as
 	 * for LOG. */
-	REQUEST_SAVES = 29
+	REQUEST_SAVES = 29,
+	/* Records that the label in `key` has a key for the paths in `value`
+	 * (store/feed/paths.h). */
+	REQUEST_MIRROR_ISSUE = 31,
+	/* Returns in `text` the key file for the label in `key` and the paths in `value`. If
+	 * `limit` is not 0, the response is that of REQUEST_TOKEN, with a token for this key. If
+	 * the response has `next`, the client must send it as the `value` of a
+	 * REQUEST_MIRROR_ISSUE. */
+	REQUEST_MIRROR_KEY = 32,
+	/* Revokes the keys of the label in `key`. After -ENOENT, `text` has all issued labels, each
+	 * with a NUL. */
+	REQUEST_MIRROR_REVOKE = 33
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 30
+#define REQUEST_TYPES 34
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

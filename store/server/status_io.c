@@ -369,6 +369,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
 	member_report_set_options(r, &s->config);
 	memcpy(r->etcd_url, s->config.etcd_url, sizeof(r->etcd_url));
+	memcpy(r->client, s->config.client, sizeof(r->client));
 	pthread_mutex_lock(&s->status.mutex);
 	r->links_count = s->monitors.reports.links_count;
 	memcpy(r->links, s->monitors.reports.links, sizeof(r->links));

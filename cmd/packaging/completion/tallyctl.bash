@@ -49,7 +49,8 @@ _tallyctl_options() {
 	case ${args[0]-} in
 	init) _tallyctl_words '--name --address --data --config --options --no-service' ;;
 	join) _tallyctl_words '--name --address --data --config --options --no-service --replace --witness' ;;
-	token) _tallyctl_words --ttl ;;
+	token) _tallyctl_words '--ttl --mirror --only' ;;
+	mirror) _tallyctl_words --only ;;
 	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
 	put) _tallyctl_words --lease ;;
 	del) _tallyctl_words --recursive ;;
@@ -74,6 +75,7 @@ _tallyctl_value() {
 	--endpoints) _tallyctl_local -d ;;
 	--secret) _tallyctl_local -f ;;
 	--data | --config) _tallyctl_local -d ;;
+	--only) if [[ $cur == /* ]]; then _tallyctl_local -f; else _tallyctl_keys; fi ;;
 	--test | --verify) _tallyctl_local -c ;;
 	--balance) _tallyctl_words 'round_robin random least_connections weighted' ;;
 	--output) _tallyctl_words 'text json' ;;
@@ -85,9 +87,10 @@ _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
 	0:*) _tallyctl_words 'init token join leave show blame undo
 		get put del history log diff rollback publish adopt txn watch on-change status
-		member doctor move-leader lease lock elect check compact endpoint snapshot renumber recover' ;;
+		member mirror doctor move-leader lease lock elect check compact endpoint snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
+	1:mirror:) _tallyctl_words 'key revoke' ;;
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;
 	1:snapshot:) _tallyctl_words 'save restore status' ;;
@@ -121,7 +124,7 @@ _tallyctl() {
 		case $ended${option:+$option=}$word in
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
 		--endpoints | --secret | --balance | --timeout | --output | --rev | --consistency | --limit | \
-			--address | --name | --data | --config | --options | -o | --replace | \
+			--address | --name | --data | --config | --options | -o | --replace | --mirror | --only | \
 			--lease | --ttl | --since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue

@@ -253,6 +253,49 @@ static int translate(struct search *s, char **argument, bool is_path)
 	return CTL_DONE;
 }
 
+/* Adds the value of one --only to s->out->only. Sets *whole if it names the root. */
+static int translate_only(struct search *s, const char *typed, bool *whole)
+{
+	const struct mount_entry *earlier = s->there;
+	char *text = (char *)typed;
+	struct span key;
+
+	s->there = NULL;
+	int status = typed[0] == '/' ? translate(s, &text, true) : CTL_DONE;
+	if (status != CTL_DONE || (status = ctl_tree_path(text, &key)) != CTL_DONE)
+		return status;
+	if (s->out->also_local)
+		ctl_message("--only %s is not in a tallyfs mount: give a path below the mount "
+			    "point, or a key without the first slash",
+			    typed);
+	else if (earlier && s->there && earlier->device != s->there->device)
+		ctl_message("--only %s is in another mount than the paths before it", typed);
+	else if (key.size == 0 && typed[0] != '/')
+		ctl_message("--only %s: give a key, an absolute path, or / for everything", typed);
+	else if (key.size > 0 && paths_add(&s->out->only, key) != 0)
+		ctl_message(
+			"--only: the paths have more than %u bytes: give directories further up",
+			MIRROR_PATHS_BYTES);
+	else {
+		*whole |= key.size == 0;
+		s->there = s->there ? s->there : earlier;
+		return CTL_DONE;
+	}
+	return CTL_REFUSED;
+}
+
+static int translate_all_only(struct search *s)
+{
+	int status = CTL_DONE;
+	bool whole = false;
+
+	for (unsigned i = 0; status == CTL_DONE && i < s->options->only_count; i++)
+		status = translate_only(s, s->options->only[i], &whole);
+	if (whole)
+		s->out->only.size = 0;
+	return status;
+}
+
 /* Builds the path to show in messages for an argument that was given as a key, by putting the mount
  * point in front. */
 static void describe_key(struct ctl_location *l, const char *text)
@@ -279,7 +322,7 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 	s.lost = !path_working_directory(directory);
 	s.here = s.lost ? NULL : tallyfs_mount(&s, directory);
 	bool is_path = mark != MARK_KEY_FIRST && mark != MARK_KEY_SECOND;
-	int status = argument ? translate(&s, argument, is_path) : CTL_DONE;
+	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);
 	if (status == CTL_DONE)
 		status = choose_endpoints(&s);
 	if (status == CTL_DONE && !s.there)

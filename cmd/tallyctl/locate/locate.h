@@ -7,6 +7,7 @@
 #define TALLY_CMD_TALLYCTL_LOCATE_LOCATE_H
 
 #include "cmd/tallyctl/ctl.h"
+#include "store/feed/paths.h"
 
 #include <limits.h>
 
@@ -30,6 +31,7 @@ struct ctl_location {
 	char mountpoint[PATH_MAX];
 	/* The path argument for messages: absolute if its mount is known, and otherwise its key. */
 	char whole_path[2 * PATH_MAX];
+	struct mirror_paths only; /* The keys that the options --only name. */
 	/* The remaining fields are private to locate.c. */
 	char argument[2 * PATH_MAX];
 	uint64_t cluster_id; /* The cluster that the endpoints must belong to, or 0 for any. */

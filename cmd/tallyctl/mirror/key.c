@@ -1,0 +1,122 @@
+/* tallyctl mirror key and tallyctl mirror revoke. */
+#include "cmd/lib/suggest.h"
+#include "cmd/tallyctl/locate/locate.h"
+#include "cmd/tallyctl/mirror/mirror.h"
+#include "store/state/labels.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+static struct span span_of(const char *text)
+{
+	return (struct span){text, strlen(text)};
+}
+
+static int check_label(const char *label)
+{
+	if (label_valid(label))
+		return CTL_DONE;
+	ctl_message("\"%.200s\" is not a label: give a word of letters, digits, '.', '_' and '-', "
+		    "such as web, or up to %u with slashes between them",
+		    label, LABEL_DEPTH_MAX);
+	return CTL_USAGE;
+}
+
+/* Tells the user of each path that does not exist, because it may be mistyped. */
+static void note_missing_paths(struct ctl *ctl)
+{
+	size_t at = 0;
+
+	for (const char *path; (path = paths_next(&ctl->location->only, &at));) {
+		const struct rpc_request r = {.type = REQUEST_GET,
+					      .flags = REQUEST_KEYS_ONLY | REQUEST_SERIAL,
+					      .key = span_of(path)};
+		struct client_call call = {.endpoint = CLIENT_ANY};
+
+		if (client_call(ctl->client, &call, &r) == 0 && call.response.kvs_count == 0 &&
+		    (call.response.error == 0 || call.response.error == -ENOENT))
+			ctl_message("note: %s does not exist yet; the mirrors get it once it does",
+				    path);
+		client_call_done(&call);
+	}
+}
+
+int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call)
+{
+	struct rpc_request r = {.type = REQUEST_MIRROR_KEY, .key = span_of(label), .limit = ttl_s};
+	struct client_call record = {.endpoint = CLIENT_ANY};
+	struct writer paths = {0};
+	int status = check_label(label);
+
+	paths_encode(&paths, &ctl->location->only);
+	r.value = (struct span){paths.data, paths.size};
+	if (status == CTL_DONE)
+		status = ctl_call(ctl, call, &r);
+	writer_free(&paths);
+	/* The key is shown only once its label is recorded, so each key in use can be revoked. */
+	r = (struct rpc_request){
+		.type = REQUEST_MIRROR_ISSUE, .key = span_of(label), .value = call->response.next};
+	if (status == CTL_DONE && r.value.size > 0)
+		status = ctl_call(ctl, &record, &r);
+	client_call_done(&record);
+	if (status == CTL_DONE)
+		note_missing_paths(ctl);
+	return status;
+}
+
+int ctl_mirror_key(struct ctl *ctl)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int status = mirror_issue(ctl, ctl->args[1], 0, &call);
+	const struct span lines = call.response.text;
+
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack(
+			"{s:s, s:o}", "label", ctl->args[1], "key",
+			ctl_json_string((struct span){lines.data, lines.size - (lines.size > 0)})));
+	else if (status == CTL_DONE)
+		fwrite(lines.data, 1, lines.size, stdout);
+	client_call_done(&call);
+	return status;
+}
+
+/* Refuses a label that the cluster has never issued. `known` holds the others, each with a NUL. */
+static int refuse_unknown(const char *label, struct span known)
+{
+	struct suggestion s = {.typed = label};
+	const char *at = known.data;
+
+	for (size_t left = known.size, size; left > 0 && (size = strnlen(at, left)) < left;) {
+		suggestion_consider(&s, at);
+		at += size + 1;
+		left -= size + 1;
+	}
+	if (s.best)
+		ctl_message("no key was made for the label %s: did you mean %s?", label, s.best);
+	else
+		ctl_message("no key was made for the label %s: see tallyctl mirror list", label);
+	return CTL_REFUSED;
+}
+
+int ctl_mirror_revoke(struct ctl *ctl)
+{
+	const char *label = ctl->args[1];
+	const struct rpc_request r = {.type = REQUEST_MIRROR_REVOKE, .key = span_of(label)};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int status = check_label(label);
+
+	if (status != CTL_DONE)
+		return status;
+	int error = client_call(ctl->client, &call, &r);
+	if (!error && call.response.error == -ENOENT)
+		status = refuse_unknown(label, call.response.text);
+	else if (error || call.response.error)
+		status = ctl_report_failure(ctl, &call);
+	else if (ctl->options->json)
+		ctl_json_print_line(json_pack("{s:s}", "revoked", label));
+	else
+		printf("revoked %s\n", label);
+	client_call_done(&call);
+	return status;
+}

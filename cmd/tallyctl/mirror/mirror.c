@@ -1,0 +1,38 @@
+/* tallyctl mirror: the table of its subcommands. */
+#include "cmd/tallyctl/mirror/mirror.h"
+
+#include "cmd/tallyctl/commands.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+static const struct subcommand {
+	const char *name;
+	int arguments;  /* The number of arguments after the name. */
+	unsigned takes; /* The options that the subcommand accepts, as bits of enum ctl_given. */
+	int (*run)(struct ctl *ctl);
+} subcommands[] = {
+	{"key", 1, GIVEN_ONLY, ctl_mirror_key},
+	{"revoke", 1, 0, ctl_mirror_revoke},
+};
+
+int ctl_mirror(struct ctl *ctl)
+{
+	for (size_t i = 0; i < sizeof(subcommands) / sizeof(*subcommands); i++) {
+		const struct subcommand *s = &subcommands[i];
+		if (strcmp(ctl->args[0], s->name) == 0 && ctl->args_count == 1 + s->arguments &&
+		    !(ctl->options->given & ~s->takes))
+			return s->run(ctl);
+	}
+	ctl_message("usage: tallyctl mirror %s", ctl_command_find("mirror")->arguments);
+	return CTL_USAGE;
+}
+
+bool mirror_owns_data(const char *data)
+{
+	char path[PATH_MAX + 8];
+
+	snprintf(path, sizeof(path), "%s/mirror", data);
+	return access(path, F_OK) == 0;
+}

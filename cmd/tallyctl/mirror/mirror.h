@@ -1,0 +1,21 @@
+/* mirror.h: the subcommands of `tallyctl mirror`, and what other commands ask about mirrors. A
+ * function that returns an int returns an enum ctl_exit, and has printed any error. */
+#ifndef TALLY_CMD_TALLYCTL_MIRROR_MIRROR_H
+#define TALLY_CMD_TALLYCTL_MIRROR_MIRROR_H
+
+#include "cmd/tallyctl/ctl.h"
+
+/* Runs the subcommand that the first argument names. */
+int ctl_mirror(struct ctl *ctl);
+int ctl_mirror_key(struct ctl *ctl);
+int ctl_mirror_revoke(struct ctl *ctl);
+
+/* Has the node make a key for `label` and the paths of --only, and record the label. If `ttl_s` is
+ * not 0, the node makes a token for that key instead. The result is in call->response. The caller
+ * must always call client_call_done. */
+int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call);
+
+/* Returns true if a mirror has used this data directory. */
+bool mirror_owns_data(const char *data);
+
+#endif
