@@ -131,7 +131,7 @@ $(call fixture,wal_memory.h,wal_memory)
 # The production code over the simulated disk, LMDB and network, which come first and so take the place of the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ $(shell pkg-config --libs libisal) -pthread -lcmocka
+	@$(CC) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ $(shell pkg-config --libs libisal libsodium) -pthread -lcmocka
 
 tests: all $(UNIT) $(CLUSTER) $(SIM) $(POWER)
 	@:

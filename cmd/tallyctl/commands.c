@@ -130,16 +130,18 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --dry-run  only list what would change\n",
 	 .example = "  tallyctl rollback nginx 120\n"},
-	{"publish", "DIR PATH [--dry-run] [--confirm T] [--exclude NAME] | confirm REV", 2, 2,
-	 GIVEN_DRY_RUN | GIVEN_CONFIRM | GIVEN_EXCLUDE, ctl_publish, .path = MARK_PATH_SECOND,
-	 .summary = "replace a shared directory with a local one",
+	{"publish", "DIR PATH [--dry-run] [--confirm T] [--exclude NAME] [--wait] | confirm REV", 2,
+	 2, GIVEN_DRY_RUN | GIVEN_CONFIRM | GIVEN_EXCLUDE | GIVEN_WAIT, ctl_publish,
+	 .path = MARK_PATH_SECOND, .summary = "replace a shared directory with a local one",
 	 .help = "Makes PATH what the local directory DIR holds, as one revision, with modes,\n"
 		 "owners and links. It deletes from PATH what DIR lacks.\n"
 		 "\n"
 		 "  --dry-run       only list what would change\n"
 		 "  --confirm T     the cluster undoes it after T, unless you confirm its "
 		 "revision\n"
-		 "  --exclude NAME  treat names that match this pattern as absent from DIR\n",
+		 "  --exclude NAME  treat names that match this pattern as absent from DIR\n"
+		 "  --wait          return when all mirrors that are heard have it, and name\n"
+		 "                  those that lack it; waits at most 30s, or --timeout\n",
 	 .example = "  tallyctl publish ./checkout nginx --exclude .git --confirm 10m\n"
 		    "  tallyctl publish confirm 121\n"},
 	{"adopt", "DIR [PATH] [--dry-run]", 1, 2, GIVEN_DRY_RUN, ctl_adopt, .path = MARK_KEY_SECOND,
@@ -184,6 +186,7 @@ static const struct ctl_command commands[] = {
 	 .summary = "show all members in one table",
 	 .help = "Shows each member: up or down, role, lag in log entries, progress of catching\n"
 		 "up, clock offset, version and disk. Any node can answer, even without a leader.\n"
+		 "If there are mirrors, a last line sums them up.\n"
 		 "\n"
 		 "  --watch  show it again every second, until you interrupt it\n",
 	 .example = "  tallyctl status --watch\n"},
@@ -204,9 +207,10 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --learner  the new member does not vote until you promote it\n",
 	 .example = "  tallyctl member add n4 10.0.0.4:7701\n"},
-	{"mirror", "key LABEL [--only PATH]... | revoke LABEL", 1, 2, GIVEN_ONLY, ctl_mirror,
+	{"mirror", "key LABEL [--only PATH]... | list | revoke LABEL", 1, 2, GIVEN_ONLY, ctl_mirror,
 	 .summary = "manage mirrors, the machines that only read",
 	 .help = "key prints the key for the mirrors of a label, which is their secret= file.\n"
+		 "list shows each mirror: label, lag in revisions, version and last contact.\n"
 		 "revoke ends the keys and tokens of a label, and of the labels below it.\n"
 		 "\n"
 		 "  --only PATH  the key opens only this file or directory; may be repeated\n",

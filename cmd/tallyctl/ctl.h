@@ -35,6 +35,7 @@ enum ctl_given {
 	/* This bit is set for any of --test, --verify, --rolling and --max-time. */
 	GIVEN_TEST = 1 << 18,
 	GIVEN_ADDRESS = 1 << 19,
+	GIVEN_WAIT = 1 << 22,
 	GIVEN_MIRROR = 1 << 23,
 	GIVEN_ONLY = 1 << 24,
 	GIVEN_PATCH = 1 << 25,
@@ -54,6 +55,7 @@ struct ctl_options {
 	const char *secret; /* The path of the file with the cluster's secret key, or NULL. */
 	enum balance_policy policy;
 	int64_t timeout_ns;
+	bool timeout_given;
 	bool json;
 	bool help;
 	bool version;

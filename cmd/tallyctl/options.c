@@ -130,6 +130,7 @@ static bool set_balance(struct ctl_options *o, const char *text)
 
 static bool set_timeout(struct ctl_options *o, const char *text)
 {
+	o->timeout_given = true;
 	return timeout_parse(text, &o->timeout_ns);
 }
 
@@ -305,6 +306,7 @@ static const struct option_rule {
 	{"dry-run", no_argument, GIVEN_DRY_RUN, NULL, 0},
 	{"confirm", required_argument, GIVEN_CONFIRM, set_confirm, 0},
 	{"exclude", required_argument, GIVEN_EXCLUDE, set_exclude, 0},
+	{"wait", no_argument, GIVEN_WAIT, NULL, 0},
 	{"watch", no_argument, GIVEN_WATCH, NULL, 0},
 	{"settle", required_argument, GIVEN_SETTLE, set_settle, 0},
 	{"test", required_argument, GIVEN_TEST, set_test, 0},

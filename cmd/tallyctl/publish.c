@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "cmd/tallyctl/locate/locate.h"
+#include "cmd/tallyctl/mirror/wait.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
@@ -95,7 +96,16 @@ static int upload_step(struct upload *u, struct draft_step step)
 	return status;
 }
 
-static void upload_print(const struct upload *u, uint32_t confirm_s)
+/* Waits for the mirrors if --wait was given. `result` is the JSON object to extend, or NULL. */
+static int upload_wait(const struct upload *u, json_t *result)
+{
+	return u->ctl->options->given & GIVEN_WAIT
+		       ? mirror_wait(u->ctl, u->endpoint, u->revision, result)
+		       : CTL_DONE;
+}
+
+/* Prints the result of the commit, and returns the exit status. */
+static int upload_report(const struct upload *u, uint32_t confirm_s)
 {
 	const struct draft_outcome *o = &u->outcome;
 	bool changed = o->added + o->changed + o->deleted > 0;
@@ -110,8 +120,9 @@ static void upload_print(const struct upload *u, uint32_t confirm_s)
 		json_object_set_new(result, "confirm_seconds",
 				    json_integer(changed ? confirm_s : 0));
 		ctl_json_set_bytes(result, "path", path);
+		const int status = upload_wait(u, result);
 		ctl_json_print_line(result);
-		return;
+		return status;
 	}
 	printf("revision %" PRIu64 "\n", u->revision);
 	if (changed)
@@ -126,6 +137,7 @@ static void upload_print(const struct upload *u, uint32_t confirm_s)
 		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm "
 		       "%" PRIu64 "\n",
 		       confirm_s, u->revision);
+	return upload_wait(u, NULL);
 }
 
 static int upload_commit(struct upload *u)
@@ -140,11 +152,12 @@ static int upload_commit(struct upload *u)
 			total_bytes = u->outcome.left_bytes;
 		progress_show("copying", total_bytes - u->outcome.left_bytes, total_bytes);
 	}
-	if (status == CTL_DONE)
-		progress_finish();
-	if (status == CTL_DONE && !u->quiet)
-		upload_print(u, step.confirm_s);
-	return status;
+	if (status != CTL_DONE)
+		return status;
+	progress_finish();
+	/* The draft is gone. After a failed wait, its lease must stay for --confirm. */
+	u->begun = false;
+	return u->quiet ? CTL_DONE : upload_report(u, step.confirm_s);
 }
 
 /*

@@ -1,6 +1,7 @@
 /* tallyctl status: shows all members in one table, as one node sees them. */
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/mirror/list.h"
 #include "cmd/tallyctl/table.h"
 #include "store/monitor/report.h"
 
@@ -75,7 +76,7 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 	table_row(t);
 }
 
-static void status_table(const struct overview *v)
+static void status_table(const struct overview *v, const struct census *mirrors)
 {
 	struct table t = table_begin(
 		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >DISK-FREE >HEARD");
@@ -100,6 +101,7 @@ static void status_table(const struct overview *v)
 		table_row(&notes);
 	}
 	table_end(&notes);
+	mirror_summary_print(mirrors);
 }
 
 /* --- JSON output: a field is null if its value is unknown; only a down member has "reason" --- */
@@ -143,7 +145,7 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	return object;
 }
 
-static void status_json(const struct overview *v)
+static void status_json(const struct overview *v, const struct census *mirrors)
 {
 	const char *leader = "";
 	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
@@ -157,6 +159,7 @@ static void status_json(const struct overview *v)
 	for (unsigned i = 0; i < v->count; i++)
 		json_array_append_new(members, status_member_json(v, &v->members[i]));
 	json_object_set_new(object, "members", members);
+	mirror_summary_set(object, mirrors);
 	ctl_json_print_line(object);
 }
 
@@ -165,25 +168,28 @@ static void status_json(const struct overview *v)
 /*
  * Fetches the status of all members from one node. The function prefers an endpoint that knows a
  * leader, because a partitioned node reports all other members as down. If it returns false, `call`
- * holds the error.
+ * holds the error. Otherwise call->endpoint is the node whose status was fetched.
  */
 static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overview *v)
 {
 	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .limit = 1};
 	int count = (int)client_endpoints(ctl->client);
-	bool found = false;
+	int answered = CLIENT_ANY;
 
 	for (int i = 0; i < count; i++) {
 		client_call_done(call);
 		if (ctl_call_interruptible(ctl, call, &r) != 0)
 			break;
-		found |= call->response.error == 0 && call->response.count > 0 &&
-			 overview_decode(call->response.text, v) == 0;
-		if (found && v->leader != 0)
+		if (call->response.error == 0 && call->response.count > 0 &&
+		    overview_decode(call->response.text, v) == 0)
+			answered = call->endpoint;
+		if (answered != CLIENT_ANY && v->leader != 0)
 			break;
 		call->endpoint = (call->endpoint + 1) % count;
 	}
-	return found;
+	if (answered != CLIENT_ANY)
+		call->endpoint = answered;
+	return answered != CLIENT_ANY;
 }
 
 static int status_report_failure(struct ctl *ctl, const struct client_call *call)
@@ -193,6 +199,19 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 	ctl_message("status: this node runs an older version: ask an upgraded node, or use `member "
 		    "list` and `endpoint status`");
 	return CTL_REFUSED;
+}
+
+/* Prints the status, with the mirrors that `endpoint` knows. An older version knows none. */
+static void status_print(struct ctl *ctl, int endpoint, const struct overview *v)
+{
+	struct client_call call = {.endpoint = endpoint, .only = true};
+	struct census mirrors;
+
+	if (!census_take(ctl, &call, &mirrors))
+		census_done(&mirrors);
+	(ctl->options->json ? status_json : status_table)(v, &mirrors);
+	census_done(&mirrors);
+	client_call_done(&call);
 }
 
 /* Starts a new screen of `status --watch`. `v` is NULL if no node has answered. */
@@ -229,7 +248,7 @@ int ctl_status(struct ctl *ctl)
 		if (watch && !ctl->options->json && (found || !first))
 			status_title(found ? &v : NULL, first);
 		if (found)
-			(ctl->options->json ? status_json : status_table)(&v);
+			status_print(ctl, call.endpoint, &v);
 		status = found ? CTL_DONE : status_report_failure(ctl, &call);
 		if (!watch || (first && !found) || fflush(stdout) != 0)
 			break;

@@ -4,6 +4,7 @@
 
 #include "fs/fuse/mount.h"
 #include "store/api/endpoint.h"
+#include "store/server/fleet_io.h"
 #include "store/server/metrics.h"
 
 #include <inttypes.h>
@@ -160,6 +161,18 @@ static void write_store_metrics(const struct store_metrics *f, struct writer *ou
 	histogram(out, "store_commit_duration_seconds", "", &f->commits);
 }
 
+static void write_fleet_metrics(struct store *s, struct writer *out)
+{
+	const struct fleet_counts n = store_fleet_counts(s);
+
+	gauge(out, "fleet_mirrors", n.mirrors - n.silent,
+	      "Mirrors that this node feeds, directly or through other mirrors.");
+	gauge(out, "fleet_mirrors_behind", n.behind, "Those that lack a change in their paths.");
+	gauge(out, "fleet_mirrors_silent", n.silent,
+	      "Mirrors that have stopped asking this node within a day; another may feed them "
+	      "now.");
+}
+
 /* The metrics of one type of request. */
 struct kind {
 	char label[64];
@@ -260,6 +273,7 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
 	write_peers_metrics(&f, out);
 	write_network_metrics(&f, out);
 	write_store_metrics(&f, out);
+	write_fleet_metrics(s, out);
 	if (fs)
 		write_mount_metrics(fs, out);
 	if (clients)

@@ -78,7 +78,7 @@ static bool is_known(const struct image *i)
 
 static bool is_regular(const struct image *i)
 {
-	return i->kind >= PEER_RAFT && i->kind <= PEER_LEASE && i->upgrades <= PEER_UPGRADES_MAX &&
+	return i->kind >= PEER_RAFT && i->kind <= PEER_FLEET && i->upgrades <= PEER_UPGRADES_MAX &&
 	       i->reserved1 == 0 && i->reserved2 == 0;
 }
 

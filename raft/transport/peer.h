@@ -38,10 +38,12 @@ enum peer_kind {
 	PEER_DISK_SPACE = 8,
 	/* The kinds from here on are newer than release 0.2.0 of tallyfs. PEER_CONTACTS reports how
 	 * many members the sender reaches. PEER_HOLD asks or answers about file content that the
-	 * cluster stores but does not show yet. PEER_LEASE renews a lease on the leader. */
+	 * cluster stores but does not show yet. PEER_LEASE renews a lease on the leader.
+	 * PEER_FLEET asks for, or brings, a part of a member's table of mirrors. */
 	PEER_CONTACTS = 9,
 	PEER_HOLD = 10,
-	PEER_LEASE = 11
+	PEER_LEASE = 11,
+	PEER_FLEET = 12
 };
 
 struct peer_member {

@@ -14,6 +14,7 @@
 #include "store/cluster/identity.h"
 #include "store/cluster/member_request.h"
 #include "store/rpc/address.h"
+#include "store/server/fleet_io.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -334,6 +335,10 @@ static bool dispatch_request(struct endpoint *e, struct pending_request *incomin
 	} else if (reads_files(incoming->request.type) && store_has_held_saves(e->store)) {
 		store_await_held_saves(e->store, &pending_request_add(e, incoming)->op);
 		return true;
+	} else if (incoming->request.type == REQUEST_FLEET && incoming->request.rev != 0) {
+		store_fleet_ask(e->store, incoming->request.rev, (uint32_t)incoming->request.limit,
+				&pending_request_add(e, incoming)->op);
+		return true;
 	} else if (incoming->request.type == REQUEST_WATCH) {
 		if (start_long_poll(e, incoming))
 			return true;
@@ -443,6 +448,8 @@ static void answer_completed(struct endpoint *e)
 			error = w->request.type == REQUEST_HEALTH ? -ETIMEDOUT : -ESHUTDOWN;
 		if (handler_changes_members(w->request.type))
 			handler_member_done(&w->request, &w->op.result, &e->answer);
+		else if (w->request.type == REQUEST_FLEET)
+			handler_fleet_relayed(&w->op.result, &e->answer);
 		else if (w->request.type == REQUEST_DRAFT)
 			handler_draft_written(e->store, &w->request, &w->op.result, &e->answer);
 		else if (handler_changes_labels(w->request.type))

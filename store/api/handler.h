@@ -56,6 +56,10 @@ static inline bool handler_changes_labels(uint8_t type)
 {
 	return type == REQUEST_MIRROR_ISSUE || type == REQUEST_MIRROR_REVOKE;
 }
+/* handler_fleet answers a FLEET request for this node's own table, for handler_read.
+ * handler_fleet_relayed builds the response from the result of store_fleet_ask. */
+void handler_fleet(struct store *s, const struct rpc_request *r, struct answer *out);
+void handler_fleet_relayed(const struct command_result *result, struct answer *out);
 /*
  * Builds the command for a write request. The spans of the command are borrowed from `r`. On
  * failure, returns a negative errno and puts the reason into `out`.

@@ -328,6 +328,8 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 		handler_token(s, r, NULL, out);
 	} else if (r->type == REQUEST_MIRROR_KEY) {
 		handler_mirror_key(s, r, out);
+	} else if (r->type == REQUEST_FLEET) {
+		handler_fleet(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {
 		handler_snapshot(s, r, out);
 	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key)

@@ -82,6 +82,7 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_MIRROR_ISSUE] = "mirror issue",
 		[REQUEST_MIRROR_KEY] = "mirror key",
 		[REQUEST_MIRROR_REVOKE] = "mirror revoke",
+		[REQUEST_FLEET] = "mirror list",
 	};
 	return type < REQUEST_TYPES && names[type] ? names[type] : names[0];
 }

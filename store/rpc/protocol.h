@@ -200,13 +200,16 @@ enum request_type {
 	REQUEST_MIRROR_KEY = 32,
 	/* Revokes the keys of the label in `key`. After -ENOENT, `text` has all issued labels, each
 	 * with a NUL. */
-	REQUEST_MIRROR_REVOKE = 33
+	REQUEST_MIRROR_REVOKE = 33,
+	/* Returns a page of a table of mirrors (store/fleet/row.h) in `text`, from the cursor
+	 * `limit` on. `rev` is the ID of the member that has the table, or 0 for this node. */
+	REQUEST_FLEET = 34
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 34
+#define REQUEST_TYPES 35
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

@@ -8,12 +8,14 @@
 #include "raft/wal/wal.h"
 #include "store/cluster/identity.h"
 #include "store/cluster/membership.h"
+#include "store/fleet/relay.h"
 #include "store/monitor/monitors.h"
 #include "store/server/admission.h"
 #include "store/server/applier.h"
 #include "store/server/catch_up.h"
 #include "store/server/chunked_write.h"
 #include "store/server/compactor.h"
+#include "store/server/fleet_io.h"
 #include "store/server/group_commit.h"
 #include "store/server/hold_sync.h"
 #include "store/server/lease_expiry.h"
@@ -28,8 +30,10 @@
 /* A disk counts as stalled after this many seconds without finishing a write to the Raft log. */
 #define STORE_STALL_S 3
 
-/* The store_op.kind of a membership request. inflight.c defines the other kinds. */
+/* The store_op.kind of a membership request, and of store_fleet_ask. inflight.c defines the other
+ * kinds. */
 #define OP_MEMBERS 3
+#define OP_FLEET 4
 
 /* This advice tells the operator to keep the damaged data at first. It may be the only full copy
  * until another member leads. */
@@ -62,6 +66,8 @@ struct loop {
 	atomic_bool requests_dropped; /* All membership requests must be cancelled. */
 	struct group_commit gather;
 	struct lease_renewal renewal;
+	struct fleet *fleet; /* The table of mirrors, which the loop shows to other members. */
+	struct relay relay;
 	struct mvcc *incoming; /* A snapshot that Raft has accepted, and that is being installed. */
 	/* When this node last gave up leadership because its store is damaged. */
 	int64_t gave_way_ns;
@@ -189,6 +195,11 @@ bool loop_boots_health(struct store *s, char *out, size_t size);
 /* Moves the data aside if the node was rolled back. The log and the store must be closed, and the
  * data directory still locked. */
 void loop_boots_close(struct store *s);
+
+/* --- fleet_io.c --- */
+
+void store_fleet_open(struct store *s);
+void store_fleet_close(struct store *s);
 
 /* --- snapshot_io.c --- */
 

@@ -265,6 +265,8 @@ static void take_frames(struct store *s)
 			hold_sync_frame(s->hold_sync, frame.from, frame.payload);
 		else if (frame.kind == PEER_LEASE && s->replica)
 			lease_renewal_frame(&s->loop.renewal, frame.from, frame.payload);
+		else if (frame.kind == PEER_FLEET)
+			relay_frame(&s->loop.relay, frame.from, frame.payload);
 		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
 			take_replica_frame(s, &frame);
 		if (frame.known)
@@ -351,11 +353,13 @@ static bool wants_lease(struct store *s)
 	       !atomic_load(&s->loop.closing);
 }
 
-static void wait_for_work(struct store *s)
+/* Sleeps until there is work, or at most until `due_ns`. */
+static void wait_for_work(struct store *s, int64_t due_ns)
 {
 	struct pollfd fds[2] = {{.fd = s->waker.fd, .events = POLLIN},
 				{.fd = s->net ? peer_net_fd(s->net) : -1, .events = POLLIN}};
-	int64_t due_ns = membership_deadline_ns(s->membership);
+	if (membership_deadline_ns(s->membership) < due_ns)
+		due_ns = membership_deadline_ns(s->membership);
 	if (s->replica && replica_deadline_ns(s->replica) < due_ns)
 		due_ns = replica_deadline_ns(s->replica);
 	if (s->replica && lease_expiry_deadline_ns(&s->expiry) < due_ns)
@@ -576,7 +580,7 @@ static void *loop_run(void *arg)
 			run_replica_turn(s, &t, now_ns);
 		else
 			wait_for_identity(s, &t, now_ns);
-		wait_for_work(s);
+		wait_for_work(s, relay_run(&s->loop.relay, now_ns));
 	}
 	return NULL;
 }

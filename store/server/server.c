@@ -341,6 +341,7 @@ static void teardown(struct store *s)
 	inflight_free(s->pending);
 	loop_boots_close(s);
 	hold_sync_free(s->hold_sync);
+	store_fleet_close(s);
 	pthread_mutex_destroy(&s->recall.mutex);
 	identity_close(&s->identity);
 	if (s->waker.fd >= 0)
@@ -365,6 +366,7 @@ static struct store *store_new(const struct store_config *config)
 	s->leases = leases_new();
 	s->locks = locks_new();
 	s->hold_sync = hold_sync_new();
+	store_fleet_open(s);
 	pthread_mutex_init(&s->recall.mutex, NULL);
 	s->waker.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	pthread_mutex_init(&s->loop.fetched_mutex, NULL);
@@ -672,7 +674,7 @@ void store_cancel(struct store *s, struct store_op *op)
 	 * are cancelled only when the client API shuts down. */
 	if (op->kind == OP_MEMBERS)
 		atomic_store(&s->loop.requests_dropped, true);
-	else
+	else if (op->kind != OP_FLEET)
 		inflight_cancel(s->pending, op);
 	waker_wake(&s->waker);
 }

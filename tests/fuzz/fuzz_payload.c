@@ -1,14 +1,15 @@
 /* Fuzzes the payloads that members exchange, other than Raft messages.
  *
  * These are proposals to a leader, join requests and answers, member tables, member requests, clock
- * messages, lease renewals and snapshot transfers. The target also covers stored dedup windows, and
- * file names with the '@' mark. */
+ * messages, lease renewals, pages of mirrors and snapshot transfers. The target also covers
+ * stored dedup windows, and file names with the '@' mark. */
 #include "tests/fuzz/fuzz.h"
 
 #include "base/clock.h"
 #include "fs/inode/path.h"
 #include "store/cluster/bootstrap.h"
 #include "store/cluster/member_request.h"
+#include "store/fleet/fleet.h"
 #include "store/monitor/clock_skew.h"
 #include "store/server/lease_renewal.h"
 #include "store/server/replica.h"
@@ -345,6 +346,26 @@ static void lease_frame(struct span bytes, uint32_t voters)
 	raft_free(peers.raft);
 }
 
+/* --- a small fleet table that gets a report, and then lists a valid page --- */
+
+static void fleet_rows(struct span bytes)
+{
+	const struct feed_request report = {
+		.type = FEED_REPORT, .sender.sequence = 1, .report = bytes};
+	const struct grant grant = {.label.name = "a"};
+	struct fleet *f = fleet_new(4);
+	struct fleet_page page = {0};
+	struct writer w = {0};
+
+	fleet_heard(f, &(struct fleet_contact){.request = &report, .grant = &grant});
+	fleet_page_encode(&w, &page);
+	fleet_list(f, &(struct fleet_view){&(struct labels){0}, 0}, 0, &w);
+	FUZZ_CHECK(fleet_page_decode((struct span){w.data, w.size}, &page) == 0);
+	fleet_page_decode(bytes, &page);
+	writer_free(&w);
+	fleet_free(f);
+}
+
 static void name(struct span bytes)
 {
 	char text[256];
@@ -364,7 +385,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size < 2 || size > 1 << 16)
 		return 0;
 	struct span rest = {data + 1, size - 1};
-	switch (data[0] % 9) {
+	switch (data[0] % 10) {
 	case 0:
 		join(rest);
 		break;
@@ -392,6 +413,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	case 8:
 		lease_frame(rest, 1);
 		lease_frame(rest, 2);
+		break;
+	case 9:
+		fleet_rows(rest);
 		break;
 	default:
 		name(rest);

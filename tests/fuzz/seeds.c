@@ -10,6 +10,7 @@
 #include "store/cluster/bootstrap.h"
 #include "store/cluster/member_request.h"
 #include "store/command/txn.h"
+#include "store/fleet/row.h"
 #include "store/history/change.h"
 #include "store/join/handshake.h"
 #include "store/join/message.h"
@@ -396,6 +397,17 @@ static void lease_frames(void)
 	writer_free(&w);
 }
 
+static void fleet_report_rows(void)
+{
+	struct fleet_row row = {.label.name = "a/0", .level = 1};
+	struct writer w = {0};
+
+	for (; row.label.name[2] < '8'; row.label.name[2]++)
+		fleet_row_encode(&w, &row);
+	seed_writer("payload", 9, &w);
+	writer_free(&w);
+}
+
 static void payload(void)
 {
 	struct writer w = {0}, all = {0}, members = {0};
@@ -596,6 +608,7 @@ int main(int argc, char **argv)
 	saves();
 	payload();
 	lease_frames();
+	fleet_report_rows();
 	etcd();
 	snapshot(0);
 	snapshot(1);

@@ -15,7 +15,7 @@ clang-format --dry-run -Werror --ferror-limit=3 $sources || bad=1
 # anything. docs/architecture.md says what each folder is for.
 order="base raft/core raft/wal raft/transport
 store/mvcc store store/command store/history store/state store/kv store/apply store/watch store/cluster store/snapshot
-store/recovery store/monitor store/rpc store/client store/fleet store/feed store/mirror store/server store/join store/api store/etcd
+store/recovery store/monitor store/rpc store/client store/feed store/fleet store/mirror store/server store/join store/api store/etcd
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/ops fs/inotify fs
 cmd/lib cmd/tallyfs cmd/tallyctl"
 

@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/mirror/mirror.h"
 
 #include "cmd/tallyctl/commands.h"
+#include "cmd/tallyctl/mirror/list.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -14,6 +15,7 @@ static const struct subcommand {
 	int (*run)(struct ctl *ctl);
 } subcommands[] = {
 	{"key", 1, GIVEN_ONLY, ctl_mirror_key},
+	{"list", 0, 0, ctl_mirror_list},
 	{"revoke", 1, 0, ctl_mirror_revoke},
 };
 

@@ -1,0 +1,122 @@
+/* Fetches the fleet tables page by page, from all members at once. */
+#include "cmd/tallyctl/mirror/census.h"
+
+#include "store/monitor/report.h"
+
+#include <errno.h>
+#include <string.h>
+
+/* The download of another member's table. */
+struct download {
+	struct client_call call; /* This field must be first. */
+	struct client *client;
+	struct census *census;
+	struct census_member *member;
+	uint64_t id;
+	bool runs;
+};
+
+/* Adds the page that a call has brought. Returns false if the call has failed. */
+static bool census_take_page(struct census *c, const struct client_call *call,
+			     struct fleet_page *page)
+{
+	if (call->error || call->response.error || fleet_page_decode(call->response.text, page))
+		return false;
+	census_add(c, page->rows);
+	return true;
+}
+
+static void download_ask(struct download *d, uint32_t cursor)
+{
+	const struct rpc_request r = {.type = REQUEST_FLEET, .rev = d->id, .limit = cursor};
+
+	d->runs = client_submit(d->client, &d->call, &r) == 0;
+}
+
+static void download_continue(struct client_call *call)
+{
+	struct download *d = (struct download *)call;
+	struct fleet_page page;
+	const bool taken = census_take_page(d->census, call, &page);
+
+	client_call_done(call);
+	d->runs = false;
+	if (!taken)
+		return;
+	d->member->answered = page.next == 0;
+	if (page.next != 0)
+		download_ask(d, page.next);
+}
+
+static void census_take_others(struct ctl *ctl, int endpoint, const struct overview *v,
+			       struct census *c)
+{
+	struct download downloads[STORE_MEMBERS_MAX + 1];
+
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		if (m == overview_self(v))
+			continue;
+		struct download *d = &downloads[c->members_count];
+		*d = (struct download){
+			.call = {.done = download_continue, .endpoint = endpoint, .only = true},
+			.client = ctl->client,
+			.census = c,
+			.member = &c->members[c->members_count++],
+			.id = m->id};
+		memcpy(d->member->name, m->who.name, sizeof(d->member->name));
+		d->member->up = overview_is_up(m);
+		if (d->member->up)
+			download_ask(d, 0);
+	}
+	for (unsigned i = 0; i < c->members_count; i++)
+		while (downloads[i].runs)
+			client_run(ctl->client, ctl->options->timeout_ns);
+}
+
+/* Fetches the table of the node itself. `page` gets the head of its last page. */
+static bool census_take_own(struct ctl *ctl, struct client_call *call, struct census *c,
+			    struct fleet_page *page)
+{
+	uint32_t cursor = 0;
+
+	do {
+		client_call_done(call);
+		client_call(ctl->client, call,
+			    &(struct rpc_request){.type = REQUEST_FLEET, .limit = cursor});
+		if (!census_take_page(c, call, page))
+			return false;
+		if (cursor == 0)
+			c->revision = page->revision;
+		call->only = true;
+		cursor = page->next;
+	} while (cursor != 0);
+	return true;
+}
+
+bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
+{
+	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .limit = 1};
+	struct fleet_page page;
+	struct overview v;
+
+	*out = (struct census){0};
+	bool taken = census_take_own(ctl, call, out, &page);
+	if (taken && !page.of_mirror && !page.unused) {
+		client_call_done(call);
+		taken = client_call(ctl->client, call, &members) == 0 &&
+			call->response.error == 0 && overview_decode(call->response.text, &v) == 0;
+		if (taken)
+			census_take_others(ctl, call->endpoint, &v, out);
+	}
+	call->only = false;
+	census_merge(out);
+	return taken;
+}
+
+int census_report_failure(struct ctl *ctl, const struct client_call *call)
+{
+	if (call->error || (call->response.error && call->response.error != -EBADMSG))
+		return ctl_report_failure(ctl, call);
+	ctl_message("this node runs a version that can't list mirrors: ask an upgraded node");
+	return CTL_REFUSED;
+}

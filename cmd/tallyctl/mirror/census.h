@@ -1,0 +1,39 @@
+/* census.h: collects the fleet tables of all members (store/fleet), and merges them into one list.
+ *
+ * All requests go to one node, which relays them. So tallyctl need not reach the other members. */
+#ifndef TALLY_CMD_TALLYCTL_MIRROR_CENSUS_H
+#define TALLY_CMD_TALLYCTL_MIRROR_CENSUS_H
+
+#include "cmd/tallyctl/ctl.h"
+#include "store/fleet/fleet.h"
+
+struct census_member {
+	char name[STORE_NAME_MAX];
+	bool up;       /* The node that was asked has heard from this member lately. */
+	bool answered; /* The member's whole table has arrived. */
+};
+
+struct census {
+	/* The revision of the node that was asked, when the census began. Lag is measured by it. */
+	uint64_t revision;
+	struct fleet_row *rows; /* One row for each mirror, sorted by label and name. */
+	size_t count;
+	size_t capacity;
+	/* The other members. There are none on a mirror, or in a cluster without mirrors. */
+	struct census_member members[STORE_MEMBERS_MAX + 1];
+	unsigned members_count;
+};
+
+/* Takes a census through call->endpoint, or through another endpoint if that one fails. Returns
+ * false if no node has answered, and `call` then holds the error. The caller must always call
+ * census_done and client_call_done. */
+bool census_take(struct ctl *ctl, struct client_call *call, struct census *out);
+/* Prints why census_take has failed, and returns the exit status. */
+int census_report_failure(struct ctl *ctl, const struct client_call *call);
+void census_done(struct census *c);
+
+/* Adds the rows of a page. census_merge then leaves the newest row of each mirror, and sorts. */
+void census_add(struct census *c, struct span rows);
+void census_merge(struct census *c);
+
+#endif

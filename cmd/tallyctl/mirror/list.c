@@ -1,0 +1,146 @@
+/* tallyctl mirror list: shows each mirror in a row. `tallyctl status` shows their sum. */
+#include "cmd/tallyctl/mirror/list.h"
+
+#include "cmd/tallyctl/table.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define SECOND_NS INT64_C(1000000000)
+
+struct mirror_state {
+	const char *name;
+	enum colour colour;
+};
+
+static struct mirror_state list_state(const struct census *c, const struct fleet_row *row)
+{
+	if (fleet_row_is_silent(row))
+		return (struct mirror_state){"silent", COLOUR_RED};
+	if (row->refused)
+		return (struct mirror_state){"refused", COLOUR_RED};
+	if (fleet_row_lag(row, c->revision) > 0)
+		return (struct mirror_state){"behind", COLOUR_YELLOW};
+	return (struct mirror_state){"current", COLOUR_GREEN};
+}
+
+static void list_print_table(const struct census *c)
+{
+	struct table t = table_begin("NAME LABEL >LAG VERSION >HEARD STATE KEY");
+
+	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++) {
+		const struct mirror_state state = list_state(c, row);
+		table_cell(&t, COLOUR_NONE, "%s", row->sender.name[0] ? row->sender.name : "-");
+		table_cell(&t, COLOUR_NONE, "%s", row->label.name);
+		if (row->refused)
+			table_cell(&t, COLOUR_DIM, "-");
+		else
+			table_cell(&t, COLOUR_NONE, "%" PRIu64, fleet_row_lag(row, c->revision));
+		table_cell(&t, COLOUR_NONE, "%s",
+			   row->sender.version[0] ? row->sender.version : "-");
+		table_cell(&t, COLOUR_NONE, "%" PRId64 "s", row->age_ns / SECOND_NS);
+		table_cell(&t, state.colour, "%s", state.name);
+		table_cell(&t, row->old_key ? COLOUR_YELLOW : COLOUR_NONE,
+			   row->old_key ? "old" : "ok");
+		table_row(&t);
+	}
+	table_end(&t);
+}
+
+static json_t *list_row_json(const struct census *c, const struct fleet_row *row)
+{
+	json_t *lag = row->refused ? json_null() : ctl_json_u64(fleet_row_lag(row, c->revision));
+
+	return json_pack("{s:o, s:s, s:s, s:s, s:o, s:o, s:s, s:I, s:i, s:b}", "id",
+			 ctl_json_hex(row->sender.id), "name", row->sender.name, "label",
+			 row->label.name, "state", list_state(c, row).name, "revision",
+			 ctl_json_u64(row->sender.revision), "lag", lag, "version",
+			 row->sender.version, "heard_ms", (json_int_t)(row->age_ns / 1000000),
+			 "level", row->level, "old_key", row->old_key);
+}
+
+static void list_print_json(const struct census *c)
+{
+	ctl_json_list_begin(NULL, NULL);
+	for (size_t i = 0; i < c->count; i++)
+		ctl_json_list_item(list_row_json(c, &c->rows[i]), i == 0);
+	ctl_json_list_end(NULL);
+}
+
+int ctl_mirror_list(struct ctl *ctl)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct census c;
+	const int status =
+		census_take(ctl, &call, &c) ? CTL_DONE : census_report_failure(ctl, &call);
+
+	if (status == CTL_DONE)
+		(ctl->options->json ? list_print_json : list_print_table)(&c);
+	fflush(stdout);
+	for (unsigned i = 0; i < c.members_count; i++)
+		if (!c.members[i].answered)
+			ctl_message(
+				"the member %s does not answer: the mirrors that it feeds may be "
+				"missing",
+				c.members[i].name);
+	census_done(&c);
+	client_call_done(&call);
+	return status;
+}
+
+/* --- the summary --- */
+
+static struct fleet_counts summary_count(const struct census *c, uint64_t *old_keys)
+{
+	struct fleet_counts counts = {0};
+
+	*old_keys = 0;
+	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++) {
+		fleet_counts_add(&counts, row, c->revision);
+		*old_keys += row->old_key;
+	}
+	return counts;
+}
+
+void mirror_summary_print(const struct census *c)
+{
+	uint64_t old_keys;
+	const struct fleet_counts n = summary_count(c, &old_keys);
+	const char *separator = "; not counted: those of ";
+
+	if (n.mirrors == 0)
+		return;
+	printf("\n%s%" PRIu64 " mirror%s: %" PRIu64 " current, %" PRIu64 " behind, %" PRIu64
+	       " silent",
+	       colour_code(n.behind + n.silent > 0 ? COLOUR_YELLOW : COLOUR_NONE), n.mirrors,
+	       n.mirrors == 1 ? "" : "s", n.mirrors - n.behind - n.silent, n.behind, n.silent);
+	if (old_keys > 0)
+		printf("; %" PRIu64 " with the old key", old_keys);
+	for (unsigned i = 0; i < c->members_count; i++) {
+		if (c->members[i].answered)
+			continue;
+		printf("%s%s", separator, c->members[i].name);
+		separator = ", ";
+	}
+	printf("%s\n", colour_code(COLOUR_NONE));
+}
+
+void mirror_summary_set(json_t *object, const struct census *c)
+{
+	uint64_t old_keys;
+	const struct fleet_counts n = summary_count(c, &old_keys);
+
+	if (n.mirrors == 0)
+		return;
+	json_t *unanswered = json_array();
+	for (unsigned i = 0; i < c->members_count; i++)
+		if (!c->members[i].answered)
+			json_array_append_new(unanswered,
+					      ctl_json_string_or_null(c->members[i].name));
+	json_object_set_new(object, "mirrors",
+			    json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "count",
+				      ctl_json_u64(n.mirrors), "current",
+				      ctl_json_u64(n.mirrors - n.behind - n.silent), "behind",
+				      ctl_json_u64(n.behind), "silent", ctl_json_u64(n.silent),
+				      "old_key", ctl_json_u64(old_keys), "unanswered", unanswered));
+}

@@ -1,0 +1,14 @@
+/* list.h: shows the fleet of mirrors, for `tallyctl mirror list` and `tallyctl status`. */
+#ifndef TALLY_CMD_TALLYCTL_MIRROR_LIST_H
+#define TALLY_CMD_TALLYCTL_MIRROR_LIST_H
+
+#include "cmd/tallyctl/mirror/census.h"
+
+/* Runs `tallyctl mirror list`, and returns its exit status. */
+int ctl_mirror_list(struct ctl *ctl);
+/* Prints an empty line and a line that sums up the mirrors, or nothing if there are none. */
+void mirror_summary_print(const struct census *c);
+/* Sets the field "mirrors" of a JSON object to that summary, unless there are no mirrors. */
+void mirror_summary_set(json_t *object, const struct census *c);
+
+#endif

@@ -1,0 +1,107 @@
+/* Repeats the census until no mirror that is heard lacks the revision. */
+#include "cmd/tallyctl/mirror/wait.h"
+
+#include "base/clock.h"
+#include "cmd/tallyctl/mirror/census.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+/* This is long enough for a mirror that has just died to become silent. */
+#define WAIT_DEFAULT_NS INT64_C(30000000000)
+#define PAUSE_MIN_NS INT64_C(50000000)
+#define SECOND_NS INT64_C(1000000000)
+
+/* A member that is up but has not answered may feed mirrors that lack the revision. The mirrors of
+ * a member that is down have turned to other members, or count as not heard. */
+static bool wait_is_over(const struct census *c, uint64_t revision)
+{
+	for (unsigned i = 0; i < c->members_count; i++)
+		if (c->members[i].up && !c->members[i].answered)
+			return false;
+	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++)
+		if (fleet_row_lag(row, revision) > 0 && !fleet_row_is_silent(row))
+			return false;
+	return true;
+}
+
+static void wait_name_mirror(const struct fleet_row *row, uint64_t revision)
+{
+	char reason[64];
+
+	if (fleet_row_is_silent(row))
+		snprintf(reason, sizeof(reason), "it has been silent for %" PRId64 " s",
+			 row->age_ns / SECOND_NS);
+	else if (row->refused)
+		snprintf(reason, sizeof(reason), "it has another history");
+	else
+		snprintf(reason, sizeof(reason), "it is at revision %" PRIu64, row->reached);
+	ctl_message("the mirror %s (%s) lacks revision %" PRIu64 ": %s", row->sender.name,
+		    row->label.name, revision, reason);
+}
+
+static void wait_print(const struct census *c, uint64_t revision, json_t *result)
+{
+	json_t *behind = json_array(), *silent = json_array(), *unanswered = json_array();
+	size_t reached = 0;
+
+	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++) {
+		if (fleet_row_lag(row, revision) == 0) {
+			reached++;
+			continue;
+		}
+		wait_name_mirror(row, revision);
+		json_array_append_new(fleet_row_is_silent(row) ? silent : behind,
+				      json_string(row->sender.name));
+	}
+	for (const struct census_member *m = c->members; m < c->members + c->members_count; m++) {
+		if (m->answered)
+			continue;
+		ctl_message("the member %s does not answer: the mirrors that it feeds are unknown",
+			    m->name);
+		json_array_append_new(unanswered, ctl_json_string_or_null(m->name));
+	}
+	json_t *outcome = json_pack("{s:o, s:o, s:o, s:o, s:o}", "count", ctl_json_u64(c->count),
+				    "current", ctl_json_u64(reached), "behind", behind, "silent",
+				    silent, "unanswered", unanswered);
+	if (result)
+		json_object_set(result, "mirrors", outcome);
+	else
+		printf("%zu of %zu mirrors have it\n", reached, c->count);
+	json_decref(outcome);
+}
+
+int mirror_wait(struct ctl *ctl, int endpoint, uint64_t revision, json_t *result)
+{
+	const int64_t deadline_ns =
+		clock_mono_ns() +
+		(ctl->options->timeout_given ? ctl->options->timeout_ns : WAIT_DEFAULT_NS);
+	struct client_call call = {.endpoint = endpoint};
+	struct census c = {0};
+	bool taken, over;
+
+	fflush(stdout);
+	for (;;) {
+		const int64_t began_ns = clock_mono_ns();
+		census_done(&c);
+		taken = census_take(ctl, &call, &c);
+		over = taken && wait_is_over(&c, revision);
+		const int64_t now_ns = clock_mono_ns();
+		if (over || now_ns >= deadline_ns || ctl_interrupted() ||
+		    call.response.error == -EBADMSG)
+			break;
+		/* The pause grows with the census, so a large fleet is not read all the time. */
+		ctl_pause(MIN(MAX(PAUSE_MIN_NS, now_ns - began_ns), deadline_ns - now_ns) /
+			  1000000);
+	}
+	int status = over ? CTL_DONE : CTL_NO_ANSWER;
+	if (taken)
+		wait_print(&c, revision, result);
+	else
+		status = census_report_failure(ctl, &call);
+	census_done(&c);
+	client_call_done(&call);
+	return status;
+}
