@@ -22,14 +22,19 @@
 #define OPTIONS "timeout=30,publish_idle=0"
 #define NAMES 100 /* The number of names that two machines race for in one directory. */
 
-static uint64_t commits(const struct cluster *c, int node)
+static uint64_t metric(const struct cluster *c, int node, const char *name)
 {
 	char *text = file_load(path("%s/@metrics", c->nodes[node].mount), &(size_t){0});
-	const char *line = strstr(text, "\ntallyfs_raft_applied_index ");
+	const char *line = strstr(text, path("\ntallyfs_%s ", name));
 	assert_non_null(line);
-	uint64_t index = strtoull(strchr(line, ' '), NULL, 10);
+	uint64_t value = strtoull(strchr(line, ' '), NULL, 10);
 	free(text);
-	return index;
+	return value;
+}
+
+static uint64_t commits(const struct cluster *c, int node)
+{
+	return metric(c, node, "raft_applied_index");
 }
 
 /* --- counting commits --- */
@@ -67,21 +72,34 @@ static void copying_a_tree_takes_one_commit_a_file(void **state)
 
 /* --- single files --- */
 
-/* Makes the directory `dir`, and fills it until an open with O_EXCL takes no commit. Returns the
- * descriptor of that file, and writes its path below the mount to `name`. */
-static int open_delegated(struct cluster *c, int node, const char *dir, char name[64])
+struct delegated_file {
+	const struct cluster *cluster;
+	int node;
+	int fd;
+	char name[64];     /* The path below the mount. */
+	uint64_t commands; /* The number of commands that the node had submitted at the open. */
+};
+
+/* Makes the directory `dir`, and fills it until an open with O_EXCL takes no command. That file
+ * stays open. All earlier files are committed. */
+static struct delegated_file open_delegated(struct cluster *c, int node, const char *dir)
 {
+	struct delegated_file f = {.cluster = c, .node = node};
+
 	assert_int_equal(mkdir(path("%s/%s", c->nodes[node].mount, dir), 0755), 0);
 	for (int i = 0; i < 200; i++) {
-		snprintf(name, 64, "%s/fill%d", dir, i);
-		uint64_t before = commits(c, node);
-		int fd = open(path("%s/%s", c->nodes[node].mount, name), EXCLUSIVE, 0644);
-		assert_true(fd >= 0);
-		if (i >= 10 && commits(c, node) == before)
-			return fd;
-		assert_int_equal(close(fd), 0);
+		snprintf(f.name, sizeof(f.name), "%s/fill%d", dir, i);
+		f.commands = metric(c, node, "commands_total");
+		f.fd = open(path("%s/%s", c->nodes[node].mount, f.name), EXCLUSIVE, 0644);
+		assert_true(f.fd >= 0);
+		if (i >= 10 && metric(c, node, "commands_total") == f.commands)
+			return f;
+		/* close(2) does not wait for the commit of a file that was never written. */
+		assert_int_equal(fsync(f.fd), 0);
+		assert_int_equal(close(f.fd), 0);
 	}
-	return -1;
+	fail_msg("%s was never delegated", dir);
+	return f;
 }
 
 static void assert_saves(struct cluster *c, int fd, int reader, const char *name)
@@ -94,66 +112,54 @@ static void assert_saves(struct cluster *c, int fd, int reader, const char *name
 static void an_open_name_stays_taken_after_a_recall(void **state)
 {
 	struct cluster *c = *state = cluster_up(3, OPTIONS);
-	char name[64];
 
 	for (int holder = 0; holder < 3; holder++) {
-		int other = (holder + 1) % 3,
-		    fd = open_delegated(c, holder, path("%d", holder), name);
-		const char *there = path("%s/%s", c->nodes[other].mount, name);
-		assert_true(fd >= 0);
+		int other = (holder + 1) % 3;
+		const struct delegated_file f =
+			open_delegated(c, holder, (char[]){(char)('0' + holder), '\0'});
+		const char *there = path("%s/%s", c->nodes[other].mount, f.name);
 		int made = holder == 0   ? open(there, EXCLUSIVE, 0644)
 			   : holder == 1 ? mkdir(there, 0755)
 					 : symlink("target", there);
 		assert_true(made == -1 && errno == EEXIST);
 		assert_int_equal(file_put(path("%s.free", there), EXCLUSIVE, "x", 1), 0);
-		assert_saves(c, fd, other, name);
+		assert_saves(c, f.fd, other, f.name);
 	}
 }
 
 static void an_open_name_stays_taken_when_its_directory_moves(void **state)
 {
 	struct cluster *c = *state = cluster_up(3, OPTIONS);
-	char name[64];
-	int fd = open_delegated(c, 0, "old", name);
+	struct delegated_file f = open_delegated(c, 0, "old");
 
-	assert_true(fd >= 0);
 	assert_int_equal(
 		rename(path("%s/old", c->nodes[0].mount), path("%s/new", c->nodes[0].mount)), 0);
-	memcpy(name, "new", 3);
-	assert_int_equal(file_put(path("%s/%s", c->nodes[1].mount, name), EXCLUSIVE, "", 0),
+	memcpy(f.name, "new", 3);
+	assert_int_equal(file_put(path("%s/%s", c->nodes[1].mount, f.name), EXCLUSIVE, "", 0),
 			 -EEXIST);
-	assert_saves(c, fd, 1, name);
+	assert_saves(c, f.fd, 1, f.name);
 }
 
-struct progress {
-	const struct cluster *cluster;
-	int node;
-	uint64_t index;
-};
-
-static bool has_applied(void *ctx)
+/* A node gives a delegation back with two commands. The first reserves the open file's name. The
+ * second releases the delegation, and is submitted only after the first is applied. */
+static bool is_reserved_singly(void *ctx)
 {
-	const struct progress *p = ctx;
-	return commits(p->cluster, p->node) >= p->index;
+	const struct delegated_file *f = ctx;
+	return metric(f->cluster, f->node, "commands_total") >= f->commands + 2;
 }
 
 static void a_file_that_stays_open_keeps_its_name_through_a_pause(void **state)
 {
 	struct cluster *c = *state = cluster_up(3, OPTIONS);
 	int other = cluster_leader(c), holder = (other + 1) % 3;
-	char name[64];
-	int fd = open_delegated(c, holder, "d", name);
+	struct delegated_file f = open_delegated(c, holder, "d");
 
-	assert_true(fd >= 0);
-	/* The node that has the directory's delegation first reserves the open file's name, and
-	 * then releases the delegation. */
-	struct progress reserved = {c, holder, commits(c, holder) + 2};
-	wait_until(has_applied, &reserved, 5000);
+	assert_true(wait_until(is_reserved_singly, &f, CLUSTER_WAIT_MS));
 	node_stop(c, holder);
-	int error = file_put(path("%s/%s", c->nodes[other].mount, name), EXCLUSIVE, "", 0);
+	int error = file_put(path("%s/%s", c->nodes[other].mount, f.name), EXCLUSIVE, "", 0);
 	node_continue(c, holder);
 	assert_int_equal(error, -EEXIST);
-	assert_saves(c, fd, other, name);
+	assert_saves(c, f.fd, other, f.name);
 }
 
 /* --- the race --- */
