@@ -302,8 +302,10 @@ static int refuse_once(const struct request *rq, unsigned kind, bool stale)
 {
 	struct fs *fs = rq->fs;
 	uint64_t call = rq->inode->number * CALLS + kind, refused;
-	bool repeated = stale && rq->pid != 0 &&
-			rewalk_since(&fs->walks, rq->pid, REPEAT_NS, &refused) && refused == call;
+	bool repeated =
+		stale && rq->pid != 0 &&
+		rewalk_since(&fs->walks, rq->pid, REPEAT_NS + request_age_ns(rq), &refused) &&
+		refused == call;
 
 	if (!stale || repeated) {
 		end_rewalk(rq);

@@ -28,8 +28,11 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
 				    double name_seconds, double attr_seconds)
 {
+	int64_t now_ns = clock_mono_ns();
+
+	n->looked_up_ns = now_ns;
 	if (name_seconds > 0)
-		n->named_ns = clock_mono_ns();
+		n->named_ns = now_ns;
 	if (n->kind == INODE_FILE && st->st_nlink > 1)
 		n->named_linked = true;
 	return (struct fuse_entry_param){.ino = inode_id(&fs->inodes, n),

@@ -190,6 +190,11 @@ void request_read(struct request *rq, request_step *next)
 		next(rq, store_readable(rq->fs->store));
 }
 
+int64_t request_age_ns(const struct request *rq)
+{
+	return clock_mono_ns() - rq->arrived_ns;
+}
+
 bool request_has_looked(const struct request *rq)
 {
 	return rq->fs->config.linearizable && !store_cut_off(rq->fs->store);

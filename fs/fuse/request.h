@@ -114,6 +114,8 @@ void request_barrier(struct request *rq, request_step *next);
 /* Prepares a read, then calls `next`. It waits for the cluster on a linearizable mount
  * (store_read), and while a new node is still catching up. */
 void request_read(struct request *rq, request_step *next);
+/* Returns how long ago the request arrived from the kernel. */
+int64_t request_age_ns(const struct request *rq);
 /* Returns whether each LOOKUP on this mount passes a read barrier with a quorum. The rest of the
  * same system call then needs no other barrier. With stat=cached, a call that sends no LOOKUP
  * passes that barrier in cached_name_check. */

@@ -249,7 +249,10 @@ struct inode {
 	bool drop_queued;
 
 	/* --- Cached dentries and attributes. These fields need no lock. --- */
-	/* The monotonic time when the kernel last got a cacheable dentry for this inode. */
+	/* The monotonic time when the kernel last got any dentry for this inode. */
+	_Atomic int64_t looked_up_ns;
+	/* The monotonic time when the kernel last got a cacheable dentry for this inode. It is 0
+	 * after this mount has deleted the file. */
 	_Atomic int64_t named_ns;
 	/* The revision at which the file's name was valid when the kernel last got a dentry for it.
 	 * A later rename makes that dentry stale. */

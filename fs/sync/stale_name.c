@@ -46,8 +46,8 @@ static int stale_name_refuse(const struct request *rq, bool stale)
 	struct rewalks *walks = &rq->fs->walks;
 	const struct inode *n = rq->inode;
 	uint64_t refused;
-	int64_t sent_ns = rewalk_since(walks, rq->pid, REPEAT_NS, &refused);
-	bool repeated = sent_ns != 0 && (n->named_ns > sent_ns || n->number == refused);
+	int64_t sent_ns = rewalk_since(walks, rq->pid, REPEAT_NS + request_age_ns(rq), &refused);
+	bool repeated = sent_ns != 0 && (n->looked_up_ns > sent_ns || n->number == refused);
 
 	if (!stale || repeated) {
 		rewalk_end(walks, rq->pid);
