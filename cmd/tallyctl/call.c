@@ -52,14 +52,26 @@ int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request
 	return rc == 0 && call->response.error == 0 ? CTL_DONE : ctl_report_failure(ctl, call);
 }
 
+void ctl_status_field(struct span status, const char *name, char *out, size_t size)
+{
+	const char *at = status.data, *newline;
+	const size_t skip = strlen(name) + 2;
+
+	out[0] = '\0';
+	for (size_t left = status.size; left > 0 && (newline = memchr(at, '\n', left));) {
+		const size_t length = (size_t)(newline - at);
+		if (length >= skip && memcmp(at, name, skip - 2) == 0 && at[skip - 2] == ':')
+			snprintf(out, size, "%.*s", (int)(length - skip), at + skip);
+		at += length + 1;
+		left -= length + 1;
+	}
+}
+
 uint64_t ctl_status_cluster_id(struct span status)
 {
-	static const char name[] = "\ncluster_id: ";
-	char digits[17] = "";
-	const char *line =
-		status.size > 16 ? memmem(status.data, status.size - 16, name, strlen(name)) : NULL;
-	if (line)
-		memcpy(digits, line + strlen(name), 16);
+	char digits[17];
+
+	ctl_status_field(status, "cluster_id", digits, sizeof(digits));
 	return strtoull(digits, NULL, 16);
 }
 

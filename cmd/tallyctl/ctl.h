@@ -177,6 +177,8 @@ int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
  */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
 
+/* Copies the value of one line of a node's status. The value is empty if there is no such line. */
+void ctl_status_field(struct span status, const char *name, char *out, size_t size);
 /* Returns the cluster ID in the text of a node's status, or 0 if the text has none. */
 uint64_t ctl_status_cluster_id(struct span status);
 

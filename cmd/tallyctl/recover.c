@@ -6,6 +6,7 @@
 #include "base/host_port.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 #include "store/recovery/force_new_cluster.h"
 #include "store/recovery/salvage.h"
 
@@ -28,6 +29,12 @@ int ctl_recover(struct ctl *ctl)
 	const struct mvcc_salvage_events events = {NULL, print_lost_record};
 	const char *typed = ctl->options->address;
 	char address[STORE_ADDRESS_MAX];
+	if (mirror_owns_data(data)) {
+		ctl_message("%s belongs to a mirror, which has no vote and may lack files: recover "
+			    "a member, and then run tallyctl mirror reset here",
+			    data);
+		return CTL_REFUSED;
+	}
 	if (typed && host_port_parse_known(typed, HOST_PORT_MEMBER, address, sizeof(address))) {
 		ctl_message("--address: '%s' is not HOST:PORT, nor a known host", typed);
 		return CTL_USAGE;

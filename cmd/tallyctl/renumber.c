@@ -2,6 +2,7 @@
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 #include "store/recovery/renumber.h"
 
 #include <errno.h>
@@ -31,6 +32,12 @@ int ctl_renumber(struct ctl *ctl)
 	char why[WHY_BYTES];
 	int rc, tries = 0;
 
+	if (mirror_owns_data(data)) {
+		ctl_message("%s belongs to a mirror, which knows the members only by its option "
+			    "mirror=: change that, and restart it",
+			    data);
+		return CTL_REFUSED;
+	}
 	if (cluster_option_parse(ctl->args[1], &list, why, sizeof(why))) {
 		ctl_message("renumber: write the list like %s", why);
 		return CTL_USAGE;

@@ -7,6 +7,7 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyfs/abort_helper.h"
 #include "cmd/tallyfs/catch_up.h"
+#include "cmd/tallyfs/client_address.h"
 #include "cmd/tallyfs/daemonize.h"
 #include "cmd/tallyfs/datadir_check.h"
 #include "cmd/tallyfs/hidden_files.h"
@@ -417,7 +418,7 @@ static void prepare_joins(struct daemon *d, struct store_config *config)
 static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
-	const char *client = d->options.client[0] ? d->options.client : NULL;
+	char client[STORE_ADDRESS_MAX];
 
 	config.data = d->data;
 	config.went_back = went_back;
@@ -437,7 +438,9 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 		store_settle(d->store);
 	/* Serve clients before the mount, so that tallyctl can show the progress of catching up. */
 	if (!error)
-		error = endpoint_start(d->store, d->data, client, &d->endpoint, d->why, WHY_SIZE);
+		error = endpoint_start(d->store, d->data,
+				       client_address_choose(&config, d->options.client, client),
+				       &d->endpoint, d->why, WHY_SIZE);
 	if (!error)
 		error = etcd_options_start(&d->options.etcd, &d->etcd_paths, d->store, d->endpoint,
 					   &d->etcd, d->why, WHY_SIZE);

@@ -165,6 +165,14 @@ static int on_listen(struct options *o, const char *value, char *why, size_t why
 
 static int on_client(struct options *o, const char *value, char *why, size_t why_size)
 {
+	char whole[STORE_ADDRESS_MAX];
+
+	/* :PORT stands for that port at the node's member address (client_address.h). */
+	if (value && value[0] == ':' && value[1] != ':' &&
+	    host_port_join("*:1", value, whole, sizeof(whole)) == 0) {
+		snprintf(o->client, sizeof(o->client), "%s", strrchr(whole, ':'));
+		return 0;
+	}
 	return set_address(o->client, sizeof(o->client), HOST_PORT_CLIENT, "client", value, why,
 			   why_size);
 }
@@ -654,6 +662,9 @@ static int check_network(const struct options *o, char *why, size_t why_size)
 			 o->client);
 		error = -EINVAL;
 	}
+	if (!error && o->client[0] == ':' && !o->listen[0] && o->store.members_count == 0)
+		error = reject_option(why, why_size, "client",
+				      "give HOST:PORT, because this node has no member address");
 	for (uint32_t i = 0; !error && i < o->store.members_count; i++)
 		error = check_address_needs_secret(o, "cluster=", o->store.members[i].address, why,
 						   why_size);

@@ -451,6 +451,16 @@ uint64_t identity_read_cluster_id(const char *data)
 	return read_node_file(path, &i, why, sizeof(why)) == 0 ? i.cluster_id : 0;
 }
 
+void identity_read_address(const char *data, char address[STORE_ADDRESS_MAX])
+{
+	struct identity i = {.lock_fd = -1};
+	char path[4200], why[256];
+
+	snprintf(path, sizeof(path), "%s/node", data);
+	if (read_node_file(path, &i, why, sizeof(why)) == 0 && find_self(&i, NULL))
+		memcpy(address, i.address, sizeof(i.address));
+}
+
 bool store_read_name(const char *data, char name[STORE_NAME_MAX])
 {
 	char path[4200], why[1];

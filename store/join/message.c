@@ -1,7 +1,8 @@
 /* Encodes the messages of a join. `bytes` is a little-endian u32 length followed by the data.
  *
  *   request   bytes name, bytes address, bytes replaces
- *   reply     bytes refusal, bytes key, bytes mountpoint, bytes options, bytes voters
+ *   reply     bytes refusal, bytes key, bytes mountpoint, bytes options, bytes voters,
+ *             u64 cluster_id
  *
  * A message is valid if each text fits its field and has no NUL, and no byte is left over. */
 #include "store/join/message.h"
@@ -36,6 +37,7 @@ void admit_reply_encode(struct writer *w, const struct admit_reply *a)
 	writer_string(w, a->mountpoint);
 	writer_string(w, a->options);
 	writer_string(w, a->voters);
+	writer_u64(w, a->cluster_id);
 }
 
 int admit_reply_decode(struct span bytes, struct admit_reply *out)
@@ -48,6 +50,7 @@ int admit_reply_decode(struct span bytes, struct admit_reply *out)
 	reader_text(&r, a.mountpoint, sizeof(a.mountpoint));
 	reader_text(&r, a.options, sizeof(a.options));
 	reader_text(&r, a.voters, sizeof(a.voters));
+	a.cluster_id = reader_u64(&r);
 	if (!reader_done(&r))
 		return -EBADMSG;
 	*out = a;

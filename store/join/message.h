@@ -27,6 +27,7 @@ struct admit_reply {
 	char options[JOIN_OPTIONS_BYTES]; /* The mount options for the new node. */
 	/* The voters, in the form of cluster=. A mirror gets the value of mirror= instead. */
 	char voters[JOIN_OPTIONS_BYTES];
+	uint64_t cluster_id; /* The cluster's id. Only a mirror gets it. */
 };
 
 /* The joining machine's last message is one of these bytes. It tells the member whether the new

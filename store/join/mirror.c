@@ -56,6 +56,7 @@ static void encode_reply(const struct join_offer *offer, struct store *s, const 
 			 struct writer *out)
 {
 	struct admit_reply reply = {0};
+	struct store_status status;
 	struct writer key = {0};
 	const char *refusal =
 		token_expired(&k->terms, clock_wall_ns())
@@ -69,6 +70,8 @@ static void encode_reply(const struct join_offer *offer, struct store *s, const 
 		snprintf(reply.mountpoint, sizeof(reply.mountpoint), "%s", offer->mountpoint);
 		snprintf(reply.options, sizeof(reply.options), "%s", offer->options);
 		list_upstreams(s, reply.voters);
+		store_status(s, &status);
+		reply.cluster_id = status.cluster_id;
 	}
 	admit_reply_encode(out, &reply);
 	writer_wipe(&key);

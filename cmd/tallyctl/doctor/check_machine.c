@@ -1,6 +1,7 @@
 /* The checks of doctor that look at this machine's files, and work while its node is down. */
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/doctor/checks.h"
+#include "store/feed/keyring.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -32,15 +33,19 @@ void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint
 
 static void check_key_file(struct findings *f, const struct node_config *c)
 {
+	struct keyring *keyring = NULL;
 	struct secret *secret = NULL;
 	char why[PATH_MAX + 256];
 
-	if (c->secret[0] && secret_load(c->secret, &secret, why, sizeof(why)) != 0) {
+	if (c->secret[0] && (c->mirror ? keyring_load(c->secret, &keyring, why, sizeof(why))
+				       : secret_load(c->secret, &secret, why, sizeof(why))) != 0) {
 		findings_add(f, FINDING_FAULT, "keys", "the node can't start with its key file: %s",
 			     why);
-		findings_remedy(f, "it must be a copy of the other members' key, with owner root "
-				   "and mode 600");
+		findings_remedy(f, "it must be %s, with owner root and mode 600",
+				c->mirror ? "the output of `tallyctl mirror key`"
+					  : "a copy of the other members' key");
 	}
+	keyring_free(keyring);
 	secret_free(secret);
 }
 
@@ -125,7 +130,7 @@ static void check_data_directory(struct findings *f, const struct node_config *c
 void check_machine(struct findings *f, const struct node_config *c, bool answers)
 {
 	check_key_file(f, c);
-	if (!answers)
+	if (!answers || c->mirror)
 		check_data_directory(f, c);
 	if (answers && c->mountpoint[0] && !c->mounted) {
 		findings_add(f, FINDING_FAULT, "mount", "the node runs, but %s is not mounted",

@@ -50,6 +50,16 @@ static void doctor_report_stopped(struct findings *f, const struct node_config *
 			c->start[0] ? "run `" : "start it again", c->start, c->start[0] ? "`" : "");
 }
 
+static void doctor_report_silent(struct findings *f, const struct client_call *call)
+{
+	findings_add(f, FINDING_FAULT, "node", "the node does not answer: %s", call->why);
+	findings_remedy(f, call->error == -EACCES
+				   ? "run doctor as root on the node's machine, or give "
+				     "the cluster's key in --secret"
+				   : "check on its machine that its daemon runs and is not "
+				     "stuck, and read `journalctl -t tallyfs`");
+}
+
 /* Fetches the status of all members from the first endpoint. If that fails, records a fault and
  * returns false. */
 static bool doctor_ask(struct ctl *ctl, struct findings *f, struct overview *out)
@@ -61,12 +71,7 @@ static bool doctor_ask(struct ctl *ctl, struct findings *f, struct overview *out
 			overview_decode(call.response.text, out) == 0 && out->count > 0;
 
 	if (error) {
-		findings_add(f, FINDING_FAULT, "node", "the node does not answer: %s", call.why);
-		findings_remedy(f, error == -EACCES
-					   ? "run doctor as root on the node's machine, or give "
-					     "the cluster's key in --secret"
-					   : "check on its machine that its daemon runs and is not "
-					     "stuck, and read `journalctl -t tallyfs`");
+		doctor_report_silent(f, &call);
 	} else if (!answered) {
 		findings_add(f, FINDING_FAULT, "node", "the node gives no status reports");
 		findings_remedy(f, "restart it, so that it runs the same version as tallyctl");
@@ -96,6 +101,26 @@ static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *o
 	return doctor_ask(ctl, f, out);
 }
 
+static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_config *config)
+{
+	struct client_call call = {.endpoint = 0, .only = true};
+	const bool stopped = doctor_is_stopped(config->data);
+	const bool answers =
+		!stopped &&
+		client_call(ctl->client, &call, &(struct rpc_request){.type = REQUEST_STATUS}) == 0;
+
+	if (stopped)
+		doctor_report_stopped(f, config);
+	else if (!answers)
+		doctor_report_silent(f, &call);
+	check_machine(f, config, answers);
+	if (answers)
+		check_mirror(f, call.response.text);
+	client_call_done(&call);
+	findings_print(f, ctl->options->json);
+	return f->faults > 0 ? CTL_REFUSED : CTL_DONE;
+}
+
 int ctl_doctor(struct ctl *ctl)
 {
 	static struct node_config config;
@@ -108,6 +133,8 @@ int ctl_doctor(struct ctl *ctl)
 	bool local = strchr(endpoint.name, '/') || access(endpoint.name, F_OK) == 0;
 	if (local)
 		node_config_read(endpoint.name, &config);
+	if (config.mirror)
+		return doctor_mirror(ctl, &f, &config);
 	if (local && doctor_is_stopped(config.data))
 		doctor_report_stopped(&f, &config);
 	else

@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/doctor/node_config.h"
 
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/setup/service_conf.h"
 
 #include <mntent.h>
@@ -143,4 +144,5 @@ void node_config_read(const char *data, struct node_config *out)
 	memcpy(out->data, real, sizeof(out->data));
 	read_running_node(out);
 	read_identity(out);
+	out->mirror = mirror_owns_data(real);
 }

@@ -11,6 +11,7 @@ struct node_config {
 	char data[PATH_MAX];
 	char mountpoint[PATH_MAX];
 	bool mounted;              /* True if the mount table shows the mount, which may be dead. */
+	bool mirror;               /* True if the data directory is that of a mirror. */
 	char secret[PATH_MAX];     /* The path of the key file. */
 	char start[PATH_MAX + 32]; /* The command that starts the node. */
 	char name[STORE_NAME_MAX];

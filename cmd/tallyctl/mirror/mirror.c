@@ -38,3 +38,8 @@ bool mirror_owns_data(const char *data)
 	snprintf(path, sizeof(path), "%s/mirror", data);
 	return access(path, F_OK) == 0;
 }
+
+bool mirror_has_copy(const char *data)
+{
+	return mirror_owns_data(data);
+}

@@ -17,5 +17,7 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 
 /* Returns true if a mirror has used this data directory. */
 bool mirror_owns_data(const char *data);
+/* Returns true if the mirror of this data directory has a copy of the files. */
+bool mirror_has_copy(const char *data);
 
 #endif

@@ -11,6 +11,7 @@
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/path_walk.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
 #include "cmd/tallyctl/setup/service_conf.h"
@@ -236,6 +237,12 @@ static int copy_or_compare(struct adoption *a, bool dry_run)
 	int status = import_open(a->ctl, a->directory, a->key, &i);
 	bool vacant = status == CTL_DONE && import_key_is_vacant(&i);
 
+	if (vacant && mirror_owns_data(a->ctl->location->endpoints)) {
+		ctl_message("%s has no files, and a mirror can't write: adopt the directory on a "
+			    "member first, and check that this mirror has the path",
+			    a->target);
+		status = CTL_REFUSED;
+	}
 	if (status == CTL_DONE && i.shared.count > 0)
 		status = check_shared(a, &i.shared, i.local.items[0].entry.uid);
 	if (status == CTL_DONE)

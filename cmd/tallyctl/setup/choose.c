@@ -17,6 +17,11 @@
 /* These addresses are reserved for documentation, so only a default route leads to them. */
 #define FAR_IPV4 "203.0.113.1:9"
 #define FAR_IPV6 "[2001:db8:ffff::1]:9"
+/* A member that can't have the usual port for clients takes one from this range. Linux gives no
+ * such port to outgoing connections by default. */
+#define SPARE_PORT_FIRST 61000u
+#define SPARE_PORTS 4500u
+#define SPARE_TRIES 100u
 
 int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 {
@@ -162,10 +167,53 @@ int setup_choose_member(struct setup *s, const char *member)
 	return status == CTL_DONE ? choose_address(s, member) : status;
 }
 
-int setup_choose(struct setup *s, const char *member)
+int setup_choose_mirror(struct setup *s)
 {
 	int status = check_mount_options(s->options.mount_options);
 
+	if (status == CTL_DONE)
+		status = choose_name(s);
+	return status == CTL_DONE ? choose_data(s) : status;
+}
+
+static bool port_is_free(const struct setup *s, unsigned port)
+{
+	char suffix[16], address[STORE_ADDRESS_MAX], numeric[HOST_PORT_NUMERIC_BYTES];
+
+	snprintf(suffix, sizeof(suffix), ":%u", port);
+	return host_port_join(s->listen, suffix, address, sizeof(address)) == 0 &&
+	       host_port_resolve_local(address, numeric) == 0 && host_port_can_bind(numeric) == 0;
+}
+
+void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES])
+{
+	char host[HOST_BYTES], given[PATH_MAX];
+	uint16_t own = 0;
+
+	out[0] = '\0';
+	if (option_list_get(s->options.mount_options, "client", given) ||
+	    !host_port_split(s->listen, host, &own))
+		return;
+	/* The spare port follows from the member's own, so nodes on one machine get different
+	 * ones. */
+	for (unsigned i = own != HOST_PORT_MEMBER; i < SPARE_TRIES && !out[0]; i++) {
+		unsigned port =
+			i == 0 ? HOST_PORT_CLIENT : SPARE_PORT_FIRST + (own + i) % SPARE_PORTS;
+		if (port != own && port_is_free(s, port))
+			snprintf(out, SETUP_CLIENT_BYTES, ",client=:%u", port);
+	}
+}
+
+int setup_choose(struct setup *s, const char *member)
+{
+	char value[PATH_MAX];
+	int status = check_mount_options(s->options.mount_options);
+
+	if (status == CTL_DONE && option_list_get(s->options.mount_options, "mirror", value)) {
+		ctl_message("-o mirror needs a mirror's token: run tallyctl token --mirror LABEL "
+			    "on a member");
+		return CTL_USAGE;
+	}
 	if (status == CTL_DONE)
 		status = setup_choose_member(s, member);
 	return status == CTL_DONE ? choose_data(s) : status;

@@ -14,6 +14,7 @@
 static int install_with_new_key(struct setup *s)
 {
 	char key[KEY_TEXT_BYTES], own[PATH_MAX + 512], kept[sizeof(s->kept)];
+	char client[SETUP_CLIENT_BYTES];
 	uint8_t random[KEY_BYTES];
 	int status = setup_name_kept(s, kept);
 
@@ -22,10 +23,11 @@ static int install_with_new_key(struct setup *s)
 	secret_random(random, sizeof(random));
 	sodium_bin2base64(key, sizeof(key), random, sizeof(random), sodium_base64_VARIANT_ORIGINAL);
 	key[sizeof(key) - 1] = '\n';
+	setup_choose_client(s, client);
 	/* The new node gets cluster= with only itself, which gives it a random cluster id. With
 	 * listen= instead, it would keep its old address after a later `tallyctl member update`. */
-	snprintf(own, sizeof(own), "cluster=%s=%s," SETUP_UNFINISHED "=%s", s->who.name,
-		 s->who.address, kept);
+	snprintf(own, sizeof(own), "cluster=%s=%s%s," SETUP_UNFINISHED "=%s", s->who.name,
+		 s->who.address, client, kept);
 	return setup_install(s, (struct span){key, sizeof(key)}, own, "");
 }
 
@@ -100,6 +102,11 @@ static int init_or_resume(struct setup *s, const char *mountpoint)
 	char kept[PATH_MAX];
 
 	if (service_conf_find(&s->config, mounts_at, mountpoint)) {
+		if (option_list_get(s->config.options, "mirror", kept)) {
+			ctl_message("%s is a mirror of a cluster: run tallyctl leave first",
+				    mountpoint);
+			return CTL_REFUSED;
+		}
 		if (option_list_get(s->config.options, SETUP_UNFINISHED, kept))
 			return init_continue(s, kept);
 		int status = setup_resume(s);

@@ -1,7 +1,6 @@
 /* tallyctl join: makes this machine a member of the cluster that has issued a token. */
 #include "base/clock.h"
 #include "cmd/lib/cluster_option.h"
-#include "cmd/tallyctl/setup/import.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/cluster/identity.h"
@@ -163,15 +162,17 @@ static int install_admitted(struct joining *j)
 {
 	struct setup *s = &j->setup;
 	const struct admit_reply *a = &j->reply;
-	char own[JOIN_OPTIONS_BYTES + PATH_MAX + 256];
+	char own[JOIN_OPTIONS_BYTES + PATH_MAX + 256], client[SETUP_CLIENT_BYTES] = "";
 	bool witness = (s->options.given & GIVEN_WITNESS) && !j->configured;
 	int status =
 		s->ctl.args_count > 1 || j->configured ? CTL_DONE : choose_place(j, a->mountpoint);
 
+	if (!j->configured)
+		setup_choose_client(s, client);
 	/* A witness mounts nothing, but records the cluster's mount point to pass it on to machines
 	 * that join through it. */
-	snprintf(own, sizeof(own), "cluster=%s/%s=%s%s%s", a->voters, s->who.name, s->who.address,
-		 witness ? ",nomount,x-mountpoint=" : "",
+	snprintf(own, sizeof(own), "cluster=%s/%s=%s%s%s%s", a->voters, s->who.name, s->who.address,
+		 client, witness ? ",nomount,x-mountpoint=" : "",
 		 witness && !strpbrk(a->mountpoint, "',\n") ? a->mountpoint : "");
 	if (status == CTL_DONE)
 		status = j->configured ? setup_reinstall(s, own)
@@ -299,23 +300,6 @@ static int check_arguments(const struct ctl *ctl, struct token *token)
 	return error ? CTL_REFUSED : CTL_USAGE;
 }
 
-static void report_kept_files(struct setup *s)
-{
-	struct import files;
-
-	setup_say(&s->ctl, "The local files that were there are now in %s.", s->kept);
-	if (s->options.json)
-		return;
-	if (import_open(&s->ctl, s->kept, (struct span){"", 0}, &files) == CTL_DONE) {
-		bool differ = import_count_differences(&files) > 0;
-		setup_say(&s->ctl, differ ? "The cluster's files differ from them:"
-					  : "The cluster's files are the same.");
-		if (differ)
-			import_print_differences(&s->ctl, &files);
-	}
-	import_close(&files);
-}
-
 static void report_joined(struct setup *s, bool again, unsigned voters)
 {
 	if (again)
@@ -323,7 +307,7 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 	else
 		setup_describe(s, "has joined");
 	if (s->kept[0])
-		report_kept_files(s);
+		setup_report_kept_files(s);
 	setup_advise(&s->ctl, voters);
 	if (s->options.json)
 		ctl_json_print_line(json_pack("{s:s, s:s, s:o, s:o}", "joined", s->who.name,
@@ -342,6 +326,8 @@ int ctl_join(struct ctl *ctl)
 	if (status != CTL_DONE)
 		return status;
 	status = setup_begin(s, ctl);
+	if (status == CTL_DONE && j.token.terms.role == TOKEN_MIRROR)
+		return setup_end(s, setup_join_mirror(s, &j.token));
 	j.configured = status == CTL_DONE && service_conf_find(&s->config, is_this_node, &j);
 	if (j.configured)
 		status = resume(&j, &voters);

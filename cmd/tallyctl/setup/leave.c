@@ -1,6 +1,7 @@
 /* tallyctl leave: takes this machine out of its cluster, and stops its node. */
 #include "cmd/tallyctl/doctor/node_config.h"
 #include "cmd/tallyctl/locate/mount_table.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
@@ -109,6 +110,22 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	return CTL_DONE;
 }
 
+/* No member lists a mirror, so a mirror leaves without asking, and need not run. */
+static int leave_as_mirror(struct ctl *ctl, const char *data)
+{
+	char name[PATH_MAX] = "this mirror";
+	struct service_conf config;
+	bool configured = find_config(data, &config);
+
+	if (configured)
+		option_list_get(config.options, "name", name);
+	ctl_catch_interrupts();
+	int status = dismantle(ctl, name, data, configured ? &config : NULL);
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:s}", "left", name));
+	return status;
+}
+
 int ctl_leave(struct ctl *ctl)
 {
 	struct service_conf config;
@@ -116,6 +133,8 @@ int ctl_leave(struct ctl *ctl)
 	char data[PATH_MAX];
 	unsigned voters = 0;
 
+	if (realpath(ctl->options->endpoints, data) && mirror_owns_data(data))
+		return leave_as_mirror(ctl, data);
 	if (!realpath(ctl->options->endpoints, data) || !daemon_runs(data) ||
 	    !setup_overview(ctl, &v)) {
 		ctl_message("%s: leave needs root and a node that runs on this machine; for a dead "

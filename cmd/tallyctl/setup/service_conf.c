@@ -169,6 +169,17 @@ int service_conf_replace(const struct service_conf *c)
 	return error ? error : dir_sync_parent(conf);
 }
 
+int service_conf_replace_key(const struct service_conf *c, struct span key)
+{
+	char key_file[NODE_FILE_BYTES], temporary[NODE_FILE_BYTES];
+
+	unlink(service_conf_path(c, "new", temporary));
+	int error = create_file(temporary, 0600, key);
+	if (!error && rename(temporary, service_conf_path(c, "key", key_file)) != 0)
+		error = -errno;
+	return error ? error : dir_sync_parent(key_file);
+}
+
 int service_conf_delete(const struct service_conf *c)
 {
 	char path[NODE_FILE_BYTES];

@@ -40,6 +40,8 @@ bool service_conf_find(struct service_conf *c,
 int service_conf_create(const struct service_conf *c, struct span key);
 /* Replaces NAME.conf, atomically and durably. */
 int service_conf_replace(const struct service_conf *c);
+/* Replaces NAME.key, atomically and durably. */
+int service_conf_replace_key(const struct service_conf *c, struct span key);
 /* Deletes NAME.conf and NAME.key. */
 int service_conf_delete(const struct service_conf *c);
 

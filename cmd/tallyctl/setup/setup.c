@@ -3,13 +3,11 @@
 
 #include "base/clock.h"
 #include "base/dir_sync.h"
-#include "base/escape.h"
 #include "cmd/tallyctl/setup/service.h"
 
 #include <errno.h>
 #include <ftw.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,29 +40,6 @@ int setup_end(struct setup *s, int status)
 	while (s->made_count > 0)
 		free(s->made[--s->made_count]);
 	return status;
-}
-
-void setup_say(const struct ctl *ctl, const char *format, ...)
-{
-	char text[3 * PATH_MAX];
-	va_list args;
-
-	va_start(args, format);
-	vsnprintf(text, sizeof(text), format, args);
-	va_end(args);
-	escape_message(text);
-	fprintf(ctl->options->json ? stderr : stdout, "%s\n", text);
-}
-
-void setup_advise(const struct ctl *ctl, unsigned voters)
-{
-	if (voters != 2)
-		return;
-	setup_say(
-		ctl,
-		"Two machines stop working when either one fails. With a third, any one may fail.");
-	setup_say(ctl,
-		  "The third can be a small machine that mounts nothing: join it with --witness.");
 }
 
 bool setup_overview(struct ctl *ctl, struct overview *out)
@@ -188,12 +163,32 @@ static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
 	return 0;
 }
 
-/* Waits until a linearizable read succeeds on the node. */
-static int await_readable(struct setup *s)
+static bool is_mirror(const struct setup *s)
 {
-	/* The node is probed by listing its leases, because that read is small and needs no key to
+	char value[PATH_MAX];
+
+	return option_list_get(s->config.options, "mirror", value);
+}
+
+/* Returns true if a member serves a linearizable read, or if a mirror has mounted its copy. */
+static bool node_serves(struct setup *s)
+{
+	/* A member is probed by listing its leases, because that read is small and needs no key to
 	 * exist. */
 	const struct rpc_request read = {.type = REQUEST_LEASE_LIST};
+	const struct rpc_request status = {.type = REQUEST_STATUS, .limit = 1};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const bool mirror = is_mirror(s);
+	bool serves = ctl_call_interruptible(&s->ctl, &call, mirror ? &status : &read) == 0 &&
+		      !call.response.error &&
+		      (!mirror || call.response.count != PROTOCOL_UNMOUNTED);
+
+	client_call_done(&call);
+	return serves;
+}
+
+static int await_readable(struct setup *s)
+{
 	char why[CLIENT_WHY_MAX], health[STORE_HEALTH_BYTES] = "it does not answer";
 	int64_t moved_ns = clock_mono_ns();
 	uint64_t progress = 0;
@@ -205,11 +200,7 @@ static int await_readable(struct setup *s)
 		return CTL_REFUSED;
 	}
 	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * s->options.timeout_ns) {
-		struct client_call call = {.endpoint = CLIENT_ANY};
-		bool done =
-			ctl_call_interruptible(&s->ctl, &call, &read) == 0 && !call.response.error;
-		client_call_done(&call);
-		if (done || ctl_interrupted())
+		if (node_serves(s) || ctl_interrupted())
 			return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
 		uint64_t now = node_progress(s, health);
 		s->removed = !s->launched && setup_health_removed(health);
@@ -232,7 +223,7 @@ static int write_config(struct setup *s, const struct span *key)
 	/* The option `existing` keeps a node with an empty data directory from founding a new
 	 * cluster. Only an unfinished `init` omits it; later, an empty directory means a lost
 	 * disk. */
-	if (!option_list_get(later.options, SETUP_UNFINISHED, value))
+	if (!option_list_get(later.options, SETUP_UNFINISHED, value) && !is_mirror(s))
 		append_option(later.options, "existing", strlen("existing"));
 	int error = key ? service_conf_create(&later, *key) : service_conf_replace(&later);
 	s->configured |= key && !error;
@@ -369,18 +360,4 @@ void setup_undo(struct setup *s)
 		rmdir(s->made[i]);
 	if (s->kept[0] && rename(s->kept, s->config.mountpoint) != 0)
 		ctl_message("the files of %s are now in %s", s->config.mountpoint, s->kept);
-}
-
-void setup_describe(const struct setup *s, const char *what)
-{
-	const struct service_conf *c = &s->config;
-	char file[NODE_FILE_BYTES];
-
-	setup_say(&s->ctl, "%s %s, at %s. %s%s.", s->who.name, what, s->who.address,
-		  c->mountpoint[0] ? "The files are in " : "It is a witness", c->mountpoint);
-	if (s->enabled)
-		setup_say(&s->ctl, "The service tallyfs@%s runs the node, as %s describes it.",
-			  c->instance, service_conf_path(c, "conf", file));
-	else
-		setup_say(&s->ctl, "No service runs the node: repeat this command after a reboot.");
 }

@@ -7,9 +7,11 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/setup/service_conf.h"
+#include "store/join/token.h"
 #include "store/monitor/report.h"
 
 #define SETUP_MADE_MAX 32
+#define SETUP_CLIENT_BYTES 24
 /* This mount option stays in the node's configuration until `init` has finished. Its value is the
  * directory to which the mount point's old files were moved. */
 #define SETUP_UNFINISHED "x-unfinished"
@@ -43,6 +45,11 @@ int setup_choose(struct setup *s, const char *member);
 /* Chooses the name and address of a new node, but not its data directory. `member` is HOST:PORT of
  * an existing member, or NULL. */
 int setup_choose_member(struct setup *s, const char *member);
+/* Chooses the name and DATA of a new mirror. */
+int setup_choose_mirror(struct setup *s);
+/* Writes the option ",client=:PORT" with a free port for a new member, so that mirrors can follow
+ * it. Writes an empty string if the user has given client=, or if no port is free. */
+void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES]);
 /* Returns 1 if a directory has more than lost+found, 0 if not or if it is missing, or -errno. */
 int setup_dir_has_files(const char *path);
 /* Checks that config.mountpoint and config.instance are free for a new node. */
@@ -80,9 +87,15 @@ void setup_say(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Tells the user about the new node. `what` is a verb phrase, such as "has joined". */
 void setup_describe(const struct setup *s, const char *what);
+/* Tells the user whether a service runs the node. */
+void setup_describe_service(const struct setup *s);
+/* Tells the user where the mount point's old files are, and how the cluster's files differ. */
+void setup_report_kept_files(struct setup *s);
 /* If the cluster has exactly two voters, tells the user that it needs a third to survive a
  * failure. */
 void setup_advise(const struct ctl *ctl, unsigned voters);
+/* Runs `tallyctl join` for a mirror's token, between setup_begin and setup_end. */
+int setup_join_mirror(struct setup *s, const struct token *token);
 /* Asks the node for a token, and prints the command that joins with it. */
 int setup_print_token(struct ctl *ctl, uint64_t ttl_s);
 

@@ -1,0 +1,37 @@
+/* The checks of doctor for a mirror, which has upstreams in place of members. */
+#include "cmd/tallyctl/doctor/checks.h"
+#include "cmd/tallyctl/mirror/mirror.h"
+
+#include <string.h>
+
+static const char *health_remedy(const char *health)
+{
+	if (strstr(health, "revoked") || strstr(health, "key"))
+		return "run `tallyctl token --mirror LABEL` on a member, and the line that it "
+		       "prints here";
+	if (strstr(health, "reset"))
+		return "if the cluster was restored or recovered, run `tallyctl mirror reset`";
+	if (strstr(health, "disk"))
+		return "make room on the disk of the data directory";
+	return "check that the nodes in mirror= run with client=, and the firewall on the way";
+}
+
+void check_mirror(struct findings *f, struct span status)
+{
+	char name[STORE_NAME_MAX], health[STORE_HEALTH_BYTES], upstream[STORE_ADDRESS_MAX];
+	char label[STORE_ADDRESS_MAX];
+
+	ctl_status_field(status, "name", name, sizeof(name));
+	ctl_status_field(status, "label", label, sizeof(label));
+	ctl_status_field(status, "health", health, sizeof(health));
+	ctl_status_field(status, "upstream", upstream, sizeof(upstream));
+	findings_add(f, FINDING_OK, "node", "%s answers, as a mirror with the label %s", name,
+		     label);
+	if (strcmp(health, "ok") == 0) {
+		findings_add(f, FINDING_OK, "upstream", "the mirror follows %s", upstream);
+	} else {
+		findings_add(f, FINDING_FAULT, "upstream", "%s", health);
+		findings_remedy(f, "%s", health_remedy(health));
+	}
+	findings_add(f, FINDING_SKIPPED, "members", "only doctor on a member checks the members");
+}

@@ -1,0 +1,68 @@
+/* The lines with which `init`, `join` and `leave` tell the user what they have done. */
+#include "base/escape.h"
+#include "cmd/tallyctl/setup/import.h"
+#include "cmd/tallyctl/setup/setup.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+void setup_say(const struct ctl *ctl, const char *format, ...)
+{
+	char text[3 * PATH_MAX];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	escape_message(text);
+	fprintf(ctl->options->json ? stderr : stdout, "%s\n", text);
+}
+
+void setup_advise(const struct ctl *ctl, unsigned voters)
+{
+	if (voters != 2)
+		return;
+	setup_say(
+		ctl,
+		"Two machines stop working when either one fails. With a third, any one may fail.");
+	setup_say(ctl,
+		  "The third can be a small machine that mounts nothing: join it with --witness.");
+}
+
+void setup_report_kept_files(struct setup *s)
+{
+	struct import files;
+
+	setup_say(&s->ctl, "The local files that were there are now in %s.", s->kept);
+	if (s->options.json)
+		return;
+	if (import_open(&s->ctl, s->kept, (struct span){"", 0}, &files) == CTL_DONE) {
+		bool differ = import_count_differences(&files) > 0;
+		setup_say(&s->ctl, differ ? "The cluster's files differ from them:"
+					  : "The cluster's files are the same.");
+		if (differ)
+			import_print_differences(&s->ctl, &files);
+	}
+	import_close(&files);
+}
+
+void setup_describe(const struct setup *s, const char *what)
+{
+	const struct service_conf *c = &s->config;
+
+	setup_say(&s->ctl, "%s %s, at %s. %s%s.", s->who.name, what, s->who.address,
+		  c->mountpoint[0] ? "The files are in " : "It is a witness", c->mountpoint);
+	setup_describe_service(s);
+}
+
+void setup_describe_service(const struct setup *s)
+{
+	const struct service_conf *c = &s->config;
+	char file[NODE_FILE_BYTES];
+
+	if (s->enabled)
+		setup_say(&s->ctl, "The service tallyfs@%s runs the node, as %s describes it.",
+			  c->instance, service_conf_path(c, "conf", file));
+	else
+		setup_say(&s->ctl, "No service runs the node: repeat this command after a reboot.");
+}

@@ -1,0 +1,273 @@
+/* tallyctl join with a mirror's token: fetches the key, and starts a mirror or renews its key. */
+#include "base/clock.h"
+#include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/setup/setup.h"
+#include "store/feed/keyring.h"
+#include "store/join/mirror.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+struct mirror_join {
+	struct setup *setup;
+	const struct token *token;
+	struct join_conn connection;
+	struct admit_reply reply;
+	struct mirror_key key; /* The first key of the reply. Its label is empty without a reply. */
+	char data[PATH_MAX];   /* The data directory that the user has given, or an empty string. */
+	char mountpoint[PATH_MAX]; /* The same for the mount point. */
+};
+
+static bool is_interrupted(void *ctx)
+{
+	(void)ctx;
+	return ctl_interrupted();
+}
+
+/* Returns true if a key file is for the token's label. Without a reply the label is unknown, so the
+ * file must have the token's own key. */
+static bool key_file_matches(const struct mirror_join *j, const char *file)
+{
+	const struct span tickets = {j->token->terms.tickets, j->token->terms.tickets_size};
+	struct mirror_key keys[SECRET_KEYS_MAX];
+	char why[JOIN_WHY_BYTES];
+	struct keyring *keyring;
+	bool matches = false;
+
+	if (keyring_load(file, &keyring, why, sizeof(why)) != 0)
+		return false;
+	for (unsigned i = keyring_keys(keyring, keys); i-- > 0;)
+		matches |=
+			strcmp(keys[i].grant.label.name, j->key.grant.label.name) == 0 ||
+			span_equal(tickets, (struct span){keys[i].tickets, keys[i].tickets_size});
+	keyring_keys_wipe(keys);
+	keyring_free(keyring);
+	return matches;
+}
+
+static bool is_this_mirror(const struct service_conf *c, const void *join)
+{
+	const struct mirror_join *j = join;
+	char file[NODE_FILE_BYTES];
+
+	return (!j->data[0] || strcmp(j->data, c->data) == 0) &&
+	       (!j->mountpoint[0] || strcmp(j->mountpoint, c->mountpoint) == 0) &&
+	       key_file_matches(j, service_conf_path(c, "key", file));
+}
+
+static int fetch_key(struct mirror_join *j, char why[JOIN_WHY_BYTES])
+{
+	int error = join_mirror_ask(&j->connection, j->token, j->setup->options.timeout_ns,
+				    &j->reply, why);
+	const struct span lines = j->reply.key;
+	const char *end = error || lines.size == 0 ? NULL : memchr(lines.data, '\n', lines.size);
+
+	if (error ||
+	    (end &&
+	     mirror_key_parse((struct span){lines.data, (size_t)(end - (const char *)lines.data)},
+			      &j->key) == 0))
+		return error;
+	snprintf(why, JOIN_WHY_BYTES, "the key is of a newer version: upgrade this machine");
+	return -EPERM;
+}
+
+/* Copies those of the cluster's options that concern the mount. The others concern Raft or
+ * writing. */
+static void inherit_options(const char *all, char out[JOIN_OPTIONS_BYTES])
+{
+	static const char wanted[] =
+		",timeout,rev_mark,inotify,acl,noacl,allow_other,noallow_other,"
+		"allow_suid,allow_dev,noexec,max_threads,max_read,";
+	char name[64];
+
+	out[0] = '\0';
+	for (const char *at = all; *at; at += strspn(at, ",")) {
+		const int size = (int)strcspn(at, ",");
+		snprintf(name, sizeof(name), ",%.*s,", (int)strcspn(at, ",="), at);
+		if (strstr(wanted, name))
+			snprintf(out + strlen(out), JOIN_OPTIONS_BYTES - strlen(out), "%s%.*s",
+				 out[0] ? "," : "", size, at);
+		at += size;
+	}
+}
+
+static int choose_place(struct mirror_join *j)
+{
+	struct setup *s = j->setup;
+	const char *mountpoint = j->mountpoint[0] ? j->mountpoint : j->reply.mountpoint;
+	char file[NODE_FILE_BYTES];
+
+	if (!mountpoint[0]) {
+		ctl_message(
+			"the member that answers knows no mount point: give one after the token");
+		return CTL_REFUSED;
+	}
+	int status = setup_path(s, mountpoint, s->config.mountpoint);
+	if (status != CTL_DONE)
+		return status;
+	service_conf_name(&s->config, s->config.mountpoint);
+	/* A join that was killed may have written the key, but not the configuration. */
+	if (access(service_conf_path(&s->config, "conf", file), F_OK) != 0 &&
+	    key_file_matches(j, service_conf_path(&s->config, "key", file)))
+		unlink(file);
+	return setup_check_place(s);
+}
+
+static int install_mirror(struct mirror_join *j)
+{
+	struct setup *s = j->setup;
+	char own[JOIN_OPTIONS_BYTES + 8] = "", inherited[JOIN_OPTIONS_BYTES], given[PATH_MAX];
+	int status = setup_choose_mirror(s);
+
+	if (status == CTL_DONE)
+		status = choose_place(j);
+	if (status != CTL_DONE)
+		return status;
+	if (!option_list_get(s->options.mount_options, "mirror", given))
+		snprintf(own, sizeof(own), "mirror=%s", j->reply.voters);
+	inherit_options(j->reply.options, inherited);
+	status = setup_install(s, j->reply.key, own, inherited);
+	if (status == CTL_DONE)
+		status = setup_enable(s);
+	if (status != CTL_DONE)
+		setup_undo(s);
+	return status;
+}
+
+static bool file_holds(const char *file, struct span content)
+{
+	char why[JOIN_WHY_BYTES];
+	struct span found = {0};
+	bool same =
+		secret_file_read(file, &found, why, sizeof(why)) == 0 && span_equal(found, content);
+
+	secret_file_free(found);
+	return same;
+}
+
+/* Returns the id of the cluster whose files the running mirror has, or 0. */
+static uint64_t followed_cluster(struct setup *s)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int error =
+		client_call(s->ctl.client, &call, &(struct rpc_request){.type = REQUEST_STATUS});
+	const uint64_t id = error ? 0 : ctl_status_cluster_id(call.response.text);
+
+	client_call_done(&call);
+	return id;
+}
+
+/* Starts the mirror of an existing configuration, and gives it the key of the reply. */
+static int resume_mirror(struct mirror_join *j, bool *renewed)
+{
+	struct setup *s = j->setup;
+	char file[NODE_FILE_BYTES];
+	const bool differs = j->reply.key.size > 0 &&
+			     !file_holds(service_conf_path(&s->config, "key", file), j->reply.key);
+	/* A mirror without a copy can't start with a revoked key, and has no cluster to keep. */
+	const bool copy = mirror_has_copy(s->config.data);
+	int status = copy ? setup_resume(s) : CTL_DONE;
+	const uint64_t followed = copy && status == CTL_DONE ? followed_cluster(s) : 0;
+
+	if (status == CTL_DONE && differs && followed && followed != j->reply.cluster_id) {
+		ctl_message("the mirror at %s follows another cluster: run tallyctl leave first",
+			    s->config.mountpoint);
+		return CTL_REFUSED;
+	}
+	int error = status == CTL_DONE && differs
+			    ? service_conf_replace_key(&s->config, j->reply.key)
+			    : 0;
+	if (error) {
+		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
+		return CTL_REFUSED;
+	}
+	*renewed = differs;
+	const pid_t pid = daemon_runs(s->config.data) ? pidfile_read_pid(s->config.data) : 0;
+	if (status == CTL_DONE && differs && pid > 0)
+		kill(pid, SIGHUP);
+	return status == CTL_DONE && !copy ? setup_resume(s) : status;
+}
+
+static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
+{
+	struct setup *s = j->setup;
+	const char *label = j->key.grant.label.name;
+	char name[PATH_MAX] = "";
+
+	option_list_get(s->config.options, "name", name);
+	if (configured)
+		setup_say(&s->ctl, "%s is a mirror already, and its node runs.%s", name,
+			  renewed ? " It has the key of this token now." : "");
+	else
+		setup_say(&s->ctl,
+			  "%s is a mirror with the label %s. The files are in %s, read-only.", name,
+			  label, s->config.mountpoint);
+	if (!configured)
+		setup_describe_service(s);
+	if (s->kept[0])
+		setup_report_kept_files(s);
+	if (s->options.json)
+		ctl_json_print_line(json_pack("{s:s, s:n, s:s, s:o, s:o}", "joined", name,
+					      "address", "mountpoint", s->config.mountpoint, "kept",
+					      ctl_json_string_or_null(s->kept), "label",
+					      ctl_json_string_or_null(label)));
+}
+
+static int check_arguments(struct mirror_join *j)
+{
+	const struct setup *s = j->setup;
+	const unsigned given = s->options.given;
+	int status = s->options.data ? setup_path(s, s->options.data, j->data) : CTL_DONE;
+
+	if (given & (GIVEN_REPLACE | GIVEN_WITNESS | GIVEN_ADDRESS)) {
+		ctl_message("this token makes a mirror, which %s",
+			    given & GIVEN_REPLACE ? "replaces no member: leave out --replace"
+			    : given & GIVEN_WITNESS
+				    ? "does not vote: leave out --witness"
+				    : "needs no address: leave out --address; -o client=HOST:PORT "
+				      "lets it feed other mirrors");
+		return CTL_USAGE;
+	}
+	return status == CTL_DONE && s->ctl.args_count > 1
+		       ? setup_path(s, s->ctl.args[1], j->mountpoint)
+		       : status;
+}
+
+static int join_or_resume(struct mirror_join *j)
+{
+	struct setup *s = j->setup;
+	char why[JOIN_WHY_BYTES];
+	bool renewed = false;
+	const int error = fetch_key(j, why);
+	const bool configured = service_conf_find(&s->config, is_this_mirror, j);
+	/* A mirror that is set up needs no member and no unexpired token to start again. */
+	const bool revoked = error == -EPERM && !token_expired(&j->token->terms, clock_wall_ns());
+
+	if (error && (!configured || revoked || ctl_interrupted())) {
+		if (!ctl_interrupted())
+			ctl_message("%s", why);
+		return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
+	}
+	int status = configured ? resume_mirror(j, &renewed) : install_mirror(j);
+	if (status == CTL_DONE)
+		report_mirror(j, configured, renewed);
+	return status;
+}
+
+int setup_join_mirror(struct setup *s, const struct token *token)
+{
+	struct mirror_join j = {
+		.setup = s, .token = token, .connection = {.fd = -1, .cancelled = is_interrupted}};
+	int status = check_arguments(&j);
+
+	if (status == CTL_DONE)
+		status = join_or_resume(&j);
+	join_conn_close(&j.connection);
+	mirror_key_wipe(&j.key);
+	return status;
+}

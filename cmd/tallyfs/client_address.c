@@ -1,0 +1,37 @@
+/* Completes client=:PORT with the host at which the node listens for other members. */
+#include "cmd/tallyfs/client_address.h"
+
+#include "base/host_port.h"
+#include "base/log.h"
+#include "store/cluster/identity.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+const char *client_address_choose(const struct store_config *config, const char *option,
+				  char buffer[STORE_ADDRESS_MAX])
+{
+	char own[STORE_ADDRESS_MAX] = "", numeric[HOST_PORT_NUMERIC_BYTES] = "";
+
+	if (option[0] != ':')
+		return option[0] ? option : NULL;
+	identity_read_address(config->data, own);
+	int error = host_port_join(config->listen ? config->listen : own, option, buffer,
+				   STORE_ADDRESS_MAX);
+	if (!error)
+		error = host_port_resolve_local(buffer, numeric);
+	if (!error)
+		error = host_port_can_bind(numeric);
+	/* In these two cases, the port for members is opened on all addresses too. */
+	if (error == -EADDRNOTAVAIL || (!error && strncmp(numeric, "127.0.1.1:", 10) == 0 &&
+					host_port_hides_loopback(buffer, numeric))) {
+		snprintf(buffer, STORE_ADDRESS_MAX, "%s%s", numeric[0] == '[' ? "[::]" : "0.0.0.0",
+			 option);
+		error = host_port_can_bind(buffer);
+	}
+	if (error)
+		log_warn("client=%s: cannot listen: %s; this node serves no mirrors", option,
+			 strerror(-error));
+	return error ? NULL : buffer;
+}

@@ -1,0 +1,15 @@
+/* client_address.h: chooses the address at which a node listens for clients and mirrors. */
+#ifndef TALLY_CMD_TALLYFS_CLIENT_ADDRESS_H
+#define TALLY_CMD_TALLYFS_CLIENT_ADDRESS_H
+
+#include "store/config.h"
+
+/* Returns the address to bind for the value of client=, or NULL for none. The result is `option`
+ * itself, or lies in `buffer`. Call it once the store is open. It may block on DNS.
+ *
+ * client=:PORT takes its host from the node's member address. `tallyctl init` and `join` write this
+ * form, so it must survive a change of address. A port that can't be bound is then only logged. */
+const char *client_address_choose(const struct store_config *config, const char *option,
+				  char buffer[STORE_ADDRESS_MAX]);
+
+#endif

@@ -1,0 +1,359 @@
+/* Tests the keys of mirrors: their derivation, their file, and the messages that they encrypt. */
+#include "store/feed/keyring.h"
+#include "store/join/handshake.h"
+#include "tests/lib/shorthand.h"
+
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#define OLD "the key of the cluster"
+#define NEW "the next key of the cluster"
+
+static struct secret *secret, *rotating, *foreign;
+static struct keyring *member, *rotating_member, *stranger;
+static char why[512];
+
+static struct span text(const char *s)
+{
+	return (struct span){s, strlen(s)};
+}
+
+static struct span bytes_of(const struct writer *w)
+{
+	return (struct span){w->data, w->size};
+}
+
+/* Makes a set from paths with blanks between them. */
+static struct mirror_paths paths(const char *list)
+{
+	struct mirror_paths p = {0};
+
+	for (const char *at = list; *at; at += strspn(at, " ")) {
+		assert_int_equal(paths_add(&p, (struct span){at, strcspn(at, " ")}), 0);
+		at += strcspn(at, " ");
+	}
+	return p;
+}
+
+static struct mirror_key first_key(struct keyring *k)
+{
+	struct mirror_key keys[SECRET_KEYS_MAX];
+
+	keyring_keys(k, keys);
+	return keys[0];
+}
+
+static struct mirror_key child(struct mirror_key parent, const char *component, const char *list)
+{
+	const struct mirror_paths p = paths(list);
+
+	assert_int_equal(mirror_key_derive(&parent, component, 7, &p), 0);
+	return parent;
+}
+
+/* Loads a key file with this content, as a mirror's key or else as the cluster's. */
+static int load(struct span content, struct keyring **out)
+{
+	char file[] = "/tmp/tallyfs-key-XXXXXX";
+	int fd = mkstemp(file);
+	struct secret *s = NULL;
+
+	assert_int_equal(write(fd, content.data, content.size), content.size);
+	close(fd);
+	int error = out ? keyring_load(file, out, why, sizeof(why))
+			: secret_load(file, &s, why, sizeof(why));
+	secret_free(s);
+	unlink(file);
+	return error;
+}
+
+static struct keyring *mirror_with(const struct mirror_key *first, const struct mirror_key *second)
+{
+	struct writer w = {0};
+	struct keyring *k;
+
+	mirror_key_format(first, &w);
+	if (second)
+		mirror_key_format(second, &w);
+	assert_int_equal(load(bytes_of(&w), &k), 0);
+	writer_free(&w);
+	return k;
+}
+
+/* Sends a request with the key, and returns what the server says. */
+static int ask(struct keyring *server, struct mirror_key key, struct grant *grant)
+{
+	struct exchange sent, received;
+	struct writer w = {0};
+	struct span body;
+
+	exchange_seal_request_with(&key, text("question"), &sent, &w);
+	int error = exchange_open_request(server, w.data, w.size, &received,
+					  grant ? grant : &(struct grant){0}, &body);
+	assert_true(error || span_equal(body, text("question")));
+	writer_free(&w);
+	return error;
+}
+
+static void a_member_learns_label_and_paths_from_the_request(void **state)
+{
+	(void)state;
+	const struct mirror_key web = child(child(first_key(member), "site", "a b"), "web", "a/x");
+	const struct mirror_paths expected = paths("a/x");
+	struct grant g;
+
+	assert_int_equal(ask(member, web, &g), 0);
+	assert_string_equal(g.label.name, "site/web");
+	assert_true(g.label.stamps[0] == 7 && g.label.stamps[1] == 7);
+	assert_true(paths_equal(&g.paths, &expected));
+	assert_int_equal(ask(stranger, web, NULL), -EACCES);
+	assert_int_equal(ask(member, first_key(member), NULL), -EACCES);
+}
+
+static void a_mirror_serves_only_its_own_key_and_keys_below(void **state)
+{
+	(void)state;
+	const struct mirror_key root = first_key(member), site = child(root, "site", "a b");
+	const struct mirror_key web = child(site, "web", "a");
+	struct keyring *at_site = mirror_with(&site, NULL), *at_web = mirror_with(&web, NULL);
+
+	assert_int_equal(ask(at_site, site, NULL), 0);
+	assert_int_equal(ask(at_site, web, NULL), 0);
+	assert_int_equal(ask(at_web, site, NULL), -EACCES);
+	assert_int_equal(ask(at_web, child(site, "db", "a"), NULL), -EACCES);
+	assert_int_equal(ask(at_site, child(root, "other", "a"), NULL), -EACCES);
+	assert_int_equal(ask(at_site, child(root, "site", "a"), NULL), -EACCES);
+	keyring_free(at_site);
+	keyring_free(at_web);
+}
+
+static void a_hacked_mirror_gets_no_wider_key(void **state)
+{
+	(void)state;
+	struct mirror_key web = child(first_key(member), "web", "a");
+	const struct mirror_key all = child(first_key(member), "all", "");
+	const struct mirror_paths wider = paths("a b");
+
+	assert_int_equal(mirror_key_derive(&web, "x", 0, &wider), -EACCES);
+	/* The attacker ignores the limits of its grant. */
+	web.grant = (struct grant){0};
+	assert_int_equal(ask(member, child(web, "x", "a/b"), NULL), 0);
+	assert_int_equal(ask(member, child(web, "x", "a b"), NULL), -EACCES);
+	assert_int_equal(ask(member, child(web, "x", ""), NULL), -EACCES);
+	struct mirror_key deep = web;
+	for (unsigned i = 0; i < LABEL_DEPTH_MAX; i++)
+		deep = child(deep, "x", "a");
+	assert_int_equal(ask(member, deep, NULL), -EACCES);
+	/* The attacker has overheard the tickets of another key. */
+	memcpy(web.tickets, all.tickets, web.tickets_size = all.tickets_size);
+	assert_int_equal(ask(member, web, NULL), -EACCES);
+}
+
+static void keys_repeat_and_tickets_hide_their_content(void **state)
+{
+	(void)state;
+	const struct mirror_paths p = paths("passwords");
+	const struct mirror_key one = child(first_key(member), "database", "passwords");
+	const struct mirror_key again = child(first_key(member), "database", "passwords");
+	struct mirror_key later = first_key(member);
+
+	assert_int_equal(mirror_key_derive(&later, "database", 8, &p), 0);
+	assert_memory_equal(one.secret, again.secret, sizeof(one.secret));
+	assert_memory_not_equal(one.secret, later.secret, sizeof(one.secret));
+	assert_null(memmem(one.tickets, one.tickets_size, "passwords", 9));
+	assert_null(memmem(one.tickets, one.tickets_size, "database", 8));
+}
+
+static void each_changed_or_truncated_request_is_refused(void **state)
+{
+	(void)state;
+	const struct mirror_key key = child(child(first_key(member), "site", ""), "web", "a");
+	struct exchange x;
+	struct writer w = {0};
+	struct grant g;
+	struct span body;
+	uint8_t copy[512];
+
+	exchange_seal_request_with(&key, text("question"), &x, &w);
+	for (size_t i = 0; i < w.size; i++) {
+		memcpy(copy, w.data, w.size);
+		assert_true(exchange_open_request(member, copy, i, &x, &g, &body) < 0);
+		memcpy(copy, w.data, w.size);
+		copy[i] ^= 1;
+		assert_true(exchange_open_request(member, copy, w.size, &x, &g, &body) < 0);
+	}
+	writer_free(&w);
+}
+
+static void an_answer_opens_only_for_its_request(void **state)
+{
+	(void)state;
+	const struct mirror_key key = child(first_key(member), "web", "");
+	struct exchange first, second, served;
+	struct writer request = {0}, answer = {0};
+	struct grant g;
+	struct span body;
+
+	exchange_seal_request_with(&key, text("two"), &second, &request);
+	exchange_seal_request_with(&key, text("one"), &first, &request);
+	assert_int_equal(exchange_open_answer(&first, request.data, request.size, &body), -EBADMSG);
+	assert_int_equal(
+		exchange_open_request(member, request.data, request.size, &served, &g, &body), 0);
+	exchange_seal_answer(&served, text("head "), text("rest"), &answer);
+	assert_int_equal(exchange_open_answer(&second, answer.data, answer.size, &body), -EBADMSG);
+	exchange_seal_answer(&served, text("head "), text("rest"), &answer);
+	assert_int_equal(exchange_open_answer(&first, answer.data, answer.size, &body), 0);
+	assert_true(span_equal(body, text("head rest")));
+	exchange_deny(&answer);
+	assert_int_equal(exchange_open_answer(&first, answer.data, answer.size, &body), -EACCES);
+	writer_free(&request);
+	writer_free(&answer);
+}
+
+static void both_keys_work_while_the_cluster_key_changes(void **state)
+{
+	(void)state;
+	const struct mirror_key old = child(child(first_key(member), "site", "a"), "web", "a/b");
+	struct mirror_key walked = first_key(member), twin = first_key(rotating_member);
+	struct exchange sent, received;
+	struct writer w = {0};
+	struct grant g;
+	struct span body;
+
+	assert_int_equal(mirror_key_descend_twin(&walked, &twin,
+						 (struct span){old.tickets, old.tickets_size}),
+			 0);
+	assert_int_equal(ask(member, twin, NULL), -EACCES);
+	struct keyring *mirror = mirror_with(&twin, &old);
+	for (int second = 0; second <= 1; second++) {
+		exchange_seal_request(mirror, second, text(""), &sent, &w);
+		assert_int_equal(exchange_open_request(rotating_member, w.data, w.size, &received,
+						       &g, &body),
+				 0);
+		assert_int_equal(received.second_key, second);
+		assert_string_equal(g.label.name, "site/web");
+	}
+	keyring_free(mirror);
+	writer_free(&w);
+}
+
+static void a_wrong_key_file_is_explained(void **state)
+{
+	(void)state;
+	const struct mirror_key key = child(first_key(member), "web", "a");
+	struct mirror_key parsed;
+	struct writer w = {0};
+	struct keyring *k;
+
+	mirror_key_format(&key, &w);
+	assert_memory_equal(w.data, "tallyfs-mirror:web:", 19);
+	assert_int_equal(load(bytes_of(&w), NULL), -EINVAL);
+	assert_non_null(strstr(why, "this is a mirror's key"));
+	assert_int_equal(load(text(OLD), &k), -EINVAL);
+	assert_non_null(strstr(why, "does not take the cluster's key"));
+	assert_int_equal(load((struct span){w.data, w.size - 9}, &k), -EINVAL);
+	assert_non_null(strstr(why, "truncated or mistyped"));
+	const struct span line = {w.data, w.size - 1};
+	assert_int_equal(mirror_key_parse(line, &parsed), 0);
+	for (size_t i = 0; i < line.size; i++) {
+		assert_true(mirror_key_parse((struct span){w.data, i}, &parsed) < 0);
+		w.data[i] ^= 1;
+		assert_true(mirror_key_parse(line, &parsed) < 0);
+		w.data[i] ^= 1;
+	}
+	writer_free(&w);
+}
+
+static void the_largest_key_fits_its_file_and_its_token(void **state)
+{
+	(void)state;
+	char component[32] = "", list[MIRROR_PATHS_BYTES] = "", printed[TOKEN_TEXT_BYTES];
+	struct mirror_key key = first_key(member);
+	struct token t, parsed;
+
+	memset(component, 'c', sizeof(component) - 1);
+	for (size_t i = 0; i + 1 < sizeof(list); i++)
+		list[i] = i % 100 == 99 ? '/' : 'p';
+	for (unsigned i = 0; i < LABEL_DEPTH_MAX; i++)
+		key = child(key, component, list);
+	struct keyring *mirror = mirror_with(&key, &key);
+	assert_int_equal(ask(member, first_key(mirror), NULL), 0);
+	keyring_free(mirror);
+	token_issue_mirror(secret, 1, &key, &t);
+	while (t.addresses_count < TOKEN_ADDRESSES_MAX)
+		snprintf(t.addresses[t.addresses_count++], TOKEN_ADDRESS_BYTES, "h%0120d:7800", 0);
+	token_format(&t, printed);
+	assert_int_equal(token_parse(printed, &parsed), 0);
+	assert_true(token_is_of(&parsed, secret));
+}
+
+/* Returns what the port for clients says to the token, or else the port for members. */
+static int knock(const struct token *t, bool client_port)
+{
+	struct writer w = {0};
+	struct handshake h;
+	struct knock k;
+
+	handshake_knock(&h, t, "10.0.0.9:7701", &w);
+	int error = client_port ? handshake_check_mirror(secret, bytes_of(&w), &k)
+				: handshake_check(secret, bytes_of(&w), 0, &k);
+	writer_free(&w);
+	return error;
+}
+
+static void a_token_keeps_its_role_and_its_ticket(void **state)
+{
+	(void)state;
+	const struct mirror_key web = child(first_key(member), "web", "a");
+	const struct mirror_key all = child(first_key(member), "all", "");
+	struct token mirror, changed;
+
+	token_issue_mirror(secret, 100, &web, &mirror);
+	assert_int_equal(knock(&mirror, true), 0);
+	assert_int_equal(knock(&mirror, false), -EBADMSG);
+	changed = mirror;
+	changed.terms.role = TOKEN_MEMBER;
+	assert_int_equal(knock(&changed, false), -EACCES);
+	changed = mirror;
+	memcpy(changed.terms.tickets, all.tickets, changed.terms.tickets_size = all.tickets_size);
+	assert_int_equal(knock(&changed, true), -EACCES);
+	token_issue(secret, 100, &changed);
+	assert_int_equal(knock(&changed, true), -EBADMSG);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_member_learns_label_and_paths_from_the_request),
+		cmocka_unit_test(a_mirror_serves_only_its_own_key_and_keys_below),
+		cmocka_unit_test(a_hacked_mirror_gets_no_wider_key),
+		cmocka_unit_test(keys_repeat_and_tickets_hide_their_content),
+		cmocka_unit_test(each_changed_or_truncated_request_is_refused),
+		cmocka_unit_test(an_answer_opens_only_for_its_request),
+		cmocka_unit_test(both_keys_work_while_the_cluster_key_changes),
+		cmocka_unit_test(a_wrong_key_file_is_explained),
+		cmocka_unit_test(the_largest_key_fits_its_file_and_its_token),
+		cmocka_unit_test(a_token_keeps_its_role_and_its_ticket),
+	};
+	if (secret_new(text(OLD), &secret) || secret_new(text(NEW "\n" OLD), &rotating) ||
+	    secret_new(text("the key of another cluster"), &foreign))
+		return 1;
+	member = keyring_of_member(secret);
+	rotating_member = keyring_of_member(rotating);
+	stranger = keyring_of_member(foreign);
+	int failed = cmocka_run_group_tests(tests, NULL, NULL);
+	keyring_free(member);
+	keyring_free(rotating_member);
+	keyring_free(stranger);
+	secret_free(secret);
+	secret_free(rotating);
+	secret_free(foreign);
+	return failed;
+}

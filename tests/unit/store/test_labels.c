@@ -1,0 +1,162 @@
+/* Tests COMMAND_LABEL, and the table of revoked labels. */
+#include "store/state/labels.h"
+#include "tests/unit/fixtures/apply_store.h"
+
+static int issue(struct world *w, const char *label)
+{
+	return RUN(w, .type = COMMAND_LABEL, .label_action = LABEL_ISSUE, .key2 = text(label),
+		   .value = text("paths"));
+}
+
+static int revoke_label(struct world *w, const char *label)
+{
+	/* The budget is that of a full disk. */
+	return RUN(w, .type = COMMAND_LABEL, .label_action = LABEL_REVOKE, .key2 = text(label),
+		   .checked = true, .budget = {.live_max = 1, .written_max = 1});
+}
+
+/* Returns the label of a key that is made now. */
+static struct label new_key(struct world *w, const char *name)
+{
+	struct label label = {0};
+	char above[LABEL_BYTES];
+	struct labels l;
+
+	assert_int_equal(labels_load(w->m, &l), 0);
+	snprintf(label.name, sizeof(label.name), "%s", name);
+	for (unsigned i = 0; i < label_depth(name); i++) {
+		label_prefix(name, i + 1, above);
+		label.stamps[i] = labels_stamp(&l, above);
+	}
+	labels_done(&l);
+	return label;
+}
+
+static bool is_revoked(struct world *w, struct label label)
+{
+	struct labels l;
+
+	assert_int_equal(labels_load(w->m, &l), 0);
+	const bool revoked = labels_revoked(&l, &label);
+	labels_done(&l);
+	return revoked;
+}
+
+static void the_first_birth_number_stays(void **state)
+{
+	struct world *w = *state;
+	const uint64_t revision = mvcc_revision(w->m);
+	struct command c;
+	struct labels l;
+
+	for (uint64_t random = 5; random <= 6; random++) {
+		label_command_birth(&c, random);
+		assert_int_equal(run(w, c), 0);
+	}
+	world_restart(w);
+	assert_int_equal(labels_load(w->m, &l), 0);
+	assert_true(l.birth == 5 && l.version == 1 && l.count == 0);
+	assert_int_equal(mvcc_revision(w->m), revision);
+}
+
+static void a_revocation_ends_earlier_keys_at_and_below_the_label(void **state)
+{
+	struct world *w = *state;
+	const struct label site = new_key(w, "site"), web = new_key(w, "site/web");
+	const struct label db = new_key(w, "site/db"), other = new_key(w, "site2");
+
+	assert_int_equal(revoke_label(w, "site"), -ENOENT);
+	assert_int_equal(issue(w, "site"), 0);
+	assert_int_equal(revoke_label(w, "site2/web"), -ENOENT);
+	assert_int_equal(revoke_label(w, "site/web"), 0);
+	assert_true(is_revoked(w, web) && !is_revoked(w, site) && !is_revoked(w, db));
+	assert_int_equal(revoke_label(w, "site"), 0);
+	world_restart(w);
+	assert_true(is_revoked(w, site) && is_revoked(w, db) && !is_revoked(w, other));
+	const struct label renewed = new_key(w, "site/web");
+	assert_false(is_revoked(w, renewed));
+	assert_int_equal(revoke_label(w, "site"), 0);
+	assert_true(is_revoked(w, renewed));
+}
+
+static void a_stamp_grows_although_the_clock_goes_back(void **state)
+{
+	(void)state;
+	struct labels l = {0};
+
+	labels_revoke(&l, "web", 100);
+	labels_revoke(&l, "web", 50);
+	assert_true(labels_stamp(&l, "web") == 101 && l.version == 2);
+	labels_done(&l);
+}
+
+static void an_issued_label_can_be_revoked_when_the_table_is_full(void **state)
+{
+	struct world *w = *state;
+	struct labels l = {0};
+	char name[LABEL_BYTES];
+
+	mvcc_begin(w->m, ++w->index, 1);
+	for (unsigned i = 0; i < LABELS_ISSUED_MAX; i++) {
+		snprintf(name, sizeof(name), "l%u", i);
+		label_issued_store(w->m, name, text("paths"));
+	}
+	for (unsigned i = 0; i < LABELS_REVOKED_MAX - LABELS_ISSUED_MAX; i++) {
+		snprintf(name, sizeof(name), "l0/m%04u", i);
+		labels_revoke(&l, name, 1);
+	}
+	labels_store(w->m, &l);
+	mvcc_end(w->m, mvcc_last_time(w->m));
+	labels_done(&l);
+	assert_int_equal(issue(w, "one-more"), -ENOSPC);
+	assert_int_equal(issue(w, "l1"), 0);
+	assert_int_equal(revoke_label(w, "l0/one-more"), -ENOSPC);
+	assert_int_equal(revoke_label(w, "l0/m0001"), 0);
+	assert_int_equal(revoke_label(w, "l1"), 0);
+}
+
+static void a_mirror_learns_only_the_revocations_that_concern_it(void **state)
+{
+	(void)state;
+	const char *const names[] = {"a/b/c", "a", "a/bb", "a/b", "z", "a/c"};
+	struct labels l = {.birth = 9}, part;
+	struct writer w = {0};
+
+	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
+		labels_revoke(&l, names[i], 1);
+	labels_encode_for(&w, &l, "a/b");
+	for (size_t size = 0; size < w.size; size++)
+		assert_int_equal(labels_decode((struct span){w.data, size}, &part), -EBADMSG);
+	assert_int_equal(labels_decode((struct span){w.data, w.size}, &part), 0);
+	assert_true(part.birth == 9 && part.version == 6 && part.count == 3);
+	assert_true(labels_stamp(&part, "a") && labels_stamp(&part, "a/b") &&
+		    labels_stamp(&part, "a/b/c"));
+	labels_done(&l);
+	labels_done(&part);
+	writer_free(&w);
+}
+
+static void malformed_labels_are_refused(void **state)
+{
+	const char *const wrong[] = {"",    "/a", "a/",   "a//b",     "a b",
+				     "a:b", "-a", "a/..", "a/b/c/d/e"};
+
+	for (size_t i = 0; i < sizeof(wrong) / sizeof(*wrong); i++)
+		assert_int_equal(issue(*state, wrong[i]), -EINVAL);
+	assert_int_equal(issue(*state, "eu-1/web_2.example/c/d"), 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(the_first_birth_number_stays),
+		TEST(a_revocation_ends_earlier_keys_at_and_below_the_label),
+		TEST(a_stamp_grows_although_the_clock_goes_back),
+		TEST(an_issued_label_can_be_revoked_when_the_table_is_full),
+		TEST(a_mirror_learns_only_the_revocations_that_concern_it),
+		TEST(malformed_labels_are_refused),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
