@@ -102,7 +102,7 @@ struct request {
 	atomic_uint refs;
 	uint32_t stage;
 	bool in_store;
-	/* The monotonic time at which a signal ends the request's wait, or 0 without a signal. */
+	/* The monotonic time at which a signal or a deadline ends the request's wait, or 0. */
 	int64_t interrupt_at_ns;
 };
 

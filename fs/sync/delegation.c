@@ -92,6 +92,9 @@ static void release(struct fs *fs, struct delegation *d)
 	struct command c = request_command(rq, COMMAND_RESERVE);
 
 	c.reservation = d->id;
+	/* The delegation expires by itself. Without a quorum, a longer wait for the release would
+	 * only delay the daemon's exit. */
+	rq->interrupt_at_ns = clock_mono_ns() + COMMAND_DELEGATION_NS;
 	request_submit(rq, &c, release_done);
 }
 

@@ -162,6 +162,19 @@ static void a_file_that_stays_open_keeps_its_name_through_a_pause(void **state)
 	assert_saves(c, f.fd, other, f.name);
 }
 
+/* This happens when all machines shut down together. node_end gives up long before timeout=. */
+static void a_holder_without_a_quorum_ends_when_its_delegation_expires(void **state)
+{
+	struct cluster *c = *state = cluster_up(3, OPTIONS);
+	const struct delegated_file f = open_delegated(c, 0, "d");
+
+	assert_int_equal(fsync(f.fd), 0);
+	assert_int_equal(close(f.fd), 0);
+	node_kill(c, 1);
+	node_kill(c, 2);
+	assert_int_equal(node_end(c, 0), 0);
+}
+
 /* --- the race --- */
 
 enum fault { FAULT_NONE, FAULT_PAUSE, FAULT_KILL };
@@ -275,6 +288,7 @@ int main(void)
 		STORY(an_open_name_stays_taken_after_a_recall),
 		STORY(an_open_name_stays_taken_when_its_directory_moves),
 		STORY(a_file_that_stays_open_keeps_its_name_through_a_pause),
+		STORY(a_holder_without_a_quorum_ends_when_its_delegation_expires),
 		STORY(of_two_machines_one_wins_each_name),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
