@@ -16,6 +16,11 @@
 #define STORE_ADDRESS_MAX 128
 #define STORE_URL_MAX (STORE_ADDRESS_MAX + 8)
 #define STORE_HEALTH_BYTES 320
+#define STORE_UPSTREAMS_MAX 16
+
+#define TALLYFS_VERSION "0.3.0"
+
+struct keyring;
 
 struct store_member {
 	char name[STORE_NAME_MAX];
@@ -52,6 +57,12 @@ struct store_config {
 	/* The key that encrypts traffic, borrowed until store_close. With NULL, only loopback is
 	 * allowed. */
 	const struct secret *secret;
+	/* The keys of the feed for mirrors (store/feed/keyring.h), borrowed until store_close. It
+	 * is NULL on a member without `secret`. A mirror has a keyring, and no `secret`. */
+	struct keyring *keyring;
+	/* The addresses from the option mirror=. The node is a mirror if there are any. */
+	char upstreams[STORE_UPSTREAMS_MAX][STORE_ADDRESS_MAX];
+	uint32_t upstreams_count;
 	/* True if the mount reads this node's state without a read barrier, so reads may be stale.
 	 * The store uses the flag only for its status text. */
 	bool serial;
@@ -60,7 +71,8 @@ struct store_config {
 	/* The store calls this once if this node's disk or machine was rolled back to an earlier
 	 * state, and then stops replicating. The owner closes the store, which moves the data
 	 * aside, and opens it again. The callback runs on a thread of the store and must not block.
-	 * It may be NULL. */
+	 * It may be NULL. A mirror calls it after a reset or a repair, to get its new store
+	 * opened. */
 	void (*went_back)(void *ctx);
 	void *went_back_ctx;
 	/* An optional callback for messages on the Raft port that are not Raft frames, such as a

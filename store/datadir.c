@@ -6,13 +6,63 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <stdbool.h>
+#include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES])
 {
 	snprintf(path, DATADIR_PATH_BYTES, "%s/%s", data, folder);
+}
+
+static int lock_error(char *why, size_t why_size, int error, const char *path, const char *what)
+{
+	snprintf(why, why_size, "%s: %s", path, what);
+	return error;
+}
+
+int datadir_lock(const char *data, int *fd, char *why, size_t why_size)
+{
+	char path[4096];
+	struct stat st;
+
+	if (mkdir(data, 0700) < 0 && errno != EEXIST) {
+		int error = -errno;
+		snprintf(why, why_size, "%s: cannot make the data directory: %s", data,
+			 strerror(-error));
+		return error;
+	}
+	if (stat(data, &st) < 0)
+		return lock_error(why, why_size, -errno, data, strerror(errno));
+	if (!S_ISDIR(st.st_mode))
+		return lock_error(
+			why, why_size, -ENOTDIR, data,
+			"is not a directory; DATA is the directory where this node keeps its "
+			"store");
+	if ((size_t)snprintf(path, sizeof(path), "%s/lock", data) >= sizeof(path))
+		return lock_error(why, why_size, -ENAMETOOLONG, data, "the path is too long");
+	*fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	if (*fd < 0) {
+		int error = -errno;
+		snprintf(why, why_size, "%s: cannot write to the data directory: %s", data,
+			 strerror(-error));
+		return error;
+	}
+	if (flock(*fd, LOCK_EX | LOCK_NB) < 0) {
+		int error = -errno;
+		close(*fd);
+		*fd = -1;
+		if (error == -EWOULDBLOCK)
+			return lock_error(
+				why, why_size, -EBUSY, data,
+				"is in use by another tallyfs daemon; stop that one, or give "
+				"another DATA");
+		return lock_error(why, why_size, error, path, strerror(-error));
+	}
+	return 0;
 }
 
 void datadir_remove(const char *data, const char *folder)
@@ -31,7 +81,7 @@ void datadir_remove(const char *data, const char *folder)
 	rmdir(path);
 }
 
-static bool folder_exists(const char *data, const char *folder)
+bool datadir_has(const char *data, const char *folder)
 {
 	char path[DATADIR_PATH_BYTES];
 	datadir_path(data, folder, path);
@@ -73,9 +123,9 @@ int datadir_set_aside(const char *data)
 {
 	int rc = 0;
 	datadir_drop_aside(data);
-	if (folder_exists(data, DATADIR_LOG))
+	if (datadir_has(data, DATADIR_LOG))
 		rc = folder_rename(data, DATADIR_LOG, DATADIR_LOG_ASIDE);
-	if (rc == 0 && folder_exists(data, DATADIR_STORE))
+	if (rc == 0 && datadir_has(data, DATADIR_STORE))
 		rc = folder_rename(data, DATADIR_STORE, DATADIR_STORE_ASIDE);
 	if (rc == 0)
 		rc = dir_sync_entries(data);
@@ -85,12 +135,12 @@ int datadir_set_aside(const char *data)
 /* After a crash between the two renames, datadir_settle sets the store aside again. */
 int datadir_put_back(const char *data)
 {
-	if (!folder_exists(data, DATADIR_STORE_ASIDE))
+	if (!datadir_has(data, DATADIR_STORE_ASIDE))
 		return 0;
 	datadir_remove(data, DATADIR_LOG);
 	datadir_remove(data, DATADIR_STORE);
 	int rc = folder_rename(data, DATADIR_STORE_ASIDE, DATADIR_STORE);
-	if (rc == 0 && folder_exists(data, DATADIR_LOG_ASIDE))
+	if (rc == 0 && datadir_has(data, DATADIR_LOG_ASIDE))
 		rc = folder_rename(data, DATADIR_LOG_ASIDE, DATADIR_LOG);
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
@@ -98,16 +148,15 @@ int datadir_put_back(const char *data)
 int datadir_settle(const char *data)
 {
 	int rc = 0;
-	if (folder_exists(data, DATADIR_LOG_ASIDE) && !folder_exists(data, DATADIR_LOG) &&
-	    !folder_exists(data, DATADIR_STORE_ASIDE) && folder_exists(data, DATADIR_STORE))
+	if (datadir_has(data, DATADIR_LOG_ASIDE) && !datadir_has(data, DATADIR_LOG) &&
+	    !datadir_has(data, DATADIR_STORE_ASIDE) && datadir_has(data, DATADIR_STORE))
 		rc = folder_rename(data, DATADIR_STORE, DATADIR_STORE_ASIDE);
 	if (rc < 0)
 		return rc;
-	if (!folder_exists(data, DATADIR_OLD))
+	if (!datadir_has(data, DATADIR_OLD))
 		return 0;
-	if (!folder_exists(data, DATADIR_STORE))
-		rc = folder_rename(data,
-				   folder_exists(data, DATADIR_NEW) ? DATADIR_NEW : DATADIR_OLD,
+	if (!datadir_has(data, DATADIR_STORE))
+		rc = folder_rename(data, datadir_has(data, DATADIR_NEW) ? DATADIR_NEW : DATADIR_OLD,
 				   DATADIR_STORE);
 	if (rc == 0)
 		rc = dir_sync_entries(data);

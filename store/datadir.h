@@ -7,11 +7,14 @@
  *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
  *   wal.damaged    the log that was set aside with that store
  *
+ * A mirror has no log, but the files `mirror` and `journal` (store/mirror).
+ *
  * Installing a snapshot takes two renames, and so does setting log and store aside. After a
  * crash between the renames, the next start completes the second one. */
 #ifndef TALLY_STORE_DATADIR_H
 #define TALLY_STORE_DATADIR_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* The names of the directories inside DATA. */
@@ -21,8 +24,16 @@
 #define DATADIR_LOG "wal"
 #define DATADIR_LOG_ASIDE "wal.damaged"
 #define DATADIR_STORE_ASIDE "store.damaged"
+#define DATADIR_MIRROR "mirror"
+#define DATADIR_JOURNAL "journal"
 #define DATADIR_PATH_BYTES 4200
 void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES]);
+bool datadir_has(const char *data, const char *folder);
+
+/* Creates DATA if it is missing, and takes a flock(2) on DATA/lock, which closing *fd releases. On
+ * failure, returns a negative errno and writes one line to `why`. -EBUSY means that DATA is in
+ * use. */
+int datadir_lock(const char *data, int *fd, char *why, size_t why_size);
 
 /* Removes a directory inside DATA, with its files. Errors are ignored. */
 void datadir_remove(const char *data, const char *folder);

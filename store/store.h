@@ -18,6 +18,7 @@
 
 struct store;
 struct leases;
+struct mirror;
 struct watch_hub;
 
 /* Locks the data directory, opens and recovers the log and the store, and starts the threads. Does
@@ -96,6 +97,9 @@ void store_on_recall(struct store *s, void (*recall)(void *ctx), void *ctx);
 
 /* Returns this node's key-value store, for reading. */
 struct mvcc *store_mvcc(struct store *s);
+/* Returns the mirror that this node is (store/mirror/mirror.h), or NULL on a member. On a mirror,
+ * each command and each change of the membership fails with -EROFS. */
+struct mirror *store_mirror(struct store *s);
 /* Returns the table of snapshots that clients are downloading. */
 struct exports *store_dumps(struct store *s);
 /* Returns the leases that this node has applied, for reading only. */
@@ -125,7 +129,8 @@ int store_readable(struct store *s);
  * -EPROTONOSUPPORT. Below MVCC_FORMAT_CHECKS, apply does not check permissions or space. */
 uint32_t store_format(struct store *s);
 
-/* Returns -EIO while this node's clock is wrong. Commands that set timestamps are then refused. */
+/* Returns -EIO while this node's clock is wrong. Commands that set timestamps are then refused.
+ * Returns -EROFS on a mirror. */
 int store_writable(struct store *s);
 
 /* Counts, for @status, a TCP request that failed authentication or was a replay. */
@@ -210,7 +215,5 @@ struct store_ids store_ids(struct store *s);
 void store_status_text(struct store *s, struct writer *out);
 /* Returns the value of the option consistency=, as a static string. */
 const char *store_consistency(const struct store_config *config);
-
-#define TALLYFS_VERSION "0.3.0"
 
 #endif

@@ -1,6 +1,8 @@
 /* Checks that a new data directory holds no unrelated files. */
 #include "cmd/tallyfs/datadir_check.h"
 
+#include "store/datadir.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
@@ -14,8 +16,8 @@
  * the store itself rejects them if the identity file DATA/node is missing. */
 static bool is_datadir_entry(const char *name)
 {
-	static const char *const names[] = {".",   "..",  "lost+found", "lock", "node.new",
-					    "ctl", "wal", "store",      NULL};
+	static const char *const names[] = {".",   "..",     "lost+found", "lock",  "node.new",
+					    "ctl", "mirror", "wal",        "store", NULL};
 
 	for (size_t i = 0; names[i]; i++) {
 		if (strcmp(name, names[i]) == 0)
@@ -38,7 +40,8 @@ int datadir_check_unused(const char *data, const char *mountpoint, char *why, si
 	int error = 0;
 
 	snprintf(path, sizeof(path), "%s/node", data);
-	DIR *folder = access(path, F_OK) == 0 ? NULL : opendir(data);
+	DIR *folder = access(path, F_OK) == 0 || datadir_has(data, DATADIR_JOURNAL) ? NULL
+										    : opendir(data);
 	if (!folder)
 		return 0;
 	for (struct dirent *e; !error && (e = readdir(folder));) {

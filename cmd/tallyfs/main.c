@@ -20,6 +20,7 @@
 #include "fs/fs.h"
 #include "store/api/endpoint.h"
 #include "store/command/users.h"
+#include "store/feed/keyring.h"
 #include "store/join/server.h"
 
 #include <errno.h>
@@ -56,6 +57,7 @@ static const char usage[] =
 	"  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when "
 	"DATA is new\n"
 	"  existing                          never found a cluster, even if DATA is empty\n"
+	"  mirror=HOST:PORT/...              be a read-only mirror of these nodes (their client=)\n"
 	"  listen=HOST:PORT                  accept connections of nodes here (the address in "
 	"cluster=)\n"
 	"  client=HOST:PORT                  accept connections of tallyctl here; needs secret= "
@@ -67,7 +69,8 @@ static const char usage[] =
 	"with etcd=\n"
 	"  etcd_root=DIR                     the directory of etcd's keys (the whole mount)\n"
 	"  secret=FILE                       the key of the cluster; required for client=, and "
-	"beyond loopback\n"
+	"beyond loopback;\n"
+	"                                    with mirror=, the key of the mirror\n"
 	"  timeout=T                         how long an operation waits for the cluster (5s)\n"
 	"  heartbeat=T, election=T           the timers of Raft (50ms, 500ms)\n"
 	"  lock_ttl=T                        how long the locks of a dead node stay (10s)\n"
@@ -96,7 +99,8 @@ struct daemon {
 	/* The absolute path of the secret file, or an empty string for none. */
 	char secret_file[PATH_MAX];
 	char mount_words[OPTIONS_WORDS_MAX];
-	struct secret *secret;
+	struct secret *secret; /* The key of the cluster. A mirror has none. */
+	struct keyring *keyring;
 	struct rekey rekey;
 	struct daemonize background;
 	struct abort_helper abort_helper;
@@ -415,6 +419,21 @@ static void prepare_joins(struct daemon *d, struct store_config *config)
 	config->other_ctx = d->join;
 }
 
+/* Loads the file of secret=, and starts the thread that loads it again on SIGHUP. */
+static int load_keys(struct daemon *d)
+{
+	if (!d->secret_file[0])
+		return 0;
+	int error = d->options.store.upstreams_count > 0
+			    ? keyring_load(d->secret_file, &d->keyring, d->why, WHY_SIZE)
+			    : secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE);
+	if (d->secret)
+		d->keyring = keyring_of_member(d->secret);
+	if (!error && (error = rekey_start(&d->rekey, d->secret, d->keyring, d->secret_file)))
+		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
+	return error;
+}
+
 static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
@@ -423,11 +442,9 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	config.data = d->data;
 	config.went_back = went_back;
 	config.went_back_ctx = d;
-	int error =
-		d->secret_file[0] ? secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE) : 0;
+	int error = load_keys(d);
 	config.secret = d->secret;
-	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
-		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
+	config.keyring = d->keyring;
 	if (!error && d->secret)
 		prepare_joins(d, &config);
 	if (!error)
@@ -500,6 +517,7 @@ static void daemon_stop(struct daemon *d)
 	store_close(d->store);
 	join_server_free(d->join);
 	rekey_stop(&d->rekey);
+	keyring_free(d->keyring);
 	secret_free(d->secret);
 }
 
@@ -556,6 +574,7 @@ static bool starts_again(const struct daemon *d)
 static void daemon_reset(struct daemon *d)
 {
 	d->secret = NULL;
+	d->keyring = NULL;
 	d->store = NULL;
 	d->endpoint = NULL;
 	d->etcd = NULL;

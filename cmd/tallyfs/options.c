@@ -118,6 +118,7 @@ static int on_consistency(struct options *o, const char *value, char *why, size_
 		       strcmp(value, "serial") != 0))
 		return reject_option(why, why_size, "consistency",
 				     "must be linearizable, leased or serial");
+	o->consistency_given = true;
 	o->store.serial = strcmp(value, "serial") == 0;
 	o->store.leased = strcmp(value, "leased") == 0;
 	return 0;
@@ -155,6 +156,24 @@ static int on_cluster(struct options *o, const char *value, char *why, size_t wh
 	return require_value(value, "cluster", why, why_size)
 		       ? -EINVAL
 		       : cluster_option_parse(value, &o->store, why, why_size);
+}
+
+static int on_mirror(struct options *o, const char *value, char *why, size_t why_size)
+{
+	char address[STORE_ADDRESS_MAX + 1];
+	int error = require_value(value, "mirror", why, why_size);
+
+	o->store.upstreams_count = 0;
+	for (const char *at = value; !error && at; at = at ? at + 1 : NULL) {
+		if (o->store.upstreams_count == STORE_UPSTREAMS_MAX)
+			return reject_option(why, why_size, "mirror", "has more than 16 addresses");
+		snprintf(address, sizeof(address), "%.*s", (int)strcspn(at, "/"), at);
+		error = set_address(o->store.upstreams[o->store.upstreams_count++],
+				    STORE_ADDRESS_MAX, HOST_PORT_CLIENT, "mirror", address, why,
+				    why_size);
+		at = strchr(at, '/');
+	}
+	return error;
 }
 
 static int on_listen(struct options *o, const char *value, char *why, size_t why_size)
@@ -454,6 +473,7 @@ static const struct option_rule rules[] = {
 	{"degraded", on_degraded},
 	{"name", on_name},
 	{"cluster", on_cluster},
+	{"mirror", on_mirror},
 	{"listen", on_listen},
 	{"client", on_client},
 	{"metrics", on_metrics},
@@ -671,10 +691,35 @@ static int check_network(const struct options *o, char *why, size_t why_size)
 	return error;
 }
 
+/* Refuses what a mirror can't do, and sets its defaults. */
+static int check_mirror(struct options *o, char *why, size_t why_size)
+{
+	const char *for_members = o->store.members_count ? "cluster="
+				  : o->listen[0]         ? "listen="
+				  : o->store.leased      ? "consistency=leased"
+				  : o->etcd.address[0]   ? "etcd="
+							 : NULL;
+
+	if (for_members) {
+		snprintf(why, why_size,
+			 "%s is only for members, and can't go with mirror=", for_members);
+		return -EINVAL;
+	}
+	if (!o->secret[0])
+		return reject_option(
+			why, why_size, "mirror",
+			"needs secret=, a file with the output of `tallyctl mirror key`");
+	o->store.serial |= !o->consistency_given;
+	o->read_only = true;
+	return 0;
+}
+
 static int check_combination(struct options *o, char *why, size_t why_size)
 {
 	const struct store_member *self = cluster_option_find(&o->store, o->name);
 
+	if (o->store.upstreams_count && check_mirror(o, why, why_size))
+		return -EINVAL;
 	if (o->store.members_count && !self) {
 		snprintf(why, why_size, "cluster= has no member '%s' (name= says who this node is)",
 			 o->name);
@@ -701,7 +746,7 @@ static int set_paths(struct options *o, int count, char **paths, char *why, size
 	 * A node without a mount takes no read lease, which would let it read without asking the
 	 * leader. Writes must wait for lease holders, and would wait for this node in vain.
 	 */
-	o->store.leased &= !o->nomount;
+	o->store.leased &= !o->nomount || o->store.upstreams_count > 0;
 	int wanted = o->nomount ? 1 : 2;
 
 	if (count != wanted) {

@@ -41,6 +41,7 @@ struct options {
 	bool ignored_dev;
 	bool acl;
 	bool stat_cached;
+	bool consistency_given;
 	uint32_t max_threads;
 	uint32_t lock_ttl_s;
 	/* An open file is written back after this time without a write. 0 disables this. */

@@ -9,7 +9,8 @@
 static void reload_secret_file(struct rekey *r)
 {
 	char why[512];
-	int count = secret_reload(r->secret, r->file, why, sizeof(why));
+	int count = r->secret ? secret_reload(r->secret, r->file, why, sizeof(why))
+			      : keyring_reload(r->keyring, r->file, why, sizeof(why));
 
 	if (count < 0)
 		log_error("%s; the keys stay as they were", why);
@@ -35,9 +36,10 @@ static void *rekey_run(void *arg)
 	}
 }
 
-int rekey_start(struct rekey *r, struct secret *secret, const char *file)
+int rekey_start(struct rekey *r, struct secret *secret, struct keyring *keyring, const char *file)
 {
 	r->secret = secret;
+	r->keyring = keyring;
 	r->file = file;
 	int error = thread_start(&r->thread, "rekey", rekey_run, r);
 

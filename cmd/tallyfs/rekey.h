@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYFS_REKEY_H
 #define TALLY_CMD_TALLYFS_REKEY_H
 
-#include "base/secret.h"
+#include "store/feed/keyring.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -13,14 +13,16 @@ struct rekey {
 	bool runs;
 	atomic_bool over;
 	struct secret *secret;
+	struct keyring *keyring;
 	const char *file;
 };
 
 /*
  * Starts the thread that waits for SIGHUP. All threads must block SIGHUP, and no other thread may
- * wait for it. `secret` and `file` are borrowed until rekey_stop. Returns 0 or a negative errno.
+ * wait for it. It reloads `secret`, or `keyring` if `secret` is NULL. All three arguments are
+ * borrowed until rekey_stop. Returns 0 or a negative errno.
  */
-int rekey_start(struct rekey *r, struct secret *secret, const char *file);
+int rekey_start(struct rekey *r, struct secret *secret, struct keyring *keyring, const char *file);
 /* Stops the thread that reloads the secret file on SIGHUP. It does nothing for a zeroed struct,
  * whose thread never started. */
 void rekey_stop(struct rekey *r);

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/conn_limit.h"
 #include "base/log.h"
+#include "store/api/feed_thread.h"
 #include "store/api/handler.h"
 #include "store/api/listener.h"
 #include "store/api/local_author.h"
@@ -13,6 +14,7 @@
 #include "store/api/replay_guard.h"
 #include "store/cluster/identity.h"
 #include "store/cluster/member_request.h"
+#include "store/feed/keyring.h"
 #include "store/rpc/address.h"
 #include "store/server/fleet_io.h"
 
@@ -83,6 +85,7 @@ struct endpoint {
 	/* Authenticates the requests that arrive over TCP, and rejects replays. */
 	struct replay_guard *replay_guard;
 	struct writer sealed;
+	struct feed_thread *feed; /* Answers mirrors. It is NULL without a TCP port or a keyring. */
 	struct long_polls long_polls;
 	bool (*mount_present)(void *ctx);
 	void *mount_ctx;
@@ -394,6 +397,11 @@ static bool authenticate_request(struct endpoint *e, struct pending_request *inc
 		return true;
 	if (answer_mirror_join(e, incoming))
 		return false;
+	/* A mirror has no secret for other requests, so its feed denies them. */
+	if (e->feed && (exchange_is_request(incoming->body) || store_mirror(e->store))) {
+		feed_thread_add(e->feed, &incoming->route, incoming->body);
+		return false;
+	}
 	enum replay_guard_verdict verdict =
 		replay_guard_check(e->replay_guard, incoming->message, size, &incoming->sealed,
 				   &incoming->body, &e->sealed);
@@ -558,7 +566,7 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 		snprintf(why, why_size, "client=%s: not HOST:PORT", address);
 		return rc;
 	}
-	if (!store_settings(e->store)->secret) {
+	if (!store_settings(e->store)->secret && !store_mirror(e->store)) {
 		snprintf(why, why_size,
 			 "client=%s needs secret=: without a key, every user of this machine could "
 			 "change all files",
@@ -569,6 +577,8 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 		rc = listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES,
 				   &e->listeners[e->listeners_count]);
 	if (rc == 0) {
+		if (store_settings(e->store)->keyring)
+			e->feed = feed_thread_new(e->store, &e->listeners[e->listeners_count]);
 		e->listeners_count++;
 		conn_limit_open(&e->inbound, address, ENDPOINT_CONNECTIONS_MAX);
 		return 0;
@@ -580,6 +590,7 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 
 static void endpoint_free(struct endpoint *e)
 {
+	feed_thread_free(e->feed);
 	long_polls_close(&e->long_polls);
 	for (unsigned i = 0; i < e->listeners_count; i++)
 		listener_close(&e->listeners[i]);

@@ -1,5 +1,6 @@
 /* Handles the requests that read history: LOG, TREE and REVISION. */
 #include "store/api/handler.h"
+#include "store/mvcc/copy.h"
 
 #include "store/command/tree.h"
 
@@ -67,7 +68,7 @@ static int history_log(struct mvcc *m, const struct rpc_request *r, struct answe
 		if (error || (error = mvcc_events(m, &at, batch, history_log_event, &p)))
 			return error == -ENODATA ? 0 : error;
 		if (at.main != p.revision)
-			at = (struct rev){p.revision - 1, 0};
+			at = (struct rev){mvcc_last_stored(m, p.revision - 1), 0};
 		records += batch;
 	}
 	out->head.flags = PROTOCOL_MORE;

@@ -1,5 +1,6 @@
 /* Dispatches read requests, and handles GET, HISTORY, STATUS, HEALTH and HASH. */
 #include "store/api/handler.h"
+#include "store/mirror/mirror.h"
 #include "store/monitor/report.h"
 
 #include <errno.h>
@@ -301,6 +302,15 @@ static void handler_overview(struct store *s, struct answer *out)
 	out->head.count = overview.count;
 }
 
+static void answer_mirror_reset(struct store *s, struct answer *out)
+{
+	if (store_mirror(s))
+		mirror_reset(store_mirror(s));
+	else
+		answer_refuse(out, -EINVAL,
+			      "mirror reset: this node is a member: run this on the mirror");
+}
+
 void handler_read(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	bool prefix = r->flags & REQUEST_PREFIX;
@@ -328,6 +338,8 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 		handler_token(s, r, NULL, out);
 	} else if (r->type == REQUEST_MIRROR_KEY) {
 		handler_mirror_key(s, r, out);
+	} else if (r->type == REQUEST_MIRROR_RESET) {
+		answer_mirror_reset(s, out);
 	} else if (r->type == REQUEST_FLEET) {
 		handler_fleet(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {

@@ -64,47 +64,6 @@ static uint64_t origin_of(const struct identity *i)
 	return id;
 }
 
-static int lock_data(const char *data, int *fd, char *why, size_t why_size)
-{
-	char path[4096];
-	struct stat st;
-
-	if (mkdir(data, 0700) < 0 && errno != EEXIST) {
-		int error = -errno;
-		snprintf(why, why_size, "%s: cannot make the data directory: %s", data,
-			 strerror(-error));
-		return error;
-	}
-	if (stat(data, &st) < 0)
-		return identity_error(why, why_size, -errno, data, strerror(errno));
-	if (!S_ISDIR(st.st_mode))
-		return identity_error(
-			why, why_size, -ENOTDIR, data,
-			"is not a directory; DATA is the directory where this node keeps its "
-			"store");
-	if ((size_t)snprintf(path, sizeof(path), "%s/lock", data) >= sizeof(path))
-		return identity_error(why, why_size, -ENAMETOOLONG, data, "the path is too long");
-	*fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	if (*fd < 0) {
-		int error = -errno;
-		snprintf(why, why_size, "%s: cannot write to the data directory: %s", data,
-			 strerror(-error));
-		return error;
-	}
-	if (flock(*fd, LOCK_EX | LOCK_NB) < 0) {
-		int error = -errno;
-		close(*fd);
-		*fd = -1;
-		if (error == -EWOULDBLOCK)
-			return identity_error(
-				why, why_size, -EBUSY, data,
-				"is in use by another tallyfs daemon; stop that one, or give "
-				"another DATA");
-		return identity_error(why, why_size, error, path, strerror(-error));
-	}
-	return 0;
-}
-
 static int parse_note(struct identity *i, const char *line)
 {
 	struct join_note *n = &i->notes.of[i->notes.count];
@@ -413,7 +372,12 @@ int identity_open(const struct store_config *config, struct identity *out, char 
 		  size_t why_size)
 {
 	*out = (struct identity){.lock_fd = -1};
-	int rc = lock_data(config->data, &out->lock_fd, why, why_size);
+	int rc = datadir_lock(config->data, &out->lock_fd, why, why_size);
+	if (rc == 0 && datadir_has(config->data, DATADIR_MIRROR)) {
+		identity_close(out);
+		return identity_error(why, why_size, -EEXIST, config->data,
+				      "holds the copy of a mirror; give mirror=, or another DATA");
+	}
 	if (rc == 0)
 		rc = load_or_create_identity(config, out, why, why_size);
 	if (rc < 0) {
@@ -432,7 +396,7 @@ int identity_read(const char *data, struct identity *out, char *why, size_t why_
 		return identity_error(why, why_size, -errno, data,
 				      "is not the data directory of a node");
 	*out = (struct identity){.lock_fd = -1};
-	int rc = lock_data(data, &out->lock_fd, why, why_size);
+	int rc = datadir_lock(data, &out->lock_fd, why, why_size);
 	if (rc == 0)
 		rc = read_node_file(path, out, why, why_size);
 	if (rc == 0)
@@ -461,7 +425,7 @@ void identity_read_address(const char *data, char address[STORE_ADDRESS_MAX])
 		memcpy(address, i.address, sizeof(i.address));
 }
 
-bool store_read_name(const char *data, char name[STORE_NAME_MAX])
+bool identity_read_name(const char *data, char name[STORE_NAME_MAX])
 {
 	char path[4200], why[1];
 	struct identity i = {.lock_fd = -1};

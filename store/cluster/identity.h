@@ -88,6 +88,8 @@ int identity_read(const char *data, struct identity *out, char *why, size_t why_
 uint64_t identity_read_cluster_id(const char *data);
 /* Reads the node's own address in the same way. Leaves `address` unchanged on failure. */
 void identity_read_address(const char *data, char address[STORE_ADDRESS_MAX]);
+/* Reads the name in DATA/node, like store_read_name. */
+bool identity_read_name(const char *data, char name[STORE_NAME_MAX]);
 /* Removes the files that a failed first start has created, so that the user can still correct
  * cluster=. Call it while DATA is locked, because another start may be waiting for the lock. */
 void identity_withdraw(const struct identity *i, const char *data);

@@ -1,13 +1,13 @@
 /* Encodes and decodes the messages of the feed. Integers are little-endian, and `bytes` and `text`
  * have a u32 length prefix.
  *
- *   request   u8 format, u8 type, sender, position, u64 labels_version, u32 wait_ms, cursor,
- *             bytes report
+ *   request   u8 format, u8 type, sender, position, u64 labels_version, u32 wait_ms,
+ *             u8 everything, cursor, bytes report
  *   answer    u8 format, u8 status, u8 flags (1 more, 2 stale), position, u64 compact_revision,
  *             u64 needs, i64 current_ns, cursor, bytes labels, items up to the end
  *   sender    u64 id, u64 sequence, u64 revision, text name, text version
  *   position  u64 cluster_id, u64 birth, u64 revision, i64 time_ns
- *   cursor    u64 server, u64 main, u32 sub, u32 part, bytes key
+ *   cursor    u64 main, u32 sub, u32 part, bytes key
  *
  * In a valid message, type, status and flags are known, and revisions are below FEED_NUMBER_MAX.
  * The time of a position is not negative. Name and version are printable words. */
@@ -56,7 +56,6 @@ static void position_decode(struct reader *r, struct feed_position *out)
 
 static void cursor_encode(struct writer *w, const struct feed_cursor *c)
 {
-	writer_u64(w, c->server);
 	writer_u64(w, c->rev.main);
 	writer_u32(w, c->rev.sub);
 	writer_u32(w, c->part);
@@ -65,7 +64,6 @@ static void cursor_encode(struct writer *w, const struct feed_cursor *c)
 
 static void cursor_decode(struct reader *r, struct feed_cursor *out)
 {
-	out->server = reader_u64(r);
 	out->rev.main = revision_decode(r);
 	out->rev.sub = reader_u32(r);
 	out->part = reader_u32(r);
@@ -84,6 +82,7 @@ void feed_request_encode(struct writer *w, const struct feed_request *r)
 	position_encode(w, &r->position);
 	writer_u64(w, r->labels_version);
 	writer_u32(w, r->wait_ms);
+	writer_u8(w, r->everything);
 	cursor_encode(w, &r->cursor);
 	writer_bytes(w, r->report.data, r->report.size);
 }
@@ -104,6 +103,7 @@ int feed_request_decode(struct span bytes, struct feed_request *out)
 	position_decode(&r, &q.position);
 	q.labels_version = reader_u64(&r);
 	q.wait_ms = reader_u32(&r);
+	q.everything = reader_u8(&r) != 0;
 	cursor_decode(&r, &q.cursor);
 	q.report = reader_bytes(&r, FEED_REPORT_BYTES_MAX);
 	if (!reader_done(&r) || q.type < FEED_FOLLOW || q.type > FEED_REPORT)

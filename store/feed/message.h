@@ -22,7 +22,7 @@ enum feed_request_type {
 	/* Asks for the revisions after `position`. Without any, the server waits up to wait_ms. */
 	FEED_FOLLOW = 1,
 	/* Asks for the state at the revision cursor.rev.main, or with 0 at the newest. A file that
-	 * has not changed since `position` comes as a checksum. Revision 0 asks for all files. */
+	 * has not changed since `position` comes as a checksum, unless `everything` is set. */
 	FEED_JUMP = 2,
 	/* Asks for a read barrier. The answer has the upstream's position after it, and `needs`. */
 	FEED_BARRIER = 3,
@@ -44,7 +44,7 @@ enum feed_status {
 	FEED_STATUSES
 };
 
-/* A revision in the history of one cluster. */
+/* A revision in the history of one cluster. A zeroed position matches any cluster. */
 struct feed_position {
 	uint64_t cluster_id;
 	uint64_t birth; /* The cluster's birth number (store/state/labels.h). */
@@ -53,10 +53,9 @@ struct feed_position {
 };
 
 /* The place at which a revision or a jump goes on, if it takes several answers. The mirror sends it
- * back unchanged. A zeroed cursor stands for the beginning. */
+ * back unchanged. A zeroed cursor stands for the beginning. Another upstream can go on with a jump,
+ * but not with a revision, because its sub-revisions may differ. */
 struct feed_cursor {
-	/* The random id of the server process. Sub-revisions mean nothing to another server. */
-	uint64_t server;
 	struct rev rev;  /* The next record of a revision, or in `main` the revision of a jump. */
 	struct span key; /* The next key of a jump. */
 	/* 0 if the record comes next. Otherwise the number of its next block, plus 1. */
@@ -79,6 +78,7 @@ struct feed_request {
 	struct feed_position position;
 	uint64_t labels_version; /* The version of the mirror's table of revoked labels. */
 	uint32_t wait_ms;
+	bool everything;
 	struct feed_cursor cursor;
 	struct span report; /* The content of a FEED_REPORT. */
 };

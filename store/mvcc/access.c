@@ -27,7 +27,7 @@ void mvcc_unlock_shared(struct mvcc *m)
 uint64_t mvcc_next_revision(const struct mvcc *m)
 {
 	assert(mvcc_is_writer(m));
-	return m->state.revision + 1;
+	return m->writing.main;
 }
 
 uint64_t mvcc_compact_revision(const struct mvcc *m)

@@ -24,6 +24,10 @@
 #define BLOCK_VISITS_MAX 16384u
 #define INDEX_REMOVALS_MAX 128u
 #define ENDED UINT64_MAX
+/* This bit in the bound of a prune says that the inode was gone at that revision. So no block up to
+ * the bound is needed. Later blocks can exist, because an inode can come back to a copy
+ * (copy.h). */
+#define INODE_GONE (UINT64_C(1) << 63)
 
 static void prunes_add(struct prunes *p, struct prune item)
 {
@@ -271,7 +275,7 @@ static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct candidate *j)
 	}
 	error = inode_has_record_at(m, txn, j->next.main, ino, &moved);
 	if (!error && !moved)
-		prunes_add(&c->prunes, (struct prune){ino, ENDED});
+		prunes_add(&c->prunes, (struct prune){ino, INODE_GONE | j->next.main});
 	return error;
 }
 
@@ -339,11 +343,12 @@ static void examine_block(struct pruning *p, uint64_t end, bool newest)
 {
 	struct compaction *c = p->c;
 	const struct stored_block *b = &p->last;
-	bool needed = b->id.main > p->task.bound ||
-		      (p->task.bound != ENDED && (newest || end > p->task.bound));
+	const uint64_t bound = p->task.bound & ~INODE_GONE;
+	bool needed =
+		b->id.main > bound || (!(p->task.bound & INODE_GONE) && (newest || end > bound));
 	/* A hole that hides no older version of the block is redundant, because a missing block
 	 * also reads as zeros. */
-	bool redundant = b->hole && !c->to.older_kept && b->id.main <= p->task.bound;
+	bool redundant = b->hole && !c->to.older_kept && b->id.main <= bound;
 	/* An open file protects only its content blocks from compaction. Blocks of extended
 	 * attributes need no protection, because the reader already has a copy of them. */
 	bool content = b->id.block < XATTR_BLOCK_FIRST;

@@ -32,8 +32,8 @@ struct index_node;
 struct prune {
 	uint64_t ino;
 	/* For each block of the file, compaction keeps the newest version at or below this
-	 * revision, and deletes the older ones. UINT64_MAX means that the file was deleted, so all
-	 * its blocks go. */
+	 * revision, and deletes the older ones. If the top bit is set, the file was gone at that
+	 * revision, so the newest version goes too. */
 	uint64_t bound;
 };
 

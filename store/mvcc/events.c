@@ -26,6 +26,7 @@ struct item {
 struct batch {
 	struct rev from;
 	const struct mvcc_view *view; /* The view that is being read, or NULL. */
+	bool raw; /* True if each record becomes an event of its own (mvcc_records). */
 	struct item *items;
 	size_t count;
 	size_t capacity;
@@ -168,6 +169,7 @@ static struct mvcc_event event_from_item(const struct batch *b, const struct ite
 	e.mode = at->mode;
 	e.created = at->created;
 	e.attributes = at->flags & RECORD_ATTRIBUTES;
+	e.touch = at->flags & RECORD_TOUCH;
 	return e;
 }
 
@@ -181,9 +183,9 @@ static size_t deliver_events(const struct batch *b, size_t count,
 	while (i < count) {
 		const struct item *at = &b->items[i++];
 		struct mvcc_event e = event_from_item(b, at);
-		if ((at->flags & RECORD_TOUCH) || at->key_size == 0)
+		if (!b->raw && (e.touch || at->key_size == 0))
 			continue;
-		if (i < b->count && is_rename(at, &b->items[i])) {
+		if (!b->raw && i < b->count && is_rename(at, &b->items[i])) {
 			e.type = MVCC_EVENT_RENAME;
 			e.mode = b->items[i].mode;
 			e.to = (struct span){b->text.data + b->items[i].key, b->items[i].key_size};
@@ -194,13 +196,12 @@ static size_t deliver_events(const struct batch *b, size_t count,
 	return i;
 }
 
-static int read_events(struct mvcc *m, const struct mvcc_view *view, struct rev *from,
-		       uint32_t records_max, void (*fn)(void *ctx, const struct mvcc_event *e),
-		       void *ctx)
+static int read_events(struct mvcc *m, struct batch b, struct rev *from, uint32_t records_max,
+		       void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
-	struct batch b = {.from = from->main > 0 ? *from : (struct rev){1, 0},
-			  .view = view,
-			  .capacity = (size_t)records_max + 1};
+	const uint64_t newest = mvcc_revision(m);
+	b.from = from->main > 0 ? *from : (struct rev){1, 0};
+	b.capacity = (size_t)records_max + 1;
 	b.items = malloc(b.capacity * sizeof *b.items);
 	if (!b.items)
 		abort();
@@ -214,10 +215,10 @@ static int read_events(struct mvcc *m, const struct mvcc_view *view, struct rev 
 		else
 			*from = (struct rev){last.main + 1, 0};
 	}
-	/* The previous batch of watch events ended exactly at the end of a revision, so advance to
-	 * the next revision. */
-	if (!error && b.count == 0 && from->sub > 0)
-		*from = (struct rev){from->main + 1, 0};
+	/* No record follows. The previous batch has ended exactly at the end of the last revision,
+	 * or the history ends in a gap (copy.h). */
+	if (!error && b.count == 0 && from->main <= newest)
+		*from = (struct rev){newest + 1, 0};
 	free(b.items);
 	writer_free(&b.text);
 	return error == -EAGAIN ? 0 : error;
@@ -226,11 +227,17 @@ static int read_events(struct mvcc *m, const struct mvcc_view *view, struct rev 
 int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
 		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
-	return read_events(m, NULL, from, records_max, fn, ctx);
+	return read_events(m, (struct batch){0}, from, records_max, fn, ctx);
+}
+
+int mvcc_records(struct mvcc *m, struct rev *from, uint32_t records_max,
+		 void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	return read_events(m, (struct batch){.raw = true}, from, records_max, fn, ctx);
 }
 
 int mvcc_view_events(const struct mvcc_view *v, struct rev *from, uint32_t records_max,
 		     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
-	return read_events(v->m, v, from, records_max, fn, ctx);
+	return read_events(v->m, (struct batch){.view = v}, from, records_max, fn, ctx);
 }

@@ -8,7 +8,7 @@
 
 int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
 {
-	uint64_t newest = m->state.revision + (mvcc_is_writer(m) ? 1 : 0);
+	uint64_t newest = mvcc_is_writer(m) ? m->writing.main : m->state.revision;
 	if (rev_main == 0)
 		rev_main = newest;
 	if (rev_main > newest)

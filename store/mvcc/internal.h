@@ -12,6 +12,7 @@
 
 #include "store/mvcc/backend/backend.h"
 #include "store/mvcc/compact.h"
+#include "store/mvcc/copy.h"
 #include "store/mvcc/hash.h"
 #include "store/mvcc/index.h"
 #include "store/mvcc/pins.h"
@@ -76,7 +77,8 @@ struct writing {
 	bool had_large_stage; /* The active buffer held a large write's chunks at mvcc_begin. */
 	uint64_t index;
 	uint64_t term;
-	uint32_t sub; /* The sub-revision that the command's next record gets. */
+	uint64_t main; /* The revision that the command's changes get. */
+	uint32_t sub;  /* The sub-revision that the command's next record gets. */
 	/* The position of the command's first record in the active write buffer. */
 	size_t records_first;
 	/* The encoded node and user that issued the command. They are stored in the command's first
@@ -100,6 +102,7 @@ struct mvcc {
 	 * alive. */
 	struct backend *backend;
 	pthread_rwlock_t lock;
+	bool copy; /* True for a mirror's store, whose history has gaps (copy.h). */
 	struct index index;
 	struct buffer generations[2];
 	struct buffer *active;
@@ -166,9 +169,8 @@ int view_check(const struct mvcc_view *v, uint64_t revision);
 bool views_need(const struct mvcc *m, uint64_t compact_rev);
 /* Records that the data of this key failed its checksum, for mvcc_damaged to report. */
 void mvcc_note_damage(struct mvcc *m, struct span key);
-/* Reads the record stored at `rev`, which the index returned for a read at revision `bound`.
- * Returns -ENODATA if `bound` has been compacted since. */
-int mvcc_load(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out);
+/* Finds the first revision from `revision` on that has a record. *out is 0 if there is none. */
+int mvcc_next_stored(struct mvcc *m, uint64_t revision, uint64_t *out);
 static inline struct rev mark_rev(struct mark mark)
 {
 	return (struct rev){mark.main, mark.sub & MARK_SUB};

@@ -49,6 +49,7 @@ void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 	mvcc_writer_in = m;
 	m->writing = (struct writing){.index = index,
 				      .term = term,
+				      .main = m->state.revision + 1,
 				      .records_first = m->active->records_count,
 				      .had_large_stage = has_large_stage(m->active)};
 }
@@ -177,7 +178,7 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	seal_records(m, time_ns);
 	pin_usage_end(m);
 	if (m->writing.sub > 0) {
-		s->revision++;
+		s->revision = m->writing.main;
 		s->last_time_ns = time_ns > s->last_time_ns ? time_ns : s->last_time_ns;
 		time_index_add(&m->times, s->revision, s->last_time_ns);
 	}

@@ -141,6 +141,8 @@ struct mvcc_config {
 	 * takes address space, not memory. */
 	uint64_t map_bytes;
 	bool no_sync; /* If true, nothing is synced to disk. Only tests set this flag. */
+	/* True for a mirror's store (copy.h). It may belong to any cluster. */
+	bool copy;
 };
 
 /* Opens or creates the store, rebuilds the index by one scan, and starts the backend thread. On
@@ -291,7 +293,7 @@ struct mvcc_commit {
 	uint8_t author[MVCC_AUTHOR_MAX];
 };
 /* Reads when a revision was made, and by which node and user. `revision` must not be above
- * mvcc_revision. */
+ * mvcc_revision. A gap in the history (copy.h) has no author, and the time of the next revision. */
 int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out);
 uint32_t mvcc_format(struct mvcc *m);
 
@@ -409,6 +411,7 @@ struct mvcc_event {
 	/* True if this put event changed only the file's attributes, and neither its content nor
 	 * its name. */
 	bool attributes;
+	bool touch;    /* True for a record with RECORD_TOUCH, which only mvcc_records reports. */
 	uint32_t mode; /* The file type and permissions. The mode is 0 in a delete event. */
 	uint64_t ino;  /* The inode number of the file that was put, deleted or renamed. */
 	/* The file type (S_IFMT) of a deleted key. It is 0 in revisions before format 4. */

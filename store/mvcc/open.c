@@ -29,6 +29,8 @@ static int open_backend(struct mvcc *m, const struct mvcc_config *config, char *
 {
 	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
 					 config->no_sync};
+	if (config->copy)
+		backend.cluster_id = BACKEND_ANY_CLUSTER;
 	struct state fresh = {.format = MVCC_FORMAT,
 			      .cluster_id = config->cluster_id,
 			      .revision = 1,
@@ -123,6 +125,7 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, si
 	lock_init(m);
 	pins_init(&m->pins, committer_unpinned, m);
 	m->active = &m->generations[0];
+	m->copy = config->copy;
 	int error = open_backend(m, config, why, why_size);
 	if (error)
 		goto out;

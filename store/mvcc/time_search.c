@@ -7,7 +7,8 @@
 
 #include <errno.h>
 
-int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
+/* Reads the first record of a revision. Returns -ENOENT if there is none. */
+static int read_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 {
 	const struct rev first = {revision, 0};
 	struct span found;
@@ -27,6 +28,28 @@ int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 			error = record_commit(found, out);
 		backend_end(b, txn);
 	}
+	return error;
+}
+
+/* Gives a revision in a gap (copy.h) the time of the next revision that has a record. So times
+ * still rise with revisions, and a search by time ends before the gap. */
+static int read_gap_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
+{
+	struct mvcc_commit next = {.time_ns = mvcc_last_time(m)};
+	uint64_t found;
+	int error = mvcc_next_stored(m, revision, &found);
+	if (!error && found != 0)
+		error = read_commit(m, found, &next);
+	if (!error)
+		*out = (struct mvcc_commit){.time_ns = next.time_ns};
+	return error;
+}
+
+int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
+{
+	int error = read_commit(m, revision, out);
+	if (error == -ENOENT && m->copy)
+		error = read_gap_commit(m, revision, out);
 	if (error == -ENOENT)
 		return revision < mvcc_compact_revision(m) ? -ENODATA : -EIO;
 	return error;

@@ -38,13 +38,15 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 	const struct index_node *before = ino_index_find(&m->index.inodes, r->ino);
 	if (!in_blocks && !(before && before->xattrs_cost > 0))
 		return false;
+	/* An inode can come back to a copy (copy.h), and compaction deletes its earlier blocks. */
+	const bool returns = m->copy && !before;
 	struct reader in = reader_over(r->xattrs.data, in_blocks ? r->xattrs.size : 0);
 	for (uint32_t i = 0; i < XATTR_BLOCKS; i++) {
 		const struct block_id id = {.ino = r->ino,
 					    .block = XATTR_BLOCK_FIRST + i,
 					    .main = mvcc_next_revision(m)};
 		const struct span data = reader_raw(&in, MIN(reader_left(&in), MVCC_BLOCK_BYTES));
-		if (!xattr_block_is(m, &id, data))
+		if (returns || !xattr_block_is(m, &id, data))
 			mvcc_put_block(m, id.ino, id.block, data);
 	}
 	return in_blocks;

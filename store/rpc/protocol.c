@@ -79,6 +79,7 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_TREE] = "tree",
 		[REQUEST_REVISION] = "revision",
 		[REQUEST_DRAFT] = "draft",
+		[REQUEST_MIRROR_RESET] = "mirror reset",
 		[REQUEST_MIRROR_ISSUE] = "mirror issue",
 		[REQUEST_MIRROR_KEY] = "mirror key",
 		[REQUEST_MIRROR_REVOKE] = "mirror revoke",

@@ -54,6 +54,7 @@ struct fetched {
 struct loop {
 	pthread_t thread;
 	bool runs;
+	bool ended;           /* All threads of the node have exited. */
 	atomic_bool closing;  /* The node is shutting down, so a leader transfers its leadership. */
 	atomic_bool stopping; /* The loop thread must exit. */
 	/* The id of the last batch of Raft state and log entries that the log writer has made
@@ -91,7 +92,6 @@ struct store {
 	/* A copy of the node's name that any thread may read. */
 	char author_node[AUTHOR_NODE_BYTES];
 	bool unreadable; /* The node cannot start, because its log or its store is damaged. */
-	bool ended;      /* All threads of the node have exited. */
 
 	/* The state machine. Only the apply thread changes the leases and locks. */
 	struct mvcc *mvcc;
@@ -99,6 +99,8 @@ struct store {
 	struct leases *leases;
 	struct locks *locks;
 	struct watch_hub *watch;
+	/* The mirror that owns `mvcc`, or NULL on a member. */
+	struct mirror *mirror;
 	struct exports *dumps;
 
 	/* The fields that connect this node to the other members. */
@@ -200,6 +202,15 @@ void loop_boots_close(struct store *s);
 
 void store_fleet_open(struct store *s);
 void store_fleet_close(struct store *s);
+
+/* --- mirror_io.c --- */
+
+/* Opens the node as a mirror, in place of everything that Raft needs, and starts its threads. */
+int mirror_io_open(struct store *s, char *why, size_t why_size);
+/* These functions supply a mirror's part of store_status, store_status_text and store_progress. */
+void mirror_io_status(struct store *s, struct store_status *out);
+void mirror_io_status_text(struct store *s, struct writer *out);
+void mirror_io_progress(struct store *s, struct store_progress *out);
 
 /* --- snapshot_io.c --- */
 

@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "store/command/txn.h"
 #include "store/datadir.h"
+#include "store/mirror/mirror.h"
 #include "store/recovery/startup_check.h"
 #include "store/server/internal.h"
 #include "store/state/draft.h"
@@ -300,6 +301,7 @@ int store_start_replica(struct store *s, char *why, size_t why_size)
 /* Stops all threads that were started, with each producer before its consumer. */
 static void end_threads(struct store *s)
 {
+	mirror_stop(s->mirror);
 	loop_stop(s);
 	snapshots_stop(s->snapshots);
 	if (s->pending)
@@ -315,12 +317,12 @@ static void end_threads(struct store *s)
 	throttle_run(&s->throttle, INT64_MAX);
 	if (s->membership)
 		loop_cluster_close(s);
-	s->ended = true;
+	s->loop.ended = true;
 }
 
 static void teardown(struct store *s)
 {
-	if (!s->ended)
+	if (!s->loop.ended)
 		end_threads(s);
 	snapshots_free(s->snapshots);
 	if (s->loop.incoming)
@@ -335,7 +337,9 @@ static void teardown(struct store *s)
 	locks_free(s->locks);
 	export_free(s->dumps);
 	watch_hub_free(s->watch);
-	if (s->mvcc)
+	if (s->mirror)
+		mirror_close(s->mirror);
+	else if (s->mvcc)
 		mvcc_close(s->mvcc);
 	wal_close(s->wal);
 	inflight_free(s->pending);
@@ -409,7 +413,8 @@ static void advise_recovery(const char *data, char *why, size_t why_size)
 		 "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
 }
 
-int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size)
+static int open_member(const struct store_config *config, struct store **out, char *why,
+		       size_t why_size)
 {
 	struct store *s = store_new(config);
 	int rc = identity_open(config, &s->identity, why, why_size);
@@ -452,6 +457,19 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 	}
 	*out = s;
 	return 0;
+}
+
+int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size)
+{
+	if (config->upstreams_count == 0)
+		return open_member(config, out, why, why_size);
+	struct store *s = store_new(config);
+	int rc = mirror_io_open(s, why, why_size);
+	if (rc < 0)
+		teardown(s);
+	else
+		*out = s;
+	return rc;
 }
 
 struct settling {
@@ -514,7 +532,7 @@ void store_close(struct store *s)
 {
 	if (!s)
 		return;
-	if (!s->ended)
+	if (!s->loop.ended)
 		store_stop(s);
 	teardown(s);
 }
@@ -537,7 +555,7 @@ void store_barrier(struct store *s, struct store_op *op)
  * an older format, which renew leases through the log. */
 static bool begin_lease_op(struct store *s, uint64_t lease, bool renews, struct store_op *op)
 {
-	if (lease == 0 || store_format(s) < MVCC_FORMAT_CHECKS)
+	if (lease == 0 || s->mirror || store_format(s) < MVCC_FORMAT_CHECKS)
 		return false;
 	op->bytes = (struct writer){0};
 	inflight_add_lease(s->pending, op, lease, renews, clock_mono_ns());
@@ -636,8 +654,9 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	struct throttle_need need;
 	if (c->type == COMMAND_LEASE_KEEPALIVE && begin_lease_op(s, c->lease, true, op))
 		return;
-	store_stamp(s, &stamped);
-	int error = admission_check(&s->admission, &stamped);
+	if (!s->mirror)
+		store_stamp(s, &stamped);
+	int error = s->mirror ? -EROFS : admission_check(&s->admission, &stamped);
 	op->bytes = (struct writer){0};
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
 	if (error < 0) {
@@ -725,7 +744,7 @@ int store_readable(struct store *s)
 
 int store_writable(struct store *s)
 {
-	return admission_check_clock(&s->admission);
+	return s->mirror ? -EROFS : admission_check_clock(&s->admission);
 }
 
 uint32_t store_format(struct store *s)
@@ -735,17 +754,17 @@ uint32_t store_format(struct store *s)
 
 uint64_t store_quota(const struct store *s, uint32_t uid)
 {
-	return admission_quota(&s->admission, uid);
+	return s->mirror ? s->config.quota : admission_quota(&s->admission, uid);
 }
 
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid)
 {
-	return admission_check_bytes(&s->admission, bytes, uid);
+	return s->mirror ? -EROFS : admission_check_bytes(&s->admission, bytes, uid);
 }
 
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid)
 {
-	return admission_check_value(&s->admission, key, size, uid);
+	return s->mirror ? -EROFS : admission_check_value(&s->admission, key, size, uid);
 }
 
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx)

@@ -1,6 +1,7 @@
 /* status_io.c: reads all parts of the node to build its status, reports and metrics. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "store/mirror/mirror.h"
 #include "store/server/internal.h"
 #include "store/server/metrics.h"
 #include "store/state/draft.h"
@@ -206,7 +207,10 @@ void store_status(struct store *s, struct store_status *out)
 	snprintf(out->silent, sizeof(out->silent), "%s", shown.silent[0] ? shown.silent : "none");
 	snprintf(out->role, sizeof(out->role), "%s", role_name(&raft));
 	snprintf(out->leader, sizeof(out->leader), "%s", leader ? leader->who.name : "none");
-	describe_health(s, &raft, &shown, &mvcc, out);
+	if (s->mirror)
+		mirror_io_status(s, out);
+	else
+		describe_health(s, &raft, &shown, &mvcc, out);
 	describe_reads(s, &raft, out);
 }
 
@@ -313,6 +317,10 @@ void store_status_text(struct store *s, struct writer *out)
 	if (s->config.leased)
 		writer_line(out, "read_lease: %s",
 			    read_lease_holds(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
+	if (s->mirror) {
+		mirror_io_status_text(s, out);
+		return;
+	}
 	status_unconfirmed(s, out);
 	write_clock_offsets(s, out);
 	writer_line(out, "silent: %s", t.silent);
@@ -320,7 +328,7 @@ void store_status_text(struct store *s, struct writer *out)
 
 bool store_complete(struct store *s)
 {
-	return atomic_load(&s->catch_up.complete);
+	return s->mirror ? mirror_complete(s->mirror) : atomic_load(&s->catch_up.complete);
 }
 
 void store_progress(struct store *s, struct store_progress *out)
@@ -328,6 +336,10 @@ void store_progress(struct store *s, struct store_progress *out)
 	struct peer_stats net = {0};
 	struct store_status status;
 	uint64_t taken = 0, total = 0;
+	if (s->mirror) {
+		mirror_io_progress(s, out);
+		return;
+	}
 	store_status(s, &status);
 	if (s->net)
 		peer_net_stats(s->net, &net);

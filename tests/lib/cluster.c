@@ -62,6 +62,23 @@ int rounds(int full)
 	return by > 1 && full / by > 0 ? full / by : by > 1 ? 1 : full;
 }
 
+int cluster_add_node(struct cluster *c)
+{
+	char dir[sizeof(c->dir)];
+	assert_true(c->count < CLUSTER_NODES_MAX);
+	const int i = c->count++;
+	struct cluster_node *n = &c->nodes[i];
+	memcpy(dir, c->dir, sizeof(dir));
+	snprintf(n->name, sizeof(n->name), "n%d", i + 1);
+	snprintf(n->data, sizeof(n->data), "%s/data%d", dir, i + 1);
+	snprintf(n->mount, sizeof(n->mount), "%s/mnt%d", dir, i + 1);
+	snprintf(n->log, sizeof(n->log), "%s/log%d", dir, i + 1);
+	snprintf(n->host, sizeof(n->host), "127.0.0.1");
+	assert_int_equal(mkdir(n->data, 0700), 0);
+	assert_int_equal(mkdir(n->mount, 0755), 0);
+	return i;
+}
+
 struct cluster *cluster_new(int count, const char *options)
 {
 	const char *tmp = getenv("TMPDIR");
@@ -73,18 +90,8 @@ struct cluster *cluster_new(int count, const char *options)
 	assert_non_null(mkdtemp(dir));
 	memcpy(c->dir, dir, sizeof(dir));
 	snprintf(c->options, sizeof(c->options), "%s", options ? options : "");
-	c->count = count;
-	for (int i = 0; i < count; i++) {
-		struct cluster_node *n = &c->nodes[i];
-		snprintf(n->name, sizeof(n->name), "n%d", i + 1);
-		snprintf(n->data, sizeof(n->data), "%s/data%d", dir, i + 1);
-		snprintf(n->mount, sizeof(n->mount), "%s/mnt%d", dir, i + 1);
-		snprintf(n->log, sizeof(n->log), "%s/log%d", dir, i + 1);
-		snprintf(n->host, sizeof(n->host), "127.0.0.1");
-		n->port = count > 1 ? free_port() : 0;
-		assert_int_equal(mkdir(n->data, 0700), 0);
-		assert_int_equal(mkdir(n->mount, 0755), 0);
-	}
+	for (int i = 0; i < count; i++)
+		c->nodes[cluster_add_node(c)].port = count > 1 ? free_port() : 0;
 	live = c;
 	static const int ends[] = {SIGINT, SIGTERM, SIGHUP, SIGABRT};
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++)
@@ -127,7 +134,10 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 	if (n->cluster[0])
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",cluster=%s",
 				       n->cluster);
-	for (int m = 0; !n->cluster[0] && c->count > 1 && m < c->count; m++)
+	int members = 0;
+	while (!n->mirror && members < c->count && !c->nodes[members].mirror)
+		members++;
+	for (int m = 0; !n->cluster[0] && members > 1 && m < members; m++)
 		at += (size_t)snprintf(options + at, sizeof(options) - at, "%s%s=%s:%d",
 				       m == 0 ? ",cluster=" : "/", c->nodes[m].name,
 				       c->nodes[m].host, c->nodes[m].port);
@@ -136,7 +146,7 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 				       n->client_port);
 	if (n->nomount)
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",nomount");
-	if (c->options[0])
+	if (c->options[0] && !n->mirror)
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",%s", c->options);
 	if (n->options[0])
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",%s", n->options);
@@ -331,7 +341,7 @@ static bool leader_known(void *ctx)
 	int voters = 0;
 	l->leader = -1;
 	for (int i = 0; i < l->c->count; i++) {
-		if (!runs(&l->c->nodes[i]) || l->c->nodes[i].nomount)
+		if (!runs(&l->c->nodes[i]) || l->c->nodes[i].nomount || l->c->nodes[i].mirror)
 			continue;
 		voters++;
 		if (!node_field(l->c, i, "leader", text, sizeof(text)))
@@ -370,7 +380,8 @@ static bool all_agree(void *ctx)
 	for (int i = 0; i < c->count; i++) {
 		char applied[64];
 		char revision[64];
-		if (c->nodes[i].pid <= 0 || c->nodes[i].stopped || c->nodes[i].nomount)
+		if (c->nodes[i].pid <= 0 || c->nodes[i].stopped || c->nodes[i].nomount ||
+		    c->nodes[i].mirror)
 			continue;
 		if (!node_field(c, i, "applied_index", applied, sizeof(applied)) ||
 		    !node_field(c, i, "revision", revision, sizeof(revision)))

@@ -21,7 +21,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#define CLUSTER_NODES_MAX 5
+#define CLUSTER_NODES_MAX 8
 #define CLUSTER_WAIT_MS 30000
 #define CLUSTER_END_MS 15000
 
@@ -33,6 +33,7 @@ struct cluster_node {
 	char options[256]; /* This node's options, in addition to the cluster's. */
 	char cluster[256]; /* The value of cluster=. Empty means all nodes. */
 	bool nomount;
+	bool mirror;     /* True for a node that mirror_add has added (mirrors.h). */
 	char host[40];   /* The address: 127.0.0.1, unless netns.h moved the node. */
 	char netns[64];  /* The path of the network namespace. Empty means the test's own. */
 	int port;        /* The port for peers. */
@@ -61,6 +62,8 @@ void cluster_require(void);
 /* Creates directories and reserves ports for `count` nodes, but starts no daemon. Only one cluster
  * may exist at a time. A single-node cluster does not listen on the network. */
 struct cluster *cluster_new(int count, const char *options);
+/* Creates the directories of one more node, and returns its index. */
+int cluster_add_node(struct cluster *c);
 /* Gives all nodes the option secret=, which client_port needs. Call this before starting them.
  * Returns the path of the key file, which is valid as long as the cluster exists. */
 const char *cluster_secret(struct cluster *c);

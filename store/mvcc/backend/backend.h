@@ -51,6 +51,9 @@ struct backend {
 	bool retired;
 };
 
+/* As the cluster id in a backend_config, this value accepts the store of any cluster. */
+#define BACKEND_ANY_CLUSTER UINT64_MAX
+
 struct backend_config {
 	const char *dir;
 	uint64_t map_bytes;
@@ -122,6 +125,9 @@ struct stored_block {
 	uint32_t crc;
 	bool hole;
 };
+/* Describes the newest version of a file block whose revision is at most id->main. */
+int backend_describe_block(struct backend *b, MDB_txn *txn, const struct block_id *id,
+			   struct stored_block *out);
 /* Calls `fn` for the blocks from `from` on, in key order, until `fn` returns nonzero. The scan
  * continues into the blocks of other files. */
 int backend_scan_blocks(struct backend *b, MDB_txn *txn, const struct block_id *from,
@@ -169,6 +175,8 @@ int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database w
 /* Stores one of the store's own values in the `metas` database. `key` includes its prefix: 's' for
  * the global counters, or 'l' for a value local to this node. */
 int backend_fill_internal(struct backend *b, MDB_txn *txn, const char *key, struct span value);
+/* Stores an entry at any place in a database. */
+int backend_fill_put(MDB_txn *txn, MDB_dbi dbi, struct span key, struct span value);
 int backend_fill_commit(MDB_txn *txn);
 void backend_fill_abort(MDB_txn *txn);
 

@@ -28,6 +28,13 @@ int backend_fill_internal(struct backend *b, MDB_txn *txn, const char *key, stru
 	return backend_errno(backend_put_checked(txn, b->metas, key, strlen(key), value));
 }
 
+int backend_fill_put(MDB_txn *txn, MDB_dbi dbi, struct span key, struct span value)
+{
+	MDB_val k = {key.size, (void *)key.data};
+	MDB_val v = {value.size, (void *)value.data};
+	return backend_errno(mdb_put(txn, dbi, &k, &v, 0));
+}
+
 int backend_fill_commit(MDB_txn *txn)
 {
 	return backend_errno(mdb_txn_commit(txn));

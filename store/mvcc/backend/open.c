@@ -105,6 +105,8 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 			 o->file, out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
 		return -EPROTONOSUPPORT;
 	}
+	if (o->config->cluster_id == BACKEND_ANY_CLUSTER)
+		return 0;
 	/* A store that has applied no log entry takes the configured cluster id. The store may have
 	 * been created before the node learned that id. */
 	if (out->applied == 0)

@@ -71,13 +71,31 @@ static int lmdb_find_block(struct backend *b, MDB_txn *txn, const struct block_i
 	return 0;
 }
 
-int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id,
-			    uint64_t *out)
+static struct stored_block stored_block_of(const uint8_t *key, size_t value_size)
+{
+	const struct block_id id = {.ino = backend_key_u64(key),
+				    .block = backend_key_u32(key + 8),
+				    .main = backend_key_u64(key + 12)};
+	return (struct stored_block){id, backend_key_u32(key + 20), value_size == 0};
+}
+
+int backend_describe_block(struct backend *b, MDB_txn *txn, const struct block_id *id,
+			   struct stored_block *out)
 {
 	MDB_val key, value;
 	int error = lmdb_find_block(b, txn, id, &key, &value);
 	if (!error)
-		*out = backend_key_u64((const uint8_t *)key.mv_data + 12);
+		*out = stored_block_of(key.mv_data, value.mv_size);
+	return error;
+}
+
+int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id,
+			    uint64_t *out)
+{
+	struct stored_block found;
+	int error = backend_describe_block(b, txn, id, &found);
+	if (!error)
+		*out = found.id.main;
 	return error;
 }
 
@@ -257,14 +275,10 @@ struct block_walk {
 static int walk_block(void *ctx, struct span key, struct span value)
 {
 	struct block_walk *walk = ctx;
-	const uint8_t *k = key.data;
 	if (key.size != BLOCK_KEY_BYTES)
 		return -EIO;
-	struct block_id id = {.ino = backend_key_u64(k),
-			      .block = backend_key_u32(k + 8),
-			      .main = backend_key_u64(k + 12)};
-	return walk->fn(walk->ctx,
-			&(struct stored_block){id, backend_key_u32(k + 20), value.size == 0});
+	const struct stored_block block = stored_block_of(key.data, value.size);
+	return walk->fn(walk->ctx, &block);
 }
 
 int backend_scan_blocks(struct backend *b, MDB_txn *txn, const struct block_id *from,

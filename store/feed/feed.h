@@ -1,0 +1,64 @@
+/* feed.h: answers the requests of mirrors, on a member or on another mirror.
+ *
+ * The feed keeps nothing about a mirror but its open request. It has no socket, thread or clock of
+ * its own. One thread owns it, passes it messages and the time, and supplies the ports.
+ *
+ * The feed limits its own processor time, so a thousand mirrors don't slow their upstream down.
+ * After each round of long polls it pauses, which lets the next round carry more changes. */
+#ifndef TALLY_STORE_FEED_FEED_H
+#define TALLY_STORE_FEED_FEED_H
+
+#include "store/feed/keyring.h"
+#include "store/feed/message.h"
+
+/* Beyond this number of open requests, a request gets FEED_UNAVAILABLE. */
+#define FEED_REQUESTS_MAX 8192u
+/* The owner must end a read barrier after this time. */
+#define FEED_BARRIER_NS INT64_C(2000000000)
+/* No request waits longer than this, whatever it asks for. */
+#define FEED_WAIT_NS_MAX INT64_C(8000000000)
+
+/* What the node that runs the feed knows about itself. */
+struct feed_source {
+	uint8_t status; /* FEED_OK, or the status with which each request is refused. */
+	/* True on a mirror, which sets the fields below. On a member, the feed learns from read
+	 * barriers whether the store is current. */
+	bool is_mirror;
+	struct mirror_paths paths; /* The paths that the store holds. */
+	int64_t current_ns;        /* The store had every completed write at this monotonic time. */
+	bool stale;                /* The node has lost touch with the cluster. */
+};
+
+/* None of these callbacks may block, or call a function of the feed. */
+struct feed_ports {
+	void *ctx;
+	void (*describe)(void *ctx, struct feed_source *out);
+	/* Sends an answer to the place that `route` names. */
+	void (*reply)(void *ctx, struct span route, struct span message);
+	/* Begins a read barrier, which the owner ends with feed_barrier_done. With `birth`, the
+	 * cluster must also get its birth number. Only one barrier runs at a time. */
+	void (*barrier)(void *ctx, bool birth);
+	/* Reports each request that was admitted. This callback may be NULL. */
+	void (*heard)(void *ctx, const struct feed_request *r, const struct grant *g,
+		      const struct exchange *x, int64_t now_ns);
+	/* Returns the processor time that the owner's thread has used. */
+	int64_t (*cpu_ns)(void *ctx);
+};
+
+struct feed;
+
+/* Creates a feed. The store and the keyring are borrowed until feed_free. */
+struct feed *feed_new(struct mvcc *m, struct keyring *keyring, const struct feed_ports *ports);
+/* Frees the feed, which may be NULL. Open requests get no answer. */
+void feed_free(struct feed *f);
+/* Takes a copy of a message from the network, which feed_run will answer. Returns false if the
+ * message was denied, because it has no valid key. */
+bool feed_receive(struct feed *f, struct span route, struct span message, int64_t now_ns);
+void feed_barrier_done(struct feed *f, int error);
+/* Does a bounded amount of work, and returns the monotonic time of the next call. Call it also
+ * after each of the two functions above, and after each new revision while feed_has_polls. */
+int64_t feed_run(struct feed *f, int64_t now_ns);
+/* Returns true if a new revision needs a call of feed_run before the time that it has returned. */
+bool feed_has_polls(const struct feed *f);
+
+#endif

@@ -1,0 +1,97 @@
+/* internal.h: the fields of struct mirror, and the functions that the files of store/mirror share.
+ *
+ * Take `writing` before `lock`. Nobody waits for the disk or the network while holding `lock`. */
+#ifndef TALLY_STORE_MIRROR_INTERNAL_H
+#define TALLY_STORE_MIRROR_INTERNAL_H
+
+#include "base/host_port.h"
+#include "store/mirror/identity.h"
+#include "store/mirror/journal.h"
+#include "store/mirror/mirror.h"
+#include "store/mirror/upstream.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#define MS INT64_C(1000000)
+
+/* What a store says about itself. It is a metadata value in each store that a jump has built. */
+struct copy_note {
+	bool exists;
+	struct mirror_paths paths;
+	int64_t repaired_ns; /* The wall-clock time of the repair that has built the store, or 0. */
+};
+
+/* The upstream that barriers use: the one from which the store is following changes. */
+struct route {
+	uint64_t serial; /* This number changes with each new connection. It is 0 without one. */
+	char address[HOST_PORT_NUMERIC_BYTES];
+	bool second_key;
+	uint64_t birth;
+};
+
+/* A barrier that the upstream has answered. Its reads wait until the store has `needs`. */
+struct target {
+	uint64_t read_id; /* The id of the last of these reads, or 0 if there is no target. */
+	uint64_t needs;
+	struct feed_position position;
+	int64_t set_ns;
+};
+
+/* The state of mirror_run_barrier. Only the thread that calls it uses these fields. */
+struct barrier {
+	struct upstream upstream;
+	struct route route; /* The route to which `upstream` is connected. */
+	uint64_t asked_id;  /* The read id of the request that is under way, or 0. */
+	bool reused;        /* That request is not the first one on its connection. */
+};
+
+struct mirror {
+	const struct store_config *config;
+	struct mirror_events events;
+	struct mirror_identity identity;
+	int lock_fd;
+	struct mvcc *mvcc;
+	_Atomic uint64_t sequence;
+	atomic_bool complete;
+
+	/* The thread that follows, and the fields that only this thread uses once it runs. */
+	pthread_t thread;
+	bool runs;
+	atomic_bool stopping;
+	int wake_fd;
+	struct journal journal;
+	struct copy_note note;
+	struct labels labels;
+
+	struct barrier barrier;
+
+	pthread_mutex_t writing; /* The thread that changes the store holds this mutex. */
+	pthread_mutex_t lock;    /* This mutex guards the fields below. */
+	struct mirror_status status;
+	struct route route;
+	uint64_t failed_serial; /* The route on which a barrier has failed last. */
+	struct target target;
+	uint64_t confirmed_id; /* All reads up to this id have passed their barrier. */
+	int64_t reset_ns;      /* The time until which a reset is wanted, or 0. */
+};
+
+/* Wakes the thread that follows. */
+void mirror_wake_follower(struct mirror *m);
+/* Returns a request of this type with the mirror's sender and position. */
+struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birth);
+/* Stores the note and the table of labels in a store, and flushes it. The caller must be that
+ * store's only writer. */
+int mirror_write_meta(struct mvcc *store, const struct copy_note *note,
+		      const struct labels *labels);
+
+/* The main function of the thread that follows (follow.c). */
+void *follow_run(void *mirror);
+
+/* Returns true if reads wait for a revision that the store does not have yet (barrier.c). */
+bool barrier_waits(struct mirror *m);
+/* Lets the waiting reads pass, if the store has their revision. Call it after each release of
+ * `writing`. */
+void barrier_settle(struct mirror *m);
+
+#endif

@@ -1,0 +1,312 @@
+/* Tests how a mirror follows its upstreams: copies, jumps, failover, refusals, repair and reset. */
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/run.h"
+#include "tests/lib/script.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+
+struct content {
+	const char *file;
+	const char *text;
+};
+
+static bool has_content(void *ctx)
+{
+	const struct content *c = ctx;
+
+	return file_is(c->file, c->text);
+}
+
+/* Waits for a change without a read barrier, so that only the long poll can bring it. */
+static void await_file(const struct cluster *c, int i, const char *name, const char *text)
+{
+	struct content wanted = {path("%s/%s", c->nodes[i].mount, name), text};
+
+	if (!wait_until(has_content, &wanted, CLUSTER_WAIT_MS))
+		cluster_fail("%s never holds %s", wanted.file, text);
+}
+
+/* Starts the member n1 with some files, and n2 as a mirror of `web` and `tls/web`. */
+static struct cluster *member_and_mirror(const char **key)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	script_says(
+		c,
+		"cd $m1; mkdir -p web/sub tls/web tls/db db; echo one >web/f; echo crt "
+		">tls/web/crt;"
+		"echo HIDDEN >db/HIDDEN; echo HIDDEN >tls/db/key; setfattr -n user.a -v HIDDEN tls;"
+		"head -c 1000000 /dev/urandom >web/big; ln -s f web/link",
+		"");
+	*key = mirror_key_file(c, 0, "web --only web --only tls/web");
+	mirror_up(c, *key, "1", NULL);
+	return c;
+}
+
+static void a_mirror_has_only_its_paths(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	script_says(
+		c, "cd $m2; find . | sort | xargs; diff -r $m1/web web",
+		". ./tls ./tls/web ./tls/web/crt ./web ./web/big ./web/f ./web/link ./web/sub\n");
+	script_says(c,
+		    "cd $m1; echo HIDDEN >>db/HIDDEN; mv web/big db/; mv db/big web/back; echo two "
+		    ">web/f",
+		    "");
+	await_file(c, 1, "web/f", "two\n");
+	script_says(c,
+		    "cmp $m1/web/back $m2/web/back; cat $m2/web/f@-1; ! grep -rq HIDDEN $d2/store",
+		    "one\n");
+	script_refuses(c, "touch $m2/web/f", 1, "Read-only file system");
+	assert_int_equal(node_number(c, 1, "jumps"), 1);
+}
+
+static void a_large_change_arrives_as_one_revision(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	script_says(c,
+		    "mkdir $m1/db/t; for i in 1 2 3; do head -c 3000000 /dev/urandom >$m1/db/t/$i; "
+		    "done;"
+		    "mv $m1/db/t $m1/web/t",
+		    "");
+	mirror_sync(c, 1);
+	const uint64_t revision = node_number(c, 0, "revision");
+	const uint64_t received = node_number(c, 1, "received_bytes");
+	script_says(c, path("diff -r $m1/web $m2/web; test ! -e $m2/web/t@%d", (int)revision - 1),
+		    "");
+	script_says(c,
+		    "mv $m1/web/t $m1/web/u; printf x | dd of=$m1/web/u/1 conv=notrunc status=none",
+		    "");
+	mirror_sync(c, 1);
+	script_says(c, "diff -r $m1/web $m2/web", "");
+	assert_in_range(node_number(c, 1, "received_bytes") - received, 30000, 40000);
+}
+
+static void a_mirror_boots_alone_and_then_fetches_what_differs(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	script_says(c, "echo two >$m1/web/f", "");
+	await_file(c, 1, "web/f", "two\n");
+	node_kill(c, 1);
+	script_says(c,
+		    "cd $m1; echo three >web/f; rm web/link; echo more >>web/big; echo >db/x;"
+		    "ctl1 compact $(sed -n 's/^revision: //p' @status) >/dev/null",
+		    "");
+	node_stop(c, 0);
+	node_start(c, 1);
+	script_says(c, "cat $m2/web/f", "two\n");
+	mirror_await(c, 1, "health", "does not answer");
+	node_continue(c, 0);
+	mirror_sync(c, 1);
+	await_file(c, 1, "web/f", "three\n");
+	script_says(c, "diff -r $m1/web $m2/web", "");
+	assert_int_equal(node_number(c, 1, "jumps"), 1);
+	assert_in_range(node_number(c, 1, "received_bytes"), 1, 40000);
+}
+
+static void a_chain_of_mirrors_survives_its_upstreams(void **state)
+{
+	struct cluster *c = mirrors_cluster(3, "");
+	char upstream[128];
+
+	(void)state;
+	script_says(c, "mkdir $m1/web $m1/db; echo 0 >$m1/web/f", "");
+	const int site = mirror_up(c, mirror_key_file(c, 0, "site"), "123", NULL);
+	const int leaf = mirror_up(c, mirror_key_file(c, site, "web --only web"), "4",
+				   "consistency=linearizable");
+	for (int i = 1; i <= 20; i++) {
+		assert_int_equal(file_write(path("%s/web/f", c->nodes[i % 3].mount), path("%d", i)),
+				 0);
+		assert_true(file_is(path("%s/web/f", c->nodes[leaf].mount), path("%d", i)));
+	}
+	assert_true(node_field(c, site, "upstream", upstream, sizeof(upstream)));
+	int followed = 0;
+	while (c->nodes[followed].client_port != strtol(strchr(upstream, ':') + 1, NULL, 10))
+		followed++;
+	node_kill(c, followed);
+	assert_int_equal(file_write(path("%s/web/f", c->nodes[cluster_leader(c)].mount), "on"), 0);
+	await_file(c, site, "web/f", "on");
+	await_file(c, leaf, "web/f", "on");
+}
+
+static void a_revoked_key_ends_in_the_whole_tree(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	(void)state;
+	script_says(c, "echo one >$m1/f", "");
+	const char *key = mirror_key_file(c, 0, "site");
+	const int site = mirror_up(c, key, "1", NULL), twin = mirror_up(c, key, "2", NULL);
+	const int web = mirror_up(c, mirror_key_file(c, site, "web"), "2", NULL);
+	script_says(c, "ctl1 mirror revoke site/web; echo two >$m1/f", NULL);
+	mirror_await(c, web, "health", "revoked");
+	await_file(c, twin, "f", "two\n");
+	script_says(c, "ctl1 mirror revoke site; echo three >$m1/f", NULL);
+	mirror_await(c, site, "health", "revoked");
+	mirror_await(c, twin, "health", "revoked");
+	script_says(c, "cat $m2/f $m3/f $m4/f", "two\ntwo\none\n");
+	script_says(c, path("ctl1 mirror key site >%s", key), "");
+	kill(c->nodes[site].pid, SIGHUP);
+	await_file(c, site, "f", "three\n");
+}
+
+/* A cluster of three gets the same id again, so only its birth number tells it from the old one. */
+static void a_wiped_cluster_is_refused_until_a_reset(void **state)
+{
+	struct cluster *c = mirrors_cluster(3, "");
+
+	(void)state;
+	script_says(c, "echo old >$m1/f", "");
+	const int mirror = mirror_up(c, mirror_key_file(c, 0, "web"), "123", NULL);
+	for (int i = 0; i < 3; i++)
+		node_end(c, i);
+	for (int i = 0; i < 3; i++) {
+		dir_remove(c->nodes[i].data);
+		node_spawn(c, i);
+	}
+	for (int i = 0; i < 3; i++)
+		node_wait(c, i);
+	script_says(c, "for i in 1 2 3 4 5; do echo new >$m1/f; done; ctl1 compact 5", NULL);
+	mirror_await(c, mirror, "health", "another cluster");
+	script_says(c, "cat $m4/f", "old\n");
+	script_says(c, "ctl4 mirror reset", NULL);
+	script_says(c, "cat $m4/f; echo newer >$m1/f", "new\n");
+	await_file(c, mirror, "f", "newer\n");
+}
+
+static void a_cluster_that_was_put_back_is_refused(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	node_end(c, 0);
+	script_says(c, "cp -a $d1 saved", "");
+	node_start(c, 0);
+	script_says(c, "echo two >$m1/web/f", "");
+	await_file(c, 1, "web/f", "two\n");
+	node_end(c, 0);
+	script_says(c, "rm -r $d1; mv saved $d1", "");
+	node_start(c, 0);
+	mirror_await(c, 1, "health", "is behind this mirror");
+	script_says(c, "for i in 1 2 3; do echo other >$m1/web/f; done", "");
+	mirror_await(c, 1, "health", "has another history");
+	script_says(c, "cat $m2/web/f", "two\n");
+}
+
+static void a_key_of_another_label_feeds_nothing(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	const char *other = mirror_key_file(c, 0, "other --only web");
+	const int mirror = mirror_up(c, other, "1", NULL);
+	node_end(c, mirror);
+	mirror_configure(c, mirror, other, "2", NULL);
+	node_start(c, mirror);
+	mirror_await(c, mirror, "health", "refuses this key");
+	script_says(c, "cat $m3/web/f", "one\n");
+}
+
+static void a_new_key_brings_other_paths(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	node_end(c, 1);
+	mirror_configure(c, 1, mirror_key_file(c, 0, "web --only tls/web"), "1", NULL);
+	node_start(c, 1);
+	script_says(c, "cd $m2; find . | sort | xargs", ". ./tls ./tls/web ./tls/web/crt\n");
+}
+
+static void a_check_repairs_a_damaged_copy(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	script_says(c, "yes NEEDLE | head -c 20000 >$m1/web/g", "");
+	mirror_sync(c, 1);
+	node_end(c, 1);
+	node_start(c, 1);
+	mirror_await(c, 1, "checks", "1");
+	assert_int_equal(node_number(c, 1, "jumps"), 0);
+	node_end(c, 1);
+	script_says(c,
+		    "at=$(grep -abo NEEDLE $d2/store/data.mdb | sed -n '100s/:.*//p');"
+		    "printf X | dd of=$d2/store/data.mdb bs=1 seek=$at conv=notrunc status=none",
+		    "");
+	node_start(c, 1);
+	char *text = file_load(path("%s/web/g", c->nodes[0].mount), &(size_t){0});
+	await_file(c, 1, "web/g", text);
+	free(text);
+	script_says(c, "grep -c 'copy differs' log2", "1\n");
+}
+
+static void on_a_full_disk_a_mirror_serves_what_it_has(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	(void)state;
+	script_says(c, "echo one >$m1/f", "");
+	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
+	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=16m"), 0);
+	node_start(c, mirror);
+	script_says(
+		c,
+		"head -c 14000000 /dev/zero >$d2/ballast; head -c 4000000 /dev/urandom >$m1/big;"
+		"echo two >$m1/f",
+		"");
+	mirror_await(c, mirror, "health", "is full");
+	script_says(c, "cat $m2/f; rm $d2/ballast", "one\n");
+	await_file(c, mirror, "f", "two\n");
+	script_says(c, "cmp $m1/big $m2/big", "");
+}
+
+static void members_and_mirrors_refuse_each_others_data(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	node_end(c, 0);
+	node_end(c, 1);
+	script_refuses(c, path("%s $d2 $m2", tallyfs_binary()), 1, "holds the copy of a mirror");
+	script_refuses(c, path("%s $d1 $m1 -o mirror=localhost,secret=%s", tallyfs_binary(), key),
+		       1, "holds the data of a member");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+		TEST(a_mirror_has_only_its_paths),
+		TEST(a_large_change_arrives_as_one_revision),
+		TEST(a_mirror_boots_alone_and_then_fetches_what_differs),
+		TEST(a_chain_of_mirrors_survives_its_upstreams),
+		TEST(a_revoked_key_ends_in_the_whole_tree),
+		TEST(a_wiped_cluster_is_refused_until_a_reset),
+		TEST(a_cluster_that_was_put_back_is_refused),
+		TEST(a_key_of_another_label_feeds_nothing),
+		TEST(a_new_key_brings_other_paths),
+		TEST(a_check_repairs_a_damaged_copy),
+		TEST(on_a_full_disk_a_mirror_serves_what_it_has),
+		TEST(members_and_mirrors_refuse_each_others_data),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
