@@ -17,7 +17,7 @@ _tallyfs() {
 		secret=*) how=(-f) ;;
 		etcd_tls=*) how=(-d -W off) ;;
 		*=*) how=(-W '') ;;
-		*) how=(-W 'consistency= degraded= name= cluster= listen= client= metrics= secret= timeout=
+		*) how=(-W 'consistency= degraded= name= cluster= mirror= listen= client= metrics= secret= timeout=
 			heartbeat= election= lock_ttl= publish_idle= max_file= quota= retain= rev_mark= inotify
 			snapshot_rate=
 			stat= existing nomount ro rw remount allow_other allow_suid allow_dev acl noacl
