@@ -19,7 +19,7 @@ groups:
           summary: "{{ $labels.instance }} has no leader, so writes fail. Start the other nodes, or repair the network."
 
       - alert: TallyfsUnhealthy
-        expr: tallyfs_healthy == 0 and tallyfs_raft_has_leader == 1
+        expr: tallyfs_healthy == 0 unless tallyfs_raft_has_leader == 0
         for: 5m
         labels:
           severity: warning
@@ -73,3 +73,11 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} gets messages without its key. Compare secret= on all nodes."
+
+      - alert: TallyfsMirrorStale
+        expr: tallyfs_mirror_seconds_since_current > 60
+        for: 4m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The mirror {{ $labels.instance }} may serve old files. The line health in @status tells why."

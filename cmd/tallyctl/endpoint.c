@@ -59,8 +59,8 @@ static bool is_json_integer(struct span s)
 /* Returns true for the status fields that are always JSON strings, even with a value like "12". */
 static bool is_string_field(struct span key)
 {
-	static const char *const names[] = {"name",       "leader",  "id",
-					    "cluster_id", "version", "health"};
+	static const char *const names[] = {"name",    "leader", "id",    "cluster_id",
+					    "version", "health", "label", "paths"};
 
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		if (key.size == strlen(names[i]) && memcmp(key.data, names[i], key.size) == 0)
@@ -76,8 +76,7 @@ static json_t *status_value_json(struct span key, struct span value)
 	return ctl_json_string(value);
 }
 
-/* Converts the "key: value" lines of @status into a JSON object. */
-static json_t *status_text_json(struct span text)
+json_t *ctl_status_json(struct span text)
 {
 	const char *at = text.data;
 	const char *end = at + text.size;
@@ -111,7 +110,7 @@ struct endpoint_query {
 
 static void status_add_json(json_t *object, struct span text)
 {
-	json_object_set_new(object, "status", status_text_json(text));
+	json_object_set_new(object, "status", ctl_status_json(text));
 }
 
 static void status_plain(struct span name, struct span text, bool first)

@@ -202,16 +202,22 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 }
 
 /* Prints the status, with the mirrors that `endpoint` knows. An older version knows none. */
-static void status_print(struct ctl *ctl, int endpoint, const struct overview *v)
+static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 {
 	struct client_call call = {.endpoint = endpoint, .only = true};
 	struct census mirrors;
+	int status = CTL_DONE;
 
 	if (!census_take(ctl, &call, &mirrors))
 		census_done(&mirrors);
-	(ctl->options->json ? status_json : status_table)(v, &mirrors);
+	client_call_done(&call);
+	if (strcmp(overview_self(v)->report.role, "mirror") == 0)
+		status = mirror_status_print(ctl, &call, &mirrors);
+	else
+		(ctl->options->json ? status_json : status_table)(v, &mirrors);
 	census_done(&mirrors);
 	client_call_done(&call);
+	return status;
 }
 
 /* Starts a new screen of `status --watch`. `v` is NULL if no node has answered. */
@@ -247,9 +253,8 @@ int ctl_status(struct ctl *ctl)
 			break;
 		if (watch && !ctl->options->json && (found || !first))
 			status_title(found ? &v : NULL, first);
-		if (found)
-			status_print(ctl, call.endpoint, &v);
-		status = found ? CTL_DONE : status_report_failure(ctl, &call);
+		status = found ? status_print(ctl, call.endpoint, &v)
+			       : status_report_failure(ctl, &call);
 		if (!watch || (first && !found) || fflush(stdout) != 0)
 			break;
 		ctl_pause(WATCH_MS);

@@ -2,8 +2,10 @@
  * Names begin with tallyfs_, units are seconds and bytes, and counters end in _total. */
 #include "fs/fuse/counters.h"
 
+#include "base/clock.h"
 #include "fs/fuse/mount.h"
 #include "store/api/endpoint.h"
+#include "store/mirror/mirror.h"
 #include "store/server/fleet_io.h"
 #include "store/server/metrics.h"
 
@@ -56,13 +58,17 @@ static void histogram(struct writer *out, const char *name, const char *label,
 static void write_node_metrics(const char *consistency, const struct store_metrics *f,
 			       struct writer *out)
 {
-	static const char *const roles[] = {"leader", "follower", "candidate", "learner"};
-
 	family(out, "info", "gauge", "What this node is; always 1.");
 	writer_line(out, "tallyfs_info{name=\"%s\",version=\"%s\",consistency=\"%s\"} 1",
 		    f->status.name, TALLYFS_VERSION, consistency);
 	gauge(out, "healthy", strcmp(f->status.health, "ok") == 0,
 	      "1 if @status says that the health is ok.");
+}
+
+static void write_role_metrics(const struct store_metrics *f, struct writer *out)
+{
+	static const char *const roles[] = {"leader", "follower", "candidate", "learner"};
+
 	family(out, "raft_role", "gauge", "1 for the role that this node has.");
 	for (size_t i = 0; i < sizeof(roles) / sizeof(*roles); i++)
 		writer_line(out, "tallyfs_raft_role{role=\"%s\"} %d", roles[i],
@@ -134,7 +140,7 @@ static void write_network_metrics(const struct store_metrics *f, struct writer *
 			    refused[i].reason, refused[i].count);
 }
 
-static void write_store_metrics(const struct store_metrics *f, struct writer *out)
+static void write_wal_metrics(const struct store_metrics *f, struct writer *out)
 {
 	gauge(out, "wal_size_bytes", f->status.wal_bytes, "The log on disk.");
 	counter(out, "wal_saves_total", f->saves_made, "Saves that the log has taken.");
@@ -142,6 +148,10 @@ static void write_store_metrics(const struct store_metrics *f, struct writer *ou
 	family(out, "wal_sync_duration_seconds", "histogram",
 	       "How long a batch of saves took to be written and synced.");
 	histogram(out, "wal_sync_duration_seconds", "", &f->log_writes);
+}
+
+static void write_store_metrics(const struct store_metrics *f, struct writer *out)
+{
 	gauge(out, "store_revision", f->status.revision, "The newest revision.");
 	gauge(out, "store_compact_revision", f->status.compact_revision,
 	      "The oldest revision that can be read; 0: all can.");
@@ -149,7 +159,6 @@ static void write_store_metrics(const struct store_metrics *f, struct writer *ou
 	      "What was below this revision has been deleted.");
 	gauge(out, "store_keys", f->status.keys, "Keys that are there now.");
 	gauge(out, "store_live_bytes", f->live_bytes, "What the live keys take of the quota.");
-	gauge(out, "store_quota_bytes", f->quota_bytes, "The quota.");
 	gauge(out, "store_db_size_bytes", f->status.db_bytes, "The file of the store.");
 	gauge(out, "store_db_used_bytes", f->status.used_bytes, "What of that file is in use.");
 	gauge(out, "store_watchers", f->watchers, "Watchers of this node.");
@@ -159,6 +168,38 @@ static void write_store_metrics(const struct store_metrics *f, struct writer *ou
 	family(out, "store_commit_duration_seconds", "histogram",
 	       "How long a commit to the store's file took.");
 	histogram(out, "store_commit_duration_seconds", "", &f->commits);
+}
+
+/* A mirror has none of these metrics, so the alert rules about Raft and the quota leave it out. */
+static void write_member_metrics(const struct store_metrics *f, struct writer *out)
+{
+	write_role_metrics(f, out);
+	write_raft_metrics(f, out);
+	write_peers_metrics(f, out);
+	write_network_metrics(f, out);
+	write_wal_metrics(f, out);
+	gauge(out, "store_quota_bytes", f->quota_bytes, "The quota.");
+}
+
+static void write_mirror_metrics(struct mirror *m, const struct store_metrics *f,
+				 struct writer *out)
+{
+	struct mirror_status s;
+
+	mirror_status(m, &s);
+	family(out, "mirror_info", "gauge", "The label of this mirror; always 1.");
+	writer_line(out, "tallyfs_mirror_info{label=\"%s\"} 1", s.label);
+	family(out, "mirror_seconds_since_current", "gauge",
+	       "The time since this mirror was known to have every change in its paths.");
+	writer_line(out, "tallyfs_mirror_seconds_since_current %.3f",
+		    (double)(clock_mono_ns() - s.current_ns) / 1e9);
+	counter(out, "mirror_received_bytes_total", s.received_bytes, "Bytes from upstreams.");
+	counter(out, "mirror_jumps_total", s.jumps,
+		"Copies of the whole state, the first included.");
+	counter(out, "mirror_checks_total", s.checks,
+		"Checks that found the upstream's copy equal.");
+	counter(out, "mirror_repairs_total", s.repairs, "Checks that found a difference.");
+	counter(out, "read_barriers_total", f->barriers_asked, "Reads that asked the cluster.");
 }
 
 static void write_fleet_metrics(struct store *s, struct writer *out)
@@ -269,9 +310,10 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
 
 	store_metrics(s, &f);
 	write_node_metrics(store_consistency(store_settings(s)), &f, out);
-	write_raft_metrics(&f, out);
-	write_peers_metrics(&f, out);
-	write_network_metrics(&f, out);
+	if (store_mirror(s))
+		write_mirror_metrics(store_mirror(s), &f, out);
+	else
+		write_member_metrics(&f, out);
 	write_store_metrics(&f, out);
 	write_fleet_metrics(s, out);
 	if (fs)

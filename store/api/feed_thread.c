@@ -5,7 +5,8 @@
 #include "base/thread.h"
 #include "store/cluster/identity.h"
 #include "store/feed/feed.h"
-#include "store/mirror/mirror.h"
+#include "store/mirror/reporter.h"
+#include "store/server/fleet_io.h"
 #include "store/watch/watch.h"
 
 #include <stdlib.h>
@@ -22,6 +23,7 @@ struct feed_thread {
 	struct feed *feed;
 	struct watch_listener watcher;
 	struct store_op barrier;
+	struct fleet_reporter *reporter; /* A mirror has one from the first request on. */
 	pthread_t thread;
 	bool runs;
 
@@ -110,6 +112,24 @@ static void send_reply(void *ctx, struct span route, struct span message)
 	listener_reply(t->listener, &to, message, (struct span){NULL, 0});
 }
 
+static void on_heard(void *ctx, const struct feed_request *r, const struct grant *g,
+		     const struct exchange *x, bool refused, int64_t now_ns)
+{
+	struct feed_thread *t = ctx;
+	struct fleet *fleet = store_fleet(t->store);
+
+	fleet_heard(fleet, &(struct fleet_contact){r, g, x->second_key, refused, now_ns});
+	if (!t->reporter && store_mirror(t->store))
+		t->reporter = reporter_start(store_mirror(t->store), fleet);
+}
+
+static void on_quiet(void *ctx, const struct mirror_paths *paths, uint64_t after, uint64_t last)
+{
+	struct feed_thread *t = ctx;
+
+	fleet_note_quiet(store_fleet(t->store), paths, after, last);
+}
+
 static int64_t cpu_ns(void *ctx)
 {
 	(void)ctx;
@@ -175,6 +195,8 @@ struct feed_thread *feed_thread_new(struct store *s, struct listener *l)
 						.describe = describe,
 						.reply = send_reply,
 						.barrier = begin_barrier,
+						.heard = on_heard,
+						.quiet = on_quiet,
 						.cpu_ns = cpu_ns});
 	pthread_mutex_init(&t->lock, NULL);
 	pthread_condattr_init(&monotonic);
@@ -209,6 +231,7 @@ static void end_thread(struct feed_thread *t)
 	pthread_cond_signal(&t->wake);
 	pthread_mutex_unlock(&t->lock);
 	pthread_join(t->thread, NULL);
+	reporter_stop(t->reporter);
 	store_interrupt(t->store, &t->barrier, clock_mono_ns());
 	pthread_mutex_lock(&t->lock);
 	while (t->barrier_runs)

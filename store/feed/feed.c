@@ -303,15 +303,16 @@ static void admit(struct feed *f, struct waiter *w)
 	const struct feed_request *r = &w->request;
 	const bool polls = r->type == FEED_FOLLOW && r->wait_ms > 0 && r->cursor.rev.main == 0;
 	uint8_t status = verdict(f, w);
-
 	/* This node may soon have the mirror's revision, and will have it after a barrier. */
-	if (status != FEED_OK && (status != FEED_BEHIND || (!polls && r->type <= FEED_JUMP))) {
+	const bool admitted =
+		status == FEED_OK || (status == FEED_BEHIND && (polls || r->type > FEED_JUMP));
+	const bool foreign = status == FEED_OTHER_CLUSTER || status == FEED_OTHER_HISTORY;
+
+	if (f->ports.heard && (admitted || foreign))
+		f->ports.heard(f->ports.ctx, r, &w->grant, &w->exchange, foreign, f->now_ns);
+	if (!admitted)
 		refuse(f, w, status);
-		return;
-	}
-	if (f->ports.heard)
-		f->ports.heard(f->ports.ctx, r, &w->grant, &w->exchange, f->now_ns);
-	if (polls)
+	else if (polls)
 		park_poll(f, w);
 	else if (r->type == FEED_FOLLOW)
 		TAILQ_INSERT_TAIL(&f->catch_ups, w, link);
@@ -325,6 +326,11 @@ static void admit(struct feed *f, struct waiter *w)
 
 /* --- long polls --- */
 
+static bool is_quiet(const struct shared_page *s)
+{
+	return !s->error && !s->page.more && s->page.items.size == 0;
+}
+
 static const struct shared_page *read_shared(struct feed *f, const struct waiter *w)
 {
 	struct shared_page *s = &f->shared[(w->paths_hash + w->scanned) % SHARED_PAGES];
@@ -335,6 +341,8 @@ static const struct shared_page *read_shared(struct feed *f, const struct waiter
 		s->paths = w->grant.paths;
 		s->error = page_history(f->m, &s->paths, s->after, f->head.revision,
 					&(struct feed_cursor){0}, &s->page);
+		if (f->ports.quiet && is_quiet(s))
+			f->ports.quiet(f->ports.ctx, &s->paths, s->after, f->head.revision);
 	}
 	return s;
 }
@@ -345,8 +353,7 @@ static void serve_poll(struct feed *f, struct waiter *w)
 	const bool due = f->now_ns >= w->due_ns || w->request.labels_version < f->labels.version;
 	const uint8_t status = verdict(f, w);
 	const struct shared_page *s = status == FEED_OK ? read_shared(f, w) : NULL;
-	const bool quiet =
-		s ? !s->error && !s->page.more && s->page.items.size == 0 : status == FEED_BEHIND;
+	const bool quiet = s ? is_quiet(s) : status == FEED_BEHIND;
 
 	if (quiet && !due) {
 		w->scanned = s ? f->head.revision : 0;

@@ -38,9 +38,13 @@ struct feed_ports {
 	/* Begins a read barrier, which the owner ends with feed_barrier_done. With `birth`, the
 	 * cluster must also get its birth number. Only one barrier runs at a time. */
 	void (*barrier)(void *ctx, bool birth);
-	/* Reports each request that was admitted. This callback may be NULL. */
+	/* Reports each request that was admitted, or `refused` because its mirror has another
+	 * history. This callback may be NULL. */
 	void (*heard)(void *ctx, const struct feed_request *r, const struct grant *g,
-		      const struct exchange *x, int64_t now_ns);
+		      const struct exchange *x, bool refused, int64_t now_ns);
+	/* Reports that no revision above `after`, up to `last`, concerns the paths of a long poll.
+	 * This callback may be NULL. */
+	void (*quiet)(void *ctx, const struct mirror_paths *paths, uint64_t after, uint64_t last);
 	/* Returns the processor time that the owner's thread has used. */
 	int64_t (*cpu_ns)(void *ctx);
 };

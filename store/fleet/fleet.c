@@ -12,11 +12,11 @@
 #define SLOTS_AT_ONCE 4096u
 #define NO_SLOT UINT32_MAX
 
-/* What fleet_set_needs has told about one set of paths. */
+/* The newest run of revisions that do not concern one set of paths: above `after`, up to `last`. */
 struct progress {
 	struct index_link link; /* This field must be first. */
-	uint64_t needs;
-	uint64_t checked;
+	uint64_t after;
+	uint64_t last;
 	size_t references;
 };
 
@@ -88,16 +88,16 @@ static void progress_release(struct fleet *f, struct progress *p)
 	free(p);
 }
 
-void fleet_set_needs(struct fleet *f, const struct mirror_paths *paths, uint64_t needs,
-		     uint64_t checked)
+void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_t after,
+		      uint64_t last)
 {
 	const uint64_t hash = progress_hash(f, paths);
 
 	pthread_mutex_lock(&f->mutex);
 	struct progress *p = (struct progress *)fleet_index_find(&f->progresses, hash);
-	if (p) {
-		p->needs = needs;
-		p->checked = checked;
+	if (p && last >= p->after) {
+		p->after = after <= p->last ? MIN(after, p->after) : after;
+		p->last = MAX(last, p->last);
 	}
 	pthread_mutex_unlock(&f->mutex);
 }
@@ -157,8 +157,8 @@ static struct fleet_row entry_row(const struct entry *e, int64_t now_ns)
 	struct fleet_row row = e->row;
 
 	row.age_ns += MAX(0, now_ns - e->stored_ns);
-	if (row.reached > 0 && row.reached >= e->progress->needs)
-		row.reached = MAX(row.reached, e->progress->checked);
+	if (row.reached > 0 && row.reached >= e->progress->after)
+		row.reached = MAX(row.reached, e->progress->last);
 	return row;
 }
 
@@ -253,9 +253,11 @@ static struct entry *fleet_visit(struct fleet *f, uint32_t slot, int64_t now_ns)
 void fleet_heard(struct fleet *f, const struct fleet_contact *c)
 {
 	const uint64_t paths_hash = progress_hash(f, &c->grant->paths);
+	/* A mirror that fetches all files anew does not trust the revision that it has. */
+	const bool has_nothing = c->refused || c->request->everything;
 	const struct fleet_row row = {.sender = c->request->sender,
 				      .label = c->grant->label,
-				      .reached = c->refused ? 0 : c->request->sender.revision,
+				      .reached = has_nothing ? 0 : c->request->sender.revision,
 				      .level = 1,
 				      .old_key = c->old_key,
 				      .refused = c->refused};

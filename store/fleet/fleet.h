@@ -31,10 +31,10 @@ struct fleet_contact {
 /* Records the sender of a request, and the rows of a FEED_REPORT. Replays change nothing. A row is
  * ignored unless its label is the sender's or lies below it. Each row takes constant time. */
 void fleet_heard(struct fleet *f, const struct fleet_contact *c);
-/* Records that no revision after `needs`, up to `checked`, concerns these paths. A mirror of these
- * paths that has the revision `needs` then counts as having reached `checked`. */
-void fleet_set_needs(struct fleet *f, const struct mirror_paths *paths, uint64_t needs,
-		     uint64_t checked);
+/* Records that no revision above `after`, up to `last`, concerns these paths. A mirror of these
+ * paths that has the revision `after` then counts as having reached `last`. */
+void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_t after,
+		      uint64_t last);
 
 /* The circumstances under which the table is read. */
 struct fleet_view {

@@ -1,4 +1,4 @@
-"""monitoring.py METRICS: holds the alert rules and the dashboard against METRICS, a file with the /metrics of a leader."""
+"""monitoring.py LEADER MIRROR: holds the alert rules and the dashboard against two files, with the /metrics of a leader and of a mirror."""
 import json
 import re
 import subprocess
@@ -20,12 +20,20 @@ FAULTS = {
     "TallyfsSlowDisk": ('tallyfs_wal_sync_duration_seconds_bucket{le="+Inf"}', "0+60x20"),
     "TallyfsWrongKey": ('tallyfs_peer_frames_refused_total{reason="forged"}', "0+60x20"),
 }
+MIRROR_FAULTS = {
+    "TallyfsUnhealthy": ("tallyfs_healthy", "0+0x20"),
+    "TallyfsMirrorStale": ("tallyfs_mirror_seconds_since_current", "0+60x20"),
+}
 
-metrics = Path(sys.argv[1])
+metrics, mirror_metrics = Path(sys.argv[1]), Path(sys.argv[2])
 rules = RULES.read_text()
 dashboard = (DOCS / "grafana-dashboard.json").read_text()
-samples = dict(line.rsplit(" ", 1) for line in metrics.read_text().splitlines() if line[0] != "#")
-samples['up{job="tallyfs"}'] = "1"
+
+
+def read_samples(file):
+    subprocess.run(["promtool", "check", "metrics"], input=file.read_bytes(), check=True)
+    lines = file.read_text().splitlines() + ['up{job="tallyfs"} 1']
+    return dict(line.rsplit(" ", 1) for line in lines if line[0] != "#")
 
 
 def promtool(*arguments, content):
@@ -34,7 +42,7 @@ def promtool(*arguments, content):
     subprocess.run(["promtool", *arguments, file], check=True)
 
 
-def case(alert=None, changed=(), values=None):
+def case(samples, alert=None, changed=(), values=None):
     """The node stands still for 20 minutes, but for the fault. Then this alert fires, and no other."""
     series = [{"series": name, "values": values if name.startswith(changed) else value + "+0x20"}
               for name, value in samples.items() if name.split("{")[0] in rules]
@@ -43,11 +51,12 @@ def case(alert=None, changed=(), values=None):
     return {"interval": "1m", "input_series": series, "promql_expr_test": [{"expr": query, "eval_time": "20m", "exp_samples": firing}]}
 
 
-unknown = set(re.findall(r"tallyfs_\w+", rules + dashboard)) - {name.split("{")[0] for name in samples}
+leader, mirror = read_samples(metrics), read_samples(mirror_metrics)
+unknown = set(re.findall(r"tallyfs_\w+", rules + dashboard)) - {name.split("{")[0] for name in leader | mirror}
 assert not unknown, f"no node has these metrics: {unknown}"
-assert set(re.findall(r"alert: (\w+)", rules)) == set(FAULTS), "each alert needs a fault here"
-subprocess.run(["promtool", "check", "metrics"], input=metrics.read_bytes(), check=True)
-promtool("test", "rules", content={"rule_files": [str(RULES)], "tests": [case()] + [case(a, *f) for a, f in FAULTS.items()]})
+assert set(re.findall(r"alert: (\w+)", rules)) == set(FAULTS | MIRROR_FAULTS), "each alert needs a fault here"
+cases = [case(leader), case(mirror)] + [case(leader, a, *f) for a, f in FAULTS.items()] + [case(mirror, a, *f) for a, f in MIRROR_FAULTS.items()]
+promtool("test", "rules", content={"rule_files": [str(RULES)], "tests": cases})
 
 config = metrics.with_name("prometheus.yml")
 config.write_text(re.search(r"```yaml\n(.*?)```", (DOCS / "operations.md").read_text(), re.S)[1])

@@ -2,6 +2,7 @@
 #include "cmd/tallyfs/http.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
 
 #include <arpa/inet.h>
@@ -106,19 +107,54 @@ static void a_node_is_ready_only_while_it_can_be_read(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
 }
 
+/* Starts the member n1, and n2 as its mirror. */
+static struct cluster *member_and_mirror(void)
+{
+	struct cluster *c = prepared(1);
+
+	cluster_secret(c);
+	c->nodes[0].client_port = free_port();
+	cluster_start(c);
+	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
+	ports[1] = free_port();
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "all"), "1",
+				 path("metrics=127.0.0.1:%d", ports[1])));
+	return c;
+}
+
+static void a_mirror_is_ready_with_its_copy_alone(void **state)
+{
+	(void)state;
+	struct cluster *c = member_and_mirror();
+	await(is_ready, 1);
+	node_kill(c, 0);
+	assert_int_equal(node_end(c, 1), 0);
+	node_start(c, 1);
+	await(is_ready, 1);
+	mirror_await(c, 1, "health", "not following");
+	assert_int_equal(ask(1, "GET /readyz"), 200);
+}
+
+/* Writes the node's /metrics to a file, and returns its path. */
+static const char *save_metrics(const struct cluster *c, int node)
+{
+	const char *file = path("%s/metrics%d", c->dir, node);
+
+	assert_int_equal(ask(node, "GET /metrics"), 200);
+	assert_non_null(strstr(answer, "\r\nContent-Type: text/plain; version=0.0.4"));
+	assert_int_equal(file_write(file, strstr(answer, "\r\n\r\n") + 4), 0);
+	return file;
+}
+
 static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 {
 	(void)state;
 	struct run_result r;
-	struct cluster *c = prepared(1);
-	cluster_start(c);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-	assert_int_equal(ask(0, "GET /metrics"), 200);
-	assert_non_null(strstr(answer, "\r\nContent-Type: text/plain; version=0.0.4"));
-	const char *file = path("%s/metrics", c->dir);
-	assert_int_equal(file_write(file, strstr(answer, "\r\n\r\n") + 4), 0);
-	run_command(&r, (const char *[]){"python3", "tests/system/monitoring.py", file, NULL}, NULL,
-		    0, 4 * CLUSTER_WAIT_MS);
+	struct cluster *c = member_and_mirror();
+	run_command(&r,
+		    (const char *[]){"python3", "tests/system/monitoring.py", save_metrics(c, 0),
+				     save_metrics(c, 1), NULL},
+		    NULL, 0, 4 * CLUSTER_WAIT_MS);
 	if (r.status != 0)
 		cluster_fail("%s%s", r.err, r.out);
 	run_done(&r);
@@ -165,6 +201,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(a_node_is_ready_only_while_it_can_be_read,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(a_mirror_is_ready_with_its_copy_alone, cluster_teardown),
 		cmocka_unit_test_teardown(alerts_and_dashboard_fit_the_real_metrics,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(silent_connections_keep_nobody_out_and_are_closed,

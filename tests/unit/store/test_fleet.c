@@ -74,11 +74,11 @@ static void hear(struct fleet *f, struct request q)
 
 #define HEAR(f, ...) hear(f, (struct request){.name = __VA_ARGS__})
 
-static void set_needs(struct fleet *f, const char *label, uint64_t needs, uint64_t checked)
+static void note_quiet(struct fleet *f, const char *label, uint64_t after, uint64_t last)
 {
 	const struct mirror_paths paths = paths_of(label);
 
-	fleet_set_needs(f, &paths, needs, checked);
+	fleet_note_quiet(f, &paths, after, last);
 }
 
 /* Sends the table of the gate to the member, and returns the number of bytes. */
@@ -198,9 +198,12 @@ static void a_change_outside_its_paths_puts_no_mirror_behind(void **state)
 	HEAR(member, "b", "web", 1, 89);
 	HEAR(member, "c", "db", 1, 90);
 	HEAR(member, "new", "empty", 1, 0);
-	set_needs(member, "web", 90, 100);
-	set_needs(member, "db", 91, 100);
-	set_needs(member, "empty", 0, 100);
+	note_quiet(member, "web", 80, 85);
+	note_quiet(member, "web", 90, 95);
+	note_quiet(member, "web", 95, 100);
+	note_quiet(member, "web", 80, 85);
+	note_quiet(member, "db", 91, 100);
+	note_quiet(member, "empty", 0, 100);
 	expect("c:db:10 new:empty:100 a:web:0 b:web:11");
 }
 
@@ -209,11 +212,11 @@ static void a_reported_mirror_is_behind_until_its_upstream_says_otherwise(void *
 	(void)state;
 	HEAR(gate, "a", "site/web", 1, 90);
 	report(false);
-	set_needs(member, "site", 90, 100);
-	expect("gate:site:0 a:site/web:0");
-	set_needs(member, "site", 95, 100);
+	note_quiet(member, "site", 90, 94);
+	expect("gate:site:0 a:site/web:6");
+	note_quiet(member, "site", 95, 100);
 	expect("gate:site:0 a:site/web:10");
-	set_needs(gate, "site/web", 90, 95);
+	note_quiet(gate, "site/web", 90, 95);
 	report(false);
 	expect("gate:site:0 a:site/web:0");
 }

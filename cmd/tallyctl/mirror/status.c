@@ -1,0 +1,70 @@
+/* tallyctl status on a mirror: shows the mirror itself, since it does not know the members. */
+#include "cmd/tallyctl/mirror/list.h"
+#include "cmd/tallyctl/table.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const char *field_text(const json_t *status, const char *name)
+{
+	const char *text = json_string_value(json_object_get(status, name));
+
+	return text ? text : "-";
+}
+
+static void mirror_status_table(const json_t *status, const struct census *below)
+{
+	struct table t = table_begin("NAME ROLE LABEL UPSTREAM >REVISION >CURRENT VERSION");
+	struct table notes = table_begin(NULL);
+
+	t.aligned = true;
+	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "name"));
+	table_cell(&t, COLOUR_NONE, "mirror");
+	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "label"));
+	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "upstream"));
+	table_cell(&t, COLOUR_NONE, "%" JSON_INTEGER_FORMAT,
+		   json_integer_value(json_object_get(status, "revision")));
+	table_cell(&t, COLOUR_NONE, "%ss", field_text(status, "seconds_since_current"));
+	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "version"));
+	table_row(&t);
+	table_end(&t);
+	if (strcmp(field_text(status, "health"), "ok") != 0) {
+		putchar('\n');
+		table_cell(&notes, COLOUR_YELLOW, "%s: %s", field_text(status, "name"),
+			   field_text(status, "health"));
+		table_row(&notes);
+	}
+	table_end(&notes);
+	mirror_summary_print(below);
+}
+
+/* The object has the fields of a member's status too, so one program can read both. */
+static void mirror_status_json(const json_t *status, const struct census *below)
+{
+	static const char *const names[] = {"id",       "name",   "label",    "paths",
+					    "upstream", "health", "revision", "version"};
+	const double seconds = strtod(field_text(status, "seconds_since_current"), NULL);
+	json_t *mirror = json_object();
+
+	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
+		json_object_set(mirror, names[i], json_object_get(status, names[i]));
+	json_object_set_new(mirror, "since_current_ms", json_integer((json_int_t)(seconds * 1000)));
+	json_t *object = json_pack(
+		"{s:s, s:s, s:n, s:[], s:o}", "cluster_id", field_text(status, "cluster_id"),
+		"node", field_text(status, "name"), "leader", "members", "mirror", mirror);
+	mirror_summary_set(object, below);
+	ctl_json_print_line(object);
+}
+
+int mirror_status_print(struct ctl *ctl, struct client_call *call, const struct census *below)
+{
+	const int result = ctl_call(ctl, call, &(struct rpc_request){.type = REQUEST_STATUS});
+
+	if (result != CTL_DONE)
+		return result;
+	json_t *status = ctl_status_json(call->response.text);
+	(ctl->options->json ? mirror_status_json : mirror_status_table)(status, below);
+	json_decref(status);
+	return CTL_DONE;
+}

@@ -1,0 +1,141 @@
+/* Tests how operators see their mirrors: mirror list, status, publish --wait, and the metrics. */
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/script.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Prints NAME LABEL STATE for each mirror, all in one line. */
+#define STATES " mirror list | cut -d' ' -f1,2,6 | xargs"
+
+struct awaited {
+	const struct cluster *c;
+	const char *script;
+	const char *out;
+	char seen[1024];
+};
+
+static bool prints(void *ctx)
+{
+	struct awaited *a = ctx;
+	struct run_result r;
+
+	script_run(a->c, &r, a->script);
+	const bool same = strcmp(r.out, a->out) == 0;
+	snprintf(a->seen, sizeof(a->seen), "%s%s", r.out, r.err);
+	run_done(&r);
+	return same;
+}
+
+static void await_output(const struct cluster *c, const char *script, const char *out)
+{
+	struct awaited a = {c, script, out, ""};
+
+	if (!wait_until(prints, &a, CLUSTER_WAIT_MS))
+		cluster_fail("%s\nprints: %s\nand never: %s", script, a.seen, out);
+}
+
+/* Starts the members n1 to n3, and these mirrors: n4 on n1, n5 on n4, and n6 on n2. */
+static struct cluster *two_levels(const char **db_key)
+{
+	struct cluster *c = mirrors_cluster(3, "");
+
+	script_says(c, "mkdir $m1/web $m1/mail $m1/db new; echo 1 >new/f", "");
+	mirror_up(c, mirror_key_file(c, 0, "site --only web --only mail"), "1", NULL);
+	mirror_up(c, mirror_key_file(c, 0, "site/web --only web"), "4", NULL);
+	*db_key = mirror_key_file(c, 0, "db --only db");
+	mirror_up(c, *db_key, "2", NULL);
+	await_output(c, "ctl3" STATES, "n6 db current n4 site current n5 site/web current\n");
+	return c;
+}
+
+static void each_member_shows_the_whole_fleet(void **state)
+{
+	const char *db_key;
+	struct cluster *c = two_levels(&db_key);
+
+	(void)state;
+	script_says(c, "ctl1 mirror list | cut -d' ' -f1-4,7; ctl4" STATES "; ctl5 mirror list",
+		    "n6 db 0 0.3.0 ok\nn4 site 0 0.3.0 ok\nn5 site/web 0 0.3.0 ok\n"
+		    "n5 site/web current\n");
+	script_says(c, "ctl2 mirror list --json | grep -o '\"name\":\"n5\".*\"state\"'",
+		    "\"name\":\"n5\",\"label\":\"site/web\",\"state\"\n");
+	script_says(c, "ctl3 status | tail -1; ctl3 status --json | grep -o '\"mirrors\".*'",
+		    "3 mirrors: 3 current, 0 behind, 0 silent\n"
+		    "\"mirrors\":{\"count\":3,\"current\":3,\"behind\":0,\"silent\":0,"
+		    "\"old_key\":0,\"unanswered\":[]}}\n");
+	script_says(c, "ctl4 status | awk '{ print $1, $2, $3 }' | xargs",
+		    "NAME ROLE LABEL n4 mirror site 1 mirror: 1\n");
+	script_says(c, "grep -h ^tallyfs_fleet_mirrors $m1/@metrics $m4/@metrics | xargs",
+		    "tallyfs_fleet_mirrors 2 tallyfs_fleet_mirrors_behind 0 "
+		    "tallyfs_fleet_mirrors_silent 0 tallyfs_fleet_mirrors 1 "
+		    "tallyfs_fleet_mirrors_behind 0 tallyfs_fleet_mirrors_silent 0\n");
+
+	assert_int_equal(node_end(c, 5), 0);
+	mirror_configure(c, 5, db_key, "3", NULL);
+	node_start(c, 5);
+	script_says(
+		c, "ctl1 publish new db --wait | tail -1; cat $m6/db/f; ctl2" STATES,
+		"3 of 3 mirrors have it\n1\nn6 db current n4 site current n5 site/web current\n");
+
+	node_stop(c, 1);
+	cluster_leader(c);
+	script_says(c, "ctl1 mirror list 2>&1 | sed 1,3d",
+		    "tallyctl: the member n2 does not answer: the mirrors that it feeds may be "
+		    "missing\n");
+	node_continue(c, 1);
+	script_says(c, "ctl1 mirror revoke site >/dev/null; ctl1" STATES, "n6 db current\n");
+}
+
+static void publish_waits_for_the_mirrors_that_a_change_concerns(void **state)
+{
+	const char *db_key;
+	struct cluster *c = two_levels(&db_key);
+
+	(void)state;
+	mirror_up(c, mirror_key_file(c, 0, "site/web --only web"), "4", NULL);
+	await_output(c, "ctl3 mirror list | wc -l", "4\n");
+	script_says(c, "ctl3 publish new web --wait | tail -1; cat $m5/web/f $m7/web/f",
+		    "4 of 4 mirrors have it\n1\n1\n");
+
+	/* A frozen mirror can't ask again, so only its upstream can know that it lacks nothing. */
+	node_stop(c, 4);
+	script_says(c, "ctl3 publish new mail --wait | tail -1", "4 of 4 mirrors have it\n");
+	script_says(c,
+		    "echo 2 >new/f; ctl3 publish new web --wait --timeout 2s >out 2>err || echo $?;"
+		    "grep -c 'the mirror n5 (site/web) lacks revision .*: it is at' err",
+		    "3\n1\n");
+	script_says(c, "ctl3 publish new web --wait --json 2>err | grep -o '\"mirrors\".*'",
+		    "\"mirrors\":{\"count\":4,\"current\":3,\"behind\":[],\"silent\":[\"n5\"],"
+		    "\"unanswered\":[]}}\n");
+	script_says(c, "grep -c 'n5 .* has been silent' err; ctl1 status | tail -1",
+		    "1\n4 mirrors: 3 current, 0 behind, 1 silent\n");
+	node_continue(c, 4);
+	await_output(c, "ctl3 status | tail -1", "4 mirrors: 4 current, 0 behind, 0 silent\n");
+}
+
+static void a_mirror_of_a_wiped_cluster_is_listed_as_refused(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	(void)state;
+	script_says(c, "for i in 1 2 3 4 5; do echo $i >$m1/f; done", "");
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "all"), "1", NULL));
+	assert_int_equal(node_end(c, 0), 0);
+	dir_remove(c->nodes[0].data);
+	node_start(c, 0);
+	await_output(c, "ctl1 mirror list | cut -d' ' -f1,3,6", "n2 - refused\n");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(each_member_shows_the_whole_fleet, cluster_teardown),
+		cmocka_unit_test_teardown(publish_waits_for_the_mirrors_that_a_change_concerns,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_mirror_of_a_wiped_cluster_is_listed_as_refused,
+					  cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
