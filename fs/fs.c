@@ -116,8 +116,9 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	conn->max_read = fs->config.max_read;
 	/* An inode represents one version of a file, so the kernel may cache pages and symlink
 	 * targets for the inode's lifetime. */
-	conn->want |= conn->capable & (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_POSIX_LOCKS |
-				       FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS);
+	conn->want |= conn->capable & (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_CACHE_SYMLINKS);
+	if (fs->plain.setlk)
+		conn->want |= conn->capable & (FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS);
 	/* The store decides whether the umask or a default ACL applies to a new file. */
 	conn->want |=
 		conn->capable & (FUSE_CAP_DONT_MASK | (fs->config.acl ? FUSE_CAP_POSIX_ACL : 0));
@@ -177,6 +178,14 @@ static const struct fuse_lowlevel_ops operations = {
 	.retrieve_reply = held_save_marker_arrived,
 };
 
+static void choose_operations(struct fs *fs)
+{
+	fs->plain = operations;
+	if (store_mirror(fs->store))
+		ops_restrict_to_mirror(&fs->plain);
+	fs->operations = &fs->plain;
+}
+
 static void add_option(struct fuse_args *args, const char *option)
 {
 	if (fuse_opt_add_arg(args, "-o") != 0 || fuse_opt_add_arg(args, option) != 0)
@@ -228,7 +237,7 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
 
 	build_options(&fs->config, &args);
 	fuse_set_log_func(save_libfuse_message);
-	const struct fuse_lowlevel_ops counted = metrics_ops_wrap(&operations);
+	const struct fuse_lowlevel_ops counted = metrics_ops_wrap(&fs->plain);
 	fs->session = fuse_session_new(&args, &counted, sizeof(counted), fs);
 	fuse_opt_free_args(&args);
 	if (!fs->session)
@@ -287,7 +296,7 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	fs->mvcc = store_mvcc(s);
 	fs->settings = store_settings(s);
 	fs->config = *config;
-	fs->operations = &operations;
+	choose_operations(fs);
 	fs->metrics = metrics_new();
 	fs->streams = streams_new(s);
 	fs->lock_lease = lock_lease_new(fs, lock_waits_lost);

@@ -75,6 +75,13 @@ uint64_t ctl_status_cluster_id(struct span status)
 	return strtoull(digits, NULL, 16);
 }
 
+bool ctl_status_is_mirror(struct span status)
+{
+	static const char line[] = "\nrole: mirror\n";
+
+	return status.size > 0 && memmem(status.data, status.size, line, strlen(line));
+}
+
 int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size)
 {
 	struct timespec now;

@@ -183,6 +183,8 @@ void ctl_status_field(struct span status, const char *name, char *out, size_t si
 json_t *ctl_status_json(struct span text);
 /* Returns the cluster ID in the text of a node's status, or 0 if the text has none. */
 uint64_t ctl_status_cluster_id(struct span status);
+/* Returns true if the text of a node's status is that of a mirror. */
+bool ctl_status_is_mirror(struct span status);
 
 /* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
 bool ctl_lease_parse(const char *text, uint64_t *id);

@@ -114,6 +114,8 @@ int ctl_get(struct ctl *ctl)
 				.key = {ctl->args[0], strlen(ctl->args[0])}};
 	int status = revision_arg_number(ctl, o->rev, &r.rev);
 
+	if (o->given & GIVEN_CONSISTENCY && !o->serial)
+		r.value = (struct span){"linearizable", strlen("linearizable")};
 	if (status != CTL_DONE)
 		return status;
 	for (bool first = true;; first = false) {

@@ -159,6 +159,12 @@ static bool on_change_check_node(struct on_change *w)
 	const struct response *answer = &w->call.response;
 	if (!on_change_call(w, &(struct rpc_request){.type = REQUEST_STATUS, .limit = 1}))
 		return false;
+	if (w->ctl->options->rolling && ctl_status_is_mirror(answer->text)) {
+		ctl_message("on-change: this machine is a mirror, so it can't take turns: leave "
+			    "out --rolling, or run this on a member");
+		w->status = CTL_REFUSED;
+		return false;
+	}
 	if (answer->count != w->mount) {
 		w->mount = answer->count;
 		on_change_note(w, w->changed ? w->changed : w->ran);

@@ -50,9 +50,10 @@ int remount(const struct options *o, int argc, char **argv, char *why, size_t wh
 		 */
 		wanted.allow_suid = running.allow_suid;
 		wanted.allow_dev = running.allow_dev;
+		wanted.read_only |= running.store.upstreams_count > 0;
 	}
 	log_setup(o->name, LOG_LEVEL_WARN, true);
 	options_warn_ignored(&wanted);
 	options_mount_words(&wanted, words);
-	return mountpoint_remount(o->mountpoint, o->read_only, words, why, why_size);
+	return mountpoint_remount(o->mountpoint, wanted.read_only, words, why, why_size);
 }

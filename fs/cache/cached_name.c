@@ -38,7 +38,7 @@ static bool has_kept_key(struct fs *fs, struct inode *n, struct span key, uint64
 	bool kept = mvcc_get(fs->mvcc, key, 0, &r) == 0 && r.ino == n->ino &&
 		    r.created.main <= n->bound.revision;
 	if (kept && r.nlink == 1)
-		n->bound.revision = r.modified.main;
+		n->bound.revision = file_version_of(&r);
 	record_done(&r);
 	return kept;
 }

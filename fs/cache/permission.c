@@ -178,7 +178,7 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 
 	if (!error)
 		error = permission_check(rq, n, &r, want);
-	if (!error && r.modified.main > n->file.version && !permission_is_settled(rq, n))
+	if (!error && file_version_of(&r) > n->file.version && !permission_is_settled(rq, n))
 		error = permission_check_version(rq, n, want);
 	/* The kernel would execute the file with its cached set-ID bits and owner. A set-ID program
 	 * must not run if those are stale, or if its content was replaced. */

@@ -31,6 +31,8 @@ struct fs {
 	/* The handlers of the FUSE operations, without the wrappers that count requests for
 	 * @metrics. */
 	const struct fuse_lowlevel_ops *operations;
+	/* The same handlers, without the wrappers of -o inotify either. */
+	struct fuse_lowlevel_ops plain;
 	struct metrics *metrics;
 	struct page_inval *page_inval;
 	/* The thread that applies the store's change events to this mount

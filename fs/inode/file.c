@@ -13,7 +13,7 @@ void file_init(struct file *f, const struct record *r, uint64_t rev)
 	pthread_mutex_init(&f->lock, NULL);
 	write_buffer_init(&f->sent);
 	write_buffer_init(&f->written);
-	f->version = r->modified.main;
+	f->version = file_version_of(r);
 	f->stored = r->stored;
 	attr_from_record(r, rev, &f->st);
 	f->changed_ns = r->ctime_ns;
@@ -461,7 +461,7 @@ bool file_discard_deleted(struct file *f)
 
 void file_switch_to(struct file *f, struct record *r)
 {
-	f->version = r->modified.main;
+	f->version = file_version_of(r);
 	f->stored = r->stored;
 	attr_from_record(r, 0, &f->st);
 	writer_free(&f->inherited);

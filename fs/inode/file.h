@@ -24,7 +24,7 @@
 
 struct file {
 	pthread_mutex_t lock; /* This lock guards the fields below. */
-	/* The revision that created this version (modified.main), or 0 if the file is not in the
+	/* The revision that created this version (file_version_of), or 0 if the file is not in the
 	 * store yet. Reading it needs no lock. */
 	_Atomic uint64_t version;
 	struct rev stored; /* The position of this version's record in the store. */
@@ -80,6 +80,15 @@ void file_done(struct file *f);
 /* Makes `r` the file's loaded record, and takes ownership of its memory. If the xattrs exceed
  * ACL_BYTES_MAX, only the access ACL is retained. file_record returns all xattrs. */
 void file_keep_record(struct file *f, const struct record *r);
+/* Returns the revision that identifies the version in `r`. That is the last change of the key,
+ * unless a mirror has copied the file again since, as in a repair. */
+static inline uint64_t file_version_of(const struct record *r)
+{
+	bool copied = !S_ISDIR(r->mode) && r->stored.main > r->modified.main;
+
+	return copied ? r->stored.main : r->modified.main;
+}
+
 /* Loads the file's record, unless it is loaded. Returns -ESTALE if the version was compacted. */
 int file_load_record(struct file *f, struct mvcc *m);
 /* Reads the record of the file's version into *out, whether or not the file is loaded. For a file

@@ -425,11 +425,11 @@ struct inode *inode_known(struct inodes *t, uint64_t ino, uint64_t version)
 struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = version_find(t, r->ino, r->modified.main, mine);
+	struct inode *n = version_find(t, r->ino, file_version_of(r), mine);
 	if (!n) {
 		n = inode_allocate(t, INODE_FILE, r->mode);
 		n->ino = r->ino;
-		n->named_revision = r->modified.main;
+		n->named_revision = file_version_of(r);
 		n->cached.permissions = permissions_of(r);
 		file_init(&n->file, r, 0);
 		n->file.dirty_budget = &t->dirty_budget;

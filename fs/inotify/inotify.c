@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/event_thread.h"
+#include "fs/cache/known_names.h"
 #include "fs/fuse/own_revisions.h"
 #include "fs/inotify/calls.h"
 #include "fs/inotify/private_mount.h"
@@ -42,6 +43,7 @@ struct inotify {
 	/* The revision of the last replayed directory rename. That revision's events for paths
 	 * below the old path `renamed` are skipped. */
 	uint64_t renamed_at;
+	uint64_t passed;  /* All events up to this revision have been handled. */
 	uint64_t refused; /* The number of replays whose system call failed. */
 	bool lost_logged;
 };
@@ -163,8 +165,13 @@ static bool had_content(struct fs *fs, const struct mvcc_event *e)
  * fails with EROFS. */
 static int open_clone(struct inotify *i)
 {
-	if (i->fs->config.read_only && i->clone < 0)
-		i->clone = private_mount_open(i->fs->config.mountpoint, i->fs->device);
+	if (!i->fs->config.read_only || i->clone >= 0)
+		return i->clone;
+	i->clone = private_mount_open(i->fs->config.mountpoint, i->fs->device);
+	/* A remount may have made the superblock read-only again. Only a mirror can safely undo
+	 * that, because its handlers refuse changes through any mount. */
+	if (i->clone >= 0 && store_mirror(i->fs->store))
+		private_mount_allow_writes(i->clone);
 	return i->clone;
 }
 
@@ -354,8 +361,27 @@ static int replay_idle(void *ctx)
 
 static void replay_passed(void *ctx, uint64_t revision)
 {
-	(void)revision;
-	close_clone(ctx);
+	struct inotify *i = ctx;
+
+	i->passed = revision;
+	close_clone(i);
+}
+
+/* Reports a name whose own events were lost. A regular file counts as written, and any other as
+ * touched. */
+static void replay_changed_name(void *ctx, const struct mvcc_event *e)
+{
+	struct inotify *i = ctx;
+	struct split_path p;
+
+	if (!i->seen || event_thread_stopping(i->follow) || !split_key(i->fs, e->key, &p))
+		return;
+	const struct replay s = {
+		.name = name_at(i->fs, &p, e->key, 0), .ino = e->ino, .mode = e->mode};
+	struct calls_target target = target_of(i, &p);
+	replay_begin(i, &s);
+	replay_end(i, S_ISREG(e->mode) ? calls_modify(&target, is_open, i) : calls_touch(&target));
+	inode_put(&i->fs->inodes, p.known);
 }
 
 static void replay_lost(void *ctx, uint64_t revision)
@@ -364,9 +390,11 @@ static void replay_lost(void *ctx, uint64_t revision)
 
 	if (!i->lost_logged)
 		log_warn("inotify: changes before revision %llu were compacted before their events "
-			 "could be raised",
+			 "could be raised: changed files count as written, and deleted ones raise "
+			 "nothing",
 			 (unsigned long long)revision);
 	i->lost_logged = true;
+	known_names_changed(i->fs, i->passed, replay_changed_name, i);
 }
 
 /* Makes the superblock of a read-only mount writable. The mount began with both read-only flags, so
@@ -408,6 +436,7 @@ struct inotify *inotify_start(struct fs *fs)
 		abort();
 	i->fs = fs;
 	i->clone = -1;
+	i->passed = mvcc_revision(fs->mvcc);
 	pthread_mutex_init(&i->replay_lock, NULL);
 	fs->own_revisions = own_revisions_new();
 	inotify_recognise(fs->operations, &i->operations);

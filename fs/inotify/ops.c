@@ -229,21 +229,22 @@ static void make_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void recognise_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
-	inotify_is_replay(req) ? make_name(req, parent, name) : op_mkdir(req, parent, name, mode);
+	inotify_is_replay(req) ? make_name(req, parent, name)
+			       : fs_of(req)->plain.mkdir(req, parent, name, mode);
 }
 
 static void recognise_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 			    dev_t rdev)
 {
 	inotify_is_replay(req) ? make_name(req, parent, name)
-			       : op_mknod(req, parent, name, mode, rdev);
+			       : fs_of(req)->plain.mknod(req, parent, name, mode, rdev);
 }
 
 static void recognise_symlink(fuse_req_t req, const char *target, fuse_ino_t parent,
 			      const char *name)
 {
 	inotify_is_replay(req) ? make_name(req, parent, name)
-			       : op_symlink(req, target, parent, name);
+			       : fs_of(req)->plain.symlink(req, target, parent, name);
 }
 
 static void fill_replay_handle(struct fuse_file_info *file)
@@ -259,7 +260,7 @@ static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name
 	struct fs *fs = fs_of(req);
 
 	if (!inotify_is_replay(req)) {
-		op_create(req, parent, name, mode, file);
+		fs_of(req)->plain.create(req, parent, name, mode, file);
 		return;
 	}
 	struct found f = replay_create(req, parent, name);
@@ -279,7 +280,7 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 	struct fs *fs = fs_of(req);
 
 	if (!inotify_is_replay(req)) {
-		op_open(req, ino, file);
+		fs_of(req)->plain.open(req, ino, file);
 		return;
 	}
 	struct replay *s = lock_replay_or_fail(req);
@@ -308,7 +309,7 @@ static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 	struct stat st;
 
 	if (!inotify_is_replay(req)) {
-		op_setattr(req, ino, attr, set, file);
+		fs_of(req)->plain.setattr(req, ino, attr, set, file);
 		return;
 	}
 	struct replay *s = lock_replay_or_fail(req);
@@ -359,12 +360,14 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void recognise_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	inotify_is_replay(req) ? remove_name(req, parent, name) : op_unlink(req, parent, name);
+	inotify_is_replay(req) ? remove_name(req, parent, name)
+			       : fs_of(req)->plain.unlink(req, parent, name);
 }
 
 static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	inotify_is_replay(req) ? remove_name(req, parent, name) : op_rmdir(req, parent, name);
+	inotify_is_replay(req) ? remove_name(req, parent, name)
+			       : fs_of(req)->plain.rmdir(req, parent, name);
 }
 
 /* Moves a renamed directory's inode to its new parent and name in the inode table. Files need no
@@ -399,7 +402,7 @@ static void recognise_rename(fuse_req_t req, fuse_ino_t parent, const char *name
 			     fuse_ino_t parent2, const char *name2, unsigned flags)
 {
 	inotify_is_replay(req) ? rename_names(req, parent, name, parent2, name2)
-			       : op_rename(req, parent, name, parent2, name2, flags);
+			       : fs_of(req)->plain.rename(req, parent, name, parent2, name2, flags);
 }
 
 static void recognise_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)

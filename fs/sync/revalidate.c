@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/event_thread.h"
+#include "fs/cache/known_names.h"
 #include "fs/cache/mapping.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -27,17 +28,27 @@ bool revalidate_is_deleted(struct fs *fs, const struct inode *n)
 	return n->kind == INODE_FILE && mvcc_locate_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
 }
 
+/* Records that the store has the file of `n`. On a mirror, a deleted file comes back with the same
+ * inode number if it had only left the mirror's paths. The caller holds n->file.lock. */
+static void note_linked(struct fs *fs, struct inode *n)
+{
+	if (store_mirror(fs->store))
+		n->file.unlinked = false;
+}
+
 /* Switches the inode to the file's newest version, and invalidates its pages. The caller holds
  * n->file.lock. */
 static void advance_inode(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
-	if (file_newest_record(fs->mvcc, n->ino, &r) == 0 && r.modified.main > n->file.version) {
+	if (file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
+	    file_version_of(&r) > n->file.version) {
 		inode_set_apart(n, &r);
 		permission_shown(fs, n, &r);
 		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
 		file_switch_to(&n->file, &r);
+		note_linked(fs, n);
 		n->superseded = false;
 		page_inval(fs, n);
 	}
@@ -52,8 +63,10 @@ static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r
 	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
 
 	n->mapping.grown = n->mapping.grown || file_size(&n->file) > size;
-	if (taken)
+	if (taken) {
 		permission_shown(fs, n, &n->file.record);
+		note_linked(fs, n);
+	}
 	return taken;
 }
 
@@ -75,7 +88,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 		struct inode *n = found[i];
 		struct record r = {0};
 		pthread_mutex_lock(&n->file.lock);
-		bool behind = n->file.version && n->file.version < attr->modified.main &&
+		bool behind = n->file.version && n->file.version < file_version_of(attr) &&
 			      !n->writing_back;
 		if (behind && has_content_of(n, attr) &&
 		    mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
@@ -89,7 +102,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 			n->superseded = false;
 			if (n != told)
 				page_inval_attr(fs, n);
-		} else if (n == told && n->file.version < attr->modified.main) {
+		} else if (n == told && n->file.version < file_version_of(attr)) {
 			permission_forget(fs, n);
 			file_show_attr(&n->file, attr);
 		}
@@ -122,13 +135,13 @@ bool revalidate_newest(struct fs *fs, struct inode *n)
 
 	pthread_mutex_lock(&f->lock);
 	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
-	bool behind = r.modified.main > f->version,
+	bool behind = file_version_of(&r) > f->version,
 	     busy = n->handles || n->writing_back || n->marked;
 	if (behind && !busy)
 		advance_inode(fs, n);
 	else if (behind && f->loaded && !n->writing_back && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);
-	bool current = error != -ENOENT && (n->writing_back || f->version >= r.modified.main);
+	bool current = error != -ENOENT && (n->writing_back || f->version >= file_version_of(&r));
 	pthread_mutex_unlock(&f->lock);
 	record_done(&r);
 	return current;
@@ -221,7 +234,7 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	struct record r = {0};
 
 	if (file_newest_record(fs->mvcc, n->ino, &r) == 0)
-		follow_file(fs, n, r.modified.main);
+		follow_file(fs, n, file_version_of(&r));
 	record_done(&r);
 }
 
@@ -393,14 +406,25 @@ static bool is_unlinked(struct inode *n)
 	return unlinked;
 }
 
+static void revalidate_directory(struct fs *fs, struct inode *n)
+{
+	char text[INODE_KEY_SIZE];
+	struct rev stored;
+	uint64_t ino;
+	int size = inode_key(&fs->inodes, n, NULL, text, NULL);
+	const struct span key = {text, size < 0 ? 0 : (size_t)size};
+
+	if (size >= 0)
+		follow_permissions(fs, key, UINT64_MAX);
+	if (size > 0 && mvcc_locate(fs->mvcc, key, &ino, &stored) == -ENOENT)
+		dentry_inval_queue(fs, key, &(struct mvcc_event){.type = MVCC_EVENT_DELETE});
+	page_inval_attr(fs, n);
+}
+
 static void revalidate_inode(struct fs *fs, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
-		char key[INODE_KEY_SIZE];
-		int size = inode_key(&fs->inodes, n, NULL, key, NULL);
-		if (size >= 0)
-			follow_permissions(fs, (struct span){key, (size_t)size}, UINT64_MAX);
-		page_inval_attr(fs, n);
+		revalidate_directory(fs, n);
 		return;
 	}
 	/* A deleted file's permissions may have changed before the deletion, so its cached
@@ -409,6 +433,11 @@ static void revalidate_inode(struct fs *fs, struct inode *n)
 		follow_file(fs, n, UINT64_MAX);
 	revalidate_names(fs, n->ino);
 	follow_newest(fs, n);
+}
+
+static void revalidate_changed_name(void *ctx, const struct mvcc_event *e)
+{
+	follow_names(ctx, e);
 }
 
 /* Revalidates all inodes of the current tree after change events were missed, because anything that
@@ -425,6 +454,7 @@ static void revalidate_all(void *ctx, uint64_t revision)
 		inode_put(&fs->inodes, live[i]);
 	}
 	free(live);
+	known_names_changed(fs, fs->followed, revalidate_changed_name, fs);
 }
 
 int revalidate_start(struct fs *fs)

@@ -325,14 +325,17 @@ static bool dispatch_request(struct endpoint *e, struct pending_request *incomin
 	if (rc == 0 && stopping)
 		rc = -EBUSY;
 	answer_clear(&e->answer);
+	handler_mirror_consistency(e->store, &incoming->request);
 	if (rc)
 		answer_refuse(&e->answer, rc,
 			      stopping ? "the node is stopping" : "the node is busy: try again");
 	else if (malformed)
 		answer_refuse(&e->answer, malformed,
 			      "malformed request, or one of another version of tallyfs");
-	else if (handler_needs_barrier(&incoming->request) ||
-		 request_writes(incoming->request.type)) {
+	else if (handler_mirror_refuses(e->store, &incoming->request, &e->answer)) {
+		/* The response is ready. */
+	} else if (handler_needs_barrier(&incoming->request) ||
+		   request_writes(incoming->request.type)) {
 		if (submit_to_store(e, incoming))
 			return true;
 	} else if (reads_files(incoming->request.type) && store_has_held_saves(e->store)) {

@@ -3,6 +3,7 @@
 
 #include "store/history/content.h"
 #include "store/history/undo.h"
+#include "store/mvcc/copy.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -167,6 +168,13 @@ int handler_saves(struct mvcc *m, const struct rpc_request *r, struct answer *ou
 			      " changed has been compacted: the oldest known "
 			      "change is %" PRIu64,
 			      revision, mvcc_compact_revision(m) + 1);
+		return 0;
+	}
+	if (q.question != ASK_UNDO_PATH && mvcc_last_stored(m, revision) != revision) {
+		answer_refuse(out, -ENOENT,
+			      "revision %" PRIu64
+			      " changed nothing in the paths of this mirror: ask a member",
+			      revision);
 		return 0;
 	}
 	if (q.question == ASK_REVISION)

@@ -3,6 +3,7 @@
 #include "store/history/save.h"
 
 #include "store/command/tree.h"
+#include "store/mvcc/copy.h"
 
 #include <errno.h>
 #include <search.h>
@@ -163,6 +164,9 @@ static int save_read_some(struct save_walk *w, struct save *s, bool single)
 
 	*s = (struct save){0};
 	while (!s->repeats_too_often) {
+		/* On a mirror, many revisions in a row can lie outside its paths. */
+		if (!single)
+			w->at.main = mvcc_last_stored(w->m, w->at.main);
 		bool own_key = seeks && save_seek(w);
 		struct reading r = {.walk = w, .save = s, .revision = w->at.main};
 		s->cut = s->bytes >= w->bytes_max || (w->work_max && w->work >= w->work_max);

@@ -44,6 +44,8 @@
 enum request_type {
 	/*
 	 * Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
+	 * A serial mirror passes a read barrier only if `value` is not empty. Members ignore
+	 * `value`.
 	 */
 	REQUEST_GET = 1,
 	/*

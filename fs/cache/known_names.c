@@ -1,0 +1,68 @@
+/* known_names.c: lists the directories of the inode table in the store. */
+#include "fs/cache/known_names.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* One listing holds the lock of the store for this many names. */
+#define NAMES_AT_ONCE 256u
+
+struct visit {
+	struct fs *fs;
+	uint64_t since;
+	void (*fn)(void *ctx, const struct mvcc_event *e);
+	void *ctx;
+};
+
+static void known_names_visit_name(const struct visit *v, struct inode *dir, const char *name)
+{
+	char key[INODE_KEY_SIZE];
+	struct record r = {0};
+	int size = inode_key(&v->fs->inodes, dir, name, key, NULL);
+
+	if (size >= 0 && mvcc_get(v->fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
+	    file_version_of(&r) > v->since)
+		v->fn(v->ctx, &(struct mvcc_event){.type = MVCC_EVENT_PUT,
+						   .mode = r.mode,
+						   .ino = r.ino,
+						   .rev = {file_version_of(&r), 0},
+						   .key = r.key});
+	record_done(&r);
+}
+
+static void known_names_visit_dir(const struct visit *v, struct inode *dir)
+{
+	char key[INODE_KEY_SIZE];
+	struct writer after = {0};
+	int size = inode_key(&v->fs->inodes, dir, NULL, key, NULL);
+
+	for (bool more = size >= 0; more;) {
+		struct mvcc_list list = {0};
+		struct writer last = {0};
+		int error = mvcc_list_part(v->fs->mvcc, (struct span){key, (size_t)size}, 0,
+					   (struct span){after.data, after.size}, NAMES_AT_ONCE,
+					   &list, &last);
+		for (size_t i = 0; i < list.count; i++)
+			known_names_visit_name(v, dir, list.names[i].name);
+		mvcc_list_done(&list);
+		writer_free(&after);
+		after = last;
+		more = !error && after.size > 0;
+	}
+	writer_free(&after);
+}
+
+void known_names_changed(struct fs *fs, uint64_t since,
+			 void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	const struct visit v = {fs, since, fn, ctx};
+	struct inode **live;
+	size_t count = inodes_live(&fs->inodes, &live);
+
+	for (size_t i = 0; i < count; i++) {
+		if (live[i]->kind == INODE_DIR && !inode_is_replaced(&fs->inodes, live[i]))
+			known_names_visit_dir(&v, live[i]);
+		inode_put(&fs->inodes, live[i]);
+	}
+	free(live);
+}

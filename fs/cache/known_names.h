@@ -1,0 +1,14 @@
+/* known_names.h: stands in for change events that were lost, to compaction or to a new copy of the
+ * store. */
+#ifndef TALLY_FS_CACHE_KNOWN_NAMES_H
+#define TALLY_FS_CACHE_KNOWN_NAMES_H
+
+#include "fs/fuse/mount.h"
+
+/* Calls `fn` with a put event for each key that has changed after the revision `since`, and lies in
+ * a directory that the kernel knows. The event has the key's newest record. Deleted keys give no
+ * event. The event is valid only during the call, and `fn` runs without any lock. */
+void known_names_changed(struct fs *fs, uint64_t since,
+			 void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx);
+
+#endif

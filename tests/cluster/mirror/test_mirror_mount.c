@@ -1,0 +1,356 @@
+/* Tests the mount and the ordinary commands on a mirror. n1 is the member, and n2 its mirror. */
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/script.h"
+
+#include "store/mvcc/copy.h"
+
+#include <string.h>
+
+/* `caught_up` passes a read barrier on the mirror. `soon` waits for the kernel's caches, but on an
+ * idle machine not as long as a cached name lasts. `user` runs a command without privileges. */
+#define PRELUDE                                                                                    \
+	"caught_up() { ctl2 endpoint health >/dev/null; }\n"                                       \
+	"soon() { for _ in $(seq 300); do eval \"$1\" 2>/dev/null && return; sleep 0.02; done; "   \
+	"echo \"never: $1\" >&2; false; }\n"                                                       \
+	"user() { setpriv --reuid 1234 --regid 1234 --clear-groups \"$@\"; }\n"                    \
+	"fails() { w=$1; shift; if e=$(\"$@\" 2>&1); then e=success; fi; "                         \
+	"case $e in *\"$w\"*) ;; *) echo \"$*: $e\" >&2; false;; esac; }\n"                        \
+	"revision() { sed -n 's/^revision: //p' $m1/@status; }\n"
+
+static void says(const struct cluster *c, const char *script, const char *out)
+{
+	script_says(c, path(". ./prelude; %s", script), out);
+}
+
+/* Starts a member with a small tree, and a mirror of etc/web. */
+static struct cluster *start(const char *options)
+{
+	struct cluster *c = mirrors_cluster(1, NULL);
+
+	assert_int_equal(file_write(path("%s/prelude", c->dir), PRELUDE), 0);
+	says(c,
+	     "chmod 755 .; cd $m1; mkdir -p etc/web/sub etc/db; echo one >etc/web/f; "
+	     "echo in >etc/web/sub/g; seq 30000 >etc/web/big; echo secret >etc/db/password",
+	     "");
+	mirror_up(c, mirror_key_file(c, 0, "web --only etc/web"), "1", options);
+	mirror_sync(c, 1);
+	return c;
+}
+
+static void every_change_is_refused(const struct cluster *c)
+{
+	says(c,
+	     "cd $m2/etc/web; for as in env user; do "
+	     "for change in 'echo x >f' 'echo x >>f' 'echo x >new' 'truncate -s 0 f' 'mkdir d' "
+	     "'mkfifo p' 'ln -s f l' 'ln f h' 'mv f g' 'rm -f f' 'rmdir empty' 'chmod 600 f' "
+	     "'chgrp 1234 f' 'touch -c f' 'setfattr -n user.a -v 1 f' 'setfattr -x user.b f'; "
+	     "do fails 'Read-only file system' $as sh -c \"$change\"; done; done; cat f; ls",
+	     "one\nbig\nempty\nf\nsub\n");
+}
+
+static void nothing_can_be_changed(const char *options)
+{
+	struct cluster *c = start(options);
+
+	says(c,
+	     "cd $m1/etc/web; mkdir empty; chown 1234 . f; caught_up; "
+	     "soon '[ $(stat -c %u $m2/etc/web $m2/etc/web/f | uniq) = 1234 ]'",
+	     "");
+	every_change_is_refused(c);
+	says(c,
+	     "$(dirname $ctl)/tallyfs $d2 $m2 -o remount,rw; findmnt -no OPTIONS $m2 | cut -d, -f1",
+	     "ro\n");
+	says(c, "mount -i -o remount,rw $m2; findmnt -no OPTIONS $m2 | cut -d, -f1", "rw\n");
+	every_change_is_refused(c);
+}
+
+static void a_mirror_is_read_only_whatever_the_mount_says(void **state)
+{
+	(void)state;
+	nothing_can_be_changed("rw");
+}
+
+static void also_with_inotify(void **state)
+{
+	(void)state;
+	nothing_can_be_changed("inotify");
+}
+
+static void locks_are_local(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     "exec 3<$m2/etc/web/f; flock -n 3; flock -n $m1/etc/web/f echo member; "
+	     "flock -n $m2/etc/web/f true || echo held; exec 3<&-; flock -n $m2/etc/web/f echo "
+	     "free; "
+	     "python3 -c 'import fcntl, sys; fcntl.lockf(sys.stdin, fcntl.LOCK_SH)' <$m2/etc/web/f",
+	     "member\nheld\nfree\n");
+}
+
+static void history_reads_well_without_an_upstream(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     "ctl1 put etc/web/f 'two\n' >/dev/null; revision >two; date -u +%FT%T.%NZ >time; "
+	     "echo x >$m1/etc/db/x; revision >gap; ctl1 put etc/web/f 'three\n' >/dev/null; "
+	     "revision >three; echo y >$m1/etc/db/y; caught_up",
+	     "");
+	assert_int_equal(node_end(c, 0), 0);
+	says(c,
+	     "f=$m2/etc/web/f; cat $f $f@-1 $f@-2 $f@$(cat gap) $f@$(cat time) "
+	     "$m2/@$(cat gap)/etc/web/f; ls $f@ | wc -l; ls $m2/@$(cat gap)/etc; "
+	     "cat $m2/@members $m2/@metrics >/dev/null; [ $(stat -f -c %b $m2) -gt 0 ]; "
+	     "ctl2 get etc/web/f; ctl2 get etc/web/f --rev $(cat gap); ctl2 history etc/web/f | wc "
+	     "-l",
+	     "three\ntwo\none\ntwo\ntwo\ntwo\n3\nweb\nthree\ntwo\n3\n");
+	says(c,
+	     "ctl2 log --all | awk '{print $NF}'; ctl2 log | awk '{print $NF}' | uniq; "
+	     "ctl2 show $(cat three) | tail -1; ctl2 diff $(cat gap) | tail -2; "
+	     "ctl2 diff $(cat two) $(cat gap); [ $(ctl2 blame etc/web/f | awk '{print $1}') = "
+	     "$(cat three) ]; "
+	     "$ctl --endpoints $d2 watch etc/web/f --rev $(cat gap) >events & "
+	     "soon 'grep -q $(cat three) events'; kill $!; wc -l <events; "
+	     "read -r number _ <$m2/@$(cat gap)/@watch; [ $number = $(cat three) ]",
+	     "etc/web/f\netc/web/f\netc/web/f\n+three\n-two\n+three\n1\n");
+	script_refuses(c, "ctl2 show $(cat gap)", 1, "changed nothing in the paths of this mirror");
+	script_refuses(
+		c, "$ctl --endpoints $d2 --timeout 200ms get etc/web/f --consistency linearizable",
+		3, "");
+}
+
+static void on_change_runs_without_an_upstream(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     path("$ctl --endpoints $d2 on-change etc/web --settle 500ms -- cp $m2/etc/web/f seen "
+		  "2>said & trap \"kill $!; kill -CONT %d\" EXIT; soon 'grep -q watching said'; "
+		  "echo two >$m1/etc/web/f; caught_up; kill -STOP %d; soon 'grep -q two seen'",
+		  c->nodes[0].pid, c->nodes[0].pid),
+	     "");
+}
+
+/* Adds a revision to the store of a stopped mirror, after a million revisions in other paths. */
+static void add_gap(const char *data)
+{
+	const struct mvcc_config config = {.dir = path("%s/store", data), .copy = true};
+	struct record r;
+	struct mvcc *m;
+	char why[256];
+
+	assert_int_equal(mvcc_open(&config, &m, why, sizeof(why)), 0);
+	assert_int_equal(mvcc_get(m, (struct span){"etc/web/f", 9}, 0, &r), 0);
+	const int64_t time_ns = mvcc_last_time(m) + 1;
+	r.modified.main = mvcc_revision(m) + 1000001;
+	r.mode ^= 0100;
+	mvcc_begin_at(m, r.modified.main);
+	mvcc_put(m, &r);
+	mvcc_end(m, time_ns);
+	record_done(&r);
+	mvcc_close(m);
+}
+
+static void log_does_not_walk_through_a_gap(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c, "echo two >$m1/etc/web/sub/g; caught_up", "");
+	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, 1), 0);
+	add_gap(c->nodes[1].data);
+	node_start(c, 1);
+	says(c,
+	     "(ctl2 log; ctl2 log --all) | awk '{print $NF}'; "
+	     "grep -E 'requests_total.*\"(log|saves)\"' $m2/@metrics | cut -d' ' -f2",
+	     "etc/web/f\netc/web/sub/g\netc/web/f\netc/web/sub/g\n1\n1\n");
+}
+
+static void commands_for_members_say_where_to_go(void **state)
+{
+	static const char *const commands[] = {"put etc/web/f x",
+					       "del etc/web/f",
+					       "undo",
+					       "rollback etc/web/f $(cat first)",
+					       "publish local etc/web",
+					       "lock l true",
+					       "elect e v",
+					       "lease grant 5",
+					       "lease list",
+					       "compact $(cat first)",
+					       "member add n9 127.0.0.1:1",
+					       "member remove n1",
+					       "member list",
+					       "move-leader n1",
+					       "token",
+					       "token --mirror web",
+					       "mirror key web/x",
+					       "mirror revoke web",
+					       "snapshot save backup",
+					       "on-change etc/web --rolling -- true"};
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c, "mkdir local; echo x >local/f; revision >first; echo two >$m1/etc/web/f; caught_up",
+	     "");
+	for (size_t i = 0; i < sizeof(commands) / sizeof(*commands); i++)
+		script_refuses(c, path("ctl2 %s", commands[i]), 1, "run this on a member");
+	script_refuses(c, "ctl2 endpoint hash", 1, "this machine is a mirror");
+	says(c, "[ ! -e backup ]; cat $m1/etc/web/f", "two\n");
+}
+
+/* The mirror sees each of these moves as a deletion or a creation. */
+static void cross_the_border(const char *options)
+{
+	struct cluster *c = start(options);
+
+	says(c,
+	     "cd $m2/etc/web; exec 3<f 4<big; for round in 1 2; do "
+	     "mv $m1/etc/web/f $m1/etc/web/big $m1/etc/db; caught_up; fails 'No such' cat f; "
+	     "soon '[ $(stat -L -c %h /dev/fd/3) = 0 ] && [ ! -e big ]'; "
+	     "echo $round >>$m1/etc/db/f; mv $m1/etc/db/f $m1/etc/db/big $m1/etc/web; caught_up; "
+	     "tail -1 f; seq 30000 | cmp - big; soon '[ $(stat -c %h f big | uniq) = 1 ]'; "
+	     "soon '[ $(stat -L -c %h /dev/fd/3) = 1 ]'; done; head -1 <&3; tail -1 <&4",
+	     "1\n2\none\n30000\n");
+	says(c,
+	     "cd $m2/etc/web/sub; cat g; mv $m1/etc/web/sub $m1/etc/db; caught_up; "
+	     "soon '[ ! -e g ] && [ ! -e $m2/etc/web/sub ]'; echo back >$m1/etc/db/sub/g; "
+	     "mv $m1/etc/db/sub $m1/etc/web; caught_up; soon 'grep -q back $m2/etc/web/sub/g'",
+	     "in\n");
+	says(c,
+	     "exec 3<$m2/etc/web/big; mv $m1/etc/web $m1/web; caught_up; ls $m2/etc; "
+	     "soon '[ ! -e $m2/etc/web ]'; mv $m1/web $m1/etc; caught_up; soon '[ -e $m2/etc/web/f "
+	     "]'; "
+	     "mv $m1/etc $m1/old; echo file >$m1/etc; caught_up; ls $m2; "
+	     "soon '[ ! -e $m2/etc ]'; rm $m1/etc; mv $m1/old $m1/etc; caught_up; "
+	     "soon 'diff -r $m1/etc/web $m2/etc/web'; ls $m2/etc; tail -1 <&3",
+	     "web\n30000\n");
+}
+
+static void files_leave_and_come_back(void **state)
+{
+	(void)state;
+	cross_the_border(NULL);
+}
+
+static void also_if_linearizable(void **state)
+{
+	(void)state;
+	cross_the_border("consistency=linearizable");
+}
+
+static void also_with_cached_names_and_inotify(void **state)
+{
+	(void)state;
+	cross_the_border("consistency=linearizable,stat=cached,inotify");
+}
+
+static void inotify_reports_moves_across_the_border(void **state)
+{
+	struct cluster *c = start("inotify");
+
+	(void)state;
+	says(c,
+	     "inotifywait -m -e create,delete,close_write --format '%e %f' $m2/etc/web >events "
+	     "2>said & "
+	     "trap \"kill $!\" EXIT; soon 'grep -q established said'; (cd $m1/etc; echo two "
+	     ">web/f; "
+	     "mv web/sub db; mv db/sub web); soon 'grep -q CREATE events'; "
+	     "mount -i -o remount,ro $m2; rm $m1/etc/web/f; soon 'grep -q \"DELETE f\" events'; "
+	     "cat events",
+	     "CLOSE_WRITE,CLOSE f\nDELETE,ISDIR sub\nCREATE,ISDIR sub\nDELETE f\n");
+}
+
+/* The mirror is frozen while the member changes files and compacts its history. */
+static void a_jump_reaches_the_kernel(void **state)
+{
+	struct cluster *c = start("inotify");
+
+	(void)state;
+	says(c, "ln -s old $m1/etc/web/link; caught_up", "");
+	says(c,
+	     path("inotifywait -m -e close_write --format %%f $m2/etc/web >events 2>said & "
+		  "trap \"kill $!; kill -CONT %d\" EXIT; soon 'grep -q established said'; "
+		  "w=$m2/etc/web; exec 3<$w/big 4<$w/f; readlink $w/link; cat $w/sub/g; kill -STOP "
+		  "%d; "
+		  "echo first >$m1/etc/first; chmod 751 $m1/etc; "
+		  "(cd $m1/etc/web; chmod 755 ..; ln -sfn new link; echo two >f; rm -r sub); "
+		  "ctl1 compact $(revision) >/dev/null; kill -CONT %d; caught_up; "
+		  "soon '[ $(readlink $w/link) = new ] && [ ! -e $w/sub ]'; cat $w/f; "
+		  "soon 'grep -q f events'; cat events; tail -1 <&3; cat <&4; grep ^jumps "
+		  "$m2/@status",
+		  c->nodes[1].pid, c->nodes[1].pid, c->nodes[1].pid),
+	     "old\nin\ntwo\nf\n30000\none\njumps: 2\n");
+}
+
+/* A repair stores every file again, under a newer revision. Saves in other paths raise the revision
+ * meanwhile, so that the mirror can keep its mount. */
+static void known_files_can_be_read_after_a_repair(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	assert_int_equal(node_end(c, 1), 0);
+	says(c,
+	     "at=$(grep -abo 12345 $d2/store/data.mdb | sed -n '1s/:.*//p'); "
+	     "printf X | dd of=$d2/store/data.mdb bs=1 seek=$at conv=notrunc status=none",
+	     "");
+	node_stop(c, 0);
+	node_start(c, 1);
+	says(c,
+	     path("w=$m2/etc/web; exec 3<$w/f; stat $w/big $w/sub/g >/dev/null; kill -CONT %d; "
+		  "while [ ! -e done ]; do echo x >>$m1/etc/db/x; done & trap 'touch done; wait' "
+		  "EXIT; "
+		  "until [ $(grep -c 'has copied' log2) = 2 ]; do sleep 0.02; done; "
+		  "soon 'diff -r $m1/etc/web $w'",
+		  c->nodes[0].pid),
+	     "");
+	node_continue(c, 0);
+}
+
+static void directories_above_the_paths_keep_users_out(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     "f=etc/web/f; echo two >$m1/$f; caught_up; past=$m2/@$(revision)/$f; user cat "
+	     "$m2/$f@-1 $past; "
+	     "closed() { caught_up; soon '! user cat $m2/$f >/dev/null'; "
+	     "for name in $m2/$f $m2/$f@-1 $past; do fails denied user cat $name; done; }; "
+	     "opened() { caught_up; soon 'user cat $m2/$f >/dev/null'; }; "
+	     "for above in $m1/etc $m1; do chmod 750 $above; closed; chmod 755 $above; opened; "
+	     "setfacl -m u:1234:- $above; closed; setfacl -b $above; opened; done; "
+	     "mv $m1/$f $m1/etc/db; caught_up; fails denied user cat $past",
+	     "one\ntwo\n");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_mirror_is_read_only_whatever_the_mount_says,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(also_with_inotify, cluster_teardown),
+		cmocka_unit_test_teardown(locks_are_local, cluster_teardown),
+		cmocka_unit_test_teardown(history_reads_well_without_an_upstream, cluster_teardown),
+		cmocka_unit_test_teardown(on_change_runs_without_an_upstream, cluster_teardown),
+		cmocka_unit_test_teardown(log_does_not_walk_through_a_gap, cluster_teardown),
+		cmocka_unit_test_teardown(commands_for_members_say_where_to_go, cluster_teardown),
+		cmocka_unit_test_teardown(files_leave_and_come_back, cluster_teardown),
+		cmocka_unit_test_teardown(also_if_linearizable, cluster_teardown),
+		cmocka_unit_test_teardown(also_with_cached_names_and_inotify, cluster_teardown),
+		cmocka_unit_test_teardown(inotify_reports_moves_across_the_border,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_jump_reaches_the_kernel, cluster_teardown),
+		cmocka_unit_test_teardown(known_files_can_be_read_after_a_repair, cluster_teardown),
+		cmocka_unit_test_teardown(directories_above_the_paths_keep_users_out,
+					  cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
