@@ -1,9 +1,12 @@
 /* Tests how operators see their mirrors: mirror list, status, publish --wait, and the metrics. */
+#include "store/fleet/row.h"
+#include "store/mirror/upstream.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Prints NAME LABEL STATE for each mirror, all in one line. */
@@ -128,6 +131,53 @@ static void a_mirror_of_a_wiped_cluster_is_listed_as_refused(void **state)
 	await_output(c, "ctl1 mirror list | cut -d' ' -f1,3,6", "n2 - refused\n");
 }
 
+/* Reports `count` mirrors to n1, as the mirror "gate". The reporter knows no cluster, so the member
+ * lists them all as refused. */
+static void report_many(const struct cluster *c, const char *key_file, int count)
+{
+	struct feed_request request = {.type = FEED_REPORT, .sender.name = "gate"};
+	struct fleet_row row = {.sender.version = "0.3.0", .label.name = "site/web", .level = 1};
+	struct upstream u = {0};
+	struct writer rows = {0};
+	struct feed_answer answer;
+	struct keyring *keyring;
+	char why[256];
+
+	assert_int_equal(keyring_load(key_file, &keyring, why, sizeof(why)), 0);
+	assert_int_equal(link_open(&u.link, path("127.0.0.1:%d", c->nodes[0].client_port)), 0);
+	for (int i = 1; i <= count; i++) {
+		snprintf(row.sender.name, sizeof(row.sender.name), "web%06d", i);
+		fleet_row_encode(&rows, &row);
+		if (i < count && rows.size + FLEET_ROW_BYTES_MAX <= FLEET_PAGE_BYTES_MAX)
+			continue;
+		request.sender.sequence++;
+		request.report = (struct span){rows.data, rows.size};
+		upstream_send(&u, keyring, &request, CLUSTER_WAIT_MS * INT64_C(1000000));
+		assert_int_equal(upstream_receive(&u, -1, INT64_MAX, &answer), 0);
+		assert_int_equal(answer.status, FEED_OTHER_CLUSTER);
+		writer_clear(&rows);
+	}
+	link_close(&u.link);
+	writer_free(&rows);
+	keyring_free(keyring);
+}
+
+/* FLEET_MIRRORS=100000 makes a large run. */
+static void a_table_of_many_pages_reaches_another_member(void **state)
+{
+	const char *wanted = getenv("FLEET_MIRRORS");
+	const int count = wanted ? (int)strtol(wanted, NULL, 10) : 5000;
+	struct cluster *c = mirrors_cluster(2, "");
+	const char *key = mirror_key_file(c, 0, "site");
+
+	(void)state;
+	mirror_sync(c, mirror_up(c, key, "2", NULL));
+	report_many(c, key, count);
+	const double began = now_seconds();
+	script_says(c, "ctl2 mirror list | grep -c ' site/web '", path("%d\n", count));
+	note("%d mirrors were listed in %.3f s", count, now_seconds() - began);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -135,6 +185,8 @@ int main(void)
 		cmocka_unit_test_teardown(publish_waits_for_the_mirrors_that_a_change_concerns,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_mirror_of_a_wiped_cluster_is_listed_as_refused,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_table_of_many_pages_reaches_another_member,
 					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
