@@ -1,11 +1,8 @@
 /* A chained hash table that doubles its buckets when it holds as many links. */
 #include "store/fleet/index.h"
 
-#include "store/cluster/identity.h"
-
 #include <sodium.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define BUCKETS_FIRST 16u
 
@@ -39,11 +36,11 @@ static void index_resize(struct fleet_index *x, size_t buckets_count)
 
 void fleet_index_init(struct fleet_index *x)
 {
-	const uint64_t secret[] = {identity_draw(), identity_draw()};
-
-	_Static_assert(sizeof(secret) == crypto_shorthash_KEYBYTES, "the size of SipHash's key");
+	_Static_assert(sizeof(x->secret) == crypto_shorthash_KEYBYTES, "the size of SipHash's key");
 	*x = (struct fleet_index){0};
-	memcpy(x->secret, secret, sizeof(x->secret));
+	if (sodium_init() < 0)
+		abort();
+	crypto_shorthash_keygen(x->secret);
 	index_resize(x, BUCKETS_FIRST);
 }
 

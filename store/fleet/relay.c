@@ -73,6 +73,8 @@ int64_t relay_run(struct relay *r, int64_t now_ns)
 	unsigned overdue_count = 0;
 	int64_t due_ns = INT64_MAX;
 
+	if (r->count == 0)
+		return due_ns;
 	pthread_mutex_lock(&r->mutex);
 	for (unsigned i = r->count; i-- > 0;) {
 		struct relay_question *q = &r->questions[i];

@@ -8,6 +8,7 @@
 #include "store/command/op.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 /* This limit keeps the pages in flight far below the transport's queue, which Raft shares. */
 #define RELAY_QUESTIONS_MAX 32u
@@ -34,11 +35,11 @@ struct relay {
 	struct relay_ports ports;
 	pthread_mutex_t mutex; /* This mutex protects the other fields. */
 	uint64_t last_id;
-	unsigned count;
+	atomic_uint count; /* relay_run reads this without the mutex, in each turn of the loop. */
 	struct relay_question questions[RELAY_QUESTIONS_MAX];
 };
 
-/* `first_id` must be random, so that an answer to an earlier process matches no question. */
+/* `first_id` is the wall-clock time, so an answer to an earlier process matches no question. */
 void relay_init(struct relay *r, const struct relay_ports *ports, uint64_t first_id);
 /* No question may be left. */
 void relay_done(struct relay *r);

@@ -70,7 +70,7 @@ void store_fleet_open(struct store *s)
 {
 	s->loop.fleet = fleet_new(FLEET_ROWS_MAX);
 	relay_init(&s->loop.relay, &(struct relay_ports){s, relay_cb_send, relay_cb_page},
-		   identity_draw());
+		   (uint64_t)clock_wall_ns());
 }
 
 void store_fleet_close(struct store *s)
