@@ -100,3 +100,18 @@ int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t wh
 					     .secret = ctl->secret};
 	return client_open(&config, out, why, why_size);
 }
+
+uint64_t ctl_ask_cluster_id(const struct ctl *ctl)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct client *client = NULL;
+	char why[CLIENT_WHY_MAX];
+	uint64_t id = 0;
+
+	if (ctl_connect(ctl, &client, why, sizeof(why)) == 0 &&
+	    client_call(client, &call, &(struct rpc_request){.type = REQUEST_STATUS}) == 0)
+		id = ctl_status_cluster_id(call.response.text);
+	client_call_done(&call);
+	client_close(client);
+	return id;
+}

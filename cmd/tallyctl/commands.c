@@ -207,11 +207,12 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --learner  the new member does not vote until you promote it\n",
 	 .example = "  tallyctl member add n4 10.0.0.4:7701\n"},
-	{"mirror", "key LABEL [--only PATH]... | list | revoke LABEL", 1, 2, GIVEN_ONLY, ctl_mirror,
-	 .summary = "manage mirrors, the machines that only read",
+	{"mirror", "key LABEL [--only PATH]... | list | revoke LABEL | reset", 1, 2, GIVEN_ONLY,
+	 ctl_mirror, .summary = "manage mirrors, the machines that only read",
 	 .help = "key prints the key for the mirrors of a label, which is their secret= file.\n"
 		 "list shows each mirror: label, lag in revisions, version and last contact.\n"
 		 "revoke ends the keys and tokens of a label, and of the labels below it.\n"
+		 "reset, on a mirror, accepts a cluster that was restored, recovered or wiped.\n"
 		 "\n"
 		 "  --only PATH  the key opens only this file or directory; may be repeated\n",
 	 .example = "  tallyctl mirror key web --only nginx --only tls/web\n"},

@@ -185,6 +185,8 @@ json_t *ctl_status_json(struct span text);
 uint64_t ctl_status_cluster_id(struct span status);
 /* Returns true if the text of a node's status is that of a mirror. */
 bool ctl_status_is_mirror(struct span status);
+/* Asks the endpoints for their cluster ID, with a client of its own. Returns 0 after a failure. */
+uint64_t ctl_ask_cluster_id(const struct ctl *ctl);
 
 /* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
 bool ctl_lease_parse(const char *text, uint64_t *id);

@@ -125,18 +125,16 @@ static void answer_key(struct store *s, const struct rpc_request *r, const struc
 
 void handler_mirror_key(struct store *s, const struct rpc_request *r, struct answer *out)
 {
-	const struct store_config *config = store_settings(s);
+	struct keyring *keyring = store_settings(s)->keyring;
 	struct wanted w;
 
-	if (!config->secret) {
+	if (r->limit > 0 && store_mirror(s))
+		handler_token(s, r, NULL, out);
+	else if (!keyring)
 		answer_refuse(out, -EINVAL,
 			      "mirrors need the cluster's key: start this node with secret=");
-		return;
-	}
-	struct keyring *keyring = keyring_of_member(config->secret);
-	if (wanted_decode(r, &w, out))
+	else if (wanted_decode(r, &w, out))
 		answer_key(s, r, &w, keyring, out);
-	keyring_free(keyring);
 }
 
 int handler_label_command(const struct rpc_request *r, struct command *c, struct answer *out)
@@ -167,6 +165,8 @@ void handler_label_written(struct store *s, const struct rpc_request *r,
 			      LABELS_ISSUED_MAX);
 	} else if (error == -ENOSPC) {
 		answer_refuse(out, error, "too many labels are revoked: revoke the label above");
+	} else if (error == -EROFS) {
+		answer_refuse(out, error, "a mirror can't revoke keys: run this on a member");
 	} else if (error == -EPROTONOSUPPORT) {
 		answer_refuse(out, error,
 			      "mirrors need version 0.3.0 on all members: see tallyctl status");

@@ -302,10 +302,10 @@ static void handler_overview(struct store *s, struct answer *out)
 	out->head.count = overview.count;
 }
 
-static void answer_mirror_reset(struct store *s, struct answer *out)
+static void answer_mirror_reset(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	if (store_mirror(s))
-		mirror_reset(store_mirror(s));
+		mirror_reset(store_mirror(s), (uint32_t)r->limit);
 	else
 		answer_refuse(out, -EINVAL,
 			      "mirror reset: this node is a member: run this on the mirror");
@@ -339,7 +339,7 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 	} else if (r->type == REQUEST_MIRROR_KEY) {
 		handler_mirror_key(s, r, out);
 	} else if (r->type == REQUEST_MIRROR_RESET) {
-		answer_mirror_reset(s, out);
+		answer_mirror_reset(s, r, out);
 	} else if (r->type == REQUEST_FLEET) {
 		handler_fleet(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {

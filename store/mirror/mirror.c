@@ -202,10 +202,10 @@ bool mirror_complete(struct mirror *m)
 	return m->complete;
 }
 
-void mirror_reset(struct mirror *m)
+void mirror_reset(struct mirror *m, uint32_t wait_ms)
 {
 	pthread_mutex_lock(&m->lock);
-	m->reset_ns = clock_mono_ns() + MIRROR_RESET_NS;
+	m->reset_ns = clock_mono_ns() + wait_ms * MS;
 	pthread_mutex_unlock(&m->lock);
 	mirror_wake_follower(m);
 }

@@ -41,9 +41,8 @@ void mirror_close(struct mirror *m);
 struct mvcc *mirror_mvcc(struct mirror *m);
 
 /* Makes the mirror replace its copy by that of the next upstream that answers, whatever cluster and
- * history that has. The wish lapses if no upstream answers within MIRROR_RESET_NS. */
-void mirror_reset(struct mirror *m);
-#define MIRROR_RESET_NS INT64_C(30000000000)
+ * history that has. The wish lapses if no upstream answers within `wait_ms`. */
+void mirror_reset(struct mirror *m, uint32_t wait_ms);
 
 /* Works on the barrier for all reads up to `read_id`, which have begun before this call. 0 means
  * that no read waits. Returns once `wake_fd` is readable, or `until_ns` has come, or earlier. Only

@@ -192,8 +192,8 @@ enum request_type {
 	 * the value of each kv is a struct name_change (store/history/change.h). Pages continue as
 	 * for LOG. */
 	REQUEST_SAVES = 29,
-	/* Makes a mirror accept the history of its upstreams. The response does not wait for the
-	 * new copy. */
+	/* Makes a mirror accept the history of an upstream that answers within `limit` ms. The
+	 * response does not wait for the new copy. */
 	REQUEST_MIRROR_RESET = 30,
 	/* Records that the label in `key` has a key for the paths in `value`
 	 * (store/feed/paths.h). */

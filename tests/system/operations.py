@@ -95,6 +95,32 @@ def init_and_join():
     power_off(*n)
 
 
+def change_the_key_of_mirrors():
+    """n1 is a cluster that `init` has made, and n4 is its mirror."""
+    def step(command, count):
+        n[1].run(command + " /etc/tallyfs/shared.key; systemctl reload tallyfs@shared")
+        n[1].until(f"[ $(journalctl -t tallyfs | grep -c 'read again') = {count} ]")
+        n[1].run(f"echo {count} >/etc/shared/nginx/step")
+        n[4].until(f"grep -qx {count} /etc/shared/nginx/step")
+
+    boot(1, 4)
+    for machine in n.values():
+        machine.run("mkdir -p /run/systemd/system")
+    n[1].run("tallyctl init /etc/shared; mkdir /etc/shared/nginx")
+    follow("The key of mirrors", 1, token=follow("The key of mirrors", 0).split()[-1])
+    n[4].attempt("systemctl start tallyfs-snapshot@shared.service")
+    n[4].until("journalctl | grep 'is a mirror, whose copy is no backup'")
+    daemon = n[4].run("cat /var/lib/tallyfs/lock")
+    step("head -c 32 /dev/urandom | base64 >>", 1)
+    step("sed -i '1{h;d};2G'", 2)
+    n[1].until(take("The key of mirrors", 2)[1].strip() + " | grep ' old$'")
+    follow("The key of mirrors", 1, token=follow("The key of mirrors", 0).split()[-1])
+    n[1].until(take("The key of mirrors", 2)[1].strip() + " | grep ' ok$'")
+    step("sed -i 2d", 3)
+    n[4].prints("cat /var/lib/tallyfs/lock", daemon)
+    power_off(*n)
+
+
 def bootstrap():
     boot(1, 2, 3)
     follow("Bootstrap")
@@ -367,7 +393,7 @@ isolate(args.work)
 if not args.tree:
     install(args.work, args.build)
 try:
-    for step in (init_and_join, bootstrap, start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
+    for step in (init_and_join, change_the_key_of_mirrors, bootstrap, start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
                  services_follow_the_mount,
                  a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up, restore, lost_majority, grow,
                  upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall, change_addresses,

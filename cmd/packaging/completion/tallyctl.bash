@@ -90,7 +90,7 @@ _tallyctl_argument() {
 		member mirror doctor move-leader lease lock elect check compact endpoint snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
-	1:mirror:) _tallyctl_words 'key list revoke' ;;
+	1:mirror:) _tallyctl_words 'key list revoke reset' ;;
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;
 	1:snapshot:) _tallyctl_words 'save restore status' ;;

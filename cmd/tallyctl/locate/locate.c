@@ -3,6 +3,7 @@
 
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/path_walk.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/cluster/identity.h"
 
@@ -150,6 +151,15 @@ static int use_given_endpoints(struct search *s)
 	return status;
 }
 
+/* Asks a mirror for its cluster ID, which only its store has. Returns 0 if it does not answer. */
+static uint64_t mirror_cluster_id(const struct search *s, const char *data)
+{
+	struct ctl_options options = *s->options;
+
+	options.endpoints = data;
+	return ctl_ask_cluster_id(&(struct ctl){.options = &options});
+}
+
 /* The user has given both endpoints and a path inside a mount. This records the mount's cluster ID,
  * so that endpoints of another cluster can be refused. */
 static int note_cluster(struct search *s)
@@ -161,7 +171,9 @@ static int note_cluster(struct search *s)
 	if (!owner_trusted(s->there->owner))
 		return refuse_untrusted(s->there);
 	if (node_of_mount(s->there, &node))
-		s->out->cluster_id = identity_read_cluster_id(node.data);
+		s->out->cluster_id = mirror_owns_data(node.data)
+					     ? mirror_cluster_id(s, node.data)
+					     : identity_read_cluster_id(node.data);
 	return CTL_DONE;
 }
 

@@ -17,6 +17,7 @@ static const struct subcommand {
 	{"key", 1, GIVEN_ONLY, ctl_mirror_key},
 	{"list", 0, 0, ctl_mirror_list},
 	{"revoke", 1, 0, ctl_mirror_revoke},
+	{"reset", 0, 0, ctl_mirror_reset},
 };
 
 int ctl_mirror(struct ctl *ctl)
@@ -37,9 +38,4 @@ bool mirror_owns_data(const char *data)
 
 	snprintf(path, sizeof(path), "%s/mirror", data);
 	return access(path, F_OK) == 0;
-}
-
-bool mirror_has_copy(const char *data)
-{
-	return mirror_owns_data(data);
 }

@@ -9,6 +9,7 @@
 int ctl_mirror(struct ctl *ctl);
 int ctl_mirror_key(struct ctl *ctl);
 int ctl_mirror_revoke(struct ctl *ctl);
+int ctl_mirror_reset(struct ctl *ctl);
 
 /* Has the node make a key for `label` and the paths of --only, and record the label. If `ttl_s` is
  * not 0, the node makes a token for that key instead. The result is in call->response. The caller
@@ -17,7 +18,5 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 
 /* Returns true if a mirror has used this data directory. */
 bool mirror_owns_data(const char *data);
-/* Returns true if the mirror of this data directory has a copy of the files. */
-bool mirror_has_copy(const char *data);
 
 #endif

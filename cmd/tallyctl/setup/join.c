@@ -291,7 +291,8 @@ static int check_arguments(const struct ctl *ctl, struct token *token)
 		ctl_message("the token is mistyped or cut off: copy it again");
 	else if (error)
 		ctl_message("the token is of a newer version of tallyfs: upgrade this machine");
-	else if ((ctl->options->given & GIVEN_WITNESS) && ctl->args_count > 1)
+	else if ((ctl->options->given & GIVEN_WITNESS) && ctl->args_count > 1 &&
+		 token->terms.role == TOKEN_MEMBER)
 		ctl_message("a witness has no mount point");
 	else if (ctl->options->replace && !cluster_option_name(ctl->options->replace))
 		ctl_message("--replace: '%s' is not the name of a node", ctl->options->replace);

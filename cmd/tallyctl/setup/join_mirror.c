@@ -1,7 +1,6 @@
 /* tallyctl join with a mirror's token: fetches the key, and starts a mirror or renews its key. */
 #include "base/clock.h"
 #include "cmd/lib/pidfile.h"
-#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/feed/keyring.h"
@@ -150,47 +149,37 @@ static bool file_holds(const char *file, struct span content)
 	return same;
 }
 
-/* Returns the id of the cluster whose files the running mirror has, or 0. */
-static uint64_t followed_cluster(struct setup *s)
-{
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	int error =
-		client_call(s->ctl.client, &call, &(struct rpc_request){.type = REQUEST_STATUS});
-	const uint64_t id = error ? 0 : ctl_status_cluster_id(call.response.text);
-
-	client_call_done(&call);
-	return id;
-}
-
-/* Starts the mirror of an existing configuration, and gives it the key of the reply. */
-static int resume_mirror(struct mirror_join *j, bool *renewed)
+/* Gives the mirror of an existing configuration the key of the reply. */
+static int renew_key(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
-	char file[NODE_FILE_BYTES];
-	const bool differs = j->reply.key.size > 0 &&
-			     !file_holds(service_conf_path(&s->config, "key", file), j->reply.key);
-	/* A mirror without a copy can't start with a revoked key, and has no cluster to keep. */
-	const bool copy = mirror_has_copy(s->config.data);
-	int status = copy ? setup_resume(s) : CTL_DONE;
-	const uint64_t followed = copy && status == CTL_DONE ? followed_cluster(s) : 0;
+	const bool runs = daemon_runs(s->config.data);
+	const uint64_t followed = runs ? ctl_ask_cluster_id(&s->ctl) : 0;
 
-	if (status == CTL_DONE && differs && followed && followed != j->reply.cluster_id) {
+	if (followed != 0 && followed != j->reply.cluster_id) {
 		ctl_message("the mirror at %s follows another cluster: run tallyctl leave first",
 			    s->config.mountpoint);
 		return CTL_REFUSED;
 	}
-	int error = status == CTL_DONE && differs
-			    ? service_conf_replace_key(&s->config, j->reply.key)
-			    : 0;
+	int error = service_conf_replace_key(&s->config, j->reply.key);
 	if (error) {
 		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
 		return CTL_REFUSED;
 	}
-	*renewed = differs;
-	const pid_t pid = daemon_runs(s->config.data) ? pidfile_read_pid(s->config.data) : 0;
-	if (status == CTL_DONE && differs && pid > 0)
+	const pid_t pid = runs ? pidfile_read_pid(s->config.data) : 0;
+	if (pid > 0)
 		kill(pid, SIGHUP);
-	return status == CTL_DONE && !copy ? setup_resume(s) : status;
+	return CTL_DONE;
+}
+
+static int resume_mirror(struct mirror_join *j, bool *renewed)
+{
+	char file[NODE_FILE_BYTES];
+
+	*renewed = j->reply.key.size > 0 &&
+		   !file_holds(service_conf_path(&j->setup->config, "key", file), j->reply.key);
+	int status = *renewed ? renew_key(j) : CTL_DONE;
+	return status == CTL_DONE ? setup_resume(j->setup) : status;
 }
 
 static void report_mirror(struct mirror_join *j, bool configured, bool renewed)

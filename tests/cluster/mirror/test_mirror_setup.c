@@ -1,0 +1,248 @@
+/* Tests how a machine becomes a mirror: keys, tokens, join, and the other commands on a mirror. */
+#include "tests/lib/script.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Each machine NAME has the directories NAME, NAME.data and NAME.conf. `on NAME` runs tallyctl
+ * there, and `enter NAME` runs init or join. `soon` repeats a command until it succeeds. */
+#define MACHINES                                                                                   \
+	"on() { d=$PWD/$1.data; shift; $ctl --timeout 30s --endpoints $d \"$@\"; }\n"              \
+	"enter() { n=$1; verb=$2; shift 2; [ $verb = init ] || { verb=\"$verb $1\"; shift; }\n"    \
+	"  $ctl --timeout 30s $verb $PWD/$n --name $n --data $n.data --config $n.conf \\\n"        \
+	"    --no-service \"$@\"; }\n"                                                             \
+	"token() { ctl1 token \"$@\" | cut -d' ' -f3; }\n"                                         \
+	"soon() { i=0; until eval \"$1\" >/dev/null 2>&1; do\n"                                    \
+	"  [ $((i += 1)) -lt 600 ] || { echo \"never: $1\" >&2; exit 1; }; sleep 0.05; done; }\n"  \
+	"signal() { read pid rest <$2/lock; kill -$1 $pid; }\n"                                    \
+	"stop() { signal TERM $1; flock -w 30 $1/lock true; }\n"
+
+static struct cluster *cluster;
+
+static const char *with_machines(const char *script)
+{
+	static char whole[4096];
+
+	snprintf(whole, sizeof(whole), ". ./machines.sh; %s", script);
+	return whole;
+}
+
+static void says(const char *script, const char *out)
+{
+	script_says(cluster, with_machines(script), out);
+}
+
+static void refuses(const char *script, int status, const char *words)
+{
+	script_refuses(cluster, with_machines(script), status, words);
+}
+
+static void make_machines(void)
+{
+	cluster_require();
+	cluster = cluster_new(1, NULL);
+	script_says(cluster, "cat >machines.sh <<'END'\n" MACHINES "END", "");
+}
+
+/* Starts a member with the files a/f, a/x/f and b/f. Its client address is in the file "client". */
+static void start_member(bool client)
+{
+	char script[256];
+
+	make_machines();
+	cluster_secret(cluster);
+	cluster->nodes[0].client_port = client ? free_port() : 0;
+	cluster_start(cluster);
+	snprintf(script, sizeof(script),
+		 "mkdir -p $m1/a/x $m1/b; for d in a a/x b; do echo $d >$m1/$d/f; done\n"
+		 "echo 127.0.0.1:%d >client; echo 127.0.0.1:%d >free",
+		 cluster->nodes[0].client_port, free_port());
+	says(script, "");
+}
+
+static int stop_machines(void **state)
+{
+	struct run_result r;
+
+	if (cluster) {
+		script_run(cluster, &r,
+			   with_machines("for d in *.data; do [ ! -e $d/lock ] || flock -n $d/lock "
+					 "true || stop $d; done"));
+		run_done(&r);
+	}
+	cluster = NULL;
+	return cluster_teardown(state);
+}
+
+static void a_key_stays_the_same_until_it_is_revoked(void **state)
+{
+	(void)state;
+	start_member(false);
+	says("ctl1 mirror key web --only a --only b >k; cut -d: -f1,2 k\n"
+	     "$ctl mirror key web --only $m1/b/ --only $m1/a/x --only a | cmp - k\n"
+	     "ctl1 mirror key db >db; ctl1 mirror key db --only $m1 | cmp - db\n"
+	     "ctl1 mirror revoke web; ctl1 mirror key db | cmp - db\n"
+	     "ctl1 mirror key web --only a --only b >new; ! cmp -s k new",
+	     "tallyfs-mirror:web\nrevoked web\n");
+	refuses("ctl1 mirror key web --only nginx >k", 0, "nginx does not exist yet");
+	refuses("ctl1 mirror key web --only /etc/nginx", 1, "not in a tallyfs mount");
+	refuses("ctl1 mirror key web --only a/../b", 1, "not a valid key");
+	refuses("ctl1 mirror key web --only ''", 2, "--only");
+	refuses("ctl1 mirror key web --only .", 1, "/ for everything");
+	refuses("ctl1 mirror key 'a b'", 2, "not a label");
+	refuses("ctl1 mirror key site/web", 1, "tallyctl mirror key site first");
+	refuses("ctl1 mirror key site --only a >k; ctl1 mirror key site/web --only b", 1, "beyond");
+	refuses("ctl1 mirror revoke wep", 1, "did you mean web?");
+	says("ctl1 mirror revoke site/unknown", "revoked site/unknown\n");
+	refuses("ctl1 token --only a", 2, "needs --mirror");
+	refuses("ctl1 token --mirror web", 1, "add client=");
+	refuses("chmod 600 k; ctl1 --secret k status", 2, "this is a mirror's key");
+}
+
+static void revocations_survive_restore_and_recover(void **state)
+{
+	(void)state;
+	start_member(false);
+	says("ctl1 mirror key web >old; ctl1 mirror revoke web; ctl1 mirror key web >new\n"
+	     "ctl1 snapshot save snap; ctl1 snapshot restore snap restored.data",
+	     NULL);
+	assert_int_equal(node_end(cluster, 0), 0);
+	says("ctl1 recover $d1 >/dev/null 2>&1", "");
+	node_start(cluster, 0);
+	says("ctl1 mirror key web | cmp - new", "");
+	assert_int_equal(node_end(cluster, 0), 0);
+	says("rm -r $d1; mv restored.data $d1", "");
+	node_start(cluster, 0);
+	says("ctl1 mirror key web | cmp - new", "");
+}
+
+static void a_token_works_after_a_plain_init_and_join(void **state)
+{
+	(void)state;
+	char script[1024];
+
+	make_machines();
+	snprintf(script, sizeof(script),
+		 "t=$(enter one init --address 127.0.0.1:%d -o rev_mark=%%,consistency=leased | "
+		 "tail -n 1 | cut -d' ' -f3)\n"
+		 "enter two join $t --address 127.0.0.1:%d >/dev/null; mkdir one/a one/b; echo 1 "
+		 ">one/a/f\n"
+		 "soon '[ $(on one status | grep -c 0.3.0) = 2 ]'\n"
+		 "t=$(on one token --mirror web --only a | cut -d' ' -f3)\n"
+		 "enter w1 join $t >/dev/null; ls w1; grep '^role' w1/%%status\n"
+		 "grep -o 'mirror=[^,]*' w1.conf/w1.conf | tr / '\\n' | wc -l\n"
+		 "stop one.data; enter w2 join $t >/dev/null; cat w2/a/f",
+		 free_port(), free_port());
+	says(script, "a\nrole: mirror\n2\n1\n");
+}
+
+static void a_token_joins_many_machines_until_it_is_revoked(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("token --mirror web --only a >t; token --mirror web --only a --ttl 1 >brief\n"
+	     "enter w1 join $(cat t) | grep -c 'label web'; enter w2 join - <t >/dev/null\n"
+	     "cat w1/a/f; ls w2; ctl1 mirror key web --only a | cmp - w1.conf/w1.key\n"
+	     "cp w1.data/lock pid; enter w1 join $(cat t); cmp pid w1.data/lock",
+	     "1\na\na\nw1 is a mirror already, and its node runs.\n");
+	refuses("enter w3 join $(cat t) --witness", 2, "does not vote");
+	refuses("enter w3 join $(cat t) --replace n1", 2, "replaces no member");
+	refuses("enter w3 join $(cat t) --address 127.0.0.1", 2, "needs no address");
+	says("stop w1.data; soon \"enter w1 join $(cat brief) --json | grep 'label.:null'\"; cat "
+	     "w1/a/f",
+	     "a\n");
+	refuses("enter w3 join $(cat brief)", 1, "has expired");
+	refuses("ctl1 mirror revoke web >/dev/null; enter w3 join $(cat t)", 1, "was revoked");
+	refuses("enter w1 join $(cat t)", 1, "was revoked");
+	says("find . -maxdepth 1 -name 'w3*'; soon 'grep revoked w1/@status'; echo new >$m1/a/f\n"
+	     "token --mirror web --only a >t; enter w1 join $(cat t) | grep -c 'key of this "
+	     "token'\n"
+	     "soon 'grep new w1/a/f'; cat w2/a/f",
+	     "1\na\n");
+	assert_int_equal(node_end(cluster, 0), 0);
+	refuses("enter w3 join $(cat t)", 3, "cannot reach");
+	says("stop w1.data; enter w1 join $(cat t) >/dev/null; cat w1/a/f", "new\n");
+}
+
+static void a_feeder_makes_keys_and_follows_a_change_of_the_cluster_key(void **state)
+{
+	(void)state;
+	char script[1024];
+
+	start_member(true);
+	says("enter site join $(token --mirror site --only a) -o client=$(cat free) >/dev/null\n"
+	     "token --mirror site/web --only a/x >t; enter web join $(cat t) -o mirror=$(cat free) "
+	     ">/dev/null\n"
+	     "ls web/a; grep -c $(cat client) web.conf/web.conf || :\n"
+	     "on site mirror key site/web --only a/x | cmp - web.conf/web.key",
+	     "x\n0\n");
+	refuses("on site mirror key site/web --only b", 1, "beyond");
+	refuses("on site mirror key web", 1, "below its own label");
+	refuses("on site mirror revoke site/web", 1, "mirror");
+	refuses("on site token --mirror site/web", 1, "on a member");
+	refuses("on site token", 1, "on a member");
+	snprintf(script, sizeof(script),
+		 "flows() { echo $1 >$m1/a/x/f; soon \"grep -x $1 web/a/x/f\"; }\n"
+		 "renew() { ctl1 mirror key $2 --only $3 >$1.conf/$1.key; signal HUP $1.data; }\n"
+		 "lines() { signal HUP $d1; soon \"[ \\$(ctl1 mirror key web | wc -l) = $1 ]\"; }\n"
+		 "k=%s; old=$(cat $k); printf '%%s\\n' the-new-key-of-the-cluster \"$old\" >$k\n"
+		 "lines 2; flows one; renew web site/web a/x; flows two; renew site site a\n"
+		 "flows three; sed -i 2d $k; lines 1; flows four\n"
+		 "renew site site a; flows five; renew web site/web a/x; flows six",
+		 cluster->secret);
+	says(script, "");
+	refuses("enter late join $(cat t)", 1, "does not accept this token");
+}
+
+static void the_commands_for_members_know_a_mirror(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("enter web join $(token --mirror web --only a) >/dev/null\n"
+	     "on web doctor | grep -c 'mirror follows'; (cd web/a; $ctl get a/f)\n"
+	     "mkdir -m 700 local other; $ctl adopt local $PWD/web/a >/dev/null; cat local/f",
+	     "1\na\na\n");
+	refuses("touch other/f; on web adopt other b", 1, "a mirror can't write");
+	refuses("on web snapshot save snap", 1, "mirror");
+	refuses("enter web init", 1, "is a mirror");
+	refuses("$ctl recover web.data", 1, "belongs to a mirror");
+	refuses("$ctl renumber web.data web=127.0.0.1:1", 1, "belongs to a mirror");
+	says("ctl1 mirror revoke web >/dev/null; soon 'grep revoked web/@status'\n"
+	     "on web doctor >found || echo $?; grep -c 'token --mirror' found",
+	     "1\n1\n");
+	assert_int_equal(node_end(cluster, 0), 0);
+	says("on web leave | head -n 1; ls web web.conf; ! ls -d web.data 2>/dev/null",
+	     "web has left the cluster, and its node is stopped.\nweb:\n\nweb.conf:\n");
+}
+
+static void reset_returns_when_the_mount_shows_the_new_history(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("enter web join $(token --mirror web --only a) >/dev/null", "");
+	refuses("ctl1 mirror reset", 1, "member");
+	assert_int_equal(node_end(cluster, 0), 0);
+	refuses("$ctl --endpoints web.data --timeout 2s mirror reset", 3, "upstream");
+	says("rm -r $d1", "");
+	node_start(cluster, 0);
+	refuses("ctl1 put $PWD/web/a/f x", 1, "another cluster");
+	says("ctl1 put a/f wiped >/dev/null; soon 'grep reset web/@status'; cat web/a/f\n"
+	     "on web mirror reset >/dev/null; cat web/a/f; ls web/a",
+	     "a\nwipedf\n");
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, stop_machines)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_key_stays_the_same_until_it_is_revoked),
+		TEST(revocations_survive_restore_and_recover),
+		TEST(a_token_works_after_a_plain_init_and_join),
+		TEST(a_token_joins_many_machines_until_it_is_revoked),
+		TEST(a_feeder_makes_keys_and_follows_a_change_of_the_cluster_key),
+		TEST(the_commands_for_members_know_a_mirror),
+		TEST(reset_returns_when_the_mount_shows_the_new_history),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
