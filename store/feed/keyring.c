@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <sodium.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +22,7 @@ struct keyring {
 	const struct secret *secret; /* A member has `secret`, and a mirror has `file`. */
 	pthread_rwlock_t lock;       /* This lock guards `file`, which a reload replaces. */
 	struct key_file *file;
+	atomic_uint reloads;
 };
 
 static struct keyring *keyring_new(const struct secret *secret, struct key_file *file)
@@ -125,8 +127,14 @@ int keyring_reload(struct keyring *k, const char *file, char *why, size_t why_si
 	struct key_file *old = k->file;
 	k->file = keys;
 	pthread_rwlock_unlock(&k->lock);
+	k->reloads++;
 	sodium_free(old);
 	return count;
+}
+
+unsigned keyring_reloads(const struct keyring *k)
+{
+	return k->reloads;
 }
 
 void keyring_grant(struct keyring *k, struct grant *out)

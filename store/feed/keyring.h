@@ -22,6 +22,8 @@ struct keyring *keyring_of_member(const struct secret *secret);
 int keyring_load(const char *file, struct keyring **out, char *why, size_t why_size);
 /* Reads a mirror's key file again, and returns the number of keys. On failure, the keys stay. */
 int keyring_reload(struct keyring *k, const char *file, char *why, size_t why_size);
+/* Returns how often the key file was read again. */
+unsigned keyring_reloads(const struct keyring *k);
 /* Wipes and frees a keyring, which may be NULL. */
 void keyring_free(struct keyring *k);
 /* Gets the grant of a mirror's first key. */

@@ -135,12 +135,25 @@ static int connect_upstream(struct source *s)
 	return error ? error : link_open(&s->upstream.link, s->address);
 }
 
+/* After the key file was read again, each upstream is asked with the first key once more. */
+static void notice_reload(struct source *s)
+{
+	const unsigned reloads = keyring_reloads(s->m->config->keyring);
+
+	if (reloads != s->key_reloads) {
+		s->key_reloads = reloads;
+		s->second_keys = 0;
+		s->upstream.second_key = false;
+	}
+}
+
 int source_ask(struct source *s, const struct feed_request *r, int64_t patience_ns,
 	       struct feed_answer *out)
 {
 	struct mirror *m = s->m;
 	int error = check_wake_up(s);
 
+	notice_reload(s);
 	if (!error && !s->upstream.link.is_open)
 		error = connect_upstream(s);
 	if (error)

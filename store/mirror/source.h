@@ -16,6 +16,7 @@ struct source {
 	uint64_t serial;      /* The number of connections so far. */
 	uint64_t answers;     /* The number of answers on this connection. */
 	uint32_t second_keys; /* A bit for each upstream that gets the second key. */
+	unsigned key_reloads; /* The value of keyring_reloads for which those bits hold. */
 
 	unsigned failures; /* The number of failures since the last success. */
 	int64_t pause_ns;

@@ -136,6 +136,23 @@ static void a_token_works_after_a_plain_init_and_join(void **state)
 	says(script, "a\nrole: mirror\n2\n1\n");
 }
 
+static void the_default_client_port_moves_with_its_member(void **state)
+{
+	(void)state;
+	const int port = free_port();
+	char script[1024];
+
+	make_machines();
+	snprintf(script, sizeof(script),
+		 "enter one init --address 127.0.0.1:%d >/dev/null; stop one.data\n"
+		 "$ctl renumber one.data one=127.0.0.2:%d >/dev/null; enter one init >/dev/null\n"
+		 "soon 'on one member list | grep 127.0.0.2'\n"
+		 "enter w1 join $(on one token --mirror web | cut -d' ' -f3) >/dev/null\n"
+		 "grep -o 'mirror=[^:]*' w1.conf/w1.conf",
+		 port, port);
+	says(script, "mirror=127.0.0.2\n");
+}
+
 static void a_token_joins_many_machines_until_it_is_revoked(void **state)
 {
 	(void)state;
@@ -187,7 +204,8 @@ static void a_feeder_makes_keys_and_follows_a_change_of_the_cluster_key(void **s
 		 "lines() { signal HUP $d1; soon \"[ \\$(ctl1 mirror key web | wc -l) = $1 ]\"; }\n"
 		 "k=%s; old=$(cat $k); printf '%%s\\n' the-new-key-of-the-cluster \"$old\" >$k\n"
 		 "lines 2; flows one; renew web site/web a/x; flows two; renew site site a\n"
-		 "flows three; sed -i 2d $k; lines 1; flows four\n"
+		 "flows three; signal HUP web.data; soon 'on site mirror list | grep ok$'\n"
+		 "sed -i 2d $k; lines 1; flows four\n"
 		 "renew site site a; flows five; renew web site/web a/x; flows six",
 		 cluster->secret);
 	says(script, "");
@@ -239,6 +257,7 @@ int main(void)
 		TEST(a_key_stays_the_same_until_it_is_revoked),
 		TEST(revocations_survive_restore_and_recover),
 		TEST(a_token_works_after_a_plain_init_and_join),
+		TEST(the_default_client_port_moves_with_its_member),
 		TEST(a_token_joins_many_machines_until_it_is_revoked),
 		TEST(a_feeder_makes_keys_and_follows_a_change_of_the_cluster_key),
 		TEST(the_commands_for_members_know_a_mirror),
