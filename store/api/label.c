@@ -128,9 +128,7 @@ void handler_mirror_key(struct store *s, const struct rpc_request *r, struct ans
 	struct keyring *keyring = store_settings(s)->keyring;
 	struct wanted w;
 
-	if (r->limit > 0 && store_mirror(s))
-		handler_token(s, r, NULL, out);
-	else if (!keyring)
+	if (!keyring)
 		answer_refuse(out, -EINVAL,
 			      "mirrors need the cluster's key: start this node with secret=");
 	else if (wanted_decode(r, &w, out))
@@ -165,8 +163,6 @@ void handler_label_written(struct store *s, const struct rpc_request *r,
 			      LABELS_ISSUED_MAX);
 	} else if (error == -ENOSPC) {
 		answer_refuse(out, error, "too many labels are revoked: revoke the label above");
-	} else if (error == -EROFS) {
-		answer_refuse(out, error, "a mirror can't revoke keys: run this on a member");
 	} else if (error == -EPROTONOSUPPORT) {
 		answer_refuse(out, error,
 			      "mirrors need version 0.3.0 on all members: see tallyctl status");

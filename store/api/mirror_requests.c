@@ -15,9 +15,9 @@ static const char *mirror_refusal(const struct rpc_request *r)
 	if (type == REQUEST_HASH)
 		return "its hash would match no other: it checks its copy by itself, see `endpoint "
 		       "health`";
-	if (type == REQUEST_TOKEN || type == REQUEST_MIRROR_KEY || type == REQUEST_MIRROR_ISSUE ||
-	    type == REQUEST_MIRROR_REVOKE)
-		return "it can't make or revoke keys and tokens: " USE_A_MEMBER;
+	if (type == REQUEST_TOKEN || (type == REQUEST_MIRROR_KEY && r->limit > 0) ||
+	    type == REQUEST_MIRROR_ISSUE || type == REQUEST_MIRROR_REVOKE)
+		return "it can't make tokens or revoke keys: " USE_A_MEMBER;
 	if (handler_changes_members(type) || (type == REQUEST_MEMBER_LIST && r->limit != 1))
 		return "it does not know the members: " USE_A_MEMBER;
 	if (request_writes(type) || handler_is_lease(type))

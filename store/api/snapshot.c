@@ -73,10 +73,7 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 
 void handler_snapshot(struct store *s, const struct rpc_request *r, struct answer *out)
 {
-	if (store_mirror(s))
-		answer_refuse(out, -EINVAL,
-			      "snapshot: a mirror's copy is no backup: run this on a member");
-	else if (r->rev == 0)
+	if (r->rev == 0)
 		answer_snapshot_begin(s, out);
 	else if (r->flags & REQUEST_COUNT_ONLY)
 		export_end(store_dumps(s), r->rev);

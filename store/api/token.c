@@ -54,10 +54,6 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 	char text[TOKEN_TEXT_BYTES];
 	struct token t = {0};
 
-	if (store_mirror(s)) {
-		answer_refuse(out, -EROFS, "token: a mirror makes no tokens: run this on a member");
-		return;
-	}
 	if (r->limit == 0 || r->limit > TOKEN_TTL_S_MAX || expires_s > UINT32_MAX) {
 		answer_refuse(out, -EINVAL, "token: not a valid lifetime");
 		return;

@@ -190,7 +190,7 @@ static void commands_for_members_say_where_to_go(void **state)
 					       "move-leader n1",
 					       "token",
 					       "token --mirror web",
-					       "mirror key web/x",
+					       "token --mirror web/x",
 					       "mirror revoke web",
 					       "snapshot save backup",
 					       "on-change etc/web --rolling -- true"};
