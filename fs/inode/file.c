@@ -8,6 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+uint64_t file_version_of(const struct record *r)
+{
+	bool copied = !S_ISDIR(r->mode) && r->stored.main > r->modified.main;
+
+	return copied ? r->stored.main : r->modified.main;
+}
+
 void file_init(struct file *f, const struct record *r, uint64_t rev)
 {
 	pthread_mutex_init(&f->lock, NULL);

@@ -82,13 +82,7 @@ void file_done(struct file *f);
 void file_keep_record(struct file *f, const struct record *r);
 /* Returns the revision that identifies the version in `r`. That is the last change of the key,
  * unless a mirror has copied the file again since, as in a repair. */
-static inline uint64_t file_version_of(const struct record *r)
-{
-	bool copied = !S_ISDIR(r->mode) && r->stored.main > r->modified.main;
-
-	return copied ? r->stored.main : r->modified.main;
-}
-
+uint64_t file_version_of(const struct record *r);
 /* Loads the file's record, unless it is loaded. Returns -ESTALE if the version was compacted. */
 int file_load_record(struct file *f, struct mvcc *m);
 /* Reads the record of the file's version into *out, whether or not the file is loaded. For a file

@@ -1,6 +1,5 @@
 /* Handles the requests that read history: LOG, TREE and REVISION. */
 #include "store/api/handler.h"
-#include "store/mvcc/copy.h"
 
 #include "store/command/tree.h"
 #include "store/mvcc/copy.h"
@@ -59,7 +58,6 @@ static int history_log(struct mvcc *m, const struct rpc_request *r, struct answe
 	for (uint32_t records = 0;
 	     records < LOG_RECORDS_MAX && out->kvs.size < PROTOCOL_PAGE_BYTES;) {
 		uint32_t batch = at.sub == 0 ? LOG_FIRST_RECORDS : LOG_MORE_RECORDS;
-		at.main = mvcc_last_stored(m, at.main);
 		if (at.main < 2 || at.main < oldest ||
 		    (r->limit > 0 && out->head.kvs_count >= r->limit))
 			return 0;

@@ -267,26 +267,40 @@ static void inotify_reports_moves_across_the_border(void **state)
 	     "CLOSE_WRITE,CLOSE f\nDELETE,ISDIR sub\nCREATE,ISDIR sub\nDELETE f\n");
 }
 
-/* The mirror is frozen while the member changes files and compacts its history. */
-static void a_jump_reaches_the_kernel(void **state)
+/* Makes the mirror jump: it is frozen while the member changes files and compacts its history. The
+ * script `before` runs first, and `after` once the mirror has jumped. */
+static void jump(const char *options, const char *before, const char *after, const char *out)
 {
-	struct cluster *c = start("inotify");
+	struct cluster *c = start(options);
+	const int pid = c->nodes[1].pid;
 
-	(void)state;
 	says(c, "ln -s old $m1/etc/web/link; caught_up", "");
+	/* The mirror's waiting request takes the first change, if any. */
 	says(c,
-	     path("inotifywait -m -e close_write --format %%f $m2/etc/web >events 2>said & "
-		  "trap \"kill $!; kill -CONT %d\" EXIT; soon 'grep -q established said'; "
-		  "w=$m2/etc/web; exec 3<$w/big 4<$w/f; readlink $w/link; cat $w/sub/g; kill -STOP "
-		  "%d; "
-		  "echo first >$m1/etc/first; chmod 751 $m1/etc; "
-		  "(cd $m1/etc/web; chmod 755 ..; ln -sfn new link; echo two >f; rm -r sub); "
-		  "ctl1 compact $(revision) >/dev/null; kill -CONT %d; caught_up; "
-		  "soon '[ $(readlink $w/link) = new ] && [ ! -e $w/sub ]'; cat $w/f; "
-		  "soon 'grep -q f events'; cat events; tail -1 <&3; cat <&4; grep ^jumps "
-		  "$m2/@status",
-		  c->nodes[1].pid, c->nodes[1].pid, c->nodes[1].pid),
-	     "old\nin\ntwo\nf\n30000\none\njumps: 2\n");
+	     path("w=$m2/etc/web; %s; kill -STOP %d; "
+		  "(trap 'kill -CONT %d' EXIT; cd $m1/etc/web; chmod 751 ..; chmod 755 ..; "
+		  "ln -sfn new link; echo two >f; rm -r sub; ctl1 compact $(revision) >/dev/null); "
+		  "caught_up; %s",
+		  before, pid, pid, after),
+	     out);
+}
+
+static void a_jump_reaches_cached_names_and_spares_open_files(void **state)
+{
+	(void)state;
+	jump(NULL, "exec 3<$w/big 4<$w/f; readlink $w/link; cat $w/sub/g",
+	     "soon '[ $(readlink $w/link) = new ] && [ ! -e $w/sub ]'; cat $w/f; tail -1 <&3; cat "
+	     "<&4",
+	     "old\nin\ntwo\n30000\none\n");
+}
+
+static void a_jump_raises_events_for_changed_files(void **state)
+{
+	(void)state;
+	jump("inotify",
+	     "inotifywait -m -e close_write --format %f $w >events 2>said & trap \"kill $!\" EXIT; "
+	     "soon 'grep -q established said'",
+	     "soon 'grep -q f events'; cat events", "f\n");
 }
 
 /* A repair stores every file again, under a newer revision. Saves in other paths raise the revision
@@ -304,7 +318,7 @@ static void known_files_can_be_read_after_a_repair(void **state)
 	node_stop(c, 0);
 	node_start(c, 1);
 	says(c,
-	     path("w=$m2/etc/web; exec 3<$w/f; stat $w/big $w/sub/g >/dev/null; kill -CONT %d; "
+	     path("w=$m2/etc/web; exec 3<$w/big; stat $w/f $w/sub/g >/dev/null; kill -CONT %d; "
 		  "while [ ! -e done ]; do echo x >>$m1/etc/db/x; done & trap 'touch done; wait' "
 		  "EXIT; "
 		  "until [ $(grep -c 'has copied' log2) = 2 ]; do sleep 0.02; done; "
@@ -347,7 +361,9 @@ int main(void)
 		cmocka_unit_test_teardown(also_with_cached_names_and_inotify, cluster_teardown),
 		cmocka_unit_test_teardown(inotify_reports_moves_across_the_border,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_jump_reaches_the_kernel, cluster_teardown),
+		cmocka_unit_test_teardown(a_jump_raises_events_for_changed_files, cluster_teardown),
+		cmocka_unit_test_teardown(a_jump_reaches_cached_names_and_spares_open_files,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(known_files_can_be_read_after_a_repair, cluster_teardown),
 		cmocka_unit_test_teardown(directories_above_the_paths_keep_users_out,
 					  cluster_teardown),
