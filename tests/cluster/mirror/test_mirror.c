@@ -125,7 +125,7 @@ static void a_chain_of_mirrors_survives_its_upstreams(void **state)
 	(void)state;
 	script_says(c, "mkdir $m1/web $m1/db; echo 0 >$m1/web/f", "");
 	const int site = mirror_up(c, mirror_key_file(c, 0, "site"), "123", NULL);
-	const int leaf = mirror_up(c, mirror_key_file(c, site, "web --only web"), "4",
+	const int leaf = mirror_up(c, mirror_key_file(c, site, "site/web --only web"), "4",
 				   "consistency=linearizable");
 	for (int i = 1; i <= 20; i++) {
 		assert_int_equal(file_write(path("%s/web/f", c->nodes[i % 3].mount), path("%d", i)),
@@ -150,7 +150,7 @@ static void a_revoked_key_ends_in_the_whole_tree(void **state)
 	script_says(c, "echo one >$m1/f", "");
 	const char *key = mirror_key_file(c, 0, "site");
 	const int site = mirror_up(c, key, "1", NULL), twin = mirror_up(c, key, "2", NULL);
-	const int web = mirror_up(c, mirror_key_file(c, site, "web"), "2", NULL);
+	const int web = mirror_up(c, mirror_key_file(c, site, "site/web"), "2", NULL);
 	script_says(c, "ctl1 mirror revoke site/web; echo two >$m1/f", NULL);
 	mirror_await(c, web, "health", "revoked");
 	await_file(c, twin, "f", "two\n");
