@@ -122,6 +122,7 @@ fixture = $(patsubst %.c,$(BUILD)/%,$(shell grep -l 'fixtures/$1"' tests/unit/*/
 $(call fixture,lincheck_object.h,lincheck_object)
 $(call fixture,apply_store.h,apply_store)
 $(call fixture,compact.h,compact mvcc)
+$(call fixture,mirror_store.h,mirror_store apply_store)
 $(call fixture,mvcc.h,mvcc)
 $(call fixture,raft_net.h,raft_net raft_net_view)
 $(call fixture,raft_net_members.h,raft_net_members raft_net raft_net_view)

@@ -108,6 +108,7 @@ static int take_jump_items(struct follower *f, const struct feed_request *r,
 static void jump_failed(struct follower *f, int error)
 {
 	if (error == -EILSEQ) {
+		log_info("cannot build on its old copy, so this mirror fetches all files again");
 		follower_want_jump(f, JUMP_COPY);
 	} else if (error == -ERANGE) {
 		f->reason = f->reason == JUMP_BEHIND ? JUMP_NONE : f->reason;

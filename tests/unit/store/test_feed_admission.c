@@ -1,0 +1,193 @@
+/* Tests which requests the feed answers: by their key, their paths and their position. */
+#include "tests/unit/fixtures/mirror_store.h"
+
+#include "store/feed/feed.h"
+#include "tests/lib/shorthand.h"
+
+#define BIRTH 77
+#define UNANSWERED 255
+
+static struct {
+	struct pair *pair;
+	struct secret *secret;
+	struct keyring *keyring;
+	struct feed *feed;
+	struct feed_source source;
+	struct labels labels;
+	struct exchange exchange;
+	int64_t now_ns;
+	int status; /* The status of the answer to the last request. */
+} t;
+
+static void describe(void *ctx, struct feed_source *out)
+{
+	(void)ctx;
+	*out = t.source;
+}
+
+static void take_answer(void *ctx, struct span route, struct span message)
+{
+	static uint8_t copy[FEED_ANSWER_BYTES_MAX];
+	struct feed_answer a;
+	struct span body;
+
+	(void)ctx, (void)route;
+	memcpy(copy, message.data, message.size);
+	assert_int_equal(exchange_open_answer(&t.exchange, copy, message.size, &body), 0);
+	assert_int_equal(feed_answer_decode(body, &a), 0);
+	assert_true(a.status == FEED_OK || a.items.size == 0);
+	t.status = a.status;
+}
+
+static int64_t no_cpu_ns(void *ctx)
+{
+	(void)ctx;
+	return 0;
+}
+
+static void store_labels(void)
+{
+	struct world *w = &t.pair->member;
+
+	mvcc_begin(w->m, ++w->index, 1);
+	labels_store(w->m, &t.labels);
+	mvcc_end(w->m, 0);
+}
+
+/* The feed runs as on a mirror, so it needs no read barriers. */
+static int feed_setup(void **state)
+{
+	const struct feed_ports ports = {
+		.describe = describe, .reply = take_answer, .cpu_ns = no_cpu_ns};
+
+	assert_int_equal(pair_setup(state), 0);
+	t.pair = *state;
+	t.source = (struct feed_source){.is_mirror = true};
+	t.labels = (struct labels){.birth = BIRTH, .version = 1};
+	store_labels();
+	assert_int_equal(secret_new(text("the key of the cluster"), &t.secret), 0);
+	t.keyring = keyring_of_member(t.secret);
+	t.feed = feed_new(t.pair->member.m, t.keyring, &ports);
+	return 0;
+}
+
+static int feed_teardown(void **state)
+{
+	feed_free(t.feed);
+	keyring_free(t.keyring);
+	secret_free(t.secret);
+	labels_done(&t.labels);
+	return pair_teardown(state);
+}
+
+/* Returns a request for what follows the member's current revision. */
+static struct feed_request request_now(void)
+{
+	struct mvcc *m = t.pair->member.m;
+
+	return (struct feed_request){
+		.type = FEED_FOLLOW,
+		.sender = {.id = 1, .name = "m", .version = "0"},
+		.position = {mvcc_cluster_id(m), BIRTH, mvcc_revision(m), mvcc_last_time(m)},
+		.labels_version = UINT64_MAX};
+}
+
+static int run_feed(void)
+{
+	feed_run(t.feed, t.now_ns += SECOND);
+	return t.status;
+}
+
+/* Sends a request with a key for the label and path `web`, and returns the answer's status. */
+static int ask(struct feed_request r)
+{
+	const struct mirror_paths paths = paths_of("web");
+	struct mirror_key keys[SECRET_KEYS_MAX];
+	struct writer body = {0}, sealed = {0};
+
+	keyring_keys(t.keyring, keys);
+	assert_int_equal(mirror_key_derive(&keys[0], "web", 0, &paths), 0);
+	feed_request_encode(&body, &r);
+	exchange_seal_request_with(&keys[0], (struct span){body.data, body.size}, &t.exchange,
+				   &sealed);
+	t.status = UNANSWERED;
+	assert_true(feed_receive(t.feed, text("route"), (struct span){sealed.data, sealed.size},
+				 t.now_ns += SECOND));
+	writer_free(&body);
+	writer_free(&sealed);
+	return run_feed();
+}
+
+static void a_key_that_is_revoked_during_a_long_poll_gets_nothing(void **state)
+{
+	struct feed_request r = request_now();
+
+	(void)state;
+	r.wait_ms = 5000;
+	assert_int_equal(ask(r), UNANSWERED);
+	labels_revoke(&t.labels, "web", 1);
+	store_labels();
+	assert_int_equal(put(&t.pair->member, "web/f", "two"), 0);
+	assert_int_equal(run_feed(), FEED_REVOKED);
+	assert_int_equal(ask((struct feed_request){.type = FEED_JUMP, .sender = r.sender}),
+			 FEED_REVOKED);
+}
+
+/* The answer would tell the asker that the missing files were deleted. */
+static void a_store_serves_no_paths_beyond_its_own(void **state)
+{
+	(void)state;
+	t.source.paths = paths_of("web tls");
+	assert_int_equal(ask(request_now()), FEED_OK);
+	t.source.paths = paths_of("web/sub tls");
+	assert_int_equal(ask(request_now()), FEED_UNAVAILABLE);
+}
+
+/* After the compaction, no time can tell the two clusters apart. */
+static void a_position_in_a_wiped_cluster_is_refused(void **state)
+{
+	struct feed_request r = request_now();
+	struct world *w = &t.pair->member;
+
+	(void)state;
+	assert_int_equal(put(w, "web/f", "two"), 0);
+	member_compact(w, mvcc_revision(w->m));
+	assert_int_equal(ask(r), FEED_COMPACTED);
+	r.type = FEED_JUMP;
+	assert_int_equal(ask(r), FEED_OK);
+	r.position.birth++;
+	assert_int_equal(ask(r), FEED_OTHER_CLUSTER);
+	r.position.birth--;
+	r.position.cluster_id++;
+	assert_int_equal(ask(r), FEED_OTHER_CLUSTER);
+}
+
+static void a_position_with_another_time_is_refused(void **state)
+{
+	const struct feed_request r = request_now();
+	struct feed_request earlier = r, later = r, ahead = r;
+
+	(void)state;
+	earlier.position.time_ns--;
+	later.position.time_ns++;
+	ahead.position.revision++;
+	assert_int_equal(ask(ahead), FEED_BEHIND);
+	for (int i = 0; i < 2; i++) {
+		assert_int_equal(ask(r), FEED_OK);
+		assert_int_equal(ask(earlier), FEED_OTHER_HISTORY);
+		assert_int_equal(ask(later), FEED_OTHER_HISTORY);
+		assert_int_equal(put(&t.pair->member, "web/f", "two"), 0);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, feed_setup, feed_teardown)
+		TEST(a_key_that_is_revoked_during_a_long_poll_gets_nothing),
+		TEST(a_store_serves_no_paths_beyond_its_own),
+		TEST(a_position_in_a_wiped_cluster_is_refused),
+		TEST(a_position_with_another_time_is_refused),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,218 @@
+/* Tests how changes reach a mirror's store: the journal, its replay, the jump and the check. */
+#include "tests/unit/fixtures/mirror_store.h"
+
+#include "store/mirror/internal.h"
+#include "store/mirror/replay.h"
+#include "tests/lib/files.h"
+
+#include <fcntl.h>
+
+#define BLOCK MVCC_BLOCK_BYTES
+
+static bool is_sealed_after_restart(struct copy *c)
+{
+	journal_close(&c->journal);
+	assert_int_equal(journal_open(&c->journal, c->dir), 0);
+	return c->journal.sealed;
+}
+
+/* Writes a sealed journal of two frames. */
+static void write_frames(struct copy *c, const char *first)
+{
+	assert_int_equal(journal_clear(&c->journal, false), 0);
+	assert_int_equal(journal_append(&c->journal, text(first), false), 0);
+	assert_int_equal(journal_append(&c->journal, text("last"), true), 0);
+}
+
+static void a_torn_or_damaged_journal_is_emptied(void **state)
+{
+	struct copy *c = &((struct pair *)*state)->mirror;
+
+	write_frames(c, "one");
+	const off_t size = (off_t)c->journal.size;
+	assert_true(is_sealed_after_restart(c));
+	for (off_t at = 0; at < size; at++) {
+		uint8_t byte;
+		write_frames(c, "one");
+		assert_int_equal(ftruncate(c->journal.fd, at), 0);
+		assert_false(is_sealed_after_restart(c));
+		assert_int_equal(lseek(c->journal.fd, 0, SEEK_END), 0);
+		write_frames(c, "one");
+		assert_int_equal(pread(c->journal.fd, &byte, 1, at), 1);
+		byte ^= 0x80;
+		assert_int_equal(pwrite(c->journal.fd, &byte, 1, at), 1);
+		assert_false(is_sealed_after_restart(c));
+	}
+}
+
+/* A power cut can undo the truncation between two journals. */
+static void the_last_frame_of_an_earlier_journal_seals_nothing(void **state)
+{
+	struct copy *c = &((struct pair *)*state)->mirror;
+
+	write_frames(c, "one");
+	c->journal = (struct journal){.fd = c->journal.fd};
+	assert_int_equal(journal_append(&c->journal, text("two"), false), 0);
+	assert_false(is_sealed_after_restart(c));
+}
+
+/* Seals a journal with the member's new revisions, followed by the items `more`. */
+static void journal_changes(struct pair *p, const struct item *more, size_t count)
+{
+	struct page page = {0};
+
+	assert_int_equal(page_history(p->member.m, &p->mirror.paths, mvcc_revision(p->mirror.m),
+				      mvcc_revision(p->member.m), &(struct feed_cursor){0}, &page),
+			 0);
+	for (size_t i = 0; i < count; i++)
+		item_encode(&page.items, &more[i]);
+	assert_int_equal(journal_clear(&p->mirror.journal, false), 0);
+	assert_int_equal(journal_append(&p->mirror.journal,
+					(struct span){page.items.data, page.items.size}, true),
+			 0);
+	page_free(&page);
+}
+
+static int replay(struct copy *c)
+{
+	return replay_journal(c->m, &c->paths, &c->journal);
+}
+
+static void a_journal_may_be_replayed_twice(void **state)
+{
+	struct pair *p = *state;
+
+	assert_int_equal(fill_at(&p->member, "web/big", 0, 2 * BLOCK, 'a'), 0);
+	assert_int_equal(put(&p->member, "web/f", "two"), 0);
+	journal_changes(p, NULL, 0);
+	assert_int_equal(replay(&p->mirror), 0);
+	assert_int_equal(replay(&p->mirror), 0);
+	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
+}
+
+static void one_invalid_item_keeps_the_whole_journal_out(void **state)
+{
+	struct pair *p = *state;
+	const uint64_t had = mvcc_revision(p->mirror.m);
+	const struct item next = {.type = ITEM_REVISION, .revision = had + 2};
+	const struct item lies[] = {
+		{.type = ITEM_REVISION, .revision = had + 1},
+		{.type = ITEM_RECORD, .record = {.flags = RECORD_TOMBSTONE, .key = text("db/f")}},
+		{.type = ITEM_RECORD, .record = {.flags = RECORD_TOMBSTONE, .key = text("web/..")}},
+		{.type = ITEM_BLOCK, .data = text("no file has this block")},
+		{.type = ITEM_SAME, .record.key = text("web/f")}};
+	const struct item again = {.type = ITEM_RECORD,
+				   .record = {.flags = RECORD_TOMBSTONE, .key = text("web/f")}};
+
+	assert_int_equal(put(&p->member, "web/f", "two"), 0);
+	for (size_t i = 0; i < sizeof(lies) / sizeof(lies[0]); i++) {
+		journal_changes(p, (struct item[]){next, lies[i]}, 2);
+		assert_int_equal(replay(&p->mirror), -EPROTO);
+	}
+	journal_changes(p, &again, 1);
+	assert_int_equal(replay(&p->mirror), -EPROTO);
+	assert_int_equal(mvcc_revision(p->mirror.m), had);
+}
+
+static struct keyring *keyring_for(const struct copy *c)
+{
+	const char *file = path("%s/key", c->dir);
+	struct mirror_key key = {0};
+	struct writer line = {0};
+	struct keyring *k;
+	char why[256];
+
+	assert_int_equal(mirror_key_derive(&key, "web", 0, &c->paths), 0);
+	mirror_key_format(&key, &line);
+	assert_int_equal(file_put(file, O_EXCL, line.data, line.size), 0);
+	assert_int_equal(chmod(file, 0600), 0);
+	assert_int_equal(keyring_load(file, &k, why, sizeof(why)), 0);
+	writer_free(&line);
+	return k;
+}
+
+/* Readers may have seen the journal's revisions before the crash. */
+static void a_mirror_has_its_journal_before_it_serves(void **state)
+{
+	struct pair *p = *state;
+	struct copy *c = &p->mirror;
+	const struct store_config config = {.data = c->dir, .name = "m", .keyring = keyring_for(c)};
+	const struct copy_note note = {.exists = true, .paths = c->paths};
+	struct mirror *m;
+	char why[256];
+
+	assert_int_equal(mirror_write_meta(c->m, &note, &(struct labels){.birth = 1, .version = 1}),
+			 0);
+	assert_int_equal(put(&p->member, "web/f", "two"), 0);
+	journal_changes(p, NULL, 0);
+	mvcc_close(c->m);
+	c->m = NULL;
+	assert_int_equal(file_write(path("%s/mirror", c->dir),
+				    "tallyfs-mirror 1\nid 0000000000000001\nname m\n"),
+			 0);
+	assert_int_equal(mirror_open(&config, &(struct mirror_events){0}, &m, why, sizeof(why)), 0);
+	const uint64_t revision = mvcc_revision(mirror_mvcc(m));
+	mirror_close(m);
+	keyring_free(config.keyring);
+	assert_int_equal(revision, mvcc_revision(p->member.m));
+}
+
+/* Gives the mirror a revision whose record is right, but whose second block is wrong. */
+static void plant_wrong_block(struct pair *p)
+{
+	const struct item wrong = {.type = ITEM_BLOCK, .block = 1, .data = text("wrong")};
+
+	assert_int_equal(fill_at(&p->member, "web/big", 0, 2 * BLOCK, 'a'), 0);
+	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
+	assert_int_equal(copy_check(&p->mirror, p->member.m), 0);
+	assert_int_equal(fill_at(&p->member, "web/big", 0, 1, 'b'), 0);
+	journal_changes(p, &wrong, 1);
+	assert_int_equal(replay(&p->mirror), 0);
+}
+
+static void a_check_finds_a_wrong_block(void **state)
+{
+	struct pair *p = *state;
+
+	plant_wrong_block(p);
+	assert_int_equal(copy_check(&p->mirror, p->member.m), -EILSEQ);
+}
+
+static void a_check_finds_a_file_too_many(void **state)
+{
+	struct pair *p = *state;
+	struct world *w = &p->member;
+
+	assert_int_equal(put(w, "tls/web/key", "x"), 0);
+	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
+	/* The check then names no key below `tls`, as if the member had none. */
+	p->mirror.paths = paths_of("web");
+	assert_int_equal(copy_check(&p->mirror, w->m), -EILSEQ);
+}
+
+static void a_jump_takes_no_wrong_block_from_the_old_store(void **state)
+{
+	struct pair *p = *state;
+
+	plant_wrong_block(p);
+	assert_int_equal(put(&p->member, "web/f", "two"), 0);
+	assert_int_equal(copy_jump(&p->mirror, p->member.m, false), -EILSEQ);
+	assert_int_equal(copy_jump(&p->mirror, p->member.m, true), 0);
+	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
+		TEST(a_torn_or_damaged_journal_is_emptied),
+		TEST(the_last_frame_of_an_earlier_journal_seals_nothing),
+		TEST(a_journal_may_be_replayed_twice),
+		TEST(one_invalid_item_keeps_the_whole_journal_out),
+		TEST(a_mirror_has_its_journal_before_it_serves),
+		TEST(a_check_finds_a_wrong_block),
+		TEST(a_check_finds_a_file_too_many),
+		TEST(a_jump_takes_no_wrong_block_from_the_old_store),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,167 @@
+/* Applies random commands to a member's store, and feeds two levels of mirrors from it, in one
+ * process. Each revision that a mirror can read must equal the member's.
+ *
+ * MIRROR_STEPS=n sets the number of commands, and SEED=n chooses other commands. */
+#include "tests/unit/fixtures/mirror_store.h"
+
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <sys/param.h>
+
+#define BLOCK MVCC_BLOCK_BYTES
+#define KEYS_MAX 64
+
+struct model {
+	struct world *member;
+	struct copy mirrors[2]; /* The member feeds the first mirror, which feeds the second. */
+	unsigned seed;
+	unsigned jumps;
+	unsigned keys_count;
+	const char *keys[KEYS_MAX];
+};
+
+static unsigned pick(struct model *t, unsigned count)
+{
+	return (unsigned)rand_r(&t->seed) / 16 % count;
+}
+
+/* The 14 names have up to three components, and each component is `a` or `b`. */
+static const char *any_name(struct model *t)
+{
+	const char *name = pick(t, 2) ? "a" : "b";
+
+	for (unsigned more = pick(t, 3); more > 0; more--)
+		name = path("%s/%c", name, 'a' + pick(t, 2));
+	return name;
+}
+
+static int note_key(void *ctx, const struct record *r)
+{
+	struct model *t = ctx;
+
+	t->keys[t->keys_count++] = path("%.*s", (int)r->key.size, (const char *)r->key.data);
+	return 0;
+}
+
+static const char *existing_name(struct model *t)
+{
+	t->keys_count = 0;
+	assert_int_equal(mvcc_range(t->member->m, text(""), text(""), 0, KEYS_MAX, note_key, t), 0);
+	return t->keys_count > 0 ? t->keys[pick(t, t->keys_count)] : "a";
+}
+
+static size_t any_size(struct model *t)
+{
+	static const unsigned limits[] = {100, 2 * MVCC_INLINE_MAX, 3 * BLOCK, 10 * BLOCK};
+
+	return pick(t, 8) == 0 ? BLOCK * pick(t, 4) : pick(t, limits[pick(t, 4)]);
+}
+
+/* Many of these commands fail, which does no harm. */
+static void run_command_at_random(struct model *t)
+{
+	struct world *w = t->member;
+	const char *old = existing_name(t), *any = any_name(t);
+	const size_t size = any_size(t), offset = any_size(t);
+	const char byte = (char)pick(t, 3);
+	const unsigned what = pick(t, 32);
+
+	if (what < 3)
+		fill_at(w, any, 0, size + 1, byte);
+	else if (what < 7)
+		fill_at(w, old, offset, size + 1, byte);
+	else if (what < 10)
+		set_size(w, old, size);
+	else if (what < 12)
+		fill_xattr(w, old, size % 40000, byte);
+	else if (what < 18)
+		rename_flags(w, old, any, 0);
+	else if (what < 21)
+		rename_flags(w, old, any, RENAME_EXCHANGE);
+	else if (what < 24 && is_there(w, old))
+		RUN(w, .type = COMMAND_LINK, .key = text(any), .ino = stat_of(w, old).ino);
+	else if (what < 28)
+		make_dir(w, any);
+	else if (what < 29)
+		RUN(w, .type = COMMAND_SETATTR, .key = text(old), .set_mask = SET_MODE,
+		    .mode = 0700 | (size & 077));
+	else
+		RUN(w, .type = COMMAND_DELETE, .key = text(old), .recursive = what == 31);
+}
+
+static struct mvcc *upstream_of(struct model *t, unsigned level)
+{
+	return level == 0 ? t->member->m : t->mirrors[0].m;
+}
+
+static void compare_history(struct model *t, struct copy *c)
+{
+	const uint64_t oldest =
+		MAX(mvcc_compact_revision(c->m), mvcc_compact_revision(t->member->m));
+
+	for (uint64_t revision = oldest; revision <= mvcc_revision(c->m); revision++)
+		copy_assert_equal(c, t->member->m, revision);
+}
+
+/* A jump must do with the files that the mirror has, and a check must find no difference. */
+static void catch_up(struct model *t, unsigned level)
+{
+	struct copy *c = &t->mirrors[level];
+	struct mvcc *from = upstream_of(t, level);
+
+	if (mvcc_revision(from) < mvcc_revision(c->m))
+		return;
+	const int error = copy_follow(c, from);
+	if (error) {
+		assert_int_equal(error, -ENODATA);
+		assert_int_equal(copy_jump(c, from, false), 0);
+		t->jumps++;
+	}
+	copy_compact(c, mvcc_compact_revision(from));
+	assert_int_equal(copy_check(c, from), 0);
+	compare_history(t, c);
+}
+
+static void compact_at_random(struct model *t)
+{
+	const uint64_t newest = mvcc_revision(t->member->m);
+	const uint64_t back = pick(t, 20);
+
+	member_compact(t->member, newest - MIN(back, newest));
+}
+
+static void mirrors_equal_the_member_at_each_revision(void **state)
+{
+	const char *steps = getenv("MIRROR_STEPS"), *seed = getenv("SEED");
+	struct model t = {.member = &((struct pair *)*state)->member,
+			  .seed = seed ? (unsigned)strtoul(seed, NULL, 10) : 1};
+
+	copy_make(&t.mirrors[0], "a b/a/a");
+	copy_make(&t.mirrors[1], "a/a a/b/b b/a/a");
+	for (unsigned level = 0; level < 2; level++)
+		assert_int_equal(copy_jump(&t.mirrors[level], upstream_of(&t, level), true), 0);
+	for (long left = steps ? strtol(steps, NULL, 10) : 1500; left > 0; left--) {
+		run_command_at_random(&t);
+		if (pick(&t, 25) == 0)
+			compact_at_random(&t);
+		for (unsigned level = 0; level < 2; level++) {
+			if (pick(&t, 15) == 0)
+				catch_up(&t, level);
+			if (pick(&t, 200) == 0)
+				copy_restart(&t.mirrors[level]);
+		}
+	}
+	note("%d revisions, %u jumps", (int)mvcc_revision(t.member->m), t.jumps);
+	assert_true(t.jumps > 0);
+	copy_end(&t.mirrors[0]);
+	copy_end(&t.mirrors[1]);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {cmocka_unit_test_setup_teardown(
+		mirrors_equal_the_member_at_each_revision, pair_setup, pair_teardown)};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

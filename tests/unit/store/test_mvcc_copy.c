@@ -1,0 +1,151 @@
+/* Tests what only a mirror's store has: gaps in its history, and inodes that come back. */
+#include "tests/unit/fixtures/mirror_store.h"
+
+#include "store/mvcc/internal.h"
+
+#define BLOCK MVCC_BLOCK_BYTES
+
+static void follow(struct pair *p)
+{
+	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
+}
+
+static uint64_t stored_blocks(struct mvcc *m)
+{
+	uint64_t blocks, bytes;
+	MDB_txn *txn;
+
+	assert_int_equal(backend_begin(m->backend, &txn), 0);
+	assert_int_equal(backend_size(m->backend, txn, BACKEND_BLOCKS, &blocks, &bytes), 0);
+	backend_end(m->backend, txn);
+	return blocks;
+}
+
+/* Makes a file with four blocks and a large xattr, and moves it out of the paths and back. Returns
+ * the revision at which the file has left. */
+static uint64_t leave_and_return(struct pair *p)
+{
+	struct world *w = &p->member;
+
+	assert_int_equal(fill_at(w, "web/big", 0, 4 * BLOCK, 'a'), 0);
+	assert_int_equal(fill_xattr(w, "web/big", 2000, 'x'), 0);
+	assert_int_equal(rename_flags(w, "web/big", "db/big", 0), 0);
+	assert_int_equal(rename_flags(w, "db/big", "web/big", 0), 0);
+	return mvcc_revision(w->m) - 1;
+}
+
+static void compaction_keeps_the_blocks_of_an_inode_that_has_come_back(void **state)
+{
+	struct pair *p = *state;
+	const uint64_t left = leave_and_return(p);
+
+	assert_int_equal(RUN(&p->member, .type = COMMAND_DELETE, .key = text("web/big")), 0);
+	follow(p);
+	copy_compact(&p->mirror, left);
+	copy_restart(&p->mirror);
+	copy_assert_equal(&p->mirror, p->member.m, left + 1);
+	copy_compact(&p->mirror, left + 2);
+	assert_int_equal(stored_blocks(p->mirror.m), 0);
+}
+
+static void a_file_that_was_cut_outside_does_not_get_its_old_bytes_back(void **state)
+{
+	struct pair *p = *state;
+	struct world *w = &p->member;
+
+	assert_int_equal(fill_at(w, "web/big", 0, 4 * BLOCK, 'a'), 0);
+	assert_int_equal(rename_flags(w, "web/big", "db/big", 0), 0);
+	assert_int_equal(set_size(w, "db/big", BLOCK), 0);
+	assert_int_equal(rename_flags(w, "db/big", "web/big", 0), 0);
+	assert_int_equal(set_size(w, "web/big", 4 * BLOCK), 0);
+	follow(p);
+	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
+}
+
+static void compaction_frees_the_blocks_that_a_truncation_has_cut_off(void **state)
+{
+	struct pair *p = *state;
+
+	assert_int_equal(fill_at(&p->member, "web/big", 0, 4 * BLOCK, 'a'), 0);
+	assert_int_equal(set_size(&p->member, "web/big", BLOCK), 0);
+	follow(p);
+	copy_compact(&p->mirror, mvcc_revision(p->mirror.m));
+	assert_int_equal(stored_blocks(p->mirror.m), 1);
+}
+
+/* The mirror stores the revisions first + 1 and first + 4, and has gaps of two after each. */
+static uint64_t make_gaps(struct pair *p)
+{
+	const uint64_t first = mvcc_revision(p->member.m);
+
+	for (int i = 0; i < 6; i++)
+		assert_int_equal(put(&p->member, i % 3 ? "db/f" : "web/f", i % 2 ? "a" : "b"), 0);
+	follow(p);
+	assert_int_equal(mvcc_revision(p->mirror.m), first + 6);
+	return first;
+}
+
+static void count_event(void *count, const struct mvcc_event *e)
+{
+	(void)e;
+	++*(int *)count;
+}
+
+static void a_watcher_moves_on_over_a_gap(void **state)
+{
+	struct pair *p = *state;
+	const uint64_t first = make_gaps(p);
+	struct rev from = {first + 1, 0};
+	int events = 0;
+
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(mvcc_events(p->mirror.m, &from, 100, count_event, &events), 0);
+	assert_int_equal(events, 2);
+	assert_int_equal(from.main, first + 7);
+}
+
+static int64_t time_of(struct mvcc *m, uint64_t revision)
+{
+	struct mvcc_commit commit;
+
+	assert_int_equal(mvcc_commit_of(m, revision, &commit), 0);
+	return commit.time_ns;
+}
+
+static void a_gap_has_the_time_of_the_next_revision(void **state)
+{
+	struct pair *p = *state;
+	struct mvcc *member = p->member.m, *mirror = p->mirror.m;
+	const uint64_t first = make_gaps(p);
+	uint64_t found;
+
+	assert_int_equal(time_of(mirror, first + 1), time_of(member, first + 1));
+	assert_int_equal(time_of(mirror, first + 2), time_of(member, first + 4));
+	assert_int_equal(time_of(mirror, first + 5), time_of(member, first + 6));
+	assert_int_equal(mvcc_revision_at(mirror, time_of(member, first + 3), &found), 0);
+	assert_in_range(found, first + 1, first + 3);
+}
+
+static void the_last_stored_revision_lies_before_its_gap(void **state)
+{
+	struct pair *p = *state;
+	const uint64_t first = make_gaps(p);
+
+	for (uint64_t i = 0; i < 6; i++)
+		assert_int_equal(mvcc_last_stored(p->mirror.m, first + 1 + i),
+				 first + 1 + i / 3 * 3);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
+		TEST(compaction_keeps_the_blocks_of_an_inode_that_has_come_back),
+		TEST(a_file_that_was_cut_outside_does_not_get_its_old_bytes_back),
+		TEST(compaction_frees_the_blocks_that_a_truncation_has_cut_off),
+		TEST(a_watcher_moves_on_over_a_gap),
+		TEST(a_gap_has_the_time_of_the_next_revision),
+		TEST(the_last_stored_revision_lies_before_its_gap),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
