@@ -55,6 +55,23 @@ static uint16_t port_of(const union ip_address *a)
 	return a->any.sa_family == AF_INET ? ntohs(a->in.sin_port) : 0;
 }
 
+void conn_limit_raise_backlog(struct conn_limit *v)
+{
+	if (!v->descriptors)
+		return;
+	rewinddir(v->descriptors);
+	for (struct dirent *e; (e = readdir(v->descriptors));) {
+		const int fd = (int)strtol(e->d_name, NULL, 10);
+		union ip_address here = {0};
+		int listens = 0;
+		socklen_t here_size = sizeof(here), listens_size = sizeof(listens);
+		if (getsockname(fd, &here.any, &here_size) == 0 && port_of(&here) == v->port &&
+		    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &listens_size) == 0 &&
+		    listens)
+			listen(fd, SOMAXCONN);
+	}
+}
+
 static struct in6_addr host_of(const union ip_address *a)
 {
 	struct in6_addr host = {0};
@@ -132,12 +149,13 @@ static void inbound_sort(struct inbound *list, unsigned count)
 	qsort(list, count, sizeof(*list), highest_rank_first);
 }
 
-unsigned conn_limit_enforce(struct conn_limit *v, int64_t now_ns)
+unsigned conn_limit_enforce(struct conn_limit *v, uint64_t accepted, int64_t now_ns)
 {
 	unsigned count;
 
-	if (!v->descriptors || now_ns < v->due_ns)
+	if (!v->descriptors || accepted == v->accepted || now_ns < v->due_ns)
 		return 0;
+	v->accepted = accepted;
 	v->due_ns = now_ns + CONN_LIMIT_PAUSE_NS;
 	unsigned quarter = fd_limit_get() / 4, max = v->max < quarter ? v->max : quarter;
 	struct inbound *list = inbound_list(v, &count);

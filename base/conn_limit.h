@@ -21,6 +21,7 @@ struct conn_limit {
 	DIR *descriptors;
 	uint16_t port;
 	unsigned max;
+	uint64_t accepted; /* The number of accepted connections at the last scan. */
 	int64_t due_ns;
 };
 
@@ -30,10 +31,15 @@ void conn_limit_open(struct conn_limit *v, const char *address, unsigned max);
 /* Releases the limiter's descriptor of /proc/self/fd. The call is also safe on a zeroed limiter
  * that was never opened. */
 void conn_limit_close(struct conn_limit *v);
+/* Gives the port the longest queue of new connections that the kernel allows. nanomsg asks for 100.
+ * If more clients connect at once, the kernel drops their SYNs, and they lose a second or more. */
+void conn_limit_raise_backlog(struct conn_limit *v);
 /* The minimum time between two scans of the connections. */
 #define CONN_LIMIT_PAUSE_NS INT64_C(200000000)
 /* Closes the connections in excess of `max`, or of a quarter of the descriptor limit if that is
- * lower. Does nothing within CONN_LIMIT_PAUSE_NS of the last scan. Returns the number closed. */
-unsigned conn_limit_enforce(struct conn_limit *v, int64_t now_ns);
+ * lower. Returns the number closed. `accepted` counts all connections that the port has accepted.
+ * A scan visits every descriptor of the process. So the function does nothing if `accepted` has not
+ * changed since the last scan, or within CONN_LIMIT_PAUSE_NS of that scan. */
+unsigned conn_limit_enforce(struct conn_limit *v, uint64_t accepted, int64_t now_ns);
 
 #endif

@@ -809,7 +809,8 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 {
 	struct peer_frame_head head;
 
-	conn_limit_enforce(&n->inbound, clock_mono_ns());
+	conn_limit_enforce(&n->inbound, nn_get_statistic(n->socket, NN_STAT_ACCEPTED_CONNECTIONS),
+			   clock_mono_ns());
 	flush_backlogs(n);
 	/* Bound the receive loop, so that a flood of invalid frames cannot block the caller. The
 	 * polled descriptor stays readable, so the caller returns for the remaining frames. */

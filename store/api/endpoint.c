@@ -533,7 +533,9 @@ static void *endpoint_run(void *ctx)
 					"watch: this node has diverged from the others", &e->answer,
 					watch_answered, e);
 		long_polls_serve(&e->long_polls, clock_mono_ns(), &e->answer, watch_answered, e);
-		conn_limit_enforce(&e->inbound, clock_mono_ns());
+		if (e->listeners_count == LISTENERS_MAX)
+			conn_limit_enforce(&e->inbound, listener_accepted(&e->listeners[1]),
+					   clock_mono_ns());
 	}
 	return NULL;
 }
@@ -584,6 +586,7 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 			e->feed = feed_thread_new(e->store, &e->listeners[e->listeners_count]);
 		e->listeners_count++;
 		conn_limit_open(&e->inbound, address, ENDPOINT_CONNECTIONS_MAX);
+		conn_limit_raise_backlog(&e->inbound);
 		return 0;
 	}
 	const char *reason = rc == -EADDRINUSE ? "the port is in use" : strerror(-rc);

@@ -56,6 +56,11 @@ void listener_close(struct listener *l)
 	*l = (struct listener){.socket = -1, .receive_fd = -1};
 }
 
+uint64_t listener_accepted(const struct listener *l)
+{
+	return nn_get_statistic(l->socket, NN_STAT_ACCEPTED_CONNECTIONS);
+}
+
 int listener_receive(struct listener *l, struct listener_route *route, void **body, size_t *size)
 {
 	union route_control control = {0};

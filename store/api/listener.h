@@ -27,6 +27,8 @@ struct listener {
  */
 int listener_open(const char *url, size_t message_max, struct listener *out);
 void listener_close(struct listener *l);
+/* Returns the number of connections that the listener has accepted since it was opened. */
+uint64_t listener_accepted(const struct listener *l);
 /*
  * Returns 1 with the next request, or 0 if no request is waiting. Free *body with
  * listener_message_free.

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -94,7 +95,7 @@ static void those_that_say_nothing_go_first(void **state)
 	/* The oldest connections send data. */
 	for (int i = 0; i < 6; i++)
 		speak(&s, i);
-	assert_int_equal(conn_limit_enforce(&s.visitors, 1), GUESTS - MAX);
+	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1), GUESTS - MAX);
 	int left = 0;
 	for (int i = 0; i < GUESTS; i++) {
 		left += stands(&s, i);
@@ -102,7 +103,7 @@ static void those_that_say_nothing_go_first(void **state)
 	}
 	assert_int_equal(left, MAX);
 	/* A later scan does not count the closed connections again. */
-	assert_int_equal(conn_limit_enforce(&s.visitors, 1 + CONN_LIMIT_PAUSE_NS), 0);
+	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS + 1, 1 + CONN_LIMIT_PAUSE_NS), 0);
 	close_scene(&s);
 }
 
@@ -113,9 +114,23 @@ static void a_host_that_floods_the_port_takes_nothing_from_others(void **state)
 	open_scene_with(&s, 3);
 	for (int i = 0; i < GUESTS - 3; i++)
 		speak(&s, i);
-	assert_int_equal(conn_limit_enforce(&s.visitors, 1), GUESTS - MAX);
+	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1), GUESTS - MAX);
 	for (int i = GUESTS - 3; i < GUESTS; i++)
 		assert_true(stands(&s, i));
+	close_scene(&s);
+}
+
+static void only_a_new_connection_causes_a_scan(void **state)
+{
+	struct scene s;
+	(void)state;
+	open_scene(&s);
+	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1), GUESTS - MAX);
+	s.visitors.max = MAX - 1;
+	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1 + CONN_LIMIT_PAUSE_NS), 0);
+	/* A connection that arrives during the pause is not forgotten. */
+	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS + 1, 2), 0);
+	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS + 1, 1 + CONN_LIMIT_PAUSE_NS), 1);
 	close_scene(&s);
 }
 
@@ -125,9 +140,31 @@ static void other_ports_are_left_alone(void **state)
 	(void)state;
 	open_scene(&s);
 	open_scene(&other);
-	assert_int_equal(conn_limit_enforce(&s.visitors, 1), GUESTS - MAX);
+	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1), GUESTS - MAX);
 	for (int i = 0; i < GUESTS; i++)
 		assert_true(stands(&other, i));
+	close_scene(&other);
+	close_scene(&s);
+}
+
+/* For a listening socket, TCP_INFO has the backlog in tcpi_sacked. */
+static unsigned backlog_of(const struct scene *s)
+{
+	struct tcp_info info;
+	socklen_t size = sizeof(info);
+	assert_int_equal(getsockopt(s->listener, IPPROTO_TCP, TCP_INFO, &info, &size), 0);
+	return info.tcpi_sacked;
+}
+
+static void the_backlog_grows_on_this_port_alone(void **state)
+{
+	struct scene s, other;
+	(void)state;
+	open_scene(&s);
+	open_scene(&other);
+	conn_limit_raise_backlog(&s.visitors);
+	assert_true(backlog_of(&s) > 100);
+	assert_int_equal(backlog_of(&other), GUESTS);
 	close_scene(&other);
 	close_scene(&s);
 }
@@ -199,7 +236,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(those_that_say_nothing_go_first),
 		cmocka_unit_test(a_host_that_floods_the_port_takes_nothing_from_others),
+		cmocka_unit_test(only_a_new_connection_causes_a_scan),
 		cmocka_unit_test(other_ports_are_left_alone),
+		cmocka_unit_test(the_backlog_grows_on_this_port_alone),
 		cmocka_unit_test(whoever_finds_no_descriptor_waits_for_one),
 		cmocka_unit_test(other_errors_are_not_waited_for),
 		cmocka_unit_test(the_limit_is_raised_and_never_lowered),
