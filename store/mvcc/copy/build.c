@@ -13,7 +13,7 @@
 #include <sys/param.h>
 
 /* LMDB keeps the pages of a transaction in memory, also after its commit. So commits are small. */
-#define COMMIT_BYTES (2u << 20)
+#define COMMIT_BYTES (256u << 10)
 
 struct mvcc_build {
 	struct backend backend;
@@ -34,7 +34,9 @@ int mvcc_build_open(const char *dir, int64_t time_ns, struct mvcc_build **out)
 	if (!b || !(b->dir = strdup(dir)))
 		abort();
 	b->time_ns = time_ns;
-	error = backend_open_filling(&b->backend, &(struct backend_config){.dir = dir}, why,
+	/* An unfinished store is never opened, so only mvcc_build_finish syncs. */
+	error = backend_open_filling(&b->backend,
+				     &(struct backend_config){.dir = dir, .no_sync = true}, why,
 				     sizeof why);
 	if (error)
 		mvcc_build_close(b);
@@ -114,6 +116,7 @@ int mvcc_build_finish(struct mvcc_build *b, uint64_t cluster_id, uint64_t revisi
 			      (struct span){b->value.data, b->value.size});
 	if (!error && b->txn)
 		error = build_commit(b);
+	b->backend.no_sync = false;
 	if (!error)
 		error = backend_sync(&b->backend);
 	return error ? error : dir_sync_entries(b->dir);
