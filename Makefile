@@ -56,7 +56,7 @@ POWER     := $(BUILD)/tests/power/test_power
 SLOWEST   := $(POWER) $(call cluster_tests,operations programs replication posix_nodes catchup kill members faults)
 # What repeats something in rounds takes a quarter of them in `make check`, and all in `make check-long`.
 LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c))
-BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main)
+BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main mirrors/followers)
 BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c)))
 
 SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim

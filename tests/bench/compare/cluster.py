@@ -43,14 +43,18 @@ class Node:
         self.address = f"127.0.0.1:{self.port}"
         self.mount.mkdir()
 
-    def start(self):
+    def options(self):
         members = "/".join(f"{node.name}={node.address}" for node in self.cluster.nodes)
         options = [f"name={self.name}", f"cluster={members}", *self.cluster.options]
         if self.listen_port != self.port:
             options.append(f"listen=127.0.0.1:{self.listen_port}")
-        command = [self.cluster.build / "tallyfs", self.data, self.mount, "-f"]
+        return options
+
+    def start(self, *wrapper):
+        """Starts the daemon. `wrapper` is a command such as nice(1) that runs it."""
+        command = [*wrapper, self.cluster.build / "tallyfs", self.data, self.mount, "-f"]
         with open(self.log, "a") as log:
-            self.process = subprocess.Popen([*command, "-o", ",".join(options)], stderr=log)
+            self.process = subprocess.Popen([*command, "-o", ",".join(self.options())], stderr=log)
 
     def kill(self):
         if self.process:
@@ -99,10 +103,10 @@ class Node:
 class Cluster:
     """Runs for the time of a `with` block. The first node leads, and the second takes the load."""
 
-    def __init__(self, build, *options, size=3, round_trip_ms=0):
+    def __init__(self, build, *options, size=3, round_trip_ms=0, node_class=Node):
         self.build, self.options, self.round_trip_ms = build, options, round_trip_ms
         self.dir, self.relay = Path(tempfile.mkdtemp()), None
-        self.nodes = [Node(self, f"n{i}", round_trip_ms > 0) for i in range(size)]
+        self.nodes = [node_class(self, f"n{i}", round_trip_ms > 0) for i in range(size)]
         self.leader = self.nodes[0]
 
     def __enter__(self):

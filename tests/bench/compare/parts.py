@@ -10,18 +10,14 @@ from statistics import median, quantiles
 
 from cluster import Cluster, Node, run, wait_for
 from pairs import Pairs, counted, timed, verdict
+from runner import scaled
 
 BUILD = Path(os.environ.get("BUILD", "build")).resolve()
 BASELINE = Path(os.environ.get("BENCH_BASELINE", BUILD / "baseline")).resolve()
 MOUNT_LOAD = BUILD / "tests/bench/peers/mount_load"
-SCALE = float(os.environ.get("BENCH_SCALE", 1))
 LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.5))
 LOCK_SECONDS = float(os.environ.get("BENCH_LOCK_SECONDS", 10))
 FILES_IN_DIR = 20
-
-
-def scaled(count):
-    return max(1, round(count * SCALE))
 
 
 @contextlib.contextmanager
