@@ -13,6 +13,10 @@
 #include <string.h>
 
 #define INBOX_BYTES_MAX (8u << 20)
+/* With this many open requests, the thread pauses after each turn. It then takes new requests in
+ * batches, and is not woken for each one. */
+#define CROWD_REQUESTS 64u
+#define CROWD_PAUSE_NS 1000000
 /* A mirror whose own upstreams seem fine is stale after this time. That ends a circle of
  * mirrors. */
 #define MIRROR_STALE_NS INT64_C(20000000000)
@@ -175,6 +179,8 @@ static void *feed_thread_run(void *ctx)
 		}
 		writer_clear(&messages);
 		until_ns = feed_run(t->feed, now_ns);
+		if (feed_open_requests(t->feed) >= CROWD_REQUESTS)
+			nanosleep(&(struct timespec){.tv_nsec = CROWD_PAUSE_NS}, NULL);
 	}
 	writer_free(&messages);
 	return NULL;

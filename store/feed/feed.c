@@ -588,3 +588,8 @@ bool feed_has_polls(const struct feed *f)
 {
 	return !TAILQ_EMPTY(&f->polls) && !f->round_wanted;
 }
+
+unsigned feed_open_requests(const struct feed *f)
+{
+	return f->count;
+}

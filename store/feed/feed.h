@@ -64,5 +64,7 @@ void feed_barrier_done(struct feed *f, int error);
 int64_t feed_run(struct feed *f, int64_t now_ns);
 /* Returns true if a new revision needs a call of feed_run before the time that it has returned. */
 bool feed_has_polls(const struct feed *f);
+/* Returns the number of requests that have no answer yet. */
+unsigned feed_open_requests(const struct feed *f);
 
 #endif
