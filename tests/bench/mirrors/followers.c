@@ -1,4 +1,4 @@
-/* followers.c: many mirrors without a store, in one process. They put the load of a fleet on a node.
+/* followers.c: many mirrors without a store, in one process. They load a node like a fleet.
  *
  * Usage: followers KEY_FILE COUNT BELOW HOST:PORT...
  *
