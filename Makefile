@@ -61,15 +61,16 @@ BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c
 
 SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim
 SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/test_sim.c,$(wildcard tests/sim/*.c)) \
-	$(wildcard tests/lib/lincheck*.c))
+	$(wildcard tests/lib/lincheck*.c) tests/lib/shorthand.c)
 # What the simulator puts itself in place of, or looks at, on its way: the system's calls, then the production code's own.
 SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup clock_gettime read write close poll eventfd getrandom \
 	access rename open fsync unlink rmdir mkdir fstat stat statvfs fstatvfs fallocate fopen flock opendir readdir closedir \
+	pread pwrite ftruncate fdatasync \
 	$(addprefix pthread_,create join detach setname_np sigmask mutex_init mutex_destroy mutex_lock mutex_trylock mutex_unlock \
 	cond_init cond_destroy cond_wait cond_timedwait cond_signal cond_broadcast \
 	rwlock_init rwlock_destroy rwlock_rdlock rwlock_wrlock rwlock_unlock) \
 	wal_open wal_append wal_reset raft_new raft_restore raft_ready raft_stored raft_status trim_point \
-	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_stage_put leases_revoke
+	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_stage_put mvcc_replace leases_revoke host_port_resolve
 
 all: $(BUILD)/tallyfs $(BUILD)/tallyctl
 

@@ -12,16 +12,40 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-int secret_new(struct span content, struct secret **out)
+/* Makes a private file in memory, and returns its descriptor or a negative errno. */
+static int key_file_new(struct span content, char path[32])
 {
-	char file[32], why[256];
 	int fd = memfd_create("secret", MFD_CLOEXEC);
 	if (fd < 0)
 		return -errno;
-	snprintf(file, sizeof(file), "/proc/self/fd/%d", fd);
-	bool written = fchmod(fd, 0600) == 0 &&
-		       write(fd, content.data, content.size) == (ssize_t)content.size;
-	int error = written ? secret_load(file, out, why, sizeof(why)) : -EIO;
+	snprintf(path, 32, "/proc/self/fd/%d", fd);
+	if (fchmod(fd, 0600) == 0 && write(fd, content.data, content.size) == (ssize_t)content.size)
+		return fd;
+	close(fd);
+	return -EIO;
+}
+
+int secret_new(struct span content, struct secret **out)
+{
+	char file[32], why[256];
+	int fd = key_file_new(content, file);
+	if (fd < 0)
+		return fd;
+	int error = secret_load(file, out, why, sizeof(why));
+	close(fd);
+	return error;
+}
+
+int keyring_new_of(const struct mirror_key *key, struct keyring **out)
+{
+	char file[32], why[256];
+	struct writer line = {0};
+	mirror_key_format(key, &line);
+	int fd = key_file_new((struct span){line.data, line.size}, file);
+	writer_free(&line);
+	if (fd < 0)
+		return fd;
+	int error = keyring_load(file, out, why, sizeof(why));
 	close(fd);
 	return error;
 }

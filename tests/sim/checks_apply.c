@@ -2,6 +2,7 @@
  * entries are applied. */
 #include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
+#include "tests/sim/revisions.h"
 
 uint64_t __real_mvcc_end(struct mvcc *m, int64_t time_ns);
 void __real_mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term);
@@ -70,6 +71,8 @@ uint64_t __wrap_mvcc_end(struct mvcc *m, int64_t time_ns)
 {
 	struct machine *machine = machine_now();
 	uint64_t hash = checks_view(machine)->put_hash;
+	if (machine->is_mirror)
+		return __real_mvcc_end(m, time_ns);
 	if (m->writing.index != m->state.applied + 1)
 		violated("machine %u applies entry %llu after %llu", machine->number,
 			 (unsigned long long)m->writing.index,
@@ -81,5 +84,7 @@ uint64_t __wrap_mvcc_end(struct mvcc *m, int64_t time_ns)
 	note_applied(machine, m->writing.index, m->writing.term, hash | 1);
 	if (machine_settings.wrong_clock != 0 && !world_is_violated())
 		checks_note_dates(machine, m, time_ns);
+	if (machine_settings.mirrors)
+		revisions_add(m);
 	return __real_mvcc_end(m, time_ns);
 }

@@ -275,6 +275,14 @@ static void read_linearizable(struct client *c, uint64_t key)
 	answered(c, error == 0 ? LIN_OK : LIN_FAILED, error);
 }
 
+void clients_read_key(struct machine *m, const struct mirror_paths *paths)
+{
+	const uint64_t key = draw_below(W->habits.keys);
+	char text[16];
+	if (paths_place(paths, key_text(key, text)) == PATH_INSIDE)
+		read_linearizable(&(struct client){.machine = m, .number = m->number * 10}, key);
+}
+
 /* Reads this machine's local state. The revision must never decrease, and must include the client's
  * own writes. */
 static void read_serial(struct client *c, uint64_t key)
@@ -511,7 +519,9 @@ static bool only_reads(const struct client *c)
 static void act(struct client *c)
 {
 	uint64_t key = draw_below(W->habits.keys);
-	if (W->habits.uses_more && one_in(4))
+	if (machine_settings.mirrors && !only_reads(c) && one_in(6))
+		uses_change_sparse(c->machine);
+	else if (W->habits.uses_more && one_in(4))
 		uses_act(c->machine);
 	else if (!only_reads(c) && draw_below(100) >= W->habits.read_percent)
 		change(c, key);

@@ -3,6 +3,7 @@
 #ifndef TALLY_TESTS_SIM_CLIENTS_H
 #define TALLY_TESTS_SIM_CLIENTS_H
 
+#include "store/feed/paths.h"
 #include "tests/sim/machine.h"
 
 struct client_habits {
@@ -28,6 +29,9 @@ int clients_submit(struct machine *m, const struct command *command, struct comm
 /* Waits for the barrier of a linearizable read. Call it on a thread of the machine. Returns 0 or
  * the barrier's error. */
 int clients_read(struct machine *m);
+/* Reads a random key, if it is inside the paths, and adds the read to the history. Call it on a
+ * thread of a mirror. */
+void clients_read_key(struct machine *m, const struct mirror_paths *paths);
 /* Ends the workload. One client on each machine makes a final write, and retries until it
  * succeeds. */
 void clients_finish(void);

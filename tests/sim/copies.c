@@ -10,8 +10,8 @@
 #define LAST_BEFORE_NS (10 * SECOND)
 
 /* One spare machine's disk stores the snapshot, and the clone runs on another spare machine. */
-#define SHELF (&machines[MACHINES_MAX - 2])
-#define CLONE (&machines[MACHINES_MAX - 1])
+#define SHELF (&machines[MEMBER_MACHINES - 2])
+#define CLONE (&machines[MEMBER_MACHINES - 1])
 
 static struct {
 	int64_t until_ns;

@@ -61,7 +61,12 @@ void store_disk_rename(struct machine *m, const char *from, const char *to);
 uint32_t store_disk_name_changes(const struct machine *m);
 void store_disk_names_synced(struct machine *m, uint32_t changes);
 
-/* The node file, in node_file.c. */
+/* The journal of the running mirror, in journal_file.c. */
+void journal_file_create(void);
+/* Sleeps for the duration of a sync of DATA, and returns its error. */
+int journal_file_sync_name(void);
+
+/* The node file, or a mirror's DATA/mirror, in node_file.c. */
 void node_files_begin(void);
 bool node_file_exists(const struct machine *m);
 /* Makes the content of node.new durable. Returns the error of the sync. */

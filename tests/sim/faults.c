@@ -343,6 +343,44 @@ static void next(void *arg, uint64_t tag)
 	at(world_now() + 1 + (int64_t)draw_below((uint64_t)faults_apart_ns * 2), next, NULL, 0);
 }
 
+/* --- faults of mirrors --- */
+
+static void isolate_mirror(struct machine *m)
+{
+	happened(HAPPENED_isolated, m->number, 0, 0);
+	for (uint32_t other = 1; other <= MACHINES_MAX; other++) {
+		network_cut(m->number, other, !one_in(4));
+		network_cut(other, m->number, !one_in(4));
+	}
+	at(world_now() + draw_between(100, 8000) * MS, end_cut, NULL, 0);
+}
+
+static void flip_bit_of_mirror(struct machine *m)
+{
+	if (one_in(4))
+		disk_flip_bit(m);
+}
+
+static void (*const mirror_strikes[])(struct machine *m) = {
+	kill_machine,   cut_power,         crash_point, crash_point, tear_sync, stop,
+	isolate_mirror, slow_disk,         stall,       fail_sync,   fill_disk, pause_machine,
+	jump_clock,     flip_bit_of_mirror};
+
+/* A mirror is restarted after a failed sync, as its health text asks. */
+static void next_on_mirror(void *arg, uint64_t apart_ns)
+{
+	struct machine *m = arg;
+	if (healed)
+		return;
+	if (m->disk_failed)
+		down(m, DEATH_KILL);
+	if (world_now() <= faults_until_ns && m->boots > 0)
+		mirror_strikes[draw_below(sizeof(mirror_strikes) / sizeof(mirror_strikes[0]))](m);
+	at(world_now() + 1 + (int64_t)draw_below(apart_ns * 2), next_on_mirror, m, apart_ns);
+}
+
+/* --- the schedule --- */
+
 /* The checks for a wrong date rely on steady monotonic clocks, so those faults exclude each
  * other. */
 static bool is_possible(enum fault_kind kind)
@@ -378,6 +416,24 @@ void faults_begin(int64_t until_ns)
 		enabled[enabled_count++] = FAULT_CRASH_POINT;
 	at(world_now() + 500 * MS, look_after, NULL, 0);
 	at(world_now() + draw_between(1000, 3000) * MS, next, NULL, 0);
+	for (uint32_t i = MEMBER_MACHINES; machine_settings.mirrors && i < MACHINES_MAX; i++)
+		at(world_now(), next_on_mirror, &machines[i],
+		   (uint64_t)draw_between(500, 5000) * MS);
+}
+
+static void heal(struct machine *m)
+{
+	end_full(m, 0);
+	*disk_mood(m) = (struct disk_mood){.sync_ns_max = 2 * MS};
+	m->paused_until_ns = 0;
+	m->dies_at_effect = 0;
+	m->dies_in_sync = false;
+	machine_set_rate(m, 1000);
+	machine_set_wall(m, 0, 0);
+	if (m->is_mirror && m->disk_failed)
+		machine_die(m, DEATH_KILL);
+	if (!m->running && !m->lost && !m->idle)
+		machine_start(m);
 }
 
 void faults_heal(void)
@@ -385,18 +441,8 @@ void faults_heal(void)
 	healed = true;
 	network_mend();
 	end_weather(NULL, 0);
-	for (uint32_t i = 0; i < machines_count; i++) {
-		struct machine *m = &machines[i];
-		struct disk_mood *mood = disk_mood(m);
-		end_full(m, 0);
-		*mood = (struct disk_mood){.sync_ns_max = 2 * MS};
-		m->paused_until_ns = 0;
-		m->dies_at_effect = 0;
-		m->dies_in_sync = false;
-		machine_set_rate(m, 1000);
-		machine_set_wall(m, 0, 0);
-		if (!m->running && !m->lost && !m->idle)
-			machine_start(m);
-	}
+	for (uint32_t i = 0; i < MACHINES_MAX; i++)
+		if (i < machines_count || machines[i].is_mirror)
+			heal(&machines[i]);
 	happened(HAPPENED_healed, 0, 0, 0);
 }

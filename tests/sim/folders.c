@@ -1,5 +1,6 @@
 /* Simulates the file system calls on a machine's DATA, which is named m1, m2 and so on. DATA
- * contains a directory for each store, the log's directory and the node file. */
+ * contains a directory for each store, the log's directory and the node file. A mirror has a
+ * journal in place of the log. */
 #include "tests/sim/checks.h"
 #include "tests/sim/disk.h"
 
@@ -14,10 +15,13 @@
 #define FD_DATA 19000
 #define FD_FOLDER 19001 /* Any directory below DATA. */
 #define FD_STORE 19002  /* Any of LMDB's files. */
+#define FD_JOURNAL 19003
 #define DISK_PAGES (UINT64_C(1) << 28)
 #define STORE_FILE "/data.mdb"
 #define PATH_BYTES 64
 
+int __real_open(const char *path, int flags, ...);
+int __real_fstat(int fd, struct stat *st);
 int __wrap_access(const char *path, int mode);
 int __wrap_rename(const char *from, const char *to);
 int __wrap_open(const char *path, int flags, ...);
@@ -57,7 +61,9 @@ static bool exists(const char *path)
 		return log_disk_exists(m);
 	if (is_called(path, "wal.damaged"))
 		return m->log_aside;
-	return is_called(path, "node") ? node_file_exists(m) : store_disk_has(m, path);
+	if (is_called(path, "node"))
+		return node_file_exists(m) && !m->is_mirror;
+	return store_disk_has(m, path);
 }
 
 static int result(int error)
@@ -88,7 +94,7 @@ int __wrap_rename(const char *from, const char *to)
 {
 	struct machine *m = machine_now();
 	machine_effect(m);
-	if (is_called(to, "node")) {
+	if (is_called(to, "node") || is_called(to, "mirror")) {
 		node_file_renamed(m);
 		return 0;
 	}
@@ -104,10 +110,17 @@ int __wrap_rename(const char *from, const char *to)
 	return 0;
 }
 
-/* The daemon may open only directories (to sync them), the lock file and LMDB's files. */
+/* The daemon may open only directories (to sync them), the lock file, the journal and LMDB's
+ * files. The simulator itself reads its keys from real files. */
 int __wrap_open(const char *path, int flags, ...)
 {
 	const char *name = strrchr(path, '/');
+	if (!machine_now())
+		return __real_open(path, flags);
+	if (is_called(path, "journal")) {
+		journal_file_create();
+		return FD_JOURNAL;
+	}
 	if (name && (strcmp(name, STORE_FILE) == 0 || strcmp(name, "/lock.mdb") == 0))
 		return FD_STORE;
 	if (!(flags & O_DIRECTORY) && !is_called(path, "lock"))
@@ -128,7 +141,7 @@ int __wrap_fsync(int fd)
 	if (fd != FD_DATA)
 		return result(-node_file_sync(m));
 	uint32_t changes = store_disk_name_changes(m);
-	int error = disk_sync_takes(m);
+	int error = m->is_mirror ? journal_file_sync_name() : disk_sync_takes(m);
 	if (error == 0) {
 		store_disk_names_synced(m, changes);
 		node_file_names_synced(m);
@@ -173,7 +186,8 @@ int __wrap_mkdir(const char *path, mode_t mode)
 /* The daemon needs only the length of a store's file. A huge length never looks truncated. */
 int __wrap_fstat(int fd, struct stat *st)
 {
-	(void)fd;
+	if (!machine_now())
+		return __real_fstat(fd, st);
 	*st = (struct stat){.st_size = (off_t)1 << 40};
 	return 0;
 }

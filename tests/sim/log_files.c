@@ -213,6 +213,9 @@ static void tear(struct machine *m, struct file *f)
 		memset(f->data + f->size_synced, 0, f->size - f->size_synced);
 		f->size = f->size_synced;
 	}
+	/* A truncation of the journal is lost too. */
+	if (f->size < f->size_synced && way != 1)
+		f->size = f->size_synced;
 	log_disk_settle(f);
 }
 

@@ -3,8 +3,10 @@
 #include "tests/sim/clients.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
+#include "tests/sim/feed_links.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/machine.h"
+#include "tests/sim/mirrors.h"
 #include "tests/sim/network.h"
 
 #include <errno.h>
@@ -26,9 +28,11 @@ void machines_begin(uint32_t count)
 		struct machine *m = &machines[i];
 		m->number = i + 1;
 		m->rate_permille = 1000;
+		heap_empty(m->number);
+		if (i >= MEMBER_MACHINES && !machine_settings.mirrors)
+			continue;
 		m->mono_base_ns = draw_between(10, 100000) * SECOND;
 		m->wall_ahead_ns = draw_between(-2, 2) * SECOND;
-		heap_empty(m->number);
 	}
 }
 
@@ -42,6 +46,8 @@ int64_t machine_mono_ns(const struct machine *m)
 int64_t machine_when(const struct machine *m, int64_t mono_ns)
 {
 	int64_t left = mono_ns - machine_mono_ns(m);
+	if (left > INT64_MAX / 1000)
+		return NEVER;
 	return world_now() + (left <= 0 ? 0 : left * 1000 / m->rate_permille + 1);
 }
 
@@ -148,13 +154,16 @@ static void describe(struct machine *m, struct store_config *c)
 		snprintf(one->name, sizeof(one->name), "n%u", i);
 		snprintf(one->address, sizeof(one->address), "m%u:7701", i);
 	}
+	if (machine_settings.mirrors)
+		mirrors_configure(m, c);
 }
 
-/* A daemon may refuse to start only if its disk is failing or was damaged. */
+/* A daemon may refuse to start only if its disk is failing. A member may also refuse a damaged
+ * disk. */
 static void refused(struct machine *m, int error, const char *why)
 {
 	happened(HAPPENED_refused, m->number, (uint64_t)(int64_t)error, 0);
-	if (m->damaged && (error == -EBADMSG || error == -EIO))
+	if (m->damaged && !m->is_mirror && (error == -EBADMSG || error == -EIO))
 		m->lost = true;
 	else if (!m->disk_faulty)
 		violated("machine %u does not start: error %d: %s", m->number, error, why);
@@ -176,11 +185,20 @@ static void *daemon_main(void *arg)
 	}
 	m->store = s;
 	happened(HAPPENED_up, m->number, s->epoch, 0);
-	clients_start(m);
+	if (m->is_mirror)
+		mirrors_start_readers(m);
+	else
+		clients_start(m);
+	if (machine_settings.mirrors)
+		feed_links_serve(m);
 	while (!m->stopping)
 		fiber_wait(&m->stop_wanted, NEVER);
-	clients_await_end(m);
-	store_on_hold_question(s, NULL, NULL);
+	if (m->is_mirror) {
+		mirrors_await_readers(m);
+	} else {
+		clients_await_end(m);
+		store_on_hold_question(s, NULL, NULL);
+	}
 	m->store = NULL;
 	store_close(s);
 	machine_die(m, DEATH_KILL);
@@ -213,6 +231,8 @@ static void bury(struct machine *m)
 	enum death how = m->dying;
 	clients_machine_died(m);
 	checks_machine_died(m);
+	mirrors_machine_died(m);
+	feed_links_machine_died(m, how);
 	fibers_end(m);
 	ended(m);
 	if (how == DEATH_POWER)

@@ -6,7 +6,10 @@
 #include "store/server/internal.h"
 #include "tests/sim/fiber.h"
 
-#define MACHINES_MAX 8u
+/* The machines for members, their copies and clones come first, and then the mirrors. */
+#define MEMBER_MACHINES 8u
+#define MIRROR_MACHINES 2u
+#define MACHINES_MAX (MEMBER_MACHINES + MIRROR_MACHINES)
 #define MACHINE_FDS 16u
 /* In runs with read leases, a clock may run fast or slow by this many permille. */
 #define MACHINE_DRIFT_ALLOWED 100
@@ -21,6 +24,7 @@ struct machine_fd {
 
 struct machine {
 	uint32_t number;  /* Counts from 1. It also selects the heap and the node's name. */
+	bool is_mirror;   /* The daemon runs as a mirror (mirrors.h). */
 	bool running;     /* A daemon is running or starting. */
 	bool stopping;    /* The daemon was asked to stop cleanly. */
 	bool lost;        /* The disk is too damaged to start from. */
@@ -60,7 +64,7 @@ struct machine {
 };
 
 extern struct machine machines[MACHINES_MAX];
-extern uint32_t machines_count;
+extern uint32_t machines_count; /* The number of machines for members in this run. */
 
 /* The configuration of the daemons in this run. */
 struct machine_settings {
@@ -76,6 +80,7 @@ struct machine_settings {
 	uint32_t wrong_clock;      /* The machine whose wall clock may be wrong, or 0. */
 	uint32_t leased;           /* A bitmask of the machines that use read leases. */
 	uint32_t drift_permille;   /* The maximum clock drift in runs with read leases. */
+	bool mirrors;              /* True if this run has mirrors. */
 };
 extern struct machine_settings machine_settings;
 

@@ -145,7 +145,12 @@ static void deliver(void *arg, uint64_t tag)
 	wake_all(&m->polls);
 }
 
-static int64_t delay(void)
+bool network_loses(void)
+{
+	return draw_below(100) < weather.loss_percent;
+}
+
+int64_t network_delay(void)
 {
 	int64_t ns = DELAY_NS_MIN + (int64_t)draw_below((uint64_t)weather.delay_ns_max);
 	return one_in(200) ? ns * 8 : ns;
@@ -154,7 +159,7 @@ static int64_t delay(void)
 static void dispatch(struct packet *p)
 {
 	p->references++;
-	at(world_now() + delay(), deliver, p, 0);
+	at(world_now() + network_delay(), deliver, p, 0);
 }
 
 static void keep(struct link *l, struct packet *p)
@@ -183,7 +188,7 @@ static void transmit(struct packet *p)
 {
 	struct link *l = &links[p->from - 1][p->to - 1];
 	keep(l, p);
-	if (draw_below(100) < weather.loss_percent) {
+	if (network_loses()) {
 		happened(HAPPENED_lost, p->from, p->to, 0);
 		return;
 	}

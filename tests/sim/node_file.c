@@ -48,7 +48,7 @@ FILE *__wrap_fopen(const char *path, const char *mode)
 		machine_effect(machine_now());
 		return open_memstream(&f->stream, &f->stream_size);
 	}
-	if (f->now.bytes && strstr(path, "/node"))
+	if (f->now.bytes && strstr(path, machine_now()->is_mirror ? "/mirror" : "/node"))
 		return fmemopen(f->now.bytes, f->now.size, "r");
 	errno = ENOENT;
 	return NULL;

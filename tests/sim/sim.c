@@ -5,6 +5,7 @@
  *	RUNS=n [FROM=s]   Runs n seeds, starting at s (default 1), on all processors.
  *	DRIFT=p           In either mode, gives every run read leases, and clocks that drift by
  *	                  up to p %. Above 10, the simulator should find stale reads.
+ *	MIRRORS=1         In either mode, gives every run mirrors.
  *
  * The exit status is 0 if no invariant was violated. */
 #include "tests/sim/campaign.h"
@@ -44,6 +45,7 @@ int main(void)
 	uint64_t seed = number("SEED", 0);
 	simulation_setup();
 	simulation_use_leases((uint32_t)number("DRIFT", 0) % 100);
+	simulation_use_mirrors(number("MIRRORS", 0) != 0);
 	if (seed != 0)
 		return replay(seed, number("TRACE", 0) != 0);
 	campaign_run(&c, number("FROM", 1), number("RUNS", 200), (uint32_t)number("JOBS", 0));

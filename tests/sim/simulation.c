@@ -5,9 +5,12 @@
 #include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/feed_links.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/links.h"
 #include "tests/sim/machine.h"
+#include "tests/sim/mirror_keys.h"
+#include "tests/sim/mirrors.h"
 #include "tests/sim/network.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/trees.h"
@@ -16,12 +19,16 @@
 
 #define HEAL_AT (44 * SECOND)
 #define FINISH_AT (50 * SECOND)
+#define MIRRORS_AUDIT_AT (56 * SECOND)
 #define AUDIT_AT (59 * SECOND)
 #define END_AT (60 * SECOND)
+/* A run has mirrors if its seed is a multiple of this number. */
+#define MIRRORS_EVERY 4u
 
 void simulation_setup(void)
 {
 	heaps_setup();
+	mirror_keys_setup();
 }
 
 static enum admin_mode admin_mode_now;
@@ -31,6 +38,13 @@ static uint32_t drift_given;
 void simulation_use_leases(uint32_t drift_percent)
 {
 	drift_given = 10 * drift_percent;
+}
+
+static bool always_mirrors;
+
+void simulation_use_mirrors(bool always)
+{
+	always_mirrors = always;
 }
 
 /* Enables read leases. Half of these runs use fast elections, because a lease matters most when it
@@ -56,6 +70,7 @@ static void begin_cluster(void)
 		.segment_bytes = (uint32_t)(16u << draw_below(4)) << 10,
 		.cache_bytes = 1u << draw_between(8, 18),
 		.keep_entries = one_in(3) ? 10000 : (uint64_t)draw_between(10, 200),
+		.mirrors = always_mirrors || world_seed() % MIRRORS_EVERY == 0,
 	};
 	machine_settings.first_members = sizes[draw_below(sizeof(sizes) / sizeof(sizes[0]))];
 	machine_settings.retain_revisions = one_in(2) ? (uint64_t)draw_between(1, 60) : 0;
@@ -82,7 +97,7 @@ static void begin_clients(void)
 		.keys = (uint32_t)draw_between(2, 8),
 		.pause_ns_max = draw_between(100, 800) * MS,
 		.read_percent = (uint32_t)draw_between(0, 40),
-		.uses_more = one_in(2),
+		.uses_more = one_in(2) || machine_settings.mirrors,
 		.large_permille = one_in(20) ? 20 : 0,
 	};
 	clients_begin(&habits);
@@ -110,12 +125,17 @@ static bool run(void)
 	copies_begin(!links_alone && admin_mode_now != ADMIN_CHANGES && one_in(2), HEAL_AT);
 	for (uint32_t i = 0; i < machine_settings.first_members; i++)
 		machine_start(&machines[i]);
+	mirrors_begin();
 	if (!world_run(HEAL_AT))
 		return false;
 	faults_heal();
 	if (!world_run(FINISH_AT))
 		return false;
 	clients_finish();
+	mirrors_finish();
+	if (!world_run(MIRRORS_AUDIT_AT))
+		return false;
+	mirrors_audit();
 	if (!run_to_rest(AUDIT_AT))
 		return false;
 	checks_audit();
@@ -128,6 +148,7 @@ static bool run(void)
 			return false;
 	}
 	checks_converged();
+	mirrors_check_converged();
 	clients_check_history();
 	trees_check();
 	return !world_is_violated();
@@ -141,6 +162,7 @@ bool simulation_run(uint64_t seed, bool print)
 	fibers_reset();
 	threads_reset();
 	network_begin();
+	feed_links_begin();
 	disks_begin();
 	checks_begin();
 	begin_cluster();

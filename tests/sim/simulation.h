@@ -13,5 +13,7 @@ void simulation_use_leases(uint32_t drift_percent);
 /* Runs one seed. If an invariant is violated, prints the violation and returns false. The run's
  * event counts and hash stay available through world.h until the next run. */
 bool simulation_run(uint64_t seed, bool print);
+/* With `always`, every run has mirrors, and not only one in four. */
+void simulation_use_mirrors(bool always);
 
 #endif

@@ -23,7 +23,9 @@
 #define RESERVING_UID 1000u
 #define LINKED_NAMES 6u
 #define LINKED_BYTES 9000u /* This size needs blocks, and does not fit a record. */
-#define SEEN_NOTHING 1u    /* Replaces the hash if a watcher saw no event in the revision. */
+#define SPARSE_NAMES 4u
+#define SPARSE_BYTES (400u << 10) /* A write of this size needs two answers of the feed. */
+#define SEEN_NOTHING 1u           /* Replaces the hash if a watcher saw no event in the revision. */
 
 static struct {
 	uint64_t values;
@@ -196,6 +198,39 @@ static void look_at_links(struct machine *m)
 				 m->number, names, (unsigned long long)l.names[i].nlink,
 				 (unsigned long long)revision);
 	}
+}
+
+/* --- sparse files --- */
+
+static struct span sparse_name(char *room)
+{
+	return (struct span){room, (size_t)snprintf(room, 16, "s%llu",
+						    (unsigned long long)draw_below(SPARSE_NAMES))};
+}
+
+void uses_change_sparse(struct machine *m)
+{
+	char from[16], to[16];
+	struct command c = {.type = COMMAND_WRITE, .key = sparse_name(from), .mode = 0644};
+	const size_t size = 1 + draw_below(one_in(12) ? SPARSE_BYTES : SPARSE_BYTES / 16);
+	void *bytes = memset(malloc(size), (uint8_t)++uses.values, size);
+	const struct command_range range = {draw_below(SPARSE_BYTES / 2), {bytes, size}};
+	const uint64_t what = draw_below(10);
+	if (what < 5) {
+		c.write_flags = WRITE_CREATE;
+		c.ranges = &range;
+		c.ranges_count = 1;
+	} else if (what < 7) {
+		c.type = COMMAND_SETATTR;
+		c.set_mask = SET_SIZE;
+		c.size = range.offset;
+	} else {
+		c.type = COMMAND_RENAME;
+		c.key2 = sparse_name(to);
+		c.rename_flags = one_in(2) ? RENAME_EXCHANGE : 0;
+	}
+	submit(m, &c, NULL);
+	free(bytes);
 }
 
 /* --- leases and compaction --- */

@@ -10,5 +10,7 @@ void uses_begin(void);
 void uses_act(struct machine *m);
 /* The thread function that watches all keys until the machine stops. */
 void *uses_watch(void *machine);
+/* Writes a part of a file that has holes, changes its size, or renames it. */
+void uses_change_sparse(struct machine *m);
 
 #endif

@@ -1,0 +1,76 @@
+/* Simulates a mirror's DATA/journal. A mirror has no log, so the journal is the only file of its
+ * log_files.h, and a power cut tears it in the same ways. */
+#include "tests/sim/log_files.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#define NAME "journal"
+
+ssize_t __wrap_pread(int fd, void *buffer, size_t size, off_t offset);
+ssize_t __wrap_pwrite(int fd, const void *buffer, size_t size, off_t offset);
+int __wrap_ftruncate(int fd, off_t size);
+int __wrap_fdatasync(int fd);
+
+void journal_file_create(void)
+{
+	struct log_disk *d = log_disk_now();
+	if (!log_disk_find(&d->now, NAME))
+		log_disk_rename(d, NAME, NULL, log_disk_new_file(d));
+}
+
+int journal_file_sync_name(void)
+{
+	return log_disk_sync_names(log_disk_now());
+}
+
+static struct file *journal(void)
+{
+	return log_disk_find(&log_disk_now()->now, NAME)->file;
+}
+
+ssize_t __wrap_pread(int fd, void *buffer, size_t size, off_t offset)
+{
+	const struct file *f = journal();
+	(void)fd;
+	if ((uint64_t)offset >= f->size || size == 0)
+		return 0;
+	size = MIN(size, f->size - (uint64_t)offset);
+	memcpy(buffer, f->data + offset, size);
+	return (ssize_t)size;
+}
+
+ssize_t __wrap_pwrite(int fd, const void *buffer, size_t size, off_t offset)
+{
+	(void)fd;
+	machine_effect(machine_now());
+	if (disk_mood(machine_now())->full) {
+		errno = ENOSPC;
+		return -1;
+	}
+	log_disk_write(journal(), (uint64_t)offset, buffer, size);
+	return (ssize_t)size;
+}
+
+int __wrap_ftruncate(int fd, off_t size)
+{
+	struct file *f = journal();
+	(void)fd;
+	machine_effect(machine_now());
+	log_disk_write(f, (uint64_t)size, NULL, f->size - (uint64_t)size);
+	f->size = (uint64_t)size;
+	return 0;
+}
+
+int __wrap_fdatasync(int fd)
+{
+	(void)fd;
+	machine_log_sync(machine_now(), journal()->unsynced_count);
+	errno = -disk_sync_takes(machine_now());
+	if (errno != 0)
+		return -1;
+	log_disk_settle(journal());
+	return 0;
+}
