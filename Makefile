@@ -4,7 +4,7 @@
 #   make demo       three nodes, narrated                     make check    packages, build, unit, simulator, cluster and power-cut tests
 #   make lint       format, layers, banned calls, functions   make check-long   more rounds, simulated clusters and power cuts
 #   make asan tsan  the tests under sanitizers                make bench    the figures, and whether they are good enough
-#   make sim        the simulator: SEED=n [TRACE=1] replays, RUNS=n [FROM=s] [JOBS=j] walks seeds
+#   make sim        the simulator: SEED=n [TRACE=1] replays, RUNS=n [FROM=s] [JOBS=j] [MIRRORS=1] walks seeds
 #   make stress     stress-ng, fio and dbench, a minute each: STRESS_SECONDS=n, STRESS_ONLY="name name"
 #   make locks      the holder of a lock killed a hundred times: LOCK_ROUNDS=n
 #   make faults     real faults on three hosts under load     make fuzz     the fuzz targets, a minute each: FUZZ_SECONDS=n
@@ -148,7 +148,7 @@ $(BUILD)/%.so: %.c
 	@echo "  LD   $@"
 	@$(CC) $(ALL_CFLAGS) -fPIC -shared -o $@ $<
 
-$(POWER): $(patsubst %,$(BUILD)/tests/power/%.o,journal disk gate load verify trial) $(BUILD)/tests/power/record.so
+$(POWER): $(patsubst %,$(BUILD)/tests/power/%.o,journal disk gate load mirror_load verify trial) $(BUILD)/tests/power/record.so
 
 deps:
 	@CC="$(CC)" tests/scripts/deps.sh
@@ -238,7 +238,7 @@ lint:
 # Each target of tests/fuzz for FUZZ_SECONDS (60), in a build of its own by clang. FUZZ_SAN is what the targets are linked with besides.
 FUZZ_SAN := -fsanitize=address,undefined
 FUZZ     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/fuzz/fuzz_*.c))
-FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/lib/intern.o tests/lib/shorthand.o libcmd.a libtally.a)
+FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/fuzz/feed_store.o tests/lib/intern.o tests/lib/shorthand.o libcmd.a libtally.a)
 fuzz: fuzz-programs
 	@tests/fuzz/run.sh build-fuzz
 

@@ -338,6 +338,7 @@ void disk_feed(struct disk *d, const struct event *e, uint32_t number)
 		break;
 	case RECORD_BEGUN:
 	case RECORD_DONE:
+	case RECORD_SEEN:
 		break;
 	}
 }

@@ -34,7 +34,8 @@ enum record_kind {
 	RECORD_LINK,   /* `name2` becomes a hard link to `name`. */
 	/* A mark of the workload: worker `ino` begins its operation number `offset`. */
 	RECORD_BEGUN,
-	RECORD_DONE /* That operation has succeeded, and must survive from now on. */
+	RECORD_DONE, /* That operation has succeeded, and must survive from now on. */
+	RECORD_SEEN  /* A reader on a mirror has seen the revision `offset`. */
 };
 
 struct record_head {

@@ -2,14 +2,18 @@
  *
  * A real daemon is recorded while it works, is killed and restarts. Then a power cut is simulated
  * after each event of interest. Each cut yields several disk images, which keep different parts of
- * the unsynced data. A node must start on every image and have all acknowledged changes.
+ * the unsynced data. A node must start on every image and have all acknowledged changes. A
+ * mirror must have all changes that its readers have seen.
  *
  * POWER_CUTS (cut points), POWER_IMAGES (per cut), POWER_OPS (per worker) and POWER_SEED lengthen
  * or vary the run. `make power` is such a run. POWER_KEEP=1 keeps the directory of a failed
  * image. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
+#include "tests/power/mirror_load.h"
 #include "tests/power/trial.h"
 
 #include <fcntl.h>
@@ -25,6 +29,7 @@
 
 struct recording {
 	struct cluster *cluster;
+	int node;       /* The index of the recorded node. */
 	char root[160]; /* The recorded directory, which contains DATA. */
 	char log[160];
 	char gate[160];
@@ -45,9 +50,10 @@ static void recording_new(struct recording *r, const char *name)
 	snprintf(r->root, sizeof(r->root), "%s/%s", c->dir, name);
 	snprintf(r->log, sizeof(r->log), "%s/%s.journal", c->dir, name);
 	snprintf(r->gate, sizeof(r->gate), "%s/%s.gate", c->dir, name);
-	snprintf(c->nodes[0].data, sizeof(c->nodes[0].data), "%s/%s/data", c->dir, name);
+	snprintf(c->nodes[r->node].data, sizeof(c->nodes[r->node].data), "%s",
+		 path("%s/data", r->root));
 	assert_int_equal(mkdir(r->root, 0700), 0);
-	r->load.mount = c->nodes[0].mount;
+	r->load.mount = c->nodes[r->node].mount;
 	r->load.log_fd = open(r->log, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 	assert_true(r->load.log_fd >= 0);
 }
@@ -65,33 +71,33 @@ static void start_recorded(struct recording *r)
 	setenv(RECORD_ENV_ROOT, r->root, 1);
 	setenv(RECORD_ENV_LOG, r->log, 1);
 	setenv("LD_PRELOAD", library, 1);
-	node_spawn(r->cluster, 0);
+	node_spawn(r->cluster, r->node);
 	unsetenv("LD_PRELOAD");
-	node_wait(r->cluster, 0);
+	node_wait(r->cluster, r->node);
 	cluster_leader(r->cluster);
 }
 
 static void kill_recorded(struct recording *r)
 {
-	gate_kill(r->load.gate, r->cluster->nodes[0].pid);
-	node_kill(r->cluster, 0);
+	gate_kill(r->load.gate, r->cluster->nodes[r->node].pid);
+	node_kill(r->cluster, r->node);
 }
 
 static void run_killed(struct recording *r, uint32_t ops)
 {
-	r->load.kill_pid = r->cluster->nodes[0].pid;
+	r->load.kill_pid = r->cluster->nodes[r->node].pid;
 	r->load.kill_after = WORKERS * ops / 2;
 	uint32_t done = load_run(&r->load, WORKERS, ops);
 	r->load.kill_pid = 0;
 	assert_in_range(done, WORKERS * ops / 2, WORKERS * ops - 1);
-	node_kill(r->cluster, 0);
+	node_kill(r->cluster, r->node);
 }
 
 static bool first_segment_is_gone(void *ctx)
 {
 	char names[4096];
 	const struct recording *r = ctx;
-	dir_names(path("%s/wal", r->cluster->nodes[0].data), names, sizeof(names));
+	dir_names(path("%s/wal", r->cluster->nodes[r->node].data), names, sizeof(names));
 	return !strstr(names, "00000001-");
 }
 
@@ -133,7 +139,7 @@ static void record_whole_life(struct recording *r)
 	assert_int_equal(load_run(&r->load, WORKERS, ops), WORKERS * ops);
 	if (!wait_until(first_segment_is_gone, r, TRIM_WAIT_MS))
 		cluster_fail("the log was not trimmed");
-	assert_int_equal(node_end(r->cluster, 0), 0);
+	assert_int_equal(node_end(r->cluster, r->node), 0);
 	start_recorded(r);
 	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
 	kill_recorded(r);
@@ -183,6 +189,65 @@ static void a_power_cut_during_the_recovery_from_another_loses_nothing(void **st
 	journal_free(&again.journal);
 }
 
+static struct mirror_load followed;
+
+/* Records a first copy, single revisions, a kill, and several revisions at once. Then follow a
+ * clean stop, a jump over compacted history, and more revisions. */
+static void record_mirror_life(struct recording *r, struct mirror_load *l)
+{
+	mirror_load_run(l, 1, false);
+	start_recorded(r);
+	mirror_load_start_reader(l);
+	mirror_load_run(l, 5, true);
+	mirror_load_end_reader(l);
+	kill_recorded(r);
+	mirror_load_run(l, 3, false);
+	start_recorded(r);
+	mirror_load_start_reader(l);
+	mirror_sync(r->cluster, r->node);
+	mirror_load_end_reader(l);
+	assert_int_equal(node_end(r->cluster, r->node), 0);
+	mirror_load_run(l, 2, false);
+	script_says(r->cluster, path("ctl1 compact %d", (int)l->revision), NULL);
+	start_recorded(r);
+	mirror_load_start_reader(l);
+	mirror_sync(r->cluster, r->node);
+	mirror_load_run(l, 4, true);
+	mirror_load_end_reader(l);
+	assert_int_equal(node_number(r->cluster, r->node, "jumps"), 1);
+	kill_recorded(r);
+	recording_end(r);
+}
+
+static void a_power_cut_takes_nothing_back_that_a_mirror_has_shown(void **state)
+{
+	(void)state;
+	struct cluster *c = mirrors_cluster(1, "");
+	const char *key_file = mirror_key_file(c, 0, "web --only " MIRROR_LOAD_PATH);
+	struct recording r = {.cluster = c, .node = mirror_add(c, key_file, "1", NULL)};
+
+	recording_new(&r, "mirror");
+	followed =
+		(struct mirror_load){.cluster = c, .key_file = key_file, .log_fd = r.load.log_fd};
+	record_mirror_life(&r, &followed);
+	struct trial t = {.journal = &r.journal,
+			  .data = "data",
+			  .start = &(struct progress){.mirror = &followed},
+			  .cuts_max = setting("POWER_CUTS", 260) / 2,
+			  .images = setting("POWER_IMAGES", 1),
+			  .seed = setting("POWER_SEED", 1)};
+	run_trial(&t, "a mirror's jumps");
+	t.evenly = true;
+	run_trial(&t, "a mirror's life");
+	journal_free(&r.journal);
+}
+
+static int mirror_teardown(void **state)
+{
+	mirror_load_end_reader(&followed);
+	return cluster_teardown(state);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -192,6 +257,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_power_cut_during_the_recovery_from_another_loses_nothing,
 			cluster_teardown),
+		cmocka_unit_test_teardown(a_power_cut_takes_nothing_back_that_a_mirror_has_shown,
+					  mirror_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -33,8 +33,9 @@ struct board {
 };
 
 static const char *const kinds[] = {
-	"",          "create", "mkdir",  "write", "zeros",           "truncate",      "sync begins",
-	"sync done", "rename", "unlink", "link",  "operation begun", "operation done"};
+	"",         "create",          "mkdir",          "write",        "zeros",
+	"truncate", "sync begins",     "sync done",      "rename",       "unlink",
+	"link",     "operation begun", "operation done", "revision seen"};
 static const char *const parts[] = {"none", "all", "the first", "sectors", "pages"};
 
 static uint64_t mix(uint64_t x)
@@ -88,9 +89,9 @@ static bool *choose_cuts(const struct trial *t, uint32_t *count)
 	if (!chosen)
 		abort();
 	*count = 0;
-	for (uint32_t i = 0; i < j->count && i < FIRST_EVENTS; i++)
+	for (uint32_t i = 0; i < j->count && i < FIRST_EVENTS && !t->evenly; i++)
 		*count += mark(chosen, i, j->count);
-	for (uint32_t i = 0; i < j->count; i++)
+	for (uint32_t i = 0; i < j->count && !t->evenly; i++)
 		for (uint32_t k = i < NEXT_TO ? 0 : i - NEXT_TO;
 		     names_change(&j->events[i]) && k <= i + NEXT_TO; k++)
 			*count += mark(chosen, k, j->count);

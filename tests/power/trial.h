@@ -14,6 +14,7 @@ struct trial {
 	/* The maximum number of cuts. The first events and those near name changes take
 	 * priority. */
 	uint32_t cuts_max;
+	bool evenly; /* If true, no event takes priority. */
 	/* The number of images per cut, besides the two with none and all of the uncertain
 	 * changes. */
 	uint32_t images;

@@ -1,8 +1,11 @@
 /* Implements verify.h: compares a recovered store with the workload's expected files. */
+#include "store/feed/keyring.h"
 #include "store/store.h"
+#include "tests/power/mirror_load.h"
 #include "tests/power/verify.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +21,8 @@ void progress_feed(struct progress *p, const struct event *e)
 	} else if (e->kind == RECORD_DONE) {
 		load_apply(&p->states[w], &p->load->workers[w]->ops[op]);
 		p->done[w] = op + 1;
+	} else if (e->kind == RECORD_SEEN) {
+		p->seen = e->offset;
 	}
 }
 
@@ -203,9 +208,87 @@ static bool check_all(const struct progress *p, struct store *s, char *why, size
 	return check_shared(p, s, why, why_size);
 }
 
-bool verify_image(const struct progress *p, const char *data, char *why, size_t why_size)
+/* --- mirrors --- */
+
+static void *load_from_store(void *store, const char *key, size_t *size)
+{
+	ssize_t got;
+	void *content = load_key(store, key, &got);
+	*size = (size_t)got;
+	return content;
+}
+
+/* Checks that the mirror has the files of its revision, and all changes up to `seen`. */
+static bool check_revision(const struct mirror_load *l, struct store *s, uint64_t seen, char *why,
+			   size_t why_size)
+{
+	const uint64_t revision = store_complete(s) ? mvcc_revision(store_mvcc(s)) : 0;
+	uint64_t needed = seen;
+
+	while (needed > 1 && l->checksums[needed - 1] == l->checksums[needed])
+		needed--;
+	if (revision < needed || revision > l->revision) {
+		snprintf(why, why_size, "the mirror has revision %" PRIu64 " after %" PRIu64,
+			 revision, seen);
+		return false;
+	}
+	snprintf(why, why_size, "the mirror's files are not those of revision %" PRIu64, revision);
+	return revision == 0 || mirror_load_checksum(load_from_store, s) == l->checksums[revision];
+}
+
+static bool check_alone(const struct progress *p, struct store *s, char *why, size_t why_size)
+{
+	return check_revision(p->mirror, s, p->seen, why, why_size);
+}
+
+static bool check_caught_up(const struct progress *p, struct store *s, char *why, size_t why_size)
+{
+	struct store_status status;
+
+	if (barrier(s) == 0)
+		return check_revision(p->mirror, s, p->mirror->revision, why, why_size);
+	store_status(s, &status);
+	snprintf(why, why_size, "the mirror does not catch up: %s", status.health);
+	return false;
+}
+
+/* --- starting a node --- */
+
+static bool start_and_check(const struct progress *p, const struct store_config *config,
+			    bool (*check)(const struct progress *p, struct store *s, char *why,
+					  size_t why_size),
+			    char *why, size_t why_size)
 {
 	struct store *s = NULL;
+	if (store_open(config, &s, why, why_size) < 0)
+		return false;
+	bool ok = check(p, s, why, why_size);
+	store_close(s);
+	return ok;
+}
+
+/* The recorded mirror has ended, so its own port serves as an upstream that does not answer. */
+static bool verify_mirror(const struct progress *p, struct store_config *config, char *why,
+			  size_t why_size)
+{
+	const struct cluster_node *nodes = p->mirror->cluster->nodes;
+
+	if (keyring_load(p->mirror->key_file, &config->keyring, why, why_size) != 0)
+		return false;
+	config->name = nodes[1].name;
+	config->upstreams_count = 1;
+	snprintf(config->upstreams[0], sizeof(config->upstreams[0]), "%s:%d", nodes[1].host,
+		 nodes[1].client_port);
+	bool ok = start_and_check(p, config, check_alone, why, why_size);
+	snprintf(config->upstreams[0], sizeof(config->upstreams[0]), "%s:%d", nodes[0].host,
+		 nodes[0].client_port);
+	ok = ok && start_and_check(p, config, check_caught_up, why, why_size);
+	keyring_free(config->keyring);
+	return ok;
+}
+
+bool verify_image(const struct progress *p, const char *data, char *why, size_t why_size)
+{
 	struct store_config config = {.data = data,
 				      .name = "n1",
 				      .timeout_ns = BARRIER_SECONDS * INT64_C(1000000000),
@@ -213,9 +296,6 @@ bool verify_image(const struct progress *p, const char *data, char *why, size_t 
 				      .election_ms = 500,
 				      .max_file = 64u << 20,
 				      .quota = UINT64_C(8) << 30};
-	if (store_open(&config, &s, why, why_size) < 0)
-		return false;
-	bool ok = check_all(p, s, why, why_size);
-	store_close(s);
-	return ok;
+	return p->mirror ? verify_mirror(p, &config, why, why_size)
+			 : start_and_check(p, &config, check_all, why, why_size);
 }

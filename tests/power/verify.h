@@ -5,18 +5,26 @@
 #include "tests/power/disk.h"
 #include "tests/power/load.h"
 
+struct mirror_load;
+
 /* The progress of each worker at one point of the journal. */
 struct progress {
 	const struct load *load;
 	uint32_t begun[LOAD_WORKERS_MAX];
 	uint32_t done[LOAD_WORKERS_MAX];
 	struct load_state states[LOAD_WORKERS_MAX]; /* The files after the completed operations. */
+	/* For a mirror, these two fields take the place of all others. */
+	const struct mirror_load *mirror;
+	uint64_t seen; /* The last revision that a reader has seen, or 0. */
 };
 
 void progress_feed(struct progress *p, const struct event *e);
 
 /* Returns false, with one line in `why`, if the node fails to start on `data`. The same applies if
- * the node has lost a completed operation, or shows data that was never written. */
+ * the node has lost a completed operation, or shows data that was never written.
+ *
+ * A mirror must start without its upstream, and show the files of one revision. No change that a
+ * reader has seen may be missing. It must then catch up with the member, which must be running. */
 bool verify_image(const struct progress *p, const char *data, char *why, size_t why_size);
 
 #endif
