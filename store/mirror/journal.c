@@ -50,7 +50,9 @@ static int read_frame(struct journal *at, struct writer *items)
 	if (size > FEED_ANSWER_BYTES_MAX)
 		return -EIO;
 	writer_clear(items);
-	error = read_exactly(at->fd, writer_reserve(items, size), size, at->size + sizeof(head));
+	if (size > 0)
+		error = read_exactly(at->fd, writer_reserve(items, size), size,
+				     at->size + sizeof(head));
 	if (error)
 		return error;
 	at->crc = frame_crc(at->crc, &head, (struct span){items->data, size});

@@ -10,6 +10,8 @@
 #include "store/cluster/bootstrap.h"
 #include "store/cluster/member_request.h"
 #include "store/command/txn.h"
+#include "store/feed/item.h"
+#include "store/feed/page.h"
 #include "store/fleet/row.h"
 #include "store/history/change.h"
 #include "store/join/handshake.h"
@@ -19,9 +21,11 @@
 #include "store/snapshot/protocol.h"
 #include "store/state/dedup.h"
 #include "store/state/draft.h"
+#include "tests/fuzz/feed_store.h"
 #include "tests/lib/shorthand.h"
 
 #include <errno.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 static const char *top;
@@ -589,6 +593,89 @@ static void etcd(void)
 	}
 }
 
+/* Each request begins at the beginning, within a file of two pages, and at a key outside. */
+static void feed_requests(struct mvcc *m)
+{
+	const uint64_t newest = mvcc_revision(m);
+	const struct feed_cursor cursors[] = {
+		{{0, 0}, {"", 0}, 0},
+		{{newest - 1, 0}, {"web/pages", 9}, 3},
+		{{newest, 0}, {"z" FEED_STORE_HIDDEN, 7}, 1},
+	};
+	struct writer body = {0}, w = {0};
+
+	for (unsigned i = 0; i < FEED_REPORT * 6; i++) {
+		const struct feed_request r = {.type = (uint8_t)(FEED_FOLLOW + i / 6),
+					       .sender = {1, 1, FEED_STORE_FIRST, "web1", "0.3.0"},
+					       .position = feed_store_position(m, FEED_STORE_FIRST),
+					       .wait_ms = i % 2 * 1000,
+					       .cursor = cursors[i % 3]};
+		writer_clear(&body);
+		feed_request_encode(&body, &r);
+		for (unsigned step = 0; step <= FEED_STEPS; step++) {
+			writer_u8(&w, step % FEED_STEPS);
+			writer_bytes(&w, body.data, step == FEED_STEP_BARRIER ? 0 : body.size);
+		}
+		seed_writer("feed", i % 2, &w);
+	}
+	writer_free(&body);
+	writer_free(&w);
+}
+
+/* Adds the true answer for the revisions from `after` to `last`. Its blocks are cut short, so that
+ * it fits into a seed. */
+static void add_feed_answer(struct writer *w, struct mvcc *m, uint64_t after, uint64_t last,
+			    enum mirror_step step)
+{
+	const struct mirror_paths paths = feed_store_paths();
+	struct writer answer = {0};
+	struct page p = {0};
+	struct item item;
+
+	if (step == MIRROR_STEP_FOLLOW)
+		FUZZ_CHECK(page_history(m, &paths, after, last, &(struct feed_cursor){0}, &p) == 0);
+	else
+		FUZZ_CHECK(page_jump(m, &paths, after, &(struct feed_cursor){.rev.main = last},
+				     &p) == 0);
+	feed_answer_encode_head(&answer,
+				&(struct feed_answer){.position = feed_store_position(m, last)});
+	for (struct reader in = reader_over(p.items.data, p.items.size);
+	     item_decode(&in, &paths, &item);) {
+		item.data.size = MIN(item.data.size, 8);
+		item_encode(&answer, &item);
+	}
+	writer_u8(w, step);
+	writer_bytes(w, answer.data, answer.size);
+	writer_free(&answer);
+	page_free(&p);
+}
+
+static void feed_answers(struct mvcc *m)
+{
+	struct writer w = {0};
+
+	for (uint64_t last = FEED_STORE_FIRST + 1; last < mvcc_revision(m) - 2; last++)
+		for (unsigned step = 0; step < MIRROR_STEP_CHECK; step++) {
+			add_feed_answer(&w, m, step == MIRROR_STEP_COPY ? 0 : FEED_STORE_FIRST,
+					last, step);
+			add_feed_answer(&w, m, last, last, MIRROR_STEP_CHECK);
+			add_feed_answer(&w, m, last, last + 1, MIRROR_STEP_FOLLOW);
+			seed("mirror", w.data[0], w.data + 1, w.size - 1);
+			writer_clear(&w);
+		}
+	writer_free(&w);
+}
+
+static void feed(void)
+{
+	fuzz_weak_crc = true;
+	struct mvcc *m = feed_store_open();
+	feed_requests(m);
+	feed_answers(m);
+	mvcc_close(m);
+	fuzz_weak_crc = false;
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 2) {
@@ -610,6 +697,7 @@ int main(int argc, char **argv)
 	lease_frames();
 	fleet_report_rows();
 	etcd();
+	feed();
 	snapshot(0);
 	snapshot(1);
 	return 0;
