@@ -667,7 +667,8 @@ static void a_program_that_runs_is_etxtbsy(void)
 		execl("./cat", "cat", (char *)NULL);
 		_exit(127);
 	}
-	/* The echoed byte shows that the program runs. */
+	/* The echoed byte shows that the program runs. If the program dies, the read returns 0. */
+	close(ready[1]);
 	equal(write(hold[1], "x", 1), 1);
 	equal(read(ready[0], &byte, 1), 1);
 	refused(ETXTBSY, open("cat", O_WRONLY));
@@ -680,10 +681,9 @@ static void a_program_that_runs_is_etxtbsy(void)
 	equal(read(ready[0], &byte, 1), 1);
 	kill(child, SIGKILL);
 	works(waitpid(child, &status, 0));
-	for (int i = 0; i < 2; i++) {
-		close(hold[i]);
-		close(ready[i]);
-	}
+	close(hold[0]);
+	close(hold[1]);
+	close(ready[0]);
 	size_t size;
 	char *program = file_load("/bin/cat", &size);
 	works(close((int)works(open("cat", O_WRONLY))));
