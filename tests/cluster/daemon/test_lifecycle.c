@@ -111,6 +111,29 @@ static void unmounting_a_busy_mount_is_refused_and_everything_goes_on(void **sta
 
 /* The kernel may abort the connection while the daemon reads a request. The read then fails with
  * ECONNABORTED, which must count as a normal unmount. */
+static void a_read_that_an_unmount_aborts_is_a_normal_end(void **state)
+{
+	(void)state;
+	const char *binary = tallyfs_binary(), *slash = strrchr(binary, '/'),
+		   *asan = getenv("ASAN_OPTIONS");
+	cluster_require();
+	if (asan)
+		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
+	struct cluster *c = cluster_new(1, "consistency=serial");
+	assert_non_null(
+		realpath(path("%.*s/tests/cluster/aborted_read.so", (int)(slash - binary), binary),
+			 c->preload));
+	cluster_start(c);
+	assert_int_equal(error_of(umount2(c->nodes[0].mount, 0)), 0);
+	expect_end(c, 0, PROMPT_MS);
+	size_t size;
+	char *log = file_load(c->nodes[0].log, &size);
+	bool aborted = log && strstr(log, strerror(ECONNABORTED));
+	free(log);
+	assert_true(aborted);
+}
+
+/* The kernel still has RELEASE requests queued for the daemon when the unmount comes. */
 static void unmounted_while_closes_are_on_their_way_it_ends_cleanly(void **state)
 {
 	(void)state;
@@ -601,6 +624,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(unmounting_a_busy_mount_is_refused_and_everything_goes_on),
+		STORY(a_read_that_an_unmount_aborts_is_a_normal_end),
 		STORY(unmounted_while_closes_are_on_their_way_it_ends_cleanly),
 		STORY(a_lazily_unmounted_mount_lives_until_its_last_file_is_closed),
 		STORY(ending_a_lazily_unmounted_mount_leaves_alone_what_is_mounted_there_now),
