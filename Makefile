@@ -211,7 +211,7 @@ power: all $(POWER)
 		tests/scripts/run.sh $(POWER)
 
 # Planted bugs, one by one: each has to be noticed. MUTANTS="a b" plants these.
-mutants: tests
+mutants:
 	@BUILD="$(BUILD)" tests/mutants/run.sh $(MUTANTS)
 
 demo: deps

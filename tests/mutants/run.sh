@@ -3,7 +3,8 @@
 #
 #	killed NAME by TEST (what noticed)
 #	SURVIVED NAME
-#	BROKEN NAME (why)       it does not apply, or does not build
+#	TIMEOUT NAME in TEST    no verdict, because a busy machine may be the cause
+#	BROKEN NAME (why)       it does not apply, does not build, or its test fails without it
 #
 # and "N passed, N failed" at the end; it fails unless every mutant is killed. LAYER.mutants has those of a layer, with an empty line between them:
 #
@@ -18,12 +19,17 @@
 #
 # KILL="sim:200" runs these programs instead of those that the mutants name, and so tells how sharp they are.
 #
-# Everything happens in copies of the tree, one for each of JOBS (the number of processors) at a time. A program that runs for longer than it may has
-# noticed, too. First all those tests are run without a bug: what they do not pass then they cannot notice.
+# OUTPUTS=DIR keeps what the last test of each mutant printed, as DIR/NAME.
+# TEST_TIMEOUT is the limit in seconds (300) for a unit or cluster test program.
+#
+# Everything happens in copies of the tree, one for each of JOBS (the number of processors). First
+# all the tests run there without a bug. A program is ended at its first failure.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
 top=$PWD build=${BUILD:-build} jobs=${JOBS:-$(nproc)} seeds=${MUTANT_SEEDS:-60}
+failure='^not ok [0-9][0-9]* - '
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/tally-mutants.XXXXXX")
+chmod 711 "$scratch" # Tests act as other users too.
 trap 'rm -rf "$scratch"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
@@ -52,93 +58,117 @@ targets() {
 	done
 }
 
-# Runs a test; true if it failed. What noticed is left in noticed.N.
-fails() {
-	out="$scratch/out.$1" limit=90 runs=$seeds
-	case $2 in
-	sim:*) runs=${2#sim:} ;;
+# run TEST: leaves the output in $out. Returns 0 if the test passed, 124 if it ran out of time.
+run() {
+	case $1 in
+	sim:*) runs=${1#sim:} ;;
+	*) runs=$seeds ;;
+	esac
+	case $1 in
+	sim*) limit=$((90 + 2 * runs)) ;;
 	power) limit=900 ;;
-	cluster/*) limit=200 ;;
+	*) limit=${TEST_TIMEOUT:-300} ;;
 	esac
-	case $2 in
-	sim*) RUNS=$runs JOBS=1 timeout -k 5 $((limit + runs)) "$(program "$2")" >"$out" 2>&1 ;;
+	: >"$out"
+	# A shell lets a background job ignore INT and QUIT, but tests send these signals.
 	# In a shared mount namespace, another test's copy of that namespace keeps a mount alive.
-	*) CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 5 "$limit" unshare --mount "$(program "$2")" >"$out" 2>&1 ;;
-	esac
+	RUNS=$runs JOBS=1 TMPDIR=$scratch CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 5 "$limit" \
+		env --default-signal=INT,QUIT unshare --mount "$(program "$1")" >"$out" 2>&1 &
+	child=$!
+	tail -n +1 -f -s 0.1 --pid=$child "$out" | { grep -aq "$failure" && kill $child 2>/dev/null; }
+	wait $child 2>/dev/null
 	status=$?
-	case $status in
-	0) return 1 ;;
-	124 | 137) echo "ran on and on" >"$scratch/noticed.$1" ;;
-	*) awk -v status="$status" '
-		/^not ok [0-9]+ - / { sub(/^not ok [0-9]+ - /, ""); print; found = 1; exit }
-		/^VIOLATION with / { sub(/^VIOLATION with /, ""); print substr($0, 1, 160); found = 1; exit }
-		END { if (!found) print "status " status }' "$out" >"$scratch/noticed.$1" ;;
-	esac
+	! grep -aq "$failure" "$out" || return 1
+	[ $status -ne 137 ] || status=124
+	return $status
+}
+
+# noticed STATUS: prints the first failure in $out, or else the exit status.
+noticed() {
+	awk -v status="$1" -v failure="$failure" '
+		sub(failure, "") || sub(/^VIOLATION with /, "") { print substr($0, 1, 160); found = 1; exit }
+		END { if (!found) print "status " status }' "$out"
 }
 
 # One mutant, in the tree that is the working directory.
 try() {
 	name=$2 layer=$(basename "$(grep -l "^$2: " tests/mutants/*.mutants)" .mutants)
+	for test in $(killers "$name"); do
+		! grep -aq "^${test%:*}[:0-9]* fails without" "$scratch/unsound" ||
+			{ echo "BROKEN $name ($test fails without a mutant)" && return; }
+	done
 	# shellcheck disable=SC2046
 	if ! FROM=$(field "$name" -) TO=$(field "$name" +) awk -f tests/mutants/plant.awk $(find "$layer" -name '*.c') >"$scratch/planted.$1"; then
 		echo "BROKEN $name (the code that it replaces is not in $layer/ exactly once)"
 		return
 	fi
 	read -r file <"$scratch/planted.$1"
-	cp -p "$file" "$scratch/original.$1"
+	object=$build/${file%.c}.o
+	cp "$file" "$scratch/original.$1"
+	cp "$object" "$scratch/object.$1"
 	tail -n +2 "$scratch/planted.$1" >"$file"
 	# shellcheck disable=SC2046
 	if make -j1 SAN=-w $(targets $(killers "$name")) >"$scratch/make.$1" 2>&1; then
 		verdict="SURVIVED $name"
 		for test in $(killers "$name"); do
-			fails "$1" "$test" || continue
-			verdict="killed $name by $test ($(cat "$scratch/noticed.$1"))"
-			break
+			run "$test"
+			case $? in
+			0) ;;
+			124) verdict="TIMEOUT $name in $test" ;;
+			*) verdict="killed $name by $test ($(noticed $status))" && break ;;
+			esac
 		done
+		[ -z "${OUTPUTS:-}" ] || cp "$out" "$OUTPUTS/$name"
 	else
 		verdict="BROKEN $name (does not build: $(grep -m1 error "$scratch/make.$1"))"
 	fi
 	echo "$verdict"
-	cat "$scratch/original.$1" >"$file"
+	cp "$scratch/original.$1" "$file"
+	cp "$scratch/object.$1" "$object"
 }
 
-work() {
-	cd "$scratch/tree.$1" || exit 2
-	turn=0
-	for name in $names; do
-		[ $((turn % jobs)) -ne "$1" ] || try "$1" "$name" | tee -a "$scratch/verdicts"
-		turn=$((turn + 1))
+# baseline WORKER TEST: runs a test without a mutant.
+baseline() {
+	# shellcheck disable=SC2046
+	make -j1 $(targets "$2") >"$out" 2>&1 && run "$2" && return
+	echo "$2 fails without a mutant: $(noticed $?)"
+	sed 's/^/    /' "$out"
+}
+
+# each FUNCTION ITEM...: calls FUNCTION WORKER ITEM for each item, in the tree of a free worker.
+each() {
+	action=$1
+	shift
+	for worker in $(seq "$jobs"); do
+		(
+			cd "$scratch/tree.$worker" || exit 2
+			out=$scratch/out.$worker turn=0
+			for item; do
+				turn=$((turn + 1))
+				! mkdir "$scratch/$action.$turn" 2>/dev/null || "$action" "$worker" "$item"
+			done
+		) &
 	done
+	wait
 }
 
 begin=$(date +%s)
-tests=$(for name in $names; do killers "$name"; done | tr ' ' '\n' | sort -u)
+# The simulator always begins with seed 1, so its longest run includes the shorter ones.
+tests=$(for name in $names; do killers "$name"; done | tr ' ' '\n' | sed "s/^sim$/sim:$seeds/" | sort -u)
+tests="$(echo "$tests" | grep '^sim:' | sort -t: -k2n | tail -1) $(echo "$tests" | grep -v '^sim:')"
 # shellcheck disable=SC2046,SC2086
 make -j"$jobs" $(targets $tests | sort -u) >"$scratch/make" 2>&1 || { cat "$scratch/make"; exit 2; }
-for i in $(seq "$jobs"); do
-	for test in $(echo "$tests" | awk -v i="$i" -v jobs="$jobs" 'NR % jobs == i - 1'); do
-		fails "$i" "$test" || continue
-		echo "$test fails without a mutant: $(cat "$scratch/noticed.$i")"
-		sed 's/^/    /' "$scratch/out.$i"
-	done >"$scratch/unsound.$i" &
+for worker in $(seq "$jobs"); do
+	tree=$scratch/tree.$worker
+	mkdir -p "$tree/$build"
+	cp -a base raft store fs cmd tests Makefile "$tree/"
+	(cd "$build" && find . -name '*.[oadch]' -exec cp -a --parents -t "$tree/$build" {} +)
 done
-wait
-! cat "$scratch"/unsound.* | grep '' || exit 1
-i=0
-while [ $i -lt "$jobs" ]; do
-	mkdir "$scratch/tree.$i"
-	cp -a base raft store fs cmd tests Makefile "$scratch/tree.$i/"
-	mkdir "$scratch/tree.$i/$build"
-	(cd "$build" && find . -name '*.[oad]' -exec cp -a --parents -t "$scratch/tree.$i/$build" {} +)
-	i=$((i + 1))
-done
-: >"$scratch/verdicts"
-i=0
-while [ $i -lt "$jobs" ]; do
-	work $i &
-	i=$((i + 1))
-done
-wait
+# shellcheck disable=SC2086
+each baseline $tests | tee "$scratch/unsound"
+echo "the tests without a mutant took $(($(date +%s) - begin)) s"
+# shellcheck disable=SC2086
+each try $names | tee "$scratch/verdicts"
 killed=$(grep -c '^killed' "$scratch/verdicts")
 all=$(echo "$names" | wc -w)
 grep -v '^killed' "$scratch/verdicts"
