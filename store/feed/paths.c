@@ -1,6 +1,7 @@
 /* Builds sets of paths, and places keys relative to them. */
 #include "store/feed/paths.h"
 
+#include "base/escape.h"
 #include "store/command/command.h"
 
 #include <errno.h>
@@ -121,6 +122,19 @@ bool paths_range(const struct mirror_paths *p, struct span from, struct key_rang
 	if (span_compare((struct span){out->start, out->start_size}, from) < 0)
 		memcpy(out->start, from.data, out->start_size = from.size);
 	return p->size == 0 || out->end_size > 0;
+}
+
+void paths_print(const struct mirror_paths *p, struct writer *out)
+{
+	size_t at = 0;
+
+	if (p->size == 0)
+		writer_u8(out, '/');
+	for (const char *path; (path = paths_next(p, &at));) {
+		escape_name(out, span_of(path));
+		if (at < p->size)
+			writer_u8(out, ' ');
+	}
 }
 
 void paths_encode(struct writer *w, const struct mirror_paths *p)

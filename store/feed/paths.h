@@ -43,6 +43,9 @@ struct key_range {
  * outside keys follow. `from` has at most MVCC_KEY_MAX + 1 bytes, and must not point into *out. */
 bool paths_range(const struct mirror_paths *p, struct span from, struct key_range *out);
 
+/* Appends the paths as text: escaped, with spaces between them, or "/" for all files. */
+void paths_print(const struct mirror_paths *p, struct writer *out);
+
 void paths_encode(struct writer *w, const struct mirror_paths *p);
 /* Decodes a set. Anything that paths_add can't have made puts the reader into its error state. */
 void paths_decode(struct reader *r, struct mirror_paths *out);

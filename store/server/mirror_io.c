@@ -1,7 +1,6 @@
 /* mirror_io.c: makes a struct store a mirror (store/mirror). Raft, the log and apply stay closed,
  * and the loop thread only passes read barriers. */
 #include "base/clock.h"
-#include "base/escape.h"
 #include "base/thread.h"
 #include "store/mirror/identity.h"
 #include "store/mirror/mirror.h"
@@ -130,16 +129,12 @@ void mirror_io_status(struct store *s, struct store_status *out)
 void mirror_io_status_text(struct store *s, struct writer *out)
 {
 	struct mirror_status m;
-	size_t at = 0;
 
 	mirror_status(s->mirror, &m);
 	writer_line(out, "label: %s", m.label);
-	writer_raw(out, "paths:", strlen("paths:"));
-	for (const char *path; (path = paths_next(&m.paths, &at));) {
-		writer_u8(out, ' ');
-		escape_name(out, (struct span){path, strlen(path)});
-	}
-	writer_line(out, "%s", m.paths.size == 0 ? " /" : "");
+	writer_raw(out, "paths: ", strlen("paths: "));
+	paths_print(&m.paths, out);
+	writer_u8(out, '\n');
 	writer_line(out, "upstream: %s", m.upstream);
 	writer_line(out, "seconds_since_current: %.1f",
 		    (double)(clock_mono_ns() - m.current_ns) / 1e9);

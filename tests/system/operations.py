@@ -121,6 +121,45 @@ def change_the_key_of_mirrors():
     power_off(*n)
 
 
+def a_fleet():
+    """n1 is a cluster that `init` has made. n4 is its mirror, and feeds n5 and n6."""
+    def token(title, i):
+        return follow(title, i).split()[-1]
+
+    def flows(word, *numbers):
+        n[1].run(f"echo {word} >/etc/shared/nginx/conf")
+        for i in numbers:
+            n[i].until(f"grep -x {word} /etc/shared/nginx/conf")
+
+    boot(1, 4, 5, 6)
+    for machine in n.values():
+        machine.run("mkdir -p /run/systemd/system")
+    n[1].run("tallyctl init /etc/shared; cd /etc/shared; mkdir nginx tls db /run/nginx.new; echo one >/run/nginx.new/conf")
+    follow("A fleet", 1, token=token("A fleet", 0))
+    follow("A fleet", 3, token=token("A fleet", 2))
+    for i, names in (4, "nginx tls"), (5, "nginx"), (6, "nginx"):
+        n[i].prints("ls /etc/shared | xargs", names)
+    n[1].until("{ " + take("See the fleet", 0)[1] + "} | grep '^3 mirrors: 3 current'")
+    assert "3 of 3 mirrors have it" in follow("See the fleet", 1)
+    n[6].prints("cat /etc/shared/nginx/conf", "one")
+    assert "the mirror follows 10.0.0.4:7800" in follow("See the fleet", 2)
+    follow("Revoke a key", 1, token=token("Revoke a key", 0))
+    n[6].until("grep revoked /etc/shared/@status")
+    flows("two", 4, 5)
+    n[6].prints("cat /etc/shared/nginx/conf", "one")
+    n[1].run("tallyctl snapshot save /run/snap")
+    flows("lost", 4, 5)
+    n[1].run("""systemctl stop tallyfs@shared; rm -r /var/lib/tallyfs
+                tallyctl snapshot restore /run/snap /var/lib/tallyfs; systemctl start tallyfs@shared""")
+    n[1].until("tallyctl mirror list | grep '^n4 .* refused'")
+    n[5].prints("cat /etc/shared/nginx/conf", "lost")
+    follow("Reset the mirrors")
+    n[5].prints("cat /etc/shared/nginx/conf", "two")
+    follow("Upgrade the mirrors")
+    flows("three", 4, 5)
+    power_off(*n)
+
+
 def bootstrap():
     boot(1, 2, 3)
     follow("Bootstrap")
@@ -393,7 +432,8 @@ isolate(args.work)
 if not args.tree:
     install(args.work, args.build)
 try:
-    for step in (init_and_join, change_the_key_of_mirrors, bootstrap, start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
+    for step in (init_and_join, a_fleet, change_the_key_of_mirrors, bootstrap,
+                 start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
                  services_follow_the_mount,
                  a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up, restore, lost_majority, grow,
                  upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall, change_addresses,

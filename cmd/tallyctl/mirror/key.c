@@ -95,7 +95,9 @@ static int refuse_unknown(const char *label, struct span known)
 	if (s.best)
 		ctl_message("no key was made for the label %s: did you mean %s?", label, s.best);
 	else
-		ctl_message("no key was made for the label %s: see tallyctl mirror list", label);
+		ctl_message("no key was made for the label %s: see tallyctl mirror list; if a "
+			    "restore has lost the label, run tallyctl mirror key %s first",
+			    label, label);
 	return CTL_REFUSED;
 }
 

@@ -4,7 +4,7 @@
  * done. */
 #include "base/clock.h"
 #include "cmd/tallyctl/mirror/mirror.h"
-#include "store/config.h"
+#include "cmd/tallyctl/mirror/sighting.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,27 +14,6 @@
 /* The command gives up if the mirror makes no progress for this many times --timeout. */
 #define STALL_TIMEOUTS 3
 #define COPYING "catching up"
-
-/* What the mirror has last said about itself. */
-struct sighting {
-	uint64_t mount_id;
-	uint64_t revision;
-	char health[STORE_HEALTH_BYTES];
-};
-
-/* Asks the mirror for its status. *out stays unchanged if the mirror does not answer. */
-static void look(struct ctl *ctl, struct sighting *out)
-{
-	const struct rpc_request r = {.type = REQUEST_STATUS, .limit = 1};
-	struct client_call call = {.endpoint = 0, .only = true};
-
-	if (client_call(ctl->client, &call, &r) == 0 && call.response.error == 0) {
-		out->mount_id = call.response.count;
-		out->revision = call.response.revision;
-		ctl_status_field(call.response.text, "health", out->health, sizeof(out->health));
-	}
-	client_call_done(&call);
-}
 
 static bool is_copying(const struct sighting *s)
 {
@@ -50,7 +29,7 @@ static int await_new_mount(struct ctl *ctl, struct sighting *now)
 	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * ctl->options->timeout_ns) {
 		const struct sighting before = *now;
 		ctl_pause(RETRY_MS);
-		look(ctl, now);
+		sighting_take(ctl, now);
 		if (now->mount_id != old_id && now->mount_id != PROTOCOL_UNMOUNTED)
 			return CTL_DONE;
 		if (now->mount_id != before.mount_id ||
@@ -62,6 +41,28 @@ static int await_new_mount(struct ctl *ctl, struct sighting *now)
 	return CTL_NO_ANSWER;
 }
 
+/* An upstream that has not been reset yet hands out a copy of the old history. */
+static int await_following(struct ctl *ctl, struct sighting *now)
+{
+	if (sighting_await_following(ctl, NULL, now))
+		return CTL_DONE;
+	ctl_message("the new copy may be out of date (%s); if the upstream is a mirror, reset that "
+		    "one first, and then this one again",
+		    now->health);
+	return CTL_NO_ANSWER;
+}
+
+/* Repeats the request for the status, to report why it fails. */
+static int refuse_silent(struct ctl *ctl, struct client_call *call)
+{
+	const int status = ctl_call(ctl, call, &(struct rpc_request){.type = REQUEST_STATUS});
+
+	if (status == CTL_DONE)
+		ctl_message("the node at %s has only just started: try again",
+			    ctl->options->endpoints);
+	return status == CTL_DONE ? CTL_NO_ANSWER : status;
+}
+
 int ctl_mirror_reset(struct ctl *ctl)
 {
 	const struct rpc_request r = {.type = REQUEST_MIRROR_RESET,
@@ -70,15 +71,13 @@ int ctl_mirror_reset(struct ctl *ctl)
 	struct client_call call = {.endpoint = 0, .only = true};
 	struct sighting now = {0};
 
-	look(ctl, &now);
-	if (now.mount_id == 0) {
-		ctl_message("the node at %s does not answer: start it", ctl->options->endpoints);
-		return CTL_NO_ANSWER;
-	}
-	int status = ctl_call(ctl, &call, &r);
+	sighting_take(ctl, &now);
+	int status = now.mount_id != 0 ? ctl_call(ctl, &call, &r) : refuse_silent(ctl, &call);
 	client_call_done(&call);
 	if (status == CTL_DONE)
 		status = await_new_mount(ctl, &now);
+	if (status == CTL_DONE)
+		status = await_following(ctl, &now);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:o}", "revision", ctl_json_u64(now.revision)));
 	else if (status == CTL_DONE)

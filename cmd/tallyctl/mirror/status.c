@@ -17,6 +17,7 @@ static void mirror_status_table(const json_t *status, const struct census *below
 {
 	struct table t = table_begin("NAME ROLE LABEL UPSTREAM >REVISION >CURRENT VERSION");
 	struct table notes = table_begin(NULL);
+	const bool has_copy = strtoull(field_text(status, "cluster_id"), NULL, 16) != 0;
 
 	t.aligned = true;
 	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "name"));
@@ -25,7 +26,10 @@ static void mirror_status_table(const json_t *status, const struct census *below
 	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "upstream"));
 	table_cell(&t, COLOUR_NONE, "%" JSON_INTEGER_FORMAT,
 		   json_integer_value(json_object_get(status, "revision")));
-	table_cell(&t, COLOUR_NONE, "%ss", field_text(status, "seconds_since_current"));
+	if (has_copy)
+		table_cell(&t, COLOUR_NONE, "%ss", field_text(status, "seconds_since_current"));
+	else
+		table_cell(&t, COLOUR_NONE, "never");
 	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "version"));
 	table_row(&t);
 	table_end(&t);

@@ -1,5 +1,6 @@
 /* The defaults of a new node, and the checks that come before anything is changed. */
 #include "base/host_port.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -153,6 +154,10 @@ static int choose_data(struct setup *s)
 
 	if (used < 0)
 		ctl_message("%s: %s", data, strerror(-used));
+	else if (used && mirror_owns_data(data))
+		ctl_message("%s holds the copy of a mirror with another label, cluster or mount "
+			    "point: run tallyctl leave first, or give another --data",
+			    data);
 	else if (used)
 		ctl_message("%s is not empty: run tallyctl leave if a node of another cluster uses "
 			    "it, or move it away, or give another --data",
@@ -169,8 +174,12 @@ int setup_choose_member(struct setup *s, const char *member)
 
 int setup_choose_mirror(struct setup *s)
 {
-	int status = check_mount_options(s->options.mount_options);
+	char options[NODE_OPTIONS_BYTES];
 
+	/* A mirror that only feeds others needs no mount. */
+	snprintf(options, sizeof(options), "%s", s->options.mount_options);
+	option_list_remove(options, "nomount");
+	int status = check_mount_options(options);
 	if (status == CTL_DONE)
 		status = choose_name(s);
 	return status == CTL_DONE ? choose_data(s) : status;

@@ -1,6 +1,7 @@
 /* tallyctl join with a mirror's token: fetches the key, and starts a mirror or renews its key. */
 #include "base/clock.h"
 #include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/feed/keyring.h"
@@ -99,17 +100,23 @@ static int choose_place(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
 	const char *mountpoint = j->mountpoint[0] ? j->mountpoint : j->reply.mountpoint;
-	char file[NODE_FILE_BYTES];
+	char file[NODE_FILE_BYTES], value[PATH_MAX];
+	const bool mounts = !option_list_get(s->options.mount_options, "nomount", value);
 
-	if (!mountpoint[0]) {
+	if (!mounts && j->mountpoint[0]) {
+		ctl_message("a mirror with -o nomount has no mount point");
+		return CTL_USAGE;
+	}
+	if (mounts && !mountpoint[0]) {
 		ctl_message(
 			"the member that answers knows no mount point: give one after the token");
 		return CTL_REFUSED;
 	}
-	int status = setup_path(s, mountpoint, s->config.mountpoint);
+	s->config.mountpoint[0] = '\0';
+	int status = mounts ? setup_path(s, mountpoint, s->config.mountpoint) : CTL_DONE;
 	if (status != CTL_DONE)
 		return status;
-	service_conf_name(&s->config, s->config.mountpoint);
+	service_conf_name(&s->config, mounts ? s->config.mountpoint : mountpoint);
 	/* A join that was killed may have written the key, but not the configuration. */
 	if (access(service_conf_path(&s->config, "conf", file), F_OK) != 0 &&
 	    key_file_matches(j, service_conf_path(&s->config, "key", file)))
@@ -172,6 +179,29 @@ static int renew_key(struct mirror_join *j)
 	return CTL_DONE;
 }
 
+/* Tells the user if the options of -o are missing from the existing configuration. */
+static void note_unused_options(const struct setup *s)
+{
+	char all[NODE_OPTIONS_BYTES + 2], given[NODE_OPTIONS_BYTES + 2], file[NODE_FILE_BYTES];
+
+	snprintf(all, sizeof(all), ",%s,", s->config.options);
+	snprintf(given, sizeof(given), ",%s,", s->options.mount_options);
+	if (s->options.mount_options[0] && !strstr(all, given))
+		ctl_message("note: -o changes nothing on a mirror that is set up: edit %s, and "
+			    "restart the node",
+			    service_conf_path(&s->config, "conf", file));
+}
+
+/* The key stays in place even if no upstream accepts it yet, so that is no failure. */
+static void await_new_key(struct mirror_join *j)
+{
+	struct sighting now = {.health = "it does not answer"};
+
+	if (!sighting_await_following(&j->setup->ctl, &j->key.grant.paths, &now))
+		ctl_message("note: the mirror does not follow with the new key yet (%s)",
+			    now.health);
+}
+
 static int resume_mirror(struct mirror_join *j, bool *renewed)
 {
 	char file[NODE_FILE_BYTES];
@@ -179,7 +209,13 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	*renewed = j->reply.key.size > 0 &&
 		   !file_holds(service_conf_path(&j->setup->config, "key", file), j->reply.key);
 	int status = *renewed ? renew_key(j) : CTL_DONE;
-	return status == CTL_DONE ? setup_resume(j->setup) : status;
+	if (status == CTL_DONE)
+		status = setup_resume(j->setup);
+	if (status == CTL_DONE && *renewed)
+		await_new_key(j);
+	if (status == CTL_DONE)
+		note_unused_options(j->setup);
+	return status;
 }
 
 static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
@@ -192,6 +228,9 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 	if (configured)
 		setup_say(&s->ctl, "%s is a mirror already, and its node runs.%s", name,
 			  renewed ? " It has the key of this token now." : "");
+	else if (!s->config.mountpoint[0])
+		setup_say(&s->ctl, "%s is a mirror with the label %s. It mounts nothing.", name,
+			  label);
 	else
 		setup_say(&s->ctl,
 			  "%s is a mirror with the label %s. The files are in %s, read-only.", name,
@@ -201,10 +240,10 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 	if (s->kept[0])
 		setup_report_kept_files(s);
 	if (s->options.json)
-		ctl_json_print_line(json_pack("{s:s, s:n, s:s, s:o, s:o}", "joined", name,
-					      "address", "mountpoint", s->config.mountpoint, "kept",
-					      ctl_json_string_or_null(s->kept), "label",
-					      ctl_json_string_or_null(label)));
+		ctl_json_print_line(json_pack(
+			"{s:s, s:n, s:o, s:o, s:o}", "joined", name, "address", "mountpoint",
+			ctl_json_string_or_null(s->config.mountpoint), "kept",
+			ctl_json_string_or_null(s->kept), "label", ctl_json_string_or_null(label)));
 }
 
 static int check_arguments(struct mirror_join *j)
@@ -217,7 +256,8 @@ static int check_arguments(struct mirror_join *j)
 		ctl_message("this token makes a mirror, which %s",
 			    given & GIVEN_REPLACE ? "replaces no member: leave out --replace"
 			    : given & GIVEN_WITNESS
-				    ? "does not vote: leave out --witness"
+				    ? "does not vote: leave out --witness; -o nomount makes it "
+				      "mount nothing"
 				    : "needs no address: leave out --address; -o client=HOST:PORT "
 				      "lets it feed other mirrors");
 		return CTL_USAGE;

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/dir_sync.h"
+#include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/service.h"
 
 #include <errno.h>
@@ -170,21 +171,34 @@ static bool is_mirror(const struct setup *s)
 	return option_list_get(s->config.options, "mirror", value);
 }
 
-/* Returns true if a member serves a linearizable read, or if a mirror has mounted its copy. */
-static bool node_serves(struct setup *s)
+/* Returns true if a member serves a linearizable read. The probe lists the leases, because that
+ * read is small and needs no key to exist. */
+static bool member_serves(struct setup *s)
 {
-	/* A member is probed by listing its leases, because that read is small and needs no key to
-	 * exist. */
 	const struct rpc_request read = {.type = REQUEST_LEASE_LIST};
-	const struct rpc_request status = {.type = REQUEST_STATUS, .limit = 1};
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const bool mirror = is_mirror(s);
-	bool serves = ctl_call_interruptible(&s->ctl, &call, mirror ? &status : &read) == 0 &&
-		      !call.response.error &&
-		      (!mirror || call.response.count != PROTOCOL_UNMOUNTED);
+	bool serves = ctl_call_interruptible(&s->ctl, &call, &read) == 0 && !call.response.error;
 
 	client_call_done(&call);
 	return serves;
+}
+
+/* Returns true if the node can be read. Otherwise copies its health, and sets *progress to a number
+ * that rises while the node catches up. */
+static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_HEALTH_BYTES])
+{
+	struct sighting mirror = {0};
+
+	if (!is_mirror(s)) {
+		const bool serves = member_serves(s);
+		*progress = serves || ctl_interrupted() ? 0 : node_progress(s, health);
+		return serves;
+	}
+	sighting_take(&s->ctl, &mirror);
+	if (mirror.health[0])
+		memcpy(health, mirror.health, STORE_HEALTH_BYTES);
+	*progress = mirror.received_bytes;
+	return mirror.has_copy && mirror.mount_id != PROTOCOL_UNMOUNTED;
 }
 
 static int await_readable(struct setup *s)
@@ -200,9 +214,9 @@ static int await_readable(struct setup *s)
 		return CTL_REFUSED;
 	}
 	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * s->options.timeout_ns) {
-		if (node_serves(s) || ctl_interrupted())
+		uint64_t now;
+		if (node_serves(s, &now, health) || ctl_interrupted())
 			return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
-		uint64_t now = node_progress(s, health);
 		s->removed = !s->launched && setup_health_removed(health);
 		if (s->removed)
 			return CTL_REFUSED;

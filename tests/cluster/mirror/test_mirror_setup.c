@@ -249,6 +249,46 @@ static void reset_returns_when_the_mount_shows_the_new_history(void **state)
 	     "a\nwipedf\n");
 }
 
+static void join_leaves_nothing_behind_if_no_upstream_gives_a_copy(void **state)
+{
+	(void)state;
+	start_member(true);
+	refuses("enter web join $(token --mirror web) --timeout 1s -o timeout=1s,mirror=$(cat "
+		"free)",
+		3, "cannot be read: not following");
+	says("find . -maxdepth 1 -name 'web*'", "");
+}
+
+static void join_returns_when_the_new_key_is_in_effect(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("enter web join $(token --mirror web --only a) >/dev/null\n"
+	     "ctl1 mirror revoke web >/dev/null; soon 'grep revoked web/@status'\n"
+	     "enter web join $(token --mirror web --only a) >/dev/null; grep health web/@status\n"
+	     "token --mirror web --only b >t; enter web join $(cat t) >/dev/null; cat web/b/f",
+	     "health: ok\nb\n");
+	refuses("enter web join $(cat t) -o mirror=$(cat free) >/dev/null", 0,
+		"-o changes nothing");
+	refuses("enter web join $(token --mirror db)", 1, "the copy of a mirror");
+}
+
+static void reset_fails_below_a_mirror_that_has_the_old_history(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("token --mirror site >t; $ctl --timeout 30s join $(cat t) --data site.data \\\n"
+	     "  --config site.conf --no-service -o nomount,client=$(cat free) >/dev/null\n"
+	     "enter web join $(cat t) -o mirror=$(cat free) >/dev/null",
+	     "");
+	assert_int_equal(node_end(cluster, 0), 0);
+	says("rm -r $d1", "");
+	node_start(cluster, 0);
+	says("ctl1 put f wiped >/dev/null; soon 'grep \"lost touch\" web/@status'", "");
+	refuses("on web --timeout 3s mirror reset", 3, "reset that one first");
+	says("on site mirror reset >/dev/null; on web mirror reset >/dev/null; cat web/f", "wiped");
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, stop_machines)
 
 int main(void)
@@ -262,6 +302,9 @@ int main(void)
 		TEST(a_feeder_makes_keys_and_follows_a_change_of_the_cluster_key),
 		TEST(the_commands_for_members_know_a_mirror),
 		TEST(reset_returns_when_the_mount_shows_the_new_history),
+		TEST(join_leaves_nothing_behind_if_no_upstream_gives_a_copy),
+		TEST(join_returns_when_the_new_key_is_in_effect),
+		TEST(reset_fails_below_a_mirror_that_has_the_old_history),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

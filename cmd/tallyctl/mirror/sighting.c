@@ -1,0 +1,66 @@
+/* Reads the status of a mirror, and waits until the mirror follows an upstream. */
+#include "cmd/tallyctl/mirror/sighting.h"
+
+#include "base/clock.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define RETRY_MS 20
+#define STALL_TIMEOUTS 2
+
+static void read_status(struct span text, struct sighting *out)
+{
+	char value[STORE_ADDRESS_MAX];
+
+	out->has_copy = ctl_status_cluster_id(text) != 0;
+	ctl_status_field(text, "health", out->health, sizeof(out->health));
+	ctl_status_field(text, "paths", out->paths, sizeof(out->paths));
+	ctl_status_field(text, "received_bytes", value, sizeof(value));
+	out->received_bytes = strtoull(value, NULL, 10);
+	ctl_status_field(text, "upstream", value, sizeof(value));
+	out->follows = strcmp(out->health, "ok") == 0 && strcmp(value, "none") != 0;
+}
+
+void sighting_take(struct ctl *ctl, struct sighting *out)
+{
+	const struct rpc_request r = {.type = REQUEST_STATUS, .limit = 1};
+	struct client_call call = {.endpoint = 0, .only = true};
+
+	if (ctl_call_interruptible(ctl, &call, &r) == 0 && call.response.error == 0) {
+		out->mount_id = call.response.count;
+		out->revision = call.response.revision;
+		read_status(call.response.text, out);
+	}
+	client_call_done(&call);
+}
+
+static bool has_paths(const struct sighting *s, const struct mirror_paths *paths)
+{
+	struct writer w = {0};
+
+	paths_print(paths, &w);
+	const bool same = span_equal((struct span){w.data, w.size},
+				     (struct span){s->paths, strlen(s->paths)});
+	writer_free(&w);
+	return same;
+}
+
+bool sighting_await_following(struct ctl *ctl, const struct mirror_paths *paths,
+			      struct sighting *now)
+{
+	int64_t moved_ns = clock_mono_ns();
+
+	while (!ctl_interrupted() &&
+	       clock_mono_ns() - moved_ns < STALL_TIMEOUTS * ctl->options->timeout_ns) {
+		const uint64_t before = now->received_bytes;
+		sighting_take(ctl, now);
+		if (now->follows && now->mount_id != PROTOCOL_UNMOUNTED &&
+		    (!paths || has_paths(now, paths)))
+			return true;
+		if (now->received_bytes != before && !now->follows)
+			moved_ns = clock_mono_ns();
+		ctl_pause(RETRY_MS);
+	}
+	return false;
+}
