@@ -31,6 +31,7 @@
 /* A check can be done later, so it is refused if this many jumps wait. */
 #define JUMPS_MAX_FOR_CHECK 4u
 #define SHARED_PAGES 64u
+#define LABEL_BUCKETS 1024u
 
 /* A request that has not been answered yet. */
 struct waiter {
@@ -40,6 +41,7 @@ struct waiter {
 	struct feed_request request;
 	struct span route;
 	uint32_t paths_hash;
+	unsigned *label_count; /* The entry of feed.label_counts that counts this request. */
 	/* The mirror needs no revision between its own and this one. It is 0 until the position
 	 * has been verified. */
 	uint64_t scanned;
@@ -77,6 +79,7 @@ struct feed {
 	struct queue barriers_next;
 	struct queue barriers_running;
 	unsigned count;
+	unsigned label_counts[LABEL_BUCKETS]; /* The open requests, by a hash of their label. */
 	unsigned jumps_count;
 	int64_t heard_ns; /* The time of the last request, or 0. */
 
@@ -166,6 +169,7 @@ static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 			     a->items, &f->message);
 	f->ports.reply(f->ports.ctx, w->route, (struct span){f->message.data, f->message.size});
 	f->count--;
+	--*w->label_count;
 	free(w);
 }
 
@@ -243,6 +247,18 @@ static uint8_t verdict(struct feed *f, struct waiter *w)
 	return FEED_OK;
 }
 
+/* Returns the counter for the open requests of a label. A mirror can make any number of labels
+ * below its own, so only the first component below this node's label counts. */
+static unsigned *label_count_of(struct feed *f, const char *label)
+{
+	char name[LABEL_BYTES];
+	struct grant own;
+
+	keyring_grant(f->keyring, &own);
+	label_prefix(label, label_depth(own.label.name) + 1, name);
+	return &f->label_counts[crc32c(0, name, strlen(name)) % LABEL_BUCKETS];
+}
+
 bool feed_receive(struct feed *f, struct span route, struct span message, int64_t now_ns)
 {
 	struct waiter *w = malloc(sizeof(*w) + route.size + message.size);
@@ -261,11 +277,13 @@ bool feed_receive(struct feed *f, struct span route, struct span message, int64_
 		return false;
 	}
 	f->count++;
+	w->label_count = label_count_of(f, w->grant.label.name);
+	++*w->label_count;
 	f->heard_ns = now_ns;
 	w->paths_hash = crc32c(0, w->grant.paths.bytes, w->grant.paths.size);
 	if (feed_request_decode(body, &w->request) != 0)
 		refuse(f, w, FEED_OTHER_FORMAT);
-	else if (f->count > FEED_REQUESTS_MAX ||
+	else if (f->count + *w->label_count > FEED_REQUESTS_MAX ||
 		 (w->request.type != FEED_REPORT && w->request.report.size > 0))
 		refuse(f, w, FEED_UNAVAILABLE);
 	else

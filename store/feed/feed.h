@@ -11,7 +11,8 @@
 #include "store/feed/keyring.h"
 #include "store/feed/message.h"
 
-/* Beyond this number of open requests, a request gets FEED_UNAVAILABLE. */
+/* The limit for open requests. A request gets FEED_UNAVAILABLE if its label has as many of them as
+ * are still free. So one label takes at most half, and leaves room for the others. */
 #define FEED_REQUESTS_MAX 8192u
 /* The owner must end a read barrier after this time. */
 #define FEED_BARRIER_NS INT64_C(2000000000)

@@ -86,12 +86,14 @@ static void ask(struct mirror *m, uint64_t read_id)
 static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
 {
 	struct barrier *b = &m->barrier;
+	struct mirror_status status;
 	struct feed_answer a;
 	int error = upstream_receive(&b->upstream, wake_fd, until_ns, &a);
 
 	if (error == -EAGAIN)
 		return;
-	if (error || a.status != FEED_OK) {
+	mirror_status(m, &status);
+	if (error || a.status != FEED_OK || !mirror_key_has_paths(m, &status.paths)) {
 		give_up(m, error);
 		return;
 	}

@@ -4,6 +4,7 @@
  *                                             ^          |            |
  *                                             +--compacted, differs---+ */
 #include "base/clock.h"
+#include "store/feed/item.h"
 #include "store/mirror/follower.h"
 #include "store/mirror/replay.h"
 #include "store/mvcc/copy.h"
@@ -107,6 +108,23 @@ static void take_changes(struct follower *f, const struct feed_answer *a)
 		source_sleep(&f->source, f->source.upstream.link.sent_ns + PACE_NS, true);
 }
 
+/* Returns false if an answer leads back, or makes the mirror ask again without any progress.
+ * replay_journal verifies the items, but skips old revisions, because a crash can leave those. */
+static bool leads_forward(const struct follower *f, const struct feed_request *r,
+			  const struct feed_answer *a)
+{
+	struct reader items = reader_over(a->items.data, a->items.size);
+	const uint64_t from = r->position.revision;
+	struct item first;
+
+	if (a->position.revision < from)
+		return false;
+	if (a->cursor.rev.main != 0 ? a->items.size == 0 : a->more && a->position.revision == from)
+		return false;
+	return r->cursor.rev.main != 0 || a->items.size == 0 ||
+	       (item_decode(&items, &f->m->note.paths, &first) && first.revision > from);
+}
+
 static void follow_turn(struct follower *f)
 {
 	struct feed_request r = mirror_request(f->m, FEED_FOLLOW, f->m->labels.birth);
@@ -122,6 +140,8 @@ static void follow_turn(struct follower *f)
 		follower_want_jump(f, JUMP_BEHIND);
 	} else if (error || a.status != FEED_OK) {
 		follower_upstream_failed(f, error, a.status);
+	} else if (!leads_forward(f, &r, &a)) {
+		follower_upstream_failed(f, -EPROTO, 0);
 	} else {
 		source_offer_route(&f->source, f->m->labels.birth);
 		take_changes(f, &a);

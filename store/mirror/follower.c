@@ -103,6 +103,16 @@ static bool is_same_cluster(const struct feed_position *a, const struct feed_pos
 	return a->cluster_id == b->cluster_id && a->birth == b->birth;
 }
 
+static bool is_encoding_of(struct span bytes, const struct labels *l)
+{
+	struct writer w = {0};
+
+	labels_encode_for(&w, l, "");
+	const bool equal = span_equal(bytes, (struct span){w.data, w.size});
+	writer_free(&w);
+	return equal;
+}
+
 /* Adopts the upstream's table of revoked labels, unless it is older than the mirror's. Another
  * label gets another part of the same version. */
 static int take_labels(struct follower *f, const struct feed_answer *a)
@@ -113,7 +123,7 @@ static int take_labels(struct follower *f, const struct feed_answer *a)
 	if (labels_decode(a->labels, &got) != 0)
 		return -EPROTO;
 	if (got.birth != a->position.birth || got.version < own->version ||
-	    (got.version == own->version && got.count == own->count)) {
+	    is_encoding_of(a->labels, own)) {
 		labels_done(&got);
 		return 0;
 	}
@@ -141,6 +151,8 @@ int follower_ask(struct follower *f, struct feed_request *r, struct feed_answer 
 	int error = source_ask(&f->source, r, patience_ns, a);
 	if (error)
 		return error;
+	if (!mirror_key_has_paths(f->m, &f->grant.paths))
+		return -EINTR;
 	if ((follower_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected))
 		return a->labels.size > 0 && (a->status == FEED_OK || !follower_accepts_any(f))
 			       ? take_labels(f, a)

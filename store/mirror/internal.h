@@ -80,6 +80,9 @@ struct mirror {
 void mirror_wake_follower(struct mirror *m);
 /* Returns a request of this type with the mirror's sender and position. */
 struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birth);
+/* Returns true if the mirror's key has these paths. An answer speaks only of the paths of its
+ * request's key, and SIGHUP can replace that key at any time. So call this after each answer. */
+bool mirror_key_has_paths(struct mirror *m, const struct mirror_paths *paths);
 /* Stores the note and the table of labels in a store, and flushes it. The caller must be that
  * store's only writer. */
 int mirror_write_meta(struct mvcc *store, const struct copy_note *note,

@@ -217,6 +217,14 @@ void mirror_status(struct mirror *m, struct mirror_status *out)
 	pthread_mutex_unlock(&m->lock);
 }
 
+bool mirror_key_has_paths(struct mirror *m, const struct mirror_paths *paths)
+{
+	struct grant grant;
+
+	keyring_grant(m->config->keyring, &grant);
+	return paths_equal(&grant.paths, paths);
+}
+
 struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birth)
 {
 	struct feed_request r = {

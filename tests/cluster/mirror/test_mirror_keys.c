@@ -1,0 +1,499 @@
+/* Attacks running nodes as the holder of a mirror's key, on each of their ports. */
+#include "base/clock.h"
+#include "store/feed/feed.h"
+#include "store/mirror/upstream.h"
+#include "store/rpc/protocol.h"
+#include "store/rpc/sealed.h"
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/script.h"
+#include "tests/lib/shorthand.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define PATIENCE_NS (CLUSTER_WAIT_MS * INT64_C(1000000))
+
+/* The attacker's connection. An answer stays valid until the next request. */
+static struct upstream attacker;
+
+static int teardown(void **state)
+{
+	link_close(&attacker.link);
+	return cluster_teardown(state);
+}
+
+static struct span text(const char *s)
+{
+	return (struct span){s, strlen(s)};
+}
+
+static struct span bytes_of(const struct writer *w)
+{
+	return (struct span){w->data, w->size};
+}
+
+static struct mirror_key key_in(const char *file)
+{
+	struct mirror_key keys[SECRET_KEYS_MAX];
+	struct keyring *keyring;
+	char why[512];
+
+	assert_int_equal(keyring_load(file, &keyring, why, sizeof(why)), 0);
+	keyring_keys(keyring, keys);
+	keyring_free(keyring);
+	return keys[0];
+}
+
+static void connect_to(int port)
+{
+	link_close(&attacker.link);
+	assert_int_equal(link_open(&attacker.link, path("127.0.0.1:%d", port)), 0);
+}
+
+/* Queues any bytes as the body of a mirror's request. */
+static void send_body(const struct mirror_key *key, struct span body)
+{
+	struct writer sealed = {0};
+
+	exchange_seal_request_with(key, body, &attacker.exchange, &sealed);
+	link_send(&attacker.link, bytes_of(&sealed), PATIENCE_NS);
+	writer_free(&sealed);
+}
+
+static void send_request(const struct mirror_key *key, struct feed_request r)
+{
+	struct writer body = {0};
+
+	r.sender = (struct feed_sender){.id = 1, .name = "attacker", .version = "0"};
+	feed_request_encode(&body, &r);
+	send_body(key, bytes_of(&body));
+	writer_free(&body);
+}
+
+/* Returns the status of the answer, or a negative errno. */
+static int receive(struct feed_answer *a)
+{
+	int error = upstream_receive(&attacker, -1, INT64_MAX, a);
+
+	return error ? error : a->status;
+}
+
+static int ask(const struct mirror_key *key, struct feed_request r, struct feed_answer *a)
+{
+	send_request(key, r);
+	return receive(a);
+}
+
+struct served {
+	const struct mirror_key *key;
+	struct feed_answer answer;
+};
+
+static bool is_served(void *ctx)
+{
+	struct served *s = ctx;
+
+	return ask(s->key, (struct feed_request){.type = FEED_JUMP}, &s->answer) == FEED_OK;
+}
+
+/* Returns the position of the connected node, once that node serves the key. */
+static struct feed_position head_for(const struct mirror_key *key)
+{
+	struct served s = {.key = key};
+
+	assert_true(wait_until(is_served, &s, CLUSTER_WAIT_MS));
+	return s.answer.position;
+}
+
+/* Starts the member n1, and n2 as the mirror `site`, which has `web` and `db`. Gets the key of
+ * `site/web`, which opens only `web` and `tls/web`. Each other name or content has the word HIDDEN.
+ */
+static struct cluster *member_and_mirror(struct mirror_key *key)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	script_says(c, "mkdir -p $m1/web $m1/db $m1/tls/web", "");
+	mirror_up(c, mirror_key_file(c, 0, "site --only web --only db --only tls"), "1", NULL);
+	script_says(c,
+		    "cd $m1; yes HIDDEN | head -c 70000 >db/HIDDEN; echo HIDDEN >tls/HIDDEN;"
+		    "echo HIDDEN >web-HIDDEN; echo HIDDEN >tls/web.HIDDEN; echo SHOWN >web/f;"
+		    "setfattr -n user.a -v HIDDEN tls; cp db/HIDDEN db/cut; echo SHOWN >db/short;"
+		    "yes SHOWN | head -c 6000 | dd of=db/cut conv=notrunc status=none;"
+		    "truncate -s 6000 db/cut; mv db/cut web/; mv db/HIDDEN tls/HIDDEN2",
+		    "");
+	mirror_sync(c, 1);
+	*key = key_in(mirror_key_file(c, 0, "site/web --only web --only tls/web"));
+	return c;
+}
+
+/* Sends a message that is no request of the feed, and waits for the node's reply. */
+static void send_message(struct span message)
+{
+	uint8_t *reply;
+	size_t size;
+
+	link_send(&attacker.link, message, PATIENCE_NS);
+	assert_int_equal(link_receive(&attacker.link, -1, INT64_MAX, &reply, &size), 0);
+	assert_null(memmem(reply, size, "HIDDEN", 6));
+}
+
+/* Sends a request of tallyctl plain, encrypted with `secret`, and as the body of a mirror's
+ * request. A node counts the first two as refused. */
+static void try_rpc(const struct mirror_key *key, const struct secret *secret, uint8_t type)
+{
+	struct writer body = {0}, sealed = {0};
+	struct feed_answer a;
+
+	request_encode(&body, &(struct rpc_request){.type = type, .key = text("tls/HIDDEN")});
+	send_message(bytes_of(&body));
+	sealed_encode(secret, &(struct sealed_head){.kind = SEALED_REQUEST, .seq = type}, NULL,
+		      bytes_of(&body), (struct span){0}, &sealed);
+	send_message(bytes_of(&sealed));
+	send_body(key, bytes_of(&body));
+	assert_int_equal(receive(&a), FEED_OTHER_FORMAT);
+	writer_free(&body);
+	writer_free(&sealed);
+}
+
+struct counted {
+	const struct cluster *c;
+	int i;
+	const char *field;
+	uint64_t least;
+};
+
+static bool has_counted(void *ctx)
+{
+	const struct counted *n = ctx;
+
+	return node_number(n->c, n->i, n->field) >= n->least;
+}
+
+static void await_count(const struct cluster *c, int i, const char *field, uint64_t least)
+{
+	if (!wait_until(has_counted, &(struct counted){c, i, field, least}, CLUSTER_WAIT_MS))
+		cluster_fail("%s of %s stays below %d", field, c->nodes[i].name, (int)least);
+}
+
+static void the_key_opens_no_other_request(void **state)
+{
+	struct mirror_key key;
+	struct cluster *c = member_and_mirror(&key);
+	const uint64_t revision = node_number(c, 0, "revision");
+	struct writer hello = {0};
+	struct secret *secret;
+	struct feed_answer a;
+
+	(void)state;
+	assert_int_equal(secret_new((struct span){key.secret, sizeof(key.secret)}, &secret), 0);
+	sealed_encode(secret, &(struct sealed_head){.kind = SEALED_HELLO}, NULL, (struct span){0},
+		      (struct span){0}, &hello);
+	for (int i = 0; i < 2; i++) {
+		connect_to(c->nodes[i].client_port);
+		send_message(bytes_of(&hello));
+		for (uint8_t type = 1; type < REQUEST_TYPES; type++)
+			try_rpc(&key, secret, type);
+		await_count(c, i, "requests_refused", 1 + 2 * (REQUEST_TYPES - 1));
+		for (unsigned type = FEED_REPORT + 1; type <= UINT8_MAX + 1; type++)
+			assert_int_equal(
+				ask(&key, (struct feed_request){.type = (uint8_t)type}, &a),
+				FEED_OTHER_FORMAT);
+	}
+	assert_int_equal(node_number(c, 0, "revision"), revision);
+	writer_free(&hello);
+	secret_free(secret);
+}
+
+static void forged_tickets_open_nothing(void **state)
+{
+	struct mirror_key key;
+	struct cluster *c = member_and_mirror(&key);
+	const struct mirror_key db = key_in(mirror_key_file(c, 0, "site/db --only db"));
+	const struct mirror_paths none = {0};
+	struct mirror_paths wider = key.grant.paths;
+	struct mirror_key forged[] = {key, key, key, key, key};
+	struct feed_answer a;
+
+	(void)state;
+	assert_int_equal(paths_add(&wider, text("db")), 0);
+	forged[0].grant.paths = forged[1].grant.paths = none;
+	assert_int_equal(mirror_key_derive(&forged[0], "x", 0, &wider), 0);
+	assert_int_equal(mirror_key_derive(&forged[1], "x", 0, &none), 0);
+	/* The attacker has overheard the tickets of another label, or shows fewer of its own. */
+	memcpy(forged[2].tickets, db.tickets, forged[2].tickets_size = db.tickets_size);
+	forged[3].tickets_size = 2u + key.tickets[0] + 256u * key.tickets[1];
+	forged[4].tickets_size = 0;
+	for (int i = 0; i < 2; i++) {
+		connect_to(c->nodes[i].client_port);
+		head_for(&key);
+		for (size_t k = 0; k < sizeof(forged) / sizeof(*forged); k++)
+			assert_int_equal(
+				ask(&forged[k], (struct feed_request){.type = FEED_JUMP}, &a),
+				-EACCES);
+	}
+}
+
+/* Fails if the answer has anything from outside the paths. Returns true if it has a file. */
+static bool shows_own_file(const struct mirror_key *key, struct feed_request r)
+{
+	struct feed_answer a = {0};
+
+	assert_in_range(ask(key, r, &a), FEED_OK, FEED_STATUSES);
+	if (a.cursor.key.size > 0)
+		assert_null(memmem(a.cursor.key.data, a.cursor.key.size, "HIDDEN", 6));
+	assert_null(memmem(a.items.data, a.items.size, "HIDDEN", 6));
+	return memmem(a.items.data, a.items.size, "SHOWN", 5) != NULL;
+}
+
+/* Tries cursors at each record of a revision, and at keys in, between and outside the paths. */
+static void try_cursors(const struct mirror_key *key, struct feed_position from, uint64_t revision,
+			unsigned shown[FEED_JUMP + 1])
+{
+	static const char *const keys[] = {
+		"",          "db",         "db/HIDDEN",   "tls",      "tls/", "tls/HIDDEN",
+		"web/../db", "web-HIDDEN", "tls/HIDDEN2", "tls/web.", "\xff"};
+	static const uint32_t parts[] = {0, 1, 2, UINT32_MAX};
+	const unsigned count = sizeof(keys) / sizeof(*keys);
+
+	for (unsigned k = 0; k < count; k++)
+		for (unsigned p = 0; p < sizeof(parts) / sizeof(*parts); p++)
+			for (uint8_t type = FEED_FOLLOW; type <= FEED_JUMP; type++) {
+				const struct rev at = {revision, k + 1 < count ? k : UINT32_MAX};
+				const struct feed_request r = {
+					.type = type,
+					.position = from,
+					.everything = true,
+					.cursor = {at, text(keys[k]), parts[p]}};
+				shown[type] += shows_own_file(key, r);
+			}
+}
+
+static void forged_positions_and_cursors_show_nothing_outside(void **state)
+{
+	struct mirror_key key;
+	struct cluster *c = member_and_mirror(&key);
+	struct feed_answer a;
+
+	(void)state;
+	for (int i = 0; i < 2; i++) {
+		unsigned shown[FEED_JUMP + 1] = {0};
+		connect_to(c->nodes[i].client_port);
+		const struct feed_position head = head_for(&key);
+		struct feed_request r = {.type = FEED_FOLLOW, .position = head};
+		/* An upstream can't verify the time of a revision from before its history. */
+		r.position.revision = 1;
+		for (uint64_t revision = 0; revision <= head.revision + 1; revision++)
+			try_cursors(&key, r.position, revision, shown);
+		try_cursors(&key, r.position, FEED_NUMBER_MAX - 1, shown);
+		assert_true(shown[FEED_FOLLOW] > 0 && shown[FEED_JUMP] > 0);
+		r.position.revision = FEED_NUMBER_MAX - 1;
+		assert_int_equal(ask(&key, r, &a), FEED_BEHIND);
+		r.position.revision = UINT64_MAX;
+		assert_int_equal(ask(&key, r, &a), FEED_OTHER_FORMAT);
+		r.position.revision = head.revision - 1;
+		assert_int_equal(ask(&key, r, &a), FEED_OTHER_HISTORY);
+		r.position.birth++;
+		assert_int_equal(ask(&key, r, &a), FEED_OTHER_CLUSTER);
+	}
+}
+
+static void a_revoked_key_and_its_children_get_nothing(void **state)
+{
+	struct mirror_key keys[2];
+	struct cluster *c = member_and_mirror(&keys[0]);
+	struct feed_answer a;
+
+	(void)state;
+	keys[1] = keys[0];
+	assert_int_equal(mirror_key_derive(&keys[1], "x", UINT64_MAX, &keys[0].grant.paths), 0);
+	connect_to(c->nodes[0].client_port);
+	struct feed_request r = {.position = head_for(&keys[1])};
+	script_says(c, "ctl1 mirror revoke site/web; echo later >$m1/web/f", NULL);
+	mirror_sync(c, 1);
+	for (int i = 0; i < 4; i++) {
+		connect_to(c->nodes[i / 2].client_port);
+		for (r.type = FEED_FOLLOW; r.type <= FEED_REPORT; r.type++) {
+			assert_int_equal(ask(&keys[i % 2], r, &a), FEED_REVOKED);
+			assert_int_equal(a.items.size + a.position.revision, 0);
+		}
+	}
+}
+
+/* The two labels have equally many revocations, in the same version of the table. */
+static void a_mirror_with_a_new_label_learns_its_revocations(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+	const char *old = mirror_key_file(c, 0, "old"), *site = mirror_key_file(c, 0, "site");
+	const struct mirror_key key = key_in(mirror_key_file(c, 0, "site/web"));
+	struct feed_answer a;
+
+	(void)state;
+	script_says(c, "ctl1 mirror revoke old/web; ctl1 mirror revoke site/web", NULL);
+	const int mirror = mirror_up(c, old, "1", NULL);
+	node_end(c, mirror);
+	mirror_configure(c, mirror, site, "1", NULL);
+	node_start(c, mirror);
+	script_says(c, "echo later >$m1/f", "");
+	mirror_sync(c, mirror);
+	connect_to(c->nodes[mirror].client_port);
+	assert_int_equal(ask(&key, (struct feed_request){.type = FEED_JUMP}, &a), FEED_REVOKED);
+}
+
+static bool has_reloaded(void *log)
+{
+	char *lines = file_load(log, &(size_t){0});
+	const bool found = lines && strstr(lines, "read again");
+
+	free(lines);
+	return found;
+}
+
+/* A barrier under the new key says nothing about the files that only the old key opens. */
+static void a_narrowed_key_confirms_no_stale_read(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+	char seen[16];
+
+	(void)state;
+	script_says(c, "mkdir $m1/web $m1/db; echo old >$m1/db/f", "");
+	const char *key = mirror_key_file(c, 0, "web --only web --only db");
+	const int mirror = mirror_up(c, key, "1", "consistency=linearizable");
+	script_says(c, path("ctl1 mirror key web --only web >%s; cat $m2/db/f", key), "old\n");
+	kill(c->nodes[mirror].pid, SIGHUP);
+	assert_true(wait_until(has_reloaded, c->nodes[mirror].log, CLUSTER_WAIT_MS));
+	/* The upstream pauses after the first change, so the barrier overtakes the long poll. */
+	assert_int_equal(file_write(path("%s/outside", c->nodes[0].mount), ""), 0);
+	assert_int_equal(file_write(path("%s/db/f", c->nodes[0].mount), "new"), 0);
+	if (file_read(path("%s/db/f", c->nodes[mirror].mount), seen, sizeof(seen)) >= 0)
+		assert_memory_equal(seen, "new", 3);
+}
+
+static void one_label_leaves_room_for_the_requests_of_others(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+	const struct mirror_key key = key_in(mirror_key_file(c, 0, "web"));
+	const struct mirror_key other = key_in(mirror_key_file(c, 0, "db"));
+	struct feed_answer a;
+	uint8_t *reply;
+
+	(void)state;
+	connect_to(c->nodes[0].client_port);
+	const struct feed_request poll = {.type = FEED_FOLLOW,
+					  .position = head_for(&key),
+					  .labels_version = UINT64_MAX,
+					  .wait_ms = UINT32_MAX};
+	for (unsigned i = 0; i <= FEED_REQUESTS_MAX; i++) {
+		struct mirror_key child = key;
+		assert_int_equal(mirror_key_derive(&child, path("%u", i % 64), 0, &key.grant.paths),
+				 0);
+		send_request(&child, poll);
+	}
+	/* The node counts this last message once it has taken all the polls. */
+	link_send(&attacker.link, text("\xf1TMq"), PATIENCE_NS);
+	while (attacker.link.out_sent < attacker.link.out.size) {
+		writer_clear(&attacker.link.in);
+		link_receive(&attacker.link, -1, clock_mono_ns(), &reply, &(size_t){0});
+	}
+	await_count(c, 0, "requests_refused", 1);
+	connect_to(c->nodes[0].client_port);
+	assert_int_equal(ask(&other, (struct feed_request){.type = FEED_JUMP}, &a), FEED_OK);
+}
+
+static void the_key_feeds_no_other_label(void **state)
+{
+	struct mirror_key key;
+	struct cluster *c = member_and_mirror(&key);
+	const char *const others[] = {"site --only web", "site/db --only web", "web --only web"};
+	struct feed_answer a;
+
+	(void)state;
+	const int web = mirror_up(c, mirror_key_file(c, 0, "site/web --only web --only tls/web"),
+				  "2", NULL);
+	connect_to(c->nodes[web].client_port);
+	head_for(&key);
+	for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++) {
+		const struct mirror_key other = key_in(mirror_key_file(c, 0, others[i]));
+		assert_int_equal(ask(&other, (struct feed_request){.type = FEED_JUMP}, &a),
+				 -EACCES);
+	}
+}
+
+/* Returns a file with the secret bytes of a mirror's key, which passes for a cluster's secret. */
+static const char *as_cluster_secret(const struct cluster *c, const struct mirror_key *key)
+{
+	const char *file = path("%s/stolen", c->dir);
+
+	assert_int_equal(file_put(file, 0, key->secret, sizeof(key->secret)), 0);
+	assert_int_equal(chmod(file, 0600), 0);
+	return file;
+}
+
+static void the_key_makes_no_member(void **state)
+{
+	struct cluster *c = mirrors_cluster(2, "");
+	const char *file = mirror_key_file(c, 0, "web");
+	const struct mirror_key key = key_in(file);
+	struct feed_answer a;
+
+	(void)state;
+	connect_to(c->nodes[0].port);
+	assert_true(ask(&key, (struct feed_request){.type = FEED_JUMP}, &a) < 0);
+	node_end(c, 1);
+	script_refuses(c, path("%s $d2 $m2 -o secret=%s", tallyfs_binary(), file), 1, "mirror");
+	/* The attacker even has the data directory of a member. */
+	snprintf(c->options, sizeof(c->options), "secret=%s", as_cluster_secret(c, &key));
+	node_spawn(c, 1);
+	await_count(c, 0, "frames_forged", 1);
+	script_says(c, "ctl1 put f x --timeout 500ms 2>/dev/null || echo $?", "3\n");
+}
+
+static void the_key_opens_nothing_on_the_port_of_etcd(void **state)
+{
+	const int port = free_port();
+	char script[PATH_MAX];
+	struct feed_answer a;
+
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, "");
+	cluster_secret(c);
+	assert_non_null(realpath("tests/cluster/etcd/certificates.sh", script));
+	script_says(c, path("sh %s", script), "");
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "etcd=127.0.0.1:%d,etcd_tls=%s",
+		 port, c->dir);
+	cluster_start(c);
+	const char *file = mirror_key_file(c, 0, "web");
+	const struct mirror_key key = key_in(file);
+	connect_to(port);
+	assert_true(ask(&key, (struct feed_request){.type = FEED_JUMP}, &a) < 0);
+	script_says(c,
+		    path("ask() { curl -s --noproxy '*' --cacert ca.crt \"$@\" "
+			 "https://127.0.0.1:%d/health ||"
+			 " echo refused; }; key=$(cat %s); ask -H \"Authorization: $key\";"
+			 "ask -u \"$key\"; ask --cert client.crt --key client.key",
+			 port, file),
+		    "refused\nrefused\n{\"health\":\"true\"}");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_teardown(name, teardown)
+		TEST(the_key_opens_no_other_request),
+		TEST(forged_tickets_open_nothing),
+		TEST(forged_positions_and_cursors_show_nothing_outside),
+		TEST(a_revoked_key_and_its_children_get_nothing),
+		TEST(a_mirror_with_a_new_label_learns_its_revocations),
+		TEST(a_narrowed_key_confirms_no_stale_read),
+		TEST(one_label_leaves_room_for_the_requests_of_others),
+		TEST(the_key_feeds_no_other_label),
+		TEST(the_key_makes_no_member),
+		TEST(the_key_opens_nothing_on_the_port_of_etcd),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
