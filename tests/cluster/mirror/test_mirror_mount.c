@@ -285,13 +285,16 @@ static void jump(const char *options, const char *before, const char *after, con
 	     out);
 }
 
+/* Cached names expire in the order of their changes. So the link must be new as soon as a later
+ * change shows. A wait for the link itself could last until its name times out. */
 static void a_jump_reaches_cached_names_and_spares_open_files(void **state)
 {
 	(void)state;
 	jump(NULL, "exec 3<$w/big 4<$w/f; readlink $w/link; cat $w/sub/g",
-	     "soon '[ $(readlink $w/link) = new ] && [ ! -e $w/sub ]'; cat $w/f; tail -1 <&3; cat "
-	     "<&4",
-	     "old\nin\ntwo\n30000\none\n");
+	     "ln -s 1 $m1/etc/web/next; caught_up; soon '[ -L $w/next ]'; "
+	     "ln -sfn 2 $m1/etc/web/next; soon '[ $(readlink $w/next) = 2 ]'; readlink $w/link; "
+	     "soon '[ ! -e $w/sub ]'; cat $w/f; tail -1 <&3; cat <&4",
+	     "old\nin\nnew\ntwo\n30000\none\n");
 }
 
 static void a_jump_raises_events_for_changed_files(void **state)

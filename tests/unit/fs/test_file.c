@@ -327,6 +327,18 @@ static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void *
 	budget_done(&u);
 }
 
+/* A mirror's repair deletes the old records, so an inode that refers to one needs a successor. */
+static void a_file_that_was_copied_again_is_a_new_version(void **state)
+{
+	struct record r = {.mode = S_IFREG, .modified.main = 5, .stored.main = 5};
+	(void)state;
+	assert_int_equal(file_version_of(&r), 5);
+	r.stored.main = 9;
+	assert_int_equal(file_version_of(&r), 9);
+	r.mode = S_IFDIR;
+	assert_int_equal(file_version_of(&r), 5);
+}
+
 int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -342,6 +354,7 @@ int main(void)
 		STORY(what_others_appended_survives_a_truncation_here),
 		STORY(emptying_an_empty_file_takes_nothing_from_others),
 		STORY(a_version_that_was_compacted_is_not_opened),
+		STORY(a_file_that_was_copied_again_is_a_new_version),
 		STORY(each_user_has_a_share_of_the_memory_for_what_is_not_published),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
