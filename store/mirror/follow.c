@@ -33,12 +33,13 @@ static bool apply_journal(struct follower *f)
 		error = mvcc_flush(m->mvcc);
 	if (error == -EIO && journal_each(&m->journal, NULL, NULL) != 0)
 		error = -EILSEQ;
-	if (!error || error == -EPROTO || error == -E2BIG || error == -EILSEQ)
+	const bool jumps = error == -E2BIG || error == -ENODATA || error == -EILSEQ;
+	if (!error || error == -EPROTO || jumps)
 		journal_clear(&m->journal, false);
 	if (error == -EPROTO)
 		follower_upstream_failed(f, error, 0);
-	else if (error == -E2BIG || error == -EILSEQ)
-		follower_want_jump(f, error == -E2BIG ? JUMP_BEHIND : JUMP_REPAIR);
+	else if (jumps)
+		follower_want_jump(f, error == -EILSEQ ? JUMP_REPAIR : JUMP_BEHIND);
 	else if (error)
 		follower_disk_failed(f, error);
 	return !error;

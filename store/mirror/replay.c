@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 /* The store is flushed after this many bytes. So a full disk gives an error, and does not block. */
@@ -31,6 +32,11 @@ struct replay {
 	uint32_t next_block;
 	struct record old; /* The store's current version of that file, or a zeroed record. */
 	struct writer old_block;
+
+	/* Only the first pass uses these fields. */
+	uint32_t blocks_known; /* The size of the largest file so far, in blocks. */
+	uint32_t
+		blocks_missing; /* This many of the current file's last blocks must still arrive. */
 };
 
 void replay_stamp_above(const struct mirror_paths *paths, struct record *r, int64_t time_ns)
@@ -71,17 +77,35 @@ static int put_block(struct replay *r, uint32_t block, struct span data)
 	return count_written(r, data.size);
 }
 
-/* Finds the store's version of the file. If the file shrinks, its last blocks become holes, so that
- * compaction can free them. */
-static int begin_file(struct replay *r)
+/* Finds the store's version of the file. */
+static void load_old(struct replay *r)
 {
 	char key[MVCC_KEY_MAX];
 	const int size = mvcc_key_of(r->m, r->ino, key);
-	int error = 0;
 
 	record_done(&r->old);
-	if (size >= 0 && mvcc_get(r->m, (struct span){key, (size_t)size}, 0, &r->old) != 0)
-		return 0;
+	if (size >= 0)
+		mvcc_get(r->m, (struct span){key, (size_t)size}, 0, &r->old);
+}
+
+/* An upstream may leave out only blocks that the store or the journal can have. So a few bytes of a
+ * lie can't make a huge file, all of whose blocks later steps would visit. */
+static void expect_blocks(struct replay *r)
+{
+	if (r->blocks <= r->blocks_known || r->revision <= mvcc_revision(r->m))
+		return;
+	load_old(r);
+	r->blocks_missing =
+		r->blocks - MIN(r->blocks, MAX(r->blocks_known, record_blocks(&r->old)));
+	r->blocks_known = r->blocks;
+}
+
+/* If the file shrinks, its last blocks become holes, so that compaction can free them. */
+static int begin_file(struct replay *r)
+{
+	int error = 0;
+
+	load_old(r);
 	for (uint32_t i = r->blocks; !error && i < record_blocks(&r->old); i++)
 		error = put_block(r, i, (struct span){NULL, 0});
 	return error;
@@ -154,6 +178,8 @@ static bool has_repeated_key(const struct replay *r)
 
 static int end_revision(struct replay *r)
 {
+	if (r->blocks_missing > 0)
+		return -ENODATA;
 	if (!r->writes)
 		return r->records_count > 1 && has_repeated_key(r) ? -EPROTO : 0;
 	if (!is_applying(r))
@@ -186,6 +212,8 @@ static int read_record(struct replay *r, const struct item *i)
 {
 	if (r->revision == 0 || i->record.stored.main > r->revision)
 		return -EPROTO;
+	if (r->blocks_missing > 0)
+		return -ENODATA;
 	item_encode(&r->records, i);
 	r->records_count++;
 	r->ino = i->record.ino;
@@ -193,6 +221,8 @@ static int read_record(struct replay *r, const struct item *i)
 	r->next_block = 0;
 	if (r->records.size > REPLAY_RECORDS_BYTES_MAX)
 		return -E2BIG;
+	if (!r->writes)
+		expect_blocks(r);
 	return is_applying(r) && S_ISREG(i->record.mode) ? begin_file(r) : 0;
 }
 
@@ -201,6 +231,8 @@ static int read_block(struct replay *r, const struct item *i)
 	if (i->block < r->next_block || i->block >= r->blocks)
 		return -EPROTO;
 	r->next_block = i->block + 1;
+	if (i->block == r->blocks - r->blocks_missing)
+		r->blocks_missing--;
 	return is_applying(r) ? put_block(r, i->block, i->data) : 0;
 }
 

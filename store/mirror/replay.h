@@ -14,8 +14,9 @@
 /* Verifies the whole journal, and then applies the revisions that the store does not have yet. The
  * caller must be the store's only writer, and flushes the store afterwards.
  *
- * Returns -EPROTO for invalid items and -E2BIG for too many, and nothing has changed then. After
- * any other error, such as -ENOSPC, the same journal must be replayed again before any other. */
+ * Returns -EPROTO for invalid items, -E2BIG for too many, and -ENODATA if blocks are left out that
+ * the store can't have. Nothing has changed then. After any other error, such as -ENOSPC, the same
+ * journal must be replayed again before any other. */
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j);
 
 /* Gives a directory above the paths the time `time_ns`, since the feed hides its real times. */

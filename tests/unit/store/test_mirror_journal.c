@@ -114,6 +114,28 @@ static void one_invalid_item_keeps_the_whole_journal_out(void **state)
 	assert_int_equal(mvcc_revision(p->mirror.m), had);
 }
 
+/* Each later check, jump and truncation would otherwise visit millions of blocks for a few bytes
+ * of such a lie. */
+static void a_file_grows_only_by_blocks_that_have_arrived(void **state)
+{
+	struct pair *p = *state;
+	const uint64_t had = mvcc_revision(p->mirror.m);
+	const struct item lie[] = {{.type = ITEM_REVISION, .revision = had + 1},
+				   {.type = ITEM_RECORD,
+				    .record = {.key = text("web/huge"),
+					       .ino = 1000,
+					       .stored.main = had + 1,
+					       .mode = S_IFREG,
+					       .size = (uint64_t)BLOCK << 28}},
+				   {.type = ITEM_BLOCK, .block = (1u << 28) - 1}};
+
+	for (size_t count = 2; count <= 3; count++) {
+		journal_changes(p, lie, count);
+		assert_int_equal(replay(&p->mirror), -ENODATA);
+	}
+	assert_int_equal(mvcc_revision(p->mirror.m), had);
+}
+
 static struct keyring *keyring_for(const struct copy *c)
 {
 	const char *file = path("%s/key", c->dir);
@@ -209,6 +231,7 @@ int main(void)
 		TEST(the_last_frame_of_an_earlier_journal_seals_nothing),
 		TEST(a_journal_may_be_replayed_twice),
 		TEST(one_invalid_item_keeps_the_whole_journal_out),
+		TEST(a_file_grows_only_by_blocks_that_have_arrived),
 		TEST(a_mirror_has_its_journal_before_it_serves),
 		TEST(a_check_finds_a_wrong_block),
 		TEST(a_check_finds_a_file_too_many),
