@@ -16,9 +16,10 @@
 #include "tests/fuzz/feed_store.h"
 
 #include <sys/param.h>
-#include <unistd.h>
+#include <time.h>
 
 #define STEPS_MAX 8u
+#define PAUSE_NS 100000
 #define READ_BYTES (2 * MVCC_BLOCK_BYTES)
 
 static struct mirror_paths paths;
@@ -186,7 +187,7 @@ static void compact_all(struct mvcc *m)
 
 	compact_to(m, mvcc_revision(m));
 	FUZZ_CHECK(mvcc_flush(m) == 0);
-	for (;; usleep(100)) {
+	for (;; nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL)) {
 		mvcc_compact_soon(m);
 		mvcc_stats(m, &stats);
 		FUZZ_CHECK(stats.error == 0);

@@ -10,9 +10,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
-#define READER_PAUSE_US 200
+#define READER_PAUSE_NS 200000
 
 static const char *const files[] = {"web/small", "web/big",      "web/moved",
 				    "web/t/few", "web/t/blocks", "web/t/pages"};
@@ -74,7 +75,7 @@ static void *read_revisions(void *ctx)
 	struct record_head mark = {.magic = RECORD_MAGIC, .kind = RECORD_SEEN};
 	char text[32];
 
-	for (; l->reads; usleep(READER_PAUSE_US)) {
+	for (; l->reads; nanosleep(&(struct timespec){.tv_nsec = READER_PAUSE_NS}, NULL)) {
 		if (!node_field(l->cluster, 1, "revision", text, sizeof(text)) ||
 		    strtoull(text, NULL, 10) <= mark.offset)
 			continue;
