@@ -3,7 +3,8 @@
  * An answer to FEED_FOLLOW has an ITEM_REVISION for each revision that concerns the mirror, and
  * then the revision's records. An answer to FEED_JUMP has an ITEM_RECORD or ITEM_SAME for each key,
  * in byte order. The blocks of a file follow its record, in rising order. A block that is left out
- * is the same as in the mirror's version of the file. Any thread may call these functions. */
+ * is the same as in the mirror's version of the file, or has come with another hard link. Any
+ * thread may call these functions. */
 #ifndef TALLY_STORE_FEED_ITEM_H
 #define TALLY_STORE_FEED_ITEM_H
 

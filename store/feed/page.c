@@ -5,6 +5,9 @@
 #include "store/mvcc/copy.h"
 
 #include <errno.h>
+#include <search.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #define BATCH_RECORDS 256u
@@ -23,6 +26,9 @@ struct reading {
 	uint64_t revision; /* The revision whose records are being read, or 0. */
 	bool announced;    /* The mirror has got the ITEM_REVISION of that revision. */
 	size_t whole_size; /* The size of the items that belong to earlier revisions. */
+	/* A tsearch(3) tree of struct first_name for the revision names_of, or NULL. */
+	void *first_names;
+	uint64_t names_of;
 	uint64_t work;
 	bool over;
 	int error;
@@ -32,6 +38,13 @@ struct reading {
 struct known {
 	uint64_t revision;
 	uint32_t blocks;
+	bool linked; /* The mirror has just got all blocks, with another hard link. */
+};
+
+/* The first record of an inode within one revision and within the paths. */
+struct first_name {
+	uint64_t ino;
+	uint32_t sub;
 };
 
 void page_free(struct page *p)
@@ -91,7 +104,7 @@ static bool add_file(struct reading *r, const struct item *file, struct known kn
 		item_encode(&r->page->items, file);
 		*part = 1;
 	}
-	for (; !r->error && *part <= record_blocks(&file->record); ++*part) {
+	for (; !r->error && !known.linked && *part <= record_blocks(&file->record); ++*part) {
 		if (is_full(r))
 			return false;
 		add_block(r, &file->record, *part - 1, known);
@@ -126,10 +139,60 @@ static struct known find_known(struct reading *r, const struct record *file)
 		get_before(r, left.key, &before);
 	}
 	if (before.ino == file->ino)
-		known = (struct known){before.stored.main, record_blocks(&before)};
+		known = (struct known){.revision = before.stored.main,
+				       .blocks = record_blocks(&before)};
 	record_done(&before);
 	record_done(&left);
 	return known;
+}
+
+static void scan_records(struct reading *r, struct rev at,
+			 void (*fn)(void *ctx, const struct mvcc_event *e))
+{
+	while (!r->over && !r->error && at.main <= r->last) {
+		const struct rev before = at;
+		int error = mvcc_records(r->m, &at, BATCH_RECORDS, fn, r);
+		if (!error && at.main == before.main && at.sub == before.sub)
+			error = -ENOENT;
+		r->error = r->error ? r->error : error;
+	}
+}
+
+static int by_ino(const void *a, const void *b)
+{
+	const struct first_name *x = a, *y = b;
+
+	return (x->ino > y->ino) - (x->ino < y->ino);
+}
+
+static void note_first_name(void *ctx, const struct mvcc_event *e)
+{
+	const struct first_name name = {e->ino, e->rev.sub};
+	struct reading *r = ctx;
+
+	if (e->rev.main != r->last || !S_ISREG(e->mode) ||
+	    paths_place(r->paths, e->key) != PATH_INSIDE || tfind(&name, &r->first_names, by_ino))
+		return;
+	struct first_name *copy = malloc(sizeof(*copy));
+	if (!copy || !tsearch(memcpy(copy, &name, sizeof(name)), &r->first_names, by_ino))
+		abort();
+}
+
+/* Returns true if the revision has stored the same file under another hard link before. That record
+ * may be on an earlier page, so each page reads the names of the whole revision once. */
+static bool is_repeated_in_revision(struct reading *r, const struct record *file)
+{
+	if (r->names_of != r->revision) {
+		struct reading scan = {.m = r->m, .paths = r->paths, .last = r->revision};
+		scan_records(&scan, (struct rev){r->revision, 0}, note_first_name);
+		tdestroy(r->first_names, free);
+		r->first_names = scan.first_names;
+		r->names_of = r->revision;
+		r->error = scan.error;
+	}
+	struct first_name **first =
+		tfind(&(struct first_name){.ino = file->ino}, &r->first_names, by_ino);
+	return first && (*first)->sub < file->stored.sub;
 }
 
 /* A key above the paths concerns a mirror only as a directory, and not for its children. */
@@ -188,6 +251,8 @@ static void add_change(struct reading *r, const struct mvcc_event *e)
 		file.record = item_view(r->paths, &stored, &r->page->scratch);
 	if (record_blocks(&file.record) > 0)
 		known = find_known(r, &stored);
+	if (record_blocks(&file.record) > 0 && stored.nlink > 1 && part == 0 && !r->error)
+		known.linked = is_repeated_in_revision(r, &stored);
 	if (!add_file(r, &file, known, &part))
 		end_within_revision(r, e->rev, part);
 	record_done(&stored);
@@ -218,18 +283,6 @@ static void history_record(void *ctx, const struct mvcc_event *e)
 		add_change(r, e);
 }
 
-static void scan_records(struct reading *r, struct rev at,
-			 void (*fn)(void *ctx, const struct mvcc_event *e))
-{
-	while (!r->over && !r->error && at.main <= r->last) {
-		const struct rev before = at;
-		int error = mvcc_records(r->m, &at, BATCH_RECORDS, fn, r);
-		if (!error && at.main == before.main && at.sub == before.sub)
-			error = -ENOENT;
-		r->error = r->error ? r->error : error;
-	}
-}
-
 int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t after, uint64_t last,
 		 const struct feed_cursor *from, struct page *out)
 {
@@ -246,6 +299,7 @@ int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t afte
 	if (resumes && (from->rev.main <= after || from->rev.main > last))
 		return -ENODATA;
 	scan_records(&r, resumes ? from->rev : (struct rev){after + 1, 0}, history_record);
+	tdestroy(r.first_names, free);
 	return finish(&r);
 }
 
@@ -284,6 +338,28 @@ static void end_within_jump(struct reading *r, struct span key, uint32_t part)
 	r->over = p->more = true;
 }
 
+/* Returns true if the jump has the same file under a smaller key. Only the file's first current
+ * name is tried, because the store lists no hard links of the past. */
+static bool is_repeated_in_jump(struct reading *r, const struct record *file)
+{
+	struct mvcc_list names = {0};
+	struct record other = {0};
+
+	mvcc_names_of(r->m, file->ino, &names);
+	for (size_t i = 0; i < names.count; i++) {
+		const struct span key = {names.names[i].name, strlen(names.names[i].name)};
+		if (paths_place(r->paths, key) != PATH_INSIDE)
+			continue;
+		if (span_compare(key, file->key) < 0)
+			mvcc_get(r->m, key, r->last, &other);
+		break;
+	}
+	const bool repeated = other.ino == file->ino && other.stored.main == file->stored.main;
+	record_done(&other);
+	mvcc_list_done(&names);
+	return repeated;
+}
+
 /* Adds a file in full, or only its checksum. The root and the directories above the paths always
  * come in full, because a mirror gives them records of its own. */
 static bool add_state(struct reading *r, const struct record *stored, uint32_t *part)
@@ -291,13 +367,16 @@ static bool add_state(struct reading *r, const struct record *stored, uint32_t *
 	struct item file = {.type = ITEM_RECORD,
 			    .record = item_view(r->paths, stored, &r->page->scratch)};
 	/* The mirror verifies the checksum, in case the key had another file at its revision. */
-	const struct known known = {r->base, stored->created.main <= r->base ? UINT32_MAX : 0};
+	struct known known = {.revision = r->base,
+			      .blocks = stored->created.main <= r->base ? UINT32_MAX : 0};
 
 	if (*part == 0) {
 		if (is_full(r) || r->work > JUMP_WORK_MAX)
 			return false;
 		r->work += 1 + record_blocks(stored);
 		r->error = item_digest(r->m, &file.record, false, &file.digest);
+		known.linked = stored->nlink > 1 && record_blocks(stored) > 0 &&
+			       is_repeated_in_jump(r, stored);
 	}
 	if (*part > 0 || stored->stored.main > r->base || stored->key.size == 0 ||
 	    paths_place(r->paths, stored->key) == PATH_ABOVE)

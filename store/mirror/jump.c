@@ -9,10 +9,18 @@
 #include "store/mvcc/dump.h"
 
 #include <errno.h>
+#include <search.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* The store has room for this many sub-revisions. */
 #define RECORDS_MAX (UINT32_C(1) << 30)
+
+/* A file with several hard links whose blocks the new store has. */
+struct linked_file {
+	uint64_t ino;
+	uint64_t main;
+};
 
 struct jump {
 	struct mvcc *old;
@@ -24,9 +32,11 @@ struct jump {
 	uint64_t old_revision;
 	uint32_t records;
 	struct writer last_key;
+	void *linked_files; /* A tsearch(3) tree of struct linked_file. */
 
 	/* The file whose blocks are being added. */
 	struct record file; /* Only its inode number and its revision are set. */
+	bool repeated; /* The file's blocks have come with another hard link, and are verified. */
 	uint32_t blocks;
 	uint32_t next_block;
 	uint32_t digest;
@@ -63,6 +73,7 @@ void jump_free(struct jump *j)
 	mvcc_build_close(j->build);
 	mvcc_load_remove(j->dir);
 	record_done(&j->before);
+	tdestroy(j->linked_files, free);
 	writer_free(&j->last_key);
 	writer_free(&j->block);
 	free(j);
@@ -99,10 +110,32 @@ static int copy_blocks(struct jump *j, uint32_t end)
 
 static int end_file(struct jump *j)
 {
-	int error = copy_blocks(j, j->blocks);
+	int error = j->repeated ? 0 : copy_blocks(j, j->blocks);
 
 	record_done(&j->before);
-	return error ? error : j->digest != j->wanted_digest ? mismatch(j) : 0;
+	return error || j->repeated || j->digest == j->wanted_digest ? error : mismatch(j);
+}
+
+static int by_version(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(struct linked_file));
+}
+
+/* Remembers a file with several hard links, and returns true if the jump has had it before. */
+static bool note_linked_file(struct jump *j, const struct record *r)
+{
+	struct linked_file *file = malloc(sizeof(*file));
+
+	if (!file)
+		abort();
+	*file = (struct linked_file){r->ino, r->stored.main};
+	struct linked_file **found = tsearch(file, &j->linked_files, by_version);
+	if (!found)
+		abort();
+	if (*found == file)
+		return false;
+	free(file);
+	return true;
 }
 
 /* Chooses the revision under which a new record is stored. The mount refers to records by that
@@ -152,6 +185,7 @@ static int add_record(struct jump *j, struct item *i)
 	j->file = (struct record){.ino = r->ino, .stored = r->stored};
 	j->blocks = record_blocks(r);
 	j->next_block = 0;
+	j->repeated = r->nlink > 1 && j->blocks > 0 && note_linked_file(j, r);
 	return mvcc_build_record(j->build, r);
 }
 
@@ -161,6 +195,8 @@ static int add_item(struct jump *j, struct item *i)
 		return add_record(j, i);
 	if (i->type != ITEM_BLOCK || i->block < j->next_block || i->block >= j->blocks)
 		return -EPROTO;
+	if (j->repeated)
+		return 0;
 	int error = copy_blocks(j, i->block);
 	return error ? error : add_block(j, i->data);
 }

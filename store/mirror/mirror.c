@@ -12,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 /* The name of the metadata value with the struct copy_note: the paths, and i64 repaired_ns. */
@@ -106,8 +105,9 @@ static void set_first_status(struct mirror *m)
 	memcpy(s->label, grant.label.name, sizeof(s->label));
 	snprintf(s->health, sizeof(s->health), "%s",
 		 m->complete ? "ok" : "fetching the first copy");
-	/* The store was current at least when its last revision was made. */
-	s->current_ns = clock_mono_ns() - MAX(0, clock_wall_ns() - mvcc_last_time(m->mvcc));
+	/* The store was current at least when its last revision was made. A clock that is behind
+	 * that time must not make the store look fresh. */
+	s->current_ns = clock_mono_ns() - llabs(clock_wall_ns() - mvcc_last_time(m->mvcc));
 }
 
 int mirror_open(const struct store_config *config, const struct mirror_events *events,

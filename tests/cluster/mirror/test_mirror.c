@@ -92,6 +92,24 @@ static void a_large_change_arrives_as_one_revision(void **state)
 	assert_in_range(node_number(c, 1, "received_bytes") - received, 30000, 40000);
 }
 
+static void a_file_with_many_names_is_sent_once(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	const uint64_t received = node_number(c, 1, "received_bytes");
+	script_says(c,
+		    "mkdir $m1/db/t; cd $m1/db/t; for f in a b; do head -c 500000 /dev/urandom >$f;"
+		    "for i in 1 2 3 4 5; do ln $f $i$f; done; done; mv $m1/db/t $m1/web/t",
+		    "");
+	mirror_sync(c, 1);
+	assert_in_range(node_number(c, 1, "received_bytes") - received, 1000000, 1100000);
+	const int late = mirror_up(c, key, "2", NULL);
+	assert_in_range(node_number(c, late, "received_bytes"), 2000000, 2100000);
+	script_says(c, "diff -r $m1/web $m2/web; diff -r $m1/web $m3/web", "");
+}
+
 static void a_mirror_boots_alone_and_then_fetches_what_differs(void **state)
 {
 	const char *key;
@@ -297,6 +315,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 		TEST(a_mirror_has_only_its_paths),
 		TEST(a_large_change_arrives_as_one_revision),
+		TEST(a_file_with_many_names_is_sent_once),
 		TEST(a_mirror_boots_alone_and_then_fetches_what_differs),
 		TEST(a_chain_of_mirrors_survives_its_upstreams),
 		TEST(a_revoked_key_ends_in_the_whole_tree),
