@@ -21,7 +21,8 @@
 #define SECRET_KEY_BYTES 32u
 #define SECRET_NONCE_BYTES 24u
 #define SECRET_TAG_BYTES 16u
-/* The text with which a mirror's key begins. Such a key is never a cluster's secret. */
+/* The prefix of each key file of a mirror. A file with this prefix is refused as a cluster's
+ * secret. */
 #define SECRET_MIRROR_PREFIX "tallyfs-mirror:"
 
 enum secret_use {

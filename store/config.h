@@ -41,8 +41,8 @@ struct store_config {
 	/* The URL at which this node serves etcd's API, or an empty string. The store only tells it
 	 * to the other members. */
 	char etcd_url[STORE_URL_MAX];
-	/* The value of client=, or an empty string. The store only tells it to the other
-	 * members. */
+	/* The value of client=, or an empty string. The store does not listen there, but reports
+	 * the value to the other members. */
 	char client[STORE_ADDRESS_MAX];
 	int64_t timeout_ns; /* Each operation times out after this duration. */
 	uint32_t heartbeat_ms;
@@ -71,15 +71,17 @@ struct store_config {
 	/* The store calls this once if this node's disk or machine was rolled back to an earlier
 	 * state, and then stops replicating. The owner closes the store, which moves the data
 	 * aside, and opens it again. The callback runs on a thread of the store and must not block.
-	 * It may be NULL. A mirror calls it after a reset or a repair, to get its new store
-	 * opened. */
+	 * It may be NULL. A mirror calls it when a new copy can't replace the open store, as after
+	 * a reset. */
 	void (*went_back)(void *ctx);
 	void *went_back_ctx;
 	/* An optional callback for messages on the Raft port that are not Raft frames, such as a
 	 * new machine's request to join. It must not block, and returns false if it does not
 	 * recognize the message. */
 	bool (*other_message)(void *ctx, struct span message);
-	/* The same for messages on the port of client=, which get the content of `answer` back. */
+	/* An optional callback that sees the messages on the port of client=, such as a new
+	 * mirror's request to join. If it returns true, the content of `answer` is sent back. It
+	 * must not block. */
 	bool (*other_request)(void *ctx, struct span message, struct writer *answer);
 	void *other_ctx;
 };

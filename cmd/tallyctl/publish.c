@@ -155,7 +155,8 @@ static int upload_commit(struct upload *u)
 	if (status != CTL_DONE)
 		return status;
 	progress_finish();
-	/* The draft is gone. After a failed wait, its lease must stay for --confirm. */
+	/* The draft has been committed. So a failure of --wait must not revoke the draft's lease,
+	 * which --confirm still needs. */
 	u->begun = false;
 	return u->quiet ? CTL_DONE : upload_report(u, step.confirm_s);
 }

@@ -23,7 +23,8 @@ const char *client_address_choose(const struct store_config *config, const char 
 		error = host_port_resolve_local(buffer, numeric);
 	if (!error)
 		error = host_port_can_bind(numeric);
-	/* In these two cases, the port for members is opened on all addresses too. */
+	/* Listens on all addresses if the member's address is not local, or if /etc/hosts maps its
+	 * name to 127.0.1.1. The Raft port does the same. */
 	if (error == -EADDRNOTAVAIL || (!error && strncmp(numeric, "127.0.1.1:", 10) == 0 &&
 					host_port_hides_loopback(buffer, numeric))) {
 		snprintf(buffer, STORE_ADDRESS_MAX, "%s%s", numeric[0] == '[' ? "[::]" : "0.0.0.0",

@@ -99,7 +99,7 @@ struct daemon {
 	/* The absolute path of the secret file, or an empty string for none. */
 	char secret_file[PATH_MAX];
 	char mount_words[OPTIONS_WORDS_MAX];
-	struct secret *secret; /* The key of the cluster. A mirror has none. */
+	struct secret *secret; /* The cluster's key, or NULL on a mirror and without secret=. */
 	struct keyring *keyring;
 	struct rekey rekey;
 	struct daemonize background;

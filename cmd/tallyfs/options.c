@@ -691,7 +691,7 @@ static int check_network(const struct options *o, char *why, size_t why_size)
 	return error;
 }
 
-/* Refuses what a mirror can't do, and sets its defaults. */
+/* Refuses the options that a mirror does not support, and sets the defaults of a mirror. */
 static int check_mirror(struct options *o, char *why, size_t why_size)
 {
 	const char *for_members = o->store.members_count ? "cluster="

@@ -1,10 +1,12 @@
-/* known_names.c: lists the directories of the inode table in the store. */
+/* known_names.c: finds changed keys, by listing in the store each directory that the kernel
+ * knows. */
 #include "fs/cache/known_names.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* One listing holds the lock of the store for this many names. */
+/* A directory is listed in batches of this many names, to bound how long the store's lock is
+ * held. */
 #define NAMES_AT_ONCE 256u
 
 struct visit {

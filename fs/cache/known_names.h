@@ -1,5 +1,5 @@
-/* known_names.h: stands in for change events that were lost, to compaction or to a new copy of the
- * store. */
+/* known_names.h: reconstructs change events that were lost, because history was compacted or a new
+ * copy has replaced the store. */
 #ifndef TALLY_FS_CACHE_KNOWN_NAMES_H
 #define TALLY_FS_CACHE_KNOWN_NAMES_H
 

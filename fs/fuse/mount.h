@@ -31,7 +31,7 @@ struct fs {
 	/* The handlers of the FUSE operations, without the wrappers that count requests for
 	 * @metrics. */
 	const struct fuse_lowlevel_ops *operations;
-	/* The same handlers, without the wrappers of -o inotify either. */
+	/* The plain FUSE handlers, without any wrappers, not even those of -o inotify. */
 	struct fuse_lowlevel_ops plain;
 	struct metrics *metrics;
 	struct page_inval *page_inval;

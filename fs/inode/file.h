@@ -80,8 +80,8 @@ void file_done(struct file *f);
 /* Makes `r` the file's loaded record, and takes ownership of its memory. If the xattrs exceed
  * ACL_BYTES_MAX, only the access ACL is retained. file_record returns all xattrs. */
 void file_keep_record(struct file *f, const struct record *r);
-/* Returns the revision that identifies the version in `r`. That is the last change of the key,
- * unless a mirror has copied the file again since, as in a repair. */
+/* Returns the revision that identifies the file version in `r`. This is normally the key's last
+ * change. It is a later revision if a mirror has fetched the file again, as in a repair. */
 uint64_t file_version_of(const struct record *r);
 /* Loads the file's record, unless it is loaded. Returns -ESTALE if the version was compacted. */
 int file_load_record(struct file *f, struct mvcc *m);

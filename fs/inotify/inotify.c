@@ -168,8 +168,8 @@ static int open_clone(struct inotify *i)
 	if (!i->fs->config.read_only || i->clone >= 0)
 		return i->clone;
 	i->clone = private_mount_open(i->fs->config.mountpoint, i->fs->device);
-	/* A remount may have made the superblock read-only again. Only a mirror can safely undo
-	 * that, because its handlers refuse changes through any mount. */
+	/* A remount may have made the superblock read-only again. Making it writable is safe only
+	 * on a mirror, whose FUSE handlers refuse all changes themselves. */
 	if (i->clone >= 0 && store_mirror(i->fs->store))
 		private_mount_allow_writes(i->clone);
 	return i->clone;
@@ -367,8 +367,8 @@ static void replay_passed(void *ctx, uint64_t revision)
 	close_clone(i);
 }
 
-/* Reports a name whose own events were lost. A regular file counts as written, and any other as
- * touched. */
+/* Raises an inotify event for a name whose change events were lost. A regular file is reported as
+ * written, and any other file as having new attributes. */
 static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 {
 	struct inotify *i = ctx;
@@ -397,8 +397,8 @@ static void replay_lost(void *ctx, uint64_t revision)
 	known_names_changed(i->fs, i->passed, replay_changed_name, i);
 }
 
-/* Makes the superblock of a read-only mount writable. The mount began with both read-only flags, so
- * its copies in other mount namespaces stay read-only too. */
+/* Makes the superblock of a read-only mount writable, so that replayed calls can raise events. The
+ * mount keeps its own read-only flag, and so do its copies in other mount namespaces. */
 static void allow_replays(struct inotify *i)
 {
 	int clone = open_clone(i);

@@ -31,7 +31,8 @@ int private_mount_allow_writes(int clone)
 {
 	struct statvfs st;
 
-	/* A needless reconfiguration would make the kernel drop all unused dentries. */
+	/* Skips the reconfiguration if the superblock is writable already, because a
+	 * reconfiguration makes the kernel drop all unused dentries. */
 	if (fstatvfs(clone, &st) == 0 && !(st.f_flag & ST_RDONLY))
 		return 0;
 	int context = fspick(clone, "", FSPICK_EMPTY_PATH | FSPICK_CLOEXEC);

@@ -85,7 +85,8 @@ struct endpoint {
 	/* Authenticates the requests that arrive over TCP, and rejects replays. */
 	struct replay_guard *replay_guard;
 	struct writer sealed;
-	struct feed_thread *feed; /* Answers mirrors. It is NULL without a TCP port or a keyring. */
+	/* The thread that answers mirrors. It is NULL if the node has no TCP port or no keyring. */
+	struct feed_thread *feed;
 	struct long_polls long_polls;
 	bool (*mount_present)(void *ctx);
 	void *mount_ctx;
@@ -400,7 +401,8 @@ static bool authenticate_request(struct endpoint *e, struct pending_request *inc
 		return true;
 	if (answer_mirror_join(e, incoming))
 		return false;
-	/* A mirror has no secret for other requests, so its feed denies them. */
+	/* A mirror lacks the cluster's secret, so it can't decrypt RPCs over TCP. It passes all
+	 * messages to the feed, which denies those that are not feed requests. */
 	if (e->feed && (exchange_is_request(incoming->body) || store_mirror(e->store))) {
 		feed_thread_add(e->feed, &incoming->route, incoming->body);
 		return false;

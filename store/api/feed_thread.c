@@ -1,4 +1,5 @@
-/* Connects the feed to the listener, the store and the clock. */
+/* Runs the feed for mirrors (store/feed) on a thread, and connects it to the listener, the store
+ * and the clock. */
 #include "store/api/feed_thread.h"
 
 #include "base/clock.h"
@@ -17,8 +18,8 @@
  * batches, and is not woken for each one. */
 #define CROWD_REQUESTS 64u
 #define CROWD_PAUSE_NS 1000000
-/* A mirror whose own upstreams seem fine is stale after this time. That ends a circle of
- * mirrors. */
+/* A mirror tells the mirrors below it that it is stale once it has not been current for this long.
+ * Otherwise mirrors that follow each other in a circle would never turn to another upstream. */
 #define MIRROR_STALE_NS INT64_C(20000000000)
 
 struct feed_thread {
@@ -27,7 +28,9 @@ struct feed_thread {
 	struct feed *feed;
 	struct watch_listener watcher;
 	struct store_op barrier;
-	struct fleet_reporter *reporter; /* A mirror has one from the first request on. */
+	/* On a mirror, the thread that reports the mirrors below. It starts with their first
+	 * request. */
+	struct fleet_reporter *reporter;
 	pthread_t thread;
 	bool runs;
 
@@ -76,7 +79,8 @@ static void begin_barrier(void *ctx, bool birth)
 	t->barrier_runs = true;
 	pthread_mutex_unlock(&t->lock);
 	t->barrier = (struct store_op){.done = on_barrier_done};
-	/* A command that has been applied here is as good as a barrier. */
+	/* The command that sets the cluster's birth number also serves as the read barrier. Once
+	 * this node has applied the command, it has applied all earlier writes. */
 	if (birth && store_format(t->store) >= MVCC_FORMAT_CHECKS) {
 		label_command_birth(&c, identity_draw());
 		store_submit(t->store, &c, &t->barrier);

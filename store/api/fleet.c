@@ -1,4 +1,5 @@
-/* Handles the requests for pages of the fleet tables, from which tallyctl lists the mirrors. */
+/* Handles the requests for pages of a node's table of mirrors (store/fleet), which tallyctl
+ * lists. */
 #include "store/api/handler.h"
 #include "store/server/fleet_io.h"
 
@@ -14,7 +15,8 @@ void handler_fleet_relayed(const struct command_result *result, struct answer *o
 {
 	answer_clear(out);
 	if (result->error) {
-		/* The client would wait and ask again after -ETIMEDOUT. */
+		/* A timeout is reported as -EHOSTDOWN, because the client would retry after
+		 * -ETIMEDOUT. */
 		answer_refuse(out, result->error == -ETIMEDOUT ? -EHOSTDOWN : result->error,
 			      "mirror list: another member can't be asked: %s",
 			      strerror(-result->error));

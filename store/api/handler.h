@@ -30,8 +30,9 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 /* Returns true if this node is a mirror, and only a member can serve the request. `out` then holds
  * the error. */
 bool handler_mirror_refuses(struct store *s, const struct rpc_request *r, struct answer *out);
-/* On a serial mirror, makes a read of files or history serial, unless the request insists on a read
- * barrier. So tallyctl works without an upstream, as the mount does. */
+/* On a mirror with consistency=serial, lets a read of files or history skip the read barrier,
+ * unless the request asks for a barrier. So tallyctl works without an upstream, as the mount
+ * does. */
 void handler_mirror_consistency(struct store *s, struct rpc_request *r);
 /* Returns true if the request must pass a read barrier before handler_read. */
 bool handler_needs_barrier(const struct rpc_request *r);

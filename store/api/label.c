@@ -38,8 +38,9 @@ static int issued_paths(struct mvcc *m, const char *label, struct mirror_paths *
 	return error ? error : reader_done(&in) ? 0 : -EBADMSG;
 }
 
-/* Replaces *k by its child on the way to the wanted label. A label above the wanted one has the
- * paths of its newest key. A wanted label without paths gets those of its parent. */
+/* Replaces *k by its child, one step down towards the requested label. An intermediate label gets
+ * the paths of its newest key. The requested label gets the requested paths, or without any its
+ * parent's. */
 static int derive_next(struct mvcc *m, const struct labels *revoked, const struct wanted *w,
 		       struct mirror_key *k, struct answer *out)
 {
@@ -64,7 +65,7 @@ static int derive_next(struct mvcc *m, const struct labels *revoked, const struc
 	return error;
 }
 
-/* Replaces *k, a key of this node, by the wanted key. */
+/* Replaces *k, a key of this node, by the key for the requested label and paths. */
 static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_key *k,
 			 struct answer *out)
 {
@@ -86,7 +87,8 @@ static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_k
 	return error;
 }
 
-/* Asks the client to have the label recorded, unless its record has these paths already. */
+/* Sets `next` in the response, which makes the client send REQUEST_MIRROR_ISSUE. Does nothing if
+ * the cluster has recorded the label with these paths already. */
 static void ask_to_record(struct mvcc *m, const struct grant *g, struct answer *out)
 {
 	struct mirror_paths recorded;

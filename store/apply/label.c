@@ -1,4 +1,5 @@
-/* label.c: records the cluster's birth number, and issued and revoked labels of mirrors. */
+/* label.c: applies COMMAND_LABEL. The command issues or revokes a label of mirrors, or sets the
+ * random birth number that tells this cluster from a wiped one. */
 #include "store/apply/commands.h"
 
 #include <errno.h>
@@ -34,8 +35,9 @@ static int issued_depth(struct plan *p, const char *name)
 	return 0;
 }
 
-/* Mirrors derive labels that the cluster never sees. Their revocations may fill only a part of the
- * table, so each issued label can always be revoked. */
+/* Plans a revocation. A mirror can derive any number of labels that the cluster has not issued.
+ * Revoking those may fill only a part of the table, so that room remains to revoke each issued
+ * label. */
 static int plan_revoke(struct plan *p)
 {
 	struct plan_label *l = &p->label;

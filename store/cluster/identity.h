@@ -86,7 +86,8 @@ int identity_open(const struct store_config *config, struct identity *out, char 
 int identity_read(const char *data, struct identity *out, char *why, size_t why_size);
 /* Returns the cluster id in DATA/node, or 0 if it can't be read. The node may be running. */
 uint64_t identity_read_cluster_id(const char *data);
-/* Reads the node's own address in the same way. Leaves `address` unchanged on failure. */
+/* Reads the node's own address from DATA/node, without locking DATA. Leaves `address` unchanged on
+ * failure. */
 void identity_read_address(const char *data, char address[STORE_ADDRESS_MAX]);
 /* Reads the name in DATA/node, like store_read_name. */
 bool identity_read_name(const char *data, char name[STORE_NAME_MAX]);

@@ -19,8 +19,11 @@ struct answer {
 
 struct response {
 	const struct etcd_kv *kv;
-	struct answer *answers; /* One element for each step. */
-	/* The revision in the next step's header. It is the old revision until the first write. */
+	/* The response to each operation of the transaction, including nested ones. The array has
+	 * the same indexes as the transaction's list of operations (its steps). */
+	struct answer *answers;
+	/* The revision for the response header of the transaction's next operation. Operations
+	 * before the first write report the revision from before the transaction. */
 	uint64_t revision;
 };
 

@@ -17,18 +17,20 @@
 #define STALE_NS (3000 * MS)
 /* Without a request for this long, a member stops these barriers. */
 #define IDLE_NS (30000 * MS)
-/* Long polls time out at multiples of this time, so that one pass answers many. */
+/* Long polls time out at multiples of this time, so that one pass over the queue answers many. */
 #define POLL_GRID_NS (100 * MS)
-/* A round of long polls is followed by a pause of this many times its processor time. */
+/* After a change, all waiting long polls are served in one round. The next round waits for this
+ * many times the CPU time that the last one took. */
 #define ROUND_PAUSES 10
 #define ROUND_PAUSE_NS_MIN (5 * MS)
 #define ROUND_PAUSE_NS_MAX (300 * MS)
-/* Requests that do not wait get half of a processor, once they have used up a burst. */
+/* Jumps and catch-up reads (bulk requests) may use half of a CPU, after an initial burst. */
 #define BULK_PAUSES 2
 #define BULK_BURST_NS (200 * MS)
 #define BULK_SLICE_NS (2 * MS)
 #define JUMPS_MAX 256u
-/* A check can be done later, so it is refused if this many jumps wait. */
+/* A mirror's periodic comparison of checksums can be repeated later. So it is refused if this many
+ * jump requests are queued. */
 #define JUMPS_MAX_FOR_CHECK 4u
 #define SHARED_PAGES 64u
 #define LABEL_BUCKETS 1024u
@@ -42,16 +44,17 @@ struct waiter {
 	struct span route;
 	uint32_t paths_hash;
 	unsigned *label_count; /* The entry of feed.label_counts that counts this request. */
-	/* The mirror needs no revision between its own and this one. It is 0 until the position
-	 * has been verified. */
+	/* No revision after the mirror's own, up to this one, changes the mirror's paths. The value
+	 * is 0 until the request's position has been verified. */
 	uint64_t scanned;
 	int64_t arrived_ns;
 	int64_t due_ns;
-	uint8_t bytes[]; /* The route, and then the message. */
+	uint8_t bytes[]; /* The return address of the request, and then its message. */
 };
 TAILQ_HEAD(queue, waiter);
 
-/* A page of one round. All mirrors with the same paths and position get the same page. */
+/* An answer that is cached for one round of long polls. All mirrors with the same paths and
+ * position get the same page. */
 struct shared_page {
 	bool valid;
 	uint64_t after;
@@ -88,13 +91,15 @@ struct feed {
 	int barrier_error;
 	int64_t barrier_began_ns;
 	int64_t confirmed_ns; /* The start of the last barrier that has succeeded. */
-	/* A barrier has ended since the feed was idle, so confirmed_ns has a meaning. */
+	/* True if a read barrier has ended since the feed was last idle. Until then, confirmed_ns
+	 * is out of date. */
 	bool probed;
 
 	bool round_wanted;
 	int64_t round_ns;     /* The earliest time of the next round. */
 	int64_t polls_due_ns; /* The time at which the next long poll times out. */
-	int64_t bulk_ns;      /* The time by which the work on other requests is paid for. */
+	/* The rate limit for jumps and catch-up reads: none is served before this time. */
+	int64_t bulk_ns;
 
 	struct shared_page *shared; /* SHARED_PAGES pages, or NULL until the first round. */
 	struct page page;
@@ -207,8 +212,9 @@ static void reply_history(struct feed *f, struct waiter *w, int error, const str
 
 /* --- admission --- */
 
-/* Returns false if this node has made the position's revision at another time. Of a gap in a
- * mirror's history, only an upper bound of the time is known. */
+/* Returns false if the mirror and this node have different times for the mirror's revision, so
+ * their histories have diverged. If this node is a mirror that has skipped the revision, it knows
+ * only an upper bound of the time. */
 static bool has_same_history(struct feed *f, const struct feed_position *p)
 {
 	struct mvcc_commit c;
@@ -321,7 +327,8 @@ static void admit(struct feed *f, struct waiter *w)
 	const struct feed_request *r = &w->request;
 	const bool polls = r->type == FEED_FOLLOW && r->wait_ms > 0 && r->cursor.rev.main == 0;
 	uint8_t status = verdict(f, w);
-	/* This node may soon have the mirror's revision, and will have it after a barrier. */
+	/* A mirror that is ahead of this node is refused, unless its request can wait. This node
+	 * may catch up during a long poll, and does so in a read barrier. */
 	const bool admitted =
 		status == FEED_OK || (status == FEED_BEHIND && (polls || r->type > FEED_JUMP));
 	const bool foreign = status == FEED_OTHER_CLUSTER || status == FEED_OTHER_HISTORY;
@@ -365,7 +372,8 @@ static const struct shared_page *read_shared(struct feed *f, const struct waiter
 	return s;
 }
 
-/* Answers a long poll if there is something to say, or if its time is up. */
+/* Answers a long poll if the mirror's paths or the revocations have changed, if the request must be
+ * refused, or if it has timed out. */
 static void serve_poll(struct feed *f, struct waiter *w)
 {
 	const bool due = f->now_ns >= w->due_ns || w->request.labels_version < f->labels.version;
@@ -384,7 +392,8 @@ static void serve_poll(struct feed *f, struct waiter *w)
 		refuse(f, w, status);
 }
 
-/* Visits the long polls that have timed out, and in a round all others too. */
+/* Answers the long polls that have timed out. If a change is pending and the pause after the last
+ * round is over, serves all other long polls too. */
 static void serve_polls(struct feed *f)
 {
 	const bool round = f->round_wanted && f->now_ns >= f->round_ns;
@@ -414,7 +423,8 @@ static void serve_polls(struct feed *f)
 	f->round_wanted = false;
 }
 
-/* Makes the long polls of one mirror time out now, or with NULL those of all. */
+/* Makes the long polls of the mirror that has sent `of` time out now. If `of` is NULL, all long
+ * polls time out. */
 static void end_polls(struct feed *f, const struct waiter *of)
 {
 	for (struct waiter *w = TAILQ_FIRST(&f->polls); w; w = TAILQ_NEXT(w, link))
@@ -422,7 +432,7 @@ static void end_polls(struct feed *f, const struct waiter *of)
 			w->due_ns = f->polls_due_ns = f->now_ns;
 }
 
-/* --- requests that do not wait --- */
+/* --- bulk requests: jumps and catch-up reads --- */
 
 static void serve_jump(struct feed *f, struct waiter *w)
 {
@@ -464,7 +474,7 @@ static bool has_bulk(const struct feed *f)
 	return !TAILQ_EMPTY(&f->catch_ups) || !TAILQ_EMPTY(&f->jumps);
 }
 
-/* Serves such requests for one time slice, and jumps last. */
+/* Serves the queued catch-up reads, and then the jumps, for one time slice. */
 static void serve_bulk(struct feed *f)
 {
 	if (!has_bulk(f) || f->now_ns < f->bulk_ns)
@@ -502,8 +512,9 @@ static void answer_barrier(struct feed *f, struct waiter *w)
 		refuse(f, w, status);
 		return;
 	}
-	/* If the search fails, the mirror needs the newest revision. Its long poll must then bring
-	 * that revision, even if nothing has changed in its paths. */
+	/* If the last change in the mirror's paths can't be found, the mirror must wait for the
+	 * newest revision. Its long poll is ended, so that it learns that revision even if its
+	 * paths are unchanged. */
 	if (page_last_change(f->m, &w->grant.paths, w->scanned, f->head.revision, &a.needs) != 0)
 		end_polls(f, w);
 	reply(f, w, &a);
@@ -572,7 +583,8 @@ static void refresh(struct feed *f)
 
 static int64_t next_run_ns(const struct feed *f)
 {
-	/* A revocation makes no revision, so only a timer notices it. */
+	/* A revocation creates no revision, so nothing wakes the feed for it. The feed polls
+	 * instead while requests are open. */
 	int64_t next_ns = f->count > 0 ? f->now_ns + PROBE_NS : INT64_MAX;
 
 	if (is_probing(f) && !f->barrier_runs)

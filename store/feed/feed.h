@@ -1,7 +1,8 @@
 /* feed.h: answers the requests of mirrors, on a member or on another mirror.
  *
  * The feed keeps nothing about a mirror but its open request. It has no socket, thread or clock of
- * its own. One thread owns it, passes it messages and the time, and supplies the ports.
+ * its own. One thread owns it, passes it messages and the time, and supplies the callbacks in
+ * struct feed_ports.
  *
  * The feed limits its own processor time, so a thousand mirrors don't slow their upstream down.
  * After each round of long polls it pauses, which lets the next round carry more changes. */
@@ -11,10 +12,11 @@
 #include "store/feed/keyring.h"
 #include "store/feed/message.h"
 
-/* The limit for open requests. A request gets FEED_UNAVAILABLE if its label has as many of them as
- * are still free. So one label takes at most half, and leaves room for the others. */
+/* The limit for open requests. A request gets FEED_UNAVAILABLE if its label already holds as many
+ * slots as are still free. So one label takes at most half, and leaves room for the others. */
 #define FEED_REQUESTS_MAX 8192u
-/* The owner must end a read barrier after this time. */
+/* The owner of the feed must call feed_barrier_done within this time after a read barrier has
+ * begun. */
 #define FEED_BARRIER_NS INT64_C(2000000000)
 /* No request waits longer than this, whatever it asks for. */
 #define FEED_WAIT_NS_MAX INT64_C(8000000000)
@@ -36,8 +38,9 @@ struct feed_ports {
 	void (*describe)(void *ctx, struct feed_source *out);
 	/* Sends an answer to the place that `route` names. */
 	void (*reply)(void *ctx, struct span route, struct span message);
-	/* Begins a read barrier, which the owner ends with feed_barrier_done. With `birth`, the
-	 * cluster must also get its birth number. Only one barrier runs at a time. */
+	/* Begins a read barrier, which the owner ends with feed_barrier_done. If `birth` is true,
+	 * the owner must also propose the cluster's birth number (store/state/labels.h). Only one
+	 * barrier runs at a time. */
 	void (*barrier)(void *ctx, bool birth);
 	/* Reports each request that was admitted, or `refused` because its mirror has another
 	 * history. This callback may be NULL. */
@@ -60,10 +63,11 @@ void feed_free(struct feed *f);
  * message was denied, because it has no valid key. */
 bool feed_receive(struct feed *f, struct span route, struct span message, int64_t now_ns);
 void feed_barrier_done(struct feed *f, int error);
-/* Does a bounded amount of work, and returns the monotonic time of the next call. Call it also
- * after each of the two functions above, and after each new revision while feed_has_polls. */
+/* Does a bounded amount of work, and returns the monotonic time at which to call it again. Also
+ * call it after feed_receive and feed_barrier_done, and after each new revision while
+ * feed_has_polls returns true. */
 int64_t feed_run(struct feed *f, int64_t now_ns);
-/* Returns true if a new revision needs a call of feed_run before the time that it has returned. */
+/* Returns true if the owner must call feed_run as soon as the store has a new revision. */
 bool feed_has_polls(const struct feed *f);
 /* Returns the number of requests that have no answer yet. */
 unsigned feed_open_requests(const struct feed *f);

@@ -21,7 +21,7 @@ struct item {
 	uint8_t type; /* An enum item_type. */
 	/* The record of ITEM_RECORD, without sub-revisions. ITEM_SAME sets only its key. */
 	struct record record;
-	uint32_t digest; /* In a jump, the item_digest of the file. */
+	uint32_t digest; /* In an answer to FEED_JUMP, the checksum of the file (item_digest). */
 	uint32_t block;
 	struct span data; /* The bytes of ITEM_BLOCK, or the author of ITEM_REVISION. */
 	uint64_t revision;
@@ -33,8 +33,8 @@ void item_encode(struct writer *w, const struct item *i);
  * malformed, or has a record that a mirror with these paths must not store. */
 bool item_decode(struct reader *r, const struct mirror_paths *paths, struct item *out);
 
-/* Returns a record as a mirror with these paths sees it. A directory above the paths keeps its
- * owner, mode and ACL, but nothing that tells of its other children. The result borrows from `r`
+/* Returns a record as a mirror with these paths sees it. An ancestor directory of the paths keeps
+ * its owner, mode and ACL, but nothing that reveals its other children. The result borrows from `r`
  * and from `scratch`. */
 struct record item_view(const struct mirror_paths *paths, const struct record *r,
 			struct writer *scratch);
@@ -42,8 +42,8 @@ struct record item_view(const struct mirror_paths *paths, const struct record *r
 /* Computes the checksum of a record and its blocks, which is the same on all nodes. `view` comes
  * from item_view. With `verify`, each block is read, and a damaged one gives -EIO. */
 int item_digest(struct mvcc *m, const struct record *view, bool verify, uint32_t *out);
-/* These two functions compute the same checksum step by step: first over the record, and then over
- * the CRC32C of each block. */
+/* These two functions compute the checksum of item_digest step by step: first over the record, and
+ * then over the CRC32C of each block. */
 uint32_t item_digest_begin(const struct record *view);
 uint32_t item_digest_add(uint32_t digest, uint32_t block_crc);
 

@@ -89,7 +89,8 @@ static int key_file_load(const char *file, struct key_file **out, char *why, siz
 
 	if (error)
 		return error;
-	/* sodium_malloc aligns the memory only as well as its size is aligned, which sizeof is. */
+	/* sodium_malloc aligns its result only if the size is a multiple of the alignment. The size
+	 * of a struct always is. */
 	struct key_file *keys = sodium_malloc(sizeof(*keys));
 	if (!keys)
 		abort();

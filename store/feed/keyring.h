@@ -3,10 +3,10 @@
  * A member's keyring is the cluster's secret. A mirror's keyring is its key file, which holds two
  * keys while the cluster's key is changed.
  *
- * A mirror's key is derived from its parent's key and a ticket. The ticket holds the label, the
- * stamp and the paths, encrypted with the parent's key. Each request carries the tickets of its key
- * and of all keys above. So every holder of a key further up can derive the key, and nobody stores
- * it. Any number of threads may share a keyring. */
+ * A mirror's key is derived from its parent's key and a ticket. The ticket holds the label, its
+ * revocation stamp (store/state/labels.h) and the paths, encrypted with the parent's key. Each
+ * request carries the tickets of its key and of all ancestor keys. So the holder of any ancestor
+ * key can derive the key, and no upstream stores it. Any number of threads may share a keyring. */
 #ifndef TALLY_STORE_FEED_KEYRING_H
 #define TALLY_STORE_FEED_KEYRING_H
 
@@ -20,16 +20,17 @@ struct keyring *keyring_of_member(const struct secret *secret);
 /* Loads a mirror's key file, which is checked like a secret file (base/secret.h). On failure,
  * returns a negative errno and writes one line to `why`. */
 int keyring_load(const char *file, struct keyring **out, char *why, size_t why_size);
-/* Reads a mirror's key file again, and returns the number of keys. On failure, the keys stay. */
+/* Reads a mirror's key file again, and returns the number of keys. On failure, the old keys stay in
+ * use. */
 int keyring_reload(struct keyring *k, const char *file, char *why, size_t why_size);
 /* Returns how often the key file was read again. */
 unsigned keyring_reloads(const struct keyring *k);
 /* Wipes and frees a keyring, which may be NULL. */
 void keyring_free(struct keyring *k);
-/* Gets the grant of a mirror's first key. */
+/* Gets the label and the paths that the keyring's first key allows. */
 void keyring_grant(struct keyring *k, struct grant *out);
-/* Copies the keys of a keyring, and returns their number. A member has the roots of the tree of
- * keys. Wipe the copies with keyring_keys_wipe. */
+/* Copies the keys of a keyring, and returns their number. A member's keys are the root keys, from
+ * which those of all mirrors are derived. Wipe the copies with keyring_keys_wipe. */
 unsigned keyring_keys(struct keyring *k, struct mirror_key out[SECRET_KEYS_MAX]);
 void keyring_keys_wipe(struct mirror_key keys[SECRET_KEYS_MAX]);
 
@@ -59,7 +60,8 @@ int exchange_open_request(struct keyring *k, uint8_t *message, size_t size, stru
 /* Replaces the content of `out` by the encrypted answer, which is `head` followed by `rest`. */
 void exchange_seal_answer(const struct exchange *x, struct span head, struct span rest,
 			  struct writer *out);
-/* Replaces the content of `out` by the plain answer to a request that could not be opened. */
+/* Replaces the content of `out` by the unencrypted denial, which answers a request that could not
+ * be decrypted. */
 void exchange_deny(struct writer *out);
 /* Decrypts an answer in place. Returns -EACCES for the answer of exchange_deny. Returns -EBADMSG
  * for any other message that is not the authentic answer to this request. */

@@ -21,10 +21,12 @@
 enum feed_request_type {
 	/* Asks for the revisions after `position`. Without any, the server waits up to wait_ms. */
 	FEED_FOLLOW = 1,
-	/* Asks for the state at the revision cursor.rev.main, or with 0 at the newest. A file that
-	 * has not changed since `position` comes as a checksum, unless `everything` is set. */
+	/* Asks for a snapshot of the mirror's paths at the revision cursor.rev.main, or with 0 at
+	 * the newest. A file that has not changed since `position` comes as a checksum, unless
+	 * `everything` is set. */
 	FEED_JUMP = 2,
-	/* Asks for a read barrier. The answer has the upstream's position after it, and `needs`. */
+	/* Asks the upstream to pass a read barrier. The answer has the upstream's position after
+	 * the barrier, and in `needs` the revision that readers must wait for. */
 	FEED_BARRIER = 3,
 	/* Tells the upstream about the mirrors that the sender feeds. */
 	FEED_REPORT = 4
@@ -38,9 +40,11 @@ enum feed_status {
 	FEED_OLD_MEMBERS,   /* Some members run a version without mirrors. */
 	FEED_REVOKED,       /* The request's key is revoked. */
 	FEED_OTHER_CLUSTER, /* The position names another cluster, or another birth number. */
-	FEED_OTHER_HISTORY, /* The upstream made the position's revision at another time. */
-	FEED_BEHIND,        /* The upstream does not have the position's revision yet. */
-	FEED_COMPACTED,     /* The upstream has deleted the history that the request needs. */
+	/* The upstream has another time for the position's revision, so the two histories have
+	 * diverged. */
+	FEED_OTHER_HISTORY,
+	FEED_BEHIND,    /* The upstream does not have the position's revision yet. */
+	FEED_COMPACTED, /* The upstream has deleted the history that the request needs. */
 	FEED_STATUSES
 };
 
@@ -52,9 +56,9 @@ struct feed_position {
 	int64_t time_ns; /* The time at which the revision was made. */
 };
 
-/* The place at which a revision or a jump goes on, if it takes several answers. The mirror sends it
- * back unchanged. A zeroed cursor stands for the beginning. Another upstream can go on with a jump,
- * but not with a revision, because its sub-revisions may differ. */
+/* The place at which a revision or a jump continues, if it takes several answers. The mirror sends
+ * the cursor back unchanged. A zeroed cursor stands for the beginning. Only a jump can continue at
+ * another upstream, because upstreams may number the records of a revision differently. */
 struct feed_cursor {
 	struct rev rev;  /* The next record of a revision, or in `main` the revision of a jump. */
 	struct span key; /* The next key of a jump. */
@@ -97,8 +101,8 @@ struct feed_answer {
 	/* After a barrier, the revision that a reader must wait for. No later revision up to
 	 * `position` concerns the mirror's paths. */
 	uint64_t needs;
-	/* The upstream had every completed write at this time, counted from the request's arrival.
-	 * The value is often negative. */
+	/* The time at which the upstream last knew that it had every completed write. It is
+	 * relative to the request's arrival, and so often negative. */
 	int64_t current_ns;
 	struct feed_cursor cursor;
 	/* The table of revoked labels (labels_encode_for), or nothing if the mirror has it. */

@@ -32,7 +32,8 @@
 _Static_assert((2 + TICKET_OVERHEAD + TICKET_TEXT_BYTES) * LABEL_DEPTH_MAX <= MIRROR_TICKETS_BYTES,
 	       "the largest tickets fit");
 
-/* Each use of a key has its own BLAKE2b personalization, so no result stands in for another. */
+/* Each use of a key has its own BLAKE2b personalization, so a hash for one use is never valid for
+ * another. */
 static const uint8_t for_nonce[16] = "tallyfs 1 nonce", for_ticket[16] = "tallyfs 1 seal",
 		     for_child[16] = "tallyfs 1 child";
 
@@ -99,7 +100,8 @@ int mirror_key_derive(struct mirror_key *k, const char *component, uint64_t stam
 	return 0;
 }
 
-/* Replaces *k by the child that the ticket describes. `twin` takes the same step, or is NULL. */
+/* Replaces *k by the child that the ticket describes. Unless `twin` is NULL, it is replaced by its
+ * own child with the same label and paths. */
 static bool key_open_ticket(struct mirror_key *k, struct mirror_key *twin, struct span ticket)
 {
 	uint8_t text[TICKET_TEXT_BYTES], key[MIRROR_KEY_BYTES];

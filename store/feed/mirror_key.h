@@ -33,8 +33,9 @@ int mirror_key_derive(struct mirror_key *k, const char *component, uint64_t stam
 /* Replaces *k by the key that has `tickets`. Returns -EACCES unless that is *k itself, or a key
  * below it that mirror_key_derive can make. *k is then undefined. */
 int mirror_key_descend(struct mirror_key *k, struct span tickets);
-/* Works like mirror_key_descend, and takes the same steps from `twin`, which may be NULL. So one
- * grant gets a key under each of two keys of the cluster. */
+/* Works like mirror_key_descend. Unless `twin` is NULL, it also derives the key with the same label
+ * and paths from `twin`. So while the cluster has an old and a new key, a mirror gets a key under
+ * each. */
 int mirror_key_descend_twin(struct mirror_key *k, struct mirror_key *twin, struct span tickets);
 void mirror_key_wipe(struct mirror_key *k);
 

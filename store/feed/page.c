@@ -15,16 +15,17 @@
 #define HISTORY_WORK_MAX 32768u
 #define JUMP_WORK_MAX 4096u
 
-/* The state of one call. */
+/* The state of reading one page from the store. */
 struct reading {
 	struct mvcc *m;
 	const struct mirror_paths *paths;
 	struct page *page;
 	const struct feed_cursor *from;
-	uint64_t base;     /* The mirror has this revision. */
+	uint64_t base;     /* The revision that the mirror has already. */
 	uint64_t last;     /* No later revision is read. */
 	uint64_t revision; /* The revision whose records are being read, or 0. */
-	bool announced;    /* The mirror has got the ITEM_REVISION of that revision. */
+	/* True once the ITEM_REVISION that begins `revision` has been written. */
+	bool announced;
 	size_t whole_size; /* The size of the items that belong to earlier revisions. */
 	/* A tsearch(3) tree of struct first_name for the revision names_of, or NULL. */
 	void *first_names;
@@ -38,7 +39,7 @@ struct reading {
 struct known {
 	uint64_t revision;
 	uint32_t blocks;
-	bool linked; /* The mirror has just got all blocks, with another hard link. */
+	bool linked; /* True if all blocks were just sent under another hard link of the file. */
 };
 
 /* The first record of an inode within one revision and within the paths. */
@@ -69,7 +70,8 @@ static bool is_full(const struct reading *r)
 
 static int finish(const struct reading *r)
 {
-	/* A snapshot has replaced the store, or the revision is gone for another reason. */
+	/* These errors mean that the revision is gone, for example because a Raft snapshot has
+	 * replaced the store. */
 	return r->error == -ESTALE || r->error == -ENOENT ? -ENODATA : r->error;
 }
 
@@ -195,7 +197,8 @@ static bool is_repeated_in_revision(struct reading *r, const struct record *file
 	return first && (*first)->sub < file->stored.sub;
 }
 
-/* A key above the paths concerns a mirror only as a directory, and not for its children. */
+/* Returns true if the mirror must get this change. An ancestor of the mirror's paths counts only if
+ * it is or was a directory, and not if only its entries have changed. */
 static bool concerns_mirror(struct reading *r, const struct mvcc_event *e)
 {
 	const enum path_place place = paths_place(r->paths, e->key);
@@ -223,7 +226,8 @@ static void announce_revision(struct reading *r)
 	r->announced = true;
 }
 
-/* Ends a full page after its last whole revision. Without one, the page ends at the cursor. */
+/* Ends a full page after its last whole revision. If the page holds no whole revision, it ends
+ * within the current one, and gets a cursor. */
 static void end_within_revision(struct reading *r, struct rev at, uint32_t part)
 {
 	r->over = r->page->more = true;
@@ -338,8 +342,8 @@ static void end_within_jump(struct reading *r, struct span key, uint32_t part)
 	r->over = p->more = true;
 }
 
-/* Returns true if the jump has the same file under a smaller key. Only the file's first current
- * name is tried, because the store lists no hard links of the past. */
+/* Returns true if the jump has already sent this file under another hard link. Only the file's
+ * first current name is tried, because the store lists no hard links of the past. */
 static bool is_repeated_in_jump(struct reading *r, const struct record *file)
 {
 	struct mvcc_list names = {0};
@@ -360,13 +364,15 @@ static bool is_repeated_in_jump(struct reading *r, const struct record *file)
 	return repeated;
 }
 
-/* Adds a file in full, or only its checksum. The root and the directories above the paths always
- * come in full, because a mirror gives them records of its own. */
+/* Adds a file to a page of a jump: in full, or only as a checksum if the mirror has it. The root
+ * and the ancestors of the paths always come in full, because a mirror stores its own records for
+ * them. */
 static bool add_state(struct reading *r, const struct record *stored, uint32_t *part)
 {
 	struct item file = {.type = ITEM_RECORD,
 			    .record = item_view(r->paths, stored, &r->page->scratch)};
-	/* The mirror verifies the checksum, in case the key had another file at its revision. */
+	/* Assumes that the mirror has the old blocks of this file. If the key named another file at
+	 * the mirror's revision, the mirror notices that by the checksum. */
 	struct known known = {.revision = r->base,
 			      .blocks = stored->created.main <= r->base ? UINT32_MAX : 0};
 

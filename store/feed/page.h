@@ -14,7 +14,8 @@ struct page {
 	struct writer items;
 	/* True if the page ends before what was asked for. */
 	bool more;
-	/* If a page of history has `more`: the last revision that it covers in full. */
+	/* If `more` is set after page_history, this is the last revision that the page covers in
+	 * full. */
 	uint64_t revision;
 	/* The place to go on, if the page ends within a revision or a jump. Otherwise zeroed. */
 	struct feed_cursor cursor;

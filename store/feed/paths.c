@@ -1,4 +1,5 @@
-/* Builds sets of paths, and places keys relative to them. */
+/* Builds the sets of paths that mirrors may read, and tells whether a key is inside, above or
+ * outside a set. */
 #include "store/feed/paths.h"
 
 #include "base/escape.h"
@@ -90,8 +91,9 @@ enum path_place paths_place(const struct mirror_paths *p, struct span key)
 	return place;
 }
 
-/* Makes *best the range of the key `stem`, or of the keys below it. It does so only if that range
- * ends after `from`, and before the best range so far. The ranges of a set do not overlap. */
+/* Considers one range of keys: the key `stem` alone, or with `below` the keys below it. Stores the
+ * range in *best if it ends after `from`, and before the range in *best. The ranges of a set do not
+ * overlap. */
 static void consider_range(struct span stem, bool below, struct span from, struct key_range *best)
 {
 	char end[sizeof(best->end)];

@@ -1,4 +1,5 @@
-/* The fleet table. Each entry has a fixed slot in an array, whose index is the cursor of a page. */
+/* The table of mirrors. Each entry has a fixed slot in an array, and the index of a slot serves as
+ * the cursor for paging. */
 #include "store/fleet/fleet.h"
 
 #include "store/fleet/shares.h"
@@ -8,11 +9,13 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* A reader holds the mutex for at most this many slots, so requests never wait long. */
+/* A listing releases the mutex after this many slots, so the requests of mirrors never wait
+ * long. */
 #define SLOTS_AT_ONCE 4096u
 #define NO_SLOT UINT32_MAX
 
-/* The newest run of revisions that do not concern one set of paths: above `after`, up to `last`. */
+/* The newest run of revisions that change nothing in one set of paths. It begins above `after`, and
+ * ends with `last`. */
 struct progress {
 	struct index_link link; /* This field must be first. */
 	uint64_t after;
@@ -24,13 +27,15 @@ struct entry {
 	struct index_link link; /* This field must be first. */
 	struct share_seat seat;
 	uint32_t slot;
-	struct fleet_row row; /* The age in this row counts up to `stored_ns`. */
+	struct fleet_row row; /* The age in this row is as of the time `stored_ns`. */
 	int64_t stored_ns;
-	/* The progress of the mirror's paths. For a reported row, these are the reporter's paths,
-	 * which cover those of the mirror. */
+	/* The newest revisions that change nothing in the mirror's paths. If another mirror has
+	 * reported the row, that mirror's paths are used, which cover those of the row. */
 	struct progress *progress;
 	uint64_t report_sequence; /* The sequence number of the mirror's own last FEED_REPORT. */
-	bool reported; /* The upstream was told the present flags, and `reported_reached`. */
+	/* True if this node has reported the row's current flags to its upstream, together with the
+	 * revision `reported_reached`. */
+	bool reported;
 	uint64_t reported_reached;
 };
 
@@ -49,7 +54,9 @@ struct fleet {
 	uint32_t slots_count;
 	uint32_t slots_capacity;
 	uint32_t first_free;
-	uint32_t sweep; /* The slot that is checked next for an entry to forget. */
+	/* Each request checks one slot for an expired entry. This is the slot that was checked
+	 * last. */
+	uint32_t sweep;
 };
 
 static void *fleet_allocate(size_t size)
@@ -198,7 +205,8 @@ static void fleet_merge(struct fleet *f, const struct fleet_row *row, uint64_t p
 		e->reported &= !fleet_row_is_silent(&known);
 		entry_store(f, e, row, paths_hash, now_ns);
 	} else if (row->sender.sequence == known.sender.sequence && !known.refused) {
-		/* A reporter can learn between two requests that its mirror has reached more. */
+		/* The row tells of no new request. But the reporting mirror may have learned that
+		 * later revisions change nothing in the paths, which raises `reached`. */
 		e->row.reached = MAX(e->row.reached, row->reached);
 	}
 }
@@ -253,7 +261,8 @@ static struct entry *fleet_visit(struct fleet *f, uint32_t slot, int64_t now_ns)
 void fleet_heard(struct fleet *f, const struct fleet_contact *c)
 {
 	const uint64_t paths_hash = progress_hash(f, &c->grant->paths);
-	/* A mirror that fetches all files anew does not trust the revision that it has. */
+	/* A mirror that is refused, or that fetches all files again, counts as having no
+	 * revision. */
 	const bool has_nothing = c->refused || c->request->everything;
 	const struct fleet_row row = {.sender = c->request->sender,
 				      .label = c->grant->label,

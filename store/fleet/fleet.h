@@ -20,7 +20,7 @@ struct fleet *fleet_new(size_t rows_max);
 /* Frees a table, which may be NULL. */
 void fleet_free(struct fleet *f);
 
-/* One authentic request of a mirror. */
+/* One authenticated request of a mirror. */
 struct fleet_contact {
 	const struct feed_request *request;
 	const struct grant *grant;
@@ -36,7 +36,7 @@ void fleet_heard(struct fleet *f, const struct fleet_contact *c);
 void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_t after,
 		      uint64_t last);
 
-/* The circumstances under which the table is read. */
+/* The revocations and the time that apply to one reading of the table. */
 struct fleet_view {
 	const struct labels *labels; /* The rows with revoked keys are left out. */
 	int64_t now_ns;
@@ -54,7 +54,8 @@ uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, 
 
 struct fleet_counts {
 	uint64_t mirrors;
-	uint64_t behind; /* The mirrors that are heard, but lack a change in their paths. */
+	/* The number of mirrors that are not silent, but lack a change in their paths. */
+	uint64_t behind;
 	uint64_t silent;
 };
 /* Adds one row to the counts. `revision` is the newest revision. */

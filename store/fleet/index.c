@@ -1,4 +1,4 @@
-/* A chained hash table that doubles its buckets when it holds as many links. */
+/* A chained hash table. It doubles its number of buckets when it has as many entries as buckets. */
 #include "store/fleet/index.h"
 
 #include <sodium.h>

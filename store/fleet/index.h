@@ -1,7 +1,7 @@
 /* index.h: a hash table of structs that embed a struct index_link.
  *
- * A key is known only by its SipHash under a random secret. So nobody can choose keys that collide,
- * and keys with equal hashes count as equal. The caller serializes all calls. */
+ * A key is known only by its SipHash under a random secret. So an attacker can't choose keys that
+ * collide, and keys with equal hashes count as equal. The caller serializes all calls. */
 #ifndef TALLY_STORE_FLEET_INDEX_H
 #define TALLY_STORE_FLEET_INDEX_H
 
@@ -15,7 +15,7 @@ struct index_link {
 struct fleet_index {
 	uint8_t secret[16];
 	struct index_link **buckets;
-	size_t buckets_count; /* A power of two. */
+	size_t buckets_count; /* The number of buckets, which is a power of two. */
 	size_t count;
 };
 

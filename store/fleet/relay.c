@@ -47,7 +47,8 @@ void relay_ask(struct relay *r, uint64_t member, uint32_t cursor, struct store_o
 		relay_complete(op, -EBUSY, (struct span){0});
 }
 
-/* Removes a question, and returns its operation. The last question takes its place. */
+/* Removes a pending question, and returns its operation. The last element of the array fills the
+ * gap. */
 static struct store_op *relay_remove(struct relay *r, unsigned index)
 {
 	struct store_op *op = r->questions[index].op;

@@ -10,7 +10,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-/* This limit keeps the pages in flight far below the transport's queue, which Raft shares. */
+/* The limit on pending questions. It keeps the pages in flight from filling the transport's queue,
+ * which Raft uses too. */
 #define RELAY_QUESTIONS_MAX 32u
 #define RELAY_TIMEOUT_NS INT64_C(1000000000)
 
@@ -41,7 +42,7 @@ struct relay {
 
 /* `first_id` is the wall-clock time, so an answer to an earlier process matches no question. */
 void relay_init(struct relay *r, const struct relay_ports *ports, uint64_t first_id);
-/* No question may be left. */
+/* Frees the relay's resources. No question may be pending. */
 void relay_done(struct relay *r);
 /* Asks a member for the page at `cursor`. op->done gets the page in result.reply, -ETIMEDOUT, or at
  * once -EBUSY. Any thread may call this, and must then make the loop call relay_run. */

@@ -10,23 +10,29 @@
 
 /* A node reports each mirror that it knows to its upstream at least this often. */
 #define FLEET_REFRESH_NS INT64_C(5000000000)
-/* A mirror counts as silent after this time without a request. That is over three long polls. */
+/* A mirror counts as silent after this time without a request. An idle mirror asks more than three
+ * times in this period. */
 #define FLEET_SILENT_NS INT64_C(10000000000)
-/* Rows are not passed on beyond this level, so they die out in a circle of mirrors. */
+/* A row is reported upstream through at most this many mirrors. So it does not circulate forever if
+ * mirrors follow each other in a circle. */
 #define FLEET_LEVEL_MAX 16u
 #define FLEET_PAGE_BYTES_MAX FEED_REPORT_BYTES_MAX
 #define FLEET_ROW_BYTES_MAX 320u
 
 struct fleet_row {
-	struct feed_sender sender; /* The mirror's own words, from its last request. */
+	/* The name, version and revision that the mirror has sent in its last request. */
+	struct feed_sender sender;
 	struct label label;
-	/* The mirror has every change up to this revision that concerns its paths. This can exceed
-	 * sender.revision, which other changes move only with the mirror's next request. */
+	/* The mirror has every change in its paths up to this revision. This can exceed
+	 * sender.revision, because an idle mirror learns of revisions outside its paths only when
+	 * its long poll ends. */
 	uint64_t reached;
 	int64_t age_ns; /* The time since the mirror's last request. */
 	uint8_t level; /* 1 if the node feeds the mirror itself, 2 through one mirror, and so on. */
-	bool old_key;  /* The mirror's key stems from the second key of its upstream. */
-	bool refused;  /* The mirror has another history than its upstream, and does not follow. */
+	/* True if the mirror still uses the old key during a key rotation: the second key of its
+	 * upstream. */
+	bool old_key;
+	bool refused; /* The mirror has another history than its upstream, and does not follow. */
 };
 
 /* Returns true if the mirror has made no request for too long. Each level adds FLEET_REFRESH_NS. */
@@ -44,7 +50,8 @@ bool fleet_row_next(struct reader *r, struct fleet_row *out);
 struct fleet_page {
 	uint64_t revision; /* The node's own revision. */
 	uint32_t next;     /* The cursor of the next page, or 0 after the last page. */
-	bool of_mirror;    /* The node is a mirror, so no other table belongs to its fleet. */
+	/* True if the node is a mirror. tallyctl then asks no other node for its table. */
+	bool of_mirror;
 	/* True if the cluster has never had a mirror, so all tables are empty. */
 	bool unused;
 	struct span rows;

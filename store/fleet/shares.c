@@ -15,7 +15,7 @@ void shares_done(struct shares *s)
 	fleet_index_done(&s->labels);
 }
 
-/* Returns the share of the whole label `name`, and creates it below `parent` if it is new. */
+/* Returns the tree node for the full label `name`, and creates it below `parent` if it is new. */
 static struct share *share_get(struct shares *s, struct share *parent, struct span name)
 {
 	const uint64_t hash = fleet_index_hash(&s->labels, name);
@@ -36,7 +36,8 @@ static struct share *share_get(struct shares *s, struct share *parent, struct sp
 	return share;
 }
 
-/* Makes a share and each of its ancestors the first child, where it has outgrown the first one. */
+/* Moves a label to the front of its siblings if it has more rows than the first of them. Does the
+ * same for each of its ancestors. */
 static void share_promote(struct share *share)
 {
 	for (; share->parent; share = share->parent) {

@@ -20,7 +20,8 @@ struct share_seat {
 struct share {
 	struct index_link link; /* This field must be first. */
 	struct share *parent;
-	/* The first child is the largest, as of the last request of each child. */
+	/* The first child is the one with the most rows. The order is updated only when a child's
+	 * mirror makes a request. */
 	LIST_HEAD(, share) children;
 	LIST_ENTRY(share) sibling;
 	TAILQ_HEAD(, share_seat) seats; /* The label's own rows, the longest silent one first. */
@@ -34,13 +35,15 @@ struct shares {
 };
 
 void shares_init(struct shares *s);
-/* All seats must have been removed. */
+/* Frees the tree. Each row must have been removed with shares_remove. */
 void shares_done(struct shares *s);
 void shares_add(struct shares *s, struct share_seat *seat, const char *label);
 void shares_remove(struct shares *s, struct share_seat *seat);
-/* Notes that the seat's mirror was heard just now. */
+/* Notes that the mirror of this row has just made a request, so the row is the last of its label to
+ * be dropped. */
 void shares_touch(struct share_seat *seat);
-/* Returns the seat to drop next. There must be at least one seat. */
+/* Returns the seat of the row that a full table should drop. The tree must hold at least one
+ * row. */
 struct share_seat *shares_victim(struct shares *s);
 
 #endif

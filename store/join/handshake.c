@@ -77,7 +77,8 @@ void handshake_knock(struct handshake *h, const struct token *t, const char *add
 	writer_raw(out, mac, MAC_BYTES);
 }
 
-/* Decodes a knock whose token has the role `role`, and verifies its MAC. */
+/* Decodes the first message of a join (the knock), and verifies its MAC. Its token must have the
+ * role `role`. */
 static int knock_open(const struct secret *key, struct span message, enum token_role role,
 		      struct knock *out)
 {

@@ -1,4 +1,5 @@
-/* Both sides of a mirror's join. A member answers a knock with a wrong MAC by "tlyJ" alone. */
+/* Both sides of a mirror's join. If the first message has a wrong MAC, the member answers only with
+ * the magic bytes "tlyJ". */
 #include "store/join/mirror.h"
 
 #include "base/clock.h"

@@ -8,7 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* This address is reserved for documentation, so only a default route leads to it. */
+/* The route to this address tells which local address other machines can reach. The address is
+ * reserved for documentation, so only a default route leads to it. */
 #define FAR_IPV4 "203.0.113.1:9"
 
 /* Writes the address at which the member serves clients. Returns false if it serves none. */

@@ -1,8 +1,8 @@
 /* Passes read barriers on a mirror, over a connection of their own.
  *
  * The upstream passes a barrier, and names the last revision that concerns the mirror's paths. Once
- * the store has that revision, it skips ahead to the upstream's, and the reads are confirmed. One
- * barrier runs at a time, and all reads that arrive meanwhile share the next. */
+ * the mirror has that revision, it adopts the upstream's revision number, and the reads proceed.
+ * One barrier runs at a time, and all reads that arrive meanwhile share the next. */
 #include "base/clock.h"
 #include "store/feed/feed.h"
 #include "store/mirror/internal.h"
@@ -13,7 +13,8 @@
 #include <sys/param.h>
 
 #define PATIENCE_NS (FEED_BARRIER_NS + 1000 * MS)
-/* If the revision has not arrived after this time, the barrier begins again. */
+/* If the revision that the reads need has not arrived after this time, the barrier is requested
+ * again. */
 #define TARGET_NS (3000 * MS)
 
 bool barrier_waits(struct mirror *m)
@@ -32,7 +33,8 @@ static bool get_reached_target(struct mirror *m, struct target *out)
 	return out->read_id != 0 && out->needs <= mvcc_revision(m->mvcc);
 }
 
-/* If the mutex is taken, its holder calls this function afterwards. */
+/* This function never waits for the mutex `writing`. If another thread holds the mutex, that thread
+ * calls this function after releasing it. */
 void barrier_settle(struct mirror *m)
 {
 	for (struct target t; get_reached_target(m, &t) && !pthread_mutex_trylock(&m->writing);) {
@@ -51,8 +53,9 @@ void barrier_settle(struct mirror *m)
 	}
 }
 
-/* Makes the thread that follows turn to another upstream. But a connection that has served before
- * may just have been closed while it was idle, so a new one gets a try first. */
+/* Handles a failed barrier request, by making the `follow` thread turn to another upstream. If the
+ * upstream may only have closed an idle connection, the request is first retried on a new
+ * connection. */
 static void give_up(struct mirror *m, int error)
 {
 	struct barrier *b = &m->barrier;

@@ -1,4 +1,5 @@
-/* Compares the checksums in the items of a jump with those of the store. */
+/* Verifies a mirror's store, by comparing each file's checksum with the one that the upstream
+ * sends. */
 #include "store/mirror/check.h"
 
 #include "store/feed/item.h"
@@ -10,7 +11,7 @@ void check_begin(struct check *c, struct mvcc *m, uint64_t revision)
 	struct mvcc_stats stats;
 
 	mvcc_stats(m, &stats);
-	/* The statistics leave out the root. */
+	/* mvcc_stats does not count the root directory, but the upstream sends it. */
 	*c = (struct check){.revision = revision, .keys_left = stats.keys + 1};
 }
 

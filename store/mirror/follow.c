@@ -21,7 +21,8 @@
 
 /* --- following --- */
 
-/* Applies the sealed journal, and empties it. Returns false if the turn is over. */
+/* Applies the revisions in the sealed journal to the store, and empties the journal. Returns false
+ * after an error, which this function has handled. */
 static bool apply_journal(struct follower *f)
 {
 	struct mirror *m = f->m;
@@ -45,8 +46,9 @@ static bool apply_journal(struct follower *f)
 	return !error;
 }
 
-/* Takes over the upstream's revision and compact revision. The store's compact revision is always
- * one that has a record, and so a time. */
+/* Advances the store to the upstream's revision, and compacts it as far as the upstream has. The
+ * compact revision is rounded down to a revision with a record, because only those have a known
+ * time. */
 static void advance(struct follower *f, const struct feed_answer *a)
 {
 	struct mirror *m = f->m;
@@ -66,7 +68,9 @@ static void advance(struct follower *f, const struct feed_answer *a)
 	follower_end_writing(m);
 }
 
-/* The request has arrived after it was sent, so the time that results is never too late. */
+/* Records when this mirror last had every completed write. The answer gives that time relative to
+ * the request's arrival. Counting from the time of sending instead can only make the copy look
+ * older. */
 static void note_current(struct follower *f, const struct feed_answer *a)
 {
 	const int64_t sent_ns = f->source.upstream.link.sent_ns;
@@ -109,8 +113,9 @@ static void take_changes(struct follower *f, const struct feed_answer *a)
 		source_sleep(&f->source, f->source.upstream.link.sent_ns + PACE_NS, true);
 }
 
-/* Returns false if an answer leads back, or makes the mirror ask again without any progress.
- * replay_journal verifies the items, but skips old revisions, because a crash can leave those. */
+/* Returns false if an answer would take the mirror back to an older revision, or make it ask again
+ * without any progress. replay_journal can't detect old revisions: it must skip them, because a
+ * crash can leave some in the journal. */
 static bool leads_forward(const struct follower *f, const struct feed_request *r,
 			  const struct feed_answer *a)
 {
@@ -129,7 +134,8 @@ static bool leads_forward(const struct follower *f, const struct feed_request *r
 static void follow_turn(struct follower *f)
 {
 	struct feed_request r = mirror_request(f->m, FEED_FOLLOW, f->m->labels.birth);
-	/* The first answer on a connection comes at once, and shows that the upstream is usable. */
+	/* The first request on a connection is no long poll, so that the mirror learns at once
+	 * whether the upstream is usable. */
 	const bool hurries =
 		f->source.answers == 0 || f->behind || f->checks || barrier_waits(f->m);
 	struct feed_answer a = {0};
@@ -151,7 +157,8 @@ static void follow_turn(struct follower *f)
 
 /* --- one turn --- */
 
-/* Acts on a key file that was read again. */
+/* Handles a reloaded key file. A new label needs a new connection, and new paths need a new
+ * copy. */
 static void notice_key(struct follower *f)
 {
 	struct mirror *m = f->m;
@@ -216,8 +223,8 @@ static void turn(struct follower *f)
 	f->check_is_next = !f->check_is_next;
 }
 
-/* A jump frees megabytes. glibc then raises its thresholds, and keeps as much at the top of this
- * thread's heap, where malloc_trim(3) does not reach. Fixed thresholds prevent that. */
+/* A jump frees megabytes. glibc then raises its trim threshold, and keeps that much free memory in
+ * this thread's heap, where malloc_trim(3) does not release it. Fixed thresholds prevent that. */
 static void limit_free_memory(void)
 {
 	mallopt(M_MMAP_THRESHOLD, 2 * FEED_PAGE_BYTES);

@@ -1,4 +1,5 @@
-/* Fetches the pages of a check between the changes, and begins a repair if the store differs. */
+/* Compares the mirror's checksums with the upstream's, one page between two requests for changes. A
+ * difference starts a repair, which fetches all files again. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/mirror/follower.h"
@@ -6,7 +7,8 @@
 #include <errno.h>
 
 #define CHECK_AGAIN_NS (60000 * MS)
-/* No check follows a repair this soon, in case two upstreams disagree. */
+/* After a repair, the mirror runs no check for this long. Otherwise two upstreams that disagree
+ * would cause endless repairs. */
 #define AFTER_REPAIR_NS (600000 * MS)
 
 bool follow_check_is_due(struct follower *f)
@@ -68,8 +70,8 @@ void follow_check_turn(struct follower *f)
 		m->status.checks++;
 		pthread_mutex_unlock(&m->lock);
 		f->check_ns = follower_time_around(CHECK_NS);
-		/* Mirrors gather on the upstreams that have never failed, so they spread out
-		 * again. */
+		/* Failovers move mirrors to the upstreams that have never failed. A new random
+		 * choice after each check spreads the load again. */
 		source_choose_anew(&f->source);
 	}
 }

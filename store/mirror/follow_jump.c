@@ -1,4 +1,5 @@
-/* Fetches the pages of a jump, and puts the new store in the place of the old one. */
+/* Fetches a snapshot of the mirror's paths (a jump) page by page, and replaces the old store by the
+ * new one. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -8,9 +9,9 @@
 #include <inttypes.h>
 #include <malloc.h>
 
-/* Puts the new store into DATA, and in the place of the open one if that is possible. The mount
- * learns of changes through new revisions, so it can't go on with a store whose revision is no
- * greater. */
+/* Installs the new store in DATA, and swaps it for the open store if possible. The mount learns of
+ * changes only through new revisions. So after a reset, or if the revision does not grow, the node
+ * must restart instead. */
 static int switch_stores(struct follower *f, struct mvcc *next)
 {
 	struct mirror *m = f->m;
@@ -87,7 +88,8 @@ static int take_jump_items(struct follower *f, const struct feed_request *r,
 	int error = 0;
 
 	if (!f->jump) {
-		/* A jump that takes files from the store must lead beyond the store's revision. */
+		/* A jump must not lead to an older revision. If it reuses files of the old store,
+		 * it must lead to a newer one. */
 		if (a->position.revision < r->position.revision + !r->everything ||
 		    a->position.revision == 0)
 			return -ERANGE;
@@ -129,7 +131,8 @@ void follow_jump_turn(struct follower *f)
 	r.cursor = f->jump_place.cursor;
 	int error = follower_ask(f, &r, &a);
 	if (error || a.status != FEED_OK) {
-		/* After other failures, the jump goes on at the next upstream. */
+		/* These two refusals make the jump start over. After any other failure, the jump
+		 * continues at the next upstream. */
 		if (!error && (a.status == FEED_COMPACTED || a.status == FEED_OTHER_CLUSTER))
 			follower_drop_jump(f);
 		follower_upstream_failed(f, error, a.status);
@@ -141,7 +144,8 @@ void follow_jump_turn(struct follower *f)
 				  (double)f->jump_bytes / 1e6);
 		return;
 	}
-	/* If the stores were switched only in part, the next start needs DATA/store.new. */
+	/* Dropping the jump removes DATA/store.new. If the switch of stores has failed halfway, the
+	 * next start needs that directory. */
 	if (!f->ended || !error)
 		follower_drop_jump(f);
 	malloc_trim(0);

@@ -1,4 +1,5 @@
-/* Sends the requests of the thread that follows, and handles its failures. */
+/* Sends the requests of a mirror's `follow` thread, and handles failures of the upstream and the
+ * disk. */
 #include "store/mirror/follower.h"
 
 #include "base/clock.h"
@@ -13,7 +14,8 @@
 #define GRACE_NS (2000 * MS)
 #define BULK_PATIENCE_NS (FEED_WAIT_NS_MAX + GRACE_NS)
 #define DISK_PAUSE_NS (1000 * MS)
-/* After a failure of the disk, the pause is at least this many times the work that was lost. */
+/* After a disk error, the mirror pauses for at least this many times the duration of the work that
+ * was lost. */
 #define DISK_PAUSES 3
 
 void follower_set_place(struct place *p, const struct feed_cursor *cursor)
@@ -113,8 +115,9 @@ static bool is_encoding_of(struct span bytes, const struct labels *l)
 	return equal;
 }
 
-/* Adopts the upstream's table of revoked labels, unless it is older than the mirror's. Another
- * label gets another part of the same version. */
+/* Adopts the upstream's table of revoked labels, unless it is older than the mirror's. An equal
+ * version can differ, because a mirror gets only the part for its label, and SIGHUP can change the
+ * label. */
 static int take_labels(struct follower *f, const struct feed_answer *a)
 {
 	struct mirror *m = f->m;
@@ -130,8 +133,8 @@ static int take_labels(struct follower *f, const struct feed_answer *a)
 	labels_done(own);
 	*own = got;
 	if (own == &m->labels) {
-		/* If the disk is full, the table holds in memory, and the store retries the
-		 * commit. */
+		/* An error is ignored. If the disk is full, the new table still takes effect in
+		 * memory, and the store retries the commit. */
 		pthread_mutex_lock(&m->writing);
 		mirror_write_meta(m->mvcc, &m->note, own);
 		follower_end_writing(m);

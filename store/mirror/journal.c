@@ -82,7 +82,8 @@ int journal_open(struct journal *j, const char *data)
 	if (j->fd < 0)
 		return -errno;
 	j->sealed = journal_each(j, NULL, NULL) == 0;
-	/* The process that has written a sealed journal may have died before the sync. */
+	/* Syncs the journal again, because the previous process may have died between writing and
+	 * syncing it. */
 	int error = !j->sealed ? journal_clear(j, false) : fdatasync(j->fd) ? -errno : 0;
 	return error ? error : dir_sync_entries(data);
 }

@@ -13,7 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The store has room for this many sub-revisions. */
+/* The limit on the records of a jump. Each record needs a sub-revision number, and the store has no
+ * more than this. */
 #define RECORDS_MAX (UINT32_C(1) << 30)
 
 /* A file with several hard links whose blocks the new store has. */
@@ -36,7 +37,8 @@ struct jump {
 
 	/* The file whose blocks are being added. */
 	struct record file; /* Only its inode number and its revision are set. */
-	bool repeated; /* The file's blocks have come with another hard link, and are verified. */
+	/* True if the file's blocks were already stored and verified under another hard link. */
+	bool repeated;
 	uint32_t blocks;
 	uint32_t next_block;
 	uint32_t digest;
@@ -92,7 +94,8 @@ static int add_block(struct jump *j, struct span data)
 	return data.size > 0 ? mvcc_build_block(j->build, &j->file, block, data) : 0;
 }
 
-/* Takes the blocks that the upstream has left out from the old store, up to the block `end`. */
+/* Copies the blocks that the upstream has left out, up to the block `end`, from the old store to
+ * the new one. */
 static int copy_blocks(struct jump *j, uint32_t end)
 {
 	struct mvcc_block b;

@@ -23,8 +23,8 @@
 #define HEADER_BYTES 8u
 #define SIZE_BYTES 8u
 #define ID_BYTES 4u
-/* The kernel accepts connections for a frozen daemon too, but only a running one sends the
- * header. */
+/* The time that an upstream has to send its protocol header. The kernel accepts connections for a
+ * frozen daemon too, so only the header shows that the daemon runs. */
 #define GREETING_NS INT64_C(2000000000)
 /* No answer may take longer than this, however steadily its bytes arrive. */
 #define ANSWER_NS_MAX INT64_C(120000000000)

@@ -1,4 +1,4 @@
-/* Opens and closes a mirror, and holds what its two threads share. */
+/* Opens and closes a mirror, and holds the state that its threads share. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
@@ -75,8 +75,9 @@ static int open_store(struct mirror *m, char *why, size_t why_size)
 	return error ? error : disk_failure(m, read_meta(m), why, why_size);
 }
 
-/* Makes the revisions visible that readers may have seen before a crash. The thread that follows
- * replays the journal once more, and then handles any error. */
+/* Opens the journal, and applies the revisions that readers may have seen before a crash. An error
+ * in applying is ignored here, because the `follow` thread replays the journal again and handles
+ * it. */
 static int open_journal(struct mirror *m)
 {
 	int error = journal_open(&m->journal, m->config->data);
@@ -95,7 +96,8 @@ static void set_first_status(struct mirror *m)
 	struct grant grant;
 
 	keyring_grant(m->config->keyring, &grant);
-	/* A copy of other paths is never served, since the key may have been narrowed. */
+	/* If the key's paths differ from those of the stored copy, the copy is not served. It may
+	 * hold files that the key no longer allows. */
 	m->complete = m->note.exists && paths_equal(&m->note.paths, &grant.paths);
 	*s = (struct mirror_status){.id = m->identity.id,
 				    .paths = grant.paths,
@@ -105,8 +107,8 @@ static void set_first_status(struct mirror *m)
 	memcpy(s->label, grant.label.name, sizeof(s->label));
 	snprintf(s->health, sizeof(s->health), "%s",
 		 m->complete ? "ok" : "fetching the first copy");
-	/* The store was current at least when its last revision was made. A clock that is behind
-	 * that time must not make the store look fresh. */
+	/* Until an upstream answers, the copy counts as current as of its last revision. The
+	 * absolute value keeps a clock that is set too early from making the copy look fresh. */
 	s->current_ns = clock_mono_ns() - llabs(clock_wall_ns() - mvcc_last_time(m->mvcc));
 }
 
@@ -173,7 +175,8 @@ void mirror_close(struct mirror *m)
 	if (!m)
 		return;
 	mirror_stop(m);
-	/* An empty command makes the last commit store a revision that mvcc_skip has set. */
+	/* mvcc_skip raises the revision only in memory. An empty command makes the final commit
+	 * write that revision to disk. */
 	if (m->mvcc && m->complete) {
 		mvcc_begin(m->mvcc, mvcc_applied(m->mvcc), 0);
 		mvcc_end(m->mvcc, 0);

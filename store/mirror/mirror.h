@@ -9,7 +9,8 @@
 #include "store/feed/keyring.h"
 #include "store/feed/message.h"
 
-/* None of these callbacks may block. They run on either thread. */
+/* None of these callbacks may block. They run on the `follow` thread, or within
+ * mirror_run_barrier. */
 struct mirror_events {
 	void *ctx;
 	/* The store's revision has grown. */
@@ -31,9 +32,9 @@ struct mirror;
  * negative errno and writes one line to `why`. */
 int mirror_open(const struct store_config *config, const struct mirror_events *events,
 		struct mirror **out, char *why, size_t why_size);
-/* Starts the thread that follows. Returns 0 or a negative errno. */
+/* Starts the `follow` thread. Returns 0 or a negative errno. */
 int mirror_start(struct mirror *m);
-/* Ends that thread. It does nothing for NULL, or if the thread does not run. */
+/* Ends the `follow` thread. Does nothing for NULL, or if the thread does not run. */
 void mirror_stop(struct mirror *m);
 /* Stops the mirror, which may be NULL, and closes its store. All records must have been
  * released. */
@@ -41,7 +42,7 @@ void mirror_close(struct mirror *m);
 struct mvcc *mirror_mvcc(struct mirror *m);
 
 /* Makes the mirror replace its copy by that of the next upstream that answers, whatever cluster and
- * history that has. The wish lapses if no upstream answers within `wait_ms`. */
+ * history that has. The reset is abandoned if no upstream answers within `wait_ms`. */
 void mirror_reset(struct mirror *m, uint32_t wait_ms);
 
 /* Works on the barrier for all reads up to `read_id`, which have begun before this call. 0 means
@@ -59,9 +60,12 @@ struct mirror_status {
 	struct mirror_paths paths;        /* The paths that the store holds. */
 	char upstream[STORE_ADDRESS_MAX]; /* The upstream that is being followed, or "none". */
 	char health[STORE_HEALTH_BYTES];  /* The text "ok", or a description of the problem. */
-	bool may_feed;                    /* The store is fit to be passed on to other mirrors. */
+	/* True if other mirrors may copy from this store. It is false before the first copy, and
+	 * during a repair. */
+	bool may_feed;
 	bool cut_off; /* Every upstream has failed since the last good answer. */
-	/* At this time, the store had every completed write to its paths. It may be negative. */
+	/* The monotonic time at which the store last had every completed write to its paths. The
+	 * value may be negative. */
 	int64_t current_ns;
 	uint64_t received_bytes; /* These four fields count since the daemon has started. */
 	uint64_t jumps;

@@ -10,7 +10,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-/* The store is flushed after this many bytes. So a full disk gives an error, and does not block. */
+/* The store is flushed after this many bytes. On a full disk the flush fails, whereas a full write
+ * buffer would block the thread. */
 #define FLUSH_BYTES (4u << 20)
 
 /* The state of one pass over the journal. */
@@ -23,7 +24,7 @@ struct replay {
 	/* The revision that is being read. Its number is 0 before the first. */
 	uint64_t revision;
 	struct mvcc_commit commit;
-	struct writer records; /* Its encoded ITEM_RECORDs. */
+	struct writer records; /* The encoded ITEM_RECORDs of the current revision. */
 	size_t records_count;
 
 	/* The file whose blocks are being read. */
@@ -88,8 +89,9 @@ static void load_old(struct replay *r)
 		mvcc_get(r->m, (struct span){key, (size_t)size}, 0, &r->old);
 }
 
-/* An upstream may leave out only blocks that the store or the journal can have. So a few bytes of a
- * lie can't make a huge file, all of whose blocks later steps would visit. */
+/* Counts the blocks that the upstream must send, because neither the store nor the journal can have
+ * them. Otherwise a lying upstream could declare a huge file in a few bytes, and later steps would
+ * visit all its blocks. */
 static void expect_blocks(struct replay *r)
 {
 	if (r->blocks <= r->blocks_known || r->revision <= mvcc_revision(r->m))
@@ -134,8 +136,9 @@ static void put_record(struct replay *r, struct record *record)
 		mvcc_tombstone(r->m, record->key);
 }
 
-/* The feed does not tell when a directory above the paths gains or loses a child. So the mirror
- * updates the directory itself, for the children that it sees. */
+/* The feed does not tell when an ancestor directory of the mirror's paths gains or loses a child.
+ * So the mirror updates the directory's times itself, when a child that it sees is created or
+ * deleted. */
 static void touch_parent(struct replay *r, struct record *child)
 {
 	const char *slash = memrchr(child->key.data, '/', child->key.size);

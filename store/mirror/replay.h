@@ -8,7 +8,8 @@
 #include "store/feed/paths.h"
 #include "store/mirror/journal.h"
 
-/* A revision whose records exceed this size is not replayed. The mirror jumps over it instead. */
+/* A revision whose records exceed this size is not replayed. The mirror fetches a snapshot of its
+ * paths instead (jump.h). */
 #define REPLAY_RECORDS_BYTES_MAX (256u << 20)
 
 /* Verifies the whole journal, and then applies the revisions that the store does not have yet. The
@@ -19,7 +20,8 @@
  * journal must be replayed again before any other. */
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j);
 
-/* Gives a directory above the paths the time `time_ns`, since the feed hides its real times. */
+/* If `r` is an ancestor directory of the paths, sets its times to `time_ns`. The feed hides the
+ * real times of such directories. */
 void replay_stamp_above(const struct mirror_paths *paths, struct record *r, int64_t time_ns);
 
 #endif

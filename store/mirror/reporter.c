@@ -42,8 +42,8 @@ static bool reporter_send(struct fleet_reporter *r, struct span rows)
 	       answer.status == FEED_OK;
 }
 
-/* Sends the rows that are due. Rows of revoked keys go too, since each node leaves them out of its
- * own lists. */
+/* Sends the changed rows of the table of mirrors, or all rows if a full report is due. Rows of
+ * revoked keys are sent too, because each node filters them out when it lists its table. */
 static bool reporter_send_table(struct fleet_reporter *r)
 {
 	const struct labels none = {0};

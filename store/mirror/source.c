@@ -20,7 +20,7 @@
 
 enum gravity { GRAVITY_UNREACHABLE = 1, GRAVITY_PASSING, GRAVITY_LASTING };
 
-/* A reason for a failure. Its text follows the address of the upstream. */
+/* Why an upstream has failed. In the health text, `text` follows the upstream's address. */
 struct reason {
 	enum gravity gravity;
 	const char *text;
@@ -112,7 +112,8 @@ void source_open(struct source *s, struct mirror *m)
 	source_choose_anew(s);
 }
 
-/* Consumes a wake-up. Returns -EINTR or -EAGAIN as source_ask does, or else 0. */
+/* Drains the eventfd that wakes the `follow` thread. Returns -EINTR if the mirror stops or is
+ * reset, -EAGAIN if a read barrier has failed on this upstream, or else 0. */
 static int check_wake_up(struct source *s)
 {
 	struct mirror *m = s->m;

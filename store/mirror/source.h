@@ -2,7 +2,7 @@
  *
  * After a failure, the mirror turns to the next upstream at once. After a whole round of failures,
  * it pauses for a random and growing time, and its health text names the gravest of them. Only the
- * thread that follows uses a struct source. */
+ * `follow` thread uses a struct source. */
 #ifndef TALLY_STORE_MIRROR_SOURCE_H
 #define TALLY_STORE_MIRROR_SOURCE_H
 
@@ -13,10 +13,13 @@ struct source {
 	struct upstream upstream;
 	unsigned index; /* The index of the chosen upstream in the option mirror=. */
 	char address[HOST_PORT_NUMERIC_BYTES];
-	uint64_t serial;      /* The number of connections so far. */
-	uint64_t answers;     /* The number of answers on this connection. */
-	uint32_t second_keys; /* A bit for each upstream that gets the second key. */
-	unsigned key_reloads; /* The value of keyring_reloads for which those bits hold. */
+	uint64_t serial;  /* The number of connections so far. */
+	uint64_t answers; /* The number of answers on this connection. */
+	/* A bit for each upstream. It is set if requests to that upstream use the second key in the
+	 * key file. */
+	uint32_t second_keys;
+	/* The value of keyring_reloads when `second_keys` was last cleared. */
+	unsigned key_reloads;
 
 	unsigned failures; /* The number of failures since the last success. */
 	int64_t pause_ns;
@@ -34,13 +37,15 @@ void source_close(struct source *s);
  * barrier has failed on this upstream, or an error of upstream_receive. */
 int source_ask(struct source *s, const struct feed_request *r, int64_t patience_ns,
 	       struct feed_answer *out);
-/* Lets barriers use this upstream, or with `birth` 0 makes them wait. */
+/* Makes read barriers use the chosen upstream. `birth` is the cluster's birth number, or 0 to make
+ * barriers wait for another upstream. */
 void source_offer_route(struct source *s, uint64_t birth);
 
 /* Records that the store has caught up with the upstream. */
 void source_succeeded(struct source *s);
-/* Turns to the next upstream, after an error of source_ask or -EPROTO for invalid content. If
- * `error` is 0, the reason is the answer's status, or for FEED_OK that the upstream is stale. */
+/* Turns to the next upstream after a failure. `error` is an error of source_ask, or -EPROTO for
+ * invalid content. If `error` is 0, `status` is the upstream's refusal, and FEED_OK means that the
+ * upstream is stale. */
 void source_failed(struct source *s, int error, uint8_t status);
 
 /* Sets the health text, and logs it if it is new. */

@@ -46,7 +46,7 @@ struct member_report {
 	uint8_t links_count;
 	struct link_report links[STORE_MEMBERS_MAX]; /* The member's links to the other members. */
 	char etcd_url[STORE_URL_MAX];                /* The member's store_config.etcd_url. */
-	char client[STORE_ADDRESS_MAX];              /* The member's store_config.client. */
+	char client[STORE_ADDRESS_MAX];              /* The value of the member's option client=. */
 };
 
 struct overview_member {

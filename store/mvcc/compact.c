@@ -24,9 +24,9 @@
 #define BLOCK_VISITS_MAX 16384u
 #define INDEX_REMOVALS_MAX 128u
 #define ENDED UINT64_MAX
-/* This bit in the bound of a prune says that the inode was gone at that revision. So no block up to
- * the bound is needed. Later blocks can exist, because an inode can come back to a copy
- * (copy.h). */
+/* This bit is set in a prune's revision bound if the inode was deleted at that revision. All blocks
+ * up to the bound can then go. Later blocks can exist, because a file can be moved back into a
+ * mirror's paths (copy.h). */
 #define INODE_GONE (UINT64_C(1) << 63)
 
 static void prunes_add(struct prunes *p, struct prune item)

@@ -21,8 +21,8 @@ int mvcc_records(struct mvcc *m, struct rev *from, uint32_t records_max,
 /* Reads the record that is stored under `rev`. Returns -ENODATA if the revision `bound`, at which
  * the record was found, has been compacted since. */
 int mvcc_load(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out);
-/* Returns the newest revision up to `revision` that is no gap. The result is never below the
- * compact revision, unless `revision` is. */
+/* Returns the newest revision up to `revision` that has a record in this store. The result is never
+ * below the compact revision, unless `revision` is. */
 uint64_t mvcc_last_stored(struct mvcc *m, uint64_t revision);
 
 /* Returns the number of blocks that hold a record's content. */
@@ -44,8 +44,8 @@ int mvcc_get_block(struct mvcc *m, const struct record *r, uint32_t block, struc
  * the current revision. Blocks may be put in earlier commands than their records, under the same
  * number. No reader sees them until then. */
 void mvcc_begin_at(struct mvcc *m, uint64_t revision);
-/* Raises the current revision over a gap, outside of a command. This writes nothing to disk, until
- * a later command is committed. */
+/* Raises the current revision over revisions that have no record in this store. Call it outside of
+ * a command. The new revision reaches the disk only when a later command is committed. */
 void mvcc_skip(struct mvcc *m, uint64_t revision, int64_t time_ns);
 
 /* --- Building a new store from records in any order. One thread owns the builder. --- */

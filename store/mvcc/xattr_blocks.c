@@ -38,7 +38,8 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 	const struct index_node *before = ino_index_find(&m->index.inodes, r->ino);
 	if (!in_blocks && !(before && before->xattrs_cost > 0))
 		return false;
-	/* An inode can come back to a copy (copy.h), and compaction deletes its earlier blocks. */
+	/* A file can be moved out of a mirror's paths and back (copy.h). Compaction deletes its
+	 * earlier blocks, so they must be written again. */
 	const bool returns = m->copy && !before;
 	struct reader in = reader_over(r->xattrs.data, in_blocks ? r->xattrs.size : 0);
 	for (uint32_t i = 0; i < XATTR_BLOCKS; i++) {

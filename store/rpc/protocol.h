@@ -42,11 +42,9 @@
 #define PROTOCOL_UNMOUNTED 1u
 
 enum request_type {
-	/*
-	 * Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
-	 * A serial mirror passes a read barrier only if `value` is not empty. Members ignore
-	 * `value`.
-	 */
+	/* Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
+	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
+	 * Members ignore `value`. */
 	REQUEST_GET = 1,
 	/*
 	 * Writes `value` to `key`. If `rev` is not 0, the key is attached to the lease whose ID is

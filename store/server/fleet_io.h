@@ -12,7 +12,7 @@ struct fleet *store_fleet(struct store *s);
 struct fleet_counts store_fleet_counts(struct store *s);
 /* Appends the encoded page of this node's table that begins at `cursor`. */
 void store_fleet_page(struct store *s, uint32_t cursor, struct writer *out);
-/* Fetches such a page from another member, into op->result.reply. The operation ends within
+/* Fetches a page of another member's table into op->result.reply. The operation ends within
  * RELAY_TIMEOUT_NS, and store_cancel does not shorten that. It must end before store_stop. */
 void store_fleet_ask(struct store *s, uint64_t member, uint32_t cursor, struct store_op *op);
 

@@ -1,5 +1,5 @@
-/* mirror_io.c: makes a struct store a mirror (store/mirror). Raft, the log and apply stay closed,
- * and the loop thread only passes read barriers. */
+/* mirror_io.c: runs a struct store as a mirror (store/mirror). Raft, the log and the apply thread
+ * are not started, and the loop thread only passes read barriers. */
 #include "base/clock.h"
 #include "base/thread.h"
 #include "store/mirror/identity.h"
@@ -44,8 +44,8 @@ static void on_restart(void *ctx)
 		s->config.went_back(s->config.went_back_ctx);
 }
 
-/* Ends the reads that need not wait, or must not wait any longer. `cut_off_ns` is the time since
- * which no upstream has been usable, or 0. */
+/* Ends the pending reads that have timed out. While no upstream is usable, it also ends those that
+ * accept stale data. `cut_off_ns` is the time since which no upstream has been usable, or 0. */
 static void end_reads(struct store *s, int64_t *cut_off_ns)
 {
 	const int64_t now_ns = clock_mono_ns();

@@ -1,4 +1,5 @@
-/* labels.h: what the cluster remembers about mirrors: its birth number, and the revoked labels.
+/* labels.h: what the cluster remembers about mirrors: the issued and the revoked labels, and the
+ * cluster's birth number.
  *
  * A label names a group of mirrors that share a key, such as "web". The holder of a key can derive
  * keys for labels below its own, such as "site/web" from "site".

@@ -8,7 +8,8 @@ static ssize_t (*real_read)(int fd, void *buffer, size_t size);
 
 ssize_t read(int fd, void *buffer, size_t size)
 {
-	/* The constructors of other libraries may read, so a constructor here could be too late. */
+	/* The real read(2) is looked up on first use, because the constructors of other libraries
+	 * may call it before a constructor here would run. */
 	if (!real_read)
 		*(void **)&real_read = dlsym(RTLD_NEXT, "read");
 	ssize_t result = real_read(fd, buffer, size);

@@ -593,7 +593,8 @@ static void etcd(void)
 	}
 }
 
-/* Each request begins at the beginning, within a file of two pages, and at a key outside. */
+/* Each type of request is seeded with three cursors: at the beginning, within a file of two pages,
+ * and at a key outside the paths. */
 static void feed_requests(struct mvcc *m)
 {
 	const uint64_t newest = mvcc_revision(m);

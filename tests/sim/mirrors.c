@@ -11,7 +11,8 @@
 #include <sys/param.h>
 
 #define PAUSE_NS_MAX (800 * MS)
-/* At the audit, a mirror must have every change that is this old. */
+/* At the final check of a run (the audit), a mirror must have every change that is at least this
+ * old. */
 #define SETTLE_NS (2 * SECOND)
 
 #define SITE (&machines[MEMBER_MACHINES])
@@ -25,8 +26,9 @@ struct watched_mirror {
 	struct grant grant;
 	struct fiber *serial_reader;
 	struct fiber *barrier_reader;
-	uint64_t seen;         /* The highest revision that a reader could see so far. */
-	uint64_t seen_in_boot; /* The same, since the daemon has started. */
+	uint64_t seen; /* The highest revision that a reader could see so far. */
+	/* The highest revision that a reader could see since the daemon last started. */
+	uint64_t seen_in_boot;
 	bool audited;
 };
 
@@ -116,8 +118,8 @@ static uint64_t shown_revision(struct machine *m)
 	return store_complete(m->store) ? mvcc_revision(store_mvcc(m->store)) : 0;
 }
 
-/* A crash may take back revisions that have changed nothing in the paths. Only a flipped bit
- * excuses the loss of any other. */
+/* A crash may take back revisions that have changed nothing in the paths. Any other revision may be
+ * lost only if the simulator has corrupted the disk. */
 static uint64_t note_revision(struct machine *m)
 {
 	struct watched_mirror *w = watched(m);

@@ -25,7 +25,8 @@ void network_mend(void);
 bool network_is_cut(uint32_t from, uint32_t to);
 /* Returns true if no link is cut, and the network adds no loss or extra delay. */
 bool network_is_clear(void);
-/* These two functions draw the fate of one packet, according to the weather. */
+/* These two functions decide at random whether a packet is lost, and how long it takes, under the
+ * current network faults. */
 bool network_loses(void);
 int64_t network_delay(void);
 bool network_has_frames(const struct machine *m);

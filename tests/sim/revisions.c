@@ -19,7 +19,9 @@ struct key_version {
 	struct key_version *older;
 	uint64_t revision;
 	uint64_t hash;
-	uint64_t directory_hash; /* The hash as a directory above the paths, or ABSENT. */
+	/* The hash of what a mirror sees if the key is an ancestor directory of its paths, or
+	 * ABSENT. */
+	uint64_t directory_hash;
 };
 
 struct key_history {

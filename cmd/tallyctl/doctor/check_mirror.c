@@ -1,4 +1,5 @@
-/* The checks of doctor for a mirror, which has upstreams in place of members. */
+/* The checks of `tallyctl doctor` on a mirror. They replace the checks of the network and the
+ * members. */
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 

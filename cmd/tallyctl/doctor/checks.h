@@ -21,7 +21,7 @@ void check_known_addresses(struct findings *f, const struct node_config *c, bool
 /* Checks the majority, and the members' health, clocks, disks, versions and options. */
 void check_members(struct findings *f, const struct overview *v);
 
-/* Checks a mirror that runs, from the text of its @status. */
+/* Checks a running mirror, from the text of its @status file. */
 void check_mirror(struct findings *f, struct span status);
 
 #endif

@@ -151,7 +151,8 @@ static int use_given_endpoints(struct search *s)
 	return status;
 }
 
-/* Asks a mirror for its cluster ID, which only its store has. Returns 0 if it does not answer. */
+/* Asks a running mirror for its cluster ID, because a mirror has no file DATA/node to read the ID
+ * from. Returns 0 if the mirror does not answer. */
 static uint64_t mirror_cluster_id(const struct search *s, const char *data)
 {
 	struct ctl_options options = *s->options;

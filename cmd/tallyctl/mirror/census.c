@@ -1,4 +1,4 @@
-/* Fetches the fleet tables page by page, from all members at once. */
+/* Fetches each member's table of mirrors page by page, from all members at once. */
 #include "cmd/tallyctl/mirror/census.h"
 
 #include "store/monitor/report.h"
@@ -16,7 +16,8 @@ struct download {
 	bool runs;
 };
 
-/* Adds the page that a call has brought. Returns false if the call has failed. */
+/* Adds the rows in the response of a finished RPC to the census. Returns false if the RPC has
+ * failed. */
 static bool census_take_page(struct census *c, const struct client_call *call,
 			     struct fleet_page *page)
 {
@@ -73,7 +74,8 @@ static void census_take_others(struct ctl *ctl, int endpoint, const struct overv
 			client_run(ctl->client, ctl->options->timeout_ns);
 }
 
-/* Fetches the table of the node itself. `page` gets the head of its last page. */
+/* Fetches the table of the node that tallyctl is connected to. `page` gets the header of the last
+ * page. */
 static bool census_take_own(struct ctl *ctl, struct client_call *call, struct census *c,
 			    struct fleet_page *page)
 {

@@ -1,4 +1,5 @@
-/* census.h: collects the fleet tables of all members (store/fleet), and merges them into one list.
+/* census.h: collects each member's table of mirrors (store/fleet), and merges the tables into one
+ * list, the census.
  *
  * All requests go to one node, which relays them. So tallyctl need not reach the other members. */
 #ifndef TALLY_CMD_TALLYCTL_MIRROR_CENSUS_H
@@ -14,7 +15,8 @@ struct census_member {
 };
 
 struct census {
-	/* The revision of the node that was asked, when the census began. Lag is measured by it. */
+	/* The revision of the node that was asked, when the census began. The lag of each mirror is
+	 * counted from this revision. */
 	uint64_t revision;
 	struct fleet_row *rows; /* One row for each mirror, sorted by label and name. */
 	size_t count;

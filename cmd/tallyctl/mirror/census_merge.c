@@ -1,4 +1,5 @@
-/* Merges the rows of several fleet tables. A mirror that has changed its upstream is in two. */
+/* Merges several members' tables of mirrors. A mirror that has changed its upstream can have a row
+ * in more than one table. */
 #include "cmd/tallyctl/mirror/census.h"
 
 #include <stdlib.h>
@@ -43,8 +44,9 @@ static int compare_by_label(const void *x, const void *y)
 	return order ? order : compare_machines(a, b);
 }
 
-/* Returns true if `a` makes `b`, a row of the same machine, obsolete. A row that is heard never
- * yields to another label, so the holder of one key can't hide the mirrors of another. */
+/* Returns true if row `a` makes row `b` of the same machine obsolete. A row of another label
+ * replaces only a silent row. So the holder of one key can't hide the live mirrors of another
+ * key. */
 static bool row_replaces(const struct fleet_row *a, const struct fleet_row *b)
 {
 	if (strcmp(a->label.name, b->label.name) != 0)

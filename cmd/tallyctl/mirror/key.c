@@ -54,7 +54,8 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 	if (status == CTL_DONE)
 		status = ctl_call(ctl, call, &r);
 	writer_free(&paths);
-	/* The key is shown only once its label is recorded, so each key in use can be revoked. */
+	/* The key is printed only after the cluster has recorded its label. Otherwise a key could
+	 * be in use that can't be revoked. */
 	r = (struct rpc_request){
 		.type = REQUEST_MIRROR_ISSUE, .key = span_of(label), .value = call->response.next};
 	if (status == CTL_DONE && r.value.size > 0)
@@ -81,7 +82,8 @@ int ctl_mirror_key(struct ctl *ctl)
 	return status;
 }
 
-/* Refuses a label that the cluster has never issued. `known` holds the others, each with a NUL. */
+/* Reports that the cluster has never issued `label`, and suggests a similar label. `known` holds
+ * the issued labels, each followed by a NUL. */
 static int refuse_unknown(const char *label, struct span known)
 {
 	struct suggestion s = {.typed = label};

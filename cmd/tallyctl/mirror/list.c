@@ -1,4 +1,5 @@
-/* tallyctl mirror list: shows each mirror in a row. `tallyctl status` shows their sum. */
+/* tallyctl mirror list: prints one row for each mirror. This file also prints the counts of mirrors
+ * for `tallyctl status`. */
 #include "cmd/tallyctl/mirror/list.h"
 
 #include "cmd/tallyctl/table.h"

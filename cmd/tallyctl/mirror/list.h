@@ -8,7 +8,8 @@
 int ctl_mirror_list(struct ctl *ctl);
 /* Prints an empty line and a line that sums up the mirrors, or nothing if there are none. */
 void mirror_summary_print(const struct census *c);
-/* Sets the field "mirrors" of a JSON object to that summary, unless there are no mirrors. */
+/* Sets the field "mirrors" of a JSON object to the counts of current, behind and silent mirrors.
+ * Does nothing if there are no mirrors. */
 void mirror_summary_set(json_t *object, const struct census *c);
 /* Prints the whole of `tallyctl status` for the mirror at call->endpoint, and returns the exit
  * status. `below` has the mirrors that it feeds. The caller must call client_call_done. */

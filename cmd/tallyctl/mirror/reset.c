@@ -20,7 +20,8 @@ static bool is_copying(const struct sighting *s)
 	return strncmp(s->health, COPYING, strlen(COPYING)) == 0;
 }
 
-/* Waits until *now shows another mount than at first. */
+/* Polls the mirror's status into *now until the mount ID differs from the one that *now had on
+ * entry. */
 static int await_new_mount(struct ctl *ctl, struct sighting *now)
 {
 	const uint64_t old_id = now->mount_id;
@@ -41,7 +42,8 @@ static int await_new_mount(struct ctl *ctl, struct sighting *now)
 	return CTL_NO_ANSWER;
 }
 
-/* An upstream that has not been reset yet hands out a copy of the old history. */
+/* Waits until the reset mirror follows an upstream. This can fail if the upstream is a mirror that
+ * still has the old history, because it has not been reset yet. */
 static int await_following(struct ctl *ctl, struct sighting *now)
 {
 	if (sighting_await_following(ctl, NULL, now))
@@ -52,7 +54,7 @@ static int await_following(struct ctl *ctl, struct sighting *now)
 	return CTL_NO_ANSWER;
 }
 
-/* Repeats the request for the status, to report why it fails. */
+/* Reports why the node has given no usable status, by sending the status request once more. */
 static int refuse_silent(struct ctl *ctl, struct client_call *call)
 {
 	const int status = ctl_call(ctl, call, &(struct rpc_request){.type = REQUEST_STATUS});

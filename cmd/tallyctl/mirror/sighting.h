@@ -1,4 +1,5 @@
-/* sighting.h: asks a mirror how far it has got, for the commands that wait for a mirror. */
+/* sighting.h: polls the status of a mirror, for `tallyctl join` and `tallyctl mirror reset`. A
+ * sighting is the result of one poll. */
 #ifndef TALLY_CMD_TALLYCTL_MIRROR_SIGHTING_H
 #define TALLY_CMD_TALLYCTL_MIRROR_SIGHTING_H
 
@@ -8,7 +9,9 @@
 
 /* What a mirror has last said about itself. */
 struct sighting {
-	uint64_t mount_id; /* Changes with each start. PROTOCOL_UNMOUNTED until the mount is up. */
+	/* The ID changes with each start of the daemon. It is PROTOCOL_UNMOUNTED until the mount is
+	 * up. */
+	uint64_t mount_id;
 	uint64_t revision;
 	uint64_t received_bytes;
 	bool has_copy;

@@ -1,4 +1,4 @@
-/* Repeats the census until no mirror that is heard lacks the revision. */
+/* Polls the members' tables of mirrors until each mirror has the revision, or has gone silent. */
 #include "cmd/tallyctl/mirror/wait.h"
 
 #include "base/clock.h"
@@ -9,13 +9,14 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-/* This is long enough for a mirror that has just died to become silent. */
+/* The default limit of `publish --wait`. Within this time, a mirror that has just died counts as
+ * silent, and is no longer waited for. */
 #define WAIT_DEFAULT_NS INT64_C(30000000000)
 #define PAUSE_MIN_NS INT64_C(50000000)
 #define SECOND_NS INT64_C(1000000000)
 
-/* A member that is up but has not answered may feed mirrors that lack the revision. The mirrors of
- * a member that is down have turned to other members, or count as not heard. */
+/* Returns true if each mirror has the revision or is silent. Each member that is up must have
+ * answered, since its mirrors may lack the revision. Members that are down are ignored. */
 static bool wait_is_over(const struct census *c, uint64_t revision)
 {
 	for (unsigned i = 0; i < c->members_count; i++)
@@ -92,7 +93,8 @@ int mirror_wait(struct ctl *ctl, int endpoint, uint64_t revision, json_t *result
 		if (over || now_ns >= deadline_ns || ctl_interrupted() ||
 		    call.response.error == -EBADMSG)
 			break;
-		/* The pause grows with the census, so a large fleet is not read all the time. */
+		/* The pause is as long as fetching the tables took, so polling a large fleet does
+		 * not keep the members busy. */
 		ctl_pause(MIN(MAX(PAUSE_MIN_NS, now_ns - began_ns), deadline_ns - now_ns) /
 			  1000000);
 	}

@@ -18,9 +18,11 @@ struct mirror_join {
 	const struct token *token;
 	struct join_conn connection;
 	struct admit_reply reply;
-	struct mirror_key key; /* The first key of the reply. Its label is empty without a reply. */
-	char data[PATH_MAX];   /* The data directory that the user has given, or an empty string. */
-	char mountpoint[PATH_MAX]; /* The same for the mount point. */
+	/* The first key in the member's reply. Its label is empty if there is no reply. */
+	struct mirror_key key;
+	char data[PATH_MAX]; /* The data directory that the user has given, or an empty string. */
+	/* The mount point that the user has given, or an empty string. */
+	char mountpoint[PATH_MAX];
 };
 
 static bool is_interrupted(void *ctx)
@@ -29,8 +31,8 @@ static bool is_interrupted(void *ctx)
 	return ctl_interrupted();
 }
 
-/* Returns true if a key file is for the token's label. Without a reply the label is unknown, so the
- * file must have the token's own key. */
+/* Returns true if a key file is for the token's label. If no member has replied, the label is
+ * unknown, so the file must hold the very key that the token describes. */
 static bool key_file_matches(const struct mirror_join *j, const char *file)
 {
 	const struct span tickets = {j->token->terms.tickets, j->token->terms.tickets_size};
@@ -156,7 +158,7 @@ static bool file_holds(const char *file, struct span content)
 	return same;
 }
 
-/* Gives the mirror of an existing configuration the key of the reply. */
+/* Replaces the key file of a mirror that is already set up by the key in the member's reply. */
 static int renew_key(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
@@ -192,7 +194,8 @@ static void note_unused_options(const struct setup *s)
 			    service_conf_path(&s->config, "conf", file));
 }
 
-/* The key stays in place even if no upstream accepts it yet, so that is no failure. */
+/* Waits until the mirror follows an upstream with its new key. A timeout only prints a note,
+ * because the key stays installed. */
 static void await_new_key(struct mirror_join *j)
 {
 	struct sighting now = {.health = "it does not answer"};
@@ -274,7 +277,8 @@ static int join_or_resume(struct mirror_join *j)
 	bool renewed = false;
 	const int error = fetch_key(j, why);
 	const bool configured = service_conf_find(&s->config, is_this_mirror, j);
-	/* A mirror that is set up needs no member and no unexpired token to start again. */
+	/* If this machine is a mirror already, `join` can start it even if no member answers or the
+	 * token has expired. */
 	const bool revoked = error == -EPERM && !token_expired(&j->token->terms, clock_wall_ns());
 
 	if (error && (!configured || revoked || ctl_interrupted())) {

@@ -110,7 +110,8 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	return CTL_DONE;
 }
 
-/* No member lists a mirror, so a mirror leaves without asking, and need not run. */
+/* A mirror is not part of the Raft membership. So `leave` asks no member, and works even if the
+ * mirror is stopped. */
 static int leave_as_mirror(struct ctl *ctl, const char *data)
 {
 	char name[PATH_MAX] = "this mirror";

@@ -123,7 +123,8 @@ static void call_send(struct call *call, const struct outgoing *response)
 	call->connection->protocol->send(call, response);
 	call_count_memory(call);
 	conn_want_flush(call->connection);
-	/* One round of the watchers can send a large event to thousands of streams. */
+	/* Checks the memory limit after each message. One change can queue a large event on
+	 * thousands of watch streams before the event loop runs again. */
 	limits_enforce_memory(call->server);
 }
 

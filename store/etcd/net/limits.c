@@ -1,6 +1,8 @@
 /* Decides which connection is closed when connections or memory run out.
  *
- * A full server refuses no new client. It closes a connection of whoever uses the most instead. */
+ * At a limit, the server still accepts new clients. If there are too many connections, it closes
+ * one from the host that has the most. If memory runs out, it closes the connection that uses the
+ * most memory. */
 #include "base/fd_limit.h"
 #include "base/log.h"
 #include "store/etcd/net/internal.h"

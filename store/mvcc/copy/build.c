@@ -12,7 +12,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* LMDB keeps the pages of a transaction in memory, also after its commit. So commits are small. */
+/* The size limit of one LMDB transaction. It is small, because LMDB keeps a transaction's pages
+ * allocated even after the commit. */
 #define COMMIT_BYTES (256u << 10)
 
 struct mvcc_build {
@@ -103,7 +104,7 @@ int mvcc_build_record(struct mvcc_build *b, const struct record *r)
 int mvcc_build_finish(struct mvcc_build *b, uint64_t cluster_id, uint64_t revision,
 		      uint64_t applied)
 {
-	/* Revision 1 is the empty store, so no history is missing before it. */
+	/* A store at revision 1 is empty and lacks no history, so it gets no compact revision. */
 	const struct state state = {.format = MVCC_FORMAT_CHECKS,
 				    .cluster_id = cluster_id,
 				    .applied = applied,

@@ -34,7 +34,7 @@ uint64_t mvcc_last_stored(struct mvcc *m, uint64_t revision)
 	uint64_t low = mvcc_compact_revision(m), next;
 	if (!m->copy || revision <= low)
 		return revision;
-	/* The search tries `revision` first, and then halves the range in which the result lies. */
+	/* A binary search, which tries `revision` itself first. */
 	for (uint64_t high = revision, middle = high; low < high;
 	     middle = high - (high - low) / 2) {
 		if (mvcc_next_stored(m, middle, &next) == 0 && next != 0 && next <= high)

@@ -80,8 +80,9 @@ struct delegated_file {
 	uint64_t commands; /* The number of commands that the node had submitted at the open. */
 };
 
-/* Makes the directory `dir`, and fills it until an open with O_EXCL takes no command. That file
- * stays open. All earlier files are committed. */
+/* Makes the directory `dir`, and creates files in it until an open with O_EXCL needs no Raft
+ * command. The node then holds a delegation. That last file stays open, and all earlier files are
+ * committed. */
 static struct delegated_file open_delegated(struct cluster *c, int node, const char *dir)
 {
 	struct delegated_file f = {.cluster = c, .node = node};
@@ -162,7 +163,8 @@ static void a_file_that_stays_open_keeps_its_name_through_a_pause(void **state)
 	assert_saves(c, f.fd, other, f.name);
 }
 
-/* This happens when all machines shut down together. node_end gives up long before timeout=. */
+/* A node stops without a quorum when all machines shut down together. The test fails if the exit
+ * waits for timeout=, because node_end gives up much earlier. */
 static void a_holder_without_a_quorum_ends_when_its_delegation_expires(void **state)
 {
 	struct cluster *c = *state = cluster_up(3, OPTIONS);

@@ -270,7 +270,8 @@ static void a_read_only_mount_has_events_and_stays_read_only(void **state)
 	assert_true(access(path("%s/d/f", x.here), W_OK) == -1 && errno == EROFS);
 	shell(x.here, "unshare -Urm sh -c 'test -r d/f && ! mount -i -o remount,bind,rw \"$PWD\"'");
 	expect(&x, "");
-	/* The clone must not keep the file system alive. */
+	/* The daemon's writable clone of the mount must not keep the file system alive after the
+	 * unmount. */
 	int daemon = pidfd_open(c->nodes[0].pid, 0);
 	shell("/", path("umount --lazy %s", x.here));
 	assert_int_equal(poll(&(struct pollfd){.fd = daemon, .events = POLLIN}, 1, CLUSTER_WAIT_MS),

@@ -181,7 +181,8 @@ static void a_revoked_key_ends_in_the_whole_tree(void **state)
 	await_file(c, site, "f", "three\n");
 }
 
-/* A cluster of three gets the same id again, so only its birth number tells it from the old one. */
+/* A wiped cluster with the same three members gets the same cluster id again. Only its random birth
+ * number tells it from the old cluster. */
 static void a_wiped_cluster_is_refused_until_a_reset(void **state)
 {
 	struct cluster *c = mirrors_cluster(3, "");

@@ -102,7 +102,8 @@ static void publish_waits_for_the_mirrors_that_a_change_concerns(void **state)
 	script_says(c, "ctl3 publish new web --wait | tail -1; cat $m5/web/f $m7/web/f",
 		    "4 of 4 mirrors have it\n1\n1\n");
 
-	/* A frozen mirror can't ask again, so only its upstream can know that it lacks nothing. */
+	/* A frozen mirror sends no new request. So its upstream alone must work out that a change
+	 * outside the mirror's paths causes no lag. */
 	node_stop(c, 4);
 	script_says(c, "ctl3 publish new mail --wait | tail -1", "4 of 4 mirrors have it\n");
 	script_says(c,

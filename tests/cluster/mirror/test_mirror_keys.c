@@ -224,7 +224,8 @@ static void forged_tickets_open_nothing(void **state)
 	forged[0].grant.paths = forged[1].grant.paths = none;
 	assert_int_equal(mirror_key_derive(&forged[0], "x", 0, &wider), 0);
 	assert_int_equal(mirror_key_derive(&forged[1], "x", 0, &none), 0);
-	/* The attacker has overheard the tickets of another label, or shows fewer of its own. */
+	/* The attacker sends the overheard tickets of another label, or only some of its own
+	 * tickets. */
 	memcpy(forged[2].tickets, db.tickets, forged[2].tickets_size = db.tickets_size);
 	forged[3].tickets_size = 2u + key.tickets[0] + 256u * key.tickets[1];
 	forged[4].tickets_size = 0;

@@ -29,7 +29,7 @@ enum lie {
 	MORE_WITHOUT_PROGRESS,
 	CURSOR_WITHOUT_ITEMS,
 	JUMP_BACK,
-	/* This lie comes last, since the mirror then asks only for the jump. */
+	/* This lie must come last, because afterwards the mirror sends only requests for a jump. */
 	JUMP_OUTSIDE,
 	LIES
 };
@@ -80,7 +80,7 @@ static void add_change(struct writer *items, uint64_t revision)
 		item_encode(items, &(struct item){.type = ITEM_BLOCK, .block = 7});
 }
 
-/* Turns an answer without news into the present lie. */
+/* Changes a truthful answer without items so that it tells the lie under test. */
 static void lie_about_changes(struct feed_answer *a, struct writer *items)
 {
 	switch (fake.lie) {
@@ -153,7 +153,7 @@ static void answer(const struct listener_route *route, uint8_t *message, size_t 
 	writer_free(&sealed);
 }
 
-/* Answers a waiting request, unless the mirror has the awaited health. */
+/* Answers a waiting request, unless the mirror's `health` already has the expected text. */
 static bool serve(void *ctx)
 {
 	struct listener_route route;

@@ -275,7 +275,8 @@ static void jump(const char *options, const char *before, const char *after, con
 	const int pid = c->nodes[1].pid;
 
 	says(c, "ln -s old $m1/etc/web/link; caught_up", "");
-	/* The mirror's waiting request takes the first change, if any. */
+	/* The frozen mirror may have a long poll open, which the member answers with the first
+	 * change. */
 	says(c,
 	     path("w=$m2/etc/web; %s; kill -STOP %d; "
 		  "(trap 'kill -CONT %d' EXIT; cd $m1/etc/web; chmod 751 ..; chmod 755 ..; "

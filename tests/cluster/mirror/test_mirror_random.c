@@ -29,7 +29,7 @@ enum { MEMBER, SITE, LEAF, NODES };
 /* The file `counter` holds a growing number, and is never renamed. */
 static const char *const paths[NODES][5] = {
 	[SITE] = {"a", "b/a/a", "counter"}, [LEAF] = {"a/a", "a/b/b", "b/a/a", "counter"}};
-/* A mirror's word is only ever written outside its paths. */
+/* Each mirror has a marker word, which the test writes only outside that mirror's paths. */
 static const char *const words[NODES] = {[SITE] = "HIDDEN", [LEAF] = "SITEONLY"};
 
 static struct {
@@ -38,7 +38,7 @@ static struct {
 	int counter;
 	const char *keys[NODES];
 	struct feed_position overheard[NODES]; /* The position up to which answers were searched. */
-	uint64_t marked; /* The last revision that has removed a word from the tree. */
+	uint64_t marked; /* The last revision that has removed a marker word from the tree. */
 	unsigned trees, undos, compared, kills, kills_in_jumps;
 } t;
 
@@ -122,7 +122,7 @@ static void change_attributes(const char *file)
 		(void)!lchown(file, pick(3), pick(3));
 }
 
-/* Returns the word of the highest mirror that must not see `name`, or NULL. */
+/* Returns the marker word of the mirror nearest to the member that must not see `name`, or NULL. */
 static const char *word_for(const char *name)
 {
 	return !mirror_tree_inside(paths[SITE], name)   ? words[SITE]
@@ -135,8 +135,8 @@ static uint64_t revision_of(int node)
 	return node_number(t.c, node, "revision");
 }
 
-/* Puts a word into a name, an xattr or a file outside the paths, and removes it again. The same
- * inode may enter the paths later. */
+/* Puts a marker word into a name, an xattr or a file outside the paths, and removes it again. The
+ * same inode may enter the paths later. */
 static void mark_briefly(void)
 {
 	const char *name = existing_name(true, true), *word = word_for(name);
@@ -166,7 +166,7 @@ static void compact(unsigned back)
 }
 
 /* Publishes a copy of some directory or rolls one back, and may undo that. No revision with a
- * word comes back, since that word might then enter the paths. */
+ * marker word is restored, since that word might then enter the paths. */
 static void change_tree(void)
 {
 	const char *name = existing_name(true, false), *file = at(MEMBER, name);
@@ -308,7 +308,7 @@ static void compare_with_history(int node)
 			0);
 }
 
-/* --- searching for the words --- */
+/* --- searching for the marker words --- */
 
 /* Sends a request and those that continue it. Returns true if the counter was in an answer. *a gets
  * the last answer, whose spans are invalid. */

@@ -133,7 +133,8 @@ static void a_key_that_is_revoked_during_a_long_poll_gets_nothing(void **state)
 			 FEED_REVOKED);
 }
 
-/* The answer would tell the asker that the missing files were deleted. */
+/* A node that lacks some of the request's paths must refuse. Its answer would tell the mirror that
+ * the missing files were deleted. */
 static void a_store_serves_no_paths_beyond_its_own(void **state)
 {
 	(void)state;
@@ -143,7 +144,8 @@ static void a_store_serves_no_paths_beyond_its_own(void **state)
 	assert_int_equal(ask(request_now()), FEED_UNAVAILABLE);
 }
 
-/* After the compaction, no time can tell the two clusters apart. */
+/* After the compaction, the time of the mirror's revision can no longer tell the two clusters
+ * apart. */
 static void a_position_in_a_wiped_cluster_is_refused(void **state)
 {
 	struct feed_request r = request_now();

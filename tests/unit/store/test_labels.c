@@ -10,7 +10,7 @@ static int issue(struct world *w, const char *label)
 
 static int revoke_label(struct world *w, const char *label)
 {
-	/* The budget is that of a full disk. */
+	/* Commands are applied with the space limits of a full disk. */
 	return RUN(w, .type = COMMAND_LABEL, .label_action = LABEL_REVOKE, .key2 = text(label),
 		   .checked = true, .budget = {.live_max = 1, .written_max = 1});
 }

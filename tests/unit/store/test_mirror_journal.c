@@ -114,8 +114,8 @@ static void one_invalid_item_keeps_the_whole_journal_out(void **state)
 	assert_int_equal(mvcc_revision(p->mirror.m), had);
 }
 
-/* Each later check, jump and truncation would otherwise visit millions of blocks for a few bytes
- * of such a lie. */
+/* The upstream declares a huge file, but sends no blocks. If the mirror accepted it, each later
+ * check, jump and truncation would visit millions of blocks. */
 static void a_file_grows_only_by_blocks_that_have_arrived(void **state)
 {
 	struct pair *p = *state;

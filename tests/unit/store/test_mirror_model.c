@@ -104,7 +104,7 @@ static void compare_history(struct model *t, struct copy *c)
 		copy_assert_equal(c, t->member->m, revision);
 }
 
-/* A jump must do with the files that the mirror has, and a check must find no difference. */
+/* A jump must succeed by reusing the mirror's files, and a check must find no difference. */
 static void catch_up(struct model *t, unsigned level)
 {
 	struct copy *c = &t->mirrors[level];
