@@ -825,6 +825,7 @@ static int check_option_unchanged(const struct options *running, char *text, cha
 		if (strcmp(r->name, text) != 0)
 			continue;
 		int error = r->set(&now, value, why, why_size);
+		now.consistency_given = running->consistency_given;
 		if (!error && memcmp(&now, running, sizeof(now)) != 0)
 			error = reject_option(
 				why, why_size, text,
