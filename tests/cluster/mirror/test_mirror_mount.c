@@ -251,6 +251,8 @@ static void also_with_cached_names_and_inotify(void **state)
 	cross_the_border("consistency=linearizable,stat=cached,inotify");
 }
 
+/* A remount fails with EBUSY during a replay. So the test waits until the daemon has closed the
+ * clone of the mount, whose descriptor shows as "/". */
 static void inotify_reports_moves_across_the_border(void **state)
 {
 	struct cluster *c = start("inotify");
@@ -262,6 +264,7 @@ static void inotify_reports_moves_across_the_border(void **state)
 	     "trap \"kill $!\" EXIT; soon 'grep -q established said'; (cd $m1/etc; echo two "
 	     ">web/f; "
 	     "mv web/sub db; mv db/sub web); soon 'grep -q CREATE events'; "
+	     "soon '! ls -l /proc/$(cut -d\" \" -f1 $d2/lock)/fd | grep -q \" -> /$\"'; "
 	     "mount -i -o remount,ro $m2; rm $m1/etc/web/f; soon 'grep -q \"DELETE f\" events'; "
 	     "cat events",
 	     "CLOSE_WRITE,CLOSE f\nDELETE,ISDIR sub\nCREATE,ISDIR sub\nDELETE f\n");
