@@ -329,8 +329,8 @@ static void admit(struct feed *f, struct waiter *w)
 	uint8_t status = verdict(f, w);
 	/* A mirror that is ahead of this node is refused, unless its request can wait. This node
 	 * may catch up during a long poll, and does so in a read barrier. */
-	const bool admitted =
-		status == FEED_OK || (status == FEED_BEHIND && (polls || r->type > FEED_JUMP));
+	const bool may_be_ahead = polls || r->type == FEED_BARRIER || r->type == FEED_REPORT;
+	const bool admitted = status == FEED_OK || (status == FEED_BEHIND && may_be_ahead);
 	const bool foreign = status == FEED_OTHER_CLUSTER || status == FEED_OTHER_HISTORY;
 
 	if (f->ports.heard && (admitted || foreign))

@@ -213,9 +213,7 @@ static void fleet_merge(struct fleet *f, const struct fleet_row *row, uint64_t p
 
 static bool label_is_within(const char *name, const char *outer)
 {
-	const size_t size = strlen(outer);
-
-	return strncmp(name, outer, size) == 0 && (name[size] == '\0' || name[size] == '/');
+	return strcmp(name, outer) == 0 || label_is_below(name, outer);
 }
 
 /* Returns false if a FEED_REPORT is a replay. A report can be overtaken by other requests of its
@@ -355,14 +353,14 @@ void fleet_counts_add(struct fleet_counts *counts, const struct fleet_row *row, 
 		counts->behind++;
 }
 
-struct census {
+struct counting {
 	struct fleet_counts counts;
 	uint64_t revision;
 };
 
-static bool census_take(void *ctx, struct entry *e, const struct fleet_row *row)
+static bool count_row(void *ctx, struct entry *e, const struct fleet_row *row)
 {
-	struct census *c = ctx;
+	struct counting *c = ctx;
 
 	(void)e;
 	fleet_counts_add(&c->counts, row, c->revision);
@@ -371,11 +369,11 @@ static bool census_take(void *ctx, struct entry *e, const struct fleet_row *row)
 
 struct fleet_counts fleet_count(struct fleet *f, const struct fleet_view *view, uint64_t revision)
 {
-	struct census c = {.revision = revision};
+	struct counting c = {.revision = revision};
 	uint32_t cursor = 0;
 
 	do
-		cursor = fleet_walk(f, view, cursor, census_take, &c);
+		cursor = fleet_walk(f, view, cursor, count_row, &c);
 	while (cursor != 0);
 	return c.counts;
 }
