@@ -107,7 +107,7 @@ $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs/main.o $(BUILD)/libcmd.a $(BUILD)/libtall
 	@echo "  LD   $@"
 	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/tallyctl: private LIBS += $(shell pkg-config --libs $(CTL_PKGS))
+$(BUILD)/tallyctl $(BUILD)/tests/unit/cmd/test_doctor_members: private LIBS += $(shell pkg-config --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)

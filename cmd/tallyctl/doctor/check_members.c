@@ -103,6 +103,15 @@ static void check_options(struct findings *f, const struct overview_member *self
 	}
 }
 
+/* A member that has just started, or that runs an older version, has sent no report. */
+static void skip_report(struct findings *f, const struct overview_member *m)
+{
+	static const char *const checks[] = {"health", "disks", "versions", "options"};
+
+	for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]); i++)
+		findings_add(f, FINDING_SKIPPED, checks[i], "%s has sent no report", m->who.name);
+}
+
 void check_members(struct findings *f, const struct overview *v)
 {
 	const struct overview_member *self = overview_self(v);
@@ -113,6 +122,8 @@ void check_members(struct findings *f, const struct overview *v)
 		if (!overview_is_up(m))
 			continue;
 		up++;
+		if (!m->report.version[0])
+			skip_report(f, m);
 		check_health(f, m);
 		check_clock(f, m);
 		check_disk(f, m->who.name, m->report.disk_free_bytes, m->report.disk_bytes);

@@ -89,13 +89,21 @@ static bool doctor_sees_network_fault(const struct overview *v)
 	return trial.faults > 0 || v->leader == 0;
 }
 
-/* Fetches the status of all members. A member that has just started looks unreachable, so after a
- * network fault the status is fetched once more. */
+static bool doctor_lacks_report(const struct overview *v)
+{
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
+		if (overview_is_up(m) && !m->report.version[0])
+			return true;
+	return false;
+}
+
+/* Fetches the status of all members. A member that has just started looks unreachable, or has no
+ * reports yet. In these cases, the status is fetched once more. */
 static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *out)
 {
 	if (!doctor_ask(ctl, f, out))
 		return false;
-	if (!doctor_sees_network_fault(out))
+	if (!doctor_sees_network_fault(out) && !doctor_lacks_report(out))
 		return true;
 	ctl_pause(FRESH_REPORTS_MS);
 	return doctor_ask(ctl, f, out);

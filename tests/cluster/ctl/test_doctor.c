@@ -81,8 +81,8 @@ static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
 	wall_clock_set(c, 2, 95);
 	node_start(c, 2);
 	await_fault(2, "clocks +the clock of n3 is 9[45]\\.. s ahead");
-	expect("^fault +options +n1 has quota=8G, but n3 has quota=1G$");
-	expect("^fault +options +n2 has retain=7d, but n3 has retain=50$");
+	await_fault(2, "options +n1 has quota=8G, but n3 has quota=1G$");
+	await_fault(2, "options +n2 has retain=7d, but n3 has retain=50$");
 	expect("^fault +mount +local files are hidden below .*: lost[^\033]*$");
 	await((struct awaited){2, "doctor", "json", 1,
 			       "^\\{\"faults\":[1-9].*\\{\"check\":\"mount\",\"result\":\"fault\","
