@@ -361,6 +361,10 @@ static const char *dir_of(const struct scene *s, int node, size_t call)
 static const char *judge(const struct replacement *r, const struct call *call, const char *dir,
 			 int status)
 {
+	/* If the old file's deletion reaches the kernel within link(2), the kernel itself refuses
+	 * the call, as on a local disk. docs/semantics.md names this exception. */
+	if (call->make == call_link && r->replace == rename_over_file && status == ENOENT)
+		return is_linked(path("%s/%s", dir, r->newer)) ? "refused, but linked" : NULL;
 	if (status != r->error)
 		return status == WRONG ? "a wrong result" : strerror(status);
 	if (call->has_acted && r->newer && !call->has_acted(path("%s/%s", dir, r->newer)))
