@@ -73,13 +73,16 @@ static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 	enum work work = WORK_STOP;
 	pthread_mutex_lock(&c->lock);
 	while (!c->stop && work == WORK_STOP) {
+		/* During a pause, mvcc_replace changes the state of compaction. */
+		if (c->paused) {
+			pthread_cond_wait(&c->wake, &c->lock);
+			continue;
+		}
 		int urgency = atomic_load(&c->urgency);
 		int64_t compact_ns = compaction_ns(m);
 		bool idle = urgency == COMMIT_IDLE || atomic_load(&m->error);
 		int64_t wake_ns = idle ? compact_ns : MIN(compact_ns, commit_ns(m));
-		if (c->paused)
-			pthread_cond_wait(&c->wake, &c->lock);
-		else if (commit_is_due(m, urgency))
+		if (commit_is_due(m, urgency))
 			work = WORK_COMMIT;
 		else if (compact_ns <= clock_mono_ns())
 			work = WORK_COMPACT;
