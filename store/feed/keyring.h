@@ -34,8 +34,8 @@ void keyring_grant(struct keyring *k, struct grant *out);
 unsigned keyring_keys(struct keyring *k, struct mirror_key out[SECRET_KEYS_MAX]);
 void keyring_keys_wipe(struct mirror_key keys[SECRET_KEYS_MAX]);
 
-/* One request and its answer. The answer's tag covers the request's nonce, so an answer can't be
- * replayed for another request. */
+/* This struct holds the key and the nonce that tie an answer to its request. The answer's tag
+ * covers the request's nonce, so an answer can't be replayed for another request. */
 struct exchange {
 	uint8_t answer_key[32];
 	uint8_t nonce[SECRET_NONCE_BYTES];

@@ -20,7 +20,7 @@ struct fleet *fleet_new(size_t rows_max);
 /* Frees a table, which may be NULL. */
 void fleet_free(struct fleet *f);
 
-/* One authenticated request of a mirror. */
+/* This struct holds what a node learns about a mirror from one authenticated request. */
 struct fleet_contact {
 	const struct feed_request *request;
 	const struct grant *grant;

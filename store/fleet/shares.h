@@ -16,7 +16,7 @@ struct share_seat {
 	TAILQ_ENTRY(share_seat) link;
 };
 
-/* One label in the tree. Only shares.c uses the fields. */
+/* This struct stands for one label in the tree of labels. Only shares.c uses the fields. */
 struct share {
 	struct index_link link; /* This field must be first. */
 	struct share *parent;

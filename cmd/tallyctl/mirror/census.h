@@ -18,7 +18,8 @@ struct census {
 	/* The revision of the node that was asked, when the census began. The lag of each mirror is
 	 * counted from this revision. */
 	uint64_t revision;
-	struct fleet_row *rows; /* One row for each mirror, sorted by label and name. */
+	/* This array has one row for each mirror, sorted by label and name. */
+	struct fleet_row *rows;
 	size_t count;
 	size_t capacity;
 	/* The other members. There are none on a mirror, or in a cluster without mirrors. */

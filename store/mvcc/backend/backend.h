@@ -51,7 +51,7 @@ struct backend {
 	bool retired;
 };
 
-/* As the cluster id in a backend_config, this value accepts the store of any cluster. */
+/* If backend_config.cluster_id has this value, backend_open accepts the store of any cluster. */
 #define BACKEND_ANY_CLUSTER UINT64_MAX
 
 struct backend_config {
