@@ -3,7 +3,6 @@
 #include "fs/ops/directory.h"
 
 #include "fs/virtual/history.h"
-#include "store/command/tree.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -133,7 +132,8 @@ static void list_created(struct fs *fs, const struct directory *d, struct direct
 		struct mvcc_name n = {.mode = S_IFREG,
 				      .name = (const char *)text.data + at + sizeof(n.ino)};
 		memcpy(&n.ino, text.data + at, sizeof(n.ino));
-		at += sizeof(n.ino) + strlen(n.name) + 1;
+		n.size = (uint32_t)strlen(n.name);
+		at += sizeof(n.ino) + n.size + 1;
 		if (!is_stored(fs, d->inode, n.name))
 			writer_raw(&names, &n, sizeof(n));
 	}
@@ -267,13 +267,18 @@ struct reading {
 	directory_take *take;
 	void *ctx;
 	bool full;
+	/* All entries share these attributes, because clearing a struct stat for each is slow. */
+	struct stat st;
+	/* The name before the read position. It may point into the current part of the names, and
+	 * save_position copies it to l->end. */
+	struct span after;
 };
 
 static void emit_entry(struct reading *r, const char *name, uint64_t ino, uint64_t rev, mode_t mode)
 {
-	const struct stat st = {.st_ino = attr_ino(ino, rev), .st_mode = mode};
-
-	r->full = !r->take(r->ctx, name, &st, offset_of(r->l, r->index + 1));
+	r->st.st_ino = attr_ino(ino, rev);
+	r->st.st_mode = mode;
+	r->full = !r->take(r->ctx, name, &r->st, offset_of(r->l, r->index + 1));
 	r->index += !r->full;
 }
 
@@ -297,29 +302,45 @@ static void set_position(struct directory_position *p, const struct directory_po
 	set_text(&p->after, to->after.data, to->after.size);
 }
 
+static void save_position(struct reading *r)
+{
+	struct writer *after = &r->l->end.after;
+
+	if (r->after.data != after->data)
+		set_text(after, r->after.data, r->after.size);
+	r->after = span_of(after);
+}
+
+static struct span name_of(const struct mvcc_name *n)
+{
+	return (struct span){n->name, n->size};
+}
+
 /* Advances the listing's read position (l->end) past a name. It adds the name to the reply, unless
  * the name lies before the requested offset. */
 static void pass_name(struct reading *r, const struct mvcc_name *n)
 {
 	struct directory_listing *l = r->l;
 
-	if (l->end.index == r->wanted)
+	if (l->end.index == r->wanted) {
+		save_position(r);
 		set_position(&l->start, &l->end);
+	}
 	if (l->end.index >= r->wanted)
 		emit_entry(r, n->name, n->ino, r->d->inode->rev, n->mode);
 	if (r->full)
 		return;
 	l->end.index++;
-	set_text(&l->end.after, n->name, strlen(n->name));
+	r->after = name_of(n);
 }
 
 /* Returns whether the next uncommitted new file sorts at or before `name`. */
 static bool created_is_due(const struct reading *r, struct span name)
 {
-	const char *next =
-		r->created < r->l->created.count ? r->l->created.names[r->created].name : NULL;
+	const struct mvcc_list *created = &r->l->created;
 
-	return next && tree_order((struct span){next, strlen(next)}, name) <= 0;
+	return r->created < created->count &&
+	       span_compare(name_of(&created->names[r->created]), name) <= 0;
 }
 
 static void pass_created(struct reading *r, struct span up_to)
@@ -333,9 +354,10 @@ static void pass_created(struct reading *r, struct span up_to)
 static void pass_part(struct reading *r, const struct mvcc_list *part)
 {
 	for (size_t i = 0; i < part->count && !r->full; i++) {
-		const struct span name = {part->names[i].name, strlen(part->names[i].name)};
+		const struct span name = name_of(&part->names[i]);
 		pass_created(r, name);
-		if (!r->full && !span_equal(name, span_of(&r->l->end.after)))
+		bool passed = r->created > 0 && span_equal(name, r->after);
+		if (!r->full && !passed)
 			pass_name(r, &part->names[i]);
 	}
 }
@@ -350,13 +372,14 @@ static int emit_names(struct fs *fs, struct reading *r)
 	if (r->wanted < l->end.index)
 		set_position(&l->end, r->wanted < l->start.index ? &(struct directory_position){0}
 								 : &l->start);
-	while (created_is_due(r, span_of(&l->end.after)))
+	r->after = span_of(&l->end.after);
+	while (created_is_due(r, r->after))
 		r->created++;
 	for (bool more = true; more && !error && !r->full;) {
 		struct mvcc_list part = {0};
 		writer_clear(&last);
-		error = mvcc_list_part(fs->mvcc, span_of(&l->key), l->rev, span_of(&l->end.after),
-				       PART_NAMES, &part, &last);
+		error = mvcc_list_part(fs->mvcc, span_of(&l->key), l->rev, r->after, PART_NAMES,
+				       &part, &last);
 		if (error == -ENODATA && r->d->inode->kind == INODE_DIR) {
 			error = find_live(fs, r->d, l);
 		} else if (!error) {
@@ -364,12 +387,14 @@ static int emit_names(struct fs *fs, struct reading *r)
 			pass_created(r, span_of(&last));
 			more = last.size > 0;
 			if (more && !r->full)
-				set_text(&l->end.after, last.data, last.size);
+				r->after = span_of(&last);
 		}
+		save_position(r);
 		mvcc_list_done(&part);
 	}
 	while (!error && !r->full && r->created < l->created.count)
 		pass_name(r, &l->created.names[r->created++]);
+	save_position(r);
 	writer_free(&last);
 	return error;
 }

@@ -107,7 +107,7 @@ static bool name_survives(const struct group *g, struct span key)
 
 static struct span link_name_key(const struct mvcc_name *name)
 {
-	return (struct span){name->name, strlen(name->name)};
+	return (struct span){name->name, name->size};
 }
 
 /* Lists in plan->followers the file's hard links that the command does not name, but that must be

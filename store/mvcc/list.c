@@ -10,6 +10,7 @@
 struct found {
 	struct index_view view;
 	size_t name; /* The offset of the entry's name in the listing's `text` buffer. */
+	uint32_t size;
 };
 
 struct listing {
@@ -37,15 +38,16 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 	if (!index_view_at(n, l->bound, &view))
 		return l->left == 0;
 	if (l->count == l->capacity) {
-		l->capacity = l->capacity ? l->capacity * 2 : 32;
+		l->capacity = l->capacity ? l->capacity * 2 : 64;
 		l->found = realloc(l->found, l->capacity * sizeof *l->found);
 		if (!l->found)
 			abort();
 	}
 	l->unknown += !view.known;
-	l->found[l->count++] = (struct found){view, l->text.size};
-	writer_raw(&l->text, name.data, name.size);
-	writer_u8(&l->text, 0);
+	l->found[l->count++] = (struct found){view, l->text.size, (uint32_t)name.size};
+	char *copy = writer_reserve(&l->text, name.size + 1);
+	memcpy(copy, name.data, name.size);
+	copy[name.size] = '\0';
 	return l->left == 0;
 }
 
@@ -84,12 +86,14 @@ static int check_listed_dir(struct mvcc *m, struct span dir, uint64_t rev_main, 
 
 static void listing_finish(struct listing *l, struct mvcc_list *out)
 {
-	struct mvcc_name *names = calloc(l->count + 1, sizeof *names);
+	struct mvcc_name *names = reallocarray(NULL, l->count + 1, sizeof *names);
 	if (!names)
 		abort();
-	for (size_t i = 0; i < l->count; i++)
-		names[i] = (struct mvcc_name){l->found[i].view.ino, l->found[i].view.type,
-					      (const char *)l->text.data + l->found[i].name};
+	for (size_t i = 0; i < l->count; i++) {
+		const struct found *f = &l->found[i];
+		names[i] = (struct mvcc_name){f->view.ino, f->view.type, f->size,
+					      (const char *)l->text.data + f->name};
+	}
 	*out = (struct mvcc_list){names, l->count, l->text.data};
 	l->text = (struct writer){0};
 }
@@ -152,7 +156,8 @@ static void copy_names(struct index_node *const *nodes, size_t count, struct mvc
 	const char *at = (const char *)text.data;
 	for (size_t i = 0; i < count; at += nodes[i++]->key_size + 1u)
 		names[i] = (struct mvcc_name){nodes[i]->ino,
-					      (uint32_t)(nodes[i]->bits & NODE_TYPE) << 12, at};
+					      (uint32_t)(nodes[i]->bits & NODE_TYPE) << 12,
+					      nodes[i]->key_size, at};
 	*out = (struct mvcc_list){names, count, text.data};
 }
 

@@ -346,6 +346,7 @@ int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct
 struct mvcc_name {
 	uint64_t ino;
 	uint32_t mode; /* The entry's file type (S_IFMT). The permission bits may be missing. */
+	uint32_t size; /* The length of the name in bytes, without its NUL. */
 	/* The entry's name, which ends in a NUL and is valid until mvcc_list_done. */
 	const char *name;
 };
