@@ -333,9 +333,9 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 	for (size_t i = 0, j = 0, printed = 0;
 	     (i < from->count || j < to->count) && status == CTL_DONE;) {
 		int order = i == from->count ? 1
-			    : j == to->count
-				    ? -1
-				    : tree_order(from->items[i].entry.key, to->items[j].entry.key);
+			    : j == to->count ? -1
+					     : span_compare(from->items[i].entry.key,
+							    to->items[j].entry.key);
 		struct difference d = {.item = {order <= 0 ? &from->items[i++] : NULL,
 						order >= 0 ? &to->items[j++] : NULL},
 				       .revision = {from->revision, to->revision},

@@ -33,8 +33,8 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 
 static int listing_by_key(const void *a, const void *b)
 {
-	return tree_order(((const struct listing_item *)a)->entry.key,
-			  ((const struct listing_item *)b)->entry.key);
+	return span_compare(((const struct listing_item *)a)->entry.key,
+			    ((const struct listing_item *)b)->entry.key);
 }
 
 static int listing_by_file(const void *a, const void *b)

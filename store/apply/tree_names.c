@@ -22,7 +22,7 @@ static int names_add_chunk(void *ctx, struct span data)
 
 static int names_by_key(const void *key, const void *name)
 {
-	return tree_order(*(const struct span *)key, ((const struct draft_name *)name)->key);
+	return span_compare(*(const struct span *)key, ((const struct draft_name *)name)->key);
 }
 
 static bool names_have(const struct names *n, struct span key)
@@ -40,7 +40,7 @@ static int names_decode(struct swap *s, struct names *n)
 		    name->revision > mvcc_revision(s->p->m))
 			return -EINVAL;
 		if (n->count == 0 ? name->key.size > 0
-				  : tree_order(name[-1].key, name->key) >= 0 ||
+				  : span_compare(name[-1].key, name->key) >= 0 ||
 					    !names_have(n, key_parent(name->key)))
 			return -EINVAL;
 	}

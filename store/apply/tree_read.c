@@ -20,7 +20,7 @@ static int swap_add_chunk(void *ctx, struct span data)
 
 static int swap_by_key(const void *key, const void *w)
 {
-	return tree_order(*(const struct span *)key, ((const struct wanted *)w)->entry.key);
+	return span_compare(*(const struct span *)key, ((const struct wanted *)w)->entry.key);
 }
 
 const struct wanted *swap_find(const struct swap *s, struct span key)
@@ -34,7 +34,7 @@ static bool swap_may_follow(const struct swap *s, struct span key)
 		return span_equal(key, s->draft->path);
 	const struct wanted *parent = swap_find(s, key_parent(key));
 	return parent && S_ISDIR(parent->entry.mode) &&
-	       tree_order(s->wanted[s->count - 1].entry.key, key) < 0;
+	       span_compare(s->wanted[s->count - 1].entry.key, key) < 0;
 }
 
 static int swap_by_file(const void *a, const void *b)

@@ -95,13 +95,6 @@ struct tree_entry tree_entry_of(const struct record *r)
 				   .mtime_ns = r->mtime_ns};
 }
 
-int tree_order(struct span a, struct span b)
-{
-	size_t shared = a.size < b.size ? a.size : b.size;
-	int order = shared > 0 ? memcmp(a.data, b.data, shared) : 0;
-	return order ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 bool tree_has(struct span path, struct span key)
 {
 	if (path.size == 0)
@@ -128,6 +121,6 @@ int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revis
 		*(char *)mempcpy(end, path.data, path.size) = '/' + 1;
 	}
 	const struct span start = {first, size};
-	return mvcc_range(m, tree_order(from, start) > 0 ? from : start, (struct span){end, size},
+	return mvcc_range(m, span_compare(from, start) > 0 ? from : start, (struct span){end, size},
 			  revision, 0, fn, ctx);
 }

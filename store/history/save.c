@@ -38,7 +38,7 @@ struct reading {
 
 static int save_name_by_key(const void *a, const void *b)
 {
-	return tree_order(((const struct save_name *)a)->key, ((const struct save_name *)b)->key);
+	return span_compare(((const struct save_name *)a)->key, ((const struct save_name *)b)->key);
 }
 
 static struct save_name *save_name_new(struct save *s, struct span key)

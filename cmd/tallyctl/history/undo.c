@@ -31,7 +31,7 @@ static struct span undo_shown(const struct ctl *ctl, struct span key, char out[S
 static int undo_by_key(const void *a, const void *b)
 {
 	const struct name_change *x = a, *y = b;
-	int order = tree_order(x->key, y->key);
+	int order = span_compare(x->key, y->key);
 
 	return order ? order : x->role != y->role ? x->role - y->role : y->aspects - x->aspects;
 }

@@ -149,7 +149,7 @@ static int step(struct world *w, struct draft_step s)
 static int by_key(const void *a, const void *b)
 {
 	const struct name_change *x = a, *y = b;
-	return tree_order(x->key, y->key) ? tree_order(x->key, y->key) : x->role - y->role;
+	return span_compare(x->key, y->key) ? span_compare(x->key, y->key) : x->role - y->role;
 }
 
 /* Sends the names of an undo, but does not commit them. Returns false if there is a conflict. */
