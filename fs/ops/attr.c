@@ -46,8 +46,8 @@ static int stat_dir(struct request *rq, struct stat *st)
 		return 0;
 	}
 	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
-	int error =
-		size < 0 ? -ESTALE : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r);
+	const struct span at = {key, size < 0 ? 0 : (size_t)size};
+	int error = size < 0 ? -ESTALE : mvcc_get_hinted(fs->mvcc, at, n->ino, 0, &r);
 	if (error == -ENOENT ||
 	    (!error && (r.ino != n->ino || inode_is_replaced(&fs->inodes, n)))) {
 		record_done(&r);

@@ -18,17 +18,6 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Returns the existing inode of the file's current version, without reading its record, or NULL. */
-static struct inode *lookup_known(struct fs *fs, struct span key)
-{
-	uint64_t ino;
-	struct rev stored;
-
-	return mvcc_locate(fs->mvcc, key, &ino, &stored) == 0
-		       ? inode_known(&fs->inodes, ino, stored.main)
-		       : NULL;
-}
-
 /* Looks up rq->name. If the file has an inode already, or is new on this mount, *there gets the
  * inode with its lookup count raised. Otherwise *r gets the record from the store. */
 static int find_name(struct request *rq, struct record *r, struct inode **there)
@@ -36,13 +25,19 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
 	struct inodes *t = &rq->fs->inodes;
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(t, rq->inode, rq->name, key, NULL);
-	const struct span at = {key, size < 0 ? 0 : (size_t)size};
+	uint64_t ino;
+	struct rev stored;
 
-	*there = size < 0 ? NULL : lookup_known(rq->fs, at);
-	if (*there)
-		return 0;
-	int error = size < 0 ? size : mvcc_get(rq->fs->mvcc, at, 0, r);
-	if (error != -ENOENT || size < 0)
+	*there = NULL;
+	if (size < 0)
+		return size;
+	const struct span at = {key, (size_t)size};
+	int error = mvcc_locate(rq->fs->mvcc, at, &ino, &stored);
+	if (!error)
+		*there = inode_known(t, ino, stored.main);
+	if (!error && !*there)
+		error = mvcc_get_hinted(rq->fs->mvcc, at, ino, 0, r);
+	if (error != -ENOENT)
 		return error;
 	struct inode *n = inode_created_at(t, rq->inode, rq->name);
 	if (n) {

@@ -307,8 +307,8 @@ static int find_directory(struct request *rq, struct record *dir)
 {
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, key, NULL);
-	int error =
-		size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, dir);
+	const struct span at = {key, size < 0 ? 0 : (size_t)size};
+	int error = size < 0 ? size : mvcc_get_hinted(rq->fs->mvcc, at, rq->inode->ino, 0, dir);
 
 	if (!error && dir->ino != rq->inode->ino)
 		error = -ESTALE;

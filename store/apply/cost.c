@@ -117,7 +117,8 @@ static void cost_content(struct plan *p, const struct change *at)
 static void cost_put(struct plan *p, const struct change *at)
 {
 	const struct record *r = &at->record;
-	const struct cost_live was = cost_leave(p, at->key, at->record.ino);
+	const struct cost_live was =
+		at->absent ? (struct cost_live){0} : cost_leave(p, at->key, at->record.ino);
 	const struct cost_live file = was.ino == r->ino ? was : cost_at_inode(p->m, r->ino);
 	int64_t names = p->drafting && !change_is_dir(at) ? MAX(r->nlink, 1) : 1;
 	uint64_t xattrs = cost_of_xattrs(r);

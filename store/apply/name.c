@@ -8,7 +8,7 @@ static int check_dir(struct plan *p, struct span key, uint64_t ino)
 	struct change *at;
 	if (ino == 0 || key.size == 0)
 		return 0;
-	int err = plan_at(p, key_parent(key), &at);
+	int err = plan_at_hinted(p, key_parent(key), ino, &at);
 	if (err < 0)
 		return err;
 	return at->live && at->record.ino == ino ? 0 : -ESTALE;

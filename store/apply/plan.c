@@ -169,8 +169,7 @@ bool key_is_below(struct span key, struct span dir)
 	       memcmp(key.data, dir.data, dir.size) == 0;
 }
 
-/* Implements plan_at. `ino` is the inode number of the key, or 0 if the caller does not know it. */
-static int plan_load(struct plan *p, struct span key, uint64_t ino, struct change **out)
+int plan_at_hinted(struct plan *p, struct span key, uint64_t ino, struct change **out)
 {
 	struct change *at = plan_find(p, key);
 	if (!at) {
@@ -181,6 +180,7 @@ static int plan_load(struct plan *p, struct span key, uint64_t ino, struct chang
 		at = append_change(p, key);
 		at->record = r;
 		at->live = err == 0;
+		at->absent = !at->live;
 		at->stored_blocks = at->live ? content_blocks(&r) : 0;
 	}
 	*out = at;
@@ -189,7 +189,7 @@ static int plan_load(struct plan *p, struct span key, uint64_t ino, struct chang
 
 int plan_at(struct plan *p, struct span key, struct change **out)
 {
-	return plan_load(p, key, 0, out);
+	return plan_at_hinted(p, key, 0, out);
 }
 
 int plan_at_copy(struct plan *p, struct span key, struct change **out)
@@ -228,7 +228,7 @@ int plan_target(struct plan *p, const struct command *c, struct change **out)
 			return size == -ENOENT ? -ESTALE : size;
 		key = (struct span){p->ino_key, (size_t)size};
 	}
-	int err = plan_load(p, key, c->ino, out);
+	int err = plan_at_hinted(p, key, c->ino, out);
 	if (err < 0)
 		return err;
 	return (*out)->live ? 0 : plan_absent(p, key);

@@ -59,6 +59,7 @@ struct change {
 	uint8_t action;  /* enum change_action */
 	bool live;       /* True if the key exists once the changes planned so far are made. */
 	bool created;    /* True if this command creates the key, whose version then starts at 1. */
+	bool absent;     /* True if the plan has read the key, and the store does not have it. */
 	bool attributes; /* True if only the attributes of the file change. */
 	/* True if the command replaces the file's whole content. As with a put in etcd, the key
 	 * then loses its lease, unless the field `lease` attaches it to one. */
@@ -247,6 +248,8 @@ int64_t plan_time(const struct plan *p, const struct command *c);
 /* Returns the plan's change for a key, and reads the key from the store on first use. The change
  * borrows `key`, and lives until plan_reset. */
 int plan_at(struct plan *p, struct span key, struct change **out);
+/* Gives the same result as plan_at, but faster if `ino` is the key's current inode number. */
+int plan_at_hinted(struct plan *p, struct span key, uint64_t ino, struct change **out);
 /* Works like plan_at, but the change has its own copy of `key`. */
 int plan_at_copy(struct plan *p, struct span key, struct change **out);
 /* Returns the change number `i`, which must be below p->count. */

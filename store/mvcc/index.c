@@ -38,6 +38,10 @@ static unsigned search_slots(struct index_node *const *nodes, unsigned low, unsi
 {
 	while (low < high) {
 		unsigned middle = (low + high) / 2;
+		/* The search mostly waits for memory, so both keys that it may need next are
+		 * fetched early. */
+		__builtin_prefetch(&nodes[(low + middle) / 2]->key_size);
+		__builtin_prefetch(&nodes[(middle + high) / 2]->key_size);
 		int order = key_compare(index_node_key(nodes[middle]), key);
 		if (order > 0 || (equal && order == 0))
 			high = middle;

@@ -213,11 +213,11 @@ void draft_cache_get(struct draft_cache *c, struct drafts *out)
 
 uint64_t draft_cache_oldest(struct draft_cache *c)
 {
-	struct drafts d;
 	uint64_t oldest = UINT64_MAX;
-	draft_cache_get(c, &d);
-	for (uint32_t i = 0; i < d.count; i++)
-		if (d.all[i].revision < oldest)
-			oldest = d.all[i].revision;
+	pthread_mutex_lock(&c->mutex);
+	for (uint32_t i = 0; i < c->drafts.count; i++)
+		if (c->drafts.all[i].revision < oldest)
+			oldest = c->drafts.all[i].revision;
+	pthread_mutex_unlock(&c->mutex);
 	return oldest;
 }
