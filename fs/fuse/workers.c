@@ -21,8 +21,8 @@
 /* A worker wakes another worker after serving this many requests without a pause. */
 #define BACKLOG_REQUESTS 8
 /* The supervisor thread checks the workers at this interval. It wakes a sleeping worker if all
- * others were busy since the last check. */
-#define CHECK_NS 2000000
+ * others were busy since the last check. More frequent checks slow down a lone caller. */
+#define CHECK_NS 5000000
 /* After a reply, the worker that waits on /dev/fuse (the listener) busy-polls for this long before
  * it sleeps. */
 #define SPIN_NS 50000

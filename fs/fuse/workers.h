@@ -5,7 +5,7 @@
  * others sleep ("Leader/Followers", Schmidt and others, PLoP 2000).
  *
  * A sleeping worker is woken when requests queue up and another CPU is available. It is also woken
- * when all active workers stay busy for 2 to 4 ms. */
+ * when all active workers stay busy for 5 to 10 ms. */
 #ifndef TALLY_FS_FUSE_WORKERS_H
 #define TALLY_FS_FUSE_WORKERS_H
 
