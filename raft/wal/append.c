@@ -254,6 +254,9 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	rc = wal_apply_frame(w, s, w->offset, (struct span){payload, size});
 	assert(rc == 0);
 	w->offset += extent;
+	/* Large frames are rarely read again, and the next frame reuses their pages. */
+	if (size >= LARGE_FRAME_BYTES)
+		wal_file_evict(w->fd, w->offset);
 	return rc;
 }
 

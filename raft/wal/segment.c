@@ -18,7 +18,9 @@
 
 #define TEMPORARY "next.tmp"
 #define NAME_LENGTH 29
-#define ZERO_BYTES (1u << 20)
+/* Zeros are written in small pieces, because ext4 caches each piece as one folio. The write and the
+ * sync of a frame visit all blocks of its folio (findings/ext4-counts-whole-folios.sh). */
+#define ZERO_BYTES (32u << 10)
 
 /* Calls openat(2), and retries while the process is out of file descriptors, because that is not a
  * disk failure. */
@@ -269,6 +271,11 @@ int wal_file_allocate(int fd, uint64_t from, uint64_t to)
 void wal_file_start_writing(int fd, uint64_t from, uint64_t to)
 {
 	sync_file_range(fd, (off_t)from, (off_t)(to - from), SYNC_FILE_RANGE_WRITE);
+}
+
+void wal_file_evict(int fd, uint64_t end)
+{
+	posix_fadvise(fd, 0, (off_t)end, POSIX_FADV_DONTNEED);
 }
 
 int wal_file_sync(int fd)

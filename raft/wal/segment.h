@@ -65,6 +65,8 @@ int wal_file_zero(int fd, uint64_t from, uint64_t to);
 int wal_file_allocate(int fd, uint64_t from, uint64_t to);
 /* Starts writeback of a byte range without waiting for it, so that a later sync is short. */
 void wal_file_start_writing(int fd, uint64_t from, uint64_t to);
+/* Drops the synced bytes before `end` from the page cache. */
+void wal_file_evict(int fd, uint64_t end);
 int wal_file_sync(int fd);
 void wal_file_close(int fd);
 

@@ -189,6 +189,11 @@ int wal_file_allocate(int fd, uint64_t from, uint64_t to)
 	return wal_file_zero(fd, from, to);
 }
 
+void wal_file_evict(int fd, uint64_t end)
+{
+	(void)fd, (void)end;
+}
+
 void wal_file_start_writing(int fd, uint64_t from, uint64_t to)
 {
 	(void)fd, (void)from, (void)to;
