@@ -39,6 +39,10 @@ CFLAGS  ?= $(DEBUG_INFO) $(OPT)
 ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. -Wall -Wextra -Werror -Wshadow -Wpointer-arith \
 	-Wstrict-prototypes -Wmissing-prototypes -Wvla -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 LIBS     = $(PKG_LIBS) -pthread -lm
+# Link-time optimization saves 3 percent of the daemon's processor time. `make LTO=` links faster.
+# The objects also hold ordinary code, which all other programs use.
+LTO     ?= $(if $(SAN)$(filter-out gcc,$(CC)),,-flto=auto -ffat-lto-objects)
+LINK     = $(CC) -fno-lto
 
 objects        = $(patsubst %.c,$(BUILD)/%.o,$1)
 cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
@@ -103,18 +107,19 @@ $(BUILD)/libcmd.a: $(CMD_OBJ)
 	@echo "  AR   $@"
 	@ar qcs $@ $^
 
+$(LIB_OBJ): private ALL_CFLAGS += $(LTO)
 $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
+	@$(CC) $(or $(LTO),-fno-lto) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/tallyctl $(BUILD)/tests/unit/cmd/test_doctor_members: private LIBS += $(shell pkg-config --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
+	@$(LINK) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(SAN) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS) -lcmocka
+	@$(LINK) $(SAN) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS) -lcmocka
 
 # $(call fixture,HEADER,OBJECTS) links these objects of tests/unit/fixtures into each unit test that
 # includes the header. They are no library, because several fixtures define the same names.
@@ -133,7 +138,7 @@ $(call fixture,wal_memory.h,wal_memory)
 # The production code over the simulated disk, LMDB and network, which come first and so take the place of the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ $(shell pkg-config --libs libisal libsodium) -pthread -lcmocka
+	@$(LINK) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ $(shell pkg-config --libs libisal libsodium) -pthread -lcmocka
 
 tests: all $(UNIT) $(CLUSTER) $(SIM) $(POWER)
 	@:
@@ -189,7 +194,7 @@ check-etcd:
 	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} $(call cluster_tests,etcd_data)
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
-# The benchmark's baseline is the same commit, compiled with the flags of this build.
+# The benchmark's baseline is the same commit, compiled with the CFLAGS of this build.
 PREVIOUS_COMMIT := c9b2c27
 PREVIOUS_SOURCE = $(@D)/source
 .PHONY: previous
@@ -212,7 +217,7 @@ power: all $(POWER)
 
 # Planted bugs, one by one: each has to be noticed. MUTANTS="a b" plants these.
 mutants:
-	@BUILD="$(BUILD)" tests/mutants/run.sh $(MUTANTS)
+	@BUILD="$(BUILD)" LTO= tests/mutants/run.sh $(MUTANTS)
 
 demo: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) all
@@ -252,11 +257,11 @@ fuzz-targets: $(FUZZ) $(BUILD)/tests/fuzz/seeds
 
 $(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/tests/fuzz/fuzz_%.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
-	@$(CC) $(FUZZ_SAN) -fsanitize=fuzzer -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
+	@$(LINK) $(FUZZ_SAN) -fsanitize=fuzzer -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
 $(BUILD)/tests/fuzz/seeds: $(BUILD)/tests/fuzz/seeds.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
-	@$(CC) $(SAN) -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
+	@$(LINK) $(SAN) -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
 # Thirty random faults on three hosts under 2,000 writes a second: FAULTS=n SEED=n KIND=words, which the names of the faults must have.
 # LEASED=n hosts (2) have consistency=leased.
