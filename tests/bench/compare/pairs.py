@@ -2,7 +2,7 @@
 import operator
 import os
 import time
-from statistics import median
+from statistics import median, stdev
 
 from cluster import run
 
@@ -19,8 +19,29 @@ def verdict(what, value, aim):
     print(f"    {line}")
 
 
+def in_turns(sides, measure, count):
+    """Returns the figures of `count` runs for each label. The side that goes first alternates."""
+    figures = {label: [] for label in sides}
+    for turn in range(count):
+        for label in reversed(sides) if turn % 2 else sides:
+            figures[label].append(measure(sides[label], turn))
+    return figures
+
+
+def ratio_of_rates(sides, rate, count):
+    """Returns the median of subject / reference over `count` pairs of calls of rate(side)."""
+    reference, subject = in_turns(sides, lambda side, _: rate(side), count).values()
+    return median(b / a for a, b in zip(reference, subject))
+
+
+def expect_mean(title, ratios, aim):
+    """Judges the mean of independent ratios, and prints its standard error."""
+    error = stdev(ratios) / len(ratios) ** 0.5 if len(ratios) > 1 else float("nan")
+    verdict(f"{title}: times as fast (+- {error:.3f})", sum(ratios) / len(ratios), aim)
+
+
 class Pairs:
-    """Calls measure(side, turn) for two sides, PAIRS times. The side that goes first alternates.
+    """Calls measure(side, turn) for two sides, in turns, PAIRS times.
 
     `sides` maps two labels to what is measured, with the reference first. Each call returns a
     dictionary of figures.
@@ -28,10 +49,7 @@ class Pairs:
 
     def __init__(self, title, sides, measure):
         self.title = title
-        figures = {label: [] for label in sides}
-        for turn in range(PAIRS):
-            for label in reversed(sides) if turn % 2 else sides:
-                figures[label].append(measure(sides[label], turn))
+        figures = in_turns(sides, measure, PAIRS)
         self.reference, self.subject = figures.values()
         print(title)
         for label, runs in figures.items():

@@ -1,6 +1,7 @@
 """The workloads and their aims. Each function in PARTS runs alone, with its own clusters."""
 import contextlib
 import fcntl
+import functools
 import os
 import random
 import shutil
@@ -9,15 +10,16 @@ from pathlib import Path
 from statistics import median, quantiles
 
 from cluster import Cluster, Node, run, wait_for
-from pairs import Pairs, counted, timed, verdict
+from pairs import PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
 
 BUILD = Path(os.environ.get("BUILD", "build")).resolve()
 BASELINE = Path(os.environ.get("BENCH_BASELINE", BUILD / "baseline")).resolve()
 MOUNT_LOAD = BUILD / "tests/bench/peers/mount_load"
-LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.5))
+LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.15))
 LOCK_SECONDS = float(os.environ.get("BENCH_LOCK_SECONDS", 10))
 FILES_IN_DIR = 20
+SHORT_TURNS = 8
 
 
 @contextlib.contextmanager
@@ -51,8 +53,7 @@ def load_prepare(work, clusters):
 
 
 def load_rate(cluster, operation, clients):
-    output = run(MOUNT_LOAD, cluster.follower().mount, operation, clients, LOAD_SECONDS)
-    return {"per_second": float(output)}
+    return float(run(MOUNT_LOAD, cluster.follower().mount, operation, clients, LOAD_SECONDS))
 
 
 def trees(work):
@@ -112,10 +113,11 @@ def leased(work):
         wait_for("a read lease", lambda: cached.follower().status().get("read_lease") == "held")
         load_prepare(work, (serial, cached))
         for clients in 1, 64:
-            Pairs(f"leased reads, stat=cached, clients={clients}",
-                  {"serial": serial, "leased": cached},
-                  lambda cluster, _: load_rate(cluster, "read", clients)) \
-                .expect_ratio("per_second", ">= 0.9")
+            ratio = ratio_of_rates({"serial": serial, "leased": cached},
+                                   lambda cluster: load_rate(cluster, "read", clients),
+                                   PAIRS * SHORT_TURNS)
+            verdict(f"leased reads, stat=cached, clients={clients}: against serial", ratio,
+                    ">= 0.9")
 
 
 def listing(work):
@@ -240,17 +242,26 @@ def memory(_):
 
 
 def defaults(work):
-    """Repeats single operations with default options."""
-    count = scaled(300)
-    echo = f"for i in $(seq {count}); do echo $i > echo; done"
-    with old_and_new() as sides:
-        load_prepare(work, sides.values())
-        for operation in "read", "stat", "readdir", "overwrite", "create":
-            for clients in 1, 64:
-                Pairs(f"{operation}, clients={clients}", sides, lambda cluster, _:
-                      load_rate(cluster, operation, clients)).expect_ratio("per_second", ">= 0.95")
-        Pairs("echo x > f", sides, lambda cluster, _:
-              counted(cluster.follower(), echo, count)).expect_speedup(">= 0.95")
+    """Repeats single operations with default options.
+
+    Two clusters of the same build can differ by several percent for as long as they run. So each
+    of PAIRS rounds has new clusters, which take many short turns.
+    """
+    saves = scaled(100)
+    echo = f"for i in $(seq {saves}); do echo $i > echo; done"
+    rates = {f"{operation}, clients={clients}":
+             functools.partial(load_rate, operation=operation, clients=clients)
+             for operation in ("read", "stat", "readdir", "overwrite", "create")
+             for clients in (1, 64)}
+    rates["echo x > f"] = lambda cluster: saves / timed(echo, cluster.follower().mount)["seconds"]
+    ratios = {title: [] for title in rates}
+    for _ in range(PAIRS):
+        with old_and_new() as sides:
+            load_prepare(work, sides.values())
+            for title, rate in rates.items():
+                ratios[title].append(ratio_of_rates(sides, rate, SHORT_TURNS))
+    for title in rates:
+        expect_mean(title, ratios[title], ">= 0.95")
 
 
 PARTS = {part.__name__: part for part in
