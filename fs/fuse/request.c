@@ -109,6 +109,9 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 
 	if (rq->resumes)
 		return false;
+	/* With stat=cached, a LOOKUP can itself set the writer's inode apart (cached_name.h). */
+	out->may_miss_own_save = (rq->fs->config.stat_cached && !rq->by_cached_name) ||
+				 inodes_hide_changes(&rq->fs->inodes);
 	/* A call through a name that the kernel has cached sent no LOOKUP. So it waits for the
 	 * file's stored but invisible changes (held saves), as that LOOKUP would have. */
 	int named = rq->by_cached_name && n->kind == INODE_FILE

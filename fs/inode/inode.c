@@ -682,6 +682,16 @@ size_t inodes_changed(struct inodes *t, struct inode ***out)
 	return count;
 }
 
+bool inodes_hide_changes(struct inodes *t)
+{
+	pthread_mutex_lock(&t->lock);
+	const struct inode *n = LIST_FIRST(&t->changed);
+	while (n && !n->apart && !n->bound.retired)
+		n = LIST_NEXT(n, changed);
+	pthread_mutex_unlock(&t->lock);
+	return n != NULL;
+}
+
 size_t inodes_live(struct inodes *t, struct inode ***out)
 {
 	size_t count = 0;

@@ -396,6 +396,8 @@ int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INOD
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
 /* Collects references to the inodes of all dirty files. The result is as for inodes_of. */
 size_t inodes_changed(struct inodes *t, struct inode ***out);
+/* Returns whether any dirty file has an inode that lookups may no longer return. */
+bool inodes_hide_changes(struct inodes *t);
 /* Collects references to the inodes of all directories and files of the current tree, without old
  * revisions and control files. The result is as for inodes_of. */
 size_t inodes_live(struct inodes *t, struct inode ***out);

@@ -8,6 +8,9 @@
  * path `key` and its directory entries. */
 struct store_scope {
 	uint64_t ino;
+	/* True if the path may lead to another inode than the one that has this mount's held save.
+	 * The read then waits for that save, as for the save of another node. */
+	bool may_miss_own_save;
 	size_t key_size;
 	char key[MVCC_KEY_MAX + 1];
 };

@@ -126,11 +126,16 @@ static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry 
 /* Returns whether this node's mount already shows readers the data of its own stored but unapplied
  * write (held save). The mount does not if the file has changed in the store since the writer
  * began. */
-static bool hold_sync_mount_shows(const struct hold_entry *h, const struct hold_target *target)
+static bool hold_sync_mount_shows(const struct hold_entry *h, const struct store_scope *scope,
+				  const struct hold_target *target)
 {
-	if (target->revision == 0 || target->ino == h->command.dir_ino)
+	/* The mount finds a new file only under the path at which the file was created. */
+	if (target->revision == 0)
+		return span_equal((struct span){scope->key, scope->key_size}, h->command.key);
+	if (target->ino == h->command.dir_ino)
 		return true;
-	return target->ino == h->command.ino && target->revision == h->command.base;
+	return !scope->may_miss_own_save && target->ino == h->command.ino &&
+	       target->revision == h->command.base;
 }
 
 /* Returns whether a stored but unapplied write (held save) could change the result of a read of
@@ -141,7 +146,7 @@ static bool hold_sync_concerns(struct hold_sync *s, const struct hold_entry *h,
 	if (scope->ino != 0)
 		return hold_affects_ino(h, scope->ino) && !hold_sync_is_own(s, h);
 	return hold_affects(h, target) &&
-	       !(hold_sync_is_own(s, h) && hold_sync_mount_shows(h, target));
+	       !(hold_sync_is_own(s, h) && hold_sync_mount_shows(h, scope, target));
 }
 
 /* Returns whether the operation must wait for a write that is stored but not applied yet (a held

@@ -352,6 +352,37 @@ static void held_saves_do_not_take_a_user_beyond_the_share(void **state)
 	      "33554432");
 }
 
+/* Opens d/f, runs the script, and saves through the descriptor. Then reads the file as `name`. */
+static void save_and_read_back(const char *script, const char *name)
+{
+	for (int i = 0; i < 4; i++) {
+		shell("rm -rf $a/t; mkdir -p $a/t/d; echo old > $a/t/d/f; sync $a/t/d/f");
+		int fd = open(at(0, "t/d/f"), O_WRONLY | O_CLOEXEC);
+		echo(fd, "");
+		shell(script);
+		cluster_agree(c);
+		echo(fd, "new\n");
+		assert_int_equal(close(fd), 0);
+		if (!file_is(at(0, name), "new\n"))
+			cluster_fail("after `%s`, an open misses the closed save", script);
+	}
+}
+
+/* After each of these changes, a lookup can return another inode than the writer's. */
+static void a_mount_reads_its_closed_save_under_any_name(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,stat=cached");
+	save_and_read_back("chmod 600 $b/t/d/f", "t/d/f");
+	save_and_read_back("ln $a/t/d/f $a/t/g", "t/g");
+	save_and_read_back("mv $a/t/d $a/t/e", "t/e/f");
+	save_and_read_back("mv $b/t/d/f $b/t/g", "t/g");
+	int fd = begin_save(0, "t/d/made", "new\n");
+	shell("mv $b/t/d $b/t/moved");
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(at(0, "t/moved/made"), "new\n"));
+}
+
 static void a_plain_save_is_one_log_entry(void **state)
 {
 	(void)state;
@@ -393,6 +424,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_late_empty_save_undoes_nothing, cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_keeps_its_room, cluster_teardown),
 		cmocka_unit_test_teardown(held_saves_do_not_take_a_user_beyond_the_share,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_mount_reads_its_closed_save_under_any_name,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
