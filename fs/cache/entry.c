@@ -6,6 +6,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
+#include "store/kv/key.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -23,6 +24,39 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
 	if (strlen(name) > NAME_MAX)
 		return -ENAMETOOLONG;
 	return entry_parse(fs, parent, name).shape == PATH_PLAIN ? 0 : -EINVAL;
+}
+
+/* Returns whether a regular file has this path: unpublished on this mount, or with `stored`, in
+ * the store. The key must be followed by a NUL. */
+static bool is_regular_file(struct fs *fs, struct span key, bool stored)
+{
+	const char *text = key.data, *slash = memrchr(text, '/', key.size);
+	struct inode *dir = inode_walk(&fs->inodes, text, slash ? (size_t)(slash - text) : 0);
+	struct inode *made =
+		dir ? inode_created_at(&fs->inodes, dir, slash ? slash + 1 : text) : NULL;
+	struct record r = {0};
+	bool found = made || (stored && mvcc_get(fs->mvcc, key, 0, &r) == 0 && S_ISREG(r.mode));
+
+	record_done(&r);
+	inode_put(&fs->inodes, made);
+	inode_put(&fs->inodes, dir);
+	return found;
+}
+
+int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored)
+{
+	char key[INODE_KEY_SIZE];
+	struct writer other = {0};
+	int size = inode_key(&fs->inodes, parent, name, key, NULL);
+	bool has_other = size > 0 && store_format(fs->store) >= MVCC_FORMAT_CHECKS &&
+			 kv_other_spelling((struct span){key, (size_t)size}, false, &other) &&
+			 other.size <= MVCC_KEY_MAX;
+
+	writer_u8(&other, 0);
+	bool taken =
+		has_other && is_regular_file(fs, (struct span){other.data, other.size - 1}, stored);
+	writer_free(&other);
+	return taken ? -EEXIST : 0;
 }
 
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,

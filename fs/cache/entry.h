@@ -20,6 +20,10 @@ struct path_name entry_parse(const struct fs *fs, const struct inode *parent, co
  * @120/. Returns -EINVAL if the name looks like NAME@120 or a control file such as @status. It can
  * also return -ENAMETOOLONG. */
 int entry_admissible(const struct fs *fs, const struct inode *parent, const char *name);
+/* Checks whether a regular file may get `name` in `parent`. Returns -EEXIST if an unpublished
+ * file of this mount has the other spelling of that name (store/kv/key.h). With `stored`, a regular
+ * file in the store counts too. Callers that submit a command at once leave that check to apply. */
+int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored);
 
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
 				    double name_seconds, double attr_seconds);

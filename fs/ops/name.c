@@ -71,6 +71,8 @@ static void submit_make_name(struct request *rq, struct command *c)
 {
 	int error = entry_admissible(rq->fs, rq->inode, rq->name);
 
+	if (!error && S_ISREG(c->mode))
+		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
 	if (error)
 		request_reply(rq, error);
 	else
@@ -160,6 +162,8 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 	rq->inode2 = inode_of(fs, ino);
 	if (!error && rq->inode2->kind != INODE_FILE)
 		error = -EPERM;
+	if (!error && rq->inode2->type == S_IFREG)
+		error = entry_check_spelling(fs, rq->inode, name, false);
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -374,6 +378,15 @@ static void attach_moved(struct request *rq, struct inode *parent, const char *n
 	inode_put(&rq->fs->inodes, n);
 }
 
+static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
+{
+	struct inode *n = inode_at(&fs->inodes, parent, name);
+	bool known = n && n->kind == INODE_DIR;
+
+	inode_put(&fs->inodes, n);
+	return known;
+}
+
 static void rename_submit(struct request *rq, int error)
 {
 	char key[INODE_KEY_SIZE], key2[INODE_KEY_SIZE];
@@ -384,6 +397,10 @@ static void rename_submit(struct request *rq, int error)
 	int size2 = inode_key(&rq->fs->inodes, rq->inode2, rq->name2, key2, &c.dir2_ino);
 	if (!error && (size < 0 || size2 < 0))
 		error = size < 0 ? size : size2;
+	if (!error && !is_known_dir(rq->fs, rq->inode, rq->name))
+		error = entry_check_spelling(rq->fs, rq->inode2, rq->name2, false);
+	if (!error && rq->flags & RENAME_EXCHANGE && !is_known_dir(rq->fs, rq->inode2, rq->name2))
+		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -488,15 +505,6 @@ static void rename_begin(struct request *rq, int error)
 	inode_hold(&rq->fs->inodes, rq->held2);
 	/* The source is written back first, so that the new name never shows old content. */
 	rename_write_back(rq, changed_at(rq, rq->inode, rq->name), rename_write_back_target);
-}
-
-static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
-{
-	struct inode *n = inode_at(&fs->inodes, parent, name);
-	bool known = n && n->kind == INODE_DIR;
-
-	inode_put(&fs->inodes, n);
-	return known;
 }
 
 void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2,

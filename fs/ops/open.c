@@ -483,6 +483,8 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 		error = store_writable(fs->store);
 	if (!error)
 		error = create_fenced(rq);
+	if (!error)
+		error = entry_check_spelling(fs, rq->inode, name, true);
 	if (!error && rq->uid && !budget_allows(&fs->open_budget, rq->uid, HANDLE_COST))
 		error = -ENFILE;
 	/* Free space is checked before an inode number is taken. Repeated failures would use up the

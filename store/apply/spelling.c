@@ -6,10 +6,24 @@
 
 #include <errno.h>
 
+/* Returns true if a new file of this path is on its way: another user has reserved the path with
+ * O_EXCL, or a held save creates the file. */
+static bool spelling_is_claimed(struct plan *p, struct span key, uint32_t uid)
+{
+	struct hold_target target = {0};
+	if (p->holds->count > 0)
+		hold_target_find(p->m, key, &target);
+	for (uint32_t i = 0; i < p->holds->count; i++)
+		if (target.ino == 0 && hold_affects(p->holds->entries[i], &target))
+			return true;
+	return plan_reserved_by_other_user(p, key, false, uid);
+}
+
 /* A key of etcd's API can be stored under a plain or an escaped file name. Returns -EEXIST if the
- * alternative to `path` exists with this file type after the command. */
-static int spelling_check_path(struct plan *p, struct span path, uint32_t type,
-			       struct writer *other)
+ * alternative to `path` exists with this file type after the command. For users other than root, a
+ * file that is on its way counts too, because its save would fail otherwise. */
+static int spelling_check_path(struct plan *p, const struct command *c, struct span path,
+			       uint32_t type, struct writer *other)
 {
 	uint64_t ino;
 	struct rev stored;
@@ -19,6 +33,9 @@ static int spelling_check_path(struct plan *p, struct span path, uint32_t type,
 	    !kv_other_spelling(path, type == S_IFDIR, other))
 		return 0;
 	const struct span key = {other->data, other->size};
+	uint32_t uid = c->rights.caller.uid;
+	if (uid != 0 && type == S_IFREG && spelling_is_claimed(p, key, uid))
+		return -EEXIST;
 	if (!plan_find(p, key) &&
 	    (mvcc_locate(p->m, key, &ino, &stored) < 0 || plan_deletes_key(p, key)))
 		return 0;
@@ -47,10 +64,10 @@ int spelling_check(struct plan *p, const struct command *c)
 	if (p->moves.size > 0 && (spelling_continues(c->key) || spelling_continues(c->key2)))
 		return -EINVAL;
 	if (p->reserve && c->type == COMMAND_RESERVE)
-		err = spelling_check_path(p, c->key, S_IFREG, &other);
+		err = spelling_check_path(p, c, c->key, S_IFREG, &other);
 	for (const struct change *at = p->first_put; at && err == 0; at = at->next_put)
 		if (at->created)
-			err = spelling_check_path(p, at->key, at->record.mode & S_IFMT, &other);
+			err = spelling_check_path(p, c, at->key, at->record.mode & S_IFMT, &other);
 	writer_free(&other);
 	return err;
 }

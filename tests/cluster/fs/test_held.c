@@ -383,6 +383,27 @@ static void a_mount_reads_its_closed_save_under_any_name(void **state)
 	assert_true(file_is(at(0, "t/moved/made"), "new\n"));
 }
 
+/* The names NAME and %NAME= exclude each other, because both spell one key of etcd's API. */
+static void no_user_drops_a_new_file_by_its_other_spelling(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 1777 $a/t; " AS_USER "touch $a/t/own $a/t/%planted=");
+	int fds[] = {open(at(0, "t/excl"), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644),
+		     begin_save(0, "t/held", "x"),
+		     open(at(0, "t/local"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644)};
+	shell(AS_USER "sh -c 'for f in $1/%excl= $1/%held= $0/%local=; do "
+		      "touch $f; ln $0/own $f; ln $1/own $f; cp $0/own $0/x; mv ${f%/*}/x $f; "
+		      "done; true' $a/t $b/t");
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(close(fds[i]), 0);
+	shell("test -e $b/t/excl -a -e $b/t/held -a -e $b/t/local");
+	/* A shell reports an error of open(2), but none of close(2). */
+	assert_int_equal(open(at(0, "t/planted"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644), -1);
+	assert_int_equal(errno, EEXIST);
+}
+
 static void a_plain_save_is_one_log_entry(void **state)
 {
 	(void)state;
@@ -426,6 +447,8 @@ int main(void)
 		cmocka_unit_test_teardown(held_saves_do_not_take_a_user_beyond_the_share,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_mount_reads_its_closed_save_under_any_name,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_user_drops_a_new_file_by_its_other_spelling,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
