@@ -4,6 +4,7 @@
  * The decision depends only on the command, the index and the ledger, so all nodes decide alike.
  * docs/design/quota.md has the rules and their reasons. */
 #include "store/apply/plan.h"
+#include "store/mvcc/cost.h"
 #include "store/state/draft.h"
 #include "store/state/user_share.h"
 
@@ -81,24 +82,51 @@ static bool budget_allows_held_save(struct plan *p, const struct command *c)
 	return budget_allows_growth(p, command_payer(c), stats.live_bytes);
 }
 
+/* Returns the bytes that a held save will store when it is published. The plan has only the newest
+ * part of the save. All parts together store the records once, and each block at most once. */
+static uint64_t budget_hold_cost(const struct plan *p, const struct command *c)
+{
+	const struct plan_cost *cost = &p->cost;
+	if (c->hold_parts == 0 || !p->hold.entry)
+		return budget_stored(cost);
+	return MIN(p->hold.entry->cost + budget_stored(cost),
+		   cost->records + cost->holes + cost_of_content(&p->target->record));
+}
+
+/* Returns the bytes that held saves will store beyond this plan, for all users and for the payer.
+ * Root's commands ignore these bytes, so that no user's held saves can stop root. */
+static struct hold_usage budget_held(const struct plan *p, const struct command *c)
+{
+	if (command_payer(c) == 0)
+		return (struct hold_usage){0};
+	struct hold_usage held = plan_hold_usage(p, command_payer(c));
+	uint64_t stored = budget_stored(&p->cost);
+	uint64_t earlier_parts = command_holds(c) ? MAX(p->hold.part.cost, stored) - stored : 0;
+	held.all.cost += earlier_parts;
+	held.own.cost += earlier_parts;
+	return held;
+}
+
 static uint64_t budget_for_accounts(const struct command_budget *b, uint64_t live)
 {
 	return MAX(b->capacity - MIN(live, b->capacity), b->capacity / HISTORY_PART_MIN);
 }
 
-static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live)
+static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live,
+				  const struct hold_usage *held)
 {
 	const struct command_budget *b = p->budget;
 	uint64_t compact_rev = mvcc_compact_revision(p->m), room = budget_for_accounts(b, live);
-	uint64_t written =
-		p->ledger->written + budget_stored(&p->cost) + 2 * budget_tombstones(&p->cost);
+	uint64_t written = p->ledger->written + held->all.cost + budget_stored(&p->cost) +
+			   2 * budget_tombstones(&p->cost);
 	if (b->capacity == 0 || written <= b->written_free)
 		return true;
 	if (!ledger_others_have_history(p->ledger, uid, compact_rev))
 		return true;
 	struct ledger now = *p->ledger;
 	ledger_decay(&now, p->time_ns, room, compact_rev);
-	return ledger_allows(&now, uid, budget_history_made(&p->cost), room);
+	uint64_t held_history = held->own.cost - MIN(held->own.growth, held->own.cost);
+	return ledger_allows(&now, uid, held_history + budget_history_made(&p->cost), room);
 }
 
 int plan_check_budget(struct plan *p, const struct command *c)
@@ -108,7 +136,11 @@ int plan_check_budget(struct plan *p, const struct command *c)
 	if (!p->budget || plan_is_empty(p))
 		return 0;
 	plan_each_change(p, plan_cost_change);
-	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c))
+	if (command_holds(c))
+		p->hold.part.cost = budget_hold_cost(p, c);
+	/* A user's held save is checked like a new write if it now stores more than it reserved. */
+	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c) &&
+	    (c->uid == 0 || budget_stored(cost) <= p->hold.entry->cost))
 		return budget_allows_held_save(p, c) ? 0 : -ENOSPC;
 	if (budget_only_deletes(p)) {
 		/* Revoking a lease deletes all its keys, and can't be split into smaller commands.
@@ -116,7 +148,9 @@ int plan_check_budget(struct plan *p, const struct command *c)
 		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;
 		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;
 	}
-	uint64_t written = p->ledger->written + budget_stored(cost) + budget_tombstones(cost);
+	const struct hold_usage held = budget_held(p, c);
+	uint64_t written =
+		p->ledger->written + held.all.cost + budget_stored(cost) + budget_tombstones(cost);
 	if (!budget_is_within(written, p->budget->written_max))
 		return -ENOSPC;
 	if (!budget_is_within(cost->records + cost->read, p->budget->revision_max))
@@ -124,7 +158,7 @@ int plan_check_budget(struct plan *p, const struct command *c)
 	mvcc_stats(p->m, &stats);
 	if (!budget_allows_growth(p, command_payer(c), stats.live_bytes))
 		return -ENOSPC;
-	return budget_spares_history(p, command_payer(c), stats.live_bytes) ? 0 : -ENOSPC;
+	return budget_spares_history(p, command_payer(c), stats.live_bytes, &held) ? 0 : -ENOSPC;
 }
 
 void plan_commit_budget(struct plan *p, const struct command *c)

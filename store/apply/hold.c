@@ -127,12 +127,25 @@ struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid)
 		if (h == p->hold.entry)
 			continue;
 		u.all = (struct hold_sums){u.all.count + 1, u.all.bytes + h->bytes,
-					   u.all.growth + h->growth};
+					   u.all.growth + h->growth, u.all.cost + h->cost};
 		if (own)
 			u.own = (struct hold_sums){u.own.count + 1, u.own.bytes + h->bytes,
-						   u.own.growth + h->growth};
+						   u.own.growth + h->growth, u.own.cost + h->cost};
 	}
 	return u;
+}
+
+/* Returns whether the space that a held save reserves for its publication is within its user's
+ * share. Held saves reserve at most `most` bytes, and half of what may still be stored. */
+static bool hold_cost_fits(const struct plan *p, const struct command *c,
+			   const struct hold_usage *u, uint64_t most)
+{
+	uint64_t limit = c->budget.written_max;
+	uint32_t uid = command_payer(c);
+	if (limit > 0)
+		most = MIN(most, (limit - MIN(limit, p->ledger->written)) / 2);
+	return uid == 0 ||
+	       user_share_allows(uid, u->own.cost, u->all.cost, most, p->hold.part.cost);
 }
 
 int plan_hold_admit(struct plan *p, const struct command *c)
@@ -147,7 +160,8 @@ int plan_hold_admit(struct plan *p, const struct command *c)
 		most = MIN(most, c->budget.live_max / QUOTA_PART);
 	if (!user_share_allows(uid, u.own.count, u.all.count, STORE_HOLDS_MAX, 1))
 		return -EBUSY;
-	if (user_share_allows(uid, u.own.bytes, u.all.bytes, most, bytes))
+	if (user_share_allows(uid, u.own.bytes, u.all.bytes, most, bytes) &&
+	    hold_cost_fits(p, c, &u, most))
 		return 0;
 	/* The stored but unapplied write (held save) exceeds its user's share. If it has earlier
 	 * parts, -ERANGE makes its node resend all the data in one command, which is smaller if the

@@ -360,6 +360,7 @@ struct hold_usage {
 		uint64_t count;
 		uint64_t bytes;
 		uint64_t growth;
+		uint64_t cost;
 	} all, own;
 };
 struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid);

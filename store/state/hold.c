@@ -1,8 +1,9 @@
 /* hold.c: the table of held saves, and how it is stored.
  *
  *   name   hold/SLOT in decimal. A new hold takes the lowest free slot.
- *   value  u64 index, u64 stage, u32 chunks, u32 parts, u32 ranges, u64 bytes, u64 growth, then the
- *          last command of the hold, without ranges. Valid: the command is a WRITE with WRITE_HOLD.
+ *   value  u64 index, u64 stage, u32 chunks, u32 parts, u32 ranges, u64 bytes, u64 growth, u64
+ *          cost, then the last command of the hold, without ranges. Valid: the command is a WRITE
+ *          with WRITE_HOLD.
  *
  * The ranges lie in a stage of origin 0, which is the id of no member. */
 #include "store/state/hold.h"
@@ -65,6 +66,7 @@ static int hold_load(void *ctx, struct span name, struct span value)
 	h->ranges = reader_u32(&r);
 	h->bytes = reader_u64(&r);
 	h->growth = reader_u64(&r);
+	h->cost = reader_u64(&r);
 	if (!r.failed)
 		writer_raw(&h->encoded, (const char *)value.data + value.size - reader_left(&r),
 			   reader_left(&r));
@@ -237,6 +239,7 @@ static void hold_persist(const struct hold_entry *h, struct mvcc *m)
 	writer_u32(&w, h->ranges);
 	writer_u64(&w, h->bytes);
 	writer_u64(&w, h->growth);
+	writer_u64(&w, h->cost);
 	writer_raw(&w, h->encoded.data, h->encoded.size);
 	hold_put_meta(m, h->slot, &w);
 	writer_free(&w);
@@ -290,6 +293,7 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	struct hold_entry *h = hold_new(old ? old->slot : hold_free_slot(t));
 	h->index = h->stage = part->index;
 	h->growth = part->growth;
+	h->cost = part->cost;
 	if (old && c.hold_parts > 0) {
 		h->stage = old->stage;
 		h->chunks = old->chunks;

@@ -37,6 +37,8 @@ struct hold_entry {
 	uint64_t bytes;  /* The total encoded size of the held byte ranges. */
 	/* The number of bytes by which publishing this save will grow the live data. */
 	uint64_t growth;
+	/* The number of bytes that publishing this save will store, also under other hard links. */
+	uint64_t cost;
 
 	/* The last WRITE command of this held save, encoded without its ranges. */
 	struct writer encoded;
@@ -115,6 +117,7 @@ struct hold_part {
 	const struct command_range *ranges;
 	uint32_t ranges_count;
 	uint64_t growth;
+	uint64_t cost;
 	uint64_t index;
 };
 /* Creates, replaces or extends the held save that the command names. A new one needs a free

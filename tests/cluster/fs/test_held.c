@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -404,6 +405,66 @@ static void no_user_drops_a_new_file_by_its_other_spelling(void **state)
 	assert_int_equal(errno, EEXIST);
 }
 
+#define SAVES 80
+#define LINKS 100
+#define INLINE_BYTES 4000
+
+/* Gives t/f hard links and then content, which each later save stores again under every name. */
+static void make_expensive(void)
+{
+	for (int i = 0; i < LINKS; i++)
+		assert_int_equal(link(at(1, "t/f"), at(1, path("t/%d", i))), 0);
+	assert_int_equal(truncate(at(1, "t/f"), INLINE_BYTES), 0);
+}
+
+/* A user holds many saves of one byte, each on another version of one file. The store has history
+ * of root, so the user's saves must be refused before they could push that history out. */
+static void hold_expensive_saves(bool links_first)
+{
+	char content[INLINE_BYTES + 1];
+	int fds[SAVES], published = 0;
+
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=16M");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t; echo 1 > $a/conf; echo 2 > $a/conf; " AS_USER "touch $a/t/f");
+	for (int i = 0; i < SAVES; i++) {
+		assert_int_equal(file_write(at(1, "t/f"), path("%*d", SAVES, i)), 0);
+		setfsuid(54321);
+		fds[i] = open(at(0, "t/f"), O_WRONLY | O_CLOEXEC);
+		setfsuid(0);
+		echo(fds[i], "");
+	}
+	if (links_first)
+		make_expensive();
+	setfsuid(54321);
+	for (int i = 0; i < SAVES; i++)
+		if (pwrite(fds[i], "y", 1, i) == 1)
+			close(dup(fds[i]));
+	setfsuid(0);
+	if (!links_first)
+		make_expensive();
+	setfsuid(54321);
+	for (int i = 0; i < SAVES; i++)
+		close(fds[i]);
+	setfsuid(0);
+	assert_true(file_read(at(1, "t/f"), content, sizeof(content)) > 0);
+	for (int i = 0; i < SAVES; i++)
+		published += content[i] == 'y';
+	assert_in_range(published, 1, (16 << 20) / (LINKS * INLINE_BYTES));
+}
+
+static void held_saves_do_not_take_the_store_beyond_the_quota(void **state)
+{
+	(void)state;
+	hold_expensive_saves(true);
+}
+
+static void nor_do_they_if_the_links_come_later(void **state)
+{
+	(void)state;
+	hold_expensive_saves(false);
+}
+
 static void a_plain_save_is_one_log_entry(void **state)
 {
 	(void)state;
@@ -450,6 +511,9 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(no_user_drops_a_new_file_by_its_other_spelling,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(held_saves_do_not_take_the_store_beyond_the_quota,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(nor_do_they_if_the_links_come_later, cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
 
