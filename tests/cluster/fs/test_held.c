@@ -6,12 +6,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/aio_abi.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/fsuid.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define AS_USER "setpriv --reuid=54321 --regid=54321 --clear-groups "
@@ -465,6 +467,33 @@ static void nor_do_they_if_the_links_come_later(void **state)
 	hold_expensive_saves(false);
 }
 
+/* Reads in the background would let one call queue 65,535 requests. Other users would wait behind
+ * them, and so would the question whether a held file is closed. */
+static void asynchronous_direct_reads_do_not_queue_up(void **state)
+{
+	enum { READS = 100 };
+	static _Alignas(4096) char buffer[4096];
+	struct io_event events[READS];
+	struct iocb *reads[READS];
+	aio_context_t context = 0;
+
+	(void)state;
+	c = cluster_up(2, "timeout=20s");
+	assert_int_equal(file_write(at(0, "f"), "x"), 0);
+	int fd = open(at(0, "f"), O_RDONLY | O_DIRECT | O_CLOEXEC);
+	struct iocb one = {.aio_fildes = (uint32_t)fd,
+			   .aio_buf = (uintptr_t)buffer,
+			   .aio_nbytes = sizeof(buffer)};
+	for (int i = 0; i < READS; i++)
+		reads[i] = &one;
+	assert_int_equal(syscall(SYS_io_setup, READS, &context), 0);
+	long submitted = syscall(SYS_io_submit, context, READS, reads);
+	long done = syscall(SYS_io_getevents, context, 0, READS, events, &(struct timespec){0});
+	assert_int_equal(syscall(SYS_io_destroy, context) + close(fd), 0);
+	assert_int_equal(submitted, READS);
+	assert_int_equal(done, READS);
+}
+
 static void a_plain_save_is_one_log_entry(void **state)
 {
 	(void)state;
@@ -514,6 +543,8 @@ int main(void)
 		cmocka_unit_test_teardown(held_saves_do_not_take_the_store_beyond_the_quota,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(nor_do_they_if_the_links_come_later, cluster_teardown),
+		cmocka_unit_test_teardown(asynchronous_direct_reads_do_not_queue_up,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
 
