@@ -143,12 +143,30 @@ static void list_it(const struct cluster *c, int node)
 	close(fd);
 }
 
+static bool is_private(void *name)
+{
+	struct stat st;
+	return stat(name, &st) == 0 && (st.st_mode & 07777) == 0700;
+}
+
+/* Waits until the kernel of `node` has been notified of all changes so far. Notifications come in
+ * order, and nothing else tells a kernel the new mode of a directory that it has cached. */
+static void await_notifications(const struct cluster *c, int node)
+{
+	const char *marker = at(c, node, "marker");
+	assert_int_equal(mkdir(marker, 0755), 0);
+	assert_false(is_private((void *)marker));
+	assert_int_equal(chmod(at(c, (node + 1) % 3, "marker"), 0700), 0);
+	assert_true(wait_until(is_private, (void *)marker, 5000));
+}
+
 static void a_linearizable_open_stat_or_opendir_is_one_request_with_one_round(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	int node = cluster_leader(c);
 	make_files(c);
+	await_notifications(c, node);
 	read_and_stat(c, node);
 	struct asked a = asked_by(c, node, stat_it);
 	assert_int_equal(of(&a, "lookup"), ROUNDS);
