@@ -1,6 +1,7 @@
 /* mapping.c: finds the bytes that programs have changed in a mapped page. */
 #include "fs/cache/mapping.h"
 
+#include "fs/cache/page_inval.h"
 #include "fs/fuse/handle.h"
 
 #include <errno.h>
@@ -136,7 +137,7 @@ void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t s
 /* Adds to the file's write buffer each run of bytes in which the page `data` differs from its
  * earlier content `base`. */
 static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *data,
-			      const uint8_t *base, size_t size)
+			      const uint8_t *base, size_t size, uint32_t uid)
 {
 	int error = 0;
 
@@ -145,14 +146,14 @@ static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *da
 		for (end = start; end < size && data[end] != base[end];)
 			end++;
 		if (end > start)
-			error = file_write_at(f, data + start, end - start, &at, false, 0);
+			error = file_write_at(f, data + start, end - start, &at, false, uid);
 	}
 	return error;
 }
 
 /* Buffers the changed bytes of a range that lies within one page. */
 static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, const uint8_t *data,
-			      size_t size)
+			      size_t size, uint32_t uid)
 {
 	const uint8_t *saved = mapping_base(&n->mapping, offset);
 	uint8_t now[PAGE_BYTES];
@@ -162,14 +163,15 @@ static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, c
 	if (error || memcmp(data, base, size) == 0)
 		return error;
 	if (n->file.written.count < EXACT_RANGES_MAX)
-		return mapping_write_runs(&n->file, offset, data, base, size);
+		return mapping_write_runs(&n->file, offset, data, base, size, uid);
 	for (size_t i = 0; i < size; i++)
 		if (data[i] != base[i])
 			now[i] = data[i];
-	return file_write_at(&n->file, now, size, &offset, false, 0);
+	return file_write_at(&n->file, now, size, &offset, false, uid);
 }
 
-int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *data, size_t size)
+int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *data, size_t size,
+		  uint32_t uid)
 {
 	int error = n->mapping.error;
 
@@ -177,7 +179,10 @@ int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *d
 	for (size_t done = 0, piece; done < size && !error; done += piece) {
 		piece = mapping_piece(offset + done, size - done);
 		error = mapping_write_page(fs, n, offset + done, (const uint8_t *)data + done,
-					   piece);
+					   piece, uid);
 	}
+	/* A user's change clears the set-ID bits, and the kernel does not expect that here. */
+	if (uid != 0 && n->file.st.st_mode != mode_without_privileges(n->file.st.st_mode))
+		page_inval_attr(fs, n);
 	return error;
 }

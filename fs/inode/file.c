@@ -401,7 +401,10 @@ void file_command(const struct file *f, struct command *c)
 		c->mode = f->st.st_mode;
 		c->acl = acl_access((struct span){f->inherited.data, f->inherited.size});
 	} else if (!c->uid) {
-		c->uid = f->sent_writer;
+		/* The daemon or root publishes the changes, but they count for the user who made
+		 * them. */
+		c->uid = write_buffer_empty(sent) && !f->sent_writer ? f->sent_attr.setter
+								     : f->sent_writer;
 	}
 	/* The file keeps the times that stat(2) has shown: those of the last write, not of the
 	 * commit. */

@@ -134,7 +134,7 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 				? -EIO
 				: file_admit(&n->file, fs->store, h->uid, end + size, size);
 	if (!error && file->writepage) {
-		error = mapping_write(fs, n, at, data, size);
+		error = mapping_write(fs, n, at, data, size, h->uid);
 	} else if (!error) {
 		permission_before_write(fs, n, fuse_req_ctx(req));
 		n->file.login_uid = h->login_uid;

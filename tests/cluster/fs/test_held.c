@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/fsuid.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -494,6 +495,59 @@ static void asynchronous_direct_reads_do_not_queue_up(void **state)
 	assert_int_equal(done, READS);
 }
 
+static void start_with_file_of_user(void)
+{
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=50ms");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t; " AS_USER "sh -c 'echo other > $0/f' $a/t");
+}
+
+/* The user whom the log names for a change also pays for that change. */
+static void assert_log_names_only_the_user(void)
+{
+	shell("$ctl log --all t/f > $a/log; grep -q 54321 $a/log; test $(grep -c root $a/log) = 0");
+}
+
+static void a_change_through_a_mapping_counts_for_its_user(void **state)
+{
+	(void)state;
+	start_with_file_of_user();
+	setfsuid(54321);
+	int fd = open(at(0, "t/f"), O_RDWR | O_CLOEXEC);
+	char *page = mmap(NULL, 6, PROT_WRITE, MAP_SHARED, fd, 0);
+	close(fd);
+	setfsuid(0);
+	assert_ptr_not_equal(page, MAP_FAILED);
+	memcpy(page, "saved\n", 6);
+	assert_int_equal(munmap(page, 6), 0);
+	assert_true(wait_until(has_saved, (void *)at(1, "t/f"), CLUSTER_WAIT_MS));
+	assert_log_names_only_the_user();
+}
+
+static bool has_mtime(void *seconds)
+{
+	struct stat st;
+	return stat(at(1, "t/f"), &st) == 0 && st.st_mtime == *(time_t *)seconds;
+}
+
+/* A time that is set while a held save is being published waits for the idle timer. */
+static void so_does_a_time_that_the_daemon_publishes(void **state)
+{
+	(void)state;
+	start_with_file_of_user();
+	for (time_t seconds = 1; seconds <= 10; seconds++) {
+		setfsuid(54321);
+		int fd = open(at(0, "t/f"), O_WRONLY | O_CLOEXEC);
+		int failed = close(begin_save(0, "t/f", "x"));
+		failed += futimens(fd, (struct timespec[]){{seconds, 0}, {seconds, 0}});
+		setfsuid(0);
+		assert_int_equal(failed, 0);
+		assert_true(wait_until(has_mtime, &seconds, CLUSTER_WAIT_MS));
+		assert_int_equal(close(fd), 0);
+	}
+	assert_log_names_only_the_user();
+}
+
 static void a_plain_save_is_one_log_entry(void **state)
 {
 	(void)state;
@@ -544,6 +598,10 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(nor_do_they_if_the_links_come_later, cluster_teardown),
 		cmocka_unit_test_teardown(asynchronous_direct_reads_do_not_queue_up,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_change_through_a_mapping_counts_for_its_user,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(so_does_a_time_that_the_daemon_publishes,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
