@@ -21,13 +21,17 @@
 
 /* Builds the WRITE command that finally applies a write that was stored earlier (a held save).
  * Returns false if that write creates a file whose path is no longer valid. */
-static bool hold_plan_forced(struct plan *p)
+static bool hold_plan_forced(struct plan *p, const struct command *end)
 {
 	struct plan_hold *ph = &p->hold;
 	struct command *c = &ph->forced;
 	*c = ph->entry->command;
 	c->write_flags = (c->write_flags & ~(uint32_t)WRITE_HOLD) | WRITE_AS_HELD;
 	c->hold_parts = ph->entry->parts;
+	/* A budget names a count of all bytes ever stored, so other writes use up an old budget.
+	 * The HOLD_END command brings a new budget for the same user. */
+	if (end->checked && end->uid != 0 && end->uid == command_payer(c))
+		c->budget = end->budget;
 	if (!hold_creates(ph->entry))
 		return true;
 	/* Let the new file get a fresh inode number. The number in the stored write was
@@ -56,7 +60,7 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	if (c->hold_index != 0 && c->hold_index != ph->entry->index)
 		ph->entry = NULL;
 	bool publishes = ph->entry && c->hold_publishes && ph->entry->parts > 0;
-	return publishes && hold_plan_forced(p) ? &ph->forced : c;
+	return publishes && hold_plan_forced(p, c) ? &ph->forced : c;
 }
 
 int apply_hold_end(struct plan *p, const struct command *c)

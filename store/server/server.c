@@ -619,7 +619,10 @@ static void store_stamp(struct store *s, struct command *c)
 	uint32_t format = store_format(s);
 	c->clock_ns = clock_wall_ns();
 	c->checked = format >= MVCC_FORMAT_CHECKS;
-	if (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE)
+	bool publishes = c->type == COMMAND_HOLD_END && c->hold_publishes;
+	if (publishes)
+		c->uid = hold_sync_payer(s->hold_sync, c->hold);
+	if (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE || publishes)
 		quota_stamp_budget(&s->admission, c);
 	a->known = format >= MVCC_FORMAT_AUTHORS &&
 		   (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE);

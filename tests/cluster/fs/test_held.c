@@ -548,6 +548,29 @@ static void so_does_a_time_that_the_daemon_publishes(void **state)
 	assert_log_names_only_the_user();
 }
 
+/* The link makes the save store more than it has reserved. The limits that it was held with have
+ * been used up by then, although compaction has freed the space. */
+static void a_users_held_save_is_checked_against_the_space_of_today(void **state)
+{
+	static char part[200001];
+
+	(void)state;
+	c = cluster_up(3, "timeout=20s,allow_other,publish_idle=0,quota=4M");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t; " AS_USER "touch $a/t/f");
+	setfsuid(54321);
+	int fd = begin_save(0, "t/f", "saved\n");
+	setfsuid(0);
+	for (int i = 0; i < 30; i++) {
+		memset(part, 'A' + i, sizeof(part) - 1);
+		assert_int_equal(file_write(at(1, "busy"), part), 0);
+	}
+	shell("ln $b/t/f $b/t/g");
+	node_kill(c, 0);
+	close(fd);
+	assert_true(has_saved((void *)at(1, "t/f")));
+}
+
 static void a_plain_save_is_one_log_entry(void **state)
 {
 	(void)state;
@@ -602,6 +625,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_change_through_a_mapping_counts_for_its_user,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(so_does_a_time_that_the_daemon_publishes,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_users_held_save_is_checked_against_the_space_of_today,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
