@@ -6,12 +6,14 @@
 #include "base/crc32c.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
+#include "fs/fuse/caller.h"
 #include "fs/fuse/handle.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 /* A request that arrives within this time after its thread got ESTALE may be the kernel's retry of
  * the same system call. */
@@ -64,6 +66,18 @@ void cached_name_lookup_failed(const struct request *rq, int error)
 	/* A failed LOOKUP normally ends the kernel's retry of a call after ESTALE. But link(2)
 	 * expects ENOENT for its new name, and continues. */
 	if (error != -ENOENT || call % CALLS != CALL_PATH)
+		rewalk_end(&rq->fs->walks, rq->pid);
+}
+
+void cached_name_dir_shown(const struct request *rq, const struct record *dir)
+{
+	struct credentials caller;
+
+	if (rq->uid == 0 || rq->pid == 0 ||
+	    rewalk_since(&rq->fs->walks, rq->pid, INT64_MAX, NULL) == 0)
+		return;
+	caller_init(&caller, rq->fs, rq->uid, rq->gid);
+	if (permission_decide(rq, &caller, dir, X_OK) != 0)
 		rewalk_end(&rq->fs->walks, rq->pid);
 }
 

@@ -24,6 +24,9 @@ bool cached_name_is_rewalk(const struct request *rq);
 /* Records that a LOOKUP has failed, which ends its system call. The thread's next request then does
  * not count as the kernel's retry after ESTALE. */
 void cached_name_lookup_failed(const struct request *rq, int error);
+/* Records that a GETATTR shows the directory `dir` to the calling thread. The kernel sends a
+ * GETATTR before it refuses to search a directory, and that refusal ends its retry after ESTALE. */
+void cached_name_dir_shown(const struct request *rq, const struct record *dir);
 /* Returns whether the kernel may still have a name for the deleted file `n`, which is not open. */
 bool cached_name_may_remain(struct inode *n);
 

@@ -56,6 +56,7 @@ static int stat_dir(struct request *rq, struct stat *st)
 	}
 	if (!error) {
 		permission_shown(fs, n, &r);
+		cached_name_dir_shown(rq, &r);
 		entry_stat_dir(n, &r, st);
 	}
 	record_done(&r);

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -448,6 +449,32 @@ static void a_cached_name_gives_no_right_that_was_taken_away(void **state)
 			try_revocation(revocations[i], call, path("%zu-%zu", i, call));
 }
 
+/* The first open gets ESTALE, and the kernel itself refuses its retry. The daemon must not take the
+ * second open for that retry. */
+static void an_open_after_a_refused_open_is_not_old(void **state)
+{
+	(void)state;
+	choose_nodes(cluster_up_without_notifications(2, OPTIONS));
+	assert_int_equal(mkdir(there("d"), 0755), 0);
+	assert_int_equal(file_write(there("d/f"), "old"), 0);
+	cache(here("d/f"));
+	assert_int_equal(statx(AT_FDCWD, here("d"), AT_STATX_FORCE_SYNC, STATX_BASIC_STATS,
+			       &(struct statx){0}),
+			 0);
+	assert_int_equal(chmod(there("d"), 0700), 0);
+	setfsuid(USER);
+	int refused = try_open(here("d/f"), O_RDONLY);
+	setfsuid(0);
+	assert_int_equal(refused, -EACCES);
+	assert_int_equal(chmod(there("d"), 0755), 0);
+	assert_int_equal(file_write(there("d/f"), "new"), 0);
+	cluster_agree(c);
+	setfsuid(USER);
+	bool fresh = file_is(here("d/f"), "new");
+	setfsuid(0);
+	assert_true(fresh);
+}
+
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
 int main(void)
@@ -461,6 +488,7 @@ int main(void)
 		TEST(only_one_machine_renames_an_open_file),
 		TEST(an_overwritten_file_can_be_linked_through_its_descriptor),
 		TEST(a_cached_name_gives_no_right_that_was_taken_away),
+		TEST(an_open_after_a_refused_open_is_not_old),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
