@@ -74,6 +74,8 @@ static int start_others(struct cluster *c, int node)
 	for (int i = 0; i < c->count; i++)
 		if (i != node)
 			node_wait(c, i);
+	/* The election can take longer than the short timeout= of these tests. */
+	cluster_leader(c);
 	return (node + 1) % c->count;
 }
 
