@@ -454,6 +454,8 @@ static void hold_expensive_saves(bool links_first)
 	for (int i = 0; i < SAVES; i++)
 		published += content[i] == 'y';
 	assert_in_range(published, 1, (16 << 20) / (LINKS * INLINE_BYTES));
+	/* The mount may still be sending saves, and would wait timeout= for a stopped peer. */
+	assert_int_equal(node_end(c, 0), 0);
 }
 
 static void held_saves_do_not_take_the_store_beyond_the_quota(void **state)
