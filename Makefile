@@ -171,7 +171,7 @@ unit: $(UNIT)
 	@tests/scripts/run.sh $(UNIT)
 
 $(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
-$(call cluster_tests,cache_hunt stat_cached): | $(BUILD)/tests/cluster/no_notifications.so
+$(call cluster_tests,cache cache_hunt stat_cached): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so
 
 cluster: all $(CLUSTER)

@@ -194,7 +194,9 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		past_enter(rq, open_past);
 		break;
 	case INODE_FILE:
-		revalidate_catch_up(fs, rq->inode);
+		/* On a serial mount, open_newest brings the inode up to date. */
+		if (fs->config.linearizable)
+			revalidate_catch_up(fs, rq->inode);
 		if (!cached_name_check(rq, CACHED_NAME_OPEN, open_named))
 			open_named(rq, 0);
 		break;

@@ -128,7 +128,7 @@ void revalidate_catch_up(struct fs *fs, struct inode *n)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-bool revalidate_newest(struct fs *fs, struct inode *n)
+bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink)
 {
 	struct file *f = &n->file;
 	struct record r = {0};
@@ -137,7 +137,7 @@ bool revalidate_newest(struct fs *fs, struct inode *n)
 	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
 	bool behind = file_version_of(&r) > f->version,
 	     busy = n->handles || n->writing_back || n->marked;
-	if (behind && !busy)
+	if (behind && !busy && (may_shrink || r.size >= file_size(f)))
 		advance_inode(fs, n);
 	else if (behind && f->loaded && !n->writing_back && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);

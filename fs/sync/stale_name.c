@@ -57,10 +57,23 @@ static int stale_name_refuse(const struct request *rq, bool stale)
 	return -ESTALE;
 }
 
+/* Returns whether the kernel's retry after ESTALE has reached the same inode again, as it does
+ * through a bind mount. The caller then can't get another inode. */
+static bool stale_name_is_pinned(const struct request *rq)
+{
+	uint64_t refused;
+	int64_t sent_ns =
+		rewalk_since(&rq->fs->walks, rq->pid, REPEAT_NS + request_age_ns(rq), &refused);
+
+	return sent_ns != 0 && refused == rq->inode->number;
+}
+
 int stale_name_check_open(const struct request *rq, bool writes)
 {
-	return stale_name_refuse(rq, (writes && stale_name_is_lost(rq)) ||
-					     !revalidate_newest(rq->fs, rq->inode));
+	bool stale = (writes && stale_name_is_lost(rq)) ||
+		     !revalidate_newest(rq->fs, rq->inode, stale_name_is_pinned(rq));
+
+	return stale_name_refuse(rq, stale);
 }
 
 static void stale_name_checked(struct request *rq, int error)

@@ -2,6 +2,7 @@
  * it is invalidated in time. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/notifications.h"
 #include "tests/lib/run.h"
 
 #include <dirent.h>
@@ -180,6 +181,26 @@ static void a_linearizable_open_stat_or_opendir_is_one_request_with_one_round(vo
 }
 
 /* --- changes on another node --- */
+
+/* The kernel reads up to the size that it has cached, and can fill the rest with zeros. So an open
+ * that comes before the notification must not leave the kernel with the old, larger size. */
+static void an_open_of_a_file_that_shrank_has_the_new_size(void **state)
+{
+	struct statx cached;
+
+	(void)state;
+	struct cluster *c = cluster_up_without_notifications(2, "consistency=serial");
+	assert_int_equal(file_write(at(c, 0, "f"), "a long text"), 0);
+	cluster_agree(c);
+	assert_true(file_is(at(c, 1, "f"), "a long text"));
+	assert_int_equal(file_write(at(c, 0, "f"), "short"), 0);
+	assert_true(file_is(at(c, 0, "f"), "short"));
+	cluster_agree(c);
+	int fd = open(at(c, 1, "f"), O_RDONLY | O_CLOEXEC);
+	int error = statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &cached);
+	assert_int_equal(close(fd) + error, 0);
+	assert_int_equal(cached.stx_size, strlen("short"));
+}
 
 struct expected {
 	const char *name;
@@ -498,6 +519,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_serial_read_needs_no_request_but_open),
 		TEST(a_linearizable_open_stat_or_opendir_is_one_request_with_one_round),
+		TEST(an_open_of_a_file_that_shrank_has_the_new_size),
 		TEST(a_remote_change_shows_within_100_ms),
 		TEST(remote_attributes_and_directories_show),
 		TEST(a_local_change_shows_at_once),
