@@ -14,6 +14,8 @@ struct handle;
 /* A continuation of a request. It takes ownership of `rq`. `error` is the result of the previous
  * step: 0 or a negative errno. */
 typedef void request_step(struct request *rq, int error);
+/* Returns whether the request may start a writeback now. The caller holds rq->inode->file.lock. */
+typedef bool writeback_condition(const struct request *rq);
 
 struct request {
 	struct store_op op;
@@ -83,6 +85,8 @@ struct request {
 	/* The CPU time that the offload thread (offload.h) had spent on this user's queue when the
 	 * request joined that queue. */
 	int64_t queue_served_ns;
+	/* The condition under which the request may start a writeback, or NULL if it always may. */
+	writeback_condition *may_write_back;
 	/* True if the request waits for a writeback in flight, but starts none itself. */
 	bool only_waits;
 	/* True if this close(2) may only store the changes in the cluster, without making them

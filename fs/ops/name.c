@@ -132,25 +132,29 @@ static void link_submit(struct request *rq, int error)
 	submit_named(rq, &c, link_done);
 }
 
-/* Returns whether the caller's link(2) may start a writeback of the file. With
- * fs.protected_hardlinks=0 the kernel lets a user who may only read the file call link(2). The
- * state machine would reject the link only after the writeback. */
-static bool may_link(struct request *rq, struct inode *n)
+static bool link_disturbs_no_writer(const struct request *rq)
 {
-	pthread_mutex_lock(&n->file.lock);
-	bool trusted = rq->uid == 0 || rq->uid == n->file.st.st_uid || !n->writers;
-	pthread_mutex_unlock(&n->file.lock);
-	return trusted || permission_check_file(rq, n, W_OK) == 0;
+	return rq->uid == 0 || rq->uid == rq->inode->file.st.st_uid || !rq->inode->writers;
 }
 
+/* With fs.protected_hardlinks=0 the kernel lets a user who may only read the file call link(2).
+ * Such a user must not publish what another process is writing. The state machine would reject the
+ * link only after the writeback. */
 static void link_write_back(struct request *rq, int error)
 {
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool harmless = link_disturbs_no_writer(rq), busy = n->writing_back;
+	pthread_mutex_unlock(&n->file.lock);
 	if (error)
 		request_reply(rq, error);
-	else if (may_link(rq, rq->inode))
+	else if ((!harmless || busy) && permission_check_file(rq, n, W_OK) == 0)
 		writeback_start(rq, link_submit);
+	else if (harmless)
+		writeback_start_if(rq, link_disturbs_no_writer, link_submit);
 	else
-		link_submit(rq, rq->inode->file.version ? 0 : -EPERM);
+		link_submit(rq, n->file.version ? 0 : -EPERM);
 }
 
 void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)

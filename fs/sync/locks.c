@@ -499,6 +499,22 @@ static void lock_after_writeback(struct request *rq, int error)
 		lock_lease_join(rq, submit_lock_command);
 }
 
+/* Any caller may commit a new, empty lock file, because no unfinished content can be exposed. The
+ * caller holds the inode's file.lock. */
+static bool is_bare_lock_file(const struct request *rq)
+{
+	const struct inode *n = rq->inode;
+
+	return !n->file.version && !file_has_data(&n->file) && !n->writing_back &&
+	       (!n->emptied_ns ||
+		(rq->ask->lock.exclusive && rq->handle->uid == n->file.st.st_uid));
+}
+
+static bool may_commit_lock_file(const struct request *rq)
+{
+	return is_bare_lock_file(rq) || handle_may_write_back(rq->handle, rq->pid);
+}
+
 /* Commits two kinds of pending change before the lock is requested. A new file is committed, so
  * that all machines that create it lock the same file. A truncation, as by `> f`, is committed so
  * that it cannot erase what other lock holders write later. */
@@ -513,14 +529,10 @@ static void lock_after_page_flush(struct request *rq, int error)
 	 * the inode from switching to the file's newest version once the lock is granted. */
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
 		       f->written.extend_to;
-	/* Any caller may commit a new, empty lock file, because no unfinished content can be
-	 * exposed. */
-	bool bare = !f->version && !file_has_data(f) && !rq->inode->writing_back &&
-		    (!rq->inode->emptied_ns ||
-		     (rq->ask->lock.exclusive && rq->handle->uid == f->st.st_uid));
+	bool bare = is_bare_lock_file(rq);
 	pthread_mutex_unlock(&f->lock);
 	if (!error && bare)
-		writeback_start(rq, lock_after_writeback);
+		writeback_start_if(rq, may_commit_lock_file, lock_after_writeback);
 	else if (!error && (publishes || resized || rq->ask->publishes))
 		writeback_for_lock(rq, lock_after_writeback);
 	else
@@ -664,15 +676,19 @@ bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t own
 
 static void drop_after_writeback(struct request *rq, int error);
 
-/* Writes the file back after a handle's RELEASE, before the handle's locks are released. It only
- * waits for a writeback in flight, unless the handle may start one (rq->flags) or its lock protects
- * the uncommitted writes. */
+static bool has_no_writer(const struct request *rq)
+{
+	return !handle_others_write(rq->inode, NULL);
+}
+
+/* Writes the file back after a handle's RELEASE, before the handle's locks are released. Another
+ * handle's unfinished writes are included only if this handle was open for writing (rq->flags), or
+ * if its lock protects those writes. */
 static void drop_start_writeback(struct request *rq)
 {
-	if (rq->flags || covers_writes(rq))
-		writeback_quietly(rq, drop_after_writeback);
-	else
-		writeback_await(rq, drop_after_writeback);
+	bool always = rq->flags || covers_writes(rq);
+
+	writeback_quietly(rq, always ? NULL : has_no_writer, drop_after_writeback);
 }
 
 /* While the writeback gets no answer, it is retried and the lock is kept, for as long as the lease
@@ -736,8 +752,6 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	struct request *rq = background_lock_request(fs, &ask);
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
-	pthread_mutex_lock(&h->inode->file.lock);
-	rq->flags = h->opened_ns || handle_may_write_back(h, 0);
-	pthread_mutex_unlock(&h->inode->file.lock);
+	rq->flags = h->opened_ns != 0;
 	lock_sync_write_back(rq, drop_after_page_flush);
 }

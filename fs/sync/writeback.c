@@ -296,7 +296,7 @@ static void resume_waiters(struct request *waiting, int error)
 			/* An earlier request in this list may have started a new writeback. */
 			writeback_await(waiting, waiting->after);
 		else
-			writeback_start(waiting, waiting->after);
+			writeback_start_if(waiting, waiting->may_write_back, waiting->after);
 		waiting = next;
 	}
 }
@@ -588,25 +588,27 @@ void writeback_await(struct request *rq, request_step *next)
 		next(rq, 0);
 }
 
-void writeback_start(struct request *rq, request_step *after)
+void writeback_start_if(struct request *rq, writeback_condition *condition, request_step *after)
 {
 	struct inode *n = rq->inode;
 
 	rq->after = after;
+	rq->may_write_back = condition;
 	pthread_mutex_lock(&n->file.lock);
+	rq->only_waits = condition && !condition(rq);
 	if (n->writing_back) {
 		if (rq->holds)
 			held_save_send_next(rq, writeback_command_done);
-		queue_behind_writeback(rq, false);
+		queue_behind_writeback(rq, rq->only_waits);
 		pthread_mutex_unlock(&n->file.lock);
 		return;
 	}
-	bool pending = file_pending(&n->file);
+	bool pending = !rq->only_waits && file_pending(&n->file);
 	bool fenced = pending && n->lease && !lock_lease_is_current(rq->fs->lock_lease, n->lease);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
 	    !(rq->holds && held_save_is_current(n) && n->held.by == rq->handle)) {
-		rq->joined = rq->only_waits = false;
+		rq->joined = false;
 		send_writeback(rq);
 		return;
 	}
@@ -616,15 +618,19 @@ void writeback_start(struct request *rq, request_step *after)
 	after(rq, error);
 }
 
+void writeback_start(struct request *rq, request_step *after)
+{
+	writeback_start_if(rq, NULL, after);
+}
+
+static bool handle_allows(const struct request *rq)
+{
+	return handle_may_write_back(rq->handle, rq->pid);
+}
+
 void writeback_by_handle(struct request *rq, request_step *after)
 {
-	pthread_mutex_lock(&rq->inode->file.lock);
-	bool may = handle_may_write_back(rq->handle, rq->pid);
-	pthread_mutex_unlock(&rq->inode->file.lock);
-	if (may)
-		writeback_start(rq, after);
-	else
-		writeback_await(rq, after);
+	writeback_start_if(rq, handle_allows, after);
 }
 
 /* Handles the failure of a background writeback. The timer retries it if the cluster did not
@@ -654,15 +660,15 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 
 static void background_writeback_done(struct request *rq, int error)
 {
-	if (error)
+	if (error && !rq->only_waits)
 		background_writeback_failed(rq->fs, rq->inode, error);
 	rq->then(rq, error);
 }
 
-void writeback_quietly(struct request *rq, request_step *then)
+void writeback_quietly(struct request *rq, writeback_condition *condition, request_step *then)
 {
 	rq->then = then;
-	writeback_start(rq, background_writeback_done);
+	writeback_start_if(rq, condition, background_writeback_done);
 }
 
 static void start_in_background(struct fs *fs, struct inode *n, bool deferred)
@@ -672,7 +678,7 @@ static void start_in_background(struct fs *fs, struct inode *n, bool deferred)
 	rq->deferred = deferred;
 	rq->inode = rq->held = n;
 	inode_hold(&fs->inodes, n);
-	writeback_quietly(rq, request_reply);
+	writeback_quietly(rq, NULL, request_reply);
 }
 
 void writeback_background(struct fs *fs, struct inode *n)

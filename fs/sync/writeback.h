@@ -19,12 +19,16 @@
  * and takes effect at most once. Later requests wait for its outcome. Once a caller has got such an
  * error, the command expires (store_expire). */
 void writeback_start(struct request *rq, request_step *after);
+/* Like writeback_start, but while `condition` is false, the request only waits for a writeback in
+ * flight. The condition is checked again after each wait, because a program may have begun the next
+ * save meanwhile. NULL is always true. */
+void writeback_start_if(struct request *rq, writeback_condition *condition, request_step *after);
 /* Like writeback_start, for a call on rq->handle. If that handle may not start a writeback
  * (handle_may_write_back), the request only waits for a writeback in flight. */
 void writeback_by_handle(struct request *rq, request_step *after);
-/* Like writeback_start, for a request that cannot report an error to a program. A failure is
+/* Like writeback_start_if, for a request that cannot report an error to a program. A failure is
  * logged, and retried if the cluster did not answer. */
-void writeback_quietly(struct request *rq, request_step *then);
+void writeback_quietly(struct request *rq, writeback_condition *condition, request_step *then);
 /* Starts a writeback of `n` in the background. A failure is logged, and the writeback is retried if
  * the cluster did not answer. */
 void writeback_background(struct fs *fs, struct inode *n);

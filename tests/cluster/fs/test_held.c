@@ -7,14 +7,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/aio_abi.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/fsuid.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define AS_USER "setpriv --reuid=54321 --regid=54321 --clear-groups "
@@ -89,6 +92,52 @@ static void no_call_of_a_reader_publishes(void **state)
 	assert_int_equal(try_open(at(1, "new"), O_RDONLY), -ENOENT);
 	assert_int_equal(close(old) + close(made), 0);
 	assert_true(file_is(at(1, "old"), "half") && file_is(at(1, "new"), "half"));
+}
+
+static void sync_as_reader(int fd)
+{
+	fsync(fd);
+}
+
+static void lock_as_reader(int fd)
+{
+	int own = open(path("/proc/self/fd/%d", fd), O_RDONLY | O_CLOEXEC);
+	flock(own, LOCK_SH);
+	close(own);
+}
+
+/* Starts a process of a user that repeats `call` on a read-only descriptor of the file f. */
+static pid_t start_reader(void (*call)(int fd))
+{
+	int fd = open(at(0, "f"), O_RDONLY | O_CLOEXEC);
+	pid_t child = fork();
+	if (child == 0) {
+		setfsuid(54321);
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+		for (;;)
+			call(fd);
+	}
+	close(fd);
+	return child;
+}
+
+/* A reader's call can wait behind the publication of one save, while the next save begins. */
+static void nor_does_a_reader_that_has_waited_for_an_earlier_save(void **state)
+{
+	void (*calls[])(int fd) = {sync_as_reader, lock_as_reader};
+
+	(void)state;
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	assert_int_equal(file_write(at(0, "f"), "old\n"), 0);
+	for (int i = 0; i < 2; i++) {
+		pid_t reader = start_reader(calls[i]);
+		shell("for i in $(seq 100); do echo $i > $a/f; done");
+		kill(reader, SIGKILL);
+		assert_int_equal(waitpid(reader, NULL, 0), reader);
+		assert_true(file_is(at(1, "f"), "100\n"));
+		shell("for v in $b/f@/*; do test -s $v; done");
+	}
 }
 
 static void a_slow_program_shows_nothing_before_its_end(void **state)
@@ -589,6 +638,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(no_call_of_a_reader_publishes, cluster_teardown),
+		cmocka_unit_test_teardown(nor_does_a_reader_that_has_waited_for_an_earlier_save,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_slow_program_shows_nothing_before_its_end,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_closed_save_comes_before_whatever_follows_it,
