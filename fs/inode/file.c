@@ -400,11 +400,12 @@ void file_command(const struct file *f, struct command *c)
 		c->gid = f->st.st_gid;
 		c->mode = f->st.st_mode;
 		c->acl = acl_access((struct span){f->inherited.data, f->inherited.size});
-	} else if (!c->uid) {
-		/* The daemon or root publishes the changes, but they count for the user who made
-		 * them. */
-		c->uid = write_buffer_empty(sent) && !f->sent_writer ? f->sent_attr.setter
-								     : f->sent_writer;
+		/* A new file's command carries its owner, so another writer is named apart. */
+		c->author.known = f->sent_writer != 0;
+		c->author.uid = f->sent_writer;
+	} else {
+		/* The changes count for the user who made them, whoever publishes them. */
+		c->uid = f->sent_writer ? f->sent_writer : f->sent_attr.setter;
 	}
 	/* The file keeps the times that stat(2) has shown: those of the last write, not of the
 	 * commit. */

@@ -599,6 +599,36 @@ static void so_does_a_time_that_the_daemon_publishes(void **state)
 	assert_log_names_only_the_user();
 }
 
+/* A rename publishes what another user is still writing. */
+static void a_change_counts_for_its_writer_whoever_publishes_it(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t; touch $a/t/f; chmod 4755 $a/t/f");
+	int fd = open(at(0, "t/f"), O_WRONLY | O_CLOEXEC);
+	assert_int_equal(write(fd, "root", 4), 4);
+	setfsuid(54321);
+	int failed = rename(at(0, "t/f"), at(0, "t/g"));
+	setfsuid(0);
+	assert_int_equal(failed + close(fd), 0);
+	shell("test -u $b/t/g; test $($ctl log --all t | grep -c '54321 put') = 0");
+}
+
+static void the_log_names_a_user_who_fills_a_new_file_of_root(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	shell("mkdir $a/t");
+	int fd = open(at(0, "t/f"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	setfsuid(54321);
+	ssize_t written = write(fd, "user", 4);
+	setfsuid(0);
+	assert_int_equal(written + close(fd), 4);
+	assert_log_names_only_the_user();
+	shell("test $(stat -c %u $b/t/f) = 0");
+}
+
 /* The link makes the save store more than it has reserved. The limits that it was held with have
  * been used up by then, although compaction has freed the space. */
 static void a_users_held_save_is_checked_against_the_space_of_today(void **state)
@@ -678,6 +708,10 @@ int main(void)
 		cmocka_unit_test_teardown(a_change_through_a_mapping_counts_for_its_user,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(so_does_a_time_that_the_daemon_publishes,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_change_counts_for_its_writer_whoever_publishes_it,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(the_log_names_a_user_who_fills_a_new_file_of_root,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_users_held_save_is_checked_against_the_space_of_today,
 					  cluster_teardown),
