@@ -644,7 +644,9 @@ static void store_stamp(struct store *s, struct command *c)
 
 static bool store_must_wait(struct store *s, const struct command *c, struct throttle_need *need)
 {
-	if (!admission_sets_times(c))
+	/* A user's held save may be checked again when it is published, and a refusal drops it. */
+	bool rechecked = c->type == COMMAND_HOLD_END && c->hold_publishes && c->uid != 0;
+	if (!admission_sets_times(c) && !rechecked)
 		return false;
 	*need = (struct throttle_need){admission_content_bytes(c), quota_estimate(&s->admission, c),
 				       command_payer(c), c->type == COMMAND_DRAFT};

@@ -652,6 +652,48 @@ static void a_users_held_save_is_checked_against_the_space_of_today(void **state
 	assert_true(has_saved((void *)at(1, "t/f")));
 }
 
+static int start_rewriting(int number)
+{
+	const char *script =
+		path("until test -e %s/stop; do dd if=/dev/urandom of=%s%d bs=1600k count=1; done",
+		     c->dir, at(1, "busy"), number);
+	return run_spawn((const char *[]){"sh", "-c", script, NULL}, "/dev/null");
+}
+
+/* Root's writers keep taking the store over its limit, while a dead machine's saves are published.
+ * Root's writes in flight can still use up a save's budget, so this test sometimes fails. It runs
+ * only if HELD_HUNT is set. */
+static void a_users_held_save_waits_for_compaction(void **state)
+{
+	enum { FILES = 12, WRITERS = 3 };
+	int fds[FILES], writers[WRITERS], saved = 0, status;
+
+	(void)state;
+	c = cluster_up(3, "timeout=20s,allow_other,publish_idle=0,quota=8M");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t");
+	for (int i = 0; i < FILES; i++) {
+		setfsuid(54321);
+		file_write(at(0, path("t/f%d", i)), "old\n");
+		fds[i] = begin_save(0, path("t/f%d", i), "saved\n");
+		setfsuid(0);
+		shell(path("ln $b/t/f%d $b/t/g%d", i, i));
+	}
+	for (int i = 0; i < WRITERS; i++)
+		assert_true((writers[i] = start_rewriting(i)) > 0);
+	node_kill(c, 0);
+	for (int i = 0; i < FILES; i++) {
+		close(fds[i]);
+		saved += has_saved((void *)at(1, path("t/f%d", i)));
+	}
+	assert_int_equal(file_write(path("%s/stop", c->dir), ""), 0);
+	for (int i = 0; i < WRITERS; i++)
+		assert_true(run_wait(writers[i], CLUSTER_WAIT_MS, &status));
+	/* A daemon that still has a save to publish would wait for a majority in the teardown. */
+	shell("sync $b/busy*");
+	assert_int_equal(saved, FILES);
+}
+
 static void a_plain_save_is_one_log_entry(void **state)
 {
 	(void)state;
@@ -663,6 +705,10 @@ static void a_plain_save_is_one_log_entry(void **state)
 	cluster_agree(c);
 	assert_int_equal(node_number(c, 0, "applied_index"), before + 1);
 }
+
+static const struct CMUnitTest hunts[] = {
+	cmocka_unit_test_teardown(a_users_held_save_waits_for_compaction, cluster_teardown),
+};
 
 int main(void)
 {
@@ -718,5 +764,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
 
+	if (getenv("HELD_HUNT"))
+		return cmocka_run_group_tests(hunts, NULL, NULL);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
