@@ -58,6 +58,7 @@ static const char *const scripts[] = {
 	"touch f; chmod 600 f; " AS "--clear-groups cat f; setfacl -m u:1000:r f; " AS
 	"--clear-groups cat f; chmod 600 f; " AS "--clear-groups cat f",
 	"exec 3>f; echo x >&3; chmod 640 f; setfacl -m u:7:rw f; getfacl f; echo y >&3; exec 3>&-",
+	"exec 3>f; setfacl -m u:7:rw f; echo y >&3; stat -c %s f; cat f; exec 3>&-",
 	"exec 3>f; setfacl -m u:7:rw f; chmod 600 f; getfacl f; echo y >&3; exec 3>&-",
 };
 
