@@ -461,6 +461,13 @@ static void no_user_drops_a_new_file_by_its_other_spelling(void **state)
 #define LINKS 100
 #define INLINE_BYTES 4000
 
+/* The first mount may still be sending commands in the background. If its peer ended at the same
+ * time, it would wait timeout= for an answer, which is longer than the teardown allows. */
+static void end_writing_node(void)
+{
+	assert_int_equal(node_end(c, 0), 0);
+}
+
 /* Gives t/f hard links and then content, which each later save stores again under every name. */
 static void make_expensive(void)
 {
@@ -503,8 +510,7 @@ static void hold_expensive_saves(bool links_first)
 	for (int i = 0; i < SAVES; i++)
 		published += content[i] == 'y';
 	assert_in_range(published, 1, (16 << 20) / (LINKS * INLINE_BYTES));
-	/* The mount may still be sending saves, and would wait timeout= for a stopped peer. */
-	assert_int_equal(node_end(c, 0), 0);
+	end_writing_node();
 }
 
 static void held_saves_do_not_take_the_store_beyond_the_quota(void **state)
@@ -573,6 +579,7 @@ static void a_change_through_a_mapping_counts_for_its_user(void **state)
 	assert_int_equal(munmap(page, 6), 0);
 	assert_true(wait_until(has_saved, (void *)at(1, "t/f"), CLUSTER_WAIT_MS));
 	assert_log_names_only_the_user();
+	end_writing_node();
 }
 
 static bool has_mtime(void *seconds)
@@ -597,6 +604,7 @@ static void so_does_a_time_that_the_daemon_publishes(void **state)
 		assert_int_equal(close(fd), 0);
 	}
 	assert_log_names_only_the_user();
+	end_writing_node();
 }
 
 /* A rename publishes what another user is still writing. */
