@@ -29,8 +29,8 @@ void mapping_drop_bases(struct inode *n);
 void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t size);
 /* Handles mapped pages that the kernel writes back: only the bytes that programs have changed enter
  * the write buffer. Returns an error of file_read_at or file_write_at, or -ENOSPC if
- * mapping_save_bases could not copy a page. The kernel names no caller for such pages, so `uid` is
- * the user who opened the file. */
+ * mapping_save_bases could not copy a page. The kernel does not tell which process changed a
+ * mapped page. So `uid` is the uid of the handle that the kernel's WRITE request names. */
 int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *data, size_t size,
 		  uint32_t uid);
 

@@ -400,11 +400,12 @@ void file_command(const struct file *f, struct command *c)
 		c->gid = f->st.st_gid;
 		c->mode = f->st.st_mode;
 		c->acl = acl_access((struct span){f->inherited.data, f->inherited.size});
-		/* A new file's command carries its owner, so another writer is named apart. */
+		/* For a new file, c->uid is the owner. So the writer's uid goes into c->author. */
 		c->author.known = f->sent_writer != 0;
 		c->author.uid = f->sent_writer;
 	} else {
-		/* The changes count for the user who made them, whoever publishes them. */
+		/* The command carries the uid of the user who changed the file, even if another
+		 * user's call has started the writeback. The log and the quota use this uid. */
 		c->uid = f->sent_writer ? f->sent_writer : f->sent_attr.setter;
 	}
 	/* The file keeps the times that stat(2) has shown: those of the last write, not of the

@@ -137,8 +137,9 @@ static bool link_disturbs_no_writer(const struct request *rq)
 	return rq->uid == 0 || rq->uid == rq->inode->file.st.st_uid || !rq->inode->writers;
 }
 
-/* With fs.protected_hardlinks=0 the kernel lets a user who may only read the file call link(2).
- * Such a user must not publish what another process is writing. The state machine would reject the
+/* Writes the file back before a link(2), if the caller may publish its pending changes. With
+ * fs.protected_hardlinks=0, the kernel allows link(2) to callers without write permission. Their
+ * calls must not publish another process's unfinished writes. The state machine would reject the
  * link only after the writeback. */
 static void link_write_back(struct request *rq, int error)
 {
