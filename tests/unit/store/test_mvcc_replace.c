@@ -188,6 +188,17 @@ static void what_was_buffered_and_not_committed_is_gone_with_the_old_store(void 
 	assert_string_equal(content(p->behind, "a", 20), "x");
 }
 
+/* The disk monitor takes the rest of LMDB's file for free space. */
+static void the_used_space_is_that_of_the_snapshot_at_once(void **state)
+{
+	struct pair *p = *state;
+	struct mvcc_stats stats;
+	put_large(&p->ahead, "large", 'a');
+	replace(p);
+	mvcc_stats(p->behind->m, &stats);
+	assert_true(stats.used_bytes >= BLOCKS * MVCC_BLOCK_BYTES);
+}
+
 static int read_all(struct fixture *f, const struct record *r, uint8_t byte)
 {
 	static uint8_t got[BLOCKS * MVCC_BLOCK_BYTES];
@@ -418,6 +429,7 @@ int main(void)
 		story(an_open_file_whose_version_is_gone_is_not_taken_for_its_exchange_partner),
 		story(an_open_file_is_read_on_if_it_has_another_name_since),
 		story(readers_never_see_a_mixture),
+		story(the_used_space_is_that_of_the_snapshot_at_once),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
