@@ -206,6 +206,11 @@ static void commit_cycle(struct mvcc *m, uint64_t flush)
 		error = sync_all(m);
 	if (!error)
 		error = count_used(m);
+	/* Once the previous commit is durable, the Raft log can be trimmed, which frees space. */
+	if (error == -EAGAIN && atomic_load(&m->durable) < c->committed) {
+		int failure = sync_all(m);
+		error = failure ? failure : error;
+	}
 	if (error == -EAGAIN && atomic_load(&m->closing))
 		error = -ENOSPC;
 	bool full = error == -EAGAIN;

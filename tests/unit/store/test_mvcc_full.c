@@ -63,6 +63,24 @@ static void a_full_disk_delays_commits_and_stops_nothing(void **state)
 	assert_string_equal(content(f, "first", 0), "3");
 }
 
+/* Only durable entries leave the Raft log, and the log may hold the space that the commit needs. */
+static void a_commit_that_finds_no_space_makes_the_previous_one_durable(void **state)
+{
+	struct fixture *f = *state;
+	const struct timespec nap = {.tv_nsec = 5000000};
+	struct mvcc_stats s = {0};
+	assert_int_equal(mvcc_flush(f->m), 0);
+	put_file(f, "first", "1");
+	uint64_t first = mvcc_applied(f->m);
+	for (int i = 0; i < 2000 && (mvcc_stats(f->m, &s), s.buffered_bytes > 0); i++)
+		nanosleep(&nap, NULL);
+	assert_int_equal(s.buffered_bytes, 0);
+	disk_full = true;
+	put_file(f, "second", "2");
+	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
+	assert_int_equal(mvcc_durable(f->m), first);
+}
+
 /* After a failed sync, pages of the previous commit may be lost. */
 static void a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for(void **state)
 {
@@ -153,6 +171,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		STORY(a_full_disk_delays_commits_and_stops_nothing),
+		STORY(a_commit_that_finds_no_space_makes_the_previous_one_durable),
 		STORY(a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for),
 		STORY(compaction_on_a_full_disk_goes_on_where_it_was),
 		STORY(a_writer_that_waits_for_room_is_let_go_when_the_store_closes),
