@@ -17,6 +17,9 @@
 /* A Raft log that outgrows the space set aside for it (log_allowance) is trimmed early. That is
  * unnecessary while the disk has at least 8 times that space free. */
 #define LOG_FREE_TIMES 8u
+/* Between two measurements, the Raft log may take 1/4 of the space that the store can still use.
+ * The store needs as much again to commit those entries, and the entries before them. */
+#define LOG_GROWTH_SHARE 4u
 /* The space that a disk keeps in reserve is 1/16 of its size, between HELD_MIN and HELD_MAX. */
 #define HELD_SHARE 16u
 #define HELD_MIN (2 * MIB)
@@ -58,6 +61,19 @@ bool disk_log_is_long(const struct disk_measurement *d)
 	       (d->log > log_allowance(d) && d->free < LOG_FREE_TIMES * log_allowance(d));
 }
 
+uint64_t disk_log_growth_max(const struct disk_measurement *d)
+{
+	uint64_t segment = disk_segment_bytes(d->size);
+	/* A shorter log would not help a store that is waiting for disk space already. */
+	if (d->full)
+		return UINT64_MAX;
+	uint64_t room = beyond(d->free + d->reusable, d->buffered + SEGMENTS_MORE * segment);
+	uint64_t most = MAX(beyond(log_allowance(d) + segment, d->log), room / LOG_GROWTH_SHARE);
+	/* If all applied entries are durable, waiting frees nothing. The rest of the log may need
+	 * another entry before it is committed. */
+	return d->flushed ? MAX(most, segment) : most;
+}
+
 struct free_space disk_space_of(const struct disk_measurement *d)
 {
 	uint64_t log_most = log_allowance(d);
@@ -70,7 +86,8 @@ struct free_space disk_space_of(const struct disk_measurement *d)
 	return (struct free_space){.left = beyond(free, held),
 				   .spare = beyond(free, held / 4),
 				   .size = d->size,
-				   .compacted = d->compacted};
+				   .compacted = d->compacted,
+				   .written = d->written};
 }
 
 static bool is_known(const struct disk_table_entry *m, int64_t now_ns)
@@ -119,6 +136,20 @@ const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, in
 	return least;
 }
 
+uint64_t disk_table_written_max(const struct disk_table *r, uint64_t written, uint64_t written_min,
+				int64_t now_ns)
+{
+	uint64_t most = UINT64_MAX;
+	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
+		const struct disk_table_entry *m = &r->members[i];
+		uint64_t seen = MAX(m->bytes.written, written_min);
+		/* The bytes that the member has yet to store pass through its log first. */
+		if (is_known(m, now_ns))
+			most = MIN(most, seen + beyond(m->bytes.spare, beyond(written, seen)));
+	}
+	return most;
+}
+
 /* Returns the free space that history may use. The rest is for writes that arrive during
  * compaction. */
 static uint64_t left_for_history(const struct free_space *b)
@@ -146,6 +177,8 @@ void disk_space_encode(struct writer *w, struct free_space bytes)
 	writer_u64(w, bytes.spare);
 	writer_u64(w, bytes.size);
 	writer_u64(w, bytes.compacted);
+	if (bytes.written > 0)
+		writer_u64(w, bytes.written);
 }
 
 int disk_space_decode(struct span payload, struct free_space *out)
@@ -156,6 +189,8 @@ int disk_space_decode(struct span payload, struct free_space *out)
 	bytes.size = reader_u64(&r);
 	bytes.compacted = reader_u64(&r);
 	if (!reader_done(&r))
+		bytes.written = reader_u64(&r);
+	if (!reader_done(&r))
 		return -EBADMSG;
 	*out = bytes;
 	return 0;
@@ -164,8 +199,7 @@ int disk_space_decode(struct span payload, struct free_space *out)
 /* --- the disk monitor --- */
 
 #define TELL_NS INT64_C(1000000000)
-/* With more free disk space than this, a node reports changes to the other members only once a
- * second. */
+/* With more free disk space than this, a node reports to the other members only once a second. */
 #define PLENTY (UINT64_C(1) << 30)
 
 /* Returns the size of LMDB's file on disk. LMDB's own statistics lag behind during a commit. */
@@ -195,22 +229,16 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 		.log = log.bytes,
 		.full = stats->full,
 		.log_full = log.full,
+		.flushed = mvcc_durable(m->mvcc) >= mvcc_applied(m->mvcc),
 		.compacted = stats->compacted};
 	return true;
-}
-
-static bool has_changed(const struct free_space *told, const struct free_space *now)
-{
-	return now->left <= PLENTY &&
-	       (now->spare != told->spare || now->compacted != told->compacted);
 }
 
 static void broadcast_free_space(struct disk_monitor *m, struct free_space bytes, int64_t now_ns)
 {
 	struct writer w = {0};
-	if (!m->peers->net || (now_ns - m->sent_ns < TELL_NS && !has_changed(&m->sent, &bytes)))
+	if (!m->peers->net || (bytes.left > PLENTY && now_ns - m->sent_ns < TELL_NS))
 		return;
-	m->sent = bytes;
 	m->sent_ns = now_ns;
 	disk_space_encode(&w, bytes);
 	peers_broadcast(m->peers, PEER_DISK_SPACE, (struct span){w.data, w.size});
@@ -234,14 +262,30 @@ static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_st
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
 
+/* Returns what the count of all bytes ever stored (apply_written) was one to two DISK_FORGET_NS
+ * ago. A member is not charged for older writes, or a member that lags for good would stop all
+ * writes. */
+static uint64_t written_long_ago(struct disk_monitor *m, uint64_t written, int64_t now_ns)
+{
+	if (m->marked_ns == 0 || now_ns - m->marked_ns >= DISK_FORGET_NS) {
+		m->written_marks[0] = m->marked_ns == 0 ? written : m->written_marks[1];
+		m->written_marks[1] = written;
+		m->marked_ns = now_ns;
+	}
+	return m->written_marks[0];
+}
+
 bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
 		       int64_t now_ns)
 {
 	struct disk_measurement disk;
 	uint64_t written = apply_written(m->apply);
 	mvcc_stats(m->mvcc, stats);
+	m->log_growth_left = UINT64_MAX; /* Without a measurement, the log has no limit. */
 	if (!disk_measure(m, writer, stats, &disk))
 		return false;
+	disk.written = written;
+	m->log_growth_left = disk_log_growth_max(&disk);
 	atomic_store(&m->own_free, disk.free);
 	atomic_store(&m->own_size, disk.size);
 	atomic_store(&m->log_taken, 0);
@@ -261,14 +305,22 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct
 	atomic_store(&m->capacity, capacity);
 	m->capacities[m->measurements++ % DISK_MEASUREMENTS] =
 		capacity == m->config->quota ? 0 : capacity;
-	/* Another member's disk measurement may be one period old. So the bytes written since this
-	 * node's previous measurement are subtracted from that member's free space. */
-	bool late = least->id != m->peers->self && atomic_load(&m->known);
-	uint64_t seen = late ? m->written_last : written;
-	atomic_store(&m->written_max, seen + least->bytes.spare);
+	uint64_t written_min = written_long_ago(m, written, now_ns);
+	atomic_store(&m->written_max,
+		     disk_table_written_max(&m->room, written, written_min, now_ns));
 	m->written_last = written;
 	atomic_store(&m->known, true);
 	return true;
+}
+
+void disk_monitor_note_received(struct disk_monitor *m, uint64_t bytes)
+{
+	m->log_growth_left = beyond(m->log_growth_left, bytes);
+}
+
+bool disk_monitor_log_must_wait(const struct disk_monitor *m)
+{
+	return m->log_growth_left == 0 && atomic_load(&m->known);
 }
 
 uint64_t disk_monitor_history_limit(const struct disk_monitor *m, const struct mvcc_stats *stats,

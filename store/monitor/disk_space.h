@@ -28,7 +28,9 @@ struct disk_measurement {
 	uint64_t log;       /* The size of the Raft log. */
 	bool full;          /* The store is waiting for disk space. */
 	bool log_full;      /* The log is waiting for disk space. */
+	bool flushed;       /* All applied entries are durable in LMDB. */
 	uint64_t compacted; /* History below this revision has been deleted. */
+	uint64_t written;   /* The count of all bytes ever stored (apply_written). */
 };
 
 struct free_space {
@@ -40,10 +42,17 @@ struct free_space {
 	/* The member has physically deleted the history below this revision. If the cluster's
 	 * compact revision is higher, the member will soon free more space. */
 	uint64_t compacted;
+	/* The member's count of all bytes ever stored (apply_written) at the measurement. Later
+	 * writes will still take space on its disk. */
+	uint64_t written;
 };
 struct free_space disk_space_of(const struct disk_measurement *d);
 /* Returns whether the Raft log takes space that the disk will need soon. */
 bool disk_log_is_long(const struct disk_measurement *d);
+/* Returns how many bytes the Raft log may take until the next measurement. The log can be trimmed
+ * only after LMDB has committed its entries. So a log that left no space for that commit would keep
+ * the disk full for ever. */
+uint64_t disk_log_growth_max(const struct disk_measurement *d);
 /* Returns the segment size with which the whole log takes at most a fifth of a small disk. */
 uint32_t disk_segment_bytes(uint64_t disk_size);
 
@@ -66,6 +75,10 @@ void disk_table_record(struct disk_table *r, uint64_t id, struct free_space byte
 void disk_table_retain(struct disk_table *r, const struct raft_members *members, uint64_t own);
 /* Returns the member with the least free space, or NULL if none is known. */
 const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
+/* Returns the count of all bytes ever stored (apply_written) at which the first member's disk is
+ * full. `written` is the present count. Each member is assumed to have stored at least `written_min` bytes. */
+uint64_t disk_table_written_max(const struct disk_table *r, uint64_t written, uint64_t written_min,
+				int64_t now_ns);
 
 /* Returns the limit that the members' disks set for live data plus history, or UINT64_MAX for none.
  * `used` is the current size of both, and `compact_rev` is the compact revision. A disk of which
@@ -73,8 +86,9 @@ const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, in
 uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t compact_rev,
 				  int64_t now_ns);
 
-/* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted. A longer payload
- * is a status report (PEER_REPORT in report.h). */
+/* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted, and then u64
+ * written unless that is 0. It is 0 while a member runs version 0.2.0, which does not know the field.
+ * A longer payload is a status report (PEER_REPORT in report.h). */
 void disk_space_encode(struct writer *w, struct free_space bytes);
 /* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
  * malformed. */
@@ -92,12 +106,17 @@ struct disk_monitor {
 	struct mvcc *mvcc;
 	struct apply *apply;
 	struct disk_table room;
-	struct free_space sent; /* The free space that this node last sent to the other members. */
-	int64_t sent_ns;
+	int64_t sent_ns; /* The time at which this node last reported its free space. */
 	/* The most that live data plus history could take on the members' disks, for each disk
 	 * measurement of the last second. An item is 0 if the disks allowed more than quota=. */
 	uint64_t capacities[DISK_MEASUREMENTS];
 	uint32_t measurements;
+	/* The bytes that the Raft log may still take before the next measurement. */
+	uint64_t log_growth_left;
+	/* The count of all bytes ever stored (apply_written) is noted every DISK_FORGET_NS. These are
+	 * the last two values, the older first, and the time of the newer one. */
+	uint64_t written_marks[2];
+	int64_t marked_ns;
 
 	atomic_bool known;             /* The disk has been measured at least once. */
 	atomic_uint_fast64_t own_size; /* The size of this node's disk. */
@@ -136,6 +155,10 @@ struct disk_monitor {
  * Fills `stats` with the store's statistics. Returns false if the disk cannot be measured. */
 bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
 		       int64_t now_ns);
+/* Counts a frame of this size, whose entries or commands go into the Raft log. */
+void disk_monitor_note_received(struct disk_monitor *m, uint64_t bytes);
+/* Returns whether this node must accept no new entries until the next measurement. */
+bool disk_monitor_log_must_wait(const struct disk_monitor *m);
 /* Returns the limit for live data plus history, or 0 for none. The members' disks can lower it
  * below quota=. */
 uint64_t disk_monitor_history_limit(const struct disk_monitor *m, const struct mvcc_stats *stats,

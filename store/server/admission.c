@@ -58,15 +58,19 @@ static bool quota_trusts(const struct admission *a, uint32_t uid)
 
 /* --- disk space --- */
 
+/* Returns the bytes of the fullest disk that this user must leave free for root. */
+static uint64_t disk_reserve(const struct admission *a, uint32_t uid)
+{
+	return uid == 0 ? 0 : atomic_load(&a->disks->fullest_size) / ROOT_SHARE;
+}
+
 /* Returns the count of all bytes ever stored (apply_written) at which a member's disk is full for
  * this user. */
 static uint64_t disk_written_max(const struct admission *a, uint32_t uid)
 {
 	if (!atomic_load(&a->disks->known))
 		return UINT64_MAX;
-	uint64_t most = atomic_load(&a->disks->written_max);
-	return uid == 0 ? most
-			: most - MIN(most, atomic_load(&a->disks->fullest_size) / ROOT_SHARE);
+	return beyond(atomic_load(&a->disks->written_max), disk_reserve(a, uid));
 }
 
 uint64_t admission_quota(const struct admission *a, uint32_t uid)
@@ -87,9 +91,7 @@ static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t
 	 * much. */
 	uint64_t in_flight =
 		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
-	uint64_t held =
-		uid == 0 ? 0
-			 : atomic_load(&a->disks->fullest_size) / ROOT_SHARE + MEMBERS * in_flight;
+	uint64_t held = uid == 0 ? 0 : disk_reserve(a, uid) + MEMBERS * in_flight;
 	return !atomic_load(&a->disks->known) || bytes + held <= atomic_load(&a->disks->spare);
 }
 
@@ -324,6 +326,9 @@ bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid)
 	/* If the write does not fit on the disks but data was stored since they were last measured,
 	 * wait. Only the next measurement shows whether compaction can free enough. */
 	if (bytes > on_disks && written != atomic_load(&a->disks->written_last))
+		return true;
+	/* If the write would fit but for data that another member has not measured yet, wait too. */
+	if (bytes > on_disks && bytes + disk_reserve(a, uid) <= atomic_load(&a->disks->spare))
 		return true;
 	bool fits =
 		quota_kept(&stats) + bytes <= capacity && bytes + capacity / WAIT_PART <= on_disks;

@@ -198,10 +198,10 @@ static void replica_cb_lease(void *ctx, struct raft_lease lease)
 	read_lease_publish(&s->read_lease, lease);
 }
 
-static bool replica_cb_apply_is_full(void *ctx)
+static bool replica_cb_is_backlogged(void *ctx)
 {
 	struct store *s = ctx;
-	return applier_is_full(s->applier);
+	return applier_is_full(s->applier) || disk_monitor_log_must_wait(&s->monitors.disks);
 }
 
 static bool replica_cb_date(void *ctx, struct span command)
@@ -231,6 +231,7 @@ static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 {
 	replica_tick(s->replica, clock_mono_ns());
 	replica_frame(s->replica, frame->from, frame->kind, frame->payload);
+	disk_monitor_note_received(&s->monitors.disks, frame->payload.size);
 }
 
 /* Handles a frame of the handshake that detects rolled-back or cloned machines (boots.h). The
@@ -600,7 +601,7 @@ void loop_make_replica(struct store *s)
 		.lease = s->config.leased ? replica_cb_lease : NULL,
 		.members = replica_cb_members,
 		.members_committed = replica_cb_members_committed,
-		.apply_is_full = replica_cb_apply_is_full,
+		.is_backlogged = replica_cb_is_backlogged,
 		.date = replica_cb_date,
 		.passes = loop_boots_passes,
 	};

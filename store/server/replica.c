@@ -119,7 +119,7 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 		return;
 	if (kind == PEER_PROPOSE) {
 		raft_attend(r->raft, from);
-		if (!r->callbacks.apply_is_full(r->callbacks.ctx))
+		if (!r->callbacks.is_backlogged(r->callbacks.ctx))
 			take_forwarded(r, payload);
 		return;
 	}
@@ -129,7 +129,7 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 	if (m.term >= r->term)
 		forward_clock_note(&r->leader_clock, &m, r->now_ns);
 	if (m.type == RAFT_APPEND && m.entries_count > 0 &&
-	    r->callbacks.apply_is_full(r->callbacks.ctx))
+	    r->callbacks.is_backlogged(r->callbacks.ctx))
 		return;
 	raft_step(r->raft, &m);
 }
@@ -324,7 +324,7 @@ static void send_writes(struct replica *r, const struct raft_status *status)
 	}
 	r->leader = status->leader;
 	r->term = status->term;
-	if (r->callbacks.apply_is_full(r->callbacks.ctx))
+	if (r->callbacks.is_backlogged(r->callbacks.ctx))
 		return;
 	if (status->role == RAFT_LEADER) {
 		inflight_send(r->pending, r->now_ns, propose_here, r);

@@ -260,7 +260,7 @@ static void proposals(struct reader in)
 					  .reads_confirmed = port_nothing,
 					  .members = port_members,
 					  .members_committed = port_members,
-					  .apply_is_full = port_is_full,
+					  .is_backlogged = port_is_full,
 					  .date = port_date};
 	int64_t now = 1000000;
 

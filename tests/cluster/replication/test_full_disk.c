@@ -232,37 +232,77 @@ static bool is_admitted(void *ctx)
 	return p->error != ENOSPC;
 }
 
-/* Rewrites one file as a user, until its versions exceed what the small disk can hold. Returns 0 or
- * an errno. */
-static int write_often(const char *mount)
+/* Rewrites one file as a user, until its versions exceed what the small disk can hold. A write that
+ * is refused for lack of space is repeated for up to `retry_ms`. Returns 0 or an errno. */
+static int write_often(const char *mount, int retry_ms)
 {
 	static char data[1 << 20];
+	int status;
+	pid_t pid = fork();
+	assert_true(pid >= 0);
+	if (pid > 0) {
+		assert_int_equal(waitpid(pid, &status, 0), pid);
+		assert_true(WIFEXITED(status));
+		return WEXITSTATUS(status);
+	}
 	struct put p = {data, sizeof(data),
 			chdir(mount) || setgid(1000) || setuid(1000) ? errno : 0};
 	for (int i = 0; i < 20 && p.error == 0; i++) {
 		memset(data, 'a' + i % 26, sizeof(data));
-		wait_until(is_admitted, &p, 5000);
+		wait_until(is_admitted, &p, retry_ms);
 	}
-	return p.error;
+	_exit(p.error);
+}
+
+#define SMALL 2 /* The index of the node with the small disk. */
+
+/* The free space that statvfs(2) reports is limited by the fullest disk that a node has heard of. */
+static bool knows_small_disk(void *mount)
+{
+	struct statvfs st;
+	assert_int_equal(statvfs(mount, &st), 0);
+	return st.f_bavail * st.f_frsize < 24 << 20;
+}
+
+/* Starts a cluster in which the first node leads, and only the node SMALL has a small disk. */
+static struct cluster *up_with_small_follower(void)
+{
+	struct run_result r;
+	cluster_require();
+	struct cluster *c = cluster_new(3, "allow_other");
+	for (int i = 0; i < c->count; i++) {
+		const char *size = i == SMALL ? "size=24m" : "size=4g";
+		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, size), 0);
+	}
+	cluster_start(c);
+	tallyctl(c, 0, &r, "move-leader", "n1", NULL);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	assert_int_equal(chmod(c->nodes[0].mount, 0777), 0);
+	assert_true(wait_until(knows_small_disk, c->nodes[0].mount, CLUSTER_WAIT_MS));
+	return c;
 }
 
 static void history_makes_room_on_the_small_disk_of_a_follower(void **state)
 {
 	(void)state;
-	struct cluster *c = up("size=24m", "allow_other");
-	int leader = cluster_leader(c), status;
-	for (int i = 0; i < 3; i++)
-		if (i != (leader + 1) % 3)
-			assert_int_equal(
-				mount("tmpfs", c->nodes[i].data, "tmpfs", MS_REMOUNT, "size=4g"),
-				0);
-	assert_int_equal(chmod(c->nodes[leader].mount, 0777), 0);
-	pid_t pid = fork();
-	assert_true(pid >= 0);
-	if (pid == 0)
-		_exit(write_often(c->nodes[leader].mount));
-	assert_int_equal(waitpid(pid, &status, 0), pid);
-	assert_int_equal(status, 0);
+	struct cluster *c = up_with_small_follower();
+	assert_int_equal(write_often(c->nodes[0].mount, 5000), 0);
+	await_health(c, -1, "ok");
+}
+
+/* The follower gets all the writes at once when it goes on. They must fit on its disk, and its log
+ * must leave the store enough space to commit them. */
+static void a_small_follower_catches_up_after_a_burst(void **state)
+{
+	(void)state;
+	struct cluster *c = up_with_small_follower();
+	node_stop(c, SMALL);
+	int error = write_often(c->nodes[0].mount, 500);
+	assert_true(error == 0 || error == ENOSPC);
+	node_continue(c, SMALL);
+	cluster_agree(c);
+	assert_int_equal(write_often(c->nodes[0].mount, 5000), 0);
 	await_health(c, -1, "ok");
 }
 
@@ -274,6 +314,7 @@ int main(void)
 		STORY(a_disk_that_others_fill_costs_no_restart),
 		STORY(a_large_file_is_admitted_for_its_own_size),
 		STORY(history_makes_room_on_the_small_disk_of_a_follower),
+		STORY(a_small_follower_catches_up_after_a_burst),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

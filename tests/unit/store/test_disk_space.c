@@ -165,12 +165,45 @@ static void a_member_that_still_deletes_history_asks_for_no_more(void **state)
 	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 99, SECOND), 40 * MIB);
 }
 
+static void writes_that_a_member_has_not_seen_count_against_its_disk(void **state)
+{
+	struct disk_table r = {0};
+	(void)state;
+	disk_table_record(&r, 1, (struct free_space){.spare = 50, .written = 1000}, SECOND);
+	disk_table_record(&r, 2, (struct free_space){.spare = 80, .written = 900}, SECOND);
+	assert_int_equal(disk_table_written_max(&r, 900, 0, SECOND), 980);
+	/* Such writes count twice: for the log and for the store. */
+	assert_int_equal(disk_table_written_max(&r, 930, 0, SECOND), 950);
+	/* A member is not charged for writes that are long past. */
+	assert_int_equal(disk_table_written_max(&r, 1000, 980, SECOND), 1040);
+	assert_int_equal(disk_table_written_max(&r, 1000, 1000, SECOND), 1050);
+}
+
+static void a_long_log_leaves_the_store_space_to_commit(void **state)
+{
+	struct disk_measurement d = {.size = 24 * MIB, .free = 22 * MIB, .log = 2 * MIB};
+	(void)state;
+	assert_in_range(disk_log_growth_max(&d), 4 * MIB, 11 * MIB);
+	d = (struct disk_measurement){
+		.size = 24 * MIB, .free = 11 * MIB, .log = 13 * MIB, .buffered = 11 * MIB};
+	assert_int_equal(disk_log_growth_max(&d), 0);
+	/* The log does not wait for a commit that is done, or for one that has failed. */
+	d.flushed = true;
+	assert_true(disk_log_growth_max(&d) > 0);
+	d.flushed = false;
+	d.full = true;
+	assert_true(disk_log_growth_max(&d) > 0);
+	/* A log within its share never waits, so deleting stays fast on a full disk. */
+	d = (struct disk_measurement){.size = 24 * MIB, .log = 6 * MIB, .buffered = 1};
+	assert_true(disk_log_growth_max(&d) > 0);
+}
+
 static void a_frame_of_another_length_is_refused(void **state)
 {
 	struct writer w = {0};
 	struct free_space bytes = {.left = 7};
 	(void)state;
-	disk_space_encode(&w, (struct free_space){12345, 23456, 34567, 45678});
+	disk_space_encode(&w, (struct free_space){12345, 23456, 34567, 45678, 56789});
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size - 1}, &bytes), -EBADMSG);
 	assert_int_equal(bytes.left, 7);
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &bytes), 0);
@@ -178,6 +211,13 @@ static void a_frame_of_another_length_is_refused(void **state)
 	assert_int_equal(bytes.spare, 23456);
 	assert_int_equal(bytes.size, 34567);
 	assert_int_equal(bytes.compacted, 45678);
+	assert_int_equal(bytes.written, 56789);
+	/* Before format 4 nothing is counted, and the frame is that of version 0.2.0. */
+	writer_clear(&w);
+	disk_space_encode(&w, (struct free_space){.left = 7});
+	assert_int_equal(w.size, 32);
+	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &bytes), 0);
+	assert_int_equal(bytes.written, 0);
 	writer_free(&w);
 }
 
@@ -196,6 +236,8 @@ int main(void)
 		cmocka_unit_test(history_yields_to_the_smallest_disk_of_any_member),
 		cmocka_unit_test(history_stays_where_it_makes_no_room),
 		cmocka_unit_test(a_member_that_still_deletes_history_asks_for_no_more),
+		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
+		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),
 		cmocka_unit_test(a_frame_of_another_length_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

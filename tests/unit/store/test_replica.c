@@ -241,7 +241,7 @@ static void start_node(struct world *w, struct node *n)
 		.reads_confirmed = port_reads_confirmed,
 		.members = port_members,
 		.members_committed = port_members,
-		.apply_is_full = port_never_full,
+		.is_backlogged = port_never_full,
 		.date = port_date,
 	};
 	assert_int_equal(raft_new(&config, &n->raft), 0);

@@ -68,7 +68,7 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 						.reset = port_reset,
 						.members = port_members,
 						.members_committed = port_members_committed,
-						.apply_is_full = port_never_full};
+						.is_backlogged = port_never_full};
 	struct writer bytes = {0}, frame = {0};
 	struct raft *raft;
 	assert_int_equal(raft_new(&config, &raft), 0);

@@ -108,7 +108,7 @@ static int setup(void **state)
 		.reads_confirmed = port_nothing,
 		.members = port_members,
 		.members_committed = port_members,
-		.apply_is_full = port_never_full,
+		.is_backlogged = port_never_full,
 		.date = port_date,
 	};
 	assert_int_equal(raft_new(&config, &w->raft), 0);
