@@ -82,6 +82,7 @@ static bool path_is_vacant(const char *path)
 
 static int create_temporary_dir(struct restoring *r, const char *data)
 {
+	struct stat st;
 	size_t size = strlen(data);
 	while (size > 1 && data[size - 1] == '/')
 		size--;
@@ -94,7 +95,10 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 	    sizeof(r->part))
 		return restore_error(r, -ENAMETOOLONG, data, "the path is too long");
 	snprintf(r->store, sizeof(r->store), "%s/store", r->part);
-	int rc = remove_part(r);
+	/* Another user's directory of this name is not emptied, because symlinks in it could lead
+	 * to the store of a running node. */
+	bool own = lstat(r->part, &st) == 0 && S_ISDIR(st.st_mode) && st.st_uid == geteuid();
+	int rc = own ? remove_part(r) : 0;
 	if (rc == 0 && mkdir(r->part, 0700) < 0)
 		rc = -errno;
 	return rc < 0 ? restore_error(r, rc, r->part, strerror(-rc)) : 0;

@@ -115,7 +115,9 @@ int snapshot_file_create(const char *path, struct span manifest, struct snapshot
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
 	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size},
 			     &f->manifest);
-	int fd = open(f->temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	/* An existing file or symlink of this name may be another user's, so it is never opened. */
+	unlink(f->temporary);
+	int fd = open(f->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	f->stream = fd < 0 ? NULL : fdopen(fd, "w");
 	if (!f->stream || !put_head(f)) {
 		int rc = snapshot_io_error(why, why_size, f->temporary);

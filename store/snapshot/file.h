@@ -11,7 +11,7 @@
 
 struct snapshot_file;
 
-/* Starts writing a snapshot to PATH.tmp, and overwrites any leftover of an earlier attempt. */
+/* Starts writing a snapshot to PATH.tmp, and removes any leftover of an earlier attempt. */
 int snapshot_file_create(const char *path, struct span manifest, struct snapshot_file **out,
 			 char *why, size_t why_size);
 /* Appends a chunk, which must have 1 to DUMP_CHUNK_BYTES_MAX bytes. */

@@ -118,11 +118,14 @@ static int find_target(struct adoption *a)
 	return CTL_DONE;
 }
 
+/* Another user's symlink does not count, because that user could replace it later. */
 static bool links_to(const char *path, const char *target)
 {
 	char found[PATH_MAX] = "";
+	struct stat st;
 
-	return readlink(path, found, sizeof(found) - 1) > 0 && strcmp(found, target) == 0;
+	return lstat(path, &st) == 0 && owner_trusted(st.st_uid) &&
+	       readlink(path, found, sizeof(found) - 1) > 0 && strcmp(found, target) == 0;
 }
 
 /* Creates the symlink into the mount under a free name next to the directory being adopted. The

@@ -53,6 +53,11 @@ static void two_machines_adopt_and_lose_nothing(void **state)
 	     "d.before-tallyfs",
 	     "{\"directory\":\"d\",\"path\":\"M1/deep/d\",\"original\":\"d.before-tallyfs\","
 	     "\"revision\":null,\"differences\":0}\nd\nd.before-tallyfs\nx\n");
+
+	/* Another user's link is not reused, because that user could replace it later. */
+	says("mkdir p; ln -s $m1/p p.before-tallyfs; chown -h 4711 p.before-tallyfs;"
+	     "adopt 1 p > /dev/null; stat -c %u p",
+	     "0\n");
 }
 
 static void of_two_first_adopts_one_wins(void **state)

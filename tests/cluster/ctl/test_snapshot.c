@@ -4,6 +4,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -233,6 +234,22 @@ static void without_a_majority_a_serial_snapshot_can_still_be_had(void **state)
 	run_done(&r);
 }
 
+static void what_a_user_has_planted_under_a_temporary_name_is_not_used(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, NULL);
+	script_says(c,
+		    "echo kept > victim; ln -s victim a.tmp; touch b.tmp; chown 4711 b.tmp\n"
+		    "ctl1 snapshot save a > /dev/null; ctl1 snapshot save b > /dev/null\n"
+		    "head -c 5 victim; stat -c '%u %a' a b",
+		    "kept\n0 600\n0 600\n");
+	script_refuses(c,
+		       "mkdir r.restoring; ln -s $d1/store r.restoring; chown 4711 r.restoring\n"
+		       "$ctl snapshot restore a r",
+		       1, "r.restoring");
+	script_says(c, "test -f $d1/store/data.mdb", "");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -241,6 +258,7 @@ int main(void)
 		STORY(a_snapshot_under_writes_is_one_moment_and_its_node_goes_on_writing),
 		STORY(a_changed_file_is_refused_with_one_line),
 		STORY(without_a_majority_a_serial_snapshot_can_still_be_had),
+		STORY(what_a_user_has_planted_under_a_temporary_name_is_not_used),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
