@@ -1,6 +1,7 @@
 /*
  * Scans a local directory for `tallyctl publish`. The scan follows no symlink, even if a symlink
- * replaces a directory meanwhile.
+ * replaces a directory meanwhile. The owner, mode and content of a file come from one descriptor,
+ * so a user who exchanges names during the scan can't mix those of two files.
  */
 #include "cmd/tallyctl/listing.h"
 
@@ -52,9 +53,9 @@ static int local_refuse(const struct local_tree *tree, struct span key, const ch
 	return CTL_REFUSED;
 }
 
-static int local_changed(const struct reading *r)
+static int local_changed(const struct local_tree *tree, struct span key)
 {
-	return local_refuse(r->tree, r->entry->key, "it changed while it was read");
+	return local_refuse(tree, key, "it changed while it was read");
 }
 
 /* Reads `size` bytes, and returns fewer only at the end of the file. */
@@ -71,16 +72,21 @@ static ssize_t local_read_block(int fd, char *block, size_t size)
 	return (ssize_t)have;
 }
 
-static int local_read(struct reading *r, int dir, const char *name)
+static int local_open(int dir, const char *name, mode_t mode)
+{
+	int flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
+
+	return openat(dir, name, flags | (S_ISDIR(mode) ? O_DIRECTORY : 0));
+}
+
+/* Reads the open file `fd`, or the symlink `name` if `fd` is -1. */
+static int local_read(struct reading *r, int dir, const char *name, int fd)
 {
 	char block[MVCC_BLOCK_BYTES];
 	const struct tree_entry *e = r->entry;
 	crypto_generichash_state state;
-	int status = CTL_DONE, fd = -1;
+	int status = CTL_DONE;
 
-	if (S_ISREG(e->mode) &&
-	    (fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0)
-		return local_refuse(r->tree, e->key, strerror(errno));
 	crypto_generichash_init(&state, NULL, 0, TREE_DIGEST_BYTES);
 	for (uint64_t at = 0; at < e->size && status == CTL_DONE; at += sizeof(block)) {
 		size_t size = e->size - at < sizeof(block) ? e->size - at : sizeof(block);
@@ -88,7 +94,7 @@ static int local_read(struct reading *r, int dir, const char *name)
 				     : local_read_block(fd, block, sizeof(block));
 		if (got != (ssize_t)size) {
 			status = got < 0 ? local_refuse(r->tree, e->key, strerror(errno))
-					 : local_changed(r);
+					 : local_changed(r->tree, e->key);
 			break;
 		}
 		crypto_generichash_update(&state, (const uint8_t *)block, size);
@@ -96,8 +102,6 @@ static int local_read(struct reading *r, int dir, const char *name)
 			status = r->fn(r->ctx, (struct span){block, size});
 	}
 	crypto_generichash_final(&state, r->digests, TREE_DIGEST_BYTES);
-	if (fd >= 0)
-		close(fd);
 	return status;
 }
 
@@ -106,11 +110,16 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 {
 	struct reading r = {.tree = tree, .entry = e, .fn = fn, .ctx = ctx};
 	char path[PATH_MAX];
+	int fd = -1;
 
 	local_path(tree, e->key, path);
-	int status = local_read(&r, tree->fd, path);
+	if (S_ISREG(e->mode) && (fd = local_open(tree->fd, path, e->mode)) < 0)
+		return local_refuse(tree, e->key, strerror(errno));
+	int status = local_read(&r, tree->fd, path, fd);
+	if (fd >= 0)
+		close(fd);
 	return status == CTL_DONE && memcmp(r.digests, e->data.data, TREE_DIGEST_BYTES) != 0
-		       ? local_changed(&r)
+		       ? local_changed(tree, e->key)
 		       : status;
 }
 
@@ -130,27 +139,28 @@ static uint64_t local_file_number(const struct stat *st)
  * the group bits are the ACL mask, which may allow far more than the group has. So the mode is
  * narrowed until it gives no user more access than the ACL does.
  */
-static uint32_t local_mode(int dir, const char *name, const struct stat *st)
+static uint32_t local_mode(int dir, const char *name, int fd, const struct stat *st)
 {
 	char file[NAME_MAX + 32], acl[ACL_BYTES_MAX];
 
 	snprintf(file, sizeof(file), "/proc/self/fd/%d/%s", dir, name);
-	ssize_t size = lgetxattr(file, ACL_ACCESS, acl, sizeof(acl));
+	ssize_t size = fd >= 0 ? fgetxattr(fd, ACL_ACCESS, acl, sizeof(acl))
+			       : lgetxattr(file, ACL_ACCESS, acl, sizeof(acl));
 	if (size < 0 && errno != ERANGE)
 		return st->st_mode;
 	return acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, st->st_mode);
 }
 
 /*
- * Adds one file to the listing. It is not inlined, so that its large buffers stay out of the
- * recursive stack frames.
+ * Adds one file to the listing. `fd` is the open regular file or directory, and -1 for other types.
+ * The function is not inlined, so that its large buffers stay out of the recursive stack frames.
  */
 static __attribute__((noinline)) int local_add(struct scan *s, struct span key, int dir,
-					       const char *name, const struct stat *st)
+					       const char *name, int fd, const struct stat *st)
 {
 	struct tree_entry e = {
 		.key = key,
-		.mode = local_mode(dir, name, st),
+		.mode = local_mode(dir, name, fd, st),
 		.uid = st->st_uid,
 		.gid = st->st_gid,
 		.source = TREE_DIGESTS,
@@ -165,7 +175,7 @@ static __attribute__((noinline)) int local_add(struct scan *s, struct span key, 
 		return local_refuse(s->tree, key,
 				    "a name reserved for revision and control paths: rename it, or "
 				    "use --exclude");
-	int status = local_read(&r, dir, name);
+	int status = local_read(&r, dir, name, fd);
 	e.data = (struct span){r.digests, sizeof(r.digests)};
 	tree_entry_encode(&s->out->bytes, &e);
 	return status;
@@ -209,13 +219,19 @@ static int local_scan(struct scan *s, size_t key_size, int dir, const char *name
 
 	if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return local_refuse(s->tree, key, strerror(errno));
-	int status = local_add(s, key, dir, name, &st);
-	if (status != CTL_DONE || !S_ISDIR(st.st_mode))
-		return status;
-	int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	DIR *names = fd < 0 ? NULL : fdopendir(fd);
-	status = names ? local_scan_names(s, key, names)
-		       : local_refuse(s->tree, key, strerror(errno));
+	if (!S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode))
+		return local_add(s, key, dir, name, -1, &st);
+	const mode_t type = st.st_mode & S_IFMT;
+	int status, fd = local_open(dir, name, type);
+	DIR *names = NULL;
+	if (fd < 0 || fstat(fd, &st) < 0 || (type == S_IFDIR && !(names = fdopendir(fd))))
+		status = local_refuse(s->tree, key, strerror(errno));
+	else if ((st.st_mode & S_IFMT) != type)
+		status = local_changed(s->tree, key);
+	else
+		status = local_add(s, key, dir, name, fd, &st);
+	if (status == CTL_DONE && names)
+		status = local_scan_names(s, key, names);
 	if (names)
 		closedir(names);
 	else if (fd >= 0)

@@ -353,6 +353,21 @@ static void no_reader_on_any_node_sees_a_mixture(void **state)
 	     "   5004 4\n   5004 3\n   5003 2\n5004\n");
 }
 
+/* A user who can write a directory of the source exchanges a name with one of root's. */
+static void a_file_that_is_exchanged_during_a_publish_keeps_its_owner_and_mode(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("publish() { ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 "
+	     "LD_PRELOAD=${ctl%/*}/tests/cluster/exchange_after_stat.so ctl1 publish $1 $1; }\n"
+	     "mkdir f d; echo public > f/exchanged; chown 4711 f/exchanged\n"
+	     "echo secret > spare; chmod 600 spare; publish f > /dev/null; rm spare\n"
+	     "mkdir d/exchanged; chown 4711 d/exchanged; mkdir -m 700 spare; publish d > "
+	     "/dev/null\n"
+	     "cat $m1/f/exchanged; stat -c '%u %a' $m1/f/exchanged $m1/d/exchanged",
+	     "secret\n0 600\n0 700\n");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -367,6 +382,7 @@ int main(void)
 		STORY(new_commands_wait_until_all_members_can_apply_them),
 		STORY(a_replaced_inode_raises_inotify_events),
 		STORY(no_reader_on_any_node_sees_a_mixture),
+		STORY(a_file_that_is_exchanged_during_a_publish_keeps_its_owner_and_mode),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

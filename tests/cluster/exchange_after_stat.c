@@ -1,0 +1,17 @@
+/* A library for LD_PRELOAD that plays a user who wins a race. After an fstatat(2) of the name
+ * "exchanged", it exchanges that file with "spare" in the working directory. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int fstatat(int dir, const char *name, struct stat *st, int flags)
+{
+	int result = (int)syscall(SYS_newfstatat, dir, name, st, flags);
+
+	if (result == 0 && strcmp(name, "exchanged") == 0)
+		renameat2(dir, name, AT_FDCWD, "spare", RENAME_EXCHANGE);
+	return result;
+}
