@@ -94,7 +94,8 @@ const struct wanted *swap_find(const struct swap *s, struct span key);
  * revision (TREE_PAST). */
 int swap_record(struct swap *s, const struct wanted *w, struct record *out);
 /* Returns true if a file that `tallyctl publish` replaces keeps the extended attributes of its
- * current record `now`. A user's file does not pass its ACL on to a file with another owner. */
+ * current record `now`. A user's file or directory does not pass its ACLs on to another owner.
+ * The root directory does, because it has no parent to inherit from. */
 bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want);
 int swap_judge(struct swap *s);
 /* Finishes computing the space that would be needed to bring the replaced tree back

@@ -238,7 +238,8 @@ static uint32_t inherited_size_above(struct swap *s, struct span key)
 
 bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want)
 {
-	bool foreign = s->checked && !S_ISDIR(now->mode) && now->uid != 0 && now->uid != want->uid;
+	bool foreign =
+		s->checked && now->ino != MVCC_ROOT_INO && now->uid != 0 && now->uid != want->uid;
 	return ((now->mode ^ want->mode) & S_IFMT) == 0 && !foreign;
 }
 

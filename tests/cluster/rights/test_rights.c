@@ -895,6 +895,18 @@ static void publish_keeps_no_acl_that_a_user_has_put_in_its_way(void)
 	equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
 }
 
+static void publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way(void)
+{
+	works(mkdir(there("tls"), 0755));
+	works(chown(there("tls"), BOB, BOB));
+	works(setxattr(there("tls"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	works(setxattr(there("tls"), DEFAULT, &for_bob, sizeof(for_bob), 0));
+	publish("secret", 0775, 0640);
+	posix_as(BOB, BOB, BOB);
+	equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
+	refused(EACCES, unlink(there("tls/key")));
+}
+
 static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
 {
 	const char *key = path("%s/tree%d/key", cluster->dir, number);
@@ -984,6 +996,7 @@ int main(void)
 		TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 		TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
 		TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
+		TEST(publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way),
 		TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
 	};
 
