@@ -57,9 +57,15 @@ int address_ipc_url(const char *data, char *url, int *dir_fd)
 	return 0;
 }
 
+/* A name without a slash counts only if it belongs to root or the caller. Otherwise a user who can
+ * write the working directory could plant a socket that gets the requests for a host. */
 static bool is_directory(const char *path)
 {
 	struct stat st;
+
+	if (lstat(path, &st) != 0 ||
+	    (!strchr(path, '/') && st.st_uid != 0 && st.st_uid != geteuid()))
+		return false;
 	return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 

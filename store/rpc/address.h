@@ -3,7 +3,8 @@
  *
  *   HOST:PORT         The client= address of a node.
  *   HOST:PORT*WEIGHT  The same, with a weight from 1 to 1000 for load balancing.
- *   DATA              The data directory of a local node. It has a slash, or is a directory.
+ *   DATA              The data directory of a local node. It has a slash, or is a directory
+ *                     that belongs to root or the caller.
  *
  * base/host_port.h describes HOST. The port defaults to 7800.
  */

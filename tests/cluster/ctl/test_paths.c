@@ -162,6 +162,16 @@ static void help_and_suggestions(void **state)
 	refuses("${ctl%ctl}fs $d1 $m1 -o alow_other", 1, "did you mean 'allow_other'?");
 }
 
+static void the_directory_of_another_user_does_not_stand_in_for_a_host(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("ln -s $d1 127.0.0.1:1; t --endpoints 127.0.0.1:1 put own 1", NULL);
+	says("chown -h 4711 127.0.0.1:1\n"
+	     "$ctl --timeout 1s --endpoints 127.0.0.1:1 put caught 1 > /dev/null 2>&1 || :; ls $m1",
+	     "own\n");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -172,6 +182,7 @@ int main(void)
 		STORY(the_mount_of_another_user_catches_nothing),
 		STORY(paths_and_commands_take_the_same_times),
 		STORY(help_and_suggestions),
+		STORY(the_directory_of_another_user_does_not_stand_in_for_a_host),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
