@@ -651,6 +651,8 @@ int main(int argc, char **argv)
 		fprintf(stderr, "tallyfs: %s\n", d.why);
 		return 1;
 	}
+	/* DATA may be open to all users, but its files and its socket must never be. */
+	umask(077);
 	if (!d.options.nomount)
 		hidden_files_warn(d.mountpoint);
 	daemonize_start(&d.background, d.options.foreground, cache_control_dentries, &d);

@@ -3,6 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -235,6 +236,19 @@ static void version_and_help_say_what_it_is(void **state)
 	run_done(&r);
 }
 
+/* The socket would be open to all users between bind(2) and chmod(2). */
+static void its_files_are_closed_to_others_whatever_the_umask(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, NULL);
+	mode_t before = umask(0);
+	node_spawn(c, 0);
+	umask(before);
+	node_wait(c, 0);
+	script_says(c, "find $d1/node $d1/ctl -perm /077", "");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -249,6 +263,7 @@ int main(void)
 		STORY(a_read_only_mount_refuses_writes),
 		STORY(a_node_without_a_mount_stores_and_answers),
 		STORY(version_and_help_say_what_it_is),
+		STORY(its_files_are_closed_to_others_whatever_the_umask),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
