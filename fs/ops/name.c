@@ -318,6 +318,38 @@ static void unlink_revalidated(struct request *rq, int error)
 		unlink_submit(rq);
 }
 
+/* Applies the rule of the sticky bit to the uncommitted new file rq->held. */
+static int check_sticky(const struct request *rq)
+{
+	char key[INODE_KEY_SIZE];
+	struct record dir = {0};
+	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, key, NULL);
+	int error =
+		size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &dir);
+
+	if (!error && dir.mode & S_ISVTX && dir.uid != rq->uid)
+		error = -EPERM;
+	record_done(&dir);
+	return error;
+}
+
+/* The state machine never sees the unlink of a file that is not in the store yet. So the caller's
+ * permissions are checked here. rq->flags is nonzero if a user removes another user's file. */
+static void unlink_check_created(struct request *rq, int error)
+{
+	if (!error && rq->uid)
+		error = permission_check_dir(rq, rq->inode, UINT64_MAX, W_OK | X_OK);
+	if (!error && rq->flags)
+		error = check_sticky(rq);
+	if (error) {
+		request_reply(rq, error);
+		return;
+	}
+	rq->inode2 = rq->inode;
+	rq->inode = rq->held;
+	writeback_await(rq, unlink_created);
+}
+
 void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
@@ -338,15 +370,14 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	}
 	rq->held = n;
-	/* The state machine never sees the unlink of a file that is not in the store yet. So the
-	 * caller's permissions are checked here. */
-	if (rq->uid && (error = permission_check_dir(rq, rq->inode, UINT64_MAX, W_OK | X_OK))) {
-		request_reply(rq, error);
-		return;
-	}
-	rq->inode2 = rq->inode;
-	rq->inode = n;
-	writeback_await(rq, unlink_created);
+	pthread_mutex_lock(&n->file.lock);
+	rq->flags = rq->uid != 0 && rq->uid != n->file.st.st_uid;
+	pthread_mutex_unlock(&n->file.lock);
+	/* Another user's file is removed only by the newest permissions, also on a serial mount. */
+	if (rq->flags)
+		request_barrier(rq, unlink_check_created);
+	else
+		unlink_check_created(rq, 0);
 }
 
 /* --- renaming --- */

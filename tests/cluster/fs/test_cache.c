@@ -4,6 +4,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/notifications.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -514,6 +515,18 @@ static void many_remote_changes_cost_no_second_lookups(void **state)
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
+static void a_sticky_bit_protects_a_new_file_before_the_kernel_has_heard_of_it(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up_without_notifications(2, "allow_other,publish_idle=0");
+	script_says(c,
+		    "as() { setpriv --reuid 4711 --regid 4711 --clear-groups \"$@\"; }\n"
+		    "cd $m1; chmod 777 .; exec 3> open 4> closed; as unlink open\n"
+		    "stat . > /dev/null; chmod 1777 $m2; as unlink closed 2>&1 || :\n"
+		    "as sh -c 'exec > own; unlink own'; ls",
+		    "unlink: cannot unlink 'closed': Operation not permitted\nclosed\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -530,6 +543,9 @@ int main(void)
 		TEST(a_file_can_be_mapped_shared_for_reading),
 		TEST(writers_get_past_readers),
 		TEST(many_remote_changes_cost_no_second_lookups),
+		cmocka_unit_test_teardown(
+			a_sticky_bit_protects_a_new_file_before_the_kernel_has_heard_of_it,
+			cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
