@@ -60,6 +60,22 @@ void caller_complete(struct credentials *c, pid_t thread)
 	free(groups);
 }
 
+struct acl_user caller_user(uint32_t uid, uint32_t gid, pid_t thread)
+{
+	char *groups = uid ? caller_read_groups(thread, uid) : NULL, *at = groups;
+	struct acl_user user = {.uid = uid, .more_groups = !groups};
+
+	/* Each group takes at least two characters of the line. */
+	user.groups = calloc(groups ? strlen(groups) / 2 + 2 : 1, sizeof(*user.groups));
+	if (!user.groups)
+		abort();
+	do
+		user.groups[user.groups_count++] = gid;
+	while (caller_next_group(&at, &gid));
+	free(groups);
+	return user;
+}
+
 bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid)
 {
 	bool found = caller->uid == 0 || caller->gid == gid;

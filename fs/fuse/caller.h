@@ -7,12 +7,16 @@
 #define TALLY_FS_FUSE_CALLER_H
 
 #include "fs/fuse/mount.h"
+#include "store/command/acl.h"
 #include "store/command/rights.h"
 
 /* Sets the uid and the primary group in `c`. caller_complete adds the supplementary groups. */
 void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint32_t gid);
 /* Adds the thread's supplementary groups, unless `c` already has them or /proc can't be read. */
 void caller_complete(struct credentials *c, pid_t thread);
+/* Returns a user with all groups of the thread, however many. The caller frees `groups`. Root needs
+ * no checks, and gets only `gid`. */
+struct acl_user caller_user(uint32_t uid, uint32_t gid, pid_t thread);
 /* Returns whether the caller is root, or is known to be in the group. It reads /proc only if
  * needed. */
 bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid);

@@ -2,6 +2,7 @@
  * follows files through renames to find the current ones. */
 #include "fs/virtual/history_access.h"
 
+#include "fs/fuse/caller.h"
 #include "fs/fuse/offload.h"
 
 #include <errno.h>
@@ -33,19 +34,9 @@ struct check {
 
 struct past_reader past_reader_of(const struct request *rq)
 {
-	struct past_reader p = {
-		.m = rq->fs->mvcc, .acl = rq->fs->config.acl, .user = {.uid = rq->uid}};
-	int count = rq->uid ? fuse_req_getgroups(rq->req, 0, NULL) : 0;
-	size_t room = count > 0 ? (size_t)count : 0;
-
-	p.user.groups = calloc(room + 1, sizeof(*p.user.groups));
-	if (!p.user.groups)
-		abort();
-	int got = room ? fuse_req_getgroups(rq->req, count, p.user.groups) : 0;
-	p.user.groups_count = got < 0 ? 0 : (size_t)got < room ? (size_t)got : room;
-	p.user.groups[p.user.groups_count++] = rq->gid;
-	p.user.more_groups = count < 0 || got < 0;
-	return p;
+	return (struct past_reader){.m = rq->fs->mvcc,
+				    .acl = rq->fs->config.acl,
+				    .user = caller_user(rq->uid, rq->gid, rq->pid)};
 }
 
 void past_reader_done(struct past_reader *p)

@@ -14,6 +14,7 @@
 #include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
+#include <sys/mount.h>
 #include <unistd.h>
 
 #define ALICE 1001
@@ -354,6 +355,35 @@ static void a_watch_goes_on_after_long_checks(void **state)
 	assert_int_equal(chdir("/"), 0);
 }
 
+/* An overlay reads its layers with the credentials of its mounter, as an NFS server does with those
+ * of a client. /proc shows the groups of the calling thread instead. */
+static void a_thread_that_acts_for_another_user_lends_that_user_no_group(void **state)
+{
+	(void)state;
+	const gid_t team = TEAM;
+	struct cluster *c = cluster_up(1, "allow_other");
+	int then = run(c, "mkdir d e; echo 1 >d/open; echo 1 >d/team");
+	run(c, "chgrp 2000 d/team; chmod 640 d/team");
+	const char *overlay = path("%s/overlay", c->dir);
+	assert_int_equal(mkdir(overlay, 0755), 0);
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	assert_int_equal(chdir(c->nodes[0].mount), 0);
+	become(ALICE);
+	int error = mount("overlay", overlay, "overlay", MS_RDONLY, "lowerdir=d:e") ? errno : 0;
+	become(0);
+	assert_int_equal(chdir("/"), 0);
+	if (error == ENODEV)
+		skip();
+	assert_int_equal(error, 0);
+	assert_int_equal(setgroups(1, &team), 0);
+	int open_error = go(READ, path("%s/open@%d", overlay, then)),
+	    team_error = go(READ, path("%s/team@%d", overlay, then));
+	become(0);
+	assert_int_equal(umount(overlay), 0);
+	assert_int_equal(open_error, 0);
+	assert_int_equal(team_error, EACCES);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -366,6 +396,9 @@ int main(void)
 		cmocka_unit_test_teardown(a_descriptor_in_the_past_does_not_spare_the_barrier,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_watch_goes_on_after_long_checks, cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_thread_that_acts_for_another_user_lends_that_user_no_group,
+			cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
