@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -108,6 +109,9 @@ int main(int argc, char **argv)
 	const struct ctl_command *e = find_command(&o);
 	if (!e)
 		return CTL_USAGE;
+	/* These commands write DATA/node, which must be closed to other users. */
+	if (e->run == ctl_recover || e->run == ctl_renumber)
+		umask(077);
 	if (e->run == ctl_init || e->run == ctl_join || e->run == ctl_recover ||
 	    e->run == ctl_renumber || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
 		return e->run(&(struct ctl){
