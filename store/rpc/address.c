@@ -69,7 +69,7 @@ static bool is_directory(const char *path)
 	return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-static bool names_data_directory(const char *text)
+bool address_is_local(const char *text)
 {
 	return strchr(text, '/') || is_directory(text);
 }
@@ -112,7 +112,7 @@ int address_parse(const char *text, size_t size, struct address *out, char *why,
 		abort();
 	int rc = weight_strip(a.text, &a.weight);
 	if (rc == 0) {
-		a.local = names_data_directory(a.text);
+		a.local = address_is_local(a.text);
 		if (!a.local)
 			rc = complete_host_port(&a);
 	}

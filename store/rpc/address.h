@@ -34,6 +34,8 @@ struct address {
  * malformed, returns -EINVAL and writes one line into `why`.
  */
 int address_parse(const char *text, size_t size, struct address *out, char *why, size_t why_size);
+/* Returns true if an address without a weight has the form DATA. */
+bool address_is_local(const char *text);
 void address_done(struct address *a);
 /*
  * Checks for errors that would make every connection to a local node fail. Returns -EACCES if this

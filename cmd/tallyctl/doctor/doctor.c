@@ -3,6 +3,7 @@
 
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "store/rpc/address.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -138,7 +139,7 @@ int ctl_doctor(struct ctl *ctl)
 	bool answers = false;
 
 	client_stats(ctl->client, 0, &endpoint);
-	bool local = strchr(endpoint.name, '/') || access(endpoint.name, F_OK) == 0;
+	bool local = address_is_local(endpoint.name);
 	if (local)
 		node_config_read(endpoint.name, &config);
 	if (config.mirror)
