@@ -2,6 +2,7 @@
 #include "store/datadir.h"
 
 #include "base/dir_sync.h"
+#include "base/path_trust.h"
 #include "store/mvcc/dump.h"
 
 #include <dirent.h>
@@ -24,6 +25,39 @@ static int lock_error(char *why, size_t why_size, int error, const char *path, c
 	return error;
 }
 
+/* Refuses the files that another user has put into DATA while it was open to that user. */
+static int check_entries(const char *data, char *why, size_t why_size)
+{
+	char path[DATADIR_PATH_BYTES];
+	DIR *d = opendir(data);
+	int error = d ? 0 : lock_error(why, why_size, -errno, data, strerror(errno));
+
+	for (struct dirent *e; !error && (e = readdir(d));) {
+		datadir_path(data, e->d_name, path);
+		if (e->d_name[0] != '.')
+			error = path_trust_name(path, why, why_size);
+	}
+	if (d)
+		closedir(d);
+	return error;
+}
+
+int datadir_protect(const char *data, char *why, size_t why_size)
+{
+	struct stat st;
+	int error = path_trust_owner(data, why, why_size);
+
+	if (!error)
+		error = check_entries(data, why, why_size);
+	if (error || path_trust_content(data, NULL, 0) == 0)
+		return error;
+	/* DATA is open to other users, as the top of a new tmpfs is. They can add files until the
+	 * chmod(2), so the entries are checked again. */
+	if (stat(data, &st) != 0 || chmod(data, st.st_mode & 07755) != 0)
+		return lock_error(why, why_size, -errno, data, strerror(errno));
+	return check_entries(data, why, why_size);
+}
+
 int datadir_lock(const char *data, int *fd, char *why, size_t why_size)
 {
 	char path[4096];
@@ -44,6 +78,9 @@ int datadir_lock(const char *data, int *fd, char *why, size_t why_size)
 			"store");
 	if ((size_t)snprintf(path, sizeof(path), "%s/lock", data) >= sizeof(path))
 		return lock_error(why, why_size, -ENAMETOOLONG, data, "the path is too long");
+	int refused = datadir_protect(data, why, why_size);
+	if (refused)
+		return refused;
 	*fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (*fd < 0) {
 		int error = -errno;

@@ -2,6 +2,7 @@
 #include "cmd/tallyfs/etcd_options.h"
 
 #include "base/log.h"
+#include "base/path_trust.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -85,7 +86,7 @@ int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 		snprintf(why, why_size, "etcd_tls=%s: give a directory outside the mount", o->tls);
 		return -EINVAL;
 	}
-	return 0;
+	return path_trust_content(o->tls, why, why_size);
 }
 
 int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,

@@ -4,6 +4,7 @@
 #include "base/host_port.h"
 #include "base/fd_limit.h"
 #include "base/log.h"
+#include "base/path_trust.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyfs/abort_helper.h"
 #include "cmd/tallyfs/catch_up.h"
@@ -141,6 +142,9 @@ static int prepare_data(struct daemon *d)
 		snprintf(d->why, WHY_SIZE, "cannot make DATA %s: %s", path, strerror(errno));
 		return -errno;
 	}
+	int error = path_trust_owner(path, d->why, WHY_SIZE);
+	if (error)
+		return error;
 	if (stat(path, &st) != 0 || !realpath(path, d->data)) {
 		snprintf(d->why, WHY_SIZE, "DATA %s: %s", path, strerror(errno));
 		return -errno;
@@ -176,7 +180,7 @@ static int prepare_secret(struct daemon *d)
 		error = -ENAMETOOLONG;
 	if (error)
 		snprintf(d->why, WHY_SIZE, "secret=%s: %s", file, strerror(-error));
-	return error;
+	return error ? error : path_trust_parents(d->secret_file, d->why, WHY_SIZE);
 }
 
 static bool path_is_within(const char *path, const char *top)

@@ -2,6 +2,7 @@
 #include "cmd/tallyfs/remount.h"
 
 #include "base/log.h"
+#include "base/path_trust.h"
 #include "cmd/lib/pidfile.h"
 #include "fs/fs.h"
 
@@ -14,14 +15,15 @@
 
 /*
  * Reads the options of the daemon that uses DATA from /proc. Returns false if no daemon is found,
- * for example if `data` is only the fsname= of the mount.
+ * for example if `data` is only the fsname= of the mount. A daemon in another user's DATA does
+ * not count, because that user could choose allow_suid for root's remount.
  */
 static bool read_running_options(const char *data, struct options *out)
 {
 	static char line[COMMAND_LINE_MAX];
 	char path[64], why[256];
 	char *argv[ARGUMENTS_MAX + 1] = {NULL};
-	int argc = 0, pid = pidfile_read_pid(data);
+	int argc = 0, pid = path_trust_content(data, NULL, 0) == 0 ? pidfile_read_pid(data) : 0;
 
 	snprintf(path, sizeof(path), "/proc/%d/cmdline", pid);
 	FILE *f = pid > 0 ? fopen(path, "re") : NULL;

@@ -2,6 +2,7 @@
 #include "store/recovery/restore.h"
 
 #include "base/dir_sync.h"
+#include "base/path_trust.h"
 #include "store/cluster/identity.h"
 #include "store/snapshot/file.h"
 
@@ -95,10 +96,13 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 	    sizeof(r->part))
 		return restore_error(r, -ENAMETOOLONG, data, "the path is too long");
 	snprintf(r->store, sizeof(r->store), "%s/store", r->part);
+	int rc = path_trust_parents(r->part, r->why, r->why_size);
+	if (rc < 0)
+		return rc;
 	/* Another user's directory of this name is not emptied, because symlinks in it could lead
 	 * to the store of a running node. */
 	bool own = lstat(r->part, &st) == 0 && S_ISDIR(st.st_mode) && st.st_uid == geteuid();
-	int rc = own ? remove_part(r) : 0;
+	rc = own ? remove_part(r) : 0;
 	if (rc == 0 && mkdir(r->part, 0700) < 0)
 		rc = -errno;
 	return rc < 0 ? restore_error(r, rc, r->part, strerror(-rc)) : 0;

@@ -1,5 +1,6 @@
 /* A library for LD_PRELOAD that plays a user who wins a race. After an fstatat(2) of the name
- * "exchanged", it exchanges that file with "spare" in the working directory. */
+ * "exchanged", it exchanges that file with "spare" in the working directory. After a readlink(2)
+ * of the name "vanishing", it removes that link. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,5 +14,15 @@ int fstatat(int dir, const char *name, struct stat *st, int flags)
 
 	if (result == 0 && strcmp(name, "exchanged") == 0)
 		renameat2(dir, name, AT_FDCWD, "spare", RENAME_EXCHANGE);
+	return result;
+}
+
+ssize_t readlink(const char *path, char *target, size_t size)
+{
+	ssize_t result = syscall(SYS_readlinkat, AT_FDCWD, path, target, size);
+	const char *name = strrchr(path, '/');
+
+	if (result >= 0 && name && strcmp(name, "/vanishing") == 0)
+		unlink(path);
 	return result;
 }

@@ -33,7 +33,7 @@ static const struct mount_entry *tallyfs_mount(const struct search *s, const cha
 static int resolve(const struct search *s, const char *path, char real[PATH_MAX],
 		   const struct mount_entry **mount)
 {
-	int error = path_walk(&s->mounts, path, s->options->timeout_ns, real);
+	int error = path_walk(&s->mounts, path, s->options->timeout_ns, LINKS_LIKE_KERNEL, real);
 
 	if (error == -ETIMEDOUT) {
 		ctl_message("%s: the mount does not answer: cd out of it, and give a key instead",

@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/locate/path_walk.h"
 
 #include "base/clock.h"
+#include "base/path_trust.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -23,12 +24,14 @@ struct walk {
 	char rest[PATH_MAX];
 	const char *next; /* The first unresolved byte in `rest`. */
 	unsigned links;
+	enum path_links follow;
 };
 
 /* The result of readlink(2). It fits into one atomic write to a pipe. */
 struct link {
 	int error;
-	char target[PIPE_BUF - sizeof(int)];
+	uid_t owner;
+	char target[PIPE_BUF - sizeof(int) - sizeof(uid_t)];
 };
 
 bool path_working_directory(char out[PATH_MAX])
@@ -40,13 +43,23 @@ bool path_working_directory(char out[PATH_MAX])
 	return shell && shell[0] == '/' && snprintf(out, PATH_MAX, "%s", shell) < PATH_MAX;
 }
 
+/* The target and the owner come from one descriptor, because a user may replace the link. Other
+ * files are not opened, so that their attributes are not requested from a mount. */
 static void link_read(const char *path, struct link *out)
 {
-	*out = (struct link){0};
-	ssize_t size = readlink(path, out->target, sizeof(out->target));
+	struct stat st = {0};
+	char first;
+	int fd = readlink(path, &first, 1) < 0 ? -1 : open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
 
+	*out = (struct link){0};
+	ssize_t size = fd < 0 || fstat(fd, &st) != 0
+			       ? -1
+			       : readlinkat(fd, "", out->target, sizeof(out->target));
 	if (size < 0 || size == sizeof(out->target))
 		out->error = size < 0 ? -errno : -ENAMETOOLONG;
+	out->owner = st.st_uid;
+	if (fd >= 0)
+		close(fd);
 }
 
 /*
@@ -99,15 +112,15 @@ static int walk_follow(struct walk *w, const char *target)
  * Returns true if fs.protected_symlinks forbids following the link at w->done. Such a link belongs
  * to another user, and lies in a sticky directory that all can write, such as /tmp.
  */
-static bool walk_link_protected(const struct walk *w)
+static bool walk_link_protected(const struct walk *w, uid_t owner)
 {
 	char parent[PATH_MAX];
-	struct stat link, directory;
+	struct stat directory;
 
 	snprintf(parent, sizeof(parent), "%.*s/", (int)(strrchr(w->done, '/') - w->done), w->done);
-	return lstat(w->done, &link) == 0 && stat(parent, &directory) == 0 &&
+	return stat(parent, &directory) == 0 &&
 	       (directory.st_mode & (S_ISVTX | S_IWOTH)) == (S_ISVTX | S_IWOTH) &&
-	       link.st_uid != directory.st_uid && !owner_trusted(link.st_uid);
+	       owner != directory.st_uid && !owner_trusted(owner);
 }
 
 /* Follows the last resolved component if it is a symlink. */
@@ -127,7 +140,9 @@ static int walk_examine(struct walk *w)
 		link_read(w->done, &link);
 	if (link.error)
 		return link.error == -ETIMEDOUT ? link.error : 0;
-	return walk_link_protected(w) ? -EACCES : walk_follow(w, link.target);
+	if (w->follow == LINKS_TRUSTED && !path_trust_user(link.owner))
+		return -EPERM;
+	return walk_link_protected(w, link.owner) ? -EACCES : walk_follow(w, link.target);
 }
 
 static int walk_step(struct walk *w)
@@ -150,9 +165,10 @@ static int walk_step(struct walk *w)
 }
 
 int path_walk(const struct mount_table *mounts, const char *path, int64_t timeout_ns,
-	      char out[PATH_MAX])
+	      enum path_links follow, char out[PATH_MAX])
 {
-	struct walk w = {.mounts = mounts, .deadline_ns = clock_mono_ns() + timeout_ns};
+	struct walk w = {
+		.mounts = mounts, .deadline_ns = clock_mono_ns() + timeout_ns, .follow = follow};
 	char start[PATH_MAX] = "";
 	int error = 0;
 

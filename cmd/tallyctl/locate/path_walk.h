@@ -13,15 +13,20 @@
  */
 bool path_working_directory(char out[PATH_MAX]);
 
+/* Selects the symlinks to follow: those that the kernel would, or only those of the users whom
+ * base/path_trust.h trusts. */
+enum path_links { LINKS_LIKE_KERNEL, LINKS_TRUSTED };
+
 /*
  * Writes into `out` the absolute form of `path`, without symlinks, "." and "..". Components need
  * not exist. A symlink inside a tallyfs mount is not followed if it is the last component, because
  * such a link has its own history. Symlinks in another user's FUSE mount are never read.
  *
  * Errors: -ETIMEDOUT if a mount does not answer within `timeout_ns`; -EACCES for a symlink that the
- * kernel would not follow; -ENOENT without a working directory; -ELOOP; -ENAMETOOLONG.
+ * kernel would not follow; -EPERM for a symlink that LINKS_TRUSTED excludes; -ENOENT without a
+ * working directory; -ELOOP; -ENAMETOOLONG.
  */
 int path_walk(const struct mount_table *mounts, const char *path, int64_t timeout_ns,
-	      char out[PATH_MAX]);
+	      enum path_links follow, char out[PATH_MAX]);
 
 #endif

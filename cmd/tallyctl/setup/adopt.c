@@ -8,6 +8,7 @@
  *   3. One rename exchanges the two names. So DIR always exists, and the original is kept.
  */
 #include "base/dir_sync.h"
+#include "base/path_trust.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/path_walk.h"
@@ -15,6 +16,7 @@
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
 #include "cmd/tallyctl/setup/service_conf.h"
+#include "cmd/tallyctl/setup/setup.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -65,15 +67,28 @@ static void print_linked(const struct adoption *a)
 	bool plain = !strpbrk(a->directory, " \t\n!\"#$&'()*;<>?[\\`{|");
 	struct service_conf c = {.dir = SERVICE_CONF_DIR};
 
-	printf("%s now links to %s\nthe original is kept in %s\n", a->directory, a->target,
-	       a->original);
+	setup_say(a->ctl, "%s now links to %s", a->directory, a->target);
+	setup_say(a->ctl, "the original is kept in %s", a->original);
 	if (plain)
-		printf("to go back: rm %s && mv %s %s\n", a->directory, a->original, a->directory);
+		setup_say(a->ctl, "to go back: rm %s && mv %s %s", a->directory, a->original,
+			  a->directory);
 	if (service_conf_find(&c, mounts_path, a->target))
 		printf("a service that reads it must wait for the mount at boot: add "
 		       "After=tallyfs@%s.service\nto its unit; see \"Services that use the files\" "
 		       "in operations.md\n",
 		       c.instance);
+}
+
+/* Refuses a path that another user can redirect. That user could choose what root adopts, or later
+ * replace the shared directory. */
+static int check_parents(const char *path)
+{
+	char why[CLIENT_WHY_MAX];
+
+	if (path_trust_parents(path, why, sizeof(why)) == 0)
+		return CTL_DONE;
+	ctl_message("%s", why);
+	return CTL_REFUSED;
 }
 
 /* Finds the mount point of the node whose data directory is the endpoint. */
@@ -151,6 +166,9 @@ static int replace_with_link(struct adoption *a)
 		ctl_message("%s: %s; %s is unchanged", a->target, strerror(errno), a->directory);
 		return CTL_REFUSED;
 	}
+	/* In a sticky directory, a user may have made a missing parent meanwhile. */
+	if (check_parents(a->target) != CTL_DONE)
+		return CTL_REFUSED;
 	int error = link_beside(a);
 	if (!error && renameat2(AT_FDCWD, a->original, AT_FDCWD, a->directory, RENAME_EXCHANGE)) {
 		error = -errno;
@@ -194,9 +212,10 @@ static int copy_in(struct adoption *a, const struct import *i)
 	if (status != CTL_DONE)
 		return status;
 	a->revision = result.revision;
-	if (!a->ctl->options->json)
-		printf("revision %" PRIu64 "\n%" PRIu64 " added\npath %s\n", result.revision,
-		       result.outcome.added, a->target);
+	if (a->ctl->options->json)
+		return CTL_DONE;
+	printf("revision %" PRIu64 "\n%" PRIu64 " added\n", result.revision, result.outcome.added);
+	setup_say(a->ctl, "path %s", a->target);
 	return CTL_DONE;
 }
 
@@ -206,11 +225,12 @@ static int show_differences(struct adoption *a, const struct import *i)
 	if (a->ctl->options->json)
 		return CTL_DONE;
 	if (a->differences == 0) {
-		printf("%s has the same files as %s\n", a->target, a->directory);
+		setup_say(a->ctl, "%s has the same files as %s", a->target, a->directory);
 		return CTL_DONE;
 	}
-	printf("%s exists, and stays as it is. Programs that read %s will see these changes:\n",
-	       a->target, a->directory);
+	setup_say(a->ctl,
+		  "%s exists, and stays as it is. Programs that read %s will see these changes:",
+		  a->target, a->directory);
 	return import_print_differences(a->ctl, i);
 }
 
@@ -248,6 +268,8 @@ static int copy_or_compare(struct adoption *a, bool dry_run)
 	}
 	if (status == CTL_DONE && i.shared.count > 0)
 		status = check_shared(a, &i.shared, i.local.items[0].entry.uid);
+	if (status == CTL_DONE)
+		status = check_parents(a->target);
 	if (status == CTL_DONE)
 		adopt_warn(&i);
 	if (status == CTL_DONE && dry_run && (vacant || a->ctl->options->json))
@@ -304,6 +326,8 @@ static int adopt_missing(struct adoption *a, bool dry_run)
 	}
 	if (status == CTL_DONE)
 		status = check_shared(a, &shared, geteuid());
+	if (status == CTL_DONE)
+		status = check_parents(a->target);
 	listing_free(&shared);
 	if (status != CTL_DONE)
 		return status;
@@ -314,8 +338,8 @@ static int adopt_missing(struct adoption *a, bool dry_run)
 	if (a->ctl->options->json)
 		print_json(a);
 	else
-		printf("%s %s to %s\n", a->directory, dry_run ? "would link" : "now links",
-		       a->target);
+		setup_say(a->ctl, "%s %s to %s", a->directory, dry_run ? "would link" : "now links",
+			  a->target);
 	return CTL_DONE;
 }
 
@@ -342,7 +366,7 @@ static int adopt_again(struct adoption *a)
 	if (a->ctl->options->json)
 		print_json(a);
 	else
-		printf("%s is shared already, as %s\n", name, a->target);
+		setup_say(a->ctl, "%s is shared already, as %s", name, a->target);
 	return CTL_DONE;
 }
 
@@ -354,11 +378,16 @@ int ctl_adopt(struct ctl *ctl)
 
 	mount_table_read(&mounts);
 	int error = ctl->args[0][0] ? path_walk(&mounts, ctl->args[0], ctl->options->timeout_ns,
-						a.directory)
+						LINKS_TRUSTED, a.directory)
 				    : -ENOENT;
 	const struct mount_entry *m = error ? NULL : mount_table_find(&mounts, a.directory);
 	bool shared = m && m->tallyfs, foreign = m && !owner_trusted(m->owner);
 	mount_table_free(&mounts);
+	if (error == -EPERM) {
+		ctl_message("%s leads through a symlink of another user: give the real path",
+			    ctl->args[0]);
+		return CTL_REFUSED;
+	}
 	if (error || foreign) {
 		ctl_message("\"%s\": %s", ctl->args[0],
 			    error ? strerror(-error) : "it is in a mount of another user");
@@ -366,9 +395,11 @@ int ctl_adopt(struct ctl *ctl)
 	}
 	if (shared)
 		return adopt_again(&a);
+	bool missing = access(a.directory, F_OK) != 0 && errno == ENOENT;
 	int status = find_target(&a);
+	if (status == CTL_DONE)
+		status = check_parents(a.directory);
 	if (status != CTL_DONE)
 		return status;
-	return access(a.directory, F_OK) != 0 && errno == ENOENT ? adopt_missing(&a, dry_run)
-								 : adopt_directory(&a, dry_run);
+	return missing ? adopt_missing(&a, dry_run) : adopt_directory(&a, dry_run);
 }

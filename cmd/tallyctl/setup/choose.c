@@ -1,5 +1,6 @@
 /* The defaults of a new node, and the checks that come before anything is changed. */
 #include "base/host_port.h"
+#include "base/path_trust.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/locate/path_walk.h"
@@ -27,10 +28,20 @@
 int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 {
 	struct mount_table mounts;
+	char why[CLIENT_WHY_MAX];
 
 	mount_table_read(&mounts);
-	int error = *path ? path_walk(&mounts, path, s->options.timeout_ns, out) : -ENOENT;
+	int error = *path ? path_walk(&mounts, path, s->options.timeout_ns, LINKS_TRUSTED, out)
+			  : -ENOENT;
 	mount_table_free(&mounts);
+	if (error == -EPERM) {
+		ctl_message("%s leads through a symlink of another user: give the real path", path);
+		return CTL_REFUSED;
+	}
+	if (!error && path_trust_parents(out, why, sizeof(why)) != 0) {
+		ctl_message("%s", why);
+		return CTL_REFUSED;
+	}
 	if (!error && !strpbrk(out, "',\n"))
 		return CTL_DONE;
 	ctl_message("%s: %s", path,

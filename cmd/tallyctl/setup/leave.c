@@ -1,4 +1,5 @@
 /* tallyctl leave: takes this machine out of its cluster, and stops its node. */
+#include "base/path_trust.h"
 #include "cmd/tallyctl/doctor/node_config.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/mirror/mirror.h"
@@ -131,13 +132,19 @@ int ctl_leave(struct ctl *ctl)
 {
 	struct service_conf config;
 	struct overview v;
-	char data[PATH_MAX];
+	char data[PATH_MAX], why[CLIENT_WHY_MAX];
 	unsigned voters = 0;
 
-	if (realpath(ctl->options->endpoints, data) && mirror_owns_data(data))
+	/* Whoever controls DATA chooses the process that gets the signal. */
+	int error = path_trust_content(ctl->options->endpoints, why, sizeof(why));
+	if (error == -EPERM) {
+		ctl_message("%s", why);
+		return CTL_REFUSED;
+	}
+	bool local = !error && realpath(ctl->options->endpoints, data);
+	if (local && mirror_owns_data(data))
 		return leave_as_mirror(ctl, data);
-	if (!realpath(ctl->options->endpoints, data) || !daemon_runs(data) ||
-	    !setup_overview(ctl, &v)) {
+	if (!local || !daemon_runs(data) || !setup_overview(ctl, &v)) {
 		ctl_message("%s: leave needs root and a node that runs on this machine; for a dead "
 			    "node, run tallyctl member remove on a member",
 			    ctl->options->endpoints);

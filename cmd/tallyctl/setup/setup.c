@@ -3,8 +3,10 @@
 
 #include "base/clock.h"
 #include "base/dir_sync.h"
+#include "base/path_trust.h"
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/service.h"
+#include "store/datadir.h"
 
 #include <errno.h>
 #include <ftw.h>
@@ -22,6 +24,18 @@
 #define KEPT_TRIES 1000
 #define WALK_FDS 16
 
+/* Runs a check of base/path_trust.h on `path`, unless that is missing, and prints a refusal. */
+static int check_trust(int (*check)(const char *path, char *why, size_t why_size), const char *path)
+{
+	char why[CLIENT_WHY_MAX];
+	int error = path[0] ? check(path, why, sizeof(why)) : 0;
+
+	if (!error || error == -ENOENT)
+		return CTL_DONE;
+	ctl_message("%s", why);
+	return CTL_REFUSED;
+}
+
 int setup_begin(struct setup *s, const struct ctl *ctl)
 {
 	*s = (struct setup){.ctl = *ctl, .options = *ctl->options};
@@ -29,8 +43,9 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 	s->options.endpoints = s->config.data;
 	ctl_catch_interrupts();
 	signal(SIGPIPE, SIG_IGN);
-	return setup_path(s, s->options.config ? s->options.config : SERVICE_CONF_DIR,
-			  s->config.dir);
+	int status = setup_path(s, s->options.config ? s->options.config : SERVICE_CONF_DIR,
+				s->config.dir);
+	return status == CTL_DONE ? check_trust(path_trust_content, s->config.dir) : status;
 }
 
 int setup_end(struct setup *s, int status)
@@ -79,7 +94,8 @@ static int make_directory(struct setup *s, const char *path, mode_t mode)
 		if (s->made_count < SETUP_MADE_MAX && (s->made[s->made_count] = strdup(part)))
 			s->made_count++;
 	}
-	return CTL_DONE;
+	/* In a sticky directory, a user may have made the name first. */
+	return check_trust(path_trust_parents, path);
 }
 
 /* Files that are already in the mount point move to MOUNTPOINT.local, or to MOUNTPOINT.local.N if
@@ -108,7 +124,8 @@ static int keep_local_files(struct setup *s)
 	char kept[sizeof(s->kept)];
 	int status = setup_name_kept(s, kept);
 
-	if (status != CTL_DONE || !kept[0])
+	if (status != CTL_DONE || !kept[0] ||
+	    (status = check_trust(path_trust_parents, s->config.mountpoint)) != CTL_DONE)
 		return status;
 	if (rename(s->config.mountpoint, kept) != 0) {
 		ctl_message("%s: cannot move its files aside: %s", s->config.mountpoint,
@@ -258,6 +275,8 @@ int setup_start(struct setup *s)
 	const struct service_conf *c = &s->config;
 	int status = make_directory(s, c->data, 0700);
 
+	if (status == CTL_DONE)
+		status = check_trust(datadir_protect, c->data);
 	if (status == CTL_DONE && c->mountpoint[0])
 		status = keep_local_files(s);
 	if (status == CTL_DONE)

@@ -38,7 +38,8 @@ struct setup {
 int setup_begin(struct setup *s, const struct ctl *ctl);
 /* Closes the client, and returns `status`. Reports an interruption that has caused a failure. */
 int setup_end(struct setup *s, int status);
-/* Makes a path absolute, and checks that it can stand in the configuration. */
+/* Makes a path absolute, and checks that it can stand in the configuration. Refuses a path that
+ * another user can redirect. */
 int setup_path(const struct setup *s, const char *path, char out[PATH_MAX]);
 /* Chooses name, address and DATA of a new node. `member` is HOST:PORT of a member, or NULL. */
 int setup_choose(struct setup *s, const char *member);

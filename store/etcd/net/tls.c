@@ -2,6 +2,7 @@
 #include "store/etcd/net/tls.h"
 
 #include "base/escape.h"
+#include "base/path_trust.h"
 
 #include <errno.h>
 #include <gnutls/gnutls.h>
@@ -65,6 +66,9 @@ int tls_credentials_load(const char *dir, struct tls_credentials **out, char *wh
 			return -EINVAL;
 		}
 	}
+	/* A user who can change ca.crt can admit any client. */
+	if (path_trust_content(paths[0], why, why_size) != 0)
+		return -EINVAL;
 	struct tls_credentials *c = calloc(1, sizeof(*c));
 	if (!c)
 		abort();

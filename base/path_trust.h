@@ -1,0 +1,32 @@
+/*
+ * path_trust.h: checks that no other user can redirect a path that root is about to use.
+ *
+ * A path that has passed stays safe, because only trusted users can change its directories and
+ * symlinks. In a process that is not root, all paths pass. Any thread may call these functions.
+ * On failure, they return a negative errno and write one line to `why`, unless its size is 0.
+ */
+#ifndef TALLY_BASE_PATH_TRUST_H
+#define TALLY_BASE_PATH_TRUST_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/types.h>
+
+/* Returns true for root, and for the caller of sudo(8). Also returns true for the owner of "/",
+ * because a user namespace shows the real root under another ID. */
+bool path_trust_user(uid_t user);
+/*
+ * Checks all directories and symlinks that lead to `path`. Its last name may belong to any user,
+ * except in a sticky directory. A missing name ends the check with success. In a sticky directory,
+ * a user can then still create that name, so check again after creating it.
+ */
+int path_trust_parents(const char *path, char *why, size_t why_size);
+/* Checks only that the last name of `path`, if it exists, belongs to a trusted user. A symlink is
+ * not followed. */
+int path_trust_name(const char *path, char *why, size_t why_size);
+/* The same as path_trust_parents, but `path` must also exist and belong to a trusted user. */
+int path_trust_owner(const char *path, char *why, size_t why_size);
+/* The same as path_trust_owner, but other users must also be unable to write `path`. */
+int path_trust_content(const char *path, char *why, size_t why_size);
+
+#endif
