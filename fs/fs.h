@@ -74,7 +74,7 @@ void fs_unmount(struct fs *fs);
  * write into the underlying directory until mountpoint_check clears the mount. */
 void fs_keep_mountpoint(struct fs *fs);
 /* Frees the file system. Call it after store_stop, which ends the remaining requests, and before
- * store_close. */
+ * store_close. It blocks while a thread waits for an inode lock that a program holds. */
 void fs_free(struct fs *fs);
 
 /* Checks that `path` is a directory that can be mounted on, after clearing any dead FUSE mount

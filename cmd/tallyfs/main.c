@@ -5,6 +5,7 @@
 #include "base/fd_limit.h"
 #include "base/log.h"
 #include "base/path_trust.h"
+#include "base/thread.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyfs/abort_helper.h"
 #include "cmd/tallyfs/catch_up.h"
@@ -32,11 +33,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #define WHY_SIZE (3 * PATH_MAX)
 /* The daemon sends itself this signal to stop, and to start again in the same process. */
 #define SIGNAL_AGAIN SIGUSR2
+/* A daemon that stops waits this long for the threads of the file system. */
+#define FS_FREE_SECONDS 5
 
 static const char usage[] =
 	"usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d] [-V] [-h]\n"
@@ -506,6 +510,39 @@ static int daemon_serve(struct daemon *d, const sigset_t *ends)
 	return 0;
 }
 
+static void *run_fs_free(void *fs)
+{
+	fs_free(fs);
+	return NULL;
+}
+
+/*
+ * Frees the file system, or exits if one of its threads does not end. Such a thread waits in the
+ * kernel for an inode lock, which any user can hold without limit. Not even SIGKILL ends the wait.
+ *
+ * The blocked thread would keep all descriptors open after the exit. Closing them first frees DATA
+ * and the ports for a new daemon. The abort helper then ends the FUSE connection.
+ */
+static void free_fs_or_exit(struct daemon *d)
+{
+	struct timespec until;
+	pthread_t thread;
+
+	if (thread_start(&thread, "fs_free", run_fs_free, d->fs) != 0) {
+		fs_free(d->fs);
+		return;
+	}
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec += FS_FREE_SECONDS;
+	if (pthread_timedjoin_np(thread, NULL, &until) == 0)
+		return;
+	log_warn(
+		"a program keeps a directory or file of the old mount locked: the node has stopped "
+		"and can be started again, but this process remains until that program ends");
+	close_range(0, ~0u, 0);
+	_exit(d->went_back ? 1 : 0);
+}
+
 static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
@@ -517,7 +554,8 @@ static void daemon_stop(struct daemon *d)
 	join_server_stop(d->join);
 	if (d->store)
 		store_stop(d->store);
-	fs_free(d->fs);
+	if (d->fs)
+		free_fs_or_exit(d);
 	store_close(d->store);
 	join_server_free(d->join);
 	rekey_stop(&d->rekey);

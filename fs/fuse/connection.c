@@ -143,8 +143,7 @@ void connection_close(struct fs *fs)
 	for (unsigned none = 0; !atomic_compare_exchange_strong(&fs->writers, &none, CLOSED);
 	     none = 0) {
 		if (clock_mono_ns() >= end_ns) {
-			log_warn("a notification still waits in the kernel: if the daemon does not "
-				 "end, send it SIGKILL");
+			log_warn("a notification still waits in the kernel");
 			fs->writers |= CLOSED;
 			break;
 		}
