@@ -34,7 +34,11 @@ enum interrupt interrupt_of(pid_t tid)
 				      signal_bit(SIGURG) | signal_bit(SIGWINCH);
 	uint64_t waiting =
 		(thread | shared) & ~blocked & ~ignored & ~(ignored_by_default & ~caught);
-	if (!waiting)
-		return INTERRUPT_IGNORED;
-	return waiting & ~caught ? INTERRUPT_FATAL : INTERRUPT_CAUGHT;
+	uint64_t stops = signal_bit(SIGSTOP) | signal_bit(SIGTSTP) | signal_bit(SIGTTIN) |
+			 signal_bit(SIGTTOU);
+	if (waiting & ~caught & ~stops)
+		return INTERRUPT_FATAL;
+	if (waiting & caught)
+		return INTERRUPT_CAUGHT;
+	return waiting ? INTERRUPT_STOP : INTERRUPT_IGNORED;
 }

@@ -6,7 +6,11 @@
  *
  * So would an immediate EINTR for a caught signal. On a local disk, mkdir(2) and close(2) are never
  * interrupted. SA_RESTART does not help, because the kernel restarts no call that a file system has
- * answered. So a caught signal interrupts only a request that takes unusually long. */
+ * answered. So a caught signal interrupts only a request that takes unusually long.
+ *
+ * The kernel sends FUSE_INTERRUPT only once for a request, and also for ptrace(2), the freezer and
+ * io_uring. A wait without a time limit that goes on afterwards must look for later signals itself.
+ * Otherwise not even SIGKILL would end the caller. */
 #ifndef TALLY_FS_FUSE_INTERRUPT_H
 #define TALLY_FS_FUSE_INTERRUPT_H
 
@@ -16,6 +20,9 @@
 
 enum interrupt {
 	INTERRUPT_IGNORED, /* The thread blocks or ignores all its pending signals. */
+	/* The signal stops the process, as Ctrl-Z does. A wait for the cluster goes on, because the
+	 * program expects its call to succeed once it is continued. */
+	INTERRUPT_STOP,
 	/* The thread has a handler for a pending signal. The request ends within
 	 * INTERRUPT_GRACE_NS. */
 	INTERRUPT_CAUGHT,

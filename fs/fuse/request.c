@@ -71,7 +71,7 @@ static void request_on_interrupt(fuse_req_t req, void *data)
 	struct request *rq = data;
 	enum interrupt interrupt = interrupt_of(fuse_req_ctx(req)->pid);
 
-	if (interrupt == INTERRUPT_IGNORED)
+	if (interrupt == INTERRUPT_IGNORED || interrupt == INTERRUPT_STOP)
 		return;
 	int64_t grace_ns = (interrupt == INTERRUPT_FATAL && !rq->patient) || rq->impatient
 				   ? 0

@@ -2,7 +2,6 @@
 #include "fs/sync/locks.h"
 
 #include "fs/cache/page_inval.h"
-#include "fs/fuse/interrupt.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/lock_lease.h"
 #include "fs/sync/lock_owners.h"
@@ -300,15 +299,15 @@ static void unpark_waiter(struct lock_ask *ask)
 	LIST_REMOVE(ask, link);
 }
 
-/* Handles a signal for a waiting lock request. libfuse holds the mutex of `req`, which keeps the
+/* Handles a signal for a waiting lock request. Even an ignored signal ends the wait, because the
+ * kernel restarts a lock request that got EINTR. libfuse holds the mutex of `req`, which keeps the
  * request from ending meanwhile. */
 static void parked_interrupted(fuse_req_t req, void *data)
 {
 	struct request *rq = data;
 	struct lock_waits *w = rq->fs->lock_waits;
 
-	if (interrupt_of(fuse_req_ctx(req)->pid) == INTERRUPT_IGNORED)
-		return;
+	(void)req;
 	pthread_mutex_lock(&w->lock);
 	bool parked = rq->ask->parked;
 	rq->ask->interrupted = true;

@@ -1,6 +1,7 @@
 /* watch_stream.c: fills @watch streams from the store's history, and answers their reads. */
 #include "fs/virtual/watch_stream.h"
 
+#include "base/clock.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/interrupt.h"
 #include "fs/virtual/history_access.h"
@@ -28,6 +29,8 @@
 #define ANSWER_EVENTS 256u
 /* A line buffer larger than this is freed when it becomes empty. */
 #define KEEP_BYTES 4096u
+/* The interval at which the event thread looks for signals that the kernel no longer reports. */
+#define SIGNAL_CHECK_MS 1000
 
 /* A read(2) that is blocked until the stream has lines. */
 struct waiter {
@@ -35,6 +38,8 @@ struct waiter {
 	struct stream *stream;
 	size_t size;
 	atomic_bool interrupted;
+	/* True if the read has outlasted its only FUSE_INTERRUPT (interrupt.h). */
+	atomic_bool misses_signals;
 	struct waiter *next;
 };
 
@@ -82,6 +87,11 @@ struct streams {
 	uint32_t count;
 	int over; /* An error that fails all streams, or 0. */
 	uint32_t events;
+
+	/* Only the event thread uses the fields below. */
+	/* The time of the next look at the signals of reads with `misses_signals`, or 0. */
+	int64_t signal_check_ns;
+	bool checks_signals; /* True during that look. */
 };
 
 static bool rev_less(struct rev a, struct rev b)
@@ -223,6 +233,17 @@ static void waiter_reply(struct stream *s, struct waiter *w, int error)
 	free(w);
 }
 
+/* Returns whether a signal ends the blocked read. It plans the next check if the kernel reports no
+ * more signals for this read. */
+static bool waiter_is_interrupted(struct streams *t, const struct waiter *w)
+{
+	if (w->interrupted || !w->misses_signals)
+		return w->interrupted;
+	if (!t->signal_check_ns)
+		t->signal_check_ns = clock_mono_ns() + SIGNAL_CHECK_MS * INT64_C(1000000);
+	return t->checks_signals && interrupt_of(w->rq->pid) != INTERRUPT_IGNORED;
+}
+
 /* Answers each blocked read that has data, an error or a signal. The buffer is refilled between
  * reads. */
 static void answer_waiting(struct stream *s)
@@ -232,7 +253,7 @@ static void answer_waiting(struct stream *s)
 	while (*at) {
 		struct waiter *w = *at;
 		bool ready = stream_refill(s);
-		if (!ready && !w->interrupted) {
+		if (!ready && !waiter_is_interrupted(s->streams, w)) {
 			at = &w->next;
 			continue;
 		}
@@ -347,15 +368,18 @@ static int on_idle(void *ctx)
 {
 	struct streams *t = ctx;
 
+	t->checks_signals = t->signal_check_ns && clock_mono_ns() >= t->signal_check_ns;
+	if (t->checks_signals)
+		t->signal_check_ns = 0;
 	pthread_mutex_lock(&t->lock);
-	if (!t->over && store_readable(t->store)) {
-		struct rev from = t->seen;
-		t->over = store_readable(t->store);
+	struct rev from = t->seen;
+	bool fails = !t->over && (t->over = store_readable(t->store));
+	if (fails || t->checks_signals)
 		watchers_each(&t->watchers, stream_matched, &from);
-	}
 	pthread_mutex_unlock(&t->lock);
 	streams_serve_queue(t);
-	return -1;
+	t->checks_signals = false;
+	return t->signal_check_ns ? SIGNAL_CHECK_MS : -1;
 }
 
 /* --- Opening, reading and closing streams --- */
@@ -542,8 +566,9 @@ static void waiter_on_interrupt(fuse_req_t req, void *data)
 	struct waiter *w = data;
 
 	if (interrupt_of(fuse_req_ctx(req)->pid) == INTERRUPT_IGNORED)
-		return;
-	w->interrupted = true;
+		w->misses_signals = true;
+	else
+		w->interrupted = true;
 	stream_schedule(w->stream);
 }
 

@@ -6,11 +6,15 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/ptrace.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -108,12 +112,112 @@ static void without_a_majority_a_signal_ends_the_wait(void **state)
 	node_continue(c, 2);
 }
 
+static void stopping_and_continuing_fails_no_call(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "");
+	int status, stops = 0, pid = fork();
+
+	if (pid == 0) {
+		for (int round = 0; round < 25; round++)
+			work(c->nodes[0].mount, round);
+		_exit(0);
+	}
+	for (;; stops++) {
+		kill(pid, SIGSTOP);
+		assert_int_equal(waitpid(pid, &status, WUNTRACED), pid);
+		if (!WIFSTOPPED(status))
+			break;
+		kill(pid, SIGCONT);
+		poll(NULL, 0, 1); /* The child gets time to enter its next call. */
+	}
+	assert_int_equal(status, 0);
+	assert_true(stops > 0);
+}
+
+struct call {
+	int pid;
+	long number;
+};
+
+static bool is_in_call(void *ctx)
+{
+	const struct call *call = ctx;
+	char text[256];
+	long number;
+
+	return file_read(path("/proc/%d/syscall", call->pid), text, sizeof(text)) > 0 &&
+	       sscanf(text, "%ld", &number) == 1 && number == call->number;
+}
+
+/* Returns whether the kernel has reported an interrupt of the child's call. The child then sleeps
+ * uninterruptibly, or has stopped for its tracer. */
+static bool was_interrupted(void *pid)
+{
+	char text[512];
+
+	return file_read(path("/proc/%d/stat", *(int *)pid), text, sizeof(text)) > 0 &&
+	       (strstr(text, ") D") || strstr(text, ") t"));
+}
+
+/* Interrupts the child's call without a signal, as a debugger or the freezer does, and then kills
+ * the child. The daemon reads requests in order, so it knows the call after the first save, and the
+ * interrupt after the second. */
+static void interrupt_and_kill(struct cluster *c, int pid, long number)
+{
+	const char *other = path("%s/other", c->nodes[0].mount);
+	int status;
+
+	assert_true(wait_until(is_in_call, &(struct call){pid, number}, CLUSTER_WAIT_MS));
+	assert_int_equal(file_write(other, "1"), 0);
+	assert_int_equal(ptrace(PTRACE_SEIZE, pid, 0, 0), 0);
+	assert_int_equal(ptrace(PTRACE_INTERRUPT, pid, 0, 0), 0);
+	assert_true(wait_until(was_interrupted, &pid, CLUSTER_WAIT_MS));
+	assert_int_equal(file_write(other, "2"), 0);
+	kill(pid, SIGKILL);
+	assert_true(run_wait(pid, CLUSTER_END_MS, &status));
+	assert_int_equal(status, 128 + SIGKILL);
+}
+
+static void a_lock_waiter_can_be_killed_after_an_interrupt(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "");
+	const char *name = path("%s/f", c->nodes[0].mount);
+	int holder = open(name, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+
+	assert_int_equal(flock(holder, LOCK_EX), 0);
+	int pid = fork();
+	if (pid == 0)
+		_exit(flock(open(name, O_RDONLY), LOCK_EX));
+	interrupt_and_kill(c, pid, SYS_flock);
+	close(holder);
+}
+
+static void a_watcher_can_be_killed_after_an_interrupt(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "");
+	char line[256];
+
+	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
+	int watch = open(path("%s/f@watch", c->nodes[0].mount), O_RDONLY | O_CLOEXEC);
+	int pid = fork();
+	if (pid == 0)
+		_exit(read(watch, line, sizeof(line)) < 0);
+	close(watch);
+	interrupt_and_kill(c, pid, SYS_read);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_timer_fails_no_call),
 		STORY(without_a_majority_a_signal_ends_the_wait),
+		STORY(stopping_and_continuing_fails_no_call),
+		STORY(a_lock_waiter_can_be_killed_after_an_interrupt),
+		STORY(a_watcher_can_be_killed_after_an_interrupt),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
