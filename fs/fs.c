@@ -126,9 +126,9 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	conn->want &=
 		~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE |
 			    FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE);
-	/* A thread gets one O_DIRECT request at a time. Otherwise one io_submit(2) could queue
-	 * max_background large reads, and all other users would wait behind them. */
-	conn->want &= ~(unsigned)FUSE_CAP_ASYNC_DIO;
+	/* A thread gets one O_DIRECT or readahead request at a time. Otherwise one thread could
+	 * queue max_background reads, and all other users would wait behind them. */
+	conn->want &= ~(unsigned)(FUSE_CAP_ASYNC_DIO | FUSE_CAP_ASYNC_READ);
 	/* READDIRPLUS saves lookups only if the kernel caches names, which a linearizable mount
 	 * allows only with stat=cached. With that option every listing uses READDIRPLUS, and so
 	 * refreshes all cached names of the directory. */

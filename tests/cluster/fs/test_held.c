@@ -552,6 +552,27 @@ static void asynchronous_direct_reads_do_not_queue_up(void **state)
 	assert_int_equal(done, READS);
 }
 
+/* Readahead in the background would do the same, and needs only a readable file. */
+static void nor_does_readahead(void **state)
+{
+	enum { PAGES = 1000 };
+	unsigned char cached;
+	size_t page = (size_t)getpagesize(), count = 0;
+
+	(void)state;
+	c = cluster_up(2, "timeout=20s");
+	assert_int_equal(file_write(at(1, "f"), "x"), 0);
+	assert_int_equal(truncate(at(1, "f"), (off_t)(PAGES * page)), 0);
+	int fd = open(at(0, "f"), O_RDONLY | O_CLOEXEC);
+	void *map = mmap(NULL, PAGES * page, PROT_READ, MAP_SHARED, fd, 0);
+	for (size_t i = 0; i < PAGES; i++) {
+		posix_fadvise(fd, (off_t)(i * page), (off_t)page, POSIX_FADV_WILLNEED);
+		count += mincore((char *)map + i * page, page, &cached) == 0 && cached & 1;
+	}
+	assert_int_equal(munmap(map, PAGES * page) + close(fd), 0);
+	assert_int_equal(count, PAGES);
+}
+
 static void start_with_file_of_user(void)
 {
 	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=50ms");
@@ -759,6 +780,7 @@ int main(void)
 		cmocka_unit_test_teardown(nor_do_they_if_the_links_come_later, cluster_teardown),
 		cmocka_unit_test_teardown(asynchronous_direct_reads_do_not_queue_up,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(nor_does_readahead, cluster_teardown),
 		cmocka_unit_test_teardown(a_change_through_a_mapping_counts_for_its_user,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(so_does_a_time_that_the_daemon_publishes,
