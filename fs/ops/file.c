@@ -122,6 +122,10 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
+	/* No FLUSH may follow a page that was changed after the close, and an unmount can drop
+	 * RELEASE. So the page counts as closed, unless it joins unfinished changes. */
+	bool closed =
+		file->writepage && h->flushed && (n->close_deferred || !file_pending(&n->file));
 	/* In `make > f`, make(1) turns on O_APPEND after the shell has truncated the file. Such
 	 * appends are treated as plain writes at the end of the file. Plain writes can stay
 	 * invisible to other machines until the last close, which appends can't (held_save.h). */
@@ -141,6 +145,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 		error = file_write_at(&n->file, data, size, &at, append, fuse_req_ctx(req)->uid);
 	}
 	error = record_write_result(fs, h, error);
+	if (!error)
+		n->close_deferred = closed;
 	if (!error && !h->uncached)
 		mapping_cached(n, (uint64_t)offset, data, size);
 	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
