@@ -261,8 +261,8 @@ static void step_plan(struct step *s)
 		s->error = plan_links(p);
 	if (s->error == 0)
 		s->error = plan_check_budget(p, c);
-	if (s->error == 0 && command_holds(c))
-		s->error = plan_hold_admit(p, c);
+	if (s->error == 0)
+		s->error = plan_check_hold_room(p, c);
 }
 
 static void store_stage_chunk(struct step *s)

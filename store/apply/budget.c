@@ -3,7 +3,7 @@
  *
  * The decision depends only on the command, the index and the ledger, so all nodes decide alike.
  * docs/design/quota.md has the rules and their reasons. */
-#include "store/apply/plan.h"
+#include "store/apply/commands.h"
 #include "store/mvcc/cost.h"
 #include "store/state/draft.h"
 #include "store/state/user_share.h"
@@ -55,10 +55,10 @@ static bool budget_is_within(uint64_t bytes, uint64_t most)
 	return most == 0 || bytes <= most;
 }
 
-static bool budget_allows_growth(struct plan *p, uint32_t uid, uint64_t live)
+static bool budget_allows_growth(struct plan *p, uint32_t uid, uint64_t live, uint64_t more)
 {
 	const struct command_budget *b = p->budget;
-	uint64_t growth = (uint64_t)MAX(p->cost.growth, 0);
+	uint64_t growth = (uint64_t)MAX(p->cost.growth, 0) + more;
 	if (growth == 0)
 		return true;
 	const struct hold_usage held = plan_hold_usage(p, uid);
@@ -70,40 +70,27 @@ static bool budget_allows_growth(struct plan *p, uint32_t uid, uint64_t live)
 				 b->shared, growth);
 }
 
-/* Checks the quota when a write that was stored earlier (a held save) is finally applied. Its space
- * was reserved when it was stored. So it is checked again only if it now needs more, because the
- * file has shrunk or got hard links since. */
-static bool budget_allows_held_save(struct plan *p, const struct command *c)
+/* Returns true if the command publishes a held save whose space is reserved (hold_room.c). A new
+ * file can merge into another file that has taken its name. A user's save is then checked like a
+ * new write if it stores more than it has reserved. */
+static bool budget_is_reserved(const struct plan *p, const struct command *c)
 {
-	struct mvcc_stats stats;
-	if (c->uid == 0 || p->cost.growth <= (int64_t)p->hold.entry->growth)
-		return true;
-	mvcc_stats(p->m, &stats);
-	return budget_allows_growth(p, command_payer(c), stats.live_bytes);
+	if (c->type != COMMAND_WRITE || !plan_hold_was_checked(p, c))
+		return false;
+	return c->uid == 0 || write_by_ino(c) || p->target->created ||
+	       budget_stored(&p->cost) <= p->hold.entry->cost;
 }
 
-/* Returns the bytes that a held save will store when it is published. The plan has only the newest
- * part of the save. All parts together store the records once, and each block at most once. */
-static uint64_t budget_hold_cost(const struct plan *p, const struct command *c)
+/* Returns the bytes that held saves may store beyond this plan, for all users and for the command's
+ * user, who reserves `more`. Root's commands ignore these bytes, so that no user's held saves can
+ * stop root. */
+static struct hold_usage budget_held(const struct plan *p, const struct command *c, uint64_t more)
 {
-	const struct plan_cost *cost = &p->cost;
-	if (c->hold_parts == 0 || !p->hold.entry)
-		return budget_stored(cost);
-	return MIN(p->hold.entry->cost + budget_stored(cost),
-		   cost->records + cost->holes + cost_of_content(&p->target->record));
-}
-
-/* Returns the bytes that held saves will store beyond this plan, for all users and for the payer.
- * Root's commands ignore these bytes, so that no user's held saves can stop root. */
-static struct hold_usage budget_held(const struct plan *p, const struct command *c)
-{
-	if (command_payer(c) == 0)
+	if (c->uid == 0)
 		return (struct hold_usage){0};
-	struct hold_usage held = plan_hold_usage(p, command_payer(c));
-	uint64_t stored = budget_stored(&p->cost);
-	uint64_t earlier_parts = command_holds(c) ? MAX(p->hold.part.cost, stored) - stored : 0;
-	held.all.cost += earlier_parts;
-	held.own.cost += earlier_parts;
+	struct hold_usage held = plan_hold_usage(p, c->uid);
+	held.all.cost += more;
+	held.own.cost += more;
 	return held;
 }
 
@@ -125,40 +112,40 @@ static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live,
 		return true;
 	struct ledger now = *p->ledger;
 	ledger_decay(&now, p->time_ns, room, compact_rev);
-	uint64_t held_history = held->own.cost - MIN(held->own.growth, held->own.cost);
-	return ledger_allows(&now, uid, held_history + budget_history_made(&p->cost), room);
+	return ledger_allows(&now, uid, held->own.cost + budget_history_made(&p->cost), room);
+}
+
+bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_room more)
+{
+	const struct plan_cost *cost = &p->cost;
+	struct mvcc_stats stats;
+	if (!p->budget)
+		return true;
+	const struct hold_usage held = budget_held(p, c, more.cost);
+	uint64_t written =
+		p->ledger->written + held.all.cost + budget_stored(cost) + budget_tombstones(cost);
+	if (!budget_is_within(written, p->budget->written_max) ||
+	    !budget_is_within(cost->records + cost->read, p->budget->revision_max))
+		return false;
+	mvcc_stats(p->m, &stats);
+	return budget_allows_growth(p, c->uid, stats.live_bytes, more.growth) &&
+	       budget_spares_history(p, c->uid, stats.live_bytes, &held);
 }
 
 int plan_check_budget(struct plan *p, const struct command *c)
 {
-	const struct plan_cost *cost = &p->cost;
-	struct mvcc_stats stats;
 	if (!p->budget || plan_is_empty(p))
 		return 0;
 	plan_each_change(p, plan_cost_change);
-	if (command_holds(c))
-		p->hold.part.cost = budget_hold_cost(p, c);
-	/* A user's held save is checked like a new write if it now stores more than it reserved. */
-	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c) &&
-	    (c->uid == 0 || budget_stored(cost) <= p->hold.entry->cost))
-		return budget_allows_held_save(p, c) ? 0 : -ENOSPC;
+	if (budget_is_reserved(p, c))
+		return 0;
 	if (budget_only_deletes(p)) {
 		/* Revoking a lease deletes all its keys, and can't be split into smaller commands.
 		 * So it has no size limit. */
-		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;
+		bool fits = p->cost.records <= DRAFT_RECORDS_BYTES_MAX;
 		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;
 	}
-	const struct hold_usage held = budget_held(p, c);
-	uint64_t written =
-		p->ledger->written + held.all.cost + budget_stored(cost) + budget_tombstones(cost);
-	if (!budget_is_within(written, p->budget->written_max))
-		return -ENOSPC;
-	if (!budget_is_within(cost->records + cost->read, p->budget->revision_max))
-		return -ENOSPC;
-	mvcc_stats(p->m, &stats);
-	if (!budget_allows_growth(p, command_payer(c), stats.live_bytes))
-		return -ENOSPC;
-	return budget_spares_history(p, command_payer(c), stats.live_bytes, &held) ? 0 : -ENOSPC;
+	return plan_budget_allows(p, c, (struct hold_room){0}) ? 0 : -ENOSPC;
 }
 
 void plan_commit_budget(struct plan *p, const struct command *c)
@@ -170,13 +157,13 @@ void plan_commit_budget(struct plan *p, const struct command *c)
 		return;
 	l->written += budget_stored(&p->cost) + budget_tombstones(&p->cost);
 	if (p->cost.replaces)
-		ledger_note_replaced(l, command_payer(c), mvcc_next_revision(p->m));
+		ledger_note_replaced(l, c->uid, mvcc_next_revision(p->m));
 	if (b->capacity > 0) {
 		mvcc_stats(p->m, &stats);
 		uint64_t room = budget_for_accounts(b, stats.live_bytes);
 		ledger_decay(l, p->time_ns, room, mvcc_compact_revision(p->m));
 		uint64_t made = budget_history_made(&p->cost);
-		ledger_charge(l, command_payer(c), made, b->capacity, mvcc_next_revision(p->m));
+		ledger_charge(l, c->uid, made, b->capacity, mvcc_next_revision(p->m));
 	}
 	ledger_save(p->m, l);
 }

@@ -63,9 +63,11 @@ static void cost_convert(struct plan *p, const struct record *r, const struct co
 	p->cost.growth += (int64_t)cost;
 }
 
+/* Stops the planning early if the revision is too large. The write of a held save is left to
+ * plan_check_budget, because its space may be reserved. */
 static int cost_check(const struct plan *p)
 {
-	uint64_t most = p->budget->revision_max;
+	uint64_t most = p->hold.entry ? 0 : p->budget->revision_max;
 	return most > 0 && p->cost.records + p->cost.read > most ? -ENOSPC : 0;
 }
 

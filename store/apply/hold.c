@@ -1,37 +1,29 @@
 /* hold.c: plans the commands that store, extend or publish a held save (store/state/hold.h).
  *
  * A WRITE with WRITE_HOLD is planned like a normal WRITE, so it fails with the same errors. Then
- * the plan is dropped, and the command itself is stored. Its space counts as used from then on.
- * So publishing a held save fails for lack of space only if it needs more by then. */
+ * the plan is dropped, and the command itself is stored. hold_room.c reserves the space for its
+ * publication. */
 #include "store/apply/commands.h"
 #include "store/apply/content.h"
-#include "store/state/user_share.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-/* Writes that are stored but not applied yet (held saves) may together take 1/4 of the quota, in
- * addition to the live data. */
-#define QUOTA_PART 4u
 /* At most this many commands may add data to one stored but unapplied write (a held save). After
  * that, the writing node must resend all the data in one command. */
 #define PARTS_MAX 1024u
 
 /* Builds the WRITE command that finally applies a write that was stored earlier (a held save).
  * Returns false if that write creates a file whose path is no longer valid. */
-static bool hold_plan_forced(struct plan *p, const struct command *end)
+static bool hold_plan_forced(struct plan *p)
 {
 	struct plan_hold *ph = &p->hold;
 	struct command *c = &ph->forced;
 	*c = ph->entry->command;
 	c->write_flags = (c->write_flags & ~(uint32_t)WRITE_HOLD) | WRITE_AS_HELD;
 	c->hold_parts = ph->entry->parts;
-	/* A budget names a count of all bytes ever stored, so other writes use up an old budget.
-	 * The HOLD_END command brings a new budget for the same user. */
-	if (end->checked && end->uid != 0 && end->uid == command_payer(c))
-		c->budget = end->budget;
 	if (!hold_creates(ph->entry))
 		return true;
 	/* Let the new file get a fresh inode number. The number in the stored write was
@@ -60,7 +52,7 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	if (c->hold_index != 0 && c->hold_index != ph->entry->index)
 		ph->entry = NULL;
 	bool publishes = ph->entry && c->hold_publishes && ph->entry->parts > 0;
-	return publishes && hold_plan_forced(p, c) ? &ph->forced : c;
+	return publishes && hold_plan_forced(p) ? &ph->forced : c;
 }
 
 int apply_hold_end(struct plan *p, const struct command *c)
@@ -122,62 +114,12 @@ int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e)
 	return hold_prepend(p, e);
 }
 
-struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid)
-{
-	struct hold_usage u = {0};
-	for (uint32_t i = 0; i < p->holds->count; i++) {
-		const struct hold_entry *h = p->holds->entries[i];
-		bool own = command_payer(&h->command) == uid;
-		if (h == p->hold.entry)
-			continue;
-		u.all = (struct hold_sums){u.all.count + 1, u.all.bytes + h->bytes,
-					   u.all.growth + h->growth, u.all.cost + h->cost};
-		if (own)
-			u.own = (struct hold_sums){u.own.count + 1, u.own.bytes + h->bytes,
-						   u.own.growth + h->growth, u.own.cost + h->cost};
-	}
-	return u;
-}
-
-/* Returns whether the space that a held save reserves for its publication is within its user's
- * share. Held saves reserve at most `most` bytes, and half of what may still be stored. */
-static bool hold_cost_fits(const struct plan *p, const struct command *c,
-			   const struct hold_usage *u, uint64_t most)
-{
-	uint64_t limit = c->budget.written_max;
-	uint32_t uid = command_payer(c);
-	if (limit > 0)
-		most = MIN(most, (limit - MIN(limit, p->ledger->written)) / 2);
-	return uid == 0 ||
-	       user_share_allows(uid, u->own.cost, u->all.cost, most, p->hold.part.cost);
-}
-
-int plan_hold_admit(struct plan *p, const struct command *c)
-{
-	const struct hold_part *part = &p->hold.part;
-	uint32_t uid = command_payer(c);
-	const struct hold_usage u = plan_hold_usage(p, uid);
-	uint64_t bytes = c->hold_parts > 0 ? p->hold.entry->bytes : 0, most = HOLD_BYTES_MAX;
-	for (uint32_t i = 0; i < part->ranges_count; i++)
-		bytes += part->ranges[i].data.size + 12;
-	if (c->budget.live_max > 0)
-		most = MIN(most, c->budget.live_max / QUOTA_PART);
-	if (!user_share_allows(uid, u.own.count, u.all.count, STORE_HOLDS_MAX, 1))
-		return -EBUSY;
-	if (user_share_allows(uid, u.own.bytes, u.all.bytes, most, bytes) &&
-	    hold_cost_fits(p, c, &u, most))
-		return 0;
-	/* The stored but unapplied write (held save) exceeds its user's share. If it has earlier
-	 * parts, -ERANGE makes its node resend all the data in one command, which is smaller if the
-	 * parts overlap. */
-	return c->hold_parts > 0 ? -ERANGE : -EBUSY;
-}
-
 void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64_t index)
 {
 	struct plan_hold *ph = &p->hold;
+	if (error == 0)
+		plan_commit_hold_room(p, c);
 	if (command_holds(c) && error == 0) {
-		ph->part.growth = (uint64_t)MAX(p->cost.growth, 0);
 		ph->part.index = index;
 		hold_store(p->holds, p->m, &ph->part);
 	} else if (ph->entry && (error == 0 || c->type == COMMAND_HOLD_END)) {

@@ -364,9 +364,19 @@ struct hold_usage {
 	} all, own;
 };
 struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid);
-/* Checks the limits on the count and size of stored but unapplied writes (held saves). Call it last
- * when planning a WRITE with WRITE_HOLD. Returns -EBUSY or -ERANGE if a limit is exceeded. */
-int plan_hold_admit(struct plan *p, const struct command *c);
+/* The space that held saves reserve: bytes to store, and growth of the live data. */
+struct hold_room {
+	uint64_t cost;
+	uint64_t growth;
+};
+/* Checks the limits on the count and size of held saves. Call it last when planning a command. A
+ * WRITE with WRITE_HOLD that exceeds a limit gets -EBUSY or -ERANGE. Any other command gets -ENOSPC
+ * if it makes held saves need more space than they may reserve. */
+int plan_check_hold_room(struct plan *p, const struct command *c);
+/* Raises the reservations of the held saves that need more space after the command. */
+void plan_commit_hold_room(struct plan *p, const struct command *c);
+/* Returns whether the command's budget has space for the plan, and for `more` in addition. */
+bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_room more);
 /* Updates the table of stored but unapplied writes (held saves), after plan_commit. A successful
  * WRITE with WRITE_HOLD is added to it. Any other command removes the save that it refers to, if
  * the command succeeded or is a HOLD_END. */

@@ -164,10 +164,7 @@ static int write_target(struct plan *p, const struct command *c, struct change *
 	return (c->write_flags & WRITE_CREATE) ? make_target(p, c, *out) : plan_absent(p, c->key);
 }
 
-/* Returns how many bytes other writers have appended to the file since the revision on which this
- * WRITE is based (c->base). Returns 0 if they also rewrote the file, or if the path now names
- * another file. */
-static uint64_t appended_since(const struct command *c, const struct record *r)
+uint64_t write_appended_since(const struct command *c, const struct record *r)
 {
 	bool same = c->ino != 0 || r->created.main <= c->base;
 	return same && r->rewritten <= c->base && r->size > c->base_size ? r->size - c->base_size
@@ -236,7 +233,7 @@ int apply_write(struct plan *p, const struct command *c)
 		p->merged = true;
 	}
 	if (p->merged && e.truncate_to != COMMAND_NO_TRUNCATE)
-		e.kept = appended_since(c, &at->record);
+		e.kept = write_appended_since(c, &at->record);
 	if ((err = content_edit(p, at, &e, &wrote)) < 0)
 		return err;
 	/* This stored write (held save) is applied on behalf of a silent node, which may later

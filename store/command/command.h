@@ -243,7 +243,8 @@ struct command {
 	/* The issuing node's clock, which sets file timestamps. Old log entries have 0, and use
 	 * the revision's time. */
 	int64_t clock_ns;
-	uint32_t uid; /* The calling user, who owns any file that the command creates. */
+	/* The calling user, who pays for the command and owns any file that it creates. */
+	uint32_t uid;
 	uint32_t gid;
 	struct span key;
 	struct span key2;
@@ -392,13 +393,6 @@ struct command {
 static inline bool command_holds(const struct command *c)
 {
 	return c->type == COMMAND_WRITE && c->write_flags & WRITE_HOLD;
-}
-
-/* Returns the user whose quota the command is charged to. That is the caller if the daemon
- * writes as root on a user's behalf. */
-static inline uint32_t command_payer(const struct command *c)
-{
-	return c->uid != 0 ? c->uid : c->rights.caller.uid;
 }
 
 struct command_result {

@@ -246,25 +246,23 @@ static bool quota_swaps_trees(const struct command *c)
 static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t written,
 				  uint64_t kept)
 {
-	uint64_t disks = disk_written_max(a, command_payer(c));
+	uint64_t disks = disk_written_max(a, c->uid);
 	if (quota_swaps_trees(c))
 		return disks;
-	if (command_payer(c) == 0)
+	if (c->uid == 0)
 		disks = MAX(disks, written + ROOT_BYTES_MIN);
 	/* Root and the user who runs the node may exceed quota= as far as the disks allow, because
 	 * compaction then deletes history to make room. They may not while a pending publish or
 	 * rollback (a draft) keeps history from being compacted. */
-	if (quota_trusts(a, command_payer(c)) &&
-	    draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
+	if (quota_trusts(a, c->uid) && draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
 		return disks;
-	return MIN(disks, written + beyond(quota_store_max(a, command_payer(c)), kept));
+	return MIN(disks, written + beyond(quota_store_max(a, c->uid), kept));
 }
 
 static uint64_t quota_revision_max(struct admission *a, const struct command *c, uint64_t live)
 {
-	uint64_t memory =
-		quota_trusts(a, command_payer(c)) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
-	uint64_t room = MAX(beyond(quota_store_max(a, command_payer(c)), live), ROOT_BYTES_MIN);
+	uint64_t memory = quota_trusts(a, c->uid) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
+	uint64_t room = MAX(beyond(quota_store_max(a, c->uid), live), ROOT_BYTES_MIN);
 	return quota_swaps_trees(c) ? 0 : MIN(memory, room);
 }
 
@@ -279,14 +277,12 @@ void quota_stamp_budget(struct admission *a, struct command *c)
 	c->quota = admission_quota(a, 0);
 	c->room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->spare) : UINT64_MAX;
 	c->budget = (struct command_budget){
-		.live_max = c->type == COMMAND_LEASE_REVOKE
-				    ? 0
-				    : quota_live_max(a, &stats, command_payer(c)),
-		.shared = quota_shared(a, &stats, command_payer(c)),
+		.live_max = c->type == COMMAND_LEASE_REVOKE ? 0 : quota_live_max(a, &stats, c->uid),
+		.shared = quota_shared(a, &stats, c->uid),
 		.revision_max = quota_revision_max(a, c, stats.live_bytes),
 		.written_max = MAX(quota_written_max(a, c, written, kept), 1),
 	};
-	if (quota_trusts(a, command_payer(c)))
+	if (quota_trusts(a, c->uid))
 		return;
 	c->budget.capacity = retention_tight_bytes(capacity);
 	c->budget.written_free = written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
@@ -376,11 +372,10 @@ static int quota_admit_unchecked(struct admission *a, const struct command *c)
 		return 0;
 	uint64_t most = MIN(b->revision_max, beyond(b->written_max, apply_written(a->apply)));
 	uint64_t bytes = quota_estimate(a, c);
-	if (bytes > most || (most == 0 && command_payer(c) != 0))
+	if (bytes > most || (most == 0 && c->uid != 0))
 		return -ENOSPC;
-	return c->type == COMMAND_SETXATTR && command_payer(c) != 0
-		       ? admission_check_bytes(a, bytes, command_payer(c))
-		       : 0;
+	return c->type == COMMAND_SETXATTR && c->uid != 0 ? admission_check_bytes(a, bytes, c->uid)
+							  : 0;
 }
 
 /* --- whole commands --- */

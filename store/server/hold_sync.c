@@ -201,19 +201,6 @@ bool hold_sync_has_own(struct hold_sync *s)
 	return found;
 }
 
-uint32_t hold_sync_payer(struct hold_sync *s, struct hold_id id)
-{
-	struct hold_table *table = apply_holds(s->node.apply);
-
-	if (id.origin == 0)
-		id = (struct hold_id){s->node.self, s->node.epoch, id.number};
-	pthread_mutex_lock(&table->mutex);
-	const struct hold_entry *h = hold_find(table, &id);
-	uint32_t uid = h ? command_payer(&h->command) : 0;
-	pthread_mutex_unlock(&table->mutex);
-	return uid;
-}
-
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
 {
 	if (apply_holds(s->node.apply)->count == 0)

@@ -44,9 +44,6 @@ void hold_sync_free(struct hold_sync *s);
 /* Returns whether a write from this node's mount is stored but not applied yet (a held save). Any
  * thread may call it, after hold_sync_start. */
 bool hold_sync_has_own(struct hold_sync *s);
-/* Returns the user whose quota pays for a held save, or 0 if this node does not have that save. An
- * origin of 0 in `id` means this node. Any thread may call it, after hold_sync_start. */
-uint32_t hold_sync_payer(struct hold_sync *s, struct hold_id id);
 /* Returns whether a read has to wait for a write that is stored but not applied yet (a held save).
  * The caller must have paused the apply thread (applier.h). */
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op);

@@ -619,10 +619,7 @@ static void store_stamp(struct store *s, struct command *c)
 	uint32_t format = store_format(s);
 	c->clock_ns = clock_wall_ns();
 	c->checked = format >= MVCC_FORMAT_CHECKS;
-	bool publishes = c->type == COMMAND_HOLD_END && c->hold_publishes;
-	if (publishes)
-		c->uid = hold_sync_payer(s->hold_sync, c->hold);
-	if (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE || publishes)
+	if (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE)
 		quota_stamp_budget(&s->admission, c);
 	a->known = format >= MVCC_FORMAT_AUTHORS &&
 		   (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE);
@@ -644,12 +641,10 @@ static void store_stamp(struct store *s, struct command *c)
 
 static bool store_must_wait(struct store *s, const struct command *c, struct throttle_need *need)
 {
-	/* A user's held save may be checked again when it is published, and a refusal drops it. */
-	bool rechecked = c->type == COMMAND_HOLD_END && c->hold_publishes && c->uid != 0;
-	if (!admission_sets_times(c) && !rechecked)
+	if (!admission_sets_times(c))
 		return false;
 	*need = (struct throttle_need){admission_content_bytes(c), quota_estimate(&s->admission, c),
-				       command_payer(c), c->type == COMMAND_DRAFT};
+				       c->uid, c->type == COMMAND_DRAFT};
 	return !throttle_passes(&s->throttle, need);
 }
 

@@ -229,7 +229,7 @@ static void hold_put_meta(struct mvcc *m, uint32_t slot, const struct writer *va
 		      (struct span){value->data, value->size});
 }
 
-static void hold_persist(const struct hold_entry *h, struct mvcc *m)
+void hold_persist(const struct hold_entry *h, struct mvcc *m)
 {
 	struct writer w = {0};
 	writer_u64(&w, h->index);

@@ -35,9 +35,9 @@ struct hold_entry {
 	uint32_t parts;
 	uint32_t ranges; /* The total number of held byte ranges. */
 	uint64_t bytes;  /* The total encoded size of the held byte ranges. */
-	/* The number of bytes by which publishing this save will grow the live data. */
+	/* The bytes reserved for this save's growth of the live data. */
 	uint64_t growth;
-	/* The number of bytes that publishing this save will store, also under other hard links. */
+	/* The bytes reserved for all that publishing this save can store. */
 	uint64_t cost;
 
 	/* The last WRITE command of this held save, encoded without its ranges. */
@@ -110,7 +110,7 @@ bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct 
  * command_ranges_encode. */
 int hold_read(const struct hold_entry *h, struct mvcc *m, struct writer *out);
 
-/* The data that one command adds to a held save. Call the two functions below between mvcc_begin
+/* The data that one command adds to a held save. Call the functions below between mvcc_begin
  * and mvcc_end. */
 struct hold_part {
 	const struct command *command; /* The WRITE command, which has WRITE_HOLD set. */
@@ -123,6 +123,8 @@ struct hold_part {
 /* Creates, replaces or extends the held save that the command names. A new one needs a free
  * table slot. */
 void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *part);
+/* Stores a held save again, after a change of its `cost` or `growth`. */
+void hold_persist(const struct hold_entry *h, struct mvcc *m);
 /* Removes a held save from the table and the store, and frees `h`. */
 void hold_drop(struct hold_table *t, struct mvcc *m, struct hold_entry *h);
 

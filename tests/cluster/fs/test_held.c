@@ -468,12 +468,16 @@ static void end_writing_node(void)
 	assert_int_equal(node_end(c, 0), 0);
 }
 
-/* Gives t/f hard links and then content, which each later save stores again under every name. */
-static void make_expensive(void)
+/* Gives t/f hard links and then content, which each later save stores again under every name.
+ * Returns the number of links, which ends when the held saves can reserve no more space. */
+static int make_expensive(void)
 {
-	for (int i = 0; i < LINKS; i++)
-		assert_int_equal(link(at(1, "t/f"), at(1, path("t/%d", i))), 0);
+	int links = 0;
+	while (links < LINKS && link(at(1, "t/f"), at(1, path("t/%d", links))) == 0)
+		links++;
+	assert_true(links == LINKS || errno == ENOSPC);
 	assert_int_equal(truncate(at(1, "t/f"), INLINE_BYTES), 0);
+	return links;
 }
 
 /* A user holds many saves of one byte, each on another version of one file. The store has history
@@ -481,7 +485,7 @@ static void make_expensive(void)
 static void hold_expensive_saves(bool links_first)
 {
 	char content[INLINE_BYTES + 1];
-	int fds[SAVES], published = 0;
+	int fds[SAVES], published = 0, closed = 0, links = LINKS;
 
 	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=16M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
@@ -494,14 +498,14 @@ static void hold_expensive_saves(bool links_first)
 		echo(fds[i], "");
 	}
 	if (links_first)
-		make_expensive();
+		assert_int_equal(make_expensive(), LINKS);
 	setfsuid(54321);
 	for (int i = 0; i < SAVES; i++)
 		if (pwrite(fds[i], "y", 1, i) == 1)
-			close(dup(fds[i]));
+			closed += close(dup(fds[i])) == 0;
 	setfsuid(0);
 	if (!links_first)
-		make_expensive();
+		links = make_expensive();
 	setfsuid(54321);
 	for (int i = 0; i < SAVES; i++)
 		close(fds[i]);
@@ -509,7 +513,8 @@ static void hold_expensive_saves(bool links_first)
 	assert_true(file_read(at(1, "t/f"), content, sizeof(content)) > 0);
 	for (int i = 0; i < SAVES; i++)
 		published += content[i] == 'y';
-	assert_in_range(published, 1, (16 << 20) / (LINKS * INLINE_BYTES));
+	assert_true(closed > 0);
+	assert_in_range(published, closed, (16 << 20) / ((links + 1) * INLINE_BYTES));
 	end_writing_node();
 }
 
@@ -679,9 +684,9 @@ static void the_log_names_a_user_who_fills_a_new_file_of_root(void **state)
 	shell("test $(stat -c %u $b/t/f) = 0");
 }
 
-/* The link makes the save store more than it has reserved. The limits that it was held with have
- * been used up by then, although compaction has freed the space. */
-static void a_users_held_save_is_checked_against_the_space_of_today(void **state)
+/* The link makes the save store more. The limits that the save was held with have been used up by
+ * then, although compaction has freed the space. */
+static void a_users_held_save_outlives_its_budget(void **state)
 {
 	static char part[200001];
 
@@ -711,9 +716,8 @@ static int start_rewriting(int number)
 }
 
 /* Root's writers keep taking the store over its limit, while a dead machine's saves are published.
- * Root's writes in flight can still use up a save's budget, so this test sometimes fails. It runs
- * only if HELD_HUNT is set. */
-static void a_users_held_save_waits_for_compaction(void **state)
+ * This test takes much CPU time, so it runs only if HELD_HUNT is set. */
+static void a_users_held_save_survives_roots_flood(void **state)
 {
 	enum { FILES = 12, WRITERS = 3 };
 	int fds[FILES], writers[WRITERS], saved = 0, status;
@@ -757,7 +761,7 @@ static void a_plain_save_is_one_log_entry(void **state)
 }
 
 static const struct CMUnitTest hunts[] = {
-	cmocka_unit_test_teardown(a_users_held_save_waits_for_compaction, cluster_teardown),
+	cmocka_unit_test_teardown(a_users_held_save_survives_roots_flood, cluster_teardown),
 };
 
 int main(void)
@@ -811,8 +815,7 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(the_log_names_a_user_who_fills_a_new_file_of_root,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_users_held_save_is_checked_against_the_space_of_today,
-					  cluster_teardown),
+		cmocka_unit_test_teardown(a_users_held_save_outlives_its_budget, cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
 

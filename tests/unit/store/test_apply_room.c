@@ -277,18 +277,20 @@ static void a_user_is_stopped_at_half_of_the_room_for_history(void **state)
 	assert_int_equal(churn(w, USER + 1, "b", 0), 5);
 }
 
-static void attributes_that_the_daemon_publishes_count_for_their_user(void **state)
+/* The command carries the user only for the check of the user's right to set the time. */
+static void a_write_of_root_counts_for_root_despite_a_users_attributes(void **state)
 {
 	struct world *w = *state;
 	struct command touch = {.type = COMMAND_WRITE, .key = text("a"), .set_mask = SET_MTIME};
 	root_makes_history(w);
 	churn(w, USER, "a", 0);
-	w->uid = 0;
 	touch.ino = stat_of(w, "a").ino;
 	touch.checked = true;
 	touch.rights.caller.uid = USER;
 	touch.budget.capacity = MIB;
 	assert_int_equal(run_uncut(w, touch), -ENOSPC);
+	w->uid = 0;
+	assert_int_equal(run_uncut(w, touch), 0);
 }
 
 static void time_and_compaction_give_the_room_back(void **state)
@@ -512,7 +514,7 @@ int main(void)
 		STORY(a_revision_has_a_largest_size),
 		STORY(deleting_needs_no_room_unless_it_rewrites_many_names),
 		STORY(a_user_is_stopped_at_half_of_the_room_for_history),
-		STORY(attributes_that_the_daemon_publishes_count_for_their_user),
+		STORY(a_write_of_root_counts_for_root_despite_a_users_attributes),
 		STORY(time_and_compaction_give_the_room_back),
 		STORY(a_user_who_threatens_no_history_is_not_stopped),
 		STORY(large_attributes_are_stored_once_and_have_their_history),

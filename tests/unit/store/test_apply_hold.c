@@ -1,0 +1,203 @@
+/* Tests that a user's held save reserves all the space that its publication can need. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "store/state/hold.h"
+
+#define MIB (UINT64_C(1) << 20)
+#define QUOTA (16 * MIB)
+#define USER 1000u
+#define KEEP COMMAND_NO_TRUNCATE
+
+static const uint8_t zeros[MIB];
+
+/* Applies a command that does not wait for held saves, with the limits of a store of QUOTA
+ * bytes. */
+static int run_as(struct world *w, uint32_t uid, struct command c)
+{
+	c.checked = c.settled = true;
+	c.budget = (struct command_budget){.live_max = QUOTA,
+					   .revision_max = MIB / 2,
+					   .written_max = apply_written(w->a) + QUOTA};
+	w->uid = uid;
+	return run(w, c);
+}
+
+#define AS(w, uid, ...) run_as(w, uid, (struct command){__VA_ARGS__})
+
+static void put_size(struct world *w, const char *key, size_t size)
+{
+	assert_int_equal(AS(w, 0, .type = COMMAND_PUT, .key = text(key), .value = {zeros, size}),
+			 0);
+}
+
+static int add_link(struct world *w, uint32_t uid, int number)
+{
+	char name[16];
+	snprintf(name, sizeof(name), "d/%d", number);
+	return AS(w, uid, .type = COMMAND_LINK, .ino = stat_of(w, "d/f").ino, .key = text(name));
+}
+
+static int append(struct world *w, uint32_t uid, size_t size)
+{
+	const struct command_range range = {0, {zeros, size}};
+	return AS(w, uid, .type = COMMAND_WRITE, .ino = stat_of(w, "d/f").ino, .truncate_to = KEEP,
+		  .write_flags = WRITE_APPEND, .ranges = &range, .ranges_count = 1);
+}
+
+/* Returns a command that holds a save of d/f under `number`. The save has no data yet. */
+static struct command save_of(struct world *w, uint64_t number, uint64_t truncate_to)
+{
+	const struct record r = stat_of(w, "d/f");
+	return (struct command){.type = COMMAND_WRITE,
+				.ino = r.ino,
+				.base = r.modified.main,
+				.base_size = r.size,
+				.truncate_to = truncate_to,
+				.write_flags = WRITE_HOLD | WRITE_NAMES_HOLD,
+				.hold.number = number};
+}
+
+static int hold(struct world *w, uint64_t number, uint64_t truncate_to, uint64_t offset)
+{
+	const struct command_range range = {offset, text("y")};
+	struct command c = save_of(w, number, truncate_to);
+	c.ranges = &range;
+	c.ranges_count = 1;
+	return run_as(w, USER, c);
+}
+
+static uint64_t live_bytes(struct world *w)
+{
+	struct mvcc_stats stats;
+	mvcc_stats(w->m, &stats);
+	return stats.live_bytes;
+}
+
+/* Root uses up the budget of the save, and the save's node dies. The save must be published all the
+ * same, and take no more than it has reserved. */
+static void assert_published(struct world *w, const char *key, uint64_t offset)
+{
+	size_t size;
+	for (uint64_t bytes = 0; bytes <= QUOTA; bytes += MIB)
+		put_size(w, "flood", MIB);
+	world_restart(w);
+	const struct hold_entry save = *apply_holds(w->a)->entries[0];
+	uint64_t written = apply_written(w->a), live = live_bytes(w);
+	assert_int_equal(RUN(w, .type = COMMAND_HOLD_END, .checked = true, .hold = save.id,
+			     .hold_publishes = true),
+			 0);
+	assert_in_range(apply_written(w->a), written + 1, written + save.cost);
+	assert_in_range(live_bytes(w), 0, live + save.growth);
+	char *content = content_at(w, key, 0, &size);
+	assert_true(size > offset && content[offset] == 'y');
+	free(content);
+}
+
+static void a_save_is_published_after_its_file_was_linked(void **state)
+{
+	struct world *w = *state;
+	put_size(w, "d/f", 1);
+	assert_int_equal(hold(w, 1, KEEP, MVCC_INLINE_MAX - 1), 0);
+	for (int i = 0; i < 100; i++)
+		assert_int_equal(add_link(w, i % 2 ? USER : 0, i), 0);
+	assert_published(w, "d/99", MVCC_INLINE_MAX - 1);
+}
+
+static void or_moved_to_a_long_path(void **state)
+{
+	struct world *w = *state;
+	char key[MVCC_KEY_MAX + 1] = "";
+	put_size(w, "d/f", 1);
+	assert_int_equal(hold(w, 1, 0, 0), 0);
+	for (size_t i = 0; i < 4010; i++)
+		key[i] = i % 200 == 199 ? '/' : 'x';
+	put_size(w, key, 1);
+	assert_int_equal(AS(w, 0, .type = COMMAND_RENAME, .key = text("d/f"), .key2 = text(key)),
+			 0);
+	assert_published(w, key, 0);
+}
+
+static void or_emptied(void **state)
+{
+	struct world *w = *state;
+	put_size(w, "d/f", MIB);
+	assert_int_equal(hold(w, 1, KEEP, MIB - 1), 0);
+	put_size(w, "d/f", 0);
+	assert_published(w, "d/f", MIB - 1);
+}
+
+static void or_appended_to(void **state)
+{
+	struct world *w = *state;
+	put_size(w, "d/f", 1);
+	assert_int_equal(hold(w, 1, 0, 0), 0);
+	assert_int_equal(append(w, USER + 1, MIB), 0);
+	assert_published(w, "d/f", 0);
+	assert_int_equal(stat_of(w, "d/f").size, 1 + MIB);
+}
+
+static void a_later_part_without_data_keeps_the_room(void **state)
+{
+	struct world *w = *state;
+	put_size(w, "d/f", 1);
+	assert_int_equal(hold(w, 1, 0, MIB), 0);
+	struct command times = save_of(w, 1, 0);
+	times.hold_parts = 1;
+	times.set_mask = SET_MTIME;
+	assert_int_equal(run_as(w, USER, times), 0);
+	assert_published(w, "d/f", MIB);
+}
+
+static uint64_t reserved_bytes(struct world *w)
+{
+	const struct hold_table *t = apply_holds(w->a);
+	uint64_t bytes = 0;
+	for (uint32_t i = 0; i < t->count; i++)
+		bytes += t->entries[i]->cost;
+	return bytes;
+}
+
+static void parts_that_overlap_count_while_they_are_held(void **state)
+{
+	struct world *w = *state;
+	const struct command_range range = {0, {zeros, MIB / 8}};
+	put_size(w, "d/f", 1);
+	struct command c = save_of(w, 1, 0);
+	c.ranges = &range;
+	c.ranges_count = 1;
+	for (; c.hold_parts < 8; c.hold_parts++)
+		assert_int_equal(run_as(w, USER, c), 0);
+	assert_true(reserved_bytes(w) >= MIB);
+}
+
+static void saves_reserve_at_most_a_quarter_of_the_quota(void **state)
+{
+	struct world *w = *state;
+	uint64_t number = 1;
+	put_size(w, "d/f", 1);
+	while (hold(w, number, 0, 0) == 0)
+		number++;
+	assert_int_equal(w->out.result.error, -EBUSY);
+	assert_in_range(reserved_bytes(w), QUOTA / 9, QUOTA / 8);
+	assert_int_equal(add_link(w, USER, 0), -ENOSPC);
+	assert_int_equal(append(w, USER + 1, MIB), -ENOSPC);
+	assert_int_equal(append(w, 0, MIB), 0);
+	assert_int_equal(add_link(w, 0, 0), 0);
+	assert_int_equal(add_link(w, 0, 1), -ENOSPC);
+	assert_in_range(reserved_bytes(w), QUOTA / 5, QUOTA / 4);
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_save_is_published_after_its_file_was_linked),
+		STORY(or_moved_to_a_long_path),
+		STORY(or_emptied),
+		STORY(or_appended_to),
+		STORY(a_later_part_without_data_keeps_the_room),
+		STORY(parts_that_overlap_count_while_they_are_held),
+		STORY(saves_reserve_at_most_a_quarter_of_the_quota),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
