@@ -17,6 +17,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* The teardown waits this long for commands in flight. A test may have cut the nodes apart. */
+#define COMMIT_MS 5000
+
 #define FUSE_MAGIC 0x65735546
 #define ARGV_MAX 16
 
@@ -439,6 +442,32 @@ static bool nothing_left(void *ctx)
 	return process_with(ctx) == 0;
 }
 
+/* Returns true unless a majority is running and a mount has commands in flight. The mounts are read
+ * by another process, because a failed test can leave a mount hanging. */
+static bool all_committed(void *ctx)
+{
+	const struct cluster *c = ctx;
+	int members = 0, running = 0;
+	bool busy = false;
+	for (int i = 0; i < c->count; i++) {
+		members += !c->nodes[i].mirror;
+		running += !c->nodes[i].mirror && runs(&c->nodes[i]);
+	}
+	for (int i = 0; members > 1 && running > members / 2 && i < c->count && !busy; i++) {
+		char name[PATH_MAX];
+		struct run_result r;
+		if (!runs(&c->nodes[i]) || c->nodes[i].nomount || c->nodes[i].mirror)
+			continue;
+		snprintf(name, sizeof(name), "%s/@metrics", c->nodes[i].mount);
+		const char *const argv[] = {"grep", "-q", "^tallyfs_pending_commands [1-9]", name,
+					    NULL};
+		run_command(&r, argv, NULL, 0, COMMIT_MS);
+		busy = r.status == 0;
+		run_done(&r);
+	}
+	return !busy;
+}
+
 int cluster_teardown(void **state)
 {
 	struct cluster *c = live;
@@ -447,6 +476,9 @@ int cluster_teardown(void **state)
 	(void)state;
 	if (!c)
 		return 0;
+	/* A mount publishes some changes after close(2) has returned. If its peers ended first, its
+	 * daemon would wait timeout= for a majority. */
+	wait_until(all_committed, c, COMMIT_MS);
 	for (int i = 0; i < c->count; i++) {
 		if (c->nodes[i].pid <= 0)
 			continue;

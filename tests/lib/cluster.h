@@ -1,10 +1,10 @@
 /* cluster.h: runs real daemons with real mounts on loopback, for tests.
  *
  * Each test creates its cluster with cluster_new, and registers cluster_teardown as its teardown.
- * The teardown sends SIGTERM to every running daemon, then unmounts and removes everything. It
- * fails the test if a daemon does not exit within CLUSTER_END_MS, or if a daemon's log contains a
- * sanitizer report. The teardown also runs after a failure. A signal that ends the test program
- * triggers a similar cleanup.
+ * The teardown lets commands in flight commit, sends SIGTERM to every running daemon, then unmounts
+ * and removes everything. It fails the test if a daemon does not exit within CLUSTER_END_MS, or if
+ * a daemon's log contains a sanitizer report. The teardown also runs after a failure. A signal that
+ * ends the test program triggers a similar cleanup.
  *
  * These functions fail the running test when a wait times out. So only the main thread may call
  * them, unless their comment says otherwise. */

@@ -461,13 +461,6 @@ static void no_user_drops_a_new_file_by_its_other_spelling(void **state)
 #define LINKS 100
 #define INLINE_BYTES 4000
 
-/* The first mount may still be sending commands in the background. If its peer ended at the same
- * time, it would wait timeout= for an answer, which is longer than the teardown allows. */
-static void end_writing_node(void)
-{
-	assert_int_equal(node_end(c, 0), 0);
-}
-
 /* Gives t/f hard links and then content, which each later save stores again under every name.
  * Returns the number of links, which ends when the held saves can reserve no more space. */
 static int make_expensive(void)
@@ -515,7 +508,6 @@ static void hold_expensive_saves(bool links_first)
 		published += content[i] == 'y';
 	assert_true(closed > 0);
 	assert_in_range(published, closed, (16 << 20) / ((links + 1) * INLINE_BYTES));
-	end_writing_node();
 }
 
 static void held_saves_do_not_take_the_store_beyond_the_quota(void **state)
@@ -626,7 +618,6 @@ static void a_change_through_a_mapping_counts_for_its_user(void **state)
 	assert_int_equal(munmap(page, 6), 0);
 	assert_true(wait_until(has_saved, (void *)at(1, "t/f"), CLUSTER_WAIT_MS));
 	assert_log_names_only_the_user();
-	end_writing_node();
 }
 
 static bool has_mtime(void *seconds)
@@ -651,7 +642,6 @@ static void so_does_a_time_that_the_daemon_publishes(void **state)
 		assert_int_equal(close(fd), 0);
 	}
 	assert_log_names_only_the_user();
-	end_writing_node();
 }
 
 /* A rename publishes what another user is still writing. */
@@ -743,8 +733,6 @@ static void a_users_held_save_survives_roots_flood(void **state)
 	assert_int_equal(file_write(path("%s/stop", c->dir), ""), 0);
 	for (int i = 0; i < WRITERS; i++)
 		assert_true(run_wait(writers[i], CLUSTER_WAIT_MS, &status));
-	/* A daemon that still has a save to publish would wait for a majority in the teardown. */
-	shell("sync $b/busy*");
 	assert_int_equal(saved, FILES);
 }
 
