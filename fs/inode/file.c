@@ -404,9 +404,13 @@ void file_command(const struct file *f, struct command *c)
 		c->author.known = f->sent_writer != 0;
 		c->author.uid = f->sent_writer;
 	} else {
-		/* The command carries the uid of the user who changed the file, even if another
-		 * user's call has started the writeback. The log and the quota use this uid. */
-		c->uid = f->sent_writer ? f->sent_writer : f->sent_attr.setter;
+		/* The user who changed the content pays, even if another user's call has started
+		 * the writeback. A user who only set attributes does not pay for root's content,
+		 * but the log names that user. */
+		uint32_t setter = f->sent_attr.mask ? f->sent_attr.setter : 0;
+		c->author.known = true;
+		c->author.uid = f->sent_writer ? f->sent_writer : setter;
+		c->uid = write_buffer_empty(sent) ? c->author.uid : f->sent_writer;
 	}
 	/* The file keeps the times that stat(2) has shown: those of the last write, not of the
 	 * commit. */

@@ -660,6 +660,27 @@ static void a_change_counts_for_its_writer_whoever_publishes_it(void **state)
 	shell("test -u $b/t/g; test $($ctl log --all t | grep -c '54321 put') = 0");
 }
 
+/* The new times wait for the close, and are published with root's content. That content is larger
+ * than a user's share. */
+static void a_users_touch_does_not_make_the_user_pay_for_roots_write(void **state)
+{
+	static char content[(3 << 20) + 1];
+
+	(void)state;
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=4M");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t; " AS_USER "touch $a/t/f; sync $a/t/f");
+	memset(content, 'x', sizeof(content) - 1);
+	int fd = open(at(0, "t/f"), O_WRONLY | O_CLOEXEC);
+	assert_int_equal(write(fd, content, strlen(content)), strlen(content));
+	setfsuid(54321);
+	int users = open(at(0, "t/f"), O_WRONLY | O_CLOEXEC), failed = futimens(users, NULL);
+	setfsuid(0);
+	failed += close(fd);
+	assert_int_equal(failed + close(users), 0);
+	assert_true(has_large(at(1, "t/f"), content));
+}
+
 static void the_log_names_a_user_who_fills_a_new_file_of_root(void **state)
 {
 	(void)state;
@@ -800,6 +821,8 @@ int main(void)
 		cmocka_unit_test_teardown(so_does_a_time_that_the_daemon_publishes,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_change_counts_for_its_writer_whoever_publishes_it,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_users_touch_does_not_make_the_user_pay_for_roots_write,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(the_log_names_a_user_who_fills_a_new_file_of_root,
 					  cluster_teardown),
