@@ -276,6 +276,10 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 	if (error)
 		return error;
 	charge_dirty_bytes(f);
+	/* An emptied file has no bytes of earlier writers, so they no longer pay for it. Their
+	 * write must still clear set-ID bits. */
+	if (size == 0 && f->st.st_mode == mode_without_privileges(f->st.st_mode))
+		f->writer = 0;
 	changed_by(f, uid);
 	f->changed_from = 0;
 	/* A truncation updates the mtime even if the size stays the same. */

@@ -662,7 +662,7 @@ static void a_change_counts_for_its_writer_whoever_publishes_it(void **state)
 
 /* The new times wait for the close, and are published with root's content. That content is larger
  * than a user's share. */
-static void a_users_touch_does_not_make_the_user_pay_for_roots_write(void **state)
+static void a_touch_leaves_roots_write_to_root(void **state)
 {
 	static char content[(3 << 20) + 1];
 
@@ -678,6 +678,26 @@ static void a_users_touch_does_not_make_the_user_pay_for_roots_write(void **stat
 	setfsuid(0);
 	failed += close(fd);
 	assert_int_equal(failed + close(users), 0);
+	assert_true(has_large(at(1, "t/f"), content));
+}
+
+static void so_does_a_write_that_root_replaces(void **state)
+{
+	static char content[(3 << 20) + 1];
+
+	(void)state;
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=4M");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t; " AS_USER "touch $a/t/f; sync $a/t/f");
+	memset(content, 'x', sizeof(content) - 1);
+	setfsuid(54321);
+	int users = open(at(0, "t/f"), O_WRONLY | O_CLOEXEC);
+	ssize_t written = write(users, "user", 4);
+	setfsuid(0);
+	int error = file_write(at(0, "t/f"), content);
+	close(users);
+	assert_int_equal(written, 4);
+	assert_int_equal(error, 0);
 	assert_true(has_large(at(1, "t/f"), content));
 }
 
@@ -822,8 +842,8 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_change_counts_for_its_writer_whoever_publishes_it,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_users_touch_does_not_make_the_user_pay_for_roots_write,
-					  cluster_teardown),
+		cmocka_unit_test_teardown(a_touch_leaves_roots_write_to_root, cluster_teardown),
+		cmocka_unit_test_teardown(so_does_a_write_that_root_replaces, cluster_teardown),
 		cmocka_unit_test_teardown(the_log_names_a_user_who_fills_a_new_file_of_root,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_users_held_save_outlives_its_budget, cluster_teardown),
