@@ -131,7 +131,7 @@ int path_trust_name(const char *path, char *why, size_t why_size)
 	return error == -ENOENT ? 0 : error;
 }
 
-static int check_existing(const char *path, bool content, char *why, size_t why_size)
+int path_trust_content(const char *path, char *why, size_t why_size)
 {
 	struct check c = {why, why_size, 0};
 	struct stat st;
@@ -144,15 +144,5 @@ static int check_existing(const char *path, bool content, char *why, size_t why_
 	if (stat(path, &st) != 0)
 		return check_failed(&c, path, -errno);
 	error = check_owner(&c, path, st.st_uid);
-	return !error && content && is_open_to_others(&st) ? refuse_open(&c, path) : error;
-}
-
-int path_trust_owner(const char *path, char *why, size_t why_size)
-{
-	return check_existing(path, false, why, why_size);
-}
-
-int path_trust_content(const char *path, char *why, size_t why_size)
-{
-	return check_existing(path, true, why, why_size);
+	return !error && is_open_to_others(&st) ? refuse_open(&c, path) : error;
 }

@@ -24,9 +24,8 @@ int path_trust_parents(const char *path, char *why, size_t why_size);
 /* Checks only that the last name of `path`, if it exists, belongs to a trusted user. A symlink is
  * not followed. */
 int path_trust_name(const char *path, char *why, size_t why_size);
-/* The same as path_trust_parents, but `path` must also exist and belong to a trusted user. */
-int path_trust_owner(const char *path, char *why, size_t why_size);
-/* The same as path_trust_owner, but other users must also be unable to write `path`. */
+/* The same as path_trust_parents, but `path` must also exist, belong to a trusted user, and be
+ * closed to other writers. */
 int path_trust_content(const char *path, char *why, size_t why_size);
 
 #endif

@@ -25,7 +25,7 @@ static int lock_error(char *why, size_t why_size, int error, const char *path, c
 	return error;
 }
 
-/* Refuses the files that another user has put into DATA while it was open to that user. */
+/* Refuses a DATA of another user, and files that another user has put into DATA. */
 static int check_entries(const char *data, char *why, size_t why_size)
 {
 	char path[DATADIR_PATH_BYTES];
@@ -34,7 +34,7 @@ static int check_entries(const char *data, char *why, size_t why_size)
 
 	for (struct dirent *e; !error && (e = readdir(d));) {
 		datadir_path(data, e->d_name, path);
-		if (e->d_name[0] != '.')
+		if (strcmp(e->d_name, "..") != 0)
 			error = path_trust_name(path, why, why_size);
 	}
 	if (d)
@@ -45,15 +45,13 @@ static int check_entries(const char *data, char *why, size_t why_size)
 int datadir_protect(const char *data, char *why, size_t why_size)
 {
 	struct stat st;
-	int error = path_trust_owner(data, why, why_size);
+	int error = check_entries(data, why, why_size);
 
-	if (!error)
-		error = check_entries(data, why, why_size);
-	if (error || path_trust_content(data, NULL, 0) == 0)
+	if (error || geteuid() != 0 || stat(data, &st) != 0 || !(st.st_mode & (S_IWGRP | S_IWOTH)))
 		return error;
 	/* DATA is open to other users, as the top of a new tmpfs is. They can add files until the
 	 * chmod(2), so the entries are checked again. */
-	if (stat(data, &st) != 0 || chmod(data, st.st_mode & 07755) != 0)
+	if (chmod(data, st.st_mode & 07755) != 0)
 		return lock_error(why, why_size, -errno, data, strerror(errno));
 	return check_entries(data, why, why_size);
 }

@@ -136,6 +136,18 @@ struct daemon {
 	char why[WHY_SIZE];
 };
 
+/* Refuses a path whose last name belongs to another user. A directory on the way that another user
+ * can change gives only a warning, because an existing node must still start after an upgrade. */
+static int check_path_owners(struct daemon *d, const char *path)
+{
+	char why[WHY_SIZE];
+	int error = path_trust_name(path, d->why, WHY_SIZE);
+
+	if (!error && path_trust_parents(path, why, sizeof(why)) != 0)
+		log_warn("%s", why);
+	return error;
+}
+
 /* Creates DATA if it is missing, and checks that it is a writable directory. */
 static int prepare_data(struct daemon *d)
 {
@@ -146,7 +158,7 @@ static int prepare_data(struct daemon *d)
 		snprintf(d->why, WHY_SIZE, "cannot make DATA %s: %s", path, strerror(errno));
 		return -errno;
 	}
-	int error = path_trust_owner(path, d->why, WHY_SIZE);
+	int error = check_path_owners(d, path);
 	if (error)
 		return error;
 	if (stat(path, &st) != 0 || !realpath(path, d->data)) {
@@ -184,7 +196,7 @@ static int prepare_secret(struct daemon *d)
 		error = -ENAMETOOLONG;
 	if (error)
 		snprintf(d->why, WHY_SIZE, "secret=%s: %s", file, strerror(-error));
-	return error ? error : path_trust_parents(d->secret_file, d->why, WHY_SIZE);
+	return error ? error : check_path_owners(d, d->secret_file);
 }
 
 static bool path_is_within(const char *path, const char *top)

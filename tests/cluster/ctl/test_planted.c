@@ -42,9 +42,8 @@ static void the_daemon_uses_no_data_that_a_user_controls(void **state)
 	refuses("node tmp/a", 1, "user 4711");
 	refuses("node tmp/open", 1, "user 4711");
 	refuses("node tmp/l", 1, "user 4711");
-	refuses("node home/d", 1, "user 4711");
-	refuses("node via/d", 1, "user 4711");
-	refuses("node all/d", 1, "other users can write");
+	says("for d in home via all; do node $d/d 2>&1 | grep -c 'could mislead root'; done",
+	     "1\n1\n1\n");
 	refuses("touch tmp/a/node; $ctl recover tmp/a", 1, "user 4711");
 	refuses("mkdir from; ${ctl%ctl}fs from -o nomount; $ctl --endpoints from snapshot save "
 		"snap "
@@ -59,7 +58,7 @@ static void the_daemon_uses_no_key_that_a_user_chooses(void **state)
 {
 	(void)state;
 	without_nodes();
-	refuses("seq 20 > known; chmod 600 known; mkdir u; ln -s ../known u/key; give u;"
+	refuses("seq 20 > known; chmod 600 known; mkdir u; ln -s ../known u/key; give u u/key;"
 		"node d ,secret=u/key",
 		1, "user 4711");
 	refuses("touch u/ca.crt u/server.crt u/server.key; node d ,etcd=127.0.0.1:1,etcd_tls=u", 1,
