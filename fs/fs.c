@@ -127,8 +127,11 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 		~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE |
 			    FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE);
 	/* A thread gets one O_DIRECT or readahead request at a time. Otherwise one thread could
-	 * queue max_background reads, and all other users would wait behind them. */
-	conn->want &= ~(unsigned)(FUSE_CAP_ASYNC_DIO | FUSE_CAP_ASYNC_READ);
+	 * queue max_background reads, and all other users would wait behind them. A mount for one
+	 * user keeps readahead in the background, which is much faster for large files. */
+	conn->want &= ~(unsigned)FUSE_CAP_ASYNC_DIO;
+	if (fs->config.allow_other)
+		conn->want &= ~(unsigned)FUSE_CAP_ASYNC_READ;
 	/* READDIRPLUS saves lookups only if the kernel caches names, which a linearizable mount
 	 * allows only with stat=cached. With that option every listing uses READDIRPLUS, and so
 	 * refreshes all cached names of the directory. */

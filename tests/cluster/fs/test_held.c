@@ -557,7 +557,7 @@ static void nor_does_readahead(void **state)
 	size_t page = (size_t)getpagesize(), count = 0;
 
 	(void)state;
-	c = cluster_up(2, "timeout=20s");
+	c = cluster_up(2, "timeout=20s,allow_other");
 	assert_int_equal(file_write(at(1, "f"), "x"), 0);
 	assert_int_equal(truncate(at(1, "f"), (off_t)(PAGES * page)), 0);
 	int fd = open(at(0, "f"), O_RDONLY | O_CLOEXEC);
