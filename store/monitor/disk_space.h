@@ -76,7 +76,8 @@ void disk_table_retain(struct disk_table *r, const struct raft_members *members,
 /* Returns the member with the least free space, or NULL if none is known. */
 const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
 /* Returns the count of all bytes ever stored (apply_written) at which the first member's disk is
- * full. `written` is the present count. Each member is assumed to have stored at least `written_min` bytes. */
+ * full. `written` is the present count. Each member is assumed to have stored at least
+ * `written_min` bytes. */
 uint64_t disk_table_written_max(const struct disk_table *r, uint64_t written, uint64_t written_min,
 				int64_t now_ns);
 
@@ -87,8 +88,8 @@ uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uin
 				  int64_t now_ns);
 
 /* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted, and then u64
- * written unless that is 0. It is 0 while a member runs version 0.2.0, which does not know the field.
- * A longer payload is a status report (PEER_REPORT in report.h). */
+ * written unless that is 0. It is 0 while a member runs version 0.2.0, which does not know the
+ * field. A longer payload is a status report (PEER_REPORT in report.h). */
 void disk_space_encode(struct writer *w, struct free_space bytes);
 /* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
  * malformed. */
@@ -113,8 +114,8 @@ struct disk_monitor {
 	uint32_t measurements;
 	/* The bytes that the Raft log may still take before the next measurement. */
 	uint64_t log_growth_left;
-	/* The count of all bytes ever stored (apply_written) is noted every DISK_FORGET_NS. These are
-	 * the last two values, the older first, and the time of the newer one. */
+	/* The count of all bytes ever stored (apply_written) is noted every DISK_FORGET_NS. These
+	 * are the last two values, the older first, and the time of the newer one. */
 	uint64_t written_marks[2];
 	int64_t marked_ns;
 

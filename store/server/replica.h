@@ -47,8 +47,8 @@ struct replica_callbacks {
 	void (*members)(void *ctx, const struct raft_members *in_force);
 	/* Reports that Raft has committed a new configuration of members. */
 	void (*members_committed)(void *ctx, const struct raft_members *committed);
-	/* Returns whether the applier's queue is full, or the log must be trimmed first. The replica
-	 * then accepts no new entries, and their senders repeat them. */
+	/* Returns whether the applier's queue is full, or the log must be trimmed first. The
+	 * replica then accepts no new entries, and their senders repeat them. */
 	bool (*is_backlogged)(void *ctx);
 	/* Writes the cluster's time into a command before the leader proposes it. Returns false if
 	 * the command is malformed or the time is unknown. */

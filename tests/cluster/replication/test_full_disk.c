@@ -256,7 +256,8 @@ static int write_often(const char *mount, int retry_ms)
 
 #define SMALL 2 /* The index of the node with the small disk. */
 
-/* The free space that statvfs(2) reports is limited by the fullest disk that a node has heard of. */
+/* The free space that statvfs(2) reports is limited by the fullest disk that a node has heard
+ * of. */
 static bool knows_small_disk(void *mount)
 {
 	struct statvfs st;
