@@ -1,19 +1,31 @@
-/* page_inval.c: the queue of inodes with stale pages, and the thread that invalidates them. */
+/* page_inval.c: the queues of inodes with stale pages, and the threads that invalidate them. */
 #include "fs/cache/page_inval.h"
 
 #include "fs/cache/mapping.h"
+#include "fs/fuse/handle.h"
 
 #include "base/thread.h"
 
 #include <stdlib.h>
 
-struct page_inval {
-	struct fs *fs;
+/* Users' mappings are spread by uid over this many queues. One more queue takes all other files. */
+#define USER_QUEUES 7u
+
+struct page_queue {
+	struct page_inval *all;
 	pthread_t thread;
-	pthread_mutex_t lock; /* This lock guards the fields below. */
 	pthread_cond_t more;
 	struct inode *first; /* The queue holds a reference to each inode in it. */
 	struct inode **last;
+};
+
+struct page_inval {
+	struct fs *fs;
+	size_t threads;       /* The number of threads that were started. */
+	pthread_mutex_t lock; /* This lock guards the fields below. */
+	struct page_queue queues[1 + USER_QUEUES];
+	size_t unfinished; /* The number of invalidations that are queued or running. */
+	pthread_cond_t finished;
 	bool ending;
 };
 
@@ -29,25 +41,39 @@ void page_inval_attr(struct fs *fs, struct inode *n)
 	fuse_lowlevel_notify_inval_inode(fs->session, inode_id(&fs->inodes, n), -1, 0);
 }
 
+/* Chooses the queue of an inode. The caller holds n->file.lock. */
+static struct page_queue *page_queue_of(struct page_inval *p, const struct inode *n)
+{
+	for (const struct handle *h = LIST_FIRST(&n->writing); h; h = LIST_NEXT(h, writing))
+		if (h->mappable && h->uid != 0)
+			return &p->queues[1 + h->uid % USER_QUEUES];
+	return &p->queues[0];
+}
+
+/* The caller holds n->file.lock. */
+static void page_inval_enqueue(struct page_inval *p, struct inode *n)
+{
+	struct page_queue *q = page_queue_of(p, n);
+
+	inode_hold(&p->fs->inodes, n);
+	pthread_mutex_lock(&p->lock);
+	n->drop_next = NULL;
+	*q->last = n;
+	q->last = &n->drop_next;
+	p->unfinished++;
+	pthread_cond_signal(&q->more);
+	pthread_mutex_unlock(&p->lock);
+}
+
 void page_inval(struct fs *fs, struct inode *n)
 {
-	struct page_inval *p = fs->page_inval;
-
-	/* The invalidation thread no longer exists when the daemon closes leftover handles after
+	/* The invalidation threads no longer exist when the daemon closes leftover handles after
 	 * the unmount. */
-	if (!p)
+	if (!fs->page_inval)
 		return;
-	n->dropping = true;
-	pthread_mutex_lock(&p->lock);
-	if (!n->drop_queued) {
-		n->drop_queued = true;
-		inode_hold(&fs->inodes, n);
-		n->drop_next = NULL;
-		*p->last = n;
-		p->last = &n->drop_next;
-		pthread_cond_signal(&p->more);
-	}
-	pthread_mutex_unlock(&p->lock);
+	if (!n->dropping)
+		page_inval_enqueue(fs->page_inval, n);
+	n->dropping = n->drop_due = true;
 }
 
 void page_inval_await(struct request *rq, struct inode *n, request_step *next)
@@ -70,17 +96,18 @@ void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 }
 
 /* Waits for the next queued inode. Returns NULL when the thread must exit. */
-static struct inode *page_inval_dequeue(struct page_inval *p)
+static struct inode *page_inval_dequeue(struct page_queue *q)
 {
+	struct page_inval *p = q->all;
+
 	pthread_mutex_lock(&p->lock);
-	while (!p->first && !p->ending)
-		pthread_cond_wait(&p->more, &p->lock);
-	struct inode *n = p->first;
+	while (!q->first && !p->ending)
+		pthread_cond_wait(&q->more, &p->lock);
+	struct inode *n = q->first;
 	if (n) {
-		p->first = n->drop_next;
-		if (!p->first)
-			p->last = &p->first;
-		n->drop_queued = false;
+		q->first = n->drop_next;
+		if (!q->first)
+			q->last = &q->first;
 	}
 	pthread_mutex_unlock(&p->lock);
 	return n;
@@ -111,12 +138,31 @@ static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint
 	fuse_lowlevel_notify_inval_inode(p->fs->session, id, (off_t)size - 1, 1);
 }
 
+static void resume_requests(struct request *answers, const struct stat *st)
+{
+	while (answers) {
+		struct request *rq = answers;
+		answers = rq->queued;
+		rq->queued = NULL;
+		rq->attr = *st;
+		rq->after(rq, 0);
+	}
+}
+
+/* Invalidates the pages, and resumes the requests that have waited since before the start. Those
+ * requests must not wait for a later invalidation too, because a user can cause invalidations
+ * without end. If another is due, they get the attributes from the start, which fit the pages. */
 static void drop_pages(struct page_inval *p, struct inode *n)
 {
-	struct request *answers = NULL;
+	struct request *later = NULL;
+	struct stat st;
 	uint8_t last = 0;
 
 	pthread_mutex_lock(&n->file.lock);
+	struct request *earlier = n->answers;
+	n->answers = NULL;
+	n->drop_due = false;
+	file_stat(&n->file, &st);
 	uint64_t size = file_size(&n->file);
 	bool grown = n->mapping.grown;
 	n->mapping.grown = false;
@@ -131,32 +177,35 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	 * showing set-ID bits, and later lookups get a new inode. */
 	if (n->executors)
 		n->apart = n->file.changed_while_run = true;
-	pthread_mutex_lock(&p->lock);
-	if (!n->drop_queued) {
+	if (n->file.changed_while_run)
+		st.st_mode = mode_without_privileges(st.st_mode);
+	if (n->drop_due) {
+		page_inval_enqueue(p, n);
+	} else {
 		n->dropping = false;
 		mapping_drop_bases(n);
-		answers = n->answers;
+		later = n->answers;
 		n->answers = NULL;
-		for (struct request *rq = answers; rq; rq = rq->queued)
-			file_stat(&n->file, &rq->attr);
+		file_stat(&n->file, &st);
 	}
-	pthread_mutex_unlock(&p->lock);
 	pthread_mutex_unlock(&n->file.lock);
-	while (answers) {
-		struct request *rq = answers;
-		answers = rq->queued;
-		rq->queued = NULL;
-		rq->after(rq, 0);
-	}
+	resume_requests(later, &st);
+	resume_requests(earlier, &st);
 	inode_put(&p->fs->inodes, n);
 }
 
 static void *page_inval_main(void *arg)
 {
-	struct page_inval *p = arg;
+	struct page_queue *q = arg;
+	struct page_inval *p = q->all;
 
-	for (struct inode *n = page_inval_dequeue(p); n; n = page_inval_dequeue(p))
+	for (struct inode *n = page_inval_dequeue(q); n; n = page_inval_dequeue(q)) {
 		drop_pages(p, n);
+		pthread_mutex_lock(&p->lock);
+		if (--p->unfinished == 0)
+			pthread_cond_signal(&p->finished);
+		pthread_mutex_unlock(&p->lock);
+	}
 	return NULL;
 }
 
@@ -167,15 +216,19 @@ int page_inval_start(struct fs *fs)
 	if (!p)
 		abort();
 	p->fs = fs;
-	p->last = &p->first;
 	pthread_mutex_init(&p->lock, NULL);
-	pthread_cond_init(&p->more, NULL);
-	int error = thread_start(&p->thread, "page_inval", page_inval_main, p);
-	if (error) {
-		free(p);
-		return error;
-	}
+	pthread_cond_init(&p->finished, NULL);
 	fs->page_inval = p;
+	for (; p->threads <= USER_QUEUES; p->threads++) {
+		struct page_queue *q = &p->queues[p->threads];
+		*q = (struct page_queue){
+			.all = p, .more = PTHREAD_COND_INITIALIZER, .last = &q->first};
+		int error = thread_start(&q->thread, "page_inval", page_inval_main, q);
+		if (error) {
+			page_inval_end(fs);
+			return error;
+		}
+	}
 	return 0;
 }
 
@@ -186,11 +239,17 @@ void page_inval_end(struct fs *fs)
 	if (!p)
 		return;
 	pthread_mutex_lock(&p->lock);
+	/* One thread can add to the queue of another, so no thread exits before all are idle. */
+	while (p->unfinished)
+		pthread_cond_wait(&p->finished, &p->lock);
 	p->ending = true;
-	pthread_cond_signal(&p->more);
 	pthread_mutex_unlock(&p->lock);
-	pthread_join(p->thread, NULL);
-	pthread_cond_destroy(&p->more);
+	for (size_t i = 0; i < p->threads; i++) {
+		pthread_cond_signal(&p->queues[i].more);
+		pthread_join(p->queues[i].thread, NULL);
+		pthread_cond_destroy(&p->queues[i].more);
+	}
+	pthread_cond_destroy(&p->finished);
 	pthread_mutex_destroy(&p->lock);
 	free(p);
 	fs->page_inval = NULL;

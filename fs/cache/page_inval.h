@@ -1,9 +1,12 @@
-/* page_inval.h: a thread that invalidates a file's page cache after its content has changed.
+/* page_inval.h: threads that invalidate a file's page cache after its content has changed.
  *
  * The invalidation waits for reads in flight, so neither a worker nor a store thread may do it.
  * Until it is done, replies with the inode's attributes are delayed. Otherwise the kernel could
  * combine the new size with an old page, and show zeros after the old end. An inode is queued at
- * most once. */
+ * most once.
+ *
+ * The kernel writes dirty mapped pages one by one before it drops them, which can take minutes. So
+ * files that a user may have mapped for writing have their own queues and threads. */
 #ifndef TALLY_FS_CACHE_PAGE_INVAL_H
 #define TALLY_FS_CACHE_PAGE_INVAL_H
 
@@ -11,16 +14,17 @@
 
 struct page_inval;
 
-/* Starts the thread that invalidates stale pages. Returns 0 or a negative errno. */
+/* Starts the threads that invalidate stale pages. Returns 0 or a negative errno. */
 int page_inval_start(struct fs *fs);
-/* Stops and joins the thread that invalidates stale pages, if it was started. That thread may be
+/* Stops and joins the threads that invalidate stale pages, if they were started. They may be
  * blocked in the kernel until the FUSE connection is closed. */
 void page_inval_end(struct fs *fs);
 
 /* Queues the invalidation of all pages of `n`. The caller holds n->file.lock. */
 void page_inval(struct fs *fs, struct inode *n);
-/* Calls `next` once the kernel has no stale pages of the file `n`. rq->attr then holds the file's
- * current attributes. The request or the kernel must hold a reference to `n`. */
+/* Calls `next` once the kernel has dropped the pages of the file `n` that are stale now. rq->attr
+ * then holds attributes that are no older than this call. The request or the kernel must hold a
+ * reference to `n`. */
 void page_inval_await(struct request *rq, struct inode *n, request_step *next);
 /* Invalidates only the attributes that the kernel has cached for the inode. It never blocks. */
 void page_inval_attr(struct fs *fs, struct inode *n);

@@ -240,13 +240,14 @@ struct inode {
 	int64_t superseded_ns;
 	/* True while a page invalidation is outstanding (page_inval.h). */
 	bool dropping;
+	/* True if a page invalidation was requested, and has not started yet. */
+	bool drop_due;
 	/* The requests whose attribute replies wait for the page invalidation. */
 	struct request *answers;
 	struct mapping mapping;
 
-	/* --- The queue of page invalidations. The lock in page_inval.c guards these fields. --- */
+	/* --- The queue of page invalidations. The lock in page_inval.c guards this field. --- */
 	struct inode *drop_next;
-	bool drop_queued;
 
 	/* --- Cached dentries and attributes. These fields need no lock. --- */
 	/* The monotonic time when the kernel last got any dentry for this inode. */

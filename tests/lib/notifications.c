@@ -1,4 +1,4 @@
-/* notifications.c: preloads tests/cluster/no_notifications.c into the daemons. */
+/* notifications.c: preloads libraries that intercept notifications into the daemons. */
 #include "tests/lib/notifications.h"
 
 #include "tests/lib/files.h"
@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct cluster *cluster_up_without_notifications(int count, const char *options)
+static struct cluster *cluster_up_with(const char *library, int count, const char *options)
 {
 	const char *binary = tallyfs_binary(), *slash = strrchr(binary, '/'),
 		   *asan = getenv("ASAN_OPTIONS");
@@ -15,9 +15,19 @@ struct cluster *cluster_up_without_notifications(int count, const char *options)
 	if (asan)
 		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
 	struct cluster *c = cluster_new(count, options);
-	assert_non_null(realpath(
-		path("%.*s/tests/cluster/no_notifications.so", (int)(slash - binary), binary),
-		c->preload));
+	assert_non_null(
+		realpath(path("%.*s/tests/cluster/%s.so", (int)(slash - binary), binary, library),
+			 c->preload));
 	cluster_start(c);
 	return c;
+}
+
+struct cluster *cluster_up_without_notifications(int count, const char *options)
+{
+	return cluster_up_with("no_notifications", count, options);
+}
+
+struct cluster *cluster_up_with_gate(int count, const char *options)
+{
+	return cluster_up_with("stalled_invalidation", count, options);
 }

@@ -7,5 +7,7 @@
 
 /* Like cluster_up, but the daemons never invalidate the kernel's names, attributes or pages. */
 struct cluster *cluster_up_without_notifications(int count, const char *options);
+/* Like cluster_up, but a test can stall invalidations (tests/cluster/stalled_invalidation.c). */
+struct cluster *cluster_up_with_gate(int count, const char *options);
 
 #endif
