@@ -23,6 +23,8 @@ struct lock_waits {
 	/* Guards this struct. Take it before the mutex of the store's lock table. */
 	pthread_mutex_t lock;
 	struct waiter_list parked;
+	/* The unlocks and cancellations that are running in the background. */
+	struct waiter_list background;
 	bool ended;
 	/* The last id that was given to a lock request, for the cluster's queue of lock waiters. */
 	uint64_t requests;
@@ -206,7 +208,30 @@ static struct request *background_lock_request(struct fs *fs, const struct lock_
 		abort();
 	*rq->ask = *ask;
 	rq->ask->rq = NULL;
+	pthread_mutex_lock(&fs->lock_waits->lock);
+	LIST_INSERT_HEAD(&fs->lock_waits->background, rq->ask, link);
+	pthread_mutex_unlock(&fs->lock_waits->lock);
 	return rq;
+}
+
+static void end_background_lock_request(struct request *rq)
+{
+	pthread_mutex_lock(&rq->fs->lock_waits->lock);
+	LIST_REMOVE(rq->ask, link);
+	pthread_mutex_unlock(&rq->fs->lock_waits->lock);
+	request_end(rq);
+}
+
+/* Returns whether a background request may still release locks of this owner on this file. */
+static bool release_is_outstanding(struct lock_waits *w, const struct lock *of)
+{
+	pthread_mutex_lock(&w->lock);
+	const struct lock_ask *ask = LIST_FIRST(&w->background);
+	while (ask && (ask->by_handle || ask->lock.ino != of->ino || ask->lock.kind != of->kind ||
+		       ask->lock.owner != of->owner || ask->lock.lease != of->lease))
+		ask = LIST_NEXT(ask, link);
+	pthread_mutex_unlock(&w->lock);
+	return ask != NULL;
 }
 
 static bool lock_is_unanswered(int error)
@@ -240,7 +265,7 @@ static void release_done(struct request *rq, int error)
 		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.lease);
 	if (rq->ask->uses_lease)
 		lock_lease_use(rq->fs->lock_lease, -1);
-	request_end(rq);
+	end_background_lock_request(rq);
 }
 
 static void release_submit(struct request *rq)
@@ -271,7 +296,7 @@ static void cancel_done(struct request *rq, int error)
 	else if (held && !caller && !rq->ask->had)
 		release_submit(rq);
 	else
-		request_end(rq);
+		end_background_lock_request(rq);
 }
 
 static void cancel_submit(struct request *rq)
@@ -443,6 +468,25 @@ static void lock_command_done(struct request *rq, int error)
 	finish_lock_request(rq, error);
 }
 
+/* Sends the lock command. An earlier call of the same owner may have given up, and left a release
+ * in the background. That release would take the new lock away, so it must end first. Meanwhile
+ * this request waits for commands that do nothing: cancellations of its own unused id. */
+static void lock_after_releases(struct request *rq, int error)
+{
+	struct lock_ask *ask = rq->ask;
+	bool behind = release_is_outstanding(rq->fs->lock_waits, &ask->lock);
+	struct command c = lock_command_of(rq, behind ? COMMAND_LOCK_CANCEL : COMMAND_LOCK);
+
+	if (!error && behind && request_age_ns(rq) > store_settings(rq->fs->store)->timeout_ns)
+		error = -ETIMEDOUT;
+	if (error) {
+		finish_lock_request(rq, error);
+		return;
+	}
+	c.lock_flags = ask->waits && !behind ? LOCK_WAITS : 0;
+	request_submit(rq, &c, behind ? lock_after_releases : lock_command_done);
+}
+
 static void submit_lock_command(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -454,10 +498,8 @@ static void submit_lock_command(struct request *rq, int error)
 		return;
 	}
 	ask->lock.ino = rq->inode->ino;
-	struct command c = lock_command_of(rq, COMMAND_LOCK);
-	c.lock_flags = ask->waits ? LOCK_WAITS : 0;
 	rq->impatient = ask->waits;
-	request_submit(rq, &c, lock_command_done);
+	lock_after_releases(rq, 0);
 }
 
 static bool handle_lost(const struct fs *fs, struct handle *h)
@@ -601,7 +643,7 @@ static void unlock_settled(struct request *rq, int error)
 	else if (lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease))
 		release_submit(rq);
 	else
-		request_end(rq);
+		end_background_lock_request(rq);
 }
 
 static void unlock_later(const struct request *rq)

@@ -741,6 +741,33 @@ static void a_killed_process_has_no_fcntl_lock_once_it_has_ended(void **state)
 	close_all(fds);
 }
 
+/* The first request is granted after its timeout, and the mount then releases that lock. */
+static void a_lock_that_is_requested_again_after_a_timeout_is_kept(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "election=2s,timeout=1s,lock_ttl=60s");
+	int fds[3], here = cluster_leader(c), there = (here + 1) % 3, third = (here + 2) % 3;
+	struct waiter again;
+	open_everywhere(c, "f", fds);
+	/* Another lock keeps the mount's lock lease alive. */
+	int other = open_on(c, here, "g", O_RDWR | O_CREAT);
+	assert_int_equal(whole(other, LOCK_EX), 0);
+	node_stop(c, there);
+	node_stop(c, third);
+	assert_int_equal(whole(fds[here], LOCK_EX), -ETIMEDOUT);
+	waiter_start(&again, fds[here], false);
+	node_continue(c, there);
+	node_continue(c, third);
+	waiter_join(&again);
+	cluster_agree(c);
+	if (again.result == -ETIMEDOUT)
+		again.result = whole(fds[here], LOCK_EX);
+	assert_int_equal(again.result, 0);
+	assert_int_equal(whole(fds[there], LOCK_EX | LOCK_NB), -EWOULDBLOCK);
+	close(other);
+	close_all(fds);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -750,6 +777,7 @@ int main(void)
 		CLUSTER_TEST(open_file_descriptions_that_wait_for_each_other_are_no_deadlock),
 		CLUSTER_TEST(waiters_get_it_in_the_order_of_asking),
 		CLUSTER_TEST(a_waiter_can_be_interrupted),
+		CLUSTER_TEST(a_lock_that_is_requested_again_after_a_timeout_is_kept),
 		CLUSTER_TEST(flock_1_is_a_mutex_on_all_nodes),
 		CLUSTER_TEST(flock_1_is_a_mutex_on_serial_mounts),
 		CLUSTER_TEST(whoever_comes_second_opens_the_lock_file_that_the_first_one_made),
