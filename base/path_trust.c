@@ -38,8 +38,8 @@ static int check_owner(const struct check *c, const char *path, uid_t owner)
 	if (path_trust_user(owner))
 		return 0;
 	snprintf(c->why, c->why_size,
-		 "%s belongs to user %u, who could mislead root: use a path that only root can "
-		 "change",
+		 "%s belongs to user %u, who could mislead root: use another path, run this "
+		 "command as that user, or chown it to root if you trust its content",
 		 path, (unsigned)owner);
 	return -EPERM;
 }

@@ -173,6 +173,11 @@ static int prepare_data(struct daemon *d)
 		snprintf(d->why, WHY_SIZE, "DATA %s is not writable: %s", path, strerror(errno));
 		return -errno;
 	}
+	if (geteuid() == 0 && st.st_uid != 0 && getenv("SUDO_UID"))
+		log_warn("DATA %s belongs to user %u, so root can't start this node at boot: chown "
+			 "it "
+			 "to root",
+			 path, (unsigned)st.st_uid);
 	return 0;
 }
 

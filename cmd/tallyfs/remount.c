@@ -15,15 +15,14 @@
 
 /*
  * Reads the options of the daemon that uses DATA from /proc. Returns false if no daemon is found,
- * for example if `data` is only the fsname= of the mount. A daemon in another user's DATA does
- * not count, because that user could choose allow_suid for root's remount.
+ * for example if `data` is only the fsname= of the mount.
  */
 static bool read_running_options(const char *data, struct options *out)
 {
 	static char line[COMMAND_LINE_MAX];
 	char path[64], why[256];
 	char *argv[ARGUMENTS_MAX + 1] = {NULL};
-	int argc = 0, pid = path_trust_content(data, NULL, 0) == 0 ? pidfile_read_pid(data) : 0;
+	int argc = 0, pid = pidfile_read_pid(data);
 
 	snprintf(path, sizeof(path), "/proc/%d/cmdline", pid);
 	FILE *f = pid > 0 ? fopen(path, "re") : NULL;
@@ -41,7 +40,9 @@ int remount(const struct options *o, int argc, char **argv, char *why, size_t wh
 	struct options wanted = *o;
 	char words[OPTIONS_WORDS_MAX];
 
-	if (read_running_options(o->data, &running)) {
+	/* A user who can change DATA could choose allow_suid for root's remount. */
+	int untrusted = path_trust_content(o->data, why, why_size);
+	if (!untrusted && read_running_options(o->data, &running)) {
 		int error = options_check_remount(argc, argv, &running, why, why_size);
 		if (error)
 			return error;
@@ -54,6 +55,10 @@ int remount(const struct options *o, int argc, char **argv, char *why, size_t wh
 		wanted.allow_dev = running.allow_dev;
 		wanted.read_only |= running.store.upstreams_count > 0;
 	}
+	if (untrusted == -EPERM)
+		log_warn("%s. Until then, a remount ignores changed options of tallyfs, and keeps "
+			 "allow_suid and allow_dev only if you give them again",
+			 why);
 	log_setup(o->name, LOG_LEVEL_WARN, true);
 	options_warn_ignored(&wanted);
 	options_mount_words(&wanted, words);

@@ -2,6 +2,7 @@
 #include "store/rpc/address.h"
 
 #include "base/host_port.h"
+#include "base/path_trust.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -57,16 +58,17 @@ int address_ipc_url(const char *data, char *url, int *dir_fd)
 	return 0;
 }
 
-/* A name without a slash counts only if it belongs to root or the caller. Otherwise a user who can
- * write the working directory could plant a socket that gets the requests for a host. */
+/* A name without a slash counts only if it belongs to root or the caller, also through sudo.
+ * Otherwise another user could make a directory named like a host, and get its requests. */
 static bool is_directory(const char *path)
 {
 	struct stat st;
 
-	if (lstat(path, &st) != 0 ||
-	    (!strchr(path, '/') && st.st_uid != 0 && st.st_uid != geteuid()))
+	if (lstat(path, &st) != 0)
 		return false;
-	return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
+	bool own = geteuid() == 0 ? path_trust_user(st.st_uid)
+				  : st.st_uid == 0 || st.st_uid == geteuid();
+	return (own || strchr(path, '/')) && stat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
 bool address_is_local(const char *text)
@@ -119,7 +121,7 @@ int address_parse(const char *text, size_t size, struct address *out, char *why,
 	if (rc) {
 		snprintf(why, why_size,
 			 "endpoint \"%.*s\" is neither HOST:PORT, HOST:PORT*WEIGHT nor a data "
-			 "directory",
+			 "directory; write another user's directory as ./NAME",
 			 (int)size, text);
 		free(a.text);
 		return rc;

@@ -138,7 +138,9 @@ int ctl_leave(struct ctl *ctl)
 	/* Whoever controls DATA chooses the process that gets the signal. */
 	int error = path_trust_content(ctl->options->endpoints, why, sizeof(why));
 	if (error == -EPERM) {
-		ctl_message("%s", why);
+		ctl_message(
+			"%s. Or stop the node, and run tallyctl member remove on another member",
+			why);
 		return CTL_REFUSED;
 	}
 	bool local = !error && realpath(ctl->options->endpoints, data);

@@ -270,6 +270,19 @@ int setup_finish(struct setup *s)
 	return write_config(s, NULL);
 }
 
+/* Gives root a DATA that the caller of sudo(8) has made. A service runs without sudo, so its daemon
+ * would refuse that DATA. */
+static int claim_data(const char *data)
+{
+	struct stat st;
+
+	if (geteuid() != 0 || !getenv("SUDO_UID") || stat(data, &st) != 0 || st.st_uid == 0 ||
+	    chown(data, 0, (gid_t)-1) == 0)
+		return CTL_DONE;
+	ctl_message("cannot chown %s to root (%s): give another --data", data, strerror(errno));
+	return CTL_REFUSED;
+}
+
 int setup_start(struct setup *s)
 {
 	const struct service_conf *c = &s->config;
@@ -277,6 +290,8 @@ int setup_start(struct setup *s)
 
 	if (status == CTL_DONE)
 		status = check_trust(datadir_protect, c->data);
+	if (status == CTL_DONE)
+		status = claim_data(c->data);
 	if (status == CTL_DONE && c->mountpoint[0])
 		status = keep_local_files(s);
 	if (status == CTL_DONE)

@@ -97,9 +97,50 @@ static void remount_takes_no_options_from_a_user(void **state)
 	says("mkdir u; give u; ln -s /bin/sh u/tallyfs; echo 'echo $$ >lock; kill -STOP $$' >u/d\n"
 	     "(cd u; exec ./tallyfs d m -o allow_suid) &\n"
 	     "until [ -s u/lock ]; do sleep .01; done\n"
-	     "${ctl%ctl}fs u $m1 -o remount || :; kill -9 $!; findmnt -no OPTIONS $m1 | grep -c "
+	     "${ctl%ctl}fs u $m1 -o remount 2> /dev/null || :; kill -9 $!; findmnt -no OPTIONS $m1 "
+	     "| grep -c "
 	     "nosuid",
 	     "1\n");
+}
+
+static void remount_warns_if_it_does_not_trust_the_running_options(void **state)
+{
+	(void)state;
+	without_nodes();
+	says("mkdir -m 775 open; mkdir m; fs() { ${ctl%ctl}fs open/d m -o $1 2>&1; }\n"
+	     "fs allow_suid > /dev/null; fs remount,ro | grep -c allow_suid || :; stop open/d",
+	     "1\n");
+}
+
+/* At boot the daemon starts without sudo, and then refuses a DATA of that user. */
+static void a_node_that_was_set_up_with_sudo_starts_without_it(void **state)
+{
+	(void)state;
+	without_nodes();
+	says("mkdir d; give d; SUDO_UID=4711 unshare -n sh -c \"ip link set lo up; $ctl init m "
+	     "--no-service --timeout 30s --address 127.0.0.1 --config etc --data d\" > /dev/null\n"
+	     "stop d; stat -c %u d",
+	     "0\n");
+	says("mkdir e; give e; export SUDO_UID=4711; node e 2>&1 | grep -c 'at boot'", "1\n");
+}
+
+static void an_endpoint_may_be_a_directory_of_the_user_who_called_sudo(void **state)
+{
+	(void)state;
+	without_nodes();
+	says("mkdir d; give d; export SUDO_UID=4711; ${ctl%ctl}fs d -o nomount 2> /dev/null\n"
+	     "$ctl --timeout 30s --endpoints d member list > /dev/null && echo found; stop d",
+	     "found\n");
+}
+
+static void a_refusal_names_a_way_out(void **state)
+{
+	(void)state;
+	without_nodes();
+	refuses("mkdir u; give u; touch u/node; $ctl recover u", 1, "as that user");
+	refuses("$ctl --endpoints u status", 2, "./");
+	refuses("mkdir -m 775 open; mkdir open/d; $ctl --endpoints open/d leave", 1,
+		"member remove");
 }
 
 static void adopt_links_nothing_that_a_user_can_replace(void **state)
@@ -160,6 +201,10 @@ int main(void)
 		STORY(init_takes_nothing_from_a_user),
 		STORY(a_directory_named_like_a_host_is_no_node),
 		STORY(remount_takes_no_options_from_a_user),
+		STORY(remount_warns_if_it_does_not_trust_the_running_options),
+		STORY(a_node_that_was_set_up_with_sudo_starts_without_it),
+		STORY(an_endpoint_may_be_a_directory_of_the_user_who_called_sudo),
+		STORY(a_refusal_names_a_way_out),
 		STORY(adopt_links_nothing_that_a_user_can_replace),
 		STORY(a_link_in_tmp_is_not_followed_if_its_owner_removes_it_in_time),
 		STORY(recover_keeps_the_identity_closed_whatever_the_umask),
