@@ -44,7 +44,7 @@ static int check_owner(const struct check *c, const char *path, uid_t owner)
 	return -EPERM;
 }
 
-/* The group bits also show whether an ACL lets any user write. */
+/* On a file with an ACL, the group bits are the ACL's mask. So this test covers ACLs too. */
 static bool is_open_to_others(const struct stat *st)
 {
 	return st->st_mode & (S_IWGRP | S_IWOTH);

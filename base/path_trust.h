@@ -16,9 +16,9 @@
  * because a user namespace shows the real root under another ID. */
 bool path_trust_user(uid_t user);
 /*
- * Checks all directories and symlinks that lead to `path`. Its last name may belong to any user,
- * except in a sticky directory. A missing name ends the check with success. In a sticky directory,
- * a user can then still create that name, so check again after creating it.
+ * Checks all directories and symlinks that lead to `path`. The last component may belong to any
+ * user, unless its directory is sticky. The check succeeds at the first missing component. In a
+ * sticky directory, another user can still create that component, so check again after creating it.
  */
 int path_trust_parents(const char *path, char *why, size_t why_size);
 /* Checks only that the last name of `path`, if it exists, belongs to a trusted user. A symlink is

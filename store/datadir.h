@@ -31,8 +31,8 @@ void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_B
 bool datadir_has(const char *data, const char *folder);
 
 /* If the caller is root, refuses an existing DATA that another user controls or has put files into,
- * and takes the right to write DATA from other users. Errors are those of datadir_lock, which calls
- * this function. */
+ * and removes the write permission of group and others from DATA. Errors are those of
+ * datadir_lock, which calls this function. */
 int datadir_protect(const char *data, char *why, size_t why_size);
 /* Creates DATA if it is missing, and takes a flock(2) on DATA/lock, which closing *fd releases. On
  * failure, returns a negative errno and writes one line to `why`. -EBUSY means that DATA is in

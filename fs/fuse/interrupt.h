@@ -9,8 +9,8 @@
  * answered. So a caught signal interrupts only a request that takes unusually long.
  *
  * The kernel sends FUSE_INTERRUPT only once for a request, and also for ptrace(2), the freezer and
- * io_uring. A wait without a time limit that goes on afterwards must look for later signals itself.
- * Otherwise not even SIGKILL would end the caller. */
+ * io_uring. If a request without a time limit keeps waiting afterwards, the daemon must poll for
+ * later signals. Otherwise not even SIGKILL would end the caller. */
 #ifndef TALLY_FS_FUSE_INTERRUPT_H
 #define TALLY_FS_FUSE_INTERRUPT_H
 

@@ -276,8 +276,8 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 	if (error)
 		return error;
 	charge_dirty_bytes(f);
-	/* An emptied file has no bytes of earlier writers, so they no longer pay for it. Their
-	 * write must still clear set-ID bits. */
+	/* An emptied file has no bytes of earlier writers, so their quota is not charged. The
+	 * writer of a set-ID file stays recorded, because that write must clear the bits. */
 	if (size == 0 && f->st.st_mode == mode_without_privileges(f->st.st_mode))
 		f->writer = 0;
 	changed_by(f, uid);
@@ -408,9 +408,9 @@ void file_command(const struct file *f, struct command *c)
 		c->author.known = f->sent_writer != 0;
 		c->author.uid = f->sent_writer;
 	} else {
-		/* The user who changed the content pays, even if another user's call has started
-		 * the writeback. A user who only set attributes does not pay for root's content,
-		 * but the log names that user. */
+		/* The quota of the user who changed the content is charged, even if another user's
+		 * call has started the writeback. A user who only set attributes does not pay for
+		 * root's content, but the log names that user. */
 		uint32_t setter = f->sent_attr.mask ? f->sent_attr.setter : 0;
 		c->author.known = true;
 		c->author.uid = f->sent_writer ? f->sent_writer : setter;

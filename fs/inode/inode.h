@@ -222,8 +222,8 @@ struct inode {
 	int64_t emptied_ns;
 	/* True if the file is on the dirty list. */
 	bool marked;
-	/* True if the pending changes have had their close(2), and no write(2) has followed. The
-	 * end of the mount commits such changes. */
+	/* True if the file was closed with changes still uncommitted, and no write(2) has
+	 * followed. An unmount commits such changes. */
 	bool close_deferred;
 	/* The monotonic time of the last write. */
 	int64_t written_ns;

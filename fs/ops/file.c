@@ -122,8 +122,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	/* No FLUSH may follow a page that was changed after the close, and an unmount can drop
-	 * RELEASE. So the page counts as closed, unless it joins unfinished changes. */
+	/* A mapped page can be written after close(2). No FLUSH follows, and an unmount can drop
+	 * the RELEASE. So this write counts as closed, unless other changes still await a close. */
 	bool closed =
 		file->writepage && h->flushed && (n->close_deferred || !file_pending(&n->file));
 	/* In `make > f`, make(1) turns on O_APPEND after the shell has truncated the file. Such

@@ -373,7 +373,8 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	pthread_mutex_lock(&n->file.lock);
 	rq->flags = rq->uid != 0 && rq->uid != n->file.st.st_uid;
 	pthread_mutex_unlock(&n->file.lock);
-	/* Another user's file is removed only by the newest permissions, also on a serial mount. */
+	/* Removing another user's file needs the directory's latest permissions. So even a serial
+	 * mount waits for a read barrier. */
 	if (rq->flags)
 		request_barrier(rq, unlink_check_created);
 	else

@@ -38,7 +38,8 @@ struct waiter {
 	struct stream *stream;
 	size_t size;
 	atomic_bool interrupted;
-	/* True if the read has outlasted its only FUSE_INTERRUPT (interrupt.h). */
+	/* True if the daemon has ignored the read's FUSE_INTERRUPT. The kernel sends no second
+	 * one. */
 	atomic_bool misses_signals;
 	struct waiter *next;
 };
@@ -89,9 +90,9 @@ struct streams {
 	uint32_t events;
 
 	/* Only the event thread uses the fields below. */
-	/* The time of the next look at the signals of reads with `misses_signals`, or 0. */
+	/* The time of the next signal check for reads with `misses_signals`, or 0. */
 	int64_t signal_check_ns;
-	bool checks_signals; /* True during that look. */
+	bool checks_signals; /* True during that check. */
 };
 
 static bool rev_less(struct rev a, struct rev b)

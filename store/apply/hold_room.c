@@ -2,7 +2,7 @@
  *
  * close(2) has reported success for a held save, so its publication must not fail for lack of
  * space. But other machines can make the publication larger: they can rename, shrink, fill or link
- * the file. So a save reserves the most that its file can need under its current number of names.
+ * the file. So a save reserves the most that its file can need with its current link count.
  * Only a link or an append can raise that amount, and such a command must pay for the rise.
  *
  * Nothing is reserved for the holes that a truncation stores. They take 1/800 of the live data
@@ -44,7 +44,7 @@ static uint64_t hold_name_max(void)
  * file's paths, content and attributes. `r` is the file's record after the write. */
 static uint64_t hold_worst_case(const struct command *c, const struct record *r)
 {
-	/* A new file also needs the record of its directory, and one day a tombstone. */
+	/* A new file also needs the record of its directory, and a tombstone for its deletion. */
 	uint64_t names = MAX(r->nlink, 1) + (write_by_ino(c) ? 0 : 2);
 	/* Unless the write empties the file, other writers can fill up its last block. */
 	uint64_t content = c->truncate_to == 0 ? cost_of_content(r)
@@ -56,8 +56,8 @@ static uint64_t hold_worst_case(const struct command *c, const struct record *r)
 }
 
 /* Returns the space that a held save reserves once the WRITE `c` has been added to it. Root's saves
- * keep to no share, and a placeholder (WRITE_MARK) has no data to publish. So these reserve only
- * what they would need now. */
+ * have no per-user limit, and a placeholder (WRITE_MARK) has no data to publish. So these reserve
+ * only what they would need now. */
 static struct hold_room hold_room_of(const struct plan *p, const struct command *c)
 {
 	const struct plan_cost *now = &p->cost;

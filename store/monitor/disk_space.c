@@ -69,8 +69,8 @@ uint64_t disk_log_growth_max(const struct disk_measurement *d)
 		return UINT64_MAX;
 	uint64_t room = beyond(d->free + d->reusable, d->buffered + SEGMENTS_MORE * segment);
 	uint64_t most = MAX(beyond(log_allowance(d) + segment, d->log), room / LOG_GROWTH_SHARE);
-	/* If all applied entries are durable, waiting frees nothing. The rest of the log may need
-	 * another entry before it is committed. */
+	/* If all applied entries are durable, waiting frees nothing. The log must then accept
+	 * entries, because Raft may need a new entry to commit the earlier ones. */
 	return d->flushed ? MAX(most, segment) : most;
 }
 
@@ -263,7 +263,7 @@ static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_st
 }
 
 /* Returns what the count of all bytes ever stored (apply_written) was one to two DISK_FORGET_NS
- * ago. A member is not charged for older writes, or a member that lags for good would stop all
+ * ago. A member is not charged for older writes, or a member that never catches up would stop all
  * writes. */
 static uint64_t written_long_ago(struct disk_monitor *m, uint64_t written, int64_t now_ns)
 {

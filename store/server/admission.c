@@ -323,8 +323,8 @@ bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid)
 	 * wait. Only the next measurement shows whether compaction can free enough. */
 	if (bytes > on_disks && written != atomic_load(&a->disks->written_last))
 		return true;
-	/* If the write would fit but for data that another member has not measured yet, wait
-	 * too. */
+	/* The write also waits if only recent writes make it too large. Another member's next disk
+	 * report may show that it fits. */
 	if (bytes > on_disks && bytes + disk_reserve(a, uid) <= atomic_load(&a->disks->spare))
 		return true;
 	bool fits =

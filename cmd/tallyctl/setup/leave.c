@@ -135,7 +135,7 @@ int ctl_leave(struct ctl *ctl)
 	char data[PATH_MAX], why[CLIENT_WHY_MAX];
 	unsigned voters = 0;
 
-	/* Whoever controls DATA chooses the process that gets the signal. */
+	/* A user who can change DATA/lock could choose the process that `leave` kills. */
 	int error = path_trust_content(ctl->options->endpoints, why, sizeof(why));
 	if (error == -EPERM) {
 		ctl_message(

@@ -94,7 +94,7 @@ static int make_directory(struct setup *s, const char *path, mode_t mode)
 		if (s->made_count < SETUP_MADE_MAX && (s->made[s->made_count] = strdup(part)))
 			s->made_count++;
 	}
-	/* In a sticky directory, a user may have made the name first. */
+	/* In a sticky directory, another user may have created `path` or a parent first. */
 	return check_trust(path_trust_parents, path);
 }
 

@@ -188,7 +188,7 @@ static void what_was_buffered_and_not_committed_is_gone_with_the_old_store(void 
 	assert_string_equal(content(p->behind, "a", 20), "x");
 }
 
-/* The disk monitor takes the rest of LMDB's file for free space. */
+/* The disk monitor counts the unused part of LMDB's file as free space. */
 static void the_used_space_is_that_of_the_snapshot_at_once(void **state)
 {
 	struct pair *p = *state;
