@@ -549,6 +549,23 @@ static void a_user_can_write_as_soon_as_it_is_mounted(void **state)
 	adopt(false);
 }
 
+/* The owner of the root directory could replace each of root's files in it, on all machines. */
+static void a_user_does_not_get_the_root_directory_of_a_used_store(void **state)
+{
+	(void)state;
+	struct cluster *c = folders_of_nobody();
+	adopt(true);
+	expect_shell(
+		path("cd %s; mkdir mnt; tallyfs data mnt; echo one > mnt/f; umount mnt", c->dir));
+	expect_ended();
+	expect_shell(path("cd %s; mv data mnt user; chown -R 65534 user", c->dir));
+	const char *out = expect_shell(
+		as_nobody(c, "tallyfs $DATA $MNT; stat -c %u $MNT $MNT/f; fusermount3 -u $MNT\n"));
+	assert_string_equal(out, "0\n0\n");
+	expect_ended();
+	adopt(false);
+}
+
 static void a_user_who_may_not_is_told_so_in_a_line(void **state)
 {
 	(void)state;
@@ -590,6 +607,7 @@ int main(void)
 		STORY(a_time_limit_for_requests_is_refused),
 		STORY(a_user_mounts_and_unmounts_it),
 		STORY(a_user_can_write_as_soon_as_it_is_mounted),
+		STORY(a_user_does_not_get_the_root_directory_of_a_used_store),
 		STORY(a_user_who_may_not_is_told_so_in_a_line),
 	};
 	return cmocka_run_group_tests(tests, enter_own_namespace, NULL);
