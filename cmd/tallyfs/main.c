@@ -174,9 +174,8 @@ static int prepare_data(struct daemon *d)
 		return -errno;
 	}
 	if (geteuid() == 0 && st.st_uid != 0 && getenv("SUDO_UID"))
-		log_warn("DATA %s belongs to user %u, so root can't start this node at boot: chown "
-			 "it "
-			 "to root",
+		log_warn("DATA %s belongs to user %u, so root can't start this node at boot: "
+			 "chown it to root",
 			 path, (unsigned)st.st_uid);
 	return 0;
 }
