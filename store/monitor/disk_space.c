@@ -137,12 +137,13 @@ const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, in
 }
 
 uint64_t disk_table_written_max(const struct disk_table *r, uint64_t written, uint64_t written_min,
-				int64_t now_ns)
+				int64_t silence_ns, int64_t now_ns)
 {
 	uint64_t most = UINT64_MAX;
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
 		const struct disk_table_entry *m = &r->members[i];
-		uint64_t seen = MAX(m->bytes.written, written_min);
+		bool silent = now_ns - m->heard_ns >= silence_ns;
+		uint64_t seen = MAX(m->bytes.written, silent ? written : written_min);
 		/* The bytes that the member has yet to store pass through its log first. */
 		if (is_known(m, now_ns))
 			most = MIN(most, seen + beyond(m->bytes.spare, beyond(written, seen)));
@@ -201,6 +202,9 @@ int disk_space_decode(struct span payload, struct free_space *out)
 #define TELL_NS INT64_C(1000000000)
 /* With more free disk space than this, a node reports to the other members only once a second. */
 #define PLENTY (UINT64_C(1) << 30)
+/* Root's writes wait this long for a silent member. The time is longer than TELL_NS, and shorter
+ * than the longest wait in throttle.c. */
+#define ROOT_SILENCE_NS INT64_C(1500000000)
 
 /* Returns the size of LMDB's file on disk. LMDB's own statistics lag behind during a commit. */
 static uint64_t store_bytes(const struct disk_monitor *m)
@@ -306,8 +310,10 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct
 	m->capacities[m->measurements++ % DISK_MEASUREMENTS] =
 		capacity == m->config->quota ? 0 : capacity;
 	uint64_t written_min = written_long_ago(m, written, now_ns);
-	atomic_store(&m->written_max,
-		     disk_table_written_max(&m->room, written, written_min, now_ns));
+	atomic_store(&m->written_max, disk_table_written_max(&m->room, written, written_min,
+							     DISK_FORGET_NS, now_ns));
+	atomic_store(&m->root_written_max, disk_table_written_max(&m->room, written, written_min,
+								  ROOT_SILENCE_NS, now_ns));
 	m->written_last = written;
 	atomic_store(&m->known, true);
 	return true;

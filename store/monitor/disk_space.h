@@ -77,9 +77,10 @@ void disk_table_retain(struct disk_table *r, const struct raft_members *members,
 const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
 /* Returns the count of all bytes ever stored (apply_written) at which the first member's disk is
  * full. `written` is the present count. Each member is assumed to have stored at least
- * `written_min` bytes. */
+ * `written_min` bytes. A member that has been silent for `silence_ns` is assumed to have stored all
+ * bytes. */
 uint64_t disk_table_written_max(const struct disk_table *r, uint64_t written, uint64_t written_min,
-				int64_t now_ns);
+				int64_t silence_ns, int64_t now_ns);
 
 /* Returns the limit that the members' disks set for live data plus history, or UINT64_MAX for none.
  * `used` is the current size of both, and `compact_rev` is the compact revision. A disk of which
@@ -132,9 +133,11 @@ struct disk_monitor {
 	atomic_uint_fast64_t live; /* The size of the live data at the last measurement. */
 	/* The limit for live data plus history, or 0 for no limit. */
 	atomic_uint_fast64_t capacity;
-	/* A disk is full for root when the count of all bytes ever stored (apply_written) reaches
-	 * this value. */
+	/* A disk is full when the count of all bytes ever stored (apply_written) reaches this
+	 * value. */
 	atomic_uint_fast64_t written_max;
+	/* The same limit for root's writes, which a member that has just died must not stop. */
+	atomic_uint_fast64_t root_written_max;
 	/* The count of all bytes ever stored (apply_written) at the last disk measurement. */
 	atomic_uint_fast64_t written_last;
 

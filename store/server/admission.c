@@ -70,6 +70,8 @@ static uint64_t disk_written_max(const struct admission *a, uint32_t uid)
 {
 	if (!atomic_load(&a->disks->known))
 		return UINT64_MAX;
+	if (uid == 0)
+		return atomic_load(&a->disks->root_written_max);
 	return beyond(atomic_load(&a->disks->written_max), disk_reserve(a, uid));
 }
 

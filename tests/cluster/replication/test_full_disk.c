@@ -307,6 +307,20 @@ static void a_small_follower_catches_up_after_a_burst(void **state)
 	await_health(c, -1, "ok");
 }
 
+static void root_writes_on_after_a_small_follower_has_died(void **state)
+{
+	(void)state;
+	static char data[1 << 20];
+	struct cluster *c = up_with_small_follower();
+	node_kill(c, SMALL);
+	for (int i = 0; i < 20; i++) {
+		memset(data, 'a' + i, sizeof(data));
+		assert_int_equal(
+			file_put(path("%s/often", c->nodes[0].mount), O_TRUNC, data, sizeof(data)),
+			0);
+	}
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -316,6 +330,7 @@ int main(void)
 		STORY(a_large_file_is_admitted_for_its_own_size),
 		STORY(history_makes_room_on_the_small_disk_of_a_follower),
 		STORY(a_small_follower_catches_up_after_a_burst),
+		STORY(root_writes_on_after_a_small_follower_has_died),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

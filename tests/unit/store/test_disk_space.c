@@ -171,12 +171,15 @@ static void writes_that_a_member_has_not_seen_count_against_its_disk(void **stat
 	(void)state;
 	disk_table_record(&r, 1, (struct free_space){.spare = 50, .written = 1000}, SECOND);
 	disk_table_record(&r, 2, (struct free_space){.spare = 80, .written = 900}, SECOND);
-	assert_int_equal(disk_table_written_max(&r, 900, 0, SECOND), 980);
+	assert_int_equal(disk_table_written_max(&r, 900, 0, SECOND, SECOND), 980);
 	/* Such writes count twice: for the log and for the store. */
-	assert_int_equal(disk_table_written_max(&r, 930, 0, SECOND), 950);
+	assert_int_equal(disk_table_written_max(&r, 930, 0, SECOND, SECOND), 950);
 	/* A member is not charged for writes that are long past. */
-	assert_int_equal(disk_table_written_max(&r, 1000, 980, SECOND), 1040);
-	assert_int_equal(disk_table_written_max(&r, 1000, 1000, SECOND), 1050);
+	assert_int_equal(disk_table_written_max(&r, 1000, 980, SECOND, SECOND), 1040);
+	assert_int_equal(disk_table_written_max(&r, 1000, 1000, SECOND, SECOND), 1050);
+	/* Nor is a member charged once it has been silent for the given time. */
+	assert_int_equal(disk_table_written_max(&r, 1000, 0, 2 * SECOND, 2 * SECOND), 900);
+	assert_int_equal(disk_table_written_max(&r, 1000, 0, 2 * SECOND, 3 * SECOND), 1050);
 }
 
 static void a_long_log_leaves_the_store_space_to_commit(void **state)
