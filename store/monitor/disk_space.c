@@ -202,6 +202,8 @@ int disk_space_decode(struct span payload, struct free_space *out)
 #define TELL_NS INT64_C(1000000000)
 /* With more free disk space than this, a node reports to the other members only once a second. */
 #define PLENTY (UINT64_C(1) << 30)
+/* The free space that a node reports if its disk must not limit writes. Sums must not overflow. */
+#define NO_LIMIT (UINT64_C(1) << 60)
 /* Root's writes wait this long for a silent member. The time is longer than TELL_NS, and shorter
  * than the longest wait in throttle.c. */
 #define ROOT_SILENCE_NS INT64_C(1500000000)
@@ -244,6 +246,8 @@ static void broadcast_free_space(struct disk_monitor *m, struct free_space bytes
 	if (!m->peers->net || (bytes.left > PLENTY && now_ns - m->sent_ns < TELL_NS))
 		return;
 	m->sent_ns = now_ns;
+	if (m->stuck)
+		bytes.left = bytes.spare = NO_LIMIT;
 	disk_space_encode(&w, bytes);
 	peers_broadcast(m->peers, PEER_DISK_SPACE, (struct span){w.data, w.size});
 	writer_free(&w);

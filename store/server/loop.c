@@ -496,6 +496,7 @@ static void watch_disk(struct store *s)
 static void check_disk_space(struct store *s, int64_t now_ns)
 {
 	struct mvcc_stats stats;
+	s->monitors.disks.stuck = snapshots_stuck(s->snapshots);
 	if (!disk_monitor_tick(&s->monitors.disks, s->writer, &stats, now_ns))
 		return;
 	quota_limit_holds(&s->admission, &stats);

@@ -73,13 +73,18 @@ static bool catch_up_describe(struct store *s, const struct raft_status *raft, c
 	uint64_t taken = 0, total = 0;
 	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &taken, &total);
+	bool stuck = atomic_load(&s->is_started) && snapshots_stuck(s->snapshots);
 	if (total > 0)
 		snprintf(out, size, "catching up: %" PRIu64 " %% of %.1f MB copied",
 			 taken < total ? taken * 100 / total : 100, (double)total / 1e6);
+	else if (stuck)
+		snprintf(out, size,
+			 "this node cannot catch up: check that its disk has room for a second "
+			 "copy of the store");
 	else if (!store_complete(s))
 		snprintf(out, size, "catching up: %" PRIu64 " of %" PRIu64 " log entries applied",
 			 mvcc_applied(s->mvcc), raft->log_last);
-	return total > 0 || !store_complete(s);
+	return total > 0 || stuck || !store_complete(s);
 }
 
 static void describe_full_disk(const struct store *s, const struct cluster_status *shown,

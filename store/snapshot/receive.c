@@ -32,6 +32,7 @@ struct receiver {
 	int64_t again_ns;
 	uint32_t attempts;
 	bool gap; /* True if a lost chunk has been requested again, and has not arrived yet. */
+	uint64_t stuck_at; /* See struct receiver_stats. */
 	char why[512];
 	struct writer payload; /* A reusable buffer for encoding frames. */
 };
@@ -118,6 +119,7 @@ static void fail_transfer(struct receiver *k, int error)
 {
 	const char *what = error == -EBADMSG ? "what was sent fails its checks" : strerror(-error);
 	receiver_log(k, "a snapshot could not be taken: %s", k->why[0] ? k->why : what);
+	k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
 	discard_transfer(k, TRANSFER_FAILED);
 }
 
@@ -295,7 +297,7 @@ int64_t receiver_deadline_ns(const struct receiver *k)
 
 void receiver_stats(const struct receiver *k, struct receiver_stats *out)
 {
-	*out = (struct receiver_stats){.id = k->id};
+	*out = (struct receiver_stats){.id = k->id, .stuck_at = k->stuck_at};
 	if (k->state == IDLE)
 		return;
 	out->bytes = k->load ? mvcc_load_progress(k->load)->bytes : k->manifest.bytes;

@@ -53,6 +53,8 @@ struct receiver_stats {
 	 * `bytes` includes them. */
 	uint64_t resumed_bytes;
 	uint64_t total_bytes; /* The estimated size of the whole snapshot. */
+	/* The first log index that this node had not applied when a transfer last failed, or 0. */
+	uint64_t stuck_at;
 };
 
 struct receiver;

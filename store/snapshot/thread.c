@@ -35,6 +35,7 @@ struct snapshots {
 	/* The number of bytes of the incoming snapshot that have been stored. */
 	_Atomic uint64_t taken;
 	_Atomic uint64_t total;
+	_Atomic uint64_t stuck_at; /* See struct receiver_stats. */
 
 	pthread_mutex_t mutex; /* The mutex guards all fields below. */
 	pthread_cond_t work;
@@ -227,6 +228,7 @@ static void process_input(struct snapshots *t, struct work *w)
 	receiver_stats(t->receiver, &stats);
 	atomic_store(&t->taken, stats.bytes);
 	atomic_store(&t->total, stats.total_bytes);
+	atomic_store(&t->stuck_at, stats.stuck_at);
 }
 
 static void *snapshot_thread_main(void *arg)
@@ -343,6 +345,11 @@ void snapshots_taken(const struct snapshots *t, uint64_t *taken, uint64_t *total
 {
 	*taken = atomic_load(&t->taken);
 	*total = atomic_load(&t->total);
+}
+
+bool snapshots_stuck(const struct snapshots *t)
+{
+	return mvcc_applied(t->config.mvcc) < atomic_load(&t->stuck_at);
 }
 
 void snapshots_deliver(struct snapshots *t, const struct snapshots_events *events)

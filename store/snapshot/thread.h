@@ -42,6 +42,9 @@ uint64_t snapshots_retain_index(const struct snapshots *t);
 /* Returns the bytes received so far, and the estimated size of the incoming snapshot. Both are 0
  * if no snapshot is being received. Any thread may call this. */
 void snapshots_taken(const struct snapshots *t, uint64_t *taken, uint64_t *total);
+/* Returns whether this node has failed to receive a snapshot, and has applied nothing since. Any
+ * thread may call this. */
+bool snapshots_stuck(const struct snapshots *t);
 
 /* The callbacks through which snapshots_deliver passes the thread's output to the replica loop. */
 struct snapshots_events {

@@ -321,6 +321,49 @@ static void root_writes_on_after_a_small_follower_has_died(void **state)
 	}
 }
 
+static bool log_is_trimmed(void *c)
+{
+	return node_number(c, 0, "wal_bytes") <= 8 << 20 &&
+	       node_number(c, 1, "wal_bytes") <= 8 << 20;
+}
+
+static bool has_no_room(void *mount)
+{
+	struct statvfs st;
+	return statvfs(mount, &st) == 0 && st.f_bavail == 0;
+}
+
+/* All disks are equal, and a snapshot does not fit beside the old store of the third node. */
+static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
+{
+	(void)state;
+	static char data[1 << 20];
+	struct cluster *c = up("size=40m", "allow_other");
+	char *m = c->nodes[0].mount;
+	for (int i = 0; i < 20; i++)
+		assert_int_equal(file_put(path("%s/%d", m, i), O_TRUNC, data, sizeof(data)), 0);
+	cluster_agree(c);
+	node_kill(c, 2);
+	cluster_leader(c);
+	/* Commands that apply refuses push the entries that the third node lacks out of the log. */
+	for (int i = 0; i < 200; i++) {
+		assert_int_equal(setxattr(path("%s/0", m), "user.none", data, 60000, XATTR_REPLACE),
+				 -1);
+		assert_int_equal(errno, ENODATA);
+	}
+	assert_true(wait_until(log_is_trimmed, c, CLUSTER_WAIT_MS));
+	node_start(c, 2);
+	await_health(c, 2, "this node cannot catch up: ");
+	fill_beside(c, 2);
+	assert_true(wait_until(has_no_room, c->nodes[2].mount, CLUSTER_WAIT_MS));
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(file_put(path("%s/more", m), O_TRUNC, data, sizeof(data)), 0);
+	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
+	assert_int_equal(mount(NULL, c->nodes[2].data, NULL, MS_REMOUNT, "size=96m"), 0);
+	await_health(c, -1, "ok");
+	cluster_agree(c);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -331,6 +374,7 @@ int main(void)
 		STORY(history_makes_room_on_the_small_disk_of_a_follower),
 		STORY(a_small_follower_catches_up_after_a_burst),
 		STORY(root_writes_on_after_a_small_follower_has_died),
+		STORY(a_member_without_room_for_a_snapshot_stops_no_writes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
