@@ -2,6 +2,7 @@
 #ifndef TALLY_STORE_SERVER_LOG_TRIM_H
 #define TALLY_STORE_SERVER_LOG_TRIM_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The log retains this many entries for absent members, within its newest WAL_KEEP_SEGMENTS
@@ -19,6 +20,8 @@ struct trim_facts {
 	/* The index of a snapshot that is being sent, or UINT64_MAX for none. */
 	uint64_t held;
 	uint64_t bytes; /* The size of the log. */
+	/* The log is about to fill this node's disk, so it retains nothing for a snapshot. */
+	bool cramped;
 };
 
 /* Returns the index below which log entries may be deleted. */

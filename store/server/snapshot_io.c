@@ -124,12 +124,16 @@ void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *
 {
 	struct wal_writer_stats stats;
 	wal_writer_stats(s->writer, &stats);
+	const struct disk_monitor *disks = &s->monitors.disks;
+	bool cramped =
+		atomic_load(&disks->log_is_long) && stats.bytes > atomic_load(&disks->own_free);
 	const struct trim_facts facts = {.last = status->log_last,
 					 .durable = mvcc_durable(s->mvcc),
 					 .everywhere = status->everywhere,
 					 .recent = stats.recent,
 					 .held = snapshots_retain_index(s->snapshots),
-					 .bytes = stats.bytes};
+					 .bytes = stats.bytes,
+					 .cramped = cramped};
 	uint64_t point = trim_point(&facts);
 	note_caught_up(s, status, facts);
 	if (stats.first > status->log_first)

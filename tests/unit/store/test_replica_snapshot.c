@@ -227,6 +227,9 @@ static void the_log_is_trimmed_to_what_somebody_may_yet_need(void **state)
 	/* Entries that the store would lose in a power cut are always retained. */
 	f.durable = 1000;
 	assert_int_equal(trim_point(&f), 1000);
+	/* Nor does a snapshot retain a log that is about to fill the disk. */
+	f = (struct trim_facts){.durable = 50, .everywhere = 40, .held = 20, .cramped = true};
+	assert_int_equal(trim_point(&f), 40);
 	f = (struct trim_facts){
 		.last = 500, .durable = 400, .everywhere = 0, .recent = 1, .held = UINT64_MAX};
 	assert_int_equal(trim_point(&f), 1);
