@@ -789,13 +789,14 @@ static void a_plain_save_is_one_log_entry(void **state)
 	assert_int_equal(node_number(c, 0, "applied_index"), before + 1);
 }
 
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+
 static const struct CMUnitTest hunts[] = {
 	STORY(a_users_held_save_survives_roots_flood),
 };
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(no_call_of_a_reader_publishes),
 		STORY(nor_does_a_reader_that_has_waited_for_an_earlier_save),
