@@ -7,7 +7,7 @@
  * record. Otherwise the daemon decides by the newest record and the caller's credentials.
  *
  * For requests that change the store, the state machine does this check (permission_attach). Root
- * passes every check. Any thread may call these functions. docs/security.md describes the
+ * passes every check. Any thread may call these functions. docs/security-details.md describes the
  * guarantees. */
 #ifndef TALLY_FS_CACHE_PERMISSION_H
 #define TALLY_FS_CACHE_PERMISSION_H

@@ -1,5 +1,6 @@
 /* Tests a program that keeps a directory locked, because it lists it into memory that faults
- * slowly. The daemon's threads that need this lock then block in the kernel (docs/security.md). */
+ * slowly. The daemon's threads that need this lock then block in the kernel
+ * (docs/security-details.md). */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
