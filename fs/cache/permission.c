@@ -345,7 +345,9 @@ void permission_revalidate(struct request *rq, request_step *next)
 
 bool permission_has_rewalked(const struct request *rq, const struct inode *n)
 {
-	int64_t sent_ns = rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL);
+	rewalk_visit(&rq->fs->rewalks, rq->pid, n->number);
+	int64_t sent_ns = rewalk_since(&rq->fs->rewalks, rq->pid,
+				       PERMISSION_SETTLE_NS + request_age_ns(rq), NULL);
 
 	if (sent_ns != 0 && n->rewalked_ns > sent_ns)
 		return true;
@@ -355,6 +357,7 @@ bool permission_has_rewalked(const struct request *rq, const struct inode *n)
 
 void permission_note_walk(const struct request *rq, struct inode *n)
 {
+	rewalk_visit(&rq->fs->rewalks, rq->pid, n->number);
 	if (rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) != 0)
 		n->rewalked_ns = clock_mono_ns();
 }

@@ -14,6 +14,7 @@ void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number)
 
 	slot->thread = thread;
 	slot->number = number;
+	slot->last_dir = 0;
 	slot->sent_ns = clock_mono_ns();
 }
 
@@ -27,6 +28,22 @@ int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t
 	return sent_ns != 0 && slot->thread == thread && clock_mono_ns() - sent_ns < limit_ns
 		       ? sent_ns
 		       : 0;
+}
+
+void rewalk_arrive(struct rewalks *t, pid_t thread, uint64_t number)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+
+	if (slot->sent_ns != 0 && slot->thread == thread)
+		slot->last_dir = number + 1;
+}
+
+void rewalk_visit(struct rewalks *t, pid_t thread, uint64_t number)
+{
+	uint64_t last_dir = rewalk_slot(t, thread)->last_dir;
+
+	if (last_dir != 0 && last_dir != number + 1)
+		rewalk_end(t, thread);
 }
 
 void rewalk_end(struct rewalks *t, pid_t thread)

@@ -21,6 +21,9 @@ struct rewalk {
 	/* The serial number (`number` in struct inode) of the inode for which the thread got
 	 * ESTALE. */
 	_Atomic uint64_t number;
+	/* The serial number of the directory in which the repeated walk has found its last name,
+	 * plus 1. It is 0 until then. */
+	_Atomic uint64_t last_dir;
 };
 
 /* The table of threads that recently got ESTALE. A zeroed table is empty. */
@@ -33,6 +36,13 @@ void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number);
 /* Returns when the thread got ESTALE, or 0 if that was not within the last `limit_ns`. Unless
  * `number` is NULL, it gets the number of the stale inode. */
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number);
+/* Records that the repeated walk has found its last name, in the directory with this `number`. The
+ * kernel looks that name up again if it had cached another inode for it. So the ESTALE is not
+ * forgotten yet. */
+void rewalk_arrive(struct rewalks *t, pid_t thread, uint64_t number);
+/* Forgets the ESTALE if the repeated walk has found its last name in another directory than
+ * `number`. A request for this directory then belongs to the thread's next system call. */
+void rewalk_visit(struct rewalks *t, pid_t thread, uint64_t number);
 /* Forgets that the thread got ESTALE. Call it when the thread's system call is complete. */
 void rewalk_end(struct rewalks *t, pid_t thread);
 

@@ -224,10 +224,11 @@ static void lookup_live(struct request *rq, int error)
 	}
 	/* The LOOKUP of a path's last name normally ends the kernel's retry of a call after ESTALE.
 	 * With stat=cached, the retry lasts until the OPEN (cached_name_check). */
-	if (error ? error != -ESTALE
-		  : there->kind != INODE_DIR && there->type != S_IFLNK &&
-			    !rq->fs->config.stat_cached)
+	if (error && error != -ESTALE)
 		permission_end_walk(rq);
+	else if (!error && there->kind != INODE_DIR && there->type != S_IFLNK &&
+		 !rq->fs->config.stat_cached)
+		rewalk_arrive(&rq->fs->rewalks, rq->pid, rq->inode->number);
 	if (error && rq->fs->config.stat_cached)
 		cached_name_lookup_failed(rq, error);
 	else if (error && error != -ESTALE)

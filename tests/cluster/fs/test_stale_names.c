@@ -535,12 +535,17 @@ static void a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old(
 		move(there, "link", "d", RENAME_EXCHANGE);
 		wrong += (i % 4 < 2 ? call_list(here) : call_read(here)) != (i % 2 ? WRONG : 0);
 	}
-	pid_t reader = begin_call(&s, &(struct call){.make = read_during_exchanges}, here);
+	/* With several readers, the kernel often looks the last name up twice in one walk. */
+	pid_t readers[4];
+	for (size_t i = 0; i < COUNT(readers); i++)
+		readers[i] = begin_call(&s, &(struct call){.make = read_during_exchanges}, here);
 	for (int i = 0; i < rounds(400); i++)
 		move(there, "link", "d", RENAME_EXCHANGE);
 	assert_int_equal(file_write(path("%s/end", there), "x"), 0);
-	assert_true(run_wait(reader, CLUSTER_WAIT_MS, &status));
-	assert_int_equal(status, 0);
+	for (size_t i = 0; i < COUNT(readers); i++) {
+		assert_true(run_wait(readers[i], CLUSTER_WAIT_MS, &status));
+		assert_int_equal(status, 0);
+	}
 	assert_int_equal(wrong, 0);
 }
 
