@@ -245,6 +245,8 @@ static void broadcast_free_space(struct disk_monitor *m, struct free_space bytes
 	struct writer w = {0};
 	if (!m->peers->net || (bytes.left > PLENTY && now_ns - m->sent_ns < TELL_NS))
 		return;
+	if (m->receives_snapshot && !m->stuck)
+		return;
 	m->sent_ns = now_ns;
 	if (m->stuck)
 		bytes.left = bytes.spare = NO_LIMIT;

@@ -111,6 +111,9 @@ struct disk_monitor {
 	/* This node can't catch up, so refusing writes would not help it. The node then reports
 	 * unlimited free space, so it sets no limit, like a member that is down. */
 	bool stuck;
+	/* This node is receiving a snapshot. It reports nothing meanwhile, because the second copy
+	 * of the store takes space only until the transfer ends. */
+	bool receives_snapshot;
 	int64_t sent_ns; /* The time at which this node last reported its free space. */
 	/* The most that live data plus history could take on the members' disks, for each disk
 	 * measurement of the last second. An item is 0 if the disks allowed more than quota=. */

@@ -496,6 +496,9 @@ static void watch_disk(struct store *s)
 static void check_disk_space(struct store *s, int64_t now_ns)
 {
 	struct mvcc_stats stats;
+	uint64_t taken, total;
+	snapshots_taken(s->snapshots, &taken, &total);
+	s->monitors.disks.receives_snapshot = total > 0;
 	s->monitors.disks.stuck = snapshots_stuck(s->snapshots);
 	if (!disk_monitor_tick(&s->monitors.disks, s->writer, &stats, now_ns))
 		return;
