@@ -1,7 +1,7 @@
 /*
  * Scans a local directory for `tallyctl publish`. The scan follows no symlink, even if a symlink
- * replaces a directory meanwhile. The owner, mode and content of a file come from one descriptor,
- * so a user who exchanges names during the scan can't mix those of two files.
+ * replaces a directory meanwhile. The owner, mode and content of a file come from one descriptor.
+ * So a rename during the scan can't give one file's content the owner or mode of another file.
  */
 #include "cmd/tallyctl/listing.h"
 

@@ -40,7 +40,8 @@ int remount(const struct options *o, int argc, char **argv, char *why, size_t wh
 	struct options wanted = *o;
 	char words[OPTIONS_WORDS_MAX];
 
-	/* A user who can change DATA could choose allow_suid for root's remount. */
+	/* The remount copies allow_suid from the process that DATA/lock names. So that process is
+	 * ignored if another user can change DATA. */
 	int untrusted = path_trust_content(o->data, why, why_size);
 	if (!untrusted && read_running_options(o->data, &running)) {
 		int error = options_check_remount(argc, argv, &running, why, why_size);

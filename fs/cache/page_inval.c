@@ -239,7 +239,8 @@ void page_inval_end(struct fs *fs)
 	if (!p)
 		return;
 	pthread_mutex_lock(&p->lock);
-	/* One thread can add to the queue of another, so no thread exits before all are idle. */
+	/* An invalidation thread can put an inode into another thread's queue. So no thread may
+	 * exit before all queues are empty. */
 	while (p->unfinished)
 		pthread_cond_wait(&p->finished, &p->lock);
 	p->ending = true;

@@ -82,8 +82,8 @@ static bool budget_is_reserved(const struct plan *p, const struct command *c)
 }
 
 /* Returns the bytes that held saves may store beyond this plan, for all users and for the command's
- * user, who reserves `more`. Root's commands ignore these bytes, so that no user's held saves can
- * stop root. */
+ * user. Both sums include `more`, the bytes that the command newly reserves. The sums are 0 for
+ * root, so that no user's held saves can stop root. */
 static struct hold_usage budget_held(const struct plan *p, const struct command *c, uint64_t more)
 {
 	if (c->uid == 0)

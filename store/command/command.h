@@ -243,7 +243,8 @@ struct command {
 	/* The issuing node's clock, which sets file timestamps. Old log entries have 0, and use
 	 * the revision's time. */
 	int64_t clock_ns;
-	/* The calling user, who pays for the command and owns any file that it creates. */
+	/* The uid of the calling user. The command counts against this user's quota, and new files
+	 * belong to this user. */
 	uint32_t uid;
 	uint32_t gid;
 	struct span key;

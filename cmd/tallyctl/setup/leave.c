@@ -135,7 +135,8 @@ int ctl_leave(struct ctl *ctl)
 	char data[PATH_MAX], why[CLIENT_WHY_MAX];
 	unsigned voters = 0;
 
-	/* A user who can change DATA/lock could choose the process that `leave` kills. */
+	/* `tallyctl leave` kills the process that DATA/lock names. So it refuses a DATA that
+	 * another user can change. */
 	int error = path_trust_content(ctl->options->endpoints, why, sizeof(why));
 	if (error == -EPERM) {
 		ctl_message(

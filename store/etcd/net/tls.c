@@ -66,7 +66,8 @@ int tls_credentials_load(const char *dir, struct tls_credentials **out, char *wh
 			return -EINVAL;
 		}
 	}
-	/* A user who can change ca.crt can admit any client. */
+	/* The CA in ca.crt decides which clients are admitted. So a ca.crt that another user can
+	 * change is refused. */
 	if (path_trust_content(paths[0], why, why_size) != 0)
 		return -EINVAL;
 	struct tls_credentials *c = calloc(1, sizeof(*c));

@@ -660,6 +660,14 @@ static void a_change_counts_for_its_writer_whoever_publishes_it(void **state)
 	shell("test -u $b/t/g; test $($ctl log --all t | grep -c '54321 put') = 0");
 }
 
+/* Starts two nodes with a quota of 4 MiB, and makes t/f an empty file of a user. */
+static void start_with_small_quota(void)
+{
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=4M");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t; " AS_USER "touch $a/t/f; sync $a/t/f");
+}
+
 /* The new times wait for the close, and are published with root's content. That content is larger
  * than a user's share. */
 static void a_touch_leaves_roots_write_to_root(void **state)
@@ -667,9 +675,7 @@ static void a_touch_leaves_roots_write_to_root(void **state)
 	static char content[(3 << 20) + 1];
 
 	(void)state;
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=4M");
-	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 777 $a/t; " AS_USER "touch $a/t/f; sync $a/t/f");
+	start_with_small_quota();
 	memset(content, 'x', sizeof(content) - 1);
 	int fd = open(at(0, "t/f"), O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, content, strlen(content)), strlen(content));
@@ -686,9 +692,7 @@ static void so_does_a_write_that_root_replaces(void **state)
 	static char content[(3 << 20) + 1];
 
 	(void)state;
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=4M");
-	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 777 $a/t; " AS_USER "touch $a/t/f; sync $a/t/f");
+	start_with_small_quota();
 	memset(content, 'x', sizeof(content) - 1);
 	setfsuid(54321);
 	int users = open(at(0, "t/f"), O_WRONLY | O_CLOEXEC);
