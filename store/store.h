@@ -70,11 +70,14 @@ void store_hurry(struct store *s);
  * another operation already waits for the command, or if its result is being delivered. `successor`
  * must still be allocated. */
 bool store_join(struct store *s, struct store_op *successor, struct store_op *op);
-/* Limits how long the command that `successor` took over (op.h) is resent, after a call that began
- * at `began_ns` has timed out. The command enters a log within 1.5 timeouts from `began_ns`, or
- * ends with -ECANCELED and no effect. Without this call, the command is resent until it is decided.
- * Only the first call counts. `successor` must have been zeroed before store_submit, and must still
- * be allocated. */
+/* Sets a deadline for a command whose operation has timed out. Such a command stays in flight, and
+ * the operation `successor` gets its outcome (op.h). Without a deadline, the store resends the
+ * command until the outcome is known.
+ *
+ * The caller's request began at `began_ns`, and the deadline is 1.5 times `timeout=` later. A
+ * command that has entered no log by then has no effect, and `successor` ends with -ECANCELED. Only
+ * the first call counts. The caller must have zeroed `successor` before store_submit, and must not
+ * have freed it. */
 void store_expire(struct store *s, struct store_op *successor, int64_t began_ns);
 /* Cancels an operation. op->done runs soon, with -EINTR unless the result came first. The caller's
  * own lock must ensure that `op` is not done yet. */

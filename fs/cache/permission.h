@@ -60,11 +60,15 @@ int permission_check_setattr(const struct request *rq, struct inode *n,
 /* Returns whether all users can read the file, and it has neither an ACL nor a set-ID bit. */
 bool permission_is_public(const struct record *r);
 
-/* Checks the caller's access to `n`, a directory of the current tree, after the request has read
- * from it. `revision` is what mvcc_revision returned before that read. The directory must have been
- * at its path all the time, and the caller needs the access `want` to it. For a while after the
- * permissions of a directory above it have changed, the caller must be able to search that
- * directory too. Returns 0, -EACCES, or -ESTALE if the kernel has to walk the path again. */
+/* Checks that the caller may use what the request has just read from the directory `n`. The
+ * kernel's own check may have used an old path or old permissions. `n` is not a past version.
+ * `revision` is what mvcc_revision returned before the read.
+ *
+ * Returns -ESTALE if `n` has not stayed at its path since `revision`. The kernel then walks the
+ * path again. Returns -EACCES if the caller lacks the access `want` to `n`, and 0 on success.
+ *
+ * The kernel may use an ancestor's old permissions for PERMISSION_SETTLE_NS after a change. For
+ * that long, this function also checks that the caller may search that ancestor. */
 int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision,
 			 unsigned want);
 /* Like permission_check_dir with X_OK, for a LOOKUP that has found a name in `n`. If the

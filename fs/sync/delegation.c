@@ -116,7 +116,7 @@ static void reserve_done(struct request *rq, int error)
 
 /* Reserves the name of the new file `n` in the cluster, so that the name stays taken after the
  * delegation ends. Committed and deleted files are skipped. The command needs no permission check,
- * because CREATE has made one, and the writeback makes another. */
+ * because CREATE has checked the rights, and the writeback checks them again. */
 static void reserve_singly(struct fs *fs, struct delegation *d, struct inode *n)
 {
 	char key[INODE_KEY_SIZE];

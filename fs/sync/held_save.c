@@ -8,8 +8,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A held save of up to this many bytes can be sent while the file's previous writeback is still in
- * flight. A larger save takes so long that waiting for that writeback does not matter. */
+/* A close normally waits for the file's previous writeback before it sends the new changes. It need
+ * not wait if they replace the whole content with at most this many bytes. A larger save takes so
+ * long that the wait hardly counts. */
 #define NEXT_BYTES_MAX (64u << 10)
 /* A request waits at most this long for the held saves of closed files to be committed
  * (held_save_await_closed). */

@@ -29,8 +29,8 @@ struct fleet_row {
 	uint64_t reached;
 	int64_t age_ns; /* The time since the mirror's last request. */
 	uint8_t level; /* 1 if the node feeds the mirror itself, 2 through one mirror, and so on. */
-	/* True if the mirror still uses the old key during a key rotation: the second key of its
-	 * upstream. */
+	/* True if the mirror still uses the old key during a key rotation. Its upstream has that
+	 * key as its second one. */
 	bool old_key;
 	bool refused; /* The mirror has another history than its upstream, and does not follow. */
 };

@@ -7,7 +7,8 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* The limit on the paths of all keys and of their directories. Any single key fits. */
+/* The paths in one transaction have at most this many bytes in all. Each step counts the path of
+ * its key, and that of every directory above the key. A single key always fits. */
 #define PATH_BYTES_MAX (16u << 20)
 /* The limit on the index entries that the scans of comparisons and deletions visit. */
 #define VISITS_MAX (256u << 10)
