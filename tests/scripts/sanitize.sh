@@ -25,6 +25,8 @@ export RUN_PREFIX
 # Left out for the thread sanitizer: long tests of what has no threads, and the one that moves some 400 MiB, over the ground of test_transfer and test_snapshot.
 left_out='/test_(raft_random|lincheck_random|membership|wal_power|replica|index|lock|links|manuals|draft|catchup)$'
 [ "$kind" = thread ] || left_out='^$'
+# QUICK=1 also leaves out the slowest cluster tests, which take a fifth of the time.
+[ -z "${QUICK:-}" ] || left_out="$left_out|/cluster/.*/test_(operations|programs|members|catchup|network|mirror_setup)\$"
 tests() { ls "$build"/tests/"$1"/*/test_* | grep -v '\.[od]$' | grep -Ev "$left_out"; }
 # shellcheck disable=SC2046
 "$here/run.sh" $(tests cluster) $(tests unit)
