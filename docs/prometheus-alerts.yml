@@ -16,7 +16,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} has no leader, so writes fail. Start the other nodes, or repair the network."
+          summary: >-
+            {{ $labels.instance }} has no leader, so writes fail.
+            Start the other nodes, or repair the network.
 
       - alert: TallyfsUnhealthy
         expr: tallyfs_healthy == 0 unless tallyfs_raft_has_leader == 0
@@ -32,15 +34,21 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not hear {{ $labels.peer }}. Start or replace that member."
+          summary: >-
+            {{ $labels.instance }} does not hear {{ $labels.peer }}.
+            Start or replace that member.
 
       - alert: TallyfsMemberBehind
-        expr: tallyfs_raft_commit_index - ignoring (peer) group_right () tallyfs_raft_peer_match_index > 1000
+        expr: >-
+          tallyfs_raft_commit_index
+          - ignoring (peer) group_right () tallyfs_raft_peer_match_index > 1000
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is far ahead of {{ $labels.peer }}. Check the disk and network of that member."
+          summary: >-
+            {{ $labels.instance }} is far ahead of {{ $labels.peer }}.
+            Check the disk and network of that member.
 
       - alert: TallyfsLeaderChangesOften
         expr: increase(tallyfs_raft_leader_changes_total[15m]) > 5
@@ -48,7 +56,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} sees many elections. Check the network, or raise election=."
+          summary: >-
+            {{ $labels.instance }} sees many elections.
+            Check the network, or raise election=.
 
       - alert: TallyfsQuotaNearlyReached
         expr: tallyfs_store_live_bytes / tallyfs_store_quota_bytes > 0.8
@@ -56,7 +66,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} uses over 80 % of its quota. Delete files, or raise quota=."
+          summary: >-
+            {{ $labels.instance }} uses over 80 % of its quota.
+            Delete files, or raise quota=.
 
       - alert: TallyfsSlowDisk
         expr: histogram_quantile(0.99, rate(tallyfs_wal_sync_duration_seconds_bucket[5m])) > 0.5
@@ -64,7 +76,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} needs over half a second to sync its log. Check its disk."
+          summary: >-
+            {{ $labels.instance }} needs over half a second to sync its log.
+            Check its disk.
 
       - alert: TallyfsWrongKey
         expr: rate(tallyfs_peer_frames_refused_total{reason=~"forged|unsealed"}[5m]) > 0
@@ -72,7 +86,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} gets messages without its key. Compare secret= on all nodes."
+          summary: >-
+            {{ $labels.instance }} gets messages without its key.
+            Compare secret= on all nodes.
 
       - alert: TallyfsMirrorStale
         expr: tallyfs_mirror_seconds_since_current > 60
@@ -80,4 +96,6 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The mirror {{ $labels.instance }} may serve old files. The line health in @status tells why."
+          summary: >-
+            The mirror {{ $labels.instance }} may serve old files.
+            The line health in @status tells why.

@@ -16,18 +16,21 @@ running = set()
 
 def start(i, options=ALL):
     """Starts a node without a mount, and does not wait."""
-    n[i].run(f"tallyfs -f /run/data -o nomount,secret=/run/key,{options} >/run/log 2>&1 & echo $! >/run/pid")
+    n[i].run(f"tallyfs -f /run/data -o nomount,secret=/run/key,{options} >/run/log 2>&1 & "
+             "echo $! >/run/pid")
     running.add(i)
 
 
 def stop(*numbers):
     for i in numbers:
-        n[i].run("kill $(cat /run/pid); flock /run/data/lock true; ! grep -E 'Sanitizer|runtime error|Assertion' /run/log")
+        n[i].run("kill $(cat /run/pid); flock /run/data/lock true; "
+                 "! grep -E 'Sanitizer|runtime error|Assertion' /run/log")
         running.remove(i)
 
 
 def set_address(i, *addresses):
-    n[i].run("ip address flush dev eth0; " + "; ".join(f"ip address add {a} dev eth0 {'nodad' * (':' in a)}" for a in addresses))
+    n[i].run("ip address flush dev eth0; "
+             + "; ".join(f"ip address add {a} dev eth0 {'nodad' * (':' in a)}" for a in addresses))
 
 
 def share(*numbers):
@@ -50,7 +53,8 @@ def form(options=ALL, ipv6=False):
 
 
 def lists(i, *addresses):
-    n[i].until(f"""[ "$(tallyctl member list | cut -d' ' -f2,3 | sort | cut -d' ' -f2 | xargs)" = '{" ".join(addresses)}' ]""")
+    n[i].until("""[ "$(tallyctl member list | cut -d' ' -f2,3 | sort | cut -d' ' -f2 | xargs)" """
+               f"""= '{" ".join(addresses)}' ]""")
 
 
 def update(i, name, address):
@@ -63,7 +67,8 @@ def ids():
 
 def ipv6_alone():
     for i in n:
-        n[i].run("echo 'fd00::2 only-aaaa\n192.0.2.3 both\nfd00::3 both' >/etc/hosts; echo multi on >/etc/host.conf")
+        n[i].run("echo 'fd00::2 only-aaaa\n192.0.2.3 both\nfd00::3 both' >/etc/hosts; "
+                 "echo multi on >/etc/host.conf")
     form("cluster=n1=[fd00::1]/n2=only-aaaa/n3=both:7000,client=*,metrics=[::]:7702", ipv6=True)
     lists(1, "[fd00::1]:7701", "only-aaaa:7701", "both:7000")
     for endpoint in "[fd00::1]", "[fd00::1]:7800*2", "only-aaaa", "both":
@@ -76,7 +81,9 @@ def ipv6_alone():
 
 def own_name_is_loopback():
     for i in n:
-        n[i].run("printf '%s\n' " + " ".join(f"'{'127.0.1.1' if k == i else f'10.0.0.{k}'} n{k}'" for k in n) + " >/etc/hosts")
+        n[i].run("printf '%s\n' "
+                 + " ".join(f"'{'127.0.1.1' if k == i else f'10.0.0.{k}'} n{k}'" for k in n)
+                 + " >/etc/hosts")
     form("cluster=n1=n1/n2=n2/n3=n3")
     n[1].run("grep 'n1:7701 resolves to the loopback address 127.0.1.1' /run/log")
     start(4, "listen=n4,client=n4")
@@ -201,13 +208,15 @@ try:
     for i in 1, 2, 3, 4:
         n[i] = Machine(i, PRELUDE, work, None, None)
         n[i].run("umask 077; echo what all machines of this test know >/run/key")
-    for step in (ipv6_alone, own_name_is_loopback, host_is_renamed, refusals, a_clone_gets_in_by_no_command,
+    for step in (ipv6_alone, own_name_is_loopback, host_is_renamed, refusals,
+                 a_clone_gets_in_by_no_command,
                  a_member_has_moved_and_is_down, a_machine_moves_below_its_running_node,
                  the_leader_moves_while_it_runs_and_another_member_is_down,
                  a_moved_member_loses_its_store, all_move_and_two_swap, recover_elsewhere):
         began = time.monotonic()
         step()
-        print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}", flush=True)
+        print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",
+              flush=True)
 finally:
     for i in running:
         print(f"--- the log of n{i}", n[i].attempt("tail -n 20 /run/log")[1], sep="\n")

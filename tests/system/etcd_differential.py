@@ -233,7 +233,9 @@ def watch_both(ports, request):
 
 def require_equal(what, ours, theirs):
     if ours != theirs:
-        sys.exit(f"{what}\ntallyfs: {json.dumps(ours)[:3000]}\netcd:    {json.dumps(theirs)[:3000]}")
+        sys.exit(f"{what}\n"
+                 f"tallyfs: {json.dumps(ours)[:3000]}\n"
+                 f"etcd:    {json.dumps(theirs)[:3000]}")
 
 
 def compare(ports, etcd_port, count, seed):

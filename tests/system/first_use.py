@@ -1,4 +1,7 @@
-"""What README.md promises to a new user, on fresh Debian systems with systemd and a real nginx. See tests/README.md."""
+"""Tests what README.md promises to a new user.
+
+The machines are fresh Debian systems with systemd and a real nginx. See tests/README.md.
+"""
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -15,14 +18,16 @@ def boot(numbers, packages=""):
     for i in numbers:
         n[i] = Machine(i, "", WORK, TREE, CGROUP)
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda i: n[i].run("apt-get install -y ./tallyfs_*.deb " + packages), numbers))
+        list(pool.map(lambda i: n[i].run("apt-get install -y ./tallyfs_*.deb " + packages),
+                      numbers))
 
 
 def members(*expected):
     """Each machine lists these voters, finds no fault, and reads what each other one writes."""
     listed = " ".join(f"{member}:7701 voter" for member in expected)
     for machine in n.values():
-        machine.until(f"""[ "$(tallyctl member list | cut -d' ' -f2-4 | sort | xargs)" = '{listed}' ]; tallyctl doctor""")
+        machine.until("""[ "$(tallyctl member list | cut -d' ' -f2-4 | sort | xargs)" """
+                      f"= '{listed}' ]; tallyctl doctor")
     for writer in n.values():
         word = str(time.monotonic_ns())
         writer.run(f"systemctl is-active tallyfs@shared; echo {word} >/etc/shared/word")
@@ -53,7 +58,9 @@ def three_machines_in_three_commands():
 def adopt_nginx():
     for machine in n.values():
         assert "After=tallyfs@shared.service" in machine.run("tallyctl adopt /etc/nginx")
-        machine.prints("readlink /etc/nginx; diff -r --no-dereference /etc/nginx/ /etc/nginx.before-tallyfs", "/etc/shared/nginx")
+        machine.prints("readlink /etc/nginx; "
+                       "diff -r --no-dereference /etc/nginx/ /etc/nginx.before-tallyfs",
+                       "/etc/shared/nginx")
     n[1].run(f"sed -i 's|^\tserver_name _;|&\\n\tlocation /word {{ return 200 green; }}|' {SITE}")
     serves("green", 1, 2, 3)
 
@@ -68,7 +75,8 @@ def break_nginx_and_undo():
     n[3].fails("tallyctl undo /etc/nginx/sites-enabled/default", "sites-available/default")
     n[3].run("tallyctl undo /etc/nginx")
     for machine in n.values():
-        machine.prints(f"nginx -tq; ls -A /etc/nginx/sites-available; cat {SITE}", "default\n" + good)
+        machine.prints(f"nginx -tq; ls -A /etc/nginx/sites-available; cat {SITE}",
+                       "default\n" + good)
     serves("green", 1, 2, 3)
 
 
@@ -106,7 +114,8 @@ def leave():
 def three_commands_over_ipv6_alone():
     boot((1, 2, 3))
     for i, machine in n.items():
-        shell('printf "address flush dev eth0\naddress add $2 dev eth0 nodad\n" | nsenter -t "$1" -n ip -batch -', machine.pid, f"fd00::{i}/64")
+        shell('printf "address flush dev eth0\naddress add $2 dev eth0 nodad\n" | '
+              'nsenter -t "$1" -n ip -batch -', machine.pid, f"fd00::{i}/64")
     three_commands()
     members("n1 [fd00::1]", "n2 [fd00::2]", "n3 [fd00::3]")
     for i in 1, 2, 3:
@@ -115,11 +124,13 @@ def three_commands_over_ipv6_alone():
 
 isolate(WORK)
 try:
-    for step in (three_machines_in_three_commands, adopt_nginx, break_nginx_and_undo, replace_a_machine, change_an_address, leave,
-                 three_commands_over_ipv6_alone):
+    for step in (three_machines_in_three_commands, adopt_nginx, break_nginx_and_undo,
+                 replace_a_machine, change_an_address, leave, three_commands_over_ipv6_alone):
         began = time.monotonic()
         step()
-        print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}", flush=True)
+        print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",
+              flush=True)
 finally:
     for machine in n.values():
-        print(f"--- the log of {machine.name}", machine.attempt("journalctl | tail -n 20")[1], sep="\n")
+        print(f"--- the log of {machine.name}", machine.attempt("journalctl | tail -n 20")[1],
+              sep="\n")

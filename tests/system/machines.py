@@ -1,4 +1,7 @@
-"""Machines for operations.py: namespaces on one bridge. They end with this process, and so does all that they mount."""
+"""Test machines, each of which is a set of namespaces on one shared bridge.
+
+The machines and all their mounts end with this process.
+"""
 import os
 import subprocess
 import sys
@@ -17,20 +20,29 @@ def shell(script, *arguments):
 def isolate(work):
     """Runs this program again, as the first process in namespaces of its own."""
     if os.getpid() != 1:
-        os.execvp("unshare", ["unshare", "--pid", "--net", "--mount-proc", "--kill-child", sys.executable, "-B", *sys.argv])
+        os.execvp("unshare", ["unshare", "--pid", "--net", "--mount-proc", "--kill-child",
+                              sys.executable, "-B", *sys.argv])
     shell('mount -t tmpfs tmpfs "$1"; ip link add switch up type bridge', work)
     if subprocess.call(["sh", "-ec", 'chattr +i "$0"; chattr -i "$0"', work]) != 0:
-        sys.exit("chattr +i fails on tmpfs here: these tests need Linux 6.0 or newer, and CAP_LINUX_IMMUTABLE")
-    for name in ("MAKEFLAGS", "TALLYCTL_ENDPOINTS", "TALLYCTL_SECRET", "http_proxy", "all_proxy", "ALL_PROXY", "TMPDIR"):
+        sys.exit("chattr +i fails on tmpfs here: "
+                 "these tests need Linux 6.0 or newer, and CAP_LINUX_IMMUTABLE")
+    for name in ("MAKEFLAGS", "TALLYCTL_ENDPOINTS", "TALLYCTL_SECRET",
+                 "http_proxy", "all_proxy", "ALL_PROXY", "TMPDIR"):
         os.environ.pop(name, None)
     os.environ["LC_ALL"] = "C"
 
 
 def install(work, build):
-    """For machines that are no Debian of their own: what make install installs, and stand-ins for the system's tools."""
-    shell('make -s -C "$1" -o all install BUILD="$2" DESTDIR="$3" PREFIX=/run/tallyfs', HERE.parents[1], build.resolve(), work)
-    for name, text in {"systemctl": f"#!{os.path.realpath(sys.executable)} -IS\n" + (HERE / "systemctl.py").read_text(),
-                       "journalctl": "#!/bin/sh\ncat /run/journal\n", "apt-get": "#!/bin/sh\n"}.items():
+    """Runs `make install`, and adds stand-ins for systemctl, journalctl and apt-get.
+
+    Machines without a Debian system of their own need these files.
+    """
+    shell('make -s -C "$1" -o all install BUILD="$2" DESTDIR="$3" PREFIX=/run/tallyfs',
+          HERE.parents[1], build.resolve(), work)
+    for name, text in {"systemctl": (f"#!{os.path.realpath(sys.executable)} -IS\n"
+                                     + (HERE / "systemctl.py").read_text()),
+                       "journalctl": "#!/bin/sh\ncat /run/journal\n",
+                       "apt-get": "#!/bin/sh\n"}.items():
         file = work / "run/tallyfs/bin" / name
         file.write_text(text)
         file.chmod(0o755)
@@ -40,14 +52,18 @@ def install(work, build):
 class Machine:
     def __init__(self, number, prelude, work, tree, cgroup):
         self.name, self.prelude, self.work = f"n{number}", prelude, work
-        command = ["unshare", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--mount-proc", "--fork", HERE / "boot.sh", self.name, work]
+        command = ["unshare", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--mount-proc",
+                   "--fork", HERE / "boot.sh", self.name, work]
         if tree:
-            command = ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"', tempfile.mkdtemp(dir=cgroup), *command, tree]
-        self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+            command = ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"',
+                       tempfile.mkdtemp(dir=cgroup), *command, tree]
+        self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL,
+                                        stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         assert self.process.stdout.readline(), self.process.stderr.read().decode()
         self.pid = int(subprocess.check_output(["pgrep", "-P", str(self.process.pid)]))
         shell("""ip link add "v$1" up master switch type veth peer name eth0 netns "$1"
-                 printf 'link set lo up\nlink set eth0 up\naddress add %s dev eth0\n' "$2" | nsenter -t "$1" -n ip -batch -""",
+                 printf 'link set lo up\nlink set eth0 up\naddress add %s dev eth0\n' "$2" | """
+              'nsenter -t "$1" -n ip -batch -',
               self.pid, f"10.0.0.{number}/24")
         if tree:
             self.until("systemctl is-active multi-user.target")
@@ -57,9 +73,11 @@ class Machine:
 
     def attempt(self, script):
         """Returns the exit status and the output."""
-        command = ["nsenter", "-t", str(self.pid), "-m", "-u", "-i", "-n", "-p", "sh", "-ec", self.prelude + script]
+        command = ["nsenter", "-t", str(self.pid), "-m", "-u", "-i", "-n", "-p",
+                   "sh", "-ec", self.prelude + script]
         with tempfile.TemporaryFile("a+", dir=self.work) as out:
-            status = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, timeout=LIMIT_S)
+            status = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
+                                     timeout=LIMIT_S)
             out.seek(0)
             return status, out.read().strip()
 

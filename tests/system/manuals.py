@@ -1,4 +1,4 @@
-"""manuals.py TALLYCTL DATA: holds the parsers, --help, man pages, completion and docs against each other.
+"""manuals.py TALLYCTL DATA: checks that the parsers, --help, man pages, completion and docs agree.
 
 Run it from the root of the source. DATA belongs to a running node named n1.
 Completion is tried in an interactive bash and zsh on a terminal.
@@ -24,12 +24,14 @@ failures = []
 def same(what, found, wanted):
     if found != wanted:
         sets = isinstance(wanted, set)
-        failures.append(f"{what}: lacks {sorted(wanted - found)}, has extra {sorted(found - wanted)}"
+        failures.append(f"{what}: lacks {sorted(wanted - found)}, "
+                        f"has extra {sorted(found - wanted)}"
                         if sets else f"{what}: {found!r}, not {wanted!r}")
 
 
 def run(*argv):
-    return subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60)
+    return subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                          timeout=60)
 
 
 def read(name):
@@ -60,12 +62,15 @@ def actions(command):
 GUIDE = read("docs/guide.md")
 HELP = run("tallyctl", "--help").stdout
 COMMON = long_options(HELP)
-COMMANDS = {name: run("tallyctl", name, "--help").stdout for name in find(r"^  ([a-z][a-z-]*) ", HELP)}
+COMMANDS = {name: run("tallyctl", name, "--help").stdout
+            for name in find(r"^  ([a-z][a-z-]*) ", HELP)}
 USAGE = {name: text.split("\n")[0].split(" ", 3)[3] for name, text in COMMANDS.items()}
-PARSED = {"--" + name for name in find(r'\{"([a-z-]+)", \w+_argument', read("cmd/tallyctl/options.c"))}
+PARSED = {"--" + name
+          for name in find(r'\{"([a-z-]+)", \w+_argument', read("cmd/tallyctl/options.c"))}
 MOUNT_HELP = run("tallyfs", "-h").stdout
 MOUNT_OPTIONS = find(r'\{"(\w+)", on_\w+\}', read("cmd/tallyfs/options.c"))
-CHOICES = {name: set(values.split("|")) for name, values in find(r"^  (\w+)=(\w+\|\S+)", MOUNT_HELP)}
+CHOICES = {name: set(values.split("|"))
+           for name, values in find(r"^  (\w+)=(\w+\|\S+)", MOUNT_HELP)}
 
 
 def check_command(name, tags):
@@ -78,7 +83,8 @@ def check_command(name, tags):
     same(f"the example of {name}", words[0], name)
     # A valid command line gets as far as the malformed endpoint. These can act without one.
     if name not in ("init", "join", "recover", "renumber") and words[:2] != ["snapshot", "restore"]:
-        same(f"the example of {name}", run("tallyctl", *words).stderr[:23], 'tallyctl: endpoint "*0"')
+        same(f"the example of {name}",
+             run("tallyctl", *words).stderr[:23], 'tallyctl: endpoint "*0"')
 
 
 def check_tallyctl():
@@ -87,17 +93,20 @@ def check_tallyctl():
     same("tallyctl.1", long_options(" ".join(man_entries("tallyctl.1", "OPTIONS"))), COMMON)
     same("tallyctl.1", {tag.split()[0] for tag in tags}, set(COMMANDS))
     same("guide.md", long_options(GUIDE) & PARSED, PARSED)
-    same("guide.md", find(r"tallyctl (?:--\S+ \S+ )*([a-z-]+)", GUIDE) & set(COMMANDS), set(COMMANDS))
+    same("guide.md",
+         find(r"tallyctl (?:--\S+ \S+ )*([a-z-]+)", GUIDE) & set(COMMANDS), set(COMMANDS))
     for name in COMMANDS:
         check_command(name, [tag for tag in tags if tag.split()[0] == name])
 
 
 def check_commands_in_docs():
     for doc in ["README.md"] + glob.glob("docs/*.md"):
-        for name, rest in find(r"(?:^    |[$#] |`)tallyctl (?:--[a-z]+ [^\s`]+ )*([a-z][a-z-]*)([^`#|;&\n]*)", read(doc)):
+        for name, rest in find(r"(?:^    |[$#] |`)tallyctl (?:--[a-z]+ [^\s`]+ )*"
+                               r"([a-z][a-z-]*)([^`#|;&\n]*)", read(doc)):
             same(f"{doc}: tallyctl", {name} - set(COMMANDS) - {"help", "version"}, set())
             used = long_options(rest.split(" -- ")[0])
-            same(f"{doc}: tallyctl {name}", used - COMMON - long_options(USAGE.get(name, "")), set())
+            same(f"{doc}: tallyctl {name}",
+                 used - COMMON - long_options(USAGE.get(name, "")), set())
 
 
 def check_mount_options():
@@ -112,19 +121,24 @@ def check_mount_options():
     for names, defaults, meaning in rows:
         for name, default in zip(re.findall(r"`(\w+)", names), defaults.strip(" `").split(", ")):
             if default not in ("", "none", "off") and " " not in default:
-                same(f"tallyfs.8, default of {name}", find(r"The default is (\S+)\.", man.get(name, "")), {default})
-                same(f"tallyfs -h, default of {name}", find(rf"\b{name}=.*(?:\n   .*)?[( ]({default})[,;)]", MOUNT_HELP), {default})
+                same(f"tallyfs.8, default of {name}",
+                     find(r"The default is (\S+)\.", man.get(name, "")), {default})
+                same(f"tallyfs -h, default of {name}",
+                     find(rf"\b{name}=.*(?:\n   .*)?[( ]({default})[,;)]", MOUNT_HELP), {default})
             if name in CHOICES:
                 same(f"guide.md, {name}", find(r"`(\w+)`", meaning), CHOICES[name])
-                same(f"tallyfs.8, {name}", find(r"[=|](\w+)", man[name].split("\n")[0]), CHOICES[name])
+                same(f"tallyfs.8, {name}",
+                     find(r"[=|](\w+)", man[name].split("\n")[0]), CHOICES[name])
 
 
 def check_pages():
     for page in glob.glob("docs/man/*"):
         shown = run("man", "--warnings=w", "-E", "UTF-8", "-l", page)
-        same(f"man {page}", (shown.returncode, shown.stderr, "SEE ALSO" in shown.stdout), (0, "", True))
-    for page, source, pattern in (("tallyfs.8", "cmd/tallyfs/options.c", r'getopt_long\(argc, argv, "(.*?)"'),
-                                  ("mount.tallyfs.8", "cmd/packaging/system/mount.tallyfs", r"getopts (\S+)")):
+        same(f"man {page}",
+             (shown.returncode, shown.stderr, "SEE ALSO" in shown.stdout), (0, "", True))
+    for page, source, pattern in (
+            ("tallyfs.8", "cmd/tallyfs/options.c", r'getopt_long\(argc, argv, "(.*?)"'),
+            ("mount.tallyfs.8", "cmd/packaging/system/mount.tallyfs", r"getopts (\S+)")):
         letters = find(r"\w", re.search(pattern, read(source))[1]) | {"h"}
         same(page, find(r"-(\w)\b", " ".join(man_entries(page, "OPTIONS"))), letters)
 
@@ -139,7 +153,8 @@ SETUP = {
         fpath=("$ROOT/cmd/packaging/completion" $fpath); autoload compinit; compinit -u -D
         show() { printf '<<%s>>\n' "$BUFFER"; BUFFER=; }; zle -N show
         zle -C all complete-word _generic
-        zstyle ':completion:all:*' completer _all_matches _complete; zstyle ':completion:all:*' insert true
+        zstyle ':completion:all:*' completer _all_matches _complete; """
+    r"""zstyle ':completion:all:*' insert true
         bindkey -e; bindkey '^A' all '^T' show""",
 }
 # Completion gives up after a second, which a loaded machine can take.
@@ -152,13 +167,15 @@ class Shell:
         self.pid, self.fd = pty.fork()
         if self.pid == 0:
             os.chdir(directory)
-            os.execvpe(self.name, command.split(), dict(os.environ, ROOT=ROOT, SETUP=SETUP[command] + PATIENT))
+            os.execvpe(self.name, command.split(),
+                       dict(os.environ, ROOT=ROOT, SETUP=SETUP[command] + PATIENT))
 
     def type(self, keys):
         os.write(self.fd, keys.encode())
         text = b""
         while not (line := re.search(rb"<<(.*)>>", text)):
-            assert select.select([self.fd], [], [], 60)[0], f"{self.name} hangs after {keys!r}: {text}"
+            assert select.select([self.fd], [], [], 60)[0], (
+                f"{self.name} hangs after {keys!r}: {text}")
             text += os.read(self.fd, 65536)
         return line[1].decode()
 
@@ -199,7 +216,9 @@ def check_completion(shell):
 def check_shells():
     os.mkdir(DATA + ".empty")
     for key in "conf/a $(id)", "conf/b":
-        same("put", run("tallyctl", "--endpoints", DATA, "--timeout", "30s", "put", key, "x").returncode, 0)
+        same("put",
+             run("tallyctl", "--endpoints", DATA, "--timeout", "30s", "put", key, "x").returncode,
+             0)
     for command in SETUP:
         shell = Shell(command, DATA + ".empty")
         try:

@@ -1,4 +1,7 @@
-"""monitoring.py LEADER MIRROR: holds the alert rules and the dashboard against two files, with the /metrics of a leader and of a mirror."""
+"""monitoring.py LEADER MIRROR: checks the alert rules and the dashboard against real metrics.
+
+The files LEADER and MIRROR contain the /metrics of a leader and of a mirror.
+"""
 import json
 import re
 import subprocess
@@ -43,19 +46,27 @@ def promtool(*arguments, content):
 
 
 def case(samples, alert=None, changed=(), values=None):
-    """The node stands still for 20 minutes, but for the fault. Then this alert fires, and no other."""
+    """Returns a promtool test in which only the series of the fault change for 20 minutes.
+
+    The test expects the given alert to fire, and no other.
+    """
     series = [{"series": name, "values": values if name.startswith(changed) else value + "+0x20"}
               for name, value in samples.items() if name.split("{")[0] in rules]
     firing = [{"labels": '{alertname="%s"}' % alert, "value": 1}] if alert else []
     query = 'group by (alertname) (ALERTS{alertstate="firing"})'
-    return {"interval": "1m", "input_series": series, "promql_expr_test": [{"expr": query, "eval_time": "20m", "exp_samples": firing}]}
+    return {"interval": "1m", "input_series": series,
+            "promql_expr_test": [{"expr": query, "eval_time": "20m", "exp_samples": firing}]}
 
 
 leader, mirror = read_samples(metrics), read_samples(mirror_metrics)
-unknown = set(re.findall(r"tallyfs_\w+", rules + dashboard)) - {name.split("{")[0] for name in leader | mirror}
+unknown = (set(re.findall(r"tallyfs_\w+", rules + dashboard))
+           - {name.split("{")[0] for name in leader | mirror})
 assert not unknown, f"no node has these metrics: {unknown}"
-assert set(re.findall(r"alert: (\w+)", rules)) == set(FAULTS | MIRROR_FAULTS), "each alert needs a fault here"
-cases = [case(leader), case(mirror)] + [case(leader, a, *f) for a, f in FAULTS.items()] + [case(mirror, a, *f) for a, f in MIRROR_FAULTS.items()]
+assert set(re.findall(r"alert: (\w+)", rules)) == set(FAULTS | MIRROR_FAULTS), (
+    "each alert needs a fault here")
+cases = ([case(leader), case(mirror)]
+         + [case(leader, a, *f) for a, f in FAULTS.items()]
+         + [case(mirror, a, *f) for a, f in MIRROR_FAULTS.items()])
 promtool("test", "rules", content={"rule_files": [str(RULES)], "tests": cases})
 
 config = metrics.with_name("prometheus.yml")
@@ -64,7 +75,8 @@ metrics.with_name(RULES.name).write_text(rules)
 subprocess.run(["promtool", "check", "config", config], check=True)
 
 # promtool knows no dashboards, so it gets their queries as recording rules.
-queries = [target["expr"] for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]
+queries = [target["expr"]
+           for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]
 assert queries
 recorded = [{"record": f"panel{i}", "expr": query} for i, query in enumerate(queries)]
 promtool("check", "rules", RULES, content={"groups": [{"name": "dashboard", "rules": recorded}]})

@@ -1,4 +1,7 @@
-"""Runs each block of commands in docs/operations.md as it is written, and checks what comes of it. See tests/README.md."""
+"""Runs each block of commands in docs/operations.md as it is written, and checks the result.
+
+See tests/README.md.
+"""
 import argparse
 import re
 import shutil
@@ -9,13 +12,16 @@ from machines import HERE, Machine, install, isolate
 
 parser = argparse.ArgumentParser()
 parser.add_argument("work", type=Path, help="an empty directory")
-parser.add_argument("--build", type=Path, help="where the programs are, for machines without systemd")
-parser.add_argument("--tree", help="a Debian system with the package in its root, for machines with systemd")
+parser.add_argument("--build", type=Path,
+                    help="where the programs are, for machines without systemd")
+parser.add_argument("--tree",
+                    help="a Debian system with the package in its root, for machines with systemd")
 parser.add_argument("--cgroup", help="an empty cgroup for these")
 args = parser.parse_args()
 
 SECTIONS = re.split(r"^##+ ", (HERE.parents[1] / "docs/operations.md").read_text(), flags=re.M)
-BLOCKS = {text.split("\n")[0]: re.findall(r"^```sh\n(.*?)\n(.*?)^```", text, re.M | re.S) for text in SECTIONS}
+BLOCKS = {text.split("\n")[0]: re.findall(r"^```sh\n(.*?)\n(.*?)^```", text, re.M | re.S)
+          for text in SECTIONS}
 MOUNTED = "grep -q ' /etc/shared fuse.tallyfs ' /proc/mounts"
 KILL = "read pid rest </var/lib/tallyfs/lock; kill -9 $pid"
 PATIENT = "" if args.tree else 'tallyctl() { command tallyctl --timeout 30s "$@"; }\n'
@@ -56,7 +62,8 @@ def power_off(*numbers):
 def voters(*numbers):
     names = " ".join(f"n{i} voter" for i in numbers)
     for i in numbers:
-        n[i].until(f"""[ "$(tallyctl member list | cut -d' ' -f2,4 | sort | xargs)" = '{names}' ]""")
+        n[i].until("""[ "$(tallyctl member list | cut -d' ' -f2,4 | sort | xargs)" """
+                   f"= '{names}' ]")
 
 
 def share(*numbers):
@@ -64,7 +71,8 @@ def share(*numbers):
     word = str(time.monotonic_ns())
     n[numbers[-1]].run(f"{MOUNTED}; echo {word} >/etc/shared/word")
     for i in numbers:
-        n[i].prints(f"{MOUNTED}; echo $(cat /etc/shared/hello /etc/shared/word)", "n1 n2 n3 " + word)
+        n[i].prints(f"{MOUNTED}; echo $(cat /etc/shared/hello /etc/shared/word)",
+                    "n1 n2 n3 " + word)
 
 
 def status(number, field):
@@ -134,7 +142,8 @@ def a_fleet():
     boot(1, 4, 5, 6)
     for machine in n.values():
         machine.run("mkdir -p /run/systemd/system")
-    n[1].run("tallyctl init /etc/shared; cd /etc/shared; mkdir nginx tls db /run/nginx.new; echo one >/run/nginx.new/conf")
+    n[1].run("tallyctl init /etc/shared; cd /etc/shared; mkdir nginx tls db /run/nginx.new; "
+             "echo one >/run/nginx.new/conf")
     follow("A fleet", 1, token=token("A fleet", 0))
     follow("A fleet", 3, token=token("A fleet", 2))
     for i, names in (4, "nginx tls"), (5, "nginx"), (6, "nginx"):
@@ -150,7 +159,8 @@ def a_fleet():
     n[1].run("tallyctl snapshot save /run/snap")
     flows("lost", 4, 5)
     n[1].run("""systemctl stop tallyfs@shared; rm -r /var/lib/tallyfs
-                tallyctl snapshot restore /run/snap /var/lib/tallyfs; systemctl start tallyfs@shared""")
+                tallyctl snapshot restore /run/snap /var/lib/tallyfs; """
+             "systemctl start tallyfs@shared")
     n[1].until("tallyctl mirror list | grep '^n4 .* refused'")
     n[5].prints("cat /etc/shared/nginx/conf", "lost")
     follow("Reset the mirrors")
@@ -168,7 +178,8 @@ def bootstrap():
     n[1].until(take("Health", 0)[1] + "grep -x 'health: ok' /etc/shared/@status")
     if args.tree:
         # Not on n1: this runs man(1), whose cache would outlive the purge there.
-        n[2].prints("systemd-analyze verify tallyfs@shared.service tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
+        n[2].prints("systemd-analyze verify tallyfs@shared.service "
+                    "tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
         assert "tallyfs@" in n[1].run("systemctl show -P Wants multi-user.target")
         assert "tallyfs@" not in n[1].run("systemctl show -P After multi-user.target")
         n[1].prints("tallyfs -V", n[1].run("dpkg-query -Wf 'tallyfs ${Version}' tallyfs"))
@@ -185,7 +196,8 @@ def find_a_fault():
     n[1].until(take("Find a fault", 0)[1])
     n[2].run("systemctl stop tallyfs@shared; touch /etc/shared/stray; chmod 644 /etc/tallyfs.key")
     status, out = n[2].attempt("unset TALLYCTL_ENDPOINTS; tallyctl doctor")
-    for words in "run `systemctl start tallyfs@shared`", "its key file", "hidden below /etc/shared", "n3 accepts connections":
+    for words in ("run `systemctl start tallyfs@shared`", "its key file",
+                  "hidden below /etc/shared", "n3 accepts connections"):
         assert status == 1 and words in out, out
     n[2].run("rm /etc/shared/stray; chmod 600 /etc/tallyfs.key; systemctl start tallyfs@shared")
 
@@ -199,7 +211,8 @@ def kill_below_a_process_in_the_mount():
     n[2].run("cd /etc/shared; exec 3<hello; sleep infinity &")
     n[2].run(KILL)
     if args.tree:
-        n[2].until("[ $(systemctl show -P NRestarts tallyfs@shared) = 1 ]; systemctl is-active tallyfs@shared")
+        n[2].until("[ $(systemctl show -P NRestarts tallyfs@shared) = 1 ]; "
+                   "systemctl is-active tallyfs@shared")
     else:
         n[2].until("! " + MOUNTED)
         n[2].run("systemctl restart tallyfs@shared")
@@ -213,21 +226,29 @@ def services_follow_the_mount():
         return
     section = next(text for text in SECTIONS if text.startswith("Services that use the files"))
     drop_in, path_unit = re.findall(r"^```ini\n(.*?)^```", section, re.M | re.S)
-    sandboxed = "[Service]\nType=exec\nBindReadOnlyPaths=/etc/shared:/mnt\nReadOnlyPaths=/etc/shared\nExecStart=sleep infinity\n"
-    units = {"app.service": sandboxed, "app.service.d/override.conf": drop_in, "plain.service": sandboxed, "copy.path": path_unit,
-             "copy.service": "[Unit]\nStartLimitIntervalSec=0\n[Service]\nType=oneshot\nExecStart=cp /etc/shared/app.conf /run/copy\n"}
+    sandboxed = ("[Service]\nType=exec\nBindReadOnlyPaths=/etc/shared:/mnt\n"
+                 "ReadOnlyPaths=/etc/shared\nExecStart=sleep infinity\n")
+    units = {"app.service": sandboxed, "app.service.d/override.conf": drop_in,
+             "plain.service": sandboxed, "copy.path": path_unit,
+             "copy.service": "[Unit]\nStartLimitIntervalSec=0\n"
+                             "[Service]\nType=oneshot\n"
+                             "ExecStart=cp /etc/shared/app.conf /run/copy\n"}
     for name, text in units.items():
         file = n[3].file("/etc/systemd/system/" + name)
         file.parent.mkdir(exist_ok=True)
         file.write_text(text)
-    n[3].run("touch /etc/shared/app.conf; systemctl reenable app.service copy.path; systemctl start app plain copy.path")
+    n[3].run("touch /etc/shared/app.conf; systemctl reenable app.service copy.path; "
+             "systemctl start app plain copy.path")
     n[3].prints("systemd-analyze verify --man=no multi-user.target app.service copy.path", "")
     inside = "nsenter -m -t $(systemctl show -P MainPID {}) ".format
     n[3].run(inside("plain") + "cat /mnt/hello")
-    for i, way in enumerate(("systemctl restart tallyfs@shared", "systemctl stop tallyfs@shared; systemctl start tallyfs@shared", KILL)):
+    for i, way in enumerate(("systemctl restart tallyfs@shared",
+                             "systemctl stop tallyfs@shared; systemctl start tallyfs@shared",
+                             KILL)):
         old = n[3].run("systemctl show -P MainPID app")
         n[3].run(way)
-        n[3].until(f"[ $(systemctl show -P MainPID app) != {old} ]; systemctl is-active app; systemctl is-active copy.path")
+        n[3].until(f"[ $(systemctl show -P MainPID app) != {old} ]; "
+                   "systemctl is-active app; systemctl is-active copy.path")
         n[3].run(inside("app") + "cat /mnt/hello /etc/shared/hello")
         n[3].fails(inside("app") + "touch /etc/shared/hello", "Read-only file system")
         n[3].until(f"echo {i} >/etc/shared/app.conf; grep -x {i} /run/copy")
@@ -237,7 +258,8 @@ def services_follow_the_mount():
 
 def a_dead_mount_of_another_type_stays():
     service = ("/usr" if args.tree else "/run/tallyfs") + "/libexec/tallyfs/service"
-    n[2].run("mkdir /run/other; mount -i -t fuse.other -o fd=3,rootmode=40000,user_id=0,group_id=0 other /run/other 3<>/dev/fuse")
+    n[2].run("mkdir /run/other; mount -i -t fuse.other "
+             "-o fd=3,rootmode=40000,user_id=0,group_id=0 other /run/other 3<>/dev/fuse")
     n[2].run(f"MOUNTPOINT=/run/other {service} stopped")
     n[2].fails("stat -f /run/other", "not connected")
 
@@ -272,7 +294,9 @@ def grow():
 def upgrade():
     """n4 writes all the time."""
     daemons = {i: n[i].run("cat /var/lib/tallyfs/lock") for i in (1, 2, 3)}
-    n[4].run("""(i=0; while [ ! -e /run/enough ]; do i=$((i + 1)); echo $i >>/etc/shared/count || :; sleep 0.1; done; echo $i >/run/count) &""")
+    n[4].run("(i=0; while [ ! -e /run/enough ]; do "
+             "i=$((i + 1)); echo $i >>/etc/shared/count || :; sleep 0.1; "
+             "done; echo $i >/run/count) &")
     n[4].until("[ -s /etc/shared/count ]")
     follow("Upgrade")
     n[4].until("touch /run/enough; [ -s /run/count ]")
@@ -283,15 +307,20 @@ def upgrade():
 
 def back_up():
     there = "cd /var/backups/tallyfs/shared; "
-    n[1].run("mkdir -p /var/backups/tallyfs/shared; " + there + "touch $(seq -f shared-2001-01-%gT030000Z.snap 10 25)")
-    foreign = ["0-mine.snap", "shared-2-2001-01-01T030000Z.snap", "shared-2-2001-01-02T030000Z.snap.tmp"]
+    n[1].run("mkdir -p /var/backups/tallyfs/shared; " + there
+             + "touch $(seq -f shared-2001-01-%gT030000Z.snap 10 25)")
+    foreign = ["0-mine.snap", "shared-2-2001-01-01T030000Z.snap",
+               "shared-2-2001-01-02T030000Z.snap.tmp"]
     n[1].run(there + "touch shared-2001-01-26T030000Z.snap.tmp " + " ".join(foreign))
     follow("Back up")
     kept = n[1].run(there + "ls").split()
-    assert kept[:-1] == foreign + [f"shared-2001-01-{day}T030000Z.snap" for day in range(13, 26)], kept
-    n[1].prints(there + f"tallyctl snapshot status {kept[-1]} >/dev/null; stat -c %a {kept[-1]}", "600")
+    assert kept[:-1] == foreign + [f"shared-2001-01-{day}T030000Z.snap"
+                                   for day in range(13, 26)], kept
+    n[1].prints(there + f"tallyctl snapshot status {kept[-1]} >/dev/null; stat -c %a {kept[-1]}",
+                "600")
     if args.tree:
-        n[1].run("systemctl show -P NextElapseUSecRealtime tallyfs-snapshot@shared.timer | grep ' 03:'")
+        n[1].run("systemctl show -P NextElapseUSecRealtime tallyfs-snapshot@shared.timer | "
+                 "grep ' 03:'")
     # A snapshot that fails deletes nothing.
     n[1].run("printf 'KEEP=1\nDATA=/missing\n' >>/etc/tallyfs/shared.conf")
     n[1].fails("systemctl start tallyfs-snapshot@shared", "failed")
@@ -329,7 +358,8 @@ def lost_majority():
 
 def addresses(*expected):
     for i in n:
-        n[i].until(f"""[ "$(tallyctl member list | cut -d' ' -f3 | sort | xargs)" = '{" ".join(expected)}' ]""")
+        n[i].until("""[ "$(tallyctl member list | cut -d' ' -f3 | sort | xargs)" """
+                   f"""= '{" ".join(expected)}' ]""")
 
 
 def change_addresses():
@@ -379,7 +409,8 @@ def uninstall():
     follow("Uninstall")
     if args.tree:
         n[1].run("! grep ^tally /proc/[0-9]*/comm 2>/dev/null | grep .")
-        found = "find / -xdev \\( -name '*tallyfs*' -o -name '*tallyctl*' \\) -prune ! -name '*.deb' ! -name 'tallyfs.old.*' -print | sort | xargs"
+        found = ("find / -xdev \\( -name '*tallyfs*' -o -name '*tallyctl*' \\) -prune "
+                 "! -name '*.deb' ! -name 'tallyfs.old.*' -print | sort | xargs")
         n[1].prints(found, "/var/backups/tallyfs /var/backups/tallyfs.snap /var/lib/tallyfs")
     n[1].run("[ -s /var/lib/tallyfs/node ]; [ ! -e /etc/shared ]")
     power_off(*n)
@@ -401,7 +432,8 @@ def two_machines_and_a_witness():
 def not_ready_without_a_majority():
     n[3].run("systemctl stop tallyfs@shared")
     n[1].run("systemctl stop tallyfs@shared; systemctl start --no-block tallyfs@shared")
-    n[1].until(f"{MOUNTED}; grep 'no leader' /etc/shared/@status; systemctl status tallyfs@shared | grep -i 'status.*no leader'")
+    n[1].until(f"{MOUNTED}; grep 'no leader' /etc/shared/@status; "
+               "systemctl status tallyfs@shared | grep -i 'status.*no leader'")
     n[1].run("systemctl status tallyfs@shared | grep activating")
     n[3].run("systemctl start tallyfs@shared")
     n[1].run("systemctl start tallyfs@shared")
@@ -412,9 +444,11 @@ def not_ready_without_a_majority():
 def a_node_alone_with_damaged_data():
     boot(1)
     n[1].run("""mkdir /etc/tallyfs /etc/shared
-                printf 'DATA=/var/lib/tallyfs\nMOUNTPOINT=/etc/shared\nOPTIONS=\n' >/etc/tallyfs/shared.conf
+                printf 'DATA=/var/lib/tallyfs\nMOUNTPOINT=/etc/shared\nOPTIONS=\n' """
+             """>/etc/tallyfs/shared.conf
                 systemctl start tallyfs@shared; systemctl reload tallyfs@shared
-                echo to-be-damaged >/etc/shared/victim; echo n1 n2 n3 >/etc/shared/hello; systemctl stop tallyfs@shared""")
+                echo to-be-damaged >/etc/shared/victim; echo n1 n2 n3 >/etc/shared/hello; """
+             "systemctl stop tallyfs@shared")
     store = n[1].file("/var/lib/tallyfs/store/data.mdb")
     store.write_bytes(store.read_bytes().replace(b"to-be-damaged", b"it-is-damaged"))
     n[1].fails("tallyfs /var/lib/tallyfs /etc/shared", "recover")
@@ -433,16 +467,20 @@ if not args.tree:
     install(args.work, args.build)
 try:
     for step in (init_and_join, a_fleet, change_the_key_of_mirrors, bootstrap,
-                 start_and_stop_and_logs, find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
-                 services_follow_the_mount,
-                 a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up, restore, lost_majority, grow,
-                 upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall, change_addresses,
-                 two_machines_and_a_witness, not_ready_without_a_majority, a_node_alone_with_damaged_data, from_one_node_to_a_cluster):
+                 start_and_stop_and_logs, find_a_fault, guard_the_mount_point,
+                 kill_below_a_process_in_the_mount, services_follow_the_mount,
+                 a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up,
+                 restore, lost_majority, grow, upgrade, mount_from_fstab, replace_a_machine,
+                 purge_spares_shared_files, uninstall, change_addresses,
+                 two_machines_and_a_witness, not_ready_without_a_majority,
+                 a_node_alone_with_damaged_data, from_one_node_to_a_cluster):
         began = time.monotonic()
         step()
-        print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}", flush=True)
+        print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",
+              flush=True)
 finally:
     for machine in n.values():
-        print(f"--- the log of {machine.name}", machine.attempt("journalctl | tail -n 20")[1], sep="\n")
+        print(f"--- the log of {machine.name}", machine.attempt("journalctl | tail -n 20")[1],
+              sep="\n")
 assert not left_out, f"no test runs these blocks: {left_out}"
 print(f"all {sum(map(len, BLOCKS.values()))} blocks of docs/operations.md have run")

@@ -1,4 +1,7 @@
-"""setup.py WORK BUILD: tests tallyctl init, token, join and leave on machines that are namespaces, without systemd."""
+"""setup.py WORK BUILD: tests tallyctl init, token, join and leave.
+
+The machines are namespaces without systemd.
+"""
 import base64
 import socket
 import struct
@@ -12,7 +15,8 @@ from machines import Machine, install, isolate, shell
 
 WORK, BUILD = map(Path, sys.argv[1:])
 PATIENT = 'tallyctl() { command tallyctl --timeout 30s "$@"; }\n'
-TRACES = 'ls -d /etc/tallyfs /etc/shared* /var/lib/tallyfs* 2>/dev/null || :; grep -h " /etc/shared.*tallyfs" /proc/mounts || :'
+TRACES = ('ls -d /etc/tallyfs /etc/shared* /var/lib/tallyfs* 2>/dev/null || :; '
+          'grep -h " /etc/shared.*tallyfs" /proc/mounts || :')
 STOP = "read pid rest </var/lib/tallyfs/lock; kill $pid; flock /var/lib/tallyfs/lock true; "
 ALL_PROTOCOLS = 3
 
@@ -36,7 +40,8 @@ def refused(machine, command, words):
     before = n[machine].run(TRACES), addresses()
     status, out = n[machine].attempt(command)
     assert status != 0 and words in out and "\n" not in out, f"{command}\nstatus {status}: {out}"
-    assert (n[machine].run(TRACES), addresses()) == before, (command, n[machine].run(TRACES), addresses())
+    assert (n[machine].run(TRACES), addresses()) == before, (
+        command, n[machine].run(TRACES), addresses())
 
 
 class Recorder(threading.Thread):
@@ -60,8 +65,10 @@ class Recorder(threading.Thread):
 
 
 def a_failed_init_leaves_the_files_where_they_were():
-    n[1].run("mkdir -p /etc/shared/conf; echo one >/etc/shared/conf/a; chmod 640 /etc/shared/conf/a")
-    for options, words in (("-o nonsense", "unknown option 'nonsense'"), ("--address 10.9.9.9", "10.9.9.9"),
+    n[1].run("mkdir -p /etc/shared/conf; echo one >/etc/shared/conf/a; "
+             "chmod 640 /etc/shared/conf/a")
+    for options, words in (("-o nonsense", "unknown option 'nonsense'"),
+                           ("--address 10.9.9.9", "10.9.9.9"),
                            ("--data /etc/shared/data", "would hide"), ("--name a/b", "not a name")):
         n[1].fails("tallyctl init /etc/shared " + options, words)
         n[1].prints(TRACES + "; cat /etc/shared/conf/a", "/etc/shared\none")
@@ -72,15 +79,18 @@ def a_killed_init_is_finished_by_the_next():
     n[3].run("""mkdir /etc/shared; echo one >/etc/shared/a; env tallyctl init /etc/shared &
                 until [ -e /var/lib/tallyfs/node ]; do :; done; kill -KILL $! || :""")
     n[3].attempt(STOP)
-    n[3].prints("tallyctl init /etc/shared >/dev/null; cat /etc/shared/a; grep -c ,existing /etc/tallyfs/shared.conf", "one\n1")
+    n[3].prints("tallyctl init /etc/shared >/dev/null; cat /etc/shared/a; "
+                "grep -c ,existing /etc/tallyfs/shared.conf", "one\n1")
     n[3].run(STOP + "rm -r /etc/shared* /etc/tallyfs /var/lib/tallyfs")
 
 
 def init_makes_the_files_the_first_revision():
-    out = n[1].run("tallyctl init /etc/shared -o retain=3d,timeout=30s,metrics=10.0.0.1:7702,stat=fresh,snapshot_rate=64M,"
+    out = n[1].run("tallyctl init /etc/shared "
+                   "-o retain=3d,timeout=30s,metrics=10.0.0.1:7702,stat=fresh,snapshot_rate=64M,"
                    "etcd=10.0.0.1,etcd_tls=off,etcd_root=/etc/shared/keys")
     assert len(out.split("\ntallyctl join ")[1]) == 48 and "/etc/shared.local" in out, out
-    n[1].prints("stat -c %a /etc/shared/conf/a /etc/tallyfs/shared.key; grep ^revision /etc/shared/@status", "640\n600\nrevision: 2")
+    n[1].prints("stat -c %a /etc/shared/conf/a /etc/tallyfs/shared.key; "
+                "grep ^revision /etc/shared/@status", "640\n600\nrevision: 2")
     before = n[1].run("cat /etc/tallyfs/* /var/lib/tallyfs/lock")
     assert "\ntallyctl join " in n[1].run("tallyctl init /etc/shared")
     n[1].prints("cat /etc/tallyfs/* /var/lib/tallyfs/lock", before)
@@ -90,10 +100,12 @@ def init_makes_the_files_the_first_revision():
 
 def each_failed_join_is_one_line_and_leaves_nothing():
     token = new_token()
-    foreign = n[4].run("tallyctl init /run/m --data /run/d --config /run/c --address 10.0.0.4:7000").split()[-1]
+    foreign = n[4].run("tallyctl init /run/m --data /run/d --config /run/c "
+                       "--address 10.0.0.4:7000").split()[-1]
     n[4].run("read pid rest </run/d/lock; kill $pid; flock /run/d/lock true")
     refused(2, "tallyctl join " + foreign, "cannot reach 10.0.0.4:7000")
-    n[4].run("rm -r /run/c /run/d; tallyctl init /run/m --data /run/d --config /run/c --address 10.0.0.4:7000")
+    n[4].run("rm -r /run/c /run/d; "
+             "tallyctl init /run/m --data /run/d --config /run/c --address 10.0.0.4:7000")
     refused(2, "tallyctl --timeout 200ms join " + foreign, "another cluster")
     n[4].run("read pid rest </run/d/lock; kill $pid; flock /run/d/lock true")
     refused(2, "tallyctl join " + token[:-1], "mistyped")
@@ -105,9 +117,13 @@ def each_failed_join_is_one_line_and_leaves_nothing():
 
 def an_interrupted_or_killed_join_leaves_no_member():
     """A stand-in for systemctl holds the join at its last step."""
-    n[2].run("""mkdir -p /run/systemd/system /run/slow; printf '#!/bin/sh\n[ $1 = disable ] || { touch /run/held; exec sleep 600; }\n' >/run/slow/systemctl
+    n[2].run("mkdir -p /run/systemd/system /run/slow; "
+             "printf '#!/bin/sh\n[ $1 = disable ] || { touch /run/held; exec sleep 600; }\n' "
+             """>/run/slow/systemctl
                 chmod +x /run/slow/systemctl; mkdir /etc/shared; echo mine >/etc/shared/b""")
-    held = f"rm -f /run/held; PATH=/run/slow:$PATH env tallyctl --timeout 30s join {new_token()} -o etcd=10.0.0.2,etcd_tls=off & until [ -e /run/held ]; do sleep 0.05; done; "
+    held = ("rm -f /run/held; PATH=/run/slow:$PATH "
+            f"env tallyctl --timeout 30s join {new_token()} -o etcd=10.0.0.2,etcd_tls=off & "
+            "until [ -e /run/held ]; do sleep 0.05; done; ")
     refused(2, held + "kill -INT $!; wait $!", "interrupted")
     n[2].prints("cat /etc/shared/b", "mine")
     n[2].run(held + "cat /proc/$!/cmdline >/run/seen; kill -KILL $!")
@@ -117,7 +133,8 @@ def an_interrupted_or_killed_join_leaves_no_member():
     assert "has joined" in n[2].run(f"echo tallyctl join {new_token()} | tallyctl join -")
     assert ",etcd_root=keys," in n[2].run("cat /etc/tallyfs/shared.conf")
     assert members() == "n1 voter n2 voter", members()
-    n[2].run("tallyctl leave; rm -r /var/lib/tallyfs.old.*; rmdir /etc/shared; mv /etc/shared.local /etc/shared")
+    n[2].run("tallyctl leave; rm -r /var/lib/tallyfs.old.*; "
+             "rmdir /etc/shared; mv /etc/shared.local /etc/shared")
 
 
 def neither_the_token_nor_the_traffic_gives_the_key_later():
@@ -125,10 +142,12 @@ def neither_the_token_nor_the_traffic_gives_the_key_later():
     token = new_token()
     out = n[2].run("tallyctl join " + token)
     packets = recorder.stop()
-    assert all(words in out for words in ("/etc/shared.local", "conf/a", "mine", "With a third", "--witness")), out
+    assert all(words in out for words in
+               ("/etc/shared.local", "conf/a", "mine", "With a third", "--witness")), out
     n[2].prints("cat /etc/shared/conf/a /etc/shared.local/b", "one\nmine")
     options = n[2].run("cat /etc/tallyfs/shared.conf")
-    assert all(option in options for option in ("retain=3d", "stat=fresh", "snapshot_rate=64M")), options
+    assert all(option in options
+               for option in ("retain=3d", "stat=fresh", "snapshot_rate=64M")), options
     assert "metrics" not in options and "etcd" not in options, options
     key = n[1].file("/etc/tallyfs/shared.key").read_bytes().strip()
     assert n[2].file("/etc/tallyfs/shared.key").read_bytes().strip() == key
@@ -140,7 +159,8 @@ def neither_the_token_nor_the_traffic_gives_the_key_later():
     assert decoded[9:25] not in b"".join(packets) + n[1].file("/run/snapshot").read_bytes()
     # tallyctl knocks with an expired token too, so it is the member that refuses.
     brief = new_token(options="--ttl 1s")
-    n[3].until(f"[ $(date +%s) -ge {struct.unpack_from('<I', base64.urlsafe_b64decode(brief + '=='), 1)[0]} ]")
+    n[3].until("[ $(date +%s) -ge "
+               f"{struct.unpack_from('<I', base64.urlsafe_b64decode(brief + '=='), 1)[0]} ]")
     refused(3, "tallyctl join " + brief, "expired at")
 
 
@@ -156,24 +176,31 @@ def a_second_join_does_no_harm():
 def two_machines_join_at_once():
     token = new_token(2)
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda i, more: n[i].run(f"tallyctl join {token} {more}"), (3, 4), ("--witness", "/run/elsewhere --config /run/own")))
+        list(pool.map(lambda i, more: n[i].run(f"tallyctl join {token} {more}"),
+                      (3, 4), ("--witness", "/run/elsewhere --config /run/own")))
     n[1].until("[ $(tallyctl member list | grep -c voter) = 4 ]")
     n[3].run("! grep ' /etc/shared.*tallyfs' /proc/mounts")
-    n[4].prints("cat /run/elsewhere/conf/a; tallyctl leave >/dev/null; ls /run/own; grep ' /run/elsewhere ' /proc/mounts || :", "one")
+    n[4].prints("cat /run/elsewhere/conf/a; tallyctl leave >/dev/null; ls /run/own; "
+                "grep ' /run/elsewhere ' /proc/mounts || :", "one")
 
 
 def a_token_outlives_its_machine():
     """The witness answers, and the new machine takes the name and address of the dead one."""
     n[1].run("tallyctl move-leader n3")
     token = new_token(3)
-    # The first attempt dies while the member admits it. 1E15 is port 7701, and 01 is an open connection.
-    killed = f"env tallyctl join {token} & until grep -q '0400000A:1E15 .*:.... 01 ' /proc/net/tcp; do :; done; kill -KILL $!; "
-    assert "has joined" in n[4].run(killed + f"tallyctl join {token}; cat /etc/shared/conf/a; tallyctl leave")
+    # The first join is killed while the member admits the new node.
+    # In /proc/net/tcp, 1E15 is port 7701, and 01 is an established connection.
+    killed = (f"env tallyctl join {token} & "
+              "until grep -q '0400000A:1E15 .*:.... 01 ' /proc/net/tcp; do :; done; "
+              "kill -KILL $!; ")
+    assert "has joined" in n[4].run(
+        killed + f"tallyctl join {token}; cat /etc/shared/conf/a; tallyctl leave")
     token = new_token(2)
     n.pop(2).power_off()
     boot(2)
     for name in "n2", "other":
-        refused(2, f"tallyctl join {token} --replace n2 --name {name} -o nonsense", "unknown option")
+        refused(2, f"tallyctl join {token} --replace n2 --name {name} -o nonsense",
+                "unknown option")
     n[2].prints(f"tallyctl join {token} --replace n2 >/dev/null; cat /etc/shared/conf/a", "one")
     assert members(2) == "n1 voter n2 voter n3 voter", members(2)
 
@@ -184,7 +211,8 @@ def a_machine_that_lost_its_disk_founds_no_cluster():
     n[1].prints(f"tallyctl join {new_token(2)} >/dev/null; cat /etc/shared/conf/a", "one")
     assert members() == "n1 voter n2 voter n3 voter", members()
     # From now on, the node finds the others without a token.
-    n[1].prints(STOP + "rm -r /var/lib/tallyfs; tallyctl init /etc/shared >/dev/null; cat /etc/shared/conf/a", "one")
+    n[1].prints(STOP + "rm -r /var/lib/tallyfs; tallyctl init /etc/shared >/dev/null; "
+                "cat /etc/shared/conf/a", "one")
     n[1].until("[ $(tallyctl member list | grep -c voter) = 3 ]")
     for i in 1, 2, 3:
         n[i].run("tallyctl doctor")
@@ -193,7 +221,8 @@ def a_machine_that_lost_its_disk_founds_no_cluster():
 def a_cluster_comes_up_over_ipv6_alone():
     for i in 5, 6:
         boot(i)
-        shell('printf "address flush dev eth0\naddress add $2 dev eth0 nodad\n" | nsenter -t "$1" -n ip -batch -', n[i].pid, f"fd00::{i}/64")
+        shell('printf "address flush dev eth0\naddress add $2 dev eth0 nodad\n" | '
+              'nsenter -t "$1" -n ip -batch -', n[i].pid, f"fd00::{i}/64")
     token = n[5].run("tallyctl init /etc/shared -o timeout=30s").split()[-1]
     assert "[fd00::6]:7701" in n[6].run(f"tallyctl join {token}; echo six >/etc/shared/f")
     n[5].prints("cat /etc/shared/f", "six")
@@ -210,10 +239,12 @@ for number in 1, 2, 3, 4:
     boot(number)
 for step in (a_failed_init_leaves_the_files_where_they_were, a_killed_init_is_finished_by_the_next,
              init_makes_the_files_the_first_revision,
-             each_failed_join_is_one_line_and_leaves_nothing, an_interrupted_or_killed_join_leaves_no_member,
+             each_failed_join_is_one_line_and_leaves_nothing,
+             an_interrupted_or_killed_join_leaves_no_member,
              neither_the_token_nor_the_traffic_gives_the_key_later, a_second_join_does_no_harm,
-             two_machines_join_at_once, a_token_outlives_its_machine, a_machine_that_lost_its_disk_founds_no_cluster,
-             a_cluster_comes_up_over_ipv6_alone):
+             two_machines_join_at_once, a_token_outlives_its_machine,
+             a_machine_that_lost_its_disk_founds_no_cluster, a_cluster_comes_up_over_ipv6_alone):
     began = time.monotonic()
     step()
-    print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}", flush=True)
+    print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",
+          flush=True)

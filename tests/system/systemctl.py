@@ -1,4 +1,7 @@
-"""Stands in for systemctl on a machine without systemd. It runs the commands of the installed units, and restarts nothing."""
+"""Stands in for systemctl on a machine without systemd.
+
+This script runs the commands of the installed units. It does not restart a daemon that has exited.
+"""
 import os
 import select
 import socket
@@ -13,7 +16,8 @@ PID, NOTIFY = f"/run/{unit}.pid", f"/run/{unit}.notify"
 
 
 def assignments(file):
-    return [line.strip().replace("%i", instance).split("=", 1) for line in open(file) if "=" in line and line[0] != "#"]
+    return [line.strip().replace("%i", instance).split("=", 1)
+            for line in open(file) if "=" in line and line[0] != "#"]
 
 
 lines = assignments(f"/run/tallyfs/lib/systemd/system/{template}@.{kind or 'service'}")
@@ -21,13 +25,15 @@ settings = dict(lines)
 
 
 def spawn(key, **more):
-    environment = {**os.environ, **dict(value.split("=", 1) for name, value in lines if name == "Environment")}
+    environment = {**os.environ,
+                   **dict(value.split("=", 1) for name, value in lines if name == "Environment")}
     environment.update(assignments(settings["EnvironmentFile"]), **more)
     environment["OPTIONS"] += ",timeout=30s"  # other tests and sanitizers slow these machines down
     journal = os.stat("/run/journal")
     environment["JOURNAL_STREAM"] = f"{journal.st_dev}:{journal.st_ino}"
     words = settings[key].lstrip("-").split()
-    output = [(os.POSIX_SPAWN_OPEN, fd, "/run/journal", os.O_WRONLY | os.O_APPEND, 0) for fd in (1, 2)]
+    output = [(os.POSIX_SPAWN_OPEN, fd, "/run/journal", os.O_WRONLY | os.O_APPEND, 0)
+              for fd in (1, 2)]
     return os.posix_spawn(words[0], words, environment, file_actions=output)
 
 
@@ -36,7 +42,11 @@ def run(key, **more):
 
 
 def supervise(listener, told):
-    """Lives as long as the daemon. The socket is there until the daemon is ready, and the file PID until all is over."""
+    """Runs the daemon, and returns after it has exited.
+
+    The socket NOTIFY exists until the daemon is ready.
+    The symbolic link PID exists until ExecStopPost has run.
+    """
     pid = spawn("ExecStart", NOTIFY_SOCKET=NOTIFY)
     os.symlink(str(pid), PID)
     os.close(told)
@@ -90,7 +100,9 @@ def status():
     print("activating" if os.path.exists(NOTIFY) else "active", open("/run/status").read())
 
 
-VERBS = {"start": [start], "stop": [stop], "restart": [stop, start], "reload": [reload], "status": [status],
-         "enable": [start] if "--now" in flags else [], "disable": [stop] if "--now" in flags else []}
+VERBS = {"start": [start], "stop": [stop], "restart": [stop, start], "reload": [reload],
+         "status": [status],
+         "enable": [start] if "--now" in flags else [],
+         "disable": [stop] if "--now" in flags else []}
 for step in VERBS[verb] if kind != "timer" else []:
     step()

@@ -1,4 +1,4 @@
-"""hostile.py clients|costs|strangers URL: sends bad input and floods, and checks what comes back."""
+"""hostile.py clients|costs|strangers URL: sends bad input and floods, and checks the replies."""
 import base64
 import http.client
 import json
