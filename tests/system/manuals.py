@@ -50,6 +50,7 @@ def long_options(text):
 def man_entries(page, section):
     """The tagged paragraphs of a section, as {tag: text}."""
     text = re.sub(r"\\f[BIR]", "", read("docs/man/" + page)).replace("\\-", "-")
+    text = text.replace("\\\n", "")  # A backslash at the end of a line continues the line.
     text = text.split(f"\n.SH {section}\n")[1].split("\n.SH ")[0]
     return dict(entry.split("\n", 1) for entry in text.split(".TP\n")[1:])
 
