@@ -1,5 +1,5 @@
 #!/bin/sh
-# While a write(2) makes a FUSE file longer, fstat(2) reports bytes that cannot be read or mapped yet.
+# While a write(2) extends a FUSE file, fstat(2) reports bytes that cannot be read or mapped yet.
 #
 # Expected: fstat(2) reports the size that the kernel goes by, as on a local disk. A file that only
 # grows can then be read and mapped up to that size.
@@ -40,7 +40,8 @@ static fuse_req_t waiting;
 static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	(void)file;
-	fuse_reply_attr(req, &(struct stat){.st_ino = ino, .st_mode = S_IFREG | 0644, .st_size = size}, 0);
+	struct stat st = {.st_ino = ino, .st_mode = S_IFREG | 0644, .st_size = size};
+	fuse_reply_attr(req, &st, 0);
 }
 
 static void on_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
@@ -50,14 +51,16 @@ static void on_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	fuse_reply_open(req, file);
 }
 
-static void on_read(fuse_req_t req, fuse_ino_t ino, size_t count, off_t at, struct fuse_file_info *file)
+static void on_read(fuse_req_t req, fuse_ino_t ino, size_t count, off_t at,
+		    struct fuse_file_info *file)
 {
 	static const char zeros[1 << 14];
 	(void)ino, (void)file;
 	fuse_reply_buf(req, zeros, at + count > size ? size - at : count);
 }
 
-static void on_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t count, off_t at, struct fuse_file_info *file)
+static void on_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t count, off_t at,
+		     struct fuse_file_info *file)
 {
 	(void)ino, (void)data, (void)file;
 	size = at + count;
@@ -83,8 +86,9 @@ static void on_init(void *data, struct fuse_conn_info *connection)
 
 int main(int argc, char **argv)
 {
-	const struct fuse_lowlevel_ops ops = {.init = on_init, .getattr = on_getattr, .open = on_open,
-					      .read = on_read, .write = on_write, .statfs = on_statfs};
+	const struct fuse_lowlevel_ops ops = {
+		.init = on_init, .getattr = on_getattr, .open = on_open,
+		.read = on_read, .write = on_write, .statfs = on_statfs};
 	struct fuse_args args = FUSE_ARGS_INIT(1, argv);
 	struct fuse_session *session = fuse_session_new(&args, &ops, sizeof ops, NULL);
 	if (argc != 2 || !session || fuse_session_mount(session, argv[1]) || fuse_daemonize(0))
@@ -107,7 +111,8 @@ static void show(const char *when, int fd)
 {
 	struct stat st;
 	fstat(fd, &st);
-	printf("%s the write: fstat %ld, read %ld\n", when, st.st_size, pread(fd, bytes, sizeof bytes, 0));
+	printf("%s the write: fstat %ld, read %ld\n", when, st.st_size,
+	       pread(fd, bytes, sizeof bytes, 0));
 }
 
 int main(void)

@@ -1,26 +1,28 @@
 #!/bin/sh
 # One error in a FUSE LOOKUP, which no program sees, unmounts what is mounted below that directory.
 #
-# Expected: when a cached name expires, the kernel sends LOOKUP again. If the file system answers with an
-# error such as ETIMEDOUT, stat(2) returns this error. Nothing else changes.
+# Expected: when a cached name expires, the kernel sends LOOKUP again. If the file system answers
+# with an error such as ETIMEDOUT, stat(2) returns this error. Nothing else changes.
 #
-# Seen: the kernel takes any error but EINTR and ENOMEM to mean that the name is gone. It drops the name
-# with all mounts below it, and sends a second LOOKUP. If that one succeeds, so does stat(2), and nothing
-# tells the user why the mounts are gone. If it fails too, stat(2) returns the second error.
+# Seen: the kernel takes any error but EINTR and ENOMEM to mean that the name is gone. It drops the
+# name with all mounts below it, and sends a second LOOKUP. If that one succeeds, so does stat(2),
+# and nothing tells the user why the mounts are gone. If it fails too, stat(2) returns the second
+# error.
 #
-# Why it matters: one short failure of a network is enough to lose a mount, and programs then write to the
-# directory underneath. A file system that gives up after N seconds makes its callers wait 2N seconds.
-# With EINTR as the answer, the mount stays and there is no second LOOKUP.
+# Why it matters: one short network failure is enough to lose a mount, and programs then write to
+# the directory underneath. A file system that gives up after N seconds makes its callers wait 2N
+# seconds. With EINTR as the answer, the mount stays and there is no second LOOKUP.
 #
-# Versions: Linux 6.18.44, libfuse 3.14.0 (Debian 12). Output, for stat(2) of a directory above a tmpfs,
-# with the answers to LOOKUP first:
+# Versions: Linux 6.18.44, libfuse 3.14.0 (Debian 12). Output, for stat(2) of a directory above a
+# tmpfs, with the answers to LOOKUP first:
 #
 #   Success: stat succeeds, mounts below: 1
 #   Interrupted system call: stat fails, mounts below: 1
 #   Connection timed out, Success: stat succeeds, mounts below: 0
 #   Connection timed out, Connection timed out: stat fails, mounts below: 0
 #
-# Linux 7.3.0 does what was expected, so one file system meets both behaviours. Its last two lines are:
+# Linux 7.3.0 does what was expected, so a file system must handle both behaviours. There, the last
+# two lines of the output are both:
 #
 #   Connection timed out: stat fails, mounts below: 1
 #
@@ -57,7 +59,8 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	int error = read(4, &letter, 1) != 1 ? 0 : letter == 'T' ? ETIMEDOUT : EINTR;
 	(void)name;
 	dprintf(3, "%s\n", strerror(error));
-	struct fuse_entry_param entry = {.ino = parent + 1, .attr = attributes(parent + 1), .attr_timeout = 3600};
+	struct fuse_entry_param entry = {
+		.ino = parent + 1, .attr = attributes(parent + 1), .attr_timeout = 3600};
 	if (error)
 		fuse_reply_err(req, error);
 	else

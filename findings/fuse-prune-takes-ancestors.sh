@@ -9,7 +9,7 @@
 # Why it matters: a network file system that prunes an outdated file pays a LOOKUP for each part of
 # its path at the next access.
 #
-# Versions: Linux 7.3.0, libfuse 3.14.0 (Debian 12). Output, for stat(2) on a/b/x after x was pruned:
+# Versions: Linux 7.3.0, libfuse 3.14.0 (Debian 12). Output, for stat(2) on a/b/x after pruning x:
 #
 #   x alone: LOOKUP a b x
 #   x beside y: LOOKUP x
@@ -38,8 +38,10 @@ static struct fuse_session *session;
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	(void)parent;
-	struct fuse_entry_param entry = {.ino = name[0], .attr_timeout = 3600, .entry_timeout = 3600};
-	entry.attr = (struct stat){.st_ino = entry.ino, .st_mode = (name[0] < 'x' ? S_IFDIR : S_IFREG) | 0755, .st_nlink = 1};
+	struct fuse_entry_param entry = {
+		.ino = name[0], .attr_timeout = 3600, .entry_timeout = 3600};
+	mode_t type = name[0] < 'x' ? S_IFDIR : S_IFREG;
+	entry.attr = (struct stat){.st_ino = entry.ino, .st_mode = type | 0755, .st_nlink = 1};
 	dprintf(3, " %s", name);
 	fuse_reply_entry(req, &entry);
 }

@@ -1,18 +1,18 @@
 #!/bin/sh
 # READDIRPLUS makes `ls -l` on a FUSE file system with ACLs slower once the names are cached.
 #
-# Expected: READDIRPLUS brings the attributes along with the names, so that `ls -l` needs fewer requests.
-# libfuse turns it on by itself if the file system has a function for it.
+# Expected: READDIRPLUS brings the attributes along with the names, so that `ls -l` needs fewer
+# requests. libfuse turns READDIRPLUS on by itself if the file system implements it.
 #
-# Seen: for each entry of a READDIRPLUS answer, the kernel drops the ACL that it had cached for this file,
-# even if nothing has changed. `ls -l` then asks for the ACL of every file again. With READDIR, the kernel
-# keeps names, attributes and ACLs, and only the first `ls -l` asks for them.
+# Seen: for each entry of a READDIRPLUS answer, the kernel drops the ACL that it had cached for this
+# file, even if nothing has changed. `ls -l` then asks for the ACL of every file again. With
+# READDIR, the kernel keeps names, attributes and ACLs, and only the first `ls -l` asks for them.
 #
-# Why it matters: each `ls -l` of a directory with 1,000 files costs 1,000 requests, however long the
-# timeouts are. A file system with ACLs and long timeouts does better without READDIRPLUS.
+# Why it matters: each `ls -l` of a directory with 1,000 files costs 1,000 requests, however long
+# the timeouts are. A file system with ACLs and long timeouts does better without READDIRPLUS.
 #
-# Versions: Linux 6.18.44, libfuse 3.14.0, coreutils 9.1 (Debian 12). Output, for three files; GETXATTR is
-# that of system.posix_acl_access:
+# Versions: Linux 6.18.44, libfuse 3.14.0, coreutils 9.1 (Debian 12). Output, for three files,
+# counting only the GETXATTR requests for system.posix_acl_access:
 #
 #   READDIR, ls -l number 1: 3 LOOKUP, 3 GETXATTR
 #   READDIR, ls -l number 2: 0 LOOKUP, 0 GETXATTR
@@ -43,7 +43,8 @@ static struct fuse_entry_param entry_of(fuse_ino_t ino)
 {
 	mode_t mode = ino == 1 ? S_IFDIR | 0755 : S_IFREG | 0644;
 	return (struct fuse_entry_param){
-		.ino = ino, .attr = {.st_ino = ino, .st_mode = mode, .st_nlink = 1}, .attr_timeout = 3600, .entry_timeout = 3600};
+		.ino = ino, .attr = {.st_ino = ino, .st_mode = mode, .st_nlink = 1},
+		.attr_timeout = 3600, .entry_timeout = 3600};
 }
 
 static void on_init(void *data, struct fuse_conn_info *conn)
@@ -89,13 +90,15 @@ static void list(fuse_req_t req, off_t offset, int plus)
 	fuse_reply_buf(req, buffer, used);
 }
 
-static void on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file)
+static void on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+		       struct fuse_file_info *file)
 {
 	(void)ino, (void)size, (void)file;
 	list(req, offset, 0);
 }
 
-static void on_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file)
+static void on_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+			   struct fuse_file_info *file)
 {
 	(void)ino, (void)size, (void)file;
 	list(req, offset, 1);
@@ -104,7 +107,8 @@ static void on_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 int main(int argc, char **argv)
 {
 	struct fuse_lowlevel_ops ops = {
-		.init = on_init, .lookup = on_lookup, .getattr = on_getattr, .getxattr = on_getxattr, .readdir = on_readdir};
+		.init = on_init, .lookup = on_lookup, .getattr = on_getattr,
+		.getxattr = on_getxattr, .readdir = on_readdir};
 	if (argc == 3 && strcmp(argv[2], "READDIRPLUS") == 0)
 		ops.readdirplus = on_readdirplus;
 	struct fuse_args args = FUSE_ARGS_INIT(1, argv);
@@ -122,7 +126,8 @@ for kind in READDIR READDIRPLUS; do
 	for run in 1 2 3; do
 		: >requests
 		timeout 10 ls -l mnt >/dev/null
-		echo "$kind, ls -l number $run: $(grep -c LOOKUP requests) LOOKUP, $(grep -c GETXATTR requests) GETXATTR"
+		echo "$kind, ls -l number $run: $(grep -c LOOKUP requests) LOOKUP," \
+			"$(grep -c GETXATTR requests) GETXATTR"
 	done
 	umount -l mnt
 done | tee seen

@@ -1,17 +1,19 @@
 #!/bin/sh
 # Linux never caches the ACL of a FUSE file system's root directory.
 #
-# Expected: with FUSE_CAP_POSIX_ACL, the kernel asks once for the ACL of each directory on a path and
-# caches the answer. Directories below the root behave like this.
+# Expected: with FUSE_CAP_POSIX_ACL, the kernel asks once for the ACL of each directory on a path
+# and caches the answer. Directories below the root behave like this.
 #
-# Seen: the kernel asks for the root's ACL again in every path walk by a user who does not own the root.
-# The kernel creates the root's inode before the file system answers INIT. At that time it does not know
-# that the file system has ACLs, so it marks this inode as one whose ACL must not be cached. The mark stays.
+# Seen: the kernel asks for the root's ACL again in every path walk by a user who does not own the
+# root. The kernel creates the root's inode before the file system answers INIT. At that time the
+# kernel does not know that the file system has ACLs, so it marks the inode's ACL as uncacheable.
+# The mark stays.
 #
-# Why it matters: every stat(2) and open(2) by an ordinary user costs one more request, even if all names
-# and attributes are cached. A network file system should answer this request from memory.
+# Why it matters: every stat(2) and open(2) by an ordinary user costs one more request, even if all
+# names and attributes are cached. A network file system should answer this request from memory.
 #
-# Versions: Linux 6.18.44, libfuse 3.14.0 (Debian 12). Output, for five calls of stat(2) on /dir/file:
+# Versions: Linux 6.18.44, libfuse 3.14.0 (Debian 12). Output, for five calls of stat(2) on
+# /dir/file:
 #
 #   5 GETXATTR system.posix_acl_access /
 #   1 GETXATTR system.posix_acl_access /dir
@@ -38,7 +40,8 @@ static const char *const paths[] = {"", "/", "/dir", "/dir/file"};
 
 static struct stat attributes(fuse_ino_t ino)
 {
-	return (struct stat){.st_ino = ino, .st_mode = ino == 3 ? S_IFREG | 0644 : S_IFDIR | 0755, .st_nlink = 1};
+	mode_t mode = ino == 3 ? S_IFREG | 0644 : S_IFDIR | 0755;
+	return (struct stat){.st_ino = ino, .st_mode = mode, .st_nlink = 1};
 }
 
 static void on_init(void *data, struct fuse_conn_info *conn)
@@ -50,7 +53,8 @@ static void on_init(void *data, struct fuse_conn_info *conn)
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	(void)name;
-	struct fuse_entry_param entry = {.ino = parent + 1, .attr_timeout = 3600, .entry_timeout = 3600};
+	struct fuse_entry_param entry = {
+		.ino = parent + 1, .attr_timeout = 3600, .entry_timeout = 3600};
 	entry.attr = attributes(entry.ino);
 	fuse_reply_entry(req, &entry);
 }
@@ -71,7 +75,9 @@ static void on_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t
 
 int main(int argc, char **argv)
 {
-	const struct fuse_lowlevel_ops ops = {.init = on_init, .lookup = on_lookup, .getattr = on_getattr, .getxattr = on_getxattr};
+	const struct fuse_lowlevel_ops ops = {
+		.init = on_init, .lookup = on_lookup, .getattr = on_getattr,
+		.getxattr = on_getxattr};
 	struct fuse_args args = FUSE_ARGS_INIT(3, ((char *[]){argv[0], "-o", "allow_other", NULL}));
 	struct fuse_session *session = fuse_session_new(&args, &ops, sizeof ops, NULL);
 	if (argc != 2 || !session || fuse_session_mount(session, argv[1]) || fuse_daemonize(0))

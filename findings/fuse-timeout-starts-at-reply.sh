@@ -4,12 +4,12 @@
 # Expected: entry_timeout and attr_timeout count from the request.
 # A daemon could then lend the rest of a lease to the kernel.
 #
-# Seen: a daemon decides on a timeout of 1 s, and then stands still for 2 s before it answers. The kernel keeps
-# name and attributes for a further second. The next stat(2) sends no request, although it begins a second
-# after the moment that the daemon meant.
+# Seen: a daemon decides on a timeout of 1 s, and then pauses for 2 s before it answers. The kernel
+# keeps the name and attributes for a further second. The next stat(2) sends no request, although it
+# begins a second after the deadline that the daemon intended.
 #
-# Why it matters: FUSE has no absolute deadline. A daemon that can be paused can't bound how old the kernel's
-# cache gets. Only a timeout of 0 is safe under a lease.
+# Why it matters: FUSE has no absolute deadline. A daemon that can be paused can't bound how old the
+# kernel's cache gets. Only a timeout of 0 is safe under a lease.
 #
 # Versions: Linux 7.3, libfuse 3.14.0 (Debian 12). Output:
 #

@@ -3,13 +3,13 @@
 #
 # Expected: both calls make the same kind of copy, so the sanitizer treats the copies alike.
 #
-# Seen: one thread sets a variable and writes to a pipe. Another reads from the pipe and then uses the
-# variable. The sanitizer accepts this order for the pipe's own descriptor, and for copies by dup(2)
-# and dup3(2). For a copy by fcntl(2) it reports a data race.
+# Seen: one thread sets a variable and writes to a pipe. Another reads from the pipe and then uses
+# the variable. The sanitizer accepts this order for the pipe's own descriptor, and for copies by
+# dup(2) and dup3(2). For a copy by fcntl(2) it reports a data race.
 #
-# Why it matters: a FUSE daemon passes pointers from thread to thread through /dev/fuse, as file handles
-# and node ids. If it moves that descriptor with fcntl(2), the sanitizer reports races all over the
-# daemon. No report mentions the descriptor.
+# Why it matters: a FUSE daemon passes pointers from thread to thread through /dev/fuse, as file
+# handles and node ids. If it moves that descriptor with fcntl(2), the sanitizer reports races all
+# over the daemon. No report mentions the descriptor.
 #
 # Version: libtsan2 12.2.0 (Debian 12). Output:
 #
@@ -60,7 +60,8 @@ END
 # try NAME EXPRESSION
 try() {
 	gcc -Wall -Wextra -fsanitize=thread -DCOPY="$2" pipe.c -o pipe
-	LD_LIBRARY_PATH=$(echo "$tmp"/tsan/usr/lib/*-linux-gnu) TSAN_OPTIONS=exitcode=0 setarch -R ./pipe 2>report
+	LD_LIBRARY_PATH=$(echo "$tmp"/tsan/usr/lib/*-linux-gnu) TSAN_OPTIONS=exitcode=0 \
+		setarch -R ./pipe 2>report
 	if grep -q 'data race' report; then echo "$1: race"; else echo "$1: no race"; fi
 }
 

@@ -24,7 +24,8 @@ _tallyctl_keys() {
 		[[ $rest == */* ]] && key=$typed${rest%%/*}/
 		printf -v key %q "$key"
 		COMPREPLY+=("${key#"$kept"}")
-	done < <(_tallyctl_ask get --prefix --keys-only --consistency serial --limit 10000 -- "$typed")
+	done < <(_tallyctl_ask get --prefix --keys-only --consistency serial --limit 10000 \
+		-- "$typed")
 	[[ ${COMPREPLY[0]-} == */ ]] && compopt -o nospace 2>/dev/null
 }
 
@@ -48,7 +49,10 @@ _tallyctl_options() {
 	_tallyctl_words '--endpoints --secret --balance --timeout --output --json --help --version'
 	case ${args[0]-} in
 	init) _tallyctl_words '--name --address --data --config --options --no-service' ;;
-	join) _tallyctl_words '--name --address --data --config --options --no-service --replace --witness' ;;
+	join)
+		_tallyctl_words '--name --address --data --config --options --no-service
+			--replace --witness'
+		;;
 	token) _tallyctl_words '--ttl --mirror --only' ;;
 	mirror) _tallyctl_words --only ;;
 	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
@@ -87,7 +91,8 @@ _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
 	0:*) _tallyctl_words 'init token join leave show blame undo
 		get put del history log diff rollback publish adopt txn watch on-change status
-		member mirror doctor move-leader lease lock elect check compact endpoint snapshot renumber recover' ;;
+		member mirror doctor move-leader lease lock elect check compact endpoint
+		snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
 	1:mirror:) _tallyctl_words 'key list revoke reset' ;;
@@ -102,7 +107,9 @@ _tallyctl_argument() {
 	1:get: | 1:put: | 1:del: | 1:history: | 1:watch:)
 		if [[ $cur == /* ]]; then _tallyctl_local -f; else _tallyctl_keys; fi
 		;;
-	1:log: | 1:blame: | 1:undo: | 1:rollback: | 1:on-change: | [23]:diff:* | 2:publish:*) _tallyctl_paths ;;
+	1:log: | 1:blame: | 1:undo: | 1:rollback: | 1:on-change: | [23]:diff:* | 2:publish:*)
+		_tallyctl_paths
+		;;
 	1:move-leader: | 2:member:update | 2:member:promote | 2:member:remove) _tallyctl_members ;;
 	1:recover: | 1:renumber: | 3:snapshot:restore) _tallyctl_local -d ;;
 	2:lock:* | 2:on-change:*) _tallyctl_local -c ;;
@@ -123,9 +130,10 @@ _tallyctl() {
 	for word in "${words[@]:1:${#words[@]}-2}"; do
 		case $ended${option:+$option=}$word in
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
-		--endpoints | --secret | --balance | --timeout | --output | --rev | --consistency | --limit | \
-			--address | --name | --data | --config | --options | -o | --replace | --mirror | --only | \
-			--lease | --ttl | --since | --confirm | --exclude | --settle | --verify | --max-time | --test)
+		--endpoints | --secret | --balance | --timeout | --output | --rev | \
+			--consistency | --limit | --address | --name | --data | --config | \
+			--options | -o | --replace | --mirror | --only | --lease | --ttl | \
+			--since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue
 			;;
