@@ -6,18 +6,26 @@
 #	TIMEOUT NAME in TEST    no verdict, because a busy machine may be the cause
 #	BROKEN NAME (why)       it does not apply, does not build, or its test fails without it
 #
-# and "N passed, N failed" at the end; it fails unless every mutant is killed. LAYER.mutants has those of a layer, with an empty line between them:
+# and "N passed, N failed" at the end. The script fails unless every mutant is killed.
+# LAYER.mutants lists the mutants of a layer, with an empty line between them:
 #
-#	NAME: what the bug is
-#	kill TEST...             the programs that are run until one fails: unit/test_x, cluster/test_x, power, sim or sim:SEEDS
-#	- CODE                   a piece of code that the layer has exactly once, with any white space in it and in any of its files ...
-#	+ CODE                   ... and what takes its place; it may be empty
+#	NAME: what the bug is    The description can continue on an indented line, whose first word
+#	                         must not be "kill", "-" or "+".
+#	kill TEST...             These programs run until one fails: unit/test_x, cluster/test_x,
+#	                         power, sim or sim:SEEDS.
+#	- CODE                   This code must occur exactly once in the layer's C files. White
+#	                         space is ignored.
+#	+ CODE                   This code replaces it, and may be empty.
 #
-# So a mutant still applies when its code is formatted anew or moves to another function or file. Choose the shortest piece that says what it is about.
-# A mutant earns its place if it shows that the tests that work by chance (simulator, power cuts, hunts) still see what they are for, or if it breaks a
-# rule of Raft or of durability that they may miss. What a unit test asserts in so many words needs none.
+# So a mutant still applies when its code is reformatted or moves to another function or file.
+# Choose the shortest piece of code that shows what the mutant is about.
 #
-# KILL="sim:200" runs these programs instead of those that the mutants name, and so tells how sharp they are.
+# Add a mutant to show that the randomized tests (simulator, power cuts, hunts) still find the bugs
+# that they were written for. Also add one for a rule of Raft or of durability that those tests may
+# miss. A rule that a unit test asserts directly needs no mutant.
+#
+# KILL="sim:200" runs the given programs instead of those that the mutants name. The result shows
+# how many of the bugs these programs find.
 #
 # OUTPUTS=DIR keeps what the last test of each mutant printed, as DIR/NAME.
 # TEST_TIMEOUT is the limit in seconds (300) for a unit or cluster test program.
@@ -38,8 +46,10 @@ names=$*
 [ -n "$names" ] || names=$(sed -n 's/^\([a-z0-9-]*\): .*/\1/p' tests/mutants/*.mutants)
 # field NAME WORD: what follows WORD in the mutant's line that begins with it.
 field() {
-	awk -v name="$1:" -v word="$2" 'FNR == 1 || NF == 0 { on = 0 } $1 == name { on = 1; next } on && $1 == word { sub(/^[^ ]+ ?/, ""); print }' \
-		"$top"/tests/mutants/*.mutants
+	awk -v name="$1:" -v word="$2" '
+		FNR == 1 || NF == 0 { on = 0 }
+		$1 == name { on = 1; next }
+		on && $1 == word { sub(/^[^ ]+ ?/, ""); print }' "$top"/tests/mutants/*.mutants
 }
 killers() { echo "${KILL:-$(field "$1" kill)}"; }
 
@@ -75,7 +85,8 @@ run() {
 	RUNS=$runs JOBS=1 TMPDIR=$scratch CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 5 "$limit" \
 		env --default-signal=INT,QUIT unshare --mount "$(program "$1")" >"$out" 2>&1 &
 	child=$!
-	tail -n +1 -f -s 0.1 --pid=$child "$out" | { grep -aq "$failure" && kill $child 2>/dev/null; }
+	tail -n +1 -f -s 0.1 --pid=$child "$out" |
+		{ grep -aq "$failure" && kill $child 2>/dev/null; }
 	wait $child 2>/dev/null
 	status=$?
 	! grep -aq "$failure" "$out" || return 1
@@ -86,7 +97,9 @@ run() {
 # noticed STATUS: prints the first failure in $out, or else the exit status.
 noticed() {
 	awk -v status="$1" -v failure="$failure" '
-		sub(failure, "") || sub(/^VIOLATION with /, "") { print substr($0, 1, 160); found = 1; exit }
+		sub(failure, "") || sub(/^VIOLATION with /, "") {
+			print substr($0, 1, 160); found = 1; exit
+		}
 		END { if (!found) print "status " status }' "$out"
 }
 
@@ -98,7 +111,8 @@ try() {
 			{ echo "BROKEN $name ($test fails without a mutant)" && return; }
 	done
 	# shellcheck disable=SC2046
-	if ! FROM=$(field "$name" -) TO=$(field "$name" +) awk -f tests/mutants/plant.awk $(find "$layer" -name '*.c') >"$scratch/planted.$1"; then
+	if ! FROM=$(field "$name" -) TO=$(field "$name" +) awk -f tests/mutants/plant.awk \
+		$(find "$layer" -name '*.c') >"$scratch/planted.$1"; then
 		echo "BROKEN $name (the code that it replaces is not in $layer/ exactly once)"
 		return
 	fi
@@ -145,7 +159,8 @@ each() {
 			out=$scratch/out.$worker turn=0
 			for item; do
 				turn=$((turn + 1))
-				! mkdir "$scratch/$action.$turn" 2>/dev/null || "$action" "$worker" "$item"
+				! mkdir "$scratch/$action.$turn" 2>/dev/null ||
+					"$action" "$worker" "$item"
 			done
 		) &
 	done
@@ -154,7 +169,8 @@ each() {
 
 begin=$(date +%s)
 # The simulator always begins with seed 1, so its longest run includes the shorter ones.
-tests=$(for name in $names; do killers "$name"; done | tr ' ' '\n' | sed "s/^sim$/sim:$seeds/" | sort -u)
+tests=$(for name in $names; do killers "$name"; done | tr ' ' '\n' |
+	sed "s/^sim$/sim:$seeds/" | sort -u)
 tests="$(echo "$tests" | grep '^sim:' | sort -t: -k2n | tail -1) $(echo "$tests" | grep -v '^sim:')"
 # shellcheck disable=SC2046,SC2086
 make -j"$jobs" $(targets $tests | sort -u) >"$scratch/make" 2>&1 || { cat "$scratch/make"; exit 2; }
