@@ -1,16 +1,26 @@
 # tallyfs: `make demo` and `make check` are all that a fresh Debian 12 needs.
 #
-#   make            build/tallyfs and build/tallyctl          make test     build, unit tests, 20 simulated clusters: a minute, without root
-#   make demo       three nodes, narrated                     make check    packages, build, unit, simulator, cluster and power-cut tests
-#   make lint       format, layers, banned calls, functions   make check-long   more rounds, simulated clusters and power cuts
-#   make asan tsan  the tests under sanitizers                make bench    the figures, and whether they are good enough
-#   make sim        the simulator: SEED=n [TRACE=1] replays, RUNS=n [FROM=s] [JOBS=j] [MIRRORS=1] walks seeds
-#   make stress     stress-ng, fio and dbench, a minute each: STRESS_SECONDS=n, STRESS_ONLY="name name"
-#   make locks      the holder of a lock killed a hundred times: LOCK_ROUNDS=n
-#   make faults     real faults on three hosts under load     make fuzz     the fuzz targets, a minute each: FUZZ_SECONDS=n
-#   make install    PREFIX=/usr/local DESTDIR=                make deps     the Debian packages that are missing
-#   make deb        the Debian package, checked by lintian    make check-deb    docs/operations.md with it, on fresh Debian 12 systems
-#   make check-etcd Patroni with PostgreSQL, two Python libraries, and ETCD_REQUESTS=n (100,000) requests compared with etcd
+#   make             build/tallyfs and build/tallyctl
+#   make test        build, unit tests, 20 simulated clusters: a minute, without root
+#   make demo        three nodes, narrated
+#   make check       packages, build, unit, simulator, cluster and power-cut tests
+#   make check-long  more rounds, simulated clusters and power cuts
+#   make lint        format, layers, banned calls, functions
+#   make asan tsan   the tests under sanitizers
+#   make bench       the figures, and whether they are good enough
+#   make sim         the simulator: SEED=n [TRACE=1] replays,
+#                    RUNS=n [FROM=s] [JOBS=j] [MIRRORS=1] walks seeds
+#   make stress      stress-ng, fio and dbench, a minute each:
+#                    STRESS_SECONDS=n, STRESS_ONLY="name name"
+#   make locks       the holder of a lock killed a hundred times: LOCK_ROUNDS=n
+#   make faults      real faults on three hosts under load
+#   make fuzz        the fuzz targets, a minute each: FUZZ_SECONDS=n
+#   make install     PREFIX=/usr/local DESTDIR=
+#   make deps        the Debian packages that are missing
+#   make deb         the Debian package, checked by lintian
+#   make check-deb   docs/operations.md with that package, on fresh Debian 12 systems
+#   make check-etcd  Patroni with PostgreSQL, two Python libraries,
+#                    and ETCD_REQUESTS=n (100,000) requests compared with etcd
 
 ifeq ($(origin CC),default)
 CC := gcc
@@ -36,8 +46,9 @@ PKG_LIBS   = $(eval PKG_LIBS := $(shell pkg-config --libs $(PKGS)) $(ETCD_LIBS))
 
 DEBUG_INFO ?= -g
 CFLAGS  ?= $(DEBUG_INFO) $(OPT)
-ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. -Wall -Wextra -Werror -Wshadow -Wpointer-arith \
-	-Wstrict-prototypes -Wmissing-prototypes -Wvla -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) $(CPPFLAGS) $(CFLAGS)
+ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. \
+	-Wall -Wextra -Werror -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes \
+	-Wvla -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 LIBS     = $(PKG_LIBS) -pthread -lm
 # Link-time optimization saves 3 percent of the daemon's processor time. `make LTO=` links faster.
 # The objects also hold ordinary code, which all other programs use.
@@ -57,24 +68,30 @@ CLUSTER   := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/cluster/*/test_*.c))
 FAULTS_PROGRAM := $(BUILD)/tests/faults/faults
 POWER     := $(BUILD)/tests/power/test_power
 # They take longest, so they start first.
-SLOWEST   := $(POWER) $(call cluster_tests,operations programs replication posix_nodes catchup kill members faults)
-# What repeats something in rounds takes a quarter of them in `make check`, and all in `make check-long`.
+SLOWEST   := $(POWER) \
+	$(call cluster_tests,operations programs replication posix_nodes catchup kill members \
+	faults)
+# These tests repeat in rounds. `make check` runs a quarter of the rounds, `make check-long` all.
 LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c))
 BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main mirrors/followers)
 BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c)))
 
 SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim
-SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/test_sim.c,$(wildcard tests/sim/*.c)) \
-	$(wildcard tests/lib/lincheck*.c) tests/lib/shorthand.c)
-# What the simulator puts itself in place of, or looks at, on its way: the system's calls, then the production code's own.
-SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup clock_gettime read write close poll eventfd getrandom \
-	access rename open fsync unlink rmdir mkdir fstat stat statvfs fstatvfs fallocate fopen flock opendir readdir closedir \
-	pread pwrite ftruncate fdatasync \
-	$(addprefix pthread_,create join detach setname_np sigmask mutex_init mutex_destroy mutex_lock mutex_trylock mutex_unlock \
+SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/test_sim.c, \
+	$(wildcard tests/sim/*.c)) $(wildcard tests/lib/lincheck*.c) tests/lib/shorthand.c)
+# The simulator replaces or observes these functions: first the system's, then tallyfs's own.
+SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup \
+	clock_gettime read write close poll eventfd getrandom \
+	access rename open fsync unlink rmdir mkdir fstat stat statvfs fstatvfs fallocate \
+	fopen flock opendir readdir closedir pread pwrite ftruncate fdatasync \
+	$(addprefix pthread_,create join detach setname_np sigmask \
+	mutex_init mutex_destroy mutex_lock mutex_trylock mutex_unlock \
 	cond_init cond_destroy cond_wait cond_timedwait cond_signal cond_broadcast \
 	rwlock_init rwlock_destroy rwlock_rdlock rwlock_wrlock rwlock_unlock) \
-	wal_open wal_append wal_reset raft_new raft_restore raft_ready raft_stored raft_status trim_point \
-	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_stage_put mvcc_replace leases_revoke host_port_resolve
+	wal_open wal_append wal_reset \
+	raft_new raft_restore raft_ready raft_stored raft_status trim_point \
+	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_stage_put mvcc_replace \
+	leases_revoke host_port_resolve
 
 all: $(BUILD)/tallyfs $(BUILD)/tallyctl
 
@@ -112,7 +129,8 @@ $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs/main.o $(BUILD)/libcmd.a $(BUILD)/libtall
 	@echo "  LD   $@"
 	@$(CC) $(or $(LTO),-fno-lto) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/tallyctl $(BUILD)/tests/unit/cmd/test_doctor_members: private LIBS += $(shell pkg-config --libs $(CTL_PKGS))
+$(BUILD)/tallyctl $(BUILD)/tests/unit/cmd/test_doctor_members: \
+	private LIBS += $(shell pkg-config --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	@$(LINK) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
@@ -135,10 +153,12 @@ $(call fixture,raft_net_members.h,raft_net_members raft_net raft_net_view)
 $(call fixture,wal.h,wal)
 $(call fixture,wal_memory.h,wal_memory)
 
-# The production code over the simulated disk, LMDB and network, which come first and so take the place of the real ones.
+# The simulator links the production code with a simulated disk, LMDB and network. Their objects
+# come first, so they replace the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(LINK) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ $(shell pkg-config --libs libisal libsodium) -pthread -lcmocka
+	@$(LINK) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ \
+		$(shell pkg-config --libs libisal libsodium) -pthread -lcmocka
 
 tests: all $(UNIT) $(CLUSTER) $(SIM) $(POWER)
 	@:
@@ -153,7 +173,8 @@ $(BUILD)/%.so: %.c
 	@echo "  LD   $@"
 	@$(CC) $(ALL_CFLAGS) -fPIC -shared -o $@ $<
 
-$(POWER): $(patsubst %,$(BUILD)/tests/power/%.o,journal disk gate load mirror_load verify trial) $(BUILD)/tests/power/record.so
+$(POWER): $(patsubst %,$(BUILD)/tests/power/%.o,journal disk gate load mirror_load verify trial) \
+	$(BUILD)/tests/power/record.so
 
 deps:
 	@CC="$(CC)" tests/scripts/deps.sh
@@ -170,7 +191,8 @@ test-programs: $(UNIT) $(BUILD)/tests/sim/test_sim
 unit: $(UNIT)
 	@tests/scripts/run.sh $(UNIT)
 
-$(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
+$(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): \
+	| $(BUILD)/tests/cluster/wrong_clock.so
 $(call cluster_tests,cache cache_hunt stat_cached): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so
 $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so
@@ -181,18 +203,22 @@ cluster: all $(CLUSTER)
 
 check: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
-	@TEST_SCALE=4 POWER_CUTS=60 tests/scripts/run.sh $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
+	@TEST_SCALE=4 POWER_CUTS=60 tests/scripts/run.sh $(SLOWEST) \
+		$(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
 
 check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
-	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
+	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 \
+		tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
 # Real clients of etcd's API. The namespaces give fixed ports, and end every server with the test.
-# The shell stays as their first process, because Patroni waits until a stopped PostgreSQL is reaped.
+# The shell stays as their first process, because Patroni waits until a stopped PostgreSQL is
+# reaped.
 check-etcd:
 	@tests/scripts/deps.sh etcd
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,etcd_data)
-	@unshare --net --pid --mount-proc --kill-child sh -c '/usr/bin/python3 -B tests/system/etcd_clients.py $(BUILD)/tallyfs; exit $$?'
+	@unshare --net --pid --mount-proc --kill-child sh -c \
+		'/usr/bin/python3 -B tests/system/etcd_clients.py $(BUILD)/tallyfs; exit $$?'
 	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} $(call cluster_tests,etcd_data)
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
@@ -207,14 +233,19 @@ $(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
 	@if git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
 		echo "  MAKE $(@D)" && rm -rf $(@D) && mkdir -p $(PREVIOUS_SOURCE) && \
 		git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_SOURCE) && \
-		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) BUILD=out CFLAGS="$(PREVIOUS_CFLAGS) -w" SAN= all && \
+		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) \
+			BUILD=out CFLAGS="$(PREVIOUS_CFLAGS) -w" SAN= all && \
 		mv $(PREVIOUS_SOURCE)/out/tallyctl $(PREVIOUS_SOURCE)/out/tallyfs $(@D) && \
 		rm -r $(PREVIOUS_SOURCE); \
-	else echo "this checkout lacks commit $(PREVIOUS_COMMIT): what needs the last release cannot run"; fi
+	else \
+		echo "this checkout lacks commit $(PREVIOUS_COMMIT):" \
+			"what needs the last release cannot run"; \
+	fi
 
 # Longer still: the power is cut some thousand times.
 power: all $(POWER)
-	@NOTES=1 POWER_CUTS=$${POWER_CUTS:-3000} POWER_IMAGES=$${POWER_IMAGES:-3} POWER_OPS=$${POWER_OPS:-150} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
+	@NOTES=1 POWER_CUTS=$${POWER_CUTS:-3000} POWER_IMAGES=$${POWER_IMAGES:-3} \
+		POWER_OPS=$${POWER_OPS:-150} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
 		tests/scripts/run.sh $(POWER)
 
 # Planted bugs, one by one: each has to be noticed. MUTANTS="a b" plants these.
@@ -225,35 +256,41 @@ demo: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) all
 	@BUILD="$(BUILD)" tests/scripts/demo.sh
 
-# The unit tests, and the cluster tests with a tenth of the rounds. No warnings (-w): instrumented code raises false ones.
+# The sanitizers run the unit tests, and the cluster tests with a tenth of the rounds.
+# Warnings are off (-w), because instrumented code raises false ones.
 asan: asan-programs
 	@tests/scripts/sanitize.sh address build-asan
 
 asan-programs:
 	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-asan OPT=-O1 \
-		SAN="-fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -w" tests
+		SAN="-fsanitize=address,undefined -fno-sanitize-recover=undefined \
+		-fno-omit-frame-pointer -w" tests
 
 tsan: tsan-programs
 	@tests/scripts/sanitize.sh thread build-tsan
 
 tsan-programs:
-	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-tsan OPT=-O1 SAN="-fsanitize=thread -w" tests
+	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-tsan OPT=-O1 \
+		SAN="-fsanitize=thread -w" tests
 
 lint:
 	@tests/scripts/deps.sh lint
 	@tests/scripts/lint.sh
 
-# Each target of tests/fuzz for FUZZ_SECONDS (60), in a build of its own by clang. FUZZ_SAN is what the targets are linked with besides.
+# `make fuzz` builds the targets of tests/fuzz with clang, and runs each for FUZZ_SECONDS (60).
+# FUZZ_SAN names the sanitizers that the targets use besides the fuzzer.
 FUZZ_SAN := -fsanitize=address,undefined
 FUZZ     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/fuzz/fuzz_*.c))
-FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/fuzz/feed_store.o tests/lib/intern.o tests/lib/shorthand.o libcmd.a libtally.a)
+FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/fuzz/feed_store.o \
+	tests/lib/intern.o tests/lib/shorthand.o libcmd.a libtally.a)
 fuzz: fuzz-programs
 	@tests/fuzz/run.sh build-fuzz
 
 fuzz-programs:
 	@tests/scripts/deps.sh fuzz
 	@$(MAKE) --no-print-directory -j$$(nproc) CC=clang BUILD=build-fuzz OPT=-O1 \
-		SAN="$(FUZZ_SAN) -fno-sanitize-recover=undefined -fsanitize=fuzzer-no-link -fno-omit-frame-pointer -w" fuzz-targets
+		SAN="$(FUZZ_SAN) -fno-sanitize-recover=undefined -fsanitize=fuzzer-no-link \
+		-fno-omit-frame-pointer -w" fuzz-targets
 
 fuzz-targets: $(FUZZ) $(BUILD)/tests/fuzz/seeds
 
@@ -265,7 +302,8 @@ $(BUILD)/tests/fuzz/seeds: $(BUILD)/tests/fuzz/seeds.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
 	@$(LINK) $(SAN) -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
-# Thirty random faults on three hosts under 2,000 writes a second: FAULTS=n SEED=n KIND=words, which the names of the faults must have.
+# Injects FAULTS=n (30) random faults on three hosts under 2,000 writes a second. SEED=n sets the
+# seed. KIND=words selects the faults whose names contain these words.
 # LEASED=n hosts (2) have consistency=leased.
 faults: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(FAULTS_PROGRAM)
@@ -273,7 +311,8 @@ faults: deps
 
 # The holder of a lock is killed a hundred times, and cut off eleven times: LOCK_ROUNDS=n.
 locks: all $(BUILD)/tests/cluster/fs/test_locks $(BUILD)/tests/cluster/fs/test_lock_partition
-	@NOTES=1 LOCK_ROUNDS=$${LOCK_ROUNDS:-100} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} tests/scripts/run.sh $(BUILD)/tests/cluster/fs/test_locks \
+	@NOTES=1 LOCK_ROUNDS=$${LOCK_ROUNDS:-100} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
+		tests/scripts/run.sh $(BUILD)/tests/cluster/fs/test_locks \
 		$(BUILD)/tests/cluster/fs/test_lock_partition
 
 # stress-ng's file-system stressors, fio across mounts, dbench.
@@ -285,13 +324,15 @@ stress: deps
 $(addprefix $(BUILD)/tests/bench/,bench load_main peers/etcd_load peers/mount_load): $(BENCH_OBJ)
 
 # BENCH_ONLY="name name" runs only these parts. tests/bench/run.sh tells where they are listed.
-bench: all $(BENCH) $(BUILD)/tests/bench/peers/mount_load $(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
+bench: all $(BENCH) $(BUILD)/tests/bench/peers/mount_load \
+		$(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
 	@BUILD="$(BUILD)" tests/bench/run.sh $(BENCH_ONLY)
 
 # Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
 bench-peers:
 	@tests/scripts/deps.sh peers
-	@$(MAKE) --no-print-directory -j$$(nproc) all $(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
+	@$(MAKE) --no-print-directory -j$$(nproc) all \
+		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh
 
 # Two minutes, or SOAK_MINUTES=30: memory and disk under overwrites.
@@ -301,8 +342,10 @@ bench-soak: all $(BENCH)
 format:
 	@find base raft store fs cmd tests -name '*.[ch]' -exec clang-format -i {} +
 
-# $(call configured,MODE,FILE,DIRECTORY) installs a file of cmd/packaging/system/, with PREFIX filled in.
-configured = sed 's|@PREFIX@|$(PREFIX)|' cmd/packaging/system/$2 | install -D -m $1 /dev/stdin $(DESTDIR)$3/$2
+# $(call configured,MODE,FILE,DIRECTORY) installs a file of cmd/packaging/system/, with PREFIX
+# filled in.
+configured = sed 's|@PREFIX@|$(PREFIX)|' cmd/packaging/system/$2 | \
+	install -D -m $1 /dev/stdin $(DESTDIR)$3/$2
 
 install: all
 	install -D -m 755 $(BUILD)/tallyfs $(DESTDIR)$(PREFIX)/bin/tallyfs
@@ -314,8 +357,10 @@ install: all
 	$(call configured,644,tallyfs-snapshot@.timer,$(UNITDIR))
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 docs/man/*.1
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man8 docs/man/*.8
-	install -D -m 644 cmd/packaging/completion/tallyfs.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyfs
-	install -D -m 644 cmd/packaging/completion/tallyctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyctl
+	install -D -m 644 cmd/packaging/completion/tallyfs.bash \
+		$(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyfs
+	install -D -m 644 cmd/packaging/completion/tallyctl.bash \
+		$(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyctl
 	install -D -m 644 -t $(DESTDIR)$(ZSHDIR) cmd/packaging/completion/_*
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs README.md
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs docs/*.*
@@ -326,8 +371,10 @@ deb:
 	@CC="$(CC)" tests/scripts/deps.sh deb
 	@rm -rf $(BUILD)/deb $(BUILD)/tallyfs*.deb
 	@mkdir -p $(BUILD)/deb/tallyfs
-	@cp -R Makefile README.md base raft store fs cmd docs tests cmd/packaging/debian $(BUILD)/deb/tallyfs
-	cd $(BUILD)/deb/tallyfs && env -u MAKEFLAGS -u BUILD CC="$(CC)" dpkg-buildpackage --build=binary --no-sign
+	@cp -R Makefile README.md base raft store fs cmd docs tests cmd/packaging/debian \
+		$(BUILD)/deb/tallyfs
+	cd $(BUILD)/deb/tallyfs && \
+		env -u MAKEFLAGS -u BUILD CC="$(CC)" dpkg-buildpackage --build=binary --no-sign
 	lintian --fail-on error $(BUILD)/deb/*.changes
 	@mv -v $(BUILD)/deb/*.deb $(BUILD)
 
@@ -338,6 +385,8 @@ check-deb: deb
 clean:
 	rm -rf build build-*
 
-.PHONY: all tests deps test test-programs unit cluster sim check check-long check-etcd power mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
+.PHONY: all tests deps test test-programs unit cluster sim check check-long check-etcd power \
+	mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers \
+	bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
 .SECONDARY:
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)

@@ -20,7 +20,8 @@ for part; do
 	case $part in
 	compare | mirrors) $part ;;
 	mirrors-*) mirrors "${part#mirrors-}" ;;
-	trees | walks | distance | leased | listing | large | join | lock | memory | defaults) compare "$part" ;;
+	trees | walks | distance | leased | listing | large | join | lock | memory | defaults)
+		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?
 	[ $status -lt 128 ] || break

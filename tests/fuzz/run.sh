@@ -1,6 +1,8 @@
 #!/bin/sh
-# run.sh BUILD: runs each fuzz target of that build for FUZZ_SECONDS (60), two at a time, from the seeds that BUILD/tests/fuzz/seeds writes, and prints what each did.
-# Fails if one crashed, hung or leaked; what did it is kept in BUILD/crashes, and the end of its output is shown.
+# run.sh BUILD: runs each fuzz target of that build for FUZZ_SECONDS (60), two at a time, and prints
+# what each did. The targets start from the seeds that BUILD/tests/fuzz/seeds writes.
+# The script fails if a target crashed, hung or leaked. It then keeps the input in BUILD/crashes,
+# and shows the end of the target's output.
 set -u
 build=$1
 seconds=${FUZZ_SECONDS:-60}
@@ -15,8 +17,10 @@ mkdir -p "$build/crashes"
 # Units that were found stay: the next run begins with them, too.
 one() {
 	mkdir -p "$build/corpus/$1"
-	"$build/tests/fuzz/fuzz_$1" -max_total_time="$seconds" -max_len=8192 -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 -verbosity=1 \
-		-artifact_prefix="$build/crashes/$1-" "$build/corpus/$1" "$scratch/$1" >"$scratch/$1.out" 2>&1
+	"$build/tests/fuzz/fuzz_$1" -max_total_time="$seconds" -max_len=8192 -timeout=10 \
+		-rss_limit_mb=2048 -print_final_stats=1 -verbosity=1 \
+		-artifact_prefix="$build/crashes/$1-" "$build/corpus/$1" "$scratch/$1" \
+		>"$scratch/$1.out" 2>&1
 	echo $? >"$scratch/$1.status"
 }
 
@@ -24,7 +28,10 @@ one() {
 lanes=$(nproc); [ "$lanes" -le 2 ] || lanes=2
 lane=0
 while [ $lane -lt $lanes ]; do
-	( n=0; for t in $targets; do [ $((n % lanes)) -ne $lane ] || one "$t"; n=$((n + 1)); done ) &
+	(
+		n=0
+		for t in $targets; do [ $((n % lanes)) -ne $lane ] || one "$t"; n=$((n + 1)); done
+	) &
 	lane=$((lane + 1))
 done
 wait
@@ -39,7 +46,8 @@ for t in $targets; do
 	else
 		word=FAIL failed=$((failed + 1))
 	fi
-	printf '%s fuzz/%-10s %9s runs in %s s (%s a second), %s edges covered\n' "$word" "$t" "${execs:-0}" "$seconds" "${rate:-0}" "${cover:-0}"
+	printf '%s fuzz/%-10s %9s runs in %s s (%s a second), %s edges covered\n' \
+		"$word" "$t" "${execs:-0}" "$seconds" "${rate:-0}" "${cover:-0}"
 	[ $word = PASS ] || tail -n 40 "$scratch/$t.out" | sed 's/^/    /'
 done
 [ $((passed + failed)) -gt 0 ] || { echo "there was no fuzz target"; failed=1; }

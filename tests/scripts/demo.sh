@@ -1,5 +1,6 @@
 #!/bin/bash
-# `make demo`: three nodes on this machine, and what a user would type. Ends 0 if every step did what it says; leaves nothing behind.
+# `make demo`: starts three nodes on this machine, and shows what a user would type.
+# The exit status is 0 if every step did what it says. The script leaves nothing behind.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
 export PATH="$PWD/${BUILD:-build}:$PATH" LC_ALL=C no_proxy='*'
@@ -28,7 +29,8 @@ die() {
 	printf '\nTHE DEMO FAILED: %s\n' "$*" >&2
 	exit 1
 }
-# Shows a command and runs it where the mounts are; leaves what it said in $out, its exit in $status, its milliseconds in $took.
+# Shows a command and runs it in the directory of the mounts. Sets $out to its output, $status to
+# its exit status, and $took to its duration in milliseconds.
 try() {
 	local begin
 	printf '$ %s\n' "$1"
@@ -49,7 +51,10 @@ must_say() {
 must_time_out() {
 	try "$1"
 	[ $status -ne 0 ] || die "\`$1\` should have failed"
-	case $out in *"Connection timed out"*) ;; *) die "\`$1\` should say that it timed out" ;; esac
+	case $out in
+	*"Connection timed out"*) ;;
+	*) die "\`$1\` should say that it timed out" ;;
+	esac
 	[ $took -le $((timeout_ms + 1000)) ] || die "\`$1\` took $took ms, timeout= is $timeout_ms"
 	echo "  (ETIMEDOUT after $took ms; timeout= is $timeout_ms)"
 }
@@ -80,7 +85,10 @@ apart() { echo "--name n$1 --address 127.0.0.1:${ports[$1]} --data data$1 --conf
 start() {
 	case $1 in
 	1) must "tallyctl init mnt1 $(apart 1) -o timeout=2s" ;;
-	2) must "tallyctl join $token mnt2 $(apart 2) -o etcd=127.0.0.1:${ports[4]},etcd_tls=off,etcd_root=config" ;;
+	2)
+		local etcd=etcd=127.0.0.1:${ports[4]},etcd_tls=off,etcd_root=config
+		must "tallyctl join $token mnt2 $(apart 2) -o $etcd"
+		;;
 	3) must "tallyctl join $token mnt3 $(apart 3) -o consistency=serial" ;;
 	esac
 }
@@ -111,7 +119,8 @@ three_nodes() {
 }
 
 edit_and_undo() {
-	say "An editor saves through a temporary file. The log shows one change, and undo takes it back."
+	say "An editor saves through a temporary file." \
+		"The log shows one change, and undo takes it back."
 	must "echo 'listen 80;' > mnt1/site.conf"
 	must "sed -i s/80/8o/ mnt2/site.conf"
 	must "tallyctl log -p --limit 1 \$PWD/mnt1/site.conf"
@@ -152,7 +161,8 @@ look_back() {
 }
 
 two_ways_to_read() {
-	say "A linearizable mount sees all that was written anywhere before; a serial one answers by itself."
+	say "A linearizable mount sees all that was written anywhere before;" \
+		"a serial one answers by itself."
 	must_say "grep consistency mnt2/@status" "consistency: linearizable"
 	must_say "cat mnt2/etc/app" "colour=red"
 	must_say "grep consistency mnt3/@status" "consistency: serial"
@@ -182,7 +192,8 @@ death_of_the_leader() {
 }
 
 no_majority() {
-	say "Two of three are stopped: n1, which is left, has no majority. A linearizable read and a write wait for timeout=, and fail."
+	say "Two of three are stopped: n1, which is left, has no majority." \
+		"A linearizable read and a write wait for timeout=, and fail."
 	await even 1 3
 	stop 2 && stop 3
 	must_time_out "cat mnt1/etc/app"

@@ -1,6 +1,9 @@
 #!/bin/sh
-# deps.sh [lint|fuzz|stress|peers|etcd|deb|check-deb]: installs the Debian packages that are missing to build and run all tests, or for those. Prints nothing when all are there.
-# deps.sh build: installs nothing; names the packages that are missing to build the programs and the unit tests, and fails.
+# deps.sh: installs the missing Debian packages that the build and the tests need.
+# deps.sh lint|fuzz|stress|peers|etcd|deb|check-deb: installs the missing packages for that task.
+# deps.sh build: installs nothing. If the programs or the unit tests need a missing package, the
+# script names it and fails.
+# The script prints nothing if no package is missing.
 set -eu
 
 missing=
@@ -59,7 +62,8 @@ elif [ "${1:-}" = check-deb ]; then
 	need_command debootstrap debootstrap
 elif [ "${1:-}" = build ]; then
 	need_to_build
-	[ -z "$missing" ] || { echo "install these Debian packages first: apt-get install$missing"; exit 1; }
+	[ -z "$missing" ] ||
+		{ echo "install these Debian packages first: apt-get install$missing"; exit 1; }
 else
 	need_to_build
 	need_command fusermount3 fuse3
@@ -120,7 +124,8 @@ if [ -n "$missing" ]; then
 	with_lists $root apt-get install -y -qq --no-install-recommends $missing
 fi
 
-# Debian has promtool in the package of the Prometheus server, which would start when it is installed. So only this one file is unpacked.
+# Debian has promtool in the package of the Prometheus server, which would start when it is
+# installed. So the script unpacks only this one file.
 if [ -z "${1:-}" ] && ! command -v promtool >/dev/null 2>&1; then
 	echo "installing: /usr/local/bin/promtool, out of the package prometheus"
 	scratch=$(mktemp -d)
@@ -131,7 +136,8 @@ if [ -z "${1:-}" ] && ! command -v promtool >/dev/null 2>&1; then
 	$root install -D usr/bin/promtool /usr/local/bin/promtool
 fi
 
-# Installing etcd-server would start a server too. The tests compare tallyfs with this unpacked copy.
+# Installing etcd-server would start a server too. The tests compare tallyfs with this unpacked
+# copy.
 if [ -z "${1:-}" ] && [ ! -x "$etcd/usr/bin/etcd" ]; then
 	echo "unpacking: etcd-server, into build-etcd/"
 	mkdir -p "$etcd"

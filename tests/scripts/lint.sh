@@ -1,10 +1,11 @@
 #!/bin/sh
-# lint.sh: formatting, who includes whom, banned calls, function length, and words that mark unfinished work.
-# Prints file:line: what, for each; fails if there is any.
+# lint.sh: checks formatting, line width, who includes whom, banned calls, function length, and
+# words that mark unfinished work. It prints "file:line: what" for each finding, and then fails.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
 sources=$(find base raft store fs cmd tests -name '*.[ch]' | sort)
-texts=$(find base raft store fs cmd tests docs .ci Makefile README.md -type f ! -name '*.gz' 2>/dev/null | sort)
+texts=$(find base raft store fs cmd tests docs .ci Makefile README.md -type f ! -name '*.gz' \
+	2>/dev/null | sort)
 bad=0
 
 command -v clang-format >/dev/null || { echo "lint: clang-format is missing: make deps"; exit 2; }
@@ -14,8 +15,9 @@ clang-format --dry-run -Werror --ferror-limit=3 $sources || bad=1
 # A folder includes only from itself and from the folders before it in this list. Tests may include
 # anything. docs/architecture.md says what each folder is for.
 order="base raft/core raft/wal raft/transport
-store/mvcc store store/command store/history store/state store/kv store/apply store/watch store/cluster store/snapshot
-store/recovery store/monitor store/rpc store/client store/feed store/fleet store/mirror store/server store/join store/api store/etcd
+store/mvcc store store/command store/history store/state store/kv store/apply store/watch
+store/cluster store/snapshot store/recovery store/monitor store/rpc store/client store/feed
+store/fleet store/mirror store/server store/join store/api store/etcd
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/ops fs/inotify fs
 cmd/lib cmd/tallyfs cmd/tallyctl"
 
@@ -40,7 +42,8 @@ BEGIN {
 	home["fs/fs.h"] = "fs/inode"
 	split("assert errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
 	for (i in pure) allowed[pure[i] ".h"] = 1
-	public["store/mvcc"] = " store/mvcc/mvcc.h store/mvcc/view.h store/mvcc/dump.h store/mvcc/cost.h store/mvcc/copy.h "
+	public["store/mvcc"] = " store/mvcc/mvcc.h store/mvcc/view.h store/mvcc/dump.h" \
+		" store/mvcc/cost.h store/mvcc/copy.h "
 	public["raft/core"] = " "
 }
 layer(FILENAME) == "tests" { next }
@@ -62,24 +65,28 @@ FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of fold
 }
 /^[ \t]*#[ \t]*include[ \t]*</ {
 	header = $0; sub(/^[^<]*</, "", header); sub(/>.*/, "", header); from = layer(FILENAME)
-	if (folder(FILENAME) == "raft/core" && !(header in allowed)) say("raft/core is pure: it must not include <" header ">")
+	if (folder(FILENAME) == "raft/core" && !(header in allowed))
+		say("raft/core is pure: it must not include <" header ">")
 	if (header ~ /^fuse/ && from != "fs" && from != "cmd") say(from "/ must not see FUSE")
 	if (header == "lmdb.h" && folder(FILENAME) != "store/mvcc") say("only store/mvcc sees LMDB")
 }
 END { exit found }' $sources || bad=1
 
-# Calls in code, not in comments or strings; functions from "{" to "}" in column 0, with the line of the name.
+# This check looks for calls in code, not in comments or strings. A function reaches from "{" to "}"
+# in column 0, and the line of its name counts too.
 # shellcheck disable=SC2086
 awk '
 function say(line, what) { printf "%s:%d: %s\n", FILENAME, line, what; found = 1 }
-# The line without strings, character constants and comments; `inside` carries an open comment to the next line.
+# Returns the line without strings, character constants and comments. `inside` carries an open
+# comment to the next line.
 function code(line,    out, at) {
 	out = ""
 	while (line != "") {
 		if (inside) {
 			if (!(at = index(line, "*/"))) return out
 			line = substr(line, at + 2); inside = 0
-		} else if (match(line, /^"([^"\\]|\\.)*"/) || match(line, /^\047([^\047\\]|\\.)*\047/)) {
+		} else if (match(line, /^"([^"\\]|\\.)*"/) ||
+		    match(line, /^\047([^\047\\]|\\.)*\047/)) {
 			out = out "0"; line = substr(line, RLENGTH + 1)
 		} else if (substr(line, 1, 2) == "/*") {
 			inside = 1; line = substr(line, 3)
@@ -93,37 +100,59 @@ function code(line,    out, at) {
 	}
 	return out
 }
+BEGIN {
+	banned = "strcpy|strcat|sprintf|vsprintf|gets|strtok|atoi|atol|atoll|atof" \
+		"|system|popen|alloca|sleep|usleep"
+}
 FNR == 1 { inside = 0; begin = 0 }
 { text = code($0) }
-match(text, /(^|[^A-Za-z0-9_])(strcpy|strcat|sprintf|vsprintf|gets|strtok|atoi|atol|atoll|atof|system|popen|alloca|sleep|usleep)[ \t]*\(/) {
-	call = substr(text, RSTART, RLENGTH); gsub(/[^a-z]/, "", call); say(FNR, call "() is banned")
+match(text, "(^|[^A-Za-z0-9_])(" banned ")[ \t]*\\(") {
+	call = substr(text, RSTART, RLENGTH); gsub(/[^a-z]/, "", call)
+	say(FNR, call "() is banned")
 }
-text ~ /^[ \t]*typedef[ \t]+(struct|union|enum)[^A-Za-z0-9_]/ { say(FNR, "no typedef of a struct, union or enum") }
+text ~ /^[ \t]*typedef[ \t]+(struct|union|enum)[^A-Za-z0-9_]/ {
+	say(FNR, "no typedef of a struct, union or enum")
+}
 /^\{/ { begin = FNR }
-/^\}/ { if (begin && FNR - begin + 2 > 60) say(begin, "a function of " FNR - begin + 2 " lines; at most 60"); begin = 0 }
+/^\}/ {
+	if (begin && FNR - begin + 2 > 60)
+		say(begin, "a function of " FNR - begin + 2 " lines; at most 60")
+	begin = 0
+}
 END { exit found }' $sources || bad=1
 
 # shellcheck disable=SC2086
 awk '
-/(^|[^A-Za-z0-9_])(T[O]DO|F[I]XME|X[X]X|H[A]CK)([^A-Za-z0-9_]|$)/ { printf "%s:%d: unfinished work: %s\n", FILENAME, FNR, $0; found = 1 }
-/[ \t]+$/ && FILENAME !~ /\.md$/ { printf "%s:%d: blanks at the end of the line\n", FILENAME, FNR; found = 1 }
+/(^|[^A-Za-z0-9_])(T[O]DO|F[I]XME|X[X]X|H[A]CK)([^A-Za-z0-9_]|$)/ {
+	printf "%s:%d: unfinished work: %s\n", FILENAME, FNR, $0; found = 1
+}
+/[ \t]+$/ && FILENAME !~ /\.md$/ {
+	printf "%s:%d: blanks at the end of the line\n", FILENAME, FNR; found = 1
+}
 END { exit found }' $texts || bad=1
 
-# C files and the prose of documents have at most 100 columns. A tab counts up to the next eighth.
+# A line of any text file has at most 100 columns. A tab counts up to the next multiple of 8.
+# Exempt are tables and code blocks in Markdown, the code that a planted bug quotes, and data: JSON,
+# golden traces and the fixtures of each release.
 # shellcheck disable=SC2046,SC2086
+wrapped=$(grep -Il '' $texts $(find findings -type f | sort) .clang-format .gitignore |
+	grep -Ev '\.json$|/golden/|^tests/fixtures/[^/]+/')
+# shellcheck disable=SC2086
 awk '
 FNR == 1 { fenced = 0 }
 /^ *```/ { fenced = !fenced }
 FILENAME ~ /\.md$/ && (fenced || /^(\||    )/) { next }
+FILENAME ~ /\.mutants$/ && /^[-+] / { next }
 {
 	width = 0
 	for (i = 1; i <= (count = split($0, cell, "\t")); i++) {
 		width += length(cell[i])
 		if (i < count) width += 8 - width % 8
 	}
-	if (width > 100) { printf "%s:%d: %d columns; at most 100\n", FILENAME, FNR, width; found = 1 }
+	if (width <= 100) next
+	printf "%s:%d: %d columns; at most 100\n", FILENAME, FNR, width; found = 1
 }
-END { exit found }' $sources $(echo "$texts" | grep '\.md$') || bad=1
+END { exit found }' $wrapped || bad=1
 
 # Only the files that wire the server together see struct store, and the struct stays small.
 for file in $(grep -rl '#include "store/server/internal.h"' base raft store fs cmd); do
@@ -150,7 +179,8 @@ for file in tests/mutants/*.mutants; do
 	/^- / {
 		piece = substr($0, 3); gsub(/[ \t]/, "", piece); at = index(code, piece)
 		if (at && !index(substr(code, at + 1), piece)) next
-		printf "%s:%d: %s the code is not there exactly once\n", FILENAME, FNR, name; found = 1
+		printf "%s:%d: %s the code is not there exactly once\n", FILENAME, FNR, name
+		found = 1
 	}
 	END { exit found }' - "$file" || bad=1
 done

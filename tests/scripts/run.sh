@@ -1,16 +1,19 @@
 #!/bin/sh
-# run.sh PROGRAM...: runs cmocka programs side by side, in the order given. Prints one line for each when it ends, the output of those that
-# failed, and the sum as the last line. Fails if a test failed, or a program crashed, ran past TEST_TIMEOUT seconds, ran no test, or left
-# something mounted.
+# run.sh PROGRAM...: runs cmocka programs side by side, in the order given. The script prints a line
+# for each program when it ends, the output of those that failed, and the sum as the last line.
+# It fails if a test failed, or if a program crashed, ran past TEST_TIMEOUT seconds, ran no test, or
+# left something mounted.
 #
 # JOBS        how many run at a time: 3 a processor by default, since they mostly wait
-# NOTES=1     prints also the figures that programs note, which otherwise only those that failed show
+# NOTES=1     prints the figures that programs note, also for the programs that passed
 # RUN_PREFIX  goes before each command (setarch -R, for example)
 #
-# Each program has a TMPDIR of its own, and as root a mount namespace: so none keeps a mount of another one busy.
+# Each program has its own TMPDIR, and as root its own mount namespace. So no program keeps the
+# mount of another busy.
 set -u
 
-# These run alone, at the end: test_metrics counts requests to the digit, and the kernel repeats some when it gets no processor for a while.
+# These programs run alone, at the end. test_metrics counts requests exactly, and the kernel repeats
+# some requests when processor time is short.
 alone=" cluster/daemon/test_metrics "
 
 # Detaches what is mounted below TMPDIR; true if there was something.
@@ -40,7 +43,8 @@ run() {
 	if [ $status -eq 124 ] || [ $status -eq 137 ]; then why="ran past $limit s"
 	elif [ $((ok + bad + skip)) -eq 0 ]; then why="ran no test (exit status $status)"
 	elif [ $status -ne 0 ] && [ "$bad" -eq 0 ]; then why="ended with status $status"
-	elif [ $((ok + bad + skip)) -lt "$planned" ]; then why="ran $((ok + bad + skip)) of $planned tests"
+	elif [ $((ok + bad + skip)) -lt "$planned" ]; then
+		why="ran $((ok + bad + skip)) of $planned tests"
 	fi
 	if unmount_left; then why="${why:+$why; }left mounted: $left"; fi
 	[ -z "$why" ] || bad=$((bad + 1))
@@ -48,15 +52,18 @@ run() {
 	[ "$skip" -eq 0 ] || word=SKIP
 	[ "$bad" -eq 0 ] || word=FAIL
 	{
-		printf '%s %-28s %3d passed %d failed %d skipped %7s s%s\n' $word "${program#*/tests/}" "$ok" "$bad" "$skip" "$took" "${why:+  ($why)}"
+		printf '%s %-28s %3d passed %d failed %d skipped %7s s%s\n' \
+			$word "${program#*/tests/}" "$ok" "$bad" "$skip" "$took" "${why:+  ($why)}"
 		if [ "$bad" -ne 0 ]; then sed 's/^/    /' "$out"
 		else sed -n "${NOTES:+s/^# note: /    /p;}s/^# skip: /    skipped: /p" "$out"
 		fi
 	} >"$out.report"
-	flock "$scratch/sums" sh -c 'cat "$1"; echo "$2" >>"$3"' - "$out.report" "$ok $bad $skip" "$scratch/sums"
+	flock "$scratch/sums" \
+		sh -c 'cat "$1"; echo "$2" >>"$3"' - "$out.report" "$ok $bad $skip" "$scratch/sums"
 }
 
-# A worker takes programs from the list until none is left. The one that makes a program's directory runs it.
+# A worker takes programs from the list until none is left. The worker that creates a program's
+# directory runs that program.
 work() {
 	phase=$1
 	shift
@@ -84,7 +91,8 @@ scratch=$(mktemp -d "${TMPDIR:-/tmp}/tally-run.XXXXXX")
 chmod 711 "$scratch" # tests act as other users too
 : >"$scratch/sums"
 workers=
-trap 'for w in $workers; do kill $w 2>/dev/null; done; wait; rm -rf --one-file-system "$scratch"' EXIT
+trap 'for w in $workers; do kill $w 2>/dev/null; done; wait
+	rm -rf --one-file-system "$scratch"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 trap 'exit 141' PIPE
@@ -96,8 +104,9 @@ start() {
 	phase=$1 jobs=$2
 	shift 2
 	while [ "$jobs" -gt 0 ]; do
-		# A shell lets what it starts in the background ignore these signals; tests send them.
-		env --default-signal=INT,QUIT $own_mounts sh "$0" --worker "$scratch" "$phase" "$@" &
+		# A shell starts background commands with these signals ignored. Tests send them.
+		env --default-signal=INT,QUIT $own_mounts \
+			sh "$0" --worker "$scratch" "$phase" "$@" &
 		workers="$workers $!" jobs=$((jobs - 1))
 	done
 	wait
@@ -110,7 +119,9 @@ start alone 1 "$@"
 echo "took $(($(date +%s) - begin)) s"
 awk -v programs=$# '{ p += $1; f += $2; s += $3 }
 END {
-	if (NR == 0 || NR < programs) { printf "%d of %d programs told how they ended\n", NR, programs; f++ }
+	if (NR == 0 || NR < programs) {
+		printf "%d of %d programs told how they ended\n", NR, programs; f++
+	}
 	printf "%d passed, %d failed, %d skipped\n", p, f, s
 	exit f > 0
 }' "$scratch/sums"

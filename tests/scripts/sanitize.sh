@@ -1,5 +1,6 @@
 #!/bin/sh
-# sanitize.sh address|thread BUILD: the unit tests of a sanitized build, and its cluster tests with a tenth of the rounds.
+# sanitize.sh address|thread BUILD: runs the unit tests of a sanitized build, and its cluster tests
+# with a tenth of the rounds.
 set -eu
 kind=$1 build=$2
 here=$(cd "$(dirname "$0")" && pwd)
@@ -8,25 +9,33 @@ lib=$(mktemp -d)
 trap 'rm -rf "$lib"' EXIT
 chmod 755 "$lib"
 install -m 644 "$here"/../lib/*.supp "$lib"
-export ASAN_OPTIONS="suppressions=$lib/asan.supp:detect_leaks=1:detect_stack_use_after_return=1:strict_string_checks=1"
+export ASAN_OPTIONS="suppressions=$lib/asan.supp:detect_leaks=1"
+ASAN_OPTIONS="$ASAN_OPTIONS:detect_stack_use_after_return=1:strict_string_checks=1"
 export LSAN_OPTIONS="suppressions=$lib/lsan.supp:print_suppressions=0"
 export UBSAN_OPTIONS="print_stacktrace=1"
 export TSAN_OPTIONS="suppressions=$lib/tsan.supp:halt_on_error=0:second_deadlock_stack=1"
 export TEST_SCALE=10 TEST_TIMEOUT=600
-# Sanitized programs work more than they wait. More of them side by side would only slow each other down.
+# Sanitized programs work more than they wait. More of them side by side would only slow each other
+# down.
 export JOBS="${JOBS:-$((2 * $(nproc)))}"
 
-# Some kernels place memory where this runtime does not expect it: then addresses must not be random.
+# Some kernels place memory where the thread sanitizer does not expect it. The tests then run
+# without address randomization.
 first=$(ls "$build"/tests/unit/*/test_* | grep -v '\.[od]$' | head -1)
 RUN_PREFIX=
-if [ "$kind" = thread ] && "$first" 2>&1 | grep -q 'unexpected memory mapping'; then RUN_PREFIX="setarch -R"; fi
+if [ "$kind" = thread ] && "$first" 2>&1 | grep -q 'unexpected memory mapping'; then
+	RUN_PREFIX="setarch -R"
+fi
 export RUN_PREFIX
 
-# Left out for the thread sanitizer: long tests of what has no threads, and the one that moves some 400 MiB, over the ground of test_transfer and test_snapshot.
-left_out='/test_(raft_random|lincheck_random|membership|wal_power|replica|index|lock|links|manuals|draft|catchup)$'
+# The thread sanitizer skips the long tests of code without threads. It also skips test_catchup,
+# which moves much data through code that test_transfer and test_snapshot cover.
+left_out='/test_(raft_random|lincheck_random|membership|wal_power|replica|index|lock|links'
+left_out="$left_out|manuals|draft|catchup)\$"
 [ "$kind" = thread ] || left_out='^$'
 # QUICK=1 also leaves out the slowest cluster tests, which take a fifth of the time.
-[ -z "${QUICK:-}" ] || left_out="$left_out|/cluster/.*/test_(operations|programs|members|catchup|network|mirror_setup)\$"
+slowest='/cluster/.*/test_(operations|programs|members|catchup|network|mirror_setup)$'
+[ -z "${QUICK:-}" ] || left_out="$left_out|$slowest"
 tests() { ls "$build"/tests/"$1"/*/test_* | grep -v '\.[od]$' | grep -Ev "$left_out"; }
 # shellcheck disable=SC2046
 "$here/run.sh" $(tests cluster) $(tests unit)

@@ -1,17 +1,27 @@
 #!/bin/sh
-# run.sh: stress-ng's file-system stressors with --verify, fio written on one mount and verified on another, and dbench, each for STRESS_SECONDS (60)
-# on a cluster of three, on linearizable and on serial mounts (STRESS_MODES). STRESS_TOGETHER (6) stressors run at a time, each on one of the
-# mounts (in much less than a minute xattr and filename may do nothing). STRESS_ONLY="name name" takes these alone (fio and dbench are names, too). Prints a line for each, and fails if one was not clean: it failed,
-# skipped itself, left something behind, did nothing, or a node is not well afterwards, or the nodes do not hold the same.
+# run.sh: runs stress-ng's file-system stressors with --verify, fio and dbench on a cluster of three
+# nodes. fio writes on one mount and verifies on another.
+#
+# STRESS_SECONDS   how long each program runs: 60. In much less than a minute, the stressors xattr
+#                  and filename may do nothing.
+# STRESS_MODES     the consistency of the mounts, one after the other: "linearizable serial"
+# STRESS_TOGETHER  how many stressors run at a time, each on one of the mounts: 6
+# STRESS_ONLY      "name name" runs only these stressors; fio and dbench are names too
+#
+# The script prints a line for each. It fails if a program failed, skipped itself, left files behind
+# or did nothing. It also fails if a node is unhealthy afterwards, or if the nodes' data differ.
 set -u
 build=$(cd "${BUILD:-build}" && pwd)
-seconds=${STRESS_SECONDS:-60} together=${STRESS_TOGETHER:-6} modes=${STRESS_MODES:-"linearizable serial"} only=${STRESS_ONLY:-}
+seconds=${STRESS_SECONDS:-60} together=${STRESS_TOGETHER:-6}
+modes=${STRESS_MODES:-"linearizable serial"} only=${STRESS_ONLY:-}
 dir=$(mktemp -d "${TMPDIR:-/tmp}/tally-stress.XXXXXX")
 bad=0 pids=
 
-# What stress-ng lists as class filesystem, and some that work on files all the same, with the options that keep files below max_file=.
-# Left out, since they have no meaning here: bind-mount, binderfs, eventfd, procfs, ioprio (nothing on this file system); link (hard links are refused);
-# fiemap, inode-flags, verity (ioctls that FUSE does not pass on, so that stress-ng does nothing).
+# The list has stress-ng's class filesystem, and some other stressors that work on files. The
+# options keep the files below max_file=. These stressors are left out:
+# - bind-mount, binderfs, eventfd, procfs and ioprio do nothing on this file system.
+# - link needs hard links, which tallyfs refuses.
+# - fiemap, inode-flags and verity need ioctls that FUSE does not pass on.
 stressors='
 access
 aio
@@ -85,14 +95,17 @@ start() {
 	members=n1=127.0.0.1:$base/n2=127.0.0.1:$((base + 1))/n3=127.0.0.1:$((base + 2))
 	for i in 1 2 3; do
 		mkdir -p "$dir/d$i" "$dir/m$i"
-		"$build/tallyfs" "$dir/d$i" "$dir/m$i" -f -o "name=n$i,cluster=$members,consistency=$mode,max_file=256M" 2>>"$dir/log$i" &
+		"$build/tallyfs" "$dir/d$i" "$dir/m$i" -f \
+			-o "name=n$i,cluster=$members,consistency=$mode,max_file=256M" \
+			2>>"$dir/log$i" &
 		pids="$pids $!"
 	done
 	for i in 1 2 3; do
 		tries=0
 		until grep -q '^leader: n' "$dir/m$i/@status" 2>/dev/null; do
 			tries=$((tries + 1))
-			[ $tries -lt 300 ] || { echo "n$i did not come up"; cat "$dir/log$i"; exit 1; }
+			[ $tries -lt 300 ] ||
+				{ echo "n$i did not come up"; cat "$dir/log$i"; exit 1; }
 			pause 0.1
 		done
 	done
@@ -102,13 +115,18 @@ start() {
 stop() {
 	begin=$(date +%s.%N)
 	for i in 1 2 3; do
-		grep -q '^health: ok$' "$dir/m$i/@status" || report FAIL health "m$i" 0 "$(grep '^health' "$dir/m$i/@status" 2>&1)"
+		grep -q '^health: ok$' "$dir/m$i/@status" ||
+			report FAIL health "m$i" 0 "$(grep '^health' "$dir/m$i/@status" 2>&1)"
 	done
-	"$build/tallyctl" --endpoints "$dir/d1,$dir/d2,$dir/d3" endpoint hash >"$dir/hash" 2>&1 || report FAIL hash - 0 "$(tail -n 1 "$dir/hash")"
+	"$build/tallyctl" --endpoints "$dir/d1,$dir/d2,$dir/d3" endpoint hash >"$dir/hash" 2>&1 ||
+		report FAIL hash - 0 "$(tail -n 1 "$dir/hash")"
 	for i in 1 2 3; do end_mount $i; done
-	for pid in $pids; do wait "$pid" || report FAIL end - 0 "a daemon ended with status $?"; done
+	for pid in $pids; do
+		wait "$pid" || report FAIL end - 0 "a daemon ended with status $?"
+	done
 	pids=
-	grep -hE ' (error|warn): ' "$dir"/log? | grep -v 'system clock' | sort | uniq -c | sort -rn | head -5
+	grep -hE ' (error|warn): ' "$dir"/log? | grep -v 'system clock' |
+		sort | uniq -c | sort -rn | head -5
 	report PASS nodes all "$(since "$begin")" "$(awk '{ printf "%s ", $2 }' "$dir/hash")"
 	rm -rf "$dir"/d? "$dir"/log?
 	rm -rf "$dir"/d? "$dir"/log?
@@ -127,7 +145,8 @@ stressor() {
 	shift 2
 	begin=$(date +%s.%N)
 	mkdir "$work" && chmod 777 "$work"
-	timeout -k 10 $((seconds + 300)) stress-ng --temp-path "$work" --verify "--$name" 1 -t "$seconds" "$@" --metrics-brief >"$out" 2>&1
+	timeout -k 10 $((seconds + 300)) stress-ng --temp-path "$work" --verify "--$name" 1 \
+		-t "$seconds" "$@" --metrics-brief >"$out" 2>&1
 	status=$?
 	took=$(since "$begin")
 	ops=$(awk -v name="$name" '$4 == name && $5 ~ /^[0-9]+$/ { print $5; exit }' "$out")
@@ -137,7 +156,8 @@ stressor() {
 	[ $status -eq 0 ] || { result=FAIL words="status $status: $words"; }
 	[ -z "$words" ] || result=FAIL
 	[ -z "$left" ] || { result=FAIL words="left behind: $left"; }
-	[ "${ops:-0}" -gt 0 ] || { result=FAIL words="did nothing: $words$(tail -n 2 "$out" | tr '\n' ' ')"; }
+	[ "${ops:-0}" -gt 0 ] ||
+		{ result=FAIL words="did nothing: $words$(tail -n 2 "$out" | tr '\n' ' ')"; }
 	rm -rf "$work"
 	report $result "$name" "m$on" "$took" "${ops:-0} ops $words" >"$dir/line.$i"
 }
@@ -165,7 +185,8 @@ harvest() {
 	running= begun=
 }
 
-# Jobs of several block sizes and shapes, each a file; what one mount wrote another one verifies, to the last block. Rounds until the time is over.
+# Prints fio's jobs, which have several block sizes and patterns, and one file each. fio_across
+# writes them on one mount and verifies every block on another, in rounds until the time is over.
 fio_jobs() {
 	cat <<-END
 		[global]
@@ -220,30 +241,43 @@ fio_across() {
 		writer=$((1 + rounds % 3)) reader=$((1 + (rounds + 1) % 3)) rounds=$((rounds + 1))
 		fio_jobs "$dir/m$writer/fio" $rounds >"$dir/write.fio"
 		fio_jobs "$dir/m$reader/fio" $rounds >"$dir/verify.fio"
-		fio --do_verify=0 "$dir/write.fio" >"$dir/fio.out" 2>&1 || { result=FAIL words="writing on m$writer: $(grep -m1 -E 'error|err=' "$dir/fio.out")"; break; }
-		# A serial mount may be a moment behind; what it shows is whole, but may be the last round's.
+		fio --do_verify=0 "$dir/write.fio" >"$dir/fio.out" 2>&1 || {
+			result=FAIL
+			words="writing on m$writer: $(grep -m1 -E 'error|err=' "$dir/fio.out")"
+			break
+		}
+		# A serial mount may lag for a moment, and still show the files of the last round.
 		revision=$(awk '/^revision:/ { print $2 }' "$dir/m$writer/@status") tries=0
-		until [ "$(awk '/^revision:/ { print $2 }' "$dir/m$reader/@status")" -ge "$revision" ] || [ $tries -ge 100 ]; do
+		until [ "$(awk '/^revision:/ { print $2 }' "$dir/m$reader/@status")" \
+			-ge "$revision" ] || [ $tries -ge 100 ]; do
 			tries=$((tries + 1))
 			pause 0.05
 		done
-		fio --verify_only "$dir/verify.fio" >"$dir/fio.out" 2>&1 || { result=FAIL words="verifying on m$reader: $(grep -m1 -E 'verify:|error|err=' "$dir/fio.out")"; break; }
+		fio --verify_only "$dir/verify.fio" >"$dir/fio.out" 2>&1 || {
+			result=FAIL
+			words=$(grep -m1 -E 'verify:|error|err=' "$dir/fio.out")
+			words="verifying on m$reader: $words"
+			break
+		}
 	done
 	rm -rf "$dir/m1/fio"
 	report $result fio m1-3 "$(since "$begin")" "$rounds rounds $words"
 }
 
-# dbench takes the semaphore number 0, which is the first after a boot, for a failure: that one is not to be its own.
+# dbench mistakes the semaphore ID 0, the first after a boot, for a failure. So this function
+# creates a semaphore before dbench does.
 dbench_on() {
 	begin=$(date +%s.%N) result=PASS
 	first=$(ipcmk -S 1 | grep -o '[0-9]*$')
 	mkdir "$dir/m2/dbench"
-	timeout -k 10 $((seconds + 120)) dbench -D "$dir/m2/dbench" -t "$seconds" 4 >"$dir/dbench.out" 2>&1 || result=FAIL
+	timeout -k 10 $((seconds + 120)) dbench -D "$dir/m2/dbench" -t "$seconds" 4 \
+		>"$dir/dbench.out" 2>&1 || result=FAIL
 	! grep -qiE 'fail|error|differ' "$dir/dbench.out" || result=FAIL
 	ipcrm -s "$first"
 	words=$(grep '^Throughput' "$dir/dbench.out")
 	[ -n "$words" ] || result=FAIL
-	[ $result = PASS ] || words=$(grep -iE 'fail|error|differ' "$dir/dbench.out" | head -n 2 | tr '\n' ' ')
+	[ $result = PASS ] ||
+		words=$(grep -iE 'fail|error|differ' "$dir/dbench.out" | head -n 2 | tr '\n' ' ')
 	rm -rf "$dir/m2/dbench"
 	report $result dbench m2 "$(since "$begin")" "$words"
 }

@@ -1,6 +1,7 @@
 #!/bin/sh
-# boot.sh NAME WORK [TREE]: the first process of a machine of operations.py, in namespaces of its own. Prints a line when the machine is there.
-# With TREE, it boots that Debian system. Without, it shares this system, but for the directories that the procedures write to.
+# boot.sh NAME WORK [TREE]: the first process of a machine of operations.py, in its own namespaces.
+# The script prints a line when the machine is there. With TREE, it boots that Debian system.
+# Without TREE, the machine shares this system, except the directories that the procedures write to.
 set -eu
 name=$1 work=$2 tree=${3:-}
 own=$(mktemp -d "$work/$name.XXXXXX")
@@ -38,4 +39,6 @@ pivot_root . mnt
 umount --lazy /mnt
 mount --make-rshared /
 echo
-exec env -i container=other setpriv --bounding-set -sys_module,-sys_time,-sys_rawio,-syslog,-audit_control,-audit_read /lib/systemd/systemd >/dev/null
+exec env -i container=other setpriv \
+	--bounding-set -sys_module,-sys_time,-sys_rawio,-syslog,-audit_control,-audit_read \
+	/lib/systemd/systemd >/dev/null

@@ -20,14 +20,18 @@ api_watchers() {
 
 # resident SYSTEM FIELD: the sum over its nodes, in MiB.
 resident() {
-	for n in 0 1 2; do grep "^$2:" "/proc/${pid[$1$n]}/status"; done | awk '{ kb += $2 } END { print kb / 1024 }'
+	for n in 0 1 2; do grep "^$2:" "/proc/${pid[$1$n]}/status"; done |
+		awk '{ kb += $2 } END { print kb / 1024 }'
 }
 
 api_keys() {
 	for system in etcd api; do load $system 0 fill 64 "${KEYS:-1000000}"; done
 	for field in VmRSS RssAnon; do
-		echo "$field of three nodes with ${KEYS:-1000000} keys, MiB: etcd=$(resident etcd $field) api=$(resident api $field)"
-		verdict api/etcd "$(awk "BEGIN { print $(resident api $field) / $(resident etcd $field) }")" "<= 0.333"
+		echo "$field of three nodes with ${KEYS:-1000000} keys, MiB:" \
+			"etcd=$(resident etcd $field) api=$(resident api $field)"
+		verdict api/etcd "$(awk \
+			"BEGIN { print $(resident api $field) / $(resident etcd $field) }")" \
+			"<= 0.333"
 	done
 	measure page 0 1 etcd api
 	ratio api etcd 1

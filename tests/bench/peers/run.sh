@@ -1,5 +1,6 @@
 #!/bin/bash
-# Run by `make bench-peers`: tallyfs and etcd side by side, three nodes each on this machine, with values of 256 bytes.
+# Run by `make bench-peers`: measures tallyfs and etcd side by side. Each has three nodes on this
+# machine, and the values have 256 bytes.
 #
 #	PAIRS=3 BENCH_SECONDS=1   how often each case is measured, and for how long
 #	PARTS="rates watchers keys mount"   what is measured; all but mount go through etcd's API
@@ -19,7 +20,8 @@ if [ "${1:-}" != inside ]; then
 	# Installing the package would start a server, so it is only unpacked.
 	if [ ! -x "$etcd" ]; then
 		mkdir -p build-etcd
-		(cd build-etcd && apt-get -qq -o APT::Sandbox::User=root download etcd-server && dpkg -x etcd-server_*.deb .)
+		(cd build-etcd && apt-get -qq -o APT::Sandbox::User=root download etcd-server &&
+			dpkg -x etcd-server_*.deb .)
 	fi
 	if [ -n "$base" ] && [ ! -x "build-$BASE/build/tallyfs" ]; then
 		mkdir -p "build-$BASE"
@@ -50,7 +52,8 @@ await() {
 leader() {
 	for n in 0 1 2; do
 		case $1 in
-		etcd) curl -s --noproxy '*' "http://127.0.0.1:237$n/metrics" | grep -x 'etcd_server_is_leader 1' ;;
+		etcd) curl -s --noproxy '*' "http://127.0.0.1:237$n/metrics" |
+			grep -x 'etcd_server_is_leader 1' ;;
 		*) grep -sx 'role: leader' "$scratch/$1/$n/@status" ;;
 		esac >/dev/null && echo $n && return
 	done
@@ -84,7 +87,8 @@ start_tallyfs() {
 	local members=n0=127.0.0.1:$port/n1=127.0.0.1:$((port + 1))/n2=127.0.0.1:$((port + 2))
 	for i in 0 1 2; do
 		mkdir -p "$scratch/$1/$i"
-		command[$1$i]="$2 $scratch/$1/data$i $scratch/$1/$i -f -o name=n$i,cluster=$members,consistency=$3${OPTIONS:+,$OPTIONS}"
+		command[$1$i]="$2 $scratch/$1/data$i $scratch/$1/$i -f"
+		command[$1$i]+=" -o name=n$i,cluster=$members,consistency=$3${OPTIONS:+,$OPTIONS}"
 		[ "$1" != api ] || command[$1$i]+=,etcd=127.0.0.1:247$i,etcd_tls=off
 		start_node "$1$i"
 	done
@@ -93,11 +97,13 @@ start_tallyfs() {
 	load "$1" 0 overwrite 64 0
 }
 
-# One node with its data in memory shows what a write would cost if replication and the disk were free.
+# One node with its data in memory shows what a write would cost if replication and the disk were
+# free.
 start_alone() {
 	mkdir -p "$scratch"/alone/{0,memory}
 	mount -t tmpfs tmpfs "$scratch/alone/memory"
-	command[alone]="$build/tallyfs $scratch/alone/memory/data $scratch/alone/0 -f ${OPTIONS:+-o $OPTIONS}"
+	command[alone]="$build/tallyfs $scratch/alone/memory/data $scratch/alone/0 -f"
+	command[alone]+=" ${OPTIONS:+-o $OPTIONS}"
 	start_node alone
 	await_mount "$scratch/alone/0"
 	load alone 0 overwrite 64 0
@@ -106,7 +112,8 @@ start_alone() {
 start_etcd() {
 	local url=http://127.0.0.1
 	for i in 0 1 2; do
-		command[etcd$i]="$etcd --name n$i --data-dir $scratch/etcd$i --listen-client-urls $url:237$i --advertise-client-urls $url:237$i
+		command[etcd$i]="$etcd --name n$i --data-dir $scratch/etcd$i
+			--listen-client-urls $url:237$i --advertise-client-urls $url:237$i
 			--listen-peer-urls $url:238$i --initial-advertise-peer-urls $url:238$i
 			--initial-cluster n0=$url:2380,n1=$url:2381,n2=$url:2382"
 		start_node "etcd$i"
@@ -121,9 +128,11 @@ median() { sort -g | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 measure() {
 	local systems=("${@:4}") roles=(leader follower1 follower2)
 	rm -f "$scratch"/rates.*
-	# The first read of a file fills the kernel's cache. Overwrites start cold: a follower meets the versions that the leader wrote.
+	# The first read of a file fills the kernel's cache. Overwrites start cold: a follower meets
+	# the versions that the leader wrote.
 	for system in "${systems[@]}"; do
-		[ "$1" != read ] || [ "$system" = etcd ] || [ "$system" = api ] || load "$system" "$2" "$1" "$3" 0.4 >/dev/null
+		[ "$1" != read ] || [ "$system" = etcd ] || [ "$system" = api ] ||
+			load "$system" "$2" "$1" "$3" 0.4 >/dev/null
 	done
 	for turn in $(seq "$pairs"); do
 		for i in "${!systems[@]}"; do
@@ -132,25 +141,31 @@ measure() {
 		done
 	done
 	printf '%s %s clients=%s, a second:' "$1" "${roles[$2]}" "$3"
-	for system in "${systems[@]}"; do printf ' %s=%s' "$system" "$(median <"$scratch/rates.$system")"; done
+	for system in "${systems[@]}"; do
+		printf ' %s=%s' "$system" "$(median <"$scratch/rates.$system")"
+	done
 	echo
 }
 
 # verdict WHAT VALUE ['CONDITION']
 verdict() {
 	printf '    %-32s %6.2f' "$1" "$2"
-	[ -z "${3:-}" ] || awk -v value="$2" "BEGIN { printf \"   aim $3: %s\", (value $3) ? \"met\" : \"MISSED\" }"
+	[ -z "${3:-}" ] || awk -v value="$2" \
+		"BEGIN { printf \"   aim $3: %s\", (value $3) ? \"met\" : \"MISSED\" }"
 	echo
 }
 
 # ratio SYSTEM OTHER [AIM]: of the last case, if it had OTHER.
 ratio() {
-	[ ! -e "$scratch/rates.$2" ] || verdict "$1/$2" "$(paste "$scratch/rates.$1" "$scratch/rates.$2" | awk '{ print $1 / $2 }' | median)" "${3:+>= $3}"
+	[ ! -e "$scratch/rates.$2" ] || verdict "$1/$2" \
+		"$(paste "$scratch/rates.$1" "$scratch/rates.$2" | awk '{ print $1 / $2 }' |
+			median)" "${3:+>= $3}"
 }
 
 # listing SYSTEM NODES [AIM]: each node lists the files for its first time.
 listing() {
-	"$build/tallyctl" --endpoints "$scratch/$1/data0" --timeout 60s publish "$scratch/many" many >/dev/null
+	"$build/tallyctl" --endpoints "$scratch/$1/data0" --timeout 60s \
+		publish "$scratch/many" many >/dev/null
 	for node in $2; do
 		await test -e "$scratch/$1/$node/many/file100000"
 		timed ls -l "$scratch/$1/$node/many"
@@ -179,7 +194,9 @@ outage() {
 		start_node "leased$node"
 		await grep -x 'read_lease: held' "$scratch/leased/$node/@status"
 	done
-	echo "SIGKILL of $2, seconds: first saves $(xargs printf '%.3f ' <"$scratch/times.first")second saves $(xargs printf '%.3f ' <"$scratch/times.second")"
+	echo "SIGKILL of $2, seconds:" \
+		"first saves $(xargs printf '%.3f ' <"$scratch/times.first")second saves" \
+		"$(xargs printf '%.3f ' <"$scratch/times.second")"
 	verdict "first save, slowest" "$(sort -g "$scratch/times.first" | tail -n 1)" "$3"
 }
 
@@ -195,7 +212,9 @@ if wanted rates || wanted watchers || wanted keys; then
 	rm -rf "$scratch"/etcd?
 	start_etcd
 fi
-for consistency in linearizable leased serial; do start_tallyfs $consistency "$build/tallyfs" $consistency; done
+for consistency in linearizable leased serial; do
+	start_tallyfs $consistency "$build/tallyfs" $consistency
+done
 if [ -n "$base" ]; then
 	start_tallyfs base "build-$BASE/build/tallyfs" linearizable
 	start_tallyfs base-serial "build-$BASE/build/tallyfs" serial

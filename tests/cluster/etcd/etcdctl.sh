@@ -16,7 +16,9 @@ await() {
 }
 spawn() { out=$1; shift; "$@" >"$out" 2>&1 & background="$background $!"; }
 count() { pattern=$1; shift; "$@" 2>&1 | grep -c "$pattern"; }
-lists_urls() { says "$e1 $e2 $e3" sh -c 'etcdctl member list | cut -d, -f3,5 | sort | cut -d, -f2'; }
+lists_urls() {
+	says "$e1 $e2 $e3" sh -c 'etcdctl member list | cut -d, -f3,5 | sort | cut -d, -f2'
+}
 
 members() {
 	await eval '(lists_urls)'
