@@ -20,7 +20,7 @@ bad=0 pids=
 # The list has stress-ng's class filesystem, and some other stressors that work on files. The
 # options keep the files below max_file=. These stressors are left out:
 # - bind-mount, binderfs, eventfd, procfs and ioprio do nothing on this file system.
-# - link needs hard links, which tallyfs refuses.
+# - link has not been tried since tallyfs got hard links.
 # - fiemap, inode-flags and verity need ioctls that FUSE does not pass on.
 stressors='
 access
