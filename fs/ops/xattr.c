@@ -288,6 +288,17 @@ static void xattr_change_done(struct request *rq, int error)
 	request_reply(rq, error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode) ? 0 : error);
 }
 
+/* Adds what the state machine needs to decide whether a user's access ACL clears set-group-ID. The
+ * flag counts if the record still has the permissions that the kernel has cached. Otherwise the
+ * caller's groups count. */
+static void attach_groups(const struct request *rq, struct command *c)
+{
+	if (c->rights.cached_count == 0 ||
+	    !caller_in_group(fuse_req_ctx(rq->req), c->rights.cached[0].gid))
+		c->xattr_flags |= COMMAND_XATTR_OUTSIDER;
+	caller_complete(&c->rights.caller, rq->pid);
+}
+
 static void change_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, rq->to_set ? COMMAND_SETXATTR : COMMAND_REMOVEXATTR);
@@ -301,6 +312,8 @@ static void change_submit(struct request *rq, int error)
 	c.value = (struct span){rq->value.data, rq->value.size};
 	c.xattr_flags = rq->flags;
 	permission_attach_target(rq, rq->inode, &c);
+	if (rq->uid && rq->to_set && strcmp(rq->name, ACL_ACCESS) == 0)
+		attach_groups(rq, &c);
 	request_submit(rq, &c, xattr_change_done);
 }
 
@@ -437,18 +450,6 @@ static void change_xattr(struct request *rq)
 		stale_name_check_attributes(rq, change_file);
 }
 
-/* Returns whether the caller is in the file's group. The kernel makes all other checks for setting
- * an ACL. */
-static bool in_group(struct request *rq)
-{
-	struct record r = {0};
-	bool found =
-		find_xattr_record(rq, &r) == 0 && caller_in_group(fuse_req_ctx(rq->req), r.gid);
-
-	record_done(&r);
-	return found;
-}
-
 void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size,
 		 int flags)
 {
@@ -458,8 +459,6 @@ void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *v
 	request_name(rq, inode_of(fs, ino), name);
 	writer_raw(&rq->value, value, size);
 	rq->flags = (unsigned)flags;
-	if (strcmp(name, ACL_ACCESS) == 0 && !in_group(rq))
-		rq->flags |= COMMAND_XATTR_OUTSIDER;
 	rq->to_set = 1;
 	change_xattr(rq);
 }

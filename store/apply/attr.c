@@ -95,9 +95,10 @@ static int set_acl(const struct command *c, struct change *at, struct writer *xa
 	int err = acl_set(at->record.xattrs, c->key2, c->value, &mode, xattrs);
 	if (err < 0)
 		return err;
-	bool outsider = c->xattr_flags & COMMAND_XATTR_OUTSIDER;
-	if (span_equal(c->key2, (struct span){ACL_ACCESS, sizeof(ACL_ACCESS) - 1}))
-		outsider |= !rights_may_setgid(c, &at->record);
+	bool access = span_equal(c->key2, (struct span){ACL_ACCESS, sizeof(ACL_ACCESS) - 1});
+	bool outsider = rights_stand(&c->rights, &at->record)
+				? c->xattr_flags & COMMAND_XATTR_OUTSIDER
+				: access && !rights_may_setgid(c, &at->record);
 	at->record.mode = outsider ? mode & ~(uint32_t)S_ISGID : mode;
 	return 0;
 }

@@ -572,6 +572,45 @@ static void an_outsiders_write_takes_setgid_away(void)
 	expect_there("program", "12", 0, 0777);
 }
 
+/* A call on a directory that has moved succeeds only if the thread has looked the directory up
+ * since its last ESTALE. The removed directory provides that ESTALE. */
+static void an_acl_leaves_setgid_on_a_directory_that_has_moved(void)
+{
+	works(mkdir(there("removed"), 0777));
+	int removed = (int)works(open(here("removed"), O_RDONLY));
+	works(rmdir(there("removed")));
+	works(mkdir(there("d"), 0777));
+	works(chown(there("d"), ALICE, STAFF));
+	works(chmod(there("d"), 02777));
+	refused(ESTALE, fchmod(removed, 0700));
+	int fd = (int)works(open(here("d"), O_PATH));
+	works(rename(there("d"), there("e")));
+	equal(posix_mode(here("e")), 02777);
+	works(setxattr(through(fd), ACCESS, &for_bob, sizeof(for_bob), 0));
+	equal(mode_of((int)works(open(there("e"), O_RDONLY))), 02770);
+}
+
+/* Returns the mode after Alice has set an ACL through a descriptor that is older than a chgrp. */
+static mode_t mode_after_chgrp_and_acl(const char *name, gid_t before, gid_t after)
+{
+	put_there(name, "1", ALICE, 0755);
+	works(chown(there(name), ALICE, before));
+	int fd = (int)works(open(here(name), O_RDONLY));
+	equal(file_write(there(name), "2"), 0);
+	works(chown(there(name), ALICE, after));
+	works(chmod(there(name), 02755));
+	as_alice();
+	works(fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
+	posix_as_root();
+	return posix_mode(there(name));
+}
+
+static void the_newest_group_decides_whether_an_acl_takes_setgid_away(void)
+{
+	equal(mode_after_chgrp_and_acl("member", BOB, STAFF), 02770);
+	equal(mode_after_chgrp_and_acl("outsider", STAFF, BOB), 0770);
+}
+
 static void a_member_links_a_file_that_its_write_took_setgid_from(void)
 {
 	put_there("f", "1", 0, 0775);
@@ -977,6 +1016,8 @@ int main(void)
 		TEST(a_chown_of_nothing_changes_no_file_of_another_user),
 		TEST(a_chown_of_nothing_by_root_puts_no_old_mode_back),
 		TEST(an_outsiders_write_takes_setgid_away),
+		TEST(an_acl_leaves_setgid_on_a_directory_that_has_moved),
+		TEST(the_newest_group_decides_whether_an_acl_takes_setgid_away),
 		TEST(a_member_links_a_file_that_its_write_took_setgid_from),
 		TEST(a_users_new_file_does_not_merge_into_roots),
 		TEST(roots_new_file_does_not_merge_into_a_users),
