@@ -235,7 +235,7 @@ static int permission_check_at(const struct request *rq, struct inode *n, struct
 	struct rev stored;
 	uint64_t ino, followed = fs->followed;
 
-	if (mvcc_locate(fs->mvcc, key, &ino, &stored) != 0)
+	if (mvcc_locate_hinted(fs->mvcc, key, n->ino, &ino, &stored) != 0)
 		return -ESTALE;
 	bool known = stored.main <= followed || mvcc_directories_revision(fs->mvcc) <= followed;
 	if (ino == n->ino && stored.main <= revision &&

@@ -34,14 +34,13 @@ static void ino_batch_received(struct request *rq, int error)
 
 void ino_alloc_take(struct request *rq, request_step *next)
 {
-	struct command c = request_command(rq, COMMAND_NUMBERS);
-
 	rq->number = ino_take_reserved(rq->fs);
 	rq->number_taken = next;
 	if (rq->number) {
 		next(rq, 0);
 		return;
 	}
+	struct command c = request_command(rq, COMMAND_NUMBERS);
 	c.numbers = COMMAND_NUMBERS_COUNT;
 	request_submit(rq, &c, ino_batch_received);
 }

@@ -233,7 +233,7 @@ static void follow_newest(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
-	if (file_newest_record(fs->mvcc, n->ino, &r) == 0)
+	if (n->file.version && file_newest_record(fs->mvcc, n->ino, &r) == 0)
 		follow_file(fs, n, file_version_of(&r));
 	record_done(&r);
 }
@@ -329,7 +329,7 @@ static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_ev
 {
 	struct record r = {0};
 
-	if (mvcc_get(fs->mvcc, key, e->rev.main - 1, &r) == 0 && r.ino != e->ino)
+	if (mvcc_get_hinted(fs->mvcc, key, e->ino, e->rev.main - 1, &r) == 0 && r.ino != e->ino)
 		revalidate_names(fs, r.ino);
 	record_done(&r);
 }

@@ -318,6 +318,9 @@ int mvcc_get_hinted(struct mvcc *m, struct span key, uint64_t ino, uint64_t rev_
 /* Gets the inode number of a key that currently exists, and the revision of its current record.
  * Only the in-memory index is consulted. */
 int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored);
+/* Gives the same result as mvcc_locate, but faster if `hint` is the key's current inode number. */
+int mvcc_locate_hinted(struct mvcc *m, struct span key, uint64_t hint, uint64_t *ino,
+		       struct rev *stored);
 /* Gets the revision of the current record of an inode that currently exists. Only the in-memory
  * index is consulted. */
 int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored);
