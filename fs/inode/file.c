@@ -371,8 +371,9 @@ static bool empties_nothing(const struct file *f)
 {
 	const struct write_buffer *sent = &f->sent;
 	bool empty = f->st.st_size == 0 && sent->count == 0 && !sent->tail.size && !sent->extend_to;
+	bool clears = f->outsider || f->st.st_mode != mode_without_privileges(f->st.st_mode);
 
-	return empty && (!f->version || f->st.st_mode == mode_without_privileges(f->st.st_mode));
+	return empty && (!f->version || !clears);
 }
 
 void file_command(const struct file *f, struct command *c)
