@@ -14,6 +14,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,13 +26,15 @@
 #define USERS 3
 #define SLOTS 3
 #define RECENT 100
+#define PATH_SIZE 256
 #define STAFF 61000u
 #define ACL "system.posix_acl_access"
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 static const uid_t uids[USERS] = {0, 61001, 61002};
 static const gid_t gids[] = {0, 61001, 61002, STAFF};
-static const mode_t file_modes[] = {0600, 0644, 0660, 0666, 0604, 0640, 04755, 02775, 04777, 0444};
+static const mode_t file_modes[] = {0600, 0644,  0660,  0666,  0604,  0640,
+				    0444, 04755, 02775, 04777, 02666, 06777};
 static const mode_t dir_modes[] = {0700, 0755, 0777, 0777, 01777, 0770, 02777, 0711, 0707, 0733};
 static const char *const dir_names_used[] = {"a", "b"};
 static const char *const file_names[] = {"f", "g"};
@@ -67,6 +70,7 @@ enum side { TALLY, LOCAL };
 /* One descriptor on each side, or -1 on both. */
 struct held {
 	int fd[2];
+	char opened_as[PATH_SIZE]; /* the path on the local disk at the open */
 };
 
 struct call {
@@ -113,6 +117,16 @@ static void pick_name(char name[16], bool dir, unsigned depth)
 static struct held *open_or_null(struct held *h)
 {
 	return h->fd[TALLY] >= 0 ? h : NULL;
+}
+
+static const char *local_path(const struct held *h, char out[PATH_SIZE])
+{
+	ssize_t size = readlink(path("/proc/self/fd/%d", h->fd[LOCAL]), out, PATH_SIZE - 1);
+
+	if (size < 0)
+		abort();
+	out[size] = '\0';
+	return out;
 }
 
 static struct call pick_call(void)
@@ -232,6 +246,28 @@ static int call_on(struct call *c, enum side side)
 	return error;
 }
 
+static void *call_in_thread(void *ctx)
+{
+	return (void *)(intptr_t)call_on(ctx, TALLY);
+}
+
+/* A thread that has just had ESTALE can follow a held directory's old path instead of getting
+ * ESTALE again (docs/security-details.md). So a call in a held directory that has left its path
+ * runs in a new thread. */
+static int call_on_tally(struct call *c)
+{
+	char now[PATH_SIZE];
+	pthread_t thread;
+	void *error;
+
+	if (!c->from || strcmp(local_path(c->from, now), c->from->opened_as) == 0)
+		return call_on(c, TALLY);
+	if (pthread_create(&thread, NULL, call_in_thread, c) != 0 ||
+	    pthread_join(thread, &error) != 0)
+		abort();
+	return (int)(intptr_t)error;
+}
+
 /* --- comparing --- */
 
 static void describe(const char *name, char *out, size_t size)
@@ -332,11 +368,10 @@ static void renew_name_of_held_file(const struct call *c)
 static void remember(const struct call *c, unsigned number)
 {
 	const struct held *h = c->by ? c->by : c->from;
-	char held[256] = "";
+	char held[PATH_SIZE];
+	const char *name = c->by ? "" : c->name;
+	const char *base = h ? local_path(h, held) + strlen(t.top[0][LOCAL]) : "";
 
-	if (h && readlink(path("/proc/self/fd/%d", h->fd[LOCAL]), held, sizeof(held) - 1) < 0)
-		abort();
-	const char *name = c->by ? "" : c->name, *base = h ? held + strlen(t.top[0][LOCAL]) : "";
 	snprintf(t.recent[number % RECENT], sizeof(t.recent[0]),
 		 "%u: user %d on n%d: %s [%s] %s %s, mode %o, owner %d:%d, flags %o", number,
 		 c->user, c->node + 1, kind_names[c->kind], h && !*base ? "/" : base, name,
@@ -357,7 +392,7 @@ static void make_call(unsigned number)
 
 	remember(&c, number);
 	renew_name_of_held_file(&c);
-	int error = call_on(&c, TALLY);
+	int error = call_on_tally(&c);
 	int local = error && held ? error : call_on(&c, LOCAL);
 
 	if (error && error != EACCES && error != EPERM && error != ESTALE && error != local &&
@@ -373,6 +408,7 @@ static void make_call(unsigned number)
 	if (!local && c.opened[TALLY] >= 0) {
 		close_both(c.keeps->fd);
 		memcpy(c.keeps->fd, c.opened, sizeof(c.opened));
+		local_path(c.keeps, c.keeps->opened_as);
 	} else {
 		close_both(c.opened);
 	}
