@@ -3,6 +3,7 @@
 
 #include "fs/cache/cached_name.h"
 #include "fs/cache/permission.h"
+#include "fs/cache/stale_dir.h"
 #include "fs/fuse/caller.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"
@@ -73,6 +74,21 @@ static bool has_record(const struct inode *n)
 	       (n->kind == INODE_FILE && n->file.version);
 }
 
+/* Replaces *r, the record of another file at the path of the directory rq->inode, with the record
+ * whose access ACL the kernel gets. The kernel keeps that ACL and checks later calls by it, so it
+ * must be the directory's own. Only a removed directory shows the ACL of its successor, because a
+ * second ESTALE in one path walk would reach the program. */
+static int find_own_acl(struct request *rq, struct record *r)
+{
+	struct rev stored;
+
+	record_done(r);
+	*r = (struct record){0};
+	if (mvcc_locate_inode(rq->fs->mvcc, rq->inode->ino, &stored) != 0)
+		return stale_dir_record(rq, r);
+	return mvcc_get_stored(rq->fs->mvcc, stored, r) == 0 ? 0 : -ESTALE;
+}
+
 /* Reads the inode's record, or leaves *r empty if there is none. At a past revision, reading a
  * value requires read permission on the file. */
 static int find_xattr_record(struct request *rq, struct record *r)
@@ -94,6 +110,8 @@ static int find_xattr_record(struct request *rq, struct record *r)
 		return 0;
 	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
 	int error = size < 0 ? size : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, r);
+	if (!error && r->ino != n->ino && rq->name && strcmp(rq->name, ACL_ACCESS) == 0)
+		return find_own_acl(rq, r);
 	return error == -ENOENT ? -ESTALE : error;
 }
 

@@ -10,7 +10,9 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -846,6 +848,64 @@ static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 	refused(ESTALE, getxattr(".", DEFAULT, NULL, 0));
 }
 
+static void a_working_directory_shows_no_acl_of_the_tree_in_its_place(void)
+{
+	works(mkdir(there("app"), 0755));
+	works(mkdir(there("app/moved"), 0755));
+	works(mkdir(there("app/removed"), 0755));
+	int moved = (int)works(open(here("app/moved"), O_RDONLY));
+	int removed = (int)works(open(here("app/removed"), O_RDONLY));
+	works(rmdir(there("app/removed")));
+	works(rename(there("app"), there("old")));
+	works(mkdir(there("app"), 0700));
+	works(mkdir(there("app/moved"), 0755));
+	works(mkdir(there("app/removed"), 0755));
+	works(setxattr(there("app/moved"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	works(setxattr(there("app/removed"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	refused(ENOENT, access(here("barrier"), F_OK));
+	as_alice();
+	holds(fgetxattr(moved, ACCESS, NULL, 0) < 0);
+	holds(fgetxattr(removed, ACCESS, NULL, 0) < 0);
+}
+
+static atomic_bool exchanging;
+
+/* Fetches the ACL of a directory until there is one. Before each attempt, a forced statx(2) makes
+ * the kernel forget the last answer. */
+static void *fetch_acl(void *arg)
+{
+	int fd = *(int *)arg;
+
+	do
+		statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
+	while (fgetxattr(fd, ACCESS, NULL, 0) < 0 && exchanging);
+	return NULL;
+}
+
+/* The store exchanges two directories a moment before the mount exchanges their inodes' paths. */
+static void a_directory_gets_no_acl_from_one_that_it_is_exchanged_with(void)
+{
+	int opened = -1;
+
+	works(mkdir(here("a"), 0750));
+	equal(file_write(here("a/key"), "secret"), 0);
+	int fd = (int)works(open(here("a"), O_RDONLY));
+	posix_as(BOB, BOB, BOB);
+	works(mkdir(here("b"), 0770));
+	works(setxattr(here("b"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	refused(EACCES, openat(fd, "key", O_RDONLY));
+	for (int i = 0; i < rounds(300) && opened < 0; i++) {
+		pthread_t thread;
+		exchanging = true;
+		equal(pthread_create(&thread, NULL, fetch_acl, &fd), 0);
+		works(renameat2(AT_FDCWD, here("a"), AT_FDCWD, here("b"), RENAME_EXCHANGE));
+		exchanging = false;
+		pthread_join(thread, NULL);
+		opened = openat(fd, "key", O_RDONLY);
+	}
+	equal(opened, -1);
+}
+
 /* The daemon notifies the kernel of changes by path, and the path leads to another inode by
  * then. */
 static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
@@ -1061,6 +1121,8 @@ int main(void)
 		TEST(a_chmod_of_the_top_directory_arrives),
 		TEST(a_closed_directory_is_closed_at_once_on_other_machines),
 		TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
+		TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
+		TEST(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
 		TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
 		TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 		TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
