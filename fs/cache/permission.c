@@ -389,7 +389,8 @@ static void permission_attach_since(const struct request *rq, struct inode *n, i
 	assert(rights->cached_count < RIGHTS_CACHED_MAX);
 	if (cached.ino != 0)
 		rights->cached[rights->cached_count++] = cached;
-	if (cached.ino == 0 || n->superseded || c->set_mask & SET_GID || c->mode & S_ISGID)
+	bool chowns = c->set_mask & (SET_UID | SET_GID);
+	if (cached.ino == 0 || n->superseded || chowns || c->mode & S_ISGID)
 		caller_complete(&rights->caller, rq->pid);
 }
 

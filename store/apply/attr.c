@@ -9,20 +9,24 @@
 
 void attr_drop_privileges(const struct command *c, struct record *r)
 {
-	r->mode = mode_without_privileges(r->mode) & ~(uint32_t)(c->outsider ? S_ISGID : 0);
+	/* The flag of a SETATTR refers to the permissions that the caller's kernel had cached. If
+	 * those are outdated, the caller's groups decide. */
+	bool outdated = c->type == COMMAND_SETATTR && !rights_stand(&c->rights, r);
+	bool outsider = outdated ? !rights_may_setgid(c, r) : c->outsider;
+	r->mode = mode_without_privileges(r->mode) & ~(uint32_t)(outsider ? S_ISGID : 0);
 }
 
 static void set_owner(const struct command *c, uint32_t mask, struct record *r)
 {
 	if (!(mask & (SET_UID | SET_GID)))
 		return;
+	/* A chown clears the set-ID bits even for root, as on Linux's local file systems. */
+	if (!S_ISDIR(r->mode))
+		attr_drop_privileges(c, r);
 	if (mask & SET_UID)
 		r->uid = c->set_uid;
 	if (mask & SET_GID)
 		r->gid = c->set_gid;
-	/* A chown clears the set-ID bits even for root, as on Linux's local file systems. */
-	if (!S_ISDIR(r->mode))
-		attr_drop_privileges(c, r);
 }
 
 static void set_mode(const struct command *c, struct change *at, bool setgid)

@@ -622,10 +622,27 @@ static mode_t mode_after_chgrp_and_acl(const char *name, gid_t before, gid_t aft
 	return posix_mode(there(name));
 }
 
-static void the_newest_group_decides_whether_an_acl_takes_setgid_away(void)
+/* Returns the mode after Alice has called fchown(2) on a descriptor that is older than a chgrp. */
+static mode_t mode_after_chgrp_and_chown(const char *name, gid_t before, gid_t after)
+{
+	put_there(name, "1", ALICE, 0644);
+	works(chown(there(name), ALICE, before));
+	works(chmod(there(name), 02644));
+	int fd = (int)works(open(here(name), O_RDONLY));
+	equal(file_write(there(name), "2"), 0);
+	works(chown(there(name), ALICE, after));
+	as_alice();
+	works(fchown(fd, ALICE, (gid_t)-1));
+	posix_as_root();
+	return posix_mode(there(name));
+}
+
+static void the_newest_group_decides_whether_an_acl_or_chown_takes_setgid_away(void)
 {
 	equal(mode_after_chgrp_and_acl("member", BOB, STAFF), 02770);
 	equal(mode_after_chgrp_and_acl("outsider", STAFF, BOB), 0770);
+	equal(mode_after_chgrp_and_chown("member2", BOB, STAFF), 02644);
+	equal(mode_after_chgrp_and_chown("outsider2", STAFF, BOB), 0644);
 }
 
 static void a_member_links_a_file_that_its_write_took_setgid_from(void)
@@ -1105,7 +1122,7 @@ int main(void)
 		TEST(an_outsiders_write_takes_setgid_away),
 		TEST(an_outsiders_truncation_of_an_empty_file_takes_setgid_away),
 		TEST(an_acl_leaves_setgid_on_a_directory_that_has_moved),
-		TEST(the_newest_group_decides_whether_an_acl_takes_setgid_away),
+		TEST(the_newest_group_decides_whether_an_acl_or_chown_takes_setgid_away),
 		TEST(a_member_links_a_file_that_its_write_took_setgid_from),
 		TEST(a_users_new_file_does_not_merge_into_roots),
 		TEST(roots_new_file_does_not_merge_into_a_users),
