@@ -9,6 +9,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
+#include "tests/lib/posix.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -20,6 +21,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define NODES 3
@@ -297,13 +299,18 @@ static void expect_old_version_refused(struct cluster *c, int i)
 	node_start(c, i);
 }
 
-static struct cluster *old_cluster_with_clients(void)
+static void require_old_programs(void)
 {
 	cluster_require();
 	if (access(old_program("tallyfs"), X_OK) < 0) {
 		printf("# skip: the programs of " OLD_VERSION " are missing: make previous\n");
 		skip();
 	}
+}
+
+static struct cluster *old_cluster_with_clients(void)
+{
+	require_old_programs();
 	struct cluster *c = cluster_new(NODES, OPTIONS);
 	for (int i = 0; i < NODES; i++) {
 		clients[i] = (struct client){.node = &c->nodes[i]};
@@ -368,6 +375,44 @@ static void upgrade_under_a_new_leader(void **state)
 	upgrade_under(0);
 }
 
+/* While a member is old, commands carry no groups. So the mount alone must decide. */
+static void an_acl_keeps_setgid_for_a_member_while_a_node_is_old(void **state)
+{
+	static const struct {
+		uint32_t version;
+		struct {
+			uint16_t tag, permissions;
+			uint32_t id;
+		} entries[3];
+	} acl = {2, {{0x01, 7, ~0u}, {0x04, 7, ~0u}, {0x20, 0, ~0u}}};
+	const uid_t user = 61001;
+	const gid_t staff = 61000, other = 61002;
+
+	(void)state;
+	require_old_programs();
+	struct cluster *c = cluster_new(2, OPTIONS ",allow_other");
+	spawn_version(c, 0, OLD);
+	spawn_version(c, 1, NEW);
+	node_wait(c, 0);
+	node_wait(c, 1);
+	posix_start();
+	works(chmod(c->dir, 0755));
+	for (int member = 0; member < 2; member++) {
+		const char *old = path("%s/%d", c->nodes[0].mount, member);
+		const char *new = path("%s/%d", c->nodes[1].mount, member);
+		works(mkdir(old, 0755));
+		works(chown(old, user, member ? staff : other));
+		equal(posix_mode(new), 0755);
+		works(chmod(old, 02775));
+		refused(ENOENT, access(path("%s/barrier", new), F_OK));
+		posix_as(user, user, staff);
+		works(setxattr(new, "system.posix_acl_access", &acl, sizeof(acl), 0));
+		posix_as_root();
+		equal(posix_mode(new), member ? 02770 : 0770);
+	}
+	posix_finish();
+}
+
 static int teardown(void **state)
 {
 	for (int i = 0; i < NODES; i++)
@@ -380,6 +425,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(upgrade_under_an_old_leader, teardown),
 		cmocka_unit_test_teardown(upgrade_under_a_new_leader, teardown),
+		cmocka_unit_test_teardown(an_acl_keeps_setgid_for_a_member_while_a_node_is_old,
+					  posix_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
