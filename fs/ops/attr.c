@@ -30,8 +30,9 @@
 /* --- reading attributes --- */
 
 /* Reads a directory's attributes. Returns -ESTALE if the directory has left its path, so that the
- * kernel walks the path again. */
-static int stat_dir(struct request *rq, struct stat *st)
+ * kernel walks the path again. In that second walk, the attributes may be those of the directory
+ * that has the path now. The kernel must not keep those, so *cacheable is cleared. */
+static int stat_dir(struct request *rq, struct stat *st, bool *cacheable)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -53,6 +54,7 @@ static int stat_dir(struct request *rq, struct stat *st)
 		record_done(&r);
 		r = (struct record){0};
 		error = permission_has_rewalked(rq, n) ? stale_dir_record(rq, &r) : -ESTALE;
+		*cacheable = false;
 	}
 	if (!error) {
 		permission_shown(fs, n, &r);
@@ -96,7 +98,7 @@ static void getattr_dir(struct request *rq)
 	int error = rq->inode == &rq->fs->inodes.root ? 0 : store_readable(rq->fs->store);
 
 	if (!error)
-		error = stat_dir(rq, &st);
+		error = stat_dir(rq, &st, &cached);
 	if (error)
 		request_reply(rq, error);
 	else

@@ -327,6 +327,8 @@ static int check_sticky(const struct request *rq)
 	int error =
 		size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &dir);
 
+	if (!error && dir.ino != rq->inode->ino)
+		error = -ESTALE;
 	if (!error && dir.mode & S_ISVTX && dir.uid != rq->uid)
 		error = -EPERM;
 	record_done(&dir);

@@ -84,9 +84,10 @@ static int find_own_acl(struct request *rq, struct record *r)
 
 	record_done(r);
 	*r = (struct record){0};
-	if (mvcc_locate_inode(rq->fs->mvcc, rq->inode->ino, &stored) != 0)
-		return stale_dir_record(rq, r);
-	return mvcc_get_stored(rq->fs->mvcc, stored, r) == 0 ? 0 : -ESTALE;
+	if (mvcc_locate_inode(rq->fs->mvcc, rq->inode->ino, &stored) == 0)
+		return mvcc_get_stored(rq->fs->mvcc, stored, r) == 0 ? 0 : -ESTALE;
+	permission_forget(rq->fs, rq->inode);
+	return stale_dir_record(rq, r);
 }
 
 /* Reads the inode's record, or leaves *r empty if there is none. At a past revision, reading a

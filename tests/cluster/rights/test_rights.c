@@ -974,6 +974,22 @@ static void a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path(vo
 	holds(openat(fd, "new", O_WRONLY | O_CREAT, 0666) < 0);
 }
 
+static bool fstat_is_refused(void *fd)
+{
+	return fstat(*(int *)fd, &(struct stat){0}) < 0 && errno == ESTALE;
+}
+
+static void the_attributes_of_a_successor_do_not_outlast_the_retry(void)
+{
+	works(mkdir(there("d"), 0700));
+	works(mkdir(there("e"), 0777));
+	int fd = open_after_estale("d");
+	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("e"), RENAME_EXCHANGE));
+	equal(posix_mode(here("e")), 0700);
+	statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
+	holds(wait_until(fstat_is_refused, &fd, CLUSTER_WAIT_MS));
+}
+
 /* --- tallyctl publish --- */
 
 static void publish(const char *text, mode_t dir_mode, mode_t mode)
@@ -1089,65 +1105,66 @@ static void run_on_two(void **state)
 		.initial_state = &(struct posix_rule)POSIX_RULE(body)                              \
 	}
 
+static const struct CMUnitTest tests[] = {
+	TEST(a_descriptor_gives_no_rights_to_a_file_that_root_took_over),
+	TEST(a_descriptor_that_was_opened_rightly_goes_on_writing),
+	TEST(a_pending_mode_does_not_land_on_a_file_that_root_took_over),
+	TEST(a_pending_mode_does_not_undo_a_later_one),
+	TEST(a_mode_that_changes_nothing_here_closes_the_file_all_the_same),
+	TEST(an_old_owners_pending_mode_costs_root_no_write),
+	TEST(a_deleted_file_of_root_gets_no_mode_from_a_user),
+	TEST(a_deleted_file_gets_no_setgid_for_another_group),
+	TEST(a_writers_chgrp_is_not_discarded_with_its_content),
+	TEST(the_last_mode_of_a_writer_counts),
+	TEST(a_wider_mode_does_not_open_the_content_before_it),
+	TEST(a_deleted_file_gets_no_setuid_back_at_its_last_close),
+	TEST(a_deleted_file_stays_closed_after_its_last_close),
+	TEST(a_program_that_runs_gets_no_setuid_of_later_content),
+	TEST(a_setuid_program_does_not_run_as_it_was_before),
+	TEST(wider_permissions_do_not_open_what_was_overwritten),
+	TEST(a_writers_wider_mode_does_not_open_an_old_version),
+	TEST(a_pending_mode_ends_with_a_chown_on_the_same_machine),
+	TEST(the_owner_of_discarded_content_gets_no_older_content),
+	TEST(a_refused_write_is_not_read),
+	TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
+	TEST(old_owners_have_no_rights_later_either),
+	TEST(what_a_writer_takes_away_is_gone_before_its_close),
+	TEST(a_held_fifo_gets_new_permissions),
+	TEST(a_supplementary_group_counts_right_after_a_change),
+	TEST(a_chown_of_nothing_changes_no_file_of_another_user),
+	TEST(a_chown_of_nothing_by_root_puts_no_old_mode_back),
+	TEST(an_outsiders_write_takes_setgid_away),
+	TEST(an_outsiders_truncation_of_an_empty_file_takes_setgid_away),
+	TEST(an_acl_leaves_setgid_on_a_directory_that_has_moved),
+	TEST(the_newest_group_decides_whether_an_acl_or_chown_takes_setgid_away),
+	TEST(a_member_links_a_file_that_its_write_took_setgid_from),
+	TEST(a_users_new_file_does_not_merge_into_roots),
+	TEST(roots_new_file_does_not_merge_into_a_users),
+	TEST(a_new_file_takes_no_reader_of_its_first_mode_into_another),
+	TEST(a_name_that_root_has_won_is_not_for_a_user),
+	TEST(an_exclusive_file_never_merges),
+	TEST(two_new_files_of_one_user_merge),
+	TEST(members_of_a_group_append_to_one_new_file),
+	TEST(a_new_file_does_not_appear_in_a_directory_that_root_took_over),
+	TEST(a_harmless_change_of_its_directory_keeps_a_new_file),
+	TEST(a_directory_with_roots_new_file_is_not_empty),
+	TEST(a_new_file_has_the_default_acl_of_its_creation),
+	TEST(a_chmod_of_the_top_directory_arrives),
+	TEST(a_closed_directory_is_closed_at_once_on_other_machines),
+	TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
+	TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
+	TEST(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
+	TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
+	TEST(a_path_leads_into_a_directory_that_was_just_replaced),
+	TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
+	TEST(the_attributes_of_a_successor_do_not_outlast_the_retry),
+	TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
+	TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
+	TEST(publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way),
+	TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
+};
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(a_descriptor_gives_no_rights_to_a_file_that_root_took_over),
-		TEST(a_descriptor_that_was_opened_rightly_goes_on_writing),
-		TEST(a_pending_mode_does_not_land_on_a_file_that_root_took_over),
-		TEST(a_pending_mode_does_not_undo_a_later_one),
-		TEST(a_mode_that_changes_nothing_here_closes_the_file_all_the_same),
-		TEST(an_old_owners_pending_mode_costs_root_no_write),
-		TEST(a_deleted_file_of_root_gets_no_mode_from_a_user),
-		TEST(a_deleted_file_gets_no_setgid_for_another_group),
-		TEST(a_writers_chgrp_is_not_discarded_with_its_content),
-		TEST(the_last_mode_of_a_writer_counts),
-		TEST(a_wider_mode_does_not_open_the_content_before_it),
-		TEST(a_deleted_file_gets_no_setuid_back_at_its_last_close),
-		TEST(a_deleted_file_stays_closed_after_its_last_close),
-		TEST(a_program_that_runs_gets_no_setuid_of_later_content),
-		TEST(a_setuid_program_does_not_run_as_it_was_before),
-		TEST(wider_permissions_do_not_open_what_was_overwritten),
-		TEST(a_writers_wider_mode_does_not_open_an_old_version),
-		TEST(a_pending_mode_ends_with_a_chown_on_the_same_machine),
-		TEST(the_owner_of_discarded_content_gets_no_older_content),
-		TEST(a_refused_write_is_not_read),
-		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
-		TEST(old_owners_have_no_rights_later_either),
-		TEST(what_a_writer_takes_away_is_gone_before_its_close),
-		TEST(a_held_fifo_gets_new_permissions),
-		TEST(a_supplementary_group_counts_right_after_a_change),
-		TEST(a_chown_of_nothing_changes_no_file_of_another_user),
-		TEST(a_chown_of_nothing_by_root_puts_no_old_mode_back),
-		TEST(an_outsiders_write_takes_setgid_away),
-		TEST(an_outsiders_truncation_of_an_empty_file_takes_setgid_away),
-		TEST(an_acl_leaves_setgid_on_a_directory_that_has_moved),
-		TEST(the_newest_group_decides_whether_an_acl_or_chown_takes_setgid_away),
-		TEST(a_member_links_a_file_that_its_write_took_setgid_from),
-		TEST(a_users_new_file_does_not_merge_into_roots),
-		TEST(roots_new_file_does_not_merge_into_a_users),
-		TEST(a_new_file_takes_no_reader_of_its_first_mode_into_another),
-		TEST(a_name_that_root_has_won_is_not_for_a_user),
-		TEST(an_exclusive_file_never_merges),
-		TEST(two_new_files_of_one_user_merge),
-		TEST(members_of_a_group_append_to_one_new_file),
-		TEST(a_new_file_does_not_appear_in_a_directory_that_root_took_over),
-		TEST(a_harmless_change_of_its_directory_keeps_a_new_file),
-		TEST(a_directory_with_roots_new_file_is_not_empty),
-		TEST(a_new_file_has_the_default_acl_of_its_creation),
-		TEST(a_chmod_of_the_top_directory_arrives),
-		TEST(a_closed_directory_is_closed_at_once_on_other_machines),
-		TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
-		TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
-		TEST(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
-		TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
-		TEST(a_path_leads_into_a_directory_that_was_just_replaced),
-		TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
-		TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
-		TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
-		TEST(publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way),
-		TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
-	};
-
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }
