@@ -156,11 +156,12 @@ int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out
 int stale_dir_record(const struct request *rq, struct record *out)
 {
 	struct walk w;
-	int error = walk_to_dir(&w, rq);
+	struct rev stored;
 
-	if (w.links > 0)
-		error = walk_to_moved(&w);
-	return walk_end(&w, error || !S_ISDIR(w.at.mode) ? -ESTALE : 0, out);
+	if (mvcc_locate_inode(rq->fs->mvcc, rq->inode->ino, &stored) == 0)
+		return mvcc_get_stored(rq->fs->mvcc, stored, out) == 0 ? 0 : -ESTALE;
+	int error = walk_to_dir(&w, rq);
+	return walk_end(&w, error || w.links > 0 || !S_ISDIR(w.at.mode) ? -ESTALE : 0, out);
 }
 
 bool stale_dir_has_plain_path(const struct request *rq)

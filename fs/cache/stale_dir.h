@@ -17,7 +17,9 @@
  * walk would fail with that error, and -ESTALE if the kernel must walk the path again. */
 int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out);
 /* Reads the record to report for rq->inode, a directory that another machine has moved or replaced.
- * Use it after the kernel has repeated its path walk. Returns 0 or -ESTALE. */
+ * The kernel checks calls by that record, so it is the directory's own. Only a removed directory
+ * shows its successor, because a second ESTALE in one path walk would reach the program. Returns 0
+ * or -ESTALE. */
 int stale_dir_record(const struct request *rq, struct record *out);
 /* Returns whether the path of the stale directory rq->inode now consists only of directories that
  * the caller may search. The path may end early at a missing name. */

@@ -30,8 +30,8 @@
 /* --- reading attributes --- */
 
 /* Reads a directory's attributes. Returns -ESTALE if the directory has left its path, so that the
- * kernel walks the path again. In that second walk, the attributes may be those of the directory
- * that has the path now. The kernel must not keep those, so *cacheable is cleared. */
+ * kernel walks the path again. In that second walk, the attributes come from stale_dir_record. The
+ * kernel must not keep those, so *cacheable is cleared. */
 static int stat_dir(struct request *rq, struct stat *st, bool *cacheable)
 {
 	struct fs *fs = rq->fs;

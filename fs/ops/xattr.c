@@ -75,19 +75,16 @@ static bool has_record(const struct inode *n)
 }
 
 /* Replaces *r, the record of another file at the path of the directory rq->inode, with the record
- * whose access ACL the kernel gets. The kernel keeps that ACL and checks later calls by it, so it
- * must be the directory's own. Only a removed directory shows the ACL of its successor, because a
- * second ESTALE in one path walk would reach the program. */
+ * whose access ACL the kernel gets. If that is a successor's ACL, the kernel's later checks of the
+ * directory can't be trusted. */
 static int find_own_acl(struct request *rq, struct record *r)
 {
-	struct rev stored;
-
 	record_done(r);
 	*r = (struct record){0};
-	if (mvcc_locate_inode(rq->fs->mvcc, rq->inode->ino, &stored) == 0)
-		return mvcc_get_stored(rq->fs->mvcc, stored, r) == 0 ? 0 : -ESTALE;
-	permission_forget(rq->fs, rq->inode);
-	return stale_dir_record(rq, r);
+	int error = stale_dir_record(rq, r);
+	if (!error && r->ino != rq->inode->ino)
+		permission_forget(rq->fs, rq->inode);
+	return error;
 }
 
 /* Reads the inode's record, or leaves *r empty if there is none. At a past revision, reading a

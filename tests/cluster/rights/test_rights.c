@@ -10,6 +10,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -923,6 +924,65 @@ static void a_directory_gets_no_acl_from_one_that_it_is_exchanged_with(void)
 	equal(opened, -1);
 }
 
+#define INTRUDERS 4
+
+struct intruder {
+	int dir;    /* the directory in which the intruder looks */
+	int gained; /* a descriptor that the intruder must not have, or -1 */
+	char a[PATH_MAX], b[PATH_MAX];
+};
+
+/* Exchanges two directories until a thread that runs `attack` in `dir` gains a descriptor. Returns
+ * that descriptor, or -1. */
+static int exchange_under_attack(const char *a, const char *b, int dir, void *(*attack)(void *))
+{
+	struct intruder intruders[INTRUDERS];
+	pthread_t threads[INTRUDERS];
+	int gained = -1, exchanges = 0;
+
+	exchanging = true;
+	for (int i = 0; i < INTRUDERS; i++) {
+		intruders[i] = (struct intruder){.dir = dir, .gained = -1};
+		snprintf(intruders[i].a, PATH_MAX, "%s", a);
+		snprintf(intruders[i].b, PATH_MAX, "%s", b);
+		equal(pthread_create(&threads[i], NULL, attack, &intruders[i]), 0);
+	}
+	for (int i = 0; i < rounds(1500) && exchanging; i++)
+		exchanges += renameat2(AT_FDCWD, a, AT_FDCWD, b, RENAME_EXCHANGE) == 0;
+	exchanging = false;
+	for (int i = 0; i < INTRUDERS; i++) {
+		pthread_join(threads[i], NULL);
+		gained = intruders[i].gained >= 0 ? intruders[i].gained : gained;
+	}
+	holds(exchanges > 0);
+	return gained;
+}
+
+/* After an ESTALE, a lookup of the directory makes the next calls count as a second walk. */
+static void *look_for_subdirectory(void *arg)
+{
+	struct intruder *in = arg;
+
+	while (exchanging && (in->gained = openat(in->dir, "sub", O_PATH)) < 0)
+		if (errno == ESTALE) {
+			access(in->a, F_OK);
+			access(in->b, F_OK);
+		}
+	exchanging = false;
+	return NULL;
+}
+
+/* The kernel has cached the name "sub", so only its own check keeps Bob out. */
+static void a_directory_gets_no_mode_from_one_that_it_is_exchanged_with(void)
+{
+	works(mkdir(here("a"), 0700));
+	works(mkdir(here("a/sub"), 0755));
+	posix_as(BOB, BOB, BOB);
+	works(mkdir(here("b"), 0700));
+	int fd = (int)works(open(here("a"), O_PATH));
+	equal(exchange_under_attack(here("a"), here("b"), fd, look_for_subdirectory), -1);
+}
+
 /* The daemon notifies the kernel of changes by path, and the path leads to another inode by
  * then. */
 static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
@@ -986,7 +1046,9 @@ static void the_attributes_of_a_successor_do_not_outlast_the_retry(void)
 	int fd = open_after_estale("d");
 	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("e"), RENAME_EXCHANGE));
 	equal(posix_mode(here("e")), 0700);
-	statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
+	struct statx st;
+	if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &st) == 0)
+		equal(st.stx_mode & 07777, 0700);
 	holds(wait_until(fstat_is_refused, &fd, CLUSTER_WAIT_MS));
 }
 
@@ -1154,6 +1216,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
 	TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
 	TEST(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
+	TEST(a_directory_gets_no_mode_from_one_that_it_is_exchanged_with),
 	TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
 	TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 	TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
