@@ -301,8 +301,8 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
 
 	/* A successful permission check of this directory stays valid until any directory changes.
 	 * n->checked holds the revision of the last directory change at that check, plus 1, so that
-	 * 0 can mean "never checked". */
-	if (n->checked == directories + 1)
+	 * 0 can mean "never checked". A check after a change says nothing about an earlier read. */
+	if (n->checked == directories + 1 && directories <= revision)
 		return 0;
 	bool quiet = directories <= followed &&
 		     !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);

@@ -29,6 +29,7 @@
 #define FDS_MAX 256
 
 static struct cluster *cluster;
+static const char *consistency = "linearizable";
 static int number; /* the number of the running test, which names its directory */
 static bool was_open[FDS_MAX];
 
@@ -983,6 +984,28 @@ static void a_directory_gets_no_mode_from_one_that_it_is_exchanged_with(void)
 	equal(exchange_under_attack(here("a"), here("b"), fd, look_for_subdirectory), -1);
 }
 
+static void *look_for_key(void *arg)
+{
+	struct intruder *in = arg;
+
+	while (exchanging && (in->gained = openat(in->dir, "key", O_RDONLY)) < 0)
+		continue;
+	exchanging = false;
+	return NULL;
+}
+
+/* A LOOKUP on a serial mount passes no barrier, so an exchange can overlap it. */
+static void a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with(void)
+{
+	works(mkdir(here("a"), 0700));
+	equal(file_write(here("a/key"), "secret"), 0);
+	works(chmod(here("a/key"), 0644));
+	posix_as(BOB, BOB, BOB);
+	works(mkdir(here("b"), 0700));
+	int fd = (int)works(open(here("b"), O_RDONLY));
+	equal(exchange_under_attack(here("a"), here("b"), fd, look_for_key), -1);
+}
+
 /* The daemon notifies the kernel of changes by path, and the path leads to another inode by
  * then. */
 static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
@@ -1142,18 +1165,28 @@ static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
 	equal(posix_mode(there("tls/key")), 0700);
 }
 
+static bool has_arrived(void *unused)
+{
+	(void)unused;
+	return access(here(""), F_OK) == 0;
+}
+
 static void run_on_two(void **state)
 {
 	const struct posix_rule *rule = *state;
 
 	if (!cluster)
-		cluster = cluster_up(2, "allow_other,publish_idle=0,timeout=30s");
+		cluster =
+			cluster_up(2, path("allow_other,publish_idle=0,timeout=30s,consistency=%s",
+					   consistency));
 	posix_start();
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
 	number++;
 	works(chmod(cluster->dir, 0755));
 	works(mkdir(there(""), 0777));
+	if (strcmp(consistency, "serial") == 0)
+		holds(wait_until(has_arrived, NULL, CLUSTER_WAIT_MS));
 	rule->check();
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		if (!was_open[fd])
@@ -1227,7 +1260,15 @@ static const struct CMUnitTest tests[] = {
 	TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
 };
 
+static const struct CMUnitTest serial_tests[] = {
+	TEST(a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with),
+};
+
 int main(void)
 {
-	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
+	int failed = cmocka_run_group_tests(tests, NULL, cluster_teardown);
+
+	cluster = NULL;
+	consistency = "serial";
+	return failed + cmocka_run_group_tests(serial_tests, NULL, cluster_teardown);
 }
