@@ -417,11 +417,12 @@ void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_c
 	if (caller->uid == 0)
 		return;
 	file_stat(&n->file, &st);
-	bool outsider = st.st_mode & S_ISGID && !caller_in_group(caller, st.st_gid);
 	/* A write by a user outside the file's group clears set-group-ID. Another machine may have
-	 * changed the group, so the file's newest version in the store is checked too. */
-	if (n->superseded && file_newest_record(fs->mvcc, n->ino, &r) == 0)
-		outsider = outsider || (r.mode & S_ISGID && !caller_in_group(caller, r.gid));
+	 * changed the group, so the file's newest version in the store decides. */
+	bool stored = (n->superseded || st.st_mode & S_ISGID) &&
+		      file_newest_record(fs->mvcc, n->ino, &r) == 0;
+	bool outsider = (st.st_mode | r.mode) & S_ISGID &&
+			!caller_in_group(caller, stored ? r.gid : st.st_gid);
 	record_done(&r);
 	if (outsider)
 		file_drop_setgid(&n->file);

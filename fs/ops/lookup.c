@@ -122,17 +122,9 @@ static bool call_has_timed_out(struct request *rq)
 	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < SAME_CALL_NS;
 }
 
-/* Checks the directory before a lookup that has passed no barrier. The store applies a rename a
- * moment before the mount changes its inodes' paths. Such a lookup could read the old path in that
- * moment, and the check after it would find the new path in order. */
-static int lookup_check_before(struct request *rq, uint64_t revision)
-{
-	return permission_check_found(rq, rq->inode, revision);
-}
-
 /* Checks that the caller may learn the result of a lookup, which `found` gives as 0 or -ENOENT. If
  * another machine has moved or replaced the parent directory, stale_dir_lookup gives the answer
- * instead, and its record replaces *r. `error` is the result of lookup_check_before, or 0. */
+ * instead, and its record replaces *r. `error` is the result of the check before the lookup. */
 static int lookup_check(struct request *rq, uint64_t revision, int error, int found,
 			struct record *r)
 {
@@ -191,7 +183,9 @@ static bool lookup_in_scan(struct request *rq)
 	    cached_name_is_rewalk(rq) || store_readable(fs->store) != 0)
 		return false;
 	uint64_t revision = mvcc_revision(fs->mvcc);
-	bool found = lookup_check_before(rq, revision) == 0 && find_name(rq, &r, &n) == 0 &&
+	/* The directory is checked twice, for the same reason as in lookup_live. */
+	bool found = permission_check_found(rq, rq->inode, revision) == 0 &&
+		     find_name(rq, &r, &n) == 0 &&
 		     permission_check_found(rq, rq->inode, revision) == 0;
 	if (found && !n && S_ISREG(r.mode))
 		n = entry_live(rq, rq->name, &r, &rq->attr);
@@ -211,7 +205,10 @@ static void lookup_live(struct request *rq, int error)
 	struct inode *there = NULL;
 	struct record r = {0};
 	uint64_t revision = mvcc_revision(rq->fs->mvcc);
-	int before = error || rq->fs->config.linearizable ? 0 : lookup_check_before(rq, revision);
+	/* The store applies a rename a moment before the mount changes its inodes' paths. A lookup
+	 * could read the old path in that moment, and a later check would find the new path in
+	 * order. So the directory is checked both before and after the read. */
+	int before = error ? 0 : permission_check_found(rq, rq->inode, revision);
 
 	if (!error && ((error = find_name(rq, &r, &there)) == 0 || error == -ENOENT))
 		error = lookup_check(rq, revision, before, error, &r);

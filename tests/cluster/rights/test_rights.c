@@ -10,10 +10,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <limits.h>
-#include <pthread.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +26,6 @@
 #define FDS_MAX 256
 
 static struct cluster *cluster;
-static const char *consistency = "linearizable";
 static int number; /* the number of the running test, which names its directory */
 static bool was_open[FDS_MAX];
 
@@ -639,12 +635,31 @@ static mode_t mode_after_chgrp_and_chown(const char *name, gid_t before, gid_t a
 	return posix_mode(there(name));
 }
 
-static void the_newest_group_decides_whether_an_acl_or_chown_takes_setgid_away(void)
+/* Returns the mode after Alice has truncated a file through a descriptor older than a chgrp. */
+static mode_t mode_after_chgrp_and_truncate(const char *name, gid_t before, gid_t after)
+{
+	put_there(name, "1", 0, 0666);
+	works(chown(there(name), 0, before));
+	works(chmod(there(name), 02666));
+	int fd = (int)works(open(here(name), O_WRONLY));
+	equal(file_write(there(name), "2"), 0);
+	works(chown(there(name), 0, after));
+	holds(file_is(here(name), "2"));
+	as_alice();
+	works(ftruncate(fd, 0));
+	works(fsync(fd));
+	posix_as_root();
+	return posix_mode(there(name));
+}
+
+static void the_newest_group_decides_whether_a_call_takes_setgid_away(void)
 {
 	equal(mode_after_chgrp_and_acl("member", BOB, STAFF), 02770);
 	equal(mode_after_chgrp_and_acl("outsider", STAFF, BOB), 0770);
 	equal(mode_after_chgrp_and_chown("member2", BOB, STAFF), 02644);
 	equal(mode_after_chgrp_and_chown("outsider2", STAFF, BOB), 0644);
+	equal(mode_after_chgrp_and_truncate("member3", BOB, STAFF), 02666);
+	equal(mode_after_chgrp_and_truncate("outsider3", STAFF, BOB), 0666);
 }
 
 static void a_member_links_a_file_that_its_write_took_setgid_from(void)
@@ -887,125 +902,6 @@ static void a_working_directory_shows_no_acl_of_the_tree_in_its_place(void)
 	holds(fgetxattr(removed, ACCESS, NULL, 0) < 0);
 }
 
-static atomic_bool exchanging;
-
-/* Fetches the ACL of a directory until there is one. Before each attempt, a forced statx(2) makes
- * the kernel forget the last answer. */
-static void *fetch_acl(void *arg)
-{
-	int fd = *(int *)arg;
-
-	do
-		statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
-	while (fgetxattr(fd, ACCESS, NULL, 0) < 0 && exchanging);
-	return NULL;
-}
-
-/* The store exchanges two directories a moment before the mount exchanges their inodes' paths. */
-static void a_directory_gets_no_acl_from_one_that_it_is_exchanged_with(void)
-{
-	int opened = -1;
-
-	works(mkdir(here("a"), 0750));
-	equal(file_write(here("a/key"), "secret"), 0);
-	int fd = (int)works(open(here("a"), O_RDONLY));
-	posix_as(BOB, BOB, BOB);
-	works(mkdir(here("b"), 0770));
-	works(setxattr(here("b"), ACCESS, &for_bob, sizeof(for_bob), 0));
-	refused(EACCES, openat(fd, "key", O_RDONLY));
-	for (int i = 0; i < rounds(300) && opened < 0; i++) {
-		pthread_t thread;
-		exchanging = true;
-		equal(pthread_create(&thread, NULL, fetch_acl, &fd), 0);
-		works(renameat2(AT_FDCWD, here("a"), AT_FDCWD, here("b"), RENAME_EXCHANGE));
-		exchanging = false;
-		pthread_join(thread, NULL);
-		opened = openat(fd, "key", O_RDONLY);
-	}
-	equal(opened, -1);
-}
-
-#define INTRUDERS 4
-
-struct intruder {
-	int dir;    /* the directory in which the intruder looks */
-	int gained; /* a descriptor that the intruder must not have, or -1 */
-	char a[PATH_MAX], b[PATH_MAX];
-};
-
-/* Exchanges two directories until a thread that runs `attack` in `dir` gains a descriptor. Returns
- * that descriptor, or -1. */
-static int exchange_under_attack(const char *a, const char *b, int dir, void *(*attack)(void *))
-{
-	struct intruder intruders[INTRUDERS];
-	pthread_t threads[INTRUDERS];
-	int gained = -1, exchanges = 0;
-
-	exchanging = true;
-	for (int i = 0; i < INTRUDERS; i++) {
-		intruders[i] = (struct intruder){.dir = dir, .gained = -1};
-		snprintf(intruders[i].a, PATH_MAX, "%s", a);
-		snprintf(intruders[i].b, PATH_MAX, "%s", b);
-		equal(pthread_create(&threads[i], NULL, attack, &intruders[i]), 0);
-	}
-	for (int i = 0; i < rounds(1500) && exchanging; i++)
-		exchanges += renameat2(AT_FDCWD, a, AT_FDCWD, b, RENAME_EXCHANGE) == 0;
-	exchanging = false;
-	for (int i = 0; i < INTRUDERS; i++) {
-		pthread_join(threads[i], NULL);
-		gained = intruders[i].gained >= 0 ? intruders[i].gained : gained;
-	}
-	holds(exchanges > 0);
-	return gained;
-}
-
-/* After an ESTALE, a lookup of the directory makes the next calls count as a second walk. */
-static void *look_for_subdirectory(void *arg)
-{
-	struct intruder *in = arg;
-
-	while (exchanging && (in->gained = openat(in->dir, "sub", O_PATH)) < 0)
-		if (errno == ESTALE) {
-			access(in->a, F_OK);
-			access(in->b, F_OK);
-		}
-	exchanging = false;
-	return NULL;
-}
-
-/* The kernel has cached the name "sub", so only its own check keeps Bob out. */
-static void a_directory_gets_no_mode_from_one_that_it_is_exchanged_with(void)
-{
-	works(mkdir(here("a"), 0700));
-	works(mkdir(here("a/sub"), 0755));
-	posix_as(BOB, BOB, BOB);
-	works(mkdir(here("b"), 0700));
-	int fd = (int)works(open(here("a"), O_PATH));
-	equal(exchange_under_attack(here("a"), here("b"), fd, look_for_subdirectory), -1);
-}
-
-static void *look_for_key(void *arg)
-{
-	struct intruder *in = arg;
-
-	while (exchanging && (in->gained = openat(in->dir, "key", O_RDONLY)) < 0)
-		continue;
-	exchanging = false;
-	return NULL;
-}
-
-/* A LOOKUP on a serial mount passes no barrier, so an exchange can overlap it. */
-static void a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with(void)
-{
-	works(mkdir(here("a"), 0700));
-	equal(file_write(here("a/key"), "secret"), 0);
-	works(chmod(here("a/key"), 0644));
-	posix_as(BOB, BOB, BOB);
-	works(mkdir(here("b"), 0700));
-	int fd = (int)works(open(here("b"), O_RDONLY));
-	equal(exchange_under_attack(here("a"), here("b"), fd, look_for_key), -1);
-}
-
 /* The daemon notifies the kernel of changes by path, and the path leads to another inode by
  * then. */
 static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
@@ -1165,28 +1061,18 @@ static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
 	equal(posix_mode(there("tls/key")), 0700);
 }
 
-static bool has_arrived(void *unused)
-{
-	(void)unused;
-	return access(here(""), F_OK) == 0;
-}
-
 static void run_on_two(void **state)
 {
 	const struct posix_rule *rule = *state;
 
 	if (!cluster)
-		cluster =
-			cluster_up(2, path("allow_other,publish_idle=0,timeout=30s,consistency=%s",
-					   consistency));
+		cluster = cluster_up(2, "allow_other,publish_idle=0,timeout=30s");
 	posix_start();
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
 	number++;
 	works(chmod(cluster->dir, 0755));
 	works(mkdir(there(""), 0777));
-	if (strcmp(consistency, "serial") == 0)
-		holds(wait_until(has_arrived, NULL, CLUSTER_WAIT_MS));
 	rule->check();
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		if (!was_open[fd])
@@ -1231,7 +1117,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(an_outsiders_write_takes_setgid_away),
 	TEST(an_outsiders_truncation_of_an_empty_file_takes_setgid_away),
 	TEST(an_acl_leaves_setgid_on_a_directory_that_has_moved),
-	TEST(the_newest_group_decides_whether_an_acl_or_chown_takes_setgid_away),
+	TEST(the_newest_group_decides_whether_a_call_takes_setgid_away),
 	TEST(a_member_links_a_file_that_its_write_took_setgid_from),
 	TEST(a_users_new_file_does_not_merge_into_roots),
 	TEST(roots_new_file_does_not_merge_into_a_users),
@@ -1248,8 +1134,6 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_closed_directory_is_closed_at_once_on_other_machines),
 	TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
 	TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
-	TEST(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
-	TEST(a_directory_gets_no_mode_from_one_that_it_is_exchanged_with),
 	TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
 	TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 	TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
@@ -1260,15 +1144,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
 };
 
-static const struct CMUnitTest serial_tests[] = {
-	TEST(a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with),
-};
-
 int main(void)
 {
-	int failed = cmocka_run_group_tests(tests, NULL, cluster_teardown);
-
-	cluster = NULL;
-	consistency = "serial";
-	return failed + cmocka_run_group_tests(serial_tests, NULL, cluster_teardown);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

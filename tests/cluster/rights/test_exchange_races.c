@@ -1,0 +1,159 @@
+/* Tests that a user gains no access by exchanging a directory of their own, "b", with root's "a".
+ *
+ * The store exchanges two directories a moment before the mount exchanges their inodes' paths. The
+ * user's other threads make calls in that moment. */
+#include "tests/lib/files.h"
+#include "tests/lib/posix.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define BOB 61002
+#define ACCESS "system.posix_acl_access"
+#define INTRUDERS 4
+
+/* An ACL that lets the owner and BOB do everything. */
+static const struct {
+	uint32_t version;
+	struct {
+		uint16_t tag, permissions;
+		uint32_t id;
+	} entries[5];
+} for_bob = {2, {{0x01, 7, ~0u}, {0x02, 7, BOB}, {0x04, 0, ~0u}, {0x10, 7, ~0u}, {0x20, 0, ~0u}}};
+
+static atomic_bool exchanging;
+
+static void become_bob(void)
+{
+	works(chmod(".", 0777));
+	posix_as(BOB, BOB, BOB);
+}
+
+/* Fetches the ACL of a directory until there is one. Before each attempt, a forced statx(2) makes
+ * the kernel forget the last answer. */
+static void *fetch_acl(void *arg)
+{
+	int fd = *(int *)arg;
+
+	do
+		statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
+	while (fgetxattr(fd, ACCESS, NULL, 0) < 0 && exchanging);
+	return NULL;
+}
+
+static void a_directory_gets_no_acl_from_one_that_it_is_exchanged_with(void)
+{
+	int opened = -1;
+
+	works(mkdir("a", 0750));
+	equal(file_write("a/key", "secret"), 0);
+	int fd = (int)works(open("a", O_RDONLY));
+	become_bob();
+	works(mkdir("b", 0770));
+	works(setxattr("b", ACCESS, &for_bob, sizeof(for_bob), 0));
+	refused(EACCES, openat(fd, "key", O_RDONLY));
+	for (int i = 0; i < rounds(300) && opened < 0; i++) {
+		pthread_t thread;
+		exchanging = true;
+		equal(pthread_create(&thread, NULL, fetch_acl, &fd), 0);
+		works(renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE));
+		exchanging = false;
+		pthread_join(thread, NULL);
+		opened = openat(fd, "key", O_RDONLY);
+	}
+	equal(opened, -1);
+	works(close(fd));
+}
+
+struct intruder {
+	int dir;    /* the directory in which the intruder looks */
+	int gained; /* a descriptor that the intruder must not have, or -1 */
+};
+
+/* Exchanges "a" and "b" until a thread that runs `attack` in `dir` gains a descriptor. Returns
+ * that descriptor, or -1. */
+static int exchange_under_attack(int dir, void *(*attack)(void *))
+{
+	struct intruder intruders[INTRUDERS];
+	pthread_t threads[INTRUDERS];
+	int gained = -1, exchanges = 0;
+
+	exchanging = true;
+	for (int i = 0; i < INTRUDERS; i++) {
+		intruders[i] = (struct intruder){.dir = dir, .gained = -1};
+		equal(pthread_create(&threads[i], NULL, attack, &intruders[i]), 0);
+	}
+	for (int i = 0; i < rounds(1500) && exchanging; i++)
+		exchanges += renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE) == 0;
+	exchanging = false;
+	for (int i = 0; i < INTRUDERS; i++) {
+		pthread_join(threads[i], NULL);
+		gained = intruders[i].gained >= 0 ? intruders[i].gained : gained;
+	}
+	holds(exchanges > 0);
+	return gained;
+}
+
+/* After an ESTALE, a lookup of the directory makes the next calls count as a second walk. */
+static void *look_for_subdirectory(void *arg)
+{
+	struct intruder *in = arg;
+
+	while (exchanging && (in->gained = openat(in->dir, "sub", O_PATH)) < 0)
+		if (errno == ESTALE) {
+			access("a", F_OK);
+			access("b", F_OK);
+		}
+	exchanging = false;
+	return NULL;
+}
+
+/* The kernel has cached the name "sub", so only its own check keeps Bob out. */
+static void a_directory_gets_no_mode_from_one_that_it_is_exchanged_with(void)
+{
+	works(mkdir("a", 0700));
+	works(mkdir("a/sub", 0755));
+	become_bob();
+	works(mkdir("b", 0700));
+	int fd = (int)works(open("a", O_PATH));
+	equal(exchange_under_attack(fd, look_for_subdirectory), -1);
+	works(close(fd));
+}
+
+static void *look_for_key(void *arg)
+{
+	struct intruder *in = arg;
+
+	while (exchanging && (in->gained = openat(in->dir, "key", O_RDONLY)) < 0)
+		continue;
+	exchanging = false;
+	return NULL;
+}
+
+/* A LOOKUP on a serial mount passes no barrier, so an exchange can overlap it. */
+static void a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with(void)
+{
+	works(mkdir("a", 0700));
+	equal(file_write("a/key", "secret"), 0);
+	works(chmod("a/key", 0644));
+	become_bob();
+	works(mkdir("b", 0700));
+	int fd = (int)works(open("b", O_RDONLY));
+	equal(exchange_under_attack(fd, look_for_key), -1);
+	works(close(fd));
+}
+
+int main(void)
+{
+	static const struct posix_rule rules[] = {
+		POSIX_RULE(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
+		POSIX_RULE(a_directory_gets_no_mode_from_one_that_it_is_exchanged_with),
+		POSIX_RULE(a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with),
+	};
+
+	return posix_run(rules, sizeof(rules) / sizeof(rules[0]));
+}
