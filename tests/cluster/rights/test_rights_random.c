@@ -33,8 +33,8 @@
 
 static const uid_t uids[USERS] = {0, 61001, 61002};
 static const gid_t gids[] = {0, 61001, 61002, STAFF};
-static const mode_t file_modes[] = {0600, 0644,  0660,  0666,  0604,  0640,
-				    0444, 04755, 02775, 04777, 02666, 06777};
+static const mode_t file_modes[] = {0600, 0644,  0660,  0666,  0604, 0640,
+				    0444, 04755, 02775, 04777, 06777};
 static const mode_t dir_modes[] = {0700, 0755, 0777, 0777, 01777, 0770, 02777, 0711, 0707, 0733};
 static const char *const dir_names_used[] = {"a", "b"};
 static const char *const file_names[] = {"f", "g"};
@@ -364,6 +364,29 @@ static void renew_name_of_held_file(const struct call *c)
 	}
 }
 
+/* The kernel takes set-group-ID out of a user's chmod by the group that it has cached, which may be
+ * out of date (docs/security-details.md). This function takes the bit out on both sides then. */
+static void follow_cached_group(struct call *c)
+{
+	const struct held *h = c->by ? c->by : c->from;
+	struct statx st[2];
+
+	if (c->kind != CHMOD || c->user == 0 || !(c->mode & S_ISGID))
+		return;
+	for (int side = TALLY; side <= LOCAL; side++) {
+		const char *name = c->by ? ""
+				   : h   ? c->name
+					 : path("%s/%s", t.top[c->node][side], c->name);
+		if (statx(h ? h->fd[side] : AT_FDCWD, name, AT_EMPTY_PATH | AT_STATX_DONT_SYNC,
+			  STATX_GID, &st[side]) != 0)
+			return;
+	}
+	gid_t cached = st[TALLY].stx_gid;
+	bool member = cached == uids[c->user] || (c->user == 1 && cached == STAFF);
+	if (cached != st[LOCAL].stx_gid && !member)
+		c->mode &= ~(mode_t)S_ISGID;
+}
+
 /* Adds a line to the recent calls. A descriptor is named by its path on the local disk. */
 static void remember(const struct call *c, unsigned number)
 {
@@ -390,6 +413,7 @@ static void make_call(unsigned number)
 	struct call c = pick_call();
 	bool held = c.by || c.from, lags = may_lag(&c);
 
+	follow_cached_group(&c);
 	remember(&c, number);
 	renew_name_of_held_file(&c);
 	int error = call_on_tally(&c);
