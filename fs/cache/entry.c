@@ -138,7 +138,7 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	struct inodes *t = &rq->fs->inodes;
 
 	if (S_ISDIR(r->mode)) {
-		struct inode *n = inode_dir(t, rq->inode, name, r->ino);
+		struct inode *n = inode_dir_since(t, rq->inode, name, r->ino, rq->arrived_ns);
 		permission_shown(rq->fs, n, r);
 		entry_stat_dir(n, r, st);
 		return n;

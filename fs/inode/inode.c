@@ -374,25 +374,40 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups)
 	pthread_mutex_unlock(&t->lock);
 }
 
-struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
+/* Returns whether this mount has been renaming `n` or a directory above it after `since_ns`. */
+static bool is_renamed_since(const struct inode *n, int64_t since_ns)
+{
+	while (n && n->renamed_ns <= since_ns)
+		n = n->parent;
+	return n != NULL;
+}
+
+struct inode *inode_dir_since(struct inodes *t, struct inode *parent, const char *name,
+			      uint64_t ino, int64_t since_ns)
 {
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = dir_find(t, parent, name);
 	if (n && n->ino == ino) {
 		n->lookups++;
 	} else {
+		bool found = !is_renamed_since(n, since_ns);
 		/* The path now belongs to a different directory. A process that still uses the old
 		 * directory gets ESTALE from now on. */
-		if (n)
+		if (n && found)
 			dir_hide(t, n);
 		n = inode_allocate(t, INODE_DIR, S_IFDIR);
 		n->ino = ino;
-		n->found = true;
+		n->found = found;
 		inode_set_name(n, parent, name);
 		table_add(t, n);
 	}
 	pthread_mutex_unlock(&t->lock);
 	return n;
+}
+
+struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
+{
+	return inode_dir_since(t, parent, name, ino, INT64_MAX);
 }
 
 static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t version, bool mine)
@@ -615,6 +630,15 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
 		inode_unlink(t, other);
 	if (n)
 		inode_move(t, n, parent2, name2);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = dir_find(t, parent, name);
+	if (n)
+		n->renamed_ns = at_ns;
 	pthread_mutex_unlock(&t->lock);
 }
 

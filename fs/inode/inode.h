@@ -265,6 +265,9 @@ struct inode {
 	_Atomic int64_t names_ns;
 	/* The monotonic time when this mount made the directory, or 0 (fs/sync/delegation.h). */
 	_Atomic int64_t mkdir_ns;
+	/* The monotonic time when this mount's last rename of the directory ended, or INT64_MAX
+	 * during such a rename. The table's lock guards it. */
+	int64_t renamed_ns;
 	/* The number of O_EXCL creates below this new directory that each needed a log entry. After
 	 * enough of them, the mount asks to decide such creates by itself (delegation.h). */
 	atomic_uint exclusive_creates;
@@ -333,6 +336,11 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
  *
  * inode_dir finds or creates the inode of the directory `name` in `parent`. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino);
+/* Works like inode_dir, for an inode number that was read by path after `since_ns`. If a rename by
+ * this mount has overlapped that read, the number may be that of another directory. An inode that
+ * has the name then keeps it, and the result is a stale inode. */
+struct inode *inode_dir_since(struct inodes *t, struct inode *parent, const char *name,
+			      uint64_t ino, int64_t since_ns);
 /* Finds or creates the inode for the file version `r`. Of several matches, it picks the inode with
  * the most writers. If `mine` is true, `r` may be the result of a writeback still in flight on this
  * mount, so an inode with such a writeback also matches. */
@@ -385,6 +393,8 @@ void inode_remove(struct inodes *t, struct inode *n);
  * with `exchange` moves to the first name. */
 void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2,
 		  const char *name2, bool exchange);
+/* Sets renamed_ns of the directory with this name, if it has an inode. */
+void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns);
 
 /* Writes the NUL-terminated path of `name` in directory `n`, or of `n` itself if `name` is NULL.
  * Unless `dir` is NULL, it receives the inode number of the containing directory. Returns the

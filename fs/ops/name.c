@@ -385,16 +385,26 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 /* --- renaming --- */
 
+/* The store applies a rename a moment before the mount changes its inodes' paths. This mark keeps a
+ * lookup in that moment from taking the directories for ones that another machine has replaced. */
+static void mark_renamed(struct request *rq, int64_t at_ns)
+{
+	inode_set_renamed(&rq->fs->inodes, rq->inode, rq->name, at_ns);
+	inode_set_renamed(&rq->fs->inodes, rq->inode2, rq->name2, at_ns);
+}
+
 static void rename_done(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 
+	if (!error)
+		inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
+			     rq->flags & RENAME_EXCHANGE);
+	mark_renamed(rq, clock_mono_ns());
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
-		     rq->flags & RENAME_EXCHANGE);
 	uint64_t moved = ino_at(fs, rq->inode2, rq->name2);
 	const struct inode *exchanged_to = rq->flags & RENAME_EXCHANGE ? rq->inode : NULL;
 	cached_name_moved(rq, rq->number, rq->inode2, rq->name2, exchanged_to, rq->name);
@@ -459,10 +469,12 @@ static void rename_submit(struct request *rq, int error)
 				   &c.fence);
 	if (!error)
 		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.fence);
-	if (error)
+	if (error) {
 		request_reply(rq, error);
-	else
-		request_submit(rq, &c, rename_done);
+		return;
+	}
+	mark_renamed(rq, INT64_MAX);
+	request_submit(rq, &c, rename_done);
 }
 
 /* Returns the file of this name that was created on this mount and is not committed yet, with a

@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <sys/syscall.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -147,12 +148,82 @@ static void a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with
 	works(close(fd));
 }
 
+/* The C library would change the user of all threads. */
+static void become_bob_in_thread(void)
+{
+	syscall(SYS_setresuid, -1, BOB, -1);
+}
+
+static void *exchange_as_bob(void *arg)
+{
+	become_bob_in_thread();
+	while (exchanging)
+		renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE);
+	return arg;
+}
+
+/* An open that meets an exchange gets ESTALE, and the kernel then looks the names up again. */
+static void *open_as_bob(void *name)
+{
+	become_bob_in_thread();
+	while (exchanging)
+		close(open(name, O_RDONLY));
+	return NULL;
+}
+
+/* Root closes new files in its directory `roots`, while Bob exchanges "a" and "b" and opens both
+ * `roots` and `bobs`. */
+static void save_under_attack(char *roots, char *bobs)
+{
+	int fds[8], lost = 0;
+	pthread_t threads[1 + INTRUDERS];
+
+	works(chmod(".", 0777));
+	works(mkdir("a", 0755));
+	works(mkdir("a/sub", 0755));
+	works(mkdir("b", 0755));
+	works(mkdir("b/sub", 0755));
+	works(chown("b", BOB, BOB));
+	int dir = (int)works(open(roots, O_RDONLY));
+	for (int i = 0; i < rounds(30) && !lost; i++) {
+		for (int j = 0; j < 8; j++) {
+			fds[j] = openat(dir, path("%d.%d", i, j), O_WRONLY | O_CREAT, 0600);
+			works(write(fds[j], "data", 4));
+		}
+		exchanging = true;
+		equal(pthread_create(&threads[INTRUDERS], NULL, exchange_as_bob, NULL), 0);
+		for (int j = 0; j < INTRUDERS; j++)
+			equal(pthread_create(&threads[j], NULL, open_as_bob, j % 2 ? roots : bobs),
+			      0);
+		for (int j = 0; j < 8; j++)
+			lost += works(close(fds[j])) < 0;
+		exchanging = false;
+		for (int j = 0; j <= INTRUDERS; j++)
+			pthread_join(threads[j], NULL);
+		for (int j = 0; j < 8; j++)
+			lost += works(faccessat(dir, path("%d.%d", i, j), F_OK, 0)) < 0;
+	}
+	works(close(dir));
+}
+
+static void root_loses_no_new_file_in_a_directory_that_is_exchanged(void)
+{
+	save_under_attack((char[]){"a"}, (char[]){"b"});
+}
+
+static void root_loses_no_new_file_below_a_directory_that_is_exchanged(void)
+{
+	save_under_attack((char[]){"a/sub"}, (char[]){"b/sub"});
+}
+
 int main(void)
 {
 	static const struct posix_rule rules[] = {
 		POSIX_RULE(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
 		POSIX_RULE(a_directory_gets_no_mode_from_one_that_it_is_exchanged_with),
 		POSIX_RULE(a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with),
+		POSIX_RULE(root_loses_no_new_file_in_a_directory_that_is_exchanged),
+		POSIX_RULE(root_loses_no_new_file_below_a_directory_that_is_exchanged),
 	};
 
 	return posix_run(rules, sizeof(rules) / sizeof(rules[0]));
