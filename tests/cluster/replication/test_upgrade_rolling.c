@@ -389,13 +389,13 @@ static void an_acl_keeps_setgid_for_a_member_while_a_node_is_old(void **state)
 	const gid_t staff = 61000, other = 61002;
 
 	(void)state;
+	posix_start();
 	require_old_programs();
 	struct cluster *c = cluster_new(2, OPTIONS ",allow_other");
 	spawn_version(c, 0, OLD);
 	spawn_version(c, 1, NEW);
 	node_wait(c, 0);
 	node_wait(c, 1);
-	posix_start();
 	works(chmod(c->dir, 0755));
 	for (int member = 0; member < 2; member++) {
 		const char *old = path("%s/%d", c->nodes[0].mount, member);
