@@ -59,6 +59,27 @@ void posix_remove(enum posix_type type, const char *name);
 void posix_fill(const char *name, const void *data, size_t size);
 bool posix_holds(const char *name, const void *data, size_t size);
 
+/* An ACL with one named user, in the format of its extended attribute. */
+struct posix_acl {
+	uint32_t version;
+	struct {
+		uint16_t tag, permissions;
+		uint32_t id;
+	} entries[5];
+};
+
+/* The ACL that lets the owner and the user `uid` do everything. */
+#define POSIX_ACL_FOR(uid)                                                                         \
+	{                                                                                          \
+		2,                                                                                 \
+		{                                                                                  \
+			{0x01, 7, ~0u}, {0x02, 7, uid}, {0x04, 0, ~0u}, {0x10, 7, ~0u},            \
+			{                                                                          \
+				0x20, 0, ~0u                                                       \
+			}                                                                          \
+		}                                                                                  \
+	}
+
 /* Switches to this effective user and these two groups. */
 void posix_as(uid_t uid, gid_t gid, gid_t also);
 void posix_as_root(void);

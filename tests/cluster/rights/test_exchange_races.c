@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/syscall.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -17,14 +18,7 @@
 #define ACCESS "system.posix_acl_access"
 #define INTRUDERS 4
 
-/* An ACL that lets the owner and BOB do everything. */
-static const struct {
-	uint32_t version;
-	struct {
-		uint16_t tag, permissions;
-		uint32_t id;
-	} entries[5];
-} for_bob = {2, {{0x01, 7, ~0u}, {0x02, 7, BOB}, {0x04, 0, ~0u}, {0x10, 7, ~0u}, {0x20, 0, ~0u}}};
+static const struct posix_acl for_bob = POSIX_ACL_FOR(BOB);
 
 static atomic_bool exchanging;
 
@@ -151,15 +145,18 @@ static void a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with
 /* The C library would change the user of all threads. */
 static void become_bob_in_thread(void)
 {
-	syscall(SYS_setresuid, -1, BOB, -1);
+	if (syscall(SYS_setresuid, -1, BOB, -1) != 0)
+		abort();
 }
 
-static void *exchange_as_bob(void *arg)
+/* Adds the number of successful exchanges to the int at `count`. */
+static void *exchange_as_bob(void *count)
 {
 	become_bob_in_thread();
-	while (exchanging)
-		renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE);
-	return arg;
+	do
+		*(int *)count += renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE) == 0;
+	while (exchanging);
+	return NULL;
 }
 
 /* An open that meets an exchange gets ESTALE, and the kernel then looks the names up again. */
@@ -175,7 +172,7 @@ static void *open_as_bob(void *name)
  * `roots` and `bobs`. */
 static void save_under_attack(char *roots, char *bobs)
 {
-	int fds[8], lost = 0;
+	int fds[8], lost = 0, exchanges = 0;
 	pthread_t threads[1 + INTRUDERS];
 
 	works(chmod(".", 0777));
@@ -191,7 +188,7 @@ static void save_under_attack(char *roots, char *bobs)
 			works(write(fds[j], "data", 4));
 		}
 		exchanging = true;
-		equal(pthread_create(&threads[INTRUDERS], NULL, exchange_as_bob, NULL), 0);
+		equal(pthread_create(&threads[INTRUDERS], NULL, exchange_as_bob, &exchanges), 0);
 		for (int j = 0; j < INTRUDERS; j++)
 			equal(pthread_create(&threads[j], NULL, open_as_bob, j % 2 ? roots : bobs),
 			      0);
@@ -203,6 +200,7 @@ static void save_under_attack(char *roots, char *bobs)
 		for (int j = 0; j < 8; j++)
 			lost += works(faccessat(dir, path("%d.%d", i, j), F_OK, 0)) < 0;
 	}
+	holds(exchanges > 0);
 	works(close(dir));
 }
 

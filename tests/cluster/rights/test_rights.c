@@ -75,14 +75,7 @@ static void expect_there(const char *name, const char *text, uid_t owner, mode_t
 	equal(posix_mode(there(name)), mode);
 }
 
-/* An ACL that lets the owner and BOB do everything. */
-static const struct {
-	uint32_t version;
-	struct {
-		uint16_t tag, permissions;
-		uint32_t id;
-	} entries[5];
-} for_bob = {2, {{0x01, 7, ~0u}, {0x02, 7, BOB}, {0x04, 0, ~0u}, {0x10, 7, ~0u}, {0x20, 0, ~0u}}};
+static const struct posix_acl for_bob = POSIX_ACL_FOR(BOB);
 
 /* --- old attributes --- */
 
