@@ -105,11 +105,26 @@ struct split_path {
 	char directory[MVCC_KEY_MAX + 1];
 	/* The parent's inode, with a reference, or NULL if the kernel does not know the parent. */
 	struct inode *known;
+	/* True if the kernel knows another directory at the parent's path. `known` is then NULL. */
+	bool replaced;
 };
 
-/* Splits a key into *p. Returns false for a name that cannot be replayed, because it is too long or
- * is a virtual name. */
-static bool split_key(struct fs *fs, struct span key, struct split_path *p)
+/* Returns the inode number of the parent directory at revision `rev`, or 0 if there is none. */
+static uint64_t parent_at(struct fs *fs, const struct split_path *p, uint64_t rev)
+{
+	const struct span key = {p->directory, strlen(p->directory)};
+	struct record r = {0};
+
+	if (key.size == 0)
+		return MVCC_ROOT_INO;
+	uint64_t ino = mvcc_get(fs->mvcc, key, rev, &r) == 0 ? r.ino : 0;
+	record_done(&r);
+	return ino;
+}
+
+/* Splits a key of revision `rev` into *p. Returns false for a name that cannot be replayed, because
+ * it is too long or is a virtual name. */
+static bool split_key(struct fs *fs, struct span key, uint64_t rev, struct split_path *p)
 {
 	const char *text = key.data;
 	const char *slash = memrchr(text, '/', key.size);
@@ -126,6 +141,12 @@ static bool split_key(struct fs *fs, struct span key, struct split_path *p)
 	if (path_parse(p->name, before == 0, fs->config.rev_mark).shape != PATH_PLAIN)
 		return false;
 	p->known = inode_walk(&fs->inodes, p->directory, before);
+	/* The watchers of another directory at this path may have no right to learn the name. */
+	p->replaced = p->known && p->known->ino != parent_at(fs, p, rev);
+	if (p->replaced) {
+		inode_put(&fs->inodes, p->known);
+		p->known = NULL;
+	}
 	return true;
 }
 
@@ -142,13 +163,7 @@ static struct replay_name name_at(struct fs *fs, const struct split_path *p, str
 		n.mode = r.mode;
 	}
 	record_done(&r);
-	if (p->known) {
-		n.parent = p->known->ino;
-	} else if (mvcc_get(fs->mvcc, (struct span){p->directory, strlen(p->directory)}, rev, &r) ==
-		   0) {
-		n.parent = r.ino;
-		record_done(&r);
-	}
+	n.parent = p->known ? p->known->ino : parent_at(fs, p, rev);
 	return n;
 }
 
@@ -249,8 +264,21 @@ static void replay_rename(struct inotify *i, const struct mvcc_event *e, const s
 	s.name2 = name_at(i->fs, p2, e->to, e->rev.main - 1);
 	if (s.name.ino != e->ino)
 		return;
-	replay_begin(i, &s);
-	replay_end(i, calls_rename(&target, &target2));
+	/* A file that has only moved along with its exchanged directory raises no event. */
+	if (strcmp(p->directory, p2->directory) != 0 &&
+	    parent_at(i->fs, p, s.before) == parent_at(i->fs, p2, s.at))
+		return;
+	/* The replay can't reach a replaced parent, so only the other parent gets an event. */
+	if (p2->replaced) {
+		replay_delete(i, e, p);
+	} else if (p->replaced) {
+		struct mvcc_event arrival = *e;
+		arrival.key = e->to;
+		replay_put(i, &arrival, p2);
+	} else {
+		replay_begin(i, &s);
+		replay_end(i, calls_rename(&target, &target2));
+	}
 }
 
 /* --- events --- */
@@ -273,7 +301,8 @@ static void replay_rename_event(struct inotify *i, const struct mvcc_event *e)
 		writer_raw(&i->renamed, e->key.data, e->key.size);
 		i->renamed_at = e->rev.main;
 	}
-	bool first = split_key(i->fs, e->key, &p), second = split_key(i->fs, e->to, &p2);
+	bool first = split_key(i->fs, e->key, e->rev.main - 1, &p);
+	bool second = split_key(i->fs, e->to, e->rev.main, &p2);
 	if (first && second && (p.known || p2.known))
 		replay_rename(i, e, &p, &p2);
 	if (first)
@@ -286,7 +315,7 @@ static void replay_put_or_delete(struct inotify *i, const struct mvcc_event *e)
 {
 	struct split_path p;
 
-	if (!split_key(i->fs, e->key, &p))
+	if (!split_key(i->fs, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT), &p))
 		return;
 	if (p.known && e->type == MVCC_EVENT_PUT)
 		replay_put(i, e, &p);
@@ -315,7 +344,7 @@ static bool was_known_directory(struct fs *fs, const struct mvcc_event *e)
 	struct record r = {0};
 	struct split_path p;
 
-	if (!split_key(fs, e->key, &p) || !p.known)
+	if (!split_key(fs, e->key, e->rev.main - 1, &p) || !p.known)
 		return false;
 	inode_put(&fs->inodes, p.known);
 	bool directory = mvcc_get(fs->mvcc, e->key, e->rev.main - 1, &r) == 0 && S_ISDIR(r.mode);
@@ -374,7 +403,8 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	struct inotify *i = ctx;
 	struct split_path p;
 
-	if (!i->seen || event_thread_stopping(i->follow) || !split_key(i->fs, e->key, &p))
+	if (!i->seen || event_thread_stopping(i->follow) || !split_key(i->fs, e->key, 0, &p) ||
+	    !p.known)
 		return;
 	const struct replay s = {
 		.name = name_at(i->fs, &p, e->key, 0), .ino = e->ino, .mode = e->mode};

@@ -111,21 +111,21 @@ static void unlock_replay(fuse_req_t req)
 	inotify_replay_unlock(fs_of(req)->inotify);
 }
 
-/* Reads a directory's attributes. A deleted directory is shown with mode 0700 and the daemon's
- * user, so that only the daemon can enter it. */
+/* Reads a directory's attributes by inode number, because another directory may have its path. The
+ * kernel checks all users' calls by these attributes. A deleted directory is shown with mode 0700
+ * and the daemon's user, so that only the daemon can enter it. */
 static void stat_replay_dir(struct fs *fs, struct inode *n, struct stat *st)
 {
-	char key[INODE_KEY_SIZE];
 	struct record r = {0};
-	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
+	int error = n == &fs->inodes.root ? mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r)
+					  : file_newest_record(fs->mvcc, n->ino, &r);
 
 	*st = (struct stat){.st_ino = n->ino,
 			    .st_mode = S_IFDIR | 0700,
 			    .st_nlink = 2,
 			    .st_uid = geteuid(),
 			    .st_gid = getegid()};
-	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
-	    S_ISDIR(r.mode)) {
+	if (!error) {
 		permission_shown(fs, n, &r);
 		attr_from_record(&r, 0, st);
 	} else {

@@ -559,6 +559,54 @@ static void how_long_an_event_takes(void **state)
 	world_end(&x);
 }
 
+/* --- exchanged directories --- */
+
+/* Makes the directories "closed" and "open" on the other node. Returns a descriptor of "closed" on
+ * this node, and watches "open". Then the other node exchanges the two. */
+static int exchange_elsewhere(struct world *x)
+{
+	world_make(x, "inotify");
+	shell(x->there, "mkdir -m 700 closed && touch closed/secret1 && mkdir -m 777 open");
+	expect(x, "");
+	int closed = open(path("%s/closed", x->here), O_PATH | O_CLOEXEC);
+	assert_true(closed >= 0);
+	watcher_add(&x->w, 1, path("%s/open", x->here));
+	assert_int_equal(renameat2(AT_FDCWD, path("%s/closed", x->there), AT_FDCWD,
+				   path("%s/open", x->there), RENAME_EXCHANGE),
+			 0);
+	return closed;
+}
+
+/* Any user who may write the parent can exchange the directories. */
+static void a_watch_gets_no_names_of_the_directory_that_takes_its_path(void **state)
+{
+	struct world x;
+
+	(void)state;
+	close(exchange_elsewhere(&x));
+	shell(x.there, "cd open && touch secret2 && mv secret2 secret3 && rm secret1");
+	expect(&x, "");
+	shell(x.there, "mv open/secret3 d/shown && mv d/shown open/secret4");
+	expect(&x, "create:shown open:shown close_write:shown delete:shown");
+	world_end(&x);
+}
+
+/* The kernel checks other users' calls by the attributes that a replay has given it. */
+static void a_replay_gives_a_directory_no_mode_of_the_one_that_takes_its_path(void **state)
+{
+	struct world x;
+	struct statx st;
+
+	(void)state;
+	int closed = exchange_elsewhere(&x);
+	shell(x.there, "mkdir d/sub closed/in && mv d/sub closed/in/ && mkdir d/end");
+	wait_for(&x.w, "create:end/ ");
+	assert_int_equal(statx(closed, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MODE, &st), 0);
+	close(closed);
+	assert_int_equal(st.stx_mode, S_IFDIR | 0700);
+	world_end(&x);
+}
+
 /* --- shutdown --- */
 
 static void it_ends_while_changes_pour_in(void **state)
@@ -599,6 +647,12 @@ int main(void)
 		cmocka_unit_test_teardown(inotifywait_reacts_to_an_edit_on_another_node,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(how_long_an_event_takes, cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_watch_gets_no_names_of_the_directory_that_takes_its_path,
+			cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_replay_gives_a_directory_no_mode_of_the_one_that_takes_its_path,
+			cluster_teardown),
 		cmocka_unit_test_teardown(it_ends_while_changes_pour_in, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
