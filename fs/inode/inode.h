@@ -271,7 +271,8 @@ struct inode {
 	/* The number of O_EXCL creates below this new directory that each needed a log entry. After
 	 * enough of them, the mount asks to decide such creates by itself (delegation.h). */
 	atomic_uint exclusive_creates;
-	/* A directory's last known attributes, shown after its removal. */
+	/* A directory's last known attributes, shown after its removal. A @watch file keeps the
+	 * attributes of its LOOKUP here. */
 	_Atomic uint32_t mode, uid, gid;
 	/* The revision at which permission.c last found the file or directory unchanged in the
 	 * store. It saves repeated permission checks. */

@@ -275,6 +275,7 @@ static void lookup_revision(struct request *rq, int error)
 
 static void lookup_watch(struct request *rq, int error)
 {
+	rq->number = mvcc_revision(rq->fs->mvcc);
 	watch_file_lookup(rq, lookup_check_special(rq, error));
 }
 

@@ -17,12 +17,12 @@
 /* Checks the watched file or directory, which must exist, and derives the attributes of its @watch.
  * Read permission on the target allows watching it. Mode bits can't express an ACL, so the @watch
  * file of a target with an ACL gets mode 0444. The daemon checks access itself in every case. */
-static int stat_watched(const struct request *rq, const struct inode *n, unsigned want,
-			struct stat *st)
+static int stat_watched(const struct request *rq, const struct inode *n, uint64_t rev,
+			unsigned want, struct stat *st)
 {
 	struct record r = {0};
 	struct span acl;
-	int error = past_get(rq, (struct span){n->key, n->key_size}, n->rev, want, &r);
+	int error = past_get(rq, (struct span){n->key, n->key_size}, rev, want, &r);
 
 	if (!error && n->below && !S_ISDIR(r.mode))
 		error = -ENOTDIR;
@@ -68,8 +68,15 @@ void watch_file_lookup(struct request *rq, int error)
 				    (struct span){key, (size_t)size}, rq->inode->rev);
 	n->shape = PATH_WATCH;
 	n->below = base_len == 0;
-	error = stat_watched(rq, n, 0, &st);
+	error = stat_watched(rq, n, n->rev, 0, &st);
+	/* Another directory may have taken the path since the parent was checked. A read at a fixed
+	 * revision checks all ancestors. */
+	if (!n->rev && mvcc_directories_revision(fs->mvcc) > rq->number)
+		error = stat_watched(rq, n, mvcc_revision(fs->mvcc), 0, &st);
 	if (!error) {
+		n->mode = st.st_mode;
+		n->uid = st.st_uid;
+		n->gid = st.st_gid;
 		entry_reply(rq, n, &st, 0, 0);
 		return;
 	}
@@ -77,24 +84,17 @@ void watch_file_lookup(struct request *rq, int error)
 	request_reply(rq, error);
 }
 
-static void getattr_now(struct request *rq, int error)
-{
-	struct stat st;
-
-	if (!error)
-		error = stat_watched(rq, rq->inode, 0, &st);
-	if (error)
-		request_reply(rq, error == -ENOENT ? -ESTALE : error);
-	else
-		request_attr(rq, &st, 0);
-}
-
+/* Repeats the attributes that LOOKUP found. The watched path may by now lead into a directory that
+ * the caller can't search. */
 void watch_file_getattr(struct request *rq)
 {
-	if (rq->inode->rev)
-		past_enter(rq, getattr_now);
-	else
-		getattr_now(rq, 0);
+	const struct inode *n = rq->inode;
+	struct stat st;
+
+	attr_synthetic(n->number, n->mode, &st);
+	st.st_uid = n->uid;
+	st.st_gid = n->gid;
+	request_attr(rq, &st, 0);
 }
 
 static void open_now(struct request *rq, int error)
@@ -104,7 +104,7 @@ static void open_now(struct request *rq, int error)
 	struct stat st;
 
 	if (!error)
-		error = stat_watched(rq, n, R_OK, &st);
+		error = stat_watched(rq, n, n->rev, R_OK, &st);
 	if (!error)
 		error = stream_open(rq, (struct span){n->key, n->key_size}, n->below,
 				    n->rev ? n->rev + 1 : 0, &s);

@@ -142,6 +142,44 @@ static void a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with
 	works(close(fd));
 }
 
+static void *look_for_watch(void *arg)
+{
+	struct intruder *in = arg;
+
+	while (exchanging && (in->gained = openat(in->dir, "key@watch", O_PATH)) < 0)
+		continue;
+	exchanging = false;
+	return NULL;
+}
+
+/* NAME@watch shows the owner, the group and the read permissions of NAME. */
+static void a_lookup_finds_no_watch_of_a_directory_that_its_own_is_exchanged_with(void)
+{
+	works(mkdir("a", 0700));
+	equal(file_write("a/key", "secret"), 0);
+	become_bob();
+	works(mkdir("b", 0700));
+	int fd = (int)works(open("b", O_RDONLY));
+	equal(exchange_under_attack(fd, look_for_watch), -1);
+	works(close(fd));
+}
+
+static void a_held_watch_shows_no_attributes_of_the_file_that_takes_its_path(void)
+{
+	struct stat st = {0};
+
+	works(mkdir("a", 0700));
+	equal(file_write("a/key", "secret"), 0);
+	become_bob();
+	works(mkdir("b", 0700));
+	equal(file_write("b/key", "bait"), 0);
+	int fd = (int)works(open("b/key@watch", O_PATH));
+	works(renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE));
+	works(fstat(fd, &st));
+	equal(st.st_uid, BOB);
+	works(close(fd));
+}
+
 /* The C library would change the user of all threads. */
 static void become_bob_in_thread(void)
 {
@@ -220,6 +258,8 @@ int main(void)
 		POSIX_RULE(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
 		POSIX_RULE(a_directory_gets_no_mode_from_one_that_it_is_exchanged_with),
 		POSIX_RULE(a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with),
+		POSIX_RULE(a_lookup_finds_no_watch_of_a_directory_that_its_own_is_exchanged_with),
+		POSIX_RULE(a_held_watch_shows_no_attributes_of_the_file_that_takes_its_path),
 		POSIX_RULE(root_loses_no_new_file_in_a_directory_that_is_exchanged),
 		POSIX_RULE(root_loses_no_new_file_below_a_directory_that_is_exchanged),
 	};
