@@ -59,6 +59,33 @@ int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, 
 	return taken ? -EEXIST : 0;
 }
 
+int entry_get(struct fs *fs, struct inode *parent, const char *name, struct record *r)
+{
+	char key[INODE_KEY_SIZE];
+	struct record dir = {0};
+	uint64_t revision = mvcc_revision(fs->mvcc);
+	int size = inode_key(&fs->inodes, parent, name, key, NULL);
+	int error = size < 0 ? size : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, r);
+
+	if (error || parent == &fs->inodes.root)
+		return error;
+	error = mvcc_get(fs->mvcc, (struct span){key, (size_t)size - strlen(name) - 1}, 0, &dir);
+	/* A directory that was moved away and back has a newer `created` revision. */
+	if (!error && (dir.ino != parent->ino || dir.created.main > revision))
+		error = -ENOENT;
+	record_done(&dir);
+	return error;
+}
+
+bool entry_is_stored(struct fs *fs, struct inode *parent, const char *name)
+{
+	struct record r = {0};
+	int error = entry_get(fs, parent, name, &r);
+
+	record_done(&r);
+	return error == 0;
+}
+
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
 				    double name_seconds, double attr_seconds)
 {

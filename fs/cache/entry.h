@@ -24,6 +24,12 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
  * file of this mount has the other spelling of that name (store/kv/key.h). With `stored`, a regular
  * file in the store counts too. Callers that submit a command at once leave that check to apply. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored);
+/* Reads the newest record of `name` in the directory `parent`. The store is read by path, and a
+ * rename may have given that path to another directory. A file of that other directory gives
+ * -ENOENT, like a missing name. The caller frees *r, also after an error. */
+int entry_get(struct fs *fs, struct inode *parent, const char *name, struct record *r);
+/* Returns whether entry_get finds the name. */
+bool entry_is_stored(struct fs *fs, struct inode *parent, const char *name);
 
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
 				    double name_seconds, double attr_seconds);

@@ -2,6 +2,7 @@
  * offsets. */
 #include "fs/ops/directory.h"
 
+#include "fs/cache/entry.h"
 #include "fs/virtual/history.h"
 
 #include <errno.h>
@@ -104,17 +105,6 @@ static int by_name(const void *a, const void *b)
 	return strcmp(((const struct mvcc_name *)a)->name, ((const struct mvcc_name *)b)->name);
 }
 
-static bool is_stored(struct fs *fs, struct inode *dir, const char *name)
-{
-	char key[INODE_KEY_SIZE];
-	int size = inode_key(&fs->inodes, dir, name, key, NULL);
-	uint64_t ino;
-	struct rev stored;
-
-	return size >= 0 &&
-	       mvcc_locate(fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
-}
-
 /* Lists this mount's new files in the directory that are not in the store yet. Call it before the
  * revision is chosen, so that a file that is committed meanwhile is not missed. */
 static void list_created(struct fs *fs, const struct directory *d, struct directory_listing *l)
@@ -134,7 +124,7 @@ static void list_created(struct fs *fs, const struct directory *d, struct direct
 		memcpy(&n.ino, text.data + at, sizeof(n.ino));
 		n.size = (uint32_t)strlen(n.name);
 		at += sizeof(n.ino) + n.size + 1;
-		if (!is_stored(fs, d->inode, n.name))
+		if (!entry_is_stored(fs, d->inode, n.name))
 			writer_raw(&names, &n, sizeof(n));
 	}
 	l->created = (struct mvcc_list){(void *)names.data, names.size / sizeof(struct mvcc_name),

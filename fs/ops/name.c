@@ -269,7 +269,7 @@ static void unlink_submit(struct request *rq)
 static void unlink_rest(struct request *rq, int error)
 {
 	(void)error;
-	if (ino_at(rq->fs, rq->inode, rq->name))
+	if (entry_is_stored(rq->fs, rq->inode, rq->name))
 		unlink_submit(rq);
 	else
 		request_reply(rq, 0);

@@ -319,14 +319,6 @@ static int find_directory(struct request *rq, struct record *dir)
 	return error == -ENOENT && size >= 0 ? -ESTALE : error;
 }
 
-static int find_child(struct request *rq, struct record *r)
-{
-	char key[INODE_KEY_SIZE];
-	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, NULL);
-
-	return size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, r);
-}
-
 /* Creates a file without O_EXCL. If the name has been taken since its LOOKUP, the existing file is
  * opened instead. */
 static void create_now(struct request *rq, int error)
@@ -337,7 +329,7 @@ static void create_now(struct request *rq, int error)
 	if (!error)
 		error = find_directory(rq, &dir);
 	if (!error)
-		error = find_child(rq, &r);
+		error = entry_get(rq->fs, rq->inode, rq->name, &r);
 	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
 		create_reply(rq, inode_file(t, &r, false));
@@ -404,7 +396,8 @@ static struct inode *create_under_delegation(struct request *rq)
 	 * In the other order, a file that is committed in between would be missed. */
 	struct inode *made = inode_created_at(t, rq->inode, rq->name), *n = NULL;
 
-	if (!made && find_directory(rq, &dir) == 0 && find_child(rq, &r) == -ENOENT)
+	if (!made && find_directory(rq, &dir) == 0 &&
+	    entry_get(rq->fs, rq->inode, rq->name, &r) == -ENOENT)
 		n = create_inode(rq, &dir, COMMAND_RESERVATION_OF(rq->number));
 	if (n && !delegation_add_file(rq->fs, rq->delegation, n)) {
 		pthread_mutex_lock(&n->file.lock);

@@ -20,6 +20,7 @@
 
 static struct cluster *cluster;
 static bool serial;
+static const char *mount_options;
 static int home = -1;     /* The test program's original working directory. */
 static unsigned checks;   /* The number of checks in all rules. */
 static unsigned failures; /* The number of failed checks in the current rule. */
@@ -287,9 +288,7 @@ static void run_rule(void **state)
 	const struct posix_rule *rule = *state;
 
 	if (!cluster)
-		cluster =
-			cluster_up(1, serial ? "consistency=serial,allow_other,default_permissions"
-					     : "allow_other,default_permissions");
+		cluster = cluster_up(1, path("%sallow_other,default_permissions", mount_options));
 	posix_start();
 	assert_int_equal(chdir(cluster->nodes[0].mount), 0);
 	assert_int_equal(mkdir(rule->name, 0755), 0);
@@ -298,7 +297,8 @@ static void run_rule(void **state)
 	posix_finish();
 }
 
-static int run_on(const struct posix_rule *rules, size_t count, const char *kind)
+static int run_on(const struct posix_rule *rules, size_t count, const char *kind,
+		  const char *options)
 {
 	static struct CMUnitTest tests[RULES_MAX];
 	static char names[RULES_MAX][128];
@@ -313,13 +313,20 @@ static int run_on(const struct posix_rule *rules, size_t count, const char *kind
 					       .initial_state = (void *)(uintptr_t)&rules[i]};
 	}
 	serial = strcmp(kind, "serial") == 0;
+	mount_options = options;
 	cluster = NULL;
 	return _cmocka_run_group_tests(kind, tests, count, NULL, cluster_teardown);
 }
 
 int posix_run(const struct posix_rule *rules, size_t count)
 {
-	int failed_tests = run_on(rules, count, "linearizable") + run_on(rules, count, "serial");
+	int failed_tests = run_on(rules, count, "linearizable", "") +
+			   run_on(rules, count, "serial", "consistency=serial,");
 	note("%u checks", checks);
 	return failed_tests;
+}
+
+int posix_run_cached(const struct posix_rule *rules, size_t count)
+{
+	return run_on(rules, count, "stat=cached", "stat=cached,");
 }

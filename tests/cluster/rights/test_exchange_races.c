@@ -5,11 +5,13 @@
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -180,6 +182,43 @@ static void a_held_watch_shows_no_attributes_of_the_file_that_takes_its_path(voi
 	works(close(fd));
 }
 
+/* Lists the directory until a listing has other names than "key". */
+static void *list_own_key(void *arg)
+{
+	struct intruder *in = arg;
+
+	while (exchanging) {
+		DIR *listing = fdopendir(openat(in->dir, ".", O_RDONLY));
+		int keys = 0, names = 0;
+		if (!listing)
+			continue;
+		for (struct dirent *e; (e = readdir(listing)); names++)
+			keys += strcmp(e->d_name, "key") == 0;
+		closedir(listing);
+		if (keys != 1 || names != 3) {
+			in->gained = in->dir;
+			exchanging = false;
+		}
+	}
+	return NULL;
+}
+
+/* Bob's new file is not in the store while it is open. If a listing left it out, Bob would learn
+ * that root's directory has that name. */
+static void a_listing_shows_nothing_of_a_directory_that_its_own_is_exchanged_with(void)
+{
+	works(mkdir("a", 0700));
+	equal(file_write("a/key", "secret"), 0);
+	equal(file_write("a/other", "secret"), 0);
+	become_bob();
+	works(mkdir("b", 0700));
+	int fd = (int)works(open("b", O_RDONLY));
+	int key = (int)works(open("b/key", O_WRONLY | O_CREAT, 0600));
+	equal(exchange_under_attack(fd, list_own_key), -1);
+	works(close(key));
+	works(close(fd));
+}
+
 /* The C library would change the user of all threads. */
 static void become_bob_in_thread(void)
 {
@@ -252,6 +291,56 @@ static void root_loses_no_new_file_below_a_directory_that_is_exchanged(void)
 	save_under_attack((char[]){"a/sub"}, (char[]){"b/sub"});
 }
 
+struct creator {
+	int dir;          /* a descriptor of root's directory */
+	ino_t other;      /* the file "key" of Bob's directory */
+	atomic_int left;  /* the number of creates that remain */
+	atomic_int wrong; /* the number of creates that opened `other` */
+};
+
+static void *create_key(void *arg)
+{
+	struct creator *c = arg;
+	struct stat st;
+
+	while (c->left-- > 0 && !c->wrong) {
+		int fd = openat(c->dir, "key", O_WRONLY | O_CREAT, 0600);
+		c->wrong += fd >= 0 && fstat(fd, &st) == 0 && st.st_ino == c->other;
+		unlinkat(c->dir, "key", 0);
+		close(fd);
+	}
+	return NULL;
+}
+
+/* Bob's directory holds a file of root that Bob can read. Root's secret must not go there. */
+static void a_create_opens_no_file_of_a_directory_that_its_own_is_exchanged_with(void)
+{
+	pthread_t exchanger, opener, helper;
+	char name[] = "a";
+	int exchanges = 0;
+
+	works(chmod(".", 0777));
+	works(mkdir("a", 0755));
+	works(mkdir("b", 0755));
+	equal(file_write("b/key", "public"), 0);
+	works(chown("b", BOB, BOB));
+	struct creator c = {.dir = (int)works(open("a", O_RDONLY)),
+			    .other = posix_stat("b/key").st_ino,
+			    .left = rounds(5000)};
+	exchanging = true;
+	equal(pthread_create(&exchanger, NULL, exchange_as_bob, &exchanges), 0);
+	equal(pthread_create(&opener, NULL, open_as_bob, name), 0);
+	equal(pthread_create(&helper, NULL, create_key, &c), 0);
+	create_key(&c);
+	pthread_join(helper, NULL);
+	exchanging = false;
+	pthread_join(exchanger, NULL);
+	pthread_join(opener, NULL);
+	equal(c.wrong, 0);
+	holds(exchanges > 0);
+	works(close(c.dir));
+}
+
 int main(void)
 {
 	static const struct posix_rule rules[] = {
@@ -260,9 +349,12 @@ int main(void)
 		POSIX_RULE(a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with),
 		POSIX_RULE(a_lookup_finds_no_watch_of_a_directory_that_its_own_is_exchanged_with),
 		POSIX_RULE(a_held_watch_shows_no_attributes_of_the_file_that_takes_its_path),
+		POSIX_RULE(a_listing_shows_nothing_of_a_directory_that_its_own_is_exchanged_with),
+		POSIX_RULE(a_create_opens_no_file_of_a_directory_that_its_own_is_exchanged_with),
 		POSIX_RULE(root_loses_no_new_file_in_a_directory_that_is_exchanged),
 		POSIX_RULE(root_loses_no_new_file_below_a_directory_that_is_exchanged),
 	};
+	size_t count = sizeof(rules) / sizeof(rules[0]);
 
-	return posix_run(rules, sizeof(rules) / sizeof(rules[0]));
+	return posix_run(rules, count) + posix_run_cached(rules, count);
 }
