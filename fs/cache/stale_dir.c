@@ -150,6 +150,14 @@ int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out
 		error = walk_to_moved(&w);
 	if (!error)
 		error = walk_step(&w, rq->name, strlen(rq->name));
+	/* A directory also looks stale while this mount renames it. Its old path must not decide
+	 * the answer then, because the caller may have come through a descriptor. */
+	bool answers = error ? error != -ESTALE : rewalked;
+	if (answers && inode_is_renamed_since(&rq->fs->inodes, rq->inode, rq->arrived_ns)) {
+		error = walk_to_moved(&w);
+		if (!error)
+			error = walk_step(&w, rq->name, strlen(rq->name));
+	}
 	return walk_end(&w, !error && !rewalked ? -ESTALE : error, out);
 }
 

@@ -374,12 +374,19 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups)
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Returns whether this mount has been renaming `n` or a directory above it after `since_ns`. */
 static bool is_renamed_since(const struct inode *n, int64_t since_ns)
 {
 	while (n && n->renamed_ns <= since_ns)
 		n = n->parent;
 	return n != NULL;
+}
+
+bool inode_is_renamed_since(struct inodes *t, const struct inode *n, int64_t since_ns)
+{
+	pthread_mutex_lock(&t->lock);
+	bool renamed = is_renamed_since(n, since_ns);
+	pthread_mutex_unlock(&t->lock);
+	return renamed;
 }
 
 struct inode *inode_dir_since(struct inodes *t, struct inode *parent, const char *name,

@@ -396,6 +396,8 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
 		  const char *name2, bool exchange);
 /* Sets renamed_ns of the directory with this name, if it has an inode. */
 void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns);
+/* Returns whether this mount has been renaming `n` or a directory above it after `since_ns`. */
+bool inode_is_renamed_since(struct inodes *t, const struct inode *n, int64_t since_ns);
 
 /* Writes the NUL-terminated path of `name` in directory `n`, or of `n` itself if `name` is NULL.
  * Unless `dir` is NULL, it receives the inode number of the containing directory. Returns the

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -341,6 +342,45 @@ static void a_create_opens_no_file_of_a_directory_that_its_own_is_exchanged_with
 	works(close(c.dir));
 }
 
+/* Root looks up each file of its directory once, because a serial mount then caches the name. Bob's
+ * directory has every second name too. A lookup may fail with ESTALE. */
+static void root_finds_its_own_files_in_a_directory_that_is_exchanged(void)
+{
+	int files = rounds(400), missed = 0, wrong = 0, exchanges = 0;
+	pthread_t exchanger, opener;
+	char name[] = "a";
+	struct stat st;
+
+	works(chmod(".", 0777));
+	works(mkdir("a", 0755));
+	works(mkdir("b", 0755));
+	works(chown("b", BOB, BOB));
+	for (int i = 0; i < files; i++) {
+		works(close(open(path("a/%d", i), O_WRONLY | O_CREAT, 0644)));
+		if (i % 2)
+			works(symlink("nowhere", path("b/%d", i)));
+	}
+	int dir = (int)works(open("a", O_RDONLY));
+	exchanging = true;
+	equal(pthread_create(&exchanger, NULL, exchange_as_bob, &exchanges), 0);
+	equal(pthread_create(&opener, NULL, open_as_bob, name), 0);
+	for (int i = 0; i < files; i++) {
+		int result = fstatat(dir, path("%d", i), &st, AT_SYMLINK_NOFOLLOW);
+		missed += result < 0 && errno != ESTALE;
+		wrong += result == 0 && !S_ISREG(st.st_mode);
+		/* These requests spread the lookups over many exchanges. */
+		for (int j = 0; j < 10; j++)
+			fstatfs(dir, &(struct statfs){0});
+	}
+	exchanging = false;
+	pthread_join(exchanger, NULL);
+	pthread_join(opener, NULL);
+	equal(missed, 0);
+	equal(wrong, 0);
+	holds(exchanges > 0);
+	works(close(dir));
+}
+
 int main(void)
 {
 	static const struct posix_rule rules[] = {
@@ -351,6 +391,7 @@ int main(void)
 		POSIX_RULE(a_held_watch_shows_no_attributes_of_the_file_that_takes_its_path),
 		POSIX_RULE(a_listing_shows_nothing_of_a_directory_that_its_own_is_exchanged_with),
 		POSIX_RULE(a_create_opens_no_file_of_a_directory_that_its_own_is_exchanged_with),
+		POSIX_RULE(root_finds_its_own_files_in_a_directory_that_is_exchanged),
 		POSIX_RULE(root_loses_no_new_file_in_a_directory_that_is_exchanged),
 		POSIX_RULE(root_loses_no_new_file_below_a_directory_that_is_exchanged),
 	};
