@@ -349,7 +349,10 @@ bool permission_has_rewalked(const struct request *rq, const struct inode *n)
 	int64_t sent_ns = rewalk_since(&rq->fs->rewalks, rq->pid,
 				       PERMISSION_SETTLE_NS + request_age_ns(rq), NULL);
 
-	if (sent_ns != 0 && n->rewalked_ns > sent_ns)
+	/* Only the caller's own lookup counts. Otherwise another user could make a call through a
+	 * descriptor follow the directory's path. */
+	if (sent_ns != 0 && n->rewalked_ns > sent_ns &&
+	    rewalk_has_dir(&rq->fs->rewalks, rq->pid, rq->uid, n->number))
 		return true;
 	rewalk_begin(&rq->fs->rewalks, rq->pid, n->number);
 	return false;
@@ -358,8 +361,10 @@ bool permission_has_rewalked(const struct request *rq, const struct inode *n)
 void permission_note_walk(const struct request *rq, struct inode *n)
 {
 	rewalk_visit(&rq->fs->rewalks, rq->pid, n->number);
-	if (rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) != 0)
-		n->rewalked_ns = clock_mono_ns();
+	if (rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) == 0)
+		return;
+	n->rewalked_ns = clock_mono_ns();
+	rewalk_note_dir(&rq->fs->rewalks, rq->pid, rq->uid, n->number);
 }
 
 bool permission_may_cache_name(const struct inode *n)

@@ -15,6 +15,7 @@ void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number)
 	slot->thread = thread;
 	slot->number = number;
 	slot->last_dir = 0;
+	slot->dirs_count = 0;
 	slot->sent_ns = clock_mono_ns();
 }
 
@@ -28,6 +29,25 @@ int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t
 	return sent_ns != 0 && slot->thread == thread && clock_mono_ns() - sent_ns < limit_ns
 		       ? sent_ns
 		       : 0;
+}
+
+void rewalk_note_dir(struct rewalks *t, pid_t thread, uid_t uid, uint64_t number)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+	struct rewalk_dir *dir = &slot->dirs[slot->dirs_count++ % REWALK_DIRS];
+
+	dir->uid = uid;
+	dir->number = number;
+}
+
+bool rewalk_has_dir(struct rewalks *t, pid_t thread, uid_t uid, uint64_t number)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+
+	for (unsigned i = 0; i < slot->dirs_count && i < REWALK_DIRS; i++)
+		if (slot->dirs[i].number == number && slot->dirs[i].uid == uid)
+			return true;
+	return false;
 }
 
 void rewalk_arrive(struct rewalks *t, pid_t thread, uint64_t number)

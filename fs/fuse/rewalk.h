@@ -9,10 +9,19 @@
 #define TALLY_FS_FUSE_REWALK_H
 
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
 #define REWALK_SLOTS 1024u
+#define REWALK_DIRS 8u
+
+/* A directory that a repeated walk has found. */
+struct rewalk_dir {
+	_Atomic uint64_t number;
+	/* The caller's user. All callers outside the daemon's PID namespace count as thread 0. */
+	_Atomic uid_t uid;
+};
 
 struct rewalk {
 	_Atomic pid_t thread;
@@ -24,6 +33,10 @@ struct rewalk {
 	/* The serial number of the directory in which the repeated walk has found its last name,
 	 * plus 1. It is 0 until then. */
 	_Atomic uint64_t last_dir;
+	/* The number of directories that the thread has looked up since its ESTALE. The ring
+	 * `dirs` has the last of them. */
+	atomic_uint dirs_count;
+	struct rewalk_dir dirs[REWALK_DIRS];
 };
 
 /* The table of threads that recently got ESTALE. A zeroed table is empty. */
@@ -36,6 +49,12 @@ void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number);
 /* Returns when the thread got ESTALE, or 0 if that was not within the last `limit_ns`. Unless
  * `number` is NULL, it gets the number of the stale inode. */
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number);
+/* Records that the thread has looked up the directory with this `number`, as user `uid`. Call it
+ * only if rewalk_since knows the thread. */
+void rewalk_note_dir(struct rewalks *t, pid_t thread, uid_t uid, uint64_t number);
+/* Returns whether the directory is among the last REWALK_DIRS that the thread has looked up since
+ * its ESTALE, as user `uid`. Call it only if rewalk_since knows the thread. */
+bool rewalk_has_dir(struct rewalks *t, pid_t thread, uid_t uid, uint64_t number);
 /* Records that the repeated walk has found its last name, in the directory with this `number`. The
  * kernel looks that name up again if it had cached another inode for it. So the ESTALE is not
  * forgotten yet. */

@@ -964,6 +964,35 @@ static void the_attributes_of_a_successor_do_not_outlast_the_retry(void)
 	holds(wait_until(fstat_is_refused, &fd, CLUSTER_WAIT_MS));
 }
 
+static void exchange_there(const char *name, const char *name2)
+{
+	works(renameat2(AT_FDCWD, there(name), AT_FDCWD, there(name2), RENAME_EXCHANGE));
+	cluster_agree(cluster);
+}
+
+static void look_up_after_estale(void)
+{
+	as_alice();
+	open_after_estale("d");
+}
+
+/* Root's thread gets ESTALE, but only Alice's process looks the directory up afterwards. */
+static void another_users_lookup_makes_no_call_of_root_a_retry(void)
+{
+	works(mkdir(there("d"), 0755));
+	works(mkdir(there("e"), 0777));
+	put_there("shadow", "secret", 0, 0600);
+	works(symlink(there("shadow"), there("e/f")));
+	int fd = (int)works(open(here("d"), O_RDONLY));
+	exchange_there("d", "e");
+	refused(ESTALE, fchmodat(fd, "f", 0666, 0));
+	exchange_there("d", "e");
+	posix_in_child(look_up_after_estale);
+	exchange_there("d", "e");
+	refused(ESTALE, fchmodat(fd, "f", 0666, 0));
+	equal(posix_mode(there("shadow")), 0600);
+}
+
 /* --- tallyctl publish --- */
 
 static void publish(const char *text, mode_t dir_mode, mode_t mode)
@@ -1131,6 +1160,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 	TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
 	TEST(the_attributes_of_a_successor_do_not_outlast_the_retry),
+	TEST(another_users_lookup_makes_no_call_of_root_a_retry),
 	TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
 	TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
 	TEST(publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way),
