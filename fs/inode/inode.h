@@ -275,7 +275,8 @@ struct inode {
 	 * attributes of its LOOKUP here. */
 	_Atomic uint32_t mode, uid, gid;
 	/* The revision at which permission.c last found the file or directory unchanged in the
-	 * store. It saves repeated permission checks. */
+	 * store. It saves repeated permission checks. For a @watch file, it is the revision from
+	 * before LOOKUP checked the parent directory. */
 	_Atomic uint64_t checked;
 	/* The monotonic time when this inode was last looked up by a system call that the
 	 * kernel was retrying after ESTALE. */

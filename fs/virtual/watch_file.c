@@ -17,8 +17,8 @@
 /* Checks the watched file or directory, which must exist, and derives the attributes of its @watch.
  * Read permission on the target allows watching it. Mode bits can't express an ACL, so the @watch
  * file of a target with an ACL gets mode 0444. The daemon checks access itself in every case. */
-static int stat_watched(const struct request *rq, const struct inode *n, uint64_t rev,
-			unsigned want, struct stat *st)
+static int stat_watched_at(const struct request *rq, const struct inode *n, uint64_t rev,
+			   unsigned want, struct stat *st)
 {
 	struct record r = {0};
 	struct span acl;
@@ -35,6 +35,19 @@ static int stat_watched(const struct request *rq, const struct inode *n, uint64_
 		st->st_gid = r.gid;
 	}
 	record_done(&r);
+	return error;
+}
+
+/* Like stat_watched_at, at the revision that `n` shows. Another directory may have taken the path
+ * since LOOKUP checked the parent. A read at a fixed revision then checks all ancestors. */
+static int stat_watched(const struct request *rq, const struct inode *n, unsigned want,
+			struct stat *st)
+{
+	struct mvcc *m = rq->fs->mvcc;
+	int error = stat_watched_at(rq, n, n->rev, want, st);
+
+	if (!n->rev && mvcc_directories_revision(m) > n->checked)
+		error = stat_watched_at(rq, n, mvcc_revision(m), want, st);
 	return error;
 }
 
@@ -68,11 +81,8 @@ void watch_file_lookup(struct request *rq, int error)
 				    (struct span){key, (size_t)size}, rq->inode->rev);
 	n->shape = PATH_WATCH;
 	n->below = base_len == 0;
-	error = stat_watched(rq, n, n->rev, 0, &st);
-	/* Another directory may have taken the path since the parent was checked. A read at a fixed
-	 * revision checks all ancestors. */
-	if (!n->rev && mvcc_directories_revision(fs->mvcc) > rq->number)
-		error = stat_watched(rq, n, mvcc_revision(fs->mvcc), 0, &st);
+	n->checked = rq->number;
+	error = stat_watched(rq, n, 0, &st);
 	if (!error) {
 		n->mode = st.st_mode;
 		n->uid = st.st_uid;
@@ -104,7 +114,7 @@ static void open_now(struct request *rq, int error)
 	struct stat st;
 
 	if (!error)
-		error = stat_watched(rq, n, n->rev, R_OK, &st);
+		error = stat_watched(rq, n, R_OK, &st);
 	if (!error)
 		error = stream_open(rq, (struct span){n->key, n->key_size}, n->below,
 				    n->rev ? n->rev + 1 : 0, &s);

@@ -993,6 +993,25 @@ static void another_users_lookup_makes_no_call_of_root_a_retry(void)
 	equal(posix_mode(there("shadow")), 0600);
 }
 
+static void a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path(void)
+{
+	const char *names[] = {"public", "private", "missing"};
+	int fds[3];
+
+	works(mkdir(there("d"), 0777));
+	works(mkdir(there("closed"), 0700));
+	put_there("closed/public", "1", 0, 0644);
+	put_there("closed/private", "1", 0, 0600);
+	as_alice();
+	for (int i = 0; i < 3; i++) {
+		equal(file_write(here(path("d/%s", names[i])), "bait"), 0);
+		fds[i] = (int)works(open(here(path("d/%s@watch", names[i])), O_PATH));
+	}
+	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("closed"), RENAME_EXCHANGE));
+	for (int i = 0; i < 3; i++)
+		refused(EACCES, open(through(fds[i]), O_RDONLY));
+}
+
 /* --- tallyctl publish --- */
 
 static void publish(const char *text, mode_t dir_mode, mode_t mode)
@@ -1161,6 +1180,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
 	TEST(the_attributes_of_a_successor_do_not_outlast_the_retry),
 	TEST(another_users_lookup_makes_no_call_of_root_a_retry),
+	TEST(a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path),
 	TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
 	TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
 	TEST(publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way),
