@@ -328,8 +328,12 @@ static void create_now(struct request *rq, int error)
 
 	if (!error)
 		error = find_directory(rq, &dir);
-	if (!error)
-		error = entry_get(rq->fs, rq->inode, rq->name, &r);
+	if (error) {
+		record_done(&dir);
+		request_reply(rq, error);
+		return;
+	}
+	error = entry_get(rq->fs, rq->inode, rq->name, &r);
 	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
 		create_reply(rq, inode_file(t, &r, false));

@@ -1012,6 +1012,20 @@ static void a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path
 		refused(EACCES, open(through(fds[i]), O_RDONLY));
 }
 
+/* The kernel does not know that the directory is removed, and so sends the CREATE. The call gets
+ * ESTALE earlier if the kernel has to fetch the directory's attributes. */
+static void no_file_is_created_below_a_removed_directory(void)
+{
+	works(mkdir(here("d"), 0777));
+	works(mkdir(here("d/sub"), 0777));
+	int fd = (int)works(open(here("d/sub"), O_RDONLY));
+	equal(mode_of(fd), 0777);
+	works(rmdir(there("d/sub")));
+	works(rmdir(here("d")));
+	equal(openat(fd, "f", O_WRONLY | O_CREAT, 0666), -1);
+	holds(errno == ENOENT || errno == ESTALE);
+}
+
 /* --- tallyctl publish --- */
 
 static void publish(const char *text, mode_t dir_mode, mode_t mode)
@@ -1181,6 +1195,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(the_attributes_of_a_successor_do_not_outlast_the_retry),
 	TEST(another_users_lookup_makes_no_call_of_root_a_retry),
 	TEST(a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path),
+	TEST(no_file_is_created_below_a_removed_directory),
 	TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
 	TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
 	TEST(publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way),
