@@ -338,6 +338,10 @@ static bool may_lag(const struct call *c)
 		return true;
 	if (c->by && fstat(c->by->fd[LOCAL], &st) == 0 && st.st_nlink == 0)
 		return true;
+	/* The kernel exchanges a cached name with itself without any request. */
+	if (c->kind == RENAME && c->gid == 0 && c->node == NODES - 1 && !c->dir &&
+	    strcmp(c->name, c->name2) == 0)
+		return true;
 	return c->kind == REOPEN && c->flags == O_RDONLY;
 }
 
