@@ -139,6 +139,26 @@ static int walk_end(struct walk *w, int error, struct record *out)
 	return error;
 }
 
+/* Returns whether a walk has reached a directory that may stand in for a removed one. No other user
+ * may have put names there, because the caller may have come through a descriptor. The group bits
+ * of the mode also limit an ACL. */
+static bool walk_is_trusted(const struct walk *w)
+{
+	return w->links == 0 && (w->at.uid == 0 || w->at.uid == w->rq->uid) &&
+	       !(w->at.mode & (S_IWGRP | S_IWOTH));
+}
+
+/* Moves a walk to the directory that answers a second walk of the kernel. That is rq->inode itself
+ * for as long as it exists. */
+static int walk_again(struct walk *w)
+{
+	if (walk_to_moved(w) == 0)
+		return 0;
+	record_done(&w->at);
+	int error = walk_to_dir(w, w->rq);
+	return error || walk_is_trusted(w) ? error : -ESTALE;
+}
+
 /* The daemon follows a symbolic link here only to learn that a name is missing. It never returns a
  * file that it found through a link, because the kernel has its own rules for following links. */
 int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out)
@@ -146,14 +166,14 @@ int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out
 	struct walk w;
 	int error = walk_to_dir(&w, rq);
 
-	if (rewalked && w.links > 0)
-		error = walk_to_moved(&w);
+	if (rewalked)
+		error = walk_again(&w);
 	if (!error)
 		error = walk_step(&w, rq->name, strlen(rq->name));
 	/* A directory also looks stale while this mount renames it. Its old path must not decide
-	 * the answer then, because the caller may have come through a descriptor. */
-	bool answers = error ? error != -ESTALE : rewalked;
-	if (answers && inode_is_renamed_since(&rq->fs->inodes, rq->inode, rq->arrived_ns)) {
+	 * that a name is missing, because the caller may have come through a descriptor. */
+	if (!rewalked && error && error != -ESTALE &&
+	    inode_is_renamed_since(&rq->fs->inodes, rq->inode, rq->arrived_ns)) {
 		error = walk_to_moved(&w);
 		if (!error)
 			error = walk_step(&w, rq->name, strlen(rq->name));

@@ -14,8 +14,8 @@
 /* Looks up rq->name in rq->inode, a directory that another machine has moved or replaced.
  * `rewalked` says whether the kernel has already repeated its path walk (permission_has_rewalked).
  * Only then can the result be 0, with the record in *out. Returns -ENOENT or -ENOTDIR if a new path
- * walk would fail with that error, and -ESTALE if the kernel must walk the path again. If this
- * mount is renaming the directory, the directory itself gives the answer, not its old path. */
+ * walk would fail with that error, and -ESTALE if the kernel must walk the path again. In a second
+ * walk, or while this mount renames it, a directory that still exists gives the answer itself. */
 int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out);
 /* Reads the record to report for rq->inode, a directory that another machine has moved or replaced.
  * The kernel checks calls by that record, so it is the directory's own. Only a removed directory

@@ -970,6 +970,14 @@ static void exchange_there(const char *name, const char *name2)
 	cluster_agree(cluster);
 }
 
+/* Makes "e", where any user could have put the link "f" to root's file "shadow". */
+static void plant_link(void)
+{
+	works(mkdir(there("e"), 0777));
+	put_there("shadow", "secret", 0, 0600);
+	works(symlink(there("shadow"), there("e/f")));
+}
+
 static void look_up_after_estale(void)
 {
 	as_alice();
@@ -980,9 +988,7 @@ static void look_up_after_estale(void)
 static void another_users_lookup_makes_no_call_of_root_a_retry(void)
 {
 	works(mkdir(there("d"), 0755));
-	works(mkdir(there("e"), 0777));
-	put_there("shadow", "secret", 0, 0600);
-	works(symlink(there("shadow"), there("e/f")));
+	plant_link();
 	int fd = (int)works(open(here("d"), O_RDONLY));
 	exchange_there("d", "e");
 	refused(ESTALE, fchmodat(fd, "f", 0666, 0));
@@ -990,6 +996,28 @@ static void another_users_lookup_makes_no_call_of_root_a_retry(void)
 	posix_in_child(look_up_after_estale);
 	exchange_there("d", "e");
 	refused(ESTALE, fchmodat(fd, "f", 0666, 0));
+	equal(posix_mode(there("shadow")), 0600);
+}
+
+static void a_call_that_is_taken_for_a_retry_stays_in_its_moved_directory(void)
+{
+	works(mkdir(there("d"), 0755));
+	put_there("d/f", "own", 0, 0644);
+	plant_link();
+	int fd = open_after_estale("d");
+	exchange_there("d", "e");
+	fchmodat(fd, "f", 0666, 0);
+	equal(posix_mode(there("shadow")), 0600);
+}
+
+static void a_call_that_is_taken_for_a_retry_enters_no_directory_that_users_can_write(void)
+{
+	works(mkdir(there("d"), 0755));
+	plant_link();
+	int fd = open_after_estale("d");
+	works(rename(there("e"), there("d")));
+	cluster_agree(cluster);
+	equal(fchmodat(fd, "f", 0666, 0), -1);
 	equal(posix_mode(there("shadow")), 0600);
 }
 
@@ -1194,6 +1222,8 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
 	TEST(the_attributes_of_a_successor_do_not_outlast_the_retry),
 	TEST(another_users_lookup_makes_no_call_of_root_a_retry),
+	TEST(a_call_that_is_taken_for_a_retry_stays_in_its_moved_directory),
+	TEST(a_call_that_is_taken_for_a_retry_enters_no_directory_that_users_can_write),
 	TEST(a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path),
 	TEST(no_file_is_created_below_a_removed_directory),
 	TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),

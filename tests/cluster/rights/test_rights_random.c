@@ -70,7 +70,6 @@ enum side { TALLY, LOCAL };
 /* One descriptor on each side, or -1 on both. */
 struct held {
 	int fd[2];
-	char opened_as[PATH_SIZE]; /* the path on the local disk at the open */
 };
 
 struct call {
@@ -251,16 +250,16 @@ static void *call_in_thread(void *ctx)
 	return (void *)(intptr_t)call_on(ctx, TALLY);
 }
 
-/* A thread that has just had ESTALE can follow a held directory's old path instead of getting
- * ESTALE again (docs/security-details.md). So a call in a held directory that has left its path
- * runs in a new thread. */
+/* A thread that has just had ESTALE can follow a removed directory's old path instead of getting
+ * ESTALE again (docs/security-details.md). So a call in a removed directory runs in a new
+ * thread. */
 static int call_on_tally(struct call *c)
 {
-	char now[PATH_SIZE];
+	struct stat st;
 	pthread_t thread;
 	void *error;
 
-	if (!c->from || strcmp(local_path(c->from, now), c->from->opened_as) == 0)
+	if (!c->from || (fstat(c->from->fd[LOCAL], &st) == 0 && st.st_nlink > 0))
 		return call_on(c, TALLY);
 	if (pthread_create(&thread, NULL, call_in_thread, c) != 0 ||
 	    pthread_join(thread, &error) != 0)
@@ -436,7 +435,6 @@ static void make_call(unsigned number)
 	if (!local && c.opened[TALLY] >= 0) {
 		close_both(c.keeps->fd);
 		memcpy(c.keeps->fd, c.opened, sizeof(c.opened));
-		local_path(c.keeps, c.keeps->opened_as);
 	} else {
 		close_both(c.opened);
 	}
