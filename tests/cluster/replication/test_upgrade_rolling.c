@@ -392,9 +392,14 @@ static void an_acl_keeps_setgid_for_a_member_while_a_node_is_old(void **state)
 	posix_start();
 	require_old_programs();
 	struct cluster *c = cluster_new(2, OPTIONS ",allow_other");
+	/* The first leader of a new cluster chooses the format, so both nodes begin old. */
 	spawn_version(c, 0, OLD);
-	spawn_version(c, 1, NEW);
+	spawn_version(c, 1, OLD);
 	node_wait(c, 0);
+	node_wait(c, 1);
+	works(mkdir(path("%s/first", c->nodes[1].mount), 0755));
+	assert_int_equal(node_end(c, 1), 0);
+	spawn_version(c, 1, NEW);
 	node_wait(c, 1);
 	works(chmod(c->dir, 0755));
 	for (int member = 0; member < 2; member++) {
