@@ -35,8 +35,8 @@ struct on_change {
 	/* The revision at which the watch continues, or 0 before the watch has begun. */
 	uint64_t next;
 	/*
-	 * The encoded offset within revision `next` at which the watch continues, if the events of
-	 * that revision span several responses.
+	 * The events of revision `next` can span several responses. This is then the sub-revision
+	 * at which the watch continues, as the u32 that the next request carries.
 	 */
 	struct writer sub;
 	/* The revision of the last change for which the command has not run yet, or 0. */

@@ -79,8 +79,8 @@ void directories_drop(struct fs *fs);
 /* Begins a new listing. Returns -ENOENT if the directory was removed, or -ENOMEM if the user's
  * budget for open files is exhausted. The caller holds d->lock. */
 int directory_fill(struct fs *fs, struct directory *d);
-/* Returns whether a read can begin at this offset without skipping many names first. The caller
- * holds d->lock. */
+/* Returns whether a READDIR at this offset is cheap. From a distant offset, it must first count
+ * the directory's names up to there. The caller holds d->lock. */
 bool directory_is_near(const struct directory *d, off_t offset);
 /* Passes the entries from `offset` on to `take`, with "." and ".." first. The caller holds
  * d->lock. */

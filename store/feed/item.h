@@ -1,10 +1,13 @@
 /* item.h: the records and blocks in an answer of the feed. item.c has the format.
  *
  * An answer to FEED_FOLLOW has an ITEM_REVISION for each revision that concerns the mirror, and
- * then the revision's records. An answer to FEED_JUMP has an ITEM_RECORD or ITEM_SAME for each key,
- * in byte order. The blocks of a file follow its record, in rising order. A block that is left out
- * is the same as in the mirror's version of the file, or has come with another hard link. Any
- * thread may call these functions. */
+ * then the revision's records. An answer to FEED_JUMP lists all keys in byte order. Each key is an
+ * ITEM_RECORD, or an ITEM_SAME if the mirror has that record already.
+ *
+ * The blocks of a file follow its record, in rising order. A block is left out if the mirror's
+ * version of the file has it. A file with several names has its blocks under only one of them.
+ *
+ * Any thread may call these functions. */
 #ifndef TALLY_STORE_FEED_ITEM_H
 #define TALLY_STORE_FEED_ITEM_H
 

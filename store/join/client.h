@@ -18,8 +18,8 @@ int join_admit(struct join_conn *c, const struct admit_request *q, struct admit_
 /* Tells the admitting member that this machine's node has started, so that it stays a learner.
  * Without this message, the member removes the learner when the connection ends. */
 int join_keep(struct join_conn *c);
-/* Has the member remove the learner, and waits for that even after a cancellation. Returns
- * false if the learner may still be there. */
+/* Asks the member to remove the learner, and waits for the answer even after a cancellation.
+ * Returns false if the learner may still be there. */
 bool join_undo(struct join_conn *c);
 
 #endif

@@ -87,8 +87,8 @@ struct compaction {
 	struct pruned_to to;
 	/* The files with obsolete blocks that were retained because readers pin them. */
 	struct prunes deferred;
-	/* True if a reader released its pin on a file whose obsolete blocks compaction had skipped.
-	 * Compaction then examines the skipped files again. */
+	/* True if a reader has released its pin on a file in `deferred`. Compaction then examines
+	 * those files again. */
 	atomic_bool released;
 	/* A direct-mapped cache of the inode numbers whose blocks this compaction pass has already
 	 * queued for deletion. */

@@ -205,7 +205,7 @@ void store_fleet_close(struct store *s);
 
 /* --- mirror_io.c --- */
 
-/* Opens the node as a mirror, in place of everything that Raft needs, and starts its threads. */
+/* Opens the node as a mirror, and starts its threads. A mirror runs no Raft, and has no log. */
 int mirror_io_open(struct store *s, char *why, size_t why_size);
 /* These functions supply a mirror's part of store_status, store_status_text and store_progress. */
 void mirror_io_status(struct store *s, struct store_status *out);

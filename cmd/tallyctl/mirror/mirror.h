@@ -11,9 +11,9 @@ int ctl_mirror_key(struct ctl *ctl);
 int ctl_mirror_revoke(struct ctl *ctl);
 int ctl_mirror_reset(struct ctl *ctl);
 
-/* Has the node make a key for `label` and the paths of --only, and record the label. If `ttl_s` is
- * not 0, the node makes a token for that key instead. The result is in call->response. The caller
- * must always call client_call_done. */
+/* Asks the node to make a key for `label` and the paths of --only, and to record the label. If
+ * `ttl_s` is not 0, the node makes a token for that key instead. The result is in call->response.
+ * The caller must always call client_call_done. */
 int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call);
 
 /* Returns true if a mirror has used this data directory. */

@@ -186,8 +186,8 @@ static int install_admitted(struct joining *j)
 	return status;
 }
 
-/* Has a member add this machine as a learner, and starts a node with no data. Undoes both after a
- * failure. */
+/* Asks a member to add this machine as a learner, and starts a node with no data. Undoes both after
+ * a failure. */
 static int enter_cluster(struct joining *j)
 {
 	struct setup *s = &j->setup;
