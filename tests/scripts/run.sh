@@ -9,7 +9,7 @@
 # RUN_PREFIX  goes before each command (setarch -R, for example)
 #
 # Each program has its own TMPDIR, and as root its own mount namespace. So no program keeps the
-# mount of another busy.
+# mount of another busy. That namespace hides the tallyfs mounts of the machine from tallyctl.
 set -u
 
 # These programs run alone, at the end. test_metrics counts requests exactly, and the kernel repeats
@@ -84,6 +84,7 @@ limit=${TEST_TIMEOUT:-300}
 if [ "${1:-}" = --worker ]; then
 	scratch=$2
 	shift 2
+	[ -z "$OWN_MOUNTS" ] || umount --all --lazy --no-canonicalize --types fuse.tallyfs
 	work "$@"
 fi
 
@@ -105,7 +106,7 @@ start() {
 	shift 2
 	while [ "$jobs" -gt 0 ]; do
 		# A shell starts background commands with these signals ignored. Tests send them.
-		env --default-signal=INT,QUIT $own_mounts \
+		env --default-signal=INT,QUIT OWN_MOUNTS="$own_mounts" $own_mounts \
 			sh "$0" --worker "$scratch" "$phase" "$@" &
 		workers="$workers $!" jobs=$((jobs - 1))
 	done
