@@ -145,21 +145,39 @@ static void list_it(const struct cluster *c, int node)
 	close(fd);
 }
 
+/* The attributes that come with a directory's name last only 20 ms. Those of a GETATTR last until
+ * the kernel is notified. */
+static void cache_attributes(const char *dir)
+{
+	struct statx st;
+	assert_int_equal(statx(AT_FDCWD, dir, AT_STATX_FORCE_SYNC, STATX_MODE, &st), 0);
+}
+
 static bool is_private(void *name)
 {
 	struct stat st;
 	return stat(name, &st) == 0 && (st.st_mode & 07777) == 0700;
 }
 
+static bool is_open_to_all(void *name)
+{
+	return !is_private(name);
+}
+
 /* Waits until the kernel of `node` has been notified of all changes so far. Notifications come in
- * order, and nothing else tells a kernel the new mode of a directory that it has cached. */
+ * order, and nothing else tells a kernel the new mode of a directory that it has cached. The
+ * notification about the top directory follows a whole batch of events, so a second change is
+ * awaited too. */
 static void await_notifications(const struct cluster *c, int node)
 {
 	const char *marker = at(c, node, "marker");
 	assert_int_equal(mkdir(marker, 0755), 0);
+	cache_attributes(marker);
 	assert_false(is_private((void *)marker));
 	assert_int_equal(chmod(at(c, (node + 1) % 3, "marker"), 0700), 0);
 	assert_true(wait_until(is_private, (void *)marker, 5000));
+	assert_int_equal(chmod(at(c, (node + 1) % 3, "marker"), 0755), 0);
+	assert_true(wait_until(is_open_to_all, (void *)marker, 5000));
 }
 
 static void a_linearizable_open_stat_or_opendir_is_one_request_with_one_round(void **state)
@@ -170,6 +188,7 @@ static void a_linearizable_open_stat_or_opendir_is_one_request_with_one_round(vo
 	make_files(c);
 	await_notifications(c, node);
 	read_and_stat(c, node);
+	cache_attributes(at(c, node, "d"));
 	struct asked a = asked_by(c, node, stat_it);
 	assert_int_equal(of(&a, "lookup"), ROUNDS);
 	assert_int_equal(of(&a, "getattr"), 0);
