@@ -321,6 +321,13 @@ static void root_writes_on_after_a_small_follower_has_died(void **state)
 	}
 }
 
+static bool third_node_is_silent(void *c)
+{
+	char names[100];
+	return node_field(c, cluster_leader(c), "silent", names, sizeof(names)) &&
+	       strcmp(names, "n3") == 0;
+}
+
 static bool log_is_trimmed(void *c)
 {
 	return node_number(c, 0, "wal_bytes") <= 8 << 20 &&
@@ -344,7 +351,9 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 		assert_int_equal(file_put(path("%s/%d", m, i), O_TRUNC, data, sizeof(data)), 0);
 	cluster_agree(c);
 	node_kill(c, 2);
-	cluster_leader(c);
+	/* The leader would offer a snapshot to a member that it has just heard. It would then
+	 * retain the log for a minute. */
+	assert_true(wait_until(third_node_is_silent, c, CLUSTER_WAIT_MS));
 	/* Commands that apply refuses push the entries that the third node lacks out of the log. */
 	for (int i = 0; i < 200; i++) {
 		assert_int_equal(setxattr(path("%s/0", m), "user.none", data, 60000, XATTR_REPLACE),
