@@ -206,7 +206,7 @@ bool cached_name_bind(const struct request *rq, const char *name, struct inode *
 	const struct span key = {text, size < 0 ? 0 : (size_t)size};
 	/* The kernel may be repeating a path walk after ESTALE only if this is a LOOKUP. A
 	 * READDIRPLUS is recognized by having no rq->name. */
-	bool rewalk = rq->name && (rq->by_path || cached_name_is_rewalk(rq));
+	bool rewalk = rq->name && (rq->in_stale_dir || cached_name_is_rewalk(rq));
 	do
 		outcome = bind_inode(rq, *n, key, dentry_hash(rq->inode, name), rewalk);
 	while (outcome == INODE_RETIRED && replace_inode(rq->fs, n) == 0);

@@ -181,13 +181,13 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 }
 
 /* Replies to a LOOKUP with an inode of the current tree. If another machine has moved or replaced
- * the parent directory (rq->by_path), the kernel must not cache the dentry. A process that is still
- * inside the old directory would otherwise find this file there. */
+ * the parent directory (rq->in_stale_dir), the kernel must not cache the dentry. No notification
+ * would reach a name below that directory. */
 static void reply_live(struct request *rq, struct inode *n)
 {
 	double seconds = rq->caches_name ? ENTRY_NAME_SECONDS : entry_name_seconds(rq->fs, n);
 
-	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : seconds, entry_attr_seconds(n));
+	entry_reply(rq, n, &rq->attr, rq->in_stale_dir ? 0 : seconds, entry_attr_seconds(n));
 }
 
 static void reply_file(struct request *rq, int error)

@@ -96,14 +96,21 @@ static int walk_path(struct walk *w, struct span path)
 	return error;
 }
 
-/* Walks the path of rq->inode in the newest revision. The caller frees w->at. */
-static int walk_to_dir(struct walk *w, const struct request *rq)
+/* Prepares a path walk with the rights of the request's caller. End it with walk_end. */
+static void walk_begin(struct walk *w, const struct request *rq)
+{
+	*w = (struct walk){.rq = rq};
+	caller_init(&w->caller, rq->fs, rq->uid, rq->gid);
+}
+
+/* Walks the path of rq->inode from the root, in the newest revision. */
+static int walk_to_dir(struct walk *w)
 {
 	char path[INODE_KEY_SIZE];
-	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, path, NULL);
+	int size = inode_key(&w->rq->fs->inodes, w->rq->inode, NULL, path, NULL);
 
-	*w = (struct walk){.rq = rq, .revision = mvcc_revision(rq->fs->mvcc)};
-	caller_init(&w->caller, rq->fs, rq->uid, rq->gid);
+	w->revision = mvcc_revision(w->rq->fs->mvcc);
+	w->size = 0;
 	int error = size < 0 ? -ESTALE : walk_read(w);
 	return error ? error : walk_path(w, (struct span){path, (size_t)size});
 }
@@ -139,46 +146,34 @@ static int walk_end(struct walk *w, int error, struct record *out)
 	return error;
 }
 
-/* Returns whether a walk has reached a directory that may stand in for a removed one. No other user
- * may have put names there, because the caller may have come through a descriptor. The group bits
- * of the mode also limit an ACL. */
-static bool walk_is_trusted(const struct walk *w)
+/* Looks rq->name up at the old path of rq->inode, only to learn whether a new path walk would fail.
+ * What lies there is never returned, because another user may have put it there. */
+static int walk_to_missing(struct walk *w)
 {
-	return w->links == 0 && (w->at.uid == 0 || w->at.uid == w->rq->uid) &&
-	       !(w->at.mode & (S_IWGRP | S_IWOTH));
+	int error = walk_to_dir(w);
+
+	if (!error)
+		error = walk_step(w, w->rq->name, strlen(w->rq->name));
+	return error ? error : -ESTALE;
 }
 
-/* Moves a walk to the directory that answers a second walk of the kernel. That is rq->inode itself
- * for as long as it exists. */
-static int walk_again(struct walk *w)
-{
-	if (walk_to_moved(w) == 0)
-		return 0;
-	record_done(&w->at);
-	int error = walk_to_dir(w, w->rq);
-	return error || walk_is_trusted(w) ? error : -ESTALE;
-}
-
-/* The daemon follows a symbolic link here only to learn that a name is missing. It never returns a
- * file that it found through a link, because the kernel has its own rules for following links. */
 int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out)
 {
 	struct walk w;
-	int error = walk_to_dir(&w, rq);
 
-	if (rewalked)
-		error = walk_again(&w);
-	if (!error)
-		error = walk_step(&w, rq->name, strlen(rq->name));
+	walk_begin(&w, rq);
+	if (rewalked && walk_to_moved(&w) == 0)
+		return walk_end(&w, walk_step(&w, rq->name, strlen(rq->name)), out);
+	int error = walk_to_missing(&w);
 	/* A directory also looks stale while this mount renames it. Its old path must not decide
 	 * that a name is missing, because the caller may have come through a descriptor. */
-	if (!rewalked && error && error != -ESTALE &&
+	if (!rewalked && error != -ESTALE &&
 	    inode_is_renamed_since(&rq->fs->inodes, rq->inode, rq->arrived_ns)) {
 		error = walk_to_moved(&w);
 		if (!error)
 			error = walk_step(&w, rq->name, strlen(rq->name));
 	}
-	return walk_end(&w, !error && !rewalked ? -ESTALE : error, out);
+	return walk_end(&w, error ? error : -ESTALE, out);
 }
 
 int stale_dir_record(const struct request *rq, struct record *out)
@@ -188,17 +183,7 @@ int stale_dir_record(const struct request *rq, struct record *out)
 
 	if (mvcc_locate_inode(rq->fs->mvcc, rq->inode->ino, &stored) == 0)
 		return mvcc_get_stored(rq->fs->mvcc, stored, out) == 0 ? 0 : -ESTALE;
-	int error = walk_to_dir(&w, rq);
+	walk_begin(&w, rq);
+	int error = walk_to_dir(&w);
 	return walk_end(&w, error || w.links > 0 || !S_ISDIR(w.at.mode) ? -ESTALE : 0, out);
-}
-
-bool stale_dir_has_plain_path(const struct request *rq)
-{
-	struct walk w;
-	int error = walk_to_dir(&w, rq);
-
-	if (!error && rq->uid)
-		error = permission_decide(rq, &w.caller, &w.at, X_OK);
-	record_done(&w.at);
-	return w.links == 0 && (!error || error == -ENOENT);
 }

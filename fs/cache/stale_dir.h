@@ -15,15 +15,13 @@
  * `rewalked` says whether the kernel has already repeated its path walk (permission_has_rewalked).
  * Only then can the result be 0, with the record in *out. Returns -ENOENT or -ENOTDIR if a new path
  * walk would fail with that error, and -ESTALE if the kernel must walk the path again. In a second
- * walk, or while this mount renames it, a directory that still exists gives the answer itself. */
+ * walk, or while this mount renames it, a directory that still exists gives the answer itself. The
+ * record is never one of another directory. */
 int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out);
 /* Reads the record to report for rq->inode, a directory that another machine has moved or replaced.
  * The kernel checks calls by that record, so it is the directory's own. Only a removed directory
  * shows its successor, because a second ESTALE in one path walk would reach the program. Returns 0
  * or -ESTALE. */
 int stale_dir_record(const struct request *rq, struct record *out);
-/* Returns whether the path of the stale directory rq->inode now consists only of directories that
- * the caller may search. The path may end early at a missing name. */
-bool stale_dir_has_plain_path(const struct request *rq);
 
 #endif

@@ -60,7 +60,7 @@ struct request {
 	int64_t arrived_ns; /* The monotonic time at which the request arrived. */
 	/* True if another machine has moved or replaced the directory of this LOOKUP
 	 * (stale_dir.h). */
-	bool by_path;
+	bool in_stale_dir;
 	/* True if the kernel may cache the name of the file that this LOOKUP has found
 	 * (cached_name.h). */
 	bool caches_name;

@@ -138,7 +138,7 @@ static int lookup_check(struct request *rq, uint64_t revision, int error, int fo
 		return -ESTALE;
 	record_done(r);
 	*r = (struct record){0};
-	rq->by_path = true;
+	rq->in_stale_dir = true;
 	return stale_dir_lookup(rq, rewalked, r);
 }
 
@@ -212,7 +212,7 @@ static void lookup_live(struct request *rq, int error)
 
 	if (!error && ((error = find_name(rq, &r, &there)) == 0 || error == -ENOENT))
 		error = lookup_check(rq, revision, before, error, &r);
-	if (there && (error || rq->by_path)) {
+	if (there && (error || rq->in_stale_dir)) {
 		inode_forget(&rq->fs->inodes, there, 1);
 		there = NULL;
 	}
@@ -249,20 +249,12 @@ static void lookup_live(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Checks the caller's access to the parent directory in a LOOKUP of a special name, such as
- * NAME@120 or @watch. Without this check, the lookup's error could reveal that a name exists.
- * Special names are resolved by the directory's path. So if another machine has replaced the
- * directory, root gets no ESTALE, unless the path now contains a symlink. */
+/* Checks the parent directory in a LOOKUP of a special name, such as NAME@120 or @watch. Without
+ * this check, the lookup's error could reveal that a name exists. Special names are resolved by the
+ * directory's path. So a directory that has left its path gives ESTALE, also to root. */
 static int lookup_check_special(struct request *rq, int error)
 {
-	if (error)
-		return error;
-	error = permission_check_found(rq, rq->inode, UINT64_MAX);
-	if (error != -ESTALE)
-		return rq->uid == 0 ? 0 : error;
-	rq->by_path = (rq->uid == 0 || permission_has_rewalked(rq, rq->inode)) &&
-		      stale_dir_has_plain_path(rq);
-	return rq->by_path ? 0 : -ESTALE;
+	return error ? error : permission_check_found(rq, rq->inode, UINT64_MAX);
 }
 
 static void lookup_revision(struct request *rq, int error)
@@ -297,7 +289,7 @@ static void lookup_in_live(struct request *rq)
 		/* Root reads a past revision locally. Other users need a read barrier, because
 		 * current permissions decide what they may read. */
 		if (rq->uid == 0 && history_reached(rq->fs, &p))
-			history_lookup(rq, store_readable(rq->fs->store));
+			lookup_revision(rq, store_readable(rq->fs->store));
 		else
 			offload_read(rq, lookup_revision);
 		break;

@@ -1021,6 +1021,40 @@ static void a_call_that_is_taken_for_a_retry_enters_no_directory_that_users_can_
 	equal(posix_mode(there("shadow")), 0600);
 }
 
+/* Only root can write "e", but any user could have put the link into its subdirectory. */
+static void a_removed_directory_shows_no_name_of_the_directory_at_its_path(void)
+{
+	works(mkdir(there("d"), 0755));
+	works(mkdir(there("e"), 0755));
+	works(mkdir(there("e/sub"), 0777));
+	put_there("shadow", "secret", 0, 0600);
+	works(symlink(there("shadow"), there("e/sub/f")));
+	int fd = open_after_estale("d");
+	works(rename(there("e"), there("d")));
+	cluster_agree(cluster);
+	refused(ESTALE, fchmodat(fd, "sub/f", 0666, 0));
+	equal(posix_mode(there("shadow")), 0600);
+}
+
+static void a_moved_directory_shows_no_special_name_of_the_directory_at_its_path(void)
+{
+	works(mkdir(there("d"), 0755));
+	plant_link();
+	int fd = (int)works(open(here("d"), O_RDONLY));
+	exchange_there("d", "e");
+	const char *numbered = path("f@%ld", (long)node_number(cluster, 0, "revision"));
+	const char *names[] = {numbered, "f@0s", "f@now", "f@-1", "f@", "f@watch", "@watch"};
+	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+		refused(ESTALE, fchmodat(fd, names[i], 0666, 0));
+		exchange_there("d", "e");
+		int retried = open_after_estale("d");
+		exchange_there("d", "e");
+		equal(fchmodat(retried, names[i], 0666, 0), -1);
+		holds(errno == ESTALE || errno == ENOENT);
+	}
+	equal(posix_mode(there("shadow")), 0600);
+}
+
 static void a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path(void)
 {
 	const char *names[] = {"public", "private", "missing"};
@@ -1224,6 +1258,8 @@ static const struct CMUnitTest tests[] = {
 	TEST(another_users_lookup_makes_no_call_of_root_a_retry),
 	TEST(a_call_that_is_taken_for_a_retry_stays_in_its_moved_directory),
 	TEST(a_call_that_is_taken_for_a_retry_enters_no_directory_that_users_can_write),
+	TEST(a_removed_directory_shows_no_name_of_the_directory_at_its_path),
+	TEST(a_moved_directory_shows_no_special_name_of_the_directory_at_its_path),
 	TEST(a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path),
 	TEST(no_file_is_created_below_a_removed_directory),
 	TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),

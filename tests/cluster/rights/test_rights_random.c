@@ -14,7 +14,6 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -245,28 +244,6 @@ static int call_on(struct call *c, enum side side)
 	return error;
 }
 
-static void *call_in_thread(void *ctx)
-{
-	return (void *)(intptr_t)call_on(ctx, TALLY);
-}
-
-/* A thread that has just had ESTALE can follow a removed directory's old path instead of getting
- * ESTALE again (docs/security-details.md). So a call in a removed directory runs in a new
- * thread. */
-static int call_on_tally(struct call *c)
-{
-	struct stat st;
-	pthread_t thread;
-	void *error;
-
-	if (!c->from || (fstat(c->from->fd[LOCAL], &st) == 0 && st.st_nlink > 0))
-		return call_on(c, TALLY);
-	if (pthread_create(&thread, NULL, call_in_thread, c) != 0 ||
-	    pthread_join(thread, &error) != 0)
-		abort();
-	return (int)(intptr_t)error;
-}
-
 /* --- comparing --- */
 
 static void describe(const char *name, char *out, size_t size)
@@ -419,7 +396,7 @@ static void make_call(unsigned number)
 	follow_cached_group(&c);
 	remember(&c, number);
 	renew_name_of_held_file(&c);
-	int error = call_on_tally(&c);
+	int error = call_on(&c, TALLY);
 	int local = error && held ? error : call_on(&c, LOCAL);
 
 	if (error && error != EACCES && error != EPERM && error != ESTALE && error != local &&
