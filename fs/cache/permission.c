@@ -298,17 +298,18 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
 {
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
+	uint64_t state = directories + fs->inodes.moves + 1;
 
-	/* A successful permission check of this directory stays valid until any directory changes.
-	 * n->checked holds the revision of the last directory change at that check, plus 1, so that
-	 * 0 can mean "never checked". A check after a change says nothing about an earlier read. */
-	if (n->checked == directories + 1 && directories <= revision)
+	/* A successful permission check of this directory stays valid until any directory changes,
+	 * in the store or in the inode table, which follows a rename later. Either change raises
+	 * `state`, which is never 0. A check after a change says nothing about an earlier read. */
+	if (n->checked == state && directories <= revision)
 		return 0;
 	bool quiet = directories <= followed &&
 		     !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);
 	int error = permission_check_dir(rq, n, revision, X_OK);
 	if (!error && quiet && permission_is_settled(rq, n))
-		n->checked = directories + 1;
+		n->checked = state;
 	return error;
 }
 

@@ -240,6 +240,7 @@ static void inode_move(struct inodes *t, struct inode *n, struct inode *parent, 
 {
 	struct inode *before = n->parent;
 
+	t->moves += n->kind == INODE_DIR;
 	table_remove(t, n);
 	inode_set_name(n, parent, name);
 	table_add(t, n);

@@ -296,6 +296,8 @@ struct inodes {
 	size_t count;              /* The number of inodes in the hash table. */
 	struct inode_list changed; /* The dirty files. */
 	uint64_t numbered;
+	/* Counts the moves of directories in this table. Reading it needs no lock. */
+	_Atomic uint64_t moves;
 	struct node_ids ids;
 	/* The slot of the node id table at which inodes_sweep continues its search for inodes to
 	 * prune. */

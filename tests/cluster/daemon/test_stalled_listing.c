@@ -1,6 +1,7 @@
 /* Tests a program that keeps a directory locked, because it lists it into memory that faults
  * slowly. The daemon's threads that need this lock then block in the kernel
  * (docs/security-details.md). */
+#include "fs/cache/permission.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -14,6 +15,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -21,20 +23,24 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-static struct {
+#define NOBODY 65534
+
+static struct listing {
 	int faults; /* The userfaultfd, or -1. Closing it lets the listing go on. */
 	int directory;
 	void *page;
 	pthread_t thread;
-} listing = {.faults = -1};
+} listings[2] = {{.faults = -1}, {.faults = -1}};
 
-static void *list(void *unused)
+static void *list(void *arg)
 {
-	getdents64(listing.directory, listing.page, (size_t)getpagesize());
-	return unused;
+	struct listing *l = arg;
+
+	getdents64(l->directory, l->page, (size_t)getpagesize());
+	return NULL;
 }
 
-static void stall_listing(const char *directory)
+static void stall_listing(struct listing *l, const char *directory)
 {
 	size_t size = (size_t)getpagesize();
 	struct uffdio_api api = {.api = UFFD_API};
@@ -44,32 +50,33 @@ static void stall_listing(const char *directory)
 		note("userfaultfd(2) is not available");
 		skip();
 	}
-	listing.page = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-	struct uffdio_register range = {.range = {(uintptr_t)listing.page, size},
+	l->page = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	struct uffdio_register range = {.range = {(uintptr_t)l->page, size},
 					.mode = UFFDIO_REGISTER_MODE_MISSING};
 	assert_int_equal(ioctl(faults, UFFDIO_API, &api), 0);
 	assert_int_equal(ioctl(faults, UFFDIO_REGISTER, &range), 0);
-	listing.directory = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	assert_int_equal(pthread_create(&listing.thread, NULL, list, NULL), 0);
-	listing.faults = faults;
+	l->directory = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	assert_int_equal(pthread_create(&l->thread, NULL, list, l), 0);
+	l->faults = faults;
 	assert_int_equal(poll(&(struct pollfd){.fd = faults, .events = POLLIN}, 1, CLUSTER_WAIT_MS),
 			 1);
 }
 
-static void end_listing(void)
+static void end_listing(struct listing *l)
 {
-	if (listing.faults < 0)
+	if (l->faults < 0)
 		return;
-	close(listing.faults);
-	listing.faults = -1;
-	pthread_join(listing.thread, NULL);
-	close(listing.directory);
-	munmap(listing.page, (size_t)getpagesize());
+	close(l->faults);
+	l->faults = -1;
+	pthread_join(l->thread, NULL);
+	close(l->directory);
+	munmap(l->page, (size_t)getpagesize());
 }
 
 static int teardown(void **state)
 {
-	end_listing();
+	end_listing(&listings[0]);
+	end_listing(&listings[1]);
 	return cluster_teardown(state);
 }
 
@@ -107,7 +114,7 @@ static struct cluster *cluster_with_blocked_expiry(const char *options)
 
 	assert_int_equal(mkdir(path("%s/stalled", here), 0755), 0);
 	assert_int_equal(mkdir(path("%s/stalled/sub", here), 0755), 0);
-	stall_listing(path("%s/stalled", here));
+	stall_listing(&listings[0], path("%s/stalled", here));
 	assert_int_equal(rmdir(path("%s/stalled/sub", there)), 0);
 	assert_true(wait_until(expiry_is_blocked, &c->nodes[0].pid, CLUSTER_WAIT_MS));
 	return c;
@@ -143,14 +150,91 @@ static void the_node_can_be_stopped_and_started(void **state)
 	kill(old, SIGTERM);
 	assert_true(wait_until(has_exited, &old, CLUSTER_WAIT_MS));
 	/* Programs that still use the old mount get an error, and do not hang. */
-	assert_int_equal(fstatfs(listing.directory, &st), -1);
+	assert_int_equal(fstatfs(listings[0].directory, &st), -1);
 	assert_true(errno == ENOTCONN || errno == ECONNABORTED);
 	c->nodes[0].pid = 0;
 	node_start(c, 0);
 	assert_true(file_is(name, "kept"));
-	end_listing();
+	end_listing(&listings[0]);
 	assert_true(run_wait(old, CLUSTER_END_MS, &status));
 	assert_int_equal(status, 0);
+}
+
+/* Starts a cluster whose first node replays the changes of the second for inotify. */
+static struct cluster *cluster_with_replay(void)
+{
+	struct cluster *c = cluster_up(2, "inotify,allow_other,publish_idle=0");
+
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	assert_int_equal(mkdir(path("%s/stalled0", c->nodes[0].mount), 0755), 0);
+	assert_int_equal(mkdir(path("%s/stalled1", c->nodes[0].mount), 0755), 0);
+	return c;
+}
+
+/* Holds up the replay of all later changes, until listings[i] ends. */
+static void stall_replay(struct cluster *c, int i)
+{
+	stall_listing(&listings[i], path("%s/stalled%d", c->nodes[0].mount, i));
+	assert_int_equal(mkdir(path("%s/stalled%d/sub", c->nodes[1].mount, i), 0755), 0);
+}
+
+static void rename_there(struct cluster *c, const char *from, const char *to)
+{
+	const char *there = c->nodes[1].mount;
+
+	assert_int_equal(rename(path("%s/%s", there, from), path("%s/%s", there, to)), 0);
+}
+
+/* Returns whether the kernel has given the descriptor *fd the name "b". */
+static bool is_named_b(void *fd)
+{
+	char target[PATH_MAX] = "";
+
+	return readlink(path("/proc/self/fd/%d", *(int *)fd), target, sizeof(target) - 1) > 0 &&
+	       strcmp(strrchr(target, '/'), "/b") == 0;
+}
+
+/* Tries to open "key" in the directory *fd as a user. Returns NULL if that never works. */
+static void *look_for_key(void *fd)
+{
+	int key = -1;
+
+	setfsuid(NOBODY);
+	for (int i = 0; i < 20000 && key < 0; i++)
+		key = openat(*(int *)fd, "key", O_RDONLY);
+	return close(key) == 0 ? fd : NULL;
+}
+
+/* The held directory is back at "a" when the replay moves it to "b", which is root's by then. */
+static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_replay();
+	const char *here = c->nodes[0].mount;
+	pthread_t thread;
+	void *found;
+
+	assert_int_equal(mkdir(path("%s/closed", here), 0700), 0);
+	assert_int_equal(file_write(path("%s/closed/key", here), "secret"), 0);
+	assert_int_equal(chmod(path("%s/closed/key", here), 0644), 0);
+	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
+	int held = open(path("%s/a", here), O_RDONLY);
+	stall_replay(c, 0);
+	rename_there(c, "a", "b");
+	stall_replay(c, 1);
+	rename_there(c, "b", "a");
+	rename_there(c, "closed", "b");
+	cluster_agree(c);
+	/* The mount remembers a check only if no directory has changed for a while. */
+	nanosleep(&(struct timespec){PERMISSION_SETTLE_NS / 1000000000, 500000000}, NULL);
+	assert_int_equal(openat(held, "key", O_RDONLY), -1);
+	assert_int_equal(pthread_create(&thread, NULL, look_for_key, &held), 0);
+	nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+	end_listing(&listings[0]);
+	assert_int_equal(pthread_join(thread, &found), 0);
+	assert_true(wait_until(is_named_b, &held, CLUSTER_WAIT_MS));
+	close(held);
+	assert_null(found);
 }
 
 int main(void)
@@ -158,6 +242,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(opens_in_other_directories_stay_linearizable, teardown),
 		cmocka_unit_test_teardown(the_node_can_be_stopped_and_started, teardown),
+		cmocka_unit_test_teardown(a_late_replay_opens_no_other_directory_to_a_held_one,
+					  teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
