@@ -641,6 +641,21 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
 	pthread_mutex_unlock(&t->lock);
 }
 
+void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
+		      struct inode *parent2, const char *name2, uint64_t replaced)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = dir_find(t, parent, name), *other = dir_find(t, parent2, name2);
+	bool moves = n && n->ino == ino;
+	if (other && other->ino == replaced)
+		inode_unlink(t, other);
+	else if (other && moves)
+		dir_hide(t, other);
+	if (moves)
+		inode_move(t, n, parent2, name2);
+	pthread_mutex_unlock(&t->lock);
+}
+
 void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns)
 {
 	pthread_mutex_lock(&t->lock);

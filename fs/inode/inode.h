@@ -397,6 +397,10 @@ void inode_remove(struct inodes *t, struct inode *n);
  * with `exchange` moves to the first name. */
 void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2,
 		  const char *name2, bool exchange);
+/* Follows an earlier rename of the directory `ino` over the directory `replaced`, which may be 0.
+ * The names may have been used again since, so no other inode is moved or removed. */
+void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
+		      struct inode *parent2, const char *name2, uint64_t replaced);
 /* Sets renamed_ns of the directory with this name, if it has an inode. */
 void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns);
 /* Returns whether this mount has been renaming `n` or a directory above it after `since_ns`. */

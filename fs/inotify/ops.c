@@ -376,8 +376,8 @@ static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 static void move_dir(struct fs *fs, const struct replay *s, fuse_ino_t parent, fuse_ino_t parent2)
 {
 	if (S_ISDIR(s->mode))
-		inode_rename(&fs->inodes, inode_of(fs, parent), s->name.name, inode_of(fs, parent2),
-			     s->name2.name, false);
+		inode_rename_dir(&fs->inodes, inode_of(fs, parent), s->name.name, s->name.ino,
+				 inode_of(fs, parent2), s->name2.name, s->name2.ino);
 }
 
 static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2,

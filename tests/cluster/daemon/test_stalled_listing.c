@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/fsuid.h>
+#include <sys/inotify.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -237,6 +238,42 @@ static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
 	assert_null(found);
 }
 
+/* Root creates the file `name`, while the rename of the directory "a" to "other/b" still awaits its
+ * replay. The file must be published under its own name. */
+static void create_before_replay(const char *name)
+{
+	struct cluster *c = cluster_with_replay();
+	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	struct pollfd events = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
+
+	assert_int_equal(mkdir(path("%s/other", here), 0777), 0);
+	assert_true(inotify_add_watch(events.fd, path("%s/stalled1", here), IN_CREATE) >= 0);
+	stall_replay(c, 0);
+	assert_int_equal(mkdir(path("%s/a", there), 0755), 0);
+	rename_there(c, "a", "other/b");
+	rename_there(c, "other/b", "other/c");
+	assert_int_equal(mkdir(path("%s/stalled1/last", there), 0755), 0);
+	int fd = open(path("%s/%s", here, name), O_WRONLY | O_CREAT | O_EXCL, 0644);
+	assert_int_equal(write(fd, "new", 3), 3);
+	end_listing(&listings[0]);
+	assert_int_equal(poll(&events, 1, CLUSTER_WAIT_MS), 1);
+	close(events.fd);
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(path("%s/%s", there, name), "new"));
+}
+
+static void a_late_replay_moves_no_new_file(void **state)
+{
+	(void)state;
+	create_before_replay("a");
+}
+
+static void a_late_replay_replaces_no_new_file(void **state)
+{
+	(void)state;
+	create_before_replay("other/b");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -244,6 +281,8 @@ int main(void)
 		cmocka_unit_test_teardown(the_node_can_be_stopped_and_started, teardown),
 		cmocka_unit_test_teardown(a_late_replay_opens_no_other_directory_to_a_held_one,
 					  teardown),
+		cmocka_unit_test_teardown(a_late_replay_moves_no_new_file, teardown),
+		cmocka_unit_test_teardown(a_late_replay_replaces_no_new_file, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
