@@ -287,7 +287,8 @@ int permission_check_dir(const struct request *rq, struct inode *n, uint64_t rev
 	int size = inode_key(&rq->fs->inodes, n, NULL, text, NULL);
 	if (size < 0)
 		return size;
-	if (inode_is_replaced(&rq->fs->inodes, n))
+	if (inode_is_replaced(&rq->fs->inodes, n) ||
+	    inode_is_replayed_since(&rq->fs->inodes, n, rq->arrived_ns))
 		return -ESTALE;
 	const struct span key = {text, (size_t)size};
 	int error = permission_check_at(rq, n, key, revision, want);
@@ -298,12 +299,13 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
 {
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
-	uint64_t state = directories + fs->inodes.moves + 1;
+	int64_t replayed_ns = fs->inodes.replayed_ns;
+	uint64_t state = directories + (uint64_t)replayed_ns + 1;
 
-	/* A successful permission check of this directory stays valid until any directory changes,
-	 * in the store or in the inode table, which follows a rename later. Either change raises
-	 * `state`, which is never 0. A check after a change says nothing about an earlier read. */
-	if (n->checked == state && directories <= revision)
+	/* A successful permission check of this directory stays valid until any directory changes
+	 * in the store, or is moved by a replay for inotify. Either change raises `state`, which is
+	 * never 0. A check after a change says nothing about an earlier read. */
+	if (n->checked == state && directories <= revision && replayed_ns < rq->arrived_ns)
 		return 0;
 	bool quiet = directories <= followed &&
 		     !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);

@@ -1,6 +1,8 @@
 /* inode.c: the hash table of inodes, their reference counts, and the tree of directory names. */
 #include "fs/inode/inode.h"
 
+#include "base/clock.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <fuse_lowlevel.h>
@@ -240,7 +242,6 @@ static void inode_move(struct inodes *t, struct inode *n, struct inode *parent, 
 {
 	struct inode *before = n->parent;
 
-	t->moves += n->kind == INODE_DIR;
 	table_remove(t, n);
 	inode_set_name(n, parent, name);
 	table_add(t, n);
@@ -651,9 +652,22 @@ void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, 
 		inode_unlink(t, other);
 	else if (other && moves)
 		dir_hide(t, other);
-	if (moves)
+	if (moves) {
+		t->replayed_ns = n->replayed_ns = clock_mono_ns();
 		inode_move(t, n, parent2, name2);
+	}
 	pthread_mutex_unlock(&t->lock);
+}
+
+bool inode_is_replayed_since(struct inodes *t, const struct inode *n, int64_t since_ns)
+{
+	if (t->replayed_ns < since_ns)
+		return false;
+	pthread_mutex_lock(&t->lock);
+	while (n && n->replayed_ns < since_ns)
+		n = n->parent;
+	pthread_mutex_unlock(&t->lock);
+	return n != NULL;
 }
 
 void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns)

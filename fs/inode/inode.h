@@ -268,6 +268,9 @@ struct inode {
 	/* The monotonic time when this mount's last rename of the directory ended, or INT64_MAX
 	 * during such a rename. The table's lock guards it. */
 	int64_t renamed_ns;
+	/* The monotonic time when inode_rename_dir last moved the directory. The table's lock
+	 * guards it. */
+	int64_t replayed_ns;
 	/* The number of O_EXCL creates below this new directory that each needed a log entry. After
 	 * enough of them, the mount asks to decide such creates by itself (delegation.h). */
 	atomic_uint exclusive_creates;
@@ -296,8 +299,8 @@ struct inodes {
 	size_t count;              /* The number of inodes in the hash table. */
 	struct inode_list changed; /* The dirty files. */
 	uint64_t numbered;
-	/* Counts the moves of directories in this table. Reading it needs no lock. */
-	_Atomic uint64_t moves;
+	/* The newest replayed_ns of any directory. Reading it needs no lock. */
+	_Atomic int64_t replayed_ns;
 	struct node_ids ids;
 	/* The slot of the node id table at which inodes_sweep continues its search for inodes to
 	 * prune. */
@@ -401,6 +404,9 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
  * The names may have been used again since, so no other inode is moved or removed. */
 void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 		      struct inode *parent2, const char *name2, uint64_t replaced);
+/* Returns whether inode_rename_dir has moved `n` or a directory above it since `since_ns`. A late
+ * replay can give `n` a path that belongs to another directory by then. */
+bool inode_is_replayed_since(struct inodes *t, const struct inode *n, int64_t since_ns);
 /* Sets renamed_ns of the directory with this name, if it has an inode. */
 void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns);
 /* Returns whether this mount has been renaming `n` or a directory above it after `since_ns`. */

@@ -81,7 +81,9 @@ void watch_file_lookup(struct request *rq, int error)
 				    (struct span){key, (size_t)size}, rq->inode->rev);
 	n->shape = PATH_WATCH;
 	n->below = base_len == 0;
-	n->checked = rq->number;
+	/* LOOKUP's check of the parent does not count if a replay has since changed its path. */
+	bool moved = inode_is_replayed_since(&fs->inodes, rq->inode, rq->arrived_ns);
+	n->checked = moved ? 0 : rq->number;
 	error = stat_watched(rq, n, 0, &st);
 	if (!error) {
 		n->mode = st.st_mode;

@@ -6,6 +6,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "base/clock.h"
 #include "fs/fuse/handle.h"
 #include "fs/inode/inode.h"
 #include "fs/sync/writeback.h"
@@ -127,6 +128,21 @@ static void two_directories_change_places(void **state)
 	assert_key(t, a, NULL, "b", t->root.ino);
 	assert_key(t, b, NULL, "a", t->root.ino);
 	assert_key(t, in, NULL, "b/in", 2);
+}
+
+static void a_replayed_move_is_noticed_also_after_the_way_back(void **state)
+{
+	struct inodes *t = *state;
+	struct inode *a = inode_dir(t, &t->root, "a", 2), *in = inode_dir(t, a, "in", 3),
+		     *other = inode_dir(t, &t->root, "other", 4);
+	int64_t before_ns = clock_mono_ns();
+	assert_false(inode_is_replayed_since(t, in, before_ns));
+	inode_rename_dir(t, &t->root, "a", 2, &t->root, "b", 0);
+	inode_rename_dir(t, &t->root, "b", 2, &t->root, "a", 0);
+	assert_key(t, in, NULL, "a/in", 2);
+	assert_true(inode_is_replayed_since(t, in, before_ns));
+	assert_false(inode_is_replayed_since(t, other, before_ns));
+	assert_false(inode_is_replayed_since(t, in, clock_mono_ns() + 1));
 }
 
 static void a_directory_that_was_replaced_elsewhere_keeps_its_path(void **state)
@@ -273,6 +289,7 @@ int main(void)
 		STORY(the_past_is_the_same_inode_until_the_kernel_forgets_it),
 		STORY(a_path_follows_the_directories_above),
 		STORY(two_directories_change_places),
+		STORY(a_replayed_move_is_noticed_also_after_the_way_back),
 		STORY(a_directory_that_was_replaced_elsewhere_keeps_its_path),
 		STORY(a_directory_that_was_removed_here_has_no_path),
 		STORY(a_file_has_a_place_until_it_is_published),
