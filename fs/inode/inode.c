@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fuse_lowlevel.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -788,6 +789,18 @@ void inode_created_name(struct inodes *t, const struct inode *n, const struct in
 		writer_raw(out, n->name, strlen(n->name) + 1);
 	}
 	pthread_mutex_unlock(&t->lock);
+}
+
+int inode_append_name(struct inodes *t, const struct inode *n, uint64_t dir_ino,
+		      char key[INODE_KEY_SIZE], size_t size)
+{
+	int result = -ENOENT;
+
+	pthread_mutex_lock(&t->lock);
+	if (n->parent && n->parent->ino == dir_ino)
+		result = (int)size + snprintf(key + size, INODE_KEY_SIZE - size, "/%s", n->name);
+	pthread_mutex_unlock(&t->lock);
+	return result > (int)MVCC_KEY_MAX ? -ENAMETOOLONG : result;
 }
 
 bool inode_mark_changed(struct inodes *t, struct inode *n)

@@ -434,6 +434,10 @@ bool inode_has_created(struct inodes *t, const struct inode *dir);
  * `out`. */
 void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir,
 			struct writer *out);
+/* Appends a slash and the name of the new file `n` to the `size` bytes in `key`. Returns the new
+ * size, -ENOENT if the file is no longer in the directory `dir_ino`, or -ENAMETOOLONG. */
+int inode_append_name(struct inodes *t, const struct inode *n, uint64_t dir_ino,
+		      char key[INODE_KEY_SIZE], size_t size);
 /* These add a file to the mount's list of dirty files, and remove it. The list holds a reference.
  * inode_mark_changed returns whether the list was empty before. */
 bool inode_mark_changed(struct inodes *t, struct inode *n);

@@ -301,6 +301,18 @@ static void resume_waiters(struct request *waiting, int error)
 	}
 }
 
+/* Like inode_key, for a new file. With -o inotify, a late replay can give the directory's inode an
+ * outdated path, or none. So the directory's path then comes from the store. */
+static int new_file_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir)
+{
+	int size = inode_key(&fs->inodes, n, NULL, key, dir);
+
+	if (!fs->config.inotify || *dir == 0 || *dir == MVCC_ROOT_INO)
+		return size;
+	int above = mvcc_key_of(fs->mvcc, *dir, key);
+	return above < 0 ? size : inode_append_name(&fs->inodes, n, *dir, key, (size_t)above);
+}
+
 /* Returns whether the store has a new file's parent directory at the path that this mount now knows
  * for it. */
 static bool has_directory(struct fs *fs, struct inode *n)
@@ -308,7 +320,7 @@ static bool has_directory(struct fs *fs, struct inode *n)
 	char key[INODE_KEY_SIZE];
 	uint64_t dir;
 	struct record r = {0};
-	int size = inode_key(&fs->inodes, n, NULL, key, &dir);
+	int size = new_file_key(fs, n, key, &dir);
 	const char *slash = size > 0 ? memrchr(key, '/', (size_t)size) : NULL;
 	const struct span above = {key, slash ? (size_t)(slash - key) : 0};
 	bool has = size > 0 && mvcc_get(fs->mvcc, above, 0, &r) == 0 && r.ino == dir;
@@ -507,7 +519,7 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->ino = n->ino;
 		fill_setter(&n->file.sent_attr, &c->rights);
 	} else {
-		int size = inode_key(&rq->fs->inodes, n, NULL, key, &c->dir_ino);
+		int size = new_file_key(rq->fs, n, key, &c->dir_ino);
 		if (size < 0)
 			return size;
 		c->key = (struct span){key, (size_t)size};

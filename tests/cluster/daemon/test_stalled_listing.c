@@ -179,6 +179,19 @@ static void stall_replay(struct cluster *c, int i)
 	assert_int_equal(mkdir(path("%s/stalled%d/sub", c->nodes[1].mount, i), 0755), 0);
 }
 
+/* Lets the replay go on after stall_replay(c, 0), and waits until it has caught up. */
+static void finish_replay(struct cluster *c)
+{
+	struct pollfd events = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
+
+	assert_true(inotify_add_watch(events.fd, path("%s/stalled1", c->nodes[0].mount),
+				      IN_CREATE) >= 0);
+	assert_int_equal(mkdir(path("%s/stalled1/last", c->nodes[1].mount), 0755), 0);
+	end_listing(&listings[0]);
+	assert_int_equal(poll(&events, 1, CLUSTER_WAIT_MS), 1);
+	close(events.fd);
+}
+
 static void rename_there(struct cluster *c, const char *from, const char *to)
 {
 	const char *there = c->nodes[1].mount;
@@ -244,20 +257,15 @@ static void create_before_replay(const char *name)
 {
 	struct cluster *c = cluster_with_replay();
 	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
-	struct pollfd events = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
 
 	assert_int_equal(mkdir(path("%s/other", here), 0777), 0);
-	assert_true(inotify_add_watch(events.fd, path("%s/stalled1", here), IN_CREATE) >= 0);
 	stall_replay(c, 0);
 	assert_int_equal(mkdir(path("%s/a", there), 0755), 0);
 	rename_there(c, "a", "other/b");
 	rename_there(c, "other/b", "other/c");
-	assert_int_equal(mkdir(path("%s/stalled1/last", there), 0755), 0);
 	int fd = open(path("%s/%s", here, name), O_WRONLY | O_CREAT | O_EXCL, 0644);
 	assert_int_equal(write(fd, "new", 3), 3);
-	end_listing(&listings[0]);
-	assert_int_equal(poll(&events, 1, CLUSTER_WAIT_MS), 1);
-	close(events.fd);
+	finish_replay(c);
 	assert_int_equal(close(fd), 0);
 	assert_true(file_is(path("%s/%s", there, name), "new"));
 }
@@ -274,6 +282,100 @@ static void a_late_replay_replaces_no_new_file(void **state)
 	create_before_replay("other/b");
 }
 
+static bool exists(void *name)
+{
+	return access(name, F_OK) == 0;
+}
+
+/* Creates "a/sub/f" after another machine has moved "a" to "b" and back, and closes the file when
+ * only the first move has been replayed. Another directory is at "b/sub" by then. */
+static void close_between_replays(int flags, const char *text)
+{
+	struct cluster *c = cluster_with_replay();
+	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	char name[PATH_MAX];
+
+	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
+	assert_int_equal(mkdir(path("%s/a/sub", here), 0755), 0);
+	stall_replay(c, 0);
+	rename_there(c, "a", "b");
+	stall_replay(c, 1);
+	rename_there(c, "b", "a");
+	assert_int_equal(mkdir(path("%s/b", there), 0755), 0);
+	assert_int_equal(mkdir(path("%s/b/sub", there), 0755), 0);
+	int held = open(path("%s/a", here), O_RDONLY);
+	int fd = open(path("%s/a/sub/f", here), O_WRONLY | O_CREAT | flags, 0644);
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+	end_listing(&listings[0]);
+	assert_true(wait_until(is_named_b, &held, CLUSTER_WAIT_MS));
+	close(held);
+	assert_int_equal(close(fd), 0);
+	snprintf(name, sizeof(name), "%s/a/sub/f", there);
+	assert_true(wait_until(exists, name, CLUSTER_WAIT_MS));
+	assert_true(file_is(name, text));
+	assert_int_equal(try_open(path("%s/b/sub/f", there), O_RDONLY), -ENOENT);
+}
+
+static void a_new_file_is_published_between_two_late_replays(void **state)
+{
+	(void)state;
+	close_between_replays(0, "new");
+}
+
+/* The close of an empty file does not wait for the outcome, so it could not report a loss. */
+static void an_empty_new_file_is_published_between_two_late_replays(void **state)
+{
+	(void)state;
+	close_between_replays(0, "");
+}
+
+static void a_reserved_name_is_published_between_two_late_replays(void **state)
+{
+	(void)state;
+	close_between_replays(O_EXCL, "new");
+}
+
+/* A move into a directory that has been replaced since is replayed as a removal. */
+static void a_new_file_outlasts_the_replayed_removal_of_its_directory(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_replay();
+	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+
+	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
+	assert_int_equal(mkdir(path("%s/x", here), 0755), 0);
+	stall_replay(c, 0);
+	rename_there(c, "a", "x/a");
+	rename_there(c, "x/a", "a");
+	assert_int_equal(rmdir(path("%s/x", there)), 0);
+	assert_int_equal(mkdir(path("%s/x", there), 0755), 0);
+	int held = open(path("%s/x", here), O_RDONLY);
+	int fd = open(path("%s/a/f", here), O_WRONLY | O_CREAT, 0644);
+	assert_int_equal(write(fd, "new", 3), 3);
+	finish_replay(c);
+	close(held);
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(path("%s/a/f", there), "new"));
+}
+
+/* This mount's own rename is not replayed, so no later replay corrects the directory's path. */
+static void a_new_file_is_published_after_this_mount_undid_a_move(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_replay();
+	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+
+	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
+	stall_replay(c, 0);
+	rename_there(c, "a", "b");
+	assert_int_equal(rename(path("%s/b", here), path("%s/a", here)), 0);
+	int fd = open(path("%s/a/f", here), O_WRONLY | O_CREAT, 0644);
+	assert_int_equal(write(fd, "new", 3), 3);
+	finish_replay(c);
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(path("%s/a/f", there), "new"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -283,6 +385,16 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_late_replay_moves_no_new_file, teardown),
 		cmocka_unit_test_teardown(a_late_replay_replaces_no_new_file, teardown),
+		cmocka_unit_test_teardown(a_new_file_is_published_between_two_late_replays,
+					  teardown),
+		cmocka_unit_test_teardown(an_empty_new_file_is_published_between_two_late_replays,
+					  teardown),
+		cmocka_unit_test_teardown(a_reserved_name_is_published_between_two_late_replays,
+					  teardown),
+		cmocka_unit_test_teardown(a_new_file_outlasts_the_replayed_removal_of_its_directory,
+					  teardown),
+		cmocka_unit_test_teardown(a_new_file_is_published_after_this_mount_undid_a_move,
+					  teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
