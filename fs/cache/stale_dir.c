@@ -157,6 +157,16 @@ static int walk_to_missing(struct walk *w)
 	return error ? error : -ESTALE;
 }
 
+/* Returns whether a replay for inotify has ever moved rq->inode, and the directory has rq->name. A
+ * late replay can give the inode a path that the caller never used. */
+static bool is_in_replayed_dir(struct walk *w)
+{
+	const struct request *rq = w->rq;
+
+	return inode_is_replayed_since(&rq->fs->inodes, rq->inode, 1) && walk_to_moved(w) == 0 &&
+	       walk_step(w, rq->name, strlen(rq->name)) == 0;
+}
+
 int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out)
 {
 	struct walk w;
@@ -172,6 +182,8 @@ int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out
 		error = walk_to_moved(&w);
 		if (!error)
 			error = walk_step(&w, rq->name, strlen(rq->name));
+	} else if (error != -ESTALE && is_in_replayed_dir(&w)) {
+		error = -ESTALE;
 	}
 	return walk_end(&w, error ? error : -ESTALE, out);
 }

@@ -376,6 +376,50 @@ static void a_new_file_is_published_after_this_mount_undid_a_move(void **state)
 	assert_true(file_is(path("%s/a/f", there), "new"));
 }
 
+/* Looks "f" up in the directory *fd. Returns NULL if the answer is that the file is missing. */
+static void *find_file(void *fd)
+{
+	pthread_setname_np(pthread_self(), "finder");
+	return faccessat(*(int *)fd, "f", F_OK, 0) == 0 || errno != ENOENT ? fd : NULL;
+}
+
+static bool finder_waits(void *pid)
+{
+	return has_thread(pid, "(finder) S");
+}
+
+/* The replay moves "a" while a lookup in it waits for a majority. The descriptor stands for a call
+ * by path that has just passed "a". The kernel repeats such a call after ESTALE. */
+static void a_late_replay_makes_no_file_look_missing(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_replay();
+	const char *here = c->nodes[0].mount;
+	int self = getpid();
+	pthread_t thread;
+	struct stat st;
+	void *found;
+
+	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
+	assert_int_equal(file_write(path("%s/a/f", here), "old"), 0);
+	stall_replay(c, 0);
+	rename_there(c, "a", "b");
+	stall_replay(c, 1);
+	rename_there(c, "b", "a");
+	int held = open(path("%s/a", here), O_RDONLY);
+	assert_int_equal(fstat(held, &st), 0);
+	node_stop(c, 1);
+	assert_int_equal(pthread_create(&thread, NULL, find_file, &held), 0);
+	bool waits = wait_until(finder_waits, &self, CLUSTER_WAIT_MS);
+	end_listing(&listings[0]);
+	bool moved = wait_until(is_named_b, &held, CLUSTER_WAIT_MS);
+	node_continue(c, 1);
+	assert_int_equal(pthread_join(thread, &found), 0);
+	close(held);
+	assert_true(waits && moved);
+	assert_non_null(found);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -395,6 +439,7 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_new_file_is_published_after_this_mount_undid_a_move,
 					  teardown),
+		cmocka_unit_test_teardown(a_late_replay_makes_no_file_look_missing, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
