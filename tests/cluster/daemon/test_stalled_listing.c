@@ -13,6 +13,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/fsuid.h>
@@ -208,13 +209,21 @@ static bool is_named_b(void *fd)
 	       strcmp(strrchr(target, '/'), "/b") == 0;
 }
 
+static atomic_int key_attempts;
+
+static bool is_looking_for_key(void *unused)
+{
+	(void)unused;
+	return key_attempts > 1;
+}
+
 /* Tries to open "key" in the directory *fd as a user. Returns NULL if that never works. */
 static void *look_for_key(void *fd)
 {
 	int key = -1;
 
 	setfsuid(NOBODY);
-	for (int i = 0; i < 20000 && key < 0; i++)
+	while (key < 0 && ++key_attempts <= 20000)
 		key = openat(*(int *)fd, "key", O_RDONLY);
 	return close(key) == 0 ? fd : NULL;
 }
@@ -243,7 +252,7 @@ static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
 	nanosleep(&(struct timespec){PERMISSION_SETTLE_NS / 1000000000, 500000000}, NULL);
 	assert_int_equal(openat(held, "key", O_RDONLY), -1);
 	assert_int_equal(pthread_create(&thread, NULL, look_for_key, &held), 0);
-	nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+	assert_true(wait_until(is_looking_for_key, NULL, CLUSTER_WAIT_MS));
 	end_listing(&listings[0]);
 	assert_int_equal(pthread_join(thread, &found), 0);
 	assert_true(wait_until(is_named_b, &held, CLUSTER_WAIT_MS));
