@@ -496,7 +496,9 @@ static struct inode *created_at(struct request *rq, struct inode *parent, const 
 	return hidden ? NULL : n;
 }
 
-/* Returns the new or dirty file with this name, with a reference, or NULL. */
+/* Returns the new or dirty file with this name, with a reference, or NULL. A file of another
+ * directory that has taken the path of `parent` does not count. The caller may have no right to
+ * publish that file's unfinished writes. */
 static struct inode *changed_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct fs *fs = rq->fs;
@@ -505,7 +507,9 @@ static struct inode *changed_at(struct request *rq, struct inode *parent, const 
 
 	if (n)
 		return n;
-	size_t count = inodes_of(t, ino_at(fs, parent, name), &found);
+	struct record r = {0};
+	size_t count = entry_get(fs, parent, name, &r) == 0 ? inodes_of(t, r.ino, &found) : 0;
+	record_done(&r);
 	n = NULL;
 	for (size_t i = 0; i < count; i++) {
 		pthread_mutex_lock(&found[i]->file.lock);

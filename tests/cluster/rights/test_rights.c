@@ -1055,6 +1055,32 @@ static void a_moved_directory_shows_no_special_name_of_the_directory_at_its_path
 	equal(posix_mode(there("shadow")), 0600);
 }
 
+/* Alice's rename reaches the daemon, because it is taken for a retry. */
+static void a_rename_publishes_no_file_of_the_directory_that_takes_its_path(void)
+{
+	works(mkdir(there("d"), 0777));
+	works(mkdir(there("closed"), 0700));
+	put_there("d/f", "bait", ALICE, 0644);
+	put_there("d/g", "bait", ALICE, 0644);
+	put_there("closed/f", "old", 0, 0600);
+	int writer = (int)works(open(here("closed/f"), O_WRONLY));
+	works(write(writer, "n", 1));
+	for (int exchanges = 0; exchanges < 2; exchanges++) {
+		as_alice();
+		int fd = open_after_estale("d");
+		posix_as_root();
+		exchange_there("d", "closed");
+		as_alice();
+		refused(ESTALE, exchanges ? renameat2(fd, "g", fd, "f", RENAME_EXCHANGE)
+					  : renameat(fd, "f", fd, "g"));
+		expect_there("d/f", "old", 0, 0600);
+		exchange_there("d", "closed");
+	}
+	works(write(writer, "ew", 2));
+	works(close(writer));
+	expect_there("closed/f", "new", 0, 0600);
+}
+
 static void a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path(void)
 {
 	const char *names[] = {"public", "private", "missing"};
@@ -1260,6 +1286,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_call_that_is_taken_for_a_retry_enters_no_directory_that_users_can_write),
 	TEST(a_removed_directory_shows_no_name_of_the_directory_at_its_path),
 	TEST(a_moved_directory_shows_no_special_name_of_the_directory_at_its_path),
+	TEST(a_rename_publishes_no_file_of_the_directory_that_takes_its_path),
 	TEST(a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path),
 	TEST(no_file_is_created_below_a_removed_directory),
 	TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
