@@ -197,8 +197,8 @@ static void readdir_now(struct request *rq, int error)
 	if (!error && (rq->offset == 0 || !d->filled))
 		error = directory_fill(rq->fs, d);
 	/* A listing includes the files' attributes only if the caller may search the directory, as
-	 * a LOOKUP would require. */
-	if (rq->fs->config.stat_cached && rq->inode->kind == INODE_DIR &&
+	 * a LOOKUP would require. They are read by path, so the directory must not be stale. */
+	if (rq->flags && rq->inode->kind == INODE_DIR &&
 	    permission_check_found(rq, rq->inode, mvcc_revision(rq->fs->mvcc)) != 0)
 		rq->names_only = true;
 	if (!error)

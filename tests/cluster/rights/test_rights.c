@@ -26,6 +26,7 @@
 #define FDS_MAX 256
 
 static struct cluster *cluster;
+static bool serial;
 static int number; /* the number of the running test, which names its directory */
 static bool was_open[FDS_MAX];
 
@@ -578,6 +579,8 @@ static void an_outsiders_truncation_of_an_empty_file_takes_setgid_away(void)
 static int open_after_estale(const char *name)
 {
 	works(mkdir(there("removed"), 0777));
+	if (serial)
+		cluster_agree(cluster);
 	int removed = (int)works(open(here("removed"), O_RDONLY));
 	works(rmdir(there("removed")));
 	refused(ESTALE, fchmod(removed, 0700));
@@ -1081,6 +1084,34 @@ static void a_rename_publishes_no_file_of_the_directory_that_takes_its_path(void
 	expect_there("closed/f", "new", 0, 0600);
 }
 
+/* The kernel uses READDIRPLUS at offset 0, and after a lookup in the directory. The listing starts
+ * at "..", so that only its second part can make the kernel cache the name "f". */
+static void a_listing_leads_to_no_file_of_the_directory_that_takes_its_path(void)
+{
+	struct dirent64 entry;
+	const size_t dots_size = 24;
+
+	works(mkdir(there("d"), 0755));
+	works(mkdir(there("closed"), 0700));
+	put_there("d/f", "public", 0, 0644);
+	put_there("d/other", "public", 0, 0644);
+	cluster_agree(cluster);
+	as_alice();
+	int listing = (int)works(openat(open_after_estale("d"), ".", O_RDONLY));
+	works(lseek(listing, 1, SEEK_SET));
+	works(getdents64(listing, &entry, dots_size));
+	works(openat(listing, "other", O_PATH));
+	open_after_estale("d");
+	posix_as_root();
+	exchange_there("d", "closed");
+	works(rename(there("closed/f"), there("d/f")));
+	put_there("d/f", "secret", 0, 0644);
+	cluster_agree(cluster);
+	as_alice();
+	works(getdents64(listing, &entry, sizeof(entry)));
+	equal(openat(listing, "f", O_RDONLY), -1);
+}
+
 static void a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path(void)
 {
 	const char *names[] = {"public", "private", "missing"};
@@ -1209,7 +1240,8 @@ static void run_on_two(void **state)
 	const struct posix_rule *rule = *state;
 
 	if (!cluster)
-		cluster = cluster_up(2, "allow_other,publish_idle=0,timeout=30s");
+		cluster = cluster_up(2, path("%sallow_other,publish_idle=0,timeout=30s",
+					     serial ? "consistency=serial," : ""));
 	posix_start();
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
@@ -1295,7 +1327,21 @@ static const struct CMUnitTest tests[] = {
 	TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
 };
 
+static const struct CMUnitTest serial_tests[] = {
+	TEST(a_listing_leads_to_no_file_of_the_directory_that_takes_its_path),
+};
+
+static int use_serial_mounts(void **state)
+{
+	(void)state;
+	cluster = NULL;
+	serial = true;
+	return 0;
+}
+
 int main(void)
 {
-	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
+	int failed = cmocka_run_group_tests(tests, NULL, cluster_teardown);
+
+	return failed + cmocka_run_group_tests(serial_tests, use_serial_mounts, cluster_teardown);
 }
