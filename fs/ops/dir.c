@@ -134,16 +134,13 @@ static size_t add_plus_entry(struct request *rq, char *at, size_t left, const ch
 {
 	struct fs *fs = rq->fs;
 	struct fuse_entry_param e = {.attr = *st};
-	char key[INODE_KEY_SIZE];
 	struct record r = {0};
 	struct inode *n = NULL;
 	bool plain = rq->names_only || rq->inode->kind != INODE_DIR || strcmp(name, ".") == 0 ||
 		     strcmp(name, "..") == 0;
-	int size = plain ? -1 : inode_key(&fs->inodes, rq->inode, name, key, NULL);
 	uint64_t revision = mvcc_revision(fs->mvcc);
 
-	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
-	    attr_ino(r.ino, 0) == st->st_ino) {
+	if (!plain && entry_get(fs, rq->inode, name, &r) == 0 && attr_ino(r.ino, 0) == st->st_ino) {
 		n = entry_live(rq, name, &r, &e.attr);
 		permission_follow_since(fs, n, r.key, revision);
 		double seconds = cached_name_bind(rq, name, &n) ? ENTRY_NAME_SECONDS
@@ -197,8 +194,8 @@ static void readdir_now(struct request *rq, int error)
 	if (!error && (rq->offset == 0 || !d->filled))
 		error = directory_fill(rq->fs, d);
 	/* A listing includes the files' attributes only if the caller may search the directory, as
-	 * a LOOKUP would require. They are read by path, so the directory must not be stale. */
-	if (rq->flags && rq->inode->kind == INODE_DIR &&
+	 * a LOOKUP would require. */
+	if (rq->fs->config.stat_cached && rq->inode->kind == INODE_DIR &&
 	    permission_check_found(rq, rq->inode, mvcc_revision(rq->fs->mvcc)) != 0)
 		rq->names_only = true;
 	if (!error)
