@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -56,6 +57,7 @@ static void close_all(int fds[3])
 
 struct waiter {
 	pthread_t thread;
+	_Atomic pid_t tid;
 	int fd;
 	int command; /* the fcntl(2) command, or 0 for flock(2) */
 	off_t start;
@@ -70,6 +72,7 @@ static _Atomic int granted_so_far;
 static void *wait_for_lock(void *ctx)
 {
 	struct waiter *w = ctx;
+	w->tid = gettid();
 	w->result = w->command ? range(w->fd, w->command, F_WRLCK, w->start, w->size)
 			       : whole(w->fd, LOCK_EX);
 	w->at = now_seconds();
@@ -741,6 +744,17 @@ static void a_killed_process_has_no_fcntl_lock_once_it_has_ended(void **state)
 	close_all(fds);
 }
 
+/* Returns whether the waiter is blocked in flock(2), or has returned from it. */
+static bool has_asked(void *ctx)
+{
+	struct waiter *w = ctx;
+	char call[256];
+
+	return w->order ||
+	       (file_read(path("/proc/self/task/%d/syscall", w->tid), call, sizeof(call)) > 0 &&
+		strtol(call, NULL, 10) == SYS_flock);
+}
+
 /* The first request is granted after its timeout, and the mount then releases that lock. */
 static void a_lock_that_is_requested_again_after_a_timeout_is_kept(void **state)
 {
@@ -756,6 +770,7 @@ static void a_lock_that_is_requested_again_after_a_timeout_is_kept(void **state)
 	node_stop(c, third);
 	assert_int_equal(whole(fds[here], LOCK_EX), -ETIMEDOUT);
 	waiter_start(&again, fds[here], false);
+	assert_true(wait_until(has_asked, &again, CLUSTER_WAIT_MS));
 	node_continue(c, there);
 	node_continue(c, third);
 	waiter_join(&again);

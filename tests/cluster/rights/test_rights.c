@@ -851,6 +851,28 @@ static void a_closed_directory_is_closed_at_once_on_other_machines(void)
 	}
 }
 
+/* The descriptor stands for a call by path, which the kernel has let pass "a" by its old mode. The
+ * daemon checks ancestors only for a while after a change, so a late open says nothing. */
+static void a_call_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+{
+	works(mkdir(there("a"), 0755));
+	works(mkdir(there("a/b"), 0755));
+	put_there("a/b/f", "1", 0, 0644);
+	int below = (int)works(open(here("a/b"), O_PATH)), result = 0;
+	bool in_time = false;
+	for (int i = 0; i < 20 && !in_time; i++) {
+		works(chmod(here("a"), 0755));
+		double began = now_seconds();
+		works(chmod(there("a"), 0700));
+		as_alice();
+		result = openat(below, "f", O_RDONLY) < 0 ? -errno : 0;
+		in_time = now_seconds() - began < PERMISSION_SETTLE_NS / 1e9;
+		posix_as_root();
+	}
+	equal(in_time, true);
+	equal(result, -EACCES);
+}
+
 static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 {
 	works(mkdir(there("app"), 0755));
@@ -1307,6 +1329,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_new_file_has_the_default_acl_of_its_creation),
 	TEST(a_chmod_of_the_top_directory_arrives),
 	TEST(a_closed_directory_is_closed_at_once_on_other_machines),
+	TEST(a_call_that_has_passed_a_directory_is_refused_when_that_is_closed),
 	TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
 	TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
 	TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
