@@ -30,8 +30,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -58,9 +56,8 @@ static void save_libfuse_message(enum fuse_log_level level, const char *format, 
 
 static void report_mount_ready(struct fs *fs)
 {
-	if (fs->config.ready && !fs->ready_told)
+	if (fs->config.ready)
 		fs->config.ready(fs->config.ready_ctx);
-	fs->ready_told = true;
 }
 
 static void root_claimed(struct request *rq, int error)
@@ -99,6 +96,43 @@ static void claim_root(struct fs *fs)
 	request_submit(rq, &c, root_claimed);
 }
 
+static void begin_serving(void *ctx)
+{
+	struct fs *fs = ctx;
+
+	if (should_claim_root(fs))
+		claim_root(fs);
+	else
+		report_mount_ready(fs);
+}
+
+/* Returns all features that the mount asks for. The defaults of libfuse differ between its
+ * versions, so none of them is kept. */
+static uint32_t wanted_features(const struct fs *fs)
+{
+	/* An inode represents one version of a file, so the kernel may cache pages and symlink
+	 * targets for the inode's lifetime. */
+	uint32_t want = FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_CACHE_SYMLINKS;
+
+	if (fs->plain.setlk)
+		want |= FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
+	/* The store decides whether the umask or a default ACL applies to a new file. */
+	want |= FUSE_CAP_DONT_MASK | (fs->config.acl ? FUSE_CAP_POSIX_ACL : 0);
+	/* A thread gets one O_DIRECT or readahead request at a time. Otherwise one thread could
+	 * queue max_background reads, and all other users would wait behind them. A mount for one
+	 * user keeps readahead in the background, which is much faster for large files. */
+	if (!fs->config.allow_other)
+		want |= FUSE_CAP_ASYNC_READ;
+	/* READDIRPLUS saves lookups only if the kernel caches names, which a linearizable mount
+	 * allows only with stat=cached. With that option every listing uses READDIRPLUS, and so
+	 * refreshes all cached names of the directory. */
+	if (fs->config.stat_cached)
+		want |= FUSE_CAP_READDIRPLUS;
+	else if (!fs->config.linearizable)
+		want |= FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO;
+	return want;
+}
+
 static void op_init(void *userdata, struct fuse_conn_info *conn)
 {
 	struct fs *fs = userdata;
@@ -114,35 +148,8 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	 * must be queued before close(2) returns. */
 	conn->max_background = UINT16_MAX;
 	conn->max_read = fs->config.max_read;
-	/* An inode represents one version of a file, so the kernel may cache pages and symlink
-	 * targets for the inode's lifetime. */
-	conn->want |= conn->capable & (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_CACHE_SYMLINKS);
-	if (fs->plain.setlk)
-		conn->want |= conn->capable & (FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS);
-	/* The store decides whether the umask or a default ACL applies to a new file. */
-	conn->want |=
-		conn->capable & (FUSE_CAP_DONT_MASK | (fs->config.acl ? FUSE_CAP_POSIX_ACL : 0));
+	conn->want = conn->capable & wanted_features(fs);
 	fs->config.acl = conn->want & FUSE_CAP_POSIX_ACL;
-	conn->want &=
-		~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE |
-			    FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE);
-	/* A thread gets one O_DIRECT or readahead request at a time. Otherwise one thread could
-	 * queue max_background reads, and all other users would wait behind them. A mount for one
-	 * user keeps readahead in the background, which is much faster for large files. */
-	conn->want &= ~(unsigned)FUSE_CAP_ASYNC_DIO;
-	if (fs->config.allow_other)
-		conn->want &= ~(unsigned)FUSE_CAP_ASYNC_READ;
-	/* READDIRPLUS saves lookups only if the kernel caches names, which a linearizable mount
-	 * allows only with stat=cached. With that option every listing uses READDIRPLUS, and so
-	 * refreshes all cached names of the directory. */
-	if (fs->config.stat_cached)
-		conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO;
-	else if (fs->config.linearizable)
-		conn->want &= ~(unsigned)(FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO);
-	if (should_claim_root(fs))
-		claim_root(fs);
-	else
-		report_mount_ready(fs);
 }
 
 static const struct fuse_lowlevel_ops operations = {
@@ -251,18 +258,37 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
 	else if (fusermount(fs->session, fs->config.mountpoint, libfuse_message,
 			    sizeof(libfuse_message)) != 0)
 		error = -ENODEV;
-	if (!error)
-		error = connection_open(fs);
 	if (error)
 		snprintf(why, why_size, "cannot mount on %s: %s%s", fs->config.mountpoint,
 			 libfuse_message[0] ? libfuse_message
 					    : "is /dev/fuse there, and may this user mount?",
 			 context_advice(&fs->config));
-	else
-		fs->mounted = true;
-	if (fs->mounted && !mountpoint_device(fs->config.mountpoint, &fs->device))
+	else if (!mountpoint_device(fs->config.mountpoint, &fs->device))
 		log_warn("/proc/self/mountinfo does not show %s", fs->config.mountpoint);
 	return error;
+}
+
+/* Returns whether the mount point still shows this mount. After a lazy unmount, another file system
+ * may be there. Without the mount table, only the connection can tell. */
+static bool is_at_mountpoint(struct fs *fs, bool connected)
+{
+	dev_t seen;
+
+	if (!fs->device)
+		return connected;
+	return mountpoint_device(fs->config.mountpoint, &seen) && seen == fs->device;
+}
+
+/* Ends the connection, and detaches the mount. libfuse is not asked to do this. It would unmount
+ * another file system at the mount point, and would leave the dead mount of an aborted connection.
+ */
+static void detach_mount(struct fs *fs)
+{
+	bool connected = connection_is_open(fs);
+
+	connection_close(fs);
+	if (!fs->keeps_mountpoint && is_at_mountpoint(fs, connected))
+		mountpoint_clear(fs->config.mountpoint);
 }
 
 static int start_threads(struct fs *fs)
@@ -274,6 +300,21 @@ static int start_threads(struct fs *fs)
 	if (!error)
 		error = offload_start(fs);
 	return error ? error : revalidate_start(fs);
+}
+
+/* Prepares a new mount for its workers. If that fails, the mount is detached. */
+static int start_mount(struct fs *fs, char *why, size_t why_size)
+{
+	int error = connection_open(fs);
+
+	if (error)
+		snprintf(why, why_size, "cannot answer the kernel's first FUSE request: %s",
+			 libfuse_message[0] ? libfuse_message : strerror(-error));
+	else if ((error = start_threads(fs)))
+		snprintf(why, why_size, "cannot start a thread: %s", strerror(-error));
+	if (error)
+		detach_mount(fs);
+	return error;
 }
 
 static void begin_inotify(struct fs *fs)
@@ -299,6 +340,7 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 		abort();
 	fs->store = s;
 	fs->repeater = -1;
+	fs->broken_pipe = -1;
 	fs->mvcc = store_mvcc(s);
 	fs->settings = store_settings(s);
 	fs->config = *config;
@@ -323,8 +365,8 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	pthread_condattr_destroy(&monotonic);
 	lock_waits_begin(fs);
 	int error = mount_session(fs, why, why_size);
-	if (!error && (error = start_threads(fs)))
-		snprintf(why, why_size, "cannot start a thread: %s", strerror(-error));
+	if (!error)
+		error = start_mount(fs, why, why_size);
 	if (error) {
 		fs_free(fs);
 		return error;
@@ -354,15 +396,18 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGUSR1, SIG_IGN);
 	held_save_start(fs);
-	int error = workers_serve(fs->session, fs->config.max_threads, end_fd, &fs->holds);
+	int error = workers_serve(&(struct workers_config){.session = fs->session,
+							   .count = fs->config.max_threads,
+							   .end_fd = end_fd,
+							   .ordered = &fs->holds,
+							   .started = begin_serving,
+							   .ctx = fs});
 	held_save_stop(fs);
 	if (read(end_fd, &told, sizeof(told)) > 0)
 		log_info("signal %u: ending", told.ssi_signo);
 	else
 		log_info("unmounted, or cut off from the kernel: ending");
 	close(end_fd);
-	if (fs->init_error)
-		return fs->init_error;
 	/* ECONNABORTED is a normal end: the kernel closed the connection while a worker was reading
 	 * a request. */
 	return error < 0 && error != -ECONNABORTED ? error : 0;
@@ -378,45 +423,6 @@ static bool wait_idle(struct fs *fs, const struct timespec *until)
 	bool idle = fs->in_flight == 0;
 	pthread_mutex_unlock(&fs->idle_lock);
 	return idle;
-}
-
-/* Returns whether the kernel has closed the FUSE connection, by an unmount or an abort. */
-static bool kernel_has_disconnected(struct fs *fs)
-{
-	struct pollfd connection = {.fd = fuse_session_fd(fs->session)};
-
-	return poll(&connection, 1, 0) == 1 && (connection.revents & POLLERR);
-}
-
-static bool is_at_mountpoint(const struct fs *fs)
-{
-	dev_t seen;
-
-	return mountpoint_device(fs->config.mountpoint, &seen) && seen == fs->device;
-}
-
-/* Closes the FUSE connection without unmounting, which fails all system calls that wait on it. */
-static void close_fuse_device(struct fs *fs)
-{
-	int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
-
-	if (null_fd < 0)
-		return;
-	dup3(null_fd, fuse_session_fd(fs->session), O_CLOEXEC);
-	close(null_fd);
-}
-
-/* Unmounts, and works around two habits of libfuse. libfuse unmounts whatever is at the mount
- * point, which after a lazy unmount may be another file system. It also unmounts nothing once the
- * connection is closed, although an abort leaves a dead mount behind. */
-static void detach_mount(struct fs *fs)
-{
-	if (fs->mounted && (!fs->device || kernel_has_disconnected(fs) || is_at_mountpoint(fs)))
-		fuse_session_unmount(fs->session);
-	else
-		close_fuse_device(fs);
-	if (fs->mounted && is_at_mountpoint(fs))
-		mountpoint_clear(fs->config.mountpoint);
 }
 
 void fs_keep_mountpoint(struct fs *fs)
@@ -442,12 +448,7 @@ void fs_unmount(struct fs *fs)
 		wait_idle(fs, &until);
 	}
 	lock_lease_end(fs->lock_lease, &until);
-	connection_close(fs);
-	if (fs->keeps_mountpoint)
-		close_fuse_device(fs);
-	else
-		detach_mount(fs);
-	fs->mounted = false;
+	detach_mount(fs);
 }
 
 void fs_free(struct fs *fs)
@@ -466,7 +467,7 @@ void fs_free(struct fs *fs)
 	page_inval_end(fs);
 	assert(fs->in_flight == 0);
 	if (fs->session)
-		fuse_session_destroy(fs->session);
+		connection_free(fs);
 	inotify_end(fs->inotify);
 	own_revisions_free(fs->own_revisions);
 	fuse_set_log_func(NULL);

@@ -1,8 +1,11 @@
 /* The helper process that aborts the FUSE connection when the daemon is killed. */
 #include "cmd/tallyfs/abort_helper.h"
 
+#include "fs/fs.h"
+
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -69,8 +72,9 @@ static void rename_process(int argc, char **argv)
 	snprintf(argv[0], (size_t)(end - argv[0]) + 1, "%s", NAME);
 }
 
-static _Noreturn void abort_helper_main(int daemon)
+static _Noreturn void abort_helper_main(int daemon, const char *unmount)
 {
+	char real[PATH_MAX];
 	sigset_t signals;
 	dev_t device;
 
@@ -79,6 +83,8 @@ static _Noreturn void abort_helper_main(int daemon)
 	 */
 	sigfillset(&signals);
 	sigprocmask(SIG_BLOCK, &signals, NULL);
+	/* A SIGKILL to the daemon's process group must not reach the helper either. */
+	setpgid(0, 0);
 	prctl(PR_SET_PDEATHSIG, parent_death_signal());
 	dup2(daemon, STDIN_FILENO);
 	if (close_range(STDIN_FILENO + 1, ~0u, 0) != 0 || chdir("/") != 0)
@@ -93,12 +99,14 @@ static _Noreturn void abort_helper_main(int daemon)
 	sigaddset(&signals, parent_death_signal());
 	while (sigwaitinfo(&signals, NULL) < 0 && errno == EINTR)
 		;
-	if (fd >= 0 && write(fd, "1", 1) != 1)
-		_exit(1);
-	_exit(0);
+	bool failed = fd >= 0 && write(fd, "1", 1) != 1;
+	/* This check detaches only a dead mount, so it spares the mount of the next daemon. */
+	if (unmount)
+		mountpoint_check(unmount, real, NULL, 0);
+	_exit(failed);
 }
 
-void abort_helper_start(struct abort_helper *g, int argc, char **argv)
+void abort_helper_start(struct abort_helper *g, const char *unmount, int argc, char **argv)
 {
 	int ends[2];
 	char ready;
@@ -109,7 +117,7 @@ void abort_helper_start(struct abort_helper *g, int argc, char **argv)
 	pid_t child = fork();
 	if (child == 0) {
 		rename_process(argc, argv);
-		abort_helper_main(ends[1]);
+		abort_helper_main(ends[1], unmount);
 	}
 	close(ends[1]);
 	if (child < 0) {

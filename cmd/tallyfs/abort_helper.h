@@ -9,6 +9,9 @@
  * The helper holds only the abort file of the connection in fusectl. It writes to this file when
  * the kernel signals that the daemon's main thread has died. Its process name is tally-guard, so
  * that `killall tallyfs` does not kill it.
+ *
+ * With the option auto_unmount, the helper then detaches the dead mount. fusermount3 would do that
+ * only if it wins a race (findings/fusermount-auto-unmount-order.sh).
  */
 #ifndef TALLY_CMD_TALLYFS_ABORT_HELPER_H
 #define TALLY_CMD_TALLYFS_ABORT_HELPER_H
@@ -23,9 +26,9 @@ struct abort_helper {
 /*
  * Forks the helper, and waits until it is ready. Call this from the main thread, before other
  * threads exist. The helper overwrites its copy of argv with its name. If the fork fails, the
- * daemon runs without a helper.
+ * daemon runs without a helper. `unmount` is the mount point to detach after a death, or NULL.
  */
-void abort_helper_start(struct abort_helper *g, int argc, char **argv);
+void abort_helper_start(struct abort_helper *g, const char *unmount, int argc, char **argv);
 /* Tells the helper the device number of the mount to abort. Call this once. */
 void abort_helper_watch(struct abort_helper *g, dev_t device);
 /* Kills and reaps the helper, when the daemon exits normally. */

@@ -89,6 +89,7 @@ static const char usage[] =
 	"files (@)\n"
 	"  inotify                           changes of other machines raise inotify events here\n"
 	"  nomount                           run a node without a file system\n"
+	"  auto_unmount                      leave no dead mount if the daemon is killed\n"
 	"  noacl                             ignore POSIX ACLs on this mount\n"
 	"  allow_suid, allow_dev             lift the default nosuid, nodev\n"
 	"  max_threads=N                     threads that take requests (4)\n"
@@ -646,6 +647,13 @@ static void daemon_reset(struct daemon *d)
 	memset(&d->http, 0, sizeof(d->http));
 }
 
+static void daemon_start_helper(struct daemon *d, int argc, char **argv)
+{
+	if (!d->options.nomount)
+		abort_helper_start(&d->abort_helper, d->options.auto_unmount ? d->mountpoint : NULL,
+				   argc, argv);
+}
+
 static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **argv)
 {
 	for (;;) {
@@ -665,8 +673,7 @@ static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **a
 		}
 		log_info("starting again");
 		daemon_reset(d);
-		if (!d->options.nomount)
-			abort_helper_start(&d->abort_helper, argc, argv);
+		daemon_start_helper(d, argc, argv);
 	}
 }
 
@@ -714,8 +721,7 @@ int main(int argc, char **argv)
 	if (!d.options.nomount)
 		hidden_files_warn(d.mountpoint);
 	daemonize_start(&d.background, d.options.foreground, cache_control_dentries, &d);
-	if (!d.options.nomount)
-		abort_helper_start(&d.abort_helper, argc, argv);
+	daemon_start_helper(&d, argc, argv);
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
 		  !d.options.foreground);
 	warn_hidden_loopback("client", d.options.client);

@@ -25,6 +25,9 @@ struct options {
 	 * True for `mount -o remount`. Only ro, rw and the generic mount options then take effect.
 	 */
 	bool remount;
+	/* True if user_id= or group_id= was given. Only a remount may repeat them. */
+	bool mount_owner_given;
+	bool auto_unmount;
 	bool read_only;
 	/* True if all users may access the mount (allow_other). The default is true if root mounts,
 	 * and false otherwise. */

@@ -2,6 +2,7 @@
 #include "fs/cache/page_inval.h"
 
 #include "fs/cache/mapping.h"
+#include "fs/fuse/connection.h"
 #include "fs/fuse/handle.h"
 
 #include "base/thread.h"
@@ -38,7 +39,7 @@ void page_inval_attr(struct fs *fs, struct inode *n)
 {
 	if (n == &fs->inodes.root && fs->root_getattrs < 2)
 		return;
-	fuse_lowlevel_notify_inval_inode(fs->session, inode_id(&fs->inodes, n), -1, 0);
+	connection_invalidate(fs, inode_id(&fs->inodes, n), -1, 0);
 }
 
 /* Chooses the queue of an inode. The caller holds n->file.lock. */
@@ -120,7 +121,6 @@ static struct inode *page_inval_dequeue(struct page_queue *q)
 static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last,
 		      bool grown)
 {
-	struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
 	uint64_t id = inode_id(&p->fs->inodes, n);
 
 	pthread_mutex_lock(&n->file.lock);
@@ -133,9 +133,8 @@ static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint
 	pthread_mutex_unlock(&n->file.lock);
 	if (!holds)
 		return;
-	data.buf[0].mem = &last;
-	fuse_lowlevel_notify_store(p->fs->session, id, (off_t)size - 1, &data, 0);
-	fuse_lowlevel_notify_inval_inode(p->fs->session, id, (off_t)size - 1, 1);
+	connection_store_byte(p->fs, id, (off_t)size - 1, last);
+	connection_invalidate(p->fs, id, (off_t)size - 1, 1);
 }
 
 static void resume_requests(struct request *answers, const struct stat *st)
@@ -169,7 +168,7 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	if (size > 0)
 		file_read_at(&n->file, p->fs->mvcc, size - 1, &last, 1);
 	pthread_mutex_unlock(&n->file.lock);
-	fuse_lowlevel_notify_inval_inode(p->fs->session, inode_id(&p->fs->inodes, n), 0, 0);
+	connection_invalidate(p->fs, inode_id(&p->fs->inodes, n), 0, 0);
 	push_size(p, n, size, last, grown);
 	pthread_mutex_lock(&n->file.lock);
 	/* The content has changed while the file is being executed. execve(2) reads the content

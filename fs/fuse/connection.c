@@ -1,127 +1,170 @@
-/* connection.c: reads from and writes to /dev/fuse on behalf of libfuse. */
+/* connection.c: the first and the last messages on /dev/fuse, and the notifications between them.
+ *
+ * libfuse writes to the descriptor number that it got at the mount, and has no hook for that in all
+ * versions. So this file changes what the number stands for, with dup3(2). During INIT the number
+ * is a pipe, from which the reply is taken. After the end it is that pipe again, without a reader.
+ */
 #include "fs/fuse/connection.h"
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/fuse/workers.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <poll.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
-/* This bit is set in fs->writers at shutdown. Replies and notifications are then no longer written
- * to /dev/fuse. */
+/* This bit is set in fs->notifying at shutdown. No notification begins afterwards. */
 #define CLOSED (1u << 31)
 #define CLOSE_NS INT64_C(5000000000)
-/* For auto_unmount to work, the /dev/fuse descriptor needs a higher number than the socket to
- * fusermount3 (see connection_open). So it is duplicated to a number at least this much higher. The
- * margin covers descriptors that other threads open and close during the mount. */
-#define RAISE_DESCRIPTORS 32
+/* The kernel queues INIT during mount(2), so this limit is reached only if something is broken. */
+#define INIT_WAIT_MS 10000
 
-/* FUSE_NOTIFY_PRUNE belongs to protocol 7.45, which the headers of Debian 12 lack. */
+/* The kernel headers of Debian 12 lack these parts of protocols 7.38 and 7.45. */
+#define EXPIRE_ONLY 1
+struct notify_entry {
+	uint64_t parent;
+	uint32_t name_size;
+	uint32_t flags;
+};
+
 #define NOTIFY_PRUNE 9
-struct prune {
-	struct fuse_out_header head;
+struct notify_prune {
 	uint32_t count;
 	uint32_t unused[3];
 	uint64_t node_id;
 };
 
-/* The thread sanitizer can't see into the kernel, so it needs two hints.
- *
- * 1. An answer happens before the requests that follow it, such as READ after OPEN. The sanitizer
- *    infers this only for some descriptors (findings/tsan-forgets-fcntl-duplicates.sh).
- * 2. It looks at the buffers of writev(2) after the call, when the next request may rightly have
- *    freed them. A suppression would stop the daemon for up to seconds at each match. */
-#ifdef __SANITIZE_THREAD__
-void AnnotateHappensBefore(const char *file, int line, void *object);
-void AnnotateHappensAfter(const char *file, int line, void *object);
-void AnnotateIgnoreReadsBegin(const char *file, int line);
-void AnnotateIgnoreReadsEnd(const char *file, int line);
-#else
-#define AnnotateHappensBefore(file, line, object) (void)(object)
-#define AnnotateHappensAfter(file, line, object) (void)(object)
-#define AnnotateIgnoreReadsBegin(file, line)
-#define AnnotateIgnoreReadsEnd(file, line)
-#endif
-
-static ssize_t connection_read(int fd, void *buffer, size_t size, void *userdata)
+static int connection_receive_init(struct fuse_session *session, struct fuse_buf *request)
 {
-	struct fs *fs = userdata;
-	ssize_t got = read(fd, buffer, size);
+	struct pollfd device = {.fd = fuse_session_fd(session), .events = POLLIN};
 
-	if (got > 0)
-		AnnotateHappensAfter(__FILE__, __LINE__, &fs->session);
-	return got;
+	if (fcntl(device.fd, F_SETFL, O_NONBLOCK) != 0 || poll(&device, 1, INIT_WAIT_MS) < 0)
+		return -errno;
+	if (!device.revents)
+		return -ETIMEDOUT;
+	int size = fuse_session_receive_buf(session, request);
+	if (size <= 0)
+		return size < 0 ? size : -ENODEV;
+	return ((const struct fuse_in_header *)request->mem)->opcode == FUSE_INIT ? 0 : -EPROTO;
 }
 
-/* Adds flags to the reply to INIT. libfuse before 3.17 never asks the kernel for parallel lookups
- * in a directory (FUSE_PARALLEL_DIROPS). */
-static void connection_amend_init(struct fs *fs, struct iovec *iov, int count)
+/* Lets libfuse handle `request`, with `pipe_fd` in place of /dev/fuse. */
+static int connection_divert_reply(struct fuse_session *session, const struct fuse_buf *request,
+				   int pipe_fd)
 {
-	const struct fuse_out_header *head = iov[0].iov_base;
+	int fd = fuse_session_fd(session);
+	/* F_DUPFD_CLOEXEC would mislead the thread sanitizer. See
+	 * findings/tsan-forgets-fcntl-duplicates.sh. */
+	int device = dup(fd);
 
-	fs->init_error = head->error;
-	if (count > 1 && iov[1].iov_len >= offsetof(struct fuse_init_out, max_background)) {
-		struct fuse_init_out *init = iov[1].iov_base;
-		init->flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2;
+	if (device < 0)
+		return -errno;
+	int error = dup3(pipe_fd, fd, O_CLOEXEC) < 0 ? -errno : 0;
+	if (!error) {
+		fuse_session_process_buf(session, request);
+		error = dup3(device, fd, O_CLOEXEC) < 0 ? -errno : 0;
 	}
+	close(device);
+	return error;
 }
 
-static ssize_t connection_write(int fd, struct iovec *iov, int count, void *userdata)
+/* Passes libfuse's reply to INIT on to the kernel, with two more flags. libfuse before 3.17 can't
+ * ask for them. All versions take this way, so that all give the kernel the same flags. */
+static int connection_amend_init(struct fuse_session *session, int pipe_fd)
 {
-	struct fs *fs = userdata;
-	const struct fuse_out_header *head = iov[0].iov_base;
-	ssize_t size = -1;
+	/* The reply is larger than the struct if libfuse is newer than the kernel's headers. */
+	struct {
+		struct fuse_out_header head;
+		struct fuse_init_out init;
+		char newer[256];
+	} reply = {0};
+	ssize_t size = read(pipe_fd, &reply, sizeof(reply));
 
-	/* The first reply is the reply to INIT. A notification, whose `unique` is 0, can precede
-	 * it. */
-	if (head->unique != 0 && !fs->answered && !atomic_exchange(&fs->answered, true))
-		connection_amend_init(fs, iov, count);
-	workers_expect();
-	AnnotateHappensBefore(__FILE__, __LINE__, &fs->session);
-	AnnotateIgnoreReadsBegin(__FILE__, __LINE__);
-	if (fs->writers++ & CLOSED)
-		errno = ENOENT;
-	else
-		size = writev(fd, iov, count);
-	fs->writers--;
-	AnnotateIgnoreReadsEnd(__FILE__, __LINE__);
-	return size;
+	if (size < (ssize_t)sizeof(reply.head) || size != reply.head.len)
+		return -EPROTO;
+	if (reply.head.error)
+		return reply.head.error;
+	reply.init.flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2;
+	return write(fuse_session_fd(session), &reply, (size_t)size) < 0 ? -errno : 0;
 }
 
-/* With auto_unmount, fusermount3 waits until the daemon's socket to it closes. It then unmounts
- * only if the FUSE connection is already closed (findings/fusermount-auto-unmount-order.sh). Linux
- * closes the descriptors of a dead process from the highest number down. So the /dev/fuse
- * descriptor gets a higher number than that socket, if one is free. */
 int connection_open(struct fs *fs)
 {
-	const struct fuse_custom_io io = {.read = connection_read, .writev = connection_write};
-	int fd = fuse_session_fd(fs->session);
+	struct fuse_buf request = {0};
+	int ends[2];
 
-	if (fcntl(fd, F_SETFL, O_NONBLOCK) != 0)
+	if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0)
 		return -errno;
-	int high = fcntl(fd, F_DUPFD_CLOEXEC, fd + RAISE_DESCRIPTORS);
-	int error = fuse_session_custom_io(fs->session, &io, high >= 0 ? high : fd);
-	if (high >= 0)
-		/* Of the two descriptors of /dev/fuse, libfuse now owns one. The other is
-		 * closed. */
-		close(error ? high : fd);
+	int error = connection_receive_init(fs->session, &request);
+	if (!error)
+		error = connection_divert_reply(fs->session, &request, ends[1]);
+	if (!error)
+		error = connection_amend_init(fs->session, ends[0]);
+	free(request.mem);
+	close(ends[0]);
+	fs->broken_pipe = ends[1];
 	return error;
+}
+
+/* Sends the notification `code`, which consists of `body` and an optional `tail`. */
+static void connection_notify(struct fs *fs, int code, struct iovec body, struct iovec tail)
+{
+	struct fuse_out_header head = {
+		.len = (uint32_t)(sizeof(head) + body.iov_len + tail.iov_len), .error = code};
+	const struct iovec parts[] = {{&head, sizeof(head)}, body, tail};
+
+	/* ENOENT means that the kernel has nothing to invalidate, and other errors that the
+	 * connection has ended. */
+	if (!(fs->notifying++ & CLOSED) &&
+	    writev(fuse_session_fd(fs->session), parts, tail.iov_len ? 3 : 2) < 0 &&
+	    errno != ENOENT)
+		log_debug("the kernel refused notification %d: error %d", code, errno);
+	fs->notifying--;
+}
+
+void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name)
+{
+	struct notify_entry entry = {parent, (uint32_t)strlen(name), EXPIRE_ONLY};
+
+	connection_notify(fs, FUSE_NOTIFY_INVAL_ENTRY, (struct iovec){&entry, sizeof(entry)},
+			  (struct iovec){(char *)name, entry.name_size + 1});
+}
+
+void connection_invalidate(struct fs *fs, uint64_t node_id, off_t offset, off_t size)
+{
+	struct fuse_notify_inval_inode_out range = {.ino = node_id, .off = offset, .len = size};
+
+	connection_notify(fs, FUSE_NOTIFY_INVAL_INODE, (struct iovec){&range, sizeof(range)},
+			  (struct iovec){0});
+}
+
+void connection_store_byte(struct fs *fs, uint64_t node_id, off_t offset, uint8_t byte)
+{
+	struct fuse_notify_store_out range = {
+		.nodeid = node_id, .offset = (uint64_t)offset, .size = 1};
+
+	connection_notify(fs, FUSE_NOTIFY_STORE, (struct iovec){&range, sizeof(range)},
+			  (struct iovec){&byte, 1});
 }
 
 void connection_prune(struct fs *fs, uint64_t node_id)
 {
-	struct prune prune = {.head = {.len = sizeof(prune), .error = NOTIFY_PRUNE},
-			      .count = 1,
-			      .node_id = node_id};
+	struct notify_prune prune = {.count = 1, .node_id = node_id};
 
 	if (fs->prunes)
-		connection_write(fuse_session_fd(fs->session),
-				 &(struct iovec){&prune, sizeof(prune)}, 1, fs);
+		connection_notify(fs, NOTIFY_PRUNE, (struct iovec){&prune, sizeof(prune)},
+				  (struct iovec){0});
+}
+
+bool connection_is_open(struct fs *fs)
+{
+	struct pollfd device = {.fd = fuse_session_fd(fs->session)};
+
+	return poll(&device, 1, 0) != 1 || !(device.revents & POLLERR);
 }
 
 /* Reads one request and fails it with ENOTCONN. Returns false if no request awaited a reply. */
@@ -135,16 +178,14 @@ static bool connection_refuse(struct fuse_session *session, struct fuse_buf *req
 	return write(fuse_session_fd(session), &out, sizeof(out)) > 0;
 }
 
-void connection_close(struct fs *fs)
+static void connection_end_notifications(struct fs *fs)
 {
 	int64_t end_ns = clock_mono_ns() + CLOSE_NS;
 	struct fuse_buf request = {0};
 
-	for (unsigned none = 0; !atomic_compare_exchange_strong(&fs->writers, &none, CLOSED);
-	     none = 0) {
+	for (fs->notifying |= CLOSED; fs->notifying != CLOSED;) {
 		if (clock_mono_ns() >= end_ns) {
 			log_warn("a notification still waits in the kernel");
-			fs->writers |= CLOSED;
 			break;
 		}
 		if (!connection_refuse(fs->session, &request))
@@ -152,4 +193,24 @@ void connection_close(struct fs *fs)
 			     1, 1);
 	}
 	free(request.mem);
+}
+
+void connection_close(struct fs *fs)
+{
+	connection_end_notifications(fs);
+	/* libfuse logs no failed write of a session that has exited. */
+	fuse_session_exit(fs->session);
+	if (fs->broken_pipe >= 0)
+		dup3(fs->broken_pipe, fuse_session_fd(fs->session), O_CLOEXEC);
+}
+
+void connection_free(struct fs *fs)
+{
+	/* A broken pipe polls like a connection that has ended. libfuse then only frees its copy of
+	 * the path. Otherwise it would unmount whatever file system has that path by now. */
+	if (fs->broken_pipe >= 0) {
+		fuse_session_unmount(fs->session);
+		close(fs->broken_pipe);
+	}
+	fuse_session_destroy(fs->session);
 }

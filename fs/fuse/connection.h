@@ -1,22 +1,42 @@
-/* connection.h: the I/O on /dev/fuse. All requests, replies and notifications pass through here. */
+/* connection.h: opens and closes the connection to the kernel, and sends the notifications that can
+ * block in the kernel. Requests and replies go through libfuse. The messages follow fuse(4). */
 #ifndef TALLY_FS_FUSE_CONNECTION_H
 #define TALLY_FS_FUSE_CONNECTION_H
 
 #include "fs/fuse/mount.h"
 
-/* Installs our read and write functions in libfuse. Call it after fs->session is mounted. Returns 0
- * or a negative errno. */
+/* Answers the kernel's INIT request, and makes the descriptor of fs->session non-blocking. Call it
+ * once after the session is mounted, before another thread uses the session. Returns 0 or a
+ * negative errno. connection_close and connection_free are due in both cases. */
 int connection_open(struct fs *fs);
+
+/* Any thread may send the next four notifications, but not with a file's lock held. They have no
+ * effect on an inode that the kernel does not know, or after connection_close. */
+
+/* Expires the dentry `name` in the directory `parent`, so that the kernel looks it up again. Linux
+ * before 6.2 drops the dentry instead. The call waits for the kernel's lock of the directory. */
+void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name);
+/* Invalidates an inode's attributes, and `size` bytes of its pages from `offset` on. A size of 0
+ * reaches to the end of the file, and a negative offset leaves all pages. The call waits for the
+ * kernel's locks of these pages. */
+void connection_invalidate(struct fs *fs, uint64_t node_id, off_t offset, off_t size);
+/* Stores one byte in the inode's page cache, which extends the kernel's size of the file. */
+void connection_store_byte(struct fs *fs, uint64_t node_id, off_t offset, uint8_t byte);
 /* Asks the kernel to forget an unused inode, with its dentries and pages (FUSE_NOTIFY_PRUNE). The
- * kernel takes no directory lock for this. It has no effect before Linux 6.18. Any thread may call
- * it, but not with the file's lock held. */
+ * kernel takes no directory lock for this. It has no effect before Linux 6.18. */
 void connection_prune(struct fs *fs, uint64_t node_id);
-/* Shuts the connection down. Call it after the workers have stopped, and before the descriptor is
- * closed. Later replies and notifications fail with ENOENT.
+
+/* Returns false once the kernel has ended the connection, by an unmount or an abort. */
+bool connection_is_open(struct fs *fs);
+/* Ends the connection, which fails all system calls that wait on it, and leaves the mount in place.
+ * No worker may run. Other threads may still reply, and these replies are dropped.
  *
  * A notification can block on a kernel lock whose owner waits for a reply. That would keep the
- * connection open for ever. So this function fails requests with ENOTCONN until no write is in
- * flight, for at most 5 seconds. */
+ * connection open for ever. So this function first fails requests with ENOTCONN until no
+ * notification is in flight, for at most 5 seconds. */
 void connection_close(struct fs *fs);
+/* Destroys fs->session after connection_close, and unmounts nothing. No other thread may use the
+ * session any more. */
+void connection_free(struct fs *fs);
 
 #endif

@@ -109,18 +109,16 @@ struct fs {
 	void (*file_closed)(struct fs *fs, struct inode *n);
 	struct fuse_session *session;
 	dev_t device; /* The device number of the mount, or 0 if it is unknown. */
-	bool mounted;
 	/* True if unmounting must leave a disconnected mount behind, so that programs can't write
 	 * into the directory underneath. */
 	bool keeps_mountpoint;
-	atomic_bool ready_told;
 	/* The number of GETATTR requests for the root directory, counted up to 2. The kernel must
 	 * not cache the reply to the first one (page_inval.h). */
 	atomic_uint root_getattrs;
-	atomic_bool answered; /* True once the kernel's INIT request has been answered. */
-	int init_error;       /* The error in the reply to INIT, or 0. */
-	/* The number of writes to /dev/fuse in flight (connection.c). */
-	atomic_uint writers;
+	/* The number of notifications in flight (connection.c). */
+	atomic_uint notifying;
+	/* A pipe without a reader, which replaces /dev/fuse at the end, or -1 (connection.c). */
+	int broken_pipe;
 	_Atomic uint64_t in_flight; /* The number of requests in flight. */
 	/* True during shutdown. The last request in flight then signals `idle`. */
 	atomic_bool ending;

@@ -5,11 +5,23 @@
 #include "base/login_uid.h"
 #include "fs/fuse/interrupt.h"
 #include "fs/fuse/own_revisions.h"
+#include "fs/fuse/workers.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* The thread sanitizer looks at the buffers of writev(2) after the call. By then the kernel's next
+ * request may rightly have freed the data of a reply. A suppression would stop the daemon for up to
+ * seconds at each match. */
+#ifdef __SANITIZE_THREAD__
+void AnnotateIgnoreReadsBegin(const char *file, int line);
+void AnnotateIgnoreReadsEnd(const char *file, int line);
+#else
+#define AnnotateIgnoreReadsBegin(file, line)
+#define AnnotateIgnoreReadsEnd(file, line)
+#endif
 
 struct request *request_new(struct fs *fs, fuse_req_t req)
 {
@@ -166,6 +178,8 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	pthread_mutex_lock(&rq->lock);
 	if (launched && rq->stage == stage) {
 		rq->in_store = true;
+		if (rq->req)
+			workers_reply_later();
 		if (rq->interrupt_at_ns)
 			store_interrupt(rq->fs->store, &rq->op, rq->interrupt_at_ns);
 	}
@@ -280,8 +294,10 @@ void request_attr(struct request *rq, const struct stat *attr, double timeout)
 void request_data(struct request *rq, const void *data, size_t size)
 {
 	request_record_reply(rq, 0);
+	AnnotateIgnoreReadsBegin(__FILE__, __LINE__);
 	if (rq->req)
 		fuse_reply_buf(rq->req, data, size);
+	AnnotateIgnoreReadsEnd(__FILE__, __LINE__);
 	request_unref(rq);
 }
 

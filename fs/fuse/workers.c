@@ -65,12 +65,13 @@ struct workers {
 	uint32_t skips;
 };
 
+/* True if this worker has answered its last request, so that the caller's next one may follow. */
 static _Thread_local bool expects;
 static _Thread_local struct progress *own_progress;
 
-void workers_expect(void)
+void workers_reply_later(void)
 {
-	expects = true;
+	expects = false;
 }
 
 static void workers_stop(struct workers *w, int error)
@@ -117,9 +118,19 @@ static void workers_check(struct workers *w)
 		workers_plan_check(w);
 }
 
+static uint32_t opcode_of(const struct fuse_buf *request)
+{
+	return ((const struct fuse_in_header *)request->mem)->opcode;
+}
+
 static bool is_release(const struct fuse_buf *request)
 {
-	return ((const struct fuse_in_header *)request->mem)->opcode == FUSE_RELEASE;
+	return opcode_of(request) == FUSE_RELEASE;
+}
+
+static bool needs_reply(const struct fuse_buf *request)
+{
+	return opcode_of(request) != FUSE_FORGET && opcode_of(request) != FUSE_BATCH_FORGET;
 }
 
 static void worker_advance(void)
@@ -205,7 +216,7 @@ static void worker_serve(struct workers *w, struct fuse_buf *request)
 		workers_plan_check(w);
 		if (in_a_row % BACKLOG_REQUESTS == 0)
 			workers_call(w, w->processors);
-		expects = false;
+		expects = needs_reply(request);
 		bool releases = is_release(request);
 		if (!releases && *w->ordered)
 			worker_await_releases(w);
@@ -243,7 +254,7 @@ static void workers_supervise(struct workers *w, int end_fd)
 			workers_check(w);
 }
 
-static int workers_run(struct workers *w, int end_fd)
+static int workers_run(struct workers *w, const struct workers_config *config)
 {
 	pthread_t *threads = calloc(w->count, sizeof(*threads));
 	uint32_t started = 0;
@@ -263,8 +274,10 @@ static int workers_run(struct workers *w, int end_fd)
 			 "tasks",
 			 started, w->count);
 	w->count = started;
-	if (started > 0)
-		workers_supervise(w, end_fd);
+	if (started > 0) {
+		config->started(config->ctx);
+		workers_supervise(w, config->end_fd);
+	}
 	workers_stop(w, started > 0 ? 0 : error);
 	while (started > 0)
 		pthread_join(threads[--started], NULL);
@@ -274,21 +287,20 @@ static int workers_run(struct workers *w, int end_fd)
 	return w->error;
 }
 
-int workers_serve(struct fuse_session *session, uint32_t count, int end_fd,
-		  const atomic_uint *ordered)
+int workers_serve(const struct workers_config *config)
 {
 	cpu_set_t allowed;
 	uint32_t processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0
 				      ? (uint32_t)CPU_COUNT(&allowed)
 				      : CPU_SETSIZE;
-	struct workers w = {.ordered = ordered,
-			    .session = session,
-			    .count = count,
+	struct workers w = {.ordered = config->ordered,
+			    .session = config->session,
+			    .count = config->count,
 			    .processors = processors,
 			    .stop_fd = eventfd(0, EFD_CLOEXEC),
 			    .check_fd =
 				    timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
-	int error = w.stop_fd >= 0 && w.check_fd >= 0 ? workers_run(&w, end_fd) : -errno;
+	int error = w.stop_fd >= 0 && w.check_fd >= 0 ? workers_run(&w, config) : -errno;
 
 	if (w.stop_fd >= 0)
 		close(w.stop_fd);

@@ -13,15 +13,24 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-/* Serves `session` with `count` threads, until its connection ends or `end_fd` is readable. The
- * calling thread supervises them. The session's descriptor must be non-blocking. `end_fd` is not
- * read. On return, no worker is left in an operation. While *ordered is not 0, no operation but
- * RELEASE begins before all earlier RELEASEs are done. Returns 0, or a negative errno if no worker
- * can start or the connection fails. */
-int workers_serve(struct fuse_session *session, uint32_t count, int end_fd,
-		  const atomic_uint *ordered);
-/* Hints that this thread has sent a reply, so the caller's next request may follow at once. Any
- * thread may call it, but it affects only workers. */
-void workers_expect(void);
+struct workers_config {
+	struct fuse_session *session; /* Its descriptor must be non-blocking. */
+	uint32_t count;               /* The number of threads. */
+	int end_fd;                   /* The workers end when it is readable. It is not read. */
+	/* While this is not 0, no operation but RELEASE begins before all earlier RELEASEs are
+	 * done. */
+	const atomic_uint *ordered;
+	/* The calling thread runs this function once, when at least one worker has started. */
+	void (*started)(void *ctx);
+	void *ctx;
+};
+
+/* Serves the session until its connection ends or `end_fd` is readable. The calling thread
+ * supervises the workers. On return, no worker is left in an operation. Returns 0, or a negative
+ * errno if no worker can start or the connection fails. */
+int workers_serve(const struct workers_config *config);
+/* Hints that this thread's request is answered later, so the caller's next request can't follow at
+ * once. Any thread may call it, but it affects only workers. */
+void workers_reply_later(void);
 
 #endif

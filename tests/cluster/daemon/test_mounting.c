@@ -387,9 +387,8 @@ static void what_fuse_8_offers_besides_works(void **state)
 	adopt(false);
 }
 
-/* fusermount3 gets the daemon's processor as soon as it wakes. The guard process is killed, so it
- * cannot abort the connection first. */
-static void auto_unmount_works_when_fusermount_is_fastest(void **state)
+/* The daemon's whole process group is killed, as timeout(1) does it. */
+static void auto_unmount_outlives_the_process_group(void **state)
 {
 	(void)state;
 	struct cluster *c = folders();
@@ -399,16 +398,45 @@ static void auto_unmount_works_when_fusermount_is_fastest(void **state)
 		expect_shell(path("taskset -c %d tallyfs %s %s -o auto_unmount", sched_getcpu(),
 				  c->nodes[0].data, c->nodes[0].mount));
 		int pid = process_with(c->nodes[0].data);
-		expect_shell(path("renice -n -20 -p $(pgrep -P %d fusermount)", pid));
-		int guard =
-			(int)strtol(expect_shell(path("pgrep -P %d tally-guard", pid)), NULL, 10);
-		assert_int_equal(kill(guard, SIGKILL), 0);
-		assert_int_equal(kill(pid, SIGKILL), 0);
+		assert_int_not_equal(getpgid(pid), getpgid(0));
+		assert_int_equal(killpg(getpgid(pid), SIGKILL), 0);
 		assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
-		assert_true(run_wait(guard, CLUSTER_WAIT_MS, &status));
 		assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, PROMPT_MS));
 		expect_ended();
 	}
+	adopt(false);
+}
+
+/* Each start fails one step later than the one before, until no step is left to fail. */
+static void a_start_that_fails_at_any_step_leaves_no_mount(void **state)
+{
+	(void)state;
+	struct cluster *c = folders();
+	const char *binary = tallyfs_binary(), *m = c->nodes[0].mount;
+	const char *library = path("%.*s/tests/cluster/failing_start.so",
+				   (int)(strrchr(binary, '/') - binary), binary);
+	bool started = false, init_failed = false;
+	adopt(true);
+	for (int steps = 0; !started; steps++) {
+		struct run_result r;
+		int bad = 0;
+		assert_true(steps < 100);
+		run_shell(&r,
+			  "ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 GOOD_STEPS=%d "
+			  "LD_PRELOAD=%s tallyfs %s %s",
+			  steps, library, c->nodes[0].data, m);
+		started = r.status == 0;
+		init_failed |= strstr(r.err, "cannot answer the kernel's first") != NULL;
+		if (started)
+			expect_shell(path("echo one >%s/f && umount %s", m, m));
+		else if (r.status != 1 || !strstr(r.err, "tallyfs: "))
+			cluster_fail("after %d steps: status %d, said: %s", steps, r.status, r.err);
+		assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
+		if (!nothing_is_mounted((void *)m))
+			cluster_fail("a mount is left after: %s", r.err);
+		run_done(&r);
+	}
+	assert_true(init_failed);
 	adopt(false);
 }
 
@@ -601,7 +629,8 @@ int main(void)
 		STORY(it_starts_from_anywhere_and_outlives_where_it_started),
 		STORY(any_name_will_do_for_a_mount_point),
 		STORY(what_fuse_8_offers_besides_works),
-		STORY(auto_unmount_works_when_fusermount_is_fastest),
+		STORY(auto_unmount_outlives_the_process_group),
+		STORY(a_start_that_fails_at_any_step_leaves_no_mount),
 		STORY(odd_names_of_data_are_shown_as_they_are),
 		STORY(places_where_it_would_stand_in_its_own_way_are_refused),
 		STORY(a_time_limit_for_requests_is_refused),

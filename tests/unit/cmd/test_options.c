@@ -308,7 +308,8 @@ static void words_of_mount_are_taken(void **state)
 	assert_false(o.remount);
 	assert_int_equal(
 		parse_list("auto_unmount,allow_root,nonempty,clone_fd,max_read=131072", &o), 0);
-	assert_string_equal(o.mount_words, "auto_unmount,allow_root");
+	assert_string_equal(o.mount_words, "allow_root");
+	assert_true(o.auto_unmount);
 	assert_int_equal(o.max_read, 131072);
 	assert_refused("max_read=1M", "max_read");
 }
@@ -322,6 +323,9 @@ static void what_the_kernel_shows_of_a_mount_is_taken_back_to_change_it(void **s
 			 0);
 	assert_true(o.remount && o.read_only);
 	assert_string_equal(o.mount_words, "nosuid,nodev");
+	/* util-linux 2.41 puts `remount` last. */
+	assert_int_equal(parse_list("rw,nosuid,user_id=0,group_id=0,allow_other,remount", &o), 0);
+	assert_true(o.remount && !o.read_only);
 	assert_refused("user_id=0", "user_id");
 	assert_refused("remount=yes", "remount");
 }

@@ -1,6 +1,8 @@
 /* Tests the FUSE worker threads with a real libfuse session. A socket stands in for the kernel. */
 #include "fs/fuse/workers.h"
 
+#include "tests/lib/files.h"
+
 #include <errno.h>
 #include <linux/fuse.h>
 #include <poll.h>
@@ -25,7 +27,7 @@ struct rig {
 	pthread_t thread;
 	int kernel;
 	int end_fd;
-	int hang_up_error; /* The errno of a read after the kernel has disconnected. */
+	int starts;
 	int result;
 	sem_t entered; /* Posted when a worker begins a STUCK request. */
 	sem_t released;
@@ -44,22 +46,6 @@ static void on_readlink(fuse_req_t req, fuse_ino_t ino)
 		sem_wait(&r->released);
 	}
 	fuse_reply_readlink(req, "target");
-}
-
-static ssize_t on_read(int fd, void *buffer, size_t size, void *ctx)
-{
-	const struct rig *r = ctx;
-	ssize_t got = read(fd, buffer, size);
-	if (got == 0)
-		errno = r->hang_up_error;
-	return got == 0 ? -1 : got;
-}
-
-static ssize_t on_write(int fd, struct iovec *iov, int count, void *ctx)
-{
-	(void)ctx;
-	workers_expect();
-	return writev(fd, iov, count);
 }
 
 static void ask(struct rig *r, uint32_t opcode, uint64_t ino)
@@ -82,29 +68,38 @@ static void expect_answer(struct rig *r, uint64_t ino)
 	assert_int_equal(head.unique, ino);
 }
 
+static void count_start(void *ctx)
+{
+	struct rig *r = ctx;
+	r->starts++;
+}
+
 static void *serve(void *ctx)
 {
 	struct rig *r = ctx;
-	r->result = workers_serve(r->session, WORKERS, r->end_fd, &(atomic_uint){1});
+	r->result = workers_serve(&(struct workers_config){.session = r->session,
+							   .count = WORKERS,
+							   .end_fd = r->end_fd,
+							   .ordered = &(atomic_uint){1},
+							   .started = count_start,
+							   .ctx = r});
 	return NULL;
 }
 
-static struct rig *rig_start(int hang_up_error)
+static struct rig *rig_start(void)
 {
 	const struct fuse_lowlevel_ops operations = {.readlink = on_readlink};
-	const struct fuse_custom_io io = {.read = on_read, .writev = on_write};
 	struct fuse_args args = FUSE_ARGS_INIT(1, (char *[]){"test"});
 	struct rig *r = malloc(sizeof(*r));
 	int pair[2];
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, pair), 0);
-	*r = (struct rig){
-		.kernel = pair[0], .end_fd = eventfd(0, 0), .hang_up_error = hang_up_error};
+	*r = (struct rig){.kernel = pair[0], .end_fd = eventfd(0, 0)};
 	sem_init(&r->entered, 0, 0);
 	sem_init(&r->released, 0, 0);
 	r->session = fuse_session_new(&args, &operations, sizeof(operations), r);
 	fuse_opt_free_args(&args);
-	assert_int_equal(fuse_session_custom_io(r->session, &io, pair[1]), 0);
+	assert_int_equal(fuse_session_mount(r->session, path("/dev/fd/%d", pair[1])), 0);
 	assert_int_equal(pthread_create(&r->thread, NULL, serve, r), 0);
 	ask(r, FUSE_INIT, QUICK);
 	expect_answer(r, QUICK);
@@ -116,6 +111,7 @@ static void expect_end(struct rig *r, int result)
 	struct timespec until = deadline();
 	assert_int_equal(pthread_timedjoin_np(r->thread, NULL, &until), 0);
 	assert_int_equal(r->result, result);
+	assert_int_equal(r->starts, 1);
 	fuse_session_destroy(r->session);
 	close(r->kernel);
 	close(r->end_fd);
@@ -142,7 +138,7 @@ static void release(struct rig *r, int count)
 static void one_free_worker_is_enough(void **state)
 {
 	(void)state;
-	struct rig *r = rig_start(ENODEV);
+	struct rig *r = rig_start();
 	for (int round = 0; round < 3 * WORKERS; round++) {
 		get_stuck(r, round % WORKERS);
 		ask(r, FUSE_READLINK, QUICK);
@@ -156,7 +152,7 @@ static void one_free_worker_is_enough(void **state)
 static void no_request_or_worker_is_lost_between_bursts(void **state)
 {
 	(void)state;
-	struct rig *r = rig_start(ENODEV);
+	struct rig *r = rig_start();
 	for (int round = 0; round < 1000; round++) {
 		for (int i = 0; i < round % 40; i++)
 			ask(r, FUSE_READLINK, QUICK);
@@ -172,7 +168,7 @@ static void no_request_or_worker_is_lost_between_bursts(void **state)
 static void requests_that_were_taken_are_answered_at_the_end(void **state)
 {
 	(void)state;
-	struct rig *r = rig_start(ENODEV);
+	struct rig *r = rig_start();
 	get_stuck(r, 3);
 	eventfd_write(r->end_fd, 1);
 	release(r, 3);
@@ -182,10 +178,12 @@ static void requests_that_were_taken_are_answered_at_the_end(void **state)
 static void an_unmount_is_an_end_and_another_error_is_returned(void **state)
 {
 	(void)state;
-	struct rig *r = rig_start(ENODEV);
+	struct rig *r = rig_start();
+	/* libfuse does this when a read of /dev/fuse fails with ENODEV. */
+	fuse_session_exit(r->session);
 	shutdown(r->kernel, SHUT_WR);
 	expect_end(r, 0);
-	r = rig_start(EIO);
+	r = rig_start();
 	shutdown(r->kernel, SHUT_WR);
 	expect_end(r, -EIO);
 }
