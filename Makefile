@@ -1,30 +1,40 @@
-# tallyfs: `make demo` and `make check` are all that a fresh Debian 12 needs.
+# tallyfs: `make demo` and `make check` are all that a fresh Debian 12 or 13 needs.
 #
-#   make             build/tallyfs and build/tallyctl
-#   make test        build, unit tests, 20 simulated clusters: a minute, without root
-#   make demo        three nodes, narrated
-#   make check       packages, build, unit, simulator, cluster and power-cut tests
-#   make check-long  more rounds, simulated clusters and power cuts
-#   make lint        format, layers, banned calls, functions
-#   make asan tsan   the tests under sanitizers
-#   make bench       the figures, and whether they are good enough
-#   make sim         the simulator: SEED=n [TRACE=1] replays,
-#                    RUNS=n [FROM=s] [JOBS=j] [MIRRORS=1] walks seeds
-#   make stress      stress-ng, fio and dbench, a minute each:
-#                    STRESS_SECONDS=n, STRESS_ONLY="name name"
-#   make locks       the holder of a lock killed a hundred times: LOCK_ROUNDS=n
-#   make faults      real faults on three hosts under load
-#   make fuzz        the fuzz targets, a minute each: FUZZ_SECONDS=n
-#   make install     PREFIX=/usr/local DESTDIR=
-#   make deps        the Debian packages that are missing
-#   make deb         the Debian package, checked by lintian
-#   make check-deb   docs/operations.md with that package, on fresh Debian 12 systems
-#   make check-etcd  Patroni with PostgreSQL, two Python libraries,
-#                    and ETCD_REQUESTS=n (100,000) requests compared with etcd
+# For users:
+#   make                  builds build/tallyfs and build/tallyctl
+#   make demo             installs what it needs, builds, and walks through three nodes
+#   make check            installs what it needs, builds, and runs all tests
+#   make install          installs the programs: PREFIX=/usr/local DESTDIR=
+#   make deb              builds the Debian package, and checks it with lintian
+#   make clean            removes all that was built
+#   make help             prints this list
+#
+# For contributors, with warnings as errors (WERROR= turns that off):
+#   make deps             installs the Debian packages that the tests need
+#   make test             runs the unit tests and 20 simulated clusters, without root
+#   make unit, cluster    run one kind of test
+#   make lint, format     check and mend the style
+#   make check-long       runs more rounds, simulated clusters and power cuts
+#   make asan, tsan       run the tests under sanitizers
+#   make sim              runs the simulator: SEED=n [TRACE=1] replays,
+#                         RUNS=n [FROM=s] [JOBS=j] [MIRRORS=1] walks seeds
+#   make fuzz             runs each fuzz target for a minute: FUZZ_SECONDS=n
+#   make mutants          plants bugs that the tests must notice: MUTANTS="name name"
+#   make stress           runs stress-ng, fio and dbench: STRESS_SECONDS=n STRESS_ONLY="name name"
+#   make locks            kills the holder of a lock a hundred times: LOCK_ROUNDS=n
+#   make faults           injects real faults on three hosts under load
+#   make power            cuts the power some thousand times
+#   make bench            measures speed; bench-peers compares with etcd, bench-soak runs long
+#
+# Before each release:
+#   make check-platforms  builds and mounts on fresh Debian systems: PLATFORMS="trixie arm64"
+#   make check-deb        follows docs/operations.md with the package, on fresh systems
+#   make check-etcd       runs Patroni and two Python libraries, and compares requests with etcd
 
 ifeq ($(origin CC),default)
 CC := gcc
 endif
+PKG_CONFIG ?= pkg-config
 BUILD   ?= build
 PREFIX  ?= /usr/local
 DESTDIR ?=
@@ -38,22 +48,37 @@ SAN     ?=
 # Only tallyctl links these libraries.
 CTL_PKGS := jansson smartcols
 # store/etcd needs these libraries. http-parser has no file for pkg-config.
-ETCD_LIBS = $(shell pkg-config --libs libnghttp2 libprotobuf-c gnutls jansson) -lhttp_parser
+ETCD_LIBS = $(shell $(PKG_CONFIG) --libs libnghttp2 libprotobuf-c gnutls jansson) -lhttp_parser
 
 # Asked for late, and once: `make check` may install these packages on its way.
-PKG_CFLAGS = $(eval PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS) $(CTL_PKGS)))$(PKG_CFLAGS)
-PKG_LIBS   = $(eval PKG_LIBS := $(shell pkg-config --libs $(PKGS)) $(ETCD_LIBS))$(PKG_LIBS)
+PKG_CFLAGS = $(eval PKG_CFLAGS := $(shell $(PKG_CONFIG) --cflags $(PKGS) $(CTL_PKGS)))$(PKG_CFLAGS)
+PKG_LIBS   = $(eval PKG_LIBS := $(shell $(PKG_CONFIG) --libs $(PKGS)) $(ETCD_LIBS))$(PKG_LIBS)
 
 DEBUG_INFO ?= -g
 CFLAGS  ?= $(DEBUG_INFO) $(OPT)
+# A new compiler has new warnings, which must not stop a user or a packager.
+USER_GOALS := all demo install deb $(BUILD)/tallyfs $(BUILD)/tallyctl
+export WERROR ?= $(if $(filter-out $(USER_GOALS),$(MAKECMDGOALS)),-Werror)
 ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. \
-	-Wall -Wextra -Werror -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes \
-	-Wvla -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) $(CPPFLAGS) $(CFLAGS)
+	-Wall -Wextra $(WERROR) -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes \
+	-Wvla -Wformat-security -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) \
+	$(HARDENING) $(CPPFLAGS) $(CFLAGS)
+# The programs get the flags of Debian's hardening=+all. A packager's own flags come later, and win.
+# The sanitizers have stricter checks of their own, which _FORTIFY_SOURCE would bypass.
+TARGET  = $(eval TARGET := $(shell $(CC) -dumpmachine))$(TARGET)
+FORTIFY = $(if $(SAN)$(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),, \
+	$(if $(filter-out -O0,$(lastword $(filter -O%,$(CFLAGS)))), \
+	-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2))
+PROGRAM_HARDENING = $(FORTIFY) -fPIE -fstack-protector-strong -fstack-clash-protection \
+	$(if $(filter x86_64-%,$(TARGET)),-fcf-protection) \
+	$(if $(filter aarch64-%,$(TARGET)),-mbranch-protection=standard)
+PROGRAM_LDFLAGS = $(PROGRAM_HARDENING) -pie -Wl,-z,relro,-z,now $(SAN) $(CFLAGS) $(LDFLAGS)
 LIBS     = $(PKG_LIBS) -pthread -lm
 # Link-time optimization saves 3 percent of the daemon's processor time. `make LTO=` links faster.
 # The objects also hold ordinary code, which all other programs use.
 LTO     ?= $(if $(SAN)$(filter-out gcc,$(CC)),,-flto=auto -ffat-lto-objects)
 LINK     = $(CC) -fno-lto
+DEPS     = CC="$(CC)" AR="$(AR)" PKG_CONFIG="$(PKG_CONFIG)" tests/scripts/deps.sh
 
 objects        = $(patsubst %.c,$(BUILD)/%.o,$1)
 cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
@@ -62,6 +87,7 @@ LIB_SRC   := $(sort $(shell find base raft store fs -name '*.c'))
 ETCD_PB   := $(BUILD)/store/etcd/etcd.pb-c
 LIB_OBJ   := $(LIB_SRC:%.c=$(BUILD)/%.o) $(ETCD_PB).o
 CMD_OBJ   := $(call objects,$(filter-out %/main.c,$(wildcard cmd/*/*.c cmd/*/*/*.c)))
+MAIN_OBJ  := $(call objects,$(wildcard cmd/*/main.c))
 TESTLIB_OBJ := $(call objects,$(wildcard tests/lib/*.c))
 UNIT      := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/*/test_*.c))
 CLUSTER   := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/cluster/*/test_*.c))
@@ -95,12 +121,19 @@ SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup \
 
 all: $(BUILD)/tallyfs $(BUILD)/tallyctl
 
-$(BUILD)/%.o: %.c
+help:
+	@sed -n '/^$$/q; s/^# \?//p' Makefile
+
+# Says in one line if this system can't build tallyfs, before the compiler says it in hundreds.
+buildable:
+	@$(DEPS) --check build
+
+$(BUILD)/%.o: %.c | buildable
 	@mkdir -p $(@D)
 	@echo "  CC   $<"
 	@$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(ETCD_PB).c $(ETCD_PB).h &: store/etcd/etcd.proto
+$(ETCD_PB).c $(ETCD_PB).h &: store/etcd/etcd.proto | buildable
 	@mkdir -p $(@D)
 	@echo "  GEN  $(ETCD_PB).c"
 	@protoc-c --c_out=$(BUILD) $<
@@ -117,23 +150,24 @@ $(ETCD_OBJ): $(ETCD_PB).h
 $(BUILD)/libtally.a: $(LIB_OBJ)
 	@rm -f $@
 	@echo "  AR   $@"
-	@ar qcs $@ $^
+	@$(AR) qcs $@ $^
 
 $(BUILD)/libcmd.a: $(CMD_OBJ)
 	@rm -f $@
 	@echo "  AR   $@"
-	@ar qcs $@ $^
+	@$(AR) qcs $@ $^
 
+$(LIB_OBJ) $(CMD_OBJ) $(MAIN_OBJ): private HARDENING = $(PROGRAM_HARDENING)
 $(LIB_OBJ): private ALL_CFLAGS += $(LTO)
 $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(or $(LTO),-fno-lto) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
+	@$(CC) $(or $(LTO),-fno-lto) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/tallyctl $(BUILD)/tests/unit/cmd/test_doctor_members: \
-	private LIBS += $(shell pkg-config --libs $(CTL_PKGS))
+	private LIBS += $(shell $(PKG_CONFIG) --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(LINK) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
+	@$(LINK) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
@@ -158,7 +192,7 @@ $(call fixture,wal_memory.h,wal_memory)
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	@$(LINK) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ \
-		$(shell pkg-config --libs libisal libsodium) -pthread -lcmocka
+		$(shell $(PKG_CONFIG) --libs libisal libsodium) -pthread -lcmocka
 
 tests: all $(UNIT) $(CLUSTER) $(SIM) $(POWER)
 	@:
@@ -177,11 +211,11 @@ $(POWER): $(patsubst %,$(BUILD)/tests/power/%.o,journal disk gate load mirror_lo
 	$(BUILD)/tests/power/record.so
 
 deps:
-	@CC="$(CC)" tests/scripts/deps.sh
+	@$(DEPS)
 
 # Installs nothing and needs no root.
 test:
-	@CC="$(CC)" tests/scripts/deps.sh build
+	@$(DEPS) --check unit
 	@$(MAKE) --no-print-directory -j$$(nproc) test-programs
 	@tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(UNIT)
 
@@ -216,7 +250,7 @@ check-long: deps previous
 # The shell stays as their first process, because Patroni waits until a stopped PostgreSQL is
 # reaped.
 check-etcd:
-	@tests/scripts/deps.sh etcd
+	@$(DEPS) etcd
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,etcd_data)
 	@unshare --net --pid --mount-proc --kill-child sh -c \
 		'/usr/bin/python3 -B tests/system/etcd_clients.py $(BUILD)/tallyfs; exit $$?'
@@ -231,7 +265,10 @@ previous: $(BUILD)/previous/tallyfs
 $(BUILD)/previous/tallyfs: private PREVIOUS_CFLAGS = -O1
 $(BUILD)/baseline/tallyfs: private PREVIOUS_CFLAGS = $(CFLAGS)
 $(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
-	@if git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
+	@if $(PKG_CONFIG) --atleast-version=3.15 fuse3; then \
+		echo "the last release needs the libfuse of Debian 12:" \
+			"what needs that release cannot run"; \
+	elif git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
 		echo "  MAKE $(@D)" && rm -rf $(@D) && mkdir -p $(PREVIOUS_SOURCE) && \
 		git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_SOURCE) && \
 		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) \
@@ -253,7 +290,8 @@ power: all $(POWER)
 mutants:
 	@BUILD="$(BUILD)" LTO= tests/mutants/run.sh $(MUTANTS)
 
-demo: deps
+demo:
+	@$(DEPS) demo
 	@$(MAKE) --no-print-directory -j$$(nproc) all
 	@BUILD="$(BUILD)" tests/scripts/demo.sh
 
@@ -275,7 +313,7 @@ tsan-programs:
 		SAN="-fsanitize=thread -w" tests
 
 lint:
-	@tests/scripts/deps.sh lint
+	@$(DEPS) lint
 	@tests/scripts/lint.sh
 
 # `make fuzz` builds the targets of tests/fuzz with clang, and runs each for FUZZ_SECONDS (60).
@@ -288,7 +326,7 @@ fuzz: fuzz-programs
 	@tests/fuzz/run.sh build-fuzz
 
 fuzz-programs:
-	@tests/scripts/deps.sh fuzz
+	@$(DEPS) fuzz
 	@$(MAKE) --no-print-directory -j$$(nproc) CC=clang BUILD=build-fuzz OPT=-O1 \
 		SAN="$(FUZZ_SAN) -fno-sanitize-recover=undefined -fsanitize=fuzzer-no-link \
 		-fno-omit-frame-pointer -w" fuzz-targets
@@ -317,8 +355,8 @@ locks: all $(BUILD)/tests/cluster/fs/test_locks $(BUILD)/tests/cluster/fs/test_l
 		$(BUILD)/tests/cluster/fs/test_lock_partition
 
 # stress-ng's file-system stressors, fio across mounts, dbench.
-stress: deps
-	@tests/scripts/deps.sh stress
+stress:
+	@$(DEPS) stress
 	@$(MAKE) --no-print-directory -j$$(nproc) all
 	@BUILD="$(BUILD)" tests/stress/run.sh
 
@@ -331,7 +369,7 @@ bench: all $(BENCH) $(BUILD)/tests/bench/peers/mount_load \
 
 # Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
 bench-peers:
-	@tests/scripts/deps.sh peers
+	@$(DEPS)
 	@$(MAKE) --no-print-directory -j$$(nproc) all \
 		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh
@@ -369,25 +407,30 @@ install: all
 
 # In a copy: dpkg-buildpackage cleans the tree that it builds in, and writes beside it.
 deb:
-	@CC="$(CC)" tests/scripts/deps.sh deb
+	@$(DEPS) deb
 	@rm -rf $(BUILD)/deb $(BUILD)/tallyfs*.deb
 	@mkdir -p $(BUILD)/deb/tallyfs
 	@cp -R Makefile README.md base raft store fs cmd docs tests cmd/packaging/debian \
 		$(BUILD)/deb/tallyfs
 	cd $(BUILD)/deb/tallyfs && \
 		env -u MAKEFLAGS -u BUILD CC="$(CC)" dpkg-buildpackage --build=binary --no-sign
-	lintian --fail-on error $(BUILD)/deb/*.changes
+	lintian --fail-on error,warning $(BUILD)/deb/*.changes
 	@mv -v $(BUILD)/deb/*.deb $(BUILD)
 
 check-deb: deb
-	@tests/scripts/deps.sh check-deb
+	@$(DEPS) systems
 	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb
+
+check-platforms:
+	@$(DEPS) systems
+	@tests/platforms/run.sh $(PLATFORMS)
 
 clean:
 	rm -rf build build-*
 
 .PHONY: all tests deps test test-programs unit cluster sim check check-long check-etcd power \
 	mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers \
-	bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
+	bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean \
+	help buildable check-platforms
 .SECONDARY:
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)

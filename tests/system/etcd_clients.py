@@ -7,6 +7,7 @@ fixed, and no server or mount outlives the script. The certificates and Patroni'
 come out of docs/etcd.md.
 """
 import contextlib
+import glob
 import os
 import queue
 import re
@@ -100,7 +101,7 @@ def start_member(name):
                       "dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 9,
                               "postgresql": {"use_pg_rewind": True}}},
         "postgresql": {"listen": database, "connect_address": database,
-                       "bin_dir": "/usr/lib/postgresql/15/bin",
+                       "bin_dir": max(glob.glob("/usr/lib/postgresql/*/bin")),
                        "data_dir": os.path.abspath(f"pg/{name}"),
                        "pgpass": os.path.abspath(f"pg/{name}.pgpass"),
                        "parameters": {"unix_socket_directories": "", "fsync": "off",

@@ -3,6 +3,7 @@
 The files LEADER and MIRROR contain the /metrics of a leader and of a mirror.
 """
 import json
+import os
 import re
 import subprocess
 import sys
@@ -10,6 +11,8 @@ from pathlib import Path
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 RULES = DOCS / "prometheus-alerts.yml"
+# tests/scripts/deps.sh unpacks promtool here.
+os.environ["PATH"] = f"{DOCS.parent}/build-prometheus/usr/bin:{os.environ['PATH']}"
 
 # For each alert: the series that a fault changes, and their values in the notation of promtool.
 FAULTS = {

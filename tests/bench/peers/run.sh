@@ -17,12 +17,6 @@ build=${BUILD:-build} pairs=${PAIRS:-3} seconds=${BENCH_SECONDS:-1} base=${BASE:
 etcd=build-etcd/usr/bin/etcd
 
 if [ "${1:-}" != inside ]; then
-	# Installing the package would start a server, so it is only unpacked.
-	if [ ! -x "$etcd" ]; then
-		mkdir -p build-etcd
-		(cd build-etcd && apt-get -qq -o APT::Sandbox::User=root download etcd-server &&
-			dpkg -x etcd-server_*.deb .)
-	fi
 	if [ -n "$base" ] && [ ! -x "build-$BASE/build/tallyfs" ]; then
 		mkdir -p "build-$BASE"
 		git archive "$BASE" | tar -x -C "build-$BASE"
