@@ -1,4 +1,4 @@
-"""hostile.py clients|costs|strangers URL: sends bad input and floods, and checks the replies."""
+"""hostile.py clients|http1|costs|strangers URL: sends odd input and floods, checks replies."""
 import base64
 import http.client
 import json
@@ -96,6 +96,80 @@ def clients():
         assert json.loads(events.readline())["result"]["events"][0]["kv"]["value"] == value
 
 
+def request(path, body=b"", headers=b"", version=b"1.1"):
+    return (b"POST /v3/%s HTTP/%s\r\nHost: a\r\nContent-Length: %d\r\n%s\r\n%s"
+            % (path, version, len(body), headers, body))
+
+
+def response(reader):
+    """Returns the status, the header Connection, and the body if its size is known."""
+    status = int(reader.readline().split()[1])
+    headers = http.client.parse_headers(reader)
+    return status, headers["Connection"], reader.read(int(headers.get("Content-Length", 0)))
+
+
+def chunk(reader):
+    return reader.read(int(reader.readline(), 16) + 2)[:-2]
+
+
+def http1():
+    """Uses the parts of HTTP/1 that http.client does not use, or hides."""
+    key = b'{"key":"aA=="}'
+    good = http.client.HTTPConnection("127.0.0.1", PORT, 60)
+    with connect() as sock, sock.makefile("rb") as reader:
+        sock.sendall(request(b"kv/put", key) * 1000)
+        revisions = [int(json.loads(response(reader)[2])["header"]["revision"])
+                     for _ in range(1000)]
+        assert revisions == sorted(set(revisions))
+
+        for before in 0, 2:
+            sock.sendall(request(b"kv/range", key) * before +
+                         request(b"kv/range", key, b"Expect: 100-continue\r\n")[:-len(key)])
+            assert [response(reader)[0] for _ in range(before + 1)] == [200] * before + [100]
+            sock.sendall(key)
+            assert response(reader)[:2] == (200, "keep-alive")
+
+        sock.sendall(request(b"kv/range?a=b", key, b"Connection: Upgrade\r\nUpgrade: h2c\r\n"))
+        assert b"kvs" in response(reader)[2]
+        sock.sendall(request(b"kv/range", key, b"Padding: %s\r\n" % (b"a" * 16000)))
+        assert b"kvs" in response(reader)[2]
+        sock.sendall(request(b"kv/range", key, b"origin:\r\n"))
+        assert response(reader)[0] == 403
+
+        sock.sendall(request(b"lease/keepalive", b'{"ID":1}{"ID":2}'))
+        assert response(reader)[:2] == (200, "keep-alive")
+        assert [json.loads(chunk(reader))["result"]["ID"] for _ in range(2)] == ["1", "2"]
+        assert chunk(reader) == b""
+
+        # Each message of a stream is one chunk, however large it is. etcd3gw relies on that.
+        sock.sendall(request(b"watch", b'{"create_request":%s}' % key))
+        assert response(reader)[0] == 200 and b"created" in chunk(reader)
+        value = encode("v" * (1 << 20))
+        assert post(good, "kv/put", json.dumps({"key": "aA==", "value": value}))[0] == 200
+        assert json.loads(chunk(reader))["result"]["events"][0]["kv"]["value"] == value
+        # Requests cannot pile up behind a stream.
+        await_close(sock, request(b"kv/range", key) * 10000)
+
+    # http.client sends a body of unknown size in chunks.
+    assert post(good, "kv/deleterange", iter([key[:5], key[5:]]))[1]["deleted"] == "1"
+
+    last = (request(b"kv/range", key, b"Connection: close\r\n"),
+            request(b"kv/range", key, version=b"1.0"),
+            request(b"kv/range", key) + b"malformed\r\n\r\n")
+    for data in last:
+        with connect() as sock, sock.makefile("rb") as reader:
+            sock.sendall(data)
+            assert response(reader)[0] == 200 and reader.read() == b"", data
+    with connect() as sock, sock.makefile("rb") as reader:
+        sock.sendall(request(b"lease/keepalive", b'{"ID":1}', version=b"1.0"))
+        assert response(reader)[:2] == (200, "close") and json.load(reader)["result"]["ID"] == "1"
+    with connect() as sock:
+        sock.sendall(request(b"kv/range", key, b"Content-Length: %d\r\n" % len(key)))
+        assert sock.recv(1) == b""
+    await_close(connect(), b"HEAD /health HTTP/1.1\r\nHost: a\r\n\r\n")
+    await_close(connect(), b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 200000)
+
+
 def encode(text):
     return base64.b64encode(text.encode()).decode()
 
@@ -162,4 +236,4 @@ def strangers():
     await_close(silent[0])
 
 
-{"clients": clients, "costs": costs, "strangers": strangers}[sys.argv[1]]()
+{"clients": clients, "http1": http1, "costs": costs, "strangers": strangers}[sys.argv[1]]()

@@ -73,6 +73,16 @@ static void bad_input_and_floods_harm_nobody_else(void **state)
 	script_says(c, "grep -q 'requests_total{type=\"etcd_put\"} [1-9]' $m1/@metrics", "");
 }
 
+static void the_json_gateway_speaks_http_1(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, "");
+
+	serve(c, false);
+	script_says(c, "python3 $tests/hostile.py http1 $e1", "");
+}
+
 static void small_requests_cost_bounded_time_and_memory(void **state)
 {
 	(void)state;
@@ -122,6 +132,7 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(only_certificates_of_the_ca_get_in, cluster_teardown),
 		cmocka_unit_test_teardown(bad_input_and_floods_harm_nobody_else, cluster_teardown),
+		cmocka_unit_test_teardown(the_json_gateway_speaks_http_1, cluster_teardown),
 		cmocka_unit_test_teardown(small_requests_cost_bounded_time_and_memory,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_full_disk_refuses_puts_but_not_deletions,
