@@ -310,7 +310,7 @@ def main():
     os.environ.clear()
     os.environ.update(PATH="/usr/sbin:/usr/bin:/sbin:/bin", LC_ALL="C.UTF-8")
     # This file system disappears with the mount namespace.
-    run("mount", "-t", "tmpfs", "tmpfs", "/var/tmp")
+    run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/var/tmp")
     os.chdir("/var/tmp")
     check = PrimaryCheck(daemon=True)
     check.start()
