@@ -258,7 +258,7 @@ check-etcd:
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
 # The benchmark's baseline is the same commit, compiled with the CFLAGS of this build.
-PREVIOUS_COMMIT := c9b2c27
+PREVIOUS_COMMIT := 409bfcae
 PREVIOUS_SOURCE = $(@D)/source
 .PHONY: previous
 previous: $(BUILD)/previous/tallyfs

@@ -60,8 +60,8 @@ bool store_cut_off(struct store *s);
  * most once, however often the leader changes. After -ETIMEDOUT the command may still take effect,
  * but it enters no log more than half a timeout later.
  *
- * From MVCC_FORMAT_CHECKS on, a LEASE_KEEPALIVE enters no log (store/server/lease_renewal.h). If it
- * succeeds, the lease does not expire within its TTL from the start of this call. */
+ * A LEASE_KEEPALIVE enters no log (store/server/lease_renewal.h). If it succeeds, the lease
+ * does not expire within its TTL from the start of this call. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
 /* Sends a command that was submitted with op->deferred now, without further delay. */
 void store_hurry(struct store *s);
@@ -128,8 +128,7 @@ int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t 
 int store_readable(struct store *s);
 
 /* Returns the newest version of the command format that all members can apply. The result never
- * decreases. Below MVCC_FORMAT_AUTHORS, commands have no author, and COMMAND_DRAFT fails with
- * -EPROTONOSUPPORT. Below MVCC_FORMAT_CHECKS, apply does not check permissions or space. */
+ * decreases. It is at least MVCC_FORMAT_CHECKS. */
 uint32_t store_format(struct store *s);
 
 /* Returns -EIO while this node's clock is wrong. Commands that set timestamps are then refused.

@@ -180,8 +180,7 @@ static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overv
 		client_call_done(call);
 		if (ctl_call_interruptible(ctl, call, &r) != 0)
 			break;
-		if (call->response.error == 0 && call->response.count > 0 &&
-		    overview_decode(call->response.text, v) == 0)
+		if (call->response.error == 0 && overview_decode(call->response.text, v) == 0)
 			answered = call->endpoint;
 		if (answered != CLIENT_ANY && v->leader != 0)
 			break;
@@ -196,12 +195,11 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 {
 	if (call->error || call->response.error)
 		return ctl_report_failure(ctl, call);
-	ctl_message("status: this node runs an older version: ask an upgraded node, or use `member "
-		    "list` and `endpoint status`");
+	ctl_message("status: the node's answer is malformed");
 	return CTL_REFUSED;
 }
 
-/* Prints the status, with the mirrors that `endpoint` knows. An older version knows none. */
+/* Prints the status, with the mirrors that `endpoint` knows. */
 static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 {
 	struct client_call call = {.endpoint = endpoint, .only = true};

@@ -48,7 +48,7 @@ int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, 
 	char key[INODE_KEY_SIZE];
 	struct writer other = {0};
 	int size = inode_key(&fs->inodes, parent, name, key, NULL);
-	bool has_other = size > 0 && store_format(fs->store) >= MVCC_FORMAT_CHECKS &&
+	bool has_other = size > 0 &&
 			 kv_other_spelling((struct span){key, (size_t)size}, false, &other) &&
 			 other.size <= MVCC_KEY_MAX;
 

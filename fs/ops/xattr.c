@@ -306,17 +306,11 @@ static void xattr_change_done(struct request *rq, int error)
 
 /* Adds what the state machine needs to decide whether a user's access ACL clears set-group-ID. The
  * flag counts if the record still has the permissions that the kernel has cached. Otherwise the
- * caller's groups count. While a member runs 0.2.0, only the flag reaches the state machine. So the
- * flag refers to the newest record if the cached permissions are unknown. */
+ * caller's groups count. */
 static void attach_groups(const struct request *rq, struct command *c)
 {
-	struct record now = {0};
-	bool cached = c->rights.cached_count > 0;
-	bool known = cached || file_newest_record(rq->fs->mvcc, c->ino, &now) == 0;
-	uint32_t gid = cached ? c->rights.cached[0].gid : now.gid;
-
-	record_done(&now);
-	if (!known || !caller_in_group(fuse_req_ctx(rq->req), gid))
+	if (c->rights.cached_count == 0 ||
+	    !caller_in_group(fuse_req_ctx(rq->req), c->rights.cached[0].gid))
 		c->xattr_flags |= COMMAND_XATTR_OUTSIDER;
 	caller_complete(&c->rights.caller, rq->pid);
 }

@@ -18,9 +18,9 @@
 
 /* --- commands --- */
 
-static bool held_save_suits(struct fs *fs, const struct inode *n, const struct handle *h)
+static bool held_save_suits(const struct inode *n, const struct handle *h)
 {
-	if (store_format(fs->store) < MVCC_FORMAT_CHECKS || h->appends || n->file.written.tail.size)
+	if (h->appends || n->file.written.tail.size)
 		return false;
 	/* A close commits the changes at once, instead of holding them until RELEASE, if a
 	 * different handle also has uncommitted writes. This handle's RELEASE would commit those
@@ -32,9 +32,9 @@ static bool held_save_suits(struct fs *fs, const struct inode *n, const struct h
 	return true;
 }
 
-bool held_save_is_possible(struct fs *fs, const struct inode *n, const struct handle *h)
+bool held_save_is_possible(const struct inode *n, const struct handle *h)
 {
-	return (!n->held.number || n->held.by == h) && held_save_suits(fs, n, h);
+	return (!n->held.number || n->held.by == h) && held_save_suits(n, h);
 }
 
 bool held_save_is_current(const struct inode *n)
@@ -205,7 +205,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
 	if (!held_save_is_committing(n) || n->held.next || !replaces || frozen.attr.mask ||
-	    n->lease || !held_save_suits(fs, n, rq->handle))
+	    n->lease || !held_save_suits(n, rq->handle))
 		return;
 	struct request *next = n->held.next = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_WRITE);

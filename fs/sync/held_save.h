@@ -29,7 +29,7 @@ void held_save_await_closed(struct request *rq, request_step *next);
 
 /* Returns whether a close of this handle may store the pending changes in the cluster unseen (a
  * held save), instead of committing them. */
-bool held_save_is_possible(struct fs *fs, const struct inode *n, const struct handle *h);
+bool held_save_is_possible(const struct inode *n, const struct handle *h);
 /* Returns whether the invisible copy that the cluster stored at a close (the held save) contains
  * exactly the file's uncommitted changes. */
 bool held_save_is_current(const struct inode *n);

@@ -546,7 +546,7 @@ static void send_writeback(struct request *rq)
 	struct request *detached = detached_request_new(rq);
 	struct command c = request_command(rq, COMMAND_WRITE);
 	char key[INODE_KEY_SIZE];
-	bool holds = rq->holds && held_save_is_possible(rq->fs, n, rq->handle);
+	bool holds = rq->holds && held_save_is_possible(n, rq->handle);
 
 	held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
 	n->emptied_ns = holds ? n->emptied_ns : 0;

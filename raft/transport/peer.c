@@ -121,7 +121,7 @@ struct peer_net {
 	uint64_t seq; /* The sequence number of the last frame sent. */
 	uint8_t upgrades;
 	const struct secret *secret;
-	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
+	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch);
 	void *ctx;
 	bool (*other_message)(void *ctx, struct span message);
 	void *other_ctx;
@@ -757,7 +757,7 @@ static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_h
 {
 	enum peer_window_verdict verdict = PEER_WINDOW_NEW;
 
-	if (n->accepts && !n->accepts(n->ctx, head->from, head->epoch, head->upgrades))
+	if (n->accepts && !n->accepts(n->ctx, head->from, head->epoch))
 		verdict = PEER_WINDOW_OLD_EPOCH;
 	else if (n->secret)
 		verdict = replay_window_accept(&l->window, head->epoch, head->seq);

@@ -36,10 +36,10 @@ enum peer_kind {
 	PEER_HASH = 6,
 	PEER_CLOCK = 7,
 	PEER_DISK_SPACE = 8,
-	/* The kinds from here on are newer than release 0.2.0 of tallyfs. PEER_CONTACTS reports how
-	 * many members the sender reaches. PEER_HOLD asks or answers about file content that the
-	 * cluster stores but does not show yet. PEER_LEASE renews a lease on the leader.
-	 * PEER_FLEET asks for, or brings, a part of a member's table of mirrors. */
+	/* PEER_CONTACTS reports how many members the sender reaches. PEER_HOLD asks or answers
+	 * about file content that the cluster stores but does not show yet. PEER_LEASE renews a
+	 * lease on the leader. PEER_FLEET asks for, or brings, a part of a member's table of
+	 * mirrors. */
 	PEER_CONTACTS = 9,
 	PEER_HOLD = 10,
 	PEER_LEASE = 11,
@@ -72,7 +72,7 @@ struct peer_config {
 	/* An optional callback that decides whether to accept frames from one boot epoch, that is
 	 * one process run, of a member. It runs before replay detection records the frame. It is
 	 * not called for the frames that non-members may send. */
-	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
+	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch);
 	void *ctx;
 	/* An optional callback for messages that are not frames. It returns true if it takes the
 	 * message, which then does not count as malformed. The message is not authenticated. */

@@ -57,7 +57,7 @@ struct raft_hard_state wal_hard_state(const struct wal *w);
 /* Returns the boot epoch, which identifies this run of the node. It rises each time the log is
  * opened, and is durable before wal_open returns. Its high half counts the opens and its low half
  * is boot_random, so two copies of a log get different epochs. An epoch below 2^32 is a plain
- * count, as version 0.2.0 wrote it. */
+ * count, which upgraded data can still hold. */
 uint64_t wal_epoch(const struct wal *w);
 /* Extracts from a boot epoch how many times the log had been opened. */
 uint64_t wal_epoch_count(uint64_t epoch);

@@ -43,9 +43,6 @@ int handler_draft_command(struct store *s, const struct rpc_request *r, struct c
 static const char *draft_error_text(int error)
 {
 	switch (error) {
-	case -EPROTONOSUPPORT:
-		return "publish, rollback, undo and adopt need this version of tallyfs on all "
-		       "members: upgrade and start the others, or remove them";
 	case -ENOSPC:
 		return "no room: the tree does not fit quota=, or the disk of a member; nothing "
 		       "has changed";

@@ -245,12 +245,12 @@ static void limit_health_wait(struct endpoint *e, struct pending_request *w)
 }
 
 /*
- * Submits a write to the store. A node that has never caught up may first need a read barrier, to
- * learn which command format the cluster accepts.
+ * Submits a write to the store. A node that has never caught up first passes a read barrier, to
+ * learn the cluster's command format and free space.
  */
 static void submit_write(struct endpoint *e, struct pending_request *w, const struct command *c)
 {
-	if (store_format(e->store) == MVCC_FORMAT_CHECKS || store_complete(e->store)) {
+	if (store_complete(e->store)) {
 		store_submit(e->store, c, &w->op);
 		return;
 	}

@@ -81,7 +81,7 @@ static void begin_barrier(void *ctx, bool birth)
 	t->barrier = (struct store_op){.done = on_barrier_done};
 	/* The command that sets the cluster's birth number also serves as the read barrier. Once
 	 * this node has applied the command, it has applied all earlier writes. */
-	if (birth && store_format(t->store) >= MVCC_FORMAT_CHECKS) {
+	if (birth) {
 		label_command_birth(&c, identity_draw());
 		store_submit(t->store, &c, &t->barrier);
 	} else {
@@ -106,8 +106,7 @@ static void describe(void *ctx, struct feed_source *out)
 	} else if (!store_complete(t->store) || store_readable(t->store) != 0) {
 		out->status = FEED_UNAVAILABLE;
 	} else {
-		out->status =
-			store_format(t->store) < MVCC_FORMAT_CHECKS ? FEED_OLD_MEMBERS : FEED_OK;
+		out->status = FEED_OK;
 	}
 }
 

@@ -165,9 +165,6 @@ void handler_label_written(struct store *s, const struct rpc_request *r,
 			      LABELS_ISSUED_MAX);
 	} else if (error == -ENOSPC) {
 		answer_refuse(out, error, "too many labels are revoked: revoke the label above");
-	} else if (error == -EPROTONOSUPPORT) {
-		answer_refuse(out, error,
-			      "mirrors need version 0.3.0 on all members: see tallyctl status");
 	} else if (error) {
 		answer_refuse(out, error, "%s: %s", request_type_name(r->type),
 			      handler_error_text(error));

@@ -334,7 +334,7 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 	drafting_close(p, g->draft, &g->swap);
 	bool changes = !plan_is_empty(p);
 	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed
-	 * `tallyctl publish` that it reverts. For commands in the format of version 0.2.0, this
+	 * `tallyctl publish` that it reverts. For a command that is not `checked`, this
 	 * happens only if the user's rollback changes a key. */
 	if (g->draft->by_name || (!changes && !g->swap.checked))
 		return;

@@ -40,8 +40,8 @@ struct swap {
 	struct plan *p;
 	const struct draft *draft;
 	/* True if the command has format 4 or later (command.checked). Otherwise the tree is
-	 * replaced by the rules of version 0.2.0, so that old and new members get the same
-	 * result. */
+	 * replaced by the earlier rules, so that all members get the same result from an old
+	 * log. */
 	bool checked;
 	struct writer entries;
 	struct wanted *wanted;

@@ -1,8 +1,7 @@
 /* boots.c: the hello messages by which members detect that a node's machine was rolled back to a
  * snapshot, or cloned.
  *
- * A hello is the payload of a PEER_JOIN, which version 0.2.0 ignores. Integers are
- * little-endian.
+ * A hello is the payload of a PEER_JOIN. Integers are little-endian.
  *
  *   u8     JOIN_HELLO
  *   u8     flags: 1 requests an answer, 2 tells the receiver that it is a clone

@@ -346,9 +346,9 @@ struct command {
 	/* The author of the change. The store fills in the node, and derives the user from `uid`
 	 * unless `known` is set. Format 2 has no author. */
 	struct author author;
-	/* True if apply checks permissions and free space by the fields below. The store sets
-	 * this from format 4 on. Otherwise those fields are not encoded, and apply behaves
-	 * exactly like version 0.2.0. */
+	/* True if apply checks permissions and free space by the fields below (format 4).
+	 * Otherwise those fields are not encoded. The store always sets this. But a node of version
+	 * 0.3.0 does not until it knows the cluster's format, and old logs hold such commands. */
 	bool checked;
 	/* The space limits for this command, which the store fills in. */
 	struct command_budget budget;

@@ -34,7 +34,6 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_LEASE_TTL_TOO_LARGE] = {OUT_OF_RANGE, "etcdserver: too large lease TTL"},
 	[ETCD_NO_SPACE] = {RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"},
 	[ETCD_PERMISSION_DENIED] = {PERMISSION_DENIED, "etcdserver: permission denied"},
-	[ETCD_NOT_CAPABLE] = {UNAVAILABLE, "etcdserver: not capable"},
 	[ETCD_CORRUPT] = {DATA_LOSS, "etcdserver: corrupt cluster"},
 	[ETCD_TOO_MANY_KEYS] = {INVALID_ARGUMENT,
 				"tallyfs: the request compares or deletes too many keys"},
@@ -86,8 +85,6 @@ enum etcd_error etcd_error_from_errno(int error)
 		return ETCD_KEY_TOO_LONG;
 	case EBUSY:
 		return ETCD_TOO_MANY_REQUESTS;
-	case EPROTONOSUPPORT:
-		return ETCD_NOT_CAPABLE;
 	default:
 		return ETCD_INTERNAL;
 	}

@@ -31,8 +31,9 @@ static const struct reason refusals[FEED_STATUSES] = {
 	[FEED_UNAVAILABLE] = {GRAVITY_PASSING, "is busy, or has no current data"},
 	[FEED_OTHER_FORMAT] = {GRAVITY_LASTING,
 			       "has another version of tallyfs; upgrade the older of the two"},
-	[FEED_OLD_MEMBERS] = {GRAVITY_LASTING,
-			      "needs version 0.3.0 on all members to feed mirrors"},
+	[FEED_OLD_MEMBERS] =
+		{GRAVITY_LASTING,
+		 "runs version 0.3.0, and feeds mirrors once it has heard all members"},
 	[FEED_REVOKED] =
 		{GRAVITY_LASTING,
 		 "says that this key is revoked; get a new one with `tallyctl mirror key`"},
@@ -62,7 +63,7 @@ static struct reason reason_of(int error, uint8_t status)
 		return (struct reason){
 			GRAVITY_LASTING,
 			"sends invalid answers; is that the client= of a node of this "
-			"cluster, with version 0.3.0 or later?"};
+			"cluster?"};
 	case ENOENT:
 		return (struct reason){GRAVITY_UNREACHABLE, "does not resolve"};
 	default:

@@ -14,12 +14,12 @@
  * may have been downgraded. */
 #define OFFER_LASTS_NS INT64_C(2000000000)
 
-_Static_assert(MVCC_FORMAT + PEER_UPGRADES_MAX == MVCC_FORMAT_CHECKS,
+_Static_assert(MVCC_FORMAT + PEER_UPGRADES_MAX == MVCC_FORMAT_LATEST,
 	       "frames can name each format");
 
 uint32_t cluster_version_format(struct cluster_version *v)
 {
-	return MAX(atomic_load(&v->format), MVCC_FORMAT);
+	return atomic_load(&v->format);
 }
 
 static void upgrade_to(struct cluster_version *v, uint32_t format)
@@ -65,10 +65,10 @@ static uint32_t upgrade_offered(const struct cluster_version *v, uint64_t by, in
  * otherwise it may not know all members. */
 static uint32_t upgrade_exchange(struct cluster_version *v, bool complete, int64_t now_ns)
 {
-	static const uint8_t offer[8] = {[4] = MVCC_FORMAT_CHECKS};
+	static const uint8_t offer[8] = {[4] = MVCC_FORMAT_LATEST};
 	const struct raft_members *m = peers_members(v->peers);
 	bool settled = m->outgoing_count == 0 && raft_members_has(m, v->peers->self);
-	uint32_t common = settled ? MVCC_FORMAT_CHECKS : 0;
+	uint32_t common = settled ? MVCC_FORMAT_LATEST : 0;
 	peers_broadcast(v->peers, PEER_HASH, (struct span){offer, sizeof(offer)});
 	for (uint32_t i = 0; i < peers_count(v->peers); i++) {
 		uint64_t id = peers_id(v->peers, i);
@@ -82,16 +82,16 @@ static uint32_t upgrade_exchange(struct cluster_version *v, bool complete, int64
 
 void cluster_version_start(struct cluster_version *v, uint32_t stored_format)
 {
-	upgrade_to(v, stored_format);
+	upgrade_to(v, MAX(stored_format, MVCC_FORMAT_CHECKS));
 }
 
 void cluster_version_tick(struct cluster_version *v, const struct raft_status *status,
 			  bool complete, int64_t now_ns)
 {
-	if (cluster_version_format(v) == MVCC_FORMAT_CHECKS)
+	if (cluster_version_format(v) == MVCC_FORMAT_LATEST)
 		return;
 	if (status->role == RAFT_LEADER && status->commit == 0) {
-		upgrade_to(v, MVCC_FORMAT_CHECKS);
+		upgrade_to(v, MVCC_FORMAT_LATEST);
 	} else if (now_ns >= v->offer_ns) {
 		v->offer_ns = now_ns + OFFER_EVERY_NS;
 		upgrade_to(v, upgrade_exchange(v, complete, now_ns));

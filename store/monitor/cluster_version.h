@@ -26,7 +26,8 @@ struct cluster_version {
 	_Atomic uint32_t format;
 };
 
-/* Sets the initial command format to that of the local store. Call it once the network is open. */
+/* Sets the initial command format to that of the local store, but at least to MVCC_FORMAT_CHECKS.
+ * Call it once the network is open, and before the other functions. */
 void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
 /* Learns from a member's frame which command format that member already uses, and the newest one
  * that it announces. */

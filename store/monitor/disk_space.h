@@ -89,8 +89,7 @@ uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uin
 				  int64_t now_ns);
 
 /* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted, and then u64
- * written unless that is 0. It is 0 while a member runs version 0.2.0, which does not know the
- * field. A longer payload is a status report (PEER_REPORT in report.h). */
+ * written unless that is 0. A longer payload is a status report (PEER_REPORT in report.h). */
 void disk_space_encode(struct writer *w, struct free_space bytes);
 /* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
  * malformed. */

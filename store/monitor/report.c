@@ -7,7 +7,7 @@
  *	u64    revision, commit_index, applied_index, snapshot_taken_bytes, snapshot_bytes
  *	u64    data_bytes, disk_free_bytes, disk_bytes
  *	u8     matches, then for each: u64 id, index
- *	text   options; a report of version 0.2.0 ends before this field
+ *	text   options
  *	u8     links, then for each: u64 id, u8 heard, u8 state
  *	text   etcd_url, client, unless both are empty
  *
@@ -103,8 +103,7 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		r.matches[i].id = reader_u64(&in);
 		r.matches[i].index = reader_u64(&in);
 	}
-	if (reader_left(&in) > 0)
-		decode_options_and_links(&in, &r);
+	decode_options_and_links(&in, &r);
 	if (reader_left(&in) > 0)
 		reader_text(&in, r.etcd_url, sizeof(r.etcd_url));
 	if (reader_left(&in) > 0)

@@ -40,8 +40,7 @@ struct member_report {
 		uint64_t id;
 		uint64_t index;
 	} matches[STORE_MEMBERS_MAX];
-	/* The mount options that all members should share, as "quota=8G,...". Version 0.2.0 reports
-	 * neither options nor links. */
+	/* The mount options that all members should share, as "quota=8G,...". */
 	char options[160];
 	uint8_t links_count;
 	struct link_report links[STORE_MEMBERS_MAX]; /* The member's links to the other members. */
@@ -99,8 +98,7 @@ void overview_encode(struct writer *w, const struct overview *v);
 int overview_decode(struct span bytes, struct overview *out);
 
 /* Status reports reuse the frame kind of the message about free disk space, and are told apart by
- * their greater length. Older versions ignore such a frame, whereas they would count a new frame
- * kind as malformed. */
+ * their greater length. */
 #define PEER_REPORT PEER_DISK_SPACE
 
 /* The last status report of another member. */

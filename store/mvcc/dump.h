@@ -36,6 +36,7 @@ void dump_position_encode(const struct dump_position *p, struct writer *w);
 void dump_position_decode(struct reader *r, struct dump_position *out);
 
 struct dump_manifest {
+	uint32_t format; /* The format version of the store. */
 	uint64_t cluster_id;
 	/* The index of the last log entry that the snapshot includes. `term` is that entry's
 	 * term. */

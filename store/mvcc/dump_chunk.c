@@ -81,6 +81,7 @@ int dump_manifest_decode(struct span bytes, struct dump_manifest *out)
 	m.bytes = reader_u64(&r);
 	if (!reader_done(&r) || state_decode(m.state, &state) || !state_is_known(&state))
 		return -EBADMSG;
+	m.format = state.format;
 	m.cluster_id = state.cluster_id;
 	m.index = state.applied;
 	m.term = state.term;

@@ -70,7 +70,6 @@ void mvcc_set_author(struct mvcc *m, struct span author)
 {
 	assert(mvcc_is_writer(m) && m->writing.sub == 0 && author.size <= MVCC_AUTHOR_MAX);
 	m->writing.author = author;
-	mvcc_raise_format(m, MVCC_FORMAT_AUTHORS);
 }
 
 void mvcc_raise_format(struct mvcc *m, uint32_t format)

@@ -51,11 +51,17 @@
  * which all hard links of the file share. */
 #define MVCC_XATTRS_INLINE_MAX 512u
 #define MVCC_ROOT_INO 1u
-/* The supported format versions of the LMDB file. A new store has the lowest version, and
- * mvcc_raise_format upgrades it. mvcc_open refuses any other version. */
+/* The format versions of the LMDB file. A new store has MVCC_FORMAT, until a command of a later
+ * format raises it (mvcc_raise_format). */
 #define MVCC_FORMAT 2u
-#define MVCC_FORMAT_AUTHORS 3u
+/* Release 0.2.0 wrote this format, and it is refused. The first write under 0.3.0 raises it. */
+#define MVCC_FORMAT_RETIRED 3u
 #define MVCC_FORMAT_CHECKS 4u
+#define MVCC_FORMAT_LATEST MVCC_FORMAT_CHECKS
+/* The message for a store or a snapshot in MVCC_FORMAT_RETIRED. It follows the file's name. */
+#define MVCC_RETIRED_TEXT                                                                          \
+	"in the format of tallyfs 0.2.0; upgrade through 0.3.0: run that version on all "          \
+	"members, and change a file"
 #define MVCC_AUTHOR_MAX 255u
 /* The store remembers the hash of its changes for each recent log index. It remembers the hash for
  * longer at indexes that are multiples of these numbers. */
@@ -147,7 +153,7 @@ struct mvcc_config {
 
 /* Opens or creates the store, rebuilds the index by one scan, and starts the backend thread. On
  * failure, writes a message to `why` and returns a negative errno. -EBADMSG means corruption,
- * -EPROTONOSUPPORT an unknown format, and -EPERM a store of another cluster. */
+ * -EPROTONOSUPPORT an unknown or retired format, and -EPERM a store of another cluster. */
 int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, size_t why_size);
 /* The callback through which mvcc_salvage describes each deleted entry, in one line of text. */
 struct mvcc_salvage_events {
@@ -195,8 +201,8 @@ uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count);
 /* Sets the author (the encoded node and user) that is stored with the current command's revision.
  * Call it before the command's first change. The bytes must stay valid until mvcc_end. */
 void mvcc_set_author(struct mvcc *m, struct span author);
-/* Raises the store's format version to at least `format`, so that older programs refuse the data.
- * mvcc_set_author raises the version to MVCC_FORMAT_AUTHORS. */
+/* Raises the store's format version to at least `format`, so that older programs refuse the
+ * data. */
 void mvcc_raise_format(struct mvcc *m, uint32_t format);
 /* Stores a copy of a record at the next sub-revision, and sets r->stored to that revision. The
  * caller fills in all other fields. If `modified` or `created` has this command's main revision,

@@ -2,7 +2,7 @@
  *
  *   offset  size  field
  *   0       1     flags (enum record_flag, and those of record.h from format 4 on)
- *   1       1     size of the author (from format 3 on, and only in a revision's first record)
+ *   1       1     size of the author (only in a revision's first record)
  *   2       2     size of the key
  *   4       4     mode
  *   8       8     ino

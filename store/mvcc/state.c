@@ -28,7 +28,7 @@ void state_encode(const struct state *s, struct writer *w)
 
 bool state_is_known(const struct state *s)
 {
-	return s->format >= MVCC_FORMAT && s->format <= MVCC_FORMAT_CHECKS;
+	return s->format >= MVCC_FORMAT && s->format <= MVCC_FORMAT_LATEST;
 }
 
 /* Tells corrupt store counters from those that a newer release wrote. Returns true, meaning
@@ -40,7 +40,7 @@ static bool state_was_known(struct span bytes)
 		return false;
 	struct reader end = reader_over(data + bytes.size - 4, 4);
 	uint32_t checksum = reader_u32(&end);
-	for (uint32_t format = MVCC_FORMAT; format <= MVCC_FORMAT_CHECKS; format++)
+	for (uint32_t format = MVCC_FORMAT; format <= MVCC_FORMAT_LATEST; format++)
 		if (checksum == crc32c(crc32c(0, &format, 4), data + 4, bytes.size - 8))
 			return true;
 	return false;

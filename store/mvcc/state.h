@@ -6,7 +6,7 @@
 #include "base/codec.h"
 
 struct state {
-	/* The store's format version, from MVCC_FORMAT to MVCC_FORMAT_CHECKS. */
+	/* The store's format version, from MVCC_FORMAT to MVCC_FORMAT_LATEST. */
 	uint32_t format;
 	/* The id of the cluster. It is 0 until the node has learned its cluster. */
 	uint64_t cluster_id;
@@ -24,7 +24,7 @@ void state_encode(const struct state *s, struct writer *w);
 /* Decodes the store's global counters. Returns -EBADMSG if they are malformed. For an unknown
  * format version, the call succeeds and sets only `format`. */
 int state_decode(struct span bytes, struct state *out);
-/* Returns true if this program supports the store's format version. */
+/* Returns true if this program can decode the state of the store's format version. */
 bool state_is_known(const struct state *s);
 
 #endif

@@ -122,7 +122,7 @@ enum request_type {
 	/*
 	 * Returns the text of the @members file, without a read barrier. If `limit` is 1, `text` is
 	 * instead a binary report on all members (store/monitor/report.h), and `count` is their
-	 * number. Older versions ignore `limit`, and leave `count` 0.
+	 * number.
 	 */
 	REQUEST_MEMBER_LIST = 17,
 	/*

@@ -1,8 +1,7 @@
 /* admission.c: turns quota= and the members' free disk space into limits for one command.
  *
  * Apply compares the limits with what the command really costs (store/apply/budget.c). The checks
- * here only give a caller an early error. They also replace the checks in apply until all members
- * know format 4. */
+ * here only give a caller an early error. */
 #include "store/server/admission.h"
 
 #include "base/log.h"
@@ -358,27 +357,7 @@ uint64_t quota_estimate(struct admission *a, const struct command *c)
 		c->ino ? cost_at_inode(a->mvcc, c->ino) : cost_at_key(a->mvcc, c->key, 0);
 	if (c->type == COMMAND_RENAME && (file.directory || c->rename_flags != 0))
 		return 2 * (cost_below(a->mvcc, c->key, most) + cost_below(a->mvcc, c->key2, most));
-	/* In commands older than format 4, a new extended attribute is copied into the record of
-	 * each hard link, so count it once for each link. */
-	bool copies = c->type == COMMAND_SETXATTR && !c->checked;
-	return file.names * (file.name + (copies ? c->value.size : 0));
-}
-
-/* Apply checks no space limits for commands older than format 4. Returns -ENOSPC if such a command,
- * by an estimate, exceeds its limits. */
-static int quota_admit_unchecked(struct admission *a, const struct command *c)
-{
-	const struct command_budget *b = &c->budget;
-	bool deletes =
-		c->type == COMMAND_UNLINK || c->type == COMMAND_RMDIR || c->type == COMMAND_DELETE;
-	if (deletes || (c->ino == 0 && c->key.size == 0))
-		return 0;
-	uint64_t most = MIN(b->revision_max, beyond(b->written_max, apply_written(a->apply)));
-	uint64_t bytes = quota_estimate(a, c);
-	if (bytes > most || (most == 0 && c->uid != 0))
-		return -ENOSPC;
-	return c->type == COMMAND_SETXATTR && c->uid != 0 ? admission_check_bytes(a, bytes, c->uid)
-							  : 0;
+	return file.names * file.name;
 }
 
 /* --- whole commands --- */
@@ -448,8 +427,6 @@ int admission_check(struct admission *a, const struct command *c)
 	int error = admission_sets_times(c) ? admission_check_clock(a) : 0;
 	if (!error)
 		error = admit_disk_space(a, content_in_one_entry(c), c->uid);
-	if (!error && !c->checked && admission_sets_times(c))
-		error = quota_admit_unchecked(a, c);
 	if (error)
 		return error;
 	switch (c->type) {
@@ -457,16 +434,6 @@ int admission_check(struct admission *a, const struct command *c)
 		return c->value.size > a->config->max_file
 			       ? -EFBIG
 			       : admission_check_value(a, c->key, c->value.size, c->uid);
-	case COMMAND_DRAFT:
-		return c->author.known && (c->checked || !draft_step_needs_checks(c->value))
-			       ? 0
-			       : -EPROTONOSUPPORT;
-	case COMMAND_KV:
-	case COMMAND_LABEL:
-		return c->checked ? 0 : -EPROTONOSUPPORT;
-	case COMMAND_LEASE_GRANT:
-	case COMMAND_LEASE_REVOKE:
-		return c->checked || c->lease_scope == 0 ? 0 : -EPROTONOSUPPORT;
 	case COMMAND_TXN:
 		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
 	case COMMAND_MKDIR:

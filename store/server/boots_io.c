@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define WARN_AGAIN_NS INT64_C(60000000000)
+
 static void boots_cb_send(void *ctx, uint64_t to, const char *address, struct span payload)
 {
 	struct store *s = ctx;
@@ -51,27 +53,31 @@ void loop_boots_open(struct store *s)
 	atomic_store(&s->health.boot_unchecked, true);
 }
 
-/* Returns whether members must pass the handshake that detects rolled-back or cloned machines
- * (boots.h). Version 0.2.0 lacks it, so it is required only once the cluster uses format 4. */
-static bool demands_handshake(struct store *s)
+/* Version 0.2.0 lacks the handshake, so its frames are never accepted. Its epochs are plain counts
+ * (wal_epoch), which no later version uses. */
+static void warn_of_old_member(struct store *s, uint64_t from, uint64_t epoch)
 {
-	return s->boots && store_format(s) >= MVCC_FORMAT_CHECKS;
+	if (epoch == 0 || epoch > UINT32_MAX || clock_mono_ns() < s->loop.warn_again_ns)
+		return;
+	const struct member *m = members_find(membership_now(s->membership), from);
+	s->loop.warn_again_ns = clock_mono_ns() + WARN_AGAIN_NS;
+	log_warn("%s runs tallyfs 0.2.0 or older, and is ignored: upgrade it through 0.3.0",
+		 m ? m->who.name : "a member");
 }
 
-bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades)
+bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch)
 {
 	struct store *s = ctx;
 	if (atomic_load(&s->health.boot_verdict) != BOOTS_OK)
 		return false;
-	if (!s->boots || (!demands_handshake(s) && MVCC_FORMAT + upgrades < MVCC_FORMAT_CHECKS))
-		return true;
-	return boots_accepts(s->boots, from, epoch);
+	warn_of_old_member(s, from, epoch);
+	return !s->boots || boots_accepts(s->boots, from, epoch);
 }
 
 bool loop_boots_passes(void *ctx, const struct raft_message *m)
 {
 	struct store *s = ctx;
-	if (!demands_handshake(s))
+	if (!s->boots)
 		return true;
 	if (m->from != s->identity.id)
 		boots_note(s->boots, m);
@@ -136,7 +142,7 @@ void loop_boots_run(struct store *s, int64_t now_ns)
 		loop_boots_refuse(s, verdict, witness ? witness->who.name : "another member");
 	} else if (membership_is_replaced(s->membership)) {
 		loop_boots_refuse(s, BOOTS_REPEATED, "the list of members");
-	} else if (!demands_handshake(s) || boots_is_checked(s->boots)) {
+	} else if (boots_is_checked(s->boots)) {
 		atomic_store(&s->health.boot_unchecked, false);
 	}
 }

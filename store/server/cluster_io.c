@@ -283,11 +283,9 @@ void loop_cluster_close(struct store *s)
 
 void store_member_request(struct store *s, const struct member_request *q, struct store_op *op)
 {
-	static const char too_old[] = "this needs version 0.3.0 on all members";
-	if (s->mirror || (q->type == MEMBER_UPDATE && store_format(s) < MVCC_FORMAT_CHECKS)) {
-		const char *text =
-			s->mirror ? "this node is a mirror: run this on a member" : too_old;
-		op->result = (struct command_result){.error = s->mirror ? -EROFS : -EOPNOTSUPP};
+	if (s->mirror) {
+		const char *text = "this node is a mirror: run this on a member";
+		op->result = (struct command_result){.error = -EROFS};
 		writer_raw(&op->result.reply, text, strlen(text));
 		op->done(op);
 		return;

@@ -30,9 +30,7 @@ void store_fleet_page(struct store *s, uint32_t cursor, struct writer *out)
 void store_fleet_ask(struct store *s, uint64_t member, uint32_t cursor, struct store_op *op)
 {
 	op->kind = OP_FLEET;
-	/* A member with version 0.2.0 is not asked, because it would count the PEER_FLEET frame as
-	 * malformed. */
-	if (!s->net || store_format(s) < MVCC_FORMAT_CHECKS) {
+	if (!s->net) {
 		op->result = (struct command_result){.error = -EOPNOTSUPP};
 		op->done(op);
 		return;

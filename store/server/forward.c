@@ -2,10 +2,11 @@
  *
  *   u32 0, u64 term, then for each command: i64 expires_ns, u32 length, the command
  *
- * Version 0.2.0 sends and takes only the lengths and the commands. A length is never 0.
+ * A follower that does not know the leader's clock yet sends only the lengths and the commands. A
+ * length is never 0.
  *
- * The leader's clock travels in fields that Raft does not use and version 0.2.0 ignores: `round` of
- * an append, and `log_term` of a heartbeat. */
+ * The leader's clock travels in fields that Raft does not use: `round` of an append, and `log_term`
+ * of a heartbeat. */
 #include "store/server/forward.h"
 
 /* This limit of 73 years exceeds any real monotonic clock, and keeps sums from overflowing. */

@@ -25,8 +25,7 @@ void forward_clock_stamp(struct raft_message *m, int64_t now_ns);
 void forward_clock_note(struct forward_clock *clock, const struct raft_message *m, int64_t now_ns);
 
 /* Adds a command to a frame for the leader of `term`. `expires_ns` is a time on this node's clock.
- * If the leader has never sent its clock, it runs version 0.2.0, and the command does not
- * expire. */
+ * If no append or heartbeat of this leader has arrived yet, the command does not expire. */
 void forward_add(struct writer *frame, const struct forward_clock *clock, uint64_t term,
 		 struct span command, int64_t expires_ns);
 /* The leader of `term` calls `take` for each command of a frame that has not expired, until `take`

@@ -74,6 +74,8 @@ struct loop {
 	int64_t gave_way_ns;
 	/* If a full disk kept Raft from starting, the next attempt waits until this time. */
 	int64_t begin_again_ns;
+	/* The next warning about a member that is too old waits until this time. */
+	int64_t warn_again_ns;
 	int listen_error; /* The result of the last attempt to listen at a new address. */
 };
 
@@ -186,7 +188,7 @@ void loop_boots_open(struct store *s);
 void loop_boots_run(struct store *s, int64_t now_ns);
 /* These callbacks filter the transport's frames and Raft's messages. They drop traffic with a
  * member whose current run has not passed the check for rollbacks and clones. */
-bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
+bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch);
 bool loop_boots_passes(void *ctx, const struct raft_message *m);
 /* Stops this node because it was rolled back or cloned. `witness` names the source of the verdict.
  * Any thread may call it. */

@@ -254,7 +254,7 @@ static void take_frames(struct store *s)
 			peer_frame_done(&frame);
 			continue;
 		}
-		if (frame.known && store_format(s) < MVCC_FORMAT_CHECKS)
+		if (frame.known && store_format(s) < MVCC_FORMAT_LATEST)
 			cluster_version_receive(&s->monitors.version, &frame, clock_mono_ns());
 		if (!s->replica || (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS))
 			quorum_check_record(&s->monitors.liveness.reach, frame.from);
@@ -512,7 +512,7 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	if (now_ns < s->monitors.contacts.due_ns)
 		return;
 	s->monitors.contacts.due_ns = now_ns + CONTACTS_NOTE_NS;
-	if (!s->net || store_format(s) < MVCC_FORMAT_CHECKS)
+	if (!s->net)
 		return;
 	contacts_set_members(&s->monitors.contacts, status);
 	bool fit = store_complete(s) && atomic_load(&s->health.disk_error) == 0 &&

@@ -551,11 +551,11 @@ void store_barrier(struct store *s, struct store_op *op)
 	begin_read(s, op, false);
 }
 
-/* Asks the leader about a lease (lease_renewal.h). Returns false while the cluster has members of
- * an older format, which renew leases through the log. */
+/* Asks the leader about a lease (lease_renewal.h). Returns false on a mirror, and for the
+ * lease 0. */
 static bool begin_lease_op(struct store *s, uint64_t lease, bool renews, struct store_op *op)
 {
-	if (lease == 0 || s->mirror || store_format(s) < MVCC_FORMAT_CHECKS)
+	if (lease == 0 || s->mirror)
 		return false;
 	op->bytes = (struct writer){0};
 	inflight_add_lease(s->pending, op, lease, renews, clock_mono_ns());
@@ -616,24 +616,21 @@ static void store_stamp(struct store *s, struct command *c)
 {
 	struct author *a = &c->author;
 	bool named = a->known;
-	uint32_t format = store_format(s);
 	c->clock_ns = clock_wall_ns();
-	c->checked = format >= MVCC_FORMAT_CHECKS;
-	if (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE)
-		quota_stamp_budget(&s->admission, c);
-	a->known = format >= MVCC_FORMAT_AUTHORS &&
-		   (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE);
+	c->checked = true;
+	a->known = admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE;
 	if (!a->known)
 		return;
+	quota_stamp_budget(&s->admission, c);
 	if (!named)
 		a->uid = c->uid;
 	if (!a->user[0] && a->uid != AUTHOR_NOBODY)
 		users_name(a->uid, a->user);
 	memcpy(a->node, s->author_node, sizeof(a->node));
-	a->own_save = c->checked && c->type == COMMAND_DRAFT;
+	a->own_save = c->type == COMMAND_DRAFT;
 	/* The author's login uid is recorded only for root. An unprivileged process that has no
 	 * login uid yet can set any, and so could blame another user. */
-	if (!c->checked || a->uid != 0)
+	if (a->uid != 0)
 		a->login_uid = 0;
 	if (a->login_uid != 0 && !a->login[0])
 		users_name(a->login_uid, a->login);

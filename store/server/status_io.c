@@ -430,8 +430,8 @@ static void overview_describe(struct store *s, const struct member *m, struct cl
 		out->heard_ns = liveness_ago_ns(&s->status.cluster.heard, m->id, now.mono_ns);
 	else if (r)
 		out->heard_ns = now.mono_ns - r->at_ns;
-	/* Leave out a member's status report if it is much older than the member's last frame. A
-	 * member that sends frames but no reports now runs an older version. */
+	/* Leave out a member's status report if it is much older than the member's last frame. It
+	 * then describes an earlier run of that member. */
 	if (r && now.mono_ns - r->at_ns - out->heard_ns < OVERVIEW_DOWN_NS)
 		out->report = r->report;
 }

@@ -223,6 +223,9 @@ static int read_head(struct snapshot_file *f, char *why, size_t why_size)
 	if (format != FORMAT || !ours ||
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
 		return snapshot_damaged(f, why, why_size, "its head fails its check");
+	if (f->manifest.format == MVCC_FORMAT_RETIRED)
+		return snapshot_error(why, why_size, -EPROTONOSUPPORT, f->path,
+				      MVCC_RETIRED_TEXT ", then save a new snapshot");
 	return 0;
 }
 

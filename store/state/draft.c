@@ -56,11 +56,6 @@ int draft_step_decode(struct span bytes, struct draft_step *out)
 	return 0;
 }
 
-bool draft_step_needs_checks(struct span bytes)
-{
-	return bytes.size > 0 && *(const uint8_t *)bytes.data >= DRAFT_REVERT;
-}
-
 void draft_name_encode(struct writer *w, const struct draft_name *n)
 {
 	writer_bytes(w, n->key.data, n->key.size);

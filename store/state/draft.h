@@ -86,8 +86,6 @@ struct draft_step {
 void draft_step_encode(struct writer *w, const struct draft_step *s);
 /* Decodes a draft step, which borrows from `bytes`. Returns -EBADMSG if the input is malformed. */
 int draft_step_decode(struct span bytes, struct draft_step *out);
-/* Returns true if an encoded step may only be sent from format 4 on. */
-bool draft_step_needs_checks(struct span bytes);
 
 struct draft_block {
 	/* The index, from 0, of the first tree entry that names this block's file. */

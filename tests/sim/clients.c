@@ -490,8 +490,7 @@ static void change(struct client *c, uint64_t key)
 	uint64_t what = draw_below(100);
 	if (what < 10 && W->habits.uses_more)
 		swap(c, key);
-	else if (what >= 42 && what < 50 && key > 1 &&
-		 store_format(c->machine->store) >= MVCC_FORMAT_CHECKS)
+	else if (what >= 42 && what < 50 && key > 1)
 		save_held(c, key);
 	else if (what < 50)
 		write_ranges(c, LIN_APPEND, key, WRITE_APPEND | WRITE_CREATE, false);

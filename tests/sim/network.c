@@ -335,7 +335,7 @@ static bool is_for_us(const struct peer_net *n, const struct packet *p)
 	bool known = place_of(n, p->from_id) != 0;
 	if (p->kind == PEER_JOIN || (ours && !known && p->kind == PEER_MEMBERS))
 		return true;
-	return ours && known && n->config.accepts(n->config.ctx, p->from_id, p->epoch, p->upgrades);
+	return ours && known && n->config.accepts(n->config.ctx, p->from_id, p->epoch);
 }
 
 int peer_net_receive(struct peer_net *n, struct peer_frame *out)

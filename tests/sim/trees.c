@@ -127,7 +127,7 @@ struct answer {
 static bool is_refusal(int error)
 {
 	return error == -ESRCH || error == -EALREADY || error == -ENODATA || error == -ENOENT ||
-	       error == -EMFILE || error == -EDQUOT || error == -EPROTONOSUPPORT;
+	       error == -EMFILE || error == -EDQUOT;
 }
 
 static bool is_uncertain(int error)

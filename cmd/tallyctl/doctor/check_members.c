@@ -103,7 +103,7 @@ static void check_options(struct findings *f, const struct overview_member *self
 	}
 }
 
-/* A member that has just started, or that runs an older version, has sent no report. */
+/* A member that has just started has sent no report. */
 static void skip_report(struct findings *f, const struct overview_member *m)
 {
 	static const char *const checks[] = {"health", "disks", "versions", "options"};

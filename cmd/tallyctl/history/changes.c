@@ -42,11 +42,6 @@ int changes_fetch(struct ctl *ctl, struct changes *c)
 						      .limit = c->limit,
 						      .value = {value.data, value.size}});
 	writer_free(&value);
-	if (!error && c->call.response.error == -EBADMSG) {
-		ctl_message("the node runs an older tallyfs: upgrade it, or use `log --all` and "
-			    "`rollback`");
-		return CTL_REFUSED;
-	}
 	return error || c->call.response.error ? ctl_report_failure(ctl, &c->call)
 					       : changes_decode(c);
 }

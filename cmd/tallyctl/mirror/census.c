@@ -117,8 +117,8 @@ bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
 
 int census_report_failure(struct ctl *ctl, const struct client_call *call)
 {
-	if (call->error || (call->response.error && call->response.error != -EBADMSG))
+	if (call->error || call->response.error)
 		return ctl_report_failure(ctl, call);
-	ctl_message("this node runs a version that can't list mirrors: ask an upgraded node");
+	ctl_message("the node's list of mirrors is malformed");
 	return CTL_REFUSED;
 }

@@ -101,10 +101,12 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 	if (!state_is_known(out)) {
 		snprintf(o->why, o->why_size,
 			 "%s: in format %" PRIu32
-			 ", this tallyfs reads format %u to %u; start the tallyfs that wrote it",
-			 o->file, out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
+			 ", this tallyfs reads up to format %u; start the tallyfs that wrote it",
+			 o->file, out->format, MVCC_FORMAT_LATEST);
 		return -EPROTONOSUPPORT;
 	}
+	if (out->format == MVCC_FORMAT_RETIRED)
+		return open_fail(o, -EPROTONOSUPPORT, MVCC_RETIRED_TEXT);
 	if (o->config->cluster_id == BACKEND_ANY_CLUSTER)
 		return 0;
 	/* A store that has applied no log entry takes the configured cluster id. The store may have

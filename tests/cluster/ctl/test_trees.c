@@ -216,9 +216,8 @@ static void an_undo_that_cannot_be_done_is_reported(void **state)
 	refuses("ctl1 lease revoke $(ctl1 lease list | tail -1)", 1, "revision 3 cannot be undone");
 }
 
-/* A cluster that has had no write is still in the older format. After a restart, the nodes do not
- * know the version of a member that is down. */
-static void new_commands_wait_until_all_members_can_apply_them(void **state)
+/* The stores of a cluster that has had no write are still in the format of a new store. */
+static void the_first_write_needs_only_a_majority_after_a_restart(void **state)
 {
 	(void)state;
 	c = cluster_up(3, PATIENT);
@@ -228,11 +227,7 @@ static void new_commands_wait_until_all_members_can_apply_them(void **state)
 	node_spawn(c, 0);
 	node_start(c, 1);
 	node_wait(c, 0);
-	says("echo > $m1/f; ctl2 log --all | cut -d' ' -f3-", "- - put f\n");
-	refuses("ctl1 publish a t", 1, "on all members");
-	node_start(c, 2);
-	eventually("ctl1 publish a t");
-	says("ctl3 log --all | cut -d' ' -f3-", "n1 root put t\n- - put f\n");
+	says("ctl1 publish a t >/dev/null; ctl2 log --all | cut -d' ' -f3-", "n1 root put t\n");
 }
 
 static void a_replaced_inode_raises_inotify_events(void **state)
@@ -379,7 +374,7 @@ int main(void)
 		STORY(a_lock_ignores_the_key_that_a_rollback_brought_back),
 		STORY(a_restored_cluster_undoes_nothing),
 		STORY(an_undo_that_cannot_be_done_is_reported),
-		STORY(new_commands_wait_until_all_members_can_apply_them),
+		STORY(the_first_write_needs_only_a_majority_after_a_restart),
 		STORY(a_replaced_inode_raises_inotify_events),
 		STORY(no_reader_on_any_node_sees_a_mixture),
 		STORY(a_file_that_is_exchanged_during_a_publish_keeps_its_owner_and_mode),

@@ -1,4 +1,5 @@
 /* Tests how operators see their mirrors: mirror list, status, publish --wait, and the metrics. */
+#include "store/config.h"
 #include "store/fleet/row.h"
 #include "store/mirror/upstream.h"
 #include "tests/lib/files.h"
@@ -60,7 +61,9 @@ static void each_member_shows_the_whole_fleet(void **state)
 
 	(void)state;
 	script_says(c, "ctl1 mirror list | cut -d' ' -f1-4,7; ctl4" STATES "; ctl5 mirror list",
-		    "n6 db 0 0.3.0 ok\nn4 site 0 0.3.0 ok\nn5 site/web 0 0.3.0 ok\n"
+		    "n6 db 0 " TALLYFS_VERSION " ok\n"
+		    "n4 site 0 " TALLYFS_VERSION " ok\n"
+		    "n5 site/web 0 " TALLYFS_VERSION " ok\n"
 		    "n5 site/web current\n");
 	script_says(c, "ctl2 mirror list --json | grep -o '\"name\":\"n5\".*\"state\"'",
 		    "\"name\":\"n5\",\"label\":\"site/web\",\"state\"\n");
@@ -137,7 +140,8 @@ static void a_mirror_of_a_wiped_cluster_is_listed_as_refused(void **state)
 static void report_many(const struct cluster *c, const char *key_file, int count)
 {
 	struct feed_request request = {.type = FEED_REPORT, .sender.name = "gate"};
-	struct fleet_row row = {.sender.version = "0.3.0", .label.name = "site/web", .level = 1};
+	struct fleet_row row = {
+		.sender.version = TALLYFS_VERSION, .label.name = "site/web", .level = 1};
 	struct upstream u = {0};
 	struct writer rows = {0};
 	struct feed_answer answer;

@@ -1,4 +1,5 @@
 /* Tests how a machine becomes a mirror: keys, tokens, join, and the other commands on a mirror. */
+#include "store/config.h"
 #include "tests/lib/script.h"
 
 #include <stdio.h>
@@ -127,7 +128,7 @@ static void a_token_works_after_a_plain_init_and_join(void **state)
 		 "tail -n 1 | cut -d' ' -f3)\n"
 		 "enter two join $t --address 127.0.0.1:%d >/dev/null; mkdir one/a one/b; echo 1 "
 		 ">one/a/f\n"
-		 "soon '[ $(on one status | grep -c 0.3.0) = 2 ]'\n"
+		 "soon '[ $(on one status | grep -c " TALLYFS_VERSION ") = 2 ]'\n"
 		 "t=$(on one token --mirror web --only a | cut -d' ' -f3)\n"
 		 "enter w1 join $t >/dev/null; ls w1; grep '^role' w1/%%status\n"
 		 "grep -o 'mirror=[^,]*' w1.conf/w1.conf | tr / '\\n' | wc -l\n"

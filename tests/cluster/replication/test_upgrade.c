@@ -1,20 +1,34 @@
-/* Tests that today's programs read a data directory and a snapshot of version 0.2.0, and can write
- * on.
+/* Tests that today's programs read the data directories and a snapshot of version 0.3.0, and can
+ * write on. They must refuse those of version 0.2.0.
  *
- * tests/fixtures/make.sh made both. It did the same work in two directories. In the data directory,
+ * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
  * "stored" is in the store, and "logged" is only in the log. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define FIXTURES "tests/fixtures/0.2.0"
+#define FIXTURES "tests/fixtures/0.3.0"
+#define TOO_OLD "tests/fixtures/0.2.0"
 /* The fixtures grow older every day, so history is kept by count and not by age. */
 #define OPTIONS "allow_other,retain=1000,timeout=25s"
 #define AS(uid) "setpriv --reuid " #uid " --regid " #uid " --clear-groups "
+
+/* What the old programs printed while they made a fixture. */
+struct printed {
+	const char *hash_and_revision;
+	const char *stored_lease;
+	const char *logged_lease;
+};
+
+static const struct printed made = {"3b6721d93f491ca2 51\n", "1f86ec1ddf7e6920",
+				    "44ff72cfd8a289e7"};
+static const struct printed upgraded = {"573731694014326c 52\n", "22639fa54c85ee32",
+					"83bbe053dde7cb27"};
 
 struct expectation {
 	const char *script;
@@ -98,30 +112,49 @@ static void expect(const struct cluster *c, const struct expectation *list, size
 
 #define EXPECT(c, list) expect(c, list, sizeof(list) / sizeof((list)[0]))
 
-static void check_and_write_on(struct cluster *c)
+static void check_and_write_on(struct cluster *c, const struct printed *old)
 {
 	cluster_start(c);
 	EXPECT(c, old_state);
-	/* Version 0.2.0 printed this hash and this revision. */
 	const char *hash = on_node(c, "ctl endpoint hash | cut -d' ' -f2,3");
-	assert_string_equal(hash, "721a11b1f15ff304 51\n");
+	assert_string_equal(hash, old->hash_and_revision);
 
 	EXPECT(c, changes);
-	on_node(c, "ctl lease revoke 22639fa54c85ee32 && ! test -e stored/leased");
+	on_node(c, path("ctl lease revoke %s && ! test -e stored/leased", old->stored_lease));
 	on_node(c, "test -e logged/leased");
-	on_node(c, "ctl lease revoke 83bbe053dde7cb27 && ! test -e logged/leased");
+	on_node(c, path("ctl lease revoke %s && ! test -e logged/leased", old->logged_lease));
 	node_kill(c, 0);
 	cluster_start(c);
 	EXPECT(c, new_state);
 }
 
+static struct cluster *node_with_data(const char *archive)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(1, OPTIONS);
+	shell(path("tar -C %s -xzf %s", c->nodes[0].data, archive));
+	return c;
+}
+
 static void old_data_directory_is_read(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(1, OPTIONS);
-	shell(path("tar -C %s -xzf " FIXTURES "/data.tar.gz", c->nodes[0].data));
-	check_and_write_on(c);
+	check_and_write_on(node_with_data(FIXTURES "/data.tar.gz"), &made);
+}
+
+static void records_from_before_an_earlier_upgrade_are_read(void **state)
+{
+	(void)state;
+	check_and_write_on(node_with_data(FIXTURES "/upgraded.tar.gz"), &upgraded);
+}
+
+/* A new member applies the whole log in the same way. */
+static void commands_from_before_an_earlier_upgrade_give_the_same_store(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(FIXTURES "/upgraded.tar.gz");
+	shell(path("rm -r %s/store", c->nodes[0].data));
+	check_and_write_on(c, &upgraded);
 }
 
 static void old_snapshot_is_restored(void **state)
@@ -132,14 +165,43 @@ static void old_snapshot_is_restored(void **state)
 	const char *file = path("%s/snapshot", c->dir);
 	shell(path("gzip -dc " FIXTURES "/snapshot.gz >%s", file));
 	shell(path("'%s' snapshot restore %s %s", tallyctl_binary(), file, c->nodes[0].data));
-	check_and_write_on(c);
+	check_and_write_on(c, &made);
+}
+
+static void data_that_was_never_upgraded_is_refused_and_left_alone(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(TOO_OLD "/data.tar.gz");
+	const char *sums = path("cd %s && find . -type f ! -name 'lock*' | sort | xargs cksum",
+				c->nodes[0].data);
+	const char *before = shell(sums);
+	const char *program = shell(path("realpath -z '%s'", tallyfs_binary()));
+	script_refuses(c, path("'%s' $d1 $m1 -f -o name=n1", program), 1, "upgrade through 0.3.0");
+	script_refuses(c, "$ctl recover $d1", 1, "upgrade through 0.3.0");
+	assert_string_equal(shell(sums), before);
+}
+
+static void snapshot_that_was_never_upgraded_is_refused(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, OPTIONS);
+	shell(path("gzip -dc " TOO_OLD "/snapshot.gz >%s/snapshot", c->dir));
+	script_refuses(c, "$ctl snapshot status snapshot", 1, "upgrade through 0.3.0");
+	script_refuses(c, "$ctl snapshot restore snapshot $d1", 1, "upgrade through 0.3.0");
+	script_says(c, "ls $d1", "");
 }
 
 int main(void)
 {
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(old_data_directory_is_read, cluster_teardown),
-		cmocka_unit_test_teardown(old_snapshot_is_restored, cluster_teardown),
+		STORY(old_data_directory_is_read),
+		STORY(records_from_before_an_earlier_upgrade_are_read),
+		STORY(commands_from_before_an_earlier_upgrade_give_the_same_store),
+		STORY(old_snapshot_is_restored),
+		STORY(data_that_was_never_upgraded_is_refused_and_left_alone),
+		STORY(snapshot_that_was_never_upgraded_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,19 @@
-/* Tests a rolling upgrade of three nodes from version 0.2.0 to today's programs, while clients
- * write.
+/* Tests a rolling upgrade of three nodes from version 0.3.0 to today's programs, while clients
+ * write. Also tests new clusters, new members and mirrors with both versions.
  *
  * `make previous` builds the old programs, or TALLYFS_PREVIOUS names their folder. Without them the
  * tests are skipped.
  *
  * Each node has one client, which pauses only while its own node restarts. A majority is always up,
  * so every operation must succeed, and the test knows exactly what the files must hold. */
+#include "store/config.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/posix.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,11 +24,10 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #define NODES 3
-#define OLD_VERSION "0.2.0"
+#define OLD_VERSION "0.3.0"
 /* On a slow machine, no lock may run out, and no idle file may get an extra version. */
 #define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,publish_idle=0"
 
@@ -165,24 +167,30 @@ static void spawn_version(struct cluster *c, int i, enum version version)
 	const char *argv[16];
 	node_argv(c, i, argv);
 	argv[0] = version == OLD ? old_program("tallyfs") : tallyfs_binary();
-	clients[i].tallyctl = version == OLD ? old_program("tallyctl") : tallyctl_binary();
+	if (i < NODES)
+		clients[i].tallyctl = version == OLD ? old_program("tallyctl") : tallyctl_binary();
 	int pid = run_spawn(argv, c->nodes[i].log);
 	assert_true(pid > 0);
 	c->nodes[i].pid = pid;
 }
 
-static void restart(struct cluster *c, int i, enum stop how, enum version version)
+static void start_version(struct cluster *c, int i, enum version version)
 {
 	char running[32];
+	spawn_version(c, i, version);
+	node_wait(c, i);
+	assert_true(node_field(c, i, "version", running, sizeof(running)));
+	assert_string_equal(running, version == OLD ? OLD_VERSION : TALLYFS_VERSION);
+}
+
+static void restart(struct cluster *c, int i, enum stop how, enum version version)
+{
 	client_stop(&clients[i]);
 	if (how == KILL)
 		node_kill(c, i);
 	else
 		assert_int_equal(node_end(c, i), 0);
-	spawn_version(c, i, version);
-	node_wait(c, i);
-	assert_true(node_field(c, i, "version", running, sizeof(running)));
-	assert_int_equal(strcmp(running, OLD_VERSION) == 0 ? OLD : NEW, version);
+	start_version(c, i, version);
 	client_start(&clients[i]);
 	let_clients_write();
 }
@@ -195,22 +203,16 @@ static bool takes_the_lead(void *ctx)
 	return try_shell(path("%s move-leader %s", ctl, w->node->name)) == NULL;
 }
 
-static void make_leader(struct cluster *c, int i)
+static void move_leader(struct cluster *c, int i)
 {
 	if (cluster_leader(c) != i && !wait_until(takes_the_lead, &clients[i], CLUSTER_WAIT_MS))
 		cluster_fail("%s does not become the leader", c->nodes[i].name);
-	let_clients_write();
 }
 
-/* Version 0.2.0 accepts a snapshot until the store has the new format. */
-static bool format_is_new(void *ctx)
+static void make_leader(struct cluster *c, int i)
 {
-	const struct cluster *c = ctx;
-	const char *file = path("%s/snapshot", c->dir);
-	const char *ctl = path("'%s' --timeout 25s", tallyctl_binary());
-	if (try_shell(path("%s --endpoints %s snapshot save %s", ctl, c->nodes[0].data, file)))
-		return false;
-	return try_shell(path("'%s' snapshot status %s", old_program("tallyctl"), file)) != NULL;
+	move_leader(c, i);
+	let_clients_write();
 }
 
 static void expect_number(const char *name, int number)
@@ -284,19 +286,10 @@ static bool equal_and_healthy(void *ctx)
 	return true;
 }
 
-/* The old version must refuse the data of the node. The new one then starts on it again. */
-static void expect_old_version_refused(struct cluster *c, int i)
+static void expect_equal_and_healthy(struct cluster *c)
 {
-	const char *argv[16];
-	struct run_result r;
-	assert_int_equal(node_end(c, i), 0);
-	node_argv(c, i, argv);
-	argv[0] = old_program("tallyfs");
-	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
-	if (r.status <= 0 || !strstr(r.err, "in format 4"))
-		cluster_fail("the old version on %s: status %d: %s", argv[1], r.status, r.err);
-	run_done(&r);
-	node_start(c, i);
+	if (!wait_until(equal_and_healthy, c, CLUSTER_WAIT_MS))
+		cluster_fail("the hashes differ, or a node is not healthy");
 }
 
 static void require_old_programs(void)
@@ -349,18 +342,12 @@ static void upgrade_under(int leader)
 
 	make_leader(c, leader);
 	restart(c, last, TERMINATE, NEW);
-	if (!wait_until(format_is_new, c, CLUSTER_WAIT_MS))
-		cluster_fail("the cluster keeps the old format");
-	let_clients_write();
 
 	for (int i = 0; i < NODES; i++)
 		client_stop(&clients[i]);
 	note("%d, %d and %d passes", clients[0].passes, clients[1].passes, clients[2].passes);
-	for (int i = 0; i < NODES; i++)
-		expect_old_version_refused(c, i);
 	expect_all_writes(c->nodes[leader].mount);
-	if (!wait_until(equal_and_healthy, c, CLUSTER_WAIT_MS))
-		cluster_fail("the hashes differ, or a node is not healthy");
+	expect_equal_and_healthy(c);
 }
 
 static void upgrade_under_an_old_leader(void **state)
@@ -375,47 +362,99 @@ static void upgrade_under_a_new_leader(void **state)
 	upgrade_under(0);
 }
 
-/* While a member is old, commands carry no groups. So the mount alone must decide. */
-static void an_acl_keeps_setgid_for_a_member_while_a_node_is_old(void **state)
+/* An old cluster that restarts before its first write issues commands of format 2, until it has
+ * heard all members. These commands have no author. */
+static void a_cluster_that_still_uses_format_2_is_upgraded(void **state)
 {
-	static const struct {
-		uint32_t version;
-		struct {
-			uint16_t tag, permissions;
-			uint32_t id;
-		} entries[3];
-	} acl = {2, {{0x01, 7, ~0u}, {0x04, 7, ~0u}, {0x20, 0, ~0u}}};
-	const uid_t user = 61001;
-	const gid_t staff = 61000, other = 61002;
-
 	(void)state;
-	posix_start();
 	require_old_programs();
-	struct cluster *c = cluster_new(2, OPTIONS ",allow_other");
-	/* The first leader of a new cluster chooses the format, so both nodes begin old. */
+	struct cluster *c = cluster_new(NODES, OPTIONS);
+	for (int i = 0; i < NODES; i++)
+		spawn_version(c, i, OLD);
+	for (int i = 0; i < NODES; i++)
+		node_wait(c, i);
+	script_says(c, "ctl1 log --all; ctl2 log --all; ctl3 log --all", "");
+	for (int i = 0; i < NODES; i++)
+		assert_int_equal(node_end(c, i), 0);
 	spawn_version(c, 0, OLD);
-	spawn_version(c, 1, OLD);
+	start_version(c, 1, OLD);
 	node_wait(c, 0);
-	node_wait(c, 1);
-	works(mkdir(path("%s/first", c->nodes[1].mount), 0755));
+	script_says(c, "echo one >$m1/f; echo >$m2/g; rm $m2/g; ctl2 log --all f | cut -d' ' -f3-",
+		    "- - put f\n");
+
+	/* n2 has such commands in its store, and n3 gets them from the log. */
 	assert_int_equal(node_end(c, 1), 0);
-	spawn_version(c, 1, NEW);
-	node_wait(c, 1);
-	works(chmod(c->dir, 0755));
-	for (int member = 0; member < 2; member++) {
-		const char *old = path("%s/%d", c->nodes[0].mount, member);
-		const char *new = path("%s/%d", c->nodes[1].mount, member);
-		works(mkdir(old, 0755));
-		works(chown(old, user, member ? staff : other));
-		equal(posix_mode(new), 0755);
-		works(chmod(old, 02775));
-		refused(ENOENT, access(path("%s/barrier", new), F_OK));
-		posix_as(user, user, staff);
-		works(setxattr(new, "system.posix_acl_access", &acl, sizeof(acl), 0));
-		posix_as_root();
-		equal(posix_mode(new), member ? 02770 : 0770);
-	}
-	posix_finish();
+	start_version(c, 1, NEW);
+	script_says(c, "echo two >>$m2/f; echo three >>$m1/f", "");
+	start_version(c, 2, NEW);
+	script_says(c, "cat $m3/f; ctl3 log --all f | cut -d' ' -f3",
+		    "one\ntwo\nthree\nn1\nn2\n-\n");
+	expect_equal_and_healthy(c);
+}
+
+/* Starts two members, one of each version, as a new cluster. n1 is old. */
+static struct cluster *mixed_pair(void)
+{
+	require_old_programs();
+	struct cluster *c = cluster_new(2, OPTIONS);
+	cluster_secret(c);
+	c->nodes[0].client_port = free_port();
+	c->nodes[1].client_port = free_port();
+	spawn_version(c, 0, OLD);
+	start_version(c, 1, NEW);
+	node_wait(c, 0);
+	script_says(c, "mkdir $m1/web; echo one >$m1/web/f; echo two >>$m2/web/f", "");
+	return c;
+}
+
+static void join_under(int leader, enum version version)
+{
+	struct cluster *c = mixed_pair();
+	clients[leader].node = &c->nodes[leader];
+	move_leader(c, leader);
+	int i = cluster_add_node(c);
+	c->nodes[i].port = free_port();
+	script_says(c, path("ctl1 member add n3 127.0.0.1:%d 2>&1", c->nodes[i].port), NULL);
+	start_version(c, i, version);
+	script_says(c, "echo three >>$m3/web/f; cat $m1/web/f", "one\ntwo\nthree\n");
+	expect_equal_and_healthy(c);
+}
+
+static void a_new_node_joins_an_old_leader(void **state)
+{
+	(void)state;
+	join_under(0, NEW);
+}
+
+static void an_old_node_joins_a_new_leader(void **state)
+{
+	(void)state;
+	join_under(1, OLD);
+}
+
+static void expect_mirrors_follow(struct cluster *c, const char *word)
+{
+	script_says(c, path("echo %s >>$m1/web/f; seq 100000 >$m2/web/%s", word, word), "");
+	mirror_sync(c, 2);
+	mirror_sync(c, 3);
+	script_says(c, "diff -r $m1/web $m3/web; diff -r $m1/web $m4/web", "");
+}
+
+/* n3 follows the old member, and n4 the new one. */
+static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
+{
+	(void)state;
+	struct cluster *c = mixed_pair();
+	const char *key = mirror_key_file(c, 0, "web --only web");
+	start_version(c, mirror_add(c, key, "1", NULL), NEW);
+	start_version(c, mirror_add(c, key, "2", NULL), OLD);
+	expect_mirrors_follow(c, "three");
+
+	assert_int_equal(node_end(c, 3), 0);
+	start_version(c, 3, NEW);
+	assert_int_equal(node_end(c, 0), 0);
+	start_version(c, 0, NEW);
+	expect_mirrors_follow(c, "four");
 }
 
 static int teardown(void **state)
@@ -427,11 +466,14 @@ static int teardown(void **state)
 
 int main(void)
 {
+#define STORY(f) cmocka_unit_test_teardown(f, teardown)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(upgrade_under_an_old_leader, teardown),
-		cmocka_unit_test_teardown(upgrade_under_a_new_leader, teardown),
-		cmocka_unit_test_teardown(an_acl_keeps_setgid_for_a_member_while_a_node_is_old,
-					  posix_teardown),
+		STORY(upgrade_under_an_old_leader),
+		STORY(upgrade_under_a_new_leader),
+		STORY(a_cluster_that_still_uses_format_2_is_upgraded),
+		STORY(a_new_node_joins_an_old_leader),
+		STORY(an_old_node_joins_a_new_leader),
+		STORY(mirrors_follow_the_other_version_and_are_upgraded),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -148,8 +148,8 @@ static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 	}
 }
 
-/* A member that runs version 0.2.0 applies the same command. */
-static void a_command_of_format_3_is_not_checked(void **state)
+/* A node of version 0.3.0 issues such a command until it knows the cluster's format. */
+static void a_command_before_format_4_is_not_checked(void **state)
 {
 	struct world *w = *state;
 
@@ -199,7 +199,7 @@ int main(void)
 		STORY(no_user_makes_a_program_run_as_root),
 		STORY(setgid_needs_the_group_that_the_file_has_now),
 		STORY(a_new_file_merges_unless_that_opens_it_to_others),
-		STORY(a_command_of_format_3_is_not_checked),
+		STORY(a_command_before_format_4_is_not_checked),
 		STORY(rights_are_decoded_as_they_were_encoded),
 	};
 

@@ -215,7 +215,7 @@ static void a_frame_of_another_length_is_refused(void **state)
 	assert_int_equal(bytes.size, 34567);
 	assert_int_equal(bytes.compacted, 45678);
 	assert_int_equal(bytes.written, 56789);
-	/* Before format 4 nothing is counted, and the frame is that of version 0.2.0. */
+	/* A count of 0 is left out, as version 0.3.0 sends it. */
 	writer_clear(&w);
 	disk_space_encode(&w, (struct free_space){.left = 7});
 	assert_int_equal(w.size, 32);

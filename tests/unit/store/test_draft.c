@@ -422,7 +422,7 @@ static void a_rollback_with_nothing_to_change_cancels_the_undo(void **state)
 	assert_false(undo_outlasts_rollback(w, "t", true, 0));
 	assert_true(undo_outlasts_rollback(w, "u", true, 0));
 	assert_true(undo_outlasts_rollback(w, "t/part", true, -ENOENT));
-	/* Commands of version 0.2.0 apply as they did there. */
+	/* Commands that are not checked apply by the earlier rules. */
 	assert_true(undo_outlasts_rollback(w, "", false, 0));
 	assert_true(undo_outlasts_rollback(w, "t", false, -ENOENT));
 }
