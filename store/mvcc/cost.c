@@ -4,7 +4,6 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#define PAGE_BYTES 4096u
 #define PAGE_HEADER_BYTES 16u
 /* LMDB moves the value of an entry above this size to overflow pages. */
 #define LEAF_ENTRY_MAX 2038u
@@ -18,9 +17,9 @@
 uint64_t cost_of_entry(uint64_t value_bytes)
 {
 	if (ENTRY_BYTES + value_bytes > LEAF_ENTRY_MAX)
-		return ENTRY_BYTES + roundup(PAGE_HEADER_BYTES + value_bytes, PAGE_BYTES);
-	uint64_t in_a_page = (PAGE_BYTES - PAGE_HEADER_BYTES) / (ENTRY_BYTES + value_bytes);
-	return roundup(PAGE_BYTES / in_a_page, COST_UNIT);
+		return ENTRY_BYTES + roundup(PAGE_HEADER_BYTES + value_bytes, COST_PAGE_BYTES);
+	uint64_t in_a_page = (COST_PAGE_BYTES - PAGE_HEADER_BYTES) / (ENTRY_BYTES + value_bytes);
+	return roundup(COST_PAGE_BYTES / in_a_page, COST_UNIT);
 }
 
 uint64_t cost_of_record(uint64_t bytes)

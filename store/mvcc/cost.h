@@ -1,14 +1,16 @@
 /* cost.h: estimates how many bytes a record or block takes in the LMDB file. This is its "cost",
  * which quotas count.
  *
- * The estimates follow LMDB's layout with pages of 4 KiB, whatever the real page size is. Whether a
- * command succeeds at apply depends on them, so they must be equal on all nodes, and can change
- * only with the format version. */
+ * The estimates follow LMDB's layout with pages of COST_PAGE_BYTES. Whether a command succeeds at
+ * apply depends on them, so they must be equal on all nodes, and can change only with the format
+ * version. */
 #ifndef TALLY_STORE_MVCC_COST_H
 #define TALLY_STORE_MVCC_COST_H
 
 #include "store/mvcc/mvcc.h"
 
+/* The page size of each new LMDB file, whatever the kernel's page size is. */
+#define COST_PAGE_BYTES 4096u
 /* Every size that this header's functions return is a multiple of this many bytes. */
 #define COST_UNIT 8u
 

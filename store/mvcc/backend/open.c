@@ -1,6 +1,7 @@
 /* Opens and validates the LMDB file, or creates it atomically. */
 #include "store/mvcc/backend/backend.h"
 #include "store/mvcc/backend/directory.h"
+#include "store/mvcc/backend/empty_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -49,11 +50,16 @@ static int env_try(struct backend *b, const struct opening *o, uint64_t map_byte
 	return rc;
 }
 
-/* Opens the LMDB environment. If address space is short, as under ulimit -v or a sanitizer, it
- * halves the map size and retries. */
+/* Opens the LMDB environment, and creates its file if needed. If address space is short, as under
+ * ulimit -v or a sanitizer, it halves the map size and retries. */
 static int env_open(struct backend *b, const struct opening *o)
 {
 	uint64_t map_bytes = o->config->map_bytes ? o->config->map_bytes : MAP_BYTES_DEFAULT;
+	int error = backend_empty_file_write(o->file);
+	if (error) {
+		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, strerror(-error));
+		return error;
+	}
 	int rc = env_try(b, o, map_bytes);
 	while (rc == ENOMEM && map_bytes > MAP_BYTES_MIN) {
 		map_bytes /= 2;
