@@ -7,8 +7,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
 
-/* The kernel's page size is a multiple of this. */
+/* Pages are compared and copied in pieces of this size. A page of the kernel has one or more. */
 #define PAGE_BYTES 4096u
 #define COMPARE_BYTES (16 * PAGE_BYTES)
 /* Normally only the changed bytes of a mapped page are buffered. Once a write buffer has this many
@@ -94,12 +96,14 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 	if (!old)
 		abort();
 	uint8_t *new = old + COMPARE_BYTES;
-	mapping_grow(&n->mapping, (size_t)((size + PAGE_BYTES - 1) / PAGE_BYTES));
-	for (uint64_t at = 0; at < size && !error; at += COMPARE_BYTES) {
+	/* The kernel's last page has zeros after the end of the file. They are old content too. */
+	uint64_t cached = roundup(size, (uint64_t)getpagesize());
+	mapping_grow(&n->mapping, (size_t)(cached / PAGE_BYTES));
+	for (uint64_t at = 0; at < cached && !error; at += COMPARE_BYTES) {
 		memset(new, 0, COMPARE_BYTES);
 		ssize_t got = mvcc_read(fs->mvcc, newer, at, new, COMPARE_BYTES);
 		error = got < 0 ? (int)got : mapping_read(fs, n, at, old, COMPARE_BYTES);
-		for (size_t i = 0; i < COMPARE_BYTES && at + i < size && !error; i += PAGE_BYTES)
+		for (size_t i = 0; i < COMPARE_BYTES && at + i < cached && !error; i += PAGE_BYTES)
 			if (memcmp(old + i, new + i, PAGE_BYTES) != 0)
 				error = mapping_save_page(n, at + i, old + i);
 	}
