@@ -9,6 +9,7 @@
 #include "base/loopback.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyfs/options.h"
+#include "tests/unit/fixtures/page_size.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -314,6 +315,19 @@ static void words_of_mount_are_taken(void **state)
 	assert_refused("max_read=1M", "max_read");
 }
 
+/* A machine inherits max_read when it joins, perhaps from one with smaller pages. */
+static void max_read_is_at_least_one_page(void **state)
+{
+	struct options o;
+
+	(void)state;
+	page_size_pretend(64 << 10);
+	int error = parse_list("max_read=4096", &o);
+	page_size_pretend(0);
+	assert_int_equal(error, 0);
+	assert_int_equal(o.max_read, 64 << 10);
+}
+
 static void what_the_kernel_shows_of_a_mount_is_taken_back_to_change_it(void **state)
 {
 	static struct options o;
@@ -425,6 +439,7 @@ int main(void)
 		cmocka_unit_test(options_of_later_are_not_supported_yet),
 		cmocka_unit_test(an_open_network_needs_a_secret),
 		cmocka_unit_test(words_of_mount_are_taken),
+		cmocka_unit_test(max_read_is_at_least_one_page),
 		cmocka_unit_test(what_the_kernel_shows_of_a_mount_is_taken_back_to_change_it),
 		cmocka_unit_test(a_remount_may_repeat_any_option_and_change_few),
 		cmocka_unit_test(selinux_contexts_are_passed_on_with_their_commas),
