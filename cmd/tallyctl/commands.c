@@ -83,10 +83,6 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --recursive  also delete everything below KEY\n",
 	 .example = "  tallyctl del conf --recursive\n"},
-	{"history", "KEY", 1, 1, 0, ctl_history, .path = MARK_KEY_FIRST,
-	 .summary = "list the versions of a file",
-	 .help = "Lists the revision, size and time of each kept version of KEY, oldest first.\n",
-	 .example = "  tallyctl history conf/app\n"},
 	{"log", "[PATH] [-p|--patch] [--all] [--since T] [--limit N]", 0, 1,
 	 GIVEN_SINCE | GIVEN_LIMIT | GIVEN_PATCH | GIVEN_ALL, ctl_log, .path = MARK_PATH_FIRST,
 	 .summary = "show who changed what, when and from which node",
@@ -229,25 +225,6 @@ static const struct ctl_command commands[] = {
 		 "  --once  renew it only once\n"
 		 "  --keys  also list its keys\n",
 	 .example = "  tallyctl lease grant 30\n"},
-	{"lock", "NAME [--ttl SECONDS] [COMMAND...]", 1, INT_MAX, GIVEN_TTL, ctl_lock,
-	 .summary = "run a command on one machine at a time",
-	 .help = "Waits for the lock NAME, runs COMMAND and returns its status. Without COMMAND "
-		 "it\n"
-		 "holds the lock until you interrupt it. COMMAND gets SIGTERM if the lock is "
-		 "lost.\n"
-		 "\n"
-		 "  --ttl SECONDS  how long the lock of a dead holder stays (60)\n",
-	 .example = "  tallyctl lock backup run-backup\n"},
-	{"elect", "NAME VALUE [--ttl SECONDS]", 2, 2, GIVEN_TTL, ctl_elect,
-	 .summary = "become the one owner of a name",
-	 .help = "Waits to become the owner of NAME, and publishes VALUE until you interrupt it.\n"
-		 "\n"
-		 "  --ttl SECONDS  how long a dead owner keeps its place (60)\n",
-	 .example = "  tallyctl elect primary 10.0.0.1\n"},
-	{"check", "perf", 1, 1, 0, ctl_check, .summary = "test whether the cluster is fast enough",
-	 .help = "Writes 150 small files a second for five seconds, and deletes them again.\n"
-		 "Prints PASS or FAIL.\n",
-	 .example = "  tallyctl check perf\n"},
 	{"compact", "REV", 1, 1, 0, ctl_compact, .summary = "delete old history",
 	 .help = "Deletes the history before revision REV on all members. You can't undo this.\n"
 		 "REV may be a time (2026-11-22T10:00:00Z), or 7d for so long ago.\n",
@@ -283,11 +260,30 @@ static const struct ctl_command commands[] = {
 
 #define COMMANDS_COUNT (sizeof(commands) / sizeof(commands[0]))
 
+/* Version 0.4.0 has removed these commands. The table goes in the release after it. */
+static const struct {
+	const char *name;
+	const char *replacement;
+} removed[] = {
+	{"history", "use tallyctl log --all PATH, or ls -l FILE@/ in a mount"},
+	{"lock", "use flock FILE COMMAND, with a FILE in the mount"},
+	{"elect", "use flock FILE COMMAND in the mount, and let COMMAND write VALUE to FILE"},
+	{"check", "time some saves in the mount, or use etcdctl check perf with etcd="},
+};
+
 const struct ctl_command *ctl_command_find(const char *name)
 {
 	for (size_t i = 0; i < COMMANDS_COUNT; i++)
 		if (strcmp(name, commands[i].name) == 0)
 			return &commands[i];
+	return NULL;
+}
+
+const char *ctl_command_replacement(const char *name)
+{
+	for (size_t i = 0; i < sizeof(removed) / sizeof(removed[0]); i++)
+		if (strcmp(name, removed[i].name) == 0)
+			return removed[i].replacement;
 	return NULL;
 }
 

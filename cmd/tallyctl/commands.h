@@ -24,6 +24,9 @@ struct ctl_command {
 
 /* Returns the command with this name, or NULL. */
 const struct ctl_command *ctl_command_find(const char *name);
+/* If `name` is a command of the last release that is gone, returns what to do instead. Otherwise
+ * returns NULL. */
+const char *ctl_command_replacement(const char *name);
 /* Returns the name of the command that is closest to a mistyped name, or NULL. */
 const char *ctl_command_suggest(const char *name);
 /* Prints the text of `tallyctl COMMAND --help` on stdout. */

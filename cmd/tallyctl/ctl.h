@@ -93,8 +93,8 @@ struct ctl_options {
 
 /*
  * Parses the command line, and reorders argv. Options may precede or follow the command name. For
- * `lock` and `on-change`, all words from COMMAND on belong to the child process. Always fills *out,
- * and reports an error in out->wrong.
+ * `on-change`, all words from COMMAND on belong to the child process. Always fills *out, and
+ * reports an error in out->wrong.
  */
 void ctl_options_parse(int argc, char **argv, struct ctl_options *out);
 
@@ -114,13 +114,12 @@ struct ctl {
 int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size);
 
 /*
- * Each function from here to ctl_check runs one tallyctl command, and returns its exit status (enum
+ * Each function from here to ctl_leave runs one tallyctl command, and returns its exit status (enum
  * ctl_exit).
  */
 int ctl_get(struct ctl *ctl);
 int ctl_put(struct ctl *ctl);
 int ctl_del(struct ctl *ctl);
-int ctl_history(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
 int ctl_show(struct ctl *ctl);
 int ctl_blame(struct ctl *ctl);
@@ -155,13 +154,10 @@ int ctl_watch(struct ctl *ctl);
 int ctl_on_change(struct ctl *ctl);
 int ctl_status(struct ctl *ctl);
 int ctl_lease(struct ctl *ctl);
-int ctl_lock(struct ctl *ctl);
-int ctl_elect(struct ctl *ctl);
 int ctl_init(struct ctl *ctl);
 int ctl_token(struct ctl *ctl);
 int ctl_join(struct ctl *ctl);
 int ctl_leave(struct ctl *ctl);
-int ctl_check(struct ctl *ctl);
 
 /*
  * Sends a request and waits for the response. Returns CTL_DONE, or prints the error and returns an

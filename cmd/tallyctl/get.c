@@ -1,4 +1,4 @@
-/* tallyctl get and history: these commands read files, and list the versions of a file. */
+/* tallyctl get: prints a file, or the files whose keys have a prefix. */
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 /*
  * The state of printing the result of `tallyctl get`, which may arrive in several responses
@@ -143,74 +142,5 @@ int ctl_get(struct ctl *ctl)
 			break;
 	}
 	get_output_end(&l);
-	return CTL_DONE;
-}
-
-static json_t *version_json(const struct kv *kv)
-{
-	json_t *revision = ctl_json_u64(kv->mod_revision);
-
-	if (kv->flags & KV_DELETED)
-		return json_pack("{s:o, s:s}", "revision", revision, "event", "delete");
-	return json_pack("{s:o, s:s, s:o, s:o, s:o}", "revision", revision, "event", "put",
-			 "version", json_integer(kv->version), "size", ctl_json_u64(kv->size),
-			 "mtime_ns", json_integer(kv->mtime_ns));
-}
-
-static void version_print(const struct ctl_options *o, struct table *t, const struct kv *kv,
-			  bool first)
-{
-	bool deleted = kv->flags & KV_DELETED;
-	char when[40] = "";
-	struct tm tm;
-	time_t seconds = (time_t)(kv->mtime_ns / 1000000000);
-
-	if (o->json) {
-		ctl_json_list_item(version_json(kv), first);
-		return;
-	}
-	table_cell(t, COLOUR_YELLOW, "%" PRIu64, kv->mod_revision);
-	table_cell(t, deleted ? COLOUR_RED : COLOUR_GREEN, deleted ? "delete" : "put");
-	if (!deleted) {
-		if (gmtime_r(&seconds, &tm))
-			strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", &tm);
-		table_cell(t, COLOUR_NONE, "%" PRIu64, kv->size);
-		table_cell(t, COLOUR_NONE, "%s", when);
-	}
-	table_row(t);
-}
-
-int ctl_history(struct ctl *ctl)
-{
-	const struct ctl_options *o = ctl->options;
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct rpc_request r = {.type = REQUEST_HISTORY,
-				.key = {ctl->args[0], strlen(ctl->args[0])}};
-	struct table t = table_begin(">REV WHAT >SIZE MODIFIED");
-	bool more = true;
-
-	for (bool first = true; more;) {
-		int rc = ctl_call(ctl, &call, &r);
-		if (rc) {
-			client_call_done(&call);
-			table_end(&t);
-			return rc;
-		}
-		if (first && o->json) {
-			json_t *head = json_pack("{s:o}", "revision",
-						 ctl_json_u64(call.response.revision));
-			ctl_json_set_bytes(head, "key", r.key);
-			ctl_json_list_begin(head, "versions");
-		}
-		for (uint32_t i = 0; i < call.response.kvs_count; i++, first = false) {
-			version_print(o, &t, &call.response.kvs[i], first);
-			r.rev = call.response.kvs[i].mod_revision;
-		}
-		more = (call.response.flags & PROTOCOL_MORE) && call.response.kvs_count > 0;
-		client_call_done(&call);
-	}
-	table_end(&t);
-	if (o->json)
-		ctl_json_list_end(json_object());
 	return CTL_DONE;
 }

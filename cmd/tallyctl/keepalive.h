@@ -7,8 +7,8 @@
 struct keepalive;
 
 /*
- * Grants a lease, and starts to renew it. If `id` is 0, the node picks the lease's ID. Returns
- * CTL_DONE, or prints the error and returns an exit status.
+ * Grants the lease `id`, and starts to renew it. Returns CTL_DONE, or prints the error and returns
+ * an exit status.
  */
 int keepalive_start(struct ctl *ctl, uint64_t id, uint64_t ttl_s, struct keepalive **out);
 uint64_t keepalive_lease(const struct keepalive *k);

@@ -94,6 +94,12 @@ int main(int argc, char **argv)
 
 	ctl_json_init();
 	ctl_options_parse(argc, argv, &o);
+	/* This check comes first, because the options may be those of a removed command's child. */
+	const char *replacement = o.args_count > 0 ? ctl_command_replacement(o.args[0]) : NULL;
+	if (replacement) {
+		ctl_message("%s: removed in 0.4.0: %s", o.args[0], replacement);
+		return CTL_USAGE;
+	}
 	if (o.help)
 		return print_requested_help(&o);
 	if (o.version)

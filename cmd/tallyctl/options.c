@@ -387,10 +387,10 @@ static void take_option_words(struct ctl_options *o)
 	}
 }
 
-/* Returns true if the next argument starts the child command of `lock` or `on-change`. */
+/* Returns true if the next argument starts the child command of `on-change`. */
 static bool command_begins(char **args, int count)
 {
-	return count >= 2 && (strcmp(args[0], "lock") == 0 || strcmp(args[0], "on-change") == 0);
+	return count >= 2 && strcmp(args[0], "on-change") == 0;
 }
 
 /*

@@ -53,7 +53,9 @@ enum request_type {
 	REQUEST_PUT = 2,
 	/* Deletes `key`. With REQUEST_RECURSIVE, also deletes all keys below it. */
 	REQUEST_DELETE = 3,
-	REQUEST_HISTORY = 4, /* Lists the versions of `key` that are newer than revision `rev`. */
+	/* Lists the versions of `key` that are newer than revision `rev`. Only tallyctl 0.3.0 sends
+	 * this request. */
+	REQUEST_HISTORY = 4,
 	/*
 	 * Returns the text of the @status file, without a read barrier. If `limit` is 1, the
 	 * response's `count` is a random ID that tells the node's FUSE mount from earlier mounts.

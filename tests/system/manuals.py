@@ -207,7 +207,7 @@ def check_completion(shell):
     shell.completes("tallyctl snapshot save /dev/nul", "l")
     shell.completes("tallyctl log /dev/nul", "l")
     shell.completes("tallyctl get /dev/nul", "l")
-    shell.completes("tallyctl lock a tallyf", "s")
+    shell.completes("tallyctl on-change a tallyf", "s")
     shell.completes("tallyctl on-change a --settle 2s -- tallyf", "s")
     shell.completes(f"tallyctl --endpoints {DATA} member remove n", "1")
     shell.completes(f"tallyctl --endpoints {DATA} get c", "onf/")

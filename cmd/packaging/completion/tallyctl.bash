@@ -69,7 +69,6 @@ _tallyctl_options() {
 	member) _tallyctl_words --learner ;;
 	recover) _tallyctl_words --address ;;
 	lease) _tallyctl_words '--once --keys' ;;
-	lock | elect) _tallyctl_words --ttl ;;
 	snapshot) _tallyctl_words --consistency ;;
 	esac
 }
@@ -90,8 +89,8 @@ _tallyctl_value() {
 _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
 	0:*) _tallyctl_words 'init token join leave show blame undo
-		get put del history log diff rollback publish adopt txn watch on-change status
-		member mirror doctor move-leader lease lock elect check compact endpoint
+		get put del log diff rollback publish adopt txn watch on-change status
+		member mirror doctor move-leader lease compact endpoint
 		snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
@@ -99,12 +98,11 @@ _tallyctl_argument() {
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;
 	1:snapshot:) _tallyctl_words 'save restore status' ;;
-	1:check:) _tallyctl_words perf ;;
 	1:publish:) _tallyctl_words confirm && _tallyctl_local -d ;;
 	2:publish:confirm) ;;
 	1:adopt:) _tallyctl_local -d ;;
 	2:adopt:*) _tallyctl_keys ;;
-	1:get: | 1:put: | 1:del: | 1:history: | 1:watch:)
+	1:get: | 1:put: | 1:del: | 1:watch:)
 		if [[ $cur == /* ]]; then _tallyctl_local -f; else _tallyctl_keys; fi
 		;;
 	1:log: | 1:blame: | 1:undo: | 1:rollback: | 1:on-change: | [23]:diff:* | 2:publish:*)
@@ -112,8 +110,8 @@ _tallyctl_argument() {
 		;;
 	1:move-leader: | 2:member:update | 2:member:promote | 2:member:remove) _tallyctl_members ;;
 	1:recover: | 1:renumber: | 3:snapshot:restore) _tallyctl_local -d ;;
-	2:lock:* | 2:on-change:*) _tallyctl_local -c ;;
-	2:snapshot:* | *:lock:?* | *:on-change:?*) _tallyctl_local -f ;;
+	2:on-change:*) _tallyctl_local -c ;;
+	2:snapshot:* | *:on-change:?*) _tallyctl_local -f ;;
 	esac
 }
 

@@ -68,23 +68,6 @@ static void prefixes_limits_and_counts(void **state)
 	expect(c, 1, "", "del", "d", "--recursive");
 }
 
-static void a_history_tells_puts_and_deletes(void **state)
-{
-	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	struct run_result r;
-	expect(c, 0, NULL, "put", "k", "1");
-	int first = (int)node_number(c, 0, "revision");
-	expect(c, 0, NULL, "put", "k", "22");
-	expect(c, 0, NULL, "del", "k");
-	tallyctl(c, 0, &r, "history", "k", NULL);
-	assert_int_equal(r.status, 0);
-	assert_non_null(strstr(r.out, path("%d put 1 ", first)));
-	assert_non_null(strstr(r.out, path("%d put 2 ", first + 1)));
-	assert_non_null(strstr(r.out, path("%d delete\n", first + 2)));
-	run_done(&r);
-}
-
 static void expect_on_terminal(struct cluster *c, const char *environment, const char *arguments,
 			       const char *text)
 {
@@ -106,10 +89,10 @@ static void a_terminal_gets_headings_colours_and_no_control_characters(void **st
 	expect(c, 0, NULL, "put", "k", "22");
 	int first = (int)node_number(c, 0, "revision");
 	expect(c, 0, NULL, "del", "k");
-	expect_on_terminal(c, "NO_COLOR=1", "history k",
-			   path("REV  WHAT    SIZE  MODIFIED\r\n%3d  put        2  2", first));
-	expect_on_terminal(c, "TERM=dumb", "history k", "  delete\r\n");
-	expect_on_terminal(c, "NO_COLOR=", "history k", "  \033[31mdelete\033[0m\r\n");
+	expect_on_terminal(c, "NO_COLOR=1", "log --all k", "REV  TIME                  NODE  USER");
+	expect_on_terminal(c, "NO_COLOR=1", "log --all k", path("\r\n%3d  2", first));
+	expect_on_terminal(c, "TERM=dumb", "log --all k", "  delete  k\r\n");
+	expect_on_terminal(c, "NO_COLOR=", "log --all k", "  \033[31mdelete\033[0m  k\r\n");
 	expect_on_terminal(c, "NO_COLOR=1", "member list", "ID                NAME  ADDRESS");
 	expect(c, 0, NULL, "put", "a\033[2J", "x");
 	expect_on_terminal(c, "", "get a --prefix --keys-only", "a\\033[2J\r\n");
@@ -137,7 +120,6 @@ static void each_kind_of_failure_has_its_exit_status(void **state)
 	struct run_result r;
 	expect(c, 0, NULL, "put", "dir/f", "x");
 	expect(c, 1, "", "get", "nosuch");
-	expect(c, 1, "", "history", "nosuch");
 	expect(c, 1, "", "get", "dir/f", "--rev", "1000000");
 	expect(c, 1, "", "put", "dir", "x");
 	expect(c, 1, "", "put", "dir/f/below", "x");
@@ -246,24 +228,25 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	run_done(&r);
 }
 
-/* The speed of this machine does not matter. The test checks only the output, and that no keys are
- * left behind. */
-static void a_check_of_the_speed_tells_its_figures_and_cleans_up(void **state)
+static void a_removed_command_names_the_new_way(void **state)
 {
+	static const char *const cases[][2] = {
+		{"history k", "history: removed in 0.4.0: use tallyctl log "},
+		{"lock l --ttl 5 ls -l -h", "lock: removed in 0.4.0: use flock "},
+		{"help lock", "lock: removed in 0.4.0: use flock "},
+		{"--json elect e v", "elect: removed in 0.4.0: use flock "},
+		{"check perf", "check: removed in 0.4.0: time some saves "},
+	};
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	struct run_result r;
-	expect(c, 0, NULL, "put", "mine", "x");
-	tallyctl(c, 0, &r, "check", "perf", NULL);
-	assert_true(r.status == 0 || r.status == 1);
-	assert_non_null(strstr(r.out, ": Throughput is "));
-	assert_non_null(strstr(r.out, ": Slowest request took "));
-	assert_non_null(strstr(r.out, "PASS: 0 requests failed\n"));
-	assert_non_null(strstr(r.out, r.status == 0 ? "\nPASS\n" : "\nFAIL\n"));
-	run_done(&r);
-	expect(c, 0, "mine\n", "get", "", "--prefix", "--keys-only");
-	assert_int_equal(node_number(c, 0, "keys"), 1);
-	expect(c, 2, "", "check", "speed");
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct run_result r;
+		run_shell(&r, "%s %s", tallyctl_binary(), cases[i][0]);
+		assert_int_equal(r.status, 2);
+		assert_string_equal(r.out, "");
+		assert_non_null(strstr(r.err, cases[i][1]));
+		assert_string_equal(strchr(r.err, '\n'), "\n");
+		run_done(&r);
+	}
 }
 
 int main(void)
@@ -272,11 +255,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(keys_and_files_are_the_same_thing),
 		STORY(prefixes_limits_and_counts),
-		STORY(a_history_tells_puts_and_deletes),
 		STORY(a_terminal_gets_headings_colours_and_no_control_characters),
 		STORY(only_a_terminal_gets_progress_bars),
 		STORY(each_kind_of_failure_has_its_exit_status),
-		STORY(a_check_of_the_speed_tells_its_figures_and_cleans_up),
+		STORY(a_removed_command_names_the_new_way),
 		STORY(large_values_pass_in_both_directions),
 		STORY(status_and_health_answer_without_a_quorum),
 	};

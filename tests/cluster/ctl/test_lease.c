@@ -1,5 +1,4 @@
-/* Tests leases, locks and elections through tallyctl. They expire on time and never early,
- * whichever node leads, and they have one holder at a time. */
+/* Tests leases through tallyctl. They expire on time and never early, whichever node leads. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -96,123 +95,12 @@ static void a_new_leader_gives_a_lease_its_whole_time(void **state)
 	note("a lease of 3 s ended %.2f s after the death of its leader", lived);
 }
 
-#define CONTENDERS 20
-
-/* Each contender increments a counter under the lock. Two holders at once would lose an update. */
-static void twenty_contenders_on_three_nodes_hold_a_lock_one_at_a_time(void **state)
-{
-	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
-	int pids[CONTENDERS];
-	int each = rounds(3);
-	assert_int_equal(file_write(path("%s/counter", c->nodes[0].mount), "0"), 0);
-	for (int i = 0; i < CONTENDERS; i++) {
-		const struct cluster_node *n = &c->nodes[i % 3];
-		const char *counter = path("%s/counter", n->mount);
-		const char *script = path("for i in $(seq %d); do %s --endpoints %s --timeout 20s "
-					  "lock locks/one sh -c 'n=$(cat %s) && echo "
-					  "$((n+1)) >%s' || exit 1; done",
-					  each, tallyctl_binary(), n->data, counter, counter);
-		const char *const argv[] = {"sh", "-c", script, NULL};
-		pids[i] = run_spawn(argv, path("%s/contender%d", c->dir, i));
-		assert_true(pids[i] > 0);
-	}
-	for (int i = 0; i < CONTENDERS; i++) {
-		int status = -1;
-		if (!run_wait(pids[i], 2 * CLUSTER_WAIT_MS, &status) || status != 0)
-			cluster_fail("contender %d ended with %d: %s", i, status,
-				     file_load(path("%s/contender%d", c->dir, i), &(size_t){0}));
-	}
-	assert_true(
-		file_is(path("%s/counter", c->nodes[1].mount), path("%d\n", CONTENDERS * each)));
-	/* All contenders have released the lock. */
-	char names[256];
-	dir_names(path("%s/locks/one", c->nodes[2].mount), names, sizeof(names));
-	assert_string_equal(names, "");
-}
-
-static bool has_said_it(void *ctx)
-{
-	char text[64] = "";
-	return file_read(ctx, text, sizeof(text)) > 0 && strchr(text, '\n');
-}
-
-static void a_lock_whose_holder_died_is_free_after_its_time(void **state)
-{
-	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	struct run_result r;
-	const char *log = path("%s/holder", c->dir);
-	const char *const holder[] = {tallyctl_binary(),
-				      "--endpoints",
-				      c->nodes[0].data,
-				      "lock",
-				      "l",
-				      "--ttl",
-				      "2",
-				      NULL};
-	int pid = run_spawn(holder, log);
-	assert_true(pid > 0);
-	assert_true(wait_until(has_said_it, (void *)log, CLUSTER_WAIT_MS));
-	assert_int_equal(kill(pid, SIGKILL), 0);
-	double killed = now_seconds();
-	tallyctl(c, 0, &r, "lock", "l", "sh", "-c", "exit 5", NULL);
-	assert_int_equal(r.status, 5);
-	assert_true(now_seconds() - killed > 1);
-	run_done(&r);
-}
-
-struct election {
-	const struct cluster *cluster;
-	bool over[3];
-	int winner;
-};
-
-static bool somebody_won(void *ctx)
-{
-	struct election *e = ctx;
-	for (e->winner = 0; e->winner < 3; e->winner++)
-		if (!e->over[e->winner] &&
-		    has_said_it((void *)path("%s/elect%d", e->cluster->dir, e->winner)))
-			return true;
-	return false;
-}
-
-static void elections_have_one_winner_and_then_the_next(void **state)
-{
-	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
-	int pids[3];
-	struct election e = {.cluster = c};
-	for (int i = 0; i < 3; i++) {
-		const char *const argv[] = {
-			tallyctl_binary(),      "--endpoints", c->nodes[i].data, "elect", "boss",
-			path("candidate%d", i), NULL};
-		pids[i] = run_spawn(argv, path("%s/elect%d", c->dir, i));
-		assert_true(pids[i] > 0);
-	}
-	for (int turn = 0; turn < 3; turn++) {
-		int status;
-		assert_true(wait_until(somebody_won, &e, CLUSTER_WAIT_MS));
-		for (int i = 0; i < 3; i++)
-			assert_true(i == e.winner || e.over[i] ||
-				    file_is(path("%s/elect%d", c->dir, i), ""));
-		e.over[e.winner] = true;
-		assert_int_equal(kill(pids[e.winner], SIGTERM), 0);
-		assert_true(run_wait(pids[e.winner], CLUSTER_WAIT_MS, &status));
-		assert_int_equal(status, 0);
-	}
-}
-
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_key_goes_with_its_lease_and_not_before),
 		STORY(a_new_leader_gives_a_lease_its_whole_time),
-		STORY(twenty_contenders_on_three_nodes_hold_a_lock_one_at_a_time),
-		STORY(a_lock_whose_holder_died_is_free_after_its_time),
-		STORY(elections_have_one_winner_and_then_the_next),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

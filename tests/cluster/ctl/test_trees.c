@@ -184,16 +184,6 @@ static void the_cluster_undoes_what_is_not_confirmed(void **state)
 	refuses(path("ctl%d publish confirm 5", other), 1, "awaits no confirmation");
 }
 
-static void a_lock_ignores_the_key_that_a_rollback_brought_back(void **state)
-{
-	(void)state;
-	c = cluster_up(1, PATIENT);
-	says("(ctl1 lock l true; ctl1 rollback / 2) >/dev/null; ls $m1/l | wc -l", "1\n");
-	says(path("timeout 30 $ctl --timeout 30s --endpoints %s lock l echo held",
-		  c->nodes[0].data),
-	     "held\n");
-}
-
 static void a_restored_cluster_undoes_nothing(void **state)
 {
 	(void)state;
@@ -371,7 +361,6 @@ int main(void)
 		STORY(a_published_tree_is_like_its_source_and_can_be_rolled_back),
 		STORY(what_is_refused_changes_nothing),
 		STORY(the_cluster_undoes_what_is_not_confirmed),
-		STORY(a_lock_ignores_the_key_that_a_rollback_brought_back),
 		STORY(a_restored_cluster_undoes_nothing),
 		STORY(an_undo_that_cannot_be_done_is_reported),
 		STORY(the_first_write_needs_only_a_majority_after_a_restart),

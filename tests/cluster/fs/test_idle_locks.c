@@ -60,12 +60,21 @@ static bool has_a_line(void *ctx)
 	return file_read(ctx, text, sizeof(text)) > 0 && strchr(text, '\n');
 }
 
-static int hold_with_tallyctl(const struct cluster *c, int node)
+/* Grants a lease, and starts a tallyctl that renews it. `lease` receives the ID. */
+static int hold_a_lease(const struct cluster *c, int node, char lease[32])
 {
+	struct run_result r;
+	tallyctl(c, node, &r, "lease", "grant", path("%d", TTL_S), NULL);
+	assert_int_equal(sscanf(r.out, "lease %31s granted", lease), 1);
+	run_done(&r);
 	const char *log = path("%s/holder", c->dir);
-	const char *const argv[] = {
-		tallyctl_binary(), "--endpoints", c->nodes[node].data, "lock", "l", "--ttl",
-		path("%d", TTL_S), NULL};
+	const char *const argv[] = {tallyctl_binary(),
+				    "--endpoints",
+				    c->nodes[node].data,
+				    "lease",
+				    "keepalive",
+				    lease,
+				    NULL};
 	int pid = run_spawn(argv, log);
 	assert_true(pid > 0 && wait_until(has_a_line, (void *)log, CLUSTER_WAIT_MS));
 	return pid;
@@ -98,12 +107,12 @@ static void held_locks_write_nothing(void **state)
 	int seconds = given ? (int)strtol(given, NULL, 10) : TTL_S + 1, held[3], status;
 	struct cluster *c = cluster_up(3, path("lock_ttl=%ds", TTL_S));
 	int follower = (cluster_leader(c) + 1) % 3;
-	char lease[64];
+	char lease[32];
 	for (int i = 0; i < 3; i++) {
 		assert_int_equal(file_write(path("%s/f%d", c->nodes[i].mount, i), "x"), 0);
 		held[i] = hold_with_flock(c, i);
 	}
-	int pid = hold_with_tallyctl(c, follower);
+	int pid = hold_a_lease(c, follower, lease);
 	struct watched w = {watch_data(c), now_seconds()};
 	assert_true(wait_until(data_is_at_rest, &w, CLUSTER_WAIT_MS));
 	uint64_t index = node_number(c, follower, "raft_index");
@@ -112,8 +121,6 @@ static void held_locks_write_nothing(void **state)
 	note("no write for %d s", seconds);
 
 	/* The third node has seen no renewal of tallyctl's lease, so it has to ask the leader. */
-	dir_names(path("%s/l", c->nodes[0].mount), lease, sizeof(lease));
-	lease[16] = '\0';
 	assert_true(remaining_s(c, (follower + 1) % 3, lease) > 0);
 	for (int i = 0; i < 3; i++) {
 		int other = open(path("%s/f%d", c->nodes[(i + 1) % 3].mount, i), O_RDWR);

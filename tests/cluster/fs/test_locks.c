@@ -720,6 +720,51 @@ static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 	assert_true(file_is(f, "next"));
 }
 
+struct election {
+	const struct cluster *cluster;
+	bool over[3];
+	int winner;
+};
+
+/* Returns true if all nodes read the same winner from the file, and that winner still runs. */
+static bool winner_is_known(void *ctx)
+{
+	struct election *e = ctx;
+	for (e->winner = 0; e->winner < 3; e->winner++) {
+		bool known = !e->over[e->winner];
+		for (int i = 0; i < 3 && known; i++)
+			known = file_is(path("%s/primary", e->cluster->nodes[i].mount),
+					path("%d\n", e->winner));
+		if (known)
+			return true;
+	}
+	return false;
+}
+
+/* This is the election of docs/guide.md. With -F, the winner is a single process. */
+static void an_election_with_flock_has_one_winner_and_then_the_next(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, NULL);
+	struct election e = {.cluster = c};
+	int pids[3], status;
+	for (int i = 0; i < 3; i++) {
+		const char *file = path("%s/primary", c->nodes[i].mount);
+		const char *script = path("echo won; echo %d > %s && exec sleep 600", i, file);
+		const char *const argv[] = {"flock", "-F", file, "sh", "-c", script, NULL};
+		pids[i] = run_spawn(argv, path("%s/candidate%d", c->dir, i));
+		assert_true(pids[i] > 0);
+	}
+	for (int turn = 0; turn < 3; turn++) {
+		assert_true(wait_until(winner_is_known, &e, CLUSTER_WAIT_MS));
+		e.over[e.winner] = true;
+		for (int i = 0; i < 3; i++)
+			assert_true(e.over[i] || file_is(path("%s/candidate%d", c->dir, i), ""));
+		assert_int_equal(kill(pids[e.winner], SIGTERM), 0);
+		assert_true(run_wait(pids[e.winner], CLUSTER_WAIT_MS, &status));
+	}
+}
+
 #define CLUSTER_TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
 static void a_killed_process_has_no_fcntl_lock_once_it_has_ended(void **state)
@@ -807,6 +852,7 @@ int main(void)
 		CLUSTER_TEST(what_the_cluster_refuses_for_a_lost_lock_never_lands),
 		CLUSTER_TEST(a_file_can_be_written_again_after_its_lock_was_lost),
 		CLUSTER_TEST(a_killed_process_has_no_fcntl_lock_once_it_has_ended),
+		CLUSTER_TEST(an_election_with_flock_has_one_winner_and_then_the_next),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -105,9 +105,8 @@ static void history_reads_well_without_an_upstream(void **state)
 	     "f=$m2/etc/web/f; cat $f $f@-1 $f@-2 $f@$(cat gap) $f@$(cat time) "
 	     "$m2/@$(cat gap)/etc/web/f; ls $f@ | wc -l; ls $m2/@$(cat gap)/etc; "
 	     "cat $m2/@members $m2/@metrics >/dev/null; [ $(stat -f -c %b $m2) -gt 0 ]; "
-	     "ctl2 get etc/web/f; ctl2 get etc/web/f --rev $(cat gap); ctl2 history etc/web/f | wc "
-	     "-l",
-	     "three\ntwo\none\ntwo\ntwo\ntwo\n3\nweb\nthree\ntwo\n3\n");
+	     "ctl2 get etc/web/f; ctl2 get etc/web/f --rev $(cat gap)",
+	     "three\ntwo\none\ntwo\ntwo\ntwo\n3\nweb\nthree\ntwo\n");
 	says(c,
 	     "ctl2 log --all | awk '{print $NF}'; ctl2 log | awk '{print $NF}' | uniq; "
 	     "ctl2 show $(cat three) | tail -1; ctl2 diff $(cat gap) | tail -2; "
@@ -179,8 +178,6 @@ static void commands_for_members_say_where_to_go(void **state)
 					       "undo",
 					       "rollback etc/web/f $(cat first)",
 					       "publish local etc/web",
-					       "lock l true",
-					       "elect e v",
 					       "lease grant 5",
 					       "lease list",
 					       "compact $(cat first)",

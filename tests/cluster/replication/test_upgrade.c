@@ -54,7 +54,7 @@ static const struct expectation old_state[] = {
 	{"cksum <large@-1", "3325848770 600000\n"},
 	{"cat gone@$((r + 4)) before@$((r + 6))", "it was heremoved"},
 	{"cat site/@$((r + 23))/*", "firstdropped"},
-	{"ctl history $d/conf | cut -d' ' -f2,3", "put 3\nput 3\nput 13\n"},
+	{"cd conf@ && stat -c %s $(ls -v)", "3\n3\n13\n"},
 	{"ctl log --all home/own | cut -d' ' -f3-5", "n1 1234 put\n"},
 	{"ctl log --all after | cut -d' ' -f5", "rename\n"},
 };
