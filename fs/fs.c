@@ -18,7 +18,6 @@
 #include "fs/inotify/inotify.h"
 #include "fs/ops/directory.h"
 #include "fs/ops/ops.h"
-#include "fs/sync/delegation.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/lock_lease.h"
@@ -350,7 +349,6 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	fs->lock_lease = lock_lease_new(fs, lock_waits_lost);
 	fs->lock_owners = lock_owners_new(fs);
 	fs->fences = fences_new();
-	delegations_start(fs);
 	fs->file_closed = writeback_file_closed;
 	uint64_t dirty_max = fs->settings->max_file * DIRTY_LIMIT_FILES;
 	inodes_init(&fs->inodes,
@@ -439,7 +437,6 @@ void fs_unmount(struct fs *fs)
 	streams_end(fs->streams);
 	lock_waits_end(fs);
 	lock_owners_end(fs->lock_owners);
-	delegations_stop(fs);
 	clock_gettime(CLOCK_MONOTONIC, &until);
 	until.tv_sec += fs->settings->timeout_ns / 1000000000 + 1;
 	/* Waiting callers can get their replies only while the connection is open. */
@@ -475,7 +472,6 @@ void fs_free(struct fs *fs)
 	directories_drop(fs);
 	budget_done(&fs->open_budget);
 	streams_free(fs->streams);
-	delegations_free(fs);
 	inodes_done(&fs->inodes);
 	lock_waits_free(fs);
 	lock_owners_free(fs->lock_owners);

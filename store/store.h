@@ -93,10 +93,6 @@ void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
  * saves after a second. */
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx);
 void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
-/* Registers the callback that tells the mount to give back its delegations (COMMAND_DELEGATE). The
- * apply thread calls `recall` before it applies the next entry. `recall` may submit commands, but
- * must not block. NULL removes the callback, and waits for a call in progress. */
-void store_on_recall(struct store *s, void (*recall)(void *ctx), void *ctx);
 
 /* Returns this node's key-value store, for reading. */
 struct mvcc *store_mvcc(struct store *s);

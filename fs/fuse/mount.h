@@ -58,7 +58,6 @@ struct fs {
 	struct lock_waits *lock_waits;
 	struct lock_owners *lock_owners;
 	struct fences *fences;
-	struct delegations *delegations;
 	/* The endpoint for network clients, whose requests the file @metrics also counts, or
 	 * NULL. */
 	const struct endpoint *clients;

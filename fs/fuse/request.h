@@ -69,9 +69,6 @@ struct request {
 	bool by_cached_name;
 	uint64_t number; /* The inode number that ino_alloc_take has allocated. */
 	request_step *number_taken;
-	/* For an O_EXCL create, the id of the delegation that lets this mount decide the create
-	 * without the cluster (delegation.h), or 0. */
-	uint64_t delegation;
 	/* The arguments of a lock request. The request frees them when it ends. */
 	struct lock_ask *ask;
 	/* The step to run after a wait, such as for a writeback or a page invalidation. */

@@ -263,17 +263,12 @@ struct inode {
 	struct bound_name bound;
 	/* The time when a file not yet in the store entered or left this directory. */
 	_Atomic int64_t names_ns;
-	/* The monotonic time when this mount made the directory, or 0 (fs/sync/delegation.h). */
-	_Atomic int64_t mkdir_ns;
 	/* The monotonic time when this mount's last rename of the directory ended, or INT64_MAX
 	 * during such a rename. The table's lock guards it. */
 	int64_t renamed_ns;
 	/* The monotonic time when inode_rename_dir last moved the directory. The table's lock
 	 * guards it. */
 	int64_t replayed_ns;
-	/* The number of O_EXCL creates below this new directory that each needed a log entry. After
-	 * enough of them, the mount asks to decide such creates by itself (delegation.h). */
-	atomic_uint exclusive_creates;
 	/* A directory's last known attributes, shown after its removal. A @watch file keeps the
 	 * attributes of its LOOKUP here. */
 	_Atomic uint32_t mode, uid, gid;

@@ -60,10 +60,7 @@ static void make_name_done(struct request *rq, int error)
 	/* The command's result lacks the ACL, which permission checks need, so the full record is
 	 * read. */
 	bool whole = mvcc_get_stored(rq->fs->mvcc, attr->stored, &r) == 0;
-	struct inode *n = entry_live(rq, rq->name, whole ? &r : attr, &rq->attr);
-	if (n->kind == INODE_DIR)
-		n->mkdir_ns = clock_mono_ns();
-	entry_reply_live(rq, n);
+	entry_reply_live(rq, entry_live(rq, rq->name, whole ? &r : attr, &rq->attr));
 	record_done(&r);
 }
 

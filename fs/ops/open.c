@@ -9,7 +9,6 @@
 #include "fs/cache/prune.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/ino_alloc.h"
-#include "fs/sync/delegation.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/mapping_claim.h"
@@ -252,9 +251,8 @@ static struct credentials *creator_of(const struct request *rq)
 }
 
 /* Creates a file that exists only on this mount until its first writeback, so that no other machine
- * sees it empty. The inode's lookup count includes the reply. */
-static struct inode *create_inode(struct request *rq, const struct record *dir,
-				  uint64_t reservation)
+ * sees it empty. Then it replies to the CREATE. */
+static void create_new(struct request *rq, const struct record *dir, uint64_t reservation)
 {
 	bool inherits = dir->mode & S_ISGID;
 	int64_t now = clock_wall_ns();
@@ -293,11 +291,6 @@ static struct inode *create_inode(struct request *rq, const struct record *dir,
 	}
 	writeback_mark_dirty(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
-	return n;
-}
-
-static void create_reply_new(struct request *rq, struct inode *n)
-{
 	rq->file.flags &= ~O_TRUNC;
 	create_reply(rq, n);
 }
@@ -342,7 +335,7 @@ static void create_now(struct request *rq, int error)
 		 * makes it look the name up again. */
 		request_reply(rq, -ESTALE);
 	else if (error == -ENOENT)
-		create_reply_new(rq, create_inode(rq, &dir, 0));
+		create_new(rq, &dir, 0);
 	else
 		request_reply(rq, error);
 	inode_put(t, made);
@@ -359,7 +352,7 @@ static void create_reserved(struct request *rq, int error)
 	if (!error)
 		error = find_directory(rq, &dir);
 	if (!error) {
-		create_reply_new(rq, create_inode(rq, &dir, reservation));
+		create_new(rq, &dir, reservation);
 	} else {
 		/* The open fails, but the cluster may have reserved the name, so the reservation is
 		 * released. The store no longer retries the reserving command, so that command
@@ -389,64 +382,12 @@ static void reserve_name(struct request *rq)
 	request_submit(rq, &c, create_reserved);
 }
 
-/* Creates a file with O_EXCL without a log entry, in a directory whose free names the cluster has
- * reserved for this mount (a delegation). Returns NULL if the name is taken, if the caller lacks
- * permission, or if the delegation has ended. */
-static struct inode *create_under_delegation(struct request *rq)
-{
-	struct inodes *t = &rq->fs->inodes;
-	struct record dir = {0}, r = {0};
-	/* The name is sought among this mount's uncommitted files first, and in the store second.
-	 * In the other order, a file that is committed in between would be missed. */
-	struct inode *made = inode_created_at(t, rq->inode, rq->name), *n = NULL;
-
-	if (!made && find_directory(rq, &dir) == 0 &&
-	    entry_get(rq->fs, rq->inode, rq->name, &r) == -ENOENT)
-		n = create_inode(rq, &dir, COMMAND_RESERVATION_OF(rq->number));
-	if (n && !delegation_add_file(rq->fs, rq->delegation, n)) {
-		pthread_mutex_lock(&n->file.lock);
-		writeback_unlink(rq->fs, n);
-		pthread_mutex_unlock(&n->file.lock);
-		inode_forget(t, n, 1);
-		n = NULL;
-	}
-	inode_put(t, made);
-	record_done(&dir);
-	record_done(&r);
-	return n;
-}
-
-/* Continues an O_EXCL create after a read barrier. The mount tries to create the file under its
- * delegation (delegation.h), and otherwise asks the cluster to reserve the name. */
-static void create_delegated(struct request *rq, int error)
-{
-	struct inode *n = error ? NULL : create_under_delegation(rq);
-
-	if (error)
-		request_reply(rq, error);
-	else if (n)
-		create_reply_new(rq, n);
-	else
-		reserve_name(rq);
-}
-
-static void create_exclusively(struct request *rq)
-{
-	rq->delegation = delegation_find(rq);
-	if (!rq->delegation)
-		reserve_name(rq);
-	else if (request_has_looked(rq))
-		create_delegated(rq, 0);
-	else
-		request_barrier(rq, create_delegated);
-}
-
 static void create_numbered(struct request *rq, int error)
 {
 	if (error)
 		request_reply(rq, error);
 	else if (rq->file.flags & O_EXCL)
-		create_exclusively(rq);
+		reserve_name(rq);
 	else if (request_has_looked(rq))
 		/* The kernel caches no negative dentries here, so a LOOKUP in this same open(2) has
 		 * just passed a read barrier. */

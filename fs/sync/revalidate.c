@@ -9,7 +9,6 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
-#include "fs/sync/delegation.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/writeback.h"
 
@@ -391,11 +390,7 @@ static void revalidate_root(void *ctx, uint64_t revision)
 
 static int run_idle_timer(void *ctx)
 {
-	int writeback_ms = writeback_run_timer(ctx), delegation_ms = delegations_run_timer(ctx);
-
-	return writeback_ms < 0 || (delegation_ms >= 0 && delegation_ms < writeback_ms)
-		       ? delegation_ms
-		       : writeback_ms;
+	return writeback_run_timer(ctx);
 }
 
 static bool is_unlinked(struct inode *n)

@@ -432,17 +432,13 @@ static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 }
 
 /* Returns true if the command must wait because a node has reserved all free names of a directory
- * that it affects (a delegation). That node is asked to give the delegation back even if it has
- * expired, because the node's clock may have stood still. */
-static bool awaits_recall(struct apply *a, const struct command *c, struct apply_outcome *out)
+ * that it affects (a delegation). This serves members of 0.3.0, and goes in 0.5. */
+static bool awaits_recall(struct apply *a, const struct command *c)
 {
-	bool live;
 	if (a->reservations.count == 0 ||
 	    apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
 		return false;
-	const struct reservation *r = plan_conflicting_delegation(&a->plan, c, &live);
-	out->recalled = r ? r->origin : 0;
-	return live && !a->plan.broken;
+	return plan_meets_delegation(&a->plan, c) && !a->plan.broken;
 }
 
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
@@ -461,7 +457,7 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 		out->fresh = false;
 		out->blocked = true;
 		out->own_hold = c.hold.number;
-	} else if (!a->plan.broken && awaits_recall(a, &c, out)) {
+	} else if (!a->plan.broken && awaits_recall(a, &c)) {
 		skip_entry(a, index, term, out);
 		out->fresh = false;
 		out->awaits_recall = true;

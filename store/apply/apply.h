@@ -25,11 +25,9 @@ struct apply_outcome {
 	 * is the number of the command's own held save, or 0. */
 	bool blocked;
 	uint64_t own_hold;
-	/* If the command conflicts with a node's reservation of all free names in a directory (a
-	 * delegation), the id of that node, which must give it back. Otherwise 0. */
-	uint64_t recalled;
 	/* True if the command was not applied because it conflicts with a directory that is
-	 * delegated to a node (delegation.c). The issuing node must send the command again. */
+	 * delegated to a member of 0.3.0 (delegation.c). The issuing node must send the command
+	 * again. This field goes in 0.5. */
 	bool awaits_recall;
 	struct command_id id;
 	int64_t clock_ns; /* The time on the issuing node's clock when it issued the command. */

@@ -1,8 +1,12 @@
-/* delegation.c: reserves all free names below a directory for one user of one node. That node
- * then decides O_EXCL creates there without a command (docs/design/speed.md).
+/* delegation.c: honours the delegations of members that run 0.3.0, during a rolling upgrade. No
+ * later version asks for one. This file goes in 0.5, with all other code that names delegations.
+ * Until then it must decide exactly as 0.3.0 does, or the members' stores would diverge.
+ *
+ * A delegation reserves all free names below a directory for one user of one node. That node then
+ * decides O_EXCL creates there without a command.
  *
  * The cluster does not know which names the node has given out. So apply skips each command whose
- * result could depend on those names, and reports a recall. The holder of the delegation then
+ * result could depend on those names. The holder skips the same entry, and takes it as a recall: it
  * reserves its open names singly, and releases the delegation. The skipped command is resent. */
 #include "store/apply/commands.h"
 
@@ -110,19 +114,15 @@ static bool conflicts(struct plan *p, const struct reservation *r, const struct 
 	return touches && (!is_holder(r, c) || may_move_directory(p, c));
 }
 
-const struct reservation *plan_conflicting_delegation(struct plan *p, const struct command *c,
-						      bool *live)
+bool plan_meets_delegation(struct plan *p, const struct command *c)
 {
-	const struct reservation *found = NULL;
-	*live = false;
 	if (!respects_reservations(c))
-		return NULL;
-	for (uint32_t slot = 0; slot < p->reservations->end && !*live; slot++) {
+		return false;
+	for (uint32_t slot = 0; slot < p->reservations->end; slot++) {
 		const struct reservation *r = &p->reservations->slots[slot];
-		if (!r->delegation || !conflicts(p, r, c))
-			continue;
-		found = r;
-		*live = reservation_is_live(r, p->dedup, plan_delegation_time(p, c));
+		if (r->delegation && conflicts(p, r, c) &&
+		    reservation_is_live(r, p->dedup, plan_delegation_time(p, c)))
+			return true;
 	}
-	return found;
+	return false;
 }

@@ -319,11 +319,9 @@ bool plan_reservation_is_live(const struct plan *p, const struct reservation *r)
 /* Plans to add the reservation of a RESERVE or DELEGATE command. Returns -EBUSY if the user's share
  * of the table is used up. */
 int plan_add_reservation(struct plan *p, const struct command *c);
-/* Returns a delegation (one node's reservation of all free names in a directory) that the command
- * conflicts with, or NULL. An unexpired delegation is preferred, and sets *live. Call it before the
- * command is planned. */
-const struct reservation *plan_conflicting_delegation(struct plan *p, const struct command *c,
-						      bool *live);
+/* Returns whether the command conflicts with an unexpired delegation (delegation.c). Call it before
+ * the command is planned. It serves members of 0.3.0, and goes in 0.5. */
+bool plan_meets_delegation(struct plan *p, const struct command *c);
 /* Updates the table of name reservations, as a step of plan_commit. */
 void plan_commit_reserved(struct plan *p);
 

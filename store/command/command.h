@@ -82,7 +82,8 @@ enum command_type {
 	 * issuer's user `uid`. Until this delegation ends, apply skips the commands that compete
 	 * for such names (store/apply/delegation.c). A RESERVE releases the delegation like the
 	 * reservation of a name. Fails with -ESTALE, with -EPERM unless the user is root or owns
-	 * the directory, and with -EBUSY if others may be creating files there. Needs format 4. */
+	 * the directory, and with -EBUSY if others may be creating files there. Needs format 4.
+	 * Only members of 0.3.0 send this command, and it goes in 0.5. */
 	COMMAND_DELEGATE = 47,
 	/* Runs a transaction of etcd's API (store/kv/txn.h), which is encoded in `value`. `key` is
 	 * the directory that holds the keys, and may be empty. Needs format 4. */
@@ -196,9 +197,6 @@ struct command_id {
 /* A node's reservation of all free names in a directory (a delegation) expires after this much
  * cluster time, unless it is released earlier. */
 #define COMMAND_DELEGATION_NS INT64_C(3000000000)
-/* The id that reserves the name of a file created in a delegated directory (COMMAND_DELEGATE).
- * Other reservations use their command's sequence number, which never equals such an id. */
-#define COMMAND_RESERVATION_OF(ino) (UINT64_C(1) << 63 | (ino))
 
 struct command_range {
 	uint64_t offset;
@@ -309,7 +307,8 @@ struct command {
 	 * WRITE creates the reserved key and ends the reservation. If the reservation is gone or
 	 * the key exists, it is an ordinary WRITE. A RESERVE with an empty key releases the
 	 * reservation, or fails with -ENOENT. From format 4 on, a RESERVE with a key may choose
-	 * the id of its reservation here (COMMAND_RESERVATION_OF).
+	 * the id of its reservation here. Only members of 0.3.0 do so, when they give a delegation
+	 * back, and this choice goes in 0.5.
 	 *
 	 * A reservation lasts 60 s, or until its node restarts. Meanwhile RESERVE, WRITE_EXCL,
 	 * MKDIR, SYMLINK, MKNOD and RENAME_NOREPLACE fail on its key with -EEXIST. Putting a

@@ -67,12 +67,10 @@ static void check_own_command(struct applier *a, const struct store_op *op,
 	}
 }
 
-/* Tells this node's mount to give back its delegated directories if a command conflicts with one.
- * Also resends this node's commands that were skipped because of a delegation. */
+/* Resends this node's commands that were skipped because of a delegation. This serves members of
+ * 0.3.0, and goes in 0.5 (store/apply/delegation.c). */
 static void follow_delegations(struct applier *a, const struct apply_outcome *outcome)
 {
-	if (outcome->recalled != 0 && outcome->recalled == a->self)
-		a->events.recalled(a->events.ctx);
 	if (outcome->awaits_recall && outcome->id.origin == a->self)
 		inflight_resend_at(a->pending, outcome->id.sequence,
 				   clock_mono_ns() + RECALL_POLL_NS);

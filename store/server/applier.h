@@ -26,11 +26,9 @@ struct applier_events {
 	/* Apply has skipped a command of this node, because the command conflicts with a held save
 	 * (store/state/hold.h). */
 	void (*blocked)(void *ctx, uint64_t sequence, uint64_t own_hold);
-	/* This callback reports that a command conflicts with a directory that is delegated to this
-	 * node (store/apply/delegation.c). */
-	void (*recalled)(void *ctx);
 	/* This callback reports that a directory's delegation may have ended. This node's commands
-	 * that were skipped because of it must be sent again. */
+	 * that were skipped because of it must be sent again. It serves members of 0.3.0, and
+	 * goes in 0.5. */
 	void (*resends)(void *ctx);
 	/* The applier records here how long each entry takes, without its callbacks. */
 	struct histogram *durations;

@@ -79,14 +79,6 @@ struct loop {
 	int listen_error; /* The result of the last attempt to listen at a new address. */
 };
 
-/* The callback that tells the mount to give back its delegated directories (store_on_recall). The
- * mutex is held while the callback runs. */
-struct recall_callback {
-	pthread_mutex_t mutex;
-	void (*callback)(void *ctx);
-	void *ctx;
-};
-
 struct store {
 	struct store_config config;
 	char *strings[3]; /* The copies of the strings to which `config` points. */
@@ -132,7 +124,6 @@ struct store {
 	struct inflight *pending;
 	struct hold_sync *hold_sync;
 	struct read_lease read_lease;
-	struct recall_callback recall;
 
 	/* The loop thread and its periodic jobs. */
 	struct loop loop;

@@ -72,15 +72,6 @@ static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
 	hold_sync_write(s->hold_sync, sequence, own_hold);
 }
 
-static void on_recalled(void *ctx)
-{
-	struct store *s = ctx;
-	pthread_mutex_lock(&s->recall.mutex);
-	if (s->recall.callback)
-		s->recall.callback(s->recall.ctx);
-	pthread_mutex_unlock(&s->recall.mutex);
-}
-
 static void on_resends(void *ctx)
 {
 	struct store *s = ctx;
@@ -95,9 +86,6 @@ static void on_replaced(void *ctx)
 		 (unsigned long long)mvcc_applied(s->mvcc));
 	atomic_store(&s->health.damaged, false);
 	snapshots_settled(s->snapshots, NULL);
-	/* The log entries that the snapshot replaces may have asked this node to give back a
-	 * delegated directory. So the mount gives all its delegations back. */
-	on_recalled(s);
 }
 
 struct applier_events loop_applier_events(struct store *s)
@@ -109,7 +97,6 @@ struct applier_events loop_applier_events(struct store *s)
 				       .replaced = on_replaced,
 				       .reads = on_reads,
 				       .blocked = on_blocked,
-				       .recalled = on_recalled,
 				       .resends = on_resends,
 				       .durations = &s->counts.applies};
 }

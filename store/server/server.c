@@ -346,7 +346,6 @@ static void teardown(struct store *s)
 	loop_boots_close(s);
 	hold_sync_free(s->hold_sync);
 	store_fleet_close(s);
-	pthread_mutex_destroy(&s->recall.mutex);
 	identity_close(&s->identity);
 	if (s->waker.fd >= 0)
 		close(s->waker.fd);
@@ -371,7 +370,6 @@ static struct store *store_new(const struct store_config *config)
 	s->locks = locks_new();
 	s->hold_sync = hold_sync_new();
 	store_fleet_open(s);
-	pthread_mutex_init(&s->recall.mutex, NULL);
 	s->waker.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	pthread_mutex_init(&s->loop.fetched_mutex, NULL);
 	pthread_mutex_init(&s->status.mutex, NULL);
@@ -767,14 +765,6 @@ int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t 
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx)
 {
 	hold_sync_on_question(s->hold_sync, ask, ctx);
-}
-
-void store_on_recall(struct store *s, void (*recall)(void *ctx), void *ctx)
-{
-	pthread_mutex_lock(&s->recall.mutex);
-	s->recall.callback = recall;
-	s->recall.ctx = ctx;
-	pthread_mutex_unlock(&s->recall.mutex);
 }
 
 void store_answer_holds(struct store *s, const uint64_t *open, size_t count)

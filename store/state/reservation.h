@@ -6,7 +6,8 @@
  * occupies its slot until a command finds and removes it.
  *
  * A delegation is a reservation of all free names below a directory (store/apply/delegation.c). It
- * expires once the time has moved by COMMAND_DELEGATION_NS, forwards or backwards.
+ * expires once the time has moved by COMMAND_DELEGATION_NS, forwards or backwards. Delegations
+ * serve members of 0.3.0, and go in 0.5.
  *
  * Only the apply thread uses these functions. Private to store/. */
 #ifndef TALLY_STORE_STATE_RESERVATION_H

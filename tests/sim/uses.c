@@ -319,8 +319,8 @@ static struct record attributes_of(struct machine *m, const char *key)
 	return attributes;
 }
 
-/* Creates a file as a mount does under a delegation: the name is won if the local store lacks it.
- * No client that reserves names singly may take the name while the delegation lasts. */
+/* Creates a file as a mount of 0.3.0 does under a delegation: the name is won if the local store
+ * lacks it. No client that reserves names singly may take the name while the delegation lasts. */
 static void make_under_delegation(struct machine *m)
 {
 	char key[32];

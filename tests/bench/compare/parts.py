@@ -62,8 +62,8 @@ def trees(work):
     """Copies a tree of small files into the mount."""
     entries = make_tree(work / "tree")
     run("tar", "cf", "tree.tar", "-C", "tree", ".", cwd=work)
-    cases = [("cp -a", f"cp -a {work}/tree $to", "<= 1.7"),
-             ("tar x", f"mkdir $to; tar xf {work}/tree.tar -C $to", "<= 1.7"),
+    cases = [("cp -a", f"cp -a {work}/tree $to", "<= 2.5"),
+             ("tar x", f"mkdir $to; tar xf {work}/tree.tar -C $to", "<= 2.5"),
              ("rsync -a", f"rsync -a {work}/tree/ $to", None)]
     with old_and_new() as sides:
         for name, script, commits in cases:

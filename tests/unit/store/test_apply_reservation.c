@@ -451,7 +451,7 @@ static void a_reservation_that_cannot_be_read_is_no_reservation(void **state)
 	}
 }
 
-/* --- delegations --- */
+/* --- delegations, which only members of 0.3.0 ask for --- */
 
 static int delegate(struct node *n, const char *dir, uint32_t uid)
 {
@@ -459,10 +459,10 @@ static int delegate(struct node *n, const char *dir, uint32_t uid)
 		     .uid = uid);
 }
 
-/* Returns true if apply skips the command, and recalls a delegation of node 2. */
+/* Returns true if apply skips the command because of a delegation. */
 #define WAITS(n, ...)                                                                              \
 	(submit((n), (struct command){.truncate_to = COMMAND_NO_TRUNCATE, __VA_ARGS__}),           \
-	 !(n)->w->out.fresh && (n)->w->out.awaits_recall && (n)->w->out.recalled == 2)
+	 !(n)->w->out.fresh && (n)->w->out.awaits_recall)
 
 static void commands_that_compete_for_delegated_names_wait(void **state)
 {
@@ -494,7 +494,7 @@ static void commands_that_compete_for_delegated_names_wait(void **state)
 	assert_int_equal(reserve(&other, "top/d/sub/x"), 0);
 }
 
-static void a_delegation_lapses_and_its_holder_is_told(void **state)
+static void a_delegation_lapses(void **state)
 {
 	struct world *w = *state;
 	struct node holder = node_of(w, 2), other = node_of(w, 3);
@@ -506,7 +506,6 @@ static void a_delegation_lapses_and_its_holder_is_told(void **state)
 	assert_true(
 		WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/x"), .time_ns = end_ns - 1));
 	assert_int_equal(reserve_at(&other, "d/x", end_ns), 0);
-	assert_int_equal(w->out.recalled, 2);
 }
 
 /* Revision times stand still after the clocks were set back, until the clocks have caught up. */
@@ -546,11 +545,12 @@ static void a_holder_reserves_an_open_name_under_an_id_of_its_choice(void **stat
 {
 	struct world *w = *state;
 	struct node holder = node_of(w, 2), other = node_of(w, 3);
+	uint64_t id = UINT64_C(1) << 63 | 7; /* 0.3.0 derives the id from the inode number. */
 	assert_int_equal(ISSUE(&holder, .type = COMMAND_RESERVE, .key = text("x"), .checked = true,
-			       .reservation = COMMAND_RESERVATION_OF(7)),
+			       .reservation = id),
 			 0);
 	assert_int_equal(reserve(&other, "x"), -EEXIST);
-	assert_int_equal(cancel(&holder, COMMAND_RESERVATION_OF(7)), 0);
+	assert_int_equal(cancel(&holder, id), 0);
 	assert_int_equal(reserve(&other, "x"), 0);
 }
 
@@ -578,7 +578,7 @@ int main(void)
 		RULE(their_number_is_bounded_and_dead_ones_make_room),
 		RULE(each_user_has_a_share_of_them),
 		RULE(commands_that_compete_for_delegated_names_wait),
-		RULE(a_delegation_lapses_and_its_holder_is_told),
+		RULE(a_delegation_lapses),
 		RULE(a_delegation_lapses_after_the_clocks_were_set_back),
 		RULE(only_an_uncontested_directory_is_delegated_to_its_owner),
 		RULE(a_holder_reserves_an_open_name_under_an_id_of_its_choice),
