@@ -143,7 +143,7 @@ static enum outcome bind_again(const struct request *rq, struct inode *n, struct
 			       uint32_t dentry, bool rewalk)
 {
 	uint64_t version;
-	bool written = n->writers || n->writing_back || n->marked;
+	bool written = n->open.writers || n->writeback.in_flight || n->writeback.marked;
 	bool same = n->bound.parent == rq->inode->number && has_kept_key(rq->fs, n, key, &version);
 
 	if (same && (!rewalk || written))
@@ -151,12 +151,12 @@ static enum outcome bind_again(const struct request *rq, struct inode *n, struct
 	/* The file is open, so the lookup returns the same inode, but the kernel must not cache
 	 * this name. A call through the name gets ESTALE once, and the kernel's retry is then
 	 * accepted. */
-	if (n->handles && rq->pid != 0 &&
+	if (n->open.handles && rq->pid != 0 &&
 	    (rewalk ? was_refused(rq, n) : !has_lost_name(rq, n, dentry)))
 		return NAME_UNCACHED;
 	n->bound.retired = true;
 	if (written)
-		n->apart = true;
+		n->version.apart = true;
 	return INODE_RETIRED;
 }
 
@@ -172,7 +172,7 @@ static enum outcome bind_inode(const struct request *rq, struct inode *n, struct
 		/* The kernel is retrying a call after ESTALE. It must not cache the file's name
 		 * yet, or the retry could get a second ESTALE. */
 		if (rewalk)
-			n->rewalked_ns = clock_mono_ns();
+			n->dentry.rewalked_ns = clock_mono_ns();
 		outcome = bind_first(rq, n, key, dentry) ? NAME_CACHED : NAME_UNCACHED;
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -250,7 +250,7 @@ void cached_name_moved(const struct request *rq, uint64_t ino, struct inode *par
 bool cached_name_may_remain(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool remains = n->bound.revision && !n->bound.removed && !n->handles;
+	bool remains = n->bound.revision && !n->bound.removed && !n->open.handles;
 	pthread_mutex_unlock(&n->file.lock);
 	return remains;
 }
@@ -348,7 +348,7 @@ static void attributes_checked(struct request *rq, int error)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool is_open = n->handles > 0, removed = n->bound.removed;
+	bool is_open = n->open.handles > 0, removed = n->bound.removed;
 	pthread_mutex_unlock(&n->file.lock);
 	bool stale = !error && !removed && !is_current(rq, is_open) &&
 		     !(is_open && handle_opened_by(rq->fs, n, rq->pid));

@@ -91,11 +91,11 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 {
 	int64_t now_ns = clock_mono_ns();
 
-	n->looked_up_ns = now_ns;
+	n->dentry.looked_up_ns = now_ns;
 	if (name_seconds > 0)
-		n->named_ns = now_ns;
+		n->dentry.named_ns = now_ns;
 	if (n->kind == INODE_FILE && st->st_nlink > 1)
-		n->named_linked = true;
+		n->dentry.named_linked = true;
 	return (struct fuse_entry_param){.ino = inode_id(&fs->inodes, n),
 					 .generation = fs->inodes.ids.generation,
 					 .attr = *st,
@@ -119,8 +119,8 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 
 bool entry_is_kept(const struct inode *n)
 {
-	return n->named_ns &&
-	       clock_mono_ns() - n->named_ns < (int64_t)(ENTRY_NAME_SECONDS / 2 * 1e9);
+	return n->dentry.named_ns &&
+	       clock_mono_ns() - n->dentry.named_ns < (int64_t)(ENTRY_NAME_SECONDS / 2 * 1e9);
 }
 
 double entry_name_seconds(const struct fs *fs, const struct inode *n)
@@ -133,7 +133,7 @@ double entry_name_seconds(const struct fs *fs, const struct inode *n)
 
 bool entry_may_be_cached(const struct request *rq, const struct inode *n)
 {
-	int64_t named_ns = n->named_ns;
+	int64_t named_ns = n->dentry.named_ns;
 
 	/* The extra second is for the request to arrive. */
 	return named_ns && rq->arrived_ns - named_ns < (int64_t)((ENTRY_NAME_SECONDS + 1) * 1e9);
@@ -146,12 +146,12 @@ double entry_attr_seconds(const struct inode *n)
 
 void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 {
-	int64_t names_ns = n->names_ns;
+	int64_t names_ns = n->dir.names_ns;
 
 	attr_from_record(r, 0, st);
-	n->mode = r->mode;
-	n->uid = r->uid;
-	n->gid = r->gid;
+	n->shown.mode = r->mode;
+	n->shown.uid = r->uid;
+	n->shown.gid = r->gid;
 	/* names_ns is when a file that is not in the store yet last entered or left this directory.
 	 * If that time is in the future, the clock has since been set back, so the time is
 	 * ignored. */

@@ -20,7 +20,7 @@
 
 bool mapping_possible(const struct inode *n)
 {
-	const struct handle *h = LIST_FIRST(&n->writing);
+	const struct handle *h = LIST_FIRST(&n->open.writing);
 
 	while (h && !h->mappable)
 		h = LIST_NEXT(h, writing);
@@ -66,7 +66,7 @@ static void mapping_grow(struct mapping *m, size_t count)
 static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *page)
 {
 	struct mapping *m = &n->mapping;
-	uint32_t uid = LIST_FIRST(&n->writing)->uid;
+	uint32_t uid = LIST_FIRST(&n->open.writing)->uid;
 
 	if (mapping_base(m, offset))
 		return 0;

@@ -45,7 +45,7 @@ void page_inval_attr(struct fs *fs, struct inode *n)
 /* Chooses the queue of an inode. The caller holds n->file.lock. */
 static struct page_queue *page_queue_of(struct page_inval *p, const struct inode *n)
 {
-	for (const struct handle *h = LIST_FIRST(&n->writing); h; h = LIST_NEXT(h, writing))
+	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing))
 		if (h->mappable && h->uid != 0)
 			return &p->queues[1 + h->uid % USER_QUEUES];
 	return &p->queues[0];
@@ -58,9 +58,9 @@ static void page_inval_enqueue(struct page_inval *p, struct inode *n)
 
 	inode_hold(&p->fs->inodes, n);
 	pthread_mutex_lock(&p->lock);
-	n->drop_next = NULL;
+	n->pages.drop_next = NULL;
 	*q->last = n;
-	q->last = &n->drop_next;
+	q->last = &n->pages.drop_next;
 	p->unfinished++;
 	pthread_cond_signal(&q->more);
 	pthread_mutex_unlock(&p->lock);
@@ -72,19 +72,19 @@ void page_inval(struct fs *fs, struct inode *n)
 	 * the unmount. */
 	if (!fs->page_inval)
 		return;
-	if (!n->dropping)
+	if (!n->pages.dropping)
 		page_inval_enqueue(fs->page_inval, n);
-	n->dropping = n->drop_due = true;
+	n->pages.dropping = n->pages.drop_due = true;
 }
 
 void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool waits = n->dropping;
+	bool waits = n->pages.dropping;
 	if (waits) {
 		rq->after = next;
-		rq->queued = n->answers;
-		n->answers = rq;
+		rq->queued = n->pages.answers;
+		n->pages.answers = rq;
 	} else {
 		/* It is safe to read the attributes for the reply now, although the file may change
 		 * before the reply is sent. Such a change sends an invalidation, which makes the
@@ -106,7 +106,7 @@ static struct inode *page_inval_dequeue(struct page_queue *q)
 		pthread_cond_wait(&q->more, &p->lock);
 	struct inode *n = q->first;
 	if (n) {
-		q->first = n->drop_next;
+		q->first = n->pages.drop_next;
 		if (!q->first)
 			q->last = &q->first;
 	}
@@ -128,7 +128,7 @@ static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint
 	 * writing here. It must if the file has grown and may be mapped: access to bytes that
 	 * another machine appended would raise SIGBUS. Storing the last byte in the page cache
 	 * overwrites no local change, because the appended bytes are not dirty. */
-	bool holds = size > 0 && (!n->writers || (grown && mapping_possible(n))) &&
+	bool holds = size > 0 && (!n->open.writers || (grown && mapping_possible(n))) &&
 		     file_size(&n->file) >= size;
 	pthread_mutex_unlock(&n->file.lock);
 	if (!holds)
@@ -158,9 +158,9 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	uint8_t last = 0;
 
 	pthread_mutex_lock(&n->file.lock);
-	struct request *earlier = n->answers;
-	n->answers = NULL;
-	n->drop_due = false;
+	struct request *earlier = n->pages.answers;
+	n->pages.answers = NULL;
+	n->pages.drop_due = false;
 	file_stat(&n->file, &st);
 	uint64_t size = file_size(&n->file);
 	bool grown = n->mapping.grown;
@@ -174,17 +174,17 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	/* The content has changed while the file is being executed. execve(2) reads the content
 	 * first and the set-ID bits later, and a user can stall it in between. So this inode stops
 	 * showing set-ID bits, and later lookups get a new inode. */
-	if (n->executors)
-		n->apart = n->file.changed_while_run = true;
+	if (n->open.executors)
+		n->version.apart = n->file.changed_while_run = true;
 	if (n->file.changed_while_run)
 		st.st_mode = mode_without_privileges(st.st_mode);
-	if (n->drop_due) {
+	if (n->pages.drop_due) {
 		page_inval_enqueue(p, n);
 	} else {
-		n->dropping = false;
+		n->pages.dropping = false;
 		mapping_drop_bases(n);
-		later = n->answers;
-		n->answers = NULL;
+		later = n->pages.answers;
+		n->pages.answers = NULL;
 		file_stat(&n->file, &st);
 	}
 	pthread_mutex_unlock(&n->file.lock);

@@ -152,7 +152,7 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 	/* The file is deleted, so it has no newest record to check against. If it had also changed
 	 * after this inode's version, its last permissions are unknown, and the call gets
 	 * ESTALE. */
-	if (n->superseded)
+	if (n->version.superseded)
 		return -ESTALE;
 	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
 }
@@ -354,7 +354,7 @@ bool permission_has_rewalked(const struct request *rq, const struct inode *n)
 
 	/* Only the caller's own lookup counts. Otherwise another user could make a call through a
 	 * descriptor follow the directory's path. */
-	if (sent_ns != 0 && n->rewalked_ns > sent_ns &&
+	if (sent_ns != 0 && n->dentry.rewalked_ns > sent_ns &&
 	    rewalk_has_dir(&rq->fs->rewalks, rq->pid, rq->uid, n->number))
 		return true;
 	rewalk_begin(&rq->fs->rewalks, rq->pid, n->number);
@@ -366,13 +366,13 @@ void permission_note_walk(const struct request *rq, struct inode *n)
 	rewalk_visit(&rq->fs->rewalks, rq->pid, n->number);
 	if (rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) == 0)
 		return;
-	n->rewalked_ns = clock_mono_ns();
+	n->dentry.rewalked_ns = clock_mono_ns();
 	rewalk_note_dir(&rq->fs->rewalks, rq->pid, rq->uid, n->number);
 }
 
 bool permission_may_cache_name(const struct inode *n)
 {
-	int64_t rewalked_ns = n->rewalked_ns;
+	int64_t rewalked_ns = n->dentry.rewalked_ns;
 
 	return rewalked_ns == 0 || !permission_is_recent(rewalked_ns, clock_mono_ns());
 }
@@ -398,7 +398,7 @@ static void permission_attach_since(const struct request *rq, struct inode *n, i
 	if (cached.ino != 0)
 		rights->cached[rights->cached_count++] = cached;
 	bool chowns = c->set_mask & (SET_UID | SET_GID);
-	if (cached.ino == 0 || n->superseded || chowns || c->mode & S_ISGID)
+	if (cached.ino == 0 || n->version.superseded || chowns || c->mode & S_ISGID)
 		caller_complete(&rights->caller, rq->pid);
 }
 
@@ -427,7 +427,7 @@ void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_c
 	file_stat(&n->file, &st);
 	/* A write by a user outside the file's group clears set-group-ID. Another machine may have
 	 * changed the group, so the file's newest version in the store decides. */
-	bool stored = (n->superseded || st.st_mode & S_ISGID) &&
+	bool stored = (n->version.superseded || st.st_mode & S_ISGID) &&
 		      file_newest_record(fs->mvcc, n->ino, &r) == 0;
 	bool outsider = (st.st_mode | r.mode) & S_ISGID &&
 			!caller_in_group(caller, stored ? r.gid : st.st_gid);

@@ -39,9 +39,9 @@ void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 	struct inode *dir = inode_walk(&fs->inodes, path, slash ? (size_t)(slash - path) : 0);
 	if (!dir)
 		return;
-	if (!dir->spared_ino || !kernel_knows(&fs->inodes, dir->spared_ino))
-		dir->spared_ino = n->ino;
-	if (n->ino != dir->spared_ino)
+	if (!dir->dir.spared_ino || !kernel_knows(&fs->inodes, dir->dir.spared_ino))
+		dir->dir.spared_ino = n->ino;
+	if (n->ino != dir->dir.spared_ino)
 		connection_prune(fs, inode_id(&fs->inodes, n));
 	inode_put(&fs->inodes, dir);
 }

@@ -32,7 +32,8 @@ struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 static int load_past(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
-	int error = mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, &r);
+	int error =
+		mvcc_get(fs->mvcc, (struct span){n->virt.key, n->virt.key_size}, n->virt.rev, &r);
 
 	if (!error)
 		file_keep_record(&n->file, &r);
@@ -43,7 +44,7 @@ static void add_writing(struct inode *n, struct handle *h)
 {
 	h->opened_ns = clock_mono_ns();
 	h->in_writing = true;
-	LIST_INSERT_HEAD(&n->writing, h, writing);
+	LIST_INSERT_HEAD(&n->open.writing, h, writing);
 }
 
 int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct handle **out)
@@ -51,7 +52,7 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	pthread_mutex_lock(&n->file.lock);
 	int error = n->kind == INODE_PAST ? load_past(fs, n) : file_load_record(&n->file, fs->mvcc);
 	if (!error)
-		n->handles++;
+		n->open.handles++;
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
 		return error;
@@ -62,12 +63,12 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	h->writable = (flags & O_ACCMODE) == O_WRONLY || (flags & O_ACCMODE) == O_RDWR;
 	h->mappable = (flags & O_ACCMODE) == O_RDWR;
 	h->direct = flags & O_DIRECT && n->kind == INODE_FILE;
-	n->direct_handles += h->direct;
+	n->open.direct_handles += h->direct;
 	h->appends = flags & O_APPEND;
 	if (h->writes)
 		add_writing(n, h);
-	n->writers += h->writes;
-	n->executors += h->executes;
+	n->open.writers += h->writes;
+	n->open.executors += h->executes;
 	pthread_mutex_unlock(&n->file.lock);
 	*out = h;
 	return 0;
@@ -86,9 +87,9 @@ int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
  * for that version. The caller holds n->file.lock. */
 static void charge_holder(struct inode *n)
 {
-	const struct handle *user = LIST_FIRST(&n->of_users);
+	const struct handle *user = LIST_FIRST(&n->open.of_users);
 
-	file_hold_for(&n->file, user && !n->of_root ? user->uid : 0);
+	file_hold_for(&n->file, user && !n->open.of_root ? user->uid : 0);
 }
 
 void handle_hold(struct handle *h)
@@ -98,9 +99,9 @@ void handle_hold(struct handle *h)
 	pthread_mutex_lock(&n->file.lock);
 	h->holds = true;
 	if (h->uid)
-		LIST_INSERT_HEAD(&n->of_users, h, of_users);
+		LIST_INSERT_HEAD(&n->open.of_users, h, of_users);
 	else
-		n->of_root++;
+		n->open.of_root++;
 	charge_holder(n);
 	pthread_mutex_unlock(&n->file.lock);
 }
@@ -114,10 +115,10 @@ static void end_hold(struct handle *h)
 	if (h->uid)
 		LIST_REMOVE(h, of_users);
 	else
-		h->inode->of_root--;
+		h->inode->open.of_root--;
 	/* Another user who has the file open is now charged for keeping its version from
 	 * compaction. After the last handle, the version is released and needs no charge. */
-	if (h->inode->handles > 1)
+	if (h->inode->open.handles > 1)
 		charge_holder(h->inode);
 }
 
@@ -133,17 +134,17 @@ void handle_close(struct fs *fs, struct handle *h)
 		if (h->in_writing)
 			LIST_REMOVE(h, writing);
 		end_hold(h);
-		n->writers -= h->writes;
-		n->executors -= h->executes;
-		n->direct_handles -= h->direct;
-		if (LIST_EMPTY(&n->writing))
+		n->open.writers -= h->writes;
+		n->open.executors -= h->executes;
+		n->open.direct_handles -= h->direct;
+		if (LIST_EMPTY(&n->open.writing))
 			n->mapping.shared_memory = false;
-		/* n->lost is the error for written data that was dropped. It is cleared once all
-		 * writers have closed the file, because close(2) has returned it to each of
-		 * them. */
-		if (!n->writers)
-			n->lost = 0;
-		if (--n->handles == 0)
+		/* writeback.lost is the error for written data that was dropped. It is cleared
+		 * once all writers have closed the file, because close(2) has returned it to each
+		 * of them. */
+		if (!n->open.writers)
+			n->writeback.lost = 0;
+		if (--n->open.handles == 0)
 			file_unload(&n->file);
 		if (fs->file_closed)
 			fs->file_closed(fs, n);
@@ -179,7 +180,7 @@ bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 	 * that belongs to a different process, and skips that opener's further handles. */
 	pid_t other = -1;
 
-	for (const struct handle *h = LIST_FIRST(&n->writing); h; h = LIST_NEXT(h, writing)) {
+	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
 		/* FUSE reports pid 0 for all processes of another PID namespace, so the uid must
 		 * match too. */
 		if (!h->writes || h->opener == other || (thread == 0 && h->uid != uid))
@@ -210,12 +211,13 @@ bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread)
 
 static bool handle_is_finished(const struct handle *h)
 {
-	return h->may_end_empty && h->inode->file.version && h->wrote <= h->inode->published;
+	return h->may_end_empty && h->inode->file.version &&
+	       h->wrote <= h->inode->writeback.published;
 }
 
 bool handle_others_write(const struct inode *n, const struct handle *but)
 {
-	const struct handle *h = n->writers ? LIST_FIRST(&n->writing) : NULL;
+	const struct handle *h = n->open.writers ? LIST_FIRST(&n->open.writing) : NULL;
 
 	while (h && !(h != but && h->writes && !handle_is_finished(h)))
 		h = LIST_NEXT(h, writing);

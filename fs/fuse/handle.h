@@ -43,15 +43,16 @@ struct handle {
 	 * decide whose quota is charged for the open file version. */
 	bool holds;
 	LIST_ENTRY(handle) of_users;
-	/* True if the handle is in the list inode->writing. It stays there until handle_close. */
+	/* True if the handle is in the list inode->open.writing. It stays there until
+	 * handle_close. */
 	bool in_writing;
 	LIST_ENTRY(handle) writing;
 
 	/* True if the handle counts as a writer of the file: it is writable, or was opened with
 	 * O_CREAT or O_TRUNC. RELEASE clears the flag. */
 	bool writes;
-	/* The sequence number (inode->generation) of the writeback that includes this handle's last
-	 * change. It is 0 if the handle has changed nothing. */
+	/* The sequence number (writeback.generation) of the writeback that includes this handle's
+	 * last change. It is 0 if the handle has changed nothing. */
 	uint64_t wrote;
 	/* True if the next close commits the file even if it is empty. The first close does not,
 	 * because a shell closes a duplicate of `> f` before any write. That first close, or

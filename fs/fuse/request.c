@@ -224,7 +224,7 @@ bool request_may_be_behind(const struct request *rq)
 	if (rq->uid == 0 || rq->by_cached_name)
 		return !request_has_looked(rq);
 	pthread_mutex_lock(&n->file.lock);
-	bool held = n->handles && n->file.version;
+	bool held = n->open.handles && n->file.version;
 	pthread_mutex_unlock(&n->file.lock);
 	return held || !request_has_looked(rq);
 }

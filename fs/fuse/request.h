@@ -94,7 +94,8 @@ struct request {
 	bool deferred;
 	/* True if the request has joined a writeback that another request started. */
 	bool joined;
-	/* The sequence number (inode->generation) of the writeback that the request waits for. */
+	/* The sequence number (writeback.generation) of the writeback that the request waits
+	 * for. */
 	uint64_t generation;
 	struct metrics_call call;
 	/* The remaining fields are private to request.c. */

@@ -75,9 +75,9 @@ static uint64_t hash_past(uint64_t ino, uint64_t rev)
  * old revisions by inode number and revision. Other inodes are never searched for. */
 static struct inode_list *bucket_of(const struct inodes *t, const struct inode *n)
 {
-	uint64_t hash = n->found ? hash_name(n->parent, n->name)
+	uint64_t hash = n->dir.found ? hash_name(n->parent, n->name)
 			: n->kind == INODE_PAST
-				? hash_past(n->ino, n->rev)
+				? hash_past(n->ino, n->virt.rev)
 				: hash_ino(n->kind == INODE_FILE ? n->ino : n->number);
 
 	return &t->buckets[hash & (t->buckets_count - 1)];
@@ -136,8 +136,8 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 		if (n->kind == INODE_FILE || n->kind == INODE_PAST)
 			file_done(&n->file);
 		free(n->name);
-		free(n->key);
-		free(n->creator);
+		free(n->virt.key);
+		free(n->creation.creator);
 		free(n);
 		if (parent)
 			parent->refs--;
@@ -177,7 +177,7 @@ static struct inode *dir_find(const struct inodes *t, const struct inode *parent
 {
 	struct inode *n = LIST_FIRST(&t->buckets[hash_name(parent, name) & (t->buckets_count - 1)]);
 
-	while (n && !(n->found && n->parent == parent && strcmp(n->name, name) == 0))
+	while (n && !(n->dir.found && n->parent == parent && strcmp(n->name, name) == 0))
 		n = LIST_NEXT(n, chain);
 	return n;
 }
@@ -199,29 +199,29 @@ static struct inode *past_find(const struct inodes *t, const struct record *r, u
 {
 	struct inode *n = LIST_FIRST(&t->buckets[hash_past(r->ino, rev) & (t->buckets_count - 1)]);
 
-	while (n && !(n->kind == INODE_PAST && n->rev == rev && n->via == via &&
-		      span_equal((struct span){n->key, n->key_size}, r->key)))
+	while (n && !(n->kind == INODE_PAST && n->virt.rev == rev && n->virt.via == via &&
+		      span_equal((struct span){n->virt.key, n->virt.key_size}, r->key)))
 		n = LIST_NEXT(n, chain);
 	return n;
 }
 
 static void set_key(struct inode *n, struct span key, uint64_t rev)
 {
-	n->key = malloc(key.size + 1);
-	if (!n->key)
+	n->virt.key = malloc(key.size + 1);
+	if (!n->virt.key)
 		abort();
 	if (key.size)
-		memcpy(n->key, key.data, key.size);
-	n->key[key.size] = '\0';
-	n->key_size = key.size;
-	n->rev = rev;
+		memcpy(n->virt.key, key.data, key.size);
+	n->virt.key[key.size] = '\0';
+	n->virt.key_size = key.size;
+	n->virt.rev = rev;
 }
 
 /* Makes the directory unreachable by its path, so that another inode can take that path. */
 static void dir_hide(struct inodes *t, struct inode *n)
 {
 	table_remove(t, n);
-	n->found = false;
+	n->dir.found = false;
 	table_add(t, n);
 }
 
@@ -229,7 +229,7 @@ static void inode_unlink(struct inodes *t, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
 		dir_hide(t, n);
-		n->gone = true;
+		n->dir.gone = true;
 		return;
 	}
 	struct inode *parent = n->parent;
@@ -281,8 +281,8 @@ void inodes_done(struct inodes *t)
 			if (n->kind == INODE_FILE || n->kind == INODE_PAST)
 				file_done(&n->file);
 			free(n->name);
-			free(n->key);
-			free(n->creator);
+			free(n->virt.key);
+			free(n->creation.creator);
 			free(n);
 		}
 	free(t->buckets);
@@ -343,7 +343,7 @@ void inode_charge(struct inodes *t, struct inode *n, uint32_t uid)
 		return;
 	pthread_mutex_lock(&t->lock);
 	if (!n->bytes) {
-		n->bytes = (uint32_t)(sizeof(*n) + INODE_OVERHEAD + n->key_size +
+		n->bytes = (uint32_t)(sizeof(*n) + INODE_OVERHEAD + n->virt.key_size +
 				      (n->name ? strlen(n->name) : 0));
 		t->bytes += n->bytes;
 		if (uid)
@@ -379,7 +379,7 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups)
 
 static bool is_renamed_since(const struct inode *n, int64_t since_ns)
 {
-	while (n && n->renamed_ns <= since_ns)
+	while (n && n->dir.renamed_ns <= since_ns)
 		n = n->parent;
 	return n != NULL;
 }
@@ -407,7 +407,7 @@ struct inode *inode_dir_since(struct inodes *t, struct inode *parent, const char
 			dir_hide(t, n);
 		n = inode_allocate(t, INODE_DIR, S_IFDIR);
 		n->ino = ino;
-		n->found = found;
+		n->dir.found = found;
 		inode_set_name(n, parent, name);
 		table_add(t, n);
 	}
@@ -426,15 +426,15 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 
 	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
 	     n = LIST_NEXT(n, chain)) {
-		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->apart &&
-			      (!n->bound.retired || n->writers || n->writing_back) &&
-			      (n->file.version == version || (mine && n->writing_back));
-		if (stands && (!best || n->writers > best->writers))
+		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->version.apart &&
+			      (!n->bound.retired || n->open.writers || n->writeback.in_flight) &&
+			      (n->file.version == version || (mine && n->writeback.in_flight));
+		if (stands && (!best || n->open.writers > best->open.writers))
 			best = n;
 	}
 	if (best) {
 		best->lookups++;
-		best->named_revision = version;
+		best->dentry.named_revision = version;
 	}
 	return best;
 }
@@ -454,7 +454,7 @@ struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 	if (!n) {
 		n = inode_allocate(t, INODE_FILE, r->mode);
 		n->ino = r->ino;
-		n->named_revision = file_version_of(r);
+		n->dentry.named_revision = file_version_of(r);
 		n->cached.permissions = permissions_of(r);
 		file_init(&n->file, r, 0);
 		n->file.dirty_budget = &t->dirty_budget;
@@ -487,7 +487,7 @@ struct inode *inode_past(struct inodes *t, const struct inode *parent, const str
 	} else {
 		n = inode_allocate(t, INODE_PAST, r->mode);
 		n->ino = r->ino;
-		n->via = via;
+		n->virt.via = via;
 		set_key(n, r->key, rev);
 		file_init(&n->file, r, rev);
 		table_add(t, n);
@@ -562,7 +562,7 @@ struct inode *inode_walk(struct inodes *t, const char *path, size_t size)
 bool inode_is_replaced(struct inodes *t, const struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
-	while (n->found)
+	while (n->dir.found)
 		n = n->parent;
 	pthread_mutex_unlock(&t->lock);
 	return n != &t->root;
@@ -609,9 +609,9 @@ void inode_set_apart(struct inode *n, const struct record *newer)
 {
 	const struct stat *st = &n->file.st;
 
-	if (n->writers &&
+	if (n->open.writers &&
 	    (st->st_mode != newer->mode || st->st_uid != newer->uid || st->st_gid != newer->gid))
-		n->apart = true;
+		n->version.apart = true;
 }
 
 void inode_remove(struct inodes *t, struct inode *n)
@@ -654,7 +654,7 @@ void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, 
 	else if (other && moves)
 		dir_hide(t, other);
 	if (moves) {
-		t->replayed_ns = n->replayed_ns = clock_mono_ns();
+		t->replayed_ns = n->dir.replayed_ns = clock_mono_ns();
 		inode_move(t, n, parent2, name2);
 	}
 	pthread_mutex_unlock(&t->lock);
@@ -665,7 +665,7 @@ bool inode_is_replayed_since(struct inodes *t, const struct inode *n, int64_t si
 	if (t->replayed_ns < since_ns)
 		return false;
 	pthread_mutex_lock(&t->lock);
-	while (n && n->replayed_ns < since_ns)
+	while (n && n->dir.replayed_ns < since_ns)
 		n = n->parent;
 	pthread_mutex_unlock(&t->lock);
 	return n != NULL;
@@ -676,7 +676,7 @@ void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name,
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = dir_find(t, parent, name);
 	if (n)
-		n->renamed_ns = at_ns;
+		n->dir.renamed_ns = at_ns;
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -697,7 +697,7 @@ int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INOD
 		*dir = in ? in->ino : 0;
 	for (; n != &t->root; n = n->parent) {
 		bool slash = at < INODE_KEY_SIZE - 1;
-		size = n->gone || !n->parent ? 0 : strlen(n->name);
+		size = n->dir.gone || !n->parent ? 0 : strlen(n->name);
 		if (!size) {
 			result = -ENOENT;
 			break;
@@ -748,7 +748,7 @@ bool inodes_hide_changes(struct inodes *t)
 {
 	pthread_mutex_lock(&t->lock);
 	const struct inode *n = LIST_FIRST(&t->changed);
-	while (n && !n->apart && !n->bound.retired)
+	while (n && !n->version.apart && !n->bound.retired)
 		n = LIST_NEXT(n, changed);
 	pthread_mutex_unlock(&t->lock);
 	return n != NULL;

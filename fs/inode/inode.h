@@ -107,40 +107,30 @@ struct held {
 	uint64_t from;
 };
 
-struct inode {
-	/* --- Identity. These fields need no lock. --- */
-	enum inode_kind kind;
-	/* The file type, as S_IFMT bits. */
-	mode_t type;
-	/* The kernel's node id (node_ids.h). */
-	uint64_t id;
-	/* A serial number that is unique on this mount. */
-	uint64_t number;
-	/* The inode number in the store. A new file has a preallocated number. */
-	_Atomic uint64_t ino;
-
-	/* --- Links and counts in the inode table. Its lock guards all but reads of atomics. --- */
-	/* The number of lookups that the kernel has not forgotten. */
-	uint64_t lookups;
-	/* The number of references that the daemon holds. */
-	uint64_t refs;
-	/* Links the inode's hash chain. le_prev is NULL while the inode is not in the table. */
-	LIST_ENTRY(inode) chain;
-	/* A reference to the parent directory, or NULL if the inode has no name. */
-	struct inode *parent;
-	char *name;
-	/* True if a lookup of this directory's path finds this inode. */
+/* The state of a directory of the current tree. */
+struct inode_dir {
+	/* True if a lookup of this directory's path finds this inode. The table's lock guards
+	 * it. */
 	bool found;
-	/* True if this mount has removed or replaced the directory. */
+	/* True if this mount has removed or replaced the directory. It is set under the table's
+	 * lock. */
 	atomic_bool gone;
-	struct cached_permissions cached;
-	/* Links the list of dirty files. le_prev is NULL while the inode is not in that list. */
-	LIST_ENTRY(inode) changed;
-	/* The inode's memory use, which inode_charge sets once. */
-	_Atomic uint32_t bytes;
-	struct budget_part charged;
+	/* The time when a file not yet in the store entered or left this directory. */
+	_Atomic int64_t names_ns;
+	/* The monotonic time when this mount's last rename of the directory ended, or INT64_MAX
+	 * during such a rename. The table's lock guards it. */
+	int64_t renamed_ns;
+	/* The monotonic time when inode_rename_dir last moved the directory. The table's lock
+	 * guards it. */
+	int64_t replayed_ns;
+	/* The inode number of one file in this directory that is never pruned, or 0. The kernel
+	 * would forget the directory with its last child. Only the thread that calls
+	 * prune_superseded uses this field. */
+	uint64_t spared_ino;
+};
 
-	/* --- Virtual files (INODE_PAST, INODE_VERSIONS, INODE_CONTROL). These are constant. --- */
+/* What an old revision, a list of versions or a control file shows. These fields are constant. */
+struct inode_virtual {
 	char *key;
 	size_t key_size;
 	/* The revision that the inode shows, or 0 for the present. */
@@ -153,9 +143,17 @@ struct inode {
 	/* True for DIR/@watch, which reports changes below a directory. False for NAME@watch, which
 	 * reports changes of one name. */
 	bool below;
+};
 
-	/* --- Open files. file.lock guards all but reads of atomics. --- */
-	struct file file;
+/* The attributes that an inode shows if the store has no record for it. A directory keeps its last
+ * known attributes here, for the time after its removal. A @watch file keeps the attributes of its
+ * LOOKUP. */
+struct inode_shown {
+	_Atomic uint32_t mode, uid, gid;
+};
+
+/* The open handles of a file. file.lock guards all but reads of atomics. */
+struct inode_open {
 	/* The number of open handles. */
 	uint32_t handles;
 	/* The number of handles that may write. */
@@ -171,8 +169,10 @@ struct inode {
 	uint32_t of_root;
 	/* The list of handles that were opened for writing. */
 	LIST_HEAD(, handle) writing;
+};
 
-	/* --- New files that are not in the store yet. file.lock guards these fields. --- */
+/* The state of a new file that is not in the store yet. file.lock guards these fields. */
+struct inode_creation {
 	/* The id under which an open with O_EXCL has reserved the file's name in the cluster, or
 	 * 0. */
 	uint64_t reservation;
@@ -185,8 +185,11 @@ struct inode {
 	int64_t made_ns;
 	/* True if a user other than the creator has opened the file or set attributes. */
 	bool shared;
+};
 
-	/* --- Writeback (fs/sync/writeback.h). file.lock guards all but reads of atomics. --- */
+/* The state of a file's writebacks (fs/sync/writeback.h). file.lock guards all but reads of
+ * atomics. */
+struct inode_writeback {
 	/* The id of the lease of the file lock under which the pending writes were made, or 0. The
 	 * cluster commits them only while that lease lasts. */
 	uint64_t lease;
@@ -198,7 +201,7 @@ struct inode {
 	/* The sequence number (`generation`) of the last writeback that succeeded. */
 	uint64_t published;
 	/* True while a writeback is in flight. */
-	atomic_bool writing_back;
+	atomic_bool in_flight;
 	/* True if the last writeback failed, and its caller got the error. */
 	bool failed;
 	/* True if a background writeback failed. The timer retries it. */
@@ -217,7 +220,6 @@ struct inode {
 	/* The background request that awaits the writeback's outcome after its caller
 	 * has stopped waiting. It is NULL if no writeback is in flight. */
 	struct request *detached;
-	struct held held;
 	/* The monotonic time of an open with O_TRUNC. A writeback resets it to 0. */
 	int64_t emptied_ns;
 	/* True if the file is on the dirty list. */
@@ -227,8 +229,11 @@ struct inode {
 	bool close_deferred;
 	/* The monotonic time of the last write. */
 	int64_t written_ns;
+};
 
-	/* --- Cached pages and versions. file.lock guards the fields that are not atomic. --- */
+/* Tells whether a file's inode still stands for the newest version. file.lock guards the field that
+ * is not atomic. */
+struct inode_version {
 	/* True if lookups must not return this inode any more (inode_set_apart). */
 	atomic_bool apart;
 	/* True once the inode has been opened. Only the first open asks the store whether a newer
@@ -238,18 +243,23 @@ struct inode {
 	atomic_bool superseded;
 	/* The monotonic time at which `superseded` was set. */
 	int64_t superseded_ns;
+};
+
+/* The invalidation of the pages that the kernel caches for a file. file.lock guards all fields but
+ * the last. */
+struct inode_pages {
 	/* True while a page invalidation is outstanding (page_inval.h). */
 	bool dropping;
 	/* True if a page invalidation was requested, and has not started yet. */
 	bool drop_due;
 	/* The requests whose attribute replies wait for the page invalidation. */
 	struct request *answers;
-	struct mapping mapping;
-
-	/* --- The queue of page invalidations. The lock in page_inval.c guards this field. --- */
+	/* Links the queue of page invalidations. The lock in page_inval.c guards this field. */
 	struct inode *drop_next;
+};
 
-	/* --- Cached dentries and attributes. These fields need no lock. --- */
+/* What the kernel was told about an inode's names. These fields need no lock. */
+struct inode_dentry {
 	/* The monotonic time when the kernel last got any dentry for this inode. */
 	_Atomic int64_t looked_up_ns;
 	/* The monotonic time when the kernel last got a cacheable dentry for this inode. It is 0
@@ -260,29 +270,75 @@ struct inode {
 	_Atomic uint64_t named_revision;
 	/* True if the file had several hard links when the kernel got a dentry. */
 	atomic_bool named_linked;
-	struct bound_name bound;
-	/* The time when a file not yet in the store entered or left this directory. */
-	_Atomic int64_t names_ns;
-	/* The monotonic time when this mount's last rename of the directory ended, or INT64_MAX
-	 * during such a rename. The table's lock guards it. */
-	int64_t renamed_ns;
-	/* The monotonic time when inode_rename_dir last moved the directory. The table's lock
-	 * guards it. */
-	int64_t replayed_ns;
-	/* A directory's last known attributes, shown after its removal. A @watch file keeps the
-	 * attributes of its LOOKUP here. */
-	_Atomic uint32_t mode, uid, gid;
+	/* The monotonic time when this inode was last looked up by a system call that the
+	 * kernel was retrying after ESTALE. */
+	_Atomic int64_t rewalked_ns;
+};
+
+/* An inode never changes its kind. The parts that belong to other kinds stay zero. They form no
+ * union, because code that serves several kinds reads those zeros. */
+struct inode {
+	/* --- All kinds: identity. These fields need no lock. --- */
+	enum inode_kind kind;
+	/* The file type, as S_IFMT bits. */
+	mode_t type;
+	/* The kernel's node id (node_ids.h). */
+	uint64_t id;
+	/* A serial number that is unique on this mount. */
+	uint64_t number;
+	/* The inode number in the store. A new file has a preallocated number. */
+	_Atomic uint64_t ino;
+
+	/* --- All kinds: the inode table. Its lock guards all but reads of atomics. --- */
+	/* The number of lookups that the kernel has not forgotten. */
+	uint64_t lookups;
+	/* The number of references that the daemon holds. */
+	uint64_t refs;
+	/* Links the inode's hash chain. le_prev is NULL while the inode is not in the table. */
+	LIST_ENTRY(inode) chain;
+	/* The inode's memory use, which inode_charge sets once. */
+	_Atomic uint32_t bytes;
+	struct budget_part charged;
+
+	/* --- All kinds: the kernel's dentries. --- */
+	struct inode_dentry dentry;
+
+	/* --- INODE_DIR and INODE_FILE. The table's lock guards these fields. --- */
+	/* A reference to the parent directory, or NULL if the inode has no name. */
+	struct inode *parent;
+	char *name;
+	struct cached_permissions cached;
+
+	/* --- INODE_DIR, INODE_FILE and @watch files. This field needs no lock. --- */
 	/* The revision at which permission.c last found the file or directory unchanged in the
 	 * store. It saves repeated permission checks. For a @watch file, it is the revision from
 	 * before LOOKUP checked the parent directory. */
 	_Atomic uint64_t checked;
-	/* The monotonic time when this inode was last looked up by a system call that the
-	 * kernel was retrying after ESTALE. */
-	_Atomic int64_t rewalked_ns;
-	/* The inode number of one file in this directory that is never pruned, or 0. The kernel
-	 * would forget the directory with its last child. Only the thread that calls
-	 * prune_superseded uses this field. */
-	uint64_t spared_ino;
+
+	/* --- INODE_DIR and @watch files. --- */
+	struct inode_shown shown;
+
+	/* --- INODE_DIR. --- */
+	struct inode_dir dir;
+
+	/* --- INODE_PAST, INODE_VERSIONS and INODE_CONTROL. --- */
+	struct inode_virtual virt;
+
+	/* --- INODE_FILE and INODE_PAST. --- */
+	struct file file;
+	struct inode_open open;
+
+	/* --- INODE_FILE. --- */
+	struct inode_creation creation;
+	struct inode_writeback writeback;
+	struct held held;
+	struct inode_version version;
+	struct inode_pages pages;
+	struct mapping mapping;
+	struct bound_name bound;
+	/* Links the list of dirty files. le_prev is NULL while the inode is not in that list. The
+	 * table's lock guards it. */
+	LIST_ENTRY(inode) changed;
 };
 
 LIST_HEAD(inode_list, inode);
@@ -294,7 +350,7 @@ struct inodes {
 	size_t count;              /* The number of inodes in the hash table. */
 	struct inode_list changed; /* The dirty files. */
 	uint64_t numbered;
-	/* The newest replayed_ns of any directory. Reading it needs no lock. */
+	/* The newest dir.replayed_ns of any directory. Reading it needs no lock. */
 	_Atomic int64_t replayed_ns;
 	struct node_ids ids;
 	/* The slot of the node id table at which inodes_sweep continues its search for inodes to
@@ -402,7 +458,7 @@ void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, 
 /* Returns whether inode_rename_dir has moved `n` or a directory above it since `since_ns`. A late
  * replay can give `n` a path that belongs to another directory by then. */
 bool inode_is_replayed_since(struct inodes *t, const struct inode *n, int64_t since_ns);
-/* Sets renamed_ns of the directory with this name, if it has an inode. */
+/* Sets dir.renamed_ns of the directory with this name, if it has an inode. */
 void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns);
 /* Returns whether this mount has been renaming `n` or a directory above it after `since_ns`. */
 bool inode_is_renamed_since(struct inodes *t, const struct inode *n, int64_t since_ns);

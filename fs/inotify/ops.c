@@ -45,7 +45,7 @@ static struct inode *known_file(struct fs *fs, uint64_t ino)
 	for (size_t i = 0; i < count; i++) {
 		uint64_t lookups = inode_lookups(&fs->inodes, all[i]);
 		pthread_mutex_lock(&all[i]->file.lock);
-		uint32_t handles = all[i]->handles;
+		uint32_t handles = all[i]->open.handles;
 		pthread_mutex_unlock(&all[i]->file.lock);
 		if (lookups && (handles > best_handles ||
 				(handles == best_handles && lookups > best_lookups))) {

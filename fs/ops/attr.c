@@ -39,11 +39,11 @@ static int stat_dir(struct request *rq, struct stat *st, bool *cacheable)
 	char key[INODE_KEY_SIZE];
 	struct record r = {0};
 
-	if (n->gone) {
+	if (n->dir.gone) {
 		*st = (struct stat){.st_ino = n->ino,
-				    .st_mode = S_IFDIR | n->mode,
-				    .st_uid = n->uid,
-				    .st_gid = n->gid};
+				    .st_mode = S_IFDIR | n->shown.mode,
+				    .st_uid = n->shown.uid,
+				    .st_gid = n->shown.gid};
 		return 0;
 	}
 	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
@@ -82,11 +82,11 @@ static void getattr_file(struct request *rq, int error)
 		rq->attr.st_nlink = 1;
 	/* With O_DIRECT handles the kernel must not cache attributes, so that each read sees
 	 * whether the file has grown. */
-	if (rq->inode->direct_handles)
+	if (rq->inode->open.direct_handles)
 		request_attr(rq, &rq->attr, 0);
 	else
 		request_attr(rq, &rq->attr,
-			     rq->inode->superseded ? SUPERSEDED_SECONDS : ATTR_DAY_SECONDS);
+			     rq->inode->version.superseded ? SUPERSEDED_SECONDS : ATTR_DAY_SECONDS);
 }
 
 static void getattr_dir(struct request *rq)
@@ -133,7 +133,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		request_attr(rq, &st, 0);
 		break;
 	case INODE_CONTROL:
-		if (n->shape == PATH_WATCH) {
+		if (n->virt.shape == PATH_WATCH) {
 			watch_file_getattr(rq);
 			break;
 		}
@@ -198,7 +198,7 @@ static void setattr_done(struct request *rq, int error)
 	/* The kernel may send a SETATTR without attributes before a write. The state machine
 	 * refuses it if the caller no longer owns the file. Such a caller may still write through
 	 * an open descriptor, so the refusal is ignored. */
-	if (error == -EPERM && rq->inode->writers &&
+	if (error == -EPERM && rq->inode->open.writers &&
 	    attr_change_from(&rq->attr, rq->to_set).mask == 0) {
 		setattr_reply(rq, 0);
 		return;
@@ -251,7 +251,7 @@ static void setattr_submit(struct request *rq, int error)
 	}
 	if (n->kind == INODE_FILE) {
 		pthread_mutex_lock(&n->file.lock);
-		bool waits = n->writing_back;
+		bool waits = n->writeback.in_flight;
 		if (!waits)
 			setattr_prepare(rq, &a, &c);
 		pthread_mutex_unlock(&n->file.lock);
@@ -276,7 +276,7 @@ static void truncate_reply(struct request *rq, int error)
 
 	if (error) {
 		pthread_mutex_lock(&n->file.lock);
-		if (!n->needs_retry)
+		if (!n->writeback.needs_retry)
 			writeback_discard(rq->fs, n, NULL);
 		pthread_mutex_unlock(&n->file.lock);
 		request_reply(rq, error);
@@ -304,7 +304,7 @@ static void truncate_file(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	if (n->writing_back) {
+	if (n->writeback.in_flight) {
 		pthread_mutex_unlock(&n->file.lock);
 		writeback_await(rq, truncate_file);
 		return;
@@ -319,7 +319,7 @@ static void truncate_file(struct request *rq, int error)
 	if (!error) {
 		writeback_mark_dirty(fs, n);
 		if (h) {
-			h->wrote = n->generation + 1;
+			h->wrote = n->writeback.generation + 1;
 			h->may_end_empty = true;
 		}
 	}
@@ -356,11 +356,11 @@ static bool joins_content(const struct request *rq, bool *own)
 	const struct inode *n = rq->inode;
 	const struct file *f = &n->file;
 
-	*own = n->writers && handle_writes(n, rq->pid, rq->uid);
+	*own = n->open.writers && handle_writes(n, rq->pid, rq->uid);
 	if (f->unlinked || !f->version)
 		return true;
 	bool alone = may_join(&f->attr, rq->uid) && may_join(&f->sent_attr, rq->uid);
-	return *own && alone && (n->writing_back || file_pending(f));
+	return *own && alone && (n->writeback.in_flight || file_pending(f));
 }
 
 /* The ways in which an attribute change reaches the store while the file has pending content. */
@@ -438,7 +438,7 @@ static void setattr_file(struct request *rq, int error)
 	bool gone = n->file.unlinked, made = !n->file.version;
 	/* A permission change waits for a writeback in flight. That writeback may alter the
 	 * permissions in the store, which decide when this change is committed. */
-	waits = waits || (n->writing_back && !made && a.mask & SET_PERMISSIONS);
+	waits = waits || (n->writeback.in_flight && !made && a.mask & SET_PERMISSIONS);
 	enum route route = joins_content(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
 		route = own ? ROUTE_CLOSE : ROUTE_NOW;
@@ -509,7 +509,7 @@ static void drop_privileges(struct request *rq)
 		mode &= ~(mode_t)S_ISGID;
 	bool drops = mode != rq->attr.st_mode, owns = rq->uid == 0 || rq->uid == rq->attr.st_uid;
 	if (!owns || (pending && !drops)) {
-		setattr_reply(rq, drops && !n->writers ? -EPERM : 0);
+		setattr_reply(rq, drops && !n->open.writers ? -EPERM : 0);
 	} else if (stored) {
 		setattr_submit(rq, 0);
 	} else {
@@ -551,7 +551,8 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 static int link_target(struct fs *fs, struct inode *n, struct record *r)
 {
 	return n->kind == INODE_PAST
-		       ? mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r)
+		       ? mvcc_get(fs->mvcc, (struct span){n->virt.key, n->virt.key_size},
+				  n->virt.rev, r)
 		       : file_record(&n->file, fs->mvcc, r);
 }
 

@@ -74,12 +74,13 @@ static int may_list(struct request *rq)
 	struct mvcc_version *v = NULL;
 	struct record r = {0};
 	size_t count = 0;
-	uint64_t rev = n->rev;
+	uint64_t rev = n->virt.rev;
 
 	if (n->kind == INODE_VERSIONS && history_list(rq->fs, n, &v, &count) == 0 && count)
 		rev = v[count - 1].rev.main;
 	free(v);
-	int error = rev ? past_get(rq, (struct span){n->key, n->key_size}, rev, R_OK, &r) : 0;
+	int error =
+		rev ? past_get(rq, (struct span){n->virt.key, n->virt.key_size}, rev, R_OK, &r) : 0;
 	record_done(&r);
 	return error;
 }
@@ -121,7 +122,7 @@ void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 static bool stat_listed_file(struct inode *n, struct stat *st)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool ready = !n->dropping;
+	bool ready = !n->pages.dropping;
 	file_stat(&n->file, st);
 	pthread_mutex_unlock(&n->file.lock);
 	return ready;

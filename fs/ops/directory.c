@@ -205,8 +205,8 @@ int directory_fill(struct fs *fs, struct directory *d)
 		clear_directory(d);
 		error = history_list(fs, n, &d->versions, &d->versions_count);
 	} else if (n->kind == INODE_PAST) {
-		l->rev = n->rev;
-		set_text(&l->key, n->key, n->key_size);
+		l->rev = n->virt.rev;
+		set_text(&l->key, n->virt.key, n->virt.key_size);
 	} else {
 		list_created(fs, d, l);
 		error = find_live(fs, d, l);
@@ -317,7 +317,7 @@ static void pass_name(struct reading *r, const struct mvcc_name *n)
 		set_position(&l->start, &l->end);
 	}
 	if (l->end.index >= r->wanted)
-		emit_entry(r, n->name, n->ino, r->d->inode->rev, n->mode);
+		emit_entry(r, n->name, n->ino, r->d->inode->virt.rev, n->mode);
 	if (r->full)
 		return;
 	l->end.index++;
@@ -411,7 +411,7 @@ int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_t
 
 	while (!r.full && r.index < 2) {
 		uint64_t ino = r.index == 1 && d->parent_ino ? d->parent_ino : n->ino;
-		emit_entry(&r, r.index ? ".." : ".", ino ? ino : n->number, n->rev, S_IFDIR);
+		emit_entry(&r, r.index ? ".." : ".", ino ? ino : n->number, n->virt.rev, S_IFDIR);
 	}
 	if (n->kind == INODE_VERSIONS) {
 		emit_versions(&r);

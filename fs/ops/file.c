@@ -76,10 +76,10 @@ static int record_write_result(struct fs *fs, struct handle *h, int error)
 
 	if (error) {
 		h->refused = error;
-		n->failed = true;
+		n->writeback.failed = true;
 		return error;
 	}
-	h->wrote = n->generation + 1;
+	h->wrote = n->writeback.generation + 1;
 	h->timed_out = false;
 	writeback_mark_dirty(fs, n);
 	return 0;
@@ -124,12 +124,12 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	uint64_t end = append ? file_size(&n->file) : at;
 	/* A mapped page can be written after close(2). No FLUSH follows, and an unmount can drop
 	 * the RELEASE. So this write counts as closed, unless other changes still await a close. */
-	bool closed =
-		file->writepage && h->flushed && (n->close_deferred || !file_pending(&n->file));
+	bool closed = file->writepage && h->flushed &&
+		      (n->writeback.close_deferred || !file_pending(&n->file));
 	/* In `make > f`, make(1) turns on O_APPEND after the shell has truncated the file. Such
 	 * appends are treated as plain writes at the end of the file. Plain writes can stay
 	 * invisible to other machines until the last close, which appends can't (held_save.h). */
-	if (append && n->emptied_ns && !h->appends && !n->file.written.tail.size) {
+	if (append && n->writeback.emptied_ns && !h->appends && !n->file.written.tail.size) {
 		append = false;
 		at = end;
 	}
@@ -146,7 +146,7 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	}
 	error = record_write_result(fs, h, error);
 	if (!error)
-		n->close_deferred = closed;
+		n->writeback.close_deferred = closed;
 	if (!error && !h->uncached)
 		mapping_cached(n, (uint64_t)offset, data, size);
 	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
@@ -206,7 +206,7 @@ static void fallocate_file(struct request *rq, int error)
 			punch_hole(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
 	else if (rq->flags)
 		error = -EOPNOTSUPP;
-	else if (end > file_size(&n->file) && !(waits = n->writing_back) &&
+	else if (end > file_size(&n->file) && !(waits = n->writeback.in_flight) &&
 		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0))) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = record_write_result(fs, rq->handle, file_truncate(&n->file, end, rq->uid));
@@ -250,7 +250,7 @@ static void sync_reply(struct request *rq, int error)
 
 	pthread_mutex_lock(&n->file.lock);
 	if (!error)
-		error = n->lost;
+		error = n->writeback.lost;
 	pthread_mutex_unlock(&n->file.lock);
 	request_reply(rq, error);
 }
@@ -284,8 +284,8 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 static bool flush_starts_writeback(const struct handle *h, pid_t thread)
 {
 	const struct inode *n = h->inode;
-	bool data = file_has_data(&n->file), wrote = h->wrote > n->published;
-	bool sent = wrote && n->writing_back && h->wrote <= n->generation;
+	bool data = file_has_data(&n->file), wrote = h->wrote > n->writeback.published;
+	bool sent = wrote && n->writeback.in_flight && h->wrote <= n->writeback.generation;
 	/* If only attributes are pending, the close of any handle commits them, since any
 	 * descriptor may have set them. */
 	bool own = sent || (data && (wrote || write_buffer_empty(&n->file.written)));
@@ -308,8 +308,11 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 	fence_remove_lost(fs, h, file->lock_owner);
 	pthread_mutex_lock(&n->file.lock);
-	int error = h->refused ? h->refused : locks_lost(fs, h) ? -EIO : 0, lost = n->lost;
-	bool pending = file_pending(&n->file) || n->writing_back;
+	int error = h->refused          ? h->refused
+		    : locks_lost(fs, h) ? -EIO
+					: 0,
+	    lost = n->writeback.lost;
+	bool pending = file_pending(&n->file) || n->writeback.in_flight;
 	/* If an earlier close of this handle has left a held save (held_save.h), each further close
 	 * sends its changes too. Any of these closes may be the last one. */
 	bool publish = !error && pending && h->writes &&
@@ -320,8 +323,8 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		 * file. */
 		writeback_discard(fs, n, h);
 	} else if (pending && h->writes && !publish && !unlocks) {
-		n->close_deferred = true;
-		n->failed = false;
+		n->writeback.close_deferred = true;
+		n->writeback.failed = false;
 	}
 	h->may_end_empty = h->flushed = true;
 	pthread_mutex_unlock(&n->file.lock);
@@ -351,26 +354,28 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	(void)ino;
 	if (n->kind == INODE_FILE) {
 		pthread_mutex_lock(&n->file.lock);
-		bool wrote = h->wrote > n->generation;
-		held = held_save_release(n, h) && held_save_is_current(n) && !n->writing_back;
+		bool wrote = h->wrote > n->writeback.generation;
+		held = held_save_release(n, h) && held_save_is_current(n) &&
+		       !n->writeback.in_flight;
 		wrote = wrote || held;
 		/* This handle's write or close may have failed, and the pending changes are then
 		 * discarded. If only a different handle got an error, they are kept if this handle
 		 * wrote some of them. */
-		if (h->writes && (h->refused || (n->failed && !wrote) ||
-				  (h->timed_out && !n->unreported && !held))) {
+		if (h->writes && (h->refused || (n->writeback.failed && !wrote) ||
+				  (h->timed_out && !n->writeback.unreported && !held))) {
 			writeback_discard(fs, n, h);
 		} else if (h->writes) {
-			publish = (wrote || n->writers <= 1) && file_pending(&n->file);
+			publish = (wrote || n->open.writers <= 1) && file_pending(&n->file);
 			/* The handle is closed, so if the writeback of its changes fails, no
 			 * program can be told. Changes that the cluster already stores as a held
 			 * save are not at that risk. */
-			n->unreported |= !(held && n->held.parts) && h->wrote > n->published &&
-					 (n->writing_back || file_pending(&n->file));
+			n->writeback.unreported |=
+				!(held && n->held.parts) && h->wrote > n->writeback.published &&
+				(n->writeback.in_flight || file_pending(&n->file));
 		}
 		/* The released handle stops counting as a writer. Any later changes to the file are
 		 * committed by another handle's close, or by the idle timer. */
-		n->writers -= h->writes;
+		n->open.writers -= h->writes;
 		h->writes = false;
 		pthread_mutex_unlock(&n->file.lock);
 	}

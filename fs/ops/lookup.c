@@ -154,7 +154,8 @@ static bool may_name_a_time(const struct request *rq)
  * not rely on cached names, such as an open(2) with O_EXCL. */
 static bool has_cached_name(const struct request *rq, const struct inode *n)
 {
-	return n->named_ns && rq->arrived_ns - n->named_ns < (int64_t)(ENTRY_NAME_SECONDS * 1e9);
+	return n->dentry.named_ns &&
+	       rq->arrived_ns - n->dentry.named_ns < (int64_t)(ENTRY_NAME_SECONDS * 1e9);
 }
 
 /* With stat=cached, decides whether the kernel may cache the name that a LOOKUP has found after its

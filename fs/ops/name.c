@@ -131,7 +131,7 @@ static void link_submit(struct request *rq, int error)
 
 static bool link_disturbs_no_writer(const struct request *rq)
 {
-	return rq->uid == 0 || rq->uid == rq->inode->file.st.st_uid || !rq->inode->writers;
+	return rq->uid == 0 || rq->uid == rq->inode->file.st.st_uid || !rq->inode->open.writers;
 }
 
 /* Writes the file back before a link(2), if the caller may publish its pending changes. With
@@ -143,7 +143,7 @@ static void link_write_back(struct request *rq, int error)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool harmless = link_disturbs_no_writer(rq), busy = n->writing_back;
+	bool harmless = link_disturbs_no_writer(rq), busy = n->writeback.in_flight;
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
 		request_reply(rq, error);
@@ -285,12 +285,12 @@ static void unlink_created(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	bool published = n->file.version, writing_back = !published && n->writing_back;
+	bool published = n->file.version, writing_back = !published && n->writeback.in_flight;
 	if (!published && !writing_back) {
 		if (n->held.number)
 			c = held_save_take(rq->fs, n, false);
 		c.reservation = writeback_unlink(rq->fs, n);
-		rq->inode->names_ns = clock_wall_ns();
+		rq->inode->dir.names_ns = clock_wall_ns();
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (writing_back) {
@@ -510,7 +510,7 @@ static struct inode *changed_at(struct request *rq, struct inode *parent, const 
 	n = NULL;
 	for (size_t i = 0; i < count; i++) {
 		pthread_mutex_lock(&found[i]->file.lock);
-		bool marked = found[i]->marked;
+		bool marked = found[i]->writeback.marked;
 		pthread_mutex_unlock(&found[i]->file.lock);
 		if (!n && marked)
 			n = found[i];

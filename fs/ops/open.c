@@ -82,8 +82,8 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		return 0;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	error = n->executors ? -ETXTBSY
-		: n->writing_back && !held_save_is_committing(n)
+	error = n->open.executors ? -ETXTBSY
+		: n->writeback.in_flight && !held_save_is_committing(n)
 			? -EAGAIN
 			: fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {
@@ -91,7 +91,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		error = file_truncate(&n->file, 0, rq->uid);
 	}
 	if (!error) {
-		(*out)->wrote = n->generation + 1;
+		(*out)->wrote = n->writeback.generation + 1;
 		writeback_note_emptied(n, rq->file.flags);
 		writeback_mark_dirty(rq->fs, n);
 	}
@@ -164,7 +164,8 @@ static void open_past(struct request *rq, int error)
 	if (opens_for_writing(rq->file.flags))
 		error = -EROFS;
 	if (!error)
-		error = past_get(rq, (struct span){n->key, n->key_size}, n->rev, want, &r);
+		error = past_get(rq, (struct span){n->virt.key, n->virt.key_size}, n->virt.rev,
+				 want, &r);
 	record_done(&r);
 	open_now(rq, error);
 }
@@ -175,7 +176,7 @@ static void open_past(struct request *rq, int error)
 static void open_control(struct request *rq, int error)
 {
 	(void)error;
-	rq->inode->shape == PATH_WATCH ? watch_file_open(rq) : control_open(rq);
+	rq->inode->virt.shape == PATH_WATCH ? watch_file_open(rq) : control_open(rq);
 }
 
 void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
@@ -276,13 +277,13 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	r.xattrs = (struct span){xattrs.data, xattrs.size};
 	struct inode *n = inode_create(&rq->fs->inodes, rq->inode, rq->name, &r);
 	writer_free(&xattrs);
-	rq->inode->names_ns = now;
+	rq->inode->dir.names_ns = now;
 	pthread_mutex_lock(&n->file.lock);
-	n->reservation = reservation;
-	n->made_in = permissions_of(dir);
-	n->made_ns = clock_mono_ns();
-	n->creator = creator;
-	n->creator_thread = rq->pid;
+	n->creation.reservation = reservation;
+	n->creation.made_in = permissions_of(dir);
+	n->creation.made_ns = clock_mono_ns();
+	n->creation.creator = creator;
+	n->creation.creator_thread = rq->pid;
 	/* O_TRUNC on a new file records a truncation but keeps the mode. The truncation erases what
 	 * another machine may write to the same name meanwhile. */
 	if (rq->file.flags & O_TRUNC) {

@@ -70,7 +70,7 @@ static int virtual_xattr_value(const struct record *r, const char *name, char te
 /* Returns whether the store has a record for this inode. */
 static bool has_record(const struct inode *n)
 {
-	return (n->kind == INODE_DIR && !n->gone) || n->kind == INODE_PAST ||
+	return (n->kind == INODE_DIR && !n->dir.gone) || n->kind == INODE_PAST ||
 	       (n->kind == INODE_FILE && n->file.version);
 }
 
@@ -98,10 +98,11 @@ static int find_xattr_record(struct request *rq, struct record *r)
 	/* Reading the ACL of an old revision needs no permission check. The ACL counts as part of
 	 * the attributes, and LOOKUP has already allowed access to those. */
 	if (n->kind == INODE_PAST && rq->name && is_acl(rq->name))
-		return mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r);
-	if (n->kind == INODE_PAST)
-		return past_get(rq, (struct span){n->key, n->key_size}, n->rev, rq->name ? R_OK : 0,
+		return mvcc_get(fs->mvcc, (struct span){n->virt.key, n->virt.key_size}, n->virt.rev,
 				r);
+	if (n->kind == INODE_PAST)
+		return past_get(rq, (struct span){n->virt.key, n->virt.key_size}, n->virt.rev,
+				rq->name ? R_OK : 0, r);
 	if (n->kind == INODE_FILE)
 		return file_record(&n->file, fs->mvcc, r);
 	if (!has_record(n))
@@ -282,7 +283,7 @@ static bool only_widens_mode(const struct request *rq)
 
 	pthread_mutex_lock(&n->file.lock);
 	const struct stat *old = &n->file.st;
-	bool widens = n->writers && is_acl(rq->name) && old->st_uid == r->uid &&
+	bool widens = n->open.writers && is_acl(rq->name) && old->st_uid == r->uid &&
 		      old->st_gid == r->gid && !(old->st_mode & ~r->mode) &&
 		      (old->st_mode & S_IRWXG || !(old->st_mode & S_IRWXO));
 	pthread_mutex_unlock(&n->file.lock);
@@ -398,8 +399,9 @@ static bool defer_as_mode(struct request *rq)
 	pthread_mutex_lock(&f->lock);
 	file_stat(f, &st);
 	uint32_t mode = st.st_mode;
-	bool fresh = !f->version && !f->unlinked && !n->writing_back && f->inherited.size == 0;
-	bool own = (rq->uid == 0 || rq->uid == f->st.st_uid) && n->writers &&
+	bool fresh =
+		!f->version && !f->unlinked && !n->writeback.in_flight && f->inherited.size == 0;
+	bool own = (rq->uid == 0 || rq->uid == f->st.st_uid) && n->open.writers &&
 		   handle_writes(n, rq->pid, rq->uid);
 	bool defers = fresh && own && !(mode & (S_ISUID | S_ISGID)) && acl_is_mode(rq, &mode);
 	if (defers) {

@@ -54,7 +54,7 @@ static void direct_read_now(struct request *rq, int error)
 	if (!buffer)
 		abort();
 	pthread_mutex_lock(&n->file.lock);
-	bool waits = n->writing_back;
+	bool waits = n->writeback.in_flight;
 	ssize_t got = waits ? 0 : direct_read_newest(rq, buffer);
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)

@@ -182,10 +182,10 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h)
 static bool fence_detach(struct fs *fs, struct inode *n, uint64_t lease)
 {
 	pthread_mutex_lock(&n->file.lock);
-	if (n->lease == lease && !fence_exists(fs, n->ino) &&
+	if (n->writeback.lease == lease && !fence_exists(fs, n->ino) &&
 	    lock_lease_valid(fs->lock_lease, lease))
-		n->lease = 0;
-	bool in_flight = n->writing_back && n->sent_lease == lease;
+		n->writeback.lease = 0;
+	bool in_flight = n->writeback.in_flight && n->writeback.sent_lease == lease;
 	pthread_mutex_unlock(&n->file.lock);
 	return in_flight;
 }
@@ -321,20 +321,20 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 
 void fence_drop_lost_writes(struct fs *fs, struct inode *n)
 {
-	if (!n->lease || lock_lease_valid(fs->lock_lease, n->lease))
+	if (!n->writeback.lease || lock_lease_valid(fs->lock_lease, n->writeback.lease))
 		return;
-	n->lease = 0;
+	n->writeback.lease = 0;
 	if (!file_pending(&n->file))
 		return;
-	for (struct handle *h = LIST_FIRST(&n->writing); h; h = LIST_NEXT(h, writing)) {
-		if (h->wrote > n->published) {
+	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		if (h->wrote > n->writeback.published) {
 			h->fenced = true;
 			h->refused = -EIO;
 		}
 	}
 	if (n->file.attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
-	if (!n->writing_back)
+	if (!n->writeback.in_flight)
 		held_save_end(fs, n, false);
 	file_discard(&n->file);
 	page_inval(fs, n);
@@ -352,11 +352,11 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 	/* If the file's pending writes were made under an earlier file lock that is lost, they are
 	 * dropped before this write. Pending writes under the same lock lease stay: the cluster
 	 * accepts or rejects them together with this write. */
-	if (n->lease != lease)
+	if (n->writeback.lease != lease)
 		fence_drop_lost_writes(fs, n);
 	if (h && h->fenced)
 		return -EIO;
 	if (lease)
-		n->lease = lease;
+		n->writeback.lease = lease;
 	return 0;
 }

@@ -25,9 +25,9 @@ static bool held_save_suits(const struct inode *n, const struct handle *h)
 	/* A close commits the changes at once, instead of holding them until RELEASE, if a
 	 * different handle also has uncommitted writes. This handle's RELEASE would commit those
 	 * writes unfinished. */
-	for (const struct handle *other = LIST_FIRST(&n->writing); other;
+	for (const struct handle *other = LIST_FIRST(&n->open.writing); other;
 	     other = LIST_NEXT(other, writing))
-		if (other != h && other->writes && other->wrote > n->published)
+		if (other != h && other->writes && other->wrote > n->writeback.published)
 			return false;
 	return true;
 }
@@ -49,8 +49,8 @@ static void held_save_date_parent(struct fs *fs, struct inode *n)
 {
 	struct inode *parent = inode_parent(&fs->inodes, n);
 
-	if (parent && parent->names_ns < n->file.changed_ns) {
-		parent->names_ns = n->file.changed_ns;
+	if (parent && parent->dir.names_ns < n->file.changed_ns) {
+		parent->dir.names_ns = n->file.changed_ns;
 		page_inval_attr(fs, parent);
 	}
 	inode_put(&fs->inodes, parent);
@@ -182,7 +182,7 @@ static void held_save_next_done(struct request *rq, int error)
 	const struct command drop = {.type = COMMAND_HOLD_END, .hold.number = rq->number};
 
 	pthread_mutex_lock(&n->file.lock);
-	bool adopted = n->detached == rq;
+	bool adopted = n->writeback.detached == rq;
 	if (n->held.next == rq) {
 		n->held.next = NULL;
 		n->held.changed = true;
@@ -205,7 +205,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
 	if (!held_save_is_committing(n) || n->held.next || !replaces || frozen.attr.mask ||
-	    n->lease || !held_save_suits(n, rq->handle))
+	    n->writeback.lease || !held_save_suits(n, rq->handle))
 		return;
 	struct request *next = n->held.next = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_WRITE);
@@ -233,11 +233,11 @@ void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 				.changed = n->held.changed,
 				.flags = WRITE_HOLD};
 	fs->holds++;
-	next->generation = n->generation;
-	n->detached = next;
-	n->writing_back = true;
-	n->sent_lease = n->lease;
-	n->lease = 0;
+	next->generation = n->writeback.generation;
+	n->writeback.detached = next;
+	n->writeback.in_flight = true;
+	n->writeback.sent_lease = n->writeback.lease;
+	n->writeback.lease = 0;
 	file_freeze(&n->file);
 }
 

@@ -119,7 +119,7 @@ static void release_unused_lease(struct fs *fs, struct handle *h, const struct l
 {
 	const struct inode *n = h->inode;
 
-	if (!h->lock_lease || h->lock_asks || n->writing_back || file_pending(&n->file) ||
+	if (!h->lock_lease || h->lock_asks || n->writeback.in_flight || file_pending(&n->file) ||
 	    locks_lost(fs, h))
 		return;
 	if (locks_of_handle(lock_table_of(fs), lock) > 0)
@@ -517,7 +517,8 @@ static bool covers_writes(struct request *rq)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool under_lock = rq->ask->found_dirty || n->lease || (n->writing_back && n->sent_lease);
+	bool under_lock = rq->ask->found_dirty || n->writeback.lease ||
+			  (n->writeback.in_flight && n->writeback.sent_lease);
 	pthread_mutex_unlock(&n->file.lock);
 	return under_lock && rq->ask->publishes;
 }
@@ -546,8 +547,8 @@ static bool is_bare_lock_file(const struct request *rq)
 {
 	const struct inode *n = rq->inode;
 
-	return !n->file.version && !file_has_data(&n->file) && !n->writing_back &&
-	       (!n->emptied_ns ||
+	return !n->file.version && !file_has_data(&n->file) && !n->writeback.in_flight &&
+	       (!n->writeback.emptied_ns ||
 		(rq->ask->lock.exclusive && rq->handle->uid == n->file.st.st_uid));
 }
 
@@ -664,7 +665,7 @@ static void unlock_after_writeback(struct request *rq, int error)
 
 	pthread_mutex_lock(&rq->inode->file.lock);
 	if (!error && ask->closes)
-		error = rq->inode->lost;
+		error = rq->inode->writeback.lost;
 	pthread_mutex_unlock(&rq->inode->file.lock);
 	ask->error = error;
 	if (!ask->closes && !error && handle_lost(rq->fs, rq->handle))
@@ -679,7 +680,7 @@ static void unlock_after_writeback(struct request *rq, int error)
 	}
 	ask->lock.lease = lease;
 	ask->lock.ino = rq->inode->ino;
-	if (lock_is_unanswered(error) && rq->inode->writing_back) {
+	if (lock_is_unanswered(error) && rq->inode->writeback.in_flight) {
 		unlock_later(rq);
 		request_reply(rq, error);
 		return;

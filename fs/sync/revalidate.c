@@ -48,7 +48,7 @@ static void advance_inode(struct fs *fs, struct inode *n)
 		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
 		file_switch_to(&n->file, &r);
 		note_linked(fs, n);
-		n->superseded = false;
+		n->version.superseded = false;
 		page_inval(fs, n);
 	}
 	record_done(&r);
@@ -88,7 +88,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 		struct record r = {0};
 		pthread_mutex_lock(&n->file.lock);
 		bool behind = n->file.version && n->file.version < file_version_of(attr) &&
-			      !n->writing_back;
+			      !n->writeback.in_flight;
 		if (behind && has_content_of(n, attr) &&
 		    mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
 			if (n == told) {
@@ -98,7 +98,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 				permission_shown(fs, n, &r);
 			}
 			file_switch_to(&n->file, &r);
-			n->superseded = false;
+			n->version.superseded = false;
 			if (n != told)
 				page_inval_attr(fs, n);
 		} else if (n == told && n->file.version < file_version_of(attr)) {
@@ -114,11 +114,11 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 
 void revalidate_catch_up(struct fs *fs, struct inode *n)
 {
-	if (!n->superseded)
+	if (!n->version.superseded)
 		return;
 	pthread_mutex_lock(&n->file.lock);
-	if (n->superseded && !n->handles && !n->writing_back && !n->marked &&
-	    clock_mono_ns() - n->superseded_ns > CATCH_UP_NS) {
+	if (n->version.superseded && !n->open.handles && !n->writeback.in_flight &&
+	    !n->writeback.marked && clock_mono_ns() - n->version.superseded_ns > CATCH_UP_NS) {
 		/* With stat=cached, the kernel may have cached a name for this inode. Later lookups
 		 * of that name must return a new inode for the file's new version. */
 		n->bound.retired = n->bound.revision != 0;
@@ -135,12 +135,13 @@ bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink)
 	pthread_mutex_lock(&f->lock);
 	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
 	bool behind = file_version_of(&r) > f->version,
-	     busy = n->handles || n->writing_back || n->marked;
+	     busy = n->open.handles || n->writeback.in_flight || n->writeback.marked;
 	if (behind && !busy && (may_shrink || r.size >= file_size(f)))
 		advance_inode(fs, n);
-	else if (behind && f->loaded && !n->writing_back && advance_if_appended(fs, n, &r))
+	else if (behind && f->loaded && !n->writeback.in_flight && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);
-	bool current = error != -ENOENT && (n->writing_back || f->version >= file_version_of(&r));
+	bool current =
+		error != -ENOENT && (n->writeback.in_flight || f->version >= file_version_of(&r));
 	pthread_mutex_unlock(&f->lock);
 	record_done(&r);
 	return current;
@@ -151,7 +152,7 @@ bool revalidate_refresh(struct fs *fs, struct inode *n)
 	struct file *f = &n->file;
 
 	pthread_mutex_lock(&f->lock);
-	bool ready = !n->writing_back;
+	bool ready = !n->writeback.in_flight;
 	if (ready && f->version && !f->unlinked && f->written.truncate_to == COMMAND_NO_TRUNCATE)
 		advance_inode(fs, n);
 	pthread_mutex_unlock(&f->lock);
@@ -160,9 +161,9 @@ bool revalidate_refresh(struct fs *fs, struct inode *n)
 
 static void supersede(struct fs *fs, struct inode *n)
 {
-	if (!n->superseded)
-		n->superseded_ns = clock_mono_ns();
-	n->superseded = true;
+	if (!n->version.superseded)
+		n->version.superseded_ns = clock_mono_ns();
+	n->version.superseded = true;
 	page_inval_attr(fs, n);
 }
 
@@ -178,7 +179,7 @@ static void follow_special(struct fs *fs, struct inode *n)
 		file_switch_to(&n->file, &r);
 	} else {
 		n->file.st.st_mode &= S_IFMT;
-		n->superseded = true;
+		n->version.superseded = true;
 	}
 	page_inval_attr(fs, n);
 }
@@ -195,7 +196,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	pthread_mutex_lock(&n->file.lock);
 	uint64_t size = (uint64_t)n->file.st.st_size;
 	bool behind = n->file.version && n->file.version < revision;
-	if (behind && n->writing_back) {
+	if (behind && n->writeback.in_flight) {
 		pthread_mutex_unlock(&n->file.lock);
 		struct request *rq = request_new(fs, NULL);
 		rq->inode = rq->held = n;
@@ -204,10 +205,10 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 		writeback_await(rq, follow_again);
 		return;
 	}
-	if (behind && n->handles && file_newest_record(fs->mvcc, n->ino, &r) == 0) {
+	if (behind && n->open.handles && file_newest_record(fs->mvcc, n->ino, &r) == 0) {
 		inode_set_apart(n, &r);
 		taken = advance_if_appended(fs, n, &r);
-		n->superseded = n->superseded && !taken;
+		n->version.superseded = n->version.superseded && !taken;
 	}
 	if (taken && (uint64_t)n->file.st.st_size != size)
 		page_inval(fs, n);
@@ -238,10 +239,10 @@ static void follow_newest(struct fs *fs, struct inode *n)
 }
 
 /* The thread that follows the store's events can miss an inode that a LOOKUP is just creating. So
- * the inode's first open asks the store for a newer version, and does not rely on n->superseded. */
+ * the inode's first open asks the store for a newer version, and does not rely on `superseded`. */
 void revalidate_opened(struct fs *fs, struct inode *n)
 {
-	if (!atomic_exchange(&n->opened, true) || n->superseded)
+	if (!atomic_exchange(&n->version.opened, true) || n->version.superseded)
 		follow_newest(fs, n);
 }
 
@@ -284,7 +285,7 @@ static void follow_files(struct fs *fs, const struct mvcc_event *e)
 
 	for (size_t i = 0; i < count; i++) {
 		follow_file(fs, found[i], e->rev.main);
-		if (e->type == MVCC_EVENT_PUT && found[i]->superseded)
+		if (e->type == MVCC_EVENT_PUT && found[i]->version.superseded)
 			prune_superseded(fs, found[i], e->key);
 		inode_put(&fs->inodes, found[i]);
 	}

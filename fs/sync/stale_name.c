@@ -32,9 +32,9 @@ static bool stale_name_is_lost(const struct request *rq)
 	if (!stale_name_is_cached(rq))
 		return false;
 	int error = file_newest_record(rq->fs->mvcc, n->ino, &r);
-	uint64_t changed = n->named_linked ? r.modified.main : r.created.main;
+	uint64_t changed = n->dentry.named_linked ? r.modified.main : r.created.main;
 	record_done(&r);
-	return error == -ENOENT || changed > n->named_revision;
+	return error == -ENOENT || changed > n->dentry.named_revision;
 }
 
 /* Returns -ESTALE if the file was reached through an outdated dentry, but only once in a system
@@ -47,7 +47,7 @@ static int stale_name_refuse(const struct request *rq, bool stale)
 	const struct inode *n = rq->inode;
 	uint64_t refused;
 	int64_t sent_ns = rewalk_since(walks, rq->pid, REPEAT_NS + request_age_ns(rq), &refused);
-	bool repeated = sent_ns != 0 && (n->looked_up_ns > sent_ns || n->number == refused);
+	bool repeated = sent_ns != 0 && (n->dentry.looked_up_ns > sent_ns || n->number == refused);
 
 	if (!stale || repeated) {
 		rewalk_end(walks, rq->pid);
@@ -131,9 +131,9 @@ void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision)
 	size_t count = fs->config.linearizable ? 0 : inodes_of(&fs->inodes, ino, &found);
 
 	for (size_t i = 0; i < count; i++) {
-		found[i]->named_revision = revision;
+		found[i]->dentry.named_revision = revision;
 		if (revalidate_is_deleted(fs, found[i]))
-			found[i]->named_ns = 0;
+			found[i]->dentry.named_ns = 0;
 		inode_put(&fs->inodes, found[i]);
 	}
 	free(found);

@@ -38,28 +38,28 @@ static void arm_idle_timer(struct fs *fs)
 
 void writeback_mark_dirty(struct fs *fs, struct inode *n)
 {
-	n->written_ns = clock_mono_ns();
-	n->close_deferred = n->failed = false;
+	n->writeback.written_ns = clock_mono_ns();
+	n->writeback.close_deferred = n->writeback.failed = false;
 	n->held.changed = true;
-	if (n->marked || !file_pending(&n->file))
+	if (n->writeback.marked || !file_pending(&n->file))
 		return;
-	n->marked = true;
+	n->writeback.marked = true;
 	if (inode_mark_changed(&fs->inodes, n) && fs->config.publish_idle_ns)
 		arm_idle_timer(fs);
 }
 
 void writeback_note_emptied(struct inode *n, int flags)
 {
-	if (!(flags & O_APPEND) && !n->emptied_ns)
-		n->emptied_ns = clock_mono_ns();
+	if (!(flags & O_APPEND) && !n->writeback.emptied_ns)
+		n->writeback.emptied_ns = clock_mono_ns();
 }
 
 bool writeback_note_user(struct inode *n, uint32_t uid)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool first = !n->shared && uid != 0 && uid != n->file.st.st_uid,
-	     late = first && n->writing_back;
-	n->shared = n->shared || (first && !late);
+	bool first = !n->creation.shared && uid != 0 && uid != n->file.st.st_uid,
+	     late = first && n->writeback.in_flight;
+	n->creation.shared = n->creation.shared || (first && !late);
 	pthread_mutex_unlock(&n->file.lock);
 	return !late;
 }
@@ -69,16 +69,16 @@ static void mark_clean(struct fs *fs, struct inode *n)
 {
 	if (file_pending(&n->file))
 		return;
-	n->emptied_ns = 0;
-	if (!n->writing_back)
+	n->writeback.emptied_ns = 0;
+	if (!n->writeback.in_flight)
 		held_save_end(fs, n, false);
 	/* The next writer may hold no file lock, so the file's next writeback must not depend on
 	 * the lease of an earlier lock. */
-	n->lease = 0;
-	n->unreported &= n->writing_back;
-	if (!n->marked)
+	n->writeback.lease = 0;
+	n->writeback.unreported &= n->writeback.in_flight;
+	if (!n->writeback.marked)
 		return;
-	n->marked = false;
+	n->writeback.marked = false;
 	inode_clear_changed(&fs->inodes, n);
 }
 
@@ -93,11 +93,11 @@ void writeback_release_name(struct fs *fs, uint64_t reservation)
 
 uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 {
-	uint64_t reservation = n->reservation;
+	uint64_t reservation = n->creation.reservation;
 
 	n->file.unlinked = true;
 	n->file.st.st_nlink = 0;
-	n->reservation = 0;
+	n->creation.reservation = 0;
 	inode_remove(&fs->inodes, n);
 	mark_clean(fs, n);
 	return reservation;
@@ -107,24 +107,24 @@ void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told
 {
 	struct file *f = &n->file;
 
-	if (!(n->writing_back || file_pending(f)) || handle_others_write(n, told))
+	if (!(n->writeback.in_flight || file_pending(f)) || handle_others_write(n, told))
 		return;
 	if (f->attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
 	/* Although the pending changes are discarded, a copy that the cluster already stores (a
 	 * held save) is committed, because close(2) has reported success for it. The copy is
 	 * dropped only if a later call has failed. */
-	if (!n->writing_back)
+	if (!n->writeback.in_flight)
 		held_save_end(fs, n, !told && held_save_is_current(n));
 	n->held.changed = true;
 	file_discard(f);
 	/* A writeback in flight cannot be cancelled, so its changes may still be committed. */
-	if (n->writing_back) {
-		n->abandoned = !n->unreported;
+	if (n->writeback.in_flight) {
+		n->writeback.abandoned = !n->writeback.unreported;
 		page_inval(fs, n);
 		return;
 	}
-	n->needs_retry = false;
+	n->writeback.needs_retry = false;
 	if (!f->version && !f->unlinked) {
 		uint64_t reservation = writeback_unlink(fs, n);
 		if (reservation)
@@ -138,7 +138,7 @@ void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told
  * n->file.lock. */
 static void writeback_discard_deleted(struct fs *fs, struct inode *n)
 {
-	if (!n->file.unlinked || n->handles || !file_discard_deleted(&n->file))
+	if (!n->file.unlinked || n->open.handles || !file_discard_deleted(&n->file))
 		return;
 	/* The discarded changes may include a chown that the kernel has cached. So the kernel's
 	 * cached permissions count as unknown. */
@@ -148,7 +148,7 @@ static void writeback_discard_deleted(struct fs *fs, struct inode *n)
 
 void writeback_file_closed(struct fs *fs, struct inode *n)
 {
-	if (!n->executors && n->file.changed_while_run) {
+	if (!n->open.executors && n->file.changed_while_run) {
 		n->file.changed_while_run = false;
 		page_inval(fs, n);
 	}
@@ -169,8 +169,8 @@ static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 	thaw(&n->file);
 	/* The changes of the unfinished writeback are pending again. If they were made under a file
 	 * lock, their next writeback must also fail once that lock's lease has ended. */
-	if (n->sent_lease)
-		n->lease = n->sent_lease;
+	if (n->writeback.sent_lease)
+		n->writeback.lease = n->writeback.sent_lease;
 }
 
 /* Handles a failed writeback. `decided` is true if the command may have taken effect. Its changes
@@ -195,16 +195,16 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 			writeback_release_name(fs, reservation);
 		log_warn("a new file of user %u is dropped: another machine has %s", f->st.st_uid,
 			 error == -EEXIST ? "taken its name" : "closed the name to this user");
-		n->lost = error;
+		n->writeback.lost = error;
 		page_inval_attr(fs, n);
 	} else {
-		n->failed = !n->needs_retry;
-		bool expired = error == -ECANCELED && n->abandoned && f->version;
+		n->writeback.failed = !n->writeback.needs_retry;
+		bool expired = error == -ECANCELED && n->writeback.abandoned && f->version;
 		if (expired || (decided && (f->version || f->sent.tail.size))) {
 			write_buffer_done(&f->sent);
 			f->sent_attr = (struct attr_change){0};
-			n->sent_lease = 0;
-			n->lost = expired ? n->lost : error;
+			n->writeback.sent_lease = 0;
+			n->writeback.lost = expired ? n->writeback.lost : error;
 			page_inval(fs, n);
 		}
 	}
@@ -221,20 +221,20 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	struct record r = {0};
 	bool made = !f->version, merged = result->merged || (made && result->attr.version > 1);
 
-	n->published = n->generation;
-	n->needs_retry = false;
+	n->writeback.published = n->writeback.generation;
+	n->writeback.needs_retry = false;
 	if (made) {
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
 		inode_remove(&fs->inodes, n);
-		n->reservation = 0;
-		free(n->creator);
-		n->creator = NULL;
+		n->creation.reservation = 0;
+		free(n->creation.creator);
+		n->creation.creator = NULL;
 	}
-	if (n->handles && mvcc_get_stored(fs->mvcc, result->attr.stored, &r) != 0) {
+	if (n->open.handles && mvcc_get_stored(fs->mvcc, result->attr.stored, &r) != 0) {
 		f->unlinked = true;
 		return -ESTALE;
 	}
-	f->loaded = n->handles;
+	f->loaded = n->open.handles;
 	if (!f->loaded)
 		r = result->attr;
 	if (merged) {
@@ -270,11 +270,12 @@ static void complete_waiter(struct request *rq, int error)
 		pthread_mutex_lock(&n->file.lock);
 		if (rq->handle)
 			rq->handle->timed_out = error == -ETIMEDOUT;
-		if (!n->unreported) {
-			n->needs_retry = false;
-			n->failed = true;
-			if (n->detached)
-				store_expire(rq->fs->store, &n->detached->op, rq->arrived_ns);
+		if (!n->writeback.unreported) {
+			n->writeback.needs_retry = false;
+			n->writeback.failed = true;
+			if (n->writeback.detached)
+				store_expire(rq->fs->store, &n->writeback.detached->op,
+					     rq->arrived_ns);
 		}
 		pthread_mutex_unlock(&n->file.lock);
 	}
@@ -351,10 +352,11 @@ static void detach_writeback(struct request *rq, int error)
 	struct request *waiting = NULL;
 
 	pthread_mutex_lock(&n->file.lock);
-	if (n->writing_back && n->generation == rq->generation) {
-		n->failed = n->failed || (!n->needs_retry && !rq->only_waits);
-		waiting = n->waiting;
-		n->waiting = NULL;
+	if (n->writeback.in_flight && n->writeback.generation == rq->generation) {
+		n->writeback.failed =
+			n->writeback.failed || (!n->writeback.needs_retry && !rq->only_waits);
+		waiting = n->writeback.waiting;
+		n->writeback.waiting = NULL;
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	complete_waiter(rq, error);
@@ -368,11 +370,11 @@ static void send_writeback(struct request *rq);
  * groups can come from the calling process, if that runs as the same user. */
 static bool learn_groups(const struct request *rq, struct inode *n)
 {
-	if (!n->creator || n->creator->complete)
+	if (!n->creation.creator || n->creation.creator->complete)
 		return false;
-	caller_complete(n->creator, n->creator_thread);
-	caller_complete(n->creator, rq->pid);
-	return n->creator->complete;
+	caller_complete(n->creation.creator, n->creation.creator_thread);
+	caller_complete(n->creation.creator, rq->pid);
+	return n->creation.creator->complete;
 }
 
 /* Returns whether a write command that the state machine has rejected should be rebuilt and sent
@@ -400,8 +402,8 @@ static bool settle_held(struct fs *fs, struct inode *n)
 {
 	bool released = n->held.number && !n->held.by;
 
-	n->close_deferred = n->close_deferred || held_save_is_current(n);
-	if (!released || !n->abandoned)
+	n->writeback.close_deferred = n->writeback.close_deferred || held_save_is_current(n);
+	if (!released || !n->writeback.abandoned)
 		return released;
 	/* The cluster is told to commit the copy of the changes that it stored at close(2). Sending
 	 * the changes again could overwrite a later save of the file. */
@@ -419,9 +421,9 @@ static void settle_writeback(struct request *rq, int error)
 	bool unplaced = error == -ESTALE && !n->file.version;
 
 	pthread_mutex_lock(&n->file.lock);
-	struct request *spare = n->detached == rq ? NULL : n->detached;
-	n->writing_back = false;
-	n->detached = NULL;
+	struct request *spare = n->writeback.detached == rq ? NULL : n->writeback.detached;
+	n->writeback.in_flight = false;
+	n->writeback.detached = NULL;
 	bool held = n->held.flags & WRITE_HOLD;
 	struct request *next = n->held.next;
 	held_save_settle(fs, n, error);
@@ -439,22 +441,22 @@ static void settle_writeback(struct request *rq, int error)
 	if (unplaced || error == -EAGAIN)
 		error = unplaced ? -ENOENT : -EACCES;
 	if (held && error)
-		n->generation++;
+		n->writeback.generation++;
 	else if (held)
 		restore_pending(n, file_thaw_held);
 	else if (!error)
 		error = settle_committed(fs, n, &rq->op.result);
 	if (error)
 		settle_failed(fs, n, error, rq->op.decided);
-	struct request *waiting = n->waiting;
-	n->waiting = NULL;
+	struct request *waiting = n->writeback.waiting;
+	n->writeback.waiting = NULL;
 	/* `left` is true if the programs that wrote the changes have already got a timeout, and may
 	 * have closed the file. */
 	bool left = !spare || (rq->joined && rq->only_waits);
-	if (error && left && !waiting && !n->needs_retry && error != -ESHUTDOWN)
+	if (error && left && !waiting && !n->writeback.needs_retry && error != -ESHUTDOWN)
 		writeback_discard(fs, n, NULL);
 	mark_clean(fs, n);
-	if (next && !error && !n->apart && file_pending(&n->file))
+	if (next && !error && !n->version.apart && file_pending(&n->file))
 		held_save_adopt_next(fs, n, next);
 	bool released = held && !error && settle_held(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
@@ -488,12 +490,12 @@ static void fill_creator(struct request *rq, struct command *c)
 	struct inode *n = rq->inode, *dir = inode_parent(&rq->fs->inodes, n);
 	struct rights *rights = &c->rights;
 
-	c->shared = n->shared;
-	if (n->creator && dir) {
-		const struct permissions now = permission_cached(rq->fs, dir, n->made_ns);
-		rights->caller = *n->creator;
-		rights->cached[rights->cached_count++] = n->made_in;
-		if (now.ino && !permissions_equal(&now, &n->made_in))
+	c->shared = n->creation.shared;
+	if (n->creation.creator && dir) {
+		const struct permissions now = permission_cached(rq->fs, dir, n->creation.made_ns);
+		rights->caller = *n->creation.creator;
+		rights->cached[rights->cached_count++] = n->creation.made_in;
+		if (now.ino && !permissions_equal(&now, &n->creation.made_in))
 			rights->cached[rights->cached_count++] = now;
 	}
 	inode_put(&rq->fs->inodes, dir);
@@ -525,12 +527,12 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->key = (struct span){key, (size_t)size};
 		c->write_flags = WRITE_CREATE | WRITE_NUMBERED;
 		c->ino = n->ino;
-		c->reservation = n->reservation;
+		c->reservation = n->creation.reservation;
 		fill_creator(rq, c);
 	}
-	if (n->sent_lease) {
+	if (n->writeback.sent_lease) {
 		c->write_flags |= WRITE_FENCED;
-		c->lease = n->sent_lease;
+		c->lease = n->writeback.sent_lease;
 	}
 	c->author.login_uid = n->file.login_uid;
 	file_command(&n->file, c);
@@ -549,13 +551,13 @@ static void send_writeback(struct request *rq)
 	bool holds = rq->holds && held_save_is_possible(n, rq->handle);
 
 	held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
-	n->emptied_ns = holds ? n->emptied_ns : 0;
-	n->writing_back = true;
-	n->detached = detached;
-	n->close_deferred = n->abandoned = false;
-	rq->generation = n->generation += !holds;
-	n->sent_lease = n->lease;
-	n->lease = 0;
+	n->writeback.emptied_ns = holds ? n->writeback.emptied_ns : 0;
+	n->writeback.in_flight = true;
+	n->writeback.detached = detached;
+	n->writeback.close_deferred = n->writeback.abandoned = false;
+	rq->generation = n->writeback.generation += !holds;
+	n->writeback.sent_lease = n->writeback.lease;
+	n->writeback.lease = 0;
 	file_freeze(&n->file);
 	int error = n->held.flags & WRITE_AS_HELD ? 0 : file_admit_sent(&n->file, rq->fs->store);
 	if (!error)
@@ -577,13 +579,13 @@ static void queue_behind_writeback(struct request *rq, bool only_waits)
 
 	store_hurry(rq->fs->store);
 	rq->only_waits = only_waits;
-	rq->generation = n->generation;
+	rq->generation = n->writeback.generation;
 	rq->joined = true;
-	if (request_join(rq, n->detached, writeback_command_done))
+	if (request_join(rq, n->writeback.detached, writeback_command_done))
 		return;
 	rq->joined = false;
-	rq->queued = n->waiting;
-	n->waiting = rq;
+	rq->queued = n->writeback.waiting;
+	n->writeback.waiting = rq;
 }
 
 void writeback_await(struct request *rq, request_step *next)
@@ -592,7 +594,7 @@ void writeback_await(struct request *rq, request_step *next)
 
 	rq->after = next;
 	pthread_mutex_lock(&n->file.lock);
-	bool waits = n->writing_back;
+	bool waits = n->writeback.in_flight;
 	if (waits)
 		queue_behind_writeback(rq, true);
 	pthread_mutex_unlock(&n->file.lock);
@@ -608,7 +610,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	rq->may_write_back = condition;
 	pthread_mutex_lock(&n->file.lock);
 	rq->only_waits = condition && !condition(rq);
-	if (n->writing_back) {
+	if (n->writeback.in_flight) {
 		if (rq->holds)
 			held_save_send_next(rq, writeback_command_done);
 		queue_behind_writeback(rq, rq->only_waits);
@@ -616,7 +618,8 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 		return;
 	}
 	bool pending = !rq->only_waits && file_pending(&n->file);
-	bool fenced = pending && n->lease && !lock_lease_is_current(rq->fs->lock_lease, n->lease);
+	bool fenced = pending && n->writeback.lease &&
+		      !lock_lease_is_current(rq->fs->lock_lease, n->writeback.lease);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
 	    !(rq->holds && held_save_is_current(n) && n->held.by == rq->handle)) {
@@ -624,7 +627,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 		send_writeback(rq);
 		return;
 	}
-	n->failed = n->failed || fenced;
+	n->writeback.failed = n->writeback.failed || fenced;
 	mark_clean(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	after(rq, error);
@@ -651,16 +654,16 @@ void writeback_by_handle(struct request *rq, request_step *after)
 static void background_writeback_failed(struct fs *fs, struct inode *n, int error)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool again = is_unanswered(error) && (n->writing_back || file_pending(&n->file)),
-	     known = n->needs_retry;
+	bool again = is_unanswered(error) && (n->writeback.in_flight || file_pending(&n->file)),
+	     known = n->writeback.needs_retry;
 	if (again)
-		n->written_ns = clock_mono_ns();
+		n->writeback.written_ns = clock_mono_ns();
 	else
 		writeback_discard(fs, n, NULL);
-	n->needs_retry = again;
-	n->failed = n->failed && !again;
-	if (!n->writers)
-		n->lost = 0;
+	n->writeback.needs_retry = again;
+	n->writeback.failed = n->writeback.failed && !again;
+	if (!n->open.writers)
+		n->writeback.lost = 0;
 	pthread_mutex_unlock(&n->file.lock);
 	if (again)
 		arm_idle_timer(fs);
@@ -708,8 +711,9 @@ void writeback_deferred(struct fs *fs, struct inode *n)
  * expires. */
 static bool is_being_filled(const struct inode *n, int64_t now_ns)
 {
-	return n->emptied_ns && !n->needs_retry &&
-	       now_ns - n->emptied_ns < (n->reservation ? EMPTIED_NS / 2 : EMPTIED_NS);
+	return n->writeback.emptied_ns && !n->writeback.needs_retry &&
+	       now_ns - n->writeback.emptied_ns <
+		       (n->creation.reservation ? EMPTIED_NS / 2 : EMPTIED_NS);
 }
 
 /* Starts a writeback of each file that has been idle for idle_ns. Returns whether the timer must
@@ -724,8 +728,9 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		bool meant = (set_ns || n->needs_retry) && !n->failed;
-		bool due = meant && !n->writing_back && now_ns - n->written_ns >= idle_ns &&
+		bool meant = (set_ns || n->writeback.needs_retry) && !n->writeback.failed;
+		bool due = meant && !n->writeback.in_flight &&
+			   now_ns - n->writeback.written_ns >= idle_ns &&
 			   !is_being_filled(n, now_ns);
 		/* The idle timer keeps running even for a file whose writeback has failed. A new
 		 * write to that file would not arm the timer again. */
@@ -766,13 +771,14 @@ void writeback_closed_files(struct fs *fs)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		bool closed = (n->close_deferred || n->needs_retry) && !n->failed;
+		bool closed = (n->writeback.close_deferred || n->writeback.needs_retry) &&
+			      !n->writeback.failed;
 		if (!closed && !n->file.unlinked && file_pending(&n->file))
 			log_warn("the unpublished changes of inode %llu are dropped: it is still "
 				 "open; stop the programs that write before you stop tallyfs",
 				 (unsigned long long)n->ino);
-		if (!closed && n->reservation)
-			writeback_release_name(fs, n->reservation);
+		if (!closed && n->creation.reservation)
+			writeback_release_name(fs, n->creation.reservation);
 		pthread_mutex_unlock(&n->file.lock);
 		if (closed)
 			writeback_background(fs, n);

@@ -20,7 +20,7 @@ void control_lookup(struct request *rq, enum path_shape shape)
 		inode_new(&rq->fs->inodes, INODE_CONTROL, CONTROL_MODE, (struct span){0}, 0);
 	struct stat st;
 
-	n->shape = shape;
+	n->virt.shape = shape;
 	control_stat(n, &st);
 	entry_reply(rq, n, &st, ATTR_FOREVER_SECONDS, ATTR_FOREVER_SECONDS);
 }
@@ -46,7 +46,7 @@ void control_open(struct request *rq)
 		return;
 	}
 	struct handle *h = handle_new(rq->fs, rq->inode, rq->pid);
-	write_text(rq->fs, rq->inode->shape, &h->text);
+	write_text(rq->fs, rq->inode->virt.shape, &h->text);
 	int error = handle_charge(rq->fs, h, rq->uid);
 	if (error) {
 		request_reply(rq, error);

@@ -170,8 +170,8 @@ void history_lookup(struct request *rq, int error)
 
 int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZE])
 {
-	int size = snprintf(key, INODE_KEY_SIZE, "%s%s%s", n->key, n->key_size && name ? "/" : "",
-			    name ? name : "");
+	int size = snprintf(key, INODE_KEY_SIZE, "%s%s%s", n->virt.key,
+			    n->virt.key_size && name ? "/" : "", name ? name : "");
 
 	return size < (int)INODE_KEY_SIZE ? size : -ENAMETOOLONG;
 }
@@ -180,7 +180,7 @@ void history_lookup_below(struct request *rq, int error)
 {
 	char text[INODE_KEY_SIZE];
 	struct record r = {0};
-	uint64_t rev = rq->inode->rev;
+	uint64_t rev = rq->inode->virt.rev;
 	int size = revision_key(rq->inode, rq->name, text);
 
 	if (!error)
@@ -195,7 +195,8 @@ void history_lookup_below(struct request *rq, int error)
 
 int history_list(struct fs *fs, const struct inode *n, struct mvcc_version **out, size_t *count)
 {
-	int error = mvcc_history(fs->mvcc, (struct span){n->key, n->key_size}, out, count);
+	int error =
+		mvcc_history(fs->mvcc, (struct span){n->virt.key, n->virt.key_size}, out, count);
 
 	if (!error)
 		drop_tombstones(*out, count);
@@ -219,7 +220,8 @@ void history_lookup_version(struct request *rq, int error)
 	if (!error && (*end || rq->name[0] < '1' || rq->name[0] > '9'))
 		error = -ENOENT;
 	if (!error)
-		error = get_at(rq, (struct span){rq->inode->key, rq->inode->key_size}, rev, &r);
+		error = get_at(rq, (struct span){rq->inode->virt.key, rq->inode->virt.key_size},
+			       rev, &r);
 	if (!error && !is_version(rq->fs, &r, rev))
 		error = -ENOENT;
 	if (error)

@@ -22,9 +22,9 @@ static int stat_watched_at(const struct request *rq, const struct inode *n, uint
 {
 	struct record r = {0};
 	struct span acl;
-	int error = past_get(rq, (struct span){n->key, n->key_size}, rev, want, &r);
+	int error = past_get(rq, (struct span){n->virt.key, n->virt.key_size}, rev, want, &r);
 
-	if (!error && n->below && !S_ISDIR(r.mode))
+	if (!error && n->virt.below && !S_ISDIR(r.mode))
 		error = -ENOTDIR;
 	if (!error) {
 		bool has_acl = rq->fs->config.acl &&
@@ -44,9 +44,9 @@ static int stat_watched(const struct request *rq, const struct inode *n, unsigne
 			struct stat *st)
 {
 	struct mvcc *m = rq->fs->mvcc;
-	int error = stat_watched_at(rq, n, n->rev, want, st);
+	int error = stat_watched_at(rq, n, n->virt.rev, want, st);
 
-	if (!n->rev && mvcc_directories_revision(m) > n->checked)
+	if (!n->virt.rev && mvcc_directories_revision(m) > n->checked)
 		error = stat_watched_at(rq, n, mvcc_revision(m), want, st);
 	return error;
 }
@@ -78,17 +78,17 @@ void watch_file_lookup(struct request *rq, int error)
 		return;
 	}
 	struct inode *n = inode_new(&fs->inodes, INODE_CONTROL, S_IFREG,
-				    (struct span){key, (size_t)size}, rq->inode->rev);
-	n->shape = PATH_WATCH;
-	n->below = base_len == 0;
+				    (struct span){key, (size_t)size}, rq->inode->virt.rev);
+	n->virt.shape = PATH_WATCH;
+	n->virt.below = base_len == 0;
 	/* LOOKUP's check of the parent does not count if a replay has since changed its path. */
 	bool moved = inode_is_replayed_since(&fs->inodes, rq->inode, rq->arrived_ns);
 	n->checked = moved ? 0 : rq->number;
 	error = stat_watched(rq, n, 0, &st);
 	if (!error) {
-		n->mode = st.st_mode;
-		n->uid = st.st_uid;
-		n->gid = st.st_gid;
+		n->shown.mode = st.st_mode;
+		n->shown.uid = st.st_uid;
+		n->shown.gid = st.st_gid;
 		entry_reply(rq, n, &st, 0, 0);
 		return;
 	}
@@ -103,9 +103,9 @@ void watch_file_getattr(struct request *rq)
 	const struct inode *n = rq->inode;
 	struct stat st;
 
-	attr_synthetic(n->number, n->mode, &st);
-	st.st_uid = n->uid;
-	st.st_gid = n->gid;
+	attr_synthetic(n->number, n->shown.mode, &st);
+	st.st_uid = n->shown.uid;
+	st.st_gid = n->shown.gid;
 	request_attr(rq, &st, 0);
 }
 
@@ -118,8 +118,8 @@ static void open_now(struct request *rq, int error)
 	if (!error)
 		error = stat_watched(rq, n, R_OK, &st);
 	if (!error)
-		error = stream_open(rq, (struct span){n->key, n->key_size}, n->below,
-				    n->rev ? n->rev + 1 : 0, &s);
+		error = stream_open(rq, (struct span){n->virt.key, n->virt.key_size}, n->virt.below,
+				    n->virt.rev ? n->virt.rev + 1 : 0, &s);
 	if (error) {
 		request_reply(rq, error == -ENOENT ? -ESTALE : error);
 		return;
@@ -142,7 +142,7 @@ void watch_file_open(struct request *rq)
 {
 	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC))
 		request_reply(rq, -EROFS);
-	else if (rq->inode->rev)
+	else if (rq->inode->virt.rev)
 		past_enter(rq, open_now);
 	else
 		offload_read(rq, open_now);

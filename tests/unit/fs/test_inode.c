@@ -201,7 +201,7 @@ static void a_file_that_is_being_published_may_be_the_newest_version(void **stat
 	struct inodes *t = *state;
 	struct record before = version_of(9, 5), after = version_of(9, 6);
 	struct inode *n = inode_file(t, &before, true);
-	n->writing_back = true;
+	n->writeback.in_flight = true;
 	assert_ptr_equal(inode_file(t, &after, true), n);
 	assert_ptr_not_equal(inode_file(t, &after, false), n);
 }

@@ -140,7 +140,7 @@ static void users_share_what_is_open_and_root_is_never_refused(void **state)
 	for (int i = 0; i < 4; i++)
 		assert_int_equal(open_as(fs, n, USER), 0);
 	assert_int_equal(open_as(fs, n, USER), -ENFILE);
-	assert_int_equal(n->handles, 4);
+	assert_int_equal(n->open.handles, 4);
 	assert_null(directory_open(fs, &fs->inodes.root, USER));
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(open_as(fs, n, 0), 0);
