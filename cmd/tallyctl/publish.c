@@ -5,12 +5,12 @@
 #include "cmd/tallyctl/publish.h"
 
 #include "base/clock.h"
+#include "base/random.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/mirror/wait.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
-#include "store/cluster/identity.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -72,7 +72,7 @@ static int upload_step(struct upload *u, struct draft_step step)
 	struct writer value = {0};
 
 	if (u->lease == 0) {
-		u->lease = identity_draw();
+		u->lease = random_nonzero();
 		ctl_catch_interrupts();
 	}
 	if (ctl_interrupted()) {

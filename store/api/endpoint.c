@@ -6,13 +6,13 @@
 #include "base/clock.h"
 #include "base/conn_limit.h"
 #include "base/log.h"
+#include "base/random.h"
 #include "store/api/feed_thread.h"
 #include "store/api/handler.h"
 #include "store/api/listener.h"
 #include "store/api/local_author.h"
 #include "store/api/long_poll.h"
 #include "store/api/replay_guard.h"
-#include "store/cluster/identity.h"
 #include "store/cluster/member_request.h"
 #include "store/feed/keyring.h"
 #include "store/rpc/address.h"
@@ -226,7 +226,7 @@ static bool submit_member_change(struct endpoint *e, struct pending_request *inc
 {
 	struct member_request q;
 
-	if (handler_member_request(&incoming->request, identity_draw(), &q, &e->answer))
+	if (handler_member_request(&incoming->request, random_nonzero(), &q, &e->answer))
 		return false;
 	store_member_request(e->store, &q, &pending_request_add(e, incoming)->op);
 	return true;
@@ -689,7 +689,7 @@ void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *c
 {
 	e->mount_present = present;
 	e->mount_ctx = ctx;
-	e->mount_id = identity_draw();
+	e->mount_id = random_nonzero();
 }
 
 struct hook_counters *endpoint_counters(struct endpoint *e)

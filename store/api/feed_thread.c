@@ -3,8 +3,8 @@
 #include "store/api/feed_thread.h"
 
 #include "base/clock.h"
+#include "base/random.h"
 #include "base/thread.h"
-#include "store/cluster/identity.h"
 #include "store/feed/feed.h"
 #include "store/mirror/reporter.h"
 #include "store/server/fleet_io.h"
@@ -82,7 +82,7 @@ static void begin_barrier(void *ctx, bool birth)
 	/* The command that sets the cluster's birth number also serves as the read barrier. Once
 	 * this node has applied the command, it has applied all earlier writes. */
 	if (birth) {
-		label_command_birth(&c, identity_draw());
+		label_command_birth(&c, random_nonzero());
 		store_submit(t->store, &c, &t->barrier);
 	} else {
 		store_barrier(t->store, &t->barrier);

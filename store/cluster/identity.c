@@ -2,6 +2,7 @@
 #include "store/cluster/identity.h"
 
 #include "base/dir_sync.h"
+#include "base/random.h"
 #include "store/datadir.h"
 
 #include <errno.h>
@@ -11,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -37,15 +37,6 @@ static uint64_t hash_text(uint64_t hash, const char *text)
 uint64_t members_initial_id(const char *name)
 {
 	return hash_text(0xcbf29ce484222325u, name);
-}
-
-uint64_t identity_draw(void)
-{
-	uint64_t drawn = 0;
-	while (drawn == 0)
-		if (getrandom(&drawn, sizeof(drawn), 0) != sizeof(drawn))
-			abort();
-	return drawn;
 }
 
 static int compare_initial_members(const void *a, const void *b)
@@ -234,12 +225,12 @@ static void describe_new(const struct store_config *config, struct identity *i)
 		snprintf(i->name, sizeof(i->name), "%s", config->name);
 	else if (gethostname(i->name, sizeof(i->name) - 1) < 0 || i->name[0] == '\0')
 		snprintf(i->name, sizeof(i->name), "localhost");
-	i->incarnation = identity_draw();
+	i->incarnation = random_nonzero();
 	i->unused = true;
 	set_first(i, config);
 	if (i->first_count > 1)
 		return;
-	i->cluster_id = identity_draw();
+	i->cluster_id = random_nonzero();
 	i->id = members_initial_id(i->name);
 }
 
@@ -470,7 +461,7 @@ int identity_forget(struct identity *i, const struct store_config *config, char 
 		return -ENODATA;
 	}
 	now.id = now.cluster_id = 0;
-	now.incarnation = identity_draw();
+	now.incarnation = random_nonzero();
 	now.origin = origin_of(&now);
 	now.notes = (struct join_notes){.lost = true};
 	now.lost = true;

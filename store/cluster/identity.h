@@ -104,9 +104,6 @@ int identity_use(struct identity *i, const char *data);
  * no other member is known, returns -ENODATA with one line in `why`, and leaves *i unchanged. */
 int identity_forget(struct identity *i, const struct store_config *config, char *why,
 		    size_t why_size);
-/* Returns a random nonzero number, for use as a cluster id or as the ID of a new data directory (an
- * incarnation). */
-uint64_t identity_draw(void);
 /* Durably writes the node file of a restored data directory, which holds only the cluster id. */
 int identity_write_unnamed(const char *data, uint64_t cluster_id);
 /* Writes the identity to the file DATA/node, atomically and durably. Does nothing if that file has

@@ -2,7 +2,7 @@
 #include "store/join/admit.h"
 
 #include "base/clock.h"
-#include "store/cluster/identity.h"
+#include "base/random.h"
 #include "store/cluster/member_request.h"
 #include "store/monitor/report.h"
 
@@ -64,7 +64,7 @@ static int remove_member(struct store *s, const char *name, char why[JOIN_WHY_BY
 static int move_member(struct store *s, const char *name, const char *address,
 		       char why[JOIN_WHY_BYTES])
 {
-	struct member_request q = {.type = MEMBER_UPDATE, .id = identity_draw()};
+	struct member_request q = {.type = MEMBER_UPDATE, .id = random_nonzero()};
 
 	snprintf(q.target, sizeof(q.target), "%s", name);
 	snprintf(q.who.name, sizeof(q.who.name), "%s", name);
@@ -147,7 +147,7 @@ int admit_learner(struct store *s, const struct admit_request *q, struct admissi
 		  struct admit_reply *out)
 {
 	const struct member_request add = {
-		.type = MEMBER_ADD, .id = identity_draw(), .who = q->who};
+		.type = MEMBER_ADD, .id = random_nonzero(), .who = q->who};
 	char *why = out->refusal;
 
 	*done = (struct admission){.added = true};

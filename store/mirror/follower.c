@@ -3,7 +3,7 @@
 #include "store/mirror/follower.h"
 
 #include "base/clock.h"
-#include "store/cluster/identity.h"
+#include "base/random.h"
 #include "store/feed/feed.h"
 
 #include <errno.h>
@@ -27,7 +27,7 @@ void follower_set_place(struct place *p, const struct feed_cursor *cursor)
 
 int64_t follower_time_around(int64_t around_ns)
 {
-	return clock_mono_ns() + around_ns / 2 + (int64_t)(identity_draw() % (uint64_t)around_ns);
+	return clock_mono_ns() + around_ns / 2 + (int64_t)(random_nonzero() % (uint64_t)around_ns);
 }
 
 void follower_end_writing(struct mirror *m)

@@ -2,7 +2,7 @@
 #include "store/mirror/identity.h"
 
 #include "base/dir_sync.h"
-#include "store/cluster/identity.h"
+#include "base/random.h"
 #include "store/datadir.h"
 
 #include <errno.h>
@@ -61,7 +61,7 @@ int mirror_identity_open(const char *data, const char *name, struct mirror_ident
 		return -EEXIST;
 	}
 	if (!mirror_identity_read(data, out))
-		*out = (struct mirror_identity){.id = identity_draw()};
+		*out = (struct mirror_identity){.id = random_nonzero()};
 	if (strcmp(out->name, name) == 0)
 		return 0;
 	snprintf(out->name, sizeof(out->name), "%s", name);

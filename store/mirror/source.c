@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "store/cluster/identity.h"
+#include "base/random.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -104,7 +104,7 @@ void source_close(struct source *s)
 void source_choose_anew(struct source *s)
 {
 	source_close(s);
-	s->index = (unsigned)(identity_draw() % s->m->config->upstreams_count);
+	s->index = (unsigned)(random_nonzero() % s->m->config->upstreams_count);
 }
 
 void source_open(struct source *s, struct mirror *m)
@@ -234,6 +234,6 @@ void source_failed(struct source *s, int error, uint8_t status)
 	s->gravity = 0;
 	s->pause_ns = MIN(MAX(2 * s->pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX);
 	const int64_t half_ns = s->pause_ns / 2;
-	source_sleep(s, clock_mono_ns() + half_ns + (int64_t)(identity_draw() % (uint64_t)half_ns),
+	source_sleep(s, clock_mono_ns() + half_ns + (int64_t)(random_nonzero() % (uint64_t)half_ns),
 		     false);
 }

@@ -12,6 +12,7 @@
  * commands. */
 #include "store/recovery/force_new_cluster.h"
 
+#include "base/random.h"
 #include "store/apply/apply.h"
 #include "store/cluster/identity.h"
 #include "store/datadir.h"
@@ -59,8 +60,8 @@ static int survivor_plan(struct survivor *s)
 		return -ENODATA;
 	}
 	s->me = (struct identity){.lock_fd = was.lock_fd,
-				  .cluster_id = identity_draw(),
-				  .incarnation = identity_draw(),
+				  .cluster_id = random_nonzero(),
+				  .incarnation = random_nonzero(),
 				  .former_cluster_id = was.cluster_id,
 				  .former_id = was.id,
 				  .first_count = 1};

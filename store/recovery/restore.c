@@ -3,6 +3,7 @@
 
 #include "base/dir_sync.h"
 #include "base/path_trust.h"
+#include "base/random.h"
 #include "store/cluster/identity.h"
 #include "store/snapshot/file.h"
 
@@ -161,7 +162,7 @@ int store_restore(const char *file, const char *data,
 		  char *why, size_t why_size)
 {
 	struct restoring r = {.why = why, .why_size = why_size, .progress = progress};
-	struct restored got = {.cluster_id = identity_draw()};
+	struct restored got = {.cluster_id = random_nonzero()};
 	int rc = create_temporary_dir(&r, data);
 	if (rc < 0)
 		return rc;

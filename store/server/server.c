@@ -1,6 +1,7 @@
 /* server.c: opens and closes a node, connects its parts, and implements most of store.h. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/random.h"
 #include "store/command/txn.h"
 #include "store/datadir.h"
 #include "store/mirror/mirror.h"
@@ -46,7 +47,7 @@ static int open_log(struct store *s, char *why, size_t why_size)
 	snprintf(dir, sizeof(dir), "%s/wal", s->config.data);
 	struct wal_config config = {
 		.dir = dir, .cluster_id = s->identity.cluster_id, .node_id = s->identity.id};
-	config.boot_random = (uint32_t)identity_draw() | 1;
+	config.boot_random = (uint32_t)random_nonzero() | 1;
 	struct statvfs disk;
 	if (statvfs(s->config.data, &disk) == 0)
 		config.segment_bytes = disk_segment_bytes(disk.f_blocks * disk.f_frsize);
