@@ -47,7 +47,7 @@ OPT     ?= -O2
 SAN     ?=
 # Only tallyctl links these libraries.
 CTL_PKGS := jansson smartcols
-# store/etcd needs these libraries. http-parser has no file for pkg-config.
+# store/serve/etcd needs these libraries. http-parser has no file for pkg-config.
 ETCD_LIBS = $(shell $(PKG_CONFIG) --libs libnghttp2 libprotobuf-c gnutls jansson) -lhttp_parser
 
 # Asked for late, and once: `make check` may install these packages on its way.
@@ -84,7 +84,7 @@ objects        = $(patsubst %.c,$(BUILD)/%.o,$1)
 cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
 
 LIB_SRC   := $(sort $(shell find base raft store fs -name '*.c'))
-ETCD_PB   := $(BUILD)/store/etcd/etcd.pb-c
+ETCD_PB   := $(BUILD)/store/serve/etcd/etcd.pb-c
 LIB_OBJ   := $(LIB_SRC:%.c=$(BUILD)/%.o) $(ETCD_PB).o
 CMD_OBJ   := $(call objects,$(filter-out %/main.c,$(wildcard cmd/*/*.c cmd/*/*/*.c)))
 MAIN_OBJ  := $(call objects,$(wildcard cmd/*/main.c))
@@ -133,7 +133,7 @@ $(BUILD)/%.o: %.c | buildable
 	@echo "  CC   $<"
 	@$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(ETCD_PB).c $(ETCD_PB).h &: store/etcd/etcd.proto | buildable
+$(ETCD_PB).c $(ETCD_PB).h &: store/serve/etcd/etcd.proto | buildable
 	@mkdir -p $(@D)
 	@echo "  GEN  $(ETCD_PB).c"
 	@protoc-c --c_out=$(BUILD) $<

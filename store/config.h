@@ -57,8 +57,9 @@ struct store_config {
 	/* The key that encrypts traffic, borrowed until store_close. With NULL, only loopback is
 	 * allowed. */
 	const struct secret *secret;
-	/* The keys of the feed for mirrors (store/feed/keyring.h), borrowed until store_close. It
-	 * is NULL on a member without `secret`. A mirror has a keyring, and no `secret`. */
+	/* The keys of the feed for mirrors (store/mirroring/feed/keyring.h), borrowed until
+	 * store_close. It is NULL on a member without `secret`. A mirror has a keyring, and no
+	 * `secret`. */
 	struct keyring *keyring;
 	/* The addresses from the option mirror=. The node is a mirror if there are any. */
 	char upstreams[STORE_UPSTREAMS_MAX][STORE_ADDRESS_MAX];

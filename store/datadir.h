@@ -7,7 +7,7 @@
  *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
  *   wal.damaged    the log that was set aside with that store
  *
- * A mirror has no log, but the files `mirror` and `journal` (store/mirror).
+ * A mirror has no log, but the files `mirror` and `journal` (store/mirroring/mirror).
  *
  * Installing a snapshot takes two renames, and so does setting log and store aside. After a
  * crash between the renames, the next start completes the second one. */

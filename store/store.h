@@ -1,9 +1,9 @@
 /* store.h: the replicated store, as the file system and the client API use it.
  *
- * Reads (store/mvcc/mvcc.h) are answered at once from this node's applied state. A linearizable
- * reader first passes a store_barrier. Its reads then include every write that had completed on any
- * node before the barrier began. A write is a command, which store_submit proposes. The write is
- * complete once this node has applied it.
+ * Reads (store/machine/mvcc/mvcc.h) are answered at once from this node's applied state. A
+ * linearizable reader first passes a store_barrier. Its reads then include every write that had
+ * completed on any node before the barrier began. A write is a command, which store_submit
+ * proposes. The write is complete once this node has applied it.
  *
  * Operations are asynchronous. A thread of the store calls op->done exactly once. That callback may
  * read, but must not block. Errors are negative errnos. Any thread may call these functions, unless
@@ -11,10 +11,10 @@
 #ifndef TALLY_STORE_STORE_H
 #define TALLY_STORE_STORE_H
 
-#include "store/command/command.h"
-#include "store/command/op.h"
+#include "store/machine/command/command.h"
+#include "store/machine/command/op.h"
 #include "store/config.h"
-#include "store/mvcc/mvcc.h"
+#include "store/machine/mvcc/mvcc.h"
 
 struct store;
 struct leases;
@@ -48,8 +48,8 @@ void store_read(struct store *s, struct store_op *op);
  * leases_get on a follower knows only of the renewals that this node has made. */
 void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op);
 /* Returns whether a write from this node's mount is stored but not applied yet (a held save,
- * store/state/hold.h). The writer's close(2) may have returned already. So a read without a barrier
- * must first call store_await_held_saves, to see this machine's own writes. */
+ * store/machine/state/hold.h). The writer's close(2) may have returned already. So a read without a
+ * barrier must first call store_await_held_saves, to see this machine's own writes. */
 bool store_has_held_saves(struct store *s);
 /* Works like store_barrier, but also succeeds while this node has no quorum. */
 void store_await_held_saves(struct store *s, struct store_op *op);
@@ -60,7 +60,7 @@ bool store_cut_off(struct store *s);
  * most once, however often the leader changes. After -ETIMEDOUT the command may still take effect,
  * but it enters no log more than half a timeout later.
  *
- * A LEASE_KEEPALIVE enters no log (store/server/lease_renewal.h). If it succeeds, the lease
+ * A LEASE_KEEPALIVE enters no log (store/node/server/lease_renewal.h). If it succeeds, the lease
  * does not expire within its TTL from the start of this call. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
 /* Sends a command that was submitted with op->deferred now, without further delay. */
@@ -87,17 +87,17 @@ void store_cancel(struct store *s, struct store_op *op);
 void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
 
 /* Registers the callback through which the store asks the mount which of its held saves
- * (store/state/hold.h) belong to files that are still open. `ask` must not block, and NULL removes
- * it. Each call expects one call of store_answer_holds, from any thread. A file counts as open only
- * if its last close(2) had not returned when `ask` was called. The cluster publishes the other held
- * saves after a second. */
+ * (store/machine/state/hold.h) belong to files that are still open. `ask` must not block, and NULL
+ * removes it. Each call expects one call of store_answer_holds, from any thread. A file counts as
+ * open only if its last close(2) had not returned when `ask` was called. The cluster publishes the
+ * other held saves after a second. */
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx);
 void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 
 /* Returns this node's key-value store, for reading. */
 struct mvcc *store_mvcc(struct store *s);
-/* Returns the mirror that this node is (store/mirror/mirror.h), or NULL on a member. On a mirror,
- * each command and each change of the membership fails with -EROFS. */
+/* Returns the mirror that this node is (store/mirroring/mirror/mirror.h), or NULL on a member. On a
+ * mirror, each command and each change of the membership fails with -EROFS. */
 struct mirror *store_mirror(struct store *s);
 /* Returns the table of snapshots that clients are downloading. */
 struct exports *store_dumps(struct store *s);
@@ -114,7 +114,7 @@ const struct store_config *store_settings(const struct store *s);
 uint64_t store_quota(const struct store *s, uint32_t uid);
 /* These two functions return -ENOSPC if a write would take the live data beyond store_quota. The
  * first checks `bytes` more, and the second a new value for `key`. Users other than root must also
- * leave root's reserve free, and keep to their share (store/state/user_share.h). */
+ * leave root's reserve free, and keep to their share (store/machine/state/user_share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
 #define STORE_RESERVE 20u /* One twentieth of store_quota is reserved for root, as on ext4. */

@@ -3,8 +3,8 @@
 #define TALLY_CMD_TALLYCTL_CTL_H
 
 #include "cmd/tallyctl/json.h"
-#include "store/client/client.h"
-#include "store/recovery/restore.h"
+#include "store/wire/client/client.h"
+#include "store/node/recovery/restore.h"
 
 #include <stdbool.h>
 #include <stdint.h>

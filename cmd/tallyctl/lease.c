@@ -2,7 +2,7 @@
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/table.h"
-#include "store/state/lease.h"
+#include "store/machine/state/lease.h"
 
 #include <errno.h>
 #include <inttypes.h>

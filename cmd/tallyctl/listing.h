@@ -9,7 +9,7 @@
 #define TALLY_CMD_TALLYCTL_LISTING_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "store/command/tree.h"
+#include "store/machine/command/tree.h"
 
 struct listing_item {
 	/*

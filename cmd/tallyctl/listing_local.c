@@ -5,7 +5,7 @@
  */
 #include "cmd/tallyctl/listing.h"
 
-#include "store/command/acl.h"
+#include "store/machine/command/acl.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -3,7 +3,7 @@
 #include "cmd/lib/suggest.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
-#include "store/state/lease.h"
+#include "store/machine/state/lease.h"
 
 #include <errno.h>
 #include <getopt.h>

@@ -1,6 +1,6 @@
 /*
  * tallyctl publish and rollback: both build a tree in the cluster that readers cannot see yet (a
- * draft, store/state/draft.h). They then commit the draft as one revision.
+ * draft, store/machine/state/draft.h). They then commit the draft as one revision.
  */
 #include "cmd/tallyctl/publish.h"
 

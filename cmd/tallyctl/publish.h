@@ -3,7 +3,7 @@
 #define TALLY_CMD_TALLYCTL_PUBLISH_H
 
 #include "cmd/tallyctl/listing.h"
-#include "store/state/draft.h"
+#include "store/machine/state/draft.h"
 
 struct published {
 	uint64_t revision;

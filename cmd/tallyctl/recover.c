@@ -7,8 +7,8 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/mirror.h"
-#include "store/recovery/force_new_cluster.h"
-#include "store/recovery/salvage.h"
+#include "store/node/recovery/force_new_cluster.h"
+#include "store/node/recovery/salvage.h"
 
 #include <errno.h>
 #include <stdio.h>

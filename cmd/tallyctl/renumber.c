@@ -3,7 +3,7 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/mirror.h"
-#include "store/recovery/renumber.h"
+#include "store/node/recovery/renumber.h"
 
 #include <errno.h>
 #include <stdio.h>

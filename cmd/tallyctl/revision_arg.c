@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "fs/inode/path.h"
-#include "store/command/command.h"
+#include "store/machine/command/command.h"
 
 #include <stdio.h>
 #include <string.h>

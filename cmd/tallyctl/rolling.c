@@ -14,8 +14,8 @@
 
 #include "base/clock.h"
 #include "base/crc32c.h"
-#include "store/monitor/report.h"
-#include "store/state/lease.h"
+#include "store/node/monitor/report.h"
+#include "store/machine/state/lease.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
  */
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
-#include "store/recovery/restore.h"
-#include "store/snapshot/file.h"
+#include "store/node/recovery/restore.h"
+#include "store/node/snapshot/file.h"
 
 #include <errno.h>
 #include <inttypes.h>

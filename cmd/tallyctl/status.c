@@ -3,7 +3,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/list.h"
 #include "cmd/tallyctl/table.h"
-#include "store/monitor/report.h"
+#include "store/node/monitor/report.h"
 
 #include <errno.h>
 #include <inttypes.h>

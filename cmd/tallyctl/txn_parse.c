@@ -1,7 +1,7 @@
 /* Parses the text that `tallyctl txn` reads. */
 #include "cmd/tallyctl/txn_parse.h"
 
-#include "store/command/command.h"
+#include "store/machine/command/command.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #ifndef TALLY_CMD_TALLYCTL_TXN_PARSE_H
 #define TALLY_CMD_TALLYCTL_TXN_PARSE_H
 
-#include "store/command/txn.h"
+#include "store/machine/command/txn.h"
 
 struct txn_parsed {
 	struct txn txn;

@@ -1,7 +1,7 @@
 /* tallyctl watch: prints a line for each change as it happens, until the user interrupts it. */
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
-#include "store/watch/watch.h"
+#include "store/machine/watch/watch.h"
 
 #include <errno.h>
 #include <inttypes.h>

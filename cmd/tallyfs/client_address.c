@@ -3,7 +3,7 @@
 
 #include "base/host_port.h"
 #include "base/log.h"
-#include "store/cluster/identity.h"
+#include "store/node/cluster/identity.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
 #ifndef TALLY_CMD_TALLYFS_ETCD_OPTIONS_H
 #define TALLY_CMD_TALLYFS_ETCD_OPTIONS_H
 
-#include "store/api/endpoint.h"
-#include "store/etcd/server.h"
+#include "store/serve/api/endpoint.h"
+#include "store/serve/etcd/server.h"
 
 #include <limits.h>
 

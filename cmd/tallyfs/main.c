@@ -20,10 +20,10 @@
 #include "cmd/tallyfs/rekey.h"
 #include "cmd/tallyfs/remount.h"
 #include "fs/fs.h"
-#include "store/api/endpoint.h"
-#include "store/command/users.h"
-#include "store/feed/keyring.h"
-#include "store/join/server.h"
+#include "store/serve/api/endpoint.h"
+#include "store/machine/command/users.h"
+#include "store/mirroring/feed/keyring.h"
+#include "store/serve/join/server.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,7 +6,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
-#include "store/kv/key.h"
+#include "store/machine/kv/key.h"
 
 #include <errno.h>
 #include <limits.h>

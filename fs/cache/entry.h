@@ -21,8 +21,9 @@ struct path_name entry_parse(const struct fs *fs, const struct inode *parent, co
  * also return -ENAMETOOLONG. */
 int entry_admissible(const struct fs *fs, const struct inode *parent, const char *name);
 /* Checks whether a regular file may get `name` in `parent`. Returns -EEXIST if an unpublished
- * file of this mount has the other spelling of that name (store/kv/key.h). With `stored`, a regular
- * file in the store counts too. Callers that submit a command at once leave that check to apply. */
+ * file of this mount has the other spelling of that name (store/machine/kv/key.h). With `stored`, a
+ * regular file in the store counts too. Callers that submit a command at once leave that check to
+ * apply. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored);
 /* Reads the newest record of `name` in the directory `parent`. The store is read by path, and a
  * rename may have given that path to another directory. A file of that other directory gives

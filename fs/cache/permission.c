@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/caller.h"
-#include "store/command/acl.h"
+#include "store/machine/command/acl.h"
 
 #include <assert.h>
 #include <errno.h>

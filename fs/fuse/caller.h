@@ -7,8 +7,8 @@
 #define TALLY_FS_FUSE_CALLER_H
 
 #include "fs/fuse/mount.h"
-#include "store/command/acl.h"
-#include "store/command/rights.h"
+#include "store/machine/command/acl.h"
+#include "store/machine/command/rights.h"
 
 /* Sets the uid and the primary group in `c`. caller_complete adds the supplementary groups. */
 void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint32_t gid);

@@ -1,7 +1,7 @@
 /* budget.c: accounts for the memory that each user holds. */
 #include "fs/inode/budget.h"
 
-#include "store/state/user_share.h"
+#include "store/machine/state/user_share.h"
 
 #include <stdlib.h>
 

@@ -2,7 +2,7 @@
 #include "fs/inode/file.h"
 
 #include "base/clock.h"
-#include "store/command/acl.h"
+#include "store/machine/command/acl.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #include "fs/inode/write_buffer.h"
 
 #include "base/huge_pages.h"
-#include "store/command/command.h"
+#include "store/machine/command/command.h"
 
 #include <errno.h>
 #include <stdlib.h>

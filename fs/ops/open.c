@@ -18,7 +18,7 @@
 #include "fs/virtual/control.h"
 #include "fs/virtual/history_access.h"
 #include "fs/virtual/watch_file.h"
-#include "store/command/acl.h"
+#include "store/machine/command/acl.h"
 
 #include <errno.h>
 #include <fcntl.h>

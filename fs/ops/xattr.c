@@ -10,7 +10,7 @@
 #include "fs/sync/stale_name.h"
 #include "fs/sync/writeback.h"
 #include "fs/virtual/history_access.h"
-#include "store/command/acl.h"
+#include "store/machine/command/acl.h"
 
 #include <errno.h>
 #include <inttypes.h>

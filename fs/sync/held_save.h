@@ -1,5 +1,5 @@
 /* held_save.h: held saves, which the cluster stores at a close(2) but shows only after the last
- * close. store/state/hold.h has the cluster's side.
+ * close. store/machine/state/hold.h has the cluster's side.
  *
  * The kernel does not tell which close(2) is the last one of an open file. So once an open file has
  * had a FLUSH, later FLUSH requests only "hold" the pending changes. The cluster then stores the

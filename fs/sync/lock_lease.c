@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/sync/lock_request.h"
-#include "store/state/lease.h"
+#include "store/machine/state/lease.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -7,7 +7,7 @@
 #include "fs/sync/fence.h"
 #include "fs/sync/lock_lease.h"
 #include "fs/sync/lock_request.h"
-#include "store/state/lock.h"
+#include "store/machine/state/lock.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
 #define TALLY_FS_SYNC_LOCK_REQUEST_H
 
 #include "fs/fuse/request.h"
-#include "store/state/lock.h"
+#include "store/machine/state/lock.h"
 
 #include <sys/queue.h>
 

@@ -9,10 +9,10 @@
 #include "fs/sync/mapping_claim.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
-#include "store/state/lease.h"
+#include "store/machine/state/lease.h"
 
 #include "base/clock.h"
-#include "store/state/lock.h"
+#include "store/machine/state/lock.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "fs/cache/entry.h"
 #include "fs/virtual/history_access.h"
-#include "store/history/content.h"
+#include "store/machine/history/content.h"
 
 #include <errno.h>
 #include <stdio.h>

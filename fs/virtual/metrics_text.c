@@ -4,10 +4,10 @@
 
 #include "base/clock.h"
 #include "fs/fuse/mount.h"
-#include "store/api/endpoint.h"
-#include "store/mirror/mirror.h"
-#include "store/server/fleet_io.h"
-#include "store/server/metrics.h"
+#include "store/serve/api/endpoint.h"
+#include "store/mirroring/mirror/mirror.h"
+#include "store/node/server/fleet_io.h"
+#include "store/node/server/metrics.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include "fs/fuse/interrupt.h"
 #include "fs/virtual/history_access.h"
 #include "fs/virtual/watch_index.h"
-#include "store/state/user_share.h"
+#include "store/machine/state/user_share.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* watch_stream.h: the event streams behind open @watch files, with one line for each change.
  *
- * A stream is a position in the store's history and a filter (store/watch/watch.h). It buffers only
- * the lines that its reader is about to read. A blocked read is a parked request, and uses no
- * thread.
+ * A stream is a position in the store's history and a filter (store/machine/watch/watch.h). It
+ * buffers only the lines that its reader is about to read. A blocked read is a parked request, and
+ * uses no thread.
  *
  * One event thread, started with the first stream, matches events to streams (watch_index.h). It
  * answers their parked reads and wakes their pollers. A stream without matching events advances
@@ -16,7 +16,8 @@
 
 #include "fs/fuse/request.h"
 
-/* A mount can have this many open streams. Each user gets a share (store/state/user_share.h). */
+/* A mount can have this many open streams. Each user gets a share
+ * (store/machine/state/user_share.h). */
 #define STREAMS_MAX 4096u
 #define STREAM_BYTES 32768u
 /* If the event lines of one revision exceed this size, the stream delivers them in pieces. */

@@ -20,7 +20,7 @@
  * it, and also covers the header. A frame with an unknown seal, kind or format is malformed.
  *
  * An encrypted frame is accepted only once (replay_window.h). The exceptions are PEER_JOIN, and
- * PEER_MEMBERS from an unknown leader, whose payloads make replays harmless (store/cluster). A
+ * PEER_MEMBERS from an unknown leader, whose payloads make replays harmless (store/node/cluster). A
  * restart clears the replay window. That is safe: Raft tolerates repeated messages, proposals are
  * deduplicated, and membership requests carry a challenge from the leader.
  *

@@ -1,6 +1,6 @@
 /* keys.c: implements the benchmark that keys.h describes. */
 #include "base/codec.h"
-#include "store/rpc/protocol.h"
+#include "store/wire/rpc/protocol.h"
 #include "tests/bench/keys.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"

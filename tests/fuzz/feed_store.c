@@ -1,8 +1,8 @@
 /* Implements feed_store.h by applying commands, as a member does. */
 #include "tests/fuzz/feed_store.h"
 
-#include "store/apply/apply.h"
-#include "store/state/labels.h"
+#include "store/machine/apply/apply.h"
+#include "store/machine/state/labels.h"
 #include "tests/fuzz/fuzz.h"
 
 #define HIDDEN FEED_STORE_HIDDEN

@@ -4,8 +4,8 @@
  * Other inputs go to the response decoder, or as sealed messages to the replay guard. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/api/handler.h"
-#include "store/api/replay_guard.h"
+#include "store/serve/api/handler.h"
+#include "store/serve/api/replay_guard.h"
 #include "tests/lib/shorthand.h"
 
 #include <errno.h>

@@ -5,11 +5,11 @@
  * Apply may fail only with the command's own error, and both stores must end with the same hash. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/apply/apply.h"
-#include "store/command/acl.h"
-#include "store/command/txn.h"
-#include "store/kv/txn.h"
-#include "store/state/draft.h"
+#include "store/machine/apply/apply.h"
+#include "store/machine/command/acl.h"
+#include "store/machine/command/txn.h"
+#include "store/machine/kv/txn.h"
+#include "store/machine/state/draft.h"
 
 #include <errno.h>
 #include <sys/stat.h>

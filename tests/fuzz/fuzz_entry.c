@@ -5,7 +5,7 @@
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/quantity.h"
 #include "raft/raft.h"
-#include "store/command/txn.h"
+#include "store/machine/command/txn.h"
 
 static void transaction(struct span bytes)
 {

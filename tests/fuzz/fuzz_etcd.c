@@ -4,8 +4,8 @@
  * in JSON or protobuf. Each goes to the server of a single node, through its socket. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/etcd/net/protobuf.h"
-#include "store/etcd/server.h"
+#include "store/serve/etcd/net/protobuf.h"
+#include "store/serve/etcd/server.h"
 
 #include <arpa/inet.h>
 #include <unistd.h>

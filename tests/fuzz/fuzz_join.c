@@ -1,9 +1,9 @@
 /* Fuzzes all that the join protocol reads: tokens, knocks, hellos, and messages. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/join/message.h"
+#include "store/serve/join/message.h"
 #include "tests/lib/shorthand.h"
-#include "store/join/connection.h"
+#include "store/serve/join/connection.h"
 
 #include <sodium.h>
 #include <sys/socket.h>

@@ -7,12 +7,12 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "store/datadir.h"
-#include "store/feed/page.h"
-#include "store/mirror/check.h"
-#include "store/mirror/jump.h"
-#include "store/mirror/replay.h"
-#include "store/mvcc/copy.h"
-#include "store/state/labels.h"
+#include "store/mirroring/feed/page.h"
+#include "store/mirroring/mirror/check.h"
+#include "store/mirroring/mirror/jump.h"
+#include "store/mirroring/mirror/replay.h"
+#include "store/machine/mvcc/copy.h"
+#include "store/machine/state/labels.h"
 #include "tests/fuzz/feed_store.h"
 
 #include <sys/param.h>
@@ -52,7 +52,7 @@ static int open_store(struct copy *c)
 	return mvcc_open(&(struct mvcc_config){.dir = dir, .copy = true}, &c->m, why, sizeof(why));
 }
 
-/* --- the steps, which do what store/mirror/follow*.c do with an answer --- */
+/* --- the steps, which do what store/mirroring/mirror/follow*.c do with an answer --- */
 
 static void compact_to(struct mvcc *m, uint64_t revision)
 {

@@ -7,14 +7,14 @@
 
 #include "base/clock.h"
 #include "fs/inode/path.h"
-#include "store/cluster/bootstrap.h"
-#include "store/cluster/member_request.h"
-#include "store/fleet/fleet.h"
-#include "store/monitor/clock_skew.h"
-#include "store/server/lease_renewal.h"
-#include "store/server/replica.h"
-#include "store/snapshot/receive.h"
-#include "store/state/dedup.h"
+#include "store/node/cluster/bootstrap.h"
+#include "store/node/cluster/member_request.h"
+#include "store/mirroring/fleet/fleet.h"
+#include "store/node/monitor/clock_skew.h"
+#include "store/node/server/lease_renewal.h"
+#include "store/node/server/replica.h"
+#include "store/node/snapshot/receive.h"
+#include "store/machine/state/dedup.h"
 
 #include <errno.h>
 

@@ -5,8 +5,8 @@
  * them. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/snapshot/file.h"
-#include "store/snapshot/protocol.h"
+#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/protocol.h"
 
 #include <errno.h>
 

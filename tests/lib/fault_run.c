@@ -1,7 +1,7 @@
 /* fault_run.c: implements the functions that fault_run.h describes. */
 #include "tests/lib/fault_run.h"
 
-#include "store/client/client.h"
+#include "store/wire/client/client.h"
 #include "tests/lib/etcd_load.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"

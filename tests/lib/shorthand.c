@@ -2,7 +2,7 @@
 #include "tests/lib/shorthand.h"
 
 #include "raft/wal/internal.h"
-#include "store/command/txn.h"
+#include "store/machine/command/txn.h"
 
 #include <assert.h>
 #include <errno.h>

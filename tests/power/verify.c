@@ -1,5 +1,5 @@
 /* Implements verify.h: compares a recovered store with the workload's expected files. */
-#include "store/feed/keyring.h"
+#include "store/mirroring/feed/keyring.h"
 #include "store/store.h"
 #include "tests/power/mirror_load.h"
 #include "tests/power/verify.h"

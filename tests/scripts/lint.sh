@@ -15,18 +15,24 @@ clang-format --dry-run -Werror --ferror-limit=3 $sources || bad=1
 # A folder includes only from itself and from the folders before it in this list. Tests may include
 # anything. docs/architecture.md says what each folder is for.
 order="base raft/core raft/wal raft/transport
-store/mvcc store store/command store/history store/state store/kv store/apply store/watch
-store/cluster store/snapshot store/recovery store/monitor store/rpc store/client store/feed
-store/fleet store/mirror store/server store/join store/api store/etcd
+store/machine/mvcc store store/machine/command store/machine/history store/machine/state
+store/machine/kv store/machine/apply store/machine/watch
+store/wire/rpc store/wire/client
+store/mirroring/feed store/mirroring/fleet store/mirroring/mirror
+store/node/cluster store/node/snapshot store/node/recovery store/node/monitor store/node/server
+store/serve/join store/serve/api store/serve/etcd
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/ops fs/inotify fs
 cmd/lib cmd/tallyfs cmd/tallyctl"
 
 # shellcheck disable=SC2086
 awk -v order="$(echo $order)" '
 function layer(path) { return substr(path, 1, index(path, "/") - 1) }
-# A folder on the third level, such as store/mvcc/backend, counts as a part of its parent.
-function folder(path,    part) {
-	return split(path, part, "/") > 2 ? part[1] "/" part[2] : part[1]
+# The folders of store/ lie in wings, one level deeper than others. A folder below one of the list,
+# such as store/machine/mvcc/backend, counts as a part of its parent.
+function folder(path,    part, count) {
+	count = split(path, part, "/")
+	if (part[1] == "store" && count > 3) return part[1] "/" part[2] "/" part[3]
+	return count > 2 ? part[1] "/" part[2] : part[1]
 }
 function rank(path) { return ranks[path in home ? home[path] : folder(path)] }
 function say(what) { printf "%s:%d: %s\n", FILENAME, FNR, what; found = 1 }
@@ -38,12 +44,13 @@ BEGIN {
 	for (i = split(order, folders, " "); i > 0; i--) ranks[folders[i]] = i
 	# The header of a layer ranks with the folder that implements it.
 	home["raft/raft.h"] = "raft/core"
-	home["store/store.h"] = "store/server"
+	home["store/store.h"] = "store/node/server"
 	home["fs/fs.h"] = "fs/inode"
 	split("assert errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
 	for (i in pure) allowed[pure[i] ".h"] = 1
-	public["store/mvcc"] = " store/mvcc/mvcc.h store/mvcc/view.h store/mvcc/dump.h" \
-		" store/mvcc/cost.h store/mvcc/copy.h "
+	mvcc = "store/machine/mvcc"
+	split("mvcc view dump cost copy", names, " ")
+	for (i in names) public[mvcc] = public[mvcc] " " mvcc "/" names[i] ".h "
 	public["raft/core"] = " "
 }
 layer(FILENAME) == "tests" { next }
@@ -68,7 +75,7 @@ FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of fold
 	if (folder(FILENAME) == "raft/core" && !(header in allowed))
 		say("raft/core is pure: it must not include <" header ">")
 	if (header ~ /^fuse/ && from != "fs" && from != "cmd") say(from "/ must not see FUSE")
-	if (header == "lmdb.h" && folder(FILENAME) != "store/mvcc") say("only store/mvcc sees LMDB")
+	if (header == "lmdb.h" && folder(FILENAME) != mvcc) say("only " mvcc " sees LMDB")
 }
 END { exit found }' $sources || bad=1
 
@@ -155,16 +162,16 @@ FILENAME ~ /\.mutants$/ && /^[-+] / { next }
 END { exit found }' $wrapped || bad=1
 
 # Only the files that wire the server together see struct store, and the struct stays small.
-for file in $(grep -rl '#include "store/server/internal.h"' base raft store fs cmd); do
+for file in $(grep -rl '#include "store/node/server/internal.h"' base raft store fs cmd); do
 	case $file in
-	store/server/server.c | store/server/loop.c | store/server/*_io.c) ;;
+	store/node/server/server.c | store/node/server/loop.c | store/node/server/*_io.c) ;;
 	*) echo "$file: only server.c, loop.c and the _io files include server/internal.h"; bad=1 ;;
 	esac
 done
-fields=$(sed -n '/^struct store {/,/^};/p' store/server/internal.h | sed 's,/\*.*,,' |
+fields=$(sed -n '/^struct store {/,/^};/p' store/node/server/internal.h | sed 's,/\*.*,,' |
 	grep -v '^[[:space:]]*\*' | grep -v '^};' | tr -cd ';,' | wc -c)
 [ "$fields" -ge 1 ] && [ "$fields" -le 40 ] ||
-	{ echo "store/server/internal.h: struct store has $fields fields; at most 40"; bad=1; }
+	{ echo "store/node/server/internal.h: struct store has $fields fields; at most 40"; bad=1; }
 
 for folder in $order; do
 	count=$(find "$folder" -maxdepth 1 -name '*.c' | wc -l)

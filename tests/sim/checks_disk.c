@@ -1,7 +1,7 @@
 /* Checks that durable data survives restarts. It also shrinks the limits of Raft and the WAL for
  * the simulation. */
 #include "raft/wal/internal.h"
-#include "store/server/log_trim.h"
+#include "store/node/server/log_trim.h"
 #include "tests/sim/checks_view.h"
 
 int __real_wal_open(const struct wal_config *config, struct wal **out, char *why, size_t why_size);

@@ -1,6 +1,6 @@
 /* Implements clients.h: runs random operations, and records them for the linearizability
  * checker. */
-#include "store/command/txn.h"
+#include "store/machine/command/txn.h"
 #include "tests/lib/lincheck.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/clients.h"
@@ -484,7 +484,8 @@ static void save_held(struct client *c, uint64_t key)
 }
 
 /* Keys 0 and 1 are renamed to each other, and the others get held saves. A command on two keys is
- * not linearizable with a close that overlaps it ("Held saves" in store/state/README.md). */
+ * not linearizable with a close that overlaps it ("Held saves" in
+ * store/machine/state/README.md). */
 static void change(struct client *c, uint64_t key)
 {
 	uint64_t what = draw_below(100);

@@ -98,7 +98,7 @@ static void cut_off(const struct machine *m, bool cut)
 }
 
 /* Rolls the source back. Sometimes the other machines restart too, and so lose their records of the
- * source (store/cluster/boots.h). */
+ * source (store/node/cluster/boots.h). */
 static void roll_back(void *arg, uint64_t tag)
 {
 	bool all = one_in(3);

@@ -1,5 +1,5 @@
 /* Implements mirrors.h: the configuration of the mirrors, their readers, and their checks. */
-#include "store/mirror/mirror.h"
+#include "store/mirroring/mirror/mirror.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/mirror_keys.h"
 #include "tests/sim/mirrors.h"

@@ -1,6 +1,6 @@
-/* Simulates DATA/node, which store/cluster/identity.c reads and writes through stdio. It tracks the
- * file that the daemon sees, the file that a power cut would leave, and the new file being
- * written. */
+/* Simulates DATA/node, which store/node/cluster/identity.c reads and writes through stdio. It
+ * tracks the file that the daemon sees, the file that a power cut would leave, and the new file
+ * being written. */
 #include "tests/sim/disk.h"
 #include "tests/sim/heap.h"
 

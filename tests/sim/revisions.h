@@ -5,7 +5,7 @@
 #ifndef TALLY_TESTS_SIM_REVISIONS_H
 #define TALLY_TESTS_SIM_REVISIONS_H
 
-#include "store/feed/paths.h"
+#include "store/mirroring/feed/paths.h"
 #include "tests/sim/machine.h"
 
 /* Forgets the last run. */

@@ -1,7 +1,7 @@
 /* The checks of doctor that look at this machine's files, and work while its node is down. */
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/doctor/checks.h"
-#include "store/feed/keyring.h"
+#include "store/mirroring/feed/keyring.h"
 
 #include <dirent.h>
 #include <errno.h>

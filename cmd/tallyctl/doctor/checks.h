@@ -4,7 +4,7 @@
 
 #include "cmd/tallyctl/doctor/findings.h"
 #include "cmd/tallyctl/doctor/node_config.h"
-#include "store/monitor/report.h"
+#include "store/node/monitor/report.h"
 
 /* Checks the key file and the mount point of a local node. `answers` tells whether it runs. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers);

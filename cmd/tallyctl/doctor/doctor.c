@@ -3,7 +3,7 @@
 
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
-#include "store/rpc/address.h"
+#include "store/wire/rpc/address.h"
 
 #include <errno.h>
 #include <stdio.h>

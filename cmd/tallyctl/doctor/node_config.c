@@ -115,7 +115,8 @@ static void add_member(struct node_config *c, const struct store_member *m)
 	c->members_count += i == c->members_count;
 }
 
-/* Reads DATA/node (store/cluster/identity.h) without its lock, which a starting daemon needs. */
+/* Reads DATA/node (store/node/cluster/identity.h) without its lock, which a starting daemon
+ * needs. */
 static void read_identity(struct node_config *c)
 {
 	char file[PATH_MAX + 8], line[512];

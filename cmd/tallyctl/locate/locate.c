@@ -5,7 +5,7 @@
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/revision_arg.h"
-#include "store/cluster/identity.h"
+#include "store/node/cluster/identity.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Fetches each member's table of mirrors page by page, from all members at once. */
 #include "cmd/tallyctl/mirror/census.h"
 
-#include "store/monitor/report.h"
+#include "store/node/monitor/report.h"
 
 #include <errno.h>
 #include <string.h>

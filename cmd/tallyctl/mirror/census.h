@@ -1,12 +1,12 @@
-/* census.h: collects each member's table of mirrors (store/fleet), and merges the tables into one
- * list, the census.
+/* census.h: collects each member's table of mirrors (store/mirroring/fleet), and merges the tables
+ * into one list, the census.
  *
  * All requests go to one node, which relays them. So tallyctl need not reach the other members. */
 #ifndef TALLY_CMD_TALLYCTL_MIRROR_CENSUS_H
 #define TALLY_CMD_TALLYCTL_MIRROR_CENSUS_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "store/fleet/fleet.h"
+#include "store/mirroring/fleet/fleet.h"
 
 struct census_member {
 	char name[STORE_NAME_MAX];

@@ -2,7 +2,7 @@
 #include "cmd/lib/suggest.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/mirror/mirror.h"
-#include "store/state/labels.h"
+#include "store/machine/state/labels.h"
 
 #include <errno.h>
 #include <stdio.h>

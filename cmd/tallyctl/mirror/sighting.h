@@ -5,7 +5,7 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "store/config.h"
-#include "store/feed/paths.h"
+#include "store/mirroring/feed/paths.h"
 
 /* What a mirror has last said about itself. */
 struct sighting {

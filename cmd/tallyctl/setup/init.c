@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/setup/import.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
-#include "store/join/token.h"
+#include "store/serve/join/token.h"
 
 #include <sodium.h>
 #include <stdio.h>

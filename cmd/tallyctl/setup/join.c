@@ -3,8 +3,8 @@
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
-#include "store/cluster/identity.h"
-#include "store/join/client.h"
+#include "store/node/cluster/identity.h"
+#include "store/serve/join/client.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
-#include "store/feed/keyring.h"
-#include "store/join/mirror.h"
+#include "store/mirroring/feed/keyring.h"
+#include "store/serve/join/mirror.h"
 
 #include <errno.h>
 #include <signal.h>

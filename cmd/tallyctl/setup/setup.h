@@ -7,8 +7,8 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/setup/service_conf.h"
-#include "store/join/token.h"
-#include "store/monitor/report.h"
+#include "store/serve/join/token.h"
+#include "store/node/monitor/report.h"
 
 #define SETUP_MADE_MAX 32
 #define SETUP_CLIENT_BYTES 24

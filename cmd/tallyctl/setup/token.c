@@ -1,7 +1,7 @@
 /* tallyctl token: prints the command with which another machine joins. */
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/setup/setup.h"
-#include "store/join/token.h"
+#include "store/serve/join/token.h"
 
 #include <stdio.h>
 

@@ -2,8 +2,9 @@
  *
  * Usage: followers KEY_FILE COUNT BELOW HOST:PORT...
  *
- * Each follower fetches a first copy and then follows, with the timing of store/mirror/follow.c. It
- * drops what it receives. All begin at the first address, and turn to the next after a failure.
+ * Each follower fetches a first copy and then follows, with the timing of
+ * store/mirroring/mirror/follow.c. It drops what it receives. All begin at the first address, and
+ * turn to the next after a failure.
  *
  * Each follower pretends to feed BELOW mirrors, and reports all of them after each long poll. At
  * most 400 fit into a report.
@@ -13,8 +14,8 @@
  * It ends with its input. */
 #include "base/clock.h"
 #include "base/fd_limit.h"
-#include "store/fleet/row.h"
-#include "store/mirror/upstream.h"
+#include "store/mirroring/fleet/row.h"
+#include "store/mirroring/mirror/upstream.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* Tests the client's load balancing. Reads spread over three endpoints as the policy says, and no
  * read fails when an endpoint does. */
-#include "store/client/client.h"
+#include "store/wire/client/client.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"

@@ -1,6 +1,6 @@
 /* Tests tallyctl log, show, blame and undo after real tools, on real mounts. */
-#include "store/client/client.h"
-#include "store/command/author.h"
+#include "store/wire/client/client.h"
+#include "store/machine/command/author.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"

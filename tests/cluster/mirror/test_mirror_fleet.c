@@ -1,7 +1,7 @@
 /* Tests how operators see their mirrors: mirror list, status, publish --wait, and the metrics. */
 #include "store/config.h"
-#include "store/fleet/row.h"
-#include "store/mirror/upstream.h"
+#include "store/mirroring/fleet/row.h"
+#include "store/mirroring/mirror/upstream.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"

@@ -1,9 +1,9 @@
 /* Attacks running nodes as the holder of a mirror's key, on each of their ports. */
 #include "base/clock.h"
-#include "store/feed/feed.h"
-#include "store/mirror/upstream.h"
-#include "store/rpc/protocol.h"
-#include "store/rpc/sealed.h"
+#include "store/mirroring/feed/feed.h"
+#include "store/mirroring/mirror/upstream.h"
+#include "store/wire/rpc/protocol.h"
+#include "store/wire/rpc/sealed.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"

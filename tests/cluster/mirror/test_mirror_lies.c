@@ -1,9 +1,9 @@
 /* Puts a lying upstream in the place of a member. The mirror must name each lie in `health`, and
  * go on serving what it has. */
-#include "store/api/listener.h"
-#include "store/feed/item.h"
-#include "store/feed/keyring.h"
-#include "store/feed/message.h"
+#include "store/serve/api/listener.h"
+#include "store/mirroring/feed/item.h"
+#include "store/mirroring/feed/keyring.h"
+#include "store/mirroring/feed/message.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"

@@ -3,7 +3,7 @@
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
 
-#include "store/mvcc/copy.h"
+#include "store/machine/mvcc/copy.h"
 
 #include <string.h>
 

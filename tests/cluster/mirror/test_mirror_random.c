@@ -3,7 +3,7 @@
  * neither the disk of a mirror nor the answers to its key may hold anything from outside.
  *
  * MIRROR_ROUNDS=n sets the number of rounds, and SEED=n chooses other changes. */
-#include "store/mirror/upstream.h"
+#include "store/mirroring/mirror/upstream.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirror_tree.h"
 #include "tests/lib/mirrors.h"

@@ -1,7 +1,7 @@
 /* Tests that frames from outside the cluster are counted and ignored, and that the cluster goes
  * on. */
 #include "raft/transport/peer.h"
-#include "store/cluster/members.h"
+#include "store/node/cluster/members.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"

@@ -1,6 +1,6 @@
 /* Tests read leases, with one test for each rule of raft/core/read_lease.c. */
 #include "base/clock.h"
-#include "store/server/read_lease.h"
+#include "store/node/server/read_lease.h"
 #include "tests/unit/fixtures/raft_net.h"
 
 static struct net *led_by_1(uint32_t count)

@@ -1,6 +1,6 @@
 /* Tests the rules of access control lists with tables of cases. An ACL is written as a list of
  * entries: u:: is the owner, and u:7: is user 7. The other entries are g::, g:7:, m:: and o::. */
-#include "store/command/acl.h"
+#include "store/machine/command/acl.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <linux/posix_acl.h>

@@ -1,5 +1,5 @@
 /* Tests that the applier answers a caller only with the result of the caller's own command. */
-#include "store/server/applier.h"
+#include "store/node/server/applier.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 #define EPOCH (UINT64_C(5) << 32 | 50)

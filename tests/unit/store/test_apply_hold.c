@@ -1,7 +1,7 @@
 /* Tests that a user's held save reserves all the space that its publication can need. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/state/hold.h"
+#include "store/machine/state/hold.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define QUOTA (16 * MIB)

@@ -1,7 +1,7 @@
 /* Tests reservations, which claim a name for an O_EXCL create until the file is written back. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/state/reservation.h"
+#include "store/machine/state/reservation.h"
 
 /* Issues the operations of one boot of one node. */
 struct node {

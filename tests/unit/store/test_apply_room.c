@@ -1,7 +1,7 @@
 /* Tests what commands cost in space, and how apply enforces their budget. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/state/ledger.h"
+#include "store/machine/state/ledger.h"
 #include "tests/lib/shorthand.h"
 
 #include <time.h>

@@ -1,5 +1,5 @@
 /* Tests how a client picks an endpoint under each policy, and backs off from failed ones. */
-#include "store/client/balance.h"
+#include "store/wire/client/balance.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
-/* Tests the handshake of store/cluster/boots.h between simulated processes. */
-#include "store/cluster/boots.h"
+/* Tests the handshake of store/node/cluster/boots.h between simulated processes. */
+#include "store/node/cluster/boots.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* Tests the write buffer, which holds changes that are applied but not yet in LMDB. */
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/mvcc/buffer.h"
+#include "store/machine/mvcc/buffer.h"
 
 static void expect(struct span s, const char *wanted)
 {

@@ -1,8 +1,8 @@
 /* Tests the whole path of a request: a client, an endpoint and a single-node store. */
-#include "store/api/endpoint.h"
-#include "store/server/internal.h"
+#include "store/serve/api/endpoint.h"
+#include "store/node/server/internal.h"
 
-#include "store/client/client.h"
+#include "store/wire/client/client.h"
 #include "tests/lib/port.h"
 #include "tests/lib/shorthand.h"
 

@@ -1,8 +1,8 @@
 /* Tests a client against fake endpoints that answer, stall or die on demand. */
 #include "base/clock.h"
-#include "store/api/listener.h"
-#include "store/client/client.h"
-#include "store/rpc/address.h"
+#include "store/serve/api/listener.h"
+#include "store/wire/client/client.h"
+#include "store/wire/rpc/address.h"
 
 #include <errno.h>
 #include <poll.h>

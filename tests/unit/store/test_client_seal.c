@@ -1,10 +1,10 @@
 /* Tests TCP clients of a cluster that has a secret: what a seal covers, which clients are accepted,
  * and that no request runs twice. */
-#include "store/api/endpoint.h"
-#include "store/api/listener.h"
-#include "store/api/replay_guard.h"
-#include "store/client/channel.h"
-#include "store/client/client.h"
+#include "store/serve/api/endpoint.h"
+#include "store/serve/api/listener.h"
+#include "store/serve/api/replay_guard.h"
+#include "store/wire/client/channel.h"
+#include "store/wire/client/client.h"
 #include "tests/lib/port.h"
 #include "tests/lib/shorthand.h"
 

@@ -1,7 +1,7 @@
 /* Tests WATCH through a client and an endpoint. A WATCH request waits for future changes. */
-#include "store/api/endpoint.h"
-#include "store/client/client.h"
-#include "store/server/internal.h"
+#include "store/serve/api/endpoint.h"
+#include "store/wire/client/client.h"
+#include "store/node/server/internal.h"
 
 #include <errno.h>
 #include <ftw.h>

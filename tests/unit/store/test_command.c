@@ -1,5 +1,5 @@
 /* Tests the encoding of commands, and the rules that make a command valid. */
-#include "store/command/command.h"
+#include "store/machine/command/command.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

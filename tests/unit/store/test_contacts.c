@@ -1,6 +1,6 @@
 /* Tests leadership transfer after link failures. Members exchange notes over links that the test
  * cuts, and the leader hands over when it is advised to. */
-#include "store/monitor/contacts.h"
+#include "store/node/monitor/contacts.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* Tests the dedup window, which makes a repeated command harmless and tracks allocated inode
  * numbers. */
-#include "store/state/dedup.h"
+#include "store/machine/state/dedup.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -8,7 +8,7 @@
 #include <errno.h>
 
 #include "raft/wal/wal.h"
-#include "store/monitor/disk_space.h"
+#include "store/node/monitor/disk_space.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define SECOND INT64_C(1000000000)

@@ -3,9 +3,9 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/crc32c.h"
-#include "store/command/acl.h"
-#include "store/mvcc/dump.h"
-#include "store/state/draft.h"
+#include "store/machine/command/acl.h"
+#include "store/machine/mvcc/dump.h"
+#include "store/machine/state/draft.h"
 
 #define LEASE 77u
 #define LARGE (9u << 20) /* This is more than one command copies. */

@@ -1,7 +1,7 @@
 /* Tests which requests the feed answers: by their key, their paths and their position. */
 #include "tests/unit/fixtures/mirror_store.h"
 
-#include "store/feed/feed.h"
+#include "store/mirroring/feed/feed.h"
 #include "tests/lib/shorthand.h"
 
 #define BIRTH 77

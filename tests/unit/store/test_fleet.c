@@ -1,6 +1,6 @@
 /* Tests the table of mirrors, its reports and its relay, and how tallyctl merges several tables. */
 #include "cmd/tallyctl/mirror/census.h"
-#include "store/fleet/relay.h"
+#include "store/mirroring/fleet/relay.h"
 
 #include <errno.h>
 #include <setjmp.h>

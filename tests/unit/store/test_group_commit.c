@@ -1,5 +1,5 @@
 /* Tests when the loop waits for more callers, so that their writes commit as a group. */
-#include "store/server/group_commit.h"
+#include "store/node/server/group_commit.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

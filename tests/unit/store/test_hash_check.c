@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "store/monitor/hash_check.h"
+#include "store/node/monitor/hash_check.h"
 
 /* This node's hash at entry i is 1000 + i, for the entries that it has applied. */
 static uint64_t applied = 5000;

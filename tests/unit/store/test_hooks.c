@@ -1,5 +1,5 @@
 /* Tests the chain of hooks around a request, and the hooks that limit and count requests. */
-#include "store/api/hooks.h"
+#include "store/serve/api/hooks.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* Tests the in-memory index, which maps keys to revisions and inode numbers to keys. */
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/mvcc/index.h"
+#include "store/machine/mvcc/index.h"
 
 #include <malloc.h>
 

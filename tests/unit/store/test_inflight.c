@@ -1,5 +1,5 @@
 /* Tests the table of reads and writes in flight: sequence numbers, resending and timeouts. */
-#include "store/server/inflight.h"
+#include "store/node/server/inflight.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* Tests join tokens and the handshake, also against an attacker with a recording and the token. */
-#include "store/join/handshake.h"
+#include "store/serve/join/handshake.h"
 #include "tests/lib/shorthand.h"
 
 #include <errno.h>

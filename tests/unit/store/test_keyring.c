@@ -1,6 +1,6 @@
 /* Tests the keys of mirrors: their derivation, their file, and the messages that they encrypt. */
-#include "store/feed/keyring.h"
-#include "store/join/handshake.h"
+#include "store/mirroring/feed/keyring.h"
+#include "store/serve/join/handshake.h"
 #include "tests/lib/shorthand.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* Tests etcd's keys on the store: their spelling, ranges, transactions, rights and events. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/kv/events.h"
-#include "store/kv/query.h"
+#include "store/machine/kv/events.h"
+#include "store/machine/kv/query.h"
 
 #define CHECKED(w, ...) RUN(w, .checked = true, __VA_ARGS__)
 #define PUT(k, v, ...)                                                                             \

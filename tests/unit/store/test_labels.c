@@ -1,5 +1,5 @@
 /* Tests COMMAND_LABEL, and the table of revoked labels. */
-#include "store/state/labels.h"
+#include "store/machine/state/labels.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 static int issue(struct world *w, const char *label)

@@ -1,7 +1,7 @@
 /* Tests leases: attached keys, renewal, expiry and restarts. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/command/txn.h"
+#include "store/machine/command/txn.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/shorthand.h"
 

@@ -2,7 +2,7 @@
  * revision. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/command/txn.h"
+#include "store/machine/command/txn.h"
 #include "tests/lib/intern.h"
 
 #include <inttypes.h>

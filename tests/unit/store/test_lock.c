@@ -1,8 +1,8 @@
 /* Tests how apply grants, queues and releases locks. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/state/lock.h"
-#include "store/state/lock_internal.h"
+#include "store/machine/state/lock.h"
+#include "store/machine/state/lock_internal.h"
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 /* Tests how nodes obtain their identity. The simulated network loses, duplicates and reorders
  * messages. Nodes crash at any moment, and disks are lost. */
-#include "store/cluster/membership.h"
+#include "store/node/cluster/membership.h"
 
 #include <errno.h>
 #include <setjmp.h>

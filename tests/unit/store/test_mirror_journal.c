@@ -1,8 +1,8 @@
 /* Tests how changes reach a mirror's store: the journal, its replay, the jump and the check. */
 #include "tests/unit/fixtures/mirror_store.h"
 
-#include "store/mirror/internal.h"
-#include "store/mirror/replay.h"
+#include "store/mirroring/mirror/internal.h"
+#include "store/mirroring/mirror/replay.h"
 #include "tests/lib/files.h"
 
 #include <fcntl.h>

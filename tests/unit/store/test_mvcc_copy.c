@@ -1,7 +1,7 @@
 /* Tests what only a mirror's store has: gaps in its history, and inodes that come back. */
 #include "tests/unit/fixtures/mirror_store.h"
 
-#include "store/mvcc/internal.h"
+#include "store/machine/mvcc/internal.h"
 
 #define BLOCK MVCC_BLOCK_BYTES
 

@@ -3,7 +3,7 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
-#include "store/mvcc/dump.h"
+#include "store/machine/mvcc/dump.h"
 #include "tests/lib/shorthand.h"
 
 #include <dirent.h>

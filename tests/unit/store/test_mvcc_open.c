@@ -3,7 +3,7 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
-#include "store/mvcc/state.h"
+#include "store/machine/mvcc/state.h"
 
 #include <fcntl.h>
 #include <lmdb.h>

@@ -2,7 +2,7 @@
  * old state or the new one, never a mixture. */
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/mvcc/dump.h"
+#include "store/machine/mvcc/dump.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,7 +1,7 @@
 /* Tests that three replicas in one process keep their promises to callers. The network loses,
  * duplicates and delays messages. Logs become durable late, and nodes crash. All randomness comes
  * from a seed, which a failure prints. */
-#include "store/server/replica.h"
+#include "store/node/server/replica.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "store/server/replica.h"
+#include "store/node/server/replica.h"
 
 struct told {
 	uint32_t in_force; /* Both fields are numbers of voters. */

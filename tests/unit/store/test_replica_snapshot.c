@@ -1,7 +1,7 @@
 /* Tests how a snapshot passes through the replica. It keeps its place in the order of saves, and is
  * used only once it is durable. */
-#include "store/server/log_trim.h"
-#include "store/server/replica.h"
+#include "store/node/server/log_trim.h"
+#include "store/node/server/replica.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* Tests what `tallyctl status` derives from the members' reports. */
-#include "store/monitor/disk_space.h"
-#include "store/monitor/report.h"
+#include "store/node/monitor/disk_space.h"
+#include "store/node/monitor/report.h"
 
 #include <errno.h>
 #include <setjmp.h>

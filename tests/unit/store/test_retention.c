@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "store/server/retention.h"
+#include "store/node/server/retention.h"
 
 #define SECOND INT64_C(1000000000)
 

@@ -1,10 +1,10 @@
 /* Replays the revisions that real tools make, and checks NAME@-1, the log and undo on each. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/api/handler.h"
-#include "store/history/change.h"
-#include "store/history/content.h"
-#include "store/state/draft.h"
+#include "store/serve/api/handler.h"
+#include "store/machine/history/change.h"
+#include "store/machine/history/content.h"
+#include "store/machine/state/draft.h"
 
 #define CHANGES_MAX 64
 

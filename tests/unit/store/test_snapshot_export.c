@@ -3,7 +3,7 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
-#include "store/snapshot/export.h"
+#include "store/node/snapshot/export.h"
 
 #define SECOND INT64_C(1000000000)
 

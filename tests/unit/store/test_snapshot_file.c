@@ -1,7 +1,7 @@
 /* Tests snapshot files. A file appears complete or not at all, and any changed byte is detected. */
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/snapshot/file.h"
+#include "store/node/snapshot/file.h"
 #include "tests/lib/intern.h"
 
 #include <fcntl.h>

@@ -2,8 +2,8 @@
  * match afterwards, without manual repair. A log and a store that do not belong together are still
  * refused. */
 #include "store/datadir.h"
-#include "store/mvcc/dump.h"
-#include "store/recovery/startup_check.h"
+#include "store/machine/mvcc/dump.h"
+#include "store/node/recovery/startup_check.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/shorthand.h"
 

@@ -1,5 +1,5 @@
 /* Tests the table of members, and the changes that are allowed to it. */
-#include "store/monitor/liveness.h"
+#include "store/node/monitor/liveness.h"
 
 #include <errno.h>
 #include <setjmp.h>

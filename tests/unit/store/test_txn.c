@@ -1,7 +1,7 @@
 /* Tests transactions: comparisons, branches, atomicity and limits. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/command/txn.h"
+#include "store/machine/command/txn.h"
 #include "tests/lib/shorthand.h"
 
 #include <stdint.h>

@@ -1,0 +1,470 @@
+/* apply.c: takes one log entry through decoding, deduplication, planning and commit. */
+#include "raft/raft.h"
+#include "store/machine/apply/apply.h"
+#include "store/machine/apply/commands.h"
+#include "store/machine/state/lock.h"
+#include "store/machine/state/reservation.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct apply {
+	struct mvcc *m;
+	struct dedup_table dedup;
+	struct reservations reservations;
+	/* The lease table that the state machine has allocated and must free. It is NULL once the
+	 * caller has supplied a table of its own (apply_share_leases). */
+	struct leases *own_leases;
+	/* The file lock table that the state machine has allocated and must free. It is NULL once
+	 * the caller has supplied a table of its own (apply_share_locks). */
+	struct locks *own_locks;
+	struct draft_cache drafts;
+	struct hold_table holds;
+	struct ledger ledger;
+	/* The total bytes that commands have ever stored, copied from the ledger for other threads
+	 * to read. It is updated only once a command's revision is visible. */
+	_Atomic uint64_t written;
+	struct plan plan;
+	struct writer window_bytes;
+	struct writer author_bytes;
+	/* The voters and learners of the last applied Raft configuration, without their names and
+	 * addresses. It is empty until a configuration entry has been applied. */
+	struct raft_members members;
+};
+
+static int (*const commands[])(struct plan *p, const struct command *c) = {
+	[COMMAND_WRITE] = apply_write,
+	[COMMAND_MKDIR] = apply_mkdir,
+	[COMMAND_RMDIR] = apply_rmdir,
+	[COMMAND_UNLINK] = apply_unlink,
+	[COMMAND_RENAME] = apply_rename,
+	[COMMAND_SYMLINK] = apply_symlink,
+	[COMMAND_MKNOD] = apply_mknod,
+	[COMMAND_SETATTR] = apply_setattr,
+	[COMMAND_SETXATTR] = apply_setxattr,
+	[COMMAND_REMOVEXATTR] = apply_removexattr,
+	[COMMAND_PUT] = apply_put,
+	[COMMAND_DELETE] = apply_delete,
+	[COMMAND_RESERVE] = apply_reserve,
+	[COMMAND_COMPACT] = apply_compact,
+	[COMMAND_TXN] = apply_txn,
+	[COMMAND_LEASE_GRANT] = apply_lease_grant,
+	[COMMAND_LEASE_REVOKE] = apply_lease_revoke,
+	[COMMAND_LEASE_KEEPALIVE] = apply_lease_keepalive,
+	[COMMAND_LOCK] = apply_lock,
+	[COMMAND_UNLOCK] = apply_unlock,
+	[COMMAND_LOCK_CANCEL] = apply_lock_cancel,
+	[COMMAND_NUMBERS] = apply_numbers,
+	[COMMAND_LINK] = apply_link,
+	[COMMAND_DRAFT] = apply_draft,
+	[COMMAND_HOLD_END] = apply_hold_end,
+	[COMMAND_DELEGATE] = apply_delegate,
+	[COMMAND_KV] = apply_kv,
+	[COMMAND_LABEL] = apply_label,
+};
+
+static int load_members(struct apply *a)
+{
+	void *value;
+	size_t size;
+	int err = mvcc_get_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value,
+				&size);
+	if (err < 0)
+		return err == -ENOENT ? 0 : err;
+	err = raft_members_decode((struct span){value, size}, &a->members);
+	free(value);
+	return err;
+}
+
+static int load_drafts(struct apply *a)
+{
+	struct drafts drafts;
+	int err = drafts_load(a->m, &drafts);
+	draft_cache_set(&a->drafts, &drafts);
+	drafts_done(&drafts);
+	return err;
+}
+
+static int load_tables(struct apply *a)
+{
+	int err = dedup_table_load(&a->dedup, a->m);
+	if (err == 0)
+		err = reservations_load(&a->reservations, a->m);
+	if (err == 0)
+		err = load_members(a);
+	if (err == 0)
+		err = load_drafts(a);
+	if (err == 0)
+		err = hold_table_load(&a->holds, a->m);
+	if (err == 0)
+		err = leases_load(a->plan.leases, a->m);
+	if (err == 0)
+		err = locks_load(a->plan.locks, a->m);
+	if (err == 0)
+		err = ledger_load(a->m, &a->ledger);
+	atomic_store(&a->written, a->ledger.written);
+	return err;
+}
+
+int apply_reload(struct apply *a)
+{
+	reservations_done(&a->reservations);
+	dedup_table_done(&a->dedup);
+	a->members = (struct raft_members){0};
+	int err = load_tables(a);
+	a->plan.broken |= err < 0;
+	return err;
+}
+
+bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence)
+{
+	const struct dedup_window *one = dedup_table_find(&a->dedup, origin);
+	return one && dedup_has_seen(one, epoch, sequence);
+}
+
+int apply_open(struct mvcc *m, struct apply **out)
+{
+	struct apply *a = calloc(1, sizeof(*a));
+	if (!a)
+		abort();
+	a->m = a->plan.m = m;
+	a->plan.reservations = &a->reservations;
+	a->plan.dedup = &a->dedup;
+	a->plan.drafts = &a->drafts;
+	a->plan.ledger = &a->ledger;
+	a->plan.holds = &a->holds;
+	pthread_mutex_init(&a->holds.mutex, NULL);
+	pthread_mutex_init(&a->drafts.mutex, NULL);
+	a->plan.leases = a->own_leases = leases_new();
+	a->plan.locks = a->own_locks = locks_new();
+	int err = load_tables(a);
+	if (err < 0) {
+		apply_close(a);
+		return err;
+	}
+	*out = a;
+	return 0;
+}
+
+void apply_close(struct apply *a)
+{
+	if (!a)
+		return;
+	plan_free(&a->plan);
+	hold_table_clear(&a->holds);
+	pthread_mutex_destroy(&a->holds.mutex);
+	pthread_mutex_destroy(&a->drafts.mutex);
+	reservations_done(&a->reservations);
+	dedup_table_done(&a->dedup);
+	leases_free(a->own_leases);
+	locks_free(a->own_locks);
+	writer_free(&a->window_bytes);
+	writer_free(&a->author_bytes);
+	free(a);
+}
+
+struct draft_cache *apply_drafts(struct apply *a)
+{
+	return &a->drafts;
+}
+
+struct hold_table *apply_holds(struct apply *a)
+{
+	return &a->holds;
+}
+
+uint64_t apply_written(struct apply *a)
+{
+	return atomic_load(&a->written);
+}
+
+int apply_share_leases(struct apply *a, struct leases *l)
+{
+	int err = leases_load(l, a->m);
+	if (err < 0)
+		return err;
+	leases_free(a->own_leases);
+	a->own_leases = NULL;
+	a->plan.leases = l;
+	return 0;
+}
+
+int apply_share_locks(struct apply *a, struct locks *l)
+{
+	int err = locks_load(l, a->m);
+	if (err < 0)
+		return err;
+	locks_free(a->own_locks);
+	a->own_locks = NULL;
+	a->plan.locks = l;
+	return 0;
+}
+
+/* The state of one decoded command while it is being applied. */
+struct step {
+	struct apply *a;
+	const struct command *c;
+	/* The command whose changes are computed. Usually this is the log entry's command `c`. If
+	 * `c` publishes a write that was stored earlier but not applied (a held save), it is that
+	 * write. */
+	const struct command *planned;
+	struct dedup_window *window;
+	bool fresh;
+	/* True if the command shows that its node has restarted, or has finished more of its
+	 * operations. In the node's dedup window, the boot epoch or the low-water mark has then
+	 * advanced. */
+	bool moved;
+	int error;
+};
+
+/* Validates one chunk of a write that spans several log entries. The write's sequence number must
+ * lie in its node's dedup window, or else the chunk might never be deleted. The chunk's index must
+ * be below the window's size too. */
+static int check_stage(const struct dedup_window *s, const struct command *c)
+{
+	return c->stage < s->low_water || c->stage - s->low_water >= COMMAND_WINDOW ||
+			       c->stage_chunk >= COMMAND_WINDOW
+		       ? -EINVAL
+		       : 0;
+}
+
+static int plan_command(struct plan *p, const struct command *c)
+{
+	int err = name_check_dirs(p, c);
+	if (err == 0)
+		err = rights_check(p, c);
+	if (err == 0 && c->fence)
+		err = plan_check_fence(p, c);
+	if (err == 0)
+		err = commands[c->type](p, c);
+	return err != 0 ? err : spelling_check(p, c);
+}
+
+static void step_plan(struct step *s)
+{
+	struct plan *p = &s->a->plan;
+	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
+	s->fresh = dedup_admit(s->window, &s->c->id, &s->moved);
+	if (!s->fresh)
+		return;
+	p->time_ns = plan_time(p, s->c);
+	p->delegation_ns = plan_delegation_time(p, s->c);
+	const struct command *c = s->planned = plan_hold_begin(p, s->c);
+	p->clock_ns = c->clock_ns > 0 ? c->clock_ns : p->time_ns;
+	p->changed_ns =
+		c->changed_ns > 0 && c->changed_ns < p->clock_ns ? c->changed_ns : p->clock_ns;
+	p->budget = c->checked ? &c->budget : NULL;
+	s->error = c->type == COMMAND_STAGE ? check_stage(s->window, c) : plan_command(p, c);
+	if (s->error == 0)
+		s->error = plan_links(p);
+	if (s->error == 0)
+		s->error = plan_check_budget(p, c);
+	if (s->error == 0)
+		s->error = plan_check_hold_room(p, c);
+}
+
+static void store_stage_chunk(struct step *s)
+{
+	const struct stage_id id = {s->c->id.origin, s->c->id.epoch, s->c->stage};
+	mvcc_stage_put(s->a->m, &id, s->c->stage_chunk, s->c->value);
+	s->window->stages = true;
+	if (s->window->stages_end <= id.number)
+		s->window->stages_end = id.number + 1;
+}
+
+/* Drops the chunks of a large write with its final command. Chunks that are still in the write
+ * buffer then never reach LMDB. Older formats drop them only with the node's next command. */
+static void drop_own_stage(struct step *s)
+{
+	mvcc_stage_drop_one(s->a->m,
+			    &(struct stage_id){s->c->id.origin, s->c->id.epoch, s->c->stage});
+}
+
+/* Drops the stored chunks of large writes whose operations have finished. */
+static void drop_stages(struct step *s)
+{
+	struct dedup_window *window = s->window;
+	const struct stage_id below = {window->origin, window->epoch, window->low_water};
+	mvcc_stage_drop(s->a->m, &below);
+	window->stages = window->low_water < window->stages_end;
+}
+
+/* Each node gets batches of inode numbers in advance, for the files that its mount creates. Marks
+ * the number that this command has used, or allocates a new batch if the command asks for one. */
+static void commit_numbers(struct step *s)
+{
+	struct plan *p = &s->a->plan;
+	if (p->number > 0)
+		dedup_use_ino(s->window, p->number);
+	if (s->c->type != COMMAND_NUMBERS)
+		return;
+	p->done = mvcc_next_ino(s->a->m);
+	for (uint32_t i = 1; i < DEDUP_RANGE_INOS; i++)
+		mvcc_next_ino(s->a->m);
+	dedup_allocate_inos(s->window, p->done);
+}
+
+static void step_commit(struct step *s)
+{
+	struct apply *a = s->a;
+	struct dedup_window *window = s->window;
+	if (s->c->checked)
+		mvcc_raise_format(a->m, MVCC_FORMAT_CHECKS);
+	if (s->planned->author.known) {
+		writer_clear(&a->author_bytes);
+		author_encode(&a->author_bytes, &s->planned->author);
+		mvcc_set_author(a->m, (struct span){a->author_bytes.data, a->author_bytes.size});
+	}
+	if (s->fresh && s->error == 0 && !command_holds(s->c)) {
+		plan_commit_budget(&a->plan, s->planned);
+		plan_commit(&a->plan);
+		commit_numbers(s);
+		if (s->c->type == COMMAND_STAGE)
+			store_stage_chunk(s);
+	}
+	if (s->fresh && s->c->checked && s->c->write_flags & WRITE_STAGED)
+		drop_own_stage(s);
+	if (s->moved && window->stages)
+		drop_stages(s);
+	if (s->fresh || s->moved) {
+		writer_clear(&a->window_bytes);
+		dedup_encode(window, &a->window_bytes);
+		mvcc_put_meta(a->m, (struct span){window->name, strlen(window->name)},
+			      (struct span){a->window_bytes.data, a->window_bytes.size});
+	}
+}
+
+static void outcome_stop(struct apply_outcome *out)
+{
+	out->stopped = true;
+	out->result = (struct command_result){.error = -EIO};
+}
+
+static void outcome_fill(const struct step *s, struct apply_outcome *out)
+{
+	struct plan *p = &s->a->plan;
+	out->fresh = s->fresh;
+	out->id = s->c->id;
+	out->clock_ns = s->c->clock_ns;
+	out->type = s->c->type;
+	out->result.error = s->error;
+	if (!s->fresh || s->error < 0)
+		return;
+	out->result.merged = p->merged;
+	out->result.count = p->done;
+	out->result.undone = p->undone;
+	out->result.abandoned = p->abandoned;
+	out->result.lease = s->c->lease;
+	out->result.reply = p->reply;
+	p->reply = (struct writer){0};
+	if (p->target) {
+		out->result.attr = p->target->record;
+		out->result.attr.key = out->result.attr.xattrs = out->result.attr.data =
+			(struct span){NULL, 0};
+		out->result.attr.memory = NULL;
+		out->result.attr.hold = NULL;
+	}
+}
+
+/* Plans and commits the command. Returns false if the disk failed before anything was stored. */
+static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply_outcome *out)
+{
+	struct plan *p = &s->a->plan;
+	step_plan(s);
+	if (p->broken)
+		return false;
+	mvcc_begin(s->a->m, index, term);
+	bool changes = s->fresh && s->error == 0 && !plan_is_empty(p) && !command_holds(s->c);
+	step_commit(s);
+	if (s->fresh)
+		plan_commit_hold(p, s->c, s->error, index);
+	uint64_t revision = mvcc_end(s->a->m, changes ? p->time_ns : mvcc_last_time(s->a->m));
+	atomic_store(&s->a->written, s->a->ledger.written);
+	outcome_fill(s, out);
+	out->result.changed = changes;
+	out->result.revision = revision;
+	return true;
+}
+
+/* Advances the applied index over an entry that changes nothing. */
+static void skip_entry(struct apply *a, uint64_t index, uint64_t term, struct apply_outcome *out)
+{
+	mvcc_begin(a->m, index, term);
+	out->result.revision = mvcc_end(a->m, mvcc_last_time(a->m));
+}
+
+bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span members)
+{
+	struct raft_members next;
+	struct apply_outcome ignored;
+	if (a->plan.broken)
+		return false;
+	if (raft_members_decode(members, &next) < 0) {
+		skip_entry(a, index, term, &ignored);
+		return true;
+	}
+	mvcc_begin(a->m, index, term);
+	mvcc_put_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, members);
+	dedup_table_retain(&a->dedup, a->m, &next);
+	mvcc_end(a->m, mvcc_last_time(a->m));
+	a->members = next;
+	a->members.context = NULL;
+	a->members.context_size = 0;
+	return true;
+}
+
+/* Returns true if the issuing node is not a member. Such a node has no dedup window, so its
+ * command could be applied twice. */
+static bool is_from_non_member(const struct apply *a, const struct command *c)
+{
+	return a->members.voters_count > 0 && c->type != 0 &&
+	       !raft_members_has(&a->members, c->id.origin);
+}
+
+static bool is_blocked_by_hold(struct apply *a, const struct command *c)
+{
+	if (a->holds.count == 0 || c->type == 0 ||
+	    apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
+		return false;
+	return hold_table_blocks(&a->holds, a->m, c);
+}
+
+/* Returns true if the command must wait because a node has reserved all free names of a directory
+ * that it affects (a delegation). This serves members of 0.3.0, and goes in 0.5. */
+static bool awaits_recall(struct apply *a, const struct command *c)
+{
+	if (a->reservations.count == 0 ||
+	    apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
+		return false;
+	return plan_meets_delegation(&a->plan, c) && !a->plan.broken;
+}
+
+void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
+		 struct apply_outcome *out)
+{
+	struct command c = {0};
+	struct step s = {.a = a, .c = &c, .planned = &c};
+	int err = command.size > 0 ? command_decode(command, &c) : 0;
+	*out = (struct apply_outcome){.type = c.type, .result.error = err};
+	out->fresh = command.size > 0 && command_peek_id(command, &out->id) == 0;
+	if (!a->plan.broken && is_from_non_member(a, &c)) {
+		skip_entry(a, index, term, out);
+		out->fresh = false;
+	} else if (!a->plan.broken && is_blocked_by_hold(a, &c)) {
+		skip_entry(a, index, term, out);
+		out->fresh = false;
+		out->blocked = true;
+		out->own_hold = c.hold.number;
+	} else if (!a->plan.broken && awaits_recall(a, &c)) {
+		skip_entry(a, index, term, out);
+		out->fresh = false;
+		out->awaits_recall = true;
+	} else if (!a->plan.broken && c.type == 0)
+		skip_entry(a, index, term, out);
+	else if (a->plan.broken || !step_run(&s, index, term, out))
+		outcome_stop(out);
+	plan_reset(&a->plan);
+	command_done(&c);
+}

@@ -1,0 +1,148 @@
+/* attr.c: plans changes of mode, owner, times, size and extended attributes. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/apply/content.h"
+#include "store/machine/command/acl.h"
+
+#include <errno.h>
+
+#define XATTR_NAME_BYTES_MAX 255u
+
+void attr_drop_privileges(const struct command *c, struct record *r)
+{
+	/* The flag of a SETATTR refers to the permissions that the caller's kernel had cached. If
+	 * those are outdated, the caller's groups decide. */
+	bool outdated = c->type == COMMAND_SETATTR && !rights_stand(&c->rights, r);
+	bool outsider = outdated ? !rights_may_setgid(c, r) : c->outsider;
+	r->mode = mode_without_privileges(r->mode) & ~(uint32_t)(outsider ? S_ISGID : 0);
+}
+
+static void set_owner(const struct command *c, uint32_t mask, struct record *r)
+{
+	if (!(mask & (SET_UID | SET_GID)))
+		return;
+	/* A chown clears the set-ID bits even for root, as on Linux's local file systems. */
+	if (!S_ISDIR(r->mode))
+		attr_drop_privileges(c, r);
+	if (mask & SET_UID)
+		r->uid = c->set_uid;
+	if (mask & SET_GID)
+		r->gid = c->set_gid;
+}
+
+static void set_mode(const struct command *c, struct change *at, bool setgid)
+{
+	struct record *r = &at->record;
+	struct writer xattrs = {0};
+	r->mode = (r->mode & S_IFMT) | (c->mode & (setgid ? 07777 : 07777 & ~S_ISGID));
+	if (acl_chmod(r->xattrs, r->mode, &xattrs))
+		plan_set_xattrs(at, &xattrs);
+}
+
+void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct change *at)
+{
+	struct record *r = &at->record;
+	bool setgid = at->created || rights_may_setgid(c, r);
+	set_owner(c, mask, r);
+	if (mask & SET_MODE)
+		set_mode(c, at, setgid);
+	if (mask & SET_ATIME)
+		r->atime_ns = c->atime_ns;
+	if (mask & SET_ATIME_NOW)
+		r->atime_ns = p->clock_ns;
+	if (mask & SET_MTIME)
+		r->mtime_ns = c->mtime_ns;
+	if (mask & SET_MTIME_NOW)
+		r->mtime_ns = p->clock_ns;
+}
+
+static int set_size(struct plan *p, const struct command *c, struct change *at, bool *resized)
+{
+	struct edit e = {.truncate_to = c->size, .extend_to = c->size};
+	int err = regular_only(&at->record);
+	return err < 0 ? err : content_edit(p, at, &e, resized);
+}
+
+int apply_setattr(struct plan *p, const struct command *c)
+{
+	struct change *at;
+	bool resized = false;
+	int err = plan_target(p, c, &at);
+	if (err < 0)
+		return err;
+	if ((c->set_mask & SET_SIZE) && (err = set_size(p, c, at, &resized)) < 0)
+		return err;
+	p->target = at;
+	if (c->set_mask == 0 && (!c->checked || change_is_dir(at)))
+		return 0;
+	plan_update(p, at);
+	if (c->set_mask == 0)
+		attr_drop_privileges(c, &at->record);
+	at->attributes = !resized;
+	/* truncate(2) updates the times even if the size stays the same. */
+	if (c->set_mask & SET_SIZE)
+		content_changed(c, &at->record);
+	attr_set(p, c, c->set_mask, at);
+	return 0;
+}
+
+static void put_xattrs(struct plan *p, struct change *at, struct writer *xattrs)
+{
+	plan_update(p, at);
+	at->attributes = true;
+	plan_set_xattrs(at, xattrs);
+	p->target = at;
+}
+
+static int set_acl(const struct command *c, struct change *at, struct writer *xattrs)
+{
+	uint32_t mode = at->record.mode;
+	int err = acl_set(at->record.xattrs, c->key2, c->value, &mode, xattrs);
+	if (err < 0)
+		return err;
+	bool access = span_equal(c->key2, (struct span){ACL_ACCESS, sizeof(ACL_ACCESS) - 1});
+	bool outsider = rights_stand(&c->rights, &at->record)
+				? c->xattr_flags & COMMAND_XATTR_OUTSIDER
+				: access && !rights_may_setgid(c, &at->record);
+	at->record.mode = outsider ? mode & ~(uint32_t)S_ISGID : mode;
+	return 0;
+}
+
+int apply_setxattr(struct plan *p, const struct command *c)
+{
+	struct change *at;
+	struct writer xattrs = {0};
+	if (c->key2.size > XATTR_NAME_BYTES_MAX)
+		return -ERANGE;
+	int err = plan_target(p, c, &at);
+	if (err < 0)
+		return err;
+	uint32_t mode = at->record.mode;
+	bool acl = acl_is_name(c->key2);
+	err = acl ? set_acl(c, at, &xattrs)
+		  : xattrs_set(at->record.xattrs, c->key2, c->value, c->xattr_flags, &xattrs);
+	p->target = at;
+	/* Editors set the ACL of each file that they save. An ACL that changes nothing makes no
+	 * revision. */
+	bool same = acl && mode == at->record.mode &&
+		    span_equal((struct span){xattrs.data, xattrs.size}, at->record.xattrs);
+	if (err == 0 && !same)
+		put_xattrs(p, at, &xattrs);
+	writer_free(&xattrs);
+	return err;
+}
+
+int apply_removexattr(struct plan *p, const struct command *c)
+{
+	struct change *at;
+	struct writer xattrs = {0};
+	int err = plan_target(p, c, &at);
+	if (err < 0)
+		return err;
+	err = xattrs_remove(at->record.xattrs, c->key2, &xattrs);
+	if (err == 0)
+		put_xattrs(p, at, &xattrs);
+	writer_free(&xattrs);
+	/* Removing an ACL that does not exist succeeds, as on other file systems. */
+	p->target = at;
+	return err == -ENODATA && acl_is_name(c->key2) ? 0 : err;
+}

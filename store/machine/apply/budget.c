@@ -1,0 +1,169 @@
+/* budget.c: refuses a plan that needs more space than the limits (the budget) in its command
+ * allow.
+ *
+ * The decision depends only on the command, the index and the ledger, so all nodes decide alike.
+ * docs/design/quota.md has the rules and their reasons. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/mvcc/cost.h"
+#include "store/machine/state/draft.h"
+#include "store/machine/state/user_share.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+/* A deletion is exempt from the space limits if it stores at most this many bytes more than it
+ * frees. That is enough to update the link count under a few other hard links. */
+#define DELETION_EXTRA_BYTES (16u << 10)
+/* However full the store is, users may together create old file versions (history) of up to 1/16 of
+ * the store's capacity. */
+#define HISTORY_PART_MIN 16u
+
+static uint64_t budget_stored(const struct plan_cost *cost)
+{
+	return cost->records + cost->blocks + cost->holes;
+}
+
+/* Returns the space for the tombstones that will one day delete the keys that the command adds. */
+static uint64_t budget_tombstones(const struct plan_cost *cost)
+{
+	return (uint64_t)MAX(cost->tombstones, 0);
+}
+
+/* Returns the bytes of history (old versions and tombstones) to charge for a command. A deletion is
+ * not refused for lack of space. So creating a key pays in advance for deleting it: for its
+ * tombstone, and for the update of its directory. */
+static uint64_t budget_history_made(const struct plan_cost *cost)
+{
+	int64_t made = (int64_t)budget_stored(cost) - cost->growth;
+	return (uint64_t)MAX(made, 0) + 2 * budget_tombstones(cost);
+}
+
+/* Returns true if the command only frees space, and so is exempt from the space limits. The disks
+ * keep room for the tombstones of all keys. Emptying a file counts as deleting. A partial
+ * truncation does not, because it can be repeated many times. */
+static bool budget_only_deletes(const struct plan *p)
+{
+	const struct plan_cost *cost = &p->cost;
+	bool ends = cost->freed_names > 0 ||
+		    (p->target && (p->target->record.size == 0 || p->target->attributes));
+	bool small = cost->records - cost->touches <= cost->freed_names + DELETION_EXTRA_BYTES;
+	return ends && cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
+}
+
+static bool budget_is_within(uint64_t bytes, uint64_t most)
+{
+	return most == 0 || bytes <= most;
+}
+
+static bool budget_allows_growth(struct plan *p, uint32_t uid, uint64_t live, uint64_t more)
+{
+	const struct command_budget *b = p->budget;
+	uint64_t growth = (uint64_t)MAX(p->cost.growth, 0) + more;
+	if (growth == 0)
+		return true;
+	const struct hold_usage held = plan_hold_usage(p, uid);
+	live += held.all.growth;
+	if (!budget_is_within(live + growth, b->live_max))
+		return false;
+	return b->shared == 0 ||
+	       user_share_allows(uid, mvcc_owned_bytes(p->m, uid) + held.own.growth, live,
+				 b->shared, growth);
+}
+
+/* Returns true if the command publishes a held save whose space is reserved (hold_room.c). A new
+ * file can merge into another file that has taken its name. A user's save is then checked like a
+ * new write if it stores more than it has reserved. */
+static bool budget_is_reserved(const struct plan *p, const struct command *c)
+{
+	if (c->type != COMMAND_WRITE || !plan_hold_was_checked(p, c))
+		return false;
+	return c->uid == 0 || write_by_ino(c) || p->target->created ||
+	       budget_stored(&p->cost) <= p->hold.entry->cost;
+}
+
+/* Returns the bytes that held saves may store beyond this plan, for all users and for the command's
+ * user. Both sums include `more`, the bytes that the command newly reserves. The sums are 0 for
+ * root, so that no user's held saves can stop root. */
+static struct hold_usage budget_held(const struct plan *p, const struct command *c, uint64_t more)
+{
+	if (c->uid == 0)
+		return (struct hold_usage){0};
+	struct hold_usage held = plan_hold_usage(p, c->uid);
+	held.all.cost += more;
+	held.own.cost += more;
+	return held;
+}
+
+static uint64_t budget_for_accounts(const struct command_budget *b, uint64_t live)
+{
+	return MAX(b->capacity - MIN(live, b->capacity), b->capacity / HISTORY_PART_MIN);
+}
+
+static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live,
+				  const struct hold_usage *held)
+{
+	const struct command_budget *b = p->budget;
+	uint64_t compact_rev = mvcc_compact_revision(p->m), room = budget_for_accounts(b, live);
+	uint64_t written = p->ledger->written + held->all.cost + budget_stored(&p->cost) +
+			   2 * budget_tombstones(&p->cost);
+	if (b->capacity == 0 || written <= b->written_free)
+		return true;
+	if (!ledger_others_have_history(p->ledger, uid, compact_rev))
+		return true;
+	struct ledger now = *p->ledger;
+	ledger_decay(&now, p->time_ns, room, compact_rev);
+	return ledger_allows(&now, uid, held->own.cost + budget_history_made(&p->cost), room);
+}
+
+bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_room more)
+{
+	const struct plan_cost *cost = &p->cost;
+	struct mvcc_stats stats;
+	if (!p->budget)
+		return true;
+	const struct hold_usage held = budget_held(p, c, more.cost);
+	uint64_t written =
+		p->ledger->written + held.all.cost + budget_stored(cost) + budget_tombstones(cost);
+	if (!budget_is_within(written, p->budget->written_max) ||
+	    !budget_is_within(cost->records + cost->read, p->budget->revision_max))
+		return false;
+	mvcc_stats(p->m, &stats);
+	return budget_allows_growth(p, c->uid, stats.live_bytes, more.growth) &&
+	       budget_spares_history(p, c->uid, stats.live_bytes, &held);
+}
+
+int plan_check_budget(struct plan *p, const struct command *c)
+{
+	if (!p->budget || plan_is_empty(p))
+		return 0;
+	plan_each_change(p, plan_cost_change);
+	if (budget_is_reserved(p, c))
+		return 0;
+	if (budget_only_deletes(p)) {
+		/* Revoking a lease deletes all its keys, and can't be split into smaller commands.
+		 * So it has no size limit. */
+		bool fits = p->cost.records <= DRAFT_RECORDS_BYTES_MAX;
+		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;
+	}
+	return plan_budget_allows(p, c, (struct hold_room){0}) ? 0 : -ENOSPC;
+}
+
+void plan_commit_budget(struct plan *p, const struct command *c)
+{
+	const struct command_budget *b = p->budget;
+	struct ledger *l = p->ledger;
+	struct mvcc_stats stats;
+	if (!b || budget_stored(&p->cost) == 0)
+		return;
+	l->written += budget_stored(&p->cost) + budget_tombstones(&p->cost);
+	if (p->cost.replaces)
+		ledger_note_replaced(l, c->uid, mvcc_next_revision(p->m));
+	if (b->capacity > 0) {
+		mvcc_stats(p->m, &stats);
+		uint64_t room = budget_for_accounts(b, stats.live_bytes);
+		ledger_decay(l, p->time_ns, room, mvcc_compact_revision(p->m));
+		uint64_t made = budget_history_made(&p->cost);
+		ledger_charge(l, c->uid, made, b->capacity, mvcc_next_revision(p->m));
+	}
+	ledger_save(p->m, l);
+}

@@ -1,0 +1,97 @@
+/* commands.h: one planning function for each type of command. Private to store/machine/apply/.
+ *
+ * Each function validates its command, and records the effects in the plan. It returns 0 or a
+ * negative errno, and changes nothing but the plan. After an error, the caller drops the plan. */
+#ifndef TALLY_STORE_MACHINE_APPLY_COMMANDS_H
+#define TALLY_STORE_MACHINE_APPLY_COMMANDS_H
+
+#include "store/machine/apply/plan.h"
+
+int apply_write(struct plan *p, const struct command *c);
+int apply_mkdir(struct plan *p, const struct command *c);
+int apply_rmdir(struct plan *p, const struct command *c);
+int apply_unlink(struct plan *p, const struct command *c);
+int apply_rename(struct plan *p, const struct command *c);
+int apply_link(struct plan *p, const struct command *c);
+int apply_symlink(struct plan *p, const struct command *c);
+int apply_mknod(struct plan *p, const struct command *c);
+int apply_setattr(struct plan *p, const struct command *c);
+int apply_setxattr(struct plan *p, const struct command *c);
+int apply_removexattr(struct plan *p, const struct command *c);
+int apply_put(struct plan *p, const struct command *c);
+int apply_delete(struct plan *p, const struct command *c);
+int apply_reserve(struct plan *p, const struct command *c);
+int apply_delegate(struct plan *p, const struct command *c);
+int apply_txn(struct plan *p, const struct command *c);
+int apply_kv(struct plan *p, const struct command *c);
+int apply_label(struct plan *p, const struct command *c);
+int apply_lease_grant(struct plan *p, const struct command *c);
+int apply_lease_revoke(struct plan *p, const struct command *c);
+int apply_lease_keepalive(struct plan *p, const struct command *c);
+int apply_compact(struct plan *p, const struct command *c);
+int apply_draft(struct plan *p, const struct command *c);
+int apply_hold_end(struct plan *p, const struct command *c);
+int apply_numbers(struct plan *p, const struct command *c);
+int apply_lock(struct plan *p, const struct command *c);
+int apply_unlock(struct plan *p, const struct command *c);
+int apply_lock_cancel(struct plan *p, const struct command *c);
+
+/* Returns -ESTALE if a parent directory in the command's paths has been replaced since the caller
+ * looked it up, which shows in its inode number. This is the first check of every command. */
+int name_check_dirs(struct plan *p, const struct command *c);
+/* Checks the permissions of the user who made the command. Call it after name_check_dirs. Returns
+ * 0, -EACCES or -EPERM. The command may carry only some of the user's groups. If the answer depends
+ * on the others, returns -ESTALE, or -EAGAIN for a WRITE. */
+int rights_check(struct plan *p, const struct command *c);
+/* Returns true if the command's caller may act as the owner of the file `r`. */
+bool rights_may_own(const struct command *c, const struct record *r);
+/* Returns true if the command's caller may set the set-group-ID bit of the file `r`. */
+bool rights_may_setgid(const struct command *c, const struct record *r);
+/* Handles two machines that have created a file under the same name. Checks whether the later file
+ * `made` may be written into the existing file `at`, whose mode may then be narrowed. Returns
+ * -EEXIST if that is unsafe, -EISDIR, or -EAGAIN if the command must be resent with all of the
+ * caller's groups. */
+int merge_plan(struct plan *p, const struct command *c, struct change *at,
+	       const struct record *made);
+/* Returns true if the WRITE identifies its file by inode number, not by key. */
+bool write_by_ino(const struct command *c);
+/* Returns how many bytes other writers have appended to the file since the revision on which the
+ * WRITE is based (c->base). Returns 0 if they also rewrote the file, or if the path now names
+ * another file. */
+uint64_t write_appended_since(const struct command *c, const struct record *r);
+/* Checks that the path c->key can be created, and returns the plan's entries for it and for its
+ * parent directory. Returns -EEXIST if the path exists, or another caller has reserved it with
+ * open(O_EXCL). Returns -ENOENT or -ENOTDIR for a bad parent. */
+int name_free(struct plan *p, const struct command *c, struct change **parent, struct change **at);
+/* Enforces the sticky bit of `parent`. Returns -EPERM unless the caller is root, or owns the
+ * file or the directory. */
+int name_removable(const struct command *c, const struct change *parent, const struct change *at);
+/* Plans to replace the whole content of a key with `value`, which is borrowed until plan_commit.
+ * A missing key is created with its parent directories. The key is attached to `lease`, or
+ * detached if `lease` is 0. Returns -ENOENT for an unknown lease. */
+int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
+	      uint64_t lease);
+/* A key of etcd's API can be stored under a plain or an escaped file name
+ * (store/machine/kv/README.md). Returns -EEXIST if the planned changes make both exist. Returns
+ * -EINVAL if they rename a directory that holds a part of a long escaped name. */
+int spelling_check(struct plan *p, const struct command *c);
+/* A directory that a put of etcd's API has created counts its entries, so that it can be removed
+ * when empty. This adds `entries` to that count, and ignores other directories. */
+void implicit_count(struct change *dir, int entries);
+/* Plans to remove the directories below `root` that puts of etcd's API have created, and that this
+ * command leaves empty. */
+int implicit_prune(struct plan *p, struct span root);
+/* Copies the attributes that `mask` selects from the command to the record, except SET_SIZE. */
+void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct change *at);
+/* Clears the set-ID bits that Linux clears when the command's caller writes or chowns the file. */
+void attr_drop_privileges(const struct command *c, struct record *r);
+/* Returns 0 for a regular file, -EISDIR for a directory, and -EINVAL for other file types. */
+int regular_only(const struct record *r);
+/* Updates a record whose content has changed. Sets the mtime, and clears the set-ID bits unless
+ * the writer is root. */
+void content_changed(const struct command *c, struct record *r);
+/* Reads the chunks in which a large write arrived over several log entries, and concatenates them
+ * if needed. *out is valid until the command ends. Returns -EIO if a chunk is missing. */
+int staged_join(struct plan *p, const struct command *c, struct span *out);
+
+#endif

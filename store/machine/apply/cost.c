@@ -1,0 +1,162 @@
+/* cost.c: sums up the bytes that a plan will store, and its effect on the size of the live data.
+ *
+ * The plan has no struct change for moved keys, recursively deleted keys, or the other hard
+ * links of a file. These keys are counted during planning, and all other keys at the end. A
+ * command older than format 4 (not `checked`) is not counted. */
+#include "store/machine/apply/content.h"
+#include "store/machine/apply/plan.h"
+#include "store/machine/mvcc/cost.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+/* Rewriting a file's record reads its large extended attributes, but does not store them again. To
+ * bound a command's run time, 1/16 of the bytes read counts towards the size limit of a
+ * revision. */
+#define READ_PART 16u
+
+static int64_t cost_live_name(uint64_t record_cost)
+{
+	return (int64_t)MAX(record_cost, MVCC_KEY_COST);
+}
+
+/* Subtracts the record of a key that is being deleted or rewritten from the size of the live data.
+ * Returns the space that the key and its file took until now. `ino` is a hint for cost_at_key. */
+static struct cost_live cost_leave(struct plan *p, struct span key, uint64_t ino)
+{
+	const struct cost_live was = cost_at_key(p->m, key, ino);
+	p->cost.growth -= (int64_t)was.name;
+	p->cost.replaces |= was.ino != 0 && !was.directory;
+	return was;
+}
+
+/* Subtracts a file's blocks from the size of the live data when its only name is deleted. A command
+ * that replaces a whole tree (a draft) may delete several hard links, so each link subtracts an
+ * equal share. */
+static void cost_unlink(struct plan *p, const struct cost_live *was)
+{
+	if (was->names == 1 || (p->drafting && was->names > 0))
+		p->cost.growth -= (int64_t)((was->content + was->xattrs) / was->names);
+}
+
+static void cost_tombstone(struct plan *p, struct span key, const struct cost_live *was)
+{
+	p->cost.records += cost_of_record(key.size);
+	p->cost.tombstones -= (int64_t)cost_of_record(key.size);
+	p->cost.freed_names += was->name;
+}
+
+static void cost_record(struct plan *p, const struct record *r, size_t key_size)
+{
+	uint64_t cost = cost_of_name(r, key_size);
+	p->cost.records += cost;
+	p->cost.growth += cost_live_name(cost);
+	p->cost.read += cost_of_xattrs(r) / READ_PART;
+}
+
+/* Older store formats keep large extended attributes inside the record. Rewriting such a record
+ * moves them into blocks, and this function adds the space for those blocks. */
+static void cost_convert(struct plan *p, const struct record *r, const struct cost_live *was)
+{
+	uint64_t cost = was->xattrs == 0 ? cost_of_xattrs(r) : 0;
+	p->cost.records += cost;
+	p->cost.growth += (int64_t)cost;
+}
+
+/* Stops the planning early if the revision is too large. The write of a held save is left to
+ * plan_check_budget, because its space may be reserved. */
+static int cost_check(const struct plan *p)
+{
+	uint64_t most = p->hold.entry ? 0 : p->budget->revision_max;
+	return most > 0 && p->cost.records + p->cost.read > most ? -ENOSPC : 0;
+}
+
+int plan_cost_move(struct plan *p, const struct record *r, size_t to_size)
+{
+	if (!p->budget)
+		return 0;
+	const struct cost_live was = cost_leave(p, r->key, r->ino);
+	cost_tombstone(p, r->key, &was);
+	cost_record(p, r, to_size);
+	cost_convert(p, r, &was);
+	p->cost.tombstones += (int64_t)cost_of_record(to_size);
+	p->cost.moves = true;
+	return cost_check(p);
+}
+
+int plan_cost_follower(struct plan *p, const struct record *r, struct span key)
+{
+	if (!p->budget)
+		return 0;
+	cost_leave(p, key, 0);
+	cost_record(p, r, key.size);
+	return cost_check(p);
+}
+
+void plan_cost_deleted(struct plan *p, struct span key)
+{
+	if (!p->budget)
+		return;
+	const struct cost_live was = cost_leave(p, key, 0);
+	cost_tombstone(p, key, &was);
+	cost_unlink(p, &was);
+}
+
+static void cost_content(struct plan *p, const struct change *at)
+{
+	const struct content *c = &at->content;
+	if (!c->changed)
+		return;
+	uint64_t holes = at->stored_blocks - MIN(c->dead_from, at->stored_blocks);
+	p->cost.holes += holes * cost_of_entry(0);
+	for (uint64_t i = 0; i < c->count; i++) {
+		uint64_t size = at->record.size - (c->first + i) * MVCC_BLOCK_BYTES;
+		p->cost.blocks +=
+			c->blocks[i].data ? cost_of_entry(MIN(size, MVCC_BLOCK_BYTES)) : 0;
+	}
+}
+
+static void cost_put(struct plan *p, const struct change *at)
+{
+	const struct record *r = &at->record;
+	const struct cost_live was =
+		at->absent ? (struct cost_live){0} : cost_leave(p, at->key, at->record.ino);
+	const struct cost_live file = was.ino == r->ino ? was : cost_at_inode(p->m, r->ino);
+	int64_t names = p->drafting && !change_is_dir(at) ? MAX(r->nlink, 1) : 1;
+	uint64_t xattrs = cost_of_xattrs(r);
+	cost_record(p, r, at->key.size);
+	cost_content(p, at);
+	if (xattrs != file.xattrs || (at->xattrs.size > 0 && !at->created) || p->drafting)
+		p->cost.blocks += xattrs / (uint64_t)names;
+	p->cost.growth +=
+		(int64_t)(cost_of_content(r) + xattrs - file.content - file.xattrs) / names;
+	if (was.ino == 0)
+		p->cost.tombstones += (int64_t)cost_of_record(at->key.size);
+	else if (was.ino != r->ino && !p->swap)
+		cost_unlink(p, &was);
+}
+
+static void cost_delete(struct plan *p, const struct change *at)
+{
+	const struct cost_live was = cost_leave(p, at->key, at->record.ino);
+	bool renamed =
+		p->target && p->target->action == CHANGE_PUT && p->target->record.ino == was.ino;
+	cost_tombstone(p, at->key, &was);
+	if (!renamed)
+		cost_unlink(p, &was);
+}
+
+void plan_cost_change(struct plan *p, const struct change *at)
+{
+	if (at->action == CHANGE_PUT) {
+		cost_put(p, at);
+	} else if (at->action == CHANGE_DELETE) {
+		cost_delete(p, at);
+	} else if (at->action == CHANGE_TOUCH) {
+		uint64_t before = p->cost.records;
+		const struct cost_live was = cost_leave(p, at->key, at->record.ino);
+		cost_record(p, &at->record, at->key.size);
+		cost_convert(p, &at->record, &was);
+		p->cost.touches += p->cost.records - before;
+	}
+}

@@ -1,0 +1,366 @@
+/* draft.c: applies the steps of a draft, which is a tree that is prepared for an atomic publish
+ * or rollback (store/machine/state/draft.h). A draft is begun, filled, and then committed or
+ * dropped. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/apply/tree.h"
+#include "store/machine/state/lock.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* A deadline (draft.undo_ns) that lies far in the past. The automatic rollback of an unconfirmed
+ * `tallyctl publish` may take several commands. Once it has started, this deadline makes it
+ * continue at once. */
+#define UNDO_NOW_NS 1
+
+enum drafting_action {
+	DRAFTING_NOTHING,
+	DRAFTING_BEGIN,
+	DRAFTING_FILL,
+	DRAFTING_SWAP,
+	DRAFTING_DROP
+};
+
+/* The planned effect of one step of `tallyctl publish` or `rollback` on the table of drafts, which
+ * are the trees that these commands prepare. */
+struct drafting {
+	uint8_t action; /* enum drafting_action */
+	/* A copy of the table of drafts, which is saved only if the command succeeds. */
+	struct drafts drafts;
+	struct draft *draft;
+	struct draft_step step;
+	/* The encoded list of files and directories that this command adds to the tree being
+	 * uploaded. */
+	struct span entries;
+	struct span blocks;
+	struct swap swap;
+};
+
+static int drafting_load(struct plan *p, uint64_t lease)
+{
+	struct drafting *g = p->drafting = calloc(1, sizeof(*g));
+	if (!g)
+		abort();
+	int err = plan_checked(p, drafts_load(p->m, &g->drafts));
+	for (uint32_t i = 0; i < g->drafts.count; i++)
+		if (g->drafts.all[i].lease == lease)
+			g->draft = &g->drafts.all[i];
+	return err;
+}
+
+void plan_reset_draft(struct plan *p)
+{
+	if (!p->drafting)
+		return;
+	swap_done(&p->drafting->swap);
+	drafts_done(&p->drafting->drafts);
+	free(p->drafting);
+	p->drafting = NULL;
+}
+
+/* --- planning --- */
+
+static bool drafting_fits(struct plan *p, const struct command *c, uint64_t growth)
+{
+	struct mvcc_stats stats;
+	mvcc_stats(p->m, &stats);
+	return growth == 0 || c->quota == 0 ||
+	       (growth <= c->quota && stats.nominal_bytes <= c->quota - growth);
+}
+
+static int drafting_count(void *ctx, const struct record *r)
+{
+	(void)r;
+	++*(uint32_t *)ctx;
+	return 0;
+}
+
+/* Returns true if restoring `path` to `revision` makes a pending automatic rollback unnecessary.
+ * `undo` is that rollback, which would revert an unconfirmed `tallyctl publish`. */
+static bool drafting_takes_back(struct span path, uint64_t revision, const struct draft *undo)
+{
+	return undo->lease != 0 && undo->undo_ns != 0 && revision <= undo->revision &&
+	       tree_has(path, undo->path);
+}
+
+static bool drafting_cancels_undo(const struct drafting *g)
+{
+	for (uint32_t i = 0; i < g->drafts.count; i++)
+		if (drafting_takes_back(g->draft->path, g->draft->revision, &g->drafts.all[i]))
+			return true;
+	return false;
+}
+
+static int drafting_begin(struct plan *p, const struct command *c, struct drafting *g)
+{
+	const struct draft_step *s = &g->step;
+	if (plan_check_lease(p, c->lease) == 0)
+		return -EEXIST;
+	if (g->drafts.count == DRAFTS_MAX || leases_full(p->leases))
+		return -EMFILE;
+	if (s->revision == 0 || s->revision > mvcc_revision(p->m))
+		return -ERANGE;
+	if (s->revision < mvcc_compact_revision(p->m))
+		return -ENODATA;
+	struct draft *d = g->draft = &g->drafts.all[g->drafts.count++];
+	*d = (struct draft){.lease = c->lease,
+			    .restores = s->verb != DRAFT_PUBLISH,
+			    .by_name = s->verb == DRAFT_REVERT,
+			    .revision = s->revision,
+			    .path = s->path};
+	d->cluster_id = mvcc_cluster_id(p->m);
+	g->action = DRAFTING_BEGIN;
+	if (d->restores && !d->by_name) {
+		struct change *now;
+		int err = plan_checked(p, tree_each(p->m, d->path, (struct span){0}, d->revision,
+						    drafting_count, &d->count));
+		if (err < 0 || (err = plan_at(p, d->path, &now)) < 0)
+			return err;
+		return d->count > 0 || now->live || (c->checked && drafting_cancels_undo(g))
+			       ? 0
+			       : -ENOENT;
+	}
+	d->count = s->count;
+	if (d->count == 0 || d->count > DRAFT_RECORDS_BYTES_MAX / TREE_ENTRY_BYTES_MIN)
+		return -EINVAL;
+	if (d->by_name)
+		return d->path.size == 0 ? 0 : -EINVAL;
+	if (drafts_unconfirmed(&g->drafts, d->path))
+		return -EALREADY;
+	return drafting_fits(p, c, s->growth) ? 0 : -ENOSPC;
+}
+
+static int drafting_add_entries(struct drafting *g)
+{
+	g->action = DRAFTING_FILL;
+	g->entries = g->step.data;
+	g->draft->entries_bytes += g->entries.size;
+	return g->draft->entries_bytes > DRAFT_RECORDS_BYTES_MAX ? -E2BIG : 0;
+}
+
+static int drafting_add_blocks(const struct command *c, struct drafting *g)
+{
+	struct draft *d = g->draft;
+	struct draft_block b;
+	g->action = DRAFTING_FILL;
+	g->blocks = g->step.data;
+	for (struct reader r = reader_over(g->blocks.data, g->blocks.size); reader_left(&r) > 0;) {
+		draft_block_decode(&r, &b);
+		if (r.failed || b.entry >= d->count || b.entry < d->block_entry ||
+		    b.number != (b.entry == d->block_entry ? d->block_number : 0))
+			return -EINVAL;
+		d->block_entry = b.entry;
+		d->block_number = b.number + 1;
+		d->blocks_bytes += b.data.size;
+	}
+	return c->quota > 0 && d->blocks_bytes > c->quota ? -ENOSPC : 0;
+}
+
+static int drafting_admit(struct plan *p, const struct command *c, struct drafting *g)
+{
+	struct swap *s = &g->swap;
+	/* Replacing the tree needs free disk space only if keys are added or changed, not if keys
+	 * are only deleted. */
+	uint64_t disk_bytes =
+		s->puts ? s->records_bytes + s->edited_bytes + s->outcome.left_bytes : 0;
+	/* The user relies on the automatic rollback of an unconfirmed `tallyctl publish`. So no
+	 * quota applies to it, and only a full disk delays it. Commands of the oldest format have
+	 * no author and do not state the free disk space, so they skip this check. */
+	if (g->draft->undo_ns != 0)
+		return c->author.known && disk_bytes > c->room ? -ENOSPC : 0;
+	if (s->records_bytes > DRAFT_RECORDS_BYTES_MAX)
+		return -E2BIG;
+	if (s->growth > 0 && !drafting_fits(p, c, (uint64_t)s->growth))
+		return -ENOSPC;
+	if (disk_bytes > c->room)
+		return -ENOSPC;
+	if (g->step.confirm_s == 0)
+		return 0;
+	int err = swap_judge_undo(s);
+	bool undoable = s->undo_records_bytes <= DRAFT_RECORDS_BYTES_MAX &&
+			s->undo_records_bytes + s->undo_blocks_bytes <= c->room - disk_bytes;
+	return err < 0 || undoable ? err : -EDQUOT;
+}
+
+/* Checks that the target of an import (DRAFT_COMMIT_NEW) is missing, or is an empty directory that
+ * has not changed since the import began. swap_judge must have counted the keys there. */
+static int drafting_check_vacant(struct plan *p, const struct drafting *g)
+{
+	struct change *top;
+	int err = plan_at(p, g->draft->path, &top);
+	if (err < 0 || !top->live)
+		return err;
+	bool unchanged = top->record.modified.main <= g->draft->revision;
+	return g->swap.present == 1 && change_is_dir(top) && unchanged ? 0 : -EEXIST;
+}
+
+static int drafting_swap(struct plan *p, const struct command *c, struct drafting *g)
+{
+	struct swap *s = &g->swap;
+	struct draft *d = g->draft;
+	if (!d->restores && drafts_unconfirmed(&g->drafts, d->path))
+		return -EALREADY;
+	*s = (struct swap){.p = p, .draft = d, .checked = c->checked};
+	if (d->by_name && g->step.confirm_s > 0)
+		return -EINVAL;
+	int err = d->by_name ? swap_read_names(s, &g->drafts) : swap_read(s);
+	if (err == 0)
+		err = swap_judge(s);
+	if (err == 0 && g->step.verb == DRAFT_COMMIT_NEW)
+		err = drafting_check_vacant(p, g);
+	if (err < 0 || (err = drafting_admit(p, c, g)) < 0)
+		return err;
+	/* Refuse further uploads of file blocks to this draft. Committing it may copy blocks from
+	 * an old revision into it, and uploaded blocks must not follow those. */
+	d->block_entry = d->count;
+	g->blocks = (struct span){s->blocks.data, s->blocks.size};
+	g->action = s->outcome.left_bytes > 0 ? DRAFTING_FILL : DRAFTING_SWAP;
+	if (g->action == DRAFTING_SWAP)
+		err = swap_plan(s, c);
+	if (c->type == COMMAND_DRAFT)
+		draft_outcome_encode(&p->reply, &s->outcome);
+	return err;
+}
+
+static int drafting_confirm(struct drafting *g)
+{
+	g->action = DRAFTING_DROP;
+	for (uint32_t i = 0; i < g->drafts.count; i++) {
+		g->draft = &g->drafts.all[i];
+		if (g->draft->undo_ns != 0 && g->draft->revision + 1 == g->step.revision)
+			return 0;
+	}
+	return -ESRCH;
+}
+
+int apply_draft(struct plan *p, const struct command *c)
+{
+	int err = drafting_load(p, c->lease);
+	struct drafting *g = p->drafting;
+	if (err < 0 || (err = draft_step_decode(c->value, &g->step)) < 0)
+		return err;
+	if (g->step.verb >= DRAFT_REVERT && !c->checked)
+		return -EBADMSG;
+	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK ||
+	    g->step.verb == DRAFT_REVERT)
+		return drafting_begin(p, c, g);
+	if (g->step.verb == DRAFT_CONFIRM)
+		return drafting_confirm(g);
+	if (!g->draft || g->draft->undo_ns != 0 || plan_check_lease(p, c->lease) < 0)
+		return -ESRCH;
+	if (g->step.verb == DRAFT_COMMIT || g->step.verb == DRAFT_COMMIT_NEW)
+		return drafting_swap(p, c, g);
+	if (g->step.verb == DRAFT_NAMES)
+		return g->draft->by_name ? drafting_add_entries(g) : -EINVAL;
+	if (g->draft->restores)
+		return -EINVAL;
+	return g->step.verb == DRAFT_ENTRIES ? drafting_add_entries(g) : drafting_add_blocks(c, g);
+}
+
+int plan_end_draft(struct plan *p, const struct command *c)
+{
+	int err = drafting_load(p, c->lease);
+	struct drafting *g = p->drafting;
+	if (err < 0 || !g->draft)
+		return err;
+	g->action = DRAFTING_DROP;
+	if (g->draft->undo_ns == 0)
+		return 1;
+	g->draft->undo_ns = UNDO_NOW_NS;
+	err = drafting_swap(p, c, g);
+	p->done = g->swap.outcome.deleted;
+	/* The automatic rollback of an unconfirmed publish is abandoned if it can never succeed.
+	 * Either a file has replaced an ancestor of the path, or a salvaged store lacks part of the
+	 * old tree. */
+	bool hopeless = err < 0 && err != -ENOSPC && !p->broken && plan_is_empty(p);
+	if (hopeless)
+		g->action = DRAFTING_DROP;
+	p->abandoned = hopeless ? g->draft->revision + 1 : 0;
+	p->undone = g->action == DRAFTING_SWAP ? g->draft->revision + 1 : 0;
+	return err < 0 && !hopeless ? err : 1;
+}
+
+/* --- committing --- */
+
+static void drafting_open(struct plan *p, struct draft *d, uint32_t ttl_s)
+{
+	d->first_ino = mvcc_next_inos(p->m, d->count);
+	leases_grant(p->leases, p->m, d->lease, ttl_s, 1);
+}
+
+static void drafting_fill(struct plan *p, struct drafting *g)
+{
+	const struct stage_id stage = draft_stage(g->draft);
+	struct draft_block b;
+	if (g->entries.size > 0)
+		mvcc_stage_put(p->m, &stage, g->draft->chunks++, g->entries);
+	for (struct reader r = reader_over(g->blocks.data, g->blocks.size); reader_left(&r) > 0;) {
+		draft_block_decode(&r, &b);
+		mvcc_put_orphan_block(p->m, g->draft->first_ino + b.entry, b.number, b.data);
+	}
+	leases_renew(p->leases, p->m, g->draft->lease);
+}
+
+/* Frees the entry list, file blocks and lease of a draft (a tree prepared for publish or rollback).
+ * `swapped` is NULL if the draft was abandoned. Otherwise the draft was committed, and the blocks
+ * of its new files are retained. */
+static void drafting_close(struct plan *p, struct draft *d, const struct swap *swapped)
+{
+	struct stage_id behind = draft_stage(d);
+	uint64_t from = d->first_ino;
+	for (uint32_t i = 0; swapped && i < swapped->count; i++) {
+		if (swapped->wanted[i].fate != FATE_NEW)
+			continue;
+		mvcc_drop_orphan_blocks(p->m, from, d->first_ino + i);
+		from = d->first_ino + i + 1;
+	}
+	mvcc_drop_orphan_blocks(p->m, from, d->first_ino + d->count);
+	behind.number++;
+	mvcc_stage_drop(p->m, &behind);
+	if (plan_check_lease(p, d->lease) == 0)
+		leases_revoke(p->leases, p->m, d->lease);
+	locks_end_lease(p->locks, p->m, d->lease);
+	d->lease = 0;
+}
+
+static void drafting_swapped(struct plan *p, struct drafting *g)
+{
+	const struct draft undo = {.lease = g->draft->lease,
+				   .cluster_id = g->draft->cluster_id,
+				   .restores = true,
+				   .revision = mvcc_revision(p->m),
+				   .undo_ns = p->time_ns + g->step.confirm_s * INT64_C(1000000000),
+				   .count = g->swap.present,
+				   .path = g->draft->path};
+	drafting_close(p, g->draft, &g->swap);
+	bool changes = !plan_is_empty(p);
+	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed
+	 * `tallyctl publish` that it reverts. For a command that is not `checked`, this
+	 * happens only if the user's rollback changes a key. */
+	if (g->draft->by_name || (!changes && !g->swap.checked))
+		return;
+	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)
+		if (drafting_takes_back(undo.path, g->draft->revision, d))
+			drafting_close(p, d, NULL);
+	if (changes && g->step.confirm_s > 0) {
+		*g->draft = undo;
+		drafting_open(p, g->draft, g->step.confirm_s);
+	}
+}
+
+void plan_commit_draft(struct plan *p)
+{
+	struct drafting *g = p->drafting;
+	if (!g || g->action == DRAFTING_NOTHING)
+		return;
+	if (g->action == DRAFTING_BEGIN)
+		drafting_open(p, g->draft, DRAFT_TTL_S);
+	else if (g->action == DRAFTING_FILL)
+		drafting_fill(p, g);
+	else if (g->action == DRAFTING_SWAP)
+		drafting_swapped(p, g);
+	else
+		drafting_close(p, g->draft, NULL);
+	drafts_save(p->m, &g->drafts);
+	draft_cache_set(p->drafts, &g->drafts);
+}

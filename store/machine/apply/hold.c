@@ -1,0 +1,138 @@
+/* hold.c: plans the commands that store, extend or publish a held save
+ * (store/machine/state/hold.h).
+ *
+ * A WRITE with WRITE_HOLD is planned like a normal WRITE, so it fails with the same errors. Then
+ * the plan is dropped, and the command itself is stored. hold_room.c reserves the space for its
+ * publication. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/apply/content.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* At most this many commands may add data to one stored but unapplied write (a held save). After
+ * that, the writing node must resend all the data in one command. */
+#define PARTS_MAX 1024u
+
+/* Builds the WRITE command that finally applies a write that was stored earlier (a held save).
+ * Returns false if that write creates a file whose path is no longer valid. */
+static bool hold_plan_forced(struct plan *p)
+{
+	struct plan_hold *ph = &p->hold;
+	struct command *c = &ph->forced;
+	*c = ph->entry->command;
+	c->write_flags = (c->write_flags & ~(uint32_t)WRITE_HOLD) | WRITE_AS_HELD;
+	c->hold_parts = ph->entry->parts;
+	if (!hold_creates(ph->entry))
+		return true;
+	/* Let the new file get a fresh inode number. The number in the stored write was
+	 * preallocated to the node that wrote the file, and any node may have issued this
+	 * command. */
+	c->ino = 0;
+	int size = hold_key(ph->entry, p->m, p->ino_key);
+	c->key = (struct span){p->ino_key, (size_t)MAX(size, 0)};
+	return size > 0;
+}
+
+const struct command *plan_hold_begin(struct plan *p, const struct command *c)
+{
+	struct plan_hold *ph = &p->hold;
+	struct hold_id id = c->hold;
+	if (id.number == 0)
+		return c;
+	if (id.origin == 0)
+		id = (struct hold_id){c->id.origin, c->id.epoch, id.number};
+	ph->entry = hold_find(p->holds, &id);
+	if (c->type != COMMAND_HOLD_END || !ph->entry)
+		return c;
+	/* This command ends a stored but unapplied write (a held save), because its writing node
+	 * seemed dead. If that node has added data to the save since, the node is alive, and the
+	 * command does nothing. */
+	if (c->hold_index != 0 && c->hold_index != ph->entry->index)
+		ph->entry = NULL;
+	bool publishes = ph->entry && c->hold_publishes && ph->entry->parts > 0;
+	return publishes && hold_plan_forced(p) ? &ph->forced : c;
+}
+
+int apply_hold_end(struct plan *p, const struct command *c)
+{
+	(void)p;
+	(void)c;
+	return 0;
+}
+
+bool plan_hold_was_ended(const struct plan *p, const struct command *c)
+{
+	return c->write_flags & WRITE_AS_HELD && c->hold_parts > 0 && !p->hold.entry;
+}
+
+bool plan_hold_was_checked(const struct plan *p, const struct command *c)
+{
+	return c->write_flags & WRITE_AS_HELD && c->hold_parts > 0 && p->hold.entry;
+}
+
+/* Puts the byte ranges that earlier commands have stored for this write (its held save) in front of
+ * the current command's ranges in `e`. */
+static int hold_prepend(struct plan *p, struct edit *e)
+{
+	struct plan_hold *ph = &p->hold;
+	uint32_t count = 0, total = ph->entry->ranges;
+	if (plan_checked(p, hold_read(ph->entry, p->m, &ph->content)) < 0)
+		return -EIO;
+	ph->joined = calloc((size_t)total + e->count + 1, sizeof(*ph->joined));
+	if (!ph->joined)
+		abort();
+	for (struct reader r = reader_over(ph->content.data, ph->content.size);
+	     reader_left(&r) > 0;) {
+		struct command_range *part;
+		uint32_t more;
+		if (command_ranges_decode(&r, &part, &more) < 0)
+			return -EIO;
+		for (uint32_t i = 0; i < more && count < total; i++)
+			ph->joined[count++] = part[i];
+		free(part);
+	}
+	for (uint32_t i = 0; i < e->count; i++)
+		ph->joined[count++] = e->ranges[i];
+	e->ranges = ph->joined;
+	e->count = count;
+	return 0;
+}
+
+int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e)
+{
+	struct plan_hold *ph = &p->hold;
+	const struct hold_entry *h = ph->entry;
+	ph->part = (struct hold_part){.command = c, .ranges = e->ranges, .ranges_count = e->count};
+	if (c->hold_parts == 0)
+		return 0;
+	if (!h || h->parts != c->hold_parts || h->ranges + e->count > COMMAND_RANGES_MAX)
+		return -ERANGE;
+	if (c->write_flags & WRITE_HOLD)
+		return h->parts < PARTS_MAX ? 0 : -ERANGE;
+	return hold_prepend(p, e);
+}
+
+void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64_t index)
+{
+	struct plan_hold *ph = &p->hold;
+	if (error == 0)
+		plan_commit_hold_room(p, c);
+	if (command_holds(c) && error == 0) {
+		ph->part.index = index;
+		hold_store(p->holds, p->m, &ph->part);
+	} else if (ph->entry && (error == 0 || c->type == COMMAND_HOLD_END)) {
+		hold_drop(p->holds, p->m, ph->entry);
+	}
+}
+
+void plan_reset_hold(struct plan *p)
+{
+	struct plan_hold *ph = &p->hold;
+	writer_free(&ph->content);
+	free(ph->joined);
+	ph->joined = NULL;
+	ph->entry = NULL;
+}

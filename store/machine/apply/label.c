@@ -1,0 +1,96 @@
+/* label.c: applies COMMAND_LABEL. The command issues or revokes a label of mirrors, or sets the
+ * random birth number that tells this cluster from a wiped one. */
+#include "store/machine/apply/commands.h"
+
+#include <errno.h>
+#include <string.h>
+
+static int plan_issue(struct plan *p, const struct command *c)
+{
+	struct writer names = {0};
+
+	if (c->value.size == 0 || c->value.size > LABEL_PATHS_BYTES_MAX)
+		return -EINVAL;
+	int error = plan_checked(p, label_issued_load(p->m, p->label.name, NULL));
+	if (error != -ENOENT)
+		return error;
+	const int count = labels_issued(p->m, &names);
+	writer_free(&names);
+	if (count < 0)
+		return plan_checked(p, count);
+	return count < (int)LABELS_ISSUED_MAX ? 0 : -ENOSPC;
+}
+
+/* Returns the depth of the deepest issued label among `name` and the labels above it, or 0. */
+static int issued_depth(struct plan *p, const char *name)
+{
+	char above[LABEL_BYTES];
+
+	for (unsigned depth = label_depth(name); depth > 0; depth--) {
+		label_prefix(name, depth, above);
+		int error = plan_checked(p, label_issued_load(p->m, above, NULL));
+		if (error != -ENOENT)
+			return error ? error : (int)depth;
+	}
+	return 0;
+}
+
+/* Plans a revocation. A mirror can derive any number of labels that the cluster has not issued.
+ * Revoking those may fill only a part of the table, so that room remains to revoke each issued
+ * label. */
+static int plan_revoke(struct plan *p)
+{
+	struct plan_label *l = &p->label;
+	const int depth = issued_depth(p, l->name);
+
+	if (depth <= 0)
+		return depth < 0 ? depth : -ENOENT;
+	if ((unsigned)depth < label_depth(l->name) && labels_stamp(&l->table, l->name) == 0 &&
+	    l->table.count >= LABELS_REVOKED_MAX - LABELS_ISSUED_MAX)
+		return -ENOSPC;
+	labels_revoke(&l->table, l->name, (uint64_t)p->time_ns);
+	return 0;
+}
+
+static int plan_birth(struct plan *p, const struct command *c)
+{
+	if (p->label.table.birth == 0) {
+		p->label.table.birth = c->birth;
+		p->label.table.version++;
+	}
+	return 0;
+}
+
+int apply_label(struct plan *p, const struct command *c)
+{
+	struct plan_label *l = &p->label;
+	int error = plan_checked(p, labels_load(p->m, &l->table));
+
+	if (error)
+		return error;
+	l->command = c;
+	if (c->label_action == LABEL_BIRTH)
+		return plan_birth(p, c);
+	if (c->key2.size == 0 || c->key2.size >= sizeof(l->name))
+		return -EINVAL;
+	*(char *)mempcpy(l->name, c->key2.data, c->key2.size) = '\0';
+	if (!label_valid(l->name))
+		return -EINVAL;
+	return c->label_action == LABEL_ISSUE ? plan_issue(p, c) : plan_revoke(p);
+}
+
+void plan_commit_label(struct plan *p)
+{
+	const struct plan_label *l = &p->label;
+
+	if (l->command && l->command->label_action == LABEL_ISSUE)
+		label_issued_store(p->m, l->name, l->command->value);
+	else if (l->command)
+		labels_store(p->m, &l->table);
+}
+
+void plan_reset_label(struct plan *p)
+{
+	labels_done(&p->label.table);
+	p->label.command = NULL;
+}

@@ -1,0 +1,112 @@
+/* lease.c: grants, renews and revokes leases, and tracks the keys that are attached to them. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/state/lease.h"
+
+#include <errno.h>
+
+int apply_lease_grant(struct plan *p, const struct command *c)
+{
+	uint32_t ttl_s;
+	if (c->lease == 0 || c->ttl_s == 0 || c->ttl_s > LEASE_TTL_S_MAX)
+		return -EINVAL;
+	if (leases_renewals(p->leases, c->lease, &ttl_s) > 0)
+		return -EEXIST;
+	if (c->lease_scope ? leases_full_for_scopes(p->leases) : leases_full(p->leases))
+		return -ENOSPC;
+	p->lease = c;
+	p->done = c->ttl_s;
+	return 0;
+}
+
+int apply_lease_keepalive(struct plan *p, const struct command *c)
+{
+	uint32_t ttl_s;
+	if (leases_renewals(p->leases, c->lease, &ttl_s) == 0)
+		return -ENOENT;
+	p->lease = c;
+	p->done = ttl_s;
+	return 0;
+}
+
+/* Plans to delete one key of a revoked lease. The key exists, because a delete or a rename would
+ * have detached it. */
+static int delete_attached(void *ctx, struct span key)
+{
+	struct plan *p = ctx;
+	struct change *at;
+	struct change *parent;
+	int err = plan_at(p, key, &at);
+	if (err < 0 || !at->live || change_is_dir(at))
+		return err;
+	if ((err = plan_parent(p, key, &parent)) < 0)
+		return err;
+	plan_delete(p, parent, at);
+	implicit_count(parent, -1);
+	p->done++;
+	return 0;
+}
+
+int apply_lease_revoke(struct plan *p, const struct command *c)
+{
+	uint32_t ttl_s;
+	uint64_t renewals = leases_renewals(p->leases, c->lease, &ttl_s);
+	if (renewals == 0 ||
+	    (c->lease_scope && c->lease_scope != leases_scope(p->leases, c->lease)))
+		return -ENOENT;
+	if (c->renewals != 0 && c->renewals != renewals)
+		return -ESTALE;
+	int draft = plan_end_draft(p, c);
+	if (draft != 0)
+		return draft < 0 ? draft : 0;
+	p->lease = c;
+	int err = leases_each_key(p->leases, c->lease, delete_attached, p);
+	return err < 0 ? err : implicit_prune(p, (struct span){NULL, 0});
+}
+
+int plan_check_lease(struct plan *p, uint64_t id)
+{
+	uint32_t ttl_s;
+	return id == 0 || leases_renewals(p->leases, id, &ttl_s) > 0 ? 0 : -ENOENT;
+}
+
+static void detach_all(struct plan *p, const struct writer *keys)
+{
+	struct reader in = reader_over(keys->data, keys->size);
+	while (reader_left(&in) > 0)
+		leases_detach(p->leases, p->m, reader_bytes(&in, MVCC_KEY_MAX));
+}
+
+void plan_commit_lease(struct plan *p, const struct change *at)
+{
+	if (at->action == CHANGE_PUT && at->lease != 0)
+		leases_attach(p->leases, p->m, at->lease, at->key);
+	else if (at->action == CHANGE_DELETE ||
+		 (at->action == CHANGE_PUT && (at->created || at->replaced)))
+		leases_detach(p->leases, p->m, at->key);
+}
+
+/* A lease's renewal count starts at the log index of its grant, or at 1 in older formats. An expiry
+ * command must match that count, so a late expiry of an earlier lease with the same id has no
+ * effect. */
+static uint64_t first_renewal_count(const struct plan *p, const struct command *c)
+{
+	return c->checked ? mvcc_applied(p->m) + 1 : 1;
+}
+
+/* Detaches deleted and moved keys from their leases, and then grants, renews or revokes the
+ * command's lease. Revoking must come last, because it frees key names that the plan still points
+ * to. */
+void plan_commit_leases(struct plan *p)
+{
+	const struct command *c = p->lease;
+	detach_all(p, &p->to_delete);
+	detach_all(p, &p->moves);
+	if (c && c->type == COMMAND_LEASE_GRANT)
+		leases_grant(p->leases, p->m, c->lease, c->ttl_s, first_renewal_count(p, c));
+	else if (c && c->type == COMMAND_LEASE_KEEPALIVE)
+		leases_renew(p->leases, p->m, c->lease);
+	else if (c)
+		leases_revoke(p->leases, p->m, c->lease);
+	if (c && c->type == COMMAND_LEASE_GRANT && c->lease_scope)
+		leases_set_scope(p->leases, p->m, c->lease, c->lease_scope);
+}

@@ -1,0 +1,63 @@
+/* lock.c: applies lock commands, and refuses writes that were made under an expired lock lease. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/state/lock.h"
+
+#include <errno.h>
+
+static bool lock_lease_ended(struct plan *p, uint64_t lease)
+{
+	uint32_t ttl_s;
+	return leases_renewals(p->leases, lease, &ttl_s) == 0;
+}
+
+int plan_check_fence(struct plan *p, const struct command *c)
+{
+	if (c->checked && c->fence && lock_lease_ended(p, c->fence))
+		return -EIO;
+	return (c->write_flags & WRITE_FENCED) && lock_lease_ended(p, c->lease) ? -EIO : 0;
+}
+
+int apply_lock(struct plan *p, const struct command *c)
+{
+	if (lock_lease_ended(p, c->lock.lease))
+		return -EIO;
+	int waits = locks_check(p->locks, &c->lock, c->lock_flags & LOCK_WAITS);
+	if (waits < 0)
+		return waits;
+	p->lock = c;
+	p->done = !waits;
+	return 0;
+}
+
+int apply_unlock(struct plan *p, const struct command *c)
+{
+	if (lock_lease_ended(p, c->lock.lease))
+		return -EIO;
+	p->lock = c;
+	return c->lock_flags & LOCK_BY_HANDLE ? 0 : locks_check_release(p->locks, &c->lock);
+}
+
+int apply_lock_cancel(struct plan *p, const struct command *c)
+{
+	if (lock_lease_ended(p, c->lock.lease))
+		return -EIO;
+	p->lock = c;
+	return 0;
+}
+
+void plan_commit_locks(struct plan *p)
+{
+	const struct command *c = p->lock;
+	if (p->lease && p->lease->type == COMMAND_LEASE_REVOKE)
+		locks_end_lease(p->locks, p->m, p->lease->lease);
+	if (!c)
+		return;
+	if (c->type == COMMAND_UNLOCK)
+		p->done = locks_release(p->locks, p->m, &c->lock, c->lock_flags & LOCK_BY_HANDLE);
+	else if (c->type == COMMAND_LOCK_CANCEL)
+		p->done = locks_cancel(p->locks, p->m, &c->lock, c->lock_request);
+	else if (p->done)
+		locks_take(p->locks, p->m, &c->lock);
+	else
+		locks_wait(p->locks, p->m, &c->lock, c->lock_request);
+}

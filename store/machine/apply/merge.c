@@ -1,0 +1,100 @@
+/* merge.c: decides whether two files may merge that different machines have created under one
+ * name.
+ *
+ * On a local disk, the later creator would have opened the first file. So a merge needs the
+ * permissions for such an open. The later creator also relies on having made a new file. Its
+ * content must stay as secret as its mode says, and in a sticky directory the creator must own
+ * the file.
+ *
+ * Throughout, `there` is the existing file, and `made` is the later file. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/command/acl.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+/* Two machines have created a file under the same name. Returns true if the first file's owner can
+ * be assumed to be in the group class (acl(5)) of the later file. That is assumed if the directory
+ * is not world-writable, and the files have the same group or the later file has an ACL. */
+static bool merge_owner_is_member(const struct record *dir, const struct record *there,
+				  const struct record *made)
+{
+	return !(dir->mode & S_IWOTH) &&
+	       (there->gid == made->gid || acl_access(made->xattrs).size > 0);
+}
+
+/* Returns true if writing a new file's content into the existing file of the same name would
+ * disclose it. That is so if the existing file, with the permissions `mode`, is readable by a user
+ * who could not read the new file. */
+static bool merge_discloses(const struct record *dir, const struct record *there, uint32_t mode,
+			    const struct record *made)
+{
+	const struct span acl = acl_access(made->xattrs);
+	bool member = merge_owner_is_member(dir, there, made);
+	if ((made->mode & 044) == 044 && acl.size == 0)
+		return false;
+	if (!span_equal(acl, acl_access(there->xattrs)) || mode & ~made->mode & 044)
+		return true;
+	if (there->gid != made->gid && (mode | made->mode) & S_IRGRP && !member)
+		return true;
+	return there->uid != made->uid && there->uid != 0 && !(member && made->mode & S_IRGRP);
+}
+
+/* Returns true if a new file must not merge into another user's file of the same name in a sticky
+ * directory, as with fs.protected_regular. Other directories need no such rule, because that user
+ * could replace the new file there anyway. */
+static bool merge_is_foreign(const struct record *dir, const struct record *there,
+			     const struct record *made)
+{
+	bool trusted = there->uid == made->uid || there->uid == 0 || there->uid == dir->uid;
+	return dir->mode & S_ISVTX && !trusted && !(made->mode & S_IWOTH);
+}
+
+/* Returns true if a new file and the existing file of the same name have equal group, mode and ACL.
+ * Merging the two gives all users who have the new file open access to the existing file, which
+ * open(2) never checked. Returns false if the command also changes mode or owner, because the
+ * permissions that open(2) checked are then unknown. */
+static bool merge_suits_holders(const struct command *c, const struct record *there,
+				const struct record *made)
+{
+	if (c->set_mask & (SET_MODE | SET_UID | SET_GID))
+		return false;
+	bool acl = span_equal(acl_access(there->xattrs), acl_access(made->xattrs));
+	return acl && there->gid == made->gid && there->mode == made->mode;
+}
+
+static bool merge_changes_owner(const struct command *c, const struct record *there)
+{
+	return (c->set_mask & SET_UID && c->set_uid != there->uid) ||
+	       (c->set_mask & SET_GID && c->set_gid != there->gid);
+}
+
+int merge_plan(struct plan *p, const struct command *c, struct change *at,
+	       const struct record *made)
+{
+	struct record *there = &at->record;
+	const struct credentials *caller = &c->rights.caller;
+	struct change *parent;
+	int err = plan_parent(p, c->key, &parent);
+	if (err < 0 || S_ISDIR(there->mode))
+		return err < 0 ? err : -EISDIR;
+	if (c->reservation || !S_ISREG(there->mode) || merge_changes_owner(c, there))
+		return -EEXIST;
+	/* If the existing file and the new file have the same owner, the merged file gets the
+	 * narrower of their modes. */
+	bool narrows = there->uid == made->uid && acl_access(there->xattrs).size == 0;
+	uint32_t mode = narrows ? there->mode & (made->mode | ~077u) : there->mode;
+	if (merge_discloses(&parent->record, there, mode, made) ||
+	    merge_is_foreign(&parent->record, there, made))
+		return -EEXIST;
+	if (c->shared && !merge_suits_holders(c, there, made))
+		return -EEXIST;
+	if (caller->uid != 0 && caller->uid != there->uid &&
+	    (err = credentials_permit(caller, there, R_OK | W_OK)) < 0)
+		return err == -ESTALE ? -EAGAIN : -EEXIST;
+	if (mode != there->mode) {
+		there->mode = mode;
+		plan_update(p, at);
+	}
+	return 0;
+}

@@ -1,0 +1,491 @@
+/* plan.c: the table of planned changes, path lookups through it, and the final commit. */
+#include "store/machine/apply/content.h"
+#include "store/machine/apply/plan.h"
+#include "store/machine/command/acl.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define LINEAR_MAX 8u
+#define CLOCKS_DIFFER_NS INT64_C(1000000000)
+
+struct change *plan_change(const struct plan *p, size_t i)
+{
+	return &p->chunks[i / CHANGES_PER_CHUNK][i % CHANGES_PER_CHUNK];
+}
+
+static uint64_t hash_plan_key(struct span key)
+{
+	const uint8_t *at = key.data;
+	uint64_t h = UINT64_C(0xcbf29ce484222325);
+	for (size_t i = 0; i < key.size; i++)
+		h = (h ^ at[i]) * UINT64_C(0x100000001b3);
+	return h ^ (h >> 29);
+}
+
+static void slot_add(struct plan *p, size_t i)
+{
+	size_t slot = hash_plan_key(plan_change(p, i)->key) & (p->slots_count - 1);
+	while (p->slots[slot])
+		slot = (slot + 1) & (p->slots_count - 1);
+	p->slots[slot] = (uint32_t)i + 1;
+}
+
+/* Grows the hash table of changes, so that it is at most half full. */
+static void slots_grow(struct plan *p)
+{
+	free(p->slots);
+	p->slots_count = p->slots_count ? p->slots_count * 2 : 64;
+	while (p->slots_count < 2 * p->count)
+		p->slots_count *= 2;
+	p->slots = calloc(p->slots_count, sizeof(*p->slots));
+	if (!p->slots)
+		abort();
+	for (size_t i = 0; i < p->count; i++)
+		slot_add(p, i);
+}
+
+struct change *plan_find(const struct plan *p, struct span key)
+{
+	if (p->count <= LINEAR_MAX) {
+		for (size_t i = p->count; i-- > 0;)
+			if (span_equal(plan_change(p, i)->key, key))
+				return plan_change(p, i);
+		return NULL;
+	}
+	for (size_t slot = hash_plan_key(key) & (p->slots_count - 1); p->slots[slot];
+	     slot = (slot + 1) & (p->slots_count - 1))
+		if (span_equal(plan_change(p, p->slots[slot] - 1)->key, key))
+			return plan_change(p, p->slots[slot] - 1);
+	return NULL;
+}
+
+static struct change *append_change(struct plan *p, struct span key)
+{
+	size_t chunk = p->count / CHANGES_PER_CHUNK;
+	if (chunk == p->chunks_count) {
+		p->chunks = realloc(p->chunks, (chunk + 1) * sizeof(struct change *));
+		struct change *fresh =
+			p->chunks ? malloc(CHANGES_PER_CHUNK * sizeof(struct change)) : NULL;
+		if (!fresh)
+			abort();
+		p->chunks[p->chunks_count++] = fresh;
+	}
+	struct change *made = plan_change(p, p->count++);
+	*made = (struct change){.key = key};
+	if (p->count > LINEAR_MAX) {
+		if (p->slots_count < 2 * p->count)
+			slots_grow(p);
+		else
+			slot_add(p, p->count - 1);
+	}
+	return made;
+}
+
+void plan_reset(struct plan *p)
+{
+	for (size_t i = 0; i < p->count; i++) {
+		content_done(&plan_change(p, i)->content);
+		writer_free(&plan_change(p, i)->xattrs);
+		record_done(&plan_change(p, i)->record);
+	}
+	while (p->chunks_count > 1 && p->count > CHANGES_PER_CHUNK)
+		free(p->chunks[--p->chunks_count]);
+	free(p->slots);
+	p->slots = NULL;
+	p->slots_count = p->count = 0;
+	struct writer *kept[] = {&p->to_delete,  &p->prefixes,       &p->reply,  &p->moves,
+				 &p->unreserved, &p->reserved_moves, &p->staged, &p->followers};
+	for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++) {
+		writer_clear(kept[i]);
+		if (kept[i]->capacity > MVCC_XATTRS_MAX)
+			writer_free(kept[i]);
+	}
+	for (size_t i = 0; i < p->copies.size / sizeof(void *); i++)
+		free(((void **)p->copies.data)[i]);
+	writer_free(&p->copies);
+	free(p->ranges);
+	p->ranges = NULL;
+	p->swap = p->merged = false;
+	p->moved[0] = p->moved[1] = (struct span){NULL, 0};
+	free(p->linked);
+	p->linked = NULL;
+	p->linked_count = p->linked_capacity = 0;
+	p->reserve = NULL;
+	p->lease = NULL;
+	p->lock = NULL;
+	p->first_put = p->last_put = NULL;
+	p->target = NULL;
+	p->done = p->undone = p->abandoned = p->number = 0;
+	p->compact_rev = 0;
+	p->budget = NULL;
+	p->cost = (struct plan_cost){0};
+	plan_reset_draft(p);
+	plan_reset_label(p);
+	plan_reset_hold(p);
+}
+
+void plan_free(struct plan *p)
+{
+	plan_reset(p);
+	while (p->chunks_count > 0)
+		free(p->chunks[--p->chunks_count]);
+	free(p->chunks);
+	writer_free(&p->to_delete);
+	writer_free(&p->prefixes);
+	writer_free(&p->reply);
+	writer_free(&p->moves);
+	writer_free(&p->unreserved);
+	writer_free(&p->reserved_moves);
+	writer_free(&p->staged);
+	writer_free(&p->followers);
+}
+
+int64_t plan_time(const struct plan *p, const struct command *c)
+{
+	int64_t after_last = mvcc_last_time(p->m) + 1;
+	return c->time_ns > after_last ? c->time_ns : after_last;
+}
+
+int plan_checked(struct plan *p, int err)
+{
+	if (err >= 0 || err == -ENOENT)
+		return err;
+	p->broken = true;
+	return -EIO;
+}
+
+struct span key_parent(struct span key)
+{
+	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
+	return (struct span){key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
+}
+
+bool key_is_below(struct span key, struct span dir)
+{
+	return key.size > dir.size && ((const char *)key.data)[dir.size] == '/' &&
+	       memcmp(key.data, dir.data, dir.size) == 0;
+}
+
+int plan_at_hinted(struct plan *p, struct span key, uint64_t ino, struct change **out)
+{
+	struct change *at = plan_find(p, key);
+	if (!at) {
+		struct record r = {0};
+		int err = plan_checked(p, mvcc_get_hinted(p->m, key, ino, 0, &r));
+		if (err < 0 && err != -ENOENT)
+			return err;
+		at = append_change(p, key);
+		at->record = r;
+		at->live = err == 0;
+		at->absent = !at->live;
+		at->stored_blocks = at->live ? content_blocks(&r) : 0;
+	}
+	*out = at;
+	return 0;
+}
+
+int plan_at(struct plan *p, struct span key, struct change **out)
+{
+	return plan_at_hinted(p, key, 0, out);
+}
+
+int plan_at_copy(struct plan *p, struct span key, struct change **out)
+{
+	if ((*out = plan_find(p, key)))
+		return 0;
+	void *copy = malloc(key.size + 1);
+	if (!copy)
+		abort();
+	if (key.size > 0)
+		memcpy(copy, key.data, key.size);
+	writer_raw(&p->copies, &copy, sizeof(copy));
+	return plan_at(p, (struct span){copy, key.size}, out);
+}
+
+int plan_absent(struct plan *p, struct span key)
+{
+	struct change *at;
+	do {
+		if (key.size == 0)
+			return -ENOENT;
+		key = key_parent(key);
+		int err = plan_at(p, key, &at);
+		if (err < 0)
+			return err;
+	} while (!at->live);
+	return change_is_dir(at) ? -ENOENT : -ENOTDIR;
+}
+
+int plan_target(struct plan *p, const struct command *c, struct change **out)
+{
+	struct span key = c->key;
+	if (c->ino != 0) {
+		int size = plan_checked(p, mvcc_key_of(p->m, c->ino, p->ino_key));
+		if (size < 0)
+			return size == -ENOENT ? -ESTALE : size;
+		key = (struct span){p->ino_key, (size_t)size};
+	}
+	int err = plan_at_hinted(p, key, c->ino, out);
+	if (err < 0)
+		return err;
+	return (*out)->live ? 0 : plan_absent(p, key);
+}
+
+int plan_parent(struct plan *p, struct span key, struct change **out)
+{
+	struct change *at;
+	int err = plan_at(p, key_parent(key), &at);
+	if (err < 0)
+		return err;
+	if (!at->live)
+		return plan_absent(p, at->key);
+	if (!change_is_dir(at))
+		return -ENOTDIR;
+	*out = at;
+	return 0;
+}
+
+/* Counts the parent directories of `key` that do not exist yet. Returns -ENOTDIR if one of them is
+ * a file, or is a name that open(O_EXCL) has reserved for a file. */
+static int missing_above(struct plan *p, const struct command *c, struct span key, uint32_t *out)
+{
+	struct change *at;
+	uint32_t missing = 0;
+	for (;; missing++) {
+		key = key_parent(key);
+		int err = plan_at(p, key, &at);
+		if (err < 0)
+			return err;
+		if (at->live)
+			break;
+		if (plan_reserved(p, c, key))
+			return -ENOTDIR;
+	}
+	*out = missing;
+	return change_is_dir(at) ? 0 : -ENOTDIR;
+}
+
+int plan_make_parent(struct plan *p, const struct command *c, struct span key, struct change **out)
+{
+	uint32_t missing;
+	int err = missing_above(p, c, key, &missing);
+	if (err < 0)
+		return err;
+	for (; missing > 0; missing--) {
+		struct span dir = key;
+		for (uint32_t i = 0; i < missing; i++)
+			dir = key_parent(dir);
+		struct change *at;
+		struct change *parent;
+		if ((err = plan_at(p, dir, &at)) < 0 ||
+		    (err = plan_at(p, key_parent(dir), &parent)) < 0)
+			return err;
+		if (at->action != CHANGE_NONE)
+			return -EINVAL;
+		plan_create(p, c, parent, at, S_IFDIR | 0777, PLAN_UMASK);
+	}
+	return plan_at(p, key_parent(key), out);
+}
+
+void plan_touch(struct change *dir, int32_t links)
+{
+	assert(dir->live && change_is_dir(dir));
+	if (dir->action == CHANGE_NONE)
+		dir->action = CHANGE_TOUCH;
+	dir->links += links;
+}
+
+void plan_set_xattrs(struct change *at, struct writer *xattrs)
+{
+	writer_free(&at->xattrs);
+	at->xattrs = *xattrs;
+	at->record.xattrs = (struct span){xattrs->data, xattrs->size};
+	*xattrs = (struct writer){0};
+}
+
+/* Every change advances the ctime, even if the machines' clocks differ slightly, so programs can
+ * detect changes by it. A ctime over a second in the future came from a wrong clock, and is
+ * reset. */
+int64_t plan_ctime(const struct plan *p, int64_t ctime_ns)
+{
+	if (p->changed_ns > ctime_ns || ctime_ns - p->clock_ns > CLOCKS_DIFFER_NS)
+		return p->changed_ns;
+	return p->clock_ns > ctime_ns ? p->clock_ns : ctime_ns + 1;
+}
+
+void plan_create(struct plan *p, const struct command *c, struct change *parent, struct change *at,
+		 uint32_t mode, uint32_t umask)
+{
+	assert(!at->live && at->action == CHANGE_NONE);
+	struct writer xattrs = {0};
+	acl_inherit(parent->record.xattrs, umask, &mode, &xattrs);
+	plan_set_xattrs(at, &xattrs);
+	struct record *r = &at->record;
+	bool inherits = parent->record.mode & S_ISGID;
+	bool dir = S_ISDIR(mode);
+	r->mode = inherits && dir ? mode | S_ISGID : mode;
+	r->uid = c->uid;
+	r->gid = inherits ? parent->record.gid : c->gid;
+	r->nlink = dir ? 2 : 1;
+	r->atime_ns = r->mtime_ns = r->ctime_ns = p->changed_ns;
+	r->rewritten = S_ISREG(mode) ? mvcc_revision(p->m) + 1 : 0;
+	at->live = at->created = true;
+	plan_unreserve(p, at->key);
+	plan_put(p, at);
+	plan_touch(parent, dir);
+}
+
+void plan_put(struct plan *p, struct change *at)
+{
+	if (at->action == CHANGE_PUT)
+		return;
+	plan_note_link(p, &at->record, at);
+	at->action = CHANGE_PUT;
+	*(p->last_put ? &p->last_put->next_put : &p->first_put) = at;
+	p->last_put = at;
+}
+
+void plan_delete(struct plan *p, struct change *parent, struct change *at)
+{
+	assert(at->live && at->action == CHANGE_NONE);
+	plan_note_link(p, &at->record, NULL);
+	at->live = false;
+	at->action = CHANGE_DELETE;
+	plan_touch(parent, -(int32_t)change_is_dir(at));
+}
+
+void plan_update(struct plan *p, struct change *at)
+{
+	plan_put(p, at);
+	if (!at->created)
+		at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
+}
+
+void plan_each_change(struct plan *p, void (*fn)(struct plan *p, const struct change *at))
+{
+	for (size_t i = 0; i < p->count; i++)
+		fn(p, plan_change(p, i));
+}
+
+bool plan_is_empty(const struct plan *p)
+{
+	for (size_t i = 0; i < p->count; i++)
+		if (plan_change(p, i)->action != CHANGE_NONE)
+			return false;
+	return p->to_delete.size == 0 && p->moves.size == 0;
+}
+
+/* Only the main revision is set here. mvcc_put fills in the sub-revision. */
+void plan_commit_record(struct plan *p, struct record *r, bool created, bool attributes)
+{
+	r->modified = (struct rev){.main = mvcc_next_revision(p->m)};
+	if (created)
+		r->created = r->modified;
+	r->version = created ? 1 : r->version + 1;
+	r->flags = attributes ? RECORD_ATTRIBUTES : 0;
+	mvcc_put(p->m, r);
+}
+
+static void commit_touch(struct plan *p, struct change *at)
+{
+	struct record *r = &at->record;
+	r->key = at->key;
+	r->nlink += (uint32_t)at->links;
+	r->mtime_ns = r->ctime_ns = plan_ctime(p, r->ctime_ns);
+	r->flags = RECORD_TOUCH;
+	if (!at->counted)
+		r->implicit_entries = 0;
+	mvcc_put(p->m, r);
+}
+
+static void commit_put(struct plan *p, struct change *at)
+{
+	struct record *r = &at->record;
+	r->key = at->key;
+	r->nlink += (uint32_t)at->links;
+	if (r->ino == 0)
+		r->ino = mvcc_next_ino(p->m);
+	if (!at->counted)
+		r->implicit_entries = 0;
+	if (at->created || at->replaced)
+		r->lease =
+			at->lease != 0 && leases_scope(p->leases, at->lease) != 0 ? at->lease : 0;
+	content_commit(p, at);
+	plan_commit_record(p, r, at->created, at->attributes);
+}
+
+static bool lives_at(struct plan *p, struct span key, uint64_t revision)
+{
+	struct record r = {0};
+	bool live = mvcc_get(p->m, key, revision, &r) == 0;
+	record_done(&r);
+	return live;
+}
+
+/* Moves the keys below renamed directories. Their records are read a second time, so that a
+ * whole subtree need not stay in memory. If the disk fails now, the command is half stored, and
+ * only a restart from the last commit is safe. */
+static void commit_moves(struct plan *p)
+{
+	uint64_t before = mvcc_revision(p->m);
+	struct reader moves = reader_over(p->moves.data, p->moves.size);
+	while (reader_left(&moves) > 0) {
+		struct record r = {0};
+		struct span from = reader_bytes(&moves, MVCC_KEY_MAX);
+		struct span to = reader_bytes(&moves, MVCC_KEY_MAX);
+		if (mvcc_get(p->m, from, before, &r) < 0)
+			abort();
+		if (!p->swap || !lives_at(p, to, before))
+			mvcc_tombstone(p->m, from);
+		r.key = to;
+		r.lease = r.implicit_entries = 0;
+		plan_commit_record(p, &r, true, false);
+		record_done(&r);
+	}
+}
+
+static void commit_all(struct plan *p, enum change_action action,
+		       void (*commit)(struct plan *p, struct change *at))
+{
+	for (size_t i = 0; i < p->count; i++)
+		if (plan_change(p, i)->action == action)
+			commit(p, plan_change(p, i));
+}
+
+static void commit_delete(struct plan *p, struct change *at)
+{
+	mvcc_tombstone(p->m, at->key);
+}
+
+/* Attaches and detaches the changed keys in the lease table, and then applies any lease command.
+ * Revoking a lease detaches all its keys at once, so they are skipped here. */
+static void commit_leases(struct plan *p)
+{
+	bool revokes = p->lease && p->lease->type == COMMAND_LEASE_REVOKE;
+	for (size_t i = 0; i < p->count && !revokes; i++)
+		plan_commit_lease(p, plan_change(p, i));
+	plan_commit_leases(p);
+}
+
+void plan_commit(struct plan *p)
+{
+	struct reader to_delete = reader_over(p->to_delete.data, p->to_delete.size);
+	while (reader_left(&to_delete) > 0)
+		mvcc_tombstone(p->m, reader_bytes(&to_delete, MVCC_KEY_MAX));
+	commit_all(p, CHANGE_DELETE, commit_delete);
+	for (struct change *at = p->first_put; at; at = at->next_put)
+		commit_put(p, at);
+	plan_commit_links(p);
+	commit_moves(p);
+	commit_all(p, CHANGE_TOUCH, commit_touch);
+	plan_commit_reserved(p);
+	commit_leases(p);
+	plan_commit_locks(p);
+	plan_commit_draft(p);
+	plan_commit_label(p);
+	if (p->compact_rev > 0)
+		mvcc_compact(p->m, p->compact_rev);
+}

@@ -1,0 +1,41 @@
+/* put.c: plans commands that replace the whole content of a key, such as `tallyctl put`. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/apply/content.h"
+
+#include <errno.h>
+
+int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
+	      uint64_t lease)
+{
+	struct change *at;
+	struct change *parent;
+	bool changed;
+	int err = plan_check_lease(p, lease);
+	if (err < 0 || (err = plan_at(p, key, &at)) < 0)
+		return err;
+	bool first = at->action == CHANGE_NONE;
+	if (!at->live) {
+		if ((err = plan_make_parent(p, c, key, &parent)) < 0)
+			return err;
+		plan_create(p, c, parent, at, S_IFREG | 0666, PLAN_UMASK);
+	}
+	const struct command_range range = {.offset = 0, .data = value};
+	const struct edit e = {.truncate_to = 0, .ranges = &range, .count = 1};
+	if ((err = regular_only(&at->record)) < 0 || (err = content_edit(p, at, &e, &changed)) < 0)
+		return err;
+	plan_update(p, at);
+	at->whole = value;
+	at->replaced = true;
+	at->lease = lease;
+	content_changed(c, &at->record);
+	p->target = at;
+	p->done += first;
+	return 0;
+}
+
+int apply_put(struct plan *p, const struct command *c)
+{
+	struct span value = c->value;
+	int err = c->write_flags & WRITE_STAGED ? staged_join(p, c, &value) : 0;
+	return err < 0 ? err : put_whole(p, c, c->key, value, c->lease);
+}

@@ -1,0 +1,183 @@
+/* reserve.c: reserves names for open(2) with O_CREAT|O_EXCL. The reservation decides at open
+ * which caller wins, although the file is created only at close. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/state/user_share.h"
+
+#include <errno.h>
+
+/* Expired reservations are swept out when the number of reservations is a multiple of this
+ * value. */
+#define SWEEP_EVERY 64u
+
+/* A name that open(O_EXCL) reserves counts once towards RESERVATIONS_MAX, plus once for each
+ * WEIGHT_BYTES of its path. So all reservations together take at most 2 MiB. */
+#define WEIGHT_BYTES 256u
+
+/* Returns how many times a reserved name of this length counts towards RESERVATIONS_MAX. For
+ * commands older than format 4, each name counts once. */
+static uint32_t reserve_weight(const struct plan *p, size_t key_size)
+{
+	return p->budget ? 1 + (uint32_t)key_size / WEIGHT_BYTES : 1;
+}
+
+static int64_t reservation_time(const struct plan *p, bool delegation)
+{
+	return delegation ? p->delegation_ns : p->time_ns;
+}
+
+bool plan_reservation_is_live(const struct plan *p, const struct reservation *r)
+{
+	return reservation_is_live(r, p->dedup, reservation_time(p, r->delegation));
+}
+
+static bool slot_is_live(const struct plan *p, uint32_t slot)
+{
+	return plan_reservation_is_live(p, &p->reservations->slots[slot]);
+}
+
+bool plan_reserved(struct plan *p, const struct command *c, struct span key)
+{
+	const struct reservations *all = p->reservations;
+	uint32_t slot = reservations_find(all, key, 0);
+	for (; slot < RESERVATIONS_MAX; slot = reservations_find(all, key, slot + 1))
+		if (slot_is_live(p, slot) && !reservation_is_own(&all->slots[slot], c))
+			return true;
+	return false;
+}
+
+bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid)
+{
+	const struct reservations *all = p->reservations;
+	for (uint32_t slot = 0; slot < all->end; slot++) {
+		const struct reservation *r = &all->slots[slot];
+		if (!r->key.data || r->delegation || r->uid == uid ||
+		    !(below ? key_is_below(r->key, key) : span_equal(r->key, key)))
+			continue;
+		if (slot_is_live(p, slot))
+			return true;
+	}
+	return false;
+}
+
+void plan_unreserve(struct plan *p, struct span key)
+{
+	uint32_t slot = reservations_find(p->reservations, key, 0);
+	for (; slot < RESERVATIONS_MAX; slot = reservations_find(p->reservations, key, slot + 1))
+		writer_u32(&p->unreserved, slot);
+}
+
+bool plan_unreserve_own(struct plan *p, const struct command *c)
+{
+	const struct reservations *all = p->reservations;
+	for (uint32_t slot = 0; c->reservation != 0 && slot < all->end; slot++)
+		if (all->slots[slot].key.data && reservation_is_own(&all->slots[slot], c)) {
+			writer_u32(&p->unreserved, slot);
+			return true;
+		}
+	return false;
+}
+
+/* Plans to move a name that open(O_EXCL) has reserved, because its directory `from` is renamed to
+ * `to`. The reservation ends instead if the new path is too long, or would count for more in the
+ * table. */
+static void move_reservation(struct plan *p, uint32_t slot, struct span from, struct span to)
+{
+	struct span key = p->reservations->slots[slot].key;
+	size_t rest = key.size - from.size;
+	if (to.size + rest > MVCC_KEY_MAX ||
+	    reserve_weight(p, to.size + rest) > reserve_weight(p, key.size)) {
+		writer_u32(&p->unreserved, slot);
+		return;
+	}
+	writer_u32(&p->reserved_moves, slot);
+	writer_u32(&p->reserved_moves, (uint32_t)(to.size + rest));
+	writer_raw(&p->reserved_moves, to.data, to.size);
+	writer_raw(&p->reserved_moves, (const char *)key.data + from.size, rest);
+}
+
+void plan_move_reserved(struct plan *p, struct span from, struct span to)
+{
+	const struct reservations *all = p->reservations;
+	for (uint32_t slot = 0; slot < all->end; slot++) {
+		struct span key = all->slots[slot].key;
+		if (!key.data)
+			continue;
+		if (key_is_below(key, from))
+			move_reservation(p, slot, from, to);
+		else if (key_is_below(key, to) && p->swap)
+			move_reservation(p, slot, to, from);
+		/* The reserved name lies in a directory that this rename replaces, or that was
+		 * removed earlier. So the reservation ends. */
+		else if (key_is_below(key, to))
+			writer_u32(&p->unreserved, slot);
+	}
+}
+
+void plan_commit_reserved(struct plan *p)
+{
+	struct reader ended = reader_over(p->unreserved.data, p->unreserved.size);
+	while (reader_left(&ended) > 0)
+		reservations_drop(p->reservations, p->m, reader_u32(&ended));
+	struct reader moves = reader_over(p->reserved_moves.data, p->reserved_moves.size);
+	while (reader_left(&moves) > 0) {
+		uint32_t slot = reader_u32(&moves);
+		reservations_move(p->reservations, p->m, slot, reader_bytes(&moves, MVCC_KEY_MAX));
+	}
+	if (p->reserve)
+		reservations_add(p->reservations, p->m, p->reserve,
+				 reservation_time(p, p->reserve->type == COMMAND_DELEGATE));
+}
+
+/* Plans to drop all expired reservations of file names. Returns true if the user may then add a
+ * reservation that counts `more` times towards the table's limit. */
+static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
+{
+	const struct reservations *all = p->reservations;
+	uint32_t left = 0, own = 0;
+	for (uint32_t slot = 0; slot < all->end; slot++) {
+		if (!all->slots[slot].key.data)
+			continue;
+		if (slot_is_live(p, slot)) {
+			uint32_t counts = reserve_weight(p, all->slots[slot].key.size);
+			left += counts;
+			own += all->slots[slot].uid == uid ? counts : 0;
+		} else {
+			writer_u32(&p->unreserved, slot);
+		}
+	}
+	return user_share_allows(uid, own, left, RESERVATIONS_MAX, more);
+}
+
+int plan_add_reservation(struct plan *p, const struct command *c)
+{
+	uint32_t count = p->reservations->count;
+	uint32_t most = count * reserve_weight(p, MVCC_KEY_MAX),
+		 more = reserve_weight(p, c->key.size);
+	/* Check the user's share of name reservations for the worst case, in which all existing
+	 * ones are this user's and have the longest paths. If even that fits, the table need not be
+	 * scanned. */
+	bool roomy = user_share_allows(c->uid, most, most, RESERVATIONS_MAX, more);
+	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) &&
+	    !sweep_reservations(p, c->uid, more))
+		return -EBUSY;
+	p->reserve = c;
+	return 0;
+}
+
+static int plan_reservation(struct plan *p, const struct command *c)
+{
+	struct change *at;
+	struct change *parent;
+	int err = name_free(p, c, &parent, &at);
+	if (err < 0)
+		return err;
+	plan_unreserve(p, c->key);
+	return plan_add_reservation(p, c);
+}
+
+int apply_reserve(struct plan *p, const struct command *c)
+{
+	if (c->key.size > 0)
+		return plan_reservation(p, c);
+	return plan_unreserve_own(p, c) ? 0 : -ENOENT;
+}

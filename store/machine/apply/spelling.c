@@ -1,0 +1,73 @@
+/* spelling.c: keeps one key of etcd's API from getting two paths (store/machine/kv/README.md).
+ *
+ * The rule holds in the whole store, because any directory can become a node's etcd_root=. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/kv/key.h"
+
+#include <errno.h>
+
+/* Returns true if a new file of this path is on its way: another user has reserved the path with
+ * O_EXCL, or a held save creates the file. */
+static bool spelling_is_claimed(struct plan *p, struct span key, uint32_t uid)
+{
+	struct hold_target target = {0};
+	if (p->holds->count > 0)
+		hold_target_find(p->m, key, &target);
+	for (uint32_t i = 0; i < p->holds->count; i++)
+		if (target.ino == 0 && hold_affects(p->holds->entries[i], &target))
+			return true;
+	return plan_reserved_by_other_user(p, key, false, uid);
+}
+
+/* A key of etcd's API can be stored under a plain or an escaped file name. Returns -EEXIST if the
+ * alternative to `path` exists with this file type after the command. For users other than root, a
+ * file that is on its way counts too, because its save would fail otherwise. */
+static int spelling_check_path(struct plan *p, const struct command *c, struct span path,
+			       uint32_t type, struct writer *other)
+{
+	uint64_t ino;
+	struct rev stored;
+	struct change *at;
+	writer_clear(other);
+	if ((type != S_IFREG && type != S_IFDIR) ||
+	    !kv_other_spelling(path, type == S_IFDIR, other))
+		return 0;
+	const struct span key = {other->data, other->size};
+	uint32_t uid = c->rights.caller.uid;
+	if (uid != 0 && type == S_IFREG && spelling_is_claimed(p, key, uid))
+		return -EEXIST;
+	if (!plan_find(p, key) &&
+	    (mvcc_locate(p->m, key, &ino, &stored) < 0 || plan_deletes_key(p, key)))
+		return 0;
+	int err = plan_at_copy(p, key, &at);
+	return err < 0 ? err : at->live && (at->record.mode & S_IFMT) == type ? -EEXIST : 0;
+}
+
+static bool spelling_continues(struct span path)
+{
+	size_t begin = key_parent(path).size;
+	begin += begin > 0;
+	return kv_name_continues((struct span){(const char *)path.data + begin, path.size - begin});
+}
+
+int spelling_check(struct plan *p, const struct command *c)
+{
+	struct writer other = {0};
+	int err = 0;
+	/* A transaction of etcd's API needs no check for duplicate keys, because it has chosen its
+	 * file names itself. A LEASE_REVOKE may roll back an unconfirmed publish, which must not
+	 * fail because of a name. */
+	if (!c->checked || c->type == COMMAND_KV || c->type == COMMAND_LEASE_REVOKE)
+		return 0;
+	/* A long escaped key is split over nested directories. Renaming one of them is refused,
+	 * because it would change how all paths below it decode into keys. */
+	if (p->moves.size > 0 && (spelling_continues(c->key) || spelling_continues(c->key2)))
+		return -EINVAL;
+	if (p->reserve && c->type == COMMAND_RESERVE)
+		err = spelling_check_path(p, c, c->key, S_IFREG, &other);
+	for (const struct change *at = p->first_put; at && err == 0; at = at->next_put)
+		if (at->created)
+			err = spelling_check_path(p, c, at->key, at->record.mode & S_IFMT, &other);
+	writer_free(&other);
+	return err;
+}

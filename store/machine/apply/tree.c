@@ -1,0 +1,204 @@
+/* tree.c: adds the differences that swap_judge found between a draft and the present tree to the
+ * plan. Each directory is planned before its children. */
+#include "store/machine/apply/tree.h"
+
+#include "store/machine/apply/content.h"
+#include "store/machine/command/acl.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* Plans new times and a new link count for the directory in which a key is added or deleted. Does
+ * nothing if that directory is itself deleted, or replaced by a file. */
+static int swap_touch_parent(struct plan *p, struct span key, int32_t links)
+{
+	struct change *parent;
+	int err = plan_at(p, key_parent(key), &parent);
+	if (err == 0 && parent->live && change_is_dir(parent))
+		plan_touch(parent, links);
+	return err;
+}
+
+/* Creates the missing parent directories of the tree that is being published or rolled back. A
+ * rollback gives them their old owner and permissions, so that they protect the tree as before. */
+static int swap_make_parents(struct swap *s, const struct command *c)
+{
+	struct change *at;
+	int err = plan_make_parent(s->p, c, s->draft->path, &at);
+	while (err == 0 && s->draft->restores && at->created) {
+		struct record then = {0};
+		struct writer xattrs = {0};
+		if ((err = plan_checked(s->p,
+					mvcc_get(s->p->m, at->key, s->draft->revision, &then))) < 0)
+			break;
+		at->record.mode = then.mode;
+		at->record.uid = then.uid;
+		at->record.gid = then.gid;
+		writer_raw(&xattrs, then.xattrs.data, then.xattrs.size);
+		plan_set_xattrs(at, &xattrs);
+		record_done(&then);
+		err = plan_at(s->p, key_parent(at->key), &at);
+	}
+	return err;
+}
+
+/* Computes the extended attributes of a published file. An existing key keeps its attributes,
+ * and a new key inherits the default ACL of its directory. */
+static int swap_published_xattrs(struct swap *s, const struct change *at, const struct record *want,
+				 struct writer *out)
+{
+	struct plan *p = s->p;
+	uint32_t mode = want->mode;
+	struct writer inherited = {0};
+	struct span xattrs = at->record.xattrs;
+	if (!at->live || !swap_keeps_xattrs(s, &at->record, want)) {
+		struct change *parent;
+		int err = plan_at(p, key_parent(at->key), &parent);
+		if (err < 0)
+			return err;
+		acl_inherit(parent->record.xattrs, 0, &(uint32_t){mode}, &inherited);
+		xattrs = (struct span){inherited.data, inherited.size};
+	}
+	if (!acl_chmod(xattrs, mode, out))
+		writer_raw(out, xattrs.data, xattrs.size);
+	writer_free(&inherited);
+	return 0;
+}
+
+/* Plans to overwrite a large file in place with its content from the new tree, so that the file
+ * keeps its inode. */
+static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const struct record *want)
+{
+	struct record source = *want;
+	bool changed;
+	if (w->entry.source == TREE_BLOCKS) {
+		source.key = w->entry.key;
+		source.ino = s->draft->first_ino + w->first;
+		source.stored.main = mvcc_revision(s->p->m);
+	}
+	w->content = malloc(want->size + 1);
+	if (!w->content)
+		abort();
+	const struct command_range range = {.data = {w->content, want->size}};
+	int err = plan_checked(s->p, (int)mvcc_read(s->p->m, &source, 0, w->content, want->size));
+	const struct edit whole = {.truncate_to = 0, .ranges = &range, .count = 1};
+	return err < 0 ? err : content_edit(s->p, at, &whole, &changed);
+}
+
+/* Builds the record of a file in the tree that is being published or restored. It runs once for
+ * each file, and further hard links copy the result. */
+static int swap_first_record(struct swap *s, struct wanted *w, struct change *at, struct record *r)
+{
+	const struct record *now = &at->record;
+	int err = swap_record(s, w, r);
+	if (err == 0 && w->fate == FATE_EDIT && content_blocks(now) + content_blocks(r) > 0)
+		err = swap_edit(s, w, at, r);
+	if (err < 0)
+		return err;
+	if (!s->draft->restores) {
+		err = swap_published_xattrs(s, at, r, &at->xattrs);
+		r->xattrs = (struct span){at->xattrs.data, at->xattrs.size};
+	}
+	r->ino = w->fate == FATE_NEW ? s->draft->first_ino + w->first : now->ino;
+	r->nlink = w->fate != FATE_NEW ? now->nlink : S_ISDIR(r->mode) ? 2 : w->names;
+	r->ctime_ns = plan_ctime(s->p, now->ctime_ns);
+	r->rewritten = w->fate == FATE_ATTRIBUTES ? now->rewritten : mvcc_revision(s->p->m) + 1;
+	/* If only attributes change, a file keeps its mtime. A directory gets a new one, because
+	 * its children may change in the same revision. */
+	if (w->fate == FATE_ATTRIBUTES)
+		r->mtime_ns = S_ISDIR(r->mode) ? r->ctime_ns : now->mtime_ns;
+	return err;
+}
+
+static int swap_put(struct swap *s, struct wanted *w)
+{
+	struct plan *p = s->p;
+	const struct wanted *first = &s->wanted[w->first];
+	struct record r = {0};
+	struct change *at;
+	int err = plan_at(p, w->entry.key, &at);
+	if (err < 0)
+		return err;
+	if (w == first) {
+		err = swap_first_record(s, w, at, &r);
+	} else {
+		r = plan_find(p, first->entry.key)->record;
+		/* A further hard link gets a shallow copy of the first link's record. The first
+		 * link still owns the memory, and the reference that protects the file version from
+		 * compaction. */
+		r.memory = NULL;
+		r.hold = NULL;
+	}
+	if (err == 0 && first->fate == FATE_NEW) {
+		plan_note_link(p, &at->record, NULL);
+		plan_unreserve(p, at->key);
+		err = swap_touch_parent(p, at->key, S_ISDIR(r.mode) - change_is_dir(at));
+	}
+	s->outcome.changed += at->live;
+	s->outcome.added += !at->live;
+	r.created = at->record.created;
+	r.version = at->record.version;
+	r.lease = at->record.lease;
+	/* Replacing a tree stores each hard link of a file explicitly, so plan_links must not store
+	 * the links again. Clear the old record first, so that plan_put sees no link count and does
+	 * not pass the file to plan_links. */
+	record_done(&at->record);
+	plan_put(p, at);
+	at->record = r;
+	at->live = true;
+	at->created = first->fate == FATE_NEW;
+	at->replaced = first->fate == FATE_EDIT;
+	at->attributes = first->fate == FATE_ATTRIBUTES;
+	return err;
+}
+
+/* Keeps `tallyctl publish` and `rollback` from deleting a key that is attached to a lease, although
+ * the new tree lacks the key. Its parent directories stay too. The key is not protected if the new
+ * tree replaces one of them with a file. */
+static int swap_spare(struct swap *s, struct span key)
+{
+	const struct wanted *above = NULL;
+	struct span top = key;
+	if (!leases_has_key(s->p->leases, key))
+		return 0;
+	while (top.size > 0 && !above)
+		above = swap_find(s, top = key_parent(top));
+	if (above && !S_ISDIR(above->entry.mode))
+		return 0;
+	for (struct change *at; key.size > top.size; key = key_parent(key)) {
+		int err = plan_at(s->p, key, &at);
+		if (err < 0)
+			return err;
+		at->spared = true;
+	}
+	return 0;
+}
+
+static int swap_delete(struct swap *s, struct span key)
+{
+	struct change *at;
+	int err = plan_at(s->p, key, &at);
+	if (err < 0 || at->spared)
+		return err;
+	int32_t links = change_is_dir(at) ? -1 : 0;
+	plan_note_link(s->p, &at->record, NULL);
+	record_done(&at->record);
+	at->live = false;
+	at->action = CHANGE_DELETE;
+	s->outcome.deleted++;
+	return swap_touch_parent(s->p, key, links);
+}
+
+int swap_plan(struct swap *s, const struct command *c)
+{
+	struct reader unwanted = reader_over(s->unwanted.data, s->unwanted.size);
+	int err = s->present == 0 && s->count > 0 ? swap_make_parents(s, c) : 0;
+	for (uint32_t i = 0; i < s->count && err == 0; i++)
+		if (s->wanted[s->wanted[i].first].fate != FATE_KEEP)
+			err = swap_put(s, &s->wanted[i]);
+	for (struct reader r = unwanted; reader_left(&r) > 0 && err == 0;)
+		err = swap_spare(s, reader_bytes(&r, MVCC_KEY_MAX));
+	while (reader_left(&unwanted) > 0 && err == 0)
+		err = swap_delete(s, reader_bytes(&unwanted, MVCC_KEY_MAX));
+	return err;
+}

@@ -1,0 +1,111 @@
+/* tree.h: plans the commit of a draft, which replaces a whole tree. Private to
+ * store/machine/apply/.
+ *
+ * swap_read loads the wanted tree, and swap_judge compares it with the present tree. swap_plan
+ * then adds the differences to the plan. Each function returns 0 or an error of DRAFT_COMMIT. */
+#ifndef TALLY_STORE_MACHINE_APPLY_TREE_H
+#define TALLY_STORE_MACHINE_APPLY_TREE_H
+
+#include "store/machine/apply/plan.h"
+#include "store/machine/state/draft.h"
+
+/* What happens to one key when `tallyctl publish` or `rollback` replaces a directory tree. */
+enum fate {
+	/* The key is left alone, because it is the same in the old and the new tree. */
+	FATE_KEEP,
+	FATE_ATTRIBUTES, /* The file keeps its inode, and gets new attributes. */
+	FATE_EDIT,       /* The file keeps its inode, and gets new content. */
+	FATE_NEW         /* The key gets a new inode. */
+};
+
+/* One key of the tree that a draft describes. */
+struct wanted {
+	struct tree_entry entry;
+	uint64_t revision; /* The revision that a TREE_PAST entry refers to. */
+	/* The index of the tree entry that holds this file's first hard link, which may be this
+	 * entry itself. The fields below are valid only in that first entry. */
+	uint32_t first;
+	uint32_t names;
+	/* For a directory that `tallyctl publish` uploads: the most bytes of ACLs (extended
+	 * attributes) that a new file or directory in it inherits. */
+	uint32_t inherited_bytes;
+	bool public;  /* True for a directory if all users can search it and all its ancestors. */
+	uint8_t fate; /* enum fate */
+	/* The buffer for the new content of a large file that keeps its inode (FATE_EDIT). */
+	void *content;
+};
+
+/* The state of replacing one directory tree, for `tallyctl publish` or `rollback`. The caller sets
+ * the first three fields, and zeroes the rest. The plan borrows memory from this struct. */
+struct swap {
+	struct plan *p;
+	const struct draft *draft;
+	/* True if the command has format 4 or later (command.checked). Otherwise the tree is
+	 * replaced by the earlier rules, so that all members get the same result from an old
+	 * log. */
+	bool checked;
+	struct writer entries;
+	struct wanted *wanted;
+	uint32_t count;
+	/* The keys to delete, because the current tree has them and the new tree does not. Each has
+	 * a length prefix. */
+	struct writer unwanted;
+	/* The number of keys in the directory tree before it is replaced. */
+	uint32_t present;
+	int64_t growth; /* The change in the size of the live data, in bytes. */
+	/* The bytes of records that replacing the tree will store. DRAFT_RECORDS_BYTES_MAX limits
+	 * them. */
+	uint64_t records_bytes;
+	/* True if replacing the tree adds or changes any key, and false if it only deletes keys. */
+	bool puts;
+	/* The bytes of records that would have to be stored to bring the replaced tree back. */
+	uint64_t undo_records_bytes;
+	uint64_t undo_blocks_bytes;
+	uint64_t compared_bytes;
+	uint64_t copied_bytes;
+	uint64_t edited_bytes;
+	/* The file blocks that this command copies from an old revision, for the files that get a
+	 * new inode in the new tree. */
+	struct writer blocks;
+	struct draft_outcome outcome;
+};
+
+/* Returns the id under which the list of a draft's files is stored, using the same chunk storage as
+ * large writes. The id's boot epoch is 0, which no node has, so it can't collide with the id of a
+ * write. */
+static inline struct stage_id draft_stage(const struct draft *d)
+{
+	return (struct stage_id){.origin = d->lease};
+}
+
+int swap_read(struct swap *s);
+/* Loads the list of paths that `tallyctl undo` restores, as swap_read loads a whole tree. It also
+ * checks that no path has changed meanwhile, or lies in a published tree that awaits its
+ * confirmation. */
+int swap_read_names(struct swap *s, const struct drafts *drafts);
+/* Groups the entries that are hard links to one file. */
+int swap_join_names(struct swap *s);
+/* Counts an existing key of the tree that is being replaced, and marks it for deletion if the new
+ * tree lacks that key. */
+int swap_judge_present(void *swap, const struct record *r);
+/* Returns the draft's entry for a key, or NULL if the draft does not contain the key. */
+const struct wanted *swap_find(const struct swap *s, struct span key);
+/* Builds the record that a file should have in the new tree. `w` is the file's first hard link.
+ * Inode number, blocks and extended attributes are filled in only if the file comes from an old
+ * revision (TREE_PAST). */
+int swap_record(struct swap *s, const struct wanted *w, struct record *out);
+/* Returns true if a file that `tallyctl publish` replaces keeps the extended attributes of its
+ * current record `now`. A user's file or directory does not pass its ACLs on to another owner.
+ * The root directory does, because it has no parent to inherit from. */
+bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want);
+int swap_judge(struct swap *s);
+/* Finishes computing the space that would be needed to bring the replaced tree back
+ * (undo_records_bytes and undo_blocks_bytes). Call it after swap_judge. */
+int swap_judge_undo(struct swap *s);
+/* Adds all changes that turn the current tree into the new tree to the plan. All file content from
+ * old revisions must have been copied by then (outcome.left_bytes is 0). After -ENOTDIR, the plan
+ * is still empty. */
+int swap_plan(struct swap *s, const struct command *c);
+void swap_done(struct swap *s);
+
+#endif

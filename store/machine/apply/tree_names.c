@@ -1,0 +1,142 @@
+/* tree_names.c: loads a draft that restores single names, as `tallyctl undo` sends it. The names
+ * come from a client, so this file checks that the result is a valid tree. */
+#include "store/machine/apply/tree.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The encoded size of a name with an empty key. */
+#define NAME_BYTES_MIN 20u
+
+struct names {
+	struct draft_name *all;
+	uint32_t count;
+};
+
+static int names_add_chunk(void *ctx, struct span data)
+{
+	writer_raw(ctx, data.data, data.size);
+	return 0;
+}
+
+static int names_by_key(const void *key, const void *name)
+{
+	return span_compare(*(const struct span *)key, ((const struct draft_name *)name)->key);
+}
+
+static bool names_have(const struct names *n, struct span key)
+{
+	return bsearch(&key, n->all, n->count, sizeof(*n->all), names_by_key);
+}
+
+static int names_decode(struct swap *s, struct names *n)
+{
+	struct reader r = reader_over(s->entries.data, s->entries.size);
+	for (; n->count < s->draft->count; n->count++) {
+		struct draft_name *name = &n->all[n->count];
+		draft_name_decode(&r, name);
+		if (r.failed || name->revision < s->draft->revision ||
+		    name->revision > mvcc_revision(s->p->m))
+			return -EINVAL;
+		if (n->count == 0 ? name->key.size > 0
+				  : span_compare(name[-1].key, name->key) >= 0 ||
+					    !names_have(n, key_parent(name->key)))
+			return -EINVAL;
+	}
+	return reader_done(&r) ? 0 : -EINVAL;
+}
+
+/* Reads a record. A missing key leaves *out zeroed, and is no error. */
+static int names_get(struct swap *s, struct span key, uint64_t revision, struct record *out)
+{
+	int err = plan_checked(s->p, mvcc_get(s->p->m, key, revision, out));
+	return err == -ENOENT ? 0 : err;
+}
+
+static int names_want(struct swap *s, const struct draft_name *name, const struct record *then)
+{
+	const struct wanted *parent = swap_find(s, key_parent(name->key));
+	struct wanted *w = &s->wanted[s->count];
+	if (name->key.size > 0 && !(parent && S_ISDIR(parent->entry.mode)))
+		return -ENOTDIR;
+	*w = (struct wanted){.entry = tree_entry_of(then),
+			     .revision = name->revision,
+			     .first = s->count++,
+			     .names = 1};
+	w->entry.key = name->key;
+	return 0;
+}
+
+struct children {
+	const struct names *names;
+	bool unlisted;
+};
+
+static int names_check_child(void *ctx, const struct record *r)
+{
+	struct children *c = ctx;
+	return c->unlisted = !names_have(c->names, r->key);
+}
+
+/* Before an undo removes a directory, checks that the undo also lists everything below it. */
+static int names_check_children(struct swap *s, const struct names *n, struct span dir)
+{
+	struct children c = {.names = n};
+	int err = plan_checked(s->p,
+			       tree_each(s->p->m, dir, (struct span){0}, 0, names_check_child, &c));
+	return err == 0 && c.unlisted ? -ENOTEMPTY : err;
+}
+
+static bool names_are_unconfirmed(const struct drafts *drafts, struct span key)
+{
+	for (const struct draft *d = drafts->all; d < drafts->all + drafts->count; d++)
+		if (d->undo_ns != 0 && tree_has(d->path, key))
+			return true;
+	return false;
+}
+
+static int names_add(struct swap *s, const struct names *n, const struct draft_name *name,
+		     const struct drafts *drafts)
+{
+	struct record now = {0}, then = {0};
+	int err = names_get(s, name->key, 0, &now);
+	if (err == 0)
+		err = names_get(s, name->key, name->revision, &then);
+	if (err == 0 && now.modified.main != name->expected)
+		err = -ESTALE;
+	if (err == 0 && now.modified.main != then.modified.main &&
+	    names_are_unconfirmed(drafts, name->key))
+		err = -EALREADY;
+	if (err == 0 && then.mode != 0)
+		err = names_want(s, name, &then);
+	/* If the undo also removes this directory's parent, the check of the parent has already
+	 * covered this directory's children. */
+	const struct wanted *parent = swap_find(s, key_parent(name->key));
+	if (err == 0 && S_ISDIR(now.mode) && !S_ISDIR(then.mode) && parent &&
+	    S_ISDIR(parent->entry.mode))
+		err = names_check_children(s, n, name->key);
+	if (err == 0 && now.mode != 0)
+		swap_judge_present(s, &now);
+	record_done(&now);
+	record_done(&then);
+	return err;
+}
+
+int swap_read_names(struct swap *s, const struct drafts *drafts)
+{
+	const struct draft *d = s->draft;
+	const struct stage_id stage = draft_stage(d);
+	int err = mvcc_stage_read(s->p->m, &stage, names_add_chunk, &s->entries);
+	if (plan_checked(s->p, err) < 0 || d->count > s->entries.size / NAME_BYTES_MIN)
+		return -EINVAL;
+	struct names n = {.all = calloc((size_t)d->count + 1, sizeof(*n.all))};
+	s->wanted = calloc((size_t)d->count + 1, sizeof(*s->wanted));
+	if (!n.all || !s->wanted)
+		abort();
+	err = names_decode(s, &n);
+	for (uint32_t i = 0; i < n.count && err == 0; i++)
+		err = names_add(s, &n, &n.all[i], drafts);
+	free(n.all);
+	return err < 0 ? err : swap_join_names(s);
+}

@@ -1,0 +1,122 @@
+/* tree_read.c: loads the entries of a draft. They come from a client, so this file checks that
+ * they form a valid tree. */
+#include "store/machine/apply/tree.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+static int swap_add_record(void *ctx, const struct record *r)
+{
+	const struct tree_entry e = tree_entry_of(r);
+	tree_entry_encode(ctx, &e);
+	return 0;
+}
+
+static int swap_add_chunk(void *ctx, struct span data)
+{
+	writer_raw(ctx, data.data, data.size);
+	return 0;
+}
+
+static int swap_by_key(const void *key, const void *w)
+{
+	return span_compare(*(const struct span *)key, ((const struct wanted *)w)->entry.key);
+}
+
+const struct wanted *swap_find(const struct swap *s, struct span key)
+{
+	return bsearch(&key, s->wanted, s->count, sizeof(*s->wanted), swap_by_key);
+}
+
+static bool swap_may_follow(const struct swap *s, struct span key)
+{
+	if (s->count == 0)
+		return span_equal(key, s->draft->path);
+	const struct wanted *parent = swap_find(s, key_parent(key));
+	return parent && S_ISDIR(parent->entry.mode) &&
+	       span_compare(s->wanted[s->count - 1].entry.key, key) < 0;
+}
+
+static int swap_by_file(const void *a, const void *b)
+{
+	const struct wanted *x = *(struct wanted *const *)a, *y = *(struct wanted *const *)b;
+	if (x->entry.file != y->entry.file)
+		return x->entry.file > y->entry.file ? 1 : -1;
+	return (x > y) - (x < y);
+}
+
+int swap_join_names(struct swap *s)
+{
+	struct wanted **linked = calloc((size_t)s->count + 1, sizeof(*linked));
+	size_t count = 0;
+	int err = 0;
+	if (!linked)
+		abort();
+	for (uint32_t i = 0; i < s->count; i++)
+		if (s->wanted[i].entry.file != 0)
+			linked[count++] = &s->wanted[i];
+	qsort(linked, count, sizeof(*linked), swap_by_file);
+	for (size_t i = 1; i < count; i++) {
+		if (linked[i]->entry.file != linked[i - 1]->entry.file)
+			continue;
+		linked[i]->first = linked[i - 1]->first;
+		if (++s->wanted[linked[i]->first].names > COMMAND_LINKS_MAX)
+			err = -EMLINK;
+	}
+	free(linked);
+	return err;
+}
+
+int swap_read(struct swap *s)
+{
+	const struct draft *d = s->draft;
+	const struct stage_id stage = draft_stage(d);
+	int err = d->restores ? tree_each(s->p->m, d->path, (struct span){0}, d->revision,
+					  swap_add_record, &s->entries)
+			      : mvcc_stage_read(s->p->m, &stage, swap_add_chunk, &s->entries);
+	if (plan_checked(s->p, err) < 0 || d->count > s->entries.size / TREE_ENTRY_BYTES_MIN)
+		return -EINVAL;
+	struct reader r = reader_over(s->entries.data, s->entries.size);
+	s->wanted = calloc((size_t)d->count + 1, sizeof(*s->wanted));
+	if (!s->wanted)
+		abort();
+	for (; s->count < d->count; s->count++) {
+		struct wanted *w = &s->wanted[s->count];
+		*w = (struct wanted){.revision = d->revision, .first = s->count, .names = 1};
+		tree_entry_decode(&r, &w->entry);
+		if (r.failed || w->entry.source == TREE_DIGESTS ||
+		    !swap_may_follow(s, w->entry.key))
+			return -EINVAL;
+	}
+	return reader_done(&r) ? swap_join_names(s) : -EINVAL;
+}
+
+int swap_record(struct swap *s, const struct wanted *w, struct record *out)
+{
+	const struct tree_entry *e = &w->entry;
+	struct record r = {.size = e->size, .data = e->data, .atime_ns = s->p->clock_ns};
+	if (e->source == TREE_PAST) {
+		int err = plan_checked(s->p, mvcc_get(s->p->m, e->key, w->revision, &r));
+		if (err < 0 || ((r.mode ^ e->mode) & S_IFMT) || tree_entry_of(&r).size != e->size) {
+			record_done(&r);
+			return -EINVAL;
+		}
+	}
+	r.mode = e->mode;
+	r.uid = e->uid;
+	r.gid = e->gid;
+	r.rdev = e->rdev;
+	r.mtime_ns = e->mtime_ns;
+	*out = r;
+	return 0;
+}
+
+void swap_done(struct swap *s)
+{
+	writer_free(&s->entries);
+	writer_free(&s->unwanted);
+	writer_free(&s->blocks);
+	for (uint32_t i = 0; i < s->count; i++)
+		free(s->wanted[i].content);
+	free(s->wanted);
+}

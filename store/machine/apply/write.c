@@ -1,0 +1,262 @@
+/* write.c: plans a WRITE, which turns the data written to an open file into the file's next
+ * version. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/apply/content.h"
+#include "store/machine/command/acl.h"
+
+#include <errno.h>
+
+int regular_only(const struct record *r)
+{
+	if (S_ISREG(r->mode))
+		return 0;
+	return S_ISDIR(r->mode) ? -EISDIR : -EINVAL;
+}
+
+void content_changed(const struct command *c, struct record *r)
+{
+	r->mtime_ns = r->ctime_ns;
+	if (c->uid != 0)
+		attr_drop_privileges(c, r);
+}
+
+struct joined {
+	struct writer *out;
+	uint32_t chunks;
+};
+
+static int append_staged_chunk(void *ctx, struct span chunk)
+{
+	struct joined *j = ctx;
+	writer_raw(j->out, chunk.data, chunk.size);
+	j->chunks++;
+	return 0;
+}
+
+int staged_join(struct plan *p, const struct command *c, struct span *out)
+{
+	struct joined j = {.out = &p->staged};
+	struct stage_id id = {c->id.origin, c->id.epoch, c->stage};
+	if (mvcc_stage_borrow(p->m, &id, c->stage_chunk, out))
+		return 0;
+	int err = plan_checked(p, mvcc_stage_read(p->m, &id, append_staged_chunk, &j));
+	if (err < 0 || (c->stage_chunk != 0 && c->stage_chunk != j.chunks))
+		return -EIO;
+	*out = (struct span){p->staged.data, p->staged.size};
+	return 0;
+}
+
+static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
+{
+	e->ranges = c->ranges;
+	e->count = c->ranges_count;
+	if (!(c->write_flags & WRITE_STAGED))
+		return 0;
+	struct span content;
+	int err = staged_join(p, c, &content);
+	if (err < 0)
+		return err;
+	struct reader r = reader_over(content.data, content.size);
+	if (command_ranges_decode(&r, &p->ranges, &e->count) < 0 || !reader_done(&r))
+		return -EIO;
+	e->ranges = p->ranges;
+	return 0;
+}
+
+/* Gives a new file the inode number that its mount chose in advance. The number must have been
+ * preallocated to that mount's node, and must still be unused. */
+static void use_preallocated_ino(struct plan *p, const struct command *c, struct change *at)
+{
+	const struct dedup_window *s = dedup_table_find(p->dedup, c->id.origin);
+	if (!(c->write_flags & WRITE_NUMBERED) || !s || !dedup_ino_available(s, c->ino))
+		return;
+	at->record.ino = p->number = c->ino;
+}
+
+int apply_numbers(struct plan *p, const struct command *c)
+{
+	(void)p;
+	(void)c;
+	return 0;
+}
+
+/* Builds a record with the owner, mode and ACL that the writer's mount gave a new file at open(2).
+ * made->xattrs borrows from the buffer `xattrs`. */
+static int write_made(const struct command *c, struct record *made, struct writer *xattrs)
+{
+	const struct span name = {ACL_ACCESS, sizeof(ACL_ACCESS) - 1};
+	struct writer inherited = {0};
+	*made = (struct record){.mode = S_IFREG | (c->mode & 07777), .uid = c->uid, .gid = c->gid};
+	if (c->acl.size == 0)
+		return 0;
+	int err = acl_set((struct span){0}, name, c->acl, &(uint32_t){made->mode}, &inherited);
+	if (err == 0 &&
+	    acl_chmod((struct span){inherited.data, inherited.size}, made->mode, xattrs))
+		made->xattrs = (struct span){xattrs->data, xattrs->size};
+	writer_free(&inherited);
+	return err;
+}
+
+static bool write_is_from_mount(const struct command *c)
+{
+	return c->checked && c->write_flags & WRITE_NUMBERED;
+}
+
+/* Gives a new file the permissions that it had at open(2). The directory's default ACL may have
+ * changed since then. */
+static int keep_permissions(const struct command *c, struct change *at)
+{
+	struct writer xattrs = {0};
+	struct record made;
+	int err = write_made(c, &made, &xattrs);
+	at->record.mode = made.mode;
+	plan_set_xattrs(at, &xattrs);
+	return err;
+}
+
+/* Handles a WRITE that creates a file under a name that exists already. If the existing file has
+ * the same inode number, this file was created before, and nothing is to be done. Otherwise two
+ * machines have created the name, and their files must become one (merge.c). */
+static int write_merge(struct plan *p, const struct command *c, struct change *at)
+{
+	struct writer xattrs = {0};
+	struct record made;
+	if (at->record.ino == c->ino)
+		return 0;
+	int err = write_made(c, &made, &xattrs);
+	if (err == 0)
+		err = merge_plan(p, c, at, &made);
+	writer_free(&xattrs);
+	return err;
+}
+
+static int make_target(struct plan *p, const struct command *c, struct change *at)
+{
+	struct change *parent;
+	if (!S_ISREG(c->mode) && (c->mode & S_IFMT) != 0)
+		return -EINVAL;
+	int err = plan_parent(p, c->key, &parent);
+	if (err < 0)
+		return err;
+	plan_create(p, c, parent, at, S_IFREG | (c->mode & 07777), (uint32_t)c->umask);
+	if (c->write_flags & WRITE_NUMBERED)
+		at->record.gid = c->gid;
+	use_preallocated_ino(p, c, at);
+	return write_is_from_mount(c) ? keep_permissions(c, at) : 0;
+}
+
+bool write_by_ino(const struct command *c)
+{
+	return c->ino != 0 && !(c->write_flags & WRITE_NUMBERED);
+}
+
+static int write_target(struct plan *p, const struct command *c, struct change **out)
+{
+	if (write_by_ino(c))
+		return plan_target(p, c, out);
+	int err = plan_at(p, c->key, out);
+	if (err < 0)
+		return err;
+	if ((*out)->live && write_is_from_mount(c) && (err = write_merge(p, c, *out)) < 0)
+		return err;
+	if ((*out)->live || ((c->write_flags & WRITE_EXCL) && plan_reserved(p, c, c->key)))
+		return (c->write_flags & WRITE_EXCL) ? -EEXIST : 0;
+	return (c->write_flags & WRITE_CREATE) ? make_target(p, c, *out) : plan_absent(p, c->key);
+}
+
+uint64_t write_appended_since(const struct command *c, const struct record *r)
+{
+	bool same = c->ino != 0 || r->created.main <= c->base;
+	return same && r->rewritten <= c->base && r->size > c->base_size ? r->size - c->base_size
+									 : 0;
+}
+
+/* A mount defers changes of an open file's attributes, such as a chmod, until close. Returns the
+ * mask of those changes that still apply. Meanwhile the caller may have lost ownership of the file,
+ * or another caller may have set the mode. */
+static uint32_t attributes_left(const struct command *c, const struct change *at)
+{
+	const struct permissions now = permissions_of(&at->record), *before = &c->before;
+	uint32_t set = c->set_mask & ~(uint32_t)SET_SIZE;
+	if (at->created)
+		return set;
+	if (!rights_may_own(c, &at->record))
+		return 0;
+	bool set_since =
+		before->ino != 0 && (now.mode != before->mode || now.acl_crc != before->acl_crc);
+	return set_since ? set & ~(uint32_t)SET_MODE : set;
+}
+
+/* Handles a WRITE whose data was stored earlier (a held save), and has since been applied at
+ * another node's request. Only looks the file up, because writing the data again would undo later
+ * changes. */
+static int write_find_published(struct plan *p, const struct command *c)
+{
+	struct command existing = *c;
+	existing.write_flags &= ~(uint32_t)WRITE_CREATE;
+	p->merged = true;
+	int err = write_target(p, &existing, &p->target);
+	return err < 0 ? err : regular_only(&p->target->record);
+}
+
+/* Returns true if a delayed write (a held save) without data comes too late. Its node was silent,
+ * so another node dropped the write's placeholder (WRITE_MARK), and the file was rewritten since.
+ * The write must not empty that newer content. */
+static bool write_is_overtaken(const struct plan *p, const struct command *c,
+			       const struct change *at)
+{
+	return c->write_flags & WRITE_AS_HELD && !p->hold.entry && !at->created &&
+	       at->record.rewritten > c->base;
+}
+
+int apply_write(struct plan *p, const struct command *c)
+{
+	struct edit e = {.truncate_to = c->truncate_to,
+			 .extend_to = c->extend_to,
+			 .append = c->write_flags & WRITE_APPEND};
+	struct change *at;
+	bool wrote;
+	if (plan_hold_was_ended(p, c))
+		return write_find_published(p, c);
+	int err = plan_check_fence(p, c);
+	if (err < 0)
+		return err;
+	err = write_target(p, c, &at);
+	if (err < 0 || (err = regular_only(&at->record)) < 0 || (err = ranges_of(p, c, &e)) < 0)
+		return err;
+	if (c->hold.number != 0 && (err = plan_hold_ranges(p, c, &e)) < 0)
+		return err;
+	uint32_t set = attributes_left(c, at);
+	p->merged = c->base != 0 && !at->created && at->record.modified.main != c->base;
+	if (write_is_overtaken(p, c, at)) {
+		e.truncate_to = COMMAND_NO_TRUNCATE;
+		p->merged = true;
+	}
+	if (p->merged && e.truncate_to != COMMAND_NO_TRUNCATE)
+		e.kept = write_appended_since(c, &at->record);
+	if ((err = content_edit(p, at, &e, &wrote)) < 0)
+		return err;
+	/* This stored write (held save) is applied on behalf of a silent node, which may later
+	 * resend the same bytes. Mark the file as rewritten. Otherwise the resent WRITE would take
+	 * these bytes for another writer's append, and duplicate them. */
+	if (wrote && c == &p->hold.forced)
+		at->record.rewritten = mvcc_revision(p->m) + 1;
+	p->target = at;
+	plan_unreserve_own(p, c);
+	p->merged |= set != (c->set_mask & ~(uint32_t)SET_SIZE);
+	if (!wrote && set == 0)
+		return 0;
+	plan_update(p, at);
+	at->replaced = wrote;
+	at->attributes = !wrote;
+	/* Truncating an existing file counts as a change even if the size stays the same, as for
+	 * ftruncate(2). */
+	if (wrote || (!at->created && c->truncate_to != COMMAND_NO_TRUNCATE))
+		content_changed(c, &at->record);
+	attr_set(p, c, set, at);
+	/* A user's new file has merged into an existing file, whose owner or group may be more
+	 * privileged. So the user's set-ID bits are dropped. */
+	if (set & SET_MODE && c->write_flags & WRITE_NUMBERED && !at->created && c->uid != 0)
+		at->record.mode &= ~(uint32_t)(S_ISUID | S_ISGID);
+	return 0;
+}

@@ -1,0 +1,471 @@
+/* command.h: the commands that Raft replicates. A command is one atomic change of the store. It
+ * takes one log entry, and makes at most one revision.
+ *
+ * The issuer is the node that submits the command. All inputs that could differ between nodes
+ * (user, time, id) are written into the command before it is proposed. command.c describes the
+ * wire format. */
+#ifndef TALLY_STORE_MACHINE_COMMAND_COMMAND_H
+#define TALLY_STORE_MACHINE_COMMAND_COMMAND_H
+
+#include "store/machine/command/author.h"
+#include "store/machine/command/file_lock.h"
+#include "store/machine/command/rights.h"
+#include "store/machine/mvcc/mvcc.h"
+
+enum command_type {
+	/* Writes an open file's changes, and may create the file. See write_flags in struct
+	 * command. */
+	COMMAND_WRITE = 1,
+	COMMAND_MKDIR = 2,   /* Creates the directory `key` with `mode`. */
+	COMMAND_RMDIR = 3,   /* Removes the empty directory `key`. */
+	COMMAND_UNLINK = 4,  /* Removes the file name `key`. */
+	COMMAND_RENAME = 5,  /* Renames `key` to `key2`, according to rename_flags. */
+	COMMAND_SYMLINK = 6, /* Creates the symlink `key`, whose target is `key2`. */
+	/* Creates a FIFO, socket, device or empty file at `key`, from `mode` and `rdev`. The key
+	 * must not exist. */
+	COMMAND_MKNOD = 7,
+	/* Sets the attributes in set_mask, including the size. An empty mask acts like chown(-1,
+	 * -1). */
+	COMMAND_SETATTR = 8,
+	/* Sets the xattr named `key2` to `value`, according to xattr_flags. */
+	COMMAND_SETXATTR = 9,
+	COMMAND_REMOVEXATTR = 10, /* Removes the xattr named `key2`. */
+	/* Stores `value` as chunk stage_chunk of a write that is too large for one log entry. */
+	COMMAND_STAGE = 11,
+	/* Replaces the content of the file `key` by `value`, and creates missing parent
+	 * directories. */
+	COMMAND_PUT = 12,
+	/* Deletes the file, symlink or empty directory `key`. With `recursive`, it deletes a
+	 * whole tree. */
+	COMMAND_DELETE = 13,
+	/* The command type 14 is retired. Do not assign that number again. */
+	/* Reserves the name `key`, which must not exist, for an open(O_CREAT|O_EXCL) on the issuing
+	 * node. If the field `reservation` is set, the command instead releases that earlier
+	 * reservation. */
+	COMMAND_RESERVE = 15,
+	/* Discards the history below `revision`. Fails with -ENODATA if it is already compacted,
+	 * -ENOENT for a future revision, and -EALREADY if a draft needs it. */
+	COMMAND_COMPACT = 16,
+	COMMAND_TXN = 17, /* Runs the transaction that is encoded in `value` (txn.h). */
+	/* Creates the lease `lease` with a TTL of ttl_s. Fails with -EEXIST, or with -ENOSPC at
+	 * LEASES_MAX leases. */
+	COMMAND_LEASE_GRANT = 18,
+	COMMAND_LEASE_REVOKE =
+		/* Ends `lease`, and deletes its keys. Fails with -ESTALE if `renewals` is
+		 * nonzero and differs from the lease's renewal count. */
+	19,
+	COMMAND_LEASE_KEEPALIVE = 20, /* Restarts the TTL of `lease`. */
+	/* The three file lock commands (lock.h) use `lock`, lock_flags and lock_request. They
+	 * fail with -EIO if the lock's lease has ended. */
+	/* Acquires a file lock. The result's count is 1 if it is granted, and 0 if it waits.
+	 * Fails with -EDEADLK, -ENOLCK, or -EAGAIN without LOCK_WAITS. */
+	COMMAND_LOCK = 21,
+	/* Releases a file lock. The result's count is the number of locks left on the handle.
+	 * Can fail with -ENOLCK. */
+	COMMAND_UNLOCK = 22,
+	/* Cancels the waiting lock request lock_request. The result's count is 1 if the lock is
+	 * already held. */
+	COMMAND_LOCK_CANCEL = 23,
+	/* Creates `key` as a hard link to the file `ino`. Can fail with -ESTALE, -EPERM or
+	 * -EMLINK. */
+	COMMAND_LINK = 24,
+	/* Allocates `numbers` inode numbers to the issuer. The result's count is the first of
+	 * them. */
+	COMMAND_NUMBERS = 30,
+	/* Runs one step of a draft, which is a directory tree being uploaded (draft.h). `value`
+	 * holds the step, `lease` identifies the draft, and `quota` and `room` limit its space. */
+	COMMAND_DRAFT = 31,
+	/* Applies or drops the held save `hold`, if it still exists. A held save is a WRITE that is
+	 * stored but not applied yet (hold.h). */
+	COMMAND_HOLD_END = 40,
+	/* Reserves all free names below the directory `key`, whose inode number is `ino`, for the
+	 * issuer's user `uid`. Until this delegation ends, apply skips the commands that compete
+	 * for such names (store/machine/apply/delegation.c). A RESERVE releases the delegation like
+	 * the reservation of a name. Fails with -ESTALE, with -EPERM unless the user is root or
+	 * owns the directory, and with -EBUSY if others may be creating files there. Needs format
+	 * 4. Only members of 0.3.0 send this command, and it goes in 0.5. */
+	COMMAND_DELEGATE = 47,
+	/* Runs a transaction of etcd's API (store/machine/kv/txn.h), which is encoded in `value`.
+	 * `key` is the directory that holds the keys, and may be empty. Needs format 4. */
+	COMMAND_KV = 50,
+	/* Changes what the cluster remembers about mirrors (store/machine/state/labels.h),
+	 * according to label_action. It makes no revision, and needs no free space. Needs format
+	 * 4. */
+	COMMAND_LABEL = 55,
+};
+
+enum command_label_action {
+	LABEL_BIRTH = 1, /* Sets the cluster's birth number to `birth`, unless it has one. */
+	/* Records that the label `key2` has a key for the encoded paths in `value`. Fails with
+	 * -ENOSPC at LABELS_ISSUED_MAX labels. */
+	LABEL_ISSUE = 2,
+	/* Revokes the keys of the label `key2`. Fails with -ENOENT unless that label or a label
+	 * above it is issued, and with -ENOSPC if the table is full. */
+	LABEL_REVOKE = 3
+};
+
+enum command_set {
+	SET_MODE = 1,
+	SET_UID = 2,
+	SET_GID = 4,
+	SET_SIZE = 8,
+	SET_ATIME = 16,
+	SET_MTIME = 32,
+	/* SET_ATIME_NOW and SET_MTIME_NOW set the file's timestamp to the command's clock_ns. */
+	SET_ATIME_NOW = 64,
+	SET_MTIME_NOW = 128
+};
+
+#define SET_PERMISSIONS (SET_MODE | SET_UID | SET_GID)
+
+enum command_write_flag {
+	WRITE_CREATE = 1, /* Creates the file if it does not exist. */
+	WRITE_EXCL = 2,   /* With WRITE_CREATE, fails with -EEXIST if the file exists. */
+	/* Appends the last range to the file after all other changes, and ignores that range's
+	 * offset. */
+	WRITE_APPEND = 4,
+	/* A PUT attaches the key to `lease`. A PUT without this flag detaches the key from its
+	 * lease. */
+	WRITE_LEASED = 16,
+	/* Used with WRITE_CREATE: the mount has already chosen the new file's inode number, `ino`.
+	 * The number must be unused, and allocated to the issuing node by COMMAND_NUMBERS since its
+	 * last start. Otherwise the file gets a fresh number. The file's group is `gid`, even if
+	 * the directory has become set-group-ID since the open. If another file has taken `key`
+	 * meanwhile, the data goes into that file or the result is -EEXIST (merge.c). */
+	WRITE_NUMBERED = 32,
+	/* The WRITE fails with -EIO if `lease` has ended, because the writer's file locks are
+	 * then lost. */
+	WRITE_FENCED = 64,
+	/* The ranges of a WRITE, or the value of a PUT or KV, were sent earlier in COMMAND_STAGE
+	 * chunks. */
+	WRITE_STAGED = 8
+};
+
+/* These flags of a WRITE concern held saves, which are writes that are stored but not applied yet
+ * (hold.h). The other flags here are valid only together with WRITE_NAMES_HOLD. */
+enum command_hold_flag {
+	/* The WRITE refers to a stored but unapplied write (a held save), through hold.number and
+	 * hold_parts. Applying the WRITE removes that save from the table. */
+	WRITE_NAMES_HOLD = 1 << 12,
+	/* The command is checked and stored as a held save, and is not applied yet. Fails with
+	 * -EBUSY if the table of held saves is full. */
+	WRITE_HOLD = 1 << 13,
+	/* Together with WRITE_HOLD, stores only a placeholder that announces a pending write,
+	 * without its data. Only the writing node has the data, so no other node can have that
+	 * write applied. */
+	WRITE_MARK = 1 << 14,
+	/* The WRITE applies a previously stored write (a held save) without adding to it. If
+	 * another node has already had it applied, the result describes the current file and has
+	 * `merged` set. */
+	WRITE_AS_HELD = 1 << 15
+};
+
+/* Identifies a held save, which is a WRITE that is stored but not applied yet. The writing node
+ * chooses `number`, which is nonzero and unique until that node restarts. */
+struct hold_id {
+	uint64_t origin;
+	uint64_t epoch;
+	uint64_t number;
+};
+
+enum command_lock_flag {
+	LOCK_WAITS = 1, /* A COMMAND_LOCK waits until the lock is granted. */
+	/* A COMMAND_UNLOCK releases all locks that were set through the file handle, of any
+	 * owner and kind. */
+	LOCK_BY_HANDLE = 2
+};
+
+/* Identifies an operation, so that it is applied exactly once even if it is in the log twice
+ * (Raft dissertation, 6.3). */
+struct command_id {
+	uint64_t origin;   /* The id of the node that issued the command. */
+	uint64_t epoch;    /* The boot epoch of the issuing node. */
+	uint64_t sequence; /* The operation's number within that boot, starting at 1. */
+	/* The low-water mark: the issuing node no longer waits for operations with a lower
+	 * sequence. */
+	uint64_t low_water;
+};
+/* A node keeps sequence - low_water below this limit, which bounds the size of its dedup window. */
+#define COMMAND_WINDOW 4096u
+
+/* The maximum number of hard links to a file. Each change writes a record under every name. A
+ * TXN that puts one file under two of its names fails with -EINVAL. */
+#define COMMAND_LINKS_MAX 1000u
+
+/* The number of inode numbers that one COMMAND_NUMBERS allocates. */
+#define COMMAND_NUMBERS_COUNT 256u
+
+/* A node's reservation of all free names in a directory (a delegation) expires after this much
+ * cluster time, unless it is released earlier. */
+#define COMMAND_DELEGATION_NS INT64_C(3000000000)
+
+struct command_range {
+	uint64_t offset;
+	struct span data;
+};
+
+/* A flag for setting a file's access ACL. It says that the caller is not in the file's group, so
+ * the file's set-group-ID bit is cleared as in chmod(2). It counts only if the file still has the
+ * permissions that the caller's kernel had cached (rights_stand). */
+#define COMMAND_XATTR_OUTSIDER (1u << 16)
+
+#define COMMAND_RANGES_MAX 65536u
+#define COMMAND_NO_TRUNCATE UINT64_MAX
+
+/* Limits in bytes, beyond which apply refuses a command with -ENOSPC. A limit of 0 allows any
+ * amount. */
+struct command_budget {
+	uint64_t live_max; /* The limit on the store's total live data. */
+	/* The space for live data that all users share, in bytes. One user may take only a part of
+	 * it (store/machine/state/user_share.h). */
+	uint64_t shared;
+	/* The limit on the size of the records in this command's revision. */
+	uint64_t revision_max;
+	/* The store counts all bytes that commands have ever stored (ledger.h). The command is
+	 * refused if it would raise that count above this value, where a disk or the quota is
+	 * full. */
+	uint64_t written_max;
+	/* The bytes that live data and old versions (history) may take before compaction starts.
+	 * With 0, the history that the command creates is not charged to its user. */
+	uint64_t capacity;
+	/* Users may create old versions (history) without a per-user limit while space is
+	 * plentiful. That ends when the count of all bytes ever stored (ledger.h) exceeds this
+	 * value. */
+	uint64_t written_free;
+};
+
+struct command {
+	uint8_t type; /* enum command_type */
+	struct command_id id;
+	/* The cluster time at which the leader proposed the command. It becomes the revision's
+	 * time. */
+	int64_t time_ns;
+	/* The issuing node's clock, which sets file timestamps. Old log entries have 0, and use
+	 * the revision's time. */
+	int64_t clock_ns;
+	/* The uid of the calling user. The command counts against this user's quota, and new files
+	 * belong to this user. */
+	uint32_t uid;
+	uint32_t gid;
+	struct span key;
+	struct span key2;
+	struct span value;
+	/* The expected inode numbers of the parent directories of `key` and `key2`, or 0 for no
+	 * check. A mismatch fails with -ESTALE, before any other error. A WRITE that finds its
+	 * file by `ino` ignores them. */
+	uint64_t dir_ino;
+	uint64_t dir2_ino;
+	/* The inode number of the target file, which finds it even after a rename. The command
+	 * fails with -ESTALE if the file is gone. With 0, the target is found by key. */
+	uint64_t ino;
+	uint32_t mode;
+	/* The bits to clear from `mode` when a file or directory is created. A default ACL on
+	 * the parent overrides the umask (acl.h). */
+	uint64_t umask;
+	uint64_t rdev;
+	uint32_t
+		/* The attributes to set (enum command_set). A WRITE sets them after the content,
+		 * and ignores SET_SIZE. */
+		set_mask;
+	uint32_t set_uid;
+	uint32_t set_gid;
+	uint64_t size;
+	int64_t atime_ns;
+	int64_t mtime_ns;
+	uint32_t rename_flags; /* RENAME_NOREPLACE or RENAME_EXCHANGE, as in renameat2(2). */
+	/* XATTR_CREATE or XATTR_REPLACE as in setxattr(2), and COMMAND_XATTR_OUTSIDER. */
+	uint32_t xattr_flags;
+	bool recursive;
+	/* Makes a DELETE remove every key that begins with `key`. Only logs of older versions
+	 * use this. */
+	bool prefix;
+	/* The flags of a WRITE. A WRITE first shrinks the file to truncate_to, unless that is
+	 * COMMAND_NO_TRUNCATE. It then writes the ranges in order, and pads the file with zeros
+	 * to extend_to. With WRITE_APPEND, the last range is appended after all of that. */
+	uint32_t write_flags;
+	uint64_t truncate_to;
+	uint64_t extend_to;
+	const struct command_range *ranges;
+	uint32_t ranges_count;
+	/* The revision (modified.main) of the file that the writer saw, or 0 if unknown. If other
+	 * writers have only appended to the file since then, the WRITE's truncation preserves their
+	 * bytes. These bytes go after the written ranges and the zero padding, and before any data
+	 * that the WRITE appends. After any other change, the truncation cuts as usual. The WRITE
+	 * fails with -EFBIG if others have appended more than 64 MiB. */
+	uint64_t base;
+	/* The time of the last write(2) in a WRITE. It becomes the file's ctime, and the
+	 * directory's times if the file is new. So these times do not jump at commit. clock_ns
+	 * is used instead if this is 0 or not later than the stored times. */
+	int64_t changed_ns;
+	/* The id of a large write that is sent as chunks in several log entries. It equals the
+	 * sequence number of the final command. The chunks are deleted once the issuing node has
+	 * finished that command, or has restarted. */
+	uint64_t stage;
+	/* In a STAGE, the chunk's index from 0. With WRITE_STAGED, the expected number of
+	 * chunks, or 0 for no check. A mismatch fails with -EIO. */
+	uint32_t stage_chunk;
+	/* The sequence number of an earlier RESERVE from the same boot of the issuer, or 0. A
+	 * WRITE creates the reserved key and ends the reservation. If the reservation is gone or
+	 * the key exists, it is an ordinary WRITE. A RESERVE with an empty key releases the
+	 * reservation, or fails with -ENOENT. From format 4 on, a RESERVE with a key may choose
+	 * the id of its reservation here. Only members of 0.3.0 do so, when they give a delegation
+	 * back, and this choice goes in 0.5.
+	 *
+	 * A reservation lasts 60 s, or until its node restarts. Meanwhile RESERVE, WRITE_EXCL,
+	 * MKDIR, SYMLINK, MKNOD and RENAME_NOREPLACE fail on its key with -EEXIST. Putting a
+	 * directory there fails with -ENOTDIR. Any other command that creates the key ends the
+	 * reservation. RESERVE fails with -EBUSY when the user has used up their share of the
+	 * 4096 slots. */
+	uint64_t reservation;
+	uint64_t revision; /* The nonzero revision up to which a COMPACT discards history. */
+	/* The lease id for the LEASE commands, WRITE_FENCED and WRITE_LEASED. A PUT fails with
+	 * -ENOENT if the lease does not exist. */
+	uint64_t lease;
+	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/machine/state/lease.h). A
+	 * LEASE_REVOKE then fails with -ENOENT for a lease of another scope. Needs format 4. */
+	uint64_t lease_scope;
+	uint32_t ttl_s;
+	uint64_t renewals;
+	/* How many inode numbers to allocate, which must be COMMAND_NUMBERS_COUNT. */
+	uint32_t numbers;
+	uint8_t label_action; /* enum command_label_action */
+	uint64_t birth;
+	struct lock lock;
+	uint8_t lock_flags; /* enum command_lock_flag */
+	uint64_t lock_request;
+	/* The size of the file when the writer saw it, at revision `base`. A WRITE assumes that
+	 * other writers have appended any bytes after this offset. */
+	uint64_t base_size;
+	/* The limit on live data for a step of `tallyctl publish` or `rollback` (COMMAND_DRAFT), or
+	 * 0 for no limit. The store fills in `quota` and `room`. */
+	uint64_t quota;
+	/* The free disk space in bytes, for commands that may replace a whole tree. These are
+	 * DRAFT, and a LEASE_REVOKE in a format with authors, which may undo a `tallyctl
+	 * publish`. */
+	uint64_t room;
+	/* The author of the change. The store fills in the node, and derives the user from `uid`
+	 * unless `known` is set. Format 2 has no author. */
+	struct author author;
+	/* True if apply checks permissions and free space by the fields below (format 4).
+	 * Otherwise those fields are not encoded. The store always sets this. But a node of version
+	 * 0.3.0 does not until it knows the cluster's format, and old logs hold such commands. */
+	bool checked;
+	/* The space limits for this command, which the store fills in. */
+	struct command_budget budget;
+	/* The caller's credentials. In a WRITE, the caller is the user who created the file or
+	 * set its attributes. */
+	struct rights rights;
+	/* True if the caller is not in the file's group, so a write or a chown clears
+	 * set-group-ID. */
+	bool outsider;
+	/* For a WRITE that creates a file (WRITE_NUMBERED): true if users other than the creator
+	 * have already used the file, while it existed only in the creator's mount. */
+	bool shared;
+	/* With WRITE_NUMBERED, the access ACL that the new file inherited, or an empty span. */
+	struct span acl;
+	/* For a chmod that a WRITE carries: the file's permissions just before the writer's chmod.
+	 * If the stored mode or ACL differs from these at apply, another caller has changed it
+	 * since, and that change wins. If zeroed, the command's mode always applies. */
+	struct permissions before;
+	/* The id of the lease behind the caller's file locks, or 0. The command fails with -EIO if
+	 * that lease has ended, because the locks are then lost. A WRITE uses WRITE_FENCED instead,
+	 * which older formats have too. */
+	uint64_t fence;
+	/* The id of the stored but unapplied write (held save) that the command refers to. If
+	 * hold.origin is 0, the issuing node stored that write since its last start. A WRITE
+	 * encodes only hold.number. */
+	struct hold_id hold;
+	/* The number of earlier commands that have stored data for this WRITE without applying it
+	 * (its held save), or 0. Their byte ranges are written before the WRITE's own. If the count
+	 * is wrong or the save is full, the WRITE fails with -ERANGE, and its node must resend all
+	 * ranges. */
+	uint32_t hold_parts;
+	/* A guard for HOLD_END, which ends a stored but unapplied write. If nonzero, the command
+	 * takes effect only if no data was added to that write after this log index. */
+	uint64_t hold_index;
+	/* For HOLD_END, which ends a stored but unapplied write (a held save): true to apply that
+	 * write, and false to discard it. */
+	bool hold_publishes;
+	/* Apply skips a command that conflicts with a stored but unapplied write (a held save). The
+	 * issuing node then waits for that save (hold_sync.h), and resends the command with this
+	 * flag, so that it is not skipped again. */
+	bool settled;
+};
+
+static inline bool command_holds(const struct command *c)
+{
+	return c->type == COMMAND_WRITE && c->write_flags & WRITE_HOLD;
+}
+
+struct command_result {
+	int error;    /* 0 on success, or a negative errno. */
+	bool changed; /* True if the command created a new revision. */
+	/* True if the file had changed since the revision on which the WRITE was based, so the
+	 * writer's cached content may be stale. It is false if the WRITE created the file. */
+	bool merged;
+	uint64_t revision; /* The store's revision after the command. */
+	/* The number of keys that DELETE or LEASE_REVOKE deleted. For TXN it is 1 if all
+	 * comparisons held. For other lease commands it is the TTL in seconds. enum command_type
+	 * describes the remaining cases. */
+	uint64_t count;
+	/* The target's attributes after the command, without key or content. `ino` is 0 if there
+	 * is no target. */
+	struct record attr;
+	uint64_t lease; /* The id of the lease that a LEASE command acted on. */
+	/* The revision of an unconfirmed `tallyctl publish` that a LEASE_REVOKE rolled back, or
+	 * 0. */
+	uint64_t undone;
+	/* The revision of an unconfirmed `tallyctl publish` that a LEASE_REVOKE was permanently
+	 * unable to roll back, or 0. */
+	uint64_t abandoned;
+	/* The encoded results of a TXN (txn.h). The owner of this struct frees the buffer. */
+	struct writer reply;
+};
+
+void command_encode(struct writer *w, const struct command *c);
+/* Decodes a command, which borrows from `bytes`. Call command_done to free out->ranges. Returns
+ * -EBADMSG if the input is malformed. */
+int command_decode(struct span bytes, struct command *out);
+void command_done(struct command *c);
+/* Decodes only the id of an encoded command. Returns -EBADMSG if the header is malformed. */
+int command_peek_id(struct span bytes, struct command_id *out);
+/* Returns the type of an encoded command, or 0 if the header is malformed. */
+uint8_t command_peek_type(struct span bytes);
+/* Overwrites the id of an encoded command in place. */
+void command_stamp_id(void *bytes, const struct command_id *id);
+/* Sets `settled` of an encoded command in place. */
+void command_stamp_settled(void *bytes);
+/* Overwrites time_ns of an encoded command in place. */
+void command_stamp_time(void *bytes, int64_t time_ns);
+
+/* Returns true if `key` is a relative path of 1 to MVCC_KEY_MAX bytes without a NUL. Its
+ * components have 1 to 255 bytes, and are not "." or "..". */
+bool command_key_valid(struct span key);
+
+/* Encodes only the byte ranges of a WRITE, in the same format as command_encode. A write that is
+ * too large for one log entry sends these bytes ahead in chunks. */
+void command_ranges_encode(struct writer *w, const struct command_range *ranges, uint32_t count);
+/* Decodes ranges into a malloc'ed array in *out. Their data points into the reader's buffer.
+ * Returns -EBADMSG if the input is malformed. */
+int command_ranges_decode(struct reader *r, struct command_range **out, uint32_t *count);
+
+/* A record's extended attributes, including ACLs, are (name, value) pairs of length-prefixed
+ * strings, sorted by name. */
+/* Finds an xattr, whose value points into `xattrs`. Returns -ENODATA if the name does not exist. */
+int xattrs_find(struct span xattrs, struct span name, struct span *value);
+/* Calls fn for each xattr. Stops at the first nonzero result, and returns it. Returns -EBADMSG
+ * if `xattrs` is malformed. */
+int xattrs_each(struct span xattrs, int (*fn)(void *ctx, struct span name, struct span value),
+		void *ctx);
+/* Copies `xattrs` to the empty `out`, with `name` set to `value`. `flags` can cause -EEXIST or
+ * -ENODATA, as in setxattr(2). Returns -ENOSPC above MVCC_XATTRS_MAX, and -EBADMSG for malformed
+ * input. */
+int xattrs_set(struct span xattrs, struct span name, struct span value, uint32_t flags,
+	       struct writer *out);
+/* Copies `xattrs` to the empty `out`, without `name`. Returns -ENODATA if the name does not
+ * exist. */
+int xattrs_remove(struct span xattrs, struct span name, struct writer *out);
+/* Appends an xattr to `out`. `name` must sort after all names that are already there. */
+void xattrs_add(struct writer *out, struct span name, struct span value);
+
+#endif

@@ -1,0 +1,126 @@
+/* tree.c: encodes and walks directory trees. An entry has this format:
+ *
+ * bytes key, u32 mode, u32 uid, u32 gid, u8 source, u64 file, u64 rdev, u64 size, i64 mtime_ns,
+ * bytes data
+ *
+ * The key must pass command_key_valid, or be empty for a directory. The file type must be known.
+ * Size and data must be consistent with the type and the source. */
+#include "store/machine/command/tree.h"
+
+#include "store/machine/command/command.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define FILE_BYTES_MAX (UINT64_C(1) << 40)
+
+void tree_entry_encode(struct writer *w, const struct tree_entry *e)
+{
+	writer_bytes(w, e->key.data, e->key.size);
+	writer_u32(w, e->mode);
+	writer_u32(w, e->uid);
+	writer_u32(w, e->gid);
+	writer_u8(w, e->source);
+	writer_u64(w, e->file);
+	writer_u64(w, e->rdev);
+	writer_u64(w, e->size);
+	writer_u64(w, (uint64_t)e->mtime_ns);
+	writer_bytes(w, e->data.data, e->data.size);
+}
+
+static bool tree_type_valid(const struct tree_entry *e)
+{
+	switch (e->mode & ~07777u) {
+	case S_IFREG:
+		return e->size <= FILE_BYTES_MAX && e->rdev == 0;
+	case S_IFLNK:
+		return e->size > 0 && e->size < MVCC_INLINE_MAX;
+	case S_IFDIR:
+		return e->size == 0 && e->file == 0;
+	case S_IFIFO:
+	case S_IFSOCK:
+	case S_IFCHR:
+	case S_IFBLK:
+		return e->size == 0;
+	default:
+		return false;
+	}
+}
+
+static bool tree_source_valid(const struct tree_entry *e)
+{
+	switch (e->source) {
+	case TREE_INLINE:
+		return e->data.size == e->size &&
+		       !(S_ISLNK(e->mode) && memchr(e->data.data, 0, e->data.size));
+	case TREE_BLOCKS:
+		return e->data.size == 0 && e->size > MVCC_INLINE_MAX;
+	case TREE_PAST:
+		return e->data.size == 0;
+	case TREE_DIGESTS:
+		return e->data.size == 2 * TREE_DIGEST_BYTES;
+	default:
+		return false;
+	}
+}
+
+void tree_entry_decode(struct reader *r, struct tree_entry *out)
+{
+	out->key = reader_bytes(r, MVCC_KEY_MAX);
+	out->mode = reader_u32(r);
+	out->uid = reader_u32(r);
+	out->gid = reader_u32(r);
+	out->source = reader_u8(r);
+	out->file = reader_u64(r);
+	out->rdev = reader_u64(r);
+	out->size = reader_u64(r);
+	out->mtime_ns = (int64_t)reader_u64(r);
+	out->data = reader_bytes(r, MVCC_INLINE_MAX);
+	bool named = out->key.size == 0 ? S_ISDIR(out->mode) : command_key_valid(out->key);
+	if (!named || !tree_type_valid(out) || !tree_source_valid(out))
+		reader_fail(r);
+}
+
+struct tree_entry tree_entry_of(const struct record *r)
+{
+	return (struct tree_entry){.key = r->key,
+				   .mode = r->mode,
+				   .uid = r->uid,
+				   .gid = r->gid,
+				   .source = TREE_PAST,
+				   .file = r->nlink > 1 && !S_ISDIR(r->mode) ? r->ino : 0,
+				   .rdev = r->rdev,
+				   .size = S_ISREG(r->mode) ? r->size : r->data.size,
+				   .mtime_ns = r->mtime_ns};
+}
+
+bool tree_has(struct span path, struct span key)
+{
+	if (path.size == 0)
+		return true;
+	return key.size >= path.size && memcmp(key.data, path.data, path.size) == 0 &&
+	       (key.size == path.size || ((const char *)key.data)[path.size] == '/');
+}
+
+int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision,
+	      int (*fn)(void *ctx, const struct record *r), void *ctx)
+{
+	char first[MVCC_KEY_MAX + 1], end[MVCC_KEY_MAX + 1];
+	size_t size = path.size > 0 ? path.size + 1 : 0;
+	struct record top = {0};
+	int err = mvcc_get(m, path, revision, &top);
+	if (err < 0)
+		return err == -ENOENT && revision <= mvcc_revision(m) ? 0 : err;
+	bool stop = from.size == 0 && fn(ctx, &top) != 0;
+	record_done(&top);
+	if (stop)
+		return 0;
+	if (size > 0) {
+		*(char *)mempcpy(first, path.data, path.size) = '/';
+		*(char *)mempcpy(end, path.data, path.size) = '/' + 1;
+	}
+	const struct span start = {first, size};
+	return mvcc_range(m, span_compare(from, start) > 0 ? from : start, (struct span){end, size},
+			  revision, 0, fn, ctx);
+}

@@ -1,0 +1,52 @@
+/* tree.h: a directory tree as a list of entries, sorted bytewise by key. Drafts (draft.h) and
+ * tree listings for clients use this form. tree.c describes the encoding. */
+#ifndef TALLY_STORE_MACHINE_COMMAND_TREE_H
+#define TALLY_STORE_MACHINE_COMMAND_TREE_H
+
+#include "store/machine/mvcc/mvcc.h"
+
+#define TREE_DIGEST_BYTES 32u
+#define TREE_ENTRY_BYTES_MIN 53u
+
+/* Says where a file's content or a symlink's target is stored. */
+enum tree_source {
+	TREE_INLINE, /* The content is in `data`. Entries without content use this value too. */
+	TREE_BLOCKS, /* The content is in blocks that were uploaded to the draft. */
+	/* The content is not included. It is taken from the same path at an earlier revision, such
+	 * as the one that a rollback restores. */
+	TREE_PAST,
+	/* Used in listings: `data` holds the BLAKE2b digests of the content and of the xattrs. */
+	TREE_DIGESTS
+};
+
+struct tree_entry {
+	struct span key;
+	uint32_t mode; /* The file type and the permission bits. */
+	uint32_t uid;
+	uint32_t gid;
+	uint8_t source; /* enum tree_source */
+	/* Entries with the same nonzero number are hard links to one file. The first of them
+	 * describes the file. */
+	uint64_t file;
+	uint64_t rdev;
+	/* The size of a regular file or of a symlink's target. It is 0 for other types. */
+	uint64_t size;
+	int64_t mtime_ns;
+	struct span data;
+};
+
+void tree_entry_encode(struct writer *w, const struct tree_entry *e);
+/* Decodes a tree entry, which borrows from the reader's buffer. Invalid input marks the reader
+ * as failed. */
+void tree_entry_decode(struct reader *r, struct tree_entry *out);
+/* Returns a TREE_PAST entry that describes a record, and borrows the record's key. */
+struct tree_entry tree_entry_of(const struct record *r);
+
+/* Returns true if `key` equals `path` or lies below it. The empty path is the root. */
+bool tree_has(struct span path, struct span key);
+/* Calls fn for each record in the tree `path` at a revision (0 for the current one), like
+ * mvcc_range. A missing tree has no records. To resume, pass the last key plus a NUL as `from`. */
+int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision,
+	      int (*fn)(void *ctx, const struct record *r), void *ctx);
+
+#endif

@@ -1,0 +1,259 @@
+/* undo.c: finds the run of revisions (the save) that `tallyctl undo` takes back, and checks whether
+ * its paths have changed again since. */
+#include "store/machine/history/undo.h"
+
+#include "store/machine/command/acl.h"
+#include "store/machine/history/content.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+/* The limit on the changes that one undo can take back. Each change counts as its key plus 128
+ * bytes. */
+#define SAVE_BYTES_MAX (16u << 20)
+/* The limit on the records that are read to list the changes to undo. The search for the first of
+ * these changes has its own limit. */
+#define SAVE_WORK_MAX (4 * HISTORY_WORK_MAX)
+/* An undo reports at most this many temporary files that it has left out. */
+#define TEMPORARY_MAX 16u
+
+struct undo {
+	struct mvcc *m;
+	const struct change_sink *out;
+	uint64_t now;
+	uint64_t work;
+	uint32_t changed;
+	uint32_t temporary;
+	/* The directory of the last restored file. Its ancestors are already listed, and are not
+	 * listed again for the next file. */
+	struct writer directory;
+	/* The revision to which the last listed file goes back. The directories above it were
+	 * checked against that revision. */
+	uint64_t directory_revision;
+};
+
+/* If a file had several contents between the two revisions of the change `c`, narrows `c` to the
+ * last step. An undo then restores the previous content, not the oldest. */
+static int change_stop_at_previous_content(struct mvcc *m, struct name_change *c, uint64_t *work)
+{
+	struct content_walk w = {.m = m, .key = c->key, .floor = c->revision[OLD]};
+	int error = content_walk_begin(&w, c->revision[NEW]);
+
+	if (!error && !(error = content_walk_step(&w)) && w.revision > c->revision[OLD] &&
+	    !S_ISDIR(w.record.mode)) {
+		c->revision[OLD] = w.revision;
+		error = change_compare(m, c, work);
+	}
+	*work += w.work;
+	content_walk_done(&w);
+	return error == -ENOENT || error == -ENODATA ? 0 : error;
+}
+
+int change_in_revision(struct mvcc *m, const struct save *s, const struct save_name *n,
+		       struct name_change *out, uint64_t *work)
+{
+	struct save_walk w = {.m = m, .path = n->key, .at = {n->last, 0}, .bytes_max = SIZE_MAX};
+	struct save own = {0};
+	int error = change_of(m, s, n, out, work);
+
+	if (error || s->author.own_save || S_ISDIR(out->entry[OLD].mode) ||
+	    S_ISDIR(out->entry[NEW].mode))
+		return error;
+	/* A revision that renames a file and touches more than two paths has moved a directory. Its
+	 * paths are all compared with the revision just before, so that an undo moves them all
+	 * back. */
+	if (n->renamed_away && s->count > 2)
+		return 0;
+	/* Once a very large revision has used up the limit on reads, its remaining paths are simply
+	 * compared with the revision just before. */
+	if (*work > SAVE_WORK_MAX)
+		return 0;
+	w.work_max = HISTORY_WORK_MAX;
+	error = save_read(&w, &own);
+	*work += w.work;
+	if (!error && own.count > 0 && own.first < s->first) {
+		out->revision[OLD] = own.first - 1;
+		error = change_compare(m, out, work);
+		/* A file that was new or empty, then filled, and then renamed away was a temporary
+		 * file. An undo does not restore its intermediate content. */
+		if (!error && !(n->renamed_away && out->entry[OLD].size == 0))
+			error = change_stop_at_previous_content(m, out, work);
+	}
+	save_done(&own);
+	return error;
+}
+
+/* Records in c->expected the revision that last changed the path, so that the undo can detect a
+ * concurrent change. */
+static int undo_expect(struct undo *u, struct name_change *c, uint32_t *mode)
+{
+	struct record now = {0};
+	int error = mvcc_get(u->m, c->key, u->now, &now);
+
+	c->expected = now.modified.main;
+	*mode = now.mode;
+	record_done(&now);
+	return error == -ENOENT ? 0 : error;
+}
+
+/* Returns true if the directory `now` may admit a user whom the directory `then` kept out. */
+static bool directory_admits_more(const struct record *then, const struct record *now)
+{
+	return (now->uid != 0 && now->uid != then->uid) ||
+	       now->mode & ~then->mode & (S_IRWXG | S_IRWXO) ||
+	       (now->gid != then->gid && now->mode & S_IRWXG) ||
+	       !span_equal(acl_access(now->xattrs), acl_access(then->xattrs));
+}
+
+/* Marks a directory that has replaced one with stricter permissions since `revision`. A file that
+ * an undo restored below it would lose the protection of the old directory. */
+static int undo_check_replaced(struct undo *u, struct name_change *c, uint64_t revision)
+{
+	struct record then = {0}, now = {0};
+	int error = mvcc_get(u->m, c->key, revision, &then);
+
+	if (!error && !(error = mvcc_get(u->m, c->key, u->now, &now)) && S_ISDIR(then.mode) &&
+	    now.ino != then.ino && directory_admits_more(&then, &now))
+		c->role = ROLE_REPLACED;
+	record_done(&then);
+	record_done(&now);
+	return error == -ENOENT ? 0 : error;
+}
+
+/* Adds a directory above a restored file to the undo's list. If the directory has been deleted, it
+ * is restored with the file. */
+static int undo_add_ancestor(struct undo *u, const struct name_change *child, struct span key)
+{
+	struct name_change c = {.key = key, .role = ROLE_ANCESTOR, .revision = {u->now, u->now}};
+	uint32_t mode;
+	int error = undo_expect(u, &c, &mode);
+
+	if (!error && mode == 0 && child->entry[OLD].mode != 0) {
+		c.revision[OLD] = child->revision[OLD];
+		error = change_compare(u->m, &c, &u->work);
+	} else if (!error && S_ISDIR(mode)) {
+		error = undo_check_replaced(u, &c, child->revision[OLD]);
+	}
+	if (!error)
+		u->out->add(u->out->ctx, &c);
+	return error;
+}
+
+static int undo_add_ancestors(struct undo *u, const struct name_change *c)
+{
+	const char *key = c->key.data;
+	const struct span listed = {u->directory.data, u->directory_revision == c->revision[OLD]
+							       ? u->directory.size
+							       : 0};
+	int error = u->changed == 1 ? undo_add_ancestor(u, c, (struct span){key, 0}) : 0;
+	size_t size = 0;
+
+	for (size_t i = 0; i < c->key.size && !error; i++)
+		if (key[i] == '/' && !tree_has((struct span){key, size = i}, listed))
+			error = undo_add_ancestor(u, c, (struct span){key, i});
+	writer_clear(&u->directory);
+	writer_raw(&u->directory, key, size);
+	u->directory_revision = c->revision[OLD];
+	return error;
+}
+
+static int undo_add(struct undo *u, struct name_change *c)
+{
+	struct name_change since = {.key = c->key, .revision = {c->revision[NEW], u->now}};
+	uint32_t mode;
+	int error = change_compare(u->m, &since, &u->work);
+
+	if (error || (error = undo_expect(u, c, &mode)))
+		return error;
+	c->role = since.aspects ? ROLE_CONFLICT : ROLE_CHANGED;
+	u->changed++;
+	u->out->add(u->out->ctx, c);
+	return undo_add_ancestors(u, c);
+}
+
+static int undo_add_unless_temporary(struct undo *u, struct span path, const struct save_name *n,
+				     struct name_change *c)
+{
+	if (c->aspects == 0)
+		return 0;
+	int result = change_is_temporary(u->m, path, n, c);
+	if (result <= 0)
+		return result < 0 ? result : undo_add(u, c);
+	c->role = ROLE_TEMPORARY;
+	if (u->temporary++ < TEMPORARY_MAX)
+		u->out->add(u->out->ctx, c);
+	return 0;
+}
+
+static int undo_add_name(struct undo *u, struct span path, const struct save *s,
+			 const struct save_name *n)
+{
+	struct name_change c;
+	int result = change_of(u->m, s, n, &c, &u->work);
+
+	if (!result && s->count == 1 && span_equal(path, n->key))
+		result = change_stop_at_previous_content(u->m, &c, &u->work);
+	return result ? result : undo_add_unless_temporary(u, path, n, &c);
+}
+
+/* Skips the newest versions of a file that changed only its timestamps, as touch(1) does. This
+ * reads one record for each version, which is much cheaper than listing each revision's changes. */
+static int undo_skip_equal_versions(struct undo *u, struct save_walk *w)
+{
+	struct record now = {0}, older = {0};
+	int aspects = mvcc_get(u->m, w->path, u->now, &now);
+
+	for (uint64_t at = now.modified.main; aspects == 0 && !S_ISDIR(now.mode);) {
+		w->at.main = at;
+		if (at <= 1 || ++u->work > HISTORY_WORK_MAX ||
+		    mvcc_get(u->m, w->path, at - 1, &older) != 0)
+			break;
+		aspects = change_aspects(u->m, &older, &now, &u->work);
+		at = older.modified.main;
+		record_done(&older);
+	}
+	record_done(&now);
+	return aspects < 0 && aspects != -ENOENT ? aspects : 0;
+}
+
+int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *out)
+{
+	struct undo u = {.m = m, .out = out, .now = mvcc_revision(m)};
+	struct save_walk w = {.m = m, .path = path, .at = {u.now, 0}, .bytes_max = SAVE_BYTES_MAX};
+	int error = undo_skip_equal_versions(&u, &w);
+
+	while (!error && u.changed == 0) {
+		struct save s = {0};
+		w.work_max = w.work + SAVE_WORK_MAX;
+		if (w.ended || w.work + u.work > HISTORY_WORK_MAX)
+			error = w.ended ? -ESRCH : -E2BIG;
+		else if (!(error = save_read(&w, &s)) && s.cut)
+			error = s.count > 0 ? -EFBIG : -E2BIG;
+		for (size_t i = 0; i < s.count && !error; i++)
+			error = undo_add_name(&u, path, &s, s.names[i]);
+		save_done(&s);
+	}
+	writer_free(&u.directory);
+	return error;
+}
+
+int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *out)
+{
+	struct undo u = {.m = m, .out = out, .now = mvcc_revision(m)};
+	struct save_walk w = {.m = m, .at = {revision, 0}, .bytes_max = SAVE_BYTES_MAX};
+	struct save s;
+	int error = save_read_revision(&w, &s);
+
+	if (!error && s.cut)
+		error = -EFBIG;
+	for (size_t i = 0; i < s.count && !error; i++) {
+		struct name_change c;
+		if (!(error = change_in_revision(m, &s, s.names[i], &c, &u.work)))
+			error = undo_add_unless_temporary(&u, s.count == 1 ? c.key : w.path,
+							  s.names[i], &c);
+	}
+	save_done(&s);
+	writer_free(&u.directory);
+	return !error && u.changed == 0 ? -ESRCH : error;
+}

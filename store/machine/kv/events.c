@@ -1,0 +1,144 @@
+/* events.c: translates the store's events on paths into events on keys. */
+#include "store/machine/kv/events.h"
+
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#define BATCH_RECORDS 1024u
+
+struct translation {
+	const struct kv_space *space;
+	struct writer events; /* An array of struct kv_event. The keys have only their size yet. */
+	struct writer keys;   /* The keys of the events, concatenated. */
+	int error;
+};
+
+static bool events_was_file(struct translation *t, struct span path, uint64_t revision)
+{
+	struct mvcc_entry entry = {0};
+	if (!t->error && revision > t->space->view.floor && revision > 1)
+		t->error = mvcc_view_find(&t->space->view, path, revision - 1, &entry);
+	return entry.type == S_IFREG;
+}
+
+/* Notes that `path` has the type `type` from this revision on, or is gone if `type` is 0.
+ * `old_type` is the type before, or 0 if the event does not tell. */
+static void events_note(struct translation *t, struct span path, struct rev stored, uint32_t type,
+			uint32_t old_type)
+{
+	char key[MVCC_KEY_MAX];
+	const struct kv_event e = {.key.size = kv_key_below(t->space->root, path, key),
+				   .stored = stored,
+				   .deletes = !S_ISREG(type)};
+	if (e.key.size == 0)
+		return;
+	if (e.deletes && !(old_type ? S_ISREG(old_type) : events_was_file(t, path, stored.main)))
+		return;
+	writer_raw(&t->events, &e, sizeof(e));
+	writer_raw(&t->keys, key, e.key.size);
+}
+
+static void events_translate(void *ctx, const struct mvcc_event *e)
+{
+	if (e->type != MVCC_EVENT_RENAME) {
+		events_note(ctx, e->key, e->rev, e->mode, e->deleted_type);
+		return;
+	}
+	events_note(ctx, e->key, e->rev, 0, e->mode);
+	events_note(ctx, e->to, (struct rev){e->rev.main, e->rev.sub + 1}, e->mode, 0);
+}
+
+static int events_by_time(const void *left, const void *right)
+{
+	const struct kv_event *a = left, *b = right;
+	if (a->stored.main != b->stored.main)
+		return a->stored.main < b->stored.main ? -1 : 1;
+	if (a->deletes != b->deletes)
+		return a->deletes ? -1 : 1;
+	return (a->stored.sub > b->stored.sub) - (a->stored.sub < b->stored.sub);
+}
+
+static int events_by_key(const void *left, const void *right)
+{
+	return kv_key_order((*(struct kv_event *const *)left)->key,
+			    (*(struct kv_event *const *)right)->key);
+}
+
+static void batch_sort(struct kv_batch *b)
+{
+	const uint8_t *key = b->keys.data;
+	if (!(b->by_key = malloc(b->count * sizeof(struct kv_event *))))
+		abort();
+	for (size_t i = 0; i < b->count; key += b->events[i++].key.size) {
+		b->events[i].key.data = key;
+		b->by_key[i] = &b->events[i];
+	}
+	qsort(b->events, b->count, sizeof(*b->events), events_by_time);
+	qsort(b->by_key, b->count, sizeof(struct kv_event *), events_by_key);
+	for (size_t i = 0; i < b->count; i++)
+		b->by_key[i]->rank = i;
+}
+
+int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out)
+{
+	struct translation t = {.space = s};
+	struct rev next = {from, 0};
+	int error;
+	do {
+		error = mvcc_view_events(&s->view, &next, BATCH_RECORDS, events_translate, &t);
+	} while (!error && !t.error && next.sub > 0);
+	/* The revision at which a store was restored may have no records. */
+	*out = (struct kv_batch){.from = from,
+				 .end = next.main > from ? next.main : from + 1,
+				 .events = (struct kv_event *)t.events.data,
+				 .count = t.events.size / sizeof(struct kv_event),
+				 .keys = t.keys};
+	if (out->count > 0)
+		batch_sort(out);
+	return error ? error : t.error;
+}
+
+/* Returns the number of events whose key is less than `key`, or with `equal` not greater. */
+static size_t batch_count_below(const struct kv_batch *b, struct span key, bool equal)
+{
+	size_t low = 0, high = b->count;
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+		if (kv_key_order(b->by_key[middle]->key, key) < (int)equal)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+void kv_batch_find(const struct kv_batch *b, const struct kv_range *range, size_t *first,
+		   size_t *end)
+{
+	bool single = range->end.size == 0;
+	*first = batch_count_below(b, range->key, false);
+	*end = kv_range_is_open(range)
+		       ? b->count
+		       : batch_count_below(b, single ? range->key : range->end, single);
+}
+
+void kv_batch_done(struct kv_batch *b)
+{
+	free(b->events);
+	free(b->by_key);
+	writer_free(&b->keys);
+	*b = (struct kv_batch){0};
+}
+
+int kv_event_previous(const struct kv_space *s, const struct kv_event *e, struct kv_pair *out)
+{
+	struct writer path = {0};
+	struct mvcc_entry entry;
+	if (e->stored.main <= s->view.floor)
+		return 0;
+	int error = kv_find(s, e->key, e->stored.main - 1, &path, &entry);
+	if (!error && entry.type != 0)
+		error = kv_pair_load(s, e->key, entry.stored, true, out);
+	writer_free(&path);
+	return error;
+}

@@ -1,0 +1,227 @@
+/* query.c: collects the keys of a scan. With a limit, it sorts and trims them whenever it has twice
+ * as many as it needs. So the memory depends on the limit, and not on the size of the range. */
+#include "store/machine/kv/query.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* Reading a record counts as this many steps, and one more for each STEP_BYTES of its value. */
+#define LOAD_STEPS 16u
+#define STEP_BYTES 256u
+
+static size_t item_bytes(const struct kv_item *item)
+{
+	return sizeof(*item) + item->pair.key.size + item->pair.value.size;
+}
+
+static void result_truncate(struct kv_result *r, size_t count)
+{
+	while (r->items_count > count) {
+		*r->budget += item_bytes(&r->items[--r->items_count]);
+		kv_pair_done(&r->items[r->items_count].pair);
+	}
+}
+
+void kv_result_done(struct kv_result *r)
+{
+	result_truncate(r, 0);
+	free(r->items);
+	r->items = NULL;
+}
+
+static int query_order(const void *left, const void *right, void *ctx)
+{
+	const struct kv_request *r = ctx;
+	const struct kv_pair *a = &((const struct kv_item *)left)->pair;
+	const struct kv_pair *b = &((const struct kv_item *)right)->pair;
+	int order;
+	if (r->sort == KV_BY_KEY || r->sorts_page)
+		order = kv_key_order(a->key, b->key);
+	else if (r->sort == KV_BY_VALUE)
+		order = kv_key_order(a->value, b->value);
+	else if (r->sort == KV_BY_VERSION)
+		order = (a->version > b->version) - (a->version < b->version);
+	else if (r->sort == KV_BY_CREATE)
+		order = (a->create_revision > b->create_revision) -
+			(a->create_revision < b->create_revision);
+	else
+		order = (a->mod_revision > b->mod_revision) - (a->mod_revision < b->mod_revision);
+	return order == 0 ? kv_key_order(a->key, b->key) : r->descending ? -order : order;
+}
+
+/* Returns the number of items that are worth keeping during the scan. */
+static uint64_t query_wanted(const struct kv_request *r)
+{
+	return r->limit == 0 ? UINT64_MAX : r->limit + r->sorts_page;
+}
+
+static void query_trim(struct kv_query *q)
+{
+	struct kv_result *r = q->result;
+	size_t sorted = 1;
+	while (sorted < r->items_count &&
+	       query_order(&r->items[sorted - 1], &r->items[sorted], &q->request) < 0)
+		sorted++;
+	if (sorted < r->items_count)
+		qsort_r(r->items, r->items_count, sizeof(*r->items), query_order, &q->request);
+	result_truncate(r, query_wanted(&q->request));
+}
+
+static bool query_within(uint64_t revision, int64_t least, int64_t most)
+{
+	return (least == 0 || (int64_t)revision >= least) &&
+	       (most == 0 || (int64_t)revision <= most);
+}
+
+static bool query_wants(struct kv_query *q, const struct kv_item *item)
+{
+	struct kv_request *r = &q->request;
+	if (!query_within(item->pair.mod_revision, r->min_mod, r->max_mod) ||
+	    !query_within(item->pair.create_revision, r->min_create, r->max_create))
+		return false;
+	q->matches++;
+	return !q->trimmed || query_order(item, &q->result->items[query_wanted(r) - 1], r) < 0;
+}
+
+/* Takes ownership of the item's memory. An item without memory gets a copy of its key. */
+static int query_keep(struct kv_query *q, struct kv_item *item)
+{
+	struct kv_result *r = q->result;
+	if (item_bytes(item) > *r->budget) {
+		kv_pair_done(&item->pair);
+		return -EMSGSIZE;
+	}
+	if (r->items_count == q->capacity) {
+		q->capacity = q->capacity ? 2 * q->capacity : 1;
+		r->items = realloc(r->items, q->capacity * sizeof(*r->items));
+	}
+	bool borrowed = !item->pair.memory;
+	if (!r->items || (borrowed && !(item->pair.memory = malloc(item->pair.key.size))))
+		abort();
+	if (borrowed)
+		item->pair.key.data =
+			memcpy(item->pair.memory, item->pair.key.data, item->pair.key.size);
+	*r->budget -= item_bytes(item);
+	r->items[r->items_count++] = *item;
+	if (r->items_count / 2 >= query_wanted(&q->request)) {
+		query_trim(q);
+		q->trimmed = true;
+	}
+	return 0;
+}
+
+static int query_load(struct kv_query *q, struct span key, bool with_value, struct kv_item *item,
+		      size_t *steps)
+{
+	int error = kv_pair_load(q->scan.space, key, item->stored, with_value, &item->pair);
+	item->loaded = with_value || q->request.keys_only;
+	*steps -= MIN(*steps, LOAD_STEPS + item->pair.value.size / STEP_BYTES);
+	return error;
+}
+
+static int query_add(struct kv_query *q, struct span key, struct rev stored, size_t *steps)
+{
+	const struct kv_request *r = &q->request;
+	struct kv_item item = {.pair.key = key, .stored = stored};
+	bool needs_record =
+		r->sort != KV_BY_KEY || r->min_mod || r->max_mod || r->min_create || r->max_create;
+	q->result->count++;
+	if (r->count_only)
+		return 0;
+	int error = needs_record ? query_load(q, key, r->sort == KV_BY_VALUE, &item, steps) : 0;
+	if (!error && query_wants(q, &item))
+		return query_keep(q, &item);
+	free(item.pair.memory);
+	return error;
+}
+
+/* Adds the keys of the range that the transaction has put before the request. */
+static int query_add_puts(struct kv_query *q, size_t *steps)
+{
+	const struct kv_request *r = &q->request;
+	int error = 0;
+	for (uint32_t i = 0; r->txn && i < r->step && !error; i++) {
+		const struct kv_step *s = &r->txn->steps[i];
+		struct mvcc_entry entry;
+		if (!s->runs || s->type != KV_PUT || !kv_range_has(&r->range, s->range.key))
+			continue;
+		writer_clear(&q->scan.path);
+		error = kv_find(q->scan.space, s->range.key, r->revision + 1, &q->scan.path,
+				&entry);
+		if (!error && entry.type != 0)
+			error = query_add(q, s->range.key, entry.stored, steps);
+	}
+	return error;
+}
+
+static bool query_is_overwritten(const struct kv_request *r, struct span key, size_t *steps)
+{
+	*steps -= MIN(*steps, r->step / 8);
+	return kv_txn_covers(r->txn, r->step, KV_PUT, key) ||
+	       kv_txn_covers(r->txn, r->step, KV_DELETE, key);
+}
+
+static int query_scan(struct kv_query *q, size_t *steps)
+{
+	struct kv_request *r = &q->request;
+	int found = kv_scan_next(&q->scan);
+	--*steps;
+	if (found == KV_SCAN_KEY && !(r->txn && query_is_overwritten(r, q->scan.key, steps)))
+		return query_add(q, q->scan.key, q->scan.entry.stored, steps);
+	if (found != KV_SCAN_OVER)
+		return MIN(found, 0);
+	int error = query_add_puts(q, steps);
+	query_trim(q);
+	if (r->sorts_page) {
+		r->sorts_page = false;
+		query_trim(q);
+	}
+	q->result->more = q->matches > q->result->items_count;
+	q->scanned = true;
+	return error;
+}
+
+static int query_complete(struct kv_query *q, struct kv_item *item, size_t *steps)
+{
+	struct kv_item whole = {.stored = item->stored};
+	if (item->loaded)
+		return 0;
+	int error = query_load(q, item->pair.key, !q->request.keys_only, &whole, steps);
+	if (!error && whole.pair.value.size > *q->result->budget)
+		error = -EMSGSIZE;
+	kv_pair_done(error ? &whole.pair : &item->pair);
+	if (error)
+		return error;
+	*q->result->budget -= whole.pair.value.size;
+	*item = whole;
+	return 0;
+}
+
+void kv_query_begin(struct kv_query *q, const struct kv_space *s, const struct kv_request *request,
+		    struct kv_result *result)
+{
+	q->request = *request;
+	q->result = result;
+	q->capacity = q->loaded = q->matches = 0;
+	q->trimmed = q->scanned = false;
+	kv_scan_begin(&q->scan, s, &request->range, request->revision);
+}
+
+int kv_query_run(struct kv_query *q, size_t *steps)
+{
+	int error = 0;
+	while (!error && (!q->scanned || q->loaded < q->result->items_count)) {
+		if (*steps == 0)
+			return 1;
+		error = q->scanned ? query_complete(q, &q->result->items[q->loaded++], steps)
+				   : query_scan(q, steps);
+	}
+	return error;
+}
+
+void kv_query_done(struct kv_query *q)
+{
+	kv_scan_done(&q->scan);
+}

@@ -1,0 +1,209 @@
+/* Commits a write buffer to LMDB in one transaction. */
+#include "base/crc32c.h"
+#include "store/machine/mvcc/backend/backend.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+/* The disk counts as full below this much free space, because one transaction can need that
+ * much. */
+#define FULL_BYTES (UINT64_C(64) << 20)
+
+static int lmdb_put(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
+{
+	MDB_val k = {key_size, (void *)key};
+	MDB_val v = {value.size, (void *)value.data};
+	return mdb_put(txn, dbi, &k, &v, 0);
+}
+
+int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size,
+			struct span value)
+{
+	uint32_t crc = htobe32(crc32c(crc32c(0, key, key_size), value.data, value.size));
+	MDB_val k = {key_size, (void *)key};
+	MDB_val v = {value.size + sizeof crc, NULL};
+	int rc = mdb_put(txn, dbi, &k, &v, MDB_RESERVE);
+	if (rc)
+		return rc;
+	if (value.size > 0)
+		memcpy(v.mv_data, value.data, value.size);
+	memcpy((uint8_t *)v.mv_data + value.size, &crc, sizeof crc);
+	return 0;
+}
+
+/* Writes the buffered records. Revisions only increase, so MDB_APPEND applies, which is fast and
+ * fills pages completely. */
+static int commit_records(struct backend *b, MDB_txn *txn, const struct buffer *changes)
+{
+	int rc = 0;
+	for (size_t i = 0; i < changes->records_count && rc == 0; i++) {
+		const struct buffer_record *r = &changes->records[i];
+		uint8_t key[RECORD_KEY_BYTES];
+		uint32_t crc = htobe32(r->crc);
+		MDB_val k = {sizeof key, key};
+		MDB_val v = {r->bytes.size + sizeof crc, NULL};
+		backend_record_key(key, r->rev);
+		rc = mdb_put(txn, b->records, &k, &v, MDB_APPEND | MDB_RESERVE);
+		if (rc == 0) {
+			memcpy(v.mv_data, r->bytes.data, r->bytes.size);
+			memcpy((uint8_t *)v.mv_data + r->bytes.size, &crc, sizeof crc);
+		}
+	}
+	return rc;
+}
+
+static int commit_blocks(struct backend *b, MDB_txn *txn, const struct buffer *changes)
+{
+	int rc = 0;
+	for (uint32_t i = 0; i < changes->blocks_count && rc == 0; i++) {
+		const struct buffer_block *block = &changes->blocks[i];
+		uint8_t key[BLOCK_KEY_BYTES];
+		backend_block_key(key, &block->id, block->crc);
+		rc = lmdb_put(txn, b->blocks, key, sizeof key, block->data);
+	}
+	return rc;
+}
+
+/* Deletes one file block from LMDB: the first whose inode number is in [from, end). Returns
+ * MDB_NOTFOUND if there is none. */
+static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t end)
+{
+	uint8_t key[BLOCK_KEY_BYTES];
+	MDB_val k = {sizeof key, key}, v;
+	MDB_cursor *cursor;
+	int rc = mdb_cursor_open(txn, b->blocks, &cursor);
+	if (rc)
+		return rc;
+	backend_block_key(key, &(struct block_id){.ino = from}, 0);
+	rc = mdb_cursor_get(cursor, &k, &v, MDB_SET_RANGE);
+	mdb_cursor_close(cursor);
+	if (rc || k.mv_size != sizeof key || backend_key_u64(k.mv_data) >= end)
+		return rc ? rc : MDB_NOTFOUND;
+	k.mv_data = memmove(key, k.mv_data, sizeof key);
+	return mdb_del(txn, b->blocks, &k, NULL);
+}
+
+static int commit_dropped(struct backend *b, MDB_txn *txn, const struct buffer *changes)
+{
+	for (struct reader r = reader_over(changes->dropped.data, changes->dropped.size);
+	     reader_left(&r) > 0;) {
+		uint64_t from = reader_u64(&r), end = reader_u64(&r);
+		int rc = 0;
+		while (rc == 0)
+			rc = drop_block(b, txn, from, end);
+		if (rc != MDB_NOTFOUND)
+			return rc;
+	}
+	return 0;
+}
+
+static int commit_metas(struct backend *b, MDB_txn *txn, const struct buffer *changes)
+{
+	int rc = 0;
+	for (size_t i = 0; i < changes->metas_count && rc == 0; i++) {
+		const struct buffer_meta *m = &changes->metas[i];
+		char key[1 + BACKEND_META_NAME_MAX] = "u";
+		memcpy(key + 1, m->name.data, m->name.size);
+		if (m->value.size > 0) {
+			rc = backend_put_checked(txn, b->metas, key, 1 + m->name.size, m->value);
+			continue;
+		}
+		rc = mdb_del(txn, b->metas, &(MDB_val){1 + m->name.size, key}, NULL);
+		rc = rc == MDB_NOTFOUND ? 0 : rc;
+	}
+	return rc;
+}
+
+static int drop_stage(struct backend *b, MDB_txn *txn, const struct buffer_stage *s)
+{
+	int rc = 0;
+	for (uint32_t chunk = 0; chunk < s->chunk && rc == 0; chunk++) {
+		uint8_t key[STAGE_KEY_BYTES];
+		backend_stage_key(key, &s->id, chunk);
+		rc = mdb_del(txn, b->stages, &(MDB_val){sizeof key, key}, NULL);
+		rc = rc == MDB_NOTFOUND ? 0 : rc;
+	}
+	return rc;
+}
+
+static int commit_stages(struct backend *b, MDB_txn *txn, const struct buffer *changes)
+{
+	int rc = 0;
+	for (size_t i = 0; i < changes->stages_count && rc == 0; i++) {
+		const struct buffer_stage *s = &changes->stages[i];
+		uint8_t key[STAGE_KEY_BYTES];
+		if (s->drop) {
+			rc = drop_stage(b, txn, s);
+		} else if (!s->dead) {
+			backend_stage_key(key, &s->id, s->chunk);
+			rc = backend_put_checked(txn, b->stages, key, sizeof key, s->data);
+		}
+	}
+	return rc;
+}
+
+static int commit_state(struct backend *b, MDB_txn *txn, const struct state *state)
+{
+	struct writer w = {0};
+	state_encode(state, &w);
+	int rc = lmdb_put(txn, b->metas, META_STATE, strlen(META_STATE),
+			  (struct span){w.data, w.size});
+	writer_free(&w);
+	return rc;
+}
+
+int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
+		  const struct state *state)
+{
+	int rc = commit_records(b, txn, changes);
+	if (rc == 0)
+		rc = commit_blocks(b, txn, changes);
+	if (rc == 0)
+		rc = commit_dropped(b, txn, changes);
+	if (rc == 0)
+		rc = commit_metas(b, txn, changes);
+	if (rc == 0)
+		rc = commit_stages(b, txn, changes);
+	if (rc == 0)
+		rc = commit_state(b, txn, state);
+	return rc;
+}
+
+/* Returns true if an LMDB error means that the disk is full. LMDB reports a short write on a full
+ * disk as EIO. */
+static bool is_disk_full_error(struct backend *b, int rc)
+{
+	struct statvfs st;
+	if (rc == ENOSPC || rc == EDQUOT)
+		return true;
+	return rc == EIO && fstatvfs(b->fd, &st) == 0 && st.f_bavail * st.f_frsize < FULL_BYTES;
+}
+
+/* An LMDB commit whose writes failed has changed nothing, and can be retried. But after a failed
+ * sync, earlier writes may be lost from both the page cache and the disk. Linux reports such a loss
+ * once to each descriptor, so an fsync on a second descriptor of the LMDB file tells the two cases
+ * apart. */
+int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
+{
+	if (rc) {
+		mdb_txn_abort(txn);
+		return backend_errno(rc);
+	}
+	rc = mdb_txn_commit(txn);
+	if (rc && is_disk_full_error(b, rc) && fsync(b->fd) == 0)
+		return -EAGAIN;
+	return backend_errno(rc);
+}
+
+int backend_commit(struct backend *b, const struct buffer *changes, const struct state *state)
+{
+	MDB_txn *txn;
+	int rc = mdb_txn_begin(b->env, NULL, 0, &txn);
+	if (rc)
+		return backend_errno(rc);
+	rc = backend_write(b, txn, changes, state);
+	return backend_write_end(b, txn, rc);
+}

@@ -1,0 +1,312 @@
+/* Opens and validates the LMDB file, or creates it atomically. */
+#include "store/machine/mvcc/backend/backend.h"
+#include "store/machine/mvcc/backend/directory.h"
+#include "store/machine/mvcc/backend/empty_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define MAP_BYTES_DEFAULT ((uint64_t)1 << 40)
+#define MAP_BYTES_MIN ((uint64_t)1 << 28)
+/* LMDB may leave a few unused pages at the end of its file unwritten. A file that lacks more pages
+ * than this was truncated. */
+#define PAGES_UNWRITTEN_MAX 256u
+/* The space to preallocate for lock.mdb, which is more than LMDB's reader table needs. */
+#define LOCK_BYTES 65536
+
+struct opening {
+	const struct backend_config *config;
+	char file[PATH_MAX];
+	char *why;
+	size_t why_size;
+};
+
+static int open_fail(const struct opening *o, int error, const char *what)
+{
+	snprintf(o->why, o->why_size, "%s: %s", o->file, what);
+	return error;
+}
+
+static int env_try(struct backend *b, const struct opening *o, uint64_t map_bytes)
+{
+	unsigned flags = MDB_NOTLS | (o->config->no_sync ? MDB_NOSYNC : MDB_NOMETASYNC);
+	int rc = mdb_env_create(&b->env);
+	if (rc)
+		return rc;
+	mdb_env_set_maxdbs(b->env, 8);
+	mdb_env_set_maxreaders(b->env, BACKEND_READERS_MAX + 8);
+	mdb_env_set_mapsize(b->env, map_bytes);
+	rc = mdb_env_open(b->env, o->config->dir, flags, 0600);
+	if (rc) {
+		mdb_env_close(b->env);
+		b->env = NULL;
+	}
+	return rc;
+}
+
+/* Opens the LMDB environment, and creates its file if needed. If address space is short, as under
+ * ulimit -v or a sanitizer, it halves the map size and retries. */
+static int env_open(struct backend *b, const struct opening *o)
+{
+	uint64_t map_bytes = o->config->map_bytes ? o->config->map_bytes : MAP_BYTES_DEFAULT;
+	int error = backend_empty_file_write(o->file);
+	if (error) {
+		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, strerror(-error));
+		return error;
+	}
+	int rc = env_try(b, o, map_bytes);
+	while (rc == ENOMEM && map_bytes > MAP_BYTES_MIN) {
+		map_bytes /= 2;
+		rc = env_try(b, o, map_bytes);
+	}
+	if (rc == MDB_VERSION_MISMATCH)
+		return open_fail(
+			o, -EPROTONOSUPPORT,
+			"made by another version of LMDB; start the tallyfs that wrote it, "
+			"or move it away to begin anew");
+	if (rc == MDB_INVALID)
+		return open_fail(o, -EBADMSG,
+				 "not an LMDB file, or its header is damaged; " BACKEND_REMEDY);
+	if (rc) {
+		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, mdb_strerror(rc));
+		return backend_errno(rc);
+	}
+	return 0;
+}
+
+/* Rejects a truncated LMDB file, because an access to the map beyond the file's end would raise
+ * SIGBUS. */
+static int check_length(struct backend *b, const struct opening *o)
+{
+	struct stat st;
+	mdb_filehandle_t fd;
+	if (mdb_env_get_fd(b->env, &fd) || fstat(fd, &st))
+		return open_fail(o, -EIO, "cannot tell its length");
+	MDB_stat stat;
+	mdb_env_stat(b->env, &stat);
+	uint64_t pages = backend_file_bytes(b) / stat.ms_psize;
+	if ((uint64_t)st.st_size + (uint64_t)PAGES_UNWRITTEN_MAX * stat.ms_psize >=
+	    pages * stat.ms_psize)
+		return 0;
+	snprintf(o->why, o->why_size,
+		 "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64 " are in use; " BACKEND_REMEDY,
+		 o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
+	return -EBADMSG;
+}
+
+static int check_state(const struct opening *o, MDB_val stored, struct state *out)
+{
+	if (state_decode((struct span){stored.mv_data, stored.mv_size}, out))
+		return open_fail(o, -EBADMSG, "its state is damaged; " BACKEND_REMEDY);
+	if (!state_is_known(out)) {
+		snprintf(o->why, o->why_size,
+			 "%s: in format %" PRIu32
+			 ", this tallyfs reads up to format %u; start the tallyfs that wrote it",
+			 o->file, out->format, MVCC_FORMAT_LATEST);
+		return -EPROTONOSUPPORT;
+	}
+	if (out->format == MVCC_FORMAT_RETIRED)
+		return open_fail(o, -EPROTONOSUPPORT, MVCC_RETIRED_TEXT);
+	if (o->config->cluster_id == BACKEND_ANY_CLUSTER)
+		return 0;
+	/* A store that has applied no log entry takes the configured cluster id. The store may have
+	 * been created before the node learned that id. */
+	if (out->applied == 0)
+		out->cluster_id = o->config->cluster_id;
+	if (out->cluster_id != o->config->cluster_id) {
+		snprintf(o->why, o->why_size,
+			 "%s: of cluster %016" PRIx64 ", not %016" PRIx64
+			 "; use the data directory of this cluster",
+			 o->file, out->cluster_id, o->config->cluster_id);
+		return -EPERM;
+	}
+	return 0;
+}
+
+/* Opens the four LMDB databases. `create` is MDB_CREATE or 0. */
+static int open_databases(struct backend *b, MDB_txn *txn, unsigned create)
+{
+	int rc = mdb_dbi_open(txn, "metas", create, &b->metas);
+	if (rc == 0)
+		rc = mdb_dbi_open(txn, "records", create, &b->records);
+	if (rc == 0)
+		rc = mdb_dbi_open(txn, "blocks", create, &b->blocks);
+	if (rc == 0)
+		rc = mdb_dbi_open(txn, "stages", create, &b->stages);
+	return rc;
+}
+
+/* Validates an existing store in a read transaction, so that a refused file stays unmodified.
+ * Returns -ENOENT if the LMDB file is empty. */
+static int open_existing(struct backend *b, const struct opening *o, struct state *out)
+{
+	MDB_txn *txn;
+	MDB_stat stat;
+	MDB_val key = {strlen(META_STATE), META_STATE};
+	MDB_val value;
+	int rc = mdb_env_stat(b->env, &stat);
+	if (rc == 0 && stat.ms_entries == 0)
+		return -ENOENT;
+	if (rc == 0)
+		rc = mdb_txn_begin(b->env, NULL, MDB_RDONLY, &txn);
+	if (rc)
+		return open_fail(o, backend_errno(rc), mdb_strerror(rc));
+	int error;
+	rc = mdb_dbi_open(txn, "metas", 0, &b->metas);
+	if (rc == 0)
+		rc = mdb_get(txn, b->metas, &key, &value);
+	if (rc)
+		error = open_fail(o, -EBADMSG,
+				  "not a store of tallyfs; move it away to begin anew");
+	else
+		error = check_state(o, value, out);
+	if (!error && open_databases(b, txn, 0))
+		error = open_fail(o, -EBADMSG, "parts of it are missing; " BACKEND_REMEDY);
+	/* LMDB retains the database handles only if the transaction is committed. */
+	if (error)
+		mdb_txn_abort(txn);
+	else
+		mdb_txn_commit(txn);
+	return error;
+}
+
+static int create_databases(struct backend *b, const struct opening *o, const struct state *fresh,
+			    const struct buffer *first)
+{
+	MDB_txn *txn;
+	int rc = mdb_txn_begin(b->env, NULL, 0, &txn);
+	if (rc == 0) {
+		rc = open_databases(b, txn, MDB_CREATE);
+		if (rc == 0)
+			rc = backend_write(b, txn, first, fresh);
+		if (rc)
+			mdb_txn_abort(txn);
+		else
+			rc = mdb_txn_commit(txn);
+	}
+	return rc ? open_fail(o, backend_errno(rc), mdb_strerror(rc)) : 0;
+}
+
+static void pool_init(struct backend *b)
+{
+	pthread_mutex_init(&b->pool_lock, NULL);
+	pthread_cond_init(&b->pool_returned, NULL);
+}
+
+static int make_folder(const struct opening *o)
+{
+	if (mkdir(o->config->dir, 0700) == 0 || errno == EEXIST)
+		return 0;
+	int error = -errno;
+	snprintf(o->why, o->why_size, "%s: cannot be made: %s", o->config->dir, strerror(-error));
+	return error;
+}
+
+/* Preallocates lock.mdb. LMDB maps this sparse file, and a write to a hole on a full disk would
+ * raise SIGBUS. */
+static int allocate_lock(const struct opening *o)
+{
+	char path[PATH_MAX];
+	snprintf(path, sizeof path, "%s/lock.mdb", o->config->dir);
+	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return 0; /* mdb_env_open will report the error. */
+	bool full = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_BYTES) && errno == ENOSPC;
+	close(fd);
+	return full ? open_fail(o, -ENOSPC, strerror(ENOSPC)) : 0;
+}
+
+/* Creates the directory if needed, and opens the LMDB environment without looking at its
+ * databases. */
+static int begin_opening(struct backend *b, struct opening *o)
+{
+	snprintf(o->file, sizeof o->file, "%s/data.mdb", o->config->dir);
+	*b = (struct backend){.no_sync = o->config->no_sync, .fd = -1};
+	int error = make_folder(o);
+	if (!error)
+		error = allocate_lock(o);
+	if (!error)
+		error = env_open(b, o);
+	if (error)
+		return error;
+	pool_init(b);
+	b->fd = open(o->file, O_RDONLY | O_CLOEXEC);
+	if (b->fd < 0)
+		return open_fail(o, -errno, strerror(errno));
+	return check_length(b, o);
+}
+
+int backend_open_filling(struct backend *b, const struct backend_config *config, char *why,
+			 size_t why_size)
+{
+	struct opening o = {.config = config, .why = why, .why_size = why_size};
+	MDB_txn *txn;
+	int error = begin_opening(b, &o);
+	if (error)
+		return error;
+	int rc = mdb_txn_begin(b->env, NULL, 0, &txn);
+	if (rc == 0) {
+		rc = open_databases(b, txn, MDB_CREATE);
+		if (rc)
+			mdb_txn_abort(txn);
+		else
+			rc = mdb_txn_commit(txn);
+	}
+	return rc ? open_fail(&o, backend_errno(rc), mdb_strerror(rc)) : 0;
+}
+
+/* Creates a new store in a temporary directory, and renames the directory once the store is
+ * durable. Otherwise a half-created store would look like a corrupt one. */
+static int create_atomically(const struct backend_config *config, const struct state *fresh,
+			     const struct buffer *first, char *why, size_t why_size)
+{
+	char dir[PATH_MAX];
+	struct backend b;
+	struct backend_config aside = *config;
+	struct opening o = {.config = &aside, .why = why, .why_size = why_size};
+	snprintf(dir, sizeof dir, "%s.making", config->dir);
+	backend_folder_clear(dir);
+	aside.dir = dir;
+	int error = begin_opening(&b, &o);
+	if (!error)
+		error = create_databases(&b, &o, fresh, first);
+	if (!error && (error = backend_sync(&b)))
+		open_fail(&o, error, strerror(-error));
+	backend_close(&b);
+	if (!error && (error = backend_folder_rename(dir, config->dir, !config->no_sync)))
+		open_fail(&o, error, strerror(-error));
+	if (error)
+		backend_folder_clear(dir);
+	return error;
+}
+
+int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
+		 const struct buffer *first, struct state *out, char *why, size_t why_size)
+{
+	struct opening o = {.config = config, .why = why, .why_size = why_size};
+	*b = (struct backend){.env = NULL};
+	int error = make_folder(&o);
+	if (!error && backend_folder_is_new(config->dir))
+		error = create_atomically(config, fresh, first, why, why_size);
+	if (!error)
+		error = begin_opening(b, &o);
+	if (error)
+		return error;
+	error = open_existing(b, &o, out);
+	if (error == -ENOENT) {
+		error = create_databases(b, &o, fresh, first);
+		*out = *fresh;
+	}
+	if (!error) {
+		error = backend_sync(b);
+		if (error)
+			open_fail(&o, error, strerror(-error));
+	}
+	return error;
+}

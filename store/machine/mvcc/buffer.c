@@ -1,0 +1,318 @@
+/* Implements the write buffer as arrays in an arena, with hash tables for blocks and metadata. */
+#include "store/machine/mvcc/buffer.h"
+
+#include "base/crc32c.h"
+#include "store/machine/mvcc/cost.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The approximate memory overhead of one entry in the write buffer. It counts towards the buffer's
+ * size limit, so that many small entries also reach that limit. */
+#define ENTRY_COST 64u
+
+void buffer_free(struct buffer *b)
+{
+	for (size_t i = 0; i < b->metas_count; i++)
+		free((void *)b->metas[i].value.data);
+	for (size_t i = 0; i < b->stages_count; i++)
+		stage_memory_release(b->stages[i].memory);
+	for (uint32_t i = 0; i < b->blocks_count; i++)
+		stage_memory_release(b->blocks[i].memory);
+	free(b->records);
+	free(b->blocks);
+	free(b->heads);
+	free(b->metas);
+	free(b->meta_heads);
+	free(b->stages);
+	writer_free(&b->dropped);
+	arena_free(&b->memory);
+	*b = (struct buffer){0};
+}
+
+bool buffer_has_changes(const struct buffer *b)
+{
+	size_t entries = b->records_count + b->blocks_count + b->metas_count + b->stages_count;
+	return entries > 0 || b->dropped.size > 0;
+}
+
+static void *grow_buffer_array(void *items, size_t *capacity, size_t item_size)
+{
+	*capacity = *capacity ? *capacity * 2 : 64;
+	void *p = realloc(items, *capacity * item_size);
+	if (!p)
+		abort();
+	return p;
+}
+
+static struct span copy_in(struct buffer *b, struct span s)
+{
+	b->bytes += s.size + ENTRY_COST;
+	if (s.size == 0)
+		return (struct span){NULL, 0};
+	return (struct span){memcpy(arena_alloc(&b->memory, s.size), s.data, s.size), s.size};
+}
+
+void *buffer_add_record(struct buffer *b, struct rev rev, size_t size)
+{
+	if (b->records_count == b->records_capacity)
+		b->records =
+			grow_buffer_array(b->records, &b->records_capacity, sizeof *b->records);
+	void *bytes = arena_alloc(&b->memory, size);
+	b->records[b->records_count++] = (struct buffer_record){.rev = rev, .bytes = {bytes, size}};
+	b->bytes += size + ENTRY_COST;
+	b->cost += cost_of_entry(size);
+	return bytes;
+}
+
+static bool rev_less(struct rev a, struct rev b)
+{
+	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
+}
+
+bool buffer_find_record(const struct buffer *b, struct rev rev, struct span *out)
+{
+	size_t low = 0, high = b->records_count;
+	if (high == 0 || rev_less(rev, b->records[0].rev))
+		return false;
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+		if (rev_less(b->records[middle].rev, rev))
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	if (low == b->records_count || rev_less(rev, b->records[low].rev))
+		return false;
+	*out = b->records[low].bytes;
+	return true;
+}
+
+static uint32_t *head_of(const struct buffer *b, const struct block_id *id)
+{
+	uint64_t hash = (id->ino * 0x9e3779b97f4a7c15u + id->block) * 0xff51afd7ed558ccdu;
+	return &b->heads[(hash >> 32) & (b->heads_count - 1)];
+}
+
+static void chain_block(struct buffer *b, uint32_t i)
+{
+	uint32_t *head = head_of(b, &b->blocks[i].id);
+	b->blocks[i].next = *head;
+	*head = i + 1;
+}
+
+static void grow_blocks(struct buffer *b)
+{
+	size_t capacity = b->blocks_capacity;
+	b->blocks = grow_buffer_array(b->blocks, &capacity, sizeof *b->blocks);
+	assert(capacity < UINT32_MAX / 2);
+	b->blocks_capacity = (uint32_t)capacity;
+	free(b->heads);
+	b->heads_count = b->blocks_capacity;
+	b->heads = calloc(b->heads_count, sizeof *b->heads);
+	if (!b->heads)
+		abort();
+	for (uint32_t i = 0; i < b->blocks_count; i++)
+		chain_block(b, i);
+}
+
+static struct buffer_block *find_buffered_block(const struct buffer *b, const struct block_id *id)
+{
+	if (b->blocks_count == 0)
+		return NULL;
+	for (uint32_t i = *head_of(b, id); i != 0; i = b->blocks[i - 1].next) {
+		struct buffer_block *at = &b->blocks[i - 1];
+		if (at->id.ino == id->ino && at->id.block == id->block && at->id.main <= id->main)
+			return at;
+	}
+	return NULL;
+}
+
+static void set_block_data(struct buffer *b, struct buffer_block *block, struct span data,
+			   struct stage_memory *shared)
+{
+	stage_memory_release(block->memory);
+	block->memory = stage_memory_contains(shared, data) ? stage_memory_hold(shared) : NULL;
+	block->data = block->memory ? data : copy_in(b, data);
+	if (block->memory)
+		b->bytes += data.size + ENTRY_COST;
+}
+
+uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data,
+			  struct stage_memory *shared)
+{
+	struct buffer_block *same = find_buffered_block(b, id);
+	uint32_t crc = crc32c(0, data.data, data.size);
+	if (same && same->id.main == id->main) {
+		set_block_data(b, same, data, shared);
+		same->crc = crc;
+		return crc;
+	}
+	if (b->blocks_count == b->blocks_capacity)
+		grow_blocks(b);
+	b->blocks[b->blocks_count] = (struct buffer_block){.id = *id, .crc = crc};
+	set_block_data(b, &b->blocks[b->blocks_count], data, shared);
+	chain_block(b, b->blocks_count++);
+	b->cost += cost_of_entry(data.size);
+	return crc;
+}
+
+bool buffer_find_block(const struct buffer *b, const struct block_id *id, struct span *out)
+{
+	const struct buffer_block *found = find_buffered_block(b, id);
+	if (found)
+		*out = found->data;
+	return found != NULL;
+}
+
+bool buffer_find_block_main(const struct buffer *b, const struct block_id *id, uint64_t *out)
+{
+	const struct buffer_block *found = find_buffered_block(b, id);
+	if (found)
+		*out = found->id.main;
+	return found != NULL;
+}
+
+static uint32_t *meta_head_of(const struct buffer *b, struct span name)
+{
+	return &b->meta_heads[crc32c(0, name.data, name.size) & (b->meta_heads_count - 1)];
+}
+
+static struct buffer_meta *find_meta(const struct buffer *b, struct span name)
+{
+	if (b->metas_count == 0)
+		return NULL;
+	for (uint32_t i = *meta_head_of(b, name); i != 0; i = b->metas[i - 1].next)
+		if (b->metas[i - 1].name.size == name.size &&
+		    memcmp(b->metas[i - 1].name.data, name.data, name.size) == 0)
+			return &b->metas[i - 1];
+	return NULL;
+}
+
+static void chain_meta(struct buffer *b, uint32_t i)
+{
+	uint32_t *head = meta_head_of(b, b->metas[i].name);
+	b->metas[i].next = *head;
+	*head = i + 1;
+}
+
+static void grow_metas(struct buffer *b)
+{
+	b->metas = grow_buffer_array(b->metas, &b->metas_capacity, sizeof *b->metas);
+	assert(b->metas_capacity < UINT32_MAX / 2);
+	free(b->meta_heads);
+	b->meta_heads_count = (uint32_t)b->metas_capacity;
+	b->meta_heads = calloc(b->meta_heads_count, sizeof *b->meta_heads);
+	if (!b->meta_heads)
+		abort();
+	for (uint32_t i = 0; i < b->metas_count; i++)
+		chain_meta(b, i);
+}
+
+/* Many commands update the same metadata value, so a new value overwrites the buffered one. */
+void buffer_put_meta(struct buffer *b, struct span name, struct span value)
+{
+	struct buffer_meta *m = find_meta(b, name);
+	if (!m) {
+		if (b->metas_count == b->metas_capacity)
+			grow_metas(b);
+		m = &b->metas[b->metas_count];
+		*m = (struct buffer_meta){.name = copy_in(b, name)};
+		chain_meta(b, (uint32_t)b->metas_count++);
+	}
+	if (value.size > m->capacity) {
+		m->value.data = realloc((void *)m->value.data, value.size);
+		if (!m->value.data)
+			abort();
+		b->bytes += value.size - m->capacity;
+		m->capacity = value.size;
+	}
+	if (value.size > 0)
+		memcpy((void *)m->value.data, value.data, value.size);
+	m->value.size = value.size;
+}
+
+bool buffer_find_meta(const struct buffer *b, struct span name, struct span *out)
+{
+	const struct buffer_meta *m = find_meta(b, name);
+	if (m)
+		*out = m->value;
+	return m != NULL;
+}
+
+bool stage_id_equal(const struct stage_id *a, const struct stage_id *b)
+{
+	return a->origin == b->origin && a->epoch == b->epoch && a->number == b->number;
+}
+
+static void add_stage(struct buffer *b, const struct buffer_stage *entry)
+{
+	if (b->stages_count == b->stages_capacity)
+		b->stages = grow_buffer_array(b->stages, &b->stages_capacity, sizeof *b->stages);
+	b->stages[b->stages_count++] = *entry;
+	b->bytes += ENTRY_COST;
+}
+
+/* Returns the newest live entry for a chunk, or NULL. */
+static const struct buffer_stage *find_chunk(const struct buffer *b, const struct stage_id *id,
+					     uint32_t chunk)
+{
+	for (size_t i = b->stages_count; i-- > 0;) {
+		const struct buffer_stage *s = &b->stages[i];
+		if (!s->drop && !s->dead && s->chunk == chunk && stage_id_equal(&s->id, id))
+			return s;
+	}
+	return NULL;
+}
+
+struct stage_memory *buffer_find_whole_stage(const struct buffer *b, const struct stage_id *id,
+					     uint32_t chunks)
+{
+	const struct buffer_stage *last = chunks > 0 ? find_chunk(b, id, chunks - 1) : NULL;
+	uint32_t live = 0;
+	if (!last || !last->memory->mapped || last->memory->chunks != chunks)
+		return NULL;
+	/* If a chunk of the write was stored a second time, its newer copy counts. That copy lies
+	 * elsewhere, so the chunks are no longer contiguous. */
+	for (size_t i = 0; i < b->stages_count; i++)
+		live += b->stages[i].memory && stage_id_equal(&b->stages[i].id, id);
+	return live == chunks ? last->memory : NULL;
+}
+
+void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chunk, struct span data)
+{
+	struct stage_memory *memory = buffer_find_whole_stage(b, id, chunk);
+	if (memory && stage_memory_append(memory, data))
+		stage_memory_hold(memory);
+	else
+		memory = stage_memory_new(data, chunk == 0);
+	const struct span copy = {memory->data + memory->size - data.size, data.size};
+	add_stage(b, &(struct buffer_stage){
+			     .id = *id, .chunk = chunk, .data = copy, .memory = memory});
+	b->staged_bytes += data.size;
+}
+
+void buffer_drop_stage(struct buffer *b, const struct stage_id *id, uint32_t chunks)
+{
+	for (size_t i = 0; i < b->stages_count; i++) {
+		struct buffer_stage *s = &b->stages[i];
+		if (!stage_id_equal(&s->id, id) || s->drop)
+			continue;
+		b->staged_bytes -= s->data.size;
+		stage_memory_release(s->memory);
+		s->memory = NULL;
+		s->data = (struct span){NULL, 0};
+		s->dead = true;
+	}
+	add_stage(b, &(struct buffer_stage){.id = *id, .chunk = chunks, .drop = true});
+}
+
+bool buffer_find_stage(const struct buffer *b, const struct stage_id *id, uint32_t chunk,
+		       struct span *out)
+{
+	const struct buffer_stage *s = find_chunk(b, id, chunk);
+	if (s)
+		*out = s->data;
+	return s != NULL;
+}

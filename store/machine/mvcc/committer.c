@@ -1,0 +1,415 @@
+/* The backend thread, which commits the write buffer to LMDB and runs compaction between commits.
+ *
+ * After each compaction step, the thread pauses compaction for twice the step's duration. This
+ * leaves disk bandwidth for other work. */
+#include "base/clock.h"
+#include "base/fd_limit.h"
+#include "store/machine/mvcc/internal.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#define COMMIT_LAZY_MS 1000
+/* The pause before an LMDB write is retried while the disk is full. */
+#define FULL_PAUSE_NS 100000000
+/* Counting LMDB's used pages can be slow. So after each count, the next one waits this many times
+ * the duration of that count. */
+#define USED_PAUSES 20
+/* A compaction pass scans many records, so it should have enough to delete. It starts at once if
+ * the compact revision has risen by 1/PASS_SHARE of the number of records that the last pass
+ * scanned. Otherwise it first waits PASS_PAUSES times as long as the last pass took. */
+#define PASS_SHARE 8u
+#define STEP_PAUSES 2
+#define PASS_PAUSES 20
+
+static void timed_wait(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t until_ns)
+{
+	struct timespec ts = {.tv_sec = until_ns / 1000000000, .tv_nsec = until_ns % 1000000000};
+	pthread_cond_timedwait(cond, lock, &ts);
+}
+
+/* Returns the time of the next timed commit. The caller holds the backend thread's mutex. */
+static int64_t commit_ns(struct mvcc *m)
+{
+	const struct committer *c = &m->committer;
+	return atomic_load(&m->full) ? c->deadline_ns : MAX(c->deadline_ns, c->stage_wait_ns);
+}
+
+/* Returns true if a commit to LMDB is due now. The caller holds the backend thread's mutex. */
+static bool commit_is_due(struct mvcc *m, int urgency)
+{
+	struct committer *c = &m->committer;
+	if (c->flush_wanted != c->flush_done)
+		return true;
+	if (urgency == COMMIT_IDLE || atomic_load(&m->error))
+		return false;
+	return (urgency == COMMIT_NOW && !atomic_load(&m->full)) || clock_mono_ns() >= commit_ns(m);
+}
+
+/* Returns the time at which the next compaction step may run, or INT64_MAX if there is nothing to
+ * compact. */
+static int64_t compaction_ns(const struct mvcc *m)
+{
+	const struct committer *c = &m->committer;
+	const struct compaction *work = &c->compaction;
+	if (!compaction_pending(work) || atomic_load(&m->error))
+		return INT64_MAX;
+	if (!compaction_runs(work) && views_need(m, work->committed))
+		return INT64_MAX;
+	if (!compaction_runs(work) && c->hurried)
+		return 0;
+	if (!compaction_runs(work) &&
+	    (work->committed - work->done) * PASS_SHARE >= work->visited_last)
+		return 0;
+	return c->compact_ns;
+}
+
+enum work { WORK_STOP, WORK_COMMIT, WORK_COMPACT };
+
+/* Sleeps until a commit or a compaction step is due, or until the thread must stop. */
+static enum work committer_wait(struct mvcc *m, uint64_t *flush)
+{
+	struct committer *c = &m->committer;
+	enum work work = WORK_STOP;
+	pthread_mutex_lock(&c->lock);
+	while (!c->stop && work == WORK_STOP) {
+		/* During a pause, mvcc_replace changes the state of compaction. */
+		if (c->paused) {
+			pthread_cond_wait(&c->wake, &c->lock);
+			continue;
+		}
+		int urgency = atomic_load(&c->urgency);
+		int64_t compact_ns = compaction_ns(m);
+		bool idle = urgency == COMMIT_IDLE || atomic_load(&m->error);
+		int64_t wake_ns = idle ? compact_ns : MIN(compact_ns, commit_ns(m));
+		if (commit_is_due(m, urgency))
+			work = WORK_COMMIT;
+		else if (compact_ns <= clock_mono_ns())
+			work = WORK_COMPACT;
+		else if (idle && compact_ns == INT64_MAX)
+			pthread_cond_wait(&c->wake, &c->lock);
+		else
+			timed_wait(&c->wake, &c->lock, wake_ns);
+	}
+	if (work == WORK_COMMIT)
+		atomic_store(&c->urgency, COMMIT_IDLE);
+	if (work == WORK_COMPACT)
+		c->hurried = false;
+	*flush = c->flush_wanted;
+	c->busy = work != WORK_STOP;
+	pthread_mutex_unlock(&c->lock);
+	return work;
+}
+
+/* Swaps the two write buffers, so that the one that apply has filled can be committed to LMDB. If a
+ * commit failed on a full disk, its buffer is retried instead. Returns false if there is nothing to
+ * commit. */
+static bool swap_buffers(struct mvcc *m)
+{
+	pthread_rwlock_wrlock(&m->lock);
+	bool some = m->committing || m->active->commands > 0;
+	if (some && !m->committing) {
+		m->committing = m->active;
+		m->active =
+			m->active == &m->generations[0] ? &m->generations[1] : &m->generations[0];
+		m->committer.taken = m->state;
+		committer_await_stage(m, false);
+	}
+	pthread_rwlock_unlock(&m->lock);
+	return some;
+}
+
+static void free_committed_buffer(struct mvcc *m)
+{
+	pthread_rwlock_wrlock(&m->lock);
+	struct buffer old = *m->committing;
+	/* Add the committed buffer's estimated size to the store's used space. The next count of
+	 * LMDB's pages replaces this estimate. */
+	atomic_fetch_add(&m->used_bytes, old.cost);
+	*m->committing = (struct buffer){0};
+	m->committing = NULL;
+	pthread_rwlock_unlock(&m->lock);
+	buffer_free(&old);
+}
+
+/* Commits one write buffer. With MDB_NOMETASYNC, LMDB does not sync its meta page, so a power cut
+ * may undo this commit. Only the previous commit becomes durable here. */
+static int commit_buffer(struct mvcc *m)
+{
+	if (!swap_buffers(m))
+		return 0;
+	const struct state state = m->committer.taken;
+	int64_t began_ns = clock_mono_ns();
+	unsigned waits = 0;
+	int error;
+	/* Retrying after ENOMEM is safe, because LMDB then aborts the transaction before it
+	 * writes. */
+	do
+		error = backend_commit(m->backend, m->committing, &state);
+	while (error && fd_limit_wait(-error, &waits));
+	if (error)
+		return error;
+	histogram_add(&m->commit_durations, clock_mono_ns() - began_ns);
+	free_committed_buffer(m);
+	atomic_store(&m->durable, m->committer.committed);
+	m->committer.committed = state.applied;
+	compaction_raise(&m->committer.compaction, state.compact_revision);
+	atomic_fetch_add(&m->commits, 1);
+	return 0;
+}
+
+/* Recomputes the store's used space from LMDB's list of free pages. That list may be long, so each
+ * count is followed by a pause of USED_PAUSES times its duration. */
+static int count_used(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	uint64_t used = 0, staged = 0;
+	int64_t now_ns = clock_mono_ns();
+	if (now_ns < c->used_ns)
+		return 0;
+	int error = backend_used_bytes(m->backend, &used, &staged);
+	if (!error) {
+		atomic_store(&m->staged_bytes, staged);
+		atomic_store(&m->used_bytes, used);
+	}
+	int64_t after_ns = clock_mono_ns();
+	c->used_ns = after_ns + USED_PAUSES * (after_ns - now_ns);
+	return error;
+}
+
+static int sync_all(struct mvcc *m)
+{
+	int error = backend_sync(m->backend);
+	if (!error)
+		atomic_store(&m->durable, m->committer.committed);
+	return error;
+}
+
+/* Schedules a retry of the commit after the disk was full. The caller holds the backend thread's
+ * mutex. */
+static void schedule_commit_retry(struct committer *c)
+{
+	c->deadline_ns = clock_mono_ns() + FULL_PAUSE_NS;
+	if (atomic_load(&c->urgency) < COMMIT_SOON)
+		atomic_store(&c->urgency, COMMIT_SOON);
+}
+
+/* Commits the write buffer to LMDB, syncs if a flush was requested, and wakes the waiting threads.
+ * After a disk failure nothing is retried, because the content of the LMDB file is then unknown. */
+static void commit_cycle(struct mvcc *m, uint64_t flush)
+{
+	struct committer *c = &m->committer;
+	int error = atomic_load(&m->error);
+	if (!error)
+		error = commit_buffer(m);
+	if (!error && flush != c->flush_done)
+		error = sync_all(m);
+	if (!error)
+		error = count_used(m);
+	/* Once the previous commit is durable, the Raft log can be trimmed, which frees space. */
+	if (error == -EAGAIN && atomic_load(&m->durable) < c->committed) {
+		int failure = sync_all(m);
+		error = failure ? failure : error;
+	}
+	if (error == -EAGAIN && atomic_load(&m->closing))
+		error = -ENOSPC;
+	bool full = error == -EAGAIN;
+	atomic_store(&m->full, full);
+	if (error && !full)
+		atomic_store(&m->error, error);
+	pthread_mutex_lock(&c->lock);
+	if (full)
+		schedule_commit_retry(c);
+	c->cycles++;
+	c->flush_done = flush;
+	pthread_cond_broadcast(&c->done);
+	pthread_mutex_unlock(&c->lock);
+}
+
+static void run_compaction_step(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	int64_t began_ns = clock_mono_ns();
+	int error = compaction_step(m);
+	int64_t now_ns = clock_mono_ns();
+	c->compact_ns = now_ns + STEP_PAUSES * (now_ns - began_ns);
+	c->compacted_ns += now_ns - began_ns;
+	if (error == -EAGAIN) {
+		c->compact_ns = now_ns + FULL_PAUSE_NS;
+	} else if (error) {
+		atomic_store(&m->error, error);
+	} else if (!compaction_runs(&c->compaction)) {
+		c->compact_ns = now_ns + PASS_PAUSES * c->compacted_ns;
+		c->compacted_ns = 0;
+		c->used_ns = 0;
+		count_used(m);
+	}
+}
+
+static void committer_set_idle(struct committer *c)
+{
+	pthread_mutex_lock(&c->lock);
+	c->busy = false;
+	pthread_cond_broadcast(&c->done);
+	pthread_mutex_unlock(&c->lock);
+}
+
+static void *committer_main(void *arg)
+{
+	struct mvcc *m = arg;
+	uint64_t flush;
+	for (enum work work; (work = committer_wait(m, &flush)) != WORK_STOP;) {
+		if (work == WORK_COMMIT)
+			commit_cycle(m, flush);
+		else
+			run_compaction_step(m);
+		committer_set_idle(&m->committer);
+	}
+	return NULL;
+}
+
+void committer_pause(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->paused = true;
+	while (c->busy)
+		pthread_cond_wait(&c->done, &c->lock);
+	pthread_mutex_unlock(&c->lock);
+}
+
+void committer_resume(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->paused = false;
+	c->committed = m->state.applied;
+	c->compact_ns = c->used_ns = c->stage_wait_ns = 0;
+	atomic_store(&m->full, false);
+	atomic_store(&c->urgency, COMMIT_IDLE);
+	pthread_cond_signal(&c->wake);
+	pthread_mutex_unlock(&c->lock);
+}
+
+void committer_unpinned(void *ctx)
+{
+	struct mvcc *m = ctx;
+	atomic_store(&m->committer.compaction.released, true);
+	pthread_mutex_lock(&m->committer.lock);
+	pthread_cond_signal(&m->committer.wake);
+	pthread_mutex_unlock(&m->committer.lock);
+}
+
+void committer_request(struct mvcc *m, enum commit_urgency urgency)
+{
+	struct committer *c = &m->committer;
+	if (atomic_load(&c->urgency) >= (int)urgency)
+		return;
+	int64_t deadline_ns =
+		clock_mono_ns() +
+		(urgency == COMMIT_LAZY ? COMMIT_LAZY_MS : MVCC_COMMIT_MS) * (int64_t)1000000;
+	pthread_mutex_lock(&c->lock);
+	if (atomic_load(&c->urgency) < (int)urgency) {
+		if (atomic_load(&c->urgency) == COMMIT_IDLE || deadline_ns < c->deadline_ns)
+			c->deadline_ns = deadline_ns;
+		atomic_store(&c->urgency, urgency);
+		pthread_cond_signal(&c->wake);
+	}
+	pthread_mutex_unlock(&c->lock);
+}
+
+void committer_await_stage(struct mvcc *m, bool waits)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->stage_wait_ns = waits ? clock_mono_ns() + MVCC_STAGE_WAIT_MS * (int64_t)1000000 : 0;
+	pthread_cond_signal(&c->wake);
+	pthread_mutex_unlock(&c->lock);
+}
+
+void committer_wait_locked(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	uint64_t cycles = c->cycles;
+	pthread_rwlock_unlock(&m->lock);
+	while (c->cycles == cycles)
+		pthread_cond_wait(&c->done, &c->lock);
+	pthread_mutex_unlock(&c->lock);
+	pthread_rwlock_wrlock(&m->lock);
+}
+
+int mvcc_flush(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	uint64_t wanted = ++c->flush_wanted;
+	pthread_cond_signal(&c->wake);
+	while (c->flush_done < wanted)
+		pthread_cond_wait(&c->done, &c->lock);
+	pthread_mutex_unlock(&c->lock);
+	int error = atomic_load(&m->error);
+	return error == 0 && atomic_load(&m->full) ? -ENOSPC : error;
+}
+
+void mvcc_flush_soon(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->flush_wanted++;
+	pthread_cond_signal(&c->wake);
+	pthread_mutex_unlock(&c->lock);
+}
+
+void mvcc_compact_soon(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->hurried = true;
+	/* Compaction can begin only after an LMDB commit, so that commit must not wait for a large
+	 * write. */
+	c->stage_wait_ns = 0;
+	pthread_cond_signal(&c->wake);
+	pthread_mutex_unlock(&c->lock);
+}
+
+void mvcc_stop_waiting(struct mvcc *m)
+{
+	atomic_store(&m->closing, true);
+	if (atomic_load(&m->full))
+		mvcc_flush(m); /* This flush wakes the threads that wait for a commit. */
+}
+
+int committer_start(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_condattr_t monotonic;
+	pthread_condattr_init(&monotonic);
+	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+	pthread_mutex_init(&c->lock, NULL);
+	pthread_cond_init(&c->wake, &monotonic);
+	pthread_cond_init(&c->done, NULL);
+	pthread_condattr_destroy(&monotonic);
+	c->committed = m->state.applied;
+	count_used(m);
+	int rc = pthread_create(&c->thread, NULL, committer_main, m);
+	if (rc) {
+		pthread_cond_destroy(&c->done);
+		pthread_cond_destroy(&c->wake);
+		pthread_mutex_destroy(&c->lock);
+	}
+	return -rc;
+}
+
+void committer_stop(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->stop = true;
+	pthread_cond_signal(&c->wake);
+	pthread_mutex_unlock(&c->lock);
+	pthread_join(c->thread, NULL);
+	pthread_cond_destroy(&c->done);
+	pthread_cond_destroy(&c->wake);
+	pthread_mutex_destroy(&c->lock);
+}

@@ -1,0 +1,243 @@
+/* Turns stored records into watch events. Records are keyed by revision, so a scan of LMDB and then
+ * of the write buffers yields the changes in order.
+ *
+ * A rename stores the old key's tombstone directly before the new key's record, with the same inode
+ * number (plan.c). Unlinking a hard link gives a similar pair, but there the second key is
+ * not newly created. */
+#include "store/machine/mvcc/internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+struct item {
+	struct rev rev;
+	uint8_t flags;
+	uint64_t ino;
+	uint32_t mode;
+	bool created;
+	/* The offset of the record's key in the buffer `text`, which holds the keys of all records
+	 * in the batch. */
+	size_t key;
+	uint16_t key_size;
+};
+
+/* A batch of records that one call of mvcc_events turns into watch events. One extra record is
+ * read, to learn whether the last revision in the batch is complete. */
+struct batch {
+	struct rev from;
+	const struct mvcc_view *view; /* The view that is being read, or NULL. */
+	bool raw; /* True if each record becomes an event of its own (mvcc_records). */
+	struct item *items;
+	size_t count;
+	size_t capacity;
+	struct writer text;
+	int error;
+};
+
+static int batch_add_record(void *ctx, struct rev rev, struct span bytes)
+{
+	struct batch *b = ctx;
+	struct record_outline o;
+	b->error = record_peek(bytes, &o);
+	if (b->error)
+		return b->error;
+	b->items[b->count++] = (struct item){rev,
+					     o.flags,
+					     o.ino,
+					     o.mode,
+					     o.created_main == rev.main,
+					     b->text.size,
+					     (uint16_t)o.key.size};
+	writer_raw(&b->text, o.key.data, o.key.size);
+	return b->count == b->capacity;
+}
+
+static bool rev_less(struct rev a, struct rev b)
+{
+	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
+}
+
+/* Returns true if the write buffer `g` starts at or before the revision `from`, so that LMDB need
+ * not be read. */
+static bool begins_before(const struct buffer *g, struct rev from)
+{
+	return g && g->records_count > 0 && !rev_less(from, g->records[0].rev);
+}
+
+static void batch_add_buffered(struct batch *b, const struct buffer *g)
+{
+	size_t low = 0;
+	size_t high = g ? g->records_count : 0;
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+		if (rev_less(g->records[middle].rev, b->from))
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	for (; g && low < g->records_count && b->count < b->capacity; low++)
+		if (batch_add_record(b, g->records[low].rev, g->records[low].bytes))
+			return;
+}
+
+/* Fills a batch of records for watch events, from either the write buffers or LMDB. LMDB holds only
+ * whole revisions, so a batch may end where LMDB ends. The caller holds the store's lock, and this
+ * function releases it. */
+static int batch_fill_and_unlock(struct mvcc *m, struct batch *b)
+{
+	MDB_txn *txn = NULL;
+	struct backend *backend = m->backend;
+	int error = 0;
+	if (begins_before(m->committing, b->from) || begins_before(m->active, b->from)) {
+		batch_add_buffered(b, m->committing);
+		if (b->count < b->capacity && !b->error)
+			batch_add_buffered(b, m->active);
+	} else {
+		error = backend_begin(backend, &txn);
+	}
+	/* The requested events are older than the write buffers, so scan LMDB. If it has no record
+	 * from that revision on, the caller retries from the first buffered revision. */
+	if (!error && txn) {
+		bool committing = m->committing && m->committing->records_count > 0;
+		const struct buffer *first = committing ? m->committing : m->active;
+		struct rev next = first->records_count > 0 ? first->records[0].rev : b->from;
+		mvcc_unlock_shared(m);
+		error = backend_scan_records(backend, txn, b->from, batch_add_record, b);
+		backend_end(backend, txn);
+		if (error == 0 && b->count == 0)
+			b->from = next;
+		return error < 0 ? error : 0;
+	}
+	mvcc_unlock_shared(m);
+	return error ? error : b->error;
+}
+
+static int batch_fill(struct mvcc *m, struct batch *b)
+{
+	struct rev asked;
+	int error;
+	do {
+		asked = b->from;
+		mvcc_lock_shared(m);
+		if (b->view ? view_check(b->view, b->from.main) < 0
+			    : b->from.main <= m->state.compact_revision)
+			error = -ENODATA;
+		else if (b->from.main > m->state.revision)
+			error = -EAGAIN;
+		else
+			error = 0;
+		if (error) {
+			mvcc_unlock_shared(m);
+			return error;
+		}
+		error = batch_fill_and_unlock(m, b);
+	} while (!error && b->count == 0 && rev_less(asked, b->from));
+	return error;
+}
+
+/* Returns how many records at the start of a batch of watch events form complete revisions. If one
+ * revision fills the whole batch, returns all records but the last, which was read only to look
+ * ahead. */
+static size_t batch_complete_count(const struct batch *b)
+{
+	size_t count = b->count;
+	if (count < b->capacity)
+		return count;
+	uint64_t last = b->items[count - 1].rev.main;
+	while (count > 0 && b->items[count - 1].rev.main == last)
+		count--;
+	return count > 0 ? count : b->count - 1;
+}
+
+static bool is_rename(const struct item *gone, const struct item *put)
+{
+	return (gone->flags & RECORD_TOMBSTONE) &&
+	       !(put->flags & (RECORD_TOMBSTONE | RECORD_TOUCH)) && put->created &&
+	       gone->ino == put->ino && gone->rev.main == put->rev.main && gone->ino != 0;
+}
+
+static struct mvcc_event event_from_item(const struct batch *b, const struct item *at)
+{
+	struct mvcc_event e = {
+		.rev = at->rev, .ino = at->ino, .key = {b->text.data + at->key, at->key_size}};
+
+	e.type = at->flags & RECORD_TOMBSTONE ? MVCC_EVENT_DELETE : MVCC_EVENT_PUT;
+	if (e.type == MVCC_EVENT_DELETE) {
+		e.deleted_type = at->mode;
+		return e;
+	}
+	e.mode = at->mode;
+	e.created = at->created;
+	e.attributes = at->flags & RECORD_ATTRIBUTES;
+	e.touch = at->flags & RECORD_TOUCH;
+	return e;
+}
+
+/* Delivers the first `count` records of a batch as watch events. A rename consists of two records,
+ * so one more record is consumed if the last one begins a rename. Returns the number of records
+ * consumed. */
+static size_t deliver_events(const struct batch *b, size_t count,
+			     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	size_t i = 0;
+	while (i < count) {
+		const struct item *at = &b->items[i++];
+		struct mvcc_event e = event_from_item(b, at);
+		if (!b->raw && (e.touch || at->key_size == 0))
+			continue;
+		if (!b->raw && i < b->count && is_rename(at, &b->items[i])) {
+			e.type = MVCC_EVENT_RENAME;
+			e.mode = b->items[i].mode;
+			e.to = (struct span){b->text.data + b->items[i].key, b->items[i].key_size};
+			i++;
+		}
+		fn(ctx, &e);
+	}
+	return i;
+}
+
+static int read_events(struct mvcc *m, struct batch b, struct rev *from, uint32_t records_max,
+		       void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	const uint64_t newest = mvcc_revision(m);
+	b.from = from->main > 0 ? *from : (struct rev){1, 0};
+	b.capacity = (size_t)records_max + 1;
+	b.items = malloc(b.capacity * sizeof *b.items);
+	if (!b.items)
+		abort();
+	int error = batch_fill(m, &b);
+	if (!error && b.count > 0) {
+		size_t delivered = deliver_events(&b, batch_complete_count(&b), fn, ctx);
+		struct rev last = b.items[delivered - 1].rev;
+		bool cut = delivered < b.count && b.items[delivered].rev.main == last.main;
+		if (cut || (b.count == b.capacity && delivered == b.count))
+			*from = (struct rev){last.main, last.sub + 1};
+		else
+			*from = (struct rev){last.main + 1, 0};
+	}
+	/* No record follows. The previous batch has ended exactly at the end of the last revision,
+	 * or the history ends in a gap (copy.h). */
+	if (!error && b.count == 0 && from->main <= newest)
+		*from = (struct rev){newest + 1, 0};
+	free(b.items);
+	writer_free(&b.text);
+	return error == -EAGAIN ? 0 : error;
+}
+
+int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
+		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	return read_events(m, (struct batch){0}, from, records_max, fn, ctx);
+}
+
+int mvcc_records(struct mvcc *m, struct rev *from, uint32_t records_max,
+		 void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	return read_events(m, (struct batch){.raw = true}, from, records_max, fn, ctx);
+}
+
+int mvcc_view_events(const struct mvcc_view *v, struct rev *from, uint32_t records_max,
+		     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+{
+	return read_events(v->m, (struct batch){.view = v}, from, records_max, fn, ctx);
+}

@@ -1,0 +1,241 @@
+/* Reads single records by key, by inode number or by revision. */
+#include "store/machine/mvcc/internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
+{
+	uint64_t newest = mvcc_is_writer(m) ? m->writing.main : m->state.revision;
+	if (rev_main == 0)
+		rev_main = newest;
+	if (rev_main > newest)
+		return -ENOENT;
+	if (rev_main < m->state.compact_revision)
+		return -ENODATA;
+	*out = rev_main;
+	return 0;
+}
+
+static bool find_buffered(const struct mvcc *m, struct rev rev, struct span *out)
+{
+	return buffer_find_record(m->active, rev, out) ||
+	       (m->committing && buffer_find_record(m->committing, rev, out));
+}
+
+/* Copies an encoded record, with extra space at the end for extended attributes that are stored in
+ * blocks. */
+static void *copy_of(struct span bytes)
+{
+	struct record_outline r;
+	bool sound = record_peek(bytes, &r) == 0 && r.xattr_block_bytes <= MVCC_XATTRS_MAX;
+	void *copy = malloc(bytes.size + (sound ? r.xattr_block_bytes : 0));
+	if (!copy)
+		abort();
+	return memcpy(copy, bytes.data, bytes.size);
+}
+
+/* Pins the blocks of the file version `r`, so that compaction does not delete them. Returns
+ * -ENODATA if the revision being read (`bound`) has been compacted meanwhile, because the pin may
+ * then have come too late. Otherwise no block is lost, because the compact revision rises before
+ * any block is deleted. */
+static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
+{
+	if (!S_ISREG(r->mode) || record_inline(r))
+		return 0;
+	r->hold = pins_acquire(&m->pins, r->ino, r->stored.main, r->size);
+	return bound < mvcc_compact_revision(m) ? -ENODATA : 0;
+}
+
+/* Reads a record's large extended attributes from their blocks. Returns -ENODATA if the revision
+ * being read (`bound`) was compacted during the read, because the blocks may then have been
+ * deleted. */
+static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
+{
+	r->flags &= (uint8_t)~RECORD_XATTRS_IN_BLOCKS;
+	r->xattrs.data = (char *)r->memory + record_size;
+	int error = xattr_blocks_read(m, r, (char *)r->memory + record_size);
+	return bound < mvcc_compact_revision(m) ? -ENODATA : error;
+}
+
+static int missing_record_error(struct mvcc *m, uint64_t bound, int error)
+{
+	return error != -ENOENT ? error : bound < mvcc_compact_revision(m) ? -ENODATA : -EIO;
+}
+
+/* Reads and decodes the record at `rev`. The caller holds the store's lock, and this function
+ * releases it. */
+static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out)
+{
+	struct span found;
+	void *copy = NULL;
+	MDB_txn *txn = NULL;
+	struct backend *b = m->backend;
+	int error = 0;
+	if (find_buffered(m, rev, &found))
+		copy = copy_of(found);
+	else
+		error = backend_begin(b, &txn);
+	mvcc_unlock_shared(m);
+	if (txn) {
+		error = backend_find_record(b, txn, rev, &found);
+		if (!error)
+			copy = copy_of(found);
+		backend_end(b, txn);
+	}
+	struct record r = {0};
+	if (!error)
+		error = record_decode((struct span){copy, found.size}, &r);
+	r.stored = rev;
+	r.memory = copy;
+	if (!error && (r.flags & RECORD_XATTRS_IN_BLOCKS))
+		error = load_xattrs(m, &r, found.size, bound);
+	if (!error)
+		error = pin_record_blocks(m, &r, bound);
+	if (error) {
+		record_done(&r);
+		return missing_record_error(m, bound, error);
+	}
+	*out = r;
+	return 0;
+}
+
+bool mvcc_damaged(struct mvcc *m, char key[MVCC_DAMAGED_BYTES])
+{
+	if (!atomic_load(&m->damaged))
+		return false;
+	pthread_mutex_lock(&m->committer.lock);
+	memcpy(key, m->damaged_key, sizeof m->damaged_key);
+	pthread_mutex_unlock(&m->committer.lock);
+	return true;
+}
+
+int mvcc_load(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out)
+{
+	mvcc_lock_shared(m);
+	return load_and_unlock(m, rev, bound, out);
+}
+
+static int get_record_at(struct mvcc *m, struct span key, uint64_t ino, uint64_t rev_main,
+			 struct record *out)
+{
+	uint64_t bound;
+	struct index_view view;
+	mvcc_lock_shared(m);
+	int error = mvcc_resolve_revision(m, rev_main, &bound);
+	if (!error) {
+		const struct index_node *n = index_find_hinted(&m->index, key, ino);
+		if (!n || !index_view_at(n, bound, &view))
+			error = -ENOENT;
+	}
+	if (error) {
+		mvcc_unlock_shared(m);
+		return error;
+	}
+	error = load_and_unlock(m, mark_rev(view.mark), bound, out);
+	if (error == -EIO)
+		mvcc_note_damage(m, key);
+	return error;
+}
+
+int mvcc_get_hinted(struct mvcc *m, struct span key, uint64_t ino, uint64_t rev_main,
+		    struct record *out)
+{
+	int error;
+	/* The newest revision may become old and get compacted before this read has pinned the
+	 * file's blocks. In that case, retry at the revision that is now the newest. */
+	do {
+		error = get_record_at(m, key, ino, rev_main, out);
+	} while (error == -ENODATA && rev_main == 0);
+	return error;
+}
+
+int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
+{
+	return mvcc_get_hinted(m, key, 0, rev_main, out);
+}
+
+int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
+{
+	struct mark one;
+	size_t count = 0;
+	mvcc_lock_shared(m);
+	const struct index_node *n = ino_index_find(&m->index.inodes, ino);
+	if (n) {
+		const struct mark *marks = index_marks(n, &one, &count);
+		*stored = mark_rev(marks[count - 1]);
+	}
+	mvcc_unlock_shared(m);
+	return n ? 0 : -ENOENT;
+}
+
+int mvcc_locate_hinted(struct mvcc *m, struct span key, uint64_t hint, uint64_t *ino,
+		       struct rev *stored)
+{
+	struct mark one;
+	size_t count = 0;
+	mvcc_lock_shared(m);
+	const struct index_node *n = index_find_hinted(&m->index, key, hint);
+	bool live = n && index_node_live(n);
+	if (live) {
+		*stored = mark_rev(index_marks(n, &one, &count)[count - 1]);
+		*ino = n->ino;
+	}
+	mvcc_unlock_shared(m);
+	return live ? 0 : -ENOENT;
+}
+
+int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored)
+{
+	return mvcc_locate_hinted(m, key, 0, ino, stored);
+}
+
+/* Returns true if the record is still its key's current version at some revision that has not been
+ * compacted. The caller holds the store's lock. */
+static bool record_is_visible(const struct mvcc *m, const struct record *r)
+{
+	struct mark one;
+	size_t count = 0;
+	const struct index_node *n = index_find_hinted(&m->index, r->key, r->ino);
+	const struct mark *marks = n ? index_marks(n, &one, &count) : NULL;
+	/* Most reads are of the newest version, so the search starts there. */
+	for (size_t i = count; i-- > 0;)
+		if (marks[i].main == r->stored.main && (marks[i].sub & MARK_SUB) == r->stored.sub)
+			return i + 1 == count || marks[i + 1].main > m->state.compact_revision;
+	return false;
+}
+
+int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
+{
+	struct record r;
+	int error = mvcc_load(m, rev, UINT64_MAX, &r);
+	if (error)
+		return error == -EIO && mvcc_compact_revision(m) > rev.main ? -ENODATA : error;
+	/* Loading the record has pinned the file's blocks, but compaction may have deleted them
+	 * just before. That can't have happened if a readable revision still contains the record,
+	 * so check this now. */
+	mvcc_lock_shared(m);
+	bool visible = record_is_visible(m, &r);
+	mvcc_unlock_shared(m);
+	if (!visible) {
+		record_done(&r);
+		return -ENODATA;
+	}
+	*out = r;
+	return 0;
+}
+
+int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key)
+{
+	int size = -ENOENT;
+	mvcc_lock_shared(m);
+	const struct index_node *n = ino_index_find(&m->index.inodes, ino);
+	if (n) {
+		memcpy(key, n->key, n->key_size);
+		size = n->key_size;
+	}
+	mvcc_unlock_shared(m);
+	return size;
+}

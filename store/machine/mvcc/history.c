@@ -1,0 +1,103 @@
+/* Lists the retained versions of a key from the in-memory index. */
+#include "store/machine/mvcc/internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Converts a key's list of revisions to the versions that can still be read. The record that is
+ * current at the compact revision is listed under that revision, even if it only updated a
+ * directory's times (RECORD_TOUCH). So the result does not depend on how much compaction has
+ * deleted on this node. */
+static size_t visible_versions(const struct mark *marks, size_t count, uint64_t compact_rev,
+			       struct mvcc_version *out)
+{
+	size_t kept = 0, first = 0;
+	while (first + 1 < count && marks[first + 1].main <= compact_rev)
+		first++;
+	for (size_t i = first; i < count; i++) {
+		struct mvcc_version v = {mark_rev(marks[i]), (marks[i].sub & MARK_TOMBSTONE) != 0};
+		if (v.rev.main > compact_rev && marks[i].sub & MARK_TOUCH)
+			continue;
+		if (v.rev.main < compact_rev && v.tombstone)
+			continue;
+		if (v.rev.main < compact_rev)
+			v.rev = (struct rev){compact_rev, 0};
+		out[kept++] = v;
+	}
+	return kept;
+}
+
+int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, size_t *count)
+{
+	int error = -ENOENT;
+	mvcc_lock_shared(m);
+	const struct index_node *n = index_find(&m->index, key);
+	if (n) {
+		struct mark one;
+		size_t marks_count;
+		const struct mark *marks = index_marks(n, &one, &marks_count);
+		struct mvcc_version *versions = malloc(marks_count * sizeof *versions);
+		if (!versions)
+			abort();
+		size_t kept =
+			visible_versions(marks, marks_count, m->state.compact_revision, versions);
+		if (kept > 0) {
+			*count = kept;
+			*out = versions;
+			error = 0;
+		} else {
+			free(versions);
+		}
+	}
+	mvcc_unlock_shared(m);
+	return error;
+}
+
+int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct mvcc_version *out)
+{
+	struct mark mark;
+	mvcc_lock_shared(m);
+	uint64_t floor = m->state.compact_revision;
+	const struct index_node *n = index_find(&m->index, key);
+	bool found = n && index_version_at(n, rev_main, floor, &mark);
+	mvcc_unlock_shared(m);
+	if (rev_main < floor)
+		return -ENODATA;
+	if (!found || (mark.main < floor && mark.sub & MARK_TOMBSTONE))
+		return -ENOENT;
+	*out = (struct mvcc_version){mark.main < floor ? (struct rev){floor, 0} : mark_rev(mark),
+				     (mark.sub & MARK_TOMBSTONE) != 0};
+	return 0;
+}
+
+/* Returns the key's newest revision up to `bound`, or `newest` if that is later. A version that
+ * only updates a directory's times (RECORD_TOUCH) counts too, because a child has changed in the
+ * same revision. */
+static uint64_t later_version(const struct index_node *n, uint64_t bound, uint64_t newest)
+{
+	struct mark mark;
+	return n && index_version_at(n, bound, bound, &mark) && mark.main > newest ? mark.main
+										   : newest;
+}
+
+uint64_t mvcc_last_change(struct mvcc *m, struct span path, uint64_t rev_main, size_t keys_max,
+			  size_t *keys)
+{
+	char below[MVCC_KEY_MAX + 1];
+	const struct span prefix = {below, path.size + 1};
+	uint64_t newest = 0;
+	*(char *)mempcpy(below, path.data, path.size) = '/';
+	*keys = 0;
+	mvcc_lock_shared(m);
+	struct index_cursor c = index_seek(&m->index, prefix);
+	for (const struct index_node *n; (n = index_at(&c)); index_next(&c)) {
+		if (n->key_size < prefix.size || memcmp(n->key, below, prefix.size) != 0 ||
+		    ++*keys > keys_max)
+			break;
+		newest = later_version(n, rev_main, newest);
+	}
+	newest = later_version(index_find(&m->index, path), rev_main, newest);
+	mvcc_unlock_shared(m);
+	return newest;
+}

@@ -1,0 +1,224 @@
+/* internal.h: the fields of struct mvcc, and the functions that the files of store/machine/mvcc
+ * share.
+ *
+ * The store's rwlock guards the index, both write buffers and the state. The apply thread holds it
+ * from mvcc_begin to mvcc_end. The backend thread holds it briefly to swap the buffers, and to free
+ * a committed buffer.
+ *
+ * A reader searches the buffers under the lock. On a miss, it starts its LMDB read transaction
+ * before it unlocks. A buffer is freed only after its commit, so the reader cannot miss any data.
+ * The reader then uses the transaction without the lock. */
+#ifndef TALLY_STORE_MACHINE_MVCC_INTERNAL_H
+#define TALLY_STORE_MACHINE_MVCC_INTERNAL_H
+
+#include "store/machine/mvcc/backend/backend.h"
+#include "store/machine/mvcc/compact.h"
+#include "store/machine/mvcc/copy.h"
+#include "store/machine/mvcc/hash.h"
+#include "store/machine/mvcc/index.h"
+#include "store/machine/mvcc/pins.h"
+#include "store/machine/mvcc/time_index.h"
+#include "store/machine/mvcc/view.h"
+
+#include <stdatomic.h>
+
+enum commit_urgency {
+	COMMIT_IDLE,
+	/* Only the applied index has changed, so the commit to LMDB can wait longer. */
+	COMMIT_LAZY,
+	COMMIT_SOON,
+	COMMIT_NOW
+};
+
+/* The state of the backend thread, which commits to LMDB and compacts. Its mutex guards the fields
+ * up to `busy`. Never take the store's rwlock while you hold this mutex. */
+struct committer {
+	pthread_t thread;
+	pthread_mutex_t lock;
+	pthread_cond_t wake;
+	pthread_cond_t done;
+	/* How soon the next commit to LMDB is needed (enum commit_urgency). Changing this field
+	 * requires the mutex, but reading it does not. */
+	atomic_int urgency;
+	int64_t deadline_ns;
+	/* While the chunks of a large write arrive, the periodic LMDB commit is postponed until
+	 * this time. */
+	int64_t stage_wait_ns;
+	uint64_t flush_wanted;
+	uint64_t flush_done;
+	uint64_t cycles;
+	bool stop;
+	bool paused;
+	/* True if the next compaction pass should start at once, without the usual pause after the
+	 * previous pass. */
+	bool hurried;
+	LIST_HEAD(, mvcc_view) views; /* The open views, which delay the next compaction pass. */
+	bool busy;
+	/* A copy of the store's global counters, taken when the write buffers were swapped, and
+	 * committed to LMDB with that buffer. Only the backend thread uses this field and those
+	 * below. */
+	struct state taken;
+	uint64_t committed; /* The applied log index in the last LMDB commit. */
+	struct compaction compaction;
+	int64_t compact_ns; /* The monotonic time at which the next compaction step is due. */
+	/* The total time spent in the steps of the current compaction pass. */
+	int64_t compacted_ns;
+	int64_t used_ns; /* The earliest time at which the used LMDB pages are counted again. */
+};
+
+/* A staged write that currently exists: a large write whose chunks arrive in several log
+ * entries. */
+struct stage {
+	struct stage_id id;
+	uint32_t chunks;
+};
+
+/* The state of the command that is being applied, between mvcc_begin and mvcc_end. */
+struct writing {
+	bool had_large_stage; /* The active buffer held a large write's chunks at mvcc_begin. */
+	uint64_t index;
+	uint64_t term;
+	uint64_t main; /* The revision that the command's changes get. */
+	uint32_t sub;  /* The sub-revision that the command's next record gets. */
+	/* The position of the command's first record in the active write buffer. */
+	size_t records_first;
+	/* The encoded node and user that issued the command. They are stored in the command's first
+	 * record. */
+	struct span author;
+	/* The inode numbers, each as a u64, of the files stored in blocks that lose a path (a hard
+	 * link) in this command. */
+	struct writer unnamed;
+	/* True if the command needs a prompt commit to LMDB, even though it buffered no change. */
+	bool urgent;
+};
+
+/* Large extended attributes are stored in the highest block numbers of their inode
+ * (xattr_blocks.c). */
+#define XATTR_BLOCKS ((MVCC_XATTRS_MAX + MVCC_BLOCK_BYTES - 1) / MVCC_BLOCK_BYTES)
+#define XATTR_BLOCK_FIRST (UINT32_MAX - XATTR_BLOCKS)
+
+struct mvcc {
+	/* The LMDB environment, which is exchanged when a snapshot replaces the store. Read this
+	 * pointer under the store's lock. An open read transaction then keeps that environment
+	 * alive. */
+	struct backend *backend;
+	pthread_rwlock_t lock;
+	bool copy; /* True for a mirror's store, whose history has gaps (copy.h). */
+	struct index index;
+	struct buffer generations[2];
+	struct buffer *active;
+	/* The write buffer that is being committed to LMDB, or NULL. */
+	struct buffer *committing;
+	struct state state;
+	/* The log index of the snapshot from which this store was loaded, or 0. */
+	uint64_t origin_index;
+	uint64_t origin_term;
+	struct time_index times;
+	struct hash_points hashes;
+	struct pins pins;
+	struct writing writing;
+	/* The large writes whose chunks are stored, and arrive in several log entries. Only the
+	 * apply thread uses this array. */
+	struct stage *stages;
+	size_t stages_count;
+	size_t stages_capacity;
+	/* The memory that mvcc_stage_borrow has lent to the apply thread, or NULL. */
+	struct stage_memory *borrowed;
+	struct committer committer;
+	/* These atomic values can be read without the store's lock. Several are copies of the
+	 * store's global counters in `state`. */
+	_Atomic uint64_t revision;
+	_Atomic uint64_t directories_revision;
+	_Atomic uint64_t compact_revision;
+	_Atomic uint64_t applied;
+	_Atomic uint64_t durable;
+	_Atomic int64_t last_time_ns;
+	_Atomic uint64_t commits;
+	_Atomic uint64_t replacements; /* The number of snapshots that have replaced the store. */
+	struct histogram commit_durations;
+	_Atomic uint64_t used_bytes;
+	_Atomic uint64_t staged_bytes;
+	_Atomic uint64_t compacted;
+	atomic_int error;
+	atomic_bool full; /* True while a commit to LMDB waits for free disk space. */
+	/* True during shutdown, when commits no longer wait for free disk space. */
+	atomic_bool closing;
+	atomic_bool damaged;
+	/* The first key whose data failed its checksum. The backend thread's mutex guards this
+	 * buffer. */
+	char damaged_key[MVCC_DAMAGED_BYTES];
+};
+
+/* The store in which this thread is applying a command, or NULL. Only mvcc.c sets it. */
+extern _Thread_local const struct mvcc *mvcc_writer_in;
+/* Returns true if this thread is between mvcc_begin and mvcc_end, and so holds the store's lock. */
+bool mvcc_is_writer(const struct mvcc *m);
+void mvcc_lock_shared(struct mvcc *m);
+void mvcc_unlock_shared(struct mvcc *m);
+/* Copies the revision, compact revision, applied index and the newest revision's time to the atomic
+ * fields that are read without the store's lock. */
+void mvcc_publish(struct mvcc *m);
+
+/* Resolves the revision of a read, where 0 means the newest. Returns -ENOENT for a future revision
+ * and -ENODATA for a compacted one. The caller holds the store's lock. */
+int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out);
+/* Returns -ENODATA if a view cannot read the revision, which must not be 0. The caller holds the
+ * store's lock. */
+int view_check(const struct mvcc_view *v, uint64_t revision);
+/* Returns true if a view needs data that a pass up to `compact_rev` would delete. The caller holds
+ * the backend thread's mutex. */
+bool views_need(const struct mvcc *m, uint64_t compact_rev);
+/* Records that the data of this key failed its checksum, for mvcc_damaged to report. */
+void mvcc_note_damage(struct mvcc *m, struct span key);
+/* Finds the first revision from `revision` on that has a record. *out is 0 if there is none. */
+int mvcc_next_stored(struct mvcc *m, uint64_t revision, uint64_t *out);
+static inline struct rev mark_rev(struct mark mark)
+{
+	return (struct rev){mark.main, mark.sub & MARK_SUB};
+}
+
+/* Stores the changed blocks of a record's extended attributes. The apply thread calls it before it
+ * stores `r`. Returns true if the attributes are in blocks rather than in the record. */
+bool xattr_blocks_put(struct mvcc *m, const struct record *r);
+/* Reads the r->xattrs.size bytes of a record's extended attributes from their blocks. */
+int xattr_blocks_read(struct mvcc *m, const struct record *r, void *to);
+
+/* Charges users for the old file versions that they still have open and that the new record `r`
+ * supersedes. The apply thread calls it before it stores `r`. */
+void pin_usage_note(struct mvcc *m, const struct record *r);
+/* Charges users for the files that they still have open and whose last hard link this command
+ * removed. The apply thread calls it after the command's last record. */
+void pin_usage_end(struct mvcc *m);
+
+int committer_start(struct mvcc *m);
+/* Ends the backend thread without a final commit. Flush first if the buffered changes matter. */
+void committer_stop(struct mvcc *m);
+/* Waits for the backend thread to finish its current job, and keeps it idle until
+ * committer_resume. */
+void committer_pause(struct mvcc *m);
+/* Resumes the thread that commits to LMDB, after committer_pause. The thread assumes that LMDB
+ * already holds the store's current state, as it does after a snapshot was installed. */
+void committer_resume(struct mvcc *m);
+/* Asks the backend thread for a commit with the given urgency. The apply thread calls it after each
+ * command. */
+void committer_request(struct mvcc *m, enum commit_urgency urgency);
+/* Makes timed commits wait up to MVCC_STAGE_WAIT_MS for a large write to finish, or ends the wait.
+ * A flush or a full buffer does not wait. */
+void committer_await_stage(struct mvcc *m, bool waits);
+/* Wakes the backend thread because a reader has released an old file version, so that compaction
+ * can delete its blocks. Any thread may call this function. */
+void committer_unpinned(void *ctx);
+/* Waits until the backend thread has finished its current or next commit attempt. The caller holds
+ * the store's lock exclusively, and the lock is released during the wait. */
+void committer_wait_locked(struct mvcc *m);
+
+/* Reads from LMDB the log index and term of the snapshot that this store was loaded from, if any.
+ * mvcc_open calls this function. */
+int load_find_origin(struct mvcc *m);
+/* Records in memory that LMDB has a chunk of a large write that spans several log entries.
+ * mvcc_open calls it for each stored chunk. */
+void stage_note(struct mvcc *m, const struct stage_id *id, uint32_t chunk);
+/* Drops the reference that mvcc_stage_borrow has taken, if any. */
+void stage_end_borrow(struct mvcc *m);
+
+#endif

@@ -1,0 +1,191 @@
+/* Lists the children of a directory and the hard links of an inode. */
+#include "store/machine/mvcc/internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+/* A directory entry that was found in the index and will be part of the listing. */
+struct found {
+	struct index_view view;
+	size_t name; /* The offset of the entry's name in the listing's `text` buffer. */
+	uint32_t size;
+};
+
+struct listing {
+	uint64_t bound;
+	struct found *found;
+	size_t count;
+	size_t capacity;
+	struct writer text;
+	/* The number of entries whose inode number and type must be read from their records. */
+	size_t unknown;
+	/* The number of directory children that this listing may still visit before it reaches the
+	 * caller's limit. */
+	size_t left;
+	/* The name of the directory child at which the listing stopped because of the caller's
+	 * limit. */
+	struct writer last;
+};
+
+static bool add_child(void *ctx, const struct index_node *n, struct span name)
+{
+	struct listing *l = ctx;
+	struct index_view view;
+	if (--l->left == 0)
+		writer_raw(&l->last, name.data, name.size);
+	if (!index_view_at(n, l->bound, &view))
+		return l->left == 0;
+	if (l->count == l->capacity) {
+		l->capacity = l->capacity ? l->capacity * 2 : 64;
+		l->found = realloc(l->found, l->capacity * sizeof *l->found);
+		if (!l->found)
+			abort();
+	}
+	l->unknown += !view.known;
+	l->found[l->count++] = (struct found){view, l->text.size, (uint32_t)name.size};
+	char *copy = writer_reserve(&l->text, name.size + 1);
+	memcpy(copy, name.data, name.size);
+	copy[name.size] = '\0';
+	return l->left == 0;
+}
+
+/* Fills in the inode number and type of a directory entry from its record, if the in-memory index
+ * lacks them. The index caches them only for a key's newest version. */
+static int complete_view(struct mvcc *m, uint64_t bound, struct index_view *view)
+{
+	struct record r;
+	if (view->known)
+		return 0;
+	int error = mvcc_load(m, mark_rev(view->mark), bound, &r);
+	if (error)
+		return error;
+	view->ino = r.ino;
+	view->type = r.mode & S_IFMT;
+	view->known = true;
+	record_done(&r);
+	return 0;
+}
+
+static int check_listed_dir(struct mvcc *m, struct span dir, uint64_t rev_main, uint64_t *bound)
+{
+	struct index_view view;
+	mvcc_lock_shared(m);
+	int error = mvcc_resolve_revision(m, rev_main, bound);
+	if (!error) {
+		const struct index_node *n = index_find(&m->index, dir);
+		if (!n || !index_view_at(n, *bound, &view))
+			error = -ENOENT;
+	}
+	mvcc_unlock_shared(m);
+	if (!error)
+		error = complete_view(m, *bound, &view);
+	return error ? error : S_ISDIR(view.type) ? 0 : -ENOTDIR;
+}
+
+static void listing_finish(struct listing *l, struct mvcc_list *out)
+{
+	struct mvcc_name *names = reallocarray(NULL, l->count + 1, sizeof *names);
+	if (!names)
+		abort();
+	for (size_t i = 0; i < l->count; i++) {
+		const struct found *f = &l->found[i];
+		names[i] = (struct mvcc_name){f->view.ino, f->view.type, f->size,
+					      (const char *)l->text.data + f->name};
+	}
+	*out = (struct mvcc_list){names, l->count, l->text.data};
+	l->text = (struct writer){0};
+}
+
+int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after,
+		   size_t limit, struct mvcc_list *out, struct writer *last)
+{
+	struct listing l = {.left = limit};
+	uint64_t bound;
+	int error = check_listed_dir(m, dir, rev_main, &l.bound);
+	if (error)
+		return error;
+	mvcc_lock_shared(m);
+	error = mvcc_resolve_revision(m, l.bound, &bound);
+	if (!error)
+		index_children_after(&m->index, dir, after, add_child, &l);
+	mvcc_unlock_shared(m);
+	for (size_t i = 0; i < l.count && l.unknown > 0 && !error; i++)
+		error = complete_view(m, l.bound, &l.found[i].view);
+	if (!error)
+		listing_finish(&l, out);
+	if (!error && last)
+		writer_raw(last, l.last.data, l.last.size);
+	writer_free(&l.last);
+	free(l.found);
+	writer_free(&l.text);
+	return error;
+}
+
+int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_list *out)
+{
+	int error;
+	/* The newest revision may become old and get compacted during the listing. In that case,
+	 * retry at the revision that is now the newest. */
+	do {
+		error = mvcc_list_part(m, dir, rev_main, (struct span){0}, SIZE_MAX, out, NULL);
+	} while (error == -ENODATA && rev_main == 0);
+	return error;
+}
+
+void mvcc_list_done(struct mvcc_list *l)
+{
+	free(l->names);
+	free(l->memory);
+	*l = (struct mvcc_list){0};
+}
+
+/* Builds the list of a file's hard links from the paths of the given index nodes. The caller holds
+ * the store's lock. */
+static void copy_names(struct index_node *const *nodes, size_t count, struct mvcc_list *out)
+{
+	struct writer text = {0};
+	struct mvcc_name *names = calloc(count, sizeof *names);
+	if (!names)
+		abort();
+	for (size_t i = 0; i < count; i++) {
+		writer_raw(&text, nodes[i]->key, nodes[i]->key_size);
+		writer_u8(&text, 0);
+	}
+	const char *at = (const char *)text.data;
+	for (size_t i = 0; i < count; at += nodes[i++]->key_size + 1u)
+		names[i] = (struct mvcc_name){nodes[i]->ino,
+					      (uint32_t)(nodes[i]->bits & NODE_TYPE) << 12,
+					      nodes[i]->key_size, at};
+	*out = (struct mvcc_list){names, count, text.data};
+}
+
+int mvcc_names_of(struct mvcc *m, uint64_t ino, struct mvcc_list *out)
+{
+	size_t count;
+	mvcc_lock_shared(m);
+	struct index_node *const *nodes = ino_index_names(&m->index.inodes, ino, &count);
+	if (count > 0)
+		copy_names(nodes, count, out);
+	mvcc_unlock_shared(m);
+	return count > 0 ? 0 : -ENOENT;
+}
+
+static bool stop_at_live(void *ctx, const struct index_node *n, struct span name)
+{
+	(void)name;
+	*(bool *)ctx = index_node_live(n);
+	return *(bool *)ctx;
+}
+
+/* Checking the directory's direct children is enough, because a deeper key can exist only if its
+ * parent directory exists. */
+bool mvcc_has_children(struct mvcc *m, struct span dir)
+{
+	bool live = false;
+	mvcc_lock_shared(m);
+	index_children(&m->index, dir, stop_at_live, &live);
+	mvcc_unlock_shared(m);
+	return live;
+}

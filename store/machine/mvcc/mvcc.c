@@ -1,0 +1,294 @@
+/* Implements the store's write path, from mvcc_begin to mvcc_end, and its counters and
+ * statistics. */
+#include "base/crc32c.h"
+#include "store/machine/mvcc/internal.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <sys/stat.h>
+
+/* Apply blocks if the active write buffer exceeds this size while the other buffer is being
+ * committed. So both buffers take about twice this much memory, unless one command is larger. LMDB
+ * retains as much again for the pages of its largest transaction. */
+#define BUFFER_FULL_BYTES MVCC_COMMIT_BYTES
+
+/* Returns true if the buffer holds enough chunks of an unfinished write to postpone the LMDB
+ * commit. A few chunks are cheap to write twice, first as chunks and then as the file. */
+static bool has_large_stage(const struct buffer *b)
+{
+	return b->staged_bytes >= STAGE_LARGE_BYTES;
+}
+
+void mvcc_publish(struct mvcc *m)
+{
+	atomic_store(&m->revision, m->state.revision);
+	atomic_store(&m->compact_revision, m->state.compact_revision);
+	atomic_store(&m->applied, m->state.applied);
+	atomic_store(&m->last_time_ns, m->state.last_time_ns);
+}
+
+static bool buffer_is_full(struct mvcc *m)
+{
+	/* Apply blocks while the write buffer is full. If no commit to LMDB is running, the backend
+	 * thread will soon supply an empty buffer, so allow 1.5 times the usual size. Some limit is
+	 * still needed, because that thread may get no CPU time. */
+	size_t most = m->committing ? BUFFER_FULL_BYTES : BUFFER_FULL_BYTES + BUFFER_FULL_BYTES / 2;
+	bool full = m->active->bytes > most || m->active->staged_bytes > MVCC_STAGE_WAIT_BYTES;
+	return full && !atomic_load(&m->error);
+}
+
+void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
+{
+	assert(!mvcc_writer_in);
+	pthread_rwlock_wrlock(&m->lock);
+	while (buffer_is_full(m)) {
+		if (!m->committing)
+			committer_request(m, COMMIT_NOW);
+		committer_wait_locked(m);
+	}
+	mvcc_writer_in = m;
+	m->writing = (struct writing){.index = index,
+				      .term = term,
+				      .main = m->state.revision + 1,
+				      .records_first = m->active->records_count,
+				      .had_large_stage = has_large_stage(m->active)};
+}
+
+uint64_t mvcc_next_ino(struct mvcc *m)
+{
+	return mvcc_next_inos(m, 1);
+}
+
+uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count)
+{
+	assert(mvcc_is_writer(m));
+	m->state.next_ino += count;
+	return m->state.next_ino - count;
+}
+
+void mvcc_set_author(struct mvcc *m, struct span author)
+{
+	assert(mvcc_is_writer(m) && m->writing.sub == 0 && author.size <= MVCC_AUTHOR_MAX);
+	m->writing.author = author;
+}
+
+void mvcc_raise_format(struct mvcc *m, uint32_t format)
+{
+	assert(mvcc_is_writer(m));
+	if (m->state.format < format)
+		m->state.format = format;
+}
+
+uint32_t mvcc_format(struct mvcc *m)
+{
+	mvcc_lock_shared(m);
+	uint32_t format = m->state.format;
+	mvcc_unlock_shared(m);
+	return format;
+}
+
+static void store_record(struct mvcc *m, struct record *r)
+{
+	assert(m->writing.sub <= MARK_SUB);
+	r->stored = (struct rev){mvcc_next_revision(m), m->writing.sub++};
+	/* Fill in the sub-revisions of the record's `modified` and `created` revisions, which the
+	 * caller cannot know in advance. */
+	if (!(r->flags & RECORD_TOUCH) && r->modified.main == r->stored.main)
+		r->modified = r->stored;
+	if (r->created.main == r->stored.main)
+		r->created = r->stored;
+	const struct span author = r->stored.sub == 0 ? m->writing.author : (struct span){NULL, 0};
+	struct record stored = *r;
+	struct record_outline outline;
+	if (xattr_blocks_put(m, r))
+		stored.flags |= RECORD_XATTRS_IN_BLOCKS;
+	size_t size = record_bytes(&stored) + author.size;
+	void *bytes = buffer_add_record(m->active, r->stored, size);
+	record_encode(&stored, bytes);
+	record_set_author(&stored, bytes, author);
+	record_peek((struct span){bytes, size}, &outline);
+	pin_usage_note(m, r);
+	index_put_record(&m->index, r->stored, &outline);
+}
+
+void mvcc_put(struct mvcc *m, struct record *r)
+{
+	assert(mvcc_is_writer(m) && !(r->flags & RECORD_TOMBSTONE) && r->key.size <= MVCC_KEY_MAX);
+	if (S_ISDIR(r->mode) && !(r->flags & RECORD_TOUCH))
+		atomic_store(&m->directories_revision, mvcc_next_revision(m));
+	store_record(m, r);
+}
+
+uint64_t mvcc_directories_revision(const struct mvcc *m)
+{
+	return atomic_load(&m->directories_revision);
+}
+
+void mvcc_tombstone(struct mvcc *m, struct span key)
+{
+	assert(mvcc_is_writer(m));
+	const struct index_node *n = index_find(&m->index, key);
+	assert(n && index_node_live(n));
+	struct record r = {.flags = RECORD_TOMBSTONE,
+			   .key = key,
+			   .ino = n->ino,
+			   .modified = {mvcc_next_revision(m), 0}};
+	if (m->state.format >= MVCC_FORMAT_CHECKS)
+		r.mode = index_node_type(n);
+	store_record(m, &r);
+}
+
+static enum commit_urgency urgency_of(const struct buffer *b)
+{
+	if (b->commands >= MVCC_COMMIT_COMMANDS || b->bytes >= MVCC_COMMIT_BYTES ||
+	    b->staged_bytes >= MVCC_STAGE_WAIT_BYTES)
+		return COMMIT_NOW;
+	return buffer_has_changes(b) ? COMMIT_SOON : COMMIT_LAZY;
+}
+
+/* Finalizes the command's records: writes the revision's time into each, computes its CRC, and adds
+ * it to the store's hash. */
+static void seal_records(struct mvcc *m, int64_t time_ns)
+{
+	struct buffer *b = m->active;
+	for (size_t i = m->writing.records_first; i < b->records_count; i++) {
+		struct buffer_record *r = &b->records[i];
+		record_stamp((void *)r->bytes.data, time_ns);
+		r->crc = crc32c(0, r->bytes.data, r->bytes.size);
+		m->state.hash = hash_record(m->state.hash, r);
+	}
+}
+
+void mvcc_compact(struct mvcc *m, uint64_t revision)
+{
+	assert(mvcc_is_writer(m) && revision > m->state.compact_revision &&
+	       revision <= m->state.revision);
+	m->state.compact_revision = revision;
+	m->state.hash = hash_compact_revision(m->state.hash, revision);
+	time_index_drop(&m->times, revision);
+	m->writing.urgent = true;
+}
+
+uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
+{
+	assert(mvcc_is_writer(m));
+	struct buffer *b = m->active;
+	struct state *s = &m->state;
+	seal_records(m, time_ns);
+	pin_usage_end(m);
+	if (m->writing.sub > 0) {
+		s->revision = m->writing.main;
+		s->last_time_ns = time_ns > s->last_time_ns ? time_ns : s->last_time_ns;
+		time_index_add(&m->times, s->revision, s->last_time_ns);
+	}
+	s->applied = m->writing.index;
+	s->term = m->writing.term;
+	hash_points_add(&m->hashes, (struct hash_point){s->applied, s->hash});
+	b->commands++;
+	uint64_t revision = s->revision;
+	enum commit_urgency urgency = urgency_of(b);
+	if (m->writing.urgent && urgency < COMMIT_SOON)
+		urgency = COMMIT_SOON;
+	if (has_large_stage(b) != m->writing.had_large_stage)
+		committer_await_stage(m, has_large_stage(b));
+	mvcc_publish(m);
+	mvcc_writer_in = NULL;
+	pthread_rwlock_unlock(&m->lock);
+	committer_request(m, urgency);
+	stage_end_borrow(m);
+	return revision;
+}
+
+uint64_t mvcc_revision(const struct mvcc *m)
+{
+	return atomic_load(&m->revision);
+}
+
+uint64_t mvcc_applied(const struct mvcc *m)
+{
+	return atomic_load(&m->applied);
+}
+
+uint64_t mvcc_durable(const struct mvcc *m)
+{
+	return atomic_load(&m->durable);
+}
+
+int64_t mvcc_last_time(const struct mvcc *m)
+{
+	return atomic_load(&m->last_time_ns);
+}
+
+uint64_t mvcc_revision_by(struct mvcc *m, int64_t time_ns)
+{
+	mvcc_lock_shared(m);
+	uint64_t revision = time_index_find(&m->times, time_ns);
+	mvcc_unlock_shared(m);
+	return revision;
+}
+
+void mvcc_hash_now(struct mvcc *m, struct mvcc_hash *out)
+{
+	mvcc_lock_shared(m);
+	*out = (struct mvcc_hash){m->state.applied, m->state.revision, m->state.hash};
+	mvcc_unlock_shared(m);
+}
+
+int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out)
+{
+	mvcc_lock_shared(m);
+	int error = hash_points_find(&m->hashes, index, out);
+	mvcc_unlock_shared(m);
+	return error;
+}
+
+void mvcc_commit_durations(struct mvcc *m, struct histogram_snapshot *out)
+{
+	histogram_read(&m->commit_durations, out);
+}
+
+uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid)
+{
+	mvcc_lock_shared(m);
+	uint64_t bytes = usage_of(&m->index.inodes.usage, uid);
+	mvcc_unlock_shared(m);
+	return bytes;
+}
+
+/* Estimates the disk space that a write buffer will take in LMDB, as the larger of two incomplete
+ * counts. b->cost omits metadata values. b->bytes omits the rounding to LMDB pages. Both omit the
+ * chunks of large writes. */
+static uint64_t buffered_bytes_of(const struct buffer *b)
+{
+	return !b ? 0 : b->cost > b->bytes ? b->cost : b->bytes;
+}
+
+void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
+{
+	mvcc_lock_shared(m);
+	uint64_t keys = m->index.live > 0 ? m->index.live - 1 : 0;
+	const struct ino_index_totals totals = m->index.inodes.totals;
+	uint64_t db_bytes = backend_file_bytes(m->backend);
+	uint64_t used_bytes = atomic_load(&m->used_bytes);
+	uint64_t buffered_bytes = buffered_bytes_of(m->active) + buffered_bytes_of(m->committing);
+	uint64_t chunks =
+		m->active->staged_bytes + (m->committing ? m->committing->staged_bytes : 0);
+	mvcc_unlock_shared(m);
+	*out = (struct mvcc_stats){
+		.keys = keys,
+		.db_bytes = db_bytes,
+		.used_bytes = used_bytes,
+		.staged_bytes = atomic_load(&m->staged_bytes),
+		/* Subtract the root directory, so that a store without keys reports 0 bytes. */
+		.live_bytes = totals.cost > MVCC_KEY_COST ? totals.cost - MVCC_KEY_COST : 0,
+		.nominal_bytes = totals.sizes + keys * MVCC_KEY_COST,
+		.delete_bytes = totals.tombstones,
+		.pinned_bytes = pins_bytes(&m->pins),
+		.commits = atomic_load(&m->commits),
+		.buffered_bytes = buffered_bytes + chunks,
+		.buffered_staged_bytes = chunks,
+		.compacted = atomic_load(&m->compacted),
+		.error = atomic_load(&m->error),
+		.full = atomic_load(&m->full),
+	};
+}

@@ -1,0 +1,118 @@
+/* Replaces the content of a running store with a loaded snapshot. The struct mvcc and its lock stay
+ * in place, so the pointers that other threads hold remain valid. */
+#include "store/machine/mvcc/internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#define EXCHANGE(a, b)                                                                             \
+	do {                                                                                       \
+		__typeof__(a) exchanged_ = (a);                                                    \
+		(a) = (b);                                                                         \
+		(b) = exchanged_;                                                                  \
+	} while (0)
+
+struct pin_check {
+	const struct mvcc *m;
+	/* A read transaction on the store that was loaded from the snapshot, or NULL if none could
+	 * be started. */
+	MDB_txn *txn;
+};
+
+/* Returns true if the record at `rev` belongs to the inode. A matching main revision is not enough,
+ * because one command can change several files. */
+static bool record_has_inode(const struct pin_check *j, struct rev rev, uint64_t ino)
+{
+	struct span bytes;
+	struct record_outline r;
+	return j->txn && !backend_find_record(j->m->backend, j->txn, rev, &bytes) &&
+	       !record_peek(bytes, &r) && r.ino == ino;
+}
+
+/* Returns true if the store loaded from a snapshot lacks a file version that a reader has open.
+ * That store has every version from its compact revision on. Of older versions, it has only those
+ * that were current at the compact revision. */
+static bool version_is_gone(void *ctx, uint64_t ino, uint64_t main)
+{
+	const struct pin_check *j = ctx;
+	struct index_view view;
+	uint64_t compact_rev = j->m->state.compact_revision;
+	if (main >= compact_rev)
+		return false;
+	size_t count;
+	struct index_node *const *names = ino_index_names(&j->m->index.inodes, ino, &count);
+	for (size_t i = 0; i < count; i++)
+		if (index_view_at(names[i], compact_rev, &view) && view.mark.main == main &&
+		    record_has_inode(j, mark_rev(view.mark), ino))
+			return false;
+	return true;
+}
+
+static void revoke_lost_pins(struct mvcc *m)
+{
+	struct pin_check j = {.m = m};
+	if (backend_begin(m->backend, &j.txn))
+		j.txn = NULL;
+	pins_revoke_if(&m->pins, version_is_gone, &j);
+	if (j.txn)
+		backend_end(m->backend, j.txn);
+}
+
+static void exchange_stores(struct mvcc *m, struct mvcc *with)
+{
+	EXCHANGE(m->backend, with->backend);
+	EXCHANGE(m->index, with->index);
+	EXCHANGE(m->generations[0], with->generations[0]);
+	EXCHANGE(m->generations[1], with->generations[1]);
+	m->active = &m->generations[0];
+	m->committing = NULL;
+	EXCHANGE(m->state, with->state);
+	EXCHANGE(m->origin_index, with->origin_index);
+	EXCHANGE(m->origin_term, with->origin_term);
+	EXCHANGE(m->times, with->times);
+	EXCHANGE(m->hashes, with->hashes);
+	EXCHANGE(m->stages, with->stages);
+	EXCHANGE(m->stages_count, with->stages_count);
+	EXCHANGE(m->stages_capacity, with->stages_capacity);
+	EXCHANGE(m->committer.compaction, with->committer.compaction);
+}
+
+/* Frees the replaced store. Its LMDB environment stays open until the last read transaction
+ * ends. */
+static void free_replaced_store(struct mvcc *old)
+{
+	backend_retire(old->backend);
+	index_free(&old->index);
+	buffer_free(&old->generations[0]);
+	buffer_free(&old->generations[1]);
+	compaction_free(&old->committer.compaction);
+	pins_done(&old->pins);
+	free(old->stages);
+	pthread_rwlock_destroy(&old->lock);
+	free(old);
+}
+
+void mvcc_replace(struct mvcc *m, struct mvcc *with)
+{
+	assert(!mvcc_is_writer(m) && !buffer_has_changes(with->active) &&
+	       with->state.revision >= m->state.revision);
+	committer_stop(with);
+	committer_pause(m);
+	pthread_rwlock_wrlock(&m->lock);
+	exchange_stores(m, with);
+	atomic_fetch_add(&m->replacements, 1);
+	/* Make the snapshot's compact revision visible before revoking the open file versions that
+	 * the snapshot lacks. A reader that opens such a version afterwards then sees that it is
+	 * compacted, and fails by itself (get.c). */
+	atomic_store(&m->directories_revision, m->state.revision);
+	mvcc_publish(m);
+	atomic_store(&m->durable, m->state.applied);
+	atomic_store(&m->compacted, atomic_load(&with->compacted));
+	atomic_store(&m->used_bytes, atomic_load(&with->used_bytes));
+	atomic_store(&m->staged_bytes, atomic_load(&with->staged_bytes));
+	revoke_lost_pins(m);
+	pthread_rwlock_unlock(&m->lock);
+	atomic_store(&m->damaged, false);
+	committer_resume(m);
+	free_replaced_store(with);
+}

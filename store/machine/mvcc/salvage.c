@@ -1,0 +1,105 @@
+/* Repairs a corrupt store by deleting the entries that fail their checksums, so that the store
+ * opens again. */
+#include "base/escape.h"
+#include "store/machine/mvcc/internal.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+struct salvage {
+	struct backend backend;
+	const struct mvcc_salvage_events *events;
+	uint64_t dropped;
+};
+
+static void salvage_report(struct salvage *s, const char *what, struct span name)
+{
+	char line[512];
+	snprintf(line, sizeof line, "%s%.*s", what, (int)name.size, (const char *)name.data);
+	escape_message(line);
+	s->events->lost(s->events->ctx, line);
+	s->dropped++;
+}
+
+/* Reports a corrupt record by revision and key. The key comes from the corrupt record, so it may be
+ * wrong. */
+static void salvage_report_record(struct salvage *s, const uint8_t *key, struct span stored)
+{
+	char what[64];
+	struct record_outline r = {.key = {"?", 1}};
+	record_peek(stored, &r);
+	snprintf(what, sizeof what, "revision %" PRIu64 " of ", backend_key_u64(key));
+	salvage_report(s, what, r.key);
+}
+
+/* Returns true if an LMDB entry fails its checksum, and reports the entry as lost. */
+static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *key,
+			       const MDB_val *value)
+{
+	struct span stored = {value->mv_data, value->mv_size}, rest;
+	const char *name = key->mv_data;
+	if (dbi == s->backend.records) {
+		if (key->mv_size == RECORD_KEY_BYTES && backend_check_record(stored, &rest) == 0)
+			return false;
+		salvage_report_record(s, key->mv_data, stored);
+		return true;
+	}
+	if (key->mv_size == strlen(META_STATE) && memcmp(name, META_STATE, key->mv_size) == 0)
+		/* Skip the entry with the store's global counters, because backend_open has
+		 * verified its checksum already. */
+		return false;
+	if (backend_check_keyed(name, key->mv_size, stored, &rest) == 0)
+		return false;
+	salvage_report(s, "what was noted as ", (struct span){name + 1, key->mv_size - 1});
+	return true;
+}
+
+static int salvage_database(struct salvage *s, MDB_txn *txn, MDB_dbi dbi)
+{
+	MDB_cursor *cursor;
+	MDB_val key, value;
+	int rc = mdb_cursor_open(txn, dbi, &cursor);
+	if (rc)
+		return rc;
+	for (rc = mdb_cursor_get(cursor, &key, &value, MDB_FIRST); rc == 0;
+	     rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT))
+		if (salvage_is_corrupt(s, dbi, &key, &value) && (rc = mdb_cursor_del(cursor, 0)))
+			break;
+	mdb_cursor_close(cursor);
+	return rc == MDB_NOTFOUND ? 0 : rc;
+}
+
+static int salvage_all(struct salvage *s)
+{
+	MDB_txn *txn;
+	int rc = mdb_txn_begin(s->backend.env, NULL, 0, &txn);
+	if (rc)
+		return backend_errno(rc);
+	rc = salvage_database(s, txn, s->backend.records);
+	if (rc == 0)
+		rc = salvage_database(s, txn, s->backend.metas);
+	return backend_write_end(&s->backend, txn, rc);
+}
+
+int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
+		 char *why, size_t why_size)
+{
+	const struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
+					       config->no_sync};
+	const struct state fresh = {.format = MVCC_FORMAT, .cluster_id = config->cluster_id};
+	const struct buffer nothing = {0};
+	struct salvage s = {.events = events};
+	struct state state;
+	int error = backend_open(&s.backend, &backend, &fresh, &nothing, &state, why, why_size);
+	if (!error) {
+		error = salvage_all(&s);
+		if (!error)
+			error = backend_sync(&s.backend);
+		if (error)
+			snprintf(why, why_size, "%s: %s", config->dir, strerror(-error));
+	}
+	backend_close(&s.backend);
+	return error;
+}

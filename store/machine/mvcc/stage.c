@@ -1,0 +1,130 @@
+/* Stores the chunks of staged writes, which are large writes that span several log entries. A list
+ * in memory tracks these writes, so a request to delete them costs nothing if there are none. */
+#include "store/machine/mvcc/internal.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+static struct stage *find_stage(const struct mvcc *m, const struct stage_id *id)
+{
+	for (size_t i = 0; i < m->stages_count; i++)
+		if (stage_id_equal(&m->stages[i].id, id))
+			return &m->stages[i];
+	return NULL;
+}
+
+void stage_note(struct mvcc *m, const struct stage_id *id, uint32_t chunk)
+{
+	struct stage *s = find_stage(m, id);
+	if (!s) {
+		if (m->stages_count == m->stages_capacity) {
+			m->stages_capacity = m->stages_capacity ? m->stages_capacity * 2 : 8;
+			m->stages = realloc(m->stages, m->stages_capacity * sizeof *m->stages);
+			if (!m->stages)
+				abort();
+		}
+		s = &m->stages[m->stages_count++];
+		*s = (struct stage){.id = *id};
+	}
+	if (chunk >= s->chunks)
+		s->chunks = chunk + 1;
+}
+
+void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, struct span data)
+{
+	assert(mvcc_is_writer(m) && chunk < UINT32_MAX);
+	stage_note(m, id, chunk);
+	buffer_put_stage(m->active, id, chunk, data);
+	m->state.hash = hash_stage(m->state.hash, id, chunk, data);
+}
+
+static int read_staged_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id *id,
+			     uint32_t chunk, struct span *out)
+{
+	if (buffer_find_stage(m->active, id, chunk, out) ||
+	    (m->committing && buffer_find_stage(m->committing, id, chunk, out)))
+		return 0;
+	return backend_find_stage(m->backend, txn, id, chunk, out);
+}
+
+/* The store's lock is held throughout, so that no write buffer is freed while `fn` reads a
+ * chunk. */
+int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
+		    int (*fn)(void *ctx, struct span data), void *ctx)
+{
+	const struct stage *s = find_stage(m, id);
+	MDB_txn *txn = NULL;
+	if (!s)
+		return -ENOENT;
+	mvcc_lock_shared(m);
+	int error = backend_begin(m->backend, &txn);
+	for (uint32_t chunk = 0; chunk < s->chunks && !error; chunk++) {
+		struct span data;
+		error = read_staged_chunk(m, txn, id, chunk, &data);
+		if (!error)
+			error = fn(ctx, data);
+	}
+	if (txn)
+		backend_end(m->backend, txn);
+	mvcc_unlock_shared(m);
+	return error;
+}
+
+void stage_end_borrow(struct mvcc *m)
+{
+	stage_memory_release(m->borrowed);
+	m->borrowed = NULL;
+}
+
+bool mvcc_stage_borrow(struct mvcc *m, const struct stage_id *id, uint32_t chunks, struct span *out)
+{
+	const struct stage *s = find_stage(m, id);
+	if (m->borrowed || !s || s->chunks != chunks)
+		return false;
+	mvcc_lock_shared(m);
+	struct stage_memory *memory = buffer_find_whole_stage(m->active, id, chunks);
+	if (memory) {
+		m->borrowed = stage_memory_hold(memory);
+		*out = (struct span){memory->data, memory->size};
+	}
+	mvcc_unlock_shared(m);
+	return memory != NULL;
+}
+
+static bool is_below(const struct stage_id *id, const struct stage_id *below)
+{
+	return id->origin == below->origin &&
+	       (id->epoch < below->epoch ||
+		(id->epoch == below->epoch && id->number < below->number));
+}
+
+void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
+{
+	assert(mvcc_is_writer(m));
+	size_t kept = 0;
+	for (size_t i = 0; i < m->stages_count; i++) {
+		struct stage s = m->stages[i];
+		if (is_below(&s.id, below))
+			buffer_drop_stage(m->active, &s.id, s.chunks);
+		else
+			m->stages[kept++] = s;
+	}
+	/* Update the running hash that detects diverged replicas. Hashing the argument `below` is
+	 * enough to describe the deletion, because the deleted chunks were hashed when they were
+	 * stored. */
+	if (kept < m->stages_count)
+		m->state.hash = hash_stage_drop(m->state.hash, below);
+	m->stages_count = kept;
+}
+
+void mvcc_stage_drop_one(struct mvcc *m, const struct stage_id *id)
+{
+	assert(mvcc_is_writer(m));
+	struct stage *s = find_stage(m, id);
+	if (!s)
+		return;
+	buffer_drop_stage(m->active, id, s->chunks);
+	m->state.hash = hash_stage_drop(m->state.hash, id);
+	*s = m->stages[--m->stages_count];
+}

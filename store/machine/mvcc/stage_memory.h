@@ -1,0 +1,37 @@
+/* stage_memory.h: reference-counted memory for the chunks of a large write, in a write buffer.
+ *
+ * Consecutive chunks lie side by side and never move. So apply reads the whole write in place, and
+ * the file's blocks point into the same memory. Only the apply thread appends. Any thread may drop
+ * a reference. The process aborts if memory runs out. */
+#ifndef TALLY_STORE_MACHINE_MVCC_STAGE_MEMORY_H
+#define TALLY_STORE_MACHINE_MVCC_STAGE_MEMORY_H
+
+#include "base/codec.h"
+
+#include <stdatomic.h>
+
+/* A write whose first chunk has this size counts as large. */
+#define STAGE_LARGE_BYTES (256u << 10)
+
+struct stage_memory {
+	atomic_uint references;
+	uint32_t chunks; /* The number of chunks in `data`. */
+	/* True if `data` has its own mmap(2) region, with room for more chunks of the write. */
+	bool mapped;
+	uint8_t *data;
+	size_t size;
+};
+
+/* Returns memory with a copy of the chunk, and with one reference. `first` tells that the chunk
+ * begins its write. Only the first chunk of a large write gets room for more. */
+struct stage_memory *stage_memory_new(struct span chunk, bool first);
+/* Copies a chunk to the end. Returns false if there is no room. */
+bool stage_memory_append(struct stage_memory *s, struct span chunk);
+/* Returns whether `bytes` is a part of `s`, which may be NULL. */
+bool stage_memory_contains(const struct stage_memory *s, struct span bytes);
+/* Adds a reference, and returns `s`. */
+struct stage_memory *stage_memory_hold(struct stage_memory *s);
+/* Drops a reference, and frees the memory with the last. `s` may be NULL. */
+void stage_memory_release(struct stage_memory *s);
+
+#endif

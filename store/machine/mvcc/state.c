@@ -1,0 +1,72 @@
+/* Encodes and decodes the store's state, which is its global counters. In every format version, the
+ * state starts with that version as a u32.
+ *
+ * In versions 2 to 4, eight u64 values follow: cluster id, applied index, term, revision, compact
+ * revision, next inode number, last time and hash. A u32 CRC32C of all preceding bytes ends the
+ * state. */
+#include "store/machine/mvcc/state.h"
+
+#include "base/crc32c.h"
+#include "store/machine/mvcc/mvcc.h"
+
+#include <errno.h>
+
+void state_encode(const struct state *s, struct writer *w)
+{
+	size_t from = w->size;
+	writer_u32(w, s->format);
+	writer_u64(w, s->cluster_id);
+	writer_u64(w, s->applied);
+	writer_u64(w, s->term);
+	writer_u64(w, s->revision);
+	writer_u64(w, s->compact_revision);
+	writer_u64(w, s->next_ino);
+	writer_u64(w, (uint64_t)s->last_time_ns);
+	writer_u64(w, s->hash);
+	writer_u32(w, crc32c(0, w->data + from, w->size - from));
+}
+
+bool state_is_known(const struct state *s)
+{
+	return s->format >= MVCC_FORMAT && s->format <= MVCC_FORMAT_LATEST;
+}
+
+/* Tells corrupt store counters from those that a newer release wrote. Returns true, meaning
+ * corrupt, if the checksum matches once a known format version is substituted. */
+static bool state_was_known(struct span bytes)
+{
+	const uint8_t *data = bytes.data;
+	if (bytes.size < 8)
+		return false;
+	struct reader end = reader_over(data + bytes.size - 4, 4);
+	uint32_t checksum = reader_u32(&end);
+	for (uint32_t format = MVCC_FORMAT; format <= MVCC_FORMAT_LATEST; format++)
+		if (checksum == crc32c(crc32c(0, &format, 4), data + 4, bytes.size - 8))
+			return true;
+	return false;
+}
+
+int state_decode(struct span bytes, struct state *out)
+{
+	struct reader r = reader_over(bytes.data, bytes.size);
+	struct state s = {.format = reader_u32(&r)};
+	if (state_is_known(&s)) {
+		s.cluster_id = reader_u64(&r);
+		s.applied = reader_u64(&r);
+		s.term = reader_u64(&r);
+		s.revision = reader_u64(&r);
+		s.compact_revision = reader_u64(&r);
+		s.next_ino = reader_u64(&r);
+		s.last_time_ns = (int64_t)reader_u64(&r);
+		s.hash = reader_u64(&r);
+		if (reader_u32(&r) != crc32c(0, bytes.data, bytes.size < 4 ? 0 : bytes.size - 4) ||
+		    !reader_done(&r))
+			return -EBADMSG;
+	} else if (state_was_known(bytes)) {
+		return -EBADMSG;
+	}
+	if (r.failed)
+		return -EBADMSG;
+	*out = s;
+	return 0;
+}

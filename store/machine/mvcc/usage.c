@@ -1,0 +1,74 @@
+/* Implements the byte counts of users as a sorted array. */
+#include "store/machine/mvcc/usage.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+struct usage_owner {
+	uint32_t uid;
+	uint64_t bytes;
+};
+
+/* Returns the first position in the sorted table whose uid is not less than `uid`. */
+static size_t usage_position(const struct usage *u, uint32_t uid)
+{
+	size_t low = 0, high = u->count;
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+		if (u->owners[middle].uid < uid)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+uint64_t usage_of(const struct usage *u, uint32_t uid)
+{
+	size_t at = usage_position(u, uid);
+	return at < u->count && u->owners[at].uid == uid ? u->owners[at].bytes : 0;
+}
+
+static void usage_insert(struct usage *u, size_t at, uint32_t uid)
+{
+	if (u->count == u->capacity) {
+		u->capacity = u->capacity ? 2 * u->capacity : 8;
+		u->owners = reallocarray(u->owners, u->capacity, sizeof(*u->owners));
+		if (!u->owners)
+			abort();
+	}
+	memmove(&u->owners[at + 1], &u->owners[at], (u->count++ - at) * sizeof(*u->owners));
+	u->owners[at] = (struct usage_owner){.uid = uid};
+}
+
+void usage_add(struct usage *u, uint32_t uid, uint64_t bytes)
+{
+	if (bytes == 0)
+		return;
+	size_t at = usage_position(u, uid);
+	if (at == u->count || u->owners[at].uid != uid)
+		usage_insert(u, at, uid);
+	u->owners[at].bytes += bytes;
+	if (u->owners[at].bytes == 0)
+		memmove(&u->owners[at], &u->owners[at + 1], (--u->count - at) * sizeof(*u->owners));
+}
+
+void usage_subtract(struct usage *u, uint32_t uid, uint64_t bytes)
+{
+	usage_add(u, uid, -bytes);
+}
+
+uint32_t usage_largest_user(const struct usage *u)
+{
+	struct usage_owner largest = {0};
+	for (size_t i = 0; i < u->count; i++)
+		if (u->owners[i].uid != 0 && u->owners[i].bytes > largest.bytes)
+			largest = u->owners[i];
+	return largest.uid;
+}
+
+void usage_free(struct usage *u)
+{
+	free(u->owners);
+	*u = (struct usage){0};
+}

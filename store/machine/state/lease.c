@@ -1,0 +1,524 @@
+/* lease.c: the table of leases. It is stored in these metadata values:
+ *
+ * lease/ID       u32 ttl_s, u64 renewals       ID has 16 hex digits, and is not 0
+ * lease/ID/SLOT  a key attached to the lease   SLOT is decimal
+ *
+ * A scope other than 0 follows `renewals` as a u64.
+ *
+ * ttl_s is 1 to LEASE_TTL_S_MAX, and renewals is not 0. Each key passes command_key_valid, occurs
+ * once, and belongs to an existing lease. A new key takes the lowest free slot. */
+#include "store/machine/state/lease.h"
+
+#include "base/crc32c.h"
+#include "store/machine/command/command.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PREFIX "lease/"
+#define PREFIX_BYTES 6u
+#define ID_DIGITS 16u
+#define NAME_BYTES 40
+
+/* A key that is attached to a lease. */
+struct attached {
+	struct attached *next; /* The next key in the same hash bucket. */
+	struct lease *lease;
+	uint32_t slot;
+	uint32_t hash;
+	size_t size;
+	char key[];
+};
+
+struct lease {
+	uint64_t id;
+	uint32_t ttl_s;
+	uint64_t renewals;
+	uint64_t scope;
+	struct attached **slots;
+	/* One past the highest used index in `slots`, the array of the keys that are attached to
+	 * this lease. */
+	uint32_t slots_count;
+	uint32_t slots_capacity;
+	/* The search for a free entry in the lease's array of attached keys starts at this index.
+	 * All earlier entries are in use. */
+	uint32_t free_from;
+	/* The fields below are local to this node, and are not replicated. */
+	/* The value of `renewals` when this node last restarted the lease's timer. */
+	uint64_t noted;
+	int64_t until_ns;
+	int64_t asked_ns;
+	/* True if this node has proposed the lease's expiry, and that command may still take
+	 * effect. */
+	bool expiring;
+};
+
+/* The replicated leases and their attached keys. */
+struct table {
+	struct lease **items; /* The leases, sorted by id. */
+	uint32_t count;
+	uint32_t capacity;
+	struct attached **buckets;
+	uint32_t buckets_count; /* The number of hash buckets, which is a power of two. */
+	uint32_t attached_count;
+};
+
+struct leases {
+	/* The apply thread takes this mutex to change the table. Other threads take it to read. */
+	pthread_mutex_t lock;
+	struct table has;
+	/* The Raft term, and whether this node was the leader, at the last call of leases_tick. */
+	uint64_t term;
+	bool leads;
+};
+
+struct leases *leases_new(void)
+{
+	struct leases *l = calloc(1, sizeof(*l));
+	if (!l)
+		abort();
+	pthread_mutex_init(&l->lock, NULL);
+	return l;
+}
+
+static void *grown(void *items, uint32_t *capacity, size_t item_bytes)
+{
+	*capacity = *capacity ? *capacity * 2 : 16;
+	items = realloc(items, *capacity * item_bytes);
+	if (!items)
+		abort();
+	return items;
+}
+
+static uint32_t lease_position(const struct leases *l, uint64_t id)
+{
+	uint32_t low = 0;
+	uint32_t high = l->has.count;
+	while (low < high) {
+		uint32_t middle = (low + high) / 2;
+		if (l->has.items[middle]->id < id)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static struct lease *find_lease(const struct leases *l, uint64_t id)
+{
+	uint32_t at = lease_position(l, id);
+	return at < l->has.count && l->has.items[at]->id == id ? l->has.items[at] : NULL;
+}
+
+static struct lease *add_lease(struct leases *l, uint64_t id)
+{
+	uint32_t at = lease_position(l, id);
+	if (l->has.count == l->has.capacity)
+		l->has.items = grown(l->has.items, &l->has.capacity, sizeof(struct lease *));
+	memmove(&l->has.items[at + 1], &l->has.items[at],
+		(l->has.count - at) * sizeof(struct lease *));
+	struct lease *one = calloc(1, sizeof(*one));
+	if (!one)
+		abort();
+	one->id = id;
+	l->has.items[at] = one;
+	l->has.count++;
+	return one;
+}
+
+static uint32_t hash_of(struct span key)
+{
+	return crc32c(0, key.data, key.size);
+}
+
+static struct attached **bucket_of(const struct leases *l, uint32_t hash)
+{
+	return &l->has.buckets[hash & (l->has.buckets_count - 1)];
+}
+
+static struct attached *find_key(const struct leases *l, struct span key)
+{
+	if (l->has.attached_count == 0)
+		return NULL;
+	uint32_t hash = hash_of(key);
+	for (struct attached *a = *bucket_of(l, hash); a; a = a->next)
+		if (a->hash == hash && a->size == key.size &&
+		    memcmp(a->key, key.data, key.size) == 0)
+			return a;
+	return NULL;
+}
+
+static void grow_buckets(struct leases *l)
+{
+	struct attached **old = l->has.buckets;
+	uint32_t old_count = l->has.buckets_count;
+	l->has.buckets_count = old_count ? old_count * 2 : 64;
+	l->has.buckets = calloc(l->has.buckets_count, sizeof(struct attached *));
+	if (!l->has.buckets)
+		abort();
+	for (uint32_t i = 0; i < old_count; i++) {
+		struct attached *next;
+		for (struct attached *a = old[i]; a; a = next) {
+			next = a->next;
+			a->next = *bucket_of(l, a->hash);
+			*bucket_of(l, a->hash) = a;
+		}
+	}
+	free(old);
+}
+
+static void put_key(struct leases *l, struct lease *one, uint32_t slot, struct span key)
+{
+	struct attached *a = malloc(sizeof(*a) + key.size);
+	if (!a)
+		abort();
+	*a = (struct attached){.lease = one, .slot = slot, .hash = hash_of(key), .size = key.size};
+	memcpy(a->key, key.data, key.size);
+	if (l->has.attached_count >= l->has.buckets_count)
+		grow_buckets(l);
+	a->next = *bucket_of(l, a->hash);
+	*bucket_of(l, a->hash) = a;
+	l->has.attached_count++;
+	while (slot >= one->slots_capacity)
+		one->slots = grown(one->slots, &one->slots_capacity, sizeof(struct attached *));
+	for (; one->slots_count <= slot; one->slots_count++)
+		one->slots[one->slots_count] = NULL;
+	one->slots[slot] = a;
+}
+
+static void drop_key(struct leases *l, struct attached *a)
+{
+	struct lease *one = a->lease;
+	struct attached **at = bucket_of(l, a->hash);
+	while (*at != a)
+		at = &(*at)->next;
+	*at = a->next;
+	l->has.attached_count--;
+	one->slots[a->slot] = NULL;
+	if (a->slot < one->free_from)
+		one->free_from = a->slot;
+	while (one->slots_count > 0 && !one->slots[one->slots_count - 1])
+		one->slots_count--;
+	free(a);
+}
+
+static void drop_lease(struct leases *l, struct lease *one)
+{
+	uint32_t at = lease_position(l, one->id);
+	while (one->slots_count > 0)
+		drop_key(l, one->slots[one->slots_count - 1]);
+	memmove(&l->has.items[at], &l->has.items[at + 1],
+		(l->has.count - at - 1) * sizeof(struct lease *));
+	l->has.count--;
+	free(one->slots);
+	free(one);
+}
+
+static void clear_leases(struct leases *l)
+{
+	while (l->has.count > 0)
+		drop_lease(l, l->has.items[l->has.count - 1]);
+}
+
+void leases_free(struct leases *l)
+{
+	if (!l)
+		return;
+	clear_leases(l);
+	free(l->has.items);
+	free(l->has.buckets);
+	pthread_mutex_destroy(&l->lock);
+	free(l);
+}
+
+/* Parses "lease/ID" or "lease/ID/SLOT". Sets *slot to -1 for the first form. */
+static bool name_parse(struct span name, uint64_t *id, int64_t *slot)
+{
+	char text[NAME_BYTES];
+	char *end;
+	if (name.size < PREFIX_BYTES + ID_DIGITS || name.size >= sizeof(text))
+		return false;
+	memcpy(text, name.data, name.size);
+	text[name.size] = '\0';
+	errno = 0;
+	*id = strtoull(text + PREFIX_BYTES, &end, 16);
+	*slot = -1;
+	if (errno || end != text + PREFIX_BYTES + ID_DIGITS || *id == 0)
+		return false;
+	if (*end == '\0')
+		return true;
+	if (*end != '/' || end[1] < '0' || end[1] > '9')
+		return false;
+	*slot = (int64_t)strtoul(end + 1, &end, 10);
+	return *end == '\0' && *slot < UINT32_MAX / 2;
+}
+
+static int load_one(void *ctx, struct span name, struct span value)
+{
+	struct leases *l = ctx;
+	uint64_t id;
+	int64_t slot;
+	if (name.size < PREFIX_BYTES || memcmp(name.data, PREFIX, PREFIX_BYTES) != 0)
+		return 0;
+	if (!name_parse(name, &id, &slot))
+		return -EBADMSG;
+	struct lease *one = find_lease(l, id);
+	one = one ? one : add_lease(l, id);
+	if (slot >= 0) {
+		if (!command_key_valid(value) || find_key(l, value) ||
+		    (slot < one->slots_count && one->slots[slot]))
+			return -EBADMSG;
+		put_key(l, one, (uint32_t)slot, value);
+		return 0;
+	}
+	struct reader in = reader_over(value.data, value.size);
+	one->ttl_s = reader_u32(&in);
+	one->renewals = reader_u64(&in);
+	one->scope = reader_left(&in) > 0 ? reader_u64(&in) : 0;
+	bool valid = reader_done(&in) && one->ttl_s > 0 && one->ttl_s <= LEASE_TTL_S_MAX &&
+		     one->renewals > 0;
+	return valid ? 0 : -EBADMSG;
+}
+
+/* Reloads the leases from the store. Reading the store takes its lock, which must not be taken
+ * under the lease table's mutex. So load into a temporary table, and then swap the tables. */
+int leases_load(struct leases *l, struct mvcc *m)
+{
+	struct leases *loaded = leases_new();
+	int err = mvcc_each_meta(m, load_one, loaded);
+	for (uint32_t i = 0; i < loaded->has.count && err == 0; i++)
+		err = loaded->has.items[i]->renewals > 0 ? 0 : -EBADMSG;
+	if (err == 0) {
+		pthread_mutex_lock(&l->lock);
+		struct table was = l->has;
+		l->has = loaded->has;
+		loaded->has = was;
+		pthread_mutex_unlock(&l->lock);
+	}
+	leases_free(loaded);
+	return err;
+}
+
+uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s)
+{
+	const struct lease *one = find_lease(l, id);
+	*ttl_s = one ? one->ttl_s : 0;
+	return one ? one->renewals : 0;
+}
+
+bool leases_full(struct leases *l)
+{
+	return l->has.count >= LEASES_MAX;
+}
+
+bool leases_full_for_scopes(struct leases *l)
+{
+	return l->has.count >= LEASES_MAX - LEASES_MAX / 16;
+}
+
+bool leases_has_key(struct leases *l, struct span key)
+{
+	return find_key(l, key) != NULL;
+}
+
+int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct span key), void *ctx)
+{
+	const struct lease *one = find_lease(l, id);
+	int rc = 0;
+	for (uint32_t i = 0; one && i < one->slots_count && rc == 0; i++)
+		if (one->slots[i])
+			rc = fn(ctx, (struct span){one->slots[i]->key, one->slots[i]->size});
+	return rc;
+}
+
+static void persist_lease(struct mvcc *m, const struct lease *one, bool gone)
+{
+	char name[NAME_BYTES];
+	struct writer w = {0};
+	snprintf(name, sizeof(name), PREFIX "%016llx", (unsigned long long)one->id);
+	if (!gone) {
+		writer_u32(&w, one->ttl_s);
+		writer_u64(&w, one->renewals);
+		if (one->scope != 0)
+			writer_u64(&w, one->scope);
+	}
+	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
+	writer_free(&w);
+}
+
+static void persist_lease_key(struct mvcc *m, const struct lease *one, uint32_t slot,
+			      struct span key)
+{
+	char name[NAME_BYTES];
+	snprintf(name, sizeof(name), PREFIX "%016llx/%u", (unsigned long long)one->id, slot);
+	mvcc_put_meta(m, (struct span){name, strlen(name)}, key);
+}
+
+void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s, uint64_t renewals)
+{
+	assert(!find_lease(l, id));
+	pthread_mutex_lock(&l->lock);
+	struct lease *one = add_lease(l, id);
+	one->ttl_s = ttl_s;
+	one->renewals = renewals;
+	pthread_mutex_unlock(&l->lock);
+	persist_lease(m, one, false);
+}
+
+void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t scope)
+{
+	struct lease *one = find_lease(l, id);
+	pthread_mutex_lock(&l->lock);
+	one->scope = scope;
+	pthread_mutex_unlock(&l->lock);
+	persist_lease(m, one, false);
+}
+
+void leases_renew(struct leases *l, struct mvcc *m, uint64_t id)
+{
+	struct lease *one = find_lease(l, id);
+	pthread_mutex_lock(&l->lock);
+	one->renewals++;
+	pthread_mutex_unlock(&l->lock);
+	persist_lease(m, one, false);
+}
+
+void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id)
+{
+	struct lease *one = find_lease(l, id);
+	for (uint32_t i = 0; i < one->slots_count; i++)
+		if (one->slots[i])
+			persist_lease_key(m, one, i, (struct span){NULL, 0});
+	persist_lease(m, one, true);
+	pthread_mutex_lock(&l->lock);
+	drop_lease(l, one);
+	pthread_mutex_unlock(&l->lock);
+}
+
+void leases_detach(struct leases *l, struct mvcc *m, struct span key)
+{
+	struct attached *a = find_key(l, key);
+	if (!a)
+		return;
+	persist_lease_key(m, a->lease, a->slot, (struct span){NULL, 0});
+	pthread_mutex_lock(&l->lock);
+	drop_key(l, a);
+	pthread_mutex_unlock(&l->lock);
+}
+
+void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span key)
+{
+	struct lease *one = find_lease(l, id);
+	const struct attached *a = find_key(l, key);
+	if (a && a->lease == one)
+		return;
+	leases_detach(l, m, key);
+	uint32_t slot = one->free_from;
+	while (slot < one->slots_count && one->slots[slot])
+		slot++;
+	pthread_mutex_lock(&l->lock);
+	put_key(l, one, slot, key);
+	one->free_from = slot + 1;
+	pthread_mutex_unlock(&l->lock);
+	persist_lease_key(m, one, slot, key);
+}
+
+static void restart_ttl(struct lease *one, int64_t now_ns)
+{
+	one->noted = one->renewals;
+	one->until_ns = now_ns + (int64_t)one->ttl_s * 1000000000;
+	one->asked_ns = now_ns - LEASE_AGAIN_NS;
+	one->expiring = false;
+}
+
+uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads,
+		     struct lease_due *due, uint32_t max)
+{
+	uint32_t count = 0;
+	pthread_mutex_lock(&l->lock);
+	for (uint32_t i = 0; i < l->has.count; i++) {
+		struct lease *one = l->has.items[i];
+		if (one->noted != one->renewals || term != l->term || leads != l->leads)
+			restart_ttl(one, now_ns);
+		if (!leads || count == max || now_ns < one->until_ns ||
+		    now_ns - one->asked_ns < LEASE_AGAIN_NS)
+			continue;
+		due[count++] = (struct lease_due){one->id, one->renewals};
+		one->asked_ns = now_ns;
+		one->expiring = true;
+	}
+	l->term = term;
+	l->leads = leads;
+	pthread_mutex_unlock(&l->lock);
+	return count;
+}
+
+bool leases_prolong(struct leases *l, uint64_t id, int64_t now_ns)
+{
+	pthread_mutex_lock(&l->lock);
+	struct lease *one = find_lease(l, id);
+	bool lives = one && !one->expiring;
+	if (lives)
+		restart_ttl(one, now_ns);
+	pthread_mutex_unlock(&l->lock);
+	return lives;
+}
+
+void leases_set_expiry(struct leases *l, uint64_t id, int64_t until_ns)
+{
+	pthread_mutex_lock(&l->lock);
+	struct lease *one = find_lease(l, id);
+	if (one) {
+		one->noted = one->renewals;
+		one->until_ns = until_ns;
+	}
+	pthread_mutex_unlock(&l->lock);
+}
+
+int leases_get(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
+	       int64_t *remaining_ns, struct writer *keys)
+{
+	pthread_mutex_lock(&l->lock);
+	const struct lease *one = find_lease(l, id);
+	if (one) {
+		bool noted = one->noted == one->renewals;
+		*ttl_s = one->ttl_s;
+		*remaining_ns = !noted                   ? (int64_t)one->ttl_s * 1000000000
+				: one->until_ns > now_ns ? one->until_ns - now_ns
+							 : 0;
+		for (uint32_t i = 0; keys && i < one->slots_count; i++)
+			if (one->slots[i])
+				writer_bytes(keys, one->slots[i]->key, one->slots[i]->size);
+	}
+	pthread_mutex_unlock(&l->lock);
+	return one ? 0 : -ENOENT;
+}
+
+void leases_list(struct leases *l, struct writer *ids)
+{
+	pthread_mutex_lock(&l->lock);
+	for (uint32_t i = 0; i < l->has.count; i++)
+		writer_u64(ids, l->has.items[i]->id);
+	pthread_mutex_unlock(&l->lock);
+}
+
+uint64_t leases_scope(struct leases *l, uint64_t id)
+{
+	pthread_mutex_lock(&l->lock);
+	const struct lease *one = find_lease(l, id);
+	uint64_t scope = one ? one->scope : 0;
+	pthread_mutex_unlock(&l->lock);
+	return scope;
+}
+
+bool leases_any(struct leases *l)
+{
+	pthread_mutex_lock(&l->lock);
+	bool any = l->has.count > 0;
+	pthread_mutex_unlock(&l->lock);
+	return any;
+}

@@ -1,0 +1,325 @@
+/* lock.c: acquires, queues and releases file locks. */
+#include "store/machine/state/lock_internal.h"
+
+#include "store/machine/state/user_share.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+struct locks *locks_new(void)
+{
+	struct locks *l = calloc(1, sizeof(*l));
+	if (!l)
+		abort();
+	pthread_mutex_init(&l->lock, NULL);
+	pthread_mutex_init(&l->listener_lock, NULL);
+	return l;
+}
+
+void locks_free(struct locks *l)
+{
+	if (!l)
+		return;
+	table_clear(&l->has);
+	free(l->changed);
+	pthread_mutex_destroy(&l->lock);
+	pthread_mutex_destroy(&l->listener_lock);
+	free(l);
+}
+
+/* Returns true if the user may take two more entries in the table of file locks. Two limits apply:
+ * the user's share of the whole table, and of the entries allowed for one mount. */
+static bool has_room(const struct table *t, const struct lock *want)
+{
+	uint32_t own = 0, own_here = 0;
+	for (uint32_t i = 0; i < t->counts_count; i++) {
+		const struct lock_count *c = &t->counts[i];
+		own += c->uid == want->uid ? c->count : 0;
+		own_here += c->uid == want->uid && c->lease == want->lease ? c->count : 0;
+	}
+	return user_share_allows(want->uid, own, t->held_count + t->waiting_count, LOCKS_MAX, 2) &&
+	       user_share_allows(want->uid, own_here, table_count_of(t, want->lease),
+				 LOCKS_PER_LEASE_MAX, 2);
+}
+
+/* A lock request needs two free table entries, because a new lock can split an existing lock of its
+ * owner. */
+int locks_check(struct locks *l, const struct lock *want, bool waits)
+{
+	const struct table *t = &l->has;
+	const struct locked_file *f = table_file(t, want->ino);
+	uint32_t at = 0;
+	if (!has_room(t, want))
+		return -ENOLCK;
+	if (!f || !rules_blocker(f, want, f->waiting.count, &at))
+		return 0;
+	if (!waits)
+		return -EAGAIN;
+	return want->kind == LOCK_KIND_POSIX && rules_deadlock(t, want) ? -EDEADLK : 1;
+}
+
+int locks_check_release(struct locks *l, const struct lock *what)
+{
+	const struct locked_file *f = table_file(&l->has, what->ino);
+	if (table_count_of(&l->has, what->lease) < LOCKS_PER_LEASE_MAX)
+		return 0;
+	for (uint32_t i = 0; f && i < f->held.count; i++) {
+		const struct lock *has = &f->held.items[i]->lock;
+		if (lock_same_owner(has, what) && has->start < what->start && has->end > what->end)
+			return -ENOLCK;
+	}
+	return 0;
+}
+
+/* Removes a byte range from its owner's locks. The parts before and after the range stay locked. */
+static void unlock_range(struct locks *l, const struct lock *range)
+{
+	struct locked_file *f = table_file(&l->has, range->ino);
+	struct lock *left = NULL;
+	uint32_t count = 0;
+	for (uint32_t i = f ? f->held.count : 0; i-- > 0;) {
+		struct entry *e = f->held.items[i];
+		if (!lock_same_owner(&e->lock, range) || !lock_overlaps(&e->lock, range))
+			continue;
+		left = realloc(left, (count + 2) * sizeof(*left));
+		if (!left)
+			abort();
+		left[count] = left[count + 1] = e->lock;
+		left[count].end = range->start - 1;
+		left[count + 1].start = range->end + 1;
+		bool before = e->lock.start < range->start;
+		bool after = e->lock.end > range->end;
+		if (after && !before)
+			left[count] = left[count + 1];
+		count += (uint32_t)before + (uint32_t)after;
+		bool last = f->held.count + f->waiting.count == 1;
+		table_drop(l, e);
+		if (last)
+			break;
+	}
+	for (uint32_t i = 0; i < count; i++)
+		table_add(l, &left[i], 0, 0);
+	free(left);
+}
+
+static bool locks_mergeable(const struct lock *a, const struct lock *b)
+{
+	bool touch = lock_overlaps(a, b) || (a->end != UINT64_MAX && a->end + 1 == b->start) ||
+		     (b->end != UINT64_MAX && b->end + 1 == a->start);
+	return lock_same_owner(a, b) && a->exclusive == b->exclusive && a->handle == b->handle &&
+	       touch;
+}
+
+/* Adds a file lock. As in POSIX, it replaces its owner's locks in that range. It merges with the
+ * owner's adjacent locks that have the same type and file handle. Dropping a lock can free the
+ * file's struct, so the loop looks the file up again. */
+static void insert_and_merge(struct locks *l, struct lock lock)
+{
+	struct locked_file *f;
+	bool joined = true;
+	unlock_range(l, &lock);
+	while (joined && (f = table_file(&l->has, lock.ino))) {
+		joined = false;
+		for (uint32_t i = 0; !joined && i < f->held.count; i++) {
+			struct entry *e = f->held.items[i];
+			if (!locks_mergeable(&e->lock, &lock))
+				continue;
+			lock.start = e->lock.start < lock.start ? e->lock.start : lock.start;
+			lock.end = e->lock.end > lock.end ? e->lock.end : lock.end;
+			table_drop(l, e);
+			joined = true;
+		}
+	}
+	table_add(l, &lock, 0, 0);
+}
+
+/* Grants a file's unblocked waiters in order. The scan restarts after each grant, because a
+ * downgrade to shared can unblock an earlier waiter. */
+static void grant_waiters(struct locks *l, uint64_t ino)
+{
+	bool granted = true;
+	while (granted) {
+		struct locked_file *f = table_file(&l->has, ino);
+		granted = false;
+		for (uint32_t i = 0; !granted && f && i < f->waiting.count; i++) {
+			struct entry *e = f->waiting.items[i];
+			uint32_t at = 0;
+			if (rules_blocker(f, &e->lock, i, &at))
+				continue;
+			struct lock lock = e->lock;
+			table_drop(l, e);
+			insert_and_merge(l, lock);
+			granted = l->turned = true;
+		}
+	}
+}
+
+static void unlock_and_persist(struct locks *l, struct mvcc *m)
+{
+	pthread_mutex_unlock(&l->lock);
+	lock_table_persist(l, m);
+}
+
+/* The new lock may downgrade an exclusive lock of its owner, so waiters are checked afterwards. */
+void locks_take(struct locks *l, struct mvcc *m, const struct lock *want)
+{
+	pthread_mutex_lock(&l->lock);
+	insert_and_merge(l, *want);
+	grant_waiters(l, want->ino);
+	unlock_and_persist(l, m);
+}
+
+void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request)
+{
+	assert(request != 0);
+	pthread_mutex_lock(&l->lock);
+	if (want->kind == LOCK_KIND_FLOCK)
+		unlock_range(l, want);
+	const struct locked_file *f = table_file(&l->has, want->ino);
+	uint32_t waiting = f ? f->waiting.count : 0;
+	table_add(l, want, request, waiting ? f->waiting.items[waiting - 1]->order + 1 : 1);
+	grant_waiters(l, want->ino);
+	unlock_and_persist(l, m);
+}
+
+static uint64_t drop_handle(struct locks *l, const struct lock *what, bool all)
+{
+	const struct locked_file *f;
+	uint64_t left = 0;
+	for (uint32_t i = 0; (f = table_file(&l->has, what->ino)) && i < f->held.count;) {
+		struct entry *e = f->held.items[i];
+		bool of_handle = e->lock.lease == what->lease && e->lock.handle == what->handle;
+		if (all && of_handle) {
+			table_drop(l, e);
+			continue;
+		}
+		left += of_handle;
+		i++;
+	}
+	return left;
+}
+
+uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what, bool by_handle)
+{
+	pthread_mutex_lock(&l->lock);
+	if (!by_handle)
+		unlock_range(l, what);
+	uint64_t left = drop_handle(l, what, by_handle);
+	grant_waiters(l, what->ino);
+	unlock_and_persist(l, m);
+	return left;
+}
+
+static struct entry *waiter(const struct locks *l, uint64_t ino, uint64_t lease, uint64_t request)
+{
+	const struct locked_file *f = table_file(&l->has, ino);
+	for (uint32_t i = 0; f && i < f->waiting.count; i++)
+		if (f->waiting.items[i]->request == request &&
+		    f->waiting.items[i]->lock.lease == lease)
+			return f->waiting.items[i];
+	return NULL;
+}
+
+bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request)
+{
+	pthread_mutex_lock(&l->lock);
+	struct entry *e = waiter(l, want->ino, want->lease, request);
+	if (e) {
+		table_drop(l, e);
+		grant_waiters(l, want->ino);
+	}
+	bool holds = !e && rules_covered(table_file(&l->has, want->ino), want);
+	unlock_and_persist(l, m);
+	return holds;
+}
+
+/* Removes all locks and waiters of the lease first, and only then grants other waiters. So no
+ * lock is granted to the ended lease. */
+void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease)
+{
+	pthread_mutex_lock(&l->lock);
+	uint64_t *touched = NULL;
+	uint32_t count = 0;
+	if (table_count_of(&l->has, lease) > 0 &&
+	    !(touched = malloc(table_count_of(&l->has, lease) * sizeof(*touched))))
+		abort();
+	for (uint32_t slot = l->has.slots_count;
+	     slot-- > 0 && table_count_of(&l->has, lease) > 0;) {
+		if (slot >= l->has.slots_count || !l->has.slots[slot] ||
+		    l->has.slots[slot]->lock.lease != lease)
+			continue;
+		touched[count++] = l->has.slots[slot]->lock.ino;
+		table_drop(l, l->has.slots[slot]);
+	}
+	for (uint32_t i = 0; i < count; i++)
+		grant_waiters(l, touched[i]);
+	l->turned |= count > 0;
+	free(touched);
+	unlock_and_persist(l, m);
+}
+
+bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out)
+{
+	bool found = false;
+	pthread_mutex_lock(&l->lock);
+	const struct locked_file *f = table_file(&l->has, want->ino);
+	for (uint32_t i = 0; f && i < f->held.count; i++) {
+		const struct lock *has = &f->held.items[i]->lock;
+		if (!lock_conflicts(has, want) || (found && out->start <= has->start))
+			continue;
+		*out = *has;
+		found = true;
+	}
+	pthread_mutex_unlock(&l->lock);
+	return found;
+}
+
+bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request)
+{
+	pthread_mutex_lock(&l->lock);
+	bool waits = waiter(l, ino, lease, request) != NULL;
+	pthread_mutex_unlock(&l->lock);
+	return waits;
+}
+
+bool locks_owner_has(struct locks *l, const struct lock *of)
+{
+	bool has = false;
+	pthread_mutex_lock(&l->lock);
+	const struct locked_file *f = table_file(&l->has, of->ino);
+	for (uint32_t i = 0; f && i < f->held.count && !has; i++)
+		has = lock_same_owner(&f->held.items[i]->lock, of);
+	pthread_mutex_unlock(&l->lock);
+	return has;
+}
+
+uint64_t locks_of_handle(struct locks *l, const struct lock *of)
+{
+	pthread_mutex_lock(&l->lock);
+	uint64_t count = drop_handle(l, of, false);
+	pthread_mutex_unlock(&l->lock);
+	return count;
+}
+
+void locks_listen(struct locks *l, void (*wake)(void *ctx), void *ctx)
+{
+	pthread_mutex_lock(&l->listener_lock);
+	l->wake = wake;
+	l->wake_ctx = ctx;
+	pthread_mutex_unlock(&l->listener_lock);
+}
+
+void locks_applied(struct locks *l)
+{
+	pthread_mutex_lock(&l->lock);
+	bool turned = l->turned;
+	l->turned = false;
+	pthread_mutex_unlock(&l->lock);
+	if (!turned)
+		return;
+	pthread_mutex_lock(&l->listener_lock);
+	if (l->wake)
+		l->wake(l->wake_ctx);
+	pthread_mutex_unlock(&l->listener_lock);
+}

@@ -1,0 +1,76 @@
+/* lock.h: the cluster-wide table of flock(2) and fcntl(2) locks.
+ *
+ * Each lock belongs to a mount's lock lease (lease.h). The command that ends the lease also
+ * removes its locks and waiters, and grants the next waiters. Locks and waiters are replicated
+ * state, so only commands change them.
+ *
+ * Waiters are granted in order of arrival. A request waits behind earlier conflicting waiters,
+ * unless its owner already holds an overlapping lock, for which they may be waiting. flock(2)
+ * and fcntl(2) locks never conflict with each other.
+ *
+ * Apply checks a request and then changes the table, between mvcc_begin and mvcc_end. Any thread
+ * may read the table. */
+#ifndef TALLY_STORE_MACHINE_STATE_LOCK_H
+#define TALLY_STORE_MACHINE_STATE_LOCK_H
+
+#include "store/machine/command/file_lock.h"
+#include "store/machine/mvcc/mvcc.h"
+
+/* The limits on locks plus waiters, in total and per lock lease. Each user gets a share of both
+ * (user_share.h). */
+#define LOCKS_MAX 65536u
+#define LOCKS_PER_LEASE_MAX 8192u
+/* Deadlock detection visits at most this many lock owners, so it misses larger cycles. */
+#define LOCKS_DEADLOCK_OWNERS_MAX 256u
+
+struct locks;
+
+struct locks *locks_new(void);
+void locks_free(struct locks *l);
+/* Reloads the lock table from the store. Returns 0, -EBADMSG, or an error of mvcc.h. */
+int locks_load(struct locks *l, struct mvcc *m);
+
+/* --- Checks, for the apply thread only --- */
+
+/* Returns 0 if the lock can be granted now, and 1 if it must wait. Returns -EAGAIN instead of 1
+ * if `waits` is false. Returns -ENOLCK if the table is full, and -EDEADLK if an fcntl(2) lock
+ * would deadlock. */
+int locks_check(struct locks *l, const struct lock *want, bool waits);
+/* Returns -ENOLCK if the unlock would split a lock in two while the lease is at its limit.
+ * Otherwise returns 0. */
+int locks_check_release(struct locks *l, const struct lock *what);
+
+/* --- Changes, which the apply thread makes after a successful check --- */
+
+void locks_take(struct locks *l, struct mvcc *m, const struct lock *want);
+/* Queues a waiter, which the nonzero `request` identifies within its lock lease. As in flock(2),
+ * a waiting flock first releases its owner's lock. */
+void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request);
+/* Releases the owner's locks in a range, or with `by_handle` all locks set through the file
+ * handle. Returns the number of locks left on that handle. */
+uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what, bool by_handle);
+/* Removes a waiter if it is still queued. Returns true if its owner already holds the requested
+ * lock. */
+bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request);
+void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease);
+
+/* --- For any thread --- */
+
+/* Finds the conflicting lock with the lowest start offset, as for F_GETLK. Returns false if
+ * there is none. */
+bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out);
+bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request);
+/* Returns true if the owner of `of` holds any lock on the file. */
+bool locks_owner_has(struct locks *l, const struct lock *of);
+/* Returns the number of locks on the file that were set through the handle in `of`. */
+uint64_t locks_of_handle(struct locks *l, const struct lock *of);
+
+/* Sets the single callback that the apply thread calls when waiters may have been granted or
+ * dropped. `wake` must not block. Passing NULL removes the callback, and waits for a running
+ * call. */
+void locks_listen(struct locks *l, void (*wake)(void *ctx), void *ctx);
+/* Calls the listener if waiters were granted or dropped. The apply thread calls this after each
+ * batch. */
+void locks_applied(struct locks *l);
+
+#endif

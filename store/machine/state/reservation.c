@@ -1,0 +1,180 @@
+/* reservation.c: the table of reservations. Each is stored as the metadata value "reserve/SLOT",
+ * with SLOT in decimal. A new one takes the lowest free slot, so that names are reused.
+ *
+ * u64 origin, u64 epoch, u64 sequence, i64 time_ns, bytes key,
+ * u32 uid (missing in older values, which means 0), u8 1 (only in a delegation)
+ *
+ * The key must pass command_key_valid. */
+#include "store/machine/state/reservation.h"
+
+#include "base/crc32c.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PREFIX "reserve/"
+#define NAME_BYTES 24
+
+static struct span copy_key(struct span key)
+{
+	void *copy = malloc(key.size);
+	if (!copy)
+		abort();
+	memcpy(copy, key.data, key.size);
+	return (struct span){copy, key.size};
+}
+
+static uint32_t hash_of(struct span key)
+{
+	return crc32c(0, key.data, key.size);
+}
+
+static void fill_reservation_slot(struct reservations *r, uint32_t slot,
+				  const struct reservation *one)
+{
+	r->slots[slot] = *one;
+	r->slots[slot].key = copy_key(one->key);
+	r->slots[slot].hash = hash_of(one->key);
+	r->count++;
+	if (r->end <= slot)
+		r->end = slot + 1;
+}
+
+static int load_one(void *ctx, struct span name, struct span value)
+{
+	struct reservations *all = ctx;
+	char text[NAME_BYTES];
+	size_t prefix = strlen(PREFIX);
+	if (name.size < prefix || memcmp(name.data, PREFIX, prefix) != 0)
+		return 0;
+	if (name.size == prefix || name.size >= sizeof(text))
+		return -EBADMSG;
+	memcpy(text, name.data, name.size);
+	text[name.size] = 0;
+	char *end;
+	unsigned long slot = strtoul(text + prefix, &end, 10);
+	struct reader r = reader_over(value.data, value.size);
+	struct reservation one = {.origin = reader_u64(&r)};
+	one.epoch = reader_u64(&r);
+	one.sequence = reader_u64(&r);
+	one.time_ns = (int64_t)reader_u64(&r);
+	one.key = reader_bytes(&r, MVCC_KEY_MAX);
+	one.uid = reader_left(&r) > 0 ? reader_u32(&r) : 0;
+	one.delegation = reader_left(&r) > 0;
+	if (one.delegation && reader_u8(&r) != 1)
+		return -EBADMSG;
+	if (*end || one.time_ns < 0 || slot >= RESERVATIONS_MAX || all->slots[slot].key.data ||
+	    !reader_done(&r) || !command_key_valid(one.key))
+		return -EBADMSG;
+	fill_reservation_slot(all, (uint32_t)slot, &one);
+	return 0;
+}
+
+int reservations_load(struct reservations *r, struct mvcc *m)
+{
+	return mvcc_each_meta(m, load_one, r);
+}
+
+void reservations_done(struct reservations *r)
+{
+	for (uint32_t slot = 0; slot < r->end; slot++) {
+		free((void *)r->slots[slot].key.data);
+		r->slots[slot] = (struct reservation){0};
+	}
+	r->count = r->end = 0;
+}
+
+uint32_t reservations_find(const struct reservations *r, struct span key, uint32_t from)
+{
+	if (r->count == 0)
+		return RESERVATIONS_MAX;
+	uint32_t hash = hash_of(key);
+	for (uint32_t slot = from; slot < r->end; slot++) {
+		const struct reservation *one = &r->slots[slot];
+		if (one->key.data && !one->delegation && one->hash == hash &&
+		    one->key.size == key.size && memcmp(one->key.data, key.data, key.size) == 0)
+			return slot;
+	}
+	return RESERVATIONS_MAX;
+}
+
+bool reservation_is_own(const struct reservation *r, const struct command *c)
+{
+	return r->sequence == c->reservation && r->origin == c->id.origin &&
+	       r->epoch == c->id.epoch;
+}
+
+bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
+			 int64_t now_ns)
+{
+	const struct dedup_window *origin = dedup_table_find(dedup, r->origin);
+	int64_t age_ns = now_ns - r->time_ns;
+	bool young =
+		r->delegation ? llabs(age_ns) < COMMAND_DELEGATION_NS : age_ns < RESERVATION_NS;
+	return young && origin && origin->epoch == r->epoch;
+}
+
+static void persist_reservation(struct mvcc *m, uint32_t slot, const struct reservation *one)
+{
+	char name[NAME_BYTES];
+	struct writer w = {0};
+	snprintf(name, sizeof(name), PREFIX "%u", slot);
+	if (one) {
+		writer_u64(&w, one->origin);
+		writer_u64(&w, one->epoch);
+		writer_u64(&w, one->sequence);
+		writer_u64(&w, (uint64_t)one->time_ns);
+		writer_bytes(&w, one->key.data, one->key.size);
+		writer_u32(&w, one->uid);
+		if (one->delegation)
+			writer_u8(&w, 1);
+	}
+	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
+	writer_free(&w);
+}
+
+void reservations_add(struct reservations *r, struct mvcc *m, const struct command *c,
+		      int64_t time_ns)
+{
+	const struct reservation one = {.origin = c->id.origin,
+					.epoch = c->id.epoch,
+					.sequence =
+						c->reservation ? c->reservation : c->id.sequence,
+					.time_ns = time_ns,
+					.uid = c->uid,
+					.delegation = c->type == COMMAND_DELEGATE,
+					.key = c->key};
+	uint32_t slot = 0;
+	while (slot < r->end && r->slots[slot].key.data)
+		slot++;
+	assert(slot < RESERVATIONS_MAX);
+	fill_reservation_slot(r, slot, &one);
+	persist_reservation(m, slot, &one);
+}
+
+void reservations_move(struct reservations *r, struct mvcc *m, uint32_t slot, struct span key)
+{
+	struct reservation *one = &r->slots[slot];
+	if (!one->key.data)
+		return;
+	free((void *)one->key.data);
+	one->key = copy_key(key);
+	one->hash = hash_of(key);
+	persist_reservation(m, slot, one);
+}
+
+void reservations_drop(struct reservations *r, struct mvcc *m, uint32_t slot)
+{
+	struct reservation *one = &r->slots[slot];
+	if (!one->key.data)
+		return;
+	free((void *)one->key.data);
+	*one = (struct reservation){0};
+	r->count--;
+	while (r->end > 0 && !r->slots[r->end - 1].key.data)
+		r->end--;
+	persist_reservation(m, slot, NULL);
+}

@@ -1,0 +1,53 @@
+/* item.h: the records and blocks in an answer of the feed. item.c has the format.
+ *
+ * An answer to FEED_FOLLOW has an ITEM_REVISION for each revision that concerns the mirror, and
+ * then the revision's records. An answer to FEED_JUMP lists all keys in byte order. Each key is an
+ * ITEM_RECORD, or an ITEM_SAME if the mirror has that record already.
+ *
+ * The blocks of a file follow its record, in rising order. A block is left out if the mirror's
+ * version of the file has it. A file with several names has its blocks under only one of them.
+ *
+ * Any thread may call these functions. */
+#ifndef TALLY_STORE_MIRRORING_FEED_ITEM_H
+#define TALLY_STORE_MIRRORING_FEED_ITEM_H
+
+#include "store/mirroring/feed/paths.h"
+
+enum item_type {
+	ITEM_REVISION = 1, /* A revision begins. */
+	ITEM_RECORD = 2,   /* A key gets a new record, or a tombstone. */
+	ITEM_BLOCK = 3,    /* A block of the last record. Empty data stands for a hole. */
+	ITEM_SAME = 4      /* The mirror has this key's record and blocks already. */
+};
+
+struct item {
+	uint8_t type; /* An enum item_type. */
+	/* The record of ITEM_RECORD, without sub-revisions. ITEM_SAME sets only its key. */
+	struct record record;
+	uint32_t digest; /* In an answer to FEED_JUMP, the checksum of the file (item_digest). */
+	uint32_t block;
+	struct span data; /* The bytes of ITEM_BLOCK, or the author of ITEM_REVISION. */
+	uint64_t revision;
+	int64_t time_ns;
+};
+
+void item_encode(struct writer *w, const struct item *i);
+/* Decodes the next item, whose spans point into the reader's input. Returns false if the item is
+ * malformed, or has a record that a mirror with these paths must not store. */
+bool item_decode(struct reader *r, const struct mirror_paths *paths, struct item *out);
+
+/* Returns a record as a mirror with these paths sees it. An ancestor directory of the paths keeps
+ * its owner, mode and ACL, but nothing that reveals its other children. The result borrows from `r`
+ * and from `scratch`. */
+struct record item_view(const struct mirror_paths *paths, const struct record *r,
+			struct writer *scratch);
+
+/* Computes the checksum of a record and its blocks, which is the same on all nodes. `view` comes
+ * from item_view. With `verify`, each block is read, and a damaged one gives -EIO. */
+int item_digest(struct mvcc *m, const struct record *view, bool verify, uint32_t *out);
+/* These two functions compute the checksum of item_digest step by step: first over the record, and
+ * then over the CRC32C of each block. */
+uint32_t item_digest_begin(const struct record *view);
+uint32_t item_digest_add(uint32_t digest, uint32_t block_crc);
+
+#endif

@@ -1,0 +1,150 @@
+/* Encodes and decodes the messages of the feed. Integers are little-endian, and `bytes` and `text`
+ * have a u32 length prefix.
+ *
+ *   request   u8 format, u8 type, sender, position, u64 labels_version, u32 wait_ms,
+ *             u8 everything, cursor, bytes report
+ *   answer    u8 format, u8 status, u8 flags (1 more, 2 stale), position, u64 compact_revision,
+ *             u64 needs, i64 current_ns, cursor, bytes labels, items up to the end
+ *   sender    u64 id, u64 sequence, u64 revision, text name, text version
+ *   position  u64 cluster_id, u64 birth, u64 revision, i64 time_ns
+ *   cursor    u64 main, u32 sub, u32 part, bytes key
+ *
+ * In a valid message, type, status and flags are known, and revisions are below FEED_NUMBER_MAX.
+ * The time of a position is not negative. Name and version are printable words. */
+#include "store/mirroring/feed/message.h"
+
+#include <errno.h>
+
+#define FLAG_MORE 1u
+#define FLAG_STALE 2u
+
+static uint64_t revision_decode(struct reader *r)
+{
+	uint64_t revision = reader_u64(r);
+
+	if (revision >= FEED_NUMBER_MAX)
+		reader_fail(r);
+	return revision;
+}
+
+static void word_decode(struct reader *r, char *out, size_t size)
+{
+	if (!reader_text(r, out, size))
+		return;
+	for (const char *c = out; *c; c++)
+		if (*c <= ' ' || *c > '~')
+			reader_fail(r);
+}
+
+static void position_encode(struct writer *w, const struct feed_position *p)
+{
+	writer_u64(w, p->cluster_id);
+	writer_u64(w, p->birth);
+	writer_u64(w, p->revision);
+	writer_u64(w, (uint64_t)p->time_ns);
+}
+
+static void position_decode(struct reader *r, struct feed_position *out)
+{
+	out->cluster_id = reader_u64(r);
+	out->birth = reader_u64(r);
+	out->revision = revision_decode(r);
+	out->time_ns = (int64_t)reader_u64(r);
+	if (out->time_ns < 0)
+		reader_fail(r);
+}
+
+static void cursor_encode(struct writer *w, const struct feed_cursor *c)
+{
+	writer_u64(w, c->rev.main);
+	writer_u32(w, c->rev.sub);
+	writer_u32(w, c->part);
+	writer_bytes(w, c->key.data, c->key.size);
+}
+
+static void cursor_decode(struct reader *r, struct feed_cursor *out)
+{
+	out->rev.main = revision_decode(r);
+	out->rev.sub = reader_u32(r);
+	out->part = reader_u32(r);
+	out->key = reader_bytes(r, MVCC_KEY_MAX);
+}
+
+void feed_request_encode(struct writer *w, const struct feed_request *r)
+{
+	writer_u8(w, FEED_FORMAT);
+	writer_u8(w, r->type);
+	writer_u64(w, r->sender.id);
+	writer_u64(w, r->sender.sequence);
+	writer_u64(w, r->sender.revision);
+	writer_string(w, r->sender.name);
+	writer_string(w, r->sender.version);
+	position_encode(w, &r->position);
+	writer_u64(w, r->labels_version);
+	writer_u32(w, r->wait_ms);
+	writer_u8(w, r->everything);
+	cursor_encode(w, &r->cursor);
+	writer_bytes(w, r->report.data, r->report.size);
+}
+
+int feed_request_decode(struct span bytes, struct feed_request *out)
+{
+	struct reader r = reader_over(bytes.data, bytes.size);
+	struct feed_request q = {0};
+
+	if (reader_u8(&r) != FEED_FORMAT)
+		return r.failed ? -EBADMSG : -EPROTONOSUPPORT;
+	q.type = reader_u8(&r);
+	q.sender.id = reader_u64(&r);
+	q.sender.sequence = reader_u64(&r);
+	q.sender.revision = revision_decode(&r);
+	word_decode(&r, q.sender.name, sizeof(q.sender.name));
+	word_decode(&r, q.sender.version, sizeof(q.sender.version));
+	position_decode(&r, &q.position);
+	q.labels_version = reader_u64(&r);
+	q.wait_ms = reader_u32(&r);
+	q.everything = reader_u8(&r) != 0;
+	cursor_decode(&r, &q.cursor);
+	q.report = reader_bytes(&r, FEED_REPORT_BYTES_MAX);
+	if (!reader_done(&r) || q.type < FEED_FOLLOW || q.type > FEED_REPORT)
+		return -EBADMSG;
+	*out = q;
+	return 0;
+}
+
+void feed_answer_encode_head(struct writer *w, const struct feed_answer *a)
+{
+	writer_u8(w, FEED_FORMAT);
+	writer_u8(w, a->status);
+	writer_u8(w, (a->more ? FLAG_MORE : 0) | (a->stale ? FLAG_STALE : 0));
+	position_encode(w, &a->position);
+	writer_u64(w, a->compact_revision);
+	writer_u64(w, a->needs);
+	writer_u64(w, (uint64_t)a->current_ns);
+	cursor_encode(w, &a->cursor);
+	writer_bytes(w, a->labels.data, a->labels.size);
+}
+
+int feed_answer_decode(struct span bytes, struct feed_answer *out)
+{
+	struct reader r = reader_over(bytes.data, bytes.size);
+	struct feed_answer a = {0};
+
+	if (reader_u8(&r) != FEED_FORMAT)
+		return r.failed ? -EBADMSG : -EPROTONOSUPPORT;
+	a.status = reader_u8(&r);
+	const uint8_t flags = reader_u8(&r);
+	a.more = flags & FLAG_MORE;
+	a.stale = flags & FLAG_STALE;
+	position_decode(&r, &a.position);
+	a.compact_revision = revision_decode(&r);
+	a.needs = revision_decode(&r);
+	a.current_ns = (int64_t)reader_u64(&r);
+	cursor_decode(&r, &a.cursor);
+	a.labels = reader_bytes(&r, FEED_ANSWER_BYTES_MAX);
+	a.items = reader_raw(&r, reader_left(&r));
+	if (!reader_done(&r) || a.status >= FEED_STATUSES || flags > (FLAG_MORE | FLAG_STALE))
+		return -EBADMSG;
+	*out = a;
+	return 0;
+}

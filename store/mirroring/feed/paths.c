@@ -1,0 +1,160 @@
+/* Builds the sets of paths that mirrors may read, and tells whether a key is inside, above or
+ * outside a set. */
+#include "store/mirroring/feed/paths.h"
+
+#include "base/escape.h"
+#include "store/machine/command/command.h"
+
+#include <errno.h>
+#include <string.h>
+
+static struct span span_of(const char *text)
+{
+	return (struct span){text, strlen(text)};
+}
+
+/* Returns true if `key` is the directory `top`, or lies below it. */
+static bool is_within(struct span top, struct span key)
+{
+	if (top.size == 0)
+		return true;
+	return key.size >= top.size && memcmp(key.data, top.data, top.size) == 0 &&
+	       (key.size == top.size || ((const char *)key.data)[top.size] == '/');
+}
+
+const char *paths_next(const struct mirror_paths *p, size_t *at)
+{
+	if (*at >= p->size)
+		return NULL;
+	const char *path = p->bytes + *at;
+	*at += strlen(path) + 1;
+	return path;
+}
+
+static bool append(struct mirror_paths *p, struct span path)
+{
+	if (path.size >= sizeof(p->bytes) - p->size)
+		return false;
+	*(char *)mempcpy(p->bytes + p->size, path.data, path.size) = '\0';
+	p->size += path.size + 1;
+	return true;
+}
+
+int paths_add(struct mirror_paths *p, struct span path)
+{
+	struct mirror_paths next = {0};
+	bool fits = true, added = false;
+	size_t at = 0;
+
+	if (!command_key_valid(path))
+		return -EINVAL;
+	if (p->size > 0 && paths_place(p, path) == PATH_INSIDE)
+		return 0;
+	for (const char *old; fits && (old = paths_next(p, &at));) {
+		if (!added && span_compare(path, span_of(old)) < 0)
+			fits = added = append(&next, path);
+		if (fits && !is_within(path, span_of(old)))
+			fits = append(&next, span_of(old));
+	}
+	if (!fits || (!added && !append(&next, path)))
+		return -E2BIG;
+	*p = next;
+	return 0;
+}
+
+bool paths_equal(const struct mirror_paths *a, const struct mirror_paths *b)
+{
+	return a->size == b->size && memcmp(a->bytes, b->bytes, a->size) == 0;
+}
+
+bool paths_cover(const struct mirror_paths *outer, const struct mirror_paths *inner)
+{
+	size_t at = 0;
+
+	for (const char *path; (path = paths_next(inner, &at));)
+		if (paths_place(outer, span_of(path)) != PATH_INSIDE)
+			return false;
+	return inner->size > 0 || outer->size == 0;
+}
+
+enum path_place paths_place(const struct mirror_paths *p, struct span key)
+{
+	enum path_place place = p->size > 0 ? PATH_OUTSIDE : PATH_INSIDE;
+	size_t at = 0;
+
+	for (const char *path; (path = paths_next(p, &at));) {
+		if (is_within(span_of(path), key))
+			return PATH_INSIDE;
+		if (is_within(key, span_of(path)))
+			place = PATH_ABOVE;
+	}
+	return place;
+}
+
+/* Considers one range of keys: the key `stem` alone, or with `below` the keys below it. Stores the
+ * range in *best if it ends after `from`, and before the range in *best. The ranges of a set do not
+ * overlap. */
+static void consider_range(struct span stem, bool below, struct span from, struct key_range *best)
+{
+	char end[sizeof(best->end)];
+
+	*(char *)mempcpy(end, stem.data, stem.size) = below ? '/' + 1 : '\0';
+	const struct span ends = {end, stem.size + 1};
+	if (span_compare(ends, from) <= 0 ||
+	    (best->end_size > 0 &&
+	     span_compare(ends, (struct span){best->end, best->end_size}) >= 0))
+		return;
+	memcpy(best->end, end, best->end_size = ends.size);
+	*(char *)mempcpy(best->start, stem.data, stem.size) = '/';
+	best->start_size = stem.size + below;
+}
+
+bool paths_range(const struct mirror_paths *p, struct span from, struct key_range *out)
+{
+	size_t at = 0;
+
+	out->start_size = out->end_size = 0;
+	for (const char *path; (path = paths_next(p, &at));) {
+		const size_t size = strlen(path);
+		for (size_t i = 1; i <= size; i++)
+			if (i == size || path[i] == '/')
+				consider_range((struct span){path, i}, false, from, out);
+		consider_range(span_of(path), true, from, out);
+	}
+	if (span_compare((struct span){out->start, out->start_size}, from) < 0)
+		memcpy(out->start, from.data, out->start_size = from.size);
+	return p->size == 0 || out->end_size > 0;
+}
+
+void paths_print(const struct mirror_paths *p, struct writer *out)
+{
+	size_t at = 0;
+
+	if (p->size == 0)
+		writer_u8(out, '/');
+	for (const char *path; (path = paths_next(p, &at));) {
+		escape_name(out, span_of(path));
+		if (at < p->size)
+			writer_u8(out, ' ');
+	}
+}
+
+void paths_encode(struct writer *w, const struct mirror_paths *p)
+{
+	writer_bytes(w, p->bytes, p->size);
+}
+
+void paths_decode(struct reader *r, struct mirror_paths *out)
+{
+	const struct span bytes = reader_bytes(r, MIRROR_PATHS_BYTES);
+	const char *text = bytes.data;
+
+	out->size = 0;
+	for (size_t at = 0, size; at < bytes.size; at += size + 1) {
+		size = strnlen(text + at, bytes.size - at);
+		if (paths_add(out, (struct span){text + at, size}) < 0)
+			break;
+	}
+	if (!span_equal(bytes, (struct span){out->bytes, out->size}))
+		reader_fail(r);
+}

@@ -1,0 +1,415 @@
+/* The table of mirrors. Each entry has a fixed slot in an array, and the index of a slot serves as
+ * the cursor for paging. */
+#include "store/mirroring/fleet/fleet.h"
+
+#include "store/mirroring/fleet/shares.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* A listing releases the mutex after this many slots, so the requests of mirrors never wait
+ * long. */
+#define SLOTS_AT_ONCE 4096u
+#define NO_SLOT UINT32_MAX
+
+/* The newest run of revisions that change nothing in one set of paths. It begins above `after`, and
+ * ends with `last`. */
+struct progress {
+	struct index_link link; /* This field must be first. */
+	uint64_t after;
+	uint64_t last;
+	size_t references;
+};
+
+struct entry {
+	struct index_link link; /* This field must be first. */
+	struct share_seat seat;
+	uint32_t slot;
+	struct fleet_row row; /* The age in this row is as of the time `stored_ns`. */
+	int64_t stored_ns;
+	/* The newest revisions that change nothing in the mirror's paths. If another mirror has
+	 * reported the row, that mirror's paths are used, which cover those of the row. */
+	struct progress *progress;
+	uint64_t report_sequence; /* The sequence number of the mirror's own last FEED_REPORT. */
+	/* True if this node has reported the row's current flags to its upstream, together with the
+	 * revision `reported_reached`. */
+	bool reported;
+	uint64_t reported_reached;
+};
+
+struct slot {
+	struct entry *entry; /* The entry in this slot, or NULL if the slot is free. */
+	uint32_t next_free;
+};
+
+struct fleet {
+	pthread_mutex_t mutex;
+	size_t rows_max;
+	struct fleet_index entries;
+	struct fleet_index progresses;
+	struct shares shares;
+	struct slot *slots;
+	uint32_t slots_count;
+	uint32_t slots_capacity;
+	uint32_t first_free;
+	/* Each request checks one slot for an expired entry. This is the slot that was checked
+	 * last. */
+	uint32_t sweep;
+};
+
+static void *fleet_allocate(size_t size)
+{
+	void *memory = calloc(1, size);
+
+	if (!memory)
+		abort();
+	return memory;
+}
+
+/* --- sets of paths --- */
+
+static uint64_t progress_hash(const struct fleet *f, const struct mirror_paths *paths)
+{
+	return fleet_index_hash(&f->progresses, (struct span){paths->bytes, paths->size});
+}
+
+static struct progress *progress_acquire(struct fleet *f, uint64_t hash)
+{
+	struct progress *p = (struct progress *)fleet_index_find(&f->progresses, hash);
+
+	if (!p) {
+		p = fleet_allocate(sizeof(*p));
+		fleet_index_add(&f->progresses, &p->link, hash);
+	}
+	p->references++;
+	return p;
+}
+
+static void progress_release(struct fleet *f, struct progress *p)
+{
+	if (!p || --p->references > 0)
+		return;
+	fleet_index_remove(&f->progresses, &p->link);
+	free(p);
+}
+
+void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_t after,
+		      uint64_t last)
+{
+	const uint64_t hash = progress_hash(f, paths);
+
+	pthread_mutex_lock(&f->mutex);
+	struct progress *p = (struct progress *)fleet_index_find(&f->progresses, hash);
+	if (p && last >= p->after) {
+		p->after = after <= p->last ? MIN(after, p->after) : after;
+		p->last = MAX(last, p->last);
+	}
+	pthread_mutex_unlock(&f->mutex);
+}
+
+/* --- entries --- */
+
+static uint64_t entry_hash(const struct fleet *f, const struct fleet_row *row)
+{
+	char key[sizeof(uint64_t) + STORE_NAME_MAX + LABEL_BYTES];
+	char *end = mempcpy(key, &row->sender.id, sizeof(row->sender.id));
+
+	end = stpcpy(stpcpy(end, row->sender.name) + 1, row->label.name);
+	return fleet_index_hash(&f->entries, (struct span){key, (size_t)(end - key)});
+}
+
+static uint32_t slot_take(struct fleet *f)
+{
+	const uint32_t slot = f->first_free;
+
+	if (slot != NO_SLOT) {
+		f->first_free = f->slots[slot].next_free;
+		return slot;
+	}
+	if (f->slots_count == f->slots_capacity) {
+		f->slots_capacity = MAX(16, 2 * f->slots_capacity);
+		f->slots = reallocarray(f->slots, f->slots_capacity, sizeof(*f->slots));
+		if (!f->slots)
+			abort();
+	}
+	return f->slots_count++;
+}
+
+static struct entry *entry_add(struct fleet *f, uint64_t hash, const char *label)
+{
+	struct entry *e = fleet_allocate(sizeof(*e));
+
+	e->slot = slot_take(f);
+	f->slots[e->slot].entry = e;
+	fleet_index_add(&f->entries, &e->link, hash);
+	shares_add(&f->shares, &e->seat, label);
+	return e;
+}
+
+static void entry_drop(struct fleet *f, struct entry *e)
+{
+	f->slots[e->slot] = (struct slot){.next_free = f->first_free};
+	f->first_free = e->slot;
+	fleet_index_remove(&f->entries, &e->link);
+	shares_remove(&f->shares, &e->seat);
+	progress_release(f, e->progress);
+	free(e);
+}
+
+/* Returns an entry's row as it stands at `now_ns`. */
+static struct fleet_row entry_row(const struct entry *e, int64_t now_ns)
+{
+	struct fleet_row row = e->row;
+
+	row.age_ns += MAX(0, now_ns - e->stored_ns);
+	if (row.reached > 0 && row.reached >= e->progress->after)
+		row.reached = MAX(row.reached, e->progress->last);
+	return row;
+}
+
+static void entry_store(struct fleet *f, struct entry *e, const struct fleet_row *row,
+			uint64_t paths_hash, int64_t now_ns)
+{
+	struct progress *before = e->progress;
+
+	if (row->old_key != e->row.old_key || row->refused != e->row.refused)
+		e->reported = false;
+	if (row->sender.sequence < e->row.sender.sequence)
+		e->report_sequence = 0;
+	e->row = *row;
+	e->stored_ns = now_ns;
+	e->progress = progress_acquire(f, paths_hash);
+	progress_release(f, before);
+	shares_touch(&e->seat);
+}
+
+/* --- taking requests --- */
+
+static void fleet_merge(struct fleet *f, const struct fleet_row *row, uint64_t paths_hash,
+			int64_t now_ns)
+{
+	const uint64_t hash = entry_hash(f, row);
+	struct entry *e = (struct entry *)fleet_index_find(&f->entries, hash);
+
+	if (!e) {
+		entry_store(f, entry_add(f, hash, row->label.name), row, paths_hash, now_ns);
+		if (f->entries.count > f->rows_max)
+			entry_drop(f, (struct entry *)((char *)shares_victim(&f->shares) -
+						       offsetof(struct entry, seat)));
+		return;
+	}
+	const struct fleet_row known = entry_row(e, now_ns);
+	if (fleet_row_is_newer(row, &known)) {
+		e->reported &= !fleet_row_is_silent(&known);
+		entry_store(f, e, row, paths_hash, now_ns);
+	} else if (row->sender.sequence == known.sender.sequence && !known.refused) {
+		/* The row tells of no new request. But the reporting mirror may have learned that
+		 * later revisions change nothing in the paths, which raises `reached`. */
+		e->row.reached = MAX(e->row.reached, row->reached);
+	}
+}
+
+static bool label_is_within(const char *name, const char *outer)
+{
+	return strcmp(name, outer) == 0 || label_is_below(name, outer);
+}
+
+/* Returns false if a FEED_REPORT is a replay. A report can be overtaken by other requests of its
+ * sender, so it is compared with earlier reports only. */
+static bool fleet_admit_report(struct fleet *f, const struct fleet_row *sender)
+{
+	struct entry *e = (struct entry *)fleet_index_find(&f->entries, entry_hash(f, sender));
+
+	if (!e || sender->sender.sequence <= e->report_sequence)
+		return false;
+	e->report_sequence = sender->sender.sequence;
+	return true;
+}
+
+static void fleet_merge_report(struct fleet *f, const struct fleet_contact *c, uint64_t paths_hash)
+{
+	struct reader r = reader_over(c->request->report.data, c->request->report.size);
+	struct fleet_row row;
+
+	while (fleet_row_next(&r, &row)) {
+		if (!label_is_within(row.label.name, c->grant->label.name) ||
+		    row.level == FLEET_LEVEL_MAX || row.age_ns >= FLEET_FORGET_NS)
+			continue;
+		row.level++;
+		row.refused |= c->refused;
+		if (row.refused)
+			row.reached = 0;
+		fleet_merge(f, &row, paths_hash, c->now_ns);
+	}
+}
+
+/* Returns the entry in a slot, or NULL. Drops an entry that has been silent for too long. */
+static struct entry *fleet_visit(struct fleet *f, uint32_t slot, int64_t now_ns)
+{
+	struct entry *e = f->slots[slot].entry;
+
+	if (!e || e->row.age_ns + now_ns - e->stored_ns < FLEET_FORGET_NS)
+		return e;
+	entry_drop(f, e);
+	return NULL;
+}
+
+void fleet_heard(struct fleet *f, const struct fleet_contact *c)
+{
+	const uint64_t paths_hash = progress_hash(f, &c->grant->paths);
+	/* A mirror that is refused, or that fetches all files again, counts as having no
+	 * revision. */
+	const bool has_nothing = c->refused || c->request->everything;
+	const struct fleet_row row = {.sender = c->request->sender,
+				      .label = c->grant->label,
+				      .reached = has_nothing ? 0 : c->request->sender.revision,
+				      .level = 1,
+				      .old_key = c->old_key,
+				      .refused = c->refused};
+
+	pthread_mutex_lock(&f->mutex);
+	fleet_merge(f, &row, paths_hash, c->now_ns);
+	if (c->request->type == FEED_REPORT && fleet_admit_report(f, &row))
+		fleet_merge_report(f, c, paths_hash);
+	f->sweep = (f->sweep + 1) % f->slots_count;
+	fleet_visit(f, f->sweep, c->now_ns);
+	pthread_mutex_unlock(&f->mutex);
+}
+
+/* --- reading --- */
+
+/* Passes the rows from `cursor` on to `take`, until that returns false or SLOTS_AT_ONCE slots are
+ * done. Returns the next cursor, or 0 at the end. */
+static uint32_t fleet_walk(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
+			   bool (*take)(void *ctx, struct entry *e, const struct fleet_row *row),
+			   void *ctx)
+{
+	bool more = true;
+
+	pthread_mutex_lock(&f->mutex);
+	for (unsigned i = 0; more && i < SLOTS_AT_ONCE && cursor < f->slots_count; i++) {
+		struct entry *e = fleet_visit(f, cursor++, view->now_ns);
+		if (!e || labels_revoked(view->labels, &e->row.label))
+			continue;
+		const struct fleet_row row = entry_row(e, view->now_ns);
+		more = take(ctx, e, &row);
+	}
+	if (cursor >= f->slots_count)
+		cursor = 0;
+	pthread_mutex_unlock(&f->mutex);
+	return cursor;
+}
+
+struct listing {
+	struct writer *out;
+	size_t end; /* The size that `out` must not exceed. */
+	bool all;
+};
+
+static bool listing_take(void *ctx, struct entry *e, const struct fleet_row *row)
+{
+	struct listing *l = ctx;
+
+	(void)e;
+	fleet_row_encode(l->out, row);
+	return l->out->size + FLEET_ROW_BYTES_MAX <= l->end;
+}
+
+static bool listing_take_changed(void *ctx, struct entry *e, const struct fleet_row *row)
+{
+	const struct listing *l = ctx;
+
+	if (!l->all && e->reported && e->reported_reached == row->reached)
+		return true;
+	e->reported = true;
+	e->reported_reached = row->reached;
+	return listing_take(ctx, e, row);
+}
+
+uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
+		    struct writer *out)
+{
+	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, true};
+
+	return fleet_walk(f, view, cursor, listing_take, &l);
+}
+
+uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, uint32_t cursor,
+		      struct writer *out)
+{
+	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, all};
+
+	return fleet_walk(f, view, cursor, listing_take_changed, &l);
+}
+
+void fleet_counts_add(struct fleet_counts *counts, const struct fleet_row *row, uint64_t revision)
+{
+	counts->mirrors++;
+	if (fleet_row_is_silent(row))
+		counts->silent++;
+	else if (fleet_row_lag(row, revision) > 0)
+		counts->behind++;
+}
+
+struct counting {
+	struct fleet_counts counts;
+	uint64_t revision;
+};
+
+static bool count_row(void *ctx, struct entry *e, const struct fleet_row *row)
+{
+	struct counting *c = ctx;
+
+	(void)e;
+	fleet_counts_add(&c->counts, row, c->revision);
+	return true;
+}
+
+struct fleet_counts fleet_count(struct fleet *f, const struct fleet_view *view, uint64_t revision)
+{
+	struct counting c = {.revision = revision};
+	uint32_t cursor = 0;
+
+	do
+		cursor = fleet_walk(f, view, cursor, count_row, &c);
+	while (cursor != 0);
+	return c.counts;
+}
+
+bool fleet_is_empty(struct fleet *f)
+{
+	pthread_mutex_lock(&f->mutex);
+	const bool empty = f->entries.count == 0;
+	pthread_mutex_unlock(&f->mutex);
+	return empty;
+}
+
+struct fleet *fleet_new(size_t rows_max)
+{
+	struct fleet *f = fleet_allocate(sizeof(*f));
+
+	pthread_mutex_init(&f->mutex, NULL);
+	f->rows_max = rows_max;
+	f->first_free = NO_SLOT;
+	fleet_index_init(&f->entries);
+	fleet_index_init(&f->progresses);
+	shares_init(&f->shares);
+	return f;
+}
+
+void fleet_free(struct fleet *f)
+{
+	if (!f)
+		return;
+	for (uint32_t slot = 0; slot < f->slots_count; slot++)
+		if (f->slots[slot].entry)
+			entry_drop(f, f->slots[slot].entry);
+	shares_done(&f->shares);
+	fleet_index_done(&f->progresses);
+	fleet_index_done(&f->entries);
+	pthread_mutex_destroy(&f->mutex);
+	free(f->slots);
+	free(f);
+}

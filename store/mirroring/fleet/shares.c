@@ -1,0 +1,95 @@
+/* Counts the rows of the fleet table in a tree of their labels. */
+#include "store/mirroring/fleet/shares.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+void shares_init(struct shares *s)
+{
+	s->root = (struct share){0};
+	fleet_index_init(&s->labels);
+}
+
+void shares_done(struct shares *s)
+{
+	fleet_index_done(&s->labels);
+}
+
+/* Returns the tree node for the full label `name`, and creates it below `parent` if it is new. */
+static struct share *share_get(struct shares *s, struct share *parent, struct span name)
+{
+	const uint64_t hash = fleet_index_hash(&s->labels, name);
+	struct share *share = (struct share *)fleet_index_find(&s->labels, hash);
+
+	if (share)
+		return share;
+	share = calloc(1, sizeof(*share));
+	if (!share)
+		abort();
+	share->parent = parent;
+	TAILQ_INIT(&share->seats);
+	if (LIST_EMPTY(&parent->children))
+		LIST_INSERT_HEAD(&parent->children, share, sibling);
+	else
+		LIST_INSERT_AFTER(LIST_FIRST(&parent->children), share, sibling);
+	fleet_index_add(&s->labels, &share->link, hash);
+	return share;
+}
+
+/* Moves a label to the front of its siblings if it has more rows than the first of them. Does the
+ * same for each of its ancestors. */
+static void share_promote(struct share *share)
+{
+	for (; share->parent; share = share->parent) {
+		if (share->total_count <= LIST_FIRST(&share->parent->children)->total_count)
+			continue;
+		LIST_REMOVE(share, sibling);
+		LIST_INSERT_HEAD(&share->parent->children, share, sibling);
+	}
+}
+
+void shares_add(struct shares *s, struct share_seat *seat, const char *label)
+{
+	struct share *share = &s->root;
+	size_t size = 0;
+
+	do {
+		size += strcspn(label + size, "/");
+		share = share_get(s, share, (struct span){label, size});
+		share->total_count++;
+	} while (label[size++] != '\0');
+	seat->share = share;
+	share->seats_count++;
+	TAILQ_INSERT_TAIL(&share->seats, seat, link);
+	share_promote(share);
+}
+
+void shares_remove(struct shares *s, struct share_seat *seat)
+{
+	TAILQ_REMOVE(&seat->share->seats, seat, link);
+	seat->share->seats_count--;
+	for (struct share *share = seat->share, *parent; share != &s->root; share = parent) {
+		parent = share->parent;
+		if (--share->total_count > 0)
+			continue;
+		LIST_REMOVE(share, sibling);
+		fleet_index_remove(&s->labels, &share->link);
+		free(share);
+	}
+}
+
+void shares_touch(struct share_seat *seat)
+{
+	TAILQ_REMOVE(&seat->share->seats, seat, link);
+	TAILQ_INSERT_TAIL(&seat->share->seats, seat, link);
+	share_promote(seat->share);
+}
+
+struct share_seat *shares_victim(struct shares *s)
+{
+	struct share *share = &s->root, *child;
+
+	while ((child = LIST_FIRST(&share->children)) && child->total_count > share->seats_count)
+		share = child;
+	return TAILQ_FIRST(&share->seats);
+}

@@ -1,0 +1,136 @@
+/* Passes read barriers on a mirror, over a connection of their own.
+ *
+ * The upstream passes a barrier, and names the last revision that concerns the mirror's paths. Once
+ * the mirror has that revision, it adopts the upstream's revision number, and the reads proceed.
+ * One barrier runs at a time, and all reads that arrive meanwhile share the next. */
+#include "base/clock.h"
+#include "store/mirroring/feed/feed.h"
+#include "store/mirroring/mirror/internal.h"
+#include "store/machine/mvcc/copy.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/param.h>
+
+#define PATIENCE_NS (FEED_BARRIER_NS + 1000 * MS)
+/* If the revision that the reads need has not arrived after this time, the barrier is requested
+ * again. */
+#define TARGET_NS (3000 * MS)
+
+bool barrier_waits(struct mirror *m)
+{
+	pthread_mutex_lock(&m->lock);
+	const bool waits = m->target.read_id != 0 && m->target.needs > mvcc_revision(m->mvcc);
+	pthread_mutex_unlock(&m->lock);
+	return waits;
+}
+
+static bool get_reached_target(struct mirror *m, struct target *out)
+{
+	pthread_mutex_lock(&m->lock);
+	*out = m->target;
+	pthread_mutex_unlock(&m->lock);
+	return out->read_id != 0 && out->needs <= mvcc_revision(m->mvcc);
+}
+
+/* This function never waits for the mutex `writing`. If another thread holds the mutex, that thread
+ * calls this function after releasing it. */
+void barrier_settle(struct mirror *m)
+{
+	for (struct target t; get_reached_target(m, &t) && !pthread_mutex_trylock(&m->writing);) {
+		if (t.position.revision > mvcc_revision(m->mvcc)) {
+			mvcc_skip(m->mvcc, t.position.revision, t.position.time_ns);
+			m->events.applied(m->events.ctx);
+		}
+		m->events.confirmed(m->events.ctx, t.read_id);
+		pthread_mutex_lock(&m->lock);
+		m->confirmed_id = MAX(m->confirmed_id, t.read_id);
+		if (m->target.read_id == t.read_id)
+			m->target.read_id = 0;
+		pthread_mutex_unlock(&m->lock);
+		pthread_mutex_unlock(&m->writing);
+		m->events.wake(m->events.ctx);
+	}
+}
+
+/* Handles a failed barrier request, by making the `follow` thread turn to another upstream. If the
+ * upstream may only have closed an idle connection, the request is first retried on a new
+ * connection. */
+static void give_up(struct mirror *m, int error)
+{
+	struct barrier *b = &m->barrier;
+
+	link_close(&b->upstream.link);
+	b->asked_id = 0;
+	if (b->reused && (error == -ECONNRESET || error == -EPIPE))
+		return;
+	pthread_mutex_lock(&m->lock);
+	m->failed_serial = b->route.serial;
+	pthread_mutex_unlock(&m->lock);
+	mirror_wake_follower(m);
+}
+
+static void ask(struct mirror *m, uint64_t read_id)
+{
+	struct barrier *b = &m->barrier;
+
+	b->reused = b->upstream.link.is_open;
+	int error = b->reused ? 0 : link_open(&b->upstream.link, b->route.address);
+	if (error) {
+		give_up(m, error);
+		return;
+	}
+	const struct feed_request r = mirror_request(m, FEED_BARRIER, b->route.birth);
+	b->upstream.second_key = b->route.second_key;
+	upstream_send(&b->upstream, m->config->keyring, &r, PATIENCE_NS);
+	b->asked_id = read_id;
+}
+
+static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
+{
+	struct barrier *b = &m->barrier;
+	struct mirror_status status;
+	struct feed_answer a;
+	int error = upstream_receive(&b->upstream, wake_fd, until_ns, &a);
+
+	if (error == -EAGAIN)
+		return;
+	mirror_status(m, &status);
+	if (error || a.status != FEED_OK || !mirror_key_has_paths(m, &status.paths)) {
+		give_up(m, error);
+		return;
+	}
+	pthread_mutex_lock(&m->lock);
+	m->target = (struct target){b->asked_id, a.needs, a.position, clock_mono_ns()};
+	pthread_mutex_unlock(&m->lock);
+	b->asked_id = 0;
+	barrier_settle(m);
+	if (barrier_waits(m))
+		mirror_wake_follower(m);
+}
+
+void mirror_run_barrier(struct mirror *m, uint64_t read_id, int wake_fd, int64_t until_ns)
+{
+	struct barrier *b = &m->barrier;
+	const int64_t now_ns = clock_mono_ns();
+
+	pthread_mutex_lock(&m->lock);
+	if (now_ns - m->target.set_ns > TARGET_NS)
+		m->target.read_id = 0;
+	const struct route route = m->route;
+	const bool may_ask = read_id > m->confirmed_id && m->target.read_id == 0 &&
+			     route.serial != 0 && route.serial != m->failed_serial;
+	pthread_mutex_unlock(&m->lock);
+	if (route.serial != b->route.serial) {
+		link_close(&b->upstream.link);
+		b->asked_id = 0;
+		b->route = route;
+	}
+	if (may_ask && b->asked_id == 0)
+		ask(m, read_id);
+	if (b->asked_id != 0)
+		await_answer(m, wake_fd, until_ns);
+	else
+		poll(&(struct pollfd){.fd = wake_fd, .events = POLLIN}, 1,
+		     until_ns == INT64_MAX ? -1 : (int)(MAX(0, until_ns - now_ns) / MS) + 1);
+}

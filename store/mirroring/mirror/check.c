@@ -1,0 +1,49 @@
+/* Verifies a mirror's store, by comparing each file's checksum with the one that the upstream
+ * sends. */
+#include "store/mirroring/mirror/check.h"
+
+#include "store/mirroring/feed/item.h"
+
+#include <errno.h>
+
+void check_begin(struct check *c, struct mvcc *m, uint64_t revision)
+{
+	struct mvcc_stats stats;
+
+	mvcc_stats(m, &stats);
+	/* mvcc_stats does not count the root directory, but the upstream sends it. */
+	*c = (struct check){.revision = revision, .keys_left = stats.keys + 1};
+}
+
+static int check_file(struct check *c, struct mvcc *m, const struct mirror_paths *paths,
+		      const struct item *i)
+{
+	struct writer scratch = {0};
+	struct record own = {0};
+	uint32_t digest = 0;
+	int error = mvcc_get(m, i->record.key, c->revision, &own);
+
+	if (!error) {
+		const struct record view = item_view(paths, &own, &scratch);
+		error = item_digest(m, &view, true, &digest);
+	}
+	record_done(&own);
+	writer_free(&scratch);
+	if (error == -ENODATA)
+		return error;
+	return error || digest != i->digest || c->keys_left-- == 0 ? -EILSEQ : 0;
+}
+
+int check_add(struct check *c, struct mvcc *m, const struct mirror_paths *paths, struct span items,
+	      bool more)
+{
+	struct reader in = reader_over(items.data, items.size);
+	int error = 0;
+
+	for (struct item i; !error && reader_left(&in) > 0;) {
+		if (!item_decode(&in, paths, &i) || (i.type != ITEM_RECORD && i.type != ITEM_SAME))
+			return -EPROTO;
+		error = check_file(c, m, paths, &i);
+	}
+	return !error && !more && c->keys_left > 0 ? -EILSEQ : error;
+}

@@ -1,0 +1,23 @@
+/* check.h: compares a mirror's store with its upstream, by the checksum of each file.
+ *
+ * The mirror asks for a jump from its revision to the same revision, and builds nothing. It reads
+ * all its own blocks, so a check also finds a damaged disk. One thread owns a check. */
+#ifndef TALLY_STORE_MIRRORING_MIRROR_CHECK_H
+#define TALLY_STORE_MIRRORING_MIRROR_CHECK_H
+
+#include "store/mirroring/feed/paths.h"
+
+struct check {
+	uint64_t revision;
+	uint64_t
+		keys_left; /* The number of the store's keys that the upstream has not named yet. */
+};
+
+/* Begins a check of the store's current revision. The store must not change during this call. */
+void check_begin(struct check *c, struct mvcc *m, uint64_t revision);
+/* Compares the items of one answer, which is the last one unless `more` is set. Returns -EILSEQ if
+ * the store differs, -EPROTO for invalid items, and -ENODATA if the revision has been compacted. */
+int check_add(struct check *c, struct mvcc *m, const struct mirror_paths *paths, struct span items,
+	      bool more);
+
+#endif

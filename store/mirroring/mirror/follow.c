@@ -1,0 +1,253 @@
+/* The thread that follows an upstream. Each turn sends one request, and acts on its answer.
+ *
+ *   no copy, other paths, reset, repair ---> jump ---> follow <---> check
+ *                                             ^          |            |
+ *                                             +--compacted, differs---+ */
+#include "base/clock.h"
+#include "store/mirroring/feed/item.h"
+#include "store/mirroring/mirror/follower.h"
+#include "store/mirroring/mirror/replay.h"
+#include "store/machine/mvcc/copy.h"
+
+#include <errno.h>
+#include <malloc.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define POLL_MS 3000u
+/* A mirror that has caught up sends at most one request in this time. */
+#define PACE_NS (100 * MS)
+#define FIRST_CHECK_NS (2000 * MS)
+
+/* --- following --- */
+
+/* Applies the revisions in the sealed journal to the store, and empties the journal. Returns false
+ * after an error, which this function has handled. */
+static bool apply_journal(struct follower *f)
+{
+	struct mirror *m = f->m;
+
+	pthread_mutex_lock(&m->writing);
+	int error = replay_journal(m->mvcc, &m->note.paths, &m->journal);
+	follower_end_writing(m);
+	if (!error)
+		error = mvcc_flush(m->mvcc);
+	if (error == -EIO && journal_each(&m->journal, NULL, NULL) != 0)
+		error = -EILSEQ;
+	const bool jumps = error == -E2BIG || error == -ENODATA || error == -EILSEQ;
+	if (!error || error == -EPROTO || jumps)
+		journal_clear(&m->journal, false);
+	if (error == -EPROTO)
+		follower_upstream_failed(f, error, 0);
+	else if (jumps)
+		follower_want_jump(f, error == -EILSEQ ? JUMP_REPAIR : JUMP_BEHIND);
+	else if (error)
+		follower_disk_failed(f, error);
+	return !error;
+}
+
+/* Advances the store to the upstream's revision, and compacts it as far as the upstream has. The
+ * compact revision is rounded down to a revision with a record, because only those have a known
+ * time. */
+static void advance(struct follower *f, const struct feed_answer *a)
+{
+	struct mirror *m = f->m;
+	const uint64_t wanted = MIN(a->compact_revision, a->position.revision);
+
+	pthread_mutex_lock(&m->writing);
+	if (a->position.revision > mvcc_revision(m->mvcc))
+		mvcc_skip(m->mvcc, a->position.revision, a->position.time_ns);
+	const uint64_t oldest =
+		wanted != f->compact_revision ? mvcc_last_stored(m->mvcc, wanted) : 0;
+	f->compact_revision = wanted;
+	if (oldest > mvcc_compact_revision(m->mvcc)) {
+		mvcc_begin(m->mvcc, mvcc_applied(m->mvcc) + 1, 0);
+		mvcc_compact(m->mvcc, oldest);
+		mvcc_end(m->mvcc, 0);
+	}
+	follower_end_writing(m);
+}
+
+/* Records when this mirror last had every completed write. The answer gives that time relative to
+ * the request's arrival. Counting from the time of sending instead can only make the copy look
+ * older. */
+static void note_current(struct follower *f, const struct feed_answer *a)
+{
+	const int64_t sent_ns = f->source.upstream.link.sent_ns;
+	struct mirror *m = f->m;
+
+	pthread_mutex_lock(&m->lock);
+	if (a->current_ns > m->status.current_ns - sent_ns)
+		m->status.current_ns = sent_ns + MIN(a->current_ns, clock_mono_ns() - sent_ns);
+	pthread_mutex_unlock(&m->lock);
+}
+
+static void take_changes(struct follower *f, const struct feed_answer *a)
+{
+	struct journal *journal = &f->m->journal;
+	const bool whole = a->cursor.rev.main == 0;
+
+	if (journal->size == 0)
+		f->work_began_ns = clock_mono_ns();
+	int error = a->items.size > 0 || journal->size > 0
+			    ? journal_append(journal, a->items, whole)
+			    : 0;
+	if (error) {
+		follower_disk_failed(f, error);
+		return;
+	}
+	follower_set_place(&f->revision, &a->cursor);
+	f->behind = a->more || !whole;
+	if (!whole || (journal->sealed && !apply_journal(f)))
+		return;
+	advance(f, a);
+	if (a->more)
+		return;
+	note_current(f, a);
+	if (a->stale) {
+		follower_upstream_failed(f, 0, FEED_OK);
+		return;
+	}
+	source_succeeded(&f->source);
+	if (!f->checks)
+		source_sleep(&f->source, f->source.upstream.link.sent_ns + PACE_NS, true);
+}
+
+/* Returns false if an answer would take the mirror back to an older revision, or make it ask again
+ * without any progress. replay_journal can't detect old revisions: it must skip them, because a
+ * crash can leave some in the journal. */
+static bool leads_forward(const struct follower *f, const struct feed_request *r,
+			  const struct feed_answer *a)
+{
+	struct reader items = reader_over(a->items.data, a->items.size);
+	const uint64_t from = r->position.revision;
+	struct item first;
+
+	if (a->position.revision < from)
+		return false;
+	if (a->cursor.rev.main != 0 ? a->items.size == 0 : a->more && a->position.revision == from)
+		return false;
+	return r->cursor.rev.main != 0 || a->items.size == 0 ||
+	       (item_decode(&items, &f->m->note.paths, &first) && first.revision > from);
+}
+
+static void follow_turn(struct follower *f)
+{
+	struct feed_request r = mirror_request(f->m, FEED_FOLLOW, f->m->labels.birth);
+	/* The first request on a connection is no long poll, so that the mirror learns at once
+	 * whether the upstream is usable. */
+	const bool hurries =
+		f->source.answers == 0 || f->behind || f->checks || barrier_waits(f->m);
+	struct feed_answer a = {0};
+
+	r.wait_ms = hurries ? 0 : POLL_MS;
+	r.cursor = f->revision.cursor;
+	int error = follower_ask(f, &r, &a);
+	if (!error && a.status == FEED_COMPACTED) {
+		follower_want_jump(f, JUMP_BEHIND);
+	} else if (error || a.status != FEED_OK) {
+		follower_upstream_failed(f, error, a.status);
+	} else if (!leads_forward(f, &r, &a)) {
+		follower_upstream_failed(f, -EPROTO, 0);
+	} else {
+		source_offer_route(&f->source, f->m->labels.birth);
+		take_changes(f, &a);
+	}
+}
+
+/* --- one turn --- */
+
+/* Handles a reloaded key file. A new label needs a new connection, and new paths need a new
+ * copy. */
+static void notice_key(struct follower *f)
+{
+	struct mirror *m = f->m;
+	struct grant grant;
+
+	keyring_grant(m->config->keyring, &grant);
+	if (strcmp(grant.label.name, f->grant.label.name) != 0) {
+		follower_drop_revision(f);
+		source_close(&f->source);
+		pthread_mutex_lock(&m->lock);
+		memcpy(m->status.label, grant.label.name, sizeof(m->status.label));
+		pthread_mutex_unlock(&m->lock);
+	}
+	if (!paths_equal(&grant.paths, &f->grant.paths))
+		follower_want_jump(f, JUMP_COPY);
+	f->grant = grant;
+}
+
+static void notice_reset(struct follower *f)
+{
+	struct mirror *m = f->m;
+
+	pthread_mutex_lock(&m->lock);
+	const int64_t wanted_ns = m->reset_ns;
+	m->reset_ns = 0;
+	pthread_mutex_unlock(&m->lock);
+	if (wanted_ns != 0) {
+		follower_want_jump(f, JUMP_RESET);
+		source_close(&f->source);
+		f->reset_ns = wanted_ns;
+	} else if (f->reason == JUMP_RESET && !f->jump && clock_mono_ns() > f->reset_ns) {
+		const bool fits = m->note.exists && paths_equal(&m->note.paths, &f->grant.paths);
+		f->reason = fits && m->complete ? JUMP_NONE : JUMP_COPY;
+	}
+}
+
+static void turn(struct follower *f)
+{
+	struct mirror *m = f->m;
+
+	notice_key(f);
+	notice_reset(f);
+	if (!follower_accepts_any(f) && labels_revoked(&m->labels, &f->grant.label)) {
+		source_close(&f->source);
+		source_set_health(
+			&f->source, true,
+			"not following: the key of '%s' is revoked; get a new one with `tallyctl "
+			"mirror key`",
+			f->grant.label.name);
+		source_sleep(&f->source, clock_mono_ns() + 1000 * MS, false);
+	} else if (f->reason != JUMP_NONE) {
+		follow_jump_turn(f);
+	} else if (m->journal.sealed) {
+		apply_journal(f);
+	} else if (f->checks && f->check_is_next && !f->behind) {
+		follow_check_turn(f);
+	} else if (!f->checks && follow_check_is_due(f)) {
+		follow_check_begin(f);
+	} else {
+		follow_turn(f);
+	}
+	f->check_is_next = !f->check_is_next;
+}
+
+/* A jump frees megabytes. glibc then raises its trim threshold, and keeps that much free memory in
+ * this thread's heap, where malloc_trim(3) does not release it. Fixed thresholds prevent that. */
+static void limit_free_memory(void)
+{
+	mallopt(M_MMAP_THRESHOLD, 2 * FEED_PAGE_BYTES);
+	mallopt(M_TRIM_THRESHOLD, 2 * FEED_PAGE_BYTES);
+}
+
+void *follow_run(void *mirror)
+{
+	struct mirror *m = mirror;
+	struct follower f = {.m = m,
+			     .reason = m->complete ? JUMP_NONE : JUMP_COPY,
+			     .work_began_ns = clock_mono_ns(),
+			     .check_ns = follower_time_around(FIRST_CHECK_NS)};
+
+	limit_free_memory();
+	source_open(&f.source, m);
+	memcpy(f.grant.label.name, m->status.label, sizeof(f.grant.label.name));
+	f.grant.paths = m->status.paths;
+	while (!m->stopping && !f.ended)
+		turn(&f);
+	source_close(&f.source);
+	follower_drop_jump(&f);
+	if (f.ended)
+		m->events.restart(m->events.ctx);
+	return NULL;
+}

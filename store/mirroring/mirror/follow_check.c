@@ -1,0 +1,77 @@
+/* Compares the mirror's checksums with the upstream's, one page between two requests for changes. A
+ * difference starts a repair, which fetches all files again. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/mirroring/mirror/follower.h"
+
+#include <errno.h>
+
+#define CHECK_AGAIN_NS (60000 * MS)
+/* After a repair, the mirror runs no check for this long. Otherwise two upstreams that disagree
+ * would cause endless repairs. */
+#define AFTER_REPAIR_NS (600000 * MS)
+
+bool follow_check_is_due(struct follower *f)
+{
+	const int64_t since_repair_ns = clock_wall_ns() - f->m->note.repaired_ns;
+	char key[MVCC_DAMAGED_BYTES];
+
+	return f->source.answers > 0 && !f->behind &&
+	       (since_repair_ns < 0 || since_repair_ns > AFTER_REPAIR_NS) &&
+	       (clock_mono_ns() >= f->check_ns ||
+		(f->check_ns > clock_mono_ns() + 2 * CHECK_AGAIN_NS &&
+		 mvcc_damaged(f->m->mvcc, key)));
+}
+
+void follow_check_begin(struct follower *f)
+{
+	f->check_position = mirror_request(f->m, FEED_JUMP, f->m->labels.birth).position;
+	check_begin(&f->check, f->m->mvcc, f->check_position.revision);
+	f->check_place.cursor = (struct feed_cursor){.rev.main = f->check_position.revision};
+	f->checks = true;
+	f->check_ns = follower_time_around(CHECK_AGAIN_NS);
+}
+
+static void begin_repair(struct follower *f)
+{
+	struct mirror *m = f->m;
+
+	log_error("this mirror's copy differs from that of its upstream, so it fetches a new one");
+	pthread_mutex_lock(&m->lock);
+	m->status.may_feed = false;
+	m->status.repairs++;
+	pthread_mutex_unlock(&m->lock);
+	follower_want_jump(f, JUMP_REPAIR);
+}
+
+/* A check that fails for any reason but a difference is tried again later. */
+void follow_check_turn(struct follower *f)
+{
+	struct mirror *m = f->m;
+	struct feed_request r = mirror_request(m, FEED_JUMP, m->labels.birth);
+	struct feed_answer a = {0};
+
+	r.position = f->check_position;
+	r.cursor = f->check_place.cursor;
+	int error = follower_ask(f, &r, &a);
+	if (!error)
+		error = a.status != FEED_OK
+				? -ENODATA
+				: check_add(&f->check, m->mvcc, &m->note.paths, a.items, a.more);
+	f->checks = !error && a.more;
+	if (f->checks) {
+		follower_set_place(&f->check_place, &a.cursor);
+	} else if (error == -EILSEQ) {
+		begin_repair(f);
+	} else if (error && error != -ENODATA) {
+		follower_upstream_failed(f, error, 0);
+	} else if (!error) {
+		pthread_mutex_lock(&m->lock);
+		m->status.checks++;
+		pthread_mutex_unlock(&m->lock);
+		f->check_ns = follower_time_around(CHECK_NS);
+		/* Failovers move mirrors to the upstreams that have never failed. A new random
+		 * choice after each check spreads the load again. */
+		source_choose_anew(&f->source);
+	}
+}

@@ -1,0 +1,154 @@
+/* Fetches a snapshot of the mirror's paths (a jump) page by page, and replaces the old store by the
+ * new one. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/datadir.h"
+#include "store/mirroring/mirror/follower.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <malloc.h>
+
+/* Installs the new store in DATA, and swaps it for the open store if possible. The mount learns of
+ * changes only through new revisions. So after a reset, or if the revision does not grow, the node
+ * must restart instead. */
+static int switch_stores(struct follower *f, struct mvcc *next)
+{
+	struct mirror *m = f->m;
+	const uint64_t from = mvcc_revision(m->mvcc), to = mvcc_revision(next);
+	const bool replaces = m->complete ? to > from && f->reason != JUMP_RESET : to >= from;
+	int error =
+		to < from && !follower_accepts_any(f) ? -ERANGE : journal_clear(&m->journal, true);
+
+	if (!error) {
+		error = datadir_switch(m->config->data);
+		f->ended = error || !replaces;
+	}
+	if (error || !replaces) {
+		mvcc_close(next);
+		return error;
+	}
+	mvcc_replace(m->mvcc, next);
+	datadir_drop_old(m->config->data);
+	return 0;
+}
+
+static void adopt_jump(struct follower *f, const struct copy_note *note)
+{
+	struct mirror *m = f->m;
+
+	if (follower_accepts_any(f)) {
+		labels_done(&m->labels);
+		m->labels = f->jump_labels;
+		f->jump_labels = (struct labels){0};
+	}
+	m->note = *note;
+	pthread_mutex_lock(&m->lock);
+	m->status.paths = note->paths;
+	m->status.may_feed = true;
+	m->status.jumps++;
+	pthread_mutex_unlock(&m->lock);
+	m->complete = true;
+	f->reason = JUMP_NONE;
+	f->behind = true;
+	f->check_ns = follower_time_around(CHECK_NS);
+	source_succeeded(&f->source);
+}
+
+static int finish_jump(struct follower *f)
+{
+	struct mirror *m = f->m;
+	const struct copy_note note = {true, f->grant.paths,
+				       f->reason == JUMP_REPAIR ? clock_wall_ns() : 0};
+	const struct labels *labels = follower_accepts_any(f) ? &f->jump_labels : &m->labels;
+	struct mvcc *next;
+	int error = labels->birth != f->jump_to.birth ? -EPROTO : jump_finish(f->jump, &next);
+
+	if (error)
+		return error;
+	if ((error = mirror_write_meta(next, &note, labels))) {
+		mvcc_close(next);
+		return error;
+	}
+	pthread_mutex_lock(&m->writing);
+	error = switch_stores(f, next);
+	follower_end_writing(m);
+	if (!error)
+		log_info("has copied revision %" PRIu64 ", and received %" PRIu64 " bytes for it",
+			 f->jump_to.revision, f->jump_bytes);
+	if (!error && !f->ended)
+		adopt_jump(f, &note);
+	return error;
+}
+
+static int take_jump_items(struct follower *f, const struct feed_request *r,
+			   const struct feed_answer *a)
+{
+	struct mirror *m = f->m;
+	int error = 0;
+
+	if (!f->jump) {
+		/* A jump must not lead to an older revision. If it reuses files of the old store,
+		 * it must lead to a newer one. */
+		if (a->position.revision < r->position.revision + !r->everything ||
+		    a->position.revision == 0)
+			return -ERANGE;
+		f->jump_to = a->position;
+		f->work_began_ns = clock_mono_ns();
+		error = jump_begin(m->mvcc, m->config->data, &f->grant.paths, &f->jump_to,
+				   r->everything, &f->jump);
+	}
+	if (!error)
+		error = a->more && a->cursor.rev.main != f->jump_to.revision
+				? -EPROTO
+				: jump_add(f->jump, a->items);
+	f->jump_bytes += a->items.size;
+	follower_set_place(&f->jump_place, &a->cursor);
+	return error || a->more ? error : finish_jump(f);
+}
+
+static void jump_failed(struct follower *f, int error)
+{
+	if (error == -EILSEQ) {
+		log_info("cannot build on its old copy, so this mirror fetches all files again");
+		follower_want_jump(f, JUMP_COPY);
+	} else if (error == -ERANGE) {
+		f->reason = f->reason == JUMP_BEHIND ? JUMP_NONE : f->reason;
+		follower_upstream_failed(f, 0, FEED_BEHIND);
+	} else if (error == -EPROTO) {
+		follower_upstream_failed(f, error, 0);
+	} else {
+		follower_disk_failed(f, error);
+	}
+}
+
+void follow_jump_turn(struct follower *f)
+{
+	struct feed_request r = mirror_request(f->m, FEED_JUMP, f->m->labels.birth);
+	struct feed_answer a = {0};
+
+	r.everything = f->reason != JUMP_BEHIND;
+	r.cursor = f->jump_place.cursor;
+	int error = follower_ask(f, &r, &a);
+	if (error || a.status != FEED_OK) {
+		/* These two refusals make the jump start over. After any other failure, the jump
+		 * continues at the next upstream. */
+		if (!error && (a.status == FEED_COMPACTED || a.status == FEED_OTHER_CLUSTER))
+			follower_drop_jump(f);
+		follower_upstream_failed(f, error, a.status);
+		return;
+	}
+	error = take_jump_items(f, &r, &a);
+	if (!error && a.more) {
+		source_set_health(&f->source, false, "catching up: %.1f MB copied",
+				  (double)f->jump_bytes / 1e6);
+		return;
+	}
+	/* Dropping the jump removes DATA/store.new. If the switch of stores has failed halfway, the
+	 * next start needs that directory. */
+	if (!f->ended || !error)
+		follower_drop_jump(f);
+	malloc_trim(0);
+	if (error && !f->ended)
+		jump_failed(f, error);
+}

@@ -1,0 +1,166 @@
+/* Sends the requests of a mirror's `follow` thread, and handles failures of the upstream and the
+ * disk. */
+#include "store/mirroring/mirror/follower.h"
+
+#include "base/clock.h"
+#include "base/random.h"
+#include "store/mirroring/feed/feed.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* An upstream counts as failed if it is this late with an answer. */
+#define GRACE_NS (2000 * MS)
+#define BULK_PATIENCE_NS (FEED_WAIT_NS_MAX + GRACE_NS)
+#define DISK_PAUSE_NS (1000 * MS)
+/* After a disk error, the mirror pauses for at least this many times the duration of the work that
+ * was lost. */
+#define DISK_PAUSES 3
+
+void follower_set_place(struct place *p, const struct feed_cursor *cursor)
+{
+	p->cursor = *cursor;
+	if (cursor->key.size > 0)
+		p->cursor.key.data = memcpy(p->key, cursor->key.data, cursor->key.size);
+}
+
+int64_t follower_time_around(int64_t around_ns)
+{
+	return clock_mono_ns() + around_ns / 2 + (int64_t)(random_nonzero() % (uint64_t)around_ns);
+}
+
+void follower_end_writing(struct mirror *m)
+{
+	m->events.applied(m->events.ctx);
+	pthread_mutex_unlock(&m->writing);
+	barrier_settle(m);
+}
+
+/* --- failures --- */
+
+void follower_drop_revision(struct follower *f)
+{
+	if (f->m->journal.size > 0 && !f->m->journal.sealed)
+		journal_clear(&f->m->journal, false);
+	f->revision.cursor = (struct feed_cursor){0};
+}
+
+void follower_drop_jump(struct follower *f)
+{
+	jump_free(f->jump);
+	f->jump = NULL;
+	f->jump_place.cursor = (struct feed_cursor){0};
+	f->jump_bytes = 0;
+	labels_done(&f->jump_labels);
+}
+
+void follower_want_jump(struct follower *f, enum jump_reason reason)
+{
+	follower_drop_revision(f);
+	follower_drop_jump(f);
+	f->reason = MAX(f->reason, reason);
+	f->checks = false;
+	source_offer_route(&f->source, 0);
+}
+
+void follower_upstream_failed(struct follower *f, int error, uint8_t status)
+{
+	follower_drop_revision(f);
+	if (error == -EINTR)
+		source_close(&f->source);
+	else
+		source_failed(&f->source, error, status);
+}
+
+void follower_disk_failed(struct follower *f, int error)
+{
+	const int64_t now_ns = clock_mono_ns();
+
+	follower_drop_revision(f);
+	source_close(&f->source);
+	if (error == -ENOSPC || error == -EDQUOT)
+		source_set_health(&f->source, true,
+				  "not following: the disk of %s is full; free some space",
+				  f->m->config->data);
+	else
+		source_set_health(
+			&f->source, true,
+			"not following: the disk of %s has failed: %s; mend it, and restart",
+			f->m->config->data, strerror(-error));
+	source_sleep(&f->source,
+		     now_ns + MAX(DISK_PAUSE_NS, DISK_PAUSES * (now_ns - f->work_began_ns)), false);
+	f->work_began_ns = clock_mono_ns();
+}
+
+/* --- requests --- */
+
+bool follower_accepts_any(const struct follower *f)
+{
+	return f->reason == JUMP_RESET || !f->m->note.exists;
+}
+
+static bool is_same_cluster(const struct feed_position *a, const struct feed_position *b)
+{
+	return a->cluster_id == b->cluster_id && a->birth == b->birth;
+}
+
+static bool is_encoding_of(struct span bytes, const struct labels *l)
+{
+	struct writer w = {0};
+
+	labels_encode_for(&w, l, "");
+	const bool equal = span_equal(bytes, (struct span){w.data, w.size});
+	writer_free(&w);
+	return equal;
+}
+
+/* Adopts the upstream's table of revoked labels, unless it is older than the mirror's. An equal
+ * version can differ, because a mirror gets only the part for its label, and SIGHUP can change the
+ * label. */
+static int take_labels(struct follower *f, const struct feed_answer *a)
+{
+	struct mirror *m = f->m;
+	struct labels *own = follower_accepts_any(f) ? &f->jump_labels : &m->labels, got;
+
+	if (labels_decode(a->labels, &got) != 0)
+		return -EPROTO;
+	if (got.birth != a->position.birth || got.version < own->version ||
+	    is_encoding_of(a->labels, own)) {
+		labels_done(&got);
+		return 0;
+	}
+	labels_done(own);
+	*own = got;
+	if (own == &m->labels) {
+		/* An error is ignored. If the disk is full, the new table still takes effect in
+		 * memory, and the store retries the commit. */
+		pthread_mutex_lock(&m->writing);
+		mirror_write_meta(m->mvcc, &m->note, own);
+		follower_end_writing(m);
+	}
+	return 0;
+}
+
+int follower_ask(struct follower *f, struct feed_request *r, struct feed_answer *a)
+{
+	const struct labels *labels = follower_accepts_any(f) ? &f->jump_labels : &f->m->labels;
+	const struct feed_position expected = f->jump ? f->jump_to : r->position;
+	const int64_t patience_ns = r->wait_ms ? r->wait_ms * MS + GRACE_NS : BULK_PATIENCE_NS;
+
+	r->labels_version = f->source.answers > 0 ? labels->version : 0;
+	if (follower_accepts_any(f))
+		r->position = (struct feed_position){0};
+	int error = source_ask(&f->source, r, patience_ns, a);
+	if (error)
+		return error;
+	if (!mirror_key_has_paths(f->m, &f->grant.paths))
+		return -EINTR;
+	if ((follower_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected))
+		return a->labels.size > 0 && (a->status == FEED_OK || !follower_accepts_any(f))
+			       ? take_labels(f, a)
+			       : 0;
+	if (a->status == FEED_OK)
+		a->status = FEED_OTHER_CLUSTER;
+	return 0;
+}

@@ -1,0 +1,87 @@
+/* follower.h: the state of a mirror's `follow` thread, and the steps that following, jumping and
+ * checking share. Only follower.c and follow*.c include it. */
+#ifndef TALLY_STORE_MIRRORING_MIRROR_FOLLOWER_H
+#define TALLY_STORE_MIRRORING_MIRROR_FOLLOWER_H
+
+#include "store/mirroring/mirror/check.h"
+#include "store/mirroring/mirror/jump.h"
+#include "store/mirroring/mirror/source.h"
+
+#define CHECK_NS (3600000 * MS)
+
+/* Why a mirror fetches a snapshot of its paths (a jump). JUMP_BEHIND reuses the unchanged files of
+ * the old store. The later reasons fetch all files. */
+enum jump_reason { JUMP_NONE, JUMP_BEHIND, JUMP_COPY, JUMP_REPAIR, JUMP_RESET };
+
+/* A cursor from the upstream's last answer, with its own copy of the key. */
+struct place {
+	struct feed_cursor cursor;
+	char key[MVCC_KEY_MAX];
+};
+
+struct follower {
+	struct mirror *m;
+	struct source source;
+	struct grant grant;
+	/* True if a new store in DATA needs a restart of the node. The thread then ends. */
+	bool ended;
+	/* True if the upstream has more changes than its last answer held. */
+	bool behind;
+	struct place revision;     /* The place within a revision that takes several answers. */
+	uint64_t compact_revision; /* The upstream's compact revision that the store has adopted. */
+	int64_t work_began_ns;     /* The time at which the journal or the jump was begun. */
+
+	enum jump_reason reason;
+	/* A requested reset is abandoned at this time, unless an upstream has answered. */
+	int64_t reset_ns;
+	struct jump *jump; /* The jump in progress, or NULL before its first answer. */
+	struct feed_position jump_to;
+	struct place jump_place;
+	uint64_t jump_bytes;
+	/* During a first copy or a reset, the revoked labels of the cluster that is being
+	 * copied. */
+	struct labels jump_labels;
+
+	bool checks;
+	bool check_is_next;
+	int64_t check_ns;
+	struct check check;
+	struct feed_position check_position;
+	struct place check_place;
+};
+
+/* Copies a cursor out of an answer. */
+void follower_set_place(struct place *p, const struct feed_cursor *cursor);
+/* Returns a random monotonic time between 0.5 and 1.5 times `around_ns` from now. */
+int64_t follower_time_around(int64_t around_ns);
+/* Wakes the watchers, releases the mutex `writing`, and lets waiting reads pass. */
+void follower_end_writing(struct mirror *m);
+
+/* Forgets the part of a revision that has arrived so far. */
+void follower_drop_revision(struct follower *f);
+/* Forgets the part of a jump that has arrived so far. The reason for the jump stays. */
+void follower_drop_jump(struct follower *f);
+/* Starts a jump from the beginning. If a jump is pending for a reason later in enum jump_reason,
+ * that reason stays. */
+void follower_want_jump(struct follower *f, enum jump_reason reason);
+/* Turns to another upstream. The arguments are those of source_failed. */
+void follower_upstream_failed(struct follower *f, int error, uint8_t status);
+/* Reports an error of this machine's disk in the health text, and pauses. */
+void follower_disk_failed(struct follower *f, int error);
+
+/* Returns true during the first copy and during a reset, when the mirror accepts any cluster. */
+bool follower_accepts_any(const struct follower *f);
+/* Works like source_ask, and adopts the revoked labels in the answer. An answer from another
+ * cluster gets FEED_OTHER_CLUSTER, whatever the upstream says. */
+int follower_ask(struct follower *f, struct feed_request *r, struct feed_answer *a);
+
+/* Fetches one page of a jump, and switches to the new store after the last (follow_jump.c). */
+void follow_jump_turn(struct follower *f);
+
+/* These functions compare the store's checksums with the upstream's (follow_check.c). They tell
+ * whether a check is due, begin it, and compare one page. */
+bool follow_check_is_due(struct follower *f);
+void follow_check_begin(struct follower *f);
+void follow_check_turn(struct follower *f);
+
+#endif

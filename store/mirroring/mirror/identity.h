@@ -1,0 +1,23 @@
+/* identity.h: the text file DATA/mirror, which marks a data directory as a mirror's.
+ *
+ *   tallyfs-mirror 1
+ *   id 81c0...          a random number in 16 hex digits, drawn when DATA was new
+ *   name web7 */
+#ifndef TALLY_STORE_MIRRORING_MIRROR_IDENTITY_H
+#define TALLY_STORE_MIRRORING_MIRROR_IDENTITY_H
+
+#include "store/config.h"
+
+struct mirror_identity {
+	uint64_t id;
+	char name[STORE_NAME_MAX];
+};
+
+/* Reads DATA/mirror without locking DATA. Returns false if the file is missing or malformed. */
+bool mirror_identity_read(const char *data, struct mirror_identity *out);
+/* Reads DATA/mirror, and writes it if it is missing or has another name. The caller has locked
+ * DATA. On failure, returns a negative errno and writes one line to `why`. */
+int mirror_identity_open(const char *data, const char *name, struct mirror_identity *out, char *why,
+			 size_t why_size);
+
+#endif

@@ -1,0 +1,28 @@
+/* jump.h: builds a new store for a mirror, with the state of its paths at one revision.
+ *
+ * A mirror jumps for its first copy, if its upstream lacks the history in between, for a repair,
+ * and for a reset. The new store grows in DATA/store.new, while the old one goes on serving. What
+ * has not changed is copied from the old store. A checksum verifies each file.
+ *
+ * One thread owns a jump. Errors are negative errnos, and each ends the jump. */
+#ifndef TALLY_STORE_MIRRORING_MIRROR_JUMP_H
+#define TALLY_STORE_MIRRORING_MIRROR_JUMP_H
+
+#include "store/mirroring/feed/message.h"
+#include "store/mirroring/feed/paths.h"
+
+struct jump;
+
+/* Begins a jump to the position `to`, which the upstream's first answer has named. With
+ * `everything`, nothing is taken from `old`. `old` and `data` are borrowed until jump_free. */
+int jump_begin(struct mvcc *old, const char *data, const struct mirror_paths *paths,
+	       const struct feed_position *to, bool everything, struct jump **out);
+/* Adds the items of one answer. Returns -EPROTO if they are invalid. Returns -EILSEQ if the old
+ * store differs from what the upstream has assumed, and a jump with `everything` is then needed. */
+int jump_add(struct jump *j, struct span items);
+/* Makes the new store durable, and opens it. Errors are those of jump_add. */
+int jump_finish(struct jump *j, struct mvcc **out);
+/* Frees the jump, which may be NULL, and removes DATA/store.new if it still exists. */
+void jump_free(struct jump *j);
+
+#endif

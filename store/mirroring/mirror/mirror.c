@@ -1,0 +1,245 @@
+/* Opens and closes a mirror, and holds the state that its threads share. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "store/datadir.h"
+#include "store/mirroring/mirror/internal.h"
+#include "store/mirroring/mirror/replay.h"
+#include "store/machine/mvcc/copy.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+/* The name of the metadata value with the struct copy_note: the paths, and i64 repaired_ns. */
+static const struct span note_name = {"mirror", sizeof("mirror") - 1};
+
+int mirror_write_meta(struct mvcc *store, const struct copy_note *note, const struct labels *labels)
+{
+	struct writer w = {0};
+
+	paths_encode(&w, &note->paths);
+	writer_u64(&w, (uint64_t)note->repaired_ns);
+	mvcc_begin(store, mvcc_applied(store) + 1, 0);
+	mvcc_put_meta(store, note_name, (struct span){w.data, w.size});
+	labels_store(store, labels);
+	mvcc_end(store, 0);
+	writer_free(&w);
+	return mvcc_flush(store);
+}
+
+static int read_meta(struct mirror *m)
+{
+	void *value;
+	size_t size;
+	int error = mvcc_get_meta(m->mvcc, note_name, &value, &size);
+
+	if (error)
+		return error == -ENOENT ? 0 : error;
+	struct reader r = reader_over(value, size);
+	paths_decode(&r, &m->note.paths);
+	m->note.repaired_ns = (int64_t)reader_u64(&r);
+	m->note.exists = reader_done(&r);
+	free(value);
+	return labels_load(m->mvcc, &m->labels);
+}
+
+static int disk_failure(const struct mirror *m, int error, char *why, size_t why_size)
+{
+	if (error)
+		snprintf(why, why_size, "%s: %s", m->config->data, strerror(-error));
+	return error;
+}
+
+/* A damaged store is removed, since a mirror has nothing that its upstreams lack. */
+static int open_store(struct mirror *m, char *why, size_t why_size)
+{
+	const char *data = m->config->data;
+	char dir[DATADIR_PATH_BYTES];
+	const struct mvcc_config config = {.dir = dir, .copy = true};
+	int error = disk_failure(m, datadir_settle(data), why, why_size);
+
+	if (error)
+		return error;
+	datadir_remove(data, DATADIR_NEW);
+	datadir_path(data, DATADIR_STORE, dir);
+	error = mvcc_open(&config, &m->mvcc, why, why_size);
+	if (error == -EBADMSG) {
+		log_error("the store in %s is damaged, so this mirror fetches a new copy", data);
+		datadir_remove(data, DATADIR_STORE);
+		error = mvcc_open(&config, &m->mvcc, why, why_size);
+	}
+	return error ? error : disk_failure(m, read_meta(m), why, why_size);
+}
+
+/* Opens the journal, and applies the revisions that readers may have seen before a crash. An error
+ * in applying is ignored here, because the `follow` thread replays the journal again and handles
+ * it. */
+static int open_journal(struct mirror *m)
+{
+	int error = journal_open(&m->journal, m->config->data);
+
+	if (error || !m->journal.sealed)
+		return error;
+	if (!m->note.exists)
+		return journal_clear(&m->journal, true);
+	replay_journal(m->mvcc, &m->note.paths, &m->journal);
+	return 0;
+}
+
+static void set_first_status(struct mirror *m)
+{
+	struct mirror_status *s = &m->status;
+	struct grant grant;
+
+	keyring_grant(m->config->keyring, &grant);
+	/* If the key's paths differ from those of the stored copy, the copy is not served. It may
+	 * hold files that the key no longer allows. */
+	m->complete = m->note.exists && paths_equal(&m->note.paths, &grant.paths);
+	*s = (struct mirror_status){.id = m->identity.id,
+				    .paths = grant.paths,
+				    .upstream = "none",
+				    .may_feed = m->complete};
+	memcpy(s->name, m->identity.name, sizeof(s->name));
+	memcpy(s->label, grant.label.name, sizeof(s->label));
+	snprintf(s->health, sizeof(s->health), "%s",
+		 m->complete ? "ok" : "fetching the first copy");
+	/* Until an upstream answers, the copy counts as current as of its last revision. The
+	 * absolute value keeps a clock that is set too early from making the copy look fresh. */
+	s->current_ns = clock_mono_ns() - llabs(clock_wall_ns() - mvcc_last_time(m->mvcc));
+}
+
+int mirror_open(const struct store_config *config, const struct mirror_events *events,
+		struct mirror **out, char *why, size_t why_size)
+{
+	struct mirror *m = malloc(sizeof(*m));
+
+	if (!m)
+		abort();
+	*m = (struct mirror){.config = config,
+			     .events = *events,
+			     .lock_fd = -1,
+			     .sequence = (uint64_t)clock_wall_ns(),
+			     .wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
+			     .journal.fd = -1};
+	int error = disk_failure(m, m->wake_fd < 0 ? -errno : 0, why, why_size);
+	pthread_mutex_init(&m->writing, NULL);
+	pthread_mutex_init(&m->lock, NULL);
+	if (!error)
+		error = datadir_lock(config->data, &m->lock_fd, why, why_size);
+	if (!error)
+		error = mirror_identity_open(config->data, config->name, &m->identity, why,
+					     why_size);
+	if (!error)
+		error = open_store(m, why, why_size);
+	if (!error)
+		error = disk_failure(m, open_journal(m), why, why_size);
+	if (error) {
+		mirror_close(m);
+		return error;
+	}
+	set_first_status(m);
+	*out = m;
+	return 0;
+}
+
+int mirror_start(struct mirror *m)
+{
+	int error = thread_start(&m->thread, "follow", follow_run, m);
+
+	m->runs = !error;
+	return error;
+}
+
+void mirror_wake_follower(struct mirror *m)
+{
+	(void)!write(m->wake_fd, &(uint64_t){1}, sizeof(uint64_t));
+}
+
+void mirror_stop(struct mirror *m)
+{
+	if (!m || !m->runs)
+		return;
+	m->stopping = true;
+	mirror_wake_follower(m);
+	mvcc_stop_waiting(m->mvcc);
+	pthread_join(m->thread, NULL);
+	m->runs = false;
+}
+
+void mirror_close(struct mirror *m)
+{
+	if (!m)
+		return;
+	mirror_stop(m);
+	/* mvcc_skip raises the revision only in memory. An empty command makes the final commit
+	 * write that revision to disk. */
+	if (m->mvcc && m->complete) {
+		mvcc_begin(m->mvcc, mvcc_applied(m->mvcc), 0);
+		mvcc_end(m->mvcc, 0);
+	}
+	if (m->mvcc)
+		mvcc_close(m->mvcc);
+	link_close(&m->barrier.upstream.link);
+	journal_close(&m->journal);
+	labels_done(&m->labels);
+	if (m->wake_fd >= 0)
+		close(m->wake_fd);
+	if (m->lock_fd >= 0)
+		close(m->lock_fd);
+	pthread_mutex_destroy(&m->writing);
+	pthread_mutex_destroy(&m->lock);
+	free(m);
+}
+
+struct mvcc *mirror_mvcc(struct mirror *m)
+{
+	return m->mvcc;
+}
+
+bool mirror_complete(struct mirror *m)
+{
+	return m->complete;
+}
+
+void mirror_reset(struct mirror *m, uint32_t wait_ms)
+{
+	pthread_mutex_lock(&m->lock);
+	m->reset_ns = clock_mono_ns() + wait_ms * MS;
+	pthread_mutex_unlock(&m->lock);
+	mirror_wake_follower(m);
+}
+
+void mirror_status(struct mirror *m, struct mirror_status *out)
+{
+	pthread_mutex_lock(&m->lock);
+	*out = m->status;
+	pthread_mutex_unlock(&m->lock);
+}
+
+bool mirror_key_has_paths(struct mirror *m, const struct mirror_paths *paths)
+{
+	struct grant grant;
+
+	keyring_grant(m->config->keyring, &grant);
+	return paths_equal(&grant.paths, paths);
+}
+
+struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birth)
+{
+	struct feed_request r = {
+		.type = type,
+		.sender = {.id = m->identity.id,
+			   .sequence = ++m->sequence,
+			   .version = TALLYFS_VERSION},
+		.position = {.cluster_id = mvcc_cluster_id(m->mvcc), .birth = birth},
+		.labels_version = UINT64_MAX};
+
+	memcpy(r.sender.name, m->identity.name, sizeof(r.sender.name));
+	mvcc_now(m->mvcc, &r.position.revision, &r.position.time_ns);
+	r.sender.revision = m->complete ? r.position.revision : 0;
+	return r;
+}

@@ -1,0 +1,278 @@
+/* Turns the items of the journal into revisions of the store. */
+#include "store/mirroring/mirror/replay.h"
+
+#include "store/mirroring/feed/item.h"
+#include "store/machine/mvcc/copy.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+/* The store is flushed after this many bytes. On a full disk the flush fails, whereas a full write
+ * buffer would block the thread. */
+#define FLUSH_BYTES (4u << 20)
+
+/* The state of one pass over the journal. */
+struct replay {
+	struct mvcc *m;
+	const struct mirror_paths *paths;
+	bool writes; /* False in the first pass, which only verifies. */
+	size_t unflushed;
+
+	/* The revision that is being read. Its number is 0 before the first. */
+	uint64_t revision;
+	struct mvcc_commit commit;
+	struct writer records; /* The encoded ITEM_RECORDs of the current revision. */
+	size_t records_count;
+
+	/* The file whose blocks are being read. */
+	uint64_t ino;
+	uint32_t blocks;
+	uint32_t next_block;
+	struct record old; /* The store's current version of that file, or a zeroed record. */
+	struct writer old_block;
+
+	/* Only the first pass uses these fields. */
+	uint32_t blocks_known; /* The size of the largest file so far, in blocks. */
+	uint32_t
+		blocks_missing; /* This many of the current file's last blocks must still arrive. */
+};
+
+void replay_stamp_above(const struct mirror_paths *paths, struct record *r, int64_t time_ns)
+{
+	if (paths_place(paths, r->key) == PATH_ABOVE)
+		r->atime_ns = r->mtime_ns = r->ctime_ns = time_ns;
+}
+
+static bool is_applying(const struct replay *r)
+{
+	return r->writes && r->revision > mvcc_revision(r->m);
+}
+
+static int count_written(struct replay *r, size_t bytes)
+{
+	r->unflushed += bytes + MVCC_KEY_COST;
+	if (r->unflushed < FLUSH_BYTES)
+		return 0;
+	r->unflushed = 0;
+	return mvcc_flush(r->m);
+}
+
+/* --- blocks --- */
+
+/* Stores a block ahead of its revision, unless the file has the same block already. */
+static int put_block(struct replay *r, uint32_t block, struct span data)
+{
+	struct mvcc_block old;
+
+	writer_clear(&r->old_block);
+	if (block < record_blocks(&r->old) &&
+	    mvcc_get_block(r->m, &r->old, block, &r->old_block, &old) == 0 &&
+	    span_equal(data, (struct span){r->old_block.data, r->old_block.size}))
+		return 0;
+	mvcc_begin_at(r->m, r->revision);
+	mvcc_put_block(r->m, r->ino, block, data);
+	mvcc_end(r->m, 0);
+	return count_written(r, data.size);
+}
+
+/* Finds the store's version of the file. */
+static void load_old(struct replay *r)
+{
+	char key[MVCC_KEY_MAX];
+	const int size = mvcc_key_of(r->m, r->ino, key);
+
+	record_done(&r->old);
+	if (size >= 0)
+		mvcc_get(r->m, (struct span){key, (size_t)size}, 0, &r->old);
+}
+
+/* Counts the blocks that the upstream must send, because neither the store nor the journal can have
+ * them. Otherwise a lying upstream could declare a huge file in a few bytes, and later steps would
+ * visit all its blocks. */
+static void expect_blocks(struct replay *r)
+{
+	if (r->blocks <= r->blocks_known || r->revision <= mvcc_revision(r->m))
+		return;
+	load_old(r);
+	r->blocks_missing =
+		r->blocks - MIN(r->blocks, MAX(r->blocks_known, record_blocks(&r->old)));
+	r->blocks_known = r->blocks;
+}
+
+/* If the file shrinks, its last blocks become holes, so that compaction can free them. */
+static int begin_file(struct replay *r)
+{
+	int error = 0;
+
+	load_old(r);
+	for (uint32_t i = r->blocks; !error && i < record_blocks(&r->old); i++)
+		error = put_block(r, i, (struct span){NULL, 0});
+	return error;
+}
+
+/* --- records --- */
+
+/* Calls `fn` for each record of the revision. */
+static void each_record(struct replay *r, void (*fn)(struct replay *r, struct record *record))
+{
+	struct reader in = reader_over(r->records.data, r->records.size);
+
+	for (struct item i; reader_left(&in) > 0 && item_decode(&in, r->paths, &i);)
+		fn(r, &i.record);
+}
+
+static void put_record(struct replay *r, struct record *record)
+{
+	struct rev stored;
+	uint64_t ino;
+
+	replay_stamp_above(r->paths, record, r->commit.time_ns);
+	if (!(record->flags & RECORD_TOMBSTONE))
+		mvcc_put(r->m, record);
+	else if (mvcc_locate(r->m, record->key, &ino, &stored) == 0)
+		mvcc_tombstone(r->m, record->key);
+}
+
+/* The feed does not tell when an ancestor directory of the mirror's paths gains or loses a child.
+ * So the mirror updates the directory's times itself, when a child that it sees is created or
+ * deleted. */
+static void touch_parent(struct replay *r, struct record *child)
+{
+	const char *slash = memrchr(child->key.data, '/', child->key.size);
+	const struct span key = {child->key.data,
+				 slash ? (size_t)(slash - (const char *)child->key.data) : 0};
+	struct record parent = {0};
+
+	if ((!(child->flags & RECORD_TOMBSTONE) && child->created.main != r->revision) ||
+	    paths_place(r->paths, key) != PATH_ABOVE || mvcc_get(r->m, key, 0, &parent) != 0)
+		return;
+	parent.flags = RECORD_TOUCH;
+	if (parent.stored.main != r->revision)
+		put_record(r, &parent);
+	record_done(&parent);
+}
+
+static int by_key(const void *a, const void *b)
+{
+	return span_compare(*(const struct span *)a, *(const struct span *)b);
+}
+
+/* The store relies on each key having at most one record in a revision. */
+static bool has_repeated_key(const struct replay *r)
+{
+	struct span *keys = calloc(r->records_count, sizeof(*keys));
+	struct reader in = reader_over(r->records.data, r->records.size);
+	bool repeated = false;
+	struct item item;
+
+	if (!keys)
+		abort();
+	for (size_t i = 0; i < r->records_count && item_decode(&in, r->paths, &item); i++)
+		keys[i] = item.record.key;
+	qsort(keys, r->records_count, sizeof(*keys), by_key);
+	for (size_t i = 1; i < r->records_count; i++)
+		repeated |= span_equal(keys[i - 1], keys[i]);
+	free(keys);
+	return repeated;
+}
+
+static int end_revision(struct replay *r)
+{
+	if (r->blocks_missing > 0)
+		return -ENODATA;
+	if (!r->writes)
+		return r->records_count > 1 && has_repeated_key(r) ? -EPROTO : 0;
+	if (!is_applying(r))
+		return 0;
+	mvcc_begin_at(r->m, r->revision);
+	mvcc_set_author(r->m, (struct span){r->commit.author, r->commit.author_size});
+	each_record(r, put_record);
+	each_record(r, touch_parent);
+	mvcc_end(r->m, r->commit.time_ns);
+	return count_written(r, r->records.size);
+}
+
+/* --- items --- */
+
+static int read_revision(struct replay *r, const struct item *i)
+{
+	int error = i->revision <= r->revision ? -EPROTO : end_revision(r);
+
+	r->revision = i->revision;
+	r->commit.time_ns = i->time_ns;
+	r->commit.author_size = (uint8_t)i->data.size;
+	if (i->data.size > 0)
+		memcpy(r->commit.author, i->data.data, i->data.size);
+	writer_clear(&r->records);
+	r->records_count = r->blocks = 0;
+	return error;
+}
+
+static int read_record(struct replay *r, const struct item *i)
+{
+	if (r->revision == 0 || i->record.stored.main > r->revision)
+		return -EPROTO;
+	if (r->blocks_missing > 0)
+		return -ENODATA;
+	item_encode(&r->records, i);
+	r->records_count++;
+	r->ino = i->record.ino;
+	r->blocks = record_blocks(&i->record);
+	r->next_block = 0;
+	if (r->records.size > REPLAY_RECORDS_BYTES_MAX)
+		return -E2BIG;
+	if (!r->writes)
+		expect_blocks(r);
+	return is_applying(r) && S_ISREG(i->record.mode) ? begin_file(r) : 0;
+}
+
+static int read_block(struct replay *r, const struct item *i)
+{
+	if (i->block < r->next_block || i->block >= r->blocks)
+		return -EPROTO;
+	r->next_block = i->block + 1;
+	if (i->block == r->blocks - r->blocks_missing)
+		r->blocks_missing--;
+	return is_applying(r) ? put_block(r, i->block, i->data) : 0;
+}
+
+static int read_items(void *ctx, struct span items)
+{
+	struct reader in = reader_over(items.data, items.size);
+	struct replay *r = ctx;
+	int error = 0;
+
+	for (struct item i; !error && reader_left(&in) > 0;) {
+		if (!item_decode(&in, r->paths, &i) || i.type == ITEM_SAME)
+			error = -EPROTO;
+		else if (i.type == ITEM_REVISION)
+			error = read_revision(r, &i);
+		else if (i.type == ITEM_RECORD)
+			error = read_record(r, &i);
+		else
+			error = read_block(r, &i);
+	}
+	return error;
+}
+
+static int run_pass(struct replay r, const struct journal *j)
+{
+	int error = journal_each(j, read_items, &r);
+
+	if (!error)
+		error = end_revision(&r);
+	record_done(&r.old);
+	writer_free(&r.old_block);
+	writer_free(&r.records);
+	return error;
+}
+
+int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j)
+{
+	int error = run_pass((struct replay){.m = m, .paths = paths}, j);
+
+	return error ? error : run_pass((struct replay){.m = m, .paths = paths, .writes = true}, j);
+}

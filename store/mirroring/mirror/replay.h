@@ -1,0 +1,27 @@
+/* replay.h: applies the revisions in a sealed journal to a mirror's store.
+ *
+ * Each revision becomes visible in one step, under its own number. Its blocks go to the store
+ * first, a few at a time, so only its records must fit into memory. */
+#ifndef TALLY_STORE_MIRRORING_MIRROR_REPLAY_H
+#define TALLY_STORE_MIRRORING_MIRROR_REPLAY_H
+
+#include "store/mirroring/feed/paths.h"
+#include "store/mirroring/mirror/journal.h"
+
+/* A revision whose records exceed this size is not replayed. The mirror fetches a snapshot of its
+ * paths instead (jump.h). */
+#define REPLAY_RECORDS_BYTES_MAX (256u << 20)
+
+/* Verifies the whole journal, and then applies the revisions that the store does not have yet. The
+ * caller must be the store's only writer, and flushes the store afterwards.
+ *
+ * Returns -EPROTO for invalid items, -E2BIG for too many, and -ENODATA if blocks are left out that
+ * the store can't have. Nothing has changed then. After any other error, such as -ENOSPC, the same
+ * journal must be replayed again before any other. */
+int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j);
+
+/* If `r` is an ancestor directory of the paths, sets its times to `time_ns`. The feed hides the
+ * real times of such directories. */
+void replay_stamp_above(const struct mirror_paths *paths, struct record *r, int64_t time_ns);
+
+#endif

@@ -1,0 +1,123 @@
+/* The thread that reports the mirrors below this one to its upstream
+ * (store/mirroring/fleet/README.md).
+ *
+ * It has a connection of its own, so a report delays neither changes nor read barriers. */
+#include "store/mirroring/mirror/reporter.h"
+
+#include "base/clock.h"
+#include "base/thread.h"
+#include "store/mirroring/mirror/internal.h"
+
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#define PAUSE_MS 200
+#define FAILED_PAUSE_MS 1000
+#define PATIENCE_NS (3000 * MS)
+/* A full report begins a little early, so that it arrives within FLEET_REFRESH_NS. */
+#define FULL_REPORT_NS (FLEET_REFRESH_NS - 1000 * MS)
+
+struct fleet_reporter {
+	struct mirror *m;
+	struct fleet *fleet;
+	pthread_t thread;
+	int stop_fd; /* This eventfd is readable once the thread must end. */
+	struct upstream upstream;
+	struct route route;
+	int64_t full_ns; /* The time from which the next report must hold all rows. */
+};
+
+static bool reporter_send(struct fleet_reporter *r, struct span rows)
+{
+	struct feed_request request = mirror_request(r->m, FEED_REPORT, r->route.birth);
+	struct feed_answer answer;
+
+	if (!r->upstream.link.is_open && link_open(&r->upstream.link, r->route.address) != 0)
+		return false;
+	request.report = rows;
+	r->upstream.second_key = r->route.second_key;
+	upstream_send(&r->upstream, r->m->config->keyring, &request, PATIENCE_NS);
+	return upstream_receive(&r->upstream, r->stop_fd, INT64_MAX, &answer) == 0 &&
+	       answer.status == FEED_OK;
+}
+
+/* Sends the changed rows of the table of mirrors, or all rows if a full report is due. Rows of
+ * revoked keys are sent too, because each node filters them out when it lists its table. */
+static bool reporter_send_table(struct fleet_reporter *r)
+{
+	const struct labels none = {0};
+	const bool all = clock_mono_ns() >= r->full_ns;
+	struct writer rows = {0};
+	uint32_t cursor = 0;
+	bool sent;
+
+	if (all)
+		r->full_ns = clock_mono_ns() + FULL_REPORT_NS;
+	do {
+		writer_clear(&rows);
+		cursor = fleet_report(r->fleet, &(struct fleet_view){&none, clock_mono_ns()}, all,
+				      cursor, &rows);
+		sent = rows.size == 0 || reporter_send(r, (struct span){rows.data, rows.size});
+	} while (sent && cursor != 0);
+	writer_free(&rows);
+	return sent;
+}
+
+/* Makes the next report a full one, on a new connection. */
+static void reporter_start_over(struct fleet_reporter *r)
+{
+	link_close(&r->upstream.link);
+	r->full_ns = 0;
+}
+
+/* Returns the pause before the next turn, in milliseconds. */
+static int reporter_turn(struct fleet_reporter *r)
+{
+	pthread_mutex_lock(&r->m->lock);
+	const struct route route = r->m->route;
+	pthread_mutex_unlock(&r->m->lock);
+	if (route.serial != r->route.serial)
+		reporter_start_over(r);
+	r->route = route;
+	if (route.serial == 0 || reporter_send_table(r))
+		return PAUSE_MS;
+	reporter_start_over(r);
+	return FAILED_PAUSE_MS;
+}
+
+static void *reporter_run(void *ctx)
+{
+	struct fleet_reporter *r = ctx;
+
+	while (poll(&(struct pollfd){.fd = r->stop_fd, .events = POLLIN}, 1, reporter_turn(r)) <= 0)
+		;
+	link_close(&r->upstream.link);
+	return NULL;
+}
+
+struct fleet_reporter *reporter_start(struct mirror *m, struct fleet *fleet)
+{
+	struct fleet_reporter *r = malloc(sizeof(*r));
+
+	if (!r)
+		abort();
+	*r = (struct fleet_reporter){.m = m, .fleet = fleet, .stop_fd = eventfd(0, EFD_CLOEXEC)};
+	if (r->stop_fd >= 0 && thread_start(&r->thread, "report", reporter_run, r) == 0)
+		return r;
+	if (r->stop_fd >= 0)
+		close(r->stop_fd);
+	free(r);
+	return NULL;
+}
+
+void reporter_stop(struct fleet_reporter *r)
+{
+	if (!r)
+		return;
+	(void)!write(r->stop_fd, &(uint64_t){1}, sizeof(uint64_t));
+	pthread_join(r->thread, NULL);
+	close(r->stop_fd);
+	free(r);
+}

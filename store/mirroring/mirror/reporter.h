@@ -1,0 +1,16 @@
+/* reporter.h: tells a mirror's upstream about the mirrors that this mirror feeds. */
+#ifndef TALLY_STORE_MIRRORING_MIRROR_REPORTER_H
+#define TALLY_STORE_MIRRORING_MIRROR_REPORTER_H
+
+#include "store/mirroring/fleet/fleet.h"
+#include "store/mirroring/mirror/mirror.h"
+
+struct fleet_reporter;
+
+/* Starts the thread that reports. Both arguments are borrowed until reporter_stop. Returns NULL if
+ * the system has no thread or descriptor left. */
+struct fleet_reporter *reporter_start(struct mirror *m, struct fleet *fleet);
+/* Ends the thread, and frees the reporter, which may be NULL. */
+void reporter_stop(struct fleet_reporter *r);
+
+#endif

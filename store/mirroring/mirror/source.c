@@ -1,0 +1,239 @@
+/* Rotates through the upstreams of a mirror, backs off, and writes the health text. */
+#include "store/mirroring/mirror/source.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/random.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#define PAUSE_NS_MIN (100 * MS)
+#define PAUSE_NS_MAX (3000 * MS)
+
+#define RESET_ADVICE "if the cluster was restored, recovered or wiped, run `tallyctl mirror reset`"
+
+enum gravity { GRAVITY_UNREACHABLE = 1, GRAVITY_PASSING, GRAVITY_LASTING };
+
+/* Why an upstream has failed. In the health text, `text` follows the upstream's address. */
+struct reason {
+	enum gravity gravity;
+	const char *text;
+};
+
+static const struct reason refusals[FEED_STATUSES] = {
+	[FEED_OK] = {GRAVITY_PASSING, "has lost touch with the cluster"},
+	[FEED_UNAVAILABLE] = {GRAVITY_PASSING, "is busy, or has no current data"},
+	[FEED_OTHER_FORMAT] = {GRAVITY_LASTING,
+			       "has another version of tallyfs; upgrade the older of the two"},
+	[FEED_OLD_MEMBERS] =
+		{GRAVITY_LASTING,
+		 "runs version 0.3.0, and feeds mirrors once it has heard all members"},
+	[FEED_REVOKED] =
+		{GRAVITY_LASTING,
+		 "says that this key is revoked; get a new one with `tallyctl mirror key`"},
+	[FEED_OTHER_CLUSTER] = {GRAVITY_LASTING, "belongs to another cluster; " RESET_ADVICE},
+	[FEED_OTHER_HISTORY] = {GRAVITY_LASTING, "has another history; " RESET_ADVICE},
+	[FEED_BEHIND] = {GRAVITY_PASSING, "is behind this mirror; " RESET_ADVICE},
+	[FEED_COMPACTED] = {GRAVITY_PASSING,
+			    "deletes history faster than this mirror copies; raise retain="},
+};
+
+static struct reason reason_of(int error, uint8_t status)
+{
+	switch (-error) {
+	case 0:
+		return refusals[status];
+	case EAGAIN:
+		return (struct reason){GRAVITY_PASSING, "did not confirm a read"};
+	case EACCES:
+		return (struct reason){GRAVITY_LASTING,
+				       "refuses this key: it is wrong, of another cluster, or of a "
+				       "label that this upstream can't feed"};
+	case EPROTONOSUPPORT:
+		return (struct reason){GRAVITY_LASTING,
+				       "has a newer version of tallyfs; upgrade this machine"};
+	case EBADMSG:
+	case EPROTO:
+		return (struct reason){
+			GRAVITY_LASTING,
+			"sends invalid answers; is that the client= of a node of this "
+			"cluster?"};
+	case ENOENT:
+		return (struct reason){GRAVITY_UNREACHABLE, "does not resolve"};
+	default:
+		return (struct reason){GRAVITY_UNREACHABLE, NULL};
+	}
+}
+
+static const char *upstream_name(const struct source *s)
+{
+	return s->m->config->upstreams[s->index];
+}
+
+void source_offer_route(struct source *s, uint64_t birth)
+{
+	struct mirror *m = s->m;
+	struct route route = {.serial = birth != 0 ? s->serial : 0,
+			      .second_key = s->upstream.second_key,
+			      .birth = birth};
+
+	memcpy(route.address, s->address, sizeof(route.address));
+	pthread_mutex_lock(&m->lock);
+	const bool changed = m->route.serial != route.serial;
+	m->route = route;
+	snprintf(m->status.upstream, sizeof(m->status.upstream), "%s",
+		 birth != 0 ? upstream_name(s) : "none");
+	pthread_mutex_unlock(&m->lock);
+	if (changed)
+		m->events.wake(m->events.ctx);
+}
+
+void source_close(struct source *s)
+{
+	link_close(&s->upstream.link);
+	s->answers = 0;
+	source_offer_route(s, 0);
+}
+
+void source_choose_anew(struct source *s)
+{
+	source_close(s);
+	s->index = (unsigned)(random_nonzero() % s->m->config->upstreams_count);
+}
+
+void source_open(struct source *s, struct mirror *m)
+{
+	*s = (struct source){.m = m};
+	source_choose_anew(s);
+}
+
+/* Drains the eventfd that wakes the `follow` thread. Returns -EINTR if the mirror stops or is
+ * reset, -EAGAIN if a read barrier has failed on this upstream, or else 0. */
+static int check_wake_up(struct source *s)
+{
+	struct mirror *m = s->m;
+	uint64_t count;
+
+	(void)!read(m->wake_fd, &count, sizeof(count));
+	pthread_mutex_lock(&m->lock);
+	const bool resets = m->reset_ns != 0;
+	const bool failed = m->route.serial != 0 && m->route.serial == m->failed_serial;
+	pthread_mutex_unlock(&m->lock);
+	return m->stopping || resets ? -EINTR : failed ? -EAGAIN : 0;
+}
+
+static int connect_upstream(struct source *s)
+{
+	int error = host_port_resolve(upstream_name(s), s->address);
+
+	s->serial++;
+	s->upstream.second_key = s->second_keys >> s->index & 1;
+	return error ? error : link_open(&s->upstream.link, s->address);
+}
+
+/* After the key file was read again, each upstream is asked with the first key once more. */
+static void notice_reload(struct source *s)
+{
+	const unsigned reloads = keyring_reloads(s->m->config->keyring);
+
+	if (reloads != s->key_reloads) {
+		s->key_reloads = reloads;
+		s->second_keys = 0;
+		s->upstream.second_key = false;
+	}
+}
+
+int source_ask(struct source *s, const struct feed_request *r, int64_t patience_ns,
+	       struct feed_answer *out)
+{
+	struct mirror *m = s->m;
+	int error = check_wake_up(s);
+
+	notice_reload(s);
+	if (!error && !s->upstream.link.is_open)
+		error = connect_upstream(s);
+	if (error)
+		return error;
+	upstream_send(&s->upstream, m->config->keyring, r, patience_ns);
+	while ((error = upstream_receive(&s->upstream, m->wake_fd, INT64_MAX, out)) == -EAGAIN)
+		if ((error = check_wake_up(s)))
+			return error;
+	if (error)
+		return error;
+	s->answers++;
+	pthread_mutex_lock(&m->lock);
+	m->status.received_bytes += out->items.size;
+	pthread_mutex_unlock(&m->lock);
+	return 0;
+}
+
+void source_sleep(struct source *s, int64_t until_ns, bool yields)
+{
+	for (int64_t left_ns; (left_ns = until_ns - clock_mono_ns()) > 0;) {
+		if (check_wake_up(s) || (yields && barrier_waits(s->m)))
+			return;
+		poll(&(struct pollfd){.fd = s->m->wake_fd, .events = POLLIN}, 1,
+		     (int)(left_ns / MS) + 1);
+	}
+}
+
+void source_set_health(struct source *s, bool cut_off, const char *format, ...)
+{
+	struct mirror *m = s->m;
+	char text[STORE_HEALTH_BYTES];
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	pthread_mutex_lock(&m->lock);
+	const bool is_new = strcmp(text, m->status.health) != 0, was_cut_off = m->status.cut_off;
+	memcpy(m->status.health, text, sizeof(text));
+	m->status.cut_off = cut_off;
+	pthread_mutex_unlock(&m->lock);
+	if (cut_off != was_cut_off)
+		m->events.wake(m->events.ctx);
+	if (is_new && cut_off)
+		log_warn("%s", text);
+	else if (was_cut_off && !cut_off)
+		log_info("following %s", upstream_name(s));
+}
+
+void source_succeeded(struct source *s)
+{
+	s->failures = s->gravity = 0;
+	s->pause_ns = 0;
+	source_set_health(s, false, "ok");
+}
+
+void source_failed(struct source *s, int error, uint8_t status)
+{
+	const unsigned count = s->m->config->upstreams_count;
+	const struct reason reason = reason_of(error, status);
+
+	if (reason.gravity > s->gravity)
+		snprintf(s->problem, sizeof(s->problem), "%s %s%s", upstream_name(s),
+			 reason.text ? reason.text : "does not answer: ",
+			 reason.text ? "" : strerror(-error));
+	s->gravity = MAX(s->gravity, reason.gravity);
+	/* While the cluster's key is being changed, an upstream may know only one of the two
+	 * keys. */
+	if (error == -EACCES)
+		s->second_keys ^= UINT32_C(1) << s->index;
+	source_close(s);
+	s->index = (s->index + 1) % count;
+	if (++s->failures % count != 0)
+		return;
+	source_set_health(s, true, "not following: %s", s->problem);
+	s->gravity = 0;
+	s->pause_ns = MIN(MAX(2 * s->pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX);
+	const int64_t half_ns = s->pause_ns / 2;
+	source_sleep(s, clock_mono_ns() + half_ns + (int64_t)(random_nonzero() % (uint64_t)half_ns),
+		     false);
+}

@@ -1,0 +1,58 @@
+/* source.h: chooses among a mirror's upstreams, asks the chosen one, and says what is wrong.
+ *
+ * After a failure, the mirror turns to the next upstream at once. After a whole round of failures,
+ * it pauses for a random and growing time, and its health text names the gravest of them. Only the
+ * `follow` thread uses a struct source. */
+#ifndef TALLY_STORE_MIRRORING_MIRROR_SOURCE_H
+#define TALLY_STORE_MIRRORING_MIRROR_SOURCE_H
+
+#include "store/mirroring/mirror/internal.h"
+
+struct source {
+	struct mirror *m;
+	struct upstream upstream;
+	unsigned index; /* The index of the chosen upstream in the option mirror=. */
+	char address[HOST_PORT_NUMERIC_BYTES];
+	uint64_t serial;  /* The number of connections so far. */
+	uint64_t answers; /* The number of answers on this connection. */
+	/* A bit for each upstream. It is set if requests to that upstream use the second key in the
+	 * key file. */
+	uint32_t second_keys;
+	/* The value of keyring_reloads when `second_keys` was last cleared. */
+	unsigned key_reloads;
+
+	unsigned failures; /* The number of failures since the last success. */
+	int64_t pause_ns;
+	unsigned gravity; /* How grave `problem` is, or 0 if this round has had no failure. */
+	char problem[STORE_HEALTH_BYTES];
+};
+
+void source_open(struct source *s, struct mirror *m);
+/* Closes the connection, and chooses an upstream at random. */
+void source_choose_anew(struct source *s);
+void source_close(struct source *s);
+
+/* Sends a request, and waits for the answer, which stays valid until the next request. The upstream
+ * may be silent for `patience_ns`. Returns -EINTR if the mirror stops or is reset, -EAGAIN if a
+ * barrier has failed on this upstream, or an error of upstream_receive. */
+int source_ask(struct source *s, const struct feed_request *r, int64_t patience_ns,
+	       struct feed_answer *out);
+/* Makes read barriers use the chosen upstream. `birth` is the cluster's birth number, or 0 to make
+ * barriers wait for another upstream. */
+void source_offer_route(struct source *s, uint64_t birth);
+
+/* Records that the store has caught up with the upstream. */
+void source_succeeded(struct source *s);
+/* Turns to the next upstream after a failure. `error` is an error of source_ask, or -EPROTO for
+ * invalid content. If `error` is 0, `status` is the upstream's refusal, and FEED_OK means that the
+ * upstream is stale. */
+void source_failed(struct source *s, int error, uint8_t status);
+
+/* Sets the health text, and logs it if it is new. */
+void source_set_health(struct source *s, bool cut_off, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+/* Sleeps until `until_ns`, unless the mirror stops or is reset. With `yields`, a read barrier that
+ * waits for a revision ends the sleep too. */
+void source_sleep(struct source *s, int64_t until_ns, bool yields);
+
+#endif

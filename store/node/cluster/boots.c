@@ -1,0 +1,418 @@
+/* boots.c: the hello messages by which members detect that a node's machine was rolled back to a
+ * snapshot, or cloned.
+ *
+ * A hello is the payload of a PEER_JOIN. Integers are little-endian.
+ *
+ *   u8     JOIN_HELLO
+ *   u8     flags: 1 requests an answer, 2 tells the receiver that it is a clone
+ *   u64    each field of struct hello from cluster_id to state.commit.index, in order
+ *   bytes  address: a u32 length, then the text
+ *
+ * A hello is valid if `from` and `epoch` are not 0, and no byte is left over.
+ *
+ * A hello can be lost, late or replayed. Each hello carries the sender's record of what the
+ * receiver has made durable. The receiver believes this record only if the hello names its present
+ * epoch, the random ID of its current run (boot). What the record says stays true for that whole
+ * boot. */
+#include "store/node/cluster/boots.h"
+
+#include "raft/wal/wal.h"
+#include "store/node/cluster/bootstrap.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define MS INT64_C(1000000)
+#define HELLO_NS (500 * MS)
+/* Until a member has completed the handshake that detects rolled-back machines, this node repeats
+ * its message at this short interval. This lasts for HURRY_NS after either node has started. */
+#define HELLO_SOON_NS (25 * MS)
+#define HURRY_NS (2000 * MS)
+#define GRACE_NS_MAX (2000 * MS)
+/* Shortly after its start, this node refuses to vote for a candidate that lacks any log entry that
+ * a member has reported, even an uncommitted one. This lasts for this many grace periods. A grace
+ * period is one election timeout, at most GRACE_NS_MAX. */
+#define CAUTIOUS_GRACES 4
+
+enum { FLAG_ASKS = 1, FLAG_CLONE = 2 };
+
+/* What one member remembers about another member, so that it can detect a rollback of that
+ * member. */
+struct boot_record {
+	/* Each start of a member has its own ID, the epoch. Only messages with this epoch are
+	 * accepted from the member. It is 0 if none is accepted yet. */
+	uint64_t epoch;
+	struct boots_position acked; /* The member has acknowledged this term and index. */
+	uint64_t applied;            /* The member has applied the log up to this index. */
+};
+
+struct hello {
+	uint8_t flags;
+	uint64_t cluster_id;
+	uint64_t from;
+	uint64_t to;
+	uint64_t epoch;
+	/* The sequence number of this handshake message. It rises until the sender restarts. */
+	uint64_t serial;
+	/* Each start of a node has its own ID, the epoch. This is the receiver's epoch in the last
+	 * handshake message (hello) that the sender got from the receiver. */
+	uint64_t heard_epoch;
+	/* The highest sequence number that the sender has seen in the receiver's handshake messages
+	 * (hellos). It refers to the receiver's start with the ID `heard_epoch`. */
+	uint64_t heard_serial;
+	/* The sender confirms here that it was not rolled back, judging by what the receiver
+	 * remembers about it. The value is the ID (epoch) of the receiver's run that supplied those
+	 * facts. */
+	uint64_t passed_epoch;
+	/* What the sender remembers about the receiver. The receiver compares this with its own
+	 * state to detect a rollback. */
+	struct boot_record record;
+	struct boots_state state; /* The state of the sender's log. The `term` field is not sent. */
+	char address[PEER_ADDRESS_BYTES];
+};
+
+struct boot_peer {
+	uint64_t id; /* The member's id, or 0 if the slot is free. */
+	struct boot_record record;
+	uint64_t heard_epoch;
+	uint64_t heard_serial;
+	uint64_t passed_epoch;
+	/* True if the member has said that it accepts messages from this node's current run. */
+	bool accepts_self;
+	int64_t used_ns; /* The time when this entry of the peer table was last used. */
+	int64_t hurry_until_ns;
+	int64_t asked_ns;
+	/* The ID (epoch) of a second run of the member, whose messages are not accepted yet. The
+	 * member has either restarted or been cloned. */
+	uint64_t rival_epoch;
+	/* The sequence number of this node's last handshake message (hello) when a second process
+	 * with the member's id first appeared. If the first process answers a later hello, both are
+	 * running, so the second is a clone. */
+	uint64_t rival_serial;
+	char rival_address[PEER_ADDRESS_BYTES];
+};
+
+struct boots {
+	struct boots_config config;
+	struct boot_peer peers[PEER_MEMBERS_MAX];
+	uint64_t serial;
+	int64_t began_ns;
+	int64_t grace_ns;
+	int64_t due_ns;
+	bool checked;
+	struct boots_position commit; /* The latest committed entry that any member has reported. */
+	struct boots_position last;   /* The latest log entry that any member has reported. */
+	enum boots_verdict verdict;
+	uint64_t witness;
+	struct writer payload;
+};
+
+/* --- the wire format --- */
+
+#define HELLO_NUMBERS(h)                                                                           \
+	{                                                                                          \
+		&(h)->cluster_id, &(h)->from, &(h)->to, &(h)->epoch, &(h)->serial,                 \
+			&(h)->heard_epoch, &(h)->heard_serial, &(h)->passed_epoch,                 \
+			&(h)->record.epoch, &(h)->record.acked.term, &(h)->record.acked.index,     \
+			&(h)->record.applied, &(h)->state.applied, &(h)->state.last.term,          \
+			&(h)->state.last.index, &(h)->state.commit.term, &(h)->state.commit.index  \
+	}
+
+static void hello_encode(const struct hello *h, struct writer *w)
+{
+	const uint64_t *const numbers[] = HELLO_NUMBERS(h);
+	writer_u8(w, JOIN_HELLO);
+	writer_u8(w, h->flags);
+	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
+		writer_u64(w, *numbers[i]);
+	writer_string(w, h->address);
+}
+
+static bool hello_decode(struct span bytes, struct hello *h)
+{
+	uint64_t *const numbers[] = HELLO_NUMBERS(h);
+	struct reader r = reader_over(bytes.data, bytes.size);
+	if (reader_u8(&r) != JOIN_HELLO)
+		return false;
+	h->flags = reader_u8(&r);
+	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
+		*numbers[i] = reader_u64(&r);
+	return reader_text(&r, h->address, sizeof(h->address)) && reader_done(&r) && h->from != 0 &&
+	       h->epoch != 0;
+}
+
+/* --- the table of peers --- */
+
+struct boots *boots_new(const struct boots_config *config, int64_t now_ns)
+{
+	struct boots *b = calloc(1, sizeof(*b));
+	if (!b)
+		abort();
+	b->config = *config;
+	b->began_ns = b->due_ns = now_ns;
+	b->grace_ns = MIN(config->election_ms * MS, GRACE_NS_MAX);
+	return b;
+}
+
+void boots_free(struct boots *b)
+{
+	if (b)
+		writer_free(&b->payload);
+	free(b);
+}
+
+static bool position_before(struct boots_position a, struct boots_position b)
+{
+	return a.term < b.term || (a.term == b.term && a.index < b.index);
+}
+
+static void advance_position(struct boots_position *known, struct boots_position seen)
+{
+	if (position_before(*known, seen))
+		*known = seen;
+}
+
+/* Returns the index of a node in b->peers, or PEER_MEMBERS_MAX if the node has no slot. */
+static size_t boot_slot_of(const struct boots *b, uint64_t id)
+{
+	size_t i = 0;
+	while (i < PEER_MEMBERS_MAX && b->peers[i].id != id)
+		i++;
+	return i;
+}
+
+/* Returns a node's entry in the peer table. An unknown node replaces the least recently used entry.
+ * Each tick uses the entries of all current members, so those are never replaced. */
+static struct boot_peer *boot_peer_of(struct boots *b, uint64_t id, int64_t now_ns)
+{
+	size_t slot = boot_slot_of(b, id);
+	if (slot == PEER_MEMBERS_MAX) {
+		slot = 0;
+		for (size_t i = 1; i < PEER_MEMBERS_MAX; i++)
+			if (b->peers[i].used_ns < b->peers[slot].used_ns)
+				slot = i;
+		b->peers[slot] = (struct boot_peer){.id = id,
+						    .hurry_until_ns = now_ns + HURRY_NS,
+						    .asked_ns = now_ns - HELLO_NS};
+	}
+	b->peers[slot].used_ns = now_ns;
+	return &b->peers[slot];
+}
+
+/* --- sending --- */
+
+/* Sends a handshake message (hello) to a member. With FLAG_CLONE, the message goes to the second
+ * process that uses the member's id, and tells it that it is a clone. */
+static void send_hello(struct boots *b, const struct boot_peer *p, uint8_t flags)
+{
+	const struct boots_config *c = &b->config;
+	struct hello h = {.flags = flags,
+			  .cluster_id = c->cluster_id,
+			  .from = c->self,
+			  .to = p->id,
+			  .epoch = c->epoch,
+			  .serial = ++b->serial,
+			  .heard_epoch = flags & FLAG_CLONE ? p->rival_epoch : p->heard_epoch,
+			  .heard_serial = p->heard_serial,
+			  .passed_epoch = p->passed_epoch,
+			  .record = p->record};
+	c->state(c->ctx, &h.state);
+	snprintf(h.address, sizeof(h.address), "%s", c->address(c->ctx));
+	writer_clear(&b->payload);
+	hello_encode(&h, &b->payload);
+	c->send(c->ctx, p->id, flags & FLAG_CLONE ? p->rival_address : NULL,
+		(struct span){b->payload.data, b->payload.size});
+}
+
+static bool handshake_done(const struct boot_peer *p)
+{
+	return p->accepts_self && p->record.epoch == p->heard_epoch;
+}
+
+static void send_due_hello(struct boots *b, struct boot_peer *p, int64_t now_ns)
+{
+	int64_t pause_ns =
+		!handshake_done(p) && now_ns < p->hurry_until_ns ? HELLO_SOON_NS : HELLO_NS;
+	if (now_ns - p->asked_ns >= pause_ns) {
+		send_hello(b, p, handshake_done(p) ? 0 : FLAG_ASKS);
+		p->asked_ns = now_ns;
+	}
+	b->due_ns = MIN(b->due_ns, p->asked_ns + pause_ns);
+}
+
+/* Sends the hellos that are due to these members. Returns true if all of them have answered. */
+static bool send_due_hellos(struct boots *b, const uint64_t *ids, uint32_t count, int64_t now_ns)
+{
+	bool answered = true;
+	for (uint32_t i = 0; i < count; i++) {
+		if (ids[i] == b->config.self)
+			continue;
+		struct boot_peer *p = boot_peer_of(b, ids[i], now_ns);
+		send_due_hello(b, p, now_ns);
+		answered &= p->passed_epoch != 0;
+	}
+	return answered;
+}
+
+void boots_tick(struct boots *b, const struct raft_members *members, int64_t now_ns)
+{
+	b->due_ns = now_ns + HELLO_NS;
+	if (b->verdict != BOOTS_OK)
+		return;
+	bool answered = send_due_hellos(b, members->voters, members->voters_count, now_ns);
+	answered &= send_due_hellos(b, members->outgoing, members->outgoing_count, now_ns);
+	send_due_hellos(b, members->learners, members->learners_count, now_ns);
+	b->checked |= answered || now_ns - b->began_ns >= b->grace_ns;
+	if (!b->checked)
+		b->due_ns = MIN(b->due_ns, b->began_ns + b->grace_ns);
+}
+
+int64_t boots_deadline_ns(const struct boots *b)
+{
+	return b->due_ns;
+}
+
+/* --- receiving --- */
+
+/* Checks whether this node was rolled back to an earlier state, by comparing its log with what
+ * another member remembers about it. A leader of a later term may legitimately have truncated the
+ * log, but never below an applied entry. */
+static enum boots_verdict check_own_record(const struct boots *b, const struct hello *h)
+{
+	struct boots_state now;
+	b->config.state(b->config.ctx, &now);
+	if (h->flags & FLAG_CLONE)
+		return BOOTS_CLONE;
+	if (wal_epoch_conflicts(b->config.epoch, h->record.epoch))
+		return BOOTS_REPEATED;
+	if (h->heard_serial > b->serial)
+		return BOOTS_REWOUND;
+	if (position_before((struct boots_position){now.term, now.last.index}, h->record.acked) ||
+	    now.last.index < h->record.applied)
+		return BOOTS_FORGOTTEN;
+	return BOOTS_OK;
+}
+
+/* Detects a clone of a member, when two processes have used the same member id. After a normal
+ * restart, the first process is gone before the second starts. So the second is a clone if the
+ * first still answers a handshake message that was sent after the second appeared. */
+static void look_for_clone(struct boots *b, struct boot_peer *p, const struct hello *h)
+{
+	if (h->epoch != p->record.epoch) {
+		if (h->epoch != p->rival_epoch)
+			p->rival_serial = b->serial;
+		p->rival_epoch = h->epoch;
+		memcpy(p->rival_address, h->address, sizeof(p->rival_address));
+	} else if (p->rival_epoch != 0 && h->heard_epoch == b->config.epoch &&
+		   h->heard_serial > p->rival_serial) {
+		if (p->rival_epoch != h->epoch && p->rival_address[0])
+			send_hello(b, p, FLAG_CLONE);
+		p->rival_epoch = 0;
+	}
+}
+
+/* Starts to accept messages from a member's current process, once it confirms that it has not lost
+ * anything that this node remembers about it. This node sends what it remembers only to the
+ * member's configured address. So the confirmation also proves that the process listens there. */
+static void accept_checked_boot(struct boots *b, struct boot_peer *p, const struct hello *h)
+{
+	p->passed_epoch = h->epoch;
+	if (h->passed_epoch == b->config.epoch && !wal_epoch_conflicts(h->epoch, p->record.epoch))
+		p->record.epoch = h->epoch;
+	if (h->epoch != p->record.epoch)
+		return;
+	p->accepts_self = h->record.epoch == b->config.epoch;
+	p->record.applied = MAX(p->record.applied, h->state.applied);
+}
+
+static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns)
+{
+	struct boot_peer *p = boot_peer_of(b, h->from, now_ns);
+	const struct boot_peer before = *p;
+	if (h->heard_epoch == b->config.epoch) {
+		b->verdict = check_own_record(b, h);
+		b->witness = h->from;
+		if (b->verdict != BOOTS_OK)
+			return;
+		advance_position(&b->commit, h->state.commit);
+		advance_position(&b->last, h->state.last);
+		accept_checked_boot(b, p, h);
+	}
+	if (h->epoch != p->heard_epoch)
+		p->hurry_until_ns = now_ns + HURRY_NS;
+	p->heard_serial = h->epoch == p->heard_epoch ? MAX(p->heard_serial, h->serial) : h->serial;
+	p->heard_epoch = h->epoch;
+	look_for_clone(b, p, h);
+	bool news = p->heard_epoch != before.heard_epoch ||
+		    p->passed_epoch != before.passed_epoch ||
+		    p->record.epoch != before.record.epoch;
+	if (news || (h->flags & FLAG_ASKS))
+		send_hello(b, p, 0);
+}
+
+bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
+{
+	struct hello h = {0};
+	if (!hello_decode(payload, &h))
+		return false;
+	/* A clone from an old machine snapshot may address this node by an earlier member id.
+	 * Process its handshake message, but do not use what it remembers about that id to decide
+	 * whether this node was rolled back. */
+	if (h.to != b->config.self)
+		h.heard_epoch = 0;
+	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id &&
+	    h.from != b->config.self)
+		receive_hello(b, &h, now_ns);
+	return true;
+}
+
+/* --- filtering messages from other members --- */
+
+bool boots_is_checked(const struct boots *b)
+{
+	return b->checked && b->verdict == BOOTS_OK;
+}
+
+bool boots_accepts(const struct boots *b, uint64_t from, uint64_t epoch)
+{
+	size_t slot = boot_slot_of(b, from);
+	return boots_is_checked(b) && slot < PEER_MEMBERS_MAX && epoch != 0 &&
+	       b->peers[slot].record.epoch == epoch;
+}
+
+/* Remembers the term and index that a Raft message proves durable on its sender. Raft sends the
+ * message types below only when their term, and the acknowledged entries, are durable. */
+void boots_note(struct boots *b, const struct raft_message *m)
+{
+	bool acks = m->type == RAFT_APPEND_REPLY && !m->reject;
+	bool votes = m->type == RAFT_VOTE || (m->type == RAFT_VOTE_REPLY && !m->reject);
+	bool leads = m->type == RAFT_APPEND || m->type == RAFT_HEARTBEAT;
+	size_t slot = boot_slot_of(b, m->from);
+	if (slot < PEER_MEMBERS_MAX && (acks || votes || leads))
+		advance_position(&b->peers[slot].record.acked,
+				 (struct boots_position){m->term, acks ? m->log_index : 0});
+}
+
+/* Returns false for a vote request whose candidate lacks log entries that other members have
+ * reported. A voter whose machine was rolled back has forgotten entries, and might elect such a
+ * candidate. Committed entries (b->commit) are always required. Uncommitted ones (b->last) are
+ * required too, because only the rolled-back node may have known of their commit. That second check
+ * ends soon after this node's start, because the member with those entries may be gone. */
+bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t now_ns)
+{
+	const struct boots_position candidate = {m->log_term, m->log_index};
+	if (m->type != RAFT_PREVOTE && m->type != RAFT_VOTE)
+		return true;
+	if (position_before(candidate, b->commit))
+		return false;
+	return now_ns - b->began_ns >= CAUTIOUS_GRACES * b->grace_ns ||
+	       !position_before(candidate, b->last);
+}
+
+enum boots_verdict boots_verdict(const struct boots *b, uint64_t *witness)
+{
+	*witness = b->witness;
+	return b->verdict;
+}

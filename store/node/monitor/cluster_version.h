@@ -1,0 +1,44 @@
+/* cluster_version.h: finds the newest command format that all members can apply.
+ *
+ * README.md has the rules, under "Versions". Only cluster_version_format may be called outside the
+ * loop thread. */
+#ifndef TALLY_STORE_NODE_MONITOR_CLUSTER_VERSION_H
+#define TALLY_STORE_NODE_MONITOR_CLUSTER_VERSION_H
+
+#include "store/config.h"
+#include "store/node/monitor/peers.h"
+
+#include <stdatomic.h>
+
+struct upgrade_offer {
+	uint32_t format; /* The newest format that the member can apply. */
+	uint64_t from;   /* The id of the member that announced `format`. */
+	/* The monotonic time at which the member's announcement of its format arrived. */
+	int64_t at_ns;
+};
+
+struct cluster_version {
+	const struct peers *peers;
+	struct upgrade_offer offers[STORE_MEMBERS_MAX];
+	/* The monotonic time at which this node next announces its newest command format to the
+	 * other members. */
+	int64_t offer_ns;
+	_Atomic uint32_t format;
+};
+
+/* Sets the initial command format to that of the local store, but at least to MVCC_FORMAT_CHECKS.
+ * Call it once the network is open, and before the other functions. */
+void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
+/* Learns from a member's frame which command format that member already uses, and the newest one
+ * that it announces. */
+void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
+			     int64_t now_ns);
+/* Announces this node's newest command format to the other members, if that is due. Switches to a
+ * newer format once all members have announced it. Their announcements count only if this node has
+ * caught up with the cluster (`complete`). */
+void cluster_version_tick(struct cluster_version *v, const struct raft_status *status,
+			  bool complete, int64_t now_ns);
+/* Returns the newest format that all members can apply. The result never decreases. */
+uint32_t cluster_version_format(struct cluster_version *v);
+
+#endif

@@ -1,0 +1,106 @@
+/* contacts.c: counts each member's working links, and picks a better leader.
+ *
+ * The payload of a PEER_CONTACTS frame is two bytes. The first is 1 if the sender receives the
+ * addressee's frames, else 0. The second is the number of the sender's contacts. */
+#include "store/node/monitor/contacts.h"
+
+#include <string.h>
+
+static struct contact *contacts_find(struct contacts *c, uint64_t id)
+{
+	for (uint32_t i = 0; id != 0 && i < RAFT_MEMBERS_MAX; i++)
+		if (c->of[i].id == id)
+			return &c->of[i];
+	return NULL;
+}
+
+void contacts_set_members(struct contacts *c, const struct raft_status *status)
+{
+	struct contact next[RAFT_MEMBERS_MAX] = {{0}};
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		uint64_t id = status->members[i].id;
+		const struct contact *known = contacts_find(c, id);
+		if (id != status->id)
+			next[i] = known ? *known : (struct contact){.id = id};
+	}
+	memcpy(c->of, next, sizeof(next));
+}
+
+void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
+{
+	struct reader r = reader_over(payload.data, payload.size);
+	struct contact *member = contacts_find(c, from);
+	uint8_t hears_us = reader_u8(&r), count = reader_u8(&r);
+	if (!member || !reader_done(&r) || hears_us > 1 || count >= RAFT_MEMBERS_MAX)
+		return;
+	member->hears_us = hears_us;
+	member->count = count;
+}
+
+static bool contact_is_heard(const struct contacts *c, const struct contact *member, int64_t now_ns)
+{
+	return liveness_ever(c->heard, member->id) &&
+	       liveness_ago_ns(c->heard, member->id, now_ns) < CONTACTS_SILENCE_NS;
+}
+
+static bool contact_is_mutual(const struct contacts *c, const struct contact *member,
+			      int64_t now_ns)
+{
+	return member->hears_us && contact_is_heard(c, member, now_ns);
+}
+
+static uint8_t contacts_count(const struct contacts *c, int64_t now_ns)
+{
+	uint8_t count = 0;
+	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+		count += contact_is_mutual(c, &c->of[i], now_ns);
+	return count;
+}
+
+void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
+			  int64_t now_ns, struct writer *out)
+{
+	writer_u8(out, contact_is_heard(c, to, now_ns));
+	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
+}
+
+uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
+				int64_t now_ns)
+{
+	const struct contact *best = NULL;
+	uint8_t own = contacts_count(c, now_ns);
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		const struct raft_progress *progress = &status->members[i];
+		struct contact *member = contacts_find(c, progress->id);
+		if (!member)
+			continue;
+		if (status->role != RAFT_LEADER || !progress->voter ||
+		    !contact_is_mutual(c, member, now_ns) || member->count <= own) {
+			member->better_ns = 0;
+		} else if (member->better_ns == 0) {
+			member->better_ns = now_ns;
+			member->commit = status->commit;
+		} else if (now_ns - member->better_ns >= CONTACTS_HOLD_NS &&
+			   progress->match >= member->commit) {
+			best = best && best->count >= member->count ? best : member;
+		}
+	}
+	if (!best || now_ns < c->attempt_ns)
+		return 0;
+	c->attempt_ns = now_ns + CONTACTS_PAUSE_NS;
+	return best->id;
+}
+
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
+			 int64_t now_ns)
+{
+	struct writer note = {0};
+	for (const struct contact *to = c->of; to < c->of + RAFT_MEMBERS_MAX; to++) {
+		if (to->id == 0)
+			continue;
+		writer_clear(&note);
+		contacts_encode_note(c, to, fit, now_ns, &note);
+		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
+	}
+	writer_free(&note);
+}

@@ -1,0 +1,72 @@
+/* contacts.h: finds a better leader when single network links are broken.
+ *
+ * Two members are in contact if each receives the other's frames. A member can work only while it
+ * is in contact with the leader. Twice a second, each member sends the others a note with its
+ * number of contacts. The leader transfers leadership to a voter that has more contacts. The count
+ * rises with each transfer, so leadership does not flap.
+ *
+ * Only the loop thread uses this module. Times are monotonic. */
+#ifndef TALLY_STORE_NODE_MONITOR_CONTACTS_H
+#define TALLY_STORE_NODE_MONITOR_CONTACTS_H
+
+#include "raft/raft.h"
+#include "store/node/monitor/liveness.h"
+#include "store/node/monitor/peers.h"
+
+#define CONTACTS_NOTE_NS INT64_C(500000000)
+/* A member counts as unreachable after this time without a frame. */
+#define CONTACTS_SILENCE_NS INT64_C(2000000000)
+/* Leadership moves only to a voter that has reached more members than the leader for this long. The
+ * delay is needed because members notice failures at different times. */
+#define CONTACTS_HOLD_NS INT64_C(3000000000)
+/* Writes wait during a leadership transfer, so a node lets this time pass between two of its
+ * attempts. */
+#define CONTACTS_PAUSE_NS INT64_C(10000000000)
+
+struct contact {
+	uint64_t id; /* The id of the member, or 0 if the slot is free. */
+	/* The member's last PEER_CONTACTS frame says that it receives this node's frames. */
+	bool hears_us;
+	/* The number of members that this member reaches in both directions, by its last
+	 * PEER_CONTACTS frame. */
+	uint8_t count;
+	/* The time since which this member has had working links to more members than the leader
+	 * (this node) has. It is 0 if the member is not better connected. */
+	int64_t better_ns;
+	/* The leader's commit index when this member became better connected than the leader.
+	 * Leadership is transferred to the member only once it has stored the log up to this
+	 * index. */
+	uint64_t commit;
+};
+
+/* What this node knows about the network links of each other member. */
+struct contacts {
+	/* The time of each member's last frame. The owner sets this pointer and zeroes the rest. */
+	const struct liveness_table *heard;
+	struct contact of[RAFT_MEMBERS_MAX];
+	int64_t attempt_ns; /* This node attempts no leadership transfer before this time. */
+	/* The monotonic time at which this node next tells the other members how many members it
+	 * reaches. */
+	int64_t due_ns;
+};
+
+/* Updates the table to list the members in Raft's `status`, except this node. */
+void contacts_set_members(struct contacts *c, const struct raft_status *status);
+/* Records how many members the sender of a PEER_CONTACTS frame reaches, and whether it hears this
+ * node. A malformed payload is ignored. */
+void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);
+/* Encodes the PEER_CONTACTS payload that tells a member how many members this node reaches. A node
+ * that is not `fit` to lead reports 0. */
+void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
+			  int64_t now_ns, struct writer *out);
+/* Returns a voter that reaches more members than this leader and should lead now, or 0. Call it
+ * after each contacts_send_notes. */
+uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
+				int64_t now_ns);
+
+/* Tells each other member how many members this node reaches. `fit` says whether this node is able
+ * to lead. */
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
+			 int64_t now_ns);
+
+#endif

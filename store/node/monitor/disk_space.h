@@ -1,0 +1,179 @@
+/* disk_space.h: tracks how much more data the members' disks can take.
+ *
+ * Each node measures its own disk ten times a second, and informs the others. The smallest result
+ * caps quota=, so writes are refused before a disk is full. Each disk keeps a reserve, because even
+ * deleting needs log entries and copies of LMDB's pages. Overwrites may use a part of the reserve
+ * until compaction has freed their old versions. */
+#ifndef TALLY_STORE_NODE_MONITOR_DISK_SPACE_H
+#define TALLY_STORE_NODE_MONITOR_DISK_SPACE_H
+
+#include "base/codec.h"
+#include "raft/raft.h"
+#include "raft/wal/wal.h"
+#include "store/machine/apply/apply.h"
+#include "store/machine/command/op.h"
+#include "store/config.h"
+#include "store/node/monitor/peers.h"
+#include "store/machine/mvcc/mvcc.h"
+
+#include <stdatomic.h>
+
+/* One measurement of this node's disk. Sizes are in bytes. */
+struct disk_measurement {
+	uint64_t size;
+	uint64_t free;
+	uint64_t reusable;  /* The size of the free pages in LMDB's file. */
+	uint64_t buffered;  /* The size of the data that is applied, but not yet in LMDB. */
+	uint64_t deleting;  /* The space that tombstones for all live keys would take. */
+	uint64_t log;       /* The size of the Raft log. */
+	bool full;          /* The store is waiting for disk space. */
+	bool log_full;      /* The log is waiting for disk space. */
+	bool flushed;       /* All applied entries are durable in LMDB. */
+	uint64_t compacted; /* History below this revision has been deleted. */
+	uint64_t written;   /* The count of all bytes ever stored (apply_written). */
+};
+
+struct free_space {
+	uint64_t left; /* How many more bytes of data the disk can take. */
+	/* How many more bytes the disk can take, including the usable part of the space that it
+	 * keeps in reserve. */
+	uint64_t spare;
+	uint64_t size; /* The size of the disk in bytes. */
+	/* The member has physically deleted the history below this revision. If the cluster's
+	 * compact revision is higher, the member will soon free more space. */
+	uint64_t compacted;
+	/* The member's count of all bytes ever stored (apply_written) at the measurement. Later
+	 * writes will still take space on its disk. */
+	uint64_t written;
+};
+struct free_space disk_space_of(const struct disk_measurement *d);
+/* Returns whether the Raft log takes space that the disk will need soon. */
+bool disk_log_is_long(const struct disk_measurement *d);
+/* Returns how many bytes the Raft log may take until the next measurement. The log can be trimmed
+ * only after LMDB has committed its entries. So a log that left no space for that commit would keep
+ * the disk full for ever. */
+uint64_t disk_log_growth_max(const struct disk_measurement *d);
+/* Returns the segment size with which the whole log takes at most a fifth of a small disk. */
+uint32_t disk_segment_bytes(uint64_t disk_size);
+
+/* The free space that a member has last reported. */
+struct disk_table_entry {
+	uint64_t id; /* The id of the member, or 0 if the slot is free. */
+	struct free_space bytes;
+	int64_t heard_ns;
+};
+
+struct disk_table {
+	struct disk_table_entry members[STORE_MEMBERS_MAX];
+};
+
+/* A member's disk no longer counts after this time without a message. */
+#define DISK_FORGET_NS INT64_C(10000000000)
+
+void disk_table_record(struct disk_table *r, uint64_t id, struct free_space bytes, int64_t now_ns);
+/* Forgets the disks of all nodes except this node and `members`. */
+void disk_table_retain(struct disk_table *r, const struct raft_members *members, uint64_t own);
+/* Returns the member with the least free space, or NULL if none is known. */
+const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
+/* Returns the count of all bytes ever stored (apply_written) at which the first member's disk is
+ * full. `written` is the present count. Each member is assumed to have stored at least
+ * `written_min` bytes. A member that has been silent for `silence_ns` is assumed to have stored all
+ * bytes. */
+uint64_t disk_table_written_max(const struct disk_table *r, uint64_t written, uint64_t written_min,
+				int64_t silence_ns, int64_t now_ns);
+
+/* Returns the limit that the members' disks set for live data plus history, or UINT64_MAX for none.
+ * `used` is the current size of both, and `compact_rev` is the compact revision. A disk of which
+ * the store takes less than an eighth is ignored, because compaction would hardly help it. */
+uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t compact_rev,
+				  int64_t now_ns);
+
+/* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted, and then u64
+ * written unless that is 0. A longer payload is a status report (PEER_REPORT in report.h). */
+void disk_space_encode(struct writer *w, struct free_space bytes);
+/* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
+ * malformed. */
+int disk_space_decode(struct span payload, struct free_space *out);
+
+/* The number of disk measurements in one second. */
+#define DISK_MEASUREMENTS 10u
+
+/* The disk monitor measures this node's disk, and combines the result with those of the other
+ * members. The loop thread calls its functions. Any thread may use the atomic fields. Sizes are in
+ * bytes. */
+struct disk_monitor {
+	const struct peers *peers;
+	const struct store_config *config;
+	struct mvcc *mvcc;
+	struct apply *apply;
+	struct disk_table room;
+	/* This node can't catch up, so refusing writes would not help it. The node then reports
+	 * unlimited free space, so it sets no limit, like a member that is down. */
+	bool stuck;
+	/* This node is receiving a snapshot. It reports nothing meanwhile, because the second copy
+	 * of the store takes space only until the transfer ends. */
+	bool receives_snapshot;
+	int64_t sent_ns; /* The time at which this node last reported its free space. */
+	/* The most that live data plus history could take on the members' disks, for each disk
+	 * measurement of the last second. An item is 0 if the disks allowed more than quota=. */
+	uint64_t capacities[DISK_MEASUREMENTS];
+	uint32_t measurements;
+	/* The bytes that the Raft log may still take before the next measurement. */
+	uint64_t log_growth_left;
+	/* The count of all bytes ever stored (apply_written) is noted every DISK_FORGET_NS. These
+	 * are the last two values, the older first, and the time of the newer one. */
+	uint64_t written_marks[2];
+	int64_t marked_ns;
+
+	atomic_bool known;             /* The disk has been measured at least once. */
+	atomic_uint_fast64_t own_size; /* The size of this node's disk. */
+	atomic_uint_fast64_t own_free; /* The free space on this node's disk. */
+	atomic_bool log_is_long; /* The Raft log takes space that this node's disk needs soon. */
+	atomic_uint_fast64_t fullest_member; /* The id of the member with the least free space. */
+	atomic_uint_fast64_t fullest_size;   /* The size of the disk with the least free space. */
+	atomic_uint_fast64_t left;           /* How much new data the fullest disk can take. */
+	/* How much new data the fullest disk can take if the space that it keeps in reserve is used
+	 * too. */
+	atomic_uint_fast64_t spare;
+	atomic_uint_fast64_t live; /* The size of the live data at the last measurement. */
+	/* The limit for live data plus history, or 0 for no limit. */
+	atomic_uint_fast64_t capacity;
+	/* A disk is full when the count of all bytes ever stored (apply_written) reaches this
+	 * value. */
+	atomic_uint_fast64_t written_max;
+	/* The same limit for root's writes, which a member that has just died must not stop. */
+	atomic_uint_fast64_t root_written_max;
+	/* The count of all bytes ever stored (apply_written) at the last disk measurement. */
+	atomic_uint_fast64_t written_last;
+
+	/* The following counters hold the bytes of recent writes, which the disk measurements
+	 * cannot show yet. The writing threads add to them. */
+	/* The bytes of file content that were let into the Raft log since the last disk
+	 * measurement. throttle.c delays writes when this grows too fast. */
+	atomic_uint_fast64_t log_taken;
+	/* The bytes of file content that this node has accepted since the last disk measurement. */
+	atomic_uint_fast64_t admitted;
+	/* The bytes of file content that this node accepted between the last two disk
+	 * measurements. */
+	atomic_uint_fast64_t admitted_before;
+	/* The disk space that large writes in progress, which are sent in chunks, still need. */
+	atomic_uint_fast64_t staged;
+};
+
+/* Measures the disk, informs the other members, and updates the limits. Call it ten times a second.
+ * Fills `stats` with the store's statistics. Returns false if the disk cannot be measured. */
+bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
+		       int64_t now_ns);
+/* Counts a frame of this size, whose entries or commands go into the Raft log. */
+void disk_monitor_note_received(struct disk_monitor *m, uint64_t bytes);
+/* Returns whether this node must accept no new entries until the next measurement. */
+bool disk_monitor_log_must_wait(const struct disk_monitor *m);
+/* Returns the limit for live data plus history, or 0 for none. The members' disks can lower it
+ * below quota=. */
+uint64_t disk_monitor_history_limit(const struct disk_monitor *m, const struct mvcc_stats *stats,
+				    int64_t now_ns);
+/* Returns the size of live data plus history. Chunks of large writes do not count, because they are
+ * deleted soon. */
+uint64_t disk_used_by_store(const struct mvcc_stats *stats);
+
+#endif

@@ -1,0 +1,71 @@
+/* links.c: derives the state of each connection from the transport's counters. */
+#include "store/node/monitor/links.h"
+
+/* A failed connection or a rejected frame counts for this long. */
+#define RECENT_NS INT64_C(4000000000)
+/* The transport reconnects to a silent member. A connection counts as up during so short a gap. */
+#define GAP_NS INT64_C(1200000000)
+
+/* Stores the counter's new value, and returns true if the counter has risen recently. */
+static bool counter_rises(struct link_counter *c, uint64_t count, int64_t now_ns)
+{
+	if (count > c->count)
+		c->rose_ns = now_ns;
+	c->count = count;
+	return c->rose_ns != 0 && now_ns - c->rose_ns < RECENT_NS;
+}
+
+/* Returns the state of a member that accepts connections but is not heard. */
+static enum link_state link_blame(struct link_monitor *m, struct peer_net *net, int64_t now_ns)
+{
+	struct peer_stats stats;
+
+	peer_net_stats(net, &stats);
+	bool forged = counter_rises(&m->forged, stats.forged, now_ns);
+	bool unsealed = counter_rises(&m->unsealed, stats.unsealed, now_ns);
+	bool foreign = counter_rises(&m->foreign, stats.foreign, now_ns);
+	if (forged)
+		return LINK_WRONG_KEY;
+	if (unsealed)
+		return LINK_KEY_MISSING;
+	return foreign ? LINK_OTHER_CLUSTER : LINK_CONNECTED;
+}
+
+struct link_report link_monitor_sample(struct link_monitor *m, struct peer_net *net, uint32_t index,
+				       uint64_t id, bool heard, int64_t now_ns)
+{
+	struct link_history *h = &m->of[index];
+	struct link_report r = {.id = id, .heard = heard};
+	struct peer_link link;
+	enum link_state blamed = link_blame(m, net, now_ns);
+
+	if (h->id != id)
+		*h = (struct link_history){.id = id};
+	if (!peer_net_link(net, id, &link))
+		return r;
+	bool fails = counter_rises(&h->errors, link.connect_errors, now_ns);
+	if (link.connected)
+		h->connected_ns = now_ns;
+	if (h->connected_ns != 0 && now_ns - h->connected_ns < GAP_NS)
+		r.state = heard ? LINK_CONNECTED : blamed;
+	else if (link.unresolved)
+		r.state = LINK_UNRESOLVED;
+	else
+		r.state = fails ? LINK_REFUSED : LINK_NO_ANSWER;
+	return r;
+}
+
+const char *link_state_text(uint8_t state)
+{
+	static const char *const texts[LINK_STATES] = {
+		[LINK_UNKNOWN] = "",
+		[LINK_CONNECTED] = "its port is open, but none of its messages arrive",
+		[LINK_UNRESOLVED] = "its host name does not resolve",
+		[LINK_REFUSED] = "connection refused, or no route to it",
+		[LINK_NO_ANSWER] = "no answer from its address",
+		[LINK_WRONG_KEY] = "wrong key: its secret= differs",
+		[LINK_KEY_MISSING] = "wrong key: only one side has a secret=",
+		[LINK_OTHER_CLUSTER] = "it belongs to another cluster"};
+
+	return state < LINK_STATES ? texts[state] : "";
+}

@@ -1,0 +1,33 @@
+/* monitors.h: groups the modules that watch the members' liveness, links, clocks, disks, data
+ * hashes, status and versions. It passes each received frame to the right module. */
+#ifndef TALLY_STORE_NODE_MONITOR_MONITORS_H
+#define TALLY_STORE_NODE_MONITOR_MONITORS_H
+
+#include "store/node/monitor/clock_skew.h"
+#include "store/node/monitor/cluster_version.h"
+#include "store/node/monitor/contacts.h"
+#include "store/node/monitor/disk_space.h"
+#include "store/node/monitor/hash_check.h"
+#include "store/node/monitor/liveness.h"
+#include "store/node/monitor/report.h"
+
+struct monitors {
+	struct peers peers;
+	struct liveness liveness;
+	struct contacts contacts;
+	struct clock_monitor clocks;
+	struct disk_monitor disks;
+	struct hash_monitor hashes;
+	struct report_monitor reports;
+	struct cluster_version version;
+};
+
+/* Initializes all monitor modules in a zeroed struct. All arguments are borrowed for the lifetime
+ * of that struct. The caller fills in `peers` as the network and Raft start. */
+void monitors_init(struct monitors *m, const struct store_config *config, struct mvcc *mvcc,
+		   struct apply *apply, pthread_mutex_t *status_mutex);
+/* Passes a frame from another member to the monitor module that handles its kind, on the loop
+ * thread. Returns false if no module handles that kind. */
+bool monitors_receive(struct monitors *m, const struct peer_frame *frame);
+
+#endif

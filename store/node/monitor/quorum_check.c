@@ -1,0 +1,111 @@
+/* quorum_check.c: counts the voters that this node has recently heard from. */
+#include "store/node/monitor/quorum_check.h"
+
+/* A member's silence is measured only while this node is reading from the network. Each iteration
+ * of the event loop counts for at most this long, so that a stall of this process does not make
+ * others seem silent. */
+#define TURN_NS INT64_C(100000000)
+/* A longer gap between two loop iterations means that the process was paused, because the loop
+ * sleeps for a second at most. */
+#define PAUSE_NS INT64_C(1200000000)
+
+void quorum_check_tick(struct quorum_check *r, int64_t now_ns)
+{
+	int64_t turn_ns = now_ns - r->now_ns;
+
+	if (turn_ns > PAUSE_NS || r->now_ns == 0)
+		r->resumed_ns = now_ns;
+	r->now_ns = now_ns;
+	r->listened_ns += turn_ns < TURN_NS ? turn_ns : TURN_NS;
+	if (turn_ns > PAUSE_NS)
+		r->paused_ns = r->listened_ns;
+}
+
+/* If the sender has no slot in the table yet, it takes the slot of the node that has been silent
+ * the longest. */
+void quorum_check_record(struct quorum_check *r, uint64_t id)
+{
+	uint32_t at = 0;
+
+	for (uint32_t i = 0; i < QUORUM_CHECK_VOTERS_MAX && r->of[at].id != id; i++)
+		if (r->of[i].id == id || r->of[i].heard_ns < r->of[at].heard_ns)
+			at = i;
+	r->of[at].id = id;
+	r->of[at].heard_ns = r->listened_ns;
+	r->of[at].at_ns = r->now_ns;
+}
+
+static bool quorum_check_hears(const struct quorum_check *r, uint64_t id, int64_t silence_ns)
+{
+	if (r->listened_ns - r->paused_ns < silence_ns)
+		return true;
+	for (uint32_t i = 0; i < QUORUM_CHECK_VOTERS_MAX; i++)
+		if (r->of[i].id == id)
+			return r->listened_ns - r->of[i].heard_ns < silence_ns;
+	return false;
+}
+
+static bool quorum_check_majority(const struct quorum_check *r, const uint64_t *voters,
+				  uint32_t count, uint64_t self, int64_t silence_ns)
+{
+	uint32_t heard = 0;
+
+	for (uint32_t i = 0; i < count; i++)
+		heard += voters[i] == self || quorum_check_hears(r, voters[i], silence_ns);
+	return heard > count / 2;
+}
+
+bool quorum_check_lost(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
+		       uint32_t election_ms)
+{
+	int64_t silence_ns = QUORUM_CHECK_SILENCE_NS + (int64_t)election_ms * 1000000;
+
+	if (m->voters_count == 0)
+		return false;
+	return !quorum_check_majority(r, m->voters, m->voters_count, self, silence_ns) ||
+	       (m->outgoing_count > 0 &&
+		!quorum_check_majority(r, m->outgoing, m->outgoing_count, self, silence_ns));
+}
+
+/* Counts the nodes that were heard from after `since_ns`. Only the node `id` counts, or every node
+ * if `id` is 0. */
+static uint32_t quorum_check_count_since(const struct quorum_check *r, uint64_t id,
+					 int64_t since_ns)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < QUORUM_CHECK_VOTERS_MAX; i++)
+		count += r->of[i].id != 0 && (id == 0 || r->of[i].id == id) &&
+			 r->of[i].at_ns > since_ns;
+	return count;
+}
+
+static bool quorum_check_majority_since(const struct quorum_check *r, const uint64_t *voters,
+					uint32_t count, uint64_t self, int64_t since_ns)
+{
+	uint32_t heard = 0;
+
+	for (uint32_t i = 0; i < count; i++)
+		heard += voters[i] == self || quorum_check_count_since(r, voters[i], since_ns) > 0;
+	return count == 0 || heard > count / 2;
+}
+
+bool quorum_check_timed_out(const struct quorum_check *r, const struct raft_members *m,
+			    uint64_t self, uint32_t strangers, int64_t timeout_ns)
+{
+	int64_t since_ns =
+		r->now_ns -
+		(timeout_ns > QUORUM_CHECK_SILENCE_NS ? timeout_ns : QUORUM_CHECK_SILENCE_NS);
+
+	if (r->resumed_ns > since_ns)
+		return false;
+	if (m->voters_count == 0)
+		return quorum_check_count_since(r, 0, since_ns) < strangers;
+	return !quorum_check_majority_since(r, m->voters, m->voters_count, self, since_ns) ||
+	       !quorum_check_majority_since(r, m->outgoing, m->outgoing_count, self, since_ns);
+}
+
+void quorum_check_restart(struct quorum_check *r)
+{
+	r->resumed_ns = r->now_ns;
+}

@@ -1,0 +1,384 @@
+/* report.c: encodes, exchanges and interprets status reports.
+ *
+ * A report (little-endian; text and bytes: a u32 length, then so many bytes):
+ *
+ *	text   version, role, health
+ *	u8     complete
+ *	u64    revision, commit_index, applied_index, snapshot_taken_bytes, snapshot_bytes
+ *	u64    data_bytes, disk_free_bytes, disk_bytes
+ *	u8     matches, then for each: u64 id, index
+ *	text   options
+ *	u8     links, then for each: u64 id, u8 heard, u8 state
+ *	text   etcd_url, client, unless both are empty
+ *
+ * An overview:
+ *
+ *	text   node
+ *	u64    cluster_id, leader
+ *	u8     members, then for each:
+ *	  u64    id
+ *	  text   name, address
+ *	  u8     voter
+ *	  i64    heard_ns, clock_ahead_ns
+ *	  bytes  its report
+ *
+ * Valid if texts and counts fit the structs. Bytes after the end are ignored, so a later version
+ * can add fields. */
+#include "store/node/monitor/report.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* A member counts as catching up if it lags by more entries than this. A small lag is normal under
+ * load. */
+#define LAG_USUAL_MAX 1000
+
+void member_report_encode(struct writer *w, const struct member_report *r)
+{
+	writer_string(w, r->version);
+	writer_string(w, r->role);
+	writer_string(w, r->health);
+	writer_u8(w, r->complete);
+	writer_u64(w, r->revision);
+	writer_u64(w, r->commit_index);
+	writer_u64(w, r->applied_index);
+	writer_u64(w, r->snapshot_taken_bytes);
+	writer_u64(w, r->snapshot_bytes);
+	writer_u64(w, r->data_bytes);
+	writer_u64(w, r->disk_free_bytes);
+	writer_u64(w, r->disk_bytes);
+	writer_u8(w, r->matches_count);
+	for (unsigned i = 0; i < r->matches_count; i++) {
+		writer_u64(w, r->matches[i].id);
+		writer_u64(w, r->matches[i].index);
+	}
+	writer_string(w, r->options);
+	writer_u8(w, r->links_count);
+	for (unsigned i = 0; i < r->links_count; i++) {
+		writer_u64(w, r->links[i].id);
+		writer_u8(w, r->links[i].heard);
+		writer_u8(w, r->links[i].state);
+	}
+	if (r->etcd_url[0] || r->client[0]) {
+		writer_string(w, r->etcd_url);
+		writer_string(w, r->client);
+	}
+}
+
+static void decode_options_and_links(struct reader *in, struct member_report *r)
+{
+	reader_text(in, r->options, sizeof(r->options));
+	r->links_count = reader_u8(in);
+	if (r->links_count > STORE_MEMBERS_MAX)
+		reader_fail(in);
+	for (unsigned i = 0; i < r->links_count && !in->failed; i++) {
+		r->links[i].id = reader_u64(in);
+		r->links[i].heard = reader_u8(in);
+		r->links[i].state = reader_u8(in);
+	}
+}
+
+int member_report_decode(struct span bytes, struct member_report *out)
+{
+	struct reader in = reader_over(bytes.data, bytes.size);
+	struct member_report r = {0};
+	reader_text(&in, r.version, sizeof(r.version));
+	reader_text(&in, r.role, sizeof(r.role));
+	reader_text(&in, r.health, sizeof(r.health));
+	r.complete = reader_u8(&in);
+	r.revision = reader_u64(&in);
+	r.commit_index = reader_u64(&in);
+	r.applied_index = reader_u64(&in);
+	r.snapshot_taken_bytes = reader_u64(&in);
+	r.snapshot_bytes = reader_u64(&in);
+	r.data_bytes = reader_u64(&in);
+	r.disk_free_bytes = reader_u64(&in);
+	r.disk_bytes = reader_u64(&in);
+	r.matches_count = reader_u8(&in);
+	if (r.matches_count > STORE_MEMBERS_MAX)
+		return -EBADMSG;
+	for (unsigned i = 0; i < r.matches_count; i++) {
+		r.matches[i].id = reader_u64(&in);
+		r.matches[i].index = reader_u64(&in);
+	}
+	decode_options_and_links(&in, &r);
+	if (reader_left(&in) > 0)
+		reader_text(&in, r.etcd_url, sizeof(r.etcd_url));
+	if (reader_left(&in) > 0)
+		reader_text(&in, r.client, sizeof(r.client));
+	if (in.failed)
+		return -EBADMSG;
+	*out = r;
+	return 0;
+}
+
+void overview_encode(struct writer *w, const struct overview *v)
+{
+	struct writer report = {0};
+	writer_string(w, v->node);
+	writer_u64(w, v->cluster_id);
+	writer_u64(w, v->leader);
+	writer_u8(w, v->count);
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		writer_u64(w, m->id);
+		writer_string(w, m->who.name);
+		writer_string(w, m->who.address);
+		writer_u8(w, m->voter);
+		writer_u64(w, (uint64_t)m->heard_ns);
+		writer_u64(w, (uint64_t)m->clock_ahead_ns);
+		writer_clear(&report);
+		member_report_encode(&report, &m->report);
+		writer_bytes(w, report.data, report.size);
+	}
+	writer_free(&report);
+}
+
+int overview_decode(struct span bytes, struct overview *out)
+{
+	struct reader in = reader_over(bytes.data, bytes.size);
+	struct overview v = {0};
+	reader_text(&in, v.node, sizeof(v.node));
+	v.cluster_id = reader_u64(&in);
+	v.leader = reader_u64(&in);
+	v.count = reader_u8(&in);
+	if (v.count > STORE_MEMBERS_MAX + 1)
+		return -EBADMSG;
+	for (struct overview_member *m = v.members; m < v.members + v.count; m++) {
+		m->id = reader_u64(&in);
+		reader_text(&in, m->who.name, sizeof(m->who.name));
+		reader_text(&in, m->who.address, sizeof(m->who.address));
+		m->voter = reader_u8(&in);
+		m->heard_ns = (int64_t)reader_u64(&in);
+		m->clock_ahead_ns = (int64_t)reader_u64(&in);
+		if (member_report_decode(reader_bytes(&in, bytes.size), &m->report) < 0)
+			reader_fail(&in);
+	}
+	if (in.failed)
+		return -EBADMSG;
+	*out = v;
+	return 0;
+}
+
+struct link_report member_report_link(const struct member_report *r, uint64_t id)
+{
+	for (unsigned i = 0; i < r->links_count; i++)
+		if (r->links[i].id == id)
+			return r->links[i];
+	return (struct link_report){0};
+}
+
+/* A unit of a mount option's value. Each table of units ends with the factor 1. */
+struct unit {
+	uint64_t factor;
+	const char *name;
+};
+
+/* Appends NAME=VALUE in the largest unit that is exact, so that equal values give equal texts. */
+static void append_option(struct member_report *r, const char *name, uint64_t value,
+			  const struct unit *unit)
+{
+	size_t used = strlen(r->options);
+
+	while (value % unit->factor != 0)
+		unit++;
+	snprintf(r->options + used, sizeof(r->options) - used, "%s%s=%" PRIu64 "%s",
+		 used ? "," : "", name, value / unit->factor, unit->name);
+}
+
+void member_report_set_options(struct member_report *r, const struct store_config *config)
+{
+	static const struct unit bytes[] = {
+		{1u << 30, "G"}, {1u << 20, "M"}, {1u << 10, "K"}, {1, ""}};
+	static const struct unit ms[] = {
+		{86400000, "d"}, {3600000, "h"}, {60000, "m"}, {1000, "s"}, {1, "ms"}};
+
+	r->options[0] = '\0';
+	append_option(r, "max_file", config->max_file, bytes);
+	append_option(r, "quota", config->quota, bytes);
+	if (config->retain_revisions)
+		append_option(r, "retain", config->retain_revisions, &(struct unit){1, ""});
+	else
+		append_option(r, "retain", (uint64_t)config->retain_ns / 1000000, ms);
+	append_option(r, "heartbeat", config->heartbeat_ms, ms);
+	append_option(r, "election", config->election_ms, ms);
+}
+
+const struct overview_member *overview_self(const struct overview *v)
+{
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
+		if (strcmp(m->who.name, v->node) == 0)
+			return m;
+	return v->members;
+}
+
+const char *overview_down_reason(const struct overview *v, const struct overview_member *m)
+{
+	return overview_is_up(m)
+		       ? ""
+		       : link_state_text(
+				 member_report_link(&overview_self(v)->report, m->id).state);
+}
+
+bool overview_is_up(const struct overview_member *m)
+{
+	return m->heard_ns != OVERVIEW_UNKNOWN && m->heard_ns < OVERVIEW_DOWN_NS;
+}
+
+/* This node's own view of the leader wins, because a former leader's last report still says
+ * "leader". */
+const char *overview_role(const struct overview *v, const struct overview_member *m)
+{
+	if (!m->voter)
+		return "learner";
+	if (!overview_is_up(m))
+		return "voter";
+	if (v->leader != 0 && m->id == v->leader)
+		return "leader";
+	return strcmp(m->report.role, "candidate") == 0 ? "candidate" : "follower";
+}
+
+/* Returns the report against which lag is measured: the leader's, or else the one with the highest
+ * commit index. */
+static const struct member_report *overview_front(const struct overview *v)
+{
+	const struct member_report *front = &v->members[0].report;
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		if (m->id == v->leader && m->report.matches_count > 0)
+			return &m->report;
+		if (m->report.commit_index > front->commit_index)
+			front = &m->report;
+	}
+	return front;
+}
+
+static uint64_t overview_excess(uint64_t a, uint64_t b)
+{
+	return a > b ? a - b : 0;
+}
+
+/* Returns how many committed entries a member has not applied. Status reports differ in age, so the
+ * lag is added up from two parts. The leader's report gives the entries that the member has not
+ * stored, and the member's own report gives those that it has not applied. */
+int64_t overview_lag(const struct overview *v, const struct overview_member *m)
+{
+	const struct member_report *front = overview_front(v);
+	uint64_t stored = m->report.commit_index;
+	for (unsigned i = 0; i < front->matches_count; i++)
+		if (front->matches[i].id == m->id && front->matches[i].index > stored)
+			stored = front->matches[i].index;
+	if (front->commit_index == 0 || (stored == 0 && !m->report.version[0]))
+		return OVERVIEW_UNKNOWN;
+	return (int64_t)(overview_excess(front->commit_index, stored) +
+			 overview_excess(m->report.commit_index, m->report.applied_index));
+}
+
+static int64_t overview_percent(uint64_t done, uint64_t all)
+{
+	return done < all ? (int64_t)(done * 100 / all) : 99;
+}
+
+int64_t overview_catch_up_percent(const struct overview *v, const struct overview_member *m)
+{
+	const struct member_report *r = &m->report;
+	if (!overview_is_up(m) || !r->version[0])
+		return OVERVIEW_UNKNOWN;
+	if (r->snapshot_bytes > 0)
+		return overview_percent(r->snapshot_taken_bytes, r->snapshot_bytes);
+	if (overview_lag(v, m) > (r->complete ? LAG_USUAL_MAX : 0))
+		return overview_percent(r->applied_index, overview_front(v)->commit_index);
+	return OVERVIEW_UNKNOWN;
+}
+
+/* --- the report monitor --- */
+
+#define REPORT_NS INT64_C(500000000)
+
+struct reporter *report_monitor_find(struct report_monitor *monitor, uint64_t id)
+{
+	for (struct reporter *r = monitor->reporters; r < monitor->reporters + STORE_MEMBERS_MAX;
+	     r++)
+		if (r->id == id)
+			return r;
+	return NULL;
+}
+
+/* Returns a free slot, or else the slot of the oldest report. */
+static struct reporter *oldest_report_slot(struct report_monitor *monitor)
+{
+	struct reporter *oldest = monitor->reporters;
+	for (struct reporter *r = monitor->reporters; r < monitor->reporters + STORE_MEMBERS_MAX;
+	     r++)
+		if (r->at_ns < oldest->at_ns)
+			oldest = r;
+	return oldest;
+}
+
+void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struct span payload,
+			    int64_t now_ns)
+{
+	struct reporter heard = {.id = from, .at_ns = now_ns};
+	if (member_report_decode(payload, &heard.report) < 0)
+		return;
+	struct reporter *place = report_monitor_find(monitor, from);
+	if (!place)
+		place = oldest_report_slot(monitor);
+	/* The sender has not reported lately, so it may have just started. Send this node's status
+	 * report at once, so that the sender need not wait. */
+	if (now_ns - place->at_ns > 2 * REPORT_NS)
+		monitor->due_ns = 0;
+	pthread_mutex_lock(monitor->status_mutex);
+	*place = heard;
+	pthread_mutex_unlock(monitor->status_mutex);
+}
+
+bool report_monitor_begin(struct report_monitor *monitor, const struct members *members,
+			  uint64_t leader, int64_t now_ns)
+{
+	if (!monitor->peers->net ||
+	    (now_ns < monitor->due_ns && leader == monitor->reported_leader))
+		return false;
+	monitor->due_ns = now_ns + REPORT_NS;
+	monitor->reported_leader = leader;
+	pthread_mutex_lock(monitor->status_mutex);
+	monitor->reported_to = *members;
+	pthread_mutex_unlock(monitor->status_mutex);
+	return true;
+}
+
+void report_monitor_sample_links(struct report_monitor *monitor, const struct liveness_table *heard,
+				 int64_t now_ns)
+{
+	const struct members *members = &monitor->reported_to;
+	struct link_report links[STORE_MEMBERS_MAX];
+	uint8_t count = 0;
+
+	for (uint32_t i = 0; i < members->count; i++) {
+		uint64_t id = members->table[i].id;
+		if (id == monitor->peers->self || !members_find(members, id))
+			continue;
+		const struct reporter *r = report_monitor_find(monitor, id);
+		bool hears = (r && now_ns - r->at_ns < OVERVIEW_DOWN_NS) ||
+			     (liveness_ever(heard, id) &&
+			      liveness_ago_ns(heard, id, now_ns) < OVERVIEW_DOWN_NS);
+		links[count++] = link_monitor_sample(&monitor->link_monitor, monitor->peers->net, i,
+						     id, hears, now_ns);
+	}
+	pthread_mutex_lock(monitor->status_mutex);
+	memcpy(monitor->links, links, count * sizeof(*links));
+	monitor->links_count = count;
+	pthread_mutex_unlock(monitor->status_mutex);
+}
+
+void report_monitor_send(struct report_monitor *monitor, const struct member_report *own)
+{
+	const struct members *members = &monitor->reported_to;
+	struct writer w = {0};
+	member_report_encode(&w, own);
+	for (const struct member *m = members->table; m < members->table + members->count; m++)
+		if (m->id != monitor->peers->self && members_find(members, m->id))
+			peers_send(monitor->peers, m->id, PEER_REPORT,
+				   (struct span){w.data, w.size});
+	writer_free(&w);
+}

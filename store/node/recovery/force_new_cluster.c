@@ -1,0 +1,213 @@
+/* force_new_cluster.c: the steps by which store_recover makes one node a new cluster. Each step can
+ * be repeated, and is durable before the next step begins.
+ *
+ * 1. DATA/node gets the new identity. It also names the former identity, which store and log
+ *    still carry.
+ * 2. The store applies the rest of the log. Then it gets the new cluster id, and a configuration
+ *    with one member.
+ * 3. A new, empty log begins after the store's applied index.
+ * 4. The former identity is removed from DATA/node.
+ *
+ * The node gets a new member id, so its new commands cannot be mistaken for duplicates of its old
+ * commands. */
+#include "store/node/recovery/force_new_cluster.h"
+
+#include "base/random.h"
+#include "store/machine/apply/apply.h"
+#include "store/node/cluster/identity.h"
+#include "store/datadir.h"
+#include "store/machine/mvcc/dump.h"
+#include "store/node/recovery/startup_check.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+struct survivor {
+	const char *data;
+	const char *address; /* The new address of the node, or NULL to keep the old one. */
+	/* The cluster id, member id and name that the node has after the recovery. */
+	struct identity me;
+	bool resumed;
+	struct mvcc *store;
+	/* The Raft log of the old cluster, until the recovery replaces it with an empty log. It is
+	 * NULL if a resumed recovery no longer needs it. */
+	struct wal *log;
+	struct apply *apply;
+	char *why;
+	size_t why_size;
+};
+
+static int survivor_error(const struct survivor *s, int error, const char *part)
+{
+	snprintf(s->why, s->why_size, "%s/%s: %s", s->data, part, strerror(-error));
+	return error;
+}
+
+/* Draws a new random cluster id and member id, unless an interrupted recovery has already stored
+ * them. */
+static int survivor_plan(struct survivor *s)
+{
+	struct identity was = s->me;
+	s->resumed = was.former_id != 0;
+	if (s->resumed)
+		return 0;
+	if (was.id == 0) {
+		snprintf(
+			s->why, s->why_size,
+			"%s: this node has never been in a cluster, so there is nothing to recover",
+			s->data);
+		return -ENODATA;
+	}
+	s->me = (struct identity){.lock_fd = was.lock_fd,
+				  .cluster_id = random_nonzero(),
+				  .incarnation = random_nonzero(),
+				  .former_cluster_id = was.cluster_id,
+				  .former_id = was.id,
+				  .first_count = 1};
+	s->me.id = s->me.incarnation;
+	memcpy(s->me.name, was.name, sizeof(was.name));
+	memcpy(s->me.first[0].name, was.name, sizeof(was.name));
+	memcpy(s->me.first[0].address, was.address, sizeof(was.address));
+	return 0;
+}
+
+static int survivor_open_store(struct survivor *s, uint64_t cluster_id)
+{
+	char dir[DATADIR_PATH_BYTES];
+	datadir_path(s->data, DATADIR_STORE, dir);
+	const struct mvcc_config config = {.dir = dir, .cluster_id = cluster_id};
+	return mvcc_open(&config, &s->store, s->why, s->why_size);
+}
+
+static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t id)
+{
+	char dir[DATADIR_PATH_BYTES];
+	datadir_path(s->data, DATADIR_LOG, dir);
+	const struct wal_config config = {.dir = dir, .cluster_id = cluster_id, .node_id = id};
+	return wal_open(&config, &s->log, s->why, s->why_size);
+}
+
+/* Opens the store and the old log. If the store already has the new cluster id, the old log is
+ * not needed. */
+static int survivor_open(struct survivor *s)
+{
+	int rc = datadir_settle(s->data);
+	if (rc < 0)
+		return survivor_error(s, rc, DATADIR_STORE);
+	if (!s->resumed || survivor_open_store(s, s->me.cluster_id) < 0) {
+		rc = survivor_open_store(s, s->me.former_cluster_id);
+		if (rc == 0)
+			rc = survivor_open_log(s, s->me.former_cluster_id, s->me.former_id);
+		if (rc == 0)
+			rc = startup_check_log(s->log, s->store, s->data, s->why, s->why_size);
+	}
+	if (rc == 0 && (rc = apply_open(s->store, &s->apply)) < 0)
+		survivor_error(s, rc, DATADIR_STORE);
+	return rc;
+}
+
+static int survivor_persist(struct survivor *s)
+{
+	int rc = identity_persist(&s->me, s->data);
+	return rc < 0 ? survivor_error(s, rc, "node") : 0;
+}
+
+static int survivor_apply(void *ctx, const struct raft_entry *e)
+{
+	struct survivor *s = ctx;
+	struct apply_outcome outcome;
+	struct span data = {e->data, e->size};
+	if (e->type == RAFT_ENTRY_CONFIG)
+		return apply_members(s->apply, e->index, e->term, data) ? 0 : -EIO;
+	if (e->type != RAFT_ENTRY_COMMAND)
+		data.size = 0;
+	apply_entry(s->apply, e->index, e->term, data, &outcome);
+	writer_free(&outcome.result.reply);
+	return outcome.stopped ? -EIO : 0;
+}
+
+static int survivor_apply_log(struct survivor *s)
+{
+	uint64_t next = mvcc_applied(s->store) + 1;
+	if (!s->log || next > wal_last(s->log))
+		return 0;
+	int rc = wal_read(s->log, next, wal_last(s->log) + 1, SIZE_MAX, survivor_apply, s);
+	return rc < 0 ? survivor_error(s, rc, DATADIR_LOG) : 0;
+}
+
+/* Applies a single-member configuration as if it were the next log entry, in a new term. Joining
+ * nodes trust the configuration with the highest version, and may also hear from the old
+ * cluster. The log index serves as the version, because no old version can exceed it. */
+static int survivor_found(struct survivor *s)
+{
+	const struct identity *me = &s->me;
+	uint64_t index = mvcc_applied(s->store) + 1;
+	struct members alone = {
+		.version = index, .count = 1, .raft = {.voters = {me->id}, .voters_count = 1}};
+	struct writer context = {0}, bytes = {0};
+	alone.table[0] = (struct member){
+		.id = me->id, .added = me->id, .flags = MEMBER_VOTES, .who = me->first[0]};
+	struct raft_members raft = members_raft(&alone, &context);
+	raft_members_encode(&bytes, &raft);
+	mvcc_adopt(s->store, me->cluster_id);
+	bool applied = apply_members(s->apply, index, mvcc_applied_term(s->store) + 1,
+				     (struct span){bytes.data, bytes.size});
+	int rc = applied ? mvcc_flush(s->store) : -EIO;
+	writer_free(&context);
+	writer_free(&bytes);
+	return rc < 0 ? survivor_error(s, rc, DATADIR_STORE) : 0;
+}
+
+static int survivor_begin_log(struct survivor *s)
+{
+	wal_close(s->log);
+	s->log = NULL;
+	datadir_remove(s->data, DATADIR_LOG);
+	datadir_remove(s->data, DATADIR_NEW);
+	int rc = survivor_open_log(s, s->me.cluster_id, s->me.id);
+	if (rc == 0 &&
+	    (rc = wal_reset(s->log, mvcc_applied(s->store), mvcc_applied_term(s->store))) < 0)
+		survivor_error(s, rc, DATADIR_LOG);
+	return rc;
+}
+
+static int survivor_run(struct survivor *s)
+{
+	int rc = survivor_plan(s);
+	if (s->address)
+		snprintf(s->me.first[0].address, STORE_ADDRESS_MAX, "%s", s->address);
+	if (rc == 0)
+		rc = survivor_open(s);
+	if (rc == 0)
+		rc = survivor_persist(s);
+	if (rc == 0)
+		rc = survivor_apply_log(s);
+	if (rc == 0)
+		rc = survivor_found(s);
+	if (rc == 0)
+		rc = survivor_begin_log(s);
+	s->me.former_id = 0;
+	return rc < 0 ? rc : survivor_persist(s);
+}
+
+int store_recover(const char *data, const char *address, struct restored *out, char *why,
+		  size_t why_size)
+{
+	struct survivor s = {.data = data, .address = address, .why = why, .why_size = why_size};
+	struct mvcc_stats stats;
+	int rc = identity_read(data, &s.me, why, why_size);
+	if (rc < 0)
+		return rc;
+	rc = survivor_run(&s);
+	if (rc == 0) {
+		mvcc_stats(s.store, &stats);
+		*out = (struct restored){s.me.cluster_id, mvcc_revision(s.store), stats.keys};
+	}
+	apply_close(s.apply);
+	wal_close(s.log);
+	if (s.store)
+		mvcc_close(s.store);
+	identity_close(&s.me);
+	return rc;
+}

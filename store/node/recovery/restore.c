@@ -1,0 +1,183 @@
+/* restore.c: loads a snapshot file into a temporary directory, and renames that to DATA. */
+#include "store/node/recovery/restore.h"
+
+#include "base/dir_sync.h"
+#include "base/path_trust.h"
+#include "base/random.h"
+#include "store/node/cluster/identity.h"
+#include "store/node/snapshot/file.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* The suffix of the data directory's name until the restore is complete. */
+#define PART ".restoring"
+
+struct restoring {
+	char part[PATH_MAX];
+	char store[PATH_MAX + 8];
+	char *why;
+	size_t why_size;
+	struct snapshot_file *file;
+	struct mvcc_load *load;
+	struct dump_count *count;
+	void (*progress)(uint64_t done_bytes, uint64_t total_bytes);
+};
+
+static int restore_error(const struct restoring *r, int error, const char *path, const char *what)
+{
+	snprintf(r->why, r->why_size, "%s: %s", path, what);
+	return error;
+}
+
+static bool meta_has_prefix(struct span name, const char *prefix)
+{
+	return name.size >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
+}
+
+/* Selects the metadata to restore from a snapshot. The records that detect duplicate commands are
+ * dropped, because a new node may reuse an old name and number its commands from 1. Locks, O_EXCL
+ * name reservations and writes that wait for a last close (held saves) are dropped too. They belong
+ * to processes of the old cluster. */
+static bool restores_meta(struct span name)
+{
+	return !meta_has_prefix(name, "session/") && !meta_has_prefix(name, "reserve/") &&
+	       !meta_has_prefix(name, "lock/") && !meta_has_prefix(name, "members") &&
+	       !meta_has_prefix(name, "hold/");
+}
+
+/* Removes the temporary directory of a failed or interrupted restore. */
+static int remove_part(const struct restoring *r)
+{
+	char node[PATH_MAX + 8];
+	int rc = mvcc_load_remove(r->store);
+	snprintf(node, sizeof(node), "%s/node", r->part);
+	if (unlink(node) < 0 && errno != ENOENT && rc == 0)
+		rc = -errno;
+	if (rmdir(r->part) < 0 && errno != ENOENT && rc == 0)
+		rc = -errno;
+	return rc;
+}
+
+/* Returns true if the path is missing or an empty directory, so that rename(2) can replace it. */
+static bool path_is_vacant(const char *path)
+{
+	struct stat st;
+	if (lstat(path, &st) < 0)
+		return errno == ENOENT;
+	DIR *folder = S_ISDIR(st.st_mode) ? opendir(path) : NULL;
+	if (!folder)
+		return false;
+	const struct dirent *e;
+	while ((e = readdir(folder)) &&
+	       (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0))
+		;
+	closedir(folder);
+	return !e;
+}
+
+static int create_temporary_dir(struct restoring *r, const char *data)
+{
+	struct stat st;
+	size_t size = strlen(data);
+	while (size > 1 && data[size - 1] == '/')
+		size--;
+	if (!path_is_vacant(data))
+		return restore_error(
+			r, -EEXIST, data,
+			"exists already, and is no empty directory: give the name of a new "
+			"data directory");
+	if ((size_t)snprintf(r->part, sizeof(r->part), "%.*s" PART, (int)size, data) >=
+	    sizeof(r->part))
+		return restore_error(r, -ENAMETOOLONG, data, "the path is too long");
+	snprintf(r->store, sizeof(r->store), "%s/store", r->part);
+	int rc = path_trust_parents(r->part, r->why, r->why_size);
+	if (rc < 0)
+		return rc;
+	/* Another user's directory of this name is not emptied, because symlinks in it could lead
+	 * to the store of a running node. */
+	bool own = lstat(r->part, &st) == 0 && S_ISDIR(st.st_mode) && st.st_uid == geteuid();
+	rc = own ? remove_part(r) : 0;
+	if (rc == 0 && mkdir(r->part, 0700) < 0)
+		rc = -errno;
+	return rc < 0 ? restore_error(r, rc, r->part, strerror(-rc)) : 0;
+}
+
+static int load_file_chunks(struct restoring *r)
+{
+	struct span chunk;
+	int rc;
+	while ((rc = snapshot_file_next(r->file, &chunk, r->why, r->why_size)) == 1) {
+		r->progress(snapshot_file_progress(r->file)->bytes,
+			    snapshot_file_manifest(r->file)->bytes);
+		dump_count_add(r->count, chunk);
+		rc = mvcc_load_chunk(r->load, chunk);
+		if (rc < 0)
+			return restore_error(r, rc, r->store, strerror(-rc));
+	}
+	if (rc < 0)
+		return rc;
+	rc = mvcc_load_finish(r->load, snapshot_file_progress(r->file)->sum);
+	return rc < 0 ? restore_error(r, rc, r->store, strerror(-rc)) : 0;
+}
+
+static int fill_store(struct restoring *r, const char *file, struct restored *out)
+{
+	int rc = snapshot_file_open(file, &r->file, r->why, r->why_size);
+	if (rc < 0)
+		return rc;
+	struct mvcc_load_config config = {
+		.dir = r->store, .cluster_id = out->cluster_id, .keep = restores_meta};
+	r->count = dump_count_new();
+	rc = mvcc_load_open(&config, (struct span){"restore", 7},
+			    snapshot_file_manifest_bytes(r->file), &r->load, r->why, r->why_size);
+	if (rc == 0)
+		rc = load_file_chunks(r);
+	out->revision = snapshot_file_manifest(r->file)->revision;
+	out->keys = dump_count_keys(r->count);
+	mvcc_load_close(r->load);
+	dump_count_free(r->count);
+	snapshot_file_close(r->file);
+	return rc;
+}
+
+static int rename_into_place(struct restoring *r, const char *data)
+{
+	int rc = dir_sync_entries(r->part);
+	if (rc == 0 && rename(r->part, data) < 0)
+		rc = -errno;
+	if (rc == 0)
+		rc = dir_sync_parent(data);
+	return rc < 0 ? restore_error(r, rc, data, strerror(-rc)) : 0;
+}
+
+int store_restore(const char *file, const char *data,
+		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
+		  char *why, size_t why_size)
+{
+	struct restoring r = {.why = why, .why_size = why_size, .progress = progress};
+	struct restored got = {.cluster_id = random_nonzero()};
+	int rc = create_temporary_dir(&r, data);
+	if (rc < 0)
+		return rc;
+	rc = fill_store(&r, file, &got);
+	if (rc == 0) {
+		rc = identity_write_unnamed(r.part, got.cluster_id);
+		if (rc < 0)
+			restore_error(&r, rc, r.part, strerror(-rc));
+	}
+	if (rc == 0)
+		rc = rename_into_place(&r, data);
+	if (rc < 0) {
+		remove_part(&r);
+		return rc;
+	}
+	*out = got;
+	return 0;
+}

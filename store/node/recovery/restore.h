@@ -1,0 +1,26 @@
+/* restore.h: creates a data directory from a snapshot file. */
+#ifndef TALLY_STORE_NODE_RECOVERY_RESTORE_H
+#define TALLY_STORE_NODE_RECOVERY_RESTORE_H
+
+#include "store/machine/command/op.h"
+#include "store/config.h"
+
+struct restored {
+	uint64_t cluster_id; /* The random id of the new cluster that the restore has created. */
+	uint64_t revision;
+	uint64_t keys;
+};
+
+/* Creates DATA, which must be missing or empty, with all keys and all history of the snapshot. The
+ * result is a new single-node cluster, whose node gets its name at the first start. The old
+ * members, their locks and the records that detect duplicate commands are not restored. Neither are
+ * O_EXCL name reservations, nor writes that wait for a last close (held saves).
+ *
+ * DATA appears complete and durable, or not at all. `progress` is called for each chunk, with an
+ * estimated total. On failure, the function returns a negative errno and writes one line to
+ * `why`. */
+int store_restore(const char *file, const char *data,
+		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
+		  char *why, size_t why_size);
+
+#endif

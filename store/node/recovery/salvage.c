@@ -1,0 +1,154 @@
+/* salvage.c: drops the damaged parts of a node's store and log, and reports each loss. */
+#include "store/node/recovery/salvage.h"
+
+#include "raft/wal/wal.h"
+#include "store/node/cluster/identity.h"
+#include "store/datadir.h"
+#include "store/machine/mvcc/dump.h"
+#include "store/node/recovery/startup_check.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define READ_BYTES (1u << 20)
+
+struct salvage {
+	const char *data;
+	uint64_t cluster_id;
+	uint64_t id;
+	const struct mvcc_salvage_events *events;
+	struct mvcc *store;
+	uint8_t *buffer;
+	char *why;
+	size_t why_size;
+};
+
+/* Moves the log and the store back to their usual directories. A node that found damage at startup
+ * has renamed both, to wait for a copy from other members. */
+static int salvage_settle(const struct salvage *s)
+{
+	char dir[DATADIR_PATH_BYTES];
+	datadir_path(s->data, DATADIR_LOG, dir);
+	int rc = datadir_settle(s->data);
+	if (rc == 0 && (rc = wal_exists(dir)) == 0)
+		rc = datadir_put_back(s->data);
+	if (rc < 0)
+		snprintf(s->why, s->why_size, "%s: cannot put log and store in their places: %s",
+			 s->data, strerror(-rc));
+	return rc < 0 ? rc : 0;
+}
+
+static int salvage_open_store(struct salvage *s)
+{
+	char dir[DATADIR_PATH_BYTES];
+	datadir_path(s->data, DATADIR_STORE, dir);
+	const struct mvcc_config config = {.dir = dir, .cluster_id = s->cluster_id};
+	int rc = mvcc_open(&config, &s->store, s->why, s->why_size);
+	if (rc != -EBADMSG)
+		return rc;
+	rc = mvcc_salvage(&config, s->events, s->why, s->why_size);
+	return rc == 0 ? mvcc_open(&config, &s->store, s->why, s->why_size) : rc;
+}
+
+static int salvage_check_data(const struct salvage *s)
+{
+	int rc = startup_check_data(s->store, s->data, s->why, s->why_size);
+	if (rc == -ENODATA)
+		snprintf(s->why, s->why_size,
+			 "%s: neither a log nor a store is there, so there is nothing to recover",
+			 s->data);
+	return rc;
+}
+
+/* Truncates a damaged log. Little is lost, because the store has all but the most recent
+ * changes. */
+static int salvage_log(struct salvage *s)
+{
+	char dir[DATADIR_PATH_BYTES], line[160];
+	struct wal *log = NULL;
+	datadir_path(s->data, DATADIR_LOG, dir);
+	struct wal_config config = {.dir = dir, .cluster_id = s->cluster_id, .node_id = s->id};
+	int rc = wal_open(&config, &log, s->why, s->why_size);
+	config.salvage = rc == -EBADMSG;
+	if (!config.salvage) {
+		wal_close(log);
+		return rc;
+	}
+	rc = wal_open(&config, &log, s->why, s->why_size);
+	if (rc < 0)
+		return rc;
+	uint64_t applied = mvcc_applied(s->store);
+	if (wal_last(log) < applied)
+		rc = wal_reset(log, applied, mvcc_applied_term(s->store));
+	snprintf(line, sizeof(line),
+		 "the log from entry %llu on: changes of the last moments before the node stopped",
+		 (unsigned long long)wal_last(log) + 1);
+	s->events->lost(s->events->ctx, line);
+	wal_close(log);
+	if (rc < 0)
+		snprintf(s->why, s->why_size, "%s: %s", dir, strerror(-rc));
+	return rc;
+}
+
+static int salvage_read(void *ctx, const struct record *r)
+{
+	struct salvage *s = ctx;
+	char line[300];
+	ssize_t n = S_ISREG(r->mode) ? 1 : 0;
+	for (uint64_t at = 0; n > 0; at += (uint64_t)n)
+		n = mvcc_read(s->store, r, at, s->buffer, READ_BYTES);
+	if (n == 0)
+		return 0;
+	snprintf(line, sizeof(line),
+		 "the content of %.*s: reading it gives an error until the file is replaced",
+		 (int)r->key.size, (const char *)r->key.data);
+	s->events->lost(s->events->ctx, line);
+	return 0;
+}
+
+static int salvage_read_all(struct salvage *s)
+{
+	s->buffer = malloc(READ_BYTES);
+	if (!s->buffer)
+		abort();
+	int rc = mvcc_range(s->store, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, 0,
+			    salvage_read, s);
+	free(s->buffer);
+	if (rc < 0)
+		snprintf(s->why, s->why_size, "%s/store: %s", s->data, strerror(-rc));
+	return rc;
+}
+
+int store_salvage(const char *data, const struct mvcc_salvage_events *events, char *why,
+		  size_t why_size)
+{
+	struct identity me;
+	int rc = identity_read(data, &me, why, why_size);
+	if (rc < 0)
+		return rc;
+	struct salvage s = {.data = data,
+			    .cluster_id = me.former_id ? me.former_cluster_id : me.cluster_id,
+			    .id = me.former_id ? me.former_id : me.id,
+			    .events = events,
+			    .why = why,
+			    .why_size = why_size};
+	if (s.id != 0)
+		rc = salvage_settle(&s);
+	if (rc == 0 && s.id != 0)
+		rc = salvage_open_store(&s);
+	if (rc == 0 && s.store)
+		rc = salvage_check_data(&s);
+	if (rc == 0 && s.store)
+		rc = salvage_log(&s);
+	if (rc == 0 && s.store)
+		rc = salvage_read_all(&s);
+	if (s.store)
+		mvcc_close(s.store);
+	identity_close(&me);
+	/* During an interrupted `tallyctl recover`, -EPERM means that the store already has the new
+	 * cluster id. The store was intact when it got that id, so this is no error. */
+	return rc == -EPERM && me.former_id ? 0 : rc;
+}

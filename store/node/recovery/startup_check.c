@@ -1,0 +1,103 @@
+/* startup_check.c: compares the log with the store at startup, and explains a mismatch to the
+ * user. */
+#include "store/node/recovery/startup_check.h"
+
+#include "base/log.h"
+#include "store/machine/mvcc/dump.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define RECOVER_LOST                                                                               \
+	"if it is lost and another member leads, remove all in DATA and start this node with "     \
+	"cluster="
+
+static int note_term(void *ctx, const struct raft_entry *entry)
+{
+	*(uint64_t *)ctx = entry->term;
+	return 0;
+}
+
+/* Finds the term of a log entry. Returns -ERANGE if the log does not cover the index. */
+static int term_of(struct wal *w, uint64_t index, uint64_t *term)
+{
+	if (index + 1 < wal_first(w) || index > wal_last(w))
+		return -ERANGE;
+	if (index + 1 == wal_first(w)) {
+		*term = wal_base_term(w);
+		return 0;
+	}
+	return wal_read(w, index, index + 1, SIZE_MAX, note_term, term);
+}
+
+static int reset_log_to_snapshot(struct wal *w, uint64_t index, uint64_t term)
+{
+	log_info("the store is a snapshot as of entry %llu: the log begins behind it",
+		 (unsigned long long)index);
+	return wal_reset(w, index, term);
+}
+
+int startup_check_data(const struct mvcc *m, const char *data, char *why, size_t why_size)
+{
+	char dir[4200];
+	snprintf(dir, sizeof(dir), "%s/wal", data);
+	int rc = wal_exists(dir);
+	if (rc < 0)
+		snprintf(why, why_size, "%s: %s", dir, strerror(-rc));
+	if (rc != 0)
+		return rc < 0 ? rc : 0;
+	if (mvcc_applied(m) == 0)
+		return -ENODATA;
+	snprintf(why, why_size,
+		 "%s: no log is there, but %s/store has data: mount or put back the "
+		 "log; " RECOVER_LOST,
+		 dir, data);
+	return -EBADMSG;
+}
+
+/* Reports the error that the store is empty although the start of the log has been trimmed. */
+static int refuse_without_store(struct wal *w, const char *data, char *why, size_t why_size)
+{
+	snprintf(why, why_size,
+		 "%s/store: no data is there, but the log in wal/ begins at entry %llu: put back "
+		 "the store; " RECOVER_LOST,
+		 data, (unsigned long long)wal_first(w));
+	return -EBADMSG;
+}
+
+int startup_check_log(struct wal *w, struct mvcc *m, const char *data, char *why, size_t why_size)
+{
+	uint64_t applied = mvcc_applied(m);
+	uint64_t index = 0, term = 0;
+	int rc = term_of(w, applied, &term);
+	if (rc == 0 && term == mvcc_applied_term(m))
+		return 0;
+	if (rc == -ERANGE && applied == 0)
+		return refuse_without_store(w, data, why, why_size);
+	if (rc == 0 || rc == -ERANGE) {
+		/* If the store is a freshly installed snapshot, the log may be emptied and
+		 * restarted after it. That is not allowed if the log begins with a gap after the
+		 * snapshot, because this node has then acknowledged later entries, which it would
+		 * forget. */
+		bool beyond = wal_first(w) > applied + 1;
+		if (!beyond && mvcc_origin(m, &index, &term) && index == applied)
+			rc = reset_log_to_snapshot(w, index, term);
+		else
+			rc = -EBADMSG;
+	}
+	if (rc == -EBADMSG)
+		snprintf(why, why_size,
+			 "%s: the store has applied entry %llu of term %llu, but the log in wal/ "
+			 "holds %llu to %llu%s: one of them is not the "
+			 "latest; put the latest of both back",
+			 data, (unsigned long long)applied,
+			 (unsigned long long)mvcc_applied_term(m), (unsigned long long)wal_first(w),
+			 (unsigned long long)wal_last(w),
+			 applied + 1 >= wal_first(w) && applied <= wal_last(w)
+				 ? ", with another term there"
+				 : "");
+	else if (rc < 0)
+		snprintf(why, why_size, "%s/wal: %s", data, strerror(-rc));
+	return rc;
+}

@@ -1,0 +1,448 @@
+/* admission.c: turns quota= and the members' free disk space into limits for one command.
+ *
+ * Apply compares the limits with what the command really costs (store/machine/apply/budget.c). The
+ * checks here only give a caller an early error. */
+#include "store/node/server/admission.h"
+
+#include "base/log.h"
+#include "store/machine/command/txn.h"
+#include "store/machine/kv/txn.h"
+#include "store/machine/mvcc/cost.h"
+#include "store/node/server/retention.h"
+#include "store/machine/state/draft.h"
+#include "store/machine/state/user_share.h"
+#include "store/store.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+/* These limits bound the records of one revision, because apply holds several copies of them in
+ * memory. */
+#define REVISION_BYTES_USER (UINT64_C(32) << 20)
+#define REVISION_BYTES_ROOT (UINT64_C(256) << 20)
+/* Until compaction has freed space, the store may exceed quota= by 1/8 for users and 1/6 for
+ * root. */
+#define EXCESS_PART_USER 8u
+#define EXCESS_PART_ROOT 6u
+/* This many bytes of the LMDB file do not count towards quota=, so that LMDB's own bookkeeping
+ * pages do not use up a tiny quota. */
+#define OVERHEAD_BYTES (256u << 10)
+/* Root may always write this much, so it can rename files and change attributes on a full disk. */
+#define ROOT_BYTES_MIN (128u << 10)
+/* A write that lacks space waits for compaction only if old versions take more than 1/16 of the
+ * store's capacity. Otherwise compaction would free too little. */
+#define WAIT_PART 16u
+/* Deleted or overwritten files that users still have open may always take 1/8 of the store's
+ * capacity. Beyond that, a full store may revoke access to them. */
+#define HELD_PART 8u
+/* This node can't see the writes that other members have just accepted. So its check of disk space
+ * assumes that this many members each accept as much as this node. */
+#define MEMBERS 3u
+/* The last 1/32 of a disk's usable space is reserved for root. */
+#define ROOT_SHARE 32u
+/* A log entry leaves this much space for the keys, names and fixed fields of a command. */
+#define ENTRY_OVERHEAD (64u << 10)
+
+static uint64_t beyond(uint64_t value, uint64_t taken)
+{
+	return value > taken ? value - taken : 0;
+}
+
+/* Returns true for root and for the user who runs the node. These two have no per-user limit, and
+ * their writes may force history to be compacted. */
+static bool quota_trusts(const struct admission *a, uint32_t uid)
+{
+	return uid == 0 || uid == a->own_uid;
+}
+
+/* --- disk space --- */
+
+/* Returns the bytes of the fullest disk that this user must leave free for root. */
+static uint64_t disk_reserve(const struct admission *a, uint32_t uid)
+{
+	return uid == 0 ? 0 : atomic_load(&a->disks->fullest_size) / ROOT_SHARE;
+}
+
+/* Returns the count of all bytes ever stored (apply_written) at which a member's disk is full for
+ * this user. */
+static uint64_t disk_written_max(const struct admission *a, uint32_t uid)
+{
+	if (!atomic_load(&a->disks->known))
+		return UINT64_MAX;
+	if (uid == 0)
+		return atomic_load(&a->disks->root_written_max);
+	return beyond(atomic_load(&a->disks->written_max), disk_reserve(a, uid));
+}
+
+uint64_t admission_quota(const struct admission *a, uint32_t uid)
+{
+	uint64_t quota = a->config->quota;
+	uint64_t most = atomic_load(&a->disks->live) +
+			atomic_load(uid == 0 ? &a->disks->spare : &a->disks->left) + 1;
+	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
+}
+
+/* Returns whether every member's disk has room for a write of `bytes`. `staged` is the space that
+ * other large writes in progress still need. */
+static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t staged,
+			     uint32_t uid)
+{
+	/* Count the writes that this node has accepted too recently for the disk measurements to
+	 * show them. For users other than root, assume that the other members have each accepted as
+	 * much. */
+	uint64_t in_flight =
+		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
+	uint64_t held = uid == 0 ? 0 : disk_reserve(a, uid) + MEMBERS * in_flight;
+	return !atomic_load(&a->disks->known) || bytes + held <= atomic_load(&a->disks->spare);
+}
+
+/* Adds `bytes` of new content to the count of accepted writes, or returns -ENOSPC if a member's
+ * disk has no space for them. */
+static int admit_disk_space(struct admission *a, uint64_t bytes, uint32_t uid)
+{
+	if (bytes == 0)
+		return 0;
+	if (!disks_have_space(a, bytes, atomic_load(&a->disks->staged), uid))
+		return -ENOSPC;
+	atomic_fetch_add(&a->disks->admitted, bytes);
+	return 0;
+}
+
+int admission_reserve_disk(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid)
+{
+	uint64_t others = atomic_fetch_add(&a->disks->staged, bytes - *counted) - *counted;
+	if (!disks_have_space(a, bytes, others, uid)) {
+		atomic_fetch_sub(&a->disks->staged, bytes - *counted);
+		return -ENOSPC;
+	}
+	*counted = bytes;
+	return 0;
+}
+
+void admission_release_disk(struct admission *a, uint64_t counted)
+{
+	atomic_fetch_add(&a->disks->admitted, counted);
+	atomic_fetch_sub(&a->disks->staged, counted);
+}
+
+bool admission_disk_is_full(const struct admission *a)
+{
+	uint64_t left = atomic_load(&a->disks->left);
+	return atomic_load(&a->disks->known) &&
+	       (left == 0 || left < atomic_load(&a->refused_bytes));
+}
+
+/* --- live data --- */
+
+/* Returns the bytes of the quota that are reserved for root, and that this user therefore must
+ * leave free. */
+static uint64_t quota_reserve(const struct admission *a, uint32_t uid)
+{
+	return uid == 0 ? 0 : admission_quota(a, uid) / STORE_RESERVE;
+}
+
+/* Returns the size of the old file versions that open files keep alive, which count as live data.
+ * For root, only root's own open files count. */
+static uint64_t quota_held(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
+{
+	return uid == 0 && stats->pinned_bytes > 0 ? mvcc_pinned_bytes(a->mvcc, 0)
+						   : stats->pinned_bytes;
+}
+
+/* Returns the user's limit for live data. The smallest limit is 1, because 0 means no limit. */
+static uint64_t quota_live_max(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
+{
+	uint64_t taken = quota_reserve(a, uid) + quota_held(a, stats, uid);
+	return a->config->quota == 0 ? 0 : MAX(beyond(a->config->quota, taken), 1);
+}
+
+/* Returns the total space from which each user may take a share (user_share.h), or 0 for no limit.
+ * History counts as free, because compaction can delete it. Old file versions that this user keeps
+ * open are subtracted twice, because the share rule counts a user's data both as that user's own
+ * and as used space. */
+static uint64_t quota_shared(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
+{
+	uint64_t total = admission_quota(a, uid);
+	if (total == 0 || quota_trusts(a, uid))
+		return 0;
+	total += beyond(stats->used_bytes, stats->live_bytes);
+	if (a->config->quota > 0)
+		total = MIN(total, a->config->quota);
+	uint64_t own = stats->pinned_bytes > 0 ? mvcc_pinned_bytes(a->mvcc, uid) : 0;
+	return MAX(beyond(total, quota_reserve(a, uid) + stats->pinned_bytes + own), 1);
+}
+
+static bool quota_fits(struct admission *a, const struct mvcc_stats *stats, uint64_t bytes,
+		       uint32_t uid)
+{
+	uint64_t quota = admission_quota(a, uid), live = stats->live_bytes;
+	if (quota > 0 && (live > quota || bytes + quota_reserve(a, uid) > quota - live))
+		return false;
+	return a->config->quota == 0 || live + bytes <= quota_live_max(a, stats, uid);
+}
+
+int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid)
+{
+	struct mvcc_stats stats;
+	mvcc_stats(a->mvcc, &stats);
+	if (!quota_fits(a, &stats, bytes, uid)) {
+		/* Remember the size of the refused write, for quota_is_reached. The size is capped,
+		 * so that one huge refused file does not make the store look full. */
+		uint64_t most = admission_quota(a, uid) / 8;
+		atomic_store(&a->refused_bytes, MIN(bytes, most) + quota_reserve(a, uid));
+		return -ENOSPC;
+	}
+	uint64_t shared = quota_shared(a, &stats, uid);
+	if (shared == 0)
+		return 0;
+	uint64_t own = mvcc_owned_bytes(a->mvcc, uid);
+	return user_share_allows(uid, own, stats.live_bytes, shared, bytes) ? 0 : -ENOSPC;
+}
+
+int admission_check_value(struct admission *a, struct span key, uint64_t size, uint32_t uid)
+{
+	struct record r = {0};
+	struct mvcc_stats stats;
+	mvcc_stats(a->mvcc, &stats);
+	if (quota_trusts(a, uid) && quota_fits(a, &stats, size, uid))
+		return 0;
+	int error = mvcc_get(a->mvcc, key, 0, &r);
+	uint64_t was = error ? 0 : r.size;
+	record_done(&r);
+	return !error && size <= was ? 0 : admission_check_bytes(a, size - was, uid);
+}
+
+bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats)
+{
+	uint64_t wanted = stats->live_bytes + stats->pinned_bytes + atomic_load(&a->refused_bytes);
+	return a->config->quota > 0 && wanted > a->config->quota;
+}
+
+/* --- live data and history --- */
+
+/* Returns the size of live data plus history. Chunks of large writes are temporary, and do not
+ * count. */
+static uint64_t quota_kept(const struct mvcc_stats *stats)
+{
+	return beyond(stats->used_bytes, stats->staged_bytes + OVERHEAD_BYTES) +
+	       stats->buffered_bytes - stats->buffered_staged_bytes;
+}
+
+/* Returns the largest size that the store may have after a command of this user. */
+static uint64_t quota_store_max(const struct admission *a, uint32_t uid)
+{
+	uint64_t quota = a->config->quota;
+	uint64_t excess = quota / (quota_trusts(a, uid) ? EXCESS_PART_ROOT : EXCESS_PART_USER);
+	return quota == 0 || quota > INT64_MAX / 2 ? INT64_MAX : quota + excess + OVERHEAD_BYTES;
+}
+
+/* Returns whether the command may replace a whole directory tree, for `tallyctl publish`,
+ * `rollback` or an automatic undo. For such a command only live data counts against quota=, because
+ * the old tree may have to be retained too. */
+static bool quota_swaps_trees(const struct command *c)
+{
+	return c->type == COMMAND_DRAFT || c->type == COMMAND_LEASE_REVOKE;
+}
+
+static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t written,
+				  uint64_t kept)
+{
+	uint64_t disks = disk_written_max(a, c->uid);
+	if (quota_swaps_trees(c))
+		return disks;
+	if (c->uid == 0)
+		disks = MAX(disks, written + ROOT_BYTES_MIN);
+	/* Root and the user who runs the node may exceed quota= as far as the disks allow, because
+	 * compaction then deletes history to make room. They may not while a pending publish or
+	 * rollback (a draft) keeps history from being compacted. */
+	if (quota_trusts(a, c->uid) && draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
+		return disks;
+	return MIN(disks, written + beyond(quota_store_max(a, c->uid), kept));
+}
+
+static uint64_t quota_revision_max(struct admission *a, const struct command *c, uint64_t live)
+{
+	uint64_t memory = quota_trusts(a, c->uid) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
+	uint64_t room = MAX(beyond(quota_store_max(a, c->uid), live), ROOT_BYTES_MIN);
+	return quota_swaps_trees(c) ? 0 : MIN(memory, room);
+}
+
+void quota_stamp_budget(struct admission *a, struct command *c)
+{
+	struct mvcc_stats stats;
+	/* Read the count of written bytes before the store's statistics. A command that is applied
+	 * in between then counts twice, which is safer than not at all. */
+	uint64_t written = apply_written(a->apply);
+	mvcc_stats(a->mvcc, &stats);
+	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&a->disks->capacity);
+	c->quota = admission_quota(a, 0);
+	c->room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->spare) : UINT64_MAX;
+	c->budget = (struct command_budget){
+		.live_max = c->type == COMMAND_LEASE_REVOKE ? 0 : quota_live_max(a, &stats, c->uid),
+		.shared = quota_shared(a, &stats, c->uid),
+		.revision_max = quota_revision_max(a, c, stats.live_bytes),
+		.written_max = MAX(quota_written_max(a, c, written, kept), 1),
+	};
+	if (quota_trusts(a, c->uid))
+		return;
+	c->budget.capacity = retention_tight_bytes(capacity);
+	c->budget.written_free = written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
+}
+
+bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid)
+{
+	struct mvcc_stats stats;
+	uint64_t others = atomic_load(&a->disks->staged);
+	if (quota_trusts(a, uid))
+		return true;
+	mvcc_stats(a->mvcc, &stats);
+	return quota_kept(&stats) + others + 2 * bytes <= quota_store_max(a, uid);
+}
+
+bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
+{
+	uint64_t capacity = atomic_load(&a->disks->capacity), kept = quota_kept(stats);
+	uint64_t history = beyond(kept, stats->live_bytes + stats->pinned_bytes);
+	if (capacity == 0 || history <= capacity / WAIT_PART)
+		return false;
+	uint64_t compact_rev = mvcc_compact_revision(a->mvcc);
+	uint64_t upto = MIN(mvcc_revision(a->mvcc), draft_cache_oldest(apply_drafts(a->apply)));
+	bool tight = kept > retention_tight_bytes(capacity);
+	return tight && (stats->compacted < compact_rev || upto > compact_rev);
+}
+
+bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid)
+{
+	struct mvcc_stats stats;
+	uint64_t capacity = atomic_load(&a->disks->capacity);
+	uint64_t written = apply_written(a->apply),
+		 on_disks = beyond(disk_written_max(a, uid), written);
+	mvcc_stats(a->mvcc, &stats);
+	/* A large write is briefly stored twice: as chunks, and as the file. */
+	bytes = 2 * bytes + atomic_load(&a->disks->staged);
+	/* If the write does not fit on the disks but data was stored since they were last measured,
+	 * wait. Only the next measurement shows whether compaction can free enough. */
+	if (bytes > on_disks && written != atomic_load(&a->disks->written_last))
+		return true;
+	/* The write also waits if only recent writes make it too large. Another member's next disk
+	 * report may show that it fits. */
+	if (bytes > on_disks && bytes + disk_reserve(a, uid) <= atomic_load(&a->disks->spare))
+		return true;
+	bool fits =
+		quota_kept(&stats) + bytes <= capacity && bytes + capacity / WAIT_PART <= on_disks;
+	return !fits && quota_needs_compaction(a, &stats);
+}
+
+void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats)
+{
+	uint64_t capacity = atomic_load(&a->disks->capacity),
+		 tight = retention_tight_bytes(capacity);
+	uint64_t of_users = beyond(stats->pinned_bytes, mvcc_pinned_bytes(a->mvcc, 0));
+	uint64_t needed = MIN(stats->live_bytes + stats->pinned_bytes, stats->used_bytes);
+	if (capacity == 0 || of_users <= capacity / HELD_PART || needed <= tight)
+		return;
+	uint32_t uid = mvcc_revoke_pins(a->mvcc);
+	if (uid != 0)
+		log_warn("the store is full: user %u loses its open files that were deleted or "
+			 "replaced",
+			 uid);
+}
+
+/* --- estimates --- */
+
+uint64_t quota_estimate(struct admission *a, const struct command *c)
+{
+	uint64_t most = c->budget.revision_max;
+	struct cost_live file =
+		c->ino ? cost_at_inode(a->mvcc, c->ino) : cost_at_key(a->mvcc, c->key, 0);
+	if (c->type == COMMAND_RENAME && (file.directory || c->rename_flags != 0))
+		return 2 * (cost_below(a->mvcc, c->key, most) + cost_below(a->mvcc, c->key2, most));
+	return file.names * file.name;
+}
+
+/* --- whole commands --- */
+
+size_t admission_content_bytes(const struct command *c)
+{
+	size_t bytes = c->value.size;
+	for (uint32_t i = 0; i < c->ranges_count; i++)
+		bytes += c->ranges[i].data.size + 16;
+	return bytes;
+}
+
+bool admission_needs_chunks(const struct command *c)
+{
+	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT || c->type == COMMAND_KV) &&
+	       admission_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
+}
+
+int admission_check_clock(const struct admission *a)
+{
+	return atomic_load(&a->clocks->error_ns) != 0 ? -EIO : 0;
+}
+
+bool admission_sets_times(const struct command *c)
+{
+	switch (c->type) {
+	case COMMAND_STAGE:
+	case COMMAND_RESERVE:
+	case COMMAND_DELEGATE:
+	case COMMAND_COMPACT:
+	case COMMAND_NUMBERS:
+	case COMMAND_HOLD_END:
+	case COMMAND_LABEL:
+	case COMMAND_LEASE_GRANT:
+	case COMMAND_LEASE_REVOKE:
+	case COMMAND_LEASE_KEEPALIVE:
+	case COMMAND_LOCK:
+	case COMMAND_UNLOCK:
+	case COMMAND_LOCK_CANCEL:
+		return false;
+	default:
+		return true;
+	}
+}
+
+/* Returns the bytes of a command's content that must be checked against the free disk space now. A
+ * write that spans several log entries gives 0, because admission_reserve_disk checks it. Extended
+ * attributes that root sets give 0 too, so root can set ACLs on a full disk. */
+static size_t content_in_one_entry(const struct command *c)
+{
+	struct draft_step step;
+	if (c->type == COMMAND_DRAFT)
+		return draft_step_decode(c->value, &step) == 0 ? step.data.size : 0;
+	if (c->type == COMMAND_KV && !admission_needs_chunks(c))
+		return kv_txn_put_bytes(c->value);
+	if (c->type == COMMAND_SETXATTR && c->uid != 0)
+		return c->key2.size + c->value.size;
+	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !admission_needs_chunks(c)
+		       ? admission_content_bytes(c)
+		       : 0;
+}
+
+/* Data written to an open file was checked against the quota at write(2). So this function refuses
+ * such data only if a disk is full. */
+int admission_check(struct admission *a, const struct command *c)
+{
+	int error = admission_sets_times(c) ? admission_check_clock(a) : 0;
+	if (!error)
+		error = admit_disk_space(a, content_in_one_entry(c), c->uid);
+	if (error)
+		return error;
+	switch (c->type) {
+	case COMMAND_PUT:
+		return c->value.size > a->config->max_file
+			       ? -EFBIG
+			       : admission_check_value(a, c->key, c->value.size, c->uid);
+	case COMMAND_TXN:
+		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
+	case COMMAND_MKDIR:
+	case COMMAND_SYMLINK:
+	case COMMAND_MKNOD:
+	case COMMAND_LINK:
+	case COMMAND_RESERVE:
+		return c->reservation ? 0 : admission_check_bytes(a, MVCC_KEY_COST, c->uid);
+	default:
+		return 0;
+	}
+}

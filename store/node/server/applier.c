@@ -1,0 +1,277 @@
+/* applier.c: queues committed entries, and applies them on a thread of its own. */
+#include "store/node/server/applier.h"
+
+#include "base/clock.h"
+#include "raft/wal/wal.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* This pseudo entry type tells the apply thread to install a snapshot. The queue item holds a
+ * pointer to the store that was built from the snapshot. */
+#define REPLACE 0xff
+/* A command that conflicts with a directory delegated to a node is skipped, and resent after each
+ * RESERVE, which may end the delegation. If that node is silent, the command is resent at this
+ * interval until the delegation has expired. */
+#define RECALL_POLL_NS INT64_C(250000000)
+
+/* Queued entries lie in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
+ * The apply thread swaps the buffer out, and processes it without the mutex. */
+struct applier {
+	pthread_t thread;
+	pthread_mutex_t mutex;
+	pthread_cond_t work;
+	struct writer queue;
+	size_t in_work; /* The size of the batch that is being applied, in bytes. */
+	uint32_t holds;
+	bool reads;
+	bool stop;
+	struct mvcc *mvcc;
+	struct apply *apply;
+	struct inflight *pending;
+	uint64_t self;
+	uint64_t epoch;
+	struct applier_events events;
+	bool stopped; /* The disk has failed, so nothing more is applied. */
+};
+
+/* Returns true if the applied command is not the one that `op` submitted, despite the same sequence
+ * number. A process that is restored from a memory snapshot reuses sequence numbers, so the
+ * commands' timestamps are compared. */
+static bool is_other_command(const struct store_op *op, const struct apply_outcome *outcome)
+{
+	struct command c;
+	if (outcome->type == 0 || outcome->stopped ||
+	    command_decode((struct span){op->bytes.data, op->bytes.size}, &c) < 0)
+		return false;
+	command_done(&c);
+	return c.clock_ns != outcome->clock_ns;
+}
+
+/* Checks a log entry that carries this node's id. If this process cannot have issued the command,
+ * reports that the node was rolled back to an earlier state. `op` is the operation in flight with
+ * the command's sequence number, or NULL. */
+static void check_own_command(struct applier *a, const struct store_op *op,
+			      struct apply_outcome *outcome)
+{
+	const struct command_id *id = &outcome->id;
+	if (wal_epoch_conflicts(a->epoch, id->epoch)) {
+		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
+	} else if (op ? is_other_command(op, outcome)
+		      : id->epoch == a->epoch && !inflight_has_issued(a->pending, id->sequence)) {
+		writer_free(&outcome->result.reply);
+		outcome->result = (struct command_result){.error = -EIO};
+		a->events.went_back(a->events.ctx, BOOTS_REWOUND);
+	}
+}
+
+/* Resends this node's commands that were skipped because of a delegation. This serves members of
+ * 0.3.0, and goes in 0.5 (store/machine/apply/delegation.c). */
+static void follow_delegations(struct applier *a, const struct apply_outcome *outcome)
+{
+	if (outcome->awaits_recall && outcome->id.origin == a->self)
+		inflight_resend_at(a->pending, outcome->id.sequence,
+				   clock_mono_ns() + RECALL_POLL_NS);
+	else if (outcome->fresh && outcome->type == COMMAND_RESERVE &&
+		 inflight_resend_early(a->pending))
+		a->events.resends(a->events.ctx);
+}
+
+static void apply_one(struct applier *a, const struct raft_entry *e)
+{
+	struct apply_outcome outcome = {0};
+	int64_t began_ns = clock_mono_ns();
+	struct span command = {e->data, e->type == RAFT_ENTRY_COMMAND ? e->size : 0};
+
+	if (e->type == RAFT_ENTRY_CONFIG &&
+	    apply_members(a->apply, e->index, e->term, (struct span){e->data, e->size}))
+		return;
+	apply_entry(a->apply, e->index, e->term, command, &outcome);
+	histogram_add(a->events.durations, clock_mono_ns() - began_ns);
+	if (outcome.stopped && !a->stopped) {
+		a->stopped = true;
+		a->events.stopped(a->events.ctx, outcome.result.error);
+	}
+	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
+		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
+	follow_delegations(a, &outcome);
+	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;
+	struct store_op *op = own ? inflight_take_write(a->pending, outcome.id.sequence) : NULL;
+	if (outcome.id.origin == a->self)
+		check_own_command(a, op, &outcome);
+	if (!op) {
+		writer_free(&outcome.result.reply);
+		return;
+	}
+	op->result = outcome.result;
+	if (op->withdrawn && outcome.type == INFLIGHT_WITHDRAWAL)
+		op->result.error = -ECANCELED;
+	inflight_finish(op);
+}
+
+static bool was_applied(void *ctx, uint64_t sequence)
+{
+	struct applier *a = ctx;
+	return apply_has_seen(a->apply, a->self, a->epoch, sequence);
+}
+
+/* Installs a snapshot. Commands in flight that the snapshot already contains are completed here. */
+static void install_snapshot(struct applier *a, struct mvcc *with)
+{
+	mvcc_replace(a->mvcc, with);
+	int error = apply_reload(a->apply);
+	if (error < 0 && !a->stopped) {
+		a->stopped = true;
+		a->events.stopped(a->events.ctx, error);
+	}
+	/* Check whether the snapshot knows of a later start of this node, which means that this
+	 * node was rolled back. Only then does the highest possible sequence number count as
+	 * applied. All commands of this process would be dropped as duplicates. */
+	if (!a->stopped && was_applied(a, UINT64_MAX))
+		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
+	else if (!a->stopped)
+		inflight_finish(inflight_take_passed(a->pending, was_applied, a));
+	a->events.replaced(a->events.ctx);
+}
+
+static void process_item(struct applier *a, const struct raft_entry *e)
+{
+	struct mvcc *with;
+	if (e->type != REPLACE) {
+		apply_one(a, e);
+		return;
+	}
+	memcpy(&with, e->data, sizeof(with));
+	install_snapshot(a, with);
+}
+
+static void apply_all(struct applier *a, const struct writer *batch)
+{
+	for (size_t at = 0; at < batch->size;) {
+		struct raft_entry *e = (struct raft_entry *)(batch->data + at);
+		e->data = batch->data + at + sizeof(*e);
+		process_item(a, e);
+		at += sizeof(*e) + (e->size + 7u) / 8 * 8;
+	}
+}
+
+static void *applier_run(void *arg)
+{
+	struct applier *a = arg;
+	struct writer batch = {0};
+
+	pthread_mutex_lock(&a->mutex);
+	for (;;) {
+		while (a->queue.size > 0 ? a->holds > 0 : !a->reads && !a->stop)
+			pthread_cond_wait(&a->work, &a->mutex);
+		if (a->queue.size == 0 && !a->reads)
+			break;
+		struct writer full = a->queue;
+		a->queue = batch;
+		a->in_work = full.size;
+		a->reads = false;
+		pthread_mutex_unlock(&a->mutex);
+		apply_all(a, &full);
+		a->events.applied(a->events.ctx);
+		a->events.reads(a->events.ctx,
+				inflight_take_reads(a->pending, mvcc_applied(a->mvcc)));
+		batch = full;
+		writer_clear(&batch);
+		if (batch.capacity > MVCC_COMMIT_BYTES)
+			writer_free(&batch);
+		pthread_mutex_lock(&a->mutex);
+		a->in_work = 0;
+	}
+	pthread_mutex_unlock(&a->mutex);
+	writer_free(&batch);
+	return NULL;
+}
+
+struct applier *applier_start(struct mvcc *m, struct apply *apply, struct inflight *p,
+			      uint64_t self, uint64_t epoch, const struct applier_events *events)
+{
+	struct applier *a = calloc(1, sizeof(*a));
+	if (!a)
+		abort();
+	a->mvcc = m;
+	a->apply = apply;
+	a->pending = p;
+	a->self = self;
+	a->epoch = epoch;
+	a->events = *events;
+	pthread_mutex_init(&a->mutex, NULL);
+	pthread_cond_init(&a->work, NULL);
+	if (pthread_create(&a->thread, NULL, applier_run, a) != 0)
+		abort();
+	pthread_setname_np(a->thread, "apply");
+	return a;
+}
+
+void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t count)
+{
+	static const uint8_t padding[8];
+	pthread_mutex_lock(&a->mutex);
+	for (uint32_t i = 0; i < count; i++) {
+		writer_raw(&a->queue, &entries[i], sizeof(entries[i]));
+		writer_raw(&a->queue, entries[i].data, entries[i].size);
+		writer_raw(&a->queue, padding, (8 - entries[i].size % 8) % 8);
+	}
+	pthread_mutex_unlock(&a->mutex);
+	pthread_cond_signal(&a->work);
+}
+
+void applier_replace(struct applier *a, struct mvcc *with)
+{
+	applier_add(a, &(struct raft_entry){.type = REPLACE, .size = sizeof(with), .data = &with},
+		    1);
+}
+
+void applier_wake(struct applier *a)
+{
+	pthread_mutex_lock(&a->mutex);
+	a->reads = true;
+	pthread_mutex_unlock(&a->mutex);
+	pthread_cond_signal(&a->work);
+}
+
+bool applier_hold(struct applier *a, uint64_t index)
+{
+	pthread_mutex_lock(&a->mutex);
+	bool held = a->queue.size == 0 && a->in_work == 0 && mvcc_applied(a->mvcc) >= index;
+	a->holds += held;
+	pthread_mutex_unlock(&a->mutex);
+	return held;
+}
+
+void applier_release(struct applier *a)
+{
+	pthread_mutex_lock(&a->mutex);
+	if (--a->holds == 0 && a->queue.size > 0)
+		pthread_cond_signal(&a->work);
+	pthread_mutex_unlock(&a->mutex);
+}
+
+bool applier_is_full(struct applier *a)
+{
+	pthread_mutex_lock(&a->mutex);
+	bool full = a->queue.size + a->in_work > APPLIER_BYTES_MAX;
+	pthread_mutex_unlock(&a->mutex);
+	return full;
+}
+
+void applier_stop(struct applier *a)
+{
+	if (!a)
+		return;
+	pthread_mutex_lock(&a->mutex);
+	a->stop = true;
+	pthread_cond_signal(&a->work);
+	pthread_mutex_unlock(&a->mutex);
+	pthread_join(a->thread, NULL);
+	pthread_cond_destroy(&a->work);
+	pthread_mutex_destroy(&a->mutex);
+	writer_free(&a->queue);
+	free(a);
+}

@@ -1,0 +1,184 @@
+/* boots_io.c: connects the check for rolled-back or cloned machines (boots.h) to the network and
+ * Raft, and acts on its verdict. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/datadir.h"
+#include "store/node/server/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define WARN_AGAIN_NS INT64_C(60000000000)
+
+static void boots_cb_send(void *ctx, uint64_t to, const char *address, struct span payload)
+{
+	struct store *s = ctx;
+	if (address)
+		peer_net_send_to(s->net, address, to, PEER_JOIN, payload);
+	else
+		peer_net_send(s->net, to, PEER_JOIN, payload);
+}
+
+static void boots_cb_state(void *ctx, struct boots_state *out)
+{
+	struct store *s = ctx;
+	struct raft_status raft;
+	raft_status(s->raft, &raft);
+	*out = (struct boots_state){.term = raft.term,
+				    .applied = mvcc_applied(s->mvcc),
+				    .last = {raft_term_at(s->raft, raft.log_last), raft.log_last},
+				    .commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
+}
+
+static const char *boots_cb_address(void *ctx)
+{
+	const struct store *s = ctx;
+	return peer_net_address(s->net);
+}
+
+void loop_boots_open(struct store *s)
+{
+	const struct boots_config config = {.cluster_id = s->identity.cluster_id,
+					    .self = s->identity.id,
+					    .epoch = s->epoch,
+					    .election_ms = s->config.election_ms,
+					    .ctx = s,
+					    .send = boots_cb_send,
+					    .state = boots_cb_state,
+					    .address = boots_cb_address};
+	if (!s->net)
+		return;
+	s->boots = boots_new(&config, clock_mono_ns());
+	atomic_store(&s->health.boot_unchecked, true);
+}
+
+/* Version 0.2.0 lacks the handshake, so its frames are never accepted. Its epochs are plain counts
+ * (wal_epoch), which no later version uses. */
+static void warn_of_old_member(struct store *s, uint64_t from, uint64_t epoch)
+{
+	if (epoch == 0 || epoch > UINT32_MAX || clock_mono_ns() < s->loop.warn_again_ns)
+		return;
+	const struct member *m = members_find(membership_now(s->membership), from);
+	s->loop.warn_again_ns = clock_mono_ns() + WARN_AGAIN_NS;
+	log_warn("%s runs tallyfs 0.2.0 or older, and is ignored: upgrade it through 0.3.0",
+		 m ? m->who.name : "a member");
+}
+
+bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch)
+{
+	struct store *s = ctx;
+	if (atomic_load(&s->health.boot_verdict) != BOOTS_OK)
+		return false;
+	warn_of_old_member(s, from, epoch);
+	return !s->boots || boots_accepts(s->boots, from, epoch);
+}
+
+bool loop_boots_passes(void *ctx, const struct raft_message *m)
+{
+	struct store *s = ctx;
+	if (!s->boots)
+		return true;
+	if (m->from != s->identity.id)
+		boots_note(s->boots, m);
+	return boots_allows(s->boots, m, clock_mono_ns());
+}
+
+static const char *evidence(enum boots_verdict verdict)
+{
+	switch (verdict) {
+	case BOOTS_REPEATED:
+		return "knows a later start of this node";
+	case BOOTS_REWOUND:
+		return "has messages that this process has not sent yet";
+	default:
+		return "knows that this node had stored more than it has now";
+	}
+}
+
+bool loop_boots_health(struct store *s, char *out, size_t size)
+{
+	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
+	if (verdict == BOOTS_CLONE)
+		snprintf(out, size,
+			 "refused: this node is a clone of %s, which runs elsewhere; it takes no "
+			 "part: stop it, remove its DATA, and "
+			 "add it under a name of its own",
+			 s->author_node);
+	else if (verdict != BOOTS_OK)
+		snprintf(out, size,
+			 "this node went back to older data, as after a rollback to a snapshot; it "
+			 "asks for a new place");
+	return verdict != BOOTS_OK;
+}
+
+void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *witness)
+{
+	char health[STORE_HEALTH_BYTES];
+	int ok = BOOTS_OK, none = 0;
+	if (!atomic_compare_exchange_strong(&s->health.boot_verdict, &ok, verdict))
+		return;
+	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
+	loop_boots_health(s, health, sizeof(health));
+	if (verdict == BOOTS_CLONE)
+		log_error("%s (%s hears both)", health, witness);
+	else
+		log_error("%s (%s %s)", health, witness, evidence(verdict));
+	watch_hub_wake(s->watch);
+	waker_wake(&s->waker);
+	if (verdict != BOOTS_CLONE && s->config.went_back)
+		s->config.went_back(s->config.went_back_ctx);
+}
+
+void loop_boots_run(struct store *s, int64_t now_ns)
+{
+	uint64_t id;
+	if (!s->boots || atomic_load(&s->health.boot_verdict) != BOOTS_OK)
+		return;
+	boots_tick(s->boots, raft_members_now(s->raft), now_ns);
+	enum boots_verdict verdict = boots_verdict(s->boots, &id);
+	if (verdict != BOOTS_OK) {
+		const struct member *witness = members_find(membership_now(s->membership), id);
+		loop_boots_refuse(s, verdict, witness ? witness->who.name : "another member");
+	} else if (membership_is_replaced(s->membership)) {
+		loop_boots_refuse(s, BOOTS_REPEATED, "the list of members");
+	} else if (boots_is_checked(s->boots)) {
+		atomic_store(&s->health.boot_unchecked, false);
+	}
+}
+
+/* Saves the current members in the file DATA/node, before the store is moved aside. Until then,
+ * that file may list only the initial members. */
+static void remember_members(struct store *s)
+{
+	struct identity *me = &s->identity;
+	const struct members *t = &s->status.cluster.members;
+	if (t->count < 2)
+		return;
+	me->peers_count = 0;
+	for (uint32_t i = 0; i < t->count; i++)
+		if (t->table[i].id != me->id && t->table[i].who.address[0])
+			me->peers[me->peers_count++] =
+				(struct identity_peer){t->table[i].id, t->table[i].who};
+	int rc = identity_persist(me, s->config.data);
+	if (rc < 0)
+		log_warn("%s/node cannot be written: %s", s->config.data, strerror(-rc));
+}
+
+void loop_boots_close(struct store *s)
+{
+	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
+	boots_free(s->boots);
+	if (verdict == BOOTS_OK || verdict == BOOTS_CLONE)
+		return;
+	remember_members(s);
+	int rc = datadir_set_aside(s->config.data);
+	if (rc < 0)
+		log_error("%s: cannot set the older data aside: %s; move wal/ and store/ away by "
+			  "hand",
+			  s->config.data, strerror(-rc));
+	else
+		log_warn("the older data is now in %s/" DATADIR_STORE_ASIDE
+			 " and " DATADIR_LOG_ASIDE ", and the other members are asked for a copy",
+			 s->config.data);
+}

@@ -1,0 +1,19 @@
+/* catch_up.c: runs the read barrier that shows that a node has caught up. */
+#include "store/node/server/catch_up.h"
+
+static void caught_up(struct store_op *op)
+{
+	struct catch_up *c = (struct catch_up *)op;
+	if (op->result.error == 0)
+		atomic_store(&c->complete, true);
+	atomic_store(&c->completing, false);
+}
+
+void catch_up_run(struct catch_up *c, const struct raft_status *status, int64_t now_ns)
+{
+	if (atomic_load(&c->complete) || status->leader == 0 ||
+	    atomic_exchange(&c->completing, true))
+		return;
+	c->op = (struct store_op){.done = caught_up};
+	inflight_add_read(c->pending, &c->op, now_ns);
+}

@@ -1,0 +1,237 @@
+/* chunked_write.c: sends a large write as chunks (COMMAND_STAGE), and then one final command.
+ *
+ * Only a few chunks are in flight at a time, so heartbeats and small writes pass between them. The
+ * final command gets its sequence number first. That number identifies the chunks, and keeps the
+ * state machine from dropping them. Each applied chunk extends the deadline, so timeout= does not
+ * limit the size of a file.
+ *
+ * A throttled write (throttle.c) waits in the same way, even if it has no chunks. */
+#include "store/node/server/chunked_write.h"
+
+#include "base/clock.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define CHUNK_BYTES (256u << 10)
+#define BYTES_AT_ONCE (1u << 20)
+/* In a small store, a large write is split into chunks of the size of a file block, which fit into
+ * freed LMDB pages. A larger chunk needs more adjacent free pages, and would grow LMDB's file far
+ * beyond a small quota. */
+#define SMALL_CHUNK_BYTES (MVCC_BLOCK_BYTES - 4)
+#define SMALL_STORE_BYTES (UINT64_C(1) << 30)
+/* A write above this size is split into large chunks even in a small store. Each chunk takes a
+ * sequence number, and a node may have only COMMAND_WINDOW numbers in flight. */
+#define SMALL_CONTENT_BYTES (16u << 20)
+/* All chunks and the final command must fit in the dedup window, which limits a write to 512
+ * MiB. */
+#define CHUNKS_MAX (COMMAND_WINDOW / 2)
+
+struct chunk {
+	/* `op` must be the first field, because its callback casts the pointer to struct chunk. */
+	struct store_op op;
+	struct staging *staging;
+};
+
+struct staging {
+	struct chunked_writes *owner;
+	pthread_mutex_t mutex;
+	/* The sequence number of the final command, which applies the chunks. */
+	uint64_t sequence;
+	struct command last; /* The final command, which points into `last_bytes`. */
+	struct writer last_bytes;
+	bool waits;
+	/* The space that compaction or log trimming must free before this write may start. It is
+	 * valid only if `waits` is set. */
+	struct throttle_need need;
+	struct writer content; /* The data that is sent in chunks. */
+	size_t chunk_bytes;
+	size_t sent;
+	uint32_t next_chunk;
+	uint32_t in_flight;
+	uint64_t counted; /* The disk space that is reserved for this write, in bytes. */
+	int error;
+};
+
+static void chunk_done(struct store_op *op);
+
+static void staging_free(struct staging *g)
+{
+	admission_release_disk(g->owner->admission, g->counted);
+	command_done(&g->last);
+	writer_free(&g->last_bytes);
+	writer_free(&g->content);
+	pthread_mutex_destroy(&g->mutex);
+	free(g);
+}
+
+static void send_chunk(struct staging *g)
+{
+	size_t size = MIN(g->content.size - g->sent, g->chunk_bytes);
+	struct command c = {.type = COMMAND_STAGE,
+			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .value = {g->content.data + g->sent, size},
+			    .stage = g->sequence,
+			    .stage_chunk = g->next_chunk++};
+	struct chunk *k = calloc(1, sizeof(*k));
+	if (!k)
+		abort();
+	k->staging = g;
+	k->op.done = chunk_done;
+	command_encode(&k->op.bytes, &c);
+	g->sent += size;
+	g->in_flight++;
+	inflight_add_part(g->owner->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
+}
+
+/* Sends further chunks of a large write, up to the limit on bytes in flight. Returns true when no
+ * chunk is in flight, because all are stored or one has failed. Disk space is reserved for the data
+ * twice, as chunks and as the final file. */
+static bool send_more_chunks(struct staging *g)
+{
+	if (g->error == 0 && !inflight_extend(g->owner->pending, g->sequence, clock_mono_ns()))
+		g->error = -ECANCELED;
+	if (g->error == 0 && g->sent < g->content.size)
+		g->error =
+			admission_reserve_disk(g->owner->admission, 2 * g->content.size - g->sent,
+					       &g->counted, g->last.uid);
+	while (g->error == 0 && g->in_flight < BYTES_AT_ONCE / g->chunk_bytes &&
+	       g->sent < g->content.size)
+		send_chunk(g);
+	return g->in_flight == 0;
+}
+
+static void send_final_command(struct staging *g)
+{
+	if (g->error == 0) {
+		struct writer bytes = {0};
+		command_encode(&bytes, &g->last);
+		inflight_release(g->owner->pending, g->sequence, &bytes, clock_mono_ns());
+	} else {
+		struct store_op *op = inflight_take_write(g->owner->pending, g->sequence);
+		if (op)
+			op->result.error = g->error;
+		inflight_finish(op);
+	}
+	waker_wake(g->owner->waker);
+	staging_free(g);
+}
+
+static void chunk_done(struct store_op *op)
+{
+	struct chunk *k = (struct chunk *)op;
+	struct staging *g = k->staging;
+
+	pthread_mutex_lock(&g->mutex);
+	g->in_flight--;
+	if (op->result.error < 0 && g->error == 0)
+		g->error = op->result.error;
+	bool over = send_more_chunks(g);
+	/* After the unlock, the callback of another chunk may free `g`. */
+	struct chunked_writes *owner = g->owner;
+	pthread_mutex_unlock(&g->mutex);
+	free(k);
+	if (over)
+		send_final_command(g);
+	else
+		waker_wake(owner->waker);
+}
+
+static size_t stage_chunk_bytes(struct chunked_writes *owner, size_t content_bytes)
+{
+	uint64_t capacity = atomic_load(&owner->admission->disks->capacity);
+	bool small = capacity > 0 && capacity <= SMALL_STORE_BYTES;
+	return small && content_bytes <= SMALL_CONTENT_BYTES ? SMALL_CHUNK_BYTES : CHUNK_BYTES;
+}
+
+static void stage_begin(struct staging *g)
+{
+	pthread_mutex_lock(&g->mutex);
+	bool over = send_more_chunks(g);
+	struct chunked_writes *owner = g->owner;
+	pthread_mutex_unlock(&g->mutex);
+	if (over)
+		send_final_command(g);
+	else
+		waker_wake(owner->waker);
+}
+
+void chunked_write_resume(struct staging *g)
+{
+	quota_stamp_budget(g->owner->admission, &g->last);
+	if (g->content.size > 0 &&
+	    !quota_allows_stage(g->owner->admission, g->content.size, g->last.uid))
+		g->error = -ENOSPC;
+	stage_begin(g);
+}
+
+void chunked_write_admitted(void *staging, uint64_t sequence)
+{
+	struct staging *g = staging;
+	if (sequence == 0) {
+		staging_free(g); /* The write ended before it got a sequence number. */
+		return;
+	}
+	g->sequence = g->last.stage = sequence;
+	if (g->waits)
+		throttle_add(g->owner->throttle, g, &g->need);
+	else
+		chunked_write_resume(g);
+}
+
+/* Moves a large write's data out of its command `last` into g->content, from where it is sent in
+ * chunks. The command then only states the number of chunks, and is sent after them. */
+static void stage_take_content(struct staging *g, struct command *last)
+{
+	if (last->type == COMMAND_WRITE)
+		command_ranges_encode(&g->content, last->ranges, last->ranges_count);
+	else
+		writer_raw(&g->content, last->value.data, last->value.size);
+	last->write_flags |= WRITE_STAGED;
+	g->chunk_bytes = stage_chunk_bytes(g->owner, g->content.size);
+	last->stage_chunk = (uint32_t)howmany(g->content.size, g->chunk_bytes);
+	last->ranges = NULL;
+	last->ranges_count = 0;
+	last->value = (struct span){NULL, 0};
+}
+
+/* Copies the command into `g`. A malformed command gives -EBADMSG, as it would in apply. */
+static int copy_final_command(struct staging *g, const struct command *c)
+{
+	struct command last = *c;
+	if (admission_needs_chunks(c))
+		stage_take_content(g, &last);
+	command_encode(&g->last_bytes, &last);
+	return command_decode((struct span){g->last_bytes.data, g->last_bytes.size}, &g->last);
+}
+
+bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
+			  const struct throttle_need *waits, struct store_op *op)
+{
+	if (!admission_needs_chunks(c) && !waits)
+		return false;
+	if (howmany(admission_content_bytes(c), CHUNK_BYTES) > CHUNKS_MAX) {
+		inflight_add_failed(owner->pending, op, -EFBIG);
+		return true;
+	}
+	struct staging *g = calloc(1, sizeof(*g));
+	if (!g)
+		abort();
+	pthread_mutex_init(&g->mutex, NULL);
+	g->owner = owner;
+	g->chunk_bytes = CHUNK_BYTES;
+	g->waits = waits != NULL;
+	if (waits)
+		g->need = *waits;
+	int error = copy_final_command(g, c);
+	if (error < 0) {
+		staging_free(g);
+		inflight_add_failed(owner->pending, op, error);
+	} else {
+		inflight_add_held(owner->pending, op, g->last.stage_chunk, g, clock_mono_ns());
+	}
+	return true;
+}

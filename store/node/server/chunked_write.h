@@ -1,0 +1,27 @@
+/* chunked_write.h: sends writes that are too large for one log entry, or that are throttled. */
+#ifndef TALLY_STORE_NODE_SERVER_CHUNKED_WRITE_H
+#define TALLY_STORE_NODE_SERVER_CHUNKED_WRITE_H
+
+#include "store/node/server/inflight.h"
+#include "store/node/server/throttle.h"
+#include "store/node/server/waker.h"
+
+/* The parts of the node that all its chunked writes use. */
+struct chunked_writes {
+	struct inflight *pending;
+	struct admission *admission;
+	struct throttle *throttle;
+	struct waker *waker;
+};
+
+/* Takes charge of a write that is too large for one log entry, or that must wait for free space,
+ * and returns true. Returns false for any other write, which the caller then proposes itself.
+ * `waits` is the space to wait for, or NULL if the write need not wait. */
+bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
+			  const struct throttle_need *waits, struct store_op *op);
+/* Starts to send a write. The throttle calls it when the write's wait is over. */
+void chunked_write_resume(struct staging *g);
+/* Tells a chunked write which sequence number it was given. Pass this callback to inflight_new. */
+void chunked_write_admitted(void *staging, uint64_t sequence);
+
+#endif

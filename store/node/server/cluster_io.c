@@ -1,0 +1,316 @@
+/* cluster_io.c: connects membership.c to the loop, starts the replica, and publishes the cluster's
+ * status. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/node/server/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PUBLISH_NS INT64_C(200000000)
+/* A replica that found no disk space for its log retries after this time. */
+#define BEGIN_AGAIN_NS INT64_C(1000000000)
+
+/* --- the membership's callbacks --- */
+
+static void membership_cb_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
+{
+	struct store *s = ctx;
+	if (s->net)
+		peer_net_send(s->net, to, kind, payload);
+}
+
+static int membership_cb_send_to(void *ctx, const char *address, uint64_t to, struct span payload)
+{
+	struct store *s = ctx;
+	return s->net ? peer_net_send_to(s->net, address, to, PEER_JOIN, payload) : -ENOTCONN;
+}
+
+static void membership_cb_links(void *ctx, const struct peer_member *members, uint32_t count)
+{
+	struct store *s = ctx;
+	if (s->net && peer_net_set_members(s->net, members, count) < 0)
+		log_warn("an address of a member cannot be used");
+}
+
+/* Persists the node's identity. This is the loop's only disk write. It happens when the node gets
+ * its id, once for each other initial member, and when an address changes. */
+static int persist_identity(void *ctx, const struct identity *identity)
+{
+	struct store *s = ctx;
+	int rc = identity_persist(identity, s->config.data);
+	if (rc < 0)
+		log_error("%s/node cannot be written: %s", s->config.data, strerror(-rc));
+	return rc;
+}
+
+static void membership_cb_foreign(void *ctx)
+{
+	struct store *s = ctx;
+	if (s->net)
+		peer_net_count_foreign(s->net);
+}
+
+static int membership_cb_listen(void *ctx, const char *address)
+{
+	struct store *s = ctx;
+	char why[STORE_HEALTH_BYTES] = "";
+	if (!s->net)
+		return -ENOTCONN;
+	int rc = s->config.listen ? 0 : peer_net_listen(s->net, address, why, sizeof(why));
+	if (rc == -EAGAIN)
+		return rc;
+	if (rc == 0 && strcmp(address, s->identity.address) != 0)
+		log_info("the address of this node is now %s%s", address,
+			 s->config.listen ? "; listen= must match it" : "");
+	if (why[0] && rc != s->loop.listen_error)
+		log_warn("this node cannot listen at its member address, and tries again: %s", why);
+	s->loop.listen_error = rc;
+	return rc;
+}
+
+static const char *membership_cb_listens_at(void *ctx)
+{
+	const struct store *s = ctx;
+	const char *address = s->net && !s->config.listen ? peer_net_address(s->net) : "";
+	return address[0] ? address : NULL;
+}
+
+static bool membership_cb_is_current_boot(void *ctx, uint64_t id, uint64_t epoch)
+{
+	const struct store *s = ctx;
+	return id == s->identity.id ? epoch == s->epoch
+				    : s->boots && boots_accepts(s->boots, id, epoch);
+}
+
+void loop_cluster_open(struct store *s)
+{
+	const struct membership_callbacks callbacks = {s,
+						       membership_cb_send,
+						       membership_cb_send_to,
+						       membership_cb_links,
+						       persist_identity,
+						       membership_cb_foreign,
+						       membership_cb_listen,
+						       membership_cb_listens_at,
+						       membership_cb_is_current_boot};
+	uint64_t salt =
+		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
+	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &callbacks);
+	s->status.cluster = (struct cluster_status){.id = s->identity.id ? s->identity.id
+									 : s->identity.incarnation,
+						    .cluster_id = s->identity.cluster_id};
+	memcpy(s->status.cluster.name, s->identity.name, sizeof(s->status.cluster.name));
+}
+
+/* --- starting the replica --- */
+
+int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_members *out)
+{
+	void *value = NULL;
+	size_t size = 0;
+	int rc = mvcc_get_meta(s->mvcc, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value,
+			       &size);
+	writer_clear(bytes);
+	if (rc == -ENOENT) {
+		struct members first;
+		membership_initial(&s->identity, &first);
+		*out = first.count > 0 ? members_raft(&first, bytes) : (struct raft_members){0};
+		return 0;
+	}
+	if (rc < 0)
+		return rc;
+	writer_raw(bytes, value, size);
+	free(value);
+	return raft_members_decode((struct span){bytes->data, bytes->size}, out);
+}
+
+/* Returns whether this node was stopped before it had caught up after joining. Its applied
+ * configuration then lacks the node, and is older than the one that admitted it. A removed node is
+ * missing from its configuration too, but that configuration is newer. */
+static bool catch_up_was_cut_short(struct store *s)
+{
+	struct writer bytes = {0};
+	struct raft_members raft;
+	struct members applied;
+	bool early = s->identity.admitted && loop_cluster_members(s, &bytes, &raft) == 0 &&
+		     members_decode(&raft, &applied) == 0 &&
+		     applied.version < s->identity.admitted &&
+		     !members_find(&applied, s->identity.id);
+	writer_free(&bytes);
+	return early;
+}
+
+void loop_begin_catch_up(struct store *s)
+{
+	const struct identity *me = &s->identity;
+	s->catch_up.joins = me->lost || (me->id != 0 && !s->alone && !identity_is_initial(me) &&
+					 wal_last(s->wal) == 0);
+	atomic_store(&s->catch_up.complete,
+		     s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
+}
+
+/* Starts the replica of a node that has received its id while it was running. */
+static void start_replica_late(struct store *s, int64_t now_ns)
+{
+	char why[1024] = "";
+	mvcc_adopt(s->mvcc, s->identity.cluster_id);
+	int rc = store_start_replica(s, why, sizeof(why));
+	if (rc == -ENOSPC && !s->wal) {
+		log_warn("%s; this node tries again", why);
+		s->loop.begin_again_ns = now_ns + BEGIN_AGAIN_NS;
+		return;
+	}
+	if (rc == 0) {
+		log_info("takes part as %016llx in cluster %016llx",
+			 (unsigned long long)s->identity.id,
+			 (unsigned long long)s->identity.cluster_id);
+		return;
+	}
+	log_error("%s; this node takes no part", why);
+	atomic_store(&s->health.disk_error, rc);
+}
+
+/* A health message is logged only if it lasts this long, because every start is briefly
+ * leaderless. */
+#define NEWS_NS INT64_C(1000000000)
+
+static void log_health(struct store *s, const char *health, int64_t now_ns)
+{
+	if (strcmp(health, s->status.cluster.health) != 0) {
+		s->status.health_ns = now_ns;
+		s->status.health_logged = false;
+	}
+	if (s->status.health_logged || !health[0] || now_ns - s->status.health_ns < NEWS_NS)
+		return;
+	log_info("%s", health);
+	s->status.health_logged = true;
+}
+
+/* Copies the transport's authentication failures and unresolved addresses into the status. */
+static void read_transport_status(struct store *s, struct cluster_status *now)
+{
+	struct peer_stats net;
+	const char *unresolved = peer_net_unresolved(s->net);
+
+	peer_net_stats(s->net, &net);
+	now->forged_ns =
+		net.forged > s->status.frames_forged ? now->at_ns : s->status.cluster.forged_ns;
+	now->unsealed_ns = net.unsealed > s->status.frames_unsealed ? now->at_ns
+								    : s->status.cluster.unsealed_ns;
+	s->status.frames_forged = net.forged;
+	s->status.frames_unsealed = net.unsealed;
+	snprintf(now->unresolved, sizeof(now->unresolved), "%s", unresolved ? unresolved : "");
+}
+
+static void log_status_changes(const struct cluster_status *was, const struct cluster_status *now)
+{
+	if (strcmp(now->silent, was->silent) != 0 && was->silent[0])
+		log_info("members that are not heard: %s", now->silent);
+	if (strcmp(now->unresolved, was->unresolved) != 0 && now->unresolved[0])
+		log_warn("the host name of the member address %s does not resolve",
+			 now->unresolved);
+}
+
+static void publish_cluster_status(struct store *s, int64_t now_ns)
+{
+	struct cluster_status was = s->status.cluster;
+	struct cluster_status now = {.id = s->identity.id ? s->identity.id
+							  : s->identity.incarnation,
+				     .cluster_id = s->identity.cluster_id,
+				     .members = *membership_now(s->membership),
+				     .at_ns = now_ns};
+	memcpy(now.name, s->identity.name, sizeof(now.name));
+	membership_health(s->membership, now.health, sizeof(now.health));
+	liveness_set_members(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);
+	liveness_silent(&s->monitors.liveness.heard, &now.members, now_ns, now.silent,
+			sizeof(now.silent));
+	now.heard = s->monitors.liveness.heard;
+	if (s->net)
+		read_transport_status(s, &now);
+	now.begins = membership_begins(s->membership);
+	log_health(s, now.health, now_ns);
+	pthread_mutex_lock(&s->status.mutex);
+	s->status.cluster = now;
+	pthread_mutex_unlock(&s->status.mutex);
+	log_status_changes(&was, &now);
+}
+
+static void take_requests(struct store *s)
+{
+	pthread_mutex_lock(&s->loop.requests_mutex);
+	struct store_op *list = s->loop.requests;
+	s->loop.requests = NULL;
+	pthread_mutex_unlock(&s->loop.requests_mutex);
+	while (list) {
+		struct store_op *op = list;
+		list = op->next;
+		if (s->monitors.liveness.timed_out)
+			op->deadline_ns = s->monitors.liveness.reach.now_ns;
+		membership_submit(s->membership, op);
+	}
+	if (atomic_exchange(&s->loop.requests_dropped, false))
+		membership_drop(s->membership);
+}
+
+void loop_cluster_tick(struct store *s, int64_t now_ns)
+{
+	take_requests(s);
+	membership_tick(s->membership, now_ns);
+	if (s->identity.id != 0 && !s->replica && atomic_load(&s->health.disk_error) == 0 &&
+	    now_ns >= s->loop.begin_again_ns)
+		start_replica_late(s, now_ns);
+	if (s->replica)
+		replica_keep_quiet(s->replica, membership_is_removed(s->membership));
+	bool quiet = s->status.raft.leader != 0 && !membership_is_removed(s->membership) &&
+		     !s->status.cluster.health[0] && !membership_is_split(s->membership);
+	if (!quiet || now_ns - s->status.cluster.at_ns >= PUBLISH_NS ||
+	    membership_now(s->membership)->version != s->status.cluster.members.version ||
+	    membership_now(s->membership)->count != s->status.cluster.members.count)
+		publish_cluster_status(s, now_ns);
+}
+
+void loop_cluster_close(struct store *s)
+{
+	take_requests(s);
+	membership_free(s->membership);
+	s->membership = NULL;
+}
+
+/* --- for other threads --- */
+
+void store_member_request(struct store *s, const struct member_request *q, struct store_op *op)
+{
+	if (s->mirror) {
+		const char *text = "this node is a mirror: run this on a member";
+		op->result = (struct command_result){.error = -EROFS};
+		writer_raw(&op->result.reply, text, strlen(text));
+		op->done(op);
+		return;
+	}
+	op->bytes = (struct writer){0};
+	member_request_encode(q, &op->bytes);
+	op->kind = OP_MEMBERS;
+	op->sequence = 0;
+	op->deadline_ns = clock_mono_ns() + s->config.timeout_ns;
+	pthread_mutex_lock(&s->loop.requests_mutex);
+	op->next = s->loop.requests;
+	s->loop.requests = op;
+	pthread_mutex_unlock(&s->loop.requests_mutex);
+	waker_wake(&s->waker);
+}
+
+void store_members_text(struct store *s, struct writer *out)
+{
+	struct raft_status status;
+	struct members members;
+	struct liveness_table heard;
+	pthread_mutex_lock(&s->status.mutex);
+	status = s->status.raft;
+	members = s->status.cluster.members;
+	heard = s->status.cluster.heard;
+	pthread_mutex_unlock(&s->status.mutex);
+	liveness_members_text(&members, &status, &heard, clock_mono_ns(), out);
+}

@@ -1,0 +1,61 @@
+/* compactor.c: asks retention.c how much history to delete, and proposes the compaction. */
+#include "store/node/server/compactor.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/machine/state/draft.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+static void on_compaction_done(struct store_op *op)
+{
+	struct compactor *compactor = (struct compactor *)op;
+	int error = op->result.error;
+	/* These errors are expected when another node compacts first or becomes the leader. The
+	 * next periodic check tries to compact again. */
+	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT &&
+	    error != -ESHUTDOWN && error != -EIO)
+		log_warn("compaction by itself was refused: %d", error);
+	writer_free(&op->result.reply);
+	atomic_store(&compactor->compacting, false);
+}
+
+static void propose_compaction(struct compactor *compactor, uint64_t revision)
+{
+	struct command c = {
+		.type = COMMAND_COMPACT, .truncate_to = COMMAND_NO_TRUNCATE, .revision = revision};
+	atomic_store(&compactor->compacting, true);
+	compactor->op = (struct store_op){.done = on_compaction_done};
+	compactor->submitter.submit(compactor->submitter.ctx, &c, &compactor->op);
+}
+
+void compactor_tick(struct compactor *compactor)
+{
+	struct mvcc_stats stats;
+	int64_t least_ns, most_ns;
+	if (atomic_load(&compactor->compacting))
+		return;
+	mvcc_stats(compactor->mvcc, &stats);
+	const struct store_config *config = compactor->config;
+	bool ages = config->retain_ns > 0 &&
+		    clock_monitor_agree(compactor->clocks, &least_ns, &most_ns);
+	int64_t now_ns = clock_mono_ns();
+	const struct retention_rules rules = {
+		config->retain_ns, config->retain_revisions,
+		disk_monitor_history_limit(compactor->disks, &stats, now_ns)};
+	const struct retention_view view = {
+		.now_ns = now_ns,
+		.revision = mvcc_revision(compactor->mvcc),
+		.compact_rev = mvcc_compact_revision(compactor->mvcc),
+		.compacted = stats.compacted,
+		.by_age = ages ? mvcc_revision_by(compactor->mvcc, least_ns - rules.retain_ns) : 0,
+		.used_bytes = disk_used_by_store(&stats),
+	};
+	uint64_t upto = retention_due(&compactor->retention, &rules, &view);
+	uint64_t needed = draft_cache_oldest(apply_drafts(compactor->apply));
+	if (needed < upto)
+		upto = needed;
+	if (upto > view.compact_rev)
+		propose_compaction(compactor, upto);
+}

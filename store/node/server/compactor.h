@@ -1,0 +1,27 @@
+/* compactor.h: proposes compactions when history is too old or too large. */
+#ifndef TALLY_STORE_NODE_SERVER_COMPACTOR_H
+#define TALLY_STORE_NODE_SERVER_COMPACTOR_H
+
+#include "store/node/monitor/clock_skew.h"
+#include "store/node/monitor/disk_space.h"
+#include "store/node/server/retention.h"
+#include "store/node/server/submitter.h"
+
+struct compactor {
+	/* `op` must be the first field, because its callback casts the pointer to struct
+	 * compactor. */
+	struct store_op op;
+	atomic_bool compacting; /* A compaction command is in flight. */
+	struct retention retention;
+	const struct store_config *config;
+	struct mvcc *mvcc;
+	struct apply *apply;
+	struct clock_monitor *clocks;
+	const struct disk_monitor *disks;
+	struct submitter submitter;
+};
+
+/* Proposes a compaction if one is due. The leader's loop calls it ten times a second. */
+void compactor_tick(struct compactor *compactor);
+
+#endif

@@ -1,0 +1,80 @@
+/* fleet_io.c: connects the table of mirrors (store/mirroring/fleet) to the store and to the other
+ * members. */
+#include "base/clock.h"
+#include "store/node/server/internal.h"
+
+#include <errno.h>
+
+struct fleet *store_fleet(struct store *s)
+{
+	return s->loop.fleet;
+}
+
+/* If the table of revoked labels can't be read, it stays empty, and all mirrors are shown. */
+void store_fleet_page(struct store *s, uint32_t cursor, struct writer *out)
+{
+	struct fleet_page page = {.revision = mvcc_revision(s->mvcc)};
+	struct labels labels = {0};
+	struct writer rows = {0};
+
+	labels_load(s->mvcc, &labels);
+	page.of_mirror = s->mirror != NULL;
+	page.unused = labels.birth == 0;
+	page.next = fleet_list(s->loop.fleet, &(struct fleet_view){&labels, clock_mono_ns()},
+			       cursor, &rows);
+	page.rows = (struct span){rows.data, rows.size};
+	fleet_page_encode(out, &page);
+	writer_free(&rows);
+	labels_done(&labels);
+}
+
+void store_fleet_ask(struct store *s, uint64_t member, uint32_t cursor, struct store_op *op)
+{
+	op->kind = OP_FLEET;
+	if (!s->net) {
+		op->result = (struct command_result){.error = -EOPNOTSUPP};
+		op->done(op);
+		return;
+	}
+	relay_ask(&s->loop.relay, member, cursor, op, clock_mono_ns());
+	waker_wake(&s->waker);
+}
+
+struct fleet_counts store_fleet_counts(struct store *s)
+{
+	struct labels labels = {0};
+
+	if (fleet_is_empty(s->loop.fleet))
+		return (struct fleet_counts){0};
+	const uint64_t revision = mvcc_revision(s->mvcc);
+	labels_load(s->mvcc, &labels);
+	const struct fleet_counts counts = fleet_count(
+		s->loop.fleet, &(struct fleet_view){&labels, clock_mono_ns()}, revision);
+	labels_done(&labels);
+	return counts;
+}
+
+static void relay_cb_send(void *ctx, uint64_t to, struct span payload)
+{
+	struct store *s = ctx;
+
+	peers_send(&s->monitors.peers, to, PEER_FLEET, payload);
+}
+
+static void relay_cb_page(void *ctx, uint32_t cursor, struct writer *out)
+{
+	store_fleet_page(ctx, cursor, out);
+}
+
+void store_fleet_open(struct store *s)
+{
+	s->loop.fleet = fleet_new(FLEET_ROWS_MAX);
+	relay_init(&s->loop.relay, &(struct relay_ports){s, relay_cb_send, relay_cb_page},
+		   (uint64_t)clock_wall_ns());
+}
+
+void store_fleet_close(struct store *s)
+{
+	relay_done(&s->loop.relay);
+	fleet_free(s->loop.fleet);
+}

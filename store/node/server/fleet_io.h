@@ -1,0 +1,19 @@
+/* fleet_io.h: the tables of mirrors (store/mirroring/fleet), as the client API and the metrics use
+ * them. Any thread may call these functions. */
+#ifndef TALLY_STORE_NODE_SERVER_FLEET_IO_H
+#define TALLY_STORE_NODE_SERVER_FLEET_IO_H
+
+#include "store/mirroring/fleet/fleet.h"
+#include "store/store.h"
+
+/* Returns the table of the mirrors below this node. It is valid until store_close. */
+struct fleet *store_fleet(struct store *s);
+/* Counts the mirrors in this node's table. */
+struct fleet_counts store_fleet_counts(struct store *s);
+/* Appends the encoded page of this node's table that begins at `cursor`. */
+void store_fleet_page(struct store *s, uint32_t cursor, struct writer *out);
+/* Fetches a page of another member's table into op->result.reply. The operation ends within
+ * RELAY_TIMEOUT_NS, and store_cancel does not shorten that. It must end before store_stop. */
+void store_fleet_ask(struct store *s, uint64_t member, uint32_t cursor, struct store_op *op);
+
+#endif

@@ -1,0 +1,487 @@
+/* hold_sync.c: asks the nodes that have held saves whether their files are still open.
+ *
+ *   question  u8 1, u64 epoch of the asker, u64 question id
+ *   answer    u8 2, u64 epoch of the asker, u64 question id, u64 epoch of the holder, then a u64
+ *             for each held save whose file was open after the question had arrived
+ *
+ * Question ids rise. A node has one open question for each holder, and repeats it in each
+ * tick. */
+#include "store/node/server/hold_sync.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/machine/state/hold.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The wait for another node's answer about its open files is counted in timer ticks of this length,
+ * not by the clock. So a pause of this process does not make the other node seem silent. */
+#define TICK_NS INT64_C(100000000)
+/* An operation may be blocked by another node's stored but unapplied write (a held save). If that
+ * node does not answer for this many ticks, this node has the write applied. */
+#define URGENT_TICKS 10u
+/* Every PROBE_TICKS, the leader asks each node with stored but unapplied writes (held saves)
+ * whether their files are still open. The leader waits PATIENT_TICKS for the answer. */
+#define PROBE_TICKS 5u
+#define PATIENT_TICKS 20u
+#define ENDINGS_MAX 64u
+#define PEERS_MAX (STORE_MEMBERS_MAX + 1)
+
+enum { FRAME_QUESTION = 1, FRAME_ANSWER = 2 };
+
+/* The last question, "which files of your held saves are still open?", between this node and one
+ * other node. */
+struct question {
+	uint64_t peer; /* The id of the other node, or 0 if the slot is free. */
+	uint64_t epoch;
+	uint64_t question_id;
+	/* To answer another node's question about open files, this node asks its own mount, in
+	 * numbered rounds. Only this round and later ones are recent enough to answer the
+	 * question. */
+	uint64_t round;
+	bool open;
+	int64_t used_ns;
+};
+
+struct hold_sync {
+	struct hold_sync_config node;
+	/* The id of the last question about held saves that this node has asked. */
+	_Atomic uint64_t question_id;
+	/* True if an operation is blocked by a stored but unapplied write (a held save), so this
+	 * node must ask the writing node again whether the file is still open. */
+	atomic_bool asks;
+	atomic_uint endings; /* The number of COMMAND_HOLD_END commands in flight. */
+
+	/* Only the loop thread uses the fields from `sent` to `in_round`. */
+	struct question sent[PEERS_MAX];
+	struct question received[PEERS_MAX];
+	int64_t tick_ns;
+	/* The number of the latest query to the local mount, which asks which of its stored but
+	 * unapplied writes (held saves) belong to files that are still open. */
+	uint64_t round;
+	bool in_round;
+
+	pthread_mutex_t ask_mutex; /* This mutex is held while the mount's callback `ask` runs. */
+	void (*ask)(void *ctx);
+	void *ask_ctx;
+
+	/* This mutex protects `result`, the mount's list of held saves whose files are open. */
+	pthread_mutex_t mutex;
+	atomic_bool has_result;
+	struct writer result;
+};
+
+struct hold_sync *hold_sync_new(void)
+{
+	struct hold_sync *t = calloc(1, sizeof(*t));
+	if (!t)
+		abort();
+	pthread_mutex_init(&t->ask_mutex, NULL);
+	pthread_mutex_init(&t->mutex, NULL);
+	return t;
+}
+
+void hold_sync_start(struct hold_sync *t, const struct hold_sync_config *config)
+{
+	t->node = *config;
+}
+
+void hold_sync_free(struct hold_sync *t)
+{
+	pthread_mutex_destroy(&t->ask_mutex);
+	pthread_mutex_destroy(&t->mutex);
+	writer_free(&t->result);
+	free(t);
+}
+
+/* --- operations that wait --- */
+
+/* Apply skips a command that conflicts with a stored but unapplied write (a held save). This
+ * operation waits until the conflict is resolved, and then has the command resent. */
+struct retry {
+	/* `op` must be the first field, because its callback casts the pointer to struct retry. */
+	struct store_op op;
+	struct hold_sync *owner;
+	uint64_t sequence;
+	uint64_t own;
+};
+
+static void hold_sync_retry_done(struct store_op *op)
+{
+	struct retry *r = (struct retry *)op;
+	inflight_unblock(r->owner->node.pending, r->sequence, op->result.error == 0);
+	waker_wake(r->owner->node.waker);
+	free(r);
+}
+
+static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry *h)
+{
+	return h->id.origin == s->node.self && h->id.epoch == s->node.epoch;
+}
+
+/* Returns whether this node's mount already shows readers the data of its own stored but unapplied
+ * write (held save). The mount does not if the file has changed in the store since the writer
+ * began. */
+static bool hold_sync_mount_shows(const struct hold_entry *h, const struct store_scope *scope,
+				  const struct hold_target *target)
+{
+	/* The mount finds a new file only under the path at which the file was created. */
+	if (target->revision == 0)
+		return span_equal((struct span){scope->key, scope->key_size}, h->command.key);
+	if (target->ino == h->command.dir_ino)
+		return true;
+	return !scope->may_miss_own_save && target->ino == h->command.ino &&
+	       target->revision == h->command.base;
+}
+
+/* Returns whether a stored but unapplied write (held save) could change the result of a read of
+ * `scope`. If the scope is a path, `target` is the result of looking that path up. */
+static bool hold_sync_concerns(struct hold_sync *s, const struct hold_entry *h,
+			       const struct store_scope *scope, const struct hold_target *target)
+{
+	if (scope->ino != 0)
+		return hold_affects_ino(h, scope->ino) && !hold_sync_is_own(s, h);
+	return hold_affects(h, target) &&
+	       !(hold_sync_is_own(s, h) && hold_sync_mount_shows(h, scope, target));
+}
+
+/* Returns whether the operation must wait for a write that is stored but not applied yet (a held
+ * save). If `asks` is true, also arranges to ask the writing node whether that file is still
+ * open. */
+static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
+{
+	struct hold_table *t = apply_holds(s->node.apply);
+	struct store_scope scope;
+	struct hold_target target = {0};
+	bool scoped = op->scope && op->scope(op, &scope), waits = false;
+	uint64_t own = op->done == hold_sync_retry_done ? ((struct retry *)op)->own : 0;
+
+	if (scoped && scope.ino == 0)
+		hold_target_find(s->node.mvcc, (struct span){scope.key, scope.key_size}, &target);
+	pthread_mutex_lock(&t->mutex);
+	for (uint32_t i = 0; i < t->count; i++) {
+		struct hold_entry *h = t->entries[i];
+		if (h->index > op->hold_sync_index || h->answered >= op->hold_sync_question)
+			continue;
+		if ((h->id.number == own && hold_sync_is_own(s, h)) ||
+		    (scoped && !hold_sync_concerns(s, h, &scope, &target)))
+			continue;
+		waits = true;
+		if (asks && h->wanted < op->hold_sync_question) {
+			h->wanted = op->hold_sync_question;
+			s->asks = true;
+		}
+		h->urgent |= asks;
+	}
+	pthread_mutex_unlock(&t->mutex);
+	return waits;
+}
+
+static void hold_sync_begin(struct hold_sync *s, struct store_op *op)
+{
+	op->hold_sync_index = mvcc_applied(s->node.mvcc);
+	op->hold_sync_question = s->question_id + 1;
+}
+
+bool hold_sync_has_own(struct hold_sync *s)
+{
+	struct hold_table *table = apply_holds(s->node.apply);
+	bool found = false;
+
+	if (table->count == 0)
+		return false;
+	pthread_mutex_lock(&table->mutex);
+	for (uint32_t i = 0; i < table->count && !found; i++)
+		found = hold_sync_is_own(s, table->entries[i]);
+	pthread_mutex_unlock(&table->mutex);
+	return found;
+}
+
+bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
+{
+	if (apply_holds(s->node.apply)->count == 0)
+		return false;
+	hold_sync_begin(s, op);
+	return hold_sync_waits(s, op, false);
+}
+
+static void hold_sync_each(struct hold_sync *s, struct store_op *list, bool begins)
+{
+	for (struct store_op *op = list, *next; op; op = next) {
+		next = op->next;
+		op->next = NULL;
+		bool any = apply_holds(s->node.apply)->count > 0;
+		if (any && begins)
+			hold_sync_begin(s, op);
+		if (!any || !hold_sync_waits(s, op, true))
+			inflight_finish(op);
+		else if (inflight_park(s->node.pending, op) || s->asks)
+			waker_wake(s->node.waker);
+	}
+}
+
+void hold_sync_reads(struct hold_sync *s, struct store_op *reads)
+{
+	hold_sync_each(s, inflight_take_parked(s->node.pending), false);
+	hold_sync_each(s, reads, true);
+}
+
+void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own)
+{
+	if (!inflight_block(s->node.pending, sequence))
+		return;
+	struct retry *r = malloc(sizeof(*r));
+	if (!r)
+		abort();
+	*r = (struct retry){
+		.op.done = hold_sync_retry_done, .owner = s, .sequence = sequence, .own = own};
+	r->op.deadline_ns = clock_mono_ns() + s->node.timeout_ns;
+	hold_sync_begin(s, &r->op);
+	inflight_park(s->node.pending, &r->op);
+}
+
+/* --- frames --- */
+
+/* Returns the slot of a peer. A new peer takes the slot that was unused for the longest time. */
+static struct question *hold_sync_slot(struct question *all, uint64_t peer)
+{
+	struct question *q = all;
+	for (uint32_t i = 0; i < PEERS_MAX && q->peer != peer; i++)
+		if (all[i].peer == peer || all[i].used_ns < q->used_ns)
+			q = &all[i];
+	if (q->peer != peer)
+		*q = (struct question){.peer = peer};
+	q->used_ns = clock_mono_ns();
+	return q;
+}
+
+static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t epoch,
+				    uint64_t question_id)
+{
+	struct question *q = hold_sync_slot(t->received, from);
+	if (q->open && q->epoch == epoch && q->question_id >= question_id)
+		return;
+	*q = (struct question){from, epoch, question_id, t->round + 1, true, q->used_ns};
+}
+
+static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t question_id,
+				  struct reader *r)
+{
+	struct hold_table *t = apply_holds(s->node.apply);
+	struct question *q = hold_sync_slot(s->sent, from);
+	struct hold_id id = {.origin = from, .epoch = reader_u64(r)};
+
+	q->open = q->open && q->question_id != question_id;
+	pthread_mutex_lock(&t->mutex);
+	while (reader_left(r) >= sizeof(id.number) && !r->failed) {
+		id.number = reader_u64(r);
+		struct hold_entry *h = hold_find(t, &id);
+		if (!h || h->answered >= question_id)
+			continue;
+		h->answered = question_id;
+		h->waited = 0;
+		h->urgent = h->urgent && h->wanted > question_id;
+	}
+	pthread_mutex_unlock(&t->mutex);
+	s->asks = true;
+	applier_wake(s->node.applier);
+}
+
+void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload)
+{
+	struct reader r = reader_over(payload.data, payload.size);
+	uint8_t type = reader_u8(&r);
+	uint64_t epoch = reader_u64(&r), question_id = reader_u64(&r);
+
+	if (r.failed || !s->node.applier)
+		return;
+	if (type == FRAME_QUESTION) {
+		if (inflight_hurry(s->node.pending))
+			waker_wake(s->node.waker);
+		hold_sync_take_question(s, from, epoch, question_id);
+	} else if (type == FRAME_ANSWER && epoch == s->node.epoch &&
+		   question_id <= s->question_id) {
+		hold_sync_take_answer(s, from, question_id, &r);
+	}
+}
+
+static void hold_sync_send(struct hold_sync *s, const struct question *q, uint8_t type)
+{
+	struct writer w = {0};
+	writer_u8(&w, type);
+	writer_u64(&w, q->epoch);
+	writer_u64(&w, q->question_id);
+	if (type == FRAME_ANSWER) {
+		writer_u64(&w, s->node.epoch);
+		writer_raw(&w, s->result.data, s->result.size);
+	}
+	if (q->peer == s->node.self)
+		hold_sync_frame(s, q->peer, (struct span){w.data, w.size});
+	else
+		peers_send(s->node.peers, q->peer, PEER_HOLD, (struct span){w.data, w.size});
+	writer_free(&w);
+}
+
+/* --- answering questions about this node's held saves --- */
+
+void hold_sync_on_question(struct hold_sync *s, void (*ask)(void *ctx), void *ctx)
+{
+	pthread_mutex_lock(&s->ask_mutex);
+	s->ask = ask;
+	s->ask_ctx = ctx;
+	pthread_mutex_unlock(&s->ask_mutex);
+}
+
+void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t count)
+{
+	pthread_mutex_lock(&s->mutex);
+	writer_clear(&s->result);
+	for (size_t i = 0; i < count && i < STORE_HOLDS_MAX; i++)
+		writer_u64(&s->result, open[i]);
+	s->has_result = true;
+	pthread_mutex_unlock(&s->mutex);
+	inflight_hurry(s->node.pending);
+	waker_wake(s->node.waker);
+}
+
+static void hold_sync_answer(struct hold_sync *s)
+{
+	bool asked = false;
+
+	if (s->has_result) {
+		pthread_mutex_lock(&s->mutex);
+		for (struct question *q = s->received; q < s->received + PEERS_MAX; q++) {
+			if (!q->open || q->round > s->round)
+				continue;
+			q->open = false;
+			hold_sync_send(s, q, FRAME_ANSWER);
+		}
+		s->has_result = s->in_round = false;
+		pthread_mutex_unlock(&s->mutex);
+	}
+	for (uint32_t i = 0; i < PEERS_MAX; i++)
+		asked |= s->received[i].open;
+	if (!asked || s->in_round)
+		return;
+	pthread_mutex_lock(&s->ask_mutex);
+	s->round++;
+	s->in_round = s->ask != NULL;
+	if (s->ask)
+		s->ask(s->ask_ctx);
+	pthread_mutex_unlock(&s->ask_mutex);
+}
+
+/* --- asking about held saves, and ending those without an answer --- */
+
+struct hold_ending {
+	/* `op` must be the first field, because its callback casts the pointer to struct
+	 * hold_ending. */
+	struct store_op op;
+	struct hold_sync *owner;
+	struct command command;
+	uint64_t ino;
+};
+
+static void hold_sync_ended(struct store_op *op)
+{
+	struct hold_ending *e = (struct hold_ending *)op;
+	int error = op->result.error;
+	if (op->result.changed)
+		log_warn("node %016llx did not tell whether it has closed inode %llu: what it had "
+			 "saved is published",
+			 (unsigned long long)e->command.hold.origin, (unsigned long long)e->ino);
+	else if (error && error != -ETIMEDOUT && error != -ESHUTDOWN && error != -ESTALE &&
+		 error != -EINTR)
+		log_error("what node %016llx had saved to inode %llu cannot be published, and is "
+			  "dropped: %s",
+			  (unsigned long long)e->command.hold.origin, (unsigned long long)e->ino,
+			  strerror(-error));
+	e->owner->endings--;
+	free(e);
+}
+
+static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struct hold_entry *h)
+{
+	struct hold_ending *e = malloc(sizeof(*e));
+	if (!e)
+		abort();
+	*e = (struct hold_ending){.op.done = hold_sync_ended, .owner = s, .ino = h->command.ino};
+	e->command = (struct command){.type = COMMAND_HOLD_END,
+				      .hold = h->id,
+				      .hold_index = h->index,
+				      .hold_publishes = true};
+	s->endings++;
+	return e;
+}
+
+/* Returns whether a held save must be published because the node that wrote it has not answered in
+ * time. Saves from an earlier boot of this node are published at once. */
+static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads)
+{
+	bool orphan = h->id.origin == s->node.self && h->id.epoch != s->node.epoch;
+	if (++h->age % PROBE_TICKS == 0 && leads && h->wanted <= h->answered)
+		h->wanted = s->question_id + 1;
+	h->waited = h->wanted > h->answered ? h->waited + 1 : 0;
+	if (orphan)
+		return h->age % URGENT_TICKS == 1;
+	return h->waited > (h->urgent ? URGENT_TICKS : PATIENT_TICKS);
+}
+
+static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status, bool ticks)
+{
+	struct hold_table *t = apply_holds(s->node.apply);
+	struct hold_ending *endings[ENDINGS_MAX];
+	uint32_t count = 0;
+	bool sends[PEERS_MAX] = {0};
+
+	pthread_mutex_lock(&t->mutex);
+	for (uint32_t i = 0; i < t->count; i++) {
+		struct hold_entry *h = t->entries[i];
+		/* Without a leader, a missing answer does not count against the node that wrote the
+		 * held save. This node may be the one that is cut off. */
+		if (status->leader == 0)
+			h->waited = 0;
+		else if (ticks && hold_sync_tick(s, h, status->role == RAFT_LEADER) &&
+			 s->endings < ENDINGS_MAX && count < ENDINGS_MAX) {
+			endings[count++] = hold_sync_ending_new(s, h);
+			h->waited = 0;
+		}
+		if (h->wanted <= h->answered)
+			continue;
+		struct question *q = hold_sync_slot(s->sent, h->id.origin);
+		bool fresh = !q->open && (ticks || h->wanted > q->question_id);
+		if (fresh)
+			*q = (struct question){q->peer, s->node.epoch, ++s->question_id,
+					       0,       true,          q->used_ns};
+		sends[q - s->sent] |= fresh || ticks;
+	}
+	pthread_mutex_unlock(&t->mutex);
+	for (uint32_t i = 0; i < PEERS_MAX; i++)
+		if (sends[i])
+			hold_sync_send(s, &s->sent[i], FRAME_QUESTION);
+	for (uint32_t i = 0; i < count; i++)
+		s->node.submitter.submit(s->node.submitter.ctx, &endings[i]->command,
+					 &endings[i]->op);
+}
+
+void hold_sync_run(struct hold_sync *s, const struct raft_status *status, int64_t now_ns)
+{
+	bool ticks = now_ns >= hold_sync_deadline_ns(s);
+
+	if (ticks)
+		s->tick_ns = now_ns + TICK_NS;
+	hold_sync_answer(s);
+	if (!ticks && !(s->asks && atomic_exchange(&s->asks, false)))
+		return;
+	hold_sync_ask(s, status, ticks);
+	hold_sync_answer(s);
+}
+
+int64_t hold_sync_deadline_ns(struct hold_sync *s)
+{
+	return apply_holds(s->node.apply)->count > 0 ? s->tick_ns : INT64_MAX;
+}

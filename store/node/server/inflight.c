@@ -1,0 +1,874 @@
+/* inflight.c: the queues of reads and writes in flight, with their deadlines. */
+#include "store/node/server/inflight.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+enum { KIND_READ = 1, KIND_WRITE = 2 };
+enum { STATE_NEW, STATE_HELD, STATE_SENT, STATE_CONFIRMED };
+
+#define NEWS_MAX 16
+
+struct queue {
+	struct store_op *head;
+	struct store_op *tail;
+	size_t count;
+};
+
+struct inflight {
+	pthread_mutex_t mutex;
+	uint64_t origin;
+	uint64_t epoch;
+	int64_t timeout_ns;
+	struct queue reads;  /* The reads, ordered by read id. Reads without an id come last. */
+	struct queue writes; /* The writes, ordered by sequence number. */
+	/* The writes that have no sequence number yet, because this node's dedup window is full. */
+	struct queue waiting;
+	/* The operations that are blocked by a write that is stored but not applied yet (a held
+	 * save). */
+	struct queue parked;
+	/* The operations that have passed their barrier, and ask the leader about a lease. */
+	struct queue lease_ops;
+	/* The writes that were refused at once, each with its error in op->refusal. */
+	struct queue failed;
+	/* The writes, indexed by sequence number modulo COMMAND_WINDOW. */
+	struct store_op *window[COMMAND_WINDOW];
+	uint64_t next_sequence;
+	/* The search for writes to send starts at this sequence number. Each earlier write has been
+	 * sent, or is withheld until its chunks are stored (inflight_release). */
+	uint64_t unsent_from;
+	_Atomic int64_t deferred_ns;
+	_Atomic int64_t resend_at_ns; /* When the writes that await a recall are resent, or 0. */
+	uint64_t new_reads;
+	uint64_t cancelled;
+	void (*admitted)(void *staging, uint64_t sequence);
+};
+
+/* A list of the large writes that have just got their sequence number, collected while the table's
+ * mutex is held. After the unlock, each is told its number through the callback `admitted`. */
+struct news {
+	struct {
+		void *staging;
+		uint64_t sequence;
+	} of[NEWS_MAX];
+	uint32_t count;
+};
+
+static void queue_push(struct queue *q, struct store_op *op)
+{
+	op->next = NULL;
+	op->prev = q->tail;
+	if (q->tail)
+		q->tail->next = op;
+	else
+		q->head = op;
+	q->tail = op;
+	q->count++;
+}
+
+static void queue_remove(struct queue *q, struct store_op *op)
+{
+	if (op->prev)
+		op->prev->next = op->next;
+	else
+		q->head = op->next;
+	if (op->next)
+		op->next->prev = op->prev;
+	else
+		q->tail = op->prev;
+	op->next = op->prev = NULL;
+	q->count--;
+}
+
+struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
+			      void (*admitted)(void *staging, uint64_t sequence))
+{
+	struct inflight *p = calloc(1, sizeof(*p));
+	if (!p)
+		abort();
+	pthread_mutex_init(&p->mutex, NULL);
+	p->origin = origin;
+	p->epoch = epoch;
+	p->timeout_ns = timeout_ns;
+	p->admitted = admitted;
+	p->next_sequence = p->unsent_from = 1;
+	return p;
+}
+
+void inflight_free(struct inflight *p)
+{
+	if (!p)
+		return;
+	assert(!p->reads.head && !p->writes.head && !p->waiting.head);
+	pthread_mutex_destroy(&p->mutex);
+	free(p);
+}
+
+static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind, int64_t now_ns)
+{
+	op->kind = kind;
+	op->state = STATE_NEW;
+	op->request_id = op->sequence = op->read_index = op->lease = 0;
+	op->refusal = 0;
+	op->deadline_ns = now_ns + p->timeout_ns;
+	op->resend_ns = 0;
+	op->reserve = 0;
+	op->staging = NULL;
+	op->blocked = op->withdrawn = op->interrupted = op->unconfirmed = op->inherited =
+		op->decided = op->awaits_recall = false;
+	op->result = (struct command_result){0};
+}
+
+static void queue_read(struct inflight *p, struct store_op *op)
+{
+	pthread_mutex_lock(&p->mutex);
+	queue_push(&p->reads, op);
+	p->new_reads++;
+	pthread_mutex_unlock(&p->mutex);
+}
+
+void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns)
+{
+	init_operation(p, op, KIND_READ, now_ns);
+	queue_read(p, op);
+}
+
+void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease, bool renews,
+			int64_t now_ns)
+{
+	init_operation(p, op, KIND_READ, now_ns);
+	op->allow_stale = false;
+	op->lease = lease;
+	op->renews = renews;
+	queue_read(p, op);
+}
+
+bool inflight_has_lease_ops(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool any = p->lease_ops.head != NULL;
+	pthread_mutex_unlock(&p->mutex);
+	return any;
+}
+
+struct store_op *inflight_take_lease_ops(struct inflight *p,
+					 bool (*ends)(void *ctx, struct store_op *op), void *ctx)
+{
+	struct queue taken = {0};
+	pthread_mutex_lock(&p->mutex);
+	for (struct store_op *op = p->lease_ops.head, *next; op; op = next) {
+		next = op->next;
+		if (!ends(ctx, op))
+			continue;
+		queue_remove(&p->lease_ops, op);
+		queue_push(&taken, op);
+	}
+	pthread_mutex_unlock(&p->mutex);
+	return taken.head;
+}
+
+static void queue_refused(struct inflight *p, struct store_op *op, int error)
+{
+	op->deadline_ns = 0;
+	op->refusal = error;
+	queue_push(&p->failed, op);
+	p->cancelled++;
+}
+
+static uint64_t lowest_open_sequence(const struct inflight *p)
+{
+	return p->writes.head ? p->writes.head->sequence : p->next_sequence;
+}
+
+static bool window_has_room(const struct inflight *p, uint32_t reserve)
+{
+	return p->origin != 0 &&
+	       p->next_sequence + reserve - lowest_open_sequence(p) < COMMAND_WINDOW;
+}
+
+static void stamp_command_id(struct inflight *p, const struct store_op *op)
+{
+	struct command_id id = {p->origin, p->epoch, op->sequence, lowest_open_sequence(p)};
+	command_stamp_id(op->bytes.data, &id);
+}
+
+static void enter_window(struct inflight *p, struct store_op *op)
+{
+	op->sequence = p->next_sequence;
+	p->next_sequence += 1 + op->reserve;
+	p->window[op->sequence % COMMAND_WINDOW] = op;
+	queue_push(&p->writes, op);
+	if (op->bytes.size > 0)
+		stamp_command_id(p, op);
+}
+
+static void fill_window(struct inflight *p, struct news *news)
+{
+	while (p->waiting.head && window_has_room(p, p->waiting.head->reserve) &&
+	       news->count < NEWS_MAX) {
+		struct store_op *op = p->waiting.head;
+		queue_remove(&p->waiting, op);
+		enter_window(p, op);
+		if (op->staging) {
+			news->of[news->count].staging = op->staging;
+			news->of[news->count++].sequence = op->sequence;
+		}
+	}
+}
+
+static void notify_admitted(struct inflight *p, const struct news *news)
+{
+	for (uint32_t i = 0; i < news->count; i++)
+		p->admitted(news->of[i].staging, news->of[i].sequence);
+}
+
+void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch)
+{
+	struct news news;
+	pthread_mutex_lock(&p->mutex);
+	p->origin = origin;
+	p->epoch = epoch;
+	pthread_mutex_unlock(&p->mutex);
+	do {
+		news.count = 0;
+		pthread_mutex_lock(&p->mutex);
+		fill_window(p, &news);
+		pthread_mutex_unlock(&p->mutex);
+		notify_admitted(p, &news);
+	} while (news.count == NEWS_MAX);
+}
+
+static void queue_write(struct inflight *p, struct store_op *op)
+{
+	struct news news = {.count = 0};
+	pthread_mutex_lock(&p->mutex);
+	queue_push(&p->waiting, op);
+	fill_window(p, &news);
+	pthread_mutex_unlock(&p->mutex);
+	notify_admitted(p, &news);
+}
+
+void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns)
+{
+	init_operation(p, op, KIND_WRITE, now_ns);
+	if (op->deferred)
+		p->deferred_ns = now_ns + STORE_DEFER_NS;
+	queue_write(p, op);
+}
+
+int64_t inflight_deferred_ns(struct inflight *p)
+{
+	return p->deferred_ns;
+}
+
+bool inflight_hurry(struct inflight *p)
+{
+	return atomic_exchange(&p->deferred_ns, 0) != 0;
+}
+
+static bool is_deferred(struct inflight *p, const struct store_op *op, int64_t now_ns)
+{
+	if (op->deferred && op->sequence + 1 == p->next_sequence && now_ns < p->deferred_ns)
+		return true;
+	if (op->deferred)
+		p->deferred_ns = 0;
+	return false;
+}
+
+void inflight_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
+		       int64_t now_ns)
+{
+	init_operation(p, op, KIND_WRITE, now_ns);
+	op->state = STATE_HELD;
+	op->reserve = parts;
+	op->staging = staging;
+	queue_write(p, op);
+}
+
+static struct store_op *find_write(const struct inflight *p, uint64_t sequence)
+{
+	struct store_op *op = p->window[sequence % COMMAND_WINDOW];
+	return op && op->sequence == sequence ? op : NULL;
+}
+
+/* Inserts a write so that the queue stays ordered by sequence number. */
+static void queue_insert(struct queue *q, struct store_op *op)
+{
+	struct store_op *before = q->tail;
+	while (before && before->sequence > op->sequence)
+		before = before->prev;
+	op->prev = before;
+	op->next = before ? before->next : q->head;
+	if (op->next)
+		op->next->prev = op;
+	else
+		q->tail = op;
+	if (before)
+		before->next = op;
+	else
+		q->head = op;
+	q->count++;
+}
+
+void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
+		       int64_t now_ns)
+{
+	init_operation(p, op, KIND_WRITE, now_ns);
+	pthread_mutex_lock(&p->mutex);
+	if (find_write(p, sequence)) {
+		op->sequence = sequence + 1 + part;
+		p->window[op->sequence % COMMAND_WINDOW] = op;
+		queue_insert(&p->writes, op);
+		stamp_command_id(p, op);
+		if (p->unsent_from > op->sequence)
+			p->unsent_from = op->sequence;
+	} else {
+		queue_refused(p, op, -ECANCELED);
+	}
+	pthread_mutex_unlock(&p->mutex);
+}
+
+/* Restarts an operation's timeout, unless its caller was interrupted. */
+static void restart_timeout(const struct inflight *p, struct store_op *op, int64_t now_ns)
+{
+	if (!op->interrupted)
+		op->deadline_ns = now_ns + p->timeout_ns;
+}
+
+void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	if (op && op->state == STATE_HELD && op->deadline_ns > 0) {
+		op->bytes = *bytes;
+		*bytes = (struct writer){0};
+		stamp_command_id(p, op);
+		op->state = STATE_NEW;
+		restart_timeout(p, op, now_ns);
+		if (p->unsent_from > sequence)
+			p->unsent_from = sequence;
+	}
+	pthread_mutex_unlock(&p->mutex);
+	writer_free(bytes);
+}
+
+bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	bool alive = op && op->deadline_ns > 0;
+	if (alive)
+		restart_timeout(p, op, now_ns);
+	pthread_mutex_unlock(&p->mutex);
+	return alive;
+}
+
+void inflight_add_failed(struct inflight *p, struct store_op *op, int error)
+{
+	init_operation(p, op, KIND_WRITE, 0);
+	pthread_mutex_lock(&p->mutex);
+	queue_refused(p, op, error);
+	pthread_mutex_unlock(&p->mutex);
+}
+
+void inflight_cancel(struct inflight *p, struct store_op *op)
+{
+	pthread_mutex_lock(&p->mutex);
+	op->deadline_ns = 0;
+	p->cancelled++;
+	pthread_mutex_unlock(&p->mutex);
+}
+
+void inflight_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	if (op->deadline_ns > at_ns) {
+		op->deadline_ns = at_ns;
+		op->interrupted = true;
+		p->cancelled++;
+	}
+	pthread_mutex_unlock(&p->mutex);
+}
+
+static void time_out(struct inflight *p, const struct queue *q)
+{
+	for (struct store_op *op = q->head; op; op = op->next) {
+		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX ||
+		    (op->kind == KIND_READ && op->allow_stale))
+			continue;
+		/* Make the operation time out at once, with a deadline in the past. The value is 1,
+		 * because 0 would mean that the operation was cancelled. */
+		op->deadline_ns = 1;
+		p->cancelled++;
+	}
+}
+
+bool inflight_time_out(struct inflight *p, bool writes)
+{
+	pthread_mutex_lock(&p->mutex);
+	time_out(p, &p->reads);
+	time_out(p, &p->parked);
+	time_out(p, &p->lease_ops);
+	if (writes) {
+		time_out(p, &p->writes);
+		time_out(p, &p->waiting);
+	}
+	bool any = p->cancelled > 0;
+	pthread_mutex_unlock(&p->mutex);
+	return any;
+}
+
+/* Returns how long after its caller's timeout a command may still be appended to the Raft log. That
+ * is half of timeout=, which leaves the other half for committing the entry. */
+static int64_t grace_ns(const struct inflight *p)
+{
+	return p->timeout_ns / 2;
+}
+
+void inflight_expire(struct inflight *p, struct store_op *successor, int64_t began_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	if (successor->expires_ns == 0)
+		successor->expires_ns = began_ns + p->timeout_ns + grace_ns(p);
+	pthread_mutex_unlock(&p->mutex);
+}
+
+/* Replaces an expired command by a no-op with the same command id. Only the first of the two to
+ * reach the log is applied. So the operation learns whether its command took effect. */
+static void replace_by_noop(struct inflight *p, struct store_op *op)
+{
+	struct command original;
+	struct command nothing = {.type = INFLIGHT_WITHDRAWAL,
+				  .truncate_to = COMMAND_NO_TRUNCATE,
+				  .reservation = UINT64_MAX};
+	/* The applier recognizes this node's commands by their clock_ns, so the no-op must carry
+	 * the same value as the original. */
+	if (command_decode((struct span){op->bytes.data, op->bytes.size}, &original) == 0) {
+		nothing.clock_ns = original.clock_ns;
+		command_done(&original);
+	}
+	writer_free(&op->bytes);
+	command_encode(&op->bytes, &nothing);
+	stamp_command_id(p, op);
+	op->withdrawn = true;
+}
+
+/* Returns the expiry time for a copy of the command that is sent now. If the command has outlived
+ * its caller (op->successor) and has expired, it is replaced by a no-op. */
+static int64_t prepare_copy(struct inflight *p, struct store_op *op, int64_t now_ns)
+{
+	int64_t last_ns = op->successor                  ? op->successor->expires_ns
+			  : op->deadline_ns == INT64_MAX ? op->expires_ns
+							 : 0;
+	int64_t copy_ns = op->deadline_ns == INT64_MAX ? now_ns + p->timeout_ns
+						       : op->deadline_ns + grace_ns(p);
+	if (last_ns != 0 && now_ns >= last_ns && !op->withdrawn)
+		replace_by_noop(p, op);
+	return last_ns != 0 && last_ns < copy_ns && !op->withdrawn ? last_ns : copy_ns;
+}
+
+static void mark_unsent(struct inflight *p, struct store_op *op)
+{
+	op->state = STATE_NEW;
+	if (p->unsent_from > op->sequence)
+		p->unsent_from = op->sequence;
+}
+
+static void resend_recalling(struct inflight *p)
+{
+	p->resend_at_ns = 0;
+	for (struct store_op *op = p->writes.head; op; op = op->next) {
+		if (op->awaits_recall && op->state == STATE_SENT)
+			mark_unsent(p, op);
+		op->awaits_recall = false;
+	}
+}
+
+void inflight_send(struct inflight *p, int64_t now_ns,
+		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
+{
+	struct news news = {.count = 0};
+	pthread_mutex_lock(&p->mutex);
+	if (p->resend_at_ns != 0 && p->resend_at_ns <= now_ns)
+		resend_recalling(p);
+	fill_window(p, &news);
+	if (p->unsent_from < lowest_open_sequence(p))
+		p->unsent_from = lowest_open_sequence(p);
+	for (; p->unsent_from < p->next_sequence; p->unsent_from++) {
+		struct store_op *op = find_write(p, p->unsent_from);
+		if (!op || op->state != STATE_NEW)
+			continue;
+		/* An overdue write is not sent. The process may have been paused since the write
+		 * began. */
+		if (op->deadline_ns <= now_ns)
+			continue;
+		if (is_deferred(p, op, now_ns))
+			break;
+		int64_t expires_ns = prepare_copy(p, op, now_ns);
+		if (!send(ctx, (struct span){op->bytes.data, op->bytes.size}, expires_ns))
+			break;
+		op->state = STATE_SENT;
+		op->resend_ns = now_ns;
+	}
+	pthread_mutex_unlock(&p->mutex);
+	notify_admitted(p, &news);
+}
+
+void inflight_resend(struct inflight *p, int64_t before_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	for (struct store_op *op = p->writes.head; op; op = op->next)
+		if (op->state == STATE_SENT && op->resend_ns < before_ns)
+			mark_unsent(p, op);
+	pthread_mutex_unlock(&p->mutex);
+}
+
+static void cancel_earlier_terms(struct inflight *p, const struct queue *q, uint64_t term)
+{
+	for (struct store_op *op = q->head; op; op = op->next) {
+		if (op->only_in_term == 0 || op->only_in_term >= term)
+			continue;
+		op->deadline_ns = 0;
+		p->cancelled++;
+	}
+}
+
+void inflight_begin_term(struct inflight *p, uint64_t term)
+{
+	pthread_mutex_lock(&p->mutex);
+	cancel_earlier_terms(p, &p->writes, term);
+	cancel_earlier_terms(p, &p->waiting, term);
+	pthread_mutex_unlock(&p->mutex);
+}
+
+void inflight_resend_at(struct inflight *p, uint64_t sequence, int64_t at_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	if (op)
+		op->awaits_recall = true;
+	if (op && p->resend_at_ns == 0)
+		p->resend_at_ns = at_ns;
+	pthread_mutex_unlock(&p->mutex);
+}
+
+bool inflight_resend_early(struct inflight *p)
+{
+	if (p->resend_at_ns == 0)
+		return false;
+	p->resend_at_ns = 1;
+	return true;
+}
+
+bool inflight_has_sent(struct inflight *p, int64_t before_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	const struct store_op *op = p->writes.head;
+	while (op && (op->state != STATE_SENT || op->resend_ns >= before_ns))
+		op = op->next;
+	pthread_mutex_unlock(&p->mutex);
+	return op != NULL;
+}
+
+bool inflight_has_new_reads(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool any = p->new_reads > 0;
+	pthread_mutex_unlock(&p->mutex);
+	return any;
+}
+
+void inflight_assign_read_id(struct inflight *p, uint64_t read_id)
+{
+	pthread_mutex_lock(&p->mutex);
+	for (struct store_op *op = p->reads.tail; op && op->state == STATE_NEW; op = op->prev) {
+		op->state = STATE_SENT;
+		op->request_id = read_id;
+	}
+	p->new_reads = 0;
+	pthread_mutex_unlock(&p->mutex);
+}
+
+bool inflight_confirm_reads(struct inflight *p, uint64_t read_id, uint64_t index)
+{
+	bool any = false;
+	pthread_mutex_lock(&p->mutex);
+	for (struct store_op *op = p->reads.head;
+	     op && op->state != STATE_NEW && op->request_id <= read_id; op = op->next) {
+		if (op->state == STATE_CONFIRMED)
+			continue;
+		op->state = STATE_CONFIRMED;
+		op->read_index = index;
+		any = true;
+	}
+	pthread_mutex_unlock(&p->mutex);
+	return any;
+}
+
+struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied)
+{
+	struct queue taken = {0};
+	pthread_mutex_lock(&p->mutex);
+	while (p->reads.head && p->reads.head->state == STATE_CONFIRMED &&
+	       p->reads.head->read_index <= applied) {
+		struct store_op *op = p->reads.head;
+		queue_remove(&p->reads, op);
+		queue_push(op->lease ? &p->lease_ops : &taken, op);
+	}
+	pthread_mutex_unlock(&p->mutex);
+	return taken.head;
+}
+
+bool inflight_park(struct inflight *p, struct store_op *op)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool cancelled = op->deadline_ns == 0;
+	p->cancelled += cancelled;
+	queue_push(&p->parked, op);
+	pthread_mutex_unlock(&p->mutex);
+	return cancelled;
+}
+
+struct store_op *inflight_take_parked(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *list = p->parked.head;
+	p->parked = (struct queue){0};
+	pthread_mutex_unlock(&p->mutex);
+	return list;
+}
+
+bool inflight_block(struct inflight *p, uint64_t sequence)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	bool first = op && !op->blocked;
+	if (first)
+		op->blocked = true;
+	pthread_mutex_unlock(&p->mutex);
+	return first;
+}
+
+void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	if (op && !settled)
+		op->blocked = false;
+	if (op && settled) {
+		command_stamp_settled(op->bytes.data);
+		mark_unsent(p, op);
+	}
+	pthread_mutex_unlock(&p->mutex);
+}
+
+static void take_stale_reads_from(struct inflight *p, struct queue *from, struct queue *taken)
+{
+	for (struct store_op *op = from->head, *next; op; op = next) {
+		next = op->next;
+		if (!op->allow_stale || op->deadline_ns == 0)
+			continue;
+		if (op->state == STATE_NEW)
+			p->new_reads--;
+		queue_remove(from, op);
+		op->unconfirmed = true;
+		queue_push(taken, op);
+	}
+}
+
+struct store_op *inflight_take_stale_reads(struct inflight *p)
+{
+	struct queue taken = {0};
+	pthread_mutex_lock(&p->mutex);
+	take_stale_reads_from(p, &p->reads, &taken);
+	take_stale_reads_from(p, &p->parked, &taken);
+	pthread_mutex_unlock(&p->mutex);
+	return taken.head;
+}
+
+static void leave_window(struct inflight *p, struct store_op *op)
+{
+	p->window[op->sequence % COMMAND_WINDOW] = NULL;
+	queue_remove(&p->writes, op);
+}
+
+struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	if (op)
+		leave_window(p, op);
+	pthread_mutex_unlock(&p->mutex);
+	return op;
+}
+
+bool inflight_has_issued(struct inflight *p, uint64_t sequence)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool issued = sequence < p->next_sequence;
+	pthread_mutex_unlock(&p->mutex);
+	return issued;
+}
+
+static bool is_part(const struct store_op *op)
+{
+	return command_peek_type((struct span){op->bytes.data, op->bytes.size}) == COMMAND_STAGE;
+}
+
+struct store_op *inflight_take_passed(struct inflight *p,
+				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
+{
+	struct queue taken = {0};
+	pthread_mutex_lock(&p->mutex);
+	for (struct store_op *op = p->writes.head, *next; op; op = next) {
+		next = op->next;
+		if (op->state == STATE_HELD || !applied(ctx, op->sequence))
+			continue;
+		leave_window(p, op);
+		op->decided = !is_part(op);
+		op->result.error = op->decided ? -ETIMEDOUT : 0;
+		queue_push(&taken, op);
+	}
+	pthread_mutex_unlock(&p->mutex);
+	return taken.head;
+}
+
+/* Hands a command in flight over from the operation `from` to the operation `op`, which then
+ * receives its result. The command keeps its sequence number. */
+static void transfer_command(struct inflight *p, struct store_op *from, struct store_op *op)
+{
+	op->state = from->state;
+	op->awaits_recall = from->awaits_recall;
+	op->sequence = from->sequence;
+	op->resend_ns = from->resend_ns;
+	op->withdrawn = from->withdrawn;
+	op->blocked = from->blocked;
+	op->bytes = from->bytes;
+	from->bytes = (struct writer){0};
+	leave_window(p, from);
+	p->window[op->sequence % COMMAND_WINDOW] = op;
+	queue_insert(&p->writes, op);
+}
+
+bool inflight_join(struct inflight *p, struct store_op *successor, struct store_op *op,
+		   int64_t now_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool waits = successor->sequence && find_write(p, successor->sequence) == successor;
+	if (waits) {
+		init_operation(p, op, KIND_WRITE, now_ns);
+		transfer_command(p, successor, op);
+		op->successor = successor;
+	}
+	pthread_mutex_unlock(&p->mutex);
+	return waits;
+}
+
+/* Ends an overdue write. If its command may have been sent, op->successor takes
+ * the command over. */
+static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
+{
+	op->inherited = op->successor && op->state != STATE_HELD && now_ns != INT64_MAX;
+	if (!op->inherited) {
+		leave_window(p, op);
+		return;
+	}
+	init_operation(p, op->successor, KIND_WRITE, now_ns);
+	op->successor->deadline_ns = INT64_MAX;
+	transfer_command(p, op, op->successor);
+	if (p->unsent_from > op->sequence)
+		p->unsent_from = op->sequence;
+}
+
+static void take_overdue_from(struct inflight *p, struct queue *from, int64_t now_ns,
+			      struct queue *taken)
+{
+	for (struct store_op *op = from->head, *next; op; op = next) {
+		next = op->next;
+		if (op->deadline_ns > now_ns)
+			continue;
+		if (op->kind == KIND_READ && op->state == STATE_NEW)
+			p->new_reads--;
+		if (from == &p->writes)
+			end_write(p, op, now_ns);
+		else
+			queue_remove(from, op);
+		op->result.error = op->deadline_ns > 0 && !op->interrupted ? -ETIMEDOUT
+				   : from == &p->failed                    ? op->refusal
+									   : -EINTR;
+		queue_push(taken, op);
+	}
+}
+
+struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns)
+{
+	struct queue taken = {0};
+	pthread_mutex_lock(&p->mutex);
+	take_overdue_from(p, &p->reads, now_ns, &taken);
+	take_overdue_from(p, &p->parked, now_ns, &taken);
+	take_overdue_from(p, &p->lease_ops, now_ns, &taken);
+	take_overdue_from(p, &p->writes, now_ns, &taken);
+	take_overdue_from(p, &p->waiting, now_ns, &taken);
+	take_overdue_from(p, &p->failed, now_ns, &taken);
+	p->cancelled = 0;
+	pthread_mutex_unlock(&p->mutex);
+	for (struct store_op *op = taken.head; op; op = op->next)
+		if (op->staging && op->sequence == 0)
+			p->admitted(op->staging, 0);
+	return taken.head;
+}
+
+struct store_op *inflight_take_all(struct inflight *p, int error)
+{
+	struct store_op *list = inflight_take_overdue(p, INT64_MAX);
+	for (struct store_op *op = list; op; op = op->next)
+		op->result.error = error;
+	return list;
+}
+
+bool inflight_overdue(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool any = p->cancelled > 0;
+	pthread_mutex_unlock(&p->mutex);
+	return any;
+}
+
+void inflight_counts(struct inflight *p, size_t *reads, size_t *writes)
+{
+	pthread_mutex_lock(&p->mutex);
+	*reads = p->reads.count;
+	*writes = p->writes.count + p->waiting.count;
+	pthread_mutex_unlock(&p->mutex);
+}
+
+bool inflight_empty(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head &&
+		     !p->parked.head && !p->lease_ops.head;
+	pthread_mutex_unlock(&p->mutex);
+	return empty;
+}
+
+uint64_t inflight_oldest_read_id(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	uint64_t read_id =
+		p->reads.head && p->reads.head->state != STATE_NEW ? p->reads.head->request_id : 0;
+	pthread_mutex_unlock(&p->mutex);
+	return read_id;
+}
+
+void inflight_finish(struct store_op *list)
+{
+	while (list) {
+		struct store_op *op = list;
+		list = op->next;
+		writer_free(&op->bytes);
+		op->done(op);
+	}
+}

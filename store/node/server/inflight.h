@@ -1,0 +1,149 @@
+/* inflight.h: the table of operations that this node's callers wait for. README.md draws their
+ * states.
+ *
+ * One mutex protects the table. Callers add and cancel operations, the loop sends and expires them,
+ * and the applier completes them. The thread that removes an operation owns it, and calls op->done
+ * outside the mutex.
+ *
+ * Writes get their sequence number here. At most COMMAND_WINDOW numbers are open at a time, because
+ * the dedup table remembers that many. Further writes wait in order. Reads form a queue along which
+ * read ids, read indexes and deadlines all increase. */
+#ifndef TALLY_STORE_NODE_SERVER_INFLIGHT_H
+#define TALLY_STORE_NODE_SERVER_INFLIGHT_H
+
+#include "store/store.h"
+
+/* An expired command is replaced by a no-op of this type, which releases a name reservation that
+ * does not exist. All versions refuse the no-op with -ENOENT. No command that op->successor takes
+ * over has this type. */
+#define INFLIGHT_WITHDRAWAL COMMAND_RESERVE
+
+struct inflight;
+
+/* Creates the table of operations in flight. Sequence numbers start at 1 each time the node starts.
+ * The callback `admitted` tells a large write its sequence number (inflight_add_held), and runs
+ * without the table's mutex. */
+struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
+			      void (*admitted)(void *staging, uint64_t sequence));
+/* Sets the node's id in a table that was created with origin 0. Writes wait until this call. */
+void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch);
+void inflight_free(struct inflight *p); /* Frees the table, which must be empty. */
+
+/* Adds a read barrier to the table. The loop thread requests its Raft read index later. */
+void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
+/* Adds a read barrier that does not end its operation. The operation then waits for the leader's
+ * answer about `lease` (inflight_take_lease_ops). */
+void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease, bool renews,
+			int64_t now_ns);
+/* Returns whether an operation from inflight_add_lease has passed its barrier, and still waits. */
+bool inflight_has_lease_ops(struct inflight *p);
+/* Adds a write whose encoded command is in op->bytes. The command gets its id once a sequence
+ * number is free in the dedup window. */
+void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
+/* Adds the final command of a write that is sent in chunks. The command is withheld until
+ * inflight_release. `parts` more sequence numbers are reserved, so the chunks never wait for a
+ * number. The table's `admitted` callback later gets `staging` and the command's sequence number,
+ * or 0 if the write ends before it has one. */
+void inflight_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
+		       int64_t now_ns);
+/* Adds one chunk of a large write to the table. `sequence` identifies that write, and `part` counts
+ * its chunks from 0. Each chunk has its own deadline. */
+void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
+		       int64_t now_ns);
+/* Gives a write from inflight_add_held its encoded command and a new deadline, and lets it be sent.
+ * The function takes ownership of `bytes`, even if the write has ended. */
+void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
+/* Restarts the timeout of a write. Returns false if the write has ended. */
+bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
+/* Makes `op` wait for the command that `successor` took over from an earlier operation. store_join
+ * in store.h has the contract. */
+bool inflight_join(struct inflight *p, struct store_op *successor, struct store_op *op,
+		   int64_t now_ns);
+/* Limits how long a command is resent after its caller has timed out. `successor` is the operation
+ * that holds the command. store_expire in store.h has the contract. */
+void inflight_expire(struct inflight *p, struct store_op *successor, int64_t began_ns);
+/* Adds a write that was refused at once. inflight_take_overdue returns it with `error`. */
+void inflight_add_failed(struct inflight *p, struct store_op *op, int error);
+/* Marks the operation to be returned by inflight_take_overdue with -EINTR. */
+void inflight_cancel(struct inflight *p, struct store_op *op);
+/* Cancels the operation at the time `at_ns`, unless its own deadline comes first. */
+void inflight_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns);
+/* Expires all reads that need a quorum, and with `writes` also all writes that have a deadline.
+ * Returns whether any operation is overdue now. */
+bool inflight_time_out(struct inflight *p, bool writes);
+
+/* Passes the unsent writes to `send` in order, until `send` returns false. A command must not enter
+ * a log from its `expires_ns` on. */
+void inflight_send(struct inflight *p, int64_t now_ns,
+		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
+/* A write with op->deferred waits to share a Raft round with the next write. Returns the time at
+ * which that wait ends, or 0 if no write waits. */
+int64_t inflight_deferred_ns(struct inflight *p);
+/* Lets a write that was submitted with op->deferred be sent now. Returns false if there is none. */
+bool inflight_hurry(struct inflight *p);
+/* Marks the writes that were sent before `before_ns` as unsent, because they may have been lost. */
+void inflight_resend(struct inflight *p, int64_t before_ns);
+/* Cancels the writes whose op->only_in_term names a term before `term`. */
+void inflight_begin_term(struct inflight *p, uint64_t term);
+/* Makes inflight_send resend a write that apply has skipped because of a delegation. The resend is
+ * due at `at_ns`, or with a resend that is scheduled already. This function and the next serve
+ * members of 0.3.0, and go in 0.5. */
+void inflight_resend_at(struct inflight *p, uint64_t sequence, int64_t at_ns);
+/* Makes the resend that inflight_resend_at has scheduled due now. Returns false without one. */
+bool inflight_resend_early(struct inflight *p);
+/* Returns whether a write still waits that was last sent before `before_ns`. */
+bool inflight_has_sent(struct inflight *p, int64_t before_ns);
+
+bool inflight_has_new_reads(struct inflight *p);
+void inflight_assign_read_id(struct inflight *p, uint64_t read_id);
+/* Gives the read index to all reads with an id up to `read_id`. Returns whether there were any. */
+bool inflight_confirm_reads(struct inflight *p, uint64_t read_id, uint64_t index);
+
+/* Sets aside an operation that is blocked by a stored but unapplied write (a held save), until its
+ * deadline or inflight_take_parked. Returns true if the operation has been cancelled meanwhile. */
+bool inflight_park(struct inflight *p, struct store_op *op);
+/* Records that apply has skipped a write, because it conflicts with another write that is stored
+ * but not applied yet (a held save). Returns false if the write has ended or is already marked. */
+bool inflight_block(struct inflight *p, uint64_t sequence);
+/* Ends the wait of a write that apply has skipped, because it conflicted with a stored but
+ * unapplied write (see inflight_block). If `settled` is true, the write is resent with a flag that
+ * tells apply not to skip it again. */
+void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled);
+
+/* The take functions remove operations, and return them as a list linked by op->next, or NULL. Each
+ * operation has its result.error set. */
+struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied);
+struct store_op *inflight_take_parked(struct inflight *p);
+/* Calls `ends`, under the table's mutex, for each lease renewal or lease query that has passed its
+ * read barrier. Removes and returns the operations for which `ends` has set a result and returned
+ * true. */
+struct store_op *inflight_take_lease_ops(struct inflight *p,
+					 bool (*ends)(void *ctx, struct store_op *op), void *ctx);
+/* Removes and returns the reads that accept stale data when there is no quorum. Each is marked as
+ * possibly stale (op->unconfirmed). */
+struct store_op *inflight_take_stale_reads(struct inflight *p);
+struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence);
+/* Returns whether this boot of the node has assigned the sequence number. */
+bool inflight_has_issued(struct inflight *p, uint64_t sequence);
+/* Removes and returns the writes in flight that a newly installed snapshot already contains,
+ * according to the callback `applied`. Their results are unknown, so they end with -ETIMEDOUT. The
+ * chunks of a large write cannot fail, so they end with 0. */
+struct store_op *inflight_take_passed(struct inflight *p,
+				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
+/* Takes the operations that timed out (-ETIMEDOUT) or were cancelled (-EINTR). If a write may have
+ * been sent, op->successor stays in the table to receive the outcome. */
+struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns);
+struct store_op *inflight_take_all(struct inflight *p, int error);
+/* Returns whether a cancelled operation still waits for inflight_take_overdue. */
+bool inflight_overdue(struct inflight *p);
+bool inflight_empty(struct inflight *p);
+/* Counts the reads and writes in flight. Any thread may call it. */
+void inflight_counts(struct inflight *p, size_t *reads, size_t *writes);
+/* Returns the read id of the oldest waiting read, or 0 if that read has none. Raft need not retry
+ * older requests. */
+uint64_t inflight_oldest_read_id(struct inflight *p);
+
+/* Calls op->done for each operation in a list that a take function returned. */
+void inflight_finish(struct store_op *list);
+
+#endif

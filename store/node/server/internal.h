@@ -1,0 +1,220 @@
+/* internal.h: the parts of a running node. Only server.c, loop.c and the _io files include it.
+ *
+ *	callers --in flight--> loop (replica, raft, peers) --saves--> log writer --stored--> loop
+ *	                       loop --committed entries--> applier --done--> callers */
+#ifndef TALLY_STORE_NODE_SERVER_INTERNAL_H
+#define TALLY_STORE_NODE_SERVER_INTERNAL_H
+
+#include "raft/wal/wal.h"
+#include "store/node/cluster/identity.h"
+#include "store/node/cluster/membership.h"
+#include "store/mirroring/fleet/relay.h"
+#include "store/node/monitor/monitors.h"
+#include "store/node/server/admission.h"
+#include "store/node/server/applier.h"
+#include "store/node/server/catch_up.h"
+#include "store/node/server/chunked_write.h"
+#include "store/node/server/compactor.h"
+#include "store/node/server/fleet_io.h"
+#include "store/node/server/group_commit.h"
+#include "store/node/server/hold_sync.h"
+#include "store/node/server/lease_expiry.h"
+#include "store/node/server/lease_renewal.h"
+#include "store/node/server/read_lease.h"
+#include "store/node/server/replica.h"
+#include "store/node/server/status.h"
+#include "store/node/snapshot/export.h"
+#include "store/node/snapshot/thread.h"
+#include "store/machine/watch/watch.h"
+
+/* A disk counts as stalled after this many seconds without finishing a write to the Raft log. */
+#define STORE_STALL_S 3
+
+/* The store_op.kind of a membership request, and of store_fleet_ask. inflight.c defines the other
+ * kinds. */
+#define OP_MEMBERS 3
+#define OP_FLEET 4
+
+/* This advice tells the operator to keep the damaged data at first. It may be the only full copy
+ * until another member leads. */
+#define STORE_DAMAGED_ADVICE                                                                       \
+	"keep DATA until another member leads, then stop this node, remove its DATA and start it " \
+	"with cluster="
+
+/* Log entries that the log writer has read from disk for a follower. */
+struct fetched {
+	struct fetched *next;
+	uint64_t to;
+	uint32_t count;
+	/* The entries and their data share the allocation of this struct. */
+	struct raft_entry *entries;
+};
+
+/* The loop thread, and the queues through which other threads pass it work. */
+struct loop {
+	pthread_t thread;
+	bool runs;
+	bool ended;           /* All threads of the node have exited. */
+	atomic_bool closing;  /* The node is shutting down, so a leader transfers its leadership. */
+	atomic_bool stopping; /* The loop thread must exit. */
+	/* The id of the last batch of Raft state and log entries that the log writer has made
+	 * durable. */
+	atomic_uint_fast64_t stored;
+	pthread_mutex_t fetched_mutex;
+	struct fetched *fetched;
+	pthread_mutex_t requests_mutex;
+	struct store_op *requests;    /* The membership requests that the loop has not taken yet. */
+	atomic_bool requests_dropped; /* All membership requests must be cancelled. */
+	struct group_commit gather;
+	struct lease_renewal renewal;
+	struct fleet *fleet; /* The table of mirrors, which the loop shows to other members. */
+	struct relay relay;
+	struct mvcc *incoming; /* A snapshot that Raft has accepted, and that is being installed. */
+	/* When this node last gave up leadership because its store is damaged. */
+	int64_t gave_way_ns;
+	/* If a full disk kept Raft from starting, the next attempt waits until this time. */
+	int64_t begin_again_ns;
+	/* The next warning about a member that is too old waits until this time. */
+	int64_t warn_again_ns;
+	int listen_error; /* The result of the last attempt to listen at a new address. */
+};
+
+struct store {
+	struct store_config config;
+	char *strings[3]; /* The copies of the strings to which `config` points. */
+	struct identity identity;
+	/* A copy of the node's name that any thread may read. */
+	char author_node[AUTHOR_NODE_BYTES];
+	bool unreadable; /* The node cannot start, because its log or its store is damaged. */
+
+	/* The state machine. Only the apply thread changes the leases and locks. */
+	struct mvcc *mvcc;
+	struct apply *apply;
+	struct leases *leases;
+	struct locks *locks;
+	struct watch_hub *watch;
+	/* The mirror that owns `mvcc`, or NULL on a member. */
+	struct mirror *mirror;
+	struct exports *dumps;
+
+	/* The fields that connect this node to the other members. */
+	struct peer_net *net; /* The transport, or NULL on a single node without a network. */
+	struct membership *membership;
+	struct monitors monitors;
+
+	/* The fields of this group are set once the node knows its id and starts Raft (the
+	 * replica). */
+	/* True once Raft has started, so other threads may use the fields of this group. */
+	atomic_bool is_started;
+	atomic_bool alone; /* This node was the only voter when its replica started. */
+	uint64_t epoch;    /* The number that identifies this boot of the node. */
+	struct wal *wal;
+	struct wal_writer *writer;
+	struct raft *raft;
+	struct replica *replica;
+	struct applier *applier;
+	struct snapshots *snapshots;
+	/* The check that detects a rolled-back or cloned machine, or NULL without a network. */
+	struct boots *boots;
+
+	/* The modules that a read or write passes through. */
+	struct admission admission;
+	struct throttle throttle;
+	struct chunked_writes chunked;
+	struct inflight *pending;
+	struct hold_sync *hold_sync;
+	struct read_lease read_lease;
+
+	/* The loop thread and its periodic jobs. */
+	struct loop loop;
+	struct waker waker;
+	struct compactor compactor;
+	struct lease_expiry expiry;
+	struct catch_up catch_up;
+
+	struct status_board status;
+	struct node_health health;
+	struct node_counters counts;
+};
+
+/* Opens the log, and starts Raft and the threads that need the node's id. Call it on the loop
+ * thread, or before that thread runs. */
+int store_start_replica(struct store *s, char *why, size_t why_size);
+
+int loop_start(struct store *s);
+void loop_stop(struct store *s);
+/* Frees the fetched entries that the loop has not taken. The log writer must have stopped. */
+void loop_drop_fetched(struct store *s);
+/* The callbacks for the log writer and the applier. */
+struct wal_writer_events loop_wal_events(struct store *s);
+struct applier_events loop_applier_events(struct store *s);
+
+/* Creates the replica, and connects its callbacks. */
+void loop_make_replica(struct store *s);
+
+/* --- cluster_io.c: membership, and the start of the replica --- */
+
+void loop_cluster_open(struct store *s);
+/* Reads the configuration with which Raft starts. The result points into `bytes`. */
+int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_members *out);
+/* Runs the membership protocol, starts the replica when possible, and publishes the status. The
+ * loop calls it in each turn. */
+void loop_cluster_tick(struct store *s, int64_t now_ns);
+void loop_cluster_close(struct store *s);
+
+/* Decides at startup whether this node has to catch up with the cluster. */
+void loop_begin_catch_up(struct store *s);
+
+/* --- status_io.c --- */
+
+/* Sends this node's status report to the other members, if one is due. */
+void loop_send_report(struct store *s, int64_t now_ns);
+
+/* --- boots_io.c: nodes that were rolled back or cloned --- */
+
+/* Starts the check that detects a rolled-back or cloned machine. Raft must be open. */
+void loop_boots_open(struct store *s);
+/* Runs the handshake that detects a rolled-back or cloned machine, and acts on its verdict. The
+ * loop calls it after it has read its frames. */
+void loop_boots_run(struct store *s, int64_t now_ns);
+/* These callbacks filter the transport's frames and Raft's messages. They drop traffic with a
+ * member whose current run has not passed the check for rollbacks and clones. */
+bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch);
+bool loop_boots_passes(void *ctx, const struct raft_message *m);
+/* Stops this node because it was rolled back or cloned. `witness` names the source of the verdict.
+ * Any thread may call it. */
+void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *witness);
+/* Writes a health message and returns true if this node was rolled back or cloned. Any thread may
+ * call it. */
+bool loop_boots_health(struct store *s, char *out, size_t size);
+/* Moves the data aside if the node was rolled back. The log and the store must be closed, and the
+ * data directory still locked. */
+void loop_boots_close(struct store *s);
+
+/* --- fleet_io.c --- */
+
+void store_fleet_open(struct store *s);
+void store_fleet_close(struct store *s);
+
+/* --- mirror_io.c --- */
+
+/* Opens the node as a mirror, and starts its threads. A mirror runs no Raft, and has no log. */
+int mirror_io_open(struct store *s, char *why, size_t why_size);
+/* These functions supply a mirror's part of store_status, store_status_text and store_progress. */
+void mirror_io_status(struct store *s, struct store_status *out);
+void mirror_io_status_text(struct store *s, struct writer *out);
+void mirror_io_progress(struct store *s, struct store_progress *out);
+
+/* --- snapshot_io.c --- */
+
+void loop_take_snapshots(struct store *s);
+void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *trimmed);
+/* These three functions are the replica's callbacks for snapshots. */
+void loop_reset_log(void *ctx, uint64_t index, uint64_t term);
+void loop_installed(void *ctx);
+void loop_want_snapshot(void *ctx, uint64_t to);
+/* Replaces the store's directory on disk by a received snapshot. The log writer's thread calls
+ * it. */
+int loop_switch_stores(void *ctx, uint64_t index, uint64_t term);
+
+#endif

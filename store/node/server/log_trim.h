@@ -1,0 +1,30 @@
+/* log_trim.h: decides how much of the Raft log may be deleted. */
+#ifndef TALLY_STORE_NODE_SERVER_LOG_TRIM_H
+#define TALLY_STORE_NODE_SERVER_LOG_TRIM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The log retains this many entries for absent members, within its newest WAL_KEEP_SEGMENTS
+ * segments. A member that lacks more gets a snapshot. */
+#define TRIM_KEEP_ENTRIES 10000u
+/* While a snapshot is sent to a member, the log retains the entries after that snapshot, up to this
+ * log size. A member that is too slow for that needs a second snapshot. */
+#define TRIM_HELD_BYTES_MAX (UINT64_C(1) << 30)
+
+struct trim_facts {
+	uint64_t last;       /* The index of the last entry in the log. */
+	uint64_t durable;    /* The last index that the store would still have after a power cut. */
+	uint64_t everywhere; /* The last index that every member has stored. */
+	uint64_t recent;     /* The first index in the newest WAL_KEEP_SEGMENTS segments. */
+	/* The index of a snapshot that is being sent, or UINT64_MAX for none. */
+	uint64_t held;
+	uint64_t bytes; /* The size of the log. */
+	/* The log is about to fill this node's disk, so it retains nothing for a snapshot. */
+	bool cramped;
+};
+
+/* Returns the index below which log entries may be deleted. */
+uint64_t trim_point(const struct trim_facts *f);
+
+#endif

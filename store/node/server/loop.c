@@ -1,0 +1,631 @@
+/* loop.c: the thread that owns Raft and the network, and runs all periodic jobs. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/node/server/internal.h"
+#include "store/machine/state/lock.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#define FRAMES_AT_ONCE 256
+#define HOUSEKEEPING_NS 1000000000
+/* The disks are measured this often, because a nearly full store must be noticed quickly. */
+#define DISK_CHECK_NS 100000000
+#define FETCH_BYTES_MAX (440u << 10)
+#define SLEEP_MS_MAX 1000
+#define FAIL_WRITES_NS 20000000
+
+/* --- the log writer's thread calls these --- */
+
+static void on_stored(void *ctx, uint64_t save_id)
+{
+	struct store *s = ctx;
+	atomic_store(&s->loop.stored, save_id);
+	waker_wake(&s->waker);
+}
+
+static void on_failed(void *ctx, int error)
+{
+	struct store *s = ctx;
+	atomic_store(&s->health.disk_error, error);
+	log_error("the log cannot be written: %s; this node takes no more part", strerror(-error));
+	waker_wake(&s->waker);
+}
+
+static void on_apply_stopped(void *ctx, int error)
+{
+	struct store *s = ctx;
+	int none = 0;
+	if (atomic_compare_exchange_strong(&s->health.disk_error, &none, error))
+		log_error("the store cannot be read: %s; this node takes no more part",
+			  strerror(-error));
+	waker_wake(&s->waker);
+}
+
+static void on_went_back(void *ctx, enum boots_verdict verdict)
+{
+	loop_boots_refuse(ctx, verdict, "the log of the cluster");
+}
+
+static void on_applied(void *ctx)
+{
+	struct store *s = ctx;
+	watch_hub_applied(s->watch);
+	locks_applied(s->locks);
+}
+
+static void on_reads(void *ctx, struct store_op *reads)
+{
+	struct store *s = ctx;
+	hold_sync_reads(s->hold_sync, reads);
+	if (inflight_has_lease_ops(s->pending))
+		waker_wake(&s->waker);
+}
+
+static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
+{
+	struct store *s = ctx;
+	hold_sync_write(s->hold_sync, sequence, own_hold);
+}
+
+static void on_resends(void *ctx)
+{
+	struct store *s = ctx;
+	waker_wake(&s->waker);
+}
+
+static void on_replaced(void *ctx)
+{
+	struct store *s = ctx;
+	log_info("a snapshot is in place: revision %llu, entry %llu",
+		 (unsigned long long)mvcc_revision(s->mvcc),
+		 (unsigned long long)mvcc_applied(s->mvcc));
+	atomic_store(&s->health.damaged, false);
+	snapshots_settled(s->snapshots, NULL);
+}
+
+struct applier_events loop_applier_events(struct store *s)
+{
+	return (struct applier_events){.ctx = s,
+				       .stopped = on_apply_stopped,
+				       .went_back = on_went_back,
+				       .applied = on_applied,
+				       .replaced = on_replaced,
+				       .reads = on_reads,
+				       .blocked = on_blocked,
+				       .resends = on_resends,
+				       .durations = &s->counts.applies};
+}
+
+static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries, uint32_t count)
+{
+	struct store *s = ctx;
+	size_t bytes = 0;
+	for (uint32_t i = 0; i < count; i++)
+		bytes += entries[i].size;
+	struct fetched *f = malloc(sizeof(*f) + count * sizeof(*entries) + bytes);
+	if (!f)
+		abort();
+	*f = (struct fetched){.to = to, .count = count, .entries = (struct raft_entry *)(f + 1)};
+	uint8_t *data = (uint8_t *)(f->entries + count);
+	for (uint32_t i = 0; i < count; i++) {
+		f->entries[i] = entries[i];
+		f->entries[i].data =
+			memcpy(data, entries[i].data ? entries[i].data : "", entries[i].size);
+		data += entries[i].size;
+	}
+	pthread_mutex_lock(&s->loop.fetched_mutex);
+	f->next = s->loop.fetched;
+	s->loop.fetched = f;
+	pthread_mutex_unlock(&s->loop.fetched_mutex);
+	waker_wake(&s->waker);
+}
+
+struct wal_writer_events loop_wal_events(struct store *s)
+{
+	return (struct wal_writer_events){.ctx = s,
+					  .stored = on_stored,
+					  .fetched = on_fetched,
+					  .failed = on_failed,
+					  .resetting = loop_switch_stores};
+}
+
+/* --- the replica's callbacks --- */
+
+static void replica_cb_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
+{
+	struct store *s = ctx;
+	if (s->net)
+		peer_net_send(s->net, to, kind, payload);
+}
+
+static void replica_cb_save(void *ctx, uint64_t save, const struct raft_hard_state *hard,
+			    const struct raft_entry *entries, uint32_t count)
+{
+	struct store *s = ctx;
+	wal_writer_save(s->writer, save, hard, entries, count);
+}
+
+static void replica_cb_fetch(void *ctx, uint64_t to, uint64_t lo, uint64_t hi)
+{
+	struct store *s = ctx;
+	wal_writer_fetch(s->writer, to, lo, hi, FETCH_BYTES_MAX);
+}
+
+static void replica_cb_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
+{
+	struct store *s = ctx;
+	applier_add(s->applier, entries, count);
+}
+
+static void publish_counts(struct store *s)
+{
+	const struct raft_counters now = raft_counters(s->raft);
+	atomic_store_explicit(&s->counts.read_rounds, now.read_rounds, memory_order_relaxed);
+	atomic_store_explicit(&s->counts.read_index_requests, now.read_index_requests,
+			      memory_order_relaxed);
+}
+
+static void replica_cb_reads_confirmed(void *ctx)
+{
+	struct store *s = ctx;
+	/* Publish Raft's counters before the reads complete. A caller whose read has finished then
+	 * finds its read index round in the metrics. */
+	publish_counts(s);
+	applier_wake(s->applier);
+}
+
+static void replica_cb_lease(void *ctx, struct raft_lease lease)
+{
+	struct store *s = ctx;
+	read_lease_publish(&s->read_lease, lease);
+}
+
+static bool replica_cb_is_backlogged(void *ctx)
+{
+	struct store *s = ctx;
+	return applier_is_full(s->applier) || disk_monitor_log_must_wait(&s->monitors.disks);
+}
+
+static bool replica_cb_date(void *ctx, struct span command)
+{
+	struct store *s = ctx;
+	return clock_monitor_stamp(&s->monitors.clocks, command);
+}
+
+static void replica_cb_members(void *ctx, const struct raft_members *in_force)
+{
+	struct store *s = ctx;
+	membership_changed(s->membership, in_force);
+}
+
+static void replica_cb_members_committed(void *ctx, const struct raft_members *committed)
+{
+	struct store *s = ctx;
+	membership_committed(s->membership, committed);
+}
+
+/* --- the loop --- */
+
+/* Raft gets the current time before each frame, because the process may have been paused. With a
+ * stale time, this node's promise for a read lease could count from before the lease was
+ * requested. */
+static void take_replica_frame(struct store *s, const struct peer_frame *frame)
+{
+	replica_tick(s->replica, clock_mono_ns());
+	replica_frame(s->replica, frame->from, frame->kind, frame->payload);
+	disk_monitor_note_received(&s->monitors.disks, frame->payload.size);
+}
+
+/* Handles a frame of the handshake that detects rolled-back or cloned machines (boots.h). The
+ * verdict is updated at once, because it decides whether the next frame is accepted. */
+static bool take_hello(struct store *s, const struct peer_frame *frame)
+{
+	if (frame->kind != PEER_JOIN || !s->boots ||
+	    !boots_receive(s->boots, frame->payload, clock_mono_ns()))
+		return false;
+	loop_boots_run(s, clock_mono_ns());
+	return true;
+}
+
+static void take_frames(struct store *s)
+{
+	struct peer_frame frame;
+	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1;
+	     i++) {
+		if (take_hello(s, &frame)) {
+			peer_frame_done(&frame);
+			continue;
+		}
+		if (frame.known && store_format(s) < MVCC_FORMAT_LATEST)
+			cluster_version_receive(&s->monitors.version, &frame, clock_mono_ns());
+		if (!s->replica || (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS))
+			quorum_check_record(&s->monitors.liveness.reach, frame.from);
+		if (frame.kind == PEER_JOIN || frame.kind == PEER_MEMBERS)
+			membership_frame(s->membership, &frame);
+		else if (frame.kind == PEER_SNAPSHOT && s->snapshots)
+			snapshots_frame(s->snapshots, frame.from, frame.payload);
+		else if (frame.kind == PEER_HOLD)
+			hold_sync_frame(s->hold_sync, frame.from, frame.payload);
+		else if (frame.kind == PEER_LEASE && s->replica)
+			lease_renewal_frame(&s->loop.renewal, frame.from, frame.payload);
+		else if (frame.kind == PEER_FLEET)
+			relay_frame(&s->loop.relay, frame.from, frame.payload);
+		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
+			take_replica_frame(s, &frame);
+		if (frame.known)
+			liveness_record(&s->monitors.liveness.heard, frame.from, clock_mono_ns());
+		peer_frame_done(&frame);
+	}
+}
+
+static void take_fetched(struct store *s)
+{
+	pthread_mutex_lock(&s->loop.fetched_mutex);
+	struct fetched *list = s->loop.fetched;
+	s->loop.fetched = NULL;
+	pthread_mutex_unlock(&s->loop.fetched_mutex);
+	while (list) {
+		struct fetched *f = list;
+		list = f->next;
+		replica_fetched(s->replica, f->to, f->entries, f->count);
+		free(f);
+	}
+}
+
+static void publish_status(struct store *s, const struct raft_status *now)
+{
+	pthread_mutex_lock(&s->status.mutex);
+	bool changed = now->role != s->status.raft.role || now->leader != s->status.raft.leader ||
+		       now->term != s->status.raft.term;
+	s->status.raft = *now;
+	if (changed)
+		pthread_cond_broadcast(&s->status.changed);
+	pthread_mutex_unlock(&s->status.mutex);
+	if (changed) {
+		const struct member *leader =
+			members_find(membership_now(s->membership), now->leader);
+		log_info("%s in term %llu, leader %s, commit %llu", raft_role_name(now->role),
+			 (unsigned long long)now->term, leader ? leader->who.name : "none",
+			 (unsigned long long)now->commit);
+	}
+}
+
+static void check_hashes(struct store *s)
+{
+	uint64_t index = hash_monitor_tick(&s->monitors.hashes);
+	if (index == 0)
+		return;
+	int none = 0;
+	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
+	watch_hub_wake(s->watch);
+	log_error("diverged at index %llu: a majority of the members agrees on what was applied up "
+		  "to there, and this node holds something "
+		  "else; it "
+		  "takes no more part",
+		  (unsigned long long)index);
+}
+
+static void run_each_second(struct store *s, const struct raft_status *status, uint64_t *trimmed)
+{
+	struct mvcc_stats stats;
+	mvcc_stats(s->mvcc, &stats);
+	if (stats.error < 0 && atomic_exchange(&s->health.disk_error, stats.error) == 0)
+		log_error("the store cannot be written: %s; this node takes no more part",
+			  strerror(-stats.error));
+	loop_trim_log(s, status, trimmed);
+	export_expire(s->dumps, clock_mono_ns());
+	if (atomic_load(&s->health.disk_error) != 0)
+		return;
+	check_hashes(s);
+}
+
+/* Trims a long log early, because fast writers can fill a small disk within a second. Only entries
+ * that are durable in the store can be trimmed, so this also requests a flush. */
+static void shorten_log(struct store *s, const struct raft_status *status, uint64_t *trimmed)
+{
+	if (!atomic_load(&s->monitors.disks.log_is_long))
+		return;
+	loop_trim_log(s, status, trimmed);
+	if (mvcc_durable(s->mvcc) < mvcc_applied(s->mvcc))
+		mvcc_flush_soon(s->mvcc);
+}
+
+static bool wants_lease(struct store *s)
+{
+	return s->config.leased && s->replica && atomic_load(&s->health.disk_error) == 0 &&
+	       !atomic_load(&s->loop.closing);
+}
+
+/* Sleeps until there is work, or at most until `due_ns`. */
+static void wait_for_work(struct store *s, int64_t due_ns)
+{
+	struct pollfd fds[2] = {{.fd = s->waker.fd, .events = POLLIN},
+				{.fd = s->net ? peer_net_fd(s->net) : -1, .events = POLLIN}};
+	if (membership_deadline_ns(s->membership) < due_ns)
+		due_ns = membership_deadline_ns(s->membership);
+	if (s->replica && replica_deadline_ns(s->replica) < due_ns)
+		due_ns = replica_deadline_ns(s->replica);
+	if (s->replica && lease_expiry_deadline_ns(&s->expiry) < due_ns)
+		due_ns = lease_expiry_deadline_ns(&s->expiry);
+	if (s->replica && s->net && s->monitors.contacts.due_ns < due_ns)
+		due_ns = s->monitors.contacts.due_ns;
+	if (s->boots && atomic_load(&s->health.boot_verdict) == BOOTS_OK &&
+	    boots_deadline_ns(s->boots) < due_ns)
+		due_ns = boots_deadline_ns(s->boots);
+	if (s->replica && hold_sync_deadline_ns(s->hold_sync) < due_ns)
+		due_ns = hold_sync_deadline_ns(s->hold_sync);
+	int64_t deferred_ns = inflight_deferred_ns(s->pending);
+	if (deferred_ns != 0 && deferred_ns < due_ns)
+		due_ns = deferred_ns;
+	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
+		due_ns = s->read_lease.due_ns;
+	if (s->loop.gather.due_ns != 0 && s->loop.gather.due_ns < due_ns)
+		due_ns = s->loop.gather.due_ns;
+	if (s->loop.renewal.due_ns != 0 && s->loop.renewal.due_ns < due_ns)
+		due_ns = s->loop.renewal.due_ns;
+	int64_t left_ns = due_ns - clock_mono_ns();
+	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / 1000000 + 1;
+
+	poll(fds, 2, left_ms > SLEEP_MS_MAX ? SLEEP_MS_MAX : (int)left_ms);
+	if (fds[0].revents & POLLIN)
+		waker_reset(&s->waker);
+}
+
+/* The state that the loop carries from one turn to the next. */
+struct turns {
+	struct raft_status status;
+	uint64_t stored;
+	uint64_t trimmed;
+	/* The value of clock_boot_ns at the start of this loop iteration, read before Raft is given
+	 * the time. */
+	int64_t began_boot_ns;
+	int64_t house_ns;
+	int64_t disk_check_ns;
+	/* While no majority is reachable, the next batch of waiting writes is failed at this
+	 * time. */
+	int64_t fail_writes_ns;
+	bool failed;
+	bool handed_over;
+};
+
+static void take_events(struct store *s, struct turns *t)
+{
+	uint64_t now_stored = atomic_load(&s->loop.stored);
+	take_fetched(s);
+	if (now_stored > t->stored)
+		replica_stored(s->replica, t->stored = now_stored);
+	if (!t->failed && atomic_load(&s->health.disk_error) != 0) {
+		replica_fail(s->replica);
+		t->failed = true;
+	}
+	if (!t->handed_over && atomic_load(&s->loop.closing)) {
+		raft_transfer(s->raft, 0);
+		t->handed_over = true;
+	}
+}
+
+/* Returns whether this node has heard from no majority for the duration of timeout=. Until Raft has
+ * started, the majority is that of the members in cluster=. */
+static bool majority_timed_out(struct store *s)
+{
+	static const struct raft_members unknown;
+	if (!s->replica)
+		return quorum_check_timed_out(&s->monitors.liveness.reach, &unknown, 0,
+					      s->identity.first_count / 2, s->config.timeout_ns);
+	return quorum_check_timed_out(&s->monitors.liveness.reach, raft_members_now(s->raft),
+				      s->identity.id, 1, s->config.timeout_ns);
+}
+
+/* Expires the operations in flight, which the next turn then fails. Writes fail in batches, because
+ * failed unlocks are retried at once and would keep the loop busy. */
+static void fail_at_once(struct store *s, struct turns *t)
+{
+	bool writes = s->monitors.liveness.reach.now_ns >= t->fail_writes_ns;
+	if (!inflight_time_out(s->pending, writes))
+		return;
+	if (writes)
+		t->fail_writes_ns = s->monitors.liveness.reach.now_ns + FAIL_WRITES_NS;
+	waker_wake(&s->waker);
+}
+
+/* Serves stale reads or fails operations if the quorum is lost. A missing leader is not enough,
+ * because an election may soon produce one with newer data. */
+static void handle_lost_quorum(struct store *s, struct turns *t)
+{
+	bool leaderless = t->status.leader == 0;
+	s->monitors.liveness.timed_out = leaderless && majority_timed_out(s);
+	bool lost = s->monitors.liveness.timed_out ||
+		    (leaderless &&
+		     quorum_check_lost(&s->monitors.liveness.reach, raft_members_now(s->raft),
+				       s->identity.id, s->config.election_ms));
+
+	atomic_store(&s->monitors.liveness.cut_off, lost);
+	if (lost)
+		inflight_finish(inflight_take_stale_reads(s->pending));
+	if (s->monitors.liveness.timed_out)
+		fail_at_once(s, t);
+}
+
+static void wait_for_identity(struct store *s, struct turns *t, int64_t now_ns)
+{
+	inflight_finish(inflight_take_overdue(s->pending, now_ns));
+	s->monitors.liveness.timed_out = majority_timed_out(s);
+	if (s->monitors.liveness.timed_out)
+		fail_at_once(s, t);
+}
+
+static void group_commit_operations(struct store *s, int64_t now_ns)
+{
+	size_t reads, writes;
+	inflight_counts(s->pending, &reads, &writes);
+	replica_defer(s->replica, group_commit_waits(&s->loop.gather, reads + writes, now_ns));
+}
+
+static void watch_disk(struct store *s)
+{
+	bool stalls = replica_disk_wait_ns(s->replica) >= STORE_STALL_S * INT64_C(1000000000);
+	if (stalls == atomic_load(&s->health.disk_stalls))
+		return;
+	atomic_store(&s->health.disk_stalls, stalls);
+	if (stalls)
+		log_warn("the disk of %s has taken no write for %d s; check the device and its "
+			 "free space",
+			 s->config.data, STORE_STALL_S);
+	else
+		log_info("the disk of %s takes writes again", s->config.data);
+}
+
+static void check_disk_space(struct store *s, int64_t now_ns)
+{
+	struct mvcc_stats stats;
+	uint64_t taken, total;
+	snapshots_taken(s->snapshots, &taken, &total);
+	s->monitors.disks.receives_snapshot = total > 0;
+	s->monitors.disks.stuck = snapshots_stuck(s->snapshots);
+	if (!disk_monitor_tick(&s->monitors.disks, s->writer, &stats, now_ns))
+		return;
+	quota_limit_holds(&s->admission, &stats);
+	if (quota_needs_compaction(&s->admission, &stats))
+		mvcc_compact_soon(s->mvcc);
+}
+
+static void loop_watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns)
+{
+	if (now_ns < s->monitors.contacts.due_ns)
+		return;
+	s->monitors.contacts.due_ns = now_ns + CONTACTS_NOTE_NS;
+	if (!s->net)
+		return;
+	contacts_set_members(&s->monitors.contacts, status);
+	bool fit = store_complete(s) && atomic_load(&s->health.disk_error) == 0 &&
+		   !atomic_load(&s->health.disk_stalls) && !atomic_load(&s->loop.closing);
+	contacts_send_notes(&s->monitors.contacts, &s->monitors.peers, fit, now_ns);
+	const struct member *better =
+		members_find(membership_now(s->membership),
+			     contacts_better_leader(&s->monitors.contacts, status, now_ns));
+	if (!better || raft_transfer(s->raft, better->id) < 0)
+		return;
+	log_warn("%s reaches members that this node does not, so it is asked to lead; check the "
+		 "network of this node",
+		 better->who.name);
+	waker_wake(&s->waker);
+}
+
+static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
+{
+	loop_boots_run(s, now_ns);
+	take_events(s, t);
+	loop_take_snapshots(s);
+	clock_monitor_tick(&s->monitors.clocks, now_ns);
+	catch_up_run(&s->catch_up, &t->status, now_ns);
+	if (wants_lease(s))
+		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
+	group_commit_operations(s, now_ns);
+	if (now_ns >= inflight_deferred_ns(s->pending))
+		inflight_hurry(s->pending);
+	replica_run(s->replica);
+	raft_status(s->raft, &t->status);
+	cluster_version_tick(&s->monitors.version, &t->status, store_complete(s), now_ns);
+	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
+	publish_status(s, &t->status);
+	publish_counts(s);
+	handle_lost_quorum(s, t);
+	lease_expiry_tick(&s->expiry, &t->status, now_ns);
+	lease_renewal_run(&s->loop.renewal, now_ns);
+	hold_sync_run(s->hold_sync, &t->status, now_ns);
+	if (now_ns - t->house_ns >= HOUSEKEEPING_NS) {
+		run_each_second(s, &t->status, &t->trimmed);
+		t->house_ns = now_ns;
+	}
+	if (now_ns - t->disk_check_ns >= DISK_CHECK_NS && !t->failed) {
+		check_disk_space(s, now_ns);
+		shorten_log(s, &t->status, &t->trimmed);
+		if (t->status.role == RAFT_LEADER)
+			compactor_tick(&s->compactor);
+		t->disk_check_ns = now_ns;
+	}
+	throttle_run(&s->throttle, now_ns);
+	watch_disk(s);
+	loop_watch_contacts(s, &t->status, now_ns);
+	loop_send_report(s, now_ns);
+}
+
+static void *loop_run(void *arg)
+{
+	struct store *s = arg;
+	struct turns t = {0};
+
+	while (!atomic_load(&s->loop.stopping)) {
+		t.began_boot_ns = clock_boot_ns();
+		int64_t now_ns = clock_mono_ns();
+		if (s->replica)
+			replica_tick(s->replica, now_ns);
+		quorum_check_tick(&s->monitors.liveness.reach, now_ns);
+		take_frames(s);
+		loop_cluster_tick(s, now_ns);
+		if (s->replica)
+			run_replica_turn(s, &t, now_ns);
+		else
+			wait_for_identity(s, &t, now_ns);
+		wait_for_work(s, relay_run(&s->loop.relay, now_ns));
+	}
+	return NULL;
+}
+
+void loop_make_replica(struct store *s)
+{
+	const struct replica_callbacks callbacks = {
+		.ctx = s,
+		.send = replica_cb_send,
+		.save = replica_cb_save,
+		.reset = loop_reset_log,
+		.installed = loop_installed,
+		.snapshot = loop_want_snapshot,
+		.fetch = replica_cb_fetch,
+		.apply = replica_cb_apply,
+		.reads_confirmed = replica_cb_reads_confirmed,
+		.lease = s->config.leased ? replica_cb_lease : NULL,
+		.members = replica_cb_members,
+		.members_committed = replica_cb_members_committed,
+		.is_backlogged = replica_cb_is_backlogged,
+		.date = replica_cb_date,
+		.passes = loop_boots_passes,
+	};
+	s->replica = replica_new(s->raft, s->pending, &callbacks);
+	quorum_check_restart(&s->monitors.liveness.reach);
+}
+
+int loop_start(struct store *s)
+{
+	if (pthread_create(&s->loop.thread, NULL, loop_run, s) != 0)
+		return -EAGAIN;
+	pthread_setname_np(s->loop.thread, "replica");
+	s->loop.runs = true;
+	return 0;
+}
+
+void loop_stop(struct store *s)
+{
+	if (s->loop.runs) {
+		atomic_store(&s->loop.stopping, true);
+		waker_wake(&s->waker);
+		pthread_join(s->loop.thread, NULL);
+		s->loop.runs = false;
+	}
+	replica_free(s->replica);
+	s->replica = NULL;
+}
+
+void loop_drop_fetched(struct store *s)
+{
+	while (s->loop.fetched) {
+		struct fetched *f = s->loop.fetched;
+		s->loop.fetched = f->next;
+		free(f);
+	}
+}

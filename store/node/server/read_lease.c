@@ -1,0 +1,45 @@
+/* read_lease.c: renews the read lease, and checks it against the clock. */
+#include "store/node/server/read_lease.h"
+
+#include "base/clock.h"
+
+#define LEASE_NS (RAFT_LEASE_MS * INT64_C(1000000))
+#define RENEW_NS (LEASE_NS / 5)
+/* Every write must wait for each node that holds a read lease. That is wasted if the node's grants
+ * arrive so late that they have already expired. So after this many such grants in a row, the node
+ * renews only every LATE_RENEW_NS. */
+#define LATE_MAX 3
+#define LATE_RENEW_NS INT64_C(10000000000)
+
+void read_lease_renew(struct read_lease *l, struct raft *raft, int64_t now_ns, int64_t boot_ns)
+{
+	if (now_ns < l->due_ns)
+		return;
+	l->due_ns = now_ns + RENEW_NS;
+	raft_lease_ask(raft, (uint64_t)(boot_ns + LEASE_NS));
+}
+
+/* Schedules the next renewal from the time of the grant. Members whose leases were granted in one
+ * round of messages then share the next round too. */
+static void read_lease_granted(struct read_lease *l)
+{
+	l->late = clock_boot_ns() >= atomic_load(&l->end_ns) ? l->late + 1 : 0;
+	l->due_ns = clock_mono_ns() + (l->late < LATE_MAX ? RENEW_NS : LATE_RENEW_NS);
+}
+
+/* The lease's log index is stored before its end time. So a reader that sees the new end time also
+ * sees the new index. */
+void read_lease_publish(struct read_lease *l, struct raft_lease lease)
+{
+	atomic_store(&l->index, lease.index);
+	if (atomic_exchange(&l->end_ns, (int64_t)lease.stamp) != (int64_t)lease.stamp)
+		read_lease_granted(l);
+}
+
+bool read_lease_holds(const struct read_lease *l, uint64_t *index)
+{
+	if (clock_boot_ns() >= atomic_load(&l->end_ns))
+		return false;
+	*index = atomic_load(&l->index);
+	return true;
+}

@@ -1,0 +1,67 @@
+/* retention.c: chooses the revision to compact to. */
+#include "store/node/server/retention.h"
+
+/* Each compaction costs a log entry and a pass over the store. So it waits until it can delete
+ * enough revisions, or until PATIENCE_NS has passed. */
+#define STEP_REVISIONS 1000u
+#define STEP_SHARE 100u
+#define PATIENCE_NS INT64_C(5000000000)
+/* Above 7/8 of the quota, each compaction deletes an eighth of the history. Above the quota, it
+ * deletes half. */
+#define TIGHT_SHARE 8u
+#define OVER_SHARE 2u
+
+static uint64_t aged(const struct retention_rules *rules, const struct retention_view *v)
+{
+	uint64_t by_number = 0;
+	if (rules->retain_revisions > 0 && v->revision > rules->retain_revisions)
+		by_number = v->revision - rules->retain_revisions;
+	uint64_t by_age = rules->retain_ns > 0 ? v->by_age : 0;
+	return by_number > by_age ? by_number : by_age;
+}
+
+uint64_t retention_tight_bytes(uint64_t quota)
+{
+	return quota - quota / 8;
+}
+
+bool retention_is_tight(const struct retention_rules *rules, const struct retention_view *v)
+{
+	return rules->quota > 0 && v->used_bytes > retention_tight_bytes(rules->quota);
+}
+
+/* Returns the revision to compact to because the store is near its quota, or 0. Returns 0 while the
+ * previous compaction is still deleting, because the space that it will free still looks used. */
+static uint64_t crowded_out(const struct retention_rules *rules, const struct retention_view *v)
+{
+	uint64_t window = v->revision - v->compact_rev;
+	if (!retention_is_tight(rules, v) || v->compacted < v->compact_rev)
+		return 0;
+	uint64_t step = window / (v->used_bytes > rules->quota ? OVER_SHARE : TIGHT_SHARE);
+	return v->compact_rev + (step > 0 ? step : window > 0);
+}
+
+static bool worth_it(const struct retention *r, const struct retention_view *v, uint64_t upto)
+{
+	uint64_t gain = upto - v->compact_rev;
+	uint64_t share = (v->revision - v->compact_rev) / STEP_SHARE;
+	return gain >= (share > STEP_REVISIONS ? share : STEP_REVISIONS) || r->last_ns == 0 ||
+	       v->now_ns - r->last_ns >= PATIENCE_NS;
+}
+
+uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
+		       const struct retention_view *v)
+{
+	uint64_t upto = crowded_out(rules, v);
+	uint64_t old = aged(rules, v);
+	bool due = upto > v->compact_rev;
+	/* A new store begins at revision 1, so compacting to 1 would delete nothing. */
+	if (old > upto && old > 1) {
+		upto = old;
+		due = due || (old > v->compact_rev && worth_it(r, v, old));
+	}
+	if (!due)
+		return 0;
+	r->last_ns = v->now_ns;
+	return upto;
+}

@@ -1,0 +1,43 @@
+/* retention.h: decides how much history to retain, from retain= and quota=.
+ *
+ * Near the quota, the oldest history is deleted early. This module does no I/O. The leader's
+ * compactor calls it ten times a second. */
+#ifndef TALLY_STORE_NODE_SERVER_RETENTION_H
+#define TALLY_STORE_NODE_SERVER_RETENTION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct retention_rules {
+	/* History younger than this is retained. With 0, age sets no limit. */
+	int64_t retain_ns;
+	/* This many revisions are retained. With 0, their number sets no limit. */
+	uint64_t retain_revisions;
+	/* The limit for live data plus history in bytes, or 0 for none. */
+	uint64_t quota;
+};
+
+/* The current state of the store, as the input for a retention decision. */
+struct retention_view {
+	int64_t now_ns;       /* The current monotonic time. */
+	uint64_t revision;    /* The newest revision. */
+	uint64_t compact_rev; /* The compact revision, which is the oldest one that can be read. */
+	uint64_t compacted;   /* History below this revision has actually been deleted. */
+	/* The revision up to which history is older than retain_ns and may be compacted, or 0. */
+	uint64_t by_age;
+	uint64_t used_bytes; /* The size of live data plus history on this node's disk. */
+};
+
+struct retention {
+	int64_t last_ns; /* The time of the last compaction request, or 0 for never. */
+};
+
+/* Returns the revision to compact to now, or 0 if no compaction is due. */
+uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
+		       const struct retention_view *view);
+/* Returns the store size above which history is deleted early. */
+uint64_t retention_tight_bytes(uint64_t quota);
+/* Returns whether history must be deleted early because the store is near its quota. */
+bool retention_is_tight(const struct retention_rules *rules, const struct retention_view *view);
+
+#endif

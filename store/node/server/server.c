@@ -1,0 +1,774 @@
+/* server.c: opens and closes a node, connects its parts, and implements most of store.h. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "store/machine/command/txn.h"
+#include "store/datadir.h"
+#include "store/mirroring/mirror/mirror.h"
+#include "store/node/recovery/startup_check.h"
+#include "store/node/server/internal.h"
+#include "store/machine/state/draft.h"
+#include "store/machine/state/lock.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#define LOG_CACHE_BYTES (16u << 20)
+#define UNCOMMITTED_BYTES_MAX (64u << 20)
+#define INFLIGHT_APPENDS_MAX 64
+#define PACE_MS 5
+/* The id of a read index request holds the node's boot count from this bit up, and a counter in the
+ * lower bits. */
+#define EPOCH_SHIFT 40
+#define HAND_OVER_NS 1000000000
+
+static const char *keep_string(struct store *s, int slot, const char *text)
+{
+	s->strings[slot] = text ? strdup(text) : NULL;
+	return s->strings[slot];
+}
+
+static void keep_config(struct store *s, const struct store_config *config)
+{
+	s->config = *config;
+	s->config.data = keep_string(s, 0, config->data);
+	s->config.name = keep_string(s, 1, config->name);
+	s->config.listen = keep_string(s, 2, config->listen);
+}
+
+static int open_log(struct store *s, char *why, size_t why_size)
+{
+	char dir[4200];
+	snprintf(dir, sizeof(dir), "%s/wal", s->config.data);
+	struct wal_config config = {
+		.dir = dir, .cluster_id = s->identity.cluster_id, .node_id = s->identity.id};
+	config.boot_random = (uint32_t)random_nonzero() | 1;
+	struct statvfs disk;
+	if (statvfs(s->config.data, &disk) == 0)
+		config.segment_bytes = disk_segment_bytes(disk.f_blocks * disk.f_frsize);
+	int rc = wal_open(&config, &s->wal, why, why_size);
+	s->unreadable = rc == -EBADMSG;
+	if (rc == 0)
+		s->epoch = wal_epoch(s->wal);
+	return rc;
+}
+
+/* Opens the state machine. A record that cannot be decoded here has a valid checksum, so the other
+ * members probably hold the same record. Fetching a fresh copy from them would not help, so the
+ * data is not moved aside. */
+static int open_apply(struct store *s, const char *dir, char *why, size_t why_size)
+{
+	int rc = apply_open(s->mvcc, &s->apply);
+	if (rc == 0)
+		rc = apply_share_leases(s->apply, s->leases);
+	if (rc == 0)
+		rc = apply_share_locks(s->apply, s->locks);
+	if (rc == -EBADMSG)
+		snprintf(why, why_size,
+			 "%s/data.mdb: this version of tallyfs cannot decode a record that passes "
+			 "its checksum; "
+			 "see \"Damaged data\" in operations.md",
+			 dir);
+	else if (rc < 0)
+		snprintf(why, why_size, "%s/data.mdb: cannot be read: %s", dir, strerror(-rc));
+	return rc;
+}
+
+static int open_mvcc(struct store *s, char *why, size_t why_size)
+{
+	char dir[DATADIR_PATH_BYTES];
+	int rc = datadir_settle(s->config.data);
+	if (rc < 0) {
+		snprintf(why, why_size, "%s: cannot put the store in its place: %s", s->config.data,
+			 strerror(-rc));
+		return rc;
+	}
+	datadir_path(s->config.data, DATADIR_STORE, dir);
+	struct mvcc_config config = {.dir = dir, .cluster_id = s->identity.cluster_id};
+	rc = mvcc_open(&config, &s->mvcc, why, why_size);
+	s->unreadable = rc == -EBADMSG;
+	if (rc < 0)
+		return rc;
+	s->dumps = export_new(s->mvcc, (uint64_t)clock_wall_ns());
+	s->watch = watch_hub_new(s->mvcc);
+	return open_apply(s, dir, why, why_size);
+}
+
+static int restore_entry(void *ctx, const struct raft_entry *entry)
+{
+	return raft_restore(ctx, entry);
+}
+
+static int open_raft(struct store *s, const struct raft_members *members, char *why,
+		     size_t why_size)
+{
+	struct raft_config config = {
+		.id = s->identity.id,
+		.members = members,
+		.election_ms = s->config.election_ms,
+		.heartbeat_ms = s->config.heartbeat_ms,
+		.pace_ms = PACE_MS,
+		.abandon_ms = (uint64_t)(s->config.timeout_ns / 1000000),
+		.seed = s->identity.id ^ (uint64_t)clock_wall_ns(),
+		.now_ms = (uint64_t)(clock_mono_ns() / 1000000),
+		.read_id_base = wal_epoch_count(s->epoch) << EPOCH_SHIFT,
+		.hard = wal_hard_state(s->wal),
+		.log_first = wal_first(s->wal),
+		.log_base_term = wal_base_term(s->wal),
+		.applied = mvcc_applied(s->mvcc),
+		.cache_bytes_max = LOG_CACHE_BYTES,
+		.inflight_max = INFLIGHT_APPENDS_MAX,
+		.uncommitted_bytes_max = UNCOMMITTED_BYTES_MAX,
+	};
+	int rc = raft_new(&config, &s->raft);
+	if (rc == 0 && wal_last(s->wal) >= wal_first(s->wal))
+		rc = wal_read(s->wal, wal_first(s->wal), wal_last(s->wal) + 1, SIZE_MAX,
+			      restore_entry, s->raft);
+	if (rc < 0) {
+		snprintf(why, why_size, "%s/wal: the log cannot be replayed: %s", s->config.data,
+			 strerror(-rc));
+		return rc;
+	}
+	pthread_mutex_lock(&s->status.mutex);
+	raft_status(s->raft, &s->status.raft);
+	pthread_mutex_unlock(&s->status.mutex);
+	return 0;
+}
+
+/* Opens the transport. The membership adds the connections to the other members later. */
+static int open_net(struct store *s, char *why, size_t why_size)
+{
+	const struct identity *me = &s->identity;
+	if (!me->address[0] && !s->config.listen)
+		return 0;
+	struct peer_config config = {.cluster_id = me->cluster_id,
+				     .self = me->id ? me->id : me->incarnation,
+				     .epoch = s->epoch,
+				     .listen = s->config.listen ? s->config.listen : me->address,
+				     .is_member_address = !s->config.listen,
+				     .may_have_moved =
+					     !s->config.listen && me->id != 0 && !me->unused,
+				     .secret = s->config.secret,
+				     .other_message = s->config.other_message,
+				     .other_ctx = s->config.other_ctx,
+				     .accepts = loop_boots_accepts,
+				     .ctx = s};
+	why[0] = '\0';
+	int rc = peer_net_open(&config, &s->net, why, why_size);
+	if (rc == 0 && why[0])
+		log_warn("%s", why);
+	return rc;
+}
+
+/* Checks that the log and the store still exist. They can be missing while the identity file
+ * DATA/node remains, for example if their disk is not mounted. */
+static int check_data(struct store *s, char *why, size_t why_size)
+{
+	if (s->identity.id == 0 || s->identity.unused)
+		return 0;
+	int rc = startup_check_data(s->mvcc, s->config.data, why, why_size);
+	if (rc != -ENODATA)
+		return rc;
+	rc = identity_forget(&s->identity, &s->config, why, why_size);
+	if (rc == 0)
+		log_warn("%s has lost the data of this node: it asks the other members for a new "
+			 "place",
+			 s->config.data);
+	return rc;
+}
+
+/* Opens the log and Raft. The membership comes from the store, and from the log entries after
+ * it. */
+static int open_log_and_raft(struct store *s, char *why, size_t why_size)
+{
+	struct writer bytes = {0};
+	struct raft_members members;
+	int rc = open_log(s, why, why_size);
+	if (rc == 0)
+		rc = startup_check_log(s->wal, s->mvcc, s->config.data, why, why_size);
+	if (rc == 0 && (rc = identity_use(&s->identity, s->config.data)) < 0)
+		snprintf(why, why_size, "%s/node: %s", s->config.data, strerror(-rc));
+	if (rc == 0 && (rc = loop_cluster_members(s, &bytes, &members)) < 0)
+		snprintf(why, why_size, "%s/store: the members cannot be read: %s", s->config.data,
+			 strerror(-rc));
+	if (rc == 0)
+		rc = open_raft(s, &members, why, why_size);
+	if (rc == 0) {
+		membership_start(s->membership, s->raft, &members);
+		s->alone = members.voters_count == 1 && members.outgoing_count == 0 &&
+			   members.voters[0] == s->identity.id;
+	}
+	writer_free(&bytes);
+	return rc;
+}
+
+static void wake(void *ctx)
+{
+	struct store *s = ctx;
+	waker_wake(&s->waker);
+}
+
+static void submit_own_command(void *ctx, const struct command *c, struct store_op *op)
+{
+	store_submit(ctx, c, op);
+}
+
+/* Gives each part of the node its dependencies. The store and the network are open by now. */
+static void connect_parts(struct store *s)
+{
+	const struct submitter submitter = {s, submit_own_command};
+	struct monitors *m = &s->monitors;
+
+	monitors_init(m, &s->config, s->mvcc, s->apply, &s->status.mutex);
+	m->peers.net = s->net;
+	s->admission = (struct admission){.config = &s->config,
+					  .mvcc = s->mvcc,
+					  .apply = s->apply,
+					  .disks = &m->disks,
+					  .clocks = &m->clocks,
+					  .own_uid = geteuid()};
+	s->throttle = (struct throttle){.admission = &s->admission, .resume = chunked_write_resume};
+	s->chunked = (struct chunked_writes){s->pending, &s->admission, &s->throttle, &s->waker};
+	s->compactor = (struct compactor){.config = &s->config,
+					  .mvcc = s->mvcc,
+					  .apply = s->apply,
+					  .clocks = &m->clocks,
+					  .disks = &m->disks,
+					  .submitter = submitter};
+	s->expiry = (struct lease_expiry){.leases = s->leases,
+					  .apply = s->apply,
+					  .clocks = &m->clocks,
+					  .submitter = submitter};
+	s->loop.renewal = (struct lease_renewal){
+		.leases = s->leases, .mvcc = s->mvcc, .pending = s->pending, .peers = &m->peers};
+	s->catch_up.pending = s->pending;
+}
+
+/* Connects the parts that need the node's id, Raft or the applier. */
+static void connect_replica_parts(struct store *s)
+{
+	const struct hold_sync_config holds = {.self = s->identity.id,
+					       .epoch = s->epoch,
+					       .timeout_ns = s->config.timeout_ns,
+					       .mvcc = s->mvcc,
+					       .apply = s->apply,
+					       .pending = s->pending,
+					       .applier = s->applier,
+					       .peers = &s->monitors.peers,
+					       .waker = &s->waker,
+					       .submitter = {s, submit_own_command}};
+	s->monitors.peers.self = s->identity.id;
+	s->monitors.peers.raft = s->raft;
+	hold_sync_start(s->hold_sync, &holds);
+}
+
+int store_start_replica(struct store *s, char *why, size_t why_size)
+{
+	struct wal_writer_events events = loop_wal_events(s);
+	struct applier_events applier_events = loop_applier_events(s);
+	int rc = open_log_and_raft(s, why, why_size);
+	if (rc == 0 && s->net)
+		peer_net_become(s->net, s->identity.cluster_id, s->identity.id, s->epoch);
+	if (rc == 0 && (rc = wal_writer_start(s->wal, &events, &s->writer)) < 0)
+		snprintf(why, why_size, "cannot start threads: %s", strerror(-rc));
+	if (rc < 0)
+		return rc;
+	inflight_adopt(s->pending, s->identity.id, s->epoch);
+	s->snapshots =
+		snapshots_start(&(struct snapshots_config){.mvcc = s->mvcc,
+							   .data = s->config.data,
+							   .cluster_id = s->identity.cluster_id,
+							   .epoch = s->epoch,
+							   .bytes_per_s = s->config.snapshot_rate,
+							   .ctx = s,
+							   .wake = wake});
+	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch,
+				   &applier_events);
+	connect_replica_parts(s);
+	loop_boots_open(s);
+	loop_make_replica(s);
+	atomic_store(&s->is_started, true);
+	/* A damaged log and store that were moved aside are not needed now, because another member
+	 * leads and has all the data. */
+	datadir_drop_aside(s->config.data);
+	return 0;
+}
+
+/* Stops all threads that were started, with each producer before its consumer. */
+static void end_threads(struct store *s)
+{
+	mirror_stop(s->mirror);
+	loop_stop(s);
+	snapshots_stop(s->snapshots);
+	if (s->pending)
+		inflight_finish(inflight_take_all(s->pending, -ESHUTDOWN));
+	if (s->writer)
+		wal_writer_stop(s->writer);
+	loop_drop_fetched(s);
+	if (s->mvcc)
+		mvcc_stop_waiting(s->mvcc);
+	applier_stop(s->applier);
+	if (s->pending)
+		inflight_finish(inflight_take_all(s->pending, -ESHUTDOWN));
+	throttle_run(&s->throttle, INT64_MAX);
+	if (s->membership)
+		loop_cluster_close(s);
+	s->loop.ended = true;
+}
+
+static void teardown(struct store *s)
+{
+	if (!s->loop.ended)
+		end_threads(s);
+	snapshots_free(s->snapshots);
+	if (s->loop.incoming)
+		mvcc_close(s->loop.incoming);
+	if (s->net)
+		peer_net_close(s->net);
+	if (s->raft)
+		raft_free(s->raft);
+	if (s->apply)
+		apply_close(s->apply);
+	leases_free(s->leases);
+	locks_free(s->locks);
+	export_free(s->dumps);
+	watch_hub_free(s->watch);
+	if (s->mirror)
+		mirror_close(s->mirror);
+	else if (s->mvcc)
+		mvcc_close(s->mvcc);
+	wal_close(s->wal);
+	inflight_free(s->pending);
+	loop_boots_close(s);
+	hold_sync_free(s->hold_sync);
+	store_fleet_close(s);
+	identity_close(&s->identity);
+	if (s->waker.fd >= 0)
+		close(s->waker.fd);
+	pthread_mutex_destroy(&s->loop.fetched_mutex);
+	pthread_mutex_destroy(&s->status.mutex);
+	pthread_mutex_destroy(&s->loop.requests_mutex);
+	pthread_cond_destroy(&s->status.changed);
+	for (size_t i = 0; i < sizeof(s->strings) / sizeof(s->strings[0]); i++)
+		free(s->strings[i]);
+	free(s);
+}
+
+static struct store *store_new(const struct store_config *config)
+{
+	pthread_condattr_t attr;
+	struct store *s = calloc(1, sizeof(*s));
+	if (!s)
+		abort();
+	keep_config(s, config);
+	s->identity.lock_fd = -1;
+	s->leases = leases_new();
+	s->locks = locks_new();
+	s->hold_sync = hold_sync_new();
+	store_fleet_open(s);
+	s->waker.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	pthread_mutex_init(&s->loop.fetched_mutex, NULL);
+	pthread_mutex_init(&s->status.mutex, NULL);
+	pthread_mutex_init(&s->loop.requests_mutex, NULL);
+	pthread_condattr_init(&attr);
+	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
+	pthread_cond_init(&s->status.changed, &attr);
+	pthread_condattr_destroy(&attr);
+	return s;
+}
+
+static bool knows_others(const struct identity *i, const struct store_config *config)
+{
+	return config->members_count > 1 || i->first_count > 1 || i->peers_count > 0;
+}
+
+/* Moves a damaged log and store aside, and reopens the node so that it rejoins under a new id. The
+ * old id is unsafe, because the lost data may hold votes or acknowledged entries. */
+static int open_without_damaged(const struct store_config *config, struct store **out, char *why,
+				size_t why_size)
+{
+	log_error("%s", why);
+	int rc = datadir_set_aside(config->data);
+	if (rc < 0) {
+		snprintf(why, why_size, "%s: cannot set the damaged data aside: %s", config->data,
+			 strerror(-rc));
+		return rc;
+	}
+	log_warn("the damaged data is now in %s/" DATADIR_STORE_ASIDE " and " DATADIR_LOG_ASIDE
+		 ", and the other members are asked for a copy",
+		 config->data);
+	return store_open(config, out, why, why_size);
+}
+
+static void advise_recovery(const char *data, char *why, size_t why_size)
+{
+	size_t used = strlen(why);
+	snprintf(why + used, why_size - used,
+		 "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
+}
+
+static int open_member(const struct store_config *config, struct store **out, char *why,
+		       size_t why_size)
+{
+	struct store *s = store_new(config);
+	int rc = identity_open(config, &s->identity, why, why_size);
+	if (rc == 0)
+		rc = open_mvcc(s, why, why_size);
+	if (rc == 0)
+		rc = check_data(s, why, why_size);
+	if (rc == 0)
+		rc = open_net(s, why, why_size);
+	if (rc == 0) {
+		s->pending = inflight_new(0, 0, config->timeout_ns, chunked_write_admitted);
+		snprintf(s->author_node, sizeof(s->author_node), "%s", s->identity.name);
+		connect_parts(s);
+		cluster_version_start(&s->monitors.version, mvcc_format(s->mvcc));
+		loop_cluster_open(s);
+		if (s->identity.id != 0)
+			rc = store_start_replica(s, why, why_size);
+	}
+	if (rc == 0)
+		loop_begin_catch_up(s);
+	if (rc == 0 && (rc = loop_start(s)) < 0)
+		snprintf(why, why_size, "cannot start threads: %s", strerror(-rc));
+	if (rc < 0) {
+		struct identity identity = s->identity;
+		char *data = strdup(config->data);
+		/* Keep the data directory locked until the files that this failed start has created
+		 * are removed. */
+		s->identity.lock_fd = -1;
+		bool damaged = s->unreadable,
+		     replaceable = damaged && knows_others(&identity, config);
+		teardown(s);
+		identity_withdraw(&identity, data);
+		identity_close(&identity);
+		free(data);
+		if (replaceable)
+			return open_without_damaged(config, out, why, why_size);
+		if (damaged)
+			advise_recovery(config->data, why, why_size);
+		return rc;
+	}
+	*out = s;
+	return 0;
+}
+
+int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size)
+{
+	if (config->upstreams_count == 0)
+		return open_member(config, out, why, why_size);
+	struct store *s = store_new(config);
+	int rc = mirror_io_open(s, why, why_size);
+	if (rc < 0)
+		teardown(s);
+	else
+		*out = s;
+	return rc;
+}
+
+struct settling {
+	struct store_op op;
+	pthread_mutex_t mutex;
+	pthread_cond_t over;
+	bool done;
+};
+
+static void settled(struct store_op *op)
+{
+	struct settling *w = (struct settling *)((char *)op - offsetof(struct settling, op));
+	pthread_mutex_lock(&w->mutex);
+	w->done = true;
+	pthread_cond_signal(&w->over);
+	pthread_mutex_unlock(&w->mutex);
+}
+
+void store_settle(struct store *s)
+{
+	struct settling w = {.op.done = settled,
+			     .mutex = PTHREAD_MUTEX_INITIALIZER,
+			     .over = PTHREAD_COND_INITIALIZER};
+	if (!s->alone)
+		return;
+	store_barrier(s, &w.op);
+	pthread_mutex_lock(&w.mutex);
+	while (!w.done)
+		pthread_cond_wait(&w.over, &w.mutex);
+	pthread_mutex_unlock(&w.mutex);
+	pthread_cond_destroy(&w.over);
+	pthread_mutex_destroy(&w.mutex);
+}
+
+/* A leader that stops transfers its leadership first, to avoid an election. The wait is bounded,
+ * because the other members may be down. */
+static void transfer_leadership(struct store *s)
+{
+	struct timespec until;
+	int64_t until_ns = clock_mono_ns() + HAND_OVER_NS;
+	until.tv_sec = until_ns / 1000000000;
+	until.tv_nsec = until_ns % 1000000000;
+	atomic_store(&s->loop.closing, true);
+	waker_wake(&s->waker);
+	pthread_mutex_lock(&s->status.mutex);
+	while (s->status.cluster.members.raft.voters_count > 1 &&
+	       s->status.raft.role == RAFT_LEADER)
+		if (pthread_cond_timedwait(&s->status.changed, &s->status.mutex, &until) != 0)
+			break;
+	pthread_mutex_unlock(&s->status.mutex);
+}
+
+void store_stop(struct store *s)
+{
+	transfer_leadership(s);
+	end_threads(s);
+}
+
+void store_close(struct store *s)
+{
+	if (!s)
+		return;
+	if (!s->loop.ended)
+		store_stop(s);
+	teardown(s);
+}
+
+static void begin_read(struct store *s, struct store_op *op, bool allow_stale)
+{
+	atomic_fetch_add_explicit(&s->counts.barriers, 1, memory_order_relaxed);
+	op->allow_stale = allow_stale;
+	inflight_add_read(s->pending, op, clock_mono_ns());
+	if (group_commit_add(&s->loop.gather))
+		waker_wake(&s->waker);
+}
+
+void store_barrier(struct store *s, struct store_op *op)
+{
+	begin_read(s, op, false);
+}
+
+/* Asks the leader about a lease (lease_renewal.h). Returns false on a mirror, and for the
+ * lease 0. */
+static bool begin_lease_op(struct store *s, uint64_t lease, bool renews, struct store_op *op)
+{
+	if (lease == 0 || s->mirror)
+		return false;
+	op->bytes = (struct writer){0};
+	inflight_add_lease(s->pending, op, lease, renews, clock_mono_ns());
+	if (group_commit_add(&s->loop.gather))
+		waker_wake(&s->waker);
+	return true;
+}
+
+void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op)
+{
+	if (!begin_lease_op(s, lease, false, op))
+		store_barrier(s, op);
+}
+
+bool store_has_held_saves(struct store *s)
+{
+	return atomic_load(&s->is_started) && hold_sync_has_own(s->hold_sync);
+}
+
+void store_await_held_saves(struct store *s, struct store_op *op)
+{
+	begin_read(s, op, true);
+}
+
+/* Completes a read under this node's read lease, or returns false. As after any barrier, nothing is
+ * applied while op->done runs, and all applied writes have been reported to their callers. */
+static bool read_under_lease(struct store *s, struct store_op *op)
+{
+	uint64_t index;
+
+	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->health.disk_error) != 0 ||
+	    !applier_hold(s->applier, index))
+		return false;
+	if (hold_sync_needed(s->hold_sync, op)) {
+		applier_release(s->applier);
+		return false;
+	}
+	atomic_fetch_add_explicit(&s->counts.leased_reads, 1, memory_order_relaxed);
+	op->result = (struct command_result){.error = store_readable(s)};
+	op->unconfirmed = false;
+	op->done(op);
+	applier_release(s->applier);
+	return true;
+}
+
+void store_read(struct store *s, struct store_op *op)
+{
+	if (!s->config.leased || !read_under_lease(s, op))
+		begin_read(s, op, s->config.degraded_serial);
+}
+
+bool store_cut_off(struct store *s)
+{
+	return atomic_load(&s->monitors.liveness.cut_off);
+}
+
+static void store_stamp(struct store *s, struct command *c)
+{
+	struct author *a = &c->author;
+	bool named = a->known;
+	c->clock_ns = clock_wall_ns();
+	c->checked = true;
+	a->known = admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE;
+	if (!a->known)
+		return;
+	quota_stamp_budget(&s->admission, c);
+	if (!named)
+		a->uid = c->uid;
+	if (!a->user[0] && a->uid != AUTHOR_NOBODY)
+		users_name(a->uid, a->user);
+	memcpy(a->node, s->author_node, sizeof(a->node));
+	a->own_save = c->type == COMMAND_DRAFT;
+	/* The author's login uid is recorded only for root. An unprivileged process that has no
+	 * login uid yet can set any, and so could blame another user. */
+	if (a->uid != 0)
+		a->login_uid = 0;
+	if (a->login_uid != 0 && !a->login[0])
+		users_name(a->login_uid, a->login);
+}
+
+static bool store_must_wait(struct store *s, const struct command *c, struct throttle_need *need)
+{
+	if (!admission_sets_times(c))
+		return false;
+	*need = (struct throttle_need){admission_content_bytes(c), quota_estimate(&s->admission, c),
+				       c->uid, c->type == COMMAND_DRAFT};
+	return !throttle_passes(&s->throttle, need);
+}
+
+void store_submit(struct store *s, const struct command *c, struct store_op *op)
+{
+	struct command stamped = *c;
+	struct throttle_need need;
+	if (c->type == COMMAND_LEASE_KEEPALIVE && begin_lease_op(s, c->lease, true, op))
+		return;
+	if (!s->mirror)
+		store_stamp(s, &stamped);
+	int error = s->mirror ? -EROFS : admission_check(&s->admission, &stamped);
+	op->bytes = (struct writer){0};
+	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
+	if (error < 0) {
+		inflight_add_failed(s->pending, op, error);
+	} else if (!chunked_write_submit(&s->chunked, &stamped,
+					 store_must_wait(s, &stamped, &need) ? &need : NULL, op)) {
+		command_encode(&op->bytes, &stamped);
+		inflight_add_write(s->pending, op, clock_mono_ns());
+		if (!group_commit_add(&s->loop.gather))
+			return;
+	}
+	waker_wake(&s->waker);
+}
+
+void store_hurry(struct store *s)
+{
+	if (inflight_hurry(s->pending))
+		waker_wake(&s->waker);
+}
+
+bool store_join(struct store *s, struct store_op *successor, struct store_op *op)
+{
+	return inflight_join(s->pending, successor, op, clock_mono_ns());
+}
+
+void store_expire(struct store *s, struct store_op *successor, int64_t began_ns)
+{
+	inflight_expire(s->pending, successor, began_ns);
+}
+
+void store_cancel(struct store *s, struct store_op *op)
+{
+	/* Cancelling one membership change cancels all of them. That is acceptable, because they
+	 * are cancelled only when the client API shuts down. */
+	if (op->kind == OP_MEMBERS)
+		atomic_store(&s->loop.requests_dropped, true);
+	else if (op->kind != OP_FLEET)
+		inflight_cancel(s->pending, op);
+	waker_wake(&s->waker);
+}
+
+void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns)
+{
+	inflight_interrupt(s->pending, op, at_ns);
+	waker_wake(&s->waker);
+}
+
+struct mvcc *store_mvcc(struct store *s)
+{
+	return s->mvcc;
+}
+
+struct exports *store_dumps(struct store *s)
+{
+	return s->dumps;
+}
+
+struct leases *store_leases(struct store *s)
+{
+	return s->leases;
+}
+
+struct locks *store_locks(struct store *s)
+{
+	return s->locks;
+}
+
+struct watch_hub *store_watch(struct store *s)
+{
+	return s->watch;
+}
+
+const struct store_config *store_settings(const struct store *s)
+{
+	return &s->config;
+}
+
+int store_readable(struct store *s)
+{
+	return atomic_load(&s->monitors.hashes.diverged) != 0 ||
+			       atomic_load(&s->health.boot_verdict) != BOOTS_OK
+		       ? -EIO
+		       : 0;
+}
+
+int store_writable(struct store *s)
+{
+	return s->mirror ? -EROFS : admission_check_clock(&s->admission);
+}
+
+uint32_t store_format(struct store *s)
+{
+	return cluster_version_format(&s->monitors.version);
+}
+
+uint64_t store_quota(const struct store *s, uint32_t uid)
+{
+	return s->mirror ? s->config.quota : admission_quota(&s->admission, uid);
+}
+
+int store_admit(struct store *s, uint64_t bytes, uint32_t uid)
+{
+	return s->mirror ? -EROFS : admission_check_bytes(&s->admission, bytes, uid);
+}
+
+int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid)
+{
+	return s->mirror ? -EROFS : admission_check_value(&s->admission, key, size, uid);
+}
+
+void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx)
+{
+	hold_sync_on_question(s->hold_sync, ask, ctx);
+}
+
+void store_answer_holds(struct store *s, const uint64_t *open, size_t count)
+{
+	hold_sync_set_answer(s->hold_sync, open, count);
+}

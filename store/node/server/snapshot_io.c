@@ -1,0 +1,145 @@
+/* snapshot_io.c: connects the snapshot thread to the network and Raft, and trims the log. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/datadir.h"
+#include "store/node/server/internal.h"
+#include "store/node/server/log_trim.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void send_frame(void *ctx, uint64_t to, struct span payload)
+{
+	struct store *s = ctx;
+	if (s->net)
+		peer_net_send(s->net, to, PEER_SNAPSHOT, payload);
+}
+
+static void on_transfer_over(void *ctx, uint64_t to)
+{
+	struct store *s = ctx;
+	replica_snapshot_over(s->replica, to);
+}
+
+/* A leader with a damaged store waits this long between attempts to transfer leadership. So two
+ * damaged members do not keep passing leadership back and forth. */
+#define GIVE_WAY_AGAIN_NS INT64_C(10000000000)
+
+/* The store is too damaged to send a snapshot. The node keeps serving what it can read, but tries
+ * to transfer leadership to a member that can send one. */
+static void on_store_damaged(void *ctx)
+{
+	struct store *s = ctx;
+	store_note_damage(s);
+	int64_t now_ns = clock_mono_ns();
+	if (s->loop.gave_way_ns && now_ns - s->loop.gave_way_ns < GIVE_WAY_AGAIN_NS)
+		return;
+	if (raft_transfer(s->raft, 0) == 0)
+		s->loop.gave_way_ns = now_ns;
+}
+
+/* Reads the configuration in a snapshot. If the snapshot holds none, the current configuration is
+ * used. */
+static int members_of(struct store *s, struct mvcc *m, void **bytes, struct raft_members *out)
+{
+	size_t size = 0;
+	int rc =
+		mvcc_get_meta(m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, bytes, &size);
+	if (rc == 0)
+		return raft_members_decode((struct span){*bytes, size}, out);
+	if (rc == -ENOENT)
+		*out = *raft_members_now(s->raft);
+	return rc == -ENOENT ? 0 : rc;
+}
+
+static void on_snapshot_received(void *ctx, struct mvcc *store, uint64_t index, uint64_t term)
+{
+	struct store *s = ctx;
+	struct raft_members members;
+	void *bytes = NULL;
+	int rc = members_of(s, store, &bytes, &members);
+	if (rc == 0)
+		rc = replica_install(s->replica, index, term, &members);
+	free(bytes);
+	if (rc == 0) {
+		s->loop.incoming = store;
+		return;
+	}
+	log_info("a snapshot as of entry %llu is not used: %s", (unsigned long long)index,
+		 rc == -EALREADY ? "the log has as much by now" : strerror(-rc));
+	snapshots_settled(s->snapshots, store);
+}
+
+void loop_take_snapshots(struct store *s)
+{
+	const struct snapshots_events events = {s, send_frame, on_transfer_over, on_store_damaged,
+						on_snapshot_received};
+	snapshots_deliver(s->snapshots, &events);
+}
+
+/* --- the replica's callbacks --- */
+
+void loop_reset_log(void *ctx, uint64_t index, uint64_t term)
+{
+	struct store *s = ctx;
+	wal_writer_reset(s->writer, index, term);
+}
+
+void loop_installed(void *ctx)
+{
+	struct store *s = ctx;
+	struct mvcc *store = s->loop.incoming;
+	s->loop.incoming = NULL;
+	applier_replace(s->applier, store);
+}
+
+void loop_want_snapshot(void *ctx, uint64_t to)
+{
+	struct store *s = ctx;
+	snapshots_want(s->snapshots, to);
+}
+
+int loop_switch_stores(void *ctx, uint64_t index, uint64_t term)
+{
+	struct store *s = ctx;
+	(void)index, (void)term;
+	return datadir_switch(s->config.data);
+}
+
+/* Stops retaining log entries for members that have caught up after their snapshot. */
+static void note_caught_up(struct store *s, const struct raft_status *status,
+			   struct trim_facts facts)
+{
+	if (facts.held == UINT64_MAX || status->role != RAFT_LEADER)
+		return;
+	facts.held = UINT64_MAX;
+	uint64_t point = trim_point(&facts);
+	for (uint32_t i = 0; i < status->members_count; i++)
+		if (status->members[i].match >= point && !status->members[i].snapshot)
+			snapshots_caught_up(s->snapshots, status->members[i].id);
+}
+
+void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *trimmed)
+{
+	struct wal_writer_stats stats;
+	wal_writer_stats(s->writer, &stats);
+	const struct disk_monitor *disks = &s->monitors.disks;
+	bool cramped =
+		atomic_load(&disks->log_is_long) && stats.bytes > atomic_load(&disks->own_free);
+	const struct trim_facts facts = {.last = status->log_last,
+					 .durable = mvcc_durable(s->mvcc),
+					 .everywhere = status->everywhere,
+					 .recent = stats.recent,
+					 .held = snapshots_retain_index(s->snapshots),
+					 .bytes = stats.bytes,
+					 .cramped = cramped};
+	uint64_t point = trim_point(&facts);
+	note_caught_up(s, status, facts);
+	if (stats.first > status->log_first)
+		replica_trimmed(s->replica, stats.first);
+	if (point > *trimmed) {
+		wal_writer_trim(s->writer, point);
+		*trimmed = point;
+	}
+}

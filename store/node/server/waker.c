@@ -1,0 +1,23 @@
+/* waker.c: writes and reads the eventfd that wakes the loop thread. */
+#include "store/node/server/waker.h"
+
+#include <errno.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+void waker_wake(struct waker *w)
+{
+	uint64_t one = 1;
+	if (!atomic_exchange(&w->woken, true) && write(w->fd, &one, sizeof(one)) < 0 &&
+	    errno != EAGAIN)
+		abort();
+}
+
+void waker_reset(struct waker *w)
+{
+	uint64_t count;
+	if (read(w->fd, &count, sizeof(count)) < 0 && errno != EAGAIN)
+		abort();
+	atomic_store(&w->woken, false);
+}

@@ -1,0 +1,306 @@
+/* receive.c: pulls a snapshot from another member, and loads it into DATA/store.new. */
+#include "store/node/snapshot/receive.h"
+
+#include "store/machine/apply/apply.h"
+#include "store/datadir.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum receiver_state { IDLE, PULLING, HANDED_OVER };
+
+struct receiver {
+	struct receiver_config config;
+	struct receiver_callbacks callbacks;
+	char dir[DATADIR_PATH_BYTES];
+	enum receiver_state state;
+	uint64_t from;
+	uint64_t id;
+	/* The description (manifest) of the incoming snapshot. Its `state` field is cleared,
+	 * because it would point into a received frame. */
+	struct dump_manifest manifest;
+	/* The loader that writes the received chunks into the new store. It exists only while
+	 * chunks are being requested (state PULLING). */
+	struct mvcc_load *load;
+	/* The receiver has requested all snapshot chunks with numbers below this value. */
+	uint64_t until;
+	uint64_t resumed_bytes;
+	/* The time at which the receiver repeats its request for chunks, if no chunk arrives. */
+	int64_t again_ns;
+	uint32_t attempts;
+	bool gap; /* True if a lost chunk has been requested again, and has not arrived yet. */
+	uint64_t stuck_at; /* See struct receiver_stats. */
+	char why[512];
+	struct writer payload; /* A reusable buffer for encoding frames. */
+};
+
+struct receiver *receiver_new(const struct receiver_config *config,
+			      const struct receiver_callbacks *callbacks)
+{
+	struct receiver *k = calloc(1, sizeof(*k));
+	if (!k)
+		abort();
+	k->config = *config;
+	k->callbacks = *callbacks;
+	datadir_path(config->data, DATADIR_NEW, k->dir);
+	return k;
+}
+
+void receiver_free(struct receiver *k)
+{
+	if (!k)
+		return;
+	mvcc_load_close(k->load);
+	writer_free(&k->payload);
+	free(k);
+}
+
+static void send_to_sender(struct receiver *k, uint64_t to, const struct transfer_frame *f)
+{
+	writer_clear(&k->payload);
+	transfer_encode(&k->payload, f);
+	k->callbacks.send(k->callbacks.ctx, to, (struct span){k->payload.data, k->payload.size});
+}
+
+static void send_over(struct receiver *k, uint64_t to, uint64_t id, uint8_t outcome)
+{
+	send_to_sender(
+		k, to,
+		&(struct transfer_frame){.kind = TRANSFER_OVER, .id = id, .outcome = outcome});
+}
+
+static void receiver_log(struct receiver *k, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+static void receiver_log(struct receiver *k, const char *format, ...)
+{
+	char line[700];
+	va_list args;
+	va_start(args, format);
+	vsnprintf(line, sizeof(line), format, args);
+	va_end(args);
+	k->callbacks.say(k->callbacks.ctx, line);
+}
+
+static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
+{
+	const struct load_progress *p = mvcc_load_progress(k->load);
+	k->until = p->chunks + RECEIVER_AHEAD;
+	k->again_ns = now_ns + RECEIVER_AGAIN_NS;
+	send_to_sender(k, k->from,
+		       &(struct transfer_frame){.kind = TRANSFER_PULL,
+						.id = k->id,
+						.number = p->chunks,
+						.until = k->until,
+						.again = again,
+						.at = p->at});
+}
+
+static void become_idle(struct receiver *k)
+{
+	mvcc_load_close(k->load);
+	k->load = NULL;
+	k->state = IDLE;
+	k->id = 0;
+}
+
+/* Ends the transfer with this outcome, and deletes the chunks received so far. */
+static void discard_transfer(struct receiver *k, uint8_t outcome)
+{
+	send_over(k, k->from, k->id, outcome);
+	become_idle(k);
+	mvcc_load_remove(k->dir);
+}
+
+static void fail_transfer(struct receiver *k, int error)
+{
+	const char *what = error == -EBADMSG ? "what was sent fails its checks" : strerror(-error);
+	receiver_log(k, "a snapshot could not be taken: %s", k->why[0] ? k->why : what);
+	k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
+	discard_transfer(k, TRANSFER_FAILED);
+}
+
+/* Checks that the state machine can load its in-memory tables from the received store. A failure
+ * must show before that store replaces this node's store. */
+static int try_apply(struct mvcc *m)
+{
+	struct apply *a;
+	int rc = apply_open(m, &a);
+	if (rc == 0)
+		apply_close(a);
+	return rc;
+}
+
+static void hand_over(struct receiver *k)
+{
+	struct mvcc_config config = {.dir = k->dir,
+				     .cluster_id = k->config.cluster_id,
+				     .map_bytes = k->config.map_bytes,
+				     .no_sync = k->config.no_sync};
+	struct mvcc *store = NULL;
+	mvcc_load_close(k->load);
+	k->load = NULL;
+	int rc = mvcc_open(&config, &store, k->why, sizeof(k->why));
+	if (rc == 0) {
+		rc = try_apply(store);
+		if (rc < 0)
+			mvcc_close(store);
+	}
+	if (rc < 0) {
+		fail_transfer(k, rc);
+		return;
+	}
+	k->state = HANDED_OVER;
+	k->callbacks.ready(k->callbacks.ctx, store, k->manifest.index, k->manifest.term);
+}
+
+static void complete_transfer(struct receiver *k, uint32_t sum)
+{
+	int rc = mvcc_load_finish(k->load, sum);
+	if (rc < 0)
+		fail_transfer(k, rc);
+	else
+		hand_over(k);
+}
+
+/* Starts loading a snapshot that another member has offered, or resumes an interrupted transfer of
+ * the same snapshot. */
+static void begin_transfer(struct receiver *k, uint64_t from, const struct transfer_frame *f,
+			   int64_t now_ns)
+{
+	struct writer name = {0};
+	struct mvcc_load_config config = {.dir = k->dir,
+					  .cluster_id = k->config.cluster_id,
+					  .map_bytes = k->config.map_bytes,
+					  .no_sync = k->config.no_sync};
+	k->from = from;
+	k->id = f->id;
+	k->attempts = 0;
+	k->gap = false;
+	k->why[0] = '\0';
+	writer_u64(&name, from);
+	writer_u64(&name, f->id);
+	int rc = mvcc_load_open(&config, (struct span){name.data, name.size}, f->manifest, &k->load,
+				k->why, sizeof(k->why));
+	writer_free(&name);
+	if (rc < 0) {
+		fail_transfer(k, rc);
+		return;
+	}
+	k->state = PULLING;
+	k->resumed_bytes = mvcc_load_progress(k->load)->bytes;
+	receiver_log(k, "taking a snapshot as of entry %llu, about %llu bytes, from %llu on",
+		     (unsigned long long)k->manifest.index, (unsigned long long)k->manifest.bytes,
+		     (unsigned long long)k->resumed_bytes);
+	if (mvcc_load_is_complete(k->load))
+		complete_transfer(k, mvcc_load_progress(k->load)->sum);
+	else
+		request_chunks(k, true, now_ns);
+}
+
+static void receive_offer(struct receiver *k, uint64_t from, const struct transfer_frame *f,
+			  int64_t now_ns)
+{
+	struct dump_manifest m;
+	if (k->state != IDLE && from == k->from && f->id == k->id)
+		return;
+	/* Drop the current transfer if its sender no longer answers, or now offers a different
+	 * snapshot. A sender has only one snapshot open for each member, so the old one is gone. */
+	bool gone = k->state == PULLING && (from == k->from || k->attempts >= RECEIVER_DOUBT);
+	if (gone)
+		become_idle(k);
+	if (k->state != IDLE) {
+		send_over(k, from, f->id, TRANSFER_BUSY);
+		return;
+	}
+	if (dump_manifest_decode(f->manifest, &m)) {
+		send_over(k, from, f->id, TRANSFER_FAILED);
+		return;
+	}
+	if (m.index <= k->callbacks.applied(k->callbacks.ctx)) {
+		send_over(k, from, f->id, TRANSFER_NEEDLESS);
+		return;
+	}
+	k->manifest = m;
+	k->manifest.state = (struct span){NULL, 0};
+	begin_transfer(k, from, f, now_ns);
+}
+
+static void receive_chunk(struct receiver *k, const struct transfer_frame *f, int64_t now_ns)
+{
+	const struct load_progress *p = mvcc_load_progress(k->load);
+	if (f->number != p->chunks) {
+		/* The chunk is a duplicate, or an earlier chunk was lost. Drop it, and request a
+		 * lost chunk only once. */
+		if (f->number > p->chunks && !k->gap) {
+			k->gap = true;
+			request_chunks(k, true, now_ns);
+		}
+		return;
+	}
+	k->gap = false;
+	k->attempts = 0;
+	k->again_ns = now_ns + RECEIVER_AGAIN_NS;
+	int rc = f->chunk.size > 0 ? mvcc_load_chunk(k->load, f->chunk) : f->last ? 0 : -EBADMSG;
+	if (rc < 0)
+		fail_transfer(k, rc);
+	else if (f->last)
+		complete_transfer(k, f->sum);
+	else if (k->until - p->chunks <= RECEIVER_AHEAD / 2)
+		request_chunks(k, false, now_ns);
+}
+
+void receiver_frame(struct receiver *k, uint64_t from, const struct transfer_frame *f,
+		    int64_t now_ns)
+{
+	bool mine = k->state == PULLING && from == k->from && f->id == k->id;
+	if (f->kind == TRANSFER_OFFER)
+		receive_offer(k, from, f, now_ns);
+	else if (f->kind == TRANSFER_CHUNK && mine)
+		receive_chunk(k, f, now_ns);
+	else if (f->kind == TRANSFER_OVER && mine)
+		become_idle(k);
+}
+
+void receiver_settled(struct receiver *k, bool taken)
+{
+	if (k->state != HANDED_OVER)
+		return;
+	send_over(k, k->from, k->id, taken ? TRANSFER_TAKEN : TRANSFER_NEEDLESS);
+	become_idle(k);
+	if (taken)
+		datadir_drop_old(k->config.data);
+	else
+		mvcc_load_remove(k->dir);
+}
+
+void receiver_run(struct receiver *k, int64_t now_ns)
+{
+	if (k->state != PULLING || now_ns < k->again_ns)
+		return;
+	if (++k->attempts < RECEIVER_ATTEMPTS) {
+		request_chunks(k, true, now_ns);
+		return;
+	}
+	receiver_log(k, "the member that sends a snapshot does not answer any more: what was taken "
+			"is kept");
+	become_idle(k);
+}
+
+int64_t receiver_deadline_ns(const struct receiver *k)
+{
+	return k->state == PULLING ? k->again_ns : INT64_MAX;
+}
+
+void receiver_stats(const struct receiver *k, struct receiver_stats *out)
+{
+	*out = (struct receiver_stats){.id = k->id, .stuck_at = k->stuck_at};
+	if (k->state == IDLE)
+		return;
+	out->bytes = k->load ? mvcc_load_progress(k->load)->bytes : k->manifest.bytes;
+	out->resumed_bytes = k->resumed_bytes;
+	out->total_bytes = k->manifest.bytes;
+}

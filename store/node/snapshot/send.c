@@ -1,0 +1,377 @@
+/* send.c: offers snapshots to members, and sends their chunks at a limited rate. */
+#include "store/node/snapshot/send.h"
+
+#include "base/crc32c.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define TRANSFERS_MAX 16
+/* If the rate-limited sender of snapshots wakes late, it may send extra bytes to make up for at
+ * most this much lost time. */
+#define CATCH_UP_NS INT64_C(5000000)
+
+enum transfer_state {
+	FREE,
+	/* The snapshot transfer is queued. It starts when its turn comes, but not before due_ns. */
+	WAITING,
+	/* The sender has announced the snapshot to the member, and the member has requested no
+	 * chunk yet. */
+	OFFERED,
+	SENDING,
+	/* The member has installed the snapshot. The sender retains the later log entries for a
+	 * while, so that the member can catch up. */
+	LINGERING
+};
+
+struct transfer {
+	enum transfer_state state;
+	uint64_t to;
+	uint64_t id;
+	/* The open snapshot. It exists only in the states OFFERED and SENDING. */
+	struct mvcc_dump *dump;
+	uint64_t index; /* The last log index that the snapshot contains. */
+	/* The time of the transfer's next step. A queued transfer (WAITING) may start then, and an
+	 * open transfer offers its snapshot to the member again. A completed transfer (LINGERING)
+	 * stops retaining log entries. */
+	int64_t due_ns;
+	int64_t heard_ns;
+	/* The number of the next chunk to send, which begins at the position `at`. */
+	uint64_t next;
+	struct dump_position at;
+	uint64_t until;
+	uint64_t summed; /* The number of distinct chunks sent so far. `sum` is their checksum. */
+	uint32_t sum;
+	/* The total number of chunks, or UINT64_MAX until the last chunk has been read. */
+	uint64_t chunks;
+};
+
+struct sender {
+	struct mvcc *mvcc;
+	struct sender_callbacks callbacks;
+	uint64_t last_id;
+	bool leads;
+	uint64_t bytes_per_s; /* The rate limit, or 0 for none. */
+	/* The rate limit allows the sender to send the next snapshot chunk only from this time
+	 * on. */
+	int64_t pace_ns;
+	/* The index of the transfer that is served first, for round-robin scheduling. */
+	size_t turn;
+	struct transfer transfers[TRANSFERS_MAX];
+	struct writer payload; /* A reusable buffer for encoding frames. */
+	struct writer chunk;
+};
+
+struct sender *sender_new(struct mvcc *m, uint64_t seed, uint64_t bytes_per_s,
+			  const struct sender_callbacks *callbacks)
+{
+	struct sender *s = calloc(1, sizeof(*s));
+	if (!s)
+		abort();
+	s->mvcc = m;
+	s->bytes_per_s = bytes_per_s;
+	s->callbacks = *callbacks;
+	s->last_id = seed << 20;
+	return s;
+}
+
+static void close_dump(struct transfer *x)
+{
+	mvcc_dump_close(x->dump);
+	x->dump = NULL;
+}
+
+void sender_free(struct sender *s)
+{
+	if (!s)
+		return;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
+		close_dump(&s->transfers[i]);
+	writer_free(&s->payload);
+	writer_free(&s->chunk);
+	free(s);
+}
+
+static bool transfer_is_open(const struct transfer *x)
+{
+	return x->state == OFFERED || x->state == SENDING;
+}
+
+static void end_transfer(struct transfer *x)
+{
+	close_dump(x);
+	*x = (struct transfer){.state = FREE};
+}
+
+static void send_to_receiver(struct sender *s, uint64_t to, const struct transfer_frame *f)
+{
+	writer_clear(&s->payload);
+	transfer_encode(&s->payload, f);
+	s->callbacks.send(s->callbacks.ctx, to, (struct span){s->payload.data, s->payload.size});
+}
+
+static struct transfer *transfer_of(struct sender *s, uint64_t to)
+{
+	struct transfer *unused = NULL;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
+		if (s->transfers[i].state != FREE && s->transfers[i].to == to)
+			return &s->transfers[i];
+		if (s->transfers[i].state == FREE && !unused)
+			unused = &s->transfers[i];
+	}
+	return unused;
+}
+
+/* Returns the oldest completed transfer that only retains log entries (LINGERING), or NULL. A new
+ * transfer can reuse its slot. */
+static struct transfer *oldest_lingering(struct sender *s)
+{
+	struct transfer *oldest = NULL;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
+		if (s->transfers[i].state == LINGERING &&
+		    (!oldest || s->transfers[i].due_ns < oldest->due_ns))
+			oldest = &s->transfers[i];
+	return oldest;
+}
+
+void sender_want(struct sender *s, uint64_t to)
+{
+	s->leads = true;
+	struct transfer *x = transfer_of(s, to);
+	if (!x)
+		x = oldest_lingering(s);
+	if (!x || x->state == WAITING || transfer_is_open(x))
+		return;
+	*x = (struct transfer){.state = WAITING, .to = to};
+}
+
+void sender_lead(struct sender *s, bool leads)
+{
+	s->leads = leads;
+	for (size_t i = 0; !leads && i < TRANSFERS_MAX; i++)
+		if (s->transfers[i].state == WAITING || s->transfers[i].state == OFFERED)
+			end_transfer(&s->transfers[i]);
+}
+
+static void send_offer(struct sender *s, struct transfer *x, int64_t now_ns)
+{
+	x->due_ns = now_ns + SENDER_OFFER_NS;
+	send_to_receiver(s, x->to,
+			 &(struct transfer_frame){.kind = TRANSFER_OFFER,
+						  .id = x->id,
+						  .manifest = mvcc_dump_manifest(x->dump)});
+}
+
+/* Ends an attempt to send a snapshot, and queues another attempt if this node is still the leader.
+ * Only a leader may take a new snapshot for a member. A follower's snapshot could hold entries from
+ * terms that the receiver does not know. The receiver would then wrongly acknowledge them to its
+ * outdated leader. */
+static void defer_transfer(struct sender *s, struct transfer *x, int64_t until_ns)
+{
+	uint64_t to = x->to;
+	end_transfer(x);
+	if (s->leads)
+		*x = (struct transfer){.state = WAITING, .to = to, .due_ns = until_ns};
+	else
+		s->callbacks.over(s->callbacks.ctx, to);
+}
+
+static void open_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
+{
+	struct dump_manifest m;
+	int rc = mvcc_dump_open(s->mvcc, &x->dump);
+	if (rc == 0)
+		rc = dump_manifest_decode(mvcc_dump_manifest(x->dump), &m);
+	if (rc < 0) {
+		defer_transfer(s, x, now_ns + SENDER_FAILED_NS);
+		if (rc == -EIO)
+			s->callbacks.damaged(s->callbacks.ctx);
+		return;
+	}
+	x->state = OFFERED;
+	x->id = ++s->last_id;
+	x->index = m.index;
+	x->heard_ns = now_ns;
+	x->chunks = UINT64_MAX;
+	send_offer(s, x, now_ns);
+}
+
+static void finish_transfer(struct sender *s, struct transfer *x, int64_t now_ns, uint8_t outcome)
+{
+	uint64_t to = x->to;
+	if (outcome == TRANSFER_BUSY || outcome == TRANSFER_FAILED) {
+		defer_transfer(
+			s, x,
+			now_ns + (outcome == TRANSFER_BUSY ? SENDER_RETRY_NS : SENDER_FAILED_NS));
+		return;
+	}
+	close_dump(x);
+	if (outcome == TRANSFER_TAKEN)
+		*x = (struct transfer){.state = LINGERING,
+				       .to = to,
+				       .index = x->index,
+				       .due_ns = now_ns + SENDER_IDLE_NS};
+	else
+		end_transfer(x);
+	s->callbacks.over(s->callbacks.ctx, to);
+}
+
+/* Handles the receiver's request for chunks. Returns false if the receiver wants to restart at a
+ * chunk beyond those that were ever sent. */
+static bool receive_pull(struct transfer *x, const struct transfer_frame *f)
+{
+	if (f->again) {
+		if (f->number > x->summed)
+			return false;
+		/* The receiver has all chunks but lacks the snapshot's final checksum. So send an
+		 * empty chunk that carries the checksum again. */
+		if (f->number == x->chunks)
+			x->chunks = UINT64_MAX;
+		x->next = f->number;
+		x->at = f->at;
+		x->until = f->until;
+	} else if (f->until > x->until) {
+		x->until = f->until;
+	}
+	return true;
+}
+
+void sender_caught_up(struct sender *s, uint64_t to)
+{
+	struct transfer *x = transfer_of(s, to);
+	if (x && x->state == LINGERING)
+		end_transfer(x);
+}
+
+void sender_frame(struct sender *s, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
+{
+	struct transfer *x = transfer_of(s, from);
+	bool known = x && transfer_is_open(x) && x->to == from && x->id == f->id;
+	if (f->kind == TRANSFER_OVER) {
+		if (known)
+			finish_transfer(s, x, now_ns, f->outcome);
+		return;
+	}
+	if (f->kind != TRANSFER_PULL)
+		return;
+	if (!known || !receive_pull(x, f)) {
+		send_to_receiver(s, from,
+				 &(struct transfer_frame){.kind = TRANSFER_OVER,
+							  .id = f->id,
+							  .outcome = TRANSFER_GONE});
+		return;
+	}
+	x->state = SENDING;
+	x->heard_ns = now_ns;
+	x->due_ns = now_ns + SENDER_OFFER_NS;
+}
+
+static bool has_chunk(const struct transfer *x)
+{
+	return x->state == SENDING && x->next < x->until && x->next < x->chunks;
+}
+
+static void send_chunk(struct sender *s, struct transfer *x, int64_t now_ns)
+{
+	writer_clear(&s->chunk);
+	int rc = mvcc_dump_read(x->dump, &x->at, &s->chunk);
+	if (rc < 0) {
+		send_to_receiver(s, x->to,
+				 &(struct transfer_frame){.kind = TRANSFER_OVER,
+							  .id = x->id,
+							  .outcome = TRANSFER_GONE});
+		defer_transfer(s, x, now_ns + SENDER_FAILED_NS);
+		if (rc == -EIO)
+			s->callbacks.damaged(s->callbacks.ctx);
+		return;
+	}
+	if (x->next == x->summed) {
+		x->sum = crc32c(x->sum, s->chunk.data, s->chunk.size);
+		x->summed++;
+	}
+	if (rc == 0)
+		x->chunks = x->next + 1;
+	send_to_receiver(s, x->to,
+			 &(struct transfer_frame){.kind = TRANSFER_CHUNK,
+						  .id = x->id,
+						  .number = x->next,
+						  .last = rc == 0,
+						  .sum = x->sum,
+						  .chunk = {s->chunk.data, s->chunk.size}});
+	x->next++;
+	if (s->bytes_per_s > 0)
+		s->pace_ns = MAX(s->pace_ns, now_ns - CATCH_UP_NS) +
+			     (int64_t)(s->chunk.size * UINT64_C(1000000000) / s->bytes_per_s);
+}
+
+static void send_one(struct sender *s, int64_t now_ns)
+{
+	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
+		struct transfer *x = &s->transfers[(s->turn + i) % TRANSFERS_MAX];
+		if (!has_chunk(x))
+			continue;
+		s->turn = (s->turn + i + 1) % TRANSFERS_MAX;
+		send_chunk(s, x, now_ns);
+		return;
+	}
+}
+
+static size_t open_count(const struct sender *s)
+{
+	size_t count = 0;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
+		count += transfer_is_open(&s->transfers[i]);
+	return count;
+}
+
+static void run_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
+{
+	uint64_t to = x->to;
+	if (x->state == FREE || now_ns < x->due_ns)
+		return;
+	if (x->state == LINGERING) {
+		end_transfer(x);
+	} else if (x->state == WAITING) {
+		if (open_count(s) < SENDER_AT_ONCE)
+			open_transfer(s, x, now_ns);
+	} else if (now_ns - x->heard_ns >= SENDER_IDLE_NS) {
+		end_transfer(x);
+		s->callbacks.over(s->callbacks.ctx, to);
+	} else {
+		send_offer(s, x, now_ns);
+	}
+}
+
+void sender_run(struct sender *s, int64_t now_ns)
+{
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
+		run_transfer(s, &s->transfers[i], now_ns);
+	if (now_ns >= s->pace_ns)
+		send_one(s, now_ns);
+}
+
+int64_t sender_deadline_ns(const struct sender *s)
+{
+	int64_t deadline = INT64_MAX;
+	bool full = open_count(s) >= SENDER_AT_ONCE;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
+		const struct transfer *x = &s->transfers[i];
+		if (x->state != FREE && !(x->state == WAITING && full) && x->due_ns < deadline)
+			deadline = x->due_ns;
+		if (has_chunk(x) && s->pace_ns < deadline)
+			deadline = s->pace_ns;
+	}
+	return deadline;
+}
+
+uint64_t sender_retain_index(const struct sender *s)
+{
+	uint64_t lowest = UINT64_MAX;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
+		const struct transfer *x = &s->transfers[i];
+		if ((transfer_is_open(x) || x->state == LINGERING) && x->index < lowest)
+			lowest = x->index;
+	}
+	return lowest;
+}

@@ -1,0 +1,81 @@
+/* Manages the buffers of a response, and builds the error responses that several handlers share. */
+#include "store/serve/api/handler.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#define REFUSAL_BYTES 512
+
+void answer_clear(struct answer *a)
+{
+	a->head = (struct response){0};
+	writer_clear(&a->kvs);
+	writer_clear(&a->text);
+}
+
+void answer_free(struct answer *a)
+{
+	writer_free(&a->kvs);
+	writer_free(&a->text);
+}
+
+void answer_refuse(struct answer *a, int error, const char *format, ...)
+{
+	char line[REFUSAL_BYTES];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(line, sizeof(line), format, args);
+	va_end(args);
+	answer_clear(a);
+	a->head.error = error;
+	writer_raw(&a->text, line, strlen(line));
+	a->head.text = (struct span){a->text.data, a->text.size};
+}
+
+void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error,
+			 struct answer *out)
+{
+	struct mvcc *m = store_mvcc(s);
+	int size = (int)(key.size < 200 ? key.size : 200);
+	const char *name = key.data ? key.data : "";
+
+	if (error == -ENOENT && rev > mvcc_revision(m))
+		answer_refuse(out, error, "revision %llu is still to come: the store is at %llu",
+			      (unsigned long long)rev, (unsigned long long)mvcc_revision(m));
+	else if (error == -ENOENT)
+		answer_refuse(out, error, "%.*s: no such key", size, name);
+	else if (error == -ENODATA)
+		answer_refuse(out, error, "revision %llu has been compacted: the oldest is %llu",
+			      (unsigned long long)rev,
+			      (unsigned long long)mvcc_compact_revision(m));
+	else
+		answer_refuse(out, error, "%.*s: %s", size, name, strerror(-error));
+}
+
+const char *handler_error_text(int error)
+{
+	switch (error) {
+	case -ENOENT:
+		return "no such key";
+	case -ENOTEMPTY:
+		return "a directory that is not empty: use --recursive";
+	case -ENOTDIR:
+		return "a part of its path is a file";
+	case -EISDIR:
+		return "is a directory";
+	case -ENOSPC:
+		return "no room: this does not fit quota=, the disk of a member, or one revision; "
+		       "nothing has changed";
+	case -ETIMEDOUT:
+		return "the cluster did not answer in time; the write may still take effect";
+	case -ESHUTDOWN:
+		return "the node is stopping; the write may still take effect";
+	case -EIO:
+		return "this node takes no writes: see its health";
+	default:
+		return strerror(-error);
+	}
+}

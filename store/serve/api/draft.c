@@ -1,0 +1,121 @@
+/*
+ * Handles DRAFT requests. With these, `tallyctl publish` and `tallyctl rollback` build a hidden
+ * tree step by step, and commit it as one revision.
+ */
+#include "store/serve/api/handler.h"
+
+#include "store/machine/state/draft.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+static int draft_check_sizes(struct store *s, struct span entries, struct answer *out)
+{
+	struct tree_entry e;
+	for (struct reader r = reader_over(entries.data, entries.size); reader_left(&r) > 0;) {
+		tree_entry_decode(&r, &e);
+		if (r.failed)
+			answer_refuse(out, -EBADMSG, "publish: malformed entry");
+		else if (e.source != TREE_PAST && e.size > store_settings(s)->max_file)
+			answer_refuse(out, -EFBIG, "%.*s: larger than max_file=",
+				      (int)(e.key.size < 200 ? e.key.size : 200),
+				      (const char *)e.key.data);
+		if (out->head.error)
+			break;
+	}
+	return out->head.error;
+}
+
+int handler_draft_command(struct store *s, const struct rpc_request *r, struct command *c,
+			  struct answer *out)
+{
+	struct draft_step step;
+	c->type = COMMAND_DRAFT;
+	c->lease = r->rev;
+	c->value = r->value;
+	if (r->rev == 0 || draft_step_decode(r->value, &step) < 0) {
+		answer_refuse(out, -EBADMSG, "malformed step of a publish or rollback");
+		return -EBADMSG;
+	}
+	return step.verb == DRAFT_ENTRIES ? draft_check_sizes(s, step.data, out) : 0;
+}
+
+static const char *draft_error_text(int error)
+{
+	switch (error) {
+	case -ENOSPC:
+		return "no room: the tree does not fit quota=, or the disk of a member; nothing "
+		       "has changed";
+	case -EDQUOT:
+		return "the undo would not fit the disk of a member, or one revision: make room, "
+		       "or publish without --confirm";
+	case -E2BIG:
+		return "too many small files change for one revision: take the subdirectories one "
+		       "by one";
+	case -EMFILE:
+		return "too many trees are on their way or unconfirmed: confirm some, or try again "
+		       "later";
+	case -ESRCH:
+		return "the cluster has dropped the prepared tree, because its lease ended: try "
+		       "again";
+	case -ESTALE:
+		return "one of the names has just been changed again; nothing was undone";
+	case -ENOTEMPTY:
+		return "a directory that would go has files that were added later; nothing was "
+		       "undone";
+	case -EMLINK:
+		return "a file has more than 1000 hard links";
+	case -ENOENT:
+		return "the path did not exist at that revision, and does not exist now";
+	case -ENOTDIR:
+		return "a file is in the place of a directory above the path";
+	default:
+		return handler_error_text(error);
+	}
+}
+
+static void draft_refuse_unconfirmed(struct store *s, struct span path, struct answer *out)
+{
+	struct drafts drafts;
+	drafts_load(store_mvcc(s), &drafts);
+	const struct draft *d = drafts_unconfirmed(&drafts, path);
+	if (d)
+		answer_refuse(out, -EALREADY,
+			      "revision %" PRIu64
+			      " is unconfirmed: keep it with `publish confirm %" PRIu64
+			      "`, or undo it with `lease revoke %016" PRIx64 "`",
+			      d->revision + 1, d->revision + 1, d->lease);
+	else
+		answer_refuse(out, -EALREADY,
+			      "an earlier publish was still unconfirmed: try again");
+	drafts_done(&drafts);
+}
+
+void handler_draft_written(struct store *s, const struct rpc_request *r,
+			   const struct command_result *result, struct answer *out)
+{
+	struct draft_step step = {0};
+	int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
+	answer_clear(out);
+	draft_step_decode(r->value, &step);
+	if (error == -ENODATA || error == -ERANGE)
+		handler_refuse_read(s, step.path, step.revision, error == -ERANGE ? -ENOENT : error,
+				    out);
+	else if (error == -EALREADY)
+		draft_refuse_unconfirmed(s, step.path, out);
+	else if (error == -ESRCH && step.verb == DRAFT_CONFIRM)
+		answer_refuse(out, error,
+			      "revision %" PRIu64
+			      " awaits no confirmation: if it was undone, `tallyctl log` shows a "
+			      "later change by the user -",
+			      step.revision);
+	else if (error == -EEXIST && step.verb == DRAFT_COMMIT_NEW)
+		answer_refuse(out, error, "the path has just been filled, and is not replaced");
+	else if (error)
+		answer_refuse(out, error, "%s", draft_error_text(error));
+	if (error)
+		return;
+	writer_raw(&out->text, result->reply.data, result->reply.size);
+	out->head.text = (struct span){out->text.data, out->text.size};
+	out->head.revision = result->revision;
+}

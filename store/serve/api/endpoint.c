@@ -1,0 +1,717 @@
+/*
+ * The thread that serves clients: it receives requests, dispatches them, and sends the responses.
+ */
+#include "store/serve/api/endpoint.h"
+
+#include "base/clock.h"
+#include "base/conn_limit.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "store/serve/api/feed_thread.h"
+#include "store/serve/api/handler.h"
+#include "store/serve/api/listener.h"
+#include "store/serve/api/local_author.h"
+#include "store/serve/api/long_poll.h"
+#include "store/serve/api/replay_guard.h"
+#include "store/node/cluster/member_request.h"
+#include "store/mirroring/feed/keyring.h"
+#include "store/wire/rpc/address.h"
+#include "store/node/server/fleet_io.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/queue.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define LISTENERS_MAX 2
+#define RECEIVE_BATCH 64
+#define POLL_MS 1000
+#define HEALTH_WAIT_NS INT64_C(3000000000)
+
+/* A client request that waits for the store, or for a watch event. */
+struct pending_request {
+	/* This field must be first: the completion callback casts it to the whole struct. */
+	struct store_op op;
+	struct endpoint *endpoint;
+	struct listener *listener;
+	struct listener_route route;
+	struct rpc_request request;
+	/* The header of the request's encrypted message, with its session and nonce. `sealed.kind`
+	 * is 0 if the request was not encrypted. */
+	struct sealed_head sealed;
+	void *message;    /* The received message. The spans of `request` point into this buffer. */
+	struct span body; /* The encoded request within `message`. */
+	struct hook_call call;
+	/* The state of waiting for an event, if the request is a WATCH. */
+	struct long_poll long_poll;
+	/* Set if this write request waits for a read barrier before it is proposed: the command to
+	 * propose afterwards. Otherwise NULL. */
+	struct command *deferred;
+	bool completed;
+	STAILQ_ENTRY(pending_request) completed_link;
+	LIST_ENTRY(pending_request) link;
+};
+
+struct endpoint {
+	struct store *store;
+	struct listener listeners[LISTENERS_MAX];
+	unsigned listeners_count;
+	/* The descriptor of the unix socket connection whose user matched the last request's
+	 * author. It is checked first for the next request (local_author.h). */
+	int local_client_fd;
+	/*
+	 * A descriptor of the data directory, through which the unix socket is reached if its path
+	 * is too long. Otherwise -1.
+	 */
+	int dir_fd;
+	char socket_path[ADDRESS_URL_MAX];
+	int wake_fd;
+	pthread_t thread;
+	struct hooks hooks;
+	struct hook_limit limit;
+	struct hook_counters counters;
+	/* The response that is being built. `head` receives its encoded header. */
+	struct answer answer;
+	struct writer head;
+	struct conn_limit inbound; /* Limits the number of inbound TCP connections. */
+	/* Authenticates the requests that arrive over TCP, and rejects replays. */
+	struct replay_guard *replay_guard;
+	struct writer sealed;
+	/* The thread that answers mirrors. It is NULL if the node has no TCP port or no keyring. */
+	struct feed_thread *feed;
+	struct long_polls long_polls;
+	bool (*mount_present)(void *ctx);
+	void *mount_ctx;
+	/*
+	 * A random ID by which clients can tell this FUSE mount from an earlier one. It is 0 until
+	 * `mount_present` and `mount_ctx` are set.
+	 */
+	_Atomic uint64_t mount_id;
+	/* All requests that wait for the store. Only the endpoint thread uses this list. */
+	LIST_HEAD(, pending_request) pending;
+	/* This lock guards the fields below, and the `completed` flag of each pending request. */
+	pthread_mutex_t lock;
+	STAILQ_HEAD(, pending_request) completed;
+	bool stopping;
+};
+
+static void endpoint_wake(struct endpoint *e)
+{
+	uint64_t one = 1;
+	/*
+	 * A write to an eventfd fails only on overflow, and then the eventfd is already readable.
+	 */
+	(void)!write(e->wake_fd, &one, sizeof(one));
+}
+
+/* Runs on a thread of the store. It only queues the finished request for the endpoint thread. */
+static void pending_completed(struct store_op *op)
+{
+	struct pending_request *w = (struct pending_request *)op;
+	struct endpoint *e = w->endpoint;
+
+	pthread_mutex_lock(&e->lock);
+	bool first = STAILQ_EMPTY(&e->completed);
+	w->completed = true;
+	STAILQ_INSERT_TAIL(&e->completed, w, completed_link);
+	/*
+	 * Wake the endpoint thread before unlocking, because the endpoint may be freed right after
+	 * the unlock.
+	 */
+	if (first)
+		endpoint_wake(e);
+	pthread_mutex_unlock(&e->lock);
+}
+
+static void send_response(struct endpoint *e, struct pending_request *incoming)
+{
+	const struct span none = {NULL, 0};
+	struct hook_call *call = &incoming->call;
+	struct answer *a = &e->answer;
+
+	a->head.type = call->type;
+	writer_clear(&e->head);
+	response_encode_head(&e->head, &a->head);
+	struct span head = {e->head.data, e->head.size}, kvs = {a->kvs.data, a->kvs.size};
+	/*
+	 * Update the request counters before sending the response. A client that has its response
+	 * then finds the request in the metrics.
+	 */
+	call->error = a->head.error;
+	call->response_bytes = e->head.size + a->kvs.size;
+	call->ended_ns = clock_mono_ns();
+	hooks_after(&e->hooks, call);
+	if (replay_guard_seal(e->replay_guard, &incoming->sealed, head, kvs, &e->sealed))
+		listener_reply(incoming->listener, &incoming->route,
+			       (struct span){e->sealed.data, e->sealed.size}, none);
+	else
+		listener_reply(incoming->listener, &incoming->route, head, kvs);
+	/* Free the buffers after a large response, so that an idle endpoint holds little memory. */
+	if (a->kvs.capacity > 2 * PROTOCOL_PAGE_BYTES)
+		writer_free(&a->kvs);
+	if (e->sealed.capacity > 2 * PROTOCOL_PAGE_BYTES)
+		writer_free(&e->sealed);
+}
+
+static struct pending_request *pending_request_add(struct endpoint *e,
+						   const struct pending_request *from)
+{
+	struct pending_request *w = malloc(sizeof(*w));
+
+	if (!w)
+		abort();
+	*w = *from;
+	w->op.done = pending_completed;
+	w->endpoint = e;
+	LIST_INSERT_HEAD(&e->pending, w, link);
+	return w;
+}
+
+static void pending_request_remove(struct pending_request *w)
+{
+	LIST_REMOVE(w, link);
+	listener_message_free(w->message);
+	writer_free(&w->op.result.reply);
+	free(w->deferred);
+	free(w);
+}
+
+/*
+ * Starts a WATCH request. Returns true if it must wait for an event, and false if its response is
+ * ready.
+ */
+static bool start_long_poll(struct endpoint *e, struct pending_request *incoming)
+{
+	struct long_polls *ws = &e->long_polls;
+	struct long_poll w;
+	int64_t now_ns = incoming->call.began_ns;
+
+	if (handler_read_blocked(e->store, &incoming->request, &e->answer) ||
+	    !long_poll_begin(ws, &w, &incoming->request, now_ns, &e->answer))
+		return false;
+	if (long_poll_answer(ws, &w, now_ns, &e->answer)) {
+		long_poll_end(ws, &w);
+		return false;
+	}
+	struct pending_request *parked = malloc(sizeof(*parked));
+	if (!parked)
+		abort();
+	*parked = *incoming;
+	parked->long_poll = w;
+	long_poll_wait(ws, &parked->long_poll);
+	return true;
+}
+
+static void watch_answered(void *ctx, struct long_poll *w)
+{
+	struct endpoint *e = ctx;
+	struct pending_request *parked =
+		(struct pending_request *)((char *)w - offsetof(struct pending_request, long_poll));
+
+	send_response(e, parked);
+	long_poll_end(&e->long_polls, w);
+	listener_message_free(parked->message);
+	free(parked);
+}
+
+static bool submit_member_change(struct endpoint *e, struct pending_request *incoming)
+{
+	struct member_request q;
+
+	if (handler_member_request(&incoming->request, random_nonzero(), &q, &e->answer))
+		return false;
+	store_member_request(e->store, &q, &pending_request_add(e, incoming)->op);
+	return true;
+}
+
+/*
+ * Limits how long a health check waits for its read barrier. A node without a quorum can then
+ * report that problem before tallyctl times out.
+ */
+static void limit_health_wait(struct endpoint *e, struct pending_request *w)
+{
+	pthread_mutex_lock(&e->lock);
+	if (!w->completed)
+		store_interrupt(e->store, &w->op, w->call.began_ns + HEALTH_WAIT_NS);
+	pthread_mutex_unlock(&e->lock);
+}
+
+/*
+ * Submits a write to the store. A node that has never caught up first passes a read barrier, to
+ * learn the cluster's command format and free space.
+ */
+static void submit_write(struct endpoint *e, struct pending_request *w, const struct command *c)
+{
+	if (store_complete(e->store)) {
+		store_submit(e->store, c, &w->op);
+		return;
+	}
+	w->deferred = malloc(sizeof(*c));
+	if (!w->deferred)
+		abort();
+	*w->deferred = *c;
+	store_barrier(e->store, &w->op);
+}
+
+static void submit_deferred(struct endpoint *e, struct pending_request *w)
+{
+	w->op = (struct store_op){.done = pending_completed};
+	w->completed = false;
+	store_submit(e->store, w->deferred, &w->op);
+	free(w->deferred);
+	w->deferred = NULL;
+}
+
+/*
+ * Submits a request to the store. Returns false if the request ends at once, with its response in
+ * e->answer.
+ */
+static bool submit_to_store(struct endpoint *e, struct pending_request *incoming)
+{
+	struct command c;
+
+	/*
+	 * Report a known health problem at once, without a read barrier. The barrier would wait for
+	 * a quorum, or for the node to catch up.
+	 */
+	if (incoming->request.type == REQUEST_HEALTH) {
+		handler_read(e->store, &incoming->request, &e->answer);
+		if (e->answer.head.error || !store_complete(e->store))
+			return false;
+	}
+	if (handler_needs_barrier(&incoming->request)) {
+		struct pending_request *w = pending_request_add(e, incoming);
+		if (incoming->request.type == REQUEST_LEASE_TTL)
+			store_lease_barrier(e->store, incoming->request.rev, &w->op);
+		else
+			store_barrier(e->store, &w->op);
+		if (incoming->request.type == REQUEST_HEALTH)
+			limit_health_wait(e, w);
+		return true;
+	}
+	if (handler_changes_members(incoming->request.type))
+		return submit_member_change(e, incoming);
+	if (handler_command(e->store, &incoming->request, &c, &e->answer))
+		return false;
+	if (incoming->listener == &e->listeners[0])
+		local_author_check(e->socket_path, &e->local_client_fd, &c.author);
+	submit_write(e, pending_request_add(e, incoming), &c);
+	return true;
+}
+
+static bool reads_files(uint8_t type)
+{
+	return type == REQUEST_GET || type == REQUEST_HISTORY || handler_is_history(type);
+}
+
+/*
+ * Handles one request. Returns true if the request must wait for its result. The waiting request
+ * then owns the buffer of the received message.
+ */
+static bool dispatch_request(struct endpoint *e, struct pending_request *incoming, bool stopping)
+{
+	struct hook_call *call = &incoming->call;
+	int malformed = request_decode(incoming->body, &incoming->request);
+
+	call->type = malformed ? 0 : incoming->request.type;
+	int rc = hooks_before(&e->hooks, call);
+	if (rc == 0 && stopping)
+		rc = -EBUSY;
+	answer_clear(&e->answer);
+	handler_mirror_consistency(e->store, &incoming->request);
+	if (rc)
+		answer_refuse(&e->answer, rc,
+			      stopping ? "the node is stopping" : "the node is busy: try again");
+	else if (malformed)
+		answer_refuse(&e->answer, malformed,
+			      "malformed request, or one of another version of tallyfs");
+	else if (handler_mirror_refuses(e->store, &incoming->request, &e->answer)) {
+		/* The response is ready. */
+	} else if (handler_needs_barrier(&incoming->request) ||
+		   request_writes(incoming->request.type)) {
+		if (submit_to_store(e, incoming))
+			return true;
+	} else if (reads_files(incoming->request.type) && store_has_held_saves(e->store)) {
+		store_await_held_saves(e->store, &pending_request_add(e, incoming)->op);
+		return true;
+	} else if (incoming->request.type == REQUEST_FLEET && incoming->request.rev != 0) {
+		store_fleet_ask(e->store, incoming->request.rev, (uint32_t)incoming->request.limit,
+				&pending_request_add(e, incoming)->op);
+		return true;
+	} else if (incoming->request.type == REQUEST_WATCH) {
+		if (start_long_poll(e, incoming))
+			return true;
+	} else {
+		handler_read(e->store, &incoming->request, &e->answer);
+		if (incoming->request.type == REQUEST_STATUS && incoming->request.limit == 1)
+			e->answer.head.count = e->mount_id && e->mount_present(e->mount_ctx)
+						       ? e->mount_id
+						       : PROTOCOL_UNMOUNTED;
+	}
+	send_response(e, incoming);
+	return false;
+}
+
+/* Reassembles a large request that the client has sent in several pieces. */
+static void join_parts(struct endpoint *e, struct pending_request *incoming)
+{
+	struct writer parts = replay_guard_take_parts(e->replay_guard, &incoming->sealed);
+
+	if (parts.size > 0) {
+		void *whole = listener_message_join((struct span){parts.data, parts.size},
+						    incoming->body);
+		incoming->body = (struct span){whole, parts.size + incoming->body.size};
+		incoming->call.request_bytes += parts.size;
+		listener_message_free(incoming->message);
+		incoming->message = whole;
+	}
+	writer_free(&parts);
+}
+
+/* Answers a machine that joins with a mirror's token. Returns false for any other message. */
+static bool answer_mirror_join(struct endpoint *e, struct pending_request *incoming)
+{
+	const struct store_config *config = store_settings(e->store);
+
+	if (!config->other_request ||
+	    !config->other_request(config->other_ctx, incoming->body, &e->sealed))
+		return false;
+	listener_reply(incoming->listener, &incoming->route,
+		       (struct span){e->sealed.data, e->sealed.size}, (struct span){NULL, 0});
+	return true;
+}
+
+/* Decrypts and checks a message from TCP. Returns true if the message holds a request to handle. */
+static bool authenticate_request(struct endpoint *e, struct pending_request *incoming, size_t size)
+{
+	incoming->body = (struct span){incoming->message, size};
+	/*
+	 * The first listener is the unix socket. Its messages are not authenticated, because the
+	 * socket's file mode is the only access check.
+	 */
+	if (incoming->listener == &e->listeners[0])
+		return true;
+	if (answer_mirror_join(e, incoming))
+		return false;
+	/* A mirror lacks the cluster's secret, so it can't decrypt RPCs over TCP. It passes all
+	 * messages to the feed, which denies those that are not feed requests. */
+	if (e->feed && (exchange_is_request(incoming->body) || store_mirror(e->store))) {
+		feed_thread_add(e->feed, &incoming->route, incoming->body);
+		return false;
+	}
+	enum replay_guard_verdict verdict =
+		replay_guard_check(e->replay_guard, incoming->message, size, &incoming->sealed,
+				   &incoming->body, &e->sealed);
+	/*
+	 * Count the rejected message before replying, so that a client that has the reply finds the
+	 * rejection in the metrics.
+	 */
+	if (verdict == REPLAY_GUARD_REFUSED || verdict == REPLAY_GUARD_REPLAYED)
+		store_count_refused(e->store, verdict == REPLAY_GUARD_REPLAYED);
+	if (verdict == REPLAY_GUARD_REPLY || verdict == REPLAY_GUARD_REFUSED)
+		listener_reply(incoming->listener, &incoming->route,
+			       (struct span){e->sealed.data, e->sealed.size},
+			       (struct span){NULL, 0});
+	if (verdict == REPLAY_GUARD_PASS)
+		join_parts(e, incoming);
+	return verdict == REPLAY_GUARD_PASS;
+}
+
+static void receive_requests(struct endpoint *e, struct listener *l, bool stopping)
+{
+	for (int i = 0; i < RECEIVE_BATCH; i++) {
+		struct pending_request incoming = {.listener = l};
+		size_t size = 0;
+		if (listener_receive(l, &incoming.route, &incoming.message, &size) != 1)
+			return;
+		incoming.call.request_bytes = size;
+		incoming.call.began_ns = clock_mono_ns();
+		if (!authenticate_request(e, &incoming, size) ||
+		    !dispatch_request(e, &incoming, stopping))
+			listener_message_free(incoming.message);
+	}
+}
+
+static void answer_completed(struct endpoint *e)
+{
+	uint64_t count;
+
+	(void)!read(e->wake_fd, &count, sizeof(count));
+	pthread_mutex_lock(&e->lock);
+	struct pending_request *w = STAILQ_FIRST(&e->completed);
+	STAILQ_INIT(&e->completed);
+	pthread_mutex_unlock(&e->lock);
+	while (w) {
+		struct pending_request *next = STAILQ_NEXT(w, completed_link);
+		int error = w->op.result.error;
+		if (w->deferred && !error) {
+			submit_deferred(e, w);
+			w = next;
+			continue;
+		}
+		if (error == -EINTR)
+			error = w->request.type == REQUEST_HEALTH ? -ETIMEDOUT : -ESHUTDOWN;
+		if (handler_changes_members(w->request.type))
+			handler_member_done(&w->request, &w->op.result, &e->answer);
+		else if (w->request.type == REQUEST_FLEET)
+			handler_fleet_relayed(&w->op.result, &e->answer);
+		else if (w->request.type == REQUEST_DRAFT)
+			handler_draft_written(e->store, &w->request, &w->op.result, &e->answer);
+		else if (handler_changes_labels(w->request.type))
+			handler_label_written(e->store, &w->request, &w->op.result, &e->answer);
+		else if (request_writes(w->request.type))
+			handler_written(&w->request, &w->op.result, &e->answer);
+		else if (error)
+			handler_unreadable(e->store, &w->request, error, &e->answer);
+		else
+			handler_read(e->store, &w->request, &e->answer);
+		send_response(e, w);
+		pending_request_remove(w);
+		w = next;
+	}
+}
+
+static void cancel_pending(struct endpoint *e)
+{
+	pthread_mutex_lock(&e->lock);
+	for (struct pending_request *w = LIST_FIRST(&e->pending); w; w = LIST_NEXT(w, link)) {
+		if (!w->completed)
+			store_cancel(e->store, &w->op);
+	}
+	pthread_mutex_unlock(&e->lock);
+}
+
+static bool endpoint_is_stopping(struct endpoint *e)
+{
+	pthread_mutex_lock(&e->lock);
+	bool stopping = e->stopping;
+	pthread_mutex_unlock(&e->lock);
+	return stopping;
+}
+
+static int endpoint_poll_ms(const struct endpoint *e)
+{
+	int64_t left_ns = long_polls_deadline_ns(&e->long_polls) - clock_mono_ns();
+
+	if (left_ns <= 0)
+		return 0;
+	return left_ns < POLL_MS * INT64_C(1000000) ? (int)(left_ns / 1000000) + 1 : POLL_MS;
+}
+
+static void *endpoint_run(void *ctx)
+{
+	struct endpoint *e = ctx;
+	bool stopping = false;
+
+	while (!stopping || !LIST_EMPTY(&e->pending)) {
+		struct pollfd fds[1 + LISTENERS_MAX] = {{.fd = e->wake_fd, .events = POLLIN}};
+		for (unsigned i = 0; i < e->listeners_count; i++)
+			fds[1 + i] =
+				(struct pollfd){.fd = e->listeners[i].receive_fd, .events = POLLIN};
+		if (poll(fds, 1 + e->listeners_count, endpoint_poll_ms(e)) < 0)
+			continue;
+		if (!stopping && endpoint_is_stopping(e)) {
+			stopping = true;
+			cancel_pending(e);
+			long_polls_stop(&e->long_polls, -ESHUTDOWN, "the node is stopping",
+					&e->answer, watch_answered, e);
+		}
+		if (fds[0].revents)
+			answer_completed(e);
+		for (unsigned i = 0; i < e->listeners_count; i++) {
+			if (fds[1 + i].revents)
+				receive_requests(e, &e->listeners[i], stopping);
+		}
+		if (store_readable(e->store))
+			long_polls_stop(&e->long_polls, -EIO,
+					"watch: this node has diverged from the others", &e->answer,
+					watch_answered, e);
+		long_polls_serve(&e->long_polls, clock_mono_ns(), &e->answer, watch_answered, e);
+		if (e->listeners_count == LISTENERS_MAX)
+			conn_limit_enforce(&e->inbound, listener_accepted(&e->listeners[1]),
+					   clock_mono_ns());
+	}
+	return NULL;
+}
+
+static int bind_local(struct endpoint *e, const char *data_dir, char *why, size_t why_size)
+{
+	char url[ADDRESS_URL_MAX];
+
+	int rc = address_ipc_url(data_dir, url, &e->dir_fd);
+	if (rc == 0) {
+		snprintf(e->socket_path, sizeof(e->socket_path), "%s", url + strlen("ipc://"));
+		if (unlink(e->socket_path) < 0 && errno != ENOENT)
+			rc = -errno;
+	}
+	if (rc == 0)
+		rc = listener_open(url, PROTOCOL_MESSAGE_MAX, &e->listeners[e->listeners_count]);
+	if (rc == 0) {
+		e->listeners_count++;
+		if (chmod(e->socket_path, 0600) < 0)
+			rc = -errno;
+	}
+	if (rc)
+		snprintf(why, why_size, "cannot listen on %s/ctl: %s", data_dir, strerror(-rc));
+	return rc;
+}
+
+static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t why_size)
+{
+	char url[ADDRESS_URL_MAX];
+
+	int rc = address_tcp_url(address, true, url);
+	if (rc == -EINVAL) {
+		snprintf(why, why_size, "client=%s: not HOST:PORT", address);
+		return rc;
+	}
+	if (!store_settings(e->store)->secret && !store_mirror(e->store)) {
+		snprintf(why, why_size,
+			 "client=%s needs secret=: without a key, every user of this machine could "
+			 "change all files",
+			 address);
+		return -EACCES;
+	}
+	if (rc == 0)
+		rc = listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES,
+				   &e->listeners[e->listeners_count]);
+	if (rc == 0) {
+		if (store_settings(e->store)->keyring)
+			e->feed = feed_thread_new(e->store, &e->listeners[e->listeners_count]);
+		e->listeners_count++;
+		conn_limit_open(&e->inbound, address, ENDPOINT_CONNECTIONS_MAX);
+		conn_limit_raise_backlog(&e->inbound);
+		return 0;
+	}
+	const char *reason = rc == -EADDRINUSE ? "the port is in use" : strerror(-rc);
+	snprintf(why, why_size, "client=%s: cannot listen: %s", address, reason);
+	return rc;
+}
+
+static void endpoint_free(struct endpoint *e)
+{
+	feed_thread_free(e->feed);
+	long_polls_close(&e->long_polls);
+	for (unsigned i = 0; i < e->listeners_count; i++)
+		listener_close(&e->listeners[i]);
+	if (e->socket_path[0])
+		unlink(e->socket_path);
+	/*
+	 * Close the descriptor of the data directory after the listeners, because nanomsg unlinks
+	 * the unix socket through this descriptor.
+	 */
+	if (e->dir_fd >= 0)
+		close(e->dir_fd);
+	if (e->wake_fd >= 0)
+		close(e->wake_fd);
+	conn_limit_close(&e->inbound);
+	replay_guard_free(e->replay_guard);
+	answer_free(&e->answer);
+	writer_free(&e->sealed);
+	writer_free(&e->head);
+	pthread_mutex_destroy(&e->lock);
+	free(e);
+}
+
+static struct endpoint *endpoint_new(struct store *s)
+{
+	struct endpoint *e = calloc(1, sizeof(*e));
+
+	if (!e)
+		abort();
+	e->store = s;
+	e->replay_guard = replay_guard_new(store_settings(s)->secret);
+	replay_guard_limit_delay(e->replay_guard, store_settings(s)->timeout_ns);
+	e->dir_fd = -1;
+	e->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	STAILQ_INIT(&e->completed);
+	pthread_mutex_init(&e->lock, NULL);
+	long_polls_open(&e->long_polls, store_watch(s), e->wake_fd);
+	e->limit = (struct hook_limit){.in_flight_max = ENDPOINT_IN_FLIGHT_MAX,
+				       .bytes_max = ENDPOINT_IN_FLIGHT_BYTES_MAX,
+				       .watches_max = ENDPOINT_WATCHES_MAX};
+	/*
+	 * The hook that limits the requests in flight comes last, so that rejected requests are
+	 * still counted and traced.
+	 */
+	hooks_add(&e->hooks, hook_count(&e->counters));
+	hooks_add(&e->hooks, hook_trace());
+	hooks_add(&e->hooks, hook_limit(&e->limit));
+	return e;
+}
+
+int endpoint_start(struct store *s, const char *data_dir, const char *client_address,
+		   struct endpoint **out, char *why, size_t why_size)
+{
+	struct endpoint *e = endpoint_new(s);
+	int rc = e->wake_fd < 0 ? -EMFILE : 0;
+
+	if (rc)
+		snprintf(why, why_size, "cannot serve clients: %s", strerror(-rc));
+	else
+		rc = bind_local(e, data_dir, why, why_size);
+	if (rc == 0 && client_address)
+		rc = bind_tcp(e, client_address, why, why_size);
+	if (rc == 0) {
+		rc = -pthread_create(&e->thread, NULL, endpoint_run, e);
+		if (rc)
+			snprintf(why, why_size, "cannot serve clients: %s", strerror(-rc));
+	}
+	if (rc) {
+		endpoint_free(e);
+		return rc;
+	}
+	*out = e;
+	return 0;
+}
+
+void endpoint_stop(struct endpoint *e)
+{
+	if (!e)
+		return;
+	pthread_mutex_lock(&e->lock);
+	e->stopping = true;
+	endpoint_wake(e);
+	pthread_mutex_unlock(&e->lock);
+	pthread_join(e->thread, NULL);
+	endpoint_free(e);
+}
+
+void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *ctx)
+{
+	e->mount_present = present;
+	e->mount_ctx = ctx;
+	e->mount_id = random_nonzero();
+}
+
+struct hook_counters *endpoint_counters(struct endpoint *e)
+{
+	return &e->counters;
+}
+
+bool endpoint_metrics(const struct endpoint *e, unsigned type, struct endpoint_metrics *out)
+{
+	_Static_assert((int)HOOK_LATENCIES == (int)HISTOGRAM_BUCKETS, "the same buckets");
+	if (type >= HOOK_TYPES || (type >= REQUEST_TYPES && !e->counters.types[type].name))
+		return false;
+	const struct hook_counter *c = &e->counters.types[type];
+	*out = (struct endpoint_metrics){
+		.type = type < REQUEST_TYPES ? request_type_name((uint8_t)type) : c->name,
+		.requests = atomic_load(&c->requests),
+		.errors = atomic_load(&c->errors),
+		.request_bytes = atomic_load(&c->request_bytes),
+		.response_bytes = atomic_load(&c->response_bytes),
+		.durations.sum_ns = atomic_load(&c->latency_us_sum) * 1000,
+	};
+	for (unsigned i = 0; i < HOOK_LATENCIES; i++)
+		out->durations.buckets[i] = atomic_load(&c->latency[i]);
+	return true;
+}

@@ -1,0 +1,262 @@
+/* Runs the feed for mirrors (store/mirroring/feed) on a thread, and connects it to the listener,
+ * the store and the clock. */
+#include "store/serve/api/feed_thread.h"
+
+#include "base/clock.h"
+#include "base/random.h"
+#include "base/thread.h"
+#include "store/mirroring/feed/feed.h"
+#include "store/mirroring/mirror/reporter.h"
+#include "store/node/server/fleet_io.h"
+#include "store/machine/watch/watch.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define INBOX_BYTES_MAX (8u << 20)
+/* With this many open requests, the thread pauses after each turn. It then takes new requests in
+ * batches, and is not woken for each one. */
+#define CROWD_REQUESTS 64u
+#define CROWD_PAUSE_NS 1000000
+/* A mirror tells the mirrors below it that it is stale once it has not been current for this long.
+ * Otherwise mirrors that follow each other in a circle would never turn to another upstream. */
+#define MIRROR_STALE_NS INT64_C(20000000000)
+
+struct feed_thread {
+	struct store *store;
+	struct listener *listener;
+	struct feed *feed;
+	struct watch_listener watcher;
+	struct store_op barrier;
+	/* On a mirror, the thread that reports the mirrors below. It starts with their first
+	 * request. */
+	struct fleet_reporter *reporter;
+	pthread_t thread;
+	bool runs;
+
+	pthread_mutex_t lock; /* This mutex guards the fields below. */
+	pthread_cond_t wake;
+	struct writer inbox; /* For each message: its route and its bytes, each with a length. */
+	bool barrier_runs;
+	bool barrier_ended;
+	bool revised;  /* The store has a new revision. */
+	bool watching; /* A new revision must wake the thread. */
+	bool stopping;
+};
+
+#define THREAD_OF(pointer, field)                                                                  \
+	((struct feed_thread *)((char *)(pointer)-offsetof(struct feed_thread, field)))
+
+static void on_revision(struct watch_listener *l)
+{
+	struct feed_thread *t = THREAD_OF(l, watcher);
+
+	pthread_mutex_lock(&t->lock);
+	t->revised = true;
+	if (t->watching)
+		pthread_cond_signal(&t->wake);
+	pthread_mutex_unlock(&t->lock);
+}
+
+static void on_barrier_done(struct store_op *op)
+{
+	struct feed_thread *t = THREAD_OF(op, barrier);
+
+	writer_free(&op->result.reply);
+	pthread_mutex_lock(&t->lock);
+	t->barrier_runs = false;
+	t->barrier_ended = true;
+	pthread_cond_signal(&t->wake);
+	pthread_mutex_unlock(&t->lock);
+}
+
+static void begin_barrier(void *ctx, bool birth)
+{
+	struct feed_thread *t = ctx;
+	struct command c;
+
+	pthread_mutex_lock(&t->lock);
+	t->barrier_runs = true;
+	pthread_mutex_unlock(&t->lock);
+	t->barrier = (struct store_op){.done = on_barrier_done};
+	/* The command that sets the cluster's birth number also serves as the read barrier. Once
+	 * this node has applied the command, it has applied all earlier writes. */
+	if (birth) {
+		label_command_birth(&c, random_nonzero());
+		store_submit(t->store, &c, &t->barrier);
+	} else {
+		store_barrier(t->store, &t->barrier);
+	}
+	store_interrupt(t->store, &t->barrier, clock_mono_ns() + FEED_BARRIER_NS);
+}
+
+static void describe(void *ctx, struct feed_source *out)
+{
+	struct feed_thread *t = ctx;
+	struct mirror *mirror = store_mirror(t->store);
+	struct mirror_status m;
+
+	out->is_mirror = mirror != NULL;
+	if (mirror) {
+		mirror_status(mirror, &m);
+		out->status = m.may_feed ? FEED_OK : FEED_UNAVAILABLE;
+		out->paths = m.paths;
+		out->current_ns = m.current_ns;
+		out->stale = m.cut_off || clock_mono_ns() - m.current_ns > MIRROR_STALE_NS;
+	} else if (!store_complete(t->store) || store_readable(t->store) != 0) {
+		out->status = FEED_UNAVAILABLE;
+	} else {
+		out->status = FEED_OK;
+	}
+}
+
+static void send_reply(void *ctx, struct span route, struct span message)
+{
+	struct feed_thread *t = ctx;
+	struct listener_route to = {.size = route.size};
+
+	memcpy(to.bytes, route.data, route.size);
+	listener_reply(t->listener, &to, message, (struct span){NULL, 0});
+}
+
+static void on_heard(void *ctx, const struct feed_request *r, const struct grant *g,
+		     const struct exchange *x, bool refused, int64_t now_ns)
+{
+	struct feed_thread *t = ctx;
+	struct fleet *fleet = store_fleet(t->store);
+
+	fleet_heard(fleet, &(struct fleet_contact){r, g, x->second_key, refused, now_ns});
+	if (!t->reporter && store_mirror(t->store))
+		t->reporter = reporter_start(store_mirror(t->store), fleet);
+}
+
+static void on_quiet(void *ctx, const struct mirror_paths *paths, uint64_t after, uint64_t last)
+{
+	struct feed_thread *t = ctx;
+
+	fleet_note_quiet(store_fleet(t->store), paths, after, last);
+}
+
+static int64_t cpu_ns(void *ctx)
+{
+	(void)ctx;
+	return clock_thread_ns();
+}
+
+/* Sleeps until there is work, and swaps the inbox with the empty `messages`. Returns false if the
+ * thread must end. */
+static bool await_work(struct feed_thread *t, int64_t until_ns, struct writer *messages)
+{
+	const struct timespec until = {until_ns / 1000000000, until_ns % 1000000000};
+	int timed_out = until_ns <= clock_mono_ns();
+
+	pthread_mutex_lock(&t->lock);
+	t->watching = feed_has_polls(t->feed);
+	while (!timed_out && !t->stopping && t->inbox.size == 0 && !t->barrier_ended &&
+	       !(t->watching && t->revised))
+		timed_out = pthread_cond_timedwait(&t->wake, &t->lock, &until);
+	const struct writer arrived = t->inbox;
+	t->inbox = *messages;
+	*messages = arrived;
+	if (t->barrier_ended)
+		feed_barrier_done(t->feed, t->barrier.result.error);
+	t->barrier_ended = t->revised = t->watching = false;
+	const bool goes_on = !t->stopping;
+	pthread_mutex_unlock(&t->lock);
+	return goes_on;
+}
+
+static void *feed_thread_run(void *ctx)
+{
+	struct feed_thread *t = ctx;
+	struct writer messages = {0};
+
+	for (int64_t until_ns = 0; await_work(t, until_ns, &messages);) {
+		const int64_t now_ns = clock_mono_ns();
+		for (struct reader r = reader_over(messages.data, messages.size);
+		     reader_left(&r) > 0;) {
+			const struct span route = reader_bytes(&r, LISTENER_ROUTE_MAX);
+			if (!feed_receive(t->feed, route, reader_bytes(&r, INBOX_BYTES_MAX),
+					  now_ns))
+				store_count_refused(t->store, false);
+		}
+		writer_clear(&messages);
+		until_ns = feed_run(t->feed, now_ns);
+		if (feed_open_requests(t->feed) >= CROWD_REQUESTS)
+			nanosleep(&(struct timespec){.tv_nsec = CROWD_PAUSE_NS}, NULL);
+	}
+	writer_free(&messages);
+	return NULL;
+}
+
+struct feed_thread *feed_thread_new(struct store *s, struct listener *l)
+{
+	struct feed_thread *t = calloc(1, sizeof(*t));
+	pthread_condattr_t monotonic;
+
+	if (!t)
+		abort();
+	t->store = s;
+	t->listener = l;
+	t->watcher.wake = on_revision;
+	t->feed = feed_new(store_mvcc(s), store_settings(s)->keyring,
+			   &(struct feed_ports){.ctx = t,
+						.describe = describe,
+						.reply = send_reply,
+						.barrier = begin_barrier,
+						.heard = on_heard,
+						.quiet = on_quiet,
+						.cpu_ns = cpu_ns});
+	pthread_mutex_init(&t->lock, NULL);
+	pthread_condattr_init(&monotonic);
+	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+	pthread_cond_init(&t->wake, &monotonic);
+	pthread_condattr_destroy(&monotonic);
+	return t;
+}
+
+void feed_thread_add(struct feed_thread *t, const struct listener_route *route, struct span message)
+{
+	if (!t->runs) {
+		if (thread_start(&t->thread, "feed", feed_thread_run, t) != 0)
+			return;
+		t->runs = true;
+		watch_listen(store_watch(t->store), &t->watcher);
+	}
+	pthread_mutex_lock(&t->lock);
+	if (t->inbox.size < INBOX_BYTES_MAX) {
+		writer_bytes(&t->inbox, route->bytes, route->size);
+		writer_bytes(&t->inbox, message.data, message.size);
+	}
+	pthread_cond_signal(&t->wake);
+	pthread_mutex_unlock(&t->lock);
+}
+
+static void end_thread(struct feed_thread *t)
+{
+	watch_unlisten(store_watch(t->store), &t->watcher);
+	pthread_mutex_lock(&t->lock);
+	t->stopping = true;
+	pthread_cond_signal(&t->wake);
+	pthread_mutex_unlock(&t->lock);
+	pthread_join(t->thread, NULL);
+	reporter_stop(t->reporter);
+	store_interrupt(t->store, &t->barrier, clock_mono_ns());
+	pthread_mutex_lock(&t->lock);
+	while (t->barrier_runs)
+		pthread_cond_wait(&t->wake, &t->lock);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void feed_thread_free(struct feed_thread *t)
+{
+	if (!t)
+		return;
+	if (t->runs)
+		end_thread(t);
+	feed_free(t->feed);
+	writer_free(&t->inbox);
+	pthread_cond_destroy(&t->wake);
+	pthread_mutex_destroy(&t->lock);
+	free(t);
+}

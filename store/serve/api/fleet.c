@@ -1,0 +1,27 @@
+/* Handles the requests for pages of a node's table of mirrors (store/mirroring/fleet), which
+ * tallyctl lists. */
+#include "store/serve/api/handler.h"
+#include "store/node/server/fleet_io.h"
+
+#include <errno.h>
+#include <string.h>
+
+void handler_fleet(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	store_fleet_page(s, (uint32_t)r->limit, &out->text);
+}
+
+void handler_fleet_relayed(const struct command_result *result, struct answer *out)
+{
+	answer_clear(out);
+	if (result->error) {
+		/* A timeout is reported as -EHOSTDOWN, because the client would retry after
+		 * -ETIMEDOUT. */
+		answer_refuse(out, result->error == -ETIMEDOUT ? -EHOSTDOWN : result->error,
+			      "mirror list: another member can't be asked: %s",
+			      strerror(-result->error));
+		return;
+	}
+	writer_raw(&out->text, result->reply.data, result->reply.size);
+	out->head.text = (struct span){out->text.data, out->text.size};
+}

@@ -1,0 +1,190 @@
+/* Handles the requests that read history: LOG, TREE and REVISION. */
+#include "store/serve/api/handler.h"
+
+#include "store/machine/command/tree.h"
+#include "store/machine/mvcc/copy.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <string.h>
+
+/*
+ * A LOG request reads the changes of each revision in batches, and the first batch is small. Most
+ * revisions change few keys, and a large batch would read on into later revisions.
+ */
+#define LOG_FIRST_RECORDS 4u
+#define LOG_MORE_RECORDS 256u
+/* These limits bound the work for one response to a LOG or TREE request. */
+#define LOG_RECORDS_MAX 32768u
+#define TREE_HASHED_BYTES_MAX (16u << 20)
+
+/* --- LOG requests --- */
+
+struct log_page {
+	struct span path;
+	uint64_t revision;
+	struct mvcc_commit commit;
+	struct answer *out;
+};
+
+static void history_log_event(void *ctx, const struct mvcc_event *e)
+{
+	struct log_page *p = ctx;
+	struct writer value = {0};
+	bool renamed = e->type == MVCC_EVENT_RENAME;
+	if (e->rev.main != p->revision ||
+	    !(tree_has(p->path, e->key) || (renamed && tree_has(p->path, e->to))))
+		return;
+	uint8_t deleted = e->type == MVCC_EVENT_DELETE ? KV_DELETED : 0;
+	const struct kv kv = {.key = e->key,
+			      .mod_revision = e->rev.main,
+			      .flags = renamed ? KV_RENAMED : deleted,
+			      .mtime_ns = p->commit.time_ns};
+	writer_bytes(&value, e->to.data, e->to.size);
+	writer_raw(&value, p->commit.author, p->commit.author_size);
+	memcpy(kv_encode(&p->out->kvs, &kv, (uint32_t)value.size), value.data, value.size);
+	p->out->head.kvs_count++;
+	writer_free(&value);
+}
+
+static int history_log(struct mvcc *m, const struct rpc_request *r, struct answer *out)
+{
+	struct reader in = reader_over(r->value.data, r->value.size);
+	struct log_page p = {.path = r->key, .out = out};
+	struct rev at = {out->head.revision, reader_u32(&in)};
+	int64_t since_ns = (int64_t)reader_u64(&in);
+	uint64_t oldest = reader_u64(&in);
+	for (uint32_t records = 0;
+	     records < LOG_RECORDS_MAX && out->kvs.size < PROTOCOL_PAGE_BYTES;) {
+		uint32_t batch = at.sub == 0 ? LOG_FIRST_RECORDS : LOG_MORE_RECORDS;
+		if (at.main < 2 || at.main < oldest ||
+		    (r->limit > 0 && out->head.kvs_count >= r->limit))
+			return 0;
+		p.revision = at.main;
+		int error = mvcc_commit_of(m, at.main, &p.commit);
+		if (!error && p.commit.time_ns < since_ns)
+			return 0;
+		if (error || (error = mvcc_events(m, &at, batch, history_log_event, &p)))
+			return error == -ENODATA ? 0 : error;
+		if (at.main != p.revision)
+			at = (struct rev){mvcc_last_stored(m, p.revision - 1), 0};
+		records += batch;
+	}
+	out->head.flags = PROTOCOL_MORE;
+	out->head.revision = at.main;
+	out->head.count = at.sub;
+	return 0;
+}
+
+/* --- TREE requests --- */
+
+struct tree_page {
+	struct mvcc *m;
+	/*
+	 * A second revision, against which a TREE request compares the listed one. Keys that are
+	 * the same at both revisions are left out of the listing. With 0, all keys are listed.
+	 */
+	uint64_t other;
+	uint32_t seen;
+	uint64_t hashed_bytes;
+	int error;
+	struct answer *out;
+};
+
+static int history_tree_add(struct tree_page *p, const struct record *r)
+{
+	uint8_t block[MVCC_BLOCK_BYTES], digests[2 * TREE_DIGEST_BYTES];
+	struct tree_entry e = tree_entry_of(r);
+	crypto_generichash_state state;
+	crypto_generichash_init(&state, NULL, 0, TREE_DIGEST_BYTES);
+	crypto_generichash_update(&state, r->data.data, r->data.size);
+	for (uint64_t at = r->data.size; at < e.size; at += sizeof(block)) {
+		ssize_t size = mvcc_read(p->m, r, at, block, sizeof(block));
+		if (size < 0)
+			return (int)size;
+		crypto_generichash_update(&state, block, (size_t)size);
+	}
+	crypto_generichash_final(&state, digests, TREE_DIGEST_BYTES);
+	crypto_generichash(digests + TREE_DIGEST_BYTES, TREE_DIGEST_BYTES, r->xattrs.data,
+			   r->xattrs.size, NULL, 0);
+	p->hashed_bytes += e.size;
+	e.source = TREE_DIGESTS;
+	e.data = (struct span){digests, sizeof(digests)};
+	tree_entry_encode(&p->out->text, &e);
+	return 0;
+}
+
+static int history_tree_record(void *ctx, const struct record *r)
+{
+	struct tree_page *p = ctx;
+	struct answer *out = p->out;
+	struct record other = {0};
+	/*
+	 * A listing that compares two revisions normally omits unchanged files. A file with hard
+	 * links is always listed, so that the client sees which names share a file.
+	 */
+	int error = p->other && tree_entry_of(r).file == 0
+			    ? mvcc_get(p->m, r->key, p->other, &other)
+			    : -ENOENT;
+	bool differs = error == -ENOENT || (!error && other.stored.main != r->stored.main);
+	record_done(&other);
+	p->error = differs ? history_tree_add(p, r) : error;
+	out->head.count++;
+	if (++p->seen < PROTOCOL_PAGE_KEYS && p->hashed_bytes < TREE_HASHED_BYTES_MAX &&
+	    out->text.size < PROTOCOL_PAGE_BYTES / 2)
+		return p->error;
+	*(char *)mempcpy(out->next, r->key.data, r->key.size) = '\0';
+	out->head.next = (struct span){out->next, r->key.size + 1};
+	out->head.flags = PROTOCOL_MORE;
+	return 1;
+}
+
+static int history_tree(struct mvcc *m, const struct rpc_request *r, struct answer *out)
+{
+	struct tree_page p = {.m = m, .other = r->limit, .out = out};
+	int error = sodium_init() < 0 ? -EIO
+				      : tree_each(m, r->key, r->from, out->head.revision,
+						  history_tree_record, &p);
+	return error ? error : p.error;
+}
+
+/* --- REVISION requests --- */
+
+static void history_revision_at(struct mvcc *m, int64_t time_ns, struct answer *out)
+{
+	int error = mvcc_revision_at(m, time_ns, &out->head.revision);
+	if (error == -ENODATA)
+		answer_refuse(out, error,
+			      "the history of that time has been compacted: the oldest revision is "
+			      "%" PRIu64,
+			      mvcc_compact_revision(m));
+	else if (error)
+		answer_refuse(out, error, "%s",
+			      error == -ENOENT ? "that time is before the first change: revision 1 "
+						 "is the empty tree"
+					       : strerror(-error));
+}
+
+void handler_history(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	struct mvcc *m = store_mvcc(s);
+	uint64_t revision = out->head.revision = r->rev ? r->rev : mvcc_revision(m);
+	int error = 0;
+	if (r->key.size > 0 && !command_key_valid(r->key))
+		error = -EINVAL;
+	else if (revision > mvcc_revision(m))
+		error = -ENOENT;
+	else if (r->type == REQUEST_SAVES)
+		error = handler_saves(m, r, out);
+	else if (r->type == REQUEST_LOG)
+		error = history_log(m, r, out);
+	else if (r->type == REQUEST_TREE)
+		error = history_tree(m, r, out);
+	else if (r->limit != 0)
+		history_revision_at(m, (int64_t)r->limit, out);
+	else if (r->rev && revision < mvcc_compact_revision(m))
+		error = -ENODATA;
+	if (error)
+		handler_refuse_read(s, r->key, revision, error, out);
+}

@@ -1,0 +1,174 @@
+/* Answers the requests that make keys for mirrors, and that record and revoke their labels. */
+#include "store/serve/api/handler.h"
+#include "store/mirroring/feed/keyring.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+/* The label and the paths that a request names. */
+struct wanted {
+	char label[LABEL_BYTES];
+	struct mirror_paths paths;
+};
+
+static bool wanted_decode(const struct rpc_request *r, struct wanted *w, struct answer *out)
+{
+	struct reader in = reader_over(r->value.data, r->value.size);
+
+	snprintf(w->label, sizeof(w->label), "%.*s", (int)r->key.size,
+		 r->key.data ? (const char *)r->key.data : "");
+	if (r->type != REQUEST_MIRROR_REVOKE)
+		paths_decode(&in, &w->paths);
+	if (strlen(w->label) == r->key.size && label_valid(w->label) && reader_done(&in))
+		return true;
+	answer_refuse(out, -EINVAL, "%s: not a valid label, or not valid paths", w->label);
+	return false;
+}
+
+static int issued_paths(struct mvcc *m, const char *label, struct mirror_paths *out)
+{
+	struct writer bytes = {0};
+	int error = label_issued_load(m, label, &bytes);
+	struct reader in = reader_over(bytes.data, bytes.size);
+
+	if (!error)
+		paths_decode(&in, out);
+	writer_free(&bytes);
+	return error ? error : reader_done(&in) ? 0 : -EBADMSG;
+}
+
+/* Replaces *k by its child, one step down towards the requested label. An intermediate label gets
+ * the paths of its newest key. The requested label gets the requested paths, or without any its
+ * parent's. */
+static int derive_next(struct mvcc *m, const struct labels *revoked, const struct wanted *w,
+		       struct mirror_key *k, struct answer *out)
+{
+	struct mirror_paths paths = w->paths.size > 0 ? w->paths : k->grant.paths;
+	const struct label parent = k->grant.label;
+	char name[LABEL_BYTES];
+
+	label_prefix(w->label, label_depth(parent.name) + 1, name);
+	int error = strcmp(name, w->label) == 0 ? 0 : issued_paths(m, name, &paths);
+	if (error) {
+		answer_refuse(out, error,
+			      "%s is derived from the key of %s, which this node has not made: run "
+			      "tallyctl mirror key %s first, or ask a mirror with that label",
+			      w->label, name, name);
+		return error;
+	}
+	const char *slash = strrchr(name, '/');
+	error = mirror_key_derive(k, slash ? slash + 1 : name, labels_stamp(revoked, name), &paths);
+	if (error)
+		answer_refuse(out, error, "%s can't have paths beyond those of %s", name,
+			      parent.name);
+	return error;
+}
+
+/* Replaces *k, a key of this node, by the key for the requested label and paths. */
+static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_key *k,
+			 struct answer *out)
+{
+	const char *own = k->grant.label.name;
+	struct labels revoked = {0};
+	int error = labels_load(m, &revoked);
+
+	if (error)
+		answer_refuse(out, error, "cannot read the labels: %s", strerror(-error));
+	else if (own[0] && !label_is_below(w->label, own))
+		answer_refuse(out, error = -EACCES,
+			      "this mirror makes keys only below its own label, such as %s/%s", own,
+			      strrchr(w->label, '/') ? strrchr(w->label, '/') + 1 : w->label);
+	else if (labels_revoked(&revoked, &k->grant.label))
+		answer_refuse(out, error = -EKEYREVOKED, "the key of this mirror is revoked");
+	while (!error && strcmp(own, w->label) != 0)
+		error = derive_next(m, &revoked, w, k, out);
+	labels_done(&revoked);
+	return error;
+}
+
+/* Sets `next` in the response, which makes the client send REQUEST_MIRROR_ISSUE. Does nothing if
+ * the cluster has recorded the label with these paths already. */
+static void ask_to_record(struct mvcc *m, const struct grant *g, struct answer *out)
+{
+	struct mirror_paths recorded;
+	struct writer w = {0};
+
+	if (issued_paths(m, g->label.name, &recorded) == 0 && paths_equal(&recorded, &g->paths))
+		return;
+	paths_encode(&w, &g->paths);
+	out->head.next = (struct span){memcpy(out->next, w.data, w.size), w.size};
+	writer_free(&w);
+}
+
+static void answer_key(struct store *s, const struct rpc_request *r, const struct wanted *w,
+		       struct keyring *keyring, struct answer *out)
+{
+	struct mirror_key keys[SECRET_KEYS_MAX];
+	const unsigned count = keyring_keys(keyring, keys);
+	struct answer ignored = {0};
+
+	if (derive_wanted(store_mvcc(s), w, &keys[0], out) != 0) {
+		keyring_keys_wipe(keys);
+		return;
+	}
+	if (r->limit > 0) {
+		handler_token(s, r, &keys[0], out);
+	} else {
+		mirror_key_format(&keys[0], &out->text);
+		if (count > 1 && derive_wanted(store_mvcc(s), w, &keys[1], &ignored) == 0)
+			mirror_key_format(&keys[1], &out->text);
+	}
+	if (!out->head.error && store_settings(s)->secret)
+		ask_to_record(store_mvcc(s), &keys[0].grant, out);
+	answer_free(&ignored);
+	keyring_keys_wipe(keys);
+}
+
+void handler_mirror_key(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	struct keyring *keyring = store_settings(s)->keyring;
+	struct wanted w;
+
+	if (!keyring)
+		answer_refuse(out, -EINVAL,
+			      "mirrors need the cluster's key: start this node with secret=");
+	else if (wanted_decode(r, &w, out))
+		answer_key(s, r, &w, keyring, out);
+}
+
+int handler_label_command(const struct rpc_request *r, struct command *c, struct answer *out)
+{
+	struct wanted w;
+
+	if (!wanted_decode(r, &w, out))
+		return -EINVAL;
+	c->type = COMMAND_LABEL;
+	c->label_action = r->type == REQUEST_MIRROR_ISSUE ? LABEL_ISSUE : LABEL_REVOKE;
+	c->key2 = r->key;
+	c->value = r->value;
+	return 0;
+}
+
+void handler_label_written(struct store *s, const struct rpc_request *r,
+			   const struct command_result *result, struct answer *out)
+{
+	const int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
+
+	answer_clear(out);
+	if (error == -ENOENT) {
+		out->head.error = error;
+		labels_issued(store_mvcc(s), &out->text);
+		out->head.text = (struct span){out->text.data, out->text.size};
+	} else if (error == -ENOSPC && r->type == REQUEST_MIRROR_ISSUE) {
+		answer_refuse(out, error, "the cluster has %u labels already: use one of them",
+			      LABELS_ISSUED_MAX);
+	} else if (error == -ENOSPC) {
+		answer_refuse(out, error, "too many labels are revoked: revoke the label above");
+	} else if (error) {
+		answer_refuse(out, error, "%s: %s", request_type_name(r->type),
+			      handler_error_text(error));
+	} else {
+		out->head.revision = result->revision;
+	}
+}

@@ -1,0 +1,113 @@
+/* Handles the requests that grant, revoke, renew, inspect and list leases. */
+#include "store/serve/api/handler.h"
+
+#include "base/clock.h"
+#include "store/machine/state/lease.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/random.h>
+
+/*
+ * The node that proposes the grant picks the random lease ID, so that applying the command stays
+ * deterministic.
+ */
+static uint64_t random_lease_id(void)
+{
+	uint64_t id = 0;
+	while (id == 0)
+		if (getrandom(&id, sizeof(id), 0) != sizeof(id))
+			id = 0;
+	return id;
+}
+
+int handler_lease_command(const struct rpc_request *r, struct command *c, struct answer *out)
+{
+	c->lease = r->rev;
+	if (r->type == REQUEST_LEASE_GRANT) {
+		c->type = COMMAND_LEASE_GRANT;
+		c->lease = r->rev ? r->rev : random_lease_id();
+		c->ttl_s = r->limit <= LEASE_TTL_S_MAX ? (uint32_t)r->limit : 0;
+		if (c->ttl_s == 0) {
+			answer_refuse(out, -EINVAL, "a lease lives 1 s to %u s", LEASE_TTL_S_MAX);
+			return -EINVAL;
+		}
+		return 0;
+	}
+	c->type = r->type == REQUEST_LEASE_REVOKE ? COMMAND_LEASE_REVOKE : COMMAND_LEASE_KEEPALIVE;
+	if (c->lease == 0) {
+		answer_refuse(out, -EINVAL, "no lease has the id 0");
+		return -EINVAL;
+	}
+	return 0;
+}
+
+static void refuse_lease(struct answer *out, int error, uint64_t id)
+{
+	if (error == -ENOENT)
+		answer_refuse(out, error,
+			      "lease %016llx: there is none (it may have expired, or been revoked)",
+			      (unsigned long long)id);
+	else if (error == -EEXIST)
+		answer_refuse(out, error, "lease %016llx is there already", (unsigned long long)id);
+	else if (error == -ENOSPC)
+		answer_refuse(out, error, "there are %u leases already", LEASES_MAX);
+	else
+		answer_refuse(out, error, "lease: %s", handler_error_text(error));
+}
+
+void handler_lease_written(const struct rpc_request *r, int error,
+			   const struct command_result *result, struct answer *out)
+{
+	if (error == -ENOSPC && r->type == REQUEST_LEASE_REVOKE)
+		answer_refuse(out, error,
+			      "the undo of this publish does not fit the disk of a member: make "
+			      "room, or confirm the publish");
+	else if (error)
+		refuse_lease(out, error, r->rev);
+	else if (result->abandoned)
+		answer_refuse(out, -ENOTDIR,
+			      "the lease has ended, but revision %llu cannot be undone: a file is "
+			      "above its path, or history is damaged",
+			      (unsigned long long)result->abandoned);
+	if (error || result->abandoned)
+		return;
+	out->head.revision = result->revision;
+	out->head.count = result->count;
+	if (r->type == REQUEST_LEASE_GRANT)
+		writer_u64(&out->text, result->lease);
+	out->head.text = (struct span){out->text.data, out->text.size};
+}
+
+static void answer_lease_ttl(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	uint32_t ttl_s;
+	int64_t remaining_ns;
+	size_t head = out->text.size;
+	writer_u64(&out->text, 0);
+	int rc = leases_get(store_leases(s), r->rev, clock_mono_ns(), &ttl_s, &remaining_ns,
+			    r->flags & REQUEST_KEYS_ONLY ? &out->text : NULL);
+	if (rc) {
+		refuse_lease(out, rc, r->rev);
+		return;
+	}
+	if (out->text.size > PROTOCOL_PAGE_BYTES) {
+		answer_refuse(out, -EMSGSIZE, "lease %016llx has too many keys to list",
+			      (unsigned long long)r->rev);
+		return;
+	}
+	writer_patch_u32(&out->text, head, (uint32_t)(remaining_ns / 1000000));
+	writer_patch_u32(&out->text, head + 4, (uint32_t)(remaining_ns / 1000000 >> 32));
+	out->head.count = ttl_s;
+}
+
+void handler_lease_read(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	out->head.revision = mvcc_revision(store_mvcc(s));
+	if (r->type == REQUEST_LEASE_TTL) {
+		answer_lease_ttl(s, r, out);
+		return;
+	}
+	leases_list(store_leases(s), &out->text);
+	out->head.count = out->text.size / 8;
+}

@@ -1,0 +1,59 @@
+/* Finds the clients of the unix socket among this process's descriptors, and asks who they are. */
+#include "store/serve/api/local_author.h"
+
+#include "base/login_uid.h"
+
+#include <dirent.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+/* Returns true and fills *out if `fd` is a connection that was accepted on the socket. */
+static bool local_author_of(const char *socket_path, int fd, struct author *out)
+{
+	struct sockaddr_un here = {0}, there;
+	struct ucred peer;
+	socklen_t here_size = sizeof(here), there_size = sizeof(there), peer_size = sizeof(peer);
+
+	if (getsockname(fd, (struct sockaddr *)&here, &here_size) != 0 ||
+	    here.sun_family != AF_UNIX ||
+	    strncmp(here.sun_path, socket_path, sizeof(here.sun_path)) != 0 ||
+	    getpeername(fd, (struct sockaddr *)&there, &there_size) != 0 ||
+	    getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &peer_size) != 0)
+		return false;
+	*out = (struct author){.known = true,
+			       .uid = peer.uid,
+			       .login_uid = peer.uid == 0 ? login_uid_of(peer.pid) : 0};
+	return true;
+}
+
+static bool local_author_backs(const struct author *client, const struct author *claim)
+{
+	return client->uid == claim->uid && client->login_uid == claim->login_uid;
+}
+
+void local_author_check(const char *socket_path, int *last_fd, struct author *claim)
+{
+	struct author client = {0};
+	unsigned count = 0;
+
+	if (claim->uid == AUTHOR_NOBODY) {
+		*claim = (struct author){.known = true, .uid = AUTHOR_NOBODY};
+		return;
+	}
+	bool backed = local_author_of(socket_path, *last_fd, &client) &&
+		      local_author_backs(&client, claim);
+	DIR *descriptors = backed ? NULL : opendir("/proc/self/fd");
+	for (struct dirent *e; descriptors && !backed && (e = readdir(descriptors));) {
+		*last_fd = (int)strtol(e->d_name, NULL, 10);
+		if (e->d_name[0] == '.' || !local_author_of(socket_path, *last_fd, &client))
+			continue;
+		count++;
+		backed = local_author_backs(&client, claim);
+	}
+	if (descriptors)
+		closedir(descriptors);
+	*claim = backed || count == 1 ? client
+				      : (struct author){.known = true, .uid = AUTHOR_NOBODY};
+}

@@ -1,0 +1,376 @@
+/* Dispatches read requests, and handles GET, HISTORY, STATUS, HEALTH and HASH. */
+#include "store/serve/api/handler.h"
+#include "store/mirroring/mirror/mirror.h"
+#include "store/node/monitor/report.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define LINE_MAX 512
+
+/*
+ * Encodes the value for a GET: the content of a file, or the target of a symlink. Other file types
+ * have an empty value.
+ */
+static int encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
+			struct writer *w)
+{
+	if (S_ISLNK(r->mode)) {
+		memcpy(kv_encode(w, kv, (uint32_t)r->data.size), r->data.data, r->data.size);
+		return 0;
+	}
+	if (!S_ISREG(r->mode) || r->size == 0) {
+		kv_encode(w, kv, 0);
+		return 0;
+	}
+	if (r->size > PROTOCOL_VALUE_MAX)
+		return -EFBIG;
+	char *room = kv_encode(w, kv, (uint32_t)r->size);
+	for (uint64_t at = 0; at < r->size;) {
+		ssize_t n = mvcc_read(m, r, at, room + at, r->size - at);
+		if (n <= 0)
+			return n < 0 ? (int)n : -EIO;
+		at += (uint64_t)n;
+	}
+	return 0;
+}
+
+static int encode_record(struct mvcc *m, const struct record *r, bool keys_only, struct answer *out)
+{
+	struct kv kv = {.key = r->key,
+			.create_revision = r->created.main,
+			.mod_revision = r->modified.main,
+			.version = r->version,
+			.mode = r->mode,
+			.size = S_ISLNK(r->mode) ? r->data.size : r->size,
+			.mtime_ns = r->mtime_ns};
+	size_t before = out->kvs.size;
+	int rc = 0;
+
+	if (keys_only)
+		kv_encode(&out->kvs, &kv, 0);
+	else
+		rc = encode_value(m, r, &kv, &out->kvs);
+	if (rc) {
+		out->kvs.size = before;
+		return rc;
+	}
+	out->head.kvs_count++;
+	return 0;
+}
+
+static void answer_get_key(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	struct mvcc *m = store_mvcc(s);
+	struct record found = {0};
+	uint64_t revision = mvcc_revision(m);
+
+	int rc = mvcc_get(m, r->key, r->rev, &found);
+	if (rc == 0 && S_ISDIR(found.mode)) {
+		record_done(&found);
+		answer_refuse(out, -EISDIR, "%.*s is a directory: use --prefix %.*s/",
+			      (int)r->key.size, (const char *)r->key.data, (int)r->key.size,
+			      (const char *)r->key.data);
+		return;
+	}
+	if (rc == 0 && !(r->flags & REQUEST_COUNT_ONLY))
+		rc = encode_record(m, &found, r->flags & REQUEST_KEYS_ONLY, out);
+	record_done(&found);
+	if (rc == -ENOENT && (r->flags & REQUEST_COUNT_ONLY) && r->rev <= revision) {
+		out->head.revision = revision;
+		return;
+	}
+	if (rc) {
+		handler_refuse_read(s, r->key, r->rev, rc, out);
+		return;
+	}
+	out->head.count = 1;
+	out->head.revision = revision;
+}
+
+struct page {
+	struct mvcc *m;
+	const struct rpc_request *request;
+	struct answer *out;
+	uint64_t seen;
+	size_t last_size; /* The length of the last key visited. The key itself is in out->next. */
+	/*
+	 * True once this page of the key listing is full. The scan then only checks whether another
+	 * key follows, which means that there is a next page.
+	 */
+	bool full;
+	bool more;
+	int error;
+};
+
+static int prefix_page_add(void *ctx, const struct record *r)
+{
+	struct page *p = ctx;
+	const struct rpc_request *q = p->request;
+
+	p->seen++;
+	if (p->full) {
+		p->more = !S_ISDIR(r->mode);
+		return p->more;
+	}
+	memcpy(p->out->next, r->key.data, r->key.size);
+	p->last_size = r->key.size;
+	/* A GET of all keys with a prefix omits directories. */
+	if (S_ISDIR(r->mode))
+		return 0;
+	if (!(q->flags & REQUEST_COUNT_ONLY))
+		p->error = encode_record(p->m, r, q->flags & REQUEST_KEYS_ONLY, p->out);
+	if (p->error)
+		return 1;
+	p->out->head.count++;
+	p->full = p->out->kvs.size >= PROTOCOL_PAGE_BYTES ||
+		  (q->limit > 0 && p->out->head.count >= q->limit);
+	return 0;
+}
+
+static void answer_get_prefix(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	char end[PROTOCOL_KEY_MAX];
+	struct mvcc *m = store_mvcc(s);
+	struct page page = {.m = m, .request = r, .out = out};
+	struct span start = r->from.size > 0 ? r->from : r->key;
+	struct span stop = {end, prefix_end(r->key, end)};
+
+	/* Choose one revision for the listing, so that all its pages show the same state. */
+	uint64_t revision = r->rev ? r->rev : mvcc_revision(m);
+	int rc = mvcc_range(m, start, stop, revision, PROTOCOL_PAGE_KEYS, prefix_page_add, &page);
+	if (rc == 0)
+		rc = page.error;
+	if (rc) {
+		handler_refuse_read(s, r->key, revision, rc, out);
+		return;
+	}
+	out->head.revision = revision;
+	if (page.more || page.seen >= PROTOCOL_PAGE_KEYS) {
+		/*
+		 * The next page starts at the successor of the last key: that key plus a NUL byte.
+		 */
+		out->next[page.last_size] = '\0';
+		out->head.next = (struct span){out->next, page.last_size + 1};
+		out->head.flags |= PROTOCOL_MORE;
+	}
+}
+
+static void history_page_add(struct mvcc *m, const struct rpc_request *r,
+			     const struct mvcc_version *v, struct answer *out)
+{
+	struct record at = {0};
+	struct kv kv = {
+		.key = r->key, .mod_revision = v->rev.main, .flags = v->tombstone ? KV_DELETED : 0};
+
+	if (!v->tombstone) {
+		/*
+		 * Skip a version of the key if compaction has deleted it since the versions were
+		 * listed.
+		 */
+		if (mvcc_get(m, r->key, v->rev.main, &at))
+			return;
+		kv.create_revision = at.created.main;
+		kv.version = at.version;
+		kv.mode = at.mode;
+		kv.size = at.size;
+		kv.mtime_ns = at.mtime_ns;
+		record_done(&at);
+	}
+	kv_encode(&out->kvs, &kv, 0);
+	out->head.kvs_count++;
+	out->head.count++;
+}
+
+static void answer_history(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	struct mvcc *m = store_mvcc(s);
+	struct mvcc_version *versions = NULL;
+	size_t count = 0;
+	uint64_t revision = mvcc_revision(m);
+
+	int rc = mvcc_history(m, r->key, &versions, &count);
+	if (rc == -ENOENT && mvcc_compact_revision(m) > 0) {
+		answer_refuse(out, rc, "%.*s: no such key since revision %llu, the oldest",
+			      (int)(r->key.size < 200 ? r->key.size : 200),
+			      (const char *)r->key.data,
+			      (unsigned long long)mvcc_compact_revision(m));
+		return;
+	}
+	if (rc) {
+		handler_refuse_read(s, r->key, 0, rc, out);
+		return;
+	}
+	for (size_t i = 0; i < count; i++) {
+		if (versions[i].rev.main <= r->rev)
+			continue;
+		if (out->head.kvs_count >= PROTOCOL_PAGE_KEYS ||
+		    out->kvs.size >= PROTOCOL_PAGE_BYTES ||
+		    (r->limit > 0 && out->head.count >= r->limit)) {
+			out->head.flags |= PROTOCOL_MORE;
+			break;
+		}
+		history_page_add(m, r, &versions[i], out);
+	}
+	free(versions);
+	out->head.revision = revision;
+}
+
+static void answer_health(struct store *s, struct answer *out)
+{
+	struct store_status status = {0};
+
+	store_status(s, &status);
+	if (strcmp(status.health, "ok") != 0) {
+		answer_refuse(out, -EIO, "%s", status.health);
+		return;
+	}
+	writer_raw(&out->text, "ok", 2);
+	if (strcmp(status.silent, "none") != 0) {
+		writer_raw(&out->text, " ", 1);
+		writer_raw(&out->text, status.silent, strlen(status.silent));
+	}
+	out->head.revision = status.revision;
+}
+
+/*
+ * Answers a HASH request with the hash of the applied state. The hash is the first field, so that
+ * the lines of several nodes are easy to compare.
+ */
+static void answer_hash(struct store *s, struct answer *out)
+{
+	struct mvcc_hash now;
+	char line[LINE_MAX];
+
+	mvcc_hash_now(store_mvcc(s), &now);
+	int size = snprintf(line, sizeof(line), "%016llx %llu %llu", (unsigned long long)now.hash,
+			    (unsigned long long)now.revision, (unsigned long long)now.index);
+	writer_raw(&out->text, line, (size_t)size);
+	out->head.revision = now.revision;
+}
+
+static bool reads_replicated_data(uint8_t type)
+{
+	switch (type) {
+	case REQUEST_GET:
+	case REQUEST_HISTORY:
+	case REQUEST_WATCH:
+	case REQUEST_SNAPSHOT:
+	case REQUEST_LEASE_TTL:
+	case REQUEST_LEASE_LIST:
+		return true;
+	default:
+		return handler_is_history(type);
+	}
+}
+
+bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	struct store_status status;
+
+	bool lacks = (r->flags & REQUEST_SERIAL) && !store_complete(s);
+	if (!reads_replicated_data(r->type) || (!lacks && !store_readable(s)))
+		return false;
+	store_status(s, &status);
+	answer_refuse(out, lacks ? -ETIMEDOUT : -EIO, "%s: %s", request_type_name(r->type),
+		      status.health);
+	return true;
+}
+
+bool handler_needs_barrier(const struct rpc_request *r)
+{
+	if (r->type == REQUEST_HEALTH || r->type == REQUEST_MIRROR_KEY)
+		return true;
+	if (r->type == REQUEST_SNAPSHOT)
+		return r->rev == 0 && !(r->flags & REQUEST_SERIAL);
+	if (r->type == REQUEST_LEASE_TTL || r->type == REQUEST_LEASE_LIST ||
+	    handler_is_history(r->type))
+		return !(r->flags & REQUEST_SERIAL);
+	return (r->type == REQUEST_GET || r->type == REQUEST_HISTORY) &&
+	       !(r->flags & REQUEST_SERIAL);
+}
+
+static void handler_overview(struct store *s, struct answer *out)
+{
+	struct overview overview;
+
+	store_overview(s, &overview);
+	overview_encode(&out->text, &overview);
+	out->head.count = overview.count;
+}
+
+static void answer_mirror_reset(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	if (store_mirror(s))
+		mirror_reset(store_mirror(s), (uint32_t)r->limit);
+	else
+		answer_refuse(out, -EINVAL,
+			      "mirror reset: this node is a member: run this on the mirror");
+}
+
+void handler_read(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	bool prefix = r->flags & REQUEST_PREFIX;
+
+	answer_clear(out);
+	if (handler_read_blocked(s, r, out))
+		return;
+	if (r->type == REQUEST_HASH) {
+		answer_hash(s, out);
+	} else if (r->type == REQUEST_STATUS) {
+		store_status_text(s, &out->text);
+		out->head.revision = mvcc_revision(store_mvcc(s));
+	} else if (r->type == REQUEST_MEMBER_LIST && r->limit == 1) {
+		handler_overview(s, out);
+	} else if (r->type == REQUEST_MEMBER_LIST) {
+		store_members_text(s, &out->text);
+		out->head.revision = mvcc_revision(store_mvcc(s));
+	} else if (r->type == REQUEST_HEALTH) {
+		answer_health(s, out);
+	} else if (handler_is_lease(r->type)) {
+		handler_lease_read(s, r, out);
+	} else if (handler_is_history(r->type)) {
+		handler_history(s, r, out);
+	} else if (r->type == REQUEST_TOKEN) {
+		handler_token(s, r, NULL, out);
+	} else if (r->type == REQUEST_MIRROR_KEY) {
+		handler_mirror_key(s, r, out);
+	} else if (r->type == REQUEST_MIRROR_RESET) {
+		answer_mirror_reset(s, r, out);
+	} else if (r->type == REQUEST_FLEET) {
+		handler_fleet(s, r, out);
+	} else if (r->type == REQUEST_SNAPSHOT) {
+		handler_snapshot(s, r, out);
+	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key)
+						    : !command_key_valid(r->key)) {
+		answer_refuse(out, -EINVAL, "%.*s: not a valid key",
+			      (int)(r->key.size < 200 ? r->key.size : 200),
+			      r->key.data ? (const char *)r->key.data : "");
+	} else if (r->type == REQUEST_HISTORY) {
+		answer_history(s, r, out);
+	} else if (prefix) {
+		answer_get_prefix(s, r, out);
+	} else {
+		answer_get_key(s, r, out);
+	}
+	out->head.text = (struct span){out->text.data, out->text.size};
+}
+
+void handler_unreadable(struct store *s, const struct rpc_request *r, int error, struct answer *out)
+{
+	struct store_status status = {0};
+
+	store_status(s, &status);
+	if (r->type == REQUEST_HEALTH && strcmp(status.health, "ok") != 0)
+		answer_refuse(out, error, "%s", status.health);
+	else if (error == -ETIMEDOUT)
+		answer_refuse(out, error, "%s: the cluster did not answer in time (leader: %s)",
+			      request_type_name(r->type), status.leader);
+	else if (error == -EIO)
+		answer_refuse(out, error, "%s: %s", request_type_name(r->type), status.health);
+	else
+		answer_refuse(out, error, "%s: %s", request_type_name(r->type), strerror(-error));
+}

@@ -1,0 +1,183 @@
+/* Handles SAVES requests, which serve `tallyctl log`, `show`, `blame` and `undo`. */
+#include "store/serve/api/handler.h"
+
+#include "store/machine/history/content.h"
+#include "store/machine/history/undo.h"
+#include "store/machine/mvcc/copy.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+
+/* A response to `tallyctl log` starts no further run of revisions (a save) once it has read this
+ * many records. */
+#define PAGE_WORK 8192u
+/* A listing splits a run of revisions (a save) whose changes exceed this size, which is about 7,000
+ * changes. */
+#define SAVE_BYTES_MAX (1u << 20)
+
+static void saves_add(void *ctx, const struct name_change *c)
+{
+	struct answer *out = ctx;
+	struct writer value = {0};
+
+	change_encode(&value, c);
+	memcpy(kv_encode(&out->kvs, &(struct kv){0}, (uint32_t)value.size), value.data, value.size);
+	out->head.kvs_count++;
+	writer_free(&value);
+}
+
+static bool saves_have_enough(const struct rpc_request *r, const struct answer *out)
+{
+	return r->limit > 0 && out->head.kvs_count >= r->limit;
+}
+
+static void saves_continue_at(struct answer *out, struct rev at)
+{
+	out->head.flags = PROTOCOL_MORE;
+	out->head.revision = at.main;
+	out->head.count = at.sub;
+}
+
+static int saves_log_name(struct save_walk *w, const struct save *s, const struct save_name *n,
+			  struct answer *out)
+{
+	struct name_change c;
+	int result = change_of(w->m, s, n, &c, &w->work);
+
+	if (result || change_is_void(&c))
+		return result;
+	if ((result = change_is_temporary(w->m, w->path, n, &c)) == 0)
+		saves_add(out, &c);
+	return result < 0 ? result : 0;
+}
+
+static int saves_log(struct save_walk *w, const struct rpc_request *r, struct answer *out)
+{
+	int error = 0;
+
+	w->work_max = HISTORY_WORK_MAX;
+	while (!error && !w->ended && w->work < PAGE_WORK && !saves_have_enough(r, out) &&
+	       out->kvs.size < PROTOCOL_PAGE_BYTES) {
+		struct save s;
+		error = save_read(w, &s);
+		for (size_t i = 0; i < s.count && !error && !saves_have_enough(r, out); i++)
+			error = saves_log_name(w, &s, s.names[i], out);
+		save_done(&s);
+	}
+	if (!error && !w->ended)
+		saves_continue_at(out, w->at);
+	return error == -ENODATA ? 0 : error;
+}
+
+static int saves_revision(struct save_walk *w, struct answer *out)
+{
+	struct name_change c;
+	struct save s;
+	int error = save_read_revision(w, &s);
+
+	for (size_t i = 0; i < s.count && !error; i++)
+		if (!(error = change_in_revision(w->m, &s, s.names[i], &c, &w->work)) &&
+		    !change_is_void(&c))
+			saves_add(out, &c);
+	if (s.cut)
+		saves_continue_at(out, w->at);
+	save_done(&s);
+	return error;
+}
+
+/* Adds one past content of a file to the response, as a change from the previous content (revision
+ * 0 if there is none). If the revision that first stored the content is unknown, the change has no
+ * time and no author. */
+static int saves_add_content(struct content_walk *w, struct name_change *c, int stepped,
+			     struct answer *out)
+{
+	struct mvcc_commit commit = {0};
+	bool known = stepped != -E2BIG && w->left_since > mvcc_compact_revision(w->m);
+	int error = known ? mvcc_commit_of(w->m, w->left_since, &commit) : 0;
+	struct reader author = reader_over(commit.author, commit.author_size);
+
+	c->revision[OLD] = stepped == 0 ? w->revision : 0;
+	c->revision[NEW] = w->left_since;
+	c->time_ns = commit.time_ns;
+	author_decode_all(&author, &c->author);
+	saves_add(out, c);
+	return error;
+}
+
+static int saves_contents(struct mvcc *m, const struct rpc_request *r, struct answer *out)
+{
+	struct content_walk w = {.m = m, .key = r->key};
+	int error = content_walk_begin(&w, out->head.revision), stepped = 0;
+
+	if (!error && (w.record.mode == 0 || S_ISDIR(w.record.mode)))
+		error = w.record.mode ? -EISDIR : -ENOENT;
+	while (!error && stepped == 0 && !S_ISDIR(w.record.mode) && !saves_have_enough(r, out) &&
+	       out->head.kvs_count < PROTOCOL_PAGE_KEYS) {
+		struct name_change c = {.entry[NEW] = tree_entry_of(&w.record)};
+		stepped = content_walk_step(&w);
+		error = stepped == -EIO ? stepped : saves_add_content(&w, &c, stepped, out);
+	}
+	content_walk_done(&w);
+	return error;
+}
+
+static int saves_undo(struct mvcc *m, const struct rpc_request *r, bool by_path, struct answer *out)
+{
+	const struct change_sink sink = {saves_add, out};
+	int error = by_path ? undo_last_save(m, r->key, &sink)
+			    : undo_revision(m, out->head.revision, &sink);
+
+	/* Having nothing to undo is no error here, so that the client can still print the temporary
+	 * files that were skipped. */
+	if (error == -ESRCH)
+		return 0;
+	if (error == -E2BIG)
+		answer_refuse(out, error,
+			      "no change is among the recent revisions: find one with `tallyctl "
+			      "log`, and undo that revision");
+	if (error == -EFBIG || (!error && out->kvs.size > PROTOCOL_VALUE_MAX))
+		answer_refuse(
+			out, -EFBIG,
+			"the save is too large to undo name by name: use `tallyctl rollback`");
+	return out->head.error ? 0 : error;
+}
+
+int handler_saves(struct mvcc *m, const struct rpc_request *r, struct answer *out)
+{
+	struct change_query q;
+	uint64_t revision = out->head.revision;
+	int error = change_query_decode(r->value, &q);
+
+	if (error)
+		return error;
+	struct save_walk w = {.m = m,
+			      .path = r->key,
+			      .at = {revision, q.sub},
+			      .since = q.since,
+			      .since_ns = q.since_ns,
+			      .bytes_max = SAVE_BYTES_MAX};
+	if (q.question == ASK_LOG)
+		return saves_log(&w, r, out);
+	if (q.question == ASK_CONTENTS)
+		return saves_contents(m, r, out);
+	if (q.question != ASK_UNDO_PATH && revision <= mvcc_compact_revision(m)) {
+		answer_refuse(out, -ENODATA,
+			      "what revision %" PRIu64
+			      " changed has been compacted: the oldest known "
+			      "change is %" PRIu64,
+			      revision, mvcc_compact_revision(m) + 1);
+		return 0;
+	}
+	if (q.question != ASK_UNDO_PATH && mvcc_last_stored(m, revision) != revision) {
+		answer_refuse(out, -ENOENT,
+			      "revision %" PRIu64
+			      " changed nothing in the paths of this mirror: ask a member",
+			      revision);
+		return 0;
+	}
+	if (q.question == ASK_REVISION)
+		return saves_revision(&w, out);
+	return saves_undo(m, r, q.question == ASK_UNDO_PATH, out);
+}

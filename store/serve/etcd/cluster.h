@@ -1,0 +1,16 @@
+/* cluster.h: the methods that describe the cluster and this node. Each is a method->request. */
+#ifndef TALLY_STORE_SERVE_ETCD_CLUSTER_H
+#define TALLY_STORE_SERVE_ETCD_CLUSTER_H
+
+#include "store/serve/etcd/service.h"
+
+void etcd_member_list(struct etcd_call *call);
+void etcd_status(struct etcd_call *call);
+/* The Alarm method. An alarm reflects a present condition of the node, and ends with it. Clients
+ * can neither raise nor clear an alarm. */
+void etcd_alarm(struct etcd_call *call);
+void etcd_version(struct etcd_call *call);
+/* Succeeds if this node can serve a linearizable read. */
+void etcd_health(struct etcd_call *call);
+
+#endif

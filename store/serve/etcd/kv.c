@@ -1,0 +1,242 @@
+/* kv.c: runs the calls of the service KV.
+ *
+ * A call that can write becomes one command, and apply chooses its branches. Any other call chooses
+ * them here, usually after a barrier. In both cases this node then reads the results from the
+ * revisions before and after. A view keeps compaction away from these revisions meanwhile. */
+#include "store/serve/etcd/methods.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+struct command etcd_command(const struct etcd_call *call, enum command_type type)
+{
+	struct command c = {.type = (uint8_t)type,
+			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .author = {.known = true, .uid = AUTHOR_NOBODY}};
+	snprintf(c.author.user, sizeof(c.author.user), "%s", call->user);
+	return c;
+}
+
+/* Translates the errors of store/machine/apply/kv.c and of store/machine/kv. */
+static enum etcd_error kv_error(int error)
+{
+	switch (-error) {
+	case ENOENT:
+		return ETCD_LEASE_NOT_FOUND;
+	case ENOKEY:
+		return ETCD_KEY_NOT_FOUND;
+	case EINVAL:
+		return ETCD_DUPLICATE_KEY;
+	case ERANGE:
+		return ETCD_FUTURE_REVISION;
+	case ENODATA:
+		return ETCD_COMPACTED;
+	case EMSGSIZE:
+		return ETCD_RESPONSE_TOO_LARGE;
+	case E2BIG:
+		return ETCD_TOO_MANY_KEYS;
+	case ETIME:
+		return ETCD_TOO_MUCH_WORK;
+	case EEXIST:
+		return ETCD_PATH_TAKEN;
+	case ENOTDIR:
+		return ETCD_ROOT_TAKEN;
+	case EBUSY:
+		return ETCD_NAME_RESERVED;
+	default:
+		return etcd_error_from_errno(error);
+	}
+}
+
+static void kv_describe_range(const Etcd__RangeRequest *r, struct kv_request *out)
+{
+	bool filters = r->min_mod_revision || r->max_mod_revision || r->min_create_revision ||
+		       r->max_create_revision;
+	out->limit = r->limit > 0 ? (uint64_t)r->limit : 0;
+	out->sort = (enum kv_sort)r->sort_target;
+	out->descending = r->sort_order == ETCD__RANGE_REQUEST__SORT_ORDER__DESCEND;
+	out->sorts_page = r->sort_order == ETCD__RANGE_REQUEST__SORT_ORDER__NONE && !filters;
+	out->keys_only = r->keys_only;
+	out->count_only = r->count_only;
+	out->min_mod = r->min_mod_revision;
+	out->max_mod = r->max_mod_revision;
+	out->min_create = r->min_create_revision;
+	out->max_create = r->max_create_revision;
+	if (r->revision > 0) {
+		out->revision = (uint64_t)r->revision;
+		out->txn = NULL;
+	}
+}
+
+/* Starts reading the result of the transaction's next operation (kv->reading). Returns false if
+ * that operation did not run, or returns no key-value pairs. */
+static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
+{
+	const struct kv_step *s = &kv->txn.steps[kv->reading];
+	struct etcd_kv_step *step = &kv->steps[kv->reading];
+	struct kv_request request = {.range = s->range,
+				     .revision = kv->before,
+				     .txn = kv->after > kv->before ? &kv->txn : NULL,
+				     .step = kv->reading};
+	bool reads = s->type == KV_RANGE ||
+		     (s->type == KV_PUT && ((const Etcd__PutRequest *)step->request)->prev_kv) ||
+		     (s->type == KV_DELETE &&
+		      ((const Etcd__DeleteRangeRequest *)step->request)->prev_kv);
+	if (!s->runs || !reads)
+		return false;
+	if (s->type == KV_RANGE)
+		kv_describe_range((const Etcd__RangeRequest *)step->request, &request);
+	if (!kv->query && !(kv->query = malloc(sizeof(*kv->query))))
+		abort();
+	step->result.budget = &((struct etcd_shared *)call->service->methods)->result_bytes_left;
+	kv_query_begin(kv->query, &kv->space, &request, &step->result);
+	return true;
+}
+
+/* Frees the view and the results at once, because a slow client can delay the end of the call. */
+void etcd_kv_release(struct etcd_call *call)
+{
+	struct etcd_kv *kv = call->state;
+	if (kv->querying)
+		kv_query_done(kv->query);
+	for (uint32_t i = 0; i < kv->txn.count; i++)
+		kv_result_done(&kv->steps[i].result);
+	mvcc_view_close(&kv->space.view);
+	kv_txn_done(&kv->txn);
+	free(kv->steps);
+	free(kv->query);
+	*kv = (struct etcd_kv){0};
+}
+
+static void kv_fail(struct etcd_call *call, enum etcd_error error)
+{
+	etcd_call_finish(call, error);
+	etcd_kv_release(call);
+}
+
+static void kv_read_results(struct etcd_call *call)
+{
+	struct etcd_kv *kv = call->state;
+	size_t steps = KV_QUERY_STEPS;
+	for (; kv->reading < kv->txn.count; kv->reading++) {
+		if (!kv->querying && !(kv->querying = kv_begin_query(call, kv)))
+			continue;
+		int more = kv_query_run(kv->query, &steps);
+		if (more > 0)
+			etcd_call_yield(call, kv_read_results);
+		else if (more < 0)
+			kv_fail(call, kv_error(more));
+		if (more != 0)
+			return;
+		kv_query_done(kv->query);
+		kv->querying = false;
+	}
+	etcd_kv_respond(call, kv);
+	etcd_kv_release(call);
+}
+
+static void kv_open_space(struct etcd_call *call, struct etcd_kv *kv)
+{
+	kv->space.root = call->service->root;
+	mvcc_view_open(store_mvcc(call->service->store), &kv->space.view);
+}
+
+static void kv_read(struct etcd_call *call)
+{
+	struct etcd_kv *kv = call->state;
+	kv_open_space(call, kv);
+	kv->before = kv->after = mvcc_revision(kv->space.view.m);
+	int error = kv_txn_check_work(&kv->txn, &kv->space);
+	if (!error)
+		error = kv_txn_choose(&kv->txn, &kv->space, kv->before);
+	if (!error)
+		error = kv_txn_check_revisions(&kv->txn, kv->space.view.floor, kv->before);
+	if (error)
+		kv_fail(call, kv_error(error));
+	else
+		kv_read_results(call);
+}
+
+static void kv_written(struct etcd_call *call, const struct command_result *result)
+{
+	struct etcd_kv *kv = call->state;
+	int error = result->error;
+	if (!error)
+		error = kv_outcome_decode((struct span){result->reply.data, result->reply.size},
+					  &kv->txn);
+	kv->after = result->revision;
+	kv->before = result->revision - result->changed;
+	if (error)
+		kv_fail(call, kv_error(error));
+	else
+		kv_read_results(call);
+}
+
+/* Returns the owner of the directory that holds the keys (etcd_root=). The writes of etcd's clients
+ * count against that user's quota. */
+static uint32_t kv_payer(const struct kv_space *space)
+{
+	struct record root = {0};
+	uint32_t uid = mvcc_get(space->view.m, space->root, 0, &root) == 0 ? root.uid : 0;
+	record_done(&root);
+	return uid;
+}
+
+static void kv_write(struct etcd_call *call)
+{
+	struct etcd_kv *kv = call->state;
+	struct command c = etcd_command(call, COMMAND_KV);
+	struct writer bytes = {0};
+	kv_open_space(call, kv);
+	int error = kv_txn_check_work(&kv->txn, &kv->space);
+	if (error) {
+		kv_fail(call, kv_error(error));
+		return;
+	}
+	kv_txn_encode(&bytes, &kv->txn);
+	c.uid = kv_payer(&kv->space);
+	c.key = call->service->root;
+	c.value = (struct span){bytes.data, bytes.size};
+	etcd_call_submit(call, &c, kv_written);
+	writer_free(&bytes);
+}
+
+void etcd_kv_request(struct etcd_call *call)
+{
+	struct etcd_kv *kv = call->state;
+	struct store *store = call->service->store;
+	enum etcd_error error = etcd_kv_translate(call->request, kv);
+	for (uint32_t i = 0; i < kv->txn.count && !error; i++)
+		if (kv->txn.steps[i].type == KV_PUT &&
+		    kv->txn.steps[i].value.size > store_settings(store)->max_file)
+			error = ETCD_REQUEST_TOO_LARGE;
+	if (!error && store_readable(store) < 0)
+		error = ETCD_CORRUPT;
+	if (error)
+		kv_fail(call, error);
+	else if (kv->writes)
+		kv_write(call);
+	else if (kv->linearizable || !store_complete(store))
+		etcd_call_barrier(call, kv_read);
+	else
+		kv_read(call);
+}
+
+static void compact_answer(struct etcd_call *call)
+{
+	uint64_t revision = mvcc_revision(store_mvcc(call->service->store));
+	Etcd__ResponseHeader header = etcd_header(call->service, revision);
+	Etcd__CompactionResponse response = ETCD__COMPACTION_RESPONSE__INIT;
+	response.header = &header;
+	if (((const Etcd__CompactionRequest *)call->request)->revision > (int64_t)revision)
+		etcd_call_finish(call, ETCD_FUTURE_REVISION);
+	else
+		etcd_call_send(call, &response.base);
+}
+
+/* Compact deletes nothing, because the history belongs to all files. */
+void etcd_compact(struct etcd_call *call)
+{
+	etcd_call_barrier(call, compact_answer);
+}

@@ -1,0 +1,102 @@
+/* methods.h: the methods of the services KV, Watch and Lease, and what they share. The table in
+ * methods.c lists them. Private to store/serve/etcd/. */
+#ifndef TALLY_STORE_SERVE_ETCD_METHODS_H
+#define TALLY_STORE_SERVE_ETCD_METHODS_H
+
+#include "store/serve/etcd/service.h"
+#include "store/machine/kv/query.h"
+
+/* The state that the methods share, in service->methods. */
+struct etcd_shared {
+	size_t result_bytes_left; /* The memory that the results of all KV calls may still take. */
+	struct etcd_watches *watches;
+};
+
+static inline struct span etcd_span(ProtobufCBinaryData bytes)
+{
+	return (struct span){bytes.data, bytes.len};
+}
+
+static inline ProtobufCBinaryData etcd_bytes(struct span span)
+{
+	return (ProtobufCBinaryData){span.size, (uint8_t *)span.data};
+}
+
+/* Returns a command whose author is the client of the call. */
+struct command etcd_command(const struct etcd_call *call, enum command_type type);
+/* Returns a message that borrows the bytes of the pair. */
+Etcd__KeyValue etcd_key_value(const struct kv_pair *pair);
+
+/* --- KV. Range, Put, DeleteRange and Txn are all run as a transaction. --- */
+
+struct etcd_kv_step {
+	/* The protobuf message of this operation of the transaction. */
+	const ProtobufCMessage *request;
+	struct kv_result result; /* The pairs of a range, or the previous pairs of a write. */
+};
+
+struct etcd_kv {
+	struct kv_txn txn;
+	struct etcd_kv_step *steps; /* One element for each step of `txn`. */
+	bool writes;                /* True if any branch has a put or a deletion. */
+	bool linearizable;          /* True unless all steps are serializable ranges. */
+	struct kv_space space;
+	uint64_t before; /* The revision before the transaction. */
+	uint64_t after;
+	/* The index of the transaction's operation whose result is being read from the store. */
+	uint32_t reading;
+	/* True while `query` is reading the result of one operation of the transaction. */
+	bool querying;
+	struct kv_query *query;
+};
+
+/* Validates a request as etcd does, and fills in txn, steps, writes and linearizable. */
+enum etcd_error etcd_kv_translate(const ProtobufCMessage *request, struct etcd_kv *kv);
+/* Sends the response of a transaction whose results have all been read. */
+void etcd_kv_respond(struct etcd_call *call, const struct etcd_kv *kv);
+void etcd_kv_request(struct etcd_call *call);
+void etcd_kv_release(struct etcd_call *call);
+void etcd_compact(struct etcd_call *call);
+
+/* --- Watch --- */
+
+struct etcd_watch_stream {
+	/* The gRPC call of this watch stream. It is NULL before the first request. */
+	struct etcd_call *call;
+	LIST_ENTRY(etcd_watch_stream) link;
+	struct etcd_watcher **watchers;
+	size_t count;
+	size_t turn; /* The index of the watcher that is served next. */
+	int64_t next_id;
+	/* The number of the client's progress requests that are not answered yet. */
+	uint32_t progress_requests;
+	/* A progress request is answered only once all watchers of the stream have reached this
+	 * revision. A client resumes each watcher from the answer's revision, so no event that was
+	 * sent may be newer. */
+	uint64_t progress_revision;
+};
+
+struct etcd_watches *etcd_watches_new(struct etcd_service *service);
+void etcd_watches_tick(struct etcd_watches *all, int64_t now_ns);
+void etcd_watches_free(struct etcd_watches *all);
+void etcd_watch_request(struct etcd_call *call);
+void etcd_watch_drained(struct etcd_call *call);
+void etcd_watch_release(struct etcd_call *call);
+
+/* --- Lease --- */
+
+/* The state of a LeaseTimeToLive call, which asks the leader for the lease's timer. */
+struct etcd_lease_question {
+	struct store_op op; /* This field is first, because its callback casts the pointer. */
+	struct etcd_task answered;
+	struct etcd_call *call;
+};
+
+void etcd_lease_grant(struct etcd_call *call);
+void etcd_lease_revoke(struct etcd_call *call);
+void etcd_lease_keep_alive(struct etcd_call *call);
+void etcd_lease_keep_alive_end(struct etcd_call *call);
+void etcd_lease_time_to_live(struct etcd_call *call);
+void etcd_lease_leases(struct etcd_call *call);
+
+#endif

@@ -1,0 +1,404 @@
+/* etcd's JSON gateway over HTTP/1.1, by http-parser. A connection has one call at a time.
+ *
+ * The body of a request is collected whole. That of a stream may hold several JSON messages. Each
+ * response of a stream is one HTTP chunk, because some clients parse each chunk alone. */
+#include "store/serve/etcd/net/internal.h"
+#include "store/serve/etcd/net/json.h"
+
+#include <http_parser.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+/* The limit on an HTTP request body. It exceeds the limit on a gRPC request, because base64 makes
+ * keys and values a third longer. */
+#define BODY_BYTES_MAX (ETCD_REQUEST_BYTES_MAX / 2 * 3)
+/* The limit on the requests that a client sends before it has the previous response. */
+#define PIPELINED_BYTES_MAX (256u << 10)
+#define SIZE_DIGITS 10
+
+/* The first bytes of a URL or header, which the HTTP parser delivers in pieces. */
+struct prefix {
+	char text[64];
+	size_t size;
+};
+
+struct http_request {
+	struct prefix url;
+	struct prefix header_name;
+	bool expects_continue;
+	bool from_browser;
+	bool needs_leader;
+	bool too_large;
+	struct writer body;
+};
+
+struct gateway {
+	http_parser parser;
+	struct http_request request;
+	/* The bytes of pipelined HTTP requests, which are parsed only after the current call has
+	 * ended. */
+	struct byte_queue input;
+	struct call *call;
+	bool owes_continue; /* The client waits for "100 Continue" before it sends the body. */
+	bool keep_alive;
+	bool chunked; /* False for HTTP/1.0, where the end of the connection ends a stream. */
+};
+
+static struct gateway *gateway_of(const http_parser *parser)
+{
+	return ((struct conn *)parser->data)->session;
+}
+
+static void write_text(struct writer *out, const char *text)
+{
+	writer_raw(out, text, strlen(text));
+}
+
+/* Writes the status line and the headers, without the empty line. */
+static void write_head(struct call *call, unsigned status)
+{
+	const struct gateway *g = call->connection->session;
+	struct writer *out = &call->output.buffer;
+
+	call->responded = true;
+	writer_line(out, "HTTP/1.1 %u %s\r\nContent-Type: application/json\r\nConnection: %s\r",
+		    status, http_status_str(status), g->keep_alive ? "keep-alive" : "close");
+}
+
+/* Writes an HTTP body's or chunk's size into the SIZE_DIGITS bytes that were reserved for it before
+ * the size was known. */
+static void patch_size(struct writer *out, size_t offset, bool hexadecimal, size_t size)
+{
+	char digits[32];
+
+	snprintf(digits, sizeof(digits), hexadecimal ? "%0*zx" : "%*zu", SIZE_DIGITS, size);
+	memcpy(out->data + offset, digits, SIZE_DIGITS);
+}
+
+/* Begins the body of a whole response, and returns the offset for body_end. */
+static size_t body_begin(struct call *call, unsigned status)
+{
+	struct writer *out = &call->output.buffer;
+
+	write_head(call, status);
+	write_text(out, "Content-Length: ");
+	writer_reserve(out, SIZE_DIGITS);
+	write_text(out, "\r\n\r\n");
+	return out->size;
+}
+
+static void body_end(struct call *call, size_t offset)
+{
+	struct writer *out = &call->output.buffer;
+
+	patch_size(out, offset - 4 - SIZE_DIGITS, false, out->size - offset);
+}
+
+static void stream_begin(struct call *call)
+{
+	struct gateway *g = call->connection->session;
+
+	if (call->responded)
+		return;
+	g->keep_alive &= g->chunked;
+	write_head(call, 200);
+	write_text(&call->output.buffer,
+		   g->chunked ? "Transfer-Encoding: chunked\r\n\r\n" : "\r\n");
+}
+
+/* Begins one message of a stream, and returns the offset for chunk_end. */
+static size_t chunk_begin(struct call *call)
+{
+	struct writer *out = &call->output.buffer;
+
+	stream_begin(call);
+	if (((struct gateway *)call->connection->session)->chunked) {
+		writer_reserve(out, SIZE_DIGITS);
+		write_text(out, "\r\n");
+	}
+	return out->size;
+}
+
+static void chunk_end(struct call *call, size_t offset)
+{
+	struct writer *out = &call->output.buffer;
+
+	if (!((struct gateway *)call->connection->session)->chunked)
+		return;
+	patch_size(out, offset - 2 - SIZE_DIGITS, true, out->size - offset);
+	write_text(out, "\r\n");
+}
+
+static void write_message(struct writer *out, const struct outgoing *response)
+{
+	if (response->message) {
+		etcd_json_encode(out, response->message);
+		return;
+	}
+	ProtobufCMessage *message = protobuf_c_message_unpack(response->type, NULL, response->size,
+							      response->packed.data);
+	if (!message)
+		abort();
+	etcd_json_encode(out, message);
+	protobuf_c_message_free_unpacked(message, NULL);
+}
+
+static void gateway_send(struct call *call, const struct outgoing *response)
+{
+	struct writer *out = &call->output.buffer;
+
+	if (call->public.method->stream) {
+		size_t offset = chunk_begin(call);
+		write_text(out, "{\"result\":");
+		write_message(out, response);
+		write_text(out, "}\n");
+		chunk_end(call, offset);
+	} else {
+		size_t offset = body_begin(call, 200);
+		write_message(out, response);
+		body_end(call, offset);
+	}
+}
+
+static void finish_with_error_page(struct call *call, const struct etcd_error_info *error)
+{
+	const struct etcd_method *method = call->public.method;
+	struct writer *out = &call->output.buffer;
+	bool health = method && strcmp(method->json_paths[0], "/health") == 0;
+	size_t offset = body_begin(call, health ? 503 : error->http_status);
+
+	if (health)
+		writer_line(out, "{\"health\":\"false\",\"reason\":\"%s\"}", error->text);
+	else
+		writer_line(out, "{\"error\":\"%s\",\"code\":%u,\"message\":\"%s\"}", error->text,
+			    error->grpc_code, error->text);
+	body_end(call, offset);
+}
+
+static void gateway_finish(struct call *call)
+{
+	const struct etcd_error_info *error = etcd_error_info(call->status);
+	struct writer *out = &call->output.buffer;
+
+	if (call->status != ETCD_OK && !call->responded) {
+		finish_with_error_page(call, error);
+		return;
+	}
+	stream_begin(call);
+	if (call->status != ETCD_OK) {
+		size_t offset = chunk_begin(call);
+		writer_line(out,
+			    "{\"error\":{\"grpc_code\":%u,\"http_code\":%u,\"message\":\"%s\","
+			    "\"http_status\":\"%s\"}}",
+			    error->grpc_code, error->http_status, error->text,
+			    http_status_str(error->http_status));
+		chunk_end(call, offset);
+	}
+	if (((struct gateway *)call->connection->session)->chunked)
+		write_text(out, "0\r\n\r\n");
+}
+
+/* Returns the method for an HTTP method and a path, or NULL. */
+static const struct etcd_method *find_method(unsigned http_method, const char *path)
+{
+	static const char *const versions[] = {"/v3/", "/v3beta/", "/v3alpha/"};
+	const char *wanted = http_method == HTTP_GET && path[0] == '/' ? path : NULL;
+
+	for (size_t i = 0; i < sizeof(versions) / sizeof(*versions); i++) {
+		size_t size = strlen(versions[i]);
+		if (http_method == HTTP_POST && strncmp(path, versions[i], size) == 0 &&
+		    path[size] != '/')
+			wanted = path + size;
+	}
+	for (const struct etcd_method *m = etcd_methods; wanted && m->name; m++)
+		for (size_t i = 0; i < 2 && m->json_paths[i]; i++)
+			if (strcmp(m->json_paths[i], wanted) == 0)
+				return m;
+	return NULL;
+}
+
+static enum etcd_error feed_call(struct call *call, const struct http_request *request)
+{
+	const struct etcd_method *method = call->public.method;
+	struct writer framed = {0};
+
+	if (!method)
+		return ETCD_UNIMPLEMENTED;
+	if (request->too_large)
+		return ETCD_REQUEST_TOO_LARGE;
+	/* Requests from web browsers are refused. Any web page could otherwise make a visitor's
+	 * browser write keys through a port that the browser can reach. */
+	if (request->from_browser)
+		return ETCD_PERMISSION_DENIED;
+	enum etcd_error error =
+		etcd_json_decode(method->request_type, method->stream,
+				 (struct span){request->body.data, request->body.size}, &framed);
+	if (!error) {
+		call_receive(call, (struct span){framed.data, framed.size});
+		call_end_input(call);
+	}
+	writer_free(&framed);
+	return error;
+}
+
+static void prefix_append(struct prefix *p, const char *data, size_t size)
+{
+	size_t room = sizeof(p->text) - 1 - p->size, taken = size < room ? size : room;
+
+	memcpy(p->text + p->size, data, taken);
+	p->size += taken;
+	p->text[p->size] = '\0';
+}
+
+static int on_url(http_parser *parser, const char *data, size_t size)
+{
+	prefix_append(&gateway_of(parser)->request.url, data, size);
+	return 0;
+}
+
+static int on_header_name(http_parser *parser, const char *data, size_t size)
+{
+	prefix_append(&gateway_of(parser)->request.header_name, data, size);
+	return 0;
+}
+
+static int on_header_value(http_parser *parser, const char *data, size_t size)
+{
+	struct http_request *request = &gateway_of(parser)->request;
+
+	/* Only the first piece of a value gets here with its name, so "true" may be cut short. */
+	if (strcasecmp(request->header_name.text, "Grpc-Metadata-Hasleader") == 0)
+		request->needs_leader = size > 0 && size <= 4 && memcmp(data, "true", size) == 0;
+	request->expects_continue |= strcasecmp(request->header_name.text, "Expect") == 0;
+	request->from_browser |= strcasecmp(request->header_name.text, "Origin") == 0;
+	request->header_name = (struct prefix){0};
+	return 0;
+}
+
+static int on_headers_complete(http_parser *parser)
+{
+	struct gateway *g = gateway_of(parser);
+
+	/* A request for another protocol, such as h2c, is answered in HTTP/1.1. */
+	parser->upgrade = 0;
+	g->owes_continue = g->request.expects_continue;
+	return 0;
+}
+
+/* An oversized body is read to its end and dropped, so that the client gets to see the error. */
+static int on_body(http_parser *parser, const char *data, size_t size)
+{
+	struct http_request *request = &gateway_of(parser)->request;
+
+	request->too_large |= request->body.size + size > BODY_BYTES_MAX;
+	if (request->too_large)
+		writer_free(&request->body);
+	else
+		writer_raw(&request->body, data, size);
+	return 0;
+}
+
+static int on_message_complete(http_parser *parser)
+{
+	struct gateway *g = gateway_of(parser);
+	char *path = g->request.url.text;
+
+	path[strcspn(path, "?")] = '\0';
+	g->owes_continue = false;
+	/* The connection is closed after a HEAD request, because the response has a body that the
+	 * client does not expect. */
+	g->keep_alive = http_should_keep_alive(parser) && parser->method != HTTP_HEAD;
+	g->chunked = parser->http_major == 1 && parser->http_minor >= 1;
+	g->call = call_open(parser->data, find_method(parser->method, path));
+	g->call->needs_leader = g->request.needs_leader;
+	enum etcd_error error = feed_call(g->call, &g->request);
+	if (error)
+		etcd_call_finish(&g->call->public, error);
+	writer_free(&g->request.body);
+	g->request = (struct http_request){0};
+	http_parser_pause(parser, 1);
+	return 0;
+}
+
+/* Parses the waiting input up to the end of the next request. */
+static bool gateway_parse(struct conn *c)
+{
+	static const http_parser_settings settings = {.on_url = on_url,
+						      .on_header_field = on_header_name,
+						      .on_header_value = on_header_value,
+						      .on_headers_complete = on_headers_complete,
+						      .on_body = on_body,
+						      .on_message_complete = on_message_complete};
+	struct gateway *g = c->session;
+
+	if (!g->call && !c->closing && byte_queue_size(&g->input) > 0)
+		byte_queue_take(&g->input,
+				http_parser_execute(&g->parser, &settings,
+						    (const char *)byte_queue_front(&g->input),
+						    byte_queue_size(&g->input)));
+	c->session_memory = g->input.buffer.capacity + g->request.body.capacity;
+	return (g->parser.http_errno == HPE_OK || g->parser.http_errno == HPE_PAUSED) &&
+	       byte_queue_size(&g->input) <= PIPELINED_BYTES_MAX;
+}
+
+static bool gateway_receive(struct conn *c, struct span bytes)
+{
+	writer_raw(&((struct gateway *)c->session)->input.buffer, bytes.data, bytes.size);
+	return gateway_parse(c);
+}
+
+static bool gateway_produce(struct conn *c, struct writer *out)
+{
+	struct gateway *g = c->session;
+
+	if (g->owes_continue)
+		write_text(out, "HTTP/1.1 100 Continue\r\n\r\n");
+	g->owes_continue = false;
+	if (!g->call)
+		return true;
+	size_t unread = byte_queue_size(&g->call->output);
+	size_t size = unread < CONNECTION_WRITE_BYTES ? unread : CONNECTION_WRITE_BYTES;
+	if (size > 0) {
+		writer_raw(out, byte_queue_front(&g->call->output), size);
+		call_take_output(g->call, size);
+	}
+	if (size < unread || !g->call->finished)
+		return true;
+	call_detach(g->call);
+	g->call = NULL;
+	c->closing = !g->keep_alive;
+	http_parser_pause(&g->parser, 0);
+	if (byte_queue_size(&g->input) > 0 && !c->closing)
+		conn_want_flush(c);
+	/* The response to this request is sent even if the next pipelined request is malformed. */
+	c->closing |= !gateway_parse(c);
+	return true;
+}
+
+static void gateway_open(struct conn *c)
+{
+	struct gateway *g = calloc(1, sizeof(*g));
+
+	if (!g)
+		abort();
+	http_parser_init(&g->parser, HTTP_REQUEST);
+	g->parser.data = c;
+	c->session = g;
+}
+
+static void gateway_close(struct conn *c)
+{
+	struct gateway *g = c->session;
+
+	writer_free(&g->request.body);
+	writer_free(&g->input.buffer);
+	free(g);
+}
+
+const struct protocol gateway_protocol = {.open = gateway_open,
+					  .receive = gateway_receive,
+					  .produce = gateway_produce,
+					  .send = gateway_send,
+					  .finish = gateway_finish,
+					  .close = gateway_close};

@@ -1,0 +1,82 @@
+/* Decides which connection is closed when connections or memory run out.
+ *
+ * At a limit, the server still accepts new clients. If there are too many connections, it closes
+ * one from the host that has the most. If memory runs out, it closes the connection that uses the
+ * most memory. */
+#include "base/fd_limit.h"
+#include "base/log.h"
+#include "store/serve/etcd/net/internal.h"
+
+#define NS_PER_S INT64_C(1000000000)
+
+void limits_init(struct etcd_server *s)
+{
+	unsigned quarter = fd_limit_get() / 4;
+	unsigned max = quarter < ETCD_CONNECTIONS_MAX ? quarter : ETCD_CONNECTIONS_MAX;
+
+	/* Connections that are still in their handshake have a separate limit, so they cannot
+	 * displace an authenticated client. */
+	s->connections[CONNECTION_NEWCOMER].max = max / 4 + 1;
+	s->connections[CONNECTION_ESTABLISHED].max = max - max / 4 - 1;
+}
+
+void limits_warn(struct conn *c, const char *reason)
+{
+	if (c->server->now_ns < c->server->warn_due_ns)
+		return;
+	c->server->warn_due_ns = c->server->now_ns + 10 * NS_PER_S;
+	log_warn("etcd: closing a connection from %s: %s", c->host, reason);
+}
+
+/* Returns true if connection `a` should be closed rather than `b`. */
+static bool limits_prefer(const struct conn_set *set, const struct conn *a, const struct conn *b)
+{
+	if (set->per_host[a->host_bucket] != set->per_host[b->host_bucket])
+		return set->per_host[a->host_bucket] > set->per_host[b->host_bucket];
+	if ((a->calls_count == 0) != (b->calls_count == 0))
+		return a->calls_count == 0;
+	return a->active_ns < b->active_ns;
+}
+
+void limits_make_room(struct etcd_server *s, enum conn_state state)
+{
+	const struct conn_set *set = &s->connections[state];
+	struct conn *victim = TAILQ_FIRST(&set->list), *c;
+
+	if (set->count < set->max || !victim)
+		return;
+	TAILQ_FOREACH(c, &set->list, state_link)
+	{
+		if (limits_prefer(set, c, victim))
+			victim = c;
+	}
+	limits_warn(victim, state == CONNECTION_NEWCOMER
+				    ? "too many connections are in their handshake"
+				    : "there are too many connections");
+	conn_close(victim);
+}
+
+void limits_enforce_memory(struct etcd_server *s)
+{
+	const struct conn_set *set = &s->connections[CONNECTION_ESTABLISHED];
+
+	while (s->memory > ETCD_MEMORY_MAX && set->count > 0) {
+		struct conn *victim = TAILQ_FIRST(&set->list), *c;
+		TAILQ_FOREACH(c, &set->list, state_link)
+		{
+			if (c->memory > victim->memory)
+				victim = c;
+		}
+		limits_warn(victim, "its requests and unread responses take too much memory");
+		conn_close(victim);
+	}
+}
+
+void limits_expire_newcomers(struct etcd_server *s)
+{
+	const struct conn_list *oldest_first = &s->connections[CONNECTION_NEWCOMER].list;
+
+	for (struct conn *c; (c = TAILQ_FIRST(oldest_first)) &&
+			     s->now_ns - c->active_ns > ETCD_HANDSHAKE_S * NS_PER_S;)
+		conn_close(c);
+}

@@ -1,0 +1,247 @@
+/* The etcd thread. Each turn reads the sockets, runs the tasks and calls, and then writes. */
+#include "base/clock.h"
+#include "store/serve/etcd/net/internal.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+
+#define NS_PER_MS INT64_C(1000000)
+#define TICK_NS (1000 * NS_PER_MS)
+#define EVENTS_MAX 64
+/* Accepting connections and TLS handshakes get at most 1/NEWCOMERS_SHARE of the thread's time,
+ * after an initial burst. */
+#define NEWCOMERS_SHARE 4
+#define NEWCOMERS_BURST_NS (400 * NS_PER_MS)
+#define NEWCOMER_EVENTS_MAX 4
+/* As in etcd, a stream that requires a leader outlasts this many election timeouts without one. */
+#define LEADERLESS_ELECTIONS 3
+
+void etcd_post(struct etcd_service *service, struct etcd_task *task)
+{
+	struct etcd_server *s = CONTAINER_OF(service, struct etcd_server, service);
+
+	pthread_mutex_lock(&s->lock);
+	if (!task->queued) {
+		task->queued = true;
+		task->next = NULL;
+		*s->tasks_end = task;
+		s->tasks_end = &task->next;
+	}
+	bool wake = s->asleep;
+	s->asleep = false;
+	if (wake)
+		atomic_fetch_add(&s->wakers, 1);
+	pthread_mutex_unlock(&s->lock);
+	if (wake) {
+		eventfd_write(s->wake_fd, 1);
+		atomic_fetch_sub(&s->wakers, 1);
+	}
+}
+
+/* Runs the tasks that are queued now. Those that they post wait for the next turn. */
+static void loop_run_tasks(struct etcd_server *s)
+{
+	pthread_mutex_lock(&s->lock);
+	struct etcd_task *next = s->tasks;
+	s->tasks = NULL;
+	s->tasks_end = &s->tasks;
+	while (next) {
+		struct etcd_task *task = next;
+		next = task->next;
+		task->queued = false;
+		pthread_mutex_unlock(&s->lock);
+		task->run(task);
+		limits_enforce_memory(s);
+		pthread_mutex_lock(&s->lock);
+	}
+	pthread_mutex_unlock(&s->lock);
+}
+
+/* Runs the calls that are ready now. A call that becomes ready again waits for the next turn. */
+static void loop_run_calls(struct etcd_server *s)
+{
+	struct call_list calls = TAILQ_HEAD_INITIALIZER(calls);
+
+	TAILQ_CONCAT(&calls, &s->ready, ready_link);
+	for (struct call *call; (call = TAILQ_FIRST(&calls));) {
+		TAILQ_REMOVE(&calls, call, ready_link);
+		call->ready = false;
+		call_run(call);
+		limits_enforce_memory(s);
+	}
+}
+
+static void loop_flush(struct etcd_server *s)
+{
+	struct conn_list connections = TAILQ_HEAD_INITIALIZER(connections);
+
+	TAILQ_CONCAT(&connections, &s->flushing, flush_link);
+	for (struct conn *c; (c = TAILQ_FIRST(&connections));) {
+		TAILQ_REMOVE(&connections, c, flush_link);
+		c->flushing = false;
+		conn_flush(c);
+	}
+}
+
+static void loop_accept(struct etcd_server *s)
+{
+	struct sockaddr_storage address;
+	socklen_t size = sizeof(address);
+	char host[HOST_PORT_NUMERIC_BYTES] = "";
+	int fd = accept4(s->listen_fd, (struct sockaddr *)&address, &size,
+			 SOCK_NONBLOCK | SOCK_CLOEXEC);
+
+	if (fd >= 0) {
+		getnameinfo((struct sockaddr *)&address, size, host, sizeof(host), NULL, 0,
+			    NI_NUMERICHOST);
+		conn_open(s, fd, host);
+	} else if (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == ENOBUFS) {
+		s->newcomers_due_ns = s->now_ns + 100 * NS_PER_MS;
+	}
+}
+
+static int64_t thread_cpu_ns(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+	return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
+}
+
+/* Accepts connections and continues handshakes. Anybody can cause this work, so it is rationed. */
+static void loop_serve_newcomers(struct etcd_server *s)
+{
+	struct epoll_event events[NEWCOMER_EVENTS_MAX];
+	int64_t began_ns = thread_cpu_ns();
+	int count = epoll_wait(s->newcomers_fd, events, NEWCOMER_EVENTS_MAX, 0);
+
+	for (int i = 0; i < count; i++) {
+		if (events[i].data.ptr == &s->listen_fd)
+			loop_accept(s);
+		else
+			conn_handle_event(events[i].data.ptr);
+	}
+	if (s->newcomers_due_ns < s->now_ns - NEWCOMERS_BURST_NS)
+		s->newcomers_due_ns = s->now_ns - NEWCOMERS_BURST_NS;
+	s->newcomers_due_ns += NEWCOMERS_SHARE * (thread_cpu_ns() - began_ns);
+}
+
+static void loop_pause_newcomers(struct etcd_server *s, bool paused)
+{
+	struct epoll_event event = {.events = paused ? 0 : EPOLLIN, .data.ptr = &s->newcomers_fd};
+
+	if (paused != s->newcomers_paused)
+		epoll_ctl(s->epoll_fd, EPOLL_CTL_MOD, s->newcomers_fd, &event);
+	s->newcomers_paused = paused;
+}
+
+/* Marks the thread as asleep unless a task is queued, or as awake. Returns the new state. */
+static bool loop_set_asleep(struct etcd_server *s, bool asleep)
+{
+	pthread_mutex_lock(&s->lock);
+	asleep = s->asleep = asleep && !s->tasks;
+	pthread_mutex_unlock(&s->lock);
+	return asleep;
+}
+
+static void loop_poll(struct etcd_server *s)
+{
+	struct epoll_event events[EVENTS_MAX];
+	int64_t due_ns = s->tick_due_ns;
+
+	loop_pause_newcomers(s, s->stopping || s->newcomers_due_ns > s->now_ns);
+	if (s->newcomers_due_ns > s->now_ns && s->newcomers_due_ns < due_ns)
+		due_ns = s->newcomers_due_ns;
+	bool idle = TAILQ_EMPTY(&s->ready) && TAILQ_EMPTY(&s->flushing) && due_ns > s->now_ns &&
+		    loop_set_asleep(s, true);
+	int count = epoll_wait(s->epoll_fd, events, EVENTS_MAX,
+			       idle ? (int)((due_ns - s->now_ns) / NS_PER_MS) + 1 : 0);
+	loop_set_asleep(s, false);
+	s->now_ns = clock_mono_ns();
+	for (int i = 0; i < count; i++) {
+		if (events[i].data.ptr == &s->newcomers_fd)
+			loop_serve_newcomers(s);
+		else if (events[i].data.ptr != &s->wake_fd)
+			conn_handle_event(events[i].data.ptr);
+		limits_enforce_memory(s);
+	}
+}
+
+/* Returns true if this node lacks a leader, and an ordinary election does not explain that. */
+static bool loop_leader_is_lost(struct etcd_server *s)
+{
+	struct store *store = s->service.store;
+	int64_t election_ns = store_settings(store)->election_ms * NS_PER_MS;
+
+	if (store_ids(store).leader != 0) {
+		s->leaderless_ns = 0;
+		return false;
+	}
+	if (s->leaderless_ns == 0)
+		s->leaderless_ns = s->now_ns;
+	return store_cut_off(store) ||
+	       s->now_ns - s->leaderless_ns >= LEADERLESS_ELECTIONS * election_ns;
+}
+
+/* Ends the streams whose clients would rather move to another node than wait for a leader. */
+static void loop_end_leaderless_streams(struct etcd_server *s)
+{
+	struct conn *c;
+	struct call *call;
+
+	TAILQ_FOREACH(c, &s->connections[CONNECTION_ESTABLISHED].list, state_link)
+	{
+		TAILQ_FOREACH(call, &c->calls, connection_link)
+		{
+			if (call->needs_leader && !call->finished && call->public.method->stream)
+				etcd_call_finish(&call->public, ETCD_NO_LEADER);
+		}
+	}
+}
+
+static void loop_tick(struct etcd_server *s)
+{
+	s->tick_due_ns = s->now_ns + TICK_NS;
+	limits_expire_newcomers(s);
+	if (loop_leader_is_lost(s))
+		loop_end_leaderless_streams(s);
+	etcd_methods_tick(&s->service, s->now_ns);
+}
+
+static void loop_begin_stop(struct etcd_task *task)
+{
+	struct etcd_server *s = CONTAINER_OF(task, struct etcd_server, stop_task);
+
+	s->stopping = true;
+	for (unsigned state = 0; state < CONNECTION_CLOSED; state++)
+		while (s->connections[state].count > 0)
+			conn_close(TAILQ_FIRST(&s->connections[state].list));
+}
+
+void etcd_loop_stop(struct etcd_server *s)
+{
+	s->stop_task.run = loop_begin_stop;
+	etcd_post(&s->service, &s->stop_task);
+}
+
+void *etcd_loop_run(void *server)
+{
+	struct etcd_server *s = server;
+
+	while (!s->stopping || s->connections[CONNECTION_CLOSED].count > 0) {
+		loop_poll(s);
+		if (s->now_ns >= s->tick_due_ns)
+			loop_tick(s);
+		loop_run_tasks(s);
+		loop_run_calls(s);
+		step_start_barrier(s);
+		loop_flush(s);
+		conn_free_closed(s);
+		if (s->stopping)
+			step_cancel_all(s);
+	}
+	etcd_methods_stop(&s->service);
+	return NULL;
+}

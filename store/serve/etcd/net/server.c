@@ -1,0 +1,134 @@
+/* Starts and stops the server: its socket, its certificates, its hooks and its thread. */
+#include "base/thread.h"
+#include "store/serve/etcd/net/internal.h"
+#include "store/serve/etcd/net/tls.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+static void server_add_hooks(struct etcd_server *s, struct hook_counters *counters)
+{
+	/* Calls of etcd's API are counted under request types that follow those of tallyctl. The
+	 * first of these types counts the calls of unknown methods. */
+	unsigned type = REQUEST_TYPES;
+
+	counters->types[type++].name = "etcd_unimplemented";
+	for (const struct etcd_method *m = etcd_methods; m->name; m++) {
+		assert(type < HOOK_TYPES);
+		counters->types[type++].name = m->name;
+	}
+	/* The number of streams has no limit here. The memory limit ETCD_MEMORY_MAX bounds it, by
+	 * closing a connection of the client that uses the most. */
+	s->limit = (struct hook_limit){.in_flight_max = ETCD_IN_FLIGHT_MAX,
+				       .bytes_max = ETCD_MEMORY_MAX / 4,
+				       .watches_max = UINT32_MAX};
+	hooks_add(&s->hooks, hook_count(counters));
+	hooks_add(&s->hooks, hook_trace());
+	hooks_add(&s->hooks, hook_limit(&s->limit));
+}
+
+static struct etcd_server *server_new(struct store *store, const struct etcd_config *config)
+{
+	struct etcd_server *s = calloc(1, sizeof(*s));
+	char *root = strdup(config->root);
+
+	if (!s || !root)
+		abort();
+	s->service = (struct etcd_service){.store = store, .root = {root, strlen(root)}};
+	s->epoll_fd = s->newcomers_fd = s->listen_fd = s->wake_fd = -1;
+	for (unsigned state = 0; state <= CONNECTION_CLOSED; state++)
+		TAILQ_INIT(&s->connections[state].list);
+	TAILQ_INIT(&s->flushing);
+	TAILQ_INIT(&s->ready);
+	TAILQ_INIT(&s->barrier_wanted);
+	pthread_mutex_init(&s->lock, NULL);
+	s->tasks_end = &s->tasks;
+	limits_init(s);
+	server_add_hooks(s, config->counters);
+	return s;
+}
+
+static void server_free(struct etcd_server *s)
+{
+	const int fds[] = {s->epoll_fd, s->newcomers_fd, s->listen_fd, s->wake_fd};
+
+	while (atomic_load(&s->wakers) > 0)
+		sched_yield();
+	for (size_t i = 0; i < sizeof(fds) / sizeof(*fds); i++)
+		if (fds[i] >= 0)
+			close(fds[i]);
+	tls_credentials_free(s->tls);
+	writer_free(&s->decrypted);
+	writer_free(&s->to_encrypt);
+	pthread_mutex_destroy(&s->lock);
+	free((void *)s->service.root.data);
+	free(s);
+}
+
+/* Adds one of the server's own descriptors to epoll. Its events are recognized by the address of
+ * the struct field that holds the descriptor. */
+static bool server_watch(int epoll_fd, int *fd, uint32_t events)
+{
+	struct epoll_event event = {.events = events, .data.ptr = fd};
+
+	return epoll_ctl(epoll_fd, EPOLL_CTL_ADD, *fd, &event) == 0;
+}
+
+static int server_start_thread(struct etcd_server *s)
+{
+	/* wake_fd is edge-triggered, which saves the read that would reset it. */
+	if ((s->epoll_fd = epoll_create1(EPOLL_CLOEXEC)) < 0 ||
+	    (s->newcomers_fd = epoll_create1(EPOLL_CLOEXEC)) < 0 ||
+	    (s->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) < 0 ||
+	    !server_watch(s->epoll_fd, &s->wake_fd, EPOLLIN | EPOLLET) ||
+	    !server_watch(s->epoll_fd, &s->newcomers_fd, EPOLLIN) ||
+	    !server_watch(s->newcomers_fd, &s->listen_fd, EPOLLIN))
+		return -errno;
+	int error = etcd_methods_start(&s->service);
+	if (error)
+		return error;
+	error = thread_start(&s->thread, "etcd", etcd_loop_run, s);
+	if (error)
+		etcd_methods_stop(&s->service);
+	return error;
+}
+
+int etcd_server_start(struct store *store, const struct etcd_config *config,
+		      struct etcd_server **out, char *why, size_t why_size)
+{
+	struct etcd_server *s = server_new(store, config);
+	int error = 0;
+
+	if (config->tls_dir)
+		error = tls_credentials_load(config->tls_dir, &s->tls, why, why_size);
+	if (error)
+		goto out;
+	s->listen_fd =
+		host_port_listen("etcd", config->address, ETCD_CONNECTIONS_MAX, why, why_size);
+	if (s->listen_fd < 0)
+		error = s->listen_fd;
+	else if ((error = server_start_thread(s)))
+		snprintf(why, why_size, "etcd=%s: cannot start the server: %s", config->address,
+			 strerror(-error));
+out:
+	if (error)
+		server_free(s);
+	else
+		*out = s;
+	return error;
+}
+
+void etcd_server_stop(struct etcd_server *s)
+{
+	if (!s)
+		return;
+	etcd_loop_stop(s);
+	pthread_join(s->thread, NULL);
+	server_free(s);
+}

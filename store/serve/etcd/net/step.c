@@ -1,0 +1,132 @@
+/* The steps that a call can wait for: a read barrier, a command, or the next turn of the loop. */
+#include "store/serve/etcd/net/internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+static void step_begin(struct call *call, int step, void (*then)(struct etcd_call *call))
+{
+	assert(call->step == STEP_NONE);
+	call->step = step;
+	call->then = then;
+}
+
+static void step_end(struct call *call)
+{
+	call->step = STEP_NONE;
+	call_wake(call);
+	if (call->then && !call->finished)
+		call->then(&call->public);
+}
+
+void etcd_call_barrier(struct etcd_call *public, void (*then)(struct etcd_call *call))
+{
+	struct call *call = call_of(public);
+
+	step_begin(call, STEP_BARRIER, then);
+	TAILQ_INSERT_TAIL(&call->server->barrier_wanted, call, barrier_link);
+}
+
+static void barrier_continue(struct etcd_task *task)
+{
+	struct barrier *b = CONTAINER_OF(task, struct barrier, task);
+	enum etcd_error error = store_readable(b->server->service.store) != 0
+					? ETCD_CORRUPT
+					: etcd_error_from_errno(b->op.result.error);
+
+	for (struct call *call; (call = TAILQ_FIRST(&b->calls));) {
+		TAILQ_REMOVE(&b->calls, call, barrier_link);
+		if (error)
+			etcd_call_finish(&call->public, error);
+		step_end(call);
+		limits_enforce_memory(b->server);
+	}
+	LIST_REMOVE(b, link);
+	free(b);
+}
+
+static void barrier_done(struct store_op *op)
+{
+	struct barrier *b = CONTAINER_OF(op, struct barrier, op);
+
+	etcd_post(&b->server->service, &b->task);
+}
+
+void step_start_barrier(struct etcd_server *s)
+{
+	if (TAILQ_EMPTY(&s->barrier_wanted))
+		return;
+	struct barrier *b = malloc(sizeof(*b));
+	if (!b)
+		abort();
+	*b = (struct barrier){.op.done = barrier_done, .task.run = barrier_continue, .server = s};
+	TAILQ_INIT(&b->calls);
+	TAILQ_CONCAT(&b->calls, &s->barrier_wanted, barrier_link);
+	LIST_INSERT_HEAD(&s->barriers, b, link);
+	store_barrier(s->service.store, &b->op);
+}
+
+static void submitted_continue(struct etcd_task *task)
+{
+	struct call *call = CONTAINER_OF(task, struct call, step_task);
+	/* The command's result is copied, because the method's callback may submit another command,
+	 * which overwrites call->op. */
+	struct command_result result = call->op.result;
+
+	step_end(call);
+	call->then_result(&call->public, &result);
+	writer_free(&result.reply);
+}
+
+static void submitted_done(struct store_op *op)
+{
+	struct call *call = CONTAINER_OF(op, struct call, op);
+
+	etcd_post(&call->server->service, &call->step_task);
+}
+
+void etcd_call_submit(struct etcd_call *public, const struct command *command,
+		      void (*then)(struct etcd_call *call, const struct command_result *result))
+{
+	struct call *call = call_of(public);
+
+	step_begin(call, STEP_COMMAND, NULL);
+	call->then_result = then;
+	call->step_task.run = submitted_continue;
+	call->op = (struct store_op){.done = submitted_done};
+	store_submit(call->server->service.store, command, &call->op);
+}
+
+static void yield_continue(struct etcd_task *task)
+{
+	step_end(CONTAINER_OF(task, struct call, step_task));
+}
+
+void etcd_call_yield(struct etcd_call *public, void (*then)(struct etcd_call *call))
+{
+	struct call *call = call_of(public);
+
+	step_begin(call, STEP_YIELD, then);
+	call->step_task.run = yield_continue;
+	etcd_post(public->service, &call->step_task);
+}
+
+void step_cancel_all(struct etcd_server *s)
+{
+	struct barrier *b;
+	struct conn *c;
+	struct call *call;
+
+	LIST_FOREACH(b, &s->barriers, link)
+	{
+		store_interrupt(s->service.store, &b->op, s->now_ns);
+	}
+	TAILQ_FOREACH(c, &s->connections[CONNECTION_CLOSED].list, state_link)
+	{
+		TAILQ_FOREACH(call, &c->calls, connection_link)
+		{
+			if (call->step == STEP_COMMAND)
+				store_interrupt(s->service.store, &call->op, s->now_ns);
+		}
+	}
+}

@@ -1,0 +1,239 @@
+/* TLS with client certificates, over buffers. */
+#include "store/serve/etcd/net/tls.h"
+
+#include "base/escape.h"
+#include "base/path_trust.h"
+
+#include <errno.h>
+#include <gnutls/gnutls.h>
+#include <gnutls/x509.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define RECORD_BYTES 16384u
+/* The limit on a client's handshake, which is mostly its certificates. */
+#define HANDSHAKE_BYTES_MAX (32u << 10)
+
+struct tls_credentials {
+	gnutls_certificate_credentials_t certificates;
+	gnutls_priority_t priorities;
+};
+
+struct tls_session {
+	gnutls_session_t session;
+	gnutls_typed_vdata_st purpose;
+	/* The encrypted input that the current call of tls_session_decrypt has yet to pass to
+	 * GnuTLS. */
+	struct reader input;
+	struct writer *wire;
+	bool established;
+};
+
+/* Loads the certificates and the key. Returns NULL on success, or a text that says what is wrong
+ * with the files. */
+static const char *credentials_read(struct tls_credentials *c, const char *ca, const char *crt,
+				    const char *key)
+{
+	if (gnutls_certificate_allocate_credentials(&c->certificates) < 0 ||
+	    gnutls_priority_init2(&c->priorities, "-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2", NULL,
+				  GNUTLS_PRIORITY_INIT_DEF_APPEND) < 0)
+		return "GnuTLS cannot be set up for TLS 1.2 and 1.3";
+	if (gnutls_certificate_set_x509_trust_file(c->certificates, ca, GNUTLS_X509_FMT_PEM) <= 0)
+		return "ca.crt holds no certificate in PEM format";
+	int code = gnutls_certificate_set_x509_key_file(c->certificates, crt, key,
+							GNUTLS_X509_FMT_PEM);
+	if (code == GNUTLS_E_CERTIFICATE_KEY_MISMATCH)
+		return "server.key is not the key of server.crt";
+	return code < 0 ? "server.crt and server.key must be in PEM format, without a passphrase"
+			: NULL;
+}
+
+int tls_credentials_load(const char *dir, struct tls_credentials **out, char *why, size_t why_size)
+{
+	static const char *const names[] = {"ca.crt", "server.crt", "server.key"};
+	char paths[3][PATH_MAX + 16];
+
+	for (size_t i = 0; i < 3; i++) {
+		snprintf(paths[i], sizeof(paths[i]), "%s/%s", dir, names[i]);
+		if (access(paths[i], R_OK) != 0) {
+			snprintf(why, why_size,
+				 "etcd_tls=%s: cannot read %s: %s; docs/etcd.md shows how to make "
+				 "it",
+				 dir, names[i], strerror(errno));
+			return -EINVAL;
+		}
+	}
+	/* The CA in ca.crt decides which clients are admitted. So a ca.crt that another user can
+	 * change is refused. */
+	if (path_trust_content(paths[0], why, why_size) != 0)
+		return -EINVAL;
+	struct tls_credentials *c = calloc(1, sizeof(*c));
+	if (!c)
+		abort();
+	const char *problem = credentials_read(c, paths[0], paths[1], paths[2]);
+	if (problem) {
+		snprintf(why, why_size, "etcd_tls=%s: %s", dir, problem);
+		tls_credentials_free(c);
+		return -EINVAL;
+	}
+	*out = c;
+	return 0;
+}
+
+void tls_credentials_free(struct tls_credentials *c)
+{
+	if (!c)
+		return;
+	if (c->certificates)
+		gnutls_certificate_free_credentials(c->certificates);
+	if (c->priorities)
+		gnutls_priority_deinit(c->priorities);
+	free(c);
+}
+
+static ssize_t session_pull(gnutls_transport_ptr_t ctx, void *out, size_t room)
+{
+	struct tls_session *t = ctx;
+	size_t size = reader_left(&t->input) < room ? reader_left(&t->input) : room;
+
+	if (size == 0) {
+		gnutls_transport_set_errno(t->session, EAGAIN);
+		return -1;
+	}
+	memcpy(out, reader_raw(&t->input, size).data, size);
+	return (ssize_t)size;
+}
+
+static int session_poll(gnutls_transport_ptr_t ctx, unsigned timeout_ms)
+{
+	(void)timeout_ms;
+	return reader_left(&((struct tls_session *)ctx)->input) > 0;
+}
+
+static ssize_t session_push(gnutls_transport_ptr_t ctx, const void *data, size_t size)
+{
+	writer_raw(((struct tls_session *)ctx)->wire, data, size);
+	return (ssize_t)size;
+}
+
+struct tls_session *tls_session_new(struct tls_credentials *credentials, struct writer *wire)
+{
+	/* In ALPN, a client that offers both HTTP/1.1 and h2 gets HTTP/1.1, for the JSON gateway. A
+	 * gRPC client offers only h2. */
+	static const gnutls_datum_t protocols[] = {{(unsigned char *)"http/1.1", 8},
+						   {(unsigned char *)"h2", 2}};
+	struct tls_session *t = calloc(1, sizeof(*t));
+
+	if (!t ||
+	    gnutls_init(&t->session, GNUTLS_SERVER | GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS) < 0) {
+		free(t);
+		return NULL;
+	}
+	if (gnutls_priority_set(t->session, credentials->priorities) < 0 ||
+	    gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, credentials->certificates) <
+		    0 ||
+	    gnutls_alpn_set_protocols(t->session, protocols, 2, GNUTLS_ALPN_SERVER_PRECEDENCE) <
+		    0) {
+		tls_session_free(t);
+		return NULL;
+	}
+	t->wire = wire;
+	t->purpose = (gnutls_typed_vdata_st){.type = GNUTLS_DT_KEY_PURPOSE_OID,
+					     .data = (unsigned char *)GNUTLS_KP_TLS_WWW_CLIENT};
+	gnutls_certificate_server_set_request(t->session, GNUTLS_CERT_REQUIRE);
+	gnutls_session_set_verify_cert2(t->session, &t->purpose, 1, 0);
+	gnutls_handshake_set_max_packet_length(t->session, HANDSHAKE_BYTES_MAX);
+	/* GnuTLS's own handshake timeout is turned off, because limits.c closes connections whose
+	 * handshake takes too long. */
+	gnutls_handshake_set_timeout(t->session, 0);
+	gnutls_transport_set_ptr(t->session, t);
+	gnutls_transport_set_pull_function(t->session, session_pull);
+	gnutls_transport_set_pull_timeout_function(t->session, session_poll);
+	gnutls_transport_set_push_function(t->session, session_push);
+	return t;
+}
+
+void tls_session_free(struct tls_session *t)
+{
+	if (t)
+		gnutls_deinit(t->session);
+	free(t);
+}
+
+static const char *session_fail(struct tls_session *t, int code)
+{
+	gnutls_alert_send_appropriate(t->session, code);
+	if (code == GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR)
+		return "its certificate is not from ca.crt, not valid now, or not for a client";
+	if (code == GNUTLS_E_CERTIFICATE_REQUIRED || code == GNUTLS_E_NO_CERTIFICATE_FOUND)
+		return "it has shown no certificate of the CA in ca.crt";
+	return gnutls_strerror(code);
+}
+
+/* Continues the handshake, or decrypts one record. Returns a positive number after progress, 0 if
+ * the client has closed the session, or an error of GnuTLS. */
+static int session_step(struct tls_session *t, struct writer *plain)
+{
+	if (!t->established) {
+		int code = gnutls_handshake(t->session);
+		t->established = code == GNUTLS_E_SUCCESS;
+		return t->established ? 1 : code;
+	}
+	ssize_t size =
+		gnutls_record_recv(t->session, writer_reserve(plain, RECORD_BYTES), RECORD_BYTES);
+	plain->size -= RECORD_BYTES - (size > 0 ? (size_t)size : 0);
+	return (int)size;
+}
+
+const char *tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain)
+{
+	size_t left;
+	int code;
+
+	t->input = reader_over(bytes.data, bytes.size);
+	/* GnuTLS also returns GNUTLS_E_AGAIN after a record without data, such as a key update. */
+	do {
+		left = reader_left(&t->input);
+		code = session_step(t, plain);
+	} while (code > 0 || (code == GNUTLS_E_AGAIN && reader_left(&t->input) < left));
+	bool consumed = reader_left(&t->input) == 0;
+	t->input = reader_over(NULL, 0);
+	if (code == GNUTLS_E_AGAIN && consumed)
+		return NULL;
+	return code == 0 ? "" : session_fail(t, code);
+}
+
+bool tls_session_encrypt(struct tls_session *t, struct span plain)
+{
+	for (size_t done = 0; done < plain.size;) {
+		ssize_t size = gnutls_record_send(t->session, (const char *)plain.data + done,
+						  plain.size - done);
+		if (size <= 0)
+			return false;
+		done += (size_t)size;
+	}
+	return true;
+}
+
+void tls_session_user(struct tls_session *t, char *user, size_t user_size)
+{
+	unsigned count = 0;
+	const gnutls_datum_t *chain = gnutls_certificate_get_peers(t->session, &count);
+	gnutls_x509_crt_t certificate;
+	char name[512];
+	size_t size = sizeof(name);
+
+	if (count == 0 || gnutls_x509_crt_init(&certificate) < 0)
+		return;
+	if (gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) == 0 &&
+	    gnutls_x509_crt_get_dn_by_oid(certificate, GNUTLS_OID_X520_COMMON_NAME, 0, 0, name,
+					  &size) == 0 &&
+	    name[0]) {
+		snprintf(user, user_size, "%s", name);
+		escape_message(user);
+	}
+	gnutls_x509_crt_deinit(certificate);
+}

@@ -1,0 +1,32 @@
+/* tls.h: the server's side of TLS 1.2 and 1.3 with client certificates, by GnuTLS.
+ *
+ * A session does no I/O. It converts between buffers, so a connection makes the same system calls
+ * with and without TLS. */
+#ifndef TALLY_STORE_SERVE_ETCD_NET_TLS_H
+#define TALLY_STORE_SERVE_ETCD_NET_TLS_H
+
+#include "base/codec.h"
+
+struct tls_credentials;
+struct tls_session;
+
+/* Reads ca.crt, server.crt and server.key from `dir`. On failure, returns -EINVAL and writes one
+ * line into `why`. */
+int tls_credentials_load(const char *dir, struct tls_credentials **out, char *why, size_t why_size);
+/* Frees credentials, which may be NULL. Their sessions must have been freed. */
+void tls_credentials_free(struct tls_credentials *credentials);
+
+/* Returns a new session, or NULL. The session appends all bytes for the client to `wire`. */
+struct tls_session *tls_session_new(struct tls_credentials *credentials, struct writer *wire);
+void tls_session_free(struct tls_session *t); /* Accepts NULL. */
+/* Consumes all of `bytes`, and appends the data in them to `plain`. Data appears only after the
+ * client has shown a certificate of the CA. Returns NULL while the session goes on. Otherwise the
+ * result is a static text that says why it has ended, and is empty if the client has closed it. */
+const char *tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain);
+/* Encrypts data for the client. Returns false if the session has failed. */
+bool tls_session_encrypt(struct tls_session *t, struct span plain);
+/* Writes the common name of the client's certificate, in printable characters and cut to fit. If
+ * the certificate has no such name, `user` is unchanged. */
+void tls_session_user(struct tls_session *t, char *user, size_t user_size);
+
+#endif

@@ -1,0 +1,140 @@
+/* service.h: the contract between the methods of etcd's API and the server that carries them.
+ *
+ * A method gets decoded requests and sends messages. It does not know whether the client speaks
+ * gRPC or JSON. The table in methods.c lists all methods.
+ *
+ * One thread, `etcd`, runs the network and all methods, so methods need no locks and must not
+ * block. Only etcd_post may be called from another thread. No function of this header calls back
+ * into a method before it returns. Responses are written to the sockets after all work that is
+ * ready has run, so responses to one connection share a system call. */
+#ifndef TALLY_STORE_SERVE_ETCD_SERVICE_H
+#define TALLY_STORE_SERVE_ETCD_SERVICE_H
+
+#include "store/serve/etcd/error.h"
+#include "store/serve/etcd/etcd.pb-c.h"
+#include "store/store.h"
+
+/* The server refuses a request beyond these limits before the method sees it. */
+#define ETCD_REQUEST_BYTES_MAX (3u << 19)
+#define ETCD_REQUEST_DEPTH_MAX 40u       /* The nesting of messages. A nested Txn adds two. */
+#define ETCD_REQUEST_MESSAGES_MAX 32768u /* The number of messages within one request. */
+/* A larger response ends its call with ETCD_RESPONSE_TOO_LARGE. A method should stop collecting
+ * data at this size. */
+#define ETCD_RESPONSE_BYTES_MAX (128u << 20)
+
+/* The state that all calls share. */
+struct etcd_service {
+	struct store *store;
+	/* The path of the directory that holds the keys (etcd_root=), without a slash at either
+	 * end. It is empty for the whole mount. The directory need not exist. */
+	struct span root;
+	void *methods; /* The methods keep their shared state here (etcd_methods_start). */
+};
+
+/* One unary call, or one stream. The server owns the memory, which lives until method->release has
+ * returned. */
+struct etcd_call {
+	struct etcd_service *service;
+	const struct etcd_method *method;
+	/* The common name of the client's certificate, or "etcd" without TLS. The name fits
+	 * author.user. */
+	const char *user;
+	/* The decoded request. That of a unary call lives as long as the call. That of a stream
+	 * lives until the next request is delivered. */
+	const ProtobufCMessage *request;
+	/* The method's own state for this call: method->state_size bytes, zeroed at first. */
+	void *state;
+};
+
+struct etcd_method {
+	const char *name; /* The label in metrics and logs, such as "etcd_range". */
+	/* The method's gRPC path, such as "/etcdserverpb.KV/Range". */
+	const char *grpc_path;
+	/* The method's path in the JSON gateway: "kv/range" means POST /v3/kv/range, and "/health"
+	 * means GET /health. */
+	const char *json_paths[2];
+	const ProtobufCMessageDescriptor *request_type;
+	bool stream; /* True if the call carries any number of requests and responses. */
+	size_t state_size;
+	/* Handles call->request. A unary method must finish the call, here or in a later step. A
+	 * stream gets no further request while it is congested or waits for a step. */
+	void (*request)(struct etcd_call *call);
+	/* The remaining callbacks may be NULL. */
+	/* The client has closed its side of a stream, and all requests and steps have run. The
+	 * stream stays open until the method finishes it. */
+	void (*input_closed)(struct etcd_call *call);
+	/* A stream for which etcd_call_congested has returned true can take responses again. */
+	void (*drained)(struct etcd_call *call);
+	/* Frees what call->state refers to. The server calls this exactly once, after the call was
+	 * finished or its client has left. No step is pending then, and no hold. The state is still
+	 * zeroed if no request was delivered. */
+	void (*release)(struct etcd_call *call);
+};
+
+/* Responses. Each function encodes its message before it returns. Once a call is finished or its
+ * client has left, these functions do nothing. */
+
+/* Sends a response. The response finishes a unary call. */
+void etcd_call_send(struct etcd_call *call, const ProtobufCMessage *response);
+/* Works like etcd_call_send, for a message of `type` that is already in protobuf's encoding. */
+void etcd_call_send_packed(struct etcd_call *call, const ProtobufCMessageDescriptor *type,
+			   struct span packed);
+/* Finishes a call with an error, or a stream with ETCD_OK. Earlier responses are still sent. */
+void etcd_call_finish(struct etcd_call *call, enum etcd_error error);
+/* Returns true if the client has not read enough of the earlier responses. A stream should then
+ * send no events until method->drained. Sending still works, but the server closes the connections
+ * with the most unread data when memory is short. */
+bool etcd_call_congested(struct etcd_call *call);
+/* Returns true if the call is finished, or its client has left. Long work can then stop. */
+bool etcd_call_closed(const struct etcd_call *call);
+/* Writes the IP address at which the client has reached this node, or returns false. */
+bool etcd_call_local_host(const struct etcd_call *call, char *host, size_t host_size);
+/* Returns a header with the ids of cluster and member, the Raft term, and `revision`. */
+Etcd__ResponseHeader etcd_header(const struct etcd_service *service, uint64_t revision);
+
+/* The next functions make a call wait for a read barrier, a command, or the next turn of the event
+ * loop. Such a wait is a "step", and a call has at most one at a time. `then` runs on the etcd
+ * thread. */
+
+/* Calls `then` once this node has applied all writes that completed before this call. All calls of
+ * one turn of the loop share one store_barrier. If the barrier fails or the store is not readable,
+ * the server finishes the call with the error instead. `then` is skipped for a closed call. */
+void etcd_call_barrier(struct etcd_call *call, void (*then)(struct etcd_call *call));
+/* Passes a command to store_submit, and calls `then` with its result, also if the call has been
+ * closed meanwhile. The server frees result->reply afterwards. */
+void etcd_call_submit(struct etcd_call *call, const struct command *command,
+		      void (*then)(struct etcd_call *call, const struct command_result *result));
+/* Calls `then` after the other calls have had a turn. Long work uses this to proceed in parts.
+ * `then` is skipped for a closed call. */
+void etcd_call_yield(struct etcd_call *call, void (*then)(struct etcd_call *call));
+
+/* A callback that a method schedules on the etcd thread, for example when a watch event arrives or
+ * a store operation ends. */
+
+struct etcd_task {
+	/* The function to run. The task's owner sets this field, and zeroes the others. */
+	void (*run)(struct etcd_task *task);
+	struct etcd_task *next;
+	bool queued;
+};
+/* Makes the etcd thread run a task, unless the task is queued already. Any thread may call this,
+ * also a callback of the store. A task that posts itself runs again in the next turn of the loop.
+ * The task's memory must stay valid until it has run, or until etcd_methods_stop. */
+void etcd_post(struct etcd_service *service, struct etcd_task *task);
+/* Keeps the call and its state alive until the matching etcd_call_unhold, even if the client
+ * leaves. Shutdown waits for that too. */
+void etcd_call_hold(struct etcd_call *call);
+void etcd_call_unhold(struct etcd_call *call);
+
+/* methods.c defines the rest. */
+
+/* The table of methods. The last row has no name. */
+extern const struct etcd_method etcd_methods[];
+/* Sets up service->methods before the first call. Returns 0 or a negative errno. */
+int etcd_methods_start(struct etcd_service *service);
+/* Runs about once a second, with the monotonic time. */
+void etcd_methods_tick(struct etcd_service *service, int64_t now_ns);
+/* Frees service->methods after the last call was released. No task runs afterwards. */
+void etcd_methods_stop(struct etcd_service *service);
+
+#endif

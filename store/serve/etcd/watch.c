@@ -1,0 +1,306 @@
+/* watch.c: the service Watch: streams, their watchers, and progress notifications.
+ *
+ * Apply only posts a task here. That task runs one round (watcher.h), and posts itself again while
+ * any watcher lags whose client still reads. */
+#include "store/serve/etcd/watcher.h"
+
+#include "store/machine/watch/watch.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define STREAM_WATCHERS_MAX 16384u
+/* All watchers of a node may take this much memory, which is enough for about 100,000. */
+#define WATCHERS_BYTES_MAX (16u << 20)
+#define PROGRESS_REQUESTS_MAX 64u
+#define PROGRESS_INTERVAL_NS INT64_C(5000000000)
+/* The id in a response that concerns no single watcher. */
+#define NO_WATCHER (-1)
+
+struct etcd_watches {
+	struct watch_listener listener; /* This field is first, because its callback casts it. */
+	struct etcd_task task;
+	struct etcd_service *service;
+	LIST_HEAD(, etcd_watch_stream) streams;
+	_Atomic size_t bytes; /* The memory of all watchers. The apply thread reads this too. */
+	uint64_t head;        /* The next revision of the watchers that are up to date. */
+	int64_t progress_ns;  /* The time of the next periodic progress notification. */
+};
+
+static struct etcd_watches *watches_of(const struct etcd_call *call)
+{
+	return ((struct etcd_shared *)call->service->methods)->watches;
+}
+
+static uint64_t watch_revision(const struct etcd_call *call)
+{
+	return mvcc_revision(store_mvcc(call->service->store));
+}
+
+static void watch_send(struct etcd_call *call, Etcd__WatchResponse *response, int64_t id,
+		       uint64_t revision)
+{
+	Etcd__ResponseHeader header = etcd_header(call->service, revision);
+	response->header = &header;
+	response->watch_id = id;
+	etcd_call_send(call, &response->base);
+	response->header = NULL;
+}
+
+static void watch_send_progress(struct etcd_call *call, int64_t id, uint64_t revision)
+{
+	watch_send(call, &(Etcd__WatchResponse)ETCD__WATCH_RESPONSE__INIT, id, revision);
+}
+
+static size_t watcher_bytes(const struct kv_range *range)
+{
+	return sizeof(struct etcd_watcher) + range->key.size + range->end.size;
+}
+
+static void stream_remove(struct etcd_watch_stream *s, size_t index)
+{
+	watches_of(s->call)->bytes -= watcher_bytes(&s->watchers[index]->range);
+	free(s->watchers[index]);
+	s->watchers[index] = s->watchers[--s->count];
+}
+
+/* Ends a watcher. `error` is 0 if the client has asked for that. */
+static void stream_cancel(struct etcd_watch_stream *s, size_t index, int error)
+{
+	Etcd__WatchResponse response = ETCD__WATCH_RESPONSE__INIT;
+	response.canceled = true;
+	if (error == -ENODATA)
+		response.compact_revision =
+			(int64_t)mvcc_compact_revision(store_mvcc(s->call->service->store));
+	else if (error)
+		response.cancel_reason =
+			(char *)etcd_error_info(error == -EMSGSIZE ? ETCD_RESPONSE_TOO_LARGE
+								   : ETCD_INTERNAL)
+				->text;
+	watch_send(s->call, &response, s->watchers[index]->id, watch_revision(s->call));
+	stream_remove(s, index);
+}
+
+/* Answers the progress requests with a revision of which all watchers have sent all events. */
+static void stream_answer_progress(struct etcd_watch_stream *s)
+{
+	uint64_t revision = watch_revision(s->call);
+	for (size_t i = 0; i < s->count; i++)
+		revision = MIN(revision, s->watchers[i]->next - 1);
+	for (; revision >= s->progress_revision && s->progress_requests > 0; s->progress_requests--)
+		watch_send_progress(s->call, NO_WATCHER, revision);
+}
+
+/* Returns true if a watcher of the stream needs another round. */
+static bool stream_serve(struct etcd_watch_stream *s, struct watch_round *round)
+{
+	bool lags = false;
+	for (size_t left = s->count; left > 0 && s->count > 0; left--) {
+		struct etcd_watcher *w = s->watchers[s->turn %= s->count];
+		bool behind = w->next <= round->revision;
+		if (behind && (etcd_call_closed(s->call) || etcd_call_congested(s->call)))
+			return false;
+		int error = behind ? watch_round_serve(round, s->call, w) : 0;
+		/* Removing a watcher reorders the others, so another round follows. */
+		lags |= error || w->next <= round->revision;
+		if (behind)
+			s->progress_revision = MAX(s->progress_revision, w->next - 1);
+		if (error)
+			stream_cancel(s, s->turn, error);
+		else
+			s->turn++;
+	}
+	if (s->progress_requests > 0)
+		stream_answer_progress(s);
+	return lags;
+}
+
+static void watches_run(struct etcd_task *task)
+{
+	struct etcd_watches *all = (void *)((char *)task - offsetof(struct etcd_watches, task));
+	bool readable = store_readable(all->service->store) == 0, lags = false;
+	struct watch_round round;
+	watch_round_begin(&round, all->service, &all->head);
+	for (struct etcd_watch_stream *s = LIST_FIRST(&all->streams); s; s = LIST_NEXT(s, link)) {
+		if (readable)
+			lags |= stream_serve(s, &round);
+		else
+			etcd_call_finish(s->call, ETCD_CORRUPT);
+	}
+	if (lags || all->head <= round.revision)
+		etcd_post(all->service, task);
+	watch_round_end(&round);
+}
+
+static void watches_wake(struct watch_listener *listener)
+{
+	struct etcd_watches *all = (struct etcd_watches *)listener;
+	if (all->bytes > 0)
+		etcd_post(all->service, &all->task);
+}
+
+struct etcd_watches *etcd_watches_new(struct etcd_service *service)
+{
+	struct etcd_watches *all = calloc(1, sizeof(*all));
+	if (!all)
+		abort();
+	all->listener.wake = watches_wake;
+	all->task.run = watches_run;
+	all->service = service;
+	watch_listen(store_watch(service->store), &all->listener);
+	return all;
+}
+
+void etcd_watches_free(struct etcd_watches *all)
+{
+	watch_unlisten(store_watch(all->service->store), &all->listener);
+	free(all);
+}
+
+void etcd_watches_tick(struct etcd_watches *all, int64_t now_ns)
+{
+	if (now_ns < all->progress_ns)
+		return;
+	all->progress_ns = now_ns + PROGRESS_INTERVAL_NS;
+	for (struct etcd_watch_stream *s = LIST_FIRST(&all->streams); s; s = LIST_NEXT(s, link)) {
+		for (size_t i = 0; i < s->count; i++) {
+			struct etcd_watcher *w = s->watchers[i];
+			/* A watcher gets no progress notification while it is behind the store, or
+			 * if it starts at a future revision. */
+			bool current =
+				w->next >= all->head && w->next <= watch_revision(s->call) + 1;
+			if (w->progress_notify && !w->active && current &&
+			    !etcd_call_congested(s->call))
+				watch_send_progress(s->call, w->id, w->next - 1);
+			w->active = false;
+		}
+	}
+}
+
+/* Returns the index of the watcher with this id, or s->count. */
+static size_t stream_find(const struct etcd_watch_stream *s, int64_t id)
+{
+	size_t i = 0;
+	while (i < s->count && s->watchers[i]->id != id)
+		i++;
+	return i;
+}
+
+/* Adds a watcher to the stream, with its own copy of the key range. */
+static struct etcd_watcher *stream_add(struct etcd_watch_stream *s, const struct kv_range *range)
+{
+	struct etcd_watcher *w = calloc(1, watcher_bytes(range));
+	s->watchers = realloc(s->watchers, (s->count + 1) * sizeof(struct etcd_watcher *));
+	if (!w || !s->watchers)
+		abort();
+	w->range = (struct kv_range){{w->keys, range->key.size},
+				     {w->keys + range->key.size, range->end.size}};
+	memcpy(w->keys, range->key.data, range->key.size);
+	if (range->end.size > 0)
+		memcpy(w->keys + range->key.size, range->end.data, range->end.size);
+	watches_of(s->call)->bytes += watcher_bytes(range);
+	return s->watchers[s->count++] = w;
+}
+
+static const char *stream_refusal(const struct etcd_watch_stream *s, const struct kv_range *range,
+				  int64_t id)
+{
+	if (range->end.size > 0 && !kv_range_is_open(range) &&
+	    kv_key_order(range->key, range->end) >= 0)
+		return "mvcc: watcher range is empty";
+	if (id != 0 && stream_find(s, id) < s->count)
+		return "mvcc: duplicate watch ID provided on the WatchStream";
+	if (s->count == STREAM_WATCHERS_MAX ||
+	    watches_of(s->call)->bytes + watcher_bytes(range) > WATCHERS_BYTES_MAX)
+		return "tallyfs: too many watchers";
+	return NULL;
+}
+
+static void watch_create(struct etcd_call *call)
+{
+	const Etcd__WatchCreateRequest *r =
+		((const Etcd__WatchRequest *)call->request)->create_request;
+	const struct kv_range range = {r->key.len ? etcd_span(r->key) : (struct span){"", 1},
+				       etcd_span(r->range_end)};
+	struct etcd_watch_stream *s = call->state;
+	struct etcd_watches *all = watches_of(call);
+	Etcd__WatchResponse response = ETCD__WATCH_RESPONSE__INIT;
+	const char *refusal = stream_refusal(s, &range, r->watch_id);
+	uint64_t revision = watch_revision(call);
+	int64_t id = r->watch_id;
+	response.created = true;
+	if (refusal) {
+		response.canceled = true;
+		response.cancel_reason = (char *)refusal;
+		watch_send(call, &response, NO_WATCHER, revision);
+		return;
+	}
+	while (r->watch_id == 0 && stream_find(s, id = s->next_id++) < s->count)
+		continue;
+	if (all->bytes == 0)
+		all->head = revision + 1;
+	struct etcd_watcher *w = stream_add(s, &range);
+	w->id = id;
+	w->next = r->start_revision == 0 ? revision + 1 : (uint64_t)MAX(r->start_revision, 1);
+	w->prev_kv = r->prev_kv;
+	w->progress_notify = r->progress_notify;
+	for (size_t i = 0; i < r->n_filters; i++) {
+		w->no_puts |= r->filters[i] == ETCD__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
+		w->no_deletions |=
+			r->filters[i] == ETCD__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
+	}
+	watch_send(call, &response, id, revision);
+	etcd_post(call->service, &all->task);
+}
+
+/* Records a client's progress request. Its answer will have at least the present revision, and so
+ * that of any earlier read on this node. */
+static void watch_ask_progress(struct etcd_watch_stream *s)
+{
+	s->progress_revision = watch_revision(s->call);
+	s->progress_requests = MIN(s->progress_requests + 1, PROGRESS_REQUESTS_MAX);
+	stream_answer_progress(s);
+}
+
+void etcd_watch_request(struct etcd_call *call)
+{
+	const Etcd__WatchRequest *r = (const void *)call->request;
+	struct etcd_watch_stream *s = call->state;
+	if (!s->call) {
+		s->call = call;
+		LIST_INSERT_HEAD(&watches_of(call)->streams, s, link);
+	}
+	if (r->request_union_case == ETCD__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST) {
+		if (store_complete(call->service->store))
+			watch_create(call);
+		else
+			etcd_call_barrier(call, watch_create);
+	} else if (r->request_union_case == ETCD__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST) {
+		size_t index = stream_find(s, r->cancel_request->watch_id);
+		if (index < s->count)
+			stream_cancel(s, index, 0);
+		stream_answer_progress(s);
+	} else if (r->request_union_case == ETCD__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST) {
+		watch_ask_progress(s);
+	}
+}
+
+void etcd_watch_drained(struct etcd_call *call)
+{
+	if (watches_of(call)->bytes > 0)
+		etcd_post(call->service, &watches_of(call)->task);
+}
+
+void etcd_watch_release(struct etcd_call *call)
+{
+	struct etcd_watch_stream *s = call->state;
+	if (!s->call)
+		return;
+	while (s->count > 0)
+		stream_remove(s, s->count - 1);
+	free(s->watchers);
+	LIST_REMOVE(s, link);
+}

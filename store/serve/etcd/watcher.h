@@ -1,0 +1,49 @@
+/* watcher.h: sends the events of one watcher. Private to store/serve/etcd/.
+ *
+ * A watcher is a range of keys and the next revision to send. It has no queue, so a client that
+ * does not read costs no memory, and catches up from the store later. */
+#ifndef TALLY_STORE_SERVE_ETCD_WATCHER_H
+#define TALLY_STORE_SERVE_ETCD_WATCHER_H
+
+#include "store/serve/etcd/methods.h"
+#include "store/machine/kv/events.h"
+
+struct etcd_watcher {
+	int64_t id;
+	uint64_t next;
+	struct kv_range range; /* The range points into `keys`. */
+	bool prev_kv;
+	bool no_puts;
+	bool no_deletions;
+	bool progress_notify;
+	bool active; /* True if events were sent since the last periodic progress notification. */
+	char keys[];
+};
+
+/* A round is one pass that serves each watcher once. It reads at most this many batches of events.
+ * Its watchers share the batches, and the encoding of each event. */
+#define WATCH_ROUND_BATCHES 4u
+struct watch_round {
+	struct kv_space space;
+	uint64_t revision; /* The store's revision at the start of the round. */
+	struct watch_round_batch {
+		struct kv_batch batch;
+		/* Each event's encodings without and with prev_kv, made on demand. */
+		struct writer (*encoded)[2];
+	} batches[WATCH_ROUND_BATCHES];
+	uint32_t batches_count;
+	size_t encoded_bytes;
+	struct writer response;
+};
+
+/* Begins one pass over all watchers. It reads the next events from the revision *head on, and
+ * advances *head past them. Watchers that are up to date are at *head, so watchers that lag
+ * never delay them. */
+void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint64_t *head);
+/* Sends a watcher at most one response, and advances the watcher. It may still lag afterwards.
+ * Returns -ENODATA if its next revision is compacted, -EMSGSIZE if one revision does not fit into a
+ * response, or -EIO. */
+int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd_watcher *w);
+void watch_round_end(struct watch_round *r);
+
+#endif

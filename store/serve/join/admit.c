@@ -1,0 +1,199 @@
+/* Adds the learner of a new machine, and removes it if the machine's set-up fails. */
+#include "store/serve/join/admit.h"
+
+#include "base/clock.h"
+#include "base/random.h"
+#include "store/node/cluster/member_request.h"
+#include "store/node/monitor/report.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <semaphore.h>
+#include <stdio.h>
+#include <string.h>
+
+#define CHECK_MS 100
+/* The port of the discard service, on which no node listens. A dead member is moved to this port to
+ * free its address for a new machine. */
+#define UNUSED_PORT 9
+/* A member that has just died still counts as up for a while. So `join --replace` waits this long
+ * for the old member to count as down. */
+#define DOWN_WAIT_NS (OVERVIEW_DOWN_NS + INT64_C(1000000000))
+
+struct waited_op {
+	struct store_op op;
+	sem_t done;
+};
+
+static void waited_op_done(struct store_op *op)
+{
+	sem_post(&((struct waited_op *)op)->done);
+}
+
+/* Runs a change of the membership, or a read barrier if `q` is NULL, and waits for its end. */
+static int run_and_wait(struct store *s, const struct member_request *q, char why[JOIN_WHY_BYTES])
+{
+	struct waited_op w = {.op.done = waited_op_done};
+	const struct writer *reply = &w.op.result.reply;
+
+	sem_init(&w.done, 0, 0);
+	if (q)
+		store_member_request(s, q, &w.op);
+	else
+		store_barrier(s, &w.op);
+	while (sem_wait(&w.done) != 0)
+		;
+	sem_destroy(&w.done);
+	if (w.op.result.error && reply->size > 0)
+		snprintf(why, JOIN_WHY_BYTES, "%.*s", (int)reply->size, (const char *)reply->data);
+	else if (w.op.result.error)
+		snprintf(why, JOIN_WHY_BYTES,
+			 "the cluster has no majority now: see tallyctl status");
+	writer_free(&w.op.result.reply);
+	return w.op.result.error;
+}
+
+static int remove_member(struct store *s, const char *name, char why[JOIN_WHY_BYTES])
+{
+	struct member_request q = {.type = MEMBER_REMOVE};
+
+	snprintf(q.target, sizeof(q.target), "%s", name);
+	return run_and_wait(s, &q, why);
+}
+
+static int move_member(struct store *s, const char *name, const char *address,
+		       char why[JOIN_WHY_BYTES])
+{
+	struct member_request q = {.type = MEMBER_UPDATE, .id = random_nonzero()};
+
+	snprintf(q.target, sizeof(q.target), "%s", name);
+	snprintf(q.who.name, sizeof(q.who.name), "%s", name);
+	snprintf(q.who.address, sizeof(q.who.address), "%s", address);
+	return run_and_wait(s, &q, why);
+}
+
+/* Moves a dead member to an unused port of its host, because no two members may share an address.
+ * Unlike a removal, this can be taken back. */
+static int displace_member(struct store *s, const struct store_member *m, char why[JOIN_WHY_BYTES])
+{
+	char address[STORE_ADDRESS_MAX];
+
+	snprintf(address, sizeof(address), "%.*s:%d", (int)(strrchr(m->address, ':') - m->address),
+		 m->address, UNUSED_PORT);
+	return move_member(s, m->name, address, why);
+}
+
+static const struct overview_member *find_member(const struct overview *v, const char *name)
+{
+	for (unsigned i = 0; i < v->count; i++)
+		if (strcmp(v->members[i].who.name, name) == 0)
+			return &v->members[i];
+	return NULL;
+}
+
+/* For `join --replace`, checks that the old member is down. If the new machine has the old member's
+ * name, it takes that member over. If it has only the address, the old member is moved to an unused
+ * port. */
+static int make_way(struct store *s, const struct admit_request *q, struct admission *done,
+		    char why[JOIN_WHY_BYTES])
+{
+	int64_t deadline_ns = clock_mono_ns() + DOWN_WAIT_NS;
+	const struct overview_member *old;
+	struct overview v;
+
+	for (;; poll(NULL, 0, CHECK_MS)) {
+		store_overview(s, &v);
+		old = find_member(&v, q->replaces);
+		if (!old || !overview_is_up(old) || clock_mono_ns() >= deadline_ns)
+			break;
+	}
+	bool same_name = strcmp(q->replaces, q->who.name) == 0;
+	if (!old && same_name)
+		return 0;
+	if (!old || overview_is_up(old)) {
+		snprintf(why, JOIN_WHY_BYTES, "--replace %s: %s", q->replaces,
+			 old ? "that member still runs; stop it, or run tallyctl leave there"
+			     : "no such member");
+		return old ? -EBUSY : -ENOENT;
+	}
+	for (unsigned i = 0; i < v.count; i++) {
+		const struct store_member *m = &v.members[i].who;
+		/* A third member has the new machine's name or address, so the leader will refuse
+		 * the join. The member to replace is then left unchanged. */
+		if (m != &old->who &&
+		    (!strcmp(m->name, q->who.name) || !strcmp(m->address, q->who.address)))
+			return 0;
+	}
+	done->added = !same_name;
+	done->displaced = !same_name && strcmp(old->who.address, q->who.address) == 0;
+	return done->displaced ? displace_member(s, &old->who, why) : 0;
+}
+
+static void list_voters(struct store *s, const struct admit_request *q, char *out, size_t size)
+{
+	struct overview v;
+	size_t used = 0;
+
+	store_overview(s, &v);
+	for (unsigned i = 0; i < v.count && used < size; i++) {
+		const struct store_member *m = &v.members[i].who;
+		if (v.members[i].voter && strcmp(m->name, q->replaces) != 0)
+			used += (size_t)snprintf(out + used, size - used, "%s%s=%s",
+						 used ? "/" : "", m->name, m->address);
+	}
+}
+
+int admit_learner(struct store *s, const struct admit_request *q, struct admission *done,
+		  struct admit_reply *out)
+{
+	const struct member_request add = {
+		.type = MEMBER_ADD, .id = random_nonzero(), .who = q->who};
+	char *why = out->refusal;
+
+	*done = (struct admission){.added = true};
+	if (!member_request_valid(&add)) {
+		snprintf(why, JOIN_WHY_BYTES, "not a name for a node and its HOST:PORT");
+		return -EINVAL;
+	}
+	int error = run_and_wait(s, NULL, why);
+	if (!error && q->replaces[0])
+		error = make_way(s, q, done, why);
+	if (error)
+		return error;
+	error = done->added ? run_and_wait(s, &add, why) : 0;
+	if (error == -EEXIST)
+		snprintf(why + strlen(why), JOIN_WHY_BYTES - strlen(why),
+			 ": give another --name or --address, or --replace it if it is gone");
+	/* If adding the learner has timed out, it may still have taken effect, and must be undone
+	 * too. */
+	done->added &= error == 0 || error == -ETIMEDOUT;
+	if (error)
+		admit_undo(s, q, done);
+	if (!error)
+		list_voters(s, q, out->voters, sizeof(out->voters));
+	return error;
+}
+
+static int remove_learner(struct store *s, const struct admit_request *q, char why[JOIN_WHY_BYTES])
+{
+	struct overview v;
+
+	store_overview(s, &v);
+	const struct overview_member *m = find_member(&v, q->who.name);
+	if (m && (m->voter || strcmp(m->who.address, q->who.address) != 0))
+		return -EEXIST;
+	int error = remove_member(s, q->who.name, why);
+	return error == -ENOENT ? 0 : error;
+}
+
+int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done)
+{
+	char why[JOIN_WHY_BYTES];
+	int error = done->added ? remove_learner(s, q, why) : 0;
+
+	/* The replaced member gets its address back. The leader refuses that while the new node
+	 * still runs there, which is harmless: another `join --replace` still works. */
+	if (!error && done->displaced)
+		move_member(s, q->replaces, q->who.address, why);
+	return error;
+}

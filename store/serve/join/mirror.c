@@ -1,0 +1,203 @@
+/* Both sides of a mirror's join. If the first message has a wrong MAC, the member answers only with
+ * the magic bytes "tlyJ". */
+#include "store/serve/join/mirror.h"
+
+#include "base/clock.h"
+#include "base/host_port.h"
+#include "store/mirroring/feed/keyring.h"
+#include "store/serve/join/upstreams.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define SECOND_NS INT64_C(1000000000)
+#define GREETING_BYTES 8u
+#define REQUEST_ID_BYTES 4u
+
+/* --- the member --- */
+
+/* Appends the key that the token's tickets describe. While the cluster has two keys, the mirror
+ * gets a key for each. Returns NULL, or the reason for a refusal. */
+static const char *format_keys(const struct secret *secret, struct mvcc *m,
+			       const struct token_terms *terms, struct writer *out)
+{
+	const struct span tickets = {terms->tickets, terms->tickets_size};
+	struct keyring *keyring = keyring_of_member(secret);
+	struct mirror_key keys[SECRET_KEYS_MAX];
+	const unsigned count = keyring_keys(keyring, keys);
+	struct labels revoked = {0};
+	const char *refusal = NULL;
+
+	if (mirror_key_descend_twin(&keys[0], count > 1 ? &keys[1] : NULL, tickets) != 0 ||
+	    labels_load(m, &revoked) != 0)
+		refusal = "the member cannot derive the key: run tallyctl token --mirror again";
+	else if (labels_revoked(&revoked, &keys[0].grant.label))
+		refusal = "the token's label was revoked: run tallyctl token --mirror on a member";
+	for (unsigned i = 0; !refusal && i < count; i++)
+		mirror_key_format(&keys[i], out);
+	labels_done(&revoked);
+	keyring_keys_wipe(keys);
+	keyring_free(keyring);
+	return refusal;
+}
+
+static void list_upstreams(struct store *s, char out[JOIN_OPTIONS_BYTES])
+{
+	struct upstreams u;
+
+	upstreams_collect(s, &u);
+	for (unsigned i = 0; i < u.count; i++)
+		snprintf(out + strlen(out), JOIN_OPTIONS_BYTES - strlen(out), "%s%s", i ? "/" : "",
+			 u.addresses[i]);
+}
+
+static void encode_reply(const struct join_offer *offer, struct store *s, const struct knock *k,
+			 struct writer *out)
+{
+	struct admit_reply reply = {0};
+	struct store_status status;
+	struct writer key = {0};
+	const char *refusal =
+		token_expired(&k->terms, clock_wall_ns())
+			? "the token has expired: run tallyctl token --mirror on a member"
+			: format_keys(offer->key, store_mvcc(s), &k->terms, &key);
+
+	if (refusal) {
+		snprintf(reply.refusal, sizeof(reply.refusal), "%s", refusal);
+	} else {
+		reply.key = (struct span){key.data, key.size};
+		snprintf(reply.mountpoint, sizeof(reply.mountpoint), "%s", offer->mountpoint);
+		snprintf(reply.options, sizeof(reply.options), "%s", offer->options);
+		list_upstreams(s, reply.voters);
+		store_status(s, &status);
+		reply.cluster_id = status.cluster_id;
+	}
+	admit_reply_encode(out, &reply);
+	writer_wipe(&key);
+}
+
+void join_mirror_answer(const struct join_offer *offer, struct store *s, struct span message,
+			struct writer *out)
+{
+	uint8_t hello[HANDSHAKE_HELLO_BYTES];
+	struct writer reply = {0};
+	struct session session;
+	struct knock k;
+
+	writer_clear(out);
+	if (handshake_check_mirror(offer->key, message, &k) != 0 ||
+	    handshake_answer(&k, hello, &session) != 0) {
+		store_count_refused(s, false);
+		writer_raw(out, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES);
+		return;
+	}
+	encode_reply(offer, s, &k, &reply);
+	writer_raw(out, hello, sizeof(hello));
+	session_seal(&session, (struct span){reply.data, reply.size}, out);
+	explicit_bzero(&session, sizeof(session));
+	writer_wipe(&reply);
+}
+
+/* --- the new machine --- */
+
+/* Sends the knock as a nanomsg REQ socket would: a greeting, a length, and a request id. */
+static int send_knock(struct join_conn *c, struct handshake *h, const struct token *t)
+{
+	static const uint8_t greeting[GREETING_BYTES] = {0, 'S', 'P', 0, 0, 0x30, 0, 0};
+	static const uint8_t request_id[REQUEST_ID_BYTES] = {0x80, 0, 0, 1};
+	struct writer w = {0};
+
+	writer_raw(&w, greeting, sizeof(greeting));
+	writer_u64(&w, 0);
+	const size_t begin = w.size;
+	writer_raw(&w, request_id, sizeof(request_id));
+	handshake_knock(h, t, "", &w);
+	const uint64_t size = htobe64(w.size - begin);
+	memcpy(w.data + GREETING_BYTES, &size, sizeof(size));
+	int error = join_conn_write(c, w.data, w.size);
+	writer_free(&w);
+	return error;
+}
+
+/* Reads the answer of a nanomsg REP socket into c->received. */
+static int receive_answer(struct join_conn *c)
+{
+	uint8_t head[GREETING_BYTES + sizeof(uint64_t) + REQUEST_ID_BYTES];
+	uint64_t size;
+	int error = join_conn_read(c, head, sizeof(head));
+
+	if (error)
+		return error;
+	memcpy(&size, head + GREETING_BYTES, sizeof(size));
+	size = be64toh(size) - REQUEST_ID_BYTES;
+	if (size == 0 || size > JOIN_MESSAGE_MAX)
+		return -EPROTO;
+	return join_conn_read(c, writer_reserve(&c->received, size), size);
+}
+
+static int open_answer(struct join_conn *c, struct handshake *h, struct admit_reply *out)
+{
+	uint8_t *answer = c->received.data;
+	struct span reply;
+
+	if (c->received.size < HANDSHAKE_HELLO_BYTES ||
+	    handshake_finish(h, answer, &c->session) != 0 ||
+	    session_open(&c->session, answer + HANDSHAKE_HELLO_BYTES,
+			 c->received.size - HANDSHAKE_HELLO_BYTES, &reply) != 0)
+		return -EACCES;
+	if (admit_reply_decode(reply, out) != 0)
+		return -EPROTO;
+	return out->refusal[0] ? -EPERM : 0;
+}
+
+static int ask_member(struct join_conn *c, const struct token *t, const char *member,
+		      struct admit_reply *out)
+{
+	char numeric[HOST_PORT_NUMERIC_BYTES];
+	struct handshake h;
+	int error = host_port_resolve(member, numeric);
+
+	if (!error)
+		error = join_conn_connect(c, numeric);
+	if (!error)
+		error = send_knock(c, &h, t);
+	if (!error)
+		error = receive_answer(c);
+	if (!error)
+		error = open_answer(c, &h, out);
+	explicit_bzero(&h, sizeof(h));
+	return error;
+}
+
+int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_ns,
+		    struct admit_reply *out, char why[JOIN_WHY_BYTES])
+{
+	const char *denier = NULL;
+	int first_error = 0;
+
+	for (unsigned i = 0; i < t->addresses_count; i++) {
+		join_conn_allow(c, timeout_ns / t->addresses_count + SECOND_NS);
+		int error = ask_member(c, t, t->addresses[i], out);
+		if (error == -EPERM && out->refusal[0])
+			snprintf(why, JOIN_WHY_BYTES, "%s", out->refusal);
+		if (!error || (error == -EPERM && out->refusal[0]))
+			return error;
+		first_error = i == 0 ? error : first_error;
+		denier = error == -EACCES && c->received.size > 0 ? t->addresses[i] : denier;
+		join_conn_close(c);
+	}
+	if (denier)
+		snprintf(
+			why, JOIN_WHY_BYTES,
+			"%s does not accept this token: it is of another cluster, or the cluster's "
+			"key has changed; run tallyctl token --mirror again",
+			denier);
+	else
+		snprintf(why, JOIN_WHY_BYTES,
+			 "cannot reach %s%s: %s; check that the node runs, and the firewall",
+			 t->addresses[0], t->addresses_count > 1 ? " or another member" : "",
+			 first_error == -ENOENT ? "unknown host" : strerror(-first_error));
+	return denier ? -EACCES : -ETIMEDOUT;
+}

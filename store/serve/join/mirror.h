@@ -1,0 +1,26 @@
+/* mirror.h: how a machine with a mirror's token gets its key, in one round trip.
+ *
+ * The machine sends the first message of the handshake (the knock) to a member's client= port. The
+ * answer is the handshake's second message (the hello), followed by one encrypted struct
+ * admit_reply. The membership does not change, and the member remembers nothing. */
+#ifndef TALLY_STORE_SERVE_JOIN_MIRROR_H
+#define TALLY_STORE_SERVE_JOIN_MIRROR_H
+
+#include "store/serve/join/connection.h"
+#include "store/serve/join/message.h"
+#include "store/serve/join/server.h"
+
+/* The member's side. Replaces the content of `out` by the answer to a knock, without waiting. */
+void join_mirror_answer(const struct join_offer *offer, struct store *s, struct span message,
+			struct writer *out);
+
+/* The new machine's side. Asks the members that the token names, in turn. out->key is valid until
+ * join_conn_close, and out->voters has the members' client addresses in the form of mirror=. The
+ * caller has set c->fd to -1, and may have set c->cancelled.
+ *
+ * On failure, writes one line into `why`. Returns -EPERM if a member refuses a token of its
+ * cluster, -EACCES if the token is of another cluster, and -ETIMEDOUT if no member answers. */
+int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_ns,
+		    struct admit_reply *out, char why[JOIN_WHY_BYTES]);
+
+#endif

@@ -1,0 +1,251 @@
+/* A member's side of a join: connects back to the new machine, admits it, and hands it the key. */
+#include "store/serve/join/server.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "store/serve/join/admit.h"
+#include "store/serve/join/connection.h"
+#include "store/serve/join/mirror.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SECOND_NS INT64_C(1000000000)
+/* The limit on connecting, the handshake and the request together, and on sending a reply. */
+#define STEP_NS (10 * SECOND_NS)
+/* The limit on the new node's start, which includes copying all files. */
+#define SETUP_NS (86400 * SECOND_NS)
+#define CHECK_MS 20
+
+struct slot {
+	struct join_server *server;
+	struct knock knock;
+	pthread_t thread;
+	/* True while this slot has a thread that serves a join, until pthread_join(3) has reaped
+	 * it. */
+	bool used;
+	bool admits;       /* True once the thread may change the membership. */
+	atomic_bool ended; /* True once the thread has done its work. */
+};
+
+struct join_server {
+	struct join_offer offer;
+	pthread_mutex_t lock; /* This lock guards `store`, `admits` and thread starts. */
+	struct store *store;
+	atomic_bool stopping;
+	struct slot slots[JOIN_SERVER_SESSIONS_MAX];
+};
+
+static bool server_stopping(void *ctx)
+{
+	return ((struct join_server *)ctx)->stopping;
+}
+
+/* Connects back to the joining machine, and receives its request. The request is encrypted with
+ * keys that are new for this handshake. So an attacker who replays the machine's first message gets
+ * no further. */
+static int receive_request(struct join_conn *c, const struct knock *k, struct admit_request *out)
+{
+	uint8_t hello[HANDSHAKE_HELLO_BYTES];
+	struct span message;
+
+	join_conn_allow(c, STEP_NS);
+	int error = join_conn_connect(c, k->address);
+	if (!error)
+		error = handshake_answer(k, hello, &c->session);
+	if (!error)
+		error = join_conn_write(c, hello, sizeof(hello));
+	if (!error)
+		error = join_conn_receive(c, 2 * sizeof(*out), &message);
+	return error ? error : admit_request_decode(message, out);
+}
+
+static int check_token(struct join_server *j, const struct knock *k, char why[JOIN_WHY_BYTES])
+{
+	if (token_expired(&k->terms, clock_wall_ns()))
+		snprintf(why, JOIN_WHY_BYTES,
+			 "the token has expired: run tallyctl token on a member");
+	else if (store_writable(j->store) != 0)
+		snprintf(why, JOIN_WHY_BYTES,
+			 "the clock of the member that answers is wrong: see tallyctl status");
+	return why[0] ? -EKEYEXPIRED : 0;
+}
+
+/* Admits or refuses a machine that asks to join, and sends the reply. Returns true if the machine
+ * was admitted. */
+static bool answer_request(struct join_server *j, struct join_conn *c, const struct knock *k,
+			   const struct admit_request *q, struct admission *admission)
+{
+	struct admit_reply reply = {0};
+	struct writer w = {0};
+	struct span key = {0};
+	int error = check_token(j, k, reply.refusal);
+
+	if (!error)
+		error = secret_file_read(j->offer.key_file, &key, reply.refusal, JOIN_WHY_BYTES);
+	if (!error)
+		error = admit_learner(j->store, q, admission, &reply);
+	if (!error) {
+		reply.key = key;
+		snprintf(reply.mountpoint, sizeof(reply.mountpoint), "%s", j->offer.mountpoint);
+		snprintf(reply.options, sizeof(reply.options), "%s", j->offer.options);
+	}
+	log_info("join of %s at %s: %s", q->who.name, q->who.address,
+		 error ? reply.refusal : "it gets the key");
+	admit_reply_encode(&w, &reply);
+	secret_file_free(key);
+	join_conn_allow(c, STEP_NS);
+	join_conn_send(c, &w);
+	return !error;
+}
+
+/* Waits until the new node serves. Removes its learner if the new machine gives up or dies. */
+static void await_outcome(struct join_server *j, struct join_conn *c, const struct admit_request *q,
+			  const struct admission *admission)
+{
+	struct writer done = {0};
+	struct span outcome;
+
+	join_conn_allow(c, SETUP_NS);
+	int error = join_conn_receive(c, 1, &outcome);
+	if (error == -EINTR ||
+	    (!error && span_equal(outcome, (struct span){&(uint8_t){ADMIT_KEEP}, 1})))
+		return;
+	error = admit_undo(j->store, q, admission);
+	log_info("join of %s was not finished: %s", q->who.name,
+		 error ? "it may still be a member" : "it is taken back");
+	if (error)
+		return;
+	writer_u8(&done, ADMIT_UNDO);
+	join_conn_allow(c, STEP_NS);
+	join_conn_send(c, &done);
+}
+
+/* Waits for an earlier join from the same address. If that join was killed, its learner is about to
+ * be removed, and is still in the way. */
+static void await_earlier_join(struct slot *own)
+{
+	struct join_server *j = own->server;
+	int64_t deadline_ns = clock_mono_ns() + STEP_NS;
+
+	while (!own->admits) {
+		bool busy = false;
+		pthread_mutex_lock(&j->lock);
+		for (struct slot *s = j->slots; s < j->slots + JOIN_SERVER_SESSIONS_MAX; s++)
+			busy |= s->admits && !s->ended &&
+				!strcmp(s->knock.address, own->knock.address);
+		own->admits = !busy || j->stopping || clock_mono_ns() >= deadline_ns;
+		pthread_mutex_unlock(&j->lock);
+		poll(NULL, 0, own->admits ? 0 : CHECK_MS);
+	}
+}
+
+static void *slot_run(void *ctx)
+{
+	struct slot *slot = ctx;
+	struct join_server *j = slot->server;
+	struct join_conn c = {.fd = -1, .cancelled = server_stopping, .ctx = j};
+	struct admit_request q;
+	struct admission admission;
+	int error = receive_request(&c, &slot->knock, &q);
+
+	if (error)
+		log_debug("join from %s: %s", slot->knock.address, strerror(-error));
+	else
+		await_earlier_join(slot);
+	if (!error && answer_request(j, &c, &slot->knock, &q, &admission))
+		await_outcome(j, &c, &q, &admission);
+	join_conn_close(&c);
+	slot->ended = true;
+	return NULL;
+}
+
+/* Returns a free slot for the thread that serves a join. Returns NULL if there is none, or if a
+ * thread already serves the same handshake. */
+static struct slot *slot_for(struct join_server *j, const struct knock *k)
+{
+	struct slot *found = NULL;
+
+	for (struct slot *slot = j->slots; slot < j->slots + JOIN_SERVER_SESSIONS_MAX; slot++) {
+		if (slot->used && slot->ended) {
+			pthread_join(slot->thread, NULL);
+			slot->used = false;
+		}
+		if (!slot->used)
+			found = slot;
+		else if (memcmp(slot->knock.public_key, k->public_key, HANDSHAKE_KEY_BYTES) == 0)
+			return NULL;
+	}
+	return found;
+}
+
+bool join_server_knock(void *server, struct span message)
+{
+	struct join_server *j = server;
+	struct knock k;
+	int error = handshake_check(j->offer.key, message, clock_wall_ns(), &k);
+
+	if (error)
+		return error == -EKEYEXPIRED;
+	pthread_mutex_lock(&j->lock);
+	struct slot *slot = j->store && !j->stopping ? slot_for(j, &k) : NULL;
+	if (slot) {
+		*slot = (struct slot){.server = j, .knock = k};
+		slot->used = thread_start(&slot->thread, "join", slot_run, slot) == 0;
+	}
+	pthread_mutex_unlock(&j->lock);
+	return true;
+}
+
+bool join_server_knock_mirror(void *server, struct span message, struct writer *answer)
+{
+	struct join_server *j = server;
+
+	if (message.size < HANDSHAKE_MAGIC_BYTES ||
+	    memcmp(message.data, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES) != 0)
+		return false;
+	join_mirror_answer(&j->offer, j->store, message, answer);
+	return true;
+}
+
+struct join_server *join_server_new(const struct join_offer *offer)
+{
+	struct join_server *j = calloc(1, sizeof(*j));
+
+	if (!j)
+		abort();
+	j->offer = *offer;
+	pthread_mutex_init(&j->lock, NULL);
+	return j;
+}
+
+void join_server_start(struct join_server *j, struct store *s)
+{
+	pthread_mutex_lock(&j->lock);
+	j->store = s;
+	pthread_mutex_unlock(&j->lock);
+}
+
+void join_server_stop(struct join_server *j)
+{
+	if (!j)
+		return;
+	pthread_mutex_lock(&j->lock);
+	j->stopping = true;
+	pthread_mutex_unlock(&j->lock);
+	for (unsigned i = 0; i < JOIN_SERVER_SESSIONS_MAX; i++)
+		if (j->slots[i].used)
+			pthread_join(j->slots[i].thread, NULL);
+}
+
+void join_server_free(struct join_server *j)
+{
+	if (j)
+		pthread_mutex_destroy(&j->lock);
+	free(j);
+}

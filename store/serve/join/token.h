@@ -1,0 +1,67 @@
+/* token.h: the token with which a new machine joins a cluster.
+ *
+ * A token holds a pre-shared key (PSK), its terms, and the addresses of some members. The PSK is a
+ * one-way function of the cluster's key and the terms. So no token is stored anywhere, every member
+ * can check one, and nobody can change its terms. Any thread may call these functions. */
+#ifndef TALLY_STORE_SERVE_JOIN_TOKEN_H
+#define TALLY_STORE_SERVE_JOIN_TOKEN_H
+
+#include "base/secret.h"
+#include "store/config.h"
+#include "store/mirroring/feed/mirror_key.h"
+
+#define TOKEN_PSK_BYTES 16u
+#define TOKEN_ADDRESSES_MAX 3u
+#define TOKEN_ADDRESS_BYTES 128u
+#define TOKEN_TEXT_BYTES (600u + MIRROR_TICKETS_BYTES / 3 * 4)
+#define TOKEN_TTL_S_DEFAULT 86400u
+#define TOKEN_TTL_S_MAX (366u * 86400u)
+
+/* What the holder of a token may become. */
+enum token_role { TOKEN_MEMBER = 1, TOKEN_MIRROR = 2 };
+
+/* The public part of a join token: its role, expiry and salt. A member derives the token's
+ * pre-shared key from these and the cluster's key. */
+struct token_terms {
+	/* What the token's holder may become, as an enum token_role. */
+	uint8_t role;
+	uint32_t expires_s; /* The token is void from this time on, in seconds since 1970. */
+	uint32_t salt;      /* A random number, which makes each token different. */
+	/* For TOKEN_MIRROR, the tickets from which a member derives the mirror's key. */
+	size_t tickets_size;
+	uint8_t tickets[MIRROR_TICKETS_BYTES];
+};
+
+struct token {
+	struct token_terms terms;
+	uint8_t psk[TOKEN_PSK_BYTES];
+	/* The number of member addresses in the token, at least 1. */
+	unsigned addresses_count;
+	/* The HOST:PORT of each member that a joining machine may contact. For TOKEN_MIRROR, these
+	 * are addresses of client=. */
+	char addresses[TOKEN_ADDRESSES_MAX][TOKEN_ADDRESS_BYTES];
+};
+
+/* Makes a join token that names no member yet. The caller must add at least one member's
+ * address. */
+void token_issue(const struct secret *key, uint32_t expires_s, struct token *out);
+/* Works like token_issue, for a machine that is to become a mirror with the key `mirror`. */
+void token_issue_mirror(const struct secret *key, uint32_t expires_s,
+			const struct mirror_key *mirror, struct token *out);
+void token_derive_psk(const struct secret *key, const struct token_terms *terms,
+		      uint8_t psk[TOKEN_PSK_BYTES]);
+/* Returns true if the token was issued under this cluster key, even if it has expired. */
+bool token_is_of(const struct token *t, const struct secret *key);
+bool token_expired(const struct token_terms *terms, int64_t wall_ns);
+
+void token_terms_encode(struct writer *w, const struct token_terms *terms);
+/* Decodes a token's role, expiry and salt. An unknown role puts the reader into its error state. */
+void token_terms_decode(struct reader *r, struct token_terms *out);
+
+/* Writes the token as one word of letters, digits, `-` and `_`. It never begins with `-`. */
+void token_format(const struct token *t, char text[TOKEN_TEXT_BYTES]);
+/* Returns -EBADMSG for a mistyped or truncated token, and -EPROTONOSUPPORT for an intact token that
+ * this version does not understand. */
+int token_parse(const char *text, struct token *out);
+
+#endif

@@ -1,0 +1,56 @@
+/* Turns the client= options that the members report into addresses to connect to. */
+#include "store/serve/join/upstreams.h"
+
+#include "base/host_port.h"
+#include "base/loopback.h"
+#include "store/node/monitor/report.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* The route to this address tells which local address other machines can reach. The address is
+ * reserved for documentation, so only a default route leads to it. */
+#define FAR_IPV4 "203.0.113.1:9"
+
+/* Writes the address at which the member serves clients. Returns false if it serves none. */
+static bool client_address(const struct overview_member *m, char out[STORE_ADDRESS_MAX])
+{
+	const char *reported = m->report.client, *port = strrchr(reported, ':');
+	char host[HOST_BYTES], own[HOST_PORT_NUMERIC_BYTES] = "127.0.0.1:1";
+	uint16_t number;
+
+	if (reported[0] != ':' && !host_port_split(reported, host, &number))
+		return false;
+	if (reported[0] != ':' && !host_is_wildcard(host))
+		return host_port_parse(reported, 0, out, STORE_ADDRESS_MAX) == 0;
+	/* A single node may have no member address. */
+	if (!m->who.address[0])
+		host_port_source(FAR_IPV4, 1, own);
+	return host_port_join(m->who.address[0] ? m->who.address : own, port, out,
+			      STORE_ADDRESS_MAX) == 0;
+}
+
+/* Returns 0 for this node, 1 for another member that is up, and 2 for a member that is down. */
+static unsigned member_rank(const struct overview *v, const struct overview_member *m)
+{
+	return m == overview_self(v) ? 0 : overview_is_up(m) ? 1 : 2;
+}
+
+void upstreams_collect(struct store *s, struct upstreams *out)
+{
+	struct overview v;
+
+	store_overview(s, &v);
+	out->count = 0;
+	for (unsigned rank = 0; rank <= 2; rank++) {
+		for (const struct overview_member *m = v.members; m < v.members + v.count; m++) {
+			char *address = out->addresses[out->count];
+			/* A loopback address would lead a mirror to its own machine. */
+			if (member_rank(&v, m) == rank && client_address(m, address) &&
+			    (!is_loopback(address) || is_loopback(m->who.address)))
+				out->count++;
+		}
+	}
+	if (out->count == 0 && client_address(overview_self(&v), out->addresses[0]))
+		out->count = 1;
+}

@@ -1,0 +1,16 @@
+/* upstreams.h: the addresses at which a new mirror can reach the members. */
+#ifndef TALLY_STORE_SERVE_JOIN_UPSTREAMS_H
+#define TALLY_STORE_SERVE_JOIN_UPSTREAMS_H
+
+#include "store/store.h"
+
+struct upstreams {
+	unsigned count;
+	char addresses[STORE_MEMBERS_MAX + 1][STORE_ADDRESS_MAX];
+};
+
+/* Collects the client= addresses from the members' status reports, without waiting. This node comes
+ * first, and members that are down come last. Any thread may call this. */
+void upstreams_collect(struct store *s, struct upstreams *out);
+
+#endif

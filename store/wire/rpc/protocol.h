@@ -1,0 +1,324 @@
+/*
+ * protocol.h: the messages between a client and an endpoint. Each request gets one response.
+ *
+ * protocol.c has both wire formats as tables. Decoded structs point into the message. A malformed
+ * message gives -EBADMSG.
+ *
+ * A long listing comes in pages. A response with PROTOCOL_MORE has the key to continue from in
+ * `next`. The client sends this key as `from`, and the revision of the first page as `rev`. So all
+ * pages show the same revision.
+ */
+#ifndef TALLY_STORE_WIRE_RPC_PROTOCOL_H
+#define TALLY_STORE_WIRE_RPC_PROTOCOL_H
+
+#include "base/codec.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define PROTOCOL_FORMAT 1u
+/*
+ * The size of the longest key, plus one byte. A listing continues at the last key with a NUL byte
+ * appended.
+ */
+#define PROTOCOL_KEY_MAX 4096u
+#define PROTOCOL_VALUE_MAX (72u << 20)
+/*
+ * The size limit for a request or response. It leaves room for the largest value and all headers.
+ */
+#define PROTOCOL_MESSAGE_MAX (80u << 20)
+/*
+ * A page of a listing ends once it exceeds PROTOCOL_PAGE_BYTES, or after PROTOCOL_PAGE_KEYS keys
+ * were scanned.
+ */
+#define PROTOCOL_PAGE_BYTES (512u << 10)
+#define PROTOCOL_PAGE_KEYS 4096u
+
+/*
+ * A STATUS response has this value in `count`, instead of a mount ID, while the node starts and
+ * after its mount has gone.
+ */
+#define PROTOCOL_UNMOUNTED 1u
+
+enum request_type {
+	/* Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
+	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
+	 * Members ignore `value`. */
+	REQUEST_GET = 1,
+	/*
+	 * Writes `value` to `key`. If `rev` is not 0, the key is attached to the lease whose ID is
+	 * `rev`.
+	 */
+	REQUEST_PUT = 2,
+	/* Deletes `key`. With REQUEST_RECURSIVE, also deletes all keys below it. */
+	REQUEST_DELETE = 3,
+	/* Lists the versions of `key` that are newer than revision `rev`. Only tallyctl 0.3.0 sends
+	 * this request. */
+	REQUEST_HISTORY = 4,
+	/*
+	 * Returns the text of the @status file, without a read barrier. If `limit` is 1, the
+	 * response's `count` is a random ID that tells the node's FUSE mount from earlier mounts.
+	 * Without a mount, it is PROTOCOL_UNMOUNTED.
+	 */
+	REQUEST_STATUS = 5,
+	/*
+	 * Checks the health of the node. A known problem is returned at once as an error. Otherwise
+	 * a read barrier follows, and `text` is "ok". The names of any members that the node has
+	 * not heard from recently come after it.
+	 */
+	REQUEST_HEALTH = 6,
+	/* The number 7 is retired. Do not use it again. */
+	/*
+	 * Runs the transaction in `value` (txn.h). The response's `count` is 1 if all comparisons
+	 * held. Each executed operation yields one key-value entry (kv) in the response, with an
+	 * empty key. For a delete, `size` is the number of deleted keys. For a get, the kv holds
+	 * the file, or has the flag KV_DELETED.
+	 */
+	REQUEST_TXN = 8,
+	/* In lease requests, `rev` holds the lease ID. */
+	/*
+	 * Grants a lease with a TTL of `limit` seconds. If `rev` is 0, the node picks the lease ID.
+	 * The response's `text` is the lease ID as a u64.
+	 */
+	REQUEST_LEASE_GRANT = 9,
+	/*
+	 * Revokes a lease. The response's `count` is the number of attached keys that were deleted.
+	 */
+	REQUEST_LEASE_REVOKE = 10,
+	/* Renews a lease. The response's `count` is the TTL in seconds. */
+	REQUEST_LEASE_KEEPALIVE = 11,
+	/*
+	 * Inspects a lease. The response's `count` is the TTL in seconds. Its `text` is the
+	 * remaining time on this node, as a u64 in ms. With REQUEST_KEYS_ONLY, the attached keys
+	 * follow, each with a length prefix.
+	 */
+	REQUEST_LEASE_TTL = 12,
+	/*
+	 * Lists all leases. The response has their number in `count`, and the u64 lease IDs in
+	 * `text`.
+	 */
+	REQUEST_LEASE_LIST = 13,
+	/*
+	 * A long poll for changes of `key`, or of a prefix, from revision `rev` on. `rev` 0 means
+	 * from now on, and `rev` 1 (the empty store) is treated as 2. The node responds at the
+	 * first change, or after `limit` ms. It needs no quorum.
+	 *
+	 * Each change is a key-value entry (kv) with its mod_revision. A delete has KV_DELETED. A
+	 * rename has KV_RENAMED, and the new key as its value.
+	 *
+	 * To continue, send the response's `revision` as `rev`. If the response's `count` is not 0,
+	 * a large revision was split: also send `count` as a u32 in `value`.
+	 *
+	 * -ENODATA means that `rev` was compacted. `revision` is then the oldest that can be
+	 * watched. A new watch has `limit` 0, and gets this error even if the node still has the
+	 * events in memory.
+	 */
+	REQUEST_WATCH = 14,
+	REQUEST_COMPACT = 15, /* Deletes the history before revision `rev`. */
+	/*
+	 * Returns the hash of the applied state (16 hex digits), its revision and its log index in
+	 * `text`. There is no read barrier.
+	 */
+	REQUEST_HASH = 16,
+	/*
+	 * Returns the text of the @members file, without a read barrier. If `limit` is 1, `text` is
+	 * instead a binary report on all members (store/node/monitor/report.h), and `count` is
+	 * their number.
+	 */
+	REQUEST_MEMBER_LIST = 17,
+	/*
+	 * Adds the member named `key` at the HOST:PORT in `value`. If `limit` is 1, the member
+	 * stays a learner. All membership requests are answered once the change is committed.
+	 */
+	REQUEST_MEMBER_ADD = 18,
+	/*
+	 * Makes a learner a voter. `key` is the member's name, or its member ID in 16 hex digits.
+	 */
+	REQUEST_MEMBER_PROMOTE = 19,
+	REQUEST_MEMBER_REMOVE = 20, /* Removes the member whose name or ID is in `key`. */
+	/* Transfers leadership to the member whose name or ID is in `key`. */
+	REQUEST_MOVE_LEADER = 21,
+	/*
+	 * Downloads a snapshot. With `rev` 0, the node takes a snapshot, and returns its manifest
+	 * in `text` and a snapshot ID in `count`.
+	 *
+	 * With the snapshot ID in `rev`, the node returns page number `limit` (from 0), which
+	 * starts after the position `from` (at first empty). The response has a chunk
+	 * (store/machine/mvcc/dump.h) in `text`, the next position in `next`, and the checksum of
+	 * all pages so far in `count`.
+	 *
+	 * With REQUEST_COUNT_ONLY, the client releases the snapshot.
+	 */
+	REQUEST_SNAPSHOT = 22,
+	/*
+	 * Issues a join token (store/serve/join/token.h) that lasts `limit` seconds. The response
+	 * has the token in `text`, and its expiry in `count`, in seconds since 1970.
+	 */
+	REQUEST_TOKEN = 23,
+	/*
+	 * Lists up to `limit` changes at or below `key`, from revision `rev` backwards. An empty
+	 * key is the root. `value` holds a u32 offset within `rev`, the earliest time as an i64,
+	 * and the earliest revision as a u64.
+	 *
+	 * Each change is a kv with the same flags as for WATCH. Its mtime_ns is the time of the
+	 * revision. Its value is the length-prefixed new key of a rename, followed by the author if
+	 * there is one (store/machine/command/author.h).
+	 *
+	 * With PROTOCOL_MORE, continue at the response's `revision`, with `count` as the offset.
+	 */
+	REQUEST_LOG = 24,
+	/*
+	 * Lists the directory tree `key` at revision `rev` in pages, as entries
+	 * (store/machine/command/tree.h) in `text`. `limit` is a revision to compare with. Entries
+	 * that are the same at both revisions may be omitted, but `count` includes them.
+	 */
+	REQUEST_TREE = 25,
+	/*
+	 * Returns the revision that was current at the time `limit`, in ns. If `limit` is 0, checks
+	 * that revision `rev` can be read, and returns it.
+	 */
+	REQUEST_REVISION = 26,
+	/*
+	 * Runs one step of `tallyctl publish` or `rollback`, which build a hidden tree, the draft
+	 * (store/machine/state/draft.h). `rev` is the ID of the draft's lease, and `value` is the
+	 * encoded step. The response's `text` is the result of the step.
+	 */
+	REQUEST_DRAFT = 27,
+	/* Gives the member whose name or ID is in `key` the HOST:PORT in `value`. */
+	REQUEST_MEMBER_UPDATE = 28,
+	/* Lists past changes at or below `key`, from revision `rev` backwards. Each quick run of
+	 * revisions by one user is merged into one "save". `value` is a struct change_query, and
+	 * the value of each kv is a struct name_change (store/machine/history/change.h). Pages
+	 * continue as for LOG. */
+	REQUEST_SAVES = 29,
+	/* Makes a mirror accept the history of an upstream that answers within `limit` ms. The
+	 * response does not wait for the new copy. */
+	REQUEST_MIRROR_RESET = 30,
+	/* Records that the label in `key` has a key for the paths in `value`
+	 * (store/mirroring/feed/paths.h). */
+	REQUEST_MIRROR_ISSUE = 31,
+	/* Returns in `text` the key file for the label in `key` and the paths in `value`. If
+	 * `limit` is not 0, the response is that of REQUEST_TOKEN, with a token for this key. If
+	 * the response has `next`, the client must send it as the `value` of a
+	 * REQUEST_MIRROR_ISSUE. */
+	REQUEST_MIRROR_KEY = 32,
+	/* Revokes the keys of the label in `key`. After -ENOENT, `text` has all issued labels, each
+	 * with a NUL. */
+	REQUEST_MIRROR_REVOKE = 33,
+	/* Returns a page of a table of mirrors (store/mirroring/fleet/row.h) in `text`, from the
+	 * cursor `limit` on. `rev` is the ID of the member that has the table, or 0 for this
+	 * node. */
+	REQUEST_FLEET = 34
+};
+/*
+ * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
+ * some numbers are unassigned.
+ */
+#define REQUEST_TYPES 35
+
+enum request_flag {
+	REQUEST_PREFIX = 1,
+	/* Reads the local state of the node at once. Without this flag, reads are linearizable. */
+	REQUEST_SERIAL = 2,
+	REQUEST_KEYS_ONLY = 4,
+	REQUEST_COUNT_ONLY = 8,
+	REQUEST_RECURSIVE = 16 /* A delete with this flag also deletes all keys below its key. */
+};
+
+struct rpc_request {
+	uint8_t type;
+	uint8_t flags;
+	/*
+	 * The revision to read at, or 0 for the current revision. Some request types put a lease ID
+	 * or snapshot ID here instead.
+	 */
+	uint64_t rev;
+	/*
+	 * The maximum number of keys to return, or 0 for all. Some request types redefine this
+	 * field.
+	 */
+	uint64_t limit;
+	struct span key;
+	/*
+	 * In a listing, the key at which the page starts; empty for the first page. In a write, the
+	 * encoded user who makes the change (store/machine/command/author.h).
+	 */
+	struct span from;
+	struct span value;
+};
+
+enum kv_flag { KV_DELETED = 1, KV_RENAMED = 2 };
+
+struct kv {
+	struct span key;
+	uint64_t create_revision;
+	uint64_t mod_revision;
+	uint32_t version;
+	uint32_t mode; /* The file type and permission bits, as in st_mode. */
+	uint8_t flags;
+	uint64_t size;
+	int64_t mtime_ns;
+	/*
+	 * The content of the file. It is empty with REQUEST_KEYS_ONLY, and in a HISTORY response.
+	 */
+	struct span value;
+};
+
+enum response_flag { PROTOCOL_MORE = 1 };
+
+struct response {
+	uint8_t type; /* The type of the request that this response answers. */
+	uint8_t flags;
+	int error; /* The result of the request: 0 or a negative errno. */
+	/* The revision at which a read was served, or the revision that a write has made. */
+	uint64_t revision;
+	/* The number of keys listed, deleted or loaded. Some request types redefine this field. */
+	uint64_t count;
+	/* One line that explains an error. On success, the payload depends on the request type. */
+	struct span text;
+	struct span next;
+	struct kv *kvs; /* The keys and values of the response. response_done frees this array. */
+	uint32_t kvs_count;
+};
+
+/* Returns the name of a request type for logs and metrics. An unknown type is "malformed". */
+const char *request_type_name(uint8_t type);
+/* Returns true if requests of this type change the store, and so must be sent at most once. */
+bool request_writes(uint8_t type);
+/* Returns true if requests of this type can create a new revision. */
+bool request_changes_files(uint8_t type);
+
+void request_encode(struct writer *w, const struct rpc_request *r);
+/* Decodes a request. The spans in *out point into `bytes`. */
+int request_decode(struct span bytes, struct rpc_request *out);
+
+/*
+ * Encodes the header of a response, and ignores r->kvs. The server encodes the r->kvs_count
+ * key-value entries separately, and sends them after the header in the same message.
+ */
+void response_encode_head(struct writer *w, const struct response *r);
+/*
+ * Encodes one key-value entry of a response, and reserves `value_size` bytes for its value. Returns
+ * the place for the value, which is valid until the next write to `w`.
+ */
+void *kv_encode(struct writer *w, const struct kv *kv, uint32_t value_size);
+/* Decodes a response. Its spans point into `bytes`. Free its array of kvs with response_done. */
+int response_decode(struct span bytes, struct response *out);
+/* Frees a decoded response. A zeroed response is allowed. */
+void response_done(struct response *r);
+
+/* --- key prefixes --- */
+
+/*
+ * Returns true if a valid key could begin with `prefix`. A prefix may be empty, and its last path
+ * component may be incomplete.
+ */
+bool prefix_valid(struct span prefix);
+/*
+ * Writes the first key after all keys with this prefix into `end`, which needs prefix.size bytes.
+ * Returns the length of this key, or 0 if the range has no end.
+ */
+size_t prefix_end(struct span prefix, char *end);
+
+#endif
