@@ -27,7 +27,7 @@ static void assert_append_survives(struct world *w, const char *key, size_t page
 	assert_int_equal(file_load_record(&n.file, w->m), 0);
 	budget_init(&budget, 1 << 20);
 	n.file.dirty_budget = &budget;
-	LIST_INSERT_HEAD(&n.writing, &h, writing);
+	LIST_INSERT_HEAD(&n.open.writing, &h, writing);
 
 	assert_int_equal(write_at(w, key, 0, 3, memset(appended, 'a', APPENDED_BYTES)), 0);
 	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
