@@ -271,11 +271,9 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
  * may be there. Without the mount table, only the connection can tell. */
 static bool is_at_mountpoint(struct fs *fs, bool connected)
 {
-	dev_t seen;
-
 	if (!fs->device)
 		return connected;
-	return mountpoint_device(fs->config.mountpoint, &seen) && seen == fs->device;
+	return mountpoint_is(fs->config.mountpoint, fs->device, fs->config.fsname);
 }
 
 /* Ends the connection, and detaches the mount. libfuse is not asked to do this. It would unmount

@@ -82,8 +82,9 @@ void fs_free(struct fs *fs);
  * -EBUSY (already a mount point), with one line in `why`. Call it before fs_mount, and before a
  * fork that changes the working directory. */
 int mountpoint_check(const char *path, char *real, char *why, size_t why_size);
-/* Returns whether this device is mounted anywhere in this process's mount namespace. */
-bool mountpoint_shows(dev_t device);
+/* Returns whether a tallyfs with this device number and source is mounted anywhere in this
+ * process's mount namespace. The number alone may belong to a later mount. */
+bool mountpoint_shows(dev_t device, const char *source);
 /* Implements mount -o remount: makes the tallyfs at `path` read-only or writable, and sets its
  * mount flags. The daemon is not involved. `words` lists mount(8) options, separated by commas;
  * options that are not flags are ignored. */

@@ -21,37 +21,40 @@ static FILE *open_pidfile(const char *data, const char *mode)
 	return fopen(path, mode);
 }
 
-void pidfile_write(const char *data, dev_t device)
+void pidfile_write(const char *data, dev_t device, const char *source)
 {
 	FILE *f = open_pidfile(data, "we");
 
 	if (!f)
 		return;
-	fprintf(f, "%d %u:%u\n", (int)getpid(), major(device), minor(device));
+	fprintf(f, "%d %u:%u %s\n", (int)getpid(), major(device), minor(device), source);
 	fclose(f);
+}
+
+struct pidfile pidfile_read(const char *data)
+{
+	FILE *f = open_pidfile(data, "re");
+	struct pidfile record = {0};
+	unsigned high, low;
+
+	if (!f)
+		return record;
+	if (fscanf(f, "%d %u:%u%*c", &record.pid, &high, &low) == 3) {
+		/* The source may contain any character, so it ends only at the last newline. */
+		size_t size = fread(record.source, 1, sizeof(record.source), f);
+		if (size > 0)
+			record.source[size - 1] = '\0';
+		else
+			snprintf(record.source, sizeof(record.source), "%s", data);
+		record.device = makedev(high, low);
+	}
+	fclose(f);
+	return record;
 }
 
 int pidfile_read_pid(const char *data)
 {
-	FILE *f = open_pidfile(data, "re");
-	int pid = 0;
-
-	if (f && fscanf(f, "%d", &pid) != 1)
-		pid = 0;
-	if (f)
-		fclose(f);
-	return pid;
-}
-
-dev_t pidfile_read_device(const char *data)
-{
-	FILE *f = open_pidfile(data, "re");
-	unsigned high, low;
-	bool found = f && fscanf(f, "%*d %u:%u", &high, &low) == 2;
-
-	if (f)
-		fclose(f);
-	return found ? makedev(high, low) : 0;
+	return pidfile_read(data).pid;
 }
 
 bool pidfile_wait_for_exit(int *tries)
@@ -67,17 +70,12 @@ bool pidfile_wait_for_exit(int *tries)
 
 void pidfile_describe_owner(const char *data, char *why, size_t why_size)
 {
-	FILE *f = open_pidfile(data, "re");
-	unsigned high, low;
-	int pid;
+	const struct pidfile record = pidfile_read(data);
+	const int pid = record.pid;
 
-	if (!f)
+	if (pid == 0)
 		return;
-	int found = fscanf(f, "%d %u:%u", &pid, &high, &low);
-	fclose(f);
-	if (found != 3)
-		return;
-	if ((high || low) && !mountpoint_shows(makedev(high, low)))
+	if (record.device && !mountpoint_shows(record.device, record.source))
 		snprintf(why, why_size,
 			 "%s is in use by the tallyfs daemon with process ID %d. It was unmounted "
 			 "here, but another mount namespace (a container?) or an open file still "

@@ -6,22 +6,29 @@
 #ifndef TALLY_CMD_LIB_PIDFILE_H
 #define TALLY_CMD_LIB_PIDFILE_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 
 /*
- * Writes the daemon's process ID and the device number of its mount (0 for none) into DATA/lock.
- * Errors are ignored, because the record is only informational.
+ * The file holds the line "PID MAJOR:MINOR SOURCE". The device number alone does not identify the
+ * mount. A daemon outlives its mount, and the kernel gives the number to the next mount at once.
  */
-void pidfile_write(const char *data, dev_t device);
-/*
- * Returns the daemon's process ID from DATA/lock, or 0 if there is none. The process may have
- * exited since.
- */
+struct pidfile {
+	int pid;      /* The daemon, or 0 if there is no record. The process may have exited. */
+	dev_t device; /* The device number that the daemon's mount has or had, or 0 for none. */
+	/* The source of that mount: DATA, or the value of fsname=. Version 0.3.0 records none,
+	 * and DATA is assumed then. */
+	char source[PATH_MAX];
+};
+
+/* Writes this process and its mount into DATA/lock. Errors are ignored, because the daemon itself
+ * does not need the record. */
+void pidfile_write(const char *data, dev_t device, const char *source);
+struct pidfile pidfile_read(const char *data);
+/* Returns only the field `pid` of the record. */
 int pidfile_read_pid(const char *data);
-/* Returns the device number of the daemon's mount from DATA/lock, or 0 if there is none. */
-dev_t pidfile_read_device(const char *data);
 /*
  * Sleeps briefly before the caller tries again to lock the data directory. The previous daemon may
  * still hold the lock, because umount returns before that daemon has exited. *tries starts at 0.

@@ -348,12 +348,17 @@ static int replace_mount(struct daemon *d, const struct fs_config *config)
 	return error;
 }
 
+static const char *mount_source(const struct daemon *d)
+{
+	return d->options.fsname[0] ? d->options.fsname : d->data;
+}
+
 static int daemon_mount(struct daemon *d)
 {
 	const struct options *o = &d->options;
 	struct fs_config config = {
 		.mountpoint = d->mountpoint,
-		.fsname = o->fsname[0] ? o->fsname : d->data,
+		.fsname = mount_source(d),
 		.mount_options = d->mount_words,
 		.linearizable = !o->store.serial,
 		.stat_cached = o->stat_cached && !o->store.serial,
@@ -377,7 +382,7 @@ static int daemon_mount(struct daemon *d)
 	if (!error) {
 		d->device = fs_device(d->fs);
 		abort_helper_watch(&d->abort_helper, d->device);
-		pidfile_write(d->data, d->device);
+		pidfile_write(d->data, d->device, mount_source(d));
 		catch_up_warn_if_behind(d->store, d->mountpoint);
 	}
 	return error;
@@ -392,7 +397,7 @@ static int daemon_open_store(struct daemon *d, const struct store_config *config
 	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
 		error = store_open(config, &d->store, d->why, WHY_SIZE);
 	if (!error)
-		pidfile_write(d->data, 0);
+		pidfile_write(d->data, 0, "");
 	else if (error == -EBUSY)
 		pidfile_describe_owner(d->data, d->why, WHY_SIZE);
 	return error;
@@ -506,7 +511,7 @@ static bool mount_present(void *ctx)
 {
 	const struct daemon *d = ctx;
 
-	return !d->device || mountpoint_shows(d->device);
+	return !d->device || mountpoint_shows(d->device, mount_source(d));
 }
 
 static int daemon_serve(struct daemon *d, const sigset_t *ends)

@@ -71,6 +71,7 @@ void mountpoint_clear(const char *real)
 struct mounted {
 	dev_t device;
 	bool tallyfs;
+	char source[PATH_MAX];
 };
 
 /* Finds the newest mount on the path `real`, or of `device` if `real` is NULL. Paths are compared
@@ -91,10 +92,11 @@ static bool find_mounted(const char *real, dev_t device, struct mounted *out)
 			     : mnt_fs_get_devno(entry) == device;
 	}
 	if (found) {
-		const char *type = mnt_fs_get_fstype(entry);
+		const char *type = mnt_fs_get_fstype(entry), *source = mnt_fs_get_source(entry);
 
 		out->device = mnt_fs_get_devno(entry);
 		out->tallyfs = type && strcmp(type, "fuse.tallyfs") == 0;
+		snprintf(out->source, sizeof(out->source), "%s", source ? source : "");
 	}
 	mnt_free_iter(iter);
 	mnt_unref_table(table);
@@ -111,11 +113,17 @@ bool mountpoint_device(const char *real, dev_t *device)
 	return true;
 }
 
-bool mountpoint_shows(dev_t device)
+bool mountpoint_is(const char *real, dev_t device, const char *source)
 {
 	struct mounted m;
 
-	return find_mounted(NULL, device, &m);
+	return find_mounted(real, device, &m) && m.tallyfs && m.device == device &&
+	       strcmp(m.source, source) == 0;
+}
+
+bool mountpoint_shows(dev_t device, const char *source)
+{
+	return mountpoint_is(NULL, device, source);
 }
 
 /* Refuses to mount if a FUSE request timeout is set by sysctl. Linux would abort the mount when one

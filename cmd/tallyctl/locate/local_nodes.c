@@ -46,6 +46,7 @@ static void add_mounts(struct node_list *l)
 		struct local_node *n = node_of_device(l, m->device);
 		if (!n)
 			n = node_add(l, m->device);
+		snprintf(n->source, sizeof(n->source), "%s", m->source);
 		if (m->source[0] == '/')
 			snprintf(n->data, sizeof(n->data), "%s", m->source);
 		if (!n->mountpoint[0] && strcmp(m->root, "/") == 0)
@@ -106,25 +107,38 @@ static bool find_data(pid_t pid, char data[PATH_MAX])
 	return found;
 }
 
+/* Returns the node of the mount that the daemon in `data` has recorded, or NULL. */
+static struct local_node *node_of_daemon(struct node_list *l, const char *data,
+					 const struct pidfile *record)
+{
+	for (struct local_node *n = l->nodes; n < l->nodes + l->count; n++) {
+		/* A daemon that is still starting has not recorded its mount. */
+		if (!record->device && strcmp(n->data, data) == 0)
+			return n;
+		if (record->device && n->device == record->device &&
+		    strcmp(n->source, record->source) == 0)
+			return n;
+	}
+	return NULL;
+}
+
 static void add_daemon(struct node_list *l, pid_t pid)
 {
 	char data[PATH_MAX];
 
 	if (!is_trusted_daemon(pid) || !find_data(pid, data))
 		return;
-	dev_t device = pidfile_read_device(data);
-	struct local_node *n = device ? node_of_device(l, device) : NULL;
-	/* A daemon that is still starting has not recorded its mount's device number. So it is
-	 * matched with the mount table by its data directory. */
-	for (size_t i = 0; !device && i < l->count; i++)
-		if (strcmp(l->nodes[i].data, data) == 0)
-			n = &l->nodes[i];
-	if (!n && !device && shares_mount_namespace(pid))
+	const struct pidfile record = pidfile_read(data);
+	struct local_node *n = node_of_daemon(l, data, &record);
+	if (!n && !record.device && shares_mount_namespace(pid))
 		n = node_add(l, 0);
 	if (!n)
 		return;
-	snprintf(n->data, sizeof(n->data), "%s", data);
-	n->pid = pid;
+	/* Two daemons with the same fsname= can have recorded the same mount. One of them has lost
+	 * an earlier mount, and a wrong guess would send commands to another cluster. */
+	const bool certain = ++n->daemons == 1;
+	snprintf(n->data, sizeof(n->data), "%s", certain ? data : "");
+	n->pid = certain ? pid : 0;
 }
 
 size_t local_nodes_list(struct local_node **out)

@@ -10,12 +10,14 @@
 #include <sys/types.h>
 
 struct local_node {
-	/* The data directory. It is empty if fsname= hides it, and the daemon can't be examined. */
+	/* The data directory. It is empty if fsname= hides it, and no single daemon is known. */
 	char data[PATH_MAX];
 	/* Where the whole tree is mounted. It is empty for nomount, or if only a part is bound. */
 	char mountpoint[PATH_MAX];
-	dev_t device; /* The device number of the node's mount, or 0 for nomount. */
-	pid_t pid;    /* The daemon, or 0 if it has died or this user can't examine it. */
+	char source[PATH_MAX]; /* The source in the mount table: DATA, or the value of fsname=. */
+	unsigned daemons;      /* The number of running daemons that have recorded this mount. */
+	dev_t device;          /* The device number of the node's mount, or 0 for nomount. */
+	pid_t pid;             /* The daemon, or 0 if it has died or this user can't examine it. */
 };
 
 /*

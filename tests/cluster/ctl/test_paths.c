@@ -69,18 +69,24 @@ static void a_path_means_what_it_means_to_the_shell(void **state)
 	     "1web/conf/a\n1\n");
 }
 
-static void the_node_is_that_of_the_path_of_the_directory_or_of_the_machine(void **state)
+/* Starts two nodes with these options. Each is a cluster of its own. */
+static void start_two_clusters(const char *first, const char *second)
 {
-	(void)state;
 	cluster_require();
 	c = cluster_new(2, PATIENT);
 	for (int i = 0; i < 2; i++) {
 		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "n%d=127.0.0.1:%d",
 			 i + 1, c->nodes[i].port);
-		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
-			 i ? "fsname=x" : "allow_other");
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "%s",
+			 i ? second : first);
 		node_start(c, i);
 	}
+}
+
+static void the_node_is_that_of_the_path_of_the_directory_or_of_the_machine(void **state)
+{
+	(void)state;
+	start_two_clusters("allow_other", "fsname=x");
 	says("echo 1 > $m1/f; echo 2 > $m2/f; cd $m1; t get f; t get $m2/f; cd $m2; t get f",
 	     "1\n2\n2\n");
 	refuses(alone("t get f"), 2, "has 2 nodes");
@@ -98,6 +104,35 @@ static void the_node_is_that_of_the_path_of_the_directory_or_of_the_machine(void
 	says("t get $m2/f", "2\n");
 	node_kill(c, 0);
 	refuses("$ctl --timeout 100ms log $m1/x/f", 3, c->nodes[0].data);
+}
+
+/* A daemon outlives its mount, and the kernel gives the device number to the next mount.
+ * `claim A B` makes that state: it puts the number of the mount of B into the record of A. */
+#define CLAIM                                                                                      \
+	"claim() { read pid old rest <$1/lock; read other new more <$2/lock;"                      \
+	"echo $pid $new $rest >$1/lock; }\n"
+
+static void a_daemon_that_once_had_the_device_number_gets_no_command(void **state)
+{
+	(void)state;
+	start_two_clusters("allow_other", "fsname=/x");
+	says(CLAIM "echo 1 >$m1/f; echo 2 >$m2/f; cp $d1/lock saved;"
+		   "claim $d1 $d2; t get $m2/f; ctl2 doctor | grep -c '^ok  *mount ';"
+		   "cat saved >$d1/lock;"
+		   "claim $d2 $d1; t get $m1/f; ctl1 doctor | grep -c '^ok  *mount '",
+	     "2\n1\n1\n1\n");
+	/* A daemon of version 0.3.0 records no source. */
+	says("cut -d' ' -f1,2 $d2/lock >old; cat old >$d2/lock; t get $m1/f", "1\n");
+	node_kill(c, 0);
+	refuses("$ctl --timeout 100ms --endpoints $m1 get f", 3, c->nodes[0].data);
+}
+
+static void tallyctl_does_not_guess_between_daemons_with_the_same_fsname(void **state)
+{
+	(void)state;
+	start_two_clusters("fsname=x", "fsname=x");
+	says("echo 1 >$m1/f; echo 2 >$m2/f; t get $m1/f; t get $m2/f", "1\n2\n");
+	refuses(CLAIM "claim $d2 $d1; t get $m1/f", 2, "fsname= hides the data directory");
 }
 
 static void a_node_without_a_mount_is_found(void **state)
@@ -178,6 +213,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_path_means_what_it_means_to_the_shell),
 		STORY(the_node_is_that_of_the_path_of_the_directory_or_of_the_machine),
+		STORY(a_daemon_that_once_had_the_device_number_gets_no_command),
+		STORY(tallyctl_does_not_guess_between_daemons_with_the_same_fsname),
 		STORY(a_node_without_a_mount_is_found),
 		STORY(the_mount_of_another_user_catches_nothing),
 		STORY(paths_and_commands_take_the_same_times),

@@ -167,8 +167,8 @@ static void closed_standard_streams_are_not_taken_for_the_stores_files(void **st
 	assert_true(wait_until(nothing_runs, data, CLUSTER_END_MS));
 	/* The lock file holds one line about the daemon, and none of the daemon's output. */
 	assert_true(file_read(path("%s/lock", data), lock, sizeof(lock)) > 0);
-	assert_int_equal(sscanf(lock, "%d %u:%u\n%n", &pid, &high, &low, &size), 3);
-	assert_int_equal(size, strlen(lock));
+	assert_int_equal(sscanf(lock, "%d %u:%u %n", &pid, &high, &low, &size), 3);
+	assert_string_equal(lock + size, path("%s\n", data));
 }
 
 static void sigint_ends_it_cleanly(void **state)

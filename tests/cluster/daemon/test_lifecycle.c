@@ -197,6 +197,53 @@ static void ending_a_lazily_unmounted_mount_leaves_alone_what_is_mounted_there_n
 	assert_int_equal(umount2(m, 0), 0);
 }
 
+/* Mounts a tmpfs with this device number. The kernel gives out the lowest free number, so the
+ * function takes all lower ones first. Returns false if the number is in use. */
+static bool mount_tmpfs_as(const char *at, dev_t device)
+{
+	struct stat st;
+	int context = fsopen("tmpfs", FSOPEN_CLOEXEC);
+	assert_int_equal(fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0), 0);
+	int fd = fsmount(context, FSMOUNT_CLOEXEC, 0);
+	close(context);
+	assert_int_equal(fstat(fd, &st), 0);
+	if (st.st_dev == device)
+		assert_int_equal(move_mount(fd, "", AT_FDCWD, at, MOVE_MOUNT_F_EMPTY_PATH), 0);
+	bool mounted = st.st_dev < device ? mount_tmpfs_as(at, device) : st.st_dev == device;
+	close(fd);
+	return mounted;
+}
+
+/* Stops the daemon, and replaces its mount by a tmpfs with the same device number. If another
+ * process takes the number first, the function starts the node again, and returns false. */
+static bool replace_mount_of_stopped_daemon(void *ctx)
+{
+	struct cluster *c = ctx;
+	const char *m = c->nodes[0].mount;
+	struct stat st;
+	assert_int_equal(stat(m, &st), 0);
+	node_stop(c, 0);
+	assert_int_equal(umount2(m, MNT_DETACH), 0);
+	if (mount_tmpfs_as(m, st.st_dev))
+		return true;
+	node_kill(c, 0);
+	node_start(c, 0);
+	return false;
+}
+
+static void ending_leaves_alone_a_new_mount_with_the_same_device_number(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, modes[0]);
+	const char *m = c->nodes[0].mount;
+	assert_true(wait_until(replace_mount_of_stopped_daemon, c, CLUSTER_WAIT_MS));
+	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
+	node_continue(c, 0);
+	expect_end(c, 0, PROMPT_MS);
+	assert_true(file_is(path("%s/other", m), "x"));
+	assert_int_equal(umount2(m, 0), 0);
+}
+
 static bool exists(void *ctx)
 {
 	return access(ctx, F_OK) == 0;
@@ -628,6 +675,7 @@ int main(void)
 		STORY(unmounted_while_closes_are_on_their_way_it_ends_cleanly),
 		STORY(a_lazily_unmounted_mount_lives_until_its_last_file_is_closed),
 		STORY(ending_a_lazily_unmounted_mount_leaves_alone_what_is_mounted_there_now),
+		STORY(ending_leaves_alone_a_new_mount_with_the_same_device_number),
 		STORY(a_daemon_that_another_mount_namespace_keeps_alive_is_named),
 		STORY(a_mount_inside_a_mount_goes_with_it),
 		STORY(no_close_is_lost_by_a_signal),
