@@ -22,7 +22,12 @@ void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint
 	char left[QUANTITY_TEXT_BYTES], all[QUANTITY_TEXT_BYTES];
 	bool full = free_bytes < DISK_FREE_BYTES_MIN;
 
-	if (disk_bytes == 0 || (!full && free_bytes >= disk_bytes / 10))
+	if (disk_bytes == 0) {
+		findings_add(f, FINDING_SKIPPED, "disks", "the size of the disk of %s is unknown",
+			     where);
+		return;
+	}
+	if (!full && free_bytes >= disk_bytes / 10)
 		return;
 	findings_add(f, full ? FINDING_FAULT : FINDING_WARNING, "disks",
 		     "the disk of %s has only %s of %s free", where,
@@ -37,14 +42,20 @@ static void check_key_file(struct findings *f, const struct node_config *c)
 	struct secret *secret = NULL;
 	char why[PATH_MAX + 256];
 
-	if (c->secret[0] && (c->mirror ? keyring_load(c->secret, &keyring, why, sizeof(why))
-				       : secret_load(c->secret, &secret, why, sizeof(why))) != 0) {
+	if (!c->secret[0]) {
+		findings_add(f, FINDING_SKIPPED, "keys",
+			     "no key file to check: no secret= with an absolute path was found");
+		return;
+	}
+	if ((c->mirror ? keyring_load(c->secret, &keyring, why, sizeof(why))
+		       : secret_load(c->secret, &secret, why, sizeof(why))) != 0) {
 		findings_add(f, FINDING_FAULT, "keys", "the node can't start with its key file: %s",
 			     why);
 		findings_remedy(f, "it must be %s, with owner root and mode 600",
 				c->mirror ? "the output of `tallyctl mirror key`"
 					  : "a copy of the other members' key");
 	}
+	findings_pass(f, "keys", "the key file is valid");
 	keyring_free(keyring);
 	secret_free(secret);
 }
@@ -124,6 +135,7 @@ static void check_data_directory(struct findings *f, const struct node_config *c
 	} else {
 		check_disk(f, c->data, (uint64_t)disk.f_bavail * disk.f_frsize,
 			   (uint64_t)disk.f_blocks * disk.f_frsize);
+		findings_pass(f, "disks", "the disk of the data directory has room");
 	}
 }
 
@@ -139,5 +151,10 @@ void check_machine(struct findings *f, const struct node_config *c, bool answers
 				   "restart the node");
 	} else if (c->mountpoint[0]) {
 		check_hidden_files(f, c);
+	} else {
+		findings_add(
+			f, FINDING_SKIPPED, "mount",
+			"no mount point of %s is in the mount table, /etc/tallyfs or /etc/fstab",
+			c->data);
 	}
 }

@@ -22,8 +22,10 @@ static void check_voters(struct findings *f, const struct overview *v)
 		voters += m->voter;
 		up += m->voter && overview_is_up(m);
 	}
-	if (voters == 0)
+	if (voters == 0) {
+		findings_skip(f, "majority voters", "the node knows no voters yet");
 		return;
+	}
 	if (up <= voters / 2) {
 		findings_add(f, FINDING_FAULT, "majority",
 			     "no majority: %s hears %u of %u voters, and needs %u", v->node, up,
@@ -39,6 +41,7 @@ static void check_voters(struct findings *f, const struct overview *v)
 			     voters, voters - 1);
 		findings_remedy(f, "add a voter; a witness without a mount is enough");
 	}
+	findings_pass(f, "voters", "the number of voters is odd");
 }
 
 static void check_health(struct findings *f, const struct overview_member *m)
@@ -63,7 +66,11 @@ static void check_health(struct findings *f, const struct overview_member *m)
 
 static void check_clock(struct findings *f, const struct overview_member *m)
 {
-	if (m->clock_ahead_ns == OVERVIEW_UNKNOWN || llabs(m->clock_ahead_ns) < CLOCK_OFFSET_NS_MAX)
+	if (m->clock_ahead_ns == OVERVIEW_UNKNOWN) {
+		findings_add(f, FINDING_SKIPPED, "clocks", "%s has not sent its time", m->who.name);
+		return;
+	}
+	if (llabs(m->clock_ahead_ns) < CLOCK_OFFSET_NS_MAX)
 		return;
 	findings_add(f, FINDING_FAULT, "clocks", "the clock of %s is %.1f s %s", m->who.name,
 		     (double)llabs(m->clock_ahead_ns) / 1e9,
@@ -119,13 +126,20 @@ void check_members(struct findings *f, const struct overview *v)
 
 	check_voters(f, v);
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
-		if (!overview_is_up(m))
+		if (!overview_is_up(m)) {
+			findings_add(f, FINDING_SKIPPED, "members",
+				     "%s is down, so its health, clock, disk, version and options "
+				     "are unknown",
+				     m->who.name);
 			continue;
+		}
 		up++;
-		if (!m->report.version[0])
-			skip_report(f, m);
-		check_health(f, m);
 		check_clock(f, m);
+		if (!m->report.version[0]) {
+			skip_report(f, m);
+			continue;
+		}
+		check_health(f, m);
 		check_disk(f, m->who.name, m->report.disk_free_bytes, m->report.disk_bytes);
 		check_version(f, self, m);
 		check_options(f, self, m);
@@ -133,7 +147,8 @@ void check_members(struct findings *f, const struct overview *v)
 	findings_pass(f, "health", "the members that are up are healthy");
 	findings_pass(f, "disks", "the members that are up have room");
 	if (up < 2)
-		return;
+		findings_skip(f, "clocks versions options",
+			      "no other member is up to compare with");
 	findings_pass(f, "clocks", "the members that are up agree on the time");
 	findings_pass(f, "versions", "the members that are up run the same version");
 	findings_pass(f, "options", "the members that are up agree on limits and timers");

@@ -34,5 +34,4 @@ void check_mirror(struct findings *f, struct span status)
 		findings_add(f, FINDING_FAULT, "upstream", "%s", health);
 		findings_remedy(f, "%s", health_remedy(health));
 	}
-	findings_add(f, FINDING_SKIPPED, "members", "only doctor on a member checks the members");
 }

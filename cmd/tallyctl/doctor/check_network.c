@@ -91,6 +91,9 @@ static void check_direction(struct findings *f, const struct overview_member *fr
 			     "the messages of %s do not reach %s at %s%s", from->who.name,
 			     to->who.name, to->who.address, keys ? ": wrong key" : "");
 		link_remedy(f, keys ? LINK_WRONG_KEY : LINK_NO_ANSWER, from->who.name, &to->who);
+	} else if (state == LINK_UNKNOWN) {
+		findings_add(f, FINDING_SKIPPED, "addresses", "%s has not reported its link to %s",
+			     from->who.name, to->who.name);
 	}
 }
 
@@ -105,17 +108,15 @@ void check_network(struct findings *f, const struct overview *v)
 			check_down_member(f, v, m);
 			continue;
 		}
-		if (v->count > 1 && m->report.links_count == 0)
-			findings_add(f, FINDING_SKIPPED, "addresses",
-				     "%s does not report its links", m->who.name);
 		for (const struct overview_member *to = v->members; to < end; to++)
 			if (to != m && overview_is_up(to))
 				check_direction(f, m, to);
 	}
-	if (all_up && v->count > 1) {
-		findings_pass(f, "keys", "the members accept each other's messages");
-		findings_pass(f, "addresses", "each member reaches each other member");
-	}
+	if (!all_up || v->count < 2)
+		findings_skip(f, "keys addresses",
+			      all_up ? "there is no other member" : "not all members are up");
+	findings_pass(f, "keys", "the members accept each other's messages");
+	findings_pass(f, "addresses", "each member reaches each other member");
 }
 
 static const char *probe_error_text(int error)

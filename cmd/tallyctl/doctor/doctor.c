@@ -16,6 +16,7 @@
 /* Members exchange status reports twice a second. Doctor waits this long before it asks again, so
  * that all reports are new. */
 #define FRESH_REPORTS_MS 1500
+#define NEEDS_ANSWER "this check needs a node that answers"
 
 void doctor_find_stopped_node(struct ctl_options *o)
 {
@@ -125,6 +126,8 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	check_machine(f, config, answers);
 	if (answers)
 		check_mirror(f, call.response.text);
+	findings_skip(f, "upstream", NEEDS_ANSWER);
+	findings_skip(f, "members", "only doctor on a member checks the members");
 	client_call_done(&call);
 	findings_print(f, ctl->options->json);
 	return f->faults > 0 ? CTL_REFUSED : CTL_DONE;
@@ -148,19 +151,18 @@ int ctl_doctor(struct ctl *ctl)
 		doctor_report_stopped(&f, &config);
 	else
 		answers = doctor_fetch(ctl, &f, &overview);
-	if (local)
-		check_machine(&f, &config, answers);
-	else
-		findings_add(&f, FINDING_SKIPPED, "mount",
-			     "only doctor on the node's machine sees its files");
 	if (answers) {
 		findings_add(&f, FINDING_OK, "node", "%s answers at %s", overview.node,
 			     endpoint.name);
 		check_network(&f, &overview);
 		check_members(&f, &overview);
+	}
+	if (local) {
+		check_machine(&f, &config, answers);
 	} else {
-		findings_add(&f, FINDING_SKIPPED, "members",
-			     "clocks, versions and options need a node that answers");
+		findings_add(&f, FINDING_SKIPPED, "keys",
+			     "only doctor on the node's machine sees its key file");
+		findings_skip(&f, "mount", "only doctor on the node's machine sees its files");
 	}
 	/* A node behind NAT may be unable to connect to its own address. So doctor tries that only
 	 * if the members report a network fault. */
@@ -168,6 +170,9 @@ int ctl_doctor(struct ctl *ctl)
 		check_listener(&f, &overview);
 	if (local && (!answers || (overview.count == 1 && overview.leader == 0)))
 		check_known_addresses(&f, &config, answers);
+	if (!answers)
+		findings_skip(&f, "addresses majority voters health clocks disks versions options",
+			      NEEDS_ANSWER);
 	findings_print(&f, ctl->options->json);
 	return f.faults > 0 ? CTL_REFUSED : CTL_DONE;
 }

@@ -50,12 +50,27 @@ void findings_remedy(struct findings *f, const char *format, ...)
 	va_end(args);
 }
 
-void findings_pass(struct findings *f, const char *check, const char *text)
+static bool findings_have(const struct findings *f, const char *check)
 {
 	for (size_t i = 0; i < json_array_size(f->list); i++)
 		if (strcmp(finding_field(json_array_get(f->list, i), "check"), check) == 0)
-			return;
-	findings_add(f, FINDING_OK, check, "%s", text);
+			return true;
+	return false;
+}
+
+void findings_pass(struct findings *f, const char *check, const char *text)
+{
+	if (!findings_have(f, check))
+		findings_add(f, FINDING_OK, check, "%s", text);
+}
+
+void findings_skip(struct findings *f, const char *checks, const char *why)
+{
+	char check[16];
+
+	for (int size; sscanf(checks, "%15s%n", check, &size) == 1; checks += size)
+		if (!findings_have(f, check))
+			findings_add(f, FINDING_SKIPPED, check, "%s", why);
 }
 
 static void findings_print_level(const struct findings *f, enum finding_level level)

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 static struct cluster *c;
-static char printed[16384];
+static const char *printed;
 
 struct awaited {
 	int node;
@@ -38,7 +38,7 @@ static bool prints(void *ctx)
 	struct run_result r;
 
 	tallyctl(c, a->node, &r, a->command, "--output", a->output, NULL);
-	snprintf(printed, sizeof(printed), "%s%s", r.out, r.err);
+	printed = path("%s%s", r.out, r.err);
 	int status = r.status;
 	run_done(&r);
 	return status == a->status && has_printed(a->pattern);
@@ -66,6 +66,38 @@ static void expect(const char *pattern)
 		cluster_fail("no %s in:\n%s", pattern, printed);
 }
 
+/* Requires a line for each check that docs/operations.md lists. */
+static void expect_all_checks(void)
+{
+	static const char *const checks[] = {"node",    "keys",   "addresses", "majority",
+					     "health",  "clocks", "disks",     "versions",
+					     "options", "mount",  "voters"};
+
+	for (size_t i = 0; i < sizeof(checks) / sizeof(*checks); i++)
+		expect(path("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
+}
+
+static void a_check_that_is_skipped_is_named_with_its_reason(void **state)
+{
+	(void)state;
+	cluster_require();
+	c = cluster_new(1, NULL);
+	c->nodes[0].nomount = true;
+	cluster_start(c);
+	await((struct awaited){0, "doctor", "text", 0, "^ok +majority "});
+	expect_all_checks();
+	expect("^skipped +mount +no mount point of .*/data1 is in the mount table");
+	expect("^skipped +keys +no key file");
+	expect("^skipped +clocks +no other member");
+	await((struct awaited){0, "doctor", "json", 0,
+			       "\\{\"check\":\"mount\",\"result\":\"skipped\","
+			       "\"message\":\"no mount point[^\"]*\",\"remedy\":null"});
+	assert_int_equal(node_end(c, 0), 0);
+	await_fault(0, "node ");
+	expect_all_checks();
+	expect("^skipped +majority +this check needs a node that answers");
+}
+
 static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
 {
 	(void)state;
@@ -75,6 +107,7 @@ static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
 	cluster_start(c);
 	await((struct awaited){0, "doctor", "text", 0, "^ok +addresses +each member reaches"});
 	expect("^ok +mount ");
+	expect_all_checks();
 	assert_int_equal(node_end(c, 2), 0);
 	assert_int_equal(file_write(path("%s/lost\033[2J", c->nodes[2].mount), ""), 0);
 	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "quota=1G,retain=50");
@@ -116,6 +149,8 @@ static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(vo
 	assert_int_equal(chmod(key, 0644), 0);
 	await_fault(0, "keys +n2 at .* wrong key");
 	expect("^fault +majority +no majority: n1 hears 1 of 2 voters");
+	expect("^skipped +members +n2 is down");
+	expect_all_checks();
 	expect("^fault +keys +the node can't start with its key file");
 	assert_int_equal(chmod(key, 0600), 0);
 
@@ -167,6 +202,7 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
+		STORY(a_check_that_is_skipped_is_named_with_its_reason),
 		STORY(a_good_cluster_passes_and_each_difference_is_a_fault),
 		STORY(each_reason_for_a_member_that_is_down_is_named_without_a_majority),
 		STORY(a_firewall_that_blocks_one_direction_is_named_from_all_sides),

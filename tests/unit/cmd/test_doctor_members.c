@@ -34,6 +34,12 @@ static void a_member_without_a_report_is_not_said_to_agree(void **state)
 	assert_true(finds(&v, "n2 has sent no report"));
 	v.members[1].report = v.members[0].report;
 	assert_true(finds(&v, "agree on limits"));
+	assert_true(finds(&v, "agree on the time"));
+	v.members[1].clock_ahead_ns = OVERVIEW_UNKNOWN;
+	assert_false(finds(&v, "agree on the time"));
+	assert_true(finds(&v, "n2 has not sent its time"));
+	assert_false(finds(&v, "have room"));
+	assert_true(finds(&v, "the size of the disk of n2 is unknown"));
 }
 
 int main(void)
