@@ -92,6 +92,10 @@ struct cluster *cluster_new(int count, const char *options)
 	snprintf(dir, sizeof(dir), "%s/tally-XXXXXX", tmp && strlen(tmp) < 64 ? tmp : "/tmp");
 	assert_non_null(mkdtemp(dir));
 	memcpy(c->dir, dir, sizeof(dir));
+	if (getenv("TEST_LOGS")) {
+		printf("# logs: %s-*\n", strrchr(dir, '/') + 1);
+		fflush(stdout);
+	}
 	snprintf(c->options, sizeof(c->options), "%s", options ? options : "");
 	for (int i = 0; i < count; i++)
 		c->nodes[cluster_add_node(c)].port = count > 1 ? free_port() : 0;
@@ -517,10 +521,12 @@ int cluster_teardown(void **state)
 
 void cluster_fail(const char *format, ...)
 {
-	char what[512];
+	/* fail_msg would cut a long message. */
 	va_list args;
 	va_start(args, format);
-	vsnprintf(what, sizeof(what), format, args);
+	fputs("ERROR: ", stderr);
+	vfprintf(stderr, format, args);
+	fputs("\n", stderr);
 	va_end(args);
 	for (int i = 0; live && i < live->count; i++) {
 		struct run_result r;
@@ -529,5 +535,5 @@ void cluster_fail(const char *format, ...)
 		fprintf(stderr, "--- end of the log of %s:\n%s", live->nodes[i].name, r.out);
 		run_done(&r);
 	}
-	fail_msg("%s", what);
+	fail();
 }

@@ -110,7 +110,7 @@ const char *tallyctl_binary(void);
 int rounds(int full);
 /* Returns the pid of a daemon with an argument that begins with `word`, or 0 if there is none. */
 int process_with(const char *word);
-/* Prints the last lines of every daemon's log, and fails the test. */
+/* Prints the whole message and the last lines of every daemon's log, and fails the test. */
 void cluster_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

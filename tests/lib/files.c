@@ -17,12 +17,17 @@
 
 const char *path(const char *format, ...)
 {
-	char out[PATH_MAX];
+	const int saved = errno;
+	char *text;
 	va_list args;
 	va_start(args, format);
-	vsnprintf(out, PATH_MAX, format, args);
+	if (vasprintf(&text, format, args) < 0)
+		abort();
 	va_end(args);
-	return intern(out);
+	const char *kept = intern(text);
+	free(text);
+	errno = saved;
+	return kept;
 }
 
 int file_put(const char *name, int flags, const void *data, size_t size)

@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Formats a string shorter than PATH_MAX. It stays valid until the process ends: see intern.h. */
+/* Formats a string of any length. It stays valid until the process ends: see intern.h. */
 const char *path(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Opens the file with `flags` and O_WRONLY|O_CREAT|O_CLOEXEC, writes the data, and closes it.

@@ -83,12 +83,12 @@ static bool has_printed(void *ctx)
 
 void tail_expect(const char *text)
 {
-	char found[1000];
+	size_t size;
 
 	if (wait_until(has_printed, (void *)(uintptr_t)text, LOGS_WAIT_MS))
 		return;
-	ssize_t got = file_read(tail.log, found, sizeof(found));
-	cluster_fail("tail printed %s, not %s", got < 0 ? "nothing" : found, text);
+	const char *found = file_load(tail.log, &size);
+	cluster_fail("tail printed %s, not %s", found ? found : "nothing", text);
 }
 
 void log_append(const char *text)

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -61,6 +62,22 @@ static void become(const char *const argv[], int in, int out, int err)
 	_exit(127);
 }
 
+/* Links the log DIR/NAME to $TEST_LOGS/DIR-NAME. The link outlives the test's directory, however
+ * the test ends. A log on another file system, such as /dev/null, gets no link. */
+static void keep_log(const char *log)
+{
+	const char *logs = getenv("TEST_LOGS"), *name = strrchr(log, '/');
+	char kept[PATH_MAX];
+	if (!logs || !name)
+		return;
+	const char *dir = name;
+	while (dir > log && dir[-1] != '/')
+		dir--;
+	snprintf(kept, sizeof(kept), "%s/%.*s-%s", logs, (int)(name - dir), dir, name + 1);
+	if (link(log, kept) != 0 && errno != EEXIST && errno != EXDEV)
+		fprintf(stderr, "cannot keep %s: %s\n", log, strerror(errno));
+}
+
 int run_spawn(const char *const argv[], const char *log)
 {
 	int in = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -70,6 +87,8 @@ int run_spawn(const char *const argv[], const char *log)
 		become(argv, in, out, out);
 	if (pid < 0)
 		pid = -errno;
+	else
+		keep_log(log);
 	if (in >= 0)
 		close(in);
 	if (out >= 0)

@@ -26,7 +26,8 @@ void run_shell(struct run_result *r, const char *format, ...) __attribute__((for
 void run_done(struct run_result *r);
 
 /* Starts a program without waiting, and appends its stdout and stderr to the file `log`. The
- * program is killed when the calling thread exits. Returns the pid or a negative errno. */
+ * program is killed when the calling thread exits. Returns the pid or a negative errno. If the test
+ * program fails, tests/scripts/run.sh keeps the log. */
 int run_spawn(const char *const argv[], const char *log);
 /* Waits at most limit_ms for a child. If the child has ended, returns true and sets `status` as in
  * struct run_result. */

@@ -101,8 +101,7 @@ void shell(int status, const char *output, const char *script)
 		  here("%s", ""), here("%s", ""), there("%s", ""), cluster->dir, directory,
 		  here("home"), script);
 	if (r.status != status || (output && strcmp(r.out, output) != 0))
-		cluster_fail("status %d, not %d: %.200s%.200s\n%s", r.status, status, r.out, r.err,
-			     script);
+		cluster_fail("status %d, not %d: %s%s\n%s", r.status, status, r.out, r.err, script);
 	run_done(&r);
 }
 

@@ -118,8 +118,8 @@ static void run_trial(const struct trial *t, const char *what)
 	     t->journal->count, result.cuts, result.images, result.partial, result.failures,
 	     now_seconds() - begin);
 	if (result.failures > 0)
-		fail_msg("%u of %u images failed; %s", result.failures, result.images,
-			 result.first);
+		cluster_fail("%u of %u images failed; %s", result.failures, result.images,
+			     result.first);
 	assert_true(result.images > 0 && result.partial > 0);
 }
 

@@ -4,6 +4,9 @@
 # It fails if a test failed, or if a program crashed, ran past TEST_TIMEOUT seconds, ran no test, or
 # left something mounted.
 #
+# A program that fails leaves a directory tally-failed.* in TMPDIR, which the report names. It holds
+# the program's output, and the logs that the program has put into the directory TEST_LOGS.
+#
 # JOBS        how many run at a time: 3 a processor by default, since they mostly wait
 # NOTES=1     prints the figures that programs note, also for the programs that passed
 # RUN_PREFIX  goes before each command (setarch -R, for example)
@@ -25,9 +28,11 @@ unmount_left() {
 
 # Runs one program and reports.
 run() {
-	program=$1 out="$2.out" begin=$(date +%s.%N)
+	program=$1 logs="$2.logs" out="$2.logs/output" report="$2.report" begin=$(date +%s.%N)
+	mkdir "$logs"
 	# shellcheck disable=SC2086
-	CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 10 "$limit" ${RUN_PREFIX:-} "$program" >"$out" 2>&1 &
+	TEST_LOGS=$logs CMOCKA_MESSAGE_OUTPUT=TAP \
+		timeout -k 10 "$limit" ${RUN_PREFIX:-} "$program" >"$out" 2>&1 &
 	child=$!
 	wait $child
 	status=$?
@@ -54,12 +59,19 @@ run() {
 	{
 		printf '%s %-28s %3d passed %d failed %d skipped %7s s%s\n' \
 			$word "${program#*/tests/}" "$ok" "$bad" "$skip" "$took" "${why:+  ($why)}"
-		if [ "$bad" -ne 0 ]; then sed 's/^/    /' "$out"
-		else sed -n "${NOTES:+s/^# note: /    /p;}s/^# skip: /    skipped: /p" "$out"
+		if [ "$bad" -ne 0 ]; then
+			sed 's/^/    /' "$out"
+			kept=$(mktemp -d "${scratch%/*}/tally-failed.${program##*/}.XXXXXX")
+			mv "$logs"/* "$kept"
+			echo "output and logs of ${program#*/tests/}: $kept" |
+				tee -a "$scratch/kept"
+		else
+			sed -n "${NOTES:+s/^# note: /    /p;}s/^# skip: /    skipped: /p" "$out"
 		fi
-	} >"$out.report"
+	} >"$report"
+	rm -rf "$logs"
 	flock "$scratch/sums" \
-		sh -c 'cat "$1"; echo "$2" >>"$3"' - "$out.report" "$ok $bad $skip" "$scratch/sums"
+		sh -c 'cat "$1"; echo "$2" >>"$3"' - "$report" "$ok $bad $skip" "$scratch/sums"
 }
 
 # A worker takes programs from the list until none is left. The worker that creates a program's
@@ -91,6 +103,7 @@ fi
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/tally-run.XXXXXX")
 chmod 711 "$scratch" # tests act as other users too
 : >"$scratch/sums"
+: >"$scratch/kept"
 workers=
 trap 'for w in $workers; do kill $w 2>/dev/null; done; wait
 	rm -rf --one-file-system "$scratch"' EXIT
@@ -117,6 +130,7 @@ start() {
 begin=$(date +%s)
 start together "${JOBS:-$((3 * $(nproc)))}" "$@"
 start alone 1 "$@"
+cat "$scratch/kept"
 echo "took $(($(date +%s) - begin)) s"
 awk -v programs=$# '{ p += $1; f += $2; s += $3 }
 END {

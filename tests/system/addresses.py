@@ -15,8 +15,9 @@ running = set()
 
 
 def start(i, options=ALL):
-    """Starts a node without a mount, and does not wait."""
-    n[i].run(f"tallyfs -f /run/data -o nomount,secret=/run/key,{options} >/run/log 2>&1 & "
+    """Starts a node without a mount, and does not wait. Its log is kept beside the journal."""
+    n[i].run('ln -sf "$(mktemp "$(readlink /run/journal).XXXXXX")" /run/log; '
+             f"tallyfs -f /run/data -o nomount,secret=/run/key,{options} >/run/log 2>&1 & "
              "echo $! >/run/pid")
     running.add(i)
 

@@ -15,7 +15,8 @@ if [ -z "$tree" ]; then
 	ln -sf /run/tallyfs/sbin/mount.tallyfs "$own/sbin"
 	for directory in /run /var/lib /var/backups; do mount -t tmpfs tmpfs $directory; done
 	ln -s "$work/run/tallyfs" /run/tallyfs
-	: >/run/journal
+	# tests/scripts/run.sh keeps the files in TEST_LOGS if the test fails.
+	ln -s "$(mktemp "${TEST_LOGS:-$own}/${work##*/}-$name-journal.XXXXXX")" /run/journal
 	mount --bind "$own/sbin" /sbin
 	mount --bind "$own/etc" /etc
 	echo

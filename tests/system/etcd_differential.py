@@ -234,8 +234,8 @@ def watch_both(ports, request):
 def require_equal(what, ours, theirs):
     if ours != theirs:
         sys.exit(f"{what}\n"
-                 f"tallyfs: {json.dumps(ours)[:3000]}\n"
-                 f"etcd:    {json.dumps(theirs)[:3000]}")
+                 f"tallyfs: {json.dumps(ours)}\n"
+                 f"etcd:    {json.dumps(theirs)}")
 
 
 def compare(ports, etcd_port, count, seed):
@@ -258,7 +258,7 @@ def compare(ports, etcd_port, count, seed):
             # A node answers a keepalive from its own state, which may lag.
             if path == "lease/keepalive":
                 del answer["header"]
-        require_equal(f"request {outcomes.total()}: {path} {body[:3000]}", ours, theirs)
+        require_equal(f"request {outcomes.total()}: {path} {body}", ours, theirs)
         requests.revision = int(theirs.get("header", requests.revision))
         outcomes[theirs.get("message", "ok")] += 1
     for connection in nodes[0], etcd:
@@ -295,7 +295,7 @@ def start_etcd(program, directory):
                 return process, port
         except ConnectionError:
             time.sleep(0.05)
-    sys.exit("etcd has not started:\n" + open(f"{directory}/etcd.log").read()[-2000:])
+    sys.exit("etcd has not started:\n" + open(f"{directory}/etcd.log").read())
 
 
 def main():

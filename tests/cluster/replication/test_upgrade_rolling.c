@@ -61,7 +61,7 @@ static const char *try_shell(const char *script)
 {
 	struct run_result r;
 	run_shell(&r, "%s", script);
-	const char *failure = r.status ? path("status %d: %.200s: %s", r.status, r.err, script) : 0;
+	const char *failure = r.status ? path("status %d: %s: %s", r.status, r.err, script) : 0;
 	run_done(&r);
 	return failure;
 }

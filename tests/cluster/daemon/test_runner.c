@@ -1,0 +1,109 @@
+/* Tests what tests/scripts/run.sh keeps of a test program. This program is also the one that the
+ * script runs: with RUNNER_FATE, it starts a node and then passes, fails, crashes or is killed. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define MESSAGE_BYTES 20000
+
+static const char *long_message(void)
+{
+	return path("begin%*send", MESSAGE_BYTES, "");
+}
+
+static void meets_its_fate(void **state)
+{
+	(void)state;
+	const char *fate = getenv("RUNNER_FATE");
+	struct cluster *c = cluster_up(1, NULL);
+	assert_int_equal(file_append(c->nodes[0].log, "a line of the node\n"), 0);
+	if (strcmp(fate, "message") == 0)
+		cluster_fail("%s", long_message());
+	if (strcmp(fate, "killed") == 0)
+		raise(SIGKILL);
+	if (strcmp(fate, "timeout") == 0)
+		raise(SIGTERM);
+	assert_string_equal(fate, "pass");
+}
+
+/* Runs this program under run.sh, with an empty TMPDIR. Returns that directory. */
+static const char *run_with_fate(const char *fate, struct run_result *r)
+{
+	cluster_require();
+	const char *tmp = cluster_new(0, NULL)->dir;
+	char self[PATH_MAX];
+	assert_non_null(realpath("/proc/self/exe", self));
+	run_command(r,
+		    (const char *[]){"env", path("TMPDIR=%s", tmp), path("RUNNER_FATE=%s", fate),
+				     "JOBS=1", "tests/scripts/run.sh", self, NULL},
+		    NULL, 0, 4 * CLUSTER_WAIT_MS);
+	return tmp;
+}
+
+/* Returns the output of a shell script that must succeed. */
+static const char *output_of(const char *script)
+{
+	struct run_result r;
+	run_shell(&r, "set -e; %s", script);
+	if (r.status != 0)
+		cluster_fail("%s: %s%s", script, r.out, r.err);
+	const char *out = path("%s", r.out);
+	run_done(&r);
+	return out;
+}
+
+static void a_program_that_passes_leaves_nothing(void **state)
+{
+	(void)state;
+	struct run_result r;
+	const char *tmp = run_with_fate("pass", &r);
+	if (r.status != 0)
+		cluster_fail("%s%s", r.out, r.err);
+	assert_string_equal(output_of(path("ls -A %s", tmp)), "");
+	run_done(&r);
+}
+
+static void a_program_that_fails_keeps_its_output_and_logs_and_says_where(void **state)
+{
+	static const char *const fates[] = {"message", "assertion", "timeout", "killed"};
+
+	for (size_t i = 0; i < sizeof(fates) / sizeof(*fates); i++) {
+		struct run_result r;
+		const char *tmp = run_with_fate(fates[i], &r);
+		assert_int_equal(r.status, 1);
+		const char *kept = output_of(path("printf %%s %s/*", tmp));
+		if (!strstr(r.out,
+			    path("output and logs of cluster/daemon/test_runner: %s\n", kept)))
+			cluster_fail("the report does not name %s:\n%s%s", kept, r.out, r.err);
+		assert_string_equal(
+			output_of(path("cd %s; ls | wc -l; grep -c 'a line of the node' "
+				       "$(sed -n 's/^# logs: //p' output)",
+				       kept)),
+			"2\n1\n");
+		if (strcmp(fates[i], "message") == 0) {
+			assert_non_null(strstr(r.out, long_message()));
+			assert_non_null(
+				strstr(output_of(path("cat %s/output", kept)), long_message()));
+		}
+		run_done(&r);
+		assert_int_equal(cluster_teardown(state), 0);
+	}
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest inner[] = {STORY(meets_its_fate)};
+	const struct CMUnitTest tests[] = {
+		STORY(a_program_that_passes_leaves_nothing),
+		STORY(a_program_that_fails_keeps_its_output_and_logs_and_says_where),
+	};
+	if (getenv("RUNNER_FATE"))
+		return cmocka_run_group_tests(inner, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
