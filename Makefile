@@ -169,6 +169,9 @@ $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libta
 	@echo "  LD   $@"
 	@$(LINK) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
 
+# cmocka 2.0 deprecates assert_in_range, but cmocka 1.1 lacks its successors.
+$(BUILD)/tests/%.o: private ALL_CFLAGS += -DCMOCKA_DISABLE_DEPRECATION_WARNINGS
+
 $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	@$(LINK) $(SAN) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS) -lcmocka

@@ -177,7 +177,7 @@ static void fail_if_broken(const struct fault_run *r, const struct fault *f,
 {
 	if (m->lost + m->stale + m->duplicated + m->serial_broken > 0 || m->first[0])
 		cluster_fail("round %d, %s: lost %" PRIu64 ", stale %" PRIu64
-			     ", duplicated %" PRIu64 ", serial %" PRIu64 "; the first: %.300s",
+			     ", duplicated %" PRIu64 ", serial %" PRIu64 "; the first: %s",
 			     r->rounds, f->what, m->lost, m->stale, m->duplicated, m->serial_broken,
 			     m->first);
 	if (!m->linearizable) {

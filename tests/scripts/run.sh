@@ -39,7 +39,7 @@ run() {
 	took=$(echo "$begin $(date +%s.%N)" | awk '{ printf "%.1f", $2 - $1 }')
 	# shellcheck disable=SC2046
 	set -- $(awk '
-		/^(not )?ok [0-9]+ # SKIP/ { skip++; next }
+		/^(not )?ok [0-9]+ (- [^ ]+ )?# SKIP/ { skip++; next }
 		/^ok [0-9]+/ { ok++; next }
 		/^not ok [0-9]+/ { bad++; next }
 		/^1\.\.[0-9]+/ { planned += substr($0, 4) }

@@ -20,6 +20,8 @@ static void meets_its_fate(void **state)
 {
 	(void)state;
 	const char *fate = getenv("RUNNER_FATE");
+	if (strcmp(fate, "skip") == 0)
+		skip();
 	struct cluster *c = cluster_up(1, NULL);
 	assert_int_equal(file_append(c->nodes[0].log, "a line of the node\n"), 0);
 	if (strcmp(fate, "message") == 0)
@@ -68,6 +70,17 @@ static void a_program_that_passes_leaves_nothing(void **state)
 	run_done(&r);
 }
 
+/* Each version of cmocka reports a skipped test in its own way. */
+static void a_skipped_test_does_not_count_as_passed(void **state)
+{
+	(void)state;
+	struct run_result r;
+	run_with_fate("skip", &r);
+	if (!strstr(r.out, "\n0 passed, 0 failed, 1 skipped\n"))
+		cluster_fail("%s%s", r.out, r.err);
+	run_done(&r);
+}
+
 static void a_program_that_fails_keeps_its_output_and_logs_and_says_where(void **state)
 {
 	static const char *const fates[] = {"message", "assertion", "timeout", "killed"};
@@ -101,6 +114,7 @@ int main(void)
 	const struct CMUnitTest inner[] = {STORY(meets_its_fate)};
 	const struct CMUnitTest tests[] = {
 		STORY(a_program_that_passes_leaves_nothing),
+		STORY(a_skipped_test_does_not_count_as_passed),
 		STORY(a_program_that_fails_keeps_its_output_and_logs_and_says_where),
 	};
 	if (getenv("RUNNER_FATE"))

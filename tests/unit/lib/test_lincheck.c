@@ -97,7 +97,7 @@ static void expect(enum lin_verdict verdict)
 {
 	lin_check(h, NULL, &result);
 	if (result.verdict != verdict)
-		print_error("%s", result.report);
+		fputs(result.report, stderr);
 	assert_int_equal(result.verdict, verdict);
 	assert_int_equal(result.report[0] == '\0', verdict == LIN_GOOD);
 }

@@ -166,8 +166,10 @@ static void real_histories_are_good(void **state)
 				  .unknown_percent = (uint32_t)below(3) * 5,
 				  .renames = below(2) == 0};
 		make_history(&s);
-		if (judge(&result) != LIN_GOOD)
-			fail_msg("seed %llu: %s", (unsigned long long)seed, result.report);
+		if (judge(&result) != LIN_GOOD) {
+			fputs(result.report, stderr);
+			fail_msg("seed %llu", (unsigned long long)seed);
+		}
 		drop_history();
 	}
 }
@@ -195,9 +197,11 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 			ops[i] = made[i].op;
 		object_init(&o);
 		bool is_good = brute_force(ops, made_count, 0, &o);
-		if (judge(&result) != (is_good ? LIN_GOOD : LIN_BAD))
-			fail_msg("seed %llu: tried all orders: %s; %s", (unsigned long long)seed,
-				 is_good ? "good" : "bad", result.report);
+		if (judge(&result) != (is_good ? LIN_GOOD : LIN_BAD)) {
+			fputs(result.report, stderr);
+			fail_msg("seed %llu: tried all orders: %s", (unsigned long long)seed,
+				 is_good ? "good" : "bad");
+		}
 		*(is_good ? &good : &bad) += 1;
 		drop_history();
 	}
