@@ -1,6 +1,8 @@
 /* calls.c: makes the system calls that cause the kernel to raise inotify events. */
 #include "fs/inotify/calls.h"
 
+#include "fs/fuse/connection.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
@@ -30,13 +32,16 @@ static int check_on_mount(int directory, const char *name, dev_t device)
 	return makedev(st.stx_dev_major, st.stx_dev_minor) == device ? 0 : -EXDEV;
 }
 
-int calls_open_root(const char *mountpoint, dev_t device)
+int calls_open_root(struct fs *fs)
 {
-	int fd = open(mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	int fd = open(fs->config.mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
 
 	if (fd < 0)
 		return -errno;
-	int error = check_on_mount(fd, "", device);
+	int error = check_on_mount(fd, "", fs->device);
+	/* Once the connection has ended, the device number may belong to a later mount. */
+	if (!error && !connection_is_open(fs))
+		error = -EXDEV;
 	if (!error)
 		return fd;
 	close(fd);
@@ -59,7 +64,7 @@ static int open_directory(const struct calls_target *s)
 	if (s->clone >= 0)
 		return open_below(s->clone, *s->directory ? s->directory : ".",
 				  O_PATH | O_DIRECTORY, 0);
-	int root = calls_open_root(s->mountpoint, s->device);
+	int root = calls_open_root(s->fs);
 
 	if (root < 0 || !*s->directory)
 		return root;
@@ -132,7 +137,7 @@ int calls_touch(const struct calls_target *s)
 
 	if (directory < 0)
 		return directory;
-	int error = check_on_mount(directory, s->name, s->device);
+	int error = check_on_mount(directory, s->name, s->fs->device);
 	if (!error)
 		error = errno_of_call(utimensat(directory, s->name, NULL, AT_SYMLINK_NOFOLLOW));
 	close(directory);
@@ -163,10 +168,10 @@ int calls_rename(const struct calls_target *s, const struct calls_target *s2)
 	return error;
 }
 
-int calls_statfs(const char *mountpoint, dev_t device)
+int calls_statfs(struct fs *fs)
 {
 	struct statfs st;
-	int root = calls_open_root(mountpoint, device);
+	int root = calls_open_root(fs);
 
 	if (root < 0)
 		return root;

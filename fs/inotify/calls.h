@@ -10,11 +10,11 @@
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <sys/types.h>
+
+struct fs;
 
 struct calls_target {
-	const char *mountpoint;
-	dev_t device;
+	struct fs *fs;
 	/* The root of a writable clone (private_mount.h) to use instead of the mount, or -1. */
 	int clone;
 	/* The parent directory of the changed file, relative to the mount point. "" is the root. */
@@ -24,7 +24,7 @@ struct calls_target {
 
 /* Returns an O_PATH descriptor of the root of the mount, or -EXDEV if another file system is at the
  * mount point. */
-int calls_open_root(const char *mountpoint, dev_t device);
+int calls_open_root(struct fs *fs);
 /* Raises IN_CREATE. A regular file also gets IN_OPEN, IN_MODIFY if `content` is set, and
  * IN_CLOSE_WRITE. */
 int calls_make(const struct calls_target *s, uint32_t mode, bool content,
@@ -39,6 +39,6 @@ int calls_remove(const struct calls_target *s, bool directory);
 int calls_rename(const struct calls_target *s, const struct calls_target *s2);
 /* Calls statfs(2) on the mount. No kernel cache answers this call, so it always reaches the
  * daemon. */
-int calls_statfs(const char *mountpoint, dev_t device);
+int calls_statfs(struct fs *fs);
 
 #endif

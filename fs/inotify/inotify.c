@@ -182,7 +182,7 @@ static int open_clone(struct inotify *i)
 {
 	if (!i->fs->config.read_only || i->clone >= 0)
 		return i->clone;
-	i->clone = private_mount_open(i->fs->config.mountpoint, i->fs->device);
+	i->clone = private_mount_open(i->fs);
 	/* A remount may have made the superblock read-only again. Making it writable is safe only
 	 * on a mirror, whose FUSE handlers refuse all changes themselves. */
 	if (i->clone >= 0 && store_mirror(i->fs->store))
@@ -200,11 +200,8 @@ static void close_clone(struct inotify *i)
 /* Returns the path on this mount at which the replay makes its system calls. */
 static struct calls_target target_of(struct inotify *i, const struct split_path *p)
 {
-	return (struct calls_target){.mountpoint = i->fs->config.mountpoint,
-				     .device = i->fs->device,
-				     .clone = open_clone(i),
-				     .directory = p->directory,
-				     .name = p->name};
+	return (struct calls_target){
+		.fs = i->fs, .clone = open_clone(i), .directory = p->directory, .name = p->name};
 }
 
 static void replay_delete(struct inotify *i, const struct mvcc_event *e,
@@ -449,7 +446,7 @@ static void replay_thread_started(void *ctx)
 	struct fs *fs = i->fs;
 
 	fs->repeater = gettid();
-	int error = calls_statfs(fs->config.mountpoint, fs->device);
+	int error = calls_statfs(fs);
 	if (!i->seen && !event_thread_stopping(i->follow))
 		log_warn("remote changes raise no inotify events: the mount does not recognise its "
 			 "own process (%s)",

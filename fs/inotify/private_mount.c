@@ -9,10 +9,10 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-int private_mount_open(const char *mountpoint, dev_t device)
+int private_mount_open(struct fs *fs)
 {
 	struct mount_attr writable = {.attr_clr = MOUNT_ATTR_RDONLY, .propagation = MS_PRIVATE};
-	int root = calls_open_root(mountpoint, device);
+	int root = calls_open_root(fs);
 
 	if (root < 0)
 		return root;

@@ -8,12 +8,12 @@
 #ifndef TALLY_FS_INOTIFY_PRIVATE_MOUNT_H
 #define TALLY_FS_INOTIFY_PRIVATE_MOUNT_H
 
-#include <sys/types.h>
+struct fs;
 
-/* Clones the mount of `device` at `mountpoint`, and clears the clone's read-only flag. Returns a
- * descriptor of the clone's root, or a negative errno. Close it soon: until then, the file system
- * outlives an unmount. */
-int private_mount_open(const char *mountpoint, dev_t device);
+/* Clones the daemon's mount, and clears the clone's read-only flag. Returns a descriptor of the
+ * clone's root, or a negative errno. Close it soon: until then, the file system outlives an
+ * unmount. */
+int private_mount_open(struct fs *fs);
 /* Makes the superblock of the clone writable, unless it is already. The flags of all mounts stay as
  * they are. Returns 0 or a negative errno. */
 int private_mount_allow_writes(int clone);

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/ptrace.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <sys/wait.h>
@@ -214,21 +215,25 @@ static bool mount_tmpfs_as(const char *at, dev_t device)
 	return mounted;
 }
 
-/* Stops the daemon, and replaces its mount by a tmpfs with the same device number. If another
- * process takes the number first, the function starts the node again, and returns false. */
-static bool replace_mount_of_stopped_daemon(void *ctx)
+/* Replaces the node's mount by a tmpfs with the same device number. If another process takes the
+ * number first, the function starts the node again, and returns false. */
+static bool replace_mount(struct cluster *c)
 {
-	struct cluster *c = ctx;
 	const char *m = c->nodes[0].mount;
-	struct stat st;
-	assert_int_equal(stat(m, &st), 0);
-	node_stop(c, 0);
+	struct statx st;
+	assert_int_equal(statx(AT_FDCWD, m, AT_STATX_DONT_SYNC, 0, &st), 0);
 	assert_int_equal(umount2(m, MNT_DETACH), 0);
-	if (mount_tmpfs_as(m, st.st_dev))
+	if (mount_tmpfs_as(m, makedev(st.stx_dev_major, st.stx_dev_minor)))
 		return true;
 	node_kill(c, 0);
 	node_start(c, 0);
 	return false;
+}
+
+static bool replace_mount_of_stopped_daemon(void *c)
+{
+	node_stop(c, 0);
+	return replace_mount(c);
 }
 
 static void ending_leaves_alone_a_new_mount_with_the_same_device_number(void **state)
@@ -247,6 +252,35 @@ static void ending_leaves_alone_a_new_mount_with_the_same_device_number(void **s
 static bool exists(void *ctx)
 {
 	return access(ctx, F_OK) == 0;
+}
+
+/* Like replace_mount_of_stopped_daemon, but it stops only the main thread, which ends the daemon.
+ * The other threads go on. */
+static bool replace_mount_of_slow_daemon(void *ctx)
+{
+	struct cluster *c = ctx;
+	const pid_t pid = c->nodes[0].pid;
+	assert_int_equal(ptrace(PTRACE_SEIZE, pid, NULL, NULL), 0);
+	assert_int_equal(ptrace(PTRACE_INTERRUPT, pid, NULL, NULL), 0);
+	assert_int_equal(waitpid(pid, NULL, 0), pid);
+	return replace_mount(c);
+}
+
+static void no_replay_changes_a_new_mount_with_the_same_device_number(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "inotify");
+	const char *m = c->nodes[0].mount;
+	struct run_result r;
+	assert_true(wait_until(replace_mount_of_slow_daemon, c, CLUSTER_WAIT_MS));
+	tallyctl(c, 0, &r, "put", "new", "x", NULL);
+	const bool replayed = wait_until(exists, (void *)path("%s/new", m), PROMPT_MS);
+	assert_int_equal(ptrace(PTRACE_DETACH, c->nodes[0].pid, NULL, NULL), 0);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	assert_false(replayed);
+	expect_end(c, 0, PROMPT_MS);
+	assert_int_equal(umount2(m, 0), 0);
 }
 
 /* Starts a second daemon on the first node's DATA. It must be refused, with a message that contains
@@ -676,6 +710,7 @@ int main(void)
 		STORY(a_lazily_unmounted_mount_lives_until_its_last_file_is_closed),
 		STORY(ending_a_lazily_unmounted_mount_leaves_alone_what_is_mounted_there_now),
 		STORY(ending_leaves_alone_a_new_mount_with_the_same_device_number),
+		STORY(no_replay_changes_a_new_mount_with_the_same_device_number),
 		STORY(a_daemon_that_another_mount_namespace_keeps_alive_is_named),
 		STORY(a_mount_inside_a_mount_goes_with_it),
 		STORY(no_close_is_lost_by_a_signal),
