@@ -1,5 +1,6 @@
 /* Tests nodes on small disks that fill up, by writes to the mounts or by other files on the disk.
  * No case may need a restart. */
+#include "store/node/snapshot/send.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -351,8 +352,9 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 		assert_int_equal(file_put(path("%s/%d", m, i), O_TRUNC, data, sizeof(data)), 0);
 	cluster_agree(c);
 	node_kill(c, 2);
-	/* The leader would offer a snapshot to a member that it has just heard. It would then
-	 * retain the log for a minute. */
+	/* A new leader counts every member as alive for one election timeout. If it trims its log
+	 * within that time, it offers the dead member a snapshot, and retains the log for
+	 * SENDER_IDLE_NS. This wait avoids that after the death of a leader. */
 	assert_true(wait_until(third_node_is_silent, c, CLUSTER_WAIT_MS));
 	/* Commands that apply refuses push the entries that the third node lacks out of the log. */
 	for (int i = 0; i < 200; i++) {
@@ -360,7 +362,8 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 				 -1);
 		assert_int_equal(errno, ENODATA);
 	}
-	assert_true(wait_until(log_is_trimmed, c, CLUSTER_WAIT_MS));
+	/* A busy machine can have another election at any time. */
+	assert_true(wait_until(log_is_trimmed, c, SENDER_IDLE_NS / 1000000 + CLUSTER_WAIT_MS));
 	node_start(c, 2);
 	await_health(c, 2, "this node cannot catch up: ");
 	fill_beside(c, 2);
