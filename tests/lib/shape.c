@@ -113,11 +113,11 @@ void shape_settle(void)
 
 static void expect_at(const char *name, const char *text)
 {
-	char found[200];
+	size_t size = 0;
 
 	if (!file_is(name, text)) {
-		ssize_t got = file_read(name, found, sizeof(found));
-		cluster_fail("%s holds %s (%zd), not %s", name, got < 0 ? "nothing" : found, got,
+		const char *found = file_load(name, &size);
+		cluster_fail("%s holds %s (%zu), not %s", name, found ? found : "nothing", size,
 			     text);
 	}
 }

@@ -148,7 +148,7 @@ static void a_node_without_a_mount_is_found(void **state)
 
 /* The fake names the real node as its source, and hangs whoever looks into it. */
 #define FAKE                                                                                       \
-	"mkdir -p fake; cd fake; exec 7<>/dev/fuse; mount -ic -t fuse.tallyfs -o "                 \
+	"mkdir -p fake; cd fake; exec 7<>/dev/fuse; mount -ic -t fuse -o subtype=tallyfs,"         \
 	"fd=7,rootmode=40000,user_id=4711,group_id=4711,allow_other $d1 $PWD; f=$PWD;"
 
 static void the_mount_of_another_user_catches_nothing(void **state)

@@ -284,9 +284,8 @@ static void sqlite_keeps_a_database_that_several_processes_write(void **state)
 	      "echo failed; "
 	      "done) & done; wait");
 	shell(0, "ok\n22\nb|6|21\nc|6|21\nd|6|21\n",
-	      "sqlite3 db 'pragma integrity_check; select count(*) from t; select who, count(*), "
-	      "sum(n) from t where n and who in (\"b\", "
-	      "\"c\", \"d\") group by who'");
+	      "sqlite3 db \"pragma integrity_check; select count(*) from t; select who, count(*), "
+	      "sum(n) from t where n and who in ('b', 'c', 'd') group by who\"");
 	shape_settle();
 	shell(0, "ok\n22\n",
 	      "cd $THERE && sqlite3 db 'pragma integrity_check; select count(*) from t'");

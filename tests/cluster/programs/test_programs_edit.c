@@ -285,7 +285,8 @@ static void nano_makes_a_file_and_keeps_a_backup(void **state)
 	shape_enter("nano-new");
 	begin_edit("new", argv);
 	press_until_shown("hello", "hello");
-	press_until_shown("\017", "File Name");
+	/* The words before this part of the prompt differ between versions of nano. */
+	press_until_shown("\017", "[Backup]: new");
 	press_until("\r", "new", "hello\n");
 	press_until("A\023", "new", "helloA\n");
 	end_edit("\030");

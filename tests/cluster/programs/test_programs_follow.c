@@ -35,6 +35,13 @@ static void tail_f_prints_what_is_appended(void **state)
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
+/* Runs a second tail, while the first one polls a few more times. With --pid, the second tail
+ * prints the file before it ends, however late it starts. */
+static void second_tail_prints(const char *text)
+{
+	shell(0, text, "(sleep 0.2 & tail -s 0.02 -f --pid $! $THERE/log && wait)");
+}
+
 /* On another machine, tail keeps the version that it has open, even while the new content grows. A
  * new open reads the new content. Returns false, and checks nothing, on a cluster of one. */
 static bool another_machine_keeps_what_is_open(void)
@@ -48,11 +55,7 @@ static bool another_machine_keeps_what_is_open(void)
 	assert_int_equal(file_write(here("log"), "new\n"), 0);
 	log_append("newer\n");
 	expect_file("log", "new\nnewer\n");
-	/* Let the first tail poll a few more times. */
-	struct run_result r;
-	run_shell(&r, "timeout 0.2 tail -s 0.02 -f %s", there("log"));
-	assert_string_equal(r.out, "new\nnewer\n");
-	run_done(&r);
+	second_tail_prints("new\nnewer\n");
 	tail_expect(LONG_LINE);
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 	return true;
@@ -136,12 +139,8 @@ static void tail_f_goes_with_a_file_that_is_renamed_and_deleted(void **state)
 	assert_int_equal(unlink(here("log.1")), 0);
 	shape_settle();
 	log_append("of another file\n");
-	/* Let the first tail poll a few more times. */
-	struct run_result r;
-	run_shell(&r, "timeout 0.2 tail -s 0.02 -f %s", there("log"));
-	assert_int_equal(r.status, 124);
-	assert_string_equal(r.out, "of another file\nof another file\n");
-	run_done(&r);
+	shape_settle();
+	second_tail_prints("of another file\nof another file\n");
 	tail_expect("one\ntwo\nthree\n");
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }

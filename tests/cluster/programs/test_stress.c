@@ -49,6 +49,10 @@ static void run_stress_ng(const char *work)
 		"1 --seek-size 4M --touch 1 --utime 1";
 	struct run_result r;
 	run_program(&r, path("stress-ng --temp-path %s --verify -t 2 %s 2>&1", work, stressors));
+	/* Newer versions of stress-ng count the failures even if there are none. */
+	char *none = strstr(r.out, " failed: 0\n");
+	if (none)
+		memset(none, ' ', strlen(" failed: 0"));
 	expect_clean(&r);
 	run_done(&r);
 }

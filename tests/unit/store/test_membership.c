@@ -178,7 +178,7 @@ static void take_part(struct node *n)
 	writer_free(&context);
 }
 
-static void start(struct world *w, int i)
+static void start_node(struct world *w, int i)
 {
 	struct node *n = &w->nodes[i];
 	const struct membership_callbacks ports = {.ctx = n,
@@ -195,7 +195,7 @@ static void start(struct world *w, int i)
 	n->membership = membership_new(&n->memory, ELECTION_MS, draw(w), &ports);
 }
 
-static void stop(struct world *w, int i)
+static void stop_node(struct world *w, int i)
 {
 	struct node *n = &w->nodes[i];
 	if (!n->up)
@@ -212,8 +212,8 @@ static void look_after(struct world *w, int i)
 {
 	struct node *n = &w->nodes[i];
 	if (n->doomed) {
-		stop(w, i);
-		start(w, i);
+		stop_node(w, i);
+		start_node(w, i);
 	} else if (n->memory.id != 0 && !n->raft) {
 		take_part(n);
 	}
@@ -269,7 +269,7 @@ static struct world *new_world(uint64_t seed, int count)
 static void free_world(struct world *w)
 {
 	for (int i = 0; i < w->count; i++)
-		stop(w, i);
+		stop_node(w, i);
 	free(w->frames);
 	free(w);
 }
@@ -295,7 +295,7 @@ static void new_nodes_that_all_answer_begin_at_once(void **state)
 	(void)state;
 	struct world *w = new_world(1, 3);
 	for (int i = 0; i < 3; i++)
-		start(w, i);
+		start_node(w, i);
 	run_ms(w, 60);
 	assert_int_equal(count_first(w), 3);
 	for (int i = 0; i < 3; i++)
@@ -309,7 +309,7 @@ static void a_new_node_has_links_to_all_initial_members_until_it_runs_raft(void 
 	(void)state;
 	struct world *w = new_world(1, 5);
 	for (int i = 0; i < 5; i++)
-		start(w, i);
+		start_node(w, i);
 	for (int ms = 0; ms < 1000 && count_first(w) < 5; ms++) {
 		step(w);
 		for (int i = 0; i < 5; i++)
@@ -323,13 +323,13 @@ static void a_majority_of_new_nodes_begins_once_the_others_had_time_to_answer(vo
 {
 	(void)state;
 	struct world *w = new_world(2, 3);
-	start(w, 0);
+	start_node(w, 0);
 	run_ms(w, 2000);
 	assert_int_equal(count_first(w), 0);
-	start(w, 1);
+	start_node(w, 1);
 	run_ms(w, 40);
 	assert_int_equal(count_first(w), 2); /* The first node had waited long enough. */
-	start(w, 2);
+	start_node(w, 2);
 	run_ms(w, 60);
 	assert_int_equal(count_first(w), 3);
 	free_world(w);
@@ -339,16 +339,16 @@ static void the_last_of_the_first_members_needs_all_that_could_have_known_it(voi
 {
 	(void)state;
 	struct world *w = new_world(3, 3);
-	start(w, 0);
-	start(w, 1);
+	start_node(w, 0);
+	start_node(w, 1);
 	run_ms(w, 600);
 	assert_int_equal(count_first(w), 2);
-	stop(w, 1);
-	start(w, 2);
+	stop_node(w, 1);
+	start_node(w, 2);
 	run_ms(w, 3000);
 	/* n2 could have founded the cluster with an earlier n3 that has since lost its data. */
 	assert_false(is_first(w, 2));
-	start(w, 1);
+	start_node(w, 1);
 	run_ms(w, 300);
 	assert_true(is_first(w, 2));
 	free_world(w);
@@ -361,7 +361,7 @@ static void a_founder_that_only_one_other_knows_of_does_not_act_in_a_cluster_of_
 	struct world *w = new_world(4, 5);
 	w->cut[1][2] = w->cut[2][1] = true;
 	for (int i = 0; i < 3; i++)
-		start(w, i);
+		start_node(w, i);
 	run_ms(w, 2000);
 	assert_true(is_first(w, 0));
 	assert_false(is_first(w, 1) || is_first(w, 2));
@@ -381,7 +381,7 @@ static void every_crash_while_a_cluster_begins_is_survived(void **state)
 				w->crash_at = at;
 				w->crash_before = before;
 				for (int i = 0; i < count; i++)
-					start(w, i);
+					start_node(w, i);
 				run_ms(w, 4000);
 				if (count_first(w) != count)
 					fail_msg("%d nodes, crash at %d: %d have begun", count, at,
@@ -401,19 +401,19 @@ static void a_cluster_begins_whatever_is_lost_and_whoever_crashes(void **state)
 		w->loss_percent = 30;
 		w->crash_percent = 10;
 		for (int i = 0; i < count; i++)
-			start(w, i);
+			start_node(w, i);
 		for (int round = 0; round < 300 && count_first(w) < count; round++) {
 			int i = (int)(draw(w) % (uint64_t)count);
 			run_ms(w, 20);
 			if (percent(w, 10) && w->nodes[i].up)
-				stop(w, i);
+				stop_node(w, i);
 			else if (!w->nodes[i].up)
-				start(w, i);
+				start_node(w, i);
 		}
 		w->loss_percent = w->crash_percent = 0;
 		for (int i = 0; i < count; i++)
 			if (!w->nodes[i].up)
-				start(w, i);
+				start_node(w, i);
 		run_ms(w, 2000);
 		if (count_first(w) != count)
 			fail_msg("seed %d: %d of %d have begun", (int)seed, count_first(w), count);
@@ -433,14 +433,14 @@ static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **
 		int may_lose = count - (count / 2 + 1);
 		bool lost[NODES_MAX] = {false};
 		for (int i = 0; i < count; i++)
-			start(w, i);
+			start_node(w, i);
 		run_ms(w, 2000);
 		assert_int_equal(count_first(w), count);
 		w->loss_percent = 20;
 		w->crash_percent = 10;
 		for (int round = 0; round < 200; round++) {
 			int i = (int)(draw(w) % (uint64_t)count);
-			stop(w, i);
+			stop_node(w, i);
 			if (percent(w, 30) && (lost[i] || may_lose-- > 0)) {
 				lost[i] = true;
 				set_new_disk(w, i, i + 1, count);
@@ -448,7 +448,7 @@ static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **
 			run_ms(w, (int)(draw(w) % 60));
 			for (int k = 0; k < count; k++)
 				if (!w->nodes[k].up && percent(w, 50))
-					start(w, k);
+					start_node(w, k);
 			for (int k = 0; k < count; k++)
 				if (lost[k] && is_first(w, k))
 					fail_msg("seed %d: n%d acts again under the id that it had",
@@ -467,7 +467,7 @@ static void nodes_that_know_that_they_lost_their_data_begin_no_cluster(void **st
 	char text[200];
 	for (int i = 0; i < 3; i++) {
 		w->nodes[i].disk.lost = w->nodes[i].disk.notes.lost = true;
-		start(w, i);
+		start_node(w, i);
 	}
 	run_ms(w, 3000);
 	assert_int_equal(count_first(w), 0);
@@ -483,13 +483,13 @@ static void who_is_left_without_a_majority_is_told_of_recover(void **state)
 	struct world *w = new_world(14, 3);
 	char text[STORE_HEALTH_BYTES];
 	for (int i = 0; i < 3; i++)
-		start(w, i);
+		start_node(w, i);
 	run_ms(w, 2000);
 	assert_int_equal(count_first(w), 3);
 	for (int i = 1; i < 3; i++) {
-		stop(w, i);
+		stop_node(w, i);
 		set_new_disk(w, i, i + 1, 3);
-		start(w, i);
+		start_node(w, i);
 	}
 	run_ms(w, 1000);
 	membership_health(w->nodes[0].membership, text, sizeof(text));
@@ -507,7 +507,7 @@ static void of_two_nodes_of_one_name_at_most_one_begins(void **state)
 		set_new_disk(w, 3, 3, 3); /* This is a second n3, at another address. */
 		w->loss_percent = 20;
 		for (int i = 3; i >= 0; i--)
-			start(w, i);
+			start_node(w, i);
 		run_ms(w, 1500);
 		assert_true(is_first(w, 0) && is_first(w, 1));
 		assert_false(is_first(w, 2) && is_first(w, 3));
@@ -542,7 +542,7 @@ static struct world *new_leader(void)
 	struct world *w = new_world(11, 1);
 	w->nodes[0].disk.id = members_initial_id("n1");
 	w->nodes[0].disk.cluster_id = 0x123;
-	start(w, 0);
+	start_node(w, 0);
 	look_after(w, 0);
 	carry_out(&w->nodes[0]);
 	carry_out(&w->nodes[0]);
@@ -673,7 +673,7 @@ static void who_belongs_to_another_cluster_is_not_added(void **state)
 	struct asked a;
 	struct member_request q = add_n2();
 	set_alone(w, 1, 0x456);
-	start(w, 1);
+	start_node(w, 1);
 	look_after(w, 1);
 	ask(w, &a, &q);
 	assert_int_equal(a.error, -EEXIST);
@@ -681,9 +681,9 @@ static void who_belongs_to_another_cluster_is_not_added(void **state)
 	assert_non_null(strstr(a.why, "keep the one whose files are current"));
 	assert_null(named(w, "n2"));
 	/* The data of n2 is moved away. */
-	stop(w, 1);
+	stop_node(w, 1);
 	set_new_disk(w, 1, 2, 2);
-	start(w, 1);
+	start_node(w, 1);
 	q.id++;
 	ask(w, &a, &q);
 	assert_int_equal(a.error, 0);
@@ -699,7 +699,7 @@ static void who_listens_and_does_not_answer_is_not_added(void **state)
 	struct asked a;
 	struct member_request q = add_n2();
 	set_new_disk(w, 1, 2, 2);
-	start(w, 1);
+	start_node(w, 1);
 	w->loss_percent = 100;
 	ask(w, &a, &q);
 	assert_int_equal(a.error, -EHOSTUNREACH);
@@ -725,7 +725,7 @@ static void a_member_with_a_cluster_of_its_own_is_told_on_both_sides(void **stat
 	ask(w, &a, &q);
 	assert_int_equal(a.error, 0);
 	set_alone(w, 1, 0x456);
-	start(w, 1);
+	start_node(w, 1);
 	look_after(w, 1);
 	for (int i = 0; i < 4000; i++) {
 		step(w);
@@ -771,7 +771,7 @@ static void added_nodes_that_know_only_each_other_begin_no_cluster(void **state)
 		snprintf(q.who.address, sizeof(q.who.address), "%s", d->address);
 		ask(w, &a, &q);
 		assert_int_equal(a.error, 0);
-		start(w, i);
+		start_node(w, i);
 		run_with_leader(w, 3000);
 	}
 	for (int i = 1; i < 3; i++) {
@@ -798,7 +798,7 @@ static void a_new_node_at_the_address_of_a_lost_member_may_begin_a_cluster(void 
 		d->first_count = 2;
 		d->first[0] = (struct store_member){"n4", "h:7001"};
 		d->first[1] = (struct store_member){"n5", "h:7002"};
-		start(w, i);
+		start_node(w, i);
 		run_with_leader(w, 3000);
 	}
 	assert_true(is_first(w, 1) && is_first(w, 2));
@@ -898,7 +898,7 @@ static void a_member_is_linked_until_its_removal_is_committed(void **state)
 	struct node *n = &w->nodes[0];
 	n->disk.id = members_initial_id("n1");
 	n->disk.cluster_id = 0x123;
-	start(w, 0);
+	start_node(w, 0);
 	struct members first, without;
 	struct writer context = {0}, next_context = {0}, bytes = {0};
 	membership_initial(&n->memory, &first);
@@ -960,7 +960,7 @@ static void who_joins_a_restored_cluster_believes_it_and_not_a_survivor_of_the_o
 	ask(w, &a, &q);
 	assert_int_equal(a.error, 0);
 	set_new_disk(w, 1, 2, 3);
-	start(w, 1);
+	start_node(w, 1);
 	for (int i = 0; i < 2000 && joiner->disk.id == 0; i++) {
 		if (i % 50 == 0)
 			hear_survivor(w, 1);
@@ -1005,8 +1005,8 @@ static void nodes_with_different_lists_do_not_begin_together(void **state)
 	struct world *w = new_world(9, 3);
 	char text[200];
 	w->nodes[1].disk.origin = w->nodes[2].disk.origin = 0xdef;
-	start(w, 0);
-	start(w, 1);
+	start_node(w, 0);
+	start_node(w, 1);
 	run_ms(w, 2000);
 	assert_int_equal(count_first(w), 0);
 	membership_health(w->nodes[0].membership, text, sizeof(text));
@@ -1023,10 +1023,10 @@ static void data_of_the_first_format_keeps_its_id_and_vouches_for_nobody(void **
 		d->id = d->incarnation = members_initial_id(d->name);
 		d->cluster_id = d->origin;
 		d->notes.lost = true;
-		start(w, i);
+		start_node(w, i);
 		look_after(w, i);
 	}
-	start(w, 2);
+	start_node(w, 2);
 	run_ms(w, 3000);
 	assert_false(is_first(w, 2));
 	free_world(w);

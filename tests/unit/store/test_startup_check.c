@@ -57,7 +57,7 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
 	return remove(path);
 }
 
-static void stop(struct fixture *f)
+static void stop_node(struct fixture *f)
 {
 	if (f->store)
 		mvcc_close(f->store);
@@ -69,7 +69,7 @@ static void stop(struct fixture *f)
 static int teardown(void **state)
 {
 	struct fixture *f = *state;
-	stop(f);
+	stop_node(f);
 	nftw(f->data, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 	free(f);
 	return 0;
@@ -129,7 +129,7 @@ static void make_node(struct fixture *f, uint64_t last, uint64_t applied)
 	for (uint64_t i = 1; i <= applied; i++)
 		apply(f->store, i, 2);
 	assert_int_equal(mvcc_flush(f->store), 0);
-	stop(f);
+	stop_node(f);
 }
 
 /* Creates store.new with a complete or partial snapshot as of the entry (index, term). */
@@ -238,7 +238,7 @@ static void so_does_one_whose_log_has_other_entries_up_to_there(void **state)
 	assert_int_equal(datadir_switch(f->data), 0);
 	assert_int_equal(start(f), 0);
 	must_stand_behind(f, 12, 3);
-	stop(f);
+	stop_node(f);
 	assert_int_equal(start(f), 0);
 	must_stand_behind(f, 12, 3);
 }
@@ -255,7 +255,7 @@ static void a_crash_after_the_log_was_emptied_finds_all_done(void **state)
 		wal_save(f->wal, NULL,
 			 &(struct raft_entry){.term = 4, .index = 101, .size = 5, .data = f}, 1),
 		0);
-	stop(f);
+	stop_node(f);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(wal_first(f->wal), 101);
 	assert_int_equal(wal_last(f->wal), 101);
@@ -280,7 +280,7 @@ static void a_store_ahead_of_its_log_that_is_no_snapshot_is_refused(void **state
 	make_node(f, 10, 10);
 	f->store = open_store(f, DATADIR_STORE);
 	apply(f->store, 11, 2);
-	stop(f);
+	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
 	assert_non_null(strstr(f->why, "has applied entry 11 of term 2"));
 	assert_null(strchr(f->why, '\n'));
@@ -295,7 +295,7 @@ static void so_is_a_snapshot_that_has_gone_on_without_its_log(void **state)
 	assert_int_equal(datadir_switch(f->data), 0);
 	f->store = open_store(f, DATADIR_STORE);
 	apply(f->store, 101, 3);
-	stop(f);
+	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
 }
 
@@ -313,7 +313,7 @@ static void so_is_a_snapshot_that_its_log_has_left_behind(void **state)
 		wal_save(f->wal, NULL,
 			 &(struct raft_entry){.term = 4, .index = 201, .size = 5, .data = f}, 1),
 		0);
-	stop(f);
+	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
 	assert_int_equal(wal_last(f->wal), 201);
 }
@@ -324,7 +324,7 @@ static void so_is_a_log_with_another_term_at_the_store_s_last_entry(void **state
 	make_node(f, 10, 9);
 	f->store = open_store(f, DATADIR_STORE);
 	apply(f->store, 10, 1);
-	stop(f);
+	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
 	assert_non_null(strstr(f->why, "another term"));
 }
