@@ -89,9 +89,9 @@ static void claim_root(struct fs *fs)
 	struct request *rq = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_SETATTR);
 	c.ino = MVCC_ROOT_INO;
-	c.set_mask = SET_UID | SET_GID;
-	c.set_uid = geteuid();
-	c.set_gid = getegid();
+	c.set.mask = SET_UID | SET_GID;
+	c.set.uid = geteuid();
+	c.set.gid = getegid();
 	request_submit(rq, &c, root_claimed);
 }
 

@@ -202,8 +202,8 @@ int permission_check_setattr(const struct request *rq, struct inode *n, const st
 
 	if (!error && !permissions_equal(&a->cached, &now)) {
 		struct command c = request_command(rq, COMMAND_SETATTR);
-		caller_init(&c.rights.caller, rq->fs, rq->uid, rq->gid);
-		caller_complete(&c.rights.caller, rq->pid);
+		caller_init(&c.checks.rights.caller, rq->fs, rq->uid, rq->gid);
+		caller_complete(&c.checks.rights.caller, rq->pid);
 		attr_change_command(a, &c);
 		error = rights_check_setattr(&c, &r);
 	}
@@ -387,7 +387,7 @@ void permission_end_walk(const struct request *rq)
 static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns,
 				    struct command *c)
 {
-	struct rights *rights = &c->rights;
+	struct rights *rights = &c->checks.rights;
 
 	if (rq->uid == 0)
 		return;
@@ -397,7 +397,7 @@ static void permission_attach_since(const struct request *rq, struct inode *n, i
 	assert(rights->cached_count < RIGHTS_CACHED_MAX);
 	if (cached.ino != 0)
 		rights->cached[rights->cached_count++] = cached;
-	bool chowns = c->set_mask & (SET_UID | SET_GID);
+	bool chowns = c->set.mask & (SET_UID | SET_GID);
 	if (cached.ino == 0 || n->version.superseded || chowns || c->mode & S_ISGID)
 		caller_complete(&rights->caller, rq->pid);
 }
@@ -414,7 +414,7 @@ void permission_attach_target(const struct request *rq, struct inode *n, struct 
 	 * groups from the start. Adding them on demand would take an ESTALE and a retry, but the
 	 * kernel does not retry calls such as fchmod(2). */
 	if (rq->uid && inode_permissions(&rq->fs->inodes, n).permissions.uid != rq->uid)
-		caller_complete(&c->rights.caller, rq->pid);
+		caller_complete(&c->checks.rights.caller, rq->pid);
 }
 
 void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_ctx *caller)

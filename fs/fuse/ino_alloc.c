@@ -41,6 +41,6 @@ void ino_alloc_take(struct request *rq, request_step *next)
 		return;
 	}
 	struct command c = request_command(rq, COMMAND_NUMBERS);
-	c.numbers = COMMAND_NUMBERS_COUNT;
+	c.numbers.count = COMMAND_NUMBERS_COUNT;
 	request_submit(rq, &c, ino_batch_received);
 }

@@ -260,7 +260,7 @@ struct command request_command(const struct request *rq, enum command_type type)
 				.uid = rq->uid,
 				.gid = rq->gid,
 				.author.login_uid = login_uid,
-				.truncate_to = COMMAND_NO_TRUNCATE};
+				.write.truncate_to = COMMAND_NO_TRUNCATE};
 }
 
 void request_record_reply(struct request *rq, int error)

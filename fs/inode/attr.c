@@ -132,12 +132,12 @@ void attr_change_show(const struct attr_change *a, struct stat *st)
 
 void attr_change_command(const struct attr_change *a, struct command *c)
 {
-	c->set_mask = a->mask;
-	c->before = a->before;
-	c->set_uid = a->uid;
-	c->set_gid = a->gid;
-	c->atime_ns = a->atime_ns;
-	c->mtime_ns = a->mtime_ns;
+	c->set.mask = a->mask;
+	c->set.before = a->before;
+	c->set.uid = a->uid;
+	c->set.gid = a->gid;
+	c->set.atime_ns = a->atime_ns;
+	c->set.mtime_ns = a->mtime_ns;
 	if (a->mask & SET_MODE)
 		c->mode = (c->mode & S_IFMT) | (a->mode & 07777);
 }

@@ -54,7 +54,7 @@ void attr_change_merge(struct attr_change *into, const struct attr_change *later
 void attr_change_resolve(struct attr_change *a, int64_t now_ns);
 /* Applies a change to `st`, after attr_change_resolve. A change of the owner clears set-user-ID. */
 void attr_change_show(const struct attr_change *a, struct stat *st);
-/* Copies the change into a command: set_mask and its fields. c->mode keeps its file type bits. */
+/* Copies the change into a command: c->set and c->mode, which keeps its file type bits. */
 void attr_change_command(const struct attr_change *a, struct command *c);
 
 #endif

@@ -386,25 +386,26 @@ void file_command(const struct file *f, struct command *c)
 	for (uint32_t i = 0; i < sent->count; i++)
 		ranges[i] = (struct command_range){sent->ranges[i].offset,
 						   {sent->ranges[i].data, sent->ranges[i].size}};
-	c->ranges = ranges;
-	c->ranges_count = sent->count;
+	c->write.ranges = ranges;
+	c->write.ranges_count = sent->count;
 	if (sent->tail.size) {
-		ranges[c->ranges_count++].data = (struct span){sent->tail.data, sent->tail.size};
-		c->write_flags |= WRITE_APPEND;
+		ranges[c->write.ranges_count++].data =
+			(struct span){sent->tail.data, sent->tail.size};
+		c->write.flags |= WRITE_APPEND;
 	}
-	c->truncate_to = sent->truncate_to;
-	c->extend_to = sent->extend_to;
-	c->base = f->version;
-	c->base_size = (uint64_t)f->st.st_size;
-	c->changed_ns = f->changed_ns;
-	c->outsider = f->outsider;
+	c->write.truncate_to = sent->truncate_to;
+	c->write.extend_to = sent->extend_to;
+	c->write.base = f->version;
+	c->write.base_size = (uint64_t)f->st.st_size;
+	c->write.changed_ns = f->changed_ns;
+	c->checks.outsider = f->outsider;
 	if (empties_nothing(f))
-		c->truncate_to = COMMAND_NO_TRUNCATE;
+		c->write.truncate_to = COMMAND_NO_TRUNCATE;
 	if (!f->version) {
 		c->uid = f->st.st_uid;
 		c->gid = f->st.st_gid;
 		c->mode = f->st.st_mode;
-		c->acl = acl_access((struct span){f->inherited.data, f->inherited.size});
+		c->write.acl = acl_access((struct span){f->inherited.data, f->inherited.size});
 		/* For a new file, c->uid is the owner. So the writer's uid goes into c->author. */
 		c->author.known = f->sent_writer != 0;
 		c->author.uid = f->sent_writer;

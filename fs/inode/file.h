@@ -141,7 +141,7 @@ void file_freeze(struct file *f);
  * This second check is needed because file_admit ignores the dirty data of other open files. */
 int file_admit_sent(const struct file *f, struct store *s);
 /* Fills a write command with the changes of the writeback in flight (`sent`). The caller frees
- * c->ranges. The ranges point into f->sent, which stays valid until file_thaw or
+ * c->write.ranges. The ranges point into f->sent, which stays valid until file_thaw or
  * file_writeback_done. */
 void file_command(const struct file *f, struct command *c);
 /* Ends a failed writeback: its changes (`sent`) become pending again, with later writes on top of

@@ -228,8 +228,8 @@ static void setattr_prepare(struct request *rq, const struct attr_change *a, str
 	struct stat st;
 
 	file_stat(f, &st);
-	c->outsider = chowns && st.st_mode & S_ISGID &&
-		      !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
+	c->checks.outsider = chowns && st.st_mode & S_ISGID &&
+			     !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
 	file_override_attr(f, a);
 }
 

@@ -35,7 +35,7 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 	/* For an unlink, rq->number is the inode number of the file to remove. */
 	int error = size < 0 ? size
 			     : fence_name(rq->fs, (struct span){key, (size_t)size}, rq->number,
-					  rq->uid, &c->fence);
+					  rq->uid, &c->checks.fence);
 
 	if (error) {
 		request_reply(rq, error);
@@ -82,7 +82,7 @@ void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 	struct command c = request_command(rq, COMMAND_MKDIR);
 
 	c.mode = S_IFDIR | (mode & 07777);
-	c.umask = fuse_req_ctx(req)->umask;
+	c.create.umask = fuse_req_ctx(req)->umask;
 	submit_make_name(rq, &c);
 }
 
@@ -101,8 +101,8 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 	struct command c = request_command(rq, COMMAND_MKNOD);
 
 	c.mode = mode & S_IFMT ? mode : mode | S_IFREG;
-	c.umask = fuse_req_ctx(req)->umask;
-	c.rdev = rdev;
+	c.create.umask = fuse_req_ctx(req)->umask;
+	c.create.rdev = rdev;
 	submit_make_name(rq, &c);
 }
 
@@ -289,7 +289,7 @@ static void unlink_created(struct request *rq, int error)
 	if (!published && !writing_back) {
 		if (n->held.number)
 			c = held_save_take(rq->fs, n, false);
-		c.reservation = writeback_unlink(rq->fs, n);
+		c.reserve.id = writeback_unlink(rq->fs, n);
 		rq->inode->dir.names_ns = clock_wall_ns();
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -298,9 +298,9 @@ static void unlink_created(struct request *rq, int error)
 		writeback_await(rq, unlink_created);
 	} else if (published) {
 		unlink_submit(rq);
-	} else if (c.reservation || c.hold.number) {
-		if (c.reservation && c.hold.number)
-			writeback_release_name(rq->fs, c.reservation);
+	} else if (c.reserve.id || c.hold.id.number) {
+		if (c.reserve.id && c.hold.id.number)
+			writeback_release_name(rq->fs, c.reserve.id);
 		request_submit(rq, &c, unlink_rest);
 	} else {
 		unlink_rest(rq, 0);
@@ -453,7 +453,7 @@ static void rename_submit(struct request *rq, int error)
 	}
 	c.key = (struct span){key, (size_t)size};
 	c.key2 = (struct span){key2, (size_t)size2};
-	c.rename_flags = rq->flags;
+	c.rename.flags = rq->flags;
 	permission_attach(rq, rq->inode, &c);
 	if (rq->inode2 != rq->inode) {
 		permission_attach(rq, rq->inode2, &c);
@@ -463,9 +463,9 @@ static void rename_submit(struct request *rq, int error)
 	rq->number = ino_at(rq->fs, rq->inode2, rq->name2);
 	if (fence_any(rq->fs))
 		error = fence_name(rq->fs, c.key, ino_at(rq->fs, rq->inode, rq->name), rq->uid,
-				   &c.fence);
+				   &c.checks.fence);
 	if (!error)
-		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.fence);
+		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.checks.fence);
 	if (error) {
 		request_reply(rq, error);
 		return;

@@ -310,10 +310,10 @@ static void xattr_change_done(struct request *rq, int error)
  * caller's groups count. */
 static void attach_groups(const struct request *rq, struct command *c)
 {
-	if (c->rights.cached_count == 0 ||
-	    !caller_in_group(fuse_req_ctx(rq->req), c->rights.cached[0].gid))
-		c->xattr_flags |= COMMAND_XATTR_OUTSIDER;
-	caller_complete(&c->rights.caller, rq->pid);
+	if (c->checks.rights.cached_count == 0 ||
+	    !caller_in_group(fuse_req_ctx(rq->req), c->checks.rights.cached[0].gid))
+		c->xattr.flags |= COMMAND_XATTR_OUTSIDER;
+	caller_complete(&c->checks.rights.caller, rq->pid);
 }
 
 static void change_submit(struct request *rq, int error)
@@ -327,7 +327,7 @@ static void change_submit(struct request *rq, int error)
 	c.ino = rq->inode->ino;
 	c.key2 = (struct span){rq->name, strlen(rq->name)};
 	c.value = (struct span){rq->value.data, rq->value.size};
-	c.xattr_flags = rq->flags;
+	c.xattr.flags = rq->flags;
 	permission_attach_target(rq, rq->inode, &c);
 	if (rq->uid && rq->to_set && strcmp(rq->name, ACL_ACCESS) == 0)
 		attach_groups(rq, &c);

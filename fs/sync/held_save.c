@@ -81,17 +81,17 @@ void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 void held_save_fill(const struct inode *n, struct command *c)
 {
 	const struct held *held = &n->held;
-	struct command_range *ranges = (struct command_range *)c->ranges;
+	struct command_range *ranges = (struct command_range *)c->write.ranges;
 	uint32_t count = 0;
 
 	if (!held->number)
 		return;
-	c->write_flags |= WRITE_NAMES_HOLD | held->flags;
-	c->hold.number = held->number;
+	c->write.flags |= WRITE_NAMES_HOLD | held->flags;
+	c->hold.id.number = held->number;
 	if (held->from == 0)
 		return;
-	c->hold_parts = held->parts;
-	for (uint32_t i = 0; i < c->ranges_count; i++) {
+	c->hold.parts = held->parts;
+	for (uint32_t i = 0; i < c->write.ranges_count; i++) {
 		const struct command_range r = ranges[i];
 		uint64_t skip = held->from > r.offset ? held->from - r.offset : 0;
 		if (skip < r.data.size)
@@ -99,7 +99,7 @@ void held_save_fill(const struct inode *n, struct command *c)
 				r.offset + skip,
 				{(const char *)r.data.data + skip, r.data.size - skip}};
 	}
-	c->ranges_count = count;
+	c->write.ranges_count = count;
 }
 
 static void held_save_forget(struct fs *fs, struct inode *n)
@@ -136,8 +136,8 @@ void held_save_settle(struct fs *fs, struct inode *n, int error)
 struct command held_save_take(struct fs *fs, struct inode *n, bool publishes)
 {
 	const struct command c = {.type = COMMAND_HOLD_END,
-				  .hold.number = n->held.number,
-				  .hold_publishes = publishes};
+				  .hold.id.number = n->held.number,
+				  .hold.publishes = publishes};
 
 	held_save_forget(fs, n);
 	return c;
@@ -179,7 +179,7 @@ bool held_save_is_committing(const struct inode *n)
 static void held_save_next_done(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
-	const struct command drop = {.type = COMMAND_HOLD_END, .hold.number = rq->number};
+	const struct command drop = {.type = COMMAND_HOLD_END, .hold.id.number = rq->number};
 
 	pthread_mutex_lock(&n->file.lock);
 	bool adopted = n->writeback.detached == rq;
@@ -217,13 +217,13 @@ void held_save_send_next(struct request *rq, request_step *done)
 	file_freeze(&frozen);
 	file_command(&frozen, &c);
 	c.ino = n->ino;
-	c.base = c.base_size = 0;
-	c.write_flags |= WRITE_NAMES_HOLD | WRITE_HOLD;
-	c.hold.number = next->number = ++fs->hold_numbers;
+	c.write.base = c.write.base_size = 0;
+	c.write.flags |= WRITE_NAMES_HOLD | WRITE_HOLD;
+	c.hold.id.number = next->number = ++fs->hold_numbers;
 	n->held.changed = false;
 	n->file.changed_from = UINT64_MAX;
 	request_submit(next, &c, held_save_next_done);
-	free((struct command_range *)c.ranges);
+	free((struct command_range *)c.write.ranges);
 }
 
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)

@@ -188,9 +188,9 @@ static void lease_command_done(struct store_op *op)
 static void submit_lease_command(struct lock_lease *s, enum command_type type, uint64_t id)
 {
 	struct command c = {.type = (uint8_t)type,
-			    .truncate_to = COMMAND_NO_TRUNCATE,
-			    .lease = id,
-			    .ttl_s = s->fs->config.lock_ttl_s};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
+			    .lease.id = id,
+			    .lease.ttl_s = s->fs->config.lock_ttl_s};
 	struct lease_command *t = calloc(1, sizeof(*t));
 
 	if (!t)

@@ -171,7 +171,7 @@ static void owner_release(struct request *rq)
 {
 	struct command c = request_command(rq, COMMAND_UNLOCK);
 
-	c.lock = rq->ask->lock;
+	c.locking.lock = rq->ask->lock;
 	request_submit(rq, &c, owner_released);
 }
 

@@ -194,8 +194,8 @@ static struct command lock_command_of(const struct request *rq, enum command_typ
 {
 	struct command c = request_command(rq, type);
 
-	c.lock = rq->ask->lock;
-	c.lock_request = rq->ask->request;
+	c.locking.lock = rq->ask->lock;
+	c.locking.request = rq->ask->request;
 	return c;
 }
 
@@ -272,7 +272,7 @@ static void release_submit(struct request *rq)
 {
 	struct command c = lock_command_of(rq, COMMAND_UNLOCK);
 
-	c.lock_flags = rq->ask->by_handle ? LOCK_BY_HANDLE : 0;
+	c.locking.flags = rq->ask->by_handle ? LOCK_BY_HANDLE : 0;
 	request_submit(rq, &c, release_done);
 }
 
@@ -483,7 +483,7 @@ static void lock_after_releases(struct request *rq, int error)
 		finish_lock_request(rq, error);
 		return;
 	}
-	c.lock_flags = ask->waits && !behind ? LOCK_WAITS : 0;
+	c.locking.flags = ask->waits && !behind ? LOCK_WAITS : 0;
 	request_submit(rq, &c, behind ? lock_after_releases : lock_command_done);
 }
 

@@ -54,12 +54,12 @@ void mapping_claim(struct request *rq, request_step *next)
 	 * handle's id. So each handle has a separate lock, although all these locks of a mount have
 	 * the same lock owner. */
 	struct command c = request_command(rq, COMMAND_LOCK);
-	c.lock = (struct lock){.lease = lock->lease,
-			       .ino = lock->ino | MAPPING_CLAIM_BIT,
-			       .handle = lock->handle,
-			       .start = lock->handle,
-			       .end = lock->handle,
-			       .kind = LOCK_KIND_POSIX};
+	c.locking.lock = (struct lock){.lease = lock->lease,
+				       .ino = lock->ino | MAPPING_CLAIM_BIT,
+				       .handle = lock->handle,
+				       .start = lock->handle,
+				       .end = lock->handle,
+				       .kind = LOCK_KIND_POSIX};
 	rq->after = next;
 	request_submit(rq, &c, mapping_claimed);
 }

@@ -87,7 +87,7 @@ void writeback_release_name(struct fs *fs, uint64_t reservation)
 	struct request *rq = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_RESERVE);
 
-	c.reservation = reservation;
+	c.reserve.id = reservation;
 	request_submit(rq, &c, request_reply);
 }
 
@@ -488,9 +488,9 @@ static void writeback_command_done(struct request *rq, int error)
 static void fill_creator(struct request *rq, struct command *c)
 {
 	struct inode *n = rq->inode, *dir = inode_parent(&rq->fs->inodes, n);
-	struct rights *rights = &c->rights;
+	struct rights *rights = &c->checks.rights;
 
-	c->shared = n->creation.shared;
+	c->write.shared = n->creation.shared;
 	if (n->creation.creator && dir) {
 		const struct permissions now = permission_cached(rq->fs, dir, n->creation.made_ns);
 		rights->caller = *n->creation.creator;
@@ -519,20 +519,20 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 
 	if (n->file.version) {
 		c->ino = n->ino;
-		fill_setter(&n->file.sent_attr, &c->rights);
+		fill_setter(&n->file.sent_attr, &c->checks.rights);
 	} else {
 		int size = new_file_key(rq->fs, n, key, &c->dir_ino);
 		if (size < 0)
 			return size;
 		c->key = (struct span){key, (size_t)size};
-		c->write_flags = WRITE_CREATE | WRITE_NUMBERED;
+		c->write.flags = WRITE_CREATE | WRITE_NUMBERED;
 		c->ino = n->ino;
-		c->reservation = n->creation.reservation;
+		c->reserve.id = n->creation.reservation;
 		fill_creator(rq, c);
 	}
 	if (n->writeback.sent_lease) {
-		c->write_flags |= WRITE_FENCED;
-		c->lease = n->writeback.sent_lease;
+		c->write.flags |= WRITE_FENCED;
+		c->lease.id = n->writeback.sent_lease;
 	}
 	c->author.login_uid = n->file.login_uid;
 	file_command(&n->file, c);
@@ -567,7 +567,7 @@ static void send_writeback(struct request *rq)
 		settle_writeback(rq, error);
 	else
 		request_submit_detachable(rq, detached, &c, writeback_command_done);
-	free((struct command_range *)c.ranges);
+	free((struct command_range *)c.write.ranges);
 }
 
 /* Queues `rq` behind the writeback in flight. If that writeback's own caller has stopped waiting,

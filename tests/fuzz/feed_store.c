@@ -59,9 +59,9 @@ static void apply_change(struct mvcc *m, struct apply *a, const struct change *c
 			    .key2 = text(change->key2),
 			    .value = {value, change->word[0] ? change->size : 0},
 			    .mode = 0644,
-			    .set_mask = change->type == COMMAND_SETATTR ? SET_SIZE : 0,
-			    .size = change->size,
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .set.mask = change->type == COMMAND_SETATTR ? SET_SIZE : 0,
+			    .set.size = change->size,
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	struct apply_outcome outcome;
 	struct writer w = {0};
 

@@ -31,7 +31,7 @@ static void put(struct store *s, const char *key, const char *value)
 			    .key = {key, strlen(key)},
 			    .value = {value, strlen(value)},
 			    .mode = 0644,
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	op = (struct store_op){.done = on_done};
 	store_submit(s, &c, &op);
 	for (int i = 0; i < 10000 && *(void *volatile *)&op.done; i++)

@@ -97,13 +97,13 @@ static struct span draw_bytes(struct reader *in)
 static void draw_content(struct reader *in, struct command *c)
 {
 	static struct command_range ranges[4];
-	c->ranges_count = reader_u8(in) % 4u;
-	for (uint32_t i = 0; i < c->ranges_count; i++)
+	c->write.ranges_count = reader_u8(in) % 4u;
+	for (uint32_t i = 0; i < c->write.ranges_count; i++)
 		ranges[i] = (struct command_range){reader_u16(in), draw_bytes(in)};
-	c->ranges = ranges;
-	c->write_flags = reader_u8(in) % 16u;
-	c->truncate_to = reader_u8(in) % 2 ? COMMAND_NO_TRUNCATE : reader_u16(in);
-	c->extend_to = reader_u16(in) % 4 ? 0 : reader_u16(in);
+	c->write.ranges = ranges;
+	c->write.flags = reader_u8(in) % 16u;
+	c->write.truncate_to = reader_u8(in) % 2 ? COMMAND_NO_TRUNCATE : reader_u16(in);
+	c->write.extend_to = reader_u16(in) % 4 ? 0 : reader_u16(in);
 }
 
 /* Generates a transaction with a few comparisons and operations. If it happens to write a key
@@ -170,7 +170,7 @@ static struct command draw_kv(struct reader *in)
 	kv_txn_encode(&bytes, &t);
 	kv_txn_done(&t);
 	return (struct command){.type = COMMAND_KV,
-				.checked = true,
+				.checks.present = true,
 				.key = {"d", how >> 7},
 				.value = {bytes.data, bytes.size}};
 }
@@ -178,12 +178,12 @@ static struct command draw_kv(struct reader *in)
 /* Uses only a few lease ids, so that commands often refer to the same lease. */
 static void draw_lease(struct reader *in, struct command *c)
 {
-	c->lease = 1 + reader_u8(in) % 3u;
-	c->ttl_s = reader_u8(in) % 8u;
-	c->renewals = reader_u8(in) % 3u;
-	c->lease_scope = c->ttl_s % 2 ? kv_lease_scope((struct span){NULL, 0}) : 0;
+	c->lease.id = 1 + reader_u8(in) % 3u;
+	c->lease.ttl_s = reader_u8(in) % 8u;
+	c->lease.renewals = reader_u8(in) % 3u;
+	c->lease.scope = c->lease.ttl_s % 2 ? kv_lease_scope((struct span){NULL, 0}) : 0;
 	if (c->type == COMMAND_PUT && reader_u8(in) % 2)
-		c->write_flags |= WRITE_LEASED;
+		c->write.flags |= WRITE_LEASED;
 }
 
 /* Uses a few owners and two files, so that locks conflict. The lock sessions are the leases of
@@ -191,16 +191,16 @@ static void draw_lease(struct reader *in, struct command *c)
 static void draw_lock(struct reader *in, struct command *c)
 {
 	uint8_t who = reader_u8(in), how = reader_u8(in);
-	c->lock = (struct lock){.lease = 1 + who % 3u,
-				.ino = 1 + who / 4u % 2u,
-				.owner = who / 8u % 4u,
-				.handle = who / 32u % 4u};
-	c->lock.start = reader_u8(in) % 8u;
-	c->lock.end = how % 8u == 7 ? UINT64_MAX : c->lock.start + how % 8u;
-	c->lock.kind = how & 8 ? LOCK_KIND_POSIX : LOCK_KIND_FLOCK;
-	c->lock.exclusive = how & 16;
-	c->lock_request = 1 + reader_u8(in) % 16u;
-	c->lock_flags = how / 32u % 4u;
+	c->locking.lock = (struct lock){.lease = 1 + who % 3u,
+					.ino = 1 + who / 4u % 2u,
+					.owner = who / 8u % 4u,
+					.handle = who / 32u % 4u};
+	c->locking.lock.start = reader_u8(in) % 8u;
+	c->locking.lock.end = how % 8u == 7 ? UINT64_MAX : c->locking.lock.start + how % 8u;
+	c->locking.lock.kind = how & 8 ? LOCK_KIND_POSIX : LOCK_KIND_FLOCK;
+	c->locking.lock.exclusive = how & 16;
+	c->locking.request = 1 + reader_u8(in) % 16u;
+	c->locking.flags = how / 32u % 4u;
 }
 
 /* Generates an access ACL or a default ACL. Only its permission bits can be invalid. */
@@ -268,31 +268,31 @@ static struct command draw_draft(struct reader *in, struct mvcc *m)
 	s.data = (struct span){data.data, data.size};
 	draft_step_encode(&value, &s);
 	return (struct command){.type = COMMAND_DRAFT,
-				.lease = 1 + how / 128u,
+				.lease.id = 1 + how / 128u,
 				.value = {value.data, value.size},
-				.room = 1u << 20,
+				.space.room = 1u << 20,
 				.author = {.known = true, .user = "u", .node = "n"}};
 }
 
 static struct command draw_command(struct reader *in, uint64_t revision)
 {
 	struct command c = {.type = (uint8_t)(1 + reader_u8(in) % 25),
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	c.key = draw_key(in);
 	c.key2 = draw_key(in);
 	c.mode = reader_u16(in);
 	c.ino = reader_u8(in) % 16 == 0 || c.type == COMMAND_LINK ? reader_u8(in) % 16u : 0;
 	uint8_t how = reader_u8(in);
-	c.prefix = how % 4 == 0;
-	c.recursive = how % 4 == 1;
-	c.rename_flags = reader_u8(in) % 4u;
-	c.xattr_flags = reader_u8(in) % 4u;
-	c.revision = reader_u8(in) % 2 ? revision : reader_u8(in);
-	c.reservation = reader_u8(in) % 8u;
-	c.stage = reader_u8(in) % 8u;
-	c.stage_chunk = reader_u8(in) % 4u;
-	c.set_mask = reader_u8(in);
-	c.size = reader_u16(in);
+	c.delete.prefix = how % 4 == 0;
+	c.delete.recursive = how % 4 == 1;
+	c.rename.flags = reader_u8(in) % 4u;
+	c.xattr.flags = reader_u8(in) % 4u;
+	c.compact.revision = reader_u8(in) % 2 ? revision : reader_u8(in);
+	c.reserve.id = reader_u8(in) % 8u;
+	c.stage.id = reader_u8(in) % 8u;
+	c.stage.chunk = reader_u8(in) % 4u;
+	c.set.mask = reader_u8(in);
+	c.set.size = reader_u16(in);
 	if (c.type == COMMAND_WRITE)
 		draw_content(in, &c);
 	if (c.type == COMMAND_PUT ||
@@ -301,28 +301,28 @@ static struct command draw_command(struct reader *in, uint64_t revision)
 	if (c.type >= COMMAND_LOCK && c.type <= COMMAND_LOCK_CANCEL)
 		draw_lock(in, &c);
 	if (c.type == COMMAND_WRITE && reader_u8(in) % 4 == 0) {
-		c.write_flags |= WRITE_FENCED;
-		c.lease = 1 + reader_u8(in) % 3u;
+		c.write.flags |= WRITE_FENCED;
+		c.lease.id = 1 + reader_u8(in) % 3u;
 	}
 	c.value = c.type == COMMAND_TXN ? draw_txn(in) : draw_bytes(in);
 	c.dir_ino = reader_u8(in) % 4 == 0 ? 1 + reader_u8(in) % 4u : 0;
 	c.dir2_ino = reader_u8(in) % 4 == 0 ? 1 + reader_u8(in) % 4u : 0;
-	c.base = reader_u8(in) % 2 ? reader_u8(in) % (revision + 2) : 0;
-	c.base_size = c.base ? reader_u8(in) : 0;
+	c.write.base = reader_u8(in) % 2 ? reader_u8(in) % (revision + 2) : 0;
+	c.write.base_size = c.write.base ? reader_u8(in) : 0;
 	if (c.type == COMMAND_SETXATTR && reader_u8(in) % 2)
 		draw_acl(in, &c);
-	c.umask = reader_u8(in) % 4 == 0 ? reader_u8(in) : 0;
+	c.create.umask = reader_u8(in) % 4 == 0 ? reader_u8(in) : 0;
 	return c;
 }
 
 /* Small limits, so that some commands exceed them. */
 static void draw_budget(struct reader *in, struct command *c)
 {
-	struct command_budget *b = &c->budget;
+	struct command_budget *b = &c->checks.budget;
 	uint64_t *const limits[] = {&b->live_max,    &b->shared,   &b->revision_max,
 				    &b->written_max, &b->capacity, &b->written_free};
 	uint8_t which = reader_u8(in);
-	c->checked = true;
+	c->checks.present = true;
 	c->uid = which / 64u;
 	for (unsigned i = 0; i < sizeof(limits) / sizeof(limits[0]); i++)
 		*limits[i] = which >> i & 1 ? reader_u16(in) : 0;
@@ -333,14 +333,15 @@ static void draw_budget(struct reader *in, struct command *c)
 static void draw_rights(struct reader *in, struct command *c)
 {
 	uint8_t how = reader_u8(in);
-	c->rights.caller = (struct credentials){.uid = c->uid, .acl = how & 1, .complete = how & 2};
-	c->rights.caller.groups_count = how >> 2 & 1;
-	c->outsider = how & 8;
-	c->shared = how & 16;
-	c->before = (struct permissions){.ino = how >> 5 & 1, .mode = S_IFREG | 0644};
+	c->checks.rights.caller =
+		(struct credentials){.uid = c->uid, .acl = how & 1, .complete = how & 2};
+	c->checks.rights.caller.groups_count = how >> 2 & 1;
+	c->checks.outsider = how & 8;
+	c->write.shared = how & 16;
+	c->set.before = (struct permissions){.ino = how >> 5 & 1, .mode = S_IFREG | 0644};
 	if (c->type == COMMAND_WRITE && how & 64) {
-		c->write_flags |= WRITE_CREATE | WRITE_NUMBERED;
-		c->acl = how & 128 ? reader_bytes(in, 64) : (struct span){0};
+		c->write.flags |= WRITE_CREATE | WRITE_NUMBERED;
+		c->write.acl = how & 128 ? reader_bytes(in, 64) : (struct span){0};
 	}
 }
 

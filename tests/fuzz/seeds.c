@@ -174,22 +174,22 @@ static void command(void)
 			.key = {"a/b", 3},
 			.key2 = {"user.x", 6},
 			.value = {"v", 1},
-			.numbers = COMMAND_NUMBERS_COUNT,
+			.numbers.count = COMMAND_NUMBERS_COUNT,
 			.ino = kinds[i] == COMMAND_LINK ? 2 : 0,
 			.mode = 0100644,
-			.set_mask = SET_MODE | SET_SIZE,
-			.size = 10,
-			.revision = 1,
-			.stage = 1,
-			.truncate_to = COMMAND_NO_TRUNCATE};
+			.set.mask = SET_MODE | SET_SIZE,
+			.set.size = 10,
+			.compact.revision = 1,
+			.stage.id = 1,
+			.write.truncate_to = COMMAND_NO_TRUNCATE};
 		if (kinds[i] == COMMAND_RENAME)
 			c.dir2_ino = MVCC_ROOT_INO;
 		if (kinds[i] == COMMAND_WRITE) {
-			c.ranges = &range;
-			c.ranges_count = 1;
-			c.write_flags = WRITE_CREATE;
-			c.base = 1;
-			c.base_size = 1;
+			c.write.ranges = &range;
+			c.write.ranges_count = 1;
+			c.write.flags = WRITE_CREATE;
+			c.write.base = 1;
+			c.write.base_size = 1;
 		}
 		command_encode(&w, &c);
 		writer_u8(&all, 1);
@@ -272,10 +272,10 @@ static void seed_draft_step(struct writer *all, const struct draft_step *s, bool
 	request_encode(&w, &(struct rpc_request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
 	seed_writer("client", 0, &w);
 	command_encode(&w, &(struct command){.type = COMMAND_DRAFT,
-					     .lease = 1,
-					     .checked = checked,
+					     .lease.id = 1,
+					     .checks.present = checked,
 					     .value = step,
-					     .room = 1u << 20,
+					     .space.room = 1u << 20,
 					     .author.known = true});
 	seed_command(all, &w);
 	writer_free(&value);
@@ -349,7 +349,7 @@ static void undo(void)
 	command_encode(&w, &(struct command){.type = COMMAND_PUT,
 					     .key = {"a/b", 3},
 					     .mode = 0644,
-					     .truncate_to = COMMAND_NO_TRUNCATE});
+					     .write.truncate_to = COMMAND_NO_TRUNCATE});
 	seed_command(&all, &w);
 	for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++)
 		seed_draft_step(&all, &steps[i], true);
@@ -449,7 +449,7 @@ static void payload(void)
 				   .type = COMMAND_MKDIR,
 				   .id = {.origin = 2, .epoch = 1, .sequence = 1, .low_water = 1},
 				   .key = {"a", 1},
-				   .truncate_to = COMMAND_NO_TRUNCATE});
+				   .write.truncate_to = COMMAND_NO_TRUNCATE});
 	for (int i = 0; i < 2; i++) {
 		writer_u8(&all, 1);
 		writer_u8(&all, PEER_PROPOSE);
@@ -557,7 +557,7 @@ static void snapshot(uint8_t weak)
 				.key = {key, strlen(key)},
 				.value = {big, i == 4 ? sizeof(big) : i},
 				.mode = 0644,
-				.truncate_to = COMMAND_NO_TRUNCATE});
+				.write.truncate_to = COMMAND_NO_TRUNCATE});
 		apply_entry(a, i + 1, 1, (struct span){w.data, w.size}, &out);
 		FUZZ_CHECK(out.result.error == 0);
 	}

@@ -360,10 +360,10 @@ static void write_ranges(struct client *c, enum lin_kind kind, uint64_t key, uin
 	uint64_t *words = content_of(id, &size);
 	struct command_range range = {0, {words, size}};
 	struct command command = {.type = COMMAND_WRITE,
-				  .write_flags = flags,
-				  .truncate_to = cut ? 0 : COMMAND_NO_TRUNCATE,
-				  .ranges = &range,
-				  .ranges_count = 1};
+				  .write.flags = flags,
+				  .write.truncate_to = cut ? 0 : COMMAND_NO_TRUNCATE,
+				  .write.ranges = &range,
+				  .write.ranges_count = 1};
 	run(c, &(struct lin_op){.kind = kind, .key = key, .value = id}, &command);
 	free(words);
 }
@@ -373,21 +373,22 @@ static void put(struct client *c, uint64_t key)
 	uint64_t id = ++W->values;
 	size_t size;
 	uint64_t *words = content_of(id, &size);
-	struct command command = {
-		.type = COMMAND_PUT, .truncate_to = COMMAND_NO_TRUNCATE, .value = {words, size}};
+	struct command command = {.type = COMMAND_PUT,
+				  .write.truncate_to = COMMAND_NO_TRUNCATE,
+				  .value = {words, size}};
 	run(c, &(struct lin_op){.kind = LIN_WRITE, .key = key, .value = id}, &command);
 	free(words);
 }
 
 static void delete (struct client *c, uint64_t key)
 {
-	struct command command = {.type = COMMAND_UNLINK, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command command = {.type = COMMAND_UNLINK, .write.truncate_to = COMMAND_NO_TRUNCATE};
 	run(c, &(struct lin_op){.kind = LIN_DELETE, .key = key}, &command);
 }
 
 static void move(struct client *c, uint64_t key)
 {
-	struct command command = {.type = COMMAND_RENAME, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command command = {.type = COMMAND_RENAME, .write.truncate_to = COMMAND_NO_TRUNCATE};
 	run(c, &(struct lin_op){.kind = LIN_RENAME, .key = key, .other = key ^ 1}, &command);
 }
 
@@ -411,8 +412,9 @@ static void swap(struct client *c, uint64_t key)
 			.ops = {NULL, &put_new},
 			.ops_count = {0, 1}};
 	txn_encode(&w, &t);
-	struct command command = {
-		.type = COMMAND_TXN, .truncate_to = COMMAND_NO_TRUNCATE, .value = {w.data, w.size}};
+	struct command command = {.type = COMMAND_TXN,
+				  .write.truncate_to = COMMAND_NO_TRUNCATE,
+				  .value = {w.data, w.size}};
 	run(c,
 	    &(struct lin_op){
 		    .kind = LIN_SWAP, .key = key, .value = id, .seen = seen, .seen_count = count},
@@ -436,9 +438,9 @@ static int submit_held(struct client *c, struct command command, uint32_t flags,
 	size_t size = 0;
 	uint64_t *words = id ? content_of(id, &size) : NULL;
 	const struct command_range range = {0, {words, size}};
-	command.write_flags = WRITE_CREATE | WRITE_NUMBERED | WRITE_NAMES_HOLD | flags;
-	command.ranges = &range;
-	command.ranges_count = id != 0;
+	command.write.flags = WRITE_CREATE | WRITE_NUMBERED | WRITE_NAMES_HOLD | flags;
+	command.write.ranges = &range;
+	command.write.ranges_count = id != 0;
 	int error = clients_submit(c->machine, &command, &result, NULL);
 	free(words);
 	happened(HAPPENED_held, c->machine->number, flags, (uint64_t)(int64_t)error);
@@ -457,7 +459,7 @@ static void save_held(struct client *c, uint64_t key)
 				  .dir_ino = MVCC_ROOT_INO,
 				  .ino = UINT64_MAX - half,
 				  .mode = S_IFREG | 0644,
-				  .hold.number = half};
+				  .hold.id.number = half};
 	uint32_t first = invoke(c, &(struct lin_op){.kind = LIN_WRITE, .key = key, .value = half});
 	c->open_hold = half;
 	int error = submit_held(c, command, WRITE_HOLD, half);
@@ -465,7 +467,7 @@ static void save_held(struct client *c, uint64_t key)
 	if (error == 0) {
 		fiber_sleep(draw_between(0, 200) * MS);
 		invoke(c, &(struct lin_op){.kind = LIN_WRITE, .key = key, .value = whole});
-		command.hold_parts = 1;
+		command.hold.parts = 1;
 		error = submit_held(c, command, WRITE_HOLD, whole);
 		answered(c,
 			 error == 0         ? LIN_OK
@@ -478,7 +480,7 @@ static void save_held(struct client *c, uint64_t key)
 		return;
 	W->ops[first].outcome = LIN_FAILED;
 	fiber_sleep(draw_between(0, one_in(10) ? 3000 : 100) * MS);
-	command.hold_parts = 2;
+	command.hold.parts = 2;
 	if (!c->machine->stopping)
 		submit_held(c, command, WRITE_AS_HELD, 0);
 }

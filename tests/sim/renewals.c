@@ -77,20 +77,20 @@ void __wrap_leases_revoke(struct leases *l, struct mvcc *m, uint64_t id)
 static int submit_for(struct machine *m, uint8_t type, struct held_lease *h)
 {
 	struct command c = {.type = type,
-			    .truncate_to = COMMAND_NO_TRUNCATE,
-			    .lease = FIRST_ID + (uint64_t)(h - held.leases),
-			    .ttl_s = h->ttl_s};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
+			    .lease.id = FIRST_ID + (uint64_t)(h - held.leases),
+			    .lease.ttl_s = h->ttl_s};
 	struct command_result result;
 	struct moment began = moment_now();
 	uint64_t sequence;
 	int error = clients_submit(m, &c, &result, &sequence);
 	if (error == -ENOENT && !h->expired.known)
 		violated("machine %u cannot renew lease %llx, which exists", m->number,
-			 (unsigned long long)c.lease);
+			 (unsigned long long)c.lease.id);
 	if (error != 0)
 		return error;
 	if (sequence == 0)
-		happened(HAPPENED_lease_renewed, m->number, c.lease, 0);
+		happened(HAPPENED_lease_renewed, m->number, c.lease.id, 0);
 	h->renewed = began;
 	check_lifetime(h);
 	return 0;

@@ -149,8 +149,8 @@ static int send_step(struct machine *m, const struct swap *s, struct draft_step 
 	step.path = TREE_PATH;
 	draft_step_encode(&value, &step);
 	const struct command c = {.type = COMMAND_DRAFT,
-				  .truncate_to = COMMAND_NO_TRUNCATE,
-				  .lease = lease_of(s),
+				  .write.truncate_to = COMMAND_NO_TRUNCATE,
+				  .lease.id = lease_of(s),
 				  .value = {value.data, value.size}};
 	int error = clients_submit(m, &c, &result, NULL);
 	struct reader reply = reader_over(result.reply.data, result.reply.size);
@@ -170,8 +170,8 @@ static void revoke(struct machine *m, uint64_t lease)
 	struct command_result result;
 	clients_submit(m,
 		       &(struct command){.type = COMMAND_LEASE_REVOKE,
-					 .truncate_to = COMMAND_NO_TRUNCATE,
-					 .lease = lease},
+					 .write.truncate_to = COMMAND_NO_TRUNCATE,
+					 .lease.id = lease},
 		       &result, NULL);
 	writer_free(&result.reply);
 }

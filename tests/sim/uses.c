@@ -51,7 +51,7 @@ static struct span text(const char *s)
 static int submit(struct machine *m, struct command *c, uint64_t *sequence)
 {
 	struct command_result result;
-	c->truncate_to = c->base ? 0 : COMMAND_NO_TRUNCATE;
+	c->write.truncate_to = c->write.base ? 0 : COMMAND_NO_TRUNCATE;
 	int error = clients_submit(m, c, &result, sequence);
 	happened(HAPPENED_used, m->number, c->type, (uint64_t)(int64_t)error);
 	writer_free(&result.reply);
@@ -141,7 +141,7 @@ static void change_links(struct machine *m)
 		record_done(&r);
 	} else if (what < 8) {
 		c.type = COMMAND_RENAME;
-		c.rename_flags = one_in(3) ? RENAME_EXCHANGE : 0;
+		c.rename.flags = one_in(3) ? RENAME_EXCHANGE : 0;
 	}
 	submit(m, &c, NULL);
 }
@@ -217,17 +217,17 @@ void uses_change_sparse(struct machine *m)
 	const struct command_range range = {draw_below(SPARSE_BYTES / 2), {bytes, size}};
 	const uint64_t what = draw_below(10);
 	if (what < 5) {
-		c.write_flags = WRITE_CREATE;
-		c.ranges = &range;
-		c.ranges_count = 1;
+		c.write.flags = WRITE_CREATE;
+		c.write.ranges = &range;
+		c.write.ranges_count = 1;
 	} else if (what < 7) {
 		c.type = COMMAND_SETATTR;
-		c.set_mask = SET_SIZE;
-		c.size = range.offset;
+		c.set.mask = SET_SIZE;
+		c.set.size = range.offset;
 	} else {
 		c.type = COMMAND_RENAME;
 		c.key2 = sparse_name(to);
-		c.rename_flags = one_in(2) ? RENAME_EXCHANGE : 0;
+		c.rename.flags = one_in(2) ? RENAME_EXCHANGE : 0;
 	}
 	submit(m, &c, NULL);
 	free(bytes);
@@ -240,9 +240,9 @@ static void lease(struct machine *m)
 	static const uint8_t types[] = {COMMAND_LEASE_GRANT, COMMAND_LEASE_REVOKE,
 					COMMAND_LEASE_KEEPALIVE, COMMAND_LEASE_KEEPALIVE};
 	struct command c = {.type = types[draw_below(sizeof(types))],
-			    .lease = 1 + draw_below(LEASES)};
+			    .lease.id = 1 + draw_below(LEASES)};
 	if (c.type == COMMAND_LEASE_GRANT)
-		c.ttl_s = (uint32_t)draw_between(1, 5);
+		c.lease.ttl_s = (uint32_t)draw_between(1, 5);
 	submit(m, &c, NULL);
 }
 
@@ -254,8 +254,8 @@ static void put_leased(struct machine *m)
 	       &(struct command){.type = COMMAND_PUT,
 				 .key = text(key),
 				 .value = text("x"),
-				 .write_flags = WRITE_LEASED,
-				 .lease = 1 + draw_below(LEASES)},
+				 .write.flags = WRITE_LEASED,
+				 .lease.id = 1 + draw_below(LEASES)},
 	       NULL);
 }
 
@@ -266,7 +266,7 @@ static void compact(struct machine *m)
 		return;
 	submit(m,
 	       &(struct command){.type = COMMAND_COMPACT,
-				 .revision = now - draw_below(now < 60 ? now : 60)},
+				 .compact.revision = now - draw_below(now < 60 ? now : 60)},
 	       NULL);
 }
 
@@ -281,10 +281,10 @@ static int write_exclusive(struct machine *m, uint64_t number, uint32_t uid, uin
 	struct command make = {.type = COMMAND_WRITE,
 			       .uid = uid,
 			       .key = text(key),
-			       .write_flags = WRITE_CREATE | WRITE_EXCL,
-			       .ranges = &range,
-			       .ranges_count = 1,
-			       .reservation = sequence,
+			       .write.flags = WRITE_CREATE | WRITE_EXCL,
+			       .write.ranges = &range,
+			       .write.ranges_count = 1,
+			       .reserve.id = sequence,
 			       .mode = 0644};
 	int error = submit(m, &make, NULL);
 	if (error == 0 && ++uses.winners[number] > 1)
@@ -342,7 +342,7 @@ static void make_under_delegation(struct machine *m)
 		violated("machine %u has lost %s during its delegation", m->number, key);
 	/* Sometimes the client never releases its delegation, which must then expire. */
 	if (!m->stopping && !one_in(10))
-		submit(m, &(struct command){.type = COMMAND_RESERVE, .reservation = delegation},
+		submit(m, &(struct command){.type = COMMAND_RESERVE, .reserve.id = delegation},
 		       NULL);
 }
 
@@ -355,13 +355,13 @@ static void append_or_cut(struct machine *m)
 	struct command_range range = {0, {line, 1 + draw_below(sizeof(line))}};
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("appended"),
-			    .write_flags = WRITE_CREATE | WRITE_APPEND,
-			    .ranges = &range,
-			    .ranges_count = 1,
+			    .write.flags = WRITE_CREATE | WRITE_APPEND,
+			    .write.ranges = &range,
+			    .write.ranges_count = 1,
 			    .mode = 0644};
 	if (one_in(4) && mvcc_get(store_mvcc(m->store), c.key, 0, &r) == 0) {
-		c.base = r.modified.main;
-		c.base_size = r.size;
+		c.write.base = r.modified.main;
+		c.write.base_size = r.size;
 	}
 	record_done(&r);
 	submit(m, &c, NULL);

@@ -224,8 +224,8 @@ struct step {
  * be below the window's size too. */
 static int check_stage(const struct dedup_window *s, const struct command *c)
 {
-	return c->stage < s->low_water || c->stage - s->low_water >= COMMAND_WINDOW ||
-			       c->stage_chunk >= COMMAND_WINDOW
+	return c->stage.id < s->low_water || c->stage.id - s->low_water >= COMMAND_WINDOW ||
+			       c->stage.chunk >= COMMAND_WINDOW
 		       ? -EINVAL
 		       : 0;
 }
@@ -235,7 +235,7 @@ static int plan_command(struct plan *p, const struct command *c)
 	int err = name_check_dirs(p, c);
 	if (err == 0)
 		err = rights_check(p, c);
-	if (err == 0 && c->fence)
+	if (err == 0 && c->checks.fence)
 		err = plan_check_fence(p, c);
 	if (err == 0)
 		err = commands[c->type](p, c);
@@ -253,9 +253,10 @@ static void step_plan(struct step *s)
 	p->delegation_ns = plan_delegation_time(p, s->c);
 	const struct command *c = s->planned = plan_hold_begin(p, s->c);
 	p->clock_ns = c->clock_ns > 0 ? c->clock_ns : p->time_ns;
-	p->changed_ns =
-		c->changed_ns > 0 && c->changed_ns < p->clock_ns ? c->changed_ns : p->clock_ns;
-	p->budget = c->checked ? &c->budget : NULL;
+	p->changed_ns = c->write.changed_ns > 0 && c->write.changed_ns < p->clock_ns
+				? c->write.changed_ns
+				: p->clock_ns;
+	p->budget = c->checks.present ? &c->checks.budget : NULL;
 	s->error = c->type == COMMAND_STAGE ? check_stage(s->window, c) : plan_command(p, c);
 	if (s->error == 0)
 		s->error = plan_links(p);
@@ -267,8 +268,8 @@ static void step_plan(struct step *s)
 
 static void store_stage_chunk(struct step *s)
 {
-	const struct stage_id id = {s->c->id.origin, s->c->id.epoch, s->c->stage};
-	mvcc_stage_put(s->a->m, &id, s->c->stage_chunk, s->c->value);
+	const struct stage_id id = {s->c->id.origin, s->c->id.epoch, s->c->stage.id};
+	mvcc_stage_put(s->a->m, &id, s->c->stage.chunk, s->c->value);
 	s->window->stages = true;
 	if (s->window->stages_end <= id.number)
 		s->window->stages_end = id.number + 1;
@@ -279,7 +280,7 @@ static void store_stage_chunk(struct step *s)
 static void drop_own_stage(struct step *s)
 {
 	mvcc_stage_drop_one(s->a->m,
-			    &(struct stage_id){s->c->id.origin, s->c->id.epoch, s->c->stage});
+			    &(struct stage_id){s->c->id.origin, s->c->id.epoch, s->c->stage.id});
 }
 
 /* Drops the stored chunks of large writes whose operations have finished. */
@@ -310,7 +311,7 @@ static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
 	struct dedup_window *window = s->window;
-	if (s->c->checked)
+	if (s->c->checks.present)
 		mvcc_raise_format(a->m, MVCC_FORMAT_CHECKS);
 	if (s->planned->author.known) {
 		writer_clear(&a->author_bytes);
@@ -324,7 +325,7 @@ static void step_commit(struct step *s)
 		if (s->c->type == COMMAND_STAGE)
 			store_stage_chunk(s);
 	}
-	if (s->fresh && s->c->checked && s->c->write_flags & WRITE_STAGED)
+	if (s->fresh && s->c->checks.present && s->c->write.flags & WRITE_STAGED)
 		drop_own_stage(s);
 	if (s->moved && window->stages)
 		drop_stages(s);
@@ -356,7 +357,7 @@ static void outcome_fill(const struct step *s, struct apply_outcome *out)
 	out->result.count = p->done;
 	out->result.undone = p->undone;
 	out->result.abandoned = p->abandoned;
-	out->result.lease = s->c->lease;
+	out->result.lease = s->c->lease.id;
 	out->result.reply = p->reply;
 	p->reply = (struct writer){0};
 	if (p->target) {
@@ -456,7 +457,7 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 		skip_entry(a, index, term, out);
 		out->fresh = false;
 		out->blocked = true;
-		out->own_hold = c.hold.number;
+		out->own_hold = c.hold.id.number;
 	} else if (!a->plan.broken && awaits_recall(a, &c)) {
 		skip_entry(a, index, term, out);
 		out->fresh = false;

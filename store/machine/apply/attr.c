@@ -11,8 +11,8 @@ void attr_drop_privileges(const struct command *c, struct record *r)
 {
 	/* The flag of a SETATTR refers to the permissions that the caller's kernel had cached. If
 	 * those are outdated, the caller's groups decide. */
-	bool outdated = c->type == COMMAND_SETATTR && !rights_stand(&c->rights, r);
-	bool outsider = outdated ? !rights_may_setgid(c, r) : c->outsider;
+	bool outdated = c->type == COMMAND_SETATTR && !rights_stand(&c->checks.rights, r);
+	bool outsider = outdated ? !rights_may_setgid(c, r) : c->checks.outsider;
 	r->mode = mode_without_privileges(r->mode) & ~(uint32_t)(outsider ? S_ISGID : 0);
 }
 
@@ -24,9 +24,9 @@ static void set_owner(const struct command *c, uint32_t mask, struct record *r)
 	if (!S_ISDIR(r->mode))
 		attr_drop_privileges(c, r);
 	if (mask & SET_UID)
-		r->uid = c->set_uid;
+		r->uid = c->set.uid;
 	if (mask & SET_GID)
-		r->gid = c->set_gid;
+		r->gid = c->set.gid;
 }
 
 static void set_mode(const struct command *c, struct change *at, bool setgid)
@@ -46,18 +46,18 @@ void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct cha
 	if (mask & SET_MODE)
 		set_mode(c, at, setgid);
 	if (mask & SET_ATIME)
-		r->atime_ns = c->atime_ns;
+		r->atime_ns = c->set.atime_ns;
 	if (mask & SET_ATIME_NOW)
 		r->atime_ns = p->clock_ns;
 	if (mask & SET_MTIME)
-		r->mtime_ns = c->mtime_ns;
+		r->mtime_ns = c->set.mtime_ns;
 	if (mask & SET_MTIME_NOW)
 		r->mtime_ns = p->clock_ns;
 }
 
 static int set_size(struct plan *p, const struct command *c, struct change *at, bool *resized)
 {
-	struct edit e = {.truncate_to = c->size, .extend_to = c->size};
+	struct edit e = {.truncate_to = c->set.size, .extend_to = c->set.size};
 	int err = regular_only(&at->record);
 	return err < 0 ? err : content_edit(p, at, &e, resized);
 }
@@ -69,19 +69,19 @@ int apply_setattr(struct plan *p, const struct command *c)
 	int err = plan_target(p, c, &at);
 	if (err < 0)
 		return err;
-	if ((c->set_mask & SET_SIZE) && (err = set_size(p, c, at, &resized)) < 0)
+	if ((c->set.mask & SET_SIZE) && (err = set_size(p, c, at, &resized)) < 0)
 		return err;
 	p->target = at;
-	if (c->set_mask == 0 && (!c->checked || change_is_dir(at)))
+	if (c->set.mask == 0 && (!c->checks.present || change_is_dir(at)))
 		return 0;
 	plan_update(p, at);
-	if (c->set_mask == 0)
+	if (c->set.mask == 0)
 		attr_drop_privileges(c, &at->record);
 	at->attributes = !resized;
 	/* truncate(2) updates the times even if the size stays the same. */
-	if (c->set_mask & SET_SIZE)
+	if (c->set.mask & SET_SIZE)
 		content_changed(c, &at->record);
-	attr_set(p, c, c->set_mask, at);
+	attr_set(p, c, c->set.mask, at);
 	return 0;
 }
 
@@ -100,8 +100,8 @@ static int set_acl(const struct command *c, struct change *at, struct writer *xa
 	if (err < 0)
 		return err;
 	bool access = span_equal(c->key2, (struct span){ACL_ACCESS, sizeof(ACL_ACCESS) - 1});
-	bool outsider = rights_stand(&c->rights, &at->record)
-				? c->xattr_flags & COMMAND_XATTR_OUTSIDER
+	bool outsider = rights_stand(&c->checks.rights, &at->record)
+				? c->xattr.flags & COMMAND_XATTR_OUTSIDER
 				: access && !rights_may_setgid(c, &at->record);
 	at->record.mode = outsider ? mode & ~(uint32_t)S_ISGID : mode;
 	return 0;
@@ -119,7 +119,7 @@ int apply_setxattr(struct plan *p, const struct command *c)
 	uint32_t mode = at->record.mode;
 	bool acl = acl_is_name(c->key2);
 	err = acl ? set_acl(c, at, &xattrs)
-		  : xattrs_set(at->record.xattrs, c->key2, c->value, c->xattr_flags, &xattrs);
+		  : xattrs_set(at->record.xattrs, c->key2, c->value, c->xattr.flags, &xattrs);
 	p->target = at;
 	/* Editors set the ACL of each file that they save. An ACL that changes nothing makes no
 	 * revision. */

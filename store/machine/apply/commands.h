@@ -56,7 +56,7 @@ int merge_plan(struct plan *p, const struct command *c, struct change *at,
 /* Returns true if the WRITE identifies its file by inode number, not by key. */
 bool write_by_ino(const struct command *c);
 /* Returns how many bytes other writers have appended to the file since the revision on which the
- * WRITE is based (c->base). Returns 0 if they also rewrote the file, or if the path now names
+ * WRITE is based (c->write.base). Returns 0 if they also rewrote the file, or if the path now names
  * another file. */
 uint64_t write_appended_since(const struct command *c, const struct record *r);
 /* Checks that the path c->key can be created, and returns the plan's entries for it and for its

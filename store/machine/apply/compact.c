@@ -7,12 +7,12 @@
 
 int apply_compact(struct plan *p, const struct command *c)
 {
-	if (c->revision > mvcc_revision(p->m))
+	if (c->compact.revision > mvcc_revision(p->m))
 		return -ENOENT;
-	if (c->revision <= mvcc_compact_revision(p->m))
+	if (c->compact.revision <= mvcc_compact_revision(p->m))
 		return -ENODATA;
-	if (c->revision > draft_cache_oldest(p->drafts))
+	if (c->compact.revision > draft_cache_oldest(p->drafts))
 		return -EALREADY;
-	p->compact_rev = c->revision;
+	p->compact_rev = c->compact.revision;
 	return 0;
 }

@@ -2,7 +2,7 @@
  *
  * The plan has no struct change for moved keys, recursively deleted keys, or the other hard
  * links of a file. These keys are counted during planning, and all other keys at the end. A
- * command older than format 4 (not `checked`) is not counted. */
+ * command older than format 4 (without `checks`) is not counted. */
 #include "store/machine/apply/content.h"
 #include "store/machine/apply/plan.h"
 #include "store/machine/mvcc/cost.h"

@@ -100,7 +100,7 @@ static bool may_move_directory(struct plan *p, const struct command *c)
 	struct change *from;
 	if (c->type != COMMAND_RENAME)
 		return false;
-	return c->rename_flags & RENAME_EXCHANGE || plan_at(p, c->key, &from) < 0 ||
+	return c->rename.flags & RENAME_EXCHANGE || plan_at(p, c->key, &from) < 0 ||
 	       change_is_dir(from);
 }
 

@@ -64,8 +64,8 @@ static bool drafting_fits(struct plan *p, const struct command *c, uint64_t grow
 {
 	struct mvcc_stats stats;
 	mvcc_stats(p->m, &stats);
-	return growth == 0 || c->quota == 0 ||
-	       (growth <= c->quota && stats.nominal_bytes <= c->quota - growth);
+	return growth == 0 || c->space.quota == 0 ||
+	       (growth <= c->space.quota && stats.nominal_bytes <= c->space.quota - growth);
 }
 
 static int drafting_count(void *ctx, const struct record *r)
@@ -94,7 +94,7 @@ static bool drafting_cancels_undo(const struct drafting *g)
 static int drafting_begin(struct plan *p, const struct command *c, struct drafting *g)
 {
 	const struct draft_step *s = &g->step;
-	if (plan_check_lease(p, c->lease) == 0)
+	if (plan_check_lease(p, c->lease.id) == 0)
 		return -EEXIST;
 	if (g->drafts.count == DRAFTS_MAX || leases_full(p->leases))
 		return -EMFILE;
@@ -103,7 +103,7 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 	if (s->revision < mvcc_compact_revision(p->m))
 		return -ENODATA;
 	struct draft *d = g->draft = &g->drafts.all[g->drafts.count++];
-	*d = (struct draft){.lease = c->lease,
+	*d = (struct draft){.lease = c->lease.id,
 			    .restores = s->verb != DRAFT_PUBLISH,
 			    .by_name = s->verb == DRAFT_REVERT,
 			    .revision = s->revision,
@@ -116,7 +116,7 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 						    drafting_count, &d->count));
 		if (err < 0 || (err = plan_at(p, d->path, &now)) < 0)
 			return err;
-		return d->count > 0 || now->live || (c->checked && drafting_cancels_undo(g))
+		return d->count > 0 || now->live || (c->checks.present && drafting_cancels_undo(g))
 			       ? 0
 			       : -ENOENT;
 	}
@@ -153,7 +153,7 @@ static int drafting_add_blocks(const struct command *c, struct drafting *g)
 		d->block_number = b.number + 1;
 		d->blocks_bytes += b.data.size;
 	}
-	return c->quota > 0 && d->blocks_bytes > c->quota ? -ENOSPC : 0;
+	return c->space.quota > 0 && d->blocks_bytes > c->space.quota ? -ENOSPC : 0;
 }
 
 static int drafting_admit(struct plan *p, const struct command *c, struct drafting *g)
@@ -167,18 +167,18 @@ static int drafting_admit(struct plan *p, const struct command *c, struct drafti
 	 * quota applies to it, and only a full disk delays it. Commands of the oldest format have
 	 * no author and do not state the free disk space, so they skip this check. */
 	if (g->draft->undo_ns != 0)
-		return c->author.known && disk_bytes > c->room ? -ENOSPC : 0;
+		return c->author.known && disk_bytes > c->space.room ? -ENOSPC : 0;
 	if (s->records_bytes > DRAFT_RECORDS_BYTES_MAX)
 		return -E2BIG;
 	if (s->growth > 0 && !drafting_fits(p, c, (uint64_t)s->growth))
 		return -ENOSPC;
-	if (disk_bytes > c->room)
+	if (disk_bytes > c->space.room)
 		return -ENOSPC;
 	if (g->step.confirm_s == 0)
 		return 0;
 	int err = swap_judge_undo(s);
 	bool undoable = s->undo_records_bytes <= DRAFT_RECORDS_BYTES_MAX &&
-			s->undo_records_bytes + s->undo_blocks_bytes <= c->room - disk_bytes;
+			s->undo_records_bytes + s->undo_blocks_bytes <= c->space.room - disk_bytes;
 	return err < 0 || undoable ? err : -EDQUOT;
 }
 
@@ -200,7 +200,7 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	struct draft *d = g->draft;
 	if (!d->restores && drafts_unconfirmed(&g->drafts, d->path))
 		return -EALREADY;
-	*s = (struct swap){.p = p, .draft = d, .checked = c->checked};
+	*s = (struct swap){.p = p, .draft = d, .checked = c->checks.present};
 	if (d->by_name && g->step.confirm_s > 0)
 		return -EINVAL;
 	int err = d->by_name ? swap_read_names(s, &g->drafts) : swap_read(s);
@@ -235,18 +235,18 @@ static int drafting_confirm(struct drafting *g)
 
 int apply_draft(struct plan *p, const struct command *c)
 {
-	int err = drafting_load(p, c->lease);
+	int err = drafting_load(p, c->lease.id);
 	struct drafting *g = p->drafting;
 	if (err < 0 || (err = draft_step_decode(c->value, &g->step)) < 0)
 		return err;
-	if (g->step.verb >= DRAFT_REVERT && !c->checked)
+	if (g->step.verb >= DRAFT_REVERT && !c->checks.present)
 		return -EBADMSG;
 	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK ||
 	    g->step.verb == DRAFT_REVERT)
 		return drafting_begin(p, c, g);
 	if (g->step.verb == DRAFT_CONFIRM)
 		return drafting_confirm(g);
-	if (!g->draft || g->draft->undo_ns != 0 || plan_check_lease(p, c->lease) < 0)
+	if (!g->draft || g->draft->undo_ns != 0 || plan_check_lease(p, c->lease.id) < 0)
 		return -ESRCH;
 	if (g->step.verb == DRAFT_COMMIT || g->step.verb == DRAFT_COMMIT_NEW)
 		return drafting_swap(p, c, g);
@@ -259,7 +259,7 @@ int apply_draft(struct plan *p, const struct command *c)
 
 int plan_end_draft(struct plan *p, const struct command *c)
 {
-	int err = drafting_load(p, c->lease);
+	int err = drafting_load(p, c->lease.id);
 	struct drafting *g = p->drafting;
 	if (err < 0 || !g->draft)
 		return err;
@@ -335,8 +335,8 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 	drafting_close(p, g->draft, &g->swap);
 	bool changes = !plan_is_empty(p);
 	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed
-	 * `tallyctl publish` that it reverts. For a command that is not `checked`, this
-	 * happens only if the user's rollback changes a key. */
+	 * `tallyctl publish` that it reverts. For a command without `checks`, this happens only if
+	 * the user's rollback changes a key. */
 	if (g->draft->by_name || (!changes && !g->swap.checked))
 		return;
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)

@@ -23,8 +23,8 @@ static bool hold_plan_forced(struct plan *p)
 	struct plan_hold *ph = &p->hold;
 	struct command *c = &ph->forced;
 	*c = ph->entry->command;
-	c->write_flags = (c->write_flags & ~(uint32_t)WRITE_HOLD) | WRITE_AS_HELD;
-	c->hold_parts = ph->entry->parts;
+	c->write.flags = (c->write.flags & ~(uint32_t)WRITE_HOLD) | WRITE_AS_HELD;
+	c->hold.parts = ph->entry->parts;
 	if (!hold_creates(ph->entry))
 		return true;
 	/* Let the new file get a fresh inode number. The number in the stored write was
@@ -39,7 +39,7 @@ static bool hold_plan_forced(struct plan *p)
 const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 {
 	struct plan_hold *ph = &p->hold;
-	struct hold_id id = c->hold;
+	struct hold_id id = c->hold.id;
 	if (id.number == 0)
 		return c;
 	if (id.origin == 0)
@@ -50,9 +50,9 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	/* This command ends a stored but unapplied write (a held save), because its writing node
 	 * seemed dead. If that node has added data to the save since, the node is alive, and the
 	 * command does nothing. */
-	if (c->hold_index != 0 && c->hold_index != ph->entry->index)
+	if (c->hold.index != 0 && c->hold.index != ph->entry->index)
 		ph->entry = NULL;
-	bool publishes = ph->entry && c->hold_publishes && ph->entry->parts > 0;
+	bool publishes = ph->entry && c->hold.publishes && ph->entry->parts > 0;
 	return publishes && hold_plan_forced(p) ? &ph->forced : c;
 }
 
@@ -65,12 +65,12 @@ int apply_hold_end(struct plan *p, const struct command *c)
 
 bool plan_hold_was_ended(const struct plan *p, const struct command *c)
 {
-	return c->write_flags & WRITE_AS_HELD && c->hold_parts > 0 && !p->hold.entry;
+	return c->write.flags & WRITE_AS_HELD && c->hold.parts > 0 && !p->hold.entry;
 }
 
 bool plan_hold_was_checked(const struct plan *p, const struct command *c)
 {
-	return c->write_flags & WRITE_AS_HELD && c->hold_parts > 0 && p->hold.entry;
+	return c->write.flags & WRITE_AS_HELD && c->hold.parts > 0 && p->hold.entry;
 }
 
 /* Puts the byte ranges that earlier commands have stored for this write (its held save) in front of
@@ -106,11 +106,11 @@ int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e)
 	struct plan_hold *ph = &p->hold;
 	const struct hold_entry *h = ph->entry;
 	ph->part = (struct hold_part){.command = c, .ranges = e->ranges, .ranges_count = e->count};
-	if (c->hold_parts == 0)
+	if (c->hold.parts == 0)
 		return 0;
-	if (!h || h->parts != c->hold_parts || h->ranges + e->count > COMMAND_RANGES_MAX)
+	if (!h || h->parts != c->hold.parts || h->ranges + e->count > COMMAND_RANGES_MAX)
 		return -ERANGE;
-	if (c->write_flags & WRITE_HOLD)
+	if (c->write.flags & WRITE_HOLD)
 		return h->parts < PARTS_MAX ? 0 : -ERANGE;
 	return hold_prepend(p, e);
 }

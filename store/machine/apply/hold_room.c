@@ -47,11 +47,12 @@ static uint64_t hold_worst_case(const struct command *c, const struct record *r)
 	/* A new file also needs the record of its directory, and a tombstone for its deletion. */
 	uint64_t names = MAX(r->nlink, 1) + (write_by_ino(c) ? 0 : 2);
 	/* Unless the write empties the file, other writers can fill up its last block. */
-	uint64_t content = c->truncate_to == 0 ? cost_of_content(r)
-					       : cost_of_blocks(roundup(r->size, MVCC_BLOCK_BYTES));
+	uint64_t content = c->write.truncate_to == 0
+				   ? cost_of_content(r)
+				   : cost_of_blocks(roundup(r->size, MVCC_BLOCK_BYTES));
 	/* A new mode changes the ACL, and so stores all extended attributes again. */
 	uint64_t xattrs =
-		c->set_mask & SET_MODE ? cost_of_blocks(MVCC_XATTRS_MAX) : cost_of_xattrs(r);
+		c->set.mask & SET_MODE ? cost_of_blocks(MVCC_XATTRS_MAX) : cost_of_xattrs(r);
 	return names * hold_name_max() + content + xattrs;
 }
 
@@ -63,9 +64,9 @@ static struct hold_room hold_room_of(const struct plan *p, const struct command 
 	const struct plan_cost *now = &p->cost;
 	uint64_t worst = hold_worst_case(c, &p->target->record);
 	struct hold_room earlier = {0}, room = {worst, worst};
-	if (c->hold_parts > 0)
+	if (c->hold.parts > 0)
 		earlier = (struct hold_room){p->hold.entry->cost, p->hold.entry->growth};
-	if (c->uid == 0 || c->write_flags & WRITE_MARK)
+	if (c->uid == 0 || c->write.flags & WRITE_MARK)
 		room = (struct hold_room){MIN(worst, earlier.cost + now->records + now->blocks),
 					  (uint64_t)MAX(now->growth, 0)};
 	/* The plan has only the newest part of the save, which may not reach the file's end. */
@@ -74,7 +75,7 @@ static struct hold_room hold_room_of(const struct plan *p, const struct command 
 
 static uint64_t hold_bytes_max(const struct command *c)
 {
-	uint64_t live_max = c->budget.live_max;
+	uint64_t live_max = c->checks.budget.live_max;
 	return live_max > 0 ? MIN(HOLD_BYTES_MAX, live_max / QUOTA_PART) : HOLD_BYTES_MAX;
 }
 
@@ -83,11 +84,11 @@ static uint64_t hold_bytes_max(const struct command *c)
 static bool hold_room_fits(struct plan *p, const struct command *c, struct hold_room more)
 {
 	const struct hold_usage u = plan_hold_usage(p, c->uid);
-	uint64_t limit = c->budget.written_max, most = hold_bytes_max(c);
+	uint64_t limit = c->checks.budget.written_max, most = hold_bytes_max(c);
 	if (limit > 0)
 		most = MIN(most, (limit - MIN(limit, p->ledger->written)) / 2);
 	return user_share_allows(c->uid, u.own.cost, u.all.cost, most, more.cost) &&
-	       (c->write_flags & WRITE_MARK || plan_budget_allows(p, c, more));
+	       (c->write.flags & WRITE_MARK || plan_budget_allows(p, c, more));
 }
 
 static int hold_admit(struct plan *p, const struct command *c)
@@ -95,7 +96,7 @@ static int hold_admit(struct plan *p, const struct command *c)
 	struct hold_part *part = &p->hold.part;
 	const struct hold_usage u = plan_hold_usage(p, c->uid);
 	struct hold_room room = hold_room_of(p, c);
-	uint64_t bytes = c->hold_parts > 0 ? p->hold.entry->bytes : 0;
+	uint64_t bytes = c->hold.parts > 0 ? p->hold.entry->bytes : 0;
 	for (uint32_t i = 0; i < part->ranges_count; i++)
 		bytes += part->ranges[i].data.size + 12;
 	/* Overlapping parts can take more space while they are held than in the file. */
@@ -110,7 +111,7 @@ static int hold_admit(struct plan *p, const struct command *c)
 		return 0;
 	/* The held save exceeds its user's share. If it has earlier parts, -ERANGE makes its node
 	 * resend all the data in one command, which is smaller if the parts overlap. */
-	return c->hold_parts > 0 ? -ERANGE : -EBUSY;
+	return c->hold.parts > 0 ? -ERANGE : -EBUSY;
 }
 
 /* Returns the space that a user's held save `h` needs in addition once the command `c` is applied.
@@ -121,11 +122,12 @@ static struct hold_room hold_rise(const struct plan *p, const struct command *c,
 {
 	const struct command *save = &h->command;
 	if (!p->target || p->target->record.ino != save->ino || save->uid == 0 || h->parts == 0 ||
-	    h == p->hold.entry || c->write_flags & (WRITE_HOLD | WRITE_AS_HELD))
+	    h == p->hold.entry || c->write.flags & (WRITE_HOLD | WRITE_AS_HELD))
 		return (struct hold_room){0};
 	if (c->type == COMMAND_LINK)
 		return (struct hold_room){hold_name_max(), hold_name_max()};
-	if (c->type != COMMAND_WRITE || c->uid == 0 || save->truncate_to == COMMAND_NO_TRUNCATE)
+	if (c->type != COMMAND_WRITE || c->uid == 0 ||
+	    save->write.truncate_to == COMMAND_NO_TRUNCATE)
 		return (struct hold_room){0};
 	uint64_t cost = h->growth + cost_of_blocks(write_appended_since(save, &p->target->record));
 	return (struct hold_room){.cost = cost - MIN(cost, h->cost)};

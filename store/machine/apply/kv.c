@@ -286,7 +286,7 @@ int apply_kv(struct plan *p, const struct command *c)
 	struct transaction t = {
 		.p = p, .c = c, .space.root = c->key, .revision = mvcc_revision(p->m)};
 	struct span bytes = c->value;
-	int err = c->write_flags & WRITE_STAGED ? staged_join(p, c, &bytes) : 0;
+	int err = c->write.flags & WRITE_STAGED ? staged_join(p, c, &bytes) : 0;
 	if (err == 0)
 		err = kv_txn_decode(bytes, &t.txn);
 	mvcc_view_open(p->m, &t.space.view);

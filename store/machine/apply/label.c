@@ -55,7 +55,7 @@ static int plan_revoke(struct plan *p)
 static int plan_birth(struct plan *p, const struct command *c)
 {
 	if (p->label.table.birth == 0) {
-		p->label.table.birth = c->birth;
+		p->label.table.birth = c->label.birth;
 		p->label.table.version++;
 	}
 	return 0;
@@ -69,21 +69,21 @@ int apply_label(struct plan *p, const struct command *c)
 	if (error)
 		return error;
 	l->command = c;
-	if (c->label_action == LABEL_BIRTH)
+	if (c->label.action == LABEL_BIRTH)
 		return plan_birth(p, c);
 	if (c->key2.size == 0 || c->key2.size >= sizeof(l->name))
 		return -EINVAL;
 	*(char *)mempcpy(l->name, c->key2.data, c->key2.size) = '\0';
 	if (!label_valid(l->name))
 		return -EINVAL;
-	return c->label_action == LABEL_ISSUE ? plan_issue(p, c) : plan_revoke(p);
+	return c->label.action == LABEL_ISSUE ? plan_issue(p, c) : plan_revoke(p);
 }
 
 void plan_commit_label(struct plan *p)
 {
 	const struct plan_label *l = &p->label;
 
-	if (l->command && l->command->label_action == LABEL_ISSUE)
+	if (l->command && l->command->label.action == LABEL_ISSUE)
 		label_issued_store(p->m, l->name, l->command->value);
 	else if (l->command)
 		labels_store(p->m, &l->table);

@@ -7,21 +7,21 @@
 int apply_lease_grant(struct plan *p, const struct command *c)
 {
 	uint32_t ttl_s;
-	if (c->lease == 0 || c->ttl_s == 0 || c->ttl_s > LEASE_TTL_S_MAX)
+	if (c->lease.id == 0 || c->lease.ttl_s == 0 || c->lease.ttl_s > LEASE_TTL_S_MAX)
 		return -EINVAL;
-	if (leases_renewals(p->leases, c->lease, &ttl_s) > 0)
+	if (leases_renewals(p->leases, c->lease.id, &ttl_s) > 0)
 		return -EEXIST;
-	if (c->lease_scope ? leases_full_for_scopes(p->leases) : leases_full(p->leases))
+	if (c->lease.scope ? leases_full_for_scopes(p->leases) : leases_full(p->leases))
 		return -ENOSPC;
 	p->lease = c;
-	p->done = c->ttl_s;
+	p->done = c->lease.ttl_s;
 	return 0;
 }
 
 int apply_lease_keepalive(struct plan *p, const struct command *c)
 {
 	uint32_t ttl_s;
-	if (leases_renewals(p->leases, c->lease, &ttl_s) == 0)
+	if (leases_renewals(p->leases, c->lease.id, &ttl_s) == 0)
 		return -ENOENT;
 	p->lease = c;
 	p->done = ttl_s;
@@ -49,17 +49,17 @@ static int delete_attached(void *ctx, struct span key)
 int apply_lease_revoke(struct plan *p, const struct command *c)
 {
 	uint32_t ttl_s;
-	uint64_t renewals = leases_renewals(p->leases, c->lease, &ttl_s);
+	uint64_t renewals = leases_renewals(p->leases, c->lease.id, &ttl_s);
 	if (renewals == 0 ||
-	    (c->lease_scope && c->lease_scope != leases_scope(p->leases, c->lease)))
+	    (c->lease.scope && c->lease.scope != leases_scope(p->leases, c->lease.id)))
 		return -ENOENT;
-	if (c->renewals != 0 && c->renewals != renewals)
+	if (c->lease.renewals != 0 && c->lease.renewals != renewals)
 		return -ESTALE;
 	int draft = plan_end_draft(p, c);
 	if (draft != 0)
 		return draft < 0 ? draft : 0;
 	p->lease = c;
-	int err = leases_each_key(p->leases, c->lease, delete_attached, p);
+	int err = leases_each_key(p->leases, c->lease.id, delete_attached, p);
 	return err < 0 ? err : implicit_prune(p, (struct span){NULL, 0});
 }
 
@@ -90,7 +90,7 @@ void plan_commit_lease(struct plan *p, const struct change *at)
  * effect. */
 static uint64_t first_renewal_count(const struct plan *p, const struct command *c)
 {
-	return c->checked ? mvcc_applied(p->m) + 1 : 1;
+	return c->checks.present ? mvcc_applied(p->m) + 1 : 1;
 }
 
 /* Detaches deleted and moved keys from their leases, and then grants, renews or revokes the
@@ -102,11 +102,12 @@ void plan_commit_leases(struct plan *p)
 	detach_all(p, &p->to_delete);
 	detach_all(p, &p->moves);
 	if (c && c->type == COMMAND_LEASE_GRANT)
-		leases_grant(p->leases, p->m, c->lease, c->ttl_s, first_renewal_count(p, c));
+		leases_grant(p->leases, p->m, c->lease.id, c->lease.ttl_s,
+			     first_renewal_count(p, c));
 	else if (c && c->type == COMMAND_LEASE_KEEPALIVE)
-		leases_renew(p->leases, p->m, c->lease);
+		leases_renew(p->leases, p->m, c->lease.id);
 	else if (c)
-		leases_revoke(p->leases, p->m, c->lease);
-	if (c && c->type == COMMAND_LEASE_GRANT && c->lease_scope)
-		leases_set_scope(p->leases, p->m, c->lease, c->lease_scope);
+		leases_revoke(p->leases, p->m, c->lease.id);
+	if (c && c->type == COMMAND_LEASE_GRANT && c->lease.scope)
+		leases_set_scope(p->leases, p->m, c->lease.id, c->lease.scope);
 }

@@ -12,16 +12,16 @@ static bool lock_lease_ended(struct plan *p, uint64_t lease)
 
 int plan_check_fence(struct plan *p, const struct command *c)
 {
-	if (c->checked && c->fence && lock_lease_ended(p, c->fence))
+	if (c->checks.present && c->checks.fence && lock_lease_ended(p, c->checks.fence))
 		return -EIO;
-	return (c->write_flags & WRITE_FENCED) && lock_lease_ended(p, c->lease) ? -EIO : 0;
+	return (c->write.flags & WRITE_FENCED) && lock_lease_ended(p, c->lease.id) ? -EIO : 0;
 }
 
 int apply_lock(struct plan *p, const struct command *c)
 {
-	if (lock_lease_ended(p, c->lock.lease))
+	if (lock_lease_ended(p, c->locking.lock.lease))
 		return -EIO;
-	int waits = locks_check(p->locks, &c->lock, c->lock_flags & LOCK_WAITS);
+	int waits = locks_check(p->locks, &c->locking.lock, c->locking.flags & LOCK_WAITS);
 	if (waits < 0)
 		return waits;
 	p->lock = c;
@@ -31,15 +31,16 @@ int apply_lock(struct plan *p, const struct command *c)
 
 int apply_unlock(struct plan *p, const struct command *c)
 {
-	if (lock_lease_ended(p, c->lock.lease))
+	if (lock_lease_ended(p, c->locking.lock.lease))
 		return -EIO;
 	p->lock = c;
-	return c->lock_flags & LOCK_BY_HANDLE ? 0 : locks_check_release(p->locks, &c->lock);
+	return c->locking.flags & LOCK_BY_HANDLE ? 0
+						 : locks_check_release(p->locks, &c->locking.lock);
 }
 
 int apply_lock_cancel(struct plan *p, const struct command *c)
 {
-	if (lock_lease_ended(p, c->lock.lease))
+	if (lock_lease_ended(p, c->locking.lock.lease))
 		return -EIO;
 	p->lock = c;
 	return 0;
@@ -49,15 +50,16 @@ void plan_commit_locks(struct plan *p)
 {
 	const struct command *c = p->lock;
 	if (p->lease && p->lease->type == COMMAND_LEASE_REVOKE)
-		locks_end_lease(p->locks, p->m, p->lease->lease);
+		locks_end_lease(p->locks, p->m, p->lease->lease.id);
 	if (!c)
 		return;
 	if (c->type == COMMAND_UNLOCK)
-		p->done = locks_release(p->locks, p->m, &c->lock, c->lock_flags & LOCK_BY_HANDLE);
+		p->done = locks_release(p->locks, p->m, &c->locking.lock,
+					c->locking.flags & LOCK_BY_HANDLE);
 	else if (c->type == COMMAND_LOCK_CANCEL)
-		p->done = locks_cancel(p->locks, p->m, &c->lock, c->lock_request);
+		p->done = locks_cancel(p->locks, p->m, &c->locking.lock, c->locking.request);
 	else if (p->done)
-		locks_take(p->locks, p->m, &c->lock);
+		locks_take(p->locks, p->m, &c->locking.lock);
 	else
-		locks_wait(p->locks, p->m, &c->lock, c->lock_request);
+		locks_wait(p->locks, p->m, &c->locking.lock, c->locking.request);
 }

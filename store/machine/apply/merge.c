@@ -57,7 +57,7 @@ static bool merge_is_foreign(const struct record *dir, const struct record *ther
 static bool merge_suits_holders(const struct command *c, const struct record *there,
 				const struct record *made)
 {
-	if (c->set_mask & (SET_MODE | SET_UID | SET_GID))
+	if (c->set.mask & (SET_MODE | SET_UID | SET_GID))
 		return false;
 	bool acl = span_equal(acl_access(there->xattrs), acl_access(made->xattrs));
 	return acl && there->gid == made->gid && there->mode == made->mode;
@@ -65,20 +65,20 @@ static bool merge_suits_holders(const struct command *c, const struct record *th
 
 static bool merge_changes_owner(const struct command *c, const struct record *there)
 {
-	return (c->set_mask & SET_UID && c->set_uid != there->uid) ||
-	       (c->set_mask & SET_GID && c->set_gid != there->gid);
+	return (c->set.mask & SET_UID && c->set.uid != there->uid) ||
+	       (c->set.mask & SET_GID && c->set.gid != there->gid);
 }
 
 int merge_plan(struct plan *p, const struct command *c, struct change *at,
 	       const struct record *made)
 {
 	struct record *there = &at->record;
-	const struct credentials *caller = &c->rights.caller;
+	const struct credentials *caller = &c->checks.rights.caller;
 	struct change *parent;
 	int err = plan_parent(p, c->key, &parent);
 	if (err < 0 || S_ISDIR(there->mode))
 		return err < 0 ? err : -EISDIR;
-	if (c->reservation || !S_ISREG(there->mode) || merge_changes_owner(c, there))
+	if (c->reserve.id || !S_ISREG(there->mode) || merge_changes_owner(c, there))
 		return -EEXIST;
 	/* If the existing file and the new file have the same owner, the merged file gets the
 	 * narrower of their modes. */
@@ -87,7 +87,7 @@ int merge_plan(struct plan *p, const struct command *c, struct change *at,
 	if (merge_discloses(&parent->record, there, mode, made) ||
 	    merge_is_foreign(&parent->record, there, made))
 		return -EEXIST;
-	if (c->shared && !merge_suits_holders(c, there, made))
+	if (c->write.shared && !merge_suits_holders(c, there, made))
 		return -EEXIST;
 	if (caller->uid != 0 && caller->uid != there->uid &&
 	    (err = credentials_permit(caller, there, R_OK | W_OK)) < 0)

@@ -44,7 +44,7 @@ static int plan_new_name(struct plan *p, const struct command *c, uint32_t mode)
 		return err;
 	if (parent->record.mode & S_ISGID && !rights_may_setgid(c, &parent->record))
 		mode &= ~(uint32_t)S_ISGID;
-	plan_create(p, c, parent, at, mode, (uint32_t)c->umask);
+	plan_create(p, c, parent, at, mode, (uint32_t)c->create.umask);
 	p->target = at;
 	return 0;
 }
@@ -75,7 +75,7 @@ int apply_mknod(struct plan *p, const struct command *c)
 	int err = plan_new_name(p, c, type | (c->mode & 07777));
 	if (err < 0)
 		return err;
-	p->target->record.rdev = device ? c->rdev : 0;
+	p->target->record.rdev = device ? c->create.rdev : 0;
 	return 0;
 }
 
@@ -129,12 +129,12 @@ int apply_delete(struct plan *p, const struct command *c)
 {
 	struct change *at;
 	struct change *parent;
-	if (c->prefix)
+	if (c->delete.prefix)
 		return plan_delete_prefix(p, c->key, &p->done);
 	int err = find_existing_name(p, c, &at, &parent);
 	if (err < 0)
 		return err;
-	if (change_is_dir(at) && c->recursive)
+	if (change_is_dir(at) && c->delete.recursive)
 		return plan_delete_tree(p, parent, at, &p->done);
 	if (change_is_dir(at) && mvcc_has_children(p->m, c->key))
 		return -ENOTEMPTY;

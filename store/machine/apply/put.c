@@ -36,6 +36,6 @@ int put_whole(struct plan *p, const struct command *c, struct span key, struct s
 int apply_put(struct plan *p, const struct command *c)
 {
 	struct span value = c->value;
-	int err = c->write_flags & WRITE_STAGED ? staged_join(p, c, &value) : 0;
-	return err < 0 ? err : put_whole(p, c, c->key, value, c->lease);
+	int err = c->write.flags & WRITE_STAGED ? staged_join(p, c, &value) : 0;
+	return err < 0 ? err : put_whole(p, c, c->key, value, c->lease.id);
 }

@@ -106,12 +106,12 @@ static int find_both(struct plan *p, const struct command *c, struct rename *r)
 		return err;
 	if (!r->from->live)
 		return -ENOENT;
-	if (r->to->live && (c->rename_flags & RENAME_NOREPLACE))
+	if (r->to->live && (c->rename.flags & RENAME_NOREPLACE))
 		return -EEXIST;
-	if (!r->to->live && (c->rename_flags & RENAME_EXCHANGE))
+	if (!r->to->live && (c->rename.flags & RENAME_EXCHANGE))
 		return -ENOENT;
 	if (!r->to->live && plan_reserved(p, c, c->key2)) {
-		if (c->rename_flags & RENAME_NOREPLACE)
+		if (c->rename.flags & RENAME_NOREPLACE)
 			return -EEXIST;
 		/* An open(O_EXCL) has reserved the target name, so that name will become a file. A
 		 * directory can't replace a file. */
@@ -134,9 +134,9 @@ static int check_replace(struct plan *p, const struct rename *r)
 int apply_rename(struct plan *p, const struct command *c)
 {
 	struct rename r = {0};
-	bool swap = c->rename_flags & RENAME_EXCHANGE;
+	bool swap = c->rename.flags & RENAME_EXCHANGE;
 	int err;
-	if ((err = check_flags(c->rename_flags)) < 0 || (err = find_both(p, c, &r)) < 0)
+	if ((err = check_flags(c->rename.flags)) < 0 || (err = find_both(p, c, &r)) < 0)
 		return err;
 	p->target = r.to;
 	/* If both names are hard links to the same file, rename(2) does nothing. */

@@ -69,7 +69,7 @@ void plan_unreserve(struct plan *p, struct span key)
 bool plan_unreserve_own(struct plan *p, const struct command *c)
 {
 	const struct reservations *all = p->reservations;
-	for (uint32_t slot = 0; c->reservation != 0 && slot < all->end; slot++)
+	for (uint32_t slot = 0; c->reserve.id != 0 && slot < all->end; slot++)
 		if (all->slots[slot].key.data && reservation_is_own(&all->slots[slot], c)) {
 			writer_u32(&p->unreserved, slot);
 			return true;

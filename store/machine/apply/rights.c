@@ -12,27 +12,29 @@
 
 static int rights_permit(const struct command *c, const struct record *r, unsigned want)
 {
-	return rights_stand(&c->rights, r) ? 0 : credentials_permit(&c->rights.caller, r, want);
+	return rights_stand(&c->checks.rights, r)
+		       ? 0
+		       : credentials_permit(&c->checks.rights.caller, r, want);
 }
 
 static bool rights_owns(const struct command *c, const struct record *r)
 {
-	return c->rights.caller.uid == r->uid;
+	return c->checks.rights.caller.uid == r->uid;
 }
 
 static bool rights_has_group(const struct command *c, uint32_t gid)
 {
-	return credentials_in_group(&c->rights.caller, gid);
+	return credentials_in_group(&c->checks.rights.caller, gid);
 }
 
 bool rights_may_setgid(const struct command *c, const struct record *r)
 {
-	return rights_stand(&c->rights, r) || rights_has_group(c, r->gid);
+	return rights_stand(&c->checks.rights, r) || rights_has_group(c, r->gid);
 }
 
 bool rights_may_own(const struct command *c, const struct record *r)
 {
-	return rights_stand(&c->rights, r) || rights_owns(c, r);
+	return rights_stand(&c->checks.rights, r) || rights_owns(c, r);
 }
 
 /* Checks that the caller may add or remove a name in the parent directory of `key`. */
@@ -60,13 +62,15 @@ static int rights_check_reserved(struct plan *p, const struct command *c)
 	int err = plan_at(p, key_parent(c->key2), &dir);
 	if (err < 0 || !(dir->record.mode & S_ISVTX) || rights_owns(c, &dir->record))
 		return err;
-	return plan_reserved_by_other_user(p, c->key2, false, c->rights.caller.uid) ? -EPERM : 0;
+	return plan_reserved_by_other_user(p, c->key2, false, c->checks.rights.caller.uid) ? -EPERM
+											   : 0;
 }
 
 /* A directory is not empty if another user has reserved a name in it with O_EXCL. */
 static int rights_check_empty(struct plan *p, const struct command *c, struct span dir)
 {
-	return plan_reserved_by_other_user(p, dir, true, c->rights.caller.uid) ? -ENOTEMPTY : 0;
+	return plan_reserved_by_other_user(p, dir, true, c->checks.rights.caller.uid) ? -ENOTEMPTY
+										      : 0;
 }
 
 static int rights_check_rename(struct plan *p, const struct command *c)
@@ -74,7 +78,7 @@ static int rights_check_rename(struct plan *p, const struct command *c)
 	int err = rights_check_parent(p, c, c->key);
 	if (err < 0 || (err = rights_check_reserved(p, c)) < 0)
 		return err;
-	if (c->rename_flags == 0 && !span_equal(c->key, c->key2) &&
+	if (c->rename.flags == 0 && !span_equal(c->key, c->key2) &&
 	    (err = rights_check_empty(p, c, c->key2)) < 0)
 		return err;
 	if (span_equal(key_parent(c->key), key_parent(c->key2)))
@@ -82,7 +86,7 @@ static int rights_check_rename(struct plan *p, const struct command *c)
 	if ((err = rights_check_parent(p, c, c->key2)) < 0 ||
 	    (err = rights_check_moved(p, c, c->key)) < 0)
 		return err;
-	return c->rename_flags & RENAME_EXCHANGE ? rights_check_moved(p, c, c->key2) : 0;
+	return c->rename.flags & RENAME_EXCHANGE ? rights_check_moved(p, c, c->key2) : 0;
 }
 
 /* Applies the rule of fs.protected_hardlinks=1, which all distributions set. */
@@ -112,12 +116,12 @@ static int rights_check_target(struct plan *p, const struct command *c)
 		return err;
 	/* Only root may set the set-user-ID or set-group-ID bit on a file that root owns. This
 	 * holds even if the caller's kernel has allowed the call. */
-	uint32_t mode = c->set_mask & SET_MODE ? c->mode : at->record.mode;
+	uint32_t mode = c->set.mask & SET_MODE ? c->mode : at->record.mode;
 	bool sets_mode =
-		c->set_mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
+		c->set.mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
 	if (sets_mode && mode != mode_without_privileges(mode) && at->record.uid == 0)
 		return -EPERM;
-	if (rights_stand(&c->rights, &at->record))
+	if (rights_stand(&c->checks.rights, &at->record))
 		return 0;
 	if (c->type == COMMAND_LINK)
 		return rights_check_link(c, &at->record);
@@ -132,7 +136,7 @@ static int rights_check_target(struct plan *p, const struct command *c)
 static int rights_check_new_file(struct plan *p, const struct command *c)
 {
 	struct change *dir;
-	if (plan_reserved_by_other_user(p, c->key, false, c->rights.caller.uid))
+	if (plan_reserved_by_other_user(p, c->key, false, c->checks.rights.caller.uid))
 		return -EACCES;
 	int err = plan_at(p, key_parent(c->key), &dir);
 	if (err < 0 || !dir->live || rights_owns(c, &dir->record))
@@ -144,7 +148,7 @@ static int rights_check_new_file(struct plan *p, const struct command *c)
 int rights_check(struct plan *p, const struct command *c)
 {
 	int err;
-	if (c->rights.caller.uid == 0)
+	if (c->checks.rights.caller.uid == 0)
 		return 0;
 	switch (c->type) {
 	case COMMAND_MKDIR:

@@ -40,7 +40,7 @@ struct wanted {
 struct swap {
 	struct plan *p;
 	const struct draft *draft;
-	/* True if the command has format 4 or later (command.checked). Otherwise the tree is
+	/* True if the command has format 4 or later (checks.present). Otherwise the tree is
 	 * replaced by the earlier rules, so that all members get the same result from an old
 	 * log. */
 	bool checked;

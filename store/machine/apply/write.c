@@ -36,11 +36,11 @@ static int append_staged_chunk(void *ctx, struct span chunk)
 int staged_join(struct plan *p, const struct command *c, struct span *out)
 {
 	struct joined j = {.out = &p->staged};
-	struct stage_id id = {c->id.origin, c->id.epoch, c->stage};
-	if (mvcc_stage_borrow(p->m, &id, c->stage_chunk, out))
+	struct stage_id id = {c->id.origin, c->id.epoch, c->stage.id};
+	if (mvcc_stage_borrow(p->m, &id, c->stage.chunk, out))
 		return 0;
 	int err = plan_checked(p, mvcc_stage_read(p->m, &id, append_staged_chunk, &j));
-	if (err < 0 || (c->stage_chunk != 0 && c->stage_chunk != j.chunks))
+	if (err < 0 || (c->stage.chunk != 0 && c->stage.chunk != j.chunks))
 		return -EIO;
 	*out = (struct span){p->staged.data, p->staged.size};
 	return 0;
@@ -48,9 +48,9 @@ int staged_join(struct plan *p, const struct command *c, struct span *out)
 
 static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
 {
-	e->ranges = c->ranges;
-	e->count = c->ranges_count;
-	if (!(c->write_flags & WRITE_STAGED))
+	e->ranges = c->write.ranges;
+	e->count = c->write.ranges_count;
+	if (!(c->write.flags & WRITE_STAGED))
 		return 0;
 	struct span content;
 	int err = staged_join(p, c, &content);
@@ -68,7 +68,7 @@ static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
 static void use_preallocated_ino(struct plan *p, const struct command *c, struct change *at)
 {
 	const struct dedup_window *s = dedup_table_find(p->dedup, c->id.origin);
-	if (!(c->write_flags & WRITE_NUMBERED) || !s || !dedup_ino_available(s, c->ino))
+	if (!(c->write.flags & WRITE_NUMBERED) || !s || !dedup_ino_available(s, c->ino))
 		return;
 	at->record.ino = p->number = c->ino;
 }
@@ -87,9 +87,10 @@ static int write_made(const struct command *c, struct record *made, struct write
 	const struct span name = {ACL_ACCESS, sizeof(ACL_ACCESS) - 1};
 	struct writer inherited = {0};
 	*made = (struct record){.mode = S_IFREG | (c->mode & 07777), .uid = c->uid, .gid = c->gid};
-	if (c->acl.size == 0)
+	if (c->write.acl.size == 0)
 		return 0;
-	int err = acl_set((struct span){0}, name, c->acl, &(uint32_t){made->mode}, &inherited);
+	int err =
+		acl_set((struct span){0}, name, c->write.acl, &(uint32_t){made->mode}, &inherited);
 	if (err == 0 &&
 	    acl_chmod((struct span){inherited.data, inherited.size}, made->mode, xattrs))
 		made->xattrs = (struct span){xattrs->data, xattrs->size};
@@ -99,7 +100,7 @@ static int write_made(const struct command *c, struct record *made, struct write
 
 static bool write_is_from_mount(const struct command *c)
 {
-	return c->checked && c->write_flags & WRITE_NUMBERED;
+	return c->checks.present && c->write.flags & WRITE_NUMBERED;
 }
 
 /* Gives a new file the permissions that it had at open(2). The directory's default ACL may have
@@ -138,8 +139,8 @@ static int make_target(struct plan *p, const struct command *c, struct change *a
 	int err = plan_parent(p, c->key, &parent);
 	if (err < 0)
 		return err;
-	plan_create(p, c, parent, at, S_IFREG | (c->mode & 07777), (uint32_t)c->umask);
-	if (c->write_flags & WRITE_NUMBERED)
+	plan_create(p, c, parent, at, S_IFREG | (c->mode & 07777), (uint32_t)c->create.umask);
+	if (c->write.flags & WRITE_NUMBERED)
 		at->record.gid = c->gid;
 	use_preallocated_ino(p, c, at);
 	return write_is_from_mount(c) ? keep_permissions(c, at) : 0;
@@ -147,7 +148,7 @@ static int make_target(struct plan *p, const struct command *c, struct change *a
 
 bool write_by_ino(const struct command *c)
 {
-	return c->ino != 0 && !(c->write_flags & WRITE_NUMBERED);
+	return c->ino != 0 && !(c->write.flags & WRITE_NUMBERED);
 }
 
 static int write_target(struct plan *p, const struct command *c, struct change **out)
@@ -159,16 +160,17 @@ static int write_target(struct plan *p, const struct command *c, struct change *
 		return err;
 	if ((*out)->live && write_is_from_mount(c) && (err = write_merge(p, c, *out)) < 0)
 		return err;
-	if ((*out)->live || ((c->write_flags & WRITE_EXCL) && plan_reserved(p, c, c->key)))
-		return (c->write_flags & WRITE_EXCL) ? -EEXIST : 0;
-	return (c->write_flags & WRITE_CREATE) ? make_target(p, c, *out) : plan_absent(p, c->key);
+	if ((*out)->live || ((c->write.flags & WRITE_EXCL) && plan_reserved(p, c, c->key)))
+		return (c->write.flags & WRITE_EXCL) ? -EEXIST : 0;
+	return (c->write.flags & WRITE_CREATE) ? make_target(p, c, *out) : plan_absent(p, c->key);
 }
 
 uint64_t write_appended_since(const struct command *c, const struct record *r)
 {
-	bool same = c->ino != 0 || r->created.main <= c->base;
-	return same && r->rewritten <= c->base && r->size > c->base_size ? r->size - c->base_size
-									 : 0;
+	bool same = c->ino != 0 || r->created.main <= c->write.base;
+	return same && r->rewritten <= c->write.base && r->size > c->write.base_size
+		       ? r->size - c->write.base_size
+		       : 0;
 }
 
 /* A mount defers changes of an open file's attributes, such as a chmod, until close. Returns the
@@ -176,8 +178,8 @@ uint64_t write_appended_since(const struct command *c, const struct record *r)
  * or another caller may have set the mode. */
 static uint32_t attributes_left(const struct command *c, const struct change *at)
 {
-	const struct permissions now = permissions_of(&at->record), *before = &c->before;
-	uint32_t set = c->set_mask & ~(uint32_t)SET_SIZE;
+	const struct permissions now = permissions_of(&at->record), *before = &c->set.before;
+	uint32_t set = c->set.mask & ~(uint32_t)SET_SIZE;
 	if (at->created)
 		return set;
 	if (!rights_may_own(c, &at->record))
@@ -193,7 +195,7 @@ static uint32_t attributes_left(const struct command *c, const struct change *at
 static int write_find_published(struct plan *p, const struct command *c)
 {
 	struct command existing = *c;
-	existing.write_flags &= ~(uint32_t)WRITE_CREATE;
+	existing.write.flags &= ~(uint32_t)WRITE_CREATE;
 	p->merged = true;
 	int err = write_target(p, &existing, &p->target);
 	return err < 0 ? err : regular_only(&p->target->record);
@@ -205,15 +207,15 @@ static int write_find_published(struct plan *p, const struct command *c)
 static bool write_is_overtaken(const struct plan *p, const struct command *c,
 			       const struct change *at)
 {
-	return c->write_flags & WRITE_AS_HELD && !p->hold.entry && !at->created &&
-	       at->record.rewritten > c->base;
+	return c->write.flags & WRITE_AS_HELD && !p->hold.entry && !at->created &&
+	       at->record.rewritten > c->write.base;
 }
 
 int apply_write(struct plan *p, const struct command *c)
 {
-	struct edit e = {.truncate_to = c->truncate_to,
-			 .extend_to = c->extend_to,
-			 .append = c->write_flags & WRITE_APPEND};
+	struct edit e = {.truncate_to = c->write.truncate_to,
+			 .extend_to = c->write.extend_to,
+			 .append = c->write.flags & WRITE_APPEND};
 	struct change *at;
 	bool wrote;
 	if (plan_hold_was_ended(p, c))
@@ -224,10 +226,10 @@ int apply_write(struct plan *p, const struct command *c)
 	err = write_target(p, c, &at);
 	if (err < 0 || (err = regular_only(&at->record)) < 0 || (err = ranges_of(p, c, &e)) < 0)
 		return err;
-	if (c->hold.number != 0 && (err = plan_hold_ranges(p, c, &e)) < 0)
+	if (c->hold.id.number != 0 && (err = plan_hold_ranges(p, c, &e)) < 0)
 		return err;
 	uint32_t set = attributes_left(c, at);
-	p->merged = c->base != 0 && !at->created && at->record.modified.main != c->base;
+	p->merged = c->write.base != 0 && !at->created && at->record.modified.main != c->write.base;
 	if (write_is_overtaken(p, c, at)) {
 		e.truncate_to = COMMAND_NO_TRUNCATE;
 		p->merged = true;
@@ -243,7 +245,7 @@ int apply_write(struct plan *p, const struct command *c)
 		at->record.rewritten = mvcc_revision(p->m) + 1;
 	p->target = at;
 	plan_unreserve_own(p, c);
-	p->merged |= set != (c->set_mask & ~(uint32_t)SET_SIZE);
+	p->merged |= set != (c->set.mask & ~(uint32_t)SET_SIZE);
 	if (!wrote && set == 0)
 		return 0;
 	plan_update(p, at);
@@ -251,12 +253,12 @@ int apply_write(struct plan *p, const struct command *c)
 	at->attributes = !wrote;
 	/* Truncating an existing file counts as a change even if the size stays the same, as for
 	 * ftruncate(2). */
-	if (wrote || (!at->created && c->truncate_to != COMMAND_NO_TRUNCATE))
+	if (wrote || (!at->created && c->write.truncate_to != COMMAND_NO_TRUNCATE))
 		content_changed(c, &at->record);
 	attr_set(p, c, set, at);
 	/* A user's new file has merged into an existing file, whose owner or group may be more
 	 * privileged. So the user's set-ID bits are dropped. */
-	if (set & SET_MODE && c->write_flags & WRITE_NUMBERED && !at->created && c->uid != 0)
+	if (set & SET_MODE && c->write.flags & WRITE_NUMBERED && !at->created && c->uid != 0)
 		at->record.mode &= ~(uint32_t)(S_ISUID | S_ISGID);
 	return 0;
 }

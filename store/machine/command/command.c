@@ -21,36 +21,35 @@
  *   key2    bytes
  *   mode    u32
  *   rdev    u64
- *   set     u32 set_mask; if it is not 0: u32 set_uid, u32 set_gid, u64 size, i64 atime_ns, i64
- *           mtime_ns
- *   rename  u32 rename_flags
- *   xattr   u32 xattr_flags
+ *   set     u32 mask; if it is not 0: u32 uid, u32 gid, u64 size, i64 atime_ns, i64 mtime_ns
+ *   rename  u32 flags
+ *   xattr   u32 flags
  *   prefix  u8: 1 prefix, 2 recursive, else 0
- *   write   u32 write_flags, u64 truncate_to, u64 extend_to; staged: u64 stage, u32 stage_chunk;
- *           else ranges; fenced: u64 lease, not 0
- *           with WRITE_NAMES_HOLD: u64 hold.number, not 0, u32 hold_parts
- *   hold    u64 origin, u64 epoch, u64 number, not 0, u64 hold_index, u8 hold_publishes
- *   stage   u64 stage, u32 stage_chunk
- *   staged  u32 write_flags (of WRITE_STAGED and WRITE_LEASED); staged: u64 stage, u32
- *           stage_chunk; leased: u64 lease
+ *   write   u32 flags, u64 truncate_to, u64 extend_to; staged: u64 stage.id, u32 stage.chunk;
+ *           else ranges; fenced: u64 lease.id, not 0
+ *           with WRITE_NAMES_HOLD: u64 hold.id.number, not 0, u32 hold.parts
+ *   hold    u64 origin, u64 epoch, u64 number, not 0, u64 index, u8 publishes
+ *   stage   u64 id, u32 chunk
+ *   staged  u32 write.flags (of WRITE_STAGED and WRITE_LEASED); staged: u64 stage.id, u32
+ *           stage.chunk; leased: u64 lease.id
  *   value   bytes
- *   reserve u64 reservation
+ *   reserve u64 id
  *   rev     u64 revision, not 0
  *
- *   lease   u64 lease, not 0
+ *   lease   u64 id, not 0
  *   ttl     u32 ttl_s
  *   renew   u64 renewals
- *   numbers u32 numbers, COMMAND_NUMBERS_COUNT
- *   label   u8 label_action, u64 birth
+ *   numbers u32 count, COMMAND_NUMBERS_COUNT
+ *   label   u8 action, u64 birth
  *   room    u64 quota, u64 room
  *   lock    u64 lease, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind,
- *           u8 exclusive, u8 lock_flags, u64 lock_request
+ *           u8 exclusive, u8 flags, u64 request
  *
  *   checks  u64 live_max, shared, revision_max, written_max, capacity, written_free;
  *           rights (rights.h), u8 (1 outsider, 2 shared, 64 scoped, 128 fenced);
- *           if fenced: u64 fence, not 0; if scoped: u64 lease_scope, not 0;
+ *           if fenced: u64 fence, not 0; if scoped: u64 lease.scope, not 0;
  *           with WRITE_NUMBERED: bytes acl;
- *           in a WRITE that sets mode, owner or group: the permissions `before`
+ *           in a WRITE that sets mode, owner or group: the permissions set.before
  *
  *   ranges  u32 count, then count times: u64 offset, bytes
  *   bytes   u32 length, then that many
@@ -181,82 +180,82 @@ void command_ranges_encode(struct writer *w, const struct command_range *ranges,
 
 static void encode_stage(struct writer *w, const struct command *c)
 {
-	writer_u64(w, c->stage);
-	writer_u32(w, c->stage_chunk);
+	writer_u64(w, c->stage.id);
+	writer_u32(w, c->stage.chunk);
 }
 
 static void encode_set(struct writer *w, const struct command *c)
 {
-	writer_u32(w, c->set_mask);
-	if (c->set_mask == 0)
+	writer_u32(w, c->set.mask);
+	if (c->set.mask == 0)
 		return;
-	writer_u32(w, c->set_uid);
-	writer_u32(w, c->set_gid);
-	writer_u64(w, c->size);
-	writer_u64(w, (uint64_t)c->atime_ns);
-	writer_u64(w, (uint64_t)c->mtime_ns);
+	writer_u32(w, c->set.uid);
+	writer_u32(w, c->set.gid);
+	writer_u64(w, c->set.size);
+	writer_u64(w, (uint64_t)c->set.atime_ns);
+	writer_u64(w, (uint64_t)c->set.mtime_ns);
 }
 
 static void encode_hold(struct writer *w, const struct command *c)
 {
-	writer_u64(w, c->hold.origin);
-	writer_u64(w, c->hold.epoch);
-	writer_u64(w, c->hold.number);
-	writer_u64(w, c->hold_index);
-	writer_u8(w, c->hold_publishes);
+	writer_u64(w, c->hold.id.origin);
+	writer_u64(w, c->hold.id.epoch);
+	writer_u64(w, c->hold.id.number);
+	writer_u64(w, c->hold.index);
+	writer_u8(w, c->hold.publishes);
 }
 
 static void encode_write(struct writer *w, const struct command *c)
 {
-	writer_u32(w, c->write_flags);
-	writer_u64(w, c->truncate_to);
-	writer_u64(w, c->extend_to);
-	if (c->write_flags & WRITE_STAGED)
+	writer_u32(w, c->write.flags);
+	writer_u64(w, c->write.truncate_to);
+	writer_u64(w, c->write.extend_to);
+	if (c->write.flags & WRITE_STAGED)
 		encode_stage(w, c);
 	else
-		command_ranges_encode(w, c->ranges, c->ranges_count);
-	if (c->write_flags & WRITE_FENCED)
-		writer_u64(w, c->lease);
-	if (c->write_flags & WRITE_NAMES_HOLD) {
-		writer_u64(w, c->hold.number);
-		writer_u32(w, c->hold_parts);
+		command_ranges_encode(w, c->write.ranges, c->write.ranges_count);
+	if (c->write.flags & WRITE_FENCED)
+		writer_u64(w, c->lease.id);
+	if (c->write.flags & WRITE_NAMES_HOLD) {
+		writer_u64(w, c->hold.id.number);
+		writer_u32(w, c->hold.parts);
 	}
 }
 
 static void encode_staged(struct writer *w, const struct command *c)
 {
-	writer_u32(w, c->write_flags);
-	if (c->write_flags & WRITE_STAGED)
+	writer_u32(w, c->write.flags);
+	if (c->write.flags & WRITE_STAGED)
 		encode_stage(w, c);
-	if (c->write_flags & WRITE_LEASED)
-		writer_u64(w, c->lease);
+	if (c->write.flags & WRITE_LEASED)
+		writer_u64(w, c->lease.id);
 }
 
 static void encode_lease(struct writer *w, const struct command *c, unsigned fields)
 {
 	if (fields & FIELD_LEASE)
-		writer_u64(w, c->lease);
+		writer_u64(w, c->lease.id);
 	if (fields & FIELD_TTL)
-		writer_u32(w, c->ttl_s);
+		writer_u32(w, c->lease.ttl_s);
 	if (fields & FIELD_RENEWALS)
-		writer_u64(w, c->renewals);
+		writer_u64(w, c->lease.renewals);
 	if (fields & FIELD_NUMBERS)
-		writer_u32(w, c->numbers);
+		writer_u32(w, c->numbers.count);
 }
 
 static void encode_lock(struct writer *w, const struct command *c)
 {
-	writer_u64(w, c->lock.lease);
-	writer_u64(w, c->lock.ino);
-	writer_u64(w, c->lock.owner);
-	writer_u64(w, c->lock.handle);
-	writer_u64(w, c->lock.start);
-	writer_u64(w, c->lock.end);
-	writer_u32(w, c->lock.pid);
-	writer_u8(w, c->lock.kind);
-	writer_u8(w, c->lock.exclusive);
-	writer_u8(w, c->lock_flags);
-	writer_u64(w, c->lock_request);
+	writer_u64(w, c->locking.lock.lease);
+	writer_u64(w, c->locking.lock.ino);
+	writer_u64(w, c->locking.lock.owner);
+	writer_u64(w, c->locking.lock.handle);
+	writer_u64(w, c->locking.lock.start);
+	writer_u64(w, c->locking.lock.end);
+	writer_u32(w, c->locking.lock.pid);
+	writer_u8(w, c->locking.lock.kind);
+	writer_u8(w, c->locking.lock.exclusive);
+	writer_u8(w, c->locking.flags);
+	writer_u64(w, c->locking.request);
 }
 
 static void encode_names(struct writer *w, const struct command *c, unsigned fields)
@@ -275,15 +274,15 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 	if (fields & FIELD_MODE)
 		writer_u32(w, c->mode);
 	if (fields & FIELD_RDEV)
-		writer_u64(w, c->rdev);
+		writer_u64(w, c->create.rdev);
 	if (fields & FIELD_SET)
 		encode_set(w, c);
 	if (fields & FIELD_RENAME)
-		writer_u32(w, c->rename_flags);
+		writer_u32(w, c->rename.flags);
 	if (fields & FIELD_XATTR)
-		writer_u32(w, c->xattr_flags);
+		writer_u32(w, c->xattr.flags);
 	if (fields & FIELD_PREFIX)
-		writer_u8(w, c->recursive ? 2 : c->prefix);
+		writer_u8(w, c->delete.recursive ? 2 : c->delete.prefix);
 	if (fields & FIELD_WRITE)
 		encode_write(w, c);
 	if (fields & FIELD_STAGE)
@@ -293,21 +292,21 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 	if (fields & FIELD_VALUE)
 		writer_bytes(w, c->value.data, c->value.size);
 	if (fields & FIELD_RESERVE)
-		writer_u64(w, c->reservation);
+		writer_u64(w, c->reserve.id);
 	if (fields & FIELD_REVISION)
-		writer_u64(w, c->revision);
+		writer_u64(w, c->compact.revision);
 	encode_lease(w, c, fields);
 	if (fields & FIELD_LOCK)
 		encode_lock(w, c);
 	if (fields & FIELD_HOLD)
 		encode_hold(w, c);
 	if (fields & FIELD_LABEL) {
-		writer_u8(w, c->label_action);
-		writer_u64(w, c->birth);
+		writer_u8(w, c->label.action);
+		writer_u64(w, c->label.birth);
 	}
 	if (fields & FIELD_ROOM) {
-		writer_u64(w, c->quota);
-		writer_u64(w, c->room);
+		writer_u64(w, c->space.quota);
+		writer_u64(w, c->space.room);
 	}
 }
 
@@ -323,18 +322,19 @@ static void encode_budget(struct writer *w, const struct command_budget *b)
 
 static void encode_checks(struct writer *w, const struct command *c)
 {
-	encode_budget(w, &c->budget);
-	rights_encode(w, &c->rights);
-	writer_u8(w, (uint8_t)(c->outsider | c->shared << 1 | (c->fence ? CHECKS_FENCED : 0) |
-			       (c->lease_scope ? CHECKS_SCOPED : 0)));
-	if (c->fence)
-		writer_u64(w, c->fence);
-	if (c->lease_scope)
-		writer_u64(w, c->lease_scope);
-	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_NUMBERED)
-		writer_bytes(w, c->acl.data, c->acl.size);
-	if (c->type == COMMAND_WRITE && c->set_mask & SET_PERMISSIONS)
-		permissions_encode(w, &c->before);
+	encode_budget(w, &c->checks.budget);
+	rights_encode(w, &c->checks.rights);
+	writer_u8(w, (uint8_t)(c->checks.outsider | c->write.shared << 1 |
+			       (c->checks.fence ? CHECKS_FENCED : 0) |
+			       (c->lease.scope ? CHECKS_SCOPED : 0)));
+	if (c->checks.fence)
+		writer_u64(w, c->checks.fence);
+	if (c->lease.scope)
+		writer_u64(w, c->lease.scope);
+	if (c->type == COMMAND_WRITE && c->write.flags & WRITE_NUMBERED)
+		writer_bytes(w, c->write.acl.data, c->write.acl.size);
+	if (c->type == COMMAND_WRITE && c->set.mask & SET_PERMISSIONS)
+		permissions_encode(w, &c->set.before);
 }
 
 /* Returns the bit mask of the fields that a command of this type encodes. Revoking a lease may undo
@@ -350,10 +350,12 @@ void command_encode(struct writer *w, const struct command *c)
 {
 	assert(c->type < TYPES_END && fields_of[c->type] != 0);
 	const uint64_t optional[OPTIONAL_FIELDS] = {
-		c->dir_ino,   c->dir2_ino,          c->base, (uint64_t)c->changed_ns, c->umask,
-		c->base_size, (uint64_t)c->clock_ns};
-	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->checked ? HAS_CHECKS : 0) |
-			   (c->settled ? HAS_SETTLED : 0);
+		c->dir_ino,           c->dir2_ino,
+		c->write.base,        (uint64_t)c->write.changed_ns,
+		c->create.umask,      c->write.base_size,
+		(uint64_t)c->clock_ns};
+	unsigned present = (c->author.known ? HAS_AUTHOR : 0) |
+			   (c->checks.present ? HAS_CHECKS : 0) | (c->settled ? HAS_SETTLED : 0);
 	if (c->author.known && author_has_details(&c->author))
 		present |= HAS_AUTHOR_DETAILS;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
@@ -374,7 +376,7 @@ void command_encode(struct writer *w, const struct command *c)
 			writer_u64(w, optional[i]);
 	if (c->author.known)
 		author_encode(w, &c->author);
-	if (c->checked)
+	if (c->checks.present)
 		encode_checks(w, c);
 }
 
@@ -406,78 +408,78 @@ int command_ranges_decode(struct reader *r, struct command_range **out, uint32_t
 
 static void decode_stage(struct reader *r, struct command *c)
 {
-	c->stage = reader_u64(r);
-	c->stage_chunk = reader_u32(r);
+	c->stage.id = reader_u64(r);
+	c->stage.chunk = reader_u32(r);
 }
 
 static void decode_set(struct reader *r, struct command *c)
 {
-	c->set_mask = reader_u32(r);
-	if (c->set_mask == 0)
+	c->set.mask = reader_u32(r);
+	if (c->set.mask == 0)
 		return;
-	if (c->set_mask >= 2 * SET_MTIME_NOW)
+	if (c->set.mask >= 2 * SET_MTIME_NOW)
 		reader_fail(r);
-	c->set_uid = reader_u32(r);
-	c->set_gid = reader_u32(r);
-	c->size = reader_u64(r);
-	c->atime_ns = (int64_t)reader_u64(r);
-	c->mtime_ns = (int64_t)reader_u64(r);
+	c->set.uid = reader_u32(r);
+	c->set.gid = reader_u32(r);
+	c->set.size = reader_u64(r);
+	c->set.atime_ns = (int64_t)reader_u64(r);
+	c->set.mtime_ns = (int64_t)reader_u64(r);
 }
 
 static void decode_hold(struct reader *r, struct command *c)
 {
-	c->hold.origin = reader_u64(r);
-	c->hold.epoch = reader_u64(r);
-	c->hold.number = reader_u64(r);
-	c->hold_index = reader_u64(r);
+	c->hold.id.origin = reader_u64(r);
+	c->hold.id.epoch = reader_u64(r);
+	c->hold.id.number = reader_u64(r);
+	c->hold.index = reader_u64(r);
 	uint8_t publishes = reader_u8(r);
-	c->hold_publishes = publishes;
-	if (c->hold.number == 0 || publishes > 1)
+	c->hold.publishes = publishes;
+	if (c->hold.id.number == 0 || publishes > 1)
 		reader_fail(r);
 }
 
 static void decode_write_hold(struct reader *r, struct command *c)
 {
-	uint32_t kind = c->write_flags & (WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD);
-	c->hold.number = reader_u64(r);
-	c->hold_parts = reader_u32(r);
-	if (!(c->write_flags & WRITE_NAMES_HOLD) || c->hold.number == 0)
+	uint32_t kind = c->write.flags & (WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD);
+	c->hold.id.number = reader_u64(r);
+	c->hold.parts = reader_u32(r);
+	if (!(c->write.flags & WRITE_NAMES_HOLD) || c->hold.id.number == 0)
 		reader_fail(r);
 	if (kind != 0 && kind != WRITE_HOLD && kind != WRITE_AS_HELD &&
-	    (kind != (WRITE_HOLD | WRITE_MARK) || c->hold_parts > 0))
+	    (kind != (WRITE_HOLD | WRITE_MARK) || c->hold.parts > 0))
 		reader_fail(r);
-	if (c->write_flags & WRITE_APPEND && (kind != 0 || c->hold_parts > 0))
+	if (c->write.flags & WRITE_APPEND && (kind != 0 || c->hold.parts > 0))
 		reader_fail(r);
 }
 
 static void decode_write(struct reader *r, struct command *c)
 {
-	c->write_flags = reader_u32(r);
-	c->truncate_to = reader_u64(r);
-	c->extend_to = reader_u64(r);
-	if (c->write_flags & ~(uint32_t)HOLD_FLAGS &
+	c->write.flags = reader_u32(r);
+	c->write.truncate_to = reader_u64(r);
+	c->write.extend_to = reader_u64(r);
+	if (c->write.flags & ~(uint32_t)HOLD_FLAGS &
 	    ~(uint32_t)(WRITE_CREATE | WRITE_EXCL | WRITE_APPEND | WRITE_STAGED | WRITE_NUMBERED |
 			WRITE_FENCED))
 		reader_fail(r);
-	else if (c->write_flags & WRITE_STAGED)
+	else if (c->write.flags & WRITE_STAGED)
 		decode_stage(r, c);
-	else if (command_ranges_decode(r, (struct command_range **)&c->ranges, &c->ranges_count) <
-		 0)
+	else if (command_ranges_decode(r, (struct command_range **)&c->write.ranges,
+				       &c->write.ranges_count) < 0)
 		reader_fail(r);
-	if ((c->write_flags & WRITE_FENCED) && (c->lease = reader_u64(r)) == 0)
+	if ((c->write.flags & WRITE_FENCED) && (c->lease.id = reader_u64(r)) == 0)
 		reader_fail(r);
-	if (c->write_flags & HOLD_FLAGS)
+	if (c->write.flags & HOLD_FLAGS)
 		decode_write_hold(r, c);
 }
 
 static void decode_staged(struct reader *r, struct command *c)
 {
-	c->write_flags = reader_u32(r);
-	if (c->write_flags & ~(uint32_t)(WRITE_STAGED | WRITE_LEASED))
+	c->write.flags = reader_u32(r);
+	if (c->write.flags & ~(uint32_t)(WRITE_STAGED | WRITE_LEASED))
 		reader_fail(r);
-	if (c->write_flags & WRITE_STAGED)
+	if (c->write.flags & WRITE_STAGED)
 		decode_stage(r, c);
-	if ((c->write_flags & WRITE_LEASED) && (c->lease = reader_u64(r)) == 0)
+	if ((c->write.flags & WRITE_LEASED) && (c->lease.id = reader_u64(r)) == 0)
 		reader_fail(r);
 }
 
@@ -486,42 +488,43 @@ static void decode_prefix(struct reader *r, struct command *c)
 	uint8_t prefix = reader_u8(r);
 	if (prefix > 2)
 		reader_fail(r);
-	c->prefix = prefix == 1;
-	c->recursive = prefix == 2;
+	c->delete.prefix = prefix == 1;
+	c->delete.recursive = prefix == 2;
 }
 
 static void decode_lease(struct reader *r, struct command *c, unsigned fields)
 {
-	if ((fields & FIELD_LEASE) && (c->lease = reader_u64(r)) == 0)
+	if ((fields & FIELD_LEASE) && (c->lease.id = reader_u64(r)) == 0)
 		reader_fail(r);
 	if (fields & FIELD_TTL)
-		c->ttl_s = reader_u32(r);
+		c->lease.ttl_s = reader_u32(r);
 	if (fields & FIELD_RENEWALS)
-		c->renewals = reader_u64(r);
-	if ((fields & FIELD_NUMBERS) && (c->numbers = reader_u32(r)) != COMMAND_NUMBERS_COUNT)
+		c->lease.renewals = reader_u64(r);
+	if ((fields & FIELD_NUMBERS) && (c->numbers.count = reader_u32(r)) != COMMAND_NUMBERS_COUNT)
 		reader_fail(r);
 }
 
 static void decode_lock(struct reader *r, struct command *c)
 {
-	c->lock.lease = reader_u64(r);
-	c->lock.ino = reader_u64(r);
-	c->lock.owner = reader_u64(r);
-	c->lock.handle = reader_u64(r);
-	c->lock.start = reader_u64(r);
-	c->lock.end = reader_u64(r);
-	c->lock.pid = reader_u32(r);
-	c->lock.kind = reader_u8(r);
+	c->locking.lock.lease = reader_u64(r);
+	c->locking.lock.ino = reader_u64(r);
+	c->locking.lock.owner = reader_u64(r);
+	c->locking.lock.handle = reader_u64(r);
+	c->locking.lock.start = reader_u64(r);
+	c->locking.lock.end = reader_u64(r);
+	c->locking.lock.pid = reader_u32(r);
+	c->locking.lock.kind = reader_u8(r);
 	uint8_t exclusive = reader_u8(r);
-	c->lock.exclusive = exclusive == 1;
-	c->lock_flags = reader_u8(r);
-	c->lock_request = reader_u64(r);
-	if (c->lock.lease == 0 || c->lock.ino == 0 || c->lock.start > c->lock.end || exclusive > 1)
+	c->locking.lock.exclusive = exclusive == 1;
+	c->locking.flags = reader_u8(r);
+	c->locking.request = reader_u64(r);
+	if (c->locking.lock.lease == 0 || c->locking.lock.ino == 0 ||
+	    c->locking.lock.start > c->locking.lock.end || exclusive > 1)
 		reader_fail(r);
-	if (c->lock.kind != LOCK_KIND_FLOCK && c->lock.kind != LOCK_KIND_POSIX)
+	if (c->locking.lock.kind != LOCK_KIND_FLOCK && c->locking.lock.kind != LOCK_KIND_POSIX)
 		reader_fail(r);
-	if (c->lock_flags > (LOCK_WAITS | LOCK_BY_HANDLE) ||
-	    ((c->lock_flags & LOCK_WAITS) && c->lock_request == 0))
+	if (c->locking.flags > (LOCK_WAITS | LOCK_BY_HANDLE) ||
+	    ((c->locking.flags & LOCK_WAITS) && c->locking.request == 0))
 		reader_fail(r);
 }
 
@@ -541,13 +544,13 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 	if (fields & FIELD_MODE)
 		c->mode = reader_u32(r);
 	if (fields & FIELD_RDEV)
-		c->rdev = reader_u64(r);
+		c->create.rdev = reader_u64(r);
 	if (fields & FIELD_SET)
 		decode_set(r, c);
 	if (fields & FIELD_RENAME)
-		c->rename_flags = reader_u32(r);
+		c->rename.flags = reader_u32(r);
 	if (fields & FIELD_XATTR)
-		c->xattr_flags = reader_u32(r);
+		c->xattr.flags = reader_u32(r);
 	if (fields & FIELD_PREFIX)
 		decode_prefix(r, c);
 	if (fields & FIELD_WRITE)
@@ -559,23 +562,23 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 	if (fields & FIELD_VALUE)
 		c->value = reader_bytes(r, UINT32_MAX);
 	if (fields & FIELD_RESERVE)
-		c->reservation = reader_u64(r);
+		c->reserve.id = reader_u64(r);
 	if (fields & FIELD_REVISION)
-		c->revision = reader_u64(r);
+		c->compact.revision = reader_u64(r);
 	decode_lease(r, c, fields);
 	if (fields & FIELD_LOCK) {
 		decode_lock(r, c);
-		c->lock.uid = c->uid;
+		c->locking.lock.uid = c->uid;
 	}
 	if (fields & FIELD_HOLD)
 		decode_hold(r, c);
 	if (fields & FIELD_LABEL) {
-		c->label_action = reader_u8(r);
-		c->birth = reader_u64(r);
+		c->label.action = reader_u8(r);
+		c->label.birth = reader_u64(r);
 	}
 	if (fields & FIELD_ROOM) {
-		c->quota = reader_u64(r);
-		c->room = reader_u64(r);
+		c->space.quota = reader_u64(r);
+		c->space.room = reader_u64(r);
 	}
 }
 
@@ -591,33 +594,33 @@ static void decode_budget(struct reader *r, struct command_budget *b)
 
 static void decode_checks(struct reader *r, struct command *c)
 {
-	c->checked = true;
-	decode_budget(r, &c->budget);
-	rights_decode(r, &c->rights);
+	c->checks.present = true;
+	decode_budget(r, &c->checks.budget);
+	rights_decode(r, &c->checks.rights);
 	uint8_t flags = reader_u8(r);
-	if (flags & CHECKS_FENCED && (c->fence = reader_u64(r)) == 0)
+	if (flags & CHECKS_FENCED && (c->checks.fence = reader_u64(r)) == 0)
 		reader_fail(r);
-	if (flags & CHECKS_SCOPED && (c->lease_scope = reader_u64(r)) == 0)
+	if (flags & CHECKS_SCOPED && (c->lease.scope = reader_u64(r)) == 0)
 		reader_fail(r);
 	flags &= (uint8_t) ~(CHECKS_FENCED | CHECKS_SCOPED);
 	if (flags > 3)
 		reader_fail(r);
-	c->outsider = flags & 1;
-	c->shared = flags & 2;
-	if (c->write_flags & WRITE_NUMBERED)
-		c->acl = reader_bytes(r, ACL_BYTES_MAX);
-	if (c->type == COMMAND_WRITE && c->set_mask & SET_PERMISSIONS)
-		permissions_decode(r, &c->before);
+	c->checks.outsider = flags & 1;
+	c->write.shared = flags & 2;
+	if (c->write.flags & WRITE_NUMBERED)
+		c->write.acl = reader_bytes(r, ACL_BYTES_MAX);
+	if (c->type == COMMAND_WRITE && c->set.mask & SET_PERMISSIONS)
+		permissions_decode(r, &c->set.before);
 }
 
 static void decode_optional(struct reader *r, struct command *c, unsigned present)
 {
 	uint64_t *const optional[OPTIONAL_FIELDS] = {&c->dir_ino,
 						     &c->dir2_ino,
-						     &c->base,
-						     (uint64_t *)&c->changed_ns,
-						     &c->umask,
-						     &c->base_size,
+						     &c->write.base,
+						     (uint64_t *)&c->write.changed_ns,
+						     &c->create.umask,
+						     &c->write.base_size,
 						     (uint64_t *)&c->clock_ns};
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		if ((present >> i & 1) && (*optional[i] = reader_u64(r)) == 0)
@@ -671,21 +674,21 @@ static bool names_valid(const struct command *c)
 		return true;
 	case COMMAND_PUT:
 		return command_key_valid(c->key) &&
-		       (!(c->write_flags & WRITE_STAGED) || c->value.size == 0);
+		       (!(c->write.flags & WRITE_STAGED) || c->value.size == 0);
 	case COMMAND_KV:
-		return c->checked && (c->key.size == 0 || command_key_valid(c->key));
+		return c->checks.present && (c->key.size == 0 || command_key_valid(c->key));
 	case COMMAND_LABEL:
-		return c->label_action >= LABEL_BIRTH && c->label_action <= LABEL_REVOKE &&
+		return c->label.action >= LABEL_BIRTH && c->label.action <= LABEL_REVOKE &&
 		       without_nul(c->key2);
 	/* The key prefix of a DELETE need not be a valid path. */
 	case COMMAND_DELETE:
-		return c->prefix ? without_nul(c->key) : command_key_valid(c->key);
+		return c->delete.prefix ? without_nul(c->key) : command_key_valid(c->key);
 	case COMMAND_RESERVE:
 		if (c->key.size == 0)
-			return c->reservation != 0;
-		return command_key_valid(c->key) && (c->reservation == 0 || c->checked);
+			return c->reserve.id != 0;
+		return command_key_valid(c->key) && (c->reserve.id == 0 || c->checks.present);
 	case COMMAND_COMPACT:
-		return c->revision > 0;
+		return c->compact.revision > 0;
 	default:
 		return command_key_valid(c->key);
 	}
@@ -724,7 +727,7 @@ static unsigned decode_header(struct reader *r, struct command *c)
 int command_decode(struct span bytes, struct command *out)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
-	struct command c = {.truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {.write.truncate_to = COMMAND_NO_TRUNCATE};
 	unsigned present = decode_header(&r, &c);
 	if (r.failed || c.type >= TYPES_END || fields_of[c.type] == 0)
 		return -EBADMSG;
@@ -740,9 +743,9 @@ int command_decode(struct span bytes, struct command *out)
 
 void command_done(struct command *c)
 {
-	free((void *)c->ranges);
-	c->ranges = NULL;
-	c->ranges_count = 0;
+	free((void *)c->write.ranges);
+	c->write.ranges = NULL;
+	c->write.ranges_count = 0;
 }
 
 uint8_t command_peek_type(struct span bytes)

@@ -3,7 +3,7 @@
  *
  * The issuer is the node that submits the command. All inputs that could differ between nodes
  * (user, time, id) are written into the command before it is proposed. command.c describes the
- * wire format. */
+ * wire format. README.md in this folder lists what a new type of command needs. */
 #ifndef TALLY_STORE_MACHINE_COMMAND_COMMAND_H
 #define TALLY_STORE_MACHINE_COMMAND_COMMAND_H
 
@@ -13,70 +13,68 @@
 #include "store/machine/mvcc/mvcc.h"
 
 enum command_type {
-	/* Writes an open file's changes, and may create the file. See write_flags in struct
-	 * command. */
+	/* Writes an open file's changes, and may create the file. See struct command_write. */
 	COMMAND_WRITE = 1,
 	COMMAND_MKDIR = 2,   /* Creates the directory `key` with `mode`. */
 	COMMAND_RMDIR = 3,   /* Removes the empty directory `key`. */
 	COMMAND_UNLINK = 4,  /* Removes the file name `key`. */
-	COMMAND_RENAME = 5,  /* Renames `key` to `key2`, according to rename_flags. */
+	COMMAND_RENAME = 5,  /* Renames `key` to `key2`, according to rename.flags. */
 	COMMAND_SYMLINK = 6, /* Creates the symlink `key`, whose target is `key2`. */
-	/* Creates a FIFO, socket, device or empty file at `key`, from `mode` and `rdev`. The key
-	 * must not exist. */
+	/* Creates a FIFO, socket, device or empty file at `key`, from `mode` and create.rdev. The
+	 * key must not exist. */
 	COMMAND_MKNOD = 7,
-	/* Sets the attributes in set_mask, including the size. An empty mask acts like chown(-1,
+	/* Sets the attributes in set.mask, including the size. An empty mask acts like chown(-1,
 	 * -1). */
 	COMMAND_SETATTR = 8,
-	/* Sets the xattr named `key2` to `value`, according to xattr_flags. */
+	/* Sets the xattr named `key2` to `value`, according to xattr.flags. */
 	COMMAND_SETXATTR = 9,
 	COMMAND_REMOVEXATTR = 10, /* Removes the xattr named `key2`. */
-	/* Stores `value` as chunk stage_chunk of a write that is too large for one log entry. */
+	/* Stores `value` as chunk stage.chunk of a write that is too large for one log entry. */
 	COMMAND_STAGE = 11,
 	/* Replaces the content of the file `key` by `value`, and creates missing parent
 	 * directories. */
 	COMMAND_PUT = 12,
-	/* Deletes the file, symlink or empty directory `key`. With `recursive`, it deletes a
+	/* Deletes the file, symlink or empty directory `key`. With delete.recursive, it deletes a
 	 * whole tree. */
 	COMMAND_DELETE = 13,
 	/* The command type 14 is retired. Do not assign that number again. */
 	/* Reserves the name `key`, which must not exist, for an open(O_CREAT|O_EXCL) on the issuing
-	 * node. If the field `reservation` is set, the command instead releases that earlier
+	 * node. If reserve.id is set, the command instead releases that earlier
 	 * reservation. */
 	COMMAND_RESERVE = 15,
-	/* Discards the history below `revision`. Fails with -ENODATA if it is already compacted,
-	 * -ENOENT for a future revision, and -EALREADY if a draft needs it. */
+	/* Discards the history below compact.revision. Fails with -ENODATA if it is already
+	 * compacted, -ENOENT for a future revision, and -EALREADY if a draft needs it. */
 	COMMAND_COMPACT = 16,
 	COMMAND_TXN = 17, /* Runs the transaction that is encoded in `value` (txn.h). */
-	/* Creates the lease `lease` with a TTL of ttl_s. Fails with -EEXIST, or with -ENOSPC at
-	 * LEASES_MAX leases. */
+	/* Creates the lease lease.id with a TTL of lease.ttl_s. Fails with -EEXIST, or with -ENOSPC
+	 * at LEASES_MAX leases. */
 	COMMAND_LEASE_GRANT = 18,
-	COMMAND_LEASE_REVOKE =
-		/* Ends `lease`, and deletes its keys. Fails with -ESTALE if `renewals` is
-		 * nonzero and differs from the lease's renewal count. */
-	19,
-	COMMAND_LEASE_KEEPALIVE = 20, /* Restarts the TTL of `lease`. */
-	/* The three file lock commands (lock.h) use `lock`, lock_flags and lock_request. They
-	 * fail with -EIO if the lock's lease has ended. */
+	/* Ends lease.id, and deletes its keys. Fails with -ESTALE if lease.renewals is nonzero and
+	 * differs from the lease's renewal count. */
+	COMMAND_LEASE_REVOKE = 19,
+	COMMAND_LEASE_KEEPALIVE = 20, /* Restarts the TTL of lease.id. */
+	/* The three file lock commands (lock.h) use `locking`. They fail with -EIO if the lock's
+	 * lease has ended. */
 	/* Acquires a file lock. The result's count is 1 if it is granted, and 0 if it waits.
 	 * Fails with -EDEADLK, -ENOLCK, or -EAGAIN without LOCK_WAITS. */
 	COMMAND_LOCK = 21,
 	/* Releases a file lock. The result's count is the number of locks left on the handle.
 	 * Can fail with -ENOLCK. */
 	COMMAND_UNLOCK = 22,
-	/* Cancels the waiting lock request lock_request. The result's count is 1 if the lock is
+	/* Cancels the waiting lock request locking.request. The result's count is 1 if the lock is
 	 * already held. */
 	COMMAND_LOCK_CANCEL = 23,
 	/* Creates `key` as a hard link to the file `ino`. Can fail with -ESTALE, -EPERM or
 	 * -EMLINK. */
 	COMMAND_LINK = 24,
-	/* Allocates `numbers` inode numbers to the issuer. The result's count is the first of
+	/* Allocates numbers.count inode numbers to the issuer. The result's count is the first of
 	 * them. */
 	COMMAND_NUMBERS = 30,
 	/* Runs one step of a draft, which is a directory tree being uploaded (draft.h). `value`
-	 * holds the step, `lease` identifies the draft, and `quota` and `room` limit its space. */
+	 * holds the step, lease.id identifies the draft, and `space` limits its space. */
 	COMMAND_DRAFT = 31,
-	/* Applies or drops the held save `hold`, if it still exists. A held save is a WRITE that is
-	 * stored but not applied yet (hold.h). */
+	/* Applies or drops the held save hold.id, if it still exists. A held save is a WRITE that
+	 * is stored but not applied yet (hold.h). */
 	COMMAND_HOLD_END = 40,
 	/* Reserves all free names below the directory `key`, whose inode number is `ino`, for the
 	 * issuer's user `uid`. Until this delegation ends, apply skips the commands that compete
@@ -89,13 +87,13 @@ enum command_type {
 	 * `key` is the directory that holds the keys, and may be empty. Needs format 4. */
 	COMMAND_KV = 50,
 	/* Changes what the cluster remembers about mirrors (store/machine/state/labels.h),
-	 * according to label_action. It makes no revision, and needs no free space. Needs format
+	 * according to label.action. It makes no revision, and needs no free space. Needs format
 	 * 4. */
 	COMMAND_LABEL = 55,
 };
 
 enum command_label_action {
-	LABEL_BIRTH = 1, /* Sets the cluster's birth number to `birth`, unless it has one. */
+	LABEL_BIRTH = 1, /* Sets the cluster's birth number to label.birth, unless it has one. */
 	/* Records that the label `key2` has a key for the encoded paths in `value`. Fails with
 	 * -ENOSPC at LABELS_ISSUED_MAX labels. */
 	LABEL_ISSUE = 2,
@@ -124,7 +122,7 @@ enum command_write_flag {
 	/* Appends the last range to the file after all other changes, and ignores that range's
 	 * offset. */
 	WRITE_APPEND = 4,
-	/* A PUT attaches the key to `lease`. A PUT without this flag detaches the key from its
+	/* A PUT attaches the key to lease.id. A PUT without this flag detaches the key from its
 	 * lease. */
 	WRITE_LEASED = 16,
 	/* Used with WRITE_CREATE: the mount has already chosen the new file's inode number, `ino`.
@@ -133,7 +131,7 @@ enum command_write_flag {
 	 * the directory has become set-group-ID since the open. If another file has taken `key`
 	 * meanwhile, the data goes into that file or the result is -EEXIST (merge.c). */
 	WRITE_NUMBERED = 32,
-	/* The WRITE fails with -EIO if `lease` has ended, because the writer's file locks are
+	/* The WRITE fails with -EIO if lease.id has ended, because the writer's file locks are
 	 * then lost. */
 	WRITE_FENCED = 64,
 	/* The ranges of a WRITE, or the value of a PUT or KV, were sent earlier in COMMAND_STAGE
@@ -144,8 +142,8 @@ enum command_write_flag {
 /* These flags of a WRITE concern held saves, which are writes that are stored but not applied yet
  * (hold.h). The other flags here are valid only together with WRITE_NAMES_HOLD. */
 enum command_hold_flag {
-	/* The WRITE refers to a stored but unapplied write (a held save), through hold.number and
-	 * hold_parts. Applying the WRITE removes that save from the table. */
+	/* The WRITE refers to a stored but unapplied write (a held save), through hold.id.number
+	 * and hold.parts. Applying the WRITE removes that save from the table. */
 	WRITE_NAMES_HOLD = 1 << 12,
 	/* The command is checked and stored as a held save, and is not applied yet. Fails with
 	 * -EBUSY if the table of held saves is full. */
@@ -234,7 +232,178 @@ struct command_budget {
 	uint64_t written_free;
 };
 
+/* What apply checks before it runs a command. */
+struct command_checks {
+	/* True if apply checks permissions and free space by the fields below (format 4).
+	 * Otherwise those fields are not encoded. The store always sets this. But a node of version
+	 * 0.3.0 does not until it knows the cluster's format, and old logs hold such commands. */
+	bool present;
+	/* The space limits for this command, which the store fills in. */
+	struct command_budget budget;
+	/* The caller's credentials. In a WRITE, the caller is the user who created the file or
+	 * set its attributes. */
+	struct rights rights;
+	/* True if the caller is not in the file's group, so a write or a chown clears
+	 * set-group-ID. */
+	bool outsider;
+	/* The id of the lease behind the caller's file locks, or 0. The command fails with -EIO if
+	 * that lease has ended, because the locks are then lost. A WRITE uses WRITE_FENCED instead,
+	 * which older formats have too. */
+	uint64_t fence;
+};
+
+/* What a new file or directory needs besides its mode. */
+struct command_create {
+	/* The bits to clear from `mode`. A default ACL on the parent overrides the umask
+	 * (acl.h). */
+	uint64_t umask;
+	uint64_t rdev; /* The device number in a MKNOD. */
+};
+
+/* The attributes that a command sets. SET_MODE takes the command's `mode`. */
+struct command_attributes {
+	/* The attributes to set (enum command_set). A WRITE sets them after the content, and
+	 * ignores SET_SIZE. */
+	uint32_t mask;
+	uint32_t uid;
+	uint32_t gid;
+	uint64_t size;
+	int64_t atime_ns;
+	int64_t mtime_ns;
+	/* For a chmod that a WRITE carries: the file's permissions just before the writer's chmod.
+	 * If the stored mode or ACL differs from these at apply, another caller has changed it
+	 * since, and that change wins. If zeroed, the command's mode always applies. */
+	struct permissions before;
+};
+
+/* The changes to a file's content. A WRITE first shrinks the file to truncate_to, unless that is
+ * COMMAND_NO_TRUNCATE. It then writes the ranges in order, and pads the file with zeros to
+ * extend_to. With WRITE_APPEND, the last range is appended after all of that. */
+struct command_write {
+	uint32_t flags; /* enum command_write_flag and enum command_hold_flag */
+	uint64_t truncate_to;
+	uint64_t extend_to;
+	const struct command_range *ranges;
+	uint32_t ranges_count;
+	/* The revision (modified.main) of the file that the writer saw, or 0 if unknown. If other
+	 * writers have only appended to the file since then, the WRITE's truncation preserves their
+	 * bytes. These bytes go after the written ranges and the zero padding, and before any data
+	 * that the WRITE appends. After any other change, the truncation cuts as usual. The WRITE
+	 * fails with -EFBIG if others have appended more than 64 MiB. */
+	uint64_t base;
+	/* The size of the file when the writer saw it, at revision `base`. A WRITE assumes that
+	 * other writers have appended any bytes after this offset. */
+	uint64_t base_size;
+	/* The time of the last write(2). It becomes the file's ctime, and the directory's times if
+	 * the file is new. So these times do not jump at commit. The command's clock_ns is used
+	 * instead if this is 0 or not later than the stored times. */
+	int64_t changed_ns;
+	/* With WRITE_NUMBERED: true if users other than the creator have already used the new
+	 * file, while it existed only in the creator's mount. */
+	bool shared;
+	/* With WRITE_NUMBERED, the access ACL that the new file inherited, or an empty span. */
+	struct span acl;
+};
+
+/* Identifies a large write that is sent as chunks in several log entries. */
+struct command_stage {
+	/* The sequence number of the final command. The chunks are deleted once the issuing node
+	 * has finished that command, or has restarted. */
+	uint64_t id;
+	/* In a STAGE, the chunk's index from 0. With WRITE_STAGED, the expected number of
+	 * chunks, or 0 for no check. A mismatch fails with -EIO. */
+	uint32_t chunk;
+};
+
+/* Refers to a write that is stored but not applied yet (a held save). */
+struct command_hold {
+	/* If id.origin is 0, the issuing node stored that write since its last start. A WRITE
+	 * encodes only id.number. */
+	struct hold_id id;
+	/* In a WRITE, the number of earlier commands that have stored data for the held save, or 0.
+	 * Their byte ranges are written before the WRITE's own. If the count is wrong or the save
+	 * is full, the WRITE fails with -ERANGE, and its node must resend all ranges. */
+	uint32_t parts;
+	/* If nonzero, a HOLD_END takes effect only if no data was added to the held save after this
+	 * log index. */
+	uint64_t index;
+	/* In a HOLD_END, true to apply the held save, and false to discard it. */
+	bool publishes;
+};
+
+/* Refers to the reservation of a name. A reservation lasts 60 s, or until its node restarts.
+ * Meanwhile RESERVE, WRITE_EXCL, MKDIR, SYMLINK, MKNOD and RENAME_NOREPLACE fail on its key with
+ * -EEXIST. Putting a directory there fails with -ENOTDIR. Any other command that creates the key
+ * ends the reservation. RESERVE fails with -EBUSY when the user has used up their share of the 4096
+ * slots. */
+struct command_reserve {
+	/* The sequence number of an earlier RESERVE from the same boot of the issuer, or 0. A
+	 * WRITE creates the reserved key and ends the reservation. If the reservation is gone or
+	 * the key exists, it is an ordinary WRITE. A RESERVE with an empty key releases the
+	 * reservation, or fails with -ENOENT. From format 4 on, a RESERVE with a key may choose
+	 * the id of its reservation here. Only members of 0.3.0 do so, when they give a delegation
+	 * back, and this choice goes in 0.5. */
+	uint64_t id;
+};
+
+struct command_rename {
+	uint32_t flags; /* RENAME_NOREPLACE or RENAME_EXCHANGE, as in renameat2(2). */
+};
+
+struct command_xattr {
+	/* XATTR_CREATE or XATTR_REPLACE as in setxattr(2), and COMMAND_XATTR_OUTSIDER. */
+	uint32_t flags;
+};
+
+struct command_delete {
+	bool recursive; /* Removes the whole tree below `key` too. */
+	/* Removes every key that begins with `key`. Only logs of older versions use this. */
+	bool prefix;
+};
+
+struct command_compact {
+	uint64_t revision; /* The nonzero revision up to which history is discarded. */
+};
+
+struct command_lease {
+	/* A PUT fails with -ENOENT if this lease does not exist. */
+	uint64_t id;
+	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/machine/state/lease.h). A
+	 * LEASE_REVOKE then fails with -ENOENT for a lease of another scope. Needs format 4. */
+	uint64_t scope;
+	uint32_t ttl_s;    /* The TTL in a LEASE_GRANT. */
+	uint64_t renewals; /* The renewal count that a LEASE_REVOKE expects, or 0 for no check. */
+};
+
+struct command_locking {
+	struct lock lock;
+	uint8_t flags;    /* enum command_lock_flag */
+	uint64_t request; /* Identifies a request that waits. LOCK_WAITS needs a nonzero value. */
+};
+
+struct command_numbers {
+	/* How many inode numbers to allocate, which must be COMMAND_NUMBERS_COUNT. */
+	uint32_t count;
+};
+
+/* The space for a command that may replace a whole tree. The store fills in both fields. */
+struct command_space {
+	/* The limit on live data for a step of `tallyctl publish` or `rollback`, or 0 for no
+	 * limit. */
+	uint64_t quota;
+	uint64_t room; /* The free disk space in bytes. */
+};
+
+struct command_label {
+	uint8_t action; /* enum command_label_action */
+	uint64_t birth; /* The cluster's birth number, for LABEL_BIRTH. */
+};
+
+/* A command sets only the parts of its type. The other parts stay zero, but for write.truncate_to,
+ * which is COMMAND_NO_TRUNCATE in a decoded command. The parts form no union, because a WRITE uses
+ * several, and code that serves several types reads those zeros. */
 struct command {
+	/* --- All types: who issued the command, and when. --- */
 	uint8_t type; /* enum command_type */
 	struct command_id id;
 	/* The cluster time at which the leader proposed the command. It becomes the revision's
@@ -247,6 +416,16 @@ struct command {
 	 * belong to this user. */
 	uint32_t uid;
 	uint32_t gid;
+	/* The author of the change. The store fills in the node, and derives the user from `uid`
+	 * unless `known` is set. Format 2 has no author. */
+	struct author author;
+	struct command_checks checks;
+	/* Apply skips a command that conflicts with a stored but unapplied write (a held save). The
+	 * issuing node then waits for that save (hold_sync.h), and resends the command with this
+	 * flag, so that it is not skipped again. */
+	bool settled;
+
+	/* --- Operands. enum command_type says what they mean for each type. --- */
 	struct span key;
 	struct span key2;
 	struct span value;
@@ -258,143 +437,32 @@ struct command {
 	/* The inode number of the target file, which finds it even after a rename. The command
 	 * fails with -ESTALE if the file is gone. With 0, the target is found by key. */
 	uint64_t ino;
-	uint32_t mode;
-	/* The bits to clear from `mode` when a file or directory is created. A default ACL on
-	 * the parent overrides the umask (acl.h). */
-	uint64_t umask;
-	uint64_t rdev;
-	uint32_t
-		/* The attributes to set (enum command_set). A WRITE sets them after the content,
-		 * and ignores SET_SIZE. */
-		set_mask;
-	uint32_t set_uid;
-	uint32_t set_gid;
-	uint64_t size;
-	int64_t atime_ns;
-	int64_t mtime_ns;
-	uint32_t rename_flags; /* RENAME_NOREPLACE or RENAME_EXCHANGE, as in renameat2(2). */
-	/* XATTR_CREATE or XATTR_REPLACE as in setxattr(2), and COMMAND_XATTR_OUTSIDER. */
-	uint32_t xattr_flags;
-	bool recursive;
-	/* Makes a DELETE remove every key that begins with `key`. Only logs of older versions
-	 * use this. */
-	bool prefix;
-	/* The flags of a WRITE. A WRITE first shrinks the file to truncate_to, unless that is
-	 * COMMAND_NO_TRUNCATE. It then writes the ranges in order, and pads the file with zeros
-	 * to extend_to. With WRITE_APPEND, the last range is appended after all of that. */
-	uint32_t write_flags;
-	uint64_t truncate_to;
-	uint64_t extend_to;
-	const struct command_range *ranges;
-	uint32_t ranges_count;
-	/* The revision (modified.main) of the file that the writer saw, or 0 if unknown. If other
-	 * writers have only appended to the file since then, the WRITE's truncation preserves their
-	 * bytes. These bytes go after the written ranges and the zero padding, and before any data
-	 * that the WRITE appends. After any other change, the truncation cuts as usual. The WRITE
-	 * fails with -EFBIG if others have appended more than 64 MiB. */
-	uint64_t base;
-	/* The time of the last write(2) in a WRITE. It becomes the file's ctime, and the
-	 * directory's times if the file is new. So these times do not jump at commit. clock_ns
-	 * is used instead if this is 0 or not later than the stored times. */
-	int64_t changed_ns;
-	/* The id of a large write that is sent as chunks in several log entries. It equals the
-	 * sequence number of the final command. The chunks are deleted once the issuing node has
-	 * finished that command, or has restarted. */
-	uint64_t stage;
-	/* In a STAGE, the chunk's index from 0. With WRITE_STAGED, the expected number of
-	 * chunks, or 0 for no check. A mismatch fails with -EIO. */
-	uint32_t stage_chunk;
-	/* The sequence number of an earlier RESERVE from the same boot of the issuer, or 0. A
-	 * WRITE creates the reserved key and ends the reservation. If the reservation is gone or
-	 * the key exists, it is an ordinary WRITE. A RESERVE with an empty key releases the
-	 * reservation, or fails with -ENOENT. From format 4 on, a RESERVE with a key may choose
-	 * the id of its reservation here. Only members of 0.3.0 do so, when they give a delegation
-	 * back, and this choice goes in 0.5.
-	 *
-	 * A reservation lasts 60 s, or until its node restarts. Meanwhile RESERVE, WRITE_EXCL,
-	 * MKDIR, SYMLINK, MKNOD and RENAME_NOREPLACE fail on its key with -EEXIST. Putting a
-	 * directory there fails with -ENOTDIR. Any other command that creates the key ends the
-	 * reservation. RESERVE fails with -EBUSY when the user has used up their share of the
-	 * 4096 slots. */
-	uint64_t reservation;
-	uint64_t revision; /* The nonzero revision up to which a COMPACT discards history. */
-	/* The lease id for the LEASE commands, WRITE_FENCED and WRITE_LEASED. A PUT fails with
-	 * -ENOENT if the lease does not exist. */
-	uint64_t lease;
-	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/machine/state/lease.h). A
-	 * LEASE_REVOKE then fails with -ENOENT for a lease of another scope. Needs format 4. */
-	uint64_t lease_scope;
-	uint32_t ttl_s;
-	uint64_t renewals;
-	/* How many inode numbers to allocate, which must be COMMAND_NUMBERS_COUNT. */
-	uint32_t numbers;
-	uint8_t label_action; /* enum command_label_action */
-	uint64_t birth;
-	struct lock lock;
-	uint8_t lock_flags; /* enum command_lock_flag */
-	uint64_t lock_request;
-	/* The size of the file when the writer saw it, at revision `base`. A WRITE assumes that
-	 * other writers have appended any bytes after this offset. */
-	uint64_t base_size;
-	/* The limit on live data for a step of `tallyctl publish` or `rollback` (COMMAND_DRAFT), or
-	 * 0 for no limit. The store fills in `quota` and `room`. */
-	uint64_t quota;
-	/* The free disk space in bytes, for commands that may replace a whole tree. These are
-	 * DRAFT, and a LEASE_REVOKE in a format with authors, which may undo a `tallyctl
-	 * publish`. */
-	uint64_t room;
-	/* The author of the change. The store fills in the node, and derives the user from `uid`
-	 * unless `known` is set. Format 2 has no author. */
-	struct author author;
-	/* True if apply checks permissions and free space by the fields below (format 4).
-	 * Otherwise those fields are not encoded. The store always sets this. But a node of version
-	 * 0.3.0 does not until it knows the cluster's format, and old logs hold such commands. */
-	bool checked;
-	/* The space limits for this command, which the store fills in. */
-	struct command_budget budget;
-	/* The caller's credentials. In a WRITE, the caller is the user who created the file or
-	 * set its attributes. */
-	struct rights rights;
-	/* True if the caller is not in the file's group, so a write or a chown clears
-	 * set-group-ID. */
-	bool outsider;
-	/* For a WRITE that creates a file (WRITE_NUMBERED): true if users other than the creator
-	 * have already used the file, while it existed only in the creator's mount. */
-	bool shared;
-	/* With WRITE_NUMBERED, the access ACL that the new file inherited, or an empty span. */
-	struct span acl;
-	/* For a chmod that a WRITE carries: the file's permissions just before the writer's chmod.
-	 * If the stored mode or ACL differs from these at apply, another caller has changed it
-	 * since, and that change wins. If zeroed, the command's mode always applies. */
-	struct permissions before;
-	/* The id of the lease behind the caller's file locks, or 0. The command fails with -EIO if
-	 * that lease has ended, because the locks are then lost. A WRITE uses WRITE_FENCED instead,
-	 * which older formats have too. */
-	uint64_t fence;
-	/* The id of the stored but unapplied write (held save) that the command refers to. If
-	 * hold.origin is 0, the issuing node stored that write since its last start. A WRITE
-	 * encodes only hold.number. */
-	struct hold_id hold;
-	/* The number of earlier commands that have stored data for this WRITE without applying it
-	 * (its held save), or 0. Their byte ranges are written before the WRITE's own. If the count
-	 * is wrong or the save is full, the WRITE fails with -ERANGE, and its node must resend all
-	 * ranges. */
-	uint32_t hold_parts;
-	/* A guard for HOLD_END, which ends a stored but unapplied write. If nonzero, the command
-	 * takes effect only if no data was added to that write after this log index. */
-	uint64_t hold_index;
-	/* For HOLD_END, which ends a stored but unapplied write (a held save): true to apply that
-	 * write, and false to discard it. */
-	bool hold_publishes;
-	/* Apply skips a command that conflicts with a stored but unapplied write (a held save). The
-	 * issuing node then waits for that save (hold_sync.h), and resends the command with this
-	 * flag, so that it is not skipped again. */
-	bool settled;
+	uint32_t mode; /* The mode of a new file or directory, or the mode for SET_MODE. */
+
+	/* --- Parts, each with the types that use it. --- */
+	struct command_create create;   /* WRITE, MKDIR, MKNOD */
+	struct command_attributes set;  /* WRITE, SETATTR */
+	struct command_write write;     /* WRITE. PUT and KV use only `flags`. */
+	struct command_stage stage;     /* STAGE; WRITE, PUT and KV with WRITE_STAGED */
+	struct command_hold hold;       /* HOLD_END; WRITE with WRITE_NAMES_HOLD */
+	struct command_reserve reserve; /* RESERVE, WRITE */
+	struct command_rename rename;   /* RENAME */
+	struct command_xattr xattr;     /* SETXATTR */
+	struct command_delete delete;   /* DELETE */
+	struct command_compact compact; /* COMPACT */
+	/* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, DRAFT; WRITE with WRITE_FENCED; PUT with
+	 * WRITE_LEASED */
+	struct command_lease lease;
+	struct command_locking locking; /* LOCK, UNLOCK, LOCK_CANCEL */
+	struct command_numbers numbers; /* NUMBERS */
+	/* DRAFT; LEASE_REVOKE in a format with authors, because it may undo a `tallyctl publish` */
+	struct command_space space;
+	struct command_label label; /* LABEL */
 };
 
 static inline bool command_holds(const struct command *c)
 {
-	return c->type == COMMAND_WRITE && c->write_flags & WRITE_HOLD;
+	return c->type == COMMAND_WRITE && c->write.flags & WRITE_HOLD;
 }
 
 struct command_result {

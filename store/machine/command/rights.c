@@ -83,14 +83,14 @@ bool rights_stand(const struct rights *rights, const struct record *r)
 
 int rights_check_setattr(const struct command *c, const struct record *r)
 {
-	const struct credentials *caller = &c->rights.caller;
+	const struct credentials *caller = &c->checks.rights.caller;
 	bool owns = caller->uid == r->uid;
-	if (!owns && c->set_mask == (SET_ATIME_NOW | SET_MTIME_NOW))
+	if (!owns && c->set.mask == (SET_ATIME_NOW | SET_MTIME_NOW))
 		return credentials_permit(caller, r, W_OK);
-	if (!owns || (c->set_mask & SET_UID && c->set_uid != r->uid))
+	if (!owns || (c->set.mask & SET_UID && c->set.uid != r->uid))
 		return -EPERM;
-	if (c->set_mask & SET_GID && c->set_gid != r->gid &&
-	    !credentials_in_group(caller, c->set_gid))
+	if (c->set.mask & SET_GID && c->set.gid != r->gid &&
+	    !credentials_in_group(caller, c->set.gid))
 		return caller->complete ? -EPERM : -ESTALE;
 	return 0;
 }

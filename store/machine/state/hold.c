@@ -40,9 +40,9 @@ static int hold_decode_command(struct hold_entry *h)
 {
 	const struct command *c = &h->command;
 	int err = command_decode((struct span){h->encoded.data, h->encoded.size}, &h->command);
-	if (err < 0 || c->type != COMMAND_WRITE || !(c->write_flags & WRITE_HOLD))
+	if (err < 0 || c->type != COMMAND_WRITE || !(c->write.flags & WRITE_HOLD))
 		return -EBADMSG;
-	h->id = (struct hold_id){c->id.origin, c->id.epoch, c->hold.number};
+	h->id = (struct hold_id){c->id.origin, c->id.epoch, c->hold.id.number};
 	return 0;
 }
 
@@ -173,7 +173,7 @@ static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 	case COMMAND_LEASE_REVOKE:
 		return true;
 	case COMMAND_LOCK:
-		return h->command.ino == c->lock.ino;
+		return h->command.ino == c->locking.lock.ino;
 	/* An unlock waits for all stored but unapplied writes of its node. So the lock's next owner
 	 * sees the writes made under the lock, even if its mount reads without a read barrier. */
 	case COMMAND_UNLOCK:
@@ -188,10 +188,10 @@ static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 
 bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct command *c)
 {
-	const struct hold_id own = {c->id.origin, c->id.epoch, c->hold.number};
+	const struct hold_id own = {c->id.origin, c->id.epoch, c->hold.id.number};
 	/* A WRITE that only applies a previously stored write (a held save) never waits for other
 	 * such writes. Its place in the order of changes was fixed when it was stored. */
-	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_AS_HELD)
+	if (c->type == COMMAND_WRITE && c->write.flags & WRITE_AS_HELD)
 		return false;
 	if (c->settled || t->count == 0)
 		return false;
@@ -289,12 +289,12 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	struct command c = *part->command;
 	struct rev stored;
 	struct hold_entry *old =
-		hold_find(t, &(struct hold_id){c.id.origin, c.id.epoch, c.hold.number});
+		hold_find(t, &(struct hold_id){c.id.origin, c.id.epoch, c.hold.id.number});
 	struct hold_entry *h = hold_new(old ? old->slot : hold_free_slot(t));
 	h->index = h->stage = part->index;
 	h->growth = part->growth;
 	h->cost = part->cost;
-	if (old && c.hold_parts > 0) {
+	if (old && c.hold.parts > 0) {
 		h->stage = old->stage;
 		h->chunks = old->chunks;
 		h->parts = old->parts;
@@ -303,18 +303,18 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	} else if (old) {
 		mvcc_stage_drop_one(m, &(struct stage_id){.number = old->stage});
 	}
-	if (!(c.write_flags & WRITE_MARK))
+	if (!(c.write.flags & WRITE_MARK))
 		hold_add_ranges(h, m, part);
 	/* A WRITE names the file version on which it is based, unless it directly follows a
 	 * writeback from the same mount. That writeback made the file's current version, so use
 	 * this version as the base. */
-	if (c.base == 0 && !(c.write_flags & WRITE_NUMBERED) &&
+	if (c.write.base == 0 && !(c.write.flags & WRITE_NUMBERED) &&
 	    mvcc_locate_inode(m, c.ino, &stored) == 0) {
-		c.base = stored.main;
-		c.base_size = INT64_MAX;
+		c.write.base = stored.main;
+		c.write.base_size = INT64_MAX;
 	}
-	c.write_flags &= ~(uint32_t)WRITE_STAGED;
-	c.ranges_count = 0;
+	c.write.flags &= ~(uint32_t)WRITE_STAGED;
+	c.write.ranges_count = 0;
 	command_encode(&h->encoded, &c);
 	if (hold_decode_command(h) < 0)
 		abort();

@@ -79,7 +79,7 @@ struct hold_entry *hold_find(const struct hold_table *t, const struct hold_id *i
 /* Returns true if the held save creates a new file. */
 static inline bool hold_creates(const struct hold_entry *h)
 {
-	return h->command.write_flags & WRITE_NUMBERED;
+	return h->command.write.flags & WRITE_NUMBERED;
 }
 /* Writes the key of the file that a held save creates to `key` (MVCC_KEY_MAX bytes), following
  * renames of its directory. Returns the key's size, or a negative errno if the directory is gone

@@ -240,7 +240,7 @@ int labels_issued(struct mvcc *m, struct writer *names)
 void label_command_birth(struct command *c, uint64_t random)
 {
 	*c = (struct command){.type = COMMAND_LABEL,
-			      .truncate_to = COMMAND_NO_TRUNCATE,
-			      .label_action = LABEL_BIRTH,
-			      .birth = random ? random : 1};
+			      .write.truncate_to = COMMAND_NO_TRUNCATE,
+			      .label.action = LABEL_BIRTH,
+			      .label.birth = random ? random : 1};
 }

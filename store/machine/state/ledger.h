@@ -1,8 +1,8 @@
 /* ledger.h: accounts for the bytes that all commands have stored, and for the history that each
  * user has recently created.
  *
- * The ledger is replicated state, which the apply thread owns. Only commands with `checked` set
- * change it. Private to store/. */
+ * The ledger is replicated state, which the apply thread owns. Only commands with `checks` change
+ * it. Private to store/. */
 #ifndef TALLY_STORE_MACHINE_STATE_LEDGER_H
 #define TALLY_STORE_MACHINE_STATE_LEDGER_H
 

@@ -103,8 +103,7 @@ uint32_t reservations_find(const struct reservations *r, struct span key, uint32
 
 bool reservation_is_own(const struct reservation *r, const struct command *c)
 {
-	return r->sequence == c->reservation && r->origin == c->id.origin &&
-	       r->epoch == c->id.epoch;
+	return r->sequence == c->reserve.id && r->origin == c->id.origin && r->epoch == c->id.epoch;
 }
 
 bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
@@ -141,8 +140,7 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 {
 	const struct reservation one = {.origin = c->id.origin,
 					.epoch = c->id.epoch,
-					.sequence =
-						c->reservation ? c->reservation : c->id.sequence,
+					.sequence = c->reserve.id ? c->reserve.id : c->id.sequence,
 					.time_ns = time_ns,
 					.uid = c->uid,
 					.delegation = c->type == COMMAND_DELEGATE,

@@ -48,7 +48,7 @@ void reservations_done(struct reservations *r);
  * none. Delegations are ignored. */
 uint32_t reservations_find(const struct reservations *r, struct span key, uint32_t from);
 /* Returns true if the reserved file name belongs to this command: the same node made the
- * reservation, and c->reservation has its number. */
+ * reservation, and c->reserve.id has its number. */
 bool reservation_is_own(const struct reservation *r, const struct command *c);
 bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
 			 int64_t now_ns);

@@ -275,9 +275,9 @@ void quota_stamp_budget(struct admission *a, struct command *c)
 	uint64_t written = apply_written(a->apply);
 	mvcc_stats(a->mvcc, &stats);
 	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&a->disks->capacity);
-	c->quota = admission_quota(a, 0);
-	c->room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->spare) : UINT64_MAX;
-	c->budget = (struct command_budget){
+	c->space.quota = admission_quota(a, 0);
+	c->space.room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->spare) : UINT64_MAX;
+	c->checks.budget = (struct command_budget){
 		.live_max = c->type == COMMAND_LEASE_REVOKE ? 0 : quota_live_max(a, &stats, c->uid),
 		.shared = quota_shared(a, &stats, c->uid),
 		.revision_max = quota_revision_max(a, c, stats.live_bytes),
@@ -285,8 +285,9 @@ void quota_stamp_budget(struct admission *a, struct command *c)
 	};
 	if (quota_trusts(a, c->uid))
 		return;
-	c->budget.capacity = retention_tight_bytes(capacity);
-	c->budget.written_free = written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
+	c->checks.budget.capacity = retention_tight_bytes(capacity);
+	c->checks.budget.written_free =
+		written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
 }
 
 bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid)
@@ -352,10 +353,10 @@ void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats)
 
 uint64_t quota_estimate(struct admission *a, const struct command *c)
 {
-	uint64_t most = c->budget.revision_max;
+	uint64_t most = c->checks.budget.revision_max;
 	struct cost_live file =
 		c->ino ? cost_at_inode(a->mvcc, c->ino) : cost_at_key(a->mvcc, c->key, 0);
-	if (c->type == COMMAND_RENAME && (file.directory || c->rename_flags != 0))
+	if (c->type == COMMAND_RENAME && (file.directory || c->rename.flags != 0))
 		return 2 * (cost_below(a->mvcc, c->key, most) + cost_below(a->mvcc, c->key2, most));
 	return file.names * file.name;
 }
@@ -365,8 +366,8 @@ uint64_t quota_estimate(struct admission *a, const struct command *c)
 size_t admission_content_bytes(const struct command *c)
 {
 	size_t bytes = c->value.size;
-	for (uint32_t i = 0; i < c->ranges_count; i++)
-		bytes += c->ranges[i].data.size + 16;
+	for (uint32_t i = 0; i < c->write.ranges_count; i++)
+		bytes += c->write.ranges[i].data.size + 16;
 	return bytes;
 }
 
@@ -441,7 +442,7 @@ int admission_check(struct admission *a, const struct command *c)
 	case COMMAND_MKNOD:
 	case COMMAND_LINK:
 	case COMMAND_RESERVE:
-		return c->reservation ? 0 : admission_check_bytes(a, MVCC_KEY_COST, c->uid);
+		return c->reserve.id ? 0 : admission_check_bytes(a, MVCC_KEY_COST, c->uid);
 	default:
 		return 0;
 	}

@@ -35,8 +35,8 @@ size_t admission_content_bytes(const struct command *c);
 /* Returns whether the command is a write that is too large for one log entry. */
 bool admission_needs_chunks(const struct command *c);
 
-/* Writes into the command the space limits that apply enforces (c->budget, c->quota and
- * c->room). */
+/* Writes into the command the space limits that apply enforces (c->checks.budget and
+ * c->space). */
 void quota_stamp_budget(struct admission *a, struct command *c);
 /* Returns whether there is space for the user to start a chunked write of this size, besides the
  * chunked writes in flight. */

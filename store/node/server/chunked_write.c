@@ -72,10 +72,10 @@ static void send_chunk(struct staging *g)
 {
 	size_t size = MIN(g->content.size - g->sent, g->chunk_bytes);
 	struct command c = {.type = COMMAND_STAGE,
-			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .value = {g->content.data + g->sent, size},
-			    .stage = g->sequence,
-			    .stage_chunk = g->next_chunk++};
+			    .stage.id = g->sequence,
+			    .stage.chunk = g->next_chunk++};
 	struct chunk *k = calloc(1, sizeof(*k));
 	if (!k)
 		abort();
@@ -84,7 +84,7 @@ static void send_chunk(struct staging *g)
 	command_encode(&k->op.bytes, &c);
 	g->sent += size;
 	g->in_flight++;
-	inflight_add_part(g->owner->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
+	inflight_add_part(g->owner->pending, &k->op, g->sequence, c.stage.chunk, clock_mono_ns());
 }
 
 /* Sends further chunks of a large write, up to the limit on bytes in flight. Returns true when no
@@ -175,7 +175,7 @@ void chunked_write_admitted(void *staging, uint64_t sequence)
 		staging_free(g); /* The write ended before it got a sequence number. */
 		return;
 	}
-	g->sequence = g->last.stage = sequence;
+	g->sequence = g->last.stage.id = sequence;
 	if (g->waits)
 		throttle_add(g->owner->throttle, g, &g->need);
 	else
@@ -187,14 +187,14 @@ void chunked_write_admitted(void *staging, uint64_t sequence)
 static void stage_take_content(struct staging *g, struct command *last)
 {
 	if (last->type == COMMAND_WRITE)
-		command_ranges_encode(&g->content, last->ranges, last->ranges_count);
+		command_ranges_encode(&g->content, last->write.ranges, last->write.ranges_count);
 	else
 		writer_raw(&g->content, last->value.data, last->value.size);
-	last->write_flags |= WRITE_STAGED;
+	last->write.flags |= WRITE_STAGED;
 	g->chunk_bytes = stage_chunk_bytes(g->owner, g->content.size);
-	last->stage_chunk = (uint32_t)howmany(g->content.size, g->chunk_bytes);
-	last->ranges = NULL;
-	last->ranges_count = 0;
+	last->stage.chunk = (uint32_t)howmany(g->content.size, g->chunk_bytes);
+	last->write.ranges = NULL;
+	last->write.ranges_count = 0;
 	last->value = (struct span){NULL, 0};
 }
 
@@ -231,7 +231,7 @@ bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 		staging_free(g);
 		inflight_add_failed(owner->pending, op, error);
 	} else {
-		inflight_add_held(owner->pending, op, g->last.stage_chunk, g, clock_mono_ns());
+		inflight_add_held(owner->pending, op, g->last.stage.chunk, g, clock_mono_ns());
 	}
 	return true;
 }

@@ -23,8 +23,9 @@ static void on_compaction_done(struct store_op *op)
 
 static void propose_compaction(struct compactor *compactor, uint64_t revision)
 {
-	struct command c = {
-		.type = COMMAND_COMPACT, .truncate_to = COMMAND_NO_TRUNCATE, .revision = revision};
+	struct command c = {.type = COMMAND_COMPACT,
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
+			    .compact.revision = revision};
 	atomic_store(&compactor->compacting, true);
 	compactor->op = (struct store_op){.done = on_compaction_done};
 	compactor->submitter.submit(compactor->submitter.ctx, &c, &compactor->op);

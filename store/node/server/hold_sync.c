@@ -135,7 +135,7 @@ static bool hold_sync_mount_shows(const struct hold_entry *h, const struct store
 	if (target->ino == h->command.dir_ino)
 		return true;
 	return !scope->may_miss_own_save && target->ino == h->command.ino &&
-	       target->revision == h->command.base;
+	       target->revision == h->command.write.base;
 }
 
 /* Returns whether a stored but unapplied write (held save) could change the result of a read of
@@ -393,12 +393,12 @@ static void hold_sync_ended(struct store_op *op)
 	if (op->result.changed)
 		log_warn("node %016llx did not tell whether it has closed inode %llu: what it had "
 			 "saved is published",
-			 (unsigned long long)e->command.hold.origin, (unsigned long long)e->ino);
+			 (unsigned long long)e->command.hold.id.origin, (unsigned long long)e->ino);
 	else if (error && error != -ETIMEDOUT && error != -ESHUTDOWN && error != -ESTALE &&
 		 error != -EINTR)
 		log_error("what node %016llx had saved to inode %llu cannot be published, and is "
 			  "dropped: %s",
-			  (unsigned long long)e->command.hold.origin, (unsigned long long)e->ino,
+			  (unsigned long long)e->command.hold.id.origin, (unsigned long long)e->ino,
 			  strerror(-error));
 	e->owner->endings--;
 	free(e);
@@ -411,9 +411,9 @@ static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struc
 		abort();
 	*e = (struct hold_ending){.op.done = hold_sync_ended, .owner = s, .ino = h->command.ino};
 	e->command = (struct command){.type = COMMAND_HOLD_END,
-				      .hold = h->id,
-				      .hold_index = h->index,
-				      .hold_publishes = true};
+				      .hold.id = h->id,
+				      .hold.index = h->index,
+				      .hold.publishes = true};
 	s->endings++;
 	return e;
 }

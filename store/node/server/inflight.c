@@ -442,8 +442,8 @@ static void replace_by_noop(struct inflight *p, struct store_op *op)
 {
 	struct command original;
 	struct command nothing = {.type = INFLIGHT_WITHDRAWAL,
-				  .truncate_to = COMMAND_NO_TRUNCATE,
-				  .reservation = UINT64_MAX};
+				  .write.truncate_to = COMMAND_NO_TRUNCATE,
+				  .reserve.id = UINT64_MAX};
 	/* The applier recognizes this node's commands by their clock_ns, so the no-op must carry
 	 * the same value as the original. */
 	if (command_decode((struct span){op->bytes.data, op->bytes.size}, &original) == 0) {

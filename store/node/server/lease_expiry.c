@@ -52,9 +52,9 @@ static void on_ended(struct store_op *op)
 static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *due, uint64_t term)
 {
 	struct command c = {.type = COMMAND_LEASE_REVOKE,
-			    .truncate_to = COMMAND_NO_TRUNCATE,
-			    .lease = due->id,
-			    .renewals = due->renewals};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
+			    .lease.id = due->id,
+			    .lease.renewals = due->renewals};
 	struct ending *e = calloc(1, sizeof(*e));
 	if (!e)
 		abort();

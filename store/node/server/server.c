@@ -616,7 +616,7 @@ static void store_stamp(struct store *s, struct command *c)
 	struct author *a = &c->author;
 	bool named = a->known;
 	c->clock_ns = clock_wall_ns();
-	c->checked = true;
+	c->checks.present = true;
 	a->known = admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE;
 	if (!a->known)
 		return;
@@ -648,7 +648,7 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 {
 	struct command stamped = *c;
 	struct throttle_need need;
-	if (c->type == COMMAND_LEASE_KEEPALIVE && begin_lease_op(s, c->lease, true, op))
+	if (c->type == COMMAND_LEASE_KEEPALIVE && begin_lease_op(s, c->lease.id, true, op))
 		return;
 	if (!s->mirror)
 		store_stamp(s, &stamped);

@@ -144,7 +144,7 @@ int handler_label_command(const struct rpc_request *r, struct command *c, struct
 	if (!wanted_decode(r, &w, out))
 		return -EINVAL;
 	c->type = COMMAND_LABEL;
-	c->label_action = r->type == REQUEST_MIRROR_ISSUE ? LABEL_ISSUE : LABEL_REVOKE;
+	c->label.action = r->type == REQUEST_MIRROR_ISSUE ? LABEL_ISSUE : LABEL_REVOKE;
 	c->key2 = r->key;
 	c->value = r->value;
 	return 0;

@@ -23,19 +23,19 @@ static uint64_t random_lease_id(void)
 
 int handler_lease_command(const struct rpc_request *r, struct command *c, struct answer *out)
 {
-	c->lease = r->rev;
+	c->lease.id = r->rev;
 	if (r->type == REQUEST_LEASE_GRANT) {
 		c->type = COMMAND_LEASE_GRANT;
-		c->lease = r->rev ? r->rev : random_lease_id();
-		c->ttl_s = r->limit <= LEASE_TTL_S_MAX ? (uint32_t)r->limit : 0;
-		if (c->ttl_s == 0) {
+		c->lease.id = r->rev ? r->rev : random_lease_id();
+		c->lease.ttl_s = r->limit <= LEASE_TTL_S_MAX ? (uint32_t)r->limit : 0;
+		if (c->lease.ttl_s == 0) {
 			answer_refuse(out, -EINVAL, "a lease lives 1 s to %u s", LEASE_TTL_S_MAX);
 			return -EINVAL;
 		}
 		return 0;
 	}
 	c->type = r->type == REQUEST_LEASE_REVOKE ? COMMAND_LEASE_REVOKE : COMMAND_LEASE_KEEPALIVE;
-	if (c->lease == 0) {
+	if (c->lease.id == 0) {
 		answer_refuse(out, -EINVAL, "no lease has the id 0");
 		return -EINVAL;
 	}

@@ -32,8 +32,8 @@ static int put_command(struct store *s, const struct rpc_request *r, struct comm
 		return refuse_key(out, rc, r->key,
 				  "no room: the store is at its quota= (deleting still works)");
 	c->type = COMMAND_PUT;
-	c->lease = r->rev;
-	c->write_flags = r->rev ? WRITE_LEASED : 0;
+	c->lease.id = r->rev;
+	c->write.flags = r->rev ? WRITE_LEASED : 0;
 	c->key = r->key;
 	c->value = r->value;
 	return 0;
@@ -49,7 +49,7 @@ static int delete_command(const struct rpc_request *r, struct command *c, struct
 		return refuse_key(out, -EINVAL, r->key, "not a valid key");
 	c->type = COMMAND_DELETE;
 	c->key = r->key;
-	c->recursive = r->flags & REQUEST_RECURSIVE;
+	c->delete.recursive = r->flags & REQUEST_RECURSIVE;
 	return 0;
 }
 
@@ -118,7 +118,7 @@ static int compact_command(const struct rpc_request *r, struct command *c, struc
 		return -EINVAL;
 	}
 	c->type = COMMAND_COMPACT;
-	c->revision = r->rev;
+	c->compact.revision = r->rev;
 	return 0;
 }
 
@@ -127,7 +127,7 @@ int handler_command(struct store *s, const struct rpc_request *r, struct command
 {
 	struct reader user = reader_over(r->from.data, r->from.size);
 
-	*c = (struct command){.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644};
+	*c = (struct command){.write.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644};
 	author_decode_all(&user, &c->author);
 	if (r->type == REQUEST_DRAFT)
 		return handler_draft_command(s, r, c, out);

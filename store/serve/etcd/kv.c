@@ -12,7 +12,7 @@
 struct command etcd_command(const struct etcd_call *call, enum command_type type)
 {
 	struct command c = {.type = (uint8_t)type,
-			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .author = {.known = true, .uid = AUTHOR_NOBODY}};
 	snprintf(c.author.user, sizeof(c.author.user), "%s", call->user);
 	return c;

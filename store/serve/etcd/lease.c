@@ -28,8 +28,8 @@ static struct command lease_command(const struct etcd_call *call, enum command_t
 				    int64_t id)
 {
 	struct command c = etcd_command(call, type);
-	c.lease = (uint64_t)id;
-	c.lease_scope = kv_lease_scope(call->service->root);
+	c.lease.id = (uint64_t)id;
+	c.lease.scope = kv_lease_scope(call->service->root);
 	return c;
 }
 
@@ -62,10 +62,11 @@ void etcd_lease_grant(struct etcd_call *call)
 		return;
 	}
 	/* Clients expect a fresh id to be positive. */
-	while (c.lease == 0)
-		c.lease = getrandom(&c.lease, sizeof(c.lease), 0) == sizeof(c.lease) ? c.lease >> 1
-										     : 0;
-	c.ttl_s = (uint32_t)MAX(r->ttl, TTL_MIN_S);
+	while (c.lease.id == 0)
+		c.lease.id = getrandom(&c.lease.id, sizeof(c.lease.id), 0) == sizeof(c.lease.id)
+				     ? c.lease.id >> 1
+				     : 0;
+	c.lease.ttl_s = (uint32_t)MAX(r->ttl, TTL_MIN_S);
 	etcd_call_submit(call, &c, lease_granted);
 }
 

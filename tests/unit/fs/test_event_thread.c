@@ -107,7 +107,7 @@ static void each_change_is_handed_over_once_and_says_what_kind_it_is(void **stat
 	struct world *w = &x->w;
 	put(w, "d/k", "1");
 	put(w, "d/k", "2");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("d/k"), .set_mask = SET_MODE, .mode = 0600);
+	RUN(w, .type = COMMAND_SETATTR, .key = text("d/k"), .set.mask = SET_MODE, .mode = 0600);
 	rename_flags(w, "d/k", "d/l", 0);
 	RUN(w, .type = COMMAND_UNLINK, .key = text("d/l"));
 	watch_hub_applied(x->h);
@@ -156,7 +156,7 @@ static void who_falls_behind_compaction_is_told_and_goes_on_from_now(void **stat
 	struct world *w = &x->w;
 	for (int i = 0; i < 10; i++)
 		put(w, "a", i % 2 ? "1" : "2");
-	RUN(w, .type = COMMAND_COMPACT, .revision = 9);
+	RUN(w, .type = COMMAND_COMPACT, .compact.revision = 9);
 	watch_hub_applied(x->h);
 	wait_for(&x->lost, 1);
 	assert_int_equal(x->lost_up_to, 11);

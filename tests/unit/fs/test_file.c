@@ -47,7 +47,7 @@ static void send(struct world *w, const struct file *f)
 		.type = COMMAND_WRITE, .ino = (uint64_t)f->st.st_ino, .time_ns = clock_wall_ns()};
 	file_command(f, &c);
 	assert_int_equal(run(w, c), 0);
-	free((void *)c.ranges);
+	free((void *)c.write.ranges);
 }
 
 static void arrive(struct world *w, struct file *f)
@@ -135,7 +135,7 @@ static void attributes_are_what_they_were_when_others_see_them(void **state)
 	struct attr_change owner = {.mask = SET_UID, .uid = USER};
 	uint64_t at = 0;
 	put(w, "f", "old");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE,
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE,
 			     .mode = 04755),
 			 0);
 	file_open(w, &f, "f");
@@ -175,7 +175,7 @@ static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, 
 	const struct record r = {.ino = 77, .mode = S_IFREG | 04755, .uid = owner, .nlink = 1};
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text(key),
-			    .write_flags = WRITE_CREATE | WRITE_NUMBERED};
+			    .write.flags = WRITE_CREATE | WRITE_NUMBERED};
 	struct file f = {0};
 	struct stat st;
 	uint64_t at = 0;
@@ -186,7 +186,7 @@ static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, 
 	file_command(&f, &c);
 	w->uid = owner;
 	assert_int_equal(run(w, c), 0);
-	free((void *)c.ranges);
+	free((void *)c.write.ranges);
 	assert_int_equal(stat_of(w, key).mode, st.st_mode);
 	file_done(&f);
 	return st.st_mode & 07777;
@@ -282,7 +282,8 @@ static void a_version_that_was_compacted_is_not_opened(void **state)
 	record_done(&r);
 	put(w, "f", "new");
 	put(w, "f", "newer");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+			 0);
 	assert_int_equal(file_load_record(&f, w->m), -ESTALE);
 	file_done(&f);
 }

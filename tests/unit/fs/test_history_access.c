@@ -36,8 +36,9 @@ static void compaction_hides_no_name(void **state)
 	assert_int_equal(pthread_create(&thread, NULL, ask, &a), 0);
 	for (int i = 0; i < ROUNDS; i++) {
 		put(w, "d/f", "2");
-		assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)),
-				 0);
+		assert_int_equal(
+			RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+			0);
 	}
 	atomic_store(&a.over, true);
 	pthread_join(thread, NULL);
@@ -47,7 +48,7 @@ static void compaction_hides_no_name(void **state)
 static void set_mode(struct world *w, const char *key, uint32_t mode)
 {
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, key).ino,
-			     .set_mask = SET_MODE, .mode = mode),
+			     .set.mask = SET_MODE, .mode = mode),
 			 0);
 }
 
@@ -187,7 +188,7 @@ static void an_owner_does_not_read_what_root_has_taken_away(void **state)
 	make_dir(w, "private");
 	make(w, "f");
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, "f").ino,
-			     .set_mask = SET_UID, .set_uid = 1000),
+			     .set.mask = SET_UID, .set.uid = 1000),
 			 0);
 	uint64_t then = mvcc_revision(w->m);
 	move(w, "f", "private/f", 0);

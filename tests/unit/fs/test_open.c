@@ -111,7 +111,8 @@ static void a_listing_survives_compaction_and_stays_with_its_directory(void **st
 	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name_of(0))), 0);
 	assert_int_equal(rename_flags(w, "d", "old", 0), 0);
 	put(w, "d/secret", "");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+			 0);
 	assert_reads(fs, d, 5, "003>6 004>7 005>8 ");
 	assert_int_equal(directory_fill(fs, d), 0);
 	assert_reads(fs, d, 0, ".>16777217 ..>16777218 001>16777219 ");

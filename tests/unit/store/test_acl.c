@@ -300,7 +300,7 @@ static int set_acl(struct world *w, const char *key, const char *name, const cha
 
 	encode(acl, &bytes);
 	int error = RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
-			.value = bytes_of(&bytes), .xattr_flags = flags);
+			.value = bytes_of(&bytes), .xattr.flags = flags);
 	writer_free(&bytes);
 	return error;
 }
@@ -325,7 +325,7 @@ static void mode_and_acl_keep_in_step(void **state)
 	assert_int_equal(w->out.result.attr.mode, S_IFREG | 0660);
 	assert_key(w, "f", 0660, "u::6 u:7:6 g::4 m::6 o::0");
 	assert_key(w, "g", 0660, "u::6 u:7:6 g::4 m::6 o::0");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("g"), .set_mask = SET_MODE, .mode = 04604);
+	RUN(w, .type = COMMAND_SETATTR, .key = text("g"), .set.mask = SET_MODE, .mode = 04604);
 	assert_key(w, "f", 04604, "u::6 u:7:6 g::4 m::0 o::4");
 	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 g::4 o::0", 0), 0);
 	assert_key(w, "f", 04640, NULL);
@@ -367,22 +367,23 @@ static void every_way_to_make_something_goes_by_the_default_acl(void **state)
 	make_dir(w, "d");
 	assert_int_equal(set_acl(w, "d", ACL_DEFAULT, all, 0), 0);
 	assert_key(w, "d", 0755, NULL);
-	RUN(w, .type = COMMAND_MKDIR, .key = text("d/dir"), .mode = 0777, .umask = 077);
+	RUN(w, .type = COMMAND_MKDIR, .key = text("d/dir"), .mode = 0777, .create.umask = 077);
 	assert_key(w, "d/dir", 0770, all);
-	RUN(w, .type = COMMAND_MKNOD, .key = text("d/fifo"), .mode = S_IFIFO | 0666, .umask = 077);
+	RUN(w, .type = COMMAND_MKNOD, .key = text("d/fifo"), .mode = S_IFIFO | 0666,
+	    .create.umask = 077);
 	assert_key(w, "d/fifo", 0660, "u::6 u:7:7 g::5 m::6 o::0");
 	RUN(w, .type = COMMAND_WRITE, .key = text("d/file"), .mode = 0644,
-	    .write_flags = WRITE_CREATE);
+	    .write.flags = WRITE_CREATE);
 	assert_key(w, "d/file", 0640, "u::6 u:7:7 g::5 m::4 o::0");
 	RUN(w, .type = COMMAND_WRITE, .key = text("d/set"), .mode = 0666,
-	    .write_flags = WRITE_CREATE, .set_mask = SET_MODE);
+	    .write.flags = WRITE_CREATE, .set.mask = SET_MODE);
 	assert_key(w, "d/set", 0666, "u::6 u:7:7 g::5 m::6 o::6");
 	put(w, "d/below/these/put", "x");
 	assert_key(w, "d/below/these", 0770, all);
 	assert_key(w, "d/below/these/put", 0660, "u::6 u:7:7 g::5 m::6 o::0");
 	RUN(w, .type = COMMAND_SYMLINK, .key = text("d/link"), .key2 = text("f"));
 	assert_key(w, "d/link", 0777, NULL);
-	RUN(w, .type = COMMAND_MKDIR, .key = text("plain"), .mode = 0777, .umask = 027);
+	RUN(w, .type = COMMAND_MKDIR, .key = text("plain"), .mode = 0777, .create.umask = 027);
 	assert_key(w, "plain", 0750, NULL);
 	put(w, "plain/dir/put", "x");
 	assert_key(w, "plain/dir", 0755, NULL);

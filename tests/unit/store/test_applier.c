@@ -51,7 +51,7 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 					      .durations = &durations};
 	struct command c = {.type = COMMAND_PUT,
 			    .key = text("k"),
-			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .clock_ns = CLOCK_NS};
 	struct store_op op = {.done = on_done};
 	struct writer entry = {0};

@@ -14,11 +14,11 @@ static bool append_as(struct world *w, uint64_t origin, uint64_t epoch, uint64_t
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("log"),
 			    .mode = 0644,
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	c.id = (struct command_id){origin, epoch, sequence, low_water};
-	c.write_flags = WRITE_CREATE | WRITE_APPEND;
-	c.ranges = &range;
-	c.ranges_count = 1;
+	c.write.flags = WRITE_CREATE | WRITE_APPEND;
+	c.write.ranges = &range;
+	c.write.ranges_count = 1;
 	command_encode(&bytes, &c);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
@@ -136,8 +136,8 @@ static void a_disk_that_fails_stops_the_node_before_anything_is_applied(void **s
 	assert_true(append_as(w, 5, 1, 2, 2));
 	assert_false(w->out.stopped);
 	const struct command_range range = {5, text("x")};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .ranges = &range,
-			     .ranges_count = 1, .time_ns = 1),
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .write.ranges = &range,
+			     .write.ranges_count = 1, .time_ns = 1),
 			 -EIO);
 	assert_true(w->out.stopped);
 	assert_int_equal(mvcc_applied(w->m), applied + 1);
@@ -174,11 +174,11 @@ static void fill_write(struct dice *d, struct command *c, struct command_range *
 	*range = (struct command_range){
 		roll(d, 2) ? roll(d, 70000) : roll(d, 50),
 		{d->value, roll(d, 2) ? roll(d, 20) : roll(d, sizeof(d->value))}};
-	c->write_flags = roll(d, 8); /* Any mix of create, exclusive and append. */
-	c->truncate_to = roll(d, 3) ? COMMAND_NO_TRUNCATE : roll(d, 40000);
-	c->extend_to = roll(d, 5) ? 0 : roll(d, 80000);
-	c->ranges = range;
-	c->ranges_count = roll(d, 4) ? 1 : 0;
+	c->write.flags = roll(d, 8); /* Any mix of create, exclusive and append. */
+	c->write.truncate_to = roll(d, 3) ? COMMAND_NO_TRUNCATE : roll(d, 40000);
+	c->write.extend_to = roll(d, 5) ? 0 : roll(d, 80000);
+	c->write.ranges = range;
+	c->write.ranges_count = roll(d, 4) ? 1 : 0;
 }
 
 /* Encodes a random command. Some commands name their file by inode number. Most use a few keys, so
@@ -188,7 +188,7 @@ static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 	char keys[2][16];
 	struct command_range range;
 	struct command c = {.type = (uint8_t)(1 + roll(d, COMMAND_DELETE + 3)),
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	if (c.type == COMMAND_DELETE + 1)
 		c.type = COMMAND_TXN;
 	else if (c.type > COMMAND_DELETE)
@@ -201,17 +201,17 @@ static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 	c.key = some_key(d, keys[0]);
 	c.key2 = some_key(d, keys[1]);
 	c.ino = roll(d, 5) && c.type != COMMAND_LINK ? 0 : 1 + roll(d, 60);
-	c.set_mask = roll(d, 256);
-	c.size = roll(d, 70000);
-	c.rename_flags = roll(d, 4) ? 0 : roll(d, 3);
-	c.prefix = roll(d, 8) == 0;
-	c.recursive = roll(d, 4) == 0;
+	c.set.mask = roll(d, 256);
+	c.set.size = roll(d, 70000);
+	c.rename.flags = roll(d, 4) ? 0 : roll(d, 3);
+	c.delete.prefix = roll(d, 8) == 0;
+	c.delete.recursive = roll(d, 4) == 0;
 	fill_write(d, &c, &range);
 	c.value = (struct span){d->value, roll(d, 6000)};
 	if (c.type == COMMAND_PUT)
-		c.write_flags = 0;
+		c.write.flags = 0;
 	if (c.type == COMMAND_STAGE)
-		c.stage = sequence + roll(d, 2);
+		c.stage.id = sequence + roll(d, 2);
 	if (c.type == COMMAND_TXN) {
 		writer_bytes(&pairs, c.key.data, c.key.size);
 		writer_bytes(&pairs, d->value, 5);
@@ -481,7 +481,7 @@ static void a_clock_that_is_ahead_dates_only_what_it_writes(void **state)
 			 0);
 	assert_int_equal(stat_of(w, "b").ctime_ns, 1004 * SECOND);
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("b"),
-			     .set_mask = SET_MTIME_NOW, .clock_ns = 1005 * SECOND),
+			     .set.mask = SET_MTIME_NOW, .clock_ns = 1005 * SECOND),
 			 0);
 	assert_int_equal(stat_of(w, "b").mtime_ns, 1005 * SECOND);
 }
@@ -492,7 +492,8 @@ static void a_clock_that_is_a_little_behind_does_not_hide_a_change(void **state)
 	int64_t before = put_by(w, "f", 1000, 1000).mtime_ns;
 	const struct command_range range = {.data = text("x")};
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"),
-			     .clock_ns = before - SECOND / 2, .ranges = &range, .ranges_count = 1),
+			     .clock_ns = before - SECOND / 2, .write.ranges = &range,
+			     .write.ranges_count = 1),
 			 0);
 	assert_int_equal(stat_of(w, "f").mtime_ns, before + 1);
 	assert_int_equal(stat_of(w, "f").ctime_ns, before + 1);

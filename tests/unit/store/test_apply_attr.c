@@ -6,14 +6,14 @@
 
 static int set_mode(struct world *w, const char *key, uint32_t mode)
 {
-	return RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set_mask = SET_MODE,
+	return RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set.mask = SET_MODE,
 		   .mode = mode);
 }
 
 static int set_size(struct world *w, const char *key, uint64_t size)
 {
-	return RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set_mask = SET_SIZE,
-		   .size = size);
+	return RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set.mask = SET_SIZE,
+		   .set.size = size);
 }
 
 static void a_mode_is_set_without_changing_the_type_or_the_content(void **state)
@@ -39,8 +39,8 @@ static void the_root_has_attributes(void **state)
 	assert_int_equal(set_mode(w, "", 0711), 0);
 	assert_int_equal(stat_of(w, "").mode, S_IFDIR | 0711);
 	assert_int_equal(stat_of(w, "").ino, MVCC_ROOT_INO);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = MVCC_ROOT_INO, .set_mask = SET_UID,
-			     .set_uid = 3),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = MVCC_ROOT_INO, .set.mask = SET_UID,
+			     .set.uid = 3),
 			 0);
 	assert_int_equal(stat_of(w, "").uid, 3);
 }
@@ -72,7 +72,7 @@ static void a_size_is_set_as_truncate_2_does(void **state)
 	assert_int_equal(set_size(w, "d", 0), -EISDIR);
 	assert_int_equal(set_size(w, "l", 0), -EINVAL);
 	assert_int_equal(set_size(w, "none", 0), -ENOENT);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = 999, .set_mask = SET_SIZE),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = 999, .set.mask = SET_SIZE),
 			 -ESTALE);
 }
 
@@ -99,14 +99,14 @@ static void times_are_set_given_or_to_now(void **state)
 	struct world *w = *state;
 	put(w, "f", "x");
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"),
-			     .set_mask = SET_ATIME | SET_MTIME_NOW, .atime_ns = -5,
+			     .set.mask = SET_ATIME | SET_MTIME_NOW, .set.atime_ns = -5,
 			     .time_ns = 200 * SECOND),
 			 0);
 	struct record f = stat_of(w, "f");
 	assert_int_equal(f.atime_ns, -5);
 	assert_int_equal(f.mtime_ns, 200 * SECOND);
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"),
-			     .set_mask = SET_ATIME_NOW | SET_MTIME, .mtime_ns = 9,
+			     .set.mask = SET_ATIME_NOW | SET_MTIME, .set.mtime_ns = 9,
 			     .time_ns = 300 * SECOND),
 			 0);
 	f = stat_of(w, "f");
@@ -123,24 +123,24 @@ static void a_change_of_owner_clears_the_set_id_bits(void **state)
 	set_mode(w, "f", 06755);
 	set_mode(w, "d", 02755);
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"),
-			     .set_mask = SET_UID | SET_GID, .set_uid = 7, .set_gid = 8),
+			     .set.mask = SET_UID | SET_GID, .set.uid = 7, .set.gid = 8),
 			 0);
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0755);
 	set_mode(w, "f", 06755);
 	w->uid = 7;
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_GID,
-			     .set_gid = 9),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_GID,
+			     .set.gid = 9),
 			 0);
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0755);
 	assert_int_equal(stat_of(w, "f").uid, 7);
 	assert_int_equal(stat_of(w, "f").gid, 9);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set_mask = SET_GID,
-			     .set_gid = 9),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set.mask = SET_GID,
+			     .set.gid = 9),
 			 0);
 	assert_int_equal(stat_of(w, "d").mode, S_IFDIR | 02755);
 	set_mode(w, "f", 02644);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_GID,
-			     .set_gid = 8),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_GID,
+			     .set.gid = 8),
 			 0);
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 02644);
 }
@@ -149,7 +149,7 @@ static int set_xattr(struct world *w, const char *key, const char *name, const c
 		     uint32_t flags)
 {
 	return RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
-		   .value = text(value), .xattr_flags = flags);
+		   .value = text(value), .xattr.flags = flags);
 }
 
 static int remove_xattr(struct world *w, const char *key, const char *name)

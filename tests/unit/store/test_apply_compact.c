@@ -9,7 +9,7 @@ static int put_value(struct world *w, const char *key, const char *value)
 
 static int compact(struct world *w, uint64_t revision)
 {
-	return run(w, (struct command){.type = COMMAND_COMPACT, .revision = revision});
+	return run(w, (struct command){.type = COMMAND_COMPACT, .compact.revision = revision});
 }
 
 static void the_floor_rises_and_makes_no_revision(void **state)
@@ -67,9 +67,9 @@ static void files_go_on_from_where_compaction_left_them(void **state)
 	struct command write = {.type = COMMAND_WRITE,
 				.key = text("f"),
 				.mode = 0644,
-				.write_flags = WRITE_CREATE,
-				.ranges = &range,
-				.ranges_count = 1};
+				.write.flags = WRITE_CREATE,
+				.write.ranges = &range,
+				.write.ranges_count = 1};
 	assert_int_equal(run_uncut(w, write), 0);
 	for (int i = 0; i < 30; i++) {
 		memset(large, 'b' + i % 20, 50000);
@@ -77,8 +77,8 @@ static void files_go_on_from_where_compaction_left_them(void **state)
 		assert_int_equal(compact(w, mvcc_revision(w->m)), 0);
 		assert_int_equal(mvcc_flush(w->m), 0);
 	}
-	write.ranges = &tail;
-	write.write_flags = WRITE_APPEND;
+	write.write.ranges = &tail;
+	write.write.flags = WRITE_APPEND;
 	assert_int_equal(run_uncut(w, write), 0);
 	assert_int_equal(compact(w, mvcc_revision(w->m)), 0);
 	world_restart(w);

@@ -14,10 +14,10 @@ static const uint8_t zeros[MIB];
  * bytes. */
 static int run_as(struct world *w, uint32_t uid, struct command c)
 {
-	c.checked = c.settled = true;
-	c.budget = (struct command_budget){.live_max = QUOTA,
-					   .revision_max = MIB / 2,
-					   .written_max = apply_written(w->a) + QUOTA};
+	c.checks.present = c.settled = true;
+	c.checks.budget = (struct command_budget){.live_max = QUOTA,
+						  .revision_max = MIB / 2,
+						  .written_max = apply_written(w->a) + QUOTA};
 	w->uid = uid;
 	return run(w, c);
 }
@@ -40,8 +40,9 @@ static int add_link(struct world *w, uint32_t uid, int number)
 static int append(struct world *w, uint32_t uid, size_t size)
 {
 	const struct command_range range = {0, {zeros, size}};
-	return AS(w, uid, .type = COMMAND_WRITE, .ino = stat_of(w, "d/f").ino, .truncate_to = KEEP,
-		  .write_flags = WRITE_APPEND, .ranges = &range, .ranges_count = 1);
+	return AS(w, uid, .type = COMMAND_WRITE, .ino = stat_of(w, "d/f").ino,
+		  .write.truncate_to = KEEP, .write.flags = WRITE_APPEND, .write.ranges = &range,
+		  .write.ranges_count = 1);
 }
 
 /* Returns a command that holds a save of d/f under `number`. The save has no data yet. */
@@ -50,19 +51,19 @@ static struct command save_of(struct world *w, uint64_t number, uint64_t truncat
 	const struct record r = stat_of(w, "d/f");
 	return (struct command){.type = COMMAND_WRITE,
 				.ino = r.ino,
-				.base = r.modified.main,
-				.base_size = r.size,
-				.truncate_to = truncate_to,
-				.write_flags = WRITE_HOLD | WRITE_NAMES_HOLD,
-				.hold.number = number};
+				.write.base = r.modified.main,
+				.write.base_size = r.size,
+				.write.truncate_to = truncate_to,
+				.write.flags = WRITE_HOLD | WRITE_NAMES_HOLD,
+				.hold.id.number = number};
 }
 
 static int hold(struct world *w, uint64_t number, uint64_t truncate_to, uint64_t offset)
 {
 	const struct command_range range = {offset, text("y")};
 	struct command c = save_of(w, number, truncate_to);
-	c.ranges = &range;
-	c.ranges_count = 1;
+	c.write.ranges = &range;
+	c.write.ranges_count = 1;
 	return run_as(w, USER, c);
 }
 
@@ -83,8 +84,8 @@ static void assert_published(struct world *w, const char *key, uint64_t offset)
 	world_restart(w);
 	const struct hold_entry save = *apply_holds(w->a)->entries[0];
 	uint64_t written = apply_written(w->a), live = live_bytes(w);
-	assert_int_equal(RUN(w, .type = COMMAND_HOLD_END, .checked = true, .hold = save.id,
-			     .hold_publishes = true),
+	assert_int_equal(RUN(w, .type = COMMAND_HOLD_END, .checks.present = true,
+			     .hold.id = save.id, .hold.publishes = true),
 			 0);
 	assert_in_range(apply_written(w->a), written + 1, written + save.cost);
 	assert_in_range(live_bytes(w), 0, live + save.growth);
@@ -142,8 +143,8 @@ static void a_later_part_without_data_keeps_the_room(void **state)
 	put_size(w, "d/f", 1);
 	assert_int_equal(hold(w, 1, 0, MIB), 0);
 	struct command times = save_of(w, 1, 0);
-	times.hold_parts = 1;
-	times.set_mask = SET_MTIME;
+	times.hold.parts = 1;
+	times.set.mask = SET_MTIME;
 	assert_int_equal(run_as(w, USER, times), 0);
 	assert_published(w, "d/f", MIB);
 }
@@ -163,9 +164,9 @@ static void parts_that_overlap_count_while_they_are_held(void **state)
 	const struct command_range range = {0, {zeros, MIB / 8}};
 	put_size(w, "d/f", 1);
 	struct command c = save_of(w, 1, 0);
-	c.ranges = &range;
-	c.ranges_count = 1;
-	for (; c.hold_parts < 8; c.hold_parts++)
+	c.write.ranges = &range;
+	c.write.ranges_count = 1;
+	for (; c.hold.parts < 8; c.hold.parts++)
 		assert_int_equal(run_as(w, USER, c), 0);
 	assert_true(reserved_bytes(w) >= MIB);
 }

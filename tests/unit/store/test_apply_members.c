@@ -22,7 +22,7 @@ static bool put_as(struct world *w, uint64_t origin, uint64_t sequence, const ch
 	struct command c = {.type = COMMAND_PUT,
 			    .key = text("f"),
 			    .value = text(value),
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	c.id = (struct command_id){origin, 1, sequence, 1};
 	command_encode(&bytes, &c);
 	uint64_t before = mvcc_revision(w->m);

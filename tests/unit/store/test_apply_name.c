@@ -83,7 +83,7 @@ static void a_touched_directory_keeps_its_version(void **state)
 	assert_int_equal(after.version, before.version);
 	assert_int_equal(after.modified.main, before.modified.main);
 	assert_true(after.mtime_ns > before.mtime_ns);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set_mask = SET_MODE,
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set.mask = SET_MODE,
 			     .mode = 0700),
 			 0);
 	after = stat_of(w, "d");
@@ -97,7 +97,7 @@ static void names_in_a_sticky_directory_are_for_their_owners(void **state)
 	make_dir(w, "d");
 	make_dir(w, "e");
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"),
-			     .set_mask = SET_MODE | SET_UID, .mode = 01777, .set_uid = 5),
+			     .set.mask = SET_MODE | SET_UID, .mode = 01777, .set.uid = 5),
 			 0);
 	w->uid = 6;
 	put(w, "d/f", "x");
@@ -178,12 +178,12 @@ static void links_fifos_and_devices_are_kept(void **state)
 	assert_memory_equal(r.data.data, "../target", 9);
 	record_done(&r);
 	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("c"), .mode = S_IFCHR | 0600,
-			     .rdev = 0x501),
+			     .create.rdev = 0x501),
 			 0);
 	assert_int_equal(stat_of(w, "c").rdev, 0x501);
-	assert_int_equal(
-		RUN(w, .type = COMMAND_MKNOD, .key = text("p"), .mode = S_IFIFO | 0600, .rdev = 9),
-		0);
+	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("p"), .mode = S_IFIFO | 0600,
+			     .create.rdev = 9),
+			 0);
 	assert_int_equal(stat_of(w, "p").rdev, 0);
 	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFDIR), -EPERM);
 	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFLNK), -EINVAL);
@@ -349,21 +349,25 @@ static void a_prefix_deletes_every_key_that_begins_with_it(void **state)
 	put(w, "abc", "3");
 	put(w, "b\xff/x", "4");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("ab"), .prefix = true), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("ab"), .delete.prefix = true),
+			 0);
 	assert_int_equal(w->out.result.count, 4);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 	assert_content(w, "a/b", "1");
 	assert_false(is_there(w, "ab/c"));
 	assert_int_equal(stat_of(w, "").nlink, 4);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("ab"), .prefix = true), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("ab"), .delete.prefix = true),
+			 0);
 	assert_int_equal(w->out.result.count, 0);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("a/"), .prefix = true), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("a/"), .delete.prefix = true),
+			 0);
 	assert_int_equal(w->out.result.count, 1);
 	assert_true(is_there(w, "a"));
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("b\xff"), .prefix = true), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_DELETE, .key = text("b\xff"), .delete.prefix = true), 0);
 	assert_int_equal(w->out.result.count, 2);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .prefix = true), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .delete.prefix = true), 0);
 	assert_int_equal(w->out.result.count, 1);
 	assert_int_equal(stat_of(w, "").nlink, 2);
 }
@@ -378,8 +382,8 @@ static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
 	put(w, "nginx/sites/a", "3");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx")), -ENOTEMPTY);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .recursive = true),
-			 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .delete.recursive = true), 0);
 	assert_int_equal(w->out.result.count, 4);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 	assert_false(is_there(w, "nginx") || is_there(w, "nginx/conf") ||
@@ -387,9 +391,11 @@ static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
 	for (size_t i = 0; i < 4; i++)
 		assert_content(w, stay[i], "1");
 	assert_int_equal(stat_of(w, "").nlink, 4);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .recursive = true),
-			 -ENOENT);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("ngin"), .recursive = true), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .delete.recursive = true),
+		-ENOENT);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_DELETE, .key = text("ngin"), .delete.recursive = true), 0);
 	assert_int_equal(w->out.result.count, 1);
 	assert_content(w, "nginx2/conf", "1");
 }
@@ -400,9 +406,9 @@ static size_t in_directory(uint64_t d, struct command *out)
 	const struct command all[] = {
 		{.type = COMMAND_WRITE,
 		 .key = text("d/new"),
-		 .write_flags = WRITE_CREATE,
+		 .write.flags = WRITE_CREATE,
 		 .dir_ino = d},
-		{.type = COMMAND_WRITE, .key = text("d/f"), .extend_to = 9, .dir_ino = d},
+		{.type = COMMAND_WRITE, .key = text("d/f"), .write.extend_to = 9, .dir_ino = d},
 		{.type = COMMAND_MKDIR, .key = text("d/new"), .dir_ino = d},
 		{.type = COMMAND_MKNOD, .key = text("d/new"), .dir_ino = d},
 		{.type = COMMAND_SYMLINK, .key = text("d/new"), .key2 = text("x"), .dir_ino = d},
@@ -465,7 +471,7 @@ static void a_name_is_changed_in_the_directory_that_was_meant(void **state)
 		uint64_t d = fill_directory(w);
 		in_directory(d, all);
 		assert_int_equal(run_uncut(w, all[i]), 0);
-		RUN(w, .type = COMMAND_DELETE, .key = text(""), .prefix = true);
+		RUN(w, .type = COMMAND_DELETE, .key = text(""), .delete.prefix = true);
 	}
 }
 
@@ -476,7 +482,7 @@ static void a_file_found_by_its_number_may_be_in_any_directory(void **state)
 	uint64_t d = stat_of(w, "d").ino;
 	rename_to(w, "d", "e");
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("d/f"),
-			     .ino = stat_of(w, "e/f").ino, .dir_ino = d, .extend_to = 3),
+			     .ino = stat_of(w, "e/f").ino, .dir_ino = d, .write.extend_to = 3),
 			 0);
 	assert_int_equal(stat_of(w, "e/f").size, 3);
 }

@@ -40,7 +40,7 @@ static void a_put_replaces_the_content_and_nothing_else(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "a long first value");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .mode = 0600);
+	RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE, .mode = 0600);
 	assert_int_equal(put(w, "f", "short"), 0);
 	assert_content(w, "f", "short");
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0600);
@@ -150,8 +150,8 @@ static void stage(struct world *w, uint64_t sequence, uint64_t number, uint32_t 
 {
 	assert_int_equal(apply_as(w, sequence, number,
 				  (struct command){.type = COMMAND_STAGE,
-						   .stage = number,
-						   .stage_chunk = chunk,
+						   .stage.id = number,
+						   .stage.chunk = chunk,
 						   .value = data}),
 			 0);
 	assert_true(w->out.fresh);
@@ -188,10 +188,10 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("f"),
 			    .mode = 0644,
-			    .truncate_to = COMMAND_NO_TRUNCATE,
-			    .stage = 1,
-			    .stage_chunk = 2};
-	c.write_flags = WRITE_CREATE | WRITE_STAGED;
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
+			    .stage.id = 1,
+			    .stage.chunk = 2};
+	c.write.flags = WRITE_CREATE | WRITE_STAGED;
 	assert_int_equal(apply_as(w, 1, 1, c), 0);
 	char *bytes = content_at(w, "f", 0, &size);
 	assert_int_equal(size, 15);
@@ -209,18 +209,18 @@ static void a_staged_write_whose_chunks_are_not_all_there_fails(void **state)
 	struct world *w = *state;
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("f"),
-			    .write_flags = WRITE_CREATE | WRITE_STAGED,
-			    .stage = 1};
+			    .write.flags = WRITE_CREATE | WRITE_STAGED,
+			    .stage.id = 1};
 	assert_int_equal(apply_as(w, 1, 1, c), -EIO);
 	stage(w, 3, 2, 0, text("\x01\0\0"));
-	c.stage = 2;
+	c.stage.id = 2;
 	assert_int_equal(apply_as(w, 2, 2, c), -EIO);
 	stage(w, 5, 4, 0, text("part"));
 	c = (struct command){.type = COMMAND_PUT,
 			     .key = text("f"),
-			     .write_flags = WRITE_STAGED,
-			     .stage = 4,
-			     .stage_chunk = 2};
+			     .write.flags = WRITE_STAGED,
+			     .stage.id = 4,
+			     .stage.chunk = 2};
 	assert_int_equal(apply_as(w, 4, 4, c), -EIO);
 	assert_false(is_there(w, "f"));
 	assert_false(w->out.stopped);
@@ -230,10 +230,12 @@ static void a_staged_write_whose_chunks_are_not_all_there_fails(void **state)
 static void a_chunk_with_a_wild_number_is_refused(void **state)
 {
 	struct world *w = *state;
-	struct command c = {
-		.type = COMMAND_STAGE, .stage = 1, .stage_chunk = UINT32_MAX, .value = text("x")};
+	struct command c = {.type = COMMAND_STAGE,
+			    .stage.id = 1,
+			    .stage.chunk = UINT32_MAX,
+			    .value = text("x")};
 	assert_int_equal(apply_as(w, 2, 1, c), -EINVAL);
-	c.stage_chunk = COMMAND_WINDOW;
+	c.stage.chunk = COMMAND_WINDOW;
 	assert_int_equal(apply_as(w, 3, 1, c), -EINVAL);
 	assert_int_equal(staged_bytes(w, 1, 1), 0);
 }
@@ -246,8 +248,8 @@ static void a_staged_put_joins_the_chunks(void **state)
 	assert_int_equal(apply_as(w, 1, 1,
 				  (struct command){.type = COMMAND_PUT,
 						   .key = text("a/f"),
-						   .write_flags = WRITE_STAGED,
-						   .stage = 1}),
+						   .write.flags = WRITE_STAGED,
+						   .stage.id = 1}),
 			 0);
 	assert_content(w, "a/f", "first second");
 }
@@ -260,11 +262,11 @@ static void stages_that_were_given_up_are_dropped_also_after_a_restart(void **st
 	assert_int_equal(staged_bytes(w, 1, 1), 0);
 	world_restart(w);
 	assert_int_equal(staged_bytes(w, 1, 3), 9);
-	assert_int_equal(
-		apply_as(
-			w, 5, 3,
-			(struct command){.type = COMMAND_STAGE, .stage = 1, .value = text("late")}),
-		-EINVAL);
+	assert_int_equal(apply_as(w, 5, 3,
+				  (struct command){.type = COMMAND_STAGE,
+						   .stage.id = 1,
+						   .value = text("late")}),
+			 -EINVAL);
 	assert_int_equal(staged_bytes(w, 1, 1), 0);
 	assert_int_equal(
 		apply_as(w, 6, 5, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);

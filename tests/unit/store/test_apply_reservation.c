@@ -34,7 +34,8 @@ static int issue(struct node *n, struct command c)
 	return n->w->out.result.error;
 }
 
-#define ISSUE(n, ...) issue((n), (struct command){.truncate_to = COMMAND_NO_TRUNCATE, __VA_ARGS__})
+#define ISSUE(n, ...)                                                                              \
+	issue((n), (struct command){.write.truncate_to = COMMAND_NO_TRUNCATE, __VA_ARGS__})
 
 static int reserve_at(struct node *n, const char *key, int64_t time_ns)
 {
@@ -55,27 +56,27 @@ static uint64_t reserved(struct node *n, const char *key)
 
 static int cancel(struct node *n, uint64_t reservation)
 {
-	return ISSUE(n, .type = COMMAND_RESERVE, .reservation = reservation);
+	return ISSUE(n, .type = COMMAND_RESERVE, .reserve.id = reservation);
 }
 
 static int publish(struct node *n, const char *key, uint64_t reservation, const char *data)
 {
 	struct command_range range = {0, text(data)};
 	return ISSUE(n, .type = COMMAND_WRITE, .key = text(key), .mode = 0644,
-		     .write_flags = WRITE_CREATE, .reservation = reservation, .ranges = &range,
-		     .ranges_count = 1);
+		     .write.flags = WRITE_CREATE, .reserve.id = reservation, .write.ranges = &range,
+		     .write.ranges_count = 1);
 }
 
 static int create_exclusively(struct node *n, const char *key)
 {
 	return ISSUE(n, .type = COMMAND_WRITE, .key = text(key), .mode = 0644,
-		     .write_flags = WRITE_CREATE | WRITE_EXCL);
+		     .write.flags = WRITE_CREATE | WRITE_EXCL);
 }
 
 static int rename_by(struct node *n, const char *from, const char *to, uint32_t flags)
 {
 	return ISSUE(n, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to),
-		     .rename_flags = flags);
+		     .rename.flags = flags);
 }
 
 static void a_reserved_key_is_not_there_and_makes_no_revision(void **state)
@@ -461,7 +462,7 @@ static int delegate(struct node *n, const char *dir, uint32_t uid)
 
 /* Returns true if apply skips the command because of a delegation. */
 #define WAITS(n, ...)                                                                              \
-	(submit((n), (struct command){.truncate_to = COMMAND_NO_TRUNCATE, __VA_ARGS__}),           \
+	(submit((n), (struct command){.write.truncate_to = COMMAND_NO_TRUNCATE, __VA_ARGS__}),     \
 	 !(n)->w->out.fresh && (n)->w->out.awaits_recall)
 
 static void commands_that_compete_for_delegated_names_wait(void **state)
@@ -475,7 +476,7 @@ static void commands_that_compete_for_delegated_names_wait(void **state)
 	world_restart(w);
 
 	assert_true(WAITS(&other, .type = COMMAND_RESERVE, .key = name));
-	assert_true(WAITS(&other, .type = COMMAND_WRITE, .key = name, .write_flags = WRITE_CREATE));
+	assert_true(WAITS(&other, .type = COMMAND_WRITE, .key = name, .write.flags = WRITE_CREATE));
 	assert_true(WAITS(&other, .type = COMMAND_MKDIR, .key = name));
 	assert_true(WAITS(&other, .type = COMMAND_MKNOD, .key = name));
 	assert_true(WAITS(&other, .type = COMMAND_SYMLINK, .key = name, .key2 = text("t")));
@@ -546,8 +547,8 @@ static void a_holder_reserves_an_open_name_under_an_id_of_its_choice(void **stat
 	struct world *w = *state;
 	struct node holder = node_of(w, 2), other = node_of(w, 3);
 	uint64_t id = UINT64_C(1) << 63 | 7; /* 0.3.0 derives the id from the inode number. */
-	assert_int_equal(ISSUE(&holder, .type = COMMAND_RESERVE, .key = text("x"), .checked = true,
-			       .reservation = id),
+	assert_int_equal(ISSUE(&holder, .type = COMMAND_RESERVE, .key = text("x"),
+			       .checks.present = true, .reserve.id = id),
 			 0);
 	assert_int_equal(reserve(&other, "x"), -EEXIST);
 	assert_int_equal(cancel(&holder, id), 0);

@@ -11,8 +11,8 @@ static void own(struct world *w, const char *key, uint32_t uid, uint32_t gid, ui
 	const uint32_t mask = SET_UID | SET_GID | SET_MODE;
 
 	w->uid = 0;
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set_mask = mask,
-			     .set_uid = uid, .set_gid = gid, .mode = mode),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set.mask = mask,
+			     .set.uid = uid, .set.gid = gid, .mode = mode),
 			 0);
 }
 
@@ -29,8 +29,8 @@ static struct rights seen(struct world *w, const char *key)
 
 static int as_alice(struct world *w, const struct rights *rights, struct command c)
 {
-	c.checked = true;
-	c.rights = *rights;
+	c.checks.present = true;
+	c.checks.rights = *rights;
 	w->uid = w->gid = ALICE;
 	return run_uncut(w, c);
 }
@@ -95,7 +95,7 @@ static void no_user_makes_a_program_run_as_root(void **state)
 	assert_int_equal(put(w, "f", "1"), 0);
 	const struct rights rights = seen(w, "f");
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"),
-				  .set_mask = SET_MODE, .mode = 04755),
+				  .set.mask = SET_MODE, .mode = 04755),
 			 -EPERM);
 }
 
@@ -108,7 +108,7 @@ static void setgid_needs_the_group_that_the_file_has_now(void **state)
 	const struct rights rights = seen(w, "f");
 	own(w, "f", ALICE, STAFF, 0755);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"),
-				  .set_mask = SET_MODE, .mode = 02750),
+				  .set.mask = SET_MODE, .mode = 02750),
 			 0);
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750);
 }
@@ -139,9 +139,10 @@ static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 		struct rights rights = seen(w, "");
 		rights.caller.groups[rights.caller.groups_count++] = ALICE;
 		rights.caller.complete = true;
-		int error = AS_ALICE(w, &rights, .type = COMMAND_WRITE, .key = text("f"),
-				     .ino = 999, .mode = cases[i].made, .shared = cases[i].shared,
-				     .write_flags = WRITE_CREATE | WRITE_NUMBERED);
+		int error =
+			AS_ALICE(w, &rights, .type = COMMAND_WRITE, .key = text("f"), .ino = 999,
+				 .mode = cases[i].made, .write.shared = cases[i].shared,
+				 .write.flags = WRITE_CREATE | WRITE_NUMBERED);
 		uint32_t mode = stat_of(w, "f").mode & 07777;
 		if (cases[i].merged ? error || mode != cases[i].merged : error != -EEXIST)
 			fail_msg("case %zu: error %d, mode %o", i, error, mode);
@@ -155,10 +156,11 @@ static void a_command_before_format_4_is_not_checked(void **state)
 
 	w->uid = ALICE;
 	assert_int_equal(
-		RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .rights.caller.uid = ALICE), 0);
+		RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .checks.rights.caller.uid = ALICE),
+		0);
 	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT);
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("e"), .rights.caller.uid = ALICE,
-			     .checked = true),
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("e"),
+			     .checks.rights.caller.uid = ALICE, .checks.present = true),
 			 -EACCES);
 	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT_CHECKS);
 }

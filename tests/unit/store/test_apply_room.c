@@ -10,7 +10,7 @@
 #define MIB (1024 * KIB)
 #define USER 1000u
 
-#define CHECKED(w, ...) RUN(w, .checked = true, __VA_ARGS__)
+#define CHECKED(w, ...) RUN(w, .checks.present = true, __VA_ARGS__)
 
 static const uint8_t zeros[2 * MIB];
 
@@ -42,7 +42,7 @@ static uint64_t used_bytes(struct world *w)
 static int put_within(struct world *w, const char *key, size_t size, struct command_budget budget)
 {
 	return CHECKED(w, .type = COMMAND_PUT, .key = text(key), .value = bytes_of(size),
-		       .budget = budget);
+		       .checks.budget = budget);
 }
 
 static void put_size(struct world *w, const char *key, size_t size)
@@ -79,7 +79,8 @@ static void fill_directory(struct world *w, const char *dir, int count, size_t s
 
 static void compact_all(struct world *w)
 {
-	assert_int_equal(CHECKED(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)), 0);
 }
 
 /* --- what is charged --- */
@@ -143,18 +144,18 @@ static void plant(struct world *w)
 static void assert_exact(struct world *w, struct world *twin, struct command c)
 {
 	uint64_t revision = mvcc_revision(w->m), live = stats_of(w).live_bytes;
-	c.checked = true;
+	c.checks.present = true;
 	assert_int_equal(run_uncut(twin, c), 0);
 	const struct command_budget took = {.live_max = stats_of(twin).live_bytes,
 					    .written_max = apply_written(twin->a)};
 	assert_true(took.live_max > live);
 	assert_true(took.written_max - apply_written(w->a) >= took.live_max - live);
-	c.budget = (struct command_budget){.live_max = took.live_max - 1};
+	c.checks.budget = (struct command_budget){.live_max = took.live_max - 1};
 	assert_int_equal(run_uncut(w, c), -ENOSPC);
-	c.budget = (struct command_budget){.written_max = took.written_max - 1};
+	c.checks.budget = (struct command_budget){.written_max = took.written_max - 1};
 	assert_int_equal(run_uncut(w, c), -ENOSPC);
 	assert_int_equal(mvcc_revision(w->m), revision);
-	c.budget = took;
+	c.checks.budget = took;
 	assert_int_equal(run_uncut(w, c), 0);
 }
 
@@ -198,8 +199,8 @@ static void a_user_keeps_to_the_share_with_attributes_too(void **state)
 	struct command c = {.type = COMMAND_SETXATTR,
 			    .key = text("f"),
 			    .key2 = text("user.a"),
-			    .checked = true};
-	c.budget.shared = 100000;
+			    .checks.present = true};
+	c.checks.budget.shared = 100000;
 	w->uid = USER;
 	put_size(w, "f", 1);
 	c.value = bytes_of(60000);
@@ -211,18 +212,22 @@ static void a_user_keeps_to_the_share_with_attributes_too(void **state)
 static void a_revision_has_a_largest_size(void **state)
 {
 	struct world *w = *state;
-	struct command rename = {
-		.type = COMMAND_RENAME, .key = text("d"), .key2 = text("e"), .checked = true};
-	struct command chmod = {
-		.type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .checked = true};
+	struct command rename = {.type = COMMAND_RENAME,
+				 .key = text("d"),
+				 .key2 = text("e"),
+				 .checks.present = true};
+	struct command chmod = {.type = COMMAND_SETATTR,
+				.key = text("f"),
+				.set.mask = SET_MODE,
+				.checks.present = true};
 	fill_directory(w, "d", 100, 3000);
 	put_size(w, "f", 3000);
 	add_links(w, "f", 99);
-	rename.budget.revision_max = chmod.budget.revision_max = 400 * KIB;
+	rename.checks.budget.revision_max = chmod.checks.budget.revision_max = 400 * KIB;
 	assert_int_equal(run_uncut(w, rename), -ENOSPC);
 	assert_int_equal(run_uncut(w, chmod), -ENOSPC);
 	assert_true(is_there(w, "d/99"));
-	rename.budget.revision_max = chmod.budget.revision_max = 450 * KIB;
+	rename.checks.budget.revision_max = chmod.checks.budget.revision_max = 450 * KIB;
 	assert_int_equal(run_uncut(w, rename), 0);
 	assert_int_equal(run_uncut(w, chmod), 0);
 }
@@ -233,16 +238,16 @@ static void deleting_needs_no_room_unless_it_rewrites_many_names(void **state)
 	const struct command_budget none = {1, 1, 0, 1, 1, 0};
 	plant(w);
 	put_size(w, "linked", 4000);
-	assert_int_equal(CHECKED(w, .type = COMMAND_UNLINK, .key = text("small"), .budget = none),
-			 0);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_UNLINK, .key = text("small"), .checks.budget = none), 0);
 	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("large"),
-				 .set_mask = SET_SIZE, .budget = none),
+				 .set.mask = SET_SIZE, .checks.budget = none),
 			 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_DELETE, .key = text("d"), .recursive = true,
-				 .budget = none),
+	assert_int_equal(CHECKED(w, .type = COMMAND_DELETE, .key = text("d"),
+				 .delete.recursive = true, .checks.budget = none),
 			 0);
 	assert_int_equal(
-		CHECKED(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .budget = none),
+		CHECKED(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .checks.budget = none),
 		-ENOSPC);
 }
 
@@ -281,13 +286,13 @@ static void a_user_is_stopped_at_half_of_the_room_for_history(void **state)
 static void a_write_of_root_counts_for_root_despite_a_users_attributes(void **state)
 {
 	struct world *w = *state;
-	struct command touch = {.type = COMMAND_WRITE, .key = text("a"), .set_mask = SET_MTIME};
+	struct command touch = {.type = COMMAND_WRITE, .key = text("a"), .set.mask = SET_MTIME};
 	root_makes_history(w);
 	churn(w, USER, "a", 0);
 	touch.ino = stat_of(w, "a").ino;
-	touch.checked = true;
-	touch.rights.caller.uid = USER;
-	touch.budget.capacity = MIB;
+	touch.checks.present = true;
+	touch.checks.rights.caller.uid = USER;
+	touch.checks.budget.capacity = MIB;
 	assert_int_equal(run_uncut(w, touch), -ENOSPC);
 	w->uid = 0;
 	assert_int_equal(run_uncut(w, touch), 0);
@@ -342,7 +347,7 @@ static void large_attributes_are_stored_once_and_have_their_history(void **state
 	uint64_t before = mvcc_revision(w->m), used = used_bytes(w);
 	fill_directory(w, "d", 20, 1);
 	assert_int_equal(
-		CHECKED(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set_mask = SET_MODE), 0);
+		CHECKED(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE), 0);
 	assert_int_equal(CHECKED(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")),
 			 0);
 	assert_in_range(used_bytes(w), used, used + 60 * KIB);
@@ -385,8 +390,8 @@ static void old_commands_store_what_they_did_and_new_ones_convert_it(void **stat
 			 0);
 	assert_int_equal(apply_written(w->a), 0);
 	assert_in_range(stats_of(w).live_bytes, 120 * KIB, 121 * KIB);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE,
-				 .budget.live_max = 1),
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE,
+				 .checks.budget.live_max = 1),
 			 0);
 	assert_in_range(stats_of(w).live_bytes, 60 * KIB, 61 * KIB);
 	assert_attribute(w, "g", 0, bytes_of(60000));
@@ -453,11 +458,11 @@ static void a_file_is_not_cut_in_steps_beyond_the_budget(void **state)
 	struct world *w = *state;
 	const struct command_budget none = {.written_max = 1};
 	put_size(w, "f", 4 * MVCC_BLOCK_BYTES);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE,
-				 .size = 3 * MVCC_BLOCK_BYTES, .budget = none),
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
+				 .set.size = 3 * MVCC_BLOCK_BYTES, .checks.budget = none),
 			 -ENOSPC);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE,
-				 .size = 0, .budget = none),
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
+				 .set.size = 0, .checks.budget = none),
 			 0);
 }
 
@@ -491,7 +496,8 @@ static void the_user_who_holds_the_most_loses_the_old_versions(void **state)
 	}
 	put_size(w, "live", MIB);
 	struct record live = open_as(w, "live", 0, USER);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d"), .recursive = true), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true),
+			 0);
 	assert_int_equal(mvcc_revoke_pins(w->m), USER);
 	assert_int_equal(mvcc_pinned_bytes(w->m, USER), 0);
 	assert_int_equal(mvcc_read(w->m, &live, 0, &byte, 1), 1);

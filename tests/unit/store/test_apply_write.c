@@ -8,8 +8,8 @@ static int truncate_by_write(struct world *w, const char *key, uint64_t truncate
 {
 	return run(w, (struct command){.type = COMMAND_WRITE,
 				       .key = text(key),
-				       .truncate_to = truncate_to,
-				       .extend_to = extend_to});
+				       .write.truncate_to = truncate_to,
+				       .write.extend_to = extend_to});
 }
 
 static void a_write_makes_a_file_only_when_asked_to(void **state)
@@ -34,7 +34,7 @@ static void a_write_makes_a_file_only_when_asked_to(void **state)
 	make_dir(w, "d");
 	assert_int_equal(write_at(w, "d", WRITE_CREATE, 0, "x"), -EISDIR);
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("g"), .mode = S_IFIFO,
-			     .write_flags = WRITE_CREATE),
+			     .write.flags = WRITE_CREATE),
 			 -EINVAL);
 }
 
@@ -62,7 +62,8 @@ static void ranges_are_laid_over_in_order(void **state)
 	const struct command_range ranges[] = {
 		{2, text("xxxx")}, {4, text("yy")}, {9, text("z")}, {20, text("")}};
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0600,
-			     .write_flags = WRITE_CREATE, .ranges = ranges, .ranges_count = 4),
+			     .write.flags = WRITE_CREATE, .write.ranges = ranges,
+			     .write.ranges_count = 4),
 			 0);
 	size_t size;
 	char *bytes = content_at(w, "f", 0, &size);
@@ -86,21 +87,21 @@ static void only_the_last_of_several_ranges_is_appended(void **state)
 	const struct command_range ranges[] = {{1, text("XY")}, {7, text("Z")}, {2, text("end")}};
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("f"),
-			    .write_flags = WRITE_APPEND,
-			    .truncate_to = COMMAND_NO_TRUNCATE,
-			    .ranges = ranges,
-			    .ranges_count = 3};
+			    .write.flags = WRITE_APPEND,
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
+			    .write.ranges = ranges,
+			    .write.ranges_count = 3};
 	put(w, "f", "abcdefgh");
 	assert_int_equal(run(w, c), 0);
 	assert_content(w, "f", "aXYdefgZend");
-	c.truncate_to = 5;
+	c.write.truncate_to = 5;
 	assert_int_equal(run(w, c), 0);
 	size_t size;
 	char *bytes = content_at(w, "f", 0, &size);
 	assert_int_equal(size, 11);
 	assert_memory_equal(bytes, "aXYde\0\0Zend", 11);
 	free(bytes);
-	c.extend_to = 9;
+	c.write.extend_to = 9;
 	assert_int_equal(run(w, c), 0);
 	bytes = content_at(w, "f", 0, &size);
 	assert_int_equal(size, 12);
@@ -114,10 +115,10 @@ static void truncation_comes_first_and_extension_last(void **state)
 	const struct command_range range = {2, text("Z")};
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("f"),
-			    .truncate_to = 1,
-			    .extend_to = 5,
-			    .ranges = &range,
-			    .ranges_count = 1};
+			    .write.truncate_to = 1,
+			    .write.extend_to = 5,
+			    .write.ranges = &range,
+			    .write.ranges_count = 1};
 	size_t size;
 	put(w, "f", "abcdefgh");
 	assert_int_equal(run(w, c), 0);
@@ -151,13 +152,14 @@ static void a_write_by_number_follows_a_rename_and_notices_a_deletion(void **sta
 	rename_flags(w, "a", "b", 0);
 	put(w, "a", "other");
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("a"), .ino = ino,
-			     .ranges = &range, .ranges_count = 1),
+			     .write.ranges = &range, .write.ranges_count = 1),
 			 0);
 	assert_content(w, "b", "Xld");
 	assert_content(w, "a", "other");
 	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("b")), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("b"), .ino = ino,
-			     .write_flags = WRITE_CREATE, .ranges = &range, .ranges_count = 1),
+			     .write.flags = WRITE_CREATE, .write.ranges = &range,
+			     .write.ranges_count = 1),
 			 -ESTALE);
 	assert_false(is_there(w, "b"));
 }
@@ -166,7 +168,7 @@ static void set_id_bits_do_not_survive_a_write_by_a_user(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "x");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .mode = 06755);
+	RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE, .mode = 06755);
 	write_at(w, "f", 0, 0, "y");
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 06755);
 	w->uid = 1000;
@@ -179,9 +181,9 @@ static void attributes_travel_with_the_content(void **state)
 	struct world *w = *state;
 	const struct command_range range = {0, text("x")};
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0600,
-			     .write_flags = WRITE_CREATE, .ranges = &range, .ranges_count = 1,
-			     .set_mask = SET_MTIME | SET_UID | SET_SIZE, .set_uid = 12,
-			     .mtime_ns = 77, .size = 0),
+			     .write.flags = WRITE_CREATE, .write.ranges = &range,
+			     .write.ranges_count = 1, .set.mask = SET_MTIME | SET_UID | SET_SIZE,
+			     .set.uid = 12, .set.mtime_ns = 77, .set.size = 0),
 			 0);
 	struct record f = stat_of(w, "f");
 	assert_int_equal(f.mtime_ns, 77);
@@ -193,8 +195,8 @@ static void attributes_travel_with_the_content(void **state)
 static int write_changed(struct world *w, const char *key, int64_t changed_ns)
 {
 	const struct command_range range = {.data = text("x")};
-	return RUN(w, .type = COMMAND_WRITE, .key = text(key), .write_flags = WRITE_CREATE,
-		   .changed_ns = changed_ns, .ranges = &range, .ranges_count = 1);
+	return RUN(w, .type = COMMAND_WRITE, .key = text(key), .write.flags = WRITE_CREATE,
+		   .write.changed_ns = changed_ns, .write.ranges = &range, .write.ranges_count = 1);
 }
 
 static void times_are_those_of_the_change_and_never_stand_still(void **state)
@@ -242,11 +244,11 @@ static int rewrite(struct world *w, const char *key, uint64_t ino, struct record
 	return run(w, (struct command){.type = COMMAND_WRITE,
 				       .key = text(key),
 				       .ino = ino,
-				       .base = base.modified.main,
-				       .base_size = base.size,
-				       .write_flags = WRITE_CREATE | WRITE_APPEND,
-				       .ranges = ranges,
-				       .ranges_count = 2});
+				       .write.base = base.modified.main,
+				       .write.base_size = base.size,
+				       .write.flags = WRITE_CREATE | WRITE_APPEND,
+				       .write.ranges = ranges,
+				       .write.ranges_count = 2});
 }
 
 static void a_truncation_leaves_what_others_have_appended_since(void **state)
@@ -273,10 +275,10 @@ static void what_was_appended_follows_zeros(void **state)
 	write_at(w, "f", WRITE_APPEND, 0, "x");
 	struct command cut = {.type = COMMAND_WRITE,
 			      .key = text("f"),
-			      .base = base.modified.main,
-			      .base_size = 3,
-			      .truncate_to = 1,
-			      .extend_to = 3};
+			      .write.base = base.modified.main,
+			      .write.base_size = 3,
+			      .write.truncate_to = 1,
+			      .write.extend_to = 3};
 	assert_int_equal(run(w, cut), 0);
 	size_t size;
 	char *bytes = content_at(w, "f", 0, &size);
@@ -294,7 +296,7 @@ static void a_truncation_that_removes_nothing_moves_nothing(void **state)
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(run(w, (struct command){.type = COMMAND_WRITE,
 						 .key = text("f"),
-						 .base = base.modified.main}),
+						 .write.base = base.modified.main}),
 			 0);
 	assert_true(w->out.result.merged);
 	assert_int_equal(mvcc_revision(w->m), before);
@@ -320,9 +322,9 @@ static void a_file_that_was_written_anew_was_not_appended_to(void **state)
 	put(w, "f", "");
 	struct command save = {.type = COMMAND_WRITE,
 			       .key = text("f"),
-			       .base = stat_of(w, "f").modified.main,
-			       .ranges = &range,
-			       .ranges_count = 1};
+			       .write.base = stat_of(w, "f").modified.main,
+			       .write.ranges = &range,
+			       .write.ranges_count = 1};
 	assert_int_equal(run(w, save), 0);
 	assert_int_equal(run(w, save), 0);
 	assert_true(w->out.result.merged);
@@ -359,7 +361,8 @@ static void what_was_appended_stays_whatever_the_file_is_called(void **state)
 	assert_content(w, "g", "newtwoend");
 	base = stat_of(w, "g");
 	write_at(w, "g", WRITE_APPEND, 0, "three");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+			 0);
 	assert_int_equal(rewrite(w, "", base.ino, base), 0);
 	assert_content(w, "g", "newthreeend");
 }
@@ -389,7 +392,8 @@ static void more_than_can_be_moved_is_refused(void **state)
 	put(w, "f", "old");
 	struct record base = stat_of(w, "f");
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"),
-			     .write_flags = WRITE_APPEND, .ranges = &range, .ranges_count = 1),
+			     .write.flags = WRITE_APPEND, .write.ranges = &range,
+			     .write.ranges_count = 1),
 			 0);
 	assert_int_equal(rewrite(w, "f", 0, base), -EFBIG);
 	assert_int_equal(rewrite(w, "f", 0, stat_of(w, "f")), 0);
@@ -451,10 +455,11 @@ static struct command_range append_before(struct world *w, struct model *m, stru
 	size_t size = next(m) % 3 ? next(m) % 300 : next(m) % sizeof(data);
 	struct command_range range = {0, {data, size}};
 	memset(data, (int)(next(m) % 255 + 1), size);
-	c->base = stat_of(w, "f").modified.main;
-	c->base_size = stat_of(w, "f").size;
+	c->write.base = stat_of(w, "f").modified.main;
+	c->write.base_size = stat_of(w, "f").size;
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"),
-			     .write_flags = WRITE_APPEND, .ranges = &range, .ranges_count = 1),
+			     .write.flags = WRITE_APPEND, .write.ranges = &range,
+			     .write.ranges_count = 1),
 			 0);
 	return range;
 }
@@ -466,33 +471,33 @@ static void edit_both(struct world *w, struct model *m)
 	struct command_range ranges[3];
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("f"),
-			    .truncate_to = COMMAND_NO_TRUNCATE,
-			    .ranges = ranges};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE,
+			    .write.ranges = ranges};
 	if (next(m) % 3 == 0) {
 		if (m->size < MODEL_MAX / 2 && next(m) % 2)
 			others = append_before(w, m, &c);
-		c.truncate_to = some_offset(m);
-		if (c.truncate_to < m->size)
-			m->size = c.truncate_to;
+		c.write.truncate_to = some_offset(m);
+		if (c.write.truncate_to < m->size)
+			m->size = c.write.truncate_to;
 	}
-	c.ranges_count = next(m) % 4;
-	bool appends = c.ranges_count > 0 && m->size < MODEL_MAX / 2 && next(m) % 3 == 0;
-	for (uint32_t i = 0; i < c.ranges_count; i++) {
+	c.write.ranges_count = next(m) % 4;
+	bool appends = c.write.ranges_count > 0 && m->size < MODEL_MAX / 2 && next(m) % 3 == 0;
+	for (uint32_t i = 0; i < c.write.ranges_count; i++) {
 		size_t size = next(m) % 3 ? next(m) % 300 : next(m) % sizeof(data[0]);
 		memset(data[i], (int)(next(m) % 255 + 1), size);
 		ranges[i] = (struct command_range){some_offset(m), {data[i], size}};
-		if (!appends || i + 1 < c.ranges_count)
+		if (!appends || i + 1 < c.write.ranges_count)
 			model_write(m, &ranges[i], ranges[i].offset);
 	}
 	if (next(m) % 4 == 0) {
-		c.extend_to = some_offset(m);
-		if (c.extend_to > m->size)
-			model_resize(m, c.extend_to);
+		c.write.extend_to = some_offset(m);
+		if (c.write.extend_to > m->size)
+			model_resize(m, c.write.extend_to);
 	}
 	model_write(m, &others, m->size);
 	if (appends) {
-		c.write_flags = WRITE_APPEND;
-		model_write(m, &ranges[c.ranges_count - 1], m->size);
+		c.write.flags = WRITE_APPEND;
+		model_write(m, &ranges[c.write.ranges_count - 1], m->size);
 	}
 	assert_int_equal(run(w, c), 0);
 }
@@ -532,9 +537,9 @@ static uint64_t make_with(struct world *w, const char *key, uint64_t ino)
 {
 	const struct command_range range = {0, text("x")};
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text(key), .ino = ino,
-			     .write_flags = WRITE_CREATE | WRITE_NUMBERED, .mode = S_IFREG | 0644,
-			     .ranges = &range, .ranges_count = 1,
-			     .truncate_to = COMMAND_NO_TRUNCATE),
+			     .write.flags = WRITE_CREATE | WRITE_NUMBERED, .mode = S_IFREG | 0644,
+			     .write.ranges = &range, .write.ranges_count = 1,
+			     .write.truncate_to = COMMAND_NO_TRUNCATE),
 			 0);
 	return w->out.result.attr.ino;
 }
@@ -546,7 +551,8 @@ static void a_file_gets_the_number_that_its_maker_was_given(void **state)
 	/* An inode number that was not allocated to the node is replaced by a fresh one. */
 	assert_int_equal(make_with(w, "guessed", fresh + 100), fresh + 1);
 	uint64_t revision = mvcc_revision(w->m);
-	assert_int_equal(RUN(w, .type = COMMAND_NUMBERS, .numbers = COMMAND_NUMBERS_COUNT), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_NUMBERS, .numbers.count = COMMAND_NUMBERS_COUNT),
+			 0);
 	uint64_t first = w->out.result.count;
 	assert_int_equal(first, fresh + 2);
 	assert_int_equal(mvcc_revision(w->m), revision);
@@ -571,7 +577,7 @@ static void a_file_made_earlier_keeps_the_group_that_it_was_made_with(void **sta
 	struct world *w = *state;
 	w->gid = 5;
 	make_dir(w, "d");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set_mask = SET_MODE,
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set.mask = SET_MODE,
 			     .mode = 02755),
 			 0);
 	w->gid = 6;

@@ -36,34 +36,38 @@ static const struct command one_of_each[] = {
 	 .key = TEXT("dir/file"),
 	 .ino = 77,
 	 .mode = 0640,
-	 .set_mask = SET_UID | SET_MTIME,
-	 .set_uid = 4,
-	 .mtime_ns = -5,
-	 .write_flags = WRITE_CREATE | WRITE_EXCL,
-	 .truncate_to = 9,
-	 .extend_to = 12,
-	 .reservation = UINT64_C(1) << 40,
-	 .ranges = two_ranges,
-	 .ranges_count = 2},
+	 .set.mask = SET_UID | SET_MTIME,
+	 .set.uid = 4,
+	 .set.mtime_ns = -5,
+	 .write.flags = WRITE_CREATE | WRITE_EXCL,
+	 .write.truncate_to = 9,
+	 .write.extend_to = 12,
+	 .reserve.id = UINT64_C(1) << 40,
+	 .write.ranges = two_ranges,
+	 .write.ranges_count = 2},
 	{.type = COMMAND_WRITE,
 	 .key = TEXT("f"),
-	 .write_flags = WRITE_STAGED,
-	 .truncate_to = COMMAND_NO_TRUNCATE,
-	 .stage = 8,
-	 .stage_chunk = 3},
+	 .write.flags = WRITE_STAGED,
+	 .write.truncate_to = COMMAND_NO_TRUNCATE,
+	 .stage.id = 8,
+	 .stage.chunk = 3},
 	{.type = COMMAND_WRITE,
 	 .key = TEXT("f"),
-	 .write_flags = WRITE_APPEND,
-	 .base = UINT64_MAX,
-	 .base_size = 17,
-	 .ranges = two_ranges,
-	 .ranges_count = 2},
-	{.type = COMMAND_MKDIR, .key = TEXT("d"), .mode = 01777, .umask = 027, .clock_ns = 97},
+	 .write.flags = WRITE_APPEND,
+	 .write.base = UINT64_MAX,
+	 .write.base_size = 17,
+	 .write.ranges = two_ranges,
+	 .write.ranges_count = 2},
+	{.type = COMMAND_MKDIR,
+	 .key = TEXT("d"),
+	 .mode = 01777,
+	 .create.umask = 027,
+	 .clock_ns = 97},
 	{.type = COMMAND_UNLINK, .key = TEXT("d/..x"), .dir_ino = 9},
 	{.type = COMMAND_RENAME,
 	 .key = TEXT("a"),
 	 .key2 = TEXT("b"),
-	 .rename_flags = 2,
+	 .rename.flags = 2,
 	 .dir_ino = 1,
 	 .dir2_ino = UINT64_C(1) << 63},
 	{.type = COMMAND_SYMLINK, .key = TEXT("l"), .key2 = TEXT("../there")},
@@ -71,60 +75,60 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_MKNOD,
 	 .key = TEXT("n"),
 	 .mode = S_IFCHR | 0600,
-	 .rdev = UINT64_C(0x100000003)},
+	 .create.rdev = UINT64_C(0x100000003)},
 	{.type = COMMAND_SETATTR,
 	 .mode = 0700,
-	 .set_mask = SET_MODE | SET_SIZE | SET_ATIME,
-	 .size = 4,
-	 .atime_ns = 6},
+	 .set.mask = SET_MODE | SET_SIZE | SET_ATIME,
+	 .set.size = 4,
+	 .set.atime_ns = 6},
 	{.type = COMMAND_SETXATTR,
 	 .key = TEXT("f"),
 	 .key2 = TEXT("user.a"),
 	 .value = TEXT("v"),
-	 .xattr_flags = XATTR_CREATE},
+	 .xattr.flags = XATTR_CREATE},
 	{.type = COMMAND_REMOVEXATTR, .key = TEXT("f"), .key2 = TEXT("user.a"), .ino = 3},
-	{.type = COMMAND_STAGE, .value = TEXT("chunk"), .stage = 4, .stage_chunk = 2},
+	{.type = COMMAND_STAGE, .value = TEXT("chunk"), .stage.id = 4, .stage.chunk = 2},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .value = TEXT("value")},
-	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write_flags = WRITE_STAGED, .stage = 11},
-	{.type = COMMAND_DELETE, .key = TEXT("a/"), .prefix = true},
-	{.type = COMMAND_DELETE, .key = TEXT("a"), .recursive = true},
+	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write.flags = WRITE_STAGED, .stage.id = 11},
+	{.type = COMMAND_DELETE, .key = TEXT("a/"), .delete.prefix = true},
+	{.type = COMMAND_DELETE, .key = TEXT("a"), .delete.recursive = true},
 	{.type = COMMAND_RMDIR,
 	 .key = TEXT("a"),
-	 .checked = true,
-	 .budget = {1, 2, 3, UINT64_MAX, 5, 6}},
-	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checked = true, .fence = 7},
+	 .checks.present = true,
+	 .checks.budget = {1, 2, 3, UINT64_MAX, 5, 6}},
+	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checks.present = true, .checks.fence = 7},
 	{.type = COMMAND_RESERVE, .key = TEXT("d/lock")},
-	{.type = COMMAND_RESERVE, .reservation = 12},
+	{.type = COMMAND_RESERVE, .reserve.id = 12},
 	{.type = COMMAND_TXN, .value = TEXT("a transaction")},
 	{.type = COMMAND_PUT,
 	 .key = TEXT("a/b"),
 	 .value = TEXT("value"),
-	 .write_flags = WRITE_LEASED,
-	 .lease = UINT64_C(1) << 63},
+	 .write.flags = WRITE_LEASED,
+	 .lease.id = UINT64_C(1) << 63},
 	{.type = COMMAND_PUT,
 	 .key = TEXT("a/b"),
-	 .write_flags = WRITE_LEASED | WRITE_STAGED,
-	 .stage = 11,
-	 .lease = 5},
-	{.type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 60},
-	{.type = COMMAND_LEASE_REVOKE, .lease = 7, .renewals = 9},
-	{.type = COMMAND_LEASE_KEEPALIVE, .lease = 7},
+	 .write.flags = WRITE_LEASED | WRITE_STAGED,
+	 .stage.id = 11,
+	 .lease.id = 5},
+	{.type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 60},
+	{.type = COMMAND_LEASE_REVOKE, .lease.id = 7, .lease.renewals = 9},
+	{.type = COMMAND_LEASE_KEEPALIVE, .lease.id = 7},
 	{.type = COMMAND_WRITE,
 	 .key = TEXT("f"),
-	 .write_flags = WRITE_FENCED,
-	 .changed_ns = 98,
-	 .lease = 3,
-	 .ranges = two_ranges},
+	 .write.flags = WRITE_FENCED,
+	 .write.changed_ns = 98,
+	 .lease.id = 3,
+	 .write.ranges = two_ranges},
 	{.type = COMMAND_LOCK,
-	 .lock = {7, 8, 9, 10, 0, UINT64_MAX, 0, LOCK_KIND_FLOCK, false},
-	 .lock_flags = 1,
-	 .lock_request = 1},
+	 .locking.lock = {7, 8, 9, 10, 0, UINT64_MAX, 0, LOCK_KIND_FLOCK, false},
+	 .locking.flags = 1,
+	 .locking.request = 1},
 	{.type = COMMAND_UNLOCK,
-	 .lock = {7, 8, 9, 0, 5, 5, 6, LOCK_KIND_POSIX, true},
-	 .lock_flags = LOCK_BY_HANDLE},
+	 .locking.lock = {7, 8, 9, 0, 5, 5, 6, LOCK_KIND_POSIX, true},
+	 .locking.flags = LOCK_BY_HANDLE},
 	{.type = COMMAND_LOCK_CANCEL,
-	 .lock = {.lease = 7, .ino = 8, .kind = LOCK_KIND_POSIX},
-	 .lock_request = 1},
+	 .locking.lock = {.lease = 7, .ino = 8, .kind = LOCK_KIND_POSIX},
+	 .locking.request = 1},
 };
 
 static size_t every_type(struct command *out)
@@ -174,37 +178,38 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_int_equal(c.gid, 20);
 		assert_same(c.key, all[i].key);
 		assert_same(c.key2, all[i].key2);
-		assert_int_equal(c.fence, all[i].fence);
+		assert_int_equal(c.checks.fence, all[i].checks.fence);
 		assert_same(c.value, all[i].value);
 		assert_int_equal(c.ino, all[i].ino);
 		assert_int_equal(c.dir_ino, all[i].dir_ino);
 		assert_int_equal(c.dir2_ino, all[i].dir2_ino);
-		assert_int_equal(c.base, all[i].base);
-		assert_int_equal(c.base_size, all[i].base_size);
-		assert_int_equal(c.changed_ns, all[i].changed_ns);
+		assert_int_equal(c.write.base, all[i].write.base);
+		assert_int_equal(c.write.base_size, all[i].write.base_size);
+		assert_int_equal(c.write.changed_ns, all[i].write.changed_ns);
 		assert_int_equal(c.clock_ns, all[i].clock_ns);
-		assert_int_equal(c.umask, all[i].umask);
+		assert_int_equal(c.create.umask, all[i].create.umask);
 		assert_int_equal(c.mode, all[i].mode);
-		assert_int_equal(c.rdev, all[i].rdev);
-		assert_int_equal(c.set_mask, all[i].set_mask);
-		assert_int_equal(c.set_uid, all[i].set_uid);
-		assert_int_equal(c.size, all[i].size);
-		assert_int_equal(c.atime_ns, all[i].atime_ns);
-		assert_int_equal(c.mtime_ns, all[i].mtime_ns);
-		assert_int_equal(c.rename_flags, all[i].rename_flags);
-		assert_int_equal(c.xattr_flags, all[i].xattr_flags);
-		assert_int_equal(c.prefix, all[i].prefix);
-		assert_int_equal(c.recursive, all[i].recursive);
-		assert_int_equal(c.write_flags, all[i].write_flags);
-		assert_int_equal(c.extend_to, all[i].extend_to);
-		assert_int_equal(c.stage, all[i].stage);
-		assert_int_equal(c.stage_chunk, all[i].stage_chunk);
-		assert_int_equal(c.reservation, all[i].reservation);
-		assert_memory_equal(&c.budget, &all[i].budget, sizeof(c.budget));
-		assert_int_equal(c.ranges_count, all[i].ranges_count);
-		for (uint32_t r = 0; r < c.ranges_count; r++) {
-			assert_int_equal(c.ranges[r].offset, all[i].ranges[r].offset);
-			assert_same(c.ranges[r].data, all[i].ranges[r].data);
+		assert_int_equal(c.create.rdev, all[i].create.rdev);
+		assert_int_equal(c.set.mask, all[i].set.mask);
+		assert_int_equal(c.set.uid, all[i].set.uid);
+		assert_int_equal(c.set.size, all[i].set.size);
+		assert_int_equal(c.set.atime_ns, all[i].set.atime_ns);
+		assert_int_equal(c.set.mtime_ns, all[i].set.mtime_ns);
+		assert_int_equal(c.rename.flags, all[i].rename.flags);
+		assert_int_equal(c.xattr.flags, all[i].xattr.flags);
+		assert_int_equal(c.delete.prefix, all[i].delete.prefix);
+		assert_int_equal(c.delete.recursive, all[i].delete.recursive);
+		assert_int_equal(c.write.flags, all[i].write.flags);
+		assert_int_equal(c.write.extend_to, all[i].write.extend_to);
+		assert_int_equal(c.stage.id, all[i].stage.id);
+		assert_int_equal(c.stage.chunk, all[i].stage.chunk);
+		assert_int_equal(c.reserve.id, all[i].reserve.id);
+		assert_memory_equal(&c.checks.budget, &all[i].checks.budget,
+				    sizeof(c.checks.budget));
+		assert_int_equal(c.write.ranges_count, all[i].write.ranges_count);
+		for (uint32_t r = 0; r < c.write.ranges_count; r++) {
+			assert_int_equal(c.write.ranges[r].offset, all[i].write.ranges[r].offset);
+			assert_same(c.write.ranges[r].data, all[i].write.ranges[r].data);
 		}
 		command_done(&c);
 		writer_free(&w);
@@ -326,7 +331,8 @@ static void the_root_is_a_target_of_attributes_only(void **state)
 		assert_int_equal(decode_of((struct command){.type = type, .key2 = text("x")}),
 				 allowed ? 0 : -EBADMSG);
 	}
-	assert_int_equal(decode_of((struct command){.type = COMMAND_DELETE, .prefix = true}), 0);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_DELETE, .delete.prefix = true}),
+			 0);
 	assert_int_equal(decode_of((struct command){.type = COMMAND_WRITE, .ino = 5}), 0);
 }
 
@@ -345,35 +351,36 @@ static void invalid_fields_are_refused(void **state)
 	assert_int_equal(decode_of((struct command){.type = COMMAND_LINK, .ino = 5}), -EBADMSG);
 	assert_int_equal(decode_of((struct command){.type = COMMAND_SETXATTR, .key2 = {"a\0b", 3}}),
 			 -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_SETATTR, .set_mask = 256}),
+	assert_int_equal(decode_of((struct command){.type = COMMAND_SETATTR, .set.mask = 256}),
 			 -EBADMSG);
 	assert_int_equal(decode_of((struct command){
-				 .type = COMMAND_WRITE, .key = text("a"), .write_flags = 16}),
+				 .type = COMMAND_WRITE, .key = text("a"), .write.flags = 16}),
 			 -EBADMSG);
 	assert_int_equal(decode_of((struct command){.type = COMMAND_WRITE,
 						    .key = text("a"),
-						    .ranges = &wraps,
-						    .ranges_count = 1}),
+						    .write.ranges = &wraps,
+						    .write.ranges_count = 1}),
 			 -EBADMSG);
 	assert_int_equal(decode_of((struct command){.type = COMMAND_PUT,
 						    .key = text("a"),
-						    .write_flags = WRITE_APPEND}),
+						    .write.flags = WRITE_APPEND}),
 			 -EBADMSG);
 	assert_int_equal(decode_of((struct command){.type = COMMAND_PUT,
 						    .key = text("a"),
-						    .write_flags = WRITE_STAGED,
+						    .write.flags = WRITE_STAGED,
 						    .value = text("x")}),
 			 -EBADMSG);
 	assert_int_equal(decode_of((struct command){
-				 .type = COMMAND_RESERVE, .key = text("a"), .reservation = 1}),
+				 .type = COMMAND_RESERVE, .key = text("a"), .reserve.id = 1}),
 			 -EBADMSG);
 	assert_int_equal(decode_of((struct command){
 				 .type = COMMAND_SETXATTR, .key2 = text("/"), .dir2_ino = 1}),
 			 -EBADMSG);
-	assert_int_equal(
-		decode_of((struct command){
-			.type = COMMAND_DELETE, .key = text("a/"), .prefix = true, .dir_ino = 1}),
-		-EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_DELETE,
+						    .key = text("a/"),
+						    .delete.prefix = true,
+						    .dir_ino = 1}),
+			 -EBADMSG);
 }
 
 static void the_retired_type_is_refused(void **state)
@@ -404,9 +411,9 @@ static void an_entry_without_optional_fields_is_read_as_ever(void **state)
 	assert_same(c.key, text("a/b"));
 	assert_int_equal(c.dir_ino, 0);
 	assert_int_equal(c.dir2_ino, 0);
-	assert_int_equal(c.base, 0);
-	assert_int_equal(c.base_size, 0);
-	assert_int_equal(c.umask, 0);
+	assert_int_equal(c.write.base, 0);
+	assert_int_equal(c.write.base_size, 0);
+	assert_int_equal(c.create.umask, 0);
 	struct writer w = {0};
 	command_encode(&w, &c);
 	assert_same((struct span){w.data, w.size}, (struct span){entry, sizeof(entry) - 1});

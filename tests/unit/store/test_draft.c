@@ -19,9 +19,9 @@ static int step_within(struct world *w, uint64_t quota, uint64_t room, struct dr
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	int err = RUN(w, .type = COMMAND_DRAFT, .lease = LEASE + other_draft,
-		      .value = {value.data, value.size}, .quota = quota, .room = room,
-		      .checked = checked);
+	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft,
+		      .value = {value.data, value.size}, .space.quota = quota, .space.room = room,
+		      .checks.present = checked);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
@@ -61,7 +61,7 @@ static int send_block(struct world *w, uint32_t entry, uint32_t number)
 
 static int end_lease(struct world *w)
 {
-	return RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE);
+	return RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE);
 }
 
 static void assert_stored(struct world *w, uint64_t blocks, uint64_t chunks)
@@ -101,14 +101,14 @@ static void change_something(struct world *w, unsigned *seed)
 		RUN(w, .type = COMMAND_PUT, .key = text(key),
 		    .value = {filler + kind, sizes[n % 6]});
 	else if (kind == 3)
-		RUN(w, .type = COMMAND_DELETE, .key = text(key), .recursive = true);
+		RUN(w, .type = COMMAND_DELETE, .key = text(key), .delete.recursive = true);
 	else if (kind == 4)
 		rename_flags(w, key, other, 0);
 	else if (kind == 5)
 		RUN(w, .type = COMMAND_SYMLINK, .key = text(key), .key2 = text(other));
 	else if (kind == 6)
 		RUN(w, .type = COMMAND_SETATTR, .key = text(key),
-		    .set_mask = n % 2 ? SET_MODE : SET_UID, .mode = n % 0777, .set_uid = n % 3);
+		    .set.mask = n % 2 ? SET_MODE : SET_UID, .mode = n % 0777, .set.uid = n % 3);
 	else if (kind == 7)
 		RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text("user.x"),
 		    .value = text(other));
@@ -195,7 +195,7 @@ static void an_abandoned_upload_leaves_nothing(void **state)
 	assert_stored(w, 1, 0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), -ESRCH);
 	assert_false(is_there(w, "t"));
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 2), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
 }
 
 static void a_new_tree_replaces_nothing_that_came_meanwhile(void **state)
@@ -262,8 +262,8 @@ static void an_undo_keeps_its_revision_and_copies_in_steps(void **state)
 		RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 3), -EALREADY);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 2), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 3), -EALREADY);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
 	for (int i = 0; i < 3; i++) {
 		assert_false(is_there(w, "t/large"));
 		world_restart(w);
@@ -273,7 +273,7 @@ static void an_undo_keeps_its_revision_and_copies_in_steps(void **state)
 	assert_int_equal(STEP(w, DRAFT_CONFIRM, .revision = 3), -ESRCH);
 	roll_back(w, "t", 2);
 	assert_int_equal(mvcc_revision(w->m), 4);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 4), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 4), 0);
 	char *content = content_at(w, "t/large", 0, &size);
 	assert_true(size == LARGE && memcmp(content, filler, LARGE) == 0);
 	free(content);
@@ -286,8 +286,9 @@ static void a_rollback_needs_room_and_restores_the_directories_above(void **stat
 	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("private"), .mode = 0700), 0);
 	assert_int_equal(
 		RUN(w, .type = COMMAND_PUT, .key = text("private/f"), .value = {filler, 9000}), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("private"), .recursive = true),
-			 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_DELETE, .key = text("private"), .delete.recursive = true),
+		0);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("private/f"), .revision = 3), 0);
 	assert_int_equal(step_within(w, 8000, UINT64_MAX, commit), -ENOSPC);
 	assert_int_equal(step_within(w, 0, 8000, commit), -ENOSPC);
@@ -299,20 +300,20 @@ static void a_rollback_needs_room_and_restores_the_directories_above(void **stat
 static void leased_keys_stay_with_their_directories(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease = 5, .ttl_s = 60), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 5, .lease.ttl_s = 60), 0);
 	assert_int_equal(put(w, "t/file", "x"), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("old"),
-			     .write_flags = WRITE_LEASED, .lease = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = 5),
 			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("newer"),
-			     .write_flags = WRITE_LEASED, .lease = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = 5),
 			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/a/b/held"),
-			     .write_flags = WRITE_LEASED, .lease = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = 5),
 			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/file")), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/file/b/held"),
-			     .write_flags = WRITE_LEASED, .lease = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = 5),
 			 0);
 	assert_int_equal(put(w, "t/a/c/plain", "x"), 0);
 	roll_back(w, "t", 3);
@@ -323,7 +324,7 @@ static void leased_keys_stay_with_their_directories(void **state)
 	assert_int_equal(stat_of(w, "t/alive").size, 5);
 	roll_back(w, "t", 1);
 	assert_int_equal(outcome.deleted, 1);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 5), 0);
 	assert_int_equal(w->out.result.count, 2);
 }
 
@@ -336,13 +337,13 @@ static void an_undo_needs_room_when_it_is_promised_and_when_it_runs(void **state
 	begin_publish(w, &directory, 1);
 	assert_int_equal(step_within(w, 0, 8000, commit), -EDQUOT);
 	assert_int_equal(step_within(w, 0, 99000, commit), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE, .author.known = true,
-			     .room = 8000),
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
+			     .author.known = true, .space.room = 8000),
 			 -ENOSPC);
 	assert_stored(w, 1, 0);
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE,
-				     .author.known = true, .room = 99000),
+		assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
+				     .author.known = true, .space.room = 99000),
 				 0);
 	assert_true(is_there(w, "t/f"));
 }
@@ -410,7 +411,7 @@ static bool undo_outlasts_rollback(struct world *w, const char *path, bool is_ch
 	assert_int_equal(put(w, "t/later", "x"), 0);
 	end_lease(w);
 	bool undone = !is_there(w, "t/later");
-	RUN(w, .type = COMMAND_DELETE, .key = text("t"), .recursive = true);
+	RUN(w, .type = COMMAND_DELETE, .key = text("t"), .delete.recursive = true);
 	return undone;
 }
 

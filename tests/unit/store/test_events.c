@@ -48,14 +48,14 @@ static void every_kind_of_change_is_told_in_order_and_touches_are_not(void **sta
 	put(w, "d/f", "1");
 	put(w, "d/f", "2");
 	make_dir(w, "e");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set_mask = SET_MODE, .mode = 0600);
+	RUN(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE, .mode = 0600);
 	RUN(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("d/f"));
 	rename_flags(w, "d/f", "e/g", 0);
 	rename_flags(w, "l", "e/g", RENAME_EXCHANGE);
 	RUN(w, .type = COMMAND_UNLINK, .key = text("l"));
 	put(w, "k", "x");
 	rename_flags(w, "k", "e/g", 0);
-	RUN(w, .type = COMMAND_DELETE, .key = text("e"), .prefix = true);
+	RUN(w, .type = COMMAND_DELETE, .key = text("e"), .delete.prefix = true);
 	static const char all[] = "2 p d\n2 p d/f\n3 p d/f\n4 p e\n5 p d/f\n6 p l\n7 r d/f e/g\n8 "
 				  "p e/g\n8 p l\n9 d l\n10 p k\n11 r k e/g\n"
 				  "12 d e\n12 d e/g\n";
@@ -157,7 +157,8 @@ static void thousands_of_keys_in_one_revision_are_all_told_once(void **state)
 		assert_int_equal(put_pairs(w, &pairs), 0);
 		writer_clear(&pairs);
 	}
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("many"), .recursive = true), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_DELETE, .key = text("many"), .delete.recursive = true), 0);
 	uint64_t deleted = mvcc_revision(w->m);
 	writer_free(&pairs);
 	struct told *t = calloc(1, sizeof(*t));
@@ -181,7 +182,7 @@ static void what_was_compacted_is_not_told_any_more_and_the_rest_is(void **state
 		put(w, "k", "x");
 	RUN(w, .type = COMMAND_UNLINK, .key = text("k"));
 	put(w, "k", "y");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
 	for (uint64_t from = 1; from <= 5; from++) {
 		struct rev at = {from, 0};
 		assert_int_equal(mvcc_events(w->m, &at, 100, tell, &t), -ENODATA);

@@ -30,7 +30,7 @@ static struct store_op *new_write(void)
 {
 	struct store_op *op = new_op();
 	struct command c = {
-		.type = COMMAND_UNLINK, .key = {"k", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
+		.type = COMMAND_UNLINK, .key = {"k", 1}, .write.truncate_to = COMMAND_NO_TRUNCATE};
 	command_encode(&op->bytes, &c);
 	return op;
 }
@@ -90,9 +90,9 @@ static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **
 	struct sent sent = {.room = 100};
 	struct store_op *ops[4], *part = new_op();
 	struct command chunk = {.type = COMMAND_STAGE,
-				.stage = 5,
+				.stage.id = 5,
 				.value = {"x", 1},
-				.truncate_to = COMMAND_NO_TRUNCATE};
+				.write.truncate_to = COMMAND_NO_TRUNCATE};
 	for (int i = 0; i < 4; i++) {
 		ops[i] = new_write();
 		inflight_add_write(p, ops[i], 0);
@@ -343,7 +343,7 @@ static void a_held_write_keeps_the_floor_and_goes_when_released(void **state)
 	struct sent sent = {.room = 8};
 	struct writer bytes = {0};
 	struct command c = {
-		.type = COMMAND_UNLINK, .key = {"k", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
+		.type = COMMAND_UNLINK, .key = {"k", 1}, .write.truncate_to = COMMAND_NO_TRUNCATE};
 	(void)state;
 
 	inflight_add_held(p, new_op(), 2, &sent, 0);

@@ -4,7 +4,7 @@
 #include "store/machine/kv/events.h"
 #include "store/machine/kv/query.h"
 
-#define CHECKED(w, ...) RUN(w, .checked = true, __VA_ARGS__)
+#define CHECKED(w, ...) RUN(w, .checks.present = true, __VA_ARGS__)
 #define PUT(k, v, ...)                                                                             \
 	{                                                                                          \
 		.type = KV_PUT, .range.key = text(k), .value = text(v), __VA_ARGS__                \
@@ -38,7 +38,7 @@ static void put_key(struct world *w, const char *root, const char *key)
 static void set_owner(struct world *w, const char *path, uint32_t uid, uint32_t mode)
 {
 	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text(path),
-				 .set_mask = SET_PERMISSIONS, .set_uid = uid, .set_gid = uid + 1,
+				 .set.mask = SET_PERMISSIONS, .set.uid = uid, .set.gid = uid + 1,
 				 .mode = mode),
 			 0);
 }
@@ -263,7 +263,7 @@ static void reservations_and_the_quota_hold(void **state)
 	kv_txn_encode(&bytes,
 		      &(struct kv_txn){.steps = &(struct kv_step)PUT("q", "v", ), .count = 1});
 	assert_int_equal(CHECKED(w, .type = COMMAND_KV, .value = {bytes.data, bytes.size},
-				 .budget.live_max = 1),
+				 .checks.budget.live_max = 1),
 			 -ENOSPC);
 	writer_free(&bytes);
 }
@@ -280,7 +280,7 @@ static void a_put_recalls_a_delegation(void **state)
 		      &(struct kv_txn){.steps = &(struct kv_step)PUT("d/k", "v", ), .count = 1});
 	command_encode(&bytes, &(struct command){.type = COMMAND_KV,
 						 .id = {ORIGIN + 1, 1, 1, 1},
-						 .checked = true,
+						 .checks.present = true,
 						 .value = {txn.data, txn.size}});
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	assert_true(w->out.awaits_recall && !is_there(w, "d/k"));
@@ -292,15 +292,17 @@ static void clients_use_only_the_leases_of_their_root(void **state)
 {
 	struct world *w = *state;
 	uint64_t scope = kv_lease_scope(text("r"));
-	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_GRANT, .lease = 1, .ttl_s = 9), 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_GRANT, .lease = 2, .ttl_s = 9,
-				 .lease_scope = scope),
+	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_GRANT, .lease.id = 1, .lease.ttl_s = 9),
+			 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_GRANT, .lease.id = 2, .lease.ttl_s = 9,
+				 .lease.scope = scope),
 			 0);
 	world_restart(w);
 	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 1)), -ENOENT);
 	assert_int_equal(TXN(w, "other", PUT("d/k", "", .number = 2)), -ENOENT);
-	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_REVOKE, .lease = 1, .lease_scope = scope),
-			 -ENOENT);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1, .lease.scope = scope),
+		-ENOENT);
 	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 2), PUT("written", "", .number = 2),
 			     PUT("moved", "", .number = 2)),
 			 0);
@@ -309,8 +311,8 @@ static void clients_use_only_the_leases_of_their_root(void **state)
 		write_at(w, "r/written", 0, 0, "x") | rename_flags(w, "r/moved", "r/to", 0), 0);
 	assert_int_equal(stat_of(w, "r/d/k").lease, 2);
 	assert_int_equal(stat_of(w, "r/written").lease | stat_of(w, "r/to").lease, 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_REVOKE, .lease = 2, .lease_scope = scope),
-			 0);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 2, .lease.scope = scope), 0);
 	assert_keys(w, "r", "to written ");
 	assert_false(is_there(w, "r/d"));
 }
@@ -338,7 +340,8 @@ static void the_oldest_revision_has_its_events(void **state)
 	struct world *w = *state;
 	put_key(w, "", "d/k");
 	assert_int_equal(TXN(w, "", DELETE("d/k", "")), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+			 0);
 	world_restart(w);
 	assert_events(w, "", "-d/k");
 }
@@ -353,7 +356,8 @@ static void a_view_outlives_a_compaction(void **state)
 	mvcc_view_open(w->m, &space.view);
 	assert_int_equal(TXN(w, "", DELETE("k", "")), 0);
 	put_key(w, "", "k/now-a-directory");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+			 0);
 	for (int i = 0; i < 20; i++) {
 		mvcc_compact_soon(w->m);
 		put_key(w, "", "other");

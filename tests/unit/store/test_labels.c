@@ -4,15 +4,15 @@
 
 static int issue(struct world *w, const char *label)
 {
-	return RUN(w, .type = COMMAND_LABEL, .label_action = LABEL_ISSUE, .key2 = text(label),
+	return RUN(w, .type = COMMAND_LABEL, .label.action = LABEL_ISSUE, .key2 = text(label),
 		   .value = text("paths"));
 }
 
 static int revoke_label(struct world *w, const char *label)
 {
 	/* Commands are applied with the space limits of a full disk. */
-	return RUN(w, .type = COMMAND_LABEL, .label_action = LABEL_REVOKE, .key2 = text(label),
-		   .checked = true, .budget = {.live_max = 1, .written_max = 1});
+	return RUN(w, .type = COMMAND_LABEL, .label.action = LABEL_REVOKE, .key2 = text(label),
+		   .checks.present = true, .checks.budget = {.live_max = 1, .written_max = 1});
 }
 
 /* Returns the label of a key that is made now. */

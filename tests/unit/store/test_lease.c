@@ -32,23 +32,23 @@ static int lease_teardown(void **state)
 
 static int grant(struct leased *x, uint64_t id, uint32_t ttl_s)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = id, .ttl_s = ttl_s);
+	return RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = ttl_s);
 }
 
 static int renew(struct leased *x, uint64_t id)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease = id);
+	return RUN(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = id);
 }
 
 static int end_lease(struct leased *x, uint64_t id, uint64_t renewals)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease = id, .renewals = renewals);
+	return RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = id, .lease.renewals = renewals);
 }
 
 static int put_with(struct leased *x, const char *key, uint64_t lease)
 {
 	return RUN(&x->w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
-		   .write_flags = lease ? WRITE_LEASED : 0, .lease = lease);
+		   .write.flags = lease ? WRITE_LEASED : 0, .lease.id = lease);
 }
 
 /* Returns the keys of a lease, each followed by a space. */
@@ -112,9 +112,9 @@ static void what_changes_a_key_without_the_lease_takes_it_out(void **state)
 	RUN(w, .type = COMMAND_UNLINK, .key = text("deleted"));
 	rename_flags(w, "moved", "over", 0);
 	put_with(x, "other", 8);
-	RUN(w, .type = COMMAND_DELETE, .key = text("prefix/"), .prefix = true);
+	RUN(w, .type = COMMAND_DELETE, .key = text("prefix/"), .delete.prefix = true);
 	put(w, "put", "v");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("stays"), .set_mask = SET_MODE, .mode = 0600);
+	RUN(w, .type = COMMAND_SETATTR, .key = text("stays"), .set.mask = SET_MODE, .mode = 0600);
 	rename_flags(w, "swapped", "plain", RENAME_EXCHANGE);
 	write_at(w, "written", 0, 0, "x");
 	assert_string_equal(keys_of(x, 7), "again stays ");
@@ -283,15 +283,15 @@ static void a_late_expiry_spares_a_new_lease_with_the_same_id(void **state)
 {
 	struct leased *x = *state;
 	struct lease_due due[8];
-	assert_int_equal(
-		RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 10, .checked = true),
-		0);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 10,
+			     .checks.present = true),
+			 0);
 	assert_int_equal(tick(x, 100, 1, true, due), 0);
 	assert_int_equal(tick(x, 110, 1, true, due), 1);
 	assert_int_equal(end_lease(x, 7, 0), 0);
-	assert_int_equal(
-		RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 10, .checked = true),
-		0);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 10,
+			     .checks.present = true),
+			 0);
 	assert_int_equal(end_lease(x, 7, due[0].renewals), -ESTALE);
 }
 

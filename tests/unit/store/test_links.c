@@ -142,14 +142,15 @@ static void whatever_changes_the_file_shows_under_every_name(void **state)
 	assert_string_equal(events(w), "p b, p a, ");
 	assert_content(w, "a", "one two");
 	const struct command_range range = {0, text("ONE")};
-	assert_int_equal(
-		RUN(w, .type = COMMAND_WRITE, .ino = ino, .ranges = &range, .ranges_count = 1), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .ino = ino, .write.ranges = &range,
+			     .write.ranges_count = 1),
+			 0);
 	assert_content(w, "b", "ONE two");
 	assert_int_equal(put(w, "b", "whole"), 0);
 	assert_content(w, "a", "whole");
 	before = stat_of(w, "b");
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"),
-			     .set_mask = SET_MODE | SET_UID, .mode = 0600, .set_uid = 7),
+			     .set.mask = SET_MODE | SET_UID, .mode = 0600, .set.uid = 7),
 			 0);
 	assert_string_equal(events(w), "p= a, p= b, ");
 	after = stat_of(w, "b");
@@ -157,9 +158,9 @@ static void whatever_changes_the_file_shows_under_every_name(void **state)
 	assert_int_equal(after.uid, 7);
 	assert_int_equal(after.version, before.version + 1);
 	assert_int_equal(after.created.main, before.created.main);
-	assert_int_equal(
-		RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set_mask = SET_SIZE, .size = 2),
-		0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set.mask = SET_SIZE,
+			     .set.size = 2),
+			 0);
 	assert_string_equal(events(w), "p a, p b, ");
 	assert_content(w, "b", "wh");
 	assert_string_equal(names_of(w, "a"), "a b ");
@@ -171,10 +172,10 @@ static int write_anew(struct world *w, const char *key, const char *data, struct
 	const struct command_range range = {0, text(data)};
 	return run(w, (struct command){.type = COMMAND_WRITE,
 				       .key = text(key),
-				       .ranges = &range,
-				       .ranges_count = 1,
-				       .base = base.modified.main,
-				       .base_size = base.size});
+				       .write.ranges = &range,
+				       .write.ranges_count = 1,
+				       .write.base = base.modified.main,
+				       .write.base_size = base.size});
 }
 
 static void a_truncation_by_one_name_spares_what_was_appended_by_another(void **state)
@@ -317,7 +318,8 @@ static void a_deleted_prefix_takes_the_names_that_begin_with_it(void **state)
 	link_to(w, "d/1", "out2");
 	put(w, "d/3", "y");
 	link_to(w, "d/3", "d/4");
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d/"), .prefix = true), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d/"), .delete.prefix = true),
+			 0);
 	assert_int_equal(w->out.result.count, 4);
 	assert_string_equal(events(w), "d d/1, d d/2, d d/3, d d/4, p= out, p= out2, ");
 	assert_string_equal(names_of(w, "out"), "out out2 ");
@@ -327,18 +329,18 @@ static void a_deleted_prefix_takes_the_names_that_begin_with_it(void **state)
 static void a_lease_takes_the_name_that_it_was_given(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease = 5, .ttl_s = 60), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 5, .lease.ttl_s = 60), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a"), .value = text("x"),
-			     .write_flags = WRITE_LEASED, .lease = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = 5),
 			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .value = text("x"),
-			     .write_flags = WRITE_LEASED, .lease = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = 5),
 			 0);
 	link_to(w, "a", "b");
 	link_to(w, "k", "l");
 	/* A put without the lease detaches the file from the lease, through any of its names. */
 	put(w, "l", "y");
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 5), 0);
 	assert_int_equal(w->out.result.count, 1);
 	assert_string_equal(events(w), "d a, p= b, ");
 	assert_int_equal(stat_of(w, "b").nlink, 1);

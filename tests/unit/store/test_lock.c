@@ -24,8 +24,9 @@ static void begin(struct locked *x)
 	world_make(&x->w);
 	share(x);
 	for (uint64_t id = 1; id <= LEASES; id++)
-		assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = id, .ttl_s = 10),
-				 0);
+		assert_int_equal(
+			RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10),
+			0);
 }
 
 static int lock_setup(void **state)
@@ -78,34 +79,36 @@ static struct lock whole(uint64_t lease, bool exclusive)
 /* Requests a lock. Returns 0 if it is granted, WAITS if the request is queued, or the error. */
 static int get(struct locked *x, struct lock l, uint64_t request)
 {
-	int err = RUN(&x->w, .type = COMMAND_LOCK, .lock = l,
-		      .lock_flags = request ? LOCK_WAITS : 0, .lock_request = request);
+	int err = RUN(&x->w, .type = COMMAND_LOCK, .locking.lock = l,
+		      .locking.flags = request ? LOCK_WAITS : 0, .locking.request = request);
 	return err < 0 ? err : x->w.out.result.count ? 0 : WAITS;
 }
 
 /* Releases a lock. Returns the number of locks left, or the error. */
 static int give(struct locked *x, struct lock l)
 {
-	int err = RUN(&x->w, .type = COMMAND_UNLOCK, .lock = l);
+	int err = RUN(&x->w, .type = COMMAND_UNLOCK, .locking.lock = l);
 	return err < 0 ? err : (int)x->w.out.result.count;
 }
 
 static int drop_handle(struct locked *x, struct lock l)
 {
-	int err = RUN(&x->w, .type = COMMAND_UNLOCK, .lock = l, .lock_flags = LOCK_BY_HANDLE);
+	int err = RUN(&x->w, .type = COMMAND_UNLOCK, .locking.lock = l,
+		      .locking.flags = LOCK_BY_HANDLE);
 	return err < 0 ? err : (int)x->w.out.result.count;
 }
 
 /* Cancels a lock request. Returns 1 if the lock was already granted, and 0 if not. */
 static int cancel(struct locked *x, struct lock l, uint64_t request)
 {
-	int err = RUN(&x->w, .type = COMMAND_LOCK_CANCEL, .lock = l, .lock_request = request);
+	int err = RUN(&x->w, .type = COMMAND_LOCK_CANCEL, .locking.lock = l,
+		      .locking.request = request);
 	return err < 0 ? err : (int)x->w.out.result.count;
 }
 
 static int end_lease(struct locked *x, uint64_t id)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease = id);
+	return RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = id);
 }
 
 static void assert_counts(struct locked *x, uint32_t held, uint32_t waiting)
@@ -329,8 +332,8 @@ static int fenced_write(struct locked *x, uint64_t lease)
 {
 	struct command_range range = {0, text("x")};
 	return RUN(&x->w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0644,
-		   .write_flags = WRITE_CREATE | WRITE_FENCED, .lease = lease, .ranges = &range,
-		   .ranges_count = 1);
+		   .write.flags = WRITE_CREATE | WRITE_FENCED, .lease.id = lease,
+		   .write.ranges = &range, .write.ranges_count = 1);
 }
 
 static void what_was_written_under_a_lease_that_is_over_never_lands(void **state)
@@ -351,15 +354,15 @@ static void a_name_does_not_change_under_a_lease_that_is_over(void **state)
 	struct locked *x = *state;
 	assert_int_equal(fenced_write(x, 1), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"),
-			     .checked = true, .fence = 1),
+			     .checks.present = true, .checks.fence = 1),
 			 0);
 	assert_int_equal(end_lease(x, 1), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"),
-			     .checked = true, .fence = 1),
+			     .checks.present = true, .checks.fence = 1),
 			 -EIO);
-	assert_int_equal(
-		RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checked = true, .fence = 1),
-		-EIO);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"),
+			     .checks.present = true, .checks.fence = 1),
+			 -EIO);
 	assert_true(is_there(&x->w, "g"));
 }
 
@@ -519,7 +522,8 @@ static void model_get(struct locked *x, struct model *m, struct model_waiter w)
 static void model_end_lease(struct locked *x, struct model *m, uint64_t id)
 {
 	assert_int_equal(end_lease(x, id), 0);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = id, .ttl_s = 10), 0);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10),
+			 0);
 	for (int o = (int)id - 1; o < OWNERS; o += LEASES)
 		memset(m->has[o], 0, sizeof(m->has[o]));
 	for (int i = m->count; i-- > 0;)

@@ -84,10 +84,10 @@ static void run_command_at_random(struct model *t)
 	else if (what < 28)
 		make_dir(w, any);
 	else if (what < 29)
-		RUN(w, .type = COMMAND_SETATTR, .key = text(old), .set_mask = SET_MODE,
+		RUN(w, .type = COMMAND_SETATTR, .key = text(old), .set.mask = SET_MODE,
 		    .mode = 0700 | (size & 077));
 	else
-		RUN(w, .type = COMMAND_DELETE, .key = text(old), .recursive = what == 31);
+		RUN(w, .type = COMMAND_DELETE, .key = text(old), .delete.recursive = what == 31);
 }
 
 static struct mvcc *upstream_of(struct model *t, unsigned level)

@@ -327,7 +327,7 @@ static void submit(struct world *w, struct node *n, bool is_read)
 	struct command c = {.type = COMMAND_UNLINK,
 			    .time_ns = (int64_t)t->id,
 			    .key = {"k", 1},
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	command_encode(&t->op.bytes, &c);
 	inflight_add_write(n->pending, &t->op, w->now_ns);
 }

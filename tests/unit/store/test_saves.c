@@ -51,7 +51,7 @@ static int run_now(struct world *w, struct command c)
 {
 	c.time_ns = now_ns += SECOND / 100;
 	c.author = (struct author){.known = true, .uid = w->uid, .node = "n1"};
-	c.truncate_to = c.type == COMMAND_WRITE ? 0 : COMMAND_NO_TRUNCATE;
+	c.write.truncate_to = c.type == COMMAND_WRITE ? 0 : COMMAND_NO_TRUNCATE;
 	return run(w, c);
 }
 
@@ -70,14 +70,14 @@ static void play_step(struct world *w, char *step)
 	} else if (value) {
 		c.type = COMMAND_WRITE;
 		c.mode = 0600;
-		c.write_flags = *step == '+' ? WRITE_CREATE : 0;
-		c.ranges = &range;
-		c.ranges_count = range.data.size > 0;
+		c.write.flags = *step == '+' ? WRITE_CREATE : 0;
+		c.write.ranges = &range;
+		c.write.ranges_count = range.data.size > 0;
 	} else {
 		c.type = *step == '-'   ? COMMAND_UNLINK
 			 : *step == '/' ? COMMAND_MKDIR
 					: COMMAND_SETATTR;
-		c.set_mask = *step == '~' ? SET_MODE : 0;
+		c.set.mask = *step == '~' ? SET_MODE : 0;
 	}
 	assert_int_equal(run_now(w, c), 0);
 }
@@ -137,9 +137,9 @@ static int step(struct world *w, struct draft_step s)
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
 	int error = run_now(w, (struct command){.type = COMMAND_DRAFT,
-						.lease = 77,
-						.checked = true,
-						.room = UINT64_MAX,
+						.lease.id = 77,
+						.checks.present = true,
+						.space.room = UINT64_MAX,
 						.value = {value.data, value.size}});
 	writer_free(&w->out.result.reply);
 	writer_free(&value);
@@ -272,9 +272,9 @@ static void a_request_stops_comparing_bytes_once_its_work_is_spent(void **state)
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(run_now(&w, (struct command){.type = COMMAND_WRITE,
 							      .key = text("d/t"),
-							      .write_flags = WRITE_CREATE,
-							      .ranges = &range,
-							      .ranges_count = 1}),
+							      .write.flags = WRITE_CREATE,
+							      .write.ranges = &range,
+							      .write.ranges_count = 1}),
 				 0);
 		play(&w, "t>f");
 	}

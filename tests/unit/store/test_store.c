@@ -111,7 +111,7 @@ static struct command_result put_as(struct store *s, uint32_t uid, const char *k
 			    .uid = uid,
 			    .key = {key, strlen(key)},
 			    .value = {value, size},
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	store_submit(s, &c, &w.op);
 	return await(&w);
 }
@@ -232,11 +232,11 @@ static void small_writes_go_on_beside_a_large_one(void **state)
 	struct command c = {.type = COMMAND_PUT,
 			    .key = {"large", 5},
 			    .value = {calloc(1, size), size},
-			    .truncate_to = COMMAND_NO_TRUNCATE};
+			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	struct command tiny = {.type = COMMAND_PUT,
 			       .key = {"small", 5},
 			       .value = {"x", 1},
-			       .truncate_to = COMMAND_NO_TRUNCATE};
+			       .write.truncate_to = COMMAND_NO_TRUNCATE};
 	(void)state;
 
 	store_submit(s, &c, &large.op);
@@ -477,7 +477,7 @@ static void lose_the_majority(const struct identity *me)
 			       .id = {members_initial_id("n2"), 1, 1, 1},
 			       .key = {"late", 4},
 			       .value = {"2", 1},
-			       .truncate_to = COMMAND_NO_TRUNCATE};
+			       .write.truncate_to = COMMAND_NO_TRUNCATE};
 	command_encode(&put_bytes, &late);
 	uint64_t last = wal_last(w), term = wal_last_term(w);
 	const struct raft_entry entries[] = {{.term = term,
@@ -845,9 +845,9 @@ static void a_leader_watches_leases_without_reading_its_disk(void **state)
 	struct store *s = start();
 	struct waiting w = new_waiting();
 	struct command grant = {.type = COMMAND_LEASE_GRANT,
-				.lease = 7,
-				.ttl_s = 1,
-				.truncate_to = COMMAND_NO_TRUNCATE};
+				.lease.id = 7,
+				.lease.ttl_s = 1,
+				.write.truncate_to = COMMAND_NO_TRUNCATE};
 	assert_int_equal(barrier(s), 0);
 	loop_reads = 0;
 	store_submit(s, &grant, &w.op);

@@ -188,7 +188,7 @@ static void who_fell_behind_compaction_is_told(void **state)
 	struct watch_hub *newer;
 	for (int i = 0; i < 6; i++)
 		put(&x->w, "k", "x");
-	assert_int_equal(RUN(&x->w, .type = COMMAND_COMPACT, .revision = 5), 0);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
 	newer = watch_hub_new(x->w.m);
 	struct watched y = {.w = x->w, .h = newer};
 	struct watch_batch b = {.format = watch_format_line, .bytes_soft = 100, .bytes_hard = 1000};
