@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 int span_compare(struct span a, struct span b)
 {
 	size_t size = a.size < b.size ? a.size : b.size;
@@ -32,9 +34,7 @@ void *writer_reserve(struct writer *w, size_t size)
 			capacity = w->size + size;
 		if (capacity < 128)
 			capacity = 128;
-		w->data = realloc(w->data, capacity);
-		if (!w->data)
-			abort();
+		w->data = xrealloc(w->data, capacity);
 		w->capacity = capacity;
 		huge_pages_advise(w->data, capacity);
 	}

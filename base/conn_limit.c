@@ -10,6 +10,8 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "base/alloc.h"
+
 /* The size of the protocol header that nanomsg sends at the start of each connection. */
 #define GREETING_BYTES 8u
 /* This is the value of TCP_ESTABLISHED. The header that defines that constant cannot be included,
@@ -113,9 +115,7 @@ static struct inbound *inbound_list(struct conn_limit *v, unsigned *count)
 			continue;
 		if (*count == capacity) {
 			capacity = capacity ? 2 * capacity : 64;
-			list = reallocarray(list, capacity, sizeof(*list));
-			if (!list)
-				abort();
+			list = xreallocarray(list, capacity, sizeof(*list));
 		}
 		list[(*count)++] = one;
 	}

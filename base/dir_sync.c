@@ -10,6 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 int dir_sync_entries(const char *folder)
 {
 	unsigned waits = 0;
@@ -27,9 +29,7 @@ int dir_sync_entries(const char *folder)
 int dir_sync_parent(const char *path)
 {
 	/* The path is copied, because dirname(3) modifies its argument. */
-	char *copy = strdup(path);
-	if (!copy)
-		abort();
+	char *copy = xstrdup(path);
 	int rc = dir_sync_entries(dirname(copy));
 	free(copy);
 	return rc;

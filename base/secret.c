@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define KEY_BYTES SECRET_KEY_BYTES
 
 _Static_assert(KEY_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES, "the key of XChaCha20");
@@ -72,8 +74,7 @@ static int derive_keys(struct span content, struct derived_keys **out)
 	if (sodium_init() < 0)
 		return -EIO;
 	struct derived_keys *d = sodium_malloc(sizeof(*d));
-	if (!d)
-		abort();
+	alloc_check(d);
 	d->count = split_keys(content, keys);
 	for (unsigned i = 0; i < d->count; i++)
 		for (int use = 0; use < SECRET_USES; use++)
@@ -86,11 +87,9 @@ static int derive_keys(struct span content, struct derived_keys **out)
 
 static struct secret *secret_of(struct derived_keys *d)
 {
-	struct secret *s = malloc(sizeof(*s));
-	pthread_rwlock_t *lock = malloc(sizeof(*lock));
+	struct secret *s = xmalloc(sizeof(*s));
+	pthread_rwlock_t *lock = xmalloc(sizeof(*lock));
 
-	if (!s || !lock)
-		abort();
 	pthread_rwlock_init(lock, NULL);
 	*s = (struct secret){.lock = lock, .current = d};
 	return s;
@@ -154,8 +153,7 @@ static int read_secret_file(int fd, const char *file, struct span *out, char *wh
 	if (error)
 		return error;
 	uint8_t *content = sodium_malloc(SECRET_FILE_MAX + 1);
-	if (!content)
-		abort();
+	alloc_check(content);
 	ssize_t size = read_secret_bytes(fd, content, SECRET_FILE_MAX + 1);
 	if (size < 0) {
 		sodium_free(content);

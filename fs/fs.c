@@ -37,6 +37,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define MAX_WRITE (1u << 20)
 
 /* The last message that libfuse logged. The log is libfuse's only way to say why a mount failed. */
@@ -200,21 +202,19 @@ static void choose_operations(struct fs *fs)
 
 static void add_option(struct fuse_args *args, const char *option)
 {
-	if (fuse_opt_add_arg(args, "-o") != 0 || fuse_opt_add_arg(args, option) != 0)
-		abort();
+	alloc_check(fuse_opt_add_arg(args, "-o") == 0);
+	alloc_check(fuse_opt_add_arg(args, option) == 0);
 }
 
 static void build_options(const struct fs_config *c, struct fuse_args *args)
 {
 	char *list = NULL;
 
-	if (fuse_opt_add_arg(args, "tallyfs") != 0 ||
-	    fuse_opt_add_opt(&list, "subtype=tallyfs") != 0)
-		abort();
+	alloc_check(fuse_opt_add_arg(args, "tallyfs") == 0);
+	alloc_check(fuse_opt_add_opt(&list, "subtype=tallyfs") == 0);
 	char *fsname = NULL;
-	if (asprintf(&fsname, "fsname=%s", c->fsname) < 0 ||
-	    fuse_opt_add_opt_escaped(&list, fsname) != 0)
-		abort();
+	alloc_check(asprintf(&fsname, "fsname=%s", c->fsname) >= 0);
+	alloc_check(fuse_opt_add_opt_escaped(&list, fsname) == 0);
 	free(fsname);
 	add_option(args, list);
 	free(list);
@@ -230,8 +230,8 @@ static void build_options(const struct fs_config *c, struct fuse_args *args)
 	if (c->allow_other)
 		add_option(args, "allow_other");
 	add_option(args, "default_permissions");
-	if (c->debug && fuse_opt_add_arg(args, "-d") != 0)
-		abort();
+	if (c->debug)
+		alloc_check(fuse_opt_add_arg(args, "-d") == 0);
 }
 
 /* Returns advice for a failed mount. The kernel answers a bad SELinux option only with EINVAL. */
@@ -330,11 +330,9 @@ static void begin_inotify(struct fs *fs)
 int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, char *why,
 	     size_t why_size)
 {
-	struct fs *fs = calloc(1, sizeof(*fs));
+	struct fs *fs = xcalloc(1, sizeof(*fs));
 	pthread_condattr_t monotonic;
 
-	if (!fs)
-		abort();
 	fs->store = s;
 	fs->repeater = -1;
 	fs->broken_pipe = -1;

@@ -7,20 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/escape.h"
-
-static void *allocate_or_abort(size_t size)
-{
-	void *memory = malloc(size);
-
-	if (!memory)
-		abort();
-	return memory;
-}
 
 void ctl_json_init(void)
 {
-	json_set_alloc_funcs(allocate_or_abort, free);
+	json_set_alloc_funcs(xmalloc, free);
 }
 
 json_t *ctl_json_string(struct span text)
@@ -66,7 +58,7 @@ void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes)
 		return;
 	}
 	size_t size = sodium_base64_encoded_len(bytes.size, sodium_base64_VARIANT_ORIGINAL);
-	char *base64 = allocate_or_abort(size);
+	char *base64 = xmalloc(size);
 	sodium_bin2base64(base64, size, bytes.data, bytes.size, sodium_base64_VARIANT_ORIGINAL);
 	snprintf(field, sizeof(field), "%s_base64", name);
 	json_object_set_new(object, field, json_string(base64));

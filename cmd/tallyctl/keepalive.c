@@ -9,6 +9,8 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* The lease is renewed RENEWALS times per TTL. A failed renewal is retried after RETRY_NS. */
 #define RENEWALS 3
 #define RETRY_NS INT64_C(200000000)
@@ -94,9 +96,7 @@ static int keepalive_start_thread(struct keepalive *k)
 static struct keepalive *keepalive_new(struct ctl *ctl, uint64_t ttl_s)
 {
 	pthread_condattr_t monotonic;
-	struct keepalive *k = calloc(1, sizeof(*k));
-	if (!k)
-		abort();
+	struct keepalive *k = xcalloc(1, sizeof(*k));
 	k->ctl = ctl;
 	k->ttl_s = ttl_s;
 	pthread_mutex_init(&k->lock, NULL);

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
 		  struct listing *out)
 {
@@ -49,11 +51,9 @@ static int listing_by_file(const void *a, const void *b)
 
 static void listing_group_hard_links(struct listing *l)
 {
-	struct listing_item **linked = calloc(l->count + 1, sizeof(*linked));
+	struct listing_item **linked = xcalloc(l->count + 1, sizeof(*linked));
 	size_t count = 0;
 
-	if (!linked)
-		abort();
 	for (struct listing_item *item = l->items; item < l->items + l->count; item++) {
 		item->first = item;
 		if (item->entry.file != 0)
@@ -73,10 +73,8 @@ int listing_index(struct listing *l)
 {
 	struct reader r = reader_over(l->bytes.data, l->bytes.size);
 
-	l->items = calloc(l->bytes.size / (TREE_ENTRY_BYTES_MIN + 2 * TREE_DIGEST_BYTES) + 1,
-			  sizeof(*l->items));
-	if (!l->items)
-		abort();
+	l->items = xcalloc(l->bytes.size / (TREE_ENTRY_BYTES_MIN + 2 * TREE_DIGEST_BYTES) + 1,
+			   sizeof(*l->items));
 	for (; reader_left(&r) > 0; l->count++) {
 		tree_entry_decode(&r, &l->items[l->count].entry);
 		if (r.failed || l->items[l->count].entry.source != TREE_DIGESTS) {

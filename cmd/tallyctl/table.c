@@ -11,6 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* The buffered rows of an aligned table are printed whenever they reach this many bytes. */
 #define PART_BYTES (1u << 20)
 /*
@@ -71,8 +73,8 @@ static void table_add_aligned(struct table *t, enum colour colour, const char *t
 		scols_table_new_column(t->columns, "", 0, 0);
 	if (t->column == 0)
 		t->row = scols_table_new_line(t->columns, NULL);
-	if (!t->row || scols_line_set_data(t->row, t->column, text) != 0)
-		abort();
+	alloc_check(t->row);
+	alloc_check(scols_line_set_data(t->row, t->column, text) == 0);
 	if (colour)
 		scols_cell_set_color(scols_line_get_cell(t->row, t->column), colour_code(colour));
 	t->part_bytes += strlen(text) + CELL_BYTES;
@@ -87,8 +89,7 @@ static void table_create_columns(struct table *t)
 	char name[32];
 
 	t->columns = scols_new_table();
-	if (!t->columns)
-		abort();
+	alloc_check(t->columns);
 	scols_table_set_termforce(t->columns, SCOLS_TERMFORCE_NEVER);
 	scols_table_set_column_separator(t->columns, "  ");
 	scols_table_enable_noencoding(t->columns, true);

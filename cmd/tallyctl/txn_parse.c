@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define WORDS_MAX 8
 
 /* One input line, split into words. All words point into one buffer. */
@@ -282,10 +284,7 @@ static void *grow_txn_array(void *items, uint32_t count, size_t item_bytes)
 	 */
 	if (count & (count - 1))
 		return items;
-	items = realloc(items, (count ? 2 * (size_t)count : 1) * item_bytes);
-	if (!items)
-		abort();
-	return items;
+	return xrealloc(items, (count ? 2 * (size_t)count : 1) * item_bytes);
 }
 
 static struct writer *memory_add(struct txn_parsed *t)

@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The thread copies about this many bytes of events in one batch. */
 #define BATCH_BYTES 65536u
 
@@ -155,11 +157,9 @@ static void event_thread_free(struct follow *f)
 int event_thread_start(struct watch_hub *hub, const char *name,
 		       const struct event_callbacks *events, struct follow **out)
 {
-	struct follow *f = calloc(1, sizeof(*f));
+	struct follow *f = xcalloc(1, sizeof(*f));
 	pthread_condattr_t monotonic;
 
-	if (!f)
-		abort();
 	f->hub = hub;
 	f->events = *events;
 	f->listener.wake = on_moved;

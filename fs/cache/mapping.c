@@ -10,6 +10,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* Pages are compared and copied in pieces of this size. A page of the kernel has one or more. */
 #define PAGE_BYTES 4096u
 #define COMPARE_BYTES (16 * PAGE_BYTES)
@@ -54,9 +56,7 @@ static void mapping_grow(struct mapping *m, size_t count)
 {
 	if (count <= m->bases_count)
 		return;
-	m->bases = realloc(m->bases, count * sizeof(*m->bases));
-	if (!m->bases)
-		abort();
+	m->bases = xrealloc(m->bases, count * sizeof(*m->bases));
 	memset(m->bases + m->bases_count, 0, (count - m->bases_count) * sizeof(*m->bases));
 	m->bases_count = count;
 }
@@ -73,9 +73,7 @@ static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *pa
 	if (!budget_allows(n->file.dirty_budget, uid, PAGE_BYTES))
 		return -ENOSPC;
 	budget_count(n->file.dirty_budget, &m->part, uid, m->part.bytes + PAGE_BYTES);
-	uint8_t *base = malloc(PAGE_BYTES);
-	if (!base)
-		abort();
+	uint8_t *base = xmalloc(PAGE_BYTES);
 	m->bases[offset / PAGE_BYTES] = memcpy(base, page, PAGE_BYTES);
 	return 0;
 }
@@ -92,9 +90,7 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 	 * the lock is requested. */
 	if (!mapping_possible(n) || !(n->mapping.writebacks || locked))
 		return;
-	uint8_t *old = malloc(2 * COMPARE_BYTES);
-	if (!old)
-		abort();
+	uint8_t *old = xmalloc(2 * COMPARE_BYTES);
 	uint8_t *new = old + COMPARE_BYTES;
 	/* The kernel's last page has zeros after the end of the file. They are old content too. */
 	uint64_t cached = roundup(size, (uint64_t)getpagesize());

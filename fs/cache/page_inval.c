@@ -9,6 +9,8 @@
 
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* Users' mappings are spread by uid over this many queues. One more queue takes all other files. */
 #define USER_QUEUES 7u
 
@@ -210,10 +212,8 @@ static void *page_inval_main(void *arg)
 
 int page_inval_start(struct fs *fs)
 {
-	struct page_inval *p = calloc(1, sizeof(*p));
+	struct page_inval *p = xcalloc(1, sizeof(*p));
 
-	if (!p)
-		abort();
 	p->fs = fs;
 	pthread_mutex_init(&p->lock, NULL);
 	pthread_cond_init(&p->finished, NULL);

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint32_t gid)
 {
 	c->uid = uid;
@@ -66,9 +68,7 @@ struct acl_user caller_user(uint32_t uid, uint32_t gid, pid_t thread)
 	struct acl_user user = {.uid = uid, .more_groups = !groups};
 
 	/* Each group takes at least two characters of the line. */
-	user.groups = calloc(groups ? strlen(groups) / 2 + 2 : 1, sizeof(*user.groups));
-	if (!user.groups)
-		abort();
+	user.groups = xcalloc(groups ? strlen(groups) / 2 + 2 : 1, sizeof(*user.groups));
 	do
 		user.groups[user.groups_count++] = gid;
 	while (caller_next_group(&at, &gid));

@@ -9,16 +9,16 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* handle_opened_by compares at most this many threads that opened a file with the calling
  * thread. */
 #define OPENERS_MAX 256u
 
 struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 {
-	struct handle *h = calloc(1, sizeof(*h));
+	struct handle *h = xcalloc(1, sizeof(*h));
 
-	if (!h)
-		abort();
 	h->inode = n;
 	h->opener = opener;
 	inode_hold(&fs->inodes, n);

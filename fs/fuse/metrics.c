@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 static _Thread_local struct {
 	/* The request that this worker is running. call.metrics is NULL if there is none, or after
 	 * metrics_take. */
@@ -16,8 +18,7 @@ struct metrics *metrics_new(void)
 {
 	struct metrics *m = aligned_alloc(METRICS_LINE, sizeof(*m));
 
-	if (!m)
-		abort();
+	alloc_check(m);
 	*m = (struct metrics){0};
 	return m;
 }

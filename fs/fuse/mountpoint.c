@@ -19,6 +19,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define SILENCE_MS 5000
 
 extern char **environ;
@@ -83,8 +85,7 @@ static bool find_mounted(const char *real, dev_t device, struct mounted *out)
 	struct libmnt_fs *entry = NULL;
 	bool found = false;
 
-	if (!iter)
-		abort();
+	alloc_check(iter);
 	while (table && !found && mnt_table_next_fs(table, iter, &entry) == 0) {
 		const char *target = mnt_fs_get_target(entry);
 
@@ -238,11 +239,9 @@ static unsigned long flag_of(const char *word)
 
 static unsigned long flags_of(const char *words)
 {
-	char *copy = strdup(words), *rest = copy;
+	char *copy = xstrdup(words), *rest = copy;
 	unsigned long flags = 0;
 
-	if (!copy)
-		abort();
 	for (char *word = strsep(&rest, ","); word; word = strsep(&rest, ","))
 		flags |= flag_of(word);
 	free(copy);

@@ -7,6 +7,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* A queued request fails if the offload thread has spent this much CPU time on the requests ahead
  * of it in the same user's queue. The kernel locks a directory during a LOOKUP, so a long queue
  * would stall the directory's writers. */
@@ -121,10 +123,8 @@ static void offload_free(struct offload *o)
 
 int offload_start(struct fs *fs)
 {
-	struct offload *o = calloc(1, sizeof(*o));
+	struct offload *o = xcalloc(1, sizeof(*o));
 
-	if (!o)
-		abort();
 	pthread_mutex_init(&o->lock, NULL);
 	pthread_cond_init(&o->more, NULL);
 	int error = thread_start(&o->thread, "offload", offload_run, o);

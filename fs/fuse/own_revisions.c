@@ -4,6 +4,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* The ring buffer holds at most this many revisions that the inotify thread has not processed
  * yet. */
 #define OWN_MAX 65536u
@@ -20,10 +22,8 @@ struct own_revisions {
 
 struct own_revisions *own_revisions_new(void)
 {
-	struct own_revisions *o = calloc(1, sizeof(*o));
+	struct own_revisions *o = xcalloc(1, sizeof(*o));
 
-	if (!o)
-		abort();
 	pthread_mutex_init(&o->lock, NULL);
 	return o;
 }

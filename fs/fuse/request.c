@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The thread sanitizer looks at the buffers of writev(2) after the call. By then the kernel's next
  * request may rightly have freed the data of a reply. A suppression would stop the daemon for up to
  * seconds at each match. */
@@ -25,10 +27,8 @@ void AnnotateIgnoreReadsEnd(const char *file, int line);
 
 struct request *request_new(struct fs *fs, fuse_req_t req)
 {
-	struct request *rq = calloc(1, sizeof(*rq));
+	struct request *rq = xcalloc(1, sizeof(*rq));
 
-	if (!rq)
-		abort();
 	rq->fs = fs;
 	rq->req = req;
 	rq->refs = 1;
@@ -71,9 +71,7 @@ static void request_unref(struct request *rq)
 void request_name(struct request *rq, struct inode *parent, const char *name)
 {
 	rq->inode = parent;
-	rq->name = strdup(name);
-	if (!rq->name)
-		abort();
+	rq->name = xstrdup(name);
 }
 
 /* Handles FUSE_INTERRUPT. libfuse holds a lock of `req` here, which fuse_req_interrupt_func also

@@ -18,6 +18,8 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* A worker wakes another worker after serving this many requests without a pause. */
 #define BACKLOG_REQUESTS 8
 /* The supervisor thread checks the workers at this interval. It wakes a sleeping worker if all
@@ -256,13 +258,12 @@ static void workers_supervise(struct workers *w, int end_fd)
 
 static int workers_run(struct workers *w, const struct workers_config *config)
 {
-	pthread_t *threads = calloc(w->count, sizeof(*threads));
+	pthread_t *threads = xcalloc(w->count, sizeof(*threads));
 	uint32_t started = 0;
 	int error = 0;
 
 	w->progress = aligned_alloc(_Alignof(struct progress), w->count * sizeof(*w->progress));
-	if (!threads || !w->progress)
-		abort();
+	alloc_check(w->progress);
 	for (uint32_t i = 0; i < w->count; i++)
 		atomic_init(&w->progress[i].count, 0);
 	sem_init(&w->calls, 0, 0);

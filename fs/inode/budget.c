@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 void budget_init(struct budget *b, uint64_t bytes_max)
 {
 	*b = (struct budget){.bytes_max = bytes_max};
@@ -58,9 +60,7 @@ static void budget_add(struct budget *b, const struct budget_part *part)
 		return;
 	if (!user && b->count == b->capacity) {
 		b->capacity = b->capacity ? b->capacity * 2 : 4;
-		b->users = realloc(b->users, b->capacity * sizeof(*b->users));
-		if (!b->users)
-			abort();
+		b->users = xrealloc(b->users, b->capacity * sizeof(*b->users));
 	}
 	if (!user) {
 		user = &b->users[b->count++];

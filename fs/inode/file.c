@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 uint64_t file_version_of(const struct record *r)
 {
 	bool copied = !S_ISDIR(r->mode) && r->stored.main > r->modified.main;
@@ -93,9 +95,7 @@ void file_keep_record(struct file *f, const struct record *r)
 	size_t xattrs_at = kept.size;
 	if (acl.size)
 		xattrs_add(&kept, name, acl);
-	uint8_t *memory = realloc(kept.data, kept.size + 1);
-	if (!memory)
-		abort();
+	uint8_t *memory = xrealloc(kept.data, kept.size + 1);
 	free(f->record.memory);
 	f->record.memory = memory;
 	f->record.key.data = memory;
@@ -379,10 +379,8 @@ static bool empties_nothing(const struct file *f)
 void file_command(const struct file *f, struct command *c)
 {
 	const struct write_buffer *sent = &f->sent;
-	struct command_range *ranges = calloc(sent->count + 1, sizeof(*ranges));
+	struct command_range *ranges = xcalloc(sent->count + 1, sizeof(*ranges));
 
-	if (!ranges)
-		abort();
 	for (uint32_t i = 0; i < sent->count; i++)
 		ranges[i] = (struct command_range){sent->ranges[i].offset,
 						   {sent->ranges[i].data, sent->ranges[i].size}};

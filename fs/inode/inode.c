@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define BUCKETS_MIN 1024u
 /* The bytes that an inode needs besides its struct: node id slot, hash bucket and malloc
  * overhead. */
@@ -26,9 +28,7 @@ void inodes_init(struct inodes *t, uint64_t dirty_max)
 	node_ids_init(&t->ids);
 	budget_init(&t->budget, INODES_BYTES_MAX);
 	budget_init(&t->dirty_budget, dirty_max);
-	t->buckets = calloc(t->buckets_count, sizeof(*t->buckets));
-	if (!t->buckets)
-		abort();
+	t->buckets = xcalloc(t->buckets_count, sizeof(*t->buckets));
 	t->root =
 		(struct inode){.kind = INODE_DIR, .type = S_IFDIR, .ino = MVCC_ROOT_INO, .refs = 1};
 }
@@ -94,9 +94,7 @@ static void table_grow(struct inodes *t)
 	size_t count = t->buckets_count;
 
 	t->buckets_count *= 2;
-	t->buckets = calloc(t->buckets_count, sizeof(*t->buckets));
-	if (!t->buckets)
-		abort();
+	t->buckets = xcalloc(t->buckets_count, sizeof(*t->buckets));
 	for (size_t i = 0; i < count; i++)
 		for (struct inode *n = LIST_FIRST(&old[i]), *next; n; n = next) {
 			next = LIST_NEXT(n, chain);
@@ -147,10 +145,8 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 
 static struct inode *inode_allocate(struct inodes *t, enum inode_kind kind, mode_t type)
 {
-	struct inode *n = calloc(1, sizeof(*n));
+	struct inode *n = xcalloc(1, sizeof(*n));
 
-	if (!n)
-		abort();
 	n->kind = kind;
 	n->type = type & S_IFMT;
 	n->id = node_ids_add(&t->ids, n);
@@ -161,10 +157,8 @@ static struct inode *inode_allocate(struct inodes *t, enum inode_kind kind, mode
 
 static void inode_set_name(struct inode *n, struct inode *parent, const char *name)
 {
-	char *copy = strdup(name);
+	char *copy = xstrdup(name);
 
-	if (!copy)
-		abort();
 	parent->refs++;
 	if (n->parent)
 		n->parent->refs--;
@@ -207,9 +201,7 @@ static struct inode *past_find(const struct inodes *t, const struct record *r, u
 
 static void set_key(struct inode *n, struct span key, uint64_t rev)
 {
-	n->virt.key = malloc(key.size + 1);
-	if (!n->virt.key)
-		abort();
+	n->virt.key = xmalloc(key.size + 1);
 	if (key.size)
 		memcpy(n->virt.key, key.data, key.size);
 	n->virt.key[key.size] = '\0';
@@ -260,9 +252,7 @@ static void changed_remove(struct inode *n)
 static void add_held(struct inode ***list, size_t *count, struct inode *n)
 {
 	if ((*count & (*count - 1)) == 0) {
-		*list = realloc(*list, (*count ? *count * 2 : 1) * sizeof(**list));
-		if (!*list)
-			abort();
+		*list = xrealloc(*list, (*count ? *count * 2 : 1) * sizeof(**list));
 	}
 	n->refs++;
 	(*list)[(*count)++] = n;

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "base/alloc.h"
+
 #define SLOTS_MIN 1024u
 
 void node_ids_init(struct node_ids *t)
@@ -23,10 +25,8 @@ static uint32_t node_ids_append(struct node_ids *t)
 {
 	if (t->count == t->capacity) {
 		t->capacity = t->capacity ? t->capacity * 2 : SLOTS_MIN;
-		t->slots =
-			t->capacity ? reallocarray(t->slots, t->capacity, sizeof(*t->slots)) : NULL;
-		if (!t->slots)
-			abort();
+		alloc_check(t->capacity > 0); /* The capacity has not wrapped around. */
+		t->slots = xreallocarray(t->slots, t->capacity, sizeof(*t->slots));
 	}
 	t->slots[t->count] = (struct node_slot){0};
 	return t->count++;

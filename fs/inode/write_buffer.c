@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define RANGE_CAPACITY_MIN 32u
 #define RANGES_CAPACITY_MIN 4u
 
@@ -37,9 +39,7 @@ static void range_reserve(struct written_range *r, size_t size)
 	size_t capacity = r->capacity ? r->capacity : RANGE_CAPACITY_MIN;
 	while (capacity < size)
 		capacity *= 2;
-	r->data = realloc(r->data, capacity);
-	if (!r->data)
-		abort();
+	r->data = xrealloc(r->data, capacity);
 	r->capacity = capacity;
 	huge_pages_advise(r->data, capacity);
 }
@@ -84,9 +84,7 @@ static int range_insert(struct write_buffer *d, uint32_t at, uint64_t offset)
 		return -EFBIG;
 	if (d->count == d->capacity) {
 		d->capacity = d->capacity ? d->capacity * 2 : RANGES_CAPACITY_MIN;
-		d->ranges = realloc(d->ranges, d->capacity * sizeof(*d->ranges));
-		if (!d->ranges)
-			abort();
+		d->ranges = xrealloc(d->ranges, d->capacity * sizeof(*d->ranges));
 	}
 	memmove(&d->ranges[at + 1], &d->ranges[at], (d->count - at) * sizeof(*d->ranges));
 	d->ranges[at] = (struct written_range){.offset = offset};
@@ -102,9 +100,7 @@ static void ranges_remove(struct write_buffer *d, uint32_t from, uint32_t to)
 	d->count -= to - from;
 	while (d->capacity > RANGES_CAPACITY_MIN && d->count <= d->capacity / 4) {
 		d->capacity /= 2;
-		d->ranges = realloc(d->ranges, d->capacity * sizeof(*d->ranges));
-		if (!d->ranges)
-			abort();
+		d->ranges = xrealloc(d->ranges, d->capacity * sizeof(*d->ranges));
 	}
 }
 

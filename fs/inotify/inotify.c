@@ -17,6 +17,8 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* A deleted directory whose replay is postponed until the deletions inside it, from the same
  * revision, have been replayed. */
 struct deleted_dir {
@@ -352,10 +354,8 @@ static bool was_known_directory(struct fs *fs, const struct mvcc_event *e)
 
 static void postpone_dir_delete(struct inotify *i, const struct mvcc_event *e)
 {
-	struct deleted_dir *d = malloc(sizeof(*d) + e->key.size);
+	struct deleted_dir *d = xmalloc(sizeof(*d) + e->key.size);
 
-	if (!d)
-		abort();
 	*d = (struct deleted_dir){.next = i->deleted_dir, .event = *e};
 	memcpy(d->key, e->key.data, e->key.size);
 	d->event.key.data = d->key;
@@ -457,10 +457,8 @@ static void replay_thread_started(void *ctx)
 
 struct inotify *inotify_start(struct fs *fs)
 {
-	struct inotify *i = calloc(1, sizeof(*i));
+	struct inotify *i = xcalloc(1, sizeof(*i));
 
-	if (!i)
-		abort();
 	i->fs = fs;
 	i->clone = -1;
 	i->passed = mvcc_revision(fs->mvcc);

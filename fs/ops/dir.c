@@ -16,6 +16,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* The minimum size in bytes of one entry in a READDIRPLUS reply. */
 #define PLUS_ENTRY_MIN 160u
 
@@ -187,10 +189,8 @@ static bool add_entry(void *ctx, const char *name, const struct stat *st, off_t 
 static void readdir_now(struct request *rq, int error)
 {
 	struct directory *d = rq->directory;
-	struct answer a = {.rq = rq, .buffer = malloc(rq->size)};
+	struct answer a = {.rq = rq, .buffer = xmalloc(rq->size)};
 
-	if (!a.buffer)
-		abort();
 	pthread_mutex_lock(&d->lock);
 	if (!error && (rq->offset == 0 || !d->filled))
 		error = directory_fill(rq->fs, d);

@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The number of names that are read from the store at a time. */
 #define PART_NAMES 64u
 /* The number of attempts to find a directory's path, since the directory can be renamed between two
@@ -30,10 +32,8 @@
 
 struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid)
 {
-	struct directory *d = calloc(1, sizeof(*d));
+	struct directory *d = xcalloc(1, sizeof(*d));
 
-	if (!d)
-		abort();
 	if (!budget_take(&fs->open_budget, &d->part, uid, DIRECTORY_COST)) {
 		free(d);
 		return NULL;
@@ -196,11 +196,9 @@ static bool charge_directory(struct fs *fs, struct directory *d)
 int directory_fill(struct fs *fs, struct directory *d)
 {
 	struct inode *n = d->inode;
-	struct directory_listing *l = calloc(1, sizeof(*l));
+	struct directory_listing *l = xcalloc(1, sizeof(*l));
 	int error = 0;
 
-	if (!l)
-		abort();
 	if (n->kind == INODE_VERSIONS) {
 		clear_directory(d);
 		error = history_list(fs, n, &d->versions, &d->versions_count);

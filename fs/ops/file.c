@@ -19,6 +19,8 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 static struct request *file_request(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -33,10 +35,8 @@ static struct request *file_request(fuse_req_t req, fuse_ino_t ino, struct fuse_
 static void read_file(struct request *rq, size_t size, off_t offset)
 {
 	struct inode *n = rq->inode;
-	char *buffer = malloc(size);
+	char *buffer = xmalloc(size);
 
-	if (!buffer)
-		abort();
 	ssize_t got = store_readable(rq->fs->store);
 	pthread_mutex_lock(&n->file.lock);
 	if (!got)

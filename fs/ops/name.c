@@ -17,6 +17,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -567,9 +569,7 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 	int error = check_removable(fs, rq->inode, name);
 
 	rq->inode2 = inode_of(fs, parent2);
-	rq->name2 = strdup(name2);
-	if (!rq->name2)
-		abort();
+	rq->name2 = xstrdup(name2);
 	rq->flags = flags;
 	if (!error)
 		error = entry_admissible(fs, rq->inode2, name2);

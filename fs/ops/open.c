@@ -26,6 +26,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 static bool opens_for_writing(int flags)
 {
 	return (flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC);
@@ -243,10 +245,8 @@ static void create_reply(struct request *rq, struct inode *n)
  * read later, and only if the state machine needs them (writeback.c). */
 static struct credentials *creator_of(const struct request *rq)
 {
-	struct credentials *c = malloc(sizeof(*c));
+	struct credentials *c = xmalloc(sizeof(*c));
 
-	if (!c)
-		abort();
 	caller_init(c, rq->fs, rq->uid, rq->gid);
 	return c;
 }

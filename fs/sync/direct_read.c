@@ -9,6 +9,8 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* The O_DIRECT flag alone does not identify a direct read. The READ for a page fault in a mapping
  * also carries the descriptor's flags, but it has no lock owner. */
 bool direct_read_is(const struct fuse_file_info *file)
@@ -50,9 +52,7 @@ static void direct_read_now(struct request *rq, int error)
 		request_reply(rq, error);
 		return;
 	}
-	char *buffer = malloc(rq->size);
-	if (!buffer)
-		abort();
+	char *buffer = xmalloc(rq->size);
 	pthread_mutex_lock(&n->file.lock);
 	bool waits = n->writeback.in_flight;
 	ssize_t got = waits ? 0 : direct_read_newest(rq, buffer);

@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define FENCE_BUCKETS 256u
 
 struct fence {
@@ -43,10 +45,8 @@ struct fences {
 
 struct fences *fences_new(void)
 {
-	struct fences *t = calloc(1, sizeof(*t));
+	struct fences *t = xcalloc(1, sizeof(*t));
 
-	if (!t)
-		abort();
 	pthread_mutex_init(&t->lock, NULL);
 	TAILQ_INIT(&t->all);
 	return t;
@@ -80,10 +80,8 @@ static bool fence_is_lost(struct fs *fs, const struct fence *f)
  * file lock. The caller holds the mutex of the table of fences. */
 static struct fence *fence_insert(struct fences *t, const struct request *rq, struct span key)
 {
-	struct fence *f = calloc(1, sizeof(*f) + key.size);
+	struct fence *f = xcalloc(1, sizeof(*f) + key.size);
 
-	if (!f)
-		abort();
 	f->handle = rq->handle;
 	f->lock = rq->ask->lock;
 	f->lock.uid = rq->uid;

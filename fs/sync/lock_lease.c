@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "base/alloc.h"
+
 /* The delay before a failed renewal is retried. */
 #define RENEW_RETRY_NS INT64_C(100000000)
 
@@ -54,11 +56,9 @@ static void *lease_thread_main(void *ctx);
 
 struct lock_lease *lock_lease_new(struct fs *fs, void (*lost)(struct fs *fs))
 {
-	struct lock_lease *s = calloc(1, sizeof(*s));
+	struct lock_lease *s = xcalloc(1, sizeof(*s));
 	pthread_condattr_t monotonic;
 
-	if (!s)
-		abort();
 	s->fs = fs;
 	s->lost = lost;
 	s->ttl_ns = (int64_t)fs->config.lock_ttl_s * 1000000000;
@@ -191,10 +191,8 @@ static void submit_lease_command(struct lock_lease *s, enum command_type type, u
 			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .lease.id = id,
 			    .lease.ttl_s = s->fs->config.lock_ttl_s};
-	struct lease_command *t = calloc(1, sizeof(*t));
+	struct lease_command *t = xcalloc(1, sizeof(*t));
 
-	if (!t)
-		abort();
 	*t = (struct lease_command){.op = {.done = lease_command_done},
 				    .s = s,
 				    .type = (uint8_t)type,

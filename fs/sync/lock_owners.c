@@ -18,6 +18,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define CHECK_NS INT64_C(50000000)
 /* The longest wait, in milliseconds, for a calling thread to fall asleep after it has sent its FUSE
  * request. */
@@ -51,11 +53,9 @@ struct lock_owners {
 
 struct lock_owners *lock_owners_new(struct fs *fs)
 {
-	struct lock_owners *t = calloc(1, sizeof(*t));
+	struct lock_owners *t = xcalloc(1, sizeof(*t));
 	pthread_condattr_t monotonic;
 
-	if (!t)
-		abort();
 	t->fs = fs;
 	pthread_mutex_init(&t->lock, NULL);
 	pthread_condattr_init(&monotonic);
@@ -181,9 +181,7 @@ static void owner_end(struct lock_owners *t, struct lock_owner *o, struct reques
 {
 	struct request *rq = request_new(t->fs, NULL);
 
-	rq->ask = calloc(1, sizeof(*rq->ask));
-	if (!rq->ask)
-		abort();
+	rq->ask = xcalloc(1, sizeof(*rq->ask));
 	rq->ask->lock = o->lock;
 	rq->queued = *releases;
 	o->release = *releases = rq;
@@ -275,9 +273,7 @@ static void owners_add(struct lock_owners *t)
 	bool of_process = thread_locks_for_process(rq->pid);
 	pthread_mutex_lock(&t->lock);
 	if (of_process && !owners_have(t, &rq->ask->lock)) {
-		struct lock_owner *o = calloc(1, sizeof(*o));
-		if (!o)
-			abort();
+		struct lock_owner *o = xcalloc(1, sizeof(*o));
 		o->lock = rq->ask->lock;
 		o->lock.start = 0;
 		o->lock.end = UINT64_MAX;

@@ -17,6 +17,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 LIST_HEAD(waiter_list, lock_ask);
 
 struct lock_waits {
@@ -37,10 +39,8 @@ static void parked_interrupted(fuse_req_t req, void *data);
 
 void lock_waits_begin(struct fs *fs)
 {
-	struct lock_waits *w = calloc(1, sizeof(*w));
+	struct lock_waits *w = xcalloc(1, sizeof(*w));
 
-	if (!w)
-		abort();
 	pthread_mutex_init(&w->lock, NULL);
 	fs->lock_waits = w;
 	locks_listen(store_locks(fs->store), wake_lock_waiters, fs);
@@ -63,11 +63,9 @@ static struct locks *lock_table_of(const struct fs *fs)
 struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint64_t owner)
 {
 	struct lock_waits *w = rq->fs->lock_waits;
-	struct lock_ask *ask = calloc(1, sizeof(*ask));
+	struct lock_ask *ask = xcalloc(1, sizeof(*ask));
 	struct handle *h = rq->handle;
 
-	if (!ask)
-		abort();
 	pthread_mutex_lock(&w->lock);
 	ask->request = ++w->requests;
 	pthread_mutex_unlock(&w->lock);
@@ -203,9 +201,7 @@ static struct request *background_lock_request(struct fs *fs, const struct lock_
 {
 	struct request *rq = request_new(fs, NULL);
 
-	rq->ask = malloc(sizeof(*rq->ask));
-	if (!rq->ask)
-		abort();
+	rq->ask = xmalloc(sizeof(*rq->ask));
 	*rq->ask = *ask;
 	rq->ask->rq = NULL;
 	pthread_mutex_lock(&fs->lock_waits->lock);

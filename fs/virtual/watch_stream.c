@@ -15,6 +15,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* A stream reads at most this many batches of past events at a time, so that a long scan delays no
  * other stream. The event thread continues the scan later. */
 #define LOOKS_MAX 16
@@ -387,10 +389,8 @@ static int on_idle(void *ctx)
 
 struct streams *streams_new(struct store *store)
 {
-	struct streams *t = calloc(1, sizeof(*t));
+	struct streams *t = xcalloc(1, sizeof(*t));
 
-	if (!t)
-		abort();
 	t->store = store;
 	t->hub = store_watch(store);
 	pthread_mutex_init(&t->lock, NULL);
@@ -511,11 +511,9 @@ int stream_open(const struct request *rq, struct span key, bool below, uint64_t 
 		struct stream **out)
 {
 	struct streams *t = rq->fs->streams;
-	struct stream *s = calloc(1, sizeof(*s));
+	struct stream *s = xcalloc(1, sizeof(*s));
 	struct writer prefix = {0};
 
-	if (!s)
-		abort();
 	writer_raw(&prefix, key.data, key.size);
 	if (below && key.size)
 		writer_u8(&prefix, '/');
@@ -587,10 +585,8 @@ static void waiter_park(struct stream *s, struct waiter *w)
 
 void stream_read(struct stream *s, struct request *rq, size_t size, bool wait)
 {
-	struct waiter *w = calloc(1, sizeof(*w));
+	struct waiter *w = xcalloc(1, sizeof(*w));
 
-	if (!w)
-		abort();
 	*w = (struct waiter){.rq = rq, .stream = s, .size = size};
 	/* The extra reference is needed because the reader may close the stream as soon as it has
 	 * the reply. */

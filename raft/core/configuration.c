@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 bool configuration_decode(const struct raft_entry *e, struct raft_members *out)
 {
 	return raft_members_decode((struct span){e->data, e->size}, out) == 0 &&
@@ -26,10 +28,7 @@ static uint64_t index_now(const struct raft *r)
 
 static struct inflight *new_ring(const struct raft *r)
 {
-	struct inflight *ring = calloc(r->inflight_max, sizeof(*ring));
-	if (!ring)
-		abort();
-	return ring;
+	return xcalloc(r->inflight_max, sizeof(struct inflight));
 }
 
 /* Returns a member's replication state (struct progress), which is created if the member is new.
@@ -122,10 +121,8 @@ static void push_configuration(struct raft *r, uint64_t index, const struct raft
 	if (r->configurations_count == r->configurations_capacity) {
 		r->configurations_capacity =
 			r->configurations_capacity ? 2 * r->configurations_capacity : 4;
-		r->configurations = realloc(r->configurations, r->configurations_capacity *
-								       sizeof(*r->configurations));
-		if (!r->configurations)
-			abort();
+		r->configurations = xrealloc(r->configurations, r->configurations_capacity *
+									sizeof(*r->configurations));
 	}
 	struct configuration *c = &r->configurations[r->configurations_count++];
 	*c = (struct configuration){.index = index, .members = m};

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The memory that a cached entry needs besides its data: its slot and the malloc overhead. */
 #define ENTRY_OVERHEAD_BYTES (sizeof(struct raft_entry) + 16)
 
@@ -71,9 +73,7 @@ static void add_run(struct log_view *l, uint64_t first, uint64_t term)
 {
 	if (l->runs_count == l->runs_capacity) {
 		l->runs_capacity = l->runs_capacity ? 2 * l->runs_capacity : 16;
-		l->runs = realloc(l->runs, l->runs_capacity * sizeof(*l->runs));
-		if (!l->runs)
-			abort();
+		l->runs = xrealloc(l->runs, l->runs_capacity * sizeof(*l->runs));
 	}
 	l->runs[l->runs_count++] = (struct term_run){.first = first, .term = term};
 }
@@ -90,9 +90,7 @@ static void make_room(struct log_view *l)
 		return;
 	}
 	l->capacity = l->capacity ? 2 * l->capacity : 256;
-	l->slots = realloc(l->slots, l->capacity * sizeof(*l->slots));
-	if (!l->slots)
-		abort();
+	l->slots = xrealloc(l->slots, l->capacity * sizeof(*l->slots));
 }
 
 static size_t cost(const struct raft_entry *e)
@@ -105,9 +103,7 @@ void log_view_append(struct log_view *l, uint64_t term, uint8_t type, const void
 {
 	void *copy = NULL;
 	if (size > 0) {
-		copy = malloc(size);
-		if (!copy)
-			abort();
+		copy = xmalloc(size);
 		memcpy(copy, data, size);
 	}
 	make_room(l);

@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* A member drops messages whose term is too far ahead, and doubles the allowed distance while it
  * has no leader. This constant caps the doublings, so one message raises the term by at most
  * 2^60. */
@@ -26,9 +28,7 @@ int raft_new(const struct raft_config *config, struct raft **out)
 {
 	if (!config_valid(config))
 		return -EINVAL;
-	struct raft *r = calloc(1, sizeof(*r));
-	if (!r)
-		abort();
+	struct raft *r = xcalloc(1, sizeof(*r));
 	r->id = config->id;
 	r->election_ms = config->election_ms;
 	r->heartbeat_ms = config->heartbeat_ms;

@@ -5,13 +5,13 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 static void queue_push(struct message_queue *q, const struct raft_message *m)
 {
 	if (q->count == q->capacity) {
 		q->capacity = q->capacity ? 2 * q->capacity : 32;
-		q->items = realloc(q->items, q->capacity * sizeof(*q->items));
-		if (!q->items)
-			abort();
+		q->items = xrealloc(q->items, q->capacity * sizeof(*q->items));
 	}
 	q->items[q->count++] = *m;
 }
@@ -84,9 +84,7 @@ void core_forget_saved(struct raft *r)
 
 void core_keep_fetched(struct raft *r, void *memory)
 {
-	r->fetched = realloc(r->fetched, (r->fetched_count + 1) * sizeof(*r->fetched));
-	if (!r->fetched)
-		abort();
+	r->fetched = xrealloc(r->fetched, (r->fetched_count + 1) * sizeof(*r->fetched));
 	r->fetched[r->fetched_count++] = memory;
 }
 
@@ -142,9 +140,7 @@ static void list_save(struct raft *r, struct raft_ready *out)
 		return;
 	if (r->saves_count == r->saves_capacity) {
 		r->saves_capacity = r->saves_capacity ? 2 * r->saves_capacity : 16;
-		r->saves = realloc(r->saves, r->saves_capacity * sizeof(*r->saves));
-		if (!r->saves)
-			abort();
+		r->saves = xrealloc(r->saves, r->saves_capacity * sizeof(*r->saves));
 	}
 	out->save = ++r->save_number;
 	r->saves[r->saves_count++] = (struct save){.number = out->save,

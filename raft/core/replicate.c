@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The size of an entry's header in an append message (see message.c). */
 #define ENTRY_HEADER_BYTES 13
 
@@ -387,9 +389,7 @@ static struct raft_entry *copy_entries(const struct raft_entry *entries, uint32_
 	size_t bytes = count * sizeof(*entries);
 	for (uint32_t i = 0; i < count; i++)
 		bytes += entries[i].size;
-	struct raft_entry *copy = malloc(bytes);
-	if (!copy)
-		abort();
+	struct raft_entry *copy = xmalloc(bytes);
 	char *data = (char *)(copy + count);
 	for (uint32_t i = 0; i < count; i++) {
 		copy[i] = entries[i];

@@ -52,6 +52,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define NONMEMBERS_MAX 4
 #define LINKS_MAX (PEER_MEMBERS_MAX + NONMEMBERS_MAX)
 /* The limit on inbound connections. Each member needs one or two, and more while it reconnects. */
@@ -502,12 +504,8 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, char 
 		  size_t why_size)
 {
 	assert(config->members_count <= PEER_MEMBERS_MAX);
-	struct peer_net *n = calloc(1, sizeof(*n));
-	if (!n)
-		abort();
-	n->links = calloc(LINKS_MAX, sizeof(*n->links));
-	if (!n->links)
-		abort();
+	struct peer_net *n = xcalloc(1, sizeof(*n));
+	n->links = xcalloc(LINKS_MAX, sizeof(*n->links));
 	n->cluster_id = config->cluster_id;
 	n->self = config->self;
 	n->epoch = config->epoch;
@@ -692,8 +690,7 @@ static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind
 	};
 	struct queued q = {.size = peer_frame_bytes(n->secret, payload.size)};
 	q.message = nn_allocmsg(q.size, 0);
-	if (!q.message)
-		abort();
+	alloc_check(q.message);
 	if (payload.size > 0)
 		memcpy((uint8_t *)q.message + peer_frame_payload(n->secret), payload.data,
 		       payload.size);

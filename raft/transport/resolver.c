@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 struct peer_lookup {
 	char address[PEER_URL_BYTES];
 	bool listening;
@@ -39,11 +41,9 @@ static void *lookup_thread(void *arg)
 
 struct peer_lookup *resolver_start(const char *address, bool listening)
 {
-	struct peer_lookup *l = calloc(1, sizeof(*l));
+	struct peer_lookup *l = xcalloc(1, sizeof(*l));
 	pthread_t thread;
 
-	if (!l)
-		abort();
 	assert(strlen(address) < sizeof(l->address));
 	memcpy(l->address, address, strlen(address) + 1);
 	l->listening = listening;

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 #define FRAME_PAYLOAD_MAX (4u << 20)
 #define PREPARE_SLICE_BYTES (256u << 10)
 /* Log segments are filled with zeros in advance. That shortens each frame's sync by about 80 us,
@@ -19,9 +21,8 @@ void wal_push_segment(struct wal *w, const struct wal_segment *s)
 {
 	if (w->segments_count == w->segments_capacity) {
 		w->segments_capacity = w->segments_capacity ? w->segments_capacity * 2 : 8;
-		w->segments = reallocarray(w->segments, w->segments_capacity, sizeof(*w->segments));
-		if (!w->segments)
-			abort();
+		w->segments =
+			xreallocarray(w->segments, w->segments_capacity, sizeof(*w->segments));
 	}
 	w->segments[w->segments_count++] = *s;
 }

@@ -6,13 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define CAPACITY_MIN 256
 
 static void wal_index_resize(struct wal_index *x, size_t capacity)
 {
-	x->positions = reallocarray(x->positions, capacity, sizeof(*x->positions));
-	if (!x->positions)
-		abort();
+	x->positions = xreallocarray(x->positions, capacity, sizeof(*x->positions));
 	x->capacity = capacity;
 }
 

@@ -7,6 +7,8 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 #define WINDOW_BYTES (64u << 10)
 
 void wal_window_free(struct wal_window *v)
@@ -56,9 +58,7 @@ static int window_load(struct wal_window *v, uint64_t offset, uint64_t size, uin
 	if (want > v->capacity || v->capacity > 16 * WINDOW_BYTES) {
 		free(v->data);
 		v->capacity = want > WINDOW_BYTES ? want : WINDOW_BYTES;
-		v->data = malloc(v->capacity);
-		if (!v->data)
-			abort();
+		v->data = xmalloc(v->capacity);
 	}
 	int rc = wal_file_read(v->fd, offset, v->data, want);
 	if (rc != 0)

@@ -16,6 +16,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define TEMPORARY "next.tmp"
 #define NAME_LENGTH 29
 /* Zeros are written in small pieces, because ext4 caches each piece as one folio. The write and the
@@ -59,9 +61,7 @@ int wal_disk_open(struct wal_disk *d, const char *dir)
 		close(fd);
 		return rc;
 	}
-	d->path = strdup(dir);
-	if (!d->path)
-		abort();
+	d->path = xstrdup(dir);
 	d->dir_fd = fd;
 	return 0;
 }
@@ -108,9 +108,7 @@ static int read_names(DIR *dir, struct wal_segment **out, uint32_t *count)
 			continue;
 		if (n == capacity) {
 			capacity = capacity ? capacity * 2 : 16;
-			list = reallocarray(list, capacity, sizeof(*list));
-			if (!list)
-				abort();
+			list = xreallocarray(list, capacity, sizeof(*list));
 		}
 		list[n++] = s;
 	}

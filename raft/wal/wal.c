@@ -65,6 +65,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define SEGMENT_BYTES_MIN (2 * WAL_HEAD_BYTES)
 
 static int open_disk(struct wal *w, const char *dir, struct wal_why why)
@@ -128,9 +130,7 @@ static int sync_existing_log(struct wal *w, struct wal_why why)
 int wal_open(const struct wal_config *config, struct wal **out, char *why_text, size_t why_size)
 {
 	struct wal_why why = {why_text, why_size};
-	struct wal *w = calloc(1, sizeof(*w));
-	if (!w)
-		abort();
+	struct wal *w = xcalloc(1, sizeof(*w));
 	w->disk.dir_fd = w->fd = w->spare.fd = w->window.fd = -1;
 	w->cluster_id = config->cluster_id;
 	w->node_id = config->node_id;

@@ -13,6 +13,8 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* A buffer of queued log writes that has grown beyond this size is freed after use, instead of
  * being reused. */
 #define BUFFER_KEEP_BYTES (4u << 20)
@@ -281,14 +283,10 @@ static void writer_release(struct wal_writer *t)
 
 int wal_writer_start(struct wal *w, const struct wal_writer_events *events, struct wal_writer **out)
 {
-	struct wal_writer *t = calloc(1, sizeof(*t));
-	if (!t)
-		abort();
+	struct wal_writer *t = xcalloc(1, sizeof(*t));
 	t->wal = w;
 	t->events = *events;
-	t->entries = calloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*t->entries));
-	if (!t->entries)
-		abort();
+	t->entries = xcalloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*t->entries));
 	pthread_condattr_t monotonic;
 	pthread_condattr_init(&monotonic);
 	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);

@@ -67,7 +67,8 @@ FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of fold
 		say("tallyctl must not include " header ": move what both use to cmd/lib")
 	else if (here != there && is_private(header) && !(here ~ /^raft/ && there == "raft/core"))
 		say(header " is private to " there "/")
-	else if (here == "raft/core" && layer(header) != "raft" && header != "base/codec.h")
+	else if (here == "raft/core" && layer(header) != "raft" &&
+	    header !~ /^base\/(alloc|codec)\.h$/)
 		say("raft/core is pure: it must not include " header)
 }
 /^[ \t]*#[ \t]*include[ \t]*</ {
@@ -111,11 +112,15 @@ BEGIN {
 	banned = "strcpy|strcat|sprintf|vsprintf|gets|strtok|atoi|atol|atoll|atof" \
 		"|system|popen|alloca|sleep|usleep"
 }
-FNR == 1 { inside = 0; begin = 0 }
+FNR == 1 { inside = 0; begin = 0; allocated = 0 }
 { text = code($0) }
 match(text, "(^|[^A-Za-z0-9_])(" banned ")[ \t]*\\(") {
 	call = substr(text, RSTART, RLENGTH); gsub(/[^a-z]/, "", call)
 	say(FNR, call "() is banned")
+}
+text ~ /(^|[^A-Za-z0-9_])(malloc|calloc|realloc|reallocarray|strn?dup)\(/ { allocated = FNR }
+text ~ /^[ \t]*abort\(\);/ && allocated && FNR - allocated <= 4 && FILENAME !~ /^tests\// {
+	say(FNR, "abort() after an allocation: use base/alloc.h")
 }
 text ~ /^[ \t]*typedef[ \t]+(struct|union|enum)[^A-Za-z0-9_]/ {
 	say(FNR, "no typedef of a struct, union or enum")

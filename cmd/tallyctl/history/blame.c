@@ -12,6 +12,8 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "base/alloc.h"
+
 /* Blame compares at most this many past contents of a file, because each costs a run of diff(1).
  * Older lines are shown without an author. */
 #define CONTENTS_MAX 1000u
@@ -77,8 +79,7 @@ static void blame_split(struct blame *b)
 
 	for (size_t i = 0; i < b->text.size; i++)
 		newlines += text[i] == '\n';
-	if (!(b->lines = calloc(newlines + 1, sizeof(*b->lines))))
-		abort();
+	b->lines = xcalloc(newlines + 1, sizeof(*b->lines));
 	for (size_t at = 0; at < b->text.size; b->count++) {
 		const char *end = memchr(text + at, '\n', b->text.size - at);
 		size_t size = end ? (size_t)(end - text) - at : b->text.size - at;

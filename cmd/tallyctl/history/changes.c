@@ -8,15 +8,15 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/alloc.h"
+
 #define TIME_BYTES 32
 
 static int changes_decode(struct changes *c)
 {
 	const struct response *page = &c->call.response;
 
-	c->all = calloc((size_t)page->kvs_count + 1, sizeof(*c->all));
-	if (!c->all)
-		abort();
+	c->all = xcalloc((size_t)page->kvs_count + 1, sizeof(*c->all));
 	for (; c->count < page->kvs_count; c->count++) {
 		if (change_decode(page->kvs[c->count].value, &c->all[c->count]) != 0) {
 			ctl_message("the node has sent a malformed list of changes");

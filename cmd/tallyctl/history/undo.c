@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* Undo warns if the run of revisions that it takes back lasted longer than this. Such a run may
  * include changes by a busy program of the same user. */
 #define LONG_SAVE_NS INT64_C(10000000000)
@@ -129,10 +131,8 @@ static int undo_confirm(const struct name_change *newest)
 
 static int undo_commit(struct ctl *ctl, const struct changes *plan, struct published *out)
 {
-	struct draft_name *names = calloc(plan->count, sizeof(*names));
+	struct draft_name *names = xcalloc(plan->count, sizeof(*names));
 
-	if (!names)
-		abort();
 	for (uint32_t i = 0; i < plan->count; i++) {
 		const struct name_change *c = &plan->all[i];
 		names[i] = (struct draft_name){c->key, c->revision[OLD], c->expected};

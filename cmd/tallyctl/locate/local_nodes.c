@@ -13,6 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 struct node_list {
 	struct local_node *nodes;
 	size_t count;
@@ -20,9 +22,7 @@ struct node_list {
 
 static struct local_node *node_add(struct node_list *l, dev_t device)
 {
-	l->nodes = reallocarray(l->nodes, l->count + 1, sizeof(*l->nodes));
-	if (!l->nodes)
-		abort();
+	l->nodes = xreallocarray(l->nodes, l->count + 1, sizeof(*l->nodes));
 	l->nodes[l->count] = (struct local_node){.device = device};
 	return &l->nodes[l->count++];
 }

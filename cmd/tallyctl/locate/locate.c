@@ -13,6 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 struct search {
 	struct ctl_options *options;
 	struct ctl_location *out;
@@ -130,11 +132,9 @@ static int use_only_node(struct search *s)
 /* Copies the endpoints that the user gave, and replaces each mount point with its node's DATA. */
 static int use_given_endpoints(struct search *s)
 {
-	char *copy = strdup(s->options->endpoints), *rest = copy, real[PATH_MAX];
+	char *copy = xstrdup(s->options->endpoints), *rest = copy, real[PATH_MAX];
 	int status = CTL_DONE;
 
-	if (!copy)
-		abort();
 	for (char *one; status == CTL_DONE && (one = strsep(&rest, ","));) {
 		const struct mount_entry *m = NULL;
 

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 bool owner_trusted(uid_t owner)
 {
 	return owner == 0 || owner == geteuid();
@@ -48,9 +50,8 @@ void mount_table_read(struct mount_table *out)
 	struct libmnt_iter *iter = mnt_new_iter(MNT_ITER_FORWARD);
 	struct libmnt_fs *fs;
 
-	t.entries = calloc((size_t)mnt_table_get_nents(t.parsed) + 1, sizeof(*t.entries));
-	if (!iter || !t.entries)
-		abort();
+	t.entries = xcalloc((size_t)mnt_table_get_nents(t.parsed) + 1, sizeof(*t.entries));
+	alloc_check(iter);
 	while (t.parsed && mnt_table_next_fs(t.parsed, iter, &fs) == 0)
 		t.entries[t.count++] = entry_of(fs);
 	mnt_free_iter(iter);

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 void census_add(struct census *c, struct span rows)
 {
 	struct reader r = reader_over(rows.data, rows.size);
@@ -13,9 +15,7 @@ void census_add(struct census *c, struct span rows)
 	while (fleet_row_next(&r, &row)) {
 		if (c->count == c->capacity) {
 			c->capacity = 2 * c->capacity + 64;
-			c->rows = reallocarray(c->rows, c->capacity, sizeof(row));
-			if (!c->rows)
-				abort();
+			c->rows = xreallocarray(c->rows, c->capacity, sizeof(row));
 		}
 		c->rows[c->count++] = row;
 	}

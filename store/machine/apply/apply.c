@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 struct apply {
 	struct mvcc *m;
 	struct dedup_table dedup;
@@ -126,9 +128,7 @@ bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t s
 
 int apply_open(struct mvcc *m, struct apply **out)
 {
-	struct apply *a = calloc(1, sizeof(*a));
-	if (!a)
-		abort();
+	struct apply *a = xcalloc(1, sizeof(*a));
 	a->m = a->plan.m = m;
 	a->plan.reservations = &a->reservations;
 	a->plan.dedup = &a->dedup;

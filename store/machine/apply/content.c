@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {
 	return a < b ? a : b;
@@ -19,14 +21,6 @@ static uint64_t blocks_for(uint64_t size)
 uint64_t content_blocks(const struct record *r)
 {
 	return S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX ? blocks_for(r->size) : 0;
-}
-
-static uint8_t *alloc_zeroed(size_t size)
-{
-	uint8_t *memory = calloc(1, size ? size : 1);
-	if (!memory)
-		abort();
-	return memory;
 }
 
 /* Describes a file's content after a write or truncation. The old bytes remain up to offset `cut`,
@@ -93,7 +87,7 @@ static int build_inline(const struct result *r)
 		r->at->record.data = range_at(r, 0)->data;
 		return 0;
 	}
-	uint8_t *bytes = alloc_zeroed(size);
+	uint8_t *bytes = xcalloc(1, size);
 	int err = read_old(r, 0, bytes, (size_t)min_u64(r->cut, size));
 	if (err < 0) {
 		free(bytes);
@@ -124,7 +118,7 @@ static int block_own(const struct result *r, uint64_t number)
 	uint64_t start = number * MVCC_BLOCK_BYTES;
 	if (b->owned)
 		return 0;
-	uint8_t *memory = alloc_zeroed(MVCC_BLOCK_BYTES);
+	uint8_t *memory = xcalloc(1, MVCC_BLOCK_BYTES);
 	int err = 0;
 	if (b->data)
 		memcpy(memory, b->data, block_size(r, number));
@@ -179,9 +173,7 @@ static void blocks_span(const struct result *r, bool old_block, uint64_t old_num
 		return;
 	content->first = first;
 	content->count = last - first + 1;
-	content->blocks = calloc(content->count, sizeof(*content->blocks));
-	if (!content->blocks)
-		abort();
+	content->blocks = xcalloc(content->count, sizeof(*content->blocks));
 }
 
 static int build_blocks(const struct result *r)
@@ -259,7 +251,7 @@ static int lay_out(struct result *r, const struct edit *e)
 static int read_kept_tail(struct result *r)
 {
 	struct span *kept = &r->last[0].data;
-	r->at->content.kept = alloc_zeroed(kept->size);
+	r->at->content.kept = xcalloc(1, kept->size);
 	kept->data = r->at->content.kept;
 	return read_old(r, r->at->record.size - kept->size, r->at->content.kept, kept->size);
 }

@@ -8,6 +8,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* A deadline (draft.undo_ns) that lies far in the past. The automatic rollback of an unconfirmed
  * `tallyctl publish` may take several commands. Once it has started, this deadline makes it
  * continue at once. */
@@ -38,9 +40,7 @@ struct drafting {
 
 static int drafting_load(struct plan *p, uint64_t lease)
 {
-	struct drafting *g = p->drafting = calloc(1, sizeof(*g));
-	if (!g)
-		abort();
+	struct drafting *g = p->drafting = xcalloc(1, sizeof(*g));
 	int err = plan_checked(p, drafts_load(p->m, &g->drafts));
 	for (uint32_t i = 0; i < g->drafts.count; i++)
 		if (g->drafts.all[i].lease == lease)

@@ -12,6 +12,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 /* At most this many commands may add data to one stored but unapplied write (a held save). After
  * that, the writing node must resend all the data in one command. */
 #define PARTS_MAX 1024u
@@ -81,9 +83,7 @@ static int hold_prepend(struct plan *p, struct edit *e)
 	uint32_t count = 0, total = ph->entry->ranges;
 	if (plan_checked(p, hold_read(ph->entry, p->m, &ph->content)) < 0)
 		return -EIO;
-	ph->joined = calloc((size_t)total + e->count + 1, sizeof(*ph->joined));
-	if (!ph->joined)
-		abort();
+	ph->joined = xcalloc((size_t)total + e->count + 1, sizeof(*ph->joined));
 	for (struct reader r = reader_over(ph->content.data, ph->content.size);
 	     reader_left(&r) > 0;) {
 		struct command_range *part;

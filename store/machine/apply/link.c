@@ -16,13 +16,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 static void note_linked(struct plan *p, uint64_t ino, struct change *at)
 {
 	if (p->linked_count == p->linked_capacity) {
 		p->linked_capacity = p->linked_capacity ? 2 * p->linked_capacity : 16;
-		p->linked = realloc(p->linked, p->linked_capacity * sizeof(*p->linked));
-		if (!p->linked)
-			abort();
+		p->linked = xrealloc(p->linked, p->linked_capacity * sizeof(*p->linked));
 	}
 	p->linked[p->linked_count] = (struct linked){ino, p->linked_count, at};
 	p->linked_count++;

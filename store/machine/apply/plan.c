@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define LINEAR_MAX 8u
 #define CLOCKS_DIFFER_NS INT64_C(1000000000)
 
@@ -40,9 +42,7 @@ static void slots_grow(struct plan *p)
 	p->slots_count = p->slots_count ? p->slots_count * 2 : 64;
 	while (p->slots_count < 2 * p->count)
 		p->slots_count *= 2;
-	p->slots = calloc(p->slots_count, sizeof(*p->slots));
-	if (!p->slots)
-		abort();
+	p->slots = xcalloc(p->slots_count, sizeof(*p->slots));
 	for (size_t i = 0; i < p->count; i++)
 		slot_add(p, i);
 }
@@ -66,12 +66,8 @@ static struct change *append_change(struct plan *p, struct span key)
 {
 	size_t chunk = p->count / CHANGES_PER_CHUNK;
 	if (chunk == p->chunks_count) {
-		p->chunks = realloc(p->chunks, (chunk + 1) * sizeof(struct change *));
-		struct change *fresh =
-			p->chunks ? malloc(CHANGES_PER_CHUNK * sizeof(struct change)) : NULL;
-		if (!fresh)
-			abort();
-		p->chunks[p->chunks_count++] = fresh;
+		p->chunks = xrealloc(p->chunks, (chunk + 1) * sizeof(struct change *));
+		p->chunks[p->chunks_count++] = xmalloc(CHANGES_PER_CHUNK * sizeof(struct change));
 	}
 	struct change *made = plan_change(p, p->count++);
 	*made = (struct change){.key = key};
@@ -196,9 +192,7 @@ int plan_at_copy(struct plan *p, struct span key, struct change **out)
 {
 	if ((*out = plan_find(p, key)))
 		return 0;
-	void *copy = malloc(key.size + 1);
-	if (!copy)
-		abort();
+	void *copy = xmalloc(key.size + 1);
 	if (key.size > 0)
 		memcpy(copy, key.data, key.size);
 	writer_raw(&p->copies, &copy, sizeof(copy));

@@ -8,6 +8,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* Plans new times and a new link count for the directory in which a key is added or deleted. Does
  * nothing if that directory is itself deleted, or replaced by a file. */
 static int swap_touch_parent(struct plan *p, struct span key, int32_t links)
@@ -76,9 +78,7 @@ static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const 
 		source.ino = s->draft->first_ino + w->first;
 		source.stored.main = mvcc_revision(s->p->m);
 	}
-	w->content = malloc(want->size + 1);
-	if (!w->content)
-		abort();
+	w->content = xmalloc(want->size + 1);
 	const struct command_range range = {.data = {w->content, want->size}};
 	int err = plan_checked(s->p, (int)mvcc_read(s->p->m, &source, 0, w->content, want->size));
 	const struct edit whole = {.truncate_to = 0, .ranges = &range, .count = 1};

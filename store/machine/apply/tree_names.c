@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The encoded size of a name with an empty key. */
 #define NAME_BYTES_MIN 20u
 
@@ -130,10 +132,8 @@ int swap_read_names(struct swap *s, const struct drafts *drafts)
 	int err = mvcc_stage_read(s->p->m, &stage, names_add_chunk, &s->entries);
 	if (plan_checked(s->p, err) < 0 || d->count > s->entries.size / NAME_BYTES_MIN)
 		return -EINVAL;
-	struct names n = {.all = calloc((size_t)d->count + 1, sizeof(*n.all))};
-	s->wanted = calloc((size_t)d->count + 1, sizeof(*s->wanted));
-	if (!n.all || !s->wanted)
-		abort();
+	struct names n = {.all = xcalloc((size_t)d->count + 1, sizeof(*n.all))};
+	s->wanted = xcalloc((size_t)d->count + 1, sizeof(*s->wanted));
 	err = names_decode(s, &n);
 	for (uint32_t i = 0; i < n.count && err == 0; i++)
 		err = names_add(s, &n, &n.all[i], drafts);

@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 static int swap_add_record(void *ctx, const struct record *r)
 {
 	const struct tree_entry e = tree_entry_of(r);
@@ -47,11 +49,9 @@ static int swap_by_file(const void *a, const void *b)
 
 int swap_join_names(struct swap *s)
 {
-	struct wanted **linked = calloc((size_t)s->count + 1, sizeof(*linked));
+	struct wanted **linked = xcalloc((size_t)s->count + 1, sizeof(*linked));
 	size_t count = 0;
 	int err = 0;
-	if (!linked)
-		abort();
 	for (uint32_t i = 0; i < s->count; i++)
 		if (s->wanted[i].entry.file != 0)
 			linked[count++] = &s->wanted[i];
@@ -77,9 +77,7 @@ int swap_read(struct swap *s)
 	if (plan_checked(s->p, err) < 0 || d->count > s->entries.size / TREE_ENTRY_BYTES_MIN)
 		return -EINVAL;
 	struct reader r = reader_over(s->entries.data, s->entries.size);
-	s->wanted = calloc((size_t)d->count + 1, sizeof(*s->wanted));
-	if (!s->wanted)
-		abort();
+	s->wanted = xcalloc((size_t)d->count + 1, sizeof(*s->wanted));
 	for (; s->count < d->count; s->count++) {
 		struct wanted *w = &s->wanted[s->count];
 		*w = (struct wanted){.revision = d->revision, .first = s->count, .names = 1};

@@ -65,6 +65,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define COMMAND_FORMAT 1u
 #define HEADER_BYTES 52u
 #define ID_OFFSET 4u
@@ -387,9 +389,7 @@ int command_ranges_decode(struct reader *r, struct command_range **out, uint32_t
 		return -EBADMSG;
 	struct command_range *ranges = NULL;
 	if (n > 0) {
-		ranges = malloc(n * sizeof(*ranges));
-		if (!ranges)
-			abort();
+		ranges = xmalloc(n * sizeof(*ranges));
 	}
 	for (uint32_t i = 0; i < n; i++) {
 		ranges[i].offset = reader_u64(r);

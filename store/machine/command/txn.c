@@ -30,6 +30,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define COMPARE_BYTES_MIN 10u
 #define OP_BYTES_MIN 6u
 
@@ -77,9 +79,7 @@ static int count_decode(struct reader *in, size_t bytes_min, size_t item_bytes, 
 		return -E2BIG;
 	if (in->failed || n > reader_left(in) / bytes_min)
 		return -EBADMSG;
-	*items = n > 0 ? calloc(n, item_bytes) : NULL;
-	if (n > 0 && !*items)
-		abort();
+	*items = n > 0 ? xcalloc(n, item_bytes) : NULL;
 	*count = n;
 	return 0;
 }
@@ -146,11 +146,9 @@ static bool overlap(const struct txn_op *a, const struct txn_op *b)
 
 static int check_written_once(const struct txn_op *ops, uint32_t count)
 {
-	const struct txn_op **writes = malloc((count + 1) * sizeof(struct txn_op *));
+	const struct txn_op **writes = xmalloc((count + 1) * sizeof(struct txn_op *));
 	uint32_t n = 0;
 	bool twice = false;
-	if (!writes)
-		abort();
 	for (uint32_t i = 0; i < count; i++)
 		if (ops[i].type != TXN_GET)
 			writes[n++] = &ops[i];

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* A revision's changes are read in batches, and the first batch is small. Most revisions change few
  * keys, and a large batch would read on into later revisions. */
 #define FIRST_RECORDS 4u
@@ -43,17 +45,14 @@ static int save_name_by_key(const void *a, const void *b)
 
 static struct save_name *save_name_new(struct save *s, struct span key)
 {
-	struct save_name *n = calloc(1, sizeof(*n) + key.size);
+	struct save_name *n = xcalloc(1, sizeof(*n) + key.size);
 
 	if (s->count == s->capacity) {
 		s->capacity = 2 * s->capacity + 4;
-		s->names = reallocarray(s->names, s->capacity, sizeof(*s->names));
+		s->names = xreallocarray(s->names, s->capacity, sizeof(*s->names));
 	}
-	if (!n || !s->names)
-		abort();
 	n->key = (struct span){memcpy(n + 1, key.data, key.size), key.size};
-	if (!tsearch(n, &s->by_key, save_name_by_key))
-		abort();
+	alloc_check(tsearch(n, &s->by_key, save_name_by_key));
 	return s->names[s->count++] = n;
 }
 

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 struct choice {
 	struct kv_txn *txn;
 	const struct kv_space *space;
@@ -41,9 +43,7 @@ static int compare_value(struct choice *c, const struct kv_step *s, const struct
 			 int *order)
 {
 	size_t size = MIN(r->size, s->value.size + 1), done = 0;
-	char *bytes = malloc(size + 1);
-	if (!bytes)
-		abort();
+	char *bytes = xmalloc(size + 1);
 	for (ssize_t got; done < size; done += (size_t)got)
 		if ((got = mvcc_read(c->space->view.m, r, done, bytes + done, size - done)) <= 0)
 			break;

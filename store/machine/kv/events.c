@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 #define BATCH_RECORDS 1024u
 
 struct translation {
@@ -67,8 +69,7 @@ static int events_by_key(const void *left, const void *right)
 static void batch_sort(struct kv_batch *b)
 {
 	const uint8_t *key = b->keys.data;
-	if (!(b->by_key = malloc(b->count * sizeof(struct kv_event *))))
-		abort();
+	b->by_key = xmalloc(b->count * sizeof(struct kv_event *));
 	for (size_t i = 0; i < b->count; key += b->events[i++].key.size) {
 		b->events[i].key.data = key;
 		b->by_key[i] = &b->events[i];

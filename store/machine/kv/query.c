@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 /* Reading a record counts as this many steps, and one more for each STEP_BYTES of its value. */
 #define LOAD_STEPS 16u
 #define STEP_BYTES 256u
@@ -95,14 +97,13 @@ static int query_keep(struct kv_query *q, struct kv_item *item)
 	}
 	if (r->items_count == q->capacity) {
 		q->capacity = q->capacity ? 2 * q->capacity : 1;
-		r->items = realloc(r->items, q->capacity * sizeof(*r->items));
+		r->items = xrealloc(r->items, q->capacity * sizeof(*r->items));
 	}
-	bool borrowed = !item->pair.memory;
-	if (!r->items || (borrowed && !(item->pair.memory = malloc(item->pair.key.size))))
-		abort();
-	if (borrowed)
+	if (!item->pair.memory) {
+		item->pair.memory = xmalloc(item->pair.key.size);
 		item->pair.key.data =
 			memcpy(item->pair.memory, item->pair.key.data, item->pair.key.size);
+	}
 	*r->budget -= item_bytes(item);
 	r->items[r->items_count++] = *item;
 	if (r->items_count / 2 >= query_wanted(&q->request)) {

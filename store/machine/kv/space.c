@@ -15,6 +15,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 uint64_t kv_lease_scope(struct span root)
 {
 	return (uint64_t)(root.size + 1) << 32 |
@@ -64,9 +66,7 @@ int kv_pair_load(const struct kv_space *s, struct span key, struct rev stored, b
 	size_t size = with_value ? r.size : 0;
 	if (!error && size > KV_VALUE_BYTES_MAX)
 		error = -EMSGSIZE;
-	char *memory = error ? NULL : malloc(key.size + size);
-	if (!error && !memory)
-		abort();
+	char *memory = error ? NULL : xmalloc(key.size + size);
 	for (size_t done = 0; !error && done < size;) {
 		ssize_t got = mvcc_read(s->view.m, &r, done, memory + key.size + done, size - done);
 		error = got > 0 ? 0 : got == -ESTALE ? -ENODATA : -EIO;

@@ -17,13 +17,13 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 uint32_t kv_txn_add(struct kv_txn *t, const struct kv_step *step)
 {
 	if (t->count == t->capacity) {
 		t->capacity = t->capacity ? 2 * t->capacity : 4;
-		t->steps = realloc(t->steps, t->capacity * sizeof(*t->steps));
-		if (!t->steps)
-			abort();
+		t->steps = xrealloc(t->steps, t->capacity * sizeof(*t->steps));
 	}
 	t->steps[t->count] = *step;
 	return t->count++;

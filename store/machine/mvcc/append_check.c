@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The number of file blocks that are looked up under one acquisition of the store's lock, and in
  * one LMDB transaction. */
 #define BATCH_BLOCKS 64u
@@ -77,9 +79,7 @@ static int same_bytes(struct mvcc *m, const struct record *older, const struct r
 		      uint64_t offset)
 {
 	size_t size = (size_t)(older->size - offset);
-	char *bytes = malloc(2 * size + 1);
-	if (!bytes)
-		abort();
+	char *bytes = xmalloc(2 * size + 1);
 	ssize_t got = mvcc_read(m, older, offset, bytes, size);
 	if (got >= 0)
 		got = mvcc_read(m, newer, offset, bytes + size, size);

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
+#include "base/alloc.h"
+
 struct arena_chunk {
 	struct arena_chunk *next;
 	size_t size;
@@ -24,8 +26,7 @@ static struct arena_chunk *chunk_new(struct arena *a, size_t size)
 {
 	struct arena_chunk *c = mmap(NULL, sizeof *c + size, PROT_READ | PROT_WRITE,
 				     MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-	if (c == MAP_FAILED)
-		abort();
+	alloc_check(c != MAP_FAILED);
 	if (__lsan_register_root_region)
 		__lsan_register_root_region(c, sizeof *c + size);
 	c->size = size;

@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The approximate memory overhead of one entry in the write buffer. It counts towards the buffer's
  * size limit, so that many small entries also reach that limit. */
 #define ENTRY_COST 64u
@@ -40,10 +42,7 @@ bool buffer_has_changes(const struct buffer *b)
 static void *grow_buffer_array(void *items, size_t *capacity, size_t item_size)
 {
 	*capacity = *capacity ? *capacity * 2 : 64;
-	void *p = realloc(items, *capacity * item_size);
-	if (!p)
-		abort();
-	return p;
+	return xrealloc(items, *capacity * item_size);
 }
 
 static struct span copy_in(struct buffer *b, struct span s)
@@ -110,9 +109,7 @@ static void grow_blocks(struct buffer *b)
 	b->blocks_capacity = (uint32_t)capacity;
 	free(b->heads);
 	b->heads_count = b->blocks_capacity;
-	b->heads = calloc(b->heads_count, sizeof *b->heads);
-	if (!b->heads)
-		abort();
+	b->heads = xcalloc(b->heads_count, sizeof *b->heads);
 	for (uint32_t i = 0; i < b->blocks_count; i++)
 		chain_block(b, i);
 }
@@ -203,9 +200,7 @@ static void grow_metas(struct buffer *b)
 	assert(b->metas_capacity < UINT32_MAX / 2);
 	free(b->meta_heads);
 	b->meta_heads_count = (uint32_t)b->metas_capacity;
-	b->meta_heads = calloc(b->meta_heads_count, sizeof *b->meta_heads);
-	if (!b->meta_heads)
-		abort();
+	b->meta_heads = xcalloc(b->meta_heads_count, sizeof *b->meta_heads);
 	for (uint32_t i = 0; i < b->metas_count; i++)
 		chain_meta(b, i);
 }
@@ -222,9 +217,7 @@ void buffer_put_meta(struct buffer *b, struct span name, struct span value)
 		chain_meta(b, (uint32_t)b->metas_count++);
 	}
 	if (value.size > m->capacity) {
-		m->value.data = realloc((void *)m->value.data, value.size);
-		if (!m->value.data)
-			abort();
+		m->value.data = xrealloc((void *)m->value.data, value.size);
 		b->bytes += value.size - m->capacity;
 		m->capacity = value.size;
 	}

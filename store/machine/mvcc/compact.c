@@ -16,6 +16,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 /* The number of records that compaction examines under one acquisition of the store's lock. */
 #define CHUNK 128u
 #define VISITS_MAX 4096u
@@ -40,9 +42,7 @@ static void prunes_add(struct prunes *p, struct prune item)
 	}
 	if (p->count == p->capacity) {
 		p->capacity = p->capacity ? p->capacity * 2 : 16;
-		p->items = realloc(p->items, p->capacity * sizeof *p->items);
-		if (!p->items)
-			abort();
+		p->items = xrealloc(p->items, p->capacity * sizeof *p->items);
 	}
 	p->items[p->count++] = item;
 }
@@ -212,9 +212,7 @@ static int note_moved(void *ctx, struct rev rev, struct span bytes)
 		return error;
 	if (c->moved_count == c->moved_capacity) {
 		c->moved_capacity = c->moved_capacity ? c->moved_capacity * 2 : 16;
-		c->moved = realloc(c->moved, c->moved_capacity * sizeof *c->moved);
-		if (!c->moved)
-			abort();
+		c->moved = xrealloc(c->moved, c->moved_capacity * sizeof *c->moved);
 	}
 	c->moved[c->moved_count++] = r.ino;
 	return 0;

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 struct mvcc_dump {
 	struct backend *backend;
 	MDB_txn *txn;
@@ -47,10 +49,8 @@ static int fill_manifest(struct mvcc_dump *d, struct dump_manifest *m)
 
 int mvcc_dump_open(struct mvcc *m, struct mvcc_dump **out)
 {
-	struct mvcc_dump *d = calloc(1, sizeof *d);
+	struct mvcc_dump *d = xcalloc(1, sizeof *d);
 	struct dump_manifest manifest = {0};
-	if (!d)
-		abort();
 	mvcc_lock_shared(m);
 	d->backend = m->backend;
 	int error = backend_begin(d->backend, &d->txn);

@@ -6,16 +6,15 @@
 
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 struct dump_count {
 	struct index index;
 };
 
 struct dump_count *dump_count_new(void)
 {
-	struct dump_count *c = calloc(1, sizeof *c);
-	if (!c)
-		abort();
-	return c;
+	return xcalloc(1, sizeof(struct dump_count));
 }
 
 static int count_entry(void *ctx, uint8_t database, struct span key, struct span value)

@@ -25,6 +25,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define LOAD_FORMAT 1u
 #define LOAD_META "lload"
 #define ORIGIN_META "lorigin"
@@ -194,12 +196,8 @@ int mvcc_load_open(const struct mvcc_load_config *config, struct span name, stru
 			 "not a snapshot of this cluster in a format that this tallyfs knows");
 		return -EBADMSG;
 	}
-	struct mvcc_load *l = calloc(1, sizeof *l);
-	if (!l)
-		abort();
-	l->dir = strdup(config->dir);
-	if (!l->dir)
-		abort();
+	struct mvcc_load *l = xcalloc(1, sizeof *l);
+	l->dir = xstrdup(config->dir);
 	l->cluster_id = config->cluster_id;
 	l->keep = config->keep;
 	writer_raw(&l->name, name.data, name.size);

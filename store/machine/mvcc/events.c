@@ -9,6 +9,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 struct item {
 	struct rev rev;
 	uint8_t flags;
@@ -202,9 +204,7 @@ static int read_events(struct mvcc *m, struct batch b, struct rev *from, uint32_
 	const uint64_t newest = mvcc_revision(m);
 	b.from = from->main > 0 ? *from : (struct rev){1, 0};
 	b.capacity = (size_t)records_max + 1;
-	b.items = malloc(b.capacity * sizeof *b.items);
-	if (!b.items)
-		abort();
+	b.items = xmalloc(b.capacity * sizeof *b.items);
 	int error = batch_fill(m, &b);
 	if (!error && b.count > 0) {
 		size_t delivered = deliver_events(&b, batch_complete_count(&b), fn, ctx);

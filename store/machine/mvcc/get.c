@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
 {
 	uint64_t newest = mvcc_is_writer(m) ? m->writing.main : m->state.revision;
@@ -31,9 +33,7 @@ static void *copy_of(struct span bytes)
 {
 	struct record_outline r;
 	bool sound = record_peek(bytes, &r) == 0 && r.xattr_block_bytes <= MVCC_XATTRS_MAX;
-	void *copy = malloc(bytes.size + (sound ? r.xattr_block_bytes : 0));
-	if (!copy)
-		abort();
+	void *copy = xmalloc(bytes.size + (sound ? r.xattr_block_bytes : 0));
 	return memcpy(copy, bytes.data, bytes.size);
 }
 

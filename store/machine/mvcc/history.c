@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* Converts a key's list of revisions to the versions that can still be read. The record that is
  * current at the compact revision is listed under that revision, even if it only updated a
  * directory's times (RECORD_TOUCH). So the result does not depend on how much compaction has
@@ -37,9 +39,7 @@ int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, siz
 		struct mark one;
 		size_t marks_count;
 		const struct mark *marks = index_marks(n, &one, &marks_count);
-		struct mvcc_version *versions = malloc(marks_count * sizeof *versions);
-		if (!versions)
-			abort();
+		struct mvcc_version *versions = xmalloc(marks_count * sizeof *versions);
 		size_t kept =
 			visible_versions(marks, marks_count, m->state.compact_revision, versions);
 		if (kept > 0) {

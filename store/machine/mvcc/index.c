@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define FANOUT 64u
 /* A leaf or branch with fewer entries is merged with a sibling, or takes entries from it. */
 #define ENTRIES_MIN (FANOUT / 4)
@@ -66,18 +68,10 @@ static struct index_leaf *leaf_of(const struct index *x, struct span key, struct
 	return at;
 }
 
-static void *index_calloc(size_t size)
-{
-	void *p = calloc(1, size);
-	if (!p)
-		abort();
-	return p;
-}
-
 static void new_root(struct index *x, struct index_node *least_right, void *right)
 {
 	assert(x->height < HEIGHT_MAX);
-	struct branch *b = index_calloc(sizeof *b);
+	struct branch *b = xcalloc(1, sizeof *b);
 	b->count = 2;
 	b->least[1] = least_right;
 	b->children[0] = x->root;
@@ -100,7 +94,7 @@ static void branch_insert(struct branch *b, unsigned slot, struct index_node *le
  * returned new branch gets the rest. */
 static struct branch *branch_split(struct branch *b, unsigned keep)
 {
-	struct branch *right = index_calloc(sizeof *right);
+	struct branch *right = xcalloc(1, sizeof *right);
 	right->count = b->count - keep;
 	memcpy(right->least, &b->least[keep], right->count * sizeof b->least[0]);
 	memcpy(right->children, &b->children[keep], right->count * sizeof b->children[0]);
@@ -147,7 +141,7 @@ static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned
 			      struct index_node *n, const struct path *path)
 {
 	unsigned keep = slot == FANOUT ? FANOUT : FANOUT / 2;
-	struct index_leaf *right = index_calloc(sizeof *right);
+	struct index_leaf *right = xcalloc(1, sizeof *right);
 	right->count = leaf->count - keep;
 	memcpy(right->nodes, &leaf->nodes[keep], right->count * sizeof leaf->nodes[0]);
 	leaf->count = keep;
@@ -191,7 +185,7 @@ void index_put(struct index *x, struct span key, struct mark mark, const struct 
 		return;
 	}
 	if (!x->root)
-		x->root = x->first = index_calloc(sizeof *x->first);
+		x->root = x->first = xcalloc(1, sizeof *x->first);
 	struct path path;
 	bool hinted = x->hint && leaf_bounds(x->hint, key);
 	struct index_leaf *leaf = hinted ? x->hint : leaf_of(x, key, &path);

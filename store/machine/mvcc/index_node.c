@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 #define TRAIL_MAX 8
 
 _Static_assert(offsetof(struct index_node, key) == 39, "a node with a key of 25 bytes fills 64");
@@ -85,9 +87,7 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 static struct marks *marks_resize(struct marks *list, uint32_t capacity)
 {
 	struct marks *resized =
-		realloc(list, sizeof *resized + capacity * sizeof resized->items[0]);
-	if (!resized)
-		abort();
+		xrealloc(list, sizeof *resized + capacity * sizeof resized->items[0]);
 	resized->capacity = capacity;
 	return resized;
 }

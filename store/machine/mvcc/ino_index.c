@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define INO_INDEX_BITS_MIN 6
 /* This tag bit in a hash slot marks a pointer to an array of hard links. Without it, the slot
  * points to the index node of a single path. Both are aligned, so the bit is free in their
@@ -81,9 +83,7 @@ static void ino_index_grow(struct ino_index *t)
 				   .count = t->count,
 				   .totals = t->totals,
 				   .usage = t->usage};
-	bigger.slots = calloc((size_t)1 << bigger.bits, sizeof *bigger.slots);
-	if (!bigger.slots)
-		abort();
+	bigger.slots = xcalloc((size_t)1 << bigger.bits, sizeof *bigger.slots);
 	for (size_t i = 0; t->slots && i < (size_t)1 << t->bits; i++)
 		if (t->slots[i])
 			bigger.slots[ino_slot(&bigger, ino_of(t->slots[i]))] = t->slots[i];
@@ -93,9 +93,7 @@ static void ino_index_grow(struct ino_index *t)
 
 static struct names *names_resize(struct names *names, size_t capacity)
 {
-	names = realloc(names, sizeof *names + capacity * sizeof(struct index_node *));
-	if (!names)
-		abort();
+	names = xrealloc(names, sizeof *names + capacity * sizeof(struct index_node *));
 	names->capacity = capacity;
 	return names;
 }

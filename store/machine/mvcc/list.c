@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 /* A directory entry that was found in the index and will be part of the listing. */
 struct found {
 	struct index_view view;
@@ -39,9 +41,7 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 		return l->left == 0;
 	if (l->count == l->capacity) {
 		l->capacity = l->capacity ? l->capacity * 2 : 64;
-		l->found = realloc(l->found, l->capacity * sizeof *l->found);
-		if (!l->found)
-			abort();
+		l->found = xrealloc(l->found, l->capacity * sizeof *l->found);
 	}
 	l->unknown += !view.known;
 	l->found[l->count++] = (struct found){view, l->text.size, (uint32_t)name.size};
@@ -86,9 +86,7 @@ static int check_listed_dir(struct mvcc *m, struct span dir, uint64_t rev_main, 
 
 static void listing_finish(struct listing *l, struct mvcc_list *out)
 {
-	struct mvcc_name *names = reallocarray(NULL, l->count + 1, sizeof *names);
-	if (!names)
-		abort();
+	struct mvcc_name *names = xreallocarray(NULL, l->count + 1, sizeof *names);
 	for (size_t i = 0; i < l->count; i++) {
 		const struct found *f = &l->found[i];
 		names[i] = (struct mvcc_name){f->view.ino, f->view.type, f->size,
@@ -146,9 +144,7 @@ void mvcc_list_done(struct mvcc_list *l)
 static void copy_names(struct index_node *const *nodes, size_t count, struct mvcc_list *out)
 {
 	struct writer text = {0};
-	struct mvcc_name *names = calloc(count, sizeof *names);
-	if (!names)
-		abort();
+	struct mvcc_name *names = xcalloc(count, sizeof *names);
 	for (size_t i = 0; i < count; i++) {
 		writer_raw(&text, nodes[i]->key, nodes[i]->key_size);
 		writer_u8(&text, 0);

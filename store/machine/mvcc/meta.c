@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 void mvcc_put_meta(struct mvcc *m, struct span name, struct span value)
 {
 	assert(mvcc_is_writer(m) && name.size <= BACKEND_META_NAME_MAX);
@@ -17,9 +19,7 @@ static int copy_out(struct span value, void **out, size_t *size)
 {
 	if (value.size == 0)
 		return -ENOENT;
-	void *copy = malloc(value.size);
-	if (!copy)
-		abort();
+	void *copy = xmalloc(value.size);
 	*out = memcpy(copy, value.data, value.size);
 	*size = value.size;
 	return 0;

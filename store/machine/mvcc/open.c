@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 /* Creates the record of a new store's root directory, which is identical on every node. */
 static void make_root(struct buffer *b)
 {
@@ -119,9 +121,8 @@ static void mvcc_free(struct mvcc *m)
 
 int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, size_t why_size)
 {
-	struct mvcc *m = calloc(1, sizeof *m);
-	if (!m || !(m->backend = calloc(1, sizeof *m->backend)))
-		abort();
+	struct mvcc *m = xcalloc(1, sizeof *m);
+	m->backend = xcalloc(1, sizeof *m->backend);
 	lock_init(m);
 	pins_init(&m->pins, committer_unpinned, m);
 	m->active = &m->generations[0];

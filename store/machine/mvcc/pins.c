@@ -7,6 +7,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 struct pin {
 	LIST_ENTRY(pin) link;
 	struct pins *table;
@@ -49,9 +51,7 @@ struct pin *pins_acquire(struct pins *t, uint64_t ino, uint64_t main, uint64_t s
 	while (h && (h->ino != ino || h->main != main || pin_is_revoked(h)))
 		h = LIST_NEXT(h, link);
 	if (!h) {
-		h = malloc(sizeof *h);
-		if (!h)
-			abort();
+		h = xmalloc(sizeof *h);
 		*h = (struct pin){.table = t, .ino = ino, .main = main, .size = size};
 		t->count++;
 		LIST_INSERT_HEAD(bucket, h, link);

@@ -6,6 +6,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 static struct stage *find_stage(const struct mvcc *m, const struct stage_id *id)
 {
 	for (size_t i = 0; i < m->stages_count; i++)
@@ -20,9 +22,7 @@ void stage_note(struct mvcc *m, const struct stage_id *id, uint32_t chunk)
 	if (!s) {
 		if (m->stages_count == m->stages_capacity) {
 			m->stages_capacity = m->stages_capacity ? m->stages_capacity * 2 : 8;
-			m->stages = realloc(m->stages, m->stages_capacity * sizeof *m->stages);
-			if (!m->stages)
-				abort();
+			m->stages = xrealloc(m->stages, m->stages_capacity * sizeof *m->stages);
 		}
 		s = &m->stages[m->stages_count++];
 		*s = (struct stage){.id = *id};

@@ -8,22 +8,22 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "base/alloc.h"
+
 #define MAPPED_BYTES MVCC_STAGE_WAIT_BYTES
 /* The start of a mapping has small pages, so that a short write does not take a huge page. */
 #define SMALL_PAGES_BYTES (2u << 20)
 
 struct stage_memory *stage_memory_new(struct span chunk, bool first)
 {
-	struct stage_memory *s = malloc(sizeof(*s));
+	struct stage_memory *s = xmalloc(sizeof(*s));
 	void *data = MAP_FAILED;
 	if (first && chunk.size >= STAGE_LARGE_BYTES && chunk.size <= MAPPED_BYTES)
 		data = mmap(NULL, MAPPED_BYTES, PROT_READ | PROT_WRITE,
 			    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 	bool mapped = data != MAP_FAILED;
 	if (!mapped)
-		data = malloc(chunk.size + 1);
-	if (!s || !data)
-		abort();
+		data = xmalloc(chunk.size + 1);
 	*s = (struct stage_memory){
 		.references = 1, .chunks = 1, .mapped = mapped, .data = data, .size = chunk.size};
 	if (mapped)

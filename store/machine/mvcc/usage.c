@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 struct usage_owner {
 	uint32_t uid;
 	uint64_t bytes;
@@ -33,9 +35,7 @@ static void usage_insert(struct usage *u, size_t at, uint32_t uid)
 {
 	if (u->count == u->capacity) {
 		u->capacity = u->capacity ? 2 * u->capacity : 8;
-		u->owners = reallocarray(u->owners, u->capacity, sizeof(*u->owners));
-		if (!u->owners)
-			abort();
+		u->owners = xreallocarray(u->owners, u->capacity, sizeof(*u->owners));
 	}
 	memmove(&u->owners[at + 1], &u->owners[at], (u->count++ - at) * sizeof(*u->owners));
 	u->owners[at] = (struct usage_owner){.uid = uid};

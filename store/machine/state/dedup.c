@@ -20,6 +20,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define PREFIX "session/"
 #define RANGES_BYTES (DEDUP_RANGES * sizeof(struct dedup_ino_range))
 
@@ -190,10 +192,8 @@ struct dedup_window *dedup_table_get(struct dedup_table *s, uint64_t origin)
 	if (known)
 		return known;
 	struct dedup_window **items =
-		realloc(s->items, (s->count + 1) * sizeof(struct dedup_window *));
-	struct dedup_window *made = calloc(1, sizeof(*made));
-	if (!items || !made)
-		abort();
+		xrealloc(s->items, (s->count + 1) * sizeof(struct dedup_window *));
+	struct dedup_window *made = xcalloc(1, sizeof(*made));
 	made->origin = origin;
 	snprintf(made->name, sizeof(made->name), PREFIX "%llu", (unsigned long long)origin);
 	s->items = items;

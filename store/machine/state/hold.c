@@ -14,6 +14,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 #define PREFIX "hold/"
 #define NAME_BYTES 24
 /* Held data is stored in chunks of this size. Each takes as many LMDB pages as a file block, so
@@ -22,9 +24,7 @@
 
 static struct hold_entry *hold_new(uint32_t slot)
 {
-	struct hold_entry *h = calloc(1, sizeof(*h));
-	if (!h)
-		abort();
+	struct hold_entry *h = xcalloc(1, sizeof(*h));
 	h->slot = slot;
 	return h;
 }

@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define ISSUED_PREFIX "label/"
 #define ISSUED_NAME_BYTES (sizeof(ISSUED_PREFIX) + LABEL_BYTES)
 #define REVOCATION_BYTES_MIN 13u
@@ -99,9 +101,7 @@ void labels_revoke(struct labels *l, const char *name, uint64_t time_ns)
 	const uint32_t i = labels_position(l, name);
 
 	if (old == 0) {
-		l->revoked = reallocarray(l->revoked, l->count + 1, sizeof(*l->revoked));
-		if (!l->revoked)
-			abort();
+		l->revoked = xreallocarray(l->revoked, l->count + 1, sizeof(*l->revoked));
 		memmove(&l->revoked[i + 1], &l->revoked[i], (l->count++ - i) * sizeof(*l->revoked));
 		snprintf(l->revoked[i].name, sizeof(l->revoked[i].name), "%s", name);
 	}
@@ -139,8 +139,8 @@ int labels_decode(struct span bytes, struct labels *out)
 	l.count = reader_u32(&r);
 	if (l.count > LABELS_REVOKED_MAX || l.count > reader_left(&r) / REVOCATION_BYTES_MIN)
 		return -EBADMSG;
-	if (l.count > 0 && !(l.revoked = malloc(l.count * sizeof(*l.revoked))))
-		abort();
+	if (l.count > 0)
+		l.revoked = xmalloc(l.count * sizeof(*l.revoked));
 	for (uint32_t i = 0; i < l.count && !r.failed; i++) {
 		struct revocation *one = &l.revoked[i];
 		if (!reader_text(&r, one->name, sizeof(one->name)) || !label_valid(one->name) ||

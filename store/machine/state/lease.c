@@ -19,6 +19,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define PREFIX "lease/"
 #define PREFIX_BYTES 6u
 #define ID_DIGITS 16u
@@ -78,9 +80,7 @@ struct leases {
 
 struct leases *leases_new(void)
 {
-	struct leases *l = calloc(1, sizeof(*l));
-	if (!l)
-		abort();
+	struct leases *l = xcalloc(1, sizeof(*l));
 	pthread_mutex_init(&l->lock, NULL);
 	return l;
 }
@@ -88,10 +88,7 @@ struct leases *leases_new(void)
 static void *grown(void *items, uint32_t *capacity, size_t item_bytes)
 {
 	*capacity = *capacity ? *capacity * 2 : 16;
-	items = realloc(items, *capacity * item_bytes);
-	if (!items)
-		abort();
-	return items;
+	return xrealloc(items, *capacity * item_bytes);
 }
 
 static uint32_t lease_position(const struct leases *l, uint64_t id)
@@ -121,9 +118,7 @@ static struct lease *add_lease(struct leases *l, uint64_t id)
 		l->has.items = grown(l->has.items, &l->has.capacity, sizeof(struct lease *));
 	memmove(&l->has.items[at + 1], &l->has.items[at],
 		(l->has.count - at) * sizeof(struct lease *));
-	struct lease *one = calloc(1, sizeof(*one));
-	if (!one)
-		abort();
+	struct lease *one = xcalloc(1, sizeof(*one));
 	one->id = id;
 	l->has.items[at] = one;
 	l->has.count++;
@@ -157,9 +152,7 @@ static void grow_buckets(struct leases *l)
 	struct attached **old = l->has.buckets;
 	uint32_t old_count = l->has.buckets_count;
 	l->has.buckets_count = old_count ? old_count * 2 : 64;
-	l->has.buckets = calloc(l->has.buckets_count, sizeof(struct attached *));
-	if (!l->has.buckets)
-		abort();
+	l->has.buckets = xcalloc(l->has.buckets_count, sizeof(struct attached *));
 	for (uint32_t i = 0; i < old_count; i++) {
 		struct attached *next;
 		for (struct attached *a = old[i]; a; a = next) {
@@ -173,9 +166,7 @@ static void grow_buckets(struct leases *l)
 
 static void put_key(struct leases *l, struct lease *one, uint32_t slot, struct span key)
 {
-	struct attached *a = malloc(sizeof(*a) + key.size);
-	if (!a)
-		abort();
+	struct attached *a = xmalloc(sizeof(*a) + key.size);
 	*a = (struct attached){.lease = one, .slot = slot, .hash = hash_of(key), .size = key.size};
 	memcpy(a->key, key.data, key.size);
 	if (l->has.attached_count >= l->has.buckets_count)

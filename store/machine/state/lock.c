@@ -7,11 +7,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 struct locks *locks_new(void)
 {
-	struct locks *l = calloc(1, sizeof(*l));
-	if (!l)
-		abort();
+	struct locks *l = xcalloc(1, sizeof(*l));
 	pthread_mutex_init(&l->lock, NULL);
 	pthread_mutex_init(&l->listener_lock, NULL);
 	return l;
@@ -82,9 +82,7 @@ static void unlock_range(struct locks *l, const struct lock *range)
 		struct entry *e = f->held.items[i];
 		if (!lock_same_owner(&e->lock, range) || !lock_overlaps(&e->lock, range))
 			continue;
-		left = realloc(left, (count + 2) * sizeof(*left));
-		if (!left)
-			abort();
+		left = xrealloc(left, (count + 2) * sizeof(*left));
 		left[count] = left[count + 1] = e->lock;
 		left[count].end = range->start - 1;
 		left[count + 1].start = range->end + 1;
@@ -241,9 +239,8 @@ void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease)
 	pthread_mutex_lock(&l->lock);
 	uint64_t *touched = NULL;
 	uint32_t count = 0;
-	if (table_count_of(&l->has, lease) > 0 &&
-	    !(touched = malloc(table_count_of(&l->has, lease) * sizeof(*touched))))
-		abort();
+	if (table_count_of(&l->has, lease) > 0)
+		touched = xmalloc(table_count_of(&l->has, lease) * sizeof(*touched));
 	for (uint32_t slot = l->has.slots_count;
 	     slot-- > 0 && table_count_of(&l->has, lease) > 0;) {
 		if (slot >= l->has.slots_count || !l->has.slots[slot] ||

@@ -14,16 +14,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define PREFIX "lock/"
 #define NAME_BYTES 24
 
 static void *grown(void *items, uint32_t *capacity, size_t item_bytes)
 {
 	*capacity = *capacity ? *capacity * 2 : 8;
-	items = realloc(items, *capacity * item_bytes);
-	if (!items)
-		abort();
-	return items;
+	return xrealloc(items, *capacity * item_bytes);
 }
 
 static uint32_t file_position(const struct table *t, uint64_t ino)
@@ -55,9 +54,7 @@ static struct locked_file *file_of(struct table *t, uint64_t ino)
 		t->files = grown(t->files, &t->files_capacity, sizeof(struct locked_file *));
 	memmove(&t->files[at + 1], &t->files[at],
 		(t->files_count - at) * sizeof(struct locked_file *));
-	struct locked_file *f = calloc(1, sizeof(*f));
-	if (!f)
-		abort();
+	struct locked_file *f = xcalloc(1, sizeof(*f));
 	f->ino = ino;
 	t->files[at] = f;
 	t->files_count++;
@@ -180,9 +177,7 @@ static void note_changed(struct locks *l, uint32_t slot)
 static struct entry *new_lock_entry(const struct lock *lock, uint64_t request, uint64_t order,
 				    uint32_t slot)
 {
-	struct entry *e = malloc(sizeof(*e));
-	if (!e)
-		abort();
+	struct entry *e = xmalloc(sizeof(*e));
 	*e = (struct entry){.lock = *lock, .request = request, .order = order, .slot = slot};
 	return e;
 }

@@ -15,14 +15,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define PREFIX "reserve/"
 #define NAME_BYTES 24
 
 static struct span copy_key(struct span key)
 {
-	void *copy = malloc(key.size);
-	if (!copy)
-		abort();
+	void *copy = xmalloc(key.size);
 	memcpy(copy, key.data, key.size);
 	return (struct span){copy, key.size};
 }

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define BATCH_RECORDS 1024u
 /* The event ring is updated only when a watcher reads. If it lags by more revisions than this,
  * it restarts at the current revision. */
@@ -45,9 +47,7 @@ static struct rev after(struct rev rev, uint8_t type)
 
 struct watch_hub *watch_hub_new(struct mvcc *m)
 {
-	struct watch_hub *h = calloc(1, sizeof(*h));
-	if (!h)
-		abort();
+	struct watch_hub *h = xcalloc(1, sizeof(*h));
 	h->m = m;
 	h->notified = mvcc_revision(m);
 	h->first = h->next = (struct rev){mvcc_revision(m) + 1, 0};
@@ -77,9 +77,7 @@ static void ring_add(void *ctx, const struct mvcc_event *e)
 	while (h->count == WATCH_RING_EVENTS || (h->count > 0 && h->bytes > WATCH_RING_BYTES))
 		ring_drop(h);
 	struct kept *k = ring_at(h, h->count++);
-	k->bytes = malloc(e->key.size + e->to.size + 1);
-	if (!k->bytes)
-		abort();
+	k->bytes = xmalloc(e->key.size + e->to.size + 1);
 	memcpy(k->bytes, e->key.data, e->key.size);
 	if (e->to.size > 0)
 		memcpy(k->bytes + e->key.size, e->to.data, e->to.size);
@@ -148,9 +146,7 @@ void watch_begin(struct watch_hub *h, struct watch *w, struct span key, bool pre
 	uint64_t from = rev == 0 ? mvcc_revision(h->m) + 1 : rev == 1 ? 2 : rev;
 	*w = (struct watch){.next = {from, 0}, .prefix = prefix, .key_size = key.size, .hub = h};
 	atomic_fetch_add(&h->watches, 1);
-	w->key = malloc(key.size + 1);
-	if (!w->key)
-		abort();
+	w->key = xmalloc(key.size + 1);
 	if (key.size > 0)
 		memcpy(w->key, key.data, key.size);
 	w->key[key.size] = '\0';

@@ -11,6 +11,8 @@
 #include <sys/param.h>
 #include <sys/queue.h>
 
+#include "base/alloc.h"
+
 #define MS INT64_C(1000000)
 /* While it has mirrors, a member passes a read barrier this often, to learn that it is current. */
 #define PROBE_NS (1000 * MS)
@@ -110,10 +112,8 @@ struct feed {
 
 struct feed *feed_new(struct mvcc *m, struct keyring *keyring, const struct feed_ports *ports)
 {
-	struct feed *f = calloc(1, sizeof(*f));
+	struct feed *f = xcalloc(1, sizeof(*f));
 
-	if (!f)
-		abort();
 	f->m = m;
 	f->keyring = keyring;
 	f->ports = *ports;
@@ -267,11 +267,9 @@ static unsigned *label_count_of(struct feed *f, const char *label)
 
 bool feed_receive(struct feed *f, struct span route, struct span message, int64_t now_ns)
 {
-	struct waiter *w = malloc(sizeof(*w) + route.size + message.size);
+	struct waiter *w = xmalloc(sizeof(*w) + route.size + message.size);
 	struct span body;
 
-	if (!w)
-		abort();
 	*w = (struct waiter){.route = {w->bytes, route.size}, .arrived_ns = now_ns};
 	uint8_t *copy = mempcpy(w->bytes, route.data, route.size);
 	memcpy(copy, message.data, message.size);
@@ -401,8 +399,8 @@ static void serve_polls(struct feed *f)
 	if (!round && f->now_ns < f->polls_due_ns)
 		return;
 	const int64_t began_ns = f->ports.cpu_ns(f->ports.ctx);
-	if (!f->shared && !(f->shared = calloc(SHARED_PAGES, sizeof(*f->shared))))
-		abort();
+	if (!f->shared)
+		f->shared = xcalloc(SHARED_PAGES, sizeof(*f->shared));
 	f->polls_due_ns = INT64_MAX;
 	for (struct waiter *w = TAILQ_FIRST(&f->polls), *next; w; w = next) {
 		next = TAILQ_NEXT(w, link);

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 _Static_assert(MIRROR_KEY_BYTES == SECRET_KEY_BYTES, "a root key is a key of the secret");
 
 /* The content of a mirror's key file, in locked memory. */
@@ -27,10 +29,8 @@ struct keyring {
 
 static struct keyring *keyring_new(const struct secret *secret, struct key_file *file)
 {
-	struct keyring *k = malloc(sizeof(*k));
+	struct keyring *k = xmalloc(sizeof(*k));
 
-	if (!k)
-		abort();
 	*k = (struct keyring){.secret = secret, .file = file};
 	pthread_rwlock_init(&k->lock, NULL);
 	return k;
@@ -92,8 +92,7 @@ static int key_file_load(const char *file, struct key_file **out, char *why, siz
 	/* sodium_malloc aligns its result only if the size is a multiple of the alignment. The size
 	 * of a struct always is. */
 	struct key_file *keys = sodium_malloc(sizeof(*keys));
-	if (!keys)
-		abort();
+	alloc_check(keys);
 	const char *reason = key_file_parse(content, keys);
 	secret_file_free(content);
 	if (reason) {

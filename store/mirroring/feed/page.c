@@ -10,6 +10,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 #define BATCH_RECORDS 256u
 /* A page ends after about this many records and blocks were looked at, even if it has room. */
 #define HISTORY_WORK_MAX 32768u
@@ -175,9 +177,8 @@ static void note_first_name(void *ctx, const struct mvcc_event *e)
 	if (e->rev.main != r->last || !S_ISREG(e->mode) ||
 	    paths_place(r->paths, e->key) != PATH_INSIDE || tfind(&name, &r->first_names, by_ino))
 		return;
-	struct first_name *copy = malloc(sizeof(*copy));
-	if (!copy || !tsearch(memcpy(copy, &name, sizeof(name)), &r->first_names, by_ino))
-		abort();
+	struct first_name *copy = xmalloc(sizeof(*copy));
+	alloc_check(tsearch(memcpy(copy, &name, sizeof(name)), &r->first_names, by_ino));
 }
 
 /* Returns true if the revision has stored the same file under another hard link before. That record

@@ -9,6 +9,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 /* A listing releases the mutex after this many slots, so the requests of mirrors never wait
  * long. */
 #define SLOTS_AT_ONCE 4096u
@@ -59,15 +61,6 @@ struct fleet {
 	uint32_t sweep;
 };
 
-static void *fleet_allocate(size_t size)
-{
-	void *memory = calloc(1, size);
-
-	if (!memory)
-		abort();
-	return memory;
-}
-
 /* --- sets of paths --- */
 
 static uint64_t progress_hash(const struct fleet *f, const struct mirror_paths *paths)
@@ -80,7 +73,7 @@ static struct progress *progress_acquire(struct fleet *f, uint64_t hash)
 	struct progress *p = (struct progress *)fleet_index_find(&f->progresses, hash);
 
 	if (!p) {
-		p = fleet_allocate(sizeof(*p));
+		p = xcalloc(1, sizeof(*p));
 		fleet_index_add(&f->progresses, &p->link, hash);
 	}
 	p->references++;
@@ -130,16 +123,14 @@ static uint32_t slot_take(struct fleet *f)
 	}
 	if (f->slots_count == f->slots_capacity) {
 		f->slots_capacity = MAX(16, 2 * f->slots_capacity);
-		f->slots = reallocarray(f->slots, f->slots_capacity, sizeof(*f->slots));
-		if (!f->slots)
-			abort();
+		f->slots = xreallocarray(f->slots, f->slots_capacity, sizeof(*f->slots));
 	}
 	return f->slots_count++;
 }
 
 static struct entry *entry_add(struct fleet *f, uint64_t hash, const char *label)
 {
-	struct entry *e = fleet_allocate(sizeof(*e));
+	struct entry *e = xcalloc(1, sizeof(*e));
 
 	e->slot = slot_take(f);
 	f->slots[e->slot].entry = e;
@@ -388,7 +379,7 @@ bool fleet_is_empty(struct fleet *f)
 
 struct fleet *fleet_new(size_t rows_max)
 {
-	struct fleet *f = fleet_allocate(sizeof(*f));
+	struct fleet *f = xcalloc(1, sizeof(*f));
 
 	pthread_mutex_init(&f->mutex, NULL);
 	f->rows_max = rows_max;

@@ -4,6 +4,8 @@
 #include <sodium.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 #define BUCKETS_FIRST 16u
 
 static struct index_link **index_bucket(const struct fleet_index *x, uint64_t hash)
@@ -21,9 +23,7 @@ static void index_resize(struct fleet_index *x, size_t buckets_count)
 {
 	const struct fleet_index old = *x;
 
-	x->buckets = calloc(buckets_count, sizeof(*x->buckets));
-	if (!x->buckets)
-		abort();
+	x->buckets = xcalloc(buckets_count, sizeof(*x->buckets));
 	x->buckets_count = buckets_count;
 	for (size_t i = 0; i < old.buckets_count; i++) {
 		for (struct index_link *link = old.buckets[i], *next; link; link = next) {

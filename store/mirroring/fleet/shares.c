@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 void shares_init(struct shares *s)
 {
 	s->root = (struct share){0};
@@ -23,9 +25,7 @@ static struct share *share_get(struct shares *s, struct share *parent, struct sp
 
 	if (share)
 		return share;
-	share = calloc(1, sizeof(*share));
-	if (!share)
-		abort();
+	share = xcalloc(1, sizeof(*share));
 	share->parent = parent;
 	TAILQ_INIT(&share->seats);
 	if (LIST_EMPTY(&parent->children))

@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The limit on the records of a jump. Each record needs a sub-revision number, and the store has no
  * more than this. */
 #define RECORDS_MAX (UINT32_C(1) << 30)
@@ -50,10 +52,8 @@ struct jump {
 int jump_begin(struct mvcc *old, const char *data, const struct mirror_paths *paths,
 	       const struct feed_position *to, bool everything, struct jump **out)
 {
-	struct jump *j = malloc(sizeof(*j));
+	struct jump *j = xmalloc(sizeof(*j));
 
-	if (!j)
-		abort();
 	*j = (struct jump){.old = old,
 			   .paths = *paths,
 			   .to = *to,
@@ -127,14 +127,11 @@ static int by_version(const void *a, const void *b)
 /* Remembers a file with several hard links, and returns true if the jump has had it before. */
 static bool note_linked_file(struct jump *j, const struct record *r)
 {
-	struct linked_file *file = malloc(sizeof(*file));
+	struct linked_file *file = xmalloc(sizeof(*file));
 
-	if (!file)
-		abort();
 	*file = (struct linked_file){r->ino, r->stored.main};
 	struct linked_file **found = tsearch(file, &j->linked_files, by_version);
-	if (!found)
-		abort();
+	alloc_check(found);
 	if (*found == file)
 		return false;
 	free(file);

@@ -14,6 +14,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* The name of the metadata value with the struct copy_note: the paths, and i64 repaired_ns. */
 static const struct span note_name = {"mirror", sizeof("mirror") - 1};
 
@@ -115,10 +117,8 @@ static void set_first_status(struct mirror *m)
 int mirror_open(const struct store_config *config, const struct mirror_events *events,
 		struct mirror **out, char *why, size_t why_size)
 {
-	struct mirror *m = malloc(sizeof(*m));
+	struct mirror *m = xmalloc(sizeof(*m));
 
-	if (!m)
-		abort();
 	*m = (struct mirror){.config = config,
 			     .events = *events,
 			     .lock_fd = -1,

@@ -10,6 +10,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 /* The store is flushed after this many bytes. On a full disk the flush fails, whereas a full write
  * buffer would block the thread. */
 #define FLUSH_BYTES (4u << 20)
@@ -163,13 +165,11 @@ static int by_key(const void *a, const void *b)
 /* The store relies on each key having at most one record in a revision. */
 static bool has_repeated_key(const struct replay *r)
 {
-	struct span *keys = calloc(r->records_count, sizeof(*keys));
+	struct span *keys = xcalloc(r->records_count, sizeof(*keys));
 	struct reader in = reader_over(r->records.data, r->records.size);
 	bool repeated = false;
 	struct item item;
 
-	if (!keys)
-		abort();
 	for (size_t i = 0; i < r->records_count && item_decode(&in, r->paths, &item); i++)
 		keys[i] = item.record.key;
 	qsort(keys, r->records_count, sizeof(*keys), by_key);

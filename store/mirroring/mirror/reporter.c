@@ -13,6 +13,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define PAUSE_MS 200
 #define FAILED_PAUSE_MS 1000
 #define PATIENCE_NS (3000 * MS)
@@ -99,10 +101,8 @@ static void *reporter_run(void *ctx)
 
 struct fleet_reporter *reporter_start(struct mirror *m, struct fleet *fleet)
 {
-	struct fleet_reporter *r = malloc(sizeof(*r));
+	struct fleet_reporter *r = xmalloc(sizeof(*r));
 
-	if (!r)
-		abort();
 	*r = (struct fleet_reporter){.m = m, .fleet = fleet, .stop_fd = eventfd(0, EFD_CLOEXEC)};
 	if (r->stop_fd >= 0 && thread_start(&r->thread, "report", reporter_run, r) == 0)
 		return r;

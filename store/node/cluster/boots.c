@@ -24,6 +24,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 #define MS INT64_C(1000000)
 #define HELLO_NS (500 * MS)
 /* Until a member has completed the handshake that detects rolled-back machines, this node repeats
@@ -147,9 +149,7 @@ static bool hello_decode(struct span bytes, struct hello *h)
 
 struct boots *boots_new(const struct boots_config *config, int64_t now_ns)
 {
-	struct boots *b = calloc(1, sizeof(*b));
-	if (!b)
-		abort();
+	struct boots *b = xcalloc(1, sizeof(*b));
 	b->config = *config;
 	b->began_ns = b->due_ns = now_ns;
 	b->grace_ns = MIN(config->election_ms * MS, GRACE_NS_MAX);

@@ -21,12 +21,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
 				  const struct membership_callbacks *callbacks)
 {
-	struct membership *m = calloc(1, sizeof(*m));
-	if (!m)
-		abort();
+	struct membership *m = xcalloc(1, sizeof(*m));
 	m->identity = identity;
 	m->callbacks = *callbacks;
 	m->election_ns = election_ms * MS;

@@ -13,6 +13,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/alloc.h"
+
 #define READ_BYTES (1u << 20)
 
 struct salvage {
@@ -111,9 +113,7 @@ static int salvage_read(void *ctx, const struct record *r)
 
 static int salvage_read_all(struct salvage *s)
 {
-	s->buffer = malloc(READ_BYTES);
-	if (!s->buffer)
-		abort();
+	s->buffer = xmalloc(READ_BYTES);
 	int rc = mvcc_range(s->store, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, 0,
 			    salvage_read, s);
 	free(s->buffer);

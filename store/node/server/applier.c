@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* This pseudo entry type tells the apply thread to install a snapshot. The queue item holds a
  * pointer to the store that was built from the snapshot. */
 #define REPLACE 0xff
@@ -192,9 +194,7 @@ static void *applier_run(void *arg)
 struct applier *applier_start(struct mvcc *m, struct apply *apply, struct inflight *p,
 			      uint64_t self, uint64_t epoch, const struct applier_events *events)
 {
-	struct applier *a = calloc(1, sizeof(*a));
-	if (!a)
-		abort();
+	struct applier *a = xcalloc(1, sizeof(*a));
 	a->mvcc = m;
 	a->apply = apply;
 	a->pending = p;

@@ -16,6 +16,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 #define CHUNK_BYTES (256u << 10)
 #define BYTES_AT_ONCE (1u << 20)
 /* In a small store, a large write is split into chunks of the size of a file block, which fit into
@@ -76,9 +78,7 @@ static void send_chunk(struct staging *g)
 			    .value = {g->content.data + g->sent, size},
 			    .stage.id = g->sequence,
 			    .stage.chunk = g->next_chunk++};
-	struct chunk *k = calloc(1, sizeof(*k));
-	if (!k)
-		abort();
+	struct chunk *k = xcalloc(1, sizeof(*k));
 	k->staging = g;
 	k->op.done = chunk_done;
 	command_encode(&k->op.bytes, &c);
@@ -217,9 +217,7 @@ bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 		inflight_add_failed(owner->pending, op, -EFBIG);
 		return true;
 	}
-	struct staging *g = calloc(1, sizeof(*g));
-	if (!g)
-		abort();
+	struct staging *g = xcalloc(1, sizeof(*g));
 	pthread_mutex_init(&g->mutex, NULL);
 	g->owner = owner;
 	g->chunk_bytes = CHUNK_BYTES;

@@ -18,6 +18,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /* The wait for another node's answer about its open files is counted in timer ticks of this length,
  * not by the clock. So a pause of this process does not make the other node seem silent. */
 #define TICK_NS INT64_C(100000000)
@@ -77,9 +79,7 @@ struct hold_sync {
 
 struct hold_sync *hold_sync_new(void)
 {
-	struct hold_sync *t = calloc(1, sizeof(*t));
-	if (!t)
-		abort();
+	struct hold_sync *t = xcalloc(1, sizeof(*t));
 	pthread_mutex_init(&t->ask_mutex, NULL);
 	pthread_mutex_init(&t->mutex, NULL);
 	return t;
@@ -234,9 +234,7 @@ void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own)
 {
 	if (!inflight_block(s->node.pending, sequence))
 		return;
-	struct retry *r = malloc(sizeof(*r));
-	if (!r)
-		abort();
+	struct retry *r = xmalloc(sizeof(*r));
 	*r = (struct retry){
 		.op.done = hold_sync_retry_done, .owner = s, .sequence = sequence, .own = own};
 	r->op.deadline_ns = clock_mono_ns() + s->node.timeout_ns;
@@ -406,9 +404,7 @@ static void hold_sync_ended(struct store_op *op)
 
 static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struct hold_entry *h)
 {
-	struct hold_ending *e = malloc(sizeof(*e));
-	if (!e)
-		abort();
+	struct hold_ending *e = xmalloc(sizeof(*e));
 	*e = (struct hold_ending){.op.done = hold_sync_ended, .owner = s, .ino = h->command.ino};
 	e->command = (struct command){.type = COMMAND_HOLD_END,
 				      .hold.id = h->id,

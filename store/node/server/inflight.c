@@ -7,6 +7,8 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 enum { KIND_READ = 1, KIND_WRITE = 2 };
 enum { STATE_NEW, STATE_HELD, STATE_SENT, STATE_CONFIRMED };
 
@@ -86,9 +88,7 @@ static void queue_remove(struct queue *q, struct store_op *op)
 struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
 			      void (*admitted)(void *staging, uint64_t sequence))
 {
-	struct inflight *p = calloc(1, sizeof(*p));
-	if (!p)
-		abort();
+	struct inflight *p = xcalloc(1, sizeof(*p));
 	pthread_mutex_init(&p->mutex, NULL);
 	p->origin = origin;
 	p->epoch = epoch;

@@ -9,6 +9,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 #define TICK_NS INT64_C(100000000)
 /* These limits on revokes per tick and in flight keep a mass expiry from delaying other writes. */
 #define AT_ONCE 64u
@@ -55,9 +57,7 @@ static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *du
 			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .lease.id = due->id,
 			    .lease.renewals = due->renewals};
-	struct ending *e = calloc(1, sizeof(*e));
-	if (!e)
-		abort();
+	struct ending *e = xcalloc(1, sizeof(*e));
 	c.author = (struct author){.known = true, .uid = AUTHOR_NOBODY};
 	e->expiry = expiry;
 	e->id = due->id;

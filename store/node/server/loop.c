@@ -11,6 +11,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define FRAMES_AT_ONCE 256
 #define HOUSEKEEPING_NS 1000000000
 /* The disks are measured this often, because a nearly full store must be noticed quickly. */
@@ -107,9 +109,7 @@ static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries,
 	size_t bytes = 0;
 	for (uint32_t i = 0; i < count; i++)
 		bytes += entries[i].size;
-	struct fetched *f = malloc(sizeof(*f) + count * sizeof(*entries) + bytes);
-	if (!f)
-		abort();
+	struct fetched *f = xmalloc(sizeof(*f) + count * sizeof(*entries) + bytes);
 	*f = (struct fetched){.to = to, .count = count, .entries = (struct raft_entry *)(f + 1)};
 	uint8_t *data = (uint8_t *)(f->entries + count);
 	for (uint32_t i = 0; i < count; i++) {

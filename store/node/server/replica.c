@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 /* If a write that was forwarded to the leader is not applied within this time, this node checks
  * whether the write was lost (struct probe). The node then waits as long again before it resends
  * the write. */
@@ -81,9 +83,8 @@ struct replica {
 struct replica *replica_new(struct raft *raft, struct inflight *pending,
 			    const struct replica_callbacks *callbacks)
 {
-	struct replica *r = calloc(1, sizeof(*r));
-	if (!r || !(r->entries = calloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*r->entries))))
-		abort();
+	struct replica *r = xcalloc(1, sizeof(*r));
+	r->entries = xcalloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*r->entries));
 	r->raft = raft;
 	r->pending = pending;
 	r->callbacks = *callbacks;
@@ -147,9 +148,7 @@ static void hold_messages(struct replica *r, uint64_t save, const struct raft_me
 	for (uint32_t i = 0; i < count && r->held_count < HELD_MAX; i++) {
 		if (is_unwanted(r, &messages[i]))
 			continue;
-		struct held *h = calloc(1, sizeof(*h));
-		if (!h)
-			abort();
+		struct held *h = xcalloc(1, sizeof(*h));
 		h->save = save;
 		h->to = messages[i].to;
 		raft_message_encode(&h->bytes, &messages[i]);

@@ -18,6 +18,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define LOG_CACHE_BYTES (16u << 20)
 #define UNCOMMITTED_BYTES_MAX (64u << 20)
 #define INFLIGHT_APPENDS_MAX 64
@@ -362,9 +364,7 @@ static void teardown(struct store *s)
 static struct store *store_new(const struct store_config *config)
 {
 	pthread_condattr_t attr;
-	struct store *s = calloc(1, sizeof(*s));
-	if (!s)
-		abort();
+	struct store *s = xcalloc(1, sizeof(*s));
 	keep_config(s, config);
 	s->identity.lock_fd = -1;
 	s->leases = leases_new();

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 #define WAIT_NS_MAX INT64_C(2000000000)
 /* Between two disk measurements, this node's writes may take 1/8 of the free space on its disk. */
 #define LOG_PART 8u
@@ -57,9 +59,7 @@ static void throttle_push(struct throttle *throttle, struct throttled *t)
 void throttle_add(struct throttle *throttle, struct staging *staging,
 		  const struct throttle_need *need)
 {
-	struct throttled *t = malloc(sizeof(*t));
-	if (!t)
-		abort();
+	struct throttled *t = xmalloc(sizeof(*t));
 	int64_t until_ns =
 		clock_mono_ns() + MIN(WAIT_NS_MAX, throttle->admission->config->timeout_ns / 2);
 	*t = (struct throttled){.staging = staging, .need = *need, .until_ns = until_ns};

@@ -7,6 +7,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 struct slot {
 	/* The id by which the client names this snapshot download, or 0 if the table entry is
 	 * free. */
@@ -29,9 +31,7 @@ struct exports {
 
 struct exports *export_new(struct mvcc *m, uint64_t seed)
 {
-	struct exports *d = calloc(1, sizeof(*d));
-	if (!d)
-		abort();
+	struct exports *d = xcalloc(1, sizeof(*d));
 	d->mvcc = m;
 	d->last_id = seed << 20;
 	pthread_mutex_init(&d->mutex, NULL);

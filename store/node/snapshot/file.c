@@ -25,6 +25,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define MAGIC UINT64_C(0x706e73796c6c6174) /* The magic number is "tallysnp" in ASCII. */
 #define FORMAT 1u
 #define HEAD_BYTES 16u
@@ -63,9 +65,7 @@ static int snapshot_damaged(const struct snapshot_file *f, char *why, size_t why
 
 static struct snapshot_file *file_new(const char *path)
 {
-	struct snapshot_file *f = calloc(1, sizeof(*f));
-	if (!f)
-		abort();
+	struct snapshot_file *f = xcalloc(1, sizeof(*f));
 	snprintf(f->path, sizeof(f->path), "%s", path);
 	snprintf(f->temporary, sizeof(f->temporary), "%s.tmp", f->path);
 	return f;
@@ -233,9 +233,7 @@ int snapshot_file_open(const char *path, struct snapshot_file **out, char *why, 
 {
 	struct snapshot_file *f = file_new(path);
 	f->stream = fopen(path, "re");
-	f->chunk = malloc(DUMP_CHUNK_BYTES_MAX);
-	if (!f->chunk)
-		abort();
+	f->chunk = xmalloc(DUMP_CHUNK_BYTES_MAX);
 	int rc = f->stream ? read_head(f, why, why_size) : snapshot_io_error(why, why_size, path);
 	if (rc < 0) {
 		snapshot_file_close(f);

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 enum receiver_state { IDLE, PULLING, HANDED_OVER };
 
 struct receiver {
@@ -40,9 +42,7 @@ struct receiver {
 struct receiver *receiver_new(const struct receiver_config *config,
 			      const struct receiver_callbacks *callbacks)
 {
-	struct receiver *k = calloc(1, sizeof(*k));
-	if (!k)
-		abort();
+	struct receiver *k = xcalloc(1, sizeof(*k));
 	k->config = *config;
 	k->callbacks = *callbacks;
 	datadir_path(config->data, DATADIR_NEW, k->dir);

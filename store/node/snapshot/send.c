@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 #define TRANSFERS_MAX 16
 /* If the rate-limited sender of snapshots wakes late, it may send extra bytes to make up for at
  * most this much lost time. */
@@ -66,9 +68,7 @@ struct sender {
 struct sender *sender_new(struct mvcc *m, uint64_t seed, uint64_t bytes_per_s,
 			  const struct sender_callbacks *callbacks)
 {
-	struct sender *s = calloc(1, sizeof(*s));
-	if (!s)
-		abort();
+	struct sender *s = xcalloc(1, sizeof(*s));
 	s->mvcc = m;
 	s->bytes_per_s = bytes_per_s;
 	s->callbacks = *callbacks;

@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define FRAMES_MAX 32u
 #define MEMBERS_MAX 16u
 
@@ -62,9 +64,7 @@ static void frames_add(struct frames *q, uint64_t member, struct span payload)
 {
 	if (q->count == FRAMES_MAX)
 		return;
-	struct frame *f = malloc(sizeof(*f) + payload.size);
-	if (!f)
-		abort();
+	struct frame *f = xmalloc(sizeof(*f) + payload.size);
 	memcpy(f + 1, payload.data, payload.size);
 	*f = (struct frame){member, {f + 1, payload.size}};
 	q->items[q->count++] = f;
@@ -252,9 +252,7 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 	struct receiver_callbacks receiver = {NULL, on_send, on_applied, on_ready, on_log};
 	struct receiver_config into = {.data = config->data, .cluster_id = config->cluster_id};
 	pthread_condattr_t attr;
-	struct snapshots *t = calloc(1, sizeof(*t));
-	if (!t)
-		abort();
+	struct snapshots *t = xcalloc(1, sizeof(*t));
 	t->config = *config;
 	sender.ctx = receiver.ctx = t;
 	t->sender = sender_new(config->mvcc, config->epoch, config->bytes_per_s, &sender);

@@ -31,6 +31,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define LISTENERS_MAX 2
 #define RECEIVE_BATCH 64
 #define POLL_MS 1000
@@ -164,10 +166,8 @@ static void send_response(struct endpoint *e, struct pending_request *incoming)
 static struct pending_request *pending_request_add(struct endpoint *e,
 						   const struct pending_request *from)
 {
-	struct pending_request *w = malloc(sizeof(*w));
+	struct pending_request *w = xmalloc(sizeof(*w));
 
-	if (!w)
-		abort();
 	*w = *from;
 	w->op.done = pending_completed;
 	w->endpoint = e;
@@ -201,9 +201,7 @@ static bool start_long_poll(struct endpoint *e, struct pending_request *incoming
 		long_poll_end(ws, &w);
 		return false;
 	}
-	struct pending_request *parked = malloc(sizeof(*parked));
-	if (!parked)
-		abort();
+	struct pending_request *parked = xmalloc(sizeof(*parked));
 	*parked = *incoming;
 	parked->long_poll = w;
 	long_poll_wait(ws, &parked->long_poll);
@@ -254,9 +252,7 @@ static void submit_write(struct endpoint *e, struct pending_request *w, const st
 		store_submit(e->store, c, &w->op);
 		return;
 	}
-	w->deferred = malloc(sizeof(*c));
-	if (!w->deferred)
-		abort();
+	w->deferred = xmalloc(sizeof(*c));
 	*w->deferred = *c;
 	store_barrier(e->store, &w->op);
 }
@@ -623,10 +619,8 @@ static void endpoint_free(struct endpoint *e)
 
 static struct endpoint *endpoint_new(struct store *s)
 {
-	struct endpoint *e = calloc(1, sizeof(*e));
+	struct endpoint *e = xcalloc(1, sizeof(*e));
 
-	if (!e)
-		abort();
 	e->store = s;
 	e->replay_guard = replay_guard_new(store_settings(s)->secret);
 	replay_guard_limit_delay(e->replay_guard, store_settings(s)->timeout_ns);

@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define INBOX_BYTES_MAX (8u << 20)
 /* With this many open requests, the thread pauses after each turn. It then takes new requests in
  * batches, and is not woken for each one. */
@@ -191,11 +193,9 @@ static void *feed_thread_run(void *ctx)
 
 struct feed_thread *feed_thread_new(struct store *s, struct listener *l)
 {
-	struct feed_thread *t = calloc(1, sizeof(*t));
+	struct feed_thread *t = xcalloc(1, sizeof(*t));
 	pthread_condattr_t monotonic;
 
-	if (!t)
-		abort();
 	t->store = s;
 	t->listener = l;
 	t->watcher.wake = on_revision;

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define SEND_BUFFER_BYTES (1 << 20)
 
 union route_control {
@@ -98,8 +100,7 @@ void *listener_message_join(struct span first, struct span second)
 {
 	uint8_t *message = nn_allocmsg(first.size + second.size, 0);
 
-	if (!message)
-		abort();
+	alloc_check(message);
 	memcpy(message, first.data, first.size);
 	memcpy(message + first.size, second.data, second.size);
 	return message;

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /*
  * The session of one TCP client, within which its requests are numbered. The first four bytes of
  * the session's name are its index in the session table.
@@ -43,10 +45,8 @@ struct replay_guard {
 
 struct replay_guard *replay_guard_new(const struct secret *secret)
 {
-	struct replay_guard *g = calloc(1, sizeof(*g));
+	struct replay_guard *g = xcalloc(1, sizeof(*g));
 
-	if (!g)
-		abort();
 	g->secret = secret;
 	return g;
 }

@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 struct command etcd_command(const struct etcd_call *call, enum command_type type)
 {
 	struct command c = {.type = (uint8_t)type,
@@ -87,8 +89,8 @@ static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
 		return false;
 	if (s->type == KV_RANGE)
 		kv_describe_range((const Etcd__RangeRequest *)step->request, &request);
-	if (!kv->query && !(kv->query = malloc(sizeof(*kv->query))))
-		abort();
+	if (!kv->query)
+		kv->query = xmalloc(sizeof(*kv->query));
 	step->result.budget = &((struct etcd_shared *)call->service->methods)->result_bytes_left;
 	kv_query_begin(kv->query, &kv->space, &request, &step->result);
 	return true;

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 /* etcd's limit for each list of a Txn. A nested Txn gets what its parent's longest list leaves. */
 #define LIST_MAX 128u
 
@@ -15,9 +17,8 @@ static enum etcd_error translate_add(struct etcd_kv *kv, const void *request,
 	if (kv->txn.count == KV_STEPS_MAX)
 		return ETCD_TOO_MANY_OPS;
 	uint32_t index = kv_txn_add(&kv->txn, step);
-	if (capacity != kv->txn.capacity &&
-	    !(kv->steps = realloc(kv->steps, kv->txn.capacity * sizeof(*kv->steps))))
-		abort();
+	if (capacity != kv->txn.capacity)
+		kv->steps = xrealloc(kv->steps, kv->txn.capacity * sizeof(*kv->steps));
 	kv->steps[index] = (struct etcd_kv_step){.request = request};
 	kv->writes |= step->type == KV_PUT || step->type == KV_DELETE;
 	return step->type != KV_IF && step->range.key.size == 0 ? ETCD_EMPTY_KEY : ETCD_OK;

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* The messages of one step. */
 struct answer {
 	Etcd__ResponseOp op;
@@ -46,9 +48,7 @@ static Etcd__KeyValue **answer_pairs(struct answer *a, const struct kv_result *r
 	if (count == 0)
 		return NULL;
 	Etcd__KeyValue **list = a->memory =
-		malloc(count * (sizeof(Etcd__KeyValue *) + sizeof(Etcd__KeyValue)));
-	if (!list)
-		abort();
+		xmalloc(count * (sizeof(Etcd__KeyValue *) + sizeof(Etcd__KeyValue)));
 	for (size_t i = 0; i < count; i++) {
 		list[i] = (Etcd__KeyValue *)(list + count) + i;
 		*list[i] = etcd_key_value(&result->items[i].pair);
@@ -101,8 +101,7 @@ static void answer_txn(struct response *r, struct answer *a, const struct kv_ste
 	a->txn = (Etcd__TxnResponse)ETCD__TXN_RESPONSE__INIT;
 	a->txn.header = &a->header;
 	a->txn.succeeded = s->succeeded;
-	if (!(a->txn.responses = a->memory = calloc(end - index + 1, sizeof(Etcd__ResponseOp *))))
-		abort();
+	a->txn.responses = a->memory = xcalloc(end - index + 1, sizeof(Etcd__ResponseOp *));
 	for (; index < end; index = answer_step(r, index))
 		a->txn.responses[a->txn.n_responses++] = &r->answers[index].op;
 	a->op.response_case = ETCD__RESPONSE_OP__RESPONSE_RESPONSE_TXN;
@@ -135,9 +134,7 @@ static uint32_t answer_step(struct response *r, uint32_t index)
 
 void etcd_kv_respond(struct etcd_call *call, const struct etcd_kv *kv)
 {
-	struct response r = {kv, calloc(kv->txn.count, sizeof(struct answer)), kv->before};
-	if (!r.answers)
-		abort();
+	struct response r = {kv, xcalloc(kv->txn.count, sizeof(struct answer)), kv->before};
 	answer_step(&r, 0);
 	r.answers[0].header = etcd_header(call->service, kv->after);
 	etcd_call_send(call, &r.answers[0].message);

@@ -11,6 +11,8 @@
 #include <sys/param.h>
 #include <sys/random.h>
 
+#include "base/alloc.h"
+
 #define TTL_MIN_S 2
 
 static bool lease_is_visible(const struct etcd_service *service, int64_t id)
@@ -208,10 +210,9 @@ static void leases_answer(struct etcd_call *call)
 	struct writer ids = {0};
 	leases_list(store_leases(call->service->store), &ids);
 	size_t count = ids.size / sizeof(uint64_t);
-	Etcd__LeaseStatus *all = calloc(count + 1, sizeof(*all));
+	Etcd__LeaseStatus *all = xcalloc(count + 1, sizeof(*all));
 	response.header = &header;
-	if (!all || !(response.leases = calloc(count + 1, sizeof(Etcd__LeaseStatus *))))
-		abort();
+	response.leases = xcalloc(count + 1, sizeof(Etcd__LeaseStatus *));
 	struct reader r = reader_over(ids.data, ids.size);
 	for (size_t i = 0; i < count; i++) {
 		all[i] = (Etcd__LeaseStatus)ETCD__LEASE_STATUS__INIT;

@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 const struct etcd_method etcd_methods[] = {
 	{.name = "etcd_member_list",
 	 .grpc_path = "/etcdserverpb.Cluster/MemberList",
@@ -103,9 +105,7 @@ const struct etcd_method etcd_methods[] = {
 
 int etcd_methods_start(struct etcd_service *service)
 {
-	struct etcd_shared *shared = malloc(sizeof(*shared));
-	if (!shared)
-		abort();
+	struct etcd_shared *shared = xmalloc(sizeof(*shared));
 	*shared = (struct etcd_shared){.result_bytes_left = 2 * (size_t)ETCD_RESPONSE_BYTES_MAX,
 				       .watches = etcd_watches_new(service)};
 	service->methods = shared;

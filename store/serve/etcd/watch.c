@@ -12,6 +12,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 #define STREAM_WATCHERS_MAX 16384u
 /* All watchers of a node may take this much memory, which is enough for about 100,000. */
 #define WATCHERS_BYTES_MAX (16u << 20)
@@ -144,9 +146,7 @@ static void watches_wake(struct watch_listener *listener)
 
 struct etcd_watches *etcd_watches_new(struct etcd_service *service)
 {
-	struct etcd_watches *all = calloc(1, sizeof(*all));
-	if (!all)
-		abort();
+	struct etcd_watches *all = xcalloc(1, sizeof(*all));
 	all->listener.wake = watches_wake;
 	all->task.run = watches_run;
 	all->service = service;
@@ -192,10 +192,8 @@ static size_t stream_find(const struct etcd_watch_stream *s, int64_t id)
 /* Adds a watcher to the stream, with its own copy of the key range. */
 static struct etcd_watcher *stream_add(struct etcd_watch_stream *s, const struct kv_range *range)
 {
-	struct etcd_watcher *w = calloc(1, watcher_bytes(range));
-	s->watchers = realloc(s->watchers, (s->count + 1) * sizeof(struct etcd_watcher *));
-	if (!w || !s->watchers)
-		abort();
+	struct etcd_watcher *w = xcalloc(1, watcher_bytes(range));
+	s->watchers = xrealloc(s->watchers, (s->count + 1) * sizeof(struct etcd_watcher *));
 	w->range = (struct kv_range){{w->keys, range->key.size},
 				     {w->keys + range->key.size, range->end.size}};
 	memcpy(w->keys, range->key.data, range->key.size);

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 /* A response takes whole revisions until it has this size. */
 #define RESPONSE_BYTES (256u << 10)
 /* Encoded events are cached so that further watchers can reuse them. In one pass over the watchers,
@@ -29,8 +31,7 @@ static int round_batch(struct watch_round *r, uint64_t revision, struct watch_ro
 		kv_batch_done(&b->batch);
 		return error;
 	}
-	if (!(b->encoded = calloc(b->batch.count + 1, sizeof(*b->encoded))))
-		abort();
+	b->encoded = xcalloc(b->batch.count + 1, sizeof(*b->encoded));
 	r->batches_count++;
 	return 0;
 }

@@ -15,6 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define SECOND_NS INT64_C(1000000000)
 /* The limit on connecting, the handshake and the request together, and on sending a reply. */
 #define STEP_NS (10 * SECOND_NS)
@@ -215,10 +217,8 @@ bool join_server_knock_mirror(void *server, struct span message, struct writer *
 
 struct join_server *join_server_new(const struct join_offer *offer)
 {
-	struct join_server *j = calloc(1, sizeof(*j));
+	struct join_server *j = xcalloc(1, sizeof(*j));
 
-	if (!j)
-		abort();
 	j->offer = *offer;
 	pthread_mutex_init(&j->lock, NULL);
 	return j;

@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 /*
  * The nanomsg header of a request is its ID as a big-endian u32. The top bit marks the end of the
  * routing stack (nanomsg RFC sp-request-reply).
@@ -65,9 +67,7 @@ struct channel *channel_open(const char *url, const struct secret *secret, int *
 		nn_close(s);
 		return NULL;
 	}
-	struct channel *c = malloc(sizeof(*c));
-	if (!c)
-		abort();
+	struct channel *c = xmalloc(sizeof(*c));
 	*c = (struct channel){.socket = s,
 			      .send_fd = send_fd,
 			      .receive_fd = receive_fd,

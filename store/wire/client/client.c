@@ -18,6 +18,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define MS INT64_C(1000000)
 #define DENIED "the endpoint did not accept the secret: it has another one, or none"
 /*
@@ -92,15 +94,11 @@ static int add_endpoint(struct client *c, const char *text, size_t size, uint32_
 int client_open(const struct client_config *config, struct client **out, char *why, size_t why_size)
 {
 	uint32_t weights[BALANCE_ENDPOINTS_MAX];
-	struct client *c = calloc(1, sizeof(*c));
+	struct client *c = xcalloc(1, sizeof(*c));
 	const char *text = config->endpoints;
 	int rc = 0;
 
-	if (!c)
-		abort();
-	c->endpoints = calloc(BALANCE_ENDPOINTS_MAX, sizeof(*c->endpoints));
-	if (!c->endpoints)
-		abort();
+	c->endpoints = xcalloc(BALANCE_ENDPOINTS_MAX, sizeof(*c->endpoints));
 	c->timeout_ns = config->timeout_ns;
 	c->secret = config->secret;
 	c->signs = config->signs;

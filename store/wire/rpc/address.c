@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define UNIX_PATH_MAX 107u
 
 /* Parses all `size` bytes of `text` as a decimal number from 1 to `max`. */
@@ -100,18 +102,14 @@ static int complete_host_port(struct address *a)
 	if (host_port_parse_known(a->text, HOST_PORT_CLIENT, full, sizeof(full)))
 		return -EINVAL;
 	free(a->text);
-	a->text = strdup(full);
-	if (!a->text)
-		abort();
+	a->text = xstrdup(full);
 	return 0;
 }
 
 int address_parse(const char *text, size_t size, struct address *out, char *why, size_t why_size)
 {
-	struct address a = {.text = strndup(text, size), .dir_fd = -1};
+	struct address a = {.text = xstrndup(text, size), .dir_fd = -1};
 
-	if (!a.text)
-		abort();
 	int rc = weight_strip(a.text, &a.weight);
 	if (rc == 0) {
 		a.local = address_is_local(a.text);

@@ -41,6 +41,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+
 #define REQUEST_FLAGS_ALL                                                                          \
 	(REQUEST_PREFIX | REQUEST_SERIAL | REQUEST_KEYS_ONLY | REQUEST_COUNT_ONLY |                \
 	 REQUEST_RECURSIVE)
@@ -221,9 +223,7 @@ int response_decode(struct span bytes, struct response *out)
 	if (in.failed)
 		return -EBADMSG;
 	if (r.kvs_count > 0) {
-		r.kvs = calloc(r.kvs_count, sizeof(*r.kvs));
-		if (!r.kvs)
-			abort();
+		r.kvs = xcalloc(r.kvs_count, sizeof(*r.kvs));
 	}
 	for (uint32_t i = 0; i < r.kvs_count; i++)
 		kv_decode(&in, &r.kvs[i]);

@@ -12,6 +12,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
+
 /* The size limit of one LMDB transaction. It is small, because LMDB keeps a transaction's pages
  * allocated even after the commit. */
 #define COMMIT_BYTES (256u << 10)
@@ -31,9 +33,8 @@ int mvcc_build_open(const char *dir, int64_t time_ns, struct mvcc_build **out)
 	int error = mvcc_load_remove(dir);
 	if (error)
 		return error;
-	struct mvcc_build *b = calloc(1, sizeof *b);
-	if (!b || !(b->dir = strdup(dir)))
-		abort();
+	struct mvcc_build *b = xcalloc(1, sizeof *b);
+	b->dir = xstrdup(dir);
 	b->time_ns = time_ns;
 	/* An unfinished store is never opened, so only mvcc_build_finish syncs. */
 	error = backend_open_filling(&b->backend,

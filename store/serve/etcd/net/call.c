@@ -9,6 +9,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* Each call counts as this many bytes plus its buffers. That covers its state in libnghttp2. */
 #define CALL_MEMORY_BYTES 4096u
 /* A stream counts as congested once its client has left this much output unread. It then gets no
@@ -40,10 +42,8 @@ static void call_count_memory(struct call *call)
 
 struct call *call_open(struct conn *c, const struct etcd_method *method)
 {
-	struct call *call = calloc(1, sizeof(*call) + (method ? method->state_size : 0));
+	struct call *call = xcalloc(1, sizeof(*call) + (method ? method->state_size : 0));
 
-	if (!call)
-		abort();
 	call->public = (struct etcd_call){.service = &c->server->service,
 					  .method = method,
 					  .user = c->user,

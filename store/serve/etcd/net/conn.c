@@ -11,6 +11,8 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 /* A connection gets one read of this size in each turn of the event loop, so it cannot starve the
  * others. */
 #define READ_BYTES (64u << 10)
@@ -62,10 +64,8 @@ static void set_socket_options(int fd)
 
 void conn_open(struct etcd_server *s, int fd, const char *host)
 {
-	struct conn *c = malloc(sizeof(*c));
+	struct conn *c = xmalloc(sizeof(*c));
 
-	if (!c)
-		abort();
 	*c = (struct conn){.server = s, .fd = fd, .active_ns = s->now_ns, .user = "etcd"};
 	TAILQ_INIT(&c->calls);
 	snprintf(c->host, sizeof(c->host), "%s", host);

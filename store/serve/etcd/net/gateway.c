@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "base/alloc.h"
+
 /* The limit on an HTTP request body. It exceeds the limit on a gRPC request, because base64 makes
  * keys and values a third longer. */
 #define BODY_BYTES_MAX (ETCD_REQUEST_BYTES_MAX / 2 * 3)
@@ -378,10 +380,8 @@ static bool gateway_produce(struct conn *c, struct writer *out)
 
 static void gateway_open(struct conn *c)
 {
-	struct gateway *g = calloc(1, sizeof(*g));
+	struct gateway *g = xcalloc(1, sizeof(*g));
 
-	if (!g)
-		abort();
 	http_parser_init(&g->parser, HTTP_REQUEST);
 	g->parser.data = c;
 	c->session = g;

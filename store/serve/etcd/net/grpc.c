@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 /* The HTTP/2 flow control window: a client may send this many bytes without waiting, to one stream
  * and to the whole connection. */
 #define STREAM_WINDOW_BYTES (2 << 20)
@@ -206,8 +208,8 @@ static nghttp2_session *session_new(struct conn *c)
 	nghttp2_option *option;
 	nghttp2_session *session;
 
-	if (nghttp2_session_callbacks_new(&callbacks) != 0 || nghttp2_option_new(&option) != 0)
-		abort();
+	alloc_check(nghttp2_session_callbacks_new(&callbacks) == 0);
+	alloc_check(nghttp2_option_new(&option) == 0);
 	nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers);
 	nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
 	nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame_received);
@@ -217,8 +219,7 @@ static nghttp2_session *session_new(struct conn *c)
 	/* Some of etcd's Go clients send an :authority that is no valid host name. */
 	nghttp2_option_set_no_http_messaging(option, 1);
 	nghttp2_option_set_no_closed_streams(option, 1);
-	if (nghttp2_session_server_new2(&session, callbacks, c, option) != 0)
-		abort();
+	alloc_check(nghttp2_session_server_new2(&session, callbacks, c, option) == 0);
 	nghttp2_option_del(option);
 	nghttp2_session_callbacks_del(callbacks);
 	return session;
@@ -229,15 +230,13 @@ static void grpc_open(struct conn *c)
 	const nghttp2_settings_entry settings[] = {
 		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, ETCD_STREAMS_MAX},
 		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES}};
-	struct grpc *g = calloc(1, sizeof(*g));
+	struct grpc *g = xcalloc(1, sizeof(*g));
 
-	if (!g)
-		abort();
 	c->session = g;
 	g->session = session_new(c);
-	if (nghttp2_submit_settings(g->session, 0, settings, 2) != 0 ||
-	    nghttp2_session_set_local_window_size(g->session, 0, 0, CONNECTION_WINDOW_BYTES) != 0)
-		abort();
+	alloc_check(nghttp2_submit_settings(g->session, 0, settings, 2) == 0);
+	alloc_check(nghttp2_session_set_local_window_size(g->session, 0, 0,
+							  CONNECTION_WINDOW_BYTES) == 0);
 }
 
 static bool grpc_receive(struct conn *c, struct span bytes)

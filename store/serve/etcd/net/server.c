@@ -12,6 +12,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 static void server_add_hooks(struct etcd_server *s, struct hook_counters *counters)
 {
 	/* Calls of etcd's API are counted under request types that follow those of tallyctl. The
@@ -35,11 +37,9 @@ static void server_add_hooks(struct etcd_server *s, struct hook_counters *counte
 
 static struct etcd_server *server_new(struct store *store, const struct etcd_config *config)
 {
-	struct etcd_server *s = calloc(1, sizeof(*s));
-	char *root = strdup(config->root);
+	struct etcd_server *s = xcalloc(1, sizeof(*s));
+	char *root = xstrdup(config->root);
 
-	if (!s || !root)
-		abort();
 	s->service = (struct etcd_service){.store = store, .root = {root, strlen(root)}};
 	s->epoll_fd = s->newcomers_fd = s->listen_fd = s->wake_fd = -1;
 	for (unsigned state = 0; state <= CONNECTION_CLOSED; state++)

@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
+
 static void step_begin(struct call *call, int step, void (*then)(struct etcd_call *call))
 {
 	assert(call->step == STEP_NONE);
@@ -56,9 +58,7 @@ void step_start_barrier(struct etcd_server *s)
 {
 	if (TAILQ_EMPTY(&s->barrier_wanted))
 		return;
-	struct barrier *b = malloc(sizeof(*b));
-	if (!b)
-		abort();
+	struct barrier *b = xmalloc(sizeof(*b));
 	*b = (struct barrier){.op.done = barrier_done, .task.run = barrier_continue, .server = s};
 	TAILQ_INIT(&b->calls);
 	TAILQ_CONCAT(&b->calls, &s->barrier_wanted, barrier_link);

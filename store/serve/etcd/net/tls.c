@@ -13,6 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
+
 #define RECORD_BYTES 16384u
 /* The limit on a client's handshake, which is mostly its certificates. */
 #define HANDSHAKE_BYTES_MAX (32u << 10)
@@ -70,9 +72,7 @@ int tls_credentials_load(const char *dir, struct tls_credentials **out, char *wh
 	 * change is refused. */
 	if (path_trust_content(paths[0], why, why_size) != 0)
 		return -EINVAL;
-	struct tls_credentials *c = calloc(1, sizeof(*c));
-	if (!c)
-		abort();
+	struct tls_credentials *c = xcalloc(1, sizeof(*c));
 	const char *problem = credentials_read(c, paths[0], paths[1], paths[2]);
 	if (problem) {
 		snprintf(why, why_size, "etcd_tls=%s: %s", dir, problem);

@@ -1,0 +1,34 @@
+/* alloc.h: allocators that cannot fail.
+ *
+ * Each x function does what the C library's function of that name does, and free(3) releases its
+ * result. None returns NULL, not even for a size of 0. If memory runs out, or a product of sizes
+ * overflows, the function prints one line to stderr and aborts. Any thread may call them.
+ *
+ * Code that can go on without the memory calls the C library, and returns -ENOMEM.
+ */
+#ifndef TALLY_BASE_ALLOC_H
+#define TALLY_BASE_ALLOC_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+void *xmalloc(size_t size) __attribute__((malloc, alloc_size(1), returns_nonnull));
+void *xcalloc(size_t count, size_t size) __attribute__((malloc, alloc_size(1, 2), returns_nonnull));
+void *xrealloc(void *memory, size_t size)
+	__attribute__((alloc_size(2), returns_nonnull, warn_unused_result));
+void *xreallocarray(void *memory, size_t count, size_t size)
+	__attribute__((alloc_size(2, 3), returns_nonnull, warn_unused_result));
+char *xstrdup(const char *text) __attribute__((malloc, nonnull, returns_nonnull));
+char *xstrndup(const char *text, size_t size) __attribute__((malloc, nonnull, returns_nonnull));
+
+/* Prints that memory has run out, and aborts. */
+_Noreturn void alloc_failed(void);
+
+/* Ends the process in the same way unless `ok`. It checks other allocators, such as a library's. */
+static inline void alloc_check(bool ok)
+{
+	if (!ok)
+		alloc_failed();
+}
+
+#endif
