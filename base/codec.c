@@ -1,6 +1,7 @@
 /* Implements the writer and the reader of codec.h, which encode and decode all binary formats. */
 #include "base/codec.h"
 
+#include "base/alloc.h"
 #include "base/huge_pages.h"
 
 #include <assert.h>
@@ -8,8 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 int span_compare(struct span a, struct span b)
 {

@@ -1,6 +1,7 @@
 /* Finds the inbound TCP connections of a port through /proc/self/fd, and closes the excess. */
 #include "base/conn_limit.h"
 
+#include "base/alloc.h"
 #include "base/fd_limit.h"
 
 #include <linux/tcp.h>
@@ -9,8 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-
-#include "base/alloc.h"
 
 /* The size of the protocol header that nanomsg sends at the start of each connection. */
 #define GREETING_BYTES 8u

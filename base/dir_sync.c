@@ -1,6 +1,7 @@
 /* Syncs directories, so that the file names in them survive a power cut. */
 #include "base/dir_sync.h"
 
+#include "base/alloc.h"
 #include "base/fd_limit.h"
 
 #include <errno.h>
@@ -9,8 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 int dir_sync_entries(const char *folder)
 {

@@ -1,6 +1,7 @@
 /* Parses HOST:PORT, and chooses among the IPv4 and IPv6 addresses of a name. */
 #include "base/host_port.h"
 
+#include "base/error.h"
 #include "base/loopback.h"
 
 #include <arpa/inet.h>
@@ -273,7 +274,7 @@ static int listen_at(const struct addrinfo *a, int backlog)
 	return error;
 }
 
-int host_port_listen(const char *option, const char *text, int backlog, char *why, size_t why_size)
+int host_port_listen(const char *option, const char *text, int backlog, struct error *why)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
 	char numeric[HOST_PORT_NUMERIC_BYTES], host[HOST_BYTES];
@@ -283,16 +284,14 @@ int host_port_listen(const char *option, const char *text, int backlog, char *wh
 			   ? EAI_NONAME
 			   : getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, &found);
 
-	if (code) {
-		snprintf(why, why_size, "%s=%s: %s; give an address of this machine", option, text,
-			 gai_strerror(code));
-		return -EHOSTUNREACH;
-	}
+	if (code)
+		return error_fail(why, -EHOSTUNREACH, "%s=%s: %s; give an address of this machine",
+				  option, text, gai_strerror(code));
 	int fd = listen_at(found, backlog);
 	freeaddrinfo(found);
 	if (fd < 0)
-		snprintf(why, why_size, "%s=%s: %s; give a free port on an address of this machine",
-			 option, text, strerror(-fd));
+		error_set(why, "%s=%s: %s; give a free port on an address of this machine", option,
+			  text, strerror(-fd));
 	return fd;
 }
 

@@ -6,6 +6,8 @@
 #ifndef TALLY_BASE_HOST_PORT_H
 #define TALLY_BASE_HOST_PORT_H
 
+#include "base/error.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -44,7 +46,7 @@ int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYT
 int host_port_can_bind(const char *numeric);
 /* Returns a non-blocking socket that listens on HOST:PORT. Blocks like host_port_resolve. On
  * failure, returns a negative errno and writes one line about the option `option` into `why`. */
-int host_port_listen(const char *option, const char *text, int backlog, char *why, size_t why_size);
+int host_port_listen(const char *option, const char *text, int backlog, struct error *why);
 /* Returns true if `text` is a name other than localhost, but `numeric`, its address, is loopback.
  * Debian maps a machine's own name to 127.0.1.1, where no other machine can connect. */
 bool host_port_hides_loopback(const char *text, const char *numeric);

@@ -1,6 +1,8 @@
 /* Checks the owners and modes along a path, as StrictModes of sshd(8) does. */
 #include "base/path_trust.h"
 
+#include "base/error.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -13,15 +15,13 @@
 #define LINKS_MAX 40
 
 struct check {
-	char *why;
-	size_t why_size;
+	struct error *why;
 	unsigned links;
 };
 
 static int check_failed(const struct check *c, const char *path, int error)
 {
-	snprintf(c->why, c->why_size, "%s: %s", path, strerror(-error));
-	return error;
+	return error_fail(c->why, error, "%s: %s", path, strerror(-error));
 }
 
 bool path_trust_user(uid_t user)
@@ -37,11 +37,11 @@ static int check_owner(const struct check *c, const char *path, uid_t owner)
 {
 	if (path_trust_user(owner))
 		return 0;
-	snprintf(c->why, c->why_size,
-		 "%s belongs to user %u, who could mislead root: use another path, run this "
-		 "command as that user, or chown it to root if you trust its content",
-		 path, (unsigned)owner);
-	return -EPERM;
+	return error_fail(
+		c->why, -EPERM,
+		"%s belongs to user %u, who could mislead root: use another path, run this "
+		"command as that user, or chown it to root if you trust its content",
+		path, (unsigned)owner);
 }
 
 /* On a file with an ACL, the group bits are the ACL's mask. So this test covers ACLs too. */
@@ -52,11 +52,11 @@ static bool is_open_to_others(const struct stat *st)
 
 static int refuse_open(const struct check *c, const char *path)
 {
-	snprintf(c->why, c->why_size,
-		 "other users can write %s, and could mislead root: run chmod go-w on it, or use "
-		 "another path",
-		 path);
-	return -EPERM;
+	return error_fail(
+		c->why, -EPERM,
+		"other users can write %s, and could mislead root: run chmod go-w on it, or use "
+		"another path",
+		path);
 }
 
 /* Cached attributes are used, because the name may be a dead FUSE mount. */
@@ -117,23 +117,23 @@ static int check_parents(struct check *c, const char *path)
 	return check_path(c, here, path);
 }
 
-int path_trust_parents(const char *path, char *why, size_t why_size)
+int path_trust_parents(const char *path, struct error *why)
 {
-	int error = geteuid() == 0 ? check_parents(&(struct check){why, why_size, 0}, path) : 0;
+	int error = geteuid() == 0 ? check_parents(&(struct check){why, 0}, path) : 0;
 
 	return error == -ENOENT ? 0 : error;
 }
 
-int path_trust_name(const char *path, char *why, size_t why_size)
+int path_trust_name(const char *path, struct error *why)
 {
-	int error = geteuid() == 0 ? check_name_owner(&(struct check){why, why_size, 0}, path) : 0;
+	int error = geteuid() == 0 ? check_name_owner(&(struct check){why, 0}, path) : 0;
 
 	return error == -ENOENT ? 0 : error;
 }
 
-int path_trust_content(const char *path, char *why, size_t why_size)
+int path_trust_content(const char *path, struct error *why)
 {
-	struct check c = {why, why_size, 0};
+	struct check c = {why, 0};
 	struct stat st;
 
 	if (geteuid() != 0)

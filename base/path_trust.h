@@ -3,10 +3,12 @@
  *
  * A path that has passed stays safe, because only trusted users can change its directories and
  * symlinks. In a process that is not root, all paths pass. Any thread may call these functions.
- * On failure, they return a negative errno and write one line to `why`, unless its size is 0.
+ * On failure, they return a negative errno and write one line to `why`, unless it is NULL.
  */
 #ifndef TALLY_BASE_PATH_TRUST_H
 #define TALLY_BASE_PATH_TRUST_H
+
+#include "base/error.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -20,12 +22,12 @@ bool path_trust_user(uid_t user);
  * user, unless its directory is sticky. The check succeeds at the first missing component. In a
  * sticky directory, another user can still create that component, so check again after creating it.
  */
-int path_trust_parents(const char *path, char *why, size_t why_size);
+int path_trust_parents(const char *path, struct error *why);
 /* Checks only that the last name of `path`, if it exists, belongs to a trusted user. A symlink is
  * not followed. */
-int path_trust_name(const char *path, char *why, size_t why_size);
+int path_trust_name(const char *path, struct error *why);
 /* The same as path_trust_parents, but `path` must also exist, belong to a trusted user, and be
  * closed to other writers. */
-int path_trust_content(const char *path, char *why, size_t why_size);
+int path_trust_content(const char *path, struct error *why);
 
 #endif

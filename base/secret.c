@@ -1,18 +1,18 @@
 /* Loads the cluster's secret file, derives keys from it, and encrypts messages with libsodium. */
 #include "base/secret.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <sodium.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define KEY_BYTES SECRET_KEY_BYTES
 
@@ -105,27 +105,26 @@ void secret_free(struct secret *s)
 	free(s);
 }
 
-static int secret_fail(char *why, size_t why_size, int error, const char *file, const char *what)
+static int secret_fail(struct error *why, int error, const char *file, const char *what)
 {
-	snprintf(why, why_size, "secret=%s: %s", file, what);
-	return error;
+	return error_fail(why, error, "secret=%s: %s", file, what);
 }
 
 /* Rejects a secret file that anyone but root and the user of this process could read or change,
  * because they would know the key. */
-static int check_secret_file(int fd, const char *file, char *why, size_t why_size)
+static int check_secret_file(int fd, const char *file, struct error *why)
 {
 	struct stat st;
 
 	if (fstat(fd, &st) != 0)
-		return secret_fail(why, why_size, -errno, file, strerror(errno));
+		return secret_fail(why, -errno, file, strerror(errno));
 	if (!S_ISREG(st.st_mode))
-		return secret_fail(why, why_size, -EINVAL, file, "not a file");
+		return secret_fail(why, -EINVAL, file, "not a file");
 	if ((st.st_mode & 07177) != 0)
-		return secret_fail(why, why_size, -EACCES, file,
+		return secret_fail(why, -EACCES, file,
 				   "its mode must be 0600: nobody else may read it (chmod 600)");
 	if (st.st_uid != geteuid() && st.st_uid != 0)
-		return secret_fail(why, why_size, -EACCES, file, "it belongs to another user");
+		return secret_fail(why, -EACCES, file, "it belongs to another user");
 	return 0;
 }
 
@@ -147,9 +146,9 @@ static ssize_t read_secret_bytes(int fd, uint8_t *buffer, size_t size)
 	return (ssize_t)at;
 }
 
-static int read_secret_file(int fd, const char *file, struct span *out, char *why, size_t why_size)
+static int read_secret_file(int fd, const char *file, struct span *out, struct error *why)
 {
-	int error = check_secret_file(fd, file, why, why_size);
+	int error = check_secret_file(fd, file, why);
 	if (error)
 		return error;
 	uint8_t *content = sodium_malloc(SECRET_FILE_MAX + 1);
@@ -157,24 +156,24 @@ static int read_secret_file(int fd, const char *file, struct span *out, char *wh
 	ssize_t size = read_secret_bytes(fd, content, SECRET_FILE_MAX + 1);
 	if (size < 0) {
 		sodium_free(content);
-		return secret_fail(why, why_size, (int)size, file, strerror((int)-size));
+		return secret_fail(why, (int)size, file, strerror((int)-size));
 	}
 	*out = (struct span){content, (size_t)size};
 	return 0;
 }
 
-int secret_file_read(const char *file, struct span *out, char *why, size_t why_size)
+int secret_file_read(const char *file, struct span *out, struct error *why)
 {
 	/* O_NONBLOCK prevents open(2) from hanging if the path is a FIFO. */
 	int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 
 	if (fd < 0)
-		return secret_fail(why, why_size, -errno, file, strerror(errno));
+		return secret_fail(why, -errno, file, strerror(errno));
 	if (sodium_init() < 0) {
 		close(fd);
-		return secret_fail(why, why_size, -EIO, file, "libsodium finds no randomness");
+		return secret_fail(why, -EIO, file, "libsodium finds no randomness");
 	}
-	int error = read_secret_file(fd, file, out, why, why_size);
+	int error = read_secret_file(fd, file, out, why);
 	close(fd);
 	return error;
 }
@@ -184,34 +183,33 @@ void secret_file_free(struct span content)
 	sodium_free((void *)content.data);
 }
 
-static int load_keys(const char *file, struct derived_keys **out, char *why, size_t why_size)
+static int load_keys(const char *file, struct derived_keys **out, struct error *why)
 {
 	struct span content = {0};
-	int error = secret_file_read(file, &content, why, why_size);
+	int error = secret_file_read(file, &content, why);
 
 	if (error)
 		return error;
 	if (content.size > 0 && ((const char *)content.data)[content.size - 1] == '\n')
 		content.size--;
 	if (content.size > SECRET_FILE_MAX)
-		error = secret_fail(why, why_size, -EFBIG, file,
-				    "too long for a secret: at most 64 KiB");
+		error = secret_fail(why, -EFBIG, file, "too long for a secret: at most 64 KiB");
 	else if (memmem(content.data, content.size, SECRET_MIRROR_PREFIX,
 			strlen(SECRET_MIRROR_PREFIX)))
-		error = secret_fail(why, why_size, -EINVAL, file,
+		error = secret_fail(why, -EINVAL, file,
 				    "this is a mirror's key, not the cluster's; it works only for "
 				    "a node with the option mirror=");
 	else if (derive_keys(content, out) != 0)
-		error = secret_fail(why, why_size, -EINVAL, file,
+		error = secret_fail(why, -EINVAL, file,
 				    "too short for a secret: at least 16 bytes");
 	secret_file_free(content);
 	return error;
 }
 
-int secret_load(const char *file, struct secret **out, char *why, size_t why_size)
+int secret_load(const char *file, struct secret **out, struct error *why)
 {
 	struct derived_keys *d;
-	int error = load_keys(file, &d, why, why_size);
+	int error = load_keys(file, &d, why);
 
 	if (!error)
 		*out = secret_of(d);
@@ -227,10 +225,10 @@ static bool share_a_key(const struct derived_keys *a, const struct derived_keys 
 	return false;
 }
 
-int secret_reload(struct secret *s, const char *file, char *why, size_t why_size)
+int secret_reload(struct secret *s, const char *file, struct error *why)
 {
 	struct derived_keys *d;
-	int error = load_keys(file, &d, why, why_size);
+	int error = load_keys(file, &d, why);
 
 	if (error)
 		return error;
@@ -239,7 +237,7 @@ int secret_reload(struct secret *s, const char *file, char *why, size_t why_size
 	if (!share_a_key(d, s->current)) {
 		sodium_free(d);
 		return secret_fail(
-			why, why_size, -EINVAL, file,
+			why, -EINVAL, file,
 			"it holds none of the keys in use; the other nodes would refuse this one");
 	}
 	int count = (int)d->count;

@@ -14,6 +14,7 @@
 #define TALLY_BASE_SECRET_H
 
 #include "base/codec.h"
+#include "base/error.h"
 
 #define SECRET_BYTES_MIN 16u
 #define SECRET_FILE_MAX 65536u
@@ -42,13 +43,13 @@ struct secret;
  * The file must be a regular file of mode 0600 or stricter, owned by this user or by root. It must
  * hold at least SECRET_BYTES_MIN bytes, not counting a final newline. Two lines of printable ASCII,
  * each of that length, are two keys. Any other content is one key. */
-int secret_load(const char *file, struct secret **out, char *why, size_t why_size);
+int secret_load(const char *file, struct secret **out, struct error *why);
 /* Reads the secret file again and replaces the keys of `s`, which other threads may be using.
  * Returns the number of keys. Only one thread may reload at a time.
  *
  * Fails like secret_load, and then the old keys stay. Also returns -EINVAL if the file holds none
  * of the current keys, since the other nodes would then reject this node. */
-int secret_reload(struct secret *s, const char *file, char *why, size_t why_size);
+int secret_reload(struct secret *s, const char *file, struct error *why);
 /* Wipes the keys and frees the secret. `s` may be NULL. */
 void secret_free(struct secret *s);
 
@@ -73,7 +74,7 @@ unsigned secret_keys(const struct secret *s, enum secret_use use,
 /* Reads the bytes of a secret file into locked memory, to hand them to a new member. Checks the
  * file's type, owner and mode like secret_load. secret_file_free wipes and frees the bytes, and
  * accepts a zeroed span. */
-int secret_file_read(const char *file, struct span *out, char *why, size_t why_size);
+int secret_file_read(const char *file, struct span *out, struct error *why);
 void secret_file_free(struct span content);
 
 /* Fills `out` with cryptographically secure random bytes. */

@@ -1,6 +1,8 @@
 /* fs.c: mounts, serves and unmounts the file system, and wires the modules of fs/ together. */
 #include "fs/fs.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/event_thread.h"
@@ -36,8 +38,6 @@
 #include <sys/signalfd.h>
 #include <time.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define MAX_WRITE (1u << 20)
 
@@ -242,7 +242,7 @@ static const char *context_advice(const struct fs_config *c)
 		       : "";
 }
 
-static int mount_session(struct fs *fs, char *why, size_t why_size)
+static int mount_session(struct fs *fs, struct error *why)
 {
 	struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
 	int error = 0;
@@ -258,10 +258,10 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
 			    sizeof(libfuse_message)) != 0)
 		error = -ENODEV;
 	if (error)
-		snprintf(why, why_size, "cannot mount on %s: %s%s", fs->config.mountpoint,
-			 libfuse_message[0] ? libfuse_message
-					    : "is /dev/fuse there, and may this user mount?",
-			 context_advice(&fs->config));
+		error_set(why, "cannot mount on %s: %s%s", fs->config.mountpoint,
+			  libfuse_message[0] ? libfuse_message
+					     : "is /dev/fuse there, and may this user mount?",
+			  context_advice(&fs->config));
 	else if (!mountpoint_device(fs->config.mountpoint, &fs->device))
 		log_warn("/proc/self/mountinfo does not show %s", fs->config.mountpoint);
 	return error;
@@ -300,15 +300,15 @@ static int start_threads(struct fs *fs)
 }
 
 /* Prepares a new mount for its workers. If that fails, the mount is detached. */
-static int start_mount(struct fs *fs, char *why, size_t why_size)
+static int start_mount(struct fs *fs, struct error *why)
 {
 	int error = connection_open(fs);
 
 	if (error)
-		snprintf(why, why_size, "cannot answer the kernel's first FUSE request: %s",
-			 libfuse_message[0] ? libfuse_message : strerror(-error));
+		error_set(why, "cannot answer the kernel's first FUSE request: %s",
+			  libfuse_message[0] ? libfuse_message : strerror(-error));
 	else if ((error = start_threads(fs)))
-		snprintf(why, why_size, "cannot start a thread: %s", strerror(-error));
+		error_set(why, "cannot start a thread: %s", strerror(-error));
 	if (error)
 		detach_mount(fs);
 	return error;
@@ -327,8 +327,7 @@ static void begin_inotify(struct fs *fs)
 		fs->operations = inotify_operations(fs->inotify);
 }
 
-int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, char *why,
-	     size_t why_size)
+int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, struct error *why)
 {
 	struct fs *fs = xcalloc(1, sizeof(*fs));
 	pthread_condattr_t monotonic;
@@ -358,9 +357,9 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	pthread_cond_init(&fs->idle, &monotonic);
 	pthread_condattr_destroy(&monotonic);
 	lock_waits_begin(fs);
-	int error = mount_session(fs, why, why_size);
+	int error = mount_session(fs, why);
 	if (!error)
-		error = start_mount(fs, why, why_size);
+		error = start_mount(fs, why);
 	if (error) {
 		fs_free(fs);
 		return error;

@@ -7,6 +7,7 @@
 #ifndef TALLY_FS_FS_H
 #define TALLY_FS_FS_H
 
+#include "base/error.h"
 #include "store/store.h"
 
 #include <limits.h>
@@ -52,8 +53,7 @@ struct fs;
 
 /* Mounts the file system. Requests wait until fs_serve runs. On failure nothing stays mounted, and
  * `why` explains the error in one line. */
-int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, char *why,
-	     size_t why_size);
+int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, struct error *why);
 /* Returns the device number of the mount, or 0 if it is unknown. */
 dev_t fs_device(const struct fs *fs);
 /* Makes the file @metrics also count the requests that network clients send to this endpoint. The
@@ -81,14 +81,13 @@ void fs_free(struct fs *fs);
  * there. Stores the absolute path in `real` (PATH_MAX bytes). Errors include -ENOENT, -ENOTDIR and
  * -EBUSY (already a mount point), with one line in `why`. Call it before fs_mount, and before a
  * fork that changes the working directory. */
-int mountpoint_check(const char *path, char *real, char *why, size_t why_size);
+int mountpoint_check(const char *path, char *real, struct error *why);
 /* Returns whether a tallyfs with this device number and source is mounted anywhere in this
  * process's mount namespace. The number alone may belong to a later mount. */
 bool mountpoint_shows(dev_t device, const char *source);
 /* Implements mount -o remount: makes the tallyfs at `path` read-only or writable, and sets its
  * mount flags. The daemon is not involved. `words` lists mount(8) options, separated by commas;
  * options that are not flags are ignored. */
-int mountpoint_remount(const char *path, bool read_only, const char *words, char *why,
-		       size_t why_size);
+int mountpoint_remount(const char *path, bool read_only, const char *words, struct error *why);
 
 #endif

@@ -2,6 +2,7 @@
 #include "store/datadir.h"
 
 #include "base/dir_sync.h"
+#include "base/error.h"
 #include "base/path_trust.h"
 #include "store/machine/mvcc/dump.h"
 
@@ -19,72 +20,69 @@ void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_B
 	snprintf(path, DATADIR_PATH_BYTES, "%s/%s", data, folder);
 }
 
-static int lock_error(char *why, size_t why_size, int error, const char *path, const char *what)
+static int lock_error(struct error *why, int error, const char *path, const char *what)
 {
-	snprintf(why, why_size, "%s: %s", path, what);
-	return error;
+	return error_fail(why, error, "%s: %s", path, what);
 }
 
 /* Refuses a DATA of another user, and files that another user has put into DATA. */
-static int check_entries(const char *data, char *why, size_t why_size)
+static int check_entries(const char *data, struct error *why)
 {
 	char path[DATADIR_PATH_BYTES];
 	DIR *d = opendir(data);
-	int error = d ? 0 : lock_error(why, why_size, -errno, data, strerror(errno));
+	int error = d ? 0 : lock_error(why, -errno, data, strerror(errno));
 
 	for (struct dirent *e; !error && (e = readdir(d));) {
 		datadir_path(data, e->d_name, path);
 		if (strcmp(e->d_name, "..") != 0)
-			error = path_trust_name(path, why, why_size);
+			error = path_trust_name(path, why);
 	}
 	if (d)
 		closedir(d);
 	return error;
 }
 
-int datadir_protect(const char *data, char *why, size_t why_size)
+int datadir_protect(const char *data, struct error *why)
 {
 	struct stat st;
-	int error = check_entries(data, why, why_size);
+	int error = check_entries(data, why);
 
 	if (error || geteuid() != 0 || stat(data, &st) != 0 || !(st.st_mode & (S_IWGRP | S_IWOTH)))
 		return error;
 	/* DATA is open to other users, as the top of a new tmpfs is. They can add files until the
 	 * chmod(2), so the entries are checked again. */
 	if (chmod(data, st.st_mode & 07755) != 0)
-		return lock_error(why, why_size, -errno, data, strerror(errno));
-	return check_entries(data, why, why_size);
+		return lock_error(why, -errno, data, strerror(errno));
+	return check_entries(data, why);
 }
 
-int datadir_lock(const char *data, int *fd, char *why, size_t why_size)
+int datadir_lock(const char *data, int *fd, struct error *why)
 {
 	char path[4096];
 	struct stat st;
 
 	if (mkdir(data, 0700) < 0 && errno != EEXIST) {
 		int error = -errno;
-		snprintf(why, why_size, "%s: cannot make the data directory: %s", data,
-			 strerror(-error));
-		return error;
+		return error_fail(why, error, "%s: cannot make the data directory: %s", data,
+				  strerror(-error));
 	}
 	if (stat(data, &st) < 0)
-		return lock_error(why, why_size, -errno, data, strerror(errno));
+		return lock_error(why, -errno, data, strerror(errno));
 	if (!S_ISDIR(st.st_mode))
 		return lock_error(
-			why, why_size, -ENOTDIR, data,
+			why, -ENOTDIR, data,
 			"is not a directory; DATA is the directory where this node keeps its "
 			"store");
 	if ((size_t)snprintf(path, sizeof(path), "%s/lock", data) >= sizeof(path))
-		return lock_error(why, why_size, -ENAMETOOLONG, data, "the path is too long");
-	int refused = datadir_protect(data, why, why_size);
+		return lock_error(why, -ENAMETOOLONG, data, "the path is too long");
+	int refused = datadir_protect(data, why);
 	if (refused)
 		return refused;
 	*fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (*fd < 0) {
 		int error = -errno;
-		snprintf(why, why_size, "%s: cannot write to the data directory: %s", data,
-			 strerror(-error));
-		return error;
+		return error_fail(why, error, "%s: cannot write to the data directory: %s", data,
+				  strerror(-error));
 	}
 	if (flock(*fd, LOCK_EX | LOCK_NB) < 0) {
 		int error = -errno;
@@ -92,10 +90,10 @@ int datadir_lock(const char *data, int *fd, char *why, size_t why_size)
 		*fd = -1;
 		if (error == -EWOULDBLOCK)
 			return lock_error(
-				why, why_size, -EBUSY, data,
+				why, -EBUSY, data,
 				"is in use by another tallyfs daemon; stop that one, or give "
 				"another DATA");
-		return lock_error(why, why_size, error, path, strerror(-error));
+		return lock_error(why, error, path, strerror(-error));
 	}
 	return 0;
 }

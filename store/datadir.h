@@ -14,6 +14,8 @@
 #ifndef TALLY_STORE_DATADIR_H
 #define TALLY_STORE_DATADIR_H
 
+#include "base/error.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -33,11 +35,11 @@ bool datadir_has(const char *data, const char *folder);
 /* If the caller is root, refuses an existing DATA that another user controls or has put files into,
  * and removes the write permission of group and others from DATA. Errors are those of
  * datadir_lock, which calls this function. */
-int datadir_protect(const char *data, char *why, size_t why_size);
+int datadir_protect(const char *data, struct error *why);
 /* Creates DATA if it is missing, and takes a flock(2) on DATA/lock, which closing *fd releases. On
  * failure, returns a negative errno and writes one line to `why`. -EBUSY means that DATA is in
  * use. */
-int datadir_lock(const char *data, int *fd, char *why, size_t why_size);
+int datadir_lock(const char *data, int *fd, struct error *why);
 
 /* Removes a directory inside DATA, with its files. Errors are ignored. */
 void datadir_remove(const char *data, const char *folder);

@@ -11,6 +11,7 @@
 #ifndef TALLY_STORE_STORE_H
 #define TALLY_STORE_STORE_H
 
+#include "base/error.h"
 #include "store/machine/command/command.h"
 #include "store/machine/command/op.h"
 #include "store/config.h"
@@ -23,8 +24,8 @@ struct watch_hub;
 
 /* Locks the data directory, opens and recovers the log and the store, and starts the threads. Does
  * not wait for a leader. On failure, `why` holds one line that says what is wrong and what to do.
- * Call it after the process's last fork. */
-int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size);
+ * `why` must not be NULL. Call it after the process's last fork. */
+int store_open(const struct store_config *config, struct store **out, struct error *why);
 /* On a single-node cluster, waits up to timeout= until the whole log is applied. After a crash,
  * even a read without a barrier then finds the earlier data. With other members it returns at once.
  * A thread of the store must not call it. */

@@ -2,13 +2,14 @@
 #ifndef TALLY_CMD_LIB_CLUSTER_OPTION_H
 #define TALLY_CMD_LIB_CLUSTER_OPTION_H
 
+#include "base/error.h"
 #include "store/store.h"
 
 /*
  * Fills c->members. Returns -EINVAL and writes one line into `why` if the list is malformed, too
  * long, or repeats a name or an address.
  */
-int cluster_option_parse(const char *text, struct store_config *c, char *why, size_t why_size);
+int cluster_option_parse(const char *text, struct store_config *c, struct error *why);
 /*
  * Returns true if `name` is a valid member name. A name has 1 to STORE_NAME_MAX - 1 printable ASCII
  * characters. Blanks and the characters = / , : @ are not allowed.

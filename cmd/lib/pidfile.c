@@ -1,6 +1,7 @@
 /* Writes and reads the process ID of the daemon in DATA/lock. */
 #include "cmd/lib/pidfile.h"
 
+#include "base/error.h"
 #include "fs/fs.h"
 
 #include <fcntl.h>
@@ -68,7 +69,7 @@ bool pidfile_wait_for_exit(int *tries)
 	return true;
 }
 
-void pidfile_describe_owner(const char *data, char *why, size_t why_size)
+void pidfile_describe_owner(const char *data, struct error *why)
 {
 	const struct pidfile record = pidfile_read(data);
 	const int pid = record.pid;
@@ -76,14 +77,15 @@ void pidfile_describe_owner(const char *data, char *why, size_t why_size)
 	if (pid == 0)
 		return;
 	if (record.device && !mountpoint_shows(record.device, record.source))
-		snprintf(why, why_size,
-			 "%s is in use by the tallyfs daemon with process ID %d. It was unmounted "
-			 "here, but another mount namespace (a container?) or an open file still "
-			 "holds its mount: let go of that, or kill %d",
-			 data, pid, pid);
+		error_set(why,
+			  "%s is in use by the tallyfs daemon with process ID %d. It was unmounted "
+			  "here, but another mount namespace (a container?) or an open file still "
+			  "holds its mount: let go of that, or kill %d",
+			  data, pid, pid);
 	else
-		snprintf(why, why_size,
-			 "%s is in use by the tallyfs daemon with process ID %d; stop that one, or "
-			 "give another DATA",
-			 data, pid);
+		error_set(
+			why,
+			"%s is in use by the tallyfs daemon with process ID %d; stop that one, or "
+			"give another DATA",
+			data, pid);
 }

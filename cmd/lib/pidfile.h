@@ -6,6 +6,8 @@
 #ifndef TALLY_CMD_LIB_PIDFILE_H
 #define TALLY_CMD_LIB_PIDFILE_H
 
+#include "base/error.h"
+
 #include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -39,6 +41,6 @@ bool pidfile_wait_for_exit(int *tries);
  * Writes into `why` which daemon uses DATA, and what the user can do. Leaves `why` unchanged if no
  * daemon is recorded.
  */
-void pidfile_describe_owner(const char *data, char *why, size_t why_size);
+void pidfile_describe_owner(const char *data, struct error *why);
 
 #endif

@@ -1,4 +1,5 @@
 /* Connects tallyctl to the cluster, sends requests, and prints their errors. */
+#include "base/error.h"
 #include "base/escape.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
@@ -82,7 +83,7 @@ bool ctl_status_is_mirror(struct span status)
 	return status.size > 0 && memmem(status.data, status.size, line, strlen(line));
 }
 
-int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size)
+int ctl_connect(const struct ctl *ctl, struct client **out, struct error *why)
 {
 	struct timespec now;
 
@@ -98,17 +99,16 @@ int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t wh
 						     (uint64_t)getpid(),
 					     .signs = true,
 					     .secret = ctl->secret};
-	return client_open(&config, out, why, why_size);
+	return client_open(&config, out, why);
 }
 
 uint64_t ctl_ask_cluster_id(const struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct client *client = NULL;
-	char why[CLIENT_WHY_MAX];
 	uint64_t id = 0;
 
-	if (ctl_connect(ctl, &client, why, sizeof(why)) == 0 &&
+	if (ctl_connect(ctl, &client, NULL) == 0 &&
 	    client_call(client, &call, &(struct rpc_request){.type = REQUEST_STATUS}) == 0)
 		id = ctl_status_cluster_id(call.response.text);
 	client_call_done(&call);

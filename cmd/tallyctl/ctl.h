@@ -2,6 +2,7 @@
 #ifndef TALLY_CMD_TALLYCTL_CTL_H
 #define TALLY_CMD_TALLYCTL_CTL_H
 
+#include "base/error.h"
 #include "cmd/tallyctl/json.h"
 #include "store/wire/client/client.h"
 #include "store/node/recovery/restore.h"
@@ -111,7 +112,7 @@ struct ctl {
 };
 
 /* Opens a client for the endpoints in the options. Returns the errors of client_open. */
-int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size);
+int ctl_connect(const struct ctl *ctl, struct client **out, struct error *why);
 
 /*
  * Each function from here to ctl_leave runs one tallyctl command, and returns its exit status (enum

@@ -1,13 +1,14 @@
 /* Adapts Jansson to tallyctl: names that are not UTF-8, safe output, and streamed arrays. */
 #include "cmd/tallyctl/json.h"
 
+#include "base/alloc.h"
+
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/alloc.h"
 #include "base/escape.h"
 
 void ctl_json_init(void)

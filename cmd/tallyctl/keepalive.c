@@ -1,6 +1,7 @@
 /* A thread of tallyctl that keeps a lease alive. */
 #include "cmd/tallyctl/keepalive.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 
 #include <errno.h>
@@ -8,8 +9,6 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* The lease is renewed RENEWALS times per TTL. A failed renewal is retried after RETRY_NS. */
 #define RENEWALS 3
@@ -117,13 +116,12 @@ static void keepalive_free(struct keepalive *k)
 
 int keepalive_start(struct ctl *ctl, uint64_t id, uint64_t ttl_s, struct keepalive **out)
 {
-	char why[CLIENT_WHY_MAX];
 	struct keepalive *k = keepalive_new(ctl, ttl_s);
 	k->until_ns = clock_mono_ns() + keepalive_ttl_ns(k);
 	k->lease = id;
 	int status = ctl_lease_grant(ctl, ttl_s, &k->lease);
 	if (status == CTL_DONE &&
-	    (ctl_connect(ctl, &k->client, why, sizeof(why)) || keepalive_start_thread(k))) {
+	    (ctl_connect(ctl, &k->client, NULL) || keepalive_start_thread(k))) {
 		ctl_message("the lease cannot be kept alive");
 		status = CTL_REFUSED;
 	}

@@ -1,11 +1,11 @@
 /* Fetches the listing of a tree from the cluster, sorts it, and compares its entries. */
 #include "cmd/tallyctl/listing.h"
 
+#include "base/alloc.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
 		  struct listing *out)

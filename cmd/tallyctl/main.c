@@ -1,6 +1,7 @@
 /*
  * The main function of tallyctl, the command-line client for keys and for cluster administration.
  */
+#include "base/error.h"
 #include "cmd/tallyctl/commands.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "store/store.h"
@@ -57,7 +58,7 @@ static int print_version(const struct ctl_options *o)
 
 static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 {
-	char why[CLIENT_WHY_MAX];
+	struct error why;
 	struct ctl_location location;
 	struct ctl ctl = {.options = o,
 			  .args = o->args + 1,
@@ -67,12 +68,12 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 
 	if (status != CTL_DONE)
 		return status;
-	if (o->secret && secret_load(o->secret, &ctl.secret, why, sizeof(why))) {
-		ctl_message("%s", why);
+	if (o->secret && secret_load(o->secret, &ctl.secret, &why)) {
+		ctl_message("%s", why.text);
 		return CTL_USAGE;
 	}
-	if (ctl_connect(&ctl, &ctl.client, why, sizeof(why))) {
-		ctl_message("%s", why);
+	if (ctl_connect(&ctl, &ctl.client, &why)) {
+		ctl_message("%s", why.text);
 		secret_free(ctl.secret);
 		return CTL_USAGE;
 	}

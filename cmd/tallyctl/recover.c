@@ -2,6 +2,7 @@
  * tallyctl recover: makes a new cluster from the data of one node, after the quorum is lost for
  * good.
  */
+#include "base/error.h"
 #include "store/config.h"
 #include "base/host_port.h"
 #include "cmd/lib/pidfile.h"
@@ -13,8 +14,6 @@
 #include <errno.h>
 #include <stdio.h>
 
-#define WHY_BYTES 4608
-
 static void print_lost_record(void *ctx, const char *line)
 {
 	(void)ctx;
@@ -24,7 +23,7 @@ static void print_lost_record(void *ctx, const char *line)
 int ctl_recover(struct ctl *ctl)
 {
 	const char *data = ctl->args[0];
-	char why[WHY_BYTES];
+	struct error why;
 	struct restored got;
 	const struct mvcc_salvage_events events = {NULL, print_lost_record};
 	const char *typed = ctl->options->address;
@@ -40,15 +39,15 @@ int ctl_recover(struct ctl *ctl)
 		return CTL_USAGE;
 	}
 	int tries = 0;
-	int rc = store_salvage(data, &events, why, sizeof(why));
+	int rc = store_salvage(data, &events, &why);
 	while (rc == -EBUSY && pidfile_wait_for_exit(&tries))
-		rc = store_salvage(data, &events, why, sizeof(why));
+		rc = store_salvage(data, &events, &why);
 	if (rc == 0)
-		rc = store_recover(data, typed ? address : NULL, &got, why, sizeof(why));
+		rc = store_recover(data, typed ? address : NULL, &got, &why);
 	if (rc == -EBUSY)
-		pidfile_describe_owner(data, why, sizeof(why));
+		pidfile_describe_owner(data, &why);
 	if (rc < 0) {
-		ctl_message("%s", why);
+		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
 	ctl_print_restored(ctl, &got);

@@ -1,4 +1,5 @@
 /* tallyctl renumber: tells a stopped node the new addresses of the members. */
+#include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
@@ -7,8 +8,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-
-#define WHY_BYTES 4608
 
 static void print_moves(const struct ctl *ctl, const struct store_config *list)
 {
@@ -29,7 +28,7 @@ int ctl_renumber(struct ctl *ctl)
 {
 	const char *data = ctl->args[0];
 	struct store_config list = {0};
-	char why[WHY_BYTES];
+	struct error why;
 	int rc, tries = 0;
 
 	if (mirror_owns_data(data)) {
@@ -38,17 +37,17 @@ int ctl_renumber(struct ctl *ctl)
 			    data);
 		return CTL_REFUSED;
 	}
-	if (cluster_option_parse(ctl->args[1], &list, why, sizeof(why))) {
-		ctl_message("renumber: write the list like %s", why);
+	if (cluster_option_parse(ctl->args[1], &list, &why)) {
+		ctl_message("renumber: write the list like %s", why.text);
 		return CTL_USAGE;
 	}
 	do
-		rc = store_renumber(data, list.members, list.members_count, why, sizeof(why));
+		rc = store_renumber(data, list.members, list.members_count, &why);
 	while (rc == -EBUSY && pidfile_wait_for_exit(&tries));
 	if (rc == -EBUSY)
-		pidfile_describe_owner(data, why, sizeof(why));
+		pidfile_describe_owner(data, &why);
 	if (rc < 0) {
-		ctl_message("%s", why);
+		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
 	print_moves(ctl, &list);

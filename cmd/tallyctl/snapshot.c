@@ -2,6 +2,7 @@
  * tallyctl snapshot: saves the store of a running node into a file, and checks or restores such a
  * file offline.
  */
+#include "base/error.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
 #include "store/node/recovery/restore.h"
@@ -13,7 +14,6 @@
 #include <string.h>
 #include <time.h>
 
-#define WHY_BYTES 4608
 #define PAGE_ATTEMPTS 5
 
 /* The properties of a snapshot file that `tallyctl snapshot save` and `snapshot status` print. */
@@ -47,12 +47,12 @@ struct download {
 	struct dump_count *count;
 	struct snapshot_summary got;
 	uint8_t from[DUMP_POSITION_BYTES_MAX];
-	char why[WHY_BYTES];
+	struct error why;
 };
 
 static int download_failed(struct download *f)
 {
-	ctl_message("snapshot save: %s", f->why);
+	ctl_message("snapshot save: %s", f->why.text);
 	return CTL_REFUSED;
 }
 
@@ -82,7 +82,7 @@ static int download_begin(struct download *f, const char *path)
 	if (status)
 		return status;
 	const struct response *r = &f->call.response;
-	if (snapshot_file_create(path, r->text, &f->file, f->why, sizeof(f->why)))
+	if (snapshot_file_create(path, r->text, &f->file, &f->why))
 		return download_failed(f);
 	f->request.flags = 0;
 	f->request.rev = r->count;
@@ -95,10 +95,10 @@ static int download_begin(struct download *f, const char *path)
 static int download_store_page(struct download *f, bool *more)
 {
 	const struct response *r = &f->call.response;
-	if (r->text.size > 0 && snapshot_file_add(f->file, r->text, f->why, sizeof(f->why)))
+	if (r->text.size > 0 && snapshot_file_add(f->file, r->text, &f->why))
 		return download_failed(f);
 	if (snapshot_file_progress(f->file)->sum != r->count || r->next.size > sizeof(f->from)) {
-		snprintf(f->why, sizeof(f->why), "what was received is damaged");
+		error_set(&f->why, "what was received is damaged");
 		return download_failed(f);
 	}
 	dump_count_add(f->count, r->text);
@@ -143,7 +143,7 @@ static int snapshot_save_command(struct ctl *ctl, const char *path)
 		f.got = (struct snapshot_summary){snapshot_file_manifest(f.file)->revision,
 						  dump_count_keys(f.count), p->bytes,
 						  snapshot_file_manifest(f.file)->hash};
-		if (snapshot_file_finish(f.file, f.why, sizeof(f.why)))
+		if (snapshot_file_finish(f.file, &f.why))
 			status = download_failed(&f);
 		f.file = NULL;
 	}
@@ -157,16 +157,16 @@ static int snapshot_save_command(struct ctl *ctl, const char *path)
 
 static int snapshot_status_command(struct ctl *ctl, const char *path)
 {
-	char why[WHY_BYTES];
+	struct error why;
 	struct snapshot_file *file;
 	struct span chunk;
-	int rc = snapshot_file_open(path, &file, why, sizeof(why));
+	int rc = snapshot_file_open(path, &file, &why);
 	if (rc < 0) {
-		ctl_message("%s", why);
+		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
 	struct dump_count *count = dump_count_new();
-	while ((rc = snapshot_file_next(file, &chunk, why, sizeof(why))) == 1)
+	while ((rc = snapshot_file_next(file, &chunk, &why)) == 1)
 		dump_count_add(count, chunk);
 	const struct load_progress *p = snapshot_file_progress(file);
 	struct snapshot_summary d = {snapshot_file_manifest(file)->revision, dump_count_keys(count),
@@ -174,7 +174,7 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 	dump_count_free(count);
 	snapshot_file_close(file);
 	if (rc < 0) {
-		ctl_message("%s", why);
+		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
 	print_snapshot_summary(ctl, &d);
@@ -199,10 +199,10 @@ static void show_restoring(uint64_t done_bytes, uint64_t total_bytes)
 
 static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
 {
-	char why[WHY_BYTES];
+	struct error why;
 	struct restored got;
-	if (store_restore(path, data, show_restoring, &got, why, sizeof(why)) < 0) {
-		ctl_message("%s", why);
+	if (store_restore(path, data, show_restoring, &got, &why) < 0) {
+		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
 	progress_finish();

@@ -1,4 +1,5 @@
 /* Terminal output of tallyctl: colours, escaping, and tables, which libsmartcols aligns. */
+#include "base/alloc.h"
 #include "base/escape.h"
 #include "cmd/tallyctl/table.h"
 
@@ -10,8 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* The buffered rows of an aligned table are printed whenever they reach this many bytes. */
 #define PART_BYTES (1u << 20)

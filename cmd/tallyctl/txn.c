@@ -1,4 +1,5 @@
 /* tallyctl txn: reads a transaction from stdin, runs it, and prints the results. */
+#include "base/error.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/table.h"
 #include "cmd/tallyctl/txn_parse.h"
@@ -103,7 +104,7 @@ int ctl_txn(struct ctl *ctl)
 {
 	struct writer text = {0};
 	struct txn_parsed parsed;
-	char why[128];
+	struct error why;
 
 	int rc = ctl_read_stdin(&text, TEXT_BYTES_MAX);
 	if (rc) {
@@ -111,10 +112,10 @@ int ctl_txn(struct ctl *ctl)
 		writer_free(&text);
 		return CTL_REFUSED;
 	}
-	uint32_t line = txn_parse((struct span){text.data, text.size}, &parsed, why, sizeof(why));
+	uint32_t line = txn_parse((struct span){text.data, text.size}, &parsed, &why);
 	int status = CTL_USAGE;
 	if (line)
-		ctl_message("line %" PRIu32 ": %s", line, why);
+		ctl_message("line %" PRIu32 ": %s", line, why.text);
 	else
 		status = txn_send(ctl, &parsed.txn);
 	txn_parse_done(&parsed);

@@ -1,14 +1,13 @@
 /* Parses the text that `tallyctl txn` reads. */
 #include "cmd/tallyctl/txn_parse.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
 #include "store/machine/command/command.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define WORDS_MAX 8
 
@@ -316,7 +315,7 @@ static verdict line_parse(struct txn_parsed *t, enum part part, const char *at, 
 	return op_parse(at, end, &x->ops[branch][(*count)++], memory);
 }
 
-uint32_t txn_parse(struct span text, struct txn_parsed *out, char *why, size_t why_size)
+uint32_t txn_parse(struct span text, struct txn_parsed *out, struct error *why)
 {
 	const char *at = text.data;
 	const char *end = at + text.size;
@@ -330,7 +329,7 @@ uint32_t txn_parse(struct span text, struct txn_parsed *out, char *why, size_t w
 		} else {
 			verdict wrong = line_parse(out, part, at, line_end);
 			if (wrong) {
-				snprintf(why, why_size, "%s", wrong);
+				error_set(why, "%s", wrong);
 				return line;
 			}
 		}

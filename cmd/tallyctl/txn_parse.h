@@ -15,6 +15,7 @@
 #ifndef TALLY_CMD_TALLYCTL_TXN_PARSE_H
 #define TALLY_CMD_TALLYCTL_TXN_PARSE_H
 
+#include "base/error.h"
 #include "store/machine/command/txn.h"
 
 struct txn_parsed {
@@ -30,7 +31,7 @@ struct txn_parsed {
  * Returns 0, or the number of the first invalid line with the reason in `why`. Call txn_parse_done
  * in both cases.
  */
-uint32_t txn_parse(struct span text, struct txn_parsed *out, char *why, size_t why_size);
+uint32_t txn_parse(struct span text, struct txn_parsed *out, struct error *why);
 void txn_parse_done(struct txn_parsed *t);
 
 #endif

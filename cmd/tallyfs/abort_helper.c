@@ -102,7 +102,7 @@ static _Noreturn void abort_helper_main(int daemon, const char *unmount)
 	bool failed = fd >= 0 && write(fd, "1", 1) != 1;
 	/* This check detaches only a dead mount, so it spares the mount of the next daemon. */
 	if (unmount)
-		mountpoint_check(unmount, real, NULL, 0);
+		mountpoint_check(unmount, real, NULL);
 	_exit(failed);
 }
 

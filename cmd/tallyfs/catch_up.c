@@ -2,6 +2,7 @@
 #include "cmd/tallyfs/catch_up.h"
 
 #include "base/clock.h"
+#include "base/error.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -30,7 +31,7 @@ static int64_t stall_timeout_ns(struct store *s, const struct store_progress *p)
 }
 
 int catch_up(struct store *s, const struct daemonize *background, const sigset_t *signals,
-	     char *why, size_t why_size)
+	     struct error *why)
 {
 	struct store_progress p;
 	int64_t now = clock_mono_ns(), moved_ns = now, message_ns = now + FIRST_MESSAGE_NS;
@@ -44,11 +45,9 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 				p.elects ? "waiting for the members to elect a leader" : p.health);
 			message_ns = now + MESSAGE_INTERVAL_NS;
 		}
-		if (startup_cancelled(background, signals)) {
-			snprintf(why, why_size, "ended before it had anything to show: %s",
-				 p.health);
-			return -EINTR;
-		}
+		if (startup_cancelled(background, signals))
+			return error_fail(why, -EINTR, "ended before it had anything to show: %s",
+					  p.health);
 		now = clock_mono_ns();
 		if (p.moved != moved)
 			moved_ns = now;
@@ -56,10 +55,10 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 	}
 	if (p.complete || p.heard || !p.joins)
 		return 0;
-	snprintf(why, why_size,
-		 "nobody answers, and this node has no data yet: start another member, or name one "
-		 "that runs in cluster=");
-	return -ETIMEDOUT;
+	return error_fail(
+		why, -ETIMEDOUT,
+		"nobody answers, and this node has no data yet: start another member, or name one "
+		"that runs in cluster=");
 }
 
 void catch_up_warn_if_behind(struct store *s, const char *mountpoint)

@@ -5,6 +5,7 @@
 #ifndef TALLY_CMD_TALLYFS_CATCH_UP_H
 #define TALLY_CMD_TALLYFS_CATCH_UP_H
 
+#include "base/error.h"
 #include "cmd/tallyfs/daemonize.h"
 #include "store/store.h"
 
@@ -22,7 +23,7 @@
  * write one line into `why`.
  */
 int catch_up(struct store *s, const struct daemonize *background, const sigset_t *signals,
-	     char *why, size_t why_size);
+	     struct error *why);
 /*
  * Call this after the mount. If the store has still not caught up, it prints on stderr what the
  * mount waits for.

@@ -1,6 +1,7 @@
 /* Checks that a new data directory holds no unrelated files. */
 #include "cmd/tallyfs/datadir_check.h"
 
+#include "base/error.h"
 #include "store/datadir.h"
 
 #include <dirent.h>
@@ -34,7 +35,7 @@ static bool contains_mountpoint(const char *path, const char *mountpoint)
 	       (mountpoint[size] == '\0' || mountpoint[size] == '/');
 }
 
-int datadir_check_unused(const char *data, const char *mountpoint, char *why, size_t why_size)
+int datadir_check_unused(const char *data, const char *mountpoint, struct error *why)
 {
 	char path[PATH_MAX + NAME_MAX + 2];
 	int error = 0;
@@ -48,9 +49,9 @@ int datadir_check_unused(const char *data, const char *mountpoint, char *why, si
 		snprintf(path, sizeof(path), "%s/%s", data, e->d_name);
 		if (is_datadir_entry(e->d_name) || contains_mountpoint(path, mountpoint))
 			continue;
-		snprintf(why, why_size,
-			 "DATA %s holds other files, such as %s: give an empty or a new directory",
-			 data, e->d_name);
+		error_set(why,
+			  "DATA %s holds other files, such as %s: give an empty or a new directory",
+			  data, e->d_name);
 		error = -ENOTEMPTY;
 	}
 	closedir(folder);

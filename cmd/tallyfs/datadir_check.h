@@ -2,6 +2,8 @@
 #ifndef TALLY_CMD_TALLYFS_DATADIR_CHECK_H
 #define TALLY_CMD_TALLYFS_DATADIR_CHECK_H
 
+#include "base/error.h"
+
 #include <stddef.h>
 
 /*
@@ -9,6 +11,6 @@
  * it holds unrelated files. lost+found and a directory that leads to the mount point are allowed.
  * Both paths are absolute, and `mountpoint` may be empty.
  */
-int datadir_check_unused(const char *data, const char *mountpoint, char *why, size_t why_size);
+int datadir_check_unused(const char *data, const char *mountpoint, struct error *why);
 
 #endif

@@ -1,6 +1,7 @@
 /* Checks the options of etcd's API, and starts its server. */
 #include "cmd/tallyfs/etcd_options.h"
 
+#include "base/error.h"
 #include "base/log.h"
 #include "base/path_trust.h"
 
@@ -14,21 +15,17 @@ static bool has_tls(const struct etcd_options *o)
 	return strcmp(o->tls, "off") != 0;
 }
 
-int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], char *why,
-		       size_t why_size)
+int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], struct error *why)
 {
-	if (!o->address[0] && (o->root[0] || o->tls[0])) {
-		snprintf(why, why_size, "%s needs etcd=HOST:PORT",
-			 o->root[0] ? "etcd_root=" : "etcd_tls=");
-		return -EINVAL;
-	}
-	if (o->address[0] && !o->tls[0]) {
-		snprintf(why, why_size,
-			 "etcd=%s needs etcd_tls=DIR, with ca.crt, server.crt and server.key; or "
-			 "etcd_tls=off, which lets in anybody who reaches the port",
-			 o->address);
-		return -EINVAL;
-	}
+	if (!o->address[0] && (o->root[0] || o->tls[0]))
+		return error_fail(why, -EINVAL, "%s needs etcd=HOST:PORT",
+				  o->root[0] ? "etcd_root=" : "etcd_tls=");
+	if (o->address[0] && !o->tls[0])
+		return error_fail(
+			why, -EINVAL,
+			"etcd=%s needs etcd_tls=DIR, with ca.crt, server.crt and server.key; or "
+			"etcd_tls=off, which lets in anybody who reaches the port",
+			o->address);
 	if (o->address[0])
 		snprintf(url, STORE_URL_MAX, "%s://%s", has_tls(o) ? "https" : "http", o->address);
 	return 0;
@@ -64,34 +61,32 @@ static bool normalize(const char *path, char out[PATH_MAX])
 }
 
 int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
-			 struct etcd_paths *out, char *why, size_t why_size)
+			 struct etcd_paths *out, struct error *why)
 {
 	const char *in_mount = path_below(o->root, mountpoint);
 
-	if (!normalize(in_mount ? in_mount : o->root, out->root)) {
-		snprintf(why, why_size,
-			 "etcd_root=%s: give a directory from the top of the mount, without '..'",
-			 o->root);
-		return -EINVAL;
-	}
+	if (!normalize(in_mount ? in_mount : o->root, out->root))
+		return error_fail(
+			why, -EINVAL,
+			"etcd_root=%s: give a directory from the top of the mount, without '..'",
+			o->root);
 	if (!o->address[0] || !has_tls(o))
 		return 0;
 	if (!realpath(o->tls, out->tls_dir)) {
 		int error = errno;
-		snprintf(why, why_size, "etcd_tls=%s: %s; give a directory, or off", o->tls,
-			 strerror(error));
+		error_set(why, "etcd_tls=%s: %s; give a directory, or off", o->tls,
+			  strerror(error));
 		return -error;
 	}
-	if (path_below(out->tls_dir, mountpoint)) {
-		snprintf(why, why_size, "etcd_tls=%s: give a directory outside the mount", o->tls);
-		return -EINVAL;
-	}
-	return path_trust_content(o->tls, why, why_size);
+	if (path_below(out->tls_dir, mountpoint))
+		return error_fail(why, -EINVAL, "etcd_tls=%s: give a directory outside the mount",
+				  o->tls);
+	return path_trust_content(o->tls, why);
 }
 
 int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,
 		       struct store *store, struct endpoint *endpoint, struct etcd_server **out,
-		       char *why, size_t why_size)
+		       struct error *why)
 {
 	const struct etcd_config config = {.address = o->address,
 					   .root = paths->root,
@@ -100,7 +95,7 @@ int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *pa
 
 	if (!o->address[0])
 		return 0;
-	int error = etcd_server_start(store, &config, out, why, why_size);
+	int error = etcd_server_start(store, &config, out, why);
 	if (!error && !has_tls(o))
 		log_warn("etcd_tls=off: anybody who reaches %s can read and write every file %s%s, "
 			 "whatever its permissions",

@@ -2,6 +2,7 @@
 #ifndef TALLY_CMD_TALLYFS_ETCD_OPTIONS_H
 #define TALLY_CMD_TALLYFS_ETCD_OPTIONS_H
 
+#include "base/error.h"
 #include "store/serve/api/endpoint.h"
 #include "store/serve/etcd/server.h"
 
@@ -26,15 +27,14 @@ struct etcd_paths {
 /* On failure, the functions return a negative errno and write one line into `why`. */
 
 /* Checks that the options fit together, and writes the URL for clients if etcd= was given. */
-int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], char *why,
-		       size_t why_size);
+int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], struct error *why);
 /* Resolves the paths in etcd_root= and etcd_tls= into *out. `mountpoint` is absolute, or empty if
  * the node mounts nothing. */
 int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
-			 struct etcd_paths *out, char *why, size_t why_size);
+			 struct etcd_paths *out, struct error *why);
 /* Starts the server if etcd= was given. Its calls count in the metrics of `endpoint`. */
 int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,
 		       struct store *store, struct endpoint *endpoint, struct etcd_server **out,
-		       char *why, size_t why_size);
+		       struct error *why);
 
 #endif

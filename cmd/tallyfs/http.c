@@ -1,12 +1,12 @@
 /* Serves /metrics, /livez and /readyz with libmicrohttpd. */
 #include "cmd/tallyfs/http.h"
 
+#include "base/error.h"
 #include "base/host_port.h"
 
 #include <errno.h>
 #include <microhttpd.h>
 #include <netdb.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -63,12 +63,12 @@ static enum MHD_Result http_answer(void *ctx, struct MHD_Connection *connection,
 	return result;
 }
 
-int http_start(struct http *h, const char *address, char *why, size_t why_size)
+int http_start(struct http *h, const char *address, struct error *why)
 {
 	/* Each connection has its own thread, so that a slow /readyz does not delay /livez. */
 	const unsigned flags =
 		MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
-	int fd = host_port_listen("metrics", address, HTTP_CONNECTIONS_MAX, why, why_size);
+	int fd = host_port_listen("metrics", address, HTTP_CONNECTIONS_MAX, why);
 
 	if (fd < 0)
 		return fd;
@@ -77,7 +77,7 @@ int http_start(struct http *h, const char *address, char *why, size_t why_size)
 				     MHD_OPTION_PER_IP_CONNECTION_LIMIT, HTTP_HOST_CONNECTIONS_MAX,
 				     MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S, MHD_OPTION_END);
 	if (!h->server)
-		snprintf(why, why_size, "metrics=%s: cannot start the HTTP server", address);
+		error_set(why, "metrics=%s: cannot start the HTTP server", address);
 	return h->server ? 0 : -ENOMEM;
 }
 

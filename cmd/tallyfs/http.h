@@ -5,6 +5,7 @@
 #ifndef TALLY_CMD_TALLYFS_HTTP_H
 #define TALLY_CMD_TALLYFS_HTTP_H
 
+#include "base/error.h"
 #include "cmd/tallyfs/readiness.h"
 #include "fs/fs.h"
 
@@ -26,7 +27,7 @@ struct http {
  * Listens on HOST:PORT, which must have passed host_port_parse. The server threads inherit the
  * caller's signal mask. On failure, returns a negative errno and writes one line into `why`.
  */
-int http_start(struct http *h, const char *address, char *why, size_t why_size);
+int http_start(struct http *h, const char *address, struct error *why);
 /* Stops the server, and closes all connections. Call this before store_stop. */
 void http_stop(struct http *h);
 

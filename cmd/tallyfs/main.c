@@ -1,6 +1,7 @@
 /*
  * The main function of the daemon. One process runs a node of the store and its FUSE file system.
  */
+#include "base/error.h"
 #include "base/host_port.h"
 #include "base/fd_limit.h"
 #include "base/log.h"
@@ -36,7 +37,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#define WHY_SIZE (3 * PATH_MAX)
 /* The daemon sends itself this signal to stop, and to start again in the same process. */
 #define SIGNAL_AGAIN SIGUSR2
 /* A daemon that stops waits this long for the threads of the file system. */
@@ -134,18 +134,18 @@ struct daemon {
 	bool dead_mount;
 	/* A descriptor of the mount point directory that the mount hides, or -1. */
 	int below_fd;
-	char why[WHY_SIZE];
+	struct error why;
 };
 
 /* Refuses a path whose last name belongs to another user. A directory on the way that another user
  * can change gives only a warning, because an existing node must still start after an upgrade. */
 static int check_path_owners(struct daemon *d, const char *path)
 {
-	char why[WHY_SIZE];
-	int error = path_trust_name(path, d->why, WHY_SIZE);
+	struct error why;
+	int error = path_trust_name(path, &d->why);
 
-	if (!error && path_trust_parents(path, why, sizeof(why)) != 0)
-		log_warn("%s", why);
+	if (!error && path_trust_parents(path, &why) != 0)
+		log_warn("%s", why.text);
 	return error;
 }
 
@@ -155,25 +155,19 @@ static int prepare_data(struct daemon *d)
 	const char *path = d->options.data;
 	struct stat st;
 
-	if (mkdir(path, 0700) != 0 && errno != EEXIST) {
-		snprintf(d->why, WHY_SIZE, "cannot make DATA %s: %s", path, strerror(errno));
-		return -errno;
-	}
+	if (mkdir(path, 0700) != 0 && errno != EEXIST)
+		return error_fail(&d->why, -errno, "cannot make DATA %s: %s", path,
+				  strerror(errno));
 	int error = check_path_owners(d, path);
 	if (error)
 		return error;
-	if (stat(path, &st) != 0 || !realpath(path, d->data)) {
-		snprintf(d->why, WHY_SIZE, "DATA %s: %s", path, strerror(errno));
-		return -errno;
-	}
-	if (!S_ISDIR(st.st_mode)) {
-		snprintf(d->why, WHY_SIZE, "DATA %s is not a directory", path);
-		return -ENOTDIR;
-	}
-	if (access(path, R_OK | W_OK | X_OK) != 0) {
-		snprintf(d->why, WHY_SIZE, "DATA %s is not writable: %s", path, strerror(errno));
-		return -errno;
-	}
+	if (stat(path, &st) != 0 || !realpath(path, d->data))
+		return error_fail(&d->why, -errno, "DATA %s: %s", path, strerror(errno));
+	if (!S_ISDIR(st.st_mode))
+		return error_fail(&d->why, -ENOTDIR, "DATA %s is not a directory", path);
+	if (access(path, R_OK | W_OK | X_OK) != 0)
+		return error_fail(&d->why, -errno, "DATA %s is not writable: %s", path,
+				  strerror(errno));
 	if (geteuid() == 0 && st.st_uid != 0 && getenv("SUDO_UID"))
 		log_warn("DATA %s belongs to user %u, so root can't start this node at boot: "
 			 "chown it to root",
@@ -200,7 +194,7 @@ static int prepare_secret(struct daemon *d)
 			       file) >= PATH_MAX)
 		error = -ENAMETOOLONG;
 	if (error)
-		snprintf(d->why, WHY_SIZE, "secret=%s: %s", file, strerror(-error));
+		error_set(&d->why, "secret=%s: %s", file, strerror(-error));
 	return error ? error : check_path_owners(d, d->secret_file);
 }
 
@@ -239,24 +233,22 @@ static bool is_data_directory(const char *mountpoint)
 
 static int prepare_mountpoint(struct daemon *d)
 {
-	int error = mountpoint_check(d->options.mountpoint, d->mountpoint, d->why, WHY_SIZE);
+	int error = mountpoint_check(d->options.mountpoint, d->mountpoint, &d->why);
 
 	if (!error && is_data_directory(d->mountpoint)) {
-		snprintf(d->why, WHY_SIZE,
-			 "the mount point %s holds the data of a node; write: tallyfs DATA "
-			 "MOUNTPOINT",
-			 d->mountpoint);
+		error_set(&d->why,
+			  "the mount point %s holds the data of a node; write: tallyfs DATA "
+			  "MOUNTPOINT",
+			  d->mountpoint);
 		error = -EINVAL;
 	}
 	if (!error && mount_hides_data(d)) {
-		snprintf(d->why, WHY_SIZE, "the mount point %s would hide what is in DATA",
-			 d->mountpoint);
+		error_set(&d->why, "the mount point %s would hide what is in DATA", d->mountpoint);
 		error = -EINVAL;
 	}
 	if (!error && path_is_within(d->data, d->mountpoint)) {
-		snprintf(d->why, WHY_SIZE,
-			 "DATA %s is below the mount point %s, which would hide it", d->data,
-			 d->mountpoint);
+		error_set(&d->why, "DATA %s is below the mount point %s, which would hide it",
+			  d->data, d->mountpoint);
 		error = -EINVAL;
 	}
 	return error;
@@ -269,9 +261,9 @@ static int refuse_tallyctl_command(struct daemon *d)
 
 	if ((strcmp(word, "init") != 0 && strcmp(word, "join") != 0) || access(word, F_OK) == 0)
 		return 0;
-	snprintf(d->why, WHY_SIZE, "did you mean tallyctl %s? For a DATA of that name, write ./%s",
-		 word, word);
-	return -EINVAL;
+	return error_fail(&d->why, -EINVAL,
+			  "did you mean tallyctl %s? For a DATA of that name, write ./%s", word,
+			  word);
 }
 
 /*
@@ -290,8 +282,8 @@ static int check_paths(struct daemon *d)
 		error = prepare_mountpoint(d);
 	if (!error)
 		error = etcd_options_resolve(&d->options.etcd, d->mountpoint, &d->etcd_paths,
-					     d->why, WHY_SIZE);
-	return error ? error : datadir_check_unused(d->data, d->mountpoint, d->why, WHY_SIZE);
+					     &d->why);
+	return error ? error : datadir_check_unused(d->data, d->mountpoint, &d->why);
 }
 
 /*
@@ -325,13 +317,13 @@ static void daemon_ready(void *ctx)
 	daemonize_ready(&d->background);
 }
 
-static int clear_dead_mount(struct daemon *d, char *why, size_t why_size)
+static int clear_dead_mount(struct daemon *d, struct error *why)
 {
 	char real[PATH_MAX];
 	bool dead = d->dead_mount;
 
 	d->dead_mount = false;
-	return dead ? mountpoint_check(d->mountpoint, real, why, why_size) : 0;
+	return dead ? mountpoint_check(d->mountpoint, real, why) : 0;
 }
 
 static int replace_mount(struct daemon *d, const struct fs_config *config)
@@ -339,10 +331,10 @@ static int replace_mount(struct daemon *d, const struct fs_config *config)
 	if (!d->dead_mount)
 		d->below_fd = open(d->mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	bool protected = d->dead_mount && immutable_set(d->below_fd, true);
-	int error = clear_dead_mount(d, d->why, WHY_SIZE);
+	int error = clear_dead_mount(d, &d->why);
 
 	if (!error)
-		error = fs_mount(d->store, config, &d->fs, d->why, WHY_SIZE);
+		error = fs_mount(d->store, config, &d->fs, &d->why);
 	if (protected)
 		immutable_set(d->below_fd, false);
 	return error;
@@ -392,14 +384,14 @@ static int daemon_mount(struct daemon *d)
 static int daemon_open_store(struct daemon *d, const struct store_config *config)
 {
 	int tries = 0;
-	int error = store_open(config, &d->store, d->why, WHY_SIZE);
+	int error = store_open(config, &d->store, &d->why);
 
 	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
-		error = store_open(config, &d->store, d->why, WHY_SIZE);
+		error = store_open(config, &d->store, &d->why);
 	if (!error)
 		pidfile_write(d->data, 0, "");
 	else if (error == -EBUSY)
-		pidfile_describe_owner(d->data, d->why, WHY_SIZE);
+		pidfile_describe_owner(d->data, &d->why);
 	return error;
 }
 
@@ -415,12 +407,12 @@ static int start_reporting(struct daemon *d)
 	d->readiness.needs_quorum = !o->store.serial;
 	d->http.readiness = &d->readiness;
 	d->http.clients = d->endpoint;
-	int error = o->metrics[0] ? http_start(&d->http, o->metrics, d->why, WHY_SIZE) : 0;
+	int error = o->metrics[0] ? http_start(&d->http, o->metrics, &d->why) : 0;
 	/* Notify systemd only if the daemon runs in the foreground. In the background,
 	 * NOTIFY_SOCKET is inherited from whichever service ran mount(8), and is not meant for this
 	 * daemon. */
 	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))
-		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
+		error_set(&d->why, "cannot start a thread: %s", strerror(-error));
 	return error;
 }
 
@@ -455,12 +447,12 @@ static int load_keys(struct daemon *d)
 	if (!d->secret_file[0])
 		return 0;
 	int error = d->options.store.upstreams_count > 0
-			    ? keyring_load(d->secret_file, &d->keyring, d->why, WHY_SIZE)
-			    : secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE);
+			    ? keyring_load(d->secret_file, &d->keyring, &d->why)
+			    : secret_load(d->secret_file, &d->secret, &d->why);
 	if (d->secret)
 		d->keyring = keyring_of_member(d->secret);
 	if (!error && (error = rekey_start(&d->rekey, d->secret, d->keyring, d->secret_file)))
-		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
+		error_set(&d->why, "cannot start a thread: %s", strerror(-error));
 	return error;
 }
 
@@ -487,14 +479,14 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	if (!error)
 		error = endpoint_start(d->store, d->data,
 				       client_address_choose(&config, d->options.client, client),
-				       &d->endpoint, d->why, WHY_SIZE);
+				       &d->endpoint, &d->why);
 	if (!error)
 		error = etcd_options_start(&d->options.etcd, &d->etcd_paths, d->store, d->endpoint,
-					   &d->etcd, d->why, WHY_SIZE);
+					   &d->etcd, &d->why);
 	if (!error)
 		error = start_reporting(d);
 	if (!error && !d->options.nomount)
-		error = catch_up(d->store, &d->background, signals, d->why, WHY_SIZE);
+		error = catch_up(d->store, &d->background, signals, &d->why);
 	if (!error && !d->options.nomount)
 		error = daemon_mount(d);
 	if (!error && d->fs)
@@ -522,7 +514,7 @@ static int daemon_serve(struct daemon *d, const sigset_t *ends)
 	if (d->fs) {
 		int error = fs_serve(d->fs, ends);
 		if (error)
-			snprintf(d->why, WHY_SIZE, "the file system stopped: %s", strerror(-error));
+			error_set(&d->why, "the file system stopped: %s", strerror(-error));
 		return error;
 	}
 	daemon_ready(d);
@@ -673,7 +665,7 @@ static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **a
 		daemon_stop(d);
 		abort_helper_stop(&d->abort_helper);
 		if (!again) {
-			clear_dead_mount(d, NULL, 0);
+			clear_dead_mount(d, NULL);
 			return error;
 		}
 		log_info("starting again");
@@ -700,7 +692,7 @@ int main(int argc, char **argv)
 	static struct daemon d;
 	sigset_t ends;
 	hold_standard_streams();
-	int error = options_parse(argc, argv, &d.options, d.why, WHY_SIZE);
+	int error = options_parse(argc, argv, &d.options, &d.why);
 
 	if (!error && d.options.help) {
 		fputs(usage, stdout);
@@ -712,13 +704,13 @@ int main(int argc, char **argv)
 	}
 	bool changes = !error && d.options.remount;
 	if (changes)
-		error = remount(&d.options, argc, argv, d.why, WHY_SIZE);
+		error = remount(&d.options, argc, argv, &d.why);
 	else if (!error)
 		error = check_paths(&d);
 	if (!error && changes)
 		return 0;
 	if (error) {
-		fprintf(stderr, "tallyfs: %s\n", d.why);
+		fprintf(stderr, "tallyfs: %s\n", d.why.text);
 		return 1;
 	}
 	/* DATA may be open to all users, but its files and its socket must never be. */
@@ -737,6 +729,6 @@ int main(int argc, char **argv)
 	users_start();
 	error = daemon_run(&d, &ends, argc, argv);
 	if (error)
-		daemonize_failed(&d.background, d.why);
+		daemonize_failed(&d.background, d.why.text);
 	return error && error != -EINTR ? 1 : 0;
 }

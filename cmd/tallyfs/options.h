@@ -5,6 +5,7 @@
 #ifndef TALLY_CMD_TALLYFS_OPTIONS_H
 #define TALLY_CMD_TALLYFS_OPTIONS_H
 
+#include "base/error.h"
 #include "cmd/tallyfs/etcd_options.h"
 #include "cmd/tallyfs/inherited.h"
 #include "store/store.h"
@@ -82,14 +83,13 @@ struct options {
  * -V, the paths and the combination of options are not checked. The function uses getopt, so it may
  * reorder argv and is not thread-safe.
  */
-int options_parse(int argc, char **argv, struct options *out, char *why, size_t why_size);
+int options_parse(int argc, char **argv, struct options *out, struct error *why);
 /*
  * Compares the command line of a remount, which options_parse has accepted, with the options of the
  * running daemon. Returns -EINVAL if it changes an option that needs a new mount. `why` then names
  * this option.
  */
-int options_check_remount(int argc, char **argv, const struct options *running, char *why,
-			  size_t why_size);
+int options_check_remount(int argc, char **argv, const struct options *running, struct error *why);
 
 #define OPTIONS_WORDS_MAX                                                                          \
 	(OPTIONS_TEXT_MAX + 16 + OPTIONS_CONTEXTS * (2 * OPTIONS_CONTEXT_MAX + 16))

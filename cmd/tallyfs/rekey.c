@@ -1,6 +1,7 @@
 /* A thread that reloads the secret file on SIGHUP. */
 #include "cmd/tallyfs/rekey.h"
 
+#include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
 
@@ -8,12 +9,12 @@
 
 static void reload_secret_file(struct rekey *r)
 {
-	char why[512];
-	int count = r->secret ? secret_reload(r->secret, r->file, why, sizeof(why))
-			      : keyring_reload(r->keyring, r->file, why, sizeof(why));
+	struct error why;
+	int count = r->secret ? secret_reload(r->secret, r->file, &why)
+			      : keyring_reload(r->keyring, r->file, &why);
 
 	if (count < 0)
-		log_error("%s; the keys stay as they were", why);
+		log_error("%s; the keys stay as they were", why.text);
 	else
 		log_info("secret=%s: read again, %s", r->file,
 			 count == 2 ? "two keys: the first one is used to send" : "one key");

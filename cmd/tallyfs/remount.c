@@ -1,6 +1,7 @@
 /* Implements `mount -o remount` for a running tallyfs mount. */
 #include "cmd/tallyfs/remount.h"
 
+#include "base/error.h"
 #include "base/log.h"
 #include "base/path_trust.h"
 #include "cmd/lib/pidfile.h"
@@ -20,7 +21,7 @@
 static bool read_running_options(const char *data, struct options *out)
 {
 	static char line[COMMAND_LINE_MAX];
-	char path[64], why[256];
+	char path[64];
 	char *argv[ARGUMENTS_MAX + 1] = {NULL};
 	int argc = 0, pid = pidfile_read_pid(data);
 
@@ -31,10 +32,10 @@ static bool read_running_options(const char *data, struct options *out)
 		fclose(f);
 	for (char *at = line; at < line + size && argc < ARGUMENTS_MAX; at += strlen(at) + 1)
 		argv[argc++] = at;
-	return argc > 0 && options_parse(argc, argv, out, why, sizeof(why)) == 0;
+	return argc > 0 && options_parse(argc, argv, out, NULL) == 0;
 }
 
-int remount(const struct options *o, int argc, char **argv, char *why, size_t why_size)
+int remount(const struct options *o, int argc, char **argv, struct error *why)
 {
 	static struct options running;
 	struct options wanted = *o;
@@ -42,9 +43,9 @@ int remount(const struct options *o, int argc, char **argv, char *why, size_t wh
 
 	/* The remount copies allow_suid from the process that DATA/lock names. So that process is
 	 * ignored if another user can change DATA. */
-	int untrusted = path_trust_content(o->data, why, why_size);
+	int untrusted = path_trust_content(o->data, why);
 	if (!untrusted && read_running_options(o->data, &running)) {
-		int error = options_check_remount(argc, argv, &running, why, why_size);
+		int error = options_check_remount(argc, argv, &running, why);
 		if (error)
 			return error;
 		/*
@@ -59,9 +60,9 @@ int remount(const struct options *o, int argc, char **argv, char *why, size_t wh
 	if (untrusted == -EPERM)
 		log_warn("%s. Until then, a remount ignores changed options of tallyfs, and keeps "
 			 "allow_suid and allow_dev only if you give them again",
-			 why);
+			 why->text);
 	log_setup(o->name, LOG_LEVEL_WARN, true);
 	options_warn_ignored(&wanted);
 	options_mount_words(&wanted, words);
-	return mountpoint_remount(o->mountpoint, wanted.read_only, words, why, why_size);
+	return mountpoint_remount(o->mountpoint, wanted.read_only, words, why);
 }

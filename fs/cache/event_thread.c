@@ -2,6 +2,7 @@
  * callbacks. */
 #include "fs/cache/event_thread.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/thread.h"
 
@@ -11,8 +12,6 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The thread copies about this many bytes of events in one batch. */
 #define BATCH_BYTES 65536u

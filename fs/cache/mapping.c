@@ -1,6 +1,7 @@
 /* mapping.c: finds the bytes that programs have changed in a mapped page. */
 #include "fs/cache/mapping.h"
 
+#include "base/alloc.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/handle.h"
 
@@ -9,8 +10,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* Pages are compared and copied in pieces of this size. A page of the kernel has one or more. */
 #define PAGE_BYTES 4096u

@@ -1,6 +1,7 @@
 /* page_inval.c: the queues of inodes with stale pages, and the threads that invalidate them. */
 #include "fs/cache/page_inval.h"
 
+#include "base/alloc.h"
 #include "fs/cache/mapping.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/handle.h"
@@ -8,8 +9,6 @@
 #include "base/thread.h"
 
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* Users' mappings are spread by uid over this many queues. One more queue takes all other files. */
 #define USER_QUEUES 7u

@@ -1,12 +1,12 @@
 /* caller.c: reads a caller's supplementary groups from /proc. */
 #include "fs/fuse/caller.h"
 
+#include "base/alloc.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint32_t gid)
 {

@@ -1,6 +1,7 @@
 /* handle.c: creates and frees handles, and finds out which process owns a handle. */
 #include "fs/fuse/handle.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 
 #include <errno.h>
@@ -8,8 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* handle_opened_by compares at most this many threads that opened a file with the calling
  * thread. */

@@ -1,11 +1,10 @@
 /* metrics.c: counts the requests, errors and durations of each FUSE operation. */
+#include "base/alloc.h"
 #include "fs/fuse/counters.h"
 
 #include "base/clock.h"
 
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 static _Thread_local struct {
 	/* The request that this worker is running. call.metrics is NULL if there is none, or after

@@ -1,6 +1,8 @@
 /* mountpoint.c: checks a mount point before mounting, detaches dead mounts, and remounts. */
 #include "fs/fuse/mountpoint.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
 #include "fs/fs.h"
 
 #include <errno.h>
@@ -18,8 +20,6 @@
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define SILENCE_MS 5000
 
@@ -129,7 +129,7 @@ bool mountpoint_shows(dev_t device, const char *source)
 
 /* Refuses to mount if a FUSE request timeout is set by sysctl. Linux would abort the mount when one
  * request exceeds it. Waits for locks and for @watch events have no time limit. */
-static int check_waits(char *why, size_t why_size)
+static int check_waits(struct error *why)
 {
 	static const char *const names[] = {"default_request_timeout", "max_request_timeout"};
 	char path[64];
@@ -141,14 +141,13 @@ static int check_waits(char *why, size_t why_size)
 		bool set = f && fscanf(f, "%u", &seconds) == 1 && seconds > 0;
 		if (f)
 			fclose(f);
-		if (set) {
-			snprintf(why, why_size,
-				 "fs.fuse.%s is %u: Linux would end this mount once a program "
-				 "waits %u s for a lock; run sysctl "
-				 "fs.fuse.%s=0 first",
-				 names[i], seconds, seconds, names[i]);
-			return -EINVAL;
-		}
+		if (set)
+			return error_fail(
+				why, -EINVAL,
+				"fs.fuse.%s is %u: Linux would end this mount once a program "
+				"waits %u s for a lock; run sysctl "
+				"fs.fuse.%s=0 first",
+				names[i], seconds, seconds, names[i]);
 	}
 	return 0;
 }
@@ -182,7 +181,7 @@ static enum state probe_mount(const char *path)
 	return silent ? SILENT : WIFEXITED(status) && WEXITSTATUS(status) == DEAD ? DEAD : ALIVE;
 }
 
-int mountpoint_check(const char *path, char *real, char *why, size_t why_size)
+int mountpoint_check(const char *path, char *real, struct error *why)
 {
 	struct stat st;
 	dev_t device;
@@ -194,32 +193,25 @@ int mountpoint_check(const char *path, char *real, char *why, size_t why_size)
 		mountpoint_clear(real);
 		state = probe_mount(path);
 	}
-	if (state == SILENT) {
-		snprintf(why, why_size,
-			 "nobody answers behind the mount point %s: continue or end the process "
-			 "that serves it; umount -f frees it",
-			 path);
-		return -ETIMEDOUT;
-	}
+	if (state == SILENT)
+		return error_fail(
+			why, -ETIMEDOUT,
+			"nobody answers behind the mount point %s: continue or end the process "
+			"that serves it; umount -f frees it",
+			path);
 	if (stat(path, &st) != 0) {
 		int error = errno;
-		snprintf(why, why_size, "mount point %s: %s", path, strerror(error));
+		error_set(why, "mount point %s: %s", path, strerror(error));
 		return -error;
 	}
-	if (!S_ISDIR(st.st_mode)) {
-		snprintf(why, why_size, "mount point %s is not a directory", path);
-		return -ENOTDIR;
-	}
+	if (!S_ISDIR(st.st_mode))
+		return error_fail(why, -ENOTDIR, "mount point %s is not a directory", path);
 	int error = resolve_mountpoint(path, real);
-	if (error) {
-		snprintf(why, why_size, "mount point %s: %s", path, strerror(-error));
-		return error;
-	}
-	if (strcmp(real, "/") == 0 || mountpoint_device(real, &device)) {
-		snprintf(why, why_size, "%s is a mount point already", path);
-		return -EBUSY;
-	}
-	return check_waits(why, why_size);
+	if (error)
+		return error_fail(why, error, "mount point %s: %s", path, strerror(-error));
+	if (strcmp(real, "/") == 0 || mountpoint_device(real, &device))
+		return error_fail(why, -EBUSY, "%s is a mount point already", path);
+	return check_waits(why);
 }
 
 static unsigned long flag_of(const char *word)
@@ -248,8 +240,7 @@ static unsigned long flags_of(const char *words)
 	return flags;
 }
 
-int mountpoint_remount(const char *path, bool read_only, const char *words, char *why,
-		       size_t why_size)
+int mountpoint_remount(const char *path, bool read_only, const char *words, struct error *why)
 {
 	char real[PATH_MAX];
 	struct mounted m;
@@ -261,7 +252,7 @@ int mountpoint_remount(const char *path, bool read_only, const char *words, char
 			    MS_REMOUNT | (read_only ? MS_RDONLY : 0) | flags_of(words), NULL) != 0)
 		error = -errno;
 	if (error)
-		snprintf(why, why_size, "cannot remount %s: %s", path,
-			 error == -EINVAL ? "no tallyfs is mounted there" : strerror(-error));
+		error_set(why, "cannot remount %s: %s", path,
+			  error == -EINVAL ? "no tallyfs is mounted there" : strerror(-error));
 	return error;
 }

@@ -1,13 +1,12 @@
 /* offload.c: a thread that runs users' expensive requests, and serves their queues round-robin. */
 #include "fs/fuse/offload.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/thread.h"
 
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* A queued request fails if the offload thread has spent this much CPU time on the requests ahead
  * of it in the same user's queue. The kernel locks a directory during a LOOKUP, so a long queue

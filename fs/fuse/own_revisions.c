@@ -1,10 +1,10 @@
 /* own_revisions.c: a ring buffer of the revisions that this mount created. */
 #include "fs/fuse/own_revisions.h"
 
+#include "base/alloc.h"
+
 #include <pthread.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* The ring buffer holds at most this many revisions that the inotify thread has not processed
  * yet. */

@@ -1,6 +1,7 @@
 /* request.c: passes requests to the store, handles their interrupts, and sends their replies. */
 #include "fs/fuse/request.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/login_uid.h"
 #include "fs/fuse/interrupt.h"
@@ -11,8 +12,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The thread sanitizer looks at the buffers of writev(2) after the call. By then the kernel's next
  * request may rightly have freed the data of a reply. A suppression would stop the daemon for up to

@@ -2,6 +2,7 @@
  * if all stay busy. */
 #include "fs/fuse/workers.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
@@ -17,8 +18,6 @@
 #include <sys/eventfd.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* A worker wakes another worker after serving this many requests without a pause. */
 #define BACKLOG_REQUESTS 8

@@ -1,11 +1,10 @@
 /* budget.c: accounts for the memory that each user holds. */
 #include "fs/inode/budget.h"
 
+#include "base/alloc.h"
 #include "store/machine/state/user_share.h"
 
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 void budget_init(struct budget *b, uint64_t bytes_max)
 {

@@ -1,14 +1,13 @@
 /* file.c: overlays a stored file version with local changes, and turns them into a command. */
 #include "fs/inode/file.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "store/machine/command/acl.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 uint64_t file_version_of(const struct record *r)
 {

@@ -1,6 +1,7 @@
 /* inode.c: the hash table of inodes, their reference counts, and the tree of directory names. */
 #include "fs/inode/inode.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 
 #include <assert.h>
@@ -10,8 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define BUCKETS_MIN 1024u
 /* The bytes that an inode needs besides its struct: node id slot, hash bucket and malloc

@@ -1,11 +1,11 @@
 /* node_ids.c: allocates FUSE node ids from a table of slots. */
 #include "fs/inode/node_ids.h"
 
+#include "base/alloc.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/random.h>
-
-#include "base/alloc.h"
 
 #define SLOTS_MIN 1024u
 

@@ -1,14 +1,13 @@
 /* write_buffer.c: merges writes and truncations into a sorted array of byte ranges. */
 #include "fs/inode/write_buffer.h"
 
+#include "base/alloc.h"
 #include "base/huge_pages.h"
 #include "store/machine/command/command.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define RANGE_CAPACITY_MIN 32u
 #define RANGES_CAPACITY_MIN 4u

@@ -1,5 +1,6 @@
 /* inotify.c: the thread that replays remote changes as system calls on this mount, so that the
  * kernel raises inotify events. */
+#include "base/alloc.h"
 #include "fs/inotify/internal.h"
 
 #include "base/log.h"
@@ -16,8 +17,6 @@
 #include <string.h>
 #include <sys/vfs.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* A deleted directory whose replay is postponed until the deletions inside it, from the same
  * revision, have been replayed. */

@@ -1,4 +1,5 @@
 /* dir.c: OPENDIR, READDIR, READDIRPLUS and RELEASEDIR. */
+#include "base/alloc.h"
 #include "fs/ops/ops.h"
 
 #include "fs/cache/cached_name.h"
@@ -15,8 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* The minimum size in bytes of one entry in a READDIRPLUS reply. */
 #define PLUS_ENTRY_MIN 160u

@@ -2,6 +2,7 @@
  * offsets. */
 #include "fs/ops/directory.h"
 
+#include "base/alloc.h"
 #include "fs/cache/entry.h"
 #include "fs/virtual/history.h"
 
@@ -11,8 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The number of names that are read from the store at a time. */
 #define PART_NAMES 64u

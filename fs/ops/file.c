@@ -1,5 +1,6 @@
 /* file.c: the operations on an open file: READ, WRITE, FALLOCATE, POLL, FSYNC, FLUSH and
  * RELEASE. */
+#include "base/alloc.h"
 #include "fs/ops/ops.h"
 
 #include "fs/cache/mapping.h"
@@ -18,8 +19,6 @@
 #include <linux/falloc.h>
 #include <poll.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 static struct request *file_request(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {

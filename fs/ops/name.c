@@ -1,4 +1,5 @@
 /* name.c: the operations on names: MKDIR, MKNOD, SYMLINK, LINK, RMDIR, UNLINK and RENAME. */
+#include "base/alloc.h"
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
@@ -16,8 +17,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const char *name)
 {

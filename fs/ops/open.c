@@ -1,4 +1,5 @@
 /* open.c: OPEN and CREATE. */
+#include "base/alloc.h"
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
@@ -25,8 +26,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 static bool opens_for_writing(int flags)
 {

@@ -1,6 +1,7 @@
 /* direct_read.c: serves O_DIRECT reads from the newest record in the store. */
 #include "fs/sync/direct_read.h"
 
+#include "base/alloc.h"
 #include "fs/cache/page_inval.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
@@ -8,8 +9,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* The O_DIRECT flag alone does not identify a direct read. The READ for a page fault in a mapping
  * also carries the descriptor's flags, but it has no lock owner. */

@@ -1,6 +1,7 @@
 /* fence.c: the table of fences, which reject changes to a file after a lock on the file is lost. */
 #include "fs/sync/fence.h"
 
+#include "base/alloc.h"
 #include "base/log.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -12,8 +13,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define FENCE_BUCKETS 256u
 

@@ -1,6 +1,7 @@
 /* lock_lease.c: obtains, renews and revokes the lease to which this mount's file locks belong. */
 #include "fs/sync/lock_lease.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
@@ -11,8 +12,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/random.h>
-
-#include "base/alloc.h"
 
 /* The delay before a failed renewal is retried. */
 #define RENEW_RETRY_NS INT64_C(100000000)

@@ -2,6 +2,7 @@
  * exited. */
 #include "fs/sync/lock_owners.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fs/sync/fence.h"
@@ -17,8 +18,6 @@
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define CHECK_NS INT64_C(50000000)
 /* The longest wait, in milliseconds, for a calling thread to fall asleep after it has sent its FUSE

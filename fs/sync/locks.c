@@ -1,6 +1,7 @@
 /* locks.c: takes, waits for, cancels and releases file locks through the cluster. */
 #include "fs/sync/locks.h"
 
+#include "base/alloc.h"
 #include "fs/cache/page_inval.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/lock_lease.h"
@@ -16,8 +17,6 @@
 
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 LIST_HEAD(waiter_list, lock_ask);
 

@@ -1,6 +1,7 @@
 /* watch_stream.c: fills @watch streams from the store's history, and answers their reads. */
 #include "fs/virtual/watch_stream.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/interrupt.h"
@@ -14,8 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* A stream reads at most this many batches of past events at a time, so that a long scan delays no
  * other stream. The event thread continues the scan later. */

@@ -1,12 +1,11 @@
 /* configuration.c: tracks the membership configurations in the Raft log, changes them, and computes
  * their majorities. */
+#include "base/alloc.h"
 #include "raft/core/core.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 bool configuration_decode(const struct raft_entry *e, struct raft_members *out)
 {

@@ -1,11 +1,11 @@
 /* log_view.c: the terms of all log entries, and the cache of the newest entries. */
 #include "raft/core/log_view.h"
 
+#include "base/alloc.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The memory that a cached entry needs besides its data: its slot and the malloc overhead. */
 #define ENTRY_OVERHEAD_BYTES (sizeof(struct raft_entry) + 16)

@@ -1,11 +1,10 @@
 /* raft.c: creates a member, dispatches its messages, and reports its status. */
+#include "base/alloc.h"
 #include "raft/core/core.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* A member drops messages whose term is too far ahead, and doubles the allowed distance while it
  * has no leader. This constant caps the doublings, so one message raises the term by at most

@@ -1,11 +1,10 @@
 /* ready.c: collects the log writes, messages and committed entries that raft_ready returns, and
  * tracks which log writes are durable. */
+#include "base/alloc.h"
 #include "raft/core/core.h"
 
 #include <assert.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 static void queue_push(struct message_queue *q, const struct raft_message *m)
 {

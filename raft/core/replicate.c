@@ -1,4 +1,5 @@
 /* replicate.c: the leader's appends, heartbeats and commit index. */
+#include "base/alloc.h"
 #include "raft/core/core.h"
 
 /* The leader's disk counts as hung if a log write takes more than this many election timeouts. */
@@ -6,8 +7,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The size of an entry's header in an append message (see message.c). */
 #define ENTRY_HEADER_BYTES 13

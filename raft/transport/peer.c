@@ -28,6 +28,8 @@
  * full or there is no connection. A link reconnects after 2 s of sending without any reply. */
 #include "raft/transport/peer.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
 #include "base/host_port.h"
 #include "base/tcp_url.h"
 #include "base/clock.h"
@@ -51,8 +53,6 @@
 #include <sys/epoll.h>
 #include <sys/param.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define NONMEMBERS_MAX 4
 #define LINKS_MAX (PEER_MEMBERS_MAX + NONMEMBERS_MAX)
@@ -179,21 +179,20 @@ static int get_fd(int socket, int option)
 	return fd;
 }
 
-static int address_error(char *why, size_t why_size, int error, const char *option,
-			 const char *address, const char *what)
+static int address_error(struct error *why, int error, const char *option, const char *address,
+			 const char *what)
 {
-	snprintf(why, why_size, "%s%s: %s", option, address, what);
-	return error;
+	return error_fail(why, error, "%s%s: %s", option, address, what);
 }
 
 /* Refuses any address but loopback if there is no secret, so unencrypted frames never leave the
  * machine. */
-static int check_open(const struct peer_net *n, const char *option, const char *address, char *why,
-		      size_t why_size)
+static int check_open(const struct peer_net *n, const char *option, const char *address,
+		      struct error *why)
 {
 	if (n->secret || is_loopback(address))
 		return 0;
-	return address_error(why, why_size, -EACCES, option, address,
+	return address_error(why, -EACCES, option, address,
 			     "not a loopback address, so it needs secret=");
 }
 
@@ -203,7 +202,7 @@ static int epoll_update(struct peer_net *n, int operation, int fd)
 	return epoll_ctl(n->epoll_fd, operation, fd, &event) != 0 ? -errno : 0;
 }
 
-static int refuse_bind(const char *listen, int error, char *why, size_t why_size)
+static int refuse_bind(const char *listen, int error, struct error *why)
 {
 	const char *what = strerror(error);
 	if (error == EADDRINUSE)
@@ -212,19 +211,18 @@ static int refuse_bind(const char *listen, int error, char *why, size_t why_size
 		what = "this machine does not have that address";
 	else if (error == EACCES)
 		what = "binding this port is not permitted; choose one above 1023";
-	return address_error(why, why_size, -error, "listen=", listen, what);
+	return address_error(why, -error, "listen=", listen, what);
 }
 
 /* Binds a new receiving socket, and closes the previous one. `listen` is for error messages. */
-static int bind_listener(struct peer_net *n, const char *listen, const char *url, char *why,
-			 size_t why_size)
+static int bind_listener(struct peer_net *n, const char *listen, const char *url, struct error *why)
 {
 	int rc = host_port_can_bind(peer_url_address(url));
 	if (rc != 0)
-		return refuse_bind(listen, -rc, why, why_size);
+		return refuse_bind(listen, -rc, why);
 	int socket = nn_socket(AF_SP, NN_PULL);
 	if (socket < 0)
-		return address_error(why, why_size, -errno, "listen=", listen, nn_strerror(errno));
+		return address_error(why, -errno, "listen=", listen, nn_strerror(errno));
 	set_option(socket, NN_SOL_SOCKET, NN_RCVBUF, BUFFER_BYTES);
 	/* nanomsg buffers a message of up to this size for each connection, even an
 	 * unauthenticated one. */
@@ -236,7 +234,7 @@ static int bind_listener(struct peer_net *n, const char *listen, const char *url
 				      : epoll_update(n, EPOLL_CTL_ADD, get_fd(socket, NN_RCVFD));
 	if (rc != 0) {
 		nn_close(socket);
-		return refuse_bind(listen, -rc, why, why_size);
+		return refuse_bind(listen, -rc, why);
 	}
 	if (n->socket >= 0) {
 		epoll_update(n, EPOLL_CTL_DEL, get_fd(n->socket, NN_RCVFD));
@@ -259,50 +257,49 @@ static bool is_own_name_alias(const char *listen, const char *url)
  * resolves to 127.0.1.1, or the machine has lost the address. It may write a warning into
  * `warning`. */
 static void widen_if_unreachable(struct peer_net *n, const struct peer_config *config,
-				 char url[PEER_URL_BYTES], char *warning, size_t size)
+				 char url[PEER_URL_BYTES], struct error *warning)
 {
 	const char *listen = config->listen, *numeric = peer_url_address(url);
 
 	if (config->is_member_address && is_own_name_alias(listen, url)) {
-		snprintf(warning, size,
-			 "%s resolves to the loopback address 127.0.1.1 here (see /etc/hosts), so "
-			 "this "
-			 "node listens on all addresses; listen= chooses one",
-			 listen);
+		error_set(warning,
+			  "%s resolves to the loopback address 127.0.1.1 here (see /etc/hosts), so "
+			  "this "
+			  "node listens on all addresses; listen= chooses one",
+			  listen);
 		peer_url_widen(url);
 	} else if (config->may_have_moved && n->secret &&
 		   host_port_can_bind(numeric) == -EADDRNOTAVAIL) {
-		snprintf(warning, size,
-			 "this machine does not have the address %s, so this node listens on all "
-			 "addresses; if it has moved, run tallyctl member update",
-			 listen);
+		error_set(warning,
+			  "this machine does not have the address %s, so this node listens on all "
+			  "addresses; if it has moved, run tallyctl member update",
+			  listen);
 		peer_url_widen(url);
 		snprintf(n->listen, sizeof(n->listen), "*%s", strrchr(listen, ':'));
 	} else if (host_port_hides_loopback(listen, numeric)) {
-		snprintf(warning, size,
-			 "%s resolves to the loopback address %s, where no other machine can "
-			 "connect; "
-			 "mend /etc/hosts, or give an IP address in listen=",
-			 listen, numeric);
+		error_set(warning,
+			  "%s resolves to the loopback address %s, where no other machine can "
+			  "connect; "
+			  "mend /etc/hosts, or give an IP address in listen=",
+			  listen, numeric);
 	}
 }
 
-static int open_listener(struct peer_net *n, const struct peer_config *config, char *why,
-			 size_t why_size)
+static int open_listener(struct peer_net *n, const struct peer_config *config, struct error *why)
 {
 	const char *listen = config->listen;
 	char url[PEER_URL_BYTES];
 
 	int rc = peer_address_listen_url(listen, url);
 	if (rc != 0)
-		return address_error(why, why_size, rc, "listen=", listen,
+		return address_error(why, rc, "listen=", listen,
 				     rc == -EINVAL ? "not an address of the form HOST:PORT"
 						   : "the name has no address");
-	rc = check_open(n, "listen=", listen, why, why_size);
+	rc = check_open(n, "listen=", listen, why);
 	if (rc != 0)
 		return rc;
-	widen_if_unreachable(n, config, url, why, why_size);
-	return bind_listener(n, listen, url, why, why_size);
+	widen_if_unreachable(n, config, url, why);
+	return bind_listener(n, listen, url, why);
 }
 
 static void note_listener(struct peer_net *n, const char *address)
@@ -323,15 +320,15 @@ static void replace_lost_listener(struct peer_net *n)
 	snprintf(all, sizeof(all), "*%s", strrchr(n->listen_url, ':'));
 	peer_address_toward(all, n->links[0].url, source, sizeof(source));
 	if (host_port_is_numeric(source) && peer_address_listen_url(source, url) == 0 &&
-	    bind_listener(n, source, url, (char[PEER_URL_BYTES]){0}, PEER_URL_BYTES) == 0)
+	    bind_listener(n, source, url, NULL) == 0)
 		note_listener(n, source);
 }
 
-int peer_net_listen(struct peer_net *n, const char *address, char *why, size_t why_size)
+int peer_net_listen(struct peer_net *n, const char *address, struct error *why)
 {
 	char url[PEER_URL_BYTES], all[PEER_URL_BYTES];
 
-	int rc = check_open(n, "listen=", address, why, why_size);
+	int rc = check_open(n, "listen=", address, why);
 	if (rc != 0)
 		return rc;
 	if (!n->listen_lookup || strcmp(n->listen_wanted, address) != 0) {
@@ -345,16 +342,14 @@ int peer_net_listen(struct peer_net *n, const char *address, char *why, size_t w
 	resolver_release(n->listen_lookup);
 	n->listen_lookup = NULL;
 	if (rc != 0)
-		return address_error(why, why_size, rc, "listen=", address,
-				     "the name has no address");
+		return address_error(why, rc, "listen=", address, "the name has no address");
 	memcpy(all, url, sizeof(all));
 	peer_url_widen(all);
 	if (strcmp(n->listen_url, all) == 0)
 		return 0;
 	if (strcmp(n->listen_url, url) != 0 ||
 	    host_port_can_bind(peer_url_address(url)) == -EADDRNOTAVAIL)
-		rc = bind_listener(n, address, is_own_name_alias(address, url) ? all : url, why,
-				   why_size);
+		rc = bind_listener(n, address, is_own_name_alias(address, url) ? all : url, why);
 	if (rc == 0)
 		note_listener(n, address);
 	else
@@ -460,21 +455,21 @@ static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 }
 
 /* Opens a connection to the member `m`, and appends it to the array of peer connections. */
-static int open_link(struct peer_net *n, const struct peer_member *m, char *why, size_t why_size)
+static int open_link(struct peer_net *n, const struct peer_member *m, struct error *why)
 {
 	struct link *l = &n->links[n->links_count];
 
 	if (!peer_address_valid(m->address) || strlen(m->address) >= sizeof(l->address))
-		return address_error(why, why_size, -EINVAL, "member address ", m->address,
+		return address_error(why, -EINVAL, "member address ", m->address,
 				     "not of the form HOST:PORT");
-	int rc = check_open(n, "member address ", m->address, why, why_size);
+	int rc = check_open(n, "member address ", m->address, why);
 	if (rc != 0)
 		return rc;
 	*l = (struct link){.id = m->id, .connection = -1};
 	memcpy(l->address, m->address, strlen(m->address) + 1);
 	l->socket = nn_socket(AF_SP, NN_PUSH);
 	if (l->socket < 0)
-		return address_error(why, why_size, -errno, "member address ", m->address,
+		return address_error(why, -errno, "member address ", m->address,
 				     nn_strerror(errno));
 	set_option(l->socket, NN_SOL_SOCKET, NN_SNDBUF, BUFFER_BYTES);
 	set_option(l->socket, NN_SOL_SOCKET, NN_RECONNECT_IVL, RECONNECT_MS);
@@ -486,22 +481,19 @@ static int open_link(struct peer_net *n, const struct peer_member *m, char *why,
 	return 0;
 }
 
-static int open_all(struct peer_net *n, const struct peer_config *config, char *why,
-		    size_t why_size)
+static int open_all(struct peer_net *n, const struct peer_config *config, struct error *why)
 {
 	n->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (n->epoll_fd < 0)
-		return address_error(why, why_size, -errno, "listen=", config->listen,
-				     strerror(errno));
-	int rc = open_listener(n, config, why, why_size);
+		return address_error(why, -errno, "listen=", config->listen, strerror(errno));
+	int rc = open_listener(n, config, why);
 	for (uint32_t i = 0; rc == 0 && i < config->members_count; i++)
 		if (config->members[i].id != config->self)
-			rc = open_link(n, &config->members[i], why, why_size);
+			rc = open_link(n, &config->members[i], why);
 	return rc;
 }
 
-int peer_net_open(const struct peer_config *config, struct peer_net **out, char *why,
-		  size_t why_size)
+int peer_net_open(const struct peer_config *config, struct peer_net **out, struct error *why)
 {
 	assert(config->members_count <= PEER_MEMBERS_MAX);
 	struct peer_net *n = xcalloc(1, sizeof(*n));
@@ -516,7 +508,7 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, char 
 	n->other_ctx = config->other_ctx;
 	snprintf(n->listen, sizeof(n->listen), "%s", config->listen);
 	n->socket = n->epoll_fd = -1;
-	int rc = open_all(n, config, why, why_size);
+	int rc = open_all(n, config, why);
 	if (rc != 0) {
 		peer_net_close(n);
 		return rc;
@@ -621,7 +613,6 @@ static bool is_wanted(const struct link *l, const struct peer_member *members, u
 int peer_net_set_members(struct peer_net *n, const struct peer_member *members,
 			 uint32_t members_count)
 {
-	char why[PEER_URL_BYTES + 200];
 	int rc = 0;
 
 	assert(members_count <= PEER_MEMBERS_MAX);
@@ -631,7 +622,7 @@ int peer_net_set_members(struct peer_net *n, const struct peer_member *members,
 	for (uint32_t i = 0; i < members_count; i++) {
 		if (members[i].id == n->self || find_link(n, members[i].id))
 			continue;
-		int error = open_link(n, &members[i], why, sizeof(why));
+		int error = open_link(n, &members[i], NULL);
 		rc = rc ? rc : error;
 	}
 	return rc;
@@ -656,7 +647,6 @@ void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uin
  * used connection to a non-member. */
 static struct link *link_to(struct peer_net *n, const char *address)
 {
-	char why[PEER_URL_BYTES + 200];
 	uint32_t nonmembers = 0, oldest = 0;
 
 	for (uint32_t i = 0; i < n->links_count; i++) {
@@ -671,8 +661,7 @@ static struct link *link_to(struct peer_net *n, const char *address)
 	if (nonmembers == NONMEMBERS_MAX)
 		close_link(n, oldest);
 	struct peer_member nonmember = {.id = 0, .address = address};
-	return open_link(n, &nonmember, why, sizeof(why)) == 0 ? &n->links[n->links_count - 1]
-							       : NULL;
+	return open_link(n, &nonmember, NULL) == 0 ? &n->links[n->links_count - 1] : NULL;
 }
 
 static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind kind,

@@ -12,6 +12,7 @@
 #define TALLY_RAFT_TRANSPORT_PEER_H
 
 #include "base/codec.h"
+#include "base/error.h"
 #include "base/secret.h"
 
 #include <stdbool.h>
@@ -119,13 +120,12 @@ struct peer_net;
 /* Starts listening, and connects to the members. On failure, returns a negative errno and writes
  * a message to `why`. -EADDRINUSE means that the port is taken. -EACCES means that a
  * non-loopback address lacks a secret. On success, `why` is unchanged or holds a warning. */
-int peer_net_open(const struct peer_config *config, struct peer_net **out, char *why,
-		  size_t why_size);
+int peer_net_open(const struct peer_config *config, struct peer_net **out, struct error *why);
 /* Listens at another member address, in place of the present one. Never blocks: returns -EAGAIN
  * while a DNS lookup runs, so call it again. Other errors are those of peer_net_open, and leave the
  * present listener open. If the machine has lost the present address too, the transport listens
  * at its source address instead, so that members can still answer (see peer_net_address). */
-int peer_net_listen(struct peer_net *n, const char *address, char *why, size_t why_size);
+int peer_net_listen(struct peer_net *n, const char *address, struct error *why);
 void peer_net_close(struct peer_net *n);
 /* Returns a descriptor that is readable when peer_net_receive has frames to receive or queued
  * frames to send. It is valid until close. */

@@ -1,6 +1,7 @@
 /* resolver.c: runs DNS lookups in background threads. */
 #include "raft/transport/resolver.h"
 
+#include "base/alloc.h"
 #include "base/host_port.h"
 #include "base/thread.h"
 
@@ -10,8 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 struct peer_lookup {
 	char address[PEER_URL_BYTES];

@@ -1,12 +1,11 @@
 /* Appends frames to the write-ahead log, and prepares and starts its segments. */
+#include "base/alloc.h"
 #include "raft/wal/internal.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 #define FRAME_PAYLOAD_MAX (4u << 20)
 #define PREPARE_SLICE_BYTES (256u << 10)

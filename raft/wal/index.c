@@ -1,12 +1,12 @@
 /* A growing array that maps each log index to the position of its entry on disk. */
 #include "raft/wal/index.h"
 
+#include "base/alloc.h"
+
 #include <assert.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define CAPACITY_MIN 256
 

@@ -3,6 +3,7 @@
 #ifndef TALLY_RAFT_WAL_INTERNAL_H
 #define TALLY_RAFT_WAL_INTERNAL_H
 
+#include "base/error.h"
 #include "raft/wal/frame.h"
 #include "raft/wal/index.h"
 #include "raft/wal/record.h"
@@ -10,12 +11,6 @@
 #include "raft/wal/wal.h"
 
 #include <stdbool.h>
-
-/* The caller's buffer for the error message of a failed wal_open. */
-struct wal_why {
-	char *text;
-	size_t size;
-};
 
 /* The spare segment: a temporary file that becomes the next segment. Its first `filled` bytes have
  * been filled with zeros. */
@@ -96,13 +91,10 @@ static inline struct wal_segment *wal_current(const struct wal *w)
 
 /* Reads and verifies all segments, and rebuilds the log's state in memory (replay.c). For a new
  * log, segments_count stays 0. */
-int wal_replay(struct wal *w, struct wal_why why);
+int wal_replay(struct wal *w, struct error *why);
 /* Truncates the log on disk at the corruption that wal_replay has found. The caller must then close
  * the log and open it again. */
 int wal_cut_damage(struct wal *w);
-/* Formats an error message into `why`, and returns `error`. */
-int wal_fail(struct wal_why why, int error, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
 
 /* Writes and syncs encoded records, in frames of at most about 4 MiB (append.c). `records` may
  * be modified during the call, but is restored. *done must start at 0, and counts the bytes that

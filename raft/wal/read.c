@@ -1,4 +1,5 @@
 /* Reads entries back from the write-ahead log, through a small read cache (struct wal_window). */
+#include "base/alloc.h"
 #include "raft/wal/internal.h"
 
 #include "base/crc32c.h"
@@ -6,8 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 #define WINDOW_BYTES (64u << 10)
 

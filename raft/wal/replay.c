@@ -1,11 +1,11 @@
 /* Replays the write-ahead log at startup. It reads each segment once, and verifies each frame and
  * the chain of CRCs. */
+#include "base/error.h"
 #include "raft/wal/internal.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,91 +23,82 @@ struct image {
 	bool last;
 };
 
-int wal_fail(struct wal_why why, int error, const char *format, ...)
+static int damage_at(struct error *why, const struct image *m, uint64_t offset, const char *what)
 {
-	va_list args;
-
-	va_start(args, format);
-	vsnprintf(why.text, why.size, format, args);
-	va_end(args);
-	return error;
-}
-
-static int damage_at(struct wal_why why, const struct image *m, uint64_t offset, const char *what)
-{
-	return wal_fail(why, -EBADMSG, "%s is damaged at offset %" PRIu64 ": %s; " REMEDY, m->path,
-			offset, what);
+	return error_fail(why, -EBADMSG, "%s is damaged at offset %" PRIu64 ": %s; " REMEDY,
+			  m->path, offset, what);
 }
 
 static int check_owner(const struct wal *w, const struct image *m, const struct wal_head *h,
-		       struct wal_why why)
+		       struct error *why)
 {
 	if (h->cluster_id != w->cluster_id)
-		return wal_fail(why, -EPERM,
-				"%s belongs to cluster %016" PRIx64 ", not to %016" PRIx64
-				": check cluster= (it is as it was when the data folder was "
-				"new), or use another data folder",
-				m->path, h->cluster_id, w->cluster_id);
+		return error_fail(why, -EPERM,
+				  "%s belongs to cluster %016" PRIx64 ", not to %016" PRIx64
+				  ": check cluster= (it is as it was when the data folder was "
+				  "new), or use another data folder",
+				  m->path, h->cluster_id, w->cluster_id);
 	if (h->node_id != w->node_id)
-		return wal_fail(why, -EPERM,
-				"%s belongs to node %016" PRIx64 ", not to %016" PRIx64
-				": check name=, or use another data folder",
-				m->path, h->node_id, w->node_id);
+		return error_fail(why, -EPERM,
+				  "%s belongs to node %016" PRIx64 ", not to %016" PRIx64
+				  ": check name=, or use another data folder",
+				  m->path, h->node_id, w->node_id);
 	return 0;
 }
 
 static int check_head(const struct wal *w, const struct image *m, const struct wal_segment *s,
-		      struct wal_head *h, struct wal_why why)
+		      struct wal_head *h, struct error *why)
 {
 	if (m->size < WAL_HEAD_BYTES)
-		return wal_fail(why, -EBADMSG,
-				"%s is %" PRIu64
-				" bytes long, too short for a segment: it was truncated; " REMEDY,
-				m->path, m->size);
+		return error_fail(why, -EBADMSG,
+				  "%s is %" PRIu64
+				  " bytes long, too short for a segment: it was truncated; " REMEDY,
+				  m->path, m->size);
 	int rc = wal_head_decode(m->data, h);
 	if (rc == -EPROTONOSUPPORT)
-		return wal_fail(why, rc,
-				"%s is of log format %" PRIu32
-				", and this program knows format %u: use the version that wrote it",
-				m->path, h->number, WAL_FORMAT);
+		return error_fail(
+			why, rc,
+			"%s is of log format %" PRIu32
+			", and this program knows format %u: use the version that wrote it",
+			m->path, h->number, WAL_FORMAT);
 	if (rc != 0)
 		return damage_at(why, m, 0, "the head fails its check");
 	rc = check_owner(w, m, h, why);
 	if (rc != 0)
 		return rc;
 	if (h->bytes != m->size)
-		return wal_fail(why, -EBADMSG,
-				"%s is %" PRIu64 " bytes long where %" PRIu64
-				" were written; " REMEDY,
-				m->path, m->size, h->bytes);
+		return error_fail(why, -EBADMSG,
+				  "%s is %" PRIu64 " bytes long where %" PRIu64
+				  " were written; " REMEDY,
+				  m->path, m->size, h->bytes);
 	if (h->number != s->number || h->first != s->first)
-		return wal_fail(why, -EBADMSG,
-				"%s was renamed: it is segment %" PRIx32
-				" with first index %" PRIx64 "; " REMEDY,
-				m->path, h->number, h->first);
+		return error_fail(why, -EBADMSG,
+				  "%s was renamed: it is segment %" PRIx32
+				  " with first index %" PRIx64 "; " REMEDY,
+				  m->path, h->number, h->first);
 	return 0;
 }
 
 static int check_follows(const struct wal *w, const struct image *m, const struct wal_head *h,
-			 struct wal_why why)
+			 struct error *why)
 {
 	if (h->seq != w->seq || h->prev != w->prev)
-		return wal_fail(why, -EBADMSG,
-				"%s does not follow the segment before it: frames %" PRIu64
-				" to %" PRIu64 " are missing or differ; " REMEDY,
-				m->path, w->seq, h->seq);
+		return error_fail(why, -EBADMSG,
+				  "%s does not follow the segment before it: frames %" PRIu64
+				  " to %" PRIu64 " are missing or differ; " REMEDY,
+				  m->path, w->seq, h->seq);
 	if (!h->resets_log && (h->first != w->last + 1 || h->base_term != w->last_term))
-		return wal_fail(why, -EBADMSG,
-				"%s begins with entry %" PRIu64
-				", and the segment before it ends with %" PRIu64 "; " REMEDY,
-				m->path, h->first, w->last);
+		return error_fail(why, -EBADMSG,
+				  "%s begins with entry %" PRIu64
+				  ", and the segment before it ends with %" PRIu64 "; " REMEDY,
+				  m->path, h->first, w->last);
 	return 0;
 }
 
 /* Checks the bytes after a segment's last valid frame. A torn frame in the last segment is
  * overwritten with zeros and synced. Any other nonzero bytes are reported as corruption. */
 static int check_segment_tail(struct wal *w, const struct image *m, uint64_t offset,
-			      struct wal_why why)
+			      struct error *why)
 {
 	if (m->last && offset > WAL_HEAD_BYTES) {
 		enum wal_tail tail =
@@ -121,8 +112,8 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 		if (rc == 0)
 			rc = wal_file_sync(w->fd);
 		if (rc != 0)
-			return wal_fail(why, rc, "%s: cutting off the torn tail: %s", m->path,
-					strerror(-rc));
+			return error_fail(why, rc, "%s: cutting off the torn tail: %s", m->path,
+					  strerror(-rc));
 		return 0;
 	}
 	if (offset == WAL_HEAD_BYTES)
@@ -132,7 +123,7 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 	return 0;
 }
 
-static int scan_frames(struct wal *w, struct image *m, struct wal_why why)
+static int scan_frames(struct wal *w, struct image *m, struct error *why)
 {
 	struct wal_segment *s = wal_current(w);
 	struct wal_frame f;
@@ -156,7 +147,7 @@ static int scan_frames(struct wal *w, struct image *m, struct wal_why why)
 }
 
 static int replay_segment(struct wal *w, struct image *m, const struct wal_segment *listed,
-			  struct wal_why why)
+			  struct error *why)
 {
 	struct wal_head h;
 	struct wal_segment s = *listed;
@@ -188,7 +179,7 @@ static int replay_segment(struct wal *w, struct image *m, const struct wal_segme
 
 /* Opens a segment file and reads it into m->data, which grows as needed. */
 static int read_segment_file(struct wal *w, struct image *m, const struct wal_segment *s, int *fd,
-			     struct wal_why why)
+			     struct error *why)
 {
 	char name[WAL_NAME_BYTES];
 
@@ -198,9 +189,9 @@ static int read_segment_file(struct wal *w, struct image *m, const struct wal_se
 	uint64_t size = 0;
 	int rc = *fd < 0 ? *fd : wal_file_size(*fd, &size);
 	if (rc == 0 && size > UINT32_MAX)
-		return wal_fail(why, -EBADMSG,
-				"%s is %" PRIu64 " bytes long, which no segment is; " REMEDY,
-				m->path, size);
+		return error_fail(why, -EBADMSG,
+				  "%s is %" PRIu64 " bytes long, which no segment is; " REMEDY,
+				  m->path, size);
 	if (rc == 0 && size > m->size) {
 		free(m->data);
 		m->data = malloc(size);
@@ -210,24 +201,24 @@ static int read_segment_file(struct wal *w, struct image *m, const struct wal_se
 	m->size = size;
 	if (rc == 0)
 		rc = wal_file_read(*fd, 0, m->data, size);
-	return rc == 0 ? 0 : wal_fail(why, rc, "%s: %s", m->path, strerror(-rc));
+	return rc == 0 ? 0 : error_fail(why, rc, "%s: %s", m->path, strerror(-rc));
 }
 
 static int check_names(const struct wal *w, const struct wal_segment *list, uint32_t count,
-		       struct wal_why why)
+		       struct error *why)
 {
 	for (uint32_t i = 1; i < count; i++)
 		if (list[i].number != list[i - 1].number + 1)
-			return wal_fail(why, -EBADMSG,
-					"%s: segment %08" PRIx32
-					" is missing (or doubled) between %08" PRIx32
-					" and %08" PRIx32 "; " REMEDY,
-					w->disk.path, list[i - 1].number + 1, list[i - 1].number,
-					list[i].number);
+			return error_fail(why, -EBADMSG,
+					  "%s: segment %08" PRIx32
+					  " is missing (or doubled) between %08" PRIx32
+					  " and %08" PRIx32 "; " REMEDY,
+					  w->disk.path, list[i - 1].number + 1, list[i - 1].number,
+					  list[i].number);
 	return 0;
 }
 
-int wal_replay(struct wal *w, struct wal_why why)
+int wal_replay(struct wal *w, struct error *why)
 {
 	struct wal_segment *list = NULL;
 	struct image m = {.data = NULL};
@@ -235,7 +226,7 @@ int wal_replay(struct wal *w, struct wal_why why)
 
 	int rc = wal_disk_list(&w->disk, &list, &count);
 	if (rc != 0)
-		return wal_fail(why, rc, "%s: %s", w->disk.path, strerror(-rc));
+		return error_fail(why, rc, "%s: %s", w->disk.path, strerror(-rc));
 	rc = check_names(w, list, count, why);
 	for (uint32_t i = 0; rc == 0 && i < count; i++) {
 		m.last = i == count - 1;
@@ -245,10 +236,10 @@ int wal_replay(struct wal *w, struct wal_why why)
 			rc = replay_segment(w, &m, &list[i], why);
 	}
 	if (rc == 0 && w->needs_removed_segment)
-		rc = wal_fail(why, -EBADMSG,
-			      "%s: an entry was replaced that lay before the first segment: "
-			      "segments are missing; " REMEDY,
-			      w->disk.path);
+		rc = error_fail(why, -EBADMSG,
+				"%s: an entry was replaced that lay before the first segment: "
+				"segments are missing; " REMEDY,
+				w->disk.path);
 	free(m.data);
 	free(list);
 	return rc;

@@ -1,6 +1,7 @@
 /* Wraps the system calls that create, list, read, write, sync and remove segment files. */
 #include "raft/wal/segment.h"
 
+#include "base/alloc.h"
 #include "base/dir_sync.h"
 #include "base/fd_limit.h"
 
@@ -15,8 +16,6 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define TEMPORARY "next.tmp"
 #define NAME_LENGTH 29

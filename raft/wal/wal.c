@@ -58,6 +58,8 @@
  *    - The frame header is valid, but a sector or the last byte of the frame is zero.
  *    wal_open overwrites a torn frame with zeros and syncs, before anything is appended.
  * 3. Otherwise acknowledged data is corrupt, and wal_open fails. */
+#include "base/alloc.h"
+#include "base/error.h"
 #include "raft/wal/internal.h"
 
 #include <assert.h>
@@ -65,16 +67,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/alloc.h"
-
 #define SEGMENT_BYTES_MIN (2 * WAL_HEAD_BYTES)
 
-static int open_disk(struct wal *w, const char *dir, struct wal_why why)
+static int open_disk(struct wal *w, const char *dir, struct error *why)
 {
 	int rc = wal_disk_open(&w->disk, dir);
 	if (rc == -EBUSY)
-		return wal_fail(why, rc, "%s is in use by another process", dir);
-	return rc == 0 ? 0 : wal_fail(why, rc, "%s: %s", dir, strerror(-rc));
+		return error_fail(why, rc, "%s is in use by another process", dir);
+	return rc == 0 ? 0 : error_fail(why, rc, "%s: %s", dir, strerror(-rc));
 }
 
 uint64_t wal_epoch_count(uint64_t epoch)
@@ -89,7 +89,7 @@ bool wal_epoch_conflicts(uint64_t epoch, uint64_t other)
 
 /* Advances the boot epoch, which counts the node's starts, and makes it durable. A new log stores
  * the epoch in its first segment. An existing log gets an extra frame for it. */
-static int advance_epoch(struct wal *w, uint32_t random, struct wal_why why)
+static int advance_epoch(struct wal *w, uint32_t random, struct error *why)
 {
 	uint64_t epoch = random ? (wal_epoch_count(w->epoch) + 1) << 32 | random : w->epoch + 1;
 	size_t done = 0;
@@ -106,14 +106,14 @@ static int advance_epoch(struct wal *w, uint32_t random, struct wal_why why)
 		rc = wal_append(w, w->scratch.data, w->scratch.size, &done);
 	}
 	if (rc != 0)
-		return wal_fail(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
+		return error_fail(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
 	return 0;
 }
 
 /* Syncs the last segment and the directory, and removes obsolete segments. A process that died
  * before its sync may have left frames or a file name only in the page cache. They must be durable
  * before this node acknowledges them. */
-static int sync_existing_log(struct wal *w, struct wal_why why)
+static int sync_existing_log(struct wal *w, struct error *why)
 {
 	if (w->segments_count == 0)
 		return 0;
@@ -123,13 +123,12 @@ static int sync_existing_log(struct wal *w, struct wal_why why)
 	if (rc == 0)
 		rc = wal_drop_obsolete(w);
 	if (rc != 0)
-		return wal_fail(why, rc, "%s: syncing the log: %s", w->disk.path, strerror(-rc));
+		return error_fail(why, rc, "%s: syncing the log: %s", w->disk.path, strerror(-rc));
 	return 0;
 }
 
-int wal_open(const struct wal_config *config, struct wal **out, char *why_text, size_t why_size)
+int wal_open(const struct wal_config *config, struct wal **out, struct error *why)
 {
-	struct wal_why why = {why_text, why_size};
 	struct wal *w = xcalloc(1, sizeof(*w));
 	w->disk.dir_fd = w->fd = w->spare.fd = w->window.fd = -1;
 	w->cluster_id = config->cluster_id;
@@ -148,8 +147,8 @@ int wal_open(const struct wal_config *config, struct wal **out, char *why_text, 
 		rest.salvage = false;
 		rc = wal_cut_damage(w);
 		wal_close(w);
-		return rc == 0 ? wal_open(&rest, out, why_text, why_size)
-			       : wal_fail(why, rc, "%s: %s", config->dir, strerror(-rc));
+		return rc == 0 ? wal_open(&rest, out, why)
+			       : error_fail(why, rc, "%s: %s", config->dir, strerror(-rc));
 	}
 	if (rc == 0)
 		rc = sync_existing_log(w, why);

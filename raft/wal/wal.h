@@ -15,6 +15,7 @@
 #ifndef TALLY_RAFT_WAL_WAL_H
 #define TALLY_RAFT_WAL_WAL_H
 
+#include "base/error.h"
 #include "base/histogram.h"
 #include "raft/raft.h"
 
@@ -45,7 +46,7 @@ struct wal_config {
 /* Opens or creates the log, verifies all of it, and discards a torn last frame. On failure, returns
  * a negative errno, which is -EBADMSG for corruption. `why` then says what is wrong, where, and
  * what to do. */
-int wal_open(const struct wal_config *config, struct wal **out, char *why, size_t why_size);
+int wal_open(const struct wal_config *config, struct wal **out, struct error *why);
 /* Returns 1 if the directory holds a log, 0 if not, or a negative errno. A missing directory is
  * created. Startup uses this function to tell a lost log from a new one. */
 int wal_exists(const char *dir);

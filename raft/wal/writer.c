@@ -3,6 +3,7 @@
  *
  * Saves are encoded directly into a pending buffer. The thread swaps that buffer for an empty one,
  * and writes all its saves as one frame with one sync. */
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/thread.h"
 #include "raft/wal/internal.h"
@@ -12,8 +13,6 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* A buffer of queued log writes that has grown beyond this size is freed after use, instead of
  * being reused. */

@@ -1,5 +1,6 @@
 /* history.c: implements the benchmark that history.h describes. */
 #include "tests/bench/history.h"
+#include "base/error.h"
 #include "store/wire/client/client.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"
@@ -66,11 +67,11 @@ unsigned bench_history_run(unsigned revisions)
 	struct cluster *c = cluster_up(1, NULL);
 	const struct client_config config = {.endpoints = c->nodes[0].data, .timeout_ns = WAIT_NS};
 	const char *ctl = tallyctl_binary();
-	char why[CLIENT_WHY_MAX];
+	struct error why;
 	struct client *client;
 	struct rusage children;
-	if (client_open(&config, &client, why, sizeof(why)))
-		cluster_fail("%s", why);
+	if (client_open(&config, &client, &why))
+		cluster_fail("%s", why.text);
 	put_often(client, "d/quiet", NULL, 10);
 	put_often(client, "d/equal", NULL, 1);
 	put_often(client, "d/equal", "the same\n", revisions / 10);

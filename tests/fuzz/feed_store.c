@@ -1,6 +1,7 @@
 /* Implements feed_store.h by applying commands, as a member does. */
 #include "tests/fuzz/feed_store.h"
 
+#include "base/error.h"
 #include "store/machine/apply/apply.h"
 #include "store/machine/state/labels.h"
 #include "tests/fuzz/fuzz.h"
@@ -86,10 +87,10 @@ struct mvcc *feed_store_open(void)
 	struct labels labels = {.birth = BIRTH};
 	struct apply *a;
 	struct mvcc *m;
-	char why[256];
+	struct error why;
 
 	fuzz_remove(config.dir);
-	FUZZ_CHECK(mvcc_open(&config, &m, why, sizeof(why)) == 0 && apply_open(m, &a) == 0);
+	FUZZ_CHECK(mvcc_open(&config, &m, &why) == 0 && apply_open(m, &a) == 0);
 	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
 		apply_change(m, a, &changes[i]);
 	apply_close(a);

@@ -2,6 +2,7 @@
  *
  * Requests are decoded and handled by a single-node cluster, and each response is decoded again.
  * Other inputs go to the response decoder, or as sealed messages to the replay guard. */
+#include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "store/serve/api/handler.h"
@@ -49,7 +50,7 @@ static void close_node(void)
 /* Returns the single node, which has a few files and some history. */
 static struct store *the_node(void)
 {
-	char why[256];
+	struct error why;
 	const struct store_config config = {.data = fuzz_path("node"),
 					    .name = "n1",
 					    .timeout_ns = INT64_C(5000000000),
@@ -59,8 +60,8 @@ static struct store *the_node(void)
 					    .quota = 1u << 30};
 	if (node)
 		return node;
-	if (store_open(&config, &node, why, sizeof(why)) != 0) {
-		fprintf(stderr, "%s\n", why);
+	if (store_open(&config, &node, &why) != 0) {
+		fprintf(stderr, "%s\n", why.text);
 		abort();
 	}
 	atexit(close_node);

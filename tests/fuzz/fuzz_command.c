@@ -3,6 +3,7 @@
  * A single command is decoded and encoded again. A list of commands, raw or generated from the
  * input, is applied to two stores. The second store is sometimes closed and reopened in between.
  * Apply may fail only with the command's own error, and both stores must end with the same hash. */
+#include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "store/machine/apply/apply.h"
@@ -61,10 +62,10 @@ struct world {
 
 static void world_open(struct world *w)
 {
-	char why[256];
+	struct error why;
 	struct mvcc_config config = {
 		.dir = w->dir, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
-	FUZZ_CHECK(mvcc_open(&config, &w->m, why, sizeof(why)) == 0);
+	FUZZ_CHECK(mvcc_open(&config, &w->m, &why) == 0);
 	FUZZ_CHECK(apply_open(w->m, &w->a) == 0);
 }
 

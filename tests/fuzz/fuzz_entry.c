@@ -2,6 +2,7 @@
  * parsers of user input: cluster=, durations and sizes. */
 #include "tests/fuzz/fuzz.h"
 
+#include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/quantity.h"
 #include "raft/raft.h"
@@ -46,13 +47,14 @@ static void configuration(struct span bytes)
 static void typed(struct span bytes)
 {
 	static struct store_config c;
-	char text[1024], why[256] = "";
+	char text[1024];
+	struct error why = {0};
 	int64_t ns;
 	uint64_t size;
 
 	snprintf(text, sizeof(text), "%.*s", (int)(bytes.size < 1000 ? bytes.size : 1000),
 		 (const char *)bytes.data);
-	FUZZ_CHECK(cluster_option_parse(text, &c, why, sizeof(why)) == 0 || why[0]);
+	FUZZ_CHECK(cluster_option_parse(text, &c, &why) == 0 || why.text[0]);
 	FUZZ_CHECK(c.members_count <= STORE_MEMBERS_MAX);
 	if (quantity_duration(text, &ns) == 0)
 		FUZZ_CHECK(ns >= 0);

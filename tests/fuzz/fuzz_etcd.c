@@ -2,6 +2,7 @@
  *
  * The first byte chooses a mode and a method. The rest is all that a client sends, or one request
  * in JSON or protobuf. Each goes to the server of a single node, through its socket. */
+#include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "store/serve/etcd/net/protobuf.h"
@@ -30,14 +31,15 @@ static void start(void)
 					    .election_ms = 500,
 					    .max_file = 1u << 20,
 					    .quota = 64u << 20};
-	char why[256], text[32];
+	char text[32];
+	struct error why;
 	const struct etcd_config etcd = {.address = text, .root = "", .counters = &counters};
 	uint16_t port = 12379;
 
-	FUZZ_CHECK(store_open(&config, &node, why, sizeof(why)) == 0);
+	FUZZ_CHECK(store_open(&config, &node, &why) == 0);
 	do
 		snprintf(text, sizeof(text), "127.0.0.1:%u", ++port);
-	while (etcd_server_start(node, &etcd, &server, why, sizeof(why)) != 0 && port < 12479);
+	while (etcd_server_start(node, &etcd, &server, &why) != 0 && port < 12479);
 	FUZZ_CHECK(server);
 	address.sin_port = htons(port);
 	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);

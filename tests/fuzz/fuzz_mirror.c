@@ -4,6 +4,7 @@
  * mirror_step and a length-prefixed answer. Afterwards the store is read, passed on to another
  * mirror, compacted and opened again. It must hold nothing from outside its paths. All checksums
  * are 0, since a liar can compute them. */
+#include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "store/datadir.h"
@@ -46,10 +47,11 @@ static void setup(void)
 
 static int open_store(struct copy *c)
 {
-	char dir[DATADIR_PATH_BYTES], why[512];
+	char dir[DATADIR_PATH_BYTES];
+	struct error why;
 
 	datadir_path(c->data, DATADIR_STORE, dir);
-	return mvcc_open(&(struct mvcc_config){.dir = dir, .copy = true}, &c->m, why, sizeof(why));
+	return mvcc_open(&(struct mvcc_config){.dir = dir, .copy = true}, &c->m, &why);
 }
 
 /* --- the steps, which do what store/mirroring/mirror/follow*.c do with an answer --- */

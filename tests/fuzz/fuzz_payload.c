@@ -3,6 +3,7 @@
  * These are proposals to a leader, join requests and answers, member tables, member requests, clock
  * messages, lease renewals, pages of mirrors and snapshot transfers. The target also covers
  * stored dedup windows, and file names with the '@' mark. */
+#include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "base/clock.h"
@@ -296,13 +297,13 @@ static void renewal_close(void)
 
 static void renewal_open(void)
 {
-	char why[256];
+	struct error why;
 	const struct mvcc_config config = {.dir = fuzz_path("leases"),
 					   .cluster_id = 7,
 					   .map_bytes = 64u << 20,
 					   .no_sync = true};
 
-	FUZZ_CHECK(mvcc_open(&config, &renewal.mvcc, why, sizeof(why)) == 0);
+	FUZZ_CHECK(mvcc_open(&config, &renewal.mvcc, &why) == 0);
 	renewal.leases = leases_new();
 	mvcc_begin(renewal.mvcc, 1, 1);
 	leases_grant(renewal.leases, renewal.mvcc, 1, 60, 0);

@@ -3,6 +3,7 @@
  * A stream that loads completely is then opened as a store. A refused chunk must not add to the
  * chunks that were accepted before. Half of the inputs disable checksums, to reach the code after
  * them. */
+#include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "store/node/snapshot/file.h"
@@ -32,31 +33,31 @@ static void frame(struct span bytes)
 static void file(struct span bytes)
 {
 	struct snapshot_file *f;
-	char why[512] = "";
+	struct error why = {0};
 	struct span chunk;
 	int rc;
 
 	fuzz_write(fuzz_path("snapshot"), bytes.data, bytes.size);
-	if (snapshot_file_open(fuzz_path("snapshot"), &f, why, sizeof(why)) != 0) {
-		FUZZ_CHECK(why[0]);
+	if (snapshot_file_open(fuzz_path("snapshot"), &f, &why) != 0) {
+		FUZZ_CHECK(why.text[0]);
 		return;
 	}
-	while ((rc = snapshot_file_next(f, &chunk, why, sizeof(why))) == 1)
+	while ((rc = snapshot_file_next(f, &chunk, &why)) == 1)
 		FUZZ_CHECK(chunk.size > 0 && chunk.size <= DUMP_CHUNK_BYTES_MAX);
-	FUZZ_CHECK(rc == 0 || why[0]);
+	FUZZ_CHECK(rc == 0 || why.text[0]);
 	snapshot_file_close(f);
 }
 
 static void open_store(const char *dir, uint64_t cluster_id)
 {
 	struct mvcc *m;
-	char why[512] = "";
+	struct error why = {0};
 	struct mvcc_config config = {
 		.dir = dir, .cluster_id = cluster_id, .map_bytes = 64u << 20, .no_sync = true};
-	if (mvcc_open(&config, &m, why, sizeof(why)) == 0)
+	if (mvcc_open(&config, &m, &why) == 0)
 		mvcc_close(m);
 	else
-		FUZZ_CHECK(why[0]);
+		FUZZ_CHECK(why.text[0]);
 }
 
 /* The input is a manifest and chunks, each prefixed with its length. The load finishes with its own
@@ -65,7 +66,7 @@ static void stream(struct reader in)
 {
 	struct mvcc_load *l;
 	struct dump_manifest m;
-	char why[512] = "";
+	struct error why = {0};
 	struct span head = reader_bytes(&in, DUMP_MANIFEST_BYTES_MAX);
 	const char *dir = fuzz_path("load");
 	int rc = 0;
@@ -75,7 +76,7 @@ static void stream(struct reader in)
 	struct mvcc_load_config config = {
 		.dir = dir, .cluster_id = m.cluster_id, .map_bytes = 64u << 20, .no_sync = true};
 	fuzz_remove(dir);
-	if (mvcc_load_open(&config, (struct span){"name", 4}, head, &l, why, sizeof(why)) != 0)
+	if (mvcc_load_open(&config, (struct span){"name", 4}, head, &l, &why) != 0)
 		return;
 	while (rc == 0 && reader_left(&in) > 0) {
 		struct load_progress before = *mvcc_load_progress(l);

@@ -4,6 +4,7 @@
  * wal_open may refuse the result. If the log opens, it must hold what was saved, except perhaps its
  * last frame. Disabled checksums accept any change, so that mode only checks for crashes, as does
  * the record decoder's mode. */
+#include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "raft/wal/record.h"
@@ -29,12 +30,12 @@ struct image {
 
 static int open_log(struct wal **out)
 {
-	char why[512];
+	struct error why;
 	struct wal_config config = {.dir = fuzz_path("wal"),
 				    .cluster_id = 1,
 				    .node_id = 2,
 				    .segment_bytes = SEGMENT_BYTES};
-	return wal_open(&config, out, why, sizeof(why));
+	return wal_open(&config, out, &why);
 }
 
 /* Generates the data of a saved entry. The data identifies the entry's index. */

@@ -1,4 +1,5 @@
 /* seeds DIR: writes a few valid inputs for each fuzz target, as DIR/TARGET/seed-N. */
+#include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "base/crc32c.h"
@@ -484,7 +485,8 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 	struct snapshot_file *f;
 	struct dump_position at = {0};
 	struct writer chunk = {0}, stream = {0}, frames = {0};
-	char why[256], path[512];
+	char path[512];
+	struct error why;
 	uint64_t number = 0;
 	uint32_t sum = 0;
 	int more = 1;
@@ -493,7 +495,7 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 	struct span manifest = mvcc_dump_manifest(d);
 	seed("snapshot", weak, manifest.data, manifest.size);
 	snprintf(path, sizeof(path), "%s/file", top);
-	FUZZ_CHECK(snapshot_file_create(path, manifest, &f, why, sizeof(why)) == 0);
+	FUZZ_CHECK(snapshot_file_create(path, manifest, &f, &why) == 0);
 	writer_bytes(&stream, manifest.data, manifest.size);
 	add_frame(&frames,
 		  &(struct transfer_frame){.kind = TRANSFER_OFFER, .id = 3, .manifest = manifest});
@@ -511,10 +513,9 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 							    .last = more == 0,
 							    .sum = sum,
 							    .chunk = {chunk.data, chunk.size}});
-		FUZZ_CHECK(snapshot_file_add(f, (struct span){chunk.data, chunk.size}, why,
-					     sizeof(why)) == 0);
+		FUZZ_CHECK(snapshot_file_add(f, (struct span){chunk.data, chunk.size}, &why) == 0);
 	}
-	FUZZ_CHECK(snapshot_file_finish(f, why, sizeof(why)) == 0);
+	FUZZ_CHECK(snapshot_file_finish(f, &why) == 0);
 	seed("snapshot", (uint8_t)(4 + weak), stream.data, stream.size);
 	seed_writer("payload", (uint8_t)(4 + weak), &frames);
 	writer_free(&frames);
@@ -536,7 +537,8 @@ static void snapshot(uint8_t weak)
 	struct apply *a;
 	struct apply_outcome out;
 	struct writer w = {0};
-	char why[256], dir[512];
+	char dir[512];
+	struct error why;
 	static const char big[9000] = {'b'};
 	static const char *const keys[] = {"a", "d/b", "d/c"};
 
@@ -544,7 +546,7 @@ static void snapshot(uint8_t weak)
 	snprintf(dir, sizeof(dir), "%s/store", top);
 	struct mvcc_config config = {
 		.dir = dir, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
-	FUZZ_CHECK(mvcc_open(&config, &m, why, sizeof(why)) == 0 && apply_open(m, &a) == 0);
+	FUZZ_CHECK(mvcc_open(&config, &m, &why) == 0 && apply_open(m, &a) == 0);
 	for (size_t i = 0; i < 6; i++) {
 		const char *key = keys[i % 3];
 		writer_clear(&w);

@@ -1,6 +1,7 @@
 /* fault_run.c: implements the functions that fault_run.h describes. */
 #include "tests/lib/fault_run.h"
 
+#include "base/error.h"
 #include "store/wire/client/client.h"
 #include "tests/lib/etcd_load.h"
 #include "tests/lib/files.h"
@@ -57,7 +58,8 @@ void fault_run_up(struct fault_run *r, int nodes)
 static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *hash,
 			uint64_t *keys)
 {
-	char prefix[32], why[256];
+	char prefix[32];
+	struct error why;
 	char from[PROTOCOL_KEY_MAX];
 	size_t from_size = 0;
 	struct client *client;
@@ -67,7 +69,7 @@ static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *
 
 	*hash = UINT64_C(14695981039346656037);
 	*keys = 0;
-	if (client_open(&config, &client, why, sizeof(why)) != 0)
+	if (client_open(&config, &client, &why) != 0)
 		return false;
 	int prefix_size = snprintf(prefix, sizeof(prefix), "r%d/", round);
 	while (more) {
@@ -107,14 +109,14 @@ static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *
  * far, with the corresponding revision and log index. */
 static bool ask_hash(const struct cluster *c, int node, char out[128])
 {
-	char why[256];
+	struct error why;
 	struct client *client;
 	const struct client_config config = {.endpoints = c->nodes[node].data,
 					     .timeout_ns = ASK_TIMEOUT_NS};
 	const struct rpc_request r = {.type = REQUEST_HASH, .flags = REQUEST_SERIAL};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
-	if (client_open(&config, &client, why, sizeof(why)) != 0)
+	if (client_open(&config, &client, &why) != 0)
 		return false;
 	bool ok = client_call(client, &call, &r) == 0 && call.response.error == 0 &&
 		  call.response.text.size > 0;

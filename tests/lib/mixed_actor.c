@@ -2,6 +2,7 @@
 #include "tests/lib/mixed_actor.h"
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "tests/lib/files.h"
 
 #include <errno.h>
@@ -375,14 +376,14 @@ static void serial_answered(struct actor *a, const struct client_call *call, uin
  * acknowledged write, and the store's revision must never decrease. */
 static void read_serially(struct actor *a)
 {
-	char name[MIXED_NAME_MAX], key[64], why[256];
+	char name[MIXED_NAME_MAX], key[64];
+	struct error why;
 	unsigned boot = atomic_load(&a->load->boots[a->node]);
 	const struct client_config config = {.endpoints = a->load->cluster->nodes[a->node].data,
 					     .timeout_ns = SERIAL_TIMEOUT_NS};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
-	if (a->counted == 0 ||
-	    (!a->client && client_open(&config, &a->client, why, sizeof(why)) != 0))
+	if (a->counted == 0 || (!a->client && client_open(&config, &a->client, &why) != 0))
 		return;
 	name_of(name, 'c', (uint32_t)a->number, a->generation);
 	int size = snprintf(key, sizeof(key), "r%d/%s", a->load->round, name);

@@ -1,6 +1,7 @@
 /* shorthand.c: implements shorthand.h. */
 #include "tests/lib/shorthand.h"
 
+#include "base/error.h"
 #include "raft/wal/internal.h"
 #include "store/machine/command/txn.h"
 
@@ -27,25 +28,27 @@ static int key_file_new(struct span content, char path[32])
 
 int secret_new(struct span content, struct secret **out)
 {
-	char file[32], why[256];
+	char file[32];
+	struct error why;
 	int fd = key_file_new(content, file);
 	if (fd < 0)
 		return fd;
-	int error = secret_load(file, out, why, sizeof(why));
+	int error = secret_load(file, out, &why);
 	close(fd);
 	return error;
 }
 
 int keyring_new_of(const struct mirror_key *key, struct keyring **out)
 {
-	char file[32], why[256];
+	char file[32];
+	struct error why;
 	struct writer line = {0};
 	mirror_key_format(key, &line);
 	int fd = key_file_new((struct span){line.data, line.size}, file);
 	writer_free(&line);
 	if (fd < 0)
 		return fd;
-	int error = keyring_load(file, out, why, sizeof(why));
+	int error = keyring_load(file, out, &why);
 	close(fd);
 	return error;
 }

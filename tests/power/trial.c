@@ -1,4 +1,5 @@
 /* Implements trial.h: chooses the cut points, and verifies their images in worker processes. */
+#include "base/error.h"
 #include "base/log.h"
 #include "tests/power/trial.h"
 
@@ -171,7 +172,7 @@ static void try_image(struct worker *w, const struct disk *d, uint32_t event,
 		      const struct disk_choice *c)
 {
 	char *what = w->board->current[w->number];
-	char why[1024] = "";
+	struct error why = {0};
 	char data[256];
 
 	describe(w->trial, event, c, what, sizeof(w->board->current[0]));
@@ -179,12 +180,12 @@ static void try_image(struct worker *w, const struct disk *d, uint32_t event,
 		abort();
 	disk_image(d, c, w->dir);
 	snprintf(data, sizeof(data), "%s/%s", w->dir, w->trial->data);
-	bool ok = verify_image(&w->progress, data, why, sizeof(why));
+	bool ok = verify_image(&w->progress, data, &why);
 	atomic_fetch_add(&w->board->images, 1);
 	if (c->writes > DISK_ALL || c->names > DISK_ALL || c->writes != c->names)
 		atomic_fetch_add(&w->board->partial, 1);
 	if (!ok)
-		fail(w->board, what, why);
+		fail(w->board, what, why.text);
 	if (ok || !getenv("POWER_KEEP"))
 		remove_image(w->dir);
 	else

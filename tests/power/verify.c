@@ -1,4 +1,5 @@
 /* Implements verify.h: compares a recovered store with the workload's expected files. */
+#include "base/error.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/store.h"
 #include "tests/power/mirror_load.h"
@@ -118,8 +119,8 @@ static int differs(struct store *s, uint32_t worker, const struct load_state *st
 	return -1;
 }
 
-static bool check_worker(const struct progress *p, struct store *s, uint32_t worker, char *why,
-			 size_t why_size)
+static bool check_worker(const struct progress *p, struct store *s, uint32_t worker,
+			 struct error *why)
 {
 	int slot = differs(s, worker, &p->states[worker]);
 	if (slot >= 0 && p->begun[worker] > p->done[worker]) {
@@ -129,9 +130,9 @@ static bool check_worker(const struct progress *p, struct store *s, uint32_t wor
 			return true;
 	}
 	if (slot >= 0)
-		snprintf(why, why_size, "w%u/f%d is not as operation %u of worker %u left it%s",
-			 worker, slot, p->done[worker], worker,
-			 p->begun[worker] > p->done[worker] ? ", nor as the next one does" : "");
+		error_set(why, "w%u/f%d is not as operation %u of worker %u left it%s", worker,
+			  slot, p->done[worker], worker,
+			  p->begun[worker] > p->done[worker] ? ", nor as the next one does" : "");
 	return slot < 0;
 }
 
@@ -151,17 +152,17 @@ static bool parse_line(const struct progress *p, const uint8_t *line, uint32_t *
 }
 
 static bool check_lines(const struct progress *p, const uint8_t *data, size_t size, uint8_t *seen,
-			char *why, size_t why_size)
+			struct error *why)
 {
 	if (size % LOAD_LINE_BYTES != 0) {
-		snprintf(why, why_size, "the shared file ends within a line");
+		error_set(why, "the shared file ends within a line");
 		return false;
 	}
 	for (size_t at = 0; at < size; at += LOAD_LINE_BYTES) {
 		uint32_t worker, op;
 		if (!parse_line(p, data + at, &worker, &op) || seen[worker * LOAD_OPS_MAX + op]++) {
-			snprintf(
-				why, why_size,
+			error_set(
+				why,
 				"a line of the shared file is torn, doubled or from nowhere: %.16s",
 				(const char *)data + at);
 			return false;
@@ -171,14 +172,14 @@ static bool check_lines(const struct progress *p, const uint8_t *data, size_t si
 		for (uint32_t op = 0; op < p->done[w]; op++)
 			if (p->load->workers[w]->ops[op].kind == LOAD_APPEND &&
 			    !seen[w * LOAD_OPS_MAX + op]) {
-				snprintf(why, why_size,
-					 "the line of operation %u of worker %u is lost", op, w);
+				error_set(why, "the line of operation %u of worker %u is lost", op,
+					  w);
 				return false;
 			}
 	return true;
 }
 
-static bool check_shared(const struct progress *p, struct store *s, char *why, size_t why_size)
+static bool check_shared(const struct progress *p, struct store *s, struct error *why)
 {
 	ssize_t size;
 	uint8_t *data = load_key(s, LOAD_SHARED, &size);
@@ -187,25 +188,25 @@ static bool check_shared(const struct progress *p, struct store *s, char *why, s
 	if (!seen)
 		abort();
 	if (ok)
-		ok = check_lines(p, data, size < 0 ? 0 : (size_t)size, seen, why, why_size);
+		ok = check_lines(p, data, size < 0 ? 0 : (size_t)size, seen, why);
 	else
-		snprintf(why, why_size, "the shared file cannot be read: %s", strerror((int)-size));
+		error_set(why, "the shared file cannot be read: %s", strerror((int)-size));
 	free(seen);
 	free(data);
 	return ok;
 }
 
-static bool check_all(const struct progress *p, struct store *s, char *why, size_t why_size)
+static bool check_all(const struct progress *p, struct store *s, struct error *why)
 {
 	int rc = barrier(s);
 	if (rc < 0) {
-		snprintf(why, why_size, "no barrier passes: %s", strerror(-rc));
+		error_set(why, "no barrier passes: %s", strerror(-rc));
 		return false;
 	}
 	for (uint32_t w = 0; w < p->load->workers_count; w++)
-		if (!check_worker(p, s, w, why, why_size))
+		if (!check_worker(p, s, w, why))
 			return false;
-	return check_shared(p, s, why, why_size);
+	return check_shared(p, s, why);
 }
 
 /* --- mirrors --- */
@@ -219,8 +220,8 @@ static void *load_from_store(void *store, const char *key, size_t *size)
 }
 
 /* Checks that the mirror has the files of its revision, and all changes up to `seen`. */
-static bool check_revision(const struct mirror_load *l, struct store *s, uint64_t seen, char *why,
-			   size_t why_size)
+static bool check_revision(const struct mirror_load *l, struct store *s, uint64_t seen,
+			   struct error *why)
 {
 	const uint64_t revision = store_complete(s) ? mvcc_revision(store_mvcc(s)) : 0;
 	uint64_t needed = seen;
@@ -228,66 +229,65 @@ static bool check_revision(const struct mirror_load *l, struct store *s, uint64_
 	while (needed > 1 && l->checksums[needed - 1] == l->checksums[needed])
 		needed--;
 	if (revision < needed || revision > l->revision) {
-		snprintf(why, why_size, "the mirror has revision %" PRIu64 " after %" PRIu64,
-			 revision, seen);
+		error_set(why, "the mirror has revision %" PRIu64 " after %" PRIu64, revision,
+			  seen);
 		return false;
 	}
-	snprintf(why, why_size, "the mirror's files are not those of revision %" PRIu64, revision);
+	error_set(why, "the mirror's files are not those of revision %" PRIu64, revision);
 	return revision == 0 || mirror_load_checksum(load_from_store, s) == l->checksums[revision];
 }
 
-static bool check_alone(const struct progress *p, struct store *s, char *why, size_t why_size)
+static bool check_alone(const struct progress *p, struct store *s, struct error *why)
 {
-	return check_revision(p->mirror, s, p->seen, why, why_size);
+	return check_revision(p->mirror, s, p->seen, why);
 }
 
-static bool check_caught_up(const struct progress *p, struct store *s, char *why, size_t why_size)
+static bool check_caught_up(const struct progress *p, struct store *s, struct error *why)
 {
 	struct store_status status;
 
 	if (barrier(s) == 0)
-		return check_revision(p->mirror, s, p->mirror->revision, why, why_size);
+		return check_revision(p->mirror, s, p->mirror->revision, why);
 	store_status(s, &status);
-	snprintf(why, why_size, "the mirror does not catch up: %s", status.health);
+	error_set(why, "the mirror does not catch up: %s", status.health);
 	return false;
 }
 
 /* --- starting a node --- */
 
 static bool start_and_check(const struct progress *p, const struct store_config *config,
-			    bool (*check)(const struct progress *p, struct store *s, char *why,
-					  size_t why_size),
-			    char *why, size_t why_size)
+			    bool (*check)(const struct progress *p, struct store *s,
+					  struct error *why),
+			    struct error *why)
 {
 	struct store *s = NULL;
-	if (store_open(config, &s, why, why_size) < 0)
+	if (store_open(config, &s, why) < 0)
 		return false;
-	bool ok = check(p, s, why, why_size);
+	bool ok = check(p, s, why);
 	store_close(s);
 	return ok;
 }
 
 /* The recorded mirror has ended, so its own port serves as an upstream that does not answer. */
-static bool verify_mirror(const struct progress *p, struct store_config *config, char *why,
-			  size_t why_size)
+static bool verify_mirror(const struct progress *p, struct store_config *config, struct error *why)
 {
 	const struct cluster_node *nodes = p->mirror->cluster->nodes;
 
-	if (keyring_load(p->mirror->key_file, &config->keyring, why, why_size) != 0)
+	if (keyring_load(p->mirror->key_file, &config->keyring, why) != 0)
 		return false;
 	config->name = nodes[1].name;
 	config->upstreams_count = 1;
 	snprintf(config->upstreams[0], sizeof(config->upstreams[0]), "%s:%d", nodes[1].host,
 		 nodes[1].client_port);
-	bool ok = start_and_check(p, config, check_alone, why, why_size);
+	bool ok = start_and_check(p, config, check_alone, why);
 	snprintf(config->upstreams[0], sizeof(config->upstreams[0]), "%s:%d", nodes[0].host,
 		 nodes[0].client_port);
-	ok = ok && start_and_check(p, config, check_caught_up, why, why_size);
+	ok = ok && start_and_check(p, config, check_caught_up, why);
 	keyring_free(config->keyring);
 	return ok;
 }
 
-bool verify_image(const struct progress *p, const char *data, char *why, size_t why_size)
+bool verify_image(const struct progress *p, const char *data, struct error *why)
 {
 	struct store_config config = {.data = data,
 				      .name = "n1",
@@ -296,6 +296,6 @@ bool verify_image(const struct progress *p, const char *data, char *why, size_t 
 				      .election_ms = 500,
 				      .max_file = 64u << 20,
 				      .quota = UINT64_C(8) << 30};
-	return p->mirror ? verify_mirror(p, &config, why, why_size)
-			 : start_and_check(p, &config, check_all, why, why_size);
+	return p->mirror ? verify_mirror(p, &config, why)
+			 : start_and_check(p, &config, check_all, why);
 }

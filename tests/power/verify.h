@@ -2,6 +2,7 @@
 #ifndef TALLY_TESTS_POWER_VERIFY_H
 #define TALLY_TESTS_POWER_VERIFY_H
 
+#include "base/error.h"
 #include "tests/power/disk.h"
 #include "tests/power/load.h"
 
@@ -25,6 +26,6 @@ void progress_feed(struct progress *p, const struct event *e);
  *
  * A mirror must start without its upstream, and show the files of one revision. No change that a
  * reader has seen may be missing. It must then catch up with the member, which must be running. */
-bool verify_image(const struct progress *p, const char *data, char *why, size_t why_size);
+bool verify_image(const struct progress *p, const char *data, struct error *why);
 
 #endif

@@ -1,17 +1,18 @@
 /* Checks that durable data survives restarts. It also shrinks the limits of Raft and the WAL for
  * the simulation. */
+#include "base/error.h"
 #include "raft/wal/internal.h"
 #include "store/node/server/log_trim.h"
 #include "tests/sim/checks_view.h"
 
-int __real_wal_open(const struct wal_config *config, struct wal **out, char *why, size_t why_size);
+int __real_wal_open(const struct wal_config *config, struct wal **out, struct error *why);
 int __real_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done);
 int __real_wal_reset(struct wal *w, uint64_t index, uint64_t term);
 int __real_raft_new(const struct raft_config *config, struct raft **out);
 int __real_raft_restore(struct raft *r, const struct raft_entry *entry);
 uint64_t __real_trim_point(const struct trim_facts *facts);
 uint64_t __wrap_trim_point(const struct trim_facts *facts);
-int __wrap_wal_open(const struct wal_config *config, struct wal **out, char *why, size_t why_size);
+int __wrap_wal_open(const struct wal_config *config, struct wal **out, struct error *why);
 int __wrap_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done);
 int __wrap_wal_reset(struct wal *w, uint64_t index, uint64_t term);
 int __wrap_raft_new(const struct raft_config *config, struct raft **out);
@@ -64,14 +65,14 @@ int __wrap_wal_reset(struct wal *w, uint64_t index, uint64_t term)
 	return error;
 }
 
-int __wrap_wal_open(const struct wal_config *config, struct wal **out, char *why, size_t why_size)
+int __wrap_wal_open(const struct wal_config *config, struct wal **out, struct error *why)
 {
 	struct machine *m = machine_now();
 	checks_become(m, config->node_id);
 	struct view *v = checks_view(m);
 	struct wal_config small = *config;
 	small.segment_bytes = machine_settings.segment_bytes;
-	int error = __real_wal_open(&small, out, why, why_size);
+	int error = __real_wal_open(&small, out, why);
 	if (error || m->damaged)
 		return error;
 	struct raft_hard_state hard = wal_hard_state(*out);

@@ -1,4 +1,5 @@
 /* Implements machine.h: a machine's clocks, and the start, stop and crash of its daemon. */
+#include "base/error.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/copies.h"
@@ -174,12 +175,12 @@ static void *daemon_main(void *arg)
 	struct machine *m = arg;
 	struct store_config config;
 	struct store *s;
-	char why[512] = "";
+	struct error why = {0};
 
 	describe(m, &config);
-	int error = store_open(&config, &s, why, sizeof(why));
+	int error = store_open(&config, &s, &why);
 	if (error) {
-		refused(m, error, why);
+		refused(m, error, why.text);
 		machine_die(m, DEATH_KILL);
 		fiber_abandon();
 	}

@@ -1,4 +1,5 @@
 /* Implements network.h, and the transport interface raft/transport/peer.h on top of it. */
+#include "base/error.h"
 #include "raft/transport/peer.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/network.h"
@@ -223,10 +224,9 @@ int peer_net_set_members(struct peer_net *n, const struct peer_member *members,
 	return 0;
 }
 
-int peer_net_open(const struct peer_config *config, struct peer_net **out, char *why,
-		  size_t why_size)
+int peer_net_open(const struct peer_config *config, struct peer_net **out, struct error *why)
 {
-	(void)why, (void)why_size;
+	(void)why;
 	struct peer_net *n = calloc(1, sizeof(*n));
 	n->machine = machine_now();
 	n->cluster_id = config->cluster_id;
@@ -240,9 +240,9 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, char 
 	return 0;
 }
 
-int peer_net_listen(struct peer_net *n, const char *address, char *why, size_t why_size)
+int peer_net_listen(struct peer_net *n, const char *address, struct error *why)
 {
-	(void)why, (void)why_size;
+	(void)why;
 	if (machine_at(address) != n->machine->number)
 		return -EADDRNOTAVAIL;
 	snprintf(n->address, sizeof(n->address), "%s", address);

@@ -1,4 +1,5 @@
 /* The checks of doctor that look at this machine's files, and work while its node is down. */
+#include "base/error.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "store/mirroring/feed/keyring.h"
@@ -40,17 +41,17 @@ static void check_key_file(struct findings *f, const struct node_config *c)
 {
 	struct keyring *keyring = NULL;
 	struct secret *secret = NULL;
-	char why[PATH_MAX + 256];
+	struct error why;
 
 	if (!c->secret[0]) {
 		findings_add(f, FINDING_SKIPPED, "keys",
 			     "no key file to check: no secret= with an absolute path was found");
 		return;
 	}
-	if ((c->mirror ? keyring_load(c->secret, &keyring, why, sizeof(why))
-		       : secret_load(c->secret, &secret, why, sizeof(why))) != 0) {
+	if ((c->mirror ? keyring_load(c->secret, &keyring, &why)
+		       : secret_load(c->secret, &secret, &why)) != 0) {
 		findings_add(f, FINDING_FAULT, "keys", "the node can't start with its key file: %s",
-			     why);
+			     why.text);
 		findings_remedy(f, "it must be %s, with owner root and mode 600",
 				c->mirror ? "the output of `tallyctl mirror key`"
 					  : "a copy of the other members' key");

@@ -2,6 +2,7 @@
  * tallyctl blame: finds the revision that brought each line of a file. It compares each content
  * with the previous one, newest first, until all lines are accounted for.
  */
+#include "base/alloc.h"
 #include "cmd/tallyctl/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -11,8 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-
-#include "base/alloc.h"
 
 /* Blame compares at most this many past contents of a file, because each costs a run of diff(1).
  * Older lines are shown without an author. */

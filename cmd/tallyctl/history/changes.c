@@ -1,14 +1,14 @@
 /* Fetches pages of changes, and formats their revision, time, node and user. */
 #include "cmd/tallyctl/history/changes.h"
 
+#include "base/alloc.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#include "base/alloc.h"
 
 #define TIME_BYTES 32
 

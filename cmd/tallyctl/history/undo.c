@@ -1,5 +1,6 @@
 /* tallyctl undo: asks the node which paths the last run of revisions (a save) has changed, and
  * restores them in one revision. */
+#include "base/alloc.h"
 #include "cmd/tallyctl/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/locate/locate.h"
@@ -11,8 +12,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* Undo warns if the run of revisions that it takes back lasted longer than this. Such a run may
  * include changes by a busy program of the same user. */

@@ -4,6 +4,7 @@
  */
 #include "cmd/tallyctl/locate/local_nodes.h"
 
+#include "base/alloc.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 
@@ -12,8 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 struct node_list {
 	struct local_node *nodes;

@@ -1,6 +1,7 @@
 /* Finds the node that a command asks, and the key that its path argument names. */
 #include "cmd/tallyctl/locate/locate.h"
 
+#include "base/alloc.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/mirror/mirror.h"
@@ -12,8 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 struct search {
 	struct ctl_options *options;

@@ -1,12 +1,12 @@
 /* Reads the kernel's mount table, and finds the mount that shows a path. */
 #include "cmd/tallyctl/locate/mount_table.h"
 
+#include "base/alloc.h"
+
 #include <libmount.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 bool owner_trusted(uid_t owner)
 {

@@ -1,11 +1,10 @@
 /* Merges several members' tables of mirrors. A mirror that has changed its upstream can have a row
  * in more than one table. */
+#include "base/alloc.h"
 #include "cmd/tallyctl/mirror/census.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 void census_add(struct census *c, struct span rows)
 {

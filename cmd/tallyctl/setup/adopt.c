@@ -8,6 +8,7 @@
  *   3. One rename exchanges the two names. So DIR always exists, and the original is kept.
  */
 #include "base/dir_sync.h"
+#include "base/error.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/locate.h"
@@ -83,11 +84,11 @@ static void print_linked(const struct adoption *a)
  * replace the shared directory. */
 static int check_parents(const char *path)
 {
-	char why[CLIENT_WHY_MAX];
+	struct error why;
 
-	if (path_trust_parents(path, why, sizeof(why)) == 0)
+	if (path_trust_parents(path, &why) == 0)
 		return CTL_DONE;
-	ctl_message("%s", why);
+	ctl_message("%s", why.text);
 	return CTL_REFUSED;
 }
 

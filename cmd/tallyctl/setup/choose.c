@@ -1,4 +1,5 @@
 /* The defaults of a new node, and the checks that come before anything is changed. */
+#include "base/error.h"
 #include "base/host_port.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/mirror/mirror.h"
@@ -28,7 +29,7 @@
 int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 {
 	struct mount_table mounts;
-	char why[CLIENT_WHY_MAX];
+	struct error why;
 
 	mount_table_read(&mounts);
 	int error = *path ? path_walk(&mounts, path, s->options.timeout_ns, LINKS_TRUSTED, out)
@@ -38,8 +39,8 @@ int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 		ctl_message("%s leads through a symlink of another user: give the real path", path);
 		return CTL_REFUSED;
 	}
-	if (!error && path_trust_parents(out, why, sizeof(why)) != 0) {
-		ctl_message("%s", why);
+	if (!error && path_trust_parents(out, &why) != 0) {
+		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
 	if (!error && !strpbrk(out, "',\n"))

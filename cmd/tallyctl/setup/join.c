@@ -1,5 +1,6 @@
 /* tallyctl join: makes this machine a member of the cluster that has issued a token. */
 #include "base/clock.h"
+#include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -33,9 +34,8 @@ static bool is_interrupted(void *ctx)
 
 static bool is_key_of(const char *file, const struct token *token)
 {
-	char why[JOIN_WHY_BYTES];
 	struct secret *key = NULL;
-	bool same = secret_load(file, &key, why, sizeof(why)) == 0 && token_is_of(token, key);
+	bool same = secret_load(file, &key, NULL) == 0 && token_is_of(token, key);
 
 	secret_free(key);
 	return same;
@@ -142,7 +142,7 @@ static int ask_for_place(struct joining *j)
 {
 	struct setup *s = &j->setup;
 	struct admit_request q = {.who = s->who};
-	char why[JOIN_WHY_BYTES];
+	struct error why;
 	/* A machine that joins again after losing its data may still be listed as a member. It then
 	 * asks to replace the member of its own name. */
 	const char *earlier = j->configured ? s->who.name : "";
@@ -150,11 +150,11 @@ static int ask_for_place(struct joining *j)
 	snprintf(q.replaces, sizeof(q.replaces), "%s",
 		 s->options.replace ? s->options.replace : earlier);
 	int error = join_connect(&j->connection, &j->token, s->who.address, s->listen,
-				 s->options.timeout_ns, why);
+				 s->options.timeout_ns, &why);
 	if (!error)
-		error = join_admit(&j->connection, &q, &j->reply, why);
+		error = join_admit(&j->connection, &q, &j->reply, &why);
 	if (error && !ctl_interrupted())
-		ctl_message("%s", why);
+		ctl_message("%s", why.text);
 	return error == 0 ? CTL_DONE : error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 }
 
@@ -222,13 +222,13 @@ static int choose_as_configured(struct joining *j)
 {
 	struct setup *s = &j->setup;
 	const struct ctl_options given = s->options;
-	char name[PATH_MAX], list[PATH_MAX], why[JOIN_WHY_BYTES];
+	char name[PATH_MAX], list[PATH_MAX];
 	const struct store_member *own = NULL;
 	struct store_config first = {0};
 
 	if (option_list_get(s->config.options, "name", name) &&
 	    option_list_get(s->config.options, "cluster", list) &&
-	    cluster_option_parse(list, &first, why, sizeof(why)) == 0)
+	    cluster_option_parse(list, &first, NULL) == 0)
 		own = cluster_option_find(&first, name);
 	s->options.name = own ? own->name : given.name;
 	s->options.address = own && !given.address ? own->address : given.address;

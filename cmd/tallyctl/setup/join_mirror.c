@@ -1,5 +1,6 @@
 /* tallyctl join with a mirror's token: fetches the key, and starts a mirror or renews its key. */
 #include "base/clock.h"
+#include "base/error.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/service.h"
@@ -37,11 +38,10 @@ static bool key_file_matches(const struct mirror_join *j, const char *file)
 {
 	const struct span tickets = {j->token->terms.tickets, j->token->terms.tickets_size};
 	struct mirror_key keys[SECRET_KEYS_MAX];
-	char why[JOIN_WHY_BYTES];
 	struct keyring *keyring;
 	bool matches = false;
 
-	if (keyring_load(file, &keyring, why, sizeof(why)) != 0)
+	if (keyring_load(file, &keyring, NULL) != 0)
 		return false;
 	for (unsigned i = keyring_keys(keyring, keys); i-- > 0;)
 		matches |=
@@ -62,7 +62,7 @@ static bool is_this_mirror(const struct service_conf *c, const void *join)
 	       key_file_matches(j, service_conf_path(c, "key", file));
 }
 
-static int fetch_key(struct mirror_join *j, char why[JOIN_WHY_BYTES])
+static int fetch_key(struct mirror_join *j, struct error *why)
 {
 	int error = join_mirror_ask(&j->connection, j->token, j->setup->options.timeout_ns,
 				    &j->reply, why);
@@ -74,8 +74,7 @@ static int fetch_key(struct mirror_join *j, char why[JOIN_WHY_BYTES])
 	     mirror_key_parse((struct span){lines.data, (size_t)(end - (const char *)lines.data)},
 			      &j->key) == 0))
 		return error;
-	snprintf(why, JOIN_WHY_BYTES, "the key is of a newer version: upgrade this machine");
-	return -EPERM;
+	return error_fail(why, -EPERM, "the key is of a newer version: upgrade this machine");
 }
 
 /* Copies those of the cluster's options that concern the mount. The others concern Raft or
@@ -149,10 +148,8 @@ static int install_mirror(struct mirror_join *j)
 
 static bool file_holds(const char *file, struct span content)
 {
-	char why[JOIN_WHY_BYTES];
 	struct span found = {0};
-	bool same =
-		secret_file_read(file, &found, why, sizeof(why)) == 0 && span_equal(found, content);
+	bool same = secret_file_read(file, &found, NULL) == 0 && span_equal(found, content);
 
 	secret_file_free(found);
 	return same;
@@ -273,9 +270,9 @@ static int check_arguments(struct mirror_join *j)
 static int join_or_resume(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
-	char why[JOIN_WHY_BYTES];
+	struct error why;
 	bool renewed = false;
-	const int error = fetch_key(j, why);
+	const int error = fetch_key(j, &why);
 	const bool configured = service_conf_find(&s->config, is_this_mirror, j);
 	/* If this machine is a mirror already, `join` can start it even if no member answers or the
 	 * token has expired. */
@@ -283,7 +280,7 @@ static int join_or_resume(struct mirror_join *j)
 
 	if (error && (!configured || revoked || ctl_interrupted())) {
 		if (!ctl_interrupted())
-			ctl_message("%s", why);
+			ctl_message("%s", why.text);
 		return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 	}
 	int status = configured ? resume_mirror(j, &renewed) : install_mirror(j);

@@ -1,4 +1,5 @@
 /* tallyctl leave: takes this machine out of its cluster, and stops its node. */
+#include "base/error.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/doctor/node_config.h"
 #include "cmd/tallyctl/locate/mount_table.h"
@@ -132,16 +133,17 @@ int ctl_leave(struct ctl *ctl)
 {
 	struct service_conf config;
 	struct overview v;
-	char data[PATH_MAX], why[CLIENT_WHY_MAX];
+	char data[PATH_MAX];
+	struct error why;
 	unsigned voters = 0;
 
 	/* `tallyctl leave` kills the process that DATA/lock names. So it refuses a DATA that
 	 * another user can change. */
-	int error = path_trust_content(ctl->options->endpoints, why, sizeof(why));
+	int error = path_trust_content(ctl->options->endpoints, &why);
 	if (error == -EPERM) {
 		ctl_message(
 			"%s. Or stop the node, and run tallyctl member remove on another member",
-			why);
+			why.text);
 		return CTL_REFUSED;
 	}
 	bool local = !error && realpath(ctl->options->endpoints, data);

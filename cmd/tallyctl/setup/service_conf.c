@@ -94,7 +94,7 @@ bool service_conf_find(struct service_conf *c,
 		       bool (*wanted)(const struct service_conf *c, const void *ctx),
 		       const void *ctx)
 {
-	DIR *dir = path_trust_content(c->dir, NULL, 0) == 0 ? opendir(c->dir) : NULL;
+	DIR *dir = path_trust_content(c->dir, NULL) == 0 ? opendir(c->dir) : NULL;
 	bool found = false;
 
 	for (struct dirent *e; dir && !found && (e = readdir(dir));) {

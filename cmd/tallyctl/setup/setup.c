@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/dir_sync.h"
+#include "base/error.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/service.h"
@@ -25,14 +26,14 @@
 #define WALK_FDS 16
 
 /* Runs a check of base/path_trust.h on `path`, unless that is missing, and prints a refusal. */
-static int check_trust(int (*check)(const char *path, char *why, size_t why_size), const char *path)
+static int check_trust(int (*check)(const char *path, struct error *why), const char *path)
 {
-	char why[CLIENT_WHY_MAX];
-	int error = path[0] ? check(path, why, sizeof(why)) : 0;
+	struct error why;
+	int error = path[0] ? check(path, &why) : 0;
 
 	if (!error || error == -ENOENT)
 		return CTL_DONE;
-	ctl_message("%s", why);
+	ctl_message("%s", why.text);
 	return CTL_REFUSED;
 }
 
@@ -220,14 +221,15 @@ static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_H
 
 static int await_readable(struct setup *s)
 {
-	char why[CLIENT_WHY_MAX], health[STORE_HEALTH_BYTES] = "it does not answer";
+	char health[STORE_HEALTH_BYTES] = "it does not answer";
+	struct error why;
 	int64_t moved_ns = clock_mono_ns();
 	uint64_t progress = 0;
 
 	client_close(s->ctl.client);
 	s->ctl.client = NULL;
-	if (ctl_connect(&s->ctl, &s->ctl.client, why, sizeof(why)) != 0) {
-		ctl_message("%s", why);
+	if (ctl_connect(&s->ctl, &s->ctl.client, &why) != 0) {
+		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
 	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * s->options.timeout_ns) {

@@ -1,4 +1,5 @@
 /* apply.c: takes one log entry through decoding, deduplication, planning and commit. */
+#include "base/alloc.h"
 #include "raft/raft.h"
 #include "store/machine/apply/apply.h"
 #include "store/machine/apply/commands.h"
@@ -9,8 +10,6 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 struct apply {
 	struct mvcc *m;

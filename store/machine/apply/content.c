@@ -1,12 +1,12 @@
 /* content.c: turns an edit of a file into new inline content or new blocks. */
 #include "store/machine/apply/content.h"
 
+#include "base/alloc.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {

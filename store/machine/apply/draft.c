@@ -1,14 +1,13 @@
 /* draft.c: applies the steps of a draft, which is a tree that is prepared for an atomic publish
  * or rollback (store/machine/state/draft.h). A draft is begun, filled, and then committed or
  * dropped. */
+#include "base/alloc.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/tree.h"
 #include "store/machine/state/lock.h"
 
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* A deadline (draft.undo_ns) that lies far in the past. The automatic rollback of an unconfirmed
  * `tallyctl publish` may take several commands. Once it has started, this deadline makes it

@@ -4,6 +4,7 @@
  * A WRITE with WRITE_HOLD is planned like a normal WRITE, so it fails with the same errors. Then
  * the plan is dropped, and the command itself is stored. hold_room.c reserves the space for its
  * publication. */
+#include "base/alloc.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/content.h"
 
@@ -11,8 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 /* At most this many commands may add data to one stored but unapplied write (a held save). After
  * that, the writing node must resend all the data in one command. */

@@ -10,13 +10,12 @@
  *   u32    index in plan->linked of the name with the new record, or UINT32_MAX if there is none
  *   u32    new link count
  *   bytes  key */
+#include "base/alloc.h"
 #include "store/machine/apply/commands.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 static void note_linked(struct plan *p, uint64_t ino, struct change *at)
 {

@@ -1,4 +1,5 @@
 /* plan.c: the table of planned changes, path lookups through it, and the final commit. */
+#include "base/alloc.h"
 #include "store/machine/apply/content.h"
 #include "store/machine/apply/plan.h"
 #include "store/machine/command/acl.h"
@@ -7,8 +8,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define LINEAR_MAX 8u
 #define CLOCKS_DIFFER_NS INT64_C(1000000000)

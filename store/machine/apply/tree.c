@@ -2,13 +2,12 @@
  * plan. Each directory is planned before its children. */
 #include "store/machine/apply/tree.h"
 
+#include "base/alloc.h"
 #include "store/machine/apply/content.h"
 #include "store/machine/command/acl.h"
 
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* Plans new times and a new link count for the directory in which a key is added or deleted. Does
  * nothing if that directory is itself deleted, or replaced by a file. */

@@ -1,12 +1,11 @@
 /* tree_names.c: loads a draft that restores single names, as `tallyctl undo` sends it. The names
  * come from a client, so this file checks that the result is a valid tree. */
+#include "base/alloc.h"
 #include "store/machine/apply/tree.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The encoded size of a name with an empty key. */
 #define NAME_BYTES_MIN 20u

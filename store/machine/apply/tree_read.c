@@ -1,11 +1,10 @@
 /* tree_read.c: loads the entries of a draft. They come from a client, so this file checks that
  * they form a valid tree. */
+#include "base/alloc.h"
 #include "store/machine/apply/tree.h"
 
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 static int swap_add_record(void *ctx, const struct record *r)
 {

@@ -58,14 +58,13 @@
  * command_key_valid, and no missing or trailing bytes. */
 #include "store/machine/command/command.h"
 
+#include "base/alloc.h"
 #include "store/machine/command/acl.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define COMMAND_FORMAT 1u
 #define HEADER_BYTES 52u

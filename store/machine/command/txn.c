@@ -24,13 +24,12 @@
  *           u64 mtime_ns, bytes value */
 #include "store/machine/command/txn.h"
 
+#include "base/alloc.h"
 #include "store/machine/command/command.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define COMPARE_BYTES_MIN 10u
 #define OP_BYTES_MIN 6u

@@ -2,6 +2,7 @@
  * and collects the paths that it changed. */
 #include "store/machine/history/save.h"
 
+#include "base/alloc.h"
 #include "store/machine/command/tree.h"
 #include "store/machine/mvcc/copy.h"
 
@@ -9,8 +10,6 @@
 #include <search.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* A revision's changes are read in batches, and the first batch is small. Most revisions change few
  * keys, and a large batch would read on into later revisions. */

@@ -1,11 +1,10 @@
 /* compare.c: evaluates the comparisons of a transaction, and so chooses its branches. */
+#include "base/alloc.h"
 #include "store/machine/kv/txn.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 struct choice {
 	struct kv_txn *txn;

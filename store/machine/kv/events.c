@@ -1,10 +1,10 @@
 /* events.c: translates the store's events on paths into events on keys. */
 #include "store/machine/kv/events.h"
 
+#include "base/alloc.h"
+
 #include <stdlib.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 #define BATCH_RECORDS 1024u
 

@@ -2,12 +2,12 @@
  * as many as it needs. So the memory depends on the limit, and not on the size of the range. */
 #include "store/machine/kv/query.h"
 
+#include "base/alloc.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 /* Reading a record counts as this many steps, and one more for each STEP_BYTES of its value. */
 #define LOAD_STEPS 16u

@@ -7,6 +7,7 @@
  * begin with % have no such order, and are visited one by one. */
 #include "store/machine/kv/space.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 
 #include <errno.h>
@@ -14,8 +15,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 uint64_t kv_lease_scope(struct span root)
 {

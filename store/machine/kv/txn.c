@@ -14,10 +14,10 @@
  * An outcome has for each step: u8 (1 runs, 2 succeeded), and for a KV_DELETE u64 deleted. */
 #include "store/machine/kv/txn.h"
 
+#include "base/alloc.h"
+
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 uint32_t kv_txn_add(struct kv_txn *t, const struct kv_step *step)
 {

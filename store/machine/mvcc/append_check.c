@@ -1,12 +1,11 @@
 /* Checks whether a file was only appended to between two versions. It compares the revisions of the
  * full blocks, and reads only the last, partial block. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The number of file blocks that are looked up under one acquisition of the store's lock, and in
  * one LMDB transaction. */

@@ -1,11 +1,11 @@
 /* Implements the arena allocator on anonymous memory mappings. */
 #include "store/machine/mvcc/arena.h"
 
+#include "base/alloc.h"
+
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-
-#include "base/alloc.h"
 
 struct arena_chunk {
 	struct arena_chunk *next;

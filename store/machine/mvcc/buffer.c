@@ -1,14 +1,13 @@
 /* Implements the write buffer as arrays in an arena, with hash tables for blocks and metadata. */
 #include "store/machine/mvcc/buffer.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 #include "store/machine/mvcc/cost.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The approximate memory overhead of one entry in the write buffer. It counts towards the buffer's
  * size limit, so that many small entries also reach that limit. */

@@ -8,6 +8,7 @@
  *        for each such file: u64 ino, u64 bound (struct prune) */
 #include "store/machine/mvcc/compact.h"
 
+#include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <assert.h>
@@ -15,8 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 /* The number of records that compaction examines under one acquisition of the store's lock. */
 #define CHUNK 128u

@@ -1,12 +1,11 @@
 /* Produces a snapshot stream, chunk by chunk, from one LMDB read transaction. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/dump_chunk.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 struct mvcc_dump {
 	struct backend *backend;

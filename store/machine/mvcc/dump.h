@@ -12,6 +12,7 @@
 #ifndef TALLY_STORE_MACHINE_MVCC_DUMP_H
 #define TALLY_STORE_MACHINE_MVCC_DUMP_H
 
+#include "base/error.h"
 #include "store/machine/mvcc/mvcc.h"
 
 /* A snapshot chunk has at most DUMP_CHUNK_BYTES, unless it consists of one larger entry. No chunk
@@ -113,7 +114,7 @@ struct mvcc_load_config {
  * manifest, that load resumes. Any other store in the directory is removed. On failure, `why` gets
  * a message. */
 int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest,
-		   struct mvcc_load **out, char *why, size_t why_size);
+		   struct mvcc_load **out, struct error *why);
 /* Returns how much of the snapshot has been loaded. The next chunk must start at the position `at`
  * in the result. */
 const struct load_progress *mvcc_load_progress(const struct mvcc_load *l);

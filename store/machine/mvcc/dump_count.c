@@ -1,12 +1,11 @@
 /* Counts the keys in a snapshot stream that are not deleted, without loading the stream into a
  * store. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/backend/backend.h"
 #include "store/machine/mvcc/dump_chunk.h"
 #include "store/machine/mvcc/index.h"
 
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 struct dump_count {
 	struct index index;

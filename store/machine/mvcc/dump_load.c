@@ -13,7 +13,9 @@
  *
  * A finished load also stores the state, and the key "lorigin". That key holds the snapshot's log
  * index and term, each as a u64. */
+#include "base/alloc.h"
 #include "base/dir_sync.h"
+#include "base/error.h"
 #include "store/machine/mvcc/backend/directory.h"
 #include "store/machine/mvcc/dump_chunk.h"
 #include "store/machine/mvcc/internal.h"
@@ -24,8 +26,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define LOAD_FORMAT 1u
 #define LOAD_META "lload"
@@ -153,10 +153,9 @@ static int load_resume(struct mvcc_load *l)
 	return error;
 }
 
-static int load_begin(struct mvcc_load *l, const struct backend_config *config, char *why,
-		      size_t why_size)
+static int load_begin(struct mvcc_load *l, const struct backend_config *config, struct error *why)
 {
-	int error = backend_open_filling(&l->backend, config, why, why_size);
+	int error = backend_open_filling(&l->backend, config, why);
 	if (!error)
 		error = load_resume(l);
 	if (!error)
@@ -165,11 +164,10 @@ static int load_begin(struct mvcc_load *l, const struct backend_config *config, 
 	 * the snapshot can be fetched again. */
 	backend_close(&l->backend);
 	error = mvcc_load_remove(config->dir);
-	if (error) {
-		snprintf(why, why_size, "%s: cannot be removed: %s", config->dir, strerror(-error));
-		return error;
-	}
-	error = backend_open_filling(&l->backend, config, why, why_size);
+	if (error)
+		return error_fail(why, error, "%s: cannot be removed: %s", config->dir,
+				  strerror(-error));
+	error = backend_open_filling(&l->backend, config, why);
 	if (!error)
 		error = backend_fill_begin(&l->backend, &l->txn);
 	return error ? error : load_commit(l);
@@ -185,17 +183,16 @@ static void load_free(struct mvcc_load *l)
 }
 
 int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest,
-		   struct mvcc_load **out, char *why, size_t why_size)
+		   struct mvcc_load **out, struct error *why)
 {
 	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
 					 config->no_sync};
 	struct dump_manifest m;
 	if (name.size > NAME_BYTES_MAX || dump_manifest_decode(manifest, &m) ||
-	    (!config->keep && m.cluster_id != config->cluster_id)) {
-		snprintf(why, why_size,
-			 "not a snapshot of this cluster in a format that this tallyfs knows");
-		return -EBADMSG;
-	}
+	    (!config->keep && m.cluster_id != config->cluster_id))
+		return error_fail(
+			why, -EBADMSG,
+			"not a snapshot of this cluster in a format that this tallyfs knows");
 	struct mvcc_load *l = xcalloc(1, sizeof *l);
 	l->dir = xstrdup(config->dir);
 	l->cluster_id = config->cluster_id;
@@ -204,13 +201,13 @@ int mvcc_load_open(const struct mvcc_load_config *config, struct span name, stru
 	writer_raw(&l->manifest_bytes, manifest.data, manifest.size);
 	dump_manifest_decode((struct span){l->manifest_bytes.data, l->manifest_bytes.size},
 			     &l->manifest);
-	snprintf(why, why_size, "%s: cannot be written", config->dir);
-	int error = load_begin(l, &backend, why, why_size);
+	error_set(why, "%s: cannot be written", config->dir);
+	int error = load_begin(l, &backend, why);
 	if (error) {
 		load_free(l);
 		return error;
 	}
-	why[0] = '\0';
+	error_set(why, "%s", "");
 	*out = l;
 	return 0;
 }

@@ -4,12 +4,11 @@
  * A rename stores the old key's tombstone directly before the new key's record, with the same inode
  * number (plan.c). Unlinking a hard link gives a similar pair, but there the second key is
  * not newly created. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 struct item {
 	struct rev rev;

@@ -1,12 +1,11 @@
 /* Reads single records by key, by inode number or by revision. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
 {

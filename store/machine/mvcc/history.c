@@ -1,11 +1,10 @@
 /* Lists the retained versions of a key from the in-memory index. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* Converts a key's list of revisions to the versions that can still be read. The record that is
  * current at the compact revision is listed under that revision, even if it only updated a

@@ -1,11 +1,11 @@
 /* Implements the B+ tree of the in-memory index: search, insertion, removal and directory scans. */
 #include "store/machine/mvcc/index.h"
 
+#include "base/alloc.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define FANOUT 64u
 /* A leaf or branch with fewer entries is merged with a sibling, or takes entries from it. */

@@ -1,11 +1,10 @@
 /* Maintains the index node of one key: its list of revisions and its cached attributes. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/index.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 #define TRAIL_MAX 8
 

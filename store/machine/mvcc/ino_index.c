@@ -2,13 +2,12 @@
  * probing. */
 #include "store/machine/mvcc/ino_index.h"
 
+#include "base/alloc.h"
 #include "store/machine/mvcc/index.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define INO_INDEX_BITS_MIN 6
 /* This tag bit in a hash slot marks a pointer to an array of hard links. Without it, the slot

@@ -1,12 +1,11 @@
 /* Lists the children of a directory and the hard links of an inode. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 /* A directory entry that was found in the index and will be part of the listing. */
 struct found {

@@ -1,12 +1,11 @@
 /* Stores and reads the small named metadata values, such as leases, which have no revisions. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 void mvcc_put_meta(struct mvcc *m, struct span name, struct span value)
 {

@@ -28,6 +28,7 @@
 #define TALLY_STORE_MACHINE_MVCC_MVCC_H
 
 #include "base/codec.h"
+#include "base/error.h"
 #include "base/histogram.h"
 
 #include <stdbool.h>
@@ -155,7 +156,7 @@ struct mvcc_config {
 /* Opens or creates the store, rebuilds the index by one scan, and starts the backend thread. On
  * failure, writes a message to `why` and returns a negative errno. -EBADMSG means corruption,
  * -EPROTONOSUPPORT an unknown or retired format, and -EPERM a store of another cluster. */
-int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, size_t why_size);
+int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error *why);
 /* The callback through which mvcc_salvage describes each deleted entry, in one line of text. */
 struct mvcc_salvage_events {
 	void *ctx;
@@ -165,7 +166,7 @@ struct mvcc_salvage_events {
  * store again. Corrupt file blocks stay, and reading them returns -EIO. If the store cannot be read
  * at all, returns -EBADMSG and writes a message to `why`. */
 int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
-		 char *why, size_t why_size);
+		 struct error *why);
 /* Sets the store's cluster id, which the next commit persists. Use it for a store that was opened
  * before its cluster was known, or that founds a new cluster (force_new_cluster.h). */
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id);

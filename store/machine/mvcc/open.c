@@ -1,14 +1,13 @@
 /* Opens and closes the store. Opening rebuilds the in-memory index from LMDB. */
+#include "base/alloc.h"
 #include "base/crc32c.h"
+#include "base/error.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 /* Creates the record of a new store's root directory, which is identical on every node. */
 static void make_root(struct buffer *b)
@@ -26,8 +25,7 @@ static void make_root(struct buffer *b)
 	b->records[0].crc = crc32c(0, bytes, record_bytes(&root));
 }
 
-static int open_backend(struct mvcc *m, const struct mvcc_config *config, char *why,
-			size_t why_size)
+static int open_backend(struct mvcc *m, const struct mvcc_config *config, struct error *why)
 {
 	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
 					 config->no_sync};
@@ -39,7 +37,7 @@ static int open_backend(struct mvcc *m, const struct mvcc_config *config, char *
 			      .next_ino = MVCC_ROOT_INO + 1};
 	struct buffer first = {0};
 	make_root(&first);
-	int error = backend_open(m->backend, &backend, &fresh, &first, &m->state, why, why_size);
+	int error = backend_open(m->backend, &backend, &fresh, &first, &m->state, why);
 	buffer_free(&first);
 	return error;
 }
@@ -119,7 +117,7 @@ static void mvcc_free(struct mvcc *m)
 	free(m);
 }
 
-int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, size_t why_size)
+int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error *why)
 {
 	struct mvcc *m = xcalloc(1, sizeof *m);
 	m->backend = xcalloc(1, sizeof *m->backend);
@@ -127,21 +125,21 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, si
 	pins_init(&m->pins, committer_unpinned, m);
 	m->active = &m->generations[0];
 	m->copy = config->copy;
-	int error = open_backend(m, config, why, why_size);
+	int error = open_backend(m, config, why);
 	if (error)
 		goto out;
 	error = rebuild_from_lmdb(m);
 	if (error) {
-		snprintf(why, why_size, "%s/data.mdb: cannot be read: %s; " BACKEND_REMEDY,
-			 config->dir, error == -EBADMSG ? "a record is damaged" : strerror(-error));
+		error_set(why, "%s/data.mdb: cannot be read: %s; " BACKEND_REMEDY, config->dir,
+			  error == -EBADMSG ? "a record is damaged" : strerror(-error));
 		goto out;
 	}
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);
 	error = committer_start(m);
 	if (error) {
-		snprintf(why, why_size, "%s: cannot start the thread that commits: %s", config->dir,
-			 strerror(-error));
+		error_set(why, "%s: cannot start the thread that commits: %s", config->dir,
+			  strerror(-error));
 		goto out;
 	}
 	*out = m;

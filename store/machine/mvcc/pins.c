@@ -2,12 +2,11 @@
  * pins are in a hash table with one mutex. */
 #include "store/machine/mvcc/pins.h"
 
+#include "base/alloc.h"
 #include "store/machine/mvcc/cost.h"
 
 #include <assert.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 struct pin {
 	LIST_ENTRY(pin) link;

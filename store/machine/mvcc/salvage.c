@@ -1,5 +1,6 @@
 /* Repairs a corrupt store by deleting the entries that fail their checksums, so that the store
  * opens again. */
+#include "base/error.h"
 #include "base/escape.h"
 #include "store/machine/mvcc/internal.h"
 
@@ -84,7 +85,7 @@ static int salvage_all(struct salvage *s)
 }
 
 int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
-		 char *why, size_t why_size)
+		 struct error *why)
 {
 	const struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
 					       config->no_sync};
@@ -92,13 +93,13 @@ int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_eve
 	const struct buffer nothing = {0};
 	struct salvage s = {.events = events};
 	struct state state;
-	int error = backend_open(&s.backend, &backend, &fresh, &nothing, &state, why, why_size);
+	int error = backend_open(&s.backend, &backend, &fresh, &nothing, &state, why);
 	if (!error) {
 		error = salvage_all(&s);
 		if (!error)
 			error = backend_sync(&s.backend);
 		if (error)
-			snprintf(why, why_size, "%s: %s", config->dir, strerror(-error));
+			error_set(why, "%s: %s", config->dir, strerror(-error));
 	}
 	backend_close(&s.backend);
 	return error;

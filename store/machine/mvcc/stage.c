@@ -1,12 +1,11 @@
 /* Stores the chunks of staged writes, which are large writes that span several log entries. A list
  * in memory tracks these writes, so a request to delete them costs nothing if there are none. */
+#include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 static struct stage *find_stage(const struct mvcc *m, const struct stage_id *id)
 {

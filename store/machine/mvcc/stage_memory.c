@@ -1,14 +1,13 @@
 /* Implements stage_memory.h. A large write reserves address space for its chunks in advance. */
 #include "store/machine/mvcc/stage_memory.h"
 
+#include "base/alloc.h"
 #include "base/huge_pages.h"
 #include "store/machine/mvcc/mvcc.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-
-#include "base/alloc.h"
 
 #define MAPPED_BYTES MVCC_STAGE_WAIT_BYTES
 /* The start of a mapping has small pages, so that a short write does not take a huge page. */

@@ -1,10 +1,10 @@
 /* Implements the byte counts of users as a sorted array. */
 #include "store/machine/mvcc/usage.h"
 
+#include "base/alloc.h"
+
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 struct usage_owner {
 	uint32_t uid;

@@ -12,6 +12,7 @@
  * There are at most DEDUP_WORDS words. The last is not 0, and no bit below low_water is set. */
 #include "store/machine/state/dedup.h"
 
+#include "base/alloc.h"
 #include "raft/raft.h"
 
 #include <assert.h>
@@ -19,8 +20,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define PREFIX "session/"
 #define RANGES_BYTES (DEDUP_RANGES * sizeof(struct dedup_ino_range))

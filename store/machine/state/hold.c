@@ -8,13 +8,13 @@
  * The ranges lie in a stage of origin 0, which is the id of no member. */
 #include "store/machine/state/hold.h"
 
+#include "base/alloc.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 #define PREFIX "hold/"
 #define NAME_BYTES 24

@@ -6,12 +6,12 @@
  * "label/NAME" of its own, with the paths of its newest key. */
 #include "store/machine/state/labels.h"
 
+#include "base/alloc.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define ISSUED_PREFIX "label/"
 #define ISSUED_NAME_BYTES (sizeof(ISSUED_PREFIX) + LABEL_BYTES)

@@ -9,6 +9,7 @@
  * once, and belongs to an existing lease. A new key takes the lowest free slot. */
 #include "store/machine/state/lease.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 #include "store/machine/command/command.h"
 
@@ -18,8 +19,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define PREFIX "lease/"
 #define PREFIX_BYTES 6u

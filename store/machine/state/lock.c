@@ -1,4 +1,5 @@
 /* lock.c: acquires, queues and releases file locks. */
+#include "base/alloc.h"
 #include "store/machine/state/lock_internal.h"
 
 #include "store/machine/state/user_share.h"
@@ -6,8 +7,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 struct locks *locks_new(void)
 {

@@ -6,6 +6,7 @@
  *
  * The rules of struct lock apply. `request` and `order` are both 0 for a held lock, and both
  * nonzero for a waiter. No two waiters of a file have the same order. */
+#include "base/alloc.h"
 #include "store/machine/state/lock_internal.h"
 
 #include <assert.h>
@@ -13,8 +14,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define PREFIX "lock/"
 #define NAME_BYTES 24

@@ -7,6 +7,7 @@
  * The key must pass command_key_valid. */
 #include "store/machine/state/reservation.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 
 #include <assert.h>
@@ -14,8 +15,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define PREFIX "reserve/"
 #define NAME_BYTES 24

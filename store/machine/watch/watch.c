@@ -1,13 +1,13 @@
 /* watch.c: the shared ring of recent events, and the watchers that read it. */
 #include "store/machine/watch/watch.h"
 
+#include "base/alloc.h"
+
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define BATCH_RECORDS 1024u
 /* The event ring is updated only when a watcher reads. If it lags by more revisions than this,

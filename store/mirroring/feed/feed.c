@@ -1,6 +1,7 @@
 /* Admits the requests of mirrors, keeps them in queues, and decides when each is answered. */
 #include "store/mirroring/feed/feed.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 #include "store/mirroring/feed/page.h"
 #include "store/machine/mvcc/copy.h"
@@ -10,8 +11,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/queue.h>
-
-#include "base/alloc.h"
 
 #define MS INT64_C(1000000)
 /* While it has mirrors, a member passes a read barrier this often, to learn that it is current. */

@@ -1,16 +1,16 @@
 /* Holds the keys of a member or a mirror, and loads a mirror's key file. */
 #include "store/mirroring/feed/keyring.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
+
 #include <ctype.h>
 #include <errno.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 _Static_assert(MIRROR_KEY_BYTES == SECRET_KEY_BYTES, "a root key is a key of the secret");
 
@@ -82,10 +82,10 @@ static const char *key_file_parse(struct span content, struct key_file *out)
 	return out->count > 0 ? NULL : "empty; `tallyctl mirror key LABEL` prints a mirror's key";
 }
 
-static int key_file_load(const char *file, struct key_file **out, char *why, size_t why_size)
+static int key_file_load(const char *file, struct key_file **out, struct error *why)
 {
 	struct span content = {0};
-	int error = secret_file_read(file, &content, why, why_size);
+	int error = secret_file_read(file, &content, why);
 
 	if (error)
 		return error;
@@ -96,7 +96,7 @@ static int key_file_load(const char *file, struct key_file **out, char *why, siz
 	const char *reason = key_file_parse(content, keys);
 	secret_file_free(content);
 	if (reason) {
-		snprintf(why, why_size, "secret=%s: %s", file, reason);
+		error_set(why, "secret=%s: %s", file, reason);
 		sodium_free(keys);
 		return -EINVAL;
 	}
@@ -105,20 +105,20 @@ static int key_file_load(const char *file, struct key_file **out, char *why, siz
 	return 0;
 }
 
-int keyring_load(const char *file, struct keyring **out, char *why, size_t why_size)
+int keyring_load(const char *file, struct keyring **out, struct error *why)
 {
 	struct key_file *keys;
-	int error = key_file_load(file, &keys, why, why_size);
+	int error = key_file_load(file, &keys, why);
 
 	if (!error)
 		*out = keyring_new(NULL, keys);
 	return error;
 }
 
-int keyring_reload(struct keyring *k, const char *file, char *why, size_t why_size)
+int keyring_reload(struct keyring *k, const char *file, struct error *why)
 {
 	struct key_file *keys;
-	int error = key_file_load(file, &keys, why, why_size);
+	int error = key_file_load(file, &keys, why);
 
 	if (error)
 		return error;

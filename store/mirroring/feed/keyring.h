@@ -11,6 +11,7 @@
 #ifndef TALLY_STORE_MIRRORING_FEED_KEYRING_H
 #define TALLY_STORE_MIRRORING_FEED_KEYRING_H
 
+#include "base/error.h"
 #include "base/secret.h"
 #include "store/mirroring/feed/mirror_key.h"
 
@@ -20,10 +21,10 @@ struct keyring;
 struct keyring *keyring_of_member(const struct secret *secret);
 /* Loads a mirror's key file, which is checked like a secret file (base/secret.h). On failure,
  * returns a negative errno and writes one line to `why`. */
-int keyring_load(const char *file, struct keyring **out, char *why, size_t why_size);
+int keyring_load(const char *file, struct keyring **out, struct error *why);
 /* Reads a mirror's key file again, and returns the number of keys. On failure, the old keys stay in
  * use. */
-int keyring_reload(struct keyring *k, const char *file, char *why, size_t why_size);
+int keyring_reload(struct keyring *k, const char *file, struct error *why);
 /* Returns how often the key file was read again. */
 unsigned keyring_reloads(const struct keyring *k);
 /* Wipes and frees a keyring, which may be NULL. */

@@ -1,6 +1,7 @@
 /* Fills the pages of the feed from the store: revision by revision, or key by key for a jump. */
 #include "store/mirroring/feed/page.h"
 
+#include "base/alloc.h"
 #include "store/mirroring/feed/item.h"
 #include "store/machine/mvcc/copy.h"
 
@@ -9,8 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 #define BATCH_RECORDS 256u
 /* A page ends after about this many records and blocks were looked at, even if it has room. */

@@ -2,14 +2,13 @@
  * the cursor for paging. */
 #include "store/mirroring/fleet/fleet.h"
 
+#include "base/alloc.h"
 #include "store/mirroring/fleet/shares.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 /* A listing releases the mutex after this many slots, so the requests of mirrors never wait
  * long. */

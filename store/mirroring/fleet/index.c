@@ -1,10 +1,10 @@
 /* A chained hash table. It doubles its number of buckets when it has as many entries as buckets. */
 #include "store/mirroring/fleet/index.h"
 
+#include "base/alloc.h"
+
 #include <sodium.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 #define BUCKETS_FIRST 16u
 

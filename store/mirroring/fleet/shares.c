@@ -1,10 +1,10 @@
 /* Counts the rows of the fleet table in a tree of their labels. */
 #include "store/mirroring/fleet/shares.h"
 
+#include "base/alloc.h"
+
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 void shares_init(struct shares *s)
 {

@@ -2,6 +2,7 @@
 #include "store/mirroring/mirror/identity.h"
 
 #include "base/dir_sync.h"
+#include "base/error.h"
 #include "base/random.h"
 #include "store/datadir.h"
 
@@ -46,20 +47,19 @@ static int write_identity(const char *data, const struct mirror_identity *i)
 	return error ? error : dir_sync_parent(data);
 }
 
-int mirror_identity_open(const char *data, const char *name, struct mirror_identity *out, char *why,
-			 size_t why_size)
+int mirror_identity_open(const char *data, const char *name, struct mirror_identity *out,
+			 struct error *why)
 {
 	char path[DATADIR_PATH_BYTES];
 
 	datadir_path(data, "node", path);
-	if (access(path, F_OK) == 0) {
-		snprintf(why, why_size,
-			 "%s holds the data of a member; give a mirror a DATA of its own, or leave "
-			 "out "
-			 "mirror=",
-			 data);
-		return -EEXIST;
-	}
+	if (access(path, F_OK) == 0)
+		return error_fail(
+			why, -EEXIST,
+			"%s holds the data of a member; give a mirror a DATA of its own, or leave "
+			"out "
+			"mirror=",
+			data);
 	if (!mirror_identity_read(data, out))
 		*out = (struct mirror_identity){.id = random_nonzero()};
 	if (strcmp(out->name, name) == 0)
@@ -67,6 +67,6 @@ int mirror_identity_open(const char *data, const char *name, struct mirror_ident
 	snprintf(out->name, sizeof(out->name), "%s", name);
 	int error = write_identity(data, out);
 	if (error)
-		snprintf(why, why_size, "%s/" DATADIR_MIRROR ": %s", data, strerror(-error));
+		error_set(why, "%s/" DATADIR_MIRROR ": %s", data, strerror(-error));
 	return error;
 }

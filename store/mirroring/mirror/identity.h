@@ -6,6 +6,7 @@
 #ifndef TALLY_STORE_MIRRORING_MIRROR_IDENTITY_H
 #define TALLY_STORE_MIRRORING_MIRROR_IDENTITY_H
 
+#include "base/error.h"
 #include "store/config.h"
 
 struct mirror_identity {
@@ -17,7 +18,7 @@ struct mirror_identity {
 bool mirror_identity_read(const char *data, struct mirror_identity *out);
 /* Reads DATA/mirror, and writes it if it is missing or has another name. The caller has locked
  * DATA. On failure, returns a negative errno and writes one line to `why`. */
-int mirror_identity_open(const char *data, const char *name, struct mirror_identity *out, char *why,
-			 size_t why_size);
+int mirror_identity_open(const char *data, const char *name, struct mirror_identity *out,
+			 struct error *why);
 
 #endif

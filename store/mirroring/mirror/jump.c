@@ -1,6 +1,7 @@
 /* Writes the items of a jump, and the unchanged parts of the old store, into a new store. */
 #include "store/mirroring/mirror/jump.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 #include "store/datadir.h"
 #include "store/mirroring/feed/item.h"
@@ -12,8 +13,6 @@
 #include <search.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The limit on the records of a jump. Each record needs a sub-revision number, and the store has no
  * more than this. */
@@ -213,7 +212,6 @@ int jump_add(struct jump *j, struct span items)
 
 int jump_finish(struct jump *j, struct mvcc **out)
 {
-	char why[512];
 	int error = j->records == 0 ? -EPROTO : end_file(j);
 
 	if (!error)
@@ -222,6 +220,5 @@ int jump_finish(struct jump *j, struct mvcc **out)
 	mvcc_build_close(j->build);
 	j->build = NULL;
 	return error ? error
-		     : mvcc_open(&(struct mvcc_config){.dir = j->dir, .copy = true}, out, why,
-				 sizeof(why));
+		     : mvcc_open(&(struct mvcc_config){.dir = j->dir, .copy = true}, out, NULL);
 }

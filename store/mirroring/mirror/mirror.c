@@ -1,5 +1,7 @@
 /* Opens and closes a mirror, and holds the state that its threads share. */
+#include "base/alloc.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
 #include "store/datadir.h"
@@ -13,8 +15,6 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* The name of the metadata value with the struct copy_note: the paths, and i64 repaired_ns. */
 static const struct span note_name = {"mirror", sizeof("mirror") - 1};
@@ -49,32 +49,32 @@ static int read_meta(struct mirror *m)
 	return labels_load(m->mvcc, &m->labels);
 }
 
-static int disk_failure(const struct mirror *m, int error, char *why, size_t why_size)
+static int disk_failure(const struct mirror *m, int error, struct error *why)
 {
 	if (error)
-		snprintf(why, why_size, "%s: %s", m->config->data, strerror(-error));
+		error_set(why, "%s: %s", m->config->data, strerror(-error));
 	return error;
 }
 
 /* A damaged store is removed, since a mirror has nothing that its upstreams lack. */
-static int open_store(struct mirror *m, char *why, size_t why_size)
+static int open_store(struct mirror *m, struct error *why)
 {
 	const char *data = m->config->data;
 	char dir[DATADIR_PATH_BYTES];
 	const struct mvcc_config config = {.dir = dir, .copy = true};
-	int error = disk_failure(m, datadir_settle(data), why, why_size);
+	int error = disk_failure(m, datadir_settle(data), why);
 
 	if (error)
 		return error;
 	datadir_remove(data, DATADIR_NEW);
 	datadir_path(data, DATADIR_STORE, dir);
-	error = mvcc_open(&config, &m->mvcc, why, why_size);
+	error = mvcc_open(&config, &m->mvcc, why);
 	if (error == -EBADMSG) {
 		log_error("the store in %s is damaged, so this mirror fetches a new copy", data);
 		datadir_remove(data, DATADIR_STORE);
-		error = mvcc_open(&config, &m->mvcc, why, why_size);
+		error = mvcc_open(&config, &m->mvcc, why);
 	}
-	return error ? error : disk_failure(m, read_meta(m), why, why_size);
+	return error ? error : disk_failure(m, read_meta(m), why);
 }
 
 /* Opens the journal, and applies the revisions that readers may have seen before a crash. An error
@@ -115,7 +115,7 @@ static void set_first_status(struct mirror *m)
 }
 
 int mirror_open(const struct store_config *config, const struct mirror_events *events,
-		struct mirror **out, char *why, size_t why_size)
+		struct mirror **out, struct error *why)
 {
 	struct mirror *m = xmalloc(sizeof(*m));
 
@@ -125,18 +125,17 @@ int mirror_open(const struct store_config *config, const struct mirror_events *e
 			     .sequence = (uint64_t)clock_wall_ns(),
 			     .wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
 			     .journal.fd = -1};
-	int error = disk_failure(m, m->wake_fd < 0 ? -errno : 0, why, why_size);
+	int error = disk_failure(m, m->wake_fd < 0 ? -errno : 0, why);
 	pthread_mutex_init(&m->writing, NULL);
 	pthread_mutex_init(&m->lock, NULL);
 	if (!error)
-		error = datadir_lock(config->data, &m->lock_fd, why, why_size);
+		error = datadir_lock(config->data, &m->lock_fd, why);
 	if (!error)
-		error = mirror_identity_open(config->data, config->name, &m->identity, why,
-					     why_size);
+		error = mirror_identity_open(config->data, config->name, &m->identity, why);
 	if (!error)
-		error = open_store(m, why, why_size);
+		error = open_store(m, why);
 	if (!error)
-		error = disk_failure(m, open_journal(m), why, why_size);
+		error = disk_failure(m, open_journal(m), why);
 	if (error) {
 		mirror_close(m);
 		return error;

@@ -6,6 +6,7 @@
 #ifndef TALLY_STORE_MIRRORING_MIRROR_MIRROR_H
 #define TALLY_STORE_MIRRORING_MIRROR_MIRROR_H
 
+#include "base/error.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/mirroring/feed/message.h"
 
@@ -31,7 +32,7 @@ struct mirror;
  * is borrowed until mirror_close, and has `mirror` and `keyring` set. On failure, returns a
  * negative errno and writes one line to `why`. */
 int mirror_open(const struct store_config *config, const struct mirror_events *events,
-		struct mirror **out, char *why, size_t why_size);
+		struct mirror **out, struct error *why);
 /* Starts the `follow` thread. Returns 0 or a negative errno. */
 int mirror_start(struct mirror *m);
 /* Ends the `follow` thread. Does nothing for NULL, or if the thread does not run. */

@@ -1,6 +1,7 @@
 /* Turns the items of the journal into revisions of the store. */
 #include "store/mirroring/mirror/replay.h"
 
+#include "base/alloc.h"
 #include "store/mirroring/feed/item.h"
 #include "store/machine/mvcc/copy.h"
 
@@ -9,8 +10,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
-
-#include "base/alloc.h"
 
 /* The store is flushed after this many bytes. On a full disk the flush fails, whereas a full write
  * buffer would block the thread. */

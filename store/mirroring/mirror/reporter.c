@@ -4,6 +4,7 @@
  * It has a connection of its own, so a report delays neither changes nor read barriers. */
 #include "store/mirroring/mirror/reporter.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/thread.h"
 #include "store/mirroring/mirror/internal.h"
@@ -12,8 +13,6 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define PAUSE_MS 200
 #define FAILED_PAUSE_MS 1000

@@ -16,6 +16,7 @@
  * boot. */
 #include "store/node/cluster/boots.h"
 
+#include "base/alloc.h"
 #include "raft/wal/wal.h"
 #include "store/node/cluster/bootstrap.h"
 
@@ -23,8 +24,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 #define MS INT64_C(1000000)
 #define HELLO_NS (500 * MS)

@@ -2,6 +2,7 @@
 #include "store/node/cluster/identity.h"
 
 #include "base/dir_sync.h"
+#include "base/error.h"
 #include "base/random.h"
 #include "store/datadir.h"
 
@@ -18,10 +19,9 @@
 #define NODE_FILE_HEAD "tallyfs-node "
 #define NODE_FILE_FORMAT 2
 
-static int identity_error(char *why, size_t why_size, int error, const char *path, const char *what)
+static int identity_error(struct error *why, int error, const char *path, const char *what)
 {
-	snprintf(why, why_size, "%s: %s", path, what);
-	return error;
+	return error_fail(why, error, "%s: %s", path, what);
 }
 
 /* Hashes text with FNV-1a and a final mix. That suffices for cluster and member ids, which need
@@ -127,7 +127,7 @@ static void read_as_first(struct identity *i)
 	i->notes.lost = true;
 }
 
-static int read_node_file(const char *path, struct identity *i, char *why, size_t why_size)
+static int read_node_file(const char *path, struct identity *i, struct error *why)
 {
 	char line[512];
 	int rc = 0, format = 0;
@@ -145,7 +145,7 @@ static int read_node_file(const char *path, struct identity *i, char *why, size_
 	if (rc == 0 && !file_is_whole(i))
 		rc = -EBADMSG;
 	if (rc < 0)
-		identity_error(why, why_size, rc, path,
+		identity_error(why, rc, path,
 			       "is damaged or of another version; put it back as it was");
 	return rc;
 }
@@ -249,23 +249,23 @@ static bool datadir_contains(const char *data, const char *part)
 
 /* Completes the node's identity at the first start after `tallyctl snapshot restore`, which writes
  * only the cluster id. */
-static int describe_restored(const struct store_config *config, struct identity *i, char *why,
-			     size_t why_size)
+static int describe_restored(const struct store_config *config, struct identity *i,
+			     struct error *why)
 {
 	uint64_t cluster_id = i->cluster_id;
 	if (!datadir_contains(config->data, "store"))
 		return identity_error(
-			why, why_size, -ENODATA, config->data,
+			why, -ENODATA, config->data,
 			"was restored from a snapshot, but its store/ is gone: restore it again");
 	describe_new(config, i);
 	i->cluster_id = cluster_id;
 	if (i->first_count == 1)
 		return 0;
-	snprintf(why, why_size,
-		 "%s: was restored from a snapshot and begins as a cluster of one: name only this "
-		 "node in cluster=; the others join later",
-		 config->data);
-	return -EINVAL;
+	return error_fail(
+		why, -EINVAL,
+		"%s: was restored from a snapshot and begins as a cluster of one: name only this "
+		"node in cluster=; the others join later",
+		config->data);
 }
 
 void identity_withdraw(const struct identity *i, const char *data)
@@ -299,13 +299,13 @@ static bool find_self(struct identity *i, const char *listen)
 /* Completes and validates the identity. `rc` is the result of reading the node file. *changed is
  * true if the file must be written. */
 static int complete_identity(const struct store_config *config, struct identity *i, int rc,
-			     bool *changed, char *why, size_t why_size)
+			     bool *changed, struct error *why)
 {
 	*changed = true;
 	i->existing = config->existing;
 	if (i->fresh && config->existing && config->members_count <= 1)
 		return identity_error(
-			why, why_size, -ENODATA, config->data,
+			why, -ENODATA, config->data,
 			"has lost its data: mount its disk, or run the line that "
 			"`tallyctl token` prints on a member; to begin with no files, "
 			"remove the option `existing`");
@@ -315,62 +315,58 @@ static int complete_identity(const struct store_config *config, struct identity 
 	}
 	if (rc == 0 && i->former_id != 0)
 		return identity_error(
-			why, why_size, -EINVAL, config->data,
+			why, -EINVAL, config->data,
 			"was not recovered completely; run `tallyctl recover` on it again");
 	if (rc == 0 && is_unnamed(i))
-		return describe_restored(config, i, why, why_size);
+		return describe_restored(config, i, why);
 	*changed = rc == 0 && i->id == 0 && config->members_count > 1;
 	if (*changed)
 		set_first(i, config);
-	if (rc == 0 && config->name && strcmp(config->name, i->name) != 0) {
-		snprintf(why, why_size, "%s: belongs to node '%s', but name=%s was given",
-			 config->data, i->name, config->name);
-		return -EINVAL;
-	}
+	if (rc == 0 && config->name && strcmp(config->name, i->name) != 0)
+		return error_fail(why, -EINVAL, "%s: belongs to node '%s', but name=%s was given",
+				  config->data, i->name, config->name);
 	return rc;
 }
 
-static int load_or_create_identity(const struct store_config *config, struct identity *i, char *why,
-				   size_t why_size)
+static int load_or_create_identity(const struct store_config *config, struct identity *i,
+				   struct error *why)
 {
 	char path[4200];
 	bool changed;
 	snprintf(path, sizeof(path), "%s/node", config->data);
-	int rc = read_node_file(path, i, why, why_size);
+	int rc = read_node_file(path, i, why);
 	if (rc == -ENOENT &&
 	    (datadir_contains(config->data, "wal") || datadir_contains(config->data, "store")))
 		return identity_error(
-			why, why_size, -EBADMSG, path,
+			why, -EBADMSG, path,
 			"is missing although DATA holds a log or a store; put it back, or "
 			"give another DATA");
 	/* If the identity file is missing, the check above has shown that there is no log or store
 	 * either. So the cleanup after a failed first start (identity_withdraw) can't delete older
 	 * data. */
 	i->fresh = rc == -ENOENT;
-	rc = complete_identity(config, i, rc, &changed, why, why_size);
+	rc = complete_identity(config, i, rc, &changed, why);
 	if (rc < 0)
 		return rc;
 	i->origin = origin_of(i);
-	if (!find_self(i, config->listen)) {
-		snprintf(why, why_size, "name=%s is not among the members in cluster=", i->name);
-		return -EINVAL;
-	}
+	if (!find_self(i, config->listen))
+		return error_fail(why, -EINVAL,
+				  "name=%s is not among the members in cluster=", i->name);
 	rc = changed ? identity_persist(i, config->data) : 0;
-	return rc < 0 ? identity_error(why, why_size, rc, path, strerror(-rc)) : 0;
+	return rc < 0 ? identity_error(why, rc, path, strerror(-rc)) : 0;
 }
 
-int identity_open(const struct store_config *config, struct identity *out, char *why,
-		  size_t why_size)
+int identity_open(const struct store_config *config, struct identity *out, struct error *why)
 {
 	*out = (struct identity){.lock_fd = -1};
-	int rc = datadir_lock(config->data, &out->lock_fd, why, why_size);
+	int rc = datadir_lock(config->data, &out->lock_fd, why);
 	if (rc == 0 && datadir_has(config->data, DATADIR_MIRROR)) {
 		identity_close(out);
-		return identity_error(why, why_size, -EEXIST, config->data,
+		return identity_error(why, -EEXIST, config->data,
 				      "holds the copy of a mirror; give mirror=, or another DATA");
 	}
 	if (rc == 0)
-		rc = load_or_create_identity(config, out, why, why_size);
+		rc = load_or_create_identity(config, out, why);
 	if (rc < 0) {
 		identity_withdraw(out, config->data);
 		identity_close(out);
@@ -379,17 +375,16 @@ int identity_open(const struct store_config *config, struct identity *out, char 
 	return rc;
 }
 
-int identity_read(const char *data, struct identity *out, char *why, size_t why_size)
+int identity_read(const char *data, struct identity *out, struct error *why)
 {
 	char path[4200];
 	snprintf(path, sizeof(path), "%s/node", data);
 	if (access(path, F_OK) < 0)
-		return identity_error(why, why_size, -errno, data,
-				      "is not the data directory of a node");
+		return identity_error(why, -errno, data, "is not the data directory of a node");
 	*out = (struct identity){.lock_fd = -1};
-	int rc = datadir_lock(data, &out->lock_fd, why, why_size);
+	int rc = datadir_lock(data, &out->lock_fd, why);
 	if (rc == 0)
-		rc = read_node_file(path, out, why, why_size);
+		rc = read_node_file(path, out, why);
 	if (rc == 0)
 		find_self(out, NULL);
 	else
@@ -400,28 +395,28 @@ int identity_read(const char *data, struct identity *out, char *why, size_t why_
 uint64_t identity_read_cluster_id(const char *data)
 {
 	struct identity i = {.lock_fd = -1};
-	char path[4200], why[256];
+	char path[4200];
 
 	snprintf(path, sizeof(path), "%s/node", data);
-	return read_node_file(path, &i, why, sizeof(why)) == 0 ? i.cluster_id : 0;
+	return read_node_file(path, &i, NULL) == 0 ? i.cluster_id : 0;
 }
 
 void identity_read_address(const char *data, char address[STORE_ADDRESS_MAX])
 {
 	struct identity i = {.lock_fd = -1};
-	char path[4200], why[256];
+	char path[4200];
 
 	snprintf(path, sizeof(path), "%s/node", data);
-	if (read_node_file(path, &i, why, sizeof(why)) == 0 && find_self(&i, NULL))
+	if (read_node_file(path, &i, NULL) == 0 && find_self(&i, NULL))
 		memcpy(address, i.address, sizeof(i.address));
 }
 
 bool identity_read_name(const char *data, char name[STORE_NAME_MAX])
 {
-	char path[4200], why[1];
+	char path[4200];
 	struct identity i = {.lock_fd = -1};
 	snprintf(path, sizeof(path), "%s/node", data);
-	if (read_node_file(path, &i, why, sizeof(why)) < 0 || !i.name[0])
+	if (read_node_file(path, &i, NULL) < 0 || !i.name[0])
 		return false;
 	memcpy(name, i.name, sizeof(i.name));
 	return true;
@@ -446,20 +441,18 @@ int identity_use(struct identity *i, const char *data)
 	return rc;
 }
 
-int identity_forget(struct identity *i, const struct store_config *config, char *why,
-		    size_t why_size)
+int identity_forget(struct identity *i, const struct store_config *config, struct error *why)
 {
 	struct identity now = *i;
 	if (config->members_count > 1)
 		set_first(&now, config);
-	if (now.first_count == 1 && now.peers_count == 0) {
-		snprintf(why, why_size,
-			 "%s: this node had data, but no log and no store are there: mount or put "
-			 "them back; to begin with nothing, remove "
-			 "%s/node",
-			 config->data, config->data);
-		return -ENODATA;
-	}
+	if (now.first_count == 1 && now.peers_count == 0)
+		return error_fail(
+			why, -ENODATA,
+			"%s: this node had data, but no log and no store are there: mount or put "
+			"them back; to begin with nothing, remove "
+			"%s/node",
+			config->data, config->data);
 	now.id = now.cluster_id = 0;
 	now.incarnation = random_nonzero();
 	now.origin = origin_of(&now);

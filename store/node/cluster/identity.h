@@ -27,6 +27,7 @@
 #ifndef TALLY_STORE_NODE_CLUSTER_IDENTITY_H
 #define TALLY_STORE_NODE_CLUSTER_IDENTITY_H
 
+#include "base/error.h"
 #include "store/node/cluster/bootstrap.h"
 #include "store/machine/command/op.h"
 #include "store/config.h"
@@ -79,11 +80,10 @@ struct identity {
 /* Creates DATA if it is missing, locks it, and reads or creates DATA/node. If config->name is
  * NULL, the stored name or the host name is used. On failure, returns a negative errno with one
  * line in `why`, and holds no lock. */
-int identity_open(const struct store_config *config, struct identity *out, char *why,
-		  size_t why_size);
+int identity_open(const struct store_config *config, struct identity *out, struct error *why);
 /* Locks DATA and reads DATA/node, for `tallyctl recover`. Creates no node file, and fails with
  * -ENOENT if there is none. Other errors are those of identity_open. */
-int identity_read(const char *data, struct identity *out, char *why, size_t why_size);
+int identity_read(const char *data, struct identity *out, struct error *why);
 /* Returns the cluster id in DATA/node, or 0 if it can't be read. The node may be running. */
 uint64_t identity_read_cluster_id(const char *data);
 /* Reads the node's own address from DATA/node, without locking DATA. Leaves `address` unchanged on
@@ -102,8 +102,7 @@ int identity_use(struct identity *i, const char *data);
  * and acknowledgements. The node draws a new random ID (incarnation), under which the leader must
  * admit it (bootstrap.h). DATA/node stays unchanged until then, because the data may come back. If
  * no other member is known, returns -ENODATA with one line in `why`, and leaves *i unchanged. */
-int identity_forget(struct identity *i, const struct store_config *config, char *why,
-		    size_t why_size);
+int identity_forget(struct identity *i, const struct store_config *config, struct error *why);
 /* Durably writes the node file of a restored data directory, which holds only the cluster id. */
 int identity_write_unnamed(const char *data, uint64_t cluster_id);
 /* Writes the identity to the file DATA/node, atomically and durably. Does nothing if that file has

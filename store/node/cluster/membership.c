@@ -15,13 +15,12 @@
  * Gossip is accepted from unknown nodes, because a member that was away does not know the
  * members added since. Gossip that is older than the known configuration is ignored. The other
  * payloads are accepted only from members. */
+#include "base/alloc.h"
 #include "store/node/cluster/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
 				  const struct membership_callbacks *callbacks)

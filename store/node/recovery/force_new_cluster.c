@@ -12,6 +12,7 @@
  * commands. */
 #include "store/node/recovery/force_new_cluster.h"
 
+#include "base/error.h"
 #include "base/random.h"
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/identity.h"
@@ -34,14 +35,12 @@ struct survivor {
 	 * NULL if a resumed recovery no longer needs it. */
 	struct wal *log;
 	struct apply *apply;
-	char *why;
-	size_t why_size;
+	struct error *why;
 };
 
 static int survivor_error(const struct survivor *s, int error, const char *part)
 {
-	snprintf(s->why, s->why_size, "%s/%s: %s", s->data, part, strerror(-error));
-	return error;
+	return error_fail(s->why, error, "%s/%s: %s", s->data, part, strerror(-error));
 }
 
 /* Draws a new random cluster id and member id, unless an interrupted recovery has already stored
@@ -52,13 +51,11 @@ static int survivor_plan(struct survivor *s)
 	s->resumed = was.former_id != 0;
 	if (s->resumed)
 		return 0;
-	if (was.id == 0) {
-		snprintf(
-			s->why, s->why_size,
+	if (was.id == 0)
+		return error_fail(
+			s->why, -ENODATA,
 			"%s: this node has never been in a cluster, so there is nothing to recover",
 			s->data);
-		return -ENODATA;
-	}
 	s->me = (struct identity){.lock_fd = was.lock_fd,
 				  .cluster_id = random_nonzero(),
 				  .incarnation = random_nonzero(),
@@ -77,7 +74,7 @@ static int survivor_open_store(struct survivor *s, uint64_t cluster_id)
 	char dir[DATADIR_PATH_BYTES];
 	datadir_path(s->data, DATADIR_STORE, dir);
 	const struct mvcc_config config = {.dir = dir, .cluster_id = cluster_id};
-	return mvcc_open(&config, &s->store, s->why, s->why_size);
+	return mvcc_open(&config, &s->store, s->why);
 }
 
 static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t id)
@@ -85,7 +82,7 @@ static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t i
 	char dir[DATADIR_PATH_BYTES];
 	datadir_path(s->data, DATADIR_LOG, dir);
 	const struct wal_config config = {.dir = dir, .cluster_id = cluster_id, .node_id = id};
-	return wal_open(&config, &s->log, s->why, s->why_size);
+	return wal_open(&config, &s->log, s->why);
 }
 
 /* Opens the store and the old log. If the store already has the new cluster id, the old log is
@@ -100,7 +97,7 @@ static int survivor_open(struct survivor *s)
 		if (rc == 0)
 			rc = survivor_open_log(s, s->me.former_cluster_id, s->me.former_id);
 		if (rc == 0)
-			rc = startup_check_log(s->log, s->store, s->data, s->why, s->why_size);
+			rc = startup_check_log(s->log, s->store, s->data, s->why);
 	}
 	if (rc == 0 && (rc = apply_open(s->store, &s->apply)) < 0)
 		survivor_error(s, rc, DATADIR_STORE);
@@ -191,12 +188,11 @@ static int survivor_run(struct survivor *s)
 	return rc < 0 ? rc : survivor_persist(s);
 }
 
-int store_recover(const char *data, const char *address, struct restored *out, char *why,
-		  size_t why_size)
+int store_recover(const char *data, const char *address, struct restored *out, struct error *why)
 {
-	struct survivor s = {.data = data, .address = address, .why = why, .why_size = why_size};
+	struct survivor s = {.data = data, .address = address, .why = why};
 	struct mvcc_stats stats;
-	int rc = identity_read(data, &s.me, why, why_size);
+	int rc = identity_read(data, &s.me, why);
 	if (rc < 0)
 		return rc;
 	rc = survivor_run(&s);

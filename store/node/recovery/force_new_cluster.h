@@ -3,6 +3,7 @@
 #ifndef TALLY_STORE_NODE_RECOVERY_FORCE_NEW_CLUSTER_H
 #define TALLY_STORE_NODE_RECOVERY_FORCE_NEW_CLUSTER_H
 
+#include "base/error.h"
 #include "store/node/recovery/restore.h"
 
 /* Makes the stopped node in DATA the only member of a new cluster. The node keeps its name, all
@@ -13,7 +14,6 @@
  * After a crash or an error, call the function again to resume. No daemon starts on DATA until
  * it has succeeded. On failure, it returns a negative errno and writes one line to `why`. -EBUSY
  * means that a daemon is running. */
-int store_recover(const char *data, const char *address, struct restored *out, char *why,
-		  size_t why_size);
+int store_recover(const char *data, const char *address, struct restored *out, struct error *why);
 
 #endif

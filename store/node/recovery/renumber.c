@@ -1,18 +1,18 @@
 /* renumber.c: checks new addresses against the members in the store, and writes DATA/node. */
 #include "store/node/recovery/renumber.h"
 
+#include "base/error.h"
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/membership.h"
 #include "store/datadir.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* Reads the last configuration that the node has applied. */
-static int read_members(const char *data, const struct identity *me, struct members *out, char *why,
-			size_t why_size)
+static int read_members(const char *data, const struct identity *me, struct members *out,
+			struct error *why)
 {
 	char dir[DATADIR_PATH_BYTES];
 	struct mvcc *store;
@@ -22,7 +22,7 @@ static int read_members(const char *data, const struct identity *me, struct memb
 	datadir_path(data, DATADIR_STORE, dir);
 	const struct mvcc_config config = {.dir = dir, .cluster_id = me->cluster_id};
 	int rc = datadir_settle(data);
-	if (rc == 0 && (rc = mvcc_open(&config, &store, why, why_size)) < 0)
+	if (rc == 0 && (rc = mvcc_open(&config, &store, why)) < 0)
 		return rc;
 	if (rc == 0) {
 		rc = mvcc_get_meta(store, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)},
@@ -37,28 +37,28 @@ static int read_members(const char *data, const struct identity *me, struct memb
 		rc = members_decode(&raft, out);
 	free(value);
 	if (rc < 0)
-		snprintf(why, why_size, "%s: the members cannot be read: %s", dir, strerror(-rc));
+		error_set(why, "%s: the members cannot be read: %s", dir, strerror(-rc));
 	return rc;
 }
 
 static int check_moves(const struct members *now, const struct store_member *moves, uint32_t count,
-		       char *why, size_t why_size)
+		       struct error *why)
 {
 	struct members next;
 	for (uint32_t i = 0; i < count; i++) {
 		if (members_named(now, moves[i].name))
 			continue;
-		snprintf(why, why_size, "this node knows no member named %s", moves[i].name);
-		return -ENOENT;
+		return error_fail(why, -ENOENT, "this node knows no member named %s",
+				  moves[i].name);
 	}
 	if (members_move(now, moves, count, &next) != -EEXIST)
 		return 0;
-	snprintf(why, why_size, "two members would have the same address: name both of them");
-	return -EEXIST;
+	return error_fail(why, -EEXIST,
+			  "two members would have the same address: name both of them");
 }
 
 static int record_moves(const char *data, struct identity *me, const struct store_member *moves,
-			uint32_t count, char *why, size_t why_size)
+			uint32_t count, struct error *why)
 {
 	memcpy(me->renumbered, moves, count * sizeof(*moves));
 	me->renumbered_count = count;
@@ -70,32 +70,31 @@ static int record_moves(const char *data, struct identity *me, const struct stor
 	}
 	int rc = identity_persist(me, data);
 	if (rc < 0)
-		snprintf(why, why_size, "%s/node: %s", data, strerror(-rc));
+		error_set(why, "%s/node: %s", data, strerror(-rc));
 	return rc;
 }
 
-int store_renumber(const char *data, const struct store_member *moves, uint32_t count, char *why,
-		   size_t why_size)
+int store_renumber(const char *data, const struct store_member *moves, uint32_t count,
+		   struct error *why)
 {
 	struct identity me;
 	struct members now;
-	int rc = identity_read(data, &me, why, why_size);
+	int rc = identity_read(data, &me, why);
 	if (rc < 0)
 		return rc;
 	if (me.id == 0 || me.former_id != 0) {
-		snprintf(why, why_size, "%s: this node is in no cluster yet", data);
+		error_set(why, "%s: this node is in no cluster yet", data);
 		rc = -ENODATA;
 	} else if (me.notes.lost) {
-		snprintf(why, why_size, "%s/node: its format is too old: use recover --address",
-			 data);
+		error_set(why, "%s/node: its format is too old: use recover --address", data);
 		rc = -ENOTSUP;
 	}
 	if (rc == 0)
-		rc = read_members(data, &me, &now, why, why_size);
+		rc = read_members(data, &me, &now, why);
 	if (rc == 0)
-		rc = check_moves(&now, moves, count, why, why_size);
+		rc = check_moves(&now, moves, count, why);
 	if (rc == 0)
-		rc = record_moves(data, &me, moves, count, why, why_size);
+		rc = record_moves(data, &me, moves, count, why);
 	identity_close(&me);
 	return rc;
 }

@@ -3,12 +3,13 @@
 #ifndef TALLY_STORE_NODE_RECOVERY_RENUMBER_H
 #define TALLY_STORE_NODE_RECOVERY_RENUMBER_H
 
+#include "base/error.h"
 #include "store/config.h"
 
 /* Records the addresses in `moves` in DATA/node, in place of those of an earlier call. Log and
  * store stay as they are. On failure, returns a negative errno, writes one line to `why`, and
  * changes nothing. -EBUSY means that a daemon is running. */
-int store_renumber(const char *data, const struct store_member *moves, uint32_t count, char *why,
-		   size_t why_size);
+int store_renumber(const char *data, const struct store_member *moves, uint32_t count,
+		   struct error *why);
 
 #endif

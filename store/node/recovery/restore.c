@@ -2,6 +2,7 @@
 #include "store/node/recovery/restore.h"
 
 #include "base/dir_sync.h"
+#include "base/error.h"
 #include "base/path_trust.h"
 #include "base/random.h"
 #include "store/node/cluster/identity.h"
@@ -22,8 +23,7 @@
 struct restoring {
 	char part[PATH_MAX];
 	char store[PATH_MAX + 8];
-	char *why;
-	size_t why_size;
+	struct error *why;
 	struct snapshot_file *file;
 	struct mvcc_load *load;
 	struct dump_count *count;
@@ -32,8 +32,7 @@ struct restoring {
 
 static int restore_error(const struct restoring *r, int error, const char *path, const char *what)
 {
-	snprintf(r->why, r->why_size, "%s: %s", path, what);
-	return error;
+	return error_fail(r->why, error, "%s: %s", path, what);
 }
 
 static bool meta_has_prefix(struct span name, const char *prefix)
@@ -97,7 +96,7 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 	    sizeof(r->part))
 		return restore_error(r, -ENAMETOOLONG, data, "the path is too long");
 	snprintf(r->store, sizeof(r->store), "%s/store", r->part);
-	int rc = path_trust_parents(r->part, r->why, r->why_size);
+	int rc = path_trust_parents(r->part, r->why);
 	if (rc < 0)
 		return rc;
 	/* Another user's directory of this name is not emptied, because symlinks in it could lead
@@ -113,7 +112,7 @@ static int load_file_chunks(struct restoring *r)
 {
 	struct span chunk;
 	int rc;
-	while ((rc = snapshot_file_next(r->file, &chunk, r->why, r->why_size)) == 1) {
+	while ((rc = snapshot_file_next(r->file, &chunk, r->why)) == 1) {
 		r->progress(snapshot_file_progress(r->file)->bytes,
 			    snapshot_file_manifest(r->file)->bytes);
 		dump_count_add(r->count, chunk);
@@ -129,14 +128,14 @@ static int load_file_chunks(struct restoring *r)
 
 static int fill_store(struct restoring *r, const char *file, struct restored *out)
 {
-	int rc = snapshot_file_open(file, &r->file, r->why, r->why_size);
+	int rc = snapshot_file_open(file, &r->file, r->why);
 	if (rc < 0)
 		return rc;
 	struct mvcc_load_config config = {
 		.dir = r->store, .cluster_id = out->cluster_id, .keep = restores_meta};
 	r->count = dump_count_new();
 	rc = mvcc_load_open(&config, (struct span){"restore", 7},
-			    snapshot_file_manifest_bytes(r->file), &r->load, r->why, r->why_size);
+			    snapshot_file_manifest_bytes(r->file), &r->load, r->why);
 	if (rc == 0)
 		rc = load_file_chunks(r);
 	out->revision = snapshot_file_manifest(r->file)->revision;
@@ -159,9 +158,9 @@ static int rename_into_place(struct restoring *r, const char *data)
 
 int store_restore(const char *file, const char *data,
 		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
-		  char *why, size_t why_size)
+		  struct error *why)
 {
-	struct restoring r = {.why = why, .why_size = why_size, .progress = progress};
+	struct restoring r = {.why = why, .progress = progress};
 	struct restored got = {.cluster_id = random_nonzero()};
 	int rc = create_temporary_dir(&r, data);
 	if (rc < 0)

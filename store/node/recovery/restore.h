@@ -2,6 +2,7 @@
 #ifndef TALLY_STORE_NODE_RECOVERY_RESTORE_H
 #define TALLY_STORE_NODE_RECOVERY_RESTORE_H
 
+#include "base/error.h"
 #include "store/machine/command/op.h"
 #include "store/config.h"
 
@@ -21,6 +22,6 @@ struct restored {
  * `why`. */
 int store_restore(const char *file, const char *data,
 		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
-		  char *why, size_t why_size);
+		  struct error *why);
 
 #endif

@@ -1,6 +1,8 @@
 /* salvage.c: drops the damaged parts of a node's store and log, and reports each loss. */
 #include "store/node/recovery/salvage.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
 #include "raft/wal/wal.h"
 #include "store/node/cluster/identity.h"
 #include "store/datadir.h"
@@ -13,8 +15,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/alloc.h"
-
 #define READ_BYTES (1u << 20)
 
 struct salvage {
@@ -24,8 +24,7 @@ struct salvage {
 	const struct mvcc_salvage_events *events;
 	struct mvcc *store;
 	uint8_t *buffer;
-	char *why;
-	size_t why_size;
+	struct error *why;
 };
 
 /* Moves the log and the store back to their usual directories. A node that found damage at startup
@@ -38,8 +37,8 @@ static int salvage_settle(const struct salvage *s)
 	if (rc == 0 && (rc = wal_exists(dir)) == 0)
 		rc = datadir_put_back(s->data);
 	if (rc < 0)
-		snprintf(s->why, s->why_size, "%s: cannot put log and store in their places: %s",
-			 s->data, strerror(-rc));
+		error_set(s->why, "%s: cannot put log and store in their places: %s", s->data,
+			  strerror(-rc));
 	return rc < 0 ? rc : 0;
 }
 
@@ -48,20 +47,20 @@ static int salvage_open_store(struct salvage *s)
 	char dir[DATADIR_PATH_BYTES];
 	datadir_path(s->data, DATADIR_STORE, dir);
 	const struct mvcc_config config = {.dir = dir, .cluster_id = s->cluster_id};
-	int rc = mvcc_open(&config, &s->store, s->why, s->why_size);
+	int rc = mvcc_open(&config, &s->store, s->why);
 	if (rc != -EBADMSG)
 		return rc;
-	rc = mvcc_salvage(&config, s->events, s->why, s->why_size);
-	return rc == 0 ? mvcc_open(&config, &s->store, s->why, s->why_size) : rc;
+	rc = mvcc_salvage(&config, s->events, s->why);
+	return rc == 0 ? mvcc_open(&config, &s->store, s->why) : rc;
 }
 
 static int salvage_check_data(const struct salvage *s)
 {
-	int rc = startup_check_data(s->store, s->data, s->why, s->why_size);
+	int rc = startup_check_data(s->store, s->data, s->why);
 	if (rc == -ENODATA)
-		snprintf(s->why, s->why_size,
-			 "%s: neither a log nor a store is there, so there is nothing to recover",
-			 s->data);
+		error_set(s->why,
+			  "%s: neither a log nor a store is there, so there is nothing to recover",
+			  s->data);
 	return rc;
 }
 
@@ -73,13 +72,13 @@ static int salvage_log(struct salvage *s)
 	struct wal *log = NULL;
 	datadir_path(s->data, DATADIR_LOG, dir);
 	struct wal_config config = {.dir = dir, .cluster_id = s->cluster_id, .node_id = s->id};
-	int rc = wal_open(&config, &log, s->why, s->why_size);
+	int rc = wal_open(&config, &log, s->why);
 	config.salvage = rc == -EBADMSG;
 	if (!config.salvage) {
 		wal_close(log);
 		return rc;
 	}
-	rc = wal_open(&config, &log, s->why, s->why_size);
+	rc = wal_open(&config, &log, s->why);
 	if (rc < 0)
 		return rc;
 	uint64_t applied = mvcc_applied(s->store);
@@ -91,7 +90,7 @@ static int salvage_log(struct salvage *s)
 	s->events->lost(s->events->ctx, line);
 	wal_close(log);
 	if (rc < 0)
-		snprintf(s->why, s->why_size, "%s: %s", dir, strerror(-rc));
+		error_set(s->why, "%s: %s", dir, strerror(-rc));
 	return rc;
 }
 
@@ -118,23 +117,21 @@ static int salvage_read_all(struct salvage *s)
 			    salvage_read, s);
 	free(s->buffer);
 	if (rc < 0)
-		snprintf(s->why, s->why_size, "%s/store: %s", s->data, strerror(-rc));
+		error_set(s->why, "%s/store: %s", s->data, strerror(-rc));
 	return rc;
 }
 
-int store_salvage(const char *data, const struct mvcc_salvage_events *events, char *why,
-		  size_t why_size)
+int store_salvage(const char *data, const struct mvcc_salvage_events *events, struct error *why)
 {
 	struct identity me;
-	int rc = identity_read(data, &me, why, why_size);
+	int rc = identity_read(data, &me, why);
 	if (rc < 0)
 		return rc;
 	struct salvage s = {.data = data,
 			    .cluster_id = me.former_id ? me.former_cluster_id : me.cluster_id,
 			    .id = me.former_id ? me.former_id : me.id,
 			    .events = events,
-			    .why = why,
-			    .why_size = why_size};
+			    .why = why};
 	if (s.id != 0)
 		rc = salvage_settle(&s);
 	if (rc == 0 && s.id != 0)

@@ -3,6 +3,7 @@
 #ifndef TALLY_STORE_NODE_RECOVERY_SALVAGE_H
 #define TALLY_STORE_NODE_RECOVERY_SALVAGE_H
 
+#include "base/error.h"
 #include "store/machine/mvcc/mvcc.h"
 
 /* Makes the store and the log in DATA readable by dropping their damaged parts, even if the node
@@ -12,7 +13,6 @@
  * store_recover (force_new_cluster.h) must follow, because the node may have forgotten votes and
  * acknowledged entries. On failure, the function returns a negative errno and writes one line to
  * `why`. -EBUSY means that a daemon is running, and -ENODATA that neither log nor store exists. */
-int store_salvage(const char *data, const struct mvcc_salvage_events *events, char *why,
-		  size_t why_size);
+int store_salvage(const char *data, const struct mvcc_salvage_events *events, struct error *why);
 
 #endif

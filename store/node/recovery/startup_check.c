@@ -2,6 +2,7 @@
  * user. */
 #include "store/node/recovery/startup_check.h"
 
+#include "base/error.h"
 #include "base/log.h"
 #include "store/machine/mvcc/dump.h"
 
@@ -38,35 +39,34 @@ static int reset_log_to_snapshot(struct wal *w, uint64_t index, uint64_t term)
 	return wal_reset(w, index, term);
 }
 
-int startup_check_data(const struct mvcc *m, const char *data, char *why, size_t why_size)
+int startup_check_data(const struct mvcc *m, const char *data, struct error *why)
 {
 	char dir[4200];
 	snprintf(dir, sizeof(dir), "%s/wal", data);
 	int rc = wal_exists(dir);
 	if (rc < 0)
-		snprintf(why, why_size, "%s: %s", dir, strerror(-rc));
+		error_set(why, "%s: %s", dir, strerror(-rc));
 	if (rc != 0)
 		return rc < 0 ? rc : 0;
 	if (mvcc_applied(m) == 0)
 		return -ENODATA;
-	snprintf(why, why_size,
-		 "%s: no log is there, but %s/store has data: mount or put back the "
-		 "log; " RECOVER_LOST,
-		 dir, data);
-	return -EBADMSG;
+	return error_fail(why, -EBADMSG,
+			  "%s: no log is there, but %s/store has data: mount or put back the "
+			  "log; " RECOVER_LOST,
+			  dir, data);
 }
 
 /* Reports the error that the store is empty although the start of the log has been trimmed. */
-static int refuse_without_store(struct wal *w, const char *data, char *why, size_t why_size)
+static int refuse_without_store(struct wal *w, const char *data, struct error *why)
 {
-	snprintf(why, why_size,
-		 "%s/store: no data is there, but the log in wal/ begins at entry %llu: put back "
-		 "the store; " RECOVER_LOST,
-		 data, (unsigned long long)wal_first(w));
-	return -EBADMSG;
+	return error_fail(
+		why, -EBADMSG,
+		"%s/store: no data is there, but the log in wal/ begins at entry %llu: put back "
+		"the store; " RECOVER_LOST,
+		data, (unsigned long long)wal_first(w));
 }
 
-int startup_check_log(struct wal *w, struct mvcc *m, const char *data, char *why, size_t why_size)
+int startup_check_log(struct wal *w, struct mvcc *m, const char *data, struct error *why)
 {
 	uint64_t applied = mvcc_applied(m);
 	uint64_t index = 0, term = 0;
@@ -74,7 +74,7 @@ int startup_check_log(struct wal *w, struct mvcc *m, const char *data, char *why
 	if (rc == 0 && term == mvcc_applied_term(m))
 		return 0;
 	if (rc == -ERANGE && applied == 0)
-		return refuse_without_store(w, data, why, why_size);
+		return refuse_without_store(w, data, why);
 	if (rc == 0 || rc == -ERANGE) {
 		/* If the store is a freshly installed snapshot, the log may be emptied and
 		 * restarted after it. That is not allowed if the log begins with a gap after the
@@ -87,17 +87,17 @@ int startup_check_log(struct wal *w, struct mvcc *m, const char *data, char *why
 			rc = -EBADMSG;
 	}
 	if (rc == -EBADMSG)
-		snprintf(why, why_size,
-			 "%s: the store has applied entry %llu of term %llu, but the log in wal/ "
-			 "holds %llu to %llu%s: one of them is not the "
-			 "latest; put the latest of both back",
-			 data, (unsigned long long)applied,
-			 (unsigned long long)mvcc_applied_term(m), (unsigned long long)wal_first(w),
-			 (unsigned long long)wal_last(w),
-			 applied + 1 >= wal_first(w) && applied <= wal_last(w)
-				 ? ", with another term there"
-				 : "");
+		error_set(why,
+			  "%s: the store has applied entry %llu of term %llu, but the log in wal/ "
+			  "holds %llu to %llu%s: one of them is not the "
+			  "latest; put the latest of both back",
+			  data, (unsigned long long)applied,
+			  (unsigned long long)mvcc_applied_term(m),
+			  (unsigned long long)wal_first(w), (unsigned long long)wal_last(w),
+			  applied + 1 >= wal_first(w) && applied <= wal_last(w)
+				  ? ", with another term there"
+				  : "");
 	else if (rc < 0)
-		snprintf(why, why_size, "%s/wal: %s", data, strerror(-rc));
+		error_set(why, "%s/wal: %s", data, strerror(-rc));
 	return rc;
 }

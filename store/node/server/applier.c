@@ -1,6 +1,7 @@
 /* applier.c: queues committed entries, and applies them on a thread of its own. */
 #include "store/node/server/applier.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "raft/wal/wal.h"
 
@@ -8,8 +9,6 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* This pseudo entry type tells the apply thread to install a snapshot. The queue item holds a
  * pointer to the store that was built from the snapshot. */

@@ -8,6 +8,7 @@
  * A throttled write (throttle.c) waits in the same way, even if it has no chunks. */
 #include "store/node/server/chunked_write.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 
 #include <errno.h>
@@ -15,8 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 #define CHUNK_BYTES (256u << 10)
 #define BYTES_AT_ONCE (1u << 20)

@@ -1,6 +1,7 @@
 /* cluster_io.c: connects membership.c to the loop, starts the replica, and publishes the cluster's
  * status. */
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "store/node/server/internal.h"
 
@@ -56,17 +57,18 @@ static void membership_cb_foreign(void *ctx)
 static int membership_cb_listen(void *ctx, const char *address)
 {
 	struct store *s = ctx;
-	char why[STORE_HEALTH_BYTES] = "";
+	struct error why = {0};
 	if (!s->net)
 		return -ENOTCONN;
-	int rc = s->config.listen ? 0 : peer_net_listen(s->net, address, why, sizeof(why));
+	int rc = s->config.listen ? 0 : peer_net_listen(s->net, address, &why);
 	if (rc == -EAGAIN)
 		return rc;
 	if (rc == 0 && strcmp(address, s->identity.address) != 0)
 		log_info("the address of this node is now %s%s", address,
 			 s->config.listen ? "; listen= must match it" : "");
-	if (why[0] && rc != s->loop.listen_error)
-		log_warn("this node cannot listen at its member address, and tries again: %s", why);
+	if (why.text[0] && rc != s->loop.listen_error)
+		log_warn("this node cannot listen at its member address, and tries again: %s",
+			 why.text);
 	s->loop.listen_error = rc;
 	return rc;
 }
@@ -155,11 +157,11 @@ void loop_begin_catch_up(struct store *s)
 /* Starts the replica of a node that has received its id while it was running. */
 static void start_replica_late(struct store *s, int64_t now_ns)
 {
-	char why[1024] = "";
+	struct error why = {0};
 	mvcc_adopt(s->mvcc, s->identity.cluster_id);
-	int rc = store_start_replica(s, why, sizeof(why));
+	int rc = store_start_replica(s, &why);
 	if (rc == -ENOSPC && !s->wal) {
-		log_warn("%s; this node tries again", why);
+		log_warn("%s; this node tries again", why.text);
 		s->loop.begin_again_ns = now_ns + BEGIN_AGAIN_NS;
 		return;
 	}
@@ -169,7 +171,7 @@ static void start_replica_late(struct store *s, int64_t now_ns)
 			 (unsigned long long)s->identity.cluster_id);
 		return;
 	}
-	log_error("%s; this node takes no part", why);
+	log_error("%s; this node takes no part", why.text);
 	atomic_store(&s->health.disk_error, rc);
 }
 

@@ -8,6 +8,7 @@
  * tick. */
 #include "store/node/server/hold_sync.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/machine/state/hold.h"
@@ -17,8 +18,6 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /* The wait for another node's answer about its open files is counted in timer ticks of this length,
  * not by the clock. So a pause of this process does not make the other node seem silent. */

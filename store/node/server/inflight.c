@@ -1,13 +1,13 @@
 /* inflight.c: the queues of reads and writes in flight, with their deadlines. */
 #include "store/node/server/inflight.h"
 
+#include "base/alloc.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 enum { KIND_READ = 1, KIND_WRITE = 2 };
 enum { STATE_NEW, STATE_HELD, STATE_SENT, STATE_CONFIRMED };

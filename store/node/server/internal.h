@@ -5,6 +5,7 @@
 #ifndef TALLY_STORE_NODE_SERVER_INTERNAL_H
 #define TALLY_STORE_NODE_SERVER_INTERNAL_H
 
+#include "base/error.h"
 #include "raft/wal/wal.h"
 #include "store/node/cluster/identity.h"
 #include "store/node/cluster/membership.h"
@@ -139,7 +140,7 @@ struct store {
 
 /* Opens the log, and starts Raft and the threads that need the node's id. Call it on the loop
  * thread, or before that thread runs. */
-int store_start_replica(struct store *s, char *why, size_t why_size);
+int store_start_replica(struct store *s, struct error *why);
 
 int loop_start(struct store *s);
 void loop_stop(struct store *s);
@@ -199,7 +200,7 @@ void store_fleet_close(struct store *s);
 /* --- mirror_io.c --- */
 
 /* Opens the node as a mirror, and starts its threads. A mirror runs no Raft, and has no log. */
-int mirror_io_open(struct store *s, char *why, size_t why_size);
+int mirror_io_open(struct store *s, struct error *why);
 /* These functions supply a mirror's part of store_status, store_status_text and store_progress. */
 void mirror_io_status(struct store *s, struct store_status *out);
 void mirror_io_status_text(struct store *s, struct writer *out);

@@ -2,14 +2,13 @@
  * commands. */
 #include "store/node/server/lease_expiry.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/machine/state/draft.h"
 
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 #define TICK_NS INT64_C(100000000)
 /* These limits on revokes per tick and in flight keep a mass expiry from delaying other writes. */

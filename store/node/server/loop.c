@@ -1,4 +1,5 @@
 /* loop.c: the thread that owns Raft and the network, and runs all periodic jobs. */
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/node/server/internal.h"
@@ -10,8 +11,6 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define FRAMES_AT_ONCE 256
 #define HOUSEKEEPING_NS 1000000000

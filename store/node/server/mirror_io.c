@@ -1,6 +1,7 @@
 /* mirror_io.c: runs a struct store as a mirror (store/mirroring/mirror). Raft, the log and the
  * apply thread are not started, and the loop thread only passes read barriers. */
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/thread.h"
 #include "store/mirroring/mirror/identity.h"
 #include "store/mirroring/mirror/mirror.h"
@@ -80,10 +81,10 @@ static void *run_barriers(void *ctx)
 	}
 }
 
-int mirror_io_open(struct store *s, char *why, size_t why_size)
+int mirror_io_open(struct store *s, struct error *why)
 {
 	const struct mirror_events events = {s, on_applied, on_confirmed, on_wake, on_restart};
-	int error = mirror_open(&s->config, &events, &s->mirror, why, why_size);
+	int error = mirror_open(&s->config, &events, &s->mirror, why);
 
 	if (error)
 		return error;
@@ -95,7 +96,7 @@ int mirror_io_open(struct store *s, char *why, size_t why_size)
 	error = thread_start(&s->loop.thread, "barrier", run_barriers, s);
 	s->loop.runs = !error;
 	if (error || (error = mirror_start(s->mirror)))
-		snprintf(why, why_size, "cannot start threads: %s", strerror(-error));
+		error_set(why, "cannot start threads: %s", strerror(-error));
 	return error;
 }
 

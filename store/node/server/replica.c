@@ -1,13 +1,12 @@
 /* replica.c: passes operations and frames to Raft, and performs Raft's output. */
 #include "store/node/server/replica.h"
 
+#include "base/alloc.h"
 #include "store/node/server/forward.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 /* If a write that was forwarded to the leader is not applied within this time, this node checks
  * whether the write was lost (struct probe). The node then waits as long again before it resends

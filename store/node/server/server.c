@@ -1,5 +1,7 @@
 /* server.c: opens and closes a node, connects its parts, and implements most of store.h. */
+#include "base/alloc.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "store/machine/command/txn.h"
@@ -17,8 +19,6 @@
 #include <sys/eventfd.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define LOG_CACHE_BYTES (16u << 20)
 #define UNCOMMITTED_BYTES_MAX (64u << 20)
@@ -43,7 +43,7 @@ static void keep_config(struct store *s, const struct store_config *config)
 	s->config.listen = keep_string(s, 2, config->listen);
 }
 
-static int open_log(struct store *s, char *why, size_t why_size)
+static int open_log(struct store *s, struct error *why)
 {
 	char dir[4200];
 	snprintf(dir, sizeof(dir), "%s/wal", s->config.data);
@@ -53,7 +53,7 @@ static int open_log(struct store *s, char *why, size_t why_size)
 	struct statvfs disk;
 	if (statvfs(s->config.data, &disk) == 0)
 		config.segment_bytes = disk_segment_bytes(disk.f_blocks * disk.f_frsize);
-	int rc = wal_open(&config, &s->wal, why, why_size);
+	int rc = wal_open(&config, &s->wal, why);
 	s->unreadable = rc == -EBADMSG;
 	if (rc == 0)
 		s->epoch = wal_epoch(s->wal);
@@ -63,7 +63,7 @@ static int open_log(struct store *s, char *why, size_t why_size)
 /* Opens the state machine. A record that cannot be decoded here has a valid checksum, so the other
  * members probably hold the same record. Fetching a fresh copy from them would not help, so the
  * data is not moved aside. */
-static int open_apply(struct store *s, const char *dir, char *why, size_t why_size)
+static int open_apply(struct store *s, const char *dir, struct error *why)
 {
 	int rc = apply_open(s->mvcc, &s->apply);
 	if (rc == 0)
@@ -71,34 +71,32 @@ static int open_apply(struct store *s, const char *dir, char *why, size_t why_si
 	if (rc == 0)
 		rc = apply_share_locks(s->apply, s->locks);
 	if (rc == -EBADMSG)
-		snprintf(why, why_size,
-			 "%s/data.mdb: this version of tallyfs cannot decode a record that passes "
-			 "its checksum; "
-			 "see \"Damaged data\" in operations.md",
-			 dir);
+		error_set(why,
+			  "%s/data.mdb: this version of tallyfs cannot decode a record that passes "
+			  "its checksum; "
+			  "see \"Damaged data\" in operations.md",
+			  dir);
 	else if (rc < 0)
-		snprintf(why, why_size, "%s/data.mdb: cannot be read: %s", dir, strerror(-rc));
+		error_set(why, "%s/data.mdb: cannot be read: %s", dir, strerror(-rc));
 	return rc;
 }
 
-static int open_mvcc(struct store *s, char *why, size_t why_size)
+static int open_mvcc(struct store *s, struct error *why)
 {
 	char dir[DATADIR_PATH_BYTES];
 	int rc = datadir_settle(s->config.data);
-	if (rc < 0) {
-		snprintf(why, why_size, "%s: cannot put the store in its place: %s", s->config.data,
-			 strerror(-rc));
-		return rc;
-	}
+	if (rc < 0)
+		return error_fail(why, rc, "%s: cannot put the store in its place: %s",
+				  s->config.data, strerror(-rc));
 	datadir_path(s->config.data, DATADIR_STORE, dir);
 	struct mvcc_config config = {.dir = dir, .cluster_id = s->identity.cluster_id};
-	rc = mvcc_open(&config, &s->mvcc, why, why_size);
+	rc = mvcc_open(&config, &s->mvcc, why);
 	s->unreadable = rc == -EBADMSG;
 	if (rc < 0)
 		return rc;
 	s->dumps = export_new(s->mvcc, (uint64_t)clock_wall_ns());
 	s->watch = watch_hub_new(s->mvcc);
-	return open_apply(s, dir, why, why_size);
+	return open_apply(s, dir, why);
 }
 
 static int restore_entry(void *ctx, const struct raft_entry *entry)
@@ -106,8 +104,7 @@ static int restore_entry(void *ctx, const struct raft_entry *entry)
 	return raft_restore(ctx, entry);
 }
 
-static int open_raft(struct store *s, const struct raft_members *members, char *why,
-		     size_t why_size)
+static int open_raft(struct store *s, const struct raft_members *members, struct error *why)
 {
 	struct raft_config config = {
 		.id = s->identity.id,
@@ -131,11 +128,9 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 	if (rc == 0 && wal_last(s->wal) >= wal_first(s->wal))
 		rc = wal_read(s->wal, wal_first(s->wal), wal_last(s->wal) + 1, SIZE_MAX,
 			      restore_entry, s->raft);
-	if (rc < 0) {
-		snprintf(why, why_size, "%s/wal: the log cannot be replayed: %s", s->config.data,
-			 strerror(-rc));
-		return rc;
-	}
+	if (rc < 0)
+		return error_fail(why, rc, "%s/wal: the log cannot be replayed: %s", s->config.data,
+				  strerror(-rc));
 	pthread_mutex_lock(&s->status.mutex);
 	raft_status(s->raft, &s->status.raft);
 	pthread_mutex_unlock(&s->status.mutex);
@@ -143,7 +138,7 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 }
 
 /* Opens the transport. The membership adds the connections to the other members later. */
-static int open_net(struct store *s, char *why, size_t why_size)
+static int open_net(struct store *s, struct error *why)
 {
 	const struct identity *me = &s->identity;
 	if (!me->address[0] && !s->config.listen)
@@ -160,23 +155,23 @@ static int open_net(struct store *s, char *why, size_t why_size)
 				     .other_ctx = s->config.other_ctx,
 				     .accepts = loop_boots_accepts,
 				     .ctx = s};
-	why[0] = '\0';
-	int rc = peer_net_open(&config, &s->net, why, why_size);
-	if (rc == 0 && why[0])
-		log_warn("%s", why);
+	why->text[0] = '\0';
+	int rc = peer_net_open(&config, &s->net, why);
+	if (rc == 0 && why->text[0])
+		log_warn("%s", why->text);
 	return rc;
 }
 
 /* Checks that the log and the store still exist. They can be missing while the identity file
  * DATA/node remains, for example if their disk is not mounted. */
-static int check_data(struct store *s, char *why, size_t why_size)
+static int check_data(struct store *s, struct error *why)
 {
 	if (s->identity.id == 0 || s->identity.unused)
 		return 0;
-	int rc = startup_check_data(s->mvcc, s->config.data, why, why_size);
+	int rc = startup_check_data(s->mvcc, s->config.data, why);
 	if (rc != -ENODATA)
 		return rc;
-	rc = identity_forget(&s->identity, &s->config, why, why_size);
+	rc = identity_forget(&s->identity, &s->config, why);
 	if (rc == 0)
 		log_warn("%s has lost the data of this node: it asks the other members for a new "
 			 "place",
@@ -186,20 +181,20 @@ static int check_data(struct store *s, char *why, size_t why_size)
 
 /* Opens the log and Raft. The membership comes from the store, and from the log entries after
  * it. */
-static int open_log_and_raft(struct store *s, char *why, size_t why_size)
+static int open_log_and_raft(struct store *s, struct error *why)
 {
 	struct writer bytes = {0};
 	struct raft_members members;
-	int rc = open_log(s, why, why_size);
+	int rc = open_log(s, why);
 	if (rc == 0)
-		rc = startup_check_log(s->wal, s->mvcc, s->config.data, why, why_size);
+		rc = startup_check_log(s->wal, s->mvcc, s->config.data, why);
 	if (rc == 0 && (rc = identity_use(&s->identity, s->config.data)) < 0)
-		snprintf(why, why_size, "%s/node: %s", s->config.data, strerror(-rc));
+		error_set(why, "%s/node: %s", s->config.data, strerror(-rc));
 	if (rc == 0 && (rc = loop_cluster_members(s, &bytes, &members)) < 0)
-		snprintf(why, why_size, "%s/store: the members cannot be read: %s", s->config.data,
-			 strerror(-rc));
+		error_set(why, "%s/store: the members cannot be read: %s", s->config.data,
+			  strerror(-rc));
 	if (rc == 0)
-		rc = open_raft(s, &members, why, why_size);
+		rc = open_raft(s, &members, why);
 	if (rc == 0) {
 		membership_start(s->membership, s->raft, &members);
 		s->alone = members.voters_count == 1 && members.outgoing_count == 0 &&
@@ -269,15 +264,15 @@ static void connect_replica_parts(struct store *s)
 	hold_sync_start(s->hold_sync, &holds);
 }
 
-int store_start_replica(struct store *s, char *why, size_t why_size)
+int store_start_replica(struct store *s, struct error *why)
 {
 	struct wal_writer_events events = loop_wal_events(s);
 	struct applier_events applier_events = loop_applier_events(s);
-	int rc = open_log_and_raft(s, why, why_size);
+	int rc = open_log_and_raft(s, why);
 	if (rc == 0 && s->net)
 		peer_net_become(s->net, s->identity.cluster_id, s->identity.id, s->epoch);
 	if (rc == 0 && (rc = wal_writer_start(s->wal, &events, &s->writer)) < 0)
-		snprintf(why, why_size, "cannot start threads: %s", strerror(-rc));
+		error_set(why, "cannot start threads: %s", strerror(-rc));
 	if (rc < 0)
 		return rc;
 	inflight_adopt(s->pending, s->identity.id, s->epoch);
@@ -389,40 +384,36 @@ static bool knows_others(const struct identity *i, const struct store_config *co
 
 /* Moves a damaged log and store aside, and reopens the node so that it rejoins under a new id. The
  * old id is unsafe, because the lost data may hold votes or acknowledged entries. */
-static int open_without_damaged(const struct store_config *config, struct store **out, char *why,
-				size_t why_size)
+static int open_without_damaged(const struct store_config *config, struct store **out,
+				struct error *why)
 {
-	log_error("%s", why);
+	log_error("%s", why->text);
 	int rc = datadir_set_aside(config->data);
-	if (rc < 0) {
-		snprintf(why, why_size, "%s: cannot set the damaged data aside: %s", config->data,
-			 strerror(-rc));
-		return rc;
-	}
+	if (rc < 0)
+		return error_fail(why, rc, "%s: cannot set the damaged data aside: %s",
+				  config->data, strerror(-rc));
 	log_warn("the damaged data is now in %s/" DATADIR_STORE_ASIDE " and " DATADIR_LOG_ASIDE
 		 ", and the other members are asked for a copy",
 		 config->data);
-	return store_open(config, out, why, why_size);
+	return store_open(config, out, why);
 }
 
-static void advise_recovery(const char *data, char *why, size_t why_size)
+static void advise_recovery(const char *data, struct error *why)
 {
-	size_t used = strlen(why);
-	snprintf(why + used, why_size - used,
-		 "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
+	error_append(why, "; if this node is alone, `tallyctl recover %s` saves what can be read",
+		     data);
 }
 
-static int open_member(const struct store_config *config, struct store **out, char *why,
-		       size_t why_size)
+static int open_member(const struct store_config *config, struct store **out, struct error *why)
 {
 	struct store *s = store_new(config);
-	int rc = identity_open(config, &s->identity, why, why_size);
+	int rc = identity_open(config, &s->identity, why);
 	if (rc == 0)
-		rc = open_mvcc(s, why, why_size);
+		rc = open_mvcc(s, why);
 	if (rc == 0)
-		rc = check_data(s, why, why_size);
+		rc = check_data(s, why);
 	if (rc == 0)
-		rc = open_net(s, why, why_size);
+		rc = open_net(s, why);
 	if (rc == 0) {
 		s->pending = inflight_new(0, 0, config->timeout_ns, chunked_write_admitted);
 		snprintf(s->author_node, sizeof(s->author_node), "%s", s->identity.name);
@@ -430,12 +421,12 @@ static int open_member(const struct store_config *config, struct store **out, ch
 		cluster_version_start(&s->monitors.version, mvcc_format(s->mvcc));
 		loop_cluster_open(s);
 		if (s->identity.id != 0)
-			rc = store_start_replica(s, why, why_size);
+			rc = store_start_replica(s, why);
 	}
 	if (rc == 0)
 		loop_begin_catch_up(s);
 	if (rc == 0 && (rc = loop_start(s)) < 0)
-		snprintf(why, why_size, "cannot start threads: %s", strerror(-rc));
+		error_set(why, "cannot start threads: %s", strerror(-rc));
 	if (rc < 0) {
 		struct identity identity = s->identity;
 		char *data = strdup(config->data);
@@ -449,21 +440,21 @@ static int open_member(const struct store_config *config, struct store **out, ch
 		identity_close(&identity);
 		free(data);
 		if (replaceable)
-			return open_without_damaged(config, out, why, why_size);
+			return open_without_damaged(config, out, why);
 		if (damaged)
-			advise_recovery(config->data, why, why_size);
+			advise_recovery(config->data, why);
 		return rc;
 	}
 	*out = s;
 	return 0;
 }
 
-int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size)
+int store_open(const struct store_config *config, struct store **out, struct error *why)
 {
 	if (config->upstreams_count == 0)
-		return open_member(config, out, why, why_size);
+		return open_member(config, out, why);
 	struct store *s = store_new(config);
-	int rc = mirror_io_open(s, why, why_size);
+	int rc = mirror_io_open(s, why);
 	if (rc < 0)
 		teardown(s);
 	else

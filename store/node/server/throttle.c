@@ -5,12 +5,11 @@
  * space that is free a moment later. A write gets its budget when the delay is over. */
 #include "store/node/server/throttle.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 #define WAIT_NS_MAX INT64_C(2000000000)
 /* Between two disk measurements, this node's writes may take 1/8 of the free space on its disk. */

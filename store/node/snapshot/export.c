@@ -1,13 +1,12 @@
 /* export.c: the table of snapshots that clients are fetching. */
 #include "store/node/snapshot/export.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 struct slot {
 	/* The id by which the client names this snapshot download, or 0 if the table entry is

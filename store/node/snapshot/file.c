@@ -14,8 +14,10 @@
  * and match the manifest. */
 #include "store/node/snapshot/file.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/dir_sync.h"
+#include "base/error.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,8 +26,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define MAGIC UINT64_C(0x706e73796c6c6174) /* The magic number is "tallysnp" in ASCII. */
 #define FORMAT 1u
@@ -44,23 +44,20 @@ struct snapshot_file {
 	bool over;
 };
 
-static int snapshot_error(char *why, size_t why_size, int error, const char *path, const char *what)
+static int snapshot_error(struct error *why, int error, const char *path, const char *what)
 {
-	snprintf(why, why_size, "%s: %s", path, what);
-	return error;
+	return error_fail(why, error, "%s: %s", path, what);
 }
 
-static int snapshot_io_error(char *why, size_t why_size, const char *path)
+static int snapshot_io_error(struct error *why, const char *path)
 {
 	int error = errno ? -errno : -EIO;
-	return snapshot_error(why, why_size, error, path, strerror(-error));
+	return snapshot_error(why, error, path, strerror(-error));
 }
 
-static int snapshot_damaged(const struct snapshot_file *f, char *why, size_t why_size,
-			    const char *what)
+static int snapshot_damaged(const struct snapshot_file *f, struct error *why, const char *what)
 {
-	snprintf(why, why_size, "%s is damaged: %s", f->path, what);
-	return -EBADMSG;
+	return error_fail(why, -EBADMSG, "%s is damaged: %s", f->path, what);
 }
 
 static struct snapshot_file *file_new(const char *path)
@@ -102,15 +99,13 @@ static bool put_head(struct snapshot_file *f)
 }
 
 int snapshot_file_create(const char *path, struct span manifest, struct snapshot_file **out,
-			 char *why, size_t why_size)
+			 struct error *why)
 {
 	struct dump_manifest m;
 	if (strlen(path) >= PATH_MAX)
-		return snapshot_error(why, why_size, -ENAMETOOLONG, "the file",
-				      "its name is too long");
+		return snapshot_error(why, -ENAMETOOLONG, "the file", "its name is too long");
 	if (dump_manifest_decode(manifest, &m))
-		return snapshot_error(why, why_size, -EBADMSG, path,
-				      "what was received is no snapshot");
+		return snapshot_error(why, -EBADMSG, path, "what was received is no snapshot");
 	struct snapshot_file *f = file_new(path);
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
 	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size},
@@ -120,7 +115,7 @@ int snapshot_file_create(const char *path, struct span manifest, struct snapshot
 	int fd = open(f->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	f->stream = fd < 0 ? NULL : fdopen(fd, "w");
 	if (!f->stream || !put_head(f)) {
-		int rc = snapshot_io_error(why, why_size, f->temporary);
+		int rc = snapshot_io_error(why, f->temporary);
 		snapshot_file_abandon(f);
 		return rc;
 	}
@@ -128,17 +123,16 @@ int snapshot_file_create(const char *path, struct span manifest, struct snapshot
 	return 0;
 }
 
-int snapshot_file_add(struct snapshot_file *f, struct span chunk, char *why, size_t why_size)
+int snapshot_file_add(struct snapshot_file *f, struct span chunk, struct error *why)
 {
 	struct writer w = {0};
 	if (chunk.size == 0 || dump_chunk_check(&f->manifest, chunk, &f->progress))
-		return snapshot_error(why, why_size, -EBADMSG, f->path,
-				      "what was received is damaged");
+		return snapshot_error(why, -EBADMSG, f->path, "what was received is damaged");
 	writer_u32(&w, (uint32_t)chunk.size);
 	writer_u32(&w, crc32c(0, chunk.data, chunk.size));
 	bool done = write_exactly(f, w.data, w.size) && write_exactly(f, chunk.data, chunk.size);
 	writer_free(&w);
-	return done ? 0 : snapshot_io_error(why, why_size, f->temporary);
+	return done ? 0 : snapshot_io_error(why, f->temporary);
 }
 
 static bool put_end(struct snapshot_file *f)
@@ -154,15 +148,15 @@ static bool put_end(struct snapshot_file *f)
 	return done;
 }
 
-int snapshot_file_finish(struct snapshot_file *f, char *why, size_t why_size)
+int snapshot_file_finish(struct snapshot_file *f, struct error *why)
 {
 	int rc = 0;
 	if (dump_end_check(&f->manifest, &f->progress, f->progress.sum))
-		rc = snapshot_error(why, why_size, -EBADMSG, f->path,
+		rc = snapshot_error(why, -EBADMSG, f->path,
 				    "what was received is not the whole snapshot");
 	else if (!put_end(f) || fflush(f->stream) != 0 || fsync(fileno(f->stream)) != 0 ||
 		 rename(f->temporary, f->path) != 0 || dir_sync_parent(f->path) < 0)
-		rc = snapshot_io_error(why, why_size, f->path);
+		rc = snapshot_io_error(why, f->path);
 	if (rc < 0)
 		snapshot_file_abandon(f);
 	else
@@ -195,46 +189,44 @@ static bool head_is_ours(const uint8_t *bytes, size_t size)
 	       crc32c(crc32c(crc32c(0, bytes, 8), &format, 4), bytes + 12, size - 12);
 }
 
-static int read_head(struct snapshot_file *f, char *why, size_t why_size)
+static int read_head(struct snapshot_file *f, struct error *why)
 {
 	uint8_t bytes[HEAD_BYTES + DUMP_MANIFEST_BYTES_MAX + 4];
 	if (!read_exactly(f, bytes, HEAD_BYTES))
-		return snapshot_damaged(f, why, why_size, "too short for a snapshot");
+		return snapshot_damaged(f, why, "too short for a snapshot");
 	struct reader r = reader_over(bytes, HEAD_BYTES);
 	uint64_t magic = reader_u64(&r);
 	uint32_t format = reader_u32(&r);
 	uint32_t size = reader_u32(&r);
 	if (magic != MAGIC)
-		return snapshot_error(why, why_size, -EBADMSG, f->path,
-				      "not a snapshot of tallyfs");
+		return snapshot_error(why, -EBADMSG, f->path, "not a snapshot of tallyfs");
 	bool whole =
 		size <= DUMP_MANIFEST_BYTES_MAX && read_exactly(f, bytes + HEAD_BYTES, size + 4);
 	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
-	if (format != FORMAT && !ours) {
-		snprintf(why, why_size,
-			 "%s is in format %u, this program knows format %u: use the version that "
-			 "wrote it",
-			 f->path, format, FORMAT);
-		return -EBADMSG;
-	}
+	if (format != FORMAT && !ours)
+		return error_fail(
+			why, -EBADMSG,
+			"%s is in format %u, this program knows format %u: use the version that "
+			"wrote it",
+			f->path, format, FORMAT);
 	if (!whole)
-		return snapshot_damaged(f, why, why_size, "its head is not whole");
+		return snapshot_damaged(f, why, "its head is not whole");
 	writer_raw(&f->manifest_bytes, bytes + HEAD_BYTES, size);
 	if (format != FORMAT || !ours ||
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
-		return snapshot_damaged(f, why, why_size, "its head fails its check");
+		return snapshot_damaged(f, why, "its head fails its check");
 	if (f->manifest.format == MVCC_FORMAT_RETIRED)
-		return snapshot_error(why, why_size, -EPROTONOSUPPORT, f->path,
+		return snapshot_error(why, -EPROTONOSUPPORT, f->path,
 				      MVCC_RETIRED_TEXT ", then save a new snapshot");
 	return 0;
 }
 
-int snapshot_file_open(const char *path, struct snapshot_file **out, char *why, size_t why_size)
+int snapshot_file_open(const char *path, struct snapshot_file **out, struct error *why)
 {
 	struct snapshot_file *f = file_new(path);
 	f->stream = fopen(path, "re");
 	f->chunk = xmalloc(DUMP_CHUNK_BYTES_MAX);
-	int rc = f->stream ? read_head(f, why, why_size) : snapshot_io_error(why, why_size, path);
+	int rc = f->stream ? read_head(f, why) : snapshot_io_error(why, path);
 	if (rc < 0) {
 		snapshot_file_close(f);
 		return rc;
@@ -259,41 +251,41 @@ const struct load_progress *snapshot_file_progress(const struct snapshot_file *f
 }
 
 /* Reads and verifies the file's trailer, whose first eight bytes are already in `bytes`. */
-static int read_end(struct snapshot_file *f, uint8_t bytes[END_BYTES], char *why, size_t why_size)
+static int read_end(struct snapshot_file *f, uint8_t bytes[END_BYTES], struct error *why)
 {
 	const struct load_progress *p = &f->progress;
 	if (!read_exactly(f, bytes + 8, END_BYTES - 8))
-		return snapshot_damaged(f, why, why_size, "it is cut off");
+		return snapshot_damaged(f, why, "it is cut off");
 	struct reader r = reader_over(bytes + 4, END_BYTES - 4);
 	uint32_t sum = reader_u32(&r);
 	uint64_t size = reader_u64(&r);
 	uint64_t chunks = reader_u64(&r);
 	if (reader_u32(&r) != crc32c(0, bytes, END_BYTES - 4) || size != p->bytes ||
 	    chunks != p->chunks || dump_end_check(&f->manifest, p, sum))
-		return snapshot_damaged(f, why, why_size, "the checksum of the whole is not right");
+		return snapshot_damaged(f, why, "the checksum of the whole is not right");
 	if (fgetc(f->stream) != EOF)
-		return snapshot_damaged(f, why, why_size, "something follows its end");
+		return snapshot_damaged(f, why, "something follows its end");
 	f->over = true;
 	return 0;
 }
 
-int snapshot_file_next(struct snapshot_file *f, struct span *chunk, char *why, size_t why_size)
+int snapshot_file_next(struct snapshot_file *f, struct span *chunk, struct error *why)
 {
 	uint8_t bytes[END_BYTES];
 	if (f->over)
 		return 0;
 	if (!read_exactly(f, bytes, 8))
-		return snapshot_damaged(f, why, why_size, "it is cut off");
+		return snapshot_damaged(f, why, "it is cut off");
 	struct reader r = reader_over(bytes, 8);
 	uint32_t size = reader_u32(&r);
 	uint32_t crc = reader_u32(&r);
 	if (size == 0)
-		return read_end(f, bytes, why, why_size);
+		return read_end(f, bytes, why);
 	if (size > DUMP_CHUNK_BYTES_MAX || !read_exactly(f, f->chunk, size))
-		return snapshot_damaged(f, why, why_size, "a chunk is cut off");
+		return snapshot_damaged(f, why, "a chunk is cut off");
 	*chunk = (struct span){f->chunk, size};
 	if (crc32c(0, f->chunk, size) != crc ||
 	    dump_chunk_check(&f->manifest, *chunk, &f->progress))
-		return snapshot_damaged(f, why, why_size, "a chunk fails its check");
+		return snapshot_damaged(f, why, "a chunk fails its check");
 	return 1;
 }

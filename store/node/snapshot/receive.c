@@ -1,6 +1,8 @@
 /* receive.c: pulls a snapshot from another member, and loads it into DATA/store.new. */
 #include "store/node/snapshot/receive.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
 #include "store/machine/apply/apply.h"
 #include "store/datadir.h"
 
@@ -9,8 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 enum receiver_state { IDLE, PULLING, HANDED_OVER };
 
@@ -35,7 +35,7 @@ struct receiver {
 	uint32_t attempts;
 	bool gap; /* True if a lost chunk has been requested again, and has not arrived yet. */
 	uint64_t stuck_at; /* See struct receiver_stats. */
-	char why[512];
+	struct error why;
 	struct writer payload; /* A reusable buffer for encoding frames. */
 };
 
@@ -118,7 +118,7 @@ static void discard_transfer(struct receiver *k, uint8_t outcome)
 static void fail_transfer(struct receiver *k, int error)
 {
 	const char *what = error == -EBADMSG ? "what was sent fails its checks" : strerror(-error);
-	receiver_log(k, "a snapshot could not be taken: %s", k->why[0] ? k->why : what);
+	receiver_log(k, "a snapshot could not be taken: %s", k->why.text[0] ? k->why.text : what);
 	k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
 	discard_transfer(k, TRANSFER_FAILED);
 }
@@ -143,7 +143,7 @@ static void hand_over(struct receiver *k)
 	struct mvcc *store = NULL;
 	mvcc_load_close(k->load);
 	k->load = NULL;
-	int rc = mvcc_open(&config, &store, k->why, sizeof(k->why));
+	int rc = mvcc_open(&config, &store, &k->why);
 	if (rc == 0) {
 		rc = try_apply(store);
 		if (rc < 0)
@@ -180,11 +180,11 @@ static void begin_transfer(struct receiver *k, uint64_t from, const struct trans
 	k->id = f->id;
 	k->attempts = 0;
 	k->gap = false;
-	k->why[0] = '\0';
+	k->why.text[0] = '\0';
 	writer_u64(&name, from);
 	writer_u64(&name, f->id);
 	int rc = mvcc_load_open(&config, (struct span){name.data, name.size}, f->manifest, &k->load,
-				k->why, sizeof(k->why));
+				&k->why);
 	writer_free(&name);
 	if (rc < 0) {
 		fail_transfer(k, rc);

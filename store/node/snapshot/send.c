@@ -1,13 +1,12 @@
 /* send.c: offers snapshots to members, and sends their chunks at a limited rate. */
 #include "store/node/snapshot/send.h"
 
+#include "base/alloc.h"
 #include "base/crc32c.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 #define TRANSFERS_MAX 16
 /* If the rate-limited sender of snapshots wakes late, it may send extra bytes to make up for at

@@ -2,6 +2,7 @@
  * loop, which runs Raft. */
 #include "store/node/snapshot/thread.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
@@ -10,8 +11,6 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define FRAMES_MAX 32u
 #define MEMBERS_MAX 16u

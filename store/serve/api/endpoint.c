@@ -3,8 +3,10 @@
  */
 #include "store/serve/api/endpoint.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/conn_limit.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "store/serve/api/feed_thread.h"
@@ -30,8 +32,6 @@
 #include <sys/queue.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define LISTENERS_MAX 2
 #define RECEIVE_BATCH 64
@@ -538,7 +538,7 @@ static void *endpoint_run(void *ctx)
 	return NULL;
 }
 
-static int bind_local(struct endpoint *e, const char *data_dir, char *why, size_t why_size)
+static int bind_local(struct endpoint *e, const char *data_dir, struct error *why)
 {
 	char url[ADDRESS_URL_MAX];
 
@@ -556,26 +556,23 @@ static int bind_local(struct endpoint *e, const char *data_dir, char *why, size_
 			rc = -errno;
 	}
 	if (rc)
-		snprintf(why, why_size, "cannot listen on %s/ctl: %s", data_dir, strerror(-rc));
+		error_set(why, "cannot listen on %s/ctl: %s", data_dir, strerror(-rc));
 	return rc;
 }
 
-static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t why_size)
+static int bind_tcp(struct endpoint *e, const char *address, struct error *why)
 {
 	char url[ADDRESS_URL_MAX];
 
 	int rc = address_tcp_url(address, true, url);
-	if (rc == -EINVAL) {
-		snprintf(why, why_size, "client=%s: not HOST:PORT", address);
-		return rc;
-	}
-	if (!store_settings(e->store)->secret && !store_mirror(e->store)) {
-		snprintf(why, why_size,
-			 "client=%s needs secret=: without a key, every user of this machine could "
-			 "change all files",
-			 address);
-		return -EACCES;
-	}
+	if (rc == -EINVAL)
+		return error_fail(why, rc, "client=%s: not HOST:PORT", address);
+	if (!store_settings(e->store)->secret && !store_mirror(e->store))
+		return error_fail(
+			why, -EACCES,
+			"client=%s needs secret=: without a key, every user of this machine could "
+			"change all files",
+			address);
 	if (rc == 0)
 		rc = listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES,
 				   &e->listeners[e->listeners_count]);
@@ -588,8 +585,7 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 		return 0;
 	}
 	const char *reason = rc == -EADDRINUSE ? "the port is in use" : strerror(-rc);
-	snprintf(why, why_size, "client=%s: cannot listen: %s", address, reason);
-	return rc;
+	return error_fail(why, rc, "client=%s: cannot listen: %s", address, reason);
 }
 
 static void endpoint_free(struct endpoint *e)
@@ -643,21 +639,21 @@ static struct endpoint *endpoint_new(struct store *s)
 }
 
 int endpoint_start(struct store *s, const char *data_dir, const char *client_address,
-		   struct endpoint **out, char *why, size_t why_size)
+		   struct endpoint **out, struct error *why)
 {
 	struct endpoint *e = endpoint_new(s);
 	int rc = e->wake_fd < 0 ? -EMFILE : 0;
 
 	if (rc)
-		snprintf(why, why_size, "cannot serve clients: %s", strerror(-rc));
+		error_set(why, "cannot serve clients: %s", strerror(-rc));
 	else
-		rc = bind_local(e, data_dir, why, why_size);
+		rc = bind_local(e, data_dir, why);
 	if (rc == 0 && client_address)
-		rc = bind_tcp(e, client_address, why, why_size);
+		rc = bind_tcp(e, client_address, why);
 	if (rc == 0) {
 		rc = -pthread_create(&e->thread, NULL, endpoint_run, e);
 		if (rc)
-			snprintf(why, why_size, "cannot serve clients: %s", strerror(-rc));
+			error_set(why, "cannot serve clients: %s", strerror(-rc));
 	}
 	if (rc) {
 		endpoint_free(e);

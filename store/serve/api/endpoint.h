@@ -15,6 +15,7 @@
 #ifndef TALLY_STORE_SERVE_API_ENDPOINT_H
 #define TALLY_STORE_SERVE_API_ENDPOINT_H
 
+#include "base/error.h"
 #include "base/histogram.h"
 #include "store/serve/api/hooks.h"
 #include "store/store.h"
@@ -38,7 +39,7 @@ struct endpoint;
  * means that the port is taken.
  */
 int endpoint_start(struct store *s, const char *data_dir, const char *client_address,
-		   struct endpoint **out, char *why, size_t why_size);
+		   struct endpoint **out, struct error *why);
 /*
  * Cancels the requests in flight, removes the socket, and frees the endpoint, which may be NULL.
  * The store must still be open. The call waits at most for the timeout of the store.

@@ -2,6 +2,7 @@
  * the store and the clock. */
 #include "store/serve/api/feed_thread.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/random.h"
 #include "base/thread.h"
@@ -12,8 +13,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define INBOX_BYTES_MAX (8u << 20)
 /* With this many open requests, the thread pauses after each turn. It then takes new requests in

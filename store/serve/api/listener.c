@@ -1,6 +1,7 @@
 /* Receives requests and sends replies on a raw nanomsg REP socket. */
 #include "store/serve/api/listener.h"
 
+#include "base/alloc.h"
 #include "base/tcp_url.h"
 
 #include <errno.h>
@@ -9,8 +10,6 @@
 #include <nanomsg/tcp.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define SEND_BUFFER_BYTES (1 << 20)
 

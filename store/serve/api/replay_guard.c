@@ -1,6 +1,7 @@
 /* The table of RPC sessions, with which an endpoint rejects forged and replayed requests. */
 #include "store/serve/api/replay_guard.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "store/wire/client/channel.h"
 #include "store/wire/rpc/protocol.h"
@@ -8,8 +9,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /*
  * The session of one TCP client, within which its requests are numbered. The first four bytes of

@@ -3,13 +3,12 @@
  * A call that can write becomes one command, and apply chooses its branches. Any other call chooses
  * them here, usually after a barrier. In both cases this node then reads the results from the
  * revisions before and after. A view keeps compaction away from these revisions meanwhile. */
+#include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 struct command etcd_command(const struct etcd_call *call, enum command_type type)
 {

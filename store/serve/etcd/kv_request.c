@@ -1,11 +1,10 @@
 /* kv_request.c: validates a request of the service KV, and turns it into the steps of a
  * transaction. The checks have etcd's order, so a request with two faults gets etcd's error. */
+#include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 /* etcd's limit for each list of a Txn. A nested Txn gets what its parent's longest list leaves. */
 #define LIST_MAX 128u

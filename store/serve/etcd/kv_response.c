@@ -1,9 +1,8 @@
 /* kv_response.c: builds the response of the service KV from the results of its steps. */
+#include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* The messages of one step. */
 struct answer {

@@ -1,5 +1,6 @@
 /* lease.c: the service Lease. A client sees only the leases of its scope
  * (store/machine/state/lease.h). */
+#include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
 #include "base/clock.h"
@@ -10,8 +11,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/random.h>
-
-#include "base/alloc.h"
 
 #define TTL_MIN_S 2
 

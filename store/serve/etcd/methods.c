@@ -1,10 +1,9 @@
 /* The table of the methods that tallyfs serves. All other methods answer UNIMPLEMENTED. */
+#include "base/alloc.h"
 #include "store/serve/etcd/cluster.h"
 #include "store/serve/etcd/methods.h"
 
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 const struct etcd_method etcd_methods[] = {
 	{.name = "etcd_member_list",

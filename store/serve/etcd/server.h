@@ -5,6 +5,7 @@
 #ifndef TALLY_STORE_SERVE_ETCD_SERVER_H
 #define TALLY_STORE_SERVE_ETCD_SERVER_H
 
+#include "base/error.h"
 #include "store/serve/api/hooks.h"
 #include "store/store.h"
 
@@ -32,7 +33,7 @@ struct etcd_server;
 /* Reads the certificates, binds the port, and starts the thread. The strings are borrowed for the
  * call. On failure, returns a negative errno and writes one line into `why`. */
 int etcd_server_start(struct store *store, const struct etcd_config *config,
-		      struct etcd_server **out, char *why, size_t why_size);
+		      struct etcd_server **out, struct error *why);
 /* Closes all connections, cancels the operations in flight, and frees the server, which may be
  * NULL. The store must still be running. The call waits at most for the timeout of the store. */
 void etcd_server_stop(struct etcd_server *server);

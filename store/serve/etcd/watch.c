@@ -2,6 +2,7 @@
  *
  * Apply only posts a task here. That task runs one round (watcher.h), and posts itself again while
  * any watcher lags whose client still reads. */
+#include "base/alloc.h"
 #include "store/serve/etcd/watcher.h"
 
 #include "store/machine/watch/watch.h"
@@ -11,8 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 #define STREAM_WATCHERS_MAX 16384u
 /* All watchers of a node may take this much memory, which is enough for about 100,000. */

@@ -1,11 +1,11 @@
 /* watcher.c: matches the events of a batch against watchers, and encodes their responses. */
 #include "store/serve/etcd/watcher.h"
 
+#include "base/alloc.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 /* A response takes whole revisions until it has this size. */
 #define RESPONSE_BYTES (256u << 10)

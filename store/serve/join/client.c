@@ -3,11 +3,11 @@
 #include "store/serve/join/client.h"
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/host_port.h"
 
 #include <endian.h>
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #define SECOND_NS INT64_C(1000000000)
@@ -105,7 +105,7 @@ static int knock_in_turn(struct attempt *a, struct join_conn *c, const struct to
 }
 
 static void explain_silence(const struct attempt *a, const struct token *t, const char *address,
-			    char why[JOIN_WHY_BYTES])
+			    struct error *why)
 {
 	time_t expires = t->terms.expires_s;
 	struct tm utc;
@@ -113,23 +113,21 @@ static void explain_silence(const struct attempt *a, const struct token *t, cons
 
 	strftime(date, sizeof(date), "%FT%TZ", gmtime_r(&expires, &utc));
 	if (token_expired(&t->terms, clock_wall_ns()))
-		snprintf(why, JOIN_WHY_BYTES,
-			 "the token expired at %s: run tallyctl token on a member", date);
+		error_set(why, "the token expired at %s: run tallyctl token on a member", date);
 	else if (a->reached)
-		snprintf(why, JOIN_WHY_BYTES,
-			 "%s does not answer this token: either the token is of another cluster "
-			 "(run tallyctl token there), or that machine cannot reach %s (see "
-			 "--address)",
-			 a->reached, address);
+		error_set(why,
+			  "%s does not answer this token: either the token is of another cluster "
+			  "(run tallyctl token there), or that machine cannot reach %s (see "
+			  "--address)",
+			  a->reached, address);
 	else
-		snprintf(why, JOIN_WHY_BYTES,
-			 "cannot reach %s%s: %s; check that the node runs, and the firewall",
-			 t->addresses[0], t->addresses_count > 1 ? " or another member" : "",
-			 a->first_error == -ENOENT ? "unknown host" : strerror(-a->first_error));
+		error_set(why, "cannot reach %s%s: %s; check that the node runs, and the firewall",
+			  t->addresses[0], t->addresses_count > 1 ? " or another member" : "",
+			  a->first_error == -ENOENT ? "unknown host" : strerror(-a->first_error));
 }
 
 static int listen_at(struct join_conn *listener, const char *address, const char *listen,
-		     char numeric[HOST_PORT_NUMERIC_BYTES], char why[JOIN_WHY_BYTES])
+		     char numeric[HOST_PORT_NUMERIC_BYTES], struct error *why)
 {
 	char bound[HOST_PORT_NUMERIC_BYTES];
 	int error = host_port_resolve_local(address, numeric);
@@ -139,16 +137,15 @@ static int listen_at(struct join_conn *listener, const char *address, const char
 	if (!error)
 		error = join_conn_listen(listener, bound);
 	if (error)
-		snprintf(why, JOIN_WHY_BYTES, "cannot listen on %s: %s; give another --address",
-			 listen,
-			 error == -EADDRNOTAVAIL ? "this machine does not have that address"
-			 : error == -ENOENT      ? "unknown host"
-						 : strerror(-error));
+		error_set(why, "cannot listen on %s: %s; give another --address", listen,
+			  error == -EADDRNOTAVAIL ? "this machine does not have that address"
+			  : error == -ENOENT      ? "unknown host"
+						  : strerror(-error));
 	return error;
 }
 
 int join_connect(struct join_conn *c, const struct token *t, const char *address,
-		 const char *listen, int64_t timeout_ns, char why[JOIN_WHY_BYTES])
+		 const char *listen, int64_t timeout_ns, struct error *why)
 {
 	char numeric[HOST_PORT_NUMERIC_BYTES];
 	struct attempt a = {.listener = *c};
@@ -171,7 +168,7 @@ int join_connect(struct join_conn *c, const struct token *t, const char *address
 }
 
 int join_admit(struct join_conn *c, const struct admit_request *q, struct admit_reply *out,
-	       char why[JOIN_WHY_BYTES])
+	       struct error *why)
 {
 	struct writer w = {0};
 	struct span reply;
@@ -187,10 +184,9 @@ int join_admit(struct join_conn *c, const struct admit_request *q, struct admit_
 	if (!error)
 		error = admit_reply_decode(reply, out);
 	if (error)
-		snprintf(why, JOIN_WHY_BYTES, "the member broke off the join: %s; try again",
-			 strerror(-error));
+		error_set(why, "the member broke off the join: %s; try again", strerror(-error));
 	else if (out->refusal[0])
-		snprintf(why, JOIN_WHY_BYTES, "%s", out->refusal);
+		error_set(why, "%s", out->refusal);
 	return !error && out->refusal[0] ? -EPERM : error;
 }
 

@@ -2,6 +2,7 @@
 #ifndef TALLY_STORE_SERVE_JOIN_CLIENT_H
 #define TALLY_STORE_SERVE_JOIN_CLIENT_H
 
+#include "base/error.h"
 #include "store/serve/join/message.h"
 #include "store/serve/join/connection.h"
 
@@ -10,11 +11,11 @@
  * bind for it. The caller has set c->fd to -1, and may have set c->cancelled. The port is free
  * again afterwards. On failure, returns a negative errno and writes one line into `why`. */
 int join_connect(struct join_conn *c, const struct token *t, const char *address,
-		 const char *listen, int64_t timeout_ns, char why[JOIN_WHY_BYTES]);
+		 const char *listen, int64_t timeout_ns, struct error *why);
 /* Asks the member to add this machine as a learner. out->key is valid until the next call on `c`.
  * Returns -EPERM if the member refuses. Fails like join_connect otherwise. */
 int join_admit(struct join_conn *c, const struct admit_request *q, struct admit_reply *out,
-	       char why[JOIN_WHY_BYTES]);
+	       struct error *why);
 /* Tells the admitting member that this machine's node has started, so that it stays a learner.
  * Without this message, the member removes the learner when the connection ends. */
 int join_keep(struct join_conn *c);

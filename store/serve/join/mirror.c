@@ -3,6 +3,7 @@
 #include "store/serve/join/mirror.h"
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/host_port.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/serve/join/upstreams.h"
@@ -172,7 +173,7 @@ static int ask_member(struct join_conn *c, const struct token *t, const char *me
 }
 
 int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_ns,
-		    struct admit_reply *out, char why[JOIN_WHY_BYTES])
+		    struct admit_reply *out, struct error *why)
 {
 	const char *denier = NULL;
 	int first_error = 0;
@@ -181,7 +182,7 @@ int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_
 		join_conn_allow(c, timeout_ns / t->addresses_count + SECOND_NS);
 		int error = ask_member(c, t, t->addresses[i], out);
 		if (error == -EPERM && out->refusal[0])
-			snprintf(why, JOIN_WHY_BYTES, "%s", out->refusal);
+			error_set(why, "%s", out->refusal);
 		if (!error || (error == -EPERM && out->refusal[0]))
 			return error;
 		first_error = i == 0 ? error : first_error;
@@ -189,15 +190,14 @@ int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_
 		join_conn_close(c);
 	}
 	if (denier)
-		snprintf(
-			why, JOIN_WHY_BYTES,
+		error_set(
+			why,
 			"%s does not accept this token: it is of another cluster, or the cluster's "
 			"key has changed; run tallyctl token --mirror again",
 			denier);
 	else
-		snprintf(why, JOIN_WHY_BYTES,
-			 "cannot reach %s%s: %s; check that the node runs, and the firewall",
-			 t->addresses[0], t->addresses_count > 1 ? " or another member" : "",
-			 first_error == -ENOENT ? "unknown host" : strerror(-first_error));
+		error_set(why, "cannot reach %s%s: %s; check that the node runs, and the firewall",
+			  t->addresses[0], t->addresses_count > 1 ? " or another member" : "",
+			  first_error == -ENOENT ? "unknown host" : strerror(-first_error));
 	return denier ? -EACCES : -ETIMEDOUT;
 }

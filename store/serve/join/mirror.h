@@ -6,6 +6,7 @@
 #ifndef TALLY_STORE_SERVE_JOIN_MIRROR_H
 #define TALLY_STORE_SERVE_JOIN_MIRROR_H
 
+#include "base/error.h"
 #include "store/serve/join/connection.h"
 #include "store/serve/join/message.h"
 #include "store/serve/join/server.h"
@@ -21,6 +22,6 @@ void join_mirror_answer(const struct join_offer *offer, struct store *s, struct 
  * On failure, writes one line into `why`. Returns -EPERM if a member refuses a token of its
  * cluster, -EACCES if the token is of another cluster, and -ETIMEDOUT if no member answers. */
 int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_ns,
-		    struct admit_reply *out, char why[JOIN_WHY_BYTES]);
+		    struct admit_reply *out, struct error *why);
 
 #endif

@@ -1,7 +1,9 @@
 /* A member's side of a join: connects back to the new machine, admits it, and hands it the key. */
 #include "store/serve/join/server.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
 #include "store/serve/join/admit.h"
@@ -14,8 +16,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define SECOND_NS INT64_C(1000000000)
 /* The limit on connecting, the handshake and the request together, and on sending a reply. */
@@ -86,10 +86,11 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 	struct admit_reply reply = {0};
 	struct writer w = {0};
 	struct span key = {0};
+	struct error why;
 	int error = check_token(j, k, reply.refusal);
 
-	if (!error)
-		error = secret_file_read(j->offer.key_file, &key, reply.refusal, JOIN_WHY_BYTES);
+	if (!error && (error = secret_file_read(j->offer.key_file, &key, &why)) != 0)
+		snprintf(reply.refusal, JOIN_WHY_BYTES, "%.*s", JOIN_WHY_BYTES - 1, why.text);
 	if (!error)
 		error = admit_learner(j->store, q, admission, &reply);
 	if (!error) {

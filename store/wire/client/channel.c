@@ -1,6 +1,7 @@
 /* One client connection over a raw nanomsg REQ socket, with the session handshake for TCP. */
 #include "store/wire/client/channel.h"
 
+#include "base/alloc.h"
 #include "base/tcp_url.h"
 #include "base/clock.h"
 
@@ -10,8 +11,6 @@
 #include <nanomsg/tcp.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 /*
  * The nanomsg header of a request is its ID as a big-endian u32. The top bit marks the end of the

@@ -4,7 +4,9 @@
  */
 #include "store/wire/client/client.h"
 
+#include "base/alloc.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "store/wire/client/channel.h"
 #include "base/login_uid.h"
 #include "store/machine/command/author.h"
@@ -17,8 +19,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define MS INT64_C(1000000)
 #define DENIED "the endpoint did not accept the secret: it has another one, or none"
@@ -77,13 +77,11 @@ struct client {
 };
 
 static int add_endpoint(struct client *c, const char *text, size_t size, uint32_t *weights,
-			char *why, size_t why_size)
+			struct error *why)
 {
-	if (c->count == BALANCE_ENDPOINTS_MAX) {
-		snprintf(why, why_size, "more than %d endpoints", BALANCE_ENDPOINTS_MAX);
-		return -EINVAL;
-	}
-	int rc = address_parse(text, size, &c->endpoints[c->count].address, why, why_size);
+	if (c->count == BALANCE_ENDPOINTS_MAX)
+		return error_fail(why, -EINVAL, "more than %d endpoints", BALANCE_ENDPOINTS_MAX);
+	int rc = address_parse(text, size, &c->endpoints[c->count].address, why);
 	if (rc)
 		return rc;
 	weights[c->count] = c->endpoints[c->count].address.weight;
@@ -91,7 +89,7 @@ static int add_endpoint(struct client *c, const char *text, size_t size, uint32_
 	return 0;
 }
 
-int client_open(const struct client_config *config, struct client **out, char *why, size_t why_size)
+int client_open(const struct client_config *config, struct client **out, struct error *why)
 {
 	uint32_t weights[BALANCE_ENDPOINTS_MAX];
 	struct client *c = xcalloc(1, sizeof(*c));
@@ -104,7 +102,7 @@ int client_open(const struct client_config *config, struct client **out, char *w
 	c->signs = config->signs;
 	while (rc == 0) {
 		size_t size = strcspn(text, ",");
-		rc = add_endpoint(c, text, size, weights, why, why_size);
+		rc = add_endpoint(c, text, size, weights, why);
 		text += size;
 		if (*text++ != ',')
 			break;

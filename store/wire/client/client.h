@@ -13,6 +13,7 @@
 
 #include <sys/queue.h>
 
+#include "base/error.h"
 #include "base/secret.h"
 #include "store/wire/client/balance.h"
 #include "store/wire/rpc/protocol.h"
@@ -47,8 +48,7 @@ struct channel;
  * Creates a client, but does not connect yet. If the list of endpoints is malformed, empty or too
  * long, returns -EINVAL and writes one line into `why`.
  */
-int client_open(const struct client_config *config, struct client **out, char *why,
-		size_t why_size);
+int client_open(const struct client_config *config, struct client **out, struct error *why);
 /* Frees the client, which may be NULL. No call may be in flight. */
 void client_close(struct client *c);
 

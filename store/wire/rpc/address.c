@@ -1,6 +1,8 @@
 /* Parses endpoint addresses, and turns them into nanomsg URLs. */
 #include "store/wire/rpc/address.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
 #include "base/host_port.h"
 #include "base/path_trust.h"
 
@@ -11,8 +13,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define UNIX_PATH_MAX 107u
 
@@ -106,7 +106,7 @@ static int complete_host_port(struct address *a)
 	return 0;
 }
 
-int address_parse(const char *text, size_t size, struct address *out, char *why, size_t why_size)
+int address_parse(const char *text, size_t size, struct address *out, struct error *why)
 {
 	struct address a = {.text = xstrndup(text, size), .dir_fd = -1};
 
@@ -117,10 +117,10 @@ int address_parse(const char *text, size_t size, struct address *out, char *why,
 			rc = complete_host_port(&a);
 	}
 	if (rc) {
-		snprintf(why, why_size,
-			 "endpoint \"%.*s\" is neither HOST:PORT, HOST:PORT*WEIGHT nor a data "
-			 "directory; write another user's directory as ./NAME",
-			 (int)size, text);
+		error_set(why,
+			  "endpoint \"%.*s\" is neither HOST:PORT, HOST:PORT*WEIGHT nor a data "
+			  "directory; write another user's directory as ./NAME",
+			  (int)size, text);
 		free(a.text);
 		return rc;
 	}

@@ -11,6 +11,8 @@
 #ifndef TALLY_STORE_WIRE_RPC_ADDRESS_H
 #define TALLY_STORE_WIRE_RPC_ADDRESS_H
 
+#include "base/error.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -33,7 +35,7 @@ struct address {
  * Parses an address. Only a host name without a port causes a DNS lookup. If the address is
  * malformed, returns -EINVAL and writes one line into `why`.
  */
-int address_parse(const char *text, size_t size, struct address *out, char *why, size_t why_size);
+int address_parse(const char *text, size_t size, struct address *out, struct error *why);
 /* Returns true if an address without a weight has the form DATA. */
 bool address_is_local(const char *text);
 void address_done(struct address *a);

@@ -36,12 +36,12 @@
  * the status is 0 or -4095..-1, and no byte is left over. */
 #include "store/wire/rpc/protocol.h"
 
+#include "base/alloc.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/alloc.h"
 
 #define REQUEST_FLAGS_ALL                                                                          \
 	(REQUEST_PREFIX | REQUEST_SERIAL | REQUEST_KEYS_ONLY | REQUEST_COUNT_ONLY |                \

@@ -13,6 +13,7 @@
  * revision of any follower, the answers, their bytes, the bytes of the requests, and the failures.
  * It ends with its input. */
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/fd_limit.h"
 #include "store/mirroring/fleet/row.h"
 #include "store/mirroring/mirror/upstream.h"
@@ -192,10 +193,10 @@ static void run(struct follower *all, unsigned count)
 
 int main(int argc, char **argv)
 {
-	char why[256] = "usage: followers KEY_FILE COUNT BELOW HOST:PORT...";
+	struct error why = {"usage: followers KEY_FILE COUNT BELOW HOST:PORT..."};
 
-	if (argc < 5 || keyring_load(argv[1], &keyring, why, sizeof(why)) != 0) {
-		fprintf(stderr, "%s\n", why);
+	if (argc < 5 || keyring_load(argv[1], &keyring, &why) != 0) {
+		fprintf(stderr, "%s\n", why.text);
 		return 2;
 	}
 	const unsigned count = (unsigned)strtoul(argv[2], NULL, 10);

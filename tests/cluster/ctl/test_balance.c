@@ -1,5 +1,6 @@
 /* Tests the client's load balancing. Reads spread over three endpoints as the policy says, and no
  * read fails when an endpoint does. */
+#include "base/error.h"
 #include "store/wire/client/client.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -33,9 +34,9 @@ static struct cluster *serving_cluster(void)
 	struct cluster *c = cluster_new(NODES, NULL);
 	for (int i = 0; i < NODES; i++)
 		c->nodes[i].client_port = free_port();
-	char why[256] = "";
-	if (secret_load(cluster_secret(c), &secret, why, sizeof(why)) != 0)
-		cluster_fail("%s", why);
+	struct error why = {0};
+	if (secret_load(cluster_secret(c), &secret, &why) != 0)
+		cluster_fail("%s", why.text);
 	cluster_start(c);
 	assert_int_equal(file_write(path("%s/k", c->nodes[0].mount), "value"), 0);
 	cluster_agree(c);
@@ -47,7 +48,7 @@ static struct client *client_of(const struct cluster *c, enum balance_policy pol
 				const char *const *weights)
 {
 	char endpoints[256] = "";
-	char why[256] = "";
+	struct error why = {0};
 	struct client *client = NULL;
 	size_t at = 0;
 	for (int i = 0; i < NODES; i++)
@@ -59,8 +60,8 @@ static struct client *client_of(const struct cluster *c, enum balance_policy pol
 				       .timeout_ns = TIMEOUT_NS,
 				       .seed = 7,
 				       .secret = secret};
-	if (client_open(&config, &client, why, sizeof(why)) < 0)
-		cluster_fail("client_open: %s", why);
+	if (client_open(&config, &client, &why) < 0)
+		cluster_fail("client_open: %s", why.text);
 	return client;
 }
 

@@ -1,4 +1,5 @@
 /* Tests tallyctl log, show, blame and undo after real tools, on real mounts. */
+#include "base/error.h"
 #include "store/wire/client/client.h"
 #include "store/machine/command/author.h"
 #include "tests/lib/cluster.h"
@@ -209,11 +210,11 @@ static void a_client_of_the_socket_cannot_claim_another_name(void **state)
 					       {.user = "alice"},
 					       {.login_uid = 4711, .login = "alice"}};
 	struct client *client;
-	char why[CLIENT_WHY_MAX];
+	struct error why;
 	c = cluster_up(1, PATIENT);
 	const struct client_config config = {.endpoints = c->nodes[0].data,
 					     .timeout_ns = CLUSTER_WAIT_MS * INT64_C(1000000)};
-	assert_int_equal(client_open(&config, &client, why, sizeof(why)), 0);
+	assert_int_equal(client_open(&config, &client, &why), 0);
 	for (size_t i = 0; i < sizeof(claims) / sizeof(*claims); i++) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		struct writer from = {0};

@@ -1,4 +1,5 @@
 /* Tests how operators see their mirrors: mirror list, status, publish --wait, and the metrics. */
+#include "base/error.h"
 #include "store/config.h"
 #include "store/mirroring/fleet/row.h"
 #include "store/mirroring/mirror/upstream.h"
@@ -146,9 +147,9 @@ static void report_many(const struct cluster *c, const char *key_file, int count
 	struct writer rows = {0};
 	struct feed_answer answer;
 	struct keyring *keyring;
-	char why[256];
+	struct error why;
 
-	assert_int_equal(keyring_load(key_file, &keyring, why, sizeof(why)), 0);
+	assert_int_equal(keyring_load(key_file, &keyring, &why), 0);
 	assert_int_equal(link_open(&u.link, path("127.0.0.1:%d", c->nodes[0].client_port)), 0);
 	for (int i = 1; i <= count; i++) {
 		snprintf(row.sender.name, sizeof(row.sender.name), "web%06d", i);

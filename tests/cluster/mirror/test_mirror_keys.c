@@ -1,5 +1,6 @@
 /* Attacks running nodes as the holder of a mirror's key, on each of their ports. */
 #include "base/clock.h"
+#include "base/error.h"
 #include "store/mirroring/feed/feed.h"
 #include "store/mirroring/mirror/upstream.h"
 #include "store/wire/rpc/protocol.h"
@@ -41,9 +42,9 @@ static struct mirror_key key_in(const char *file)
 {
 	struct mirror_key keys[SECRET_KEYS_MAX];
 	struct keyring *keyring;
-	char why[512];
+	struct error why;
 
-	assert_int_equal(keyring_load(file, &keyring, why, sizeof(why)), 0);
+	assert_int_equal(keyring_load(file, &keyring, &why), 0);
 	keyring_keys(keyring, keys);
 	keyring_free(keyring);
 	return keys[0];

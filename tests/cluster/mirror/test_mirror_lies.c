@@ -1,5 +1,6 @@
 /* Puts a lying upstream in the place of a member. The mirror must name each lie in `health`, and
  * go on serving what it has. */
+#include "base/error.h"
 #include "store/serve/api/listener.h"
 #include "store/mirroring/feed/item.h"
 #include "store/mirroring/feed/keyring.h"
@@ -199,7 +200,7 @@ static int teardown(void **state)
 static void each_lie_is_named_and_changes_nothing(void **state)
 {
 	struct cluster *c = fake.c = mirrors_cluster(1, "");
-	char why[512];
+	struct error why;
 
 	(void)state;
 	script_says(c, "mkdir -p $m1/a/web; echo true >$m1/a/web/f", "");
@@ -208,7 +209,7 @@ static void each_lie_is_named_and_changes_nothing(void **state)
 	const uint64_t revision = node_number(c, mirror, "revision");
 	node_end(c, 0);
 	mirror_await(c, mirror, "health", "not following");
-	assert_int_equal(keyring_load(key, &fake.keyring, why, sizeof(why)), 0);
+	assert_int_equal(keyring_load(key, &fake.keyring, &why), 0);
 	assert_int_equal(listener_open(path("tcp://127.0.0.1:%d", c->nodes[0].client_port),
 				       FEED_ANSWER_BYTES_MAX, &fake.listener),
 			 0);

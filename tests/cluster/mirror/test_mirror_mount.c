@@ -1,4 +1,5 @@
 /* Tests the mount and the ordinary commands on a mirror. n1 is the member, and n2 its mirror. */
+#include "base/error.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
@@ -141,9 +142,9 @@ static void add_gap(const char *data)
 	const struct mvcc_config config = {.dir = path("%s/store", data), .copy = true};
 	struct record r;
 	struct mvcc *m;
-	char why[256];
+	struct error why;
 
-	assert_int_equal(mvcc_open(&config, &m, why, sizeof(why)), 0);
+	assert_int_equal(mvcc_open(&config, &m, &why), 0);
 	assert_int_equal(mvcc_get(m, (struct span){"etc/web/f", 9}, 0, &r), 0);
 	const int64_t time_ns = mvcc_last_time(m) + 1;
 	r.modified.main = mvcc_revision(m) + 1000001;

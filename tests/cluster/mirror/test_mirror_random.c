@@ -3,6 +3,7 @@
  * neither the disk of a mirror nor the answers to its key may hold anything from outside.
  *
  * MIRROR_ROUNDS=n sets the number of rounds, and SEED=n chooses other changes. */
+#include "base/error.h"
 #include "store/mirroring/mirror/upstream.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirror_tree.h"
@@ -352,9 +353,9 @@ static void search_traffic(int node)
 				 .position = t.overheard[node]};
 	struct feed_answer a;
 	struct keyring *key;
-	char why[256];
+	struct error why;
 
-	assert_int_equal(keyring_load(t.keys[node], &key, why, sizeof(why)), 0);
+	assert_int_equal(keyring_load(t.keys[node], &key, &why), 0);
 	if (r.position.revision != 0)
 		assert_true(search_answers(node, key, r, &a) || a.status == FEED_COMPACTED);
 	r.type = FEED_JUMP;

@@ -1,5 +1,6 @@
 /* Tests that frames from outside the cluster are counted and ignored, and that the cluster goes
  * on. */
+#include "base/error.h"
 #include "raft/transport/peer.h"
 #include "store/node/cluster/members.h"
 #include "tests/lib/cluster.h"
@@ -109,7 +110,8 @@ static void a_member_that_is_too_old_is_named_in_the_log(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	struct old_member w = {.c = c};
-	char cluster_id[32], why[256];
+	char cluster_id[32];
+	struct error why;
 	assert_true(node_field(c, 0, "cluster_id", cluster_id, sizeof(cluster_id)));
 	assert_int_equal(node_end(c, 2), 0);
 	const struct peer_member n1 = {members_initial_id("n1"),
@@ -120,7 +122,7 @@ static void a_member_that_is_too_old_is_named_in_the_log(void **state)
 					   .listen = path("127.0.0.1:%d", c->nodes[2].port),
 					   .members = &n1,
 					   .members_count = 1};
-	assert_int_equal(peer_net_open(&config, &w.net, why, sizeof(why)), 0);
+	assert_int_equal(peer_net_open(&config, &w.net, &why), 0);
 	bool named = wait_until(old_member_is_named, &w, CLUSTER_WAIT_MS);
 	peer_net_close(w.net);
 	if (!named)

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "base/error.h"
 #include "base/secret.h"
 #include "tests/lib/shorthand.h"
 
@@ -22,7 +23,7 @@
 
 static char dir[96];
 static char file[128];
-static char why[256];
+static struct error why;
 
 static int setup(void **state)
 {
@@ -55,20 +56,20 @@ static void write_file(const char *content, mode_t mode)
 static void expect_refused(int error, const char *says)
 {
 	struct secret *s = NULL;
-	why[0] = '\0';
-	assert_int_equal(secret_load(file, &s, why, sizeof(why)), error);
+	why.text[0] = '\0';
+	assert_int_equal(secret_load(file, &s, &why), error);
 	assert_null(s);
-	assert_non_null(strstr(why, file));
-	assert_non_null(strstr(why, says));
-	assert_null(strchr(why, '\n'));
+	assert_non_null(strstr(why.text, file));
+	assert_non_null(strstr(why.text, says));
+	assert_null(strchr(why.text, '\n'));
 }
 
 static struct secret *loaded(void)
 {
 	struct secret *s = NULL;
-	int rc = secret_load(file, &s, why, sizeof(why));
+	int rc = secret_load(file, &s, &why);
 	if (rc)
-		fail_msg("%s", why);
+		fail_msg("%s", why.text);
 	return s;
 }
 
@@ -276,21 +277,21 @@ static void a_key_is_replaced_while_it_is_in_use(void **state)
 	(void)state;
 	struct secret *old = made(SIXTEEN), *new = made(OTHER), *s = loaded_with(SIXTEEN);
 	write_file(SIXTEEN "\n" OTHER, 0600);
-	assert_int_equal(secret_reload(s, file, why, sizeof(why)), 2);
+	assert_int_equal(secret_reload(s, file, &why), 2);
 	assert_true(opens(old, SECRET_PEER, seal(s, SECRET_PEER)));
 	write_file(OTHER "\n" SIXTEEN, 0600);
-	assert_int_equal(secret_reload(s, file, why, sizeof(why)), 2);
+	assert_int_equal(secret_reload(s, file, &why), 2);
 	assert_true(opens(new, SECRET_PEER, seal(s, SECRET_PEER)));
 	assert_true(opens(s, SECRET_PEER, seal(old, SECRET_PEER)));
 	write_file(OTHER, 0600);
-	assert_int_equal(secret_reload(s, file, why, sizeof(why)), 1);
+	assert_int_equal(secret_reload(s, file, &why), 1);
 	assert_false(opens(s, SECRET_PEER, seal(old, SECRET_PEER)));
 	/* A reload changes nothing if the file would cut the node off, or cannot be used. */
 	write_file(SIXTEEN, 0600);
-	assert_int_equal(secret_reload(s, file, why, sizeof(why)), -EINVAL);
-	assert_non_null(strstr(why, "none of the keys in use"));
+	assert_int_equal(secret_reload(s, file, &why), -EINVAL);
+	assert_non_null(strstr(why.text, "none of the keys in use"));
 	write_file(OTHER, 0644);
-	assert_int_equal(secret_reload(s, file, why, sizeof(why)), -EACCES);
+	assert_int_equal(secret_reload(s, file, &why), -EACCES);
 	assert_true(opens(new, SECRET_PEER, seal(s, SECRET_PEER)));
 	secret_free(old);
 	secret_free(new);

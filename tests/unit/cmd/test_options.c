@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "base/error.h"
 #include "base/host_port.h"
 #include "base/loopback.h"
 #include "cmd/lib/quantity.h"
@@ -16,7 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static char why[256];
+static struct error why;
 
 /* Parses the command line `tallyfs /data /mnt -o LIST`. */
 static int parse_list(const char *list, struct options *o)
@@ -27,8 +28,8 @@ static int parse_list(const char *list, struct options *o)
 
 	strncpy(text, list, sizeof(text) - 1);
 	text[sizeof(text) - 1] = '\0';
-	why[0] = '\0';
-	return options_parse(5, argv, o, why, sizeof(why));
+	why.text[0] = '\0';
+	return options_parse(5, argv, o, &why);
 }
 
 static void assert_refused(const char *list, const char *word)
@@ -36,9 +37,10 @@ static void assert_refused(const char *list, const char *word)
 	static struct options o;
 
 	assert_int_equal(parse_list(list, &o), -EINVAL);
-	if (!strstr(why, word))
-		fail_msg("'%s' is refused with '%s', which does not name '%s'", list, why, word);
-	assert_null(strchr(why, '\n'));
+	if (!strstr(why.text, word))
+		fail_msg("'%s' is refused with '%s', which does not name '%s'", list, why.text,
+			 word);
+	assert_null(strchr(why.text, '\n'));
 }
 
 static void durations_have_units_and_are_seconds_without(void **state)
@@ -127,7 +129,7 @@ static void without_options_the_defaults_hold(void **state)
 	char *argv[] = {program, data, mnt, NULL};
 
 	(void)state;
-	assert_int_equal(options_parse(3, argv, &o, why, sizeof(why)), 0);
+	assert_int_equal(options_parse(3, argv, &o, &why), 0);
 	assert_string_equal(o.data, "/data");
 	assert_string_equal(o.mountpoint, "/mnt");
 	assert_false(o.store.serial);
@@ -352,7 +354,7 @@ static int check_remount(const char *running, const char *list)
 
 	assert_int_equal(parse_list(running, &o), 0);
 	snprintf(text, sizeof(text), "%s", list);
-	return options_check_remount(5, argv, &o, why, sizeof(why));
+	return options_check_remount(5, argv, &o, &why);
 }
 
 static void a_remount_may_repeat_any_option_and_change_few(void **state)
@@ -372,8 +374,8 @@ static void a_remount_may_repeat_any_option_and_change_few(void **state)
 					  {"name=n2", "name"}};
 	for (size_t i = 0; i < sizeof(changed) / sizeof(changed[0]); i++) {
 		assert_int_equal(check_remount(line, changed[i][0]), -EINVAL);
-		assert_non_null(strstr(why, changed[i][1]));
-		assert_non_null(strstr(why, "remount"));
+		assert_non_null(strstr(why.text, changed[i][1]));
+		assert_non_null(strstr(why.text, "remount"));
 	}
 }
 
@@ -410,16 +412,16 @@ static void flags_and_paths_may_come_in_any_order(void **state)
 	char *unknown[] = {program, data, mnt, bad, NULL};
 
 	(void)state;
-	assert_int_equal(options_parse(5, argv, &o, why, sizeof(why)), 0);
+	assert_int_equal(options_parse(5, argv, &o, &why), 0);
 	assert_true(o.foreground && o.read_only);
 	assert_string_equal(o.mountpoint, "/mnt");
-	assert_int_equal(options_parse(3, witness, &o, why, sizeof(why)), 0);
+	assert_int_equal(options_parse(3, witness, &o, &why), 0);
 	assert_true(o.nomount);
-	assert_int_equal(options_parse(4, both, &o, why, sizeof(why)), -EINVAL);
-	assert_int_equal(options_parse(2, one, &o, why, sizeof(why)), -EINVAL);
-	assert_non_null(strstr(why, "MOUNTPOINT"));
-	assert_int_equal(options_parse(4, unknown, &o, why, sizeof(why)), -EINVAL);
-	assert_non_null(strstr(why, "'-x'"));
+	assert_int_equal(options_parse(4, both, &o, &why), -EINVAL);
+	assert_int_equal(options_parse(2, one, &o, &why), -EINVAL);
+	assert_non_null(strstr(why.text, "MOUNTPOINT"));
+	assert_int_equal(options_parse(4, unknown, &o, &why), -EINVAL);
+	assert_non_null(strstr(why.text, "'-x'"));
 }
 
 int main(void)

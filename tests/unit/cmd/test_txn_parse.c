@@ -1,4 +1,5 @@
 /* Tests the parser for the input of `tallyctl txn`, which follows the syntax of etcdctl. */
+#include "base/error.h"
 #include "cmd/tallyctl/txn_parse.h"
 
 #include <setjmp.h>
@@ -8,12 +9,12 @@
 #include <string.h>
 
 static struct txn_parsed parsed;
-static char why[128];
+static struct error why;
 
 static uint32_t parse(const char *text)
 {
 	txn_parse_done(&parsed);
-	return txn_parse((struct span){text, strlen(text)}, &parsed, why, sizeof(why));
+	return txn_parse((struct span){text, strlen(text)}, &parsed, &why);
 }
 
 static void assert_span(struct span s, const char *text)
@@ -92,25 +93,25 @@ static void what_makes_no_sense_is_told_by_its_line(void **state)
 {
 	(void)state;
 	assert_int_equal(parse("mod(k) > 0\nfoo(k) = 1\n"), 2);
-	assert_string_equal(why, "compares neither version, create, mod nor value");
+	assert_string_equal(why.text, "compares neither version, create, mod nor value");
 	assert_int_equal(parse("mod(k) > x\n"), 1);
-	assert_string_equal(why, "not a number");
+	assert_string_equal(why.text, "not a number");
 	assert_int_equal(parse("mod(k) > -1\n"), 1);
 	assert_int_equal(parse("mod(k) >= 1\n"), 1);
 	assert_int_equal(parse("mod(k > 1\n"), 1);
 	assert_int_equal(parse("mod(k) > 1 2\n"), 1);
 	assert_int_equal(parse("mod k > 1\n"), 1);
 	assert_int_equal(parse("mod(a//b) > 1\n"), 1);
-	assert_string_equal(why, "not a valid key");
+	assert_string_equal(why.text, "not a valid key");
 	assert_int_equal(parse("\nput k \"open\n"), 2);
 	assert_int_equal(parse("\nput k \"\\q\"\n"), 2);
 	assert_int_equal(parse("\nput k\n"), 2);
 	assert_int_equal(parse("\nput k v w\n"), 2);
 	assert_int_equal(parse("\nget k --recursive\n"), 2);
 	assert_int_equal(parse("\ndel k --prefix\n"), 2);
-	assert_string_equal(why, "expected del KEY [--recursive]");
+	assert_string_equal(why.text, "expected del KEY [--recursive]");
 	assert_int_equal(parse("\n\ndrop k\n"), 3);
-	assert_string_equal(why, "expected put KEY VALUE, del KEY or get KEY");
+	assert_string_equal(why.text, "expected put KEY VALUE, del KEY or get KEY");
 	assert_int_equal(parse("\n\n\nget k\n"), 4);
 	assert_int_equal(parse("\nput k v --lease=nonsense\n"), 2);
 	assert_int_equal(parse("\nget a b c d e f g h i j\n"), 2);

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "raft/transport/frame.h"
 #include "raft/transport/peer.h"
 #include "tests/lib/port.h"
@@ -35,7 +36,7 @@ struct pair {
 };
 
 static int open_net(struct pair *p, int which, uint64_t cluster, uint64_t epoch,
-		    struct peer_net **out, char why[256])
+		    struct peer_net **out, struct error *why)
 {
 	struct peer_config config = {
 		.cluster_id = cluster,
@@ -46,15 +47,15 @@ static int open_net(struct pair *p, int which, uint64_t cluster, uint64_t epoch,
 		.members_count = 2,
 		.secret = p->secret,
 	};
-	return peer_net_open(&config, out, why, 256);
+	return peer_net_open(&config, out, why);
 }
 
 static void must_open(struct pair *p, int which, uint64_t cluster, uint64_t epoch)
 {
-	char why[256];
-	int rc = open_net(p, which, cluster, epoch, &p->net[which], why);
+	struct error why;
+	int rc = open_net(p, which, cluster, epoch, &p->net[which], &why);
 	if (rc != 0)
-		fail_msg("peer_net_open: %d %s", rc, why);
+		fail_msg("peer_net_open: %d %s", rc, why.text);
 }
 
 static int setup(void **state)
@@ -450,25 +451,26 @@ static void a_port_that_another_node_has_is_refused_in_one_line(void **state)
 {
 	struct pair *p = *state;
 	struct peer_net *other = NULL;
-	char why[256] = "", expected[320];
+	char expected[320];
+	struct error why = {0};
 	must_open(p, 0, CLUSTER, 1);
-	assert_int_equal(open_net(p, 0, CLUSTER, 1, &other, why), -EADDRINUSE);
+	assert_int_equal(open_net(p, 0, CLUSTER, 1, &other, &why), -EADDRINUSE);
 	assert_null(other);
 	snprintf(expected, sizeof(expected),
 		 "listen=%s: the port is in use by another program; stop it or choose another port",
 		 p->address[0]);
-	assert_string_equal(why, expected);
+	assert_string_equal(why.text, expected);
 }
 
 static void a_port_that_another_program_has_is_refused(void **state)
 {
 	struct pair *p = *state;
-	char why[256] = "";
+	struct error why = {0};
 	int port;
 	int fd = listen_on_free_port(&port);
 	snprintf(p->address[0], sizeof(p->address[0]), "127.0.0.1:%d", port);
-	assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], why), -EADDRINUSE);
-	assert_non_null(strstr(why, "in use"));
+	assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], &why), -EADDRINUSE);
+	assert_non_null(strstr(why.text, "in use"));
 	close(fd);
 	must_open(p, 0, CLUSTER, 1);
 }
@@ -509,17 +511,18 @@ static void an_address_that_is_none_is_refused_by_name(void **state)
 					  "a b:1",
 					  "::1:7701"};
 	struct pair *p = *state;
-	char why[256], listen[64];
+	char listen[64];
+	struct error why;
 	for (size_t i = 0; i < sizeof(bad) / sizeof(*bad); i++) {
 		snprintf(listen, sizeof(listen), "%s", p->address[0]);
 		snprintf(p->address[0], sizeof(p->address[0]), "%s", bad[i]);
-		assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], why), -EINVAL);
-		assert_non_null(strstr(why, "listen="));
-		assert_non_null(strstr(why, bad[i]));
+		assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], &why), -EINVAL);
+		assert_non_null(strstr(why.text, "listen="));
+		assert_non_null(strstr(why.text, bad[i]));
 		snprintf(p->address[0], sizeof(p->address[0]), "%s", listen);
 		p->members[1].address = bad[i];
-		assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], why), -EINVAL);
-		assert_non_null(strstr(why, "member address"));
+		assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], &why), -EINVAL);
+		assert_non_null(strstr(why.text, "member address"));
 		p->members[1].address = p->address[1];
 	}
 }
@@ -527,11 +530,12 @@ static void an_address_that_is_none_is_refused_by_name(void **state)
 static void an_address_of_another_machine_cannot_be_listened_on(void **state)
 {
 	struct pair *p = *state;
-	char why[256];
+	struct error why;
 	snprintf(p->address[0], sizeof(p->address[0]), "192.0.2.1:7701");
 	assert_int_equal(secret_new((struct span){"sixteen bytes it", 16}, &p->secret), 0);
-	assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], why), -EADDRNOTAVAIL);
-	assert_string_equal(why, "listen=192.0.2.1:7701: this machine does not have that address");
+	assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], &why), -EADDRNOTAVAIL);
+	assert_string_equal(why.text,
+			    "listen=192.0.2.1:7701: this machine does not have that address");
 }
 
 static void a_host_may_be_a_name(void **state)
@@ -557,9 +561,9 @@ static void a_node_without_a_cluster_takes_no_frame_for_foreign(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
-	char why[256];
+	struct error why;
 	struct peer_config config = {.cluster_id = 0, .self = 99, .listen = p->address[0]};
-	assert_int_equal(peer_net_open(&config, &p->net[0], why, sizeof(why)), 0);
+	assert_int_equal(peer_net_open(&config, &p->net[0], &why), 0);
 	int s = raw_push(p->address[0]);
 	struct small_frame raw = frame_of(2, 1, 1);
 	push(s, raw.bytes, sizeof(raw.bytes));
@@ -632,12 +636,13 @@ static void whoever_joins_is_heard_though_it_is_no_member_and_nothing_else_of_it
 {
 	struct pair *p = *state;
 	struct peer_frame f;
-	char why[256], address[64];
+	char address[64];
+	struct error why;
 	free_address(address);
 	must_open(p, 0, CLUSTER, 1);
 	struct peer_config config = {
 		.cluster_id = 0, .self = 99, .listen = address, .secret = p->secret};
-	assert_int_equal(peer_net_open(&config, &p->net[1], why, sizeof(why)), 0);
+	assert_int_equal(peer_net_open(&config, &p->net[1], &why), 0);
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	bool heard = false;
 	while (!heard && clock_mono_ns() < until) {

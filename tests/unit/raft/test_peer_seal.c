@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "raft/transport/frame.h"
 #include "raft/transport/peer.h"
 #include "raft/transport/replay_window.h"
@@ -67,7 +68,8 @@ static int teardown(void **state)
 
 static void listen_with(struct scene *s, const struct secret *secret)
 {
-	char why[256], url[80], peer[64];
+	char url[80], peer[64];
+	struct error why;
 	int timeout_ms = WAIT_MS;
 	free_address(peer);
 	const struct peer_member members[2] = {{1, s->address}, {2, peer}};
@@ -80,8 +82,8 @@ static void listen_with(struct scene *s, const struct secret *secret)
 		.members_count = 2,
 		.secret = secret,
 	};
-	if (peer_net_open(&config, &s->net, why, sizeof(why)) != 0)
-		fail_msg("%s", why);
+	if (peer_net_open(&config, &s->net, &why) != 0)
+		fail_msg("%s", why.text);
 	s->socket = nn_socket(AF_SP, NN_PUSH);
 	snprintf(url, sizeof(url), "tcp://%s", s->address);
 	assert_true(nn_connect(s->socket, url) >= 0);
@@ -273,7 +275,7 @@ static void a_sealed_frame_is_taken_once(void **state)
 static void without_a_secret_only_loopback_is_used(void **state)
 {
 	struct scene *s = *state;
-	char why[256];
+	struct error why;
 	const struct peer_member members[2] = {{1, s->address}, {2, "10.1.2.3:7701"}};
 	struct peer_config config = {.cluster_id = CLUSTER,
 				     .self = 1,
@@ -281,24 +283,25 @@ static void without_a_secret_only_loopback_is_used(void **state)
 				     .listen = s->address,
 				     .members = members,
 				     .members_count = 2};
-	assert_int_equal(peer_net_open(&config, &s->net, why, sizeof(why)), -EACCES);
+	assert_int_equal(peer_net_open(&config, &s->net, &why), -EACCES);
 	assert_string_equal(
-		why, "member address 10.1.2.3:7701: not a loopback address, so it needs secret=");
+		why.text,
+		"member address 10.1.2.3:7701: not a loopback address, so it needs secret=");
 	config.members_count = 1;
 	config.listen = "0.0.0.0:7701";
-	assert_int_equal(peer_net_open(&config, &s->net, why, sizeof(why)), -EACCES);
-	assert_non_null(strstr(why, "listen=0.0.0.0:7701"));
+	assert_int_equal(peer_net_open(&config, &s->net, &why), -EACCES);
+	assert_non_null(strstr(why.text, "listen=0.0.0.0:7701"));
 	config.listen = s->address;
 	config.members_count = 2;
 	config.secret = s->ours;
-	assert_int_equal(peer_net_open(&config, &s->net, why, sizeof(why)), 0);
+	assert_int_equal(peer_net_open(&config, &s->net, &why), 0);
 }
 
 /* Opens one of two members that know each other. */
 static struct peer_net *open_member(const struct peer_member members[2], uint64_t self,
 				    const struct secret *secret)
 {
-	char why[256];
+	struct error why;
 	struct peer_net *n = NULL;
 	struct peer_config config = {.cluster_id = CLUSTER,
 				     .self = self,
@@ -307,8 +310,8 @@ static struct peer_net *open_member(const struct peer_member members[2], uint64_
 				     .members = members,
 				     .members_count = 2,
 				     .secret = secret};
-	if (peer_net_open(&config, &n, why, sizeof(why)) != 0)
-		fail_msg("%s", why);
+	if (peer_net_open(&config, &n, &why) != 0)
+		fail_msg("%s", why.text);
 	return n;
 }
 

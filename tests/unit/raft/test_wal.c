@@ -360,9 +360,9 @@ static void a_log_of_another_cluster_or_node_is_refused(void **state)
 	fixture_must_open(f);
 	fixture_close(f);
 	assert_int_equal(fixture_open(f, CLUSTER + 1, NODE), -EPERM);
-	assert_non_null(strstr(f->why, "cluster 00000000000000c1"));
+	assert_non_null(strstr(f->why.text, "cluster 00000000000000c1"));
 	assert_int_equal(fixture_open(f, CLUSTER, NODE + 1), -EPERM);
-	assert_non_null(strstr(f->why, "node 0000000000000011"));
+	assert_non_null(strstr(f->why.text, "node 0000000000000011"));
 	fixture_must_open(f);
 	assert_int_equal(wal_epoch(f->wal), 2);
 }
@@ -373,7 +373,7 @@ static void a_log_in_use_is_refused(void **state)
 	struct fixture other = *f;
 	fixture_must_open(f);
 	assert_int_equal(fixture_open(&other, CLUSTER, NODE), -EBUSY);
-	assert_non_null(strstr(other.why, "in use"));
+	assert_non_null(strstr(other.why.text, "in use"));
 }
 
 static void a_folder_that_cannot_be_is_said(void **state)
@@ -385,7 +385,7 @@ static void a_folder_that_cannot_be_is_said(void **state)
 	assert_int_equal(fixture_segments(f, names, 4), 1);
 	snprintf(other.dir, sizeof(other.dir), "%.180s/%s", f->dir, names[0]);
 	assert_int_equal(fixture_open(&other, CLUSTER, NODE), -ENOTDIR);
-	assert_non_null(strstr(other.why, names[0]));
+	assert_non_null(strstr(other.why.text, names[0]));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)

@@ -74,10 +74,10 @@ static void must_refuse(struct fixture *f, const char *said)
 	if (rc == 0)
 		fail_msg("opened with entries up to %" PRIu64, wal_last(f->wal));
 	assert_int_equal(rc, -EBADMSG);
-	if (!strstr(f->why, said))
-		fail_msg("'%s' does not say '%s'", f->why, said);
-	assert_non_null(strstr(f->why, f->dir));
-	assert_null(strchr(f->why, '\n'));
+	if (!strstr(f->why.text, said))
+		fail_msg("'%s' does not say '%s'", f->why.text, said);
+	assert_non_null(strstr(f->why.text, f->dir));
+	assert_null(strchr(f->why.text, '\n'));
 }
 
 static void a_frame_torn_at_any_byte_is_cut_and_what_was_before_survives(void **state)
@@ -400,7 +400,7 @@ static void another_format_is_refused_by_its_number(void **state)
 	memcpy(t.data + 68, &crc, sizeof(crc));
 	store(t.path, t.data, t.size);
 	assert_int_equal(fixture_open(f, CLUSTER, NODE), -EPROTONOSUPPORT);
-	assert_non_null(strstr(f->why, "log format 9"));
+	assert_non_null(strstr(f->why.text, "log format 9"));
 	free(t.data);
 }
 
@@ -459,7 +459,7 @@ static void what_comes_before_a_damage_can_be_salvaged(void **state)
 						    .node_id = NODE,
 						    .segment_bytes = f->segment_bytes,
 						    .salvage = true};
-			assert_int_equal(wal_open(&config, &f->wal, f->why, sizeof(f->why)), 0);
+			assert_int_equal(wal_open(&config, &f->wal, &f->why), 0);
 			uint64_t last = wal_last(f->wal);
 			assert_in_range(last, segment * 8, 39);
 			if (last > 0)

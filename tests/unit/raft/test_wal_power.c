@@ -1,6 +1,7 @@
 /* Tests crash safety of the log on a simulated disk. Before each disk operation in turn, the
  * process is killed or the power is cut. The power is cut again before each operation of the
  * recovery. Each time, the log must open with everything that it acknowledged. */
+#include "base/error.h"
 #include "raft/wal/internal.h"
 #include "tests/unit/fixtures/wal_memory.h"
 
@@ -27,7 +28,7 @@ struct promise {
 static struct promise kept;      /* The state after the saves that returned. */
 static struct promise attempted; /* Also includes the save that did not return. */
 static struct wal *w;
-static char why[512];
+static struct error why;
 static uint64_t dice;
 
 /* Builds an entry whose data is derived from its index and term. */
@@ -138,7 +139,7 @@ static bool open_log(void)
 {
 	struct wal_config config = {
 		.dir = "wal", .cluster_id = 7, .node_id = 3, .segment_bytes = SEGMENT};
-	return wal_open(&config, &w, why, sizeof(why)) == 0;
+	return wal_open(&config, &w, &why) == 0;
 }
 
 static void close_log(void)
@@ -151,7 +152,7 @@ static void must_hold(const char *when, uint64_t first, uint64_t second)
 {
 	if (!open_log())
 		fail_msg("%s at effect %" PRIu64 ", then at %" PRIu64 ": %s", when, first, second,
-			 why);
+			 why.text);
 	adopt(when, first, second);
 	close_log();
 }

@@ -1,4 +1,5 @@
 /* Tests the whole path of a request: a client, an endpoint and a single-node store. */
+#include "base/error.h"
 #include "store/serve/api/endpoint.h"
 #include "store/node/server/internal.h"
 
@@ -32,7 +33,7 @@ static struct store *store;
 static struct endpoint *endpoint;
 static struct client *client;
 static struct secret *secret; /* The secret for TCP clients, or NULL if there are none. */
-static char why[256];
+static struct error why;
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
 {
@@ -52,18 +53,18 @@ static void start_store(void)
 					    .max_file = 8u << 20,
 					    .quota = 1u << 30,
 					    .secret = secret};
-	int rc = store_open(&config, &store, why, sizeof(why));
+	int rc = store_open(&config, &store, &why);
 	if (rc)
-		fprintf(stderr, "store: %s\n", why);
+		fprintf(stderr, "store: %s\n", why.text);
 	assert_int_equal(rc, 0);
 	store_settle(store);
 }
 
 static void start_endpoint(const char *tcp)
 {
-	int rc = endpoint_start(store, data, tcp, &endpoint, why, sizeof(why));
+	int rc = endpoint_start(store, data, tcp, &endpoint, &why);
 	if (rc)
-		fprintf(stderr, "endpoint: %s\n", why);
+		fprintf(stderr, "endpoint: %s\n", why.text);
 	assert_int_equal(rc, 0);
 }
 
@@ -71,7 +72,7 @@ static void open_client(const char *endpoints)
 {
 	const struct client_config config = {
 		.endpoints = endpoints, .timeout_ns = 10 * SECOND, .secret = secret};
-	assert_int_equal(client_open(&config, &client, why, sizeof(why)), 0);
+	assert_int_equal(client_open(&config, &client, &why), 0);
 }
 
 static int make_data(const char *name)
@@ -513,14 +514,12 @@ static void a_port_in_use_is_said_and_a_free_one_serves(void **state)
 	assert_int_equal(secret_new(span_of("what all clients know"), &secret), 0);
 	start_store();
 	snprintf(address, sizeof(address), "127.0.0.1:%d", port);
-	assert_int_equal(endpoint_start(store, data, address, &endpoint, why, sizeof(why)),
-			 -EADDRINUSE);
-	assert_non_null(strstr(why, "in use"));
-	assert_non_null(strstr(why, address));
+	assert_int_equal(endpoint_start(store, data, address, &endpoint, &why), -EADDRINUSE);
+	assert_non_null(strstr(why.text, "in use"));
+	assert_non_null(strstr(why.text, address));
 	snprintf(path, sizeof(path), "%s/ctl", data);
 	assert_int_equal(stat(path, &st), -1);
-	assert_int_equal(endpoint_start(store, data, "nonsense", &endpoint, why, sizeof(why)),
-			 -EINVAL);
+	assert_int_equal(endpoint_start(store, data, "nonsense", &endpoint, &why), -EINVAL);
 	close(fd);
 	start_endpoint(address);
 	open_client(address);

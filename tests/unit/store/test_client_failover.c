@@ -1,5 +1,6 @@
 /* Tests a client against fake endpoints that answer, stall or die on demand. */
 #include "base/clock.h"
+#include "base/error.h"
 #include "store/serve/api/listener.h"
 #include "store/wire/client/client.h"
 #include "store/wire/rpc/address.h"
@@ -178,7 +179,7 @@ static void start_all(void)
 static struct client *open_client(unsigned count, enum balance_policy policy, int64_t timeout_ns)
 {
 	char endpoints[512] = "";
-	char why[256];
+	struct error why;
 	struct client *c = NULL;
 
 	for (unsigned i = 0; i < count; i++) {
@@ -189,7 +190,7 @@ static struct client *open_client(unsigned count, enum balance_policy policy, in
 	assert_int_equal(client_open(&(struct client_config){.endpoints = endpoints,
 							     .policy = policy,
 							     .timeout_ns = timeout_ns},
-				     &c, why, sizeof(why)),
+				     &c, &why),
 			 0);
 	return c;
 }
@@ -475,11 +476,11 @@ static int call_barred(const char *words)
 {
 	struct client *c = NULL;
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	char why[CLIENT_WHY_MAX];
+	struct error why;
 	const struct client_config config = {.endpoints = servers[0].dir,
 					     .timeout_ns = 600 * SECOND};
 
-	if (client_open(&config, &c, why, sizeof(why)))
+	if (client_open(&config, &c, &why))
 		return 0;
 	int error = client_call(c, &call, &(struct rpc_request){.type = REQUEST_STATUS});
 	bool said = strstr(call.why, words) != NULL;

@@ -1,5 +1,6 @@
 /* Tests TCP clients of a cluster that has a secret: what a seal covers, which clients are accepted,
  * and that no request runs twice. */
+#include "base/error.h"
 #include "store/serve/api/endpoint.h"
 #include "store/serve/api/listener.h"
 #include "store/serve/api/replay_guard.h"
@@ -307,7 +308,7 @@ struct node {
 	struct store *store;
 	struct endpoint *endpoint;
 	struct client *client;
-	char why[256];
+	struct error why;
 };
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
@@ -328,10 +329,9 @@ static void node_open(struct node *n, const struct secret *secret)
 					    .max_file = 64u << 20,
 					    .quota = 1u << 30,
 					    .secret = secret};
-	if (store_open(&config, &n->store, n->why, sizeof(n->why)) ||
-	    endpoint_start(n->store, n->dir, n->tcp[0] ? n->tcp : NULL, &n->endpoint, n->why,
-			   sizeof(n->why)))
-		fail_msg("%s", n->why);
+	if (store_open(&config, &n->store, &n->why) ||
+	    endpoint_start(n->store, n->dir, n->tcp[0] ? n->tcp : NULL, &n->endpoint, &n->why))
+		fail_msg("%s", n->why.text);
 }
 
 static int node_setup(void **state)
@@ -371,7 +371,7 @@ static int ask(struct node *n, const char *endpoints, const struct secret *secre
 	const struct client_config config = {
 		.endpoints = endpoints, .timeout_ns = 10 * SECOND, .secret = secret};
 	client_close(n->client);
-	assert_int_equal(client_open(&config, &n->client, n->why, sizeof(n->why)), 0);
+	assert_int_equal(client_open(&config, &n->client, &n->why), 0);
 	*call = (struct client_call){.endpoint = CLIENT_ANY};
 	int rc = client_call(n->client, call, r);
 	return rc ? rc : call->response.error;
@@ -546,10 +546,8 @@ static void an_endpoint_over_tcp_needs_a_secret(void **state)
 	node_open(n, NULL);
 	endpoint_stop(n->endpoint);
 	n->endpoint = NULL;
-	assert_int_equal(
-		endpoint_start(n->store, n->dir, tcp, &n->endpoint, n->why, sizeof(n->why)),
-		-EACCES);
-	assert_non_null(strstr(n->why, "needs secret="));
+	assert_int_equal(endpoint_start(n->store, n->dir, tcp, &n->endpoint, &n->why), -EACCES);
+	assert_non_null(strstr(n->why.text, "needs secret="));
 }
 
 /* An endpoint behind a slow link. It accepts each message of a request after a delay. */
@@ -598,7 +596,8 @@ static void the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request(void
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct client *client;
 	pthread_t thread;
-	char address[64], url[80], why[256];
+	char address[64], url[80];
+	struct error why;
 	free_address(address);
 	snprintf(url, sizeof(url), "tcp://%s", address);
 	assert_int_equal(
@@ -606,7 +605,7 @@ static void the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request(void
 	assert_int_equal(pthread_create(&thread, NULL, answer_slowly, &slow), 0);
 	const struct client_config config = {
 		.endpoints = address, .timeout_ns = SECOND, .secret = slow.scene->ours};
-	assert_int_equal(client_open(&config, &client, why, sizeof(why)), 0);
+	assert_int_equal(client_open(&config, &client, &why), 0);
 	const struct rpc_request put = {
 		.type = REQUEST_PUT, .key = span_of("k"), .value = {value, sizeof(value)}};
 	int error = client_call(client, &call, &put);

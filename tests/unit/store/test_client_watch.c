@@ -1,4 +1,5 @@
 /* Tests WATCH through a client and an endpoint. A WATCH request waits for future changes. */
+#include "base/error.h"
 #include "store/serve/api/endpoint.h"
 #include "store/wire/client/client.h"
 #include "store/node/server/internal.h"
@@ -35,7 +36,7 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
 static int setup(void **state)
 {
 	(void)state;
-	char why[256] = "";
+	struct error why = {0};
 	const char *tmp = getenv("TMPDIR");
 	snprintf(data, sizeof(data), "%.40s/watch-XXXXXX", tmp ? tmp : "/tmp");
 	if (!mkdtemp(data))
@@ -48,10 +49,10 @@ static int setup(void **state)
 					    .max_file = 64u << 20,
 					    .quota = 1u << 30};
 	const struct client_config client_config = {.endpoints = data, .timeout_ns = 10 * SECOND};
-	if (store_open(&config, &store, why, sizeof(why)) ||
-	    endpoint_start(store, data, NULL, &endpoint, why, sizeof(why)) ||
-	    client_open(&client_config, &client, why, sizeof(why)))
-		fail_msg("%s", why);
+	if (store_open(&config, &store, &why) ||
+	    endpoint_start(store, data, NULL, &endpoint, &why) ||
+	    client_open(&client_config, &client, &why))
+		fail_msg("%s", why.text);
 	return 0;
 }
 

@@ -1,5 +1,6 @@
 /* Tests compaction: retained data stays readable and unreachable data is deleted, whatever
  * interrupts the work. */
+#include "base/error.h"
 #include "tests/unit/fixtures/compact.h"
 #include "tests/lib/shorthand.h"
 
@@ -154,8 +155,8 @@ static size_t run_and_kill(struct model *m)
 	pid_t child = fork();
 	assert_true(child >= 0);
 	if (child == 0) {
-		char why[512];
-		if (store_try(m->f, CLUSTER, why, sizeof why) == 0)
+		struct error why;
+		if (store_try(m->f, CLUSTER, &why) == 0)
 			for (;;)
 				poll(NULL, 0, -1);
 		_exit(1);

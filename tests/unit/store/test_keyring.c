@@ -1,4 +1,5 @@
 /* Tests the keys of mirrors: their derivation, their file, and the messages that they encrypt. */
+#include "base/error.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/serve/join/handshake.h"
 #include "tests/lib/shorthand.h"
@@ -18,7 +19,7 @@
 
 static struct secret *secret, *rotating, *foreign;
 static struct keyring *member, *rotating_member, *stranger;
-static char why[512];
+static struct error why;
 
 static struct span text(const char *s)
 {
@@ -67,8 +68,7 @@ static int load(struct span content, struct keyring **out)
 
 	assert_int_equal(write(fd, content.data, content.size), content.size);
 	close(fd);
-	int error = out ? keyring_load(file, out, why, sizeof(why))
-			: secret_load(file, &s, why, sizeof(why));
+	int error = out ? keyring_load(file, out, &why) : secret_load(file, &s, &why);
 	secret_free(s);
 	unlink(file);
 	return error;
@@ -255,11 +255,11 @@ static void a_wrong_key_file_is_explained(void **state)
 	mirror_key_format(&key, &w);
 	assert_memory_equal(w.data, "tallyfs-mirror:web:", 19);
 	assert_int_equal(load(bytes_of(&w), NULL), -EINVAL);
-	assert_non_null(strstr(why, "this is a mirror's key"));
+	assert_non_null(strstr(why.text, "this is a mirror's key"));
 	assert_int_equal(load(text(OLD), &k), -EINVAL);
-	assert_non_null(strstr(why, "does not take the cluster's key"));
+	assert_non_null(strstr(why.text, "does not take the cluster's key"));
 	assert_int_equal(load((struct span){w.data, w.size - 9}, &k), -EINVAL);
-	assert_non_null(strstr(why, "truncated or mistyped"));
+	assert_non_null(strstr(why.text, "truncated or mistyped"));
 	const struct span line = {w.data, w.size - 1};
 	assert_int_equal(mirror_key_parse(line, &parsed), 0);
 	for (size_t i = 0; i < line.size; i++) {

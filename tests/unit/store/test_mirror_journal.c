@@ -1,4 +1,5 @@
 /* Tests how changes reach a mirror's store: the journal, its replay, the jump and the check. */
+#include "base/error.h"
 #include "tests/unit/fixtures/mirror_store.h"
 
 #include "store/mirroring/mirror/internal.h"
@@ -142,13 +143,13 @@ static struct keyring *keyring_for(const struct copy *c)
 	struct mirror_key key = {0};
 	struct writer line = {0};
 	struct keyring *k;
-	char why[256];
+	struct error why;
 
 	assert_int_equal(mirror_key_derive(&key, "web", 0, &c->paths), 0);
 	mirror_key_format(&key, &line);
 	assert_int_equal(file_put(file, O_EXCL, line.data, line.size), 0);
 	assert_int_equal(chmod(file, 0600), 0);
-	assert_int_equal(keyring_load(file, &k, why, sizeof(why)), 0);
+	assert_int_equal(keyring_load(file, &k, &why), 0);
 	writer_free(&line);
 	return k;
 }
@@ -161,7 +162,7 @@ static void a_mirror_has_its_journal_before_it_serves(void **state)
 	const struct store_config config = {.data = c->dir, .name = "m", .keyring = keyring_for(c)};
 	const struct copy_note note = {.exists = true, .paths = c->paths};
 	struct mirror *m;
-	char why[256];
+	struct error why;
 
 	assert_int_equal(mirror_write_meta(c->m, &note, &(struct labels){.birth = 1, .version = 1}),
 			 0);
@@ -172,7 +173,7 @@ static void a_mirror_has_its_journal_before_it_serves(void **state)
 	assert_int_equal(file_write(path("%s/mirror", c->dir),
 				    "tallyfs-mirror 1\nid 0000000000000001\nname m\n"),
 			 0);
-	assert_int_equal(mirror_open(&config, &(struct mirror_events){0}, &m, why, sizeof(why)), 0);
+	assert_int_equal(mirror_open(&config, &(struct mirror_events){0}, &m, &why), 0);
 	const uint64_t revision = mvcc_revision(mirror_mvcc(m));
 	mirror_close(m);
 	keyring_free(config.keyring);

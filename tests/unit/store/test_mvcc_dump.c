@@ -1,5 +1,6 @@
 /* Tests dumping a store as a stream of chunks, and loading a store from the stream. Whatever
  * happens in between, the copy is either identical or refused. */
+#include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -123,13 +124,14 @@ static void target_dir(const struct fixture *f, char *dir, size_t size)
 static int try_load(struct fixture *f, const struct stream *s, struct span name, uint64_t cluster,
 		    struct mvcc_load **out)
 {
-	char dir[256], why[512] = "";
+	char dir[256];
+	struct error why = {0};
 	target_dir(f, dir, sizeof dir);
 	struct mvcc_load_config config = {
 		.dir = dir, .cluster_id = cluster, .map_bytes = (uint64_t)1 << 30, .no_sync = true};
-	int error = mvcc_load_open(&config, name, manifest_of(s), out, why, sizeof why);
+	int error = mvcc_load_open(&config, name, manifest_of(s), out, &why);
 	if (error)
-		assert_true(why[0] != 0 && !strchr(why, '\n'));
+		assert_true(why.text[0] != 0 && !strchr(why.text, '\n'));
 	return error;
 }
 
@@ -152,9 +154,9 @@ static void open_loaded(const struct fixture *f, uint64_t cluster, struct fixtur
 {
 	*out = (struct fixture){0};
 	target_dir(f, out->dir, sizeof out->dir);
-	char why[512] = "";
-	if (store_try(out, cluster, why, sizeof why))
-		fail_msg("%s", why);
+	struct error why = {0};
+	if (store_try(out, cluster, &why))
+		fail_msg("%s", why.text);
 	out->index = mvcc_applied(out->m);
 	out->now = mvcc_last_time(out->m);
 }
@@ -340,7 +342,7 @@ static void a_load_that_dies_goes_on_from_its_last_commit(void **state)
 static void what_is_not_finished_is_no_store_and_what_is_of_another_stream_goes(void **state)
 {
 	struct fixture *f = *state, g = {0};
-	char why[512] = "";
+	struct error why = {0};
 	struct mvcc_load *l;
 	write_much(f);
 	struct stream s = take_stream(f);
@@ -349,8 +351,8 @@ static void what_is_not_finished_is_no_store_and_what_is_of_another_stream_goes(
 	assert_int_equal(mvcc_load_finish(l, s.sum), -EBADMSG);
 	mvcc_load_close(l);
 	target_dir(f, g.dir, sizeof g.dir);
-	assert_int_equal(store_try(&g, CLUSTER, why, sizeof why), -EBADMSG);
-	assert_non_null(strstr(why, "not a store"));
+	assert_int_equal(store_try(&g, CLUSTER, &why), -EBADMSG);
+	assert_non_null(strstr(why.text, "not a store"));
 	assert_int_equal(try_load(f, &s, text("another"), CLUSTER, &l), 0);
 	assert_int_equal(mvcc_load_progress(l)->chunks, 0);
 	load_rest(l, &s);
@@ -371,7 +373,8 @@ static bool keep_members(struct span meta)
 static void a_restored_store_begins_a_cluster_of_its_own(void **state)
 {
 	struct fixture *f = *state, g;
-	char dir[256], why[512];
+	char dir[256];
+	struct error why;
 	struct mvcc_load *l;
 	void *meta;
 	size_t size = 0, staged = 0;
@@ -383,8 +386,7 @@ static void a_restored_store_begins_a_cluster_of_its_own(void **state)
 					  .keep = keep_members,
 					  .map_bytes = (uint64_t)1 << 30,
 					  .no_sync = true};
-	assert_int_equal(mvcc_load_open(&config, stream_name, manifest_of(&s), &l, why, sizeof why),
-			 0);
+	assert_int_equal(mvcc_load_open(&config, stream_name, manifest_of(&s), &l, &why), 0);
 	load_rest(l, &s);
 	open_loaded(f, 77, &g);
 	assert_string_equal(content(&g, "d/file 03", 0), content(f, "d/file 03", 0));

@@ -1,5 +1,6 @@
 /* Tests opening a store. A restart gives the same store. A foreign file is refused with a clear
  * one-line message, and is left unchanged. */
+#include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -148,17 +149,17 @@ static uint32_t sum_file(const struct fixture *f)
  * unchanged. */
 static void expect_refusal(struct fixture *f, uint64_t cluster, int error, const char *words)
 {
-	char why[512] = "";
+	struct error why = {0};
 	char path[300];
 	uint32_t before = sum_file(f);
 	struct mvcc *untouched = f->m = NULL;
-	assert_int_equal(store_try(f, cluster, why, sizeof why), error);
+	assert_int_equal(store_try(f, cluster, &why), error);
 	assert_ptr_equal(f->m, untouched);
 	file_of(f, path, sizeof path);
-	assert_memory_equal(why, path, strlen(path));
-	if (!strstr(why, words))
-		fail_msg("\"%s\" does not say \"%s\"", why, words);
-	assert_null(strchr(why, '\n'));
+	assert_memory_equal(why.text, path, strlen(path));
+	if (!strstr(why.text, words))
+		fail_msg("\"%s\" does not say \"%s\"", why.text, words);
+	assert_null(strchr(why.text, '\n'));
 	assert_int_equal(sum_file(f), before);
 }
 
@@ -337,14 +338,14 @@ static void note_loss(void *ctx, const char *line)
 
 static void salvage(struct fixture *f, struct losses *l)
 {
-	char why[512] = "";
+	struct error why = {0};
 	const struct mvcc_config config = {.dir = f->dir,
 					   .cluster_id = CLUSTER,
 					   .map_bytes = (uint64_t)1 << 32,
 					   .no_sync = true};
 	const struct mvcc_salvage_events events = {l, note_loss};
-	if (mvcc_salvage(&config, &events, why, sizeof why))
-		fail_msg("%s", why);
+	if (mvcc_salvage(&config, &events, &why))
+		fail_msg("%s", why.text);
 	store_start(f);
 }
 
@@ -427,26 +428,27 @@ static void a_directory_that_cannot_be_made_is_told(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc *m = NULL;
-	char why[256];
+	struct error why;
 	struct mvcc_config config = {.dir = "/proc/no/such/place", .cluster_id = 1};
 	(void)f;
-	assert_int_equal(mvcc_open(&config, &m, why, sizeof why), -ENOENT);
-	assert_string_equal(why, "/proc/no/such/place: cannot be made: No such file or directory");
+	assert_int_equal(mvcc_open(&config, &m, &why), -ENOENT);
+	assert_string_equal(why.text,
+			    "/proc/no/such/place: cannot be made: No such file or directory");
 	config.dir = "/dev/null";
-	assert_int_equal(mvcc_open(&config, &m, why, sizeof why), -ENOTDIR);
-	assert_string_equal(why, "/dev/null/data.mdb: cannot open: Not a directory");
+	assert_int_equal(mvcc_open(&config, &m, &why), -ENOTDIR);
+	assert_string_equal(why.text, "/dev/null/data.mdb: cannot open: Not a directory");
 	assert_null(m);
 }
 
 static void a_full_map_stops_commits_but_not_reads(void **state)
 {
 	struct fixture *f = *state;
-	char why[256];
+	struct error why;
 	struct mvcc_config config = {
 		.dir = f->dir, .cluster_id = CLUSTER, .map_bytes = 1 << 20, .no_sync = true};
 	put_file(f, "first", "1");
 	mvcc_close(f->m);
-	assert_int_equal(mvcc_open(&config, &f->m, why, sizeof why), 0);
+	assert_int_equal(mvcc_open(&config, &f->m, &why), 0);
 	fill(f, 2000);
 	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
 	struct mvcc_stats s;

@@ -1,5 +1,6 @@
 /* Tests replacing a store with a later state of itself while it is being read. Each reader sees the
  * old state or the new one, never a mixture. */
+#include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/machine/mvcc/dump.h"
@@ -92,15 +93,14 @@ static struct mvcc *snapshot_of_ahead(struct pair *p)
 	struct mvcc *m;
 	struct writer w = {0};
 	struct dump_position at = {0};
-	char why[512];
+	struct error why;
 	assert_int_equal(mvcc_flush(p->ahead.m), 0);
 	assert_int_equal(mvcc_dump_open(p->ahead.m, &d), 0);
 	struct mvcc_load_config config = {.dir = p->loaded,
 					  .cluster_id = CLUSTER,
 					  .map_bytes = (uint64_t)1 << 32,
 					  .no_sync = true};
-	assert_int_equal(
-		mvcc_load_open(&config, text("x"), mvcc_dump_manifest(d), &l, why, sizeof why), 0);
+	assert_int_equal(mvcc_load_open(&config, text("x"), mvcc_dump_manifest(d), &l, &why), 0);
 	for (int more = 1; more;) {
 		writer_clear(&w);
 		more = mvcc_dump_read(d, &at, &w);
@@ -114,7 +114,7 @@ static struct mvcc *snapshot_of_ahead(struct pair *p)
 				   .cluster_id = CLUSTER,
 				   .map_bytes = (uint64_t)1 << 32,
 				   .no_sync = true};
-	assert_int_equal(mvcc_open(&open, &m, why, sizeof why), 0);
+	assert_int_equal(mvcc_open(&open, &m, &why), 0);
 	return m;
 }
 

@@ -1,4 +1,5 @@
 /* Tests that the store takes the space that the quota counts, whatever the kernel's page size. */
+#include "base/error.h"
 #include "tests/unit/fixtures/apply_store.h"
 #include "tests/unit/fixtures/page_size.h"
 
@@ -74,12 +75,11 @@ static void load_snapshot(struct world *w, const char *dir)
 	struct writer chunk = {0};
 	struct mvcc_dump *dump;
 	struct mvcc_load *load;
-	char why[256];
+	struct error why;
 
 	assert_int_equal(mvcc_dump_open(w->m, &dump), 0);
-	assert_int_equal(mvcc_load_open(&config, text("copy"), mvcc_dump_manifest(dump), &load, why,
-					sizeof why),
-			 0);
+	assert_int_equal(
+		mvcc_load_open(&config, text("copy"), mvcc_dump_manifest(dump), &load, &why), 0);
 	for (int more = 1; more; chunk.size = 0) {
 		more = mvcc_dump_read(dump, &at, &chunk);
 		assert_true(more >= 0);

@@ -1,4 +1,5 @@
 /* Tests snapshot files. A file appears complete or not at all, and any changed byte is detected. */
+#include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/node/snapshot/file.h"
@@ -6,7 +7,7 @@
 
 #include <fcntl.h>
 
-static char why[512];
+static struct error why;
 
 static const char *file_path(const struct fixture *f)
 {
@@ -25,8 +26,8 @@ static const char *temporary_path(const struct fixture *f)
 static struct snapshot_file *create(struct fixture *f, struct span manifest)
 {
 	struct snapshot_file *file = NULL;
-	if (snapshot_file_create(file_path(f), manifest, &file, why, sizeof why))
-		fail_msg("%s", why);
+	if (snapshot_file_create(file_path(f), manifest, &file, &why))
+		fail_msg("%s", why.text);
 	return file;
 }
 
@@ -43,13 +44,12 @@ static int save(struct fixture *f, int chunks)
 	for (int more = 1; more && chunks > 0; chunks--) {
 		writer_clear(&w);
 		more = mvcc_dump_read(d, &at, &w);
-		assert_int_equal(
-			snapshot_file_add(file, (struct span){w.data, w.size}, why, sizeof why), 0);
+		assert_int_equal(snapshot_file_add(file, (struct span){w.data, w.size}, &why), 0);
 		assert_int_equal(access(file_path(f), F_OK), -1);
 	}
 	writer_free(&w);
 	mvcc_dump_close(d);
-	return snapshot_file_finish(file, why, sizeof why);
+	return snapshot_file_finish(file, &why);
 }
 
 /* Reads the whole file. Returns 0, or the first error, which must come with a one-line message. */
@@ -57,18 +57,18 @@ static int read_all(struct fixture *f, struct load_progress *out)
 {
 	struct snapshot_file *file;
 	struct span chunk;
-	why[0] = 0;
-	int rc = snapshot_file_open(file_path(f), &file, why, sizeof why);
+	why.text[0] = 0;
+	int rc = snapshot_file_open(file_path(f), &file, &why);
 	if (rc == 0) {
 		do
-			rc = snapshot_file_next(file, &chunk, why, sizeof why);
+			rc = snapshot_file_next(file, &chunk, &why);
 		while (rc == 1);
 		if (out)
 			*out = *snapshot_file_progress(file);
 		snapshot_file_close(file);
 	}
-	assert_true(rc == 0 || (why[0] && !strchr(why, '\n')));
-	assert_null(strstr(why, "use the version")); /* This version wrote the file. */
+	assert_true(rc == 0 || (why.text[0] && !strchr(why.text, '\n')));
+	assert_null(strstr(why.text, "use the version")); /* This version wrote the file. */
 	return rc;
 }
 
@@ -100,7 +100,7 @@ static void a_part_of_a_snapshot_gets_no_name_and_leaves_nothing(void **state)
 	struct fixture *f = *state;
 	write_some(f);
 	assert_int_equal(save(f, 2), -EBADMSG);
-	assert_non_null(strstr(why, "not the whole"));
+	assert_non_null(strstr(why.text, "not the whole"));
 	assert_int_equal(access(file_path(f), F_OK), -1);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
 }
@@ -114,8 +114,7 @@ static void an_attempt_that_broke_off_leaves_the_last_file_as_it_was(void **stat
 	put_file(f, "a", "2");
 	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
 	struct snapshot_file *file = create(f, mvcc_dump_manifest(d));
-	assert_int_equal(snapshot_file_add(file, (struct span){"rubbish", 7}, why, sizeof why),
-			 -EBADMSG);
+	assert_int_equal(snapshot_file_add(file, (struct span){"rubbish", 7}, &why), -EBADMSG);
 	snapshot_file_abandon(file);
 	mvcc_dump_close(d);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
@@ -163,7 +162,7 @@ static void no_byte_of_it_changes_unseen_and_none_may_be_missing(void **state)
 	bytes[size] = 0;
 	put_bytes(f, bytes, size + 1);
 	assert_int_equal(read_all(f, NULL), -EBADMSG);
-	assert_non_null(strstr(why, "follows"));
+	assert_non_null(strstr(why.text, "follows"));
 	put_bytes(f, bytes, size);
 	assert_int_equal(read_all(f, NULL), 0);
 	unlink(file_path(f));

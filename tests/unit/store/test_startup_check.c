@@ -1,6 +1,7 @@
 /* Tests startup after a crash at each step of installing a snapshot. The log and the store must
  * match afterwards, without manual repair. A log and a store that do not belong together are still
  * refused. */
+#include "base/error.h"
 #include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"
 #include "store/node/recovery/startup_check.h"
@@ -24,7 +25,7 @@
 
 struct fixture {
 	char data[128];
-	char why[1024];
+	struct error why;
 	struct wal *wal;
 	struct mvcc *store;
 };
@@ -82,8 +83,8 @@ static struct mvcc *open_store(struct fixture *f, const char *folder)
 				     .cluster_id = CLUSTER,
 				     .map_bytes = 1 << 28,
 				     .no_sync = true};
-	if (mvcc_open(&config, &m, f->why, sizeof(f->why)) < 0)
-		fail_msg("%s", f->why);
+	if (mvcc_open(&config, &m, &f->why) < 0)
+		fail_msg("%s", f->why.text);
 	return m;
 }
 
@@ -108,8 +109,8 @@ static void open_log(struct fixture *f)
 				    .cluster_id = CLUSTER,
 				    .node_id = 1,
 				    .segment_bytes = 16384};
-	if (wal_open(&config, &f->wal, f->why, sizeof(f->why)) < 0)
-		fail_msg("%s", f->why);
+	if (wal_open(&config, &f->wal, &f->why) < 0)
+		fail_msg("%s", f->why.text);
 }
 
 /* Creates a node whose log holds the entries 1 to `last` of term 2. Its store has applied the
@@ -145,9 +146,9 @@ static void receive(struct fixture *f, uint64_t index, uint64_t term, bool whole
 	assert_int_equal(mvcc_dump_open(from, &d), 0);
 	struct mvcc_load_config config = {
 		.dir = below(f, DATADIR_NEW), .cluster_id = CLUSTER, .map_bytes = 1 << 28};
-	assert_int_equal(mvcc_load_open(&config, (struct span){"x", 1}, mvcc_dump_manifest(d), &l,
-					f->why, sizeof(f->why)),
-			 0);
+	assert_int_equal(
+		mvcc_load_open(&config, (struct span){"x", 1}, mvcc_dump_manifest(d), &l, &f->why),
+		0);
 	assert_int_equal(mvcc_dump_read(d, &at, &w), 0);
 	assert_int_equal(mvcc_load_chunk(l, (struct span){w.data, w.size}), 0);
 	if (whole)
@@ -163,7 +164,7 @@ static int start(struct fixture *f)
 	assert_int_equal(datadir_settle(f->data), 0);
 	open_log(f);
 	f->store = open_store(f, DATADIR_STORE);
-	return startup_check_log(f->wal, f->store, f->data, f->why, sizeof(f->why));
+	return startup_check_log(f->wal, f->store, f->data, &f->why);
 }
 
 static void must_stand_behind(struct fixture *f, uint64_t index, uint64_t term)
@@ -282,8 +283,8 @@ static void a_store_ahead_of_its_log_that_is_no_snapshot_is_refused(void **state
 	apply(f->store, 11, 2);
 	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
-	assert_non_null(strstr(f->why, "has applied entry 11 of term 2"));
-	assert_null(strchr(f->why, '\n'));
+	assert_non_null(strstr(f->why.text, "has applied entry 11 of term 2"));
+	assert_null(strchr(f->why.text, '\n'));
 	assert_int_equal(wal_last(f->wal), 10);
 }
 
@@ -326,7 +327,7 @@ static void so_is_a_log_with_another_term_at_the_store_s_last_entry(void **state
 	apply(f->store, 10, 1);
 	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
-	assert_non_null(strstr(f->why, "another term"));
+	assert_non_null(strstr(f->why.text, "another term"));
 }
 
 #define story(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

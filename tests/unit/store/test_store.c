@@ -1,4 +1,5 @@
 /* Tests a whole node with its log, store and threads, but without a mounted file system. */
+#include "base/error.h"
 #include "store/node/cluster/identity.h"
 
 #include "raft/wal/wal.h"
@@ -46,7 +47,7 @@ struct waiting {
 
 static char base[120];
 static char data[128]; /* Equal to `base`, or a directory in it. */
-static char why[512];
+static struct error why;
 
 static uint64_t disk_bytes; /* If not 0, the disk appears empty and has this size. */
 
@@ -144,9 +145,9 @@ static struct store *start(void)
 {
 	struct store *s = NULL;
 	struct store_config config = one_node();
-	int rc = store_open(&config, &s, why, sizeof(why));
+	int rc = store_open(&config, &s, &why);
 	if (rc < 0)
-		fail_msg("%s", why);
+		fail_msg("%s", why.text);
 	return s;
 }
 
@@ -262,7 +263,7 @@ static void a_value_over_max_file_or_quota_is_refused(void **state)
 
 	config.max_file = 1000;
 	config.quota = 2000;
-	assert_int_equal(store_open(&config, &s, why, sizeof(why)), 0);
+	assert_int_equal(store_open(&config, &s, &why), 0);
 	char *value = calloc(1, 1001);
 	assert_int_equal(put(s, "a", value, 1001).error, -EFBIG);
 	assert_int_equal(put(s, "a", value, 1000).error, 0);
@@ -279,7 +280,7 @@ static void the_last_twentieth_of_the_quota_is_for_root(void **state)
 	(void)state;
 
 	config.quota = 19800;
-	assert_int_equal(store_open(&config, &s, why, sizeof(why)), 0);
+	assert_int_equal(store_open(&config, &s, &why), 0);
 	assert_int_equal(put_as(s, 1, "d/a", value, 1000).error, 0);
 	assert_int_equal(put(s, "b", value, sizeof(value)).error, 0);
 	assert_int_equal(put_as(s, 1, "d/c", value, 1000).error, -ENOSPC);
@@ -326,8 +327,8 @@ static void a_second_daemon_on_the_same_data_is_refused(void **state)
 	struct store_config config = one_node();
 	(void)state;
 
-	assert_int_equal(store_open(&config, &second, why, sizeof(why)), -EBUSY);
-	assert_non_null(strstr(why, "in use by another tallyfs"));
+	assert_int_equal(store_open(&config, &second, &why), -EBUSY);
+	assert_non_null(strstr(why.text, "in use by another tallyfs"));
 	store_close(s);
 }
 
@@ -358,8 +359,8 @@ static void a_start_that_fails_on_new_data_leaves_it_new(void **state)
 	config.members[1] = (struct store_member){"n2", "127.0.0.1:2"};
 	config.listen = "no-such-host.invalid:1";
 	assert_true(inotify_add_watch(watch, data, IN_DELETE | IN_CLOSE_WRITE) >= 0);
-	assert_true(store_open(&config, &s, why, sizeof(why)) < 0);
-	assert_true(strlen(why) > 0);
+	assert_true(store_open(&config, &s, &why) < 0);
+	assert_true(strlen(why.text) > 0);
 	/* The lock file goes last. Another start may be waiting for the lock, and must not find
 	 * files that are about to be removed. */
 	assert_string_equal(last_event(watch), "lock");
@@ -376,8 +377,8 @@ static void a_name_that_is_not_a_member_is_refused(void **state)
 	config.name = "n9";
 	config.members_count = 1;
 	config.members[0] = (struct store_member){"n1", "127.0.0.1:1"};
-	assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EINVAL);
-	assert_non_null(strstr(why, "name=n9"));
+	assert_int_equal(store_open(&config, &s, &why), -EINVAL);
+	assert_non_null(strstr(why.text, "name=n9"));
 }
 
 /* Moves a part of DATA away, or moves it back and replaces whatever is there. */
@@ -395,10 +396,10 @@ static void expect_refusal(int error, const char *words)
 {
 	struct store *s = NULL;
 	struct store_config config = one_node();
-	assert_int_equal(store_open(&config, &s, why, sizeof(why)), error);
+	assert_int_equal(store_open(&config, &s, &why), error);
 	assert_null(s);
-	if (!strstr(why, words) || strchr(why, '\n'))
-		fail_msg("\"%s\" does not say \"%s\" in one line", why, words);
+	if (!strstr(why.text, words) || strchr(why.text, '\n'))
+		fail_msg("\"%s\" does not say \"%s\" in one line", why.text, words);
 }
 
 /* An empty store would hide the loss, so the node refuses to start. It runs as before once the data
@@ -450,7 +451,7 @@ static void a_store_that_is_gone_is_made_again_from_a_whole_log(void **state)
 static struct identity identity_now(void)
 {
 	struct identity i;
-	assert_int_equal(identity_read(data, &i, why, sizeof(why)), 0);
+	assert_int_equal(identity_read(data, &i, &why), 0);
 	identity_close(&i);
 	return i;
 }
@@ -468,7 +469,7 @@ static void lose_the_majority(const struct identity *me)
 	assert_int_equal(wal_open(&(struct wal_config){.dir = dir,
 						       .cluster_id = me->cluster_id,
 						       .node_id = me->id},
-				  &w, why, sizeof(why)),
+				  &w, &why),
 			 0);
 	members_initial(list, 3, &m);
 	struct raft_members raft = members_raft(&m, &context);
@@ -535,11 +536,10 @@ static void recover_the_rest(struct losses *lost)
 	struct store_config config = one_node();
 	const struct mvcc_salvage_events events = {lost, note_loss};
 	struct restored got;
-	assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EBADMSG);
-	assert_non_null(strstr(why, "tallyctl recover"));
-	if (store_salvage(data, &events, why, sizeof(why)) < 0 ||
-	    store_recover(data, NULL, &got, why, sizeof(why)) < 0)
-		fail_msg("%s", why);
+	assert_int_equal(store_open(&config, &s, &why), -EBADMSG);
+	assert_non_null(strstr(why.text, "tallyctl recover"));
+	if (store_salvage(data, &events, &why) < 0 || store_recover(data, NULL, &got, &why) < 0)
+		fail_msg("%s", why.text);
 }
 
 static void a_node_alone_gets_back_what_is_not_damaged(void **state)
@@ -580,7 +580,7 @@ static void plant_undecodable(const char *name)
 	assert_int_equal(barrier(s), 0);
 	store_close(s);
 	snprintf(dir, sizeof(dir), "%s/store", data);
-	assert_int_equal(mvcc_open(&config, &m, why, sizeof(why)), 0);
+	assert_int_equal(mvcc_open(&config, &m, &why), 0);
 	mvcc_begin(m, mvcc_applied(m) + 1, mvcc_applied_term(m));
 	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){"?", 1});
 	mvcc_end(m, 1);
@@ -590,11 +590,12 @@ static void plant_undecodable(const char *name)
 static void expect_undecodable(const struct store_config *config)
 {
 	struct store *s;
-	assert_int_equal(store_open(config, &s, why, sizeof(why)), -EBADMSG);
-	assert_string_equal(why, path("%s/store/data.mdb: this version of tallyfs cannot decode a "
-				      "record that passes its checksum; "
-				      "see \"Damaged data\" in operations.md",
-				      data));
+	assert_int_equal(store_open(config, &s, &why), -EBADMSG);
+	assert_string_equal(why.text,
+			    path("%s/store/data.mdb: this version of tallyfs cannot decode a "
+				 "record that passes its checksum; "
+				 "see \"Damaged data\" in operations.md",
+				 data));
 	assert_int_equal(access(path("%s/store.damaged", data), F_OK), -1);
 }
 
@@ -639,13 +640,12 @@ static void a_survivor_gets_back_what_its_node_has_set_aside(void **state)
 	config.members[0] = (struct store_member){"n1", ""};
 	config.members[1] = (struct store_member){"n2", "127.0.0.1:1"};
 	for (int again = 0; again < 2; again++) {
-		if (store_open(&config, &s, why, sizeof(why)) < 0)
-			fail_msg("%s", why);
+		if (store_open(&config, &s, &why) < 0)
+			fail_msg("%s", why.text);
 		store_close(s);
 	}
-	if (store_salvage(data, &events, why, sizeof(why)) < 0 ||
-	    store_recover(data, NULL, &got, why, sizeof(why)) < 0)
-		fail_msg("%s", why);
+	if (store_salvage(data, &events, &why) < 0 || store_recover(data, NULL, &got, &why) < 0)
+		fail_msg("%s", why.text);
 	assert_string_equal(lost.lines, "revision 3 of b\n");
 	assert_int_equal(got.keys, 1);
 	s = start();
@@ -664,8 +664,8 @@ static void a_node_without_any_data_is_not_recovered(void **state)
 	store_close(s);
 	move_part("wal", true);
 	move_part("store", true);
-	assert_int_equal(store_salvage(data, &events, why, sizeof(why)), -ENODATA);
-	assert_non_null(strstr(why, "nothing to recover"));
+	assert_int_equal(store_salvage(data, &events, &why), -ENODATA);
+	assert_non_null(strstr(why.text, "nothing to recover"));
 	move_part("wal", false);
 	move_part("store", false);
 	s = start();
@@ -714,7 +714,7 @@ static int fetch_snapshot(struct store *s)
 		memcpy(from, a.next, a.head.next.size);
 		r.limit++;
 	}
-	snprintf(why, sizeof(why), "%.*s", (int)a.text.size, (const char *)a.text.data);
+	error_set(&why, "%.*s", (int)a.text.size, (const char *)a.text.data);
 	answer_free(&a);
 	return a.head.error;
 }
@@ -733,7 +733,7 @@ static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **s
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	assert_int_equal(fetch_snapshot(s), -EIO);
-	assert_non_null(strstr(why, "is damaged: use another endpoint"));
+	assert_non_null(strstr(why.text, "is damaged: use another endpoint"));
 	store_status(s, &status);
 	assert_non_null(strstr(status.health,
 			       "this node's store is damaged: something in it fails its checks; "));
@@ -744,8 +744,8 @@ static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **s
 static void recover_and_go_on(void)
 {
 	struct restored got;
-	if (store_recover(data, NULL, &got, why, sizeof(why)) < 0)
-		fail_msg("%s", why);
+	if (store_recover(data, NULL, &got, &why) < 0)
+		fail_msg("%s", why.text);
 	assert_int_equal(got.keys, 2);
 	struct store *s = start();
 	assert_int_equal(barrier(s), 0);
@@ -780,8 +780,8 @@ static void a_recovery_that_was_interrupted_is_done_again(const struct identity 
 	for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
 		shell(states[i]);
 		assert_int_equal(identity_persist(&now, data), 0);
-		assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EINVAL);
-		assert_non_null(strstr(why, "tallyctl recover"));
+		assert_int_equal(store_open(&config, &s, &why), -EINVAL);
+		assert_non_null(strstr(why.text, "tallyctl recover"));
 		recover_and_go_on();
 		assert_int_equal(identity_now().cluster_id, now.cluster_id);
 	}
@@ -809,16 +809,16 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	(void)state;
 
 	snprintf(data, sizeof(data), "%s/d", base);
-	assert_int_equal(store_recover(data, NULL, &got, why, sizeof(why)), -ENOENT);
+	assert_int_equal(store_recover(data, NULL, &got, &why), -ENOENT);
 	struct store *s = start();
 	put(s, "a", "1", 1);
-	assert_int_equal(store_recover(data, NULL, &got, why, sizeof(why)), -EBUSY);
+	assert_int_equal(store_recover(data, NULL, &got, &why), -EBUSY);
 	uint64_t old_entries = mvcc_applied(store_mvcc(s));
 	store_close(s);
 	struct identity was = identity_now();
 	lose_the_majority(&was);
 	shell("cp -a d old");
-	assert_int_equal(store_recover(data, NULL, &got, why, sizeof(why)), 0);
+	assert_int_equal(store_recover(data, NULL, &got, &why), 0);
 	shell("cp -a d new");
 	struct identity now = identity_now();
 	assert_int_not_equal(now.cluster_id, was.cluster_id);

@@ -18,6 +18,7 @@
 #ifndef TALLY_STORE_MACHINE_MVCC_BACKEND_BACKEND_H
 #define TALLY_STORE_MACHINE_MVCC_BACKEND_BACKEND_H
 
+#include "base/error.h"
 #include "store/machine/mvcc/buffer.h"
 #include "store/machine/mvcc/record.h"
 #include "store/machine/mvcc/state.h"
@@ -65,7 +66,7 @@ struct backend_config {
  * store with the global counters `fresh` and the records in `first`. *out receives the store's
  * counters. */
 int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
-		 const struct buffer *first, struct state *out, char *why, size_t why_size);
+		 const struct buffer *first, struct state *out, struct error *why);
 /* Closes LMDB. No transaction may be in use. Call it also after backend_open has failed. */
 void backend_close(struct backend *b);
 /* Closes and frees a malloc'ed backend as soon as its last read transaction has ended. No new
@@ -164,8 +165,7 @@ int backend_find_internal(struct backend *b, MDB_txn *txn, const char *key, stru
 
 /* Opens or creates an LMDB store that a snapshot is loaded into. backend_open refuses this store
  * until the load has finished and has written the store's global counters. */
-int backend_open_filling(struct backend *b, const struct backend_config *config, char *why,
-			 size_t why_size);
+int backend_open_filling(struct backend *b, const struct backend_config *config, struct error *why);
 /* Begins a write transaction for loading a snapshot. The same thread must commit or abort it. */
 int backend_fill_begin(struct backend *b, MDB_txn **out);
 /* Appends an entry to a database. Returns -EBADMSG if its key does not sort after all existing

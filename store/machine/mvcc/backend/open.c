@@ -1,4 +1,5 @@
 /* Opens and validates the LMDB file, or creates it atomically. */
+#include "base/error.h"
 #include "store/machine/mvcc/backend/backend.h"
 #include "store/machine/mvcc/backend/directory.h"
 #include "store/machine/mvcc/backend/empty_file.h"
@@ -23,14 +24,12 @@
 struct opening {
 	const struct backend_config *config;
 	char file[PATH_MAX];
-	char *why;
-	size_t why_size;
+	struct error *why;
 };
 
 static int open_fail(const struct opening *o, int error, const char *what)
 {
-	snprintf(o->why, o->why_size, "%s: %s", o->file, what);
-	return error;
+	return error_fail(o->why, error, "%s: %s", o->file, what);
 }
 
 static int env_try(struct backend *b, const struct opening *o, uint64_t map_bytes)
@@ -56,10 +55,8 @@ static int env_open(struct backend *b, const struct opening *o)
 {
 	uint64_t map_bytes = o->config->map_bytes ? o->config->map_bytes : MAP_BYTES_DEFAULT;
 	int error = backend_empty_file_write(o->file);
-	if (error) {
-		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, strerror(-error));
-		return error;
-	}
+	if (error)
+		return error_fail(o->why, error, "%s: cannot open: %s", o->file, strerror(-error));
 	int rc = env_try(b, o, map_bytes);
 	while (rc == ENOMEM && map_bytes > MAP_BYTES_MIN) {
 		map_bytes /= 2;
@@ -74,7 +71,7 @@ static int env_open(struct backend *b, const struct opening *o)
 		return open_fail(o, -EBADMSG,
 				 "not an LMDB file, or its header is damaged; " BACKEND_REMEDY);
 	if (rc) {
-		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, mdb_strerror(rc));
+		error_set(o->why, "%s: cannot open: %s", o->file, mdb_strerror(rc));
 		return backend_errno(rc);
 	}
 	return 0;
@@ -94,23 +91,22 @@ static int check_length(struct backend *b, const struct opening *o)
 	if ((uint64_t)st.st_size + (uint64_t)PAGES_UNWRITTEN_MAX * stat.ms_psize >=
 	    pages * stat.ms_psize)
 		return 0;
-	snprintf(o->why, o->why_size,
-		 "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64 " are in use; " BACKEND_REMEDY,
-		 o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
-	return -EBADMSG;
+	return error_fail(o->why, -EBADMSG,
+			  "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64
+			  " are in use; " BACKEND_REMEDY,
+			  o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
 }
 
 static int check_state(const struct opening *o, MDB_val stored, struct state *out)
 {
 	if (state_decode((struct span){stored.mv_data, stored.mv_size}, out))
 		return open_fail(o, -EBADMSG, "its state is damaged; " BACKEND_REMEDY);
-	if (!state_is_known(out)) {
-		snprintf(o->why, o->why_size,
-			 "%s: in format %" PRIu32
-			 ", this tallyfs reads up to format %u; start the tallyfs that wrote it",
-			 o->file, out->format, MVCC_FORMAT_LATEST);
-		return -EPROTONOSUPPORT;
-	}
+	if (!state_is_known(out))
+		return error_fail(
+			o->why, -EPROTONOSUPPORT,
+			"%s: in format %" PRIu32
+			", this tallyfs reads up to format %u; start the tallyfs that wrote it",
+			o->file, out->format, MVCC_FORMAT_LATEST);
 	if (out->format == MVCC_FORMAT_RETIRED)
 		return open_fail(o, -EPROTONOSUPPORT, MVCC_RETIRED_TEXT);
 	if (o->config->cluster_id == BACKEND_ANY_CLUSTER)
@@ -119,13 +115,11 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 	 * been created before the node learned that id. */
 	if (out->applied == 0)
 		out->cluster_id = o->config->cluster_id;
-	if (out->cluster_id != o->config->cluster_id) {
-		snprintf(o->why, o->why_size,
-			 "%s: of cluster %016" PRIx64 ", not %016" PRIx64
-			 "; use the data directory of this cluster",
-			 o->file, out->cluster_id, o->config->cluster_id);
-		return -EPERM;
-	}
+	if (out->cluster_id != o->config->cluster_id)
+		return error_fail(o->why, -EPERM,
+				  "%s: of cluster %016" PRIx64 ", not %016" PRIx64
+				  "; use the data directory of this cluster",
+				  o->file, out->cluster_id, o->config->cluster_id);
 	return 0;
 }
 
@@ -204,8 +198,8 @@ static int make_folder(const struct opening *o)
 	if (mkdir(o->config->dir, 0700) == 0 || errno == EEXIST)
 		return 0;
 	int error = -errno;
-	snprintf(o->why, o->why_size, "%s: cannot be made: %s", o->config->dir, strerror(-error));
-	return error;
+	return error_fail(o->why, error, "%s: cannot be made: %s", o->config->dir,
+			  strerror(-error));
 }
 
 /* Preallocates lock.mdb. LMDB maps this sparse file, and a write to a hole on a full disk would
@@ -242,10 +236,9 @@ static int begin_opening(struct backend *b, struct opening *o)
 	return check_length(b, o);
 }
 
-int backend_open_filling(struct backend *b, const struct backend_config *config, char *why,
-			 size_t why_size)
+int backend_open_filling(struct backend *b, const struct backend_config *config, struct error *why)
 {
-	struct opening o = {.config = config, .why = why, .why_size = why_size};
+	struct opening o = {.config = config, .why = why};
 	MDB_txn *txn;
 	int error = begin_opening(b, &o);
 	if (error)
@@ -264,12 +257,12 @@ int backend_open_filling(struct backend *b, const struct backend_config *config,
 /* Creates a new store in a temporary directory, and renames the directory once the store is
  * durable. Otherwise a half-created store would look like a corrupt one. */
 static int create_atomically(const struct backend_config *config, const struct state *fresh,
-			     const struct buffer *first, char *why, size_t why_size)
+			     const struct buffer *first, struct error *why)
 {
 	char dir[PATH_MAX];
 	struct backend b;
 	struct backend_config aside = *config;
-	struct opening o = {.config = &aside, .why = why, .why_size = why_size};
+	struct opening o = {.config = &aside, .why = why};
 	snprintf(dir, sizeof dir, "%s.making", config->dir);
 	backend_folder_clear(dir);
 	aside.dir = dir;
@@ -287,13 +280,13 @@ static int create_atomically(const struct backend_config *config, const struct s
 }
 
 int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
-		 const struct buffer *first, struct state *out, char *why, size_t why_size)
+		 const struct buffer *first, struct state *out, struct error *why)
 {
-	struct opening o = {.config = config, .why = why, .why_size = why_size};
+	struct opening o = {.config = config, .why = why};
 	*b = (struct backend){.env = NULL};
 	int error = make_folder(&o);
 	if (!error && backend_folder_is_new(config->dir))
-		error = create_atomically(config, fresh, first, why, why_size);
+		error = create_atomically(config, fresh, first, why);
 	if (!error)
 		error = begin_opening(b, &o);
 	if (error)

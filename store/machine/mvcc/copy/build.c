@@ -1,5 +1,6 @@
 /* Builds a new store that has a single readable revision, from records in any order. The records go
  * straight to LMDB, so the memory that is needed does not grow with the store. */
+#include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/dir_sync.h"
 #include "store/machine/mvcc/copy.h"
@@ -11,8 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "base/alloc.h"
 
 /* The size limit of one LMDB transaction. It is small, because LMDB keeps a transaction's pages
  * allocated even after the commit. */
@@ -29,7 +28,6 @@ struct mvcc_build {
 
 int mvcc_build_open(const char *dir, int64_t time_ns, struct mvcc_build **out)
 {
-	char why[256];
 	int error = mvcc_load_remove(dir);
 	if (error)
 		return error;
@@ -38,8 +36,7 @@ int mvcc_build_open(const char *dir, int64_t time_ns, struct mvcc_build **out)
 	b->time_ns = time_ns;
 	/* An unfinished store is never opened, so only mvcc_build_finish syncs. */
 	error = backend_open_filling(&b->backend,
-				     &(struct backend_config){.dir = dir, .no_sync = true}, why,
-				     sizeof why);
+				     &(struct backend_config){.dir = dir, .no_sync = true}, NULL);
 	if (error)
 		mvcc_build_close(b);
 	else

@@ -1,6 +1,7 @@
 /* The life of a call: delivers requests to its method, and passes responses to gRPC or the JSON
  * gateway. A call is freed once that protocol has let go of it, and neither the store nor the
  * method still uses it. */
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "store/serve/etcd/net/internal.h"
 #include "store/serve/etcd/net/protobuf.h"
@@ -8,8 +9,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* Each call counts as this many bytes plus its buffers. That covers its state in libnghttp2. */
 #define CALL_MEMORY_BYTES 4096u

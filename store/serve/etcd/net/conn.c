@@ -1,4 +1,5 @@
 /* A client's connection: moves bytes between the socket, TLS, and the protocol. */
+#include "base/alloc.h"
 #include "store/serve/etcd/net/internal.h"
 #include "store/serve/etcd/net/tls.h"
 
@@ -10,8 +11,6 @@
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 /* A connection gets one read of this size in each turn of the event loop, so it cannot starve the
  * others. */

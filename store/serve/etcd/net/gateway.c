@@ -2,6 +2,7 @@
  *
  * The body of a request is collected whole. That of a stream may hold several JSON messages. Each
  * response of a stream is one HTTP chunk, because some clients parse each chunk alone. */
+#include "base/alloc.h"
 #include "store/serve/etcd/net/internal.h"
 #include "store/serve/etcd/net/json.h"
 
@@ -9,8 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
-
-#include "base/alloc.h"
 
 /* The limit on an HTTP request body. It exceeds the limit on a gRPC request, because base64 makes
  * keys and values a third longer. */

@@ -2,14 +2,13 @@
  *
  * A response is HEADERS, then DATA with the messages, then trailers with the status. A call that
  * fails before its first message gets one HEADERS frame with the status. */
+#include "base/alloc.h"
 #include "store/serve/etcd/net/internal.h"
 #include "store/serve/etcd/net/protobuf.h"
 
 #include <nghttp2/nghttp2.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 /* The HTTP/2 flow control window: a client may send this many bytes without waiting, to one stream
  * and to the whole connection. */

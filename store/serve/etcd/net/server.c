@@ -1,4 +1,6 @@
 /* Starts and stops the server: its socket, its certificates, its hooks and its thread. */
+#include "base/alloc.h"
+#include "base/error.h"
 #include "base/thread.h"
 #include "store/serve/etcd/net/internal.h"
 #include "store/serve/etcd/net/tls.h"
@@ -6,13 +8,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <sched.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 static void server_add_hooks(struct etcd_server *s, struct hook_counters *counters)
 {
@@ -100,22 +99,21 @@ static int server_start_thread(struct etcd_server *s)
 }
 
 int etcd_server_start(struct store *store, const struct etcd_config *config,
-		      struct etcd_server **out, char *why, size_t why_size)
+		      struct etcd_server **out, struct error *why)
 {
 	struct etcd_server *s = server_new(store, config);
 	int error = 0;
 
 	if (config->tls_dir)
-		error = tls_credentials_load(config->tls_dir, &s->tls, why, why_size);
+		error = tls_credentials_load(config->tls_dir, &s->tls, why);
 	if (error)
 		goto out;
-	s->listen_fd =
-		host_port_listen("etcd", config->address, ETCD_CONNECTIONS_MAX, why, why_size);
+	s->listen_fd = host_port_listen("etcd", config->address, ETCD_CONNECTIONS_MAX, why);
 	if (s->listen_fd < 0)
 		error = s->listen_fd;
 	else if ((error = server_start_thread(s)))
-		snprintf(why, why_size, "etcd=%s: cannot start the server: %s", config->address,
-			 strerror(-error));
+		error_set(why, "etcd=%s: cannot start the server: %s", config->address,
+			  strerror(-error));
 out:
 	if (error)
 		server_free(s);

@@ -1,10 +1,9 @@
 /* The steps that a call can wait for: a read barrier, a command, or the next turn of the loop. */
+#include "base/alloc.h"
 #include "store/serve/etcd/net/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>
-
-#include "base/alloc.h"
 
 static void step_begin(struct call *call, int step, void (*then)(struct etcd_call *call))
 {

@@ -1,6 +1,8 @@
 /* TLS with client certificates, over buffers. */
 #include "store/serve/etcd/net/tls.h"
 
+#include "base/alloc.h"
+#include "base/error.h"
 #include "base/escape.h"
 #include "base/path_trust.h"
 
@@ -12,8 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include "base/alloc.h"
 
 #define RECORD_BYTES 16384u
 /* The limit on a client's handshake, which is mostly its certificates. */
@@ -53,29 +53,28 @@ static const char *credentials_read(struct tls_credentials *c, const char *ca, c
 			: NULL;
 }
 
-int tls_credentials_load(const char *dir, struct tls_credentials **out, char *why, size_t why_size)
+int tls_credentials_load(const char *dir, struct tls_credentials **out, struct error *why)
 {
 	static const char *const names[] = {"ca.crt", "server.crt", "server.key"};
 	char paths[3][PATH_MAX + 16];
 
 	for (size_t i = 0; i < 3; i++) {
 		snprintf(paths[i], sizeof(paths[i]), "%s/%s", dir, names[i]);
-		if (access(paths[i], R_OK) != 0) {
-			snprintf(why, why_size,
-				 "etcd_tls=%s: cannot read %s: %s; docs/etcd.md shows how to make "
-				 "it",
-				 dir, names[i], strerror(errno));
-			return -EINVAL;
-		}
+		if (access(paths[i], R_OK) != 0)
+			return error_fail(
+				why, -EINVAL,
+				"etcd_tls=%s: cannot read %s: %s; docs/etcd.md shows how to make "
+				"it",
+				dir, names[i], strerror(errno));
 	}
 	/* The CA in ca.crt decides which clients are admitted. So a ca.crt that another user can
 	 * change is refused. */
-	if (path_trust_content(paths[0], why, why_size) != 0)
+	if (path_trust_content(paths[0], why) != 0)
 		return -EINVAL;
 	struct tls_credentials *c = xcalloc(1, sizeof(*c));
 	const char *problem = credentials_read(c, paths[0], paths[1], paths[2]);
 	if (problem) {
-		snprintf(why, why_size, "etcd_tls=%s: %s", dir, problem);
+		error_set(why, "etcd_tls=%s: %s", dir, problem);
 		tls_credentials_free(c);
 		return -EINVAL;
 	}

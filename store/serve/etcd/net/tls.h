@@ -6,13 +6,14 @@
 #define TALLY_STORE_SERVE_ETCD_NET_TLS_H
 
 #include "base/codec.h"
+#include "base/error.h"
 
 struct tls_credentials;
 struct tls_session;
 
 /* Reads ca.crt, server.crt and server.key from `dir`. On failure, returns -EINVAL and writes one
  * line into `why`. */
-int tls_credentials_load(const char *dir, struct tls_credentials **out, char *why, size_t why_size);
+int tls_credentials_load(const char *dir, struct tls_credentials **out, struct error *why);
 /* Frees credentials, which may be NULL. Their sessions must have been freed. */
 void tls_credentials_free(struct tls_credentials *credentials);
 

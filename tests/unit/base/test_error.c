@@ -1,0 +1,50 @@
+/* Tests the line that says why a call has failed. */
+#include "base/error.h"
+
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static void a_line_is_replaced_and_extended(void **state)
+{
+	struct error why;
+
+	(void)state;
+	error_set(&why, "first");
+	assert_int_equal(error_fail(&why, -EINVAL, "%d is odd", 3), -EINVAL);
+	error_append(&why, "; give %s", "another");
+	assert_string_equal(why.text, "3 is odd; give another");
+}
+
+static void a_line_that_is_too_long_is_cut(void **state)
+{
+	struct error why;
+
+	(void)state;
+	error_set(&why, "%*s", ERROR_BYTES - 2, "");
+	error_append(&why, "ab");
+	error_append(&why, "c");
+	assert_string_equal(why.text + ERROR_BYTES - 2, "a");
+}
+
+static void a_caller_may_do_without_the_line(void **state)
+{
+	(void)state;
+	assert_int_equal(error_fail(NULL, -EIO, "lost"), -EIO);
+	error_append(NULL, "lost too");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_line_is_replaced_and_extended),
+		cmocka_unit_test(a_line_that_is_too_long_is_cut),
+		cmocka_unit_test(a_caller_may_do_without_the_line),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
