@@ -267,25 +267,17 @@ static int mount_session(struct fs *fs, struct error *why)
 	return error;
 }
 
-/* Returns whether the mount point still shows this mount. After a lazy unmount, another file system
- * may be there. Without the mount table, only the connection can tell. */
-static bool is_at_mountpoint(struct fs *fs, bool connected)
-{
-	if (!fs->device)
-		return connected;
-	return mountpoint_is(fs->config.mountpoint, fs->device, fs->config.fsname);
-}
-
 /* Ends the connection, and detaches the mount. libfuse is not asked to do this. It would unmount
  * another file system at the mount point, and would leave the dead mount of an aborted connection.
  */
 static void detach_mount(struct fs *fs)
 {
-	bool connected = connection_is_open(fs);
+	/* Without the mount table, only the connection tells whether the mount is still there. */
+	bool known = fs->device || connection_is_open(fs);
 
 	connection_close(fs);
-	if (!fs->keeps_mountpoint && is_at_mountpoint(fs, connected))
-		mountpoint_clear(fs->config.mountpoint);
+	if (known && !fs->keeps_mountpoint)
+		mountpoint_detach(fs->config.mountpoint, fs->device, fs->config.fsname);
 }
 
 static int start_threads(struct fs *fs)

@@ -82,6 +82,8 @@ void fs_free(struct fs *fs);
  * -EBUSY (already a mount point), with one line in `why`. Call it before fs_mount, and before a
  * fork that changes the working directory. */
 int mountpoint_check(const char *path, char *real, struct error *why);
+/* Detaches the mount on the canonical path `real` if no daemon serves it. It follows no symlink. */
+void mountpoint_detach_dead(const char *real);
 /* Returns whether a tallyfs with this device number and source is mounted anywhere in this
  * process's mount namespace. The number alone may belong to a later mount. */
 bool mountpoint_shows(dev_t device, const char *source);

@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -72,9 +71,23 @@ static void rename_process(int argc, char **argv)
 	snprintf(argv[0], (size_t)(end - argv[0]) + 1, "%s", NAME);
 }
 
+/* Waits until the daemon dies, and aborts its connection. Returns false if the kernel refuses. */
+static bool abort_at_death(dev_t device)
+{
+	sigset_t signals;
+	int fd = open_abort_file(mount_fusectl(), device);
+
+	if (fd < 0)
+		fd = open_abort_file(open("/sys/fs/fuse/connections", O_PATH | O_CLOEXEC), device);
+	sigemptyset(&signals);
+	sigaddset(&signals, parent_death_signal());
+	while (sigwaitinfo(&signals, NULL) < 0 && errno == EINTR)
+		;
+	return fd < 0 || write(fd, "1", 1) == 1;
+}
+
 static _Noreturn void abort_helper_main(int daemon, const char *unmount)
 {
-	char real[PATH_MAX];
 	sigset_t signals;
 	dev_t device;
 
@@ -89,20 +102,12 @@ static _Noreturn void abort_helper_main(int daemon, const char *unmount)
 	dup2(daemon, STDIN_FILENO);
 	if (close_range(STDIN_FILENO + 1, ~0u, 0) != 0 || chdir("/") != 0)
 		_exit(0);
-	if (write(STDIN_FILENO, "", 1) != 1 ||
-	    read(STDIN_FILENO, &device, sizeof(device)) != sizeof(device))
-		_exit(0);
-	int fd = open_abort_file(mount_fusectl(), device);
-	if (fd < 0)
-		fd = open_abort_file(open("/sys/fs/fuse/connections", O_PATH | O_CLOEXEC), device);
-	sigemptyset(&signals);
-	sigaddset(&signals, parent_death_signal());
-	while (sigwaitinfo(&signals, NULL) < 0 && errno == EINTR)
-		;
-	bool failed = fd >= 0 && write(fd, "1", 1) != 1;
-	/* This check detaches only a dead mount, so it spares the mount of the next daemon. */
+	/* The socket ends early if the daemon dies before it has told the device of its mount. */
+	bool failed = write(STDIN_FILENO, "", 1) == 1 &&
+		      read(STDIN_FILENO, &device, sizeof(device)) == sizeof(device) &&
+		      !abort_at_death(device);
 	if (unmount)
-		mountpoint_check(unmount, real, NULL);
+		mountpoint_detach_dead(unmount);
 	_exit(failed);
 }
 
@@ -143,8 +148,8 @@ void abort_helper_stop(struct abort_helper *g)
 {
 	if (!g->pid)
 		return;
-	close(g->socket);
 	kill(g->pid, SIGKILL);
+	close(g->socket);
 	while (waitpid(g->pid, NULL, 0) < 0 && errno == EINTR)
 		;
 	g->pid = 0;

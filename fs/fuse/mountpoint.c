@@ -6,6 +6,7 @@
 #include "fs/fs.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <libmount.h>
 #include <limits.h>
 #include <poll.h>
@@ -63,9 +64,41 @@ static void unmount_by_helper(const char *real)
 		waitpid(child, &status, 0);
 }
 
-void mountpoint_clear(const char *real)
+/* A reference to the topmost mount on a path. A check and the unmount after it both go through it.
+ * So no symlink, and no new mount at that path, can come between the two. */
+struct pin {
+	int fd;
+	/* A path that leads to the mount for as long as `fd` is open. Without /proc, this is the
+	 * path of the mount point. */
+	char path[PATH_MAX];
+};
+
+/* Returns false if the canonical path `real` is missing, or a symlink has come into it. */
+static bool pin_take(struct pin *p, const char *real)
 {
-	if (umount2(real, MNT_DETACH) != 0)
+	char reached[PATH_MAX] = "";
+
+	p->fd = open(real, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+	if (p->fd < 0)
+		return false;
+	snprintf(p->path, sizeof(p->path), "/proc/self/fd/%d", p->fd);
+	if (readlink(p->path, reached, sizeof(reached) - 1) < 0)
+		snprintf(p->path, sizeof(p->path), "%s", real);
+	else if (strcmp(reached, real) != 0)
+		return false;
+	return true;
+}
+
+static void pin_release(struct pin *p)
+{
+	if (p->fd >= 0)
+		close(p->fd);
+}
+
+/* Detaches the mount lazily, even if it is in use. */
+static void pin_unmount(const struct pin *p, const char *real)
+{
+	if (umount2(p->path, MNT_DETACH) != 0 && errno == EPERM)
 		unmount_by_helper(real);
 }
 
@@ -114,7 +147,7 @@ bool mountpoint_device(const char *real, dev_t *device)
 	return true;
 }
 
-bool mountpoint_is(const char *real, dev_t device, const char *source)
+static bool mountpoint_is(const char *real, dev_t device, const char *source)
 {
 	struct mounted m;
 
@@ -125,6 +158,15 @@ bool mountpoint_is(const char *real, dev_t device, const char *source)
 bool mountpoint_shows(dev_t device, const char *source)
 {
 	return mountpoint_is(NULL, device, source);
+}
+
+void mountpoint_detach(const char *real, dev_t device, const char *source)
+{
+	struct pin pin;
+
+	if (pin_take(&pin, real) && (!device || mountpoint_is(real, device, source)))
+		pin_unmount(&pin, real);
+	pin_release(&pin);
 }
 
 /* Refuses to mount if a FUSE request timeout is set by sysctl. Linux would abort the mount when one
@@ -181,6 +223,15 @@ static enum state probe_mount(const char *path)
 	return silent ? SILENT : WIFEXITED(status) && WEXITSTATUS(status) == DEAD ? DEAD : ALIVE;
 }
 
+void mountpoint_detach_dead(const char *real)
+{
+	struct pin pin;
+
+	if (pin_take(&pin, real) && probe_mount(pin.path) == DEAD)
+		pin_unmount(&pin, real);
+	pin_release(&pin);
+}
+
 int mountpoint_check(const char *path, char *real, struct error *why)
 {
 	struct stat st;
@@ -190,7 +241,7 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 	enum state state = probe_mount(path);
 	for (int round = 0; round < 8 && state == DEAD && resolve_mountpoint(path, real) == 0;
 	     round++) {
-		mountpoint_clear(real);
+		mountpoint_detach_dead(real);
 		state = probe_mount(path);
 	}
 	if (state == SILENT)

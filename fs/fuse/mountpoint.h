@@ -9,9 +9,8 @@
 /* Gets the device of the topmost mount on the canonical path `real`. Returns false if nothing is
  * mounted there. It reads only the kernel's mount table, so a hung mount can't block it. */
 bool mountpoint_device(const char *real, dev_t *device);
-/* Like mountpoint_shows, but it looks only at the topmost mount on `real`. */
-bool mountpoint_is(const char *real, dev_t device, const char *source);
-/* Detaches the mount on `real` lazily, even if it is in use. */
-void mountpoint_clear(const char *real);
+/* Detaches the topmost mount on `real` lazily, if it is a tallyfs with this device number and
+ * source. After a lazy unmount, another file system may be there. A `device` of 0 matches any. */
+void mountpoint_detach(const char *real, dev_t device, const char *source);
 
 #endif

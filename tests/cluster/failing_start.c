@@ -1,8 +1,10 @@
 /* A library for LD_PRELOAD that lets the daemon run out of threads and descriptors while it starts.
- * The first GOOD_STEPS calls of pthread_create(3) and dup(2) succeed, and all later ones fail. */
+ * The first GOOD_STEPS calls of pthread_create(3) and dup(2) succeed, and all later ones fail.
+ * With DEATH=1, the daemon is killed at the first of these instead. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -12,7 +14,11 @@ static bool step_fails(void)
 {
 	static atomic_long steps;
 
-	return steps++ >= strtol(getenv("GOOD_STEPS"), NULL, 10);
+	if (steps++ < strtol(getenv("GOOD_STEPS"), NULL, 10))
+		return false;
+	if (getenv("DEATH"))
+		kill(getpid(), SIGKILL);
+	return true;
 }
 
 int pthread_create(pthread_t *thread, const pthread_attr_t *attr, void *(*run)(void *), void *ctx)

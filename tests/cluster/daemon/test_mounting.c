@@ -407,37 +407,71 @@ static void auto_unmount_outlives_the_process_group(void **state)
 	adopt(false);
 }
 
-/* Each start fails one step later than the one before, until no step is left to fail. */
-static void a_start_that_fails_at_any_step_leaves_no_mount(void **state)
+/* A user owns a directory above the mount point, and makes the path lead to another dead mount. */
+static void auto_unmount_follows_no_symlink(void **state)
 {
 	(void)state;
+	struct cluster *c = folders();
+	const char *victim = path("%s/other/m", c->dir);
+	int status, bad = 0;
+	adopt(true);
+	expect_shell(path("cd %s; mkdir -p user/m other/m; exec 7<>/dev/fuse; mount -ic -t fuse -o "
+			  "fd=7,rootmode=40000,user_id=0,group_id=0 dead %s",
+			  c->dir, victim));
+	expect_shell(path("tallyfs %s %s/user/m -o auto_unmount", c->nodes[0].data, c->dir));
+	expect_shell(path("cd %s; mv user moved; ln -s other user", c->dir));
+	int pid = process_with(c->nodes[0].data);
+	assert_int_equal(kill(pid, SIGKILL), 0);
+	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
+	assert_int_equal(umount2(path("%s/moved/m", c->dir), MNT_DETACH), 0);
+	assert_int_equal(umount2(victim, MNT_DETACH), 0);
+	adopt(false);
+}
+
+/* Each start fails one step later than the one before, until no step is left to fail. One of the
+ * starts must say `once`. */
+static void fail_each_step(const char *environment, const char *options, const char *once)
+{
 	struct cluster *c = folders();
 	const char *binary = tallyfs_binary(), *m = c->nodes[0].mount;
 	const char *library = path("%.*s/tests/cluster/failing_start.so",
 				   (int)(strrchr(binary, '/') - binary), binary);
-	bool started = false, init_failed = false;
+	bool started = false, said = false;
 	adopt(true);
 	for (int steps = 0; !started; steps++) {
 		struct run_result r;
 		int bad = 0;
 		assert_true(steps < 100);
 		run_shell(&r,
-			  "ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 GOOD_STEPS=%d "
-			  "LD_PRELOAD=%s tallyfs %s %s",
-			  steps, library, c->nodes[0].data, m);
+			  "ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 %s GOOD_STEPS=%d "
+			  "LD_PRELOAD=%s tallyfs %s %s %s",
+			  environment, steps, library, c->nodes[0].data, m, options);
 		started = r.status == 0;
-		init_failed |= strstr(r.err, "cannot answer the kernel's first") != NULL;
+		said |= strstr(r.err, once) != NULL;
 		if (started)
 			expect_shell(path("echo one >%s/f && umount %s", m, m));
 		else if (r.status != 1 || !strstr(r.err, "tallyfs: "))
 			cluster_fail("after %d steps: status %d, said: %s", steps, r.status, r.err);
 		assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
 		if (!nothing_is_mounted((void *)m))
-			cluster_fail("a mount is left after: %s", r.err);
+			cluster_fail("a mount is left after %d steps: %s", steps, r.err);
 		run_done(&r);
 	}
-	assert_true(init_failed);
+	assert_true(said);
 	adopt(false);
+}
+
+static void a_start_that_fails_at_any_step_leaves_no_mount(void **state)
+{
+	(void)state;
+	fail_each_step("", "", "cannot answer the kernel's first");
+}
+
+static void auto_unmount_covers_a_death_at_any_step_of_the_start(void **state)
+{
+	(void)state;
+	fail_each_step("DEATH=1", "-o auto_unmount", "ended before it was ready");
 }
 
 static void odd_names_of_data_are_shown_as_they_are(void **state)
@@ -630,6 +664,8 @@ int main(void)
 		STORY(any_name_will_do_for_a_mount_point),
 		STORY(what_fuse_8_offers_besides_works),
 		STORY(auto_unmount_outlives_the_process_group),
+		STORY(auto_unmount_follows_no_symlink),
+		STORY(auto_unmount_covers_a_death_at_any_step_of_the_start),
 		STORY(a_start_that_fails_at_any_step_leaves_no_mount),
 		STORY(odd_names_of_data_are_shown_as_they_are),
 		STORY(places_where_it_would_stand_in_its_own_way_are_refused),
