@@ -1,15 +1,15 @@
 # tallyfs: `make demo` and `make check` are all that a fresh Debian 12 or 13 needs.
 #
 # For users:
-#   make                  builds build/tallyfs and build/tallyctl
+#   make                  builds build/tallyfs and build/tallyctl; V=1 shows the commands
 #   make demo             installs what it needs, builds, and walks through three nodes
-#   make check            installs what it needs, builds, and runs all tests
 #   make install          installs the programs: PREFIX=/usr/local DESTDIR=
 #   make deb              builds the Debian package, and checks it with lintian
 #   make clean            removes all that was built
 #   make help             prints this list
 #
 # For contributors, with warnings as errors (WERROR= turns that off):
+#   make check            installs what it needs, builds, and runs all tests
 #   make deps             installs the Debian packages that the tests need
 #   make test             runs the unit tests and 20 simulated clusters, without root
 #   make unit, cluster    run one kind of test
@@ -57,12 +57,12 @@ PKG_LIBS   = $(eval PKG_LIBS := $(shell $(PKG_CONFIG) --libs $(PKGS)) $(ETCD_LIB
 DEBUG_INFO ?= -g
 CFLAGS  ?= $(DEBUG_INFO) $(OPT)
 # A new compiler has new warnings, which must not stop a user or a packager.
-USER_GOALS := all demo install deb $(BUILD)/tallyfs $(BUILD)/tallyctl
+USER_GOALS := all demo install deb clean help $(BUILD)/tallyfs $(BUILD)/tallyctl
 export WERROR ?= $(if $(filter-out $(USER_GOALS),$(MAKECMDGOALS)),-Werror)
 ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. \
 	-Wall -Wextra $(WERROR) -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes \
 	-Wvla -Wformat-security -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) \
-	$(HARDENING) $(CPPFLAGS) $(CFLAGS)
+	$(HARDENING) $(OBJECT_LTO) $(CPPFLAGS) $(CFLAGS)
 # The programs get the flags of Debian's hardening=+all. A packager's own flags come later, and win.
 # The sanitizers have stricter checks of their own, which _FORTIFY_SOURCE would bypass.
 TARGET  = $(eval TARGET := $(shell $(CC) -dumpmachine))$(TARGET)
@@ -77,6 +77,7 @@ LIBS     = $(PKG_LIBS) -pthread -lm
 # Link-time optimization saves 3 percent of the daemon's processor time. `make LTO=` links faster.
 # The objects also hold ordinary code, which all other programs use.
 LTO     ?= $(if $(SAN)$(filter-out gcc,$(CC)),,-flto=auto -ffat-lto-objects)
+Q        = $(if $(V),,@)
 LINK     = $(CC) -fno-lto
 DEPS     = CC="$(CC)" AR="$(AR)" PKG_CONFIG="$(PKG_CONFIG)" tests/scripts/deps.sh
 
@@ -131,16 +132,16 @@ buildable:
 $(BUILD)/%.o: %.c | buildable
 	@mkdir -p $(@D)
 	@echo "  CC   $<"
-	@$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(ETCD_PB).c $(ETCD_PB).h &: store/serve/etcd/etcd.proto | buildable
 	@mkdir -p $(@D)
 	@echo "  GEN  $(ETCD_PB).c"
-	@protoc-c --c_out=$(BUILD) $<
+	$(Q)protoc-c --c_out=$(BUILD) $<
 
 $(ETCD_PB).o: $(ETCD_PB).c
 	@echo "  CC   $<"
-	@$(CC) $(ALL_CFLAGS) -c -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
 
 # Only files with "etcd" in their path may include the generated header.
 ETCD_OBJ := $(call objects,$(shell find store tests -path '*etcd*.c')) $(ETCD_PB).o
@@ -150,31 +151,31 @@ $(ETCD_OBJ): $(ETCD_PB).h
 $(BUILD)/libtally.a: $(LIB_OBJ)
 	@rm -f $@
 	@echo "  AR   $@"
-	@$(AR) qcs $@ $^
+	$(Q)$(AR) qcs $@ $^
 
 $(BUILD)/libcmd.a: $(CMD_OBJ)
 	@rm -f $@
 	@echo "  AR   $@"
-	@$(AR) qcs $@ $^
+	$(Q)$(AR) qcs $@ $^
 
 $(LIB_OBJ) $(CMD_OBJ) $(MAIN_OBJ): private HARDENING = $(PROGRAM_HARDENING)
-$(LIB_OBJ): private ALL_CFLAGS += $(LTO)
+$(LIB_OBJ): private OBJECT_LTO = $(LTO)
 $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(or $(LTO),-fno-lto) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
+	$(Q)$(CC) $(or $(LTO),-fno-lto) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/tallyctl $(BUILD)/tests/unit/cmd/test_doctor_members: \
 	private LIBS += $(shell $(PKG_CONFIG) --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(LINK) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
+	$(Q)$(LINK) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
 
 # cmocka 2.0 deprecates assert_in_range, but cmocka 1.1 lacks its successors.
 $(BUILD)/tests/%.o: private ALL_CFLAGS += -DCMOCKA_DISABLE_DEPRECATION_WARNINGS
 
 $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(LINK) $(SAN) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS) -lcmocka
+	$(Q)$(LINK) $(SAN) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS) -lcmocka
 
 # $(call fixture,HEADER,OBJECTS) links these objects of tests/unit/fixtures into each unit test that
 # includes the header. They are no library, because several fixtures define the same names.
@@ -195,7 +196,7 @@ $(call fixture,wal_memory.h,wal_memory)
 # come first, so they replace the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(LINK) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ \
+	$(Q)$(LINK) $(SAN) $(LDFLAGS) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ \
 		$(shell $(PKG_CONFIG) --libs libisal libsodium) -pthread -lcmocka
 
 tests: all $(UNIT) $(CLUSTER) $(SIM) $(POWER)
@@ -209,7 +210,7 @@ $(BUILD)/tests/power/record.so: tests/power/record.h
 $(BUILD)/%.so: %.c
 	@mkdir -p $(@D)
 	@echo "  LD   $@"
-	@$(CC) $(ALL_CFLAGS) -fPIC -shared -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) -fPIC -shared -o $@ $<
 
 $(POWER): $(patsubst %,$(BUILD)/tests/power/%.o,journal disk gate load mirror_load verify trial) \
 	$(BUILD)/tests/power/record.so
@@ -339,11 +340,11 @@ fuzz-targets: $(FUZZ) $(BUILD)/tests/fuzz/seeds
 
 $(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/tests/fuzz/fuzz_%.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
-	@$(LINK) $(FUZZ_SAN) -fsanitize=fuzzer -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
+	$(Q)$(LINK) $(FUZZ_SAN) -fsanitize=fuzzer -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
 $(BUILD)/tests/fuzz/seeds: $(BUILD)/tests/fuzz/seeds.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
-	@$(LINK) $(SAN) -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
+	$(Q)$(LINK) $(SAN) -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
 # Injects FAULTS=n (30) random faults on three hosts under 2,000 writes a second. SEED=n sets the
 # seed. KIND=words selects the faults whose names contain these words.
@@ -408,6 +409,8 @@ install: all
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs README.md
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs docs/*.*
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs/design docs/design/*
+	@[ -n "$(DESTDIR)" ] || command -v fusermount3 >/dev/null || \
+		echo "install the package fuse3 too: remounts and the mounts of users need it"
 
 # In a copy: dpkg-buildpackage cleans the tree that it builds in, and writes beside it.
 deb:

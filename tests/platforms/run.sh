@@ -34,7 +34,7 @@ step() {
 # try PLATFORM SUITE STEP...: runs these functions of steps.sh on a fresh system, until one fails.
 try() {
 	local platform=$1 tree=$work/$1 name
-	step "$platform-bootstrap" tests/system/bootstrap.sh "$2" "$tree" make || return
+	step "$platform-bootstrap" tests/system/bootstrap.sh "$2" "$tree" make mount || return
 	mkdir "$tree/src"
 	cp -R Makefile README.md base raft store fs cmd docs tests "$tree/src"
 	for name in "${@:3}"; do

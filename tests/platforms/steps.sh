@@ -63,7 +63,7 @@ cross_build() {
 	apt-get update -qq
 	# shellcheck disable=SC2086
 	apt-get install -y -qq --no-install-recommends gcc-aarch64-linux-gnu libc6-dev:arm64 \
-		pkgconf:arm64 protobuf-c-compiler qemu-user mount $libraries
+		pkgconf:arm64 protobuf-c-compiler qemu-user $libraries
 	make -j"$(nproc)" CC=aarch64-linux-gnu-gcc AR=aarch64-linux-gnu-ar \
 		PKG_CONFIG=aarch64-linux-gnu-pkg-config
 }
