@@ -266,7 +266,7 @@ static const struct {
 	const char *replacement;
 } removed[] = {
 	{"history", "use tallyctl log --all PATH, or ls -l FILE@/ in a mount"},
-	{"lock", "use flock FILE COMMAND, with a FILE in the mount"},
+	{"lock", "use flock FILE COMMAND, with a FILE in the mount, on all machines at once"},
 	{"elect", "use flock FILE COMMAND in the mount, and let COMMAND write VALUE to FILE"},
 	{"check", "time some saves in the mount, or use etcdctl check perf with etcd="},
 };
