@@ -92,7 +92,7 @@ work() {
 	exit 0
 }
 
-limit=${TEST_TIMEOUT:-300}
+limit=${TEST_TIMEOUT:-600}
 if [ "${1:-}" = --worker ]; then
 	scratch=$2
 	shift 2

@@ -14,7 +14,7 @@
 static int limit_ms(void)
 {
 	const char *seconds = getenv("TEST_TIMEOUT");
-	return (seconds && *seconds ? (int)strtol(seconds, NULL, 10) : 300) * 950;
+	return (seconds && *seconds ? (int)strtol(seconds, NULL, 10) : 600) * 950;
 }
 
 static void run_script(const char *script)

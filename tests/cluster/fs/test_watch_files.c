@@ -660,14 +660,22 @@ static void a_program(const struct cluster *c, const char *program, const char *
 	run_done(&r);
 }
 
+/* Returns a script that runs `program` until it has printed `lines` lines, and prints them. */
+static const char *stopped_after(const struct cluster *c, int lines, const char *program)
+{
+	return path("o=%s/printed; : >$o; %s >$o & "
+		    "until [ $(wc -l <$o) -ge %d ]; do sleep 0.01; done; kill $!; wait; cat $o",
+		    c->dir, program, lines);
+}
+
 static void real_programs_read_it(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	const char *three = "put\td/k1\nput\td/k2\nput\td/k3\n";
-	a_program(c, "timeout 1 cat <&3", three);
+	a_program(c, stopped_after(c, 3, "cat <&3"), three);
 	a_program(c, "head -n 3 <&3", three);
-	a_program(c, "timeout 1 grep --line-buffered k2 <&3", "put\td/k2\n");
+	a_program(c, stopped_after(c, 1, "grep --line-buffered k2 <&3"), "put\td/k2\n");
 	/* bash reads byte by byte. No byte may be lost between two readers that take turns. */
 	a_program(c, "bash -c 'for i in 1 2 3; do read -r rev line <&3; echo \"$line\"; done'",
 		  three);
