@@ -29,7 +29,7 @@ struct board {
 	atomic_uint partial;
 	atomic_uint failures;
 	atomic_flag taken;
-	char first[1024];
+	char first[2 * ERROR_BYTES];
 	char current[WORKERS_MAX][512]; /* The image that each worker is testing now. */
 };
 

@@ -3,6 +3,7 @@
 #ifndef TALLY_TESTS_POWER_TRIAL_H
 #define TALLY_TESTS_POWER_TRIAL_H
 
+#include "base/error.h"
 #include "tests/power/verify.h"
 
 struct trial {
@@ -26,7 +27,8 @@ struct trial_result {
 	uint32_t images;
 	uint32_t partial; /* The number of images with only a part of the uncertain changes. */
 	uint32_t failures;
-	char first[1024]; /* Describes the first failure: the cut, the image and the error. */
+	/* Describes the first failure: the cut, the image and the error. */
+	char first[2 * ERROR_BYTES];
 };
 
 /* Runs the trial in parallel child processes. */
