@@ -75,7 +75,8 @@ PROGRAM_HARDENING = $(FORTIFY) -fPIE -fstack-protector-strong -fstack-clash-prot
 PROGRAM_LDFLAGS = $(PROGRAM_HARDENING) -pie -Wl,-z,relro,-z,now $(SAN) $(CFLAGS) $(LDFLAGS)
 LIBS     = $(PKG_LIBS) -pthread -lm
 # Link-time optimization saves 3 percent of the daemon's processor time. `make LTO=` links faster.
-# The objects also hold ordinary code, which all other programs use.
+# The objects also hold ordinary code, which the tests use. tallyctl must not use that code, or its
+# build would not be reproducible (findings/gcc-fat-lto-keeps-build-path.sh).
 LTO     ?= $(if $(SAN)$(filter-out gcc,$(CC)),,-flto=auto -ffat-lto-objects)
 Q        = $(if $(V),,@)
 LINK     = $(CC) -fno-lto
@@ -168,7 +169,7 @@ $(BUILD)/tallyctl $(BUILD)/tests/unit/cmd/test_doctor_members: \
 	private LIBS += $(shell $(PKG_CONFIG) --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	$(Q)$(LINK) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
+	$(Q)$(CC) $(or $(LTO),-fno-lto) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
 
 # cmocka 2.0 deprecates assert_in_range, but cmocka 1.1 lacks its successors.
 $(BUILD)/tests/%.o: private ALL_CFLAGS += -DCMOCKA_DISABLE_DEPRECATION_WARNINGS
