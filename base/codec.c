@@ -2,9 +2,9 @@
 #include "base/codec.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/huge_pages.h"
 
-#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -82,7 +82,7 @@ void writer_line(struct writer *w, const char *format, ...)
 
 void writer_bytes(struct writer *w, const void *data, size_t size)
 {
-	assert(size <= UINT32_MAX);
+	ASSERT(size <= UINT32_MAX);
 	writer_u32(w, (uint32_t)size);
 	writer_raw(w, data, size);
 }
@@ -94,7 +94,7 @@ void writer_string(struct writer *w, const char *s)
 
 void writer_patch_u32(struct writer *w, size_t offset, uint32_t v)
 {
-	assert(offset + sizeof(v) <= w->size);
+	ASSERT(offset + sizeof(v) <= w->size);
 	memcpy(w->data + offset, &v, sizeof(v));
 }
 

@@ -2,9 +2,9 @@
 #include "base/secret.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/error.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -256,7 +256,7 @@ void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *non
 	int rc = crypto_aead_xchacha20poly1305_ietf_encrypt(
 		text, NULL, text, size, ad.data, ad.size, NULL, nonce, s->current->keys[0][use]);
 	pthread_rwlock_unlock(s->lock);
-	assert(rc == 0);
+	ASSERT(rc == 0);
 	(void)rc;
 }
 

@@ -2,6 +2,7 @@
 #include "fs/fs.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "fs/cache/dentry_inval.h"
@@ -29,7 +30,6 @@
 #include "fs/sync/writeback.h"
 #include "fs/virtual/watch_stream.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -449,7 +449,7 @@ void fs_free(struct fs *fs)
 	/* Stopping the page invalidation thread also answers the requests that were waiting for an
 	 * invalidation. */
 	page_inval_end(fs);
-	assert(fs->in_flight == 0);
+	ASSERT(fs->in_flight == 0);
 	if (fs->session)
 		connection_free(fs);
 	inotify_end(fs->inotify);

@@ -1,9 +1,9 @@
 /* Terminal output of tallyctl: colours, escaping, and tables, which libsmartcols aligns. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/escape.h"
 #include "cmd/tallyctl/table.h"
 
-#include <assert.h>
 #include <libsmartcols.h>
 #include <locale.h>
 #include <stdarg.h>
@@ -195,7 +195,7 @@ void table_row(struct table *t)
 
 void table_end(struct table *t)
 {
-	assert(t->column == 0);
+	ASSERT(t->column == 0);
 	if (t->part_bytes > 0)
 		table_print_part(t);
 	scols_unref_table(t->columns);

@@ -3,10 +3,10 @@
 #include "fs/cache/event_thread.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/thread.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -57,7 +57,7 @@ static struct mvcc_event event_decode(struct reader *in)
 	struct mvcc_event e;
 	struct span bytes = reader_raw(in, sizeof(e));
 
-	assert(bytes.size == sizeof(e));
+	ASSERT(bytes.size == sizeof(e));
 	memcpy(&e, bytes.data, sizeof(e));
 	e.key = reader_raw(in, e.key.size);
 	e.to = reader_raw(in, e.to.size);

@@ -1,12 +1,12 @@
 /* permission.c: tracks the permissions that the kernel has cached, and rechecks calls. */
 #include "fs/cache/permission.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/caller.h"
 #include "store/machine/command/acl.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -394,7 +394,7 @@ static void permission_attach_since(const struct request *rq, struct inode *n, i
 	if (rights->caller.uid == 0)
 		caller_init(&rights->caller, rq->fs, rq->uid, rq->gid);
 	const struct permissions cached = permission_cached(rq->fs, n, since_ns);
-	assert(rights->cached_count < RIGHTS_CACHED_MAX);
+	ASSERT(rights->cached_count < RIGHTS_CACHED_MAX);
 	if (cached.ino != 0)
 		rights->cached[rights->cached_count++] = cached;
 	bool chowns = c->set.mask & (SET_UID | SET_GID);

@@ -2,13 +2,13 @@
 #include "fs/fuse/request.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/login_uid.h"
 #include "fs/fuse/interrupt.h"
 #include "fs/fuse/own_revisions.h"
 #include "fs/fuse/workers.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -150,7 +150,7 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 {
 	bool launched = true;
 
-	assert(!rq->in_store);
+	ASSERT(!rq->in_store);
 	record_done(&rq->op.result.attr);
 	memset(&rq->op, 0, sizeof(rq->op));
 	rq->op.done = request_op_done;
@@ -273,7 +273,7 @@ void request_refuse(fuse_req_t req, int error)
 
 void request_reply(struct request *rq, int error)
 {
-	assert(error <= 0);
+	ASSERT(error <= 0);
 	request_record_reply(rq, error);
 	if (rq->req)
 		fuse_reply_err(rq->req, -error);

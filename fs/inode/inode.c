@@ -2,9 +2,9 @@
 #include "fs/inode/inode.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fuse_lowlevel.h>
 #include <limits.h>
@@ -125,7 +125,7 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 {
 	while (n && !n->lookups && !n->refs) {
 		struct inode *parent = n->parent;
-		assert(!n->changed.le_prev);
+		ASSERT(!n->changed.le_prev);
 		node_ids_remove(&t->ids, n->id);
 		t->bytes -= n->bytes;
 		budget_count(&t->budget, &n->charged, n->charged.uid, 0);

@@ -2,8 +2,8 @@
 #include "fs/inode/node_ids.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <sys/random.h>
 
@@ -46,7 +46,7 @@ static struct node_slot *node_ids_slot(const struct node_ids *t, uint64_t id)
 {
 	uint32_t index = (uint32_t)id;
 
-	assert(index < t->count && t->slots[index].inode && t->slots[index].uses == id >> 32);
+	ASSERT(index < t->count && t->slots[index].inode && t->slots[index].uses == id >> 32);
 	return &t->slots[index];
 }
 

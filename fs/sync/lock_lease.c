@@ -2,13 +2,13 @@
 #include "fs/sync/lock_lease.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/sync/lock_request.h"
 #include "store/machine/state/lease.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -86,7 +86,7 @@ void lock_lease_free(struct lock_lease *s)
 	if (!s)
 		return;
 	stop_lease_thread(s);
-	assert(s->in_flight == 0 && !s->joins);
+	ASSERT(s->in_flight == 0 && !s->joins);
 	pthread_cond_destroy(&s->changed);
 	pthread_mutex_destroy(&s->lock);
 	free(s);

@@ -2,6 +2,7 @@
 #include "fs/virtual/watch_stream.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/interrupt.h"
@@ -9,7 +10,6 @@
 #include "fs/virtual/watch_index.h"
 #include "store/machine/state/user_share.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -118,7 +118,7 @@ static void stream_unref(struct stream *s)
 {
 	if (atomic_fetch_sub(&s->refs, 1) != 1)
 		return;
-	assert(!s->waiting);
+	ASSERT(!s->waiting);
 	if (s->poll)
 		fuse_pollhandle_destroy(s->poll);
 	watch_end(&s->watch);
@@ -419,7 +419,7 @@ void streams_free(struct streams *t)
 {
 	if (!t)
 		return;
-	assert(t->count == 0 && !t->queue);
+	ASSERT(t->count == 0 && !t->queue);
 	pthread_mutex_destroy(&t->lock);
 	free(t);
 }

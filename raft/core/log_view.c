@@ -2,8 +2,8 @@
 #include "raft/core/log_view.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -118,7 +118,7 @@ void log_view_append(struct log_view *l, uint64_t term, uint8_t type, const void
 
 void log_view_truncate(struct log_view *l, uint64_t from)
 {
-	assert(from >= log_view_window_first(l));
+	ASSERT(from >= log_view_window_first(l));
 	while (l->last >= from) {
 		struct raft_entry *e = &l->slots[l->head + --l->count];
 		l->bytes -= cost(e);
@@ -169,6 +169,6 @@ uint64_t log_view_window_first(const struct log_view *l)
 
 const struct raft_entry *log_view_at(const struct log_view *l, uint64_t index)
 {
-	assert(index >= log_view_window_first(l) && index <= l->last);
+	ASSERT(index >= log_view_window_first(l) && index <= l->last);
 	return &l->slots[l->head + (index - log_view_window_first(l))];
 }

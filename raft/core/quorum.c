@@ -1,9 +1,9 @@
 /* quorum.c: computes majorities of indexes and votes. */
 #include "raft/core/quorum.h"
 
+#include "base/assertion.h"
 #include "raft/raft.h"
 
-#include <assert.h>
 #include <string.h>
 
 uint32_t quorum_size(uint32_t count)
@@ -14,7 +14,7 @@ uint32_t quorum_size(uint32_t count)
 uint64_t quorum_reached(const uint64_t *values, uint32_t count)
 {
 	uint64_t sorted[RAFT_MEMBERS_MAX];
-	assert(count >= 1 && count <= RAFT_MEMBERS_MAX);
+	ASSERT(count >= 1 && count <= RAFT_MEMBERS_MAX);
 	for (uint32_t i = 0; i < count; i++) {
 		uint32_t at = i;
 		for (; at > 0 && sorted[at - 1] < values[i]; at--)

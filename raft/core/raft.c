@@ -1,8 +1,8 @@
 /* raft.c: creates a member, dispatches its messages, and reports its status. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -337,7 +337,7 @@ int raft_propose(struct raft *r, const void *data, uint32_t size)
 
 void raft_trimmed(struct raft *r, uint64_t first)
 {
-	assert(first <= r->applied + 1);
+	ASSERT(first <= r->applied + 1);
 	log_view_trim(&r->log, first);
 }
 

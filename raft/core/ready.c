@@ -1,9 +1,9 @@
 /* ready.c: collects the log writes, messages and committed entries that raft_ready returns, and
  * tracks which log writes are durable. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 static void queue_push(struct message_queue *q, const struct raft_message *m)
@@ -58,7 +58,7 @@ void core_send(struct raft *r, struct raft_message m)
 
 void core_truncate(struct raft *r, uint64_t from)
 {
-	assert(from > r->commit);
+	ASSERT(from > r->commit);
 	log_view_truncate(&r->log, from);
 	if (r->listed >= from)
 		r->listed = from - 1;
@@ -106,7 +106,7 @@ void core_queues_free(struct raft *r)
 
 void raft_stored(struct raft *r, uint64_t save)
 {
-	assert(save <= r->save_number);
+	ASSERT(save <= r->save_number);
 	size_t done = 0;
 	for (; done < r->saves_count && r->saves[done].number <= save; done++) {
 		const struct save *s = &r->saves[done];

@@ -29,6 +29,7 @@
 #include "raft/transport/peer.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/error.h"
 #include "base/host_port.h"
 #include "base/tcp_url.h"
@@ -40,7 +41,6 @@
 #include "raft/transport/replay_window.h"
 #include "raft/transport/resolver.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <nanomsg/nn.h>
 #include <nanomsg/pipeline.h>
@@ -165,7 +165,7 @@ static void count(_Atomic uint64_t *counter)
 static void set_option(int socket, int level, int option, int value)
 {
 	int rc = nn_setsockopt(socket, level, option, &value, sizeof(value));
-	assert(rc == 0);
+	ASSERT(rc == 0);
 	(void)rc;
 }
 
@@ -174,7 +174,7 @@ static int get_fd(int socket, int option)
 	int fd = -1;
 	size_t size = sizeof(fd);
 	int rc = nn_getsockopt(socket, NN_SOL_SOCKET, option, &fd, &size);
-	assert(rc == 0);
+	ASSERT(rc == 0);
 	(void)rc;
 	return fd;
 }
@@ -495,7 +495,7 @@ static int open_all(struct peer_net *n, const struct peer_config *config, struct
 
 int peer_net_open(const struct peer_config *config, struct peer_net **out, struct error *why)
 {
-	assert(config->members_count <= PEER_MEMBERS_MAX);
+	ASSERT(config->members_count <= PEER_MEMBERS_MAX);
 	struct peer_net *n = xcalloc(1, sizeof(*n));
 	n->links = xcalloc(LINKS_MAX, sizeof(*n->links));
 	n->cluster_id = config->cluster_id;
@@ -615,7 +615,7 @@ int peer_net_set_members(struct peer_net *n, const struct peer_member *members,
 {
 	int rc = 0;
 
-	assert(members_count <= PEER_MEMBERS_MAX);
+	ASSERT(members_count <= PEER_MEMBERS_MAX);
 	for (uint32_t i = n->links_count; i-- > 0;)
 		if (n->links[i].id == n->self || !is_wanted(&n->links[i], members, members_count))
 			close_link(n, i);

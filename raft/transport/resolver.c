@@ -2,10 +2,10 @@
 #include "raft/transport/resolver.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/host_port.h"
 #include "base/thread.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -43,7 +43,7 @@ struct peer_lookup *resolver_start(const char *address, bool listening)
 	struct peer_lookup *l = xcalloc(1, sizeof(*l));
 	pthread_t thread;
 
-	assert(strlen(address) < sizeof(l->address));
+	ASSERT(strlen(address) < sizeof(l->address));
 	memcpy(l->address, address, strlen(address) + 1);
 	l->listening = listening;
 	atomic_init(&l->users, 2);

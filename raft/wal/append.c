@@ -1,8 +1,8 @@
 /* Appends frames to the write-ahead log, and prepares and starts its segments. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/wal/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -252,7 +252,7 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	w->seq++;
 	w->prev = sealed.frame.crc;
 	rc = wal_apply_frame(w, s, w->offset, (struct span){payload, size});
-	assert(rc == 0);
+	ASSERT(rc == 0);
 	w->offset += extent;
 	/* Large frames are rarely read again, and the next frame reuses their pages. */
 	if (size >= LARGE_FRAME_BYTES)
@@ -276,10 +276,10 @@ static size_t next_frame_bytes(const struct wal *w, const uint8_t *records, size
 		end = r.offset;
 		if (record.kind != WAL_RECORD_ENTRY)
 			continue;
-		assert(record.entry.index >= w->index.first && record.entry.index <= last + 1);
+		ASSERT(record.entry.index >= w->index.first && record.entry.index <= last + 1);
 		last = record.entry.index;
 	}
-	assert(!r.failed && end == size);
+	ASSERT(!r.failed && end == size);
 	return end;
 }
 

@@ -1,9 +1,9 @@
 /* Encodes and verifies segment headers and frames, and tells a torn write from corruption. */
 #include "raft/wal/frame.h"
 
+#include "base/assertion.h"
 #include "base/crc32c.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -176,11 +176,11 @@ void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload
 	image.crc = crc32c(seed, &image, offsetof(struct frame_image, crc));
 	memcpy(out->head, &image, sizeof(image));
 	out->tail_size = wal_frame_extent(size) - WAL_FRAME_HEAD_BYTES - size;
-	assert(out->tail_size >= sizeof(end) && out->tail_size <= sizeof(out->tail));
+	ASSERT(out->tail_size >= sizeof(end) && out->tail_size <= sizeof(out->tail));
 	memset(out->tail, 0, sizeof(out->tail));
 	memcpy(out->tail + out->tail_size - sizeof(end), &end, sizeof(end));
 	bool good = wal_frame_decode(seed, out->head, &out->frame);
-	assert(good);
+	ASSERT(good);
 	(void)good;
 }
 

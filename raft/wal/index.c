@@ -2,8 +2,8 @@
 #include "raft/wal/index.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
-#include <assert.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +30,7 @@ void wal_index_reset(struct wal_index *x, uint64_t first)
 
 void wal_index_put(struct wal_index *x, uint64_t index, struct wal_position position)
 {
-	assert(index >= x->first && index - x->first <= x->count);
+	ASSERT(index >= x->first && index - x->first <= x->count);
 	x->count = index - x->first;
 	if (x->count == x->capacity)
 		wal_index_resize(x, x->capacity ? x->capacity * 2 : CAPACITY_MIN);
@@ -39,7 +39,7 @@ void wal_index_put(struct wal_index *x, uint64_t index, struct wal_position posi
 
 void wal_index_trim(struct wal_index *x, uint64_t first)
 {
-	assert(first >= x->first && first - x->first <= x->count);
+	ASSERT(first >= x->first && first - x->first <= x->count);
 	size_t gone = first - x->first;
 	if (gone == 0)
 		return;

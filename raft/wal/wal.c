@@ -62,7 +62,6 @@
 #include "base/error.h"
 #include "raft/wal/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

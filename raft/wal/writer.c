@@ -4,11 +4,11 @@
  * Saves are encoded directly into a pending buffer. The thread swaps that buffer for an empty one,
  * and writes all its saves as one frame with one sync. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/thread.h"
 #include "raft/wal/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -306,7 +306,7 @@ void wal_writer_save(struct wal_writer *t, uint64_t save_id, const struct raft_h
 		     const struct raft_entry *entries, uint32_t count)
 {
 	pthread_mutex_lock(&t->lock);
-	assert(!t->stop);
+	ASSERT(!t->stop);
 	wal_record_save(&t->pending.records, hard, entries, count);
 	t->pending.save_id = save_id;
 	t->pending.saves++;
@@ -317,7 +317,7 @@ void wal_writer_save(struct wal_writer *t, uint64_t save_id, const struct raft_h
 void wal_writer_reset(struct wal_writer *t, uint64_t index, uint64_t term)
 {
 	pthread_mutex_lock(&t->lock);
-	assert(!t->pending.reset);
+	ASSERT(!t->pending.reset);
 	t->pending.reset = true;
 	t->pending.reset_at = t->pending.records.size;
 	t->pending.reset_index = index;

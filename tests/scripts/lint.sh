@@ -46,7 +46,7 @@ BEGIN {
 	home["raft/raft.h"] = "raft/core"
 	home["store/store.h"] = "store/node/server"
 	home["fs/fs.h"] = "fs/inode"
-	split("assert errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
+	split("errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
 	for (i in pure) allowed[pure[i] ".h"] = 1
 	mvcc = "store/machine/mvcc"
 	split("mvcc view dump cost copy", names, " ")
@@ -68,13 +68,14 @@ FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of fold
 	else if (here != there && is_private(header) && !(here ~ /^raft/ && there == "raft/core"))
 		say(header " is private to " there "/")
 	else if (here == "raft/core" && layer(header) != "raft" &&
-	    header !~ /^base\/(alloc|codec)\.h$/)
+	    header !~ /^base\/(alloc|assertion|codec)\.h$/)
 		say("raft/core is pure: it must not include " header)
 }
 /^[ \t]*#[ \t]*include[ \t]*</ {
 	header = $0; sub(/^[^<]*</, "", header); sub(/>.*/, "", header); from = layer(FILENAME)
 	if (folder(FILENAME) == "raft/core" && !(header in allowed))
 		say("raft/core is pure: it must not include <" header ">")
+	if (header == "assert.h") say("use ASSERT of base/assertion.h, which is always on")
 	if (header ~ /^fuse/ && from != "fs" && from != "cmd") say(from "/ must not see FUSE")
 	if (header == "lmdb.h" && folder(FILENAME) != mvcc) say("only " mvcc " sees LMDB")
 }

@@ -1,10 +1,10 @@
 /* Tries to connect to the addresses of members, or to bind such an address. */
 #include "cmd/tallyctl/doctor/probe.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/host_port.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
@@ -59,7 +59,7 @@ void probe_connect(const struct store_member *members, unsigned count, int *erro
 {
 	int fds[PROBES_MAX];
 
-	assert(count <= PROBES_MAX);
+	ASSERT(count <= PROBES_MAX);
 	for (unsigned i = 0; i < count; i++)
 		fds[i] = probe_open(members[i].address, false);
 	int64_t end_ns = clock_mono_ns() + PROBE_NS;

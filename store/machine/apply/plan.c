@@ -1,10 +1,10 @@
 /* plan.c: the table of planned changes, path lookups through it, and the final commit. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/apply/content.h"
 #include "store/machine/apply/plan.h"
 #include "store/machine/command/acl.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -285,7 +285,7 @@ int plan_make_parent(struct plan *p, const struct command *c, struct span key, s
 
 void plan_touch(struct change *dir, int32_t links)
 {
-	assert(dir->live && change_is_dir(dir));
+	ASSERT(dir->live && change_is_dir(dir));
 	if (dir->action == CHANGE_NONE)
 		dir->action = CHANGE_TOUCH;
 	dir->links += links;
@@ -312,7 +312,7 @@ int64_t plan_ctime(const struct plan *p, int64_t ctime_ns)
 void plan_create(struct plan *p, const struct command *c, struct change *parent, struct change *at,
 		 uint32_t mode, uint32_t umask)
 {
-	assert(!at->live && at->action == CHANGE_NONE);
+	ASSERT(!at->live && at->action == CHANGE_NONE);
 	struct writer xattrs = {0};
 	acl_inherit(parent->record.xattrs, umask, &mode, &xattrs);
 	plan_set_xattrs(at, &xattrs);
@@ -343,7 +343,7 @@ void plan_put(struct plan *p, struct change *at)
 
 void plan_delete(struct plan *p, struct change *parent, struct change *at)
 {
-	assert(at->live && at->action == CHANGE_NONE);
+	ASSERT(at->live && at->action == CHANGE_NONE);
 	plan_note_link(p, &at->record, NULL);
 	at->live = false;
 	at->action = CHANGE_DELETE;

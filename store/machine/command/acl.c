@@ -1,9 +1,9 @@
 /* acl.c: validates, evaluates and inherits POSIX ACLs. */
 #include "store/machine/command/acl.h"
 
+#include "base/assertion.h"
 #include "store/machine/command/command.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
@@ -132,7 +132,7 @@ static void acl_fit_access(struct writer *w, uint32_t mode)
 {
 	struct span acl;
 	int err = xattrs_find((struct span){w->data, w->size}, acl_name(ACL_ACCESS), &acl);
-	assert(err == 0);
+	ASSERT(err == 0);
 	acl_fit(w->data + ((const uint8_t *)acl.data - w->data), acl.size, mode);
 }
 

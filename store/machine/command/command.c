@@ -59,9 +59,9 @@
 #include "store/machine/command/command.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/command/acl.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -349,7 +349,7 @@ static unsigned command_fields(uint8_t type, unsigned present)
 
 void command_encode(struct writer *w, const struct command *c)
 {
-	assert(c->type < TYPES_END && fields_of[c->type] != 0);
+	ASSERT(c->type < TYPES_END && fields_of[c->type] != 0);
 	const uint64_t optional[OPTIONAL_FIELDS] = {
 		c->dir_ino,           c->dir2_ino,
 		c->write.base,        (uint64_t)c->write.changed_ns,

@@ -2,9 +2,9 @@
  *
  * They are a sequence of (name, value) pairs, sorted bytewise by their unique names. Each string
  * has a u32 length prefix. */
+#include "base/assertion.h"
 #include "store/machine/command/command.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/xattr.h>
@@ -94,7 +94,7 @@ static int rewrite(struct span xattrs, struct span name, const struct span *valu
 int xattrs_set(struct span xattrs, struct span name, struct span value, uint32_t flags,
 	       struct writer *out)
 {
-	assert(out->size == 0);
+	ASSERT(out->size == 0);
 	struct span old;
 	int err = xattrs_find(xattrs, name, &old);
 	if (err == -EBADMSG)
@@ -110,7 +110,7 @@ int xattrs_set(struct span xattrs, struct span name, struct span value, uint32_t
 
 int xattrs_remove(struct span xattrs, struct span name, struct writer *out)
 {
-	assert(out->size == 0);
+	ASSERT(out->size == 0);
 	struct span old;
 	int err = xattrs_find(xattrs, name, &old);
 	if (err < 0)

@@ -1,8 +1,8 @@
 /* Takes the store's lock for readers, and accesses the few fields that all modules here need. */
+#include "base/assertion.h"
 #include "base/escape.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <stdio.h>
 
 _Thread_local const struct mvcc *mvcc_writer_in;
@@ -26,7 +26,7 @@ void mvcc_unlock_shared(struct mvcc *m)
 
 uint64_t mvcc_next_revision(const struct mvcc *m)
 {
-	assert(mvcc_is_writer(m));
+	ASSERT(mvcc_is_writer(m));
 	return m->writing.main;
 }
 

@@ -1,8 +1,8 @@
 /* Stores and reads the content of files. A small file is stored in its record. A large file is
  * stored in blocks, each under the revision that changed it. */
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
-	assert(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
+	ASSERT(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
 	const struct block_id id = {.ino = ino, .block = block, .main = mvcc_next_revision(m)};
 	m->state.hash =
 		hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data, m->borrowed));

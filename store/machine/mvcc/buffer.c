@@ -2,10 +2,10 @@
 #include "store/machine/mvcc/buffer.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/machine/mvcc/cost.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -104,7 +104,7 @@ static void grow_blocks(struct buffer *b)
 {
 	size_t capacity = b->blocks_capacity;
 	b->blocks = grow_buffer_array(b->blocks, &capacity, sizeof *b->blocks);
-	assert(capacity < UINT32_MAX / 2);
+	ASSERT(capacity < UINT32_MAX / 2);
 	b->blocks_capacity = (uint32_t)capacity;
 	free(b->heads);
 	b->heads_count = b->blocks_capacity;
@@ -196,7 +196,7 @@ static void chain_meta(struct buffer *b, uint32_t i)
 static void grow_metas(struct buffer *b)
 {
 	b->metas = grow_buffer_array(b->metas, &b->metas_capacity, sizeof *b->metas);
-	assert(b->metas_capacity < UINT32_MAX / 2);
+	ASSERT(b->metas_capacity < UINT32_MAX / 2);
 	free(b->meta_heads);
 	b->meta_heads_count = (uint32_t)b->metas_capacity;
 	b->meta_heads = xcalloc(b->meta_heads_count, sizeof *b->meta_heads);

@@ -9,9 +9,9 @@
 #include "store/machine/mvcc/compact.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -171,7 +171,7 @@ static size_t mark_position(const struct mark *marks, size_t count, uint64_t mai
 		else
 			high = middle;
 	}
-	assert(low < count && marks[low].main == main);
+	ASSERT(low < count && marks[low].main == main);
 	return low;
 }
 
@@ -182,7 +182,7 @@ static void examine_record(const struct mvcc *m, uint64_t compact_rev, struct ca
 	struct mark one;
 	size_t count;
 	j->node = index_find(&m->index, j->outline.key);
-	assert(j->node);
+	ASSERT(j->node);
 	const struct mark *marks = index_marks(j->node, &one, &count);
 	size_t next = mark_position(marks, count, j->rev.main) + 1;
 	if (next < count && marks[next].main <= compact_rev)

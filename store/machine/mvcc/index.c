@@ -2,8 +2,8 @@
 #include "store/machine/mvcc/index.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -70,7 +70,7 @@ static struct index_leaf *leaf_of(const struct index *x, struct span key, struct
 
 static void new_root(struct index *x, struct index_node *least_right, void *right)
 {
-	assert(x->height < HEIGHT_MAX);
+	ASSERT(x->height < HEIGHT_MAX);
 	struct branch *b = xcalloc(1, sizeof *b);
 	b->count = 2;
 	b->least[1] = least_right;
@@ -347,7 +347,7 @@ static void remove_node(struct index *x, struct index_node *n)
 	struct path path;
 	struct index_leaf *leaf = leaf_of(x, index_node_key(n), &path);
 	unsigned slot = search_slots(leaf->nodes, 0, leaf->count, index_node_key(n), true);
-	assert(slot < leaf->count && leaf->nodes[slot] == n);
+	ASSERT(slot < leaf->count && leaf->nodes[slot] == n);
 	leaf->count--;
 	memmove(&leaf->nodes[slot], &leaf->nodes[slot + 1],
 		(leaf->count - slot) * sizeof leaf->nodes[0]);
@@ -366,7 +366,7 @@ void index_remove_oldest(struct index *x, struct index_node *n)
 {
 	if (!index_node_remove_oldest(n))
 		return;
-	assert(!index_node_live(n));
+	ASSERT(!index_node_live(n));
 	remove_node(x, n);
 	index_node_free(x, n);
 }

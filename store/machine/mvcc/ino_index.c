@@ -3,9 +3,9 @@
 #include "store/machine/mvcc/ino_index.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/index.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -193,7 +193,7 @@ static void close_gap(struct ino_index *t, size_t i)
 static uintptr_t names_remove(struct names *names, const struct index_node *node)
 {
 	size_t at = names_position(names, node);
-	assert(at < names->count && names->nodes[at] == node);
+	ASSERT(at < names->count && names->nodes[at] == node);
 	names->count--;
 	memmove(&names->nodes[at], &names->nodes[at + 1],
 		(names->count - at) * sizeof names->nodes[0]);
@@ -217,7 +217,7 @@ void ino_index_remove(struct ino_index *t, const struct index_node *node)
 		ino_index_charge(t, first_of(t->slots[i]));
 		return;
 	}
-	assert(t->slots[i] == (uintptr_t)node);
+	ASSERT(t->slots[i] == (uintptr_t)node);
 	t->count--;
 	close_gap(t, i);
 }

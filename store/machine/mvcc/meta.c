@@ -1,15 +1,15 @@
 /* Stores and reads the small named metadata values, such as leases, which have no revisions. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 void mvcc_put_meta(struct mvcc *m, struct span name, struct span value)
 {
-	assert(mvcc_is_writer(m) && name.size <= BACKEND_META_NAME_MAX);
+	ASSERT(mvcc_is_writer(m) && name.size <= BACKEND_META_NAME_MAX);
 	buffer_put_meta(m->active, name, value);
 	m->state.hash = hash_meta(m->state.hash, name, value);
 }

@@ -1,9 +1,9 @@
 /* Implements the store's write path, from mvcc_begin to mvcc_end, and its counters and
  * statistics. */
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -39,7 +39,7 @@ static bool buffer_is_full(struct mvcc *m)
 
 void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 {
-	assert(!mvcc_writer_in);
+	ASSERT(!mvcc_writer_in);
 	pthread_rwlock_wrlock(&m->lock);
 	while (buffer_is_full(m)) {
 		if (!m->committing)
@@ -61,20 +61,20 @@ uint64_t mvcc_next_ino(struct mvcc *m)
 
 uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count)
 {
-	assert(mvcc_is_writer(m));
+	ASSERT(mvcc_is_writer(m));
 	m->state.next_ino += count;
 	return m->state.next_ino - count;
 }
 
 void mvcc_set_author(struct mvcc *m, struct span author)
 {
-	assert(mvcc_is_writer(m) && m->writing.sub == 0 && author.size <= MVCC_AUTHOR_MAX);
+	ASSERT(mvcc_is_writer(m) && m->writing.sub == 0 && author.size <= MVCC_AUTHOR_MAX);
 	m->writing.author = author;
 }
 
 void mvcc_raise_format(struct mvcc *m, uint32_t format)
 {
-	assert(mvcc_is_writer(m));
+	ASSERT(mvcc_is_writer(m));
 	if (m->state.format < format)
 		m->state.format = format;
 }
@@ -89,7 +89,7 @@ uint32_t mvcc_format(struct mvcc *m)
 
 static void store_record(struct mvcc *m, struct record *r)
 {
-	assert(m->writing.sub <= MARK_SUB);
+	ASSERT(m->writing.sub <= MARK_SUB);
 	r->stored = (struct rev){mvcc_next_revision(m), m->writing.sub++};
 	/* Fill in the sub-revisions of the record's `modified` and `created` revisions, which the
 	 * caller cannot know in advance. */
@@ -113,7 +113,7 @@ static void store_record(struct mvcc *m, struct record *r)
 
 void mvcc_put(struct mvcc *m, struct record *r)
 {
-	assert(mvcc_is_writer(m) && !(r->flags & RECORD_TOMBSTONE) && r->key.size <= MVCC_KEY_MAX);
+	ASSERT(mvcc_is_writer(m) && !(r->flags & RECORD_TOMBSTONE) && r->key.size <= MVCC_KEY_MAX);
 	if (S_ISDIR(r->mode) && !(r->flags & RECORD_TOUCH))
 		atomic_store(&m->directories_revision, mvcc_next_revision(m));
 	store_record(m, r);
@@ -126,9 +126,9 @@ uint64_t mvcc_directories_revision(const struct mvcc *m)
 
 void mvcc_tombstone(struct mvcc *m, struct span key)
 {
-	assert(mvcc_is_writer(m));
+	ASSERT(mvcc_is_writer(m));
 	const struct index_node *n = index_find(&m->index, key);
-	assert(n && index_node_live(n));
+	ASSERT(n && index_node_live(n));
 	struct record r = {.flags = RECORD_TOMBSTONE,
 			   .key = key,
 			   .ino = n->ino,
@@ -161,7 +161,7 @@ static void seal_records(struct mvcc *m, int64_t time_ns)
 
 void mvcc_compact(struct mvcc *m, uint64_t revision)
 {
-	assert(mvcc_is_writer(m) && revision > m->state.compact_revision &&
+	ASSERT(mvcc_is_writer(m) && revision > m->state.compact_revision &&
 	       revision <= m->state.revision);
 	m->state.compact_revision = revision;
 	m->state.hash = hash_compact_revision(m->state.hash, revision);
@@ -171,7 +171,7 @@ void mvcc_compact(struct mvcc *m, uint64_t revision)
 
 uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 {
-	assert(mvcc_is_writer(m));
+	ASSERT(mvcc_is_writer(m));
 	struct buffer *b = m->active;
 	struct state *s = &m->state;
 	seal_records(m, time_ns);

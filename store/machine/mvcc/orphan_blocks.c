@@ -1,8 +1,8 @@
 /* Stores orphan blocks, which belong to files that have no record yet. Compaction finds blocks only
  * through records, so it never deletes orphan blocks. */
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 
 /* A block of a file without a record is stored under the store's current revision, not the next
@@ -10,7 +10,7 @@
  * is invalid. */
 void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
-	assert(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
+	ASSERT(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
 	const struct block_id id = {.ino = ino, .block = block, .main = m->state.revision};
 	m->state.hash =
 		hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data, NULL));
@@ -18,7 +18,7 @@ void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct 
 
 void mvcc_drop_orphan_blocks(struct mvcc *m, uint64_t from, uint64_t end)
 {
-	assert(mvcc_is_writer(m));
+	ASSERT(mvcc_is_writer(m));
 	if (from == end)
 		return;
 	writer_u64(&m->active->dropped, from);

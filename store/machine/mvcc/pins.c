@@ -3,9 +3,9 @@
 #include "store/machine/mvcc/pins.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/cost.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 struct pin {
@@ -156,7 +156,7 @@ void pin_release(struct pin *h)
 	struct pins *t = h->table;
 	bool awaited = false;
 	pthread_mutex_lock(&t->lock);
-	assert(h->count > 0);
+	ASSERT(h->count > 0);
 	if (--h->count == 0) {
 		LIST_REMOVE(h, link);
 		awaited = h->awaited;

@@ -2,7 +2,7 @@
  * size. */
 #include "store/machine/mvcc/pool.h"
 
-#include <assert.h>
+#include "base/assertion.h"
 
 struct pool_piece {
 	struct pool_piece *next;
@@ -10,7 +10,7 @@ struct pool_piece {
 
 static size_t eights(size_t size)
 {
-	assert(size > 0 && size <= POOL_PIECE_MAX);
+	ASSERT(size > 0 && size <= POOL_PIECE_MAX);
 	return (size + 7) / 8;
 }
 

@@ -32,9 +32,9 @@
  * a meaning, and from format 4 on the file type in `mode`. */
 #include "store/machine/mvcc/record.h"
 
+#include "base/assertion.h"
 #include "store/machine/mvcc/pins.h"
 
-#include <assert.h>
 #include <endian.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -125,7 +125,7 @@ static bool sizes_fit(const struct record *r)
 
 void record_encode(const struct record *r, void *bytes)
 {
-	assert(sizes_fit(r));
+	ASSERT(sizes_fit(r));
 	uint8_t *p = bytes;
 	p[0] = r->flags | (record_extension(r) ? RECORD_EXTENDED : 0);
 	p[1] = 0;

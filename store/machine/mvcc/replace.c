@@ -1,8 +1,8 @@
 /* Replaces the content of a running store with a loaded snapshot. The struct mvcc and its lock stay
  * in place, so the pointers that other threads hold remain valid. */
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #define EXCHANGE(a, b)                                                                             \
@@ -94,7 +94,7 @@ static void free_replaced_store(struct mvcc *old)
 
 void mvcc_replace(struct mvcc *m, struct mvcc *with)
 {
-	assert(!mvcc_is_writer(m) && !buffer_has_changes(with->active) &&
+	ASSERT(!mvcc_is_writer(m) && !buffer_has_changes(with->active) &&
 	       with->state.revision >= m->state.revision);
 	committer_stop(with);
 	committer_pause(m);

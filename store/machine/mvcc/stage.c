@@ -1,9 +1,9 @@
 /* Stores the chunks of staged writes, which are large writes that span several log entries. A list
  * in memory tracks these writes, so a request to delete them costs nothing if there are none. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -32,7 +32,7 @@ void stage_note(struct mvcc *m, const struct stage_id *id, uint32_t chunk)
 
 void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, struct span data)
 {
-	assert(mvcc_is_writer(m) && chunk < UINT32_MAX);
+	ASSERT(mvcc_is_writer(m) && chunk < UINT32_MAX);
 	stage_note(m, id, chunk);
 	buffer_put_stage(m->active, id, chunk, data);
 	m->state.hash = hash_stage(m->state.hash, id, chunk, data);
@@ -100,7 +100,7 @@ static bool is_below(const struct stage_id *id, const struct stage_id *below)
 
 void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
 {
-	assert(mvcc_is_writer(m));
+	ASSERT(mvcc_is_writer(m));
 	size_t kept = 0;
 	for (size_t i = 0; i < m->stages_count; i++) {
 		struct stage s = m->stages[i];
@@ -119,7 +119,7 @@ void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
 
 void mvcc_stage_drop_one(struct mvcc *m, const struct stage_id *id)
 {
-	assert(mvcc_is_writer(m));
+	ASSERT(mvcc_is_writer(m));
 	struct stage *s = find_stage(m, id);
 	if (!s)
 		return;

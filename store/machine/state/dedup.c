@@ -13,9 +13,9 @@
 #include "store/machine/state/dedup.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/raft.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -106,7 +106,7 @@ bool dedup_ino_available(const struct dedup_window *s, uint64_t ino)
 
 void dedup_use_ino(struct dedup_window *s, uint64_t ino)
 {
-	assert(dedup_ino_available(s, ino));
+	ASSERT(dedup_ino_available(s, ino));
 	struct dedup_ino_range *r = (struct dedup_ino_range *)range_of(s, ino);
 	r->used[(ino - r->first) / 64] |= (uint64_t)1 << ((ino - r->first) % 64);
 }

@@ -10,10 +10,10 @@
 #include "store/machine/state/lease.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/machine/command/command.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -350,7 +350,7 @@ static void persist_lease_key(struct mvcc *m, const struct lease *one, uint32_t 
 
 void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s, uint64_t renewals)
 {
-	assert(!find_lease(l, id));
+	ASSERT(!find_lease(l, id));
 	pthread_mutex_lock(&l->lock);
 	struct lease *one = add_lease(l, id);
 	one->ttl_s = ttl_s;

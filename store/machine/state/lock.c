@@ -1,10 +1,10 @@
 /* lock.c: acquires, queues and releases file locks. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/state/lock_internal.h"
 
 #include "store/machine/state/user_share.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -169,7 +169,7 @@ void locks_take(struct locks *l, struct mvcc *m, const struct lock *want)
 
 void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request)
 {
-	assert(request != 0);
+	ASSERT(request != 0);
 	pthread_mutex_lock(&l->lock);
 	if (want->kind == LOCK_KIND_FLOCK)
 		unlock_range(l, want);

@@ -7,9 +7,9 @@
  * The rules of struct lock apply. `request` and `order` are both 0 for a held lock, and both
  * nonzero for a waiter. No two waiters of a file have the same order. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/state/lock_internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -126,7 +126,7 @@ static void insert_lock_entry(struct table *t, struct entry *e)
 		t->slots = grown(t->slots, &t->slots_capacity, sizeof(struct entry *));
 	for (; t->slots_count <= e->slot; t->slots_count++)
 		t->slots[t->slots_count] = NULL;
-	assert(!t->slots[e->slot]);
+	ASSERT(!t->slots[e->slot]);
 	t->slots[e->slot] = e;
 	list_add(e->request ? &f->waiting : &f->held, e);
 	count_of(t, &e->lock)->count++;

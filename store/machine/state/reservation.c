@@ -8,9 +8,9 @@
 #include "store/machine/state/reservation.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/crc32c.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -147,7 +147,7 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 	uint32_t slot = 0;
 	while (slot < r->end && r->slots[slot].key.data)
 		slot++;
-	assert(slot < RESERVATIONS_MAX);
+	ASSERT(slot < RESERVATIONS_MAX);
 	fill_reservation_slot(r, slot, &one);
 	persist_reservation(m, slot, &one);
 }

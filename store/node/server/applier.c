@@ -2,6 +2,7 @@
 #include "store/node/server/applier.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "raft/wal/wal.h"
 
@@ -86,6 +87,7 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	int64_t began_ns = clock_mono_ns();
 	struct span command = {e->data, e->type == RAFT_ENTRY_COMMAND ? e->size : 0};
 
+	assertion_note_index(e->index);
 	if (e->type == RAFT_ENTRY_CONFIG &&
 	    apply_members(a->apply, e->index, e->term, (struct span){e->data, e->size}))
 		return;

@@ -2,8 +2,8 @@
 #include "store/node/server/inflight.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -102,7 +102,7 @@ void inflight_free(struct inflight *p)
 {
 	if (!p)
 		return;
-	assert(!p->reads.head && !p->writes.head && !p->waiting.head);
+	ASSERT(!p->reads.head && !p->writes.head && !p->waiting.head);
 	pthread_mutex_destroy(&p->mutex);
 	free(p);
 }

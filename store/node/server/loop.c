@@ -1,5 +1,6 @@
 /* loop.c: the thread that owns Raft and the network, and runs all periodic jobs. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/node/server/internal.h"
@@ -286,6 +287,7 @@ static void publish_status(struct store *s, const struct raft_status *now)
 		pthread_cond_broadcast(&s->status.changed);
 	pthread_mutex_unlock(&s->status.mutex);
 	if (changed) {
+		assertion_note_term(now->term);
 		const struct member *leader =
 			members_find(membership_now(s->membership), now->leader);
 		log_info("%s in term %llu, leader %s, commit %llu", raft_role_name(now->role),

@@ -20,7 +20,6 @@
 #include "store/wire/rpc/address.h"
 #include "store/node/server/fleet_io.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>

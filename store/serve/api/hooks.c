@@ -1,14 +1,14 @@
 /* The chain of request hooks, and the three hooks: limit, trace and count. */
 #include "store/serve/api/hooks.h"
 
+#include "base/assertion.h"
 #include "base/log.h"
 
-#include <assert.h>
 #include <errno.h>
 
 void hooks_add(struct hooks *h, struct hook hook)
 {
-	assert(h->count < HOOKS_MAX);
+	ASSERT(h->count < HOOKS_MAX);
 	h->chain[h->count++] = hook;
 }
 
@@ -60,11 +60,11 @@ static void limit_after(void *ctx, const struct hook_call *call)
 	struct hook_limit *l = ctx;
 
 	if (call->type == REQUEST_WATCH || call->waits) {
-		assert(l->watches > 0);
+		ASSERT(l->watches > 0);
 		l->watches--;
 		return;
 	}
-	assert(l->in_flight > 0 && l->bytes >= call->request_bytes);
+	ASSERT(l->in_flight > 0 && l->bytes >= call->request_bytes);
 	l->in_flight--;
 	l->bytes -= call->request_bytes;
 }

@@ -4,7 +4,8 @@
  */
 #include "store/serve/api/long_poll.h"
 
-#include <assert.h>
+#include "base/assertion.h"
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -34,7 +35,7 @@ void long_polls_open(struct long_polls *ws, struct watch_hub *hub, int wake_fd)
 
 void long_polls_close(struct long_polls *ws)
 {
-	assert(LIST_EMPTY(&ws->waiting));
+	ASSERT(LIST_EMPTY(&ws->waiting));
 	if (ws->hub)
 		watch_unlisten(ws->hub, &ws->listener);
 	ws->hub = NULL;

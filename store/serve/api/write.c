@@ -1,9 +1,9 @@
 /* Handles the write requests PUT, DELETE, TXN and COMPACT. */
+#include "base/assertion.h"
 #include "store/serve/api/handler.h"
 
 #include "store/machine/command/txn.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -166,7 +166,7 @@ static void txn_answer(const struct command_result *result, struct answer *out)
 	/*
 	 * This node has encoded the results of the transaction itself, so they cannot be malformed.
 	 */
-	assert(reader_done(&in));
+	ASSERT(reader_done(&in));
 }
 
 static void refuse_compact(const struct rpc_request *r, const struct command_result *result,

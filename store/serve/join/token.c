@@ -14,11 +14,11 @@
  * Integers are little-endian. A member's token with one IPv4 address has 48 characters. */
 #include "store/serve/join/token.h"
 
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "base/host_port.h"
 
 #include <arpa/inet.h>
-#include <assert.h>
 #include <errno.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -100,7 +100,7 @@ static void address_encode(struct writer *w, const char *address)
 	uint16_t port = 0;
 	bool valid = host_port_split(address, host, &port);
 
-	assert(valid);
+	ASSERT(valid);
 	(void)valid;
 	if (inet_pton(AF_INET, host, bytes) == 1) {
 		writer_u8(w, FORM_IPV4);

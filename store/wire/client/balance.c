@@ -1,7 +1,8 @@
 /* The load balancing policies of the client, and the back-off for failed endpoints. */
 #include "store/wire/client/balance.h"
 
-#include <assert.h>
+#include "base/assertion.h"
+
 #include <errno.h>
 #include <stddef.h>
 #include <string.h>
@@ -82,14 +83,14 @@ static unsigned pick_weighted(struct balance *b, uint64_t among)
 		if (best < 0 || e->credit > b->endpoints[best].credit)
 			best = (int)i;
 	}
-	assert(best >= 0);
+	ASSERT(best >= 0);
 	b->endpoints[best].credit -= total;
 	return (unsigned)best;
 }
 
 static unsigned pick_among(struct balance *b, uint64_t among)
 {
-	assert(among);
+	ASSERT(among);
 	switch (b->policy) {
 	case BALANCE_RANDOM:
 		return pick_random(b, among);
@@ -119,14 +120,14 @@ static int pick_earliest(const struct balance *b, uint64_t among)
 void balance_init(struct balance *b, enum balance_policy policy, const uint32_t *weights,
 		  unsigned count, uint64_t seed)
 {
-	assert(count > 0 && count <= BALANCE_ENDPOINTS_MAX);
+	ASSERT(count > 0 && count <= BALANCE_ENDPOINTS_MAX);
 	*b = (struct balance){.policy = policy,
 			      .count = count,
 			      .cursor = (unsigned)(seed % count),
 			      .random = seed};
 	uint64_t total = 0;
 	for (unsigned i = 0; i < count; i++) {
-		assert(weights[i] > 0);
+		ASSERT(weights[i] > 0);
 		b->endpoints[i].weight = weights[i];
 		total += weights[i];
 	}
@@ -166,7 +167,7 @@ void balance_started(struct balance *b, unsigned i, int64_t now_ns)
 {
 	struct balance_endpoint *e = &b->endpoints[i];
 
-	assert(i < b->count);
+	ASSERT(i < b->count);
 	e->outstanding++;
 	/*
 	 * This request tests whether an endpoint that has failed works again. Other requests avoid
@@ -180,7 +181,7 @@ void balance_started(struct balance *b, unsigned i, int64_t now_ns)
 
 void balance_finished(struct balance *b, unsigned i)
 {
-	assert(i < b->count && b->endpoints[i].outstanding > 0);
+	ASSERT(i < b->count && b->endpoints[i].outstanding > 0);
 	b->endpoints[i].outstanding--;
 }
 
@@ -188,7 +189,7 @@ void balance_failed(struct balance *b, unsigned i, int64_t now_ns)
 {
 	struct balance_endpoint *e = &b->endpoints[i];
 
-	assert(i < b->count);
+	ASSERT(i < b->count);
 	/* Concurrent requests that fail together count as one failure of the endpoint. */
 	if (e->failures > 0 && e->until_ns > now_ns && !e->trial)
 		return;
@@ -199,7 +200,7 @@ void balance_failed(struct balance *b, unsigned i, int64_t now_ns)
 
 void balance_ok(struct balance *b, unsigned i)
 {
-	assert(i < b->count);
+	ASSERT(i < b->count);
 	b->endpoints[i].failures = 0;
 	b->endpoints[i].trial = false;
 }

@@ -5,6 +5,7 @@
 #include "store/wire/client/client.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "store/wire/client/channel.h"
@@ -12,7 +13,6 @@
 #include "store/machine/command/author.h"
 #include "store/wire/rpc/address.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
@@ -120,7 +120,7 @@ void client_close(struct client *c)
 {
 	if (!c)
 		return;
-	assert(c->calls_count == 0);
+	ASSERT(c->calls_count == 0);
 	for (unsigned i = 0; i < c->count; i++) {
 		struct channel *next;
 		for (struct channel *channel = c->endpoints[i].idle; channel; channel = next) {
@@ -465,7 +465,7 @@ int client_submit(struct client *c, struct client_call *call, const struct rpc_r
 
 	if (c->calls_count >= CLIENT_CALLS_MAX)
 		return -EBUSY;
-	assert(call->endpoint == CLIENT_ANY ||
+	ASSERT(call->endpoint == CLIENT_ANY ||
 	       (call->endpoint >= 0 && (unsigned)call->endpoint < c->count));
 	writer_clear(&call->bytes);
 	client_encode(c, *r, &call->bytes);
@@ -559,7 +559,7 @@ int client_call(struct client *c, struct client_call *call, const struct rpc_req
 
 void client_cancel(struct client *c, struct client_call *call)
 {
-	assert(!call->finished);
+	ASSERT(!call->finished);
 	if (call->state != CALL_WAITING)
 		balance_finished(&c->balance, call->on);
 	drop_channel(c, call);
@@ -584,7 +584,7 @@ void client_stats(const struct client *c, unsigned endpoint, struct client_stats
 {
 	const struct client_endpoint *e = &c->endpoints[endpoint];
 
-	assert(endpoint < c->count);
+	ASSERT(endpoint < c->count);
 	*out = (struct client_stats){.name = e->address.text,
 				     .answered = e->answered,
 				     .failed = e->failed,

@@ -37,8 +37,8 @@
 #include "store/wire/rpc/protocol.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -148,7 +148,7 @@ int request_decode(struct span bytes, struct rpc_request *out)
 
 void response_encode_head(struct writer *w, const struct response *r)
 {
-	assert(r->error <= 0 && r->error >= -ERRNO_MAX);
+	ASSERT(r->error <= 0 && r->error >= -ERRNO_MAX);
 	writer_u16(w, PROTOCOL_FORMAT);
 	writer_u8(w, r->type);
 	writer_u8(w, r->flags);

@@ -1,10 +1,10 @@
 /* Reads single blocks for another store, and handles the gaps in the history of a copy. */
+#include "base/assertion.h"
 #include "store/machine/mvcc/copy.h"
 
 #include "base/crc32c.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -109,14 +109,14 @@ int mvcc_get_block(struct mvcc *m, const struct record *r, uint32_t block, struc
 void mvcc_begin_at(struct mvcc *m, uint64_t revision)
 {
 	mvcc_begin(m, mvcc_applied(m) + 1, 0);
-	assert(m->copy && revision > m->state.revision);
+	ASSERT(m->copy && revision > m->state.revision);
 	m->writing.main = revision;
 }
 
 void mvcc_skip(struct mvcc *m, uint64_t revision, int64_t time_ns)
 {
 	pthread_rwlock_wrlock(&m->lock);
-	assert(m->copy && revision > m->state.revision);
+	ASSERT(m->copy && revision > m->state.revision);
 	m->state.revision = revision;
 	if (time_ns > m->state.last_time_ns)
 		m->state.last_time_ns = time_ns;

@@ -2,11 +2,11 @@
  * gateway. A call is freed once that protocol has let go of it, and neither the store nor the
  * method still uses it. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "store/serve/etcd/net/internal.h"
 #include "store/serve/etcd/net/protobuf.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -177,7 +177,7 @@ void etcd_call_hold(struct etcd_call *call)
 
 void etcd_call_unhold(struct etcd_call *call)
 {
-	assert(call_of(call)->holds > 0);
+	ASSERT(call_of(call)->holds > 0);
 	call_of(call)->holds--;
 	call_wake(call_of(call));
 }

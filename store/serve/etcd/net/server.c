@@ -1,11 +1,11 @@
 /* Starts and stops the server: its socket, its certificates, its hooks and its thread. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/error.h"
 #include "base/thread.h"
 #include "store/serve/etcd/net/internal.h"
 #include "store/serve/etcd/net/tls.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <sched.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@ static void server_add_hooks(struct etcd_server *s, struct hook_counters *counte
 
 	counters->types[type++].name = "etcd_unimplemented";
 	for (const struct etcd_method *m = etcd_methods; m->name; m++) {
-		assert(type < HOOK_TYPES);
+		ASSERT(type < HOOK_TYPES);
 		counters->types[type++].name = m->name;
 	}
 	/* The number of streams has no limit here. The memory limit ETCD_MEMORY_MAX bounds it, by

@@ -1,13 +1,13 @@
 /* The steps that a call can wait for: a read barrier, a command, or the next turn of the loop. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/serve/etcd/net/internal.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 static void step_begin(struct call *call, int step, void (*then)(struct etcd_call *call))
 {
-	assert(call->step == STEP_NONE);
+	ASSERT(call->step == STEP_NONE);
 	call->step = step;
 	call->then = then;
 }
