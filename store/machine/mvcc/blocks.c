@@ -13,7 +13,8 @@
 
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
-	ASSERT(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
+	ASSERT(mvcc_is_writer(m));
+	ASSERT(data.size <= MVCC_BLOCK_BYTES);
 	const struct block_id id = {.ino = ino, .block = block, .main = mvcc_next_revision(m)};
 	m->state.hash =
 		hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data, m->borrowed));
@@ -39,6 +40,7 @@ static struct piece piece_at(uint64_t offset, uint8_t *to, size_t size)
 /* Copies the requested part of a block. Bytes beyond the block's stored content read as zeros. */
 static void piece_fill(const struct piece *p, struct span content)
 {
+	ASSERT(p->from + p->size <= MVCC_BLOCK_BYTES);
 	size_t there = content.size > p->from ? content.size - p->from : 0;
 	if (there > p->size)
 		there = p->size;

@@ -52,8 +52,14 @@ static struct span copy_in(struct buffer *b, struct span s)
 	return (struct span){memcpy(arena_alloc(&b->memory, s.size), s.data, s.size), s.size};
 }
 
+static bool rev_less(struct rev a, struct rev b)
+{
+	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
+}
+
 void *buffer_add_record(struct buffer *b, struct rev rev, size_t size)
 {
+	ASSERT(b->records_count == 0 || rev_less(b->records[b->records_count - 1].rev, rev));
 	if (b->records_count == b->records_capacity)
 		b->records =
 			grow_buffer_array(b->records, &b->records_capacity, sizeof *b->records);
@@ -62,11 +68,6 @@ void *buffer_add_record(struct buffer *b, struct rev rev, size_t size)
 	b->bytes += size + ENTRY_COST;
 	b->cost += cost_of_entry(size);
 	return bytes;
-}
-
-static bool rev_less(struct rev a, struct rev b)
-{
-	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
 }
 
 bool buffer_find_record(const struct buffer *b, struct rev rev, struct span *out)
@@ -291,6 +292,8 @@ void buffer_drop_stage(struct buffer *b, const struct stage_id *id, uint32_t chu
 		struct buffer_stage *s = &b->stages[i];
 		if (!stage_id_equal(&s->id, id) || s->drop)
 			continue;
+		ASSERT(s->dead || s->chunk < chunks);
+		ASSERT(b->staged_bytes >= s->data.size);
 		b->staged_bytes -= s->data.size;
 		stage_memory_release(s->memory);
 		s->memory = NULL;

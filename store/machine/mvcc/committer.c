@@ -2,6 +2,7 @@
  *
  * After each compaction step, the thread pauses compaction for twice the step's duration. This
  * leaves disk bandwidth for other work. */
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/fd_limit.h"
 #include "store/machine/mvcc/internal.h"
@@ -72,6 +73,7 @@ static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 	struct committer *c = &m->committer;
 	enum work work = WORK_STOP;
 	pthread_mutex_lock(&c->lock);
+	ASSERT(!c->busy);
 	while (!c->stop && work == WORK_STOP) {
 		/* During a pause, mvcc_replace changes the state of compaction. */
 		if (c->paused) {
@@ -112,6 +114,7 @@ static bool swap_buffers(struct mvcc *m)
 		m->committing = m->active;
 		m->active =
 			m->active == &m->generations[0] ? &m->generations[1] : &m->generations[0];
+		ASSERT(!buffer_has_changes(m->active));
 		m->committer.taken = m->state;
 		committer_await_stage(m, false);
 	}
@@ -122,6 +125,7 @@ static bool swap_buffers(struct mvcc *m)
 static void free_committed_buffer(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
+	ASSERT(m->committing != m->active);
 	struct buffer old = *m->committing;
 	/* Add the committed buffer's estimated size to the store's used space. The next count of
 	 * LMDB's pages replaces this estimate. */
@@ -139,6 +143,7 @@ static int commit_buffer(struct mvcc *m)
 	if (!swap_buffers(m))
 		return 0;
 	const struct state state = m->committer.taken;
+	ASSERT(state.applied >= m->committer.committed);
 	int64_t began_ns = clock_mono_ns();
 	unsigned waits = 0;
 	int error;
@@ -151,6 +156,7 @@ static int commit_buffer(struct mvcc *m)
 		return error;
 	histogram_add(&m->commit_durations, clock_mono_ns() - began_ns);
 	free_committed_buffer(m);
+	ASSERT(atomic_load(&m->durable) <= m->committer.committed);
 	atomic_store(&m->durable, m->committer.committed);
 	m->committer.committed = state.applied;
 	compaction_raise(&m->committer.compaction, state.compact_revision);
@@ -179,6 +185,7 @@ static int count_used(struct mvcc *m)
 
 static int sync_all(struct mvcc *m)
 {
+	ASSERT(atomic_load(&m->durable) <= m->committer.committed);
 	int error = backend_sync(m->backend);
 	if (!error)
 		atomic_store(&m->durable, m->committer.committed);
@@ -221,6 +228,8 @@ static void commit_cycle(struct mvcc *m, uint64_t flush)
 	if (full)
 		schedule_commit_retry(c);
 	c->cycles++;
+	ASSERT(flush >= c->flush_done);
+	ASSERT(flush <= c->flush_wanted);
 	c->flush_done = flush;
 	pthread_cond_broadcast(&c->done);
 	pthread_mutex_unlock(&c->lock);
@@ -249,6 +258,7 @@ static void run_compaction_step(struct mvcc *m)
 static void committer_set_idle(struct committer *c)
 {
 	pthread_mutex_lock(&c->lock);
+	ASSERT(c->busy);
 	c->busy = false;
 	pthread_cond_broadcast(&c->done);
 	pthread_mutex_unlock(&c->lock);
@@ -272,6 +282,7 @@ void committer_pause(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
 	pthread_mutex_lock(&c->lock);
+	ASSERT(!c->paused);
 	c->paused = true;
 	while (c->busy)
 		pthread_cond_wait(&c->done, &c->lock);
@@ -282,6 +293,8 @@ void committer_resume(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
 	pthread_mutex_lock(&c->lock);
+	ASSERT(c->paused);
+	ASSERT(!c->busy);
 	c->paused = false;
 	c->committed = m->state.applied;
 	c->compact_ns = c->used_ns = c->stage_wait_ns = 0;
@@ -329,6 +342,7 @@ void committer_await_stage(struct mvcc *m, bool waits)
 
 void committer_wait_locked(struct mvcc *m)
 {
+	ASSERT(!mvcc_is_writer(m));
 	struct committer *c = &m->committer;
 	pthread_mutex_lock(&c->lock);
 	uint64_t cycles = c->cycles;
@@ -341,6 +355,7 @@ void committer_wait_locked(struct mvcc *m)
 
 int mvcc_flush(struct mvcc *m)
 {
+	ASSERT(!mvcc_is_writer(m));
 	struct committer *c = &m->committer;
 	pthread_mutex_lock(&c->lock);
 	uint64_t wanted = ++c->flush_wanted;

@@ -112,6 +112,7 @@ int compaction_load(struct mvcc *m)
 
 void compaction_raise(struct compaction *c, uint64_t compact_rev)
 {
+	ASSERT(compact_rev >= c->committed);
 	c->committed = compact_rev;
 }
 
@@ -148,6 +149,7 @@ struct chunk {
 static int add_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct chunk *k = ctx;
+	ASSERT(k->count < CHUNK);
 	struct candidate *j = &k->items[k->count];
 	if (rev.main > k->c->compact_rev) {
 		k->over = true;
@@ -171,7 +173,8 @@ static size_t mark_position(const struct mark *marks, size_t count, uint64_t mai
 		else
 			high = middle;
 	}
-	ASSERT(low < count && marks[low].main == main);
+	ASSERT(low < count);
+	ASSERT(marks[low].main == main);
 	return low;
 }
 
@@ -249,6 +252,7 @@ static int inode_has_record_at(struct mvcc *m, MDB_txn *txn, uint64_t main, uint
 /* Queues the deletion of the blocks that become obsolete when a record is deleted. */
 static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct candidate *j)
 {
+	ASSERT(j->next.main > 0);
 	struct compaction *c = &m->committer.compaction;
 	uint64_t ino = j->outline.ino;
 	struct record_outline next;
@@ -290,6 +294,7 @@ static int examine_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
 		c->visited++;
 		if (!j->obsolete)
 			continue;
+		ASSERT(c->victims_count < COMPACT_VICTIMS_MAX);
 		c->victims[c->victims_count++] = (struct victim){j->rev, j->node};
 		if (has_blocks(&j->outline))
 			error = plan_prune(m, txn, j);
@@ -302,6 +307,7 @@ static int examine_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
 static int scan_for_obsolete(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
+	ASSERT(c->compact_rev <= c->committed);
 	uint64_t visits_end = c->visited + VISITS_MAX;
 	MDB_txn *txn;
 	int error = backend_begin(m->backend, &txn);
@@ -341,6 +347,8 @@ static void examine_block(struct pruning *p, uint64_t end, bool newest)
 	struct compaction *c = p->c;
 	const struct stored_block *b = &p->last;
 	const uint64_t bound = p->task.bound & ~INODE_GONE;
+	ASSERT(b->id.ino == p->task.ino);
+	ASSERT(p->to_delete_count < BLOCKS_MAX);
 	bool needed =
 		b->id.main > bound || (!(p->task.bound & INODE_GONE) && (newest || end > bound));
 	/* A hole that hides no older version of the block is redundant, because a missing block
@@ -398,6 +406,9 @@ static int prune_file(struct pruning *p, MDB_txn *txn)
 	p->task = c->prunes.items[c->to.prune];
 	if (c->to.block.ino == 0)
 		c->to.block = (struct block_id){.ino = p->task.ino};
+	ASSERT(c->to.block.ino == p->task.ino);
+	/* Every readable revision keeps its blocks. */
+	ASSERT((p->task.bound & ~INODE_GONE) <= mvcc_compact_revision(p->m));
 	p->last = (struct stored_block){.id.block = c->to.block.block};
 	int stopped = backend_scan_blocks(p->m->backend, txn, &c->to.block, next_block, p);
 	if (stopped < 0)
@@ -446,6 +457,8 @@ static void remove_victims_from_index(struct mvcc *m, const struct compaction *c
 
 static void end_pass(struct mvcc *m, struct compaction *c)
 {
+	ASSERT(c->compact_rev > c->done);
+	ASSERT(c->victims_count == 0);
 	c->done = c->compact_rev;
 	c->compact_rev = 0;
 	c->visited_last = c->visited;
@@ -461,8 +474,11 @@ static int delete_victims(struct mvcc *m)
 	struct writer progress = {0};
 	int error = 0;
 	c->changed = c->changed || c->victims_count > 0 || c->prunes.count > 0;
-	for (size_t i = 0; i < c->victims_count; i++)
+	ASSERT(c->to.prune == c->prunes.count);
+	for (size_t i = 0; i < c->victims_count; i++) {
 		records[i] = c->victims[i].rev;
+		ASSERT(records[i].main <= mvcc_compact_revision(m));
+	}
 	if (c->victims_count > 0 || c->prunes.count > 0 || (c->changed && c->over)) {
 		compaction_encode(c, &progress);
 		const struct removal what = {.records = records,

@@ -1,5 +1,6 @@
 /* Produces a snapshot stream, chunk by chunk, from one LMDB read transaction. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/dump_chunk.h"
 #include "store/machine/mvcc/internal.h"
 
@@ -64,6 +65,7 @@ int mvcc_dump_open(struct mvcc *m, struct mvcc_dump **out)
 		return error;
 	}
 	dump_manifest_encode(&manifest, &d->manifest);
+	ASSERT(d->manifest.size <= DUMP_MANIFEST_BYTES_MAX);
 	*out = d;
 	return 0;
 }
@@ -110,6 +112,7 @@ static int dump_entry(void *ctx, struct span key, struct span value)
 	if (size > 0 && size + CHUNK_ENTRY_HEAD + key.size + value.size > DUMP_CHUNK_BYTES)
 		return 1;
 	dump_chunk_add(f->out, (uint8_t)f->which, key, value);
+	ASSERT(f->out->size - f->begin <= DUMP_CHUNK_BYTES_MAX);
 	f->at->database = (uint8_t)f->which;
 	f->at->key_size = (uint16_t)key.size;
 	memcpy(f->at->key, key.data, key.size);

@@ -14,6 +14,7 @@
  * A finished load also stores the state, and the key "lorigin". That key holds the snapshot's log
  * index and term, each as a u64. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/dir_sync.h"
 #include "base/error.h"
 #include "store/machine/mvcc/backend/directory.h"
@@ -277,6 +278,8 @@ static int put_state(struct mvcc_load *l)
 
 static int load_complete(struct mvcc_load *l)
 {
+	/* Only a store with all entries of its snapshot may get a state. */
+	ASSERT(memcmp(l->progress.entries, l->manifest.entries, sizeof l->manifest.entries) == 0);
 	int error = l->txn ? 0 : backend_fill_begin(&l->backend, &l->txn);
 	if (!error)
 		error = put_state(l);

@@ -5,6 +5,7 @@
  * number (plan.c). Unlinking a hard link gives a similar pair, but there the second key is
  * not newly created. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
@@ -42,6 +43,7 @@ static int batch_add_record(void *ctx, struct rev rev, struct span bytes)
 	b->error = record_peek(bytes, &o);
 	if (b->error)
 		return b->error;
+	ASSERT(b->count < b->capacity);
 	b->items[b->count++] = (struct item){rev,
 					     o.flags,
 					     o.ino,
@@ -200,6 +202,7 @@ static size_t deliver_events(const struct batch *b, size_t count,
 static int read_events(struct mvcc *m, struct batch b, struct rev *from, uint32_t records_max,
 		       void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
+	ASSERT(records_max > 0);
 	const uint64_t newest = mvcc_revision(m);
 	b.from = from->main > 0 ? *from : (struct rev){1, 0};
 	b.capacity = (size_t)records_max + 1;
@@ -207,6 +210,7 @@ static int read_events(struct mvcc *m, struct batch b, struct rev *from, uint32_
 	int error = batch_fill(m, &b);
 	if (!error && b.count > 0) {
 		size_t delivered = deliver_events(&b, batch_complete_count(&b), fn, ctx);
+		ASSERT(delivered > 0);
 		struct rev last = b.items[delivered - 1].rev;
 		bool cut = delivered < b.count && b.items[delivered].rev.main == last.main;
 		if (cut || (b.count == b.capacity && delivered == b.count))

@@ -1,5 +1,6 @@
 /* Reads single records by key, by inode number or by revision. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
@@ -53,6 +54,8 @@ static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
  * deleted. */
 static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
 {
+	/* copy_of has made room for no more than this. */
+	ASSERT(r->xattrs.size <= MVCC_XATTRS_MAX);
 	r->flags &= (uint8_t)~RECORD_XATTRS_IN_BLOCKS;
 	r->xattrs.data = (char *)r->memory + record_size;
 	int error = xattr_blocks_read(m, r, (char *)r->memory + record_size);
@@ -133,6 +136,7 @@ static int get_record_at(struct mvcc *m, struct span key, uint64_t ino, uint64_t
 		mvcc_unlock_shared(m);
 		return error;
 	}
+	ASSERT(view.mark.main <= bound);
 	error = load_and_unlock(m, mark_rev(view.mark), bound, out);
 	if (error == -EIO)
 		mvcc_note_damage(m, key);
@@ -163,6 +167,7 @@ int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
 	mvcc_lock_shared(m);
 	const struct index_node *n = ino_index_find(&m->index.inodes, ino);
 	if (n) {
+		ASSERT(index_node_live(n));
 		const struct mark *marks = index_marks(n, &one, &count);
 		*stored = mark_rev(marks[count - 1]);
 	}
@@ -232,6 +237,8 @@ int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key)
 	mvcc_lock_shared(m);
 	const struct index_node *n = ino_index_find(&m->index.inodes, ino);
 	if (n) {
+		ASSERT(n->ino == ino);
+		ASSERT(index_node_live(n));
 		memcpy(key, n->key, n->key_size);
 		size = n->key_size;
 	}

@@ -82,6 +82,9 @@ static void new_root(struct index *x, struct index_node *least_right, void *righ
 
 static void branch_insert(struct branch *b, unsigned slot, struct index_node *least, void *child)
 {
+	ASSERT(b->count < FANOUT);
+	ASSERT(slot > 0);
+	ASSERT(slot <= b->count);
 	memmove(&b->least[slot + 1], &b->least[slot], (b->count - slot) * sizeof b->least[0]);
 	memmove(&b->children[slot + 1], &b->children[slot],
 		(b->count - slot) * sizeof b->children[0]);
@@ -94,6 +97,7 @@ static void branch_insert(struct branch *b, unsigned slot, struct index_node *le
  * returned new branch gets the rest. */
 static struct branch *branch_split(struct branch *b, unsigned keep)
 {
+	ASSERT(b->count == FANOUT);
 	struct branch *right = xcalloc(1, sizeof *right);
 	right->count = b->count - keep;
 	memcpy(right->least, &b->least[keep], right->count * sizeof b->least[0]);
@@ -130,6 +134,8 @@ static void path_insert(struct index *x, const struct path *path, struct index_n
 static void leaf_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
 			struct index_node *n)
 {
+	ASSERT(leaf->count < FANOUT);
+	ASSERT(slot <= leaf->count);
 	memmove(&leaf->nodes[slot + 1], &leaf->nodes[slot],
 		(leaf->count - slot) * sizeof leaf->nodes[0]);
 	leaf->nodes[slot] = n;
@@ -140,6 +146,7 @@ static void leaf_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
 static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
 			      struct index_node *n, const struct path *path)
 {
+	ASSERT(leaf->count == FANOUT);
 	unsigned keep = slot == FANOUT ? FANOUT : FANOUT / 2;
 	struct index_leaf *right = xcalloc(1, sizeof *right);
 	right->count = leaf->count - keep;
@@ -157,6 +164,7 @@ static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned
 /* Returns true if the key falls into the key range of this leaf. */
 static bool leaf_bounds(const struct index_leaf *leaf, struct span key)
 {
+	ASSERT(leaf->count > 0);
 	return key_compare(index_node_key(leaf->nodes[0]), key) <= 0 &&
 	       (!leaf->next || key_compare(index_node_key(leaf->next->nodes[0]), key) > 0);
 }
@@ -232,6 +240,7 @@ static unsigned share_of_left(unsigned a, unsigned b)
 
 static void leaf_share(struct index_leaf *left, struct index_leaf *right)
 {
+	ASSERT(left->next == right);
 	unsigned a = left->count, b = right->count, share = share_of_left(a, b);
 	struct index_node *all[2 * FANOUT];
 	memcpy(all, left->nodes, a * sizeof all[0]);
@@ -268,6 +277,8 @@ static struct index_node *branch_share(struct branch *left, struct branch *right
 
 static void branch_remove(struct branch *b, unsigned slot)
 {
+	ASSERT(slot > 0);
+	ASSERT(slot < b->count);
 	b->count--;
 	memmove(&b->least[slot], &b->least[slot + 1], (b->count - slot) * sizeof b->least[0]);
 	memmove(&b->children[slot], &b->children[slot + 1],
@@ -278,6 +289,7 @@ static void branch_remove(struct branch *b, unsigned slot)
  * the children are leaves. */
 static void rebalance(struct index *x, struct branch *b, unsigned slot, bool leaves)
 {
+	ASSERT(b->count >= 2);
 	unsigned right = slot > 0 ? slot : 1;
 	void *l = b->children[right - 1];
 	void *r = b->children[right];
@@ -311,6 +323,7 @@ static void lower_root(struct index *x)
 		x->height--;
 		free(b);
 	} else if (x->height == 0 && leaf->count == 0) {
+		ASSERT(x->live == 0);
 		x->root = x->first = x->hint = NULL;
 		free(leaf);
 	}
@@ -347,7 +360,8 @@ static void remove_node(struct index *x, struct index_node *n)
 	struct path path;
 	struct index_leaf *leaf = leaf_of(x, index_node_key(n), &path);
 	unsigned slot = search_slots(leaf->nodes, 0, leaf->count, index_node_key(n), true);
-	ASSERT(slot < leaf->count && leaf->nodes[slot] == n);
+	ASSERT(slot < leaf->count);
+	ASSERT(leaf->nodes[slot] == n);
 	leaf->count--;
 	memmove(&leaf->nodes[slot], &leaf->nodes[slot + 1],
 		(leaf->count - slot) * sizeof leaf->nodes[0]);
@@ -398,6 +412,7 @@ void index_seek_forward(const struct index *x, struct index_cursor *c, struct sp
 {
 	if (!c->leaf)
 		return;
+	ASSERT(c->leaf->count > 0);
 	if (key_compare(index_node_key(c->leaf->nodes[c->leaf->count - 1]), key) >= 0)
 		c->slot = search_slots(c->leaf->nodes, c->slot, c->leaf->count, key, true);
 	else
@@ -415,6 +430,7 @@ struct index_node *index_at(struct index_cursor *c)
 
 void index_next(struct index_cursor *c)
 {
+	ASSERT(c->slot < c->leaf->count);
 	c->slot++;
 }
 

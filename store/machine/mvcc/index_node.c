@@ -1,5 +1,6 @@
 /* Maintains the index node of one key: its list of revisions and its cached attributes. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/index.h"
 
 #include <stdlib.h>
@@ -117,6 +118,7 @@ static void marks_append(struct index_node *n, struct mark mark)
 		marks_close(list);
 	else if (list->first + list->count == list->capacity)
 		list = marks_resize(list, list->capacity + list->capacity / 2);
+	ASSERT(list->first + list->count < list->capacity);
 	list->items[list->first + list->count++] = mark;
 	n->many = list;
 }
@@ -126,6 +128,7 @@ static void marks_append(struct index_node *n, struct mark mark)
 static void marks_remove_oldest(struct index_node *n)
 {
 	struct marks *list = n->many;
+	ASSERT(list->count >= 2);
 	list->first++;
 	list->count--;
 	if (list->count == 1) {
@@ -155,11 +158,13 @@ static size_t node_bytes(size_t key_size)
 
 void index_node_free(struct index *x, struct index_node *n)
 {
+	ASSERT(!(n->bits & NODE_MANY));
 	pool_return(&x->nodes, n, node_bytes(n->key_size));
 }
 
 static struct index_node *node_new(struct index *x, struct span key)
 {
+	ASSERT(key.size <= MVCC_KEY_MAX);
 	struct index_node *n = pool_alloc(&x->nodes, node_bytes(key.size));
 	n->ino = 0;
 	n->size = 0;
@@ -172,6 +177,7 @@ static struct index_node *node_new(struct index *x, struct span key)
 
 static void node_unregister(struct index *x, struct index_node *n)
 {
+	ASSERT(x->live > 0);
 	ino_index_remove(&x->inodes, n);
 	x->live--;
 }

@@ -130,6 +130,8 @@ static uintptr_t slot_add_name(uintptr_t slot, struct index_node *node)
 	if (names->count == names->capacity)
 		names = names_resize(names, 2 * names->capacity);
 	size_t at = names_position(names, node);
+	ASSERT(names->ino == node->ino);
+	ASSERT(at == names->count || names->nodes[at] != node);
 	memmove(&names->nodes[at + 1], &names->nodes[at],
 		(names->count - at) * sizeof names->nodes[0]);
 	names->nodes[at] = node;
@@ -192,8 +194,10 @@ static void close_gap(struct ino_index *t, size_t i)
  * value for the inode's slot in the hash table. */
 static uintptr_t names_remove(struct names *names, const struct index_node *node)
 {
+	ASSERT(names->count >= 2);
 	size_t at = names_position(names, node);
-	ASSERT(at < names->count && names->nodes[at] == node);
+	ASSERT(at < names->count);
+	ASSERT(names->nodes[at] == node);
 	names->count--;
 	memmove(&names->nodes[at], &names->nodes[at + 1],
 		(names->count - at) * sizeof names->nodes[0]);
@@ -210,6 +214,7 @@ void ino_index_remove(struct ino_index *t, const struct index_node *node)
 	struct names *names = names_of(t->slots[i]);
 	ino_index_refund(t, first_of(t->slots[i]));
 	t->totals.cost -= index_name_cost(node);
+	ASSERT(t->totals.tombstones >= cost_of_record(node->key_size));
 	t->totals.tombstones -= cost_of_record(node->key_size);
 	usage_subtract(&t->usage, node->uid, index_name_cost(node));
 	if (names) {
@@ -218,6 +223,7 @@ void ino_index_remove(struct ino_index *t, const struct index_node *node)
 		return;
 	}
 	ASSERT(t->slots[i] == (uintptr_t)node);
+	ASSERT(t->count > 0);
 	t->count--;
 	close_gap(t, i);
 }

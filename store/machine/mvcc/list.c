@@ -1,5 +1,6 @@
 /* Lists the children of a directory and the hard links of an inode. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
@@ -34,6 +35,7 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 {
 	struct listing *l = ctx;
 	struct index_view view;
+	ASSERT(l->left > 0);
 	if (--l->left == 0)
 		writer_raw(&l->last, name.data, name.size);
 	if (!index_view_at(n, l->bound, &view))
@@ -98,6 +100,7 @@ static void listing_finish(struct listing *l, struct mvcc_list *out)
 int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after,
 		   size_t limit, struct mvcc_list *out, struct writer *last)
 {
+	ASSERT(limit > 0);
 	struct listing l = {.left = limit};
 	uint64_t bound;
 	int error = check_listed_dir(m, dir, rev_main, &l.bound);

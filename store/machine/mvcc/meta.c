@@ -9,7 +9,9 @@
 
 void mvcc_put_meta(struct mvcc *m, struct span name, struct span value)
 {
-	ASSERT(mvcc_is_writer(m) && name.size <= BACKEND_META_NAME_MAX);
+	ASSERT(mvcc_is_writer(m));
+	ASSERT(name.size <= BACKEND_META_NAME_MAX);
+	ASSERT(name.size > 0);
 	buffer_put_meta(m->active, name, value);
 	m->state.hash = hash_meta(m->state.hash, name, value);
 }

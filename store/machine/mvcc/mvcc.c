@@ -46,6 +46,8 @@ void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 			committer_request(m, COMMIT_NOW);
 		committer_wait_locked(m);
 	}
+	ASSERT(index >= m->state.applied);
+	ASSERT(m->active != m->committing);
 	mvcc_writer_in = m;
 	m->writing = (struct writing){.index = index,
 				      .term = term,
@@ -68,13 +70,17 @@ uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count)
 
 void mvcc_set_author(struct mvcc *m, struct span author)
 {
-	ASSERT(mvcc_is_writer(m) && m->writing.sub == 0 && author.size <= MVCC_AUTHOR_MAX);
+	ASSERT(mvcc_is_writer(m));
+	ASSERT(m->writing.sub == 0);
+	ASSERT(author.size <= MVCC_AUTHOR_MAX);
 	m->writing.author = author;
 }
 
 void mvcc_raise_format(struct mvcc *m, uint32_t format)
 {
 	ASSERT(mvcc_is_writer(m));
+	ASSERT(format <= MVCC_FORMAT_LATEST);
+	ASSERT(format != MVCC_FORMAT_RETIRED);
 	if (m->state.format < format)
 		m->state.format = format;
 }
@@ -97,6 +103,9 @@ static void store_record(struct mvcc *m, struct record *r)
 		r->modified = r->stored;
 	if (r->created.main == r->stored.main)
 		r->created = r->stored;
+	/* The receiver of a snapshot refuses a record that names a revision after its own. */
+	ASSERT(m->copy || r->modified.main <= r->stored.main);
+	ASSERT(m->copy || r->created.main <= r->stored.main);
 	const struct span author = r->stored.sub == 0 ? m->writing.author : (struct span){NULL, 0};
 	struct record stored = *r;
 	struct record_outline outline;
@@ -106,14 +115,18 @@ static void store_record(struct mvcc *m, struct record *r)
 	void *bytes = buffer_add_record(m->active, r->stored, size);
 	record_encode(&stored, bytes);
 	record_set_author(&stored, bytes, author);
-	record_peek((struct span){bytes, size}, &outline);
+	int error = record_peek((struct span){bytes, size}, &outline);
+	ASSERT(error == 0);
 	pin_usage_note(m, r);
 	index_put_record(&m->index, r->stored, &outline);
 }
 
 void mvcc_put(struct mvcc *m, struct record *r)
 {
-	ASSERT(mvcc_is_writer(m) && !(r->flags & RECORD_TOMBSTONE) && r->key.size <= MVCC_KEY_MAX);
+	ASSERT(mvcc_is_writer(m));
+	ASSERT(!(r->flags & RECORD_TOMBSTONE));
+	ASSERT(r->key.size <= MVCC_KEY_MAX);
+	ASSERT(!(r->flags & RECORD_XATTRS_IN_BLOCKS));
 	if (S_ISDIR(r->mode) && !(r->flags & RECORD_TOUCH))
 		atomic_store(&m->directories_revision, mvcc_next_revision(m));
 	store_record(m, r);
@@ -161,8 +174,9 @@ static void seal_records(struct mvcc *m, int64_t time_ns)
 
 void mvcc_compact(struct mvcc *m, uint64_t revision)
 {
-	ASSERT(mvcc_is_writer(m) && revision > m->state.compact_revision &&
-	       revision <= m->state.revision);
+	ASSERT(mvcc_is_writer(m));
+	ASSERT(revision > m->state.compact_revision);
+	ASSERT(revision <= m->state.revision);
 	m->state.compact_revision = revision;
 	m->state.hash = hash_compact_revision(m->state.hash, revision);
 	time_index_drop(&m->times, revision);
@@ -174,6 +188,8 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	ASSERT(mvcc_is_writer(m));
 	struct buffer *b = m->active;
 	struct state *s = &m->state;
+	/* The records of a command reach LMDB in the same buffer as its log index. */
+	ASSERT(b->records_count == m->writing.records_first + m->writing.sub);
 	seal_records(m, time_ns);
 	pin_usage_end(m);
 	if (m->writing.sub > 0) {

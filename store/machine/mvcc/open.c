@@ -1,5 +1,6 @@
 /* Opens and closes the store. Opening rebuilds the in-memory index from LMDB. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "base/error.h"
 #include "store/machine/mvcc/internal.h"
@@ -160,6 +161,7 @@ uint64_t mvcc_cluster_id(struct mvcc *m)
 
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id)
 {
+	ASSERT(!mvcc_is_writer(m));
 	pthread_rwlock_wrlock(&m->lock);
 	m->state.cluster_id = cluster_id;
 	pthread_rwlock_unlock(&m->lock);

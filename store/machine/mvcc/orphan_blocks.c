@@ -10,7 +10,8 @@
  * is invalid. */
 void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
-	ASSERT(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
+	ASSERT(mvcc_is_writer(m));
+	ASSERT(data.size <= MVCC_BLOCK_BYTES);
 	const struct block_id id = {.ino = ino, .block = block, .main = m->state.revision};
 	m->state.hash =
 		hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data, NULL));

@@ -1,5 +1,6 @@
 /* Charges users for the blocks of old file versions that only their open files keep alive
  * (pins.h). */
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <sys/stat.h>
@@ -59,6 +60,7 @@ uint64_t mvcc_pinned_bytes(struct mvcc *m, uint32_t uid)
  * its LMDB transaction starts. */
 uint32_t mvcc_revoke_pins(struct mvcc *m)
 {
+	ASSERT(!mvcc_is_writer(m));
 	pthread_rwlock_wrlock(&m->lock);
 	uint32_t uid = pins_revoke(&m->pins);
 	pthread_rwlock_unlock(&m->lock);

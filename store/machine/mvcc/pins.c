@@ -84,6 +84,8 @@ static void pin_charge(struct pin *h, uint32_t uid, uint64_t bytes)
 
 static void pin_supersede(struct pin *h, uint32_t uid, enum pin_part part)
 {
+	ASSERT(h->count > 0);
+	ASSERT(!pin_is_revoked(h) || h->charged == 0);
 	uint64_t size = part == PIN_WHOLE ? h->size : h->size % MVCC_BLOCK_BYTES;
 	uint64_t bytes = part == PIN_NOTHING || pin_is_revoked(h) ? 0 : cost_of_blocks(size);
 	pin_charge(h, uid, bytes > h->charged ? bytes : h->charged);
@@ -161,7 +163,9 @@ void pin_release(struct pin *h)
 		LIST_REMOVE(h, link);
 		awaited = h->awaited;
 		pin_charge(h, 0, 0);
+		ASSERT(t->count > 0);
 		t->count--;
+		ASSERT(t->count > 0 || t->bytes == 0);
 		free(h);
 	}
 	pthread_mutex_unlock(&t->lock);

@@ -10,7 +10,8 @@ struct pool_piece {
 
 static size_t eights(size_t size)
 {
-	ASSERT(size > 0 && size <= POOL_PIECE_MAX);
+	ASSERT(size > 0);
+	ASSERT(size <= POOL_PIECE_MAX);
 	return (size + 7) / 8;
 }
 

@@ -126,6 +126,7 @@ static bool sizes_fit(const struct record *r)
 void record_encode(const struct record *r, void *bytes)
 {
 	ASSERT(sizes_fit(r));
+	ASSERT(!(r->flags & RECORD_EXTENDED));
 	uint8_t *p = bytes;
 	p[0] = r->flags | (record_extension(r) ? RECORD_EXTENDED : 0);
 	p[1] = 0;
@@ -157,6 +158,7 @@ void record_encode(const struct record *r, void *bytes)
 
 void record_set_author(const struct record *r, void *bytes, struct span author)
 {
+	ASSERT(author.size <= UINT8_MAX);
 	uint8_t *p = bytes;
 	p[1] = (uint8_t)author.size;
 	put_span(p + record_bytes(r), author);

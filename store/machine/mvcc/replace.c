@@ -94,9 +94,13 @@ static void free_replaced_store(struct mvcc *old)
 
 void mvcc_replace(struct mvcc *m, struct mvcc *with)
 {
-	ASSERT(!mvcc_is_writer(m) && !buffer_has_changes(with->active) &&
-	       with->state.revision >= m->state.revision);
+	ASSERT(!mvcc_is_writer(m));
+	ASSERT(!buffer_has_changes(with->active));
+	ASSERT(with->state.revision >= m->state.revision);
 	committer_stop(with);
+	ASSERT(!with->committing);
+	ASSERT(!pins_any(&with->pins));
+	ASSERT(with->copy == m->copy);
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);
 	exchange_stores(m, with);

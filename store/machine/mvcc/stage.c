@@ -32,7 +32,8 @@ void stage_note(struct mvcc *m, const struct stage_id *id, uint32_t chunk)
 
 void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, struct span data)
 {
-	ASSERT(mvcc_is_writer(m) && chunk < UINT32_MAX);
+	ASSERT(mvcc_is_writer(m));
+	ASSERT(chunk < UINT32_MAX);
 	stage_note(m, id, chunk);
 	buffer_put_stage(m->active, id, chunk, data);
 	m->state.hash = hash_stage(m->state.hash, id, chunk, data);
@@ -78,6 +79,7 @@ void stage_end_borrow(struct mvcc *m)
 
 bool mvcc_stage_borrow(struct mvcc *m, const struct stage_id *id, uint32_t chunks, struct span *out)
 {
+	ASSERT(!mvcc_is_writer(m));
 	const struct stage *s = find_stage(m, id);
 	if (m->borrowed || !s || s->chunks != chunks)
 		return false;

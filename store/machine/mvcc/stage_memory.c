@@ -2,6 +2,7 @@
 #include "store/machine/mvcc/stage_memory.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/huge_pages.h"
 #include "store/machine/mvcc/mvcc.h"
 
@@ -50,7 +51,8 @@ bool stage_memory_contains(const struct stage_memory *s, struct span bytes)
 
 struct stage_memory *stage_memory_hold(struct stage_memory *s)
 {
-	atomic_fetch_add(&s->references, 1);
+	unsigned before = atomic_fetch_add(&s->references, 1);
+	ASSERT(before > 0);
 	return s;
 }
 

@@ -1,4 +1,5 @@
 /* Implements views, which delay compaction, and the walk over the index. */
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
@@ -21,6 +22,7 @@ struct copied {
 
 void mvcc_view_open(struct mvcc *m, struct mvcc_view *v)
 {
+	ASSERT(!mvcc_is_writer(m));
 	v->m = m;
 	v->replacements = atomic_load(&m->replacements);
 	pthread_mutex_lock(&m->committer.lock);
@@ -151,6 +153,7 @@ int mvcc_walk_next(struct mvcc_walk *w, struct mvcc_entry *out)
 	const uint8_t *at = w->copied.data + w->offset;
 	memcpy(&head, at, sizeof(head));
 	w->offset += sizeof(head) + head.path_size;
+	ASSERT(w->offset <= w->copied.size);
 	error = view_fill_entry(w->view, &head, (struct span){at + sizeof(head), head.path_size},
 				out);
 	return error ? error : 1;

@@ -4,6 +4,7 @@
  * is stored only when it changes, so attributes take less space in blocks than in the record.
  * Attributes use the highest block numbers, which file content never reaches. Compaction and
  * snapshots treat these blocks like content. */
+#include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
@@ -50,6 +51,7 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 		if (returns || !xattr_block_is(m, &id, data))
 			mvcc_put_block(m, id.ino, id.block, data);
 	}
+	ASSERT(reader_left(&in) == 0);
 	return in_blocks;
 }
 
@@ -59,5 +61,6 @@ int xattr_blocks_read(struct mvcc *m, const struct record *r, void *to)
 	struct record blocks = {.key = r->key, .ino = r->ino, .stored = r->stored};
 	blocks.size = offset + r->xattrs.size;
 	ssize_t got = mvcc_read(m, &blocks, offset, to, r->xattrs.size);
+	ASSERT(got < 0 || (size_t)got == r->xattrs.size);
 	return got < 0 ? (int)got : 0;
 }

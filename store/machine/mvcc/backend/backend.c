@@ -1,6 +1,8 @@
 /* Encodes LMDB keys, maps LMDB's error codes, and manages the pool of read transactions. */
 #include "store/machine/mvcc/backend/backend.h"
 
+#include "base/assertion.h"
+
 #include <endian.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -73,6 +75,7 @@ int backend_begin(struct backend *b, MDB_txn **out)
 	pthread_mutex_lock(&b->pool_lock);
 	while (b->pool_count == 0 && b->readers_count == BACKEND_READERS_MAX)
 		pthread_cond_wait(&b->pool_returned, &b->pool_lock);
+	ASSERT(!b->retired);
 	if (b->pool_count > 0)
 		txn = b->pool[--b->pool_count];
 	else
@@ -87,6 +90,7 @@ int backend_begin(struct backend *b, MDB_txn **out)
 	if (txn)
 		mdb_txn_abort(txn);
 	pthread_mutex_lock(&b->pool_lock);
+	ASSERT(b->pool_count < b->readers_count);
 	b->readers_count--;
 	pthread_cond_signal(&b->pool_returned);
 	pthread_mutex_unlock(&b->pool_lock);
@@ -97,6 +101,7 @@ void backend_end(struct backend *b, MDB_txn *txn)
 {
 	mdb_txn_reset(txn);
 	pthread_mutex_lock(&b->pool_lock);
+	ASSERT(b->pool_count < b->readers_count);
 	b->pool[b->pool_count++] = txn;
 	bool last = b->retired && b->pool_count == b->readers_count;
 	pthread_cond_signal(&b->pool_returned);
@@ -110,6 +115,7 @@ void backend_end(struct backend *b, MDB_txn *txn)
 void backend_retire(struct backend *b)
 {
 	pthread_mutex_lock(&b->pool_lock);
+	ASSERT(!b->retired);
 	b->retired = true;
 	bool idle = b->pool_count == b->readers_count;
 	pthread_mutex_unlock(&b->pool_lock);

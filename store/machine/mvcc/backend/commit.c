@@ -1,4 +1,5 @@
 /* Commits a write buffer to LMDB in one transaction. */
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/machine/mvcc/backend/backend.h"
 
@@ -106,6 +107,7 @@ static int commit_metas(struct backend *b, MDB_txn *txn, const struct buffer *ch
 	for (size_t i = 0; i < changes->metas_count && rc == 0; i++) {
 		const struct buffer_meta *m = &changes->metas[i];
 		char key[1 + BACKEND_META_NAME_MAX] = "u";
+		ASSERT(m->name.size < sizeof key);
 		memcpy(key + 1, m->name.data, m->name.size);
 		if (m->value.size > 0) {
 			rc = backend_put_checked(txn, b->metas, key, 1 + m->name.size, m->value);
@@ -147,6 +149,7 @@ static int commit_stages(struct backend *b, MDB_txn *txn, const struct buffer *c
 
 static int commit_state(struct backend *b, MDB_txn *txn, const struct state *state)
 {
+	ASSERT(state_is_known(state));
 	struct writer w = {0};
 	state_encode(state, &w);
 	int rc = lmdb_put(txn, b->metas, META_STATE, strlen(META_STATE),
@@ -158,6 +161,9 @@ static int commit_state(struct backend *b, MDB_txn *txn, const struct state *sta
 int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
 		  const struct state *state)
 {
+	/* mvcc_open refuses a store with a record that is newer than its state. */
+	ASSERT(changes->records_count == 0 ||
+	       changes->records[changes->records_count - 1].rev.main <= state->revision);
 	int rc = commit_records(b, txn, changes);
 	if (rc == 0)
 		rc = commit_blocks(b, txn, changes);

@@ -1,4 +1,5 @@
 /* Provides the write transactions that fill a new LMDB store from a snapshot. */
+#include "base/assertion.h"
 #include "store/machine/mvcc/backend/backend.h"
 
 #include <errno.h>
@@ -13,6 +14,7 @@ int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database w
 			struct span key, struct span value)
 {
 	const MDB_dbi all[] = {b->records, b->blocks, b->metas, b->stages};
+	ASSERT((unsigned)(which - BACKEND_RECORDS) < BACKEND_DATABASES);
 	MDB_val k = {key.size, (void *)key.data};
 	MDB_val v = {value.size, (void *)value.data};
 	int rc = mdb_put(txn, all[which - BACKEND_RECORDS], &k, &v, MDB_APPEND);

@@ -1,6 +1,7 @@
 /* Builds a new store that has a single readable revision, from records in any order. The records go
  * straight to LMDB, so the memory that is needed does not grow with the store. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "base/dir_sync.h"
 #include "store/machine/mvcc/copy.h"
@@ -63,6 +64,7 @@ static int build_put(struct mvcc_build *b, MDB_dbi dbi, struct span key, struct 
 
 int mvcc_build_block(struct mvcc_build *b, const struct record *r, uint32_t block, struct span data)
 {
+	ASSERT(data.size <= MVCC_BLOCK_BYTES);
 	uint8_t key[BLOCK_KEY_BYTES];
 	const struct block_id id = {.ino = r->ino, .block = block, .main = r->stored.main};
 	backend_block_key(key, &id, crc32c(0, data.data, data.size));
@@ -81,6 +83,8 @@ static int build_xattr_blocks(struct mvcc_build *b, const struct record *r)
 
 int mvcc_build_record(struct mvcc_build *b, const struct record *r)
 {
+	ASSERT(r->stored.sub <= MARK_SUB);
+	ASSERT(!(r->flags & (RECORD_TOMBSTONE | RECORD_XATTRS_IN_BLOCKS)));
 	uint8_t key[RECORD_KEY_BYTES];
 	struct record stored = *r;
 	if (r->xattrs.size > MVCC_XATTRS_INLINE_MAX) {

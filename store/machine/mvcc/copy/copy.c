@@ -109,14 +109,17 @@ int mvcc_get_block(struct mvcc *m, const struct record *r, uint32_t block, struc
 void mvcc_begin_at(struct mvcc *m, uint64_t revision)
 {
 	mvcc_begin(m, mvcc_applied(m) + 1, 0);
-	ASSERT(m->copy && revision > m->state.revision);
+	ASSERT(m->copy);
+	ASSERT(revision > m->state.revision);
 	m->writing.main = revision;
 }
 
 void mvcc_skip(struct mvcc *m, uint64_t revision, int64_t time_ns)
 {
+	ASSERT(!mvcc_is_writer(m));
 	pthread_rwlock_wrlock(&m->lock);
-	ASSERT(m->copy && revision > m->state.revision);
+	ASSERT(m->copy);
+	ASSERT(revision > m->state.revision);
 	m->state.revision = revision;
 	if (time_ns > m->state.last_time_ns)
 		m->state.last_time_ns = time_ns;
