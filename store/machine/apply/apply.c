@@ -1,5 +1,6 @@
 /* apply.c: takes one log entry through decoding, deduplication, planning and commit. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/raft.h"
 #include "store/machine/apply/apply.h"
 #include "store/machine/apply/commands.h"
@@ -231,6 +232,7 @@ static int check_stage(const struct dedup_window *s, const struct command *c)
 
 static int plan_command(struct plan *p, const struct command *c)
 {
+	ASSERT(c->type < sizeof(commands) / sizeof(commands[0]));
 	int err = name_check_dirs(p, c);
 	if (err == 0)
 		err = rights_check(p, c);
@@ -245,9 +247,14 @@ static void step_plan(struct step *s)
 {
 	struct plan *p = &s->a->plan;
 	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
+	bool seen = dedup_has_seen(s->window, s->c->id.epoch, s->c->id.sequence);
 	s->fresh = dedup_admit(s->window, &s->c->id, &s->moved);
 	if (!s->fresh)
 		return;
+	/* A command is applied at most once. */
+	ASSERT(!seen);
+	ASSERT(s->window->epoch == s->c->id.epoch);
+	ASSERT(plan_is_empty(p));
 	p->time_ns = plan_time(p, s->c);
 	p->delegation_ns = plan_delegation_time(p, s->c);
 	const struct command *c = s->planned = plan_hold_begin(p, s->c);
@@ -368,6 +375,15 @@ static void outcome_fill(const struct step *s, struct apply_outcome *out)
 	}
 }
 
+/* Asserts what must hold for a command that is about to make a revision. */
+static void assert_may_change(struct plan *p, const struct command *c)
+{
+	/* The times of revisions only rise. A snapshot can bring any time, even the last one. */
+	ASSERT(p->time_ns > mvcc_last_time(p->m) || mvcc_last_time(p->m) == INT64_MAX);
+	/* Nothing that was written under a lock lands after the lock's lease has ended. */
+	ASSERT(plan_check_lease(p, c->checks.fence) == 0);
+}
+
 /* Plans and commits the command. Returns false if the disk failed before anything was stored. */
 static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply_outcome *out)
 {
@@ -377,10 +393,15 @@ static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply
 		return false;
 	mvcc_begin(s->a->m, index, term);
 	bool changes = s->fresh && s->error == 0 && !plan_is_empty(p) && !command_holds(s->c);
+	uint64_t before = mvcc_revision(p->m);
+	if (changes)
+		assert_may_change(p, s->planned);
 	step_commit(s);
 	if (s->fresh)
 		plan_commit_hold(p, s->c, s->error, index);
 	uint64_t revision = mvcc_end(s->a->m, changes ? p->time_ns : mvcc_last_time(s->a->m));
+	ASSERT(revision == before + changes);
+	ASSERT(!p->broken);
 	atomic_store(&s->a->written, s->a->ledger.written);
 	outcome_fill(s, out);
 	out->result.changed = changes;
@@ -401,6 +422,7 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 	struct apply_outcome ignored;
 	if (a->plan.broken)
 		return false;
+	ASSERT(index == mvcc_applied(a->m) + 1);
 	if (raft_members_decode(members, &next) < 0) {
 		skip_entry(a, index, term, &ignored);
 		return true;
@@ -447,6 +469,8 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 	struct command c = {0};
 	struct step s = {.a = a, .c = &c, .planned = &c};
 	int err = command.size > 0 ? command_decode(command, &c) : 0;
+	ASSERT(a->plan.broken || index == mvcc_applied(a->m) + 1);
+	ASSERT(a->plan.count == 0);
 	*out = (struct apply_outcome){.type = c.type, .result.error = err};
 	out->fresh = command.size > 0 && command_peek_id(command, &out->id) == 0;
 	if (!a->plan.broken && is_from_non_member(a, &c)) {
@@ -465,6 +489,7 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 		skip_entry(a, index, term, out);
 	else if (a->plan.broken || !step_run(&s, index, term, out))
 		outcome_stop(out);
+	ASSERT(out->stopped || mvcc_applied(a->m) == index);
 	plan_reset(&a->plan);
 	command_done(&c);
 }

@@ -2,6 +2,7 @@
 #include "store/machine/apply/content.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -42,6 +43,7 @@ struct result {
 
 static const struct command_range *range_at(const struct result *r, uint32_t i)
 {
+	ASSERT(i < r->count);
 	return i < r->ranges_count ? &r->ranges[i] : &r->last[i - r->ranges_count];
 }
 
@@ -53,6 +55,7 @@ static uint64_t range_end(const struct command_range *range)
 /* Reads `size` bytes of the file's stored content. They must lie within the old file size. */
 static int read_old(const struct result *r, uint64_t offset, uint8_t *to, size_t size)
 {
+	ASSERT(offset + size <= r->at->record.size);
 	while (size > 0) {
 		ssize_t got = mvcc_read(r->p->m, &r->at->record, offset, to, size);
 		if (got <= 0) {
@@ -101,11 +104,13 @@ static int build_inline(const struct result *r)
 
 static struct block *block_at(const struct result *r, uint64_t number)
 {
+	ASSERT(number - r->at->content.first < r->at->content.count);
 	return &r->at->content.blocks[number - r->at->content.first];
 }
 
 static size_t block_size(const struct result *r, uint64_t number)
 {
+	ASSERT(number * MVCC_BLOCK_BYTES < r->size);
 	return (size_t)min_u64(MVCC_BLOCK_BYTES, r->size - number * MVCC_BLOCK_BYTES);
 }
 
@@ -197,6 +202,8 @@ static int build_blocks(const struct result *r)
 
 static int build_content(const struct result *r)
 {
+	ASSERT(r->cut <= r->size);
+	ASSERT(r->size <= CONTENT_BYTES_MAX);
 	struct record *record = &r->at->record;
 	int err;
 	r->at->content.changed = true;
@@ -212,6 +219,7 @@ static int build_content(const struct result *r)
 
 static void add_last(struct result *r, struct span data)
 {
+	ASSERT(r->count - r->ranges_count < sizeof(r->last) / sizeof(r->last[0]));
 	r->last[r->count++ - r->ranges_count] = (struct command_range){r->size, data};
 	r->size += data.size;
 }
@@ -219,6 +227,7 @@ static void add_last(struct result *r, struct span data)
 /* Computes the offset of each range, and the new size of the file. */
 static int lay_out(struct result *r, const struct edit *e)
 {
+	ASSERT(e->kept <= r->at->record.size);
 	bool appends = e->append && e->count > 0;
 	uint64_t old_size = r->at->record.size - e->kept;
 	r->ranges = e->ranges;
@@ -289,6 +298,7 @@ void content_commit(struct plan *p, struct change *at)
 			mvcc_put_block(p->m, ino, (uint32_t)number, (struct span){NULL, 0});
 	for (uint64_t i = 0; i < c->count; i++) {
 		uint64_t start = (c->first + i) * MVCC_BLOCK_BYTES;
+		ASSERT(start < at->record.size);
 		struct span data = {c->blocks[i].data,
 				    (size_t)min_u64(MVCC_BLOCK_BYTES, at->record.size - start)};
 		if (data.data)

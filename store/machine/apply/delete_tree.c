@@ -1,6 +1,7 @@
 /* delete_tree.c: plans recursive deletes, of a directory or of all keys with a prefix.
  *
  * In both cases the deleted keys form whole subtrees below one surviving directory. */
+#include "base/assertion.h"
 #include "store/machine/apply/plan.h"
 
 #include <string.h>
@@ -45,6 +46,7 @@ static struct span after_prefix(struct span prefix, uint8_t *end)
 
 int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count)
 {
+	ASSERT(prefix.size <= MVCC_KEY_MAX);
 	uint8_t end[MVCC_KEY_MAX];
 	struct deletion d = {.p = p, .parent_size = key_parent(prefix).size};
 	int err = plan_checked(
@@ -62,6 +64,9 @@ int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count)
 
 int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, uint64_t *count)
 {
+	ASSERT(dir->live);
+	ASSERT(change_is_dir(dir));
+	ASSERT(dir->action == CHANGE_NONE);
 	uint8_t below[MVCC_KEY_MAX + 1], end[MVCC_KEY_MAX + 1];
 	struct span prefix = {below, dir->key.size + 1};
 	struct deletion d = {.p = p, .parent_size = parent->key.size};

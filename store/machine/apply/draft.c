@@ -2,6 +2,7 @@
  * or rollback (store/machine/state/draft.h). A draft is begun, filled, and then committed or
  * dropped. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/tree.h"
 #include "store/machine/state/lock.h"
@@ -39,6 +40,7 @@ struct drafting {
 
 static int drafting_load(struct plan *p, uint64_t lease)
 {
+	ASSERT(!p->drafting);
 	struct drafting *g = p->drafting = xcalloc(1, sizeof(*g));
 	int err = plan_checked(p, drafts_load(p->m, &g->drafts));
 	for (uint32_t i = 0; i < g->drafts.count; i++)
@@ -295,6 +297,9 @@ static void drafting_fill(struct plan *p, struct drafting *g)
 		mvcc_stage_put(p->m, &stage, g->draft->chunks++, g->entries);
 	for (struct reader r = reader_over(g->blocks.data, g->blocks.size); reader_left(&r) > 0;) {
 		draft_block_decode(&r, &b);
+		ASSERT(!r.failed);
+		/* Any other number would name a file outside the draft. */
+		ASSERT(b.entry < g->draft->count);
 		mvcc_put_orphan_block(p->m, g->draft->first_ino + b.entry, b.number, b.data);
 	}
 	leases_renew(p->leases, p->m, g->draft->lease);
@@ -306,6 +311,7 @@ static void drafting_fill(struct plan *p, struct drafting *g)
 static void drafting_close(struct plan *p, struct draft *d, const struct swap *swapped)
 {
 	struct stage_id behind = draft_stage(d);
+	ASSERT(!swapped || swapped->count <= d->count);
 	uint64_t from = d->first_ino;
 	for (uint32_t i = 0; swapped && i < swapped->count; i++) {
 		if (swapped->wanted[i].fate != FATE_NEW)

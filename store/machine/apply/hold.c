@@ -5,6 +5,7 @@
  * the plan is dropped, and the command itself is stored. hold_room.c reserves the space for its
  * publication. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/content.h"
 
@@ -120,6 +121,7 @@ void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64
 	if (error == 0)
 		plan_commit_hold_room(p, c);
 	if (command_holds(c) && error == 0) {
+		ASSERT(ph->part.command == c);
 		ph->part.index = index;
 		hold_store(p->holds, p->m, &ph->part);
 	} else if (ph->entry && (error == 0 || c->type == COMMAND_HOLD_END)) {

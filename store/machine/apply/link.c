@@ -11,6 +11,7 @@
  *   u32    new link count
  *   bytes  key */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 
 #include <errno.h>
@@ -208,6 +209,8 @@ void plan_commit_links(struct plan *p)
 		struct record r = {0};
 		uint32_t put = reader_u32(&in);
 		uint32_t nlink = reader_u32(&in);
+		ASSERT(put == UINT32_MAX || put < p->linked_count);
+		ASSERT(nlink > 0);
 		/* This record was readable when the command was planned, so an error means that the
 		 * disk has just failed. The command is half stored by now. So abort, and restart
 		 * from the last LMDB commit. */

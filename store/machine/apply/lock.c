@@ -1,4 +1,5 @@
 /* lock.c: applies lock commands, and refuses writes that were made under an expired lock lease. */
+#include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/lock.h"
 
@@ -53,6 +54,8 @@ void plan_commit_locks(struct plan *p)
 		locks_end_lease(p->locks, p->m, p->lease->lease.id);
 	if (!c)
 		return;
+	/* A lock of an ended lease would never be released. */
+	ASSERT(!lock_lease_ended(p, c->locking.lock.lease));
 	if (c->type == COMMAND_UNLOCK)
 		p->done = locks_release(p->locks, p->m, &c->locking.lock,
 					c->locking.flags & LOCK_BY_HANDLE);

@@ -14,6 +14,7 @@
 
 struct change *plan_change(const struct plan *p, size_t i)
 {
+	ASSERT(i < p->count);
 	return &p->chunks[i / CHANGES_PER_CHUNK][i % CHANGES_PER_CHUNK];
 }
 
@@ -28,6 +29,7 @@ static uint64_t hash_plan_key(struct span key)
 
 static void slot_add(struct plan *p, size_t i)
 {
+	ASSERT(2 * p->count <= p->slots_count);
 	size_t slot = hash_plan_key(plan_change(p, i)->key) & (p->slots_count - 1);
 	while (p->slots[slot])
 		slot = (slot + 1) & (p->slots_count - 1);
@@ -285,7 +287,8 @@ int plan_make_parent(struct plan *p, const struct command *c, struct span key, s
 
 void plan_touch(struct change *dir, int32_t links)
 {
-	ASSERT(dir->live && change_is_dir(dir));
+	ASSERT(dir->live);
+	ASSERT(change_is_dir(dir));
 	if (dir->action == CHANGE_NONE)
 		dir->action = CHANGE_TOUCH;
 	dir->links += links;
@@ -312,7 +315,10 @@ int64_t plan_ctime(const struct plan *p, int64_t ctime_ns)
 void plan_create(struct plan *p, const struct command *c, struct change *parent, struct change *at,
 		 uint32_t mode, uint32_t umask)
 {
-	ASSERT(!at->live && at->action == CHANGE_NONE);
+	ASSERT(!at->live);
+	ASSERT(at->action == CHANGE_NONE);
+	ASSERT(mode & S_IFMT);
+	ASSERT(parent->key.size < at->key.size);
 	struct writer xattrs = {0};
 	acl_inherit(parent->record.xattrs, umask, &mode, &xattrs);
 	plan_set_xattrs(at, &xattrs);
@@ -335,6 +341,7 @@ void plan_put(struct plan *p, struct change *at)
 {
 	if (at->action == CHANGE_PUT)
 		return;
+	ASSERT(at->action != CHANGE_DELETE);
 	plan_note_link(p, &at->record, at);
 	at->action = CHANGE_PUT;
 	*(p->last_put ? &p->last_put->next_put : &p->first_put) = at;
@@ -343,7 +350,9 @@ void plan_put(struct plan *p, struct change *at)
 
 void plan_delete(struct plan *p, struct change *parent, struct change *at)
 {
-	ASSERT(at->live && at->action == CHANGE_NONE);
+	ASSERT(at->live);
+	ASSERT(at->action == CHANGE_NONE);
+	ASSERT(parent->key.size == key_parent(at->key).size);
 	plan_note_link(p, &at->record, NULL);
 	at->live = false;
 	at->action = CHANGE_DELETE;
@@ -352,6 +361,7 @@ void plan_delete(struct plan *p, struct change *parent, struct change *at)
 
 void plan_update(struct plan *p, struct change *at)
 {
+	ASSERT(at->live);
 	plan_put(p, at);
 	if (!at->created)
 		at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
@@ -384,6 +394,8 @@ void plan_commit_record(struct plan *p, struct record *r, bool created, bool att
 
 static void commit_touch(struct plan *p, struct change *at)
 {
+	ASSERT(at->live);
+	ASSERT(change_is_dir(at));
 	struct record *r = &at->record;
 	r->key = at->key;
 	r->nlink += (uint32_t)at->links;
@@ -396,6 +408,8 @@ static void commit_touch(struct plan *p, struct change *at)
 
 static void commit_put(struct plan *p, struct change *at)
 {
+	ASSERT(at->action == CHANGE_PUT);
+	ASSERT(at->live);
 	struct record *r = &at->record;
 	r->key = at->key;
 	r->nlink += (uint32_t)at->links;
@@ -429,6 +443,7 @@ static void commit_moves(struct plan *p)
 		struct record r = {0};
 		struct span from = reader_bytes(&moves, MVCC_KEY_MAX);
 		struct span to = reader_bytes(&moves, MVCC_KEY_MAX);
+		ASSERT(!moves.failed);
 		if (mvcc_get(p->m, from, before, &r) < 0)
 			abort();
 		if (!p->swap || !lives_at(p, to, before))
@@ -450,6 +465,7 @@ static void commit_all(struct plan *p, enum change_action action,
 
 static void commit_delete(struct plan *p, struct change *at)
 {
+	ASSERT(!at->live);
 	mvcc_tombstone(p->m, at->key);
 }
 
@@ -465,9 +481,11 @@ static void commit_leases(struct plan *p)
 
 void plan_commit(struct plan *p)
 {
+	ASSERT(!p->broken);
 	struct reader to_delete = reader_over(p->to_delete.data, p->to_delete.size);
 	while (reader_left(&to_delete) > 0)
 		mvcc_tombstone(p->m, reader_bytes(&to_delete, MVCC_KEY_MAX));
+	ASSERT(reader_done(&to_delete));
 	commit_all(p, CHANGE_DELETE, commit_delete);
 	for (struct change *at = p->first_put; at; at = at->next_put)
 		commit_put(p, at);

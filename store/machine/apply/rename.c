@@ -1,5 +1,6 @@
 /* rename.c: plans rename(2) and renameat2(2). A directory moves with its subtree in one
  * revision. */
+#include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 
 #include <errno.h>
@@ -25,6 +26,7 @@ static void place_record(struct plan *p, struct change *at, const struct record 
 
 static void rename_replace(struct plan *p, struct rename *r)
 {
+	ASSERT(r->from != r->to);
 	bool dir = change_is_dir(r->from);
 	bool replaces_dir = r->to->live && change_is_dir(r->to);
 	if (r->to->live)
@@ -38,6 +40,8 @@ static void rename_replace(struct plan *p, struct rename *r)
 
 static void rename_exchange(struct plan *p, struct rename *r)
 {
+	ASSERT(r->from->live);
+	ASSERT(r->to->live);
 	int32_t links = (int32_t)change_is_dir(r->from) - (int32_t)change_is_dir(r->to);
 	struct record old = r->to->record;
 	place_record(p, r->to, &r->from->record);
@@ -85,6 +89,7 @@ static int move_below(struct plan *p, struct span from, struct span to)
 	memcpy(end, from.data, from.size);
 	start[from.size] = '/';
 	end[from.size] = '/' + 1;
+	ASSERT(!p->moved[1].data);
 	p->moved[p->moved[0].data ? 1 : 0] = from;
 	int err = plan_checked(p, mvcc_range(p->m, first, last, 0, 0, move_one, &m));
 	return err < 0 ? err : m.err;

@@ -1,5 +1,6 @@
 /* reserve.c: reserves names for open(2) with O_CREAT|O_EXCL. The reservation decides at open
  * which caller wins, although the file is created only at close. */
+#include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/user_share.h"
 
@@ -123,6 +124,7 @@ void plan_commit_reserved(struct plan *p)
 		uint32_t slot = reader_u32(&moves);
 		reservations_move(p->reservations, p->m, slot, reader_bytes(&moves, MVCC_KEY_MAX));
 	}
+	ASSERT(reader_done(&moves));
 	if (p->reserve)
 		reservations_add(p->reservations, p->m, p->reserve,
 				 reservation_time(p, p->reserve->type == COMMAND_DELEGATE));
@@ -150,6 +152,7 @@ static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
 
 int plan_add_reservation(struct plan *p, const struct command *c)
 {
+	ASSERT(!p->reserve);
 	uint32_t count = p->reservations->count;
 	uint32_t most = count * reserve_weight(p, MVCC_KEY_MAX),
 		 more = reserve_weight(p, c->key.size);

@@ -3,6 +3,7 @@
 #include "store/machine/apply/tree.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/apply/content.h"
 #include "store/machine/command/acl.h"
 
@@ -121,6 +122,7 @@ static int swap_put(struct swap *s, struct wanted *w)
 	if (w == first) {
 		err = swap_first_record(s, w, at, &r);
 	} else {
+		ASSERT(first < w);
 		r = plan_find(p, first->entry.key)->record;
 		/* A further hard link gets a shallow copy of the first link's record. The first
 		 * link still owns the memory, and the reference that protects the file version from
@@ -179,6 +181,7 @@ static int swap_delete(struct swap *s, struct span key)
 	int err = plan_at(s->p, key, &at);
 	if (err < 0 || at->spared)
 		return err;
+	ASSERT(at->action != CHANGE_PUT);
 	int32_t links = change_is_dir(at) ? -1 : 0;
 	plan_note_link(s->p, &at->record, NULL);
 	record_done(&at->record);

@@ -303,7 +303,9 @@ static void time_and_compaction_give_the_room_back(void **state)
 	struct world *w = *state;
 	root_makes_history(w);
 	churn(w, USER, "a", 0);
-	w->index += LEDGER_PERIOD_S / 2; /* In these tests, the log index is the clock. */
+	/* In these tests, the log index is the clock. So each empty entry takes a second. */
+	for (unsigned i = 0; i < LEDGER_PERIOD_S / 2; i++)
+		apply_bytes(w, (struct span){NULL, 0});
 	assert_in_range(churn(w, USER, "a", 0), 4, 5);
 	compact_all(w);
 	root_makes_history(w);
