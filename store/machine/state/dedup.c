@@ -138,9 +138,15 @@ void dedup_encode(const struct dedup_window *s, struct writer *w)
 {
 	writer_u64(w, s->epoch);
 	writer_u64(w, s->low_water);
-	if (s->end > s->low_water)
-		for (uint64_t word = s->low_water / 64; word <= (s->end - 1) / 64; word++)
+	if (s->end > s->low_water) {
+		const uint64_t first = s->low_water / 64, last = (s->end - 1) / 64;
+		/* dedup_decode refuses a window that breaks one of these rules. */
+		ASSERT(last - first < DEDUP_WORDS);
+		ASSERT(!(s->seen[first % DEDUP_WORDS] & ~(UINT64_MAX << (s->low_water % 64))));
+		ASSERT(s->seen[last % DEDUP_WORDS] != 0);
+		for (uint64_t word = first; word <= last; word++)
 			writer_u64(w, s->seen[word % DEDUP_WORDS]);
+	}
 	encode_numbers(s, w);
 }
 

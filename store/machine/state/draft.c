@@ -11,6 +11,7 @@
  * are invalid. */
 #include "store/machine/state/draft.h"
 
+#include "base/assertion.h"
 #include "store/machine/command/command.h"
 #include "store/machine/state/lease.h"
 
@@ -170,6 +171,7 @@ void drafts_done(struct drafts *d)
 
 void drafts_save(struct mvcc *m, const struct drafts *d)
 {
+	ASSERT(d->count <= DRAFTS_MAX);
 	struct writer w = {0};
 	for (uint32_t i = 0; i < d->count; i++)
 		if (d->all[i].lease != 0)

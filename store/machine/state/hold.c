@@ -9,6 +9,7 @@
 #include "store/machine/state/hold.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -231,6 +232,7 @@ static void hold_put_meta(struct mvcc *m, uint32_t slot, const struct writer *va
 
 void hold_persist(const struct hold_entry *h, struct mvcc *m)
 {
+	ASSERT(h->slot < STORE_HOLDS_MAX);
 	struct writer w = {0};
 	writer_u64(&w, h->index);
 	writer_u64(&w, h->stage);
@@ -260,6 +262,7 @@ static void hold_add_ranges(struct hold_entry *h, struct mvcc *m, const struct h
 
 static uint32_t hold_free_slot(const struct hold_table *t)
 {
+	ASSERT(t->count < STORE_HOLDS_MAX);
 	bool taken[STORE_HOLDS_MAX] = {0};
 	uint32_t slot = 0;
 	for (uint32_t i = 0; i < t->count; i++)
@@ -277,6 +280,7 @@ static void hold_exchange(struct hold_table *t, struct hold_entry *old, struct h
 	pthread_mutex_lock(&t->mutex);
 	while (at < t->count && t->entries[at] != old)
 		at++;
+	ASSERT(!old || at < t->count);
 	t->entries[at] = h ? h : t->entries[t->count - 1];
 	t->count = t->count + (h != NULL) - (old != NULL);
 	pthread_mutex_unlock(&t->mutex);
@@ -291,6 +295,7 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	struct hold_entry *old =
 		hold_find(t, &(struct hold_id){c.id.origin, c.id.epoch, c.hold.id.number});
 	struct hold_entry *h = hold_new(old ? old->slot : hold_free_slot(t));
+	ASSERT(c.hold.parts == 0 || (old && old->parts == c.hold.parts));
 	h->index = h->stage = part->index;
 	h->growth = part->growth;
 	h->cost = part->cost;
@@ -316,8 +321,8 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	c.write.flags &= ~(uint32_t)WRITE_STAGED;
 	c.write.ranges_count = 0;
 	command_encode(&h->encoded, &c);
-	if (hold_decode_command(h) < 0)
-		abort();
+	int err = hold_decode_command(h);
+	ASSERT(err == 0);
 	hold_persist(h, m);
 	hold_exchange(t, old, h);
 }

@@ -7,6 +7,7 @@
 #include "store/machine/state/labels.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -97,6 +98,7 @@ bool labels_revoked(const struct labels *l, const struct label *label)
 
 void labels_revoke(struct labels *l, const char *name, uint64_t time_ns)
 {
+	ASSERT(label_valid(name));
 	const uint64_t old = labels_stamp(l, name);
 	const uint32_t i = labels_position(l, name);
 
@@ -211,6 +213,8 @@ int label_issued_load(struct mvcc *m, const char *label, struct writer *paths)
 
 void label_issued_store(struct mvcc *m, const char *label, struct span paths)
 {
+	/* An empty value would delete the label. */
+	ASSERT(paths.size > 0);
 	char name[ISSUED_NAME_BYTES];
 
 	mvcc_put_meta(m, issued_name(label, name), paths);

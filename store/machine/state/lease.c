@@ -177,6 +177,7 @@ static void put_key(struct leases *l, struct lease *one, uint32_t slot, struct s
 		one->slots = grown(one->slots, &one->slots_capacity, sizeof(struct attached *));
 	for (; one->slots_count <= slot; one->slots_count++)
 		one->slots[one->slots_count] = NULL;
+	ASSERT(!one->slots[slot]);
 	one->slots[slot] = a;
 }
 
@@ -187,6 +188,8 @@ static void drop_key(struct leases *l, struct attached *a)
 	while (*at != a)
 		at = &(*at)->next;
 	*at = a->next;
+	ASSERT(l->has.attached_count > 0);
+	ASSERT(one->slots[a->slot] == a);
 	l->has.attached_count--;
 	one->slots[a->slot] = NULL;
 	if (a->slot < one->free_from)
@@ -199,6 +202,7 @@ static void drop_key(struct leases *l, struct attached *a)
 static void drop_lease(struct leases *l, struct lease *one)
 {
 	uint32_t at = lease_position(l, one->id);
+	ASSERT(l->has.items[at] == one);
 	while (one->slots_count > 0)
 		drop_key(l, one->slots[one->slots_count - 1]);
 	memmove(&l->has.items[at], &l->has.items[at + 1],
@@ -212,6 +216,7 @@ static void clear_leases(struct leases *l)
 {
 	while (l->has.count > 0)
 		drop_lease(l, l->has.items[l->has.count - 1]);
+	ASSERT(l->has.attached_count == 0);
 }
 
 void leases_free(struct leases *l)
@@ -331,6 +336,9 @@ static void persist_lease(struct mvcc *m, const struct lease *one, bool gone)
 	struct writer w = {0};
 	snprintf(name, sizeof(name), PREFIX "%016llx", (unsigned long long)one->id);
 	if (!gone) {
+		ASSERT(one->id != 0);
+		ASSERT(one->ttl_s > 0);
+		ASSERT(one->ttl_s <= LEASE_TTL_S_MAX);
 		writer_u32(&w, one->ttl_s);
 		writer_u64(&w, one->renewals);
 		if (one->scope != 0)
@@ -351,6 +359,7 @@ static void persist_lease_key(struct mvcc *m, const struct lease *one, uint32_t 
 void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s, uint64_t renewals)
 {
 	ASSERT(!find_lease(l, id));
+	ASSERT(renewals != 0);
 	pthread_mutex_lock(&l->lock);
 	struct lease *one = add_lease(l, id);
 	one->ttl_s = ttl_s;

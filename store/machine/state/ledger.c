@@ -5,6 +5,7 @@
  * It is valid if the count is at most LEDGER_ACCOUNTS_MAX, and no byte is missing or left over. */
 #include "store/machine/state/ledger.h"
 
+#include "base/assertion.h"
 #include "store/machine/state/user_share.h"
 
 #include <errno.h>
@@ -46,6 +47,8 @@ int ledger_load(struct mvcc *m, struct ledger *out)
 
 void ledger_save(struct mvcc *m, const struct ledger *l)
 {
+	ASSERT(l->count <= LEDGER_ACCOUNTS_MAX);
+	ASSERT(l->decayed_ns >= 0);
 	struct writer w = {0};
 	writer_u64(&w, l->written);
 	writer_u64(&w, (uint64_t)l->decayed_ns);

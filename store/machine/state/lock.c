@@ -108,6 +108,15 @@ static bool locks_mergeable(const struct lock *a, const struct lock *b)
 	       touch;
 }
 
+static bool conflicts_with_held(const struct table *t, const struct lock *lock)
+{
+	const struct locked_file *f = table_file(t, lock->ino);
+	for (uint32_t i = 0; f && i < f->held.count; i++)
+		if (lock_conflicts(&f->held.items[i]->lock, lock))
+			return true;
+	return false;
+}
+
 /* Adds a file lock. As in POSIX, it replaces its owner's locks in that range. It merges with the
  * owner's adjacent locks that have the same type and file handle. Dropping a lock can free the
  * file's struct, so the loop looks the file up again. */
@@ -115,6 +124,8 @@ static void insert_and_merge(struct locks *l, struct lock lock)
 {
 	struct locked_file *f;
 	bool joined = true;
+	/* No two owners hold conflicting locks. */
+	ASSERT(!conflicts_with_held(&l->has, &lock));
 	unlock_range(l, &lock);
 	while (joined && (f = table_file(&l->has, lock.ino))) {
 		joined = false;
@@ -250,6 +261,7 @@ void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease)
 	}
 	for (uint32_t i = 0; i < count; i++)
 		grant_waiters(l, touched[i]);
+	ASSERT(table_count_of(&l->has, lease) == 0);
 	l->turned |= count > 0;
 	free(touched);
 	unlock_and_persist(l, m);

@@ -65,6 +65,7 @@ static void drop_file(struct table *t, struct locked_file *f)
 	uint32_t at = file_position(t, f->ino);
 	if (f->held.count + f->waiting.count > 0)
 		return;
+	ASSERT(t->files[at] == f);
 	memmove(&t->files[at], &t->files[at + 1],
 		(t->files_count - at - 1) * sizeof(struct locked_file *));
 	t->files_count--;
@@ -140,6 +141,9 @@ static void remove_lock_entry(struct table *t, struct entry *e)
 {
 	struct locked_file *f = table_file(t, e->lock.ino);
 	struct lock_count *c = count_of(t, &e->lock);
+	ASSERT(t->slots[e->slot] == e);
+	ASSERT(c->count > 0);
+	ASSERT((e->request ? t->waiting_count : t->held_count) > 0);
 	list_remove(e->request ? &f->waiting : &f->held, e);
 	drop_file(t, f);
 	if (--c->count == 0)
@@ -160,6 +164,8 @@ void table_clear(struct table *t)
 {
 	while (t->slots_count > 0)
 		remove_lock_entry(t, t->slots[t->slots_count - 1]);
+	ASSERT(t->files_count == 0);
+	ASSERT(t->counts_count == 0);
 	free(t->files);
 	free(t->slots);
 	free(t->counts);
@@ -202,6 +208,10 @@ void table_drop(struct locks *l, struct entry *e)
 
 static void encode_lock_entry(struct writer *w, const struct entry *e)
 {
+	ASSERT(e->lock.lease != 0);
+	ASSERT(e->lock.ino != 0);
+	ASSERT(e->lock.start <= e->lock.end);
+	ASSERT(e->lock.kind == LOCK_KIND_FLOCK || e->lock.kind == LOCK_KIND_POSIX);
 	writer_u64(w, e->lock.lease);
 	writer_u64(w, e->lock.ino);
 	writer_u64(w, e->lock.owner);
@@ -303,6 +313,7 @@ static int load_one(void *ctx, struct span name, struct span value)
  * swap. */
 int locks_load(struct locks *l, struct mvcc *m)
 {
+	ASSERT(l->changed_count == 0);
 	struct table loaded = {0};
 	int err = mvcc_each_meta(m, load_one, &loaded);
 	if (err == 0) {

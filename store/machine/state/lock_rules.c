@@ -1,4 +1,5 @@
 /* lock_rules.c: pure functions that find lock conflicts and deadlocks. */
+#include "base/assertion.h"
 #include "store/machine/state/lock_internal.h"
 
 bool lock_same_owner(const struct lock *a, const struct lock *b)
@@ -32,6 +33,7 @@ static bool must_queue(const struct locked_file *f, const struct lock *want)
 const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want,
 				  uint32_t upto, uint32_t *at)
 {
+	ASSERT(upto <= f->waiting.count);
 	for (; *at < f->held.count; ++*at)
 		if (lock_conflicts(&f->held.items[*at]->lock, want))
 			return f->held.items[(*at)++];

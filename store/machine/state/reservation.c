@@ -34,6 +34,7 @@ static uint32_t hash_of(struct span key)
 static void fill_reservation_slot(struct reservations *r, uint32_t slot,
 				  const struct reservation *one)
 {
+	ASSERT(!r->slots[slot].key.data);
 	r->slots[slot] = *one;
 	r->slots[slot].key = copy_key(one->key);
 	r->slots[slot].hash = hash_of(one->key);
@@ -121,6 +122,8 @@ static void persist_reservation(struct mvcc *m, uint32_t slot, const struct rese
 	struct writer w = {0};
 	snprintf(name, sizeof(name), PREFIX "%u", slot);
 	if (one) {
+		ASSERT(one->time_ns >= 0);
+		ASSERT(command_key_valid(one->key));
 		writer_u64(&w, one->origin);
 		writer_u64(&w, one->epoch);
 		writer_u64(&w, one->sequence);
@@ -154,6 +157,7 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 
 void reservations_move(struct reservations *r, struct mvcc *m, uint32_t slot, struct span key)
 {
+	ASSERT(slot < RESERVATIONS_MAX);
 	struct reservation *one = &r->slots[slot];
 	if (!one->key.data)
 		return;
@@ -165,11 +169,13 @@ void reservations_move(struct reservations *r, struct mvcc *m, uint32_t slot, st
 
 void reservations_drop(struct reservations *r, struct mvcc *m, uint32_t slot)
 {
+	ASSERT(slot < RESERVATIONS_MAX);
 	struct reservation *one = &r->slots[slot];
 	if (!one->key.data)
 		return;
 	free((void *)one->key.data);
 	*one = (struct reservation){0};
+	ASSERT(r->count > 0);
 	r->count--;
 	while (r->end > 0 && !r->slots[r->end - 1].key.data)
 		r->end--;
