@@ -138,6 +138,7 @@ static void acl_fit_access(struct writer *w, uint32_t mode)
 
 bool acl_chmod(struct span xattrs, uint32_t mode, struct writer *out)
 {
+	ASSERT(out->size == 0);
 	struct span acl;
 	if (xattrs_find(xattrs, acl_name(ACL_ACCESS), &acl) != 0)
 		return false;
@@ -171,6 +172,7 @@ int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mod
 
 void acl_inherit(struct span dir, uint32_t umask, uint32_t *mode, struct writer *out)
 {
+	ASSERT(out->size == 0);
 	struct span acl;
 	bool extended;
 	if (S_ISLNK(*mode))

@@ -349,7 +349,8 @@ static unsigned command_fields(uint8_t type, unsigned present)
 
 void command_encode(struct writer *w, const struct command *c)
 {
-	ASSERT(c->type < TYPES_END && fields_of[c->type] != 0);
+	ASSERT(c->type < TYPES_END);
+	ASSERT(fields_of[c->type] != 0);
 	const uint64_t optional[OPTIONAL_FIELDS] = {
 		c->dir_ino,           c->dir2_ino,
 		c->write.base,        (uint64_t)c->write.changed_ns,
@@ -361,6 +362,7 @@ void command_encode(struct writer *w, const struct command *c)
 		present |= HAS_AUTHOR_DETAILS;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		present |= (unsigned)(optional[i] != 0) << i;
+	const size_t begin = w->size;
 	writer_u8(w, COMMAND_FORMAT);
 	writer_u8(w, c->type);
 	writer_u16(w, (uint16_t)present);
@@ -371,6 +373,8 @@ void command_encode(struct writer *w, const struct command *c)
 	writer_u64(w, (uint64_t)c->time_ns);
 	writer_u32(w, c->uid);
 	writer_u32(w, c->gid);
+	/* The functions that stamp a command rely on the layout of the header. */
+	ASSERT(w->size - begin == HEADER_BYTES);
 	encode_fields(w, c, command_fields(c->type, present));
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		if (optional[i] != 0)

@@ -2,6 +2,7 @@
 #include "store/machine/watch/watch.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -63,8 +64,10 @@ static struct kept *ring_at(struct watch_hub *h, size_t i)
 
 static void ring_drop(struct watch_hub *h)
 {
+	ASSERT(h->count > 0);
 	struct kept *oldest = ring_at(h, 0);
 	h->first = after(oldest->event.rev, oldest->event.type);
+	ASSERT(h->bytes >= oldest->event.key.size + oldest->event.to.size);
 	h->bytes -= oldest->event.key.size + oldest->event.to.size;
 	free(oldest->bytes);
 	h->head = (h->head + 1) % WATCH_RING_EVENTS;
@@ -91,6 +94,7 @@ static void ring_restart(struct watch_hub *h)
 {
 	while (h->count > 0)
 		ring_drop(h);
+	ASSERT(h->bytes == 0);
 	h->first = h->next = (struct rev){mvcc_revision(h->m) + 1, 0};
 }
 
@@ -122,6 +126,7 @@ void watch_hub_wake(struct watch_hub *h)
 void watch_listen(struct watch_hub *h, struct watch_listener *l)
 {
 	pthread_mutex_lock(&h->listeners_lock);
+	ASSERT(l != h->listeners);
 	l->next = h->listeners;
 	h->listeners = l;
 	pthread_mutex_unlock(&h->listeners_lock);
@@ -154,8 +159,10 @@ void watch_begin(struct watch_hub *h, struct watch *w, struct span key, bool pre
 
 void watch_end(struct watch *w)
 {
-	if (w->hub)
-		atomic_fetch_sub(&w->hub->watches, 1);
+	if (w->hub) {
+		uint64_t before = atomic_fetch_sub(&w->hub->watches, 1);
+		ASSERT(before > 0);
+	}
 	free(w->key);
 	*w = (struct watch){0};
 }
@@ -261,18 +268,19 @@ static size_t ring_find(struct watch_hub *h, struct rev from)
 	return low;
 }
 
+static bool ring_has(struct watch_hub *h, struct rev from)
+{
+	return !rev_less(from, h->first) && rev_less(from, h->next);
+}
+
 /* Reads a watcher's events from the ring, which must contain its position. The caller holds the
  * read lock. */
 static void read_ring(struct watch_hub *h, struct watch *w, struct reading *r)
 {
+	ASSERT(ring_has(h, w->next));
 	for (size_t i = ring_find(h, w->next); i < h->count && !r->full; i++)
 		batch_add_event(r, &ring_at(h, i)->event);
 	w->next = r->full ? r->resume : h->next;
-}
-
-static bool ring_has(struct watch_hub *h, struct rev from)
-{
-	return !rev_less(from, h->first) && rev_less(from, h->next);
 }
 
 int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
