@@ -1,6 +1,8 @@
 /* attr.c: converts and merges file attributes. */
 #include "fs/inode/attr.h"
 
+#include "base/assertion.h"
+
 #include <fuse_lowlevel.h>
 
 #define INO_SYNTHETIC (UINT64_C(1) << 63)
@@ -116,6 +118,7 @@ void attr_change_merge(struct attr_change *into, const struct attr_change *later
 
 void attr_change_show(const struct attr_change *a, struct stat *st)
 {
+	ASSERT(!(a->mask & (SET_ATIME_NOW | SET_MTIME_NOW)));
 	if (a->mask & SET_UID)
 		st->st_uid = a->uid;
 	if (a->mask & SET_GID)
@@ -132,6 +135,7 @@ void attr_change_show(const struct attr_change *a, struct stat *st)
 
 void attr_change_command(const struct attr_change *a, struct command *c)
 {
+	ASSERT(!(a->mask & SET_SIZE));
 	c->set.mask = a->mask;
 	c->set.before = a->before;
 	c->set.uid = a->uid;

@@ -2,6 +2,7 @@
 #include "fs/inode/budget.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/machine/state/user_share.h"
 
 #include <stdlib.h>
@@ -75,10 +76,12 @@ static void budget_subtract(struct budget *b, const struct budget_part *part)
 
 	if (part->bytes == 0)
 		return;
+	ASSERT(user->bytes >= part->bytes);
 	b->bytes -= part->bytes;
 	user->bytes -= part->bytes;
 	if (user->bytes == 0)
 		*user = b->users[--b->count];
+	ASSERT((b->count == 0) == (b->bytes == 0));
 }
 
 void budget_count(struct budget *b, struct budget_part *part, uint32_t uid, uint64_t bytes)
@@ -97,6 +100,7 @@ bool budget_take(struct budget *b, struct budget_part *part, uint32_t uid, uint6
 	if (uid == 0)
 		return true;
 	pthread_mutex_lock(&b->lock);
+	ASSERT(part->bytes == 0 || part->uid == uid);
 	bool allows = bytes <= part->bytes || budget_has_room(b, uid, bytes - part->bytes);
 	if (allows) {
 		budget_subtract(b, part);

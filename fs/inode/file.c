@@ -2,6 +2,7 @@
 #include "fs/inode/file.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "store/machine/command/acl.h"
 
@@ -261,6 +262,7 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 		if (error)
 			return error;
 	}
+	ASSERT(size == 0 || file_size(f) >= *at + size);
 	if (append || *at < f->changed_from)
 		f->changed_from = append ? 0 : *at;
 	charge_dirty_bytes(f);
@@ -390,6 +392,7 @@ void file_command(const struct file *f, struct command *c)
 			(struct span){sent->tail.data, sent->tail.size};
 		c->write.flags |= WRITE_APPEND;
 	}
+	ASSERT(c->write.ranges_count <= COMMAND_RANGES_MAX);
 	c->write.truncate_to = sent->truncate_to;
 	c->write.extend_to = sent->extend_to;
 	c->write.base = f->version;
@@ -470,6 +473,7 @@ bool file_discard_deleted(struct file *f)
 {
 	struct stat st;
 
+	ASSERT(f->unlinked);
 	if (write_buffer_empty(&f->written))
 		return false;
 	file_stat(f, &st);
@@ -520,6 +524,7 @@ void file_writeback_done(struct file *f, struct record *r)
 
 int file_take_over(struct file *f, struct mvcc *m, struct record *newer)
 {
+	ASSERT(f->loaded);
 	if (f->written.truncate_to != COMMAND_NO_TRUNCATE)
 		return 0;
 	int extends = mvcc_extends(m, &f->record, newer);

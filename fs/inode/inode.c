@@ -104,6 +104,7 @@ static void table_grow(struct inodes *t)
 
 static void table_add(struct inodes *t, struct inode *n)
 {
+	ASSERT(!n->chain.le_prev);
 	if (t->count >= t->buckets_count)
 		table_grow(t);
 	chain_insert(bucket_of(t, n), n);
@@ -114,9 +115,17 @@ static void table_remove(struct inodes *t, struct inode *n)
 {
 	if (!n->chain.le_prev)
 		return;
+	ASSERT(t->count > 0);
 	LIST_REMOVE(n, chain);
 	n->chain.le_prev = NULL;
 	t->count--;
+}
+
+/* Drops a reference without freeing the inode. */
+static void inode_unref(struct inode *n)
+{
+	ASSERT(n->refs > 0);
+	n->refs--;
 }
 
 /* Frees the inode if it has no lookups and no references, and then does the same for its
@@ -125,7 +134,14 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 {
 	while (n && !n->lookups && !n->refs) {
 		struct inode *parent = n->parent;
+		ASSERT(n != &t->root);
+		/* The dirty list, handles, writebacks and invalidations each hold a reference. No
+		 * other thread can reach the inode any more, so file.lock is not needed. */
 		ASSERT(!n->changed.le_prev);
+		ASSERT(n->open.handles == 0);
+		ASSERT(!n->writeback.in_flight);
+		ASSERT(!n->pages.dropping);
+		ASSERT(t->bytes >= n->bytes);
 		node_ids_remove(&t->ids, n->id);
 		t->bytes -= n->bytes;
 		budget_count(&t->budget, &n->charged, n->charged.uid, 0);
@@ -137,7 +153,7 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 		free(n->creation.creator);
 		free(n);
 		if (parent)
-			parent->refs--;
+			inode_unref(parent);
 		n = parent;
 	}
 }
@@ -160,7 +176,7 @@ static void inode_set_name(struct inode *n, struct inode *parent, const char *na
 
 	parent->refs++;
 	if (n->parent)
-		n->parent->refs--;
+		inode_unref(n->parent);
 	free(n->name);
 	n->parent = parent;
 	n->name = copy;
@@ -226,7 +242,7 @@ static void inode_unlink(struct inodes *t, struct inode *n)
 	struct inode *parent = n->parent;
 	n->parent = NULL;
 	if (parent)
-		parent->refs--;
+		inode_unref(parent);
 	inode_free_unused(t, parent);
 }
 
@@ -244,7 +260,7 @@ static void changed_remove(struct inode *n)
 {
 	LIST_REMOVE(n, changed);
 	n->changed.le_prev = NULL;
-	n->refs--;
+	inode_unref(n);
 }
 
 /* Appends a new reference to the array. The array doubles whenever its count is a power of two. */
@@ -274,6 +290,8 @@ void inodes_done(struct inodes *t)
 			free(n->creation.creator);
 			free(n);
 		}
+	ASSERT(t->count == 0);
+	ASSERT(t->dirty_budget.bytes == 0);
 	free(t->buckets);
 	node_ids_done(&t->ids);
 	budget_done(&t->budget);
@@ -284,6 +302,7 @@ void inodes_done(struct inodes *t)
 void inode_hold(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
+	ASSERT(n->lookups > 0 || n->refs > 0);
 	n->refs++;
 	pthread_mutex_unlock(&t->lock);
 }
@@ -293,7 +312,7 @@ void inode_put(struct inodes *t, struct inode *n)
 	if (!n)
 		return;
 	pthread_mutex_lock(&t->lock);
-	n->refs--;
+	inode_unref(n);
 	inode_free_unused(t, n);
 	pthread_mutex_unlock(&t->lock);
 }
@@ -301,6 +320,7 @@ void inode_put(struct inodes *t, struct inode *n)
 void inode_remember(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
+	ASSERT(n->refs > 0);
 	n->lookups++;
 	pthread_mutex_unlock(&t->lock);
 }
@@ -456,6 +476,7 @@ struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key,
 			uint64_t rev)
 {
+	ASSERT(kind == INODE_VERSIONS || kind == INODE_CONTROL);
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = inode_allocate(t, kind, type);
 	set_key(n, key, rev);
@@ -488,6 +509,8 @@ struct inode *inode_past(struct inodes *t, const struct inode *parent, const str
 struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name,
 			   const struct record *r)
 {
+	ASSERT(parent->kind == INODE_DIR);
+	ASSERT(file_version_of(r) == 0);
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = inode_allocate(t, INODE_FILE, r->mode);
 	n->ino = r->ino;
@@ -585,6 +608,7 @@ void inode_set_permissions(struct inodes *t, struct inode *n,
 
 void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino)
 {
+	ASSERT(n->file.version == 0);
 	if (n->ino == ino)
 		return;
 	pthread_mutex_lock(&t->lock);
@@ -794,6 +818,7 @@ int inode_append_name(struct inodes *t, const struct inode *n, uint64_t dir_ino,
 
 bool inode_mark_changed(struct inodes *t, struct inode *n)
 {
+	ASSERT(n->kind == INODE_FILE);
 	pthread_mutex_lock(&t->lock);
 	bool first = LIST_EMPTY(&t->changed);
 	if (!n->changed.le_prev) {

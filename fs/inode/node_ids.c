@@ -37,6 +37,9 @@ uint64_t node_ids_add(struct node_ids *t, struct inode *n)
 	uint32_t index = t->first_free ? t->first_free - 1 : node_ids_append(t);
 	struct node_slot *slot = &t->slots[index];
 
+	ASSERT(!slot->inode);
+	/* A count that wraps would give the kernel the same node id for another inode. */
+	ASSERT(slot->uses < UINT32_MAX);
 	t->first_free = slot->next_free;
 	*slot = (struct node_slot){.inode = n, .uses = slot->uses + 1};
 	return (uint64_t)slot->uses << 32 | index;
@@ -46,7 +49,9 @@ static struct node_slot *node_ids_slot(const struct node_ids *t, uint64_t id)
 {
 	uint32_t index = (uint32_t)id;
 
-	ASSERT(index < t->count && t->slots[index].inode && t->slots[index].uses == id >> 32);
+	ASSERT(index < t->count);
+	ASSERT(t->slots[index].inode);
+	ASSERT(t->slots[index].uses == id >> 32);
 	return &t->slots[index];
 }
 

@@ -2,6 +2,7 @@
 #include "fs/inode/write_buffer.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/huge_pages.h"
 #include "store/machine/command/command.h"
 
@@ -19,8 +20,13 @@ void write_buffer_init(struct write_buffer *d)
 
 void write_buffer_done(struct write_buffer *d)
 {
-	for (uint32_t i = 0; i < d->count; i++)
+	uint64_t bytes = d->tail.size;
+
+	for (uint32_t i = 0; i < d->count; i++) {
+		bytes += d->ranges[i].size;
 		free(d->ranges[i].data);
+	}
+	ASSERT(bytes == d->bytes);
 	free(d->ranges);
 	free(d->tail.data);
 	write_buffer_init(d);
@@ -47,6 +53,7 @@ static void range_reserve(struct written_range *r, size_t size)
  * whole page. */
 static void range_shrink(struct written_range *r)
 {
+	ASSERT(r->size > 0);
 	if (r->capacity <= RANGE_CAPACITY_MIN || r->size > r->capacity / 2)
 		return;
 	uint8_t *old = r->data;
@@ -77,6 +84,8 @@ static uint32_t range_find(const struct write_buffer *d, uint64_t offset)
 
 static int range_insert(struct write_buffer *d, uint32_t at, uint64_t offset)
 {
+	ASSERT(at <= d->count);
+	ASSERT(at == 0 || range_end(&d->ranges[at - 1]) < offset);
 	/* A write command holds a limited number of byte ranges. One of them is reserved for the
 	 * O_APPEND data (the tail). */
 	if (d->count == COMMAND_RANGES_MAX - 1)
@@ -93,6 +102,8 @@ static int range_insert(struct write_buffer *d, uint32_t at, uint64_t offset)
 
 static void ranges_remove(struct write_buffer *d, uint32_t from, uint32_t to)
 {
+	ASSERT(from <= to);
+	ASSERT(to <= d->count);
 	for (uint32_t i = from; i < to; i++)
 		free(d->ranges[i].data);
 	memmove(&d->ranges[from], &d->ranges[to], (d->count - to) * sizeof(*d->ranges));
@@ -130,6 +141,7 @@ static void range_grow(struct write_buffer *d, uint32_t at, uint64_t end)
 		d->bytes += end - range_end(r);
 		r->size = (size_t)(end - r->offset);
 	}
+	ASSERT(at + 1 == d->count || range_end(r) < d->ranges[at + 1].offset);
 }
 
 static int write_range(struct write_buffer *d, uint64_t offset, const void *data, size_t size)
@@ -144,6 +156,9 @@ static int write_range(struct write_buffer *d, uint64_t offset, const void *data
 	}
 	range_grow(d, at, offset + size);
 	struct written_range *r = &d->ranges[at];
+	ASSERT(r->offset <= offset);
+	ASSERT(offset + size <= range_end(r));
+	ASSERT(r->size <= r->capacity);
 	memcpy(r->data + (offset - r->offset), data, size);
 	return 0;
 }
@@ -217,6 +232,7 @@ int write_buffer_truncate(struct write_buffer *d, uint64_t base_size, uint64_t s
 		return error;
 	write_buffer_cut(d, size);
 	d->extend_to = size;
+	ASSERT(write_buffer_size(d, base_size) == size);
 	return 0;
 }
 
