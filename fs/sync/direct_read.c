@@ -2,6 +2,7 @@
 #include "fs/sync/direct_read.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "fs/cache/page_inval.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
@@ -28,6 +29,7 @@ static ssize_t direct_read_newest(struct request *rq, void *buffer)
 	struct record r = {0};
 	int error = f->version ? file_newest_record(fs->mvcc, rq->inode->ino, &r) : -ENOENT;
 
+	ASSERT(write_buffer_empty(&f->sent));
 	if (error)
 		return error == -ENOENT ? file_read_at(f, fs->mvcc, offset, buffer, rq->size)
 					: error;

@@ -2,6 +2,7 @@
 #include "fs/sync/fence.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/log.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -81,6 +82,8 @@ static struct fence *fence_insert(struct fences *t, const struct request *rq, st
 {
 	struct fence *f = xcalloc(1, sizeof(*f) + key.size);
 
+	/* A fence without a lease would count as lost at once. */
+	ASSERT(rq->ask->lock.lease != 0);
 	f->handle = rq->handle;
 	f->lock = rq->ask->lock;
 	f->lock.uid = rq->uid;
@@ -95,9 +98,11 @@ static struct fence *fence_insert(struct fences *t, const struct request *rq, st
 /* Unlinks and frees a fence. The caller holds t->lock. */
 static void fence_delete(struct fences *t, struct fence *f)
 {
+	ASSERT(f->handle->fence == f);
 	TAILQ_REMOVE(&t->all, f, by_age);
 	LIST_REMOVE(f, by_ino);
 	t->count--;
+	ASSERT((t->count == 0) == TAILQ_EMPTY(&t->all));
 	f->handle->fence = NULL;
 	free(f);
 }
@@ -212,6 +217,7 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t lease)
 	struct fences *t = fs->fences;
 	struct inode **inodes = NULL;
 
+	ASSERT(lease != 0);
 	pthread_mutex_lock(&t->lock);
 	for (struct fence *f = LIST_FIRST(fence_bucket(t, ino)), *next; f; f = next) {
 		next = LIST_NEXT(f, by_ino);

@@ -2,6 +2,7 @@
  * RELEASE. */
 #include "fs/sync/held_save.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/page_inval.h"
 
@@ -60,6 +61,9 @@ void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 {
 	struct held *held = &n->held;
 
+	ASSERT(held->flags == 0);
+	ASSERT(!held->next);
+	ASSERT(!by || !held->number || held->by == by);
 	held->flags = by ? WRITE_HOLD : held_save_is_current(n) ? WRITE_AS_HELD : 0;
 	/* If no data was written yet, the cluster only marks the file as being saved, and stores no
 	 * content. A crash of this machine then leaves no empty file behind. */
@@ -86,10 +90,14 @@ void held_save_fill(const struct inode *n, struct command *c)
 
 	if (!held->number)
 		return;
+	/* command_decode refuses an append that is held, or that builds on held parts. */
+	ASSERT(!(c->write.flags & WRITE_APPEND) || held->flags == 0);
+	ASSERT(!(c->write.flags & WRITE_APPEND) || held->from == 0);
 	c->write.flags |= WRITE_NAMES_HOLD | held->flags;
 	c->hold.id.number = held->number;
 	if (held->from == 0)
 		return;
+	ASSERT(!(held->flags & WRITE_MARK));
 	c->hold.parts = held->parts;
 	for (uint32_t i = 0; i < c->write.ranges_count; i++) {
 		const struct command_range r = ranges[i];
@@ -104,6 +112,8 @@ void held_save_fill(const struct inode *n, struct command *c)
 
 static void held_save_forget(struct fs *fs, struct inode *n)
 {
+	ASSERT(!n->writeback.in_flight);
+	ASSERT(!n->held.number || fs->holds > 0);
 	if (n->held.number)
 		fs->holds--;
 	n->held = (struct held){.changed = n->held.changed};
@@ -139,6 +149,7 @@ struct command held_save_take(struct fs *fs, struct inode *n, bool publishes)
 				  .hold.id.number = n->held.number,
 				  .hold.publishes = publishes};
 
+	ASSERT(n->held.number != 0);
 	held_save_forget(fs, n);
 	return c;
 }
@@ -228,6 +239,9 @@ void held_save_send_next(struct request *rq, request_step *done)
 
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 {
+	ASSERT(n->held.number == 0);
+	ASSERT(!n->writeback.in_flight);
+	ASSERT(write_buffer_empty(&n->file.sent));
 	n->held = (struct held){.number = next->number,
 				.by = next->handle,
 				.changed = n->held.changed,
@@ -276,6 +290,7 @@ void held_save_await_closed(struct request *rq, request_step *next)
 {
 	struct fs *fs = rq->fs;
 
+	ASSERT(!rq->resumes);
 	if (!fs->holds || store_cut_off(fs->store) || rq->pid == fs->repeater ||
 	    !held_save_has_closed(fs)) {
 		next(rq, 0);

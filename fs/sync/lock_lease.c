@@ -86,7 +86,8 @@ void lock_lease_free(struct lock_lease *s)
 	if (!s)
 		return;
 	stop_lease_thread(s);
-	ASSERT(s->in_flight == 0 && !s->joins);
+	ASSERT(s->in_flight == 0);
+	ASSERT(!s->joins);
 	pthread_cond_destroy(&s->changed);
 	pthread_mutex_destroy(&s->lock);
 	free(s);
@@ -107,6 +108,7 @@ static struct request *lease_granted(struct lock_lease *s, const struct lease_co
 {
 	struct request *joins = s->joins;
 
+	ASSERT(s->granting == t->id);
 	s->joins = NULL;
 	s->granting = 0;
 	if (!error) {
@@ -122,6 +124,7 @@ static struct request *lease_granted(struct lock_lease *s, const struct lease_co
  * retried until the lease expires. The caller holds s->lock. */
 static bool lease_renewed(struct lock_lease *s, const struct lease_command *t, int error)
 {
+	ASSERT(s->renewing);
 	s->renewing = false;
 	if (t->id != s->id)
 		return false;
@@ -177,6 +180,7 @@ static void lease_command_done(struct store_op *op)
 		report_lease_lost(s, t->id);
 	resume_lease_waiters(joins, t->id, error == -EINTR ? -ETIMEDOUT : error);
 	pthread_mutex_lock(&s->lock);
+	ASSERT(s->in_flight > 0);
 	s->in_flight--;
 	pthread_cond_broadcast(&s->changed);
 	pthread_mutex_unlock(&s->lock);
@@ -192,6 +196,7 @@ static void submit_lease_command(struct lock_lease *s, enum command_type type, u
 			    .lease.ttl_s = s->fs->config.lock_ttl_s};
 	struct lease_command *t = xcalloc(1, sizeof(*t));
 
+	ASSERT(id != 0);
 	*t = (struct lease_command){.op = {.done = lease_command_done},
 				    .s = s,
 				    .type = (uint8_t)type,
@@ -269,6 +274,7 @@ void lock_lease_join(struct request *rq, request_step *next)
 	uint64_t id = 0;
 	int error = 0;
 
+	ASSERT(!rq->queued);
 	rq->after = next;
 	pthread_mutex_lock(&s->lock);
 	if (s->closing) {
@@ -318,6 +324,7 @@ void lock_lease_use(struct lock_lease *s, int change)
 {
 	pthread_mutex_lock(&s->lock);
 	s->users += change;
+	ASSERT(s->users >= 0);
 	pthread_mutex_unlock(&s->lock);
 }
 

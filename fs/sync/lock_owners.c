@@ -3,6 +3,7 @@
 #include "fs/sync/lock_owners.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fs/sync/fence.h"
@@ -81,6 +82,8 @@ void lock_owners_free(struct lock_owners *t)
 	if (!t)
 		return;
 	lock_owners_end(t);
+	ASSERT(!t->granted);
+	ASSERT(!t->settling);
 	for (struct lock_owner *o = LIST_FIRST(&t->owners), *next; o; o = next) {
 		next = LIST_NEXT(o, link);
 		free(o);
@@ -170,6 +173,7 @@ static void owner_release(struct request *rq)
 {
 	struct command c = request_command(rq, COMMAND_UNLOCK);
 
+	ASSERT(rq->ask->lock.lease != 0);
 	c.locking.lock = rq->ask->lock;
 	request_submit(rq, &c, owner_released);
 }
@@ -202,6 +206,7 @@ void lock_owners_settle(struct request *rq, request_step *next)
 	struct request *releases = NULL;
 	bool waits = false;
 
+	ASSERT(!rq->queued);
 	pthread_mutex_lock(&t->lock);
 	for (struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link)) {
 		if (o->lock.ino != rq->inode->ino)

@@ -2,6 +2,7 @@
 #include "fs/sync/locks.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "fs/cache/page_inval.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/lock_lease.h"
@@ -50,6 +51,8 @@ void lock_waits_free(struct fs *fs)
 	if (!fs->lock_waits)
 		return;
 	locks_listen(store_locks(fs->store), NULL, NULL);
+	ASSERT(LIST_EMPTY(&fs->lock_waits->parked));
+	ASSERT(LIST_EMPTY(&fs->lock_waits->background));
 	pthread_mutex_destroy(&fs->lock_waits->lock);
 	free(fs->lock_waits);
 }
@@ -79,6 +82,7 @@ struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint
 	ask->lock.kind = (uint8_t)kind;
 	ask->lock.owner = kind == LOCK_KIND_FLOCK ? ask->lock.handle : owner;
 	ask->lock.end = UINT64_MAX;
+	ASSERT(!rq->ask);
 	rq->ask = ask;
 	return ask;
 }
@@ -95,6 +99,7 @@ static int begin_lock_request(struct request *rq)
 	struct handle *h = rq->handle;
 	uint64_t lease = rq->ask->lock.lease;
 
+	ASSERT(lease != 0);
 	pthread_mutex_lock(&h->inode->file.lock);
 	bool had = h->lock_lease, lost = had && h->lock_lease != lease;
 	if (!lost) {
@@ -135,6 +140,9 @@ static void end_lock_request(struct request *rq)
 	if (locks_of_handle(lock_table_of(rq->fs), &rq->ask->lock) == 0)
 		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.lease);
 	pthread_mutex_lock(&h->inode->file.lock);
+	ASSERT(h->lock_asks > 0);
+	/* Writes through the handle name h->lock_lease, so they end with the lock. */
+	ASSERT(h->lock_lease == rq->ask->lock.lease);
 	h->lock_asks--;
 	release_unused_lease(rq->fs, h, &rq->ask->lock);
 	pthread_mutex_unlock(&h->inode->file.lock);
@@ -191,6 +199,9 @@ static struct command lock_command_of(const struct request *rq, enum command_typ
 {
 	struct command c = request_command(rq, type);
 
+	ASSERT(rq->ask->lock.lease != 0);
+	ASSERT(rq->ask->lock.kind == LOCK_KIND_FLOCK || rq->ask->lock.kind == LOCK_KIND_POSIX);
+	ASSERT(type == COMMAND_UNLOCK || rq->ask->request != 0);
 	c.locking.lock = rq->ask->lock;
 	c.locking.request = rq->ask->request;
 	return c;
@@ -211,6 +222,9 @@ static struct request *background_lock_request(struct fs *fs, const struct lock_
 
 static void end_background_lock_request(struct request *rq)
 {
+	ASSERT(!rq->req);
+	/* An interrupted caller must have got the outcome of the cancellation. */
+	ASSERT(!rq->ask->rq);
 	pthread_mutex_lock(&rq->fs->lock_waits->lock);
 	LIST_REMOVE(rq->ask, link);
 	pthread_mutex_unlock(&rq->fs->lock_waits->lock);
@@ -315,6 +329,7 @@ static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struc
 /* Removes a request from the list of lock waiters. The caller holds that list's mutex. */
 static void unpark_waiter(struct lock_ask *ask)
 {
+	ASSERT(ask->parked);
 	ask->parked = false;
 	LIST_REMOVE(ask, link);
 }
@@ -345,6 +360,7 @@ static void park_waiter(struct request *rq)
 
 	fuse_req_interrupt_func(rq->req, parked_interrupted, rq);
 	pthread_mutex_lock(&w->lock);
+	ASSERT(!ask->parked);
 	bool interrupted = ask->interrupted, ended = w->ended;
 	if (!interrupted && !ended) {
 		ask->parked = true;

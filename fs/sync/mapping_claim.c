@@ -2,6 +2,7 @@
  * special lock called a claim. */
 #include "fs/sync/mapping_claim.h"
 
+#include "base/assertion.h"
 #include "base/log.h"
 #include "fs/sync/lock_lease.h"
 #include "fs/sync/lock_request.h"
@@ -60,6 +61,7 @@ void mapping_claim(struct request *rq, request_step *next)
 				       .start = lock->handle,
 				       .end = lock->handle,
 				       .kind = LOCK_KIND_POSIX};
+	ASSERT(c.locking.lock.lease != 0);
 	rq->after = next;
 	request_submit(rq, &c, mapping_claimed);
 }

@@ -1,6 +1,7 @@
 /* revalidate.c: applies the store's events to this mount's inodes and to the kernel's caches. */
 #include "fs/sync/revalidate.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/event_thread.h"
@@ -41,6 +42,10 @@ static void advance_inode(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
+	/* An inode of an old revision never changes its version. */
+	ASSERT(n->kind == INODE_FILE);
+	/* A writeback builds on the version that the inode had at its start. */
+	ASSERT(!n->writeback.in_flight);
 	if (file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
 	    file_version_of(&r) > n->file.version) {
 		inode_set_apart(n, &r);
@@ -58,6 +63,7 @@ static void advance_inode(struct fs *fs, struct inode *n)
  * and returns whether it did. The caller holds n->file.lock, and must notify the kernel. */
 static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r)
 {
+	ASSERT(!n->writeback.in_flight);
 	uint64_t size = file_size(&n->file);
 	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
 
@@ -174,6 +180,7 @@ static void follow_special(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
+	ASSERT(!n->writeback.in_flight);
 	if (file_newest_record(fs->mvcc, n->ino, &r) == 0) {
 		permission_shown(fs, n, &r);
 		file_switch_to(&n->file, &r);
@@ -193,6 +200,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	struct record r = {0};
 	bool taken = false;
 
+	ASSERT(n->kind == INODE_FILE);
 	pthread_mutex_lock(&n->file.lock);
 	uint64_t size = (uint64_t)n->file.st.st_size;
 	bool behind = n->file.version && n->file.version < revision;

@@ -4,6 +4,7 @@
  * README.md draws the states: clean, dirty, in flight, detached, failed and needs retry. */
 #include "fs/sync/writeback.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/cache/event_thread.h"
@@ -87,6 +88,7 @@ void writeback_release_name(struct fs *fs, uint64_t reservation)
 	struct request *rq = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_RESERVE);
 
+	ASSERT(reservation != 0);
 	c.reserve.id = reservation;
 	request_submit(rq, &c, request_reply);
 }
@@ -166,6 +168,7 @@ static bool is_unanswered(int error)
 
 static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 {
+	ASSERT(!n->writeback.in_flight);
 	thaw(&n->file);
 	/* The changes of the unfinished writeback are pending again. If they were made under a file
 	 * lock, their next writeback must also fail once that lock's lease has ended. */
@@ -221,6 +224,7 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	struct record r = {0};
 	bool made = !f->version, merged = result->merged || (made && result->attr.version > 1);
 
+	ASSERT(n->writeback.published < n->writeback.generation);
 	n->writeback.published = n->writeback.generation;
 	n->writeback.needs_retry = false;
 	if (made) {
@@ -352,6 +356,7 @@ static void detach_writeback(struct request *rq, int error)
 	struct request *waiting = NULL;
 
 	pthread_mutex_lock(&n->file.lock);
+	ASSERT(rq != n->writeback.detached);
 	if (n->writeback.in_flight && n->writeback.generation == rq->generation) {
 		n->writeback.failed =
 			n->writeback.failed || (!n->writeback.needs_retry && !rq->only_waits);
@@ -477,6 +482,7 @@ static void settle_writeback(struct request *rq, int error)
 
 static void writeback_command_done(struct request *rq, int error)
 {
+	ASSERT(rq->op.inherited || rq->inode->writeback.in_flight);
 	if (rq->op.inherited)
 		detach_writeback(rq, error);
 	else
@@ -550,6 +556,10 @@ static void send_writeback(struct request *rq)
 	char key[INODE_KEY_SIZE];
 	bool holds = rq->holds && held_save_is_possible(n, rq->handle);
 
+	ASSERT(!n->writeback.in_flight);
+	ASSERT(!n->writeback.detached);
+	ASSERT(write_buffer_empty(&n->file.sent));
+	ASSERT(n->file.sent_attr.mask == 0);
 	held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
 	n->writeback.emptied_ns = holds ? n->writeback.emptied_ns : 0;
 	n->writeback.in_flight = true;
@@ -577,6 +587,8 @@ static void queue_behind_writeback(struct request *rq, bool only_waits)
 {
 	struct inode *n = rq->inode;
 
+	ASSERT(n->writeback.detached);
+	ASSERT(!rq->queued);
 	store_hurry(rq->fs->store);
 	rq->only_waits = only_waits;
 	rq->generation = n->writeback.generation;
@@ -606,6 +618,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 {
 	struct inode *n = rq->inode;
 
+	ASSERT(n->kind == INODE_FILE);
 	rq->after = after;
 	rq->may_write_back = condition;
 	pthread_mutex_lock(&n->file.lock);
@@ -617,6 +630,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 		pthread_mutex_unlock(&n->file.lock);
 		return;
 	}
+	ASSERT(!n->writeback.waiting);
 	bool pending = !rq->only_waits && file_pending(&n->file);
 	bool fenced = pending && n->writeback.lease &&
 		      !lock_lease_is_current(rq->fs->lock_lease, n->writeback.lease);
