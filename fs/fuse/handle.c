@@ -2,6 +2,7 @@
 #include "fs/fuse/handle.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 
 #include <errno.h>
@@ -48,6 +49,7 @@ static void add_writing(struct inode *n, struct handle *h)
 
 int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct handle **out)
 {
+	ASSERT(n->kind == INODE_FILE || n->kind == INODE_PAST);
 	pthread_mutex_lock(&n->file.lock);
 	int error = n->kind == INODE_PAST ? load_past(fs, n) : file_load_record(&n->file, fs->mvcc);
 	if (!error)
@@ -75,6 +77,7 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 
 int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
 {
+	ASSERT(h->part.bytes == 0);
 	h->uid = uid;
 	if (budget_take(&fs->open_budget, &h->part, uid, HANDLE_COST + h->text.capacity))
 		return 0;
@@ -96,6 +99,7 @@ void handle_hold(struct handle *h)
 	struct inode *n = h->inode;
 
 	pthread_mutex_lock(&n->file.lock);
+	ASSERT(!h->holds);
 	h->holds = true;
 	if (h->uid)
 		LIST_INSERT_HEAD(&n->open.of_users, h, of_users);
@@ -111,6 +115,7 @@ static void end_hold(struct handle *h)
 {
 	if (!h->holds)
 		return;
+	ASSERT(h->uid || h->inode->open.of_root > 0);
 	if (h->uid)
 		LIST_REMOVE(h, of_users);
 	else
@@ -130,6 +135,11 @@ void handle_close(struct fs *fs, struct handle *h)
 	pthread_mutex_unlock(&fs->open_lock);
 	if (n->kind == INODE_FILE || n->kind == INODE_PAST) {
 		pthread_mutex_lock(&n->file.lock);
+		ASSERT(h->lock_asks == 0);
+		ASSERT(n->open.handles > 0);
+		ASSERT(n->open.writers >= h->writes);
+		ASSERT(n->open.executors >= h->executes);
+		ASSERT(n->open.direct_handles >= h->direct);
 		if (h->in_writing)
 			LIST_REMOVE(h, writing);
 		end_hold(h);
@@ -143,8 +153,13 @@ void handle_close(struct fs *fs, struct handle *h)
 		 * of them. */
 		if (!n->open.writers)
 			n->writeback.lost = 0;
-		if (--n->open.handles == 0)
+		if (--n->open.handles == 0) {
+			ASSERT(n->open.writers == 0);
+			ASSERT(LIST_EMPTY(&n->open.writing));
+			ASSERT(LIST_EMPTY(&n->open.of_users));
+			ASSERT(n->open.of_root == 0);
 			file_unload(&n->file);
+		}
 		if (fs->file_closed)
 			fs->file_closed(fs, n);
 		pthread_mutex_unlock(&n->file.lock);

@@ -1,5 +1,6 @@
 /* metrics.c: counts the requests, errors and durations of each FUSE operation. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "fs/fuse/counters.h"
 
 #include "base/clock.h"
@@ -29,6 +30,7 @@ void metrics_free(struct metrics *m)
 
 void metrics_begin(struct metrics *m, enum metrics_operation operation)
 {
+	ASSERT(!present.call.metrics);
 	present.call = (struct metrics_call){m, operation, clock_mono_ns()};
 	present.error = 0;
 	atomic_fetch_add_explicit(&m->operations[operation].requests, 1, memory_order_relaxed);

@@ -2,6 +2,7 @@
 #include "fs/fuse/offload.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/thread.h"
 
@@ -79,6 +80,7 @@ static void offload_put(struct request *rq, int error)
 	struct offload *o = rq->fs->offload;
 	struct offload_queue *q = offload_queue_of(rq);
 
+	ASSERT(!rq->queued);
 	if (error) {
 		rq->after(rq, error);
 		return;
@@ -115,6 +117,7 @@ void offload_read_always(struct request *rq, request_step *next)
 
 static void offload_free(struct offload *o)
 {
+	ASSERT(o->count == 0);
 	pthread_cond_destroy(&o->more);
 	pthread_mutex_destroy(&o->lock);
 	free(o);

@@ -48,9 +48,13 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 static void request_unref(struct request *rq)
 {
 	struct fs *fs = rq->fs;
+	unsigned refs = atomic_fetch_sub(&rq->refs, 1);
 
-	if (atomic_fetch_sub(&rq->refs, 1) != 1)
+	ASSERT(refs > 0);
+	if (refs != 1)
 		return;
+	ASSERT(!rq->queued);
+	ASSERT(fs->in_flight > 0);
 	record_done(&rq->op.result.attr);
 	inode_put(&fs->inodes, rq->held);
 	inode_put(&fs->inodes, rq->held2);
@@ -69,6 +73,7 @@ static void request_unref(struct request *rq)
 
 void request_name(struct request *rq, struct inode *parent, const char *name)
 {
+	ASSERT(!rq->name);
 	rq->inode = parent;
 	rq->name = xstrdup(name);
 }
@@ -151,6 +156,7 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	bool launched = true;
 
 	ASSERT(!rq->in_store);
+	ASSERT(!detached || !detached->req);
 	record_done(&rq->op.result.attr);
 	memset(&rq->op, 0, sizeof(rq->op));
 	rq->op.done = request_op_done;
@@ -267,6 +273,7 @@ void request_record_reply(struct request *rq, int error)
 
 void request_refuse(fuse_req_t req, int error)
 {
+	ASSERT(error <= 0);
 	metrics_refuse(error);
 	fuse_reply_err(req, -error);
 }

@@ -3,6 +3,7 @@
 #include "fs/fuse/workers.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
@@ -154,6 +155,8 @@ static void worker_await_releases(struct workers *w)
  * means that the worker must stop. */
 static int worker_receive(struct workers *w, struct fuse_buf *request)
 {
+	/* An odd count would make other workers wait for a RELEASE that has ended. */
+	ASSERT(own_progress->count % 2 == 0);
 	worker_advance();
 	int size = w->stopped ? 0 : fuse_session_receive_buf(w->session, request);
 	if (size <= 0 || !is_release(request))
@@ -206,6 +209,7 @@ static void worker_serve(struct workers *w, struct fuse_buf *request)
 			if (atomic_exchange(&w->listening, true))
 				return;
 			size = worker_listen(w, request);
+			ASSERT(w->listening);
 			w->listened = true;
 			w->listening = false;
 			in_a_row = 1;
