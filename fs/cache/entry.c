@@ -2,6 +2,7 @@
  * cache timeouts. */
 #include "fs/cache/entry.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -164,6 +165,7 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 {
 	struct inodes *t = &rq->fs->inodes;
 
+	ASSERT(rq->inode->kind == INODE_DIR);
 	if (S_ISDIR(r->mode)) {
 		struct inode *n = inode_dir_since(t, rq->inode, name, r->ino, rq->arrived_ns);
 		permission_shown(rq->fs, n, r);
@@ -202,6 +204,8 @@ void entry_reply_live(struct request *rq, struct inode *n)
 		reply_live(rq, n);
 		return;
 	}
+	ASSERT(n->kind == INODE_FILE);
+	ASSERT(!rq->held);
 	rq->held = n;
 	inode_hold(&rq->fs->inodes, n);
 	page_inval_await(rq, n, reply_file);

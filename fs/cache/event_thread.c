@@ -61,6 +61,7 @@ static struct mvcc_event event_decode(struct reader *in)
 	memcpy(&e, bytes.data, sizeof(e));
 	e.key = reader_raw(in, e.key.size);
 	e.to = reader_raw(in, e.to.size);
+	ASSERT(!in->failed);
 	return e;
 }
 

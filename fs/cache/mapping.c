@@ -2,6 +2,7 @@
 #include "fs/cache/mapping.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/handle.h"
 
@@ -67,6 +68,8 @@ static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *pa
 	struct mapping *m = &n->mapping;
 	uint32_t uid = LIST_FIRST(&n->open.writing)->uid;
 
+	ASSERT(offset % PAGE_BYTES == 0);
+	ASSERT(offset / PAGE_BYTES < m->bases_count);
 	if (mapping_base(m, offset))
 		return 0;
 	if (!budget_allows(n->file.dirty_budget, uid, PAGE_BYTES))
@@ -111,6 +114,7 @@ void mapping_drop_bases(struct inode *n)
 {
 	struct mapping *m = &n->mapping;
 
+	ASSERT(!n->pages.dropping);
 	m->error = 0;
 	if (!m->bases)
 		return;
@@ -154,6 +158,7 @@ static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *da
 static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, const uint8_t *data,
 			      size_t size, uint32_t uid)
 {
+	ASSERT(offset % PAGE_BYTES + size <= PAGE_BYTES);
 	const uint8_t *saved = mapping_base(&n->mapping, offset);
 	uint8_t now[PAGE_BYTES];
 	const uint8_t *base = saved ? saved + offset % PAGE_BYTES : now;

@@ -2,6 +2,7 @@
 #include "fs/cache/page_inval.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "fs/cache/mapping.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/handle.h"
@@ -73,6 +74,8 @@ void page_inval(struct fs *fs, struct inode *n)
 	 * the unmount. */
 	if (!fs->page_inval)
 		return;
+	ASSERT(n->kind == INODE_FILE);
+	ASSERT(n->pages.dropping || !n->pages.answers);
 	if (!n->pages.dropping)
 		page_inval_enqueue(fs->page_inval, n);
 	n->pages.dropping = n->pages.drop_due = true;
@@ -80,6 +83,7 @@ void page_inval(struct fs *fs, struct inode *n)
 
 void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 {
+	ASSERT(!rq->queued);
 	pthread_mutex_lock(&n->file.lock);
 	bool waits = n->pages.dropping;
 	if (waits) {
@@ -159,6 +163,8 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	uint8_t last = 0;
 
 	pthread_mutex_lock(&n->file.lock);
+	ASSERT(n->pages.dropping);
+	ASSERT(n->pages.drop_due);
 	struct request *earlier = n->pages.answers;
 	n->pages.answers = NULL;
 	n->pages.drop_due = false;
@@ -202,6 +208,7 @@ static void *page_inval_main(void *arg)
 	for (struct inode *n = page_inval_dequeue(q); n; n = page_inval_dequeue(q)) {
 		drop_pages(p, n);
 		pthread_mutex_lock(&p->lock);
+		ASSERT(p->unfinished > 0);
 		if (--p->unfinished == 0)
 			pthread_cond_signal(&p->finished);
 		pthread_mutex_unlock(&p->lock);

@@ -1,6 +1,7 @@
 /* prune.c: chooses the inodes that the kernel is asked to forget. */
 #include "fs/cache/prune.h"
 
+#include "base/assertion.h"
 #include "fs/fuse/connection.h"
 
 #include <errno.h>
@@ -79,6 +80,7 @@ int prune_admit(struct request *rq, size_t count)
 	}
 	for (size_t left = count * PRUNE_PER_INODE; left && t->bytes > limit;) {
 		size_t pruned = prune_some(rq->fs, 0, left);
+		ASSERT(pruned <= left);
 		left = pruned ? left - pruned : 0;
 	}
 	return 0;
