@@ -1,4 +1,5 @@
 /* append.c: a follower's handling of appends and heartbeats. */
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
 /* Accepts `leader` as the leader of the current term. Returns false if the term has another
@@ -28,9 +29,13 @@ void core_commit_to(struct raft *r, uint64_t commit)
 		commit = r->log.last;
 	if (commit <= r->commit)
 		return;
-	if (r->role == RAFT_LEADER)
+	if (r->role == RAFT_LEADER) {
+		/* Entries of earlier terms commit only through one of this term (3.6.2). */
+		ASSERT(log_view_term(&r->log, commit) == r->term);
 		for (uint64_t i = r->commit + 1; i <= commit; i++)
 			r->uncommitted_bytes -= log_view_at(&r->log, i)->size;
+		ASSERT(commit < r->log.last || r->uncommitted_bytes == 0);
+	}
 	r->commit = commit;
 	configuration_settle(r);
 }
@@ -73,6 +78,7 @@ static void reject_append(struct raft *r, const struct raft_message *m)
  * delayed append cannot remove newer entries. */
 static void add_entries(struct raft *r, const struct raft_entry *entries, uint32_t count)
 {
+	ASSERT(r->role == RAFT_FOLLOWER);
 	uint32_t i = 0;
 	while (i < count && entries[i].index <= r->log.last &&
 	       log_view_term(&r->log, entries[i].index) == entries[i].term)
@@ -81,6 +87,7 @@ static void add_entries(struct raft *r, const struct raft_entry *entries, uint32
 		core_truncate(r, entries[i].index);
 	for (; i < count; i++) {
 		struct raft_members members;
+		ASSERT(entries[i].index == r->log.last + 1);
 		log_view_append(&r->log, entries[i].term, entries[i].type, entries[i].data,
 				entries[i].size);
 		if (entries[i].type == RAFT_ENTRY_CONFIG &&
@@ -93,6 +100,7 @@ static void add_entries(struct raft *r, const struct raft_entry *entries, uint32
  * compared. */
 void core_handle_append(struct raft *r, const struct raft_message *m)
 {
+	ASSERT(m->term == r->term);
 	if (!entries_valid(m) || !follow_leader(r, m->from))
 		return;
 	uint64_t end = m->log_index + m->entries_count;
@@ -112,6 +120,10 @@ void core_handle_append(struct raft *r, const struct raft_message *m)
 	}
 	if (m->entries_count > skip)
 		add_entries(r, m->entries + skip, m->entries_count - skip);
+	/* The reply tells the leader that the two logs are equal up to `end`. */
+	ASSERT(end <= r->log.last);
+	ASSERT(log_view_term(&r->log, end) ==
+	       (m->entries_count > 0 ? m->entries[m->entries_count - 1].term : m->log_term));
 	core_commit_to(r, m->commit < end ? m->commit : end);
 	core_send(r, (struct raft_message){
 			     .type = RAFT_APPEND_REPLY, .to = m->from, .log_index = end});
@@ -119,6 +131,7 @@ void core_handle_append(struct raft *r, const struct raft_message *m)
 
 void core_handle_heartbeat(struct raft *r, const struct raft_message *m)
 {
+	ASSERT(m->term == r->term);
 	if (!follow_leader(r, m->from))
 		return;
 	core_commit_to(r, m->commit);

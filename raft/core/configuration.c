@@ -1,6 +1,7 @@
 /* configuration.c: tracks the membership configurations in the Raft log, changes them, and computes
  * their majorities. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
 #include <errno.h>
@@ -88,6 +89,7 @@ static void derive_progress(struct raft *r)
 		core_member(r, m->voters[i])->voter = true;
 	for (uint32_t i = 0; i < m->outgoing_count; i++)
 		core_member(r, m->outgoing[i])->outgoing = true;
+	ASSERT(r->members[r->self].id == r->id);
 	r->members_changed = true;
 }
 
@@ -108,6 +110,7 @@ void configuration_dismiss(struct raft *r)
 		r->members[kept++] = *p;
 	}
 	r->members_count = kept;
+	ASSERT(r->members[r->self].id == r->id);
 }
 
 /* --- The stack of membership configurations in the log --- */
@@ -117,6 +120,7 @@ static void push_configuration(struct raft *r, uint64_t index, const struct raft
 	/* Copy the new configuration first, because `members` may point into the array of
 	 * configurations, which realloc may move. */
 	const struct raft_members m = *members;
+	ASSERT(members_valid(&m));
 	if (r->configurations_count == r->configurations_capacity) {
 		r->configurations_capacity =
 			r->configurations_capacity ? 2 * r->configurations_capacity : 4;
@@ -147,12 +151,15 @@ void configuration_begin(struct raft *r, uint64_t index, const struct raft_membe
 
 void configuration_push(struct raft *r, uint64_t index, const struct raft_members *m)
 {
+	ASSERT(index == r->log.last);
+	ASSERT(index > index_now(r));
 	push_configuration(r, index, m);
 	derive_progress(r);
 }
 
 void configuration_truncate(struct raft *r, uint64_t from)
 {
+	ASSERT(r->configurations[0].index < from);
 	if (index_now(r) < from)
 		return;
 	while (index_now(r) >= from)
@@ -177,6 +184,11 @@ void configuration_free(struct raft *r)
 
 /* --- Computing majorities of voters --- */
 
+static uint32_t voters_count(const struct raft *r, bool outgoing)
+{
+	return outgoing ? raft_members_now(r)->outgoing_count : raft_members_now(r)->voters_count;
+}
+
 static uint64_t reached_by(const struct raft *r, const uint64_t *values, bool outgoing)
 {
 	uint64_t of[RAFT_MEMBERS_MAX];
@@ -184,6 +196,7 @@ static uint64_t reached_by(const struct raft *r, const uint64_t *values, bool ou
 	for (uint32_t i = 0; i < r->members_count; i++)
 		if (outgoing ? r->members[i].outgoing : r->members[i].voter)
 			of[count++] = values[i];
+	ASSERT(count == voters_count(r, outgoing));
 	return count > 0 ? quorum_reached(of, count) : 0;
 }
 
@@ -203,6 +216,7 @@ static enum quorum_outcome outcome_of(const struct raft *r, bool outgoing)
 	for (uint32_t i = 0; i < r->members_count; i++)
 		if (outgoing ? r->members[i].outgoing : r->members[i].voter)
 			of[count++] = r->members[i].vote;
+	ASSERT(count == voters_count(r, outgoing));
 	return quorum_count_votes(of, count);
 }
 
@@ -228,6 +242,10 @@ bool configuration_eligible(const struct raft *r)
 void configuration_append(struct raft *r, const struct raft_members *m)
 {
 	struct writer w = {0};
+	ASSERT(r->role == RAFT_LEADER);
+	ASSERT(m->voters_count > 0);
+	/* Only one change is under way at a time (4.1). */
+	ASSERT(configuration_committed(r));
 	raft_members_encode(&w, m);
 	log_view_append(&r->log, r->term, RAFT_ENTRY_CONFIG, w.data, (uint32_t)w.size);
 	r->uncommitted_bytes += w.size;

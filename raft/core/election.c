@@ -1,4 +1,5 @@
 /* election.c: roles, pre-votes, votes, election timers and leadership transfer. */
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
 #include <errno.h>
@@ -20,6 +21,7 @@ void core_reset_election(struct raft *r)
 
 static void enter_role(struct raft *r, enum raft_role role, uint64_t leader)
 {
+	ASSERT((role == RAFT_LEADER) == (leader == r->id));
 	if (r->role == RAFT_LEADER)
 		r->deposed_ms = r->now_ms;
 	r->role = role;
@@ -35,6 +37,7 @@ static void enter_role(struct raft *r, enum raft_role role, uint64_t leader)
 
 void core_become_follower(struct raft *r, uint64_t term, uint64_t leader)
 {
+	ASSERT(term >= r->term);
 	if (term > r->term) {
 		r->term = term;
 		r->vote = 0;
@@ -65,6 +68,7 @@ static uint32_t resend_ms(const struct raft *r)
 /* Sends a vote or pre-vote request to each voter that has not answered yet. */
 static void ask_votes(struct raft *r)
 {
+	ASSERT(r->role == RAFT_PRECANDIDATE || r->role == RAFT_CANDIDATE);
 	bool pre = r->role == RAFT_PRECANDIDATE;
 	struct raft_message m = {
 		.type = pre ? RAFT_PREVOTE : RAFT_VOTE,
@@ -85,6 +89,7 @@ static void ask_votes(struct raft *r)
 
 static void become_candidate(struct raft *r, bool transfer)
 {
+	ASSERT(r->role != RAFT_LEADER);
 	enter_role(r, RAFT_CANDIDATE, 0);
 	r->transfer_campaign = transfer;
 	/* In a leadership transfer, extend the candidate's election timeout. To protect read
@@ -108,6 +113,8 @@ static void become_precandidate(struct raft *r)
 
 static void become_leader(struct raft *r)
 {
+	ASSERT(r->role == RAFT_CANDIDATE);
+	ASSERT(r->vote == r->id);
 	enter_role(r, RAFT_LEADER, r->id);
 	r->transfer_campaign = false;
 	core_lead(r);
@@ -204,6 +211,8 @@ void core_handle_vote(struct raft *r, const struct raft_message *m)
 		.term = granted ? m->term : r->term,
 	};
 	if (granted && m->type == RAFT_VOTE) {
+		ASSERT(m->term == r->term);
+		ASSERT(r->vote == 0 || r->vote == m->from);
 		r->election_due_ms = r->now_ms + r->timeout_ms;
 		r->hard_changed |= r->vote != m->from;
 		r->vote = m->from;

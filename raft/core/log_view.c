@@ -29,6 +29,8 @@ void log_view_free(struct log_view *l)
 static size_t run_of(const struct log_view *l, uint64_t index)
 {
 	size_t lo = 0, hi = l->runs_count;
+	ASSERT(l->runs_count > 0);
+	ASSERT(l->runs[0].first <= index);
 	if (l->runs[hi - 1].first <= index)
 		return hi - 1;
 	while (hi - lo > 1) {
@@ -107,6 +109,7 @@ void log_view_append(struct log_view *l, uint64_t term, uint8_t type, const void
 		memcpy(copy, data, size);
 	}
 	make_room(l);
+	ASSERT(l->head + l->count < l->capacity);
 	if (l->runs_count == 0 || l->runs[l->runs_count - 1].term != term)
 		add_run(l, l->last + 1, term);
 	l->last++;
@@ -127,15 +130,18 @@ void log_view_truncate(struct log_view *l, uint64_t from)
 	}
 	while (l->runs_count > 0 && l->runs[l->runs_count - 1].first >= from)
 		l->runs_count--;
+	ASSERT((l->count == 0) == (l->bytes == 0));
 }
 
 static void drop_oldest(struct log_view *l)
 {
+	ASSERT(l->count > 0);
 	struct raft_entry *e = &l->slots[l->head++];
 	l->bytes -= cost(e);
 	free((void *)e->data);
 	if (--l->count == 0)
 		l->head = 0;
+	ASSERT((l->count == 0) == (l->bytes == 0));
 }
 
 void log_view_trim(struct log_view *l, uint64_t first)
@@ -170,5 +176,7 @@ uint64_t log_view_window_first(const struct log_view *l)
 const struct raft_entry *log_view_at(const struct log_view *l, uint64_t index)
 {
 	ASSERT(index >= log_view_window_first(l) && index <= l->last);
-	return &l->slots[l->head + (index - log_view_window_first(l))];
+	const struct raft_entry *e = &l->slots[l->head + (index - log_view_window_first(l))];
+	ASSERT(e->index == index);
+	return e;
 }

@@ -71,6 +71,7 @@ int raft_restore(struct raft *r, const struct raft_entry *entry)
 {
 	struct raft_members members;
 	bool config = entry->type == RAFT_ENTRY_CONFIG;
+	ASSERT(r->save_number == 0);
 	if (entry->index != r->log.last + 1 || entry->term < log_view_last_term(&r->log) ||
 	    entry->term == 0 || entry->term > r->term)
 		return -EINVAL;
@@ -209,6 +210,7 @@ static bool meet_term(struct raft *r, const struct raft_message *m)
 
 static void step_leader(struct raft *r, struct progress *p, const struct raft_message *m)
 {
+	ASSERT(m->term == r->term);
 	p->heard_ms = r->now_ms;
 	if (m->type == RAFT_APPEND_REPLY)
 		core_handle_append_reply(r, p, m);
@@ -376,6 +378,7 @@ void raft_status(const struct raft *r, struct raft_status *out)
 		const struct progress *p = &r->members[i];
 		if (!raft_members_has(raft_members_now(r), p->id))
 			continue;
+		ASSERT(out->members_count < RAFT_MEMBERS_MAX);
 		out->members[out->members_count++] = (struct raft_progress){
 			.id = p->id,
 			.match = i == r->self ? r->stored

@@ -1,4 +1,5 @@
 /* read_index.c: confirms linearizable reads with the ReadIndex protocol (6.4). */
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
 #include <string.h>
@@ -90,6 +91,7 @@ static bool anyone_waiting(const struct raft *r)
 
 static void add_asker(struct read_round *round, uint64_t id, uint64_t read_id)
 {
+	ASSERT(round->askers_count < MEMBER_SLOTS_MAX);
 	round->askers[round->askers_count].id = id;
 	round->askers[round->askers_count++].read_id = read_id;
 }
@@ -109,6 +111,8 @@ bool core_read_begin_round(struct raft *r)
 	if (own_waiting(r))
 		add_asker(round, r->id, r->read_last);
 	for (uint32_t i = 0; i < r->members_count; i++) {
+		/* Only an answer that is sent after the reads began may confirm them. */
+		ASSERT(r->members[i].round_acked < round->round);
 		if (r->members[i].read_waiting)
 			add_asker(round, r->members[i].id, r->members[i].read_waiting);
 		r->members[i].read_waiting = 0;
@@ -121,6 +125,9 @@ bool core_read_begin_round(struct raft *r)
 
 static void end_round(struct raft *r, const struct read_round *round)
 {
+	ASSERT(r->role == RAFT_LEADER);
+	ASSERT(round->askers_count > 0);
+	ASSERT(round->index <= r->commit);
 	for (uint32_t i = 0; i < round->askers_count; i++) {
 		uint64_t id = round->askers[i].id, read_id = round->askers[i].read_id;
 		if (id == r->id)
@@ -140,6 +147,7 @@ void core_read_confirm(struct raft *r)
 		acked[i] = i == r->self ? r->round : r->members[i].round_acked;
 	uint64_t confirmed = configuration_reached(r, acked);
 	uint32_t ended = 0;
+	ASSERT(confirmed <= r->round);
 	while (ended < r->rounds_count && r->rounds[ended].round <= confirmed)
 		end_round(r, &r->rounds[ended++]);
 	if (ended == 0)
@@ -160,6 +168,7 @@ void core_read_ask(struct raft *r)
 		return;
 	if (r->asks_count == 0)
 		r->ask_due_ms = r->now_ms + r->heartbeat_ms;
+	ASSERT(r->asks_count == 0 || r->asks[r->asks_count - 1] < r->read_last);
 	r->asks[r->asks_count++] = r->read_last;
 	r->counters.read_index_requests++;
 	r->read_asked = r->read_last;

@@ -7,6 +7,7 @@
  *
  * The member's lease lasts RAFT_LEASE_MS from just before its request. The leader and the voters
  * count the longer RAFT_PROMISE_MS from a later moment, so the lease ends first. */
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
 /* Read lease requests that arrive within this time share a round of heartbeats. */
@@ -77,6 +78,7 @@ static bool lease_waits(const struct raft *r, const struct progress *p)
 
 void core_handle_lease(struct raft *r, struct progress *p, const struct raft_message *m)
 {
+	ASSERT(r->role == RAFT_LEADER);
 	/* Ignore a new lease request while the member's previous one is pending. If each request
 	 * replaced the previous one, a slow network would prevent any grant. */
 	if (p->departing || lease_waits(r, p))
@@ -108,6 +110,9 @@ static void lease_grant(struct raft *r, struct progress *p)
 				       .hint_index = q.stamp,
 				       .log_index = r->commit};
 
+	/* The promises come from a round that began after the request. */
+	ASSERT(q.round < r->round || core_only_voter(r));
+	ASSERT(q.end_ms >= p->lease_end_ms);
 	p->lease_request = (struct lease_request){0};
 	p->lease_end_ms = q.end_ms;
 	r->promised_ms = lease_max(r->promised_ms, q.end_ms);

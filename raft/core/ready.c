@@ -47,6 +47,8 @@ static bool merge_reply(struct message_queue *q, const struct raft_message *m)
 
 void core_send(struct raft *r, struct raft_message m)
 {
+	ASSERT(m.to != 0);
+	ASSERT(m.to != r->id);
 	m.from = r->id;
 	if (m.term == 0)
 		m.term = r->term;
@@ -59,6 +61,7 @@ void core_send(struct raft *r, struct raft_message m)
 void core_truncate(struct raft *r, uint64_t from)
 {
 	ASSERT(from > r->commit);
+	ASSERT(from <= r->log.last);
 	log_view_truncate(&r->log, from);
 	if (r->listed >= from)
 		r->listed = from - 1;
@@ -110,6 +113,7 @@ void raft_stored(struct raft *r, uint64_t save)
 	size_t done = 0;
 	for (; done < r->saves_count && r->saves[done].number <= save; done++) {
 		const struct save *s = &r->saves[done];
+		ASSERT(s->last <= r->listed);
 		if (s->last > r->stored)
 			r->stored = s->last;
 		r->durable_term = s->term;
@@ -125,8 +129,21 @@ void raft_stored(struct raft *r, uint64_t save)
 		r->flush = true;
 }
 
+/* Returns true if the term and the vote are durable, or part of the newest pending log write. */
+static bool hard_state_listed(const struct raft *r)
+{
+	if (r->saves_count == 0)
+		return r->term == r->durable_term && r->vote == r->durable_vote;
+	const struct save *newest = &r->saves[r->saves_count - 1];
+	return r->term == newest->term && r->vote == newest->vote;
+}
+
 static void list_save(struct raft *r, struct raft_ready *out)
 {
+	ASSERT(r->hard_changed || hard_state_listed(r));
+	ASSERT(r->stored <= r->listed);
+	ASSERT(r->listed <= r->log.last);
+	ASSERT(r->commit <= r->log.last);
 	out->hard = (struct raft_hard_state){.term = r->term, .vote = r->vote, .commit = r->commit};
 	out->hard_changed = r->hard_changed;
 	out->entries_count = (uint32_t)(r->log.last - r->listed);
@@ -224,6 +241,9 @@ const struct raft_ready *raft_ready(struct raft *r)
 	list_save(r, &r->ready);
 	list_messages(r, &r->ready);
 	list_committed(r, &r->ready);
+	ASSERT(r->applied <= r->commit);
+	ASSERT(r->applied <= r->stored);
+	ASSERT(r->read_done <= r->read_last);
 	list_members(r, &r->ready);
 	r->ready.read_ready = r->read_ready;
 	r->ready.read_id = r->ready_read_id;

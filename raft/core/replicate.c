@@ -1,5 +1,6 @@
 /* replicate.c: the leader's appends, heartbeats and commit index. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
 /* The leader's disk counts as hung if a log write takes more than this many election timeouts. */
@@ -135,6 +136,7 @@ void core_leader_tick(struct raft *r, uint64_t slept_ms)
 bool core_advance_commit(struct raft *r)
 {
 	uint64_t stored[MEMBER_SLOTS_MAX];
+	ASSERT(r->role == RAFT_LEADER);
 	for (uint32_t i = 0; i < r->members_count; i++)
 		stored[i] = i == r->self ? r->stored : r->members[i].match;
 	uint64_t index = least(configuration_reached(r, stored), core_lease_limit(r));
@@ -149,6 +151,10 @@ static void send_append(struct raft *r, struct progress *p, const struct raft_en
 			uint32_t count)
 {
 	uint64_t end = p->next - 1 + count;
+	ASSERT(r->role == RAFT_LEADER);
+	ASSERT(count <= RAFT_APPEND_ENTRIES_MAX);
+	ASSERT(count == 0 || entries[0].index == p->next);
+	ASSERT(end <= r->log.last);
 	core_send(r, (struct raft_message){.type = RAFT_APPEND,
 					   .to = p->id,
 					   .log_index = p->next - 1,
@@ -167,6 +173,9 @@ static void send_append(struct raft *r, struct progress *p, const struct raft_en
 static void send_ahead(struct raft *r, struct progress *p, const struct raft_entry *entries,
 		       uint32_t count)
 {
+	ASSERT(p->state == PROGRESS_REPLICATE);
+	ASSERT(p->inflight_count < r->inflight_max);
+	ASSERT(count > 0);
 	send_append(r, p, entries, count);
 	p->next += count;
 	uint64_t bytes = 0;
@@ -204,6 +213,7 @@ static void send_probe(struct raft *r, struct progress *p)
 static void ask_fetch(struct raft *r, struct progress *p)
 {
 	uint64_t hi = least(log_view_window_first(&r->log), p->next + RAFT_APPEND_ENTRIES_MAX);
+	ASSERT(r->fetch_count < RAFT_MEMBERS_MAX);
 	r->fetch[r->fetch_count++] = (struct raft_fetch){.to = p->id, .lo = p->next, .hi = hi};
 	p->fetching = true;
 	p->fetch_due_ms = r->now_ms + r->election_ms;
@@ -262,6 +272,8 @@ static void send_heartbeat(struct raft *r, struct progress *p, uint64_t round, u
 static void flush_to(struct raft *r, struct progress *p)
 {
 	enum pace pace = core_pace(r, p);
+	ASSERT(p->match < p->next);
+	ASSERT(p->next - 1 <= r->log.last);
 	if (pace == PACE_NOTHING)
 		return;
 	replicate_to(r, p);
@@ -336,6 +348,7 @@ void core_handle_append_reply(struct raft *r, struct progress *p, const struct r
 		p->inflight_head = (p->inflight_head + 1) % r->inflight_max;
 		p->inflight_count--;
 	}
+	ASSERT((p->inflight_count == 0) == (p->inflight_bytes == 0));
 	core_advance_commit(r);
 	core_transfer_go(r, p);
 	r->flush = true;

@@ -1,4 +1,5 @@
 /* snapshot.c: requests snapshots for lagging followers, and installs received ones. */
+#include "base/assertion.h"
 #include "raft/core/core.h"
 
 #include <errno.h>
@@ -14,6 +15,7 @@ void core_need_snapshot(struct raft *r, struct progress *p)
 	if (p->snapshot_asked)
 		return;
 	p->snapshot_asked = true;
+	ASSERT(r->snapshot_count < RAFT_MEMBERS_MAX);
 	r->snapshot[r->snapshot_count++] = p->id;
 }
 
@@ -39,6 +41,8 @@ static bool needs_install(const struct raft *r, uint64_t index, uint64_t term)
  * writes of the old entries will not count as stored. */
 static void begin_log(struct raft *r, uint64_t index, uint64_t term)
 {
+	ASSERT(r->role == RAFT_FOLLOWER);
+	ASSERT(index > r->commit);
 	log_view_free(&r->log);
 	log_view_init(&r->log, index + 1, term);
 	core_forget_saved(r);
