@@ -18,6 +18,7 @@
 
 void wal_push_segment(struct wal *w, const struct wal_segment *s)
 {
+	ASSERT(w->segments_count == 0 || s->number == wal_current(w)->number + 1);
 	if (w->segments_count == w->segments_capacity) {
 		w->segments_capacity = w->segments_capacity ? w->segments_capacity * 2 : 8;
 		w->segments =
@@ -166,6 +167,7 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	struct writer state = {0};
 	struct wal_sealed sealed;
 
+	ASSERT(w->error == 0);
 	s.number = w->segments_count > 0 ? wal_current(w)->number + 1 : 1;
 	s.low = UINT64_MAX;
 	s.bytes = w->segment_bytes;
@@ -174,6 +176,7 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	uint64_t used = WAL_HEAD_BYTES + wal_frame_extent(state.size);
 	if (s.bytes < used + extent)
 		s.bytes = (used + extent + WAL_HEAD_BYTES - 1) / WAL_HEAD_BYTES * WAL_HEAD_BYTES;
+	ASSERT(s.bytes <= UINT32_MAX);
 	int rc = fill_spare(w, s.bytes, w->frames_until_zeros == 0);
 	if (rc == 0)
 		rc = write_head(w, &s, &sealed, &state);
@@ -215,6 +218,7 @@ static int zero_ahead(struct wal *w, uint64_t frame_end)
 {
 	uint64_t bytes = wal_current(w)->bytes;
 	uint64_t to = MIN(frame_end + PREPARE_SLICE_BYTES, bytes);
+	ASSERT(w->unwritten_bytes <= bytes);
 	if (w->frames_until_zeros > 0 || frame_end <= bytes - w->unwritten_bytes)
 		return 0;
 	w->unwritten_bytes = bytes - to;
@@ -238,6 +242,9 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	if (rc != 0)
 		return rc;
 	struct wal_segment *s = wal_current(w);
+	ASSERT(w->offset > WAL_HEAD_BYTES);
+	ASSERT(w->offset % WAL_BLOCK_BYTES == 0);
+	ASSERT(w->offset + extent <= s->bytes);
 	wal_frame_seal(s->seed, w->seq, w->prev, payload, size, &sealed);
 	struct iovec iov[] = {{sealed.head, sizeof(sealed.head)},
 			      {payload, size},
@@ -253,6 +260,7 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	w->prev = sealed.frame.crc;
 	rc = wal_apply_frame(w, s, w->offset, (struct span){payload, size});
 	ASSERT(rc == 0);
+	ASSERT(w->index.first + w->index.count == w->last + 1);
 	w->offset += extent;
 	/* Large frames are rarely read again, and the next frame reuses their pages. */
 	if (size >= LARGE_FRAME_BYTES)
@@ -285,6 +293,7 @@ static size_t next_frame_bytes(const struct wal *w, const uint8_t *records, size
 
 int wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done)
 {
+	ASSERT(*done <= size);
 	while (*done < size && w->error == 0) {
 		size_t n = next_frame_bytes(w, records + *done, size - *done);
 		int rc = append_frame(w, records + *done, (uint32_t)n);

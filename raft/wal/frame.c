@@ -212,6 +212,7 @@ static bool tail_is_valid(const uint8_t *tail, const uint8_t *end)
 bool wal_frame_is_valid(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
 			struct wal_frame *out)
 {
+	ASSERT(offset <= bytes);
 	if (bytes - offset < WAL_BLOCK_BYTES || !wal_frame_decode(seed, segment + offset, out))
 		return false;
 	if (wal_frame_extent(out->size) > bytes - offset)
@@ -256,6 +257,7 @@ enum wal_tail wal_tail_classify(uint32_t seed, const uint8_t *segment, uint64_t 
 {
 	struct wal_frame frame;
 
+	ASSERT(offset <= bytes);
 	if (wal_all_zero(segment + offset, bytes - offset))
 		return WAL_TAIL_CLEAN;
 	if (bytes - offset < WAL_BLOCK_BYTES ||

@@ -1,5 +1,6 @@
 /* Reads entries back from the write-ahead log, through a small read cache (struct wal_window). */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/wal/internal.h"
 
 #include "base/crc32c.h"
@@ -45,6 +46,7 @@ static int window_open_segment(struct wal *w, const struct wal_segment *s)
  * not past the offset `end`. */
 static int window_load(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t end)
 {
+	ASSERT(offset <= end);
 	if (size > end - offset)
 		return -EBADMSG;
 	if (v->size > 0 && offset >= v->start && offset + size <= v->start + v->size)
@@ -108,6 +110,7 @@ static int read_log_entry(struct wal *w, uint64_t index, struct raft_entry *out)
 	const struct wal_position *position = wal_index_find(&w->index, index);
 	struct wal_record record;
 
+	ASSERT(position->segment - w->segments[0].number < w->segments_count);
 	int rc = read_frame(w, &w->segments[position->segment - w->segments[0].number],
 			    position->block);
 	if (rc != 0)

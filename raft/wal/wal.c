@@ -59,6 +59,7 @@
  *    wal_open overwrites a torn frame with zeros and syncs, before anything is appended.
  * 3. Otherwise acknowledged data is corrupt, and wal_open fails. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/error.h"
 #include "raft/wal/internal.h"
 
@@ -157,6 +158,7 @@ int wal_open(const struct wal_config *config, struct wal **out, struct error *wh
 		wal_close(w);
 		return rc;
 	}
+	ASSERT(w->index.first + w->index.count == w->last + 1);
 	/* Clamp the saved commit index to the range of the log. It may be too high, because a torn
 	 * last write was discarded. It may be too low, because all trimmed entries are known to be
 	 * committed. */
@@ -264,6 +266,7 @@ int wal_drop_segments(struct wal *w, uint32_t count)
 	uint32_t gone = 0;
 	int rc = 0;
 
+	ASSERT(count < w->segments_count);
 	for (; gone < count; gone++) {
 		wal_window_forget(&w->window, w->segments[gone].number);
 		rc = wal_disk_remove(&w->disk, &w->segments[gone]);

@@ -100,6 +100,7 @@ static void fail_once(struct wal_writer *t, int error)
 static int reset_in_batch(struct wal_writer *t, struct batch *b)
 {
 	int rc = wal_append(t->wal, b->records.data, b->reset_at, &b->done);
+	ASSERT(rc != 0 || b->done == b->reset_at);
 	if (rc == 0 && !b->switched) {
 		rc = t->events.resetting(t->events.ctx, b->reset_index, b->reset_term);
 		b->switched = rc == 0;
@@ -132,6 +133,7 @@ static void store_batch(struct wal_writer *t)
 {
 	struct batch *b = &t->taken;
 
+	ASSERT(b->saves > 0);
 	int64_t began_ns = clock_mono_ns();
 	int rc = append_batch(t, b);
 	atomic_store(&t->full, rc == -ENOSPC);
@@ -140,6 +142,8 @@ static void store_batch(struct wal_writer *t)
 		return;
 	}
 	if (rc == 0) {
+		ASSERT(b->done == b->records.size);
+		ASSERT(!b->reset);
 		histogram_add(&t->durations, clock_mono_ns() - began_ns);
 		atomic_fetch_add_explicit(&t->saves, b->saves, memory_order_relaxed);
 		update_wal_metrics(t);
@@ -160,6 +164,7 @@ static int collect_fetched_entry(void *ctx, const struct raft_entry *entry)
 {
 	struct wal_writer *t = ctx;
 
+	ASSERT(t->entries_count < RAFT_APPEND_ENTRIES_MAX);
 	t->entries[t->entries_count++] = *entry;
 	writer_raw(&t->entries_data, entry->data, entry->size);
 	return t->entries_count == RAFT_APPEND_ENTRIES_MAX;
@@ -237,6 +242,7 @@ static void wal_writer_step(struct wal_writer *t)
 	if (has_saves(t)) {
 		if (t->taken.saves == 0) {
 			struct batch empty = t->taken;
+			ASSERT(empty.records.size == 0);
 			t->taken = t->pending;
 			t->pending = empty;
 		}
@@ -307,6 +313,8 @@ void wal_writer_save(struct wal_writer *t, uint64_t save_id, const struct raft_h
 {
 	pthread_mutex_lock(&t->lock);
 	ASSERT(!t->stop);
+	ASSERT(save_id > t->pending.save_id);
+	ASSERT(count == 0 || entries[count - 1].index - entries[0].index == count - 1);
 	wal_record_save(&t->pending.records, hard, entries, count);
 	t->pending.save_id = save_id;
 	t->pending.saves++;
