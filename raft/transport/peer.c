@@ -362,9 +362,12 @@ static struct queued backlog_shift(struct peer_net *n, struct link *l)
 {
 	struct queued q = l->backlog[l->backlog_first];
 
+	ASSERT(l->backlog_count > 0);
+	ASSERT(n->backlogs > 0);
 	l->backlog_first = (l->backlog_first + 1) % BACKLOG_FRAMES_MAX;
 	l->backlog_count--;
 	l->backlog_bytes -= q.size;
+	ASSERT((l->backlog_count == 0) == (l->backlog_bytes == 0));
 	if (l->backlog_count == 0) {
 		n->backlogs--;
 		epoll_update(n, EPOLL_CTL_DEL, l->send_fd);
@@ -459,6 +462,7 @@ static int open_link(struct peer_net *n, const struct peer_member *m, struct err
 {
 	struct link *l = &n->links[n->links_count];
 
+	ASSERT(n->links_count < LINKS_MAX);
 	if (!peer_address_valid(m->address) || strlen(m->address) >= sizeof(l->address))
 		return address_error(why, -EINVAL, "member address ", m->address,
 				     "not of the form HOST:PORT");
@@ -567,6 +571,7 @@ static void close_link(struct peer_net *n, uint32_t place)
 {
 	struct link *l = &n->links[place];
 
+	ASSERT(place < n->links_count);
 	backlog_drop(n, l);
 	resolver_release(l->lookup);
 	nn_close(l->socket);
@@ -579,6 +584,7 @@ void peer_net_close(struct peer_net *n)
 		return;
 	while (n->links_count > 0)
 		close_link(n, n->links_count - 1);
+	ASSERT(n->backlogs == 0);
 	if (n->socket >= 0)
 		nn_close(n->socket);
 	if (n->epoll_fd >= 0)
@@ -677,6 +683,7 @@ static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind
 		.epoch = n->epoch,
 		.seq = ++n->seq,
 	};
+	ASSERT(kind >= PEER_RAFT && kind <= PEER_FLEET);
 	struct queued q = {.size = peer_frame_bytes(n->secret, payload.size)};
 	q.message = nn_allocmsg(q.size, 0);
 	alloc_check(q.message);
@@ -825,6 +832,7 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 
 void peer_frame_done(struct peer_frame *f)
 {
+	ASSERT(f->memory != NULL);
 	nn_freemsg(f->memory);
 	f->memory = NULL;
 }
