@@ -1,5 +1,6 @@
 /* admin.c: forwards membership changes and leadership transfers (admin requests, member_request.h)
  * to the leader, and returns their results. */
+#include "base/assertion.h"
 #include "store/node/cluster/internal.h"
 
 #include <errno.h>
@@ -14,8 +15,8 @@ static void finish_admin_request(struct membership *m, struct store_op *op, int 
 	struct store_op **at = &m->ops;
 	while (*at && *at != op)
 		at = &(*at)->next;
-	if (*at)
-		*at = op->next;
+	ASSERT(*at == op);
+	*at = op->next;
 	writer_free(&op->bytes);
 	op->sequence = 0;
 	op->result = (struct command_result){.error = error};

@@ -17,6 +17,7 @@
 #include "store/node/cluster/boots.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "raft/wal/wal.h"
 #include "store/node/cluster/bootstrap.h"
 
@@ -186,6 +187,8 @@ static size_t boot_slot_of(const struct boots *b, uint64_t id)
  * Each tick uses the entries of all current members, so those are never replaced. */
 static struct boot_peer *boot_peer_of(struct boots *b, uint64_t id, int64_t now_ns)
 {
+	ASSERT(id != 0);
+	ASSERT(id != b->config.self);
 	size_t slot = boot_slot_of(b, id);
 	if (slot == PEER_MEMBERS_MAX) {
 		slot = 0;
@@ -217,6 +220,8 @@ static void send_hello(struct boots *b, const struct boot_peer *p, uint8_t flags
 			  .heard_serial = p->heard_serial,
 			  .passed_epoch = p->passed_epoch,
 			  .record = p->record};
+	ASSERT(h.from != 0);
+	ASSERT(h.epoch != 0);
 	c->state(c->ctx, &h.state);
 	snprintf(h.address, sizeof(h.address), "%s", c->address(c->ctx));
 	writer_clear(&b->payload);

@@ -12,6 +12,8 @@
  * - 1 bytes. The verdict is known, and no byte is left over. */
 #include "store/node/cluster/bootstrap.h"
 
+#include "base/assertion.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -96,6 +98,7 @@ static struct join_note *note_of(struct join_notes *n, const char *name)
 
 static struct join_note *note_add(struct join_notes *n, const char *name, uint64_t incarnation)
 {
+	ASSERT(n->count < STORE_MEMBERS_MAX);
 	struct join_note *made = &n->of[n->count++];
 	*made = (struct join_note){.incarnation = incarnation};
 	snprintf(made->name, sizeof(made->name), "%s", name);

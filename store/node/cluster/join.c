@@ -1,4 +1,5 @@
 /* join.c: sends and answers join requests, for nodes that need a member id or have no leader. */
+#include "base/assertion.h"
 #include "store/node/cluster/internal.h"
 
 #include <stdio.h>
@@ -76,6 +77,11 @@ static bool answers_are_due(const struct membership *m)
  * changed, and the next answer to a join request causes a retry. */
 static void adopt_identity(struct membership *m, const struct identity *wanted)
 {
+	ASSERT(m->identity->id == 0);
+	ASSERT(wanted->id != 0);
+	ASSERT(wanted->cluster_id != 0);
+	/* With this flag, identity_persist would succeed without writing DATA/node. */
+	ASSERT(!wanted->notes.lost);
 	m->persist_error = m->callbacks.keep(m->callbacks.ctx, wanted);
 	if (m->persist_error < 0)
 		return;

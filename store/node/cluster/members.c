@@ -16,6 +16,8 @@
  * every id in the configuration. Entries for other ids are ignored. */
 #include "store/node/cluster/members.h"
 
+#include "base/assertion.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -118,6 +120,7 @@ struct raft_members members_raft(const struct members *m, struct writer *context
 		writer_string(context, one->who.name);
 		writer_string(context, one->who.address);
 	}
+	ASSERT(context->size <= RAFT_CONTEXT_BYTES_MAX);
 	raft.context = context->data;
 	raft.context_size = (uint32_t)context->size;
 	return raft;
@@ -223,6 +226,7 @@ int members_add(const struct members *now, uint64_t id, const struct store_membe
 		return -ENOSPC;
 	m.table[m.count++] = (struct member){
 		.id = id, .added = id, .flags = votes ? MEMBER_VOTES : 0, .who = *who};
+	ASSERT(m.raft.learners_count < RAFT_MEMBERS_MAX);
 	m.raft.learners[m.raft.learners_count++] = id;
 	*next = m;
 	return 0;
@@ -239,6 +243,7 @@ int members_promote(const struct members *now, uint64_t id, struct members *next
 	if (members_is_voter(&m, id))
 		return -EEXIST;
 	list_drop(m.raft.learners, &m.raft.learners_count, id);
+	ASSERT(m.raft.voters_count < RAFT_MEMBERS_MAX);
 	m.raft.voters[m.raft.voters_count++] = id;
 	for (uint32_t i = 0; i < m.count; i++)
 		if (m.table[i].id == id)
@@ -282,6 +287,7 @@ int members_replace(const struct members *now, uint64_t old, uint64_t id, const 
 	if (rc < 0)
 		return rc;
 	m.version = now->version + 1;
+	ASSERT(m.table[m.count - 1].id == id);
 	m.table[m.count - 1].added = gone->added;
 	*next = m;
 	return 0;

@@ -16,6 +16,7 @@
  * members added since. Gossip that is older than the known configuration is ignored. The other
  * payloads are accepted only from members. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/node/cluster/internal.h"
 
 #include <errno.h>
@@ -64,6 +65,7 @@ bool membership_is_committed(const struct membership *m)
 
 int membership_propose(struct membership *m, const struct members *next)
 {
+	ASSERT(next->version == m->now.version + 1);
 	struct raft_members raft = members_raft(next, &m->context);
 	return raft_change(m->raft, &raft);
 }
@@ -73,6 +75,7 @@ int membership_propose(struct membership *m, const struct members *next)
 void membership_start(struct membership *m, struct raft *raft, const struct raft_members *committed)
 {
 	struct members t;
+	ASSERT(m->identity->id != 0);
 	m->raft = raft;
 	m->leader_ns = m->now_ns;
 	if (members_decode(committed, &t) == 0)

@@ -9,6 +9,8 @@
  * Valid if no byte is left over. */
 #include "store/node/monitor/hash_check.h"
 
+#include "base/assertion.h"
+
 #include <errno.h>
 #include <stdbool.h>
 #include <string.h>
@@ -138,6 +140,7 @@ static uint32_t add_points(struct hash_monitor *m, uint64_t applied, uint64_t st
 {
 	uint64_t index = applied - applied % step;
 	for (uint32_t i = 0; i < POINTS_OF_A_KIND && index > 0; i++, index -= step) {
+		ASSERT(count < DIVERGENCE_POINTS_MAX);
 		points[count].index = index;
 		if (mvcc_hash_at(m->mvcc, index, &points[count].hash) == 0)
 			count++;

@@ -4,6 +4,7 @@
  * checks here only give a caller an early error. */
 #include "store/node/server/admission.h"
 
+#include "base/assertion.h"
 #include "base/log.h"
 #include "store/machine/command/txn.h"
 #include "store/machine/kv/txn.h"
@@ -121,6 +122,7 @@ int admission_reserve_disk(struct admission *a, uint64_t bytes, uint64_t *counte
 
 void admission_release_disk(struct admission *a, uint64_t counted)
 {
+	ASSERT(atomic_load(&a->disks->staged) >= counted);
 	atomic_fetch_add(&a->disks->admitted, counted);
 	atomic_fetch_sub(&a->disks->staged, counted);
 }

@@ -155,6 +155,7 @@ static void apply_all(struct applier *a, const struct writer *batch)
 	for (size_t at = 0; at < batch->size;) {
 		struct raft_entry *e = (struct raft_entry *)(batch->data + at);
 		e->data = batch->data + at + sizeof(*e);
+		ASSERT(at + sizeof(*e) + e->size <= batch->size);
 		process_item(a, e);
 		at += sizeof(*e) + (e->size + 7u) / 8 * 8;
 	}
@@ -214,6 +215,7 @@ void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t c
 {
 	static const uint8_t padding[8];
 	pthread_mutex_lock(&a->mutex);
+	ASSERT(!a->stop);
 	for (uint32_t i = 0; i < count; i++) {
 		writer_raw(&a->queue, &entries[i], sizeof(entries[i]));
 		writer_raw(&a->queue, entries[i].data, entries[i].size);
@@ -249,6 +251,7 @@ bool applier_hold(struct applier *a, uint64_t index)
 void applier_release(struct applier *a)
 {
 	pthread_mutex_lock(&a->mutex);
+	ASSERT(a->holds > 0);
 	if (--a->holds == 0 && a->queue.size > 0)
 		pthread_cond_signal(&a->work);
 	pthread_mutex_unlock(&a->mutex);

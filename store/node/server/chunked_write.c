@@ -9,6 +9,7 @@
 #include "store/node/server/chunked_write.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 
 #include <errno.h>
@@ -80,6 +81,8 @@ static void send_chunk(struct staging *g)
 	struct chunk *k = xcalloc(1, sizeof(*k));
 	k->staging = g;
 	k->op.done = chunk_done;
+	/* Each chunk takes one of the sequence numbers that the final command has reserved. */
+	ASSERT(c.stage.chunk < g->last.stage.chunk);
 	command_encode(&k->op.bytes, &c);
 	g->sent += size;
 	g->in_flight++;
@@ -105,8 +108,10 @@ static bool send_more_chunks(struct staging *g)
 
 static void send_final_command(struct staging *g)
 {
+	ASSERT(g->in_flight == 0);
 	if (g->error == 0) {
 		struct writer bytes = {0};
+		ASSERT(g->sent == g->content.size);
 		command_encode(&bytes, &g->last);
 		inflight_release(g->owner->pending, g->sequence, &bytes, clock_mono_ns());
 	} else {
@@ -125,6 +130,7 @@ static void chunk_done(struct store_op *op)
 	struct staging *g = k->staging;
 
 	pthread_mutex_lock(&g->mutex);
+	ASSERT(g->in_flight > 0);
 	g->in_flight--;
 	if (op->result.error < 0 && g->error == 0)
 		g->error = op->result.error;
@@ -170,6 +176,7 @@ void chunked_write_resume(struct staging *g)
 void chunked_write_admitted(void *staging, uint64_t sequence)
 {
 	struct staging *g = staging;
+	ASSERT(g->sequence == 0);
 	if (sequence == 0) {
 		staging_free(g); /* The write ended before it got a sequence number. */
 		return;

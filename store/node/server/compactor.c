@@ -1,6 +1,7 @@
 /* compactor.c: asks retention.c how much history to delete, and proposes the compaction. */
 #include "store/node/server/compactor.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/machine/state/draft.h"
@@ -18,6 +19,7 @@ static void on_compaction_done(struct store_op *op)
 	    error != -ESHUTDOWN && error != -EIO)
 		log_warn("compaction by itself was refused: %d", error);
 	writer_free(&op->result.reply);
+	ASSERT(atomic_load(&compactor->compacting));
 	atomic_store(&compactor->compacting, false);
 }
 

@@ -9,6 +9,8 @@
  * of a heartbeat. */
 #include "store/node/server/forward.h"
 
+#include "base/assertion.h"
+
 /* This limit of 73 years exceeds any real monotonic clock, and keeps sums from overflowing. */
 #define CLOCK_NS_MAX (INT64_MAX / 4)
 
@@ -32,6 +34,7 @@ void forward_clock_note(struct forward_clock *clock, const struct raft_message *
 void forward_add(struct writer *frame, const struct forward_clock *clock, uint64_t term,
 		 struct span command, int64_t expires_ns)
 {
+	ASSERT(command.size > 0);
 	if (clock->term == term && frame->size == 0) {
 		writer_u32(frame, 0);
 		writer_u64(frame, term);

@@ -9,6 +9,7 @@
 #include "store/node/server/hold_sync.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/machine/state/hold.h"
@@ -397,6 +398,7 @@ static void hold_sync_ended(struct store_op *op)
 			  "dropped: %s",
 			  (unsigned long long)e->command.hold.id.origin, (unsigned long long)e->ino,
 			  strerror(-error));
+	ASSERT(e->owner->endings > 0);
 	e->owner->endings--;
 	free(e);
 }

@@ -73,6 +73,9 @@ static void queue_push(struct queue *q, struct store_op *op)
 
 static void queue_remove(struct queue *q, struct store_op *op)
 {
+	ASSERT(q->count > 0);
+	ASSERT((op->prev ? op->prev->next : q->head) == op);
+	ASSERT((op->next ? op->next->prev : q->tail) == op);
 	if (op->prev)
 		op->prev->next = op->next;
 	else
@@ -172,6 +175,7 @@ struct store_op *inflight_take_lease_ops(struct inflight *p,
 
 static void queue_refused(struct inflight *p, struct store_op *op, int error)
 {
+	ASSERT(error < 0);
 	op->deadline_ns = 0;
 	op->refusal = error;
 	queue_push(&p->failed, op);
@@ -192,6 +196,11 @@ static bool window_has_room(const struct inflight *p, uint32_t reserve)
 static void stamp_command_id(struct inflight *p, const struct store_op *op)
 {
 	struct command_id id = {p->origin, p->epoch, op->sequence, lowest_open_sequence(p)};
+	/* Apply recognizes a repeated command only while its number is in the dedup window. */
+	ASSERT(id.origin != 0);
+	ASSERT(id.sequence >= id.low_water);
+	ASSERT(id.sequence - id.low_water < COMMAND_WINDOW);
+	ASSERT(id.sequence < p->next_sequence);
 	command_stamp_id(op->bytes.data, &id);
 }
 
@@ -199,6 +208,8 @@ static void enter_window(struct inflight *p, struct store_op *op)
 {
 	op->sequence = p->next_sequence;
 	p->next_sequence += 1 + op->reserve;
+	ASSERT(!p->writes.tail || p->writes.tail->sequence < op->sequence);
+	ASSERT(!p->window[op->sequence % COMMAND_WINDOW]);
 	p->window[op->sequence % COMMAND_WINDOW] = op;
 	queue_push(&p->writes, op);
 	if (op->bytes.size > 0)
@@ -229,6 +240,7 @@ void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch)
 {
 	struct news news;
 	pthread_mutex_lock(&p->mutex);
+	ASSERT(p->origin == 0);
 	p->origin = origin;
 	p->epoch = epoch;
 	pthread_mutex_unlock(&p->mutex);
@@ -300,6 +312,7 @@ static void queue_insert(struct queue *q, struct store_op *op)
 	struct store_op *before = q->tail;
 	while (before && before->sequence > op->sequence)
 		before = before->prev;
+	ASSERT(!before || before->sequence != op->sequence);
 	op->prev = before;
 	op->next = before ? before->next : q->head;
 	if (op->next)
@@ -320,6 +333,7 @@ void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequenc
 	pthread_mutex_lock(&p->mutex);
 	if (find_write(p, sequence)) {
 		op->sequence = sequence + 1 + part;
+		ASSERT(!p->window[op->sequence % COMMAND_WINDOW]);
 		p->window[op->sequence % COMMAND_WINDOW] = op;
 		queue_insert(&p->writes, op);
 		stamp_command_id(p, op);
@@ -583,11 +597,14 @@ bool inflight_has_new_reads(struct inflight *p)
 
 void inflight_assign_read_id(struct inflight *p, uint64_t read_id)
 {
+	uint64_t assigned = 0;
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->reads.tail; op && op->state == STATE_NEW; op = op->prev) {
 		op->state = STATE_SENT;
 		op->request_id = read_id;
+		assigned++;
 	}
+	ASSERT(assigned == p->new_reads);
 	p->new_reads = 0;
 	pthread_mutex_unlock(&p->mutex);
 }
@@ -691,6 +708,7 @@ struct store_op *inflight_take_stale_reads(struct inflight *p)
 
 static void leave_window(struct inflight *p, struct store_op *op)
 {
+	ASSERT(p->window[op->sequence % COMMAND_WINDOW] == op);
 	p->window[op->sequence % COMMAND_WINDOW] = NULL;
 	queue_remove(&p->writes, op);
 }
@@ -813,6 +831,8 @@ struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns)
 	take_overdue_from(p, &p->writes, now_ns, &taken);
 	take_overdue_from(p, &p->waiting, now_ns, &taken);
 	take_overdue_from(p, &p->failed, now_ns, &taken);
+	ASSERT(p->new_reads <= p->reads.count);
+	ASSERT(!p->failed.head);
 	p->cancelled = 0;
 	pthread_mutex_unlock(&p->mutex);
 	for (struct store_op *op = taken.head; op; op = op->next)

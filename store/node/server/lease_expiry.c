@@ -3,6 +3,7 @@
 #include "store/node/server/lease_expiry.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/machine/state/draft.h"
@@ -44,6 +45,7 @@ static void on_ended(struct store_op *op)
 						     &(int64_t){0}, NULL) == -ENOENT)
 		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id,
 			 (unsigned long long)op->result.count);
+	ASSERT(atomic_load(&e->expiry->endings) > 0);
 	atomic_fetch_sub(&e->expiry->endings, 1);
 	free(e);
 }

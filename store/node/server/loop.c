@@ -26,6 +26,7 @@
 static void on_stored(void *ctx, uint64_t save_id)
 {
 	struct store *s = ctx;
+	ASSERT(save_id > atomic_load(&s->loop.stored));
 	atomic_store(&s->loop.stored, save_id);
 	waker_wake(&s->waker);
 }

@@ -1,6 +1,7 @@
 /* read_lease.c: renews the read lease, and checks it against the clock. */
 #include "store/node/server/read_lease.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 
 #define LEASE_NS (RAFT_LEASE_MS * INT64_C(1000000))
@@ -31,6 +32,7 @@ static void read_lease_granted(struct read_lease *l)
  * sees the new index. */
 void read_lease_publish(struct read_lease *l, struct raft_lease lease)
 {
+	ASSERT(lease.stamp >= (uint64_t)atomic_load(&l->end_ns));
 	atomic_store(&l->index, lease.index);
 	if (atomic_exchange(&l->end_ns, (int64_t)lease.stamp) != (int64_t)lease.stamp)
 		read_lease_granted(l);

@@ -2,6 +2,7 @@
 #include "store/node/server/replica.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/node/server/forward.h"
 
 #include <errno.h>
@@ -147,6 +148,7 @@ static void hold_messages(struct replica *r, uint64_t save, const struct raft_me
 	for (uint32_t i = 0; i < count && r->held_count < HELD_MAX; i++) {
 		if (is_unwanted(r, &messages[i]))
 			continue;
+		ASSERT(!r->held_last || r->held_last->save <= save);
 		struct held *h = xcalloc(1, sizeof(*h));
 		h->save = save;
 		h->to = messages[i].to;
@@ -171,6 +173,7 @@ static void send_held(struct replica *r)
 		if (!r->held)
 			r->held_last = NULL;
 		r->held_count--;
+		ASSERT((r->held == NULL) == (r->held_count == 0));
 		writer_free(&h->bytes);
 		free(h);
 	}
@@ -184,6 +187,7 @@ static void publish_lease(struct replica *r)
 
 void replica_stored(struct replica *r, uint64_t save)
 {
+	ASSERT(save >= r->stored);
 	raft_stored(r->raft, save);
 	publish_lease(r);
 	r->stored = save;
@@ -343,12 +347,20 @@ static void take_pending(struct replica *r)
 	send_writes(r, &status);
 }
 
+/* Returns true for a vote or an acknowledgement of entries, which must wait for the log. */
+static bool reports_durable_state(const struct raft_message *m)
+{
+	return m->type == RAFT_VOTE ||
+	       ((m->type == RAFT_VOTE_REPLY || m->type == RAFT_APPEND_REPLY) && !m->reject);
+}
+
 static void send_messages(struct replica *r, const struct raft_message *messages, uint32_t count)
 {
 	for (uint32_t i = 0; i < count; i++) {
 		if (is_unwanted(r, &messages[i]))
 			continue;
 		struct raft_message m = messages[i];
+		ASSERT(!reports_durable_state(&m));
 		forward_clock_stamp(&m, r->now_ns);
 		writer_clear(&r->message);
 		raft_message_encode(&r->message, &m);
@@ -386,10 +398,12 @@ static void publish_members(struct replica *r, const struct raft_ready *ready)
 static void handle_ready(struct replica *r, const struct raft_ready *ready)
 {
 	if (ready->save > 0) {
+		ASSERT(ready->save > r->saved);
 		if (r->saved == r->stored)
 			r->disk_ns = r->now_ns;
 		r->saved = ready->save;
 		if (ready->install) {
+			ASSERT(r->installing == UINT64_MAX);
 			r->installing = ready->save;
 			r->callbacks.reset(r->callbacks.ctx, ready->install_index,
 					   ready->install_term);
@@ -398,6 +412,8 @@ static void handle_ready(struct replica *r, const struct raft_ready *ready)
 				  ready->hard_changed ? &ready->hard : NULL, ready->entries,
 				  ready->entries_count);
 	}
+	/* The entries after a snapshot must not reach the store that the snapshot replaces. */
+	ASSERT(ready->committed_count == 0 || r->installing == 0);
 	/* Committed entries go to the applier before any message is sent, because callers wait for
 	 * them. */
 	if (ready->committed_count > 0)

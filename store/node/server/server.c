@@ -1,5 +1,6 @@
 /* server.c: opens and closes a node, connects its parts, and implements most of store.h. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -268,6 +269,10 @@ int store_start_replica(struct store *s, struct error *why)
 {
 	struct wal_writer_events events = loop_wal_events(s);
 	struct applier_events applier_events = loop_applier_events(s);
+	ASSERT(!s->replica);
+	ASSERT(s->identity.id != 0);
+	ASSERT(s->identity.cluster_id != 0);
+	ASSERT(!s->identity.lost);
 	int rc = open_log_and_raft(s, why);
 	if (rc == 0 && s->net)
 		peer_net_become(s->net, s->identity.cluster_id, s->identity.id, s->epoch);
@@ -275,6 +280,8 @@ int store_start_replica(struct store *s, struct error *why)
 		error_set(why, "cannot start threads: %s", strerror(-rc));
 	if (rc < 0)
 		return rc;
+	/* DATA/node must say that the log exists before this node votes or acknowledges. */
+	ASSERT(!s->identity.unused);
 	inflight_adopt(s->pending, s->identity.id, s->epoch);
 	s->snapshots =
 		snapshots_start(&(struct snapshots_config){.mvcc = s->mvcc,

@@ -1,4 +1,5 @@
 /* snapshot_io.c: connects the snapshot thread to the network and Raft, and trims the log. */
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -63,6 +64,7 @@ static void on_snapshot_received(void *ctx, struct mvcc *store, uint64_t index, 
 		rc = replica_install(s->replica, index, term, &members);
 	free(bytes);
 	if (rc == 0) {
+		ASSERT(!s->loop.incoming);
 		s->loop.incoming = store;
 		return;
 	}
@@ -83,6 +85,8 @@ void loop_take_snapshots(struct store *s)
 void loop_reset_log(void *ctx, uint64_t index, uint64_t term)
 {
 	struct store *s = ctx;
+	/* The log is emptied only when a store is there to take its place. */
+	ASSERT(s->loop.incoming != NULL);
 	wal_writer_reset(s->writer, index, term);
 }
 
@@ -90,6 +94,7 @@ void loop_installed(void *ctx)
 {
 	struct store *s = ctx;
 	struct mvcc *store = s->loop.incoming;
+	ASSERT(store != NULL);
 	s->loop.incoming = NULL;
 	applier_replace(s->applier, store);
 }
@@ -135,6 +140,8 @@ void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *
 					 .bytes = stats.bytes,
 					 .cramped = cramped};
 	uint64_t point = trim_point(&facts);
+	/* After a crash, the store needs all entries that it has not made durable. */
+	ASSERT(point <= facts.durable);
 	note_caught_up(s, status, facts);
 	if (stats.first > status->log_first)
 		replica_trimmed(s->replica, stats.first);

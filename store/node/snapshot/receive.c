@@ -2,6 +2,7 @@
 #include "store/node/snapshot/receive.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/error.h"
 #include "store/machine/apply/apply.h"
 #include "store/datadir.h"
@@ -87,6 +88,7 @@ static void receiver_log(struct receiver *k, const char *format, ...)
 
 static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
 {
+	ASSERT(k->state == PULLING);
 	const struct load_progress *p = mvcc_load_progress(k->load);
 	k->until = p->chunks + RECEIVER_AHEAD;
 	k->again_ns = now_ns + RECEIVER_AGAIN_NS;
@@ -141,6 +143,7 @@ static void hand_over(struct receiver *k)
 				     .map_bytes = k->config.map_bytes,
 				     .no_sync = k->config.no_sync};
 	struct mvcc *store = NULL;
+	ASSERT(k->state == PULLING);
 	mvcc_load_close(k->load);
 	k->load = NULL;
 	int rc = mvcc_open(&config, &store, &k->why);
@@ -176,6 +179,8 @@ static void begin_transfer(struct receiver *k, uint64_t from, const struct trans
 					  .cluster_id = k->config.cluster_id,
 					  .map_bytes = k->config.map_bytes,
 					  .no_sync = k->config.no_sync};
+	ASSERT(k->state == IDLE);
+	ASSERT(!k->load);
 	k->from = from;
 	k->id = f->id;
 	k->attempts = 0;

@@ -2,6 +2,7 @@
 #include "store/node/snapshot/send.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/crc32c.h"
 
 #include <errno.h>
@@ -142,6 +143,7 @@ void sender_want(struct sender *s, uint64_t to)
 		x = oldest_lingering(s);
 	if (!x || x->state == WAITING || transfer_is_open(x))
 		return;
+	ASSERT(!x->dump);
 	*x = (struct transfer){.state = WAITING, .to = to};
 }
 
@@ -155,6 +157,7 @@ void sender_lead(struct sender *s, bool leads)
 
 static void send_offer(struct sender *s, struct transfer *x, int64_t now_ns)
 {
+	ASSERT(transfer_is_open(x));
 	x->due_ns = now_ns + SENDER_OFFER_NS;
 	send_to_receiver(s, x->to,
 			 &(struct transfer_frame){.kind = TRANSFER_OFFER,
@@ -179,6 +182,8 @@ static void defer_transfer(struct sender *s, struct transfer *x, int64_t until_n
 static void open_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
 {
 	struct dump_manifest m;
+	ASSERT(s->leads);
+	ASSERT(!x->dump);
 	int rc = mvcc_dump_open(s->mvcc, &x->dump);
 	if (rc == 0)
 		rc = dump_manifest_decode(mvcc_dump_manifest(x->dump), &m);
@@ -273,6 +278,8 @@ static bool has_chunk(const struct transfer *x)
 
 static void send_chunk(struct sender *s, struct transfer *x, int64_t now_ns)
 {
+	/* The checksum covers the chunks in their order, so none may be left out. */
+	ASSERT(x->next <= x->summed);
 	writer_clear(&s->chunk);
 	int rc = mvcc_dump_read(x->dump, &x->at, &s->chunk);
 	if (rc < 0) {
@@ -346,6 +353,7 @@ void sender_run(struct sender *s, int64_t now_ns)
 {
 	for (size_t i = 0; i < TRANSFERS_MAX; i++)
 		run_transfer(s, &s->transfers[i], now_ns);
+	ASSERT(open_count(s) <= SENDER_AT_ONCE);
 	if (now_ns >= s->pace_ns)
 		send_one(s, now_ns);
 }

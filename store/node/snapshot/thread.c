@@ -3,6 +3,7 @@
 #include "store/node/snapshot/thread.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
@@ -124,6 +125,7 @@ static void on_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t ter
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
+	ASSERT(!t->ready);
 	t->ready = store;
 	t->ready_index = index;
 	t->ready_term = term;
@@ -379,6 +381,7 @@ void snapshots_deliver(struct snapshots *t, const struct snapshots_events *event
 void snapshots_settled(struct snapshots *t, struct mvcc *unwanted)
 {
 	pthread_mutex_lock(&t->mutex);
+	ASSERT(!t->settled);
 	t->settled = true;
 	t->unwanted = unwanted;
 	pthread_cond_signal(&t->work);
