@@ -1,12 +1,13 @@
 #!/bin/sh
 # run.sh [NAME...]: plants one bug at a time and runs the tests that have to notice. Prints for each
 #
-#	killed NAME by TEST (what noticed)
+#	killed NAME by TEST (what noticed) [assertion FILE:LINE, if one failed]
 #	SURVIVED NAME
 #	TIMEOUT NAME in TEST    no verdict, because a busy machine may be the cause
 #	BROKEN NAME (why)       it does not apply, does not build, or its test fails without it
 #
-# and "N passed, N failed" at the end. The script fails unless every mutant is killed.
+# The last lines say how many bugs an assertion stopped, and "N passed, N failed". The script fails
+# unless every mutant is killed.
 # LAYER.mutants lists the mutants of a layer, with an empty line between them:
 #
 #	NAME: what the bug is    The description can continue on an indented line, whose first word
@@ -80,10 +81,12 @@ run() {
 	*) limit=${TEST_TIMEOUT:-300} ;;
 	esac
 	: >"$out"
+	rm -rf "$out.logs" && mkdir "$out.logs"
 	# A shell lets a background job ignore INT and QUIT, but tests send these signals.
 	# In a shared mount namespace, another test's copy of that namespace keeps a mount alive.
-	RUNS=$runs JOBS=1 TMPDIR=$scratch CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 5 "$limit" \
-		env --default-signal=INT,QUIT unshare --mount "$(program "$1")" >"$out" 2>&1 &
+	RUNS=$runs JOBS=1 TMPDIR=$scratch TEST_LOGS=$out.logs CMOCKA_MESSAGE_OUTPUT=TAP \
+		timeout -k 5 "$limit" env --default-signal=INT,QUIT \
+		unshare --mount "$(program "$1")" >"$out" 2>&1 &
 	child=$!
 	tail -n +1 -f -s 0.1 --pid=$child "$out" |
 		{ grep -aq "$failure" && kill $child 2>/dev/null; }
@@ -101,6 +104,12 @@ noticed() {
 			print substr($0, 1, 160); found = 1; exit
 		}
 		END { if (!found) print "status " status }' "$out"
+}
+
+# asserted: prints the place of an assertion that failed in the last test or in one of its daemons.
+asserted() {
+	grep -rahoE 'Assertion failed at [^ :]+:[0-9]+' "$out" "$out.logs" |
+		sed -n '1s/.* \(.*\)/ [assertion \1]/p'
 }
 
 # One mutant, in the tree that is the working directory.
@@ -129,7 +138,10 @@ try() {
 			case $? in
 			0) ;;
 			124) verdict="TIMEOUT $name in $test" ;;
-			*) verdict="killed $name by $test ($(noticed $status))" && break ;;
+			*)
+				verdict="killed $name by $test ($(noticed $status))$(asserted)"
+				break
+				;;
 			esac
 		done
 		[ -z "${OUTPUTS:-}" ] || cp "$out" "$OUTPUTS/$name"
@@ -189,5 +201,7 @@ killed=$(grep -c '^killed' "$scratch/verdicts")
 all=$(echo "$names" | wc -w)
 grep -v '^killed' "$scratch/verdicts"
 echo "took $(($(date +%s) - begin)) s"
+stopped=$(grep -ac '^killed .* \[assertion [^ ]*\]$' "$scratch/verdicts")
+echo "an assertion stopped $stopped of $all planted bugs"
 echo "$killed passed, $((all - killed)) failed"
 [ "$killed" -eq "$all" ]
