@@ -251,6 +251,17 @@ static void changed_by(struct file *f, uint32_t uid)
 	f->attr.mode = mode_without_privileges(f->attr.mode);
 }
 
+/* Returns whether the two buffers still fit into one after another write or truncation. They are
+ * merged if the writeback of `sent` is held or fails, and it is then too late to refuse a write. */
+static bool buffers_can_merge(const struct file *f)
+{
+	/* The change can add its own range, and the O_APPEND data of each buffer can become one. */
+	const uint32_t new_ranges = 3;
+
+	return write_buffer_empty(&f->sent) ||
+	       f->sent.count + f->written.count + new_ranges < COMMAND_RANGES_MAX;
+}
+
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append,
 		  uint32_t uid)
 {
@@ -258,6 +269,8 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 		*at = file_size(f);
 		write_buffer_append(&f->written, data, size);
 	} else {
+		if (!buffers_can_merge(f))
+			return -EFBIG;
 		int error = write_buffer_write(&f->written, size_with_sent(f), *at, data, size);
 		if (error)
 			return error;
@@ -272,8 +285,9 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 
 int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 {
+	if (!buffers_can_merge(f))
+		return -EFBIG;
 	int error = write_buffer_truncate(&f->written, size_with_sent(f), size);
-
 	if (error)
 		return error;
 	charge_dirty_bytes(f);
@@ -435,7 +449,8 @@ void file_thaw_held(struct file *f)
 {
 	struct attr_change attr = f->sent_attr;
 
-	write_buffer_merge(&f->sent, (uint64_t)f->st.st_size, &f->written);
+	int error = write_buffer_merge(&f->sent, (uint64_t)f->st.st_size, &f->written);
+	ASSERT(error == 0);
 	f->written = f->sent;
 	write_buffer_init(&f->sent);
 	charge_dirty_bytes(f);

@@ -127,6 +127,30 @@ static void what_was_not_published_stays_below_what_came_after(void **state)
 	file_done(&f);
 }
 
+/* Both buffers have many separate ranges, and one command can't hold them all. */
+static void a_writeback_that_comes_back_drops_no_accepted_write(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	uint64_t at, accepted = 0;
+	put(w, "f", "");
+	file_open(w, &f, "f");
+	for (uint32_t i = 0; i < COMMAND_RANGES_MAX + 10; i++) {
+		if (i == COMMAND_RANGES_MAX / 2) {
+			assert_int_equal(file_write_at(&f, "t", 1, &at, true, 0), 0);
+			file_freeze(&f);
+		}
+		at = 4 * (uint64_t)i;
+		int error = file_write_at(&f, "x", 1, &at, false, 0);
+		assert_true(error == 0 || error == -EFBIG);
+		accepted = error ? accepted : at + 1;
+	}
+	assert_true(accepted > 4 * (COMMAND_RANGES_MAX - 10));
+	file_thaw(&f);
+	assert_int_equal(file_size(&f), accepted);
+	file_done(&f);
+}
+
 static void attributes_are_what_they_were_when_others_see_them(void **state)
 {
 	struct world *w = *state;
@@ -347,6 +371,7 @@ int main(void)
 		STORY(what_is_written_is_seen_here_and_published_as_one_version),
 		STORY(what_is_written_during_a_publication_is_the_next_one),
 		STORY(what_was_not_published_stays_below_what_came_after),
+		STORY(a_writeback_that_comes_back_drops_no_accepted_write),
 		STORY(a_truncation_spares_what_others_append_meanwhile),
 		STORY(attributes_are_what_they_were_when_others_see_them),
 		STORY(a_new_program_keeps_its_privileges_if_root_alone_wrote_it),
