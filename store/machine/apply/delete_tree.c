@@ -54,7 +54,8 @@ int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count)
 	if (err < 0 || d.count == 0)
 		return err;
 	struct change *parent;
-	if ((err = plan_at(p, key_parent(prefix), &parent)) < 0)
+	/* In a salvaged store, the keys can have lost their directory. */
+	if ((err = plan_parent(p, prefix, &parent)) < 0)
 		return err;
 	plan_touch(parent, -d.dirs);
 	writer_bytes(&p->prefixes, prefix.data, prefix.size);

@@ -250,6 +250,9 @@ static int missing_above(struct plan *p, const struct command *c, struct span ke
 	struct change *at;
 	uint32_t missing = 0;
 	for (;; missing++) {
+		/* Only a salvaged store can lack its root directory. */
+		if (key.size == 0)
+			return -ENOENT;
 		key = key_parent(key);
 		int err = plan_at(p, key, &at);
 		if (err < 0)

@@ -396,7 +396,7 @@ void plan_commit_label(struct plan *p);
 void plan_reset_label(struct plan *p);
 
 /* Plans to delete every key that begins with `prefix`, and adds the number of keys to *count.
- * `prefix` is borrowed. */
+ * `prefix` is borrowed. Fails like plan_parent if the keys have no directory. */
 int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count);
 /* Plans to delete an existing directory with all keys below it, and adds their number to *count. */
 int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, uint64_t *count);

@@ -1,0 +1,73 @@
+/* Tests commands on a salvaged store, in which a directory has lost its record but not its
+ * children. */
+#include "store/machine/mvcc/copy.h"
+#include "tests/unit/fixtures/apply_store.h"
+
+/* Takes one key out of the store, and leaves all other keys as they are. */
+static void lose(struct world *w, const char *key)
+{
+	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_tombstone(w->m, text(key));
+	mvcc_end(w->m, mvcc_last_time(w->m) + 1);
+}
+
+static int delete_prefix(struct world *w, const char *prefix)
+{
+	return RUN(w, .type = COMMAND_DELETE, .key = text(prefix), .delete.prefix = true);
+}
+
+static void a_prefix_below_a_lost_directory_is_not_deleted(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(put(w, "d/f", "v"), 0);
+	lose(w, "d");
+	assert_int_equal(delete_prefix(w, "d/"), -ENOENT);
+	assert_int_equal(put(w, "d", "a file takes the name"), 0);
+	assert_int_equal(delete_prefix(w, "d/"), -ENOTDIR);
+	assert_true(is_there(w, "d/f"));
+	assert_int_equal(delete_prefix(w, "d"), 0);
+	assert_false(is_there(w, "d/f"));
+}
+
+static void nothing_is_made_below_a_lost_root(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(put(w, "f", "v"), 0);
+	lose(w, "");
+	assert_int_equal(delete_prefix(w, "f"), -ENOENT);
+	assert_int_equal(put(w, "d/g", "v"), -ENOENT);
+}
+
+static void count_d_f(void *ctx, const struct mvcc_event *e)
+{
+	*(int *)ctx += span_equal(e->key, text("d/f"));
+}
+
+/* The rename updates the hard link d/f, and then moves x/f onto it. Every release must store the
+ * same records, so compaction has to cope with such a revision. */
+static void a_rename_onto_a_lost_directory_can_store_one_key_twice(void **state)
+{
+	struct world *w = *state;
+	int records = 0;
+	assert_int_equal(put(w, "x/f", "v"), 0);
+	assert_int_equal(make_dir(w, "d"), 0);
+	uint64_t ino = stat_of(w, "x/f").ino;
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = ino, .key = text("d/f")), 0);
+	lose(w, "d");
+	assert_int_equal(rename_flags(w, "x", "d", 0), 0);
+	struct rev from = {mvcc_revision(w->m), 0};
+	assert_int_equal(mvcc_records(w->m, &from, 100, count_d_f, &records), 0);
+	assert_int_equal(records, 2);
+	assert_content(w, "d/f", "v");
+}
+
+int main(void)
+{
+#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_prefix_below_a_lost_directory_is_not_deleted),
+		STORY(nothing_is_made_below_a_lost_root),
+		STORY(a_rename_onto_a_lost_directory_can_store_one_key_twice),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
