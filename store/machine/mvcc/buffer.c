@@ -52,11 +52,6 @@ static struct span copy_in(struct buffer *b, struct span s)
 	return (struct span){memcpy(arena_alloc(&b->memory, s.size), s.data, s.size), s.size};
 }
 
-static bool rev_less(struct rev a, struct rev b)
-{
-	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
-}
-
 void *buffer_add_record(struct buffer *b, struct rev rev, size_t size)
 {
 	ASSERT(b->records_count == 0 || rev_less(b->records[b->records_count - 1].rev, rev));

@@ -151,6 +151,10 @@ static int add_record(void *ctx, struct rev rev, struct span bytes)
 	struct chunk *k = ctx;
 	ASSERT(k->count < CHUNK);
 	struct candidate *j = &k->items[k->count];
+	/* No checksum covers the LMDB key. A damaged one must not make the scan visit a record
+	 * twice. */
+	if (k->count > 0 ? !rev_less(j[-1].rev, rev) : rev_less(rev, k->c->at))
+		return -EIO;
 	if (rev.main > k->c->compact_rev) {
 		k->over = true;
 		return 1;
@@ -162,37 +166,39 @@ static int add_record(void *ctx, struct rev rev, struct span bytes)
 	return ++k->count == CHUNK;
 }
 
-/* Returns the position of the revision `main` in a key's revision list, which must contain it. */
-static size_t mark_position(const struct mark *marks, size_t count, uint64_t main)
+/* Returns the position of `rev` in a key's revision list, or `count` if the list lacks it. */
+static size_t mark_position(const struct mark *marks, size_t count, struct rev rev)
 {
 	size_t low = 0, high = count;
 	while (low < high) {
 		size_t middle = (low + high) / 2;
-		if (marks[middle].main < main)
+		if (rev_less(mark_rev(marks[middle]), rev))
 			low = middle + 1;
 		else
 			high = middle;
 	}
-	ASSERT(low < count);
-	ASSERT(marks[low].main == main);
-	return low;
+	return low < count && !rev_less(rev, mark_rev(marks[low])) ? low : count;
 }
 
-/* Decides from the in-memory index whether compaction deletes a record. The caller holds the
- * store's lock. */
-static void examine_record(const struct mvcc *m, uint64_t compact_rev, struct candidate *j)
+/* Decides from the in-memory index whether compaction deletes a record. Returns -EIO if the index
+ * lacks the record, which shows that LMDB is damaged. The caller holds the store's lock. */
+static int examine_record(const struct mvcc *m, uint64_t compact_rev, struct candidate *j)
 {
 	struct mark one;
 	size_t count;
 	j->node = index_find(&m->index, j->outline.key);
-	ASSERT(j->node);
+	if (!j->node)
+		return -EIO;
 	const struct mark *marks = index_marks(j->node, &one, &count);
-	size_t next = mark_position(marks, count, j->rev.main) + 1;
+	size_t next = mark_position(marks, count, j->rev) + 1;
+	if (next > count)
+		return -EIO;
 	if (next < count && marks[next].main <= compact_rev)
 		j->next = mark_rev(marks[next]);
 	j->obsolete = j->next.main > 0 ||
 		      ((j->outline.flags & RECORD_TOMBSTONE) && j->rev.main < compact_rev);
 	j->alive = ino_index_find(&m->index.inodes, j->outline.ino) != NULL;
+	return 0;
 }
 
 static bool has_blocks(const struct record_outline *r)
@@ -285,8 +291,8 @@ static int examine_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
 	struct compaction *c = &m->committer.compaction;
 	int error = 0;
 	mvcc_lock_shared(m);
-	for (size_t i = 0; i < k->count; i++)
-		examine_record(m, c->compact_rev, &k->items[i]);
+	for (size_t i = 0; i < k->count && !error; i++)
+		error = examine_record(m, c->compact_rev, &k->items[i]);
 	mvcc_unlock_shared(m);
 	for (size_t i = 0; i < k->count && !error; i++) {
 		const struct candidate *j = &k->items[i];

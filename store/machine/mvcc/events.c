@@ -55,11 +55,6 @@ static int batch_add_record(void *ctx, struct rev rev, struct span bytes)
 	return b->count == b->capacity;
 }
 
-static bool rev_less(struct rev a, struct rev b)
-{
-	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
-}
-
 /* Returns true if the write buffer `g` starts at or before the revision `from`, so that LMDB need
  * not be read. */
 static bool begins_before(const struct buffer *g, struct rev from)

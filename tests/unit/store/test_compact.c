@@ -4,6 +4,7 @@
 #include "tests/unit/fixtures/compact.h"
 #include "tests/lib/shorthand.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <sys/wait.h>
 
@@ -436,6 +437,101 @@ static void a_time_names_the_newest_revision_that_is_not_later(void **state)
 	assert_int_equal(at(f, mvcc_last_time(f->m)), first + 9001);
 }
 
+/* Stores the record of revision `from` under the LMDB key of revision `to`. No checksum covers that
+ * key. */
+static void move_record(struct fixture *f, uint64_t from, uint64_t to)
+{
+	uint8_t name[RECORD_KEY_BYTES], record[512];
+	MDB_val key = {sizeof name, name}, value;
+	MDB_txn *txn;
+	const struct backend *b = f->m->backend;
+	assert_int_equal(mdb_txn_begin(b->env, NULL, 0, &txn), 0);
+	backend_record_key(name, (struct rev){from, 0});
+	assert_int_equal(mdb_get(txn, b->records, &key, &value), 0);
+	assert_in_range(value.mv_size, 1, sizeof record);
+	value.mv_data = memcpy(record, value.mv_data, value.mv_size);
+	assert_int_equal(mdb_del(txn, b->records, &key, NULL), 0);
+	backend_record_key(name, (struct rev){to, 1});
+	assert_int_equal(mdb_put(txn, b->records, &key, &value, 0), 0);
+	assert_int_equal(mdb_txn_commit(txn), 0);
+}
+
+/* Overwrites the LMDB key of revision `from` in the closed store's file, so that it is out of
+ * order. */
+static void overwrite_key(struct fixture *f, uint64_t from, uint64_t to)
+{
+	static uint8_t bytes[1 << 20];
+	/* LMDB stores the size of a key in front of it. */
+	uint8_t sized[2 + RECORD_KEY_BYTES];
+	char path[300];
+	snprintf(path, sizeof path, "%s/data.mdb", f->dir);
+	int fd = open(path, O_RDWR);
+	ssize_t size = read(fd, bytes, sizeof bytes);
+	assert_true(size > 0);
+	memcpy(sized, &(uint16_t){RECORD_KEY_BYTES}, 2);
+	backend_record_key(sized + 2, (struct rev){from, 0});
+	uint8_t *at = bytes, *end = bytes + size;
+	while ((at = memmem(at, (size_t)(end - at), sized, sizeof sized)))
+		backend_record_key(at += 2, (struct rev){to, 0});
+	assert_int_equal(pwrite(fd, bytes, (size_t)size, 0), size);
+	close(fd);
+}
+
+static void put_revisions_2_to_9(struct fixture *f)
+{
+	for (int i = 0; i < 8; i++)
+		put_file(f, "k", "v");
+	assert_int_equal(mvcc_flush(f->m), 0);
+}
+
+static void assert_compaction_fails(struct fixture *f, uint64_t revision)
+{
+	struct mvcc_stats s;
+	int64_t until_ns = clock_mono_ns() + INT64_C(20000000000);
+	raise_floor(f, revision);
+	for (mvcc_stats(f->m, &s); s.error == 0 && s.compacted < revision; mvcc_stats(f->m, &s)) {
+		assert_true(clock_mono_ns() < until_ns);
+		poll(NULL, 0, 1);
+	}
+	assert_int_equal(s.error, -EIO);
+}
+
+static void a_record_that_the_index_lacks_is_a_disk_error(void **state)
+{
+	struct fixture *f = *state;
+	put_revisions_2_to_9(f);
+	move_record(f, 7, 1);
+	assert_compaction_fails(f, 9);
+}
+
+static void records_out_of_order_are_a_disk_error(void **state)
+{
+	struct fixture *f = *state;
+	put_revisions_2_to_9(f);
+	mvcc_close(f->m);
+	overwrite_key(f, 7, 1);
+	store_start(f);
+	assert_compaction_fails(f, 9);
+}
+
+/* A snapshot can hold such a revision. So can a salvaged store, after a rename onto a lost
+ * directory. */
+static void of_one_key_twice_in_a_revision_the_later_record_stays(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t records, blocks;
+	begin(f);
+	put(f, "k", S_IFREG | 0644, "first", 5);
+	put(f, "k", S_IFREG | 0644, "later", 5);
+	end(f);
+	compact_to(f, put_file(f, "other", "v"));
+	count_stored(f, &records, &blocks);
+	assert_int_equal(records, 3);
+	assert_string_equal(content(f, "k", 0), "later");
+	store_restart(f);
+	assert_string_equal(content(f, "k", 0), "later");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -467,6 +563,13 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_revision_is_found_by_its_time, fixture_setup,
 						fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_record_that_the_index_lacks_is_a_disk_error,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(records_out_of_order_are_a_disk_error,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			of_one_key_twice_in_a_revision_the_later_record_stays, fixture_setup,
+			fixture_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
