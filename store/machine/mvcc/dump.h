@@ -53,8 +53,8 @@ struct dump_manifest {
 	struct span state;
 };
 
-/* Decodes a snapshot manifest. Returns -EBADMSG if it is malformed or has an unknown store format.
- * out->state points into `bytes`. */
+/* Decodes a snapshot manifest. Returns -EBADMSG if it is malformed, has an unknown store format, or
+ * has a counter that no store can have. out->state points into `bytes`. */
 int dump_manifest_decode(struct span bytes, struct dump_manifest *out);
 
 struct mvcc_dump;

@@ -34,6 +34,8 @@
 #include <string.h>
 
 #define MANIFEST_FORMAT 1u
+/* No real cluster reaches this value, and a counter that starts here never wraps. */
+#define COUNTER_MAX (UINT64_C(1) << 62)
 
 _Static_assert(DUMP_DATABASES == BACKEND_DATABASES, "every database is dumped");
 
@@ -68,6 +70,12 @@ void dump_manifest_encode(const struct dump_manifest *m, struct writer *w)
 	writer_u64(w, m->bytes);
 }
 
+static bool counters_are_valid(const struct state *s)
+{
+	return s->applied <= COUNTER_MAX && s->term <= COUNTER_MAX && s->revision <= COUNTER_MAX &&
+	       s->next_ino <= COUNTER_MAX && s->compact_revision <= s->revision;
+}
+
 int dump_manifest_decode(struct span bytes, struct dump_manifest *out)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
@@ -79,7 +87,8 @@ int dump_manifest_decode(struct span bytes, struct dump_manifest *out)
 	for (unsigned i = 0; i < DUMP_DATABASES; i++)
 		m.entries[i] = reader_u64(&r);
 	m.bytes = reader_u64(&r);
-	if (!reader_done(&r) || state_decode(m.state, &state) || !state_is_known(&state))
+	if (!reader_done(&r) || state_decode(m.state, &state) || !state_is_known(&state) ||
+	    !counters_are_valid(&state))
 		return -EBADMSG;
 	m.format = state.format;
 	m.cluster_id = state.cluster_id;

@@ -5,6 +5,8 @@
 
 #include "base/crc32c.h"
 #include "store/machine/mvcc/dump.h"
+#include "store/machine/mvcc/dump_chunk.h"
+#include "store/machine/mvcc/state.h"
 #include "tests/lib/shorthand.h"
 
 #include <dirent.h>
@@ -539,6 +541,37 @@ static void entries_that_make_no_sense_are_refused(void **state)
 	free_stream(&s);
 }
 
+static int decode_manifest_of(struct state s)
+{
+	struct writer state = {0}, manifest = {0};
+	struct dump_manifest m;
+	s.format = MVCC_FORMAT;
+	state_encode(&s, &state);
+	dump_manifest_encode(&(struct dump_manifest){.state = {state.data, state.size}}, &manifest);
+	int error = dump_manifest_decode((struct span){manifest.data, manifest.size}, &m);
+	writer_free(&state);
+	writer_free(&manifest);
+	return error;
+}
+
+static void a_manifest_with_impossible_counters_is_refused(void **state)
+{
+	const uint64_t most = UINT64_C(1) << 62;
+	(void)state;
+	assert_int_equal(decode_manifest_of((struct state){.applied = most,
+							   .term = most,
+							   .revision = most,
+							   .compact_revision = most,
+							   .next_ino = most}),
+			 0);
+	assert_int_equal(decode_manifest_of((struct state){.applied = most + 1}), -EBADMSG);
+	assert_int_equal(decode_manifest_of((struct state){.term = most + 1}), -EBADMSG);
+	assert_int_equal(decode_manifest_of((struct state){.revision = most + 1}), -EBADMSG);
+	assert_int_equal(decode_manifest_of((struct state){.next_ino = most + 1}), -EBADMSG);
+	assert_int_equal(decode_manifest_of((struct state){.revision = 5, .compact_revision = 6}),
+			 -EBADMSG);
+}
+
 static int teardown(void **state)
 {
 	struct fixture *f = *state;
@@ -562,6 +595,7 @@ int main(void)
 		story(chunks_out_of_order_twice_or_missing_are_refused),
 		story(no_byte_of_a_stream_changes_unseen),
 		story(entries_that_make_no_sense_are_refused),
+		cmocka_unit_test(a_manifest_with_impossible_counters_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
