@@ -120,6 +120,11 @@ int apply_reload(struct apply *a)
 	return err;
 }
 
+void apply_stop(struct apply *a)
+{
+	a->plan.broken = true;
+}
+
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence)
 {
 	const struct dedup_window *one = dedup_table_find(&a->dedup, origin);

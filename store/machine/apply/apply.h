@@ -46,6 +46,8 @@ void apply_close(struct apply *a);
 /* Reloads the replicated tables after mvcc_replace has installed a snapshot. After an error, no
  * further entry is applied. */
 int apply_reload(struct apply *a);
+/* Makes all further entries fail, as after a disk error (apply_outcome.stopped). */
+void apply_stop(struct apply *a);
 /* Returns true if the operation was applied, or if its issuing node has abandoned it. */
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence);
 /* Returns the in-memory list of drafts, the directory trees that are being prepared for an atomic

@@ -81,6 +81,14 @@ static void follow_delegations(struct applier *a, const struct apply_outcome *ou
 		a->events.resends(a->events.ctx);
 }
 
+static void report_stopped(struct applier *a, int error)
+{
+	if (a->stopped)
+		return;
+	a->stopped = true;
+	a->events.stopped(a->events.ctx, error);
+}
+
 static void apply_one(struct applier *a, const struct raft_entry *e)
 {
 	struct apply_outcome outcome = {0};
@@ -93,10 +101,8 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 		return;
 	apply_entry(a->apply, e->index, e->term, command, &outcome);
 	histogram_add(a->events.durations, clock_mono_ns() - began_ns);
-	if (outcome.stopped && !a->stopped) {
-		a->stopped = true;
-		a->events.stopped(a->events.ctx, outcome.result.error);
-	}
+	if (outcome.stopped)
+		report_stopped(a, outcome.result.error);
 	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
 		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
 	follow_delegations(a, &outcome);
@@ -123,12 +129,18 @@ static bool was_applied(void *ctx, uint64_t sequence)
 /* Installs a snapshot. Commands in flight that the snapshot already contains are completed here. */
 static void install_snapshot(struct applier *a, struct mvcc *with)
 {
+	/* A later entry with an earlier revision shows that one of the two stores is wrong. Readers
+	 * must not see the revision fall, so the node uses the snapshot only after a restart. */
+	if (mvcc_revision(with) < mvcc_revision(a->mvcc)) {
+		mvcc_close(with);
+		apply_stop(a->apply);
+		report_stopped(a, -EBADMSG);
+		return;
+	}
 	mvcc_replace(a->mvcc, with);
 	int error = apply_reload(a->apply);
-	if (error < 0 && !a->stopped) {
-		a->stopped = true;
-		a->events.stopped(a->events.ctx, error);
-	}
+	if (error < 0)
+		report_stopped(a, error);
 	/* Check whether the snapshot knows of a later start of this node, which means that this
 	 * node was rolled back. Only then does the highest possible sequence number count as
 	 * applied. All commands of this process would be dropped as duplicates. */

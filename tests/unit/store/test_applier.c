@@ -124,6 +124,41 @@ static void a_sequence_that_was_not_given_out_shows_that_memory_went_back(void *
 	assert_int_equal(verdict, BOOTS_REWOUND);
 }
 
+static void on_stopped(void *ctx, int error)
+{
+	*(int *)ctx = error;
+}
+
+static void a_snapshot_that_would_take_the_revision_back_stops_apply(void **state)
+{
+	static struct histogram durations;
+	struct world *w = *state, snapshot;
+	int error = 0;
+	const struct applier_events events = {.ctx = &error,
+					      .stopped = on_stopped,
+					      .applied = on_applied,
+					      .reads = on_reads,
+					      .durations = &durations};
+	assert_int_equal(put(w, "k", "v"), 0);
+	world_make(&snapshot);
+	apply_close(snapshot.a);
+	mvcc_begin(snapshot.m, 10, 1);
+	mvcc_end(snapshot.m, 0);
+	assert_int_equal(mvcc_flush(snapshot.m), 0);
+
+	struct inflight *p = inflight_new(ORIGIN, EPOCH, SECOND, NULL);
+	struct applier *a = applier_start(w->m, w->a, p, ORIGIN, EPOCH, &events);
+	applier_replace(a, snapshot.m);
+	applier_add(a, &(struct raft_entry){.term = 1, .index = 11, .type = RAFT_ENTRY_NOOP}, 1);
+	applier_stop(a);
+	inflight_free(p);
+	assert_int_equal(error, -EBADMSG);
+	assert_int_equal(mvcc_applied(w->m), 1);
+	assert_content(w, "k", "v");
+	world_open(&snapshot);
+	world_end(&snapshot);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -134,6 +169,7 @@ int main(void)
 		STORY(a_command_of_another_boot_with_this_count_shows_a_rollback),
 		STORY(another_command_with_the_callers_sequence_is_no_answer),
 		STORY(a_sequence_that_was_not_given_out_shows_that_memory_went_back),
+		STORY(a_snapshot_that_would_take_the_revision_back_stops_apply),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
