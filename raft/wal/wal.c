@@ -282,11 +282,13 @@ int wal_drop_segments(struct wal *w, uint32_t count)
 
 int wal_trim(struct wal *w, uint64_t index)
 {
-	int rc = w->error;
-
-	if (rc == 0)
-		rc = wal_drop_segments(w, first_segment_to_retain(w, index));
-	if (w->segments[0].first > w->index.first)
-		wal_index_trim(&w->index, w->segments[0].first);
-	return rc;
+	if (w->error != 0)
+		return w->error;
+	/* The entries are forgotten first. If a removal fails, the oldest remaining segment may
+	 * belong to a replaced tail, and so tells nothing about where the log begins. */
+	uint32_t keep = first_segment_to_retain(w, index);
+	if (w->segments[keep].first > w->index.first)
+		wal_index_trim(&w->index, w->segments[keep].first);
+	w->error = wal_drop_segments(w, keep);
+	return w->error;
 }

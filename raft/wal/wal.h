@@ -87,7 +87,8 @@ typedef int wal_entry_fn(void *ctx, const struct raft_entry *entry);
  * is not in the log. */
 int wal_read(struct wal *w, uint64_t lo, uint64_t hi, size_t bytes_max, wal_entry_fn *fn,
 	     void *ctx);
-/* Removes the oldest segments, as far as they contain only entries below `index`. */
+/* Removes the oldest segments, as far as they contain only entries below `index`. After an error,
+ * all later writes fail. */
 int wal_trim(struct wal *w, uint64_t index);
 /* Discards all entries after a snapshot was installed. The next entry is index + 1, and entry
  * `index` has the term `term`. The boot epoch is retained. The hard state is retained unless its

@@ -390,6 +390,29 @@ static void a_folder_that_cannot_be_is_said(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
+/* The oldest segment that remains then begins after the last entry. */
+static void a_trim_that_fails_halfway_through_a_replaced_tail_is_a_disk_error(void **state)
+{
+	struct fixture *f = *state;
+	char names[64][64], path[5000];
+	fixture_must_open(f);
+	for (uint64_t i = 1; i <= 50; i++)
+		fixture_save(f, i, 1, 1000);
+	for (uint64_t i = 2; i <= 6; i++)
+		fixture_save(f, i, 2, 7000);
+	assert_true(fixture_segments(f, names, 64) > 4);
+	assert_true(strtoull(names[1] + 9, NULL, 16) > 7);
+	snprintf(path, sizeof(path), "%s/%s", f->dir, names[1]);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(mkdir(path, 0700), 0);
+	int error = wal_trim(f->wal, 6);
+	assert_int_equal(rmdir(path), 0);
+	assert_int_equal(error, -EISDIR);
+	assert_int_equal(wal_trim(f->wal, 2), -EISDIR);
+	assert_in_range(wal_first(f->wal), 3, 6);
+	fixture_must_read(f, wal_first(f->wal), 7, 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -414,6 +437,7 @@ int main(void)
 		TEST(a_log_of_another_cluster_or_node_is_refused),
 		TEST(a_log_in_use_is_refused),
 		TEST(a_folder_that_cannot_be_is_said),
+		TEST(a_trim_that_fails_halfway_through_a_replaced_tail_is_a_disk_error),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
