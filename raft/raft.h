@@ -319,7 +319,7 @@ int raft_new(const struct raft_config *config, struct raft **out);
 void raft_free(struct raft *r);
 /* Loads one entry of the durable log. Call it only at startup, in order from log_first. A
  * RAFT_ENTRY_CONFIG above `applied` takes effect. Returns -EINVAL for an entry that is out of
- * order or has a malformed configuration. */
+ * order, is of an unknown type, or has a malformed configuration. */
 int raft_restore(struct raft *r, const struct raft_entry *entry);
 
 /* Advances the core's clock, which drives elections, heartbeats, retries and check-quorum.

@@ -73,7 +73,7 @@ int raft_restore(struct raft *r, const struct raft_entry *entry)
 	bool config = entry->type == RAFT_ENTRY_CONFIG;
 	ASSERT(r->save_number == 0);
 	if (entry->index != r->log.last + 1 || entry->term < log_view_last_term(&r->log) ||
-	    entry->term == 0 || entry->term > r->term)
+	    entry->term == 0 || entry->term > r->term || entry->type > RAFT_ENTRY_CONFIG)
 		return -EINVAL;
 	if (config && !configuration_decode(entry, &members))
 		return -EINVAL;

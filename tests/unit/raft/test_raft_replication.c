@@ -654,6 +654,9 @@ static void a_log_that_does_not_follow_on_is_refused_at_restore(void **unused)
 		raft_restore(
 			r, &(struct raft_entry){.index = 11, .term = 2, .type = RAFT_ENTRY_CONFIG}),
 		-EINVAL);
+	assert_int_equal(
+		raft_restore(r, &(struct raft_entry){.index = 11, .term = 2, .type = 0xff}),
+		-EINVAL);
 	assert_int_equal(raft_restore(r, &(struct raft_entry){.index = 11, .term = 2}), 0);
 	assert_int_equal(raft_term_at(r, 10), 2);
 	raft_free(r);
