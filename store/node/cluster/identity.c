@@ -101,7 +101,7 @@ static int parse_line(struct identity *i, const char *line)
 	if (i->peers_count < STORE_MEMBERS_MAX &&
 	    sscanf(line, "peer %" SCNx64 " %63s %127s", &p->id, p->who.name, p->who.address) == 3) {
 		i->peers_count++;
-		return 0;
+		return p->id != 0 ? 0 : -EBADMSG;
 	}
 	return parse_note(i, line);
 }

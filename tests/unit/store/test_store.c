@@ -857,6 +857,21 @@ static void a_leader_watches_leases_without_reading_its_disk(void **state)
 	assert_int_equal(loop_reads, 0);
 }
 
+static void a_peer_without_an_id_in_the_node_file_is_refused(void **state)
+{
+	char file[300];
+	struct identity i;
+	(void)state;
+	store_close(start());
+	snprintf(file, sizeof(file), "%s/node", data);
+	FILE *f = fopen(file, "a");
+	assert_non_null(f);
+	fputs("peer 0 n2 h:2\n", f);
+	fclose(f);
+	assert_int_equal(identity_read(data, &i, &why), -EBADMSG);
+	assert_non_null(strstr(why.text, "/node: is damaged"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -909,6 +924,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_store_that_is_gone_is_made_again_from_a_whole_log,
 						new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_leader_watches_leases_without_reading_its_disk,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_peer_without_an_id_in_the_node_file_is_refused,
 						new_data, remove_data),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
