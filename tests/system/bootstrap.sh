@@ -19,3 +19,5 @@ said=$(unshare --mount mmdebstrap --mode=root --variant=apt --include="$*" \
 	"$suite" "$tree" "$mirror" 2>&1) ||
 	{ printf '%s\ncannot make a fresh %s\n' "$said" "$suite"; exit 1; }
 cp /etc/hosts /etc/resolv.conf "$tree/etc/"
+# systemd makes this link at boot, and fusermount3 of Debian 12 can't unmount without it.
+ln -sf ../proc/self/mounts "$tree/etc/mtab"
