@@ -443,7 +443,10 @@ static void payload(void)
 	seed_writer("payload", 2, &w);
 	member_request_encode(&(struct member_request){.type = MEMBER_REMOVE, .target = "n1"}, &w);
 	seed_writer("payload", 2, &w);
-	dedup_encode(&(struct dedup_window){.origin = 1, .epoch = 2, .low_water = 3, .end = 4}, &w);
+	dedup_encode(
+		&(struct dedup_window){
+			.origin = 1, .epoch = 2, .low_water = 3, .end = 4, .seen = {1 << 3}},
+		&w);
 	seed_writer("payload", 3, &w);
 	/* The same command is proposed twice. */
 	command_encode(&w, &(struct command){
