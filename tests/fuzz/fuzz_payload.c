@@ -306,7 +306,7 @@ static void renewal_open(void)
 	FUZZ_CHECK(mvcc_open(&config, &renewal.mvcc, &why) == 0);
 	renewal.leases = leases_new();
 	mvcc_begin(renewal.mvcc, 1, 1);
-	leases_grant(renewal.leases, renewal.mvcc, 1, 60, 0);
+	leases_grant(renewal.leases, renewal.mvcc, 1, 60, 1);
 	mvcc_end(renewal.mvcc, 1);
 	atexit(renewal_close);
 }

@@ -6,6 +6,7 @@
 
 #include "store/machine/mvcc/copy.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* `caught_up` passes a read barrier on the mirror. `soon` waits for the kernel's caches, but on an
@@ -373,5 +374,7 @@ int main(void)
 		cmocka_unit_test_teardown(directories_above_the_paths_keep_users_out,
 					  cluster_teardown),
 	};
+	/* FUSE refuses the new system calls with which util-linux 2.39 and later remount. */
+	setenv("LIBMOUNT_FORCE_MOUNT2", "always", 1);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,6 +24,7 @@ static void assert_append_survives(struct world *w, const char *key, size_t page
 	assert_int_equal(put(w, key, "old"), 0);
 	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
 	file_init(&n.file, &r, 0);
+	record_done(&r);
 	assert_int_equal(file_load_record(&n.file, w->m), 0);
 	budget_init(&budget, 1 << 20);
 	n.file.dirty_budget = &budget;
