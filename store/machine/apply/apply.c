@@ -323,7 +323,7 @@ static void step_commit(struct step *s)
 	struct apply *a = s->a;
 	struct dedup_window *window = s->window;
 	if (s->c->checks.present)
-		mvcc_raise_format(a->m, MVCC_FORMAT_CHECKS);
+		mvcc_raise_format(a->m, s->c->format5 ? MVCC_FORMAT_INODES : MVCC_FORMAT_CHECKS);
 	if (s->planned->author.known) {
 		writer_clear(&a->author_bytes);
 		author_encode(&a->author_bytes, &s->planned->author);

@@ -13,8 +13,9 @@
  *       48     4  gid
  *       52     .  the fields of the type (table below), in the order of enum field; then the
  *                 optional fields, each a nonzero u64: dir_ino, dir2_ino, base, changed_ns,
- *                 umask, base_size, clock_ns. The next two bits of the mask announce the
- *                 author (author.h), the checks, and the author's details. Bit 15 is `settled`.
+ *                 umask, base_size, clock_ns. The next three bits of the mask announce the
+ *                 author (author.h), the checks, and the author's details. Bit 14 is `format5`,
+ *                 which needs the checks. Bit 15 is `settled`.
  *
  *   ino     u64
  *   key     bytes
@@ -114,6 +115,7 @@ enum field {
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
 #define HAS_AUTHOR_DETAILS (HAS_CHECKS << 1)
+#define HAS_FORMAT5 0x4000u
 #define HAS_SETTLED 0x8000u
 #define HOLD_FLAGS (WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD)
 
@@ -357,7 +359,8 @@ void command_encode(struct writer *w, const struct command *c)
 		c->create.umask,      c->write.base_size,
 		(uint64_t)c->clock_ns};
 	unsigned present = (c->author.known ? HAS_AUTHOR : 0) |
-			   (c->checks.present ? HAS_CHECKS : 0) | (c->settled ? HAS_SETTLED : 0);
+			   (c->checks.present ? HAS_CHECKS : 0) | (c->format5 ? HAS_FORMAT5 : 0) |
+			   (c->settled ? HAS_SETTLED : 0);
 	if (c->author.known && author_has_details(&c->author))
 		present |= HAS_AUTHOR_DETAILS;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
@@ -634,6 +637,7 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 		author_decode_details(r, &c->author);
 	if (present & HAS_CHECKS)
 		decode_checks(r, c);
+	c->format5 = present & HAS_FORMAT5;
 	c->settled = present & HAS_SETTLED;
 	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX)
 		reader_fail(r);
@@ -712,7 +716,8 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if ((present & ~HAS_SETTLED) >= 2 * HAS_AUTHOR_DETAILS ||
+	if ((present & ~(HAS_FORMAT5 | HAS_SETTLED)) >= 2 * HAS_AUTHOR_DETAILS ||
+	    (present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_FORMAT5 ||
 	    (present & (HAS_AUTHOR | HAS_AUTHOR_DETAILS)) == HAS_AUTHOR_DETAILS)
 		reader_fail(r);
 	c->id.origin = reader_u64(r);

@@ -420,6 +420,9 @@ struct command {
 	 * unless `known` is set. Format 2 has no author. */
 	struct author author;
 	struct command_checks checks;
+	/* True if the issuer knew that all members apply format 5 (MVCC_FORMAT_INODES). The store
+	 * sets it. Apply decides a command without it as release 0.3.0 does. */
+	bool format5;
 	/* Apply skips a command that conflicts with a stored but unapplied write (a held save). The
 	 * issuing node then waits for that save (hold_sync.h), and resends the command with this
 	 * flag, so that it is not skipped again. */

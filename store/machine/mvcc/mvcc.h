@@ -58,7 +58,9 @@
 /* Release 0.2.0 wrote this format, and it is refused. The first write under 0.3.0 raises it. */
 #define MVCC_FORMAT_RETIRED 3u
 #define MVCC_FORMAT_CHECKS 4u
-#define MVCC_FORMAT_LATEST MVCC_FORMAT_CHECKS
+/* The format of release 0.4.0. Its commands name a directory by its inode number. */
+#define MVCC_FORMAT_INODES 5u
+#define MVCC_FORMAT_LATEST MVCC_FORMAT_INODES
 /* The message for a store or a snapshot in MVCC_FORMAT_RETIRED. It follows the file's name. */
 #define MVCC_RETIRED_TEXT                                                                          \
 	"in the format of tallyfs 0.2.0; upgrade through 0.3.0: run that version on all "          \

@@ -615,6 +615,7 @@ static void store_stamp(struct store *s, struct command *c)
 	bool named = a->known;
 	c->clock_ns = clock_wall_ns();
 	c->checks.present = true;
+	c->format5 = store_format(s) >= MVCC_FORMAT_INODES;
 	a->known = admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE;
 	if (!a->known)
 		return;
