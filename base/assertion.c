@@ -17,6 +17,13 @@ void assertion_failed(const char *file, int line, const char *condition)
 	abort();
 }
 
+void abort_because(const char *reason)
+{
+	log_error("Aborting in term %" PRIu64 " at index %" PRIu64 ": %s", noted_term, noted_index,
+		  reason);
+	abort();
+}
+
 void assertion_note_term(uint64_t term)
 {
 	atomic_store_explicit(&noted_term, term, memory_order_relaxed);

@@ -19,6 +19,10 @@
 _Noreturn void assertion_failed(const char *file, int line, const char *condition)
 	__attribute__((cold));
 
+/* Logs `reason` and aborts. This is for a failure of the machine, after which no caller could go on
+ * safely. It is no bug of ours, so it is not an assertion. */
+_Noreturn void abort_because(const char *reason) __attribute__((cold));
+
 /* These functions set what a failed assertion reports for the whole process. Both values start at
  * 0. Any thread may call them. */
 void assertion_note_term(uint64_t term);

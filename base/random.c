@@ -1,7 +1,8 @@
 /* Draws random numbers with getrandom(2). */
 #include "base/random.h"
 
-#include <stdlib.h>
+#include "base/assertion.h"
+
 #include <sys/random.h>
 
 uint64_t random_nonzero(void)
@@ -10,6 +11,6 @@ uint64_t random_nonzero(void)
 
 	while (drawn == 0)
 		if (getrandom(&drawn, sizeof(drawn), 0) != sizeof(drawn))
-			abort();
+			abort_because("the kernel gives no random numbers");
 	return drawn;
 }

@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/json.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
 #include <inttypes.h>
 #include <sodium.h>
@@ -95,7 +96,7 @@ static void print_with_flags(json_t *value, size_t flags)
 	/* With 15 digits, a rounded number such as 0.1 is printed without binary noise. */
 	flags |= JSON_COMPACT | JSON_REAL_PRECISION(15);
 	if (json_dump_callback(value, print_escaping_controls, &after_c2, flags) != 0)
-		abort();
+		abort_because("the answer cannot be written as JSON");
 	json_decref(value);
 }
 

@@ -5,6 +5,7 @@
  */
 #include "cmd/tallyctl/listing.h"
 
+#include "base/assertion.h"
 #include "store/machine/command/acl.h"
 
 #include <dirent.h>
@@ -244,7 +245,7 @@ int listing_scan(const struct local_tree *tree, struct listing *out)
 	struct scan s = {.tree = tree, .out = out};
 
 	if (sodium_init() < 0)
-		abort();
+		abort_because("libsodium cannot start");
 	out->tree = tree;
 	memcpy(s.key, tree->path.data, tree->path.size);
 	int status = local_scan(&s, tree->path.size, tree->fd, ".");

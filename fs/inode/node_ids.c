@@ -3,17 +3,15 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/random.h"
 
 #include <stdlib.h>
-#include <sys/random.h>
 
 #define SLOTS_MIN 1024u
 
 void node_ids_init(struct node_ids *t)
 {
-	*t = (struct node_ids){0};
-	if (getrandom(&t->generation, sizeof(t->generation), 0) != (ssize_t)sizeof(t->generation))
-		abort();
+	*t = (struct node_ids){.generation = (uint32_t)random_nonzero()};
 }
 
 void node_ids_done(struct node_ids *t)

@@ -220,7 +220,7 @@ static void request_new_lease(struct lock_lease *s)
 	if (!s->runs) {
 		s->runs = true;
 		if (thread_start(&s->thread, "locks", lease_thread_main, s) != 0)
-			abort();
+			abort_because("a thread cannot start; raise the limit of processes");
 	}
 	submit_lease_command(s, COMMAND_LEASE_GRANT, s->granting);
 }

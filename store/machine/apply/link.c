@@ -215,7 +215,7 @@ void plan_commit_links(struct plan *p)
 		 * disk has just failed. The command is half stored by now. So abort, and restart
 		 * from the last LMDB commit. */
 		if (mvcc_get(p->m, reader_bytes(&in, MVCC_KEY_MAX), before, &r) < 0)
-			abort();
+			abort_because("the store cannot be read; check the disk, and start again");
 		commit_follower(p, put == UINT32_MAX ? NULL : p->linked[put].at, nlink, &r);
 		record_done(&r);
 	}

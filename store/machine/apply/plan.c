@@ -448,7 +448,7 @@ static void commit_moves(struct plan *p)
 		struct span to = reader_bytes(&moves, MVCC_KEY_MAX);
 		ASSERT(!moves.failed);
 		if (mvcc_get(p->m, from, before, &r) < 0)
-			abort();
+			abort_because("the store cannot be read; check the disk, and start again");
 		if (!p->swap || !lives_at(p, to, before))
 			mvcc_tombstone(p->m, from);
 		r.key = to;

@@ -24,7 +24,7 @@ static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct spa
 	/* Abort if LMDB cannot be read, since a guess could make this replica diverge. After a
 	 * restart, the command is applied again from the log. */
 	if (backend_begin(m->backend, &txn))
-		abort();
+		abort_because("the store cannot be read; check the disk, and start again");
 	int error = backend_find_block(m->backend, txn, id, &stored);
 	bool same = (!error || error == -ENOENT) && span_equal(stored, wanted);
 	backend_end(m->backend, txn);

@@ -2,6 +2,7 @@
 #include "store/mirroring/fleet/index.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
 #include <sodium.h>
 #include <stdlib.h>
@@ -39,7 +40,7 @@ void fleet_index_init(struct fleet_index *x)
 	_Static_assert(sizeof(x->secret) == crypto_shorthash_KEYBYTES, "the size of SipHash's key");
 	*x = (struct fleet_index){0};
 	if (sodium_init() < 0)
-		abort();
+		abort_because("libsodium cannot start");
 	crypto_shorthash_keygen(x->secret);
 	index_resize(x, BUCKETS_FIRST);
 }

@@ -8,6 +8,7 @@
  * Messages are encrypted with ChaCha20-Poly1305, and their number is the nonce. */
 #include "store/serve/join/handshake.h"
 
+#include "base/assertion.h"
 #include "base/host_port.h"
 
 #include <errno.h>
@@ -63,7 +64,7 @@ void handshake_knock(struct handshake *h, const struct token *t, const char *add
 	size_t begin = out->size;
 
 	if (sodium_init() < 0)
-		abort();
+		abort_because("libsodium cannot start");
 	*h = (struct handshake){.knock.terms = t->terms};
 	snprintf(h->knock.address, sizeof(h->knock.address), "%s", address);
 	memcpy(h->knock.psk, t->psk, TOKEN_PSK_BYTES);
