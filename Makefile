@@ -42,7 +42,7 @@ DESTDIR ?=
 SBINDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/sbin
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 ZSHDIR  ?= $(PREFIX)/share/zsh/site-functions
-PKGS    := fuse3 lmdb nanomsg libsodium libisal libmicrohttpd mount
+PKGS    := fuse3 lmdb nanomsg libsodium libisal mount
 OPT     ?= -O2
 SAN     ?=
 # Only tallyctl links these libraries.

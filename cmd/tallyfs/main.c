@@ -14,7 +14,6 @@
 #include "cmd/tallyfs/daemonize.h"
 #include "cmd/tallyfs/datadir_check.h"
 #include "cmd/tallyfs/hidden_files.h"
-#include "cmd/tallyfs/http.h"
 #include "cmd/tallyfs/immutable.h"
 #include "cmd/tallyfs/notify.h"
 #include "cmd/tallyfs/options.h"
@@ -123,7 +122,9 @@ struct daemon {
 	dev_t device;
 	struct readiness readiness;
 	struct notify notify;
-	struct http http;
+	struct pages pages;
+	struct fs *_Atomic measured_fs; /* The same as `fs`, for the threads that serve /metrics. */
+	struct etcd_server *metrics;    /* The server of the option metrics=, or NULL. */
 	/* True if the store has found that this node's disk or machine was rolled back to an
 	 * earlier state. The daemon must then close the store and open it again. */
 	atomic_bool went_back;
@@ -395,6 +396,13 @@ static int daemon_open_store(struct daemon *d, const struct store_config *config
 	return error;
 }
 
+static void write_metrics(void *ctx, struct writer *out)
+{
+	struct daemon *d = ctx;
+
+	fs_metrics(d->store, d->measured_fs, d->endpoint, out);
+}
+
 /*
  * Starts the HTTP server and the systemd notifications. Both already work while the node catches
  * up.
@@ -402,12 +410,13 @@ static int daemon_open_store(struct daemon *d, const struct store_config *config
 static int start_reporting(struct daemon *d)
 {
 	const struct options *o = &d->options;
+	const struct etcd_config port = {
+		.address = o->metrics, .pages = &d->pages, .pages_only = true};
 
 	d->readiness.store = d->store;
 	d->readiness.needs_quorum = !o->store.serial;
-	d->http.readiness = &d->readiness;
-	d->http.clients = d->endpoint;
-	int error = o->metrics[0] ? http_start(&d->http, o->metrics, &d->why) : 0;
+	d->pages = (struct pages){&d->readiness, write_metrics, d};
+	int error = o->metrics[0] ? etcd_server_start(d->store, &port, &d->metrics, &d->why) : 0;
 	/* Notify systemd only if the daemon runs in the foreground. In the background,
 	 * NOTIFY_SOCKET is inherited from whichever service ran mount(8), and is not meant for this
 	 * daemon. */
@@ -491,7 +500,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 		error = daemon_mount(d);
 	if (!error && d->fs)
 		fs_show_clients(d->fs, d->endpoint);
-	d->http.fs = d->fs;
+	d->measured_fs = d->fs;
 	return error;
 }
 
@@ -560,7 +569,7 @@ static void free_fs_or_exit(struct daemon *d)
 static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
-	http_stop(&d->http);
+	etcd_server_stop(d->metrics);
 	if (d->fs)
 		fs_unmount(d->fs);
 	etcd_server_stop(d->etcd);
@@ -634,6 +643,8 @@ static void daemon_reset(struct daemon *d)
 	d->store = NULL;
 	d->endpoint = NULL;
 	d->etcd = NULL;
+	d->metrics = NULL;
+	d->measured_fs = NULL;
 	d->join = NULL;
 	d->fs = NULL;
 	d->device = 0;
@@ -641,7 +652,6 @@ static void daemon_reset(struct daemon *d)
 	memset(&d->rekey, 0, sizeof(d->rekey));
 	memset(&d->readiness, 0, sizeof(d->readiness));
 	memset(&d->notify, 0, sizeof(d->notify));
-	memset(&d->http, 0, sizeof(d->http));
 }
 
 static void daemon_start_helper(struct daemon *d, int argc, char **argv)

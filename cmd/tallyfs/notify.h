@@ -5,7 +5,7 @@
 #ifndef TALLY_CMD_TALLYFS_NOTIFY_H
 #define TALLY_CMD_TALLYFS_NOTIFY_H
 
-#include "cmd/tallyfs/readiness.h"
+#include "store/serve/api/readiness.h"
 
 #include <pthread.h>
 

@@ -173,33 +173,19 @@ static void time_to_live_answer(struct etcd_call *call)
 	writer_free(&keys);
 }
 
-static void time_to_live_resume(struct etcd_task *task)
+static void time_to_live_known(struct etcd_call *call, const struct command_result *result)
 {
-	struct etcd_lease_question *q =
-		(void *)((char *)task - offsetof(struct etcd_lease_question, answered));
-	if (q->op.result.error && q->op.result.error != -ENOENT)
-		lease_fail(q->call, q->op.result.error);
+	if (result->error && result->error != -ENOENT)
+		lease_fail(call, result->error);
 	else
-		time_to_live_answer(q->call);
-	writer_free(&q->op.result.reply);
-	etcd_call_unhold(q->call);
-}
-
-static void time_to_live_known(struct store_op *op)
-{
-	struct etcd_lease_question *q = (struct etcd_lease_question *)op;
-	etcd_post(q->call->service, &q->answered);
+		time_to_live_answer(call);
 }
 
 void etcd_lease_time_to_live(struct etcd_call *call)
 {
 	const Etcd__LeaseTimeToLiveRequest *r = (const void *)call->request;
-	struct etcd_lease_question *q = call->state;
-	q->op.done = time_to_live_known;
-	q->answered.run = time_to_live_resume;
-	q->call = call;
-	etcd_call_hold(call);
-	store_lease_barrier(call->service->store, (uint64_t)r->id, &q->op);
+	store_lease_barrier(call->service->store, (uint64_t)r->id,
+			    etcd_call_await(call, time_to_live_known));
 }
 
 static void leases_answer(struct etcd_call *call)

@@ -21,14 +21,8 @@ const struct etcd_method etcd_methods[] = {
 	 .json_paths = {"maintenance/alarm"},
 	 .request_type = &etcd__alarm_request__descriptor,
 	 .request = etcd_alarm},
-	{.name = "etcd_version",
-	 .json_paths = {"/version"},
-	 .request_type = &etcd__status_request__descriptor,
-	 .request = etcd_version},
-	{.name = "etcd_health",
-	 .json_paths = {"/health"},
-	 .request_type = &etcd__status_request__descriptor,
-	 .request = etcd_health},
+	{.name = "etcd_version", .json_paths = {"/version"}, .request = etcd_version},
+	{.name = "etcd_health", .json_paths = {"/health"}, .request = etcd_health},
 	{.name = "etcd_range",
 	 .grpc_path = "/etcdserverpb.KV/Range",
 	 .json_paths = {"kv/range"},
@@ -92,7 +86,6 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/etcdserverpb.Lease/LeaseTimeToLive",
 	 .json_paths = {"lease/timetolive", "kv/lease/timetolive"},
 	 .request_type = &etcd__lease_time_to_live_request__descriptor,
-	 .state_size = sizeof(struct etcd_lease_question),
 	 .request = etcd_lease_time_to_live},
 	{.name = "etcd_lease_leases",
 	 .grpc_path = "/etcdserverpb.Lease/LeaseLeases",
@@ -102,13 +95,12 @@ const struct etcd_method etcd_methods[] = {
 	{0},
 };
 
-int etcd_methods_start(struct etcd_service *service)
+void etcd_methods_start(struct etcd_service *service)
 {
 	struct etcd_shared *shared = xmalloc(sizeof(*shared));
 	*shared = (struct etcd_shared){.result_bytes_left = 2 * (size_t)ETCD_RESPONSE_BYTES_MAX,
 				       .watches = etcd_watches_new(service)};
 	service->methods = shared;
-	return 0;
 }
 
 void etcd_methods_tick(struct etcd_service *service, int64_t now_ns)

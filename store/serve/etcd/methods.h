@@ -85,13 +85,6 @@ void etcd_watch_release(struct etcd_call *call);
 
 /* --- Lease --- */
 
-/* The state of a LeaseTimeToLive call, which asks the leader for the lease's timer. */
-struct etcd_lease_question {
-	struct store_op op; /* This field is first, because its callback casts the pointer. */
-	struct etcd_task answered;
-	struct etcd_call *call;
-};
-
 void etcd_lease_grant(struct etcd_call *call);
 void etcd_lease_revoke(struct etcd_call *call);
 void etcd_lease_keep_alive(struct etcd_call *call);

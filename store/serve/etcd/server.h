@@ -1,13 +1,14 @@
-/* server.h: serves etcd's v3 API on one TCP port, as gRPC and as JSON, with or without TLS.
+/* server.h: serves one TCP port. The port of etcd= has etcd's v3 API, as gRPC and as JSON, with or
+ * without TLS. The port of metrics= has only /metrics, /livez and /readyz, in HTTP/1.
  *
- * One thread does all the work. The store never waits for that thread, so no client can delay the
- * mount. net/README.md describes the thread, and how the limits below are enforced. */
+ * One thread does all the work of a port. The store never waits for that thread, so no client can
+ * delay the mount. README.md describes the thread, and how the limits below are enforced. */
 #ifndef TALLY_STORE_SERVE_ETCD_SERVER_H
 #define TALLY_STORE_SERVE_ETCD_SERVER_H
 
 #include "base/error.h"
 #include "store/serve/api/hooks.h"
-#include "store/store.h"
+#include "store/serve/etcd/pages.h"
 
 #define ETCD_PORT 2379 /* The default port of etcd=. */
 /* The limit on connections, unless a quarter of the limit on file descriptors is lower. */
@@ -16,9 +17,13 @@
 #define ETCD_IN_FLIGHT_MAX 16384u    /* The limit on unary calls that are being answered. */
 #define ETCD_MEMORY_MAX (256u << 20) /* The limit on the memory of all calls, in bytes. */
 #define ETCD_HANDSHAKE_S 10          /* A new connection must finish its handshake in this time. */
+#define PAGES_CONNECTIONS_MAX 256u   /* The limit on connections to the port of metrics=. */
+#define PAGES_IDLE_S 5 /* Such a connection is closed after this time without traffic. */
 
 struct etcd_config {
-	const char *address; /* HOST:PORT */
+	const char *address;       /* HOST:PORT */
+	const struct pages *pages; /* The struct must outlive the server. */
+	bool pages_only; /* True for the port of metrics=, which ignores the fields below. */
 	/* The path of the directory that holds the keys (etcd_root=), without a slash at either
 	 * end. */
 	const char *root;

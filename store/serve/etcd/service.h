@@ -12,6 +12,7 @@
 
 #include "store/serve/etcd/error.h"
 #include "store/serve/etcd/etcd.pb-c.h"
+#include "store/serve/etcd/pages.h"
 #include "store/store.h"
 
 /* The server refuses a request beyond these limits before the method sees it. */
@@ -28,6 +29,7 @@ struct etcd_service {
 	/* The path of the directory that holds the keys (etcd_root=), without a slash at either
 	 * end. It is empty for the whole mount. The directory need not exist. */
 	struct span root;
+	const struct pages *pages;
 	void *methods; /* The methods keep their shared state here (etcd_methods_start). */
 };
 
@@ -53,7 +55,7 @@ struct etcd_method {
 	/* The method's path in the JSON gateway: "kv/range" means POST /v3/kv/range, and "/health"
 	 * means GET /health. */
 	const char *json_paths[2];
-	const ProtobufCMessageDescriptor *request_type;
+	const ProtobufCMessageDescriptor *request_type; /* NULL if the request is only a path. */
 	bool stream; /* True if the call carries any number of requests and responses. */
 	size_t state_size;
 	/* Handles call->request. A unary method must finish the call, here or in a later step. A
@@ -66,7 +68,7 @@ struct etcd_method {
 	/* A stream for which etcd_call_congested has returned true can take responses again. */
 	void (*drained)(struct etcd_call *call);
 	/* Frees what call->state refers to. The server calls this exactly once, after the call was
-	 * finished or its client has left. No step is pending then, and no hold. The state is still
+	 * finished or its client has left. No step is pending then. The state is still
 	 * zeroed if no request was delivered. */
 	void (*release)(struct etcd_call *call);
 };
@@ -79,6 +81,10 @@ void etcd_call_send(struct etcd_call *call, const ProtobufCMessage *response);
 /* Works like etcd_call_send, for a message of `type` that is already in protobuf's encoding. */
 void etcd_call_send_packed(struct etcd_call *call, const ProtobufCMessageDescriptor *type,
 			   struct span packed);
+/* These two answer a GET with an HTTP status and a body, or with one line of text. */
+void etcd_call_send_page(struct etcd_call *call, unsigned status, const char *content_type,
+			 struct span body);
+void etcd_call_send_line(struct etcd_call *call, unsigned status, const char *line);
 /* Finishes a call with an error, or a stream with ETCD_OK. Earlier responses are still sent. */
 void etcd_call_finish(struct etcd_call *call, enum etcd_error error);
 /* Returns true if the client has not read enough of the earlier responses. A stream should then
@@ -104,6 +110,11 @@ void etcd_call_barrier(struct etcd_call *call, void (*then)(struct etcd_call *ca
  * closed meanwhile. The server frees result->reply afterwards. */
 void etcd_call_submit(struct etcd_call *call, const struct command *command,
 		      void (*then)(struct etcd_call *call, const struct command_result *result));
+/* Works like etcd_call_submit for any operation of the store. The caller must start the returned
+ * operation at once. */
+struct store_op *etcd_call_await(struct etcd_call *call,
+				 void (*then)(struct etcd_call *call,
+					      const struct command_result *result));
 /* Calls `then` after the other calls have had a turn. Long work uses this to proceed in parts.
  * `then` is skipped for a closed call. */
 void etcd_call_yield(struct etcd_call *call, void (*then)(struct etcd_call *call));
@@ -121,17 +132,13 @@ struct etcd_task {
  * also a callback of the store. A task that posts itself runs again in the next turn of the loop.
  * The task's memory must stay valid until it has run, or until etcd_methods_stop. */
 void etcd_post(struct etcd_service *service, struct etcd_task *task);
-/* Keeps the call and its state alive until the matching etcd_call_unhold, even if the client
- * leaves. Shutdown waits for that too. */
-void etcd_call_hold(struct etcd_call *call);
-void etcd_call_unhold(struct etcd_call *call);
 
-/* methods.c defines the rest. */
+/* pages.c and methods.c define the rest. */
 
-/* The table of methods. The last row has no name. */
-extern const struct etcd_method etcd_methods[];
-/* Sets up service->methods before the first call. Returns 0 or a negative errno. */
-int etcd_methods_start(struct etcd_service *service);
+/* The methods of the ports of metrics= and etcd=. The last row of each table has no name. */
+extern const struct etcd_method page_methods[], etcd_methods[];
+/* Sets up service->methods before the first call. */
+void etcd_methods_start(struct etcd_service *service);
 /* Runs about once a second, with the monotonic time. */
 void etcd_methods_tick(struct etcd_service *service, int64_t now_ns);
 /* Frees service->methods after the last call was released. No task runs afterwards. */

@@ -1,5 +1,5 @@
 /* Tests the HTTP port of metrics=, and the alert rules and the dashboard that use it. */
-#include "cmd/tallyfs/http.h"
+#include "store/serve/etcd/server.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
@@ -52,7 +52,8 @@ static int ask(int node, const char *request)
 
 	if (fd < 0)
 		return 0;
-	dprintf(fd, "%s HTTP/1.0\r\n\r\n", request);
+	dprintf(fd, "%s HTTP/1.1\r\n\r\n", request);
+	shutdown(fd, SHUT_WR); /* The answer must come although the client has closed its side. */
 	for (ssize_t got; (got = read(fd, answer + size, sizeof(answer) - 1 - size)) > 0;)
 		size += (size_t)got;
 	answer[size] = '\0';
@@ -163,19 +164,40 @@ static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 static void silent_connections_keep_nobody_out_and_are_closed(void **state)
 {
 	(void)state;
-	int silent[HTTP_CONNECTIONS_MAX];
+	int silent[PAGES_CONNECTIONS_MAX];
 	char byte;
 	struct cluster *c = prepared(1);
 	cluster_start(c);
-	for (unsigned i = 0; i < HTTP_CONNECTIONS_MAX; i++)
+	for (unsigned i = 0; i < PAGES_CONNECTIONS_MAX; i++)
 		silent[i] = connect_from(2, 0);
+	int stalled = connect_from(3, 0);
+	dprintf(stalled, "GET /liv");
 	assert_int_equal(ask(0, "HEAD /livez"), 200);
+	assert_string_equal(strstr(answer, "\r\n\r\n"), "\r\n\r\n");
 	assert_int_equal(ask(0, "GET /../etc/passwd"), 404);
 	assert_int_equal(ask(0, "POST /metrics"), 405);
-	for (unsigned i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
+	assert_non_null(strstr(answer, "\r\nAllow: GET, HEAD\r\n"));
+	assert_int_equal(read(stalled, &byte, 1), 0);
+	close(stalled);
+	for (unsigned i = 0; i < PAGES_CONNECTIONS_MAX; i++) {
 		assert_int_equal(read(silent[i], &byte, 1), 0);
 		close(silent[i]);
 	}
+}
+
+static void the_port_has_no_part_of_the_api_of_etcd(void **state)
+{
+	(void)state;
+	static const char http2[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+	char byte;
+	struct cluster *c = prepared(1);
+	cluster_start(c);
+	assert_int_equal(ask(0, "POST /v3/kv/range"), 405);
+	assert_int_equal(ask(0, "GET /version"), 404);
+	int fd = connect_from(1, 0);
+	dprintf(fd, "%s", http2);
+	assert_int_equal(read(fd, &byte, 1), 0);
+	close(fd);
 }
 
 static void a_port_that_is_taken_is_refused(void **state)
@@ -205,6 +227,8 @@ int main(void)
 		cmocka_unit_test_teardown(alerts_and_dashboard_fit_the_real_metrics,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(silent_connections_keep_nobody_out_and_are_closed,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(the_port_has_no_part_of_the_api_of_etcd,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_port_that_is_taken_is_refused, cluster_teardown),
 	};

@@ -1,8 +1,6 @@
 /* The life of a call: delivers requests to its method, and passes responses to gRPC or the JSON
- * gateway. A call is freed once that protocol has let go of it, and neither the store nor the
- * method still uses it. */
+ * gateway. A call is freed once that protocol has let go of it, and it waits for no step. */
 #include "base/alloc.h"
-#include "base/assertion.h"
 #include "base/clock.h"
 #include "store/serve/etcd/net/internal.h"
 #include "store/serve/etcd/net/protobuf.h"
@@ -50,11 +48,12 @@ struct call *call_open(struct conn *c, const struct etcd_method *method)
 	call->server = c->server;
 	call->connection = c;
 	call->attached = true;
-	call->hook = (struct hook_call){
-		.type = (uint8_t)(REQUEST_TYPES + (method ? method - etcd_methods + 1 : 0)),
-		.name = method ? method->name : "etcd_unimplemented",
-		.waits = method && method->stream,
-		.began_ns = c->server->now_ns};
+	call->hook = (struct hook_call){.type = REQUEST_TYPES,
+					.name = method ? method->name : "etcd_unimplemented",
+					.waits = method && method->stream,
+					.began_ns = c->server->now_ns};
+	if (method && !c->server->pages_only)
+		call->hook.type += (uint8_t)(method - etcd_methods + 1);
 	TAILQ_INSERT_TAIL(&c->calls, call, connection_link);
 	c->calls_count++;
 	call_count_memory(call);
@@ -117,7 +116,7 @@ static void call_send(struct call *call, const struct outgoing *response)
 		etcd_call_finish(&call->public, ETCD_RESPONSE_TOO_LARGE);
 	if (call->finished)
 		return;
-	call->finished = !call->public.method->stream;
+	call->finished = !call->hook.waits;
 	call->hook.response_bytes += response->size;
 	call->connection->protocol->send(call, response);
 	call_count_memory(call);
@@ -140,6 +139,24 @@ void etcd_call_send_packed(struct etcd_call *call, const ProtobufCMessageDescrip
 {
 	call_send(call_of(call),
 		  &(struct outgoing){.type = type, .packed = packed, .size = packed.size});
+}
+
+void etcd_call_send_page(struct etcd_call *call, unsigned status, const char *content_type,
+			 struct span body)
+{
+	call_send(call_of(call), &(struct outgoing){.packed = body,
+						    .size = body.size,
+						    .content_type = content_type,
+						    .http_status = status});
+}
+
+void etcd_call_send_line(struct etcd_call *call, unsigned status, const char *line)
+{
+	struct writer body = {0};
+
+	writer_line(&body, "%s", line);
+	etcd_call_send_page(call, status, PLAIN_TEXT_TYPE, (struct span){body.data, body.size});
+	writer_free(&body);
 }
 
 void etcd_call_finish(struct etcd_call *public, enum etcd_error error)
@@ -168,18 +185,6 @@ bool etcd_call_congested(struct etcd_call *public)
 bool etcd_call_closed(const struct etcd_call *call)
 {
 	return call_of(call)->finished;
-}
-
-void etcd_call_hold(struct etcd_call *call)
-{
-	call_of(call)->holds++;
-}
-
-void etcd_call_unhold(struct etcd_call *call)
-{
-	ASSERT(call_of(call)->holds > 0);
-	call_of(call)->holds--;
-	call_wake(call_of(call));
 }
 
 Etcd__ResponseHeader etcd_header(const struct etcd_service *service, uint64_t revision)
@@ -242,7 +247,7 @@ static enum etcd_error call_deliver(struct call *call, size_t size)
 	if (!error && first && call->needs_leader && !store_ids(call->public.service->store).leader)
 		error = ETCD_NO_LEADER;
 	call_free_request(call);
-	if (!error)
+	if (!error && method->request_type)
 		error = protobuf_decode(method->request_type, packed, &call->public.request,
 					&call->request_memory);
 	byte_queue_take(&call->input, GRPC_PREFIX_BYTES + size);
@@ -284,7 +289,7 @@ static enum etcd_error call_next_input(struct call *call)
 
 void call_run(struct call *call)
 {
-	if (!call->attached && call->step == STEP_NONE && call->holds == 0) {
+	if (!call->attached && call->step == STEP_NONE) {
 		call_release(call);
 		return;
 	}

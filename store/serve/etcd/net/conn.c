@@ -41,7 +41,8 @@ static void conn_leave(struct conn *c)
 
 static bool conn_poll(struct conn *c, int operation)
 {
-	struct epoll_event event = {.events = c->blocked ? EPOLLOUT : EPOLLIN, .data.ptr = c};
+	uint32_t reading = c->input_ended ? 0 : EPOLLIN;
+	struct epoll_event event = {.events = c->blocked ? EPOLLOUT : reading, .data.ptr = c};
 	int epoll_fd =
 		c->state == CONNECTION_NEWCOMER ? c->server->newcomers_fd : c->server->epoll_fd;
 
@@ -102,7 +103,8 @@ static bool conn_greet(struct conn *c, struct span bytes)
 	conn_enter(c, CONNECTION_ESTABLISHED);
 	if (c->tls)
 		tls_session_user(c->tls, c->user, sizeof(c->user));
-	bool http2 = memcmp(c->greeting.data, HTTP2_GREETING, GREETING_BYTES) == 0;
+	bool http2 = !c->server->pages_only &&
+		     memcmp(c->greeting.data, HTTP2_GREETING, GREETING_BYTES) == 0;
 	c->protocol = http2 ? &grpc_protocol : &gateway_protocol;
 	c->protocol->open(c);
 	bool ok = conn_poll(c, EPOLL_CTL_ADD) &&
@@ -143,6 +145,12 @@ static void conn_read(struct conn *c)
 
 	if (size < 0 && (errno == EAGAIN || errno == EINTR))
 		return;
+	/* A probe such as nc(1) closes its side after the request, and then reads the page. */
+	if (size == 0 && c->server->pages_only && c->calls_count > 0 && !c->input_ended) {
+		c->input_ended = true;
+		if (conn_poll(c, EPOLL_CTL_MOD))
+			return;
+	}
 	if (size <= 0 || !conn_receive(c, (struct span){bytes, (size_t)size})) {
 		conn_close(c);
 		return;
@@ -194,6 +202,8 @@ static bool conn_write(struct conn *c)
 		return false;
 	if (sent > 0)
 		byte_queue_take(&c->output, (size_t)sent);
+	if (sent > 0 && c->protocol)
+		c->active_ns = c->server->now_ns;
 	c->blocked = byte_queue_size(&c->output) > 0;
 	if (!c->blocked && size >= CONNECTION_WRITE_BYTES)
 		conn_want_flush(c);

@@ -1,4 +1,5 @@
-/* etcd's JSON gateway over HTTP/1.1, by http-parser. A connection has one call at a time.
+/* etcd's JSON gateway and the pages over HTTP/1.1, by http-parser. A connection has one call at a
+ * time.
  *
  * The body of a request is collected whole. That of a stream may hold several JSON messages. Each
  * response of a stream is one HTTP chunk, because some clients parse each chunk alone. */
@@ -17,6 +18,7 @@
 /* The limit on the requests that a client sends before it has the previous response. */
 #define PIPELINED_BYTES_MAX (256u << 10)
 #define SIZE_DIGITS 10
+#define JSON_TYPE "application/json"
 
 /* The first bytes of a URL or header, which the HTTP parser delivers in pieces. */
 struct prefix {
@@ -57,14 +59,16 @@ static void write_text(struct writer *out, const char *text)
 }
 
 /* Writes the status line and the headers, without the empty line. */
-static void write_head(struct call *call, unsigned status)
+static void write_head(struct call *call, unsigned status, const char *content_type)
 {
 	const struct gateway *g = call->connection->session;
 	struct writer *out = &call->output.buffer;
 
 	call->responded = true;
-	writer_line(out, "HTTP/1.1 %u %s\r\nContent-Type: application/json\r\nConnection: %s\r",
-		    status, http_status_str(status), g->keep_alive ? "keep-alive" : "close");
+	writer_line(out, "HTTP/1.1 %u %s\r\nContent-Type: %s\r\nConnection: %s\r", status,
+		    http_status_str(status), content_type, g->keep_alive ? "keep-alive" : "close");
+	if (status == HTTP_STATUS_METHOD_NOT_ALLOWED)
+		write_text(out, "Allow: GET, HEAD\r\n");
 }
 
 /* Writes an HTTP body's or chunk's size into the SIZE_DIGITS bytes that were reserved for it before
@@ -78,11 +82,11 @@ static void patch_size(struct writer *out, size_t offset, bool hexadecimal, size
 }
 
 /* Begins the body of a whole response, and returns the offset for body_end. */
-static size_t body_begin(struct call *call, unsigned status)
+static size_t body_begin(struct call *call, unsigned status, const char *content_type)
 {
 	struct writer *out = &call->output.buffer;
 
-	write_head(call, status);
+	write_head(call, status, content_type);
 	write_text(out, "Content-Length: ");
 	writer_reserve(out, SIZE_DIGITS);
 	write_text(out, "\r\n\r\n");
@@ -94,6 +98,8 @@ static void body_end(struct call *call, size_t offset)
 	struct writer *out = &call->output.buffer;
 
 	patch_size(out, offset - 4 - SIZE_DIGITS, false, out->size - offset);
+	if (((struct gateway *)call->connection->session)->parser.method == HTTP_HEAD)
+		out->size = offset;
 }
 
 static void stream_begin(struct call *call)
@@ -103,7 +109,7 @@ static void stream_begin(struct call *call)
 	if (call->responded)
 		return;
 	g->keep_alive &= g->chunked;
-	write_head(call, 200);
+	write_head(call, 200, JSON_TYPE);
 	write_text(&call->output.buffer,
 		   g->chunked ? "Transfer-Encoding: chunked\r\n\r\n" : "\r\n");
 }
@@ -149,14 +155,18 @@ static void gateway_send(struct call *call, const struct outgoing *response)
 {
 	struct writer *out = &call->output.buffer;
 
-	if (call->public.method->stream) {
+	if (response->content_type) {
+		size_t offset = body_begin(call, response->http_status, response->content_type);
+		writer_raw(out, response->packed.data, response->size);
+		body_end(call, offset);
+	} else if (call->public.method->stream) {
 		size_t offset = chunk_begin(call);
 		write_text(out, "{\"result\":");
 		write_message(out, response);
 		write_text(out, "}\n");
 		chunk_end(call, offset);
 	} else {
-		size_t offset = body_begin(call, 200);
+		size_t offset = body_begin(call, 200, JSON_TYPE);
 		write_message(out, response);
 		body_end(call, offset);
 	}
@@ -167,7 +177,7 @@ static void finish_with_error_page(struct call *call, const struct etcd_error_in
 	const struct etcd_method *method = call->public.method;
 	struct writer *out = &call->output.buffer;
 	bool health = method && strcmp(method->json_paths[0], "/health") == 0;
-	size_t offset = body_begin(call, health ? 503 : error->http_status);
+	size_t offset = body_begin(call, health ? 503 : error->http_status, JSON_TYPE);
 
 	if (health)
 		writer_line(out, "{\"health\":\"false\",\"reason\":\"%s\"}", error->text);
@@ -200,11 +210,17 @@ static void gateway_finish(struct call *call)
 		write_text(out, "0\r\n\r\n");
 }
 
+static bool is_get(unsigned http_method)
+{
+	return http_method == HTTP_GET || http_method == HTTP_HEAD;
+}
+
 /* Returns the method for an HTTP method and a path, or NULL. */
-static const struct etcd_method *find_method(unsigned http_method, const char *path)
+static const struct etcd_method *find_method(const struct etcd_method *table, unsigned http_method,
+					     const char *path)
 {
 	static const char *const versions[] = {"/v3/", "/v3beta/", "/v3alpha/"};
-	const char *wanted = http_method == HTTP_GET && path[0] == '/' ? path : NULL;
+	const char *wanted = is_get(http_method) && path[0] == '/' ? path : NULL;
 
 	for (size_t i = 0; i < sizeof(versions) / sizeof(*versions); i++) {
 		size_t size = strlen(versions[i]);
@@ -212,7 +228,7 @@ static const struct etcd_method *find_method(unsigned http_method, const char *p
 		    path[size] != '/')
 			wanted = path + size;
 	}
-	for (const struct etcd_method *m = etcd_methods; wanted && m->name; m++)
+	for (const struct etcd_method *m = table; wanted && m->name; m++)
 		for (size_t i = 0; i < 2 && m->json_paths[i]; i++)
 			if (strcmp(m->json_paths[i], wanted) == 0)
 				return m;
@@ -226,6 +242,11 @@ static enum etcd_error feed_call(struct call *call, const struct http_request *r
 
 	if (!method)
 		return ETCD_UNIMPLEMENTED;
+	if (!method->request_type) {
+		call_receive(call,
+			     (struct span){(uint8_t[GRPC_PREFIX_BYTES]){0}, GRPC_PREFIX_BYTES});
+		return ETCD_OK;
+	}
 	if (request->too_large)
 		return ETCD_REQUEST_TOO_LARGE;
 	/* Requests from web browsers are refused. Any web page could otherwise make a visitor's
@@ -241,6 +262,18 @@ static enum etcd_error feed_call(struct call *call, const struct http_request *r
 	}
 	writer_free(&framed);
 	return error;
+}
+
+/* Answers a request to the port of metrics= that names no page. */
+static void refuse_page(struct call *call, unsigned http_method)
+{
+	size_t offset = body_begin(call, is_get(http_method) ? 404 : 405, PLAIN_TEXT_TYPE);
+
+	write_text(&call->output.buffer, is_get(http_method)
+						 ? "not found: try /metrics, /livez or /readyz\n"
+						 : "use GET or HEAD\n");
+	body_end(call, offset);
+	call->finished = true;
 }
 
 static void prefix_append(struct prefix *p, const char *data, size_t size)
@@ -292,7 +325,8 @@ static int on_body(http_parser *parser, const char *data, size_t size)
 {
 	struct http_request *request = &gateway_of(parser)->request;
 
-	request->too_large |= request->body.size + size > BODY_BYTES_MAX;
+	request->too_large |= request->body.size + size > BODY_BYTES_MAX ||
+			      ((struct conn *)parser->data)->server->pages_only;
 	if (request->too_large)
 		writer_free(&request->body);
 	else
@@ -303,19 +337,22 @@ static int on_body(http_parser *parser, const char *data, size_t size)
 static int on_message_complete(http_parser *parser)
 {
 	struct gateway *g = gateway_of(parser);
+	struct conn *c = parser->data;
+	bool pages_only = c->server->pages_only;
 	char *path = g->request.url.text;
 
 	path[strcspn(path, "?")] = '\0';
 	g->owes_continue = false;
-	/* The connection is closed after a HEAD request, because the response has a body that the
-	 * client does not expect. */
-	g->keep_alive = http_should_keep_alive(parser) && parser->method != HTTP_HEAD;
+	g->keep_alive = http_should_keep_alive(parser) && !pages_only;
 	g->chunked = parser->http_major == 1 && parser->http_minor >= 1;
-	g->call = call_open(parser->data, find_method(parser->method, path));
-	g->call->needs_leader = g->request.needs_leader;
+	g->call = call_open(
+		c, find_method(pages_only ? page_methods : etcd_methods, parser->method, path));
+	g->call->needs_leader = g->request.needs_leader && !pages_only;
 	enum etcd_error error = feed_call(g->call, &g->request);
-	if (error)
+	if (error && !pages_only)
 		etcd_call_finish(&g->call->public, error);
+	else if (error)
+		refuse_page(g->call, parser->method);
 	writer_free(&g->request.body);
 	g->request = (struct http_request){0};
 	http_parser_pause(parser, 1);

@@ -18,6 +18,7 @@
 #define GRPC_PREFIX_BYTES 5u
 /* gRPC or the JSON gateway produces about this many bytes for each write to a socket. */
 #define CONNECTION_WRITE_BYTES (256u << 10)
+#define PLAIN_TEXT_TYPE "text/plain; charset=utf-8"
 #define HOST_BUCKETS 1024u
 
 struct call;
@@ -31,6 +32,9 @@ struct outgoing {
 	const ProtobufCMessageDescriptor *type;
 	const ProtobufCMessage *message;
 	struct span packed;
+	/* A page has no `type`. It has these two fields, and its body in `packed`. */
+	const char *content_type;
+	unsigned http_status;
 	size_t size; /* The size in protobuf's encoding. */
 };
 
@@ -64,7 +68,6 @@ struct call {
 	size_t request_memory; /* An estimate for public.request, in bytes. */
 	size_t memory;         /* The bytes that this call has added to connection->memory. */
 	enum etcd_error status;
-	unsigned holds;
 	/* True while gRPC or the JSON gateway still refers to the call. */
 	bool attached;
 	/* True while the call is queued to run in the event loop (server->ready). */
@@ -122,14 +125,15 @@ struct conn {
 	size_t buffer_memory;
 	/* The size of the buffers that gRPC or the JSON gateway holds for this connection. */
 	size_t session_memory;
-	/* The time of the connection's last input. Until its handshake is complete, this is the
+	/* The time of the connection's last traffic. Until its handshake is complete, this is the
 	 * time of accept(2). */
 	int64_t active_ns;
 	unsigned host_bucket; /* A hash of the client's address, below HOST_BUCKETS. */
 	/* True while the connection is queued to have its output written (server->flushing). */
 	bool flushing;
-	bool blocked; /* The socket is full. The connection reads nothing meanwhile. */
-	bool closing; /* The connection closes once `output` is written. */
+	bool blocked;     /* The socket is full. The connection reads nothing meanwhile. */
+	bool input_ended; /* The client has closed its side, and still waits for a page. */
+	bool closing;     /* The connection closes once `output` is written. */
 	char host[HOST_PORT_NUMERIC_BYTES];
 	char user[USERS_NAME_BYTES];
 };
@@ -153,6 +157,8 @@ struct barrier {
 
 struct etcd_server {
 	struct etcd_service service;
+	const char *name; /* The name of the option and of the thread: "etcd" or "metrics". */
+	bool pages_only;
 	pthread_t thread;
 	int epoll_fd;
 	/* A second epoll instance, for the listening socket and the connections that are still in
@@ -226,7 +232,8 @@ void limits_init(struct etcd_server *s);
 void limits_make_room(struct etcd_server *s, enum conn_state state);
 /* Closes connections until the memory is within ETCD_MEMORY_MAX. */
 void limits_enforce_memory(struct etcd_server *s);
-void limits_expire_newcomers(struct etcd_server *s);
+/* Closes the connections whose handshake takes too long, and idle ones of metrics=. */
+void limits_expire(struct etcd_server *s);
 /* Logs why a connection is closed, but at most one line in ten seconds for the whole server. */
 void limits_warn(struct conn *c, const char *reason);
 

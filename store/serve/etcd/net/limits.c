@@ -13,11 +13,16 @@ void limits_init(struct etcd_server *s)
 {
 	unsigned quarter = fd_limit_get() / 4;
 	unsigned max = quarter < ETCD_CONNECTIONS_MAX ? quarter : ETCD_CONNECTIONS_MAX;
-
 	/* Connections that are still in their handshake have a separate limit, so they cannot
 	 * displace an authenticated client. */
-	s->connections[CONNECTION_NEWCOMER].max = max / 4 + 1;
-	s->connections[CONNECTION_ESTABLISHED].max = max - max / 4 - 1;
+	unsigned newcomers = max / 4 + 1;
+
+	if (s->pages_only) {
+		max = PAGES_CONNECTIONS_MAX;
+		newcomers = max / 2;
+	}
+	s->connections[CONNECTION_NEWCOMER].max = newcomers;
+	s->connections[CONNECTION_ESTABLISHED].max = max - newcomers;
 }
 
 void limits_warn(struct conn *c, const char *reason)
@@ -25,7 +30,7 @@ void limits_warn(struct conn *c, const char *reason)
 	if (c->server->now_ns < c->server->warn_due_ns)
 		return;
 	c->server->warn_due_ns = c->server->now_ns + 10 * NS_PER_S;
-	log_warn("etcd: closing a connection from %s: %s", c->host, reason);
+	log_warn("%s: closing a connection from %s: %s", c->server->name, c->host, reason);
 }
 
 /* Returns true if connection `a` should be closed rather than `b`. */
@@ -72,11 +77,18 @@ void limits_enforce_memory(struct etcd_server *s)
 	}
 }
 
-void limits_expire_newcomers(struct etcd_server *s)
+static void limits_expire_set(struct etcd_server *s, enum conn_state state, int64_t seconds)
 {
-	const struct conn_list *oldest_first = &s->connections[CONNECTION_NEWCOMER].list;
+	for (struct conn *c, *next = TAILQ_FIRST(&s->connections[state].list); (c = next);) {
+		next = TAILQ_NEXT(c, state_link);
+		if (s->now_ns - c->active_ns > seconds * NS_PER_S)
+			conn_close(c);
+	}
+}
 
-	for (struct conn *c; (c = TAILQ_FIRST(oldest_first)) &&
-			     s->now_ns - c->active_ns > ETCD_HANDSHAKE_S * NS_PER_S;)
-		conn_close(c);
+void limits_expire(struct etcd_server *s)
+{
+	limits_expire_set(s, CONNECTION_NEWCOMER, s->pages_only ? PAGES_IDLE_S : ETCD_HANDSHAKE_S);
+	if (s->pages_only)
+		limits_expire_set(s, CONNECTION_ESTABLISHED, PAGES_IDLE_S);
 }

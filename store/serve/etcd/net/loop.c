@@ -204,7 +204,9 @@ static void loop_end_leaderless_streams(struct etcd_server *s)
 static void loop_tick(struct etcd_server *s)
 {
 	s->tick_due_ns = s->now_ns + TICK_NS;
-	limits_expire_newcomers(s);
+	limits_expire(s);
+	if (s->pages_only)
+		return;
 	if (loop_leader_is_lost(s))
 		loop_end_leaderless_streams(s);
 	etcd_methods_tick(&s->service, s->now_ns);
@@ -230,6 +232,8 @@ void *etcd_loop_run(void *server)
 {
 	struct etcd_server *s = server;
 
+	if (!s->pages_only)
+		etcd_methods_start(&s->service);
 	while (!s->stopping || s->connections[CONNECTION_CLOSED].count > 0) {
 		loop_poll(s);
 		if (s->now_ns >= s->tick_due_ns)
@@ -242,6 +246,7 @@ void *etcd_loop_run(void *server)
 		if (s->stopping)
 			step_cancel_all(s);
 	}
-	etcd_methods_stop(&s->service);
+	if (!s->pages_only)
+		etcd_methods_stop(&s->service);
 	return NULL;
 }

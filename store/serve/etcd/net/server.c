@@ -37,9 +37,12 @@ static void server_add_hooks(struct etcd_server *s, struct hook_counters *counte
 static struct etcd_server *server_new(struct store *store, const struct etcd_config *config)
 {
 	struct etcd_server *s = xcalloc(1, sizeof(*s));
-	char *root = xstrdup(config->root);
+	char *root = xstrdup(config->pages_only ? "" : config->root);
 
-	s->service = (struct etcd_service){.store = store, .root = {root, strlen(root)}};
+	s->service = (struct etcd_service){
+		.store = store, .root = {root, strlen(root)}, .pages = config->pages};
+	s->pages_only = config->pages_only;
+	s->name = s->pages_only ? "metrics" : "etcd";
 	s->epoll_fd = s->newcomers_fd = s->listen_fd = s->wake_fd = -1;
 	for (unsigned state = 0; state <= CONNECTION_CLOSED; state++)
 		TAILQ_INIT(&s->connections[state].list);
@@ -49,7 +52,8 @@ static struct etcd_server *server_new(struct store *store, const struct etcd_con
 	pthread_mutex_init(&s->lock, NULL);
 	s->tasks_end = &s->tasks;
 	limits_init(s);
-	server_add_hooks(s, config->counters);
+	if (!s->pages_only)
+		server_add_hooks(s, config->counters);
 	return s;
 }
 
@@ -89,13 +93,7 @@ static int server_start_thread(struct etcd_server *s)
 	    !server_watch(s->epoll_fd, &s->newcomers_fd, EPOLLIN) ||
 	    !server_watch(s->newcomers_fd, &s->listen_fd, EPOLLIN))
 		return -errno;
-	int error = etcd_methods_start(&s->service);
-	if (error)
-		return error;
-	error = thread_start(&s->thread, "etcd", etcd_loop_run, s);
-	if (error)
-		etcd_methods_stop(&s->service);
-	return error;
+	return thread_start(&s->thread, s->name, etcd_loop_run, s);
 }
 
 int etcd_server_start(struct store *store, const struct etcd_config *config,
@@ -108,11 +106,11 @@ int etcd_server_start(struct store *store, const struct etcd_config *config,
 		error = tls_credentials_load(config->tls_dir, &s->tls, why);
 	if (error)
 		goto out;
-	s->listen_fd = host_port_listen("etcd", config->address, ETCD_CONNECTIONS_MAX, why);
+	s->listen_fd = host_port_listen(s->name, config->address, ETCD_CONNECTIONS_MAX, why);
 	if (s->listen_fd < 0)
 		error = s->listen_fd;
 	else if ((error = server_start_thread(s)))
-		error_set(why, "etcd=%s: cannot start the server: %s", config->address,
+		error_set(why, "%s=%s: cannot start the server: %s", s->name, config->address,
 			  strerror(-error));
 out:
 	if (error)

@@ -84,8 +84,9 @@ static void submitted_done(struct store_op *op)
 	etcd_post(&call->server->service, &call->step_task);
 }
 
-void etcd_call_submit(struct etcd_call *public, const struct command *command,
-		      void (*then)(struct etcd_call *call, const struct command_result *result))
+struct store_op *etcd_call_await(struct etcd_call *public,
+				 void (*then)(struct etcd_call *call,
+					      const struct command_result *result))
 {
 	struct call *call = call_of(public);
 
@@ -93,7 +94,13 @@ void etcd_call_submit(struct etcd_call *public, const struct command *command,
 	call->then_result = then;
 	call->step_task.run = submitted_continue;
 	call->op = (struct store_op){.done = submitted_done};
-	store_submit(call->server->service.store, command, &call->op);
+	return &call->op;
+}
+
+void etcd_call_submit(struct etcd_call *call, const struct command *command,
+		      void (*then)(struct etcd_call *call, const struct command_result *result))
+{
+	store_submit(call->service->store, command, etcd_call_await(call, then));
 }
 
 static void yield_continue(struct etcd_task *task)
