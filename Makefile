@@ -47,7 +47,7 @@ OPT     ?= -O2
 SAN     ?=
 # Only tallyctl links these libraries.
 CTL_PKGS := jansson smartcols
-# store/serve/etcd needs these libraries. http-parser has no file for pkg-config.
+# store/serve/http needs these libraries. http-parser has no file for pkg-config.
 ETCD_LIBS = $(shell $(PKG_CONFIG) --libs libnghttp2 libprotobuf-c gnutls jansson) -lhttp_parser
 
 # Asked for late, and once: `make check` may install these packages on its way.
@@ -144,8 +144,9 @@ $(ETCD_PB).o: $(ETCD_PB).c
 	@echo "  CC   $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
 
-# Only files with "etcd" in their path may include the generated header.
-ETCD_OBJ := $(call objects,$(shell find store tests -path '*etcd*.c')) $(ETCD_PB).o
+# Only store/serve/http and files with "etcd" in their path may include the generated header.
+ETCD_SRC := $(wildcard store/serve/http/*.c) $(shell find store tests -path '*etcd*.c')
+ETCD_OBJ := $(call objects,$(ETCD_SRC)) $(ETCD_PB).o
 $(ETCD_OBJ): private ALL_CFLAGS += -I$(BUILD)
 $(ETCD_OBJ): $(ETCD_PB).h
 

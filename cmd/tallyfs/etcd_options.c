@@ -85,17 +85,17 @@ int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 }
 
 int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,
-		       struct store *store, struct endpoint *endpoint, struct etcd_server **out,
+		       struct store *store, struct endpoint *endpoint, struct http_server **out,
 		       struct error *why)
 {
-	const struct etcd_config config = {.address = o->address,
+	const struct http_config config = {.address = o->address,
 					   .root = paths->root,
 					   .tls_dir = has_tls(o) ? paths->tls_dir : NULL,
 					   .counters = endpoint_counters(endpoint)};
 
 	if (!o->address[0])
 		return 0;
-	int error = etcd_server_start(store, &config, out, why);
+	int error = http_server_start(store, &config, out, why);
 	if (!error && !has_tls(o))
 		log_warn("etcd_tls=off: anybody who reaches %s can read and write every file %s%s, "
 			 "whatever its permissions",

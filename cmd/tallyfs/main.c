@@ -113,7 +113,7 @@ struct daemon {
 	struct endpoint *endpoint;
 	struct etcd_paths etcd_paths;
 	/* The server for etcd's API, or NULL without the option etcd=. */
-	struct etcd_server *etcd;
+	struct http_server *etcd;
 	/* The server that admits machines for `tallyctl join`, or NULL without the option
 	 * secret=. */
 	struct join_server *join;
@@ -124,7 +124,7 @@ struct daemon {
 	struct notify notify;
 	struct pages pages;
 	struct fs *_Atomic measured_fs; /* The same as `fs`, for the threads that serve /metrics. */
-	struct etcd_server *metrics;    /* The server of the option metrics=, or NULL. */
+	struct http_server *metrics;    /* The server of the option metrics=, or NULL. */
 	/* True if the store has found that this node's disk or machine was rolled back to an
 	 * earlier state. The daemon must then close the store and open it again. */
 	atomic_bool went_back;
@@ -410,13 +410,13 @@ static void write_metrics(void *ctx, struct writer *out)
 static int start_reporting(struct daemon *d)
 {
 	const struct options *o = &d->options;
-	const struct etcd_config port = {
+	const struct http_config port = {
 		.address = o->metrics, .pages = &d->pages, .pages_only = true};
 
 	d->readiness.store = d->store;
 	d->readiness.needs_quorum = !o->store.serial;
 	d->pages = (struct pages){&d->readiness, write_metrics, d};
-	int error = o->metrics[0] ? etcd_server_start(d->store, &port, &d->metrics, &d->why) : 0;
+	int error = o->metrics[0] ? http_server_start(d->store, &port, &d->metrics, &d->why) : 0;
 	/* Notify systemd only if the daemon runs in the foreground. In the background,
 	 * NOTIFY_SOCKET is inherited from whichever service ran mount(8), and is not meant for this
 	 * daemon. */
@@ -569,10 +569,10 @@ static void free_fs_or_exit(struct daemon *d)
 static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
-	etcd_server_stop(d->metrics);
+	http_server_stop(d->metrics);
 	if (d->fs)
 		fs_unmount(d->fs);
-	etcd_server_stop(d->etcd);
+	http_server_stop(d->etcd);
 	endpoint_stop(d->endpoint);
 	join_server_stop(d->join);
 	if (d->store)

@@ -5,19 +5,19 @@
 #include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
-#include "store/serve/etcd/net/protobuf.h"
-#include "store/serve/etcd/server.h"
+#include "store/serve/http/protobuf.h"
+#include "store/serve/http/server.h"
 
 #include <arpa/inet.h>
 #include <unistd.h>
 
 static struct store *node;
-static struct etcd_server *server;
+static struct http_server *server;
 static struct sockaddr_in address = {.sin_family = AF_INET};
 
 static void stop(void)
 {
-	etcd_server_stop(server);
+	http_server_stop(server);
 	store_close(node);
 }
 
@@ -33,13 +33,13 @@ static void start(void)
 					    .quota = 64u << 20};
 	char text[32];
 	struct error why;
-	const struct etcd_config etcd = {.address = text, .root = "", .counters = &counters};
+	const struct http_config etcd = {.address = text, .root = "", .counters = &counters};
 	uint16_t port = 12379;
 
 	FUZZ_CHECK(store_open(&config, &node, &why) == 0);
 	do
 		snprintf(text, sizeof(text), "127.0.0.1:%u", ++port);
-	while (etcd_server_start(node, &etcd, &server, &why) != 0 && port < 12479);
+	while (http_server_start(node, &etcd, &server, &why) != 0 && port < 12479);
 	FUZZ_CHECK(server);
 	address.sin_port = htons(port);
 	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);

@@ -20,7 +20,7 @@ store/machine/kv store/machine/apply store/machine/watch
 store/wire/rpc store/wire/client
 store/mirroring/feed store/mirroring/fleet store/mirroring/mirror
 store/node/cluster store/node/snapshot store/node/recovery store/node/monitor store/node/server
-store/serve/join store/serve/api store/serve/etcd
+store/serve/join store/serve/api store/serve/etcd store/serve/http
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/ops fs/inotify fs
 cmd/lib cmd/tallyfs cmd/tallyctl"
 

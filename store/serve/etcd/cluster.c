@@ -148,25 +148,33 @@ void etcd_alarm(struct etcd_call *call)
 
 void etcd_version(struct etcd_call *call)
 {
-	Etcd__VersionResponse response = ETCD__VERSION_RESPONSE__INIT;
+	static const char text[] =
+		"{\"etcdserver\":\"" SERVER_VERSION "\",\"etcdcluster\":\"" CLUSTER_VERSION "\"}";
 
-	response.etcdserver = SERVER_VERSION;
-	response.etcdcluster = CLUSTER_VERSION;
-	etcd_call_send(call, &response.base);
+	etcd_call_send_page(call, 200, JSON_TYPE, text);
 }
 
-static void send_healthy(struct etcd_call *call)
+static void health_send(struct etcd_call *call, enum etcd_error error)
 {
-	Etcd__HealthResponse response = ETCD__HEALTH_RESPONSE__INIT;
+	char text[160] = "{\"health\":\"true\"}";
 
-	response.health = "true";
-	etcd_call_send(call, &response.base);
+	if (error)
+		snprintf(text, sizeof(text), "{\"health\":\"false\",\"reason\":\"%s\"}",
+			 etcd_error_info(error)->text);
+	etcd_call_send_page(call, error ? 503 : 200, JSON_TYPE, text);
+}
+
+static void health_known(struct etcd_call *call, const struct command_result *result)
+{
+	bool corrupt = store_readable(call->service->store) != 0;
+
+	health_send(call, corrupt ? ETCD_CORRUPT : etcd_error_from_errno(result->error));
 }
 
 void etcd_health(struct etcd_call *call)
 {
 	if (store_cut_off(call->service->store))
-		etcd_call_finish(call, ETCD_NO_LEADER);
+		health_send(call, ETCD_NO_LEADER);
 	else
-		etcd_call_barrier(call, send_healthy);
+		store_barrier(call->service->store, etcd_call_await(call, health_known));
 }

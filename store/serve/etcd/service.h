@@ -12,7 +12,6 @@
 
 #include "store/serve/etcd/error.h"
 #include "store/serve/etcd/etcd.pb-c.h"
-#include "store/serve/etcd/pages.h"
 #include "store/store.h"
 
 /* The server refuses a request beyond these limits before the method sees it. */
@@ -29,7 +28,6 @@ struct etcd_service {
 	/* The path of the directory that holds the keys (etcd_root=), without a slash at either
 	 * end. It is empty for the whole mount. The directory need not exist. */
 	struct span root;
-	const struct pages *pages;
 	void *methods; /* The methods keep their shared state here (etcd_methods_start). */
 };
 
@@ -56,7 +54,8 @@ struct etcd_method {
 	 * means GET /health. */
 	const char *json_paths[2];
 	const ProtobufCMessageDescriptor *request_type; /* NULL if the request is only a path. */
-	bool stream; /* True if the call carries any number of requests and responses. */
+	bool stream;    /* True if the call carries any number of requests and responses. */
+	bool uncounted; /* True if the hooks, and so the metrics, do not see its calls. */
 	size_t state_size;
 	/* Handles call->request. A unary method must finish the call, here or in a later step. A
 	 * stream gets no further request while it is congested or waits for a step. */
@@ -81,10 +80,11 @@ void etcd_call_send(struct etcd_call *call, const ProtobufCMessage *response);
 /* Works like etcd_call_send, for a message of `type` that is already in protobuf's encoding. */
 void etcd_call_send_packed(struct etcd_call *call, const ProtobufCMessageDescriptor *type,
 			   struct span packed);
-/* These two answer a GET with an HTTP status and a body, or with one line of text. */
+#define PLAIN_TEXT_TYPE "text/plain; charset=utf-8"
+#define JSON_TYPE "application/json"
+/* Answers a GET with an HTTP status and a text. */
 void etcd_call_send_page(struct etcd_call *call, unsigned status, const char *content_type,
-			 struct span body);
-void etcd_call_send_line(struct etcd_call *call, unsigned status, const char *line);
+			 const char *text);
 /* Finishes a call with an error, or a stream with ETCD_OK. Earlier responses are still sent. */
 void etcd_call_finish(struct etcd_call *call, enum etcd_error error);
 /* Returns true if the client has not read enough of the earlier responses. A stream should then
@@ -133,10 +133,10 @@ struct etcd_task {
  * The task's memory must stay valid until it has run, or until etcd_methods_stop. */
 void etcd_post(struct etcd_service *service, struct etcd_task *task);
 
-/* pages.c and methods.c define the rest. */
+/* methods.c defines the rest. */
 
-/* The methods of the ports of metrics= and etcd=. The last row of each table has no name. */
-extern const struct etcd_method page_methods[], etcd_methods[];
+/* The table of methods. The last row has no name. */
+extern const struct etcd_method etcd_methods[];
 /* Sets up service->methods before the first call. */
 void etcd_methods_start(struct etcd_service *service);
 /* Runs about once a second, with the monotonic time. */

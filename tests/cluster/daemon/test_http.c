@@ -1,5 +1,5 @@
 /* Tests the HTTP port of metrics=, and the alert rules and the dashboard that use it. */
-#include "store/serve/etcd/server.h"
+#include "store/serve/http/server.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"

@@ -166,7 +166,10 @@ def http1():
     with connect() as sock:
         sock.sendall(request(b"kv/range", key, b"Content-Length: %d\r\n" % len(key)))
         assert sock.recv(1) == b""
-    await_close(connect(), b"HEAD /health HTTP/1.1\r\nHost: a\r\n\r\n")
+    with connect() as sock, sock.makefile("rb") as reader:
+        sock.sendall(b"HEAD /health HTTP/1.1\r\nConnection: close\r\n\r\n")
+        head, _, body = reader.read().partition(b"\r\n\r\n")
+        assert head.startswith(b"HTTP/1.1 200 ") and body == b"", (head, body)
     await_close(connect(), b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 200000)
 
 

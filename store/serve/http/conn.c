@@ -1,7 +1,7 @@
 /* A client's connection: moves bytes between the socket, TLS, and the protocol. */
 #include "base/alloc.h"
-#include "store/serve/etcd/net/internal.h"
-#include "store/serve/etcd/net/tls.h"
+#include "store/serve/http/internal.h"
+#include "store/serve/http/tls.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -62,7 +62,7 @@ static void set_socket_options(int fd)
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){10}, sizeof(int));
 }
 
-void conn_open(struct etcd_server *s, int fd, const char *host)
+void conn_open(struct http_server *s, int fd, const char *host)
 {
 	struct conn *c = xmalloc(sizeof(*c));
 
@@ -246,7 +246,7 @@ void conn_close(struct conn *c)
 	writer_free(&c->output.buffer);
 }
 
-void conn_free_closed(struct etcd_server *s)
+void conn_free_closed(struct http_server *s)
 {
 	struct conn *next = TAILQ_FIRST(&s->connections[CONNECTION_CLOSED].list);
 

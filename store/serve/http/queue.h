@@ -1,6 +1,6 @@
 /* queue.h: a queue of bytes. Append to `buffer` as to any writer. A zeroed queue is empty. */
-#ifndef TALLY_STORE_SERVE_ETCD_NET_QUEUE_H
-#define TALLY_STORE_SERVE_ETCD_NET_QUEUE_H
+#ifndef TALLY_STORE_SERVE_HTTP_QUEUE_H
+#define TALLY_STORE_SERVE_HTTP_QUEUE_H
 
 #include "base/codec.h"
 

@@ -1,6 +1,6 @@
 /* Turns JSON into protobuf's encoding, so that requests of both protocols pass the same checks. */
-#include "store/serve/etcd/net/json.h"
-#include "store/serve/etcd/net/protobuf.h"
+#include "store/serve/http/json.h"
+#include "store/serve/http/protobuf.h"
 
 #include <ctype.h>
 #include <errno.h>

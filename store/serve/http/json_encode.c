@@ -1,6 +1,6 @@
 /* Writes a protobuf message as JSON. A large response is written directly, without a tree. */
 #include "base/escape.h"
-#include "store/serve/etcd/net/json.h"
+#include "store/serve/http/json.h"
 
 #include <inttypes.h>
 #include <sodium.h>

@@ -3,8 +3,8 @@
  * A response is HEADERS, then DATA with the messages, then trailers with the status. A call that
  * fails before its first message gets one HEADERS frame with the status. */
 #include "base/alloc.h"
-#include "store/serve/etcd/net/internal.h"
-#include "store/serve/etcd/net/protobuf.h"
+#include "store/serve/http/internal.h"
+#include "store/serve/http/protobuf.h"
 
 #include <nghttp2/nghttp2.h>
 #include <stdio.h>

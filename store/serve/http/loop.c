@@ -1,6 +1,6 @@
-/* The etcd thread. Each turn reads the sockets, runs the tasks and calls, and then writes. */
+/* The server's thread. Each turn reads the sockets, runs the tasks and calls, and then writes. */
 #include "base/clock.h"
-#include "store/serve/etcd/net/internal.h"
+#include "store/serve/http/internal.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -20,7 +20,7 @@
 
 void etcd_post(struct etcd_service *service, struct etcd_task *task)
 {
-	struct etcd_server *s = CONTAINER_OF(service, struct etcd_server, service);
+	struct http_server *s = CONTAINER_OF(service, struct http_server, service);
 
 	pthread_mutex_lock(&s->lock);
 	if (!task->queued) {
@@ -41,7 +41,7 @@ void etcd_post(struct etcd_service *service, struct etcd_task *task)
 }
 
 /* Runs the tasks that are queued now. Those that they post wait for the next turn. */
-static void loop_run_tasks(struct etcd_server *s)
+static void loop_run_tasks(struct http_server *s)
 {
 	pthread_mutex_lock(&s->lock);
 	struct etcd_task *next = s->tasks;
@@ -60,7 +60,7 @@ static void loop_run_tasks(struct etcd_server *s)
 }
 
 /* Runs the calls that are ready now. A call that becomes ready again waits for the next turn. */
-static void loop_run_calls(struct etcd_server *s)
+static void loop_run_calls(struct http_server *s)
 {
 	struct call_list calls = TAILQ_HEAD_INITIALIZER(calls);
 
@@ -73,7 +73,7 @@ static void loop_run_calls(struct etcd_server *s)
 	}
 }
 
-static void loop_flush(struct etcd_server *s)
+static void loop_flush(struct http_server *s)
 {
 	struct conn_list connections = TAILQ_HEAD_INITIALIZER(connections);
 
@@ -85,7 +85,7 @@ static void loop_flush(struct etcd_server *s)
 	}
 }
 
-static void loop_accept(struct etcd_server *s)
+static void loop_accept(struct http_server *s)
 {
 	struct sockaddr_storage address;
 	socklen_t size = sizeof(address);
@@ -111,7 +111,7 @@ static int64_t thread_cpu_ns(void)
 }
 
 /* Accepts connections and continues handshakes. Anybody can cause this work, so it is rationed. */
-static void loop_serve_newcomers(struct etcd_server *s)
+static void loop_serve_newcomers(struct http_server *s)
 {
 	struct epoll_event events[NEWCOMER_EVENTS_MAX];
 	int64_t began_ns = thread_cpu_ns();
@@ -128,7 +128,7 @@ static void loop_serve_newcomers(struct etcd_server *s)
 	s->newcomers_due_ns += NEWCOMERS_SHARE * (thread_cpu_ns() - began_ns);
 }
 
-static void loop_pause_newcomers(struct etcd_server *s, bool paused)
+static void loop_pause_newcomers(struct http_server *s, bool paused)
 {
 	struct epoll_event event = {.events = paused ? 0 : EPOLLIN, .data.ptr = &s->newcomers_fd};
 
@@ -138,7 +138,7 @@ static void loop_pause_newcomers(struct etcd_server *s, bool paused)
 }
 
 /* Marks the thread as asleep unless a task is queued, or as awake. Returns the new state. */
-static bool loop_set_asleep(struct etcd_server *s, bool asleep)
+static bool loop_set_asleep(struct http_server *s, bool asleep)
 {
 	pthread_mutex_lock(&s->lock);
 	asleep = s->asleep = asleep && !s->tasks;
@@ -146,7 +146,7 @@ static bool loop_set_asleep(struct etcd_server *s, bool asleep)
 	return asleep;
 }
 
-static void loop_poll(struct etcd_server *s)
+static void loop_poll(struct http_server *s)
 {
 	struct epoll_event events[EVENTS_MAX];
 	int64_t due_ns = s->tick_due_ns;
@@ -170,7 +170,7 @@ static void loop_poll(struct etcd_server *s)
 }
 
 /* Returns true if this node lacks a leader, and an ordinary election does not explain that. */
-static bool loop_leader_is_lost(struct etcd_server *s)
+static bool loop_leader_is_lost(struct http_server *s)
 {
 	struct store *store = s->service.store;
 	int64_t election_ns = store_settings(store)->election_ms * NS_PER_MS;
@@ -186,7 +186,7 @@ static bool loop_leader_is_lost(struct etcd_server *s)
 }
 
 /* Ends the streams whose clients would rather move to another node than wait for a leader. */
-static void loop_end_leaderless_streams(struct etcd_server *s)
+static void loop_end_leaderless_streams(struct http_server *s)
 {
 	struct conn *c;
 	struct call *call;
@@ -201,12 +201,10 @@ static void loop_end_leaderless_streams(struct etcd_server *s)
 	}
 }
 
-static void loop_tick(struct etcd_server *s)
+static void loop_tick(struct http_server *s)
 {
 	s->tick_due_ns = s->now_ns + TICK_NS;
 	limits_expire(s);
-	if (s->pages_only)
-		return;
 	if (loop_leader_is_lost(s))
 		loop_end_leaderless_streams(s);
 	etcd_methods_tick(&s->service, s->now_ns);
@@ -214,7 +212,7 @@ static void loop_tick(struct etcd_server *s)
 
 static void loop_begin_stop(struct etcd_task *task)
 {
-	struct etcd_server *s = CONTAINER_OF(task, struct etcd_server, stop_task);
+	struct http_server *s = CONTAINER_OF(task, struct http_server, stop_task);
 
 	s->stopping = true;
 	for (unsigned state = 0; state < CONNECTION_CLOSED; state++)
@@ -222,18 +220,17 @@ static void loop_begin_stop(struct etcd_task *task)
 			conn_close(TAILQ_FIRST(&s->connections[state].list));
 }
 
-void etcd_loop_stop(struct etcd_server *s)
+void http_loop_stop(struct http_server *s)
 {
 	s->stop_task.run = loop_begin_stop;
 	etcd_post(&s->service, &s->stop_task);
 }
 
-void *etcd_loop_run(void *server)
+void *http_loop_run(void *server)
 {
-	struct etcd_server *s = server;
+	struct http_server *s = server;
 
-	if (!s->pages_only)
-		etcd_methods_start(&s->service);
+	etcd_methods_start(&s->service);
 	while (!s->stopping || s->connections[CONNECTION_CLOSED].count > 0) {
 		loop_poll(s);
 		if (s->now_ns >= s->tick_due_ns)
@@ -246,7 +243,6 @@ void *etcd_loop_run(void *server)
 		if (s->stopping)
 			step_cancel_all(s);
 	}
-	if (!s->pages_only)
-		etcd_methods_stop(&s->service);
+	etcd_methods_stop(&s->service);
 	return NULL;
 }

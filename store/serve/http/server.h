@@ -3,12 +3,12 @@
  *
  * One thread does all the work of a port. The store never waits for that thread, so no client can
  * delay the mount. README.md describes the thread, and how the limits below are enforced. */
-#ifndef TALLY_STORE_SERVE_ETCD_SERVER_H
-#define TALLY_STORE_SERVE_ETCD_SERVER_H
+#ifndef TALLY_STORE_SERVE_HTTP_SERVER_H
+#define TALLY_STORE_SERVE_HTTP_SERVER_H
 
 #include "base/error.h"
 #include "store/serve/api/hooks.h"
-#include "store/serve/etcd/pages.h"
+#include "store/serve/api/readiness.h"
 
 #define ETCD_PORT 2379 /* The default port of etcd=. */
 /* The limit on connections, unless a quarter of the limit on file descriptors is lower. */
@@ -20,7 +20,14 @@
 #define PAGES_CONNECTIONS_MAX 256u   /* The limit on connections to the port of metrics=. */
 #define PAGES_IDLE_S 5 /* Such a connection is closed after this time without traffic. */
 
-struct etcd_config {
+/* The sources of /readyz and /metrics, which the daemon provides. */
+struct pages {
+	struct readiness *readiness;
+	void (*write_metrics)(void *ctx, struct writer *out); /* It must not block. */
+	void *ctx;
+};
+
+struct http_config {
 	const char *address;       /* HOST:PORT */
 	const struct pages *pages; /* The struct must outlive the server. */
 	bool pages_only; /* True for the port of metrics=, which ignores the fields below. */
@@ -33,14 +40,14 @@ struct etcd_config {
 	struct hook_counters *counters;
 };
 
-struct etcd_server;
+struct http_server;
 
 /* Reads the certificates, binds the port, and starts the thread. The strings are borrowed for the
  * call. On failure, returns a negative errno and writes one line into `why`. */
-int etcd_server_start(struct store *store, const struct etcd_config *config,
-		      struct etcd_server **out, struct error *why);
+int http_server_start(struct store *store, const struct http_config *config,
+		      struct http_server **out, struct error *why);
 /* Closes all connections, cancels the operations in flight, and frees the server, which may be
  * NULL. The store must still be running. The call waits at most for the timeout of the store. */
-void etcd_server_stop(struct etcd_server *server);
+void http_server_stop(struct http_server *server);
 
 #endif

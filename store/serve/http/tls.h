@@ -2,8 +2,8 @@
  *
  * A session does no I/O. It converts between buffers, so a connection makes the same system calls
  * with and without TLS. */
-#ifndef TALLY_STORE_SERVE_ETCD_NET_TLS_H
-#define TALLY_STORE_SERVE_ETCD_NET_TLS_H
+#ifndef TALLY_STORE_SERVE_HTTP_TLS_H
+#define TALLY_STORE_SERVE_HTTP_TLS_H
 
 #include "base/codec.h"
 #include "base/error.h"

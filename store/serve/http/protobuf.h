@@ -1,6 +1,6 @@
 /* protobuf.h: decodes requests from protobuf's encoding within bounds, and frames messages. */
-#ifndef TALLY_STORE_SERVE_ETCD_NET_PROTOBUF_H
-#define TALLY_STORE_SERVE_ETCD_NET_PROTOBUF_H
+#ifndef TALLY_STORE_SERVE_HTTP_PROTOBUF_H
+#define TALLY_STORE_SERVE_HTTP_PROTOBUF_H
 
 #include "store/serve/etcd/service.h"
 

@@ -1,5 +1,5 @@
 /* TLS with client certificates, over buffers. */
-#include "store/serve/etcd/net/tls.h"
+#include "store/serve/http/tls.h"
 
 #include "base/alloc.h"
 #include "base/error.h"

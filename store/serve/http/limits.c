@@ -5,11 +5,11 @@
  * most memory. */
 #include "base/fd_limit.h"
 #include "base/log.h"
-#include "store/serve/etcd/net/internal.h"
+#include "store/serve/http/internal.h"
 
 #define NS_PER_S INT64_C(1000000000)
 
-void limits_init(struct etcd_server *s)
+void limits_init(struct http_server *s)
 {
 	unsigned quarter = fd_limit_get() / 4;
 	unsigned max = quarter < ETCD_CONNECTIONS_MAX ? quarter : ETCD_CONNECTIONS_MAX;
@@ -43,7 +43,7 @@ static bool limits_prefer(const struct conn_set *set, const struct conn *a, cons
 	return a->active_ns < b->active_ns;
 }
 
-void limits_make_room(struct etcd_server *s, enum conn_state state)
+void limits_make_room(struct http_server *s, enum conn_state state)
 {
 	const struct conn_set *set = &s->connections[state];
 	struct conn *victim = TAILQ_FIRST(&set->list), *c;
@@ -61,7 +61,7 @@ void limits_make_room(struct etcd_server *s, enum conn_state state)
 	conn_close(victim);
 }
 
-void limits_enforce_memory(struct etcd_server *s)
+void limits_enforce_memory(struct http_server *s)
 {
 	const struct conn_set *set = &s->connections[CONNECTION_ESTABLISHED];
 
@@ -77,7 +77,7 @@ void limits_enforce_memory(struct etcd_server *s)
 	}
 }
 
-static void limits_expire_set(struct etcd_server *s, enum conn_state state, int64_t seconds)
+static void limits_expire_set(struct http_server *s, enum conn_state state, int64_t seconds)
 {
 	for (struct conn *c, *next = TAILQ_FIRST(&s->connections[state].list); (c = next);) {
 		next = TAILQ_NEXT(c, state_link);
@@ -86,7 +86,7 @@ static void limits_expire_set(struct etcd_server *s, enum conn_state state, int6
 	}
 }
 
-void limits_expire(struct etcd_server *s)
+void limits_expire(struct http_server *s)
 {
 	limits_expire_set(s, CONNECTION_NEWCOMER, s->pages_only ? PAGES_IDLE_S : ETCD_HANDSHAKE_S);
 	if (s->pages_only)

@@ -1,7 +1,7 @@
 /* The steps that a call can wait for: a read barrier, a command, or the next turn of the loop. */
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "store/serve/etcd/net/internal.h"
+#include "store/serve/http/internal.h"
 
 #include <stdlib.h>
 
@@ -53,7 +53,7 @@ static void barrier_done(struct store_op *op)
 	etcd_post(&b->server->service, &b->task);
 }
 
-void step_start_barrier(struct etcd_server *s)
+void step_start_barrier(struct http_server *s)
 {
 	if (TAILQ_EMPTY(&s->barrier_wanted))
 		return;
@@ -117,7 +117,7 @@ void etcd_call_yield(struct etcd_call *public, void (*then)(struct etcd_call *ca
 	etcd_post(public->service, &call->step_task);
 }
 
-void step_cancel_all(struct etcd_server *s)
+void step_cancel_all(struct http_server *s)
 {
 	struct barrier *b;
 	struct conn *c;

@@ -3,8 +3,8 @@
 #include "base/assertion.h"
 #include "base/error.h"
 #include "base/thread.h"
-#include "store/serve/etcd/net/internal.h"
-#include "store/serve/etcd/net/tls.h"
+#include "store/serve/http/internal.h"
+#include "store/serve/http/tls.h"
 
 #include <errno.h>
 #include <sched.h>
@@ -13,7 +13,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-static void server_add_hooks(struct etcd_server *s, struct hook_counters *counters)
+static void server_add_hooks(struct http_server *s, struct hook_counters *counters)
 {
 	/* Calls of etcd's API are counted under request types that follow those of tallyctl. The
 	 * first of these types counts the calls of unknown methods. */
@@ -34,13 +34,13 @@ static void server_add_hooks(struct etcd_server *s, struct hook_counters *counte
 	hooks_add(&s->hooks, hook_limit(&s->limit));
 }
 
-static struct etcd_server *server_new(struct store *store, const struct etcd_config *config)
+static struct http_server *server_new(struct store *store, const struct http_config *config)
 {
-	struct etcd_server *s = xcalloc(1, sizeof(*s));
+	struct http_server *s = xcalloc(1, sizeof(*s));
 	char *root = xstrdup(config->pages_only ? "" : config->root);
 
-	s->service = (struct etcd_service){
-		.store = store, .root = {root, strlen(root)}, .pages = config->pages};
+	s->service = (struct etcd_service){.store = store, .root = {root, strlen(root)}};
+	s->pages = config->pages;
 	s->pages_only = config->pages_only;
 	s->name = s->pages_only ? "metrics" : "etcd";
 	s->epoll_fd = s->newcomers_fd = s->listen_fd = s->wake_fd = -1;
@@ -57,7 +57,7 @@ static struct etcd_server *server_new(struct store *store, const struct etcd_con
 	return s;
 }
 
-static void server_free(struct etcd_server *s)
+static void server_free(struct http_server *s)
 {
 	const int fds[] = {s->epoll_fd, s->newcomers_fd, s->listen_fd, s->wake_fd};
 
@@ -83,7 +83,7 @@ static bool server_watch(int epoll_fd, int *fd, uint32_t events)
 	return epoll_ctl(epoll_fd, EPOLL_CTL_ADD, *fd, &event) == 0;
 }
 
-static int server_start_thread(struct etcd_server *s)
+static int server_start_thread(struct http_server *s)
 {
 	/* wake_fd is edge-triggered, which saves the read that would reset it. */
 	if ((s->epoll_fd = epoll_create1(EPOLL_CLOEXEC)) < 0 ||
@@ -93,13 +93,13 @@ static int server_start_thread(struct etcd_server *s)
 	    !server_watch(s->epoll_fd, &s->newcomers_fd, EPOLLIN) ||
 	    !server_watch(s->newcomers_fd, &s->listen_fd, EPOLLIN))
 		return -errno;
-	return thread_start(&s->thread, s->name, etcd_loop_run, s);
+	return thread_start(&s->thread, s->name, http_loop_run, s);
 }
 
-int etcd_server_start(struct store *store, const struct etcd_config *config,
-		      struct etcd_server **out, struct error *why)
+int http_server_start(struct store *store, const struct http_config *config,
+		      struct http_server **out, struct error *why)
 {
-	struct etcd_server *s = server_new(store, config);
+	struct http_server *s = server_new(store, config);
 	int error = 0;
 
 	if (config->tls_dir)
@@ -120,11 +120,11 @@ out:
 	return error;
 }
 
-void etcd_server_stop(struct etcd_server *s)
+void http_server_stop(struct http_server *s)
 {
 	if (!s)
 		return;
-	etcd_loop_stop(s);
+	http_loop_stop(s);
 	pthread_join(s->thread, NULL);
 	server_free(s);
 }

@@ -2,8 +2,8 @@
  * gateway. A call is freed once that protocol has let go of it, and it waits for no step. */
 #include "base/alloc.h"
 #include "base/clock.h"
-#include "store/serve/etcd/net/internal.h"
-#include "store/serve/etcd/net/protobuf.h"
+#include "store/serve/http/internal.h"
+#include "store/serve/http/protobuf.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -52,7 +52,8 @@ struct call *call_open(struct conn *c, const struct etcd_method *method)
 					.name = method ? method->name : "etcd_unimplemented",
 					.waits = method && method->stream,
 					.began_ns = c->server->now_ns};
-	if (method && !c->server->pages_only)
+	call->hooked = method && method->uncounted;
+	if (method && !method->uncounted)
 		call->hook.type += (uint8_t)(method - etcd_methods + 1);
 	TAILQ_INSERT_TAIL(&c->calls, call, connection_link);
 	c->calls_count++;
@@ -116,7 +117,7 @@ static void call_send(struct call *call, const struct outgoing *response)
 		etcd_call_finish(&call->public, ETCD_RESPONSE_TOO_LARGE);
 	if (call->finished)
 		return;
-	call->finished = !call->hook.waits;
+	call->finished = !call->public.method->stream;
 	call->hook.response_bytes += response->size;
 	call->connection->protocol->send(call, response);
 	call_count_memory(call);
@@ -139,24 +140,6 @@ void etcd_call_send_packed(struct etcd_call *call, const ProtobufCMessageDescrip
 {
 	call_send(call_of(call),
 		  &(struct outgoing){.type = type, .packed = packed, .size = packed.size});
-}
-
-void etcd_call_send_page(struct etcd_call *call, unsigned status, const char *content_type,
-			 struct span body)
-{
-	call_send(call_of(call), &(struct outgoing){.packed = body,
-						    .size = body.size,
-						    .content_type = content_type,
-						    .http_status = status});
-}
-
-void etcd_call_send_line(struct etcd_call *call, unsigned status, const char *line)
-{
-	struct writer body = {0};
-
-	writer_line(&body, "%s", line);
-	etcd_call_send_page(call, status, PLAIN_TEXT_TYPE, (struct span){body.data, body.size});
-	writer_free(&body);
 }
 
 void etcd_call_finish(struct etcd_call *public, enum etcd_error error)

@@ -3,8 +3,8 @@
  * Responses have 64-bit numbers as strings, bytes in base64, enums by name, and no member that is
  * zero. Requests may also have bare numbers, enums by number, and names in lowerCamelCase. Unknown
  * members are ignored. */
-#ifndef TALLY_STORE_SERVE_ETCD_NET_JSON_H
-#define TALLY_STORE_SERVE_ETCD_NET_JSON_H
+#ifndef TALLY_STORE_SERVE_HTTP_JSON_H
+#define TALLY_STORE_SERVE_HTTP_JSON_H
 
 #include "store/serve/etcd/service.h"
 

@@ -4,8 +4,9 @@
  * The body of a request is collected whole. That of a stream may hold several JSON messages. Each
  * response of a stream is one HTTP chunk, because some clients parse each chunk alone. */
 #include "base/alloc.h"
-#include "store/serve/etcd/net/internal.h"
-#include "store/serve/etcd/net/json.h"
+#include "base/assertion.h"
+#include "store/serve/http/internal.h"
+#include "store/serve/http/json.h"
 
 #include <http_parser.h>
 #include <stdio.h>
@@ -18,7 +19,6 @@
 /* The limit on the requests that a client sends before it has the previous response. */
 #define PIPELINED_BYTES_MAX (256u << 10)
 #define SIZE_DIGITS 10
-#define JSON_TYPE "application/json"
 
 /* The first bytes of a URL or header, which the HTTP parser delivers in pieces. */
 struct prefix {
@@ -155,11 +155,7 @@ static void gateway_send(struct call *call, const struct outgoing *response)
 {
 	struct writer *out = &call->output.buffer;
 
-	if (response->content_type) {
-		size_t offset = body_begin(call, response->http_status, response->content_type);
-		writer_raw(out, response->packed.data, response->size);
-		body_end(call, offset);
-	} else if (call->public.method->stream) {
+	if (call->public.method->stream) {
 		size_t offset = chunk_begin(call);
 		write_text(out, "{\"result\":");
 		write_message(out, response);
@@ -172,18 +168,27 @@ static void gateway_send(struct call *call, const struct outgoing *response)
 	}
 }
 
+void etcd_call_send_page(struct etcd_call *public, unsigned status, const char *content_type,
+			 const char *text)
+{
+	struct call *call = call_of(public);
+
+	if (call->finished)
+		return;
+	ASSERT(call->connection->protocol == &gateway_protocol);
+	size_t offset = body_begin(call, status, content_type);
+	write_text(&call->output.buffer, text);
+	body_end(call, offset);
+	call->finished = true;
+	conn_want_flush(call->connection);
+}
+
 static void finish_with_error_page(struct call *call, const struct etcd_error_info *error)
 {
-	const struct etcd_method *method = call->public.method;
-	struct writer *out = &call->output.buffer;
-	bool health = method && strcmp(method->json_paths[0], "/health") == 0;
-	size_t offset = body_begin(call, health ? 503 : error->http_status, JSON_TYPE);
+	size_t offset = body_begin(call, error->http_status, JSON_TYPE);
 
-	if (health)
-		writer_line(out, "{\"health\":\"false\",\"reason\":\"%s\"}", error->text);
-	else
-		writer_line(out, "{\"error\":\"%s\",\"code\":%u,\"message\":\"%s\"}", error->text,
-			    error->grpc_code, error->text);
+	writer_line(&call->output.buffer, "{\"error\":\"%s\",\"code\":%u,\"message\":\"%s\"}",
+		    error->text, error->grpc_code, error->text);
 	body_end(call, offset);
 }
 
@@ -264,18 +269,6 @@ static enum etcd_error feed_call(struct call *call, const struct http_request *r
 	return error;
 }
 
-/* Answers a request to the port of metrics= that names no page. */
-static void refuse_page(struct call *call, unsigned http_method)
-{
-	size_t offset = body_begin(call, is_get(http_method) ? 404 : 405, PLAIN_TEXT_TYPE);
-
-	write_text(&call->output.buffer, is_get(http_method)
-						 ? "not found: try /metrics, /livez or /readyz\n"
-						 : "use GET or HEAD\n");
-	body_end(call, offset);
-	call->finished = true;
-}
-
 static void prefix_append(struct prefix *p, const char *data, size_t size)
 {
 	size_t room = sizeof(p->text) - 1 - p->size, taken = size < room ? size : room;
@@ -347,12 +340,15 @@ static int on_message_complete(http_parser *parser)
 	g->chunked = parser->http_major == 1 && parser->http_minor >= 1;
 	g->call = call_open(
 		c, find_method(pages_only ? page_methods : etcd_methods, parser->method, path));
-	g->call->needs_leader = g->request.needs_leader && !pages_only;
+	g->call->needs_leader = g->request.needs_leader;
 	enum etcd_error error = feed_call(g->call, &g->request);
 	if (error && !pages_only)
 		etcd_call_finish(&g->call->public, error);
+	else if (error && is_get(parser->method))
+		etcd_call_send_page(&g->call->public, 404, PLAIN_TEXT_TYPE,
+				    "not found: try /metrics, /livez or /readyz\n");
 	else if (error)
-		refuse_page(g->call, parser->method);
+		etcd_call_send_page(&g->call->public, 405, PLAIN_TEXT_TYPE, "use GET or HEAD\n");
 	writer_free(&g->request.body);
 	g->request = (struct http_request){0};
 	http_parser_pause(parser, 1);

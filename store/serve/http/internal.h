@@ -1,12 +1,12 @@
 /* internal.h: the server, its connections and their calls, as the files of this folder share them.
  *
- * Only the etcd thread uses these structs, except for the fields under etcd_server.lock. */
-#ifndef TALLY_STORE_SERVE_ETCD_NET_INTERNAL_H
-#define TALLY_STORE_SERVE_ETCD_NET_INTERNAL_H
+ * Only the server's thread uses these structs, except for the fields under http_server.lock. */
+#ifndef TALLY_STORE_SERVE_HTTP_INTERNAL_H
+#define TALLY_STORE_SERVE_HTTP_INTERNAL_H
 
 #include "base/host_port.h"
-#include "store/serve/etcd/net/queue.h"
-#include "store/serve/etcd/server.h"
+#include "store/serve/http/queue.h"
+#include "store/serve/http/server.h"
 #include "store/serve/etcd/service.h"
 
 #include <pthread.h>
@@ -18,7 +18,6 @@
 #define GRPC_PREFIX_BYTES 5u
 /* gRPC or the JSON gateway produces about this many bytes for each write to a socket. */
 #define CONNECTION_WRITE_BYTES (256u << 10)
-#define PLAIN_TEXT_TYPE "text/plain; charset=utf-8"
 #define HOST_BUCKETS 1024u
 
 struct call;
@@ -32,9 +31,6 @@ struct outgoing {
 	const ProtobufCMessageDescriptor *type;
 	const ProtobufCMessage *message;
 	struct span packed;
-	/* A page has no `type`. It has these two fields, and its body in `packed`. */
-	const char *content_type;
-	unsigned http_status;
 	size_t size; /* The size in protobuf's encoding. */
 };
 
@@ -52,12 +48,13 @@ struct protocol {
 	void (*close)(struct conn *c); /* Frees c->session. */
 };
 extern const struct protocol grpc_protocol, gateway_protocol;
+extern const struct etcd_method page_methods[];
 
 struct call {
 	/* The part of a call that methods see. Its `method` is NULL if no method has the requested
 	 * path. */
 	struct etcd_call public;
-	struct etcd_server *server;
+	struct http_server *server;
 	struct conn *connection;
 	TAILQ_ENTRY(call) connection_link;
 	TAILQ_ENTRY(call) ready_link;
@@ -102,7 +99,7 @@ struct call {
 enum conn_state { CONNECTION_NEWCOMER, CONNECTION_ESTABLISHED, CONNECTION_CLOSED };
 
 struct conn {
-	struct etcd_server *server;
+	struct http_server *server;
 	enum conn_state state;
 	TAILQ_ENTRY(conn) state_link;
 	TAILQ_ENTRY(conn) flush_link;
@@ -150,14 +147,15 @@ struct conn_set {
 struct barrier {
 	struct store_op op;
 	struct etcd_task task;
-	struct etcd_server *server;
+	struct http_server *server;
 	struct call_list calls;
 	LIST_ENTRY(barrier) link;
 };
 
-struct etcd_server {
+struct http_server {
 	struct etcd_service service;
 	const char *name; /* The name of the option and of the thread: "etcd" or "metrics". */
+	const struct pages *pages;
 	bool pages_only;
 	pthread_t thread;
 	int epoll_fd;
@@ -204,15 +202,15 @@ struct etcd_server {
 
 /* loop.c */
 
-void *etcd_loop_run(void *server);
+void *http_loop_run(void *server);
 /* Makes the loop close all connections, and end when all calls are released. Any thread may call
  * this, once. */
-void etcd_loop_stop(struct etcd_server *s);
+void http_loop_stop(struct http_server *s);
 
 /* conn.c */
 
 /* Takes over a newly accepted, non-blocking socket. `host` is the client's address, as text. */
-void conn_open(struct etcd_server *s, int fd, const char *host);
+void conn_open(struct http_server *s, int fd, const char *host);
 /* Reads from the socket or writes to it, whichever the connection waits for. */
 void conn_handle_event(struct conn *c);
 /* Queues the connection, so that its output is written at the end of this turn of the event
@@ -222,18 +220,18 @@ void conn_flush(struct conn *c);
 /* Closes the socket and detaches all calls. gRPC and the JSON gateway must not call this. The
  * struct is freed at the end of a turn of the event loop, once it has no calls. */
 void conn_close(struct conn *c);
-void conn_free_closed(struct etcd_server *s);
+void conn_free_closed(struct http_server *s);
 
 /* limits.c */
 
-void limits_init(struct etcd_server *s);
+void limits_init(struct http_server *s);
 /* If the limit on connections in `state` is reached, closes one of them to make room for
  * another. */
-void limits_make_room(struct etcd_server *s, enum conn_state state);
+void limits_make_room(struct http_server *s, enum conn_state state);
 /* Closes connections until the memory is within ETCD_MEMORY_MAX. */
-void limits_enforce_memory(struct etcd_server *s);
+void limits_enforce_memory(struct http_server *s);
 /* Closes the connections whose handshake takes too long, and idle ones of metrics=. */
-void limits_expire(struct etcd_server *s);
+void limits_expire(struct http_server *s);
 /* Logs why a connection is closed, but at most one line in ten seconds for the whole server. */
 void limits_warn(struct conn *c, const char *reason);
 
@@ -257,9 +255,9 @@ void call_run(struct call *call);
 /* step.c */
 
 /* Starts one read barrier, which all calls that are waiting for one share. */
-void step_start_barrier(struct etcd_server *s);
+void step_start_barrier(struct http_server *s);
 /* Cancels all barriers and commands in flight. */
-void step_cancel_all(struct etcd_server *s);
+void step_cancel_all(struct http_server *s);
 
 static inline struct call *call_of(const struct etcd_call *call)
 {

@@ -1,6 +1,6 @@
 /* Checks the shape of a request before protobuf-c decodes it. The library's recursion and
  * allocations follow the input, so the input must be bounded first. */
-#include "store/serve/etcd/net/protobuf.h"
+#include "store/serve/http/protobuf.h"
 
 #include <arpa/inet.h>
 #include <string.h>
