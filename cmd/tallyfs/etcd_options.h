@@ -34,7 +34,7 @@ int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 			 struct etcd_paths *out, struct error *why);
 /* Starts the server if etcd= was given. Its calls count in the metrics of `endpoint`. */
 int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,
-		       struct store *store, struct endpoint *endpoint, struct http_server **out,
-		       struct error *why);
+		       struct store *store, struct endpoint *endpoint, const struct pages *pages,
+		       struct http_server **out, struct error *why);
 
 #endif

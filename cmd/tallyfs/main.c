@@ -415,7 +415,6 @@ static int start_reporting(struct daemon *d)
 
 	d->readiness.store = d->store;
 	d->readiness.needs_quorum = !o->store.serial;
-	d->pages = (struct pages){&d->readiness, write_metrics, d};
 	int error = o->metrics[0] ? http_server_start(d->store, &port, &d->metrics, &d->why) : 0;
 	/* Notify systemd only if the daemon runs in the foreground. In the background,
 	 * NOTIFY_SOCKET is inherited from whichever service ran mount(8), and is not meant for this
@@ -473,6 +472,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	config.data = d->data;
 	config.went_back = went_back;
 	config.went_back_ctx = d;
+	d->pages = (struct pages){&d->readiness, write_metrics, d};
 	int error = load_keys(d);
 	config.secret = d->secret;
 	config.keyring = d->keyring;
@@ -491,7 +491,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 				       &d->endpoint, &d->why);
 	if (!error)
 		error = etcd_options_start(&d->options.etcd, &d->etcd_paths, d->store, d->endpoint,
-					   &d->etcd, &d->why);
+					   &d->pages, &d->etcd, &d->why);
 	if (!error)
 		error = start_reporting(d);
 	if (!error && !d->options.nomount)

@@ -21,8 +21,15 @@ static void stop(void)
 	store_close(node);
 }
 
+static void write_metrics(void *ctx, struct writer *out)
+{
+	(void)ctx;
+	writer_line(out, "tallyfs_healthy 1");
+}
+
 static void start(void)
 {
+	static const struct pages pages = {.write_metrics = write_metrics};
 	static struct hook_counters counters;
 	const struct store_config config = {.data = fuzz_path("node"),
 					    .name = "n1",
@@ -33,7 +40,8 @@ static void start(void)
 					    .quota = 64u << 20};
 	char text[32];
 	struct error why;
-	const struct http_config etcd = {.address = text, .root = "", .counters = &counters};
+	const struct http_config etcd = {
+		.address = text, .pages = &pages, .root = "", .counters = &counters};
 	uint16_t port = 12379;
 
 	FUZZ_CHECK(store_open(&config, &node, &why) == 0);
@@ -121,7 +129,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const struct span input = {data + 1, size - 1};
 	if (data[0] % 3 == 0)
 		converse(input.data, input.size);
-	else if (data[0] % 3 == 1)
+	else if (data[0] % 3 == 1 && m->json_paths[0])
 		post(m, input);
 	else if (m->grpc_path)
 		call(m, input);

@@ -586,13 +586,14 @@ static void etcd(void)
 		"\0\5:path\26/etcdserverpb.KV/Range\0\0\10\0\1\0\0\0\1\0\0\0\0\3\n\1k";
 	static const char json[] =
 		"{\"key\":\"aw==\",\"range_end\":\"AA==\",\"value\":\"dg==\",\"TTL\":5,\"ID\":"
-		"\"7\","
+		"\"7\",\"name\":\"bg==\",\"lease\":7,"
+		"\"leader\":{\"key\":\"bi83\",\"rev\":2,\"lease\":7},"
 		"\"compare\":[{\"key\":\"aw==\",\"target\":\"MOD\",\"result\":1}],\"success\":[{"
 		"\"request_put\":{\"key\":\"YS9i\"}}],\"create_request\":{\"key\":\"aw==\"}}";
 
 	seed("etcd", 0, http1, sizeof(http1) - 1);
 	seed("etcd", 0, http2, sizeof(http2) - 1);
-	for (uint8_t method = 0; method < 16; method++) {
+	for (uint8_t method = 0; method < 28; method++) {
 		seed("etcd", 3 * method + 1, json, sizeof(json) - 1);
 		seed("etcd", 3 * method + 2, "\n\3\n\1k\22\5\22\3\n\1k", 12);
 	}

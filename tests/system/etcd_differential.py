@@ -310,4 +310,5 @@ def main():
         process.wait()
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -478,17 +478,21 @@ void leases_set_expiry(struct leases *l, uint64_t id, int64_t until_ns)
 	pthread_mutex_unlock(&l->lock);
 }
 
+static int64_t remaining_time_ns(const struct lease *one, int64_t now_ns)
+{
+	if (one->noted != one->renewals)
+		return (int64_t)one->ttl_s * 1000000000;
+	return one->until_ns > now_ns ? one->until_ns - now_ns : 0;
+}
+
 int leases_get(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
 	       int64_t *remaining_ns, struct writer *keys)
 {
 	pthread_mutex_lock(&l->lock);
 	const struct lease *one = find_lease(l, id);
 	if (one) {
-		bool noted = one->noted == one->renewals;
 		*ttl_s = one->ttl_s;
-		*remaining_ns = !noted                   ? (int64_t)one->ttl_s * 1000000000
-				: one->until_ns > now_ns ? one->until_ns - now_ns
-							 : 0;
+		*remaining_ns = remaining_time_ns(one, now_ns);
 		for (uint32_t i = 0; keys && i < one->slots_count; i++)
 			if (one->slots[i])
 				writer_bytes(keys, one->slots[i]->key, one->slots[i]->size);
@@ -503,6 +507,38 @@ void leases_list(struct leases *l, struct writer *ids)
 	for (uint32_t i = 0; i < l->has.count; i++)
 		writer_u64(ids, l->has.items[i]->id);
 	pthread_mutex_unlock(&l->lock);
+}
+
+struct expiry {
+	int64_t remaining_ns;
+	/* One tick starts the timers of many leases. Their first renewal counts rise with each
+	 * grant, and so decide among them. */
+	uint64_t renewals;
+	uint64_t id;
+};
+
+static int expiry_order(const void *left, const void *right)
+{
+	const struct expiry *a = left, *b = right;
+	if (a->remaining_ns != b->remaining_ns)
+		return a->remaining_ns < b->remaining_ns ? -1 : 1;
+	return (a->renewals > b->renewals) - (a->renewals < b->renewals);
+}
+
+void leases_list_by_expiry(struct leases *l, int64_t now_ns, struct writer *ids)
+{
+	pthread_mutex_lock(&l->lock);
+	uint32_t count = l->has.count;
+	struct expiry *all = xcalloc(count + 1, sizeof(*all));
+	for (uint32_t i = 0; i < count; i++) {
+		const struct lease *one = l->has.items[i];
+		all[i] = (struct expiry){remaining_time_ns(one, now_ns), one->renewals, one->id};
+	}
+	pthread_mutex_unlock(&l->lock);
+	qsort(all, count, sizeof(*all), expiry_order);
+	for (uint32_t i = 0; i < count; i++)
+		writer_u64(ids, all[i].id);
+	free(all);
 }
 
 uint64_t leases_scope(struct leases *l, uint64_t id)

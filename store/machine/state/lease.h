@@ -80,5 +80,7 @@ int leases_get(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
 	       int64_t *remaining_ns, struct writer *keys);
 /* Appends the id of each lease to `ids`, as a u64. */
 void leases_list(struct leases *l, struct writer *ids);
+/* Works like leases_list, but begins with the lease that expires first on this node's clock. */
+void leases_list_by_expiry(struct leases *l, int64_t now_ns, struct writer *ids);
 
 #endif

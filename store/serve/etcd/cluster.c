@@ -1,4 +1,5 @@
-/* The methods MemberList, Status and Alarm, and the pages /version and /health. */
+/* The methods that tell about the cluster and this node: members, status, alarms, health and
+ * authentication. */
 #include "store/serve/etcd/cluster.h"
 
 #include "base/host_port.h"
@@ -132,7 +133,7 @@ void etcd_alarm(struct etcd_call *call)
 	Etcd__ResponseHeader header = current_header(call);
 
 	if (request->action != ETCD__ALARM_REQUEST__ALARM_ACTION__GET) {
-		etcd_call_finish(call, ETCD_UNIMPLEMENTED);
+		etcd_call_finish(call, ETCD_NO_ALARM_CHANGES);
 		return;
 	}
 	if (store_readable(call->service->store) != 0)
@@ -177,4 +178,49 @@ void etcd_health(struct etcd_call *call)
 		health_send(call, ETCD_NO_LEADER);
 	else
 		store_barrier(call->service->store, etcd_call_await(call, health_known));
+}
+
+static void ready_answer(struct etcd_call *call)
+{
+	etcd_call_send_page(call, 200, PLAIN_TEXT_TYPE, "ok\n");
+}
+
+/* The port of metrics= judges the mount. This page judges the reads of etcd's clients, which need a
+ * majority whatever the options say. */
+void etcd_ready(struct etcd_call *call)
+{
+	if (store_cut_off(call->service->store))
+		etcd_call_finish(call, ETCD_NO_LEADER);
+	else
+		etcd_call_barrier(call, ready_answer);
+}
+
+/* As in etcd, the server as a whole is the only service, and it serves while it runs. */
+void etcd_grpc_health(struct etcd_call *call)
+{
+	Etcd__HealthCheckResponse response = ETCD__HEALTH_CHECK_RESPONSE__INIT;
+	bool known = ((const Etcd__HealthCheckRequest *)call->request)->service.len == 0;
+
+	response.status = known ? ETCD__HEALTH_CHECK_RESPONSE__STATUS__SERVING
+				: ETCD__HEALTH_CHECK_RESPONSE__STATUS__SERVICE_UNKNOWN;
+	if (known || call->method->stream)
+		etcd_call_send(call, &response.base);
+	else
+		etcd_call_finish(call, ETCD_UNKNOWN_SERVICE);
+}
+
+/* A client with a password in its settings goes on without one after this error. */
+void etcd_authenticate(struct etcd_call *call)
+{
+	etcd_call_finish(call, ETCD_AUTH_NOT_ENABLED);
+}
+
+void etcd_auth_status(struct etcd_call *call)
+{
+	Etcd__AuthStatusResponse response = ETCD__AUTH_STATUS_RESPONSE__INIT;
+	Etcd__ResponseHeader header = current_header(call);
+
+	response.header = &header;
+	response.authrevision = 1;
+	etcd_call_send(call, &response.base);
 }

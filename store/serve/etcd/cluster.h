@@ -10,7 +10,12 @@ void etcd_status(struct etcd_call *call);
  * can neither raise nor clear an alarm. */
 void etcd_alarm(struct etcd_call *call);
 void etcd_version(struct etcd_call *call);
-/* Succeeds if this node can serve a linearizable read. */
+/* The pages /health and /readyz succeed if this node can serve a linearizable read. */
 void etcd_health(struct etcd_call *call);
+void etcd_ready(struct etcd_call *call);
+/* Check and Watch of gRPC's health service. */
+void etcd_grpc_health(struct etcd_call *call);
+void etcd_authenticate(struct etcd_call *call);
+void etcd_auth_status(struct etcd_call *call);
 
 #endif

@@ -2,9 +2,11 @@
 #include "store/serve/etcd/error.h"
 
 #include <errno.h>
+#include <string.h>
 
 /* Each of these is a gRPC status code, and the HTTP status that the JSON gateway sends for it. */
 #define CANCELLED 1, 408
+#define UNKNOWN 2, 500
 #define INVALID_ARGUMENT 3, 400
 #define NOT_FOUND 5, 404
 #define PERMISSION_DENIED 7, 403
@@ -44,6 +46,13 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_ROOT_TAKEN] = {FAILED_PRECONDITION, "tallyfs: etcd_root is not a directory"},
 	[ETCD_NAME_RESERVED] = {UNAVAILABLE,
 				"tallyfs: a mount is creating the key's file; try again"},
+	[ETCD_AUTH_NOT_ENABLED] = {FAILED_PRECONDITION,
+				   "etcdserver: authentication is not enabled"},
+	[ETCD_UNKNOWN_SERVICE] = {NOT_FOUND, "unknown service"},
+	[ETCD_SESSION_EXPIRED] = {UNKNOWN, "mutex: session is expired"},
+	[ETCD_ELECTION_NOT_LEADER] = {UNKNOWN, "election: not leader"},
+	[ETCD_ELECTION_NO_LEADER] = {UNKNOWN, "election: no leader"},
+	[ETCD_ELECTION_KEY_MISSING] = {UNKNOWN, "'leader' field must be provided"},
 	[ETCD_MALFORMED] = {INVALID_ARGUMENT, "tallyfs: the request is malformed"},
 	[ETCD_REQUEST_TOO_LARGE] = {INVALID_ARGUMENT, "etcdserver: request is too large"},
 	[ETCD_RESPONSE_TOO_LARGE] = {RESOURCE_EXHAUSTED,
@@ -55,6 +64,26 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_STOPPED] = {UNAVAILABLE, "etcdserver: server stopped"},
 	[ETCD_CANCELED] = {CANCELLED, "etcdserver: request canceled"},
 	[ETCD_INTERNAL] = {INTERNAL, "tallyfs: the request failed; see tallyctl status"},
+	[ETCD_NO_SNAPSHOT] = {UNIMPLEMENTED,
+			      "tallyfs does not serve Snapshot; use tallyctl backup"},
+	[ETCD_NO_DEFRAGMENT] =
+		{UNIMPLEMENTED,
+		 "tallyfs needs no Defragment; retain= and tallyctl compact free space"},
+	[ETCD_NO_HASH] = {UNIMPLEMENTED, "tallyfs does not serve Hash; use tallyctl endpoint hash"},
+	[ETCD_NO_MOVE_LEADER] = {UNIMPLEMENTED,
+				 "tallyfs does not serve MoveLeader; use tallyctl move-leader"},
+	[ETCD_NO_DOWNGRADE] = {UNIMPLEMENTED,
+			       "tallyfs does not serve Downgrade; see its docs/operations.md"},
+	[ETCD_NO_MEMBER_CHANGES] = {UNIMPLEMENTED,
+				    "tallyfs changes members with tallyctl join, leave and member"},
+	[ETCD_NO_ALARM_CHANGES] =
+		{UNIMPLEMENTED,
+		 "tallyfs ends an alarm when its cause is gone; see tallyctl doctor"},
+	[ETCD_NO_USERS] = {UNIMPLEMENTED,
+			   "tallyfs has no users or roles; use etcd_tls= and etcd_root="},
+	[ETCD_NO_V2] = {UNIMPLEMENTED, "tallyfs does not serve the v2 API; use the v3 API"},
+	[ETCD_NO_COMPRESSION] = {UNIMPLEMENTED,
+				 "tallyfs takes no compressed requests; turn compression off"},
 };
 
 const struct etcd_error_info *etcd_error_info(enum etcd_error error)
@@ -88,4 +117,29 @@ enum etcd_error etcd_error_from_errno(int error)
 	default:
 		return ETCD_INTERNAL;
 	}
+}
+
+enum etcd_error etcd_error_for_path(struct span path)
+{
+	static const struct {
+		const char *parts[2]; /* A part of the path in gRPC, and one in HTTP. */
+		enum etcd_error error;
+	} hints[] = {
+		{{"Maintenance/Snapshot", "/maintenance/snapshot"}, ETCD_NO_SNAPSHOT},
+		{{"Maintenance/Defragment", "/maintenance/defragment"}, ETCD_NO_DEFRAGMENT},
+		{{"Maintenance/Hash", "/maintenance/hash"}, ETCD_NO_HASH},
+		{{"Maintenance/MoveLeader", "/maintenance/transfer-leader"}, ETCD_NO_MOVE_LEADER},
+		{{"Maintenance/Downgrade", "/maintenance/downgrade"}, ETCD_NO_DOWNGRADE},
+		{{"Cluster/Member", "/cluster/member/"}, ETCD_NO_MEMBER_CHANGES},
+		{{".Auth/", "/auth/"}, ETCD_NO_USERS},
+		{{NULL, "/v2/"}, ETCD_NO_V2},
+	};
+
+	for (size_t i = 0; i < sizeof(hints) / sizeof(*hints); i++)
+		for (size_t k = 0; k < 2; k++) {
+			const char *part = hints[i].parts[k];
+			if (part && memmem(path.data, path.size, part, strlen(part)))
+				return hints[i].error;
+		}
+	return ETCD_UNIMPLEMENTED;
 }

@@ -2,6 +2,8 @@
 #ifndef TALLY_STORE_SERVE_ETCD_ERROR_H
 #define TALLY_STORE_SERVE_ETCD_ERROR_H
 
+#include "base/codec.h"
+
 enum etcd_error {
 	ETCD_OK,
 	ETCD_EMPTY_KEY,
@@ -25,6 +27,12 @@ enum etcd_error {
 	ETCD_PATH_TAKEN,
 	ETCD_ROOT_TAKEN,
 	ETCD_NAME_RESERVED,
+	ETCD_AUTH_NOT_ENABLED,
+	ETCD_UNKNOWN_SERVICE,
+	ETCD_SESSION_EXPIRED,
+	ETCD_ELECTION_NOT_LEADER,
+	ETCD_ELECTION_NO_LEADER,
+	ETCD_ELECTION_KEY_MISSING,
 
 	ETCD_MALFORMED,
 	ETCD_REQUEST_TOO_LARGE,
@@ -36,6 +44,18 @@ enum etcd_error {
 	ETCD_STOPPED,
 	ETCD_CANCELED,
 	ETCD_INTERNAL,
+
+	/* Each of these names the way in tallyfs for a part of the API that is left out. */
+	ETCD_NO_SNAPSHOT,
+	ETCD_NO_DEFRAGMENT,
+	ETCD_NO_HASH,
+	ETCD_NO_MOVE_LEADER,
+	ETCD_NO_DOWNGRADE,
+	ETCD_NO_MEMBER_CHANGES,
+	ETCD_NO_ALARM_CHANGES,
+	ETCD_NO_USERS,
+	ETCD_NO_V2,
+	ETCD_NO_COMPRESSION,
 };
 
 struct etcd_error_info {
@@ -48,5 +68,7 @@ struct etcd_error_info {
 const struct etcd_error_info *etcd_error_info(enum etcd_error error);
 /* Translates a negative errno of the store that means the same for every method. */
 enum etcd_error etcd_error_from_errno(int error);
+/* Returns the answer to a path of gRPC or HTTP that no method has. */
+enum etcd_error etcd_error_for_path(struct span path);
 
 #endif

@@ -20,7 +20,7 @@ struct command etcd_command(const struct etcd_call *call, enum command_type type
 }
 
 /* Translates the errors of store/machine/apply/kv.c and of store/machine/kv. */
-static enum etcd_error kv_error(int error)
+enum etcd_error kv_error(int error)
 {
 	switch (-error) {
 	case ENOENT:
@@ -176,7 +176,7 @@ static void kv_written(struct etcd_call *call, const struct command_result *resu
 
 /* Returns the owner of the directory that holds the keys (etcd_root=). The writes of etcd's clients
  * count against that user's quota. */
-static uint32_t kv_payer(const struct kv_space *space)
+uint32_t kv_payer(const struct kv_space *space)
 {
 	struct record root = {0};
 	uint32_t uid = mvcc_get(space->view.m, space->root, 0, &root) == 0 ? root.uid : 0;

@@ -54,21 +54,28 @@ static void lease_granted(struct etcd_call *call, const struct command_result *r
 		etcd_call_send(call, &response.base);
 }
 
-void etcd_lease_grant(struct etcd_call *call)
+void etcd_lease_submit_grant(struct etcd_call *call, int64_t id, uint32_t ttl_s,
+			     void (*then)(struct etcd_call *call,
+					  const struct command_result *result))
 {
-	const Etcd__LeaseGrantRequest *r = (const void *)call->request;
-	struct command c = lease_command(call, COMMAND_LEASE_GRANT, r->id);
-	if (r->ttl > LEASE_TTL_S_MAX) {
-		etcd_call_finish(call, ETCD_LEASE_TTL_TOO_LARGE);
-		return;
-	}
+	struct command c = lease_command(call, COMMAND_LEASE_GRANT, id);
 	/* Clients expect a fresh id to be positive. */
 	while (c.lease.id == 0)
 		c.lease.id = getrandom(&c.lease.id, sizeof(c.lease.id), 0) == sizeof(c.lease.id)
 				     ? c.lease.id >> 1
 				     : 0;
-	c.lease.ttl_s = (uint32_t)MAX(r->ttl, TTL_MIN_S);
-	etcd_call_submit(call, &c, lease_granted);
+	c.lease.ttl_s = ttl_s;
+	etcd_call_submit(call, &c, then);
+}
+
+void etcd_lease_grant(struct etcd_call *call)
+{
+	const Etcd__LeaseGrantRequest *r = (const void *)call->request;
+	if (r->ttl > LEASE_TTL_S_MAX)
+		etcd_call_finish(call, ETCD_LEASE_TTL_TOO_LARGE);
+	else
+		etcd_lease_submit_grant(call, r->id, (uint32_t)MAX(r->ttl, TTL_MIN_S),
+					lease_granted);
 }
 
 static void lease_revoked(struct etcd_call *call, const struct command_result *result)
@@ -193,7 +200,7 @@ static void leases_answer(struct etcd_call *call)
 	Etcd__ResponseHeader header = lease_header(call->service);
 	Etcd__LeaseLeasesResponse response = ETCD__LEASE_LEASES_RESPONSE__INIT;
 	struct writer ids = {0};
-	leases_list(store_leases(call->service->store), &ids);
+	leases_list_by_expiry(store_leases(call->service->store), clock_mono_ns(), &ids);
 	size_t count = ids.size / sizeof(uint64_t);
 	Etcd__LeaseStatus *all = xcalloc(count + 1, sizeof(*all));
 	response.header = &header;

@@ -1,5 +1,5 @@
-/* methods.h: the methods of the services KV, Watch and Lease, and what they share. The table in
- * methods.c lists them. Private to store/serve/etcd/. */
+/* methods.h: the methods of the services KV, Watch, Lease, Lock and Election, and what they share.
+ * The table in methods.c lists them. Private to store/serve/etcd/. */
 #ifndef TALLY_STORE_SERVE_ETCD_METHODS_H
 #define TALLY_STORE_SERVE_ETCD_METHODS_H
 
@@ -57,6 +57,10 @@ void etcd_kv_respond(struct etcd_call *call, const struct etcd_kv *kv);
 void etcd_kv_request(struct etcd_call *call);
 void etcd_kv_release(struct etcd_call *call);
 void etcd_compact(struct etcd_call *call);
+/* Translates an error of a transaction or a query. */
+enum etcd_error kv_error(int error);
+/* Returns the user whose quota pays for the writes of etcd's clients. */
+uint32_t kv_payer(const struct kv_space *space);
 
 /* --- Watch --- */
 
@@ -74,6 +78,9 @@ struct etcd_watch_stream {
 	 * revision. A client resumes each watcher from the answer's revision, so no event that was
 	 * sent may be newer. */
 	uint64_t progress_revision;
+	/* The next two fields serve etcd_watch_once. */
+	void (*wake)(struct etcd_call *call);
+	uint64_t woken_at;
 };
 
 struct etcd_watches *etcd_watches_new(struct etcd_service *service);
@@ -82,6 +89,12 @@ void etcd_watches_free(struct etcd_watches *all);
 void etcd_watch_request(struct etcd_call *call);
 void etcd_watch_drained(struct etcd_call *call);
 void etcd_watch_release(struct etcd_call *call);
+/* Lets a call of another service wait for the first event in a range, from a revision on. The
+ * call's state must begin with a struct etcd_watch_stream, and needs etcd_watch_release. `then`
+ * finds the event's revision in `woken_at`, or 0 if the history is gone. Beyond the limit on
+ * watchers, the call is finished with an error. */
+void etcd_watch_once(struct etcd_call *call, const struct kv_range *range, uint64_t from,
+		     void (*then)(struct etcd_call *call));
 
 /* --- Lease --- */
 
@@ -91,5 +104,21 @@ void etcd_lease_keep_alive(struct etcd_call *call);
 void etcd_lease_keep_alive_end(struct etcd_call *call);
 void etcd_lease_time_to_live(struct etcd_call *call);
 void etcd_lease_leases(struct etcd_call *call);
+/* Grants a lease as a step of the call. The id 0 asks for a random one. */
+void etcd_lease_submit_grant(struct etcd_call *call, int64_t id, uint32_t ttl_s,
+			     void (*then)(struct etcd_call *call,
+					  const struct command_result *result));
+
+/* --- Lock and Election. The state of each call is a struct etcd_queue (queue.h). --- */
+
+void etcd_lock(struct etcd_call *call);
+void etcd_unlock(struct etcd_call *call);
+void etcd_campaign(struct etcd_call *call);
+void etcd_proclaim(struct etcd_call *call);
+void etcd_resign(struct etcd_call *call);
+void etcd_leader(struct etcd_call *call);
+void etcd_observe(struct etcd_call *call);
+void etcd_observe_end(struct etcd_call *call);
+void etcd_queue_release(struct etcd_call *call);
 
 #endif

@@ -54,7 +54,10 @@ struct etcd_method {
 	 * means GET /health. */
 	const char *json_paths[2];
 	const ProtobufCMessageDescriptor *request_type; /* NULL if the request is only a path. */
-	bool stream;    /* True if the call carries any number of requests and responses. */
+	bool stream; /* True if the call carries any number of requests and responses. */
+	/* True for a unary call that may wait for other clients without a limit in time. It counts
+	 * as a stream does, so that such calls can't keep out the call that they wait for. */
+	bool waits;
 	bool uncounted; /* True if the hooks, and so the metrics, do not see its calls. */
 	size_t state_size;
 	/* Handles call->request. A unary method must finish the call, here or in a later step. A
@@ -91,6 +94,8 @@ void etcd_call_finish(struct etcd_call *call, enum etcd_error error);
  * send no events until method->drained. Sending still works, but the server closes the connections
  * with the most unread data when memory is short. */
 bool etcd_call_congested(struct etcd_call *call);
+/* Returns true if the calls use a quarter of ETCD_MEMORY_MAX. Responses should then be small. */
+bool etcd_memory_is_short(const struct etcd_service *service);
 /* Returns true if the call is finished, or its client has left. Long work can then stop. */
 bool etcd_call_closed(const struct etcd_call *call);
 /* Writes the IP address at which the client has reached this node, or returns false. */

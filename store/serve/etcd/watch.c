@@ -3,6 +3,7 @@
  * Apply only posts a task here. That task runs one round (watcher.h), and posts itself again while
  * any watcher lags whose client still reads. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/serve/etcd/watcher.h"
 
 #include "store/machine/watch/watch.h"
@@ -119,6 +120,22 @@ static bool stream_serve(struct etcd_watch_stream *s, struct watch_round *round)
 	return lags;
 }
 
+/* Works like stream_serve, for a call that waits in etcd_watch_once. */
+static bool stream_serve_waiter(struct etcd_watch_stream *s, struct watch_round *round)
+{
+	struct etcd_watcher *w = s->count > 0 ? s->watchers[0] : NULL;
+	if (!w || w->next > round->revision || etcd_call_closed(s->call) ||
+	    etcd_call_congested(s->call))
+		return false;
+	int found = watch_round_seek(round, w);
+	if (found == 0)
+		return w->next <= round->revision;
+	s->woken_at = found > 0 ? w->next : 0;
+	stream_remove(s, 0);
+	etcd_call_yield(s->call, s->wake);
+	return false;
+}
+
 static void watches_run(struct etcd_task *task)
 {
 	struct etcd_watches *all = (void *)((char *)task - offsetof(struct etcd_watches, task));
@@ -127,7 +144,7 @@ static void watches_run(struct etcd_task *task)
 	watch_round_begin(&round, all->service, &all->head);
 	for (struct etcd_watch_stream *s = LIST_FIRST(&all->streams); s; s = LIST_NEXT(s, link)) {
 		if (readable)
-			lags |= stream_serve(s, &round);
+			lags |= s->wake ? stream_serve_waiter(s, &round) : stream_serve(s, &round);
 		else
 			etcd_call_finish(s->call, ETCD_CORRUPT);
 	}
@@ -191,6 +208,7 @@ static size_t stream_find(const struct etcd_watch_stream *s, int64_t id)
 /* Adds a watcher to the stream, with its own copy of the key range. */
 static struct etcd_watcher *stream_add(struct etcd_watch_stream *s, const struct kv_range *range)
 {
+	struct etcd_watches *all = watches_of(s->call);
 	struct etcd_watcher *w = xcalloc(1, watcher_bytes(range));
 	s->watchers = xrealloc(s->watchers, (s->count + 1) * sizeof(struct etcd_watcher *));
 	w->range = (struct kv_range){{w->keys, range->key.size},
@@ -198,7 +216,9 @@ static struct etcd_watcher *stream_add(struct etcd_watch_stream *s, const struct
 	memcpy(w->keys, range->key.data, range->key.size);
 	if (range->end.size > 0)
 		memcpy(w->keys + range->key.size, range->end.data, range->end.size);
-	watches_of(s->call)->bytes += watcher_bytes(range);
+	if (all->bytes == 0)
+		all->head = watch_revision(s->call) + 1;
+	all->bytes += watcher_bytes(range);
 	return s->watchers[s->count++] = w;
 }
 
@@ -237,11 +257,11 @@ static void watch_create(struct etcd_call *call)
 	}
 	while (r->watch_id == 0 && stream_find(s, id = s->next_id++) < s->count)
 		continue;
-	if (all->bytes == 0)
-		all->head = revision + 1;
 	struct etcd_watcher *w = stream_add(s, &range);
 	w->id = id;
 	w->next = r->start_revision == 0 ? revision + 1 : (uint64_t)MAX(r->start_revision, 1);
+	w->catching_up = w->next <= revision;
+	w->fragment = r->fragment;
 	w->prev_kv = r->prev_kv;
 	w->progress_notify = r->progress_notify;
 	for (size_t i = 0; i < r->n_filters; i++) {
@@ -262,14 +282,35 @@ static void watch_ask_progress(struct etcd_watch_stream *s)
 	stream_answer_progress(s);
 }
 
-void etcd_watch_request(struct etcd_call *call)
+/* Returns the stream of a call, which takes part in the rounds from now on. */
+static struct etcd_watch_stream *stream_of(struct etcd_call *call)
 {
-	const Etcd__WatchRequest *r = (const void *)call->request;
 	struct etcd_watch_stream *s = call->state;
 	if (!s->call) {
 		s->call = call;
 		LIST_INSERT_HEAD(&watches_of(call)->streams, s, link);
 	}
+	return s;
+}
+
+void etcd_watch_once(struct etcd_call *call, const struct kv_range *range, uint64_t from,
+		     void (*then)(struct etcd_call *call))
+{
+	struct etcd_watch_stream *s = stream_of(call);
+	ASSERT(s->count == 0);
+	s->wake = then;
+	if (stream_refusal(s, range, 0)) {
+		etcd_call_finish(call, ETCD_TOO_MANY_REQUESTS);
+		return;
+	}
+	stream_add(s, range)->next = from;
+	etcd_post(call->service, &watches_of(call)->task);
+}
+
+void etcd_watch_request(struct etcd_call *call)
+{
+	const Etcd__WatchRequest *r = (const void *)call->request;
+	struct etcd_watch_stream *s = stream_of(call);
 	if (r->request_union_case == ETCD__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST) {
 		if (store_complete(call->service->store))
 			watch_create(call);

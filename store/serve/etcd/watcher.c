@@ -7,8 +7,14 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* A response takes whole revisions until it has this size. */
+/* A response takes whole revisions until it has this size, or this many revisions. */
 #define RESPONSE_BYTES (256u << 10)
+#define RESPONSE_REVISIONS 1000u
+/* etcd sends the past in responses of any size. A watcher that catches up gets this size, unless
+ * the server is short of memory. */
+#define CATCH_UP_BYTES (16u << 20)
+/* As in etcd, a fragment with several events stays below this size. */
+#define FRAGMENT_BYTES (2u << 20)
 /* Encoded events are cached so that further watchers can reuse them. In one pass over the watchers,
  * the cache grows to at most this size. */
 #define ENCODED_BYTES_MAX (16u << 20)
@@ -57,6 +63,7 @@ void watch_round_end(struct watch_round *r)
 		kv_batch_done(&b->batch);
 	}
 	writer_free(&r->response);
+	writer_free(&r->cuts);
 	mvcc_view_close(&r->space.view);
 }
 
@@ -106,49 +113,110 @@ static int round_add_event(struct watch_round *r, struct watch_round_batch *b, s
 										 : error;
 }
 
+/* Returns true if an event is news for a watcher whose range has these ranks in the batch. */
+static bool watcher_wants(const struct etcd_watcher *w, const struct kv_event *e, size_t first_rank,
+			  size_t end_rank)
+{
+	return e->rank >= first_rank && e->rank < end_rank && e->stored.main >= w->next &&
+	       !(e->deletes ? w->no_deletions : w->no_puts);
+}
+
 /* Collects a watcher's events in r->response. *end gets the first revision that is left out. */
 static int round_collect(struct watch_round *r, struct watch_round_batch *b,
-			 const struct etcd_watcher *w, uint64_t *end)
+			 const struct etcd_watcher *w, size_t bytes_max, uint64_t *end)
 {
-	size_t first_rank, end_rank;
+	size_t first_rank, end_rank, revisions = 0, fragment_start = 0;
 	uint64_t last = 0;
 	int error = 0;
 	kv_batch_find(&b->batch, &w->range, &first_rank, &end_rank);
 	*end = b->batch.end;
 	for (size_t i = 0; first_rank < end_rank && i < b->batch.count && !error; i++) {
 		const struct kv_event *e = &b->batch.events[i];
-		if (e->rank < first_rank || e->rank >= end_rank || e->stored.main < w->next ||
-		    (e->deletes ? w->no_deletions : w->no_puts))
+		size_t offset = r->response.size;
+		if (!watcher_wants(w, e, first_rank, end_rank))
 			continue;
-		if (e->stored.main != last && r->response.size >= RESPONSE_BYTES) {
+		if (e->stored.main != last &&
+		    (offset >= bytes_max || ++revisions > RESPONSE_REVISIONS)) {
 			*end = e->stored.main;
 			break;
 		}
 		last = e->stored.main;
 		error = round_add_event(r, b, i, w->prev_kv);
+		if (w->fragment && offset > fragment_start &&
+		    r->response.size - fragment_start >= FRAGMENT_BYTES - HEAD_BYTES) {
+			writer_u64(&r->cuts, offset);
+			fragment_start = offset;
+		}
 	}
 	return error;
+}
+
+/* Sends r->response. Clients join fragments only if no other response lies between them. */
+static void round_send(struct watch_round *r, struct etcd_call *call, int64_t id, uint64_t revision)
+{
+	Etcd__ResponseHeader header = etcd_header(call->service, revision);
+	Etcd__WatchResponse head = ETCD__WATCH_RESPONSE__INIT;
+	struct writer fragment = {0};
+	size_t start = 0;
+	head.header = &header;
+	head.watch_id = id;
+	head.fragment = true;
+	for (struct reader cuts = reader_over(r->cuts.data, r->cuts.size);
+	     reader_left(&cuts) > 0;) {
+		size_t end = reader_u64(&cuts);
+		writer_clear(&fragment);
+		writer_raw(&fragment, r->response.data + start, end - start);
+		round_append(&fragment, &head);
+		etcd_call_send_packed(call, &etcd__watch_response__descriptor,
+				      (struct span){fragment.data, fragment.size});
+		start = end;
+	}
+	writer_free(&fragment);
+	head.fragment = false;
+	round_append(&r->response, &head);
+	etcd_call_send_packed(call, &etcd__watch_response__descriptor,
+			      (struct span){r->response.data + start, r->response.size - start});
 }
 
 int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd_watcher *w)
 {
 	struct watch_round_batch *b;
+	bool large = w->catching_up && !etcd_memory_is_short(call->service);
 	uint64_t end;
 	writer_clear(&r->response);
+	writer_clear(&r->cuts);
 	int error = w->next < r->space.view.floor ? -ENODATA : round_batch(r, w->next, &b);
-	if (error || !b || (error = round_collect(r, b, w, &end)) < 0)
+	if (error || !b)
 		return error;
+	error = round_collect(r, b, w, large ? CATCH_UP_BYTES : RESPONSE_BYTES, &end);
+	if (error)
+		return error;
+	/* As in etcd, the header has the present revision while the watcher catches up.
+	 * Afterwards it has a revision up to which the watcher has all events. */
+	uint64_t revision = w->catching_up ? MAX(r->revision, end - 1) : end - 1;
 	w->next = end;
+	w->catching_up &= end <= r->revision;
 	if (r->response.size == 0)
 		return 0;
-	/* The header has a revision up to which the watcher has all events. */
-	Etcd__ResponseHeader header = etcd_header(call->service, end - 1);
-	Etcd__WatchResponse head = ETCD__WATCH_RESPONSE__INIT;
-	head.header = &header;
-	head.watch_id = w->id;
-	round_append(&r->response, &head);
-	etcd_call_send_packed(call, &etcd__watch_response__descriptor,
-			      (struct span){r->response.data, r->response.size});
+	round_send(r, call, w->id, revision);
 	w->active = true;
+	return 0;
+}
+
+int watch_round_seek(struct watch_round *r, struct etcd_watcher *w)
+{
+	struct watch_round_batch *b;
+	size_t first_rank, end_rank;
+	int error = w->next < r->space.view.floor ? -ENODATA : round_batch(r, w->next, &b);
+	if (error || !b)
+		return error;
+	kv_batch_find(&b->batch, &w->range, &first_rank, &end_rank);
+	for (size_t i = 0; first_rank < end_rank && i < b->batch.count; i++) {
+		if (watcher_wants(w, &b->batch.events[i], first_rank, end_rank)) {
+			w->next = b->batch.events[i].stored.main;
+			return 1;
+		}
+	}
+	w->next = b->batch.end;
 	return 0;
 }

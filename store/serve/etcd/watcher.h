@@ -16,6 +16,9 @@ struct etcd_watcher {
 	bool no_puts;
 	bool no_deletions;
 	bool progress_notify;
+	bool fragment; /* True if the client accepts a response in several messages. */
+	/* True from the creation of a watcher in the past until it has reached the present. */
+	bool catching_up;
 	bool active; /* True if events were sent since the last periodic progress notification. */
 	char keys[];
 };
@@ -34,6 +37,7 @@ struct watch_round {
 	uint32_t batches_count;
 	size_t encoded_bytes;
 	struct writer response;
+	struct writer cuts; /* The offsets in `response` at which fragments begin, as u64. */
 };
 
 /* Begins one pass over all watchers. It reads the next events from the revision *head on, and
@@ -44,6 +48,9 @@ void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint
  * Returns -ENODATA if its next revision is compacted, -EMSGSIZE if one revision does not fit into a
  * response, or -EIO. */
 int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd_watcher *w);
+/* Works like watch_round_serve, but sends nothing. Returns 1 if the watcher has reached an event,
+ * whose revision is then in w->next. */
+int watch_round_seek(struct watch_round *r, struct etcd_watcher *w);
 void watch_round_end(struct watch_round *r);
 
 #endif

@@ -50,7 +50,7 @@ struct call *call_open(struct conn *c, const struct etcd_method *method)
 	call->attached = true;
 	call->hook = (struct hook_call){.type = REQUEST_TYPES,
 					.name = method ? method->name : "etcd_unimplemented",
-					.waits = method && method->stream,
+					.waits = method && (method->stream || method->waits),
 					.began_ns = c->server->now_ns};
 	call->hooked = method && method->uncounted;
 	if (method && !method->uncounted)
@@ -254,7 +254,7 @@ static enum etcd_error call_next_input(struct call *call)
 		const uint8_t *prefix = byte_queue_front(&call->input);
 		size_t size = grpc_prefix_size(prefix);
 		if (prefix[0] != 0)
-			return prefix[0] == 1 ? ETCD_UNIMPLEMENTED : ETCD_MALFORMED;
+			return prefix[0] == 1 ? ETCD_NO_COMPRESSION : ETCD_MALFORMED;
 		if (size > ETCD_REQUEST_BYTES_MAX)
 			return ETCD_REQUEST_TOO_LARGE;
 		if (available - GRPC_PREFIX_BYTES >= size)

@@ -240,13 +240,23 @@ static const struct etcd_method *find_method(const struct etcd_method *table, un
 	return NULL;
 }
 
+/* The port of etcd= has the pages too, unless one of its methods has the same path. */
+static const struct etcd_method *route(bool pages_only, unsigned http_method, const char *path)
+{
+	const struct etcd_method *m =
+		pages_only ? NULL : find_method(etcd_methods, http_method, path);
+
+	return m ? m : find_method(page_methods, http_method, path);
+}
+
 static enum etcd_error feed_call(struct call *call, const struct http_request *request)
 {
 	const struct etcd_method *method = call->public.method;
 	struct writer framed = {0};
 
 	if (!method)
-		return ETCD_UNIMPLEMENTED;
+		return etcd_error_for_path(
+			(struct span){request->url.text, strlen(request->url.text)});
 	if (!method->request_type) {
 		call_receive(call,
 			     (struct span){(uint8_t[GRPC_PREFIX_BYTES]){0}, GRPC_PREFIX_BYTES});
@@ -338,8 +348,7 @@ static int on_message_complete(http_parser *parser)
 	g->owes_continue = false;
 	g->keep_alive = http_should_keep_alive(parser) && !pages_only;
 	g->chunked = parser->http_major == 1 && parser->http_minor >= 1;
-	g->call = call_open(
-		c, find_method(pages_only ? page_methods : etcd_methods, parser->method, path));
+	g->call = call_open(c, route(pages_only, parser->method, path));
 	g->call->needs_leader = g->request.needs_leader;
 	enum etcd_error error = feed_call(g->call, &g->request);
 	if (error && !pages_only)

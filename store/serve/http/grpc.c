@@ -19,6 +19,7 @@ struct grpc {
 	nghttp2_session *session;
 	/* These fields describe the request headers that are arriving. */
 	const struct etcd_method *method;
+	enum etcd_error refusal; /* The answer if no method has the path. */
 	bool is_grpc;
 	bool needs_leader;
 };
@@ -106,7 +107,8 @@ static void grpc_send(struct call *call, const struct outgoing *response)
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
 	(void)frame;
-	*(struct grpc *)((struct conn *)ctx)->session = (struct grpc){.session = session};
+	*(struct grpc *)((struct conn *)ctx)->session =
+		(struct grpc){.session = session, .refusal = ETCD_UNIMPLEMENTED};
 	return 0;
 }
 
@@ -121,6 +123,8 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 		for (const struct etcd_method *m = etcd_methods; m->name && !g->method; m++)
 			if (m->grpc_path && text_is(value, size, m->grpc_path))
 				g->method = m;
+		if (!g->method)
+			g->refusal = etcd_error_for_path((struct span){value, size});
 	} else if (text_is(name, name_size, "content-type")) {
 		g->is_grpc = size >= strlen(content_type) &&
 			     text_is(value, strlen(content_type), content_type);
@@ -146,7 +150,7 @@ static int grpc_open_stream(struct conn *c, int32_t stream_id)
 	call->stream_id = stream_id;
 	call->needs_leader = g->needs_leader;
 	if (!g->method)
-		etcd_call_finish(&call->public, ETCD_UNIMPLEMENTED);
+		etcd_call_finish(&call->public, g->refusal);
 	return nghttp2_session_set_stream_user_data(g->session, stream_id, call);
 }
 

@@ -77,6 +77,11 @@ void limits_enforce_memory(struct http_server *s)
 	}
 }
 
+bool etcd_memory_is_short(const struct etcd_service *service)
+{
+	return CONTAINER_OF(service, struct http_server, service)->memory >= ETCD_MEMORY_MAX / 4;
+}
+
 static void limits_expire_set(struct http_server *s, enum conn_state state, int64_t seconds)
 {
 	for (struct conn *c, *next = TAILQ_FIRST(&s->connections[state].list); (c = next);) {

@@ -195,7 +195,7 @@ static void loop_end_leaderless_streams(struct http_server *s)
 	{
 		TAILQ_FOREACH(call, &c->calls, connection_link)
 		{
-			if (call->needs_leader && !call->finished && call->public.method->stream)
+			if (call->needs_leader && !call->finished && call->hook.waits)
 				etcd_call_finish(&call->public, ETCD_NO_LEADER);
 		}
 	}

@@ -36,7 +36,10 @@ static void page_ready(struct etcd_call *call)
 
 const struct etcd_method page_methods[] = {
 	{.name = "metrics", .json_paths = {"/metrics"}, .uncounted = true, .request = page_metrics},
-	{.name = "livez", .json_paths = {"/livez"}, .uncounted = true, .request = page_ok},
+	{.name = "livez",
+	 .json_paths = {"/livez", "/livez/serializable_read"},
+	 .uncounted = true,
+	 .request = page_ok},
 	{.name = "readyz", .json_paths = {"/readyz"}, .uncounted = true, .request = page_ready},
 	{0},
 };

@@ -1,4 +1,4 @@
-"""hostile.py clients|http1|costs|strangers URL: sends odd input and floods, checks replies."""
+"""hostile.py clients|http1|costs|strangers|waiters URL: sends odd input and floods."""
 import base64
 import http.client
 import json
@@ -11,7 +11,7 @@ import struct
 import sys
 
 PORT = int(sys.argv[2].rsplit(":", 1)[1])
-DATA, HEADERS, SETTINGS = 0, 1, 4
+DATA, HEADERS, SETTINGS, PING = 0, 1, 4, 6
 END_STREAM, END_HEADERS = 1, 4
 
 
@@ -42,7 +42,8 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0)
 
 
 def call(stream, method, message):
-    headers = (b":path", b"/etcdserverpb." + method), (b"content-type", b"application/grpc")
+    path = method if method.startswith(b"/") else b"/etcdserverpb." + method
+    headers = (b":path", path), (b"content-type", b"application/grpc")
     block = b"".join(bytes([0, len(k)]) + k + bytes([len(v)]) + v for k, v in headers)
     return frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, END_STREAM, stream, message)
 
@@ -177,6 +178,33 @@ def encode(text):
     return base64.b64encode(text.encode()).decode()
 
 
+def waiters():
+    """Lets more calls wait for a lock than may be in flight. The holder must still get through."""
+    good = http.client.HTTPConnection("127.0.0.1", PORT, 60)
+    for lease in 1, 2:
+        post(good, "lease/grant", json.dumps({"ID": lease, "TTL": 600}))
+    held = post(good, "lock/lock", json.dumps({"name": encode("job"), "lease": 1}))[1]["key"]
+    lock = framed(b"\x0a\x03job\x10\x02")
+    crowd = [connect() for _ in range(17)]
+    for sock in crowd:
+        sock.sendall(PREFACE + b"".join(call(2 * i + 1, b"/v3lockpb.Lock/Lock", lock)
+                                        for i in range(1000)) + frame(PING, 0, 0, bytes(8)))
+        with sock.makefile("rb") as reader:
+            while (head := reader.read(9))[3] != PING:
+                assert head[3] != HEADERS, "a call has ended while the lock is held"
+                reader.read(int.from_bytes(head[:3], "big"))
+        # This write follows those of the calls, so the store's own limit is never reached.
+        assert post(good, "kv/put", json.dumps({"key": encode("a")}))[0] == 200
+    assert post(good, "lock/unlock", json.dumps({"key": held}))[0] == 200
+    leader = post(good, "election/leader", json.dumps({"name": encode("job")}))[1]
+    assert leader["kv"]["key"] == encode("job/2"), leader
+    for path in "lock/lock", "election/leader":
+        assert post(good, path, json.dumps({"name": encode("n" * 5000)}))[0] == 400
+    assert post(good, "election/observe", "")[0] == 400
+    assert not fails(b"/grpc.health.v1.Health/Check", framed(b""))
+    assert fails(b"/grpc.health.v1.Health/Check", framed(b"\x0a\x01x"))
+
+
 def peak_megabytes():
     with open(f"/proc/{os.environ['DAEMON']}/status") as status:
         return next(int(line.split()[1]) for line in status if "VmHWM" in line) >> 10
@@ -239,4 +267,5 @@ def strangers():
     await_close(silent[0])
 
 
-{"clients": clients, "http1": http1, "costs": costs, "strangers": strangers}[sys.argv[1]]()
+{"clients": clients, "http1": http1, "costs": costs, "strangers": strangers,
+     "waiters": waiters}[sys.argv[1]]()

@@ -183,9 +183,8 @@ static void calls_that_require_a_leader_end_on_a_node_without_one(void **state)
 }
 
 /* ETCD_REQUESTS=100000 makes a long run, without the other tests. */
-static void random_requests_get_the_answers_and_events_of_etcd(void **state)
+static void compare_with_etcd(const char *script)
 {
-	(void)state;
 	struct run_result r;
 	const char *requests = getenv("ETCD_REQUESTS");
 	if (access(ETCD_PROGRAM, X_OK) != 0) {
@@ -195,15 +194,26 @@ static void random_requests_get_the_answers_and_events_of_etcd(void **state)
 	struct cluster *c = etcd_up(3, "timeout=50s");
 	await_format(c);
 	run_command(&r,
-		    (const char *[]){"python3", "-B", "tests/system/etcd_differential.py",
-				     ETCD_PROGRAM, c->dir, requests ? requests : "1500",
-				     path("%d", ports[0]), path("%d", ports[1]),
-				     path("%d", ports[2]), NULL},
+		    (const char *[]){"python3", "-B", script, ETCD_PROGRAM, c->dir,
+				     requests ? requests : "1500", path("%d", ports[0]),
+				     path("%d", ports[1]), path("%d", ports[2]), NULL},
 		    NULL, 0, requests ? 7200 * 1000 : 240 * 1000);
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
 	run_done(&r);
 	assert_int_equal(status, 0);
+}
+
+static void random_requests_get_the_answers_and_events_of_etcd(void **state)
+{
+	(void)state;
+	compare_with_etcd("tests/system/etcd_differential.py");
+}
+
+static void random_locks_and_elections_end_as_those_of_etcd(void **state)
+{
+	(void)state;
+	compare_with_etcd("tests/system/etcd_services.py");
 }
 
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -218,6 +228,7 @@ int main(void)
 		TEST(a_put_does_not_overtake_a_held_save),
 		TEST(calls_that_require_a_leader_end_on_a_node_without_one),
 		TEST(random_requests_get_the_answers_and_events_of_etcd),
+		TEST(random_locks_and_elections_end_as_those_of_etcd),
 	};
 	if (getenv("ETCD_REQUESTS"))
 		cmocka_set_test_filter("random_*");

@@ -83,6 +83,19 @@ static void the_json_gateway_speaks_http_1(void **state)
 	script_says(c, "python3 $tests/hostile.py http1 $e1", "");
 }
 
+static void waiters_keep_nobody_out_and_refusals_name_the_way(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, "");
+
+	serve(c, false);
+	script_says(c, "python3 $tests/hostile.py waiters $e1", "");
+	script_says(c, "etcdctl --endpoints $e1 --user app:word put a 1 2>/dev/null", "OK\n");
+	script_says(c, "etcdctl --endpoints $e1 defrag 2>&1 | grep -q 'tallyctl compact'", "");
+	script_says(c, "curl -s -d '' $e1/v3/maintenance/snapshot | grep -q 'tallyctl backup'", "");
+}
+
 static void small_requests_cost_bounded_time_and_memory(void **state)
 {
 	(void)state;
@@ -133,6 +146,8 @@ int main(void)
 		cmocka_unit_test_teardown(only_certificates_of_the_ca_get_in, cluster_teardown),
 		cmocka_unit_test_teardown(bad_input_and_floods_harm_nobody_else, cluster_teardown),
 		cmocka_unit_test_teardown(the_json_gateway_speaks_http_1, cluster_teardown),
+		cmocka_unit_test_teardown(waiters_keep_nobody_out_and_refusals_name_the_way,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(small_requests_cost_bounded_time_and_memory,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_full_disk_refuses_puts_but_not_deletions,

@@ -1,0 +1,319 @@
+/* queue.c: joins, reads and leaves the queue of a lock or an election.
+ *
+ * A candidate needs no read barrier. This node has applied the candidate's put, and no key with a
+ * lower create revision can appear later. So a key that is the head here is the true head. */
+#include "store/serve/etcd/queue.h"
+
+#include "base/alloc.h"
+#include "base/assertion.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define DEFAULT_TTL_S 60
+
+bool queue_name(struct etcd_call *call, ProtobufCBinaryData name)
+{
+	struct etcd_queue *q = call->state;
+
+	if (name.len >= MVCC_KEY_MAX) {
+		etcd_call_finish(call, ETCD_KEY_TOO_LONG);
+		return false;
+	}
+	writer_raw(&q->prefix, name.data, name.len);
+	writer_u8(&q->prefix, '/');
+	writer_raw(&q->prefix_end, name.data, name.len);
+	writer_u8(&q->prefix_end, '/' + 1);
+	return true;
+}
+
+static void queue_lease_granted(struct etcd_call *call, const struct command_result *result)
+{
+	struct etcd_queue *q = call->state;
+
+	q->lease = (int64_t)result->lease;
+	if (result->error)
+		etcd_call_finish(call, etcd_error_from_errno(result->error));
+	else if (!etcd_call_closed(call))
+		q->then(call);
+}
+
+void queue_lease(struct etcd_call *call, int64_t id, void (*then)(struct etcd_call *call))
+{
+	struct etcd_queue *q = call->state;
+
+	q->lease = id;
+	q->then = then;
+	if (id != 0)
+		then(call);
+	else
+		etcd_lease_submit_grant(call, 0, DEFAULT_TTL_S, queue_lease_granted);
+}
+
+/* --- Searches --- */
+
+static void queue_end_search(struct etcd_queue *q)
+{
+	if (q->query)
+		kv_query_done(q->query);
+	free(q->query);
+	q->query = NULL;
+	kv_result_done(&q->result);
+	mvcc_view_close(&q->space.view);
+	q->result = (struct kv_result){0};
+	q->space = (struct kv_space){0};
+}
+
+static void queue_continue_search(struct etcd_call *call)
+{
+	struct etcd_queue *q = call->state;
+	size_t steps = KV_QUERY_STEPS;
+	int more = kv_query_run(q->query, &steps);
+
+	if (more > 0) {
+		etcd_call_yield(call, queue_continue_search);
+		return;
+	}
+	if (more < 0)
+		etcd_call_finish(call, kv_error(more));
+	else
+		q->found(call, q->result.items_count > 0 ? &q->result.items[0].pair : NULL);
+	queue_end_search(q);
+}
+
+/* Opens a view for a search at `revision`. If that is 0 or compacted, the newest is taken. */
+static void queue_open_view(struct etcd_call *call, uint64_t revision)
+{
+	struct etcd_queue *q = call->state;
+
+	ASSERT(!q->query);
+	q->space.root = call->service->root;
+	mvcc_view_open(store_mvcc(call->service->store), &q->space.view);
+	bool readable = revision > 0 && revision >= q->space.view.floor;
+	q->revision = readable ? revision : mvcc_revision(q->space.view.m);
+}
+
+/* Finds the first key in the order of `request`, in the open view. */
+static void queue_search(struct etcd_call *call, struct kv_request request,
+			 void (*found)(struct etcd_call *call, const struct kv_pair *pair))
+{
+	struct etcd_queue *q = call->state;
+
+	request.range = queue_range(q);
+	request.revision = q->revision;
+	request.sort = KV_BY_CREATE;
+	request.limit = 1;
+	q->found = found;
+	q->query = xmalloc(sizeof(*q->query));
+	q->result.budget = &((struct etcd_shared *)call->service->methods)->result_bytes_left;
+	kv_query_begin(q->query, &q->space, &request, &q->result);
+	queue_continue_search(call);
+}
+
+void queue_head(struct etcd_call *call, uint64_t revision,
+		void (*then)(struct etcd_call *call, const struct kv_pair *head))
+{
+	queue_open_view(call, revision);
+	queue_search(call, (struct kv_request){0}, then);
+}
+
+/* --- Writes --- */
+
+static void queue_submit(struct etcd_call *call, struct kv_step *steps, uint32_t count,
+			 struct store_op *op)
+{
+	struct command c = etcd_command(call, COMMAND_KV);
+	struct writer bytes = {0};
+
+	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
+	c.uid = kv_payer(&(struct kv_space){.view.m = store_mvcc(call->service->store),
+					    .root = call->service->root});
+	c.key = call->service->root;
+	c.value = queue_span(&bytes);
+	store_submit(call->service->store, &c, op);
+	writer_free(&bytes);
+}
+
+/* Returns true if a step may be submitted. Otherwise finishes the call with the error. */
+static bool queue_admit(struct etcd_call *call, const struct kv_step *step)
+{
+	struct store *store = call->service->store;
+
+	if (step->range.key.size == 0)
+		etcd_call_finish(call, ETCD_EMPTY_KEY);
+	else if (step->range.key.size > MVCC_KEY_MAX)
+		etcd_call_finish(call, ETCD_KEY_TOO_LONG);
+	else if (step->value.size > store_settings(store)->max_file)
+		etcd_call_finish(call, ETCD_REQUEST_TOO_LARGE);
+	else if (store_readable(store) != 0)
+		etcd_call_finish(call, ETCD_CORRUPT);
+	return !etcd_call_closed(call);
+}
+
+static struct kv_step compare_created(struct kv_range range, enum kv_relation relation,
+				      int64_t revision)
+{
+	return (struct kv_step){.type = KV_COMPARE,
+				.target = KV_CREATE,
+				.relation = (uint8_t)relation,
+				.range = range,
+				.number = revision};
+}
+
+void queue_write(struct etcd_call *call, const struct kv_step *step, const int64_t *created,
+		 void (*then)(struct etcd_call *call, const struct command_result *result))
+{
+	struct kv_step steps[] = {
+		{.type = KV_IF, .success = 2, .failure = 3, .end = 3},
+		compare_created(step->range, KV_EQUAL, created ? *created : 0),
+		*step,
+	};
+
+	if (!queue_admit(call, step))
+		return;
+	if (created)
+		queue_submit(call, steps, 3, etcd_call_await(call, then));
+	else
+		queue_submit(call, steps + 2, 1, etcd_call_await(call, then));
+}
+
+/* --- A candidate's way to the head --- */
+
+static void queue_look_ahead(struct etcd_call *call);
+
+static void queue_wait_behind(struct etcd_call *call, const struct kv_pair *predecessor)
+{
+	struct etcd_queue *q = call->state;
+
+	q->waits = predecessor != NULL;
+	if (predecessor)
+		etcd_watch_once(call, &(struct kv_range){.key = predecessor->key}, q->revision + 1,
+				queue_look_ahead);
+	else
+		q->then(call);
+}
+
+/* Reads the create revision of the candidate's key in the open view, or 0 if the key is gone. */
+static int queue_read_created(struct etcd_queue *q, uint64_t *out)
+{
+	struct writer path = {0};
+	struct mvcc_entry entry;
+	struct kv_pair pair = {0};
+	int error = kv_find(&q->space, queue_span(&q->key), q->revision, &path, &entry);
+
+	if (!error && entry.type != 0)
+		error = kv_pair_load(&q->space, queue_span(&q->key), entry.stored, false, &pair);
+	*out = pair.create_revision;
+	kv_pair_done(&pair);
+	writer_free(&path);
+	return error;
+}
+
+/* Checks that the candidate still has its key, and searches for the key before it. */
+static void queue_look_ahead(struct etcd_call *call)
+{
+	struct etcd_queue *q = call->state;
+	uint64_t created;
+
+	queue_open_view(call, 0);
+	int error = queue_read_created(q, &created);
+	if (q->created == 0)
+		q->created = created;
+	q->waits = q->created != 0;
+	if (error || created == 0 || created != q->created) {
+		etcd_call_finish(call, error ? kv_error(error) : ETCD_SESSION_EXPIRED);
+		queue_end_search(q);
+		return;
+	}
+	/* The bound 0 would mean no bound. */
+	int64_t before = created > 1 ? (int64_t)created - 1 : -1;
+	queue_search(
+		call,
+		(struct kv_request){.descending = true, .keys_only = true, .max_create = before},
+		queue_wait_behind);
+}
+
+static void queue_joined(struct etcd_call *call, const struct command_result *result)
+{
+	struct etcd_queue *q = call->state;
+
+	q->before_join = result->revision - result->changed;
+	if (result->error)
+		etcd_call_finish(call, kv_error(result->error));
+	else
+		queue_look_ahead(call);
+}
+
+void queue_join(struct etcd_call *call, const ProtobufCBinaryData *value,
+		void (*then)(struct etcd_call *call))
+{
+	struct etcd_queue *q = call->state;
+	uint64_t magnitude = q->lease < 0 ? -(uint64_t)q->lease : (uint64_t)q->lease;
+	char id[24];
+	int size = snprintf(id, sizeof(id), "%s%" PRIx64, q->lease < 0 ? "-" : "", magnitude);
+
+	writer_raw(&q->key, q->prefix.data, q->prefix.size);
+	writer_raw(&q->key, id, (size_t)size);
+	q->then = then;
+	const struct kv_step put = {.type = KV_PUT,
+				    .range.key = queue_span(&q->key),
+				    .value = value ? etcd_span(*value) : (struct span){0},
+				    .number = q->lease};
+	/* The put is left out if the key exists, and has the value if there is one. A comparison of
+	 * values fails for a missing key. */
+	struct kv_step steps[] = {
+		{.type = KV_IF, .success = 2, .failure = 2, .end = 3},
+		compare_created(put.range, KV_GREATER, 0),
+		put,
+	};
+	if (value)
+		steps[1] = (struct kv_step){.type = KV_COMPARE,
+					    .target = KV_VALUE,
+					    .relation = KV_EQUAL,
+					    .range = put.range,
+					    .value = put.value};
+	if (queue_admit(call, &put))
+		queue_submit(call, steps, 3, etcd_call_await(call, queue_joined));
+}
+
+static void queue_left(struct store_op *op)
+{
+	writer_free(&op->result.reply);
+	free(op);
+}
+
+/* Deletes the key of a candidate whose call has ended without an answer. If that fails, the key
+ * ends with its lease.
+ *
+ * The key stays if it has become the head meanwhile. The client may have called again through
+ * another node, and hold the lock by now. A deletion would then give the lock a second holder. */
+static void queue_leave(struct etcd_call *call)
+{
+	const struct etcd_queue *q = call->state;
+	const struct kv_range own = {.key = queue_span(&q->key)};
+	struct kv_step steps[] = {
+		{.type = KV_IF, .success = 2, .failure = 5, .end = 5},
+		compare_created(own, KV_EQUAL, (int64_t)q->created),
+		{.type = KV_IF, .success = 4, .failure = 4, .end = 5},
+		compare_created(queue_range(q), KV_GREATER, (int64_t)q->created - 1),
+		{.type = KV_DELETE, .range = own},
+	};
+	struct store_op *op = xcalloc(1, sizeof(*op));
+
+	op->done = queue_left;
+	queue_submit(call, steps, 5, op);
+}
+
+void etcd_queue_release(struct etcd_call *call)
+{
+	struct etcd_queue *q = call->state;
+
+	if (q->waits)
+		queue_leave(call);
+	queue_end_search(q);
+	etcd_watch_release(call);
+	writer_free(&q->prefix);
+	writer_free(&q->prefix_end);
+	writer_free(&q->key);
+}
