@@ -29,7 +29,7 @@
 # Before each release:
 #   make check-platforms  builds and mounts on fresh Debian systems: PLATFORMS="trixie arm64"
 #   make check-deb        follows docs/operations.md with the package, on fresh systems
-#   make check-etcd       runs Patroni and two Python libraries, and compares requests with etcd
+#   make check-etcd       runs Patroni, two Python libraries and etcd's tests; compares with etcd
 
 ifeq ($(origin CC),default)
 CC := gcc
@@ -262,6 +262,7 @@ check-etcd:
 	@unshare --net --pid --mount-proc --kill-child sh -c \
 		'/usr/bin/python3 -B tests/system/etcd_clients.py $(BUILD)/tallyfs; exit $$?'
 	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} $(call cluster_tests,etcd_data)
+	@tests/system/etcd_suite/run.sh $(BUILD)/tallyfs
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
 # The benchmark's baseline is the same commit, compiled with the CFLAGS of this build.
