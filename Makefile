@@ -240,6 +240,9 @@ $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so
 $(call cluster_tests,mounting): | $(BUILD)/tests/cluster/failing_start.so
 $(call cluster_tests,planted trees): | $(BUILD)/tests/cluster/exchange_after_stat.so
 
+$(call cluster_tests,model): \
+	$(call objects,$(filter-out tests/cluster/model/test_%,$(wildcard tests/cluster/model/*.c)))
+
 cluster: all $(CLUSTER)
 	@tests/scripts/run.sh $(CLUSTER)
 
@@ -250,7 +253,7 @@ check: deps
 
 check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
-	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 \
+	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 MODEL_CALLS=$${MODEL_CALLS:-1000000} \
 		tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
 # Real clients of etcd's API. The namespaces give fixed ports, and end every server with the test.

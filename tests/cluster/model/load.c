@@ -1,0 +1,230 @@
+/* load.c: implements the functions that load.h describes. */
+#include "tests/cluster/model/load.h"
+#include "tests/cluster/model/programs.h"
+#include "tests/cluster/model/stage.h"
+#include "tests/lib/run.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#define WORKERS (4 * MACHINES)
+#define WAIT_MS 120000
+/* The workers finish at this count. The rest of the history is for the last reads. */
+#define CALLS_MAX (HISTORY_CALLS_MAX / 2)
+
+static struct cluster *cluster;
+static pid_t workers[WORKERS];
+
+/* --- workers --- */
+
+static enum kind pick_kind(void)
+{
+	return pick(3) == 0 ? KIND_SAVED : (enum kind)pick(KINDS);
+}
+
+static void look_at(const struct place *p, struct file file)
+{
+	if (pick(8) == 0)
+		program_list(p, file);
+	else
+		program_read(p, file);
+}
+
+/* Runs one program. After a writer has ended, another machine often looks at its file at once. */
+static void run_program(const struct place *here, const struct place *there)
+{
+	if (pick(2) == 0 || stage->fault_is_near[here->machine]) {
+		const struct file file = program_write(here, pick_kind());
+		if (pick(2) == 0 && there)
+			look_at(there, file);
+	} else {
+		struct file file = program_current_file(here->directory, pick_kind());
+		file.number -= pick(2) && file.number > 0;
+		look_at(here, file);
+	}
+}
+
+/* Holds a directory on two machines, and runs some programs in it. */
+static void visit(int machine, int slot)
+{
+	struct place here, there;
+	if (!place_enter(&here, machine, slot))
+		return;
+	if (pick(2))
+		place_make_current(&here);
+	const bool entered = place_enter(&there, (machine + 1 + pick(2)) % MACHINES, slot);
+	const bool same = entered && there.directory == here.directory;
+	for (int left = 1 + pick(12); left > 0 && place_is_served(&here); left--)
+		run_program(&here, same ? &there : NULL);
+	if (entered)
+		place_leave(&there);
+	place_leave(&here);
+}
+
+static _Noreturn void work(int machine, unsigned seed)
+{
+	/* The cluster's handlers are for the test's own process. */
+	static const int handled[] = {SIGINT, SIGTERM, SIGHUP, SIGABRT, SIGSEGV};
+	for (size_t i = 0; i < sizeof(handled) / sizeof(handled[0]); i++)
+		signal(handled[i], SIG_DFL);
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	pick_seed(seed);
+
+	while (!stage->over && history_count() < CALLS_MAX) {
+		if (stage->epoch[machine] % 2) {
+			nap_ms(5);
+			continue;
+		}
+		visit(machine, pick(3) == 0 ? 0 : pick(SLOTS));
+		if (pick(3) == 0)
+			slot_rename(machine);
+		slot_look_up(machine, 1 + pick(SLOTS - 1));
+	}
+	_exit(0);
+}
+
+void load_begin(struct cluster *c, int round, unsigned seed)
+{
+	cluster = c;
+	history_reset();
+	stage_reset();
+	pick_seed(seed);
+	for (int i = 0; i < MACHINES; i++)
+		snprintf(stage->top[i], sizeof(stage->top[i]), "%s/round%d", c->nodes[i].mount,
+			 round);
+	places_make();
+	for (int i = 0; i < WORKERS; i++) {
+		const unsigned own_seed = (unsigned)pick(INT_MAX);
+		workers[i] = fork();
+		assert_true(workers[i] >= 0);
+		if (workers[i] == 0)
+			work(i % MACHINES, own_seed);
+	}
+}
+
+static bool has_reached(void *count)
+{
+	return history_count() >= *(int *)count || history_count() >= CALLS_MAX;
+}
+
+void load_run(int calls)
+{
+	int count = history_count() + calls;
+	if (!wait_until(has_reached, &count, WAIT_MS))
+		cluster_fail("the programs hang, although all daemons run");
+}
+
+/* --- faults --- */
+
+static bool most_are_waiting(void *ctx)
+{
+	(void)ctx;
+	return stage->waiting >= WORKERS / MACHINES - 1;
+}
+
+/* Lets the programs that have waited for the fault go on. */
+static void fault_has_hit(int machine)
+{
+	stage->fault_is_near[machine] = false;
+}
+
+/* A long pause makes the others publish what the machine holds, and take its locks. */
+static void pause_daemon(int machine)
+{
+	struct call *c = call_begin(OP_PAUSE, machine);
+	node_stop(cluster, machine);
+	fault_has_hit(machine);
+	nap_ms(pick(4) == 0 ? 2000 : 20 + pick(200));
+	node_continue(cluster, machine);
+	c->end = now_seconds();
+}
+
+static void pause_other_daemons(int machine)
+{
+	for (int i = 1; i < MACHINES; i++)
+		node_stop(cluster, (machine + i) % MACHINES);
+	struct call *c = call_begin(OP_ISOLATE, machine);
+	fault_has_hit(machine);
+	nap_ms(50 + pick(100));
+	c->end = now_seconds();
+	for (int i = 1; i < MACHINES; i++)
+		node_continue(cluster, (machine + i) % MACHINES);
+}
+
+static void restart_daemon(int machine, enum op how)
+{
+	stage->epoch[machine]++;
+	struct call *c = call_begin(how, machine);
+	if (how == OP_KILL)
+		node_kill(cluster, machine);
+	else if (node_end(cluster, machine) != 0)
+		cluster_fail("n%d did not end well after SIGTERM", machine + 1);
+	c->end = now_seconds();
+	fault_has_hit(machine);
+	node_start(cluster, machine);
+	stage->epoch[machine]++;
+}
+
+void load_fault(enum op fault)
+{
+	const int machine = pick(MACHINES);
+
+	/* The fault hits in any case, but it finds more if files are open. */
+	stage->waiting = 0;
+	stage->fault_is_near[machine] = true;
+	wait_until(most_are_waiting, NULL, 200);
+
+	if (fault == OP_PAUSE)
+		pause_daemon(machine);
+	else if (fault == OP_ISOLATE)
+		pause_other_daemons(machine);
+	else
+		restart_daemon(machine, fault);
+}
+
+/* --- the end --- */
+
+static void read_all_files(int machine, int slot)
+{
+	struct place p;
+	if (!place_enter(&p, machine, slot))
+		return;
+	for (enum kind kind = 0; kind < KINDS; kind++)
+		for (struct file f = program_current_file(p.directory, kind); f.number >= 0;
+		     f.number--)
+			program_read(&p, f);
+	place_leave(&p);
+}
+
+void load_end(void)
+{
+	stage->over = true;
+	for (int i = 0; i < WORKERS; i++) {
+		int status;
+		if (!run_wait(workers[i], WAIT_MS, &status))
+			cluster_fail("a program on n%d hangs", i % MACHINES + 1);
+		workers[i] = 0;
+		assert_int_equal(status, 0);
+	}
+	for (int slot = 0; slot < SLOTS; slot++)
+		read_all_files(pick(MACHINES), slot);
+}
+
+int load_teardown(void **state)
+{
+	int status;
+	for (int i = 0; stage && i < MACHINES; i++)
+		fault_has_hit(i);
+	for (int i = 0; i < WORKERS; i++)
+		if (workers[i] > 0)
+			kill(workers[i], SIGKILL);
+	const int result = cluster_teardown(state);
+	for (int i = 0; i < WORKERS; i++) {
+		if (workers[i] > 0)
+			run_wait(workers[i], CLUSTER_END_MS, &status);
+		workers[i] = 0;
+	}
+	return result;
+}
