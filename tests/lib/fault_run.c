@@ -27,25 +27,13 @@ static void pass_time(int ms)
 
 void fault_run_up(struct fault_run *r, int nodes)
 {
-	cluster_require();
-	const char *why = netns_missing();
-	if (why) {
-		printf("# skip: %s\n", why);
-		skip();
-	}
-	struct cluster *c = cluster_new(nodes, NULL);
+	struct cluster *c = netns_cluster(nodes, r->etcd ? ETCD_LOAD_OPTIONS : NULL);
 	r->cluster = c;
-	const char *secret = path("%s/secret", c->dir);
-	assert_int_equal(file_write(secret, "what all of these hosts know"), 0);
-	assert_int_equal(chmod(secret, 0600), 0);
-	snprintf(c->options, sizeof(c->options), "secret=%s%s", secret,
-		 r->etcd ? "," ETCD_LOAD_OPTIONS : "");
 	for (int i = 0; i < nodes; i++)
 		if (r->leased >> i & 1)
 			snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
 				 "consistency=leased");
-	netns_up(c);
-	why = faults_disks(c, DISK_MEGABYTES);
+	const char *why = faults_disks(c, DISK_MEGABYTES);
 	if (why)
 		note("%s", why);
 	wall_clocks(c);

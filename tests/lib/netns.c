@@ -181,3 +181,22 @@ void netns_heal(void)
 		net.netem[i] = false;
 	}
 }
+
+void netns_require(void)
+{
+	cluster_require();
+	const char *why = netns_missing();
+	if (!why)
+		return;
+	printf("# skip: %s\n", why);
+	skip();
+}
+
+struct cluster *netns_cluster(int count, const char *options)
+{
+	netns_require();
+	struct cluster *c = cluster_new(count, options);
+	cluster_secret(c);
+	netns_up(c);
+	return c;
+}

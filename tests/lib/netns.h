@@ -15,6 +15,8 @@
 
 /* Returns NULL, or a message that says what this machine lacks (root, ip, nft or namespaces). */
 const char *netns_missing(void);
+/* Skips the running test and prints the reason, unless this machine can mount and make hosts. */
+void netns_require(void);
 /* Returns NULL, or the reason why tc netem is unavailable. Call this after netns_up. */
 const char *netns_netem_missing(void);
 
@@ -22,6 +24,8 @@ struct cluster;
 /* Creates a host for each node of the cluster, and assigns the node to it. Call this before
  * starting the nodes. Fails the test on error. */
 void netns_up(struct cluster *c);
+/* Calls netns_require, cluster_new, cluster_secret and netns_up. It starts no daemon. */
+struct cluster *netns_cluster(int count, const char *options);
 void netns_down(void);
 const char *netns_name(int host);
 const char *netns_address(int host);

@@ -1,7 +1,10 @@
 /* Runs shell scripts against a cluster, and checks what they print. */
 #include "tests/lib/script.h"
+#include "tests/lib/files.h"
+#include "tests/lib/netns.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 void script_run(const struct cluster *c, struct run_result *r, const char *script)
@@ -37,4 +40,27 @@ void script_refuses(const struct cluster *c, const char *script, int status, con
 	    strchr(r.err, '\n') != r.err + r.err_size - 1)
 		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
 	run_done(&r);
+}
+
+/* This limit ends before tests/scripts/run.sh kills the program, so that the output shows how far
+ * the script got. */
+static int limit_ms(void)
+{
+	const char *seconds = getenv("TEST_TIMEOUT");
+	return (seconds && *seconds ? (int)strtol(seconds, NULL, 10) : 600) * 950;
+}
+
+void script_system(const char *script)
+{
+	struct run_result r;
+	netns_require();
+	const char *daemon = tallyfs_binary();
+	const char *work = cluster_new(1, NULL)->dir,
+		   *build = path("%.*s", (int)(strrchr(daemon, '/') - daemon), daemon);
+	run_command(&r, (const char *[]){"python3", "-B", script, work, "--build", build, NULL},
+		    NULL, 0, limit_ms());
+	int status = r.status;
+	printf("%s%s", r.out, r.err);
+	run_done(&r);
+	assert_int_equal(status, 0);
 }

@@ -14,4 +14,8 @@ void script_says(const struct cluster *c, const char *script, const char *out);
 /* The script must end with `status`, and print only one line on stderr, which contains `words`. */
 void script_refuses(const struct cluster *c, const char *script, int status, const char *words);
 
+/* Runs a Python script of tests/system as `SCRIPT WORK --build BUILD`, and prints its output. The
+ * script must succeed. It makes its own machines. Use cluster_teardown as the test's teardown. */
+void script_system(const char *script);
+
 #endif

@@ -1,4 +1,4 @@
-"""setup.py WORK BUILD: tests tallyctl init, token, join and leave.
+"""setup.py WORK --build BUILD: tests tallyctl init, token, join and leave.
 
 The machines are namespaces without systemd.
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 
 from machines import Machine, install, isolate, shell
 
-WORK, BUILD = map(Path, sys.argv[1:])
+WORK, BUILD = Path(sys.argv[1]), Path(sys.argv[3])
 PATIENT = 'tallyctl() { command tallyctl --timeout 30s "$@"; }\n'
 TRACES = ('ls -d /etc/tallyfs /etc/shared* /var/lib/tallyfs* 2>/dev/null || :; '
           'grep -h " /etc/shared.*tallyfs" /proc/mounts || :')

@@ -176,14 +176,7 @@ static void a_firewall_that_blocks_one_direction_is_named_from_all_sides(void **
 	struct run_result r;
 
 	(void)state;
-	cluster_require();
-	if (netns_missing()) {
-		printf("# skip: %s\n", netns_missing());
-		skip();
-	}
-	c = cluster_new(3, "timeout=30s");
-	cluster_secret(c);
-	netns_up(c);
+	c = netns_cluster(3, "timeout=30s");
 	cluster_start(c);
 	await((struct awaited){0, "doctor", "text", 0, "^ok +addresses +each member reaches"});
 	run_shell(&r,

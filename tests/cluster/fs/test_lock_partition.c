@@ -152,19 +152,8 @@ static int holder_now(void)
 
 static struct cluster *hosts_up(void)
 {
-	cluster_require();
-	const char *why = netns_missing();
-	if (why) {
-		printf("# skip: %s\n", why);
-		skip();
-	}
-	struct cluster *c = cluster_new(3, NULL);
-	const char *secret = path("%s/secret", c->dir);
-	assert_int_equal(file_write(secret, "what all of these hosts know"), 0);
-	assert_int_equal(chmod(secret, 0600), 0);
-	snprintf(c->options, sizeof(c->options),
-		 "secret=%s,lock_ttl=%ds,timeout=10s,heartbeat=40ms,election=200ms", secret, TTL_S);
-	netns_up(c);
+	struct cluster *c = netns_cluster(
+		3, path("lock_ttl=%ds,timeout=10s,heartbeat=40ms,election=200ms", TTL_S));
 	cluster_start(c);
 	return c;
 }

@@ -211,15 +211,7 @@ static void a_forwarded_change_that_arrives_late_is_dropped(void **state)
 /* Starts three nodes, each in its own network namespace. */
 static struct cluster *hosts_up(const char *options)
 {
-	cluster_require();
-	const char *why = netns_missing();
-	if (why) {
-		printf("# skip: %s\n", why);
-		skip();
-	}
-	struct cluster *c = cluster_new(3, options);
-	cluster_secret(c);
-	netns_up(c);
+	struct cluster *c = netns_cluster(3, options);
 	cluster_start(c);
 	return c;
 }

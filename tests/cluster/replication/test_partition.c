@@ -263,19 +263,8 @@ static bool is_well(void *ctx)
 
 static struct cluster *hosts_up(void)
 {
-	cluster_require();
-	const char *why = netns_missing();
-	if (why) {
-		printf("# skip: %s\n", why);
-		skip();
-	}
-	struct cluster *c = cluster_new(NODES, NULL);
-	const char *secret = path("%s/secret", c->dir);
-	assert_int_equal(file_write(secret, "what all of these hosts know"), 0);
-	assert_int_equal(chmod(secret, 0600), 0);
-	snprintf(c->options, sizeof(c->options), "secret=%s,timeout=3s", secret);
+	struct cluster *c = netns_cluster(NODES, "timeout=3s");
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "degraded=serial");
-	netns_up(c);
 	cluster_start(c);
 	return c;
 }
