@@ -129,8 +129,7 @@ static void a_member_votes_once_a_term(void **unused)
 	assert_false(net_sent(n, 2, RAFT_VOTE_REPLY).reject);
 	assert_true(net_sent(n, 3, RAFT_VOTE_REPLY).reject);
 	/* The member does not vote again after a crash either, because it stored the vote first. */
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	net_clear(n);
 	net_step(n, (struct raft_message){.type = RAFT_VOTE, .from = 3, .to = 1, .term = 1});
 	assert_true(net_sent(n, 3, RAFT_VOTE_REPLY).reject);
@@ -344,8 +343,7 @@ static void a_pre_vote_changes_nobodys_term(void **unused)
 static void a_member_that_was_cut_off_comes_back_without_disturbing_the_leader(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t term = net_status(n, 1).term;
 	net_isolate(n, 3, true);
 	net_run(n, 5000);
@@ -401,8 +399,7 @@ static void a_member_that_has_not_heard_a_leader_for_an_election_timeout_votes(v
 static void a_leader_that_hears_no_majority_for_an_election_timeout_steps_down(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(5, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(5);
 	net_isolate(n, 1, true);
 	n->cut[1][2] = n->cut[2][1] = false; /* One reachable follower is not a majority. */
 	net_run(n, 480);
@@ -416,8 +413,7 @@ static void a_leader_that_hears_no_majority_for_an_election_timeout_steps_down(v
 static void a_leader_whose_disk_hangs_steps_down_though_the_others_go_on_committing(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t commit = net_status(n, 1).commit;
 	assert_int_equal(net_propose(n, 1, "x"), 0);
 	for (int ms = 0; ms < 500 * 5 && net_status(n, 1).role == RAFT_LEADER; ms += 10) {
@@ -439,8 +435,7 @@ static void a_leader_whose_disk_hangs_steps_down_though_the_others_go_on_committ
 static void a_leader_whose_disk_hangs_goes_on_if_the_others_cannot_commit_either(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t commit = net_status(n, 1).commit;
 	assert_int_equal(net_propose(n, 1, "x"), 0);
 	for (int ms = 0; ms < 500 * 10; ms += 10) {
@@ -527,8 +522,7 @@ static void a_candidate_of_an_old_term_is_refused_with_the_new_one(void **unused
 static void a_member_stuck_in_a_higher_term_is_taken_back_in(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_crash(n, 3);
 	net_at(n, 3)->hard.term = 40;
 	net_start(n, 3);

@@ -5,8 +5,7 @@
 /* Member 1 leads 2 and 3. Members 4 and 5 are running, and become learners if `config` says so. */
 static struct net *three_and_two(const char *config)
 {
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_join(n);
 	net_join(n);
 	if (strcmp(config, "123") != 0)
@@ -229,8 +228,7 @@ static void a_new_leader_leaves_it_only_once_it_knows_that_it_is_committed(void 
 	net_acknowledge(n, 2, term, 1);
 	assert_int_equal(net_change(n, 1, "145"), 0);
 	net_store(n, 1);
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	while (net_status(n, 1).role == RAFT_FOLLOWER) {
 		n->now_ms += 10;
 		net_tick_one(n, 1);
@@ -364,8 +362,7 @@ static void a_hand_over_goes_to_one_that_stays(void **unused)
 static void old_and_new_together_are_no_more_than_a_configuration_holds(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	struct raft_members next = {0};
 	for (uint64_t id = 101; id <= 114; id++)
 		next.voters[next.voters_count++] = id;
@@ -382,8 +379,7 @@ static void a_restarted_member_is_still_in_the_joint_configuration(void **unused
 {
 	(void)unused;
 	struct net *n = joint_on("145");
-	net_crash(n, 5);
-	net_start(n, 5);
+	net_restart(n, 5);
 	assert_string_equal(net_config(n, 5), "145/123");
 	assert_true(net_status(n, 5).joint);
 	net_heal(n);

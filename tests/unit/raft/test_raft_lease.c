@@ -5,8 +5,7 @@
 
 static struct net *led_by_1(uint32_t count)
 {
-	struct net *n = net_new(count, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(count);
 	return n;
 }
 
@@ -142,8 +141,7 @@ static void a_grant_from_before_a_restart_is_ignored(void **state)
 	(void)state;
 	struct net *n = led_by_1(3);
 	ask(n, 3);
-	net_crash(n, 3);
-	net_start(n, 3);
+	net_restart(n, 3);
 	net_run(n, 100);
 	assert_int_equal(stamp(n, 3), 0);
 	net_free(n);
@@ -166,10 +164,7 @@ static void a_hand_over_outlasts_an_election_timeout_shorter_than_a_promise(void
 	(void)state;
 	struct net *n = net_new(3, 1);
 	n->election_ms = 100;
-	for (uint64_t id = 1; id <= 3; id++) {
-		net_crash(n, id);
-		net_start(n, id);
-	}
+	net_restart_all(n);
 	net_run(n, 2000);
 	uint64_t leader = net_leader(n), heir = leader % 3 + 1, term = net_status(n, leader).term;
 	acquire(n, leader);
@@ -187,10 +182,8 @@ static void campaign_without_the_holder(uint64_t candidate, bool restart)
 	n->cut[1][3] = true;
 	uint64_t asked = acquire(n, 1), before = n->committed;
 	net_isolate(n, 1, true);
-	if (restart) {
-		net_crash(n, 2);
-		net_start(n, 2);
-	}
+	if (restart)
+		net_restart(n, 2);
 	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
 					  .from = 1,
 					  .to = candidate,

@@ -4,8 +4,7 @@
 
 static struct net *three_and_a_joiner(void)
 {
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	assert_int_equal(net_join(n), 4);
 	return n;
 }
@@ -72,8 +71,7 @@ static void the_driver_is_told_when_the_configuration_is_another(void **unused)
 static void a_change_of_the_context_alone_reaches_everybody(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	struct raft_members next = net_members("123");
 	next.context = "moved", next.context_size = 5;
 	assert_int_equal(raft_change(net_raft(n, 1), &next), 0);
@@ -107,8 +105,7 @@ static void a_restarted_member_has_what_its_log_holds_above_what_it_applied(void
 	net_isolate(n, 1, true);
 	assert_int_equal(net_change(n, 1, "123+4"), 0);
 	net_store(n, 1);
-	net_crash(n, 1);
-	net_start(n, 1); /* The member starts with the applied configuration, "123". */
+	net_restart(n, 1); /* The member starts with the applied configuration, "123". */
 	assert_string_equal(net_config(n, 1), "123+4");
 	net_pump(n, net_at(n, 1));
 	net_free(n);
@@ -120,8 +117,7 @@ static void a_restart_prefers_the_applied_configuration_to_older_ones_in_the_log
 	struct net *n = three_and_a_joiner();
 	net_changed(n, "123+4");
 	net_changed(n, "123");
-	net_crash(n, 2);
-	net_start(n, 2);
+	net_restart(n, 2);
 	assert_string_equal(net_config(n, 2), "123");
 	net_crash(n, 2);
 	net_at(n, 2)->applied--; /* Its store has not applied the last change. */
@@ -224,8 +220,7 @@ static void the_only_voter_waits_for_leases_only_and_its_learners_follow(void **
 	net_run(n, 20);
 	net_join(n);
 	net_changed(n, "1+2");
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	assert_true(raft_deadline_ms(net_raft(n, 1)) <= n->now_ms);
 	net_run(n, RAFT_PROMISE_MS - 10);
 	assert_int_equal(net_leader(n), 0);
@@ -280,8 +275,7 @@ static void a_member_without_a_configuration_adopts_that_of_any_leader(void **un
 	assert_int_equal(net_sent(n, 2, RAFT_HEARTBEAT_REPLY).round, 3);
 	net_changed(n, "123+4");
 	assert_string_equal(net_config(n, 4), "123+4");
-	net_crash(n, 4);
-	net_start(n, 4);
+	net_restart(n, 4);
 	assert_string_equal(net_config(n, 4), "123+4");
 	net_free(n);
 }
@@ -386,8 +380,7 @@ static void a_new_leader_changes_nothing_before_it_has_committed_in_its_own_term
 static void two_leaders_that_do_not_know_of_each_others_changes_cannot_both_commit(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(4, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(4);
 	net_join(n);
 	net_split(n, "15");
 	assert_int_equal(net_change(n, 1, "12345"), 0);
@@ -519,8 +512,7 @@ static void a_promoted_learner_counts_and_can_lead(void **unused)
 static void a_leader_that_removes_itself_leads_until_that_is_committed_and_hands_over(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t term = net_status(n, 1).term;
 	assert_int_equal(net_change(n, 1, "23"), 0);
 	assert_int_equal(net_status(n, 1).role, RAFT_LEADER);
@@ -552,8 +544,7 @@ static void a_leader_that_removes_itself_does_not_count_itself(void **unused)
 static void what_was_proposed_behind_the_leaders_removal_still_reaches_the_others(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t last = net_status(n, 1).log_last;
 	assert_int_equal(net_change(n, 1, "23"), 0);
 	assert_int_equal(net_propose(n, 1, "last words"), 0);
@@ -565,8 +556,7 @@ static void what_was_proposed_behind_the_leaders_removal_still_reaches_the_other
 static void of_two_members_the_leader_may_remove_itself(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(2, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(2);
 	assert_int_equal(net_change(n, 1, "2"), 0);
 	net_settle(n);
 	assert_int_equal(net_leader(n), 2);
@@ -582,8 +572,7 @@ static void of_two_members_the_leader_may_remove_itself(void **unused)
 static void the_last_member_leads_though_the_removed_leader_is_gone_at_once(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(2, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(2);
 	assert_int_equal(net_change(n, 1, "2"), 0);
 	net_deliver(n, 0);
 	net_store(n, 2);
@@ -597,8 +586,7 @@ static void the_last_member_leads_though_the_removed_leader_is_gone_at_once(void
 static void of_two_members_the_leader_removes_one_that_is_gone(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(2, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(2);
 	net_crash(n, 2);
 	/* The change commits with a majority of the new configuration, which is member 1 alone. */
 	assert_int_equal(net_change(n, 1, "1"), 0);
@@ -619,8 +607,7 @@ static void a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be(
 	net_isolate(n, 2, true);
 	assert_int_equal(net_change(n, 2, "1"), 0);
 	net_store(n, 2);
-	net_crash(n, 2);
-	net_start(n, 2);
+	net_restart(n, 2);
 	net_heal(n);
 	assert_true(net_status(n, 2).learner);
 	net_run(n, 4000);
@@ -638,8 +625,7 @@ static void a_member_that_its_log_leaves_out_does_not_count_its_own_vote(void **
 	net_acknowledge(n, 2, term, 1);
 	assert_int_equal(net_change(n, 1, "23"), 0);
 	net_store(n, 1);
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	while (net_status(n, 1).role == RAFT_FOLLOWER) {
 		n->now_ms += 10;
 		net_tick_one(n, 1);
@@ -703,8 +689,7 @@ static void an_append_with_a_configuration_that_is_none_is_dropped(void **unused
 static void a_leader_that_becomes_a_learner_steps_down_and_goes_on_learning(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	assert_int_equal(net_change(n, 1, "23+1"), 0);
 	net_settle(n);
 	assert_int_not_equal(net_leader(n), 1);
@@ -719,8 +704,7 @@ static void a_leader_that_becomes_a_learner_steps_down_and_goes_on_learning(void
 static void a_removed_member_does_not_disturb(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t term = net_status(n, 1).term;
 	net_isolate(n, 3, true);
 	net_changed(n, "12");
@@ -743,8 +727,7 @@ static void a_removed_member_does_not_disturb(void **unused)
 static void answers_of_a_removed_member_mean_nothing(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_changed(n, "12");
 	uint64_t term = net_status(n, 1).term;
 	const uint8_t types[] = {RAFT_APPEND_REPLY, RAFT_HEARTBEAT_REPLY, RAFT_VOTE_REPLY,
@@ -765,12 +748,10 @@ static void answers_of_a_removed_member_mean_nothing(void **unused)
 static void a_removed_member_that_knows_it_stays_quiet(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	assert_int_equal(net_change(n, 1, "23"), 0);
 	net_settle(n);
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	net_isolate(n, 1, true);
 	uint64_t term = net_status(n, 1).term;
 	net_run(n, 5000);
@@ -782,8 +763,7 @@ static void a_removed_member_that_knows_it_stays_quiet(void **unused)
 static void a_removed_member_is_told(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t appends = n->appends;
 	net_changed(n, "12");
 	assert_string_equal(net_config(n, 3), "12");
@@ -828,8 +808,7 @@ static void a_member_that_is_told_of_its_removal_does_not_count(void **unused)
 static void a_removed_member_that_is_away_is_given_up(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_isolate(n, 3, true);
 	net_changed(n, "12");
 	net_run(n, 1100);
@@ -845,8 +824,7 @@ static void a_removed_member_that_is_away_is_given_up(void **unused)
 static void a_removed_member_that_comes_back_is_taken_in_again(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_changed(n, "12");
 	net_propose(n, 1, "x");
 	net_settle(n);
@@ -860,8 +838,7 @@ static void a_removed_member_that_comes_back_is_taken_in_again(void **unused)
 static void a_round_answers_its_reads_though_the_membership_changed_meanwhile(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t own = net_read(n, 1), others = net_read(n, 3);
 	net_deliver(n, n->wire.count - 1); /* Delivers the read request of member 3. */
 	assert_int_equal(net_change(n, 1, "13"), 0);

@@ -14,8 +14,7 @@ static struct net *after_writes(int count)
 {
 	struct net *n = net_new(3, 1);
 	n->pace_ms = PACE_MS;
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	net_elect(n, 1);
 	for (int i = 0; i < count; i++)
 		write_one(n);

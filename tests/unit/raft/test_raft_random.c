@@ -315,10 +315,7 @@ static void one_history(uint64_t seed, uint32_t members, uint32_t joiners)
 	changing = joiners > 0;
 	while (joiners-- > 0)
 		net_join(n);
-	for (uint64_t id = 1; id <= n->count; id++) {
-		net_crash(n, id);
-		net_start(n, id);
-	}
+	net_restart_all(n);
 	for (int i = 0; i < STEPS; i++)
 		act(n);
 	heal_and_agree(n);

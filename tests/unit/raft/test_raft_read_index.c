@@ -161,8 +161,7 @@ static void rounds_in_flight_have_a_bound_and_later_reads_join_the_next(void **u
 static void a_lost_round_is_made_good_by_the_next_heartbeat(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t read_id = net_read(n, 1);
 	net_clear(n);
 	net_settle(n);
@@ -175,8 +174,7 @@ static void a_lost_round_is_made_good_by_the_next_heartbeat(void **unused)
 static void a_follower_asks_the_leader(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_propose(n, 1, "x");
 	net_settle(n);
 	uint64_t read_id = net_read(n, 2);
@@ -211,8 +209,7 @@ static void a_question_needs_no_round_only_if_asker_and_leader_are_a_majority(vo
 static void a_follower_asks_once_for_all_reads_of_a_drain(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t last = 0;
 	for (int i = 0; i < 100; i++)
 		last = raft_read(net_raft(n, 2));
@@ -252,8 +249,7 @@ static void an_answer_of_an_earlier_run_proves_nothing(void **unused)
 	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1});
 	uint64_t old = net_read(n, 1);
 	net_store(n, 1);
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1});
 	uint64_t read_id = net_read(n, 1);
 	assert_true(read_id > old);
@@ -278,8 +274,7 @@ static void an_answer_of_an_earlier_run_proves_nothing(void **unused)
 static void a_lost_question_is_asked_again_after_a_heartbeats_time(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t read_id = net_read(n, 2);
 	net_clear(n);
 	net_run(n, 40);
@@ -292,8 +287,7 @@ static void a_lost_question_is_asked_again_after_a_heartbeats_time(void **unused
 static void a_read_outlives_the_leader_it_was_asked_of(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t read_id = net_read(n, 2);
 	net_crash(n, 1);
 	net_run(n, 2500);
@@ -304,8 +298,7 @@ static void a_read_outlives_the_leader_it_was_asked_of(void **unused)
 static void a_leaders_read_outlives_its_leadership(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_isolate(n, 1, true);
 	uint64_t read_id = net_read(n, 1);
 	net_run(n, 2000);
@@ -319,8 +312,7 @@ static void a_leaders_read_outlives_its_leadership(void **unused)
 static void a_leader_that_was_replaced_while_it_slept_serves_no_stale_read(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_isolate(n, 1, true);
 	/* Member 1 is paused. It gets no ticks and no messages. */
 	for (uint64_t end = n->now_ms + 2500; n->now_ms < end;) {
@@ -372,8 +364,7 @@ static void a_forgotten_read_is_not_asked_for_any_more(void **unused)
 static void an_idle_follower_asks_nothing(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_read(n, 2);
 	net_settle(n);
 	n->now_ms += 200;

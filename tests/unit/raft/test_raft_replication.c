@@ -7,8 +7,7 @@
 static void a_proposal_is_applied_on_every_member(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t last = net_status(n, 1).log_last;
 	assert_int_equal(net_propose(n, 1, "hello"), 0);
 	net_settle(n);
@@ -30,8 +29,7 @@ static void only_a_leader_takes_proposals(void **unused)
 static void a_proposal_is_sent_in_the_ready_that_saves_it(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	struct raft *r = net_raft(n, 1);
 	assert_int_equal(raft_propose(r, "a", 1), 0);
 	assert_int_equal(raft_propose(r, "b", 1), 0);
@@ -342,8 +340,7 @@ static void a_leader_sends_ahead_of_acknowledgements_up_to_its_limit(void **unus
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	n->inflight_max = 4;
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	uint64_t term = net_lead_alone(n);
 	net_acknowledge(n, 2, term, 1);
 	net_clear(n);
@@ -411,8 +408,7 @@ static void an_append_holds_about_as_many_bytes_as_a_frame_may(void **unused)
 static void a_lost_append_is_sent_again_when_the_next_heartbeat_is_answered(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	n->cut[1][2] = true;
 	net_propose(n, 1, "lost");
 	n->cut[1][2] = false;
@@ -427,8 +423,7 @@ static void a_lost_append_is_sent_again_when_the_next_heartbeat_is_answered(void
 static void a_lost_acknowledgement_is_asked_for_without_sending_the_entries_again(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	n->cut[2][1] = n->cut[3][1] = true;
 	net_propose(n, 1, "x");
 	net_settle(n);
@@ -444,8 +439,7 @@ static void a_lost_acknowledgement_is_asked_for_without_sending_the_entries_agai
 static void appends_that_wait_for_a_slow_disk_are_not_sent_again(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_propose(n, 1, "x");
 	uint64_t entries = n->append_entries;
 	for (int i = 0; i < 40; i++) { /* Messages are delivered, but no save completes. */
@@ -465,8 +459,7 @@ static void appends_that_wait_for_a_slow_disk_are_not_sent_again(void **unused)
 static void a_follower_that_lost_what_it_had_not_stored_gets_it_again(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	for (int i = 0; i < 5; i++)
 		net_propose(n, 1, "x");
 	while (n->wire.count > 0)
@@ -483,8 +476,7 @@ static void a_follower_that_lost_what_it_had_not_stored_gets_it_again(void **unu
 static void followers_learn_of_a_commit_without_waiting_for_a_heartbeat(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_propose(n, 1, "x");
 	net_settle(n); /* No time passes. */
 	net_assert_agreed(n, net_status(n, 1).log_last);
@@ -511,8 +503,7 @@ static void proposals_over_the_uncommitted_limit_are_refused_until_some_commit(v
 {
 	(void)unused;
 	static char data[300000];
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	struct raft *r = net_raft(n, 1);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(raft_propose(r, data, sizeof(data)), 0);
@@ -528,10 +519,7 @@ static void entries_older_than_the_cache_are_fetched_for_a_follower_that_is_behi
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	n->cache_bytes_max = 1000;
-	for (uint64_t id = 1; id <= 3; id++) {
-		net_crash(n, id);
-		net_start(n, id);
-	}
+	net_restart_all(n);
 	net_elect(n, 1);
 	net_isolate(n, 3, true);
 	for (int i = 0; i < 200; i++) {
@@ -549,10 +537,7 @@ static void a_fetch_that_finds_nothing_is_asked_again(void **unused)
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	n->cache_bytes_max = 100;
-	for (uint64_t id = 1; id <= 3; id++) {
-		net_crash(n, id);
-		net_start(n, id);
-	}
+	net_restart_all(n);
 	net_elect(n, 1);
 	net_isolate(n, 3, true);
 	for (int i = 0; i < 50; i++) {
@@ -572,8 +557,7 @@ static void a_fetch_that_finds_nothing_is_asked_again(void **unused)
 static void all_members_learn_what_is_stored_everywhere(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_isolate(n, 3, true);
 	uint64_t before = net_status(n, 1).log_last;
 	net_propose(n, 1, "x");

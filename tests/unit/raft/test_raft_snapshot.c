@@ -15,8 +15,7 @@ static void commit_some(struct net *n, uint64_t leader, int count)
  * have trimmed their logs. */
 static struct net *three_left_behind(void)
 {
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_isolate(n, 3, true);
 	commit_some(n, 1, 10);
 	net_run(n, 500);
@@ -107,8 +106,7 @@ static void one_that_is_not_heard_is_not_listed(void **unused)
 	struct net *n = net_new(3, 1);
 	n->inflight_max = 4; /* Entries beyond this limit are not even sent. */
 	net_elect(n, 1);
-	net_crash(n, 1);
-	net_start(n, 1);
+	net_restart(n, 1);
 	net_elect(n, 1);
 	net_isolate(n, 3, true);
 	commit_some(n, 1, 10);
@@ -250,10 +248,7 @@ static void entries_that_are_trimmed_while_they_are_fetched_make_a_snapshot_need
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	n->cache_bytes_max = 100;
-	for (uint64_t id = 1; id <= 3; id++) {
-		net_crash(n, id);
-		net_start(n, id);
-	}
+	net_restart_all(n);
 	net_elect(n, 1);
 	net_isolate(n, 3, true);
 	commit_some(n, 1, 30);
@@ -376,8 +371,7 @@ static void a_crash_before_it_is_stored_leaves_the_old_log_and_after_it_the_new(
 		net_pump(n, net_at(n, 1));
 		if (stored)
 			net_store(n, 1);
-		net_crash(n, 1);
-		net_start(n, 1);
+		net_restart(n, 1);
 		assert_int_equal(net_status(n, 1).log_last, stored ? 9 : 4);
 		assert_int_equal(net_status(n, 1).log_first, stored ? 10 : 1);
 		assert_int_equal(net_status(n, 1).commit, stored ? 9 : 2);
@@ -469,8 +463,7 @@ static void a_snapshot_of_a_later_term_brings_its_term(void **unused)
 	assert_int_equal(net_sent(n, 2, RAFT_HEARTBEAT_REPLY).term, 6);
 	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).type, 0);
 	net_store(n, 1);
-	net_crash(n, 1);
-	net_start(n, 1); /* The log's first term must not be above the term of the hard state. */
+	net_restart(n, 1); /* The log's first term must not be above the term of the hard state. */
 	assert_int_equal(net_status(n, 1).term, 6);
 	net_free(n);
 }
@@ -649,8 +642,7 @@ static void a_joiner_gets_a_snapshot_learns_and_becomes_a_voter(void **unused)
 	net_changed(n, "1234");
 	net_assert_agreed(n, net_status(n, 1).log_last);
 	net_crash(n, 1);
-	net_crash(n, id);
-	net_start(n, id);
+	net_restart(n, id);
 	net_run(n, 2500);
 	net_propose(n, net_leader(n), "x");
 	net_settle(n);

@@ -6,8 +6,7 @@
 static void leadership_moves_to_the_member_named_without_waiting_for_a_timeout(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	uint64_t term = net_status(n, 1).term;
 	assert_int_equal(raft_transfer(net_raft(n, 1), 3), 0);
 	net_settle(n); /* No time passes. */
@@ -20,8 +19,7 @@ static void leadership_moves_to_the_member_named_without_waiting_for_a_timeout(v
 static void with_nobody_named_it_moves_to_the_most_caught_up_member(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_isolate(n, 2, true);
 	net_propose(n, 1, "x");
 	net_settle(n);
@@ -52,8 +50,7 @@ static void a_member_that_lags_is_brought_up_to_date_first(void **unused)
 static void a_leader_that_hands_over_takes_no_proposals(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	n->cut[1][2] = true;
 	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
 	assert_int_equal(raft_propose(net_raft(n, 1), "x", 1), -EAGAIN);
@@ -63,8 +60,7 @@ static void a_leader_that_hands_over_takes_no_proposals(void **unused)
 static void a_hand_over_is_given_up_after_an_election_timeout(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	net_isolate(n, 2, true);
 	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
 	net_run(n, 480);
@@ -78,8 +74,7 @@ static void a_hand_over_is_given_up_after_an_election_timeout(void **unused)
 static void a_lost_word_to_campaign_is_said_again(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
 	net_pump(n, net_at(n, 1));
 	net_clear(n);
@@ -131,8 +126,7 @@ static void a_late_word_to_campaign_is_ignored(void **unused)
 static void a_leader_told_to_step_down_follows_nobody(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_elect(n, 1);
+	struct net *n = net_new_led(3);
 	raft_step_down(net_raft(n, 1));
 	assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
 	assert_int_equal(net_status(n, 1).leader, 0);
