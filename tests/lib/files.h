@@ -32,6 +32,8 @@ void dir_names(const char *name, char *out, size_t size);
 int try_open(const char *name, int flags);
 /* Returns the value of an integer xattr, or a negative errno. */
 int64_t xattr_number(const char *name, const char *xattr);
+/* Copies from a mapping through a pipe, so that a missing page gives an error instead of SIGBUS. */
+bool copy_mapped(const char *from, size_t size, char *to);
 /* These functions copy or remove a tree of regular files, such as a node's data directory. */
 void dir_copy(const char *from, const char *to);
 void dir_remove(const char *name);

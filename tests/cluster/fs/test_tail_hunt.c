@@ -238,23 +238,6 @@ static void read_back(struct actor *a, struct held *d)
 		blame(a, "what was read is there no more", got, count * LINE);
 }
 
-/* Copies from a mapping through a pipe, so that a missing page gives an error instead of SIGBUS. */
-static bool copy_mapped(const char *from, size_t size, char *to)
-{
-	int pipes[2];
-	if (pipe2(pipes, O_CLOEXEC) != 0)
-		return false;
-	bool whole = true;
-	for (size_t at = 0; at < size && whole; at += 4096) {
-		size_t part = size - at < 4096 ? size - at : 4096;
-		whole = write(pipes[1], from + at, part) == (ssize_t)part &&
-			read(pipes[0], to + at, part) == (ssize_t)part;
-	}
-	close(pipes[0]);
-	close(pipes[1]);
-	return whole;
-}
-
 /* Maps the file at its current size, and checks the content. */
 static void map_it(struct actor *a, struct held *d)
 {

@@ -237,15 +237,6 @@ static void a_clone_is_refused_and_the_original_stays(void **state)
 	assert_string_equal(id_of(c, 2), id);
 }
 
-static void start_all(struct cluster *c)
-{
-	for (int i = 0; i < c->count; i++)
-		node_spawn(c, i);
-	for (int i = 0; i < c->count; i++)
-		node_wait(c, i);
-	cluster_leader(c);
-}
-
 static void restarts_and_a_rollback_of_all_machines_are_not_mistaken(void **state)
 {
 	(void)state;
@@ -265,12 +256,12 @@ static void restarts_and_a_rollback_of_all_machines_are_not_mistaken(void **stat
 	}
 	for (int i = 0; i < 3; i++)
 		node_kill(c, i);
-	start_all(c);
+	cluster_start(c);
 	write_some(c, 0, "undone");
 
 	for (int i = 0; i < 3; i++)
 		roll_back(c, i);
-	start_all(c);
+	cluster_start(c);
 	for (int i = 0; i < 3; i++) {
 		assert_true(file_is(in(c, i, "f9"), "kept"));
 		assert_int_equal(file_write(in(c, i, "last"), "x"), 0);

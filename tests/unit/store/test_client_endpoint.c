@@ -6,9 +6,9 @@
 #include "store/wire/client/client.h"
 #include "tests/lib/port.h"
 #include "tests/lib/shorthand.h"
+#include "tests/lib/files.h"
 
 #include <errno.h>
-#include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -34,14 +34,6 @@ static struct endpoint *endpoint;
 static struct client *client;
 static struct secret *secret; /* The secret for TCP clients, or NULL if there are none. */
 static struct error why;
-
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-	(void)st;
-	(void)type;
-	(void)at;
-	return remove(path);
-}
 
 static void start_store(void)
 {
@@ -114,7 +106,8 @@ static int teardown(void **state)
 		store_close(store);
 	secret_free(secret);
 	secret = NULL;
-	return nftw(base_dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+	dir_remove(base_dir);
+	return 0;
 }
 
 static struct span span_of(const char *text)

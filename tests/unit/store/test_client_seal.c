@@ -8,9 +8,9 @@
 #include "store/wire/client/client.h"
 #include "tests/lib/port.h"
 #include "tests/lib/shorthand.h"
+#include "tests/lib/files.h"
 
 #include <errno.h>
-#include <ftw.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
@@ -311,14 +311,6 @@ struct node {
 	struct error why;
 };
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-	(void)st;
-	(void)type;
-	(void)at;
-	return remove(path);
-}
-
 static void node_open(struct node *n, const struct secret *secret)
 {
 	const struct store_config config = {.data = n->dir,
@@ -360,7 +352,8 @@ static int node_teardown(void **state)
 	secret_free(n->theirs);
 	memcpy(dir, n->dir, sizeof(dir));
 	free(n);
-	return nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+	dir_remove(dir);
+	return 0;
 }
 
 /* Makes a call over these endpoints with this secret. Returns the error of the call, or else the

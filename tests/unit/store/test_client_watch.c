@@ -3,9 +3,9 @@
 #include "store/serve/api/endpoint.h"
 #include "store/wire/client/client.h"
 #include "store/node/server/internal.h"
+#include "tests/lib/files.h"
 
 #include <errno.h>
-#include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -24,14 +24,6 @@ static char data[64];
 static struct store *store;
 static struct endpoint *endpoint;
 static struct client *client;
-
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-	(void)st;
-	(void)type;
-	(void)at;
-	return remove(path);
-}
 
 static int setup(void **state)
 {
@@ -62,7 +54,8 @@ static int teardown(void **state)
 	client_close(client);
 	endpoint_stop(endpoint);
 	store_close(store);
-	return nftw(data, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+	dir_remove(data);
+	return 0;
 }
 
 static struct span text(const char *s)

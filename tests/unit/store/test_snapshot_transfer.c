@@ -8,8 +8,7 @@
 #include "store/node/snapshot/receive.h"
 #include "store/node/snapshot/send.h"
 #include "tests/lib/shorthand.h"
-
-#include <ftw.h>
+#include "tests/lib/files.h"
 
 #define SOURCE 1u
 #define BYTES_PER_S (32u << 20)
@@ -192,12 +191,6 @@ static int setup(void **state)
 	return 0;
 }
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-	(void)st, (void)type, (void)at;
-	return remove(path);
-}
-
 static int teardown(void **state)
 {
 	struct world *w = *state;
@@ -207,7 +200,7 @@ static int teardown(void **state)
 		writer_free(&w->frames[i].bytes);
 	mvcc_close(w->a.m);
 	store_remove(&w->a);
-	nftw(w->data, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+	dir_remove(w->data);
 	free(w);
 	return 0;
 }

@@ -7,9 +7,9 @@
 #include "store/node/recovery/startup_check.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/shorthand.h"
+#include "tests/lib/files.h"
 
 #include <errno.h>
-#include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -52,12 +52,6 @@ static int setup(void **state)
 	return 0;
 }
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-	(void)st, (void)type, (void)at;
-	return remove(path);
-}
-
 static void stop_node(struct fixture *f)
 {
 	if (f->store)
@@ -71,7 +65,7 @@ static int teardown(void **state)
 {
 	struct fixture *f = *state;
 	stop_node(f);
-	nftw(f->data, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+	dir_remove(f->data);
 	free(f);
 	return 0;
 }

@@ -19,7 +19,6 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <glob.h>
 #include <lmdb.h>
 #include <pthread.h>
@@ -151,12 +150,6 @@ static struct store *start(void)
 	return s;
 }
 
-static int remove_one(const char *path, const struct stat *st, int flag, struct FTW *ftw)
-{
-	(void)st, (void)flag, (void)ftw;
-	return remove(path);
-}
-
 static int new_data(void **state)
 {
 	(void)state;
@@ -170,7 +163,8 @@ static int new_data(void **state)
 static int remove_data(void **state)
 {
 	(void)state;
-	return nftw(base, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+	dir_remove(base);
+	return 0;
 }
 
 static void assert_value(struct store *s, const char *key, const char *value)
@@ -388,7 +382,7 @@ static void move_part(const char *part, bool away)
 	snprintf(here, sizeof(here), "%s/%s", data, part);
 	snprintf(there, sizeof(there), "%s/%s.away", data, part);
 	if (!away)
-		nftw(here, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+		dir_remove(here);
 	assert_int_equal(away ? rename(here, there) : rename(there, here), 0);
 }
 
