@@ -36,25 +36,24 @@ void model_check_creators(struct uses file)
 	}
 }
 
-/* Returns the lock of a writer that kept it to the end, or NULL. A writer that has lost its lock
- * gets no acknowledgement. */
-static const struct call *kept_lock(const struct call *open)
+/* Returns what a writer has read under its lock, or NULL unless its update was acknowledged. */
+static const struct call *read_before_update(const struct call *open)
 {
-	const struct call *lock = call_find(open, OP_LOCK);
-	return call_succeeded(lock) && model_acknowledged(open) < INFINITY ? lock : NULL;
+	const struct call *read = call_find(call_find(open, OP_LOCK), OP_READ);
+	return call_succeeded(read) && model_acknowledged(open) < INFINITY ? read : NULL;
 }
 
+/* A machine can lose a lock at any time, so the model can't tell how long one was held. But each
+ * acknowledged update must have read another record than all others. */
 void model_check_locks(struct uses file)
 {
 	for (int i = 0; i < file.count; i++) {
-		const struct call *held = kept_lock(file.calls[i]);
-		for (int k = 0; held && k < file.count; k++) {
-			/* The idle timer can publish the write, and the lock can be lost after that.
-			 * So the lock is only known to last until the write. */
-			const struct call *other = call_find(file.calls[k], OP_LOCK);
-			if (call_succeeded(other) && other->begin > held->end &&
-			    other->end < call_find(held, OP_WRITE)->begin)
-				verdict_broken(ONE_LOCK_HOLDER, other, held, NULL);
+		const struct call *read = read_before_update(file.calls[i]);
+		for (int k = 0; read && k < i; k++) {
+			const struct call *other = read_before_update(file.calls[k]);
+			if (other && other->record_count == read->record_count &&
+			    other->records[0] == read->records[0])
+				verdict_broken(ONE_LOCK_HOLDER, read, other, NULL);
 		}
 	}
 }
