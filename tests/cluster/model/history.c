@@ -104,12 +104,12 @@ static void print_arguments(const struct call *c)
 		fprintf(stderr, " (open #%d%s)", call_number(c->open),
 			c->pid != c->open->pid ? ", in a child" : "");
 	if (c->op == OP_FIND)
-		fprintf(stderr, " slot %d", c->slot);
+		fprintf(stderr, " slot%d/sub%s", c->slot, c->flags & O_DIRECTORY ? "" : "/id");
 	if (c->op == OP_IDENTIFY)
 		fprintf(stderr, " held directory %d", c->file.directory);
 	if (c->op == OP_RENAME)
-		fprintf(stderr, " slot %d %s slot %d", c->slot, c->flags ? "<->" : "->",
-			c->new_slot);
+		fprintf(stderr, " slot%d (directory %d) %s slot%d", c->slot, c->file.directory,
+			c->flags ? "<->" : "->", c->new_slot);
 }
 
 static void print_result(const struct call *c)

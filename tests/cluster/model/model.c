@@ -75,6 +75,8 @@ static void check_error(const struct call *c)
 	const bool gone = c->result == -ENOENT || c->result == -ESTALE;
 	if (!gone || c->file.directory == 0)
 		verdict_broken(AVAILABLE, c, NULL, NULL);
+	else if (c->op == OP_RENAME)
+		verdict_broken(PATH_UP_TO_DATE, c, NULL, NULL);
 	else if (c->op == OP_CLOSE || c->op == OP_FSYNC)
 		verdict_broken(NEW_FILE_FOLLOWS, c, NULL, NULL);
 	else

@@ -63,7 +63,8 @@ bool place_enter(struct place *p, int machine, int slot)
 	*p = place_on(machine);
 	struct call *c = call_begin(OP_FIND, machine);
 	c->slot = slot;
-	p->fd = open(slot_path(machine, slot, "/sub"), O_RDONLY | O_DIRECTORY);
+	c->flags = O_RDONLY | O_DIRECTORY;
+	p->fd = open(slot_path(machine, slot, "/sub"), c->flags);
 	p->directory = p->fd < 0 ? -1 : read_id(p->fd, "id");
 	if (place_end_call(p, c, p->directory))
 		return true;
@@ -116,6 +117,7 @@ void slot_rename(int machine)
 	const int other = slot_directory(to);
 
 	struct call *c = call_begin(OP_RENAME, machine);
+	c->file.directory = moved;
 	c->slot = from;
 	c->new_slot = to;
 	c->flags = other < 0 ? 0 : RENAME_EXCHANGE;
