@@ -7,6 +7,8 @@
 #include <math.h>
 #include <stdlib.h>
 
+#define RELEASE_WAIT_SECONDS 0.5
+
 bool model_sight(const struct call *use, struct sight *s)
 {
 	const struct call *read = call_find(use, OP_READ), *lock = call_find(use, OP_LOCK);
@@ -19,6 +21,24 @@ bool model_sight(const struct call *use, struct sight *s)
 	return !s->call->cut;
 }
 
+const struct call *model_daemon_end(const struct call *open)
+{
+	for (int i = 0; call_last(open)->cut && i < history_count(); i++) {
+		const struct call *c = history_call(i);
+		if ((c->op == OP_STOP || c->op == OP_KILL) && c->machine == open->machine &&
+		    c->end > open->begin)
+			return c;
+	}
+	return NULL;
+}
+
+/* A daemon that stops takes a file for open if the kernel reports its last close too late. */
+static bool closed_too_late(const struct call *c)
+{
+	const struct call *end = c->op == OP_CLOSE ? model_daemon_end(c->open) : NULL;
+	return end && end->op == OP_STOP && c->end - end->begin > RELEASE_WAIT_SECONDS;
+}
+
 double model_acknowledged(const struct call *open)
 {
 	for (const struct call *c = open; c; c = c->next) {
@@ -27,7 +47,7 @@ double model_acknowledged(const struct call *open)
 		/* After an unlock has reported a lost lock, the close has nothing left to write. */
 		if (!call_succeeded(c) && (changes || c->op == OP_UNLOCK))
 			break;
-		if (call_succeeded(c) && publishes)
+		if (call_succeeded(c) && publishes && !closed_too_late(c))
 			return c->end;
 	}
 	return INFINITY;

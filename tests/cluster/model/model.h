@@ -28,6 +28,8 @@ struct sight {
 
 /* Returns true and fills `s` if this open or listing has found something that can be judged. */
 bool model_sight(const struct call *use, struct sight *s);
+/* Returns the stop or kill that took the daemon away from this open file, or NULL. */
+const struct call *model_daemon_end(const struct call *open);
 /* Returns the time by which the writes through this open file were acknowledged, or INFINITY. */
 double model_acknowledged(const struct call *open);
 /* Returns the write to this file that made a record, or NULL if there is none. */

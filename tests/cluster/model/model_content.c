@@ -44,22 +44,10 @@ static void add(struct versions *vs, struct version v)
 	vs->all[vs->count++] = v;
 }
 
-/* Returns the stop or kill that took the daemon away from this open file, or NULL. */
-static const struct call *daemon_end(const struct call *open)
-{
-	for (int i = 0; call_last(open)->cut && i < history_count(); i++) {
-		const struct call *c = history_call(i);
-		if ((c->op == OP_STOP || c->op == OP_KILL) && c->machine == open->machine &&
-		    c->end > open->begin)
-			return c;
-	}
-	return NULL;
-}
-
 /* Returns when the writer asked its daemon to publish the file, by fsync(2) or the last close. */
 static double publication(const struct call *open)
 {
-	const struct call *fsync = call_find(open, OP_FSYNC), *end = daemon_end(open);
+	const struct call *fsync = call_find(open, OP_FSYNC), *end = model_daemon_end(open);
 	const double asked = (fsync ? fsync : call_last(open))->begin;
 	return end && end->end < asked ? INFINITY : asked;
 }
@@ -68,7 +56,7 @@ static double publication(const struct call *open)
 static bool may_have_been_silent(const struct call *open)
 {
 	const struct call *close = call_last(open);
-	const struct call *end = call_succeeded(close) ? NULL : daemon_end(open);
+	const struct call *end = call_succeeded(close) ? NULL : model_daemon_end(open);
 	if (end && end->op == OP_KILL)
 		return true;
 	return (end ? end->end : close->end) - open->begin > SILENCE_SECONDS;
@@ -92,7 +80,14 @@ static void add_save(struct versions *vs, const struct call *open)
 
 	if (all_writes_succeeded(open))
 		add(vs, v);
-	if (hold->next && may_have_been_silent(open)) {
+	if (!may_have_been_silent(open))
+		return;
+	/* The close of a duplicate can have held a new file while that was still empty. */
+	const struct call *first = call_find(open, OP_CLOSE);
+	if ((open->flags & O_EXCL) && first != hold)
+		add(vs, (struct version){CONTENT_EMPTY, open, .shows = first->begin,
+					 .certain = INFINITY});
+	if (hold->next) {
 		v.content = CONTENT_PART;
 		v.shows = hold->begin;
 		v.certain = INFINITY;
@@ -100,8 +95,8 @@ static void add_save(struct versions *vs, const struct call *open)
 	}
 }
 
-/* A truncation or a creation without a write may be published late, unless fsync(2) waits for it.
- * It still takes the place in the order that its call had. */
+/* A truncation without a write may be published late, unless fsync(2) waits for it. It still takes
+ * the place in the order that its call had. A creation alone replaces no content. */
 static void add_empty(struct versions *vs, const struct call *open)
 {
 	const struct call *truncation = open->flags & O_TRUNC ? open : call_find(open, OP_TRUNCATE);
@@ -113,7 +108,7 @@ static void add_empty(struct versions *vs, const struct call *open)
 	}
 	if (truncation == open && call_succeeded(open))
 		v.shows = publication(open);
-	if (call_succeeded(call_find(open, OP_FSYNC)))
+	if (!truncation || call_succeeded(call_find(open, OP_FSYNC)))
 		v.certain = model_acknowledged(open);
 	add(vs, v);
 }
@@ -208,7 +203,7 @@ static const struct call *stopped_writer(struct uses file, const struct versions
 					 const struct sight *s)
 {
 	for (int i = 0; i < file.count && !s->absent; i++) {
-		const struct call *open = file.calls[i], *end = daemon_end(open);
+		const struct call *open = file.calls[i], *end = model_daemon_end(open);
 		if (!call_opens_for_writing(open) || !call_succeeded(open) || !end ||
 		    end->op != OP_STOP || end->begin > s->call->end)
 			continue;
@@ -217,6 +212,14 @@ static const struct call *stopped_writer(struct uses file, const struct versions
 			    : !replacement(vs, end->end, s))
 			return open;
 	}
+	return NULL;
+}
+
+static const struct call *first_writer(struct uses file)
+{
+	for (int i = 0; i < file.count; i++)
+		if (call_opens_for_writing(file.calls[i]))
+			return file.calls[i];
 	return NULL;
 }
 
@@ -232,7 +235,7 @@ static void report(struct uses file, const struct versions *vs, const struct sig
 	if (stopped)
 		verdict_broken(STOP_PUBLISHES_NOTHING, s->call, stopped, saved);
 	else if (!stale)
-		verdict_broken(WHOLE, s->call, saved ? saved : vs->all[vs->count - 1].open, NULL);
+		verdict_broken(WHOLE, s->call, saved ? saved : first_writer(file), NULL);
 	else if (stale->content == CONTENT_EMPTY && stale->settled > 0)
 		verdict_broken(TRUNCATION_YIELDS, s->call, stale->open, saved);
 	else
