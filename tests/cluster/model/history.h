@@ -59,13 +59,13 @@ struct call {
 	int pid;
 	double begin, end; /* Seconds of the monotonic clock. */
 	int result;        /* A negative errno if the call failed. */
-	/* True if the daemon was told to end before the call returned. Such a call may fail with any
+	/* True if the daemon was told to end before the call returned. It may then fail with any
 	 * error, and may have taken effect all the same. */
 	bool cut;
 
 	struct file file;
 	int flags; /* The flags of open(2) or renameat2(2). */
-	/* The calls through one open file never overlap. They form a list that begins with the open,
+	/* The calls through one open file never overlap. Their list begins with the open,
 	 * and ends with the last close. */
 	struct call *open, *next;
 	int records[RECORDS_MAX]; /* What a read returned. Bytes that are no record count as -1. */
