@@ -17,6 +17,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -66,6 +67,25 @@ struct upload {
 	uint64_t total_bytes;
 };
 
+/* Names the keys that the commit has left alone, and then forgets their borrowed bytes. */
+static void upload_report_leased(struct draft_outcome *o)
+{
+	struct reader keys = reader_over(o->leased_keys.data, o->leased_keys.size);
+	uint64_t named = 0;
+
+	o->leased_keys = (struct span){0};
+	if (o->left_bytes > 0)
+		return;
+	for (; reader_left(&keys) > 0 && !keys.failed; named++) {
+		const struct span key = reader_bytes(&keys, MVCC_KEY_MAX);
+		ctl_message("left %.*s alone because of a lease", (int)MIN(key.size, 300),
+			    (const char *)key.data);
+	}
+	if (o->leased > named)
+		ctl_message("left %" PRIu64 " more keys alone because of leases",
+			    o->leased - named);
+}
+
 static int upload_step(struct upload *u, struct draft_step step)
 {
 	struct client_call call = {.endpoint = u->lease ? u->endpoint : CLIENT_ANY};
@@ -87,6 +107,8 @@ static int upload_step(struct upload *u, struct draft_step step)
 						    .value = {value.data, value.size}});
 	struct reader reply = reader_over(call.response.text.data, call.response.text.size);
 	draft_outcome_decode(&reply, &u->outcome);
+	if (status == CTL_DONE)
+		upload_report_leased(&u->outcome);
 	u->begun |= status == CTL_DONE;
 	u->revision = call.response.revision;
 	u->endpoint = call.endpoint;
@@ -117,6 +139,8 @@ static int upload_report(const struct upload *u, uint32_t confirm_s)
 		json_object_set_new(result, "added", ctl_json_u64(o->added));
 		json_object_set_new(result, "changed", ctl_json_u64(o->changed));
 		json_object_set_new(result, "deleted", ctl_json_u64(o->deleted));
+		if (o->leased > 0)
+			json_object_set_new(result, "left_alone", ctl_json_u64(o->leased));
 		json_object_set_new(result, "confirm_seconds",
 				    json_integer(changed ? confirm_s : 0));
 		ctl_json_set_bytes(result, "path", path);
@@ -130,6 +154,8 @@ static int upload_report(const struct upload *u, uint32_t confirm_s)
 		       o->changed, o->deleted);
 	else
 		printf("nothing to change\n");
+	if (o->leased > 0)
+		printf("%" PRIu64 " left alone because of a lease\n", o->leased);
 	printf("path ");
 	terminal_print_name(path);
 	putchar('\n');

@@ -17,6 +17,7 @@
  * include changes by a busy program of the same user. */
 #define LONG_SAVE_NS INT64_C(10000000000)
 #define SHOWN_BYTES (PATH_MAX + MVCC_KEY_MAX + 2)
+#define ONLY_LEASES "nothing was undone: files that belong to a lease stay as they are"
 
 /* Writes the whole path of a key, or the key alone if no mount is known. */
 static struct span undo_shown(const struct ctl *ctl, struct span key, char out[SHOWN_BYTES])
@@ -37,12 +38,13 @@ static int undo_by_key(const void *a, const void *b)
 	return order ? order : x->role != y->role ? x->role - y->role : y->aspects - x->aspects;
 }
 
-/* Checks the node's list of paths to undo. It prints the temporary files that are skipped, and
- * fails at the first conflict. `plan` then holds only the paths to send to the cluster, sorted.
- * *newest gets the newest change, or stays zeroed. */
+/* Checks the node's list of paths to undo. It prints the files that are left alone, and fails at
+ * the first conflict. `plan` then holds only the paths to send to the cluster, sorted. *newest gets
+ * the newest change, or stays zeroed. */
 static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change *newest)
 {
 	char shown[SHOWN_BYTES];
+	struct span leased = {0}; /* The last key that was left alone because of a lease. */
 	uint32_t kept = 0;
 
 	qsort(plan->all, plan->count, sizeof(*plan->all), undo_by_key);
@@ -68,6 +70,12 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 				    shown, c->revision[NEW]);
 			continue;
 		}
+		if (c->role == ROLE_LEASED) {
+			if (!span_equal(leased, c->key))
+				ctl_message("left %.300s alone because of a lease", shown);
+			leased = c->key;
+			continue;
+		}
 		if (c->role == ROLE_CHANGED && c->revision[NEW] > newest->revision[NEW])
 			*newest = *c;
 		if (!repeated)
@@ -76,9 +84,12 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 	plan->count = kept;
 	if (newest->revision[NEW] != 0)
 		return CTL_DONE;
-	ctl_message("%s: nothing to undo: the history has no change of this path, apart from "
-		    "timestamps",
-		    ctl->args_count > 0 ? ctl->args[0] : "/");
+	if (leased.size > 0)
+		ctl_message(ONLY_LEASES);
+	else
+		ctl_message("%s: nothing to undo: the history has no change of this path, apart "
+			    "from timestamps",
+			    ctl->args_count > 0 ? ctl->args[0] : "/");
 	return CTL_REFUSED;
 }
 
@@ -201,7 +212,7 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 	    (status = undo_confirm(&newest)) == CTL_DONE &&
 	    (status = undo_commit(ctl, plan, &done)) == CTL_DONE &&
 	    done.outcome.added + done.outcome.changed + done.outcome.deleted == 0) {
-		ctl_message("nothing was undone: files that belong to a lease stay as they are");
+		ctl_message(ONLY_LEASES);
 		return CTL_REFUSED;
 	}
 	if (status == CTL_DONE && ctl->options->json)

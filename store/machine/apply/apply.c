@@ -267,6 +267,7 @@ static void step_plan(struct step *s)
 	p->changed_ns = c->write.changed_ns > 0 && c->write.changed_ns < p->clock_ns
 				? c->write.changed_ns
 				: p->clock_ns;
+	p->format5 = c->format5;
 	p->budget = c->checks.present ? &c->checks.budget : NULL;
 	s->error = c->type == COMMAND_STAGE ? check_stage(s->window, c) : plan_command(p, c);
 	if (s->error == 0)
@@ -367,6 +368,7 @@ static void outcome_fill(const struct step *s, struct apply_outcome *out)
 	out->result.merged = p->merged;
 	out->result.count = p->done;
 	out->result.undone = p->undone;
+	out->result.left_alone = p->left_alone;
 	out->result.abandoned = p->abandoned;
 	out->result.lease = s->c->lease.id;
 	out->result.reply = p->reply;

@@ -270,6 +270,7 @@ int plan_end_draft(struct plan *p, const struct command *c)
 	g->draft->undo_ns = UNDO_NOW_NS;
 	err = drafting_swap(p, c, g);
 	p->done = g->swap.outcome.deleted;
+	p->left_alone = g->swap.outcome.leased;
 	/* The automatic rollback of an unconfirmed publish is abandoned if it can never succeed.
 	 * Either a file has replaced an ancestor of the path, or a salvaged store lacks part of the
 	 * old tree. */

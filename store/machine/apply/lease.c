@@ -28,8 +28,8 @@ int apply_lease_keepalive(struct plan *p, const struct command *c)
 	return 0;
 }
 
-/* Plans to delete one key of a revoked lease. The key exists, because a delete or a rename would
- * have detached it. */
+/* Plans to delete one key of a revoked lease. The key exists, because the lease table follows
+ * each delete and each rename. */
 static int delete_attached(void *ctx, struct span key)
 {
 	struct plan *p = ctx;
@@ -69,11 +69,42 @@ int plan_check_lease(struct plan *p, uint64_t id)
 	return id == 0 || leases_renewals(p->leases, id, &ttl_s) > 0 ? 0 : -ENOENT;
 }
 
+uint64_t plan_recorded_lease(struct plan *p, uint64_t id)
+{
+	return id == 0 || p->format5 || leases_scope(p->leases, id) != 0 ? id : 0;
+}
+
+uint64_t plan_moved_lease(struct plan *p, struct span from)
+{
+	return p->format5 ? leases_of_key(p->leases, from) : 0;
+}
+
 static void detach_all(struct plan *p, const struct writer *keys)
 {
 	struct reader in = reader_over(keys->data, keys->size);
 	while (reader_left(&in) > 0)
 		leases_detach(p->leases, p->m, reader_bytes(&in, MVCC_KEY_MAX));
+}
+
+/* Attaches the keys below renamed directories under their new names. In an exchange, a new name can
+ * be the old name of another key. So all keys are detached before the first is attached. */
+static void move_attached(struct plan *p)
+{
+	struct writer attached = {0};
+	for (struct reader in = reader_over(p->moves.data, p->moves.size); reader_left(&in) > 0;) {
+		uint64_t id = plan_moved_lease(p, reader_bytes(&in, MVCC_KEY_MAX));
+		const struct span to = reader_bytes(&in, MVCC_KEY_MAX);
+		if (id == 0)
+			continue;
+		writer_u64(&attached, id);
+		writer_bytes(&attached, to.data, to.size);
+	}
+	detach_all(p, &p->moves);
+	for (struct reader in = reader_over(attached.data, attached.size); reader_left(&in) > 0;) {
+		uint64_t id = reader_u64(&in);
+		leases_attach(p->leases, p->m, id, reader_bytes(&in, MVCC_KEY_MAX));
+	}
+	writer_free(&attached);
 }
 
 void plan_commit_lease(struct plan *p, const struct change *at)
@@ -93,14 +124,12 @@ static uint64_t first_renewal_count(const struct plan *p, const struct command *
 	return c->checks.present ? mvcc_applied(p->m) + 1 : 1;
 }
 
-/* Detaches deleted and moved keys from their leases, and then grants, renews or revokes the
- * command's lease. Revoking must come last, because it frees key names that the plan still points
- * to. */
+/* Revoking must come last, because it frees key names that the plan still points to. */
 void plan_commit_leases(struct plan *p)
 {
 	const struct command *c = p->lease;
 	detach_all(p, &p->to_delete);
-	detach_all(p, &p->moves);
+	move_attached(p);
 	if (c && c->type == COMMAND_LEASE_GRANT)
 		leases_grant(p->leases, p->m, c->lease.id, c->lease.ttl_s,
 			     first_renewal_count(p, c));

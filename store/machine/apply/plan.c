@@ -115,7 +115,7 @@ void plan_reset(struct plan *p)
 	p->lock = NULL;
 	p->first_put = p->last_put = NULL;
 	p->target = NULL;
-	p->done = p->undone = p->abandoned = p->number = 0;
+	p->done = p->undone = p->left_alone = p->abandoned = p->number = 0;
 	p->compact_rev = 0;
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};
@@ -421,8 +421,7 @@ static void commit_put(struct plan *p, struct change *at)
 	if (!at->counted)
 		r->implicit_entries = 0;
 	if (at->created || at->replaced)
-		r->lease =
-			at->lease != 0 && leases_scope(p->leases, at->lease) != 0 ? at->lease : 0;
+		r->lease = plan_recorded_lease(p, at->lease);
 	content_commit(p, at);
 	plan_commit_record(p, r, at->created, at->attributes);
 }
@@ -452,7 +451,8 @@ static void commit_moves(struct plan *p)
 		if (!p->swap || !lives_at(p, to, before))
 			mvcc_tombstone(p->m, from);
 		r.key = to;
-		r.lease = r.implicit_entries = 0;
+		r.lease = plan_moved_lease(p, from);
+		r.implicit_entries = 0;
 		plan_commit_record(p, &r, true, false);
 		record_done(&r);
 	}

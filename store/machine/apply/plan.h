@@ -175,6 +175,7 @@ struct plan {
 	/* The time when the caller made the change on the issuing node. It is at most clock_ns. */
 	int64_t changed_ns;
 	bool broken;
+	bool format5; /* True if the command gets the rules of format 5 (command.format5). */
 	/* The changes, in arrays of CHANGES_PER_CHUNK. The next command reuses the first array. */
 	struct change **chunks;
 	size_t chunks_count;
@@ -224,6 +225,7 @@ struct plan {
 	/* If this command automatically rolls back a `tallyctl publish` that was not confirmed in
 	 * time: the revision of that publish. Otherwise 0. */
 	uint64_t undone;
+	uint64_t left_alone; /* The number of keys that this rollback skips because of leases. */
 	/* The inode number that the command's new file takes from those preallocated to its node,
 	 * or 0. */
 	uint64_t number;
@@ -328,8 +330,14 @@ void plan_commit_reserved(struct plan *p);
 
 /* Returns 0 if the lease exists or `id` is 0, and -ENOENT otherwise. */
 int plan_check_lease(struct plan *p, uint64_t id);
+/* Returns record.lease for a key that is put with the lease `id`. Before format 5, a record names
+ * only a lease of etcd's API. */
+uint64_t plan_recorded_lease(struct plan *p, uint64_t id);
+/* Returns the lease that the key `from` keeps when a directory above it is renamed, or 0. Before
+ * format 5, the key loses its lease. */
+uint64_t plan_moved_lease(struct plan *p, struct span from);
 /* These steps of plan_commit update the lease table. The first attaches or detaches one changed
- * key. The second detaches deleted and moved subtrees, and then grants, renews or revokes a
+ * key. The second follows deleted and moved subtrees, and then grants, renews or revokes a
  * lease. */
 void plan_commit_lease(struct plan *p, const struct change *at);
 void plan_commit_leases(struct plan *p);

@@ -1,6 +1,7 @@
 /* put.c: plans commands that replace the whole content of a key, such as `tallyctl put`. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/content.h"
+#include "store/machine/state/draft.h"
 
 #include <errno.h>
 
@@ -10,6 +11,9 @@ int put_whole(struct plan *p, const struct command *c, struct span key, struct s
 	struct change *at;
 	struct change *parent;
 	bool changed;
+	/* The lease of a draft ends without deleting any key, so no key may rely on it. */
+	if (p->format5 && lease != 0 && draft_cache_has(p->drafts, lease))
+		return -ENOENT;
 	int err = plan_check_lease(p, lease);
 	if (err < 0 || (err = plan_at(p, key, &at)) < 0)
 		return err;

@@ -154,8 +154,8 @@ static int swap_put(struct swap *s, struct wanted *w)
 }
 
 /* Keeps `tallyctl publish` and `rollback` from deleting a key that is attached to a lease, although
- * the new tree lacks the key. Its parent directories stay too. The key is not protected if the new
- * tree replaces one of them with a file. */
+ * the new tree lacks the key. Its parent directories stay too. Before format 5, the key is not
+ * protected if the new tree replaces one of them with a file. */
 static int swap_spare(struct swap *s, struct span key)
 {
 	const struct wanted *above = NULL;
@@ -164,7 +164,7 @@ static int swap_spare(struct swap *s, struct span key)
 		return 0;
 	while (top.size > 0 && !above)
 		above = swap_find(s, top = key_parent(top));
-	if (above && !S_ISDIR(above->entry.mode))
+	if (above && !S_ISDIR(above->entry.mode) && !swap_leaves(s, above))
 		return 0;
 	for (struct change *at; key.size > top.size; key = key_parent(key)) {
 		int err = plan_at(s->p, key, &at);
@@ -194,7 +194,7 @@ static int swap_delete(struct swap *s, struct span key)
 int swap_plan(struct swap *s, const struct command *c)
 {
 	struct reader unwanted = reader_over(s->unwanted.data, s->unwanted.size);
-	int err = s->present == 0 && s->count > 0 ? swap_make_parents(s, c) : 0;
+	int err = s->present == 0 && s->puts ? swap_make_parents(s, c) : 0;
 	for (uint32_t i = 0; i < s->count && err == 0; i++)
 		if (s->wanted[s->wanted[i].first].fate != FATE_KEEP)
 			err = swap_put(s, &s->wanted[i]);

@@ -31,6 +31,10 @@ struct wanted {
 	uint32_t inherited_bytes;
 	bool public;  /* True for a directory if all users can search it and all its ancestors. */
 	uint8_t fate; /* enum fate */
+	/* True if all names of the file stay as they are now, or stay absent, because of a lease.
+	 * The fate is then FATE_KEEP. */
+	bool left;
+	bool has_entries; /* True for a directory with an entry that is not left alone. */
 	/* The buffer for the new content of a large file that keeps its inode (FATE_EDIT). */
 	void *content;
 };
@@ -62,13 +66,20 @@ struct swap {
 	uint64_t undo_records_bytes;
 	uint64_t undo_blocks_bytes;
 	uint64_t compared_bytes;
+	uint64_t versions_read; /* The old versions that swap_leave_leased has looked at. */
 	uint64_t copied_bytes;
 	uint64_t edited_bytes;
 	/* The file blocks that this command copies from an old revision, for the files that get a
 	 * new inode in the new tree. */
 	struct writer blocks;
 	struct draft_outcome outcome;
+	struct writer leased_keys; /* The memory behind outcome.leased_keys. */
 };
+
+static inline bool swap_leaves(const struct swap *s, const struct wanted *w)
+{
+	return s->wanted[w->first].left;
+}
 
 /* Returns the id under which the list of a draft's files is stored, using the same chunk storage as
  * large writes. The id's boot epoch is 0, which no node has, so it can't collide with the id of a
@@ -98,6 +109,9 @@ int swap_record(struct swap *s, const struct wanted *w, struct record *out);
  * current record `now`. A user's file or directory does not pass its ACLs on to another owner.
  * The root directory does, because it has no parent to inherit from. */
 bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want);
+/* Marks the entries that a commit of format 5 leaves alone because of a lease, and reports them in
+ * the outcome. `unwanted` must be complete. A disk error sets p->broken. */
+void swap_leave_leased(struct swap *s);
 int swap_judge(struct swap *s);
 /* Finishes computing the space that would be needed to bring the replaced tree back
  * (undo_records_bytes and undo_blocks_bytes). Call it after swap_judge. */

@@ -281,14 +281,29 @@ static int judge_file(struct swap *s, struct wanted *w)
 	return s->p->broken ? -EIO : err;
 }
 
+/* Counts the present file of a name that is left alone, which swap_judge_present has subtracted. */
+static int judge_left(struct swap *s, const struct wanted *w)
+{
+	struct record now = {0};
+	if (plan_checked(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0)
+		s->growth += judge_live_bytes(&now, now.nlink);
+	record_done(&now);
+	return s->p->broken ? -EIO : 0;
+}
+
 int swap_judge(struct swap *s)
 {
 	int err = 0;
 	if (!s->draft->by_name)
 		err = plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0,
 						   swap_judge_present, s));
-	for (uint32_t i = 0; i < s->count && err == 0; i++)
-		if (s->wanted[i].first == i)
+	if (err == 0 && s->p->format5)
+		swap_leave_leased(s);
+	for (uint32_t i = 0; i < s->count && err == 0; i++) {
+		if (swap_leaves(s, &s->wanted[i]))
+			err = judge_left(s, &s->wanted[i]);
+		else if (s->wanted[i].first == i)
 			err = judge_file(s, &s->wanted[i]);
+	}
 	return err;
 }

@@ -70,6 +70,7 @@ static int names_want(struct swap *s, const struct draft_name *name, const struc
 }
 
 struct children {
+	struct swap *swap;
 	const struct names *names;
 	bool unlisted;
 };
@@ -77,13 +78,18 @@ struct children {
 static int names_check_child(void *ctx, const struct record *r)
 {
 	struct children *c = ctx;
-	return c->unlisted = !names_have(c->names, r->key);
+	const struct plan *p = c->swap->p;
+	if (names_have(c->names, r->key))
+		return 0;
+	c->unlisted = !(p->format5 && leases_has_key(p->leases, r->key));
+	return c->unlisted ? 1 : swap_judge_present(c->swap, r);
 }
 
-/* Before an undo removes a directory, checks that the undo also lists everything below it. */
+/* Before an undo removes a directory, checks that the undo also lists everything below it. A
+ * key with a lease need not be listed, because it stays with its directories. */
 static int names_check_children(struct swap *s, const struct names *n, struct span dir)
 {
-	struct children c = {.names = n};
+	struct children c = {.swap = s, .names = n};
 	int err = plan_checked(s->p,
 			       tree_each(s->p->m, dir, (struct span){0}, 0, names_check_child, &c));
 	return err == 0 && c.unlisted ? -ENOTEMPTY : err;

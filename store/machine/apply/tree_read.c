@@ -113,6 +113,7 @@ void swap_done(struct swap *s)
 	writer_free(&s->entries);
 	writer_free(&s->unwanted);
 	writer_free(&s->blocks);
+	writer_free(&s->leased_keys);
 	for (uint32_t i = 0; i < s->count; i++)
 		free(s->wanted[i].content);
 	free(s->wanted);

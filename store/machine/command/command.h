@@ -486,6 +486,7 @@ struct command_result {
 	/* The revision of an unconfirmed `tallyctl publish` that a LEASE_REVOKE rolled back, or
 	 * 0. */
 	uint64_t undone;
+	uint64_t left_alone; /* The number of keys that this rollback skipped because of leases. */
 	/* The revision of an unconfirmed `tallyctl publish` that a LEASE_REVOKE was permanently
 	 * unable to roll back, or 0. */
 	uint64_t abandoned;

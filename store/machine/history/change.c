@@ -44,6 +44,7 @@ int change_compare(struct mvcc *m, struct name_change *c, uint64_t *work)
 		result = result == -ENOENT ? 0 : result;
 		c->entry[side] = tree_entry_of(&r[side]);
 		c->entry[side].key = c->key;
+		c->leased[side] = r[side].lease != 0;
 		++*work;
 	}
 	if (result == 0)
@@ -146,7 +147,7 @@ int change_decode(struct span bytes, struct name_change *out)
 		c.entry[side].size = reader_u64(&r);
 	}
 	author_decode_all(&r, &c.author);
-	if (!reader_done(&r) || c.role > ROLE_REPLACED)
+	if (!reader_done(&r) || c.role > ROLE_LEASED)
 		return -EBADMSG;
 	*out = c;
 	return 0;

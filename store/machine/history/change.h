@@ -38,7 +38,9 @@ enum change_role {
 	ROLE_CONFLICT,
 	/* The path is a directory above a restored file, and has replaced a directory with stricter
 	 * permissions. The undo must not run unless it restores the old directory too. */
-	ROLE_REPLACED
+	ROLE_REPLACED,
+	/* The file had a lease before or after the change, so the undo leaves it alone. */
+	ROLE_LEASED
 };
 
 struct name_change {
@@ -53,6 +55,7 @@ struct name_change {
 	/* The file's attributes before and after the change. The mode is 0 on a side where the path
 	 * did not exist. */
 	struct tree_entry entry[SIDES];
+	bool leased[SIDES]; /* True on a side where the file had a lease. This is not encoded. */
 	/* For `tallyctl undo`: the revision that last changed this path, or 0 if the path is absent
 	 * now. The undo fails if that is no longer so when it commits. */
 	uint64_t expected;
@@ -80,7 +83,7 @@ static inline bool change_is_void(const struct name_change *c)
 }
 /* Returns 1 if a change below `path` concerns a temporary file, such as an editor's swap file. A
  * file that was created or deleted together with its directory does not count. Nor does a file that
- * `tallyctl publish`, `rollback` or `undo` has written. */
+ * `tallyctl publish`, `rollback`, `undo` or a client of etcd's API has written. */
 int change_is_temporary(struct mvcc *m, struct span path, const struct save_name *n,
 			const struct name_change *c);
 

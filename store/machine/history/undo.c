@@ -17,6 +17,8 @@
 #define SAVE_WORK_MAX (4 * HISTORY_WORK_MAX)
 /* An undo reports at most this many temporary files that it has left out. */
 #define TEMPORARY_MAX 16u
+/* An undo reports at most this many changes of keys with leases. */
+#define LEASED_MAX 256u
 
 struct undo {
 	struct mvcc *m;
@@ -25,6 +27,12 @@ struct undo {
 	uint64_t work;
 	uint32_t changed;
 	uint32_t temporary;
+	uint64_t leased;
+	/* True if the search must end at the present save, although it may have nothing to undo. */
+	bool found;
+	/* The directories that the present save has added or deleted, as an array of struct
+	 * name_change. They wait until its files are known. */
+	struct writer directories;
 	/* The directory of the last restored file. Its ancestors are already listed, and are not
 	 * listed again for the next file. */
 	struct writer directory;
@@ -172,11 +180,47 @@ static int undo_add(struct undo *u, struct name_change *c)
 	return undo_add_ancestors(u, c);
 }
 
-static int undo_add_unless_temporary(struct undo *u, struct span path, const struct save_name *n,
-				     struct name_change *c)
+/* Reports a key that had a lease. The search passes a mere sign of life. It ends at a change from
+ * or to a plain file, or of the path itself, because the user means that change. */
+static void undo_leave_leased(struct undo *u, struct span path, struct name_change *c)
+{
+	for (int side = OLD; side < SIDES; side++)
+		u->found |= c->entry[side].mode != 0 && !c->leased[side];
+	u->found |= span_equal(path, c->key);
+	c->role = ROLE_LEASED;
+	if (u->leased++ < LEASED_MAX)
+		u->out->add(u->out->ctx, c);
+}
+
+/* Lists the directories of a save, unless they came or went only with keys that have leases.
+ * `leased_before` is u->leased at the start of the save. */
+static int undo_add_directories(struct undo *u, uint64_t leased_before)
+{
+	struct name_change *all = (struct name_change *)u->directories.data;
+	bool only_leased = u->changed == 0 && u->leased > leased_before;
+	int error = 0;
+
+	for (size_t i = 0; i < u->directories.size / sizeof(*all) && !only_leased && !error; i++)
+		error = undo_add(u, &all[i]);
+	writer_clear(&u->directories);
+	return error;
+}
+
+/* Lists a change under the role that it has for the undo. */
+static int undo_classify(struct undo *u, struct span path, const struct save_name *n,
+			 struct name_change *c)
 {
 	if (c->aspects == 0)
 		return 0;
+	if (c->leased[OLD] || c->leased[NEW]) {
+		undo_leave_leased(u, path, c);
+		return 0;
+	}
+	if (c->aspects & (ASPECT_ADDED | ASPECT_DELETED) &&
+	    S_ISDIR(c->entry[OLD].mode | c->entry[NEW].mode)) {
+		writer_raw(&u->directories, c, sizeof(*c));
+		return 0;
+	}
 	int result = change_is_temporary(u->m, path, n, c);
 	if (result <= 0)
 		return result < 0 ? result : undo_add(u, c);
@@ -194,7 +238,7 @@ static int undo_add_name(struct undo *u, struct span path, const struct save *s,
 
 	if (!result && s->count == 1 && span_equal(path, n->key))
 		result = change_stop_at_previous_content(u->m, &c, &u->work);
-	return result ? result : undo_add_unless_temporary(u, path, n, &c);
+	return result ? result : undo_classify(u, path, n, &c);
 }
 
 /* Skips the newest versions of a file that changed only its timestamps, as touch(1) does. This
@@ -223,7 +267,8 @@ int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *o
 	struct save_walk w = {.m = m, .path = path, .at = {u.now, 0}, .bytes_max = SAVE_BYTES_MAX};
 	int error = undo_skip_equal_versions(&u, &w);
 
-	while (!error && u.changed == 0) {
+	while (!error && u.changed == 0 && !u.found) {
+		const uint64_t leased_before = u.leased;
 		struct save s = {0};
 		w.work_max = w.work + SAVE_WORK_MAX;
 		if (w.ended || w.work + u.work > HISTORY_WORK_MAX)
@@ -232,10 +277,13 @@ int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *o
 			error = s.count > 0 ? -EFBIG : -E2BIG;
 		for (size_t i = 0; i < s.count && !error; i++)
 			error = undo_add_name(&u, path, &s, s.names[i]);
+		if (!error)
+			error = undo_add_directories(&u, leased_before);
 		save_done(&s);
 	}
 	writer_free(&u.directory);
-	return error;
+	writer_free(&u.directories);
+	return !error && u.changed == 0 ? -ESRCH : error;
 }
 
 int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *out)
@@ -250,10 +298,12 @@ int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *o
 	for (size_t i = 0; i < s.count && !error; i++) {
 		struct name_change c;
 		if (!(error = change_in_revision(m, &s, s.names[i], &c, &u.work)))
-			error = undo_add_unless_temporary(&u, s.count == 1 ? c.key : w.path,
-							  s.names[i], &c);
+			error = undo_classify(&u, s.count == 1 ? c.key : w.path, s.names[i], &c);
 	}
+	if (!error)
+		error = undo_add_directories(&u, 0);
 	save_done(&s);
 	writer_free(&u.directory);
+	writer_free(&u.directories);
 	return !error && u.changed == 0 ? -ESRCH : error;
 }

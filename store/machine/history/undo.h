@@ -18,8 +18,8 @@ struct change_sink {
 };
 
 /* Lists the paths to restore in order to undo the last save (a quick run of revisions by one user)
- * at or below `path`. Saves that changed only timestamps are skipped. A single file goes back no
- * further than its previous content. */
+ * at or below `path`. Saves that changed only timestamps, or only keys with leases below `path`,
+ * are skipped. A single file goes back no further than its previous content. */
 int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *out);
 /* Lists the paths to restore in order to undo one revision. A file that was saved in several quick
  * revisions, ending with this one, goes back to its previous content. */

@@ -108,7 +108,8 @@ struct record {
 	/* The last main revision that changed a regular file's content other than by appending. It
 	 * is 0 if no such change was recorded. */
 	uint64_t rewritten;
-	/* The lease of a regular file if a client of etcd's API has granted that lease, or 0. */
+	/* The lease of a regular file, or 0. Before format 5, a record names a lease only if a
+	 * client of etcd's API has granted it. */
 	uint64_t lease;
 	/* The number of entries of an implicit directory, or 0 for any other. A put of etcd's API
 	 * makes such a directory, which is removed with its last entry

@@ -3,7 +3,7 @@
  * step     u8 verb, u32 count, u32 confirm_s, u64 revision, u64 growth, bytes path, bytes data
  * block    u32 entry, u32 number, bytes data
  * name     bytes key, u64 revision, u64 expected
- * outcome  u64 left_bytes, added, changed, deleted
+ * outcome  u64 left_bytes, added, changed, deleted; unless `leased` is 0: u64 leased, bytes keys
  * drafts   the metadata value "drafts": the fields of each struct draft in order; `restores` and
  *          `by_name` are bits 0 and 1 of one u8
  *
@@ -94,6 +94,10 @@ void draft_outcome_encode(struct writer *w, const struct draft_outcome *o)
 	writer_u64(w, o->added);
 	writer_u64(w, o->changed);
 	writer_u64(w, o->deleted);
+	if (o->leased == 0)
+		return;
+	writer_u64(w, o->leased);
+	writer_bytes(w, o->leased_keys.data, o->leased_keys.size);
 }
 
 void draft_outcome_decode(struct reader *r, struct draft_outcome *out)
@@ -102,6 +106,8 @@ void draft_outcome_decode(struct reader *r, struct draft_outcome *out)
 	out->added = reader_u64(r);
 	out->changed = reader_u64(r);
 	out->deleted = reader_u64(r);
+	out->leased = reader_left(r) > 0 ? reader_u64(r) : 0;
+	out->leased_keys = out->leased > 0 ? reader_bytes(r, DRAFT_DATA_MAX) : (struct span){0};
 }
 
 static void draft_encode(struct writer *w, const struct draft *d)
@@ -206,6 +212,16 @@ void draft_cache_get(struct draft_cache *c, struct drafts *out)
 	pthread_mutex_lock(&c->mutex);
 	*out = c->drafts;
 	pthread_mutex_unlock(&c->mutex);
+}
+
+bool draft_cache_has(struct draft_cache *c, uint64_t lease)
+{
+	bool found = false;
+	pthread_mutex_lock(&c->mutex);
+	for (uint32_t i = 0; i < c->drafts.count; i++)
+		found |= c->drafts.all[i].lease == lease;
+	pthread_mutex_unlock(&c->mutex);
+	return found;
 }
 
 uint64_t draft_cache_oldest(struct draft_cache *c)

@@ -104,7 +104,12 @@ struct draft_outcome {
 	uint64_t added; /* The numbers of keys that the draft adds, changes and deletes. */
 	uint64_t changed;
 	uint64_t deleted;
+	uint64_t leased; /* The number of keys that the draft leaves alone because of a lease. */
+	/* The first DRAFT_LEASED_KEYS_MAX of these keys, each with a length prefix. In a decoded
+	 * outcome, they are borrowed from the input. */
+	struct span leased_keys;
 };
+#define DRAFT_LEASED_KEYS_MAX 16u
 void draft_outcome_encode(struct writer *w, const struct draft_outcome *o);
 void draft_outcome_decode(struct reader *r, struct draft_outcome *out);
 
@@ -164,6 +169,7 @@ struct draft_cache {
 void draft_cache_set(struct draft_cache *c, const struct drafts *d);
 /* Copies the cached drafts to `out`, which needs no drafts_done. */
 void draft_cache_get(struct draft_cache *c, struct drafts *out);
+bool draft_cache_has(struct draft_cache *c, uint64_t lease);
 /* Returns the oldest revision that any draft needs, or UINT64_MAX if there is no draft. */
 uint64_t draft_cache_oldest(struct draft_cache *c);
 

@@ -320,6 +320,12 @@ bool leases_has_key(struct leases *l, struct span key)
 	return find_key(l, key) != NULL;
 }
 
+uint64_t leases_of_key(struct leases *l, struct span key)
+{
+	const struct attached *a = find_key(l, key);
+	return a ? a->lease->id : 0;
+}
+
 int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct span key), void *ctx)
 {
 	const struct lease *one = find_lease(l, id);

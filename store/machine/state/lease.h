@@ -36,6 +36,8 @@ bool leases_full(struct leases *l);
 /* Returns true if no further lease with a scope fits. The remaining slots are for locks. */
 bool leases_full_for_scopes(struct leases *l);
 bool leases_has_key(struct leases *l, struct span key);
+/* Returns the id of the lease to which a key is attached, or 0. */
+uint64_t leases_of_key(struct leases *l, struct span key);
 /* Calls fn for each key of a lease. A key's memory is valid until the key is detached or the
  * lease is revoked. */
 int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct span key),

@@ -45,6 +45,10 @@ static void on_ended(struct store_op *op)
 						     &(int64_t){0}, NULL) == -ENOENT)
 		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id,
 			 (unsigned long long)op->result.count);
+	if (op->result.undone && op->result.left_alone)
+		log_warn("the undo of revision %llu has left %llu keys alone because of leases",
+			 (unsigned long long)op->result.undone,
+			 (unsigned long long)op->result.left_alone);
 	ASSERT(atomic_load(&e->expiry->endings) > 0);
 	atomic_fetch_sub(&e->expiry->endings, 1);
 	free(e);

@@ -128,7 +128,7 @@ static void what_changes_a_key_without_the_lease_takes_it_out(void **state)
 		    is_there(w, "swapped") && is_there(w, "written") && is_there(w, "other"));
 }
 
-static void keys_below_a_renamed_directory_are_taken_out(void **state)
+static void before_format_5_keys_below_a_renamed_directory_are_taken_out(void **state)
 {
 	struct leased *x = *state;
 	grant(x, 7, 60);
@@ -377,7 +377,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_lease_ends_with_all_its_keys_in_one_revision),
 		STORY(what_changes_a_key_without_the_lease_takes_it_out),
-		STORY(keys_below_a_renamed_directory_are_taken_out),
+		STORY(before_format_5_keys_below_a_renamed_directory_are_taken_out),
 		STORY(a_transaction_attaches_and_detaches_too),
 		STORY(nonsense_is_refused),
 		STORY(leases_and_what_is_attached_survive_a_restart),

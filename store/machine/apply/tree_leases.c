@@ -1,0 +1,121 @@
+/* tree_leases.c: finds the entries of a draft that a commit must leave alone because of a lease.
+ *
+ * A key with a lease tells that its owner is alive. A commit that deleted a living key would give
+ * its lock to a second holder. A commit that stored such a key would store it without the lease,
+ * and nobody would ever delete it. */
+#include "store/machine/apply/tree.h"
+
+/* A published file is compared with at most this many earlier versions of its key. */
+#define VERSIONS_MAX 256u
+/* Once a command has read this many versions, it looks only at the last two of each key. */
+#define VERSIONS_READ_MAX (1u << 18)
+
+static struct wanted *swap_parent_of(struct swap *s, struct span key)
+{
+	const struct wanted *parent = key.size > 0 ? swap_find(s, key_parent(key)) : NULL;
+	return parent ? &s->wanted[parent - s->wanted] : NULL;
+}
+
+static bool swap_has_now(const struct swap *s, struct span key, struct rev *stored)
+{
+	return mvcc_locate(s->p->m, key, &(uint64_t){0}, stored) == 0;
+}
+
+/* Returns the record of a key at a revision, or a zeroed record. A disk error sets p->broken. */
+static struct record swap_past(struct swap *s, struct span key, uint64_t revision)
+{
+	struct record r = {0};
+	plan_checked(s->p, mvcc_get(s->p->m, key, revision, &r));
+	return r;
+}
+
+/* Returns true if an uploaded file is a copy of a key with a lease. The key's newest version with
+ * the same content decides. Large files are compared by their size alone. */
+static bool swap_is_leased_copy(struct swap *s, const struct tree_entry *e)
+{
+	struct mvcc_version v = {.rev.main = mvcc_revision(s->p->m) + 1};
+	for (uint32_t left = s->versions_read < VERSIONS_READ_MAX ? VERSIONS_MAX : 2; left > 0;
+	     left--) {
+		if (mvcc_version_at(s->p->m, e->key, v.rev.main - 1, &v) < 0)
+			return false;
+		s->versions_read++;
+		if (v.tombstone)
+			continue;
+		struct record r = swap_past(s, e->key, v.rev.main);
+		bool leased = r.lease != 0, same = r.size == e->size && span_equal(r.data, e->data);
+		record_done(&r);
+		if (same)
+			return leased;
+	}
+	return false;
+}
+
+/* Returns true if the entry would bring back a state in which the key had a lease. */
+static bool swap_would_revive(struct swap *s, const struct wanted *w)
+{
+	struct rev stored;
+	if (!S_ISREG(w->entry.mode))
+		return false;
+	if (w->entry.source != TREE_PAST)
+		return swap_is_leased_copy(s, &w->entry);
+	if (swap_has_now(s, w->entry.key, &stored) && stored.main <= w->revision)
+		return false;
+	struct record r = swap_past(s, w->entry.key, w->revision);
+	bool leased = r.lease != 0;
+	record_done(&r);
+	return leased;
+}
+
+static void swap_report_left(struct swap *s, struct span key)
+{
+	if (s->outcome.leased++ < DRAFT_LEASED_KEYS_MAX)
+		writer_bytes(&s->leased_keys, key.data, key.size);
+	s->outcome.leased_keys = (struct span){s->leased_keys.data, s->leased_keys.size};
+}
+
+/* Reports a living key that the draft lacks. No file may replace a directory above it. */
+static void swap_leave_above(struct swap *s, struct span key)
+{
+	struct wanted *above = NULL;
+	swap_report_left(s, key);
+	for (; key.size > 0 && !above; key = key_parent(key))
+		above = swap_parent_of(s, key);
+	if (above && !S_ISDIR(above->entry.mode))
+		s->wanted[above->first].left = true;
+}
+
+/* Leaves out the implicit directories (implicit.c) that would come back without any entry. */
+static void swap_leave_empty_directories(struct swap *s)
+{
+	for (uint32_t i = s->count; i-- > 0;) {
+		struct wanted *w = &s->wanted[i], *parent = swap_parent_of(s, w->entry.key);
+		if (S_ISDIR(w->entry.mode) && !w->has_entries &&
+		    !swap_has_now(s, w->entry.key, &(struct rev){0})) {
+			struct record r = swap_past(s, w->entry.key, w->revision);
+			w->left |= r.implicit_entries > 0;
+			record_done(&r);
+		}
+		if (parent && !swap_leaves(s, w))
+			parent->has_entries = true;
+	}
+}
+
+void swap_leave_leased(struct swap *s)
+{
+	for (struct reader r = reader_over(s->unwanted.data, s->unwanted.size); reader_left(&r);) {
+		const struct span key = reader_bytes(&r, MVCC_KEY_MAX);
+		if (leases_has_key(s->p->leases, key))
+			swap_leave_above(s, key);
+	}
+	for (const struct wanted *w = s->wanted; w < s->wanted + s->count; w++) {
+		const struct wanted *parent = swap_parent_of(s, w->entry.key);
+		if ((parent && parent->left) || leases_has_key(s->p->leases, w->entry.key) ||
+		    swap_would_revive(s, w))
+			s->wanted[w->first].left = true;
+	}
+	for (const struct wanted *w = s->wanted; w < s->wanted + s->count; w++)
+		if (swap_leaves(s, w))
+			swap_report_left(s, w->entry.key);
+	if (s->draft->restores)
+		swap_leave_empty_directories(s);
+}
