@@ -35,6 +35,12 @@ static inline bool author_has_details(const struct author *a)
 	return a->own_save || a->login_uid != 0;
 }
 
+/* Only a client of etcd's API has a name, but no uid. */
+static inline bool author_is_etcd_client(const struct author *a)
+{
+	return a->uid == AUTHOR_NOBODY && a->user[0];
+}
+
 /* Encodes an author. The optional fields own_save, login_uid and login follow only if they are
  * set. */
 void author_encode(struct writer *w, const struct author *a);

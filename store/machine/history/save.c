@@ -140,6 +140,8 @@ static int save_begin_revision(struct reading *r, int64_t previous_ns)
 		return error;
 	struct reader author = reader_over(r->commit.author, r->commit.author_size);
 	author_decode_all(&author, &r->author);
+	/* A call of etcd's API is a whole change, and no editor's step. */
+	r->author.own_save |= author_is_etcd_client(&r->author);
 	w->work++;
 	w->ended = r->commit.time_ns < w->since_ns;
 	r->joins = r->save->count == 0 || (previous_ns - r->commit.time_ns < SAVE_PAUSE_NS &&

@@ -1,7 +1,8 @@
 /* save.h: groups revisions into saves.
  *
  * A save is a run of revisions below a path by one node and user, with pauses under a second. Only
- * the state of each name before and after the save counts. So short-lived files need no rule.
+ * the state of each name before and after the save counts. So short-lived files need no rule. The
+ * commit of a draft, and each call of etcd's API, is a save of its own.
  *
  * Any thread may call these functions. Errors are those of mvcc.h. */
 #ifndef TALLY_STORE_MACHINE_HISTORY_SAVE_H

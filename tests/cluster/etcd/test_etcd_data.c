@@ -108,6 +108,44 @@ static void leases_expire_and_those_of_others_are_out_of_reach(void **state)
 	       "OK\n");
 }
 
+static void undo_and_rollback_leave_keys_with_leases_alone_and_say_so(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	expect(c,
+	       "exec 3>&1 >/dev/null; id=$(e lease grant 600 | cut -d' ' -f2)\n"
+	       "e put app/setting good; e put --lease $id app/lock/a 1\n"
+	       "e put app/setting bad; e del app/lock/a\n"
+	       "e put --lease $id app/beat 1; e put --lease $id app/beat 2\n"
+	       "say() { ctl \"$@\" 2>&1 | sed \"s|$M/||\" | grep 'lease\\|changed' >&3; }\n"
+	       "say undo app/beat; say undo 5; say undo app; echo $(ls $M/app) >&3\n"
+	       "say rollback app 4; echo $(ls $M/app) $(cat $M/app/*) >&3\n"
+	       "mv $M/app $M/moved; e lease revoke $id; ls $M/moved >&3",
+	       "tallyctl: left app/beat alone because of a lease\n"
+	       "tallyctl: nothing was undone: files that belong to a lease stay as they are\n"
+	       "tallyctl: left app/lock/a alone because of a lease\n"
+	       "tallyctl: nothing was undone: files that belong to a lease stay as they are\n"
+	       "tallyctl: left app/beat alone because of a lease\n"
+	       "tallyctl: left app/lock/a alone because of a lease\n"
+	       "changed app/setting (content)\nbeat setting\n"
+	       "tallyctl: left app/beat alone because of a lease\n"
+	       "tallyctl: left app/lock/a alone because of a lease\n"
+	       "0 added, 1 changed, 0 deleted\n2 left alone because of a lease\n"
+	       "beat setting 2bad\nsetting\n");
+}
+
+static void each_call_is_a_save_of_its_own(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	expect(c,
+	       "for key in d/a d/b.tmp d/c; do e put $key 1; done >/dev/null\n"
+	       "e put d/c 2 >/dev/null; ctl log d | awk '{ print $1, $4, $5, $6 }'\n"
+	       "ctl undo d >/dev/null; echo $(ls $M/d) $(cat $M/d/c)",
+	       "5 etcd content d/c\n4 etcd added d/c\n3 etcd added d/b.tmp\n2 etcd added d\n"
+	       "2 etcd added d/a\na b.tmp c 1\n");
+}
+
 static void a_watch_starts_at_the_oldest_revision_and_tells_its_progress(void **state)
 {
 	(void)state;
@@ -223,6 +261,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(keys_and_files_show_each_other_s_changes),
 		TEST(leases_expire_and_those_of_others_are_out_of_reach),
+		TEST(undo_and_rollback_leave_keys_with_leases_alone_and_say_so),
+		TEST(each_call_is_a_save_of_its_own),
 		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
 		TEST(a_put_starts_on_change_and_an_idle_watcher_hears_of_progress),
 		TEST(a_put_does_not_overtake_a_held_save),
