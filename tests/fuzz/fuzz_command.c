@@ -149,6 +149,12 @@ static struct command draw_kv(struct reader *in)
 	struct kv_txn t = {0};
 	uint8_t how = reader_u8(in);
 	uint16_t count = 1 + how % 8u, compares = 0;
+	if (how % 128u >= 120)
+		return (struct command){.type = COMMAND_KV_COMPACT,
+					.checks.present = true,
+					.format5 = true,
+					.key = {"d", how >> 7},
+					.compact.revision = how % 8u};
 	for (uint16_t i = 0; i < count; i++) {
 		uint8_t kind = reader_u8(in), detail = reader_u8(in);
 		struct kv_step s = {.type = compares > 0     ? KV_COMPARE
@@ -356,6 +362,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		struct command c = how & 4 ? draw_kv(in) : draw_draft(in, w->m);
 		if (how >= 128)
 			draw_budget(in, &c);
+		c.format5 |= c.checks.present && how & 8;
 		command_encode(out, &c);
 	} else if (kind == 0) {
 		struct span raw = reader_bytes(in, 1 << 16);
@@ -370,6 +377,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 			draw_budget(in, &c);
 		if (how >= 192)
 			draw_rights(in, &c);
+		c.format5 = c.checks.present && how & 8;
 		command_encode(out, &c);
 	}
 	return (struct span){out->data, out->size};

@@ -141,13 +141,17 @@ class Requests:
     def lease(self):
         return {"ID": self.random.choice(LEASES)}
 
+    def compaction(self):
+        return {"revision": self.random.choices([self.some_revision(), 0, -1], [8, 1, 1])[0]}
+
     def next(self):
         path, make = self.random.choices([
             ("kv/range", self.range), ("kv/put", self.put), ("kv/deleterange", self.delete),
             ("kv/txn", self.txn), ("lease/grant", lambda: {**self.lease(), "TTL": 100000}),
             ("lease/revoke", self.lease), ("lease/keepalive", self.lease), ("lease/leases", dict),
             ("lease/timetolive", lambda: {**self.lease(), "keys": True}),
-        ], [25, 25, 6, 35, 4, 1, 1, 1, 2])[0]
+            ("kv/compaction", self.compaction),
+        ], [25, 25, 6, 35, 4, 1, 1, 1, 2, 1.5])[0]
         return path, make()
 
 
@@ -205,6 +209,7 @@ class Watcher(threading.Thread):
     def __init__(self, port, request):
         super().__init__(daemon=True)
         self.connection, self.events = Connection(port), []
+        self.grown = threading.Condition()
         self.connection.socket.settimeout(None)
         self.connection.send("watch", json.dumps({"create_request": request}))
         self.start()
@@ -213,10 +218,18 @@ class Watcher(threading.Thread):
         rest = b""
         for chunk in self.connection.chunks():
             *lines, rest = (rest + chunk).split(b"\n")
-            for line in lines:
-                self.events += json.loads(line)["result"].get("events", [])
+            with self.grown:
+                for line in lines:
+                    self.events += json.loads(line)["result"].get("events", [])
+                self.grown.notify()
             if self.events and self.events[-1]["kv"].get("value") == b64(b"the end"):
                 return
+
+    def reach(self, revision):
+        with self.grown:
+            assert self.grown.wait_for(
+                lambda: self.events and int(self.events[-1]["kv"]["mod_revision"]) >= revision,
+                WAIT_S), f"a watcher has not seen revision {revision}"
 
     def collected(self):
         self.join(WAIT_S)
@@ -238,17 +251,58 @@ def require_equal(what, ours, theirs):
                  f"etcd:    {json.dumps(theirs)}")
 
 
+def put_a(connections, value):
+    """Makes an event for all watchers, and returns its revision."""
+    for connection in connections:
+        connection.send("kv/put", json.dumps({"key": b64(b"a"), "value": b64(value)}))
+        revision = int(connection.receive()["header"]["revision"])
+    return revision
+
+
+def watch_outcome(port, start):
+    """Returns how a watch on all keys begins, and the revision of its first event or None."""
+    connection = Connection(port)
+    connection.send("watch", json.dumps({"create_request": {
+        "key": b64(b"\0"), "range_end": b64(b"\0"), "start_revision": start}}))
+    with connection.socket, connection.input:
+        text = b""
+        for chunk in connection.chunks():
+            text += chunk
+            if text.count(b"\n") >= 2:
+                break
+    created, second = (json.loads(line)["result"] for line in text.split(b"\n")[:2])
+    first = int(second["events"][0]["kv"]["mod_revision"]) if "events" in second else None
+    return [created.get("created"), second.get("canceled"), second.get("compact_revision")], first
+
+
+def compare_watches_at(floor, ports, node):
+    """Starts watches just below and at the oldest revision. `node` is connected to the first port,
+    and its read waits until that node has applied the compaction."""
+    node.send("kv/range", json.dumps({"key": b64(b"a")}))
+    node.receive()
+    for start in floor - 1, floor:
+        (ours, first), (theirs, _) = (watch_outcome(port, start) for port in ports)
+        require_equal(f"a watch from {start}", ours, theirs)
+        # Each revision has an event. etcd 3.4.23 loses the deletions of the oldest revision.
+        assert first == (floor if start == floor else None), f"a watch from {start} has {first}"
+
+
 def compare(ports, etcd_port, count, seed):
     requests, nodes, etcd = Requests(seed), [Connection(p) for p in ports], Connection(etcd_port)
     both = (ports[-1], etcd_port)
     watchers = [watch_both(both, request) for request in (
         {"key": b64(b"\0"), "range_end": b64(b"\0"), "prev_kv": True}, {"key": b64(b"a")},
         {"key": b64(b"/a"), "range_end": b64(b"a/b"), "filters": ["NODELETE"]})]
-    outcomes = collections.Counter()
+    outcomes, floor = collections.Counter(), 0
     while outcomes.total() < count:
         path, request = requests.next()
         if path == "kv/txn" and deletes_nested_put(request):
             continue
+        if path == "kv/compaction":
+            # etcd cancels a watcher that lags behind a compaction, or leaves out prev_kv.
+            revision = put_a((nodes[0], etcd), b"before a compaction")
+            for watcher in sum(watchers, []):
+                watcher.reach(revision)
         body, pair = json.dumps(request), (requests.random.choice(nodes), etcd)
         for connection in pair:
             connection.send(path, body)
@@ -261,11 +315,11 @@ def compare(ports, etcd_port, count, seed):
         require_equal(f"request {outcomes.total()}: {path} {body}", ours, theirs)
         requests.revision = int(theirs.get("header", requests.revision))
         outcomes[theirs.get("message", "ok")] += 1
-    for connection in nodes[0], etcd:
-        connection.send("kv/put", json.dumps({"key": b64(b"a"), "value": b64(b"the end")}))
-        connection.receive()
+        if path == "kv/compaction" and "header" in theirs and (floor := request["revision"]) > 1:
+            compare_watches_at(floor, both, nodes[-1])
+    put_a((nodes[0], etcd), b"the end")
     watchers.append(watch_both(both, {"key": b64(b"."), "range_end": b64(b"b"), "prev_kv": True,
-                                      "start_revision": max(1, requests.revision - 2000)}))
+                                      "start_revision": floor + 1}))
     for ours, theirs in ([watcher.collected() for watcher in pair] for pair in watchers):
         for event, expected in zip(ours + [None], theirs + [None]):
             require_equal("an event", event, expected)

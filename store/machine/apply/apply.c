@@ -65,6 +65,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_DELEGATE] = apply_delegate,
 	[COMMAND_KV] = apply_kv,
 	[COMMAND_LABEL] = apply_label,
+	[COMMAND_KV_COMPACT] = apply_kv_compact,
 };
 
 static int load_members(struct apply *a)

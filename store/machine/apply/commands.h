@@ -29,6 +29,7 @@ int apply_lease_grant(struct plan *p, const struct command *c);
 int apply_lease_revoke(struct plan *p, const struct command *c);
 int apply_lease_keepalive(struct plan *p, const struct command *c);
 int apply_compact(struct plan *p, const struct command *c);
+int apply_kv_compact(struct plan *p, const struct command *c);
 int apply_draft(struct plan *p, const struct command *c);
 int apply_hold_end(struct plan *p, const struct command *c);
 int apply_numbers(struct plan *p, const struct command *c);

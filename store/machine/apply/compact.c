@@ -1,6 +1,8 @@
 /* compact.c: raises the compact revision (the oldest readable one), at the same log entry on every
- * node. Each node deletes the old history later, at its own pace. */
+ * node. Each node deletes the old history later, at its own pace. etcd's Compact raises a
+ * floor instead, which only hides history from the clients of one root. */
 #include "store/machine/apply/commands.h"
+#include "store/machine/kv/floor.h"
 #include "store/machine/state/draft.h"
 
 #include <errno.h>
@@ -14,5 +16,20 @@ int apply_compact(struct plan *p, const struct command *c)
 	if (c->compact.revision > draft_cache_oldest(p->drafts))
 		return -EALREADY;
 	p->compact_rev = c->compact.revision;
+	return 0;
+}
+
+int apply_kv_compact(struct plan *p, const struct command *c)
+{
+	uint64_t revision = c->compact.revision, deleted_below = mvcc_compact_revision(p->m);
+	int64_t floor;
+	int err = plan_checked(p, kv_floor_get(p->m, c->key, &floor));
+	if (err < 0)
+		return err;
+	if (revision > mvcc_revision(p->m))
+		return -ERANGE;
+	if ((int64_t)revision <= floor || (deleted_below > 0 && revision <= deleted_below))
+		return -ENODATA;
+	p->kv_compact = c;
 	return 0;
 }

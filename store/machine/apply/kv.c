@@ -270,8 +270,9 @@ static int kv_run(struct transaction *t)
 	for (uint32_t i = 0; i < txn->count && err == 0; i++)
 		if (txn->steps[i].runs && txn->steps[i].type == KV_PUT)
 			err = kv_check_put(t, &txn->steps[i]);
-	if (err == 0)
-		err = kv_txn_check_revisions(txn, t->space.view.floor, t->revision);
+	if (err == 0 && (err = kv_txn_check_revisions(txn, &t->space, t->revision)) != -ERANGE &&
+	    err != -ENODATA)
+		err = plan_checked(t->p, err);
 	for (uint32_t i = 0; i < txn->count && err == 0; i++) {
 		if (txn->steps[i].runs && txn->steps[i].type == KV_PUT)
 			err = t->p->count > CHANGES_MAX ? -E2BIG : kv_put(t, &txn->steps[i]);

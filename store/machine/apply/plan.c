@@ -4,6 +4,7 @@
 #include "store/machine/apply/content.h"
 #include "store/machine/apply/plan.h"
 #include "store/machine/command/acl.h"
+#include "store/machine/kv/floor.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -117,6 +118,7 @@ void plan_reset(struct plan *p)
 	p->target = NULL;
 	p->done = p->undone = p->left_alone = p->abandoned = p->number = 0;
 	p->compact_rev = 0;
+	p->kv_compact = NULL;
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};
 	plan_reset_draft(p);
@@ -502,4 +504,6 @@ void plan_commit(struct plan *p)
 	plan_commit_label(p);
 	if (p->compact_rev > 0)
 		mvcc_compact(p->m, p->compact_rev);
+	if (p->kv_compact)
+		kv_floor_set(p->m, p->kv_compact->key, p->kv_compact->compact.revision);
 }

@@ -35,7 +35,7 @@
  *           stage.chunk; leased: u64 lease.id
  *   value   bytes
  *   reserve u64 id
- *   rev     u64 revision, not 0
+ *   rev     u64 revision, not 0 in a COMPACT
  *
  *   lease   u64 id, not 0
  *   ttl     u32 ttl_s
@@ -151,6 +151,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_DELEGATE] = FIELD_INO | FIELD_KEY,
 	[COMMAND_KV] = FIELD_KEY | FIELD_STAGED | FIELD_VALUE,
 	[COMMAND_LABEL] = FIELD_KEY2 | FIELD_VALUE | FIELD_LABEL,
+	[COMMAND_KV_COMPACT] = FIELD_KEY | FIELD_REVISION,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -684,6 +685,8 @@ static bool names_valid(const struct command *c)
 		       (!(c->write.flags & WRITE_STAGED) || c->value.size == 0);
 	case COMMAND_KV:
 		return c->checks.present && (c->key.size == 0 || command_key_valid(c->key));
+	case COMMAND_KV_COMPACT:
+		return c->format5 && (c->key.size == 0 || command_key_valid(c->key));
 	case COMMAND_LABEL:
 		return c->label.action >= LABEL_BIRTH && c->label.action <= LABEL_REVOKE &&
 		       without_nul(c->key2);

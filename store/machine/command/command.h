@@ -90,6 +90,10 @@ enum command_type {
 	 * according to label.action. It makes no revision, and needs no free space. Needs format
 	 * 4. */
 	COMMAND_LABEL = 55,
+	/* Sets the oldest revision that etcd's clients may read below the directory `key` to
+	 * compact.revision (store/machine/kv/floor.h). Fails with -ERANGE for a future revision,
+	 * and with -ENODATA unless the oldest revision rises. Needs format 5. */
+	COMMAND_KV_COMPACT = 60,
 };
 
 enum command_label_action {
@@ -362,7 +366,7 @@ struct command_delete {
 };
 
 struct command_compact {
-	uint64_t revision; /* The nonzero revision up to which history is discarded. */
+	uint64_t revision; /* The oldest revision that stays readable. It is not 0 in a COMPACT. */
 };
 
 struct command_lease {
@@ -452,7 +456,7 @@ struct command {
 	struct command_rename rename;   /* RENAME */
 	struct command_xattr xattr;     /* SETXATTR */
 	struct command_delete delete;   /* DELETE */
-	struct command_compact compact; /* COMPACT */
+	struct command_compact compact; /* COMPACT, KV_COMPACT */
 	/* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, DRAFT; WRITE with WRITE_FENCED; PUT with
 	 * WRITE_LEASED */
 	struct command_lease lease;

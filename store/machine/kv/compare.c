@@ -2,6 +2,8 @@
 #include "base/alloc.h"
 #include "store/machine/kv/txn.h"
 
+#include "store/machine/kv/floor.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -112,15 +114,18 @@ int kv_txn_choose(struct kv_txn *t, const struct kv_space *s, uint64_t revision)
 	return choose_in_branch(&(struct choice){t, s, revision, 0}, 0, t->count);
 }
 
-int kv_txn_check_revisions(const struct kv_txn *t, uint64_t floor, uint64_t revision)
+int kv_txn_check_revisions(const struct kv_txn *t, const struct kv_space *space, uint64_t revision)
 {
+	uint64_t oldest = 0;
 	for (const struct kv_step *s = t->steps; s < t->steps + t->count; s++) {
 		if (!s->runs || s->type != KV_RANGE || s->number <= 0)
 			continue;
 		if ((uint64_t)s->number > revision)
 			return -ERANGE;
-		if ((uint64_t)s->number < floor)
-			return -ENODATA;
+		int error =
+			oldest == 0 ? kv_oldest_revision(space->view.m, space->root, &oldest) : 0;
+		if (error || (uint64_t)s->number < oldest)
+			return error ? error : -ENODATA;
 	}
 	return 0;
 }

@@ -73,7 +73,7 @@ int kv_txn_check_work(const struct kv_txn *t, const struct kv_space *s);
  * KV_COMPARED_KEYS_MAX, or an error of mvcc.h. */
 int kv_txn_choose(struct kv_txn *t, const struct kv_space *s, uint64_t revision);
 /* Checks the revisions of the ranges that run. Returns -ERANGE for a revision after `revision`, and
- * -ENODATA for a revision below `floor`. */
-int kv_txn_check_revisions(const struct kv_txn *t, uint64_t floor, uint64_t revision);
+ * -ENODATA for a revision below kv_oldest_revision. Can also return an error of mvcc.h. */
+int kv_txn_check_revisions(const struct kv_txn *t, const struct kv_space *space, uint64_t revision);
 
 #endif

@@ -391,6 +391,7 @@ bool admission_sets_times(const struct command *c)
 	case COMMAND_RESERVE:
 	case COMMAND_DELEGATE:
 	case COMMAND_COMPACT:
+	case COMMAND_KV_COMPACT:
 	case COMMAND_NUMBERS:
 	case COMMAND_HOLD_END:
 	case COMMAND_LABEL:

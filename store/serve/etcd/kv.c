@@ -152,7 +152,7 @@ static void kv_read(struct etcd_call *call)
 	if (!error)
 		error = kv_txn_choose(&kv->txn, &kv->space, kv->before);
 	if (!error)
-		error = kv_txn_check_revisions(&kv->txn, kv->space.view.floor, kv->before);
+		error = kv_txn_check_revisions(&kv->txn, &kv->space, kv->before);
 	if (error)
 		kv_fail(call, kv_error(error));
 	else
@@ -224,20 +224,39 @@ void etcd_kv_request(struct etcd_call *call)
 		kv_read(call);
 }
 
-static void compact_answer(struct etcd_call *call)
+static void compact_answer(struct etcd_call *call, const struct command_result *result)
 {
-	uint64_t revision = mvcc_revision(store_mvcc(call->service->store));
-	Etcd__ResponseHeader header = etcd_header(call->service, revision);
+	Etcd__ResponseHeader header = etcd_header(call->service, result->revision);
 	Etcd__CompactionResponse response = ETCD__COMPACTION_RESPONSE__INIT;
 	response.header = &header;
-	if (((const Etcd__CompactionRequest *)call->request)->revision > (int64_t)revision)
-		etcd_call_finish(call, ETCD_FUTURE_REVISION);
+	if (result->error)
+		etcd_call_finish(call, kv_error(result->error));
 	else
 		etcd_call_send(call, &response.base);
 }
 
-/* Compact deletes nothing, because the history belongs to all files. */
+/* A member of 0.3.0 can't apply the command. Beside one, Compact succeeds and has no effect, as it
+ * does on that member. */
+static void compact_submit(struct etcd_call *call)
+{
+	struct store *store = call->service->store;
+	struct command c = etcd_command(call, COMMAND_KV_COMPACT);
+	uint64_t now = mvcc_revision(store_mvcc(store));
+	c.key = call->service->root;
+	c.compact.revision = (uint64_t)((const Etcd__CompactionRequest *)call->request)->revision;
+	if (store_format(store) >= MVCC_FORMAT_INODES)
+		etcd_call_submit(call, &c, compact_answer);
+	else
+		compact_answer(call, &(struct command_result){
+					     .error = c.compact.revision > now ? -ERANGE : 0,
+					     .revision = now});
+}
+
+/* A node that has just started learns the cluster's format during the barrier. */
 void etcd_compact(struct etcd_call *call)
 {
-	etcd_call_barrier(call, compact_answer);
+	if (((const Etcd__CompactionRequest *)call->request)->revision < 0)
+		etcd_call_finish(call, ETCD_COMPACTED);
+	else
+		etcd_call_barrier(call, compact_submit);
 }

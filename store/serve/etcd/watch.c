@@ -6,6 +6,7 @@
 #include "base/assertion.h"
 #include "store/serve/etcd/watcher.h"
 
+#include "store/machine/kv/floor.h"
 #include "store/machine/watch/watch.h"
 
 #include <errno.h>
@@ -69,14 +70,23 @@ static void stream_remove(struct etcd_watch_stream *s, size_t index)
 	s->watchers[index] = s->watchers[--s->count];
 }
 
+/* Returns the oldest revision at which a watch may start. If the disk fails, the watch goes on, and
+ * meets that error when it reads its events. */
+static uint64_t watch_oldest_revision(const struct etcd_call *call)
+{
+	struct mvcc *m = store_mvcc(call->service->store);
+	uint64_t oldest = mvcc_compact_revision(m);
+	kv_oldest_revision(m, call->service->root, &oldest);
+	return oldest;
+}
+
 /* Ends a watcher. `error` is 0 if the client has asked for that. */
 static void stream_cancel(struct etcd_watch_stream *s, size_t index, int error)
 {
 	Etcd__WatchResponse response = ETCD__WATCH_RESPONSE__INIT;
 	response.canceled = true;
 	if (error == -ENODATA)
-		response.compact_revision =
-			(int64_t)mvcc_compact_revision(store_mvcc(s->call->service->store));
+		response.compact_revision = (int64_t)watch_oldest_revision(s->call);
 	else if (error)
 		response.cancel_reason =
 			(char *)etcd_error_info(error == -EMSGSIZE ? ETCD_RESPONSE_TOO_LARGE
@@ -270,6 +280,9 @@ static void watch_create(struct etcd_call *call)
 			r->filters[i] == ETCD__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
 	}
 	watch_send(call, &response, id, revision);
+	/* A later Compact ends no watcher, because it deletes no events. */
+	if (w->next <= revision && w->next < watch_oldest_revision(call))
+		stream_cancel(s, s->count - 1, -ENODATA);
 	etcd_post(call->service, &all->task);
 }
 

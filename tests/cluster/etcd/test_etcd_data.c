@@ -150,8 +150,7 @@ static void a_watch_starts_at_the_oldest_revision_and_tells_its_progress(void **
 {
 	(void)state;
 	struct cluster *c = etcd_up(1, NULL);
-	expect(c, "e put a 1; e put a 2; e compact 3; e get --rev 2 a; ctl compact 3 >/dev/null",
-	       "OK\nOK\ncompacted revision 3\na\n1\n");
+	expect(c, "e put a 1; e put a 2; ctl compact 3 >/dev/null", "OK\nOK\n");
 	expect(c,
 	       "create='{\"create_request\":{\"key\":\"YQ==\",\"start_revision\":%d}}'\n"
 	       "start out curl -sN http://$LAST/v3/watch \\\n"
@@ -161,6 +160,21 @@ static void a_watch_starts_at_the_oldest_revision_and_tells_its_progress(void **
 	       "tail -1 out | grep -o '\"\\(revision\\|watch_id\\)\":[^,}]*'",
 	       "2\n\"compact_revision\":\"3\"\n\"mod_revision\":\"3\"\n\"revision\":\"3\"\n\"watch_"
 	       "id\":\"-1\"\n");
+}
+
+static void compact_holds_on_all_nodes_and_leaves_the_history_of_the_files(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(3, "etcd_root=r");
+	await_format(c);
+	expect(c,
+	       "e put a 1; e put a 2; e compact 3; FIRST=$LAST\n"
+	       "e get --rev 2 a 2>&1 | grep -c '^Error: .*has been compacted'; e get --rev 3 a\n"
+	       "start out curl -sN http://$LAST/v3/watch \\\n"
+	       "  -d '{\"create_request\":{\"key\":\"YQ==\",\"start_revision\":2}}'\n"
+	       "await 'grep -q canceled out'; grep -o 'events\\|\"compact_revision[^,}]*' out\n"
+	       "cat $M/r/a@2; ctl undo r/a >/dev/null; cat $M/r/a",
+	       "OK\nOK\ncompacted revision 3\n1\na\n2\n\"compact_revision\":\"3\"\n11");
 }
 
 static void a_put_starts_on_change_and_an_idle_watcher_hears_of_progress(void **state)
@@ -254,6 +268,23 @@ static void random_locks_and_elections_end_as_those_of_etcd(void **state)
 	compare_with_etcd("tests/system/etcd_services.py");
 }
 
+static void history_commands_at_random_respect_leases_and_locks(void **state)
+{
+	(void)state;
+	struct run_result r;
+	struct cluster *c = etcd_up(3, "timeout=50s");
+	await_format(c);
+	run_command(&r,
+		    (const char *[]){"python3", "-B", "tests/system/etcd_leases.py",
+				     tallyctl_binary(), c->dir, "600", c->nodes[0].mount,
+				     path("%d", ports[1]), path("%d", ports[2]), NULL},
+		    NULL, 0, 240 * 1000);
+	int status = r.status;
+	printf("%s%s", r.out, r.err);
+	run_done(&r);
+	assert_int_equal(status, 0);
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
 int main(void)
@@ -264,11 +295,13 @@ int main(void)
 		TEST(undo_and_rollback_leave_keys_with_leases_alone_and_say_so),
 		TEST(each_call_is_a_save_of_its_own),
 		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
+		TEST(compact_holds_on_all_nodes_and_leaves_the_history_of_the_files),
 		TEST(a_put_starts_on_change_and_an_idle_watcher_hears_of_progress),
 		TEST(a_put_does_not_overtake_a_held_save),
 		TEST(calls_that_require_a_leader_end_on_a_node_without_one),
 		TEST(random_requests_get_the_answers_and_events_of_etcd),
 		TEST(random_locks_and_elections_end_as_those_of_etcd),
+		TEST(history_commands_at_random_respect_leases_and_locks),
 	};
 	if (getenv("ETCD_REQUESTS"))
 		cmocka_set_test_filter("random_*");

@@ -346,6 +346,36 @@ static void the_oldest_revision_has_its_events(void **state)
 	assert_events(w, "", "-d/k");
 }
 
+static int compact_keys(struct world *w, const char *root, uint64_t revision)
+{
+	return CHECKED(w, .type = COMMAND_KV_COMPACT, .format5 = true, .key = text(root),
+		       .compact.revision = revision);
+}
+
+static void compact_hides_history_from_one_root_and_deletes_none(void **state)
+{
+	struct world *w = *state;
+	struct record old = {0};
+	for (int i = 0; i < 4; i++)
+		put_key(w, "r", "k");
+	assert_int_equal(compact_keys(w, "r", 0), 0);
+	assert_int_equal(compact_keys(w, "r", 0), -ENODATA);
+	assert_int_equal(compact_keys(w, "r", 6), -ERANGE);
+	assert_int_equal(compact_keys(w, "r", 4), 0);
+	assert_int_equal(mvcc_revision(w->m), 5);
+	world_restart(w);
+	assert_int_equal(compact_keys(w, "r", 4), -ENODATA);
+	assert_int_equal(TXN(w, "r", PUT("x", "", ), {.type = KV_RANGE, .number = 3}), -ENODATA);
+	assert_false(is_there(w, "r/x"));
+	assert_int_equal(TXN(w, "r", {.type = KV_RANGE, .number = 4}), 0);
+	assert_int_equal(TXN(w, "", {.type = KV_RANGE, .number = 2}), 0);
+	assert_int_equal(mvcc_get(w->m, text("r/k"), 2, &old), 0);
+	record_done(&old);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
+	assert_int_equal(compact_keys(w, "r", 5), -ENODATA);
+	assert_int_equal(TXN(w, "r", {.type = KV_RANGE, .number = 4}), -ENODATA);
+}
+
 static void a_view_outlives_a_compaction(void **state)
 {
 	struct world *w = *state;
@@ -436,6 +466,7 @@ int main(void)
 		TEST(clients_use_only_the_leases_of_their_root),
 		TEST(changes_of_files_are_events_of_keys),
 		TEST(the_oldest_revision_has_its_events),
+		TEST(compact_hides_history_from_one_root_and_deletes_none),
 		TEST(a_view_outlives_a_compaction),
 		TEST(a_range_has_exactly_the_keys_between_its_ends),
 	};
