@@ -40,10 +40,12 @@ void store_close(struct store *s);
 /* Calls op->done once this node has applied every write that had completed in the cluster before
  * this call. Without a quorum, the operation fails with -ETIMEDOUT. */
 void store_barrier(struct store *s, struct store_op *op);
-/* Works like store_barrier, for the reads of a mount. With degraded_serial, the barrier also
+/* Works like store_barrier, but asks no other node while this node holds a read lease
+ * (config.leased). op->done may then run on the caller's thread before this function returns. */
+void store_leased_barrier(struct store *s, struct store_op *op);
+/* Works like store_leased_barrier, for the reads of a mount. With degraded_serial, the barrier also
  * succeeds while this node has no quorum. Reads then see this node's own state, which never goes
- * back. With config.leased, op->done may run on the caller's thread before this function
- * returns. */
+ * back. */
 void store_read(struct store *s, struct store_op *op);
 /* Works like store_barrier, and also fetches the timer of a lease from the leader. Without this,
  * leases_get on a follower knows only of the renewals that this node has made. */

@@ -598,6 +598,12 @@ static bool read_under_lease(struct store *s, struct store_op *op)
 	return true;
 }
 
+void store_leased_barrier(struct store *s, struct store_op *op)
+{
+	if (!s->config.leased || !read_under_lease(s, op))
+		store_barrier(s, op);
+}
+
 void store_read(struct store *s, struct store_op *op)
 {
 	if (!s->config.leased || !read_under_lease(s, op))

@@ -108,7 +108,7 @@ Etcd__ResponseHeader etcd_header(const struct etcd_service *service, uint64_t re
  * thread. */
 
 /* Calls `then` once this node has applied all writes that completed before this call. All calls of
- * one turn of the loop share one store_barrier. If the barrier fails or the store is not readable,
+ * one turn of the loop share one store_leased_barrier. If it fails or the store is not readable,
  * the server finishes the call with the error instead. `then` is skipped for a closed call. */
 void etcd_call_barrier(struct etcd_call *call, void (*then)(struct etcd_call *call));
 /* Passes a command to store_submit, and calls `then` with its result, also if the call has been

@@ -62,7 +62,7 @@ void step_start_barrier(struct http_server *s)
 	TAILQ_INIT(&b->calls);
 	TAILQ_CONCAT(&b->calls, &s->barrier_wanted, barrier_link);
 	LIST_INSERT_HEAD(&s->barriers, b, link);
-	store_barrier(s->service.store, &b->op);
+	store_leased_barrier(s->service.store, &b->op);
 }
 
 static void submitted_continue(struct etcd_task *task)

@@ -234,6 +234,28 @@ static void calls_that_require_a_leader_end_on_a_node_without_one(void **state)
 	       "OK\n1\n");
 }
 
+static void reads_use_the_read_lease_and_are_serial_only_on_request(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(2, "consistency=leased,degraded=serial,timeout=2s");
+	await_format(c);
+	/* Reading @metrics counts as leased reads too, but as far fewer than 100. */
+	expect(c,
+	       "count() { sed -n 's/^tallyfs_leased_reads_total //p' $M/@metrics; }\n"
+	       "get() { curl -s -d '{\"key\":\"YQ==\"}' \"http://$LAST/v3/kv/range?[1-$1]\"; }\n"
+	       "await 'before=$(count); get 200 >/dev/null; [ $(($(count) - before)) -gt 100 ]'\n"
+	       "for value in 1 2 3; do e put a $value >/dev/null\n"
+	       "  get 1 | grep -o '\"value\":[^,}]*'; done",
+	       "\"value\":\"MQ==\"\n\"value\":\"Mg==\"\n\"value\":\"Mw==\"\n");
+	expect(c,
+	       path("peer=%d; kill -STOP $peer; await 'grep -q \"read_lease: none\" $M/@status'\n"
+		    "post kv/range '{\"key\":\"YQ==\"}' | grep -c 'timed out' || :\n"
+		    "post kv/range '{\"key\":\"YQ==\",\"serializable\":true}' | grep -c Mw== || :\n"
+		    "cat $M/a || :; kill -CONT $peer",
+		    (int)c->nodes[0].pid),
+	       "1\n1\n3");
+}
+
 /* ETCD_REQUESTS=100000 makes a long run, without the other tests. */
 static void compare_with_etcd(const char *script)
 {
@@ -299,6 +321,7 @@ int main(void)
 		TEST(a_put_starts_on_change_and_an_idle_watcher_hears_of_progress),
 		TEST(a_put_does_not_overtake_a_held_save),
 		TEST(calls_that_require_a_leader_end_on_a_node_without_one),
+		TEST(reads_use_the_read_lease_and_are_serial_only_on_request),
 		TEST(random_requests_get_the_answers_and_events_of_etcd),
 		TEST(random_locks_and_elections_end_as_those_of_etcd),
 		TEST(history_commands_at_random_respect_leases_and_locks),
