@@ -287,6 +287,18 @@ def compare_watches_at(floor, ports, node):
         assert first == (floor if start == floor else None), f"a watch from {start} has {first}"
 
 
+def compare_pages(pair, limit):
+    """Pages through all keys."""
+    first = b"\0"
+    while first:
+        body = json.dumps({"key": b64(first), "range_end": b64(b"\0"), "limit": limit})
+        for connection in pair:
+            connection.send("kv/range", body)
+        ours, theirs = (normalize("kv/range", connection.receive()) for connection in pair)
+        require_equal(f"the page {body}", ours, theirs)
+        first = theirs.get("more") and base64.b64decode(theirs["kvs"][-1]["key"]) + b"\0"
+
+
 def compare(ports, etcd_port, count, seed):
     requests, nodes, etcd = Requests(seed), [Connection(p) for p in ports], Connection(etcd_port)
     both = (ports[-1], etcd_port)
@@ -315,6 +327,8 @@ def compare(ports, etcd_port, count, seed):
         require_equal(f"request {outcomes.total()}: {path} {body}", ours, theirs)
         requests.revision = int(theirs.get("header", requests.revision))
         outcomes[theirs.get("message", "ok")] += 1
+        if requests.chance(0.01):
+            compare_pages(pair, requests.random.randint(1, 5))
         if path == "kv/compaction" and "header" in theirs and (floor := request["revision"]) > 1:
             compare_watches_at(floor, both, nodes[-1])
     put_a((nodes[0], etcd), b"the end")

@@ -164,11 +164,70 @@ static bool query_is_overwritten(const struct kv_request *r, struct span key, si
 	       kv_txn_covers(r->txn, r->step, KV_DELETE, key);
 }
 
+/* Returns true if the request can be one of a series of pages. */
+static bool query_pages(const struct kv_request *r)
+{
+	return r->limit > 0 && r->range.end.size > 0 && r->range.end.size <= MVCC_KEY_MAX &&
+	       r->sort == KV_BY_KEY && !r->descending && !r->count_only && !r->txn &&
+	       !(r->min_mod || r->max_mod || r->min_create || r->max_create);
+}
+
+/* Notes where the scan of a first page begins a new run. With too many runs, the page leaves no
+ * bookmark. */
+static void query_note_run(struct kv_query *q)
+{
+	struct kv_bookmark *b = &q->bookmark;
+	if (kv_key_order(q->scan.key, (struct span){b->last.data, b->last.size}) <= 0)
+		writer_bytes(&b->runs, q->scan.entry.path.data, q->scan.entry.path.size);
+	writer_clear(&b->last);
+	writer_raw(&b->last, q->scan.key.data, q->scan.key.size);
+	if (b->runs.size > KV_BOOKMARK_RUNS_BYTES_MAX)
+		q->request.bookmarks = NULL;
+}
+
+/* If the scan's key lies beyond the page, so does the rest of its run. The scan then continues with
+ * the next run. Returns false if there is none. */
+static bool query_skip_run(struct kv_query *q)
+{
+	if (!q->trimmed ||
+	    kv_key_order(q->scan.key, q->result->items[query_wanted(&q->request) - 1].pair.key) <=
+		    0)
+		return true;
+	while (reader_left(&q->runs_left) > 0) {
+		const struct span first = reader_bytes(&q->runs_left, MVCC_KEY_MAX);
+		if (span_compare(first, q->scan.entry.path) > 0) {
+			mvcc_walk_seek(&q->scan.walk, first);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Completes the count of a page that more keys follow, and leaves a bookmark for the next page. */
+static void query_end_page(struct kv_query *q)
+{
+	struct kv_bookmark *b = &q->bookmark;
+	struct kv_result *r = q->result;
+	const struct span last = r->items[r->items_count - 1].pair.key, end = q->request.range.end;
+	r->count = MAX(r->count, q->known_count);
+	b->revision = q->request.revision;
+	b->count = r->count - r->items_count;
+	writer_clear(&b->last);
+	writer_raw(&b->last, last.data, last.size);
+	writer_clear(&b->end);
+	writer_raw(&b->end, end.data, end.size);
+	kv_bookmarks_add(q->request.bookmarks, b);
+}
+
 static int query_scan(struct kv_query *q, size_t *steps)
 {
 	struct kv_request *r = &q->request;
 	int found = kv_scan_next(&q->scan);
 	--*steps;
+	if (found == KV_SCAN_KEY && r->bookmarks && q->known_count == 0)
+		query_note_run(q);
+	else if (found == KV_SCAN_KEY && r->bookmarks && !query_skip_run(q))
+		found = KV_SCAN_OVER;
 	if (found == KV_SCAN_KEY && !(r->txn && query_is_overwritten(r, q->scan.key, steps)))
 		return query_add(q, q->scan.key, q->scan.entry.stored, steps);
 	if (found != KV_SCAN_OVER)
@@ -180,6 +239,8 @@ static int query_scan(struct kv_query *q, size_t *steps)
 		query_trim(q);
 	}
 	q->result->more = q->matches > q->result->items_count;
+	if (r->bookmarks && q->result->more)
+		query_end_page(q);
 	q->scanned = true;
 	return error;
 }
@@ -207,6 +268,14 @@ void kv_query_begin(struct kv_query *q, const struct kv_space *s, const struct k
 	q->result = result;
 	q->capacity = q->loaded = q->matches = 0;
 	q->trimmed = q->scanned = false;
+	q->bookmark = (struct kv_bookmark){0};
+	q->known_count = 0;
+	if (request->bookmarks && query_pages(request))
+		q->known_count = kv_bookmarks_take(request->bookmarks, &request->range,
+						   request->revision, &q->bookmark);
+	else
+		q->request.bookmarks = NULL;
+	q->runs_left = reader_over(q->bookmark.runs.data, q->bookmark.runs.size);
 	kv_scan_begin(&q->scan, s, &request->range, request->revision);
 }
 
@@ -225,4 +294,5 @@ int kv_query_run(struct kv_query *q, size_t *steps)
 void kv_query_done(struct kv_query *q)
 {
 	kv_scan_done(&q->scan);
+	kv_bookmark_done(&q->bookmark);
 }

@@ -5,6 +5,7 @@
 #ifndef TALLY_STORE_MACHINE_KV_QUERY_H
 #define TALLY_STORE_MACHINE_KV_QUERY_H
 
+#include "store/machine/kv/bookmark.h"
 #include "store/machine/kv/txn.h"
 
 /* The numbers are those of etcd's API. */
@@ -26,6 +27,7 @@ struct kv_request {
 	 * The transaction has made the revision after `revision`. */
 	const struct kv_txn *txn;
 	uint32_t step;
+	struct kv_bookmarks *bookmarks; /* The table that speeds paging up, or NULL. */
 };
 
 struct kv_item {
@@ -54,6 +56,11 @@ struct kv_query {
 	bool trimmed;     /* True if no key that sorts after the last kept item can be returned. */
 	bool scanned;
 	size_t loaded; /* The number of items that are complete. */
+	/* A first page fills this bookmark in, and a later page takes it over. During the scan of a
+	 * first page, `last` is the previous key. */
+	struct kv_bookmark bookmark;
+	uint64_t known_count;    /* The number of keys in the range, by the bookmark, or 0. */
+	struct reader runs_left; /* The bookmark's runs that a later page has not passed yet. */
 };
 /* Begins to fill `result`, which is zeroed except for its budget. The query borrows the space. */
 void kv_query_begin(struct kv_query *q, const struct kv_space *s, const struct kv_request *request,

@@ -76,10 +76,12 @@ static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
 {
 	const struct kv_step *s = &kv->txn.steps[kv->reading];
 	struct etcd_kv_step *step = &kv->steps[kv->reading];
+	struct etcd_shared *shared = call->service->methods;
 	struct kv_request request = {.range = s->range,
 				     .revision = kv->before,
 				     .txn = kv->after > kv->before ? &kv->txn : NULL,
-				     .step = kv->reading};
+				     .step = kv->reading,
+				     .bookmarks = &shared->bookmarks};
 	bool reads = s->type == KV_RANGE ||
 		     (s->type == KV_PUT && ((const Etcd__PutRequest *)step->request)->prev_kv) ||
 		     (s->type == KV_DELETE &&
@@ -90,7 +92,7 @@ static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
 		kv_describe_range((const Etcd__RangeRequest *)step->request, &request);
 	if (!kv->query)
 		kv->query = xmalloc(sizeof(*kv->query));
-	step->result.budget = &((struct etcd_shared *)call->service->methods)->result_bytes_left;
+	step->result.budget = &shared->result_bytes_left;
 	kv_query_begin(kv->query, &kv->space, &request, &step->result);
 	return true;
 }

@@ -187,6 +187,7 @@ void etcd_methods_tick(struct etcd_service *service, int64_t now_ns)
 void etcd_methods_stop(struct etcd_service *service)
 {
 	etcd_watches_free(((struct etcd_shared *)service->methods)->watches);
+	kv_bookmarks_done(&((struct etcd_shared *)service->methods)->bookmarks);
 	free(service->methods);
 	service->methods = NULL;
 }

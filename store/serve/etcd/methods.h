@@ -9,6 +9,7 @@
 /* The state that the methods share, in service->methods. */
 struct etcd_shared {
 	size_t result_bytes_left; /* The memory that the results of all KV calls may still take. */
+	struct kv_bookmarks bookmarks;
 	struct etcd_watches *watches;
 };
 

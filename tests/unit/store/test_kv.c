@@ -43,6 +43,8 @@ static void set_owner(struct world *w, const char *path, uint32_t uid, uint32_t 
 			 0);
 }
 
+static size_t turns; /* Counts the turns of all queries. Each turn has three steps. */
+
 /* Appends the keys that a request returns, each followed by a blank. Returns the count. */
 static uint64_t list_keys(const struct kv_space *space, const struct kv_request *request,
 			  struct writer *out)
@@ -54,6 +56,7 @@ static uint64_t list_keys(const struct kv_space *space, const struct kv_request 
 	kv_query_begin(&q, space, request, &result);
 	do {
 		steps = 3;
+		turns++;
 	} while ((more = kv_query_run(&q, &steps)) > 0);
 	assert_int_equal(more, 0);
 	for (size_t i = 0; i < result.items_count; i++) {
@@ -448,6 +451,90 @@ static void a_range_has_exactly_the_keys_between_its_ends(void **state)
 	writer_free(&expected);
 }
 
+/* Pages through a range with and without bookmarks, and requires equal keys and counts. Each page
+ * begins after the last key, or with `overlaps` at it. Returns the turns with bookmarks. */
+static size_t assert_pages(const struct kv_space *space, struct kv_request request,
+			   struct kv_bookmarks *bookmarks, bool overlaps)
+{
+	struct writer got = {0}, expected = {0};
+	char from[32];
+	size_t spent = 0;
+	for (uint64_t count = UINT64_MAX; count > request.limit;) {
+		got.size = expected.size = 0;
+		request.bookmarks = NULL;
+		count = list_keys(space, &request, &expected);
+		request.bookmarks = bookmarks;
+		turns = 0;
+		assert_int_equal(list_keys(space, &request, &got), count);
+		spent += turns;
+		assert_string_equal((char *)got.data, (char *)expected.data);
+		for (char *rest = (char *)got.data; *rest;)
+			snprintf(from, sizeof(from), "%s", strsep(&rest, " "));
+		if (count > 0)
+			request.range.key = (struct span){from, strlen(from) + !overlaps};
+	}
+	writer_free(&got);
+	writer_free(&expected);
+	return spent;
+}
+
+static void bookmarks_change_no_page_and_no_count(void **state)
+{
+	struct world *w = *state;
+	struct kv_space space = {.root = text("r")};
+	struct kv_bookmarks bookmarks = {0};
+	char from[8], end[8];
+	unsigned seed = 2;
+	for (int i = 0; i < 300; i++) {
+		random_key(&seed, from);
+		put_key(w, "r", from);
+	}
+	mvcc_view_open(w->m, &space.view);
+	for (unsigned i = 0; i < 120; i++) {
+		struct kv_request request = {.range = everything,
+					     .revision = mvcc_revision(w->m) - i % 3 * 40,
+					     .limit = 2 + i % 19,
+					     .sorts_page = i % 5 > 1};
+		random_key(&seed, from);
+		random_key(&seed, end);
+		if (i % 4 > 0)
+			request.range = (struct kv_range){text(from), text(end)};
+		/* This page leaves a bookmark that is wrong for the other revisions. */
+		struct kv_request other = request;
+		struct writer keys = {0};
+		other.bookmarks = &bookmarks;
+		other.revision -= 20;
+		list_keys(&space, &other, &keys);
+		writer_free(&keys);
+		assert_pages(&space, request, &bookmarks, i % 7 == 0);
+	}
+	kv_bookmarks_done(&bookmarks);
+	mvcc_view_close(&space.view);
+}
+
+static void the_work_of_paging_grows_with_the_keys_and_not_their_square(void **state)
+{
+	enum { KEYS = 2000 };
+	struct world *w = *state;
+	struct kv_space space = {0};
+	struct kv_bookmarks bookmarks = {0};
+	char key[32];
+	for (int i = 0; i < KEYS; i++) {
+		/* A few names are escaped, so that the scan meets them out of order. */
+		snprintf(key, sizeof(key), i % 400 == 399 ? "/%d/%04d@1" : "/%d/%04d", i / 500, i);
+		put_key(w, "", key);
+	}
+	mvcc_view_open(w->m, &space.view);
+	const struct kv_request request = {
+		.range = everything, .revision = mvcc_revision(w->m), .limit = 20};
+	/* Without bookmarks, the scans alone take KEYS * KEYS / 20 / 2 / 3 = 33,000 turns. */
+	for (int overlaps = 0; overlaps < 2; overlaps++)
+		assert_in_range(assert_pages(&space, request, &bookmarks, overlaps), KEYS,
+				4 * KEYS);
+	kv_bookmarks_done(&bookmarks);
+	mvcc_view_close(&space.view);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -469,6 +556,8 @@ int main(void)
 		TEST(compact_hides_history_from_one_root_and_deletes_none),
 		TEST(a_view_outlives_a_compaction),
 		TEST(a_range_has_exactly_the_keys_between_its_ends),
+		TEST(bookmarks_change_no_page_and_no_count),
+		TEST(the_work_of_paging_grows_with_the_keys_and_not_their_square),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

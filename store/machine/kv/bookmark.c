@@ -1,0 +1,56 @@
+/* bookmark.c: the table of bookmarks, which is a ring. */
+#include "store/machine/kv/bookmark.h"
+
+#include "base/assertion.h"
+
+void kv_bookmark_done(struct kv_bookmark *b)
+{
+	writer_free(&b->end);
+	writer_free(&b->last);
+	writer_free(&b->runs);
+	*b = (struct kv_bookmark){0};
+}
+
+/* Returns the number of keys from `key` on, or 0 if the bookmark does not tell. A key plus a zero
+ * byte is the smallest greater key. */
+static uint64_t bookmark_count_from(const struct kv_bookmark *b, struct span key)
+{
+	const struct span last = {b->last.data, b->last.size};
+	if (span_equal(key, last))
+		return b->count + 1;
+	bool follows = key.size == last.size + 1 && ((const char *)key.data)[last.size] == '\0' &&
+		       span_equal((struct span){key.data, last.size}, last);
+	return follows ? b->count : 0;
+}
+
+uint64_t kv_bookmarks_take(struct kv_bookmarks *t, const struct kv_range *range, uint64_t revision,
+			   struct kv_bookmark *out)
+{
+	for (struct kv_bookmark *b = t->all; b < t->all + KV_BOOKMARKS_MAX; b++) {
+		if (b->revision != revision ||
+		    !span_equal(range->end, (struct span){b->end.data, b->end.size}))
+			continue;
+		uint64_t count = bookmark_count_from(b, range->key);
+		if (count > 0) {
+			*out = *b;
+			*b = (struct kv_bookmark){0};
+			return count;
+		}
+	}
+	return 0;
+}
+
+void kv_bookmarks_add(struct kv_bookmarks *t, struct kv_bookmark *b)
+{
+	ASSERT(b->count > 0);
+	kv_bookmark_done(&t->all[t->next]);
+	t->all[t->next] = *b;
+	t->next = (t->next + 1) % KV_BOOKMARKS_MAX;
+	*b = (struct kv_bookmark){0};
+}
+
+void kv_bookmarks_done(struct kv_bookmarks *t)
+{
+	for (uint32_t i = 0; i < KV_BOOKMARKS_MAX; i++)
+		kv_bookmark_done(&t->all[i]);
+}
