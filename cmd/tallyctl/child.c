@@ -1,22 +1,24 @@
-/* Runs the child commands of `tallyctl on-change`. */
+/* Runs the commands of `tallyctl on-change`, and the queries of package managers. */
 #include "base/clock.h"
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/ctl.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define CHECK_MS 10
 #define TIMED_OUT 124
-#define NOT_FOUND 127
+#define CANNOT_RUN 126
 #define BY_SIGNAL 128
 
-static int child_spawn(char *const argv[], bool to_stderr, pid_t *pid)
+static int child_spawn(char *const argv[], int output, bool quiet, pid_t *pid)
 {
 	posix_spawn_file_actions_t files;
 	posix_spawnattr_t attributes;
@@ -25,8 +27,10 @@ static int child_spawn(char *const argv[], bool to_stderr, pid_t *pid)
 	signal(SIGCHLD, SIG_DFL);
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-	if (to_stderr)
-		posix_spawn_file_actions_adddup2(&files, STDERR_FILENO, STDOUT_FILENO);
+	if (output != STDOUT_FILENO)
+		posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
+	if (quiet)
+		posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
 	posix_spawnattr_init(&attributes);
 	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
 	int rc = -posix_spawnp(pid, argv[0], &files, &attributes, argv, environ);
@@ -35,19 +39,14 @@ static int child_spawn(char *const argv[], bool to_stderr, pid_t *pid)
 	return rc;
 }
 
-int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grace_ns)
+/* Returns the exit status of the child, or -1 if it was ended at the time limit. */
+static int child_wait(pid_t pid, int64_t limit_ns, int64_t grace_ns)
 {
 	int64_t end_ns = limit_ns ? clock_mono_ns() + limit_ns : INT64_MAX;
 	bool late = false;
 	int64_t kill_ns = INT64_MAX;
 	int status = 0;
-	pid_t pid;
-	int rc = child_spawn(argv, to_stderr, &pid);
 
-	if (rc < 0) {
-		ctl_message("%s: %s", argv[0], strerror(-rc));
-		return NOT_FOUND;
-	}
 	while (waitpid(pid, &status, WNOHANG) == 0) {
 		late = clock_mono_ns() > end_ns;
 		if ((late || ctl_interrupted()) && kill_ns == INT64_MAX) {
@@ -58,9 +57,36 @@ int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grac
 			kill(-pid, SIGKILL);
 		poll(NULL, 0, CHECK_MS);
 	}
-	if (late) {
-		ctl_message("%s: ended after %.3g s (--max-time)", argv[0], (double)limit_ns / 1e9);
-		return TIMED_OUT;
-	}
+	if (late)
+		return -1;
 	return WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grace_ns)
+{
+	pid_t pid;
+	int rc = child_spawn(argv, to_stderr ? STDERR_FILENO : STDOUT_FILENO, false, &pid);
+
+	if (rc < 0) {
+		ctl_message("%s: %s", argv[0], strerror(-rc));
+		return CHILD_NOT_FOUND;
+	}
+	int status = child_wait(pid, limit_ns, grace_ns);
+	if (status >= 0)
+		return status;
+	ctl_message("%s: ended after %.3g s (--max-time)", argv[0], (double)limit_ns / 1e9);
+	return TIMED_OUT;
+}
+
+int child_capture(char *const argv[], int64_t limit_ns, FILE **out)
+{
+	pid_t pid;
+
+	*out = fdopen(memfd_create("output", MFD_CLOEXEC), "r");
+	int rc = *out ? child_spawn(argv, fileno(*out), true, &pid) : -EIO;
+	if (rc < 0)
+		return rc == -ENOENT ? CHILD_NOT_FOUND : CANNOT_RUN;
+	int status = child_wait(pid, limit_ns, 0);
+	rewind(*out);
+	return status < 0 ? TIMED_OUT : status;
 }

@@ -4,6 +4,9 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
+
+#define CHILD_NOT_FOUND 127
 
 /*
  * Runs argv in a new session with stdin from /dev/null, and returns its exit status as a shell
@@ -13,5 +16,12 @@
  * timeout(1).
  */
 int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grace_ns);
+
+/*
+ * Runs argv for at most `limit_ns`, and discards its stderr. Returns the status as child_run does,
+ * which is CHILD_NOT_FOUND without such a program. Prints nothing. *out gets the child's stdout, to
+ * be read from its start and closed, or NULL.
+ */
+int child_capture(char *const argv[], int64_t limit_ns, FILE **out);
 
 #endif

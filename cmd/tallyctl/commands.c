@@ -140,14 +140,17 @@ static const struct ctl_command commands[] = {
 		 "                  those that lack it; waits at most 30s, or --timeout\n",
 	 .example = "  tallyctl publish ./checkout nginx --exclude .git --confirm 10m\n"
 		    "  tallyctl publish confirm 121\n"},
-	{"adopt", "DIR [PATH] [--dry-run]", 1, 2, GIVEN_DRY_RUN, ctl_adopt, .path = MARK_KEY_SECOND,
+	{"adopt", "DIR [PATH] [--dry-run] [--force]", 1, 2, GIVEN_DRY_RUN | GIVEN_FORCE, ctl_adopt,
+	 .path = MARK_KEY_SECOND,
 	 .summary = "move a local directory into the mount, and link to it",
 	 .help = "Copies DIR to PATH (default: the last name of DIR) as one revision, and makes\n"
 		 "DIR a link to it. The original stays in DIR.before-tallyfs. If PATH has files\n"
 		 "already, they stay as they are, and adopt first shows how they differ.\n"
+		 "It refuses if a package owns a file in DIR, or an owner or group would change.\n"
 		 "\n"
-		 "  --dry-run  only show the warnings, and what would change\n",
-	 .example = "  tallyctl adopt /etc/nginx\n"},
+		 "  --dry-run  only show the warnings, and what would change\n"
+		 "  --force    adopt DIR in spite of packages, owners and groups\n",
+	 .example = "  tallyctl adopt /etc/nginx/conf.d nginx\n"},
 	{"txn",
 	 "(reads comparisons, then, else from stdin: one a line, a blank line between the parts)",
 	 0, 0, 0, ctl_txn, .summary = "compare and write in one step",

@@ -36,6 +36,7 @@ enum ctl_given {
 	/* This bit is set for any of --test, --verify, --rolling and --max-time. */
 	GIVEN_TEST = 1 << 18,
 	GIVEN_ADDRESS = 1 << 19,
+	GIVEN_FORCE = 1 << 20,
 	GIVEN_WAIT = 1 << 22,
 	GIVEN_MIRROR = 1 << 23,
 	GIVEN_ONLY = 1 << 24,

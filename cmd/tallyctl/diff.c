@@ -322,6 +322,23 @@ json_t *diff_change_json(const struct name_change *c)
 	return diff_json(&d);
 }
 
+/* Returns true if the mode of a file, or of a directory above it in the listing, keeps other users
+ * from reading it. `item` may be NULL. */
+static bool diff_is_private(const struct listing *l, const struct listing_item *item)
+{
+	if (!item)
+		return false;
+	const char *key = item->entry.key.data;
+	for (size_t size = 0; size < item->entry.key.size; size++) {
+		const struct listing_item *above =
+			size == 0 || key[size] == '/' ? listing_find(l, (struct span){key, size})
+						      : NULL;
+		if (above && !(above->entry.mode & S_IXOTH))
+			return true;
+	}
+	return !(item->entry.mode & S_IROTH);
+}
+
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
 			  bool content)
 {
@@ -351,7 +368,12 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 			diff_print_json(&d, printed++ == 0);
 		else
 			diff_print_text(&d);
-		if (content && !json)
+		/* Nobody has asked for the lines of a local directory, so they may end up in
+		 * logs. */
+		const bool hidden =
+			(from->tree || to->tree) &&
+			(diff_is_private(from, d.item[OLD]) || diff_is_private(to, d.item[NEW]));
+		if (content && !json && !hidden)
 			status = diff_content(ctl, &d);
 	}
 	if (json)

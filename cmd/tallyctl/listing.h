@@ -77,6 +77,7 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 
 /*
  * Prints the changes that turn `from` into `to`. With `content`, also prints the changed lines.
+ * If one side is local, it prints no line of a file that other users may not read.
  */
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
 			  bool content);

@@ -304,6 +304,7 @@ static const struct option_rule {
 	{"patch", no_argument, GIVEN_PATCH, NULL, 'p'},
 	{"all", no_argument, GIVEN_ALL, NULL, 0},
 	{"dry-run", no_argument, GIVEN_DRY_RUN, NULL, 0},
+	{"force", no_argument, GIVEN_FORCE, NULL, 0},
 	{"confirm", required_argument, GIVEN_CONFIRM, set_confirm, 0},
 	{"exclude", required_argument, GIVEN_EXCLUDE, set_exclude, 0},
 	{"wait", no_argument, GIVEN_WAIT, NULL, 0},

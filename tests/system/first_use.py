@@ -57,7 +57,8 @@ def three_machines_in_three_commands():
 
 def adopt_nginx():
     for machine in n.values():
-        assert "After=tallyfs@shared.service" in machine.run("tallyctl adopt /etc/nginx")
+        machine.fails("tallyctl adopt /etc/nginx", "/etc/nginx/conf.d")
+        assert "After=tallyfs@shared.service" in machine.run("tallyctl adopt /etc/nginx --force")
         machine.prints("readlink /etc/nginx; "
                        "diff -r --no-dereference /etc/nginx/ /etc/nginx.before-tallyfs",
                        "/etc/shared/nginx")
@@ -86,7 +87,7 @@ def replace_a_machine():
     n[1].until("tallyctl doctor | grep -e '--replace n3'")
     n[4].run(n[1].run("tallyctl token") + " --replace n3")
     members("n1 10.0.0.1", "n2 10.0.0.2", "n4 10.0.0.4")
-    assert "return 200 green" in n[4].run("tallyctl adopt /etc/nginx")
+    assert "return 200 green" in n[4].run("tallyctl adopt /etc/nginx --force")
     serves("green", 4)
 
 

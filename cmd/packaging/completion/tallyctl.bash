@@ -61,7 +61,7 @@ _tallyctl_options() {
 	log) _tallyctl_words '--patch --all --since --limit' ;;
 	diff) _tallyctl_words --keys-only ;;
 	rollback | undo) _tallyctl_words --dry-run ;;
-	adopt) _tallyctl_words --dry-run ;;
+	adopt) _tallyctl_words '--dry-run --force' ;;
 	publish) _tallyctl_words '--dry-run --confirm --exclude --wait' ;;
 	watch) _tallyctl_words '--prefix --rev' ;;
 	on-change) _tallyctl_words '--settle --test --verify --rolling --max-time --ttl' ;;

@@ -2,12 +2,15 @@
 #ifndef TALLY_CMD_TALLYCTL_DOCTOR_CHECKS_H
 #define TALLY_CMD_TALLYCTL_DOCTOR_CHECKS_H
 
+#include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/doctor/findings.h"
 #include "cmd/tallyctl/doctor/node_config.h"
 #include "store/node/monitor/report.h"
 
 /* Checks the key file and the mount point of a local node. `answers` tells whether it runs. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
+/* Checks the links from /etc into the mount. `ctl` is NULL if the node can't list files now. */
+void check_links(struct findings *f, const struct node_config *c, struct ctl *ctl);
 /* Checks the free space of one disk. `where` names a member or a directory. */
 void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint64_t disk_bytes);
 

@@ -16,6 +16,8 @@
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
+#include "cmd/tallyctl/setup/links.h"
+#include "cmd/tallyctl/setup/owners.h"
 #include "cmd/tallyctl/setup/service_conf.h"
 #include "cmd/tallyctl/setup/setup.h"
 
@@ -28,7 +30,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ORIGINAL_SUFFIX ".before-tallyfs"
 #define ORIGINALS_MAX 100
 
 struct adoption {
@@ -150,7 +151,7 @@ static int link_beside(struct adoption *a)
 {
 	for (int n = 1; n <= ORIGINALS_MAX; n++) {
 		snprintf(a->original, sizeof(a->original), n == 1 ? "%s%s" : "%s%s-%d",
-			 a->directory, ORIGINAL_SUFFIX, n);
+			 a->directory, LINKS_ORIGINAL_SUFFIX, n);
 		if (links_to(a->original, a->target) || symlink(a->target, a->original) == 0)
 			return 0;
 		if (errno != EEXIST)
@@ -205,6 +206,22 @@ static int check_shared(const struct adoption *a, const struct listing *shared, 
 	return CTL_REFUSED;
 }
 
+static int check_packages(const struct adoption *a)
+{
+	return a->ctl->options->given & GIVEN_FORCE ? CTL_DONE : adopt_check_packages(a->directory);
+}
+
+/* Checks that the tree which the cluster has may take the place of the local directory. */
+static int check_replacement(const struct adoption *a, const struct import *i)
+{
+	int status = check_shared(a, &i->shared, i->local.items[0].entry.uid);
+
+	/* An empty directory in the cluster gets the local owners. */
+	if (status != CTL_DONE || import_key_is_vacant(i) || (a->ctl->options->given & GIVEN_FORCE))
+		return status;
+	return adopt_check_owners(i);
+}
+
 static int copy_in(struct adoption *a, const struct import *i)
 {
 	struct published result;
@@ -245,9 +262,7 @@ static int compare_with_winner(struct adoption *a)
 	int status = import_open(a->ctl, a->directory, a->key, &i);
 
 	if (status == CTL_DONE)
-		status = import_key_is_vacant(&i)
-				 ? CTL_REFUSED
-				 : check_shared(a, &i.shared, i.local.items[0].entry.uid);
+		status = import_key_is_vacant(&i) ? CTL_REFUSED : check_replacement(a, &i);
 	if (status == CTL_DONE)
 		status = show_differences(a, &i);
 	import_close(&i);
@@ -268,7 +283,7 @@ static int copy_or_compare(struct adoption *a, bool dry_run)
 		status = CTL_REFUSED;
 	}
 	if (status == CTL_DONE && i.shared.count > 0)
-		status = check_shared(a, &i.shared, i.local.items[0].entry.uid);
+		status = check_replacement(a, &i);
 	if (status == CTL_DONE)
 		status = check_parents(a->target);
 	if (status == CTL_DONE)
@@ -303,6 +318,8 @@ static int adopt_directory(struct adoption *a, bool dry_run)
 	int status = adopt_check_directory(a->directory);
 
 	if (status == CTL_DONE)
+		status = check_packages(a);
+	if (status == CTL_DONE)
 		status = copy_or_compare(a, dry_run);
 	if (status != CTL_DONE || dry_run || (status = replace_with_link(a)) != CTL_DONE)
 		return status;
@@ -329,6 +346,10 @@ static int adopt_missing(struct adoption *a, bool dry_run)
 		status = check_shared(a, &shared, geteuid());
 	if (status == CTL_DONE)
 		status = check_parents(a->target);
+	if (status == CTL_DONE)
+		status = check_packages(a);
+	if (status == CTL_DONE)
+		owners_warn_unchecked(NULL, &shared);
 	listing_free(&shared);
 	if (status != CTL_DONE)
 		return status;

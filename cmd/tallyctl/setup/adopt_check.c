@@ -3,7 +3,10 @@
 
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/mount_table.h"
+#include "cmd/tallyctl/setup/owners.h"
+#include "cmd/tallyctl/setup/packages.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <libgen.h>
 #include <stdio.h>
@@ -111,6 +114,62 @@ int adopt_check_directory(const char *directory)
 	return CTL_REFUSED;
 }
 
+/* Lists the directories in `directory` that hold nothing of a package, as far as they fit. */
+static void list_drop_ins(const struct packages *p, const char *directory, char *out, size_t size)
+{
+	struct dirent **names = NULL;
+	char path[PATH_MAX + NAME_MAX + 2];
+	struct stat st;
+	const int count = scandir(directory, &names, NULL, alphasort);
+
+	for (int n = 0; n < count; n++) {
+		const char *name = names[n]->d_name;
+		const size_t used = strlen(out);
+
+		snprintf(path, sizeof(path), "%s/%s", directory, name);
+		if (name[0] != '.' && lstat(path, &st) == 0 && S_ISDIR(st.st_mode) &&
+		    !packages_owner_below(p, path) &&
+		    (size_t)snprintf(out + used, size - used, " %s", path) >= size - used)
+			out[used] = '\0';
+		free(names[n]);
+	}
+	free(names);
+}
+
+int adopt_check_packages(const char *directory)
+{
+	struct packages p = {0};
+	char safe[400] = "";
+	const char *failed = packages_read(directory, &p);
+	const char *package = packages_owner_below(&p, directory);
+
+	if (package) {
+		list_drop_ins(&p, directory, safe, sizeof(safe));
+		ctl_message(
+			"the package %s owns files in %s, so its update or purge would change all "
+			"machines: keep a copy in step instead (\"Files that must be local\" in "
+			"guide.md)%s%s",
+			package, directory, safe[0] ? ", or adopt one of these:" : "", safe);
+	} else if (failed) {
+		ctl_message("%s fails, so it is unknown whether a package owns files in %s: mend "
+			    "it, or give --force",
+			    failed, directory);
+	}
+	const int status = package || failed ? CTL_REFUSED : CTL_DONE;
+	packages_free(&p);
+	return status;
+}
+
+int adopt_check_owners(const struct import *i)
+{
+	char text[OWNERS_TEXT_BYTES];
+
+	if (!owners_differ(i, text))
+		return CTL_DONE;
+	ctl_message("%s: give the account one number on all machines, or give --force", text);
+	return CTL_REFUSED;
+}
+
 /* Returns true for the name of a file or directory that booting, the network or a login needs. */
 static bool is_needed_early(const char *name, size_t size)
 {
@@ -207,20 +266,12 @@ static void warn_of_files(const struct import *i)
  * the files lose that protection. */
 static void warn_of_exposure(const struct import *i)
 {
-	char copy[PATH_MAX];
-	struct stat st;
+	char parent[PATH_MAX];
 
-	if (!(i->local.items[0].entry.mode & S_IXOTH))
-		return;
-	snprintf(copy, sizeof(copy), "%s", i->tree.name);
-	for (char *up = dirname(copy); strcmp(up, "/") != 0; up = dirname(up)) {
-		if (stat(up, &st) == 0 && !(st.st_mode & S_IXOTH)) {
-			ctl_message("warning: %s keeps other users out of %s, but not out of the "
-				    "shared copy: chmod o-rx %s would",
-				    up, i->tree.name, i->tree.name);
-			return;
-		}
-	}
+	if ((i->local.items[0].entry.mode & S_IXOTH) && import_closed_parent(i, parent))
+		ctl_message("warning: %s keeps other users out of %s, but not out of the shared "
+			    "copy: chmod o-rx %s would",
+			    parent, i->tree.name, i->tree.name);
 }
 
 void adopt_warn(const struct import *i)
@@ -229,4 +280,5 @@ void adopt_warn(const struct import *i)
 		warn_needed_early(i->tree.name, "");
 	warn_of_files(i);
 	warn_of_exposure(i);
+	owners_warn_unchecked(&i->local, &i->shared);
 }

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -61,7 +62,22 @@ size_t import_count_differences(const struct import *i)
 	return differences + only_shared;
 }
 
+const char *import_closed_parent(const struct import *i, char out[PATH_MAX])
+{
+	struct stat st;
+
+	snprintf(out, PATH_MAX, "%s", i->tree.name);
+	for (char *slash; (slash = strrchr(out, '/')) && slash != out;) {
+		*slash = '\0';
+		if (stat(out, &st) == 0 && !(st.st_mode & S_IXOTH))
+			return out;
+	}
+	return NULL;
+}
+
 int import_print_differences(struct ctl *ctl, const struct import *i)
 {
-	return listing_print_changes(ctl, &i->local, &i->shared, true);
+	char parent[PATH_MAX];
+
+	return listing_print_changes(ctl, &i->local, &i->shared, !import_closed_parent(i, parent));
 }

@@ -2,13 +2,12 @@
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/doctor/node_config.h"
-#include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
 #include <errno.h>
-#include <fts.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,25 +64,12 @@ static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *vote
 	return status;
 }
 
-/* Names the symlinks below /etc that lead into the former mount, such as those of adopt. */
-static void warn_of_links(const char *mountpoint)
+static void warn_of_link(void *mountpoint, const char *link, const char *target)
 {
-	FTS *walk = fts_open((char *[]){"/etc", NULL}, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
-
-	if (!walk)
-		return;
-	for (const FTSENT *e; (e = fts_read(walk));) {
-		char target[PATH_MAX] = "";
-
-		if (e->fts_info == FTS_SL &&
-		    readlink(e->fts_path, target, sizeof(target) - 1) > 0 &&
-		    path_below(mountpoint, target))
-			ctl_message("warning: %s links into %s, whose files are gone: replace the "
-				    "link with a copy from a member, or with the original that "
-				    "adopt has kept beside it",
-				    e->fts_path, mountpoint);
-	}
-	fts_close(walk);
+	(void)target;
+	ctl_message("warning: %s links into %s, whose files are gone: replace the link with a copy "
+		    "from a member, or with the original that adopt has kept beside it",
+		    link, (const char *)mountpoint);
 }
 
 static int dismantle(struct ctl *ctl, const char *name, const char *data,
@@ -108,7 +94,7 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	if (!config)
 		setup_say(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
 	else if (config->mountpoint[0])
-		warn_of_links(config->mountpoint);
+		links_each(config->mountpoint, warn_of_link, (void *)config->mountpoint);
 	return CTL_DONE;
 }
 

@@ -22,7 +22,7 @@ static void two_machines_adopt_and_lose_nothing(void **state)
 {
 	(void)state;
 	c = cluster_up(2, PATIENT);
-	says("mkdir -p a/web/sub b; echo one > a/web/conf; chmod 640 a/web/conf; ln -s ../conf "
+	says("mkdir -p a/web/sub b; echo one > a/web/conf; chmod 604 a/web/conf; ln -s ../conf "
 	     "a/web/sub/l;"
 	     "cp -a a/web b; echo two > b/web/conf; echo mine > b/web/local; mkdir "
 	     "b/web.before-tallyfs",
@@ -101,12 +101,89 @@ static void adopt_warns_and_refuses(void **state)
 	says("ls e; test ! -L e/s", "abs\nhosts\nin\ns\nssh\nssh.before-tallyfs\n");
 }
 
+/* `machine COMMAND` runs a command with the directory "etc" as /etc, and with a database of dpkg in
+ * which the package "web" owns /etc/web/main.conf and the empty /etc/web/conf.d. */
+static void make_machine(void)
+{
+	says("mkdir -p etc/web/conf.d etc/web/snippets db/info db/updates; touch "
+	     "etc/web/main.conf\n"
+	     "printf 'root:x:0:\\nfilter:x:110:\\ncerts:x:111:\\n' >etc/group; cp /etc/passwd etc\n"
+	     "printf 'Package: web\\nStatus: install ok installed\\nVersion: 1\\n"
+	     "Architecture: all\\nMaintainer: m\\nDescription: d\\n' >db/status\n"
+	     "printf '/etc/web%s\\n' '' /main.conf /conf.d /snippets /snippets/a "
+	     ">db/info/web.list\n"
+	     "cat >machine <<END\n#!/bin/sh\nexport DPKG_ADMINDIR=$PWD/db TALLYCTL_ENDPOINTS=$d1\n"
+	     "exec unshare -m sh -c 'mount --bind $PWD/etc /etc && exec \"\\$@\"' - \"\\$@\"\nEND\n"
+	     "chmod +x machine",
+	     "");
+}
+
+static void the_files_of_a_package_stay_local(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	make_machine();
+	script_refuses(c, "./machine $ctl adopt /etc/web", 1,
+		       "package web owns files in /etc/web,");
+	says("./machine $ctl adopt /etc/web 2>&1 | sed 's/.*these://'; ls $m1; test ! -L etc/web",
+	     " /etc/web/conf.d\n");
+	says("./machine $ctl adopt /etc/web/conf.d >out; ./machine $ctl doctor | grep -c '^ok  "
+	     "*links'",
+	     "1\n");
+	says("mkdir bin; printf '#!/bin/sh\\necho \"red: /etc/red/a\"' >bin/rpm; chmod +x bin/rpm;"
+	     "mkdir etc/red",
+	     "");
+	script_refuses(c, "PATH=$PWD/bin:$PATH ./machine $ctl adopt /etc/red", 1, "package red");
+	script_refuses(c,
+		       "DPKG_ADMINDIR=$PWD/db; echo x >>db/status; export DPKG_ADMINDIR;"
+		       "ctl1 adopt etc/red",
+		       1, "dpkg-query fails");
+	says("sed -i '$d' db/status; ./machine $ctl adopt /etc/web --force >out 2>&1\n"
+	     "./machine $ctl doctor >found || grep -c '^fault  *links .*package web' found\n"
+	     "./machine sh -c \"$(sed -n 's/.*-> run `\\(.*\\)`.*/\\1/p' found)\"\n"
+	     "./machine $ctl doctor >found; test ! -L etc/web; ls etc/web/main.conf",
+	     "1\netc/web/main.conf\n");
+}
+
+static void no_group_changes_its_name(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	make_machine();
+	says("mkdir etc/tls $m1/tls; touch etc/tls/key $m1/tls/key; chgrp 111 etc/tls/key;"
+	     "chgrp 110 $m1/tls/key",
+	     "");
+	script_refuses(c, "./machine $ctl adopt /etc/tls", 1,
+		       "group of tls/key is certs (111) in the local directory, but filter (110)");
+	script_refuses(c, "./machine $ctl adopt /etc/new tls >out", 0, "is filter (110): check");
+	says("./machine $ctl adopt /etc/tls --force >out\n"
+	     "./machine $ctl doctor >found || grep -c '^fault  *links .*certs.*filter' found\n"
+	     "chgrp 111 $m1/tls/key; ./machine $ctl doctor >found",
+	     "1\n");
+}
+
+static void private_content_is_not_printed(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("for d in t $m1/t vault/t; do mkdir -p $d/closed; for f in open here there closed/f; "
+	     "do\n"
+	     "echo \"secret $f\" $d >$d/$f; done; done; echo secret >t/gone\n"
+	     "chmod 640 t/here t/gone $m1/t/there; chmod 750 t/closed vault\n"
+	     "adopt 1 t >said; grep -c '^changed.*content' said; grep secret said\n"
+	     "adopt 1 vault/t | grep -c secret || :",
+	     "4\n-secret open t\n+secret open M1/t\n0\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(two_machines_adopt_and_lose_nothing, cluster_teardown),
 		cmocka_unit_test_teardown(of_two_first_adopts_one_wins, cluster_teardown),
 		cmocka_unit_test_teardown(adopt_warns_and_refuses, cluster_teardown),
+		cmocka_unit_test_teardown(the_files_of_a_package_stay_local, cluster_teardown),
+		cmocka_unit_test_teardown(no_group_changes_its_name, cluster_teardown),
+		cmocka_unit_test_teardown(private_content_is_not_printed, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,57 @@
+/* Walks through /etc. fts(3) is of no use here, because it calls stat(2) on mount points. */
+#include "cmd/tallyctl/setup/links.h"
+
+#include "cmd/tallyctl/locate/mount_table.h"
+
+#include <dirent.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define DEPTH_MAX 16
+
+struct link_search {
+	struct mount_table mounts;
+	const char *mountpoint;
+	void (*fn)(void *ctx, const char *link, const char *target);
+	void *ctx;
+};
+
+static bool is_mount_point(const struct mount_table *t, const char *path)
+{
+	for (size_t i = 0; i < t->count; i++)
+		if (strcmp(t->entries[i].target, path) == 0)
+			return true;
+	return false;
+}
+
+static void links_walk(const struct link_search *s, const char *directory, unsigned depth)
+{
+	DIR *dir = depth < DEPTH_MAX ? opendir(directory) : NULL;
+
+	for (const struct dirent *e; dir && (e = readdir(dir));) {
+		char path[PATH_MAX], target[PATH_MAX] = "";
+
+		if (e->d_type == DT_REG || !strcmp(e->d_name, ".") || !strcmp(e->d_name, "..") ||
+		    snprintf(path, sizeof(path), "%s/%s", directory, e->d_name) >= PATH_MAX ||
+		    is_mount_point(&s->mounts, path))
+			continue;
+		if (readlink(path, target, sizeof(target) - 1) <= 0)
+			links_walk(s, path, depth + 1);
+		else if (path_below(s->mountpoint, target))
+			s->fn(s->ctx, path, target);
+	}
+	if (dir)
+		closedir(dir);
+}
+
+void links_each(const char *mountpoint, void (*fn)(void *ctx, const char *link, const char *target),
+		void *ctx)
+{
+	struct link_search s = {.mountpoint = mountpoint, .fn = fn, .ctx = ctx};
+
+	mount_table_read(&s.mounts);
+	links_walk(&s, LINKS_TOP, 0);
+	mount_table_free(&s.mounts);
+}
