@@ -403,6 +403,7 @@ install: all
 	$(call configured,755,mount.tallyfs,$(SBINDIR))
 	$(call configured,755,service,$(PREFIX)/libexec/tallyfs)
 	$(call configured,644,tallyfs@.service,$(UNITDIR))
+	$(call configured,644,tallyfs-on-change@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-snapshot@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-snapshot@.timer,$(UNITDIR))
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 docs/man/*.1

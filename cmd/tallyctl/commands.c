@@ -168,12 +168,15 @@ static const struct ctl_command commands[] = {
 	 .example = "  tallyctl watch conf/ --prefix\n"},
 	{"on-change",
 	 "PATH [--settle T] [--test CMD] [--verify CMD] [--rolling] [--max-time T] [--ttl SECONDS] "
-	 "-- COMMAND...",
-	 2, INT_MAX, GIVEN_SETTLE | GIVEN_TEST | GIVEN_TTL, ctl_on_change, .path = MARK_PATH_FIRST,
+	 "[--initial] [--exclude PATTERN]... -- COMMAND...",
+	 2, INT_MAX, GIVEN_EXCLUDE | GIVEN_TEST | GIVEN_TTL, ctl_on_change, .path = MARK_PATH_FIRST,
 	 .summary = "run a command when changes have settled",
 	 .help = "Runs COMMAND each time that changes of PATH, or below it, have settled. It goes\n"
 		 "on until you interrupt it. A change during COMMAND leads to one more run.\n"
+		 "The temporary files of editors do not count.\n"
 		 "\n"
+		 "  --initial      also run once at the start, for changes that came before it\n"
+		 "  --exclude P    ignore names that match this pattern; may be repeated\n"
 		 "  --settle T     how long nothing must change (1s)\n"
 		 "  --test CMD     run this shell command first, and COMMAND only if it succeeds\n"
 		 "  --verify CMD   run this shell command afterwards; its failure fails the run\n"

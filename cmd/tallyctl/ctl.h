@@ -32,8 +32,7 @@ enum ctl_given {
 	GIVEN_CONFIRM = 1 << 14,
 	GIVEN_EXCLUDE = 1 << 15,
 	GIVEN_WATCH = 1 << 16,
-	GIVEN_SETTLE = 1 << 17,
-	/* This bit is set for any of --test, --verify, --rolling and --max-time. */
+	/* This bit is set for any of --settle, --initial, --test, --verify, --rolling and --max-time. */
 	GIVEN_TEST = 1 << 18,
 	GIVEN_ADDRESS = 1 << 19,
 	GIVEN_FORCE = 1 << 20,
@@ -68,6 +67,7 @@ struct ctl_options {
 	const char *test;
 	const char *verify;
 	bool rolling;
+	bool initial;
 	int64_t max_time_ns; /* The value of --max-time, or 0. */
 	bool serial;
 	uint64_t lease;

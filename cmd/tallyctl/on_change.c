@@ -11,14 +11,18 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/rolling.h"
+#include "store/machine/history/change.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define SETTLE_NS INT64_C(1000000000)
+/* vim creates and deletes a file of this name, to learn whether it may write to a directory. */
+#define VIM_PROBE "4913"
+#define LOG_PAGE 256
 #define RETRY_MS 100
 /* The default of --max-time with --rolling, where the other machines wait for each command. */
 #define ROLLING_MAX_TIME_NS INT64_C(300000000000)
@@ -30,7 +34,6 @@
 struct on_change {
 	struct ctl *ctl;
 	struct span key; /* The watched path. An empty key means the whole tree. */
-	int64_t settle_ns;
 	struct client_call call;
 	/* The revision at which the watch continues, or 0 before the watch has begun. */
 	uint64_t next;
@@ -67,7 +70,7 @@ struct on_change {
 static void on_change_note(struct on_change *w, uint64_t revision)
 {
 	w->changed = revision;
-	w->settled_ns = clock_mono_ns() + w->settle_ns;
+	w->settled_ns = clock_mono_ns() + w->ctl->options->settle_ns;
 }
 
 /*
@@ -127,6 +130,39 @@ static bool on_change_covers(const struct on_change *w, struct span key)
 			     (key.size == size || ((const char *)key.data)[size] == '/'));
 }
 
+static bool on_change_excludes(const struct on_change *w, const char *name)
+{
+	for (const char *const *pattern = w->ctl->options->excludes; *pattern; pattern++)
+		if (fnmatch(*pattern, name, 0) == 0)
+			return true;
+	return false;
+}
+
+/* Returns true if `key` is watched. Only the names below the watched path can be left out. */
+static bool on_change_watches(const struct on_change *w, struct span key)
+{
+	char below[PROTOCOL_KEY_MAX], *rest = NULL;
+	const char *last = NULL;
+
+	if (!on_change_covers(w, key))
+		return false;
+	snprintf(below, sizeof(below), "%.*s", (int)(key.size - w->key.size),
+		 key.size > 0 ? (const char *)key.data + w->key.size : "");
+	for (char *name = below; (name = strtok_r(name, "/", &rest)); name = NULL) {
+		if (on_change_excludes(w, name))
+			return false;
+		last = name;
+	}
+	return !last || !(strcmp(last, VIM_PROBE) == 0 ||
+			  change_name_is_temporary((struct span){last, strlen(last)}));
+}
+
+/* Returns true if an event calls for a run. `to` is the new key of a rename, or else empty. */
+static bool on_change_counts(const struct on_change *w, const struct kv *event, struct span to)
+{
+	return on_change_watches(w, event->key) || (to.size > 0 && on_change_watches(w, to));
+}
+
 /* Reads the next changes from the watch, and waits at most `wait_ms` for them. */
 static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 {
@@ -140,8 +176,7 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 	if (!on_change_call(w, &r))
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
-		if (on_change_covers(w, answer->kvs[i].key) ||
-		    on_change_covers(w, answer->kvs[i].value))
+		if (on_change_counts(w, &answer->kvs[i], answer->kvs[i].value))
 			on_change_note(w, answer->kvs[i].mod_revision);
 	w->next = answer->revision;
 	writer_clear(&w->sub);
@@ -357,21 +392,61 @@ static uint64_t on_change_wait_ms(const struct on_change *w)
 	return w->changed && left_ms < most_ms ? left_ms : most_ms;
 }
 
+/*
+ * Returns the revision of the last change before the watch began, or 1 if the history has none. A
+ * failure returns 1 too, which every stop of a roll holds back.
+ */
+static uint64_t on_change_find_last(struct on_change *w)
+{
+	struct writer query = {0};
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .key = w->key, .rev = w->next - 1, .limit = LOG_PAGE};
+	const struct response *page = &w->call.response;
+	uint64_t found = 0;
+
+	writer_u32(&query, 0);
+	writer_u64(&query, 0);
+	writer_u64(&query, 0);
+	r.value = (struct span){query.data, query.size};
+	while (!found && on_change_call(w, &r)) {
+		for (uint32_t i = 0; i < page->kvs_count && !found; i++) {
+			const struct kv *event = &page->kvs[i];
+			struct reader value = reader_over(event->value.data, event->value.size);
+			if (on_change_counts(w, event, reader_bytes(&value, PROTOCOL_KEY_MAX)))
+				found = event->mod_revision;
+		}
+		if (!(page->flags & PROTOCOL_MORE))
+			break;
+		r.rev = page->revision;
+		writer_patch_u32(&query, 0, (uint32_t)page->count);
+	}
+	writer_free(&query);
+	return found ? found : 1;
+}
+
+static void on_change_begin(struct on_change *w, const char *path)
+{
+	const struct ctl_options *o = w->ctl->options;
+
+	if (!on_change_check_node(w) || !on_change_read(w, 0))
+		return;
+	/* A stop holds only up to the revision that has failed. So the first run of a roll must be
+	 * for the last change of the watched path, and not for a later change elsewhere. */
+	if (o->initial && !w->changed)
+		on_change_note(w, o->rolling ? on_change_find_last(w) : w->next - 1);
+	ctl_message("on-change: watching %s", w->key.size > 0 ? path : "everything");
+}
+
 int ctl_on_change(struct ctl *ctl)
 {
 	const char *path = ctl->args[0];
-	struct on_change w = {.ctl = ctl,
-			      .settle_ns = ctl->options->given & GIVEN_SETTLE
-						   ? ctl->options->settle_ns
-						   : SETTLE_NS,
-			      .call.endpoint = CLIENT_ANY};
+	struct on_change w = {.ctl = ctl, .call.endpoint = CLIENT_ANY};
 
 	if (ctl_tree_path(path, &w.key) != CTL_DONE)
 		return CTL_REFUSED;
 	w.rolling = (struct rolling){.ctl = ctl, .path = w.key};
 	ctl_catch_interrupts();
-	if (on_change_check_node(&w) && on_change_read(&w, 0))
-		ctl_message("on-change: watching %s", w.key.size > 0 ? path : "everything");
+	on_change_begin(&w, path);
 	while (w.status == CTL_DONE && !ctl_interrupted()) {
 		if (!on_change_read(&w, on_change_wait_ms(&w)) ||
 		    (w.changed && clock_mono_ns() < w.settled_ns))

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #define TIMEOUT_DEFAULT_NS INT64_C(5000000000)
+#define SETTLE_DEFAULT_NS INT64_C(1000000000)
 #define TIMEOUT_MAX_NS (INT64_C(86400) * 1000000000)
 
 /* getopt_long returns this number plus the index in `options` for an option without a letter. */
@@ -189,6 +190,12 @@ static bool set_rolling(struct ctl_options *o, const char *text)
 	return o->rolling = true;
 }
 
+static bool set_initial(struct ctl_options *o, const char *text)
+{
+	(void)text;
+	return o->initial = true;
+}
+
 static bool set_max_time(struct ctl_options *o, const char *text)
 {
 	return timeout_parse(text, &o->max_time_ns);
@@ -309,7 +316,8 @@ static const struct option_rule {
 	{"exclude", required_argument, GIVEN_EXCLUDE, set_exclude, 0},
 	{"wait", no_argument, GIVEN_WAIT, NULL, 0},
 	{"watch", no_argument, GIVEN_WATCH, NULL, 0},
-	{"settle", required_argument, GIVEN_SETTLE, set_settle, 0},
+	{"settle", required_argument, GIVEN_TEST, set_settle, 0},
+	{"initial", no_argument, GIVEN_TEST, set_initial, 0},
 	{"test", required_argument, GIVEN_TEST, set_test, 0},
 	{"verify", required_argument, GIVEN_TEST, set_verify, 0},
 	{"rolling", no_argument, GIVEN_TEST, set_rolling, 0},
@@ -434,6 +442,7 @@ void ctl_options_parse(int argc, char **argv, struct ctl_options *out)
 	struct ctl_options o = {.endpoints = endpoints && *endpoints ? endpoints : NULL,
 				.secret = secret && *secret ? secret : NULL,
 				.rev = "0",
+				.settle_ns = SETTLE_DEFAULT_NS,
 				.timeout_ns = TIMEOUT_DEFAULT_NS};
 
 	parse_arguments(argc, argv, &o);

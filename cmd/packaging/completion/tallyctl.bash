@@ -64,7 +64,10 @@ _tallyctl_options() {
 	adopt) _tallyctl_words '--dry-run --force' ;;
 	publish) _tallyctl_words '--dry-run --confirm --exclude --wait' ;;
 	watch) _tallyctl_words '--prefix --rev' ;;
-	on-change) _tallyctl_words '--settle --test --verify --rolling --max-time --ttl' ;;
+	on-change)
+		_tallyctl_words '--settle --test --verify --rolling --max-time --ttl
+			--initial --exclude'
+		;;
 	status) _tallyctl_words --watch ;;
 	member) _tallyctl_words --learner ;;
 	recover) _tallyctl_words --address ;;

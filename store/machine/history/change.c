@@ -66,9 +66,7 @@ int change_of(struct mvcc *m, const struct save *s, const struct save_name *n,
 	return change_compare(m, out, work);
 }
 
-/* Returns true for the names of the temporary files that vim, nano, emacs and visudo keep while a
- * file is being edited. */
-static bool change_name_is_temporary(struct span name)
+bool change_name_is_temporary(struct span name)
 {
 	static const char *const patterns[] = {".*.sw[a-px]", ".#*", "#*#", "*.tmp"};
 	char text[256];

@@ -4,8 +4,10 @@
 #include "tests/lib/run.h"
 
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -252,6 +254,47 @@ static void a_command_that_ignores_the_signal_is_killed(void **state)
 	await_run(first, "ran", 137);
 }
 
+/* Starts on-change as tallyfs-on-change@.service does, with the recipe for local copies. */
+static void start_as_unit(const char *watched)
+{
+	const char *script =
+		path("cd %s; mkdir -p bin; ln -sf %s bin; sed \"s|@PREFIX@|$PWD|\" "
+		     "$OLDPWD/cmd/packaging/system/service >service; WATCH=%s/%s "
+		     "COMMAND='rsync -rlc --delay-updates %s/conf/ local/' "
+		     "OPTIONS='--json --settle 0 --timeout 30s --exclude .git --exclude *.bak' "
+		     "exec sh service on-change test",
+		     c->dir, realpath(tallyctl_binary(), (char[PATH_MAX]){0}), c->nodes[0].mount,
+		     watched, c->nodes[0].mount);
+
+	seen = 0;
+	unlink(path("%s/said", c->dir));
+	pid = run_spawn((const char *[]){"sh", "-c", script, NULL}, path("%s/said", c->dir));
+}
+
+static void the_unit_runs_at_its_start_and_not_for_temporary_files(void **state)
+{
+	(void)state;
+	c = cluster_up(1, "publish_idle=0");
+	shell("mkdir conf; echo early >conf/a");
+	start_as_unit("conf");
+	await_run(revision(), "ran", 0);
+	shell("grep -qx early %s/local/a", c->dir);
+	shell("cd conf; for f in .a.swp 4913 '#a#' a.bak; do echo x >$f; rm $f; done; "
+	      "mkdir .git; echo x >.git/HEAD; echo new >a.tmp");
+	shell("mv conf/a.tmp conf/a");
+	await_run(revision(), "ran", 0);
+	shell("grep -qx new %s/local/a", c->dir);
+	shell("mkdir conf/d.tmp; ln -s ../a conf/d.tmp/link");
+	await_run(revision(), "ran", 0);
+	end();
+
+	start_as_unit("conf/b.tmp");
+	await_run(revision(), "ran", 0);
+	shell("ln -s a conf/b.tmp");
+	await_run(revision(), "ran", 0);
+	end();
+}
+
 static int teardown(void **state)
 {
 	if (pid > 0 && kill(pid, SIGKILL) == 0)
@@ -270,6 +313,7 @@ int main(void)
 		STORY(restart_compaction_and_restore_hide_no_change),
 		STORY(a_new_cluster_at_the_same_revision_counts_as_a_change),
 		STORY(a_run_that_loses_the_mount_is_repeated_when_it_is_back),
+		STORY(the_unit_runs_at_its_start_and_not_for_temporary_files),
 		STORY(a_signal_reaches_all_of_the_command),
 		STORY(a_command_that_ignores_the_signal_is_killed),
 	};

@@ -206,6 +206,21 @@ static void verify_and_max_time_work_without_rolling(void **state)
 	await(0, path("{\"revision\":%d,\"event\":\"ran\",\"status\":124}", change("good")));
 }
 
+static void neither_a_swap_file_nor_a_new_start_ends_a_stop(void **state)
+{
+	(void)state;
+	start("--ttl=60");
+	const int bad = change("bad"), failed = first_runner(), other = (failed + 1) % NODES;
+	await_stop(failed, bad);
+	ctl("put", ".conf.swp", "x");
+	assert_int_equal(kill(pids[other], SIGKILL), 0);
+	waitpid(pids[other], NULL, 0);
+	assert_int_equal(unlink(path("%s/said%d", c->dir, other)), 0);
+	watch(other, "--rolling", "--initial");
+	await_event(other, bad, "stopped");
+	assert_string_equal(runs(), path("%d", failed));
+}
+
 static int teardown(void **state)
 {
 	if (c)
@@ -227,6 +242,7 @@ int main(void)
 		STORY(a_change_during_a_turn_reaches_each_machine),
 		STORY(a_death_in_the_turn_stops_all_until_the_stop_is_revoked),
 		STORY(a_node_that_was_down_delays_nobody_and_obeys_the_stop),
+		STORY(neither_a_swap_file_nor_a_new_start_ends_a_stop),
 		STORY(verify_and_max_time_work_without_rolling),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
