@@ -22,11 +22,13 @@
 	"  --no-service           start the daemon itself, not a systemd service\n"
 
 static const struct ctl_command commands[] = {
-	{"init", "MOUNTPOINT " SETUP_ARGUMENTS, 1, 1, SETUP_TAKES, ctl_init,
-	 .summary = "make this machine a new cluster",
+	{"init", "MOUNTPOINT [--from FILE] " SETUP_ARGUMENTS, 1, 1, SETUP_TAKES | GIVEN_FROM,
+	 ctl_init, .summary = "make this machine a new cluster",
 	 .help = "Makes a key and a configuration, starts the node, and prints the command with\n"
 		 "which other machines join. Files in MOUNTPOINT become the first revision.\n"
-		 "\n" SETUP_HELP,
+		 "\n"
+		 "  --from FILE            begin with the files, key and options of this "
+		 "backup\n" SETUP_HELP,
 	 .example = "  tallyctl init /etc/shared\n"},
 	{"token", "[--ttl T] [--mirror LABEL [--only PATH]...]", 0, 0,
 	 GIVEN_TTL | GIVEN_MIRROR | GIVEN_ONLY, ctl_token,
@@ -241,9 +243,16 @@ static const struct ctl_command commands[] = {
 		 "hash prints a hash of its data, which is the same on all nodes at one "
 		 "revision.\n",
 	 .example = "  tallyctl endpoint health\n"},
+	{"backup", "FILE [--consistency serial|linearizable]", 1, 1, GIVEN_CONSISTENCY, ctl_backup,
+	 .summary = "save all that new machines need in one file",
+	 .help = "Writes the files, their history, the cluster's key and its options to FILE.\n"
+		 "Guard FILE like the key. \"init MOUNTPOINT --from FILE\" makes a cluster of it.\n"
+		 "\n"
+		 "  --consistency C  serial needs no majority, but can save old data\n",
+	 .example = "  tallyctl backup /var/backups/shared.snap\n"},
 	{"snapshot",
 	 "save FILE [--consistency serial|linearizable] | restore FILE DATA | status FILE", 2, 3,
-	 GIVEN_CONSISTENCY, ctl_snapshot, .summary = "save, check or restore a backup",
+	 GIVEN_CONSISTENCY, ctl_snapshot, .summary = "save, check or restore the store alone",
 	 .help = "save writes the whole store with its history to FILE. status checks FILE.\n"
 		 "restore makes the data directory DATA of a new cluster of one node from it.\n"
 		 "\n"

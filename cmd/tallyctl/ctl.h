@@ -36,6 +36,7 @@ enum ctl_given {
 	GIVEN_TEST = 1 << 18,
 	GIVEN_ADDRESS = 1 << 19,
 	GIVEN_FORCE = 1 << 20,
+	GIVEN_FROM = 1 << 21,
 	GIVEN_WAIT = 1 << 22,
 	GIVEN_MIRROR = 1 << 23,
 	GIVEN_ONLY = 1 << 24,
@@ -87,6 +88,7 @@ struct ctl_options {
 	const char *data;
 	const char *config;
 	const char *replace;
+	const char *from;         /* The backup in --from, or NULL. */
 	char mount_options[2048]; /* The values of all -o options, joined by commas. */
 	char **args; /* The command name and its arguments. The array ends with NULL. */
 	int args_count;
@@ -138,7 +140,10 @@ int ctl_publish(struct ctl *ctl);
 int ctl_adopt(struct ctl *ctl);
 int ctl_endpoint(struct ctl *ctl);
 int ctl_compact(struct ctl *ctl);
+int ctl_backup(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);
+/* Makes the data directory of a new cluster from a snapshot or backup, with a progress bar. */
+int ctl_restore(const char *path, const char *data, struct restored *out);
 /* Returns true for `snapshot save`. The other snapshot commands work offline on a file. */
 bool ctl_snapshot_needs_node(const struct ctl_options *o);
 /*

@@ -98,6 +98,12 @@ static bool set_config(struct ctl_options *o, const char *text)
 	return *text != '\0';
 }
 
+static bool set_from(struct ctl_options *o, const char *text)
+{
+	o->from = text;
+	return *text != '\0';
+}
+
 static bool set_replace(struct ctl_options *o, const char *text)
 {
 	o->replace = text;
@@ -293,6 +299,7 @@ static const struct option_rule {
 	{"config", required_argument, GIVEN_SETUP, set_config, 0},
 	{"options", required_argument, GIVEN_SETUP, set_mount_options, 'o'},
 	{"no-service", no_argument, GIVEN_NO_SERVICE, NULL, 0},
+	{"from", required_argument, GIVEN_FROM, set_from, 0},
 	{"replace", required_argument, GIVEN_REPLACE, set_replace, 0},
 	{"witness", no_argument, GIVEN_WITNESS, NULL, 0},
 	{"prefix", no_argument, GIVEN_PREFIX, NULL, 0},

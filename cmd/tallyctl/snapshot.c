@@ -1,8 +1,9 @@
 /*
- * tallyctl snapshot: saves the store of a running node into a file, and checks or restores such a
- * file offline.
+ * tallyctl snapshot and backup: save the store of a running node into a file, and check or restore
+ * such a file offline.
  */
 #include "base/error.h"
+#include "cmd/tallyctl/backup.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
 #include "store/node/recovery/restore.h"
@@ -41,6 +42,7 @@ static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_
 /* A snapshot download in progress. All pages must come from the node that took the snapshot. */
 struct download {
 	struct ctl *ctl;
+	bool backup; /* True if the file also gets the key and the options. */
 	struct client_call call;
 	struct rpc_request request;
 	struct snapshot_file *file;
@@ -52,7 +54,7 @@ struct download {
 
 static int download_failed(struct download *f)
 {
-	ctl_message("snapshot save: %s", f->why.text);
+	ctl_message("%s: %s", f->backup ? "backup" : "snapshot save", f->why.text);
 	return CTL_REFUSED;
 }
 
@@ -82,8 +84,16 @@ static int download_begin(struct download *f, const char *path)
 	if (status)
 		return status;
 	const struct response *r = &f->call.response;
-	if (snapshot_file_create(path, r->text, &f->file, &f->why))
-		return download_failed(f);
+	struct writer settings = {0};
+	if (f->backup)
+		status = backup_collect(f->ctl, r->next, &settings);
+	if (!status &&
+	    snapshot_file_create(path, r->text, (struct span){settings.data, settings.size},
+				 &f->file, &f->why))
+		status = download_failed(f);
+	writer_wipe(&settings);
+	if (status)
+		return status;
 	f->request.flags = 0;
 	f->request.rev = r->count;
 	f->request.from = (struct span){f->from, 0};
@@ -131,10 +141,12 @@ static int download_pages(struct download *f)
 	return CTL_DONE;
 }
 
-static int snapshot_save_command(struct ctl *ctl, const char *path)
+static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 {
-	struct download f = {
-		.ctl = ctl, .call = {.endpoint = CLIENT_ANY}, .count = dump_count_new()};
+	struct download f = {.ctl = ctl,
+			     .backup = backup,
+			     .call = {.endpoint = CLIENT_ANY},
+			     .count = dump_count_new()};
 	int status = download_begin(&f, path);
 	if (status == CTL_DONE)
 		status = download_pages(&f);
@@ -197,17 +209,24 @@ static void show_restoring(uint64_t done_bytes, uint64_t total_bytes)
 	progress_show("restoring", done_bytes, total_bytes);
 }
 
-static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
+int ctl_restore(const char *path, const char *data, struct restored *out)
 {
 	struct error why;
-	struct restored got;
-	if (store_restore(path, data, show_restoring, &got, &why) < 0) {
+	if (store_restore(path, data, show_restoring, out, &why) < 0) {
 		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
 	progress_finish();
-	ctl_print_restored(ctl, &got);
 	return CTL_DONE;
+}
+
+static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
+{
+	struct restored got;
+	int status = ctl_restore(path, data, &got);
+	if (status == CTL_DONE)
+		ctl_print_restored(ctl, &got);
+	return status;
 }
 
 bool ctl_snapshot_needs_node(const struct ctl_options *o)
@@ -215,11 +234,16 @@ bool ctl_snapshot_needs_node(const struct ctl_options *o)
 	return o->args_count < 2 || strcmp(o->args[1], "save") == 0;
 }
 
+int ctl_backup(struct ctl *ctl)
+{
+	return snapshot_save_command(ctl, ctl->args[0], true);
+}
+
 int ctl_snapshot(struct ctl *ctl)
 {
 	char **a = ctl->args;
 	if (strcmp(a[0], "save") == 0 && ctl->args_count == 2)
-		return snapshot_save_command(ctl, a[1]);
+		return snapshot_save_command(ctl, a[1], false);
 	if (strcmp(a[0], "status") == 0 && ctl->args_count == 2)
 		return snapshot_status_command(ctl, a[1]);
 	if (strcmp(a[0], "restore") == 0 && ctl->args_count == 3)

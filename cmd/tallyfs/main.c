@@ -470,6 +470,8 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	char client[STORE_ADDRESS_MAX];
 
 	config.data = d->data;
+	config.secret_file = d->secret_file;
+	config.shared_options = d->options.inherited.list;
 	config.went_back = went_back;
 	config.went_back_ctx = d;
 	d->pages = (struct pages){&d->readiness, write_metrics, d};

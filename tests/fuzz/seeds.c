@@ -498,7 +498,7 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 	struct span manifest = mvcc_dump_manifest(d);
 	seed("snapshot", weak, manifest.data, manifest.size);
 	snprintf(path, sizeof(path), "%s/file", top);
-	FUZZ_CHECK(snapshot_file_create(path, manifest, &f, &why) == 0);
+	FUZZ_CHECK(snapshot_file_create(path, manifest, (struct span){0}, &f, &why) == 0);
 	writer_bytes(&stream, manifest.data, manifest.size);
 	add_frame(&frames,
 		  &(struct transfer_frame){.kind = TRANSFER_OFFER, .id = 3, .manifest = manifest});

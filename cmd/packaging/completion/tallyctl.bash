@@ -48,7 +48,7 @@ _tallyctl_members() {
 _tallyctl_options() {
 	_tallyctl_words '--endpoints --secret --balance --timeout --output --json --help --version'
 	case ${args[0]-} in
-	init) _tallyctl_words '--name --address --data --config --options --no-service' ;;
+	init) _tallyctl_words '--name --address --data --config --options --no-service --from' ;;
 	join)
 		_tallyctl_words '--name --address --data --config --options --no-service
 			--replace --witness'
@@ -72,14 +72,14 @@ _tallyctl_options() {
 	member) _tallyctl_words --learner ;;
 	recover) _tallyctl_words --address ;;
 	lease) _tallyctl_words '--once --keys' ;;
-	snapshot) _tallyctl_words --consistency ;;
+	snapshot | backup) _tallyctl_words --consistency ;;
 	esac
 }
 
 _tallyctl_value() {
 	case $option in
 	--endpoints) _tallyctl_local -d ;;
-	--secret) _tallyctl_local -f ;;
+	--secret | --from) _tallyctl_local -f ;;
 	--data | --config) _tallyctl_local -d ;;
 	--only) if [[ $cur == /* ]]; then _tallyctl_local -f; else _tallyctl_keys; fi ;;
 	--test | --verify) _tallyctl_local -c ;;
@@ -94,7 +94,7 @@ _tallyctl_argument() {
 	0:*) _tallyctl_words 'init token join leave show blame undo
 		get put del log diff rollback publish adopt txn watch on-change status
 		member mirror doctor move-leader lease compact endpoint
-		snapshot renumber recover' ;;
+		backup snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
 	1:mirror:) _tallyctl_words 'key list revoke reset' ;;
@@ -114,7 +114,7 @@ _tallyctl_argument() {
 	1:move-leader: | 2:member:update | 2:member:promote | 2:member:remove) _tallyctl_members ;;
 	1:recover: | 1:renumber: | 3:snapshot:restore) _tallyctl_local -d ;;
 	2:on-change:*) _tallyctl_local -c ;;
-	2:snapshot:* | *:on-change:?*) _tallyctl_local -f ;;
+	1:backup: | 2:snapshot:* | *:on-change:?*) _tallyctl_local -f ;;
 	esac
 }
 
@@ -133,7 +133,7 @@ _tallyctl() {
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
 		--endpoints | --secret | --balance | --timeout | --output | --rev | \
 			--consistency | --limit | --address | --name | --data | --config | \
-			--options | -o | --replace | --mirror | --only | --lease | --ttl | \
+			--options | -o | --replace | --mirror | --only | --lease | --ttl | --from | \
 			--since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue

@@ -1,4 +1,5 @@
-/* tallyctl init: makes this machine a new cluster of one. */
+/* tallyctl init: makes this machine a new cluster of one, empty or from a backup. */
+#include "cmd/tallyctl/backup.h"
 #include "cmd/tallyctl/setup/import.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -11,24 +12,49 @@
 #define KEY_BYTES 32
 #define KEY_TEXT_BYTES sodium_base64_ENCODED_LEN(KEY_BYTES, sodium_base64_VARIANT_ORIGINAL)
 
-static int install_with_new_key(struct setup *s)
+static void make_key(struct writer *out)
 {
-	char key[KEY_TEXT_BYTES], own[PATH_MAX + 512], kept[sizeof(s->kept)];
-	char client[SETUP_CLIENT_BYTES];
 	uint8_t random[KEY_BYTES];
-	int status = setup_name_kept(s, kept);
+	char *key = writer_reserve(out, KEY_TEXT_BYTES);
+
+	secret_random(random, sizeof(random));
+	sodium_bin2base64(key, KEY_TEXT_BYTES, random, sizeof(random),
+			  sodium_base64_VARIANT_ORIGINAL);
+	key[KEY_TEXT_BYTES - 1] = '\n';
+}
+
+static int install_first_node(struct setup *s, const struct backup_settings *settings)
+{
+	char own[PATH_MAX + 512], kept[sizeof(s->kept)] = "", client[SETUP_CLIENT_BYTES];
+	/* A restored cluster does not import the files of the mount point. */
+	int status = s->options.from ? CTL_DONE : setup_name_kept(s, kept);
 
 	if (status != CTL_DONE)
 		return status;
-	secret_random(random, sizeof(random));
-	sodium_bin2base64(key, sizeof(key), random, sizeof(random), sodium_base64_VARIANT_ORIGINAL);
-	key[sizeof(key) - 1] = '\n';
 	setup_choose_client(s, client);
 	/* The new node gets cluster= with only itself, which gives it a random cluster id. With
 	 * listen= instead, it would keep its old address after a later `tallyctl member update`. */
 	snprintf(own, sizeof(own), "cluster=%s=%s%s," SETUP_UNFINISHED "=%s", s->who.name,
 		 s->who.address, client, kept);
-	return setup_install(s, (struct span){key, sizeof(key)}, own, "");
+	return setup_install(s, (struct span){settings->key.data, settings->key.size}, own,
+			     settings->options);
+}
+
+static int install_new_cluster(struct setup *s)
+{
+	struct backup_settings settings = {0};
+	int status = s->options.from ? backup_read(s->options.from, &settings) : CTL_DONE;
+	const bool has_key = settings.key.size > 0;
+
+	if (!has_key)
+		make_key(&settings.key);
+	if (status == CTL_DONE)
+		status = install_first_node(s, &settings);
+	if (status == CTL_DONE && s->options.from && !has_key)
+		setup_say(&s->ctl, "%s holds no key, so the cluster has a new one.",
+			  s->options.from);
+	writer_wipe(&settings.key);
+	return status;
 }
 
 static int import_kept_files(struct setup *s)
@@ -49,7 +75,7 @@ static int import_kept_files(struct setup *s)
  * marks the configuration as complete. */
 static int init_finish(struct setup *s)
 {
-	int status = s->kept[0] ? import_kept_files(s) : CTL_DONE;
+	int status = s->kept[0] && !s->options.from ? import_kept_files(s) : CTL_DONE;
 
 	if (status == CTL_DONE)
 		status = setup_enable(s);
@@ -77,7 +103,7 @@ static int init_new(struct setup *s)
 	if (status == CTL_DONE)
 		status = setup_check_place(s);
 	if (status == CTL_DONE)
-		status = install_with_new_key(s);
+		status = install_new_cluster(s);
 	if (status == CTL_DONE)
 		status = init_finish(s);
 	if (status != CTL_DONE) {
@@ -85,7 +111,13 @@ static int init_new(struct setup *s)
 		return status;
 	}
 	setup_describe(s, "is a new cluster");
-	if (s->kept[0])
+	if (s->options.from)
+		setup_say(&s->ctl,
+			  "It has the files of %s. Let each mirror join again, with a new token.",
+			  s->options.from);
+	if (s->kept[0] && s->options.from)
+		setup_report_kept_files(s);
+	else if (s->kept[0])
 		setup_say(&s->ctl,
 			  "The files that were there are the first revision. A copy stays in %s.",
 			  s->kept);
@@ -95,6 +127,17 @@ static int init_new(struct setup *s)
 static bool mounts_at(const struct service_conf *c, const void *mountpoint)
 {
 	return strcmp(c->mountpoint, mountpoint) == 0;
+}
+
+static int refuse_restore(const struct setup *s)
+{
+	char conf[NODE_FILE_BYTES], key[NODE_FILE_BYTES];
+
+	ctl_message(
+		"%s is set up already: to restore here, stop the node, and move %s, %s and %s away",
+		s->config.mountpoint, service_conf_path(&s->config, "conf", conf),
+		service_conf_path(&s->config, "key", key), s->config.data);
+	return CTL_REFUSED;
 }
 
 static int init_or_resume(struct setup *s, const char *mountpoint)
@@ -109,6 +152,8 @@ static int init_or_resume(struct setup *s, const char *mountpoint)
 		}
 		if (option_list_get(s->config.options, SETUP_UNFINISHED, kept))
 			return init_continue(s, kept);
+		if (s->options.from)
+			return refuse_restore(s);
 		int status = setup_resume(s);
 		if (status == CTL_DONE)
 			setup_say(&s->ctl, "%s is set up already, and its node runs.", mountpoint);

@@ -294,6 +294,11 @@ int setup_start(struct setup *s)
 		status = check_trust(datadir_protect, c->data);
 	if (status == CTL_DONE)
 		status = claim_data(c->data);
+	/* After an interrupted `init --from`, DATA is either complete or empty. */
+	if (status == CTL_DONE && s->options.from && setup_dir_has_files(c->data) == 0) {
+		status = ctl_restore(s->options.from, c->data, &(struct restored){0});
+		s->launched = status == CTL_DONE;
+	}
 	if (status == CTL_DONE && c->mountpoint[0])
 		status = keep_local_files(s);
 	if (status == CTL_DONE)

@@ -30,7 +30,7 @@ struct setup {
 	char *made[SETUP_MADE_MAX]; /* The directories that were created, in this order. */
 	unsigned made_count;
 	bool configured;
-	bool launched;
+	bool launched; /* True once DATA may hold something of the new node. */
 	bool enabled;
 };
 

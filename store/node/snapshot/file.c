@@ -10,6 +10,11 @@
  *   end     0 u32 0                  4 u32 CRC32C of all chunks, concatenated
  *           8 u64 bytes of all chunks   16 u64 chunks   24 u32 CRC32C of bytes 0..23
  *
+ * A backup is a snapshot with this part before its head:
+ *
+ *           0 u64 magic "tallybak"   8 u32 bytes of the settings   12 settings, then u32 CRC32C of
+ *           the settings
+ *
  * In a valid file, nothing follows the end. The chunks are in order, hold only valid entries,
  * and match the manifest. */
 #include "store/node/snapshot/file.h"
@@ -27,7 +32,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define MAGIC UINT64_C(0x706e73796c6c6174) /* The magic number is "tallysnp" in ASCII. */
+#define MAGIC UINT64_C(0x706e73796c6c6174)        /* The magic number is "tallysnp" in ASCII. */
+#define BACKUP_MAGIC UINT64_C(0x6b6162796c6c6174) /* This is "tallybak". */
+#define SETTINGS_BYTES_MAX (1u << 20)
 #define FORMAT 1u
 #define HEAD_BYTES 16u
 #define END_BYTES 28u
@@ -36,6 +43,7 @@ struct snapshot_file {
 	FILE *stream;
 	char path[PATH_MAX];
 	char temporary[PATH_MAX + 8];
+	struct writer settings; /* The settings of a backup, which hold a key. */
 	struct writer manifest_bytes;
 	/* The snapshot's decoded description (manifest), which points into manifest_bytes. */
 	struct dump_manifest manifest;
@@ -74,6 +82,7 @@ void snapshot_file_close(struct snapshot_file *f)
 		return;
 	if (f->stream)
 		fclose(f->stream);
+	writer_wipe(&f->settings);
 	writer_free(&f->manifest_bytes);
 	free(f->chunk);
 	free(f);
@@ -83,6 +92,17 @@ static bool write_exactly(struct snapshot_file *f, const void *data, size_t size
 {
 	errno = 0;
 	return fwrite(data, 1, size, f->stream) == size;
+}
+
+static bool put_settings(struct snapshot_file *f, struct span settings)
+{
+	struct writer w = {0};
+	writer_u64(&w, BACKUP_MAGIC);
+	writer_bytes(&w, settings.data, settings.size);
+	writer_u32(&w, crc32c(0, settings.data, settings.size));
+	bool done = write_exactly(f, w.data, w.size);
+	writer_wipe(&w);
+	return done;
 }
 
 static bool put_head(struct snapshot_file *f)
@@ -98,8 +118,8 @@ static bool put_head(struct snapshot_file *f)
 	return done;
 }
 
-int snapshot_file_create(const char *path, struct span manifest, struct snapshot_file **out,
-			 struct error *why)
+int snapshot_file_create(const char *path, struct span manifest, struct span settings,
+			 struct snapshot_file **out, struct error *why)
 {
 	struct dump_manifest m;
 	if (strlen(path) >= PATH_MAX)
@@ -114,7 +134,7 @@ int snapshot_file_create(const char *path, struct span manifest, struct snapshot
 	unlink(f->temporary);
 	int fd = open(f->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	f->stream = fd < 0 ? NULL : fdopen(fd, "w");
-	if (!f->stream || !put_head(f)) {
+	if (!f->stream || (settings.size > 0 && !put_settings(f, settings)) || !put_head(f)) {
 		int rc = snapshot_io_error(why, f->temporary);
 		snapshot_file_abandon(f);
 		return rc;
@@ -189,10 +209,30 @@ static bool head_is_ours(const uint8_t *bytes, size_t size)
 	       crc32c(crc32c(crc32c(0, bytes, 8), &format, 4), bytes + 12, size - 12);
 }
 
+/* Reads the first eight bytes of the head into `magic`, and before them any settings. */
+static int read_settings(struct snapshot_file *f, uint8_t magic[8], struct error *why)
+{
+	uint32_t size, crc;
+	if (!read_exactly(f, magic, 8))
+		return snapshot_damaged(f, why, "too short for a snapshot");
+	struct reader r = reader_over(magic, 8);
+	if (reader_u64(&r) != BACKUP_MAGIC)
+		return 0;
+	if (!read_exactly(f, &size, sizeof(size)) || size == 0 || size > SETTINGS_BYTES_MAX ||
+	    !read_exactly(f, writer_reserve(&f->settings, size), size) ||
+	    !read_exactly(f, &crc, sizeof(crc)) || crc != crc32c(0, f->settings.data, size) ||
+	    !read_exactly(f, magic, 8))
+		return snapshot_damaged(f, why, "its key and options fail their check");
+	return 0;
+}
+
 static int read_head(struct snapshot_file *f, struct error *why)
 {
 	uint8_t bytes[HEAD_BYTES + DUMP_MANIFEST_BYTES_MAX + 4];
-	if (!read_exactly(f, bytes, HEAD_BYTES))
+	int rc = read_settings(f, bytes, why);
+	if (rc < 0)
+		return rc;
+	if (!read_exactly(f, bytes + 8, HEAD_BYTES - 8))
 		return snapshot_damaged(f, why, "too short for a snapshot");
 	struct reader r = reader_over(bytes, HEAD_BYTES);
 	uint64_t magic = reader_u64(&r);
@@ -243,6 +283,11 @@ const struct dump_manifest *snapshot_file_manifest(const struct snapshot_file *f
 struct span snapshot_file_manifest_bytes(const struct snapshot_file *f)
 {
 	return (struct span){f->manifest_bytes.data, f->manifest_bytes.size};
+}
+
+struct span snapshot_file_settings(const struct snapshot_file *f)
+{
+	return (struct span){f->settings.data, f->settings.size};
 }
 
 const struct load_progress *snapshot_file_progress(const struct snapshot_file *f)

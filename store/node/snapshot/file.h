@@ -12,9 +12,10 @@
 
 struct snapshot_file;
 
-/* Starts writing a snapshot to PATH.tmp, and removes any leftover of an earlier attempt. */
-int snapshot_file_create(const char *path, struct span manifest, struct snapshot_file **out,
-			 struct error *why);
+/* Starts writing a snapshot to PATH.tmp, and removes any leftover of an earlier attempt. With
+ * `settings`, the file is a backup. The functions here do not look into the settings. */
+int snapshot_file_create(const char *path, struct span manifest, struct span settings,
+			 struct snapshot_file **out, struct error *why);
 /* Appends a chunk, which must have 1 to DUMP_CHUNK_BYTES_MAX bytes. */
 int snapshot_file_add(struct snapshot_file *f, struct span chunk, struct error *why);
 /* Syncs the file, and renames it to its final name. Always frees `f`, and removes PATH.tmp on
@@ -27,6 +28,8 @@ int snapshot_file_open(const char *path, struct snapshot_file **out, struct erro
 /* These functions return the snapshot's manifest, which is valid until the file is closed. */
 const struct dump_manifest *snapshot_file_manifest(const struct snapshot_file *f);
 struct span snapshot_file_manifest_bytes(const struct snapshot_file *f);
+/* Returns the settings of an opened backup until it is closed, or nothing for a snapshot. */
+struct span snapshot_file_settings(const struct snapshot_file *f);
 /* Returns 1 and the next verified chunk, which is valid until the next call. Returns 0 at the
  * end, once the checksum of the whole file has been verified. */
 int snapshot_file_next(struct snapshot_file *f, struct span *chunk, struct error *why);

@@ -10,6 +10,17 @@ _Static_assert(DUMP_CHUNK_BYTES_MAX <= PROTOCOL_PAGE_BYTES &&
 		       DUMP_POSITION_BYTES_MAX <= PROTOCOL_KEY_MAX,
 	       "a page is a response");
 
+static void answer_backup_settings(const struct store_config *config, struct answer *out)
+{
+	struct writer w = {0};
+
+	writer_string(&w, config->secret_file ? config->secret_file : "");
+	writer_string(&w, config->shared_options ? config->shared_options : "");
+	if (w.size <= sizeof(out->next))
+		out->head.next = (struct span){memcpy(out->next, w.data, w.size), w.size};
+	writer_free(&w);
+}
+
 static void answer_snapshot_begin(struct store *s, struct answer *out)
 {
 	uint64_t id = 0;
@@ -25,6 +36,7 @@ static void answer_snapshot_begin(struct store *s, struct answer *out)
 		answer_refuse(out, rc, "snapshot: %s", strerror(-rc));
 		return;
 	}
+	answer_backup_settings(store_settings(s), out);
 	out->head.count = id;
 	out->head.flags = PROTOCOL_MORE;
 	out->head.revision = mvcc_revision(store_mvcc(s));

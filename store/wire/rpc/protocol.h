@@ -141,7 +141,8 @@ enum request_type {
 	REQUEST_MOVE_LEADER = 21,
 	/*
 	 * Downloads a snapshot. With `rev` 0, the node takes a snapshot, and returns its manifest
-	 * in `text` and a snapshot ID in `count`.
+	 * in `text` and a snapshot ID in `count`. Since 0.4.0, `next` has the path of the node's key
+	 * file and its options for other machines, each with a length prefix.
 	 *
 	 * With the snapshot ID in `rev`, the node returns page number `limit` (from 0), which
 	 * starts after the position `from` (at first empty). The response has a chunk

@@ -1,5 +1,6 @@
 /* Tests how a machine becomes a mirror: keys, tokens, join, and the other commands on a mirror. */
 #include "store/config.h"
+#include "tests/lib/files.h"
 #include "tests/lib/script.h"
 
 #include <stdio.h>
@@ -290,6 +291,31 @@ static void reset_fails_below_a_mirror_that_has_the_old_history(void **state)
 	says("on site mirror reset >/dev/null; on web mirror reset >/dev/null; cat web/f", "wiped");
 }
 
+static void one_backup_is_enough_for_a_new_machine(void **state)
+{
+	(void)state;
+	make_machines();
+	says(path("enter one init --address 127.0.0.1:%d -o retain=30d >/dev/null\n"
+		  "echo 1 >one/f; echo 2 >one/f; on one backup saved >/dev/null; stat -c %%a "
+		  "saved\n"
+		  "on one snapshot save plain >/dev/null; $ctl snapshot status saved | tail -n 1\n"
+		  "stop one.data; mkdir two; touch two/local\n"
+		  "enter two init --from saved --address 127.0.0.1:%d >/dev/null\n"
+		  "cat two/f two/f@-1; ls two two.local; cmp one.conf/one.key two.conf/two.key\n"
+		  "grep -o retain=30d two.conf/two.conf\n"
+		  "enter three init --from plain --address 127.0.0.1:%d | grep -c 'no key'; cat "
+		  "three/f",
+		  free_port(), free_port(), free_port()),
+	     "600\nchecksum: ok\n2\n1\ntwo:\nf\n\ntwo.local:\nlocal\nretain=30d\n1\n2\n");
+	refuses("enter two init --from saved", 1, "is set up already");
+	refuses("head -c -9 saved >cut; enter four init --from cut --address 127.0.0.1", 1,
+		"is damaged");
+	refuses("printf '!' | dd of=cut bs=1 seek=20 conv=notrunc status=none\n"
+		"enter four init --from cut --address 127.0.0.1",
+		1, "key and options fail");
+	says("find . -maxdepth 1 -name 'four*'", "");
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, stop_machines)
 
 int main(void)
@@ -305,6 +331,7 @@ int main(void)
 		TEST(reset_returns_when_the_mount_shows_the_new_history),
 		TEST(join_leaves_nothing_behind_if_no_upstream_gives_a_copy),
 		TEST(join_returns_when_the_new_key_is_in_effect),
+		TEST(one_backup_is_enough_for_a_new_machine),
 		TEST(reset_fails_below_a_mirror_that_has_the_old_history),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

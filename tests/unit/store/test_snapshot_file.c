@@ -26,7 +26,7 @@ static const char *temporary_path(const struct fixture *f)
 static struct snapshot_file *create(struct fixture *f, struct span manifest)
 {
 	struct snapshot_file *file = NULL;
-	if (snapshot_file_create(file_path(f), manifest, &file, &why))
+	if (snapshot_file_create(file_path(f), manifest, (struct span){0}, &file, &why))
 		fail_msg("%s", why.text);
 	return file;
 }
