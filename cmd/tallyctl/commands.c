@@ -30,12 +30,14 @@ static const struct ctl_command commands[] = {
 		 "  --from FILE            begin with the files, key and options of this "
 		 "backup\n" SETUP_HELP,
 	 .example = "  tallyctl init /etc/shared\n"},
-	{"token", "[--ttl T] [--mirror LABEL [--only PATH]...]", 0, 0,
-	 GIVEN_TTL | GIVEN_MIRROR | GIVEN_ONLY, ctl_token,
+	{"token", "[--ttl T] [--once] [--mirror LABEL [--only PATH]...] | list | revoke ID", 0, 2,
+	 GIVEN_ONCE | GIVEN_TTL | GIVEN_MIRROR | GIVEN_ONLY, ctl_token,
 	 .summary = "print the command with which a machine joins",
 	 .help = "Prints a line \"tallyctl join TOKEN\". Until the token expires, anybody who has\n"
 		 "it can join, and so read and change all files.\n"
+		 "list shows the tokens that are valid, and revoke ends one.\n"
 		 "\n"
+		 "  --once          only one member can join with it\n"
 		 "  --ttl T         how long the token lasts (24h)\n"
 		 "  --mirror LABEL  the machines become mirrors, which can only read\n"
 		 "  --only PATH     the mirrors get only this file or directory; may be repeated\n",

@@ -53,7 +53,7 @@ _tallyctl_options() {
 		_tallyctl_words '--name --address --data --config --options --no-service
 			--replace --witness'
 		;;
-	token) _tallyctl_words '--ttl --mirror --only' ;;
+	token) _tallyctl_words '--ttl --once --mirror --only' ;;
 	mirror) _tallyctl_words --only ;;
 	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
 	put) _tallyctl_words --lease ;;
@@ -96,6 +96,7 @@ _tallyctl_argument() {
 		member mirror doctor move-leader lease compact endpoint
 		backup snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
+	1:token:) _tallyctl_words 'list revoke' ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
 	1:mirror:) _tallyctl_words 'key list revoke reset' ;;
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;

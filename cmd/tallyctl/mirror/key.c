@@ -44,7 +44,10 @@ static void note_missing_paths(struct ctl *ctl)
 
 int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call)
 {
-	struct rpc_request r = {.type = REQUEST_MIRROR_KEY, .key = span_of(label), .limit = ttl_s};
+	struct rpc_request r = {.type = REQUEST_MIRROR_KEY,
+				.key = span_of(label),
+				.rev = ttl_s > 0,
+				.limit = ttl_s};
 	struct client_call record = {.endpoint = CLIENT_ANY};
 	struct writer paths = {0};
 	int status = check_label(label);

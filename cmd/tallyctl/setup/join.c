@@ -301,6 +301,30 @@ static int check_arguments(const struct ctl *ctl, struct token *token)
 	return error ? CTL_REFUSED : CTL_USAGE;
 }
 
+/* A dead voter still counts for the majority, so the new one adds less safety than it seems. A new
+ * node has not heard all members at once, so each gets the time after which it counts as down. */
+static void warn_of_dead_voters(struct setup *s)
+{
+	const int64_t deadline_ns = clock_mono_ns() + OVERVIEW_DOWN_NS;
+	struct overview v;
+
+	for (bool again = true; again && !ctl_interrupted() && setup_overview(&s->ctl, &v);) {
+		const bool late = clock_mono_ns() >= deadline_ns;
+		again = false;
+		for (const struct overview_member *m = v.members; m < v.members + v.count; m++) {
+			if (!m->voter || overview_is_up(m))
+				continue;
+			again = !late;
+			if (late)
+				ctl_message("warning: the voter %s is down; if it is gone for "
+					    "good, run "
+					    "this command again with --replace %s",
+					    m->who.name, m->who.name);
+		}
+		ctl_pause(again ? RETRY_MS : 0);
+	}
+}
+
 static void report_joined(struct setup *s, bool again, unsigned voters)
 {
 	if (again)
@@ -309,6 +333,7 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 		setup_describe(s, "has joined");
 	if (s->kept[0])
 		setup_report_kept_files(s);
+	warn_of_dead_voters(s);
 	setup_advise(&s->ctl, voters);
 	if (s->options.json)
 		ctl_json_print_line(json_pack("{s:s, s:s, s:o, s:o}", "joined", s->who.name,

@@ -1,28 +1,140 @@
-/* tallyctl token: prints the command with which another machine joins. */
+/* tallyctl token: prints the command with which another machine joins, and lists and revokes
+ * tokens. */
+#include "base/clock.h"
+#include "cmd/tallyctl/commands.h"
 #include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/registry.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "cmd/tallyctl/table.h"
 #include "store/serve/join/token.h"
 
 #include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#define SECOND_NS UINT64_C(1000000000)
+#define PREFIX_BYTES (sizeof(REGISTRY_TOKEN_PREFIX) - 1)
+
+/* Puts a new token into the registry, if it needs that. `name` then gets the name of its record. */
+static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECORD_NAME_BYTES])
+{
+	const bool once = ctl->options->given & GIVEN_ONCE;
+	char word[TOKEN_TEXT_BYTES], value[1 + LABEL_BYTES] = {once};
+	struct token t;
+
+	snprintf(word, sizeof(word), "%.*s", (int)text.size, (const char *)text.data);
+	if (token_parse(word, &t) != 0 || !token_needs_record(&t.terms)) {
+		if (once)
+			ctl_message("--once needs version 0.4.0 on all members");
+		return once ? CTL_REFUSED : CTL_DONE;
+	}
+	snprintf(value + 1, LABEL_BYTES, "%s", ctl->options->mirror ? ctl->options->mirror : "");
+	const struct registry_record record = {token_record_name(&t.terms, name),
+					       t.terms.expires_s * SECOND_NS,
+					       {value, 1 + strlen(value + 1)}};
+	return ctl_register(ctl, &record, "the token was not recorded");
+}
 
 int setup_print_token(struct ctl *ctl, uint64_t ttl_s)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request r = {.type = REQUEST_TOKEN, .limit = ttl_s};
+	const struct rpc_request r = {.type = REQUEST_TOKEN, .rev = 1, .limit = ttl_s};
 	const char *label = ctl->options->mirror;
 	int status = label ? mirror_issue(ctl, label, ttl_s, &call) : ctl_call(ctl, &call, &r);
 	struct span text = call.response.text;
+	char name[TOKEN_RECORD_NAME_BYTES] = "";
 
+	if (status == CTL_DONE)
+		status = token_record(ctl, text, name);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o, s:o}", "token", ctl_json_string(text),
-					      "expires", ctl_json_u64(call.response.count)));
+		ctl_json_print_line(json_pack("{s:o, s:o, s:o}", "token", ctl_json_string(text),
+					      "expires", ctl_json_u64(call.response.count), "id",
+					      ctl_json_string_or_null(name + PREFIX_BYTES)));
 	else if (status == CTL_DONE)
 		printf("tallyctl join %.*s\n", (int)text.size, (const char *)text.data);
 	client_call_done(&call);
 	return status;
 }
 
-int ctl_token(struct ctl *ctl)
+static void token_list_add(const struct registry_record *record, struct table *t, json_t *list)
+{
+	const char *value = record->value.data;
+	const time_t expires = (time_t)(record->expires_ns / SECOND_NS);
+	char id[TOKEN_RECORD_NAME_BYTES], label[LABEL_BYTES], when[32] = "";
+	struct tm utc;
+
+	snprintf(id, sizeof(id), "%.*s", (int)(record->name.size - PREFIX_BYTES),
+		 (const char *)record->name.data + PREFIX_BYTES);
+	snprintf(label, sizeof(label), "%.*s", (int)record->value.size - 1, value + 1);
+	const char *role = label[0] ? "mirror" : "member";
+	if (list) {
+		json_array_append_new(list,
+				      json_pack("{s:o, s:s, s:o, s:b, s:I}", "id",
+						ctl_json_string_or_null(id), "role", role, "label",
+						ctl_json_string_or_null(label), "once",
+						value[0] == 1, "expires", (json_int_t)expires));
+		return;
+	}
+	if (gmtime_r(&expires, &utc))
+		strftime(when, sizeof(when), "%FT%TZ", &utc);
+	table_cell(t, COLOUR_NONE, "%s", id);
+	table_cell(t, COLOUR_NONE, "%s", role);
+	table_cell(t, COLOUR_NONE, "%s", label[0] ? label : "-");
+	table_cell(t, COLOUR_NONE, "%s", value[0] == 1 ? "once" : "many");
+	table_cell(t, COLOUR_NONE, "%s", when);
+	table_row(t);
+}
+
+static int token_list(struct ctl *ctl)
+{
+	const struct rpc_request r = {.type = REQUEST_REGISTRY,
+				      .rev = REGISTRY_TOKEN_PAGE,
+				      .limit = REGISTRY_TOKEN_PAGE + 1};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct registry_record record;
+	const int status = ctl_call(ctl, &call, &r);
+
+	if (status == CTL_DONE) {
+		struct reader page = reader_over(call.response.text.data, call.response.text.size);
+		json_t *list = ctl->options->json ? json_array() : NULL;
+		struct table t =
+			list ? (struct table){0} : table_begin("ID ROLE LABEL USES EXPIRES");
+
+		while (registry_next(&page, &record))
+			if (record.name.size > PREFIX_BYTES && record.value.size > 0 &&
+			    record.expires_ns > (uint64_t)clock_wall_ns())
+				token_list_add(&record, &t, list);
+		if (list)
+			ctl_json_print_line(list);
+		else
+			table_end(&t);
+	}
+	client_call_done(&call);
+	return status;
+}
+
+/* `which` is the ID of a token, or the token itself. */
+static int token_revoke(struct ctl *ctl, const char *which)
+{
+	char name[TOKEN_RECORD_NAME_BYTES];
+	struct token t;
+
+	if (token_parse(which, &t) == 0)
+		token_record_name(&t.terms, name);
+	else
+		snprintf(name, sizeof(name), REGISTRY_TOKEN_PREFIX "%s", which);
+	const int status =
+		ctl_register(ctl, &(struct registry_record){.name = {name, strlen(name)}},
+			     "no such token: see tallyctl token list");
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o}", "revoked",
+					      ctl_json_string_or_null(name + PREFIX_BYTES)));
+	else if (status == CTL_DONE)
+		printf("revoked %s\n", name + PREFIX_BYTES);
+	return status;
+}
+
+static int token_make(struct ctl *ctl)
 {
 	uint64_t ttl_s = ctl->options->ttl_s ? ctl->options->ttl_s : TOKEN_TTL_S_DEFAULT;
 
@@ -30,8 +142,25 @@ int ctl_token(struct ctl *ctl)
 		ctl_message("--only needs --mirror LABEL: a member has all files");
 		return CTL_USAGE;
 	}
+	if (ctl->options->mirror && (ctl->options->given & GIVEN_ONCE)) {
+		ctl_message(
+			"--once is for members: give a mirror's token a short --ttl, or revoke it");
+		return CTL_USAGE;
+	}
 	if (ttl_s <= TOKEN_TTL_S_MAX)
 		return setup_print_token(ctl, ttl_s);
 	ctl_message("--ttl: a token lasts at most %ud", TOKEN_TTL_S_MAX / 86400);
+	return CTL_USAGE;
+}
+
+int ctl_token(struct ctl *ctl)
+{
+	if (ctl->args_count == 0)
+		return token_make(ctl);
+	if (!ctl->options->given && ctl->args_count == 1 && strcmp(ctl->args[0], "list") == 0)
+		return token_list(ctl);
+	if (!ctl->options->given && ctl->args_count == 2 && strcmp(ctl->args[0], "revoke") == 0)
+		return token_revoke(ctl, ctl->args[1]);
+	ctl_message("usage: tallyctl token %s", ctl_command_find("token")->arguments);
 	return CTL_USAGE;
 }

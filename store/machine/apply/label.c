@@ -1,6 +1,7 @@
 /* label.c: applies COMMAND_LABEL. The command issues or revokes a label of mirrors, or sets the
- * random birth number that tells this cluster from a wiped one. */
+ * random birth number that tells this cluster from a wiped one. It also changes the registry. */
 #include "store/machine/apply/commands.h"
+#include "store/machine/state/registry.h"
 
 #include <errno.h>
 #include <string.h>
@@ -61,6 +62,16 @@ static int plan_birth(struct plan *p, const struct command *c)
 	return 0;
 }
 
+static int plan_register(struct plan *p, const struct command *c)
+{
+	const struct registry_record change = {c->key2, c->label.expires_ns, c->value};
+
+	if (c->key2.size == 0 || c->key2.size > REGISTRY_NAME_BYTES)
+		return -EINVAL;
+	int error = registry_plan(p->m, &change, (uint64_t)p->time_ns, &p->label.page);
+	return error == -ENOSPC ? error : plan_checked(p, error);
+}
+
 int apply_label(struct plan *p, const struct command *c)
 {
 	struct plan_label *l = &p->label;
@@ -71,6 +82,8 @@ int apply_label(struct plan *p, const struct command *c)
 	l->command = c;
 	if (c->label.action == LABEL_BIRTH)
 		return plan_birth(p, c);
+	if (c->label.action == LABEL_REGISTER)
+		return plan_register(p, c);
 	if (c->key2.size == 0 || c->key2.size >= sizeof(l->name))
 		return -EINVAL;
 	*(char *)mempcpy(l->name, c->key2.data, c->key2.size) = '\0';
@@ -85,6 +98,8 @@ void plan_commit_label(struct plan *p)
 
 	if (l->command && l->command->label.action == LABEL_ISSUE)
 		label_issued_store(p->m, l->name, l->command->value);
+	else if (l->command && l->command->label.action == LABEL_REGISTER)
+		registry_store(p->m, l->command->key2, &l->page);
 	else if (l->command)
 		labels_store(p->m, &l->table);
 }
@@ -92,5 +107,6 @@ void plan_commit_label(struct plan *p)
 void plan_reset_label(struct plan *p)
 {
 	labels_done(&p->label.table);
+	writer_free(&p->label.page);
 	p->label.command = NULL;
 }

@@ -149,6 +149,7 @@ struct plan_label {
 	const struct command *command; /* The command, if it is a COMMAND_LABEL; else NULL. */
 	char name[LABEL_BYTES];
 	struct labels table; /* The table of revoked labels, as the command leaves it. */
+	struct writer page;  /* The page of the registry, as the command leaves it. */
 };
 
 struct plan {

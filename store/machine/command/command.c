@@ -41,7 +41,7 @@
  *   ttl     u32 ttl_s
  *   renew   u64 renewals
  *   numbers u32 count, COMMAND_NUMBERS_COUNT
- *   label   u8 action, u64 birth
+ *   label   u8 action, u64 birth or expires_ns
  *   room    u64 quota, u64 room
  *   lock    u64 lease, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind,
  *           u8 exclusive, u8 flags, u64 request
@@ -688,7 +688,8 @@ static bool names_valid(const struct command *c)
 	case COMMAND_KV_COMPACT:
 		return c->format5 && (c->key.size == 0 || command_key_valid(c->key));
 	case COMMAND_LABEL:
-		return c->label.action >= LABEL_BIRTH && c->label.action <= LABEL_REVOKE &&
+		return c->label.action >= LABEL_BIRTH &&
+		       c->label.action <= (c->format5 ? LABEL_REGISTER : LABEL_REVOKE) &&
 		       without_nul(c->key2);
 	/* The key prefix of a DELETE need not be a valid path. */
 	case COMMAND_DELETE:

@@ -103,7 +103,10 @@ enum command_label_action {
 	LABEL_ISSUE = 2,
 	/* Revokes the keys of the label `key2`. Fails with -ENOENT unless that label or a label
 	 * above it is issued, and with -ENOSPC if the table is full. */
-	LABEL_REVOKE = 3
+	LABEL_REVOKE = 3,
+	/* Stores the record `key2` in the registry (store/machine/state/registry.h), or deletes it
+	 * if `value` is empty. Needs format 5. */
+	LABEL_REGISTER = 4
 };
 
 enum command_set {
@@ -400,7 +403,10 @@ struct command_space {
 
 struct command_label {
 	uint8_t action; /* enum command_label_action */
-	uint64_t birth; /* The cluster's birth number, for LABEL_BIRTH. */
+	union {
+		uint64_t birth;      /* The cluster's birth number, for LABEL_BIRTH. */
+		uint64_t expires_ns; /* The expiry of the record, for LABEL_REGISTER. */
+	};
 };
 
 /* A command sets only the parts of its type. The other parts stay zero, but for write.truncate_to,

@@ -61,8 +61,13 @@ void handler_label_written(struct store *s, const struct rpc_request *r,
 			   const struct command_result *result, struct answer *out);
 static inline bool handler_changes_labels(uint8_t type)
 {
-	return type == REQUEST_MIRROR_ISSUE || type == REQUEST_MIRROR_REVOKE;
+	return type == REQUEST_MIRROR_ISSUE || type == REQUEST_MIRROR_REVOKE ||
+	       type == REQUEST_REGISTER;
 }
+/* These functions build the command for a REGISTER request, and answer a REGISTRY request. */
+int handler_register_command(struct store *s, const struct rpc_request *r, struct command *c,
+			     struct answer *out);
+void handler_registry(struct store *s, const struct rpc_request *r, struct answer *out);
 /* handler_fleet answers a FLEET request for this node's own table, for handler_read.
  * handler_fleet_relayed builds the response from the result of store_fleet_ask. */
 void handler_fleet(struct store *s, const struct rpc_request *r, struct answer *out);

@@ -156,7 +156,11 @@ void handler_label_written(struct store *s, const struct rpc_request *r,
 	const int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
 
 	answer_clear(out);
-	if (error == -ENOENT) {
+	if (error == -ENOSPC && r->type == REQUEST_REGISTER) {
+		answer_refuse(out, error,
+			      "the cluster remembers too many tokens or mirrors: see "
+			      "tallyctl token list, and revoke some");
+	} else if (error == -ENOENT) {
 		out->head.error = error;
 		labels_issued(store_mvcc(s), &out->text);
 		out->head.text = (struct span){out->text.data, out->text.size};

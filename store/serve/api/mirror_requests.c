@@ -16,7 +16,7 @@ static const char *mirror_refusal(const struct rpc_request *r)
 		return "its hash would match no other: it checks its copy by itself, see `endpoint "
 		       "health`";
 	if (type == REQUEST_TOKEN || (type == REQUEST_MIRROR_KEY && r->limit > 0) ||
-	    type == REQUEST_MIRROR_ISSUE || type == REQUEST_MIRROR_REVOKE)
+	    handler_changes_labels(type) || type == REQUEST_REGISTRY)
 		return "it can't make tokens or revoke keys: " USE_A_MEMBER;
 	if (handler_changes_members(type) || (type == REQUEST_MEMBER_LIST && r->limit != 1))
 		return "it does not know the members: " USE_A_MEMBER;

@@ -287,7 +287,7 @@ bool handler_needs_barrier(const struct rpc_request *r)
 	if (r->type == REQUEST_SNAPSHOT)
 		return r->rev == 0 && !(r->flags & REQUEST_SERIAL);
 	if (r->type == REQUEST_LEASE_TTL || r->type == REQUEST_LEASE_LIST ||
-	    handler_is_history(r->type))
+	    r->type == REQUEST_REGISTRY || handler_is_history(r->type))
 		return !(r->flags & REQUEST_SERIAL);
 	return (r->type == REQUEST_GET || r->type == REQUEST_HISTORY) &&
 	       !(r->flags & REQUEST_SERIAL);
@@ -340,6 +340,8 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 		handler_mirror_key(s, r, out);
 	} else if (r->type == REQUEST_MIRROR_RESET) {
 		answer_mirror_reset(s, r, out);
+	} else if (r->type == REQUEST_REGISTRY) {
+		handler_registry(s, r, out);
 	} else if (r->type == REQUEST_FLEET) {
 		handler_fleet(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {

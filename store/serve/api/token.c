@@ -77,6 +77,7 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 				     : "token: start this node with secret= and listen= first");
 		return;
 	}
+	token_set_needs_record(key, r->rev == 1 && store_format(s) >= MVCC_FORMAT_INODES, &t);
 	token_format(&t, text);
 	writer_raw(&out->text, text, strlen(text));
 	out->head.count = expires_s;

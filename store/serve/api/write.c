@@ -139,6 +139,8 @@ int handler_command(struct store *s, const struct rpc_request *r, struct command
 		return txn_command(s, r, c, out);
 	if (r->type == REQUEST_COMPACT)
 		return compact_command(r, c, out);
+	if (r->type == REQUEST_REGISTER)
+		return handler_register_command(s, r, c, out);
 	if (handler_changes_labels(r->type))
 		return handler_label_command(r, c, out);
 	return handler_lease_command(r, c, out);

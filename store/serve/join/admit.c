@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
+#include "store/machine/state/registry.h"
 #include "store/node/cluster/member_request.h"
 #include "store/node/monitor/report.h"
 
@@ -30,8 +31,10 @@ static void waited_op_done(struct store_op *op)
 	sem_post(&((struct waited_op *)op)->done);
 }
 
-/* Runs a change of the membership, or a read barrier if `q` is NULL, and waits for its end. */
-static int run_and_wait(struct store *s, const struct member_request *q, char why[JOIN_WHY_BYTES])
+/* Runs a change of the membership or a command, or a read barrier if both are NULL, and waits for
+ * its end. */
+static int run_and_wait(struct store *s, const struct member_request *q, const struct command *c,
+			char why[JOIN_WHY_BYTES])
 {
 	struct waited_op w = {.op.done = waited_op_done};
 	const struct writer *reply = &w.op.result.reply;
@@ -39,6 +42,8 @@ static int run_and_wait(struct store *s, const struct member_request *q, char wh
 	sem_init(&w.done, 0, 0);
 	if (q)
 		store_member_request(s, q, &w.op);
+	else if (c)
+		store_submit(s, c, &w.op);
 	else
 		store_barrier(s, &w.op);
 	while (sem_wait(&w.done) != 0)
@@ -58,7 +63,7 @@ static int remove_member(struct store *s, const char *name, char why[JOIN_WHY_BY
 	struct member_request q = {.type = MEMBER_REMOVE};
 
 	snprintf(q.target, sizeof(q.target), "%s", name);
-	return run_and_wait(s, &q, why);
+	return run_and_wait(s, &q, NULL, why);
 }
 
 static int move_member(struct store *s, const char *name, const char *address,
@@ -69,7 +74,7 @@ static int move_member(struct store *s, const char *name, const char *address,
 	snprintf(q.target, sizeof(q.target), "%s", name);
 	snprintf(q.who.name, sizeof(q.who.name), "%s", name);
 	snprintf(q.who.address, sizeof(q.who.address), "%s", address);
-	return run_and_wait(s, &q, why);
+	return run_and_wait(s, &q, NULL, why);
 }
 
 /* Moves a dead member to an unused port of its host, because no two members may share an address.
@@ -143,8 +148,27 @@ static void list_voters(struct store *s, const struct admit_request *q, char *ou
 	}
 }
 
-int admit_learner(struct store *s, const struct admit_request *q, struct admission *done,
-		  struct admit_reply *out)
+static int explain_token(int error, char why[JOIN_WHY_BYTES])
+{
+	if (error == -ENOENT)
+		snprintf(why, JOIN_WHY_BYTES,
+			 "the token was revoked or used: run tallyctl token on a member");
+	else if (error && !why[0])
+		snprintf(why, JOIN_WHY_BYTES, "the token can't be checked: %s", strerror(-error));
+	return error;
+}
+
+static int use_up_token(struct store *s, const struct token_terms *terms, char why[JOIN_WHY_BYTES])
+{
+	char name[TOKEN_RECORD_NAME_BYTES];
+	struct command c;
+
+	registry_command(&c, &(struct registry_record){.name = token_record_name(terms, name)});
+	return explain_token(run_and_wait(s, NULL, &c, why), why);
+}
+
+int admit_learner(struct store *s, const struct token_terms *terms, const struct admit_request *q,
+		  struct admission *done, struct admit_reply *out)
 {
 	const struct member_request add = {
 		.type = MEMBER_ADD, .id = random_nonzero(), .who = q->who};
@@ -155,18 +179,24 @@ int admit_learner(struct store *s, const struct admit_request *q, struct admissi
 		snprintf(why, JOIN_WHY_BYTES, "not a name for a node and its HOST:PORT");
 		return -EINVAL;
 	}
-	int error = run_and_wait(s, NULL, why);
+	bool once = false;
+	int error = run_and_wait(s, NULL, NULL, why);
+	if (!error)
+		error = explain_token(token_check_record(store_mvcc(s), terms, &once), why);
 	if (!error && q->replaces[0])
 		error = make_way(s, q, done, why);
 	if (error)
 		return error;
-	error = done->added ? run_and_wait(s, &add, why) : 0;
+	error = done->added ? run_and_wait(s, &add, NULL, why) : 0;
 	if (error == -EEXIST)
 		snprintf(why + strlen(why), JOIN_WHY_BYTES - strlen(why),
 			 ": give another --name or --address, or --replace it if it is gone");
 	/* If adding the learner has timed out, it may still have taken effect, and must be undone
 	 * too. */
 	done->added &= error == 0 || error == -ETIMEDOUT;
+	/* Of two machines with a token of one use, only one can delete its record. */
+	if (!error && once)
+		error = use_up_token(s, terms, why);
 	if (error)
 		admit_undo(s, q, done);
 	if (!error)

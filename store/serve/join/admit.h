@@ -5,6 +5,7 @@
 #define TALLY_STORE_SERVE_JOIN_ADMIT_H
 
 #include "store/serve/join/message.h"
+#include "store/serve/join/token.h"
 #include "store/store.h"
 
 /* The membership changes that were made for a joining machine, recorded so that they can be
@@ -21,8 +22,8 @@ struct admission {
 /* Adds a joining machine as a learner, or lets it take over a dead member of the same name. Writes
  * the cluster's voters into out->voters. Removes no member. On failure, returns a negative errno
  * with one line in out->refusal. */
-int admit_learner(struct store *s, const struct admit_request *q, struct admission *done,
-		  struct admit_reply *out);
+int admit_learner(struct store *s, const struct token_terms *terms, const struct admit_request *q,
+		  struct admission *done, struct admit_reply *out);
 /* Undoes the membership changes for a machine whose join has failed. Returns 0 if its learner is
  * gone. Never removes a voter. */
 int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done);

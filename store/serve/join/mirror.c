@@ -34,6 +34,8 @@ static const char *format_keys(const struct secret *secret, struct mvcc *m,
 	if (mirror_key_descend_twin(&keys[0], count > 1 ? &keys[1] : NULL, tickets) != 0 ||
 	    labels_load(m, &revoked) != 0)
 		refusal = "the member cannot derive the key: run tallyctl token --mirror again";
+	else if (token_check_record(m, terms, &(bool){false}) != 0)
+		refusal = "the token was revoked: run tallyctl token --mirror on a member";
 	else if (labels_revoked(&revoked, &keys[0].grant.label))
 		refusal = "the token's label was revoked: run tallyctl token --mirror on a member";
 	for (unsigned i = 0; !refusal && i < count; i++)

@@ -92,7 +92,7 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 	if (!error && (error = secret_file_read(j->offer.key_file, &key, &why)) != 0)
 		snprintf(reply.refusal, JOIN_WHY_BYTES, "%.*s", JOIN_WHY_BYTES - 1, why.text);
 	if (!error)
-		error = admit_learner(j->store, q, admission, &reply);
+		error = admit_learner(j->store, &k->terms, q, admission, &reply);
 	if (!error) {
 		reply.key = key;
 		snprintf(reply.mountpoint, sizeof(reply.mountpoint), "%s", j->offer.mountpoint);

@@ -17,6 +17,7 @@
 #include "base/assertion.h"
 #include "base/crc32c.h"
 #include "base/host_port.h"
+#include "store/machine/state/registry.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -26,6 +27,10 @@
 
 #define BASE64 sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define CRC_BYTES 4u
+/* A token needs a record if its salt begins with these 16 bits. Version 0.3.0 can read such a
+ * token, and its own tokens stay valid, but for one in 65,536. */
+#define SALT_MARK 0x7a11u
+#define SALT_MARK_SHIFT 16
 
 enum host_form { FORM_IPV4 = 0, FORM_IPV6 = 1 };
 
@@ -78,6 +83,42 @@ void token_issue_mirror(const struct secret *key, uint32_t expires_s,
 	secret_random(&out->terms.salt, sizeof(out->terms.salt));
 	memcpy(out->terms.tickets, mirror->tickets, out->terms.tickets_size = mirror->tickets_size);
 	token_derive_psk(key, &out->terms, out->psk);
+}
+
+bool token_needs_record(const struct token_terms *terms)
+{
+	return terms->salt >> SALT_MARK_SHIFT == SALT_MARK;
+}
+
+void token_set_needs_record(const struct secret *key, bool needs, struct token *t)
+{
+	if (needs)
+		t->terms.salt = SALT_MARK << SALT_MARK_SHIFT | (uint16_t)t->terms.salt;
+	else if (token_needs_record(&t->terms))
+		t->terms.salt = ~t->terms.salt;
+	token_derive_psk(key, &t->terms, t->psk);
+}
+
+struct span token_record_name(const struct token_terms *terms, char out[TOKEN_RECORD_NAME_BYTES])
+{
+	snprintf(out, TOKEN_RECORD_NAME_BYTES, REGISTRY_TOKEN_PREFIX "%08x%04x", terms->expires_s,
+		 (uint16_t)terms->salt);
+	return (struct span){out, strlen(out)};
+}
+
+int token_check_record(struct mvcc *m, const struct token_terms *terms, bool *once)
+{
+	char name[TOKEN_RECORD_NAME_BYTES];
+	struct registry_record record;
+	struct writer page = {0};
+
+	*once = false;
+	if (!token_needs_record(terms))
+		return 0;
+	int error = registry_find(m, token_record_name(terms, name), &page, &record);
+	*once = !error && record.value.size > 0 && *(const uint8_t *)record.value.data == 1;
+	writer_free(&page);
+	return error;
 }
 
 bool token_is_of(const struct token *t, const struct secret *key)

@@ -1,8 +1,10 @@
 /* token.h: the token with which a new machine joins a cluster.
  *
  * A token holds a pre-shared key (PSK), its terms, and the addresses of some members. The PSK is a
- * one-way function of the cluster's key and the terms. So no token is stored anywhere, every member
- * can check one, and nobody can change its terms. Any thread may call these functions. */
+ * one-way function of the cluster's key and the terms. So no PSK is stored anywhere, every member
+ * can check one, and nobody can change its terms. Since format 5, a token is valid only while the
+ * registry (store/machine/state/registry.h) has a record for it. Any thread may call these
+ * functions. */
 #ifndef TALLY_STORE_SERVE_JOIN_TOKEN_H
 #define TALLY_STORE_SERVE_JOIN_TOKEN_H
 
@@ -14,6 +16,7 @@
 #define TOKEN_ADDRESSES_MAX 3u
 #define TOKEN_ADDRESS_BYTES 128u
 #define TOKEN_TEXT_BYTES (600u + MIRROR_TICKETS_BYTES / 3 * 4)
+#define TOKEN_RECORD_NAME_BYTES 32u
 #define TOKEN_TTL_S_DEFAULT 86400u
 #define TOKEN_TTL_S_MAX (366u * 86400u)
 
@@ -53,6 +56,18 @@ void token_derive_psk(const struct secret *key, const struct token_terms *terms,
 /* Returns true if the token was issued under this cluster key, even if it has expired. */
 bool token_is_of(const struct token *t, const struct secret *key);
 bool token_expired(const struct token_terms *terms, int64_t wall_ns);
+
+/* Changes a new token into one that is valid only with a record in the registry, or without. */
+void token_set_needs_record(const struct secret *key, bool needs, struct token *t);
+bool token_needs_record(const struct token_terms *terms);
+/* Writes the name of the token's record. Its part after the prefix is the ID that users see. The
+ * record's value is one byte that is 1 for a token of one use, and then the label of any
+ * mirrors. */
+struct span token_record_name(const struct token_terms *terms, char out[TOKEN_RECORD_NAME_BYTES]);
+/* Returns 0 if the token needs no record or has one, and sets *once for a token of one use. Returns
+ * -ENOENT if it was revoked or used, or an error of mvcc.h. It passes no read barrier. */
+struct mvcc;
+int token_check_record(struct mvcc *m, const struct token_terms *terms, bool *once);
 
 void token_terms_encode(struct writer *w, const struct token_terms *terms);
 /* Decodes a token's role, expiry and salt. An unknown role puts the reader into its error state. */

@@ -86,6 +86,8 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_MIRROR_KEY] = "mirror key",
 		[REQUEST_MIRROR_REVOKE] = "mirror revoke",
 		[REQUEST_FLEET] = "mirror list",
+		[REQUEST_REGISTER] = "register",
+		[REQUEST_REGISTRY] = "registry",
 	};
 	return type < REQUEST_TYPES && names[type] ? names[type] : names[0];
 }
@@ -106,7 +108,7 @@ bool request_writes(uint8_t type)
 	return request_changes_files(type) || type == REQUEST_COMPACT ||
 	       type == REQUEST_LEASE_GRANT || type == REQUEST_LEASE_KEEPALIVE ||
 	       type == REQUEST_MEMBER_UPDATE || type == REQUEST_MIRROR_ISSUE ||
-	       type == REQUEST_MIRROR_REVOKE ||
+	       type == REQUEST_MIRROR_REVOKE || type == REQUEST_REGISTER ||
 	       (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER);
 }
 

@@ -141,8 +141,8 @@ enum request_type {
 	REQUEST_MOVE_LEADER = 21,
 	/*
 	 * Downloads a snapshot. With `rev` 0, the node takes a snapshot, and returns its manifest
-	 * in `text` and a snapshot ID in `count`. Since 0.4.0, `next` has the path of the node's key
-	 * file and its options for other machines, each with a length prefix.
+	 * in `text` and a snapshot ID in `count`. Since 0.4.0, `next` has the path of the node's
+	 * key file and its options for other machines, each with a length prefix.
 	 *
 	 * With the snapshot ID in `rev`, the node returns page number `limit` (from 0), which
 	 * starts after the position `from` (at first empty). The response has a chunk
@@ -154,7 +154,8 @@ enum request_type {
 	REQUEST_SNAPSHOT = 22,
 	/*
 	 * Issues a join token (store/serve/join/token.h) that lasts `limit` seconds. The response
-	 * has the token in `text`, and its expiry in `count`, in seconds since 1970.
+	 * has the token in `text`, and its expiry in `count`, in seconds since 1970. If `rev` is 1,
+	 * the token may be one that the client must put into the registry (token_needs_record).
 	 */
 	REQUEST_TOKEN = 23,
 	/*
@@ -210,13 +211,19 @@ enum request_type {
 	/* Returns a page of a table of mirrors (store/mirroring/fleet/row.h) in `text`, from the
 	 * cursor `limit` on. `rev` is the ID of the member that has the table, or 0 for this
 	 * node. */
-	REQUEST_FLEET = 34
+	REQUEST_FLEET = 34,
+	/* Stores the record `key` in the registry (store/machine/state/registry.h), with `value`
+	 * and the expiry `limit`. An empty value deletes the record, or fails with -ENOENT. */
+	REQUEST_REGISTER = 35,
+	/* Returns in `text` the records of the registry's pages from `rev` on, and before page
+	 * `limit`. The response's `count` is the first page that it lacks. */
+	REQUEST_REGISTRY = 36
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 35
+#define REQUEST_TYPES 37
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

@@ -316,6 +316,36 @@ static void one_backup_is_enough_for_a_new_machine(void **state)
 	says("find . -maxdepth 1 -name 'four*'", "");
 }
 
+static void tokens_are_listed_revoked_and_used_once(void **state)
+{
+	(void)state;
+	const char *third = path("--address 127.0.0.1:%d", free_port());
+
+	make_machines();
+	says(path("enter one init --address 127.0.0.1:%d | tail -n 1 | cut -d' ' -f3 >first\n"
+		  "on one token --once | cut -d' ' -f3 >once\n"
+		  "on one token --mirror web | cut -d' ' -f3 >web\n"
+		  "on one token list | awk '{ print $2, $3, $4 }'\n"
+		  "enter two join $(cat once) --address 127.0.0.1:%d >/dev/null\n"
+		  "for id in $(on two token list | cut -d' ' -f1); do on one token revoke $id; "
+		  "done |"
+		  "wc -l; on one token list --json",
+		  free_port(), free_port()),
+	     "member - many\nmember - once\nmirror web many\n2\n[]\n");
+	refuses(path("enter three join $(cat once) %s", third), 1, "revoked or used");
+	refuses(path("enter three join $(cat first) %s", third), 1, "revoked or used");
+	refuses("enter three join $(cat web)", 1, "the token was revoked");
+	refuses("on one token revoke $(cat once)", 1, "no such token");
+	refuses("on one token --once --mirror web", 2, "--once is for members");
+	says(path("on one member list | wc -l; on one token | cut -d' ' -f3 >t\n"
+		  "enter three join $(cat t) %s >/dev/null; stop two.data\n"
+		  "enter four join $(cat t) --address 127.0.0.1:%d 2>said >/dev/null\n"
+		  "enter four join $(cat t) $(grep -o -e '--replace two' said) >/dev/null\n"
+		  "on one member list | grep -c two || :",
+		  third, free_port()),
+	     "2\n0\n");
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, stop_machines)
 
 int main(void)
@@ -332,6 +362,7 @@ int main(void)
 		TEST(join_leaves_nothing_behind_if_no_upstream_gives_a_copy),
 		TEST(join_returns_when_the_new_key_is_in_effect),
 		TEST(one_backup_is_enough_for_a_new_machine),
+		TEST(tokens_are_listed_revoked_and_used_once),
 		TEST(reset_fails_below_a_mirror_that_has_the_old_history),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -213,6 +213,7 @@ static void only_changes_count_as_writes(void **state)
 		[REQUEST_DRAFT] = true,
 		[REQUEST_MIRROR_ISSUE] = true,
 		[REQUEST_MIRROR_REVOKE] = true,
+		[REQUEST_REGISTER] = true,
 	};
 	for (uint8_t type = 0; type < REQUEST_TYPES; type++)
 		assert_int_equal(request_writes(type), writes[type]);

@@ -1,0 +1,23 @@
+/* Sends the changes of the registry. */
+#include "cmd/tallyctl/registry.h"
+
+#include <errno.h>
+
+int ctl_register(struct ctl *ctl, const struct registry_record *change, const char *missing)
+{
+	const struct rpc_request r = {.type = REQUEST_REGISTER,
+				      .key = change->name,
+				      .value = change->value,
+				      .limit = change->expires_ns};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int status = CTL_DONE;
+
+	if (client_call(ctl->client, &call, &r) == 0 && call.response.error == -ENOENT) {
+		ctl_message("%s", missing);
+		status = CTL_REFUSED;
+	} else if (call.error || call.response.error) {
+		status = ctl_report_failure(ctl, &call);
+	}
+	client_call_done(&call);
+	return status;
+}
