@@ -61,13 +61,16 @@ struct store_config {
 	 * store_close. It is NULL on a member without `secret`. A mirror has a keyring, and no
 	 * `secret`. */
 	struct keyring *keyring;
-	/* The absolute path of the key file, and the mount options that do not depend on the machine.
-	 * The store only tells them to `tallyctl backup`. Each is NULL, or borrowed until store_close. */
+	/* The absolute path of the key file, and the mount options that do not depend on the
+	 * machine. The store only tells them to `tallyctl backup`. Each is NULL, or borrowed until
+	 * store_close. */
 	const char *secret_file;
 	const char *shared_options;
 	/* The addresses from the option mirror=. The node is a mirror if there are any. */
 	char upstreams[STORE_UPSTREAMS_MAX][STORE_ADDRESS_MAX];
 	uint32_t upstreams_count;
+	/* A number that differs between a mirror and its clone, or 0 if that is unknown. */
+	uint64_t machine;
 	/* True if the mount reads this node's state without a read barrier, so reads may be stale.
 	 * The store uses the flag only for its status text. */
 	bool serial;

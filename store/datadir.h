@@ -7,7 +7,8 @@
  *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
  *   wal.damaged    the log that was set aside with that store
  *
- * A mirror has no log, but the files `mirror` and `journal` (store/mirroring/mirror).
+ * A mirror has no log, but the files `mirror`, `upstreams` and `journal`
+ * (store/mirroring/mirror).
  *
  * Installing a snapshot takes two renames, and so does setting log and store aside. After a
  * crash between the renames, the next start completes the second one. */
@@ -27,6 +28,7 @@
 #define DATADIR_LOG_ASIDE "wal.damaged"
 #define DATADIR_STORE_ASIDE "store.damaged"
 #define DATADIR_MIRROR "mirror"
+#define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
 #define DATADIR_PATH_BYTES 4200
 void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES]);

@@ -140,7 +140,7 @@ static const struct ctl_command commands[] = {
 		 "  --confirm T     the cluster undoes it after T, unless you confirm its "
 		 "revision\n"
 		 "  --exclude NAME  treat names that match this pattern as absent from DIR\n"
-		 "  --wait          return when all mirrors that are heard have it, and name\n"
+		 "  --wait          return when all mirrors have it, or fail and name\n"
 		 "                  those that lack it; waits at most 30s, or --timeout\n",
 	 .example = "  tallyctl publish ./checkout nginx --exclude .git --confirm 10m\n"
 		    "  tallyctl publish confirm 121\n"},
@@ -213,14 +213,19 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --learner  the new member does not vote until you promote it\n",
 	 .example = "  tallyctl member add n4 10.0.0.4:7701\n"},
-	{"mirror", "key LABEL [--only PATH]... | list | revoke LABEL | reset", 1, 2, GIVEN_ONLY,
-	 ctl_mirror, .summary = "manage mirrors, the machines that only read",
+	{"mirror",
+	 "key LABEL [--only PATH]... | list | revoke LABEL | forget NAME | forget --missing | "
+	 "reset",
+	 1, 2, GIVEN_ONLY | GIVEN_MISSING, ctl_mirror,
+	 .summary = "manage mirrors, the machines that only read",
 	 .help = "key prints the key for the mirrors of a label, which is their secret= file.\n"
 		 "list shows each mirror: label, lag in revisions, version and last contact.\n"
 		 "revoke ends the keys and tokens of a label, and of the labels below it.\n"
+		 "forget tells the members that a mirror is gone for good.\n"
 		 "reset, on a mirror, accepts a cluster that was restored, recovered or wiped.\n"
 		 "\n"
-		 "  --only PATH  the key opens only this file or directory; may be repeated\n",
+		 "  --only PATH  the key opens only this file or directory; may be repeated\n"
+		 "  --missing    forget all mirrors that are silent or missing\n",
 	 .example = "  tallyctl mirror key web --only nginx --only tls/web\n"},
 	{"move-leader", "NAME|ID", 1, 1, 0, ctl_move_leader,
 	 .summary = "make another member the leader",

@@ -32,7 +32,9 @@ enum ctl_given {
 	GIVEN_CONFIRM = 1 << 14,
 	GIVEN_EXCLUDE = 1 << 15,
 	GIVEN_WATCH = 1 << 16,
-	/* This bit is set for any of --settle, --initial, --test, --verify, --rolling and --max-time. */
+	GIVEN_MISSING = 1 << 17,
+	/* This bit is set for any of --settle, --initial, --test, --verify, --rolling and
+	 * --max-time. */
 	GIVEN_TEST = 1 << 18,
 	GIVEN_ADDRESS = 1 << 19,
 	GIVEN_FORCE = 1 << 20,

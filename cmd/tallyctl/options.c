@@ -331,6 +331,7 @@ static const struct option_rule {
 	{"max-time", required_argument, GIVEN_TEST, set_max_time, 0},
 	{"address", required_argument, GIVEN_ADDRESS, set_address, 0},
 	{"mirror", required_argument, GIVEN_MIRROR, set_mirror, 0},
+	{"missing", no_argument, GIVEN_MISSING, NULL, 0},
 	{"only", required_argument, GIVEN_ONLY, set_only, 0},
 };
 #define OPTIONS_COUNT (sizeof(options) / sizeof(*options))

@@ -15,6 +15,7 @@
 #include "cmd/tallyfs/datadir_check.h"
 #include "cmd/tallyfs/hidden_files.h"
 #include "cmd/tallyfs/immutable.h"
+#include "cmd/tallyfs/machine.h"
 #include "cmd/tallyfs/notify.h"
 #include "cmd/tallyfs/options.h"
 #include "cmd/tallyfs/rekey.h"
@@ -470,6 +471,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	char client[STORE_ADDRESS_MAX];
 
 	config.data = d->data;
+	config.machine = machine_fingerprint(d->data);
 	config.secret_file = d->secret_file;
 	config.shared_options = d->options.inherited.list;
 	config.went_back = went_back;

@@ -54,7 +54,7 @@ _tallyctl_options() {
 			--replace --witness'
 		;;
 	token) _tallyctl_words '--ttl --once --mirror --only' ;;
-	mirror) _tallyctl_words --only ;;
+	mirror) _tallyctl_words '--only --missing' ;;
 	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
 	put) _tallyctl_words --lease ;;
 	del) _tallyctl_words --recursive ;;
@@ -98,7 +98,7 @@ _tallyctl_argument() {
 	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:token:) _tallyctl_words 'list revoke' ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
-	1:mirror:) _tallyctl_words 'key list revoke reset' ;;
+	1:mirror:) _tallyctl_words 'key list revoke forget reset' ;;
 	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;
 	1:snapshot:) _tallyctl_words 'save restore status' ;;
@@ -134,7 +134,8 @@ _tallyctl() {
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
 		--endpoints | --secret | --balance | --timeout | --output | --rev | \
 			--consistency | --limit | --address | --name | --data | --config | \
-			--options | -o | --replace | --mirror | --only | --lease | --ttl | --from | \
+			--options | -o | --replace | --mirror | --only | --lease | --ttl | \
+			--from | \
 			--since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue

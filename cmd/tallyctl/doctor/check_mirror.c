@@ -14,7 +14,9 @@ static const char *health_remedy(const char *health)
 		return "if the cluster was restored or recovered, run `tallyctl mirror reset`";
 	if (strstr(health, "disk"))
 		return "make room on the disk of the data directory";
-	return "check that the nodes in mirror= run with client=, and the firewall on the way";
+	return "check that the nodes in mirror= run with client=, and the firewall on the way; if "
+	       "they are gone, run `tallyctl token --mirror LABEL` on a member, and the line that "
+	       "it prints here";
 }
 
 void check_mirror(struct findings *f, struct span status)

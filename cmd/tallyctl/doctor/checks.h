@@ -26,5 +26,7 @@ void check_members(struct findings *f, const struct overview *v);
 
 /* Checks a running mirror, from the text of its @status file. */
 void check_mirror(struct findings *f, struct span status);
+/* Checks, through a member, that no mirror is missing or refused. */
+void check_fleet(struct findings *f, struct ctl *ctl);
 
 #endif

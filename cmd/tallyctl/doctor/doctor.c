@@ -157,6 +157,7 @@ int ctl_doctor(struct ctl *ctl)
 			     endpoint.name);
 		check_network(&f, &overview);
 		check_members(&f, &overview);
+		check_fleet(&f, ctl);
 	}
 	if (local) {
 		check_machine(&f, &config, answers);
@@ -173,8 +174,10 @@ int ctl_doctor(struct ctl *ctl)
 	if (local && (!answers || (overview.count == 1 && overview.leader == 0)))
 		check_known_addresses(&f, &config, answers);
 	if (!answers)
-		findings_skip(&f, "addresses majority voters health clocks disks versions options",
-			      NEEDS_ANSWER);
+		findings_skip(
+			&f,
+			"addresses majority voters health clocks disks versions options mirrors",
+			NEEDS_ANSWER);
 	findings_print(&f, ctl->options->json);
 	return f.faults > 0 ? CTL_REFUSED : CTL_DONE;
 }

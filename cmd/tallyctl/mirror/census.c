@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* The download of another member's table. */
 struct download {
@@ -95,10 +96,30 @@ static bool census_take_own(struct ctl *ctl, struct client_call *call, struct ce
 	return true;
 }
 
+/* Appends the registry's records of mirrors. Returns false if the node does not answer. A node of
+ * version 0.3.0 refuses the request, and has no such records. */
+static bool census_fetch_roster(struct ctl *ctl, struct client_call *call, struct writer *records)
+{
+	struct rpc_request r = {.type = REQUEST_REGISTRY,
+				.flags = REQUEST_SERIAL,
+				.rev = REGISTRY_TOKEN_PAGE + 1,
+				.limit = REGISTRY_PAGES};
+
+	while (r.rev < r.limit) {
+		client_call_done(call);
+		if (client_call(ctl->client, call, &r) != 0 || call->response.error)
+			return call->response.error == -EBADMSG || call->error == -EBADMSG;
+		writer_raw(records, call->response.text.data, call->response.text.size);
+		r.rev = MAX(r.rev + 1, call->response.count);
+	}
+	return true;
+}
+
 bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
 {
 	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .limit = 1};
 	struct fleet_page page;
+	struct writer records = {0};
 	struct overview v;
 
 	*out = (struct census){0};
@@ -109,9 +130,12 @@ bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
 			call->response.error == 0 && overview_decode(call->response.text, &v) == 0;
 		if (taken)
 			census_take_others(ctl, call->endpoint, &v, out);
+		taken = taken && census_fetch_roster(ctl, call, &records);
 	}
 	call->only = false;
 	census_merge(out);
+	census_apply_roster(out, (struct span){records.data, records.size});
+	writer_free(&records);
 	return taken;
 }
 

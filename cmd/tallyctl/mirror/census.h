@@ -7,6 +7,7 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "store/mirroring/fleet/fleet.h"
+#include "store/mirroring/fleet/roster.h"
 
 struct census_member {
 	char name[STORE_NAME_MAX];
@@ -38,5 +39,8 @@ void census_done(struct census *c);
 /* Adds the rows of a page. census_merge then leaves the newest row of each mirror, and sorts. */
 void census_add(struct census *c, struct span rows);
 void census_merge(struct census *c);
+/* Completes a merged census from the registry's records. It adds the mirrors that no table has, and
+ * drops the silent rows of mirrors that were forgotten, or whose name a live mirror has taken. */
+void census_apply_roster(struct census *c, struct span records);
 
 #endif

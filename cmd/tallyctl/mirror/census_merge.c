@@ -6,18 +6,22 @@
 #include <stdlib.h>
 #include <string.h>
 
+static void census_append(struct census *c, const struct fleet_row *row)
+{
+	if (c->count == c->capacity) {
+		c->capacity = 2 * c->capacity + 64;
+		c->rows = xreallocarray(c->rows, c->capacity, sizeof(*row));
+	}
+	c->rows[c->count++] = *row;
+}
+
 void census_add(struct census *c, struct span rows)
 {
 	struct reader r = reader_over(rows.data, rows.size);
 	struct fleet_row row;
 
-	while (fleet_row_next(&r, &row)) {
-		if (c->count == c->capacity) {
-			c->capacity = 2 * c->capacity + 64;
-			c->rows = xreallocarray(c->rows, c->capacity, sizeof(row));
-		}
-		c->rows[c->count++] = row;
-	}
+	while (fleet_row_next(&r, &row))
+		census_append(c, &row);
 }
 
 static int compare_machines(const struct fleet_row *a, const struct fleet_row *b)
@@ -73,6 +77,52 @@ void census_merge(struct census *c)
 	}
 	c->count = last + 1;
 	qsort(c->rows, c->count, sizeof(*c->rows), compare_by_label);
+}
+
+static bool same_name(const struct fleet_row *a, const struct fleet_row *b)
+{
+	return strcmp(a->label.name, b->label.name) == 0 &&
+	       strcmp(a->sender.name, b->sender.name) == 0;
+}
+
+/* Keeps those of the rows [first, end) of one label and name that should be shown. */
+static void census_keep(struct census *c, size_t first, size_t end, size_t *kept)
+{
+	bool hides_silent = false;
+
+	for (size_t i = first; i < end; i++)
+		hides_silent |= !fleet_row_is_silent(&c->rows[i]) ||
+				(roster_is_missing(&c->rows[i]) && c->rows[i].refused);
+	for (size_t i = first; i < end; i++) {
+		const struct fleet_row *row = &c->rows[i];
+		if (!(hides_silent && fleet_row_is_silent(row)) &&
+		    !(roster_is_missing(row) && end - first > 1))
+			c->rows[(*kept)++] = *row;
+	}
+}
+
+void census_apply_roster(struct census *c, struct span records)
+{
+	struct registry_record record;
+	struct fleet_row row;
+	size_t kept = 0;
+
+	for (struct reader r = reader_over(records.data, records.size);
+	     registry_next(&r, &record);) {
+		if (!roster_row(&record, &row))
+			continue;
+		/* Until census_keep has dropped the row, this flag marks a forgotten mirror. */
+		row.refused = record.expires_ns != 0;
+		census_append(c, &row);
+	}
+	if (c->count > 0)
+		qsort(c->rows, c->count, sizeof(*c->rows), compare_by_label);
+	for (size_t first = 0, end = 0; first < c->count; first = end) {
+		while (end < c->count && same_name(&c->rows[first], &c->rows[end]))
+			end++;
+		census_keep(c, first, end, &kept);
+	}
+	c->count = kept;
 }
 
 void census_done(struct census *c)

@@ -16,6 +16,8 @@ struct mirror_state {
 
 static struct mirror_state list_state(const struct census *c, const struct fleet_row *row)
 {
+	if (roster_is_missing(row))
+		return (struct mirror_state){"missing", COLOUR_RED};
 	if (fleet_row_is_silent(row))
 		return (struct mirror_state){"silent", COLOUR_RED};
 	if (row->refused)
@@ -33,13 +35,16 @@ static void list_print_table(const struct census *c)
 		const struct mirror_state state = list_state(c, row);
 		table_cell(&t, COLOUR_NONE, "%s", row->sender.name[0] ? row->sender.name : "-");
 		table_cell(&t, COLOUR_NONE, "%s", row->label.name);
-		if (row->refused)
+		if (row->refused || roster_is_missing(row))
 			table_cell(&t, COLOUR_DIM, "-");
 		else
 			table_cell(&t, COLOUR_NONE, "%" PRIu64, fleet_row_lag(row, c->revision));
 		table_cell(&t, COLOUR_NONE, "%s",
 			   row->sender.version[0] ? row->sender.version : "-");
-		table_cell(&t, COLOUR_NONE, "%" PRId64 "s", row->age_ns / SECOND_NS);
+		if (roster_is_missing(row))
+			table_cell(&t, COLOUR_DIM, "-");
+		else
+			table_cell(&t, COLOUR_NONE, "%" PRId64 "s", row->age_ns / SECOND_NS);
 		table_cell(&t, state.colour, "%s", state.name);
 		table_cell(&t, row->old_key ? COLOUR_YELLOW : COLOUR_NONE,
 			   row->old_key ? "old" : "ok");
@@ -50,7 +55,9 @@ static void list_print_table(const struct census *c)
 
 static json_t *list_row_json(const struct census *c, const struct fleet_row *row)
 {
-	json_t *lag = row->refused ? json_null() : ctl_json_u64(fleet_row_lag(row, c->revision));
+	json_t *lag = row->refused || roster_is_missing(row)
+			      ? json_null()
+			      : ctl_json_u64(fleet_row_lag(row, c->revision));
 
 	return json_pack("{s:o, s:s, s:s, s:s, s:o, s:o, s:s, s:I, s:i, s:b}", "id",
 			 ctl_json_hex(row->sender.id), "name", row->sender.name, "label",

@@ -14,14 +14,16 @@ static const struct subcommand {
 	unsigned takes; /* The options that the subcommand accepts, as bits of enum ctl_given. */
 	int (*run)(struct ctl *ctl);
 } subcommands[] = {
-	{"key", 1, GIVEN_ONLY, ctl_mirror_key},
-	{"list", 0, 0, ctl_mirror_list},
-	{"revoke", 1, 0, ctl_mirror_revoke},
+	{"key", 1, GIVEN_ONLY, ctl_mirror_key}, {"list", 0, 0, ctl_mirror_list},
+	{"revoke", 1, 0, ctl_mirror_revoke},    {"forget", 1, 0, ctl_mirror_forget},
 	{"reset", 0, 0, ctl_mirror_reset},
 };
 
 int ctl_mirror(struct ctl *ctl)
 {
+	if (strcmp(ctl->args[0], "forget") == 0 && ctl->args_count == 1 &&
+	    ctl->options->given == GIVEN_MISSING)
+		return ctl_mirror_forget(ctl);
 	for (size_t i = 0; i < sizeof(subcommands) / sizeof(*subcommands); i++) {
 		const struct subcommand *s = &subcommands[i];
 		if (strcmp(ctl->args[0], s->name) == 0 && ctl->args_count == 1 + s->arguments &&

@@ -18,5 +18,9 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 
 /* Returns true if a mirror has used this data directory. */
 bool mirror_owns_data(const char *data);
+/* Does the work of `mirror reset`, and leaves the mirror's last status in *now. */
+struct sighting;
+int mirror_reset_and_wait(struct ctl *ctl, struct sighting *now);
+int ctl_mirror_forget(struct ctl *ctl);
 
 #endif

@@ -65,21 +65,26 @@ static int refuse_silent(struct ctl *ctl, struct client_call *call)
 	return status == CTL_DONE ? CTL_NO_ANSWER : status;
 }
 
-int ctl_mirror_reset(struct ctl *ctl)
+int mirror_reset_and_wait(struct ctl *ctl, struct sighting *now)
 {
 	const struct rpc_request r = {.type = REQUEST_MIRROR_RESET,
 				      .limit = (uint64_t)(STALL_TIMEOUTS - 1) *
 					       (uint64_t)ctl->options->timeout_ns / 1000000};
 	struct client_call call = {.endpoint = 0, .only = true};
-	struct sighting now = {0};
 
-	sighting_take(ctl, &now);
-	int status = now.mount_id != 0 ? ctl_call(ctl, &call, &r) : refuse_silent(ctl, &call);
+	sighting_take(ctl, now);
+	int status = now->mount_id != 0 ? ctl_call(ctl, &call, &r) : refuse_silent(ctl, &call);
 	client_call_done(&call);
 	if (status == CTL_DONE)
-		status = await_new_mount(ctl, &now);
-	if (status == CTL_DONE)
-		status = await_following(ctl, &now);
+		status = await_new_mount(ctl, now);
+	return status == CTL_DONE ? await_following(ctl, now) : status;
+}
+
+int ctl_mirror_reset(struct ctl *ctl)
+{
+	struct sighting now = {0};
+	const int status = mirror_reset_and_wait(ctl, &now);
+
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:o}", "revision", ctl_json_u64(now.revision)));
 	else if (status == CTL_DONE)

@@ -13,7 +13,8 @@ static void read_status(struct span text, struct sighting *out)
 {
 	char value[STORE_ADDRESS_MAX];
 
-	out->has_copy = ctl_status_cluster_id(text) != 0;
+	out->cluster_id = ctl_status_cluster_id(text);
+	out->has_copy = out->cluster_id != 0;
 	ctl_status_field(text, "health", out->health, sizeof(out->health));
 	ctl_status_field(text, "paths", out->paths, sizeof(out->paths));
 	ctl_status_field(text, "received_bytes", value, sizeof(value));
@@ -33,6 +34,24 @@ void sighting_take(struct ctl *ctl, struct sighting *out)
 		read_status(call.response.text, out);
 	}
 	client_call_done(&call);
+}
+
+void sighting_await_verdict(struct ctl *ctl, struct sighting *now)
+{
+	const int64_t deadline_ns = clock_mono_ns() + STALL_TIMEOUTS * ctl->options->timeout_ns;
+
+	while (!ctl_interrupted() && clock_mono_ns() < deadline_ns) {
+		sighting_take(ctl, now);
+		if (now->follows || strstr(now->health, "not following"))
+			return;
+		ctl_pause(RETRY_MS);
+	}
+}
+
+bool sighting_has_other_history(const struct sighting *s)
+{
+	return strstr(s->health, "belongs to another cluster") ||
+	       strstr(s->health, "has another history");
 }
 
 static bool has_paths(const struct sighting *s, const struct mirror_paths *paths)

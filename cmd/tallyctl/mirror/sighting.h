@@ -9,6 +9,7 @@
 
 /* What a mirror has last said about itself. */
 struct sighting {
+	uint64_t cluster_id; /* The cluster of the mirror's copy, or 0. */
 	/* The ID changes with each start of the daemon. It is PROTOCOL_UNMOUNTED until the mount is
 	 * up. */
 	uint64_t mount_id;
@@ -28,5 +29,9 @@ void sighting_take(struct ctl *ctl, struct sighting *out);
  * the last answer. */
 bool sighting_await_following(struct ctl *ctl, const struct mirror_paths *paths,
 			      struct sighting *now);
+/* Polls the status into *now until the mirror follows, or says why not, or the time is up. */
+void sighting_await_verdict(struct ctl *ctl, struct sighting *now);
+/* Returns true if an upstream refuses the mirror's copy, so that only a reset helps. */
+bool sighting_has_other_history(const struct sighting *s);
 
 #endif

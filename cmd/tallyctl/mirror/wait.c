@@ -16,14 +16,25 @@
 #define SECOND_NS INT64_C(1000000000)
 
 /* Returns true if each mirror has the revision or is silent. Each member that is up must have
- * answered, since its mirrors may lack the revision. Members that are down are ignored. */
-static bool wait_is_over(const struct census *c, uint64_t revision)
+ * answered, since its mirrors may lack the revision. Members that are down are ignored. A missing
+ * mirror gets the time of a silence, because its upstream may have just restarted. */
+static bool wait_is_over(const struct census *c, uint64_t revision, int64_t waited_ns)
 {
 	for (unsigned i = 0; i < c->members_count; i++)
 		if (c->members[i].up && !c->members[i].answered)
 			return false;
 	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++)
-		if (fleet_row_lag(row, revision) > 0 && !fleet_row_is_silent(row))
+		if (fleet_row_lag(row, revision) > 0 &&
+		    (roster_is_missing(row) ? waited_ns < FLEET_SILENT_NS
+					    : !fleet_row_is_silent(row)))
+			return false;
+	return true;
+}
+
+static bool wait_reached_all(const struct census *c, uint64_t revision)
+{
+	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++)
+		if (fleet_row_lag(row, revision) > 0)
 			return false;
 	return true;
 }
@@ -32,7 +43,9 @@ static void wait_name_mirror(const struct fleet_row *row, uint64_t revision)
 {
 	char reason[64];
 
-	if (fleet_row_is_silent(row))
+	if (roster_is_missing(row))
+		snprintf(reason, sizeof(reason), "it is missing");
+	else if (fleet_row_is_silent(row))
 		snprintf(reason, sizeof(reason), "it has been silent for %" PRId64 " s",
 			 row->age_ns / SECOND_NS);
 	else if (row->refused)
@@ -76,8 +89,9 @@ static void wait_print(const struct census *c, uint64_t revision, json_t *result
 
 int mirror_wait(struct ctl *ctl, int endpoint, uint64_t revision, json_t *result)
 {
+	const int64_t start_ns = clock_mono_ns();
 	const int64_t deadline_ns =
-		clock_mono_ns() +
+		start_ns +
 		(ctl->options->timeout_given ? ctl->options->timeout_ns : WAIT_DEFAULT_NS);
 	struct client_call call = {.endpoint = endpoint};
 	struct census c = {0};
@@ -88,17 +102,17 @@ int mirror_wait(struct ctl *ctl, int endpoint, uint64_t revision, json_t *result
 		const int64_t began_ns = clock_mono_ns();
 		census_done(&c);
 		taken = census_take(ctl, &call, &c);
-		over = taken && wait_is_over(&c, revision);
+		over = taken && wait_is_over(&c, revision, began_ns - start_ns);
 		const int64_t now_ns = clock_mono_ns();
 		if (over || now_ns >= deadline_ns || ctl_interrupted() ||
-		    call.response.error == -EBADMSG)
+		    (!taken && call.response.error == -EBADMSG))
 			break;
 		/* The pause is as long as fetching the tables took, so polling a large fleet does
 		 * not keep the members busy. */
 		ctl_pause(MIN(MAX(PAUSE_MIN_NS, now_ns - began_ns), deadline_ns - now_ns) /
 			  1000000);
 	}
-	int status = over ? CTL_DONE : CTL_NO_ANSWER;
+	int status = over && wait_reached_all(&c, revision) ? CTL_DONE : CTL_NO_ANSWER;
 	if (taken)
 		wait_print(&c, revision, result);
 	else

@@ -1,7 +1,8 @@
-/* tallyctl join with a mirror's token: fetches the key, and starts a mirror or renews its key. */
+/* tallyctl join with a mirror's token: fetches the key, and starts a mirror or mends it. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -159,20 +160,12 @@ static bool file_holds(const char *file, struct span content)
 static int renew_key(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
-	const bool runs = daemon_runs(s->config.data);
-	const uint64_t followed = runs ? ctl_ask_cluster_id(&s->ctl) : 0;
-
-	if (followed != 0 && followed != j->reply.cluster_id) {
-		ctl_message("the mirror at %s follows another cluster: run tallyctl leave first",
-			    s->config.mountpoint);
-		return CTL_REFUSED;
-	}
 	int error = service_conf_replace_key(&s->config, j->reply.key);
 	if (error) {
 		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
 		return CTL_REFUSED;
 	}
-	const pid_t pid = runs ? pidfile_read_pid(s->config.data) : 0;
+	const pid_t pid = pidfile_read_pid(s->config.data);
 	if (pid > 0)
 		kill(pid, SIGHUP);
 	return CTL_DONE;
@@ -191,30 +184,77 @@ static void note_unused_options(const struct setup *s)
 			    service_conf_path(&s->config, "conf", file));
 }
 
-/* Waits until the mirror follows an upstream with its new key. A timeout only prints a note,
- * because the key stays installed. */
-static void await_new_key(struct mirror_join *j)
+/* Restarts the mirror with the upstreams of -o mirror=, or else with the members in the reply. */
+static int take_addresses(struct mirror_join *j)
 {
-	struct sighting now = {.health = "it does not answer"};
+	struct setup *s = j->setup;
+	char *options = s->config.options, given[PATH_MAX];
+	const char *wanted = option_list_get(s->options.mount_options, "mirror", given)
+				     ? given
+				     : j->reply.voters;
 
-	if (!sighting_await_following(&j->setup->ctl, &j->key.grant.paths, &now))
-		ctl_message("note: the mirror does not follow with the new key yet (%s)",
-			    now.health);
+	option_list_remove(options, "mirror");
+	const size_t used = strlen(options), left = NODE_OPTIONS_BYTES - used;
+	const bool fits = (size_t)snprintf(options + used, left, ",mirror=%s", wanted) < left;
+	int error = fits && !strpbrk(wanted, "'\n") ? service_conf_replace(&s->config) : -EINVAL;
+	if (error) {
+		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
+		return CTL_REFUSED;
+	}
+	int status = daemon_terminate(s->config.data);
+	return status == CTL_DONE ? setup_resume(s) : status;
 }
 
+/* Makes a mirror that does not follow use the token's cluster, whatever became of that. */
+static int mend_mirror(struct mirror_join *j)
+{
+	struct setup *s = j->setup;
+	struct sighting now = {.health = "it does not answer"};
+	int status = take_addresses(j);
+
+	if (status != CTL_DONE)
+		return status;
+	sighting_await_verdict(&s->ctl, &now);
+	if (now.cluster_id != j->reply.cluster_id || sighting_has_other_history(&now)) {
+		setup_say(&s->ctl,
+			  "The cluster has another history, so the mirror replaces its copy.");
+		return mirror_reset_and_wait(&s->ctl, &now);
+	}
+	if (sighting_await_following(&s->ctl, &j->key.grant.paths, &now))
+		return CTL_DONE;
+	ctl_message("the mirror still does not follow (%s): see tallyctl doctor", now.health);
+	return CTL_NO_ANSWER;
+}
+
+/* Starts a mirror that is set up. If a member has replied, returns only once the mirror follows. */
 static int resume_mirror(struct mirror_join *j, bool *renewed)
 {
+	struct setup *s = j->setup;
 	char file[NODE_FILE_BYTES];
+	struct sighting now = {0};
 
 	*renewed = j->reply.key.size > 0 &&
-		   !file_holds(service_conf_path(&j->setup->config, "key", file), j->reply.key);
-	int status = *renewed ? renew_key(j) : CTL_DONE;
+		   !file_holds(service_conf_path(&s->config, "key", file), j->reply.key);
+	if (j->reply.key.size == 0)
+		return setup_resume(s);
+	/* Without a copy, the mirror can't serve before it is mended. */
+	int status = setup_wake(s);
+	if (status != CTL_DONE)
+		return status;
+	sighting_await_verdict(&s->ctl, &now);
+	if (now.follows && now.cluster_id != j->reply.cluster_id) {
+		ctl_message("the mirror at %s follows another cluster: run tallyctl leave first",
+			    s->config.mountpoint);
+		return CTL_REFUSED;
+	}
+	if (*renewed && (status = renew_key(j)) != CTL_DONE)
+		return status;
+	/* A mirror that needs only the new key keeps its upstreams, which may be other mirrors. */
+	if (now.cluster_id != j->reply.cluster_id || (!now.follows && !*renewed) ||
+	    !sighting_await_following(&s->ctl, &j->key.grant.paths, &now))
+		status = mend_mirror(j);
 	if (status == CTL_DONE)
-		status = setup_resume(j->setup);
-	if (status == CTL_DONE && *renewed)
-		await_new_key(j);
-	if (status == CTL_DONE)
-		note_unused_options(j->setup);
+		note_unused_options(s);
 	return status;
 }
 
@@ -222,9 +262,9 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 {
 	struct setup *s = j->setup;
 	const char *label = j->key.grant.label.name;
-	char name[PATH_MAX] = "";
+	char name[STORE_NAME_MAX] = "";
 
-	option_list_get(s->config.options, "name", name);
+	store_read_name(s->config.data, name);
 	if (configured)
 		setup_say(&s->ctl, "%s is a mirror already, and its node runs.%s", name,
 			  renewed ? " It has the key of this token now." : "");

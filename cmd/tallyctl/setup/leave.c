@@ -102,14 +102,18 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
  * mirror is stopped. */
 static int leave_as_mirror(struct ctl *ctl, const char *data)
 {
-	char name[PATH_MAX] = "this mirror";
+	char name[STORE_NAME_MAX] = "this mirror";
 	struct service_conf config;
 	bool configured = find_config(data, &config);
 
-	if (configured)
-		option_list_get(config.options, "name", name);
+	store_read_name(data, name);
 	ctl_catch_interrupts();
 	int status = dismantle(ctl, name, data, configured ? &config : NULL);
+	if (status == CTL_DONE)
+		setup_say(ctl,
+			  "The members will miss it until you run this there: tallyctl mirror "
+			  "forget %s",
+			  name);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:s}", "left", name));
 	return status;

@@ -153,6 +153,10 @@ static void compose_options(struct setup *s, const char *own, const char *inheri
 
 	snprintf(list, NODE_OPTIONS_BYTES, "name=%s,secret=%s", s->who.name,
 		 service_conf_path(&s->config, "key", key_file));
+	/* A mirror takes its host's name at each start, so that a clone gets a name of its own. */
+	if (!s->options.name &&
+	    (option_list_get(own, "mirror", value) || option_list_get(given, "mirror", value)))
+		option_list_remove(list, "name");
 	append_option(list, own, strlen(own));
 	for (const char *at = inherited; *at; at += strspn(at, ",")) {
 		size_t size = strcspn(at, ",");
@@ -219,19 +223,26 @@ static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_H
 	return mirror.has_copy && mirror.mount_id != PROTOCOL_UNMOUNTED;
 }
 
-static int await_readable(struct setup *s)
+static int connect_node(struct setup *s)
 {
-	char health[STORE_HEALTH_BYTES] = "it does not answer";
 	struct error why;
-	int64_t moved_ns = clock_mono_ns();
-	uint64_t progress = 0;
 
 	client_close(s->ctl.client);
 	s->ctl.client = NULL;
-	if (ctl_connect(&s->ctl, &s->ctl.client, &why) != 0) {
-		ctl_message("%s", why.text);
+	if (ctl_connect(&s->ctl, &s->ctl.client, &why) == 0)
+		return CTL_DONE;
+	ctl_message("%s", why.text);
+	return CTL_REFUSED;
+}
+
+static int await_readable(struct setup *s)
+{
+	char health[STORE_HEALTH_BYTES] = "it does not answer";
+	int64_t moved_ns = clock_mono_ns();
+	uint64_t progress = 0;
+
+	if (connect_node(s) != CTL_DONE)
 		return CTL_REFUSED;
-	}
 	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * s->options.timeout_ns) {
 		uint64_t now;
 		if (node_serves(s, &now, health) || ctl_interrupted())
@@ -381,12 +392,19 @@ int setup_enable(struct setup *s)
 	return status == CTL_DONE ? await_readable(s) : status;
 }
 
-int setup_resume(struct setup *s)
+int setup_wake(struct setup *s)
 {
 	int status = CTL_DONE;
 
 	if (!daemon_runs(s->config.data))
 		status = wants_service(s) ? service_enable(&s->config) : daemon_launch(&s->config);
+	return status == CTL_DONE ? connect_node(s) : status;
+}
+
+int setup_resume(struct setup *s)
+{
+	int status = setup_wake(s);
+
 	return status == CTL_DONE ? await_readable(s) : status;
 }
 

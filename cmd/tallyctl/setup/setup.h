@@ -76,6 +76,8 @@ int setup_enable(struct setup *s);
 /* Starts the node of an existing configuration unless it runs, and waits until it can be read. If
  * the node was removed, fails without a message, and sets s->removed. */
 int setup_resume(struct setup *s);
+/* Works like setup_resume, but only connects to the node, and does not wait for a read. */
+int setup_wake(struct setup *s);
 /* Stops the new node, and takes back all that setup_install and setup_enable have done. */
 void setup_undo(struct setup *s);
 

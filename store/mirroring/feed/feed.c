@@ -7,6 +7,7 @@
 #include "store/machine/mvcc/copy.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -29,6 +30,8 @@
 #define BULK_PAUSES 2
 #define BULK_BURST_NS (200 * MS)
 #define BULK_SLICE_NS (2 * MS)
+/* Answers carry changed members for this long. A mirror that is connected asks within this time. */
+#define MEMBERS_NEWS_NS (10000 * MS)
 #define JUMPS_MAX 256u
 /* A mirror's periodic comparison of checksums can be repeated later. So it is refused if this many
  * jump requests are queued. */
@@ -75,6 +78,9 @@ struct feed {
 	struct feed_position head;
 	struct labels labels;
 	uint64_t labels_applied; /* The applied index at which `labels` was read, plus 1. */
+
+	char members[FEED_MEMBERS_BYTES];
+	int64_t members_changed_ns;
 
 	struct queue arrived;
 	struct queue polls;
@@ -155,6 +161,14 @@ void feed_free(struct feed *f)
 
 /* --- answers --- */
 
+/* The first request of a connection has the labels_version 0. A mirror of version 0.3.0 would
+ * refuse an answer with members. */
+static bool needs_members(const struct feed *f, const struct feed_request *r)
+{
+	return (r->labels_version == 0 || f->now_ns - f->members_changed_ns < MEMBERS_NEWS_NS) &&
+	       strcmp(r->sender.version, "0.3.0") != 0;
+}
+
 /* Sends an answer, and frees the request, which must be in no queue. */
 static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 {
@@ -167,6 +181,8 @@ static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 		labels_encode_for(&f->labels_bytes, &f->labels, w->grant.label.name);
 		a->labels = (struct span){f->labels_bytes.data, f->labels_bytes.size};
 	}
+	if (a->status != FEED_REVOKED && w->request.type != 0 && needs_members(f, &w->request))
+		a->members = (struct span){f->members, strlen(f->members)};
 	writer_clear(&f->answer_head);
 	feed_answer_encode_head(&f->answer_head, a);
 	exchange_seal_answer(&w->exchange, (struct span){f->answer_head.data, f->answer_head.size},
@@ -427,6 +443,15 @@ static void end_polls(struct feed *f, const struct waiter *of)
 	for (struct waiter *w = TAILQ_FIRST(&f->polls); w; w = TAILQ_NEXT(w, link))
 		if (!of || w->request.sender.id == of->request.sender.id)
 			w->due_ns = f->polls_due_ns = f->now_ns;
+}
+
+void feed_set_members(struct feed *f, const char *members, int64_t now_ns)
+{
+	if (strcmp(members, f->members) == 0)
+		return;
+	snprintf(f->members, sizeof(f->members), "%s", members);
+	f->members_changed_ns = f->now_ns = now_ns;
+	end_polls(f, NULL);
 }
 
 /* --- bulk requests: jumps and catch-up reads --- */

@@ -62,6 +62,9 @@ void feed_free(struct feed *f);
 /* Takes a copy of a message from the network, which feed_run will answer. Returns false if the
  * message was denied, because it has no valid key. */
 bool feed_receive(struct feed *f, struct span route, struct span message, int64_t now_ns);
+/* On a member, sets the addresses that mirrors learn (feed_answer.members). A change ends the long
+ * polls at the next feed_run. */
+void feed_set_members(struct feed *f, const char *members, int64_t now_ns);
 void feed_barrier_done(struct feed *f, int error);
 /* Does a bounded amount of work, and returns the monotonic time at which to call it again. Also
  * call it after feed_receive and feed_barrier_done, and after each new revision while

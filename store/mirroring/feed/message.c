@@ -3,8 +3,9 @@
  *
  *   request   u8 format, u8 type, sender, position, u64 labels_version, u32 wait_ms,
  *             u8 everything, cursor, bytes report
- *   answer    u8 format, u8 status, u8 flags (1 more, 2 stale), position, u64 compact_revision,
- *             u64 needs, i64 current_ns, cursor, bytes labels, items up to the end
+ *   answer    u8 format, u8 status, u8 flags (1 more, 2 stale, 4 members), position,
+ *             u64 compact_revision, u64 needs, i64 current_ns, cursor, bytes labels,
+ *             bytes members if their flag is set, items up to the end
  *   sender    u64 id, u64 sequence, u64 revision, text name, text version
  *   position  u64 cluster_id, u64 birth, u64 revision, i64 time_ns
  *   cursor    u64 main, u32 sub, u32 part, bytes key
@@ -17,6 +18,7 @@
 
 #define FLAG_MORE 1u
 #define FLAG_STALE 2u
+#define FLAG_MEMBERS 4u
 
 static uint64_t revision_decode(struct reader *r)
 {
@@ -116,13 +118,16 @@ void feed_answer_encode_head(struct writer *w, const struct feed_answer *a)
 {
 	writer_u8(w, FEED_FORMAT);
 	writer_u8(w, a->status);
-	writer_u8(w, (a->more ? FLAG_MORE : 0) | (a->stale ? FLAG_STALE : 0));
+	writer_u8(w, (a->more ? FLAG_MORE : 0) | (a->stale ? FLAG_STALE : 0) |
+			     (a->members.size > 0 ? FLAG_MEMBERS : 0));
 	position_encode(w, &a->position);
 	writer_u64(w, a->compact_revision);
 	writer_u64(w, a->needs);
 	writer_u64(w, (uint64_t)a->current_ns);
 	cursor_encode(w, &a->cursor);
 	writer_bytes(w, a->labels.data, a->labels.size);
+	if (a->members.size > 0)
+		writer_bytes(w, a->members.data, a->members.size);
 }
 
 int feed_answer_decode(struct span bytes, struct feed_answer *out)
@@ -142,8 +147,12 @@ int feed_answer_decode(struct span bytes, struct feed_answer *out)
 	a.current_ns = (int64_t)reader_u64(&r);
 	cursor_decode(&r, &a.cursor);
 	a.labels = reader_bytes(&r, FEED_ANSWER_BYTES_MAX);
+	if ((flags & FLAG_MEMBERS) &&
+	    (a.members = reader_bytes(&r, FEED_MEMBERS_BYTES - 1)).size == 0)
+		reader_fail(&r);
 	a.items = reader_raw(&r, reader_left(&r));
-	if (!reader_done(&r) || a.status >= FEED_STATUSES || flags > (FLAG_MORE | FLAG_STALE))
+	if (!reader_done(&r) || a.status >= FEED_STATUSES ||
+	    flags > (FLAG_MORE | FLAG_STALE | FLAG_MEMBERS))
 		return -EBADMSG;
 	*out = a;
 	return 0;

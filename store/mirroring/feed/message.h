@@ -16,6 +16,7 @@
 /* The items of an answer end soon after they exceed this size. */
 #define FEED_PAGE_BYTES (256u << 10)
 #define FEED_ANSWER_BYTES_MAX (1u << 20)
+#define FEED_MEMBERS_BYTES (STORE_UPSTREAMS_MAX * STORE_ADDRESS_MAX)
 #define FEED_REPORT_BYTES_MAX (48u << 10)
 
 enum feed_request_type {
@@ -107,6 +108,9 @@ struct feed_answer {
 	struct feed_cursor cursor;
 	/* The table of revoked labels (labels_encode_for), or nothing if the mirror has it. */
 	struct span labels;
+	/* The client= addresses of the members, in the form of mirror=, or nothing. Only a member
+	 * sends them: at the start of a connection, and after they have changed. */
+	struct span members;
 	struct span items; /* The records and blocks (item.h). */
 };
 

@@ -38,6 +38,7 @@ struct entry {
 	 * revision `reported_reached`. */
 	bool reported;
 	uint64_t reported_reached;
+	bool seen; /* See fleet_mark_seen. */
 };
 
 struct slot {
@@ -58,6 +59,7 @@ struct fleet {
 	/* Each request checks one slot for an expired entry. This is the slot that was checked
 	 * last. */
 	uint32_t sweep;
+	uint32_t first_unseen; /* fleet_find_unseen has nothing to find below this slot. */
 };
 
 /* --- sets of paths --- */
@@ -133,6 +135,7 @@ static struct entry *entry_add(struct fleet *f, uint64_t hash, const char *label
 
 	e->slot = slot_take(f);
 	f->slots[e->slot].entry = e;
+	f->first_unseen = MIN(f->first_unseen, e->slot);
 	fleet_index_add(&f->entries, &e->link, hash);
 	shares_add(&f->shares, &e->seat, label);
 	return e;
@@ -192,7 +195,11 @@ static void fleet_merge(struct fleet *f, const struct fleet_row *row, uint64_t p
 	}
 	const struct fleet_row known = entry_row(e, now_ns);
 	if (fleet_row_is_newer(row, &known)) {
-		e->reported &= !fleet_row_is_silent(&known);
+		if (fleet_row_is_silent(&known) ||
+		    memcmp(row->label.stamps, known.label.stamps, sizeof(known.label.stamps))) {
+			e->reported = e->seen = false;
+			f->first_unseen = MIN(f->first_unseen, e->slot);
+		}
 		entry_store(f, e, row, paths_hash, now_ns);
 	} else if (row->sender.sequence == known.sender.sequence && !known.refused) {
 		/* The row tells of no new request. But the reporting mirror may have learned that
@@ -332,6 +339,32 @@ uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, 
 	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, all};
 
 	return fleet_walk(f, view, cursor, listing_take_changed, &l);
+}
+
+bool fleet_find_unseen(struct fleet *f, int64_t now_ns, struct fleet_row *out)
+{
+	bool found = false;
+
+	pthread_mutex_lock(&f->mutex);
+	while (!found && f->first_unseen < f->slots_count) {
+		const struct entry *e = f->slots[f->first_unseen].entry;
+		if (e && !e->seen) {
+			*out = entry_row(e, now_ns);
+			found = !fleet_row_is_silent(out);
+		}
+		f->first_unseen += !found;
+	}
+	pthread_mutex_unlock(&f->mutex);
+	return found;
+}
+
+void fleet_mark_seen(struct fleet *f, const struct fleet_row *row)
+{
+	pthread_mutex_lock(&f->mutex);
+	struct entry *e = (struct entry *)fleet_index_find(&f->entries, entry_hash(f, row));
+	if (e)
+		e->seen = true;
+	pthread_mutex_unlock(&f->mutex);
 }
 
 void fleet_counts_add(struct fleet_counts *counts, const struct fleet_row *row, uint64_t revision)

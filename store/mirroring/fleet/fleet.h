@@ -52,6 +52,11 @@ uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cur
 uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, uint32_t cursor,
 		      struct writer *out);
 
+/* Finds a mirror that is new to the table, or back from silence, and was not passed to
+ * fleet_mark_seen since. Returns false if there is none, which usually takes constant time. */
+bool fleet_find_unseen(struct fleet *f, int64_t now_ns, struct fleet_row *out);
+void fleet_mark_seen(struct fleet *f, const struct fleet_row *row);
+
 struct fleet_counts {
 	uint64_t mirrors;
 	/* The number of mirrors that are not silent, but lack a change in their paths. */

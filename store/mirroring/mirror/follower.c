@@ -156,7 +156,11 @@ int follower_ask(struct follower *f, struct feed_request *r, struct feed_answer 
 		return error;
 	if (!mirror_key_has_paths(f->m, &f->grant.paths))
 		return -EINTR;
-	if ((follower_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected))
+	const bool fits =
+		(follower_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected);
+	if (fits && a->members.size > 0)
+		source_learn(&f->source, a->members);
+	if (fits)
 		return a->labels.size > 0 && (a->status == FEED_OK || !follower_accepts_any(f))
 			       ? take_labels(f, a)
 			       : 0;

@@ -22,22 +22,23 @@ bool mirror_identity_read(const char *data, struct mirror_identity *out)
 	FILE *f = fopen(path, "re");
 	if (!f)
 		return false;
-	const int fields =
-		fscanf(f, "tallyfs-mirror 1 id %" SCNx64 " name %63s", &out->id, out->name);
+	out->machine = 0;
+	const int fields = fscanf(f, "tallyfs-mirror 1 id %" SCNx64 " name %63s machine %" SCNx64,
+				  &out->id, out->name, &out->machine);
 	fclose(f);
-	return fields == 2;
+	return fields >= 2;
 }
 
-static int write_identity(const char *data, const struct mirror_identity *i)
+int mirror_write_file(const char *data, const char *name, const char *text)
 {
 	char path[DATADIR_PATH_BYTES], temporary[DATADIR_PATH_BYTES];
 
-	datadir_path(data, DATADIR_MIRROR, path);
+	datadir_path(data, name, path);
 	datadir_path(data, "node.new", temporary);
 	FILE *f = fopen(temporary, "we");
 	if (!f)
 		return -errno;
-	fprintf(f, "tallyfs-mirror 1\nid %016" PRIx64 "\nname %s\n", i->id, i->name);
+	fputs(text, f);
 	int error = fflush(f) != 0 || fsync(fileno(f)) != 0 ? -errno : 0;
 	fclose(f);
 	if (!error && rename(temporary, path) != 0)
@@ -47,10 +48,11 @@ static int write_identity(const char *data, const struct mirror_identity *i)
 	return error ? error : dir_sync_parent(data);
 }
 
-int mirror_identity_open(const char *data, const char *name, struct mirror_identity *out,
+int mirror_identity_open(const struct store_config *config, struct mirror_identity *out,
 			 struct error *why)
 {
-	char path[DATADIR_PATH_BYTES];
+	const char *data = config->data;
+	char path[DATADIR_PATH_BYTES], text[STORE_NAME_MAX + 80];
 
 	datadir_path(data, "node", path);
 	if (access(path, F_OK) == 0)
@@ -60,12 +62,17 @@ int mirror_identity_open(const char *data, const char *name, struct mirror_ident
 			"out "
 			"mirror=",
 			data);
-	if (!mirror_identity_read(data, out))
-		*out = (struct mirror_identity){.id = random_nonzero()};
-	if (strcmp(out->name, name) == 0)
+	if (!mirror_identity_read(data, out) || strcmp(out->name, config->name) != 0 ||
+	    (out->machine != 0 && out->machine != config->machine))
+		out->id = random_nonzero();
+	else if (out->machine == config->machine)
 		return 0;
-	snprintf(out->name, sizeof(out->name), "%s", name);
-	int error = write_identity(data, out);
+	snprintf(out->name, sizeof(out->name), "%s", config->name);
+	out->machine = config->machine;
+	snprintf(text, sizeof(text),
+		 "tallyfs-mirror 1\nid %016" PRIx64 "\nname %s\nmachine %016" PRIx64 "\n", out->id,
+		 out->name, out->machine);
+	int error = mirror_write_file(data, DATADIR_MIRROR, text);
 	if (error)
 		error_set(why, "%s/" DATADIR_MIRROR ": %s", data, strerror(-error));
 	return error;

@@ -1,8 +1,9 @@
 /* identity.h: the text file DATA/mirror, which marks a data directory as a mirror's.
  *
  *   tallyfs-mirror 1
- *   id 81c0...          a random number in 16 hex digits, drawn when DATA was new
- *   name web7 */
+ *   id 81c0...          a random number in 16 hex digits, drawn when DATA was new or cloned
+ *   name web7
+ *   machine 5e07...     the value of store_config.machine; version 0.3.0 wrote no such line */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_IDENTITY_H
 #define TALLY_STORE_MIRRORING_MIRROR_IDENTITY_H
 
@@ -12,13 +13,17 @@
 struct mirror_identity {
 	uint64_t id;
 	char name[STORE_NAME_MAX];
+	uint64_t machine;
 };
 
 /* Reads DATA/mirror without locking DATA. Returns false if the file is missing or malformed. */
 bool mirror_identity_read(const char *data, struct mirror_identity *out);
-/* Reads DATA/mirror, and writes it if it is missing or has another name. The caller has locked
- * DATA. On failure, returns a negative errno and writes one line to `why`. */
-int mirror_identity_open(const char *data, const char *name, struct mirror_identity *out,
+/* Reads DATA/mirror, and writes it if it is missing or out of date. Another name or machine means
+ * that DATA is a clone, which gets a new id. The caller has locked DATA.
+ * On failure, returns a negative errno and writes one line to `why`. */
+int mirror_identity_open(const struct store_config *config, struct mirror_identity *out,
 			 struct error *why);
+/* Replaces a small file in DATA, atomically and durably. Returns 0 or a negative errno. */
+int mirror_write_file(const char *data, const char *name, const char *text);
 
 #endif

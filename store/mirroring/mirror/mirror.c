@@ -131,7 +131,7 @@ int mirror_open(const struct store_config *config, const struct mirror_events *e
 	if (!error)
 		error = datadir_lock(config->data, &m->lock_fd, why);
 	if (!error)
-		error = mirror_identity_open(config->data, config->name, &m->identity, why);
+		error = mirror_identity_open(config, &m->identity, why);
 	if (!error)
 		error = open_store(m, why);
 	if (!error)

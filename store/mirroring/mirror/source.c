@@ -73,7 +73,7 @@ static struct reason reason_of(int error, uint8_t status)
 
 static const char *upstream_name(const struct source *s)
 {
-	return s->m->config->upstreams[s->index];
+	return s->addresses.all[s->index];
 }
 
 void source_offer_route(struct source *s, uint64_t birth)
@@ -103,13 +103,18 @@ void source_close(struct source *s)
 
 void source_choose_anew(struct source *s)
 {
+	const unsigned configured = s->m->config->upstreams_count;
+
 	source_close(s);
-	s->index = (unsigned)(random_nonzero() % s->m->config->upstreams_count);
+	/* The upstreams of mirror= have precedence as long as one of them serves. */
+	s->index = (unsigned)(random_nonzero() %
+			      (s->index < configured ? configured : s->addresses.count));
 }
 
 void source_open(struct source *s, struct mirror *m)
 {
 	*s = (struct source){.m = m};
+	mirror_addresses_load(&s->addresses, m->config);
 	source_choose_anew(s);
 }
 
@@ -173,6 +178,24 @@ int source_ask(struct source *s, const struct feed_request *r, int64_t patience_
 	return 0;
 }
 
+void source_learn(struct source *s, struct span members)
+{
+	char current[STORE_ADDRESS_MAX];
+	struct mirror_addresses *a = &s->addresses;
+
+	memcpy(current, upstream_name(s), sizeof(current));
+	if (!mirror_addresses_learn(a, s->m->config, members))
+		return;
+	s->index = mirror_addresses_find(a, current);
+	/* An upstream that is no member any more stays in use until it fails. */
+	if (s->index == MIRROR_ADDRESSES_MAX)
+		s->index--;
+	else if (s->index == a->count)
+		a->count++;
+	memcpy(a->all[s->index], current, sizeof(current));
+	s->second_keys = (uint32_t)s->upstream.second_key << s->index;
+}
+
 void source_sleep(struct source *s, int64_t until_ns, bool yields)
 {
 	for (int64_t left_ns; (left_ns = until_ns - clock_mono_ns()) > 0;) {
@@ -214,7 +237,7 @@ void source_succeeded(struct source *s)
 
 void source_failed(struct source *s, int error, uint8_t status)
 {
-	const unsigned count = s->m->config->upstreams_count;
+	const unsigned count = s->addresses.count;
 	const struct reason reason = reason_of(error, status);
 
 	if (reason.gravity > s->gravity)
@@ -227,7 +250,13 @@ void source_failed(struct source *s, int error, uint8_t status)
 	if (error == -EACCES)
 		s->second_keys ^= UINT32_C(1) << s->index;
 	source_close(s);
-	s->index = (s->index + 1) % count;
+	/* Each upstream of mirror= gets its turn before the first learned one. */
+	const unsigned configured = s->m->config->upstreams_count;
+	const unsigned tried = s->failures % count + 1;
+	if (s->index < configured && tried <= configured && configured < count)
+		s->index = tried < configured ? (s->index + 1) % configured : configured;
+	else
+		s->index = (s->index + 1) % count;
 	if (++s->failures % count != 0)
 		return;
 	source_set_health(s, true, "not following: %s", s->problem);

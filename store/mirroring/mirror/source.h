@@ -6,12 +6,14 @@
 #ifndef TALLY_STORE_MIRRORING_MIRROR_SOURCE_H
 #define TALLY_STORE_MIRRORING_MIRROR_SOURCE_H
 
+#include "store/mirroring/mirror/addresses.h"
 #include "store/mirroring/mirror/internal.h"
 
 struct source {
 	struct mirror *m;
 	struct upstream upstream;
-	unsigned index; /* The index of the chosen upstream in the option mirror=. */
+	struct mirror_addresses addresses;
+	unsigned index; /* The index of the chosen upstream in `addresses`. */
 	char address[HOST_PORT_NUMERIC_BYTES];
 	uint64_t serial;  /* The number of connections so far. */
 	uint64_t answers; /* The number of answers on this connection. */
@@ -40,6 +42,9 @@ int source_ask(struct source *s, const struct feed_request *r, int64_t patience_
 /* Makes read barriers use the chosen upstream. `birth` is the cluster's birth number, or 0 to make
  * barriers wait for another upstream. */
 void source_offer_route(struct source *s, uint64_t birth);
+
+/* Takes the members that an answer names as further upstreams. */
+void source_learn(struct source *s, struct span members);
 
 /* Records that the store has caught up with the upstream. */
 void source_succeeded(struct source *s);

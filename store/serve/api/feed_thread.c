@@ -7,12 +7,17 @@
 #include "base/random.h"
 #include "base/thread.h"
 #include "store/mirroring/feed/feed.h"
+#include "store/mirroring/fleet/roster.h"
 #include "store/mirroring/mirror/reporter.h"
 #include "store/node/server/fleet_io.h"
 #include "store/machine/watch/watch.h"
+#include "store/serve/join/upstreams.h"
 
+#include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define INBOX_BYTES_MAX (8u << 20)
 /* With this many open requests, the thread pauses after each turn. It then takes new requests in
@@ -22,6 +27,12 @@
 /* A mirror tells the mirrors below it that it is stale once it has not been current for this long.
  * Otherwise mirrors that follow each other in a circle would never turn to another upstream. */
 #define MIRROR_STALE_NS INT64_C(20000000000)
+/* A member looks this often whether the members have changed. */
+#define MEMBERS_NS INT64_C(250000000)
+/* A member records new mirrors one by one, with this pause. So even a mirror that invents others
+ * adds little to the log. After a failure, the pause is longer. */
+#define RECORD_PAUSE_NS INT64_C(10000000)
+#define RECORD_RETRY_NS INT64_C(1000000000)
 
 struct feed_thread {
 	struct store *store;
@@ -32,6 +43,10 @@ struct feed_thread {
 	/* On a mirror, the thread that reports the mirrors below. It starts with their first
 	 * request. */
 	struct fleet_reporter *reporter;
+	int64_t members_ns; /* The time of the next look at the members. */
+	/* The command that puts the mirror `recorded` into the registry. */
+	struct store_op record;
+	struct fleet_row recorded;
 	pthread_t thread;
 	bool runs;
 
@@ -40,8 +55,10 @@ struct feed_thread {
 	struct writer inbox; /* For each message: its route and its bytes, each with a length. */
 	bool barrier_runs;
 	bool barrier_ended;
-	bool revised;  /* The store has a new revision. */
-	bool watching; /* A new revision must wake the thread. */
+	bool record_runs;
+	int64_t record_ns; /* The earliest time of the next record. */
+	bool revised;      /* The store has a new revision. */
+	bool watching;     /* A new revision must wake the thread. */
 	bool stopping;
 };
 
@@ -138,6 +155,83 @@ static void on_quiet(void *ctx, const struct mirror_paths *paths, uint64_t after
 	fleet_note_quiet(store_fleet(t->store), paths, after, last);
 }
 
+static int compare_addresses(const void *a, const void *b)
+{
+	return strcmp(a, b);
+}
+
+static void announce_members(struct feed_thread *t, int64_t now_ns)
+{
+	char list[FEED_MEMBERS_BYTES] = "";
+	struct upstreams u;
+
+	t->members_ns = now_ns + MEMBERS_NS;
+	upstreams_collect(t->store, &u);
+	qsort(u.addresses, u.count, sizeof(*u.addresses), compare_addresses);
+	for (unsigned i = 0; i < u.count && i < STORE_UPSTREAMS_MAX; i++)
+		snprintf(list + strlen(list), sizeof(list) - strlen(list), "%s%s", i ? "/" : "",
+			 u.addresses[i]);
+	feed_set_members(t->feed, list, now_ns);
+}
+
+static void on_record_done(struct store_op *op)
+{
+	struct feed_thread *t = THREAD_OF(op, record);
+	/* A mirror for which the registry has no room is not tried again. */
+	const bool settled = op->result.error == 0 || op->result.error == -ENOSPC;
+
+	writer_free(&op->result.reply);
+	if (settled)
+		fleet_mark_seen(store_fleet(t->store), &t->recorded);
+	pthread_mutex_lock(&t->lock);
+	t->record_runs = false;
+	t->record_ns = clock_mono_ns() + (settled ? RECORD_PAUSE_NS : RECORD_RETRY_NS);
+	pthread_cond_signal(&t->wake);
+	pthread_mutex_unlock(&t->lock);
+}
+
+/* Puts the mirror t->recorded into the registry. Returns false if it is there already. */
+static bool begin_record(struct feed_thread *t)
+{
+	struct writer bytes = {0}, page = {0};
+	const struct registry_record wanted = roster_record(&t->recorded, &bytes);
+	struct registry_record found;
+	struct command c;
+	const bool known = registry_find(store_mvcc(t->store), wanted.name, &page, &found) == 0 &&
+			   found.expires_ns == 0 && span_equal(found.value, wanted.value);
+
+	if (!known) {
+		pthread_mutex_lock(&t->lock);
+		t->record_runs = true;
+		pthread_mutex_unlock(&t->lock);
+		t->record = (struct store_op){.done = on_record_done};
+		registry_command(&c, &wanted);
+		store_submit(t->store, &c, &t->record);
+	}
+	writer_free(&bytes);
+	writer_free(&page);
+	return !known;
+}
+
+/* Begins to record the next new mirror. Returns the time at which to call this function again. */
+static int64_t remember_mirrors(struct feed_thread *t, int64_t now_ns)
+{
+	struct fleet *fleet = store_fleet(t->store);
+
+	pthread_mutex_lock(&t->lock);
+	const int64_t due_ns = t->record_runs ? now_ns + RECORD_PAUSE_NS : t->record_ns;
+	pthread_mutex_unlock(&t->lock);
+	if (due_ns > now_ns)
+		return due_ns;
+	while (fleet_find_unseen(fleet, now_ns, &t->recorded) &&
+	       store_format(t->store) >= MVCC_FORMAT_INODES) {
+		if (begin_record(t))
+			return now_ns + RECORD_PAUSE_NS;
+		fleet_mark_seen(fleet, &t->recorded);
+	}
+	return INT64_MAX;
+}
+
 static int64_t cpu_ns(void *ctx)
 {
 	(void)ctx;
@@ -170,6 +264,7 @@ static bool await_work(struct feed_thread *t, int64_t until_ns, struct writer *m
 static void *feed_thread_run(void *ctx)
 {
 	struct feed_thread *t = ctx;
+	const bool is_member = !store_mirror(t->store);
 	struct writer messages = {0};
 
 	for (int64_t until_ns = 0; await_work(t, until_ns, &messages);) {
@@ -182,9 +277,20 @@ static void *feed_thread_run(void *ctx)
 				store_count_refused(t->store, false);
 		}
 		writer_clear(&messages);
+		if (is_member && now_ns >= t->members_ns)
+			announce_members(t, now_ns);
 		until_ns = feed_run(t->feed, now_ns);
+		const int64_t record_ns = is_member ? remember_mirrors(t, now_ns) : INT64_MAX;
+		until_ns = MIN(until_ns, record_ns);
+		if (is_member && feed_open_requests(t->feed) > 0)
+			until_ns = MIN(until_ns, t->members_ns);
 		if (feed_open_requests(t->feed) >= CROWD_REQUESTS)
 			nanosleep(&(struct timespec){.tv_nsec = CROWD_PAUSE_NS}, NULL);
+	}
+	/* A member that has left may be the last one that its mirrors know. */
+	if (is_member) {
+		announce_members(t, clock_mono_ns());
+		feed_run(t->feed, clock_mono_ns());
 	}
 	writer_free(&messages);
 	return NULL;
@@ -241,8 +347,9 @@ static void end_thread(struct feed_thread *t)
 	pthread_join(t->thread, NULL);
 	reporter_stop(t->reporter);
 	store_interrupt(t->store, &t->barrier, clock_mono_ns());
+	store_interrupt(t->store, &t->record, clock_mono_ns());
 	pthread_mutex_lock(&t->lock);
-	while (t->barrier_runs)
+	while (t->barrier_runs || t->record_runs)
 		pthread_cond_wait(&t->wake, &t->lock);
 	pthread_mutex_unlock(&t->lock);
 }

@@ -1,5 +1,5 @@
 /* Handles the requests that read and change the registry of tokens and mirrors. */
-#include "store/machine/state/registry.h"
+#include "store/mirroring/fleet/roster.h"
 #include "store/serve/api/handler.h"
 
 #include <errno.h>
@@ -27,14 +27,33 @@ int handler_register_command(struct store *s, const struct rpc_request *r, struc
 	return 0;
 }
 
+/* Appends the records of a page, except for the mirrors whose keys are revoked. */
+static int add_page(struct mvcc *m, unsigned number, const struct labels *labels,
+		    struct writer *out)
+{
+	struct registry_record record;
+	struct writer page = {0};
+	struct fleet_row row;
+	int error = registry_load(m, number, &page);
+
+	for (struct reader r = reader_over(page.data, page.size); registry_next(&r, &record);)
+		if (number == REGISTRY_TOKEN_PAGE ||
+		    (roster_row(&record, &row) && !labels_revoked(labels, &row.label)))
+			registry_encode(out, &record);
+	writer_free(&page);
+	return error;
+}
+
 void handler_registry(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	uint64_t page = r->rev;
-	int error = 0;
+	struct labels labels = {0};
+	int error = labels_load(store_mvcc(s), &labels);
 
 	while (!error && page < r->limit && page < REGISTRY_PAGES &&
 	       out->text.size + REGISTRY_PAGE_BYTES_MAX <= PROTOCOL_PAGE_BYTES)
-		error = registry_load(store_mvcc(s), (unsigned)page++, &out->text);
+		error = add_page(store_mvcc(s), (unsigned)page++, &labels, &out->text);
+	labels_done(&labels);
 	out->head.count = page;
 	if (error)
 		answer_refuse(out, error, "cannot read the tokens and mirrors: %s",

@@ -114,8 +114,10 @@ static void publish_waits_for_the_mirrors_that_a_change_concerns(void **state)
 		    "echo 2 >new/f; ctl3 publish new web --wait --timeout 2s >out 2>err || echo $?;"
 		    "grep -c 'the mirror n5 (site/web) lacks revision .*: it is at' err",
 		    "3\n1\n");
-	script_says(c, "ctl3 publish new web --wait --json 2>err | grep -o '\"mirrors\".*'",
-		    "\"mirrors\":{\"count\":4,\"current\":3,\"behind\":[],\"silent\":[\"n5\"],"
+	script_says(c,
+		    "ctl3 publish new web --wait --json 2>err >out || echo $?; grep -o "
+		    "'\"mirrors\".*' out",
+		    "3\n\"mirrors\":{\"count\":4,\"current\":3,\"behind\":[],\"silent\":[\"n5\"],"
 		    "\"unanswered\":[]}}\n");
 	script_says(c, "grep -c 'n5 .* has been silent' err; ctl1 status | tail -1",
 		    "1\n4 mirrors: 3 current, 0 behind, 1 silent\n");

@@ -346,6 +346,64 @@ static void tokens_are_listed_revoked_and_used_once(void **state)
 	     "2\n0\n");
 }
 
+static void a_mirror_outlives_all_members_that_it_was_given(void **state)
+{
+	(void)state;
+	make_machines();
+	says(path("enter one init --address 127.0.0.1:%d >/dev/null; echo 1 >one/f\n"
+		  "enter web join $(on one token --mirror web | cut -d' ' -f3) >/dev/null\n"
+		  "enter two join $(on one token | cut -d' ' -f3) --address 127.0.0.1:%d "
+		  ">/dev/null\n"
+		  "on one leave >/dev/null; echo 2 >two/f; soon 'grep -x 2 web/f'\n"
+		  "stop web.data; echo 3 >two/f; . web.conf/web.conf\n"
+		  "${ctl%%ctl}fs $DATA $MOUNTPOINT -o $OPTIONS; soon 'grep -x 3 web/f'\n"
+		  "stop web.data; rm web.data/upstreams; echo 4 >two/f\n"
+		  "enter web join $(on two token --mirror web | cut -d' ' -f3) >/dev/null; cat "
+		  "web/f",
+		  free_port(), free_port()),
+	     "4\n");
+}
+
+static void join_mends_a_mirror_only_if_its_cluster_is_gone(void **state)
+{
+	(void)state;
+	make_machines();
+	says(path("enter one init --address 127.0.0.1:%d >/dev/null; echo saved >one/f\n"
+		  "on one snapshot save plain >/dev/null; echo lost >one/f\n"
+		  "enter web join $(on one token --mirror web | cut -d' ' -f3) >/dev/null\n"
+		  "enter two init --from plain --address 127.0.0.1:%d >/dev/null\n"
+		  "on two token --mirror web | cut -d' ' -f3 >t",
+		  free_port(), free_port()),
+	     "");
+	refuses("enter web join $(cat t)", 1, "follows another cluster");
+	says("stop one.data; soon 'grep \"not following\" web/@status'; cat web/f\n"
+	     "enter web join $(cat t) >/dev/null; cat web/f",
+	     "lost\nsaved\n");
+}
+
+static void a_clone_gets_its_own_row_and_is_missed_until_it_is_forgotten(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("$ctl --timeout 30s join $(token --mirror web) $PWD/web --data web.data \\\n"
+	     "  --config web.conf --no-service >/dev/null; stop web.data; . web.conf/web.conf\n"
+	     "for n in twin clone; do cp -a web.data $n.data; mkdir $n; done\n"
+	     "for n in web twin; do ${ctl%ctl}fs $n.data $n -o $OPTIONS; done\n"
+	     "unshare -u sh -c \"hostname clone; ${ctl%ctl}fs clone.data clone -o $OPTIONS\"\n"
+	     "soon '[ $(ctl1 mirror list | grep -c current) = 3 ]'\n"
+	     "soon 'grep -ra \"mirror/web clone\" $d1/store'; stop clone.data",
+	     "");
+	assert_int_equal(node_end(cluster, 0), 0);
+	node_start(cluster, 0);
+	says("ctl1 mirror list | grep -c '^clone .* missing'; mkdir new; touch new/f", "1\n");
+	refuses("ctl1 publish new a --wait >/dev/null", 3, "the mirror clone (web) lacks");
+	refuses("ctl1 mirror forget nobody", 1, "no such mirror");
+	says("ctl1 doctor >found || grep -c '^fault  *mirrors .* clone' found\n"
+	     "ctl1 $(grep -o 'mirror forget [a-z]*' found); ctl1 mirror forget --missing\n"
+	     "ctl1 doctor >found; touch new/g; ctl1 publish new a --wait | tail -n 1",
+	     "1\nforgot clone (web)\n2 of 2 mirrors have it\n");
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, stop_machines)
 
 int main(void)
@@ -363,6 +421,9 @@ int main(void)
 		TEST(join_returns_when_the_new_key_is_in_effect),
 		TEST(one_backup_is_enough_for_a_new_machine),
 		TEST(tokens_are_listed_revoked_and_used_once),
+		TEST(a_mirror_outlives_all_members_that_it_was_given),
+		TEST(join_mends_a_mirror_only_if_its_cluster_is_gone),
+		TEST(a_clone_gets_its_own_row_and_is_missed_until_it_is_forgotten),
 		TEST(reset_fails_below_a_mirror_that_has_the_old_history),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,47 @@
+/* tallyctl mirror forget: tells the members that a mirror is gone for good. */
+#include "base/clock.h"
+#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/registry.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static int forget_row(struct ctl *ctl, const struct fleet_row *row, json_t *names)
+{
+	struct writer bytes = {0};
+	struct registry_record record = roster_record(row, &bytes);
+
+	record.expires_ns = (uint64_t)(clock_wall_ns() + FLEET_FORGET_NS + FLEET_SILENT_NS);
+	const int status = ctl_register(ctl, &record, "no such mirror");
+	writer_free(&bytes);
+	if (status == CTL_DONE)
+		json_array_append_new(names, json_string(row->sender.name));
+	if (status == CTL_DONE && !ctl->options->json)
+		printf("forgot %s (%s)\n", row->sender.name, row->label.name);
+	return status;
+}
+
+int ctl_mirror_forget(struct ctl *ctl)
+{
+	const char *name = ctl->args[1]; /* It is NULL with --missing. */
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	json_t *names = json_array();
+	struct census c;
+	int status = census_take(ctl, &call, &c) ? CTL_DONE : census_report_failure(ctl, &call);
+
+	for (size_t i = 0; i < c.count && status == CTL_DONE; i++)
+		if (name ? strcmp(c.rows[i].sender.name, name) == 0
+			 : fleet_row_is_silent(&c.rows[i]))
+			status = forget_row(ctl, &c.rows[i], names);
+	if (status == CTL_DONE && name && json_array_size(names) == 0) {
+		ctl_message("%s: no such mirror: see tallyctl mirror list", name);
+		status = CTL_REFUSED;
+	}
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:O}", "forgotten", names));
+	json_decref(names);
+	census_done(&c);
+	client_call_done(&call);
+	return status;
+}
