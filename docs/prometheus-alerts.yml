@@ -90,6 +90,15 @@ groups:
             {{ $labels.instance }} gets messages without its key.
             Compare secret= on all nodes.
 
+      - alert: TallyfsCertificateExpires
+        expr: (tallyfs_certificate_expiry_timestamp_seconds > 0) - time() < 30 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            A certificate of {{ $labels.instance }} expires within 30 days.
+            Renew the files in etcd_tls=.
+
       - alert: TallyfsMirrorStale
         expr: tallyfs_mirror_seconds_since_current > 60
         for: 4m

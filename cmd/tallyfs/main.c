@@ -291,9 +291,10 @@ static int check_paths(struct daemon *d)
 /*
  * Blocks signals for sigwait, here and in all later threads. `ends` receives the signals that stop
  * the daemon. With the option secret=, SIGHUP reloads the key instead of stopping the daemon.
- * Without that option, a SIGHUP that nohup(1) ignores is left unblocked, so that it stays ignored.
+ * With etcd_tls= it must not stop the daemon either, which notices new certificates by itself.
+ * Otherwise a SIGHUP that nohup(1) ignores is left unblocked, so that it stays ignored.
  */
-static void block_signals(bool has_secret, sigset_t *ends)
+static void block_signals(bool reloads, sigset_t *ends)
 {
 	struct sigaction hangup;
 	sigset_t blocked;
@@ -302,10 +303,10 @@ static void block_signals(bool has_secret, sigset_t *ends)
 	sigaddset(ends, SIGTERM);
 	sigaddset(ends, SIGINT);
 	sigaddset(ends, SIGNAL_AGAIN);
-	if (!has_secret && (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN))
+	if (!reloads && (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN))
 		sigaddset(ends, SIGHUP);
 	blocked = *ends;
-	if (has_secret)
+	if (reloads)
 		sigaddset(&blocked, SIGHUP);
 	pthread_sigmask(SIG_BLOCK, &blocked, NULL);
 	signal(SIGPIPE, SIG_IGN);
@@ -739,7 +740,7 @@ int main(int argc, char **argv)
 	warn_hidden_loopback("metrics", d.options.metrics);
 	warn_hidden_loopback("etcd", d.options.etcd.address);
 	fd_limit_raise();
-	block_signals(d.secret_file[0] != '\0', &ends);
+	block_signals(d.secret_file[0] || d.etcd_paths.tls_dir[0], &ends);
 	users_start();
 	error = daemon_run(&d, &ends, argc, argv);
 	if (error)

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/mount.h"
+#include "store/node/monitor/report.h"
 #include "store/serve/api/endpoint.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/server/fleet_io.h"
@@ -214,6 +215,12 @@ static void write_fleet_metrics(struct store *s, struct writer *out)
 	      "now.");
 }
 
+static void write_certificate_metrics(struct store *s, struct writer *out)
+{
+	gauge(out, "certificate_expiry_timestamp_seconds", store_certificate_expiry(s),
+	      "When the first certificate in etcd_tls= expires, or 0 without one.");
+}
+
 /* The metrics of one type of request. */
 struct kind {
 	char label[64];
@@ -316,6 +323,7 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
 		write_member_metrics(&f, out);
 	write_store_metrics(&f, out);
 	write_fleet_metrics(s, out);
+	write_certificate_metrics(s, out);
 	if (fs)
 		write_mount_metrics(fs, out);
 	if (clients)

@@ -25,6 +25,7 @@ FAULTS = {
     "TallyfsQuotaNearlyReached": ("tallyfs_store_live_bytes", "8000000000+0x20"),
     "TallyfsSlowDisk": ('tallyfs_wal_sync_duration_seconds_bucket{le="+Inf"}', "0+60x20"),
     "TallyfsWrongKey": ('tallyfs_peer_frames_refused_total{reason="forged"}', "0+60x20"),
+    "TallyfsCertificateExpires": ("tallyfs_certificate_expiry", "2500000+0x20"),
 }
 MIRROR_FAULTS = {
     "TallyfsUnhealthy": ("tallyfs_healthy", "0+0x20"),

@@ -1,9 +1,13 @@
 /* The checks of doctor that compare the members' status reports. */
+#include "base/clock.h"
 #include "cmd/tallyctl/doctor/checks.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define DAY_S INT64_C(86400)
+#define CERTIFICATE_WARNING_DAYS 30
 
 /* Doctor reports members whose clocks differ by more than this. NTP keeps clocks within
  * milliseconds, but a loaded machine answers late. */
@@ -110,6 +114,24 @@ static void check_options(struct findings *f, const struct overview_member *self
 	}
 }
 
+static void check_certificate(struct findings *f, const struct overview_member *m)
+{
+	const int64_t left_s =
+		(int64_t)m->report.certificate_expires_s - clock_wall_ns() / 1000000000;
+
+	if (m->report.certificate_expires_s == 0 || left_s > CERTIFICATE_WARNING_DAYS * DAY_S)
+		return;
+	if (left_s <= 0)
+		findings_add(f, FINDING_FAULT, "tls",
+			     "a certificate in etcd_tls= of %s has expired", m->who.name);
+	else
+		findings_add(f, FINDING_WARNING, "tls",
+			     "a certificate in etcd_tls= of %s expires within %d days", m->who.name,
+			     (int)((left_s + DAY_S - 1) / DAY_S));
+	findings_remedy(
+		f, "renew server.crt or ca.crt there, as etcd.md shows; the node needs no restart");
+}
+
 /* A member that has just started has sent no report. */
 static void skip_report(struct findings *f, const struct overview_member *m)
 {
@@ -141,10 +163,12 @@ void check_members(struct findings *f, const struct overview *v)
 		}
 		check_health(f, m);
 		check_disk(f, m->who.name, m->report.disk_free_bytes, m->report.disk_bytes);
+		check_certificate(f, m);
 		check_version(f, self, m);
 		check_options(f, self, m);
 	}
 	findings_pass(f, "health", "the members that are up are healthy");
+	findings_pass(f, "tls", "nothing in etcd_tls= of the members that are up is about to end");
 	findings_pass(f, "disks", "the members that are up have room");
 	if (up < 2)
 		findings_skip(f, "clocks versions options",

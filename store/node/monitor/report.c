@@ -10,6 +10,7 @@
  *	text   options
  *	u8     links, then for each: u64 id, u8 heard, u8 state
  *	text   etcd_url, client, unless both are empty
+ *	u64    certificate_expires_s, only after those, and unless it is 0
  *
  * An overview:
  *
@@ -64,6 +65,8 @@ void member_report_encode(struct writer *w, const struct member_report *r)
 	if (r->etcd_url[0] || r->client[0]) {
 		writer_string(w, r->etcd_url);
 		writer_string(w, r->client);
+		if (r->certificate_expires_s)
+			writer_u64(w, r->certificate_expires_s);
 	}
 }
 
@@ -108,6 +111,8 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		reader_text(&in, r.etcd_url, sizeof(r.etcd_url));
 	if (reader_left(&in) > 0)
 		reader_text(&in, r.client, sizeof(r.client));
+	if (reader_left(&in) >= sizeof(uint64_t))
+		r.certificate_expires_s = reader_u64(&in);
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;

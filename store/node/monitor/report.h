@@ -46,6 +46,8 @@ struct member_report {
 	struct link_report links[STORE_MEMBERS_MAX]; /* The member's links to the other members. */
 	char etcd_url[STORE_URL_MAX];                /* The member's store_config.etcd_url. */
 	char client[STORE_ADDRESS_MAX];              /* The value of the member's option client=. */
+	/* The earliest expiry in the member's etcd_tls=, in seconds since 1970, or 0 for none. */
+	uint64_t certificate_expires_s;
 };
 
 struct overview_member {
@@ -73,6 +75,9 @@ struct store;
 
 /* Collects the latest reports of all members, without waiting. Any thread may call it. */
 void store_overview(struct store *s, struct overview *out);
+/* These functions set and get certificate_expires_s of this node. Any thread may call them. */
+void store_set_certificate_expiry(struct store *s, uint64_t expires_s);
+uint64_t store_certificate_expiry(struct store *s);
 
 /* Returns the member's link to the member `id`. The result is zeroed if the report lacks it. */
 struct link_report member_report_link(const struct member_report *r, uint64_t id);

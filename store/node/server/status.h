@@ -56,6 +56,7 @@ struct node_health {
 	/* The other members have not yet confirmed that this node's data was not rolled back to an
 	 * earlier state. */
 	atomic_bool boot_unchecked;
+	atomic_uint_fast64_t certificate_expires_s; /* See struct member_report. */
 };
 
 /* The counters behind @status and @metrics. Any thread may change them. */

@@ -386,6 +386,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
 	member_report_set_options(r, &s->config);
 	memcpy(r->etcd_url, s->config.etcd_url, sizeof(r->etcd_url));
+	r->certificate_expires_s = store_certificate_expiry(s);
 	memcpy(r->client, s->config.client, sizeof(r->client));
 	pthread_mutex_lock(&s->status.mutex);
 	r->links_count = s->monitors.reports.links_count;
@@ -545,4 +546,14 @@ void store_metrics(struct store *s, struct store_metrics *out)
 	out->commands_submitted = atomic_load(&s->counts.commands);
 	inflight_counts(s->pending, &out->reads_pending, &out->writes_pending);
 	out->watchers = watch_count(s->watch);
+}
+
+void store_set_certificate_expiry(struct store *s, uint64_t expires_s)
+{
+	atomic_store(&s->health.certificate_expires_s, expires_s);
+}
+
+uint64_t store_certificate_expiry(struct store *s)
+{
+	return atomic_load(&s->health.certificate_expires_s);
 }

@@ -1,6 +1,8 @@
 /* The server's thread. Each turn reads the sockets, runs the tasks and calls, and then writes. */
 #include "base/clock.h"
+#include "store/node/monitor/report.h"
 #include "store/serve/http/internal.h"
+#include "store/serve/http/tls.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -85,6 +87,15 @@ static void loop_flush(struct http_server *s)
 	}
 }
 
+/* This runs before each new connection, and once a second so that errors and the expiry show. */
+static void loop_refresh_tls(struct http_server *s, bool retry)
+{
+	if (!s->tls)
+		return;
+	tls_credentials_refresh(&s->tls, retry);
+	store_set_certificate_expiry(s->service.store, tls_credentials_expiry(s->tls));
+}
+
 static void loop_accept(struct http_server *s)
 {
 	struct sockaddr_storage address;
@@ -96,6 +107,7 @@ static void loop_accept(struct http_server *s)
 	if (fd >= 0) {
 		getnameinfo((struct sockaddr *)&address, size, host, sizeof(host), NULL, 0,
 			    NI_NUMERICHOST);
+		loop_refresh_tls(s, false);
 		conn_open(s, fd, host);
 	} else if (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == ENOBUFS) {
 		s->newcomers_due_ns = s->now_ns + 100 * NS_PER_MS;
@@ -205,6 +217,7 @@ static void loop_tick(struct http_server *s)
 {
 	s->tick_due_ns = s->now_ns + TICK_NS;
 	limits_expire(s);
+	loop_refresh_tls(s, true);
 	if (loop_leader_is_lost(s))
 		loop_end_leaderless_streams(s);
 	etcd_methods_tick(&s->service, s->now_ns);

@@ -3,6 +3,7 @@
 #include "base/assertion.h"
 #include "base/error.h"
 #include "base/thread.h"
+#include "store/node/monitor/report.h"
 #include "store/serve/http/internal.h"
 #include "store/serve/http/tls.h"
 
@@ -106,6 +107,8 @@ int http_server_start(struct store *store, const struct http_config *config,
 		error = tls_credentials_load(config->tls_dir, &s->tls, why);
 	if (error)
 		goto out;
+	if (s->tls)
+		store_set_certificate_expiry(store, tls_credentials_expiry(s->tls));
 	s->listen_fd = host_port_listen(s->name, config->address, ETCD_CONNECTIONS_MAX, why);
 	if (s->listen_fd < 0)
 		error = s->listen_fd;

@@ -2,8 +2,10 @@
 #include "store/serve/http/tls.h"
 
 #include "base/alloc.h"
+#include "base/crc32c.h"
 #include "base/error.h"
 #include "base/escape.h"
+#include "base/log.h"
 #include "base/path_trust.h"
 
 #include <errno.h>
@@ -13,19 +15,29 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define RECORD_BYTES 16384u
 /* The limit on a client's handshake, which is mostly its certificates. */
 #define HANDSHAKE_BYTES_MAX (32u << 10)
 
+static const char *const file_names[] = {"ca.crt", "server.crt", "server.key"};
+#define FILES_COUNT (sizeof(file_names) / sizeof(*file_names))
+
 struct tls_credentials {
+	unsigned references;
+	char dir[PATH_MAX];
+	uint32_t files_hash; /* The result of files_hash before the last attempt to read. */
+	bool outdated;       /* That attempt has failed. */
+	uint64_t expires_s;
 	gnutls_certificate_credentials_t certificates;
 	gnutls_priority_t priorities;
 };
 
 struct tls_session {
 	gnutls_session_t session;
+	struct tls_credentials *credentials;
 	gnutls_typed_vdata_st purpose;
 	/* The encrypted input that the current call of tls_session_decrypt has yet to pass to
 	 * GnuTLS. */
@@ -53,38 +65,106 @@ static const char *credentials_read(struct tls_credentials *c, const char *ca, c
 			: NULL;
 }
 
+/* Returns a number that changes when one of the files is written or replaced. */
+static uint32_t files_hash(const char *dir)
+{
+	char path[PATH_MAX + 16];
+	uint32_t hash = 0;
+
+	for (size_t i = 0; i < FILES_COUNT; i++) {
+		struct stat st = {0};
+		snprintf(path, sizeof(path), "%s/%s", dir, file_names[i]);
+		stat(path, &st);
+		const uint64_t facts[] = {st.st_ino, (uint64_t)st.st_size,
+					  (uint64_t)st.st_ctim.tv_sec,
+					  (uint64_t)st.st_ctim.tv_nsec};
+		hash = crc32c(hash, facts, sizeof(facts));
+	}
+	return hash;
+}
+
+/* Lowers c->expires_s to the earliest expiry among the certificates in a file. */
+static void credentials_note_expiry(struct tls_credentials *c, const char *path)
+{
+	gnutls_x509_crt_t *list = NULL;
+	gnutls_datum_t pem = {0};
+	unsigned count = 0;
+
+	if (gnutls_load_file(path, &pem) == 0 &&
+	    gnutls_x509_crt_list_import2(&list, &count, &pem, GNUTLS_X509_FMT_PEM, 0) >= 0) {
+		for (unsigned i = 0; i < count; i++) {
+			const time_t expires = gnutls_x509_crt_get_expiration_time(list[i]);
+			if (expires > 0 && (c->expires_s == 0 || (uint64_t)expires < c->expires_s))
+				c->expires_s = (uint64_t)expires;
+			gnutls_x509_crt_deinit(list[i]);
+		}
+		gnutls_free(list);
+	}
+	gnutls_free(pem.data);
+}
+
 int tls_credentials_load(const char *dir, struct tls_credentials **out, struct error *why)
 {
-	static const char *const names[] = {"ca.crt", "server.crt", "server.key"};
-	char paths[3][PATH_MAX + 16];
+	const uint32_t hash = files_hash(dir);
+	char paths[FILES_COUNT][PATH_MAX + 16];
 
-	for (size_t i = 0; i < 3; i++) {
-		snprintf(paths[i], sizeof(paths[i]), "%s/%s", dir, names[i]);
+	for (size_t i = 0; i < FILES_COUNT; i++) {
+		snprintf(paths[i], sizeof(paths[i]), "%s/%s", dir, file_names[i]);
 		if (access(paths[i], R_OK) != 0)
 			return error_fail(
 				why, -EINVAL,
 				"etcd_tls=%s: cannot read %s: %s; docs/etcd.md shows how to make "
 				"it",
-				dir, names[i], strerror(errno));
+				dir, file_names[i], strerror(errno));
 	}
 	/* The CA in ca.crt decides which clients are admitted. So a ca.crt that another user can
 	 * change is refused. */
 	if (path_trust_content(paths[0], why) != 0)
 		return -EINVAL;
 	struct tls_credentials *c = xcalloc(1, sizeof(*c));
+	c->references = 1;
+	c->files_hash = hash;
+	snprintf(c->dir, sizeof(c->dir), "%s", dir);
 	const char *problem = credentials_read(c, paths[0], paths[1], paths[2]);
 	if (problem) {
 		error_set(why, "etcd_tls=%s: %s", dir, problem);
 		tls_credentials_free(c);
 		return -EINVAL;
 	}
+	credentials_note_expiry(c, paths[0]);
+	credentials_note_expiry(c, paths[1]);
 	*out = c;
 	return 0;
 }
 
+void tls_credentials_refresh(struct tls_credentials **credentials, bool retry)
+{
+	struct tls_credentials *old = *credentials;
+	const uint32_t hash = files_hash(old->dir);
+	const bool changed = hash != old->files_hash;
+	struct error why;
+
+	if (!changed && !(retry && old->outdated))
+		return;
+	old->files_hash = hash;
+	if (tls_credentials_load(old->dir, credentials, &why) == 0) {
+		log_info("etcd_tls=%s: read again", old->dir);
+		tls_credentials_free(old);
+		return;
+	}
+	old->outdated = true;
+	if (changed)
+		log_error("%s; the old certificates stay in use", why.text);
+}
+
+uint64_t tls_credentials_expiry(const struct tls_credentials *c)
+{
+	return c->expires_s;
+}
+
 void tls_credentials_free(struct tls_credentials *c)
 {
-	if (!c)
+	if (!c || --c->references > 0)
 		return;
 	if (c->certificates)
 		gnutls_certificate_free_credentials(c->certificates);
@@ -131,6 +211,8 @@ struct tls_session *tls_session_new(struct tls_credentials *credentials, struct 
 		free(t);
 		return NULL;
 	}
+	t->credentials = credentials;
+	credentials->references++;
 	if (gnutls_priority_set(t->session, credentials->priorities) < 0 ||
 	    gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, credentials->certificates) <
 		    0 ||
@@ -157,8 +239,10 @@ struct tls_session *tls_session_new(struct tls_credentials *credentials, struct 
 
 void tls_session_free(struct tls_session *t)
 {
-	if (t)
-		gnutls_deinit(t->session);
+	if (!t)
+		return;
+	gnutls_deinit(t->session);
+	tls_credentials_free(t->credentials);
 	free(t);
 }
 

@@ -14,7 +14,13 @@ struct tls_session;
 /* Reads ca.crt, server.crt and server.key from `dir`. On failure, returns -EINVAL and writes one
  * line into `why`. */
 int tls_credentials_load(const char *dir, struct tls_credentials **out, struct error *why);
-/* Frees credentials, which may be NULL. Their sessions must have been freed. */
+/* Replaces *credentials if their files have changed. Files that can't be used are logged once, and
+ * the old credentials stay. With `retry`, such files are tried again although they are
+ * unchanged. */
+void tls_credentials_refresh(struct tls_credentials **credentials, bool retry);
+/* Returns the earliest expiry in ca.crt and server.crt, in seconds since 1970. */
+uint64_t tls_credentials_expiry(const struct tls_credentials *credentials);
+/* Releases credentials, which may be NULL. They live on until their last session is freed. */
 void tls_credentials_free(struct tls_credentials *credentials);
 
 /* Returns a new session, or NULL. The session appends all bytes for the client to `wire`. */

@@ -60,6 +60,29 @@ static void only_certificates_of_the_ca_get_in(void **state)
 	script_says(c, "python3 $tests/hostile.py strangers $e1", "");
 }
 
+static void renewed_certificates_are_used_and_their_end_is_announced(void **state)
+{
+	(void)state;
+	struct cluster *c = certified_cluster(1);
+
+	script_says(
+		c,
+		"served() { openssl s_client -connect ${e1#*//} -cert client.crt -key client.key "
+		"\\\n"
+		"  </dev/null 2>/dev/null | openssl x509 -noout -fingerprint; }\n"
+		"ctl1 doctor | grep -c '^ok  *tls'; served >old\n"
+		"openssl req -x509 -noenc -newkey ec -pkeyopt ec_paramgen_curve:P-256 -days 29 \\\n"
+		"  -CA ca.crt -CAkey ca.key -subj /CN=new -keyout new.key -out new.crt "
+		"2>openssl.out\n"
+		"cp new.crt server.crt; served | cmp - old; grep -cm1 'is not the key of' log1\n"
+		"read pid rest <$d1/lock; kill -HUP $pid; cp new.key server.key\n"
+		"[ \"$(served)\" = \"$(openssl x509 -in new.crt -noout -fingerprint)\" ]\n"
+		"ctl1 doctor | grep -c '^warning  *tls .* within 29 days'\n"
+		"end=$(date +%s -d \"$(openssl x509 -in new.crt -noout -enddate | cut -d= -f2)\")\n"
+		"grep -c \"^tallyfs_certificate_expiry_timestamp_seconds $end\" $m1/@metrics",
+		"1\n1\n1\n1\n");
+}
+
 static void bad_input_and_floods_harm_nobody_else(void **state)
 {
 	(void)state;
@@ -144,6 +167,8 @@ int main(void)
 		cmocka_unit_test_teardown(etcdctl_works_over_tls_with_one_endpoint_dead,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(only_certificates_of_the_ca_get_in, cluster_teardown),
+		cmocka_unit_test_teardown(renewed_certificates_are_used_and_their_end_is_announced,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(bad_input_and_floods_harm_nobody_else, cluster_teardown),
 		cmocka_unit_test_teardown(the_json_gateway_speaks_http_1, cluster_teardown),
 		cmocka_unit_test_teardown(waiters_keep_nobody_out_and_refusals_name_the_way,
