@@ -92,7 +92,7 @@ static void check_hidden_files(struct findings *f, const struct node_config *c)
 	if (!below && !c->mounted && errno == ENOENT) {
 		findings_add(f, FINDING_FAULT, "mount", "the mount point %s is missing",
 			     c->mountpoint);
-		findings_remedy(f, "run `mkdir %s`", c->mountpoint);
+		findings_remedy(f, "run `mkdir -p %s`", c->mountpoint);
 		return;
 	}
 	if (!below) {

@@ -3,6 +3,7 @@
 
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/setup/service.h"
 #include "store/wire/rpc/address.h"
 
 #include <errno.h>
@@ -44,22 +45,31 @@ static bool doctor_is_stopped(const char *data)
 	return stopped;
 }
 
+static const char *doctor_log(void)
+{
+	return service_manager_runs() ? "`journalctl -t tallyfs`" : "the system log";
+}
+
 static void doctor_report_stopped(struct findings *f, const struct node_config *c)
 {
 	findings_add(f, FINDING_FAULT, "node", "the node in %s is not running%s", c->data,
 		     c->mounted ? ", and has left a dead mount" : "");
-	findings_remedy(f, "%s%s%s; `journalctl -t tallyfs` tells why it has stopped",
-			c->start[0] ? "run `" : "start it again", c->start, c->start[0] ? "`" : "");
+	findings_remedy(f, "%s%s%s; %s tells why it has stopped",
+			c->start[0] ? "run `" : "start it again", c->start, c->start[0] ? "`" : "",
+			doctor_log());
 }
 
 static void doctor_report_silent(struct findings *f, const struct client_call *call)
 {
 	findings_add(f, FINDING_FAULT, "node", "the node does not answer: %s", call->why);
-	findings_remedy(f, call->error == -EACCES
-				   ? "run doctor as root on the node's machine, or give "
-				     "the cluster's key in --secret"
-				   : "check on its machine that its daemon runs and is not "
-				     "stuck, and read `journalctl -t tallyfs`");
+	if (call->error == -EACCES)
+		findings_remedy(f, "run doctor as root on the node's machine, or give the "
+				   "cluster's key in --secret");
+	else
+		findings_remedy(
+			f,
+			"check on its machine that its daemon runs and is not stuck, and read %s",
+			doctor_log());
 }
 
 /* Fetches the status of all members from the first endpoint. If that fails, records a fault and
@@ -174,10 +184,10 @@ int ctl_doctor(struct ctl *ctl)
 	if (local && (!answers || (overview.count == 1 && overview.leader == 0)))
 		check_known_addresses(&f, &config, answers);
 	if (!answers)
-		findings_skip(
-			&f,
-			"addresses majority voters health clocks disks versions options mirrors",
-			NEEDS_ANSWER);
+		findings_skip(&f,
+			      "addresses majority voters health clocks disks versions options "
+			      "mirrors tls",
+			      NEEDS_ANSWER);
 	findings_print(&f, ctl->options->json);
 	return f.faults > 0 ? CTL_REFUSED : CTL_DONE;
 }

@@ -3,7 +3,7 @@
 
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/mirror/mirror.h"
-#include "cmd/tallyctl/setup/service_conf.h"
+#include "cmd/tallyctl/setup/service.h"
 
 #include <mntent.h>
 #include <stdio.h>
@@ -33,7 +33,12 @@ static bool find_service(const char *path, struct node_config *out)
 	*out = (struct node_config){0};
 	memcpy(out->data, c.data, sizeof(out->data));
 	memcpy(out->mountpoint, c.mountpoint, sizeof(out->mountpoint));
-	snprintf(out->start, sizeof(out->start), "systemctl start tallyfs@%s", c.instance);
+	if (service_manager_runs())
+		snprintf(out->start, sizeof(out->start), "systemctl start tallyfs@%s", c.instance);
+	else
+		snprintf(out->start, sizeof(out->start),
+			 "(. " SERVICE_CONF_DIR "/%s.conf; tallyfs \"$DATA\"%s -o \"$OPTIONS\")",
+			 c.instance, c.mountpoint[0] ? " \"$MOUNTPOINT\"" : "");
 	option_list_get(c.options, "secret", out->secret);
 	return true;
 }

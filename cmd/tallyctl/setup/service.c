@@ -99,11 +99,14 @@ static bool systemctl(const char *verb, const struct service_conf *c,
 			   &deadline_ns, line);
 }
 
+bool service_manager_runs(void)
+{
+	return access("/run/systemd/system", F_OK) == 0;
+}
+
 bool service_possible(const struct service_conf *c)
 {
-	/* The test for systemd is that of sd_booted(3). */
-	return access("/run/systemd/system", F_OK) == 0 && geteuid() == 0 &&
-	       strcmp(c->dir, SERVICE_CONF_DIR) == 0;
+	return service_manager_runs() && geteuid() == 0 && strcmp(c->dir, SERVICE_CONF_DIR) == 0;
 }
 
 int service_enable(const struct service_conf *c)

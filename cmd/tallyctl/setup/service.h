@@ -7,6 +7,8 @@
 
 #include "cmd/tallyctl/setup/service_conf.h"
 
+/* Returns true if systemd runs, by the test of sd_booted(3). */
+bool service_manager_runs(void);
 /* Returns true if systemd runs, and its units would read this configuration. */
 bool service_possible(const struct service_conf *c);
 /* Enables and starts tallyfs@NAME, and waits until the node is ready. */

@@ -404,6 +404,46 @@ static void a_clone_gets_its_own_row_and_is_missed_until_it_is_forgotten(void **
 	     "1\nforgot clone (web)\n2 of 2 mirrors have it\n");
 }
 
+/* `remedy N` prints the Nth command that the file "found" proposes. */
+#define REMEDY                                                                                     \
+	"remedy() { grep -e '->' found | grep -o '`[^`]*`' | sed -n \"$1s/.\\(.*\\)./\\1/p\"; }\n"
+
+static void the_remedies_for_a_stopped_node_work_without_systemd(void **state)
+{
+	(void)state;
+	make_machines();
+	says(path("cat >inside <<'END'\n" REMEDY
+		  "mount --bind etc /etc; mount -t tmpfs run /run; mkdir -p deep/m\n"
+		  "tallyctl --timeout 30s init deep/m --data one.data --address 127.0.0.1:%d >out\n"
+		  "echo kept >deep/m/f; umount deep/m; flock one.data/lock true; rm -r deep\n"
+		  "tallyctl doctor >found || echo $?; grep -c 'systemctl\\|journalctl' found || :\n"
+		  "sh -c \"$(remedy 2)\"; sh -c \"$(remedy 1)\"; cat deep/m/f\n"
+		  "tallyctl doctor >found; umount deep/m\nEND\n"
+		  "mkdir etc; cp /etc/passwd /etc/group etc\n"
+		  "PATH=${ctl%%/*}:$PATH unshare -m sh -e inside",
+		  free_port()),
+	     "1\n0\nkept\n");
+}
+
+static void the_remedies_for_a_mirror_work_as_printed(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("enter web join $(token --mirror web) >/dev/null; ctl1 mirror revoke web "
+	     ">/dev/null\n" REMEDY "soon 'grep revoked web/@status'; ! on web doctor >found\n"
+	     "line=$(ctl1 $(remedy 1 | sed 's/tallyctl//; s/LABEL/web/'))\n"
+	     "enter web ${line#tallyctl} >/dev/null; on web doctor >found",
+	     "");
+	assert_int_equal(node_end(cluster, 0), 0);
+	says("rm -r $d1", "");
+	node_start(cluster, 0);
+	says(REMEDY
+	     "echo wiped >$m1/f; soon 'grep reset web/@status'; ! on web doctor >found\n"
+	     "remedy 1 >own; ! ctl1 doctor >found; remedy 1 | cmp - own\n"
+	     "on web $(remedy 1 | sed s/tallyctl//) >/dev/null; cat web/f; on web doctor >found",
+	     "wiped\n");
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, stop_machines)
 
 int main(void)
@@ -424,6 +464,8 @@ int main(void)
 		TEST(a_mirror_outlives_all_members_that_it_was_given),
 		TEST(join_mends_a_mirror_only_if_its_cluster_is_gone),
 		TEST(a_clone_gets_its_own_row_and_is_missed_until_it_is_forgotten),
+		TEST(the_remedies_for_a_stopped_node_work_without_systemd),
+		TEST(the_remedies_for_a_mirror_work_as_printed),
 		TEST(reset_fails_below_a_mirror_that_has_the_old_history),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
