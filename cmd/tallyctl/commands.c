@@ -37,7 +37,7 @@ static const struct ctl_command commands[] = {
 		 "it can join, and so read and change all files.\n"
 		 "list shows the tokens that are valid, and revoke ends one.\n"
 		 "\n"
-		 "  --once          only one member can join with it\n"
+		 "  --once          only one machine can join with it\n"
 		 "  --ttl T         how long the token lasts (24h)\n"
 		 "  --mirror LABEL  the machines become mirrors, which can only read\n"
 		 "  --only PATH     the mirrors get only this file or directory; may be repeated\n",

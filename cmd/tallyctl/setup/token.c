@@ -142,11 +142,6 @@ static int token_make(struct ctl *ctl)
 		ctl_message("--only needs --mirror LABEL: a member has all files");
 		return CTL_USAGE;
 	}
-	if (ctl->options->mirror && (ctl->options->given & GIVEN_ONCE)) {
-		ctl_message(
-			"--once is for members: give a mirror's token a short --ttl, or revoke it");
-		return CTL_USAGE;
-	}
 	if (ttl_s <= TOKEN_TTL_S_MAX)
 		return setup_print_token(ctl, ttl_s);
 	ctl_message("--ttl: a token lasts at most %ud", TOKEN_TTL_S_MAX / 86400);

@@ -158,7 +158,7 @@ static int explain_token(int error, char why[JOIN_WHY_BYTES])
 	return error;
 }
 
-static int use_up_token(struct store *s, const struct token_terms *terms, char why[JOIN_WHY_BYTES])
+int admit_use_token(struct store *s, const struct token_terms *terms, char why[JOIN_WHY_BYTES])
 {
 	char name[TOKEN_RECORD_NAME_BYTES];
 	struct command c;
@@ -196,7 +196,7 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 	done->added &= error == 0 || error == -ETIMEDOUT;
 	/* Of two machines with a token of one use, only one can delete its record. */
 	if (!error && once)
-		error = use_up_token(s, terms, why);
+		error = admit_use_token(s, terms, why);
 	if (error)
 		admit_undo(s, q, done);
 	if (!error)

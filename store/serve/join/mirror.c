@@ -10,12 +10,16 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
 #define SECOND_NS INT64_C(1000000000)
 #define GREETING_BYTES 8u
 #define REQUEST_ID_BYTES 4u
+/* After this refusal, the new machine sends the same knock again. */
+#define ASK_AGAIN "the member is still busy with the token: see tallyctl status"
+#define ASK_AGAIN_MS 50
 
 /* --- the member --- */
 
@@ -34,8 +38,6 @@ static const char *format_keys(const struct secret *secret, struct mvcc *m,
 	if (mirror_key_descend_twin(&keys[0], count > 1 ? &keys[1] : NULL, tickets) != 0 ||
 	    labels_load(m, &revoked) != 0)
 		refusal = "the member cannot derive the key: run tallyctl token --mirror again";
-	else if (token_check_record(m, terms, &(bool){false}) != 0)
-		refusal = "the token was revoked: run tallyctl token --mirror on a member";
 	else if (labels_revoked(&revoked, &keys[0].grant.label))
 		refusal = "the token's label was revoked: run tallyctl token --mirror on a member";
 	for (unsigned i = 0; !refusal && i < count; i++)
@@ -56,17 +58,26 @@ static void list_upstreams(struct store *s, char out[JOIN_OPTIONS_BYTES])
 			 u.addresses[i]);
 }
 
-static void encode_reply(const struct join_offer *offer, struct store *s, const struct knock *k,
-			 struct writer *out)
+static const char *token_refusal(const struct join_gate *gate, const struct knock *k)
+{
+	if (token_expired(&k->terms, clock_wall_ns()))
+		return "the token has expired: run tallyctl token --mirror on a member";
+	const int error = gate->pass(gate->ctx, k);
+	if (error == -ENOENT)
+		return "the token was revoked or used: run tallyctl token --mirror on a member";
+	return error ? ASK_AGAIN : NULL;
+}
+
+static void encode_reply(const struct join_offer *offer, const struct join_gate *gate,
+			 struct store *s, const struct knock *k, struct writer *out)
 {
 	struct admit_reply reply = {0};
 	struct store_status status;
 	struct writer key = {0};
-	const char *refusal =
-		token_expired(&k->terms, clock_wall_ns())
-			? "the token has expired: run tallyctl token --mirror on a member"
-			: format_keys(offer->key, store_mvcc(s), &k->terms, &key);
+	const char *refusal = token_refusal(gate, k);
 
+	if (!refusal)
+		refusal = format_keys(offer->key, store_mvcc(s), &k->terms, &key);
 	if (refusal) {
 		snprintf(reply.refusal, sizeof(reply.refusal), "%s", refusal);
 	} else {
@@ -81,8 +92,8 @@ static void encode_reply(const struct join_offer *offer, struct store *s, const 
 	writer_wipe(&key);
 }
 
-void join_mirror_answer(const struct join_offer *offer, struct store *s, struct span message,
-			struct writer *out)
+void join_mirror_answer(const struct join_offer *offer, const struct join_gate *gate,
+			struct store *s, struct span message, struct writer *out)
 {
 	uint8_t hello[HANDSHAKE_HELLO_BYTES];
 	struct writer reply = {0};
@@ -96,7 +107,7 @@ void join_mirror_answer(const struct join_offer *offer, struct store *s, struct 
 		writer_raw(out, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES);
 		return;
 	}
-	encode_reply(offer, s, &k, &reply);
+	encode_reply(offer, gate, s, &k, &reply);
 	writer_raw(out, hello, sizeof(hello));
 	session_seal(&session, (struct span){reply.data, reply.size}, out);
 	explicit_bzero(&session, sizeof(session));
@@ -106,7 +117,7 @@ void join_mirror_answer(const struct join_offer *offer, struct store *s, struct 
 /* --- the new machine --- */
 
 /* Sends the knock as a nanomsg REQ socket would: a greeting, a length, and a request id. */
-static int send_knock(struct join_conn *c, struct handshake *h, const struct token *t)
+static int send_knock(struct join_conn *c, struct span knock)
 {
 	static const uint8_t greeting[GREETING_BYTES] = {0, 'S', 'P', 0, 0, 0x30, 0, 0};
 	static const uint8_t request_id[REQUEST_ID_BYTES] = {0x80, 0, 0, 1};
@@ -116,7 +127,7 @@ static int send_knock(struct join_conn *c, struct handshake *h, const struct tok
 	writer_u64(&w, 0);
 	const size_t begin = w.size;
 	writer_raw(&w, request_id, sizeof(request_id));
-	handshake_knock(h, t, "", &w);
+	writer_raw(&w, knock.data, knock.size);
 	const uint64_t size = htobe64(w.size - begin);
 	memcpy(w.data + GREETING_BYTES, &size, sizeof(size));
 	int error = join_conn_write(c, w.data, w.size);
@@ -155,22 +166,44 @@ static int open_answer(struct join_conn *c, struct handshake *h, struct admit_re
 	return out->refusal[0] ? -EPERM : 0;
 }
 
-static int ask_member(struct join_conn *c, const struct token *t, const char *member,
-		      struct admit_reply *out)
+/* Sends one knock. `h` is a copy, because a successful handshake wipes it. */
+static int ask_once(struct join_conn *c, const char *numeric, struct span knock, struct handshake h,
+		    struct admit_reply *out)
 {
-	char numeric[HOST_PORT_NUMERIC_BYTES];
-	struct handshake h;
-	int error = host_port_resolve(member, numeric);
+	int error = join_conn_connect(c, numeric);
 
 	if (!error)
-		error = join_conn_connect(c, numeric);
-	if (!error)
-		error = send_knock(c, &h, t);
+		error = send_knock(c, knock);
 	if (!error)
 		error = receive_answer(c);
 	if (!error)
 		error = open_answer(c, &h, out);
 	explicit_bzero(&h, sizeof(h));
+	return error;
+}
+
+static int ask_member(struct join_conn *c, const struct token *t, const char *member,
+		      int64_t patience_ns, struct admit_reply *out)
+{
+	const int64_t deadline_ns = clock_mono_ns() + patience_ns;
+	char numeric[HOST_PORT_NUMERIC_BYTES];
+	struct writer knock = {0};
+	struct handshake h;
+	int error = host_port_resolve(member, numeric);
+
+	handshake_knock(&h, t, "", &knock);
+	for (bool again = !error; again;) {
+		join_conn_allow(c, patience_ns);
+		error = ask_once(c, numeric, (struct span){knock.data, knock.size}, h, out);
+		again = error == -EPERM && strcmp(out->refusal, ASK_AGAIN) == 0 &&
+			clock_mono_ns() < deadline_ns;
+		if (again) {
+			join_conn_close(c);
+			poll(NULL, 0, ASK_AGAIN_MS);
+		}
+	}
+	explicit_bzero(&h, sizeof(h));
+	writer_free(&knock);
 	return error;
 }
 
@@ -181,8 +214,8 @@ int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_
 	int first_error = 0;
 
 	for (unsigned i = 0; i < t->addresses_count; i++) {
-		join_conn_allow(c, timeout_ns / t->addresses_count + SECOND_NS);
-		int error = ask_member(c, t, t->addresses[i], out);
+		int error = ask_member(c, t, t->addresses[i],
+				       timeout_ns / t->addresses_count + SECOND_NS, out);
 		if (error == -EPERM && out->refusal[0])
 			error_set(why, "%s", out->refusal);
 		if (!error || (error == -EPERM && out->refusal[0]))

@@ -2,7 +2,7 @@
  *
  * The machine sends the first message of the handshake (the knock) to a member's client= port. The
  * answer is the handshake's second message (the hello), followed by one encrypted struct
- * admit_reply. The membership does not change, and the member remembers nothing. */
+ * admit_reply. The membership does not change. A token of one use takes more round trips. */
 #ifndef TALLY_STORE_SERVE_JOIN_MIRROR_H
 #define TALLY_STORE_SERVE_JOIN_MIRROR_H
 
@@ -11,9 +11,16 @@
 #include "store/serve/join/message.h"
 #include "store/serve/join/server.h"
 
+/* Decides whether a valid token may be used. `pass` must not block. It returns 0, -ENOENT if the
+ * token was revoked or used, or another error if the machine should knock again. */
+struct join_gate {
+	void *ctx;
+	int (*pass)(void *ctx, const struct knock *k);
+};
+
 /* The member's side. Replaces the content of `out` by the answer to a knock, without waiting. */
-void join_mirror_answer(const struct join_offer *offer, struct store *s, struct span message,
-			struct writer *out);
+void join_mirror_answer(const struct join_offer *offer, const struct join_gate *gate,
+			struct store *s, struct span message, struct writer *out);
 
 /* The new machine's side. Asks the members that the token names, in turn. out->key is valid until
  * join_conn_close, and out->voters has the members' client addresses in the form of mirror=. The

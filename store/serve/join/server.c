@@ -33,6 +33,9 @@ struct slot {
 	bool used;
 	bool admits;       /* True once the thread may change the membership. */
 	atomic_bool ended; /* True once the thread has done its work. */
+	/* For a mirror's token of one use: -EAGAIN, and then the result of using it up. */
+	atomic_int used_up;
+	atomic_bool told; /* True once the machine has asked for that result. */
 };
 
 struct join_server {
@@ -205,6 +208,46 @@ bool join_server_knock(void *server, struct span message)
 	return true;
 }
 
+/* Uses up a mirror's token. The slot keeps the result while the machine repeats its knock. */
+static void *slot_use_token(void *ctx)
+{
+	struct slot *slot = ctx;
+	char why[JOIN_WHY_BYTES] = "";
+
+	slot->used_up = admit_use_token(slot->server->store, &slot->knock.terms, why);
+	for (const int64_t end_ns = clock_mono_ns() + STEP_NS;
+	     !slot->told && !slot->server->stopping && clock_mono_ns() < end_ns;)
+		poll(NULL, 0, CHECK_MS);
+	slot->ended = true;
+	return NULL;
+}
+
+/* A token of one use needs a write, for which the caller can't wait. So a thread does that. */
+static int pass_mirror_token(void *server, const struct knock *k)
+{
+	struct join_server *j = server;
+	struct slot *own = NULL;
+	bool once = false;
+
+	pthread_mutex_lock(&j->lock);
+	for (struct slot *s = j->slots; s < j->slots + JOIN_SERVER_SESSIONS_MAX; s++)
+		if (s->used && s->knock.terms.role == TOKEN_MIRROR &&
+		    secret_equal(s->knock.psk, k->psk, TOKEN_PSK_BYTES) &&
+		    memcmp(s->knock.public_key, k->public_key, HANDSHAKE_KEY_BYTES) == 0)
+			own = s;
+	const int error =
+		own ? own->used_up : token_check_record(store_mvcc(j->store), &k->terms, &once);
+	if (own && error != -EAGAIN)
+		own->told = true;
+	struct slot *slot = once && !j->stopping ? slot_for(j, k) : NULL;
+	if (slot) {
+		*slot = (struct slot){.server = j, .knock = *k, .used_up = -EAGAIN};
+		slot->used = thread_start(&slot->thread, "join", slot_use_token, slot) == 0;
+	}
+	pthread_mutex_unlock(&j->lock);
+	return once ? -EAGAIN : error;
+}
+
 bool join_server_knock_mirror(void *server, struct span message, struct writer *answer)
 {
 	struct join_server *j = server;
@@ -212,7 +255,8 @@ bool join_server_knock_mirror(void *server, struct span message, struct writer *
 	if (message.size < HANDSHAKE_MAGIC_BYTES ||
 	    memcmp(message.data, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES) != 0)
 		return false;
-	join_mirror_answer(&j->offer, j->store, message, answer);
+	join_mirror_answer(&j->offer, &(struct join_gate){j, pass_mirror_token}, j->store, message,
+			   answer);
 	return true;
 }
 

@@ -336,7 +336,10 @@ static void tokens_are_listed_revoked_and_used_once(void **state)
 	refuses(path("enter three join $(cat first) %s", third), 1, "revoked or used");
 	refuses("enter three join $(cat web)", 1, "the token was revoked");
 	refuses("on one token revoke $(cat once)", 1, "no such token");
-	refuses("on one token --once --mirror web", 2, "--once is for members");
+	says("on one token --once --mirror web | cut -d' ' -f3 >t\n"
+	     "for n in w1 w2; do enter $n join $(cat t) >$n.said 2>&1 & done; wait\n"
+	     "cat w?.said | grep -c 'is a mirror'; cat w?.said | grep -c 'revoked or used'",
+	     "1\n1\n");
 	says(path("on one member list | wc -l; on one token | cut -d' ' -f3 >t\n"
 		  "enter three join $(cat t) %s >/dev/null; stop two.data\n"
 		  "enter four join $(cat t) --address 127.0.0.1:%d 2>said >/dev/null\n"
