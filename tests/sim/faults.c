@@ -22,6 +22,7 @@ enum fault_kind {
 	FAULT_LINK,
 	FAULT_OLD_LEADER,
 	FAULT_NETWORK,
+	FAULT_KINDS_LOST,
 	FAULT_SLOW_DISK,
 	FAULT_STALL,
 	FAULT_SYNC_FAILS,
@@ -39,6 +40,7 @@ static int64_t faults_apart_ns;
 static uint32_t enabled[FAULTS_COUNT];
 static uint32_t enabled_count;
 static bool healed;
+static bool starts_lose_frames;
 
 /* Picks a random machine, with a bias towards the leader. */
 static struct machine *any_machine(void)
@@ -228,6 +230,64 @@ static void bad_weather(struct machine *m)
 	at(world_now() + draw_between(500, 10000) * MS, end_weather, NULL, 0);
 }
 
+enum { OUTWARDS = 1, INWARDS = 2 };
+
+static void lose_kinds(const struct machine *m, uint32_t kinds, uint64_t ways)
+{
+	for (uint32_t other = 1; other <= MEMBER_MACHINES; other++) {
+		network_lose_kinds(m->number, other, ways & OUTWARDS ? kinds : 0);
+		network_lose_kinds(other, m->number, ways & INWARDS ? kinds : 0);
+	}
+}
+
+static void end_lost_kinds(void *arg, uint64_t tag)
+{
+	(void)tag;
+	lose_kinds(arg, 0, 0);
+}
+
+static void lose_kinds_for(struct machine *m, uint32_t kinds, uint64_t ways, int64_t ns)
+{
+	happened(HAPPENED_kinds_lost, m->number, kinds, ways);
+	lose_kinds(m, kinds, ways);
+	at(world_now() + ns, end_lost_kinds, m, 0);
+}
+
+/* Loses all questions or all answers of some protocols, while the other protocols go on. Random
+ * losses seldom hit every repetition of one message. */
+static void lose_some_kinds(struct machine *m)
+{
+	uint32_t kinds = one_in(2) ? 1u << draw_between(PEER_RAFT, PEER_FLEET) : (uint32_t)draw();
+	lose_kinds_for(m, kinds, (uint64_t)draw_between(OUTWARDS, OUTWARDS | INWARDS),
+		       draw_between(10, 3000) * MS);
+}
+
+static bool may_strike(void)
+{
+	return !healed && world_now() <= faults_until_ns && !copies_need_calm();
+}
+
+static void kill_this_boot(void *arg, uint64_t boots)
+{
+	struct machine *m = arg;
+	if (may_strike() && m->boots == boots)
+		down(m, DEATH_KILL);
+}
+
+/* Most handshakes run just after a start. A member that was just let in may also be killed before
+ * it has any entry, so that it starts again without knowing the members. */
+void faults_note_start(struct machine *m)
+{
+	if (!starts_lose_frames || !may_strike() || one_in(3))
+		return;
+	if (m->rejoins && one_in(2)) {
+		lose_kinds_for(m, 1u << PEER_RAFT | 1u << PEER_SNAPSHOT, INWARDS, SECOND);
+		at(world_now() + draw_between(0, 900) * MS, kill_this_boot, m, m->boots);
+	} else {
+		lose_some_kinds(m);
+	}
+}
+
 static void slow_disk(struct machine *m)
 {
 	disk_mood(m)->sync_ns_max = draw_between(5, 300) * MS;
@@ -321,6 +381,7 @@ static void (*const strikes[FAULTS_COUNT])(struct machine *m) = {
 	[FAULT_ISOLATION] = isolate,
 	[FAULT_OLD_LEADER] = keep_old_leader,
 	[FAULT_NETWORK] = bad_weather,
+	[FAULT_KINDS_LOST] = lose_some_kinds,
 	[FAULT_SLOW_DISK] = slow_disk,
 	[FAULT_STALL] = stall,
 	[FAULT_SYNC_FAILS] = fail_sync,
@@ -405,6 +466,7 @@ void faults_begin(int64_t until_ns)
 	faults_until_ns = until_ns;
 	faults_apart_ns = draw_between(300, 4000) * MS;
 	healed = false;
+	starts_lose_frames = one_in(3);
 	enabled_count = 0;
 	for (uint32_t i = 0; machine_settings.leased && i < machines_count; i++)
 		change_rate(&machines[i]);

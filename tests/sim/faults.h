@@ -3,10 +3,12 @@
 #ifndef TALLY_TESTS_SIM_FAULTS_H
 #define TALLY_TESTS_SIM_FAULTS_H
 
-#include <stdint.h>
+#include "tests/sim/machine.h"
 
 /* Injects faults from now until `until_ns`. */
 void faults_begin(int64_t until_ns);
+/* Reports that a machine starts Raft now. In some runs, its first frames are then lost. */
+void faults_note_start(struct machine *m);
 /* Ends all faults for good, and starts every machine that can run. */
 void faults_heal(void);
 

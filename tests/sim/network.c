@@ -1,6 +1,7 @@
 /* Implements network.h, and the transport interface raft/transport/peer.h on top of it. */
 #include "base/error.h"
 #include "raft/transport/peer.h"
+#include "tests/sim/faults.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/network.h"
 
@@ -44,6 +45,7 @@ struct peer_net {
 
 struct link {
 	bool cut;
+	uint32_t lost_kinds;
 	struct packet *kept[KEPT];
 	uint64_t kept_count;
 };
@@ -79,18 +81,25 @@ bool network_is_cut(uint32_t from, uint32_t to)
 	return links[from - 1][to - 1].cut;
 }
 
+void network_lose_kinds(uint32_t from, uint32_t to, uint32_t kinds)
+{
+	links[from - 1][to - 1].lost_kinds = kinds;
+}
+
 void network_mend(void)
 {
 	for (uint32_t a = 0; a < MACHINES_MAX; a++)
-		for (uint32_t b = 0; b < MACHINES_MAX; b++)
+		for (uint32_t b = 0; b < MACHINES_MAX; b++) {
 			links[a][b].cut = false;
+			links[a][b].lost_kinds = 0;
+		}
 }
 
 bool network_is_clear(void)
 {
 	for (uint32_t a = 0; a < MACHINES_MAX; a++)
 		for (uint32_t b = 0; b < MACHINES_MAX; b++)
-			if (links[a][b].cut)
+			if (links[a][b].cut || links[a][b].lost_kinds)
 				return false;
 	return weather.loss_percent == 0 && weather.delay_ns_max <= MS;
 }
@@ -189,7 +198,7 @@ static void transmit(struct packet *p)
 {
 	struct link *l = &links[p->from - 1][p->to - 1];
 	keep(l, p);
-	if (network_loses()) {
+	if (l->lost_kinds >> p->kind & 1 || network_loses()) {
 		happened(HAPPENED_lost, p->from, p->to, 0);
 		return;
 	}
@@ -270,6 +279,7 @@ void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uin
 	n->cluster_id = cluster_id;
 	n->self = self;
 	n->epoch = epoch;
+	faults_note_start(n->machine);
 }
 
 void peer_net_count_foreign(struct peer_net *n)

@@ -352,8 +352,13 @@ static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns
 	bool news = p->heard_epoch != before.heard_epoch ||
 		    p->passed_epoch != before.passed_epoch ||
 		    p->record.epoch != before.record.epoch;
+	/* A sender that has missed this node's restart does not ask. And boots_tick greets only the
+	 * members in this node's log, which may be empty or outdated. So each hello also repeats an
+	 * unfinished handshake. */
 	if (news || (h->flags & FLAG_ASKS))
 		send_hello(b, p, 0);
+	else if (!handshake_done(p))
+		send_due_hello(b, p, now_ns);
 }
 
 bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)

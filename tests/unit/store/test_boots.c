@@ -20,6 +20,7 @@ enum { CLONE = 4, PROCESSES };
 struct process {
 	struct boots *boots;
 	struct boots_state state;
+	const struct raft_members *members; /* The configuration in the process's log. */
 	bool cut;
 };
 
@@ -30,6 +31,9 @@ static struct {
 } queue[QUEUE_MAX];
 static size_t queued;
 static int64_t now_ns;
+/* Each hello between processes 1 and 3 shifts one bit out of this mask, and is lost if that bit is
+ * set. */
+static uint64_t losses;
 static struct writer recorded; /* This is the last hello that process 3 has received. */
 static const struct raft_members members = {.voters = {1, 2, 3}, .voters_count = 3};
 
@@ -38,6 +42,12 @@ static void port_send(void *ctx, uint64_t to, const char *address, struct span p
 	const struct process *p = ctx;
 	if (p->cut)
 		return;
+	if (p != &processes[2] && to != 2) {
+		bool lost = losses & 1;
+		losses >>= 1;
+		if (lost)
+			return;
+	}
 	assert_true(queued < QUEUE_MAX);
 	queue[queued].to = address && strcmp(address, "elsewhere") == 0 ? CLONE : to;
 	writer_raw(&queue[queued++].bytes, payload.data, payload.size);
@@ -59,6 +69,7 @@ static void boot(size_t process, uint64_t id, uint64_t epoch)
 	const struct boots_config config = {7, id,        epoch,      ELECTION_MS,
 					    p, port_send, port_state, port_address};
 	boots_free(p->boots);
+	p->members = &members;
 	p->boots = boots_new(&config, now_ns);
 }
 
@@ -84,7 +95,7 @@ static void pass(int ms)
 		now_ns += MS;
 		for (size_t n = 1; n < PROCESSES; n++)
 			if (processes[n].boots)
-				boots_tick(processes[n].boots, &members, now_ns);
+				boots_tick(processes[n].boots, processes[n].members, now_ns);
 		deliver();
 	}
 }
@@ -111,6 +122,7 @@ static int setup(void **state)
 {
 	(void)state;
 	now_ns = 1000 * MS;
+	losses = 0;
 	for (size_t i = 1; i <= 3; i++) {
 		processes[i].state = (struct boots_state){
 			.term = 2, .applied = 5, .last = {2, 10}, .commit = {2, 5}};
@@ -144,6 +156,35 @@ static void a_restart_is_accepted_at_once_and_ends_the_old_boot(void **state)
 	assert_false(accepts(1, 3, EPOCH(5, 50)));
 	pass(2000);
 	assert_int_equal(verdict(3), BOOTS_OK);
+}
+
+/* Restarts process 3 with the configuration `known`, and loses the hellos that `lost` names. */
+static void restart_and_lose(const struct raft_members *known, uint64_t lost)
+{
+	static uint32_t count = 6;
+	const uint64_t epoch = EPOCH(count++, 1);
+	boot(3, 3, epoch);
+	processes[3].members = known;
+	losses = lost;
+	for (int ms = 0; !accepts(1, 3, epoch) || !accepts(3, 1, EPOCH(5, 50)); ms++) {
+		if (ms == 30000)
+			fail_msg("no handshake after the losses %llx", (unsigned long long)lost);
+		pass(1);
+	}
+}
+
+/* A member that has just joined has an empty log, and knows no members. A member that was down for
+ * long may not know the members that have joined since. */
+static void the_handshake_survives_the_loss_of_any_hellos(void **state)
+{
+	(void)state;
+	static const struct raft_members none, outdated = {.voters = {2, 3}, .voters_count = 2};
+	const struct raft_members *const known[] = {&members, &none, &outdated};
+	for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+		for (uint64_t lost = 0; lost < 1 << 8; lost++)
+			restart_and_lose(known[i], lost);
+		restart_and_lose(known[i], UINT32_MAX);
+	}
 }
 
 static void a_boot_with_a_repeated_count_is_refused(void **state)
@@ -254,6 +295,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_restart_is_accepted_at_once_and_ends_the_old_boot),
+		STORY(the_handshake_survives_the_loss_of_any_hellos),
 		STORY(a_boot_with_a_repeated_count_is_refused),
 		STORY(a_node_must_keep_its_term_and_what_it_acknowledged_or_applied),
 		STORY(a_new_boot_waits_for_a_silent_voter_for_one_election_timeout),
