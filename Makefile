@@ -117,7 +117,7 @@ SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup \
 	cond_init cond_destroy cond_wait cond_timedwait cond_signal cond_broadcast \
 	rwlock_init rwlock_destroy rwlock_rdlock rwlock_wrlock rwlock_unlock) \
 	wal_open wal_append wal_reset \
-	raft_new raft_restore raft_ready raft_stored raft_status trim_point \
+	raft_new raft_restore raft_ready raft_read raft_stored raft_status trim_point \
 	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_stage_put mvcc_replace \
 	leases_revoke host_port_resolve
 

@@ -122,13 +122,15 @@ enum raft_message_type {
 	/* The leader's heartbeat. `round` numbers it; round 0 only announces a commit index, and
 	 * gets no reply. `commit` is capped at the receiver's match index. `hint_index` is the
 	 * index that all members have stored. If `hint_term` is 1, the leader asks the receiver not
-	 * to vote for RAFT_PROMISE_MS, which protects read leases. */
+	 * to vote for RAFT_PROMISE_MS, which protects read leases. If `log_index` is not 0, the
+	 * receiver may commit up to that index what it has stored (raft_forwarded). */
 	RAFT_HEARTBEAT = 7,
 	/* Answers a heartbeat, and echoes its `round`. `log_index` is the follower's last index.
-	 * `hint_term` is 1 if the follower promises not to vote while read leases last. */
+	 * `hint_term` is 1 if the follower promises not to vote while read leases last.
+	 * `hint_index` is the follower's last durable index, or 0 if it does not tell. */
 	RAFT_HEARTBEAT_REPLY = 8,
 	/* A follower asks the leader for a read index. `round` is the id of the follower's newest
-	 * linearizable read. */
+	 * linearizable read. `hint_index` is as in RAFT_HEARTBEAT_REPLY. */
 	RAFT_READ_INDEX = 9,
 	/* The leader returns the read index in `log_index`. `round` echoes the id of the read from
 	 * the follower's request. */
@@ -139,7 +141,7 @@ enum raft_message_type {
 	 * process run, and `hint_index` is the time of the request. */
 	RAFT_LEASE = 12,
 	/* The leader grants a read lease. The message echoes `round` and `hint_index` of the
-	 * request, and `log_index` is the commit index. */
+	 * request. No member has committed an entry after `log_index`. */
 	RAFT_LEASE_REPLY = 13
 };
 
@@ -353,6 +355,10 @@ int raft_propose(struct raft *r, const void *data, uint32_t size);
 /* Tells the leader that clients on member `id` wait for a commit. For a while, the leader then
  * sends to that member at once, instead of batching messages under load. */
 void raft_attend(struct raft *r, uint64_t id);
+/* Tells the leader that the commands which were just proposed came from member `id`. If these two
+ * are a majority, that member can commit them one round trip before it would hear of the commit.
+ * So a follower's commit index can be ahead of the leader's. */
+void raft_forwarded(struct raft *r, uint64_t id);
 
 /* Requests a read index for a linearizable read (6.4), and returns an id for that read. The ids
  * increase with each call. The core retries without limit, so the caller must enforce its own

@@ -135,6 +135,9 @@ void core_handle_heartbeat(struct raft *r, const struct raft_message *m)
 	if (!follow_leader(r, m->from))
 		return;
 	core_commit_to(r, m->commit);
+	if (m->log_index > r->leader_stored)
+		r->leader_stored = m->log_index;
+	early_commit_follow(r);
 	uint64_t everywhere = m->hint_index < r->commit ? m->hint_index : r->commit;
 	if (everywhere > r->everywhere)
 		r->everywhere = everywhere;
@@ -145,5 +148,6 @@ void core_handle_heartbeat(struct raft *r, const struct raft_message *m)
 					   .to = m->from,
 					   .round = m->round,
 					   .log_index = r->log.last,
+					   .hint_index = r->stored,
 					   .hint_term = promises});
 }

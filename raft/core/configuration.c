@@ -209,6 +209,14 @@ uint64_t configuration_reached(const struct raft *r, const uint64_t *values)
 	return outgoing < reached ? outgoing : reached;
 }
 
+bool configuration_majority_with(const struct raft *r, const struct progress *p)
+{
+	uint64_t agrees[MEMBER_SLOTS_MAX];
+	for (uint32_t i = 0; i < r->members_count; i++)
+		agrees[i] = i == r->self || &r->members[i] == p;
+	return configuration_reached(r, agrees) != 0;
+}
+
 static enum quorum_outcome outcome_of(const struct raft *r, bool outgoing)
 {
 	enum quorum_vote of[RAFT_MEMBERS_MAX];

@@ -97,6 +97,10 @@ struct progress {
 	/* True if the latest heartbeat round has not been sent to the member yet. */
 	bool round_deferred;
 	uint64_t round_acked;
+	/* The last durable index that the member named in its reply to round_acked, or 0. */
+	uint64_t round_stored;
+	uint64_t forwarded; /* The index of the last command that came from the member. */
+	uint64_t announced; /* The member may commit up to this index by itself. */
 	uint64_t round_promised;
 	struct lease_request lease_request;
 	/* The time at which the member's read lease ends. Until then, the leader commits only
@@ -110,7 +114,7 @@ struct progress {
 /* A round of heartbeats that confirms leadership for a batch of reads. */
 struct read_round {
 	uint64_t round;
-	/* The commit index at the start of the round, which becomes the read index. */
+	/* At the start of the round, no member had committed an entry after this index. */
 	uint64_t index;
 	struct {
 		uint64_t id;
@@ -205,6 +209,10 @@ struct raft {
 	/* The commit index that was read from disk at startup. It takes effect gradually, as
 	 * raft_restore loads the log entries. */
 	uint64_t commit_hint;
+	/* The highest index that this member announced to any follower in led_term. */
+	uint64_t announced;
+	/* On a follower, the highest index that the current leader has announced to it. */
+	uint64_t leader_stored;
 	uint64_t applied; /* The last index that raft_ready has returned for applying. */
 	/* The last index that raft_ready has returned for writing to the log. */
 	uint64_t listed;
@@ -360,6 +368,18 @@ uint64_t core_everywhere(const struct raft *r);
 /* Puts a follower into the probe state at index `next`. Its in-flight appends count as lost. */
 void core_probe(struct progress *p, uint64_t next);
 
+/* --- early_commit.c --- */
+/* Tells each follower that may commit its forwarded commands by itself that the leader has stored
+ * them. */
+void early_commit_announce(struct raft *r);
+/* Returns the highest index that any member may have committed under this leader. */
+uint64_t early_commit_bound(const struct raft *r);
+/* Returns true if member `p` may have committed more than the leader, at a time when its last
+ * durable index was `stored`. Pass 0 if that index is unknown. */
+bool early_commit_possible(const struct raft *r, const struct progress *p, uint64_t stored);
+/* Commits on a follower what the leader has announced, as far as the follower has stored it. */
+void early_commit_follow(struct raft *r);
+
 /* --- configuration.c --- */
 /* Every configuration change rebuilds the array r->members, so the following functions invalidate
  * pointers into that array. */
@@ -393,6 +413,8 @@ bool configuration_left_out(const struct raft *r);
  * majority of voters has reached. `values` is indexed like r->members. A joint configuration needs
  * both majorities. */
 uint64_t configuration_reached(const struct raft *r, const uint64_t *values);
+/* Returns true if this member and member `p` together are a majority. */
+bool configuration_majority_with(const struct raft *r, const struct progress *p);
 /* Returns whether the votes recorded in r->members win or lose the election. */
 enum quorum_outcome configuration_outcome(const struct raft *r);
 
@@ -407,7 +429,8 @@ void core_read_reset(struct raft *r);
 void core_read_tick(struct raft *r);
 /* Starts a heartbeat round on the leader if reads wait for one. Returns true if it did. */
 bool core_read_begin_round(struct raft *r);
-/* Answers the reads of all heartbeat rounds that a quorum has acknowledged. */
+/* Answers the reads of all heartbeat rounds that a quorum has acknowledged, unless a follower may
+ * have committed more than the leader. */
 void core_read_confirm(struct raft *r);
 /* Sends a follower's read index request to the leader if reads are waiting. */
 void core_read_ask(struct raft *r);

@@ -28,6 +28,7 @@ static void enter_role(struct raft *r, enum raft_role role, uint64_t leader)
 	r->leader = leader;
 	core_note_leader(r);
 	r->transfer_to = 0;
+	r->leader_stored = 0;
 	r->heartbeat_wanted = false;
 	for (uint32_t i = 0; i < r->members_count; i++)
 		r->members[i].vote = VOTE_NONE;

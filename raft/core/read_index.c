@@ -3,6 +3,7 @@
 #include "raft/core/core.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 /* Returns true if this member has linearizable reads for which no heartbeat round or read index
  * request has started yet. */
@@ -58,20 +59,20 @@ static void confirm_own_reads(struct raft *r, uint64_t read_id, uint64_t index)
 
 /* --- The leader's side of ReadIndex --- */
 
-/* Returns true if the leader and the follower that requests a read index form a majority. The
- * request then confirms leadership just as a heartbeat reply would. */
-static bool majority_with(const struct raft *r, const struct progress *asker)
+/* Returns true if a request for a read index needs no round. If the leader and the follower form a
+ * majority, the request confirms leadership just as a heartbeat reply would. */
+static bool answers_at_once(const struct raft *r, const struct progress *asker, uint64_t stored)
 {
-	uint64_t agrees[MEMBER_SLOTS_MAX];
-	for (uint32_t i = 0; i < r->members_count; i++)
-		agrees[i] = i == r->self || &r->members[i] == asker;
-	return configuration_reached(r, agrees) != 0;
+	for (const struct progress *p = r->members; p < r->members + r->members_count; p++)
+		if (early_commit_possible(r, p, p == asker ? stored : 0))
+			return false;
+	return core_term_committed(r) && configuration_majority_with(r, asker);
 }
 
 void core_handle_read_index(struct raft *r, struct progress *p, const struct raft_message *m)
 {
 	raft_attend(r, p->id);
-	if (core_term_committed(r) && majority_with(r, p))
+	if (answers_at_once(r, p, m->hint_index))
 		core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 						   .to = p->id,
 						   .round = m->round,
@@ -106,7 +107,7 @@ bool core_read_begin_round(struct raft *r)
 	struct read_round *round = &r->rounds[r->rounds_count++];
 	r->counters.read_rounds++;
 	round->round = ++r->round;
-	round->index = r->commit;
+	round->index = early_commit_bound(r);
 	round->askers_count = 0;
 	if (own_waiting(r))
 		add_asker(round, r->id, r->read_last);
@@ -123,20 +124,34 @@ bool core_read_begin_round(struct raft *r)
 	return true;
 }
 
+/* Returns true if the commit index covers all that any member had committed when the round
+ * began. */
+static bool commit_covers(const struct raft *r, const struct read_round *round)
+{
+	if (round->index <= r->commit)
+		return true;
+	for (const struct progress *p = r->members; p < r->members + r->members_count; p++)
+		if (early_commit_possible(r, p,
+					  p->round_acked >= round->round ? p->round_stored : 0))
+			return false;
+	return true;
+}
+
 static void end_round(struct raft *r, const struct read_round *round)
 {
+	/* A read index must be committed. Otherwise a new leader's log might never reach it. */
+	const uint64_t index = MIN(round->index, r->commit);
 	ASSERT(r->role == RAFT_LEADER);
 	ASSERT(round->askers_count > 0);
-	ASSERT(round->index <= r->commit);
 	for (uint32_t i = 0; i < round->askers_count; i++) {
 		uint64_t id = round->askers[i].id, read_id = round->askers[i].read_id;
 		if (id == r->id)
-			confirm_own_reads(r, read_id, round->index);
+			confirm_own_reads(r, read_id, index);
 		else
 			core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 							   .to = id,
 							   .round = read_id,
-							   .log_index = round->index});
+							   .log_index = index});
 	}
 }
 
@@ -148,7 +163,8 @@ void core_read_confirm(struct raft *r)
 	uint64_t confirmed = configuration_reached(r, acked);
 	uint32_t ended = 0;
 	ASSERT(confirmed <= r->round);
-	while (ended < r->rounds_count && r->rounds[ended].round <= confirmed)
+	while (ended < r->rounds_count && r->rounds[ended].round <= confirmed &&
+	       commit_covers(r, &r->rounds[ended]))
 		end_round(r, &r->rounds[ended++]);
 	if (ended == 0)
 		return;
@@ -172,8 +188,10 @@ void core_read_ask(struct raft *r)
 	r->asks[r->asks_count++] = r->read_last;
 	r->counters.read_index_requests++;
 	r->read_asked = r->read_last;
-	core_send(r, (struct raft_message){
-			     .type = RAFT_READ_INDEX, .to = r->leader, .round = r->read_last});
+	core_send(r, (struct raft_message){.type = RAFT_READ_INDEX,
+					   .to = r->leader,
+					   .round = r->read_last,
+					   .hint_index = r->stored});
 }
 
 void core_read_tick(struct raft *r)

@@ -108,7 +108,7 @@ static void lease_grant(struct raft *r, struct progress *p)
 				       .to = p->id,
 				       .round = q.boot,
 				       .hint_index = q.stamp,
-				       .log_index = r->commit};
+				       .log_index = early_commit_bound(r)};
 
 	/* The promises come from a round that began after the request. */
 	ASSERT(q.round < r->round || core_only_voter(r));

@@ -127,6 +127,10 @@ void raft_stored(struct raft *r, uint64_t save)
 	core_vote_stored(r);
 	if (r->role == RAFT_LEADER && core_advance_commit(r))
 		r->flush = true;
+	if (r->role == RAFT_LEADER)
+		early_commit_announce(r);
+	else
+		early_commit_follow(r);
 }
 
 /* Returns true if the term and the vote are durable, or part of the newest pending log write. */

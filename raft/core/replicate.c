@@ -31,13 +31,13 @@ void core_probe(struct progress *p, uint64_t next)
 /* When a former leader is re-elected much later, drops the uncommitted commands of its earlier
  * term, whose clients timed out long ago. Its log still ends in that term, so by leader
  * completeness no other leader has committed anything since. So no member can have applied these
- * commands. */
+ * commands, unless they were announced to it (early_commit.c). */
 static void drop_abandoned(struct raft *r)
 {
 	uint64_t keep = r->log.last;
 	if (r->abandon_ms == 0 || r->now_ms - r->deposed_ms < r->abandon_ms)
 		return;
-	while (keep > r->commit && log_view_term(&r->log, keep) == r->led_term &&
+	while (keep > early_commit_bound(r) && log_view_term(&r->log, keep) == r->led_term &&
 	       log_view_at(&r->log, keep)->type == RAFT_ENTRY_COMMAND)
 		keep--;
 	if (keep < r->log.last)
@@ -48,12 +48,14 @@ void core_lead(struct raft *r)
 {
 	drop_abandoned(r);
 	r->led_term = r->term;
+	r->announced = 0;
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
 		core_probe(p, r->log.last + 1);
 		p->snapshot_asked = p->round_deferred = false;
 		p->match = p->commit_sent = p->round_acked = p->round_promised = p->lease_end_ms =
 			0;
+		p->forwarded = p->announced = 0;
 		p->lease_request = (struct lease_request){0};
 		p->heard_ms = r->now_ms;
 	}
@@ -143,6 +145,8 @@ bool core_advance_commit(struct raft *r)
 	if (index <= r->commit || log_view_term(&r->log, index) != r->term)
 		return false;
 	core_commit_to(r, index);
+	if (r->rounds_count > 0)
+		core_read_confirm(r);
 	core_pace_quorum(r, stored, index);
 	return true;
 }
@@ -378,6 +382,7 @@ void core_handle_heartbeat_reply(struct raft *r, struct progress *p, const struc
 		p->round_promised = m->round;
 	if (m->round > p->round_acked) {
 		p->round_acked = m->round;
+		p->round_stored = m->hint_index;
 		core_read_confirm(r);
 	}
 }

@@ -178,6 +178,7 @@ const struct raft_ready *__wrap_raft_ready(struct raft *r)
 	for (uint32_t i = 0; i < ready->fetch_count; i++)
 		happened(HAPPENED_fetch, m->number, ready->fetch[i].lo, 0);
 	checks_leases();
+	checks_read_index(m, ready);
 	checks_view(m)->before = *raft_members_now(r);
 	return ready;
 }

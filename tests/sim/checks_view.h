@@ -6,6 +6,7 @@
 
 #define VIEWS_MAX 256u
 #define VOTES_MAX 64u
+#define READS_KEPT 64u
 
 /* An entry that was seen in any log, identified by index and term. */
 struct known {
@@ -30,6 +31,12 @@ struct vote {
 	uint64_t save;
 	uint64_t term;
 	uint64_t candidate;
+};
+
+/* A linearizable read, and the last entry that any machine had committed when it began. */
+struct begun_read {
+	uint64_t id;
+	uint64_t committed;
 };
 
 /* The checks' record of one member: its durable log, and its latest Raft status. A machine that
@@ -61,6 +68,7 @@ struct view {
 	uint64_t led_term;
 	uint64_t audited;      /* The hash of the whole store, or 0 before the audit. */
 	uint64_t read_id_base; /* The first read id of the latest boot. */
+	struct begun_read reads[READS_KEPT];
 };
 
 struct checks {
@@ -108,6 +116,8 @@ void checks_note_dates(const struct machine *machine, const struct mvcc *m, int6
 void checks_note_late_file(const struct machine *m, const struct record *r);
 /* Compares the read leases of all machines with the commit index. */
 void checks_leases(void);
+/* Checks the read index in `ready`, if it has one. */
+void checks_read_index(const struct machine *m, const struct raft_ready *ready);
 /* Notes the votes that are about to be sent. */
 void checks_note_votes(const struct machine *m, const struct raft_ready *ready);
 

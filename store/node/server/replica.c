@@ -100,11 +100,12 @@ static bool replica_propose(void *ctx, struct span command)
 
 /* Proposes the commands that a follower has forwarded. If Raft refuses a command, the follower
  * resends it later. */
-static void take_forwarded(struct replica *r, struct span payload)
+static void take_forwarded(struct replica *r, uint64_t from, struct span payload)
 {
 	struct raft_status status;
 	raft_status(r->raft, &status);
 	forward_each(payload, status.term, r->now_ns, replica_propose, r);
+	raft_forwarded(r->raft, from);
 }
 
 static bool passes(const struct replica *r, const struct raft_message *m)
@@ -121,7 +122,7 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 	if (kind == PEER_PROPOSE) {
 		raft_attend(r->raft, from);
 		if (!r->callbacks.is_backlogged(r->callbacks.ctx))
-			take_forwarded(r, payload);
+			take_forwarded(r, from, payload);
 		return;
 	}
 	if (kind != PEER_RAFT || raft_message_decode(payload, r->entries, &m) < 0 ||

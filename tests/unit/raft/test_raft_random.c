@@ -81,6 +81,8 @@ static void act_propose(struct net *n, uint64_t id)
 	uint32_t size = below(8) == 0 ? (uint32_t)below(sizeof(command)) : (uint32_t)below(40);
 	if (raft_propose(net_raft(n, id), command, size) == 0)
 		commands++;
+	if (below(2))
+		raft_forwarded(net_raft(n, id), 1 + below(n->count));
 	if (below(4) > 0)
 		net_pump(n, net_at(n, id));
 }
