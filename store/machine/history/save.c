@@ -17,8 +17,9 @@
 #define MORE_RECORDS 256u
 #define CHANGE_BYTES 128u
 /* If a directory has at most this many keys below it, its previous change is found in the key
- * index. For a larger directory, every revision is read instead. */
+ * index. For a larger directory, revisions are read until that has cost as much as a search. */
 #define INDEX_KEYS_MAX 4096u
+#define INDEX_KEYS_PER_MISS 128u
 #define INDEX_KEYS_PER_WORK 32u
 
 /* The state of reading one revision, whose changes may be added to the current run of revisions (a
@@ -107,20 +108,21 @@ static int save_add_revision(struct reading *r)
 	return error;
 }
 
-/* Moves the position w->at back to the previous revision that may have changed the path whose
- * history is being read. Returns true if no key lies below that path, so that the revision has
- * changed the path itself. */
-static bool save_seek(struct save_walk *w)
+bool save_seek(struct save_walk *w)
 {
-	size_t keys;
+	size_t keys_max = INDEX_KEYS_MAX + w->misses * INDEX_KEYS_PER_MISS;
 
-	if (w->at.sub > 0 || w->path.size == 0 || w->large)
+	/* Each search that is given up allows twice the keys of the one before. */
+	if (w->at.sub > 0 || w->path.size == 0 ||
+	    (w->keys > INDEX_KEYS_MAX && keys_max < 2 * w->keys))
 		return false;
-	uint64_t found = mvcc_last_change(w->m, w->path, w->at.main, INDEX_KEYS_MAX, &keys);
-	w->work += keys / INDEX_KEYS_PER_WORK;
-	w->large = keys > INDEX_KEYS_MAX;
-	w->at.main = w->large ? w->at.main : found;
-	return keys == 0;
+	uint64_t found = mvcc_last_change(w->m, w->path, w->at.main, keys_max, &w->keys);
+	w->work += w->keys / INDEX_KEYS_PER_WORK;
+	if (w->keys > keys_max)
+		return false;
+	w->at.main = found;
+	w->misses = 0;
+	return w->keys == 0;
 }
 
 static bool save_same_author(const struct author *a, const struct author *b)
@@ -182,6 +184,7 @@ static int save_read_some(struct save_walk *w, struct save *s, bool single)
 			save_add_own_key(&r);
 		else if ((error = save_add_revision(&r)))
 			return error;
+		w->misses = r.relevant ? 0 : w->misses + 1;
 		if (r.relevant && !r.joins)
 			break;
 		if (r.relevant) {

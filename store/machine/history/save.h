@@ -68,11 +68,16 @@ struct save_walk {
 	 * limit. */
 	uint64_t work_max;
 	bool ended; /* True if the walk has read the oldest revision. */
-	/* True if so many keys lie below the path that reading every revision is cheaper than
-	 * searching the key index. Private to save.c. */
-	bool large;
+	/* The number of revisions that did not concern the path, since the last complete search of
+	 * the key index or the last revision that did. */
+	uint64_t misses;
+	size_t keys; /* At least this many keys lie below the path. Private to save.c. */
 };
 
+/* Moves w->at back to the previous revision that may have changed the path, unless that search
+ * would cost more than the misses so far. Returns true if no key lies below the path, so that the
+ * revision has changed the path itself. save_read calls this by itself. */
+bool save_seek(struct save_walk *w);
 /* Reads the next older save: a quick run of revisions by one user. The result lists no paths if the
  * history has ended, or the cost limit `work_max` is reached. Always call save_done. */
 int save_read(struct save_walk *w, struct save *out);

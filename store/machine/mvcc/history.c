@@ -5,18 +5,22 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+
+/* A search visits this many keys under one acquisition of the store's lock. */
+#define VISIT_CHUNK 8192u
 
 /* Converts a key's list of revisions to the versions that can still be read. The record that is
  * current at the compact revision is listed under that revision, even if it only updated a
  * directory's times (RECORD_TOUCH). So the result does not depend on how much compaction has
  * deleted on this node. */
 static size_t visible_versions(const struct mark *marks, size_t count, uint64_t compact_rev,
-			       struct mvcc_version *out)
+			       uint64_t after, size_t limit, struct mvcc_version *out)
 {
-	size_t kept = 0, first = 0;
-	while (first + 1 < count && marks[first + 1].main <= compact_rev)
-		first++;
-	for (size_t i = first; i < count; i++) {
+	size_t kept = 0, first = index_marks_until(marks, count, MAX(after, compact_rev));
+	if (after < compact_rev && first > 0)
+		first--;
+	for (size_t i = first; i < count && kept < limit; i++) {
 		struct mvcc_version v = {mark_rev(marks[i]), (marks[i].sub & MARK_TOMBSTONE) != 0};
 		if (v.rev.main > compact_rev && marks[i].sub & MARK_TOUCH)
 			continue;
@@ -29,28 +33,28 @@ static size_t visible_versions(const struct mark *marks, size_t count, uint64_t 
 	return kept;
 }
 
-int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, size_t *count)
+int mvcc_history_part(struct mvcc *m, struct span key, uint64_t after, size_t limit,
+		      struct mvcc_version **out, size_t *count)
 {
-	int error = -ENOENT;
+	struct mark one;
+	struct mvcc_version oldest;
+	size_t marks_count = 0;
 	mvcc_lock_shared(m);
+	const uint64_t compact_rev = m->state.compact_revision;
 	const struct index_node *n = index_find(&m->index, key);
-	if (n) {
-		struct mark one;
-		size_t marks_count;
-		const struct mark *marks = index_marks(n, &one, &marks_count);
-		struct mvcc_version *versions = xmalloc(marks_count * sizeof *versions);
-		size_t kept =
-			visible_versions(marks, marks_count, m->state.compact_revision, versions);
-		if (kept > 0) {
-			*count = kept;
-			*out = versions;
-			error = 0;
-		} else {
-			free(versions);
-		}
+	const struct mark *marks = n ? index_marks(n, &one, &marks_count) : NULL;
+	bool found = n && visible_versions(marks, marks_count, compact_rev, 0, 1, &oldest) > 0;
+	if (found) {
+		*out = xmalloc(MIN(marks_count, limit) * sizeof **out);
+		*count = visible_versions(marks, marks_count, compact_rev, after, limit, *out);
 	}
 	mvcc_unlock_shared(m);
-	return error;
+	return found ? 0 : -ENOENT;
+}
+
+int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, size_t *count)
+{
+	return mvcc_history_part(m, key, 0, SIZE_MAX, out, count);
 }
 
 int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct mvcc_version *out)
@@ -80,6 +84,17 @@ static uint64_t later_version(const struct index_node *n, uint64_t bound, uint64
 										   : newest;
 }
 
+/* Lets the apply thread have the store's lock, and returns a cursor at the key of `n` or the next
+ * one. Apply adds only later revisions, and compaction removes none that can be read. */
+static struct index_cursor pause_at(struct mvcc *m, const struct index_node *n)
+{
+	char key[MVCC_KEY_MAX];
+	const struct span next = {memcpy(key, n->key, n->key_size), n->key_size};
+	mvcc_unlock_shared(m);
+	mvcc_lock_shared(m);
+	return index_seek(&m->index, next);
+}
+
 uint64_t mvcc_last_change(struct mvcc *m, struct span path, uint64_t rev_main, size_t keys_max,
 			  size_t *keys)
 {
@@ -90,11 +105,14 @@ uint64_t mvcc_last_change(struct mvcc *m, struct span path, uint64_t rev_main, s
 	*keys = 0;
 	mvcc_lock_shared(m);
 	struct index_cursor c = index_seek(&m->index, prefix);
-	for (const struct index_node *n; (n = index_at(&c)); index_next(&c)) {
+	for (const struct index_node *n; (n = index_at(&c));) {
 		if (n->key_size < prefix.size || memcmp(n->key, below, prefix.size) != 0 ||
 		    ++*keys > keys_max)
 			break;
 		newest = later_version(n, rev_main, newest);
+		index_next(&c);
+		if (*keys % VISIT_CHUNK == 0 && (n = index_at(&c)))
+			c = pause_at(m, n);
 	}
 	newest = later_version(index_find(&m->index, path), rev_main, newest);
 	mvcc_unlock_shared(m);

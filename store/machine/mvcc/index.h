@@ -149,6 +149,8 @@ static inline uint64_t index_content_cost(const struct index_node *n)
 /* Returns the revision list of a key, oldest first. The caller provides `one` as storage for a list
  * with a single entry. */
 const struct mark *index_marks(const struct index_node *n, struct mark *one, size_t *count);
+/* Returns the number of entries in a key's revision list whose main revision is at most `bound`. */
+size_t index_marks_until(const struct mark *marks, size_t count, uint64_t bound);
 bool index_node_live(const struct index_node *n);
 
 /* What the index knows about a key at one revision. */

@@ -34,8 +34,7 @@ bool index_node_live(const struct index_node *n)
 	return !(last_mark(n).sub & MARK_TOMBSTONE);
 }
 
-/* Returns the number of entries in a key's revision list whose main revision is at most `bound`. */
-static size_t marks_until(const struct mark *marks, size_t count, uint64_t bound)
+size_t index_marks_until(const struct mark *marks, size_t count, uint64_t bound)
 {
 	if (marks[count - 1].main <= bound)
 		return count;
@@ -55,7 +54,7 @@ bool index_version_at(const struct index_node *n, uint64_t bound, uint64_t floor
 	struct mark one;
 	size_t count;
 	const struct mark *marks = index_marks(n, &one, &count);
-	size_t until = marks_until(marks, count, bound);
+	size_t until = index_marks_until(marks, count, bound);
 	while (until > 0 && marks[until - 1].sub & MARK_TOUCH && marks[until - 1].main > floor)
 		until--;
 	if (until > 0)
@@ -68,7 +67,7 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 	struct mark one;
 	size_t count;
 	const struct mark *marks = index_marks(n, &one, &count);
-	size_t until = marks_until(marks, count, bound);
+	size_t until = index_marks_until(marks, count, bound);
 	if (until == 0 || marks[until - 1].sub & MARK_TOMBSTONE)
 		return false;
 	out->mark = marks[until - 1];

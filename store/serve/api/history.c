@@ -2,6 +2,7 @@
 #include "store/serve/api/handler.h"
 
 #include "store/machine/command/tree.h"
+#include "store/machine/history/save.h"
 #include "store/machine/mvcc/copy.h"
 
 #include <errno.h>
@@ -52,28 +53,34 @@ static int history_log(struct mvcc *m, const struct rpc_request *r, struct answe
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
 	struct log_page p = {.path = r->key, .out = out};
-	struct rev at = {out->head.revision, reader_u32(&in)};
+	struct save_walk w = {.m = m, .path = r->key, .at = {out->head.revision, reader_u32(&in)}};
 	int64_t since_ns = (int64_t)reader_u64(&in);
 	uint64_t oldest = reader_u64(&in);
 	for (uint32_t records = 0;
 	     records < LOG_RECORDS_MAX && out->kvs.size < PROTOCOL_PAGE_BYTES;) {
-		uint32_t batch = at.sub == 0 ? LOG_FIRST_RECORDS : LOG_MORE_RECORDS;
-		if (at.main < 2 || at.main < oldest ||
+		uint32_t listed = out->head.kvs_count;
+		uint32_t batch = w.at.sub == 0 ? LOG_FIRST_RECORDS : LOG_MORE_RECORDS;
+		if (w.at.main < 2 || w.at.main < oldest ||
 		    (r->limit > 0 && out->head.kvs_count >= r->limit))
 			return 0;
-		p.revision = at.main;
-		int error = mvcc_commit_of(m, at.main, &p.commit);
+		p.revision = w.at.main;
+		int error = mvcc_commit_of(m, w.at.main, &p.commit);
 		if (!error && p.commit.time_ns < since_ns)
 			return 0;
-		if (error || (error = mvcc_events(m, &at, batch, history_log_event, &p)))
+		if (error || (error = mvcc_events(m, &w.at, batch, history_log_event, &p)))
 			return error == -ENODATA ? 0 : error;
-		if (at.main != p.revision)
-			at = (struct rev){mvcc_last_stored(m, p.revision - 1), 0};
+		if (w.at.main != p.revision)
+			w.at = (struct rev){mvcc_last_stored(m, p.revision - 1), 0};
+		w.misses = out->head.kvs_count > listed ? 0 : w.misses + 1;
+		if (w.misses > 0)
+			save_seek(&w);
 		records += batch;
 	}
+	if (w.at.main < 2)
+		return 0;
 	out->head.flags = PROTOCOL_MORE;
-	out->head.revision = at.main;
-	out->head.count = at.sub;
+	out->head.revision = w.at.main;
+	out->head.count = w.at.sub;
 	return 0;
 }
 

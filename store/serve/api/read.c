@@ -192,7 +192,8 @@ static void answer_history(struct store *s, const struct rpc_request *r, struct 
 	size_t count = 0;
 	uint64_t revision = mvcc_revision(m);
 
-	int rc = mvcc_history(m, r->key, &versions, &count);
+	/* One version beyond the page shows that another page follows. */
+	int rc = mvcc_history_part(m, r->key, r->rev, PROTOCOL_PAGE_KEYS + 1, &versions, &count);
 	if (rc == -ENOENT && mvcc_compact_revision(m) > 0) {
 		answer_refuse(out, rc, "%.*s: no such key since revision %llu, the oldest",
 			      (int)(r->key.size < 200 ? r->key.size : 200),
@@ -205,10 +206,7 @@ static void answer_history(struct store *s, const struct rpc_request *r, struct 
 		return;
 	}
 	for (size_t i = 0; i < count; i++) {
-		if (versions[i].rev.main <= r->rev)
-			continue;
-		if (out->head.kvs_count >= PROTOCOL_PAGE_KEYS ||
-		    out->kvs.size >= PROTOCOL_PAGE_BYTES ||
+		if (i == PROTOCOL_PAGE_KEYS || out->kvs.size >= PROTOCOL_PAGE_BYTES ||
 		    (r->limit > 0 && out->head.count >= r->limit)) {
 			out->head.flags |= PROTOCOL_MORE;
 			break;

@@ -361,6 +361,58 @@ static void a_version_that_the_reader_cannot_open_is_never_compared(void **state
 	world_end(&w);
 }
 
+static void a_large_old_directory_costs_less_than_the_revisions_since(void **state)
+{
+	enum { KEYS = 9000, LATER = 5000 };
+	struct world w;
+	struct save s;
+	char key[32];
+	(void)state;
+	begin(&w, "...");
+	for (int i = 0; i < KEYS; i++) {
+		snprintf(key, sizeof(key), "d/%d", i);
+		assert_int_equal(put(&w, key, "x"), 0);
+	}
+	/* The newest change is at the last key, which a search reaches after a pause. */
+	assert_int_equal(put(&w, "d/z", "x"), 0);
+	uint64_t newest = mvcc_revision(w.m);
+	for (int i = 0; i < LATER; i++)
+		assert_int_equal(put(&w, "other", "x"), 0);
+	struct save_walk walk = {
+		.m = w.m, .path = text("d"), .at = {mvcc_revision(w.m), 0}, .bytes_max = 1};
+	assert_int_equal(save_read(&walk, &s), 0);
+	assert_int_equal(s.last, newest);
+	assert_in_range(walk.work, 0, LATER / 2);
+	save_done(&s);
+	world_end(&w);
+}
+
+static void the_versions_of_a_key_come_in_parts(void **state)
+{
+	struct world w;
+	struct mvcc_version *all, *part;
+	size_t count, got;
+	(void)state;
+	begin(&w, "=f:1 +g: =f:2 -f +g2: +f:3 =f:4");
+	for (uint64_t compact = 1; compact <= mvcc_revision(w.m); compact++) {
+		mvcc_begin(w.m, ++w.index, 1);
+		mvcc_compact(w.m, compact);
+		mvcc_end(w.m, 0);
+		assert_int_equal(mvcc_history(w.m, text("d/f"), &all, &count), 0);
+		for (uint64_t after = 0, next = 0; after <= mvcc_revision(w.m); after++) {
+			next += next < count && all[next].rev.main <= after;
+			assert_int_equal(mvcc_history_part(w.m, text("d/f"), after, 2, &part, &got),
+					 0);
+			assert_int_equal(got, count - next < 2 ? count - next : 2);
+			for (size_t i = 0; i < got; i++)
+				assert_int_equal(part[i].rev.main, all[next + i].rev.main);
+			free(part);
+		}
+		free(all);
+	}
+	world_end(&w);
+}
+
 static int end(void **state)
 {
 	(void)state;
@@ -377,6 +429,8 @@ int main(void)
 		cmocka_unit_test(an_undo_fails_if_a_name_changes_before_its_commit),
 		cmocka_unit_test(another_user_ends_a_save_and_a_later_change_conflicts),
 		cmocka_unit_test(a_file_is_never_undone_beyond_its_previous_content),
+		cmocka_unit_test(a_large_old_directory_costs_less_than_the_revisions_since),
+		cmocka_unit_test(the_versions_of_a_key_come_in_parts),
 		cmocka_unit_test(a_version_that_the_reader_cannot_open_is_never_compared),
 	};
 	return cmocka_run_group_tests_name("saves", tests, NULL, end);
