@@ -24,6 +24,8 @@
 #define BLOCKS_MAX 512u
 #define BLOCK_VISITS_MAX 16384u
 #define INDEX_REMOVALS_MAX 128u
+/* After a pass over this many records, their pages leave the resident set. */
+#define LARGE_PASS_RECORDS 65536u
 #define ENDED UINT64_MAX
 /* This bit is set in a prune's revision bound if the inode was deleted at that revision. All blocks
  * up to the bound can then go. Later blocks can exist, because a file can be moved back into a
@@ -468,6 +470,8 @@ static void end_pass(struct mvcc *m, struct compaction *c)
 	c->done = c->compact_rev;
 	c->compact_rev = 0;
 	c->visited_last = c->visited;
+	if (c->visited >= LARGE_PASS_RECORDS)
+		mvcc_release_pages(m);
 	atomic_store(&m->compacted, c->done);
 }
 

@@ -74,6 +74,7 @@ void mvcc_dump_close(struct mvcc_dump *d)
 {
 	if (!d)
 		return;
+	backend_release_pages(d->backend, d->txn);
 	backend_end(d->backend, d->txn);
 	writer_free(&d->manifest);
 	free(d);

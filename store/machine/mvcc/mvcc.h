@@ -185,6 +185,9 @@ void mvcc_flush_soon(struct mvcc *m);
 /* Makes a pending compaction pass start at once, even if it frees little. Call it when space is
  * short. */
 void mvcc_compact_soon(struct mvcc *m);
+/* Takes the pages of the LMDB file out of the resident set, and leaves them in the page cache. Call
+ * it after reading most of the store once. Any thread may call this function. */
+void mvcc_release_pages(struct mvcc *m);
 /* Stops the store from waiting for free disk space, in preparation for mvcc_close. If the disk is
  * full, nothing more is committed. */
 void mvcc_stop_waiting(struct mvcc *m);

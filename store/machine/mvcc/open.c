@@ -118,6 +118,19 @@ static void mvcc_free(struct mvcc *m)
 	free(m);
 }
 
+void mvcc_release_pages(struct mvcc *m)
+{
+	MDB_txn *txn;
+	mvcc_lock_shared(m);
+	struct backend *b = m->backend;
+	int error = backend_begin(b, &txn);
+	mvcc_unlock_shared(m);
+	if (error)
+		return;
+	backend_release_pages(b, txn);
+	backend_end(b, txn);
+}
+
 int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error *why)
 {
 	struct mvcc *m = xcalloc(1, sizeof *m);
@@ -135,6 +148,7 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error 
 			  error == -EBADMSG ? "a record is damaged" : strerror(-error));
 		goto out;
 	}
+	mvcc_release_pages(m);
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);
 	error = committer_start(m);

@@ -3,6 +3,7 @@
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
+#include <malloc.h>
 #include <stdlib.h>
 
 #define EXCHANGE(a, b)                                                                             \
@@ -90,6 +91,7 @@ static void free_replaced_store(struct mvcc *old)
 	free(old->stages);
 	pthread_rwlock_destroy(&old->lock);
 	free(old);
+	malloc_trim(0);
 }
 
 void mvcc_replace(struct mvcc *m, struct mvcc *with)

@@ -429,5 +429,8 @@ int page_jump(struct mvcc *m, const struct mirror_paths *paths, uint64_t base,
 		r.error = r.error ? r.error : error;
 		r.over |= at.size == 0;
 	}
+	/* A jump of several pages may have read the whole store. */
+	if (from->key.size > 0 && !out->more)
+		mvcc_release_pages(m);
 	return finish(&r);
 }

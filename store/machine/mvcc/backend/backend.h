@@ -103,6 +103,10 @@ int backend_remove(struct backend *b, const struct removal *what);
 int backend_begin(struct backend *b, MDB_txn **out);
 void backend_end(struct backend *b, MDB_txn *txn);
 
+/* Unmaps the pages that reads have touched, as mvcc_release_pages describes. `txn` is a read
+ * transaction. Pointers into the map stay valid. */
+void backend_release_pages(struct backend *b, MDB_txn *txn);
+
 /* Looks up the encoded record at a revision. Returns -ENOENT if there is none, and -EIO if its
  * checksum is wrong. */
 int backend_find_record(struct backend *b, MDB_txn *txn, struct rev rev, struct span *out);
