@@ -118,8 +118,8 @@ SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup \
 	rwlock_init rwlock_destroy rwlock_rdlock rwlock_wrlock rwlock_unlock) \
 	wal_open wal_append wal_reset \
 	raft_new raft_restore raft_ready raft_read raft_stored raft_status trim_point \
-	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_stage_put mvcc_replace \
-	leases_revoke host_port_resolve
+	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_keep_block mvcc_stage_put \
+	mvcc_replace leases_revoke host_port_resolve
 
 all: $(BUILD)/tallyfs $(BUILD)/tallyctl
 

@@ -8,12 +8,14 @@ uint64_t __real_mvcc_end(struct mvcc *m, int64_t time_ns);
 void __real_mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term);
 void __real_mvcc_put_meta(struct mvcc *m, struct span name, struct span value);
 void __real_mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
+void __real_mvcc_keep_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
 void __real_mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk,
 			   struct span data);
 uint64_t __wrap_mvcc_end(struct mvcc *m, int64_t time_ns);
 void __wrap_mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term);
 void __wrap_mvcc_put_meta(struct mvcc *m, struct span name, struct span value);
 void __wrap_mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
+void __wrap_mvcc_keep_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
 void __wrap_mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk,
 			   struct span data);
 
@@ -31,12 +33,23 @@ void __wrap_mvcc_put_meta(struct mvcc *m, struct span name, struct span value)
 	__real_mvcc_put_meta(m, name, value);
 }
 
-void __wrap_mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
+static void note_block(uint64_t ino, uint32_t block, struct span data)
 {
 	struct view *v = checks_view_now();
 	v->put_hash = checks_hash(checks_hash_number(checks_hash_number(v->put_hash, ino), block),
 				  data.data, data.size);
+}
+
+void __wrap_mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
+{
+	note_block(ino, block, data);
 	__real_mvcc_put_block(m, ino, block, data);
+}
+
+void __wrap_mvcc_keep_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
+{
+	note_block(ino, block, data);
+	__real_mvcc_keep_block(m, ino, block, data);
 }
 
 void __wrap_mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk,

@@ -39,6 +39,8 @@ struct result {
 	uint64_t cut;
 	uint64_t size;
 	bool rewrites; /* True if the edit does more than append. */
+	/* True if the edit rewrites the file, and at->record still describes the stored content. */
+	bool compares;
 };
 
 static const struct command_range *range_at(const struct result *r, uint32_t i)
@@ -200,6 +202,29 @@ static int build_blocks(const struct result *r)
 	return 0;
 }
 
+/* Marks the new blocks that equal the stored ones, so that an unchanged file is not stored again.
+ * It stops at the first difference, so other writes read only one block in vain. A damaged block
+ * counts as different, and the write repairs the file. This decision changes no cost, because it
+ * can differ between nodes. */
+static void find_equal_blocks(const struct result *r)
+{
+	const struct content *c = &r->at->content;
+	uint8_t *old = xmalloc(MVCC_BLOCK_BYTES);
+	for (uint64_t number = c->first;
+	     number < min_u64(c->first + c->count, r->at->stored_blocks); number++) {
+		struct block *b = block_at(r, number);
+		size_t size = block_size(r, number);
+		if (!b->data)
+			continue;
+		b->equal = mvcc_read(r->p->m, &r->at->record, number * MVCC_BLOCK_BYTES, old,
+				     MVCC_BLOCK_BYTES) == (ssize_t)size &&
+			   memcmp(old, b->data, size) == 0;
+		if (!b->equal)
+			break;
+	}
+	free(old);
+}
+
 static int build_content(const struct result *r)
 {
 	ASSERT(r->cut <= r->size);
@@ -211,6 +236,8 @@ static int build_content(const struct result *r)
 		err = build_inline(r);
 	} else {
 		err = build_blocks(r);
+		if (err == 0 && r->compares)
+			find_equal_blocks(r);
 		record->data = (struct span){NULL, 0};
 	}
 	record->size = r->size;
@@ -275,6 +302,7 @@ int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *
 		return 0;
 	if (r.rewrites)
 		at->record.rewritten = mvcc_revision(p->m) + 1;
+	r.compares = r.rewrites && !at->content.changed;
 	content_done(&at->content);
 	if (e->kept > 0 && (err = read_kept_tail(&r)) < 0)
 		return err;
@@ -301,7 +329,9 @@ void content_commit(struct plan *p, struct change *at)
 		ASSERT(start < at->record.size);
 		struct span data = {c->blocks[i].data,
 				    (size_t)min_u64(MVCC_BLOCK_BYTES, at->record.size - start)};
-		if (data.data)
+		if (c->blocks[i].equal)
+			mvcc_keep_block(p->m, ino, (uint32_t)(c->first + i), data);
+		else if (data.data)
 			mvcc_put_block(p->m, ino, (uint32_t)(c->first + i), data);
 	}
 }

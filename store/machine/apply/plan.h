@@ -37,6 +37,7 @@ enum change_action {
 struct block {
 	const uint8_t *data; /* The bytes are borrowed from the command, or lie in `owned`. */
 	uint8_t *owned;
+	bool equal; /* True if the store already has these bytes in this block of the file. */
 };
 
 /* The new content of a regular file. Inline content is in record.data instead. */

@@ -1,6 +1,7 @@
 /* Stores and reads the content of files. A small file is stored in its record. A large file is
  * stored in blocks, each under the revision that changed it. */
 #include "base/assertion.h"
+#include "base/crc32c.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
@@ -18,6 +19,13 @@ void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span da
 	const struct block_id id = {.ino = ino, .block = block, .main = mvcc_next_revision(m)};
 	m->state.hash =
 		hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data, m->borrowed));
+}
+
+void mvcc_keep_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
+{
+	ASSERT(mvcc_is_writer(m));
+	const struct block_id id = {.ino = ino, .block = block, .main = mvcc_next_revision(m)};
+	m->state.hash = hash_block(m->state.hash, &id, crc32c(0, data.data, data.size));
 }
 
 /* The part of a read request that falls into one block. */

@@ -221,6 +221,9 @@ void mvcc_tombstone(struct mvcc *m, struct span key);
 /* Stores one block of a file at the current command's revision. Empty data makes the block a
  * hole. */
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
+/* Takes the place of mvcc_put_block if the file's current version already has `data` in this block.
+ * Nothing is stored. Reads and the hash of changes are the same, so each node may choose freely. */
+void mvcc_keep_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
 /* Stores an orphan block: a block of a file that gets its first record only in a later command.
  * Each block of the file must be stored once, in order and without gaps. */
 void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);

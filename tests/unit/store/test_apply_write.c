@@ -38,6 +38,37 @@ static void a_write_makes_a_file_only_when_asked_to(void **state)
 			 -EINVAL);
 }
 
+static uint64_t used_bytes(struct world *w)
+{
+	struct mvcc_stats stats;
+	world_restart(w);
+	mvcc_stats(w->m, &stats);
+	return stats.used_bytes;
+}
+
+static void an_equal_save_stores_no_second_copy(void **state)
+{
+	struct world *w = *state;
+	static char data[100001];
+	memset(data, 'a', sizeof(data) - 1);
+	assert_int_equal(put(w, "f", data), 0);
+	uint64_t before = used_bytes(w);
+	for (int i = 0; i < 20; i++)
+		assert_int_equal(put(w, "f", data), 0);
+	assert_in_range(used_bytes(w), 0, before + sizeof(data));
+	assert_int_equal(stat_of(w, "f").version, 21);
+	assert_content(w, "f", data);
+
+	/* The shorter file has the same bytes as far as it goes, but must not keep the old end. */
+	data[sizeof(data) - 10] = '\0';
+	assert_int_equal(put(w, "f", data), 0);
+	assert_int_equal(truncate_by_write(w, "f", COMMAND_NO_TRUNCATE, sizeof(data) - 1), 0);
+	memset(data + sizeof(data) - 10, 0, 10);
+	char *bytes = content_at(w, "f", 0, &(size_t){0});
+	assert_memory_equal(bytes, data, sizeof(data) - 1);
+	free(bytes);
+}
+
 static void of_two_exclusive_creations_one_wins(void **state)
 {
 	struct world *w = *state;
@@ -595,6 +626,7 @@ int main(void)
 						setup, teardown),
 		STORY(a_file_made_earlier_keeps_the_group_that_it_was_made_with),
 		STORY(a_write_makes_a_file_only_when_asked_to),
+		STORY(an_equal_save_stores_no_second_copy),
 		STORY(of_two_exclusive_creations_one_wins),
 		STORY(writers_of_different_ranges_both_survive),
 		STORY(ranges_are_laid_over_in_order),

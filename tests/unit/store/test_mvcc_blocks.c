@@ -35,6 +35,29 @@ static int byte_at(struct fixture *f, uint64_t rev, uint64_t offset)
 	return n == 0 ? -1 : byte;
 }
 
+/* A member of release 0.3.0 stores every block, and its hash must be the same. */
+static void a_kept_block_gives_the_hash_of_a_stored_one(void **state)
+{
+	struct mvcc_hash hashes[2];
+	(void)state;
+	for (int keeps = 0; keeps < 2; keeps++) {
+		void *f;
+		assert_int_equal(fixture_setup(&f), 0);
+		struct mvcc *m = ((struct fixture *)f)->m;
+		for (int version = 0; version < 2; version++) {
+			begin(f);
+			(keeps && version ? mvcc_keep_block : mvcc_put_block)(m, 9, 0,
+									      text("aaaa"));
+			put_large(f, 9, BLOCK);
+			end(f);
+		}
+		assert_int_equal(byte_at(f, 0, 3), 'a');
+		mvcc_hash_now(m, &hashes[keeps]);
+		fixture_teardown(&f);
+	}
+	assert_int_equal(hashes[0].hash, hashes[1].hash);
+}
+
 static void each_where(struct fixture *f, void (*check)(struct fixture *f))
 {
 	check(f);
@@ -333,6 +356,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_version_stores_the_blocks_that_it_changed_and_shares_the_others),
 		STORY(versions_are_told_apart_wherever_their_blocks_are),
+		cmocka_unit_test(a_kept_block_gives_the_hash_of_a_stored_one),
 		STORY(what_was_never_written_is_zeros),
 		STORY(a_small_file_is_read_from_its_record),
 		STORY(a_version_extends_another_if_only_its_end_is_new),
