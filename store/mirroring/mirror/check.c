@@ -45,5 +45,7 @@ int check_add(struct check *c, struct mvcc *m, const struct mirror_paths *paths,
 			return -EPROTO;
 		error = check_file(c, m, paths, &i);
 	}
+	if (!more)
+		mvcc_release_pages(m);
 	return !error && !more && c->keys_left > 0 ? -EILSEQ : error;
 }
