@@ -74,6 +74,20 @@ static void a_follower_commits_after_both_syncs_in_either_order(void **state)
 	net_free(n);
 }
 
+static void the_leader_announces_only_what_it_has_synced(void **state)
+{
+	(void)state;
+	struct net *n = led_by_1(3);
+	uint64_t first = forward(n);
+	forward(n);
+	store_unheard(n);
+	net_store_one(n, net_at(n, 1));
+	net_pump(n, net_at(n, 1));
+	deliver_all(n);
+	assert_int_equal(commit_of(n, 2), first);
+	net_free(n);
+}
+
 static void assert_no_early_commit(struct net *n)
 {
 	uint64_t index = forward_and_announce(n);
@@ -250,6 +264,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_follower_commits_after_both_syncs_in_either_order),
+		cmocka_unit_test(the_leader_announces_only_what_it_has_synced),
 		cmocka_unit_test(two_members_must_be_a_majority),
 		cmocka_unit_test(nothing_is_announced_during_a_change_of_members),
 		cmocka_unit_test(only_the_lease_of_the_writer_allows_it),
