@@ -22,6 +22,9 @@
 #define PASS_SHARE 8u
 #define STEP_PAUSES 2
 #define PASS_PAUSES 20
+/* The file shrinks this long after a compaction, unless writers have filled it again by then. A
+ * failed attempt also waits PASS_PAUSES times as long as it took. */
+#define SHRINK_PAUSE_NS INT64_C(2000000000)
 
 static void timed_wait(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t until_ns)
 {
@@ -65,7 +68,7 @@ static int64_t compaction_ns(const struct mvcc *m)
 	return c->compact_ns;
 }
 
-enum work { WORK_STOP, WORK_COMMIT, WORK_COMPACT };
+enum work { WORK_STOP, WORK_COMMIT, WORK_COMPACT, WORK_SHRINK };
 
 /* Sleeps until a commit or a compaction step is due, or until the thread must stop. */
 static enum work committer_wait(struct mvcc *m, uint64_t *flush)
@@ -83,12 +86,15 @@ static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 		int urgency = atomic_load(&c->urgency);
 		int64_t compact_ns = compaction_ns(m);
 		bool idle = urgency == COMMIT_IDLE || atomic_load(&m->error);
-		int64_t wake_ns = idle ? compact_ns : MIN(compact_ns, commit_ns(m));
+		int64_t shrink_ns = compaction_runs(&c->compaction) ? INT64_MAX : c->shrink_ns;
+		int64_t wake_ns = MIN(MIN(compact_ns, shrink_ns), idle ? INT64_MAX : commit_ns(m));
 		if (commit_is_due(m, urgency))
 			work = WORK_COMMIT;
 		else if (compact_ns <= clock_mono_ns())
 			work = WORK_COMPACT;
-		else if (idle && compact_ns == INT64_MAX)
+		else if (shrink_ns <= clock_mono_ns())
+			work = WORK_SHRINK;
+		else if (wake_ns == INT64_MAX)
 			pthread_cond_wait(&c->wake, &c->lock);
 		else
 			timed_wait(&c->wake, &c->lock, wake_ns);
@@ -235,6 +241,40 @@ static void commit_cycle(struct mvcc *m, uint64_t flush)
 	pthread_mutex_unlock(&c->lock);
 }
 
+/* Schedules the shrinking of the file, if that pays and is not scheduled yet. */
+static void schedule_shrink(struct mvcc *m, int64_t pause_ns)
+{
+	struct committer *c = &m->committer;
+	if (c->shrink_ns == INT64_MAX && !atomic_load(&m->error) && shrink_pays(m))
+		c->shrink_ns = clock_mono_ns() + SHRINK_PAUSE_NS + pause_ns;
+}
+
+bool committer_is_awaited(void *ctx)
+{
+	struct mvcc *m = ctx;
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	bool awaited = c->stop || c->paused || c->flush_wanted != c->flush_done ||
+		       atomic_load(&c->urgency) == COMMIT_NOW;
+	pthread_mutex_unlock(&c->lock);
+	return awaited;
+}
+
+static void run_shrink(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	int64_t began_ns = clock_mono_ns();
+	c->shrink_ns = INT64_MAX;
+	if (atomic_load(&m->error) || !shrink_pays(m))
+		return;
+	if (shrink_run(m) == 0) {
+		c->used_ns = 0;
+		count_used(m);
+	} else {
+		schedule_shrink(m, PASS_PAUSES * (clock_mono_ns() - began_ns));
+	}
+}
+
 static void run_compaction_step(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
@@ -252,6 +292,7 @@ static void run_compaction_step(struct mvcc *m)
 		c->compacted_ns = 0;
 		c->used_ns = 0;
 		count_used(m);
+		schedule_shrink(m, 0);
 	}
 }
 
@@ -271,8 +312,10 @@ static void *committer_main(void *arg)
 	for (enum work work; (work = committer_wait(m, &flush)) != WORK_STOP;) {
 		if (work == WORK_COMMIT)
 			commit_cycle(m, flush);
-		else
+		else if (work == WORK_COMPACT)
 			run_compaction_step(m);
+		else
+			run_shrink(m);
 		committer_set_idle(&m->committer);
 	}
 	return NULL;
@@ -406,7 +449,9 @@ int committer_start(struct mvcc *m)
 	pthread_cond_init(&c->done, NULL);
 	pthread_condattr_destroy(&monotonic);
 	c->committed = m->state.applied;
+	c->shrink_ns = INT64_MAX;
 	count_used(m);
+	schedule_shrink(m, 0);
 	int rc = pthread_create(&c->thread, NULL, committer_main, m);
 	if (rc) {
 		pthread_cond_destroy(&c->done);

@@ -130,6 +130,7 @@ int mvcc_load_remove(const char *dir)
 {
 	static const char *const files[] = {"data.mdb", "lock.mdb"};
 	char path[PATH_MAX];
+	backend_remove_copy(dir);
 	for (unsigned i = 0; i < 2; i++) {
 		snprintf(path, sizeof path, "%s/%s", dir, files[i]);
 		if (unlink(path) && errno != ENOENT && errno != ENOTDIR)
@@ -186,8 +187,10 @@ static void load_free(struct mvcc_load *l)
 int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest,
 		   struct mvcc_load **out, struct error *why)
 {
-	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
-					 config->no_sync};
+	struct backend_config backend = {.dir = config->dir,
+					 .map_bytes = config->map_bytes,
+					 .cluster_id = config->cluster_id,
+					 .no_sync = config->no_sync};
 	struct dump_manifest m;
 	if (name.size > NAME_BYTES_MAX || dump_manifest_decode(manifest, &m) ||
 	    (!config->keep && m.cluster_id != config->cluster_id))

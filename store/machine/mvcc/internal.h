@@ -64,6 +64,8 @@ struct committer {
 	/* The total time spent in the steps of the current compaction pass. */
 	int64_t compacted_ns;
 	int64_t used_ns; /* The earliest time at which the used LMDB pages are counted again. */
+	/* The time at which the LMDB file is replaced by a smaller copy, or INT64_MAX. */
+	int64_t shrink_ns;
 };
 
 /* A staged write that currently exists: a large write whose chunks arrive in several log
@@ -211,6 +213,16 @@ void committer_unpinned(void *ctx);
 /* Waits until the backend thread has finished its current or next commit attempt. The caller holds
  * the store's lock exclusively, and the lock is released during the wait. */
 void committer_wait_locked(struct mvcc *m);
+
+/* Returns true if another thread waits for the backend thread, or is about to. `ctx` is the
+ * store. */
+bool committer_is_awaited(void *ctx);
+
+/* Returns true if most of the LMDB file is free. Only the backend thread calls this function and the
+ * next. */
+bool shrink_pays(struct mvcc *m);
+/* Replaces the LMDB file by a copy without free pages. A failure changes nothing. */
+int shrink_run(struct mvcc *m);
 
 /* Reads from LMDB the log index and term of the snapshot that this store was loaded from, if any.
  * mvcc_open calls this function. */

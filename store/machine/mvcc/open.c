@@ -28,8 +28,10 @@ static void make_root(struct buffer *b)
 
 static int open_backend(struct mvcc *m, const struct mvcc_config *config, struct error *why)
 {
-	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
-					 config->no_sync};
+	struct backend_config backend = {.dir = config->dir,
+					 .map_bytes = config->map_bytes,
+					 .cluster_id = config->cluster_id,
+					 .no_sync = config->no_sync};
 	if (config->copy)
 		backend.cluster_id = BACKEND_ANY_CLUSTER;
 	struct state fresh = {.format = MVCC_FORMAT,

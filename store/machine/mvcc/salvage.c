@@ -87,8 +87,10 @@ static int salvage_all(struct salvage *s)
 int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
 		 struct error *why)
 {
-	const struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
-					       config->no_sync};
+	const struct backend_config backend = {.dir = config->dir,
+					       .map_bytes = config->map_bytes,
+					       .cluster_id = config->cluster_id,
+					       .no_sync = config->no_sync};
 	const struct state fresh = {.format = MVCC_FORMAT, .cluster_id = config->cluster_id};
 	const struct buffer nothing = {0};
 	struct salvage s = {.events = events};

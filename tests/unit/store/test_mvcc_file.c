@@ -55,11 +55,86 @@ static void a_start_and_a_snapshot_leave_little_resident(void **state)
 	writer_free(&chunk);
 }
 
+static uint64_t file_bytes(const struct fixture *f, const char *name)
+{
+	char path[300];
+	struct stat st;
+	snprintf(path, sizeof(path), "%s/%s", f->dir, name);
+	return stat(path, &st) == 0 ? (uint64_t)st.st_size : 0;
+}
+
+static uint64_t db_bytes(const struct fixture *f)
+{
+	struct mvcc_stats stats;
+	mvcc_stats(f->m, &stats);
+	return stats.db_bytes;
+}
+
+static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
+{
+	struct fixture *f = *state;
+	struct dump_position at = {0};
+	struct writer chunk = {0};
+	struct mvcc_dump *d;
+	char moved[sizeof(f->dir)], number[16];
+	int writes = 0;
+	put_file(f, "kept", "from before");
+	write_history(f, 72);
+	assert_true(file_bytes(f, "data.mdb") > 70 * MIB);
+	/* A store that came as a snapshot has been renamed since it was opened. */
+	snprintf(moved, sizeof(moved), "%.200s.moved", f->dir);
+	assert_int_equal(rename(f->dir, moved), 0);
+	memcpy(f->dir, moved, sizeof(moved));
+	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
+	begin(f);
+	mvcc_compact(f->m, mvcc_revision(f->m));
+	end(f);
+	for (; db_bytes(f) > 16 * MIB; usleep(20000)) {
+		assert_true(++writes < 6000);
+		snprintf(number, sizeof(number), "%d", writes);
+		put_file(f, number, number);
+		assert_string_equal(content(f, "kept", 0), "from before");
+	}
+	assert_in_range(file_bytes(f, "data.mdb"), 1, 16 * MIB);
+
+	/* A reader of the old file finishes there. */
+	int more;
+	while ((more = mvcc_dump_read(d, &at, &chunk)) == 1)
+		writer_clear(&chunk);
+	assert_int_equal(more, 0);
+	mvcc_dump_close(d);
+	writer_free(&chunk);
+
+	put_file(f, "later", "from after");
+	store_restart(f);
+	assert_string_equal(content(f, "kept", 0), "from before");
+	assert_string_equal(content(f, "later", 0), "from after");
+	for (; writes > 0; writes--) {
+		snprintf(number, sizeof(number), "%d", writes);
+		assert_string_equal(content(f, number, 0), number);
+	}
+}
+
+static void a_start_removes_an_unfinished_copy(void **state)
+{
+	struct fixture *f = *state;
+	char path[300];
+	snprintf(path, sizeof(path), "%s/data.new", f->dir);
+	FILE *copy = fopen(path, "we");
+	assert_non_null(copy);
+	fputs("half of a store", copy);
+	fclose(copy);
+	store_restart(f);
+	assert_int_equal(file_bytes(f, "data.new"), 0);
+}
+
 int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_start_and_a_snapshot_leave_little_resident),
+		STORY(the_file_shrinks_after_a_compaction_while_it_is_used),
+		STORY(a_start_removes_an_unfinished_copy),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

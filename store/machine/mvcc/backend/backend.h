@@ -60,6 +60,7 @@ struct backend_config {
 	uint64_t map_bytes;
 	uint64_t cluster_id;
 	bool no_sync;
+	const char *file; /* The file's name in `dir`, or NULL for data.mdb. */
 };
 
 /* Opens an existing LMDB store, and validates it before any write. If there is none, creates a
@@ -72,6 +73,15 @@ void backend_close(struct backend *b);
 /* Closes and frees a malloc'ed backend as soon as its last read transaction has ended. No new
  * transaction may begin after this call. */
 void backend_retire(struct backend *b);
+
+/* Copies all entries to a new file, renames that over the file of `from`, and leaves it open in
+ * `to`. Only the thread that writes to LMDB may call this. `gives_up` is asked every few MiB, and
+ * true gives -EINTR. On success, all later writes must go to `to`, and *sync_error tells whether
+ * the rename is durable. */
+int backend_rewrite(struct backend *from, struct backend *to, bool (*gives_up)(void *ctx),
+		    void *ctx, int *sync_error);
+/* Removes what an unfinished backend_rewrite has left in a store's directory. */
+void backend_remove_copy(const char *dir);
 
 /* Commits a write buffer and the store's global counters to LMDB atomically. -EAGAIN means that the
  * disk is full, nothing was lost, and the call may be repeated. */

@@ -41,7 +41,10 @@ static int env_try(struct backend *b, const struct opening *o, uint64_t map_byte
 	mdb_env_set_maxdbs(b->env, 8);
 	mdb_env_set_maxreaders(b->env, BACKEND_READERS_MAX + 8);
 	mdb_env_set_mapsize(b->env, map_bytes);
-	rc = mdb_env_open(b->env, o->config->dir, flags, 0600);
+	if (o->config->file)
+		rc = mdb_env_open(b->env, o->file, flags | MDB_NOSUBDIR, 0600);
+	else
+		rc = mdb_env_open(b->env, o->config->dir, flags, 0600);
 	if (rc) {
 		mdb_env_close(b->env);
 		b->env = NULL;
@@ -206,8 +209,11 @@ static int make_folder(const struct opening *o)
  * raise SIGBUS. */
 static int allocate_lock(const struct opening *o)
 {
-	char path[PATH_MAX];
-	snprintf(path, sizeof path, "%s/lock.mdb", o->config->dir);
+	char path[PATH_MAX + 8];
+	if (o->config->file)
+		snprintf(path, sizeof path, "%s-lock", o->file);
+	else
+		snprintf(path, sizeof path, "%s/lock.mdb", o->config->dir);
 	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return 0; /* mdb_env_open will report the error. */
@@ -220,7 +226,8 @@ static int allocate_lock(const struct opening *o)
  * databases. */
 static int begin_opening(struct backend *b, struct opening *o)
 {
-	snprintf(o->file, sizeof o->file, "%s/data.mdb", o->config->dir);
+	snprintf(o->file, sizeof o->file, "%s/%s", o->config->dir,
+		 o->config->file ? o->config->file : "data.mdb");
 	*b = (struct backend){.no_sync = o->config->no_sync, .fd = -1};
 	int error = make_folder(o);
 	if (!error)
@@ -297,6 +304,7 @@ int backend_open(struct backend *b, const struct backend_config *config, const s
 		*out = *fresh;
 	}
 	if (!error) {
+		backend_remove_copy(config->dir);
 		error = backend_sync(b);
 		if (error)
 			open_fail(&o, error, strerror(-error));
