@@ -374,7 +374,7 @@ stress:
 $(addprefix $(BUILD)/tests/bench/,bench load_main peers/etcd_load peers/mount_load): $(BENCH_OBJ)
 
 # BENCH_ONLY="name name" runs only these parts. tests/bench/run.sh tells where they are listed.
-bench: all $(BENCH) $(BUILD)/tests/bench/peers/mount_load \
+bench: all $(BENCH) $(BUILD)/tests/bench/peers/mount_load $(BUILD)/tests/bench/peers/etcd_load \
 		$(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
 	@BUILD="$(BUILD)" tests/bench/run.sh $(BENCH_ONLY)
 

@@ -20,7 +20,8 @@ for part; do
 	case $part in
 	compare | mirrors) $part ;;
 	mirrors-*) mirrors "${part#mirrors-}" ;;
-	trees | walks | distance | leased | listing | large | join | lock | memory | defaults)
+	trees | walks | distance | leased | listing | large | join | lock | memory | defaults | \
+		sites | gets | million | equal | growth)
 		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?

@@ -1,5 +1,7 @@
 """Starts clusters of one build on loopback, and reads their counters."""
+import contextlib
 import itertools
+import os
 import re
 import shutil
 import subprocess
@@ -8,6 +10,8 @@ import tempfile
 import time
 from pathlib import Path
 
+BUILD = Path(os.environ.get("BUILD", "build")).resolve()
+BASELINE = Path(os.environ.get("BENCH_BASELINE", BUILD / "baseline")).resolve()
 WAIT_S = 120
 ports = itertools.count(7000)
 
@@ -31,6 +35,12 @@ def wait_for(what, condition, step_s=0.02):
         if time.monotonic() > deadline:
             raise Unmeasured(f"waited {WAIT_S} s in vain for {what}")
         time.sleep(step_s)
+
+
+def start_relay(round_trip_ms, routes):
+    """Starts a process that passes each first port of `routes` on to the second, with a delay."""
+    return subprocess.Popen([sys.executable, Path(__file__).with_name("relay.py"),
+                             str(round_trip_ms / 2), *(f"{near}:{far}" for near, far in routes)])
 
 
 class Node:
@@ -112,9 +122,8 @@ class Cluster:
     def __enter__(self):
         try:
             if self.round_trip_ms:
-                routes = [f"{node.port}:{node.listen_port}" for node in self.nodes]
-                relay = [sys.executable, Path(__file__).with_name("relay.py")]
-                self.relay = subprocess.Popen([*relay, str(self.round_trip_ms / 2), *routes])
+                routes = [(node.port, node.listen_port) for node in self.nodes]
+                self.relay = start_relay(self.round_trip_ms, routes)
             for node in self.nodes:
                 node.start()
             wait_for("a new cluster", lambda: all(node.is_healthy() for node in self.nodes))
@@ -170,3 +179,9 @@ class Cluster:
         if not all(samples[-1]):
             raise Unmeasured("the kernel counts no disk writes here: set TMPDIR to a real disk")
         return samples[-1]
+
+
+@contextlib.contextmanager
+def old_and_new(*options, **named):
+    with Cluster(BASELINE, *options, **named) as old, Cluster(BUILD, *options, **named) as new:
+        yield {"old": old, "new": new}

@@ -6,7 +6,7 @@ from statistics import median, stdev
 
 from cluster import run
 
-PAIRS = int(os.environ.get("PAIRS", 3))
+PAIRS = int(os.environ.get("PAIRS", 5))
 verdicts = []
 
 

@@ -6,15 +6,13 @@ import os
 import random
 import shutil
 import time
-from pathlib import Path
 from statistics import median, quantiles
 
-from cluster import Cluster, Node, run, wait_for
+from cluster import BASELINE, BUILD, Cluster, Node, old_and_new, run, wait_for
 from pairs import PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
+from scale import SCALE_PARTS
 
-BUILD = Path(os.environ.get("BUILD", "build")).resolve()
-BASELINE = Path(os.environ.get("BENCH_BASELINE", BUILD / "baseline")).resolve()
 MOUNT_LOAD = BUILD / "tests/bench/peers/mount_load"
 LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.15))
 LOCK_SECONDS = float(os.environ.get("BENCH_LOCK_SECONDS", 10))
@@ -22,12 +20,6 @@ FILES_IN_DIR = 20
 SHORT_TURNS = 8
 # The aim for speed against the last release.
 AS_FAST = ">= 0.95"
-
-
-@contextlib.contextmanager
-def old_and_new(*options, **named):
-    with Cluster(BASELINE, *options, **named) as old, Cluster(BUILD, *options, **named) as new:
-        yield {"old": old, "new": new}
 
 
 def make_tree(top):
@@ -267,4 +259,5 @@ def defaults(work):
 
 
 PARTS = {part.__name__: part for part in
-         (trees, walks, distance, leased, listing, large, join, lock, memory, defaults)}
+         (trees, walks, distance, leased, listing, large, join, lock, memory, defaults,
+          *SCALE_PARTS)}

@@ -2,6 +2,8 @@
  *
  * Usage: etcd_load PORT read|overwrite CLIENTS SECONDS
  *        etcd_load PORT fill CLIENTS KEYS       puts that many keys below many/
+ *        etcd_load PORT repeat CLIENTS PUTS     puts the first of those keys that often
+ *        etcd_load PORT walk 1 KEYS             reads that many of those keys, in pages of 500
  *        etcd_load PORT page CLIENTS SECONDS    reads the first 500 of those keys
  *        etcd_load PORT watch WATCHERS SECONDS  puts a key whenever all watchers have seen it
  *
@@ -41,7 +43,7 @@ struct client {
 	uint8_t prefix[GRPC_PREFIX_BYTES]; /* The start of the message that a watcher receives. */
 };
 
-static enum operation { READ, OVERWRITE, FILL, PAGE, WATCH, OPERATIONS } operation;
+static enum operation { READ, OVERWRITE, FILL, PAGE, WATCH, REPEAT, WALK, OPERATIONS } operation;
 static bool writes, once;
 static uint64_t answers, filled, keys;
 static struct client clients[WATCHERS_MAX + 1]; /* With WATCH, the first client puts. */
@@ -52,9 +54,30 @@ static int write_key(struct client *c, char *out)
 {
 	if (operation == FILL)
 		return snprintf(out, 32, "many/%07llu", (unsigned long long)filled++);
-	if (operation == PAGE || operation == WATCH)
-		return snprintf(out, 32, operation == PAGE ? "many/" : WATCHED_KEY);
+	if (operation == REPEAT) {
+		filled++;
+		return snprintf(out, 32, "many/0000000");
+	}
+	/* A page begins at the last key of the page before, followed by a NUL. */
+	if (operation == WALK && filled++ > 0)
+		return 1 + snprintf(out, 32, "many/%07llu",
+				    (unsigned long long)(filled - 1) * PAGE_KEYS - 1);
+	if (operation == PAGE || operation == WALK || operation == WATCH)
+		return snprintf(out, 32, operation == WATCH ? WATCHED_KEY : "many/");
 	return snprintf(out, 32, "dbench/d%02u/f%03u", c->number, c->count++ % BENCH_FILES);
+}
+
+static int write_range_end(char *out)
+{
+	if (operation == PAGE)
+		return snprintf(out, 32, "many0");
+	return snprintf(out, 32, "many/%07llu", (unsigned long long)keys * PAGE_KEYS);
+}
+
+/* Returns true if the last argument is a number of requests or keys, and not a time. */
+static bool is_counted(void)
+{
+	return operation == FILL || operation == REPEAT || operation == WALK;
 }
 
 /* Encodes a request. Field 1 is the key, and field 2 is the value of a put or the end of a range.
@@ -69,8 +92,11 @@ static void encode(struct client *c)
 	at[0] = 0x0a;
 	at[1] = (uint8_t)write_key(c, (char *)at + 2);
 	at += 2 + at[1];
-	if (operation == PAGE) {
-		at = mempcpy(at, "\x12\x05many0\x18", 8);
+	if (operation == PAGE || operation == WALK) {
+		at[0] = 0x12;
+		at[1] = (uint8_t)write_range_end((char *)at + 2);
+		at += 2 + at[1];
+		*at++ = 0x18;
 		*at++ = 0x80 | (PAGE_KEYS & 0x7f);
 		*at++ = PAGE_KEYS >> 7;
 	}
@@ -174,7 +200,7 @@ static int on_close(nghttp2_session *s, int32_t stream, uint32_t error, void *ct
 {
 	(void)error, (void)ctx;
 	struct client *c = nghttp2_session_get_stream_user_data(s, stream);
-	size_t expected = writes ? 0 : BENCH_FILE_BYTES * (operation == PAGE ? PAGE_KEYS : 1);
+	size_t expected = writes ? 0 : BENCH_FILE_BYTES * (operation == READ ? 1 : PAGE_KEYS);
 	if (!c->ok || c->watches || c->received < expected)
 		errx(1, "etcd refused a request, or does not have the key");
 	if (operation == WATCH) {
@@ -182,7 +208,7 @@ static int on_close(nghttp2_session *s, int32_t stream, uint32_t error, void *ct
 		return 0;
 	}
 	answers++;
-	if (operation == FILL ? filled < keys : !once || c->count < BENCH_FILES)
+	if (is_counted() ? filled < keys : !once || c->count < BENCH_FILES)
 		ask(s, c);
 	return 0;
 }
@@ -245,19 +271,23 @@ static double rate(nghttp2_session *s, FILE *out, double seconds)
 
 int main(int argc, char **argv)
 {
-	static const char *const names[] = {"read", "overwrite", "fill", "page", "watch"};
+	static const char *const names[] = {"read",  "overwrite", "fill", "page",
+					    "watch", "repeat",    "walk"};
 	unsigned long count = argc == 5 ? strtoul(argv[3], NULL, 10) : 0;
 	while (count > 0 && operation < OPERATIONS && strcmp(argv[2], names[operation]) != 0)
 		operation++;
 	if (count < 1 || count > (operation == WATCH ? WATCHERS_MAX : BENCH_CLIENTS_MAX) ||
 	    operation == OPERATIONS)
-		errx(2, "usage: etcd_load PORT read|overwrite|fill|page|watch CLIENTS SECONDS");
+		errx(2,
+		     "usage: etcd_load PORT read|overwrite|fill|repeat|walk|page|watch CLIENTS N");
 	double seconds = strtod(argv[4], NULL);
 	FILE *out = connect_to((uint16_t)strtoul(argv[1], NULL, 10));
 	nghttp2_session *s = session_new();
-	writes = operation != READ && operation != PAGE;
-	once = seconds == 0 || operation == FILL;
-	keys = operation == FILL ? (uint64_t)seconds : count * BENCH_FILES;
+	writes = operation != READ && operation != PAGE && operation != WALK;
+	once = seconds == 0 || is_counted();
+	keys = is_counted() ? (uint64_t)seconds : count * BENCH_FILES;
+	if (operation == WALK)
+		keys /= PAGE_KEYS;
 	awaited = watchers = operation == WATCH ? (unsigned)count : 0;
 	for (unsigned i = 0; i < count; i++) {
 		struct client *c = &clients[watchers ? i + 1 : i];

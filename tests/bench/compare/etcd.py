@@ -1,0 +1,50 @@
+"""Starts three members of etcd on loopback, and drives any gRPC port with etcd_load."""
+import contextlib
+import json
+import os
+import subprocess
+import tempfile
+import urllib.request
+
+from cluster import BUILD, ports, run, start_relay, wait_for
+
+ETCD = os.environ.get("BENCH_ETCD")
+
+
+def grpc(port, operation, clients, amount):
+    """Returns what etcd_load prints, which is a rate unless `amount` is a number of keys."""
+    return run(BUILD / "tests/bench/peers/etcd_load", port, operation, clients, amount)
+
+
+def is_follower(port):
+    request = urllib.request.Request(f"http://127.0.0.1:{port}/v3/maintenance/status", b"{}")
+    try:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+            status = json.load(answer)
+    except OSError:
+        return False
+    return status.get("leader") not in (None, status["header"]["member_id"])
+
+
+@contextlib.contextmanager
+def etcd_follower(round_trip_ms=0):
+    """Yields the client port of a follower."""
+    clients, listens = [next(ports) for _ in range(3)], [next(ports) for _ in range(3)]
+    peers = [next(ports) for _ in range(3)] if round_trip_ms else listens
+    members = ",".join(f"n{i}=http://127.0.0.1:{port}" for i, port in enumerate(peers))
+    with tempfile.TemporaryDirectory() as data:
+        processes = [start_relay(round_trip_ms, zip(peers, listens))] if round_trip_ms else []
+        try:
+            for i in range(3):
+                urls = {"listen-client": clients[i], "advertise-client": clients[i],
+                        "listen-peer": listens[i], "initial-advertise-peer": peers[i]}
+                processes.append(subprocess.Popen(
+                    [ETCD, f"--name=n{i}", f"--data-dir={data}/{i}", f"--initial-cluster={members}",
+                     *(f"--{name}-urls=http://127.0.0.1:{port}" for name, port in urls.items())],
+                    stderr=subprocess.DEVNULL))
+            wait_for("etcd", lambda: sum(map(is_follower, clients)) == 2)
+            yield next(filter(is_follower, clients))
+        finally:
+            for process in processes:
+                process.kill()
+                process.wait()

@@ -1,0 +1,174 @@
+"""The parts about distance and size: members far apart, and large stores."""
+import os
+import random
+import time
+from statistics import median
+
+from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports, run, wait_for
+from etcd import ETCD, etcd_follower, grpc
+from pairs import PAIRS, Pairs, ratio_of_rates, timed, verdict
+from runner import scaled
+
+GRPC_SECONDS = 1
+TXN_KEYS = 4000
+
+
+class ApiNode(Node):
+    """A node that also serves etcd's API."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.api_port = next(ports)
+
+    def options(self):
+        return [*super().options(), f"etcd=127.0.0.1:{self.api_port}", "etcd_tls=off"]
+
+
+def grpc_speedup(title, operation, ports_by_label, aim):
+    """Compares the rates of one client on two ports, of which the reference comes first."""
+    for port in ports_by_label.values():
+        grpc(port, "overwrite", 1, 0)
+    ratio = ratio_of_rates(ports_by_label,
+                           lambda port: float(grpc(port, operation, 1, GRPC_SECONDS)), PAIRS)
+    verdict(f"{title}: times as fast as {next(iter(ports_by_label))}", ratio, aim)
+
+
+def against_etcd(title, operation, port, aim, round_trip_ms=0):
+    if not ETCD:
+        print(f"    {title}: set BENCH_ETCD to compare with etcd")
+        return
+    with etcd_follower(round_trip_ms) as etcd_port:
+        grpc_speedup(title, operation, {"etcd": etcd_port, "new": port}, aim)
+
+
+def seconds_of(call):
+    began = time.monotonic()
+    call()
+    return time.monotonic() - began
+
+
+def in_txns(cluster, lines):
+    for first in range(0, len(lines), TXN_KEYS):
+        cluster.tallyctl("txn", input="\n" + "\n".join(lines[first:first + TXN_KEYS]) + "\n\n")
+
+
+def sites(_):
+    """Writes on a follower, with a round trip of 10 ms between all members."""
+    title, echo = "put on a follower at 10 ms", "for i in $(seq 20); do echo $i > f; done"
+    with old_and_new(round_trip_ms=10, node_class=ApiNode) as sides:
+        api = {label: cluster.follower().api_port for label, cluster in sides.items()}
+        grpc_speedup(title, "overwrite", api, ">= 1.7")
+        against_etcd(title, "overwrite", api["new"], ">= 1.7", round_trip_ms=10)
+        Pairs("echo > f on a follower at 10 ms", sides, lambda cluster, _:
+              timed(echo, cluster.follower().mount)).expect_speedup(">= 1.4")
+        new = sides["new"]
+        for i in range(scaled(200)):
+            (new.follower().mount / "f").write_text(str(i))
+            if (new.nodes[i % 2 * 2].mount / "f").read_text() != str(i):
+                raise Unmeasured("a read after a save was stale")
+
+
+def gets(_):
+    """Reads through etcd's API on a follower with a read lease."""
+    with Cluster(BUILD, "consistency=leased", node_class=ApiNode) as new, \
+            Cluster(BASELINE, "consistency=leased", node_class=ApiNode) as old:
+        wait_for("a read lease", lambda: new.follower().status().get("read_lease") == "held")
+        port = new.follower().api_port
+        grpc_speedup("leased get", "read", {"old": old.follower().api_port, "new": port}, ">= 1")
+        against_etcd("leased get", "read", port, ">= 6")
+
+
+def million(_):
+    """Has a large, old directory, and then 1,000,000 keys of 256 bytes in a revision each."""
+    count = scaled(1_000_000)
+
+    def pages(cluster, _):
+        return {"seconds": seconds_of(lambda:
+                                      grpc(cluster.leader.api_port, "walk", 1, count // 10))}
+
+    def log(cluster, _):
+        return {"seconds": seconds_of(lambda: cluster.tallyctl("log", "--limit", 10, "old"))}
+
+    def resident(cluster, _):
+        cluster.leader.restart()
+        return {"resident_mib": cluster.leader.proc_field("status", "VmRSS") / 1024}
+
+    with old_and_new(size=1, node_class=ApiNode) as sides:
+        for cluster in sides.values():
+            in_txns(cluster, [f"put old/{i} x" for i in range(count // 10)])
+            grpc(cluster.leader.api_port, "fill", 64, count)
+        Pairs(f"{count // 10} keys in pages of 500", sides, pages).expect_speedup(">= 4")
+        Pairs("log --limit 10 of an old directory", sides, log).expect_speedup(">= 20")
+        Pairs("memory after a restart", sides, resident).expect_ratio("resident_mib", "<= 0.25")
+
+
+def equal(_):
+    """Saves the same 100 KB again and again, in place and by rename."""
+    count, content = scaled(1000), random.Random(1).randbytes(100_000)
+
+    def stored_mb(node, name):
+        node.restart()
+        before = int(node.status()["used_bytes"])
+        for _ in range(count):
+            (node.mount / name).write_bytes(content)
+            os.rename(node.mount / name, node.mount / "f")
+        node.restart()
+        return {"mb": (int(node.status()["used_bytes"]) - before) / 1e6}
+
+    with old_and_new(size=1) as sides:
+        Pairs(f"{count} equal saves in place", sides,
+              lambda cluster, _: stored_mb(cluster.leader, "f")).expect_ratio("mb", "<= 0.1")
+        Pairs(f"{count} equal saves by rename", sides,
+              lambda cluster, _: stored_mb(cluster.leader, "f.new"))
+
+
+def add_keys(cluster, count):
+    grpc(cluster.leader.api_port, "fill", 64, count)
+
+
+def add_revisions(cluster, count):
+    grpc(cluster.leader.api_port, "repeat", 64, count)
+
+
+def add_deleted(cluster, count):
+    in_txns(cluster, [f"put many/gone{i} x" for i in range(count)])
+    in_txns(cluster, [f"del many/gone{i}" for i in range(count)])
+
+
+# Each store has the file many/0000000, the directory `old`, and what the function adds to `many`.
+GROWN = [("keys", add_keys, 1_000_000), ("revisions", add_revisions, 1_000_000),
+         ("deleted", add_deleted, 100_000)]
+# The answers of these commands do not grow with the store. `t` is tallyctl, and `f` is that file.
+OPERATIONS = ["stat $f", "cat $f", "echo $$ > $f", "touch many/z; rm many/z", "stat $f@",
+              "cat old/f@-1", "stat $f@3", "ls -f many | head -3", "! rmdir many 2>&1",
+              "mv $f many/z; mv many/z $f", "cat @status", "t get $f",
+              "t get many/ --prefix --limit 1", "t log --limit 10", "t log --limit 1 old",
+              "t log --all --limit 1 old", "t log --limit 1 $f", "t undo --dry-run old",
+              "t show 3", "t blame old/f"]
+
+
+def operation_times(grow, count):
+    """Returns the milliseconds of each operation, in a new store that has grown by `count`."""
+    with Cluster(BUILD, size=1, node_class=ApiNode) as cluster:
+        for key, value in ("old/f", 1), ("many/0000000", 1), ("old/f", 2):
+            cluster.tallyctl("put", key, value)
+        grow(cluster, count)
+        names = f'f=many/0000000; t() {{ "{BUILD}/tallyctl" "$@"; }}'
+        return [1000 * median(timed(f"{names}; {line}", cluster.leader.mount)["seconds"]
+                              for _ in range(PAIRS)) for line in OPERATIONS]
+
+
+def growth(_):
+    """Prints a table of how much longer each operation takes in a store 100 times as large."""
+    columns = {}
+    for name, grow, count in GROWN:
+        small, large = (operation_times(grow, scaled(size)) for size in (count // 100, count))
+        columns[f"{scaled(count)} {name}"] = list(zip(small, large))
+    print(f"{'ms in the small and the large store':<36}", *(f"{name:>19}" for name in columns))
+    for line, *cells in zip(OPERATIONS, *columns.values()):
+        print(f"    {line:<32}", *(f"{small:10.1f} {large:8.1f}" for small, large in cells))
+    for name, cells in columns.items():
+        verdict(f"{name}: the largest growth", max(b / a for a, b in cells), "<= 5")
+
+
+SCALE_PARTS = (sites, gets, million, equal, growth)
