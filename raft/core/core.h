@@ -295,6 +295,16 @@ struct raft {
 	struct raft_ready ready;
 };
 
+static inline uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+static inline uint64_t greatest(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
 /* Returns the replication state of the member with this id, or NULL if the id is unknown. */
 struct progress *core_member(struct raft *r, uint64_t id);
 /* Returns true if this member is a voter, in the current configuration or in the old half of a

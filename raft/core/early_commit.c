@@ -2,13 +2,11 @@
  * docs/design/early-commit.md explains why this is safe.
  *
  * 1. A follower forwards a command, and the leader appends and sends it as usual.
- * 2. After its own sync, the leader announces that index to the follower, if the two are a majority.
+ * 2. After its own sync, the leader announces that index, if it and the follower are a majority.
  * 3. After its own sync, the follower commits.
  *
  * So a follower can be ahead of the leader's commit index, up to the index that was announced. */
 #include "raft/core/core.h"
-
-#include <sys/param.h>
 
 /* --- The leader's side --- */
 
@@ -34,22 +32,22 @@ void early_commit_announce(struct raft *r)
 		return;
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
-		uint64_t index = MIN(r->stored, p->forwarded);
-		if (i == r->self || index <= MAX(r->commit, p->announced) ||
+		uint64_t index = least(r->stored, p->forwarded);
+		if (i == r->self || index <= greatest(r->commit, p->announced) ||
 		    !configuration_majority_with(r, p) || early_commit_passes_a_lease(r, p))
 			continue;
 		p->announced = index;
-		r->announced = MAX(r->announced, index);
+		r->announced = greatest(r->announced, index);
 		core_send(r, (struct raft_message){.type = RAFT_HEARTBEAT,
 						   .to = p->id,
 						   .log_index = index,
-						   .commit = MIN(r->commit, p->match)});
+						   .commit = least(p->match, r->commit)});
 	}
 }
 
 uint64_t early_commit_bound(const struct raft *r)
 {
-	return MAX(r->commit, r->announced);
+	return greatest(r->commit, r->announced);
 }
 
 bool early_commit_possible(const struct raft *r, const struct progress *p, uint64_t stored)
@@ -61,7 +59,7 @@ bool early_commit_possible(const struct raft *r, const struct progress *p, uint6
 
 void early_commit_follow(struct raft *r)
 {
-	uint64_t index = MIN(r->leader_stored, r->stored);
+	uint64_t index = least(r->leader_stored, r->stored);
 	/* Only an entry of this term is known to equal the leader's entry at that index. */
 	if (index > r->commit && log_view_term(&r->log, index) == r->term &&
 	    configuration_committed(r))

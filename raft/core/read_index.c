@@ -3,7 +3,6 @@
 #include "raft/core/core.h"
 
 #include <string.h>
-#include <sys/param.h>
 
 /* Returns true if this member has linearizable reads for which no heartbeat round or read index
  * request has started yet. */
@@ -140,7 +139,7 @@ static bool commit_covers(const struct raft *r, const struct read_round *round)
 static void end_round(struct raft *r, const struct read_round *round)
 {
 	/* A read index must be committed. Otherwise a new leader's log might never reach it. */
-	const uint64_t index = MIN(round->index, r->commit);
+	const uint64_t index = least(round->index, r->commit);
 	ASSERT(r->role == RAFT_LEADER);
 	ASSERT(round->askers_count > 0);
 	for (uint32_t i = 0; i < round->askers_count; i++) {

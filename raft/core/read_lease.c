@@ -13,11 +13,6 @@
 /* Read lease requests that arrive within this time share a round of heartbeats. */
 #define GATHER_MS 10
 
-static uint64_t lease_max(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
-
 /* --- A voter's promise not to vote --- */
 
 bool core_promise(struct raft *r)
@@ -56,17 +51,17 @@ void core_handle_lease_reply(struct raft *r, const struct raft_message *m)
 	 * timestamp may come from another clock. */
 	if (m->round != r->read_id_base)
 		return;
-	r->lease.stamp = lease_max(r->lease.stamp, m->hint_index);
-	r->lease.index = lease_max(r->lease.index, m->log_index);
+	r->lease.stamp = greatest(r->lease.stamp, m->hint_index);
+	r->lease.index = greatest(r->lease.index, m->log_index);
 }
 
 struct raft_lease raft_lease(const struct raft *r)
 {
 	bool decides = r->role == RAFT_LEADER && core_term_committed(r);
-	uint64_t index = decides ? r->commit : lease_max(r->commit, r->stored);
+	uint64_t index = decides ? r->commit : greatest(r->commit, r->stored);
 
 	return (struct raft_lease){.stamp = r->lease.stamp,
-				   .index = lease_max(index, r->lease.index)};
+				   .index = greatest(index, r->lease.index)};
 }
 
 /* --- The leader's granting of read leases --- */
@@ -115,7 +110,7 @@ static void lease_grant(struct raft *r, struct progress *p)
 	ASSERT(q.end_ms >= p->lease_end_ms);
 	p->lease_request = (struct lease_request){0};
 	p->lease_end_ms = q.end_ms;
-	r->promised_ms = lease_max(r->promised_ms, q.end_ms);
+	r->promised_ms = greatest(r->promised_ms, q.end_ms);
 	if (p->id == r->id)
 		core_handle_lease_reply(r, &m);
 	else

@@ -12,11 +12,6 @@
 /* The size of an entry's header in an append message (see message.c). */
 #define ENTRY_HEADER_BYTES 13
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 void core_probe(struct progress *p, uint64_t next)
 {
 	p->state = PROGRESS_PROBE;

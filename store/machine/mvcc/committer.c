@@ -2,13 +2,16 @@
  *
  * After each compaction step, the thread pauses compaction for twice the step's duration. This
  * leaves disk bandwidth for other work. */
+#include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/fd_limit.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
+#include <sys/statvfs.h>
 
 #define COMMIT_LAZY_MS 1000
 /* The pause before an LMDB write is retried while the disk is full. */
@@ -22,6 +25,10 @@
 #define PASS_SHARE 8u
 #define STEP_PAUSES 2
 #define PASS_PAUSES 20
+/* The file shrinks if it is this many times as large as its used pages. So the copies write at most
+ * half as much as compaction has freed. */
+#define SHRINK_FACTOR 3u
+#define FREE_BYTES_MIN (UINT64_C(64) << 20)
 /* The file shrinks this long after a compaction, unless writers have filled it again by then. A
  * failed attempt also waits PASS_PAUSES times as long as it took. */
 #define SHRINK_PAUSE_NS INT64_C(2000000000)
@@ -241,15 +248,8 @@ static void commit_cycle(struct mvcc *m, uint64_t flush)
 	pthread_mutex_unlock(&c->lock);
 }
 
-/* Schedules the shrinking of the file, if that pays and is not scheduled yet. */
-static void schedule_shrink(struct mvcc *m, int64_t pause_ns)
-{
-	struct committer *c = &m->committer;
-	if (c->shrink_ns == INT64_MAX && !atomic_load(&m->error) && shrink_pays(m))
-		c->shrink_ns = clock_mono_ns() + SHRINK_PAUSE_NS + pause_ns;
-}
-
-bool committer_is_awaited(void *ctx)
+/* Returns true if another thread waits for the backend thread, or is about to. */
+static bool committer_is_awaited(void *ctx)
 {
 	struct mvcc *m = ctx;
 	struct committer *c = &m->committer;
@@ -258,6 +258,54 @@ bool committer_is_awaited(void *ctx)
 		       atomic_load(&c->urgency) == COMMIT_NOW;
 	pthread_mutex_unlock(&c->lock);
 	return awaited;
+}
+
+static bool shrink_pays(struct mvcc *m)
+{
+	uint64_t file = backend_file_bytes(m->backend), used = atomic_load(&m->used_bytes);
+	return file / SHRINK_FACTOR >= used && file - used >= FREE_BYTES_MIN;
+}
+
+/* The copy must leave room for the log, which goes on growing. */
+static bool shrink_has_room(struct mvcc *m)
+{
+	struct statvfs disk;
+	return fstatvfs(m->backend->fd, &disk) == 0 &&
+	       (uint64_t)disk.f_bavail * disk.f_frsize >=
+		       atomic_load(&m->used_bytes) + FREE_BYTES_MIN;
+}
+
+/* Replaces the LMDB file by a copy without free pages. This thread is the only one that writes to
+ * LMDB, so the copy is exact, and no reader notices. A failure changes nothing. */
+static int shrink_run(struct mvcc *m)
+{
+	struct backend *old = m->backend;
+	int sync_error;
+	if (!shrink_has_room(m))
+		return -ENOSPC;
+	struct backend *copy = xcalloc(1, sizeof *copy);
+	int error = backend_rewrite(old, copy, committer_is_awaited, m, &sync_error);
+	if (error) {
+		free(copy);
+		return error;
+	}
+	/* A power cut could bring the old file back, so nothing more may count as durable. */
+	if (sync_error)
+		atomic_store(&m->error, sync_error);
+	pthread_rwlock_wrlock(&m->lock);
+	m->backend = copy;
+	pthread_rwlock_unlock(&m->lock);
+	backend_retire(old);
+	mvcc_release_pages(m);
+	return 0;
+}
+
+/* Schedules the shrinking of the file, if that pays and is not scheduled yet. */
+static void schedule_shrink(struct mvcc *m, int64_t pause_ns)
+{
+	struct committer *c = &m->committer;
+	if (c->shrink_ns == INT64_MAX && !atomic_load(&m->error) && shrink_pays(m))
+		c->shrink_ns = clock_mono_ns() + SHRINK_PAUSE_NS + pause_ns;
 }
 
 static void run_shrink(struct mvcc *m)

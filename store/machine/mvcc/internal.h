@@ -214,16 +214,6 @@ void committer_unpinned(void *ctx);
  * the store's lock exclusively, and the lock is released during the wait. */
 void committer_wait_locked(struct mvcc *m);
 
-/* Returns true if another thread waits for the backend thread, or is about to. `ctx` is the
- * store. */
-bool committer_is_awaited(void *ctx);
-
-/* Returns true if most of the LMDB file is free. Only the backend thread calls this function and the
- * next. */
-bool shrink_pays(struct mvcc *m);
-/* Replaces the LMDB file by a copy without free pages. A failure changes nothing. */
-int shrink_run(struct mvcc *m);
-
 /* Reads from LMDB the log index and term of the snapshot that this store was loaded from, if any.
  * mvcc_open calls this function. */
 int load_find_origin(struct mvcc *m);

@@ -2,6 +2,8 @@
 #include "store/machine/mvcc/dump.h"
 #include "tests/unit/fixtures/mvcc.h"
 
+#include <time.h>
+
 #define MIB (UINT64_C(1) << 20)
 #define VERSIONS_PER_MIB 256
 
@@ -89,7 +91,7 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 	begin(f);
 	mvcc_compact(f->m, mvcc_revision(f->m));
 	end(f);
-	for (; db_bytes(f) > 16 * MIB; usleep(20000)) {
+	for (; db_bytes(f) > 16 * MIB; nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL)) {
 		assert_true(++writes < 6000);
 		snprintf(number, sizeof(number), "%d", writes);
 		put_file(f, number, number);
