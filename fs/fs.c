@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "fs/cache/dentry_inval.h"
@@ -31,6 +32,7 @@
 #include "fs/virtual/watch_stream.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -40,6 +42,12 @@
 #include <unistd.h>
 
 #define MAX_WRITE (1u << 20)
+/* At shutdown, a dirty file counts as open if its RELEASE has not come this long after the last
+ * reply. The kernel queues the RELEASE when the closing thread runs again. */
+#define RELEASE_WAIT_NS INT64_C(500000000)
+/* Callers that repeat failed calls can keep the kernel's queue from getting empty. At shutdown, this
+ * many requests count as all of it. */
+#define QUEUED_MAX (1u << 17)
 
 /* The last message that libfuse logged. The log is libfuse's only way to say why a mount failed. */
 static char libfuse_message[256];
@@ -322,7 +330,6 @@ static void begin_inotify(struct fs *fs)
 int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, struct error *why)
 {
 	struct fs *fs = xcalloc(1, sizeof(*fs));
-	pthread_condattr_t monotonic;
 
 	fs->store = s;
 	fs->repeater = -1;
@@ -343,11 +350,6 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, s
 	pthread_mutex_init(&fs->numbers_lock, NULL);
 	pthread_mutex_init(&fs->open_lock, NULL);
 	budget_init(&fs->open_budget, OPEN_BYTES_MAX);
-	pthread_mutex_init(&fs->idle_lock, NULL);
-	pthread_condattr_init(&monotonic);
-	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-	pthread_cond_init(&fs->idle, &monotonic);
-	pthread_condattr_destroy(&monotonic);
 	lock_waits_begin(fs);
 	int error = mount_session(fs, why);
 	if (!error)
@@ -387,7 +389,6 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 							   .ordered = &fs->holds,
 							   .started = begin_serving,
 							   .ctx = fs});
-	held_save_stop(fs);
 	if (read(end_fd, &told, sizeof(told)) > 0)
 		log_info("signal %u: ending", told.ssi_signo);
 	else
@@ -398,16 +399,33 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 	return error < 0 && error != -ECONNABORTED ? error : 0;
 }
 
-/* Waits until all accepted requests are answered. Returns false if the deadline passes first. */
-static bool wait_idle(struct fs *fs, const struct timespec *until)
+static bool has_dirty_files(struct fs *fs)
 {
-	fs->ending = true;
-	pthread_mutex_lock(&fs->idle_lock);
-	while (fs->in_flight && pthread_cond_timedwait(&fs->idle, &fs->idle_lock, until) == 0)
-		;
-	bool idle = fs->in_flight == 0;
-	pthread_mutex_unlock(&fs->idle_lock);
-	return idle;
+	pthread_mutex_lock(&fs->inodes.lock);
+	bool any = !LIST_EMPTY(&fs->inodes.changed);
+	pthread_mutex_unlock(&fs->inodes.lock);
+	return any;
+}
+
+/* Works off the kernel's queue until it is empty and all accepted requests are answered. While files
+ * are dirty, it goes on for `linger_ns` more. Returns false if requests are left at `end_ns`. */
+static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
+{
+	int64_t busy_ns = clock_mono_ns();
+	uint32_t served = 0;
+
+	for (int64_t now_ns = busy_ns; now_ns < end_ns; now_ns = clock_mono_ns()) {
+		bool busy = fs->in_flight > 0, open = connection_is_open(fs);
+		busy_ns = busy ? now_ns : busy_ns;
+		bool waits = busy || (open && now_ns - busy_ns < linger_ns && has_dirty_files(fs));
+		bool came = open && connection_wind_down(fs, waits ? 1 : 0);
+		served = waits ? 0 : served + 1;
+		if (!waits && (!came || served > QUEUED_MAX))
+			return true;
+		if (!open)
+			poll(NULL, 0, 1);
+	}
+	return fs->in_flight == 0;
 }
 
 void fs_keep_mountpoint(struct fs *fs)
@@ -417,20 +435,21 @@ void fs_keep_mountpoint(struct fs *fs)
 
 void fs_unmount(struct fs *fs)
 {
-	struct timespec until;
+	int64_t end_ns = clock_mono_ns() + fs->settings->timeout_ns + 2 * RELEASE_WAIT_NS;
 
 	inotify_stop(fs->inotify);
 	event_thread_stop(fs->changes);
 	streams_end(fs->streams);
 	lock_waits_end(fs);
 	lock_owners_end(fs->lock_owners);
-	clock_gettime(CLOCK_MONOTONIC, &until);
-	until.tv_sec += fs->settings->timeout_ns / 1000000000 + 1;
+	fs->ending = true;
 	/* Waiting callers can get their replies only while the connection is open. */
-	if (wait_idle(fs, &until)) {
-		writeback_closed_files(fs);
-		wait_idle(fs, &until);
+	if (wind_down(fs, RELEASE_WAIT_NS, end_ns)) {
+		writeback_stop(fs, connection_is_open(fs));
+		wind_down(fs, 0, end_ns);
 	}
+	held_save_stop(fs);
+	const struct timespec until = attr_time(end_ns);
 	lock_lease_end(fs->lock_lease, &until);
 	detach_mount(fs);
 }
@@ -465,8 +484,6 @@ void fs_free(struct fs *fs)
 	fences_free(fs->fences);
 	lock_lease_free(fs->lock_lease);
 	metrics_free(fs->metrics);
-	pthread_cond_destroy(&fs->idle);
-	pthread_mutex_destroy(&fs->idle_lock);
 	pthread_mutex_destroy(&fs->open_lock);
 	pthread_mutex_destroy(&fs->numbers_lock);
 	free(fs);

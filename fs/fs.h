@@ -67,8 +67,8 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
  * include SIGTERM, and the calling thread must have these signals blocked. */
 int fs_serve(struct fs *fs, const sigset_t *ends);
 /* Answers the requests in flight, writes back the files that were closed, and unmounts. It waits at
- * most the store's timeout= plus a second. Changes to files that were never closed are dropped,
- * because they may be incomplete. */
+ * most the store's timeout= plus a second. Changes to files that are still open are dropped, and
+ * their held saves are withdrawn, because they may be incomplete. */
 void fs_unmount(struct fs *fs);
 /* Makes fs_unmount leave a dead mount behind, where calls fail with ENOTCONN. Programs then cannot
  * write into the underlying directory until mountpoint_check clears the mount. */

@@ -167,15 +167,35 @@ bool connection_is_open(struct fs *fs)
 	return poll(&device, 1, 0) != 1 || !(device.revents & POLLERR);
 }
 
-/* Reads one request and fails it with ENOTCONN. Returns false if no request awaited a reply. */
-static bool connection_refuse(struct fuse_session *session, struct fuse_buf *request)
+/* Fails a request with ENOTCONN. Returns false if it awaited no reply. */
+static bool connection_refuse(struct fuse_session *session, const struct fuse_buf *request)
 {
-	if (fuse_session_receive_buf(session, request) <= 0)
-		return false;
 	const struct fuse_in_header *in = request->mem;
 	const struct fuse_out_header out = {
 		.len = sizeof(out), .error = -ENOTCONN, .unique = in->unique};
+
 	return write(fuse_session_fd(session), &out, sizeof(out)) > 0;
+}
+
+static void connection_wait(struct fs *fs, int wait_ms)
+{
+	poll(&(struct pollfd){.fd = fuse_session_fd(fs->session), .events = POLLIN}, 1, wait_ms);
+}
+
+bool connection_wind_down(struct fs *fs, int wait_ms)
+{
+	struct fuse_buf request = {0};
+
+	connection_wait(fs, wait_ms);
+	bool came = fuse_session_receive_buf(fs->session, &request) > 0;
+	uint32_t opcode = came ? ((const struct fuse_in_header *)request.mem)->opcode : 0;
+	if (opcode == FUSE_RELEASE || opcode == FUSE_FLUSH || opcode == FUSE_WRITE ||
+	    opcode == FUSE_INTERRUPT || opcode == FUSE_NOTIFY_REPLY)
+		fuse_session_process_buf(fs->session, &request);
+	else if (came)
+		connection_refuse(fs->session, &request);
+	free(request.mem);
+	return came;
 }
 
 static void connection_end_notifications(struct fs *fs)
@@ -188,9 +208,9 @@ static void connection_end_notifications(struct fs *fs)
 			log_warn("a notification still waits in the kernel");
 			break;
 		}
-		if (!connection_refuse(fs->session, &request))
-			poll(&(struct pollfd){.fd = fuse_session_fd(fs->session), .events = POLLIN},
-			     1, 1);
+		if (fuse_session_receive_buf(fs->session, &request) <= 0 ||
+		    !connection_refuse(fs->session, &request))
+			connection_wait(fs, 1);
 	}
 	free(request.mem);
 }

@@ -28,6 +28,10 @@ void connection_prune(struct fs *fs, uint64_t node_id);
 
 /* Returns false once the kernel has ended the connection, by an unmount or an abort. */
 bool connection_is_open(struct fs *fs);
+/* Serves the next request of the kernel after the workers have ended, and waits at most `wait_ms`
+ * for one. Returns false if none came. Requests that end the use of a file reach their handlers,
+ * and so does WRITE. All others fail with ENOTCONN. */
+bool connection_wind_down(struct fs *fs, int wait_ms);
 /* Ends the connection, which fails all system calls that wait on it, and leaves the mount in place.
  * No worker may run. Other threads may still reply, and these replies are dropped.
  *

@@ -54,9 +54,9 @@ struct handle {
 	/* The sequence number (writeback.generation) of the writeback that includes this handle's
 	 * last change. It is 0 if the handle has changed nothing. */
 	uint64_t wrote;
-	/* True if the next close commits the file even if it is empty. The first close does not,
-	 * because a shell closes a duplicate of `> f` before any write. That first close, or
-	 * ftruncate(2), sets the flag. */
+	/* True if the next close sends even a mere truncation. The first close does not, because a
+	 * shell closes a duplicate of `> f` before any write. That first close, or ftruncate(2),
+	 * sets the flag. */
 	bool may_end_empty;
 	/* True if the handle's last close or fsync(2) timed out, and no write has followed. */
 	bool timed_out;

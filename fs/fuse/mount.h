@@ -119,10 +119,8 @@ struct fs {
 	/* A pipe without a reader, which replaces /dev/fuse at the end, or -1 (connection.c). */
 	int broken_pipe;
 	_Atomic uint64_t in_flight; /* The number of requests in flight. */
-	/* True during shutdown. The last request in flight then signals `idle`. */
+	/* True during shutdown. Writes and closes then fail with ENOTCONN. */
 	atomic_bool ending;
-	pthread_mutex_t idle_lock;
-	pthread_cond_t idle;
 };
 
 static inline struct fs *fs_of(fuse_req_t req)

@@ -64,11 +64,7 @@ static void request_unref(struct request *rq)
 	free(rq->ask);
 	pthread_mutex_destroy(&rq->lock);
 	free(rq);
-	if (atomic_fetch_sub(&fs->in_flight, 1) != 1 || !fs->ending)
-		return;
-	pthread_mutex_lock(&fs->idle_lock);
-	pthread_cond_broadcast(&fs->idle);
-	pthread_mutex_unlock(&fs->idle_lock);
+	fs->in_flight--;
 }
 
 void request_name(struct request *rq, struct inode *parent, const char *name)

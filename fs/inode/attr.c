@@ -107,8 +107,6 @@ void attr_change_merge(struct attr_change *into, const struct attr_change *later
 		into->atime_ns = later->atime_ns;
 	if (later->mask & SET_MTIME)
 		into->mtime_ns = later->mtime_ns;
-	if (later->mask & SET_MODE)
-		into->before = later->before;
 	into->mask |= later->mask;
 	if (!into->setter) {
 		into->setter = later->setter;
@@ -137,7 +135,6 @@ void attr_change_command(const struct attr_change *a, struct command *c)
 {
 	ASSERT(!(a->mask & SET_SIZE));
 	c->set.mask = a->mask;
-	c->set.before = a->before;
 	c->set.uid = a->uid;
 	c->set.gid = a->gid;
 	c->set.atime_ns = a->atime_ns;

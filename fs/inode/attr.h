@@ -40,9 +40,6 @@ struct attr_change {
 	/* The file's permissions against which the kernel checked the user `setter`. They are
 	 * zeroed if unknown. */
 	struct permissions cached;
-	/* The permissions that the file had in the store when the program requested this attribute
-	 * change. The command passes them to the state machine. */
-	struct permissions before;
 };
 
 /* Builds a change from a SETATTR request. `to_set` holds FUSE_SET_ATTR_* bits. */

@@ -297,6 +297,7 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 		f->writer = 0;
 	changed_by(f, uid);
 	f->changed_from = 0;
+	f->cut_overtaken = false;
 	/* A truncation updates the mtime even if the size stays the same. */
 	if (!write_buffer_pending(&f->written, size_with_sent(f))) {
 		f->attr.mask |= SET_MTIME;
@@ -409,7 +410,10 @@ void file_command(const struct file *f, struct command *c)
 	ASSERT(c->write.ranges_count <= COMMAND_RANGES_MAX);
 	c->write.truncate_to = sent->truncate_to;
 	c->write.extend_to = sent->extend_to;
-	c->write.base = f->version;
+	/* A truncation without data yields to what was saved after `base`. No file is older than
+	 * revision 1. */
+	bool yields = f->cut_overtaken && sent->truncate_to != COMMAND_NO_TRUNCATE && !sent->bytes;
+	c->write.base = yields ? 1 : f->version;
 	c->write.base_size = (uint64_t)f->st.st_size;
 	c->write.changed_ns = f->changed_ns;
 	c->checks.outsider = f->outsider;
@@ -465,12 +469,10 @@ void file_thaw_held(struct file *f)
 
 void file_thaw(struct file *f)
 {
-	struct attr_change *attr = &f->sent_attr;
-
 	/* The failed writeback may have carried a chown or chmod, whose caller has received the
 	 * error. A retry of the writeback must not apply that change. */
 	if (f->version)
-		attr->mask &= ~(uint32_t)(attr->before.ino ? SET_UID | SET_GID : SET_PERMISSIONS);
+		f->sent_attr.mask &= ~(uint32_t)SET_PERMISSIONS;
 	file_thaw_held(f);
 }
 

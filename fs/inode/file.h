@@ -61,6 +61,9 @@ struct file {
 	/* True if the content changed while the file was being executed. stat(2) then shows no
 	 * set-ID bits. */
 	bool changed_while_run;
+	/* True if another machine has saved the file since the pending truncation, and the file has
+	 * switched to that version. */
+	bool cut_overtaken;
 	/* No byte before this offset has changed since the content was last sent to the cluster as
 	 * a held save (held_save.h). */
 	uint64_t changed_from;

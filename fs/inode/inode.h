@@ -64,6 +64,9 @@ struct bound_name {
 /* The state of the shared mappings of a file (mapping.h, mapping_claim.h). */
 struct mapping {
 	uint64_t writebacks; /* This counts the kernel's writes of mapped pages. */
+	/* The sequence number (writeback.generation) of the writeback that includes the last mapped
+	 * page. The kernel does not tell through which handle that page was mapped. */
+	uint64_t wrote;
 	/* For each page, a malloc'ed copy of the content that the kernel still caches from an older
 	 * version of the file, or NULL. Comparing a written page with this copy shows which bytes a
 	 * program has changed. */
@@ -173,9 +176,11 @@ struct inode_open {
 
 /* The state of a new file that is not in the store yet. file.lock guards these fields. */
 struct inode_creation {
-	/* The id under which an open with O_EXCL has reserved the file's name in the cluster, or
-	 * 0. */
+	/* The id under which the open has reserved the file's name in the cluster, or 0. */
 	uint64_t reservation;
+	/* The monotonic time at which the reservation was made or last renewed. */
+	int64_t reserved_ns;
+	int flags; /* The flags of the open(2) that created the file. */
 	/* The parent directory's permissions when the file was created. */
 	struct permissions made_in;
 	pid_t creator_thread;
@@ -220,13 +225,11 @@ struct inode_writeback {
 	/* The background request that awaits the writeback's outcome after its caller
 	 * has stopped waiting. It is NULL if no writeback is in flight. */
 	struct request *detached;
-	/* The monotonic time of an open with O_TRUNC. A writeback resets it to 0. */
+	/* The monotonic time at which the file was created or truncated without O_APPEND. A
+	 * writeback resets it to 0. */
 	int64_t emptied_ns;
 	/* True if the file is on the dirty list. */
 	bool marked;
-	/* True if the file was closed with changes still uncommitted, and no write(2) has
-	 * followed. An unmount commits such changes. */
-	bool close_deferred;
 	/* The monotonic time of the last write. */
 	int64_t written_ns;
 };

@@ -312,6 +312,9 @@ static void truncate_file(struct request *rq, int error)
 	error = fence_write(fs, n, h, h ? h->uid : rq->uid);
 	if (!error)
 		error = file_admit(&n->file, fs->store, rq->uid, size, 0);
+	if (!error)
+		revalidate_before_truncation(fs, n, size);
+	bool shrinks = size == 0 || size < file_size(&n->file);
 	if (!error) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, size, rq->uid);
@@ -322,6 +325,8 @@ static void truncate_file(struct request *rq, int error)
 			h->wrote = n->writeback.generation + 1;
 			h->may_end_empty = true;
 		}
+		if (h && shrinks)
+			writeback_note_emptied(h);
 	}
 	bool publish = !error && !h && !handle_others_write(n, NULL);
 	pthread_mutex_unlock(&n->file.lock);
@@ -365,8 +370,8 @@ static bool joins_content(const struct request *rq, bool *own)
 
 /* The ways in which an attribute change reaches the store while the file has pending content. */
 enum route {
-	/* The attribute change takes no permission away from any user, so it can wait. It is
-	 * written back with the file's content at close(2). */
+	/* The attribute change sets only times, or concerns a file that other machines can't see.
+	 * It is written back with the file's content at close(2). */
 	ROUTE_CLOSE,
 	/* The attribute change gives no user new access to the file's old content in the store. So
 	 * it is sent at once as its own command, ahead of the pending content. */
@@ -386,19 +391,19 @@ static bool changes_owner(const struct record *now, const struct attr_change *a)
 }
 
 /* Chooses when to commit the attribute change `a` of a file whose writer has uncommitted content.
- * `now` is the record in the store. A chown that changes nothing is removed from `a`. Any other
- * chown never waits for the close: the kernel would keep the new owner even if the content is
- * rejected. */
-static enum route route_of(const struct record *now, struct attr_change *a)
+ * `now` is the record in the store. `exposes` is true if `a` would open the content that the writer
+ * has overwritten. A chmod or chown that changes nothing is removed from `a`. No other waits for
+ * the close, because it could then undo a later change. */
+static enum route route_of(const struct record *now, struct attr_change *a, bool exposes)
 {
 	uint32_t old = now->mode & 07777, mode = a->mask & SET_MODE ? a->mode : old;
+	bool set_id = mode & (S_ISUID | S_ISGID), narrows = !(mode & ~old);
 
-	if (a->mask == SET_MODE && mode != old && !(mode & ~old))
+	if (a->mask == SET_MODE && mode != old && (narrows || !(exposes || set_id)))
 		return ROUTE_AHEAD;
-	if (changes_owner(now, a) || mode & (S_ISUID | S_ISGID) || old & ~mode)
+	if (changes_owner(now, a) || set_id || mode != old)
 		return ROUTE_NOW;
-	a->mask &= ~(uint32_t)(SET_UID | SET_GID);
-	a->before = permissions_of(now);
+	a->mask &= ~(uint32_t)SET_PERMISSIONS;
 	return ROUTE_CLOSE;
 }
 
@@ -418,7 +423,7 @@ static enum route route_permissions(struct fs *fs, const struct inode *n, struct
 	if (grants && (along ? now.rewritten > n->file.version : file_overwrites(&n->file)))
 		route = ROUTE_AFTER;
 	else if (along)
-		route = route_of(&now, a);
+		route = route_of(&now, a, grants && file_overwrites(&n->file));
 	record_done(&now);
 	return route;
 }
@@ -436,9 +441,9 @@ static void setattr_file(struct request *rq, int error)
 	bool waits = !n->file.version && !writeback_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
 	bool gone = n->file.unlinked, made = !n->file.version;
-	/* A permission change waits for a writeback in flight. That writeback may alter the
-	 * permissions in the store, which decide when this change is committed. */
-	waits = waits || (n->writeback.in_flight && !made && a.mask & SET_PERMISSIONS);
+	/* The change waits for a writeback in flight, whose outcome decides when the change is
+	 * committed. So attributes are pending only together with content. */
+	waits = waits || n->writeback.in_flight;
 	enum route route = joins_content(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
 		route = own ? ROUTE_CLOSE : ROUTE_NOW;
@@ -538,6 +543,8 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 		request_reply(rq, -EROFS);
 	else if (resizes && !file)
 		stale_name_check(rq, truncate_by_path);
+	else if (resizes && n->file.version)
+		request_barrier(rq, truncate_file);
 	else if (resizes)
 		truncate_file(rq, 0);
 	else if (empty)

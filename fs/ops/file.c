@@ -10,6 +10,7 @@
 #include "fs/sync/fence.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/locks.h"
+#include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/watch_file.h"
@@ -107,6 +108,34 @@ static void write_uncached(struct request *rq, size_t size)
 		write_synced(rq, 0);
 }
 
+static void write_page_held(struct request *rq, int error)
+{
+	(void)error;
+	write_synced(rq, 0);
+}
+
+/* Finishes the write of a mapped page after a close(2), which no FLUSH may follow. The page is held
+ * before the reply, so munmap(2) waits for it as a close would. No program would learn of an error,
+ * so the timer retries. */
+static void write_page_of_closed(struct request *rq, size_t size)
+{
+	rq->size = size;
+	rq->holds = true;
+	writeback_quietly(rq, NULL, write_page_held);
+}
+
+/* In `make > f`, make(1) turns on O_APPEND after the shell has truncated or created the file. Such
+ * appends are treated as plain writes at the end of the file. Plain writes can be held until the
+ * last close, which appends can't (held_save.h). The caller holds the inode's file.lock. */
+static bool fills_by_appending(const struct handle *h)
+{
+	const struct inode *n = h->inode;
+	bool exclusive = !n->file.version && n->creation.flags & O_EXCL;
+
+	return !h->appends && !n->file.written.tail.size &&
+	       (exclusive || writeback_is_replacing(n));
+}
+
 void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t offset,
 	      struct fuse_file_info *file)
 {
@@ -119,16 +148,11 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	uint64_t at = (uint64_t)offset;
 
 	pthread_mutex_lock(&n->file.lock);
-	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
+	int error = fs->ending ? -ENOTCONN : fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	/* A mapped page can be written after close(2). No FLUSH follows, and an unmount can drop
-	 * the RELEASE. So this write counts as closed, unless other changes still await a close. */
-	bool closed = file->writepage && h->flushed &&
-		      (n->writeback.close_deferred || !file_pending(&n->file));
-	/* In `make > f`, make(1) turns on O_APPEND after the shell has truncated the file. Such
-	 * appends are treated as plain writes at the end of the file. Plain writes can stay
-	 * invisible to other machines until the last close, which appends can't (held_save.h). */
-	if (append && n->writeback.emptied_ns && !h->appends && !n->file.written.tail.size) {
+	/* Under a lock, the unlock waits for the page. */
+	bool closed = file->writepage && h->flushed && !n->writeback.lease;
+	if (append && fills_by_appending(h)) {
 		append = false;
 		at = end;
 	}
@@ -144,8 +168,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 		error = file_write_at(&n->file, data, size, &at, append, fuse_req_ctx(req)->uid);
 	}
 	error = record_write_result(fs, h, error);
-	if (!error)
-		n->writeback.close_deferred = closed;
+	if (!error && file->writepage)
+		n->mapping.wrote = h->wrote;
 	if (!error && !h->uncached)
 		mapping_cached(n, (uint64_t)offset, data, size);
 	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
@@ -157,6 +181,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 		request_refuse(req, error);
 	else if (h->uncached)
 		write_uncached(file_request(req, ino, file), size);
+	else if (closed)
+		write_page_of_closed(file_request(req, ino, file), size);
 	else
 		fuse_reply_write(req, size);
 }
@@ -197,6 +223,8 @@ static void fallocate_file(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
+	if (!rq->flags)
+		revalidate_before_truncation(fs, n, COMMAND_NO_TRUNCATE);
 	if (fence_write(fs, n, rq->handle, rq->handle->uid) != 0)
 		error = -EIO;
 	else if (rq->flags == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
@@ -225,7 +253,10 @@ void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t 
 	rq->flags = (unsigned)mode;
 	rq->offset = offset;
 	rq->size = (size_t)size;
-	fallocate_file(rq, 0);
+	if (mode == 0 && rq->inode->file.version)
+		request_barrier(rq, fallocate_file);
+	else
+		fallocate_file(rq, 0);
 }
 
 /* All files except @watch are always ready for reading and writing, as on any file system. */
@@ -273,23 +304,44 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 		writeback_by_handle(file_request(req, ino, file), sync_reply);
 }
 
-/* Returns whether this FLUSH should start a writeback. close(2), dup2(2) and process exit each
- * close one duplicate of a descriptor, and the kernel does not tell which is the last.
- *
- * A close by the process that opened the file commits what was written through the handle. A
- * child's close of an inherited descriptor commits nothing, because the parent may write more. A
- * shell closes a duplicate of `> f` before any write, so an empty file waits for the second close.
- * RELEASE commits whatever is left. */
-static bool flush_starts_writeback(const struct handle *h, pid_t thread)
+/* Returns whether the file has uncommitted changes that were made through this handle. The caller
+ * holds the inode's file.lock. */
+static bool has_own_changes(const struct handle *h)
 {
 	const struct inode *n = h->inode;
-	bool data = file_has_data(&n->file), wrote = h->wrote > n->writeback.published;
-	bool sent = wrote && n->writeback.in_flight && h->wrote <= n->writeback.generation;
-	/* If only attributes are pending, the close of any handle commits them, since any
-	 * descriptor may have set them. */
-	bool own = sent || (data && (wrote || write_buffer_empty(&n->file.written)));
 
-	return (own || (h->may_end_empty && !data)) && handle_closed_by_opener(h, thread);
+	return h->wrote > n->writeback.published ||
+	       (h->mappable && n->mapping.wrote > n->writeback.published);
+}
+
+static bool closes_own_changes(const struct request *rq)
+{
+	return has_own_changes(rq->handle);
+}
+
+/* Returns whether a FLUSH waits for the cluster. Any close may be the last one, so each waits for
+ * what was written through its handle, whoever calls it. Only the first close of a file that was
+ * merely emptied does not, or `echo x > f` would take another log commit. */
+static bool flush_waits(const struct handle *h)
+{
+	const struct inode *n = h->inode;
+
+	if (!has_own_changes(h))
+		return false;
+	if (n->writeback.in_flight && h->wrote <= n->writeback.generation)
+		return true;
+	return h->may_end_empty || held_save_has_content(n);
+}
+
+/* Guesses whether a FLUSH is the last one of its handle, which the kernel does not tell. A wrong
+ * guess costs a log entry, or shows a part of the file. It never costs data.
+ *
+ * After a first FLUSH, the descriptor is known to have duplicates. A child closes a duplicate that
+ * it has inherited, and a shell closes one before any write. */
+static bool flush_seems_last(const struct handle *h, pid_t thread)
+{
+	return !h->flushed && (h->may_end_empty || file_has_data(&h->inode->file)) &&
+	       handle_closed_by_opener(h, thread);
 }
 
 void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
@@ -307,24 +359,21 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 	fence_remove_lost(fs, h, file->lock_owner);
 	pthread_mutex_lock(&n->file.lock);
+	/* A daemon that stops refuses each close, so that the RELEASE publishes nothing. */
+	if (fs->ending && !h->refused)
+		h->refused = -ENOTCONN;
 	int error = h->refused          ? h->refused
 		    : locks_lost(fs, h) ? -EIO
 					: 0,
 	    lost = n->writeback.lost;
-	bool pending = file_pending(&n->file) || n->writeback.in_flight;
-	/* If an earlier close of this handle has left a held save (held_save.h), each further close
-	 * sends its changes too. Any of these closes may be the last one. */
-	bool publish = !error && pending && h->writes &&
-		       (n->held.by == h || flush_starts_writeback(h, fuse_req_ctx(req)->pid));
-	bool holds = h->flushed;
-	if (error) {
-		/* A write through this handle failed, so other machines must not see the incomplete
-		 * file. */
+	bool waits = !error && flush_waits(h);
+	bool holds = waits && !flush_seems_last(h, fuse_req_ctx(req)->pid);
+	/* If a write through this handle failed, other machines must not see the incomplete
+	 * file. */
+	if (error)
 		writeback_discard(fs, n, h);
-	} else if (pending && h->writes && !publish && !unlocks) {
-		n->writeback.close_deferred = true;
+	else if (h->writes && !waits && !unlocks)
 		n->writeback.failed = false;
-	}
 	h->may_end_empty = h->flushed = true;
 	pthread_mutex_unlock(&n->file.lock);
 	if (unlocks) {
@@ -332,10 +381,10 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		locks_request_new(rq, LOCK_KIND_POSIX, file->lock_owner)->closes = true;
 		rq->patient = true;
 		locks_unlock(rq, error);
-	} else if (publish) {
+	} else if (waits) {
 		struct request *rq = file_request(req, ino, file);
 		rq->holds = holds;
-		writeback_start(rq, sync_reply);
+		writeback_start_if(rq, closes_own_changes, sync_reply);
 	} else {
 		request_refuse(req, error ? error : lost);
 	}

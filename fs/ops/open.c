@@ -88,12 +88,12 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 			? -EAGAIN
 			: fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {
+		revalidate_before_truncation(rq->fs, n, 0);
 		permission_before_write(rq->fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, 0, rq->uid);
 	}
 	if (!error) {
-		(*out)->wrote = n->writeback.generation + 1;
-		writeback_note_emptied(n, rq->file.flags);
+		writeback_note_emptied(*out);
 		writeback_mark_dirty(rq->fs, n);
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -147,10 +147,12 @@ static void open_newest(struct request *rq, int error)
 static void open_named(struct request *rq, int error)
 {
 	request_step *next = rq->fs->config.linearizable ? open_live : open_newest;
+	/* `> /dev/stdout` sends no LOOKUP, but a truncation must know the newest version. */
+	bool reopens = rq->file.flags & O_TRUNC && rq->inode->open.writers;
 
 	if (error)
 		request_reply(rq, error);
-	else if (opens_for_writing(rq->file.flags) && request_may_be_behind(rq))
+	else if (reopens || (opens_for_writing(rq->file.flags) && request_may_be_behind(rq)))
 		request_barrier(rq, next);
 	else
 		next(rq, store_readable(rq->fs->store));
@@ -225,11 +227,17 @@ static void create_answer(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* Opens `n` for a CREATE. The inode's lookup count must already include the reply. */
-static void create_reply(struct request *rq, struct inode *n)
+/* Opens `n` for a CREATE. The inode's lookup count must already include the reply. `made` is true
+ * if this request has created the file. */
+static void create_reply(struct request *rq, struct inode *n, bool made)
 {
 	int error = open_file(rq, n, &rq->handle);
 
+	if (!error && made) {
+		pthread_mutex_lock(&n->file.lock);
+		writeback_note_emptied(rq->handle);
+		pthread_mutex_unlock(&n->file.lock);
+	}
 	if (error) {
 		inode_forget(&rq->fs->inodes, n, 1);
 		/* -EAGAIN means that the open must wait for a writeback. ESTALE makes the kernel
@@ -280,19 +288,18 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	pthread_mutex_lock(&n->file.lock);
 	n->creation.reservation = reservation;
 	n->creation.made_in = permissions_of(dir);
-	n->creation.made_ns = clock_mono_ns();
+	n->creation.made_ns = n->creation.reserved_ns = clock_mono_ns();
+	n->creation.flags = rq->file.flags;
 	n->creation.creator = creator;
 	n->creation.creator_thread = rq->pid;
 	/* O_TRUNC on a new file records a truncation but keeps the mode. The truncation erases what
 	 * another machine may write to the same name meanwhile. */
-	if (rq->file.flags & O_TRUNC) {
+	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
-		writeback_note_emptied(n, rq->file.flags);
-	}
 	writeback_mark_dirty(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->file.flags &= ~O_TRUNC;
-	create_reply(rq, n);
+	create_reply(rq, n, true);
 }
 
 /* Reads the record of the parent directory into *dir. Returns -ESTALE if the directory was
@@ -312,8 +319,19 @@ static int find_directory(struct request *rq, struct record *dir)
 	return error == -ENOENT && size >= 0 ? -ESTALE : error;
 }
 
+static void reserve_name(struct request *rq);
+
+/* Returns whether a create without O_EXCL reserves its name, because another user may write the
+ * directory. The mask of an ACL shows in the group's bits. */
+static bool must_reserve(const struct request *rq, const struct record *dir)
+{
+	bool shared = dir->mode & (S_IWGRP | S_IWOTH) || (dir->uid != 0 && dir->uid != rq->uid);
+
+	return shared && !rq->flags && store_format(rq->fs->store) >= MVCC_FORMAT_INODES;
+}
+
 /* Creates a file without O_EXCL. If the name has been taken since its LOOKUP, the existing file is
- * opened instead. */
+ * opened instead. rq->flags is nonzero if the request has failed to reserve the name. */
 static void create_now(struct request *rq, int error)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -329,11 +347,13 @@ static void create_now(struct request *rq, int error)
 	error = entry_get(rq->fs, rq->inode, rq->name, &r);
 	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
-		create_reply(rq, inode_file(t, &r, false));
+		create_reply(rq, inode_file(t, &r, false), false);
 	else if (!error || made)
 		/* The kernel has not checked the caller's permission on the existing file. ESTALE
 		 * makes it look the name up again. */
 		request_reply(rq, -ESTALE);
+	else if (error == -ENOENT && must_reserve(rq, &dir))
+		reserve_name(rq);
 	else if (error == -ENOENT)
 		create_new(rq, &dir, 0);
 	else
@@ -343,12 +363,19 @@ static void create_now(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Continues an O_EXCL create after the cluster has answered the request to reserve the name. */
+/* Continues a create after the cluster has answered the request to reserve the name. */
 static void create_reserved(struct request *rq, int error)
 {
 	struct record dir = {0};
 	uint64_t reservation = rq->op.sequence;
 
+	/* Without O_EXCL, the caller opens the file that exists, or makes one that will merge into
+	 * the reserved file. It also needs no free slot for a reservation. */
+	if ((error == -EEXIST || error == -EBUSY) && !(rq->file.flags & O_EXCL)) {
+		rq->flags = 1;
+		create_now(rq, 0);
+		return;
+	}
 	if (!error)
 		error = find_directory(rq, &dir);
 	if (!error) {
@@ -378,7 +405,14 @@ static void reserve_name(struct request *rq)
 		return;
 	}
 	c.key = (struct span){key, (size_t)size};
+	c.reserve.ino = rq->number;
+	c.reserve.flags = rq->file.flags & O_EXCL ? 0 : RESERVE_MERGES;
+	c.mode = rq->mode & 07777;
+	c.create.umask = fuse_req_ctx(rq->req)->umask;
 	permission_attach(rq, rq->inode, &c);
+	/* The caller's groups may decide whether it can write into a reserved file. */
+	if (rq->uid && c.reserve.flags)
+		caller_complete(&c.checks.rights.caller, rq->pid);
 	request_submit(rq, &c, create_reserved);
 }
 

@@ -7,6 +7,7 @@
 #include "fs/cache/page_inval.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 
 /* A close normally waits for the file's previous writeback before it sends the new changes. It need
@@ -21,7 +22,7 @@
 
 static bool held_save_suits(const struct inode *n, const struct handle *h)
 {
-	if (h->appends || n->file.written.tail.size)
+	if (n->file.written.tail.size)
 		return false;
 	/* A close commits the changes at once, instead of holding them until RELEASE, if a
 	 * different handle also has uncommitted writes. This handle's RELEASE would commit those
@@ -36,6 +37,13 @@ static bool held_save_suits(const struct inode *n, const struct handle *h)
 bool held_save_is_possible(const struct inode *n, const struct handle *h)
 {
 	return (!n->held.number || n->held.by == h) && held_save_suits(n, h);
+}
+
+bool held_save_has_content(const struct inode *n)
+{
+	bool only_empties = (n->creation.flags & (O_TRUNC | O_EXCL)) == O_TRUNC;
+
+	return file_has_data(&n->file) || (!n->file.version && !only_empties);
 }
 
 bool held_save_is_current(const struct inode *n)
@@ -65,9 +73,9 @@ void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	ASSERT(!held->next);
 	ASSERT(!by || !held->number || held->by == by);
 	held->flags = by ? WRITE_HOLD : held_save_is_current(n) ? WRITE_AS_HELD : 0;
-	/* If no data was written yet, the cluster only marks the file as being saved, and stores no
+	/* After a mere truncation, the cluster only marks the file as being saved, and stores no
 	 * content. A crash of this machine then leaves no empty file behind. */
-	if (by && held->parts == 0 && !file_has_data(&n->file))
+	if (by && held->parts == 0 && !held_save_has_content(n))
 		held->flags |= WRITE_MARK;
 	held->from = held->parts > 0 ? n->file.changed_from : 0;
 	held->changed = false;

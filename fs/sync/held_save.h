@@ -1,10 +1,10 @@
 /* held_save.h: held saves, which the cluster stores at a close(2) but shows only after the last
  * close. store/machine/state/hold.h has the cluster's side.
  *
- * The kernel does not tell which close(2) is the last one of an open file. So once an open file has
- * had a FLUSH, later FLUSH requests only "hold" the pending changes. The cluster then stores the
- * changes, but shows them to no reader. RELEASE commits them. A hold is sent like a writeback
- * (writeback.h), but its changes stay pending on this mount.
+ * The kernel does not tell which close(2) is the last one of an open file. So a FLUSH that may not
+ * be the last only "holds" the pending changes. The cluster then stores the changes, but shows them
+ * to no reader. RELEASE commits them. A hold is sent like a writeback (writeback.h), but its
+ * changes stay pending on this mount.
  *
  * The caller holds file.lock of any inode that it passes. */
 #ifndef TALLY_FS_SYNC_HELD_SAVE_H
@@ -30,6 +30,10 @@ void held_save_await_closed(struct request *rq, request_step *next);
 /* Returns whether a close of this handle may store the pending changes in the cluster unseen (a
  * held save), instead of committing them. */
 bool held_save_is_possible(const struct inode *n, const struct handle *h);
+/* Returns whether a close(2) must make the pending changes durable. It need not if they only empty
+ * the file, as after the first close of `> f`. That includes a new file with O_TRUNC and without
+ * O_EXCL. */
+bool held_save_has_content(const struct inode *n);
 /* Returns whether the invisible copy that the cluster stored at a close (the held save) contains
  * exactly the file's uncommitted changes. */
 bool held_save_is_current(const struct inode *n);

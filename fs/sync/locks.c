@@ -559,7 +559,7 @@ static bool is_bare_lock_file(const struct request *rq)
 	const struct inode *n = rq->inode;
 
 	return !n->file.version && !file_has_data(&n->file) && !n->writeback.in_flight &&
-	       (!n->writeback.emptied_ns ||
+	       (!writeback_is_replacing(n) ||
 		(rq->ask->lock.exclusive && rq->handle->uid == n->file.st.st_uid));
 }
 

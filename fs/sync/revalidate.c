@@ -165,6 +165,15 @@ bool revalidate_refresh(struct fs *fs, struct inode *n)
 	return ready;
 }
 
+void revalidate_before_truncation(struct fs *fs, struct inode *n, uint64_t size)
+{
+	const struct file *f = &n->file;
+
+	/* A pending truncation to a smaller size must not reach what was saved after it. */
+	if (f->version && !f->unlinked && !n->writeback.in_flight && size <= f->written.truncate_to)
+		advance_inode(fs, n);
+}
+
 static void supersede(struct fs *fs, struct inode *n)
 {
 	if (!n->version.superseded)

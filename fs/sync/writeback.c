@@ -20,14 +20,17 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* The idle timer checks dirty files this many times in each publish_idle= period. */
 #define CHECKS_PER_IDLE 4
 /* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
 #define WRITEBACK_RETRY_NS INT64_C(1000000000)
-/* The timer that writes back idle dirty files skips a file for this long after an open with
- * O_TRUNC. Other machines then don't see the file empty while its writer starts up. */
+/* The idle timer skips a file for this long after it was created or truncated. Other machines then
+ * don't see a part of the file while its writer pauses. */
 #define EMPTIED_NS INT64_C(60000000000)
+/* The idle timer renews the reservation of a new file's name at this age. It ends at 60 seconds. */
+#define RENEW_NS INT64_C(10000000000)
 
 /* Arms the timer that writes back idle dirty files. It wakes the event thread, which runs that
  * timer and sleeps while no file is dirty. */
@@ -40,19 +43,29 @@ static void arm_idle_timer(struct fs *fs)
 void writeback_mark_dirty(struct fs *fs, struct inode *n)
 {
 	n->writeback.written_ns = clock_mono_ns();
-	n->writeback.close_deferred = n->writeback.failed = false;
+	n->writeback.failed = false;
 	n->held.changed = true;
 	if (n->writeback.marked || !file_pending(&n->file))
 		return;
 	n->writeback.marked = true;
-	if (inode_mark_changed(&fs->inodes, n) && fs->config.publish_idle_ns)
+	bool first = inode_mark_changed(&fs->inodes, n);
+	if ((first && fs->config.publish_idle_ns) || n->creation.reservation)
 		arm_idle_timer(fs);
 }
 
-void writeback_note_emptied(struct inode *n, int flags)
+void writeback_note_emptied(struct handle *h)
 {
-	if (!(flags & O_APPEND) && !n->writeback.emptied_ns)
+	struct inode *n = h->inode;
+
+	h->wrote = n->writeback.generation + 1;
+	if (!h->appends && !n->writeback.emptied_ns)
 		n->writeback.emptied_ns = clock_mono_ns();
+}
+
+bool writeback_is_replacing(const struct inode *n)
+{
+	return n->writeback.emptied_ns &&
+	       (n->file.written.truncate_to == 0 || n->file.sent.truncate_to == 0);
 }
 
 bool writeback_note_user(struct inode *n, uint32_t uid)
@@ -83,14 +96,20 @@ static void mark_clean(struct fs *fs, struct inode *n)
 	inode_clear_changed(&fs->inodes, n);
 }
 
-void writeback_release_name(struct fs *fs, uint64_t reservation)
+static void send_reserve(struct fs *fs, uint64_t reservation, uint8_t flags)
 {
 	struct request *rq = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_RESERVE);
 
 	ASSERT(reservation != 0);
 	c.reserve.id = reservation;
+	c.reserve.flags = flags;
 	request_submit(rq, &c, request_reply);
+}
+
+void writeback_release_name(struct fs *fs, uint64_t reservation)
+{
+	send_reserve(fs, reservation, 0);
 }
 
 uint64_t writeback_unlink(struct fs *fs, struct inode *n)
@@ -253,6 +272,9 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 		permission_shown(fs, n, &r);
 	if (merged && f->loaded)
 		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
+	/* An open with O_TRUNC does not wait for the commit of a held save. That commit can report a
+	 * later save of another machine, which has another mtime. */
+	f->cut_overtaken = merged && r.mtime_ns != f->sent_written_ns;
 	file_writeback_done(f, &r);
 	if (merged)
 		page_inval(fs, n);
@@ -407,7 +429,6 @@ static bool settle_held(struct fs *fs, struct inode *n)
 {
 	bool released = n->held.number && !n->held.by;
 
-	n->writeback.close_deferred = n->writeback.close_deferred || held_save_is_current(n);
 	if (!released || !n->writeback.abandoned)
 		return released;
 	/* The cluster is told to commit the copy of the changes that it stored at close(2). Sending
@@ -534,6 +555,8 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->write.flags = WRITE_CREATE | WRITE_NUMBERED;
 		c->ino = n->ino;
 		c->reserve.id = n->creation.reservation;
+		if (c->reserve.id && !(n->creation.flags & O_EXCL))
+			c->write.flags |= WRITE_MERGES;
 		fill_creator(rq, c);
 	}
 	if (n->writeback.sent_lease) {
@@ -564,7 +587,7 @@ static void send_writeback(struct request *rq)
 	n->writeback.emptied_ns = holds ? n->writeback.emptied_ns : 0;
 	n->writeback.in_flight = true;
 	n->writeback.detached = detached;
-	n->writeback.close_deferred = n->writeback.abandoned = false;
+	n->writeback.abandoned = false;
 	rq->generation = n->writeback.generation += !holds;
 	n->writeback.sent_lease = n->writeback.lease;
 	n->writeback.lease = 0;
@@ -720,14 +743,22 @@ void writeback_deferred(struct fs *fs, struct inode *n)
 	start_in_background(fs, n, true);
 }
 
-/* Returns whether the idle timer should skip a file that was recently opened with O_TRUNC. The
- * delay is halved for a name reserved with O_EXCL, so that the file commits before the reservation
- * expires. */
+/* Returns whether the idle timer should skip a file that was recently created or truncated. */
 static bool is_being_filled(const struct inode *n, int64_t now_ns)
 {
 	return n->writeback.emptied_ns && !n->writeback.needs_retry &&
-	       now_ns - n->writeback.emptied_ns <
-		       (n->creation.reservation ? EMPTIED_NS / 2 : EMPTIED_NS);
+	       now_ns - n->writeback.emptied_ns < EMPTIED_NS;
+}
+
+/* Keeps the name of a new file reserved for as long as the file is not committed. Before format 5,
+ * the command would release the name. The caller holds n->file.lock. */
+static void renew_reservation(struct fs *fs, struct inode *n, int64_t now_ns)
+{
+	if (!n->creation.reservation || now_ns - n->creation.reserved_ns < RENEW_NS ||
+	    store_format(fs->store) < MVCC_FORMAT_INODES)
+		return;
+	n->creation.reserved_ns = now_ns;
+	send_reserve(fs, n->creation.reservation, RESERVE_RENEWS);
 }
 
 /* Starts a writeback of each file that has been idle for idle_ns. Returns whether the timer must
@@ -748,7 +779,8 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 			   !is_being_filled(n, now_ns);
 		/* The idle timer keeps running even for a file whose writeback has failed. A new
 		 * write to that file would not arm the timer again. */
-		waits = waits || meant || set_ns;
+		waits = waits || meant || set_ns || n->creation.reservation;
+		renew_reservation(fs, n, now_ns);
 		pthread_mutex_unlock(&n->file.lock);
 		if (due)
 			writeback_background(fs, n);
@@ -773,11 +805,27 @@ int writeback_run_timer(struct fs *fs)
 	if (!fs->writeback_timer)
 		return -1;
 	if (!fs->writeback_timer_ns)
-		fs->writeback_timer_ns = now_ns + idle_ns / CHECKS_PER_IDLE;
+		fs->writeback_timer_ns = now_ns + MIN(idle_ns / CHECKS_PER_IDLE, RENEW_NS);
 	return (int)((fs->writeback_timer_ns - now_ns) / 1000000) + 1;
 }
 
-void writeback_closed_files(struct fs *fs)
+/* Gives up the changes of a file that is not written back before the daemon ends. The caller holds
+ * n->file.lock. */
+static void abandon_file(struct fs *fs, struct inode *n, bool connected)
+{
+	bool publishes = n->held.parts > 0 && (!connected || !n->held.by);
+
+	if (file_pending(&n->file) && !(publishes && held_save_is_current(n)))
+		log_warn(
+			"the unpublished changes of inode %llu are dropped: it is still open; stop "
+			"the programs that write before you stop tallyfs",
+			(unsigned long long)n->ino);
+	held_save_end(fs, n, publishes);
+	if (n->creation.reservation && !publishes)
+		writeback_release_name(fs, n->creation.reservation);
+}
+
+void writeback_stop(struct fs *fs, bool connected)
 {
 	struct inode **changed;
 	size_t count = inodes_changed(&fs->inodes, &changed);
@@ -785,14 +833,9 @@ void writeback_closed_files(struct fs *fs)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		bool closed = (n->writeback.close_deferred || n->writeback.needs_retry) &&
-			      !n->writeback.failed;
-		if (!closed && !n->file.unlinked && file_pending(&n->file))
-			log_warn("the unpublished changes of inode %llu are dropped: it is still "
-				 "open; stop the programs that write before you stop tallyfs",
-				 (unsigned long long)n->ino);
-		if (!closed && n->creation.reservation)
-			writeback_release_name(fs, n->creation.reservation);
+		bool closed = !n->open.writers && !n->writeback.failed;
+		if (!closed && !n->writeback.in_flight)
+			abandon_file(fs, n, connected);
 		pthread_mutex_unlock(&n->file.lock);
 		if (closed)
 			writeback_background(fs, n);

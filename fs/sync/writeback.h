@@ -39,9 +39,12 @@ void writeback_deferred(struct fs *fs, struct inode *n);
 /* Marks the file as dirty after a change, and arms the idle timer. The caller holds
  * n->file.lock. */
 void writeback_mark_dirty(struct fs *fs, struct inode *n);
-/* Records that an open with these flags has emptied the file. The timer that writes back idle files
- * then gives the writer a minute to fill it. The caller holds n->file.lock. */
-void writeback_note_emptied(struct inode *n, int flags);
+/* Records that the handle has created or truncated the file. Unless the handle appends, the idle
+ * timer then gives the writer a minute to fill the file. The caller holds n->file.lock. */
+void writeback_note_emptied(struct handle *h);
+/* Returns whether a writer has emptied the file, and is still filling it. The caller holds
+ * n->file.lock. */
+bool writeback_is_replacing(const struct inode *n);
 /* Call this when a user opens a new file that is not in the store yet, or sets its attributes. It
  * records whether a user other than the creator has done so. Returns false if the caller must first
  * wait for the writeback in flight. Takes n->file.lock. */
@@ -61,15 +64,16 @@ void writeback_file_closed(struct fs *fs, struct inode *n);
  * the outcome is unknown, and the writeback may still be in flight. */
 void writeback_await(struct request *rq, request_step *next);
 /* Marks the file as deleted: it is never written back again, but open descriptors keep its content.
- * Returns the O_EXCL reservation of a new file's name, which the caller must release, or 0. The
+ * Returns the reservation of a new file's name, which the caller must release, or 0. The
  * caller holds n->file.lock. */
 uint64_t writeback_unlink(struct fs *fs, struct inode *n);
-/* Releases the reservation of a name that was created with O_EXCL, in the background. */
+/* Releases the reservation of a new file's name, in the background. */
 void writeback_release_name(struct fs *fs, uint64_t reservation);
 
-/* At unmount, starts the background writebacks that were deferred at a close or need a retry. Other
- * pending changes are dropped. Call it when no request is in flight and no new request can
- * arrive. */
-void writeback_closed_files(struct fs *fs);
+/* Ends the work on all dirty files at unmount. It writes back the files that are closed, drops the
+ * changes of the others, and withdraws their held saves. If the connection was lost, the kernel may
+ * have dropped the RELEASE of any file, so all held saves are committed. Call it when no request is
+ * in flight and no new request can arrive. */
+void writeback_stop(struct fs *fs, bool connected);
 
 #endif

@@ -304,10 +304,7 @@ static void write_clients_metrics(const struct endpoint *e, const struct store_s
 static void write_mount_metrics(struct fs *fs, struct writer *out)
 {
 	write_fuse_metrics(fs->metrics, out);
-	pthread_mutex_lock(&fs->idle_lock);
-	uint64_t in_flight = fs->in_flight;
-	pthread_mutex_unlock(&fs->idle_lock);
-	gauge(out, "fuse_requests_under_way", in_flight,
+	gauge(out, "fuse_requests_under_way", fs->in_flight,
 	      "Requests of the kernel that are being answered.");
 }
 

@@ -305,13 +305,25 @@ static void drop_stages(struct step *s)
 	window->stages = window->low_water < window->stages_end;
 }
 
+static void store_window(struct apply *a, const struct dedup_window *window)
+{
+	writer_clear(&a->window_bytes);
+	dedup_encode(window, &a->window_bytes);
+	mvcc_put_meta(a->m, (struct span){window->name, strlen(window->name)},
+		      (struct span){a->window_bytes.data, a->window_bytes.size});
+}
+
 /* Each node gets batches of inode numbers in advance, for the files that its mount creates. Marks
  * the number that this command has used, or allocates a new batch if the command asks for one. */
 static void commit_numbers(struct step *s)
 {
 	struct plan *p = &s->a->plan;
-	if (p->number > 0)
-		dedup_use_ino(s->window, p->number);
+	if (p->number > 0) {
+		struct dedup_window *owner = dedup_table_find(p->dedup, p->number_origin);
+		dedup_use_ino(owner, p->number);
+		if (owner != s->window)
+			store_window(s->a, owner);
+	}
 	if (s->c->type != COMMAND_NUMBERS)
 		return;
 	p->done = mvcc_next_ino(s->a->m);
@@ -342,12 +354,8 @@ static void step_commit(struct step *s)
 		drop_own_stage(s);
 	if (s->moved && window->stages)
 		drop_stages(s);
-	if (s->fresh || s->moved) {
-		writer_clear(&a->window_bytes);
-		dedup_encode(window, &a->window_bytes);
-		mvcc_put_meta(a->m, (struct span){window->name, strlen(window->name)},
-			      (struct span){a->window_bytes.data, a->window_bytes.size});
-	}
+	if (s->fresh || s->moved)
+		store_window(a, window);
 }
 
 static void outcome_stop(struct apply_outcome *out)

@@ -54,6 +54,15 @@ bool rights_may_setgid(const struct command *c, const struct record *r);
  * caller's groups. */
 int merge_plan(struct plan *p, const struct command *c, struct change *at,
 	       const struct record *made);
+/* Like merge_plan, but only checks. `there` is the existing file, and `dir` its directory. */
+int merge_check(const struct command *c, const struct record *dir, const struct record *there,
+		const struct record *made);
+/* Builds the record of the empty file for which `r` reserves a name in `dir`. Its xattrs go to the
+ * empty `xattrs`. Returns -EACCES if the directory no longer gives the file its ACL. */
+int reserved_record(const struct reservation *r, const struct record *dir, struct record *out,
+		    struct writer *xattrs);
+/* Returns the reservation of another caller into whose file the WRITE must merge, or NULL. */
+const struct reservation *write_joins(struct plan *p, const struct command *c);
 /* Returns true if the WRITE identifies its file by inode number, not by key. */
 bool write_by_ino(const struct command *c);
 /* Returns how many bytes other writers have appended to the file since the revision on which the

@@ -29,10 +29,10 @@ static bool hold_plan_forced(struct plan *p)
 	c->hold.parts = ph->entry->parts;
 	if (!hold_creates(ph->entry))
 		return true;
-	/* Let the new file get a fresh inode number. The number in the stored write was
-	 * preallocated to the node that wrote the file, and any node may have issued this
-	 * command. */
-	c->ino = 0;
+	/* Before format 5, the new file gets a fresh inode number. It now keeps its own, so that its
+	 * writer finds it again. */
+	if (!c->format5)
+		c->ino = 0;
 	int size = hold_key(ph->entry, p->m, p->ino_key);
 	c->key = (struct span){p->ino_key, (size_t)MAX(size, 0)};
 	return size > 0;

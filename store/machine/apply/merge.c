@@ -69,31 +69,44 @@ static bool merge_changes_owner(const struct command *c, const struct record *th
 	       (c->set.mask & SET_GID && c->set.gid != there->gid);
 }
 
-int merge_plan(struct plan *p, const struct command *c, struct change *at,
-	       const struct record *made)
+/* If the existing file and the new file have the same owner, the merged file gets the narrower of
+ * their modes. */
+static uint32_t merge_mode(const struct record *there, const struct record *made)
 {
-	struct record *there = &at->record;
-	const struct credentials *caller = &c->checks.rights.caller;
-	struct change *parent;
-	int err = plan_parent(p, c->key, &parent);
-	if (err < 0 || S_ISDIR(there->mode))
-		return err < 0 ? err : -EISDIR;
-	if (c->reserve.id || !S_ISREG(there->mode) || merge_changes_owner(c, there))
-		return -EEXIST;
-	/* If the existing file and the new file have the same owner, the merged file gets the
-	 * narrower of their modes. */
 	bool narrows = there->uid == made->uid && acl_access(there->xattrs).size == 0;
-	uint32_t mode = narrows ? there->mode & (made->mode | ~077u) : there->mode;
-	if (merge_discloses(&parent->record, there, mode, made) ||
-	    merge_is_foreign(&parent->record, there, made))
+	return narrows ? there->mode & (made->mode | ~077u) : there->mode;
+}
+
+int merge_check(const struct command *c, const struct record *dir, const struct record *there,
+		const struct record *made)
+{
+	const struct credentials *caller = &c->checks.rights.caller;
+	bool exclusive = c->reserve.id && !(c->write.flags & WRITE_MERGES);
+	if (S_ISDIR(there->mode))
+		return -EISDIR;
+	if (exclusive || !S_ISREG(there->mode) || merge_changes_owner(c, there))
+		return -EEXIST;
+	if (merge_discloses(dir, there, merge_mode(there, made), made) ||
+	    merge_is_foreign(dir, there, made))
 		return -EEXIST;
 	if (c->write.shared && !merge_suits_holders(c, there, made))
 		return -EEXIST;
-	if (caller->uid != 0 && caller->uid != there->uid &&
-	    (err = credentials_permit(caller, there, R_OK | W_OK)) < 0)
-		return err == -ESTALE ? -EAGAIN : -EEXIST;
-	if (mode != there->mode) {
-		there->mode = mode;
+	int err = caller->uid != 0 && caller->uid != there->uid
+			  ? credentials_permit(caller, there, R_OK | W_OK)
+			  : 0;
+	return err == 0 ? 0 : err == -ESTALE ? -EAGAIN : -EEXIST;
+}
+
+int merge_plan(struct plan *p, const struct command *c, struct change *at,
+	       const struct record *made)
+{
+	struct change *parent;
+	int err = plan_parent(p, c->key, &parent);
+	if (err < 0 || (err = merge_check(c, &parent->record, &at->record, made)) < 0)
+		return err;
+	uint32_t mode = merge_mode(&at->record, made);
+	if (mode != at->record.mode) {
+		at->record.mode = mode;
 		plan_update(p, at);
 	}
 	return 0;

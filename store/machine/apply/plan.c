@@ -112,6 +112,8 @@ void plan_reset(struct plan *p)
 	p->linked = NULL;
 	p->linked_count = p->linked_capacity = 0;
 	p->reserve = NULL;
+	p->reserved_file = (struct permissions){0};
+	p->renewed = NULL;
 	p->lease = NULL;
 	p->lock = NULL;
 	p->first_put = p->last_put = NULL;

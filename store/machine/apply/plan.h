@@ -201,6 +201,8 @@ struct plan {
 	const struct command *lease;
 	const struct command *lock;    /* The command, if it changes the lock table; else NULL. */
 	const struct command *reserve; /* The command, if it reserves a name; else NULL. */
+	struct permissions reserved_file;  /* The file for which `reserve` reserves the name. */
+	const struct reservation *renewed; /* The reservation that the command renews, or NULL. */
 	struct writer unreserved; /* The slot numbers (u32) of the name reservations that end. */
 	/* The name reservations that a rename moves. Each is a u32 slot number and the new key. */
 	struct writer reserved_moves;
@@ -229,9 +231,10 @@ struct plan {
 	 * time: the revision of that publish. Otherwise 0. */
 	uint64_t undone;
 	uint64_t left_alone; /* The number of keys that this rollback skips because of leases. */
-	/* The inode number that the command's new file takes from those preallocated to its node,
-	 * or 0. */
+	/* The inode number that the command's new file takes from those preallocated to the node
+	 * `number_origin`, or 0. */
 	uint64_t number;
+	uint64_t number_origin;
 	/* The encoded data that the command returns to its caller (command_result.reply). */
 	struct writer reply;
 	/* The planned step of a `tallyctl publish` or `rollback`, or NULL for other commands. Only
@@ -306,9 +309,8 @@ int plan_links(struct plan *p);
  * keys. */
 void plan_commit_links(struct plan *p);
 
-/* Returns true if another caller has reserved the path `key` with open(O_EXCL), and has not created
- * the file yet. */
-bool plan_reserved(struct plan *p, const struct command *c, struct span key);
+/* Returns the reservation by which another caller will create the path `key`, or NULL. */
+const struct reservation *plan_reserved(struct plan *p, const struct command *c, struct span key);
 /* Returns true if a user other than `uid` has reserved the key, or with `below`, a key below it. */
 bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid);
 /* Plans to end all reservations of a key, because the key is being created. */

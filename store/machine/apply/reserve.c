@@ -1,7 +1,8 @@
-/* reserve.c: reserves names for open(2) with O_CREAT|O_EXCL. The reservation decides at open
- * which caller wins, although the file is created only at close. */
+/* reserve.c: reserves names for open(2) with O_CREAT. The reservation decides at open whose file
+ * gets the name, although the file is created only at close. */
 #include "base/assertion.h"
 #include "store/machine/apply/commands.h"
+#include "store/machine/command/acl.h"
 #include "store/machine/state/user_share.h"
 
 #include <errno.h>
@@ -36,14 +37,14 @@ static bool slot_is_live(const struct plan *p, uint32_t slot)
 	return plan_reservation_is_live(p, &p->reservations->slots[slot]);
 }
 
-bool plan_reserved(struct plan *p, const struct command *c, struct span key)
+const struct reservation *plan_reserved(struct plan *p, const struct command *c, struct span key)
 {
 	const struct reservations *all = p->reservations;
 	uint32_t slot = reservations_find(all, key, 0);
 	for (; slot < RESERVATIONS_MAX; slot = reservations_find(all, key, slot + 1))
 		if (slot_is_live(p, slot) && !reservation_is_own(&all->slots[slot], c))
-			return true;
-	return false;
+			return &all->slots[slot];
+	return NULL;
 }
 
 bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid)
@@ -67,15 +68,22 @@ void plan_unreserve(struct plan *p, struct span key)
 		writer_u32(&p->unreserved, slot);
 }
 
-bool plan_unreserve_own(struct plan *p, const struct command *c)
+/* Returns the slot of the reservation c->reserve.id, or RESERVATIONS_MAX if there is none. */
+static uint32_t own_slot(const struct plan *p, const struct command *c)
 {
 	const struct reservations *all = p->reservations;
 	for (uint32_t slot = 0; c->reserve.id != 0 && slot < all->end; slot++)
-		if (all->slots[slot].key.data && reservation_is_own(&all->slots[slot], c)) {
-			writer_u32(&p->unreserved, slot);
-			return true;
-		}
-	return false;
+		if (all->slots[slot].key.data && reservation_is_own(&all->slots[slot], c))
+			return slot;
+	return RESERVATIONS_MAX;
+}
+
+bool plan_unreserve_own(struct plan *p, const struct command *c)
+{
+	uint32_t slot = own_slot(p, c);
+	if (slot < RESERVATIONS_MAX)
+		writer_u32(&p->unreserved, slot);
+	return slot < RESERVATIONS_MAX;
 }
 
 /* Plans to move a name that open(O_EXCL) has reserved, because its directory `from` is renamed to
@@ -125,8 +133,11 @@ void plan_commit_reserved(struct plan *p)
 		reservations_move(p->reservations, p->m, slot, reader_bytes(&moves, MVCC_KEY_MAX));
 	}
 	ASSERT(reader_done(&moves));
+	if (p->renewed)
+		reservations_renew(p->reservations, p->m,
+				   (uint32_t)(p->renewed - p->reservations->slots), p->time_ns);
 	if (p->reserve)
-		reservations_add(p->reservations, p->m, p->reserve,
+		reservations_add(p->reservations, p->m, p->reserve, &p->reserved_file,
 				 reservation_time(p, p->reserve->type == COMMAND_DELEGATE));
 }
 
@@ -167,20 +178,86 @@ int plan_add_reservation(struct plan *p, const struct command *c)
 	return 0;
 }
 
+/* Builds the record of the file that a RESERVE announces. It has no set-ID bits, because another
+ * user's content can get into that file. */
+static struct record announced_record(const struct command *c, const struct record *dir,
+				      struct writer *xattrs)
+{
+	struct record r = {.ino = c->reserve.ino,
+			   .mode = S_IFREG | (c->mode & 01777),
+			   .uid = c->uid,
+			   .gid = dir->mode & S_ISGID ? dir->gid : c->gid};
+	acl_inherit(dir->xattrs, (uint32_t)c->create.umask, &r.mode, xattrs);
+	r.xattrs = (struct span){xattrs->data, xattrs->size};
+	return r;
+}
+
+int reserved_record(const struct reservation *r, const struct record *dir, struct record *out,
+		    struct writer *xattrs)
+{
+	const struct permissions *file = &r->file;
+	*out = (struct record){
+		.ino = file->ino, .mode = file->mode, .uid = file->uid, .gid = file->gid};
+	if (file->acl_crc != 0)
+		acl_inherit(dir->xattrs, 0, &out->mode, xattrs);
+	out->xattrs = (struct span){xattrs->data, xattrs->size};
+	const struct permissions now = permissions_of(out);
+	return permissions_equal(&now, file) ? 0 : -EACCES;
+}
+
+/* Judges an open without O_EXCL whose name is reserved, as its WRITE will be judged. Returns -EEXIST
+ * if the caller may write into the reserved file, and otherwise -EACCES. */
+static int judge_later_creator(struct plan *p, const struct command *c, const struct reservation *r)
+{
+	struct writer xattrs[2] = {0};
+	struct record there;
+	struct change *dir;
+	int err = plan_parent(p, c->key, &dir);
+	if (err < 0)
+		return err;
+	const struct record made = announced_record(c, &dir->record, &xattrs[0]);
+	bool may = reserved_record(r, &dir->record, &there, &xattrs[1]) == 0 &&
+		   merge_check(c, &dir->record, &there, &made) == 0;
+	writer_free(&xattrs[0]);
+	writer_free(&xattrs[1]);
+	return may ? -EEXIST : -EACCES;
+}
+
 static int plan_reservation(struct plan *p, const struct command *c)
 {
+	const struct reservation *first = plan_reserved(p, c, c->key);
+	struct writer xattrs = {0};
 	struct change *at;
 	struct change *parent;
+	if (first && first->file.ino != 0 && c->reserve.flags & RESERVE_MERGES)
+		return judge_later_creator(p, c, first);
 	int err = name_free(p, c, &parent, &at);
 	if (err < 0)
 		return err;
+	if (c->reserve.ino != 0) {
+		const struct record file = announced_record(c, &parent->record, &xattrs);
+		p->reserved_file = permissions_of(&file);
+		writer_free(&xattrs);
+	}
 	plan_unreserve(p, c->key);
 	return plan_add_reservation(p, c);
+}
+
+/* An expired reservation is not renewed, because another caller may have reserved its name. */
+static int plan_renewal(struct plan *p, const struct command *c)
+{
+	uint32_t slot = own_slot(p, c);
+	if (slot == RESERVATIONS_MAX || !slot_is_live(p, slot))
+		return -ENOENT;
+	p->renewed = &p->reservations->slots[slot];
+	return 0;
 }
 
 int apply_reserve(struct plan *p, const struct command *c)
 {
 	if (c->key.size > 0)
 		return plan_reservation(p, c);
+	if (c->reserve.flags & RESERVE_RENEWS)
+		return plan_renewal(p, c);
 	return plan_unreserve_own(p, c) ? 0 : -ENOENT;
 }

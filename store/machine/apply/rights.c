@@ -136,7 +136,8 @@ static int rights_check_target(struct plan *p, const struct command *c)
 static int rights_check_new_file(struct plan *p, const struct command *c)
 {
 	struct change *dir;
-	if (plan_reserved_by_other_user(p, c->key, false, c->checks.rights.caller.uid))
+	if (!write_joins(p, c) &&
+	    plan_reserved_by_other_user(p, c->key, false, c->checks.rights.caller.uid))
 		return -EACCES;
 	int err = plan_at(p, key_parent(c->key), &dir);
 	if (err < 0 || !dir->live || rights_owns(c, &dir->record))

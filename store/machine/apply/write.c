@@ -65,12 +65,13 @@ static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
 
 /* Gives a new file the inode number that its mount chose in advance. The number must have been
  * preallocated to that mount's node, and must still be unused. */
-static void use_preallocated_ino(struct plan *p, const struct command *c, struct change *at)
+static void use_preallocated_ino(struct plan *p, uint64_t origin, uint64_t ino, struct change *at)
 {
-	const struct dedup_window *s = dedup_table_find(p->dedup, c->id.origin);
-	if (!(c->write.flags & WRITE_NUMBERED) || !s || !dedup_ino_available(s, c->ino))
+	const struct dedup_window *s = dedup_table_find(p->dedup, origin);
+	if (!s || !dedup_ino_available(s, ino))
 		return;
-	at->record.ino = p->number = c->ino;
+	at->record.ino = p->number = ino;
+	p->number_origin = origin;
 }
 
 int apply_numbers(struct plan *p, const struct command *c)
@@ -131,6 +132,33 @@ static int write_merge(struct plan *p, const struct command *c, struct change *a
 	return err;
 }
 
+const struct reservation *write_joins(struct plan *p, const struct command *c)
+{
+	const struct reservation *r =
+		c->format5 && write_is_from_mount(c) ? plan_reserved(p, c, c->key) : NULL;
+	return r && r->file.ino != 0 ? r : NULL;
+}
+
+/* Creates the file for which another caller has reserved the name, and merges the command's file
+ * into it. The other caller's WRITE later finds its own file. */
+static int join_reserved(struct plan *p, const struct command *c, const struct reservation *r,
+			 struct change *parent, struct change *at)
+{
+	struct writer xattrs = {0};
+	struct record file;
+	int err = reserved_record(r, &parent->record, &file, &xattrs);
+	plan_create(p, c, parent, at, file.mode, 0);
+	plan_set_xattrs(at, &xattrs);
+	at->record.mode = file.mode;
+	at->record.uid = file.uid;
+	at->record.gid = file.gid;
+	use_preallocated_ino(p, r->origin, file.ino, at);
+	p->merged = true;
+	if (err == 0)
+		err = write_merge(p, c, at);
+	return err == -EEXIST && c->reserve.id == 0 ? -EACCES : err;
+}
+
 static int make_target(struct plan *p, const struct command *c, struct change *at)
 {
 	struct change *parent;
@@ -139,10 +167,14 @@ static int make_target(struct plan *p, const struct command *c, struct change *a
 	int err = plan_parent(p, c->key, &parent);
 	if (err < 0)
 		return err;
+	const struct reservation *first = write_joins(p, c);
+	if (first)
+		return join_reserved(p, c, first, parent, at);
 	plan_create(p, c, parent, at, S_IFREG | (c->mode & 07777), (uint32_t)c->create.umask);
-	if (c->write.flags & WRITE_NUMBERED)
+	if (c->write.flags & WRITE_NUMBERED) {
 		at->record.gid = c->gid;
-	use_preallocated_ino(p, c, at);
+		use_preallocated_ino(p, c->id.origin, c->ino, at);
+	}
 	return write_is_from_mount(c) ? keep_permissions(c, at) : 0;
 }
 
@@ -175,12 +207,12 @@ uint64_t write_appended_since(const struct command *c, const struct record *r)
 
 /* A mount defers changes of an open file's attributes, such as a chmod, until close. Returns the
  * mask of those changes that still apply. Meanwhile the caller may have lost ownership of the file,
- * or another caller may have set the mode. */
-static uint32_t attributes_left(const struct command *c, const struct change *at)
+ * or another caller may have set the mode. `own` is true if the command creates its own file. */
+static uint32_t attributes_left(const struct command *c, const struct change *at, bool own)
 {
 	const struct permissions now = permissions_of(&at->record), *before = &c->set.before;
 	uint32_t set = c->set.mask & ~(uint32_t)SET_SIZE;
-	if (at->created)
+	if (own)
 		return set;
 	if (!rights_may_own(c, &at->record))
 		return 0;
@@ -211,6 +243,25 @@ static bool write_is_overtaken(const struct plan *p, const struct command *c,
 	       at->record.rewritten > c->write.base;
 }
 
+/* Returns true for a WRITE without data whose file has changed since its writer saw it. The calls
+ * behind such a WRITE have returned long ago, so they come before that change. */
+static bool write_is_late(const struct command *c, const struct edit *e, const struct change *at)
+{
+	bool has_base = c->write.base != 0 || c->write.flags & WRITE_NUMBERED;
+	return c->format5 && e->count == 0 && !command_holds(c) && has_base && !at->created &&
+	       at->record.modified.main != c->write.base;
+}
+
+/* Takes the change of size out of a late WRITE if the content was replaced since. A new file still
+ * gives its size to an empty file into which it merges. */
+static void write_yield(const struct command *c, struct edit *e, const struct record *r)
+{
+	if (r->rewritten <= c->write.base || (c->write.base == 0 && r->size == 0))
+		return;
+	e->truncate_to = COMMAND_NO_TRUNCATE;
+	e->extend_to = 0;
+}
+
 int apply_write(struct plan *p, const struct command *c)
 {
 	struct edit e = {.truncate_to = c->write.truncate_to,
@@ -228,8 +279,12 @@ int apply_write(struct plan *p, const struct command *c)
 		return err;
 	if (c->hold.id.number != 0 && (err = plan_hold_ranges(p, c, &e)) < 0)
 		return err;
-	uint32_t set = attributes_left(c, at);
-	p->merged = c->write.base != 0 && !at->created && at->record.modified.main != c->write.base;
+	bool own = at->created && !p->merged, late = write_is_late(c, &e, at);
+	uint32_t set = attributes_left(c, at, own);
+	p->merged |=
+		c->write.base != 0 && !at->created && at->record.modified.main != c->write.base;
+	if (late)
+		write_yield(c, &e, &at->record);
 	if (write_is_overtaken(p, c, at)) {
 		e.truncate_to = COMMAND_NO_TRUNCATE;
 		p->merged = true;
@@ -245,6 +300,8 @@ int apply_write(struct plan *p, const struct command *c)
 		at->record.rewritten = mvcc_revision(p->m) + 1;
 	p->target = at;
 	plan_unreserve_own(p, c);
+	if (late && !wrote)
+		set &= SET_PERMISSIONS;
 	p->merged |= set != (c->set.mask & ~(uint32_t)SET_SIZE);
 	if (!wrote && set == 0)
 		return 0;
@@ -253,12 +310,12 @@ int apply_write(struct plan *p, const struct command *c)
 	at->attributes = !wrote;
 	/* Truncating an existing file counts as a change even if the size stays the same, as for
 	 * ftruncate(2). */
-	if (wrote || (!at->created && c->write.truncate_to != COMMAND_NO_TRUNCATE))
+	if (wrote || (!at->created && !late && c->write.truncate_to != COMMAND_NO_TRUNCATE))
 		content_changed(c, &at->record);
 	attr_set(p, c, set, at);
 	/* A user's new file has merged into an existing file, whose owner or group may be more
 	 * privileged. So the user's set-ID bits are dropped. */
-	if (set & SET_MODE && c->write.flags & WRITE_NUMBERED && !at->created && c->uid != 0)
+	if (set & SET_MODE && c->write.flags & WRITE_NUMBERED && !own && c->uid != 0)
 		at->record.mode &= ~(uint32_t)(S_ISUID | S_ISGID);
 	return 0;
 }

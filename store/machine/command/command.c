@@ -35,6 +35,7 @@
  *           stage.chunk; leased: u64 lease.id
  *   value   bytes
  *   reserve u64 id
+ *   file    in a RESERVE of format 5: u64 reserve.ino, u32 mode, u8 reserve.flags
  *   rev     u64 revision, not 0 in a COMPACT
  *
  *   lease   u64 id, not 0
@@ -107,6 +108,7 @@ enum field {
 	FIELD_LOCK = 524288,
 	FIELD_LABEL = 1 << 27,
 	FIELD_HOLD = 1 << 28,
+	FIELD_FILE = 1 << 29,
 	FIELD_ROOM = 1048576
 };
 
@@ -235,6 +237,13 @@ static void encode_staged(struct writer *w, const struct command *c)
 		writer_u64(w, c->lease.id);
 }
 
+static void encode_file(struct writer *w, const struct command *c)
+{
+	writer_u64(w, c->reserve.ino);
+	writer_u32(w, c->mode);
+	writer_u8(w, c->reserve.flags);
+}
+
 static void encode_lease(struct writer *w, const struct command *c, unsigned fields)
 {
 	if (fields & FIELD_LEASE)
@@ -297,6 +306,8 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 		writer_bytes(w, c->value.data, c->value.size);
 	if (fields & FIELD_RESERVE)
 		writer_u64(w, c->reserve.id);
+	if (fields & FIELD_FILE)
+		encode_file(w, c);
 	if (fields & FIELD_REVISION)
 		writer_u64(w, c->compact.revision);
 	encode_lease(w, c, fields);
@@ -347,6 +358,7 @@ static void encode_checks(struct writer *w, const struct command *c)
 static unsigned command_fields(uint8_t type, unsigned present)
 {
 	return fields_of[type] |
+	       (type == COMMAND_RESERVE && (present & HAS_FORMAT5) ? FIELD_FILE : 0) |
 	       (type == COMMAND_LEASE_REVOKE && (present & HAS_AUTHOR) ? FIELD_ROOM : 0);
 }
 
@@ -466,7 +478,7 @@ static void decode_write(struct reader *r, struct command *c)
 	c->write.extend_to = reader_u64(r);
 	if (c->write.flags & ~(uint32_t)HOLD_FLAGS &
 	    ~(uint32_t)(WRITE_CREATE | WRITE_EXCL | WRITE_APPEND | WRITE_STAGED | WRITE_NUMBERED |
-			WRITE_FENCED))
+			WRITE_FENCED | WRITE_MERGES))
 		reader_fail(r);
 	else if (c->write.flags & WRITE_STAGED)
 		decode_stage(r, c);
@@ -487,6 +499,15 @@ static void decode_staged(struct reader *r, struct command *c)
 	if (c->write.flags & WRITE_STAGED)
 		decode_stage(r, c);
 	if ((c->write.flags & WRITE_LEASED) && (c->lease.id = reader_u64(r)) == 0)
+		reader_fail(r);
+}
+
+static void decode_file(struct reader *r, struct command *c)
+{
+	c->reserve.ino = reader_u64(r);
+	c->mode = reader_u32(r);
+	c->reserve.flags = reader_u8(r);
+	if (c->reserve.flags > (RESERVE_MERGES | RESERVE_RENEWS))
 		reader_fail(r);
 }
 
@@ -570,6 +591,8 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 		c->value = reader_bytes(r, UINT32_MAX);
 	if (fields & FIELD_RESERVE)
 		c->reserve.id = reader_u64(r);
+	if (fields & FIELD_FILE)
+		decode_file(r, c);
 	if (fields & FIELD_REVISION)
 		c->compact.revision = reader_u64(r);
 	decode_lease(r, c, fields);
@@ -640,7 +663,8 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 		decode_checks(r, c);
 	c->format5 = present & HAS_FORMAT5;
 	c->settled = present & HAS_SETTLED;
-	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX)
+	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX ||
+	    (c->write.flags & WRITE_MERGES && !c->format5))
 		reader_fail(r);
 }
 

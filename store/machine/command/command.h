@@ -38,9 +38,8 @@ enum command_type {
 	 * whole tree. */
 	COMMAND_DELETE = 13,
 	/* The command type 14 is retired. Do not assign that number again. */
-	/* Reserves the name `key`, which must not exist, for an open(O_CREAT|O_EXCL) on the issuing
-	 * node. If reserve.id is set, the command instead releases that earlier
-	 * reservation. */
+	/* Reserves the name `key`, which must not exist, for an open(O_CREAT) on the issuing node.
+	 * If reserve.id is set, the command instead releases or renews that earlier reservation. */
 	COMMAND_RESERVE = 15,
 	/* Discards the history below compact.revision. Fails with -ENODATA if it is already
 	 * compacted, -ENOENT for a future revision, and -EALREADY if a draft needs it. */
@@ -141,6 +140,9 @@ enum command_write_flag {
 	/* The WRITE fails with -EIO if lease.id has ended, because the writer's file locks are
 	 * then lost. */
 	WRITE_FENCED = 64,
+	/* The file's name was reserved without O_EXCL. So the file may merge into another one,
+	 * although reserve.id is set. Needs format 5. */
+	WRITE_MERGES = 1 << 16,
 	/* The ranges of a WRITE, or the value of a PUT or KV, were sent earlier in COMMAND_STAGE
 	 * chunks. */
 	WRITE_STAGED = 8
@@ -285,7 +287,10 @@ struct command_attributes {
 
 /* The changes to a file's content. A WRITE first shrinks the file to truncate_to, unless that is
  * COMMAND_NO_TRUNCATE. It then writes the ranges in order, and pads the file with zeros to
- * extend_to. With WRITE_APPEND, the last range is appended after all of that. */
+ * extend_to. With WRITE_APPEND, the last range is appended after all of that.
+ *
+ * A WRITE without ranges may be sent after its close(2) has returned. So from format 5 on, it does
+ * not change the size of a file that was rewritten since `base`. */
 struct command_write {
 	uint32_t flags; /* enum command_write_flag and enum command_hold_flag */
 	uint64_t truncate_to;
@@ -342,7 +347,10 @@ struct command_hold {
  * Meanwhile RESERVE, WRITE_EXCL, MKDIR, SYMLINK, MKNOD and RENAME_NOREPLACE fail on its key with
  * -EEXIST. Putting a directory there fails with -ENOTDIR. Any other command that creates the key
  * ends the reservation. RESERVE fails with -EBUSY when the user has used up their share of the 4096
- * slots. */
+ * slots.
+ *
+ * From format 5 on, a reservation also has the inode number and the permissions of its file. A
+ * mount's WRITE that creates the reserved key creates that file first, and then merges into it. */
 struct command_reserve {
 	/* The sequence number of an earlier RESERVE from the same boot of the issuer, or 0. A
 	 * WRITE creates the reserved key and ends the reservation. If the reservation is gone or
@@ -351,6 +359,18 @@ struct command_reserve {
 	 * the id of its reservation here. Only members of 0.3.0 do so, when they give a delegation
 	 * back, and this choice goes in 0.5. */
 	uint64_t id;
+	/* In a RESERVE of format 5, the number that the new file has on its mount. Its permissions
+	 * follow from `mode` and create.umask. */
+	uint64_t ino;
+	uint8_t flags; /* enum command_reserve_flag, in a RESERVE of format 5 */
+};
+
+enum command_reserve_flag {
+	/* The open has no O_EXCL. If the name is reserved, the command fails with -EEXIST if the
+	 * caller may write into the reserved file, and otherwise with -EACCES. */
+	RESERVE_MERGES = 1,
+	/* A RESERVE with an empty key starts the reservation's 60 s again, instead of ending it. */
+	RESERVE_RENEWS = 2
 };
 
 struct command_rename {
@@ -453,7 +473,7 @@ struct command {
 	uint32_t mode; /* The mode of a new file or directory, or the mode for SET_MODE. */
 
 	/* --- Parts, each with the types that use it. --- */
-	struct command_create create;   /* WRITE, MKDIR, MKNOD */
+	struct command_create create;   /* WRITE, MKDIR, MKNOD, RESERVE */
 	struct command_attributes set;  /* WRITE, SETATTR */
 	struct command_write write;     /* WRITE. PUT and KV use only `flags`. */
 	struct command_stage stage;     /* STAGE; WRITE, PUT and KV with WRITE_STAGED */

@@ -2,7 +2,8 @@
  * with SLOT in decimal. A new one takes the lowest free slot, so that names are reused.
  *
  * u64 origin, u64 epoch, u64 sequence, i64 time_ns, bytes key,
- * u32 uid (missing in older values, which means 0), u8 1 (only in a delegation)
+ * u32 uid (missing in older values, which means 0),
+ * in a delegation: u8 1; with a file: u8 2, its permissions (rights.h), whose ino is not 0
  *
  * The key must pass command_key_valid. */
 #include "store/machine/state/reservation.h"
@@ -18,6 +19,8 @@
 
 #define PREFIX "reserve/"
 #define NAME_BYTES 24
+
+enum { TAG_DELEGATION = 1, TAG_FILE = 2 };
 
 static struct span copy_key(struct span key)
 {
@@ -63,9 +66,14 @@ static int load_one(void *ctx, struct span name, struct span value)
 	one.time_ns = (int64_t)reader_u64(&r);
 	one.key = reader_bytes(&r, MVCC_KEY_MAX);
 	one.uid = reader_left(&r) > 0 ? reader_u32(&r) : 0;
-	one.delegation = reader_left(&r) > 0;
-	if (one.delegation && reader_u8(&r) != 1)
-		return -EBADMSG;
+	if (reader_left(&r) > 0) {
+		uint8_t tag = reader_u8(&r);
+		one.delegation = tag == TAG_DELEGATION;
+		if (tag == TAG_FILE)
+			permissions_decode(&r, &one.file);
+		if (!one.delegation && one.file.ino == 0)
+			return -EBADMSG;
+	}
 	if (*end || one.time_ns < 0 || slot >= RESERVATIONS_MAX || all->slots[slot].key.data ||
 	    !reader_done(&r) || !command_key_valid(one.key))
 		return -EBADMSG;
@@ -130,15 +138,19 @@ static void persist_reservation(struct mvcc *m, uint32_t slot, const struct rese
 		writer_u64(&w, (uint64_t)one->time_ns);
 		writer_bytes(&w, one->key.data, one->key.size);
 		writer_u32(&w, one->uid);
-		if (one->delegation)
-			writer_u8(&w, 1);
+		if (one->delegation) {
+			writer_u8(&w, TAG_DELEGATION);
+		} else if (one->file.ino != 0) {
+			writer_u8(&w, TAG_FILE);
+			permissions_encode(&w, &one->file);
+		}
 	}
 	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
 	writer_free(&w);
 }
 
 void reservations_add(struct reservations *r, struct mvcc *m, const struct command *c,
-		      int64_t time_ns)
+		      const struct permissions *file, int64_t time_ns)
 {
 	const struct reservation one = {.origin = c->id.origin,
 					.epoch = c->id.epoch,
@@ -146,6 +158,7 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 					.time_ns = time_ns,
 					.uid = c->uid,
 					.delegation = c->type == COMMAND_DELEGATE,
+					.file = *file,
 					.key = c->key};
 	uint32_t slot = 0;
 	while (slot < r->end && r->slots[slot].key.data)
@@ -153,6 +166,16 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 	ASSERT(slot < RESERVATIONS_MAX);
 	fill_reservation_slot(r, slot, &one);
 	persist_reservation(m, slot, &one);
+}
+
+void reservations_renew(struct reservations *r, struct mvcc *m, uint32_t slot, int64_t time_ns)
+{
+	ASSERT(slot < RESERVATIONS_MAX);
+	struct reservation *one = &r->slots[slot];
+	if (!one->key.data)
+		return;
+	one->time_ns = time_ns;
+	persist_reservation(m, slot, one);
 }
 
 void reservations_move(struct reservations *r, struct mvcc *m, uint32_t slot, struct span key)

@@ -1,9 +1,9 @@
-/* reservation.h: a reservation claims a key for an open(2) with O_CREAT|O_EXCL until the file is
+/* reservation.h: a reservation claims a key for an open(2) with O_CREAT until the file is
  * written.
  *
  * Reservations are replicated state, so only commands change them. A reservation expires after
- * RESERVATION_NS of command time, or when its node restarts. An expired one has no effect, but
- * occupies its slot until a command finds and removes it.
+ * RESERVATION_NS of command time without a renewal, or when its node restarts. An expired one has
+ * no effect, but occupies its slot until a command finds and removes it.
  *
  * A delegation is a reservation of all free names below a directory
  * (store/machine/apply/delegation.c). It expires once the time has moved by COMMAND_DELEGATION_NS,
@@ -29,6 +29,8 @@ struct reservation {
 	uint32_t uid; /* The user whose share of the table this reservation counts against. */
 	uint32_t hash;
 	bool delegation; /* True if `key` is a directory, whose free names are all reserved. */
+	/* The file that will have the name. It is zeroed for commands before format 5. */
+	struct permissions file;
 	/* An owned copy of the reserved key. key.data is NULL if the slot is free. */
 	struct span key;
 };
@@ -56,9 +58,10 @@ bool reservation_is_live(const struct reservation *r, const struct dedup_table *
 /* Call the functions below between mvcc_begin and mvcc_end. */
 /* Adds the reservation of the RESERVE or DELEGATE command `c`. The table needs a free slot. */
 void reservations_add(struct reservations *r, struct mvcc *m, const struct command *c,
-		      int64_t time_ns);
-/* These functions change a reservation's key, or remove the reservation. Both ignore a free
+		      const struct permissions *file, int64_t time_ns);
+/* These functions change a reservation's time or key, or remove the reservation. They ignore a free
  * slot. */
+void reservations_renew(struct reservations *r, struct mvcc *m, uint32_t slot, int64_t time_ns);
 void reservations_move(struct reservations *r, struct mvcc *m, uint32_t slot, struct span key);
 void reservations_drop(struct reservations *r, struct mvcc *m, uint32_t slot);
 

@@ -445,10 +445,10 @@ static void what_was_never_closed_is_not_published_by_a_signal_and_its_close_say
 }
 
 /* A child writes to a file that its parent holds open, and closes it. That close(2) must be durable
- * too. */
+ * too. Only a daemon that stops in good order knows that the file is still open. */
 static void what_a_child_closed_is_not_lost_though_its_parent_has_the_file_open(void **state)
 {
-	static const char *const ends[] = {"a signal", "an unmount of the parent's last file"};
+	static const char *const ends[] = {"a crash", "an unmount of the parent's last file"};
 	(void)state;
 	for (size_t end = 0; end < 2; end++) {
 		struct cluster *c = cluster_up(1, modes[0]);
@@ -466,7 +466,7 @@ static void what_a_child_closed_is_not_lost_though_its_parent_has_the_file_open(
 			assert_int_equal(umount2(m, 0), 0);
 			expect_end(c, 0, PROMPT_MS);
 		} else {
-			assert_int_equal(node_end(c, 0), 0);
+			node_kill(c, 0);
 			close(fd);
 		}
 		node_start(c, 0);

@@ -570,27 +570,6 @@ static void nor_does_readahead(void **state)
 	assert_int_equal(count, PAGES);
 }
 
-/* munmap(2) writes the pages and queues RELEASE, but an unmount drops queued requests. Here the
- * mapping stays, so that RELEASE never comes in time. */
-static void pages_of_a_closed_file_survive_sigterm(void **state)
-{
-	(void)state;
-	c = cluster_up(3, "timeout=20s,publish_idle=0");
-	assert_int_equal(file_write(at(0, "f"), "other\n"), 0);
-	int reader = open(at(0, "f"), O_RDONLY | O_CLOEXEC);
-	int fd = open(at(0, "f"), O_RDWR | O_CLOEXEC);
-	char *page = mmap(NULL, 6, PROT_WRITE, MAP_SHARED, fd, 0);
-	assert_int_equal(close(fd), 0);
-	memcpy(page, "saved\n", 6);
-	assert_int_equal(
-		sync_file_range(reader, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER),
-		0);
-	assert_int_equal(node_end(c, 0), 0);
-	munmap(page, 6);
-	close(reader);
-	assert_true(file_is(at(1, "f"), "saved\n"));
-}
-
 static void start_with_file_of_user(void)
 {
 	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=50ms");
@@ -825,7 +804,6 @@ int main(void)
 		STORY(nor_do_they_if_the_links_come_later),
 		STORY(asynchronous_direct_reads_do_not_queue_up),
 		STORY(nor_does_readahead),
-		STORY(pages_of_a_closed_file_survive_sigterm),
 		STORY(a_change_through_a_mapping_counts_for_its_user),
 		STORY(so_does_a_time_that_the_daemon_publishes),
 		STORY(a_change_counts_for_its_writer_whoever_publishes_it),

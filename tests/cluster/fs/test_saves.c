@@ -1,0 +1,420 @@
+/* Tests that no guess about the last close(2) decides about data. A call either waits for the
+ * cluster, or it can't undo a later change. Node 0 saves, and the other nodes look or interfere. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/fsuid.h>
+#include <sys/mman.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define USER 54321
+#define OTHER_USER 54322
+
+static struct cluster *c;
+
+static const char *at(int node, const char *name)
+{
+	return path("%s/%s", c->nodes[node].mount, name);
+}
+
+static int open_at(int node, const char *name, int flags)
+{
+	int fd = open(at(node, name), flags | O_CLOEXEC, 0644);
+	assert_true(fd >= 0);
+	return fd;
+}
+
+static void put(int fd, const char *text)
+{
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+}
+
+static void expect(int node, const char *name, const char *text)
+{
+	char found[64] = "nothing";
+
+	if (file_is(at(node, name), text))
+		return;
+	file_read(at(node, name), found, sizeof(found));
+	cluster_fail("%s holds \"%s\" on node %d, not \"%s\"", name, found, node, text);
+}
+
+static struct stat stat_of(int node, const char *name)
+{
+	struct stat st;
+	assert_int_equal(stat(at(node, name), &st), 0);
+	return st;
+}
+
+static bool has_format_5(void *ctx)
+{
+	(void)ctx;
+	for (int i = 0; i < c->count; i++)
+		if (node_number(c, i, "format") < 5)
+			return false;
+	return true;
+}
+
+/* Starts a cluster with the file f, and the directory t that all users may write. */
+static void start(int count, const char *options)
+{
+	c = cluster_up(count, path("allow_other,%s", options));
+	assert_true(wait_until(has_format_5, NULL, CLUSTER_WAIT_MS));
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	assert_int_equal(file_write(at(0, "f"), "old"), 0);
+	assert_int_equal(mkdir(at(0, "t"), 0755) + chmod(at(0, "t"), 01777), 0);
+}
+
+/* Lets a child write and close its duplicate of `fd`. Returns the errno of that close(2). */
+static int save_in_child(int fd, const char *text)
+{
+	int status = -1;
+	pid_t child = fork();
+
+	if (child == 0)
+		_exit(write(fd, text, strlen(text)) < 0 ? 255 : close(fd) < 0 ? errno : 0);
+	assert_int_equal(waitpid(child, &status, 0), child);
+	return WEXITSTATUS(status);
+}
+
+/* Waits until the idle timer of node 0 has examined all files that are dirty now. */
+static void await_idle_timer(void)
+{
+	struct run_result r;
+	int log = open_at(0, "log", O_WRONLY | O_CREAT | O_APPEND);
+
+	run_shell(&r, "until test -e %s; do sleep 0.02; done", at(1, "log"));
+	run_done(&r);
+	assert_int_equal(close(log) + unlink(at(0, "log")), 0);
+}
+
+/* --- a close waits --- */
+
+static void no_close_of_a_child_succeeds_without_a_majority(void **state)
+{
+	const int flags[] = {O_TRUNC, O_APPEND, 0};
+
+	(void)state;
+	for (int i = 0; i < 3; i++) {
+		start(2, "timeout=1s,publish_idle=0");
+		int fd = open_at(0, "f", O_WRONLY | flags[i]);
+		node_kill(c, 1);
+		assert_int_equal(save_in_child(fd, "new"), ETIMEDOUT);
+		close(fd);
+		node_kill(c, 0);
+		assert_int_equal(cluster_teardown(NULL), 0);
+	}
+}
+
+static void what_a_child_has_appended_shows_at_once(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "f", O_WRONLY | O_APPEND);
+	assert_int_equal(save_in_child(fd, "-line"), 0);
+	expect(1, "f", "old-line");
+	assert_int_equal(close(fd), 0);
+}
+
+/* The duplicates stand for a RELEASE that the daemon never gets. */
+static void an_empty_new_file_survives_its_daemon(void **state)
+{
+	(void)state;
+	start(3, "timeout=20s,publish_idle=0");
+	int fds[] = {open_at(0, "lock", O_WRONLY | O_CREAT | O_EXCL),
+		     open_at(0, "flag", O_RDONLY | O_CREAT)};
+	assert_int_equal(close(dup(fds[0])) + close(dup(fds[1])), 0);
+	node_kill(c, 0);
+	close(fds[0]);
+	close(fds[1]);
+	node_start(c, 0);
+	assert_int_equal(try_open(at(1, "lock"), O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
+	expect(1, "flag", "");
+}
+
+static void a_page_that_is_written_after_the_close_survives_its_daemon(void **state)
+{
+	(void)state;
+	start(3, "timeout=20s,publish_idle=0");
+	int reader = open_at(0, "f", O_RDONLY), fd = open_at(0, "f", O_RDWR);
+	char *page = mmap(NULL, 3, PROT_WRITE, MAP_SHARED, fd, 0);
+	assert_int_equal(close(fd), 0);
+	memcpy(page, "new", 3);
+	/* This writes the page as munmap(2) does, but no RELEASE follows. */
+	assert_int_equal(
+		sync_file_range(reader, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER),
+		0);
+	node_kill(c, 0);
+	munmap(page, 3);
+	close(reader);
+	expect(1, "f", "new");
+}
+
+static void a_close_publishes_no_truncation_of_another_open_file(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "f", O_WRONLY | O_TRUNC), other = open_at(0, "f", O_WRONLY | O_APPEND);
+	assert_int_equal(close(dup(other)) + close(other), 0);
+	expect(1, "f", "old");
+	assert_int_equal(close(fd), 0);
+}
+
+static void a_writers_mode_undoes_no_later_chmod(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "f", O_WRONLY | O_TRUNC);
+	put(fd, "new");
+	assert_int_equal(fchmod(fd, 0666), 0);
+	expect(1, "f", "old");
+	assert_int_equal(chmod(at(1, "f"), 0644), 0);
+	assert_int_equal(close(fd), 0);
+	assert_int_equal(stat_of(1, "f").st_mode & 07777, 0644);
+}
+
+/* --- a truncation yields --- */
+
+static void a_truncation_yields_to_a_later_save(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	for (int size = -1; size < 8; size++) {
+		assert_int_equal(file_write(at(0, "f"), "old"), 0);
+		int fd = open_at(0, "f", O_WRONLY | (size < 0 ? O_TRUNC : 0));
+		assert_true(size < 0 || ftruncate(fd, size) == 0);
+		assert_int_equal(file_write(at(1, "f"), "newer"), 0);
+		const struct stat saved = stat_of(1, "f");
+		assert_int_equal(fsync(fd) + close(fd), 0);
+		expect(0, "f", "newer");
+		expect(1, "f", "newer");
+		const struct stat after = stat_of(1, "f");
+		assert_memory_equal(&after.st_mtim, &saved.st_mtim, sizeof(saved.st_mtim));
+	}
+}
+
+static void but_not_to_an_earlier_one(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "f", O_WRONLY);
+	assert_int_equal(file_write(at(1, "f"), "earlier"), 0);
+	assert_int_equal(ftruncate(fd, 5) + fsync(fd), 0);
+	expect(1, "f", "earli");
+	assert_int_equal(ftruncate(fd, 0), 0);
+	assert_int_equal(file_write(at(1, "f"), "between"), 0);
+	assert_int_equal(ftruncate(fd, 0) + fsync(fd), 0);
+	expect(1, "f", "");
+	assert_int_equal(file_write(at(1, "f"), "earlier"), 0);
+	assert_int_equal(fallocate(fd, 0, 0, 3) + fsync(fd), 0);
+	expect(1, "f", "earlier");
+	assert_int_equal(file_write(at(1, "f"), "again"), 0);
+	int again = open(path("/proc/self/fd/%d", fd), O_WRONLY | O_TRUNC | O_CLOEXEC);
+	assert_int_equal(fsync(again) + close(again) + close(fd), 0);
+	expect(1, "f", "");
+}
+
+static void the_loser_of_a_lock_leaves_the_winners_pid_file(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int loser = open_at(0, "f", O_WRONLY | O_TRUNC),
+	    winner = open_at(1, "f", O_WRONLY | O_TRUNC);
+	assert_int_equal(flock(winner, LOCK_EX), 0);
+	put(winner, "pid");
+	assert_int_equal(fsync(winner), 0);
+	assert_int_equal(flock(loser, LOCK_EX | LOCK_NB), -1);
+	assert_int_equal(close(loser) + close(winner), 0);
+	expect(1, "f", "pid");
+}
+
+/* --- a daemon stops --- */
+
+static void a_stop_publishes_closed_files_and_no_open_one(void **state)
+{
+	(void)state;
+	start(3, "timeout=20s,publish_idle=0");
+	assert_int_equal(file_write(at(0, "half"), "old") + file_write(at(0, "emptied"), "old"), 0);
+	int fds[] = {open_at(0, "f", O_WRONLY | O_TRUNC), open_at(0, "half", O_WRONLY | O_TRUNC),
+		     open_at(0, "new", O_WRONLY | O_CREAT | O_EXCL)};
+	assert_int_equal(save_in_child(fds[1], "a"), 0);
+	int closed = open_at(0, "closed", O_WRONLY | O_CREAT | O_TRUNC);
+	assert_int_equal(save_in_child(closed, "whole"), 0);
+	assert_int_equal(close(closed) + close(open_at(0, "emptied", O_WRONLY | O_TRUNC)), 0);
+	assert_int_equal(node_end(c, 0), 0);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(close(fds[i]), -1);
+	expect(1, "f", "old");
+	expect(1, "half", "old");
+	expect(1, "closed", "whole");
+	expect(1, "emptied", "");
+	assert_int_equal(file_put(at(1, "new"), O_EXCL, "mine", 4), 0);
+}
+
+/* The writer's next call fails, so the writer ends. Its RELEASE then comes in time. */
+static void nor_a_file_whose_writer_gives_up_during_the_stop(void **state)
+{
+	struct stat st;
+
+	(void)state;
+	start(3, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "f", O_WRONLY | O_TRUNC);
+	assert_int_equal(save_in_child(fd, "a"), 0);
+	assert_int_equal(kill(c->nodes[0].pid, SIGTERM), 0);
+	while (stat(at(0, "f"), &st) == 0)
+		;
+	assert_int_equal(close(fd), -1);
+	assert_int_equal(node_end(c, 0), 0);
+	expect(1, "f", "old");
+}
+
+static void a_forced_unmount_empties_no_file(void **state)
+{
+	(void)state;
+	start(3, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "f", O_WRONLY | O_TRUNC);
+	assert_int_equal(close(dup(fd)), 0);
+	assert_int_equal(umount2(c->nodes[0].mount, MNT_FORCE | MNT_DETACH), 0);
+	node_end(c, 0);
+	close(fd);
+	expect(1, "f", "old");
+}
+
+/* --- new files --- */
+
+static void a_file_that_is_being_filled_stays_hidden(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=50ms");
+	int fds[] = {open_at(0, "plain", O_WRONLY | O_CREAT),
+		     open_at(0, "excl", O_WRONLY | O_CREAT | O_EXCL), open_at(0, "f", O_WRONLY)};
+	assert_int_equal(ftruncate(fds[2], 0), 0);
+	for (int i = 0; i < 3; i++)
+		put(fds[i], "half");
+	await_idle_timer();
+	assert_int_equal(try_open(at(1, "plain"), O_RDONLY), -ENOENT);
+	assert_int_equal(try_open(at(1, "excl"), O_RDONLY), -ENOENT);
+	expect(1, "f", "old");
+	assert_int_equal(close(fds[0]) + close(fds[1]) + close(fds[2]), 0);
+}
+
+static void an_exclusive_file_goes_on_after_the_cluster_has_published_it(void **state)
+{
+	(void)state;
+	start(3, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "excl", O_WRONLY | O_CREAT | O_EXCL);
+	assert_int_equal(save_in_child(fd, "a"), 0);
+	node_stop(c, 0);
+	expect(1, "excl", "a");
+	node_continue(c, 0);
+	put(fd, "b");
+	assert_int_equal(close(fd), 0);
+	expect(1, "excl", "ab");
+}
+
+static int open_as(uid_t uid, int node, const char *name, int flags, mode_t mode)
+{
+	mode_t mask = umask(0);
+	setfsuid(uid);
+	setfsgid(uid);
+	int fd = open(at(node, name), O_WRONLY | O_CREAT | O_CLOEXEC | flags, mode), error = errno;
+	setfsuid(0);
+	setfsgid(0);
+	umask(mask);
+	return fd < 0 ? -error : fd;
+}
+
+static void no_user_takes_the_name_of_a_new_file(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	for (uid_t owner = 0; owner <= OTHER_USER; owner += OTHER_USER) {
+		int fd = open_as(owner, 0, "t/f", O_TRUNC, 0644);
+		put(fd, "mine");
+		assert_int_equal(open_as(USER, 1, "t/f", O_TRUNC, 0644), -EACCES);
+		assert_int_equal(open_as(USER, 1, "t/f", O_EXCL, 0644), -EEXIST);
+		assert_int_equal(close(fd), 0);
+		expect(1, "t/f", "mine");
+		assert_int_equal(unlink(at(0, "t/f")), 0);
+	}
+}
+
+/* The second creator closes first. The file is still that of the first creator. */
+static void write_as_second(uid_t first, uid_t second, const char *name, int flags, mode_t mode)
+{
+	int fd = open_as(first, 0, name, O_APPEND | flags, mode);
+	int later = open_as(second, 1, name, O_APPEND, 0666);
+	struct stat own;
+
+	assert_true(fd >= 0 && later >= 0);
+	assert_int_equal(fstat(fd, &own), 0);
+	put(later, "b");
+	assert_int_equal(close(later), 0);
+	put(fd, "a");
+	assert_int_equal(close(fd), 0);
+	expect(0, name, "ba");
+	const struct stat st = stat_of(1, name);
+	assert_int_equal(st.st_ino, own.st_ino);
+	assert_int_equal(st.st_uid, first);
+	assert_int_equal(st.st_mode & 07777, mode);
+}
+
+static void a_creator_with_the_right_writes_the_reserved_file(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	write_as_second(USER, USER, "t/same", 0, 0600);
+	write_as_second(USER, USER, "t/excl", O_EXCL, 0644);
+	write_as_second(0, USER, "t/open", 0, 0666);
+	write_as_second(0, 0, "private", O_EXCL, 0644);
+}
+
+/* This test takes over a minute, so it runs only if SAVES_HUNT is set. */
+static void a_name_stays_reserved_while_its_file_is_open(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "excl", O_WRONLY | O_CREAT | O_EXCL);
+	for (double end = now_seconds() + 65; now_seconds() < end; sleep(1))
+		assert_int_equal(try_open(at(1, "excl"), O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
+	assert_int_equal(close(fd), 0);
+}
+
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest hunts[] = {STORY(a_name_stays_reserved_while_its_file_is_open)};
+	const struct CMUnitTest tests[] = {
+		STORY(no_close_of_a_child_succeeds_without_a_majority),
+		STORY(what_a_child_has_appended_shows_at_once),
+		STORY(an_empty_new_file_survives_its_daemon),
+		STORY(a_page_that_is_written_after_the_close_survives_its_daemon),
+		STORY(a_close_publishes_no_truncation_of_another_open_file),
+		STORY(a_writers_mode_undoes_no_later_chmod),
+		STORY(a_truncation_yields_to_a_later_save),
+		STORY(but_not_to_an_earlier_one),
+		STORY(the_loser_of_a_lock_leaves_the_winners_pid_file),
+		STORY(a_stop_publishes_closed_files_and_no_open_one),
+		STORY(nor_a_file_whose_writer_gives_up_during_the_stop),
+		STORY(a_forced_unmount_empties_no_file),
+		STORY(a_file_that_is_being_filled_stays_hidden),
+		STORY(an_exclusive_file_goes_on_after_the_cluster_has_published_it),
+		STORY(no_user_takes_the_name_of_a_new_file),
+		STORY(a_creator_with_the_right_writes_the_reserved_file),
+	};
+
+	if (getenv("SAVES_HUNT"))
+		return cmocka_run_group_tests(hunts, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
