@@ -89,6 +89,9 @@ struct request {
 	/* True if this close(2) may only store the changes in the cluster, without making them
 	 * visible yet (held_save.h). */
 	bool holds;
+	/* True if this close(2) comes from another process than the opener, and the file's writers
+	 * have got no error yet. */
+	bool in_child;
 	/* True if the request's command may wait briefly, to share a log commit with the next
 	 * command (struct store_op). */
 	bool deferred;

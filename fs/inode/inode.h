@@ -209,6 +209,9 @@ struct inode_writeback {
 	atomic_bool in_flight;
 	/* True if the last writeback failed, and its caller got the error. */
 	bool failed;
+	/* True if that caller was a child that closed an inherited descriptor, as at execve(2). The
+	 * writer knows of no error, so the idle timer does not skip the file. */
+	bool failed_in_child;
 	/* True if a background writeback failed. The timer retries it. */
 	bool needs_retry;
 	/* True if a program has closed the file with uncommitted changes, so that a failed

@@ -326,7 +326,7 @@ static void truncate_file(struct request *rq, int error)
 			h->may_end_empty = true;
 		}
 		if (h && shrinks)
-			writeback_note_emptied(h);
+			writeback_note_emptied(n, h->appends);
 	}
 	bool publish = !error && !h && !handle_others_write(n, NULL);
 	pthread_mutex_unlock(&n->file.lock);
@@ -338,7 +338,7 @@ static void truncate_file(struct request *rq, int error)
 
 static void truncate_by_path(struct request *rq, int error)
 {
-	if (!error && rq->uid && request_may_be_behind(rq))
+	if (!error && request_may_be_behind(rq))
 		request_barrier(rq, truncate_file);
 	else
 		truncate_file(rq, error);

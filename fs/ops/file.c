@@ -77,6 +77,7 @@ static int record_write_result(struct fs *fs, struct handle *h, int error)
 	if (error) {
 		h->refused = error;
 		n->writeback.failed = true;
+		n->writeback.failed_in_child = false;
 		return error;
 	}
 	h->wrote = n->writeback.generation + 1;
@@ -150,8 +151,9 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	int error = fs->ending ? -ENOTCONN : fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	/* Under a lock, the unlock waits for the page. */
-	bool closed = file->writepage && h->flushed && !n->writeback.lease;
+	/* Under a lock, the unlock waits for the page. An invalidation sends one page at a time, and
+	 * must not wait for a commit of each. */
+	bool closed = file->writepage && h->flushed && !n->writeback.lease && !n->pages.dropping;
 	if (append && fills_by_appending(h)) {
 		append = false;
 		at = end;
@@ -279,8 +281,10 @@ static void sync_reply(struct request *rq, int error)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	if (!error)
+	if (!error) {
+		rq->handle->timed_out = false;
 		error = n->writeback.lost;
+	}
 	pthread_mutex_unlock(&n->file.lock);
 	request_reply(rq, error);
 }
@@ -338,10 +342,9 @@ static bool flush_waits(const struct handle *h)
  *
  * After a first FLUSH, the descriptor is known to have duplicates. A child closes a duplicate that
  * it has inherited, and a shell closes one before any write. */
-static bool flush_seems_last(const struct handle *h, pid_t thread)
+static bool flush_seems_last(const struct handle *h, bool by_opener)
 {
-	return !h->flushed && (h->may_end_empty || file_has_data(&h->inode->file)) &&
-	       handle_closed_by_opener(h, thread);
+	return by_opener && !h->flushed && (h->may_end_empty || file_has_data(&h->inode->file));
 }
 
 void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
@@ -367,7 +370,9 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 					: 0,
 	    lost = n->writeback.lost;
 	bool waits = !error && flush_waits(h);
-	bool holds = waits && !flush_seems_last(h, fuse_req_ctx(req)->pid);
+	bool by_opener = !waits || handle_closed_by_opener(h, fuse_req_ctx(req)->pid);
+	bool holds = !flush_seems_last(h, by_opener),
+	     in_child = !by_opener && !writeback_has_failed(n);
 	/* If a write through this handle failed, other machines must not see the incomplete
 	 * file. */
 	if (error)
@@ -384,6 +389,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	} else if (waits) {
 		struct request *rq = file_request(req, ino, file);
 		rq->holds = holds;
+		rq->in_child = in_child;
 		writeback_start_if(rq, closes_own_changes, sync_reply);
 	} else {
 		request_refuse(req, error ? error : lost);

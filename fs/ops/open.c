@@ -93,7 +93,8 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		error = file_truncate(&n->file, 0, rq->uid);
 	}
 	if (!error) {
-		writeback_note_emptied(*out);
+		(*out)->wrote = n->writeback.generation + 1;
+		writeback_note_emptied(n, (*out)->appends);
 		writeback_mark_dirty(rq->fs, n);
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -235,7 +236,7 @@ static void create_reply(struct request *rq, struct inode *n, bool made)
 
 	if (!error && made) {
 		pthread_mutex_lock(&n->file.lock);
-		writeback_note_emptied(rq->handle);
+		rq->handle->wrote = 1; /* The file's first writeback creates it. */
 		pthread_mutex_unlock(&n->file.lock);
 	}
 	if (error) {
@@ -296,6 +297,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	 * another machine may write to the same name meanwhile. */
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
+	writeback_note_emptied(n, rq->file.flags & O_APPEND);
 	writeback_mark_dirty(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->file.flags &= ~O_TRUNC;

@@ -53,12 +53,14 @@ void writeback_mark_dirty(struct fs *fs, struct inode *n)
 		arm_idle_timer(fs);
 }
 
-void writeback_note_emptied(struct handle *h)
+bool writeback_has_failed(const struct inode *n)
 {
-	struct inode *n = h->inode;
+	return n->writeback.failed && !n->writeback.failed_in_child;
+}
 
-	h->wrote = n->writeback.generation + 1;
-	if (!h->appends && !n->writeback.emptied_ns)
+void writeback_note_emptied(struct inode *n, bool appends)
+{
+	if (!appends && !n->writeback.emptied_ns)
 		n->writeback.emptied_ns = clock_mono_ns();
 }
 
@@ -299,6 +301,7 @@ static void complete_waiter(struct request *rq, int error)
 		if (!n->writeback.unreported) {
 			n->writeback.needs_retry = false;
 			n->writeback.failed = true;
+			n->writeback.failed_in_child = rq->in_child;
 			if (n->writeback.detached)
 				store_expire(rq->fs->store, &n->writeback.detached->op,
 					     rq->arrived_ns);
@@ -587,7 +590,7 @@ static void send_writeback(struct request *rq)
 	n->writeback.emptied_ns = holds ? n->writeback.emptied_ns : 0;
 	n->writeback.in_flight = true;
 	n->writeback.detached = detached;
-	n->writeback.abandoned = false;
+	n->writeback.abandoned = n->writeback.failed_in_child = false;
 	rq->generation = n->writeback.generation += !holds;
 	n->writeback.sent_lease = n->writeback.lease;
 	n->writeback.lease = 0;
@@ -773,7 +776,7 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		bool meant = (set_ns || n->writeback.needs_retry) && !n->writeback.failed;
+		bool meant = (set_ns || n->writeback.needs_retry) && !writeback_has_failed(n);
 		bool due = meant && !n->writeback.in_flight &&
 			   now_ns - n->writeback.written_ns >= idle_ns &&
 			   !is_being_filled(n, now_ns);

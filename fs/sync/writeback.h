@@ -39,9 +39,12 @@ void writeback_deferred(struct fs *fs, struct inode *n);
 /* Marks the file as dirty after a change, and arms the idle timer. The caller holds
  * n->file.lock. */
 void writeback_mark_dirty(struct fs *fs, struct inode *n);
-/* Records that the handle has created or truncated the file. Unless the handle appends, the idle
- * timer then gives the writer a minute to fill the file. The caller holds n->file.lock. */
-void writeback_note_emptied(struct handle *h);
+/* Records that a writer has created or truncated the file. Unless that writer `appends`, the idle
+ * timer then gives it a minute to fill the file. The caller holds n->file.lock. */
+void writeback_note_emptied(struct inode *n, bool appends);
+/* Returns whether a writer has got an error for the pending changes. The idle timer skips such a
+ * file. The caller holds n->file.lock. */
+bool writeback_has_failed(const struct inode *n);
 /* Returns whether a writer has emptied the file, and is still filling it. The caller holds
  * n->file.lock. */
 bool writeback_is_replacing(const struct inode *n);

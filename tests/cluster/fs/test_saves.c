@@ -56,20 +56,10 @@ static struct stat stat_of(int node, const char *name)
 	return st;
 }
 
-static bool has_format_5(void *ctx)
-{
-	(void)ctx;
-	for (int i = 0; i < c->count; i++)
-		if (node_number(c, i, "format") < 5)
-			return false;
-	return true;
-}
-
 /* Starts a cluster with the file f, and the directory t that all users may write. */
 static void start(int count, const char *options)
 {
 	c = cluster_up(count, path("allow_other,%s", options));
-	assert_true(wait_until(has_format_5, NULL, CLUSTER_WAIT_MS));
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(file_write(at(0, "f"), "old"), 0);
 	assert_int_equal(mkdir(at(0, "t"), 0755) + chmod(at(0, "t"), 01777), 0);

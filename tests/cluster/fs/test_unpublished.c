@@ -539,8 +539,8 @@ static void a_truncation_during_a_publication_spares_what_others_append_after_it
 	const char *f = path("%s/f", c->nodes[node].mount);
 	int fd = open(f, O_WRONLY | O_CLOEXEC);
 	struct closing closing = {.fd = open(f, O_WRONLY | O_APPEND | O_CLOEXEC)};
-	assert_int_equal(write(closing.fd, "-mine", 5), 5);
 	netns_link(node, false);
+	assert_int_equal(write(closing.fd, "-mine", 5), 5);
 	assert_int_equal(pthread_create(&thread, NULL, close_it, &closing), 0);
 	assert_true(wait_until(sends, &c->nodes[node], CLUSTER_WAIT_MS));
 	int cut = ftruncate(fd, 0);

@@ -92,6 +92,48 @@ static void a_reserved_key_is_not_there_and_makes_no_revision(void **state)
 	assert_int_equal(ISSUE(&a, .type = COMMAND_UNLINK, .key = text("f")), -ENOENT);
 }
 
+#define FORMAT5 .checks.present = true, .format5 = true
+
+static int renew_at(struct node *n, uint64_t reservation, int64_t time_ns)
+{
+	return ISSUE(n, FORMAT5, .type = COMMAND_RESERVE, .reserve.id = reservation,
+		     .reserve.flags = RESERVE_RENEWS, .time_ns = time_ns);
+}
+
+static void a_reservation_is_renewed_until_it_has_expired(void **state)
+{
+	struct world *w = *state;
+	struct node a = node_of(w, 11), b = node_of(w, 12);
+	uint64_t id = reserved(&a, "f");
+	assert_int_equal(renew_at(&a, id, 50 * SECOND), 0);
+	world_restart(w);
+	assert_int_equal(reserve_at(&b, "f", 100 * SECOND), -EEXIST);
+	assert_int_equal(renew_at(&a, id, 111 * SECOND), -ENOENT);
+	assert_int_equal(reserve_at(&b, "f", 112 * SECOND), 0);
+}
+
+static int reserve_file(struct node *n, const char *key, uint32_t uid, uint32_t mode)
+{
+	return ISSUE(n, FORMAT5, .type = COMMAND_RESERVE, .key = text(key), .uid = uid,
+		     .mode = mode, .checks.rights.caller = {.uid = uid, .complete = true},
+		     .reserve.ino = 999, .reserve.flags = RESERVE_MERGES);
+}
+
+static void a_later_creator_is_judged_by_the_reserved_file(void **state)
+{
+	struct world *w = *state;
+	struct node a = node_of(w, 11), b = node_of(w, 12);
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("t"), .mode = 0777), 0);
+	assert_int_equal(reserve_file(&a, "t/closed", 7, 0644), 0);
+	assert_int_equal(reserve_file(&a, "t/open", 7, 0666), 0);
+	world_restart(w);
+	assert_int_equal(reserve_file(&b, "t/closed", 8, 0644), -EACCES);
+	assert_int_equal(reserve_file(&b, "t/closed", 7, 0644), -EEXIST);
+	assert_int_equal(reserve_file(&b, "t/open", 8, 0644), -EEXIST);
+	/* The content of a private file must not get into one that all users can read. */
+	assert_int_equal(reserve_file(&b, "t/open", 8, 0600), -EACCES);
+}
+
 static void only_an_absent_key_in_a_directory_can_be_reserved(void **state)
 {
 	struct world *w = *state;
@@ -560,6 +602,8 @@ int main(void)
 #define RULE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		RULE(a_reserved_key_is_not_there_and_makes_no_revision),
+		RULE(a_reservation_is_renewed_until_it_has_expired),
+		RULE(a_later_creator_is_judged_by_the_reserved_file),
 		RULE(only_an_absent_key_in_a_directory_can_be_reserved),
 		RULE(of_two_that_reserve_a_key_the_first_wins),
 		RULE(nobody_else_makes_a_reserved_key_exclusively),
