@@ -132,7 +132,8 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 		out->key_size = (size_t)named;
 		return true;
 	}
-	out->ino = n && n->kind == INODE_FILE ? n->ino : 0;
+	/* Another machine may hold a file with the name of a new one, under another number. */
+	out->ino = n && n->kind == INODE_FILE && n->file.version ? n->ino : 0;
 	out->key_size = 0;
 	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) ||
 	    rq->name2)

@@ -543,10 +543,8 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 		request_reply(rq, -EROFS);
 	else if (resizes && !file)
 		stale_name_check(rq, truncate_by_path);
-	else if (resizes && n->file.version)
-		request_barrier(rq, truncate_file);
 	else if (resizes)
-		truncate_file(rq, 0);
+		writeback_before_truncation(rq, truncate_file);
 	else if (empty)
 		drop_privileges(rq);
 	else

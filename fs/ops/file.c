@@ -255,8 +255,8 @@ void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t 
 	rq->flags = (unsigned)mode;
 	rq->offset = offset;
 	rq->size = (size_t)size;
-	if (mode == 0 && rq->inode->file.version)
-		request_barrier(rq, fallocate_file);
+	if (mode == 0)
+		writeback_before_truncation(rq, fallocate_file);
 	else
 		fallocate_file(rq, 0);
 }

@@ -243,7 +243,8 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 {
 	struct file *f = &n->file;
 	struct record r = {0};
-	bool made = !f->version, merged = result->merged || (made && result->attr.version > 1);
+	bool made = !f->version, other = result->attr.version > 1 || result->attr.ino != n->ino;
+	bool merged = result->merged || (made && other);
 
 	ASSERT(n->writeback.published < n->writeback.generation);
 	n->writeback.published = n->writeback.generation;
@@ -686,6 +687,31 @@ static bool handle_allows(const struct request *rq)
 void writeback_by_handle(struct request *rq, request_step *after)
 {
 	writeback_start_if(rq, handle_allows, after);
+}
+
+static bool has_lost_its_name(const struct request *rq)
+{
+	char key[INODE_KEY_SIZE];
+	struct rev stored;
+	uint64_t ino;
+	int size = rq->inode->file.version ? 0 : new_file_key(rq->fs, rq->inode, key, &ino);
+
+	return size > 0 &&
+	       mvcc_locate(rq->fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
+}
+
+static void merge_before_truncation(struct request *rq, int error)
+{
+	if (error)
+		rq->after(rq, error);
+	else
+		writeback_start_if(rq, has_lost_its_name, rq->after);
+}
+
+void writeback_before_truncation(struct request *rq, request_step *after)
+{
+	rq->after = after;
+	request_barrier(rq, merge_before_truncation);
 }
 
 /* Handles the failure of a background writeback. The timer retries it if the cluster did not

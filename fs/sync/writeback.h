@@ -26,6 +26,10 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 /* Like writeback_start, for a call on rq->handle. If that handle may not start a writeback
  * (handle_may_write_back), the request only waits for a writeback in flight. */
 void writeback_by_handle(struct request *rq, request_step *after);
+/* Passes a read barrier for a truncation of rq->inode, and then calls `after`. If the file is new,
+ * and another machine has taken its name, the files first become one. The truncation would
+ * otherwise yield to that earlier save. */
+void writeback_before_truncation(struct request *rq, request_step *after);
 /* Like writeback_start_if, for a request that cannot report an error to a program. A failure is
  * logged, and retried if the cluster did not answer. */
 void writeback_quietly(struct request *rq, writeback_condition *condition, request_step *then);

@@ -214,6 +214,18 @@ static void but_not_to_an_earlier_one(void **state)
 	expect(1, "f", "");
 }
 
+static void nor_to_an_earlier_one_that_has_created_the_file(void **state)
+{
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int other = open_at(1, "new", O_WRONLY | O_CREAT | O_TRUNC);
+	assert_int_equal(save_in_child(other, "earlier"), 0);
+	int fd = open_at(0, "new", O_WRONLY | O_CREAT);
+	assert_int_equal(close(other), 0);
+	assert_int_equal(ftruncate(fd, 0) + fsync(fd) + close(fd), 0);
+	expect(1, "new", "");
+}
+
 static void the_loser_of_a_lock_leaves_the_winners_pid_file(void **state)
 {
 	(void)state;
@@ -394,6 +406,7 @@ int main(void)
 		STORY(a_writers_mode_undoes_no_later_chmod),
 		STORY(a_truncation_yields_to_a_later_save),
 		STORY(but_not_to_an_earlier_one),
+		STORY(nor_to_an_earlier_one_that_has_created_the_file),
 		STORY(the_loser_of_a_lock_leaves_the_winners_pid_file),
 		STORY(a_stop_publishes_closed_files_and_no_open_one),
 		STORY(nor_a_file_whose_writer_gives_up_during_the_stop),
