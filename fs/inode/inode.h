@@ -97,6 +97,7 @@ struct held {
 	/* Successive closes can send a held save in several parts. This counts the parts that the
 	 * cluster has stored. */
 	uint32_t parts;
+	uint64_t revision; /* The store's revision when it last accepted the held save. */
 	/* True if the file's pending changes differ from the held save that the cluster stores. */
 	bool changed;
 	/* The command_hold_flag bits of the file's write command in flight. They say whether it

@@ -390,7 +390,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		struct request *rq = file_request(req, ino, file);
 		rq->holds = holds;
 		rq->in_child = in_child;
-		writeback_start_if(rq, closes_own_changes, sync_reply);
+		writeback_at_close(rq, closes_own_changes, sync_reply);
 	} else {
 		request_refuse(req, error ? error : lost);
 	}

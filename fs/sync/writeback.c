@@ -456,6 +456,7 @@ static void settle_writeback(struct request *rq, int error)
 	n->writeback.detached = NULL;
 	bool held = n->held.flags & WRITE_HOLD;
 	struct request *next = n->held.next;
+	n->held.revision = rq->op.result.revision;
 	held_save_settle(fs, n, error);
 	if (is_retried(rq, error, held)) {
 		restore_pending(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
@@ -687,6 +688,40 @@ static bool handle_allows(const struct request *rq)
 void writeback_by_handle(struct request *rq, request_step *after)
 {
 	writeback_start_if(rq, handle_allows, after);
+}
+
+/* Has the cluster judge the held save of a new file again if its directory has changed. Without a
+ * majority the close still succeeds, because the save is stored. */
+static void recheck_held(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+	char key[INODE_KEY_SIZE];
+	struct record dir = {0};
+	uint64_t ino;
+
+	pthread_mutex_lock(&n->file.lock);
+	if (!error && !n->file.version && held_save_is_current(n) && !n->writeback.in_flight)
+		n->held.changed = new_file_key(rq->fs, n, key, &ino) < 0 ||
+				  file_newest_record(rq->fs->mvcc, ino, &dir) != 0 ||
+				  dir.modified.main > n->held.revision;
+	pthread_mutex_unlock(&n->file.lock);
+	record_done(&dir);
+	writeback_start_if(rq, rq->may_write_back, rq->after);
+}
+
+void writeback_at_close(struct request *rq, writeback_condition *condition, request_step *after)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool held = !n->file.version && n->held.parts > 0 && held_save_is_current(n);
+	pthread_mutex_unlock(&n->file.lock);
+	rq->may_write_back = condition;
+	rq->after = after;
+	if (held)
+		request_barrier(rq, recheck_held);
+	else
+		writeback_start_if(rq, condition, after);
 }
 
 static bool has_lost_its_name(const struct request *rq)

@@ -26,6 +26,9 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 /* Like writeback_start, for a call on rq->handle. If that handle may not start a writeback
  * (handle_may_write_back), the request only waits for a writeback in flight. */
 void writeback_by_handle(struct request *rq, request_step *after);
+/* Like writeback_start_if, for a close(2). If a new file is held already, the request checks that
+ * the file can still get its name, because no later call could report that it can't. */
+void writeback_at_close(struct request *rq, writeback_condition *condition, request_step *after);
 /* Passes a read barrier for a truncation of rq->inode, and then calls `after`. If the file is new,
  * and another machine has taken its name, the files first become one. The truncation would
  * otherwise yield to that earlier save. */

@@ -623,7 +623,7 @@ static void a_file_that_cannot_be_published_holds_up_no_other(void **state)
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
 	assert_true(wait_until(is_logged, c, CLUSTER_WAIT_MS));
 	assert_false(is_stored(c));
-	int other = open_on(c, 0, "other", O_WRONLY | O_CREAT);
+	int other = open_on(c, 0, "other", O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(other, "text", 4), 4);
 	assert_true(wait_until(is_stored, c, CLUSTER_WAIT_MS));
 	close(other);

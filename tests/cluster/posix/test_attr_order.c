@@ -81,7 +81,7 @@ static void a_close_does_not_bring_back_set_user_id(void **state)
 	assert_int_equal(stat_of(there).st_mode & 07777, 0600);
 }
 
-/* One file is already stored, and is given to root. The other is new, and root creates a file of
+/* One file is already stored, and is given to root. The other is new, and root renames a file to
  * the same name meanwhile. */
 static void a_users_set_user_id_does_not_land_on_a_file_of_root(void **state)
 {
@@ -97,7 +97,8 @@ static void a_users_set_user_id_does_not_land_on_a_file_of_root(void **state)
 	setfsuid(0);
 	assert_true(done);
 	assert_int_equal(chown(path("%s/stored", there), 0, 0), 0);
-	assert_int_equal(file_write(path("%s/made", there), "x"), 0);
+	assert_int_equal(file_write(path("%s/roots", there), "x"), 0);
+	assert_int_equal(rename(path("%s/roots", there), path("%s/made", there)), 0);
 	assert_int_equal(close(stored), 0);
 	assert_int_equal(fsync(made) < 0 ? errno : 0, EEXIST);
 	assert_int_equal(close(made) < 0 ? errno : 0, EEXIST);
@@ -144,7 +145,7 @@ static pid_t start_maker(const char *mount, const char *name)
 	_exit(0);
 }
 
-/* An empty new file is written back after close(2) returns. So attribute changes right after the
+/* An empty new file is only held when close(2) returns. So attribute changes right after the
  * close race with the writeback. */
 static void what_is_set_right_after_a_file_was_made_keeps_its_order(void **state)
 {

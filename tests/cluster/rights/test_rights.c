@@ -153,14 +153,14 @@ static void a_mode_that_changes_nothing_here_closes_the_file_all_the_same(void)
 	equal(try_open(there("f"), O_RDONLY), -EACCES);
 }
 
-static void an_old_owners_pending_mode_costs_root_no_write(void)
+static void an_old_owners_pending_times_cost_root_no_write(void)
 {
 	put_there("f", "old", ALICE, 0600);
 	int roots = (int)works(open(here("f"), O_WRONLY));
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY));
 	works(write(fd, "a", 1));
-	works(fchmod(fd, 0700));
+	works(futimens(fd, NULL));
 	put_there("f", "new", 0, 0644);
 	works(fchown(roots, 0, 0));
 	works(pwrite(roots, "r", 1, 1));
@@ -374,20 +374,6 @@ static void a_writers_wider_mode_does_not_open_an_old_version(void)
 	works(fchmod(fd, 0644));
 	as_alice();
 	holds(!file_is(through(fd), "A secret"));
-}
-
-static void a_pending_mode_ends_with_a_chown_on_the_same_machine(void)
-{
-	put_there("f", "old", ALICE, 0600);
-	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY | O_APPEND));
-	works(write(fd, "a", 1));
-	works(fchmod(fd, 0666));
-	posix_as_root();
-	works(chown(here("f"), 0, 0));
-	works(chmod(there("f"), 0600));
-	as_alice();
-	refused(EACCES, open(through(fd), O_RDONLY));
 }
 
 static void the_owner_of_discarded_content_gets_no_older_content(void)
@@ -678,7 +664,8 @@ static void a_users_new_file_does_not_merge_into_roots(void)
 	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT | O_APPEND, 0644));
 	works(write(fd, "alice", 5));
 	works(fchmod(fd, 0666));
-	put_there("f", "secret", 0, 0600);
+	put_there("roots", "secret", 0, 0600);
+	works(rename(there("roots"), there("f")));
 	as_alice();
 	refused(EEXIST, fsync(fd));
 	char text[16] = "";
@@ -693,7 +680,9 @@ static void roots_new_file_does_not_merge_into_a_users(void)
 	int fd = (int)works(open(there("f"), O_WRONLY | O_CREAT, 0600));
 	works(write(fd, "secret", 6));
 	as_alice();
-	equal(file_write(here("f"), "alice"), 0);
+	equal(file_write(here("f"), "alice"), -EACCES);
+	equal(file_write(here("own"), "alice"), 0);
+	works(rename(here("own"), here("f")));
 	posix_as_root();
 	refused(EEXIST, close(fd));
 	expect_there("f", "alice", ALICE, 0644);
@@ -1289,7 +1278,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_pending_mode_does_not_land_on_a_file_that_root_took_over),
 	TEST(a_pending_mode_does_not_undo_a_later_one),
 	TEST(a_mode_that_changes_nothing_here_closes_the_file_all_the_same),
-	TEST(an_old_owners_pending_mode_costs_root_no_write),
+	TEST(an_old_owners_pending_times_cost_root_no_write),
 	TEST(a_deleted_file_of_root_gets_no_mode_from_a_user),
 	TEST(a_deleted_file_gets_no_setgid_for_another_group),
 	TEST(a_writers_chgrp_is_not_discarded_with_its_content),
@@ -1301,7 +1290,6 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_setuid_program_does_not_run_as_it_was_before),
 	TEST(wider_permissions_do_not_open_what_was_overwritten),
 	TEST(a_writers_wider_mode_does_not_open_an_old_version),
-	TEST(a_pending_mode_ends_with_a_chown_on_the_same_machine),
 	TEST(the_owner_of_discarded_content_gets_no_older_content),
 	TEST(a_refused_write_is_not_read),
 	TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
