@@ -45,8 +45,8 @@
 /* At shutdown, a dirty file counts as open if its RELEASE has not come this long after the last
  * reply. The kernel queues the RELEASE when the closing thread runs again. */
 #define RELEASE_WAIT_NS INT64_C(500000000)
-/* Callers that repeat failed calls can keep the kernel's queue from getting empty. At shutdown, this
- * many requests count as all of it. */
+/* Callers that repeat failed calls can keep the kernel's queue from getting empty. At shutdown,
+ * this many requests count as all of it. */
 #define QUEUED_MAX (1u << 17)
 
 /* The last message that libfuse logged. The log is libfuse's only way to say why a mount failed. */
@@ -407,8 +407,8 @@ static bool has_dirty_files(struct fs *fs)
 	return any;
 }
 
-/* Works off the kernel's queue until it is empty and all accepted requests are answered. While files
- * are dirty, it goes on for `linger_ns` more. Returns false if requests are left at `end_ns`. */
+/* Works off the kernel's queue until it is empty and all accepted requests are answered. While
+ * files are dirty, it goes on for `linger_ns`. Returns false if requests are left at `end_ns`. */
 static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 {
 	int64_t busy_ns = clock_mono_ns();

@@ -151,8 +151,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	int error = fs->ending ? -ENOTCONN : fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	/* Under a lock, the unlock waits for the page. An invalidation sends one page at a time, and
-	 * must not wait for a commit of each. */
+	/* Under a lock, the unlock waits for the page. An invalidation sends one page at a time,
+	 * and must not wait for a commit of each. */
 	bool closed = file->writepage && h->flushed && !n->writeback.lease && !n->pages.dropping;
 	if (append && fills_by_appending(h)) {
 		append = false;

@@ -46,8 +46,8 @@ bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink);
  * its version. Returns false, and does nothing, while a writeback is in flight. */
 bool revalidate_refresh(struct fs *fs, struct inode *n);
 /* Switches the inode to the file's newest version before a truncation to `size`. A truncation
- * without a write yields to every later version, so the caller must have passed a read barrier. If it
- * is not known yet whether a truncation follows, `size` is COMMAND_NO_TRUNCATE. The caller holds
+ * without a write yields to every later version, so the caller must have passed a read barrier. If
+ * it is not known yet whether a truncation follows, `size` is COMMAND_NO_TRUNCATE. The caller holds
  * n->file.lock. */
 void revalidate_before_truncation(struct fs *fs, struct inode *n, uint64_t size);
 

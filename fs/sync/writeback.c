@@ -275,8 +275,8 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 		permission_shown(fs, n, &r);
 	if (merged && f->loaded)
 		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
-	/* An open with O_TRUNC does not wait for the commit of a held save. That commit can report a
-	 * later save of another machine, which has another mtime. */
+	/* An open with O_TRUNC does not wait for the commit of a held save. That commit can report
+	 * a later save of another machine, which has another mtime. */
 	f->cut_overtaken = merged && r.mtime_ns != f->sent_written_ns;
 	file_writeback_done(f, &r);
 	if (merged)
@@ -429,10 +429,11 @@ static bool is_retried(struct request *rq, int error, bool held)
 
 /* Handles a held save that the cluster has stored, but does not show yet. Returns whether a
  * writeback must commit it now, because its close(2) timed out and RELEASE has arrived since. */
-static bool settle_held(struct fs *fs, struct inode *n)
+static bool settle_held(struct fs *fs, struct inode *n, uint64_t revision)
 {
 	bool released = n->held.number && !n->held.by;
 
+	n->held.revision = revision;
 	if (!released || !n->writeback.abandoned)
 		return released;
 	/* The cluster is told to commit the copy of the changes that it stored at close(2). Sending
@@ -456,7 +457,6 @@ static void settle_writeback(struct request *rq, int error)
 	n->writeback.detached = NULL;
 	bool held = n->held.flags & WRITE_HOLD;
 	struct request *next = n->held.next;
-	n->held.revision = rq->op.result.revision;
 	held_save_settle(fs, n, error);
 	if (is_retried(rq, error, held)) {
 		restore_pending(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
@@ -489,7 +489,7 @@ static void settle_writeback(struct request *rq, int error)
 	mark_clean(fs, n);
 	if (next && !error && !n->version.apart && file_pending(&n->file))
 		held_save_adopt_next(fs, n, next);
-	bool released = held && !error && settle_held(fs, n);
+	bool released = held && !error && settle_held(fs, n, rq->op.result.revision);
 	pthread_mutex_unlock(&n->file.lock);
 	if (released)
 		writeback_background(fs, n);

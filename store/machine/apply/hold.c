@@ -29,8 +29,8 @@ static bool hold_plan_forced(struct plan *p)
 	c->hold.parts = ph->entry->parts;
 	if (!hold_creates(ph->entry))
 		return true;
-	/* Before format 5, the new file gets a fresh inode number. It now keeps its own, so that its
-	 * writer finds it again. */
+	/* From format 5 on, the new file keeps its inode number, so that its writer finds it
+	 * again. */
 	if (!c->format5)
 		c->ino = 0;
 	int size = hold_key(ph->entry, p->m, p->ino_key);

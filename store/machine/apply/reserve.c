@@ -205,8 +205,8 @@ int reserved_record(const struct reservation *r, const struct record *dir, struc
 	return permissions_equal(&now, file) ? 0 : -EACCES;
 }
 
-/* Judges an open without O_EXCL whose name is reserved, as its WRITE will be judged. Returns -EEXIST
- * if the caller may write into the reserved file, and otherwise -EACCES. */
+/* Judges an open without O_EXCL whose name is reserved, as its WRITE will be judged. Returns
+ * -EEXIST if the caller may write into the reserved file, and otherwise -EACCES. */
 static int judge_later_creator(struct plan *p, const struct command *c, const struct reservation *r)
 {
 	struct writer xattrs[2] = {0};

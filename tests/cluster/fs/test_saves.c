@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -387,7 +388,7 @@ static void a_name_stays_reserved_while_its_file_is_open(void **state)
 	(void)state;
 	start(2, "timeout=20s,publish_idle=0");
 	int fd = open_at(0, "excl", O_WRONLY | O_CREAT | O_EXCL);
-	for (double end = now_seconds() + 65; now_seconds() < end; sleep(1))
+	for (double end = now_seconds() + 65; now_seconds() < end; poll(NULL, 0, 1000))
 		assert_int_equal(try_open(at(1, "excl"), O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
 	assert_int_equal(close(fd), 0);
 }

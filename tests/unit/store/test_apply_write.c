@@ -207,6 +207,38 @@ static void set_id_bits_do_not_survive_a_write_by_a_user(void **state)
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0755);
 }
 
+/* Members of 0.3.0 must decide their own commands alike, so only format 5 yields. */
+static void a_late_truncation_yields_from_format_5_on(void **state)
+{
+	struct world *w = *state;
+	for (int format5 = 0; format5 < 2; format5++) {
+		put(w, "f", "old");
+		const struct record old = stat_of(w, "f");
+		put(w, "f", "newer");
+		const struct command c = {.type = COMMAND_WRITE,
+					  .checks.present = true,
+					  .format5 = format5,
+					  .ino = old.ino,
+					  .write.base = old.modified.main,
+					  .write.base_size = old.size};
+		assert_int_equal(run(w, c), 0);
+		assert_true(w->out.result.merged);
+		assert_content(w, "f", format5 ? "newer" : "");
+	}
+}
+
+static void a_write_sets_no_mode_for_a_user_who_has_lost_the_file(void **state)
+{
+	struct world *w = *state;
+	put(w, "f", "old");
+	const struct record old = stat_of(w, "f");
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .ino = old.ino, .checks.present = true,
+			     .checks.rights.caller.uid = old.uid + 1, .set.mask = SET_MODE,
+			     .mode = 0777),
+			 0);
+	assert_int_equal(stat_of(w, "f").mode, old.mode);
+}
+
 static void attributes_travel_with_the_content(void **state)
 {
 	struct world *w = *state;
@@ -645,6 +677,8 @@ int main(void)
 		STORY(nothing_to_publish_makes_no_revision),
 		STORY(a_write_by_number_follows_a_rename_and_notices_a_deletion),
 		STORY(set_id_bits_do_not_survive_a_write_by_a_user),
+		STORY(a_late_truncation_yields_from_format_5_on),
+		STORY(a_write_sets_no_mode_for_a_user_who_has_lost_the_file),
 		STORY(attributes_travel_with_the_content),
 		STORY(times_are_those_of_the_change_and_never_stand_still),
 		STORY(a_file_too_large_for_any_store_is_refused),
