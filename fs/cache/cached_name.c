@@ -6,6 +6,7 @@
 #include "base/crc32c.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
+#include "fs/cache/stale_dir.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/handle.h"
 
@@ -101,7 +102,7 @@ static bool may_bind(const struct request *rq, const struct inode *n)
 	/* A file's name may be cached only once the kernel has been notified of all changes to
 	 * directories. Otherwise a user could get an O_PATH descriptor of a file in a directory
 	 * that the user may no longer search. */
-	return permission_may_cache_name(n) && mvcc_directories_revision(fs->mvcc) <= fs->followed;
+	return stale_dir_may_cache(n) && mvcc_directories_revision(fs->mvcc) <= fs->followed;
 }
 
 /* Records `key` as the one name that the kernel may cache for an inode that has none yet. Returns
@@ -202,11 +203,11 @@ bool cached_name_bind(const struct request *rq, const char *name, struct inode *
 
 	if (!rq->fs->config.stat_cached || (*n)->type != S_IFREG || !(*n)->file.version)
 		return false;
-	int size = inode_key(&rq->fs->inodes, rq->inode, name, text, NULL);
+	int size = entry_key(rq->fs, rq->inode, name, text);
 	const struct span key = {text, size < 0 ? 0 : (size_t)size};
 	/* The kernel may be repeating a path walk after ESTALE only if this is a LOOKUP. A
 	 * READDIRPLUS is recognized by having no rq->name. */
-	bool rewalk = rq->name && (rq->in_stale_dir || cached_name_is_rewalk(rq));
+	bool rewalk = rq->name && cached_name_is_rewalk(rq);
 	do
 		outcome = bind_inode(rq, *n, key, dentry_hash(rq->inode, name), rewalk);
 	while (outcome == INODE_RETIRED && replace_inode(rq->fs, n) == 0);
@@ -221,7 +222,7 @@ void cached_name_moved(const struct request *rq, uint64_t ino, struct inode *par
 	struct record r = {0};
 	struct inode **found = NULL;
 	uint64_t revision = rq->op.result.revision;
-	int size = fs->config.stat_cached ? inode_key(&fs->inodes, parent, name, key, NULL) : -1;
+	int size = fs->config.stat_cached ? entry_key(fs, parent, name, key) : -1;
 	bool had = size >= 0 && rq->op.result.changed &&
 		   mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, revision - 1, &r) == 0 &&
 		   r.ino == ino;
@@ -258,13 +259,12 @@ bool cached_name_may_remain(struct inode *n)
 /* --- Checking --- */
 
 /* Returns whether the parent directory of the path `key` is still the inode with the serial number
- * `number`, and the caller may search that directory. */
-static bool may_reach(const struct request *rq, struct span key, uint64_t number, uint64_t revision)
+ * `number`, the caller has passed no stale name on the way, and may search that directory. */
+static bool may_reach(const struct request *rq, struct span key, uint64_t number)
 {
-	const char *text = key.data, *slash = memrchr(text, '/', key.size);
-	struct inode *dir = inode_walk(&rq->fs->inodes, text, slash ? (size_t)(slash - text) : 0);
-	bool reaches =
-		dir && dir->number == number && permission_check_found(rq, dir, revision) == 0;
+	struct inode *dir = inode_find_dir(&rq->fs->inodes, entry_parent_at(rq->fs, key, 0));
+	bool reaches = dir && dir->number == number && !stale_dir_is_possible(rq, dir) &&
+		       permission_check_found(rq, dir) == 0;
 
 	inode_put(&rq->fs->inodes, dir);
 	return reaches;
@@ -289,7 +289,7 @@ static bool is_current(const struct request *rq, bool any_version)
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
 	char text[MVCC_KEY_MAX];
-	uint64_t revision = mvcc_revision(fs->mvcc), version;
+	uint64_t version;
 	int size = mvcc_key_of(fs->mvcc, n->ino, text);
 
 	if (size < 0)
@@ -299,14 +299,13 @@ static bool is_current(const struct request *rq, bool any_version)
 	bool kept = has_kept_key(fs, n, key, &version);
 	uint64_t parent = n->bound.parent;
 	pthread_mutex_unlock(&n->file.lock);
-	return kept && (any_version || stands_for(fs, n, version)) &&
-	       may_reach(rq, key, parent, revision);
+	return kept && (any_version || stands_for(fs, n, version)) && may_reach(rq, key, parent);
 }
 
 static void end_rewalk(const struct request *rq)
 {
 	rewalk_end(&rq->fs->walks, rq->pid);
-	permission_end_walk(rq);
+	stale_dir_end_walk(rq);
 }
 
 /* Returns -ESTALE for a stale name, unless the request repeats a call that was refused for the same
@@ -326,8 +325,7 @@ static int refuse_once(const struct request *rq, unsigned kind, bool stale)
 		return 0;
 	}
 	rewalk_begin(&fs->walks, rq->pid, call);
-	/* The kernel retries only once, so a directory on the path must not give ESTALE either. */
-	rewalk_begin(&fs->rewalks, rq->pid, rq->inode->number);
+	stale_dir_note_refusal(rq);
 	return -ESTALE;
 }
 

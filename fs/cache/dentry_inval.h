@@ -1,12 +1,13 @@
 /* dentry_inval.h: a thread that expires the kernel's dentries after remote changes.
  *
  * The kernel blocks such a notification until creations and lookups in the same directory are
- * answered. So no request may wait for this thread. fs/sync/revalidate.c fills its queue. If the
- * queue is full, names are dropped, and their dentries time out after ENTRY_NAME_SECONDS. */
+ * answered. So a request may wait for this thread only for a limited time. fs/sync/revalidate.c
+ * fills its queue. If the queue is full, names of files are dropped, and their dentries time out
+ * after ENTRY_NAME_SECONDS. */
 #ifndef TALLY_FS_CACHE_DENTRY_INVAL_H
 #define TALLY_FS_CACHE_DENTRY_INVAL_H
 
-#include "fs/fuse/mount.h"
+#include "fs/fuse/request.h"
 
 /* Starts the thread that expires stale dentries. Returns 0 or a negative errno. */
 int dentry_inval_start(struct fs *fs);
@@ -14,8 +15,15 @@ int dentry_inval_start(struct fs *fs);
  * blocked in the kernel until the FUSE connection is closed. */
 void dentry_inval_end(struct fs *fs);
 
-/* Queues the dentry of `key` for expiry, if the store's change event `e` has made it stale. `key`
- * is e->key or e->to. */
-void dentry_inval_queue(struct fs *fs, struct span key, const struct mvcc_event *e);
+/* Queues the dentry `name` in `parent` for expiry, if the store's change event `e` has made it
+ * stale. */
+void dentry_inval_queue(struct fs *fs, struct inode *parent, const char *name,
+			const struct mvcc_event *e);
+/* Queues the dentry of the directory `n` for expiry, ahead of all files, if the kernel may have it
+ * cached and the store no longer has the directory there. `n` may be NULL, or a file. */
+void dentry_inval_dir(struct fs *fs, struct inode *n);
+/* Calls `next` on another thread once no directory's dentry is queued, or after half a second. It
+ * overwrites rq->after. */
+void dentry_inval_await(struct request *rq, request_step *next);
 
 #endif

@@ -4,9 +4,11 @@
 
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "fs/cache/dentry_inval.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
+#include "fs/cache/stale_dir.h"
 #include "store/machine/kv/key.h"
 
 #include <errno.h>
@@ -32,7 +34,7 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
 static bool is_regular_file(struct fs *fs, struct span key, bool stored)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
-	struct inode *dir = inode_walk(&fs->inodes, text, slash ? (size_t)(slash - text) : 0);
+	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, 0));
 	struct inode *made =
 		dir ? inode_created_at(&fs->inodes, dir, slash ? slash + 1 : text) : NULL;
 	struct record r = {0};
@@ -48,7 +50,7 @@ int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, 
 {
 	char key[INODE_KEY_SIZE];
 	struct writer other = {0};
-	int size = inode_key(&fs->inodes, parent, name, key, NULL);
+	int size = entry_key(fs, parent, name, key);
 	bool has_other = size > 0 &&
 			 kv_other_spelling((struct span){key, (size_t)size}, false, &other) &&
 			 other.size <= MVCC_KEY_MAX;
@@ -60,31 +62,47 @@ int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, 
 	return taken ? -EEXIST : 0;
 }
 
-int entry_get(struct fs *fs, struct inode *parent, const char *name, struct record *r)
+int entry_key(struct fs *fs, const struct inode *parent, const char *name, char key[INODE_KEY_SIZE])
 {
-	char key[INODE_KEY_SIZE];
-	struct record dir = {0};
-	uint64_t revision = mvcc_revision(fs->mvcc);
-	int size = inode_key(&fs->inodes, parent, name, key, NULL);
-	int error = size < 0 ? size : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, r);
+	int size = mvcc_key_in(fs->mvcc, parent->ino, name, key, NULL);
 
-	if (error || parent == &fs->inodes.root)
-		return error;
-	error = mvcc_get(fs->mvcc, (struct span){key, (size_t)size - strlen(name) - 1}, 0, &dir);
-	/* A directory that was moved away and back has a newer `created` revision. */
-	if (!error && (dir.ino != parent->ino || dir.created.main > revision))
-		error = -ENOENT;
-	record_done(&dir);
-	return error;
+	return size == -ESTALE ? -ENOENT : size;
 }
 
-bool entry_is_stored(struct fs *fs, struct inode *parent, const char *name)
+int entry_get(struct fs *fs, struct inode *parent, const char *name, struct record *r)
 {
-	struct record r = {0};
-	int error = entry_get(fs, parent, name, &r);
+	int error = mvcc_get_in(fs->mvcc, parent->ino, name, r);
 
+	return error == -ESTALE ? -ENOENT : error;
+}
+
+uint64_t entry_ino(struct fs *fs, const struct inode *parent, const char *name)
+{
+	struct rev stored;
+	uint64_t ino;
+
+	return mvcc_locate_in(fs->mvcc, parent->ino, name, &ino, &stored) == 0 ? ino : 0;
+}
+
+uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision)
+{
+	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
+	struct record r = {0};
+	struct rev stored;
+	uint64_t ino = 0;
+
+	if (!slash)
+		return MVCC_ROOT_INO;
+	key.size = (size_t)(slash - (const char *)key.data);
+	mvcc_locate(fs->mvcc, key, &ino, &stored);
+	/* The index suffices if the directory has not changed after `revision`. */
+	if (revision == 0 || (ino && stored.main <= revision))
+		return ino;
+	int error = mvcc_get(fs->mvcc, key, revision, &r);
+	if (error != -ENODATA)
+		ino = r.ino;
 	record_done(&r);
-	return error == 0;
+	return ino;
 }
 
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
@@ -109,6 +127,8 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 {
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 
+	if (rq->name)
+		n->dentry.name_hash = inode_name_hash(rq->inode, rq->name);
 	prune_charge(rq, n);
 	request_record_reply(rq, 0);
 	/* ENOENT means that the kernel has aborted the request, so no FORGET will come for this
@@ -126,7 +146,7 @@ bool entry_is_kept(const struct inode *n)
 
 double entry_name_seconds(const struct fs *fs, const struct inode *n)
 {
-	bool cached = n->kind == INODE_DIR ? permission_may_cache_name(n)
+	bool cached = n->kind == INODE_DIR ? stale_dir_may_cache(n)
 					   : !fs->config.linearizable && n->file.version;
 
 	return cached ? ENTRY_NAME_SECONDS : 0;
@@ -142,7 +162,10 @@ bool entry_may_be_cached(const struct request *rq, const struct inode *n)
 
 double entry_attr_seconds(const struct inode *n)
 {
-	return n->kind == INODE_DIR ? ENTRY_DIR_ATTR_SECONDS : ATTR_DAY_SECONDS;
+	if (n->kind != INODE_DIR)
+		return ATTR_DAY_SECONDS;
+	/* The GETATTR that follows shows that the kernel has moved the dentry (inode_reached). */
+	return n->dir.moved_by ? 0 : ENTRY_DIR_ATTR_SECONDS;
 }
 
 void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
@@ -160,6 +183,16 @@ void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 		st->st_mtim = st->st_ctim = attr_time(names_ns);
 }
 
+struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
+			pid_t thread)
+{
+	struct inode *known = inode_find_dir(&fs->inodes, ino);
+
+	dentry_inval_dir(fs, known);
+	inode_put(&fs->inodes, known);
+	return inode_dir(&fs->inodes, parent, name, ino, thread);
+}
+
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
 			 struct stat *st)
 {
@@ -167,7 +200,7 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 
 	ASSERT(rq->inode->kind == INODE_DIR);
 	if (S_ISDIR(r->mode)) {
-		struct inode *n = inode_dir_since(t, rq->inode, name, r->ino, rq->arrived_ns);
+		struct inode *n = entry_dir(rq->fs, rq->inode, name, r->ino, rq->pid);
 		permission_shown(rq->fs, n, r);
 		entry_stat_dir(n, r, st);
 		return n;
@@ -182,31 +215,41 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	return inode_file(t, r, !settled);
 }
 
-/* Replies to a LOOKUP with an inode of the current tree. If another machine has moved or replaced
- * the parent directory (rq->in_stale_dir), the kernel must not cache the dentry. No notification
- * would reach a name below that directory. */
-static void reply_live(struct request *rq, struct inode *n)
-{
-	double seconds = rq->caches_name ? ENTRY_NAME_SECONDS : entry_name_seconds(rq->fs, n);
-
-	entry_reply(rq, n, &rq->attr, rq->in_stale_dir ? 0 : seconds, entry_attr_seconds(n));
-}
-
 static void reply_file(struct request *rq, int error)
 {
+	struct inode *n = rq->held;
+	double seconds = rq->caches_name ? ENTRY_NAME_SECONDS : entry_name_seconds(rq->fs, n);
+
 	(void)error;
-	reply_live(rq, rq->held);
+	if (rq->defers_refusal) {
+		/* Without cached attributes, stat(2) sends a request that can be refused. */
+		stale_dir_defer(rq, n);
+		entry_reply(rq, n, &rq->attr, 0, 0);
+	} else {
+		entry_reply(rq, n, &rq->attr, seconds, entry_attr_seconds(n));
+	}
+}
+
+static void reply_dir(struct request *rq, int error)
+{
+	struct inode *n = rq->held;
+
+	(void)error;
+	entry_reply(rq, n, &rq->attr, stale_dir_found(rq, n) ? ENTRY_NAME_SECONDS : 0,
+		    entry_attr_seconds(n));
 }
 
 void entry_reply_live(struct request *rq, struct inode *n)
 {
-	if (n->kind == INODE_DIR) {
-		reply_live(rq, n);
-		return;
-	}
-	ASSERT(n->kind == INODE_FILE);
+	ASSERT(n->kind == INODE_DIR || n->kind == INODE_FILE);
 	ASSERT(!rq->held);
 	rq->held = n;
 	inode_hold(&rq->fs->inodes, n);
-	page_inval_await(rq, n, reply_file);
+	if (n->kind == INODE_FILE)
+		page_inval_await(rq, n, reply_file);
+	/* An expiry locks the old parent, and the kernel could not move the dentry out of it. */
+	else if (n->dir.moved_by && n->dir.expiring)
+		dentry_inval_await(rq, reply_dir);
+	else
+		reply_dir(rq, 0);
 }

@@ -25,12 +25,19 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
  * regular file in the store counts too. Callers that submit a command at once leave that check to
  * apply. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored);
-/* Reads the newest record of `name` in the directory `parent`. The store is read by path, and a
- * rename may have given that path to another directory. A file of that other directory gives
- * -ENOENT, like a missing name. The caller frees *r, also after an error. */
+/* The next three functions find `name` in the directory `parent`, wherever the store has that
+ * directory now. A NULL `name` means the directory itself. They return -ENOENT if it was removed.
+ *
+ * entry_key writes the NUL-terminated path, and returns its length. The name need not exist. */
+int entry_key(struct fs *fs, const struct inode *parent, const char *name,
+	      char key[INODE_KEY_SIZE]);
+/* Reads the newest record. The caller frees *r. */
 int entry_get(struct fs *fs, struct inode *parent, const char *name, struct record *r);
-/* Returns whether entry_get finds the name. */
-bool entry_is_stored(struct fs *fs, struct inode *parent, const char *name);
+/* Returns the inode number, or 0 in place of any error. */
+uint64_t entry_ino(struct fs *fs, const struct inode *parent, const char *name);
+/* Returns the inode number of the directory that contained `key` at `revision`, or 0. If `revision`
+ * is 0 or was compacted, the newest revision counts. */
+uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision);
 
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
 				    double name_seconds, double attr_seconds);
@@ -39,6 +46,9 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds,
 		 double attr_seconds);
 
+/* Does inode_dir, and first expires a stale name that the kernel has for the directory. */
+struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
+			pid_t thread);
 /* Returns the inode for the record `r`, found as `name` in rq->inode, and increments its lookup
  * count. *st receives its attributes. */
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,

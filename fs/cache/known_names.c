@@ -2,6 +2,8 @@
  * knows. */
 #include "fs/cache/known_names.h"
 
+#include "fs/cache/entry.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,12 +20,9 @@ struct visit {
 
 static void known_names_visit_name(const struct visit *v, struct inode *dir, const char *name)
 {
-	char key[INODE_KEY_SIZE];
 	struct record r = {0};
-	int size = inode_key(&v->fs->inodes, dir, name, key, NULL);
 
-	if (size >= 0 && mvcc_get(v->fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
-	    file_version_of(&r) > v->since)
+	if (entry_get(v->fs, dir, name, &r) == 0 && file_version_of(&r) > v->since)
 		v->fn(v->ctx, &(struct mvcc_event){.type = MVCC_EVENT_PUT,
 						   .mode = r.mode,
 						   .ino = r.ino,
@@ -36,7 +35,7 @@ static void known_names_visit_dir(const struct visit *v, struct inode *dir)
 {
 	char key[INODE_KEY_SIZE];
 	struct writer after = {0};
-	int size = inode_key(&v->fs->inodes, dir, NULL, key, NULL);
+	int size = entry_key(v->fs, dir, NULL, key);
 
 	for (bool more = size >= 0; more;) {
 		struct mvcc_list list = {0};
@@ -62,7 +61,7 @@ void known_names_changed(struct fs *fs, uint64_t since,
 	size_t count = inodes_live(&fs->inodes, &live);
 
 	for (size_t i = 0; i < count; i++) {
-		if (live[i]->kind == INODE_DIR && !inode_is_replaced(&fs->inodes, live[i]))
+		if (live[i]->kind == INODE_DIR && !live[i]->dir.apart)
 			known_names_visit_dir(&v, live[i]);
 		inode_put(&fs->inodes, live[i]);
 	}

@@ -8,7 +8,6 @@
 #include "store/machine/command/acl.h"
 
 #include <errno.h>
-#include <string.h>
 #include <unistd.h>
 
 /* --- The permissions that the kernel has cached --- */
@@ -71,12 +70,12 @@ void permission_follow(struct fs *fs, struct inode *n, const struct record *r)
 		page_inval_attr(fs, n);
 }
 
-void permission_follow_since(struct fs *fs, struct inode *n, struct span key, uint64_t revision)
+void permission_follow_since(struct fs *fs, struct inode *n, uint64_t revision)
 {
 	struct record r = {0};
 
 	if (n->kind == INODE_DIR && mvcc_directories_revision(fs->mvcc) > revision &&
-	    mvcc_get(fs->mvcc, key, 0, &r) == 0)
+	    file_newest_record(fs->mvcc, n->ino, &r) == 0)
 		permission_follow(fs, n, &r);
 	record_done(&r);
 }
@@ -218,46 +217,32 @@ bool permission_is_public(const struct record *r)
 
 /* --- Checks of directories --- */
 
-static struct span permission_parent_key(struct span key)
-{
-	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
-
-	return (struct span){key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
-}
-
-/* Checks that one directory is still at its path, and that the caller has the access `want` to it.
- * The directory's record is read only if it may have changed. */
-static int permission_check_at(const struct request *rq, struct inode *n, struct span key,
-			       uint64_t revision, unsigned want)
+/* Checks that the caller has the access `want` to one directory. The directory's record is read
+ * only if it may have changed. */
+static int permission_check_one(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct fs *fs = rq->fs;
 	struct record r = {0};
 	struct rev stored;
 	uint64_t ino, followed = fs->followed;
 
-	if (mvcc_locate_hinted(fs->mvcc, key, n->ino, &ino, &stored) != 0)
-		return -ESTALE;
+	if (mvcc_locate_in(fs->mvcc, n->ino, NULL, &ino, &stored) != 0)
+		return -ENOENT;
 	bool known = stored.main <= followed || mvcc_directories_revision(fs->mvcc) <= followed;
-	if (ino == n->ino && stored.main <= revision &&
-	    (rq->uid == 0 || (known && permission_is_settled(rq, n))))
+	if (known && permission_is_settled(rq, n))
 		return 0;
-	int error = mvcc_get(fs->mvcc, key, 0, &r);
-	if (!error)
+	int error = file_newest_record(fs->mvcc, n->ino, &r);
+	if (!error) {
 		permission_follow(fs, n, &r);
-	/* The call gets ESTALE if the directory was not at this path during the whole request. That
-	 * includes a directory that was moved away and back, which has a newer `created`
-	 * revision. */
-	if (error == -ENOENT || (!error && (r.ino != n->ino || r.created.main > revision)))
-		error = -ESTALE;
-	if (!error)
 		error = permission_check(rq, n, &r, want);
+	}
 	record_done(&r);
 	return error;
 }
 
-/* Rechecks search permission on the ancestors of `n`. The kernel may have used stale permissions
- * for them. */
-static int permission_check_above(const struct request *rq, struct inode *n, struct span key)
+/* Rechecks search permission on the directories that the kernel has above `n`. The kernel may have
+ * used stale permissions for them. One that is removed has no permissions to check. */
+static int permission_check_above(const struct request *rq, struct inode *n)
 {
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->followed;
@@ -267,119 +252,38 @@ static int permission_check_above(const struct request *rq, struct inode *n, str
 	if (!behind && !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns))
 		return 0;
 	for (n = inode_parent(&fs->inodes, n); n;) {
-		key = permission_parent_key(key);
 		if (behind || !permission_is_settled(rq, n))
-			error = permission_check_at(rq, n, key, UINT64_MAX, X_OK);
+			error = permission_check_one(rq, n, X_OK);
 		struct inode *above = error ? NULL : inode_parent(&fs->inodes, n);
 		inode_put(&fs->inodes, n);
 		n = above;
 	}
-	return error;
+	return error == -ENOENT ? 0 : error;
 }
 
-int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision,
-			 unsigned want)
+int permission_check_dir(const struct request *rq, struct inode *n, unsigned want)
 {
-	char text[INODE_KEY_SIZE];
-
-	if (rq->uid == 0 && n == &rq->fs->inodes.root)
+	if (rq->uid == 0)
 		return 0;
-	int size = inode_key(&rq->fs->inodes, n, NULL, text, NULL);
-	if (size < 0)
-		return size;
-	if (inode_is_replaced(&rq->fs->inodes, n) ||
-	    inode_is_replayed_since(&rq->fs->inodes, n, rq->arrived_ns))
-		return -ESTALE;
-	const struct span key = {text, (size_t)size};
-	int error = permission_check_at(rq, n, key, revision, want);
-	return error || rq->uid == 0 ? error : permission_check_above(rq, n, key);
+	int error = permission_check_one(rq, n, want);
+	return error ? error : permission_check_above(rq, n);
 }
 
-int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision)
+int permission_check_found(const struct request *rq, struct inode *n)
 {
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
-	int64_t replayed_ns = fs->inodes.replayed_ns;
-	uint64_t state = directories + (uint64_t)replayed_ns + 1;
 
 	/* A successful permission check of this directory stays valid until any directory changes
-	 * in the store, or is moved by a replay for inotify. Either change raises `state`, which is
-	 * never 0. A check after a change says nothing about an earlier read. */
-	if (n->checked == state && directories <= revision && replayed_ns < rq->arrived_ns)
+	 * in the store. */
+	if (rq->uid == 0 || n->checked == directories + 1)
 		return 0;
 	bool quiet = directories <= followed &&
 		     !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);
-	int error = permission_check_dir(rq, n, revision, X_OK);
+	int error = permission_check_dir(rq, n, X_OK);
 	if (!error && quiet && permission_is_settled(rq, n))
-		n->checked = state;
+		n->checked = directories + 1;
 	return error;
-}
-
-static int permission_recheck(const struct request *rq, struct inode *n)
-{
-	int error = n ? permission_check_dir(rq, n, UINT64_MAX, 0) : 0;
-
-	/* A removed directory is no error here, because the state machine will refuse the command
-	 * that follows. */
-	return error == -ENOENT || (error == -ESTALE && permission_has_rewalked(rq, n)) ? 0 : error;
-}
-
-static void permission_revalidated(struct request *rq, int error)
-{
-	if (!error)
-		error = permission_recheck(rq, rq->inode);
-	if (!error)
-		error = permission_recheck(rq, rq->inode2);
-	if (error != -ESTALE)
-		permission_end_walk(rq);
-	rq->after(rq, error);
-}
-
-void permission_revalidate(struct request *rq, request_step *next)
-{
-	rq->after = next;
-	if (rq->inode == &rq->fs->inodes.root && !rq->inode2 && !rq->fs->config.stat_cached)
-		next(rq, 0);
-	else if (rq->fs->config.linearizable)
-		request_read(rq, permission_revalidated);
-	else
-		request_barrier(rq, permission_revalidated);
-}
-
-bool permission_has_rewalked(const struct request *rq, const struct inode *n)
-{
-	rewalk_visit(&rq->fs->rewalks, rq->pid, n->number);
-	int64_t sent_ns = rewalk_since(&rq->fs->rewalks, rq->pid,
-				       PERMISSION_SETTLE_NS + request_age_ns(rq), NULL);
-
-	/* Only the caller's own lookup counts. Otherwise another user could make a call through a
-	 * descriptor follow the directory's path. */
-	if (sent_ns != 0 && n->dentry.rewalked_ns > sent_ns &&
-	    rewalk_has_dir(&rq->fs->rewalks, rq->pid, rq->uid, n->number))
-		return true;
-	rewalk_begin(&rq->fs->rewalks, rq->pid, n->number);
-	return false;
-}
-
-void permission_note_walk(const struct request *rq, struct inode *n)
-{
-	rewalk_visit(&rq->fs->rewalks, rq->pid, n->number);
-	if (rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) == 0)
-		return;
-	n->dentry.rewalked_ns = clock_mono_ns();
-	rewalk_note_dir(&rq->fs->rewalks, rq->pid, rq->uid, n->number);
-}
-
-bool permission_may_cache_name(const struct inode *n)
-{
-	int64_t rewalked_ns = n->dentry.rewalked_ns;
-
-	return rewalked_ns == 0 || !permission_is_recent(rewalked_ns, clock_mono_ns());
-}
-
-void permission_end_walk(const struct request *rq)
-{
-	rewalk_end(&rq->fs->rewalks, rq->pid);
 }
 
 /* --- Data for the state machine's permission check, which commands carry --- */

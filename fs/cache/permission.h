@@ -34,12 +34,12 @@ void permission_set_here(struct fs *fs, struct inode *n, const struct record *r)
  * itself. */
 void permission_forget(struct fs *fs, struct inode *n);
 /* Invalidates the cached attributes of the directory `n` if its permissions differ from those of
- * `r`. `r` is the newest record at the directory's path. */
+ * `r`. `r` is the directory's newest record. */
 void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
 /* Rereads the permissions of a directory whose inode was just made from a record that was read at
  * `revision` or later. The thread that follows the store's events may have handled a change before
  * the inode existed. Does nothing if `n` is no directory. */
-void permission_follow_since(struct fs *fs, struct inode *n, struct span key, uint64_t revision);
+void permission_follow_since(struct fs *fs, struct inode *n, uint64_t revision);
 
 /* Decides by the permission rules of Linux whether a caller other than root has the access `want`
  * to the record `r`. It reads the caller's groups into `c` once, and only if the answer needs them.
@@ -61,40 +61,16 @@ int permission_check_setattr(const struct request *rq, struct inode *n,
 bool permission_is_public(const struct record *r);
 
 /* Checks that the caller may use what the request has just read from the directory `n`. The
- * kernel's own check may have used an old path or old permissions. `n` is not a past version.
- * `revision` is what mvcc_revision returned before the read.
- *
- * Returns -ESTALE if `n` has not stayed at its path since `revision`. The kernel then walks the
- * path again. Returns -EACCES if the caller lacks the access `want` to `n`, and 0 on success.
+ * kernel's own check may have used old permissions. `n` is not a past version. It fails as
+ * permission_check does, or with -ENOENT if `n` was removed. Root always passes.
  *
  * The kernel may use an ancestor's old permissions for PERMISSION_SETTLE_NS after a change. For
  * that long, this function also checks that the caller may search that ancestor. */
-int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision,
-			 unsigned want);
+int permission_check_dir(const struct request *rq, struct inode *n, unsigned want);
 /* Like permission_check_dir with X_OK, for a LOOKUP that has found a name in `n`. If the
  * permissions have not changed for PERMISSION_SETTLE_NS, a success is cached until any directory
  * changes. */
-int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision);
-/* Checks before a change that the directories rq->inode and rq->inode2 (which may be NULL) are
- * still at their paths. It then calls `next`. The check is needed because the kernel caches
- * dentries of directories, so the call may have sent no LOOKUP. This passes a read barrier, also on
- * a serial mount. It overwrites rq->after. */
-void permission_revalidate(struct request *rq, request_step *next);
-
-/* Returns whether the kernel has just repeated this caller's path walk after ESTALE, and found the
- * directory `n`, which has been moved or replaced since. The kernel retries only once, so a second
- * ESTALE would reach the program. */
-bool permission_has_rewalked(const struct request *rq, const struct inode *n);
-/* Records that a LOOKUP has found the directory `n`, in case the kernel is repeating a path walk
- * after ESTALE. */
-void permission_note_walk(const struct request *rq, struct inode *n);
-/* Returns whether the kernel may cache the dentry of the inode `n`. It may not for a while
- * after a system call was retried because of ESTALE, and found `n`. The daemon could otherwise
- * mistake the caller's next system call for that retry, and let it use a stale dentry. */
-bool permission_may_cache_name(const struct inode *n);
-/* Records that the kernel has looked up the last name of the caller's path. Later requests of that
- * thread no longer count as the retry of a system call after ESTALE. */
-void permission_end_walk(const struct request *rq);
+int permission_check_found(const struct request *rq, struct inode *n);
 
 /* Adds to the command what the state machine needs to check the caller's rights on the directory
  * `n`. */

@@ -2,6 +2,7 @@
 #include "fs/cache/prune.h"
 
 #include "base/assertion.h"
+#include "fs/cache/entry.h"
 #include "fs/fuse/connection.h"
 
 #include <errno.h>
@@ -36,8 +37,7 @@ void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 {
 	if (fs->config.inotify)
 		return;
-	const char *path = (const char *)key.data, *slash = memrchr(path, '/', key.size);
-	struct inode *dir = inode_walk(&fs->inodes, path, slash ? (size_t)(slash - path) : 0);
+	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, 0));
 	if (!dir)
 		return;
 	if (!dir->dir.spared_ino || !kernel_knows(&fs->inodes, dir->dir.spared_ino))

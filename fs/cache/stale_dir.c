@@ -1,11 +1,13 @@
-/* stale_dir.c: resolves a directory's path in the store, as the kernel would, after another machine
- * has moved or replaced the directory. */
+/* stale_dir.c: decides which calls may have come through the stale name of a directory. */
 #include "fs/cache/stale_dir.h"
 
+#include "base/clock.h"
+#include "fs/cache/dentry_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/caller.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -13,9 +15,12 @@
  * links needs half as many. */
 #define STEPS_MAX 4096
 #define LINKS_MAX 8
-/* The lookup of a directory by inode number is tried this often, because a rename can race with
- * it. */
-#define LOOKS_MAX 8
+/* A request may arrive this long after its call has passed a cached name. */
+#define IN_FLIGHT_NS INT64_C(1000000000)
+/* The number that fs->rewalks has for a thread that got ESTALE for a file. */
+#define REFUSED_FILE 1u
+
+/* --- What a stale name leads to now --- */
 
 /* A walk of a path in the store, at one revision. */
 struct walk {
@@ -38,16 +43,22 @@ static int walk_read(struct walk *w)
 	return error && error != -ENOENT ? -ESTALE : error;
 }
 
+static int walk_may_search(struct walk *w)
+{
+	if (!S_ISDIR(w->at.mode))
+		return -ENOTDIR;
+	return w->rq->uid ? permission_decide(w->rq, &w->caller, &w->at, X_OK) : 0;
+}
+
 /* Advances a path walk in the store by one path component, `name`, without following a symbolic
  * link. */
 static int walk_step(struct walk *w, const char *name, size_t size)
 {
 	size_t from = w->size + (w->size > 0);
+	int error = walk_may_search(w);
 
-	if (!S_ISDIR(w->at.mode))
-		return -ENOTDIR;
-	if (w->rq->uid && permission_decide(w->rq, &w->caller, &w->at, X_OK) != 0)
-		return -ESTALE;
+	if (error)
+		return error;
 	if (from + size > MVCC_KEY_MAX || ++w->steps > STEPS_MAX)
 		return -ESTALE;
 	w->key[w->size] = '/';
@@ -96,106 +107,251 @@ static int walk_path(struct walk *w, struct span path)
 	return error;
 }
 
-/* Prepares a path walk with the rights of the request's caller. End it with walk_end. */
-static void walk_begin(struct walk *w, const struct request *rq)
+/* Returns the file type of `name` in the directory `dir`, or 0. A new file of this mount counts. */
+static mode_t type_in(struct fs *fs, uint64_t dir, const char *name)
 {
-	*w = (struct walk){.rq = rq};
-	caller_init(&w->caller, rq->fs, rq->uid, rq->gid);
+	struct inode *known = inode_find_dir(&fs->inodes, dir);
+	struct inode *made = known ? inode_created_at(&fs->inodes, known, name) : NULL;
+	struct record r = {0};
+	mode_t type = mvcc_get_in(fs->mvcc, dir, name, &r) == 0 ? r.mode & S_IFMT
+		      : made                                    ? S_IFREG
+								: 0;
+
+	record_done(&r);
+	inode_put(&fs->inodes, made);
+	inode_put(&fs->inodes, known);
+	return type;
 }
 
-/* Walks the path of rq->inode from the root, in the newest revision. */
-static int walk_to_dir(struct walk *w)
+enum likeness {
+	NAMES_MISSING, /* The name is in neither directory. */
+	NAMES_ALIKE,   /* It exists. The old path has one of the same type, or leads nowhere. */
+	NAMES_DIFFER
+};
+
+/* Compares rq->name in its directory with that name at the path that the directory had before
+ * `left` moved. What lies at that path is never returned. */
+static enum likeness compare_names(const struct request *rq, const struct inode *left)
 {
+	struct fs *fs = rq->fs;
+	struct walk w = {.rq = rq, .revision = mvcc_revision(fs->mvcc)};
 	char path[INODE_KEY_SIZE];
-	int size = inode_key(&w->rq->fs->inodes, w->rq->inode, NULL, path, NULL);
+	mode_t own = type_in(fs, rq->inode->ino, rq->name);
 
-	w->revision = mvcc_revision(w->rq->fs->mvcc);
-	w->size = 0;
-	int error = size < 0 ? -ESTALE : walk_read(w);
-	return error ? error : walk_path(w, (struct span){path, (size_t)size});
-}
-
-/* Continues the path walk at the current path of the directory rq->inode, which may have been
- * renamed. As on a local disk, a process that has just looked a directory up may still use it after
- * a rename. */
-static int walk_to_moved(struct walk *w)
-{
-	struct mvcc *m = w->rq->fs->mvcc;
-	uint64_t ino = w->rq->inode->ino;
-
-	for (int looks = 0; looks < LOOKS_MAX; looks++) {
-		w->revision = mvcc_revision(m);
-		int size = mvcc_key_of(m, ino, w->key);
-		if (size < 0)
-			break;
-		w->size = (size_t)size;
-		if (walk_read(w) == 0 && w->at.ino == ino)
-			return 0;
-	}
-	return -ESTALE;
-}
-
-/* Ends a path walk, and returns `error`. On success *out receives the record that the walk has
- * reached. Otherwise that record is freed. */
-static int walk_end(struct walk *w, int error, struct record *out)
-{
-	if (error)
-		record_done(&w->at);
-	else
-		*out = w->at;
-	return error;
-}
-
-/* Looks rq->name up at the old path of rq->inode, only to learn whether a new path walk would fail.
- * What lies there is never returned, because another user may have put it there. */
-static int walk_to_missing(struct walk *w)
-{
-	int error = walk_to_dir(w);
-
+	caller_init(&w.caller, fs, rq->uid, rq->gid);
+	int size = inode_former_path(&fs->inodes, rq->inode, left, path);
+	int error = size < 0 ? size : walk_read(&w);
 	if (!error)
-		error = walk_step(w, w->rq->name, strlen(w->rq->name));
-	return error ? error : -ESTALE;
+		error = walk_path(&w, (struct span){path, (size_t)size});
+	if (!error)
+		error = walk_may_search(&w);
+	bool unreachable = error == -ENOENT || error == -ENOTDIR || error == -EACCES;
+	bool alike = unreachable || (!error && type_in(fs, w.at.ino, rq->name) == own);
+	record_done(&w.at);
+	return !alike ? NAMES_DIFFER : own ? NAMES_ALIKE : NAMES_MISSING;
 }
 
-/* Returns whether a replay for inotify has ever moved rq->inode, and the directory has rq->name. A
- * late replay can give the inode a path that the caller never used. */
-static bool is_in_replayed_dir(struct walk *w)
-{
-	const struct request *rq = w->rq;
+/* --- Which calls may have used a stale name --- */
 
-	return inode_is_replayed_since(&rq->fs->inodes, rq->inode, 1) && walk_to_moved(w) == 0 &&
-	       walk_step(w, rq->name, strlen(rq->name)) == 0;
+/* Returns whether a request that arrives at `at_ns` may have passed a stale name of `n`. */
+static bool may_be_stale(const struct inode *n, int64_t at_ns, int64_t in_flight_ns)
+{
+	return n->dir.expiring || (n->dir.left_ns && at_ns < n->dir.expired_ns + in_flight_ns);
 }
 
-int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out)
+/* Returns whether the thread's calls can't be using the stale name of `n`. Either the thread has
+ * started over since that name was expired, or it has looked the directory up itself. */
+static bool is_past_name(const struct request *rq, const struct inode *n)
 {
-	struct walk w;
+	struct rewalks *t = &rq->fs->rewalks;
+	int64_t named_ns = n->dentry.named_ns, since_ns = rq->arrived_ns - IN_FLIGHT_NS;
 
-	walk_begin(&w, rq);
-	if (rewalked && walk_to_moved(&w) == 0)
-		return walk_end(&w, walk_step(&w, rq->name, strlen(rq->name)), out);
-	int error = walk_to_missing(&w);
-	/* A directory also looks stale while this mount renames it. Its old path must not decide
-	 * that a name is missing, because the caller may have come through a descriptor. */
-	if (!rewalked && error != -ESTALE &&
-	    inode_is_renamed_since(&rq->fs->inodes, rq->inode, rq->arrived_ns)) {
-		error = walk_to_moved(&w);
-		if (!error)
-			error = walk_step(&w, rq->name, strlen(rq->name));
-	} else if (error != -ESTALE && is_in_replayed_dir(&w)) {
-		error = -ESTALE;
-	}
-	return walk_end(&w, error ? error : -ESTALE, out);
+	return (!n->dir.expiring && rewalk_last(t, rq->pid) > n->dir.left_ns) ||
+	       rewalk_has_dir(t, rq->pid, n->number, named_ns > since_ns ? named_ns : since_ns);
 }
 
-int stale_dir_record(const struct request *rq, struct record *out)
+/* Returns a reference to the nearest directory at or above `from` whose stale name the call may
+ * have used, or NULL. It queues the expiry of all stale names on the way. */
+static struct inode *find_stale(const struct request *rq, struct inode *from, int64_t in_flight_ns)
 {
-	struct walk w;
+	struct fs *fs = rq->fs;
+	struct inode *stale = NULL;
 	struct rev stored;
 
-	if (mvcc_locate_inode(rq->fs->mvcc, rq->inode->ino, &stored) == 0)
-		return mvcc_get_stored(rq->fs->mvcc, stored, out) == 0 ? 0 : -ESTALE;
-	walk_begin(&w, rq);
-	int error = walk_to_dir(&w);
-	return walk_end(&w, error || w.links > 0 || !S_ISDIR(w.at.mode) ? -ESTALE : 0, out);
+	if (!from || from->kind != INODE_DIR || from == &fs->inodes.root || rq->pid == fs->repeater)
+		return NULL;
+	/* Each move raises `state`, which is never 0. A removal does not. */
+	uint64_t state = mvcc_directories_revision(fs->mvcc) + fs->inodes.moves + 1;
+	if (from->dir.placed == state && mvcc_locate_inode(fs->mvcc, from->ino, &stored) == 0)
+		return NULL;
+	bool quiet = true;
+	inode_hold(&fs->inodes, from);
+	for (struct inode *n = from, *above; n; n = above) {
+		inode_reached(n, rq->pid);
+		dentry_inval_dir(fs, n);
+		/* An older request of another thread may still be waiting for its barrier. */
+		quiet = quiet && !n->dir.moved_by &&
+			!may_be_stale(n, rq->arrived_ns - fs->settings->timeout_ns, IN_FLIGHT_NS);
+		above = inode_parent(&fs->inodes, n);
+		if (!stale && may_be_stale(n, rq->arrived_ns, in_flight_ns) && !is_past_name(rq, n))
+			stale = n;
+		else
+			inode_put(&fs->inodes, n);
+	}
+	if (quiet)
+		from->dir.placed = state;
+	return stale;
+}
+
+bool stale_dir_is_possible(const struct request *rq, struct inode *n)
+{
+	struct inode *stale = find_stale(rq, n, IN_FLIGHT_NS);
+
+	inode_put(&rq->fs->inodes, stale);
+	return stale != NULL;
+}
+
+/* Does find_stale for each directory of the request, and returns the first result. */
+static struct inode *find_any_stale(const struct request *rq)
+{
+	struct inode *const dirs[] = {rq->inode, rq->inode2, rq->held}, *first = NULL;
+	int64_t in_flight_ns = rq->dir_use == STALE_DIR_DESCRIPTOR ? 0 : IN_FLIGHT_NS;
+
+	for (size_t i = 0; i < sizeof(dirs) / sizeof(*dirs); i++) {
+		struct inode *stale = find_stale(rq, dirs[i], in_flight_ns);
+		if (first)
+			inode_put(&rq->fs->inodes, stale);
+		else
+			first = stale;
+	}
+	return first;
+}
+
+static bool is_lookup(const struct request *rq)
+{
+	return rq->dir_use == STALE_DIR_LOOKUP || rq->dir_use == STALE_DIR_SPECIAL;
+}
+
+/* If the kernel has a dentry for the name, it repeats the LOOKUP after ESTALE before it starts the
+ * call over. That LOOKUP must get ESTALE too. Returns the number by which to recognize it, or 0. */
+static uint64_t repeated_lookup(const struct request *rq)
+{
+	if (!is_lookup(rq))
+		return 0;
+	uint64_t hash = inode_name_hash(rq->inode, rq->name);
+	return inodes_have_name(&rq->fs->inodes, hash) ? hash : 0;
+}
+
+/* Ends the check once the stale names are expired, or the wait for that is over. */
+static void check_expired(struct request *rq, int error)
+{
+	struct inode *stale = find_any_stale(rq);
+
+	if (!stale) {
+		rq->after_dirs(rq, error);
+		return;
+	}
+	enum likeness names =
+		rq->dir_use == STALE_DIR_LOOKUP ? compare_names(rq, stale) : NAMES_DIFFER;
+	stale->dentry.rewalked_ns = clock_mono_ns();
+	inode_put(&rq->fs->inodes, stale);
+	if (names == NAMES_DIFFER) {
+		rewalk_begin(&rq->fs->rewalks, rq->pid, repeated_lookup(rq));
+		error = -ESTALE;
+	}
+	rq->defers_refusal = names == NAMES_ALIKE;
+	rq->after_dirs(rq, names == NAMES_MISSING ? -ENOENT : error);
+}
+
+static void check_now(struct request *rq, int error)
+{
+	struct fs *fs = rq->fs;
+	uint64_t refused = rewalk_take(&fs->rewalks, rq->pid, IN_FLIGHT_NS + request_age_ns(rq));
+	struct inode *stale = error ? NULL : find_any_stale(rq);
+
+	if (refused && is_lookup(rq) && refused == inode_name_hash(rq->inode, rq->name))
+		error = -ESTALE;
+	/* The call has already started over, so it is past the names that are stale now. */
+	if (stale && refused == REFUSED_FILE)
+		rewalk_begin(&fs->rewalks, rq->pid, 0);
+	inode_put(&fs->inodes, stale);
+	if (stale && !error)
+		dentry_inval_await(rq, check_expired);
+	else
+		rq->after_dirs(rq, error);
+}
+
+void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next)
+{
+	rq->dir_use = use;
+	rq->after_dirs = next;
+	check_now(rq, 0);
+}
+
+void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_step *next)
+{
+	rq->dir_use = use;
+	rq->after_dirs = next;
+	if (rq->fs->config.linearizable)
+		request_read(rq, check_now);
+	else
+		request_barrier(rq, check_now);
+}
+
+void stale_dir_defer(const struct request *rq, const struct inode *n)
+{
+	rewalk_owe(&rq->fs->rewalks, rq->pid, n->id);
+}
+
+bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id)
+{
+	struct rewalks *t = &fs_of(req)->rewalks;
+	pid_t thread = fuse_req_ctx(req)->pid;
+
+	if (!rewalk_is_owed(t, thread, id, IN_FLIGHT_NS))
+		return false;
+	rewalk_begin(t, thread, 0);
+	request_refuse(req, -ESTALE);
+	return true;
+}
+
+/* --- What the kernel may cache --- */
+
+bool stale_dir_found(const struct request *rq, struct inode *n)
+{
+	struct rewalks *t = &rq->fs->rewalks;
+
+	if (rewalk_since(t, rq->pid, IN_FLIGHT_NS + request_age_ns(rq), NULL))
+		n->dentry.rewalked_ns = clock_mono_ns();
+	/* The directory may have moved since it was read. The event of that move expires only a
+	 * name that counts as cached, and may have come already. */
+	if (stale_dir_may_cache(n)) {
+		n->dentry.named_ns = clock_mono_ns();
+		dentry_inval_dir(rq->fs, n);
+	}
+	bool cached = stale_dir_may_cache(n);
+	if (!cached)
+		rewalk_note_dir(t, rq->pid, n->number);
+	return cached;
+}
+
+bool stale_dir_may_cache(const struct inode *n)
+{
+	int64_t rewalked_ns = n->dentry.rewalked_ns;
+
+	if (!rewalked_ns && !n->dir.left_ns)
+		return !n->dir.moved_by;
+	int64_t now_ns = clock_mono_ns();
+	return !n->dir.moved_by && now_ns - rewalked_ns >= IN_FLIGHT_NS &&
+	       !may_be_stale(n, now_ns, IN_FLIGHT_NS);
+}
+
+void stale_dir_note_refusal(const struct request *rq)
+{
+	rewalk_begin(&rq->fs->rewalks, rq->pid, REFUSED_FILE);
+}
+
+void stale_dir_end_walk(const struct request *rq)
+{
+	rewalk_end(&rq->fs->rewalks, rq->pid);
 }

@@ -1,27 +1,60 @@
-/* stale_dir.h: answers requests on a "stale" directory, which another machine has moved or
- * replaced.
+/* stale_dir.h: keeps calls by path out of a directory that has left that path.
  *
- * The kernel caches the names of directories, so a path can lead it into a stale one. The usual
- * answer is ESTALE, after which the kernel walks the path again. The kernel does not do that twice
- * in one system call, nor for the last path component of calls such as mkdir(2). These functions
- * find the answer for those cases. Any thread may call them. docs/design/rights.md gives the
- * reasons. */
+ * The kernel caches the names of directories. After another machine has moved or removed one, its
+ * old name is "stale" until the daemon has expired it. FUSE does not tell a call through that name
+ * from one through a working directory or a descriptor. So each thread gets ESTALE once, after the
+ * expiry. The kernel repeats the call: a path then leads to the right directory, and a held
+ * directory answers by its inode number.
+ *
+ * This concerns only freshness. Rights never depend on it, because a request reads and changes only
+ * the directory that it names. Any thread may call these functions. docs/design/rights.md gives
+ * the reasons. */
 #ifndef TALLY_FS_CACHE_STALE_DIR_H
 #define TALLY_FS_CACHE_STALE_DIR_H
 
 #include "fs/fuse/request.h"
 
-/* Looks up rq->name in rq->inode, a directory that another machine has moved or replaced.
- * `rewalked` says whether the kernel has already repeated its path walk (permission_has_rewalked).
- * Only then can the result be 0, with the record in *out. Returns -ENOENT or -ENOTDIR if a new path
- * walk would fail with that error, and -ESTALE if the kernel must walk the path again. In a second
- * walk, or while this mount renames it, a directory that still exists gives the answer itself. The
- * record is never one of another directory. */
-int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out);
-/* Reads the record to report for rq->inode, a directory that another machine has moved or replaced.
- * The kernel checks calls by that record, so it is the directory's own. Only a removed directory
- * shows its successor, because a second ESTALE in one path walk would reach the program. Returns 0
- * or -ESTALE. */
-int stale_dir_record(const struct request *rq, struct record *out);
+enum stale_dir_use {
+	/* The kernel repeats the call after ESTALE. */
+	STALE_DIR_CALL,
+	/* The request is a LOOKUP, for which ESTALE is the last resort: mkdir(2) does not repeat
+	 * it, and other calls may repeat it without starting over. It gets -ENOENT if rq->name is
+	 * neither in the directory nor at its old path. If the name exists, the check may instead
+	 * pass with rq->defers_refusal set. */
+	STALE_DIR_LOOKUP,
+	/* The request is a LOOKUP of a name such as NAME@120, which no record has. */
+	STALE_DIR_SPECIAL,
+	/* The call may be fchmod(2) or the like, which the kernel does not repeat. It is refused
+	 * only if it has arrived before the expiry. */
+	STALE_DIR_DESCRIPTOR
+};
+
+/* Calls `next` with -ESTALE if the call may have come through a stale name, and otherwise with 0.
+ * It checks the directories among rq->inode, rq->inode2 and rq->held, and all those above them. It
+ * goes by this node's state, so pass a read barrier first. It overwrites rq->after. */
+void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next);
+/* Passes a read barrier, and then does stale_dir_check. Use it for a change that may have sent no
+ * LOOKUP with a barrier. */
+void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_step *next);
+/* Returns whether a call in the directory `n` may have come through a stale name. */
+bool stale_dir_is_possible(const struct request *rq, struct inode *n);
+
+/* Records that a LOOKUP with rq->defers_refusal has found the file `n`. */
+void stale_dir_defer(const struct request *rq, const struct inode *n);
+/* Answers a request for the inode `id` with ESTALE if its LOOKUP has deferred that, and returns
+ * whether it did. Each operation that can follow the LOOKUP of a file begins with this. */
+bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id);
+
+/* Records that a reply gives the caller a name of the directory `n`. Returns whether the kernel may
+ * cache that name. */
+bool stale_dir_found(const struct request *rq, struct inode *n);
+/* Returns whether the kernel may cache a name of the inode `n`. It may not while threads get
+ * ESTALE for `n`, or while a repeated call may be using it. */
+bool stale_dir_may_cache(const struct inode *n);
+/* Records that the caller gets ESTALE for a file. The kernel repeats a call only once, so that
+ * ESTALE must count for the file's directory too. */
+void stale_dir_note_refusal(const struct request *rq);
+/* Records that the caller's system call walks no further path. */
+void stale_dir_end_walk(const struct request *rq);
 
 #endif

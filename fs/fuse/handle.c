@@ -178,7 +178,7 @@ void handles_drop(struct fs *fs)
 		handle_close(fs, LIST_FIRST(&fs->handles));
 }
 
-static bool same_process(pid_t thread, pid_t other)
+bool handle_same_process(pid_t thread, pid_t other)
 {
 	char name[64];
 
@@ -199,7 +199,7 @@ bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 		 * match too. */
 		if (!h->writes || h->opener == other || (thread == 0 && h->uid != uid))
 			continue;
-		if (same_process(thread, h->opener))
+		if (handle_same_process(thread, h->opener))
 			return true;
 		other = h->opener;
 	}
@@ -218,7 +218,7 @@ bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread)
 			openers[count++] = h->opener;
 	pthread_mutex_unlock(&fs->open_lock);
 	for (size_t i = 0; i < count; i++)
-		if (same_process(thread, openers[i]))
+		if (handle_same_process(thread, openers[i]))
 			return true;
 	return count == OPENERS_MAX;
 }
@@ -250,7 +250,7 @@ bool handle_closed_by_opener(const struct handle *h, pid_t thread)
 {
 	char name[64];
 
-	if (thread <= 0 || h->opener <= 0 || same_process(thread, h->opener))
+	if (thread <= 0 || h->opener <= 0 || handle_same_process(thread, h->opener))
 		return true;
 	snprintf(name, sizeof(name), "/proc/%d", (int)h->opener);
 	return access(name, F_OK) != 0 && errno == ENOENT;

@@ -116,6 +116,8 @@ bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid);
 /* Returns whether the process of `thread` opened a handle of the inode that is still open. It also
  * returns true if there are too many openers to compare. The caller holds no lock. */
 bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread);
+/* Returns whether two threads belong to one process. It reads /proc, which is slow. */
+bool handle_same_process(pid_t thread, pid_t other);
 /* Returns whether a handle other than `but` (which may be NULL) is still writing the file. A closed
  * handle whose changes are all written back does not count, since its RELEASE may just be late. The
  * caller holds n->file.lock. */

@@ -138,7 +138,7 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) ||
 	    rq->name2)
 		return out->ino != 0;
-	int size = inode_key(&rq->fs->inodes, n, rq->name, out->key, NULL);
+	int size = mvcc_key_in(rq->fs->mvcc, n->ino, rq->name, out->key, NULL);
 	out->key_size = size < 0 ? 0 : (size_t)size;
 	return size >= 0;
 }

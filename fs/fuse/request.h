@@ -29,6 +29,8 @@ struct request {
 	struct inode *held;
 	/* A second inode reference, or NULL. The request drops it when it ends. */
 	struct inode *held2;
+	/* References to the directories that a rename in flight moves, or NULL. */
+	struct inode *renamed[2];
 	struct handle *handle;
 	struct directory *directory;
 	struct fuse_pollhandle *poll;
@@ -58,9 +60,13 @@ struct request {
 	uint32_t uid;
 	uint32_t gid;
 	int64_t arrived_ns; /* The monotonic time at which the request arrived. */
-	/* True if another machine has moved or replaced the directory of this LOOKUP
-	 * (stale_dir.h). */
-	bool in_stale_dir;
+	/* The step to run after stale_dir_check, and what kind of call it checks (stale_dir.h). */
+	request_step *after_dirs;
+	unsigned dir_use;
+	/* True if this LOOKUP leaves its ESTALE to the next request of the call (stale_dir.h). */
+	bool defers_refusal;
+	/* The monotonic time at which dentry_inval_await stops waiting. */
+	int64_t awaits_until_ns;
 	/* True if the kernel may cache the name of the file that this LOOKUP has found
 	 * (cached_name.h). */
 	bool caches_name;
@@ -73,7 +79,7 @@ struct request {
 	struct lock_ask *ask;
 	/* The step to run after a wait, such as for a writeback or a page invalidation. */
 	request_step *after;
-	/* The step to run when the writeback that writeback_quietly started has ended. */
+	/* The step to run after writeback_quietly or directory_revalidate. */
 	request_step *then;
 	/* The step to run once the changes to files that were closed on this mount are committed
 	 * and visible (held_save_await_closed). */

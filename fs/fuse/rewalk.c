@@ -14,62 +14,89 @@ void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number)
 
 	slot->thread = thread;
 	slot->number = number;
-	slot->last_dir = 0;
+	slot->ended = false;
+	slot->owed = 0;
 	slot->dirs_count = 0;
 	slot->sent_ns = clock_mono_ns();
+}
+
+int64_t rewalk_last(struct rewalks *t, pid_t thread)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+
+	return slot->thread == thread ? slot->sent_ns : 0;
 }
 
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number)
 {
 	struct rewalk *slot = rewalk_slot(t, thread);
-	int64_t sent_ns = slot->sent_ns;
+	int64_t sent_ns = rewalk_last(t, thread);
 
 	if (number)
 		*number = slot->number;
-	return sent_ns != 0 && slot->thread == thread && clock_mono_ns() - sent_ns < limit_ns
-		       ? sent_ns
+	return sent_ns != 0 && !slot->ended && clock_mono_ns() - sent_ns < limit_ns ? sent_ns : 0;
+}
+
+uint64_t rewalk_take(struct rewalks *t, pid_t thread, int64_t limit_ns)
+{
+	return rewalk_since(t, thread, limit_ns, NULL)
+		       ? atomic_exchange(&rewalk_slot(t, thread)->number, 0)
 		       : 0;
 }
 
-void rewalk_note_dir(struct rewalks *t, pid_t thread, uid_t uid, uint64_t number)
+/* Returns the thread's slot, which it may take from another thread. */
+static struct rewalk *rewalk_claim(struct rewalks *t, pid_t thread)
 {
 	struct rewalk *slot = rewalk_slot(t, thread);
+
+	if (slot->thread != thread) {
+		slot->sent_ns = 0;
+		slot->owed = 0;
+		slot->dirs_count = 0;
+		slot->thread = thread;
+	}
+	return slot;
+}
+
+void rewalk_owe(struct rewalks *t, pid_t thread, uint64_t number)
+{
+	struct rewalk *slot = rewalk_claim(t, thread);
+
+	slot->owed_ns = clock_mono_ns();
+	slot->owed = number;
+}
+
+bool rewalk_is_owed(struct rewalks *t, pid_t thread, uint64_t number, int64_t limit_ns)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+
+	return number != 0 && slot->owed == number && slot->thread == thread &&
+	       clock_mono_ns() - slot->owed_ns < limit_ns;
+}
+
+void rewalk_note_dir(struct rewalks *t, pid_t thread, uint64_t number)
+{
+	struct rewalk *slot = rewalk_claim(t, thread);
 	struct rewalk_dir *dir = &slot->dirs[slot->dirs_count++ % REWALK_DIRS];
 
-	dir->uid = uid;
 	dir->number = number;
+	dir->found_ns = clock_mono_ns();
 }
 
-bool rewalk_has_dir(struct rewalks *t, pid_t thread, uid_t uid, uint64_t number)
+bool rewalk_has_dir(struct rewalks *t, pid_t thread, uint64_t number, int64_t since_ns)
 {
 	struct rewalk *slot = rewalk_slot(t, thread);
 
-	for (unsigned i = 0; i < slot->dirs_count && i < REWALK_DIRS; i++)
-		if (slot->dirs[i].number == number && slot->dirs[i].uid == uid)
+	for (unsigned i = 0; slot->thread == thread && i < slot->dirs_count && i < REWALK_DIRS; i++)
+		if (slot->dirs[i].number == number && slot->dirs[i].found_ns > since_ns)
 			return true;
 	return false;
-}
-
-void rewalk_arrive(struct rewalks *t, pid_t thread, uint64_t number)
-{
-	struct rewalk *slot = rewalk_slot(t, thread);
-
-	if (slot->sent_ns != 0 && slot->thread == thread)
-		slot->last_dir = number + 1;
-}
-
-void rewalk_visit(struct rewalks *t, pid_t thread, uint64_t number)
-{
-	uint64_t last_dir = rewalk_slot(t, thread)->last_dir;
-
-	if (last_dir != 0 && last_dir != number + 1)
-		rewalk_end(t, thread);
 }
 
 void rewalk_end(struct rewalks *t, pid_t thread)
 {
 	struct rewalk *slot = rewalk_slot(t, thread);
 
-	if (slot->sent_ns != 0 && slot->thread == thread)
-		slot->sent_ns = 0;
+	if (slot->thread == thread && !slot->ended)
+		slot->ended = true;
 }

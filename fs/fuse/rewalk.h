@@ -16,25 +16,25 @@
 #define REWALK_SLOTS 1024u
 #define REWALK_DIRS 8u
 
-/* A directory that a repeated walk has found. */
+/* A directory that a thread has looked up, and whose name the kernel was told not to cache. */
 struct rewalk_dir {
 	_Atomic uint64_t number;
-	/* The caller's user. All callers outside the daemon's PID namespace count as thread 0. */
-	_Atomic uid_t uid;
+	_Atomic int64_t found_ns;
 };
 
 struct rewalk {
 	_Atomic pid_t thread;
-	/* The monotonic time when the thread got ESTALE, or 0 if the slot is free. */
+	/* The monotonic time when the thread got ESTALE, or 0. */
 	_Atomic int64_t sent_ns;
-	/* The serial number (`number` in struct inode) of the inode for which the thread got
-	 * ESTALE. */
+	/* True once the system call that got ESTALE is complete. */
+	atomic_bool ended;
+	/* A number by which the user of the table recognizes the thread's next request. */
 	_Atomic uint64_t number;
-	/* The serial number of the directory in which the repeated walk has found its last name,
-	 * plus 1. It is 0 until then. */
-	_Atomic uint64_t last_dir;
-	/* The number of directories that the thread has looked up since its ESTALE. The ring
-	 * `dirs` has the last of them. */
+	/* The node id of a file for which the thread is yet to get ESTALE, or 0, and the
+	 * monotonic time since when. */
+	_Atomic uint64_t owed;
+	_Atomic int64_t owed_ns;
+	/* The ring `dirs` has the last of the `dirs_count` directories that were noted. */
 	atomic_uint dirs_count;
 	struct rewalk_dir dirs[REWALK_DIRS];
 };
@@ -44,25 +44,26 @@ struct rewalks {
 	struct rewalk slots[REWALK_SLOTS];
 };
 
-/* Records that the thread is about to get ESTALE for the inode with this `number`. */
+/* Records that the thread is about to get ESTALE. */
 void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number);
-/* Returns when the thread got ESTALE, or 0 if that was not within the last `limit_ns`. Unless
- * `number` is NULL, it gets the number of the stale inode. */
+/* Returns when the thread got ESTALE, or 0 if that was not within the last `limit_ns` or the call
+ * has ended. Unless `number` is NULL, it gets the number that rewalk_begin was given. */
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number);
-/* Records that the thread has looked up the directory with this `number`, as user `uid`. Call it
- * only if rewalk_since knows the thread. */
-void rewalk_note_dir(struct rewalks *t, pid_t thread, uid_t uid, uint64_t number);
-/* Returns whether the directory is among the last REWALK_DIRS that the thread has looked up since
- * its ESTALE, as user `uid`. Call it only if rewalk_since knows the thread. */
-bool rewalk_has_dir(struct rewalks *t, pid_t thread, uid_t uid, uint64_t number);
-/* Records that the repeated walk has found its last name, in the directory with this `number`. The
- * kernel looks that name up again if it had cached another inode for it. So the ESTALE is not
- * forgotten yet. */
-void rewalk_arrive(struct rewalks *t, pid_t thread, uint64_t number);
-/* Forgets the ESTALE if the repeated walk has found its last name in another directory than
- * `number`. A request for this directory then belongs to the thread's next system call. */
-void rewalk_visit(struct rewalks *t, pid_t thread, uint64_t number);
-/* Forgets that the thread got ESTALE. Call it when the thread's system call is complete. */
+/* Like rewalk_since, but returns the number or 0, and resets it to 0. */
+uint64_t rewalk_take(struct rewalks *t, pid_t thread, int64_t limit_ns);
+/* Returns when the thread last got ESTALE, even if that call has ended, or 0. */
+int64_t rewalk_last(struct rewalks *t, pid_t thread);
+/* Records that the thread is yet to get ESTALE for the file with the node id `number`. Any other
+ * ESTALE settles that too. */
+void rewalk_owe(struct rewalks *t, pid_t thread, uint64_t number);
+/* Returns whether rewalk_owe has recorded this within the last `limit_ns`. */
+bool rewalk_is_owed(struct rewalks *t, pid_t thread, uint64_t number, int64_t limit_ns);
+/* Records that the thread has looked up the directory with this serial `number`. */
+void rewalk_note_dir(struct rewalks *t, pid_t thread, uint64_t number);
+/* Returns whether the directory is among the last REWALK_DIRS that were noted for the thread, at a
+ * time after `since_ns`. */
+bool rewalk_has_dir(struct rewalks *t, pid_t thread, uint64_t number, int64_t since_ns);
+/* Records that the thread's system call is complete. */
 void rewalk_end(struct rewalks *t, pid_t thread);
 
 #endif

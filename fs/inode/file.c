@@ -552,19 +552,7 @@ int file_take_over(struct file *f, struct mvcc *m, struct record *newer)
 
 int file_newest_record(struct mvcc *m, uint64_t ino, struct record *r)
 {
-	char key[MVCC_KEY_MAX];
-	int error = -ENOENT;
+	int error = mvcc_get_in(m, ino, NULL, r);
 
-	/* A rename between mvcc_key_of and mvcc_get makes the read miss, so it is retried. */
-	for (int looks = 0; error == -ENOENT && looks < 8; looks++) {
-		int size = mvcc_key_of(m, ino, key);
-		if (size < 0)
-			return size;
-		error = mvcc_get(m, (struct span){key, (size_t)size}, 0, r);
-		if (!error && r->ino != ino) {
-			record_done(r);
-			error = -ENOENT;
-		}
-	}
-	return error;
+	return error == -ESTALE ? -ENOENT : error;
 }

@@ -28,6 +28,7 @@ void inodes_init(struct inodes *t, uint64_t dirty_max)
 	budget_init(&t->budget, INODES_BYTES_MAX);
 	budget_init(&t->dirty_budget, dirty_max);
 	t->buckets = xcalloc(t->buckets_count, sizeof(*t->buckets));
+	t->dirs = xcalloc(t->buckets_count, sizeof(*t->dirs));
 	t->root =
 		(struct inode){.kind = INODE_DIR, .type = S_IFDIR, .ino = MVCC_ROOT_INO, .refs = 1};
 }
@@ -56,7 +57,7 @@ static uint64_t hash_ino(uint64_t ino)
 	return h ^ h >> 32;
 }
 
-static uint64_t hash_name(const struct inode *parent, const char *name)
+uint64_t inode_name_hash(const struct inode *parent, const char *name)
 {
 	uint64_t h = UINT64_C(0xcbf29ce484222325) ^ (uint64_t)(uintptr_t)parent;
 
@@ -74,7 +75,7 @@ static uint64_t hash_past(uint64_t ino, uint64_t rev)
  * old revisions by inode number and revision. Other inodes are never searched for. */
 static struct inode_list *bucket_of(const struct inodes *t, const struct inode *n)
 {
-	uint64_t hash = n->dir.found ? hash_name(n->parent, n->name)
+	uint64_t hash = n->dir.found ? inode_name_hash(n->parent, n->name)
 			: n->kind == INODE_PAST
 				? hash_past(n->ino, n->virt.rev)
 				: hash_ino(n->kind == INODE_FILE ? n->ino : n->number);
@@ -82,9 +83,18 @@ static struct inode_list *bucket_of(const struct inodes *t, const struct inode *
 	return &t->buckets[hash & (t->buckets_count - 1)];
 }
 
-static void chain_insert(struct inode_list *bucket, struct inode *n)
+static struct inode_list *dirs_of(const struct inodes *t, uint64_t ino)
 {
+	return &t->dirs[hash_ino(ino) & (t->buckets_count - 1)];
+}
+
+static void chain_insert(struct inodes *t, struct inode *n)
+{
+	struct inode_list *bucket = bucket_of(t, n), *dirs = dirs_of(t, n->ino);
+
 	LIST_INSERT_HEAD(bucket, n, chain);
+	if (n->kind == INODE_DIR)
+		LIST_INSERT_HEAD(dirs, n, dir.by_ino);
 }
 
 static void table_grow(struct inodes *t)
@@ -94,10 +104,12 @@ static void table_grow(struct inodes *t)
 
 	t->buckets_count *= 2;
 	t->buckets = xcalloc(t->buckets_count, sizeof(*t->buckets));
+	free(t->dirs);
+	t->dirs = xcalloc(t->buckets_count, sizeof(*t->dirs));
 	for (size_t i = 0; i < count; i++)
 		for (struct inode *n = LIST_FIRST(&old[i]), *next; n; n = next) {
 			next = LIST_NEXT(n, chain);
-			chain_insert(bucket_of(t, n), n);
+			chain_insert(t, n);
 		}
 	free(old);
 }
@@ -107,7 +119,7 @@ static void table_add(struct inodes *t, struct inode *n)
 	ASSERT(!n->chain.le_prev);
 	if (t->count >= t->buckets_count)
 		table_grow(t);
-	chain_insert(bucket_of(t, n), n);
+	chain_insert(t, n);
 	t->count++;
 }
 
@@ -117,6 +129,8 @@ static void table_remove(struct inodes *t, struct inode *n)
 		return;
 	ASSERT(t->count > 0);
 	LIST_REMOVE(n, chain);
+	if (n->kind == INODE_DIR)
+		LIST_REMOVE(n, dir.by_ino);
 	n->chain.le_prev = NULL;
 	t->count--;
 }
@@ -149,6 +163,7 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 		if (n->kind == INODE_FILE || n->kind == INODE_PAST)
 			file_done(&n->file);
 		free(n->name);
+		free(n->dir.left_path);
 		free(n->virt.key);
 		free(n->creation.creator);
 		free(n);
@@ -180,15 +195,32 @@ static void inode_set_name(struct inode *n, struct inode *parent, const char *na
 	free(n->name);
 	n->parent = parent;
 	n->name = copy;
+	n->dentry.name_hash = inode_name_hash(parent, name);
 }
 
 static struct inode *dir_find(const struct inodes *t, const struct inode *parent, const char *name)
 {
-	struct inode *n = LIST_FIRST(&t->buckets[hash_name(parent, name) & (t->buckets_count - 1)]);
+	struct inode *n =
+		LIST_FIRST(&t->buckets[inode_name_hash(parent, name) & (t->buckets_count - 1)]);
 
 	while (n && !(n->dir.found && n->parent == parent && strcmp(n->name, name) == 0))
 		n = LIST_NEXT(n, chain);
 	return n;
+}
+
+static struct inode *dir_find_ino(const struct inodes *t, uint64_t ino)
+{
+	struct inode *n = LIST_FIRST(dirs_of(t, ino));
+
+	while (n && (n->ino != ino || n->dir.gone || n->dir.apart))
+		n = LIST_NEXT(n, dir.by_ino);
+	return n;
+}
+
+/* Returns whether the new file `n` is in this directory, which can have several inodes. */
+static bool is_created_in(const struct inode *n, const struct inode *dir)
+{
+	return n->parent && n->parent->ino == dir->ino;
 }
 
 /* Finds a file that is not in the store yet. A linear search suffices, because few files are
@@ -198,7 +230,7 @@ static struct inode *created_find(const struct inodes *t, const struct inode *pa
 {
 	struct inode *n = LIST_FIRST(&t->changed);
 
-	while (n && !(n->parent == parent && strcmp(n->name, name) == 0))
+	while (n && !(is_created_in(n, parent) && strcmp(n->name, name) == 0))
 		n = LIST_NEXT(n, changed);
 	return n;
 }
@@ -224,7 +256,7 @@ static void set_key(struct inode *n, struct span key, uint64_t rev)
 	n->virt.rev = rev;
 }
 
-/* Makes the directory unreachable by its path, so that another inode can take that path. */
+/* Makes the directory unreachable by its name, so that another inode can take that name. */
 static void dir_hide(struct inodes *t, struct inode *n)
 {
 	table_remove(t, n);
@@ -252,6 +284,10 @@ static void inode_move(struct inodes *t, struct inode *n, struct inode *parent, 
 
 	table_remove(t, n);
 	inode_set_name(n, parent, name);
+	if (n->kind == INODE_DIR) {
+		n->dir.found = true;
+		t->moves++;
+	}
 	table_add(t, n);
 	inode_free_unused(t, before);
 }
@@ -286,6 +322,7 @@ void inodes_done(struct inodes *t)
 			if (n->kind == INODE_FILE || n->kind == INODE_PAST)
 				file_done(&n->file);
 			free(n->name);
+			free(n->dir.left_path);
 			free(n->virt.key);
 			free(n->creation.creator);
 			free(n);
@@ -293,6 +330,7 @@ void inodes_done(struct inodes *t)
 	ASSERT(t->count == 0);
 	ASSERT(t->dirty_budget.bytes == 0);
 	free(t->buckets);
+	free(t->dirs);
 	node_ids_done(&t->ids);
 	budget_done(&t->budget);
 	budget_done(&t->dirty_budget);
@@ -386,37 +424,43 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups)
 	pthread_mutex_unlock(&t->lock);
 }
 
-static bool is_renamed_since(const struct inode *n, int64_t since_ns)
+static bool is_at_or_below(const struct inode *n, const struct inode *dir)
 {
-	while (n && n->dir.renamed_ns <= since_ns)
+	while (n && n != dir)
 		n = n->parent;
 	return n != NULL;
 }
 
-bool inode_is_renamed_since(struct inodes *t, const struct inode *n, int64_t since_ns)
+/* Returns whether the kernel can give the dentry of the directory `n` this parent. */
+static bool dir_can_move(const struct inode *n, const struct inode *parent, pid_t thread)
 {
-	pthread_mutex_lock(&t->lock);
-	bool renamed = is_renamed_since(n, since_ns);
-	pthread_mutex_unlock(&t->lock);
-	return renamed;
+	if (n->parent != parent)
+		return !is_at_or_below(parent, n);
+	return n->dir.moved_by == 0 || n->dir.moved_by != thread + 1;
 }
 
-struct inode *inode_dir_since(struct inodes *t, struct inode *parent, const char *name,
-			      uint64_t ino, int64_t since_ns)
+struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
+			pid_t thread)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = dir_find(t, parent, name);
-	if (n && n->ino == ino) {
+	struct inode *n = dir_find_ino(t, ino), *before = dir_find(t, parent, name);
+	if (n && !dir_can_move(n, parent, thread)) {
+		n->dir.apart = true;
+		n->dir.moved_by = 0;
+		n = NULL;
+	}
+	if (before && before != n)
+		dir_hide(t, before);
+	if (n) {
+		if (n->dir.moved_by || (n->parent != parent && n->lookups))
+			n->dir.moved_by = thread + 1;
 		n->lookups++;
+		if (n != before)
+			inode_move(t, n, parent, name);
 	} else {
-		bool found = !is_renamed_since(n, since_ns);
-		/* The path now belongs to a different directory. A process that still uses the old
-		 * directory gets ESTALE from now on. */
-		if (n && found)
-			dir_hide(t, n);
 		n = inode_allocate(t, INODE_DIR, S_IFDIR);
 		n->ino = ino;
-		n->dir.found = found;
+		n->dir.found = true;
 		inode_set_name(n, parent, name);
 		table_add(t, n);
 	}
@@ -424,9 +468,10 @@ struct inode *inode_dir_since(struct inodes *t, struct inode *parent, const char
 	return n;
 }
 
-struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
+void inode_reached(struct inode *n, pid_t thread)
 {
-	return inode_dir_since(t, parent, name, ino, INT64_MAX);
+	if (n->dir.moved_by == thread + 1)
+		n->dir.moved_by = 0;
 }
 
 static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t version, bool mine)
@@ -571,13 +616,14 @@ struct inode *inode_walk(struct inodes *t, const char *path, size_t size)
 	return n;
 }
 
-bool inode_is_replaced(struct inodes *t, const struct inode *n)
+struct inode *inode_find_dir(struct inodes *t, uint64_t ino)
 {
 	pthread_mutex_lock(&t->lock);
-	while (n->dir.found)
-		n = n->parent;
+	struct inode *n = ino == MVCC_ROOT_INO ? &t->root : dir_find_ino(t, ino);
+	if (n)
+		n->refs++;
 	pthread_mutex_unlock(&t->lock);
-	return n != &t->root;
+	return n;
 }
 
 struct inode *inode_parent(struct inodes *t, struct inode *n)
@@ -642,17 +688,28 @@ static struct inode *find_child(const struct inodes *t, const struct inode *pare
 	return n ? n : dir_find(t, parent, name);
 }
 
+/* Follows a rename in the kernel. A lookup may have put `parent` below `n` in the table meanwhile.
+ * The table must have no cycle, so `n` then only loses its name. */
+static void follow_rename(struct inodes *t, struct inode *n, struct inode *parent, const char *name)
+{
+	n->dir.moved_by = 0;
+	if (is_at_or_below(parent, n))
+		dir_hide(t, n);
+	else
+		inode_move(t, n, parent, name);
+}
+
 void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2,
 		  const char *name2, bool exchange)
 {
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = find_child(t, parent, name), *other = find_child(t, parent2, name2);
 	if (other && exchange)
-		inode_move(t, other, parent, name);
+		follow_rename(t, other, parent, name);
 	else if (other)
 		inode_unlink(t, other);
 	if (n)
-		inode_move(t, n, parent2, name2);
+		follow_rename(t, n, parent2, name2);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -666,69 +723,140 @@ void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, 
 		inode_unlink(t, other);
 	else if (other && moves)
 		dir_hide(t, other);
-	if (moves) {
-		t->replayed_ns = n->dir.replayed_ns = clock_mono_ns();
-		inode_move(t, n, parent2, name2);
+	if (moves)
+		follow_rename(t, n, parent2, name2);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_begin_rename(struct inodes *t, struct inode *n, const struct inode *parent,
+			const char *name)
+{
+	struct inode_place *to = xmalloc(sizeof(*to));
+
+	to->dir = parent->ino;
+	snprintf(to->name, sizeof(to->name), "%s", name);
+	pthread_mutex_lock(&t->lock);
+	free(n->dir.renamed_to);
+	n->dir.renamed_to = to;
+	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_end_rename(struct inodes *t, struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	if (n->dir.expiring)
+		n->dentry.named_ns = clock_mono_ns();
+	free(n->dir.renamed_to);
+	n->dir.renamed_to = NULL;
+	t->moves++;
+	pthread_mutex_unlock(&t->lock);
+}
+
+bool inode_destination(struct inodes *t, const struct inode *n, struct inode_place *out)
+{
+	pthread_mutex_lock(&t->lock);
+	bool renaming = n->dir.renamed_to;
+	if (renaming)
+		*out = *n->dir.renamed_to;
+	pthread_mutex_unlock(&t->lock);
+	return renaming;
+}
+
+void inode_place(struct inodes *t, const struct inode *n, struct inode_place *out)
+{
+	pthread_mutex_lock(&t->lock);
+	out->dir = n->parent ? n->parent->ino : 0;
+	snprintf(out->name, sizeof(out->name), "%s", n->parent ? n->name : "");
+	pthread_mutex_unlock(&t->lock);
+}
+
+/* Writes `start`, followed by the names from below `top` down to `n`. Returns the length, or
+ * -ENAMETOOLONG. The caller holds the table's lock. */
+static int path_below(const struct inode *top, const char *start, const struct inode *n,
+		      char path[INODE_KEY_SIZE])
+{
+	size_t at = INODE_KEY_SIZE, size = strlen(start);
+
+	for (; n != top && n->parent; n = n->parent) {
+		size_t length = strlen(n->name);
+		if (size + length + 2 > at)
+			return -ENAMETOOLONG;
+		at -= length + 1;
+		path[at] = '/';
+		memcpy(path + at + 1, n->name, length);
+	}
+	memmove(path + size, path + at, INODE_KEY_SIZE - at);
+	memcpy(path, start, size);
+	size += INODE_KEY_SIZE - at;
+	path[size] = '\0';
+	return (int)size;
+}
+
+struct inode *inode_leave(struct inodes *t, struct inode *n, const struct inode_place *place)
+{
+	char path[INODE_KEY_SIZE];
+	struct inode *parent = NULL;
+
+	pthread_mutex_lock(&t->lock);
+	if (n->dentry.named_ns > n->dir.left_ns && !n->dir.gone && n->parent->ino == place->dir &&
+	    strcmp(n->name, place->name) == 0) {
+		parent = n->parent;
+		parent->refs++;
+		free(n->dir.left_path);
+		n->dir.left_path = path_below(&t->root, "", n, path) < 0 ? NULL : xstrdup(path);
+		n->dir.expiring++;
+		n->dir.left_ns = clock_mono_ns();
+		t->moves++;
 	}
 	pthread_mutex_unlock(&t->lock);
+	return parent;
 }
 
-bool inode_is_replayed_since(struct inodes *t, const struct inode *n, int64_t since_ns)
-{
-	if (t->replayed_ns < since_ns)
-		return false;
-	pthread_mutex_lock(&t->lock);
-	while (n && n->dir.replayed_ns < since_ns)
-		n = n->parent;
-	pthread_mutex_unlock(&t->lock);
-	return n != NULL;
-}
-
-void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns)
+void inode_expired(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = dir_find(t, parent, name);
-	if (n)
-		n->dir.renamed_ns = at_ns;
+	ASSERT(n->dir.expiring > 0);
+	n->dir.expired_ns = clock_mono_ns();
+	n->dir.expiring--;
 	pthread_mutex_unlock(&t->lock);
 }
 
-int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE],
-	      uint64_t *dir)
+int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,
+		      char path[INODE_KEY_SIZE])
 {
-	size_t size = name ? strlen(name) : 0, at = INODE_KEY_SIZE - 1;
-	int result = 0;
-
-	if (size > MVCC_KEY_MAX)
-		return -ENAMETOOLONG;
-	key[at] = '\0';
-	at -= size;
-	memcpy(key + at, name ? name : "", size);
 	pthread_mutex_lock(&t->lock);
-	const struct inode *in = name ? n : n->parent;
-	if (dir)
-		*dir = in ? in->ino : 0;
-	for (; n != &t->root; n = n->parent) {
-		bool slash = at < INODE_KEY_SIZE - 1;
-		size = n->dir.gone || !n->parent ? 0 : strlen(n->name);
-		if (!size) {
-			result = -ENOENT;
-			break;
-		}
-		if (at < size + slash) {
-			result = -ENAMETOOLONG;
-			break;
-		}
-		at -= size + slash;
-		memcpy(key + at, n->name, size);
-		if (slash)
-			key[at + size] = '/';
+	const char *start = left->dir.left_path;
+	int size = start ? path_below(left, start, n, path) : -ENAMETOOLONG;
+	pthread_mutex_unlock(&t->lock);
+	return size;
+}
+
+bool inodes_have_name(struct inodes *t, uint64_t name_hash)
+{
+	bool found = false;
+
+	pthread_mutex_lock(&t->lock);
+	for (uint32_t i = 0; i < t->ids.count && !found; i++) {
+		const struct inode *n = t->ids.slots[i].inode;
+		found = n && n->lookups && n->dentry.name_hash == name_hash;
 	}
 	pthread_mutex_unlock(&t->lock);
-	if (result)
-		return result;
-	memmove(key, key + at, INODE_KEY_SIZE - at);
-	return (int)(INODE_KEY_SIZE - 1 - at);
+	return found;
+}
+
+size_t inodes_of_dir(struct inodes *t, uint64_t ino, struct inode ***out)
+{
+	size_t count = 0;
+
+	*out = NULL;
+	pthread_mutex_lock(&t->lock);
+	if (ino == MVCC_ROOT_INO)
+		add_held(out, &count, &t->root);
+	for (struct inode *n = LIST_FIRST(dirs_of(t, ino)); n; n = LIST_NEXT(n, dir.by_ino))
+		if (n->ino == ino && !n->dir.gone)
+			add_held(out, &count, n);
+	pthread_mutex_unlock(&t->lock);
+	return count;
 }
 
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
@@ -786,7 +914,7 @@ bool inode_has_created(struct inodes *t, const struct inode *dir)
 {
 	pthread_mutex_lock(&t->lock);
 	const struct inode *n = LIST_FIRST(&t->changed);
-	while (n && n->parent != dir)
+	while (n && !is_created_in(n, dir))
 		n = LIST_NEXT(n, changed);
 	pthread_mutex_unlock(&t->lock);
 	return n != NULL;
@@ -797,23 +925,11 @@ void inode_created_name(struct inodes *t, const struct inode *n, const struct in
 {
 	pthread_mutex_lock(&t->lock);
 	uint64_t ino = n->ino;
-	if (n->parent == dir) {
+	if (is_created_in(n, dir)) {
 		writer_raw(out, &ino, sizeof(ino));
 		writer_raw(out, n->name, strlen(n->name) + 1);
 	}
 	pthread_mutex_unlock(&t->lock);
-}
-
-int inode_append_name(struct inodes *t, const struct inode *n, uint64_t dir_ino,
-		      char key[INODE_KEY_SIZE], size_t size)
-{
-	int result = -ENOENT;
-
-	pthread_mutex_lock(&t->lock);
-	if (n->parent && n->parent->ino == dir_ino)
-		result = (int)size + snprintf(key + size, INODE_KEY_SIZE - size, "/%s", n->name);
-	pthread_mutex_unlock(&t->lock);
-	return result > (int)MVCC_KEY_MAX ? -ENAMETOOLONG : result;
 }
 
 bool inode_mark_changed(struct inodes *t, struct inode *n)

@@ -1,7 +1,8 @@
 /* inode.h: the inode table, which maps the kernel's node ids to files and directories.
  *
- * A directory's path is a chain of parent pointers, so a rename changes only one inode. A file has
- * a parent and a name only until its first writeback. After that it is found by its inode number.
+ * A directory's inode stands for an inode number, and only the store knows its path. Its parent and
+ * name in this table say where the kernel has its dentry, which can be out of date. A file has a
+ * parent and a name only until its first writeback. After that it is found by its inode number.
  *
  * An inode lives until the kernel has forgotten it and the daemon has dropped all references. Node
  * ids are never reused. The root has FUSE_ROOT_ID.
@@ -14,16 +15,17 @@
 #include "fs/inode/node_ids.h"
 #include "fs/inode/path.h"
 
+#include <limits.h>
 #include <stdatomic.h>
 #include <sys/queue.h>
 
 #define INODE_KEY_SIZE (MVCC_KEY_MAX + 1)
+#define INODE_NO_THREAD (-1)
 /* Users other than root share this much memory for inodes. */
 #define INODES_BYTES_MAX (UINT64_C(320) << 20)
 
 enum inode_kind {
-	/* A directory of the current tree (not of an old revision), found by its path. The inode is
-	 * stale once a directory with another inode number has that path. */
+	/* A directory of the current tree (not of an old revision), wherever it is moved. */
 	INODE_DIR,
 	/* One version of a non-directory in the current tree, with its local changes (file.h). A
 	 * version that another machine made gets a new inode, so the kernel's cached size, pages
@@ -113,20 +115,34 @@ struct held {
 
 /* The state of a directory of the current tree. */
 struct inode_dir {
-	/* True if a lookup of this directory's path finds this inode. The table's lock guards
+	/* Links the hash chain of directories by inode number. The table's lock guards it. */
+	LIST_ENTRY(inode) by_ino;
+	/* True until another directory takes this one's name in the table. The table's lock guards
 	 * it. */
 	bool found;
+	/* True if lookups get another inode for this directory, because the kernel could not move
+	 * its dentry (inode_dir). It is set under the table's lock. */
+	atomic_bool apart;
+	/* The thread whose LOOKUP has given the directory another parent, plus 1. It is 0 once the
+	 * kernel is known to have moved the dentry. */
+	_Atomic pid_t moved_by;
 	/* True if this mount has removed or replaced the directory. It is set under the table's
 	 * lock. */
 	atomic_bool gone;
 	/* The time when a file not yet in the store entered or left this directory. */
 	_Atomic int64_t names_ns;
-	/* The monotonic time when this mount's last rename of the directory ended, or INT64_MAX
-	 * during such a rename. The table's lock guards it. */
-	int64_t renamed_ns;
-	/* The monotonic time when inode_rename_dir last moved the directory. The table's lock
-	 * guards it. */
-	int64_t replayed_ns;
+	/* While this mount renames the directory, its malloc'ed destination, and otherwise NULL.
+	 * The table's lock guards it. */
+	struct inode_place *renamed_to;
+	/* The next four fields describe the last time that the directory left a name which the
+	 * kernel had cached (fs/cache/stale_dir.h). They are set under the table's lock. */
+	_Atomic int64_t left_ns;    /* The monotonic time when the daemon noticed it, or 0. */
+	char *left_path;            /* The malloc'ed path that the kernel had for the directory. */
+	atomic_uint expiring;       /* The number of queued expiries of that name. */
+	_Atomic int64_t expired_ns; /* The monotonic time when the last of them was done. */
+	/* The state of the tree in which stale_dir.c last found no stale name at or above this
+	 * directory. It saves repeated checks. */
+	_Atomic uint64_t placed;
 	/* The inode number of one file in this directory that is never pruned, or 0. The kernel
 	 * would forget the directory with its last child. Only the thread that calls
 	 * prune_superseded uses this field. */
@@ -275,6 +291,8 @@ struct inode_dentry {
 	/* The revision at which the file's name was valid when the kernel last got a dentry for it.
 	 * A later rename makes that dentry stale. */
 	_Atomic uint64_t named_revision;
+	/* The inode_name_hash of the name under which the kernel last got the inode. */
+	_Atomic uint64_t name_hash;
 	/* True if the file had several hard links when the kernel got a dentry. */
 	atomic_bool named_linked;
 	/* The monotonic time when this inode was last looked up by a system call that the
@@ -353,12 +371,14 @@ LIST_HEAD(inode_list, inode);
 struct inodes {
 	pthread_mutex_t lock;
 	struct inode_list *buckets;
+	struct inode_list *dirs;   /* As many buckets again, for directories by inode number. */
 	size_t buckets_count;      /* The number of hash buckets is a power of two. */
 	size_t count;              /* The number of inodes in the hash table. */
 	struct inode_list changed; /* The dirty files. */
 	uint64_t numbered;
-	/* The newest dir.replayed_ns of any directory. Reading it needs no lock. */
-	_Atomic int64_t replayed_ns;
+	/* This counts how often a directory has moved in the table, or has left a cached name.
+	 * Reading it needs no lock. */
+	_Atomic uint64_t moves;
 	struct node_ids ids;
 	/* The slot of the node id table at which inodes_sweep continues its search for inodes to
 	 * prune. */
@@ -399,13 +419,13 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
 
 /* The functions from here to inode_create return an inode with its lookup count incremented.
  *
- * inode_dir finds or creates the inode of the directory `name` in `parent`. */
-struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino);
-/* Works like inode_dir, for an inode number that was read by path after `since_ns`. If a rename by
- * this mount has overlapped that read, the number may be that of another directory. An inode that
- * has the name then keeps it, and the result is a stale inode. */
-struct inode *inode_dir_since(struct inodes *t, struct inode *parent, const char *name,
-			      uint64_t ino, int64_t since_ns);
+ * inode_dir finds or creates the inode of the directory `ino`, and gives it `name` in `parent`. The
+ * kernel moves its dentry there when it gets the reply. It can't if the dentry would be below
+ * itself, or if the caller is in a rename(2) between directories. In the second case `thread`
+ * repeats its LOOKUP without having used the directory. In both cases the result is a new inode,
+ * and the old one goes on serving those who hold it. `thread` may be INODE_NO_THREAD. */
+struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
+			pid_t thread);
 /* Finds or creates the inode for the file version `r`. Of several matches, it picks the inode with
  * the most writers. If `mine` is true, `r` may be the result of a writeback still in flight on this
  * mount, so an inode with such a writeback also matches. */
@@ -435,10 +455,10 @@ struct inode *inode_created_at(struct inodes *t, struct inode *parent, const cha
 /* Returns a reference to the directory at `path` ("" is the root), or NULL if the kernel does not
  * know that directory. */
 struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
-/* Returns whether this directory, or an ancestor, was replaced at its path by a different
- * directory. The kernel then gets no more notifications for the directory, even if it moves
- * back. */
-bool inode_is_replaced(struct inodes *t, const struct inode *n);
+/* Returns a reference to the inode that lookups get for the directory `ino`, or NULL. */
+struct inode *inode_find_dir(struct inodes *t, uint64_t ino);
+/* Records that `thread` has reached the directory `n`, so the kernel has moved its dentry. */
+void inode_reached(struct inode *n, pid_t thread);
 /* Returns a reference to the parent directory, or NULL if the inode has none. */
 struct inode *inode_parent(struct inodes *t, struct inode *n);
 struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n);
@@ -462,23 +482,39 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
  * The names may have been used again since, so no other inode is moved or removed. */
 void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 		      struct inode *parent2, const char *name2, uint64_t replaced);
-/* Returns whether inode_rename_dir has moved `n` or a directory above it since `since_ns`. A late
- * replay can give `n` a path that belongs to another directory by then. */
-bool inode_is_replayed_since(struct inodes *t, const struct inode *n, int64_t since_ns);
-/* Sets dir.renamed_ns of the directory with this name, if it has an inode. */
-void inode_set_renamed(struct inodes *t, struct inode *parent, const char *name, int64_t at_ns);
-/* Returns whether this mount has been renaming `n` or a directory above it after `since_ns`. */
-bool inode_is_renamed_since(struct inodes *t, const struct inode *n, int64_t since_ns);
-
-/* Writes the NUL-terminated path of `name` in directory `n`, or of `n` itself if `name` is NULL.
- * Unless `dir` is NULL, it receives the inode number of the containing directory. Returns the
- * length, -ENAMETOOLONG, or -ENOENT if an ancestor was removed. */
-int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE],
-	      uint64_t *dir);
+/* Where the table has a directory or a new file. */
+struct inode_place {
+	uint64_t dir; /* The inode number of the parent, or 0 if the inode has none. */
+	char name[NAME_MAX + 1];
+};
+void inode_place(struct inodes *t, const struct inode *n, struct inode_place *out);
+/* Records that this mount begins to rename the directory `n` to `name` in `parent`. */
+void inode_begin_rename(struct inodes *t, struct inode *n, const struct inode *parent,
+			const char *name);
+/* Ends that rename. The kernel may have taken a cached name along that was about to expire. So that
+ * name counts as cached again. */
+void inode_end_rename(struct inodes *t, struct inode *n);
+/* Returns whether this mount is renaming the directory, and writes its destination. */
+bool inode_destination(struct inodes *t, const struct inode *n, struct inode_place *out);
+/* Records that the store no longer has the directory `n` at `place`. Returns a reference to the
+ * parent if the kernel may have that name cached: the caller must expire it, and then call
+ * inode_expired. Returns NULL if the name is not cached, or if `place` is out of date. */
+struct inode *inode_leave(struct inodes *t, struct inode *n, const struct inode_place *place);
+void inode_expired(struct inodes *t, struct inode *n);
+/* Writes the NUL-terminated path that the kernel had for the directory `n`, before the directory
+ * `left` left its name. `left` is `n` or above it. Returns the length, or -ENAMETOOLONG. */
+int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,
+		      char path[INODE_KEY_SIZE]);
+uint64_t inode_name_hash(const struct inode *parent, const char *name);
+/* Returns whether an inode that the kernel knows has this dentry.name_hash. It reads the whole
+ * table. */
+bool inodes_have_name(struct inodes *t, uint64_t name_hash);
 
 /* Collects references to all in-memory inodes that stand for versions of the file `ino`, in a
  * malloc'ed array *out. Returns their count. A count of 0 allocates nothing. */
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
+/* Collects references to the inodes of the directory `ino`. The result is as for inodes_of. */
+size_t inodes_of_dir(struct inodes *t, uint64_t ino, struct inode ***out);
 /* Collects references to the inodes of all dirty files. The result is as for inodes_of. */
 size_t inodes_changed(struct inodes *t, struct inode ***out);
 /* Returns whether any dirty file has an inode that lookups may no longer return. */
@@ -492,10 +528,6 @@ bool inode_has_created(struct inodes *t, const struct inode *dir);
  * `out`. */
 void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir,
 			struct writer *out);
-/* Appends a slash and the name of the new file `n` to the `size` bytes in `key`. Returns the new
- * size, -ENOENT if the file is no longer in the directory `dir_ino`, or -ENAMETOOLONG. */
-int inode_append_name(struct inodes *t, const struct inode *n, uint64_t dir_ino,
-		      char key[INODE_KEY_SIZE], size_t size);
 /* These add a file to the mount's list of dirty files, and remove it. The list holds a reference.
  * inode_mark_changed returns whether the list was empty before. */
 bool inode_mark_changed(struct inodes *t, struct inode *n);

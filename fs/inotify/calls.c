@@ -159,8 +159,12 @@ int calls_rename(const struct calls_target *s, const struct calls_target *s2)
 {
 	int from = open_directory(s);
 	int to = from < 0 ? from : open_directory(s2);
-	int error = to < 0 ? to : errno_of_call(renameat(from, s->name, to, s2->name));
+	int error = to < 0 ? to : check_on_mount(from, s->name, s->fs->device);
 
+	/* A user's lookup may have moved a directory's dentry to the new name already. The check
+	 * has moved it back, which the kernel can't do during a rename. */
+	if (!error)
+		error = errno_of_call(renameat(from, s->name, to, s2->name));
 	if (to >= 0)
 		close(to);
 	if (from >= 0)

@@ -7,12 +7,14 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/event_thread.h"
 #include "fs/cache/known_names.h"
+#include "fs/fuse/connection.h"
 #include "fs/fuse/own_revisions.h"
 #include "fs/inotify/calls.h"
 #include "fs/inotify/private_mount.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/vfs.h>
@@ -104,23 +106,58 @@ static bool is_open(void *ctx)
 struct split_path {
 	char name[NAME_MAX + 1];
 	char directory[MVCC_KEY_MAX + 1];
+	struct span key;
+	uint64_t parent; /* The inode number of the parent directory. */
+	uint64_t rev;    /* The revision at which the parent has the path `directory`. */
 	/* The parent's inode, with a reference, or NULL if the kernel does not know the parent. */
 	struct inode *known;
-	/* True if the kernel knows another directory at the parent's path. `known` is then NULL. */
-	bool replaced;
 };
 
-/* Returns the inode number of the parent directory at revision `rev`, or 0 if there is none. */
-static uint64_t parent_at(struct fs *fs, const struct split_path *p, uint64_t rev)
+/* Gives the directory `ino` this name in the inode table, and expires what the kernel has cached
+ * there. Takes the reference to `parent`, and returns one to the directory. */
+static struct inode *place_directory(struct fs *fs, struct inode *parent, const char *name,
+				     uint64_t ino)
 {
-	const struct span key = {p->directory, strlen(p->directory)};
-	struct record r = {0};
+	struct inode *n = inode_at(&fs->inodes, parent, name);
 
-	if (key.size == 0)
-		return MVCC_ROOT_INO;
-	uint64_t ino = mvcc_get(fs->mvcc, key, rev, &r) == 0 ? r.ino : 0;
-	record_done(&r);
-	return ino;
+	if (!n || n->kind != INODE_DIR || n->ino != ino) {
+		inode_put(&fs->inodes, n);
+		n = entry_dir(fs, parent, name, ino, INODE_NO_THREAD);
+		inode_hold(&fs->inodes, n);
+		inode_forget(&fs->inodes, n, 1);
+		connection_expire_entry(fs, inode_id(&fs->inodes, parent), name);
+	}
+	inode_put(&fs->inodes, parent);
+	return n;
+}
+
+/* Makes the path p->directory lead the replay to the parent, and sets p->known. The kernel may have
+ * the parent under another path, or another directory at this one. The watchers of that directory
+ * must not get the event. Returns false if the path can't be read any more. */
+static bool place_parent(struct fs *fs, struct split_path *p)
+{
+	char name[NAME_MAX + 1];
+	size_t size = strlen(p->directory);
+	struct inode *n = inode_walk(&fs->inodes, p->directory, size);
+
+	if (!n || n->ino != p->parent) {
+		inode_put(&fs->inodes, n);
+		n = inode_find_dir(&fs->inodes, MVCC_ROOT_INO);
+		for (size_t from = 0, end; from < size; from = end + 1) {
+			end = from + strcspn(p->directory + from, "/");
+			/* This key ends with a slash, so its parent is the directory `name`. */
+			uint64_t ino =
+				entry_parent_at(fs, (struct span){p->key.data, end + 1}, p->rev);
+			snprintf(name, sizeof(name), "%.*s", (int)(end - from),
+				 p->directory + from);
+			if (ino == 0)
+				break;
+			n = place_directory(fs, n, name, ino);
+		}
+	}
+	inode_put(&fs->inodes, p->known);
+	p->known = n;
+	return n->ino == p->parent;
 }
 
 /* Splits a key of revision `rev` into *p. Returns false for a name that cannot be replayed, because
@@ -141,13 +178,10 @@ static bool split_key(struct fs *fs, struct span key, uint64_t rev, struct split
 	p->name[key.size - from] = '\0';
 	if (path_parse(p->name, before == 0, fs->config.rev_mark).shape != PATH_PLAIN)
 		return false;
-	p->known = inode_walk(&fs->inodes, p->directory, before);
-	/* The watchers of another directory at this path may have no right to learn the name. */
-	p->replaced = p->known && p->known->ino != parent_at(fs, p, rev);
-	if (p->replaced) {
-		inode_put(&fs->inodes, p->known);
-		p->known = NULL;
-	}
+	p->key = key;
+	p->rev = rev;
+	p->parent = entry_parent_at(fs, key, rev);
+	p->known = inode_find_dir(&fs->inodes, p->parent);
 	return true;
 }
 
@@ -164,7 +198,7 @@ static struct replay_name name_at(struct fs *fs, const struct split_path *p, str
 		n.mode = r.mode;
 	}
 	record_done(&r);
-	n.parent = p->known ? p->known->ino : parent_at(fs, p, rev);
+	n.parent = p->parent;
 	return n;
 }
 
@@ -251,8 +285,8 @@ static void replay_delete(struct inotify *i, const struct mvcc_event *e, const s
 	replay_end(i, calls_remove(&target, S_ISDIR(s.name.mode)));
 }
 
-static void replay_rename(struct inotify *i, const struct mvcc_event *e, const struct split_path *p,
-			  const struct split_path *p2)
+static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct split_path *p,
+			  struct split_path *p2)
 {
 	struct replay s = {
 		.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
@@ -263,20 +297,12 @@ static void replay_rename(struct inotify *i, const struct mvcc_event *e, const s
 	if (s.name.ino != e->ino)
 		return;
 	/* A file that has only moved along with its exchanged directory raises no event. */
-	if (strcmp(p->directory, p2->directory) != 0 &&
-	    parent_at(i->fs, p, s.before) == parent_at(i->fs, p2, s.at))
+	if (strcmp(p->directory, p2->directory) != 0 && p->parent == p2->parent)
 		return;
-	/* The replay can't reach a replaced parent, so only the other parent gets an event. */
-	if (p2->replaced) {
-		replay_delete(i, e, p);
-	} else if (p->replaced) {
-		struct mvcc_event arrival = *e;
-		arrival.key = e->to;
-		replay_put(i, &arrival, p2);
-	} else {
-		replay_begin(i, &s);
-		replay_end(i, calls_rename(&target, &target2));
-	}
+	if (!place_parent(i->fs, p) || !place_parent(i->fs, p2))
+		return;
+	replay_begin(i, &s);
+	replay_end(i, calls_rename(&target, &target2));
 }
 
 /* --- events --- */
@@ -315,9 +341,10 @@ static void replay_put_or_delete(struct inotify *i, const struct mvcc_event *e)
 
 	if (!split_key(i->fs, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT), &p))
 		return;
-	if (p.known && e->type == MVCC_EVENT_PUT)
+	bool reached = p.known && place_parent(i->fs, &p);
+	if (reached && e->type == MVCC_EVENT_PUT)
 		replay_put(i, e, &p);
-	else if (p.known)
+	else if (reached)
 		replay_delete(i, e, &p);
 	inode_put(&i->fs->inodes, p.known);
 }
@@ -405,8 +432,11 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	const struct replay s = {
 		.name = name_at(i->fs, &p, e->key, 0), .ino = e->ino, .mode = e->mode};
 	struct calls_target target = target_of(i, &p);
-	replay_begin(i, &s);
-	replay_end(i, S_ISREG(e->mode) ? calls_modify(&target, is_open, i) : calls_touch(&target));
+	if (place_parent(i->fs, &p)) {
+		replay_begin(i, &s);
+		replay_end(i, S_ISREG(e->mode) ? calls_modify(&target, is_open, i)
+					       : calls_touch(&target));
+	}
 	inode_put(&i->fs->inodes, p.known);
 }
 

@@ -72,7 +72,7 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 		r = (struct record){.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	attr_from_record(&r, 0, &f.st);
 	if (S_ISDIR(mode)) {
-		f.inode = inode_dir(&fs->inodes, parent, n->name, ino);
+		f.inode = entry_dir(fs, parent, n->name, ino, INODE_NO_THREAD);
 		permission_shown(fs, f.inode, &r);
 	} else {
 		f.inode = known_file(fs, ino);
@@ -111,14 +111,12 @@ static void unlock_replay(fuse_req_t req)
 	inotify_replay_unlock(fs_of(req)->inotify);
 }
 
-/* Reads a directory's attributes by inode number, because another directory may have its path. The
- * kernel checks all users' calls by these attributes. A deleted directory is shown with mode 0700
- * and the daemon's user, so that only the daemon can enter it. */
+/* Reads a directory's attributes. The kernel checks all users' calls by them. A deleted directory
+ * is shown with mode 0700 and the daemon's user, so that only the daemon can enter it. */
 static void stat_replay_dir(struct fs *fs, struct inode *n, struct stat *st)
 {
 	struct record r = {0};
-	int error = n == &fs->inodes.root ? mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r)
-					  : file_newest_record(fs->mvcc, n->ino, &r);
+	int error = file_newest_record(fs->mvcc, n->ino, &r);
 
 	*st = (struct stat){.st_ino = n->ino,
 			    .st_mode = S_IFDIR | 0700,

@@ -8,6 +8,7 @@
 #include "fs/cache/stale_dir.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/handle.h"
+#include "fs/ops/directory.h"
 #include "fs/sync/direct_read.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/revalidate.h"
@@ -29,35 +30,24 @@
 
 /* --- reading attributes --- */
 
-/* Reads a directory's attributes. Returns -ESTALE if the directory has left its path, so that the
- * kernel walks the path again. In that second walk, the attributes come from stale_dir_record. The
- * kernel must not keep those, so *cacheable is cleared. */
-static int stat_dir(struct request *rq, struct stat *st, bool *cacheable)
+/* Reads a directory's attributes. A removed directory shows its last known permissions, and no
+ * links. The kernel does not repeat fstat(2), so a stale name never gives ESTALE here. */
+static int stat_dir(struct request *rq, struct stat *st)
 {
-	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
-	char key[INODE_KEY_SIZE];
 	struct record r = {0};
+	int error = entry_get(rq->fs, n, NULL, &r);
 
-	if (n->dir.gone) {
+	inode_reached(n, rq->pid);
+	if (error == -ENOENT) {
 		*st = (struct stat){.st_ino = n->ino,
 				    .st_mode = S_IFDIR | n->shown.mode,
 				    .st_uid = n->shown.uid,
 				    .st_gid = n->shown.gid};
 		return 0;
 	}
-	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
-	const struct span at = {key, size < 0 ? 0 : (size_t)size};
-	int error = size < 0 ? -ESTALE : mvcc_get_hinted(fs->mvcc, at, n->ino, 0, &r);
-	if (error == -ENOENT ||
-	    (!error && (r.ino != n->ino || inode_is_replaced(&fs->inodes, n)))) {
-		record_done(&r);
-		r = (struct record){0};
-		error = permission_has_rewalked(rq, n) ? stale_dir_record(rq, &r) : -ESTALE;
-		*cacheable = false;
-	}
 	if (!error) {
-		permission_shown(fs, n, &r);
+		permission_shown(rq->fs, n, &r);
 		cached_name_dir_shown(rq, &r);
 		entry_stat_dir(n, &r, st);
 	}
@@ -98,7 +88,7 @@ static void getattr_dir(struct request *rq)
 	int error = rq->inode == &rq->fs->inodes.root ? 0 : store_readable(rq->fs->store);
 
 	if (!error)
-		error = stat_dir(rq, &st, &cached);
+		error = stat_dir(rq, &st);
 	if (error)
 		request_reply(rq, error);
 	else
@@ -107,6 +97,8 @@ static void getattr_dir(struct request *rq)
 
 void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 	struct inode *n = inode_of(fs, ino);
@@ -195,6 +187,8 @@ static void setattr_done(struct request *rq, int error)
 		setattr_deleted(rq);
 		return;
 	}
+	if (error == -ESTALE && rq->inode->kind == INODE_DIR && !entry_ino(rq->fs, rq->inode, NULL))
+		error = -ENOENT;
 	/* The kernel may send a SETATTR without attributes before a write. The state machine
 	 * refuses it if the caller no longer owns the file. Such a caller may still write through
 	 * an open descriptor, so the refusal is ignored. */
@@ -527,6 +521,8 @@ static void drop_privileges(struct request *rq)
 void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 		struct fuse_file_info *file)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 	struct inode *n = inode_of(fs, ino);
@@ -538,7 +534,7 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 	rq->to_set = to_set;
 	rq->handle = file ? handle_of(file) : NULL;
 	if (n->kind == INODE_DIR)
-		empty ? getattr_dir(rq) : permission_revalidate(rq, setattr_submit);
+		empty ? getattr_dir(rq) : directory_revalidate(rq, setattr_submit);
 	else if (n->kind != INODE_FILE)
 		request_reply(rq, -EROFS);
 	else if (resizes && !file)
@@ -563,6 +559,8 @@ static int link_target(struct fs *fs, struct inode *n, struct record *r)
 
 void op_readlink(fuse_req_t req, fuse_ino_t ino)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct fs *fs = fs_of(req);
 	struct inode *n = inode_of(fs, ino);
 	char target[PATH_MAX];

@@ -6,6 +6,7 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
+#include "fs/cache/stale_dir.h"
 #include "fs/fuse/offload.h"
 #include "fs/ops/directory.h"
 #include "fs/sync/revalidate.h"
@@ -22,7 +23,7 @@
 
 static void opendir_reply(struct request *rq)
 {
-	struct directory *d = directory_open(rq->fs, rq->inode, rq->uid);
+	struct directory *d = directory_open(rq->fs, rq->inode, rq->uid, rq->pid);
 
 	if (!d) {
 		request_reply(rq, -ENFILE);
@@ -37,34 +38,25 @@ static void opendir_reply(struct request *rq)
 	request_end(rq);
 }
 
-/* Checks read permission on a directory that was moved during this call. The directory is listed at
- * its new path. */
-static int check_moved(struct request *rq)
-{
-	struct record r = {0};
-	int error = file_newest_record(rq->fs->mvcc, rq->inode->ino, &r);
-
-	if (!error)
-		error = permission_check(rq, rq->inode, &r, R_OK);
-	record_done(&r);
-	return error;
-}
-
-/* Opens a directory of the current tree. If the directory has left its path, ESTALE makes the
- * kernel walk the path again. */
-static void opendir_live(struct request *rq, int error)
+static void opendir_checked(struct request *rq, int error)
 {
 	if (!error)
-		error = permission_check_dir(rq, rq->inode, UINT64_MAX, R_OK);
-	if (error == -ESTALE && permission_has_rewalked(rq, rq->inode))
-		error = check_moved(rq);
+		error = permission_check_dir(rq, rq->inode, R_OK);
 	if (error != -ESTALE)
-		permission_end_walk(rq);
+		stale_dir_end_walk(rq);
 	/* A directory that was removed can be opened, and is empty. */
 	if (error && error != -ENOENT)
 		request_reply(rq, error);
 	else
 		opendir_reply(rq);
+}
+
+static void opendir_live(struct request *rq, int error)
+{
+	if (error)
+		opendir_checked(rq, error);
+	else
+		stale_dir_check(rq, STALE_DIR_CALL, opendir_checked);
 }
 
 /* Checks that the caller may list a directory at a past revision. For the directory NAME@, which
@@ -129,6 +121,19 @@ static bool stat_listed_file(struct inode *n, struct stat *st)
 	return ready;
 }
 
+/* Returns whether the kernel has the directory `ino` under another name. Only a LOOKUP may move
+ * it, because the kernel does not report whether a listing could. */
+static bool is_known_elsewhere(struct request *rq, const char *name, uint64_t ino)
+{
+	struct inodes *t = &rq->fs->inodes;
+	struct inode *known = inode_find_dir(t, ino), *here = inode_at(t, rq->inode, name);
+	bool elsewhere = known && (known != here || known->dir.moved_by);
+
+	inode_put(t, known);
+	inode_put(t, here);
+	return elsewhere;
+}
+
 /* Adds one READDIRPLUS entry, which counts as a lookup if it has attributes. Returns the entry's
  * size, which exceeds `left` if the entry does not fit. */
 static size_t add_plus_entry(struct request *rq, char *at, size_t left, const char *name,
@@ -142,15 +147,19 @@ static size_t add_plus_entry(struct request *rq, char *at, size_t left, const ch
 		     strcmp(name, "..") == 0;
 	uint64_t revision = mvcc_revision(fs->mvcc);
 
-	if (!plain && entry_get(fs, rq->inode, name, &r) == 0 && attr_ino(r.ino, 0) == st->st_ino) {
+	if (!plain && entry_get(fs, rq->inode, name, &r) == 0 && attr_ino(r.ino, 0) == st->st_ino &&
+	    !(S_ISDIR(r.mode) && is_known_elsewhere(rq, name, r.ino))) {
 		n = entry_live(rq, name, &r, &e.attr);
-		permission_follow_since(fs, n, r.key, revision);
+		permission_follow_since(fs, n, revision);
 		double seconds = cached_name_bind(rq, name, &n) ? ENTRY_NAME_SECONDS
 								: entry_name_seconds(fs, n);
 		/* An inode that the kernel already caches is listed without attributes, because new
 		 * attributes would make the kernel forget the inode's cached ACL. */
 		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_listed_file(n, &e.attr))) {
 			prune_charge(rq, n);
+			n->dentry.name_hash = inode_name_hash(rq->inode, name);
+			if (n->kind == INODE_DIR && !stale_dir_found(rq, n))
+				seconds = 0;
 			e = entry_param(fs, n, &e.attr, seconds, entry_attr_seconds(n));
 		} else {
 			inode_forget(&fs->inodes, n, 1);
@@ -196,7 +205,7 @@ static void readdir_now(struct request *rq, int error)
 	/* A listing includes the files' attributes only if the caller may search the directory, as
 	 * a LOOKUP would require. */
 	if (rq->fs->config.stat_cached && rq->inode->kind == INODE_DIR &&
-	    permission_check_found(rq, rq->inode, mvcc_revision(rq->fs->mvcc)) != 0)
+	    permission_check_found(rq, rq->inode) != 0)
 		rq->names_only = true;
 	if (!error)
 		error = directory_read(rq->fs, d, rq->offset, add_entry, &a);

@@ -4,6 +4,8 @@
 
 #include "base/alloc.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/stale_dir.h"
+#include "fs/fuse/handle.h"
 #include "fs/virtual/history.h"
 
 #include <errno.h>
@@ -15,9 +17,8 @@
 
 /* The number of names that are read from the store at a time. */
 #define PART_NAMES 64u
-/* The number of attempts to find a directory's path, since the directory can be renamed between two
- * reads of the store. */
-#define FIND_ATTEMPTS_MAX 8
+/* A change of attributes compares its caller with at most this many openers of the directory. */
+#define OPENERS_MAX 64u
 /* An open directory remembers at most this many listings. Each read at offset 0 begins a new
  * listing. */
 #define LISTINGS_MAX 64u
@@ -29,7 +30,7 @@
 #define LOW_MASK ((UINT64_C(1) << LOW_BITS) - 1)
 #define NUMBER_MASK ((1u << NUMBER_BITS) - 1)
 
-struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid)
+struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid, pid_t opener)
 {
 	struct directory *d = xcalloc(1, sizeof(*d));
 
@@ -39,6 +40,7 @@ struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid)
 	}
 	d->inode = n;
 	d->uid = uid;
+	d->opener = opener;
 	pthread_mutex_init(&d->lock, NULL);
 	inode_hold(&fs->inodes, n);
 	pthread_mutex_lock(&fs->open_lock);
@@ -88,6 +90,43 @@ void directories_drop(struct fs *fs)
 		directory_close(fs, LIST_FIRST(&fs->directories));
 }
 
+static void revalidate_now(struct request *rq, int error)
+{
+	struct fs *fs = rq->fs;
+	pid_t openers[OPENERS_MAX];
+	size_t count = 0;
+
+	if (error || !stale_dir_is_possible(rq, rq->inode)) {
+		stale_dir_end_walk(rq);
+		rq->then(rq, error);
+		return;
+	}
+	pthread_mutex_lock(&fs->open_lock);
+	for (const struct directory *d = LIST_FIRST(&fs->directories); d && count < OPENERS_MAX;
+	     d = LIST_NEXT(d, link))
+		if (d->inode == rq->inode)
+			openers[count++] = d->opener;
+	pthread_mutex_unlock(&fs->open_lock);
+	bool opened = false;
+	for (size_t i = 0; i < count && !opened; i++)
+		opened = handle_same_process(rq->pid, openers[i]);
+	if (opened)
+		rq->then(rq, 0);
+	else
+		stale_dir_check(rq, count ? STALE_DIR_DESCRIPTOR : STALE_DIR_CALL, rq->then);
+}
+
+void directory_revalidate(struct request *rq, request_step *next)
+{
+	rq->then = next;
+	if (rq->inode == &rq->fs->inodes.root && !rq->fs->config.stat_cached)
+		next(rq, 0);
+	else if (rq->fs->config.linearizable)
+		request_read(rq, revalidate_now);
+	else
+		request_barrier(rq, revalidate_now);
+}
+
 static struct span span_of(const struct writer *w)
 {
 	return (struct span){w->size ? (const void *)w->data : "", w->size};
@@ -123,7 +162,7 @@ static void list_created(struct fs *fs, const struct directory *d, struct direct
 		memcpy(&n.ino, text.data + at, sizeof(n.ino));
 		n.size = (uint32_t)strlen(n.name);
 		at += sizeof(n.ino) + n.size + 1;
-		if (!entry_is_stored(fs, d->inode, n.name))
+		if (!entry_ino(fs, d->inode, n.name))
 			writer_raw(&names, &n, sizeof(n));
 	}
 	l->created = (struct mvcc_list){(void *)names.data, names.size / sizeof(struct mvcc_name),
@@ -133,33 +172,26 @@ static void list_created(struct fs *fs, const struct directory *d, struct direct
 	l->created_bytes = text.capacity + names.capacity;
 }
 
-/* Points the listing at the current revision and the directory's current path. It follows the
- * opened directory across renames, because the reader may have no right to another directory at the
- * old path. */
+/* Points the listing at the current revision, and at the path that the directory has in it. */
 static int find_live(struct fs *fs, struct directory *d, struct directory_listing *l)
 {
 	char key[INODE_KEY_SIZE];
-	int size = inode_key(&fs->inodes, d->inode, NULL, key, &d->parent_ino);
+	struct inode_place place;
+	struct rev stored = {0};
+	uint64_t rev, ino;
+	int size = mvcc_key_in(fs->mvcc, d->inode->ino, NULL, key, &rev);
 
-	for (int looks = 0; size >= 0 && looks < FIND_ATTEMPTS_MAX; looks++) {
-		struct record r = {0};
-		uint64_t rev = mvcc_revision(fs->mvcc);
-		int error = mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, rev, &r);
-		bool same = !error && r.ino == d->inode->ino;
-		uint64_t changed = r.stored.main;
-		record_done(&r);
-		if (same) {
-			l->changed = l->rev ? l->changed : changed;
-			l->rev = rev;
-			set_text(&l->key, key, (size_t)size);
-			return 0;
-		}
-		if (error == -EIO)
-			return error;
-		if (size > 0)
-			size = mvcc_key_of(fs->mvcc, d->inode->ino, key);
-	}
-	return size < 0 ? size : -ESTALE;
+	if (size < 0)
+		return -ENOENT;
+	/* The directory may have changed after `rev`, which this listing does not show. */
+	mvcc_locate_in(fs->mvcc, d->inode->ino, NULL, &ino, &stored);
+	if (!l->rev)
+		l->changed = stored.main < rev ? stored.main : rev;
+	l->rev = rev;
+	set_text(&l->key, key, (size_t)size);
+	inode_place(&fs->inodes, d->inode, &place);
+	d->parent_ino = place.dir;
+	return 0;
 }
 
 /* Adds `l` as the newest listing (snapshot of names) of an open directory. If the directory has not

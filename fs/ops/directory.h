@@ -52,6 +52,7 @@ struct directory {
 	/* Links the list of all open directories, which fs->open_lock guards. */
 	LIST_ENTRY(directory) link;
 	uint32_t uid;         /* The user who opened the directory. */
+	pid_t opener;         /* The thread that opened the directory. */
 	pthread_mutex_t lock; /* Guards all fields below. */
 	bool filled;
 	/* The memory that this open directory counts against fs->open_budget. */
@@ -71,11 +72,15 @@ struct directory {
 typedef bool directory_take(void *ctx, const char *name, const struct stat *st, off_t next);
 
 /* Opens a directory. Returns NULL if the user's budget for open files is exhausted. */
-struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid);
+struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid, pid_t opener);
 void directory_close(struct fs *fs, struct directory *d);
 /* Closes the directories for which the kernel sent no RELEASEDIR before the unmount. No other
  * thread may be running. */
 void directories_drop(struct fs *fs);
+/* Prepares a change of the attributes of the directory rq->inode, and calls `next`. The kernel
+ * caches the names of directories, so the call may have sent no LOOKUP (stale_dir.h). FUSE does not
+ * tell chmod(2) from fchmod(2), so a process that has the directory open never gets ESTALE. */
+void directory_revalidate(struct request *rq, request_step *next);
 /* Begins a new listing. Returns -ENOENT if the directory was removed, or -ENOMEM if the user's
  * budget for open files is exhausted. The caller holds d->lock. */
 int directory_fill(struct fs *fs, struct directory *d);

@@ -23,20 +23,15 @@
 static int find_name(struct request *rq, struct record *r, struct inode **there)
 {
 	struct inodes *t = &rq->fs->inodes;
-	char key[INODE_KEY_SIZE];
-	int size = inode_key(t, rq->inode, rq->name, key, NULL);
 	uint64_t ino;
 	struct rev stored;
+	int error = mvcc_locate_in(rq->fs->mvcc, rq->inode->ino, rq->name, &ino, &stored);
 
-	*there = NULL;
-	if (size < 0)
-		return size;
-	const struct span at = {key, (size_t)size};
-	int error = mvcc_locate(rq->fs->mvcc, at, &ino, &stored);
-	if (!error)
-		*there = inode_known(t, ino, stored.main);
+	*there = error ? NULL : inode_known(t, ino, stored.main);
+	if (error == -ESTALE)
+		return -ENOENT;
 	if (!error && !*there)
-		error = mvcc_get_hinted(rq->fs->mvcc, at, ino, 0, r);
+		error = entry_get(rq->fs, rq->inode, rq->name, r);
 	if (error != -ENOENT)
 		return error;
 	struct inode *n = inode_created_at(t, rq->inode, rq->name);
@@ -47,7 +42,7 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
 	inode_put(t, n);
 	/* A new file of this mount may have been committed after the store was read, and before the
 	 * inode table was searched. So the store is read again. */
-	return *there ? 0 : mvcc_get(rq->fs->mvcc, at, 0, r);
+	return *there ? 0 : entry_get(rq->fs, rq->inode, rq->name, r);
 }
 
 /* A LOOKUP within this time after a timeout belongs to the same system call, and does not wait for
@@ -58,15 +53,6 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
 static struct timed_out *last_timeout(struct request *rq)
 {
 	return &rq->fs->timeouts[(size_t)rq->pid % TIMEOUTS];
-}
-
-static uint64_t name_hash(const struct request *rq)
-{
-	uint64_t h = rq->inode->number;
-
-	for (const char *at = rq->name; *at; at++)
-		h = h * 31 + (unsigned char)*at;
-	return h;
 }
 
 static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
@@ -86,12 +72,8 @@ static bool answer_known_dir(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
 	struct inode *n = inode_at(t, rq->inode, rq->name);
-	char key[INODE_KEY_SIZE];
 	struct record r = {0};
-	int size =
-		n && n->kind == INODE_DIR ? inode_key(t, rq->inode, rq->name, key, NULL) : -ENOENT;
-	bool same = size >= 0 &&
-		    mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
+	bool same = n && n->kind == INODE_DIR && entry_get(rq->fs, rq->inode, rq->name, &r) == 0 &&
 		    r.ino == n->ino;
 
 	if (same) {
@@ -108,7 +90,7 @@ static void lookup_timed_out(struct request *rq)
 	if (answer_known_dir(rq))
 		return;
 	if (rq->fs->lookup_repeats)
-		timeout_note(rq, name_hash(rq), 0);
+		timeout_note(rq, inode_name_hash(rq->inode, rq->name), 0);
 	request_reply(rq, -ETIMEDOUT);
 }
 
@@ -118,28 +100,9 @@ static bool call_has_timed_out(struct request *rq)
 {
 	struct timed_out *last = last_timeout(rq);
 
-	return (last->name == name_hash(rq) || (last->dir && last->dir == rq->inode->number)) &&
+	return (last->name == inode_name_hash(rq->inode, rq->name) ||
+		(last->dir && last->dir == rq->inode->number)) &&
 	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < SAME_CALL_NS;
-}
-
-/* Checks that the caller may learn the result of a lookup, which `found` gives as 0 or -ENOENT. If
- * another machine has moved or replaced the parent directory, stale_dir_lookup gives the answer
- * instead, and its record replaces *r. `error` is the result of the check before the lookup. */
-static int lookup_check(struct request *rq, uint64_t revision, int error, int found,
-			struct record *r)
-{
-	if (!error)
-		error = found == 0 ? permission_check_found(rq, rq->inode, revision)
-				   : permission_check_dir(rq, rq->inode, revision, X_OK);
-	if (error != -ESTALE)
-		return error ? error : found;
-	bool rewalked = permission_has_rewalked(rq, rq->inode);
-	if (found == 0 && !rewalked)
-		return -ESTALE;
-	record_done(r);
-	*r = (struct record){0};
-	rq->in_stale_dir = true;
-	return stale_dir_lookup(rq, rewalked, r);
 }
 
 static void lookup_revision(struct request *rq, int error);
@@ -183,11 +146,8 @@ static bool lookup_in_scan(struct request *rq)
 	    !scan_shares_barrier(&fs->scans, rq->pid, rq->arrived_ns) ||
 	    cached_name_is_rewalk(rq) || store_readable(fs->store) != 0)
 		return false;
-	uint64_t revision = mvcc_revision(fs->mvcc);
-	/* The directory is checked twice, for the same reason as in lookup_live. */
-	bool found = permission_check_found(rq, rq->inode, revision) == 0 &&
-		     find_name(rq, &r, &n) == 0 &&
-		     permission_check_found(rq, rq->inode, revision) == 0;
+	bool found = !stale_dir_is_possible(rq, rq->inode) && find_name(rq, &r, &n) == 0 &&
+		     permission_check_found(rq, rq->inode) == 0;
 	if (found && !n && S_ISREG(r.mode))
 		n = entry_live(rq, rq->name, &r, &rq->attr);
 	record_done(&r);
@@ -201,29 +161,35 @@ static bool lookup_in_scan(struct request *rq)
 	return false;
 }
 
-static void lookup_live(struct request *rq, int error)
+static void lookup_live(struct request *rq, int error);
+
+static void lookup_now(struct request *rq, int error)
 {
 	struct inode *there = NULL;
 	struct record r = {0};
 	uint64_t revision = mvcc_revision(rq->fs->mvcc);
-	/* The store applies a rename a moment before the mount changes its inodes' paths. A lookup
-	 * could read the old path in that moment, and a later check would find the new path in
-	 * order. So the directory is checked both before and after the read. */
-	int before = error ? 0 : permission_check_found(rq, rq->inode, revision);
 
-	if (!error && ((error = find_name(rq, &r, &there)) == 0 || error == -ENOENT))
-		error = lookup_check(rq, revision, before, error, &r);
-	if (there && (error || rq->in_stale_dir)) {
-		inode_forget(&rq->fs->inodes, there, 1);
+	if (!error)
+		error = find_name(rq, &r, &there);
+	/* The name has gone since the check, so no later request could be refused. */
+	if (error == -ENOENT && rq->defers_refusal) {
+		rq->defers_refusal = false;
+		lookup_live(rq, 0);
+		return;
+	}
+	/* The caller must be allowed to learn the result, even that the name is missing. */
+	int denied = !error || error == -ENOENT ? permission_check_found(rq, rq->inode) : 0;
+	if (denied) {
+		error = denied;
+		if (there)
+			inode_forget(&rq->fs->inodes, there, 1);
 		there = NULL;
 	}
 	if (!error && !there) {
 		there = entry_live(rq, rq->name, &r, &rq->attr);
-		permission_follow_since(rq->fs, there, r.key, revision);
-		if (there->kind == INODE_DIR)
-			permission_note_walk(rq, there);
+		permission_follow_since(rq->fs, there, revision);
 	}
-	if (rq->fs->config.stat_cached)
+	if (rq->fs->config.stat_cached && !rq->defers_refusal)
 		lookup_bind(rq, &there);
 	if (error == -ENOENT && may_name_a_time(rq)) {
 		record_done(&r);
@@ -232,11 +198,10 @@ static void lookup_live(struct request *rq, int error)
 	}
 	/* The LOOKUP of a path's last name normally ends the kernel's retry of a call after ESTALE.
 	 * With stat=cached, the retry lasts until the OPEN (cached_name_check). */
-	if (error && error != -ESTALE)
-		permission_end_walk(rq);
-	else if (!error && there->kind != INODE_DIR && there->type != S_IFLNK &&
-		 !rq->fs->config.stat_cached)
-		rewalk_arrive(&rq->fs->rewalks, rq->pid, rq->inode->number);
+	if (error ? error != -ESTALE
+		  : there->kind != INODE_DIR && there->type != S_IFLNK &&
+			    !rq->fs->config.stat_cached)
+		stale_dir_end_walk(rq);
 	if (error && rq->fs->config.stat_cached)
 		cached_name_lookup_failed(rq, error);
 	else if (error && error != -ESTALE)
@@ -250,26 +215,54 @@ static void lookup_live(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Checks the parent directory in a LOOKUP of a special name, such as NAME@120 or @watch. Without
- * this check, the lookup's error could reveal that a name exists. Special names are resolved by the
- * directory's path. So a directory that has left its path gives ESTALE, also to root. */
-static int lookup_check_special(struct request *rq, int error)
+static void lookup_live(struct request *rq, int error)
 {
-	return error ? error : permission_check_found(rq, rq->inode, UINT64_MAX);
+	if (error)
+		lookup_now(rq, error);
+	else
+		stale_dir_check(rq, STALE_DIR_LOOKUP, lookup_now);
 }
 
-static void lookup_revision(struct request *rq, int error)
+/* Looks up a name such as NAME@120. The parent directory is checked first, because the lookup's
+ * error could reveal that a name exists. */
+static void lookup_revision_now(struct request *rq, int error)
 {
-	if ((error = lookup_check_special(rq, error)))
+	if (error || (error = permission_check_found(rq, rq->inode)))
 		request_reply(rq, error);
 	else
 		history_lookup(rq, 0);
 }
 
-static void lookup_watch(struct request *rq, int error)
+static void lookup_revision_checked(struct request *rq, int error)
+{
+	if (error)
+		request_reply(rq, error);
+	else
+		offload_read_always(rq, lookup_revision_now);
+}
+
+static void lookup_revision(struct request *rq, int error)
+{
+	bool repeated = rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL);
+
+	if (!error && (repeated || stale_dir_is_possible(rq, rq->inode)))
+		stale_dir_check(rq, STALE_DIR_SPECIAL, lookup_revision_checked);
+	else
+		lookup_revision_now(rq, error);
+}
+
+static void lookup_watch_now(struct request *rq, int error)
 {
 	rq->number = mvcc_revision(rq->fs->mvcc);
-	watch_file_lookup(rq, lookup_check_special(rq, error));
+	watch_file_lookup(rq, error ? error : permission_check_found(rq, rq->inode));
+}
+
+static void lookup_watch(struct request *rq, int error)
+{
+	if (error)
+		request_reply(rq, error);
+	else
+		stale_dir_check(rq, STALE_DIR_SPECIAL, lookup_watch_now);
 }
 
 static void lookup_in_live(struct request *rq)

@@ -4,8 +4,10 @@
 
 #include "base/clock.h"
 #include "fs/cache/cached_name.h"
+#include "fs/cache/dentry_inval.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
+#include "fs/cache/stale_dir.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"
@@ -27,12 +29,24 @@ static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const ch
 	return rq;
 }
 
-/* Submits `c` for rq->name. The command carries the parent's inode number, so it fails if that
- * directory was replaced. */
+/* Checks that the call has passed no stale name of a directory, and calls `next`. `looked_up` says
+ * whether the kernel has sent a LOOKUP for rq->name. */
+static void check_dirs(struct request *rq, bool looked_up, request_step *next)
+{
+	struct inode *root = &rq->fs->inodes.root;
+	bool in_root = rq->inode == root && (!rq->inode2 || rq->inode2 == root);
+
+	if (looked_up && (in_root || request_has_looked(rq)))
+		stale_dir_check(rq, STALE_DIR_CALL, next);
+	else
+		stale_dir_revalidate(rq, STALE_DIR_CALL, next);
+}
+
+/* Submits `c` for rq->name. The command names the parent by its inode number. */
 static void submit_named(struct request *rq, struct command *c, request_step *next)
 {
 	char key[INODE_KEY_SIZE];
-	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c->dir_ino);
+	int size = entry_key(rq->fs, rq->inode, rq->name, key);
 	/* For an unlink, rq->number is the inode number of the file to remove. */
 	int error = size < 0 ? size
 			     : fence_name(rq->fs, (struct span){key, (size_t)size}, rq->number,
@@ -43,6 +57,8 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 		return;
 	}
 	c->key = (struct span){key, (size_t)size};
+	c->dir_ino = rq->inode->ino;
+	stale_dir_end_walk(rq);
 	permission_attach(rq, rq->inode, c);
 	request_submit(rq, c, next);
 }
@@ -65,46 +81,60 @@ static void make_name_done(struct request *rq, int error)
 	record_done(&r);
 }
 
-static void submit_make_name(struct request *rq, struct command *c)
+/* Submits the command rq->flags, which makes a directory, a symbolic link or another node. */
+static void make_name_submit(struct request *rq, int error)
+{
+	struct command c = request_command(rq, (enum command_type)rq->flags);
+
+	if (!error && S_ISREG(rq->mode))
+		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
+	if (error) {
+		request_reply(rq, error);
+		return;
+	}
+	c.mode = rq->mode;
+	c.create.rdev = rq->rdev;
+	if (c.type == COMMAND_SYMLINK)
+		c.key2 = (struct span){rq->name2, strlen(rq->name2)};
+	else
+		c.create.umask = fuse_req_ctx(rq->req)->umask;
+	submit_named(rq, &c, make_name_done);
+}
+
+static void make_name(struct request *rq, enum command_type type)
 {
 	int error = entry_admissible(rq->fs, rq->inode, rq->name);
 
-	if (!error && S_ISREG(c->mode))
-		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
+	rq->flags = type;
 	if (error)
 		request_reply(rq, error);
 	else
-		submit_named(rq, c, make_name_done);
+		check_dirs(rq, true, make_name_submit);
 }
 
 void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
 	struct request *rq = named_request(req, parent, name);
-	struct command c = request_command(rq, COMMAND_MKDIR);
 
-	c.mode = S_IFDIR | (mode & 07777);
-	c.create.umask = fuse_req_ctx(req)->umask;
-	submit_make_name(rq, &c);
+	rq->mode = S_IFDIR | (mode & 07777);
+	make_name(rq, COMMAND_MKDIR);
 }
 
 void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
-	struct command c = request_command(rq, COMMAND_SYMLINK);
 
-	c.key2 = (struct span){target, strlen(target)};
-	submit_make_name(rq, &c);
+	rq->name2 = xstrdup(target);
+	make_name(rq, COMMAND_SYMLINK);
 }
 
 void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
 {
 	struct request *rq = named_request(req, parent, name);
-	struct command c = request_command(rq, COMMAND_MKNOD);
 
-	c.mode = mode & S_IFMT ? mode : mode | S_IFREG;
-	c.create.umask = fuse_req_ctx(req)->umask;
-	c.create.rdev = rdev;
-	submit_make_name(rq, &c);
+	rq->mode = mode & S_IFMT ? mode : mode | S_IFREG;
+	rq->rdev = rdev;
+	make_name(rq, COMMAND_MKNOD);
 }
 
 /* Completes a LINK. The in-memory inodes that stand for versions of the file get the new link
@@ -156,8 +186,24 @@ static void link_write_back(struct request *rq, int error)
 		link_submit(rq, n->file.version ? 0 : -EPERM);
 }
 
+static void link_begin(struct request *rq, int error)
+{
+	if (error) {
+		request_reply(rq, error);
+		return;
+	}
+	/* Pending changes are written back first, so that they are visible under the new name
+	 * too. */
+	rq->held2 = rq->inode;
+	inode_hold(&rq->fs->inodes, rq->held2);
+	rq->inode = rq->inode2;
+	stale_name_check(rq, link_write_back);
+}
+
 void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct request *rq = named_request(req, parent, name);
 	struct fs *fs = rq->fs;
 	int error = entry_admissible(fs, rq->inode, name);
@@ -167,16 +213,10 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 		error = -EPERM;
 	if (!error && rq->inode2->type == S_IFREG)
 		error = entry_check_spelling(fs, rq->inode, name, false);
-	if (error) {
+	if (error)
 		request_reply(rq, error);
-		return;
-	}
-	/* Pending changes are written back first, so that they are visible under the new name
-	 * too. */
-	rq->held2 = rq->inode;
-	inode_hold(&fs->inodes, rq->held2);
-	rq->inode = rq->inode2;
-	stale_name_check(rq, link_write_back);
+	else
+		check_dirs(rq, true, link_begin);
 }
 
 /* --- removing --- */
@@ -192,8 +232,7 @@ static int check_removable(const struct fs *fs, const struct inode *parent, cons
 
 static void dir_removed(struct request *rq, int error)
 {
-	/* The removed directory's inode loses its name in the inode table, so that a new directory
-	 * at this path gets a new inode. */
+	/* The kernel now takes the inode for a removed directory, so no lookup may return it. */
 	if (!error && rq->held)
 		inode_remove(&rq->fs->inodes, rq->held);
 	request_reply(rq, error);
@@ -203,6 +242,10 @@ static void rmdir_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_RMDIR);
 
+	if (!error && rq->held && inode_has_created(&rq->fs->inodes, rq->held))
+		error = -ENOTEMPTY;
+	if (!error)
+		error = permission_check_dir(rq, rq->inode, 0);
 	if (error)
 		request_reply(rq, error);
 	else
@@ -215,26 +258,10 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 	int error = check_removable(rq->fs, rq->inode, name);
 
 	rq->held = error ? NULL : inode_at(&rq->fs->inodes, rq->inode, name);
-	if (!error && rq->held && inode_has_created(&rq->fs->inodes, rq->held))
-		error = -ENOTEMPTY;
-	if (error || rq->uid == 0)
-		rmdir_submit(rq, error);
+	if (error)
+		request_reply(rq, error);
 	else
-		permission_revalidate(rq, rmdir_submit);
-}
-
-/* Returns the inode number that the store has under a name, or 0 if the name does not exist. */
-static uint64_t ino_at(struct fs *fs, struct inode *parent, const char *name)
-{
-	char key[INODE_KEY_SIZE];
-	struct record r = {0};
-	int size = inode_key(&fs->inodes, parent, name, key, NULL);
-	uint64_t ino = size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0
-			       ? r.ino
-			       : 0;
-
-	record_done(&r);
-	return ino;
+		check_dirs(rq, false, rmdir_submit);
 }
 
 /* Updates the in-memory inodes for all versions of the file `ino`, after the request's command has
@@ -258,7 +285,7 @@ static void unlink_submit(struct request *rq)
 {
 	struct command c = request_command(rq, COMMAND_UNLINK);
 
-	rq->number = ino_at(rq->fs, rq->inode, rq->name);
+	rq->number = entry_ino(rq->fs, rq->inode, rq->name);
 	submit_named(rq, &c, unlink_done);
 }
 
@@ -267,7 +294,7 @@ static void unlink_submit(struct request *rq)
 static void unlink_rest(struct request *rq, int error)
 {
 	(void)error;
-	if (entry_is_stored(rq->fs, rq->inode, rq->name))
+	if (entry_ino(rq->fs, rq->inode, rq->name))
 		unlink_submit(rq);
 	else
 		request_reply(rq, 0);
@@ -308,25 +335,12 @@ static void unlink_created(struct request *rq, int error)
 	}
 }
 
-static void unlink_revalidated(struct request *rq, int error)
-{
-	if (error)
-		request_reply(rq, error);
-	else
-		unlink_submit(rq);
-}
-
 /* Applies the rule of the sticky bit to the uncommitted new file rq->held. */
 static int check_sticky(const struct request *rq)
 {
-	char key[INODE_KEY_SIZE];
 	struct record dir = {0};
-	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, key, NULL);
-	int error =
-		size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &dir);
+	int error = entry_get(rq->fs, rq->inode, NULL, &dir);
 
-	if (!error && dir.ino != rq->inode->ino)
-		error = -ESTALE;
 	if (!error && dir.mode & S_ISVTX && dir.uid != rq->uid)
 		error = -EPERM;
 	record_done(&dir);
@@ -337,8 +351,8 @@ static int check_sticky(const struct request *rq)
  * permissions are checked here. rq->flags is nonzero if a user removes another user's file. */
 static void unlink_check_created(struct request *rq, int error)
 {
-	if (!error && rq->uid)
-		error = permission_check_dir(rq, rq->inode, UINT64_MAX, W_OK | X_OK);
+	if (!error)
+		error = permission_check_dir(rq, rq->inode, W_OK | X_OK);
 	if (!error && rq->flags)
 		error = check_sticky(rq);
 	if (error) {
@@ -350,23 +364,18 @@ static void unlink_check_created(struct request *rq, int error)
 	writeback_await(rq, unlink_created);
 }
 
-void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void unlink_begin(struct request *rq, int error)
 {
-	struct request *rq = named_request(req, parent, name);
-	int error = check_removable(rq->fs, rq->inode, name);
-
+	/* With stat=cached, no LOOKUP may have checked the directories above. */
+	if (!error && rq->fs->config.stat_cached)
+		error = permission_check_dir(rq, rq->inode, 0);
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	struct inode *n = inode_created_at(&rq->fs->inodes, rq->inode, name);
+	struct inode *n = inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
 	if (!n) {
-		/* With stat=cached, the kernel may have sent no LOOKUP for this unlink. So the
-		 * daemon checks here that the parent directory is still at its path. */
-		if (rq->fs->config.stat_cached)
-			permission_revalidate(rq, unlink_revalidated);
-		else
-			unlink_submit(rq);
+		unlink_submit(rq);
 		return;
 	}
 	rq->held = n;
@@ -381,14 +390,55 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 		unlink_check_created(rq, 0);
 }
 
+void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct request *rq = named_request(req, parent, name);
+	int error = check_removable(rq->fs, rq->inode, name);
+
+	if (error)
+		request_reply(rq, error);
+	else
+		check_dirs(rq, !rq->fs->config.stat_cached, unlink_begin);
+}
+
 /* --- renaming --- */
 
-/* The store applies a rename a moment before the mount changes its inodes' paths. This mark keeps a
- * lookup in that moment from taking the directories for ones that another machine has replaced. */
-static void mark_renamed(struct request *rq, int64_t at_ns)
+/* Records where the rename takes the directory `name`, so that its old name does not count as
+ * stale. Returns a reference to that directory, or NULL if the kernel has none there. */
+static struct inode *begin_move(struct fs *fs, struct inode *parent, const char *name,
+				const struct inode *to, const char *to_name)
 {
-	inode_set_renamed(&rq->fs->inodes, rq->inode, rq->name, at_ns);
-	inode_set_renamed(&rq->fs->inodes, rq->inode2, rq->name2, at_ns);
+	struct inode *n = inode_at(&fs->inodes, parent, name);
+
+	if (n && n->kind == INODE_DIR) {
+		inode_begin_rename(&fs->inodes, n, to, to_name);
+		return n;
+	}
+	inode_put(&fs->inodes, n);
+	return NULL;
+}
+
+/* Undoes begin_move. The store may have renamed another directory than the kernel. */
+static void end_move(struct fs *fs, struct inode *n)
+{
+	if (!n)
+		return;
+	inode_end_rename(&fs->inodes, n);
+	dentry_inval_dir(fs, n);
+	inode_put(&fs->inodes, n);
+}
+
+/* Records that the kernel moves the dentry of the file `ino` to `name` in `parent`. */
+static void dentry_moved(struct fs *fs, uint64_t ino, const struct inode *parent, const char *name)
+{
+	struct inode **found;
+	size_t count = inodes_of(&fs->inodes, ino, &found);
+
+	for (size_t i = 0; i < count; i++) {
+		found[i]->dentry.name_hash = inode_name_hash(parent, name);
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
 }
 
 static void rename_done(struct request *rq, int error)
@@ -398,15 +448,19 @@ static void rename_done(struct request *rq, int error)
 	if (!error)
 		inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
 			     rq->flags & RENAME_EXCHANGE);
-	mark_renamed(rq, clock_mono_ns());
+	end_move(fs, rq->renamed[0]);
+	end_move(fs, rq->renamed[1]);
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	uint64_t moved = ino_at(fs, rq->inode2, rq->name2);
+	uint64_t moved = entry_ino(fs, rq->inode2, rq->name2);
 	const struct inode *exchanged_to = rq->flags & RENAME_EXCHANGE ? rq->inode : NULL;
 	cached_name_moved(rq, rq->number, rq->inode2, rq->name2, exchanged_to, rq->name);
 	cached_name_moved(rq, moved, rq->inode, rq->name, rq->inode2, rq->name2);
+	dentry_moved(fs, moved, rq->inode2, rq->name2);
+	if (exchanged_to)
+		dentry_moved(fs, rq->number, rq->inode, rq->name);
 	name_changed(rq, moved);
 	if (rq->number)
 		name_changed(rq, rq->number);
@@ -440,8 +494,8 @@ static void rename_submit(struct request *rq, int error)
 	struct command c = request_command(rq, COMMAND_RENAME);
 
 	rq->inode = rq->held2;
-	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c.dir_ino);
-	int size2 = inode_key(&rq->fs->inodes, rq->inode2, rq->name2, key2, &c.dir2_ino);
+	int size = entry_key(rq->fs, rq->inode, rq->name, key);
+	int size2 = entry_key(rq->fs, rq->inode2, rq->name2, key2);
 	if (!error && (size < 0 || size2 < 0))
 		error = size < 0 ? size : size2;
 	if (!error && !is_known_dir(rq->fs, rq->inode, rq->name))
@@ -454,6 +508,8 @@ static void rename_submit(struct request *rq, int error)
 	}
 	c.key = (struct span){key, (size_t)size};
 	c.key2 = (struct span){key2, (size_t)size2};
+	c.dir_ino = rq->inode->ino;
+	c.dir2_ino = rq->inode2->ino;
 	c.rename.flags = rq->flags;
 	permission_attach(rq, rq->inode, &c);
 	if (rq->inode2 != rq->inode) {
@@ -461,9 +517,9 @@ static void rename_submit(struct request *rq, int error)
 		attach_moved(rq, rq->inode, rq->name, &c);
 		attach_moved(rq, rq->inode2, rq->name2, &c);
 	}
-	rq->number = ino_at(rq->fs, rq->inode2, rq->name2);
+	rq->number = entry_ino(rq->fs, rq->inode2, rq->name2);
 	if (fence_any(rq->fs))
-		error = fence_name(rq->fs, c.key, ino_at(rq->fs, rq->inode, rq->name), rq->uid,
+		error = fence_name(rq->fs, c.key, entry_ino(rq->fs, rq->inode, rq->name), rq->uid,
 				   &c.checks.fence);
 	if (!error)
 		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.checks.fence);
@@ -471,7 +527,10 @@ static void rename_submit(struct request *rq, int error)
 		request_reply(rq, error);
 		return;
 	}
-	mark_renamed(rq, INT64_MAX);
+	rq->renamed[0] = begin_move(rq->fs, rq->inode, rq->name, rq->inode2, rq->name2);
+	if (rq->flags & RENAME_EXCHANGE)
+		rq->renamed[1] = begin_move(rq->fs, rq->inode2, rq->name2, rq->inode, rq->name);
+	stale_dir_end_walk(rq);
 	request_submit(rq, &c, rename_done);
 }
 
@@ -485,7 +544,7 @@ static struct inode *created_at(struct request *rq, struct inode *parent, const 
 
 	if (!n)
 		return NULL;
-	uint64_t stored = ino_at(rq->fs, parent, name);
+	uint64_t stored = entry_ino(rq->fs, parent, name);
 	pthread_mutex_lock(&n->file.lock);
 	bool hidden = stored && stored != n->ino && n->file.st.st_uid != rq->uid;
 	pthread_mutex_unlock(&n->file.lock);
@@ -494,9 +553,7 @@ static struct inode *created_at(struct request *rq, struct inode *parent, const 
 	return hidden ? NULL : n;
 }
 
-/* Returns the new or dirty file with this name, with a reference, or NULL. A file of another
- * directory that has taken the path of `parent` does not count. The caller may have no right to
- * publish that file's unfinished writes. */
+/* Returns the new or dirty file with this name, with a reference, or NULL. */
 static struct inode *changed_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct fs *fs = rq->fs;
@@ -505,9 +562,7 @@ static struct inode *changed_at(struct request *rq, struct inode *parent, const 
 
 	if (n)
 		return n;
-	struct record r = {0};
-	size_t count = entry_get(fs, parent, name, &r) == 0 ? inodes_of(t, r.ino, &found) : 0;
-	record_done(&r);
+	size_t count = inodes_of(t, entry_ino(fs, parent, name), &found);
 	n = NULL;
 	for (size_t i = 0; i < count; i++) {
 		pthread_mutex_lock(&found[i]->file.lock);
@@ -548,8 +603,31 @@ static void rename_write_back_target(struct request *rq, int error)
 		rename_write_back(rq, created_at(rq, rq->inode2, rq->name2), rename_submit);
 }
 
+/* The store considers a directory empty while its new files are uncommitted, so the mount checks
+ * for them. */
+static bool replaces_created(struct request *rq)
+{
+	struct inodes *t = &rq->fs->inodes;
+	struct inode *n = inode_find_dir(t, entry_ino(rq->fs, rq->inode2, rq->name2));
+	bool has = n && inode_has_created(t, n);
+
+	inode_put(t, n);
+	return has;
+}
+
+/* Returns whether the kernel may have taken the source of the rename from its cache. */
+static bool source_may_be_cached(const struct request *rq)
+{
+	return rq->fs->config.stat_cached || (rq->held && rq->held->kind == INODE_DIR);
+}
+
 static void rename_begin(struct request *rq, int error)
 {
+	/* No LOOKUP has checked the directories above a cached source. */
+	if (!error && source_may_be_cached(rq))
+		error = permission_check_dir(rq, rq->inode, 0);
+	if (!error && !rq->flags && replaces_created(rq))
+		error = -ENOTEMPTY;
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -574,20 +652,11 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 		error = entry_admissible(fs, rq->inode2, name2);
 	if (!error && flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))
 		error = -EINVAL;
-	/* The store considers a directory empty while its new files are uncommitted, so the mount
-	 * checks for them. */
-	struct inode *replaced = error || flags ? NULL : inode_at(&fs->inodes, rq->inode2, name2);
-	if (replaced && inode_has_created(&fs->inodes, replaced) &&
-	    replaced->ino == ino_at(fs, rq->inode2, name2))
-		error = -ENOTEMPTY;
-	inode_put(&fs->inodes, replaced);
-	bool moves_dir = rq->uid &&
-			 (is_known_dir(fs, rq->inode, name) || is_known_dir(fs, rq->inode2, name2));
-	/* With stat=cached, the kernel may have sent no LOOKUP for the source of a rename. So the
-	 * daemon checks that both directories are still at their paths, as it does when a directory
-	 * is moved. */
-	if (!error && (moves_dir || (rq->uid && fs->config.stat_cached)))
-		permission_revalidate(rq, rename_begin);
-	else
-		rename_begin(rq, error);
+	if (error) {
+		request_reply(rq, error);
+		return;
+	}
+	/* The kernel always looks the target up, and that barrier serves the source too. */
+	rq->held = inode_at(&fs->inodes, rq->inode, name);
+	check_dirs(rq, request_has_looked(rq) || !source_may_be_cached(rq), rename_begin);
 }

@@ -8,6 +8,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
+#include "fs/cache/stale_dir.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/ino_alloc.h"
 #include "fs/sync/fence.h"
@@ -185,6 +186,8 @@ static void open_control(struct request *rq, int error)
 
 void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 
@@ -304,21 +307,13 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	create_reply(rq, n, true);
 }
 
-/* Reads the record of the parent directory into *dir. Returns -ESTALE if the directory was
- * replaced, so that the kernel walks the path again. Returns -EACCES if the caller may not create a
- * file there. */
+/* Reads the record of the parent directory into *dir. Returns -ENOENT if the directory was removed,
+ * and -EACCES if the caller may not create a file there. */
 static int find_directory(struct request *rq, struct record *dir)
 {
-	char key[INODE_KEY_SIZE];
-	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, key, NULL);
-	const struct span at = {key, size < 0 ? 0 : (size_t)size};
-	int error = size < 0 ? size : mvcc_get_hinted(rq->fs->mvcc, at, rq->inode->ino, 0, dir);
+	int error = entry_get(rq->fs, rq->inode, NULL, dir);
 
-	if (!error && dir->ino != rq->inode->ino)
-		error = -ESTALE;
-	if (!error)
-		error = permission_check(rq, rq->inode, dir, W_OK | X_OK);
-	return error == -ENOENT && size >= 0 ? -ESTALE : error;
+	return error ? error : permission_check(rq, rq->inode, dir, W_OK | X_OK);
 }
 
 static void reserve_name(struct request *rq);
@@ -397,7 +392,7 @@ static void reserve_name(struct request *rq)
 {
 	struct command c = request_command(rq, COMMAND_RESERVE);
 	char key[INODE_KEY_SIZE];
-	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c.dir_ino);
+	int size = entry_key(rq->fs, rq->inode, rq->name, key);
 	struct inode *made =
 		size < 0 ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
 
@@ -407,6 +402,7 @@ static void reserve_name(struct request *rq)
 		return;
 	}
 	c.key = (struct span){key, (size_t)size};
+	c.dir_ino = rq->inode->ino;
 	c.reserve.ino = rq->number;
 	c.reserve.flags = rq->file.flags & O_EXCL ? 0 : RESERVE_MERGES;
 	c.mode = rq->mode & 07777;
@@ -418,18 +414,30 @@ static void reserve_name(struct request *rq)
 	request_submit(rq, &c, create_reserved);
 }
 
-static void create_numbered(struct request *rq, int error)
+static void create_checked(struct request *rq, int error)
+{
+	if (!error && rq->file.flags & O_EXCL)
+		reserve_name(rq);
+	else
+		create_now(rq, error);
+}
+
+static void create_current(struct request *rq, int error)
 {
 	if (error)
 		request_reply(rq, error);
-	else if (rq->file.flags & O_EXCL)
-		reserve_name(rq);
-	else if (request_has_looked(rq))
-		/* The kernel caches no negative dentries here, so a LOOKUP in this same open(2) has
-		 * just passed a read barrier. */
-		create_now(rq, 0);
 	else
-		request_barrier(rq, create_now);
+		stale_dir_check(rq, STALE_DIR_CALL, create_checked);
+}
+
+static void create_numbered(struct request *rq, int error)
+{
+	/* The kernel caches no negative dentries, so a LOOKUP in this same open(2) may just have
+	 * passed a read barrier. */
+	if (error || request_has_looked(rq))
+		create_current(rq, error);
+	else
+		request_barrier(rq, create_current);
 }
 
 /* Returns -EIO if this mount has lost a lock on a file that had this name (fence.h). Another
@@ -438,8 +446,7 @@ static int create_fenced(struct request *rq)
 {
 	char key[INODE_KEY_SIZE];
 	uint64_t lease;
-	int size =
-		fence_any(rq->fs) ? inode_key(&rq->fs->inodes, rq->inode, rq->name, key, NULL) : 0;
+	int size = fence_any(rq->fs) ? entry_key(rq->fs, rq->inode, rq->name, key) : 0;
 
 	return size > 0 ? fence_name(rq->fs, (struct span){key, (size_t)size}, 0, rq->uid, &lease)
 			: 0;

@@ -6,6 +6,7 @@
 #include "fs/cache/stale_dir.h"
 #include "fs/fuse/caller.h"
 #include "fs/sync/held_save.h"
+#include "fs/ops/directory.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/stale_name.h"
 #include "fs/sync/writeback.h"
@@ -74,26 +75,12 @@ static bool has_record(const struct inode *n)
 	       (n->kind == INODE_FILE && n->file.version);
 }
 
-/* Replaces *r, the record of another file at the path of the directory rq->inode, with the record
- * whose access ACL the kernel gets. If that is a successor's ACL, the kernel's later checks of the
- * directory can't be trusted. */
-static int find_own_acl(struct request *rq, struct record *r)
-{
-	record_done(r);
-	*r = (struct record){0};
-	int error = stale_dir_record(rq, r);
-	if (!error && r->ino != rq->inode->ino)
-		permission_forget(rq->fs, rq->inode);
-	return error;
-}
-
 /* Reads the inode's record, or leaves *r empty if there is none. At a past revision, reading a
  * value requires read permission on the file. */
 static int find_xattr_record(struct request *rq, struct record *r)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
-	char key[INODE_KEY_SIZE];
 
 	/* Reading the ACL of an old revision needs no permission check. The ACL counts as part of
 	 * the attributes, and LOOKUP has already allowed access to those. */
@@ -107,11 +94,9 @@ static int find_xattr_record(struct request *rq, struct record *r)
 		return file_record(&n->file, fs->mvcc, r);
 	if (!has_record(n))
 		return 0;
-	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
-	int error = size < 0 ? size : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, r);
-	if (!error && r->ino != n->ino && rq->name && strcmp(rq->name, ACL_ACCESS) == 0)
-		return find_own_acl(rq, r);
-	return error == -ENOENT ? -ESTALE : error;
+	/* A removed directory has no attributes. */
+	int error = file_newest_record(fs->mvcc, n->ino, r);
+	return error == -ENOENT ? 0 : error;
 }
 
 /* Checks permission to read an attribute in the current tree. User attributes need read permission.
@@ -126,9 +111,7 @@ static int check_live(struct request *rq, const struct record *r)
 	bool reads = rq->name && !is_acl(rq->name);
 	if (n->kind == INODE_FILE)
 		return reads ? permission_check_file(rq, n, R_OK) : 0;
-	if (r->ino != n->ino)
-		return -ESTALE;
-	return reads ? permission_check(rq, n, r, R_OK) : 0;
+	return reads && r->ino ? permission_check(rq, n, r, R_OK) : 0;
 }
 
 static void reply_from_record(struct request *rq,
@@ -205,6 +188,8 @@ static void get_live_value(struct request *rq, int error)
  * ACL is as public as the mode, and may be equally out of date. */
 void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct fs *fs = fs_of(req);
 	int error = name_supported(fs, name);
 
@@ -253,6 +238,8 @@ static void get_names(struct request *rq, int error)
 
 void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 
@@ -463,7 +450,7 @@ static void change_xattr(struct request *rq)
 	if (error)
 		request_reply(rq, error);
 	else if (n->kind == INODE_DIR)
-		permission_revalidate(rq, change_directory);
+		directory_revalidate(rq, change_directory);
 	else
 		stale_name_check_attributes(rq, change_file);
 }
@@ -471,6 +458,8 @@ static void change_xattr(struct request *rq)
 void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size,
 		 int flags)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 
@@ -483,6 +472,8 @@ void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *v
 
 void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 {
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 

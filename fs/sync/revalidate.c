@@ -4,6 +4,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/dentry_inval.h"
+#include "fs/cache/entry.h"
 #include "fs/cache/event_thread.h"
 #include "fs/cache/known_names.h"
 #include "fs/cache/mapping.h"
@@ -14,6 +15,7 @@
 #include "fs/sync/writeback.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -309,35 +311,52 @@ static void follow_files(struct fs *fs, const struct mvcc_event *e)
 	free(found);
 }
 
-/* Invalidates the kernel's cached attributes of the directory at this path. */
-static void follow_directory(struct fs *fs, const char *path, size_t size)
-{
-	struct inode *n = inode_walk(&fs->inodes, path, size);
-
-	if (n)
-		page_inval_attr(fs, n);
-	inode_put(&fs->inodes, n);
-}
-
 /* Updates the cached permissions of a directory that was created, moved or changed in `revision`.
  * It does nothing if the directory has changed again since. That later change has its own event,
  * and may come from a local request that has not been answered yet. */
-static void follow_permissions(struct fs *fs, struct span key, uint64_t revision)
+static void follow_permissions(struct fs *fs, struct inode *n, uint64_t revision)
 {
-	struct inode *n = inode_walk(&fs->inodes, key.data, key.size);
 	struct record r = {0};
 
-	if (n && mvcc_get(fs->mvcc, key, 0, &r) == 0 && r.modified.main <= revision)
+	if (file_newest_record(fs->mvcc, n->ino, &r) == 0 && r.modified.main <= revision)
 		permission_follow(fs, n, &r);
 	record_done(&r);
-	inode_put(&fs->inodes, n);
 }
 
-static void follow_parent(struct fs *fs, struct span key)
+/* Updates the inodes of the directory that the event is about. */
+static void follow_directory(struct fs *fs, const struct mvcc_event *e)
 {
-	const char *slash = memrchr(key.data, '/', key.size);
+	struct inode **found;
+	size_t count = inodes_of_dir(&fs->inodes, e->ino, &found);
 
-	follow_directory(fs, key.data, slash ? (size_t)(slash - (const char *)key.data) : 0);
+	for (size_t i = 0; i < count; i++) {
+		dentry_inval_dir(fs, found[i]);
+		page_inval_attr(fs, found[i]);
+		follow_permissions(fs, found[i], e->rev.main);
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
+}
+
+/* Tells the kernel that `key` has changed, in the directory that contained it at `revision`. */
+static void follow_name(struct fs *fs, struct span key, uint64_t revision,
+			const struct mvcc_event *e)
+{
+	const char *text = key.data, *slash = memrchr(text, '/', key.size);
+	size_t from = slash ? (size_t)(slash - text) + 1 : 0;
+	char name[NAME_MAX + 1];
+	struct inode **found;
+	size_t count = inodes_of_dir(&fs->inodes, entry_parent_at(fs, key, revision), &found);
+
+	snprintf(name, sizeof(name), "%.*s", (int)(key.size - from), text + from);
+	for (size_t i = 0; i < count; i++) {
+		if (e->type != MVCC_EVENT_PUT || e->created)
+			page_inval_attr(fs, found[i]);
+		if (*name)
+			dentry_inval_queue(fs, found[i], name, e);
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
 }
 
 /* Updates the inodes of the file that was at `key` until a rename, or the swap of a whole tree,
@@ -346,21 +365,18 @@ static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_ev
 {
 	struct record r = {0};
 
-	if (mvcc_get_hinted(fs->mvcc, key, e->ino, e->rev.main - 1, &r) == 0 && r.ino != e->ino)
+	if (mvcc_get_hinted(fs->mvcc, key, e->ino, e->rev.main - 1, &r) == 0 && r.ino != e->ino) {
 		revalidate_names(fs, r.ino);
+		follow_directory(fs, &(struct mvcc_event){.ino = r.ino, .rev = e->rev});
+	}
 	record_done(&r);
 }
 
 static void follow_names(struct fs *fs, const struct mvcc_event *e)
 {
-	const struct mvcc_event gone = {.type = MVCC_EVENT_DELETE, .rev = e->rev};
-
-	if (e->type != MVCC_EVENT_RENAME) {
-		dentry_inval_queue(fs, e->key, e);
-		return;
-	}
-	dentry_inval_queue(fs, e->key, &gone);
-	dentry_inval_queue(fs, e->to, e);
+	follow_name(fs, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT), e);
+	if (e->type == MVCC_EVENT_RENAME)
+		follow_name(fs, e->to, e->rev.main, e);
 }
 
 static void revalidate_event(void *ctx, const struct mvcc_event *e)
@@ -373,18 +389,11 @@ static void revalidate_event(void *ctx, const struct mvcc_event *e)
 		revalidate_names(fs, e->ino);
 	if (e->type != MVCC_EVENT_DELETE)
 		follow_files(fs, e);
-	if (e->type == MVCC_EVENT_RENAME) {
+	if (e->type == MVCC_EVENT_RENAME)
 		follow_replaced(fs, e->to, e);
-		follow_parent(fs, e->to);
-	} else if (e->created) {
+	else if (e->created)
 		follow_replaced(fs, e->key, e);
-	}
-	if (e->type != MVCC_EVENT_PUT || e->created)
-		follow_parent(fs, e->key);
-	else if (S_ISDIR(e->mode))
-		follow_directory(fs, e->key.data, e->key.size);
-	if (S_ISDIR(e->mode))
-		follow_permissions(fs, e->type == MVCC_EVENT_RENAME ? e->to : e->key, e->rev.main);
+	follow_directory(fs, e);
 	follow_names(fs, e);
 }
 
@@ -419,25 +428,12 @@ static bool is_unlinked(struct inode *n)
 	return unlinked;
 }
 
-static void revalidate_directory(struct fs *fs, struct inode *n)
-{
-	char text[INODE_KEY_SIZE];
-	struct rev stored;
-	uint64_t ino;
-	int size = inode_key(&fs->inodes, n, NULL, text, NULL);
-	const struct span key = {text, size < 0 ? 0 : (size_t)size};
-
-	if (size >= 0)
-		follow_permissions(fs, key, UINT64_MAX);
-	if (size > 0 && mvcc_locate(fs->mvcc, key, &ino, &stored) == -ENOENT)
-		dentry_inval_queue(fs, key, &(struct mvcc_event){.type = MVCC_EVENT_DELETE});
-	page_inval_attr(fs, n);
-}
-
 static void revalidate_inode(struct fs *fs, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
-		revalidate_directory(fs, n);
+		dentry_inval_dir(fs, n);
+		follow_permissions(fs, n, UINT64_MAX);
+		page_inval_attr(fs, n);
 		return;
 	}
 	/* A deleted file's permissions may have changed before the deletion, so its cached

@@ -5,11 +5,14 @@
 #include "base/clock.h"
 #include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/stale_dir.h"
 #include "fs/fuse/handle.h"
 #include "fs/sync/revalidate.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* A request that arrives within this time after its thread got ESTALE may be the kernel's retry of
  * the same system call. */
@@ -19,6 +22,23 @@
 static bool stale_name_is_cached(const struct request *rq)
 {
 	return !rq->fs->config.linearizable && entry_may_be_cached(rq, rq->inode);
+}
+
+/* Returns whether the file at `key` has only moved along with its directory, and the caller has not
+ * come through that directory's old name. */
+static bool stale_name_has_moved_along(const struct request *rq, struct span key)
+{
+	const char *text = key.data, *slash = memrchr(text, '/', key.size);
+	char name[NAME_MAX + 1];
+
+	if (!slash || rq->inode->dentry.named_linked)
+		return false;
+	snprintf(name, sizeof(name), "%.*s", (int)(text + key.size - slash - 1), slash + 1);
+	struct inode *dir = inode_find_dir(&rq->fs->inodes, entry_parent_at(rq->fs, key, 0));
+	bool along = dir && inode_name_hash(dir, name) == rq->inode->dentry.name_hash &&
+		     !stale_dir_is_possible(rq, dir);
+	inode_put(&rq->fs->inodes, dir);
+	return along;
 }
 
 /* Returns whether the file may have been renamed or unlinked since the kernel cached its name. A
@@ -33,8 +53,10 @@ static bool stale_name_is_lost(const struct request *rq)
 		return false;
 	int error = file_newest_record(rq->fs->mvcc, n->ino, &r);
 	uint64_t changed = n->dentry.named_linked ? r.modified.main : r.created.main;
+	bool lost = error == -ENOENT ||
+		    (changed > n->dentry.named_revision && !stale_name_has_moved_along(rq, r.key));
 	record_done(&r);
-	return error == -ENOENT || changed > n->dentry.named_revision;
+	return lost;
 }
 
 /* Returns -ESTALE if the file was reached through an outdated dentry, but only once in a system
@@ -51,9 +73,12 @@ static int stale_name_refuse(const struct request *rq, bool stale)
 
 	if (!stale || repeated) {
 		rewalk_end(walks, rq->pid);
+		stale_dir_end_walk(rq);
 		return 0;
 	}
 	rewalk_begin(walks, rq->pid, n->number);
+	if (mvcc_directories_revision(rq->fs->mvcc) > n->dentry.named_revision)
+		stale_dir_note_refusal(rq);
 	return -ESTALE;
 }
 

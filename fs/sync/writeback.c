@@ -332,32 +332,24 @@ static void resume_waiters(struct request *waiting, int error)
 	}
 }
 
-/* Like inode_key, for a new file. With -o inotify, a late replay can give the directory's inode an
- * outdated path, or none. So the directory's path then comes from the store. */
+/* Writes the current path of a new file, and the inode number of its directory. Returns the length,
+ * or -ESTALE if the directory was removed. */
 static int new_file_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir)
 {
-	int size = inode_key(&fs->inodes, n, NULL, key, dir);
+	struct inode_place place;
 
-	if (!fs->config.inotify || *dir == 0 || *dir == MVCC_ROOT_INO)
-		return size;
-	int above = mvcc_key_of(fs->mvcc, *dir, key);
-	return above < 0 ? size : inode_append_name(&fs->inodes, n, *dir, key, (size_t)above);
+	inode_place(&fs->inodes, n, &place);
+	*dir = place.dir;
+	return place.dir ? mvcc_key_in(fs->mvcc, place.dir, place.name, key, NULL) : -ENOENT;
 }
 
-/* Returns whether the store has a new file's parent directory at the path that this mount now knows
- * for it. */
+/* Returns whether the store still has a new file's directory. */
 static bool has_directory(struct fs *fs, struct inode *n)
 {
 	char key[INODE_KEY_SIZE];
 	uint64_t dir;
-	struct record r = {0};
-	int size = new_file_key(fs, n, key, &dir);
-	const char *slash = size > 0 ? memrchr(key, '/', (size_t)size) : NULL;
-	const struct span above = {key, slash ? (size_t)(slash - key) : 0};
-	bool has = size > 0 && mvcc_get(fs->mvcc, above, 0, &r) == 0 && r.ino == dir;
 
-	record_done(&r);
-	return has;
+	return new_file_key(fs, n, key, &dir) > 0;
 }
 
 /* Creates the background request that takes over a writeback if its caller stops waiting. It keeps
@@ -420,8 +412,7 @@ static bool is_retried(struct request *rq, int error, bool held)
 		rq->holds = false;
 	if (error == -ERANGE || (held && error == -EBUSY))
 		return true;
-	/* The parent directory of a new file was not at the path in the command. The writeback is
-	 * retried if this mount renamed the directory, but not if another machine removed it. */
+	/* Before format 5, a command fails if the directory of its new file has just moved. */
 	if (error == -ESTALE)
 		return !n->file.version && has_directory(rq->fs, n);
 	return error == -EAGAIN && learn_groups(rq, n);
@@ -466,7 +457,7 @@ static void settle_writeback(struct request *rq, int error)
 		return;
 	}
 	if (unplaced)
-		log_warn("a new file of user %u is dropped: another machine has moved or removed "
+		log_warn("a new file of user %u is dropped: another machine has removed "
 			 "its directory; write the file again",
 			 n->file.st.st_uid);
 	if (unplaced || error == -EAGAIN)

@@ -134,15 +134,16 @@ void history_lookup(struct request *rq, int error)
 	struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
 	char base[NAME_MAX + 1], text[INODE_KEY_SIZE];
 	struct record r = {0};
-	uint64_t rev;
+	uint64_t rev, newest;
 
 	bool unreserved = p.shape == PATH_PLAIN;
 	if (unreserved)
 		p = path_parse_unreserved(rq->name, rq->fs->config.rev_mark, clock_wall_ns());
 	snprintf(base, sizeof(base), "%.*s", (int)p.base_len, rq->name);
-	int size = inode_key(&rq->fs->inodes, rq->inode, p.base_len ? base : NULL, text, NULL);
+	int size =
+		mvcc_key_in(rq->fs->mvcc, rq->inode->ino, p.base_len ? base : NULL, text, &newest);
 	if (!error && size < 0)
-		error = size;
+		error = size == -ESTALE ? -ENOENT : size;
 	struct span key = {text, size < 0 ? 0 : (size_t)size};
 	if (!error && p.shape == PATH_VERSIONS) {
 		if (p.base_len)
@@ -153,6 +154,9 @@ void history_lookup(struct request *rq, int error)
 	}
 	if (!error)
 		error = find_revision(rq, &p, key, &rev);
+	/* After the revision `newest`, another directory may have this one's path. */
+	if (!error && rev > newest && p.shape != PATH_REVISION)
+		rev = newest;
 	if (!error)
 		error = get_at(rq, key, rev, &r);
 	if (error) {

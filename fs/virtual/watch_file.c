@@ -60,7 +60,7 @@ static int watched_key(struct request *rq, size_t base_len, char key[INODE_KEY_S
 	base[base_len] = '\0';
 	if (rq->inode->kind == INODE_PAST)
 		return revision_key(rq->inode, base_len ? base : NULL, key);
-	return inode_key(&rq->fs->inodes, rq->inode, base_len ? base : NULL, key, NULL);
+	return entry_key(rq->fs, rq->inode, base_len ? base : NULL, key);
 }
 
 void watch_file_lookup(struct request *rq, int error)
@@ -81,9 +81,7 @@ void watch_file_lookup(struct request *rq, int error)
 				    (struct span){key, (size_t)size}, rq->inode->virt.rev);
 	n->virt.shape = PATH_WATCH;
 	n->virt.below = base_len == 0;
-	/* LOOKUP's check of the parent does not count if a replay has since changed its path. */
-	bool moved = inode_is_replayed_since(&fs->inodes, rq->inode, rq->arrived_ns);
-	n->checked = moved ? 0 : rq->number;
+	n->checked = rq->number;
 	error = stat_watched(rq, n, 0, &st);
 	if (!error) {
 		n->shown.mode = st.st_mode;

@@ -31,6 +31,8 @@ struct apply {
 	struct plan plan;
 	struct writer window_bytes;
 	struct writer author_bytes;
+	/* The current paths of the two names in the command that is being applied. */
+	char paths[2][MVCC_KEY_MAX + 1];
 	/* The voters and learners of the last applied Raft configuration, without their names and
 	 * addresses. It is empty until a configuration entry has been applied. */
 	struct raft_members members;
@@ -489,6 +491,7 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 	ASSERT(a->plan.count == 0);
 	*out = (struct apply_outcome){.type = c.type, .result.error = err};
 	out->fresh = command.size > 0 && command_peek_id(command, &out->id) == 0;
+	name_resolve_dirs(a->m, &c, a->paths);
 	if (!a->plan.broken && is_from_non_member(a, &c)) {
 		skip_entry(a, index, term, out);
 		out->fresh = false;

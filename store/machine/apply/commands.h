@@ -37,6 +37,10 @@ int apply_lock(struct plan *p, const struct command *c);
 int apply_unlock(struct plan *p, const struct command *c);
 int apply_lock_cancel(struct plan *p, const struct command *c);
 
+/* Gives a command of format 5 the paths that its names have now, in the directories `dir_ino` and
+ * `dir2_ino`. `paths` receives the bytes. A key stays as it is if its directory is gone, or if the
+ * path would be too long. name_check_dirs then refuses the command. */
+void name_resolve_dirs(struct mvcc *m, struct command *c, char paths[2][MVCC_KEY_MAX + 1]);
 /* Returns -ESTALE if a parent directory in the command's paths has been replaced since the caller
  * looked it up, which shows in its inode number. This is the first check of every command. */
 int name_check_dirs(struct plan *p, const struct command *c);

@@ -2,6 +2,28 @@
 #include "store/machine/apply/commands.h"
 
 #include <errno.h>
+#include <string.h>
+
+static void resolve_dir(struct mvcc *m, uint64_t ino, struct span *key, char *path)
+{
+	char name[MVCC_KEY_MAX + 1];
+	if (ino == 0 || key->size == 0)
+		return;
+	size_t above = key_parent(*key).size, from = above + (above > 0);
+	memcpy(name, (const char *)key->data + from, key->size - from);
+	name[key->size - from] = '\0';
+	int size = mvcc_key_in(m, ino, name, path, NULL);
+	if (size > 0)
+		*key = (struct span){path, (size_t)size};
+}
+
+void name_resolve_dirs(struct mvcc *m, struct command *c, char paths[2][MVCC_KEY_MAX + 1])
+{
+	if (!c->format5)
+		return;
+	resolve_dir(m, c->dir_ino, &c->key, paths[0]);
+	resolve_dir(m, c->dir2_ino, &c->key2, paths[1]);
+}
 
 static int check_dir(struct plan *p, struct span key, uint64_t ino)
 {

@@ -463,9 +463,11 @@ struct command {
 	struct span key;
 	struct span key2;
 	struct span value;
-	/* The expected inode numbers of the parent directories of `key` and `key2`, or 0 for no
-	 * check. A mismatch fails with -ESTALE, before any other error. A WRITE that finds its
-	 * file by `ino` ignores them. */
+	/* The inode numbers of the parent directories of `key` and `key2`, or 0 to go by the path.
+	 * With `format5`, only the last name of a key counts, and the directory may have moved.
+	 * Otherwise the directory must still have that path. If it is not found, the command fails
+	 * with -ESTALE, before any other error. A WRITE that finds its file by `ino` ignores
+	 * them. */
 	uint64_t dir_ino;
 	uint64_t dir2_ino;
 	/* The inode number of the target file, which finds it even after a rename. The command

@@ -245,3 +245,89 @@ int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key)
 	mvcc_unlock_shared(m);
 	return size;
 }
+
+/* --- Names in a directory that is given by its inode number --- */
+
+/* The caller holds the store's lock. */
+static int key_in(const struct mvcc *m, uint64_t dir, const char *name, char *key)
+{
+	const struct index_node *n = ino_index_find(&m->index.inodes, dir);
+	if (!n && dir != MVCC_ROOT_INO)
+		return -ESTALE;
+	size_t size = n ? n->key_size : 0, name_size = name ? strlen(name) : 0;
+	bool slash = size > 0 && name_size > 0;
+	if (size + slash + name_size > MVCC_KEY_MAX)
+		return -ENAMETOOLONG;
+	if (n)
+		memcpy(key, n->key, size);
+	if (slash)
+		key[size++] = '/';
+	memcpy(key + size, name ? name : "", name_size + 1);
+	return (int)(size + name_size);
+}
+
+int mvcc_key_in(struct mvcc *m, uint64_t dir, const char *name, char *key, uint64_t *revision)
+{
+	mvcc_lock_shared(m);
+	int size = key_in(m, dir, name, key);
+	if (revision)
+		*revision = m->state.revision;
+	mvcc_unlock_shared(m);
+	return size;
+}
+
+/* The caller holds the store's lock. `key` receives the path. */
+static int locate_in(const struct mvcc *m, uint64_t dir, const char *name, char *key, uint64_t *ino,
+		     struct rev *stored)
+{
+	struct mark one;
+	size_t count = 0;
+	int size = key_in(m, dir, name, key);
+	if (size < 0)
+		return size;
+	const struct index_node *n =
+		index_find_hinted(&m->index, (struct span){key, (size_t)size}, name ? 0 : dir);
+	if (!n || !index_node_live(n))
+		return -ENOENT;
+	const struct mark *marks = index_marks(n, &one, &count);
+	*stored = mark_rev(marks[count - 1]);
+	*ino = n->ino;
+	return 0;
+}
+
+int mvcc_locate_in(struct mvcc *m, uint64_t dir, const char *name, uint64_t *ino,
+		   struct rev *stored)
+{
+	char key[MVCC_KEY_MAX + 1];
+	mvcc_lock_shared(m);
+	int error = locate_in(m, dir, name, key, ino, stored);
+	mvcc_unlock_shared(m);
+	return error;
+}
+
+static int get_record_in(struct mvcc *m, uint64_t dir, const char *name, struct record *out)
+{
+	char key[MVCC_KEY_MAX + 1];
+	uint64_t ino;
+	struct rev stored;
+	mvcc_lock_shared(m);
+	int error = locate_in(m, dir, name, key, &ino, &stored);
+	if (error) {
+		mvcc_unlock_shared(m);
+		return error;
+	}
+	error = load_and_unlock(m, stored, m->state.revision, out);
+	if (error == -EIO)
+		mvcc_note_damage(m, (struct span){key, strlen(key)});
+	return error;
+}
+
+int mvcc_get_in(struct mvcc *m, uint64_t dir, const char *name, struct record *out)
+{
+	int error;
+	/* The read is repeated for the same reason as in mvcc_get_hinted. */
+	do {
+		error = get_record_in(m, dir, name, out);
+	} while (error == -ENODATA);
+	return error;
+}

@@ -356,6 +356,19 @@ int mvcc_extends(struct mvcc *m, const struct record *older, const struct record
 /* Copies the path of an existing inode to `key`, which has MVCC_KEY_MAX bytes, and returns its
  * length. Among hard links, the first path in byte order is chosen. */
 int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key);
+/* The next three functions find `name` in the directory with the inode number `dir`, wherever that
+ * directory is now. A NULL `name` means `dir` itself, which may then be any file. They return
+ * -ESTALE if the directory does not exist, and -ENAMETOOLONG if the path would be too long.
+ *
+ * mvcc_key_in writes the path to `key`, which has MVCC_KEY_MAX + 1 bytes, and returns its length.
+ * The path ends in a NUL, and need not exist. Unless `revision` is NULL, it receives the revision
+ * at which the directory had that path. */
+int mvcc_key_in(struct mvcc *m, uint64_t dir, const char *name, char *key, uint64_t *revision);
+/* Works like mvcc_locate. */
+int mvcc_locate_in(struct mvcc *m, uint64_t dir, const char *name, uint64_t *ino,
+		   struct rev *stored);
+/* Works like mvcc_get at the newest revision. */
+int mvcc_get_in(struct mvcc *m, uint64_t dir, const char *name, struct record *out);
 /* Reads a small named value, such as a lease, that mvcc_put_meta stored. The caller frees *out. */
 int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size);
 /* Calls `fn` for each metadata value that mvcc_put_meta stored, in no particular order. */

@@ -129,10 +129,8 @@ static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry 
 static bool hold_sync_mount_shows(const struct hold_entry *h, const struct store_scope *scope,
 				  const struct hold_target *target)
 {
-	/* The mount finds a new file only under the path at which the file was created. */
-	if (target->revision == 0)
-		return span_equal((struct span){scope->key, scope->key_size}, h->command.key);
-	if (target->ino == h->command.dir_ino)
+	/* The mount finds its new file by the directory's inode number, also after a rename. */
+	if (target->revision == 0 || target->ino == h->command.dir_ino)
 		return true;
 	return !scope->may_miss_own_save && target->ino == h->command.ino &&
 	       target->revision == h->command.write.base;

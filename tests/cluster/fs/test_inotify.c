@@ -587,7 +587,7 @@ static void a_watch_gets_no_names_of_the_directory_that_takes_its_path(void **st
 	shell(x.there, "cd open && touch secret2 && mv secret2 secret3 && rm secret1");
 	expect(&x, "");
 	shell(x.there, "mv open/secret3 d/shown && mv d/shown open/secret4");
-	expect(&x, "create:shown open:shown close_write:shown delete:shown");
+	expect(&x, "moved_to:shown moved_from:shown");
 	world_end(&x);
 }
 

@@ -96,16 +96,12 @@ static int exchange_under_attack(int dir, void *(*attack)(void *))
 	return gained;
 }
 
-/* After an ESTALE, a lookup of the directory makes the next calls count as a second walk. */
 static void *look_for_subdirectory(void *arg)
 {
 	struct intruder *in = arg;
 
 	while (exchanging && (in->gained = openat(in->dir, "sub", O_PATH)) < 0)
-		if (errno == ESTALE) {
-			access("a", F_OK);
-			access("b", F_OK);
-		}
+		continue;
 	exchanging = false;
 	return NULL;
 }
@@ -237,7 +233,6 @@ static void *exchange_as_bob(void *count)
 	return NULL;
 }
 
-/* An open that meets an exchange gets ESTALE, and the kernel then looks the names up again. */
 static void *open_as_bob(void *name)
 {
 	become_bob_in_thread();
@@ -343,7 +338,7 @@ static void a_create_opens_no_file_of_a_directory_that_its_own_is_exchanged_with
 }
 
 /* Root looks up each file of its directory once, because a serial mount then caches the name. Bob's
- * directory has every second name too. A lookup may fail with ESTALE. */
+ * directory has every second name too. */
 static void root_finds_its_own_files_in_a_directory_that_is_exchanged(void)
 {
 	int files = rounds(400), missed = 0, wrong = 0, exchanges = 0;
@@ -366,7 +361,7 @@ static void root_finds_its_own_files_in_a_directory_that_is_exchanged(void)
 	equal(pthread_create(&opener, NULL, open_as_bob, name), 0);
 	for (int i = 0; i < files; i++) {
 		int result = fstatat(dir, path("%d", i), &st, AT_SYMLINK_NOFOLLOW);
-		missed += result < 0 && errno != ESTALE;
+		missed += result < 0;
 		wrong += result == 0 && !S_ISREG(st.st_mode);
 		/* These requests spread the lookups over many exchanges. */
 		for (int j = 0; j < 10; j++)

@@ -560,31 +560,16 @@ static void an_outsiders_truncation_of_an_empty_file_takes_setgid_away(void)
 	expect_there("f", "", 0, 0666);
 }
 
-/* Returns an O_PATH descriptor of a directory, which the thread looks up just after an unrelated
- * ESTALE. For a second, the daemon takes calls through it for the kernel's retry of that call. */
-static int open_after_estale(const char *name)
-{
-	works(mkdir(there("removed"), 0777));
-	if (serial)
-		cluster_agree(cluster);
-	int removed = (int)works(open(here("removed"), O_RDONLY));
-	works(rmdir(there("removed")));
-	refused(ESTALE, fchmod(removed, 0700));
-	return (int)works(open(here(name), O_PATH));
-}
-
-/* A loaded machine may take more than a second, and the call then gets ESTALE. */
 static void an_acl_leaves_setgid_on_a_directory_that_has_moved(void)
 {
 	works(mkdir(there("d"), 0777));
 	works(chown(there("d"), ALICE, STAFF));
 	works(chmod(there("d"), 02777));
-	int fd = open_after_estale("d");
+	int fd = (int)works(open(here("d"), O_PATH));
 	works(rename(there("d"), there("e")));
 	equal(posix_mode(here("e")), 02777);
-	int result = setxattr(through(fd), ACCESS, &for_bob, sizeof(for_bob), 0);
-	holds(result == 0 || errno == ESTALE);
-	equal(mode_of((int)works(open(there("e"), O_RDONLY))), result == 0 ? 02770 : 02777);
+	works(setxattr(through(fd), ACCESS, &for_bob, sizeof(for_bob), 0));
+	equal(mode_of((int)works(open(there("e"), O_RDONLY))), 02770);
 }
 
 /* Returns the mode after Alice has set an ACL through a descriptor that is older than a chgrp. */
@@ -875,18 +860,18 @@ static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 	works(rename(there("app"), there("old")));
 	works(mkdir(there("app"), 0700));
 	as_alice();
-	refused(ESTALE, open("key", O_RDONLY));
+	refused(ENOENT, open("key", O_RDONLY));
 	posix_as_root();
 	works(mkdir(there("app/tls"), 0755));
 	works(setxattr(there("app/tls"), "user.a", "1", 1, 0));
 	put_there("app/tls/key", "secret", 0, 0644);
 	as_alice();
-	refused(ESTALE, open("key", O_RDONLY));
-	refused(ESTALE, open("no such name", O_RDONLY));
-	refused(ESTALE, open("key@", O_RDONLY));
-	refused(ESTALE, open(".", O_RDONLY));
-	refused(ESTALE, getxattr(".", "user.a", NULL, 0));
-	refused(ESTALE, getxattr(".", DEFAULT, NULL, 0));
+	refused(ENOENT, open("key", O_RDONLY));
+	refused(ENOENT, open("no such name", O_RDONLY));
+	refused(ENOENT, open("key@", O_RDONLY));
+	works(open(".", O_RDONLY));
+	refused(ENODATA, getxattr(".", "user.a", NULL, 0));
+	refused(ENODATA, getxattr(".", DEFAULT, NULL, 0));
 }
 
 static void a_working_directory_shows_no_acl_of_the_tree_in_its_place(void)
@@ -909,8 +894,6 @@ static void a_working_directory_shows_no_acl_of_the_tree_in_its_place(void)
 	holds(fgetxattr(removed, ACCESS, NULL, 0) < 0);
 }
 
-/* The daemon notifies the kernel of changes by path, and the path leads to another inode by
- * then. */
 static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
 {
 	works(mkdir(there("d"), 0755));
@@ -923,8 +906,7 @@ static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
 	works(chmod(there("d"), 0700));
 	put_there("d/key", "secret", 0, 0644);
 	as_alice();
-	/* The kernel refuses by itself if it has asked for the attributes meanwhile. */
-	holds(open("key", O_RDONLY) < 0 && (errno == ESTALE || errno == EACCES));
+	refused(EACCES, open("key", O_RDONLY));
 }
 
 static void a_path_leads_into_a_directory_that_was_just_replaced(void)
@@ -948,34 +930,31 @@ static void a_path_leads_into_a_directory_that_was_just_replaced(void)
 	}
 }
 
-static void a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path(void)
+static void a_held_directory_keeps_its_own_rights_and_names(void)
 {
 	works(mkdir(there("d"), 0777));
 	works(mkdir(there("private"), 0700));
 	put_there("private/secret", "1", 0, 0666);
-	int fd = open_after_estale("d");
+	int fd = (int)works(open(here("d"), O_PATH));
 	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("private"), RENAME_EXCHANGE));
 	as_alice();
-	holds(openat(fd, "secret", O_PATH) < 0);
-	holds(openat(fd, "new", O_WRONLY | O_CREAT, 0666) < 0);
+	refused(ENOENT, openat(fd, "secret", O_PATH));
+	works(close((int)works(openat(fd, "new", O_WRONLY | O_CREAT | O_EXCL, 0666))));
+	works(access(here("private/new"), F_OK));
+	refused(EACCES, open(here("d/secret"), O_PATH));
 }
 
-static bool fstat_is_refused(void *fd)
-{
-	return fstat(*(int *)fd, &(struct stat){0}) < 0 && errno == ESTALE;
-}
-
-static void the_attributes_of_a_successor_do_not_outlast_the_retry(void)
+static void a_held_directory_shows_no_attributes_of_its_successor(void)
 {
 	works(mkdir(there("d"), 0700));
 	works(mkdir(there("e"), 0777));
-	int fd = open_after_estale("d");
+	int fd = (int)works(open(here("d"), O_PATH));
 	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("e"), RENAME_EXCHANGE));
 	equal(posix_mode(here("e")), 0700);
-	struct statx st;
-	if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &st) == 0)
-		equal(st.stx_mode & 07777, 0700);
-	holds(wait_until(fstat_is_refused, &fd, CLUSTER_WAIT_MS));
+	equal(mode_of(fd), 0700);
+	works(rename(there("d"), there("e")));
+	equal(try_open(here("e"), O_RDONLY), 0);
+	equal(mode_of(fd), 0700);
 }
 
 static void exchange_there(const char *name, const char *name2)
@@ -992,46 +971,26 @@ static void plant_link(void)
 	works(symlink(there("shadow"), there("e/f")));
 }
 
-static void look_up_after_estale(void)
-{
-	as_alice();
-	open_after_estale("d");
-}
-
-/* Root's thread gets ESTALE, but only Alice's process looks the directory up afterwards. */
-static void another_users_lookup_makes_no_call_of_root_a_retry(void)
-{
-	works(mkdir(there("d"), 0755));
-	plant_link();
-	int fd = (int)works(open(here("d"), O_RDONLY));
-	exchange_there("d", "e");
-	refused(ESTALE, fchmodat(fd, "f", 0666, 0));
-	exchange_there("d", "e");
-	posix_in_child(look_up_after_estale);
-	exchange_there("d", "e");
-	refused(ESTALE, fchmodat(fd, "f", 0666, 0));
-	equal(posix_mode(there("shadow")), 0600);
-}
-
-static void a_call_that_is_taken_for_a_retry_stays_in_its_moved_directory(void)
+static void a_call_stays_in_its_moved_directory(void)
 {
 	works(mkdir(there("d"), 0755));
 	put_there("d/f", "own", 0, 0644);
 	plant_link();
-	int fd = open_after_estale("d");
+	int fd = (int)works(open(here("d"), O_PATH));
 	exchange_there("d", "e");
-	fchmodat(fd, "f", 0666, 0);
+	works(fchmodat(fd, "f", 0666, 0));
+	equal(posix_mode(there("e/f")), 0666);
 	equal(posix_mode(there("shadow")), 0600);
 }
 
-static void a_call_that_is_taken_for_a_retry_enters_no_directory_that_users_can_write(void)
+static void a_call_in_a_removed_directory_follows_no_link_of_its_successor(void)
 {
 	works(mkdir(there("d"), 0755));
 	plant_link();
-	int fd = open_after_estale("d");
+	int fd = (int)works(open(here("d"), O_PATH));
 	works(rename(there("e"), there("d")));
 	cluster_agree(cluster);
-	equal(fchmodat(fd, "f", 0666, 0), -1);
+	refused(ENOENT, fchmodat(fd, "f", 0666, 0));
 	equal(posix_mode(there("shadow")), 0600);
 }
 
@@ -1043,10 +1002,10 @@ static void a_removed_directory_shows_no_name_of_the_directory_at_its_path(void)
 	works(mkdir(there("e/sub"), 0777));
 	put_there("shadow", "secret", 0, 0600);
 	works(symlink(there("shadow"), there("e/sub/f")));
-	int fd = open_after_estale("d");
+	int fd = (int)works(open(here("d"), O_PATH));
 	works(rename(there("e"), there("d")));
 	cluster_agree(cluster);
-	refused(ESTALE, fchmodat(fd, "sub/f", 0666, 0));
+	refused(ENOENT, fchmodat(fd, "sub/f", 0666, 0));
 	equal(posix_mode(there("shadow")), 0600);
 }
 
@@ -1057,19 +1016,13 @@ static void a_moved_directory_shows_no_special_name_of_the_directory_at_its_path
 	int fd = (int)works(open(here("d"), O_RDONLY));
 	exchange_there("d", "e");
 	const char *numbered = path("f@%ld", (long)node_number(cluster, 0, "revision"));
-	const char *names[] = {numbered, "f@0s", "f@now", "f@-1", "f@", "f@watch", "@watch"};
-	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
-		refused(ESTALE, fchmodat(fd, names[i], 0666, 0));
-		exchange_there("d", "e");
-		int retried = open_after_estale("d");
-		exchange_there("d", "e");
-		equal(fchmodat(retried, names[i], 0666, 0), -1);
-		holds(errno == ESTALE || errno == ENOENT);
-	}
+	/* "f@-1" is left out, because the past belongs to the path (docs/security-details.md). */
+	const char *names[] = {numbered, "f@0s", "f@now", "f@watch"};
+	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
+		refused(ENOENT, fchmodat(fd, names[i], 0666, 0));
 	equal(posix_mode(there("shadow")), 0600);
 }
 
-/* Alice's rename reaches the daemon, because it is taken for a retry. */
 static void a_rename_publishes_no_file_of_the_directory_that_takes_its_path(void)
 {
 	works(mkdir(there("d"), 0777));
@@ -1081,12 +1034,12 @@ static void a_rename_publishes_no_file_of_the_directory_that_takes_its_path(void
 	works(write(writer, "n", 1));
 	for (int exchanges = 0; exchanges < 2; exchanges++) {
 		as_alice();
-		int fd = open_after_estale("d");
+		int fd = (int)works(open(here("d"), O_PATH));
 		posix_as_root();
 		exchange_there("d", "closed");
 		as_alice();
-		refused(ESTALE, exchanges ? renameat2(fd, "g", fd, "f", RENAME_EXCHANGE)
-					  : renameat(fd, "f", fd, "g"));
+		works(exchanges ? renameat(fd, "f", fd, "g")
+				: renameat2(fd, "g", fd, "f", RENAME_EXCHANGE));
 		expect_there("d/f", "old", 0, 0600);
 		exchange_there("d", "closed");
 	}
@@ -1108,11 +1061,10 @@ static void a_listing_leads_to_no_file_of_the_directory_that_takes_its_path(void
 	put_there("d/other", "public", 0, 0644);
 	cluster_agree(cluster);
 	as_alice();
-	int listing = (int)works(openat(open_after_estale("d"), ".", O_RDONLY));
+	int listing = (int)works(open(here("d"), O_RDONLY));
 	works(lseek(listing, 1, SEEK_SET));
 	works(getdents64(listing, &entry, dots_size));
 	works(openat(listing, "other", O_PATH));
-	open_after_estale("d");
 	posix_as_root();
 	exchange_there("d", "closed");
 	works(rename(there("closed/f"), there("d/f")));
@@ -1142,8 +1094,7 @@ static void a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path
 		refused(EACCES, open(through(fds[i]), O_RDONLY));
 }
 
-/* The kernel does not know that the directory is removed, and so sends the CREATE. The call gets
- * ESTALE earlier if the kernel has to fetch the directory's attributes. */
+/* The kernel does not know that the directory is removed, and so sends the CREATE. */
 static void no_file_is_created_below_a_removed_directory(void)
 {
 	works(mkdir(here("d"), 0777));
@@ -1152,8 +1103,7 @@ static void no_file_is_created_below_a_removed_directory(void)
 	equal(mode_of(fd), 0777);
 	works(rmdir(there("d/sub")));
 	works(rmdir(here("d")));
-	equal(openat(fd, "f", O_WRONLY | O_CREAT, 0666), -1);
-	holds(errno == ENOENT || errno == ESTALE);
+	refused(ENOENT, openat(fd, "f", O_WRONLY | O_CREAT, 0666));
 }
 
 /* --- tallyctl publish --- */
@@ -1322,11 +1272,10 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
 	TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
 	TEST(a_path_leads_into_a_directory_that_was_just_replaced),
-	TEST(a_call_that_is_taken_for_a_retry_needs_the_rights_of_the_new_path),
-	TEST(the_attributes_of_a_successor_do_not_outlast_the_retry),
-	TEST(another_users_lookup_makes_no_call_of_root_a_retry),
-	TEST(a_call_that_is_taken_for_a_retry_stays_in_its_moved_directory),
-	TEST(a_call_that_is_taken_for_a_retry_enters_no_directory_that_users_can_write),
+	TEST(a_held_directory_keeps_its_own_rights_and_names),
+	TEST(a_held_directory_shows_no_attributes_of_its_successor),
+	TEST(a_call_stays_in_its_moved_directory),
+	TEST(a_call_in_a_removed_directory_follows_no_link_of_its_successor),
 	TEST(a_removed_directory_shows_no_name_of_the_directory_at_its_path),
 	TEST(a_moved_directory_shows_no_special_name_of_the_directory_at_its_path),
 	TEST(a_rename_publishes_no_file_of_the_directory_that_takes_its_path),

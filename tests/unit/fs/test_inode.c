@@ -49,14 +49,34 @@ static struct inode *create(struct inodes *t, struct inode *parent, const char *
 	return n;
 }
 
-static void assert_key(struct inodes *t, struct inode *n, const char *name, const char *expected,
-		       uint64_t expected_dir)
+static struct inode *dir_at(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
 {
-	char key[INODE_KEY_SIZE];
-	uint64_t dir = 0;
-	assert_int_equal(inode_key(t, n, name, key, &dir), strlen(expected));
-	assert_string_equal(key, expected);
-	assert_int_equal(dir, expected_dir);
+	return inode_dir(t, parent, name, ino, INODE_NO_THREAD);
+}
+
+static void assert_place(struct inodes *t, struct inode *n, uint64_t dir, const char *name)
+{
+	struct inode_place place;
+	inode_place(t, n, &place);
+	assert_int_equal(place.dir, dir);
+	assert_string_equal(place.name, name);
+}
+
+static void assert_dir(struct inodes *t, uint64_t ino, const struct inode *expected)
+{
+	struct inode *n = inode_find_dir(t, ino);
+	assert_ptr_equal(n, expected);
+	inode_put(t, n);
+}
+
+/* Lets a directory with a cached name leave it. Returns whether that name must expire. */
+static bool leaves(struct inodes *t, struct inode *n)
+{
+	struct inode_place place;
+	inode_place(t, n, &place);
+	struct inode *parent = inode_leave(t, n, &place);
+	inode_put(t, parent);
+	return parent != NULL;
 }
 
 static void each_version_of_a_file_has_an_inode_of_its_own(void **state)
@@ -101,20 +121,15 @@ static void the_past_is_the_same_inode_until_the_kernel_forgets_it(void **state)
 static void a_path_follows_the_directories_above(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = inode_dir(t, &t->root, "a", 2), *b = inode_dir(t, a, "b", 3);
-	assert_key(t, &t->root, NULL, "", 0);
-	assert_key(t, &t->root, "f", "f", t->root.ino);
-	assert_key(t, b, NULL, "a/b", 2);
-	assert_key(t, b, "f", "a/b/f", 3);
+	struct inode *a = dir_at(t, &t->root, "a", 2), *b = dir_at(t, a, "b", 3);
 	inode_rename(t, &t->root, "a", &t->root, "c", false);
-	assert_key(t, b, "f", "c/b/f", 3);
 	struct inode *found = inode_walk(t, "c/b", 3);
 	assert_ptr_equal(found, b);
 	inode_put(t, found);
 	assert_null(inode_walk(t, "a/b", 3));
 	/* A directory's inode stays as long as any inode below it does. */
 	inode_forget(t, a, 1);
-	assert_key(t, b, NULL, "c/b", 2);
+	assert_place(t, b, 2, "b");
 	inode_forget(t, b, 1);
 	assert_int_equal(t->count, 0);
 }
@@ -122,59 +137,77 @@ static void a_path_follows_the_directories_above(void **state)
 static void two_directories_change_places(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = inode_dir(t, &t->root, "a", 2), *b = inode_dir(t, &t->root, "b", 3),
-		     *in = inode_dir(t, a, "in", 4);
+	struct inode *a = dir_at(t, &t->root, "a", 2), *b = dir_at(t, &t->root, "b", 3),
+		     *in = dir_at(t, a, "in", 4);
 	inode_rename(t, &t->root, "a", &t->root, "b", true);
-	assert_key(t, a, NULL, "b", t->root.ino);
-	assert_key(t, b, NULL, "a", t->root.ino);
-	assert_key(t, in, NULL, "b/in", 2);
+	assert_place(t, a, t->root.ino, "b");
+	assert_place(t, b, t->root.ino, "a");
+	assert_place(t, in, 2, "in");
 }
 
-static void a_replayed_move_is_noticed_also_after_the_way_back(void **state)
+static void a_directory_keeps_its_inode_unless_the_kernel_cannot_move_it(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = inode_dir(t, &t->root, "a", 2), *in = inode_dir(t, a, "in", 3),
-		     *other = inode_dir(t, &t->root, "other", 4);
-	int64_t before_ns = clock_mono_ns();
-	assert_false(inode_is_replayed_since(t, in, before_ns));
-	inode_rename_dir(t, &t->root, "a", 2, &t->root, "b", 0);
-	inode_rename_dir(t, &t->root, "b", 2, &t->root, "a", 0);
-	assert_key(t, in, NULL, "a/in", 2);
-	assert_true(inode_is_replayed_since(t, in, before_ns));
-	assert_false(inode_is_replayed_since(t, other, before_ns));
-	assert_false(inode_is_replayed_since(t, in, clock_mono_ns() + 1));
+	struct inode *a = dir_at(t, &t->root, "a", 2), *b = dir_at(t, a, "b", 3),
+		     *c = dir_at(t, &t->root, "c", 4);
+	assert_ptr_equal(inode_dir(t, c, "moved", 3, 100), b);
+	inode_reached(b, 100);
+	assert_ptr_equal(inode_dir(t, c, "moved", 3, 100), b);
+	assert_place(t, b, 4, "moved");
+	/* The thread asks twice, and does not reach the directory in between. */
+	assert_ptr_equal(inode_dir(t, a, "b", 3, 100), b);
+	struct inode *second = inode_dir(t, a, "b", 3, 100);
+	assert_ptr_not_equal(second, b);
+	assert_dir(t, 3, second);
+	/* Both inodes have the directory's new files. */
+	create(t, b, "f", 9);
+	assert_true(inode_has_created(t, second));
+	/* No directory gets below itself. */
+	assert_ptr_not_equal(dir_at(t, second, "a", 2), a);
 }
 
-static void a_directory_that_was_replaced_elsewhere_keeps_its_path(void **state)
+static void a_cached_name_is_left_once_and_its_path_is_kept(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *old = inode_dir(t, &t->root, "d", 2), *new = inode_dir(t, &t->root, "d", 3);
+	char path[INODE_KEY_SIZE];
+	struct inode *a = dir_at(t, &t->root, "a", 2), *in = dir_at(t, a, "in", 3);
+	assert_false(leaves(t, a));
+	a->dentry.named_ns = clock_mono_ns();
+	assert_true(leaves(t, a));
+	assert_false(leaves(t, a));
+	assert_true(inodes_have_name(t, inode_name_hash(&t->root, "a")));
+	assert_ptr_equal(dir_at(t, &t->root, "b", 2), a);
+	assert_false(inodes_have_name(t, inode_name_hash(&t->root, "a")));
+	assert_int_equal(inode_former_path(t, in, a, path), 5);
+	assert_string_equal(path, "/a/in");
+}
+
+static void a_directory_that_was_replaced_elsewhere_keeps_its_inode(void **state)
+{
+	struct inodes *t = *state;
+	struct inode *old = dir_at(t, &t->root, "d", 2), *new = dir_at(t, &t->root, "d", 3);
 	assert_ptr_not_equal(old, new);
-	assert_ptr_equal(inode_dir(t, &t->root, "d", 3), new);
-	/* Commands in the old directory carry its inode number, so they create nothing in the new
-	 * directory. */
-	assert_key(t, old, "f", "d/f", 2);
-	assert_key(t, new, "f", "d/f", 3);
+	assert_ptr_equal(dir_at(t, &t->root, "d", 3), new);
+	assert_dir(t, 2, old);
+	assert_dir(t, 3, new);
 }
 
 static void a_directory_that_was_removed_here_has_no_path(void **state)
 {
 	struct inodes *t = *state;
-	char key[INODE_KEY_SIZE];
-	struct inode *d = inode_dir(t, &t->root, "d", 2), *in = inode_dir(t, d, "in", 3);
+	struct inode *d = dir_at(t, &t->root, "d", 2);
 	inode_remove(t, d);
-	assert_int_equal(inode_key(t, d, NULL, key, NULL), -ENOENT);
-	assert_int_equal(inode_key(t, in, "f", key, NULL), -ENOENT);
+	assert_dir(t, 2, NULL);
 	assert_null(inode_at(t, &t->root, "d"));
-	assert_ptr_not_equal(inode_dir(t, &t->root, "d", 2), d);
+	assert_ptr_not_equal(dir_at(t, &t->root, "d", 2), d);
 }
 
 static void a_file_has_a_place_until_it_is_published(void **state)
 {
 	struct inodes *t = *state;
 	struct writer names = {0};
-	struct inode *d = inode_dir(t, &t->root, "d", 2), *f = create(t, d, "f", 9);
-	assert_key(t, f, NULL, "d/f", 2);
+	struct inode *d = dir_at(t, &t->root, "d", 2), *f = create(t, d, "f", 9);
+	assert_place(t, f, 2, "f");
 	struct inode *found = inode_at(t, d, "f");
 	assert_ptr_equal(found, f);
 	inode_put(t, found);
@@ -185,7 +218,7 @@ static void a_file_has_a_place_until_it_is_published(void **state)
 	assert_string_equal((const char *)names.data + 8, "f");
 	writer_free(&names);
 	inode_rename(t, d, "f", &t->root, "g", false);
-	assert_key(t, f, NULL, "g", t->root.ino);
+	assert_place(t, f, t->root.ino, "g");
 	/* The file is written back, and gets a different inode number than was planned. */
 	inode_set_ino(t, f, 10);
 	inode_remove(t, f);
@@ -213,11 +246,15 @@ static void a_path_has_a_longest_length(void **state)
 	struct inode *n = &t->root;
 	memset(name, 'n', NAME_MAX);
 	name[NAME_MAX] = '\0';
-	for (uint64_t i = 0; i < (MVCC_KEY_MAX + 1) / (NAME_MAX + 1); i++)
-		n = inode_dir(t, n, name, 2 + i);
-	assert_int_equal(inode_key(t, n, NULL, key, NULL), MVCC_KEY_MAX);
-	assert_int_equal(strlen(key), MVCC_KEY_MAX);
-	assert_int_equal(inode_key(t, n, "f", key, NULL), -ENAMETOOLONG);
+	struct inode *top = n = dir_at(t, n, "top", 2);
+	top->dentry.named_ns = clock_mono_ns();
+	assert_true(leaves(t, top));
+	for (uint64_t i = 1; i < (MVCC_KEY_MAX + 1) / (NAME_MAX + 1); i++)
+		n = dir_at(t, n, name, 2 + i);
+	int size = inode_former_path(t, n, top, key);
+	assert_int_equal(size, strlen("/top") + MVCC_KEY_MAX - NAME_MAX);
+	assert_int_equal(strlen(key), size);
+	assert_int_equal(inode_former_path(t, dir_at(t, n, name, 99), top, key), -ENAMETOOLONG);
 }
 
 static void many_are_found(void **state)
@@ -289,8 +326,9 @@ int main(void)
 		STORY(the_past_is_the_same_inode_until_the_kernel_forgets_it),
 		STORY(a_path_follows_the_directories_above),
 		STORY(two_directories_change_places),
-		STORY(a_replayed_move_is_noticed_also_after_the_way_back),
-		STORY(a_directory_that_was_replaced_elsewhere_keeps_its_path),
+		STORY(a_directory_keeps_its_inode_unless_the_kernel_cannot_move_it),
+		STORY(a_cached_name_is_left_once_and_its_path_is_kept),
+		STORY(a_directory_that_was_replaced_elsewhere_keeps_its_inode),
 		STORY(a_directory_that_was_removed_here_has_no_path),
 		STORY(a_file_has_a_place_until_it_is_published),
 		STORY(a_file_that_is_being_published_may_be_the_newest_version),

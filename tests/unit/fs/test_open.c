@@ -44,8 +44,9 @@ static struct directory *open_many(struct world *w, struct fs *fs)
 {
 	for (int i = 0; i < NAMES; i++)
 		assert_int_equal(put(w, name_of(i), ""), 0);
-	struct inode *n = inode_dir(&fs->inodes, &fs->inodes.root, "d", stat_of(w, "d").ino);
-	struct directory *d = directory_open(fs, n, USER);
+	struct inode *n =
+		inode_dir(&fs->inodes, &fs->inodes.root, "d", stat_of(w, "d").ino, INODE_NO_THREAD);
+	struct directory *d = directory_open(fs, n, USER, 0);
 	assert_int_equal(directory_fill(fs, d), 0);
 	return d;
 }
@@ -142,7 +143,7 @@ static void users_share_what_is_open_and_root_is_never_refused(void **state)
 		assert_int_equal(open_as(fs, n, USER), 0);
 	assert_int_equal(open_as(fs, n, USER), -ENFILE);
 	assert_int_equal(n->open.handles, 4);
-	assert_null(directory_open(fs, &fs->inodes.root, USER));
+	assert_null(directory_open(fs, &fs->inodes.root, USER, 0));
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(open_as(fs, n, 0), 0);
 	assert_int_equal(open_as(fs, n, USER + 1), 0);

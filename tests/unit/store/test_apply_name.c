@@ -475,6 +475,27 @@ static void a_name_is_changed_in_the_directory_that_was_meant(void **state)
 	}
 }
 
+static void in_format_5_a_command_follows_its_directory(void **state)
+{
+	struct world *w = *state;
+	struct command all[16];
+	size_t count = in_directory(0, all);
+	for (size_t i = 0; i < count; i++) {
+		in_directory(fill_directory(w), all);
+		all[i].format5 = all[i].checks.present = true;
+		make_dir(w, "p");
+		rename_to(w, "d", "p/moved");
+		fill_directory(w);
+		const struct rev before = stat_of(w, "d").stored;
+		assert_int_equal(run_uncut(w, all[i]), 0);
+		assert_int_equal(stat_of(w, "d").stored.main, before.main);
+		assert_content(w, "d/f", "x");
+		RUN(w, .type = COMMAND_DELETE, .key = text("p"), .delete.recursive = true);
+		assert_int_equal(run_uncut(w, all[i]), -ESTALE);
+		RUN(w, .type = COMMAND_DELETE, .key = text(""), .delete.prefix = true);
+	}
+}
+
 static void a_file_found_by_its_number_may_be_in_any_directory(void **state)
 {
 	struct world *w = *state;
@@ -510,6 +531,7 @@ int main(void)
 		STORY(a_recursive_deletion_takes_a_key_and_what_is_below_it),
 		STORY(a_name_is_changed_only_in_the_directory_that_was_meant),
 		STORY(a_name_is_changed_in_the_directory_that_was_meant),
+		STORY(in_format_5_a_command_follows_its_directory),
 		STORY(a_file_found_by_its_number_may_be_in_any_directory),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,491 @@
+/* Tests directories that a program holds while another machine renames or removes them, in each
+ * mode of a mount. The changes are made on the first node, "there". The program runs "here".
+ *
+ * A mount that may lag is first given time to apply a change. Nothing waits for the kernel. */
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/posix.h"
+#include "tests/lib/run.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/inotify.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define FDS_MAX 256
+
+static const struct mode {
+	const char *name;
+	const char *options;
+	bool lags, mirror, inotify;
+} modes[] =
+	{
+		{"linearizable", "allow_other", false, false, false},
+		{"leased", "consistency=leased", false, false, false},
+		{"cached", "stat=cached", false, false, false},
+		{"serial", "consistency=serial", true, false, false},
+		{"inotify", "inotify", false, false, true},
+		{"mirror", "inotify", true, true, true},
+},
+  *mode;
+
+static struct cluster *cluster;
+static int node;   /* the node that is "here" */
+static int number; /* the number of the running test, which names its directory */
+
+static const char *there(const char *name)
+{
+	return path("%s/%d/%s", cluster->nodes[0].mount, number, name);
+}
+
+static const char *here(const char *name)
+{
+	return path("%s/%d/%s", cluster->nodes[node].mount, number, name);
+}
+
+static void arrive(void)
+{
+	if (mode->mirror)
+		mirror_sync(cluster, node);
+	else if (mode->lags)
+		cluster_agree(cluster);
+}
+
+static void make_there(const char *dir, const char *text)
+{
+	works(mkdir(there(dir), 0755));
+	equal(file_write(there(path("%s/f", dir)), text), 0);
+}
+
+static void move_there(const char *from, const char *to)
+{
+	works(rename(there(from), there(to)));
+}
+
+static int hold(const char *name)
+{
+	arrive();
+	return (int)works(open(here(name), O_RDONLY | O_DIRECTORY));
+}
+
+static bool has_text(int dir, const char *name, const char *expected)
+{
+	char text[32] = "";
+	int fd = (int)works(openat(dir, name, O_RDONLY));
+
+	works(read(fd, text, sizeof(text) - 1));
+	works(close(fd));
+	return strcmp(text, expected) == 0;
+}
+
+static void save(int dir, const char *name, const char *text)
+{
+	int fd = (int)works(openat(dir, name, O_WRONLY | O_CREAT | O_TRUNC, 0644));
+
+	works(write(fd, text, strlen(text)));
+	works(close(fd));
+}
+
+/* Returns the number of names, without "." and "..". */
+static int count_names(int dir)
+{
+	DIR *listing = fdopendir((int)works(openat(dir, ".", O_RDONLY)));
+	int count = 0;
+
+	for (struct dirent *e; (e = readdir(listing));)
+		count += e->d_name[0] != '.';
+	closedir(listing);
+	return count;
+}
+
+/* Makes the call with this number in a directory whose file "f" holds "own". */
+static void call_in(int dir, int call)
+{
+	struct stat st;
+
+	posix_about("call %d", call);
+	switch (call % (mode->mirror ? 5 : 10)) {
+	case 0:
+		holds(has_text(dir, "f", "own"));
+		break;
+	case 1:
+		works(fstat(dir, &st));
+		equal(st.st_mode & 0700, 0700);
+		break;
+	case 2:
+		equal(count_names(dir), 1);
+		break;
+	case 3:
+		refused(ENOENT, openat(dir, "missing", O_RDONLY));
+		break;
+	case 4:
+		holds(has_text(dir, "f@now", "own"));
+		break;
+	case 5:
+		works(mkdirat(dir, "sub", 0755));
+		works(unlinkat(dir, "sub", AT_REMOVEDIR));
+		break;
+	case 6:
+		works(fchmod(dir, 0750));
+		works(fsetxattr(dir, "user.a", "1", 1, 0));
+		break;
+	case 7:
+		save(dir, "f", "own");
+		break;
+	case 8:
+		save(dir, "new", "own");
+		works(renameat(dir, "new", dir, "f"));
+		break;
+	default:
+		works(linkat(dir, "f", dir, "link", 0));
+		works(unlinkat(dir, "link", 0));
+	}
+}
+
+/* Each kind of call is the first after a move, and another directory has the old path by then. */
+static void a_descriptor_follows_its_directory_and_the_one_above(void)
+{
+	works(mkdir(there("p"), 0755));
+	for (int i = 0; i < 20; i++) {
+		make_there("p/d", "own");
+		int dir = hold("p/d");
+		holds(has_text(dir, "f", "own"));
+		move_there(i < 10 ? "p/d" : "p", path("old%d", i));
+		mkdir(there("p"), 0755);
+		make_there("p/d", "other");
+		arrive();
+		call_in(dir, i);
+		holds(has_text(dir, "f", "own"));
+		holds(file_is(there("p/d/f"), "other"));
+		equal(posix_mode(there("p/d")), 0755);
+		works(unlink(there("p/d/f")));
+		works(rmdir(there("p/d")));
+		works(close(dir));
+	}
+}
+
+/* The call through the descriptor must not make the next call count as its repetition. */
+static void a_path_leads_to_what_has_it_now(void)
+{
+	char live[32], name[64];
+
+	for (int i = 0; i < rounds(60); i++) {
+		/* Each round has its own name, because one that was just replaced is not cached. */
+		snprintf(live, sizeof(live), "live%d", i);
+		make_there(live, "old");
+		make_there("new", "new");
+		int dir = hold(live);
+		holds(file_is(here(path("%s/f", live)), "old"));
+		move_there(live, path("old%d", i));
+		move_there("new", live);
+		if (i % 2) {
+			holds(has_text(dir, "f", "old"));
+			works(close(dir));
+		}
+		if (!mode->mirror && i % 3 == 0) {
+			snprintf(name, sizeof(name), "%s/sub", live);
+			works(mkdir(here(name), 0755));
+			arrive();
+			works(access(there(name), F_OK));
+		}
+		arrive();
+		holds(file_is(here(path("%s/f", live)), "new"));
+		if (i % 2 == 0)
+			works(close(dir));
+	}
+}
+
+static atomic_bool moving;
+
+static void *keep_moving(void *names)
+{
+	char(*name)[PATH_MAX] = names;
+
+	for (int i = 0; moving; i++)
+		if (rename(name[i % 2], name[!(i % 2)]) != 0)
+			moving = false;
+	return NULL;
+}
+
+static void no_call_fails_while_its_directory_keeps_moving(void)
+{
+	static char names[2][PATH_MAX];
+	pthread_t mover;
+
+	works(mkdir(there("p"), 0755));
+	make_there("d", "own");
+	int dir = hold("d");
+	snprintf(names[0], PATH_MAX, "%s", there("d"));
+	snprintf(names[1], PATH_MAX, "%s", there("p/e"));
+	moving = true;
+	equal(pthread_create(&mover, NULL, keep_moving, names), 0);
+	for (int i = 0; i < rounds(300); i++)
+		call_in(dir, i);
+	bool moved = atomic_exchange(&moving, false);
+	pthread_join(mover, NULL);
+	holds(moved);
+}
+
+struct reader_thread {
+	pthread_t thread;
+	int dir;
+	int failures;
+};
+
+static void *keep_reading(void *arg)
+{
+	struct reader_thread *r = arg;
+
+	while (moving) {
+		int fd = openat(r->dir, "f", O_RDONLY);
+		r->failures += fd < 0;
+		close(fd);
+	}
+	return NULL;
+}
+
+/* One thread's ESTALE makes the kernel drop the name that the others are looking up. */
+static void threads_open_one_file_while_its_directory_is_moved(void)
+{
+	struct reader_thread readers[3];
+
+	for (int i = 0; i < rounds(20); i++) {
+		make_there("d", "own");
+		int dir = hold("d");
+		moving = true;
+		for (int j = 0; j < 3; j++) {
+			readers[j] = (struct reader_thread){.dir = dir};
+			equal(pthread_create(&readers[j].thread, NULL, keep_reading, &readers[j]),
+			      0);
+		}
+		move_there("d", path("old%d", i));
+		arrive();
+		holds(has_text(dir, "f", "own"));
+		moving = false;
+		for (int j = 0; j < 3; j++) {
+			pthread_join(readers[j].thread, NULL);
+			equal(readers[j].failures, 0);
+		}
+		works(close(dir));
+	}
+}
+
+static void a_removed_directory_never_becomes_its_successor(void)
+{
+	struct stat st;
+
+	works(mkdir(there("d"), 0755));
+	int dir = hold("d");
+	works(rmdir(there("d")));
+	make_there("d", "other");
+	arrive();
+	refused(ENOENT, openat(dir, "f", O_RDONLY));
+	equal(count_names(dir), 0);
+	works(fstat(dir, &st));
+	holds(st.st_ino != posix_stat(there("d")).st_ino);
+	if (mode->mirror)
+		return;
+	refused(ENOENT, openat(dir, "g", O_WRONLY | O_CREAT, 0644));
+	refused(ENOENT, mkdirat(dir, "sub", 0755));
+	refused(ENOENT, access(there("d/g"), F_OK));
+}
+
+static void new_files_follow_their_directory(void)
+{
+	if (mode->mirror)
+		return;
+	works(mkdir(here("p"), 0755));
+	works(mkdir(here("p/d"), 0755));
+	int plain = (int)works(open(here("p/d/plain"), O_WRONLY | O_CREAT, 0644));
+	int reserved = (int)works(open(here("p/d/reserved"), O_WRONLY | O_CREAT | O_EXCL, 0644));
+	int held = (int)works(open(here("p/d/held"), O_WRONLY | O_CREAT, 0644));
+	works(write(held, "1", 1));
+	works(close(dup(held)));
+	move_there("p", "q");
+	works(mkdir(there("p"), 0755));
+	works(mkdir(there("p/d"), 0755));
+	refused(EEXIST, open(there("q/d/reserved"), O_WRONLY | O_CREAT | O_EXCL, 0644));
+	arrive();
+	works(access(here("q/d/plain"), F_OK));
+	const int fds[] = {plain, reserved, held};
+	for (int i = 0; i < 3; i++) {
+		works(write(fds[i], "2", 1));
+		works(fsync(fds[i]));
+		works(close(fds[i]));
+	}
+	holds(file_is(there("q/d/plain"), "2"));
+	holds(file_is(there("q/d/reserved"), "2"));
+	holds(file_is(there("q/d/held"), "12"));
+	works(rmdir(there("p/d")));
+}
+
+static bool works_in(void *expected)
+{
+	char now[PATH_MAX];
+
+	return access(path("%s/f", (char *)expected), F_OK) == 0 && getcwd(now, sizeof(now)) &&
+	       strcmp(now, expected) == 0;
+}
+
+static void getcwd_follows_once_the_new_name_is_looked_up(void)
+{
+	char expected[PATH_MAX];
+
+	works(mkdir(there("p"), 0755));
+	make_there("d", "own");
+	works(fchdir(hold("d")));
+	move_there("d", "p/e");
+	snprintf(expected, sizeof(expected), "%s", here("p/e"));
+	arrive();
+	/* A replay for inotify takes the directory back to its old name for a moment. */
+	holds(mode->inotify ? wait_until(works_in, expected, CLUSTER_WAIT_MS) : works_in(expected));
+}
+
+/* The kernel can move no dentry during a rename between directories, nor below itself. */
+static void a_directory_is_reached_where_the_kernel_cannot_move_it(void)
+{
+	works(mkdir(there("a"), 0755));
+	works(mkdir(there("b"), 0755));
+	make_there("a/d", "own");
+	int dir = hold("a/d"), a = hold("a");
+	move_there("a/d", "b/d");
+	arrive();
+	if (!mode->mirror)
+		works(rename(here("b/d"), here("d")));
+	holds(has_text(dir, "f", "own"));
+	/* Replays for inotify would move both directories during the calls that follow. */
+	if (mode->inotify)
+		return;
+	make_there("a/in", "inner");
+	int in = hold("a/in");
+	move_there("a/in", "out");
+	equal(file_write(there("a/f"), "outer"), 0);
+	move_there("a", "out/a");
+	arrive();
+	holds(has_text(in, "a/f", "outer"));
+	holds(has_text(a, "f", "outer"));
+}
+
+static bool has_event_for(int watcher, const char *name)
+{
+	char buffer[4096] __attribute__((aligned(8)));
+
+	while (poll(&(struct pollfd){watcher, POLLIN, 0}, 1, CLUSTER_WAIT_MS) == 1) {
+		const char *end = buffer + works(read(watcher, buffer, sizeof(buffer)));
+		for (const char *at = buffer; at < end;) {
+			const struct inotify_event *e = (const void *)at;
+			holds(e->len == 0 || strcmp(e->name, "foreign") != 0);
+			if (e->len && strcmp(e->name, name) == 0)
+				return true;
+			at += sizeof(*e) + e->len;
+		}
+	}
+	return false;
+}
+
+static void a_watch_follows_its_directory(void)
+{
+	if (!mode->inotify)
+		return;
+	works(mkdir(there("p"), 0755));
+	works(mkdir(there("d"), 0755));
+	works(mkdir(there("other"), 0755));
+	hold("other");
+	int watcher = (int)works(inotify_init());
+	works(inotify_add_watch(watcher, here("d"), IN_CREATE));
+	move_there("d", "p/e");
+	arrive();
+	works(access(here("p/e"), F_OK));
+	equal(file_write(there("p/e/moved"), "1"), 0);
+	holds(has_event_for(watcher, "moved"));
+	works(renameat2(AT_FDCWD, there("p/e"), AT_FDCWD, there("other"), RENAME_EXCHANGE));
+	equal(file_write(there("p/e/foreign"), "1"), 0);
+	equal(file_write(there("other/exchanged"), "1"), 0);
+	holds(has_event_for(watcher, "exchanged"));
+}
+
+static void publish_and_rollback_keep_a_held_directory(void)
+{
+	struct run_result r;
+	char tree[PATH_MAX];
+
+	snprintf(tree, sizeof(tree), "%s/tree", cluster->dir);
+	works(mkdir(tree, 0755));
+	works(mkdir(path("%s/d", tree), 0755));
+	equal(file_write(path("%s/d/f", tree), "new"), 0);
+	works(mkdir(there("app"), 0755));
+	make_there("app/d", "old");
+	int dir = hold("app/d");
+	long before = (long)node_number(cluster, 0, "revision");
+	tallyctl(cluster, 0, &r, "publish", tree, path("%d/app", number), NULL);
+	equal(r.status, 0);
+	run_done(&r);
+	arrive();
+	holds(has_text(dir, "f", "new"));
+	tallyctl(cluster, 0, &r, "rollback", path("%d/app", number), path("%ld", before), NULL);
+	equal(r.status, 0);
+	run_done(&r);
+	arrive();
+	holds(has_text(dir, "f", "old"));
+}
+
+static void run_rule(void **state)
+{
+	const struct posix_rule *rule = *state;
+	bool was_open[FDS_MAX];
+
+	if (!cluster && mode->mirror) {
+		cluster = mirrors_cluster(1, "timeout=30s");
+		node = mirror_up(cluster, mirror_key_file(cluster, 0, "all"), "1", mode->options);
+	} else if (!cluster) {
+		cluster = cluster_up(2, path("%s,publish_idle=0,timeout=30s", mode->options));
+		node = 1;
+	}
+	posix_start();
+	for (int fd = 0; fd < FDS_MAX; fd++)
+		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
+	number++;
+	works(mkdir(there(""), 0755));
+	arrive();
+	rule->check();
+	for (int fd = 0; fd < FDS_MAX; fd++)
+		if (!was_open[fd])
+			close(fd);
+	posix_finish();
+}
+
+#define TEST(body)                                                                                 \
+	{                                                                                          \
+		.name = #body, .test_func = run_rule, .teardown_func = posix_leave,                \
+		.initial_state = &(struct posix_rule)POSIX_RULE(body)                              \
+	}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_descriptor_follows_its_directory_and_the_one_above),
+		TEST(a_path_leads_to_what_has_it_now),
+		TEST(no_call_fails_while_its_directory_keeps_moving),
+		TEST(threads_open_one_file_while_its_directory_is_moved),
+		TEST(a_removed_directory_never_becomes_its_successor),
+		TEST(new_files_follow_their_directory),
+		TEST(getcwd_follows_once_the_new_name_is_looked_up),
+		TEST(a_directory_is_reached_where_the_kernel_cannot_move_it),
+		TEST(a_watch_follows_its_directory),
+		TEST(publish_and_rollback_keep_a_held_directory),
+	};
+	int failed = 0;
+
+	for (mode = modes; mode < modes + sizeof(modes) / sizeof(*modes); mode++) {
+		cluster = NULL;
+		failed += cmocka_run_group_tests_name(mode->name, tests, NULL, cluster_teardown);
+	}
+	return failed;
+}
