@@ -458,6 +458,7 @@ void fs_free(struct fs *fs)
 {
 	if (!fs)
 		return;
+	dentry_inval_end_waits(fs);
 	offload_end(fs);
 	/* fs_unmount has already failed the blocked reads of @watch files, but the offload thread
 	 * may have added one since. So this is repeated, while the FUSE session that the streams'

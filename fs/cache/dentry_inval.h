@@ -11,6 +11,9 @@
 
 /* Starts the thread that expires stale dentries. Returns 0 or a negative errno. */
 int dentry_inval_start(struct fs *fs);
+/* Finishes the requests in dentry_inval_await, and gives later ones -ESHUTDOWN. Call it once, while
+ * the threads that those requests need still run, and before dentry_inval_end. */
+void dentry_inval_end_waits(struct fs *fs);
 /* Stops and joins the thread that expires stale dentries, if it was started. That thread may be
  * blocked in the kernel until the FUSE connection is closed. */
 void dentry_inval_end(struct fs *fs);
