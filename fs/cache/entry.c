@@ -186,11 +186,16 @@ void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread)
 {
-	struct inode *known = inode_find_dir(&fs->inodes, ino);
+	struct inodes *t = &fs->inodes;
+	struct inode *known = inode_find_dir(t, ino), *here = inode_at(t, parent, name);
 
 	dentry_inval_dir(fs, known);
-	inode_put(&fs->inodes, known);
-	return inode_dir(&fs->inodes, parent, name, ino, thread);
+	bool apart = known && known != here && thread != INODE_NO_THREAD &&
+		     stale_dir_may_be_source(fs, known, thread);
+	inode_put(t, known);
+	inode_put(t, here);
+	return apart ? inode_dir_apart(t, parent, name, ino)
+		     : inode_dir(t, parent, name, ino, thread);
 }
 
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
@@ -230,26 +235,16 @@ static void reply_file(struct request *rq, int error)
 	}
 }
 
-static void reply_dir(struct request *rq, int error)
-{
-	struct inode *n = rq->held;
-
-	(void)error;
-	entry_reply(rq, n, &rq->attr, stale_dir_found(rq, n) ? ENTRY_NAME_SECONDS : 0,
-		    entry_attr_seconds(n));
-}
-
 void entry_reply_live(struct request *rq, struct inode *n)
 {
-	ASSERT(n->kind == INODE_DIR || n->kind == INODE_FILE);
+	if (n->kind == INODE_DIR) {
+		entry_reply(rq, n, &rq->attr, stale_dir_found(rq, n) ? ENTRY_NAME_SECONDS : 0,
+			    entry_attr_seconds(n));
+		return;
+	}
+	ASSERT(n->kind == INODE_FILE);
 	ASSERT(!rq->held);
 	rq->held = n;
 	inode_hold(&rq->fs->inodes, n);
-	if (n->kind == INODE_FILE)
-		page_inval_await(rq, n, reply_file);
-	/* An expiry locks the old parent, and the kernel could not move the dentry out of it. */
-	else if (n->dir.moved_by && n->dir.expiring)
-		dentry_inval_await(rq, reply_dir);
-	else
-		reply_dir(rq, 0);
+	page_inval_await(rq, n, reply_file);
 }

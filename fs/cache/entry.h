@@ -46,7 +46,8 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds,
 		 double attr_seconds);
 
-/* Does inode_dir, and first expires a stale name that the kernel has for the directory. */
+/* Does inode_dir, and first expires a stale name that the kernel has for the directory. While
+ * stale_dir_may_be_source holds for a moved directory, the result is a separate inode. */
 struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
 /* Returns the inode for the record `r`, found as `name` in rq->inode, and increments its lookup

@@ -167,7 +167,8 @@ static bool is_past_name(const struct request *rq, const struct inode *n)
 	int64_t named_ns = n->dentry.named_ns, since_ns = rq->arrived_ns - IN_FLIGHT_NS;
 
 	return (!n->dir.expiring && rewalk_last(t, rq->pid) > n->dir.left_ns) ||
-	       rewalk_has_dir(t, rq->pid, n->number, named_ns > since_ns ? named_ns : since_ns);
+	       rewalk_has_dir(t, rq->pid, n->number, REWALK_DIRS,
+			      named_ns > since_ns ? named_ns : since_ns);
 }
 
 /* Returns a reference to the nearest directory at or above `from` whose stale name the call may
@@ -317,6 +318,14 @@ bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id)
 
 /* --- What the kernel may cache --- */
 
+bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
+{
+	/* A rename locks its directories, so a cached source can't expire meanwhile. A source that
+	 * is not cached was looked up just before the target, which may be looked up twice. */
+	return n->dir.expiring ||
+	       rewalk_has_dir(&fs->rewalks, thread, n->number, 2, clock_mono_ns() - IN_FLIGHT_NS);
+}
+
 bool stale_dir_found(const struct request *rq, struct inode *n)
 {
 	struct rewalks *t = &rq->fs->rewalks;
@@ -339,11 +348,12 @@ bool stale_dir_may_cache(const struct inode *n)
 {
 	int64_t rewalked_ns = n->dentry.rewalked_ns;
 
+	if (n->dir.moved_by || n->dir.apart)
+		return false;
 	if (!rewalked_ns && !n->dir.left_ns)
-		return !n->dir.moved_by;
+		return true;
 	int64_t now_ns = clock_mono_ns();
-	return !n->dir.moved_by && now_ns - rewalked_ns >= IN_FLIGHT_NS &&
-	       !may_be_stale(n, now_ns, IN_FLIGHT_NS);
+	return now_ns - rewalked_ns >= IN_FLIGHT_NS && !may_be_stale(n, now_ns, IN_FLIGHT_NS);
 }
 
 void stale_dir_note_refusal(const struct request *rq)

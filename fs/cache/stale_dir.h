@@ -45,6 +45,10 @@ void stale_dir_defer(const struct request *rq, const struct inode *n);
  * whether it did. Each operation that can follow the LOOKUP of a file begins with this. */
 bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id);
 
+/* Returns whether a LOOKUP by `thread` may be for the target of a rename(2) whose source is the
+ * directory `n`, under a name that `n` has lost. If that LOOKUP returned `n`, the kernel would
+ * report success without sending the rename. */
+bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread);
 /* Records that a reply gives the caller a name of the directory `n`. Returns whether the kernel may
  * cache that name. */
 bool stale_dir_found(const struct request *rq, struct inode *n);

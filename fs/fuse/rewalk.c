@@ -83,13 +83,17 @@ void rewalk_note_dir(struct rewalks *t, pid_t thread, uint64_t number)
 	dir->found_ns = clock_mono_ns();
 }
 
-bool rewalk_has_dir(struct rewalks *t, pid_t thread, uint64_t number, int64_t since_ns)
+bool rewalk_has_dir(struct rewalks *t, pid_t thread, uint64_t number, unsigned count,
+		    int64_t since_ns)
 {
 	struct rewalk *slot = rewalk_slot(t, thread);
+	unsigned noted = slot->thread == thread ? slot->dirs_count : 0;
 
-	for (unsigned i = 0; slot->thread == thread && i < slot->dirs_count && i < REWALK_DIRS; i++)
-		if (slot->dirs[i].number == number && slot->dirs[i].found_ns > since_ns)
+	for (unsigned back = 1; back <= noted && back <= count; back++) {
+		const struct rewalk_dir *dir = &slot->dirs[(noted - back) % REWALK_DIRS];
+		if (dir->number == number && dir->found_ns > since_ns)
 			return true;
+	}
 	return false;
 }
 

@@ -60,9 +60,10 @@ void rewalk_owe(struct rewalks *t, pid_t thread, uint64_t number);
 bool rewalk_is_owed(struct rewalks *t, pid_t thread, uint64_t number, int64_t limit_ns);
 /* Records that the thread has looked up the directory with this serial `number`. */
 void rewalk_note_dir(struct rewalks *t, pid_t thread, uint64_t number);
-/* Returns whether the directory is among the last REWALK_DIRS that were noted for the thread, at a
- * time after `since_ns`. */
-bool rewalk_has_dir(struct rewalks *t, pid_t thread, uint64_t number, int64_t since_ns);
+/* Returns whether the directory is among the last `count` that were noted for the thread, at a time
+ * after `since_ns`. `count` is at most REWALK_DIRS. */
+bool rewalk_has_dir(struct rewalks *t, pid_t thread, uint64_t number, unsigned count,
+		    int64_t since_ns);
 /* Records that the thread's system call is complete. */
 void rewalk_end(struct rewalks *t, pid_t thread);
 

@@ -439,6 +439,31 @@ static bool dir_can_move(const struct inode *n, const struct inode *parent, pid_
 	return n->dir.moved_by == 0 || n->dir.moved_by != thread + 1;
 }
 
+static struct inode *dir_create(struct inodes *t, struct inode *parent, const char *name,
+				uint64_t ino)
+{
+	struct inode *n = inode_allocate(t, INODE_DIR, S_IFDIR);
+
+	n->ino = ino;
+	n->dir.found = true;
+	inode_set_name(n, parent, name);
+	table_add(t, n);
+	return n;
+}
+
+struct inode *inode_dir_apart(struct inodes *t, struct inode *parent, const char *name,
+			      uint64_t ino)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *before = dir_find(t, parent, name);
+	if (before)
+		dir_hide(t, before);
+	struct inode *n = dir_create(t, parent, name, ino);
+	n->dir.apart = true;
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread)
 {
@@ -458,11 +483,7 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 		if (n != before)
 			inode_move(t, n, parent, name);
 	} else {
-		n = inode_allocate(t, INODE_DIR, S_IFDIR);
-		n->ino = ino;
-		n->dir.found = true;
-		inode_set_name(n, parent, name);
-		table_add(t, n);
+		n = dir_create(t, parent, name, ino);
 	}
 	pthread_mutex_unlock(&t->lock);
 	return n;

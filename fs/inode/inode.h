@@ -120,8 +120,8 @@ struct inode_dir {
 	/* True until another directory takes this one's name in the table. The table's lock guards
 	 * it. */
 	bool found;
-	/* True if lookups get another inode for this directory, because the kernel could not move
-	 * its dentry (inode_dir). It is set under the table's lock. */
+	/* True if lookups get another inode for this directory (inode_dir). It is set under the
+	 * table's lock. */
 	atomic_bool apart;
 	/* The thread whose LOOKUP has given the directory another parent, plus 1. It is 0 once the
 	 * kernel is known to have moved the dentry. */
@@ -426,6 +426,9 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
  * and the old one goes on serving those who hold it. `thread` may be INODE_NO_THREAD. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
+/* Creates another inode for the directory `ino`, which no later lookup gets. */
+struct inode *inode_dir_apart(struct inodes *t, struct inode *parent, const char *name,
+			      uint64_t ino);
 /* Finds or creates the inode for the file version `r`. Of several matches, it picks the inode with
  * the most writers. If `mine` is true, `r` may be the result of a writeback still in flight on this
  * mount, so an inode with such a writeback also matches. */

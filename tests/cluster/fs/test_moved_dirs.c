@@ -344,8 +344,8 @@ static void getcwd_follows_once_the_new_name_is_looked_up(void)
 	move_there("d", "p/e");
 	snprintf(expected, sizeof(expected), "%s", here("p/e"));
 	arrive();
-	/* A replay for inotify takes the directory back to its old name for a moment. */
-	holds(mode->inotify ? wait_until(works_in, expected, CLUSTER_WAIT_MS) : works_in(expected));
+	/* The dentry moves only once the old name has expired. */
+	holds(wait_until(works_in, expected, CLUSTER_WAIT_MS));
 }
 
 /* The kernel can move no dentry during a rename between directories, nor below itself. */
@@ -371,6 +371,26 @@ static void a_directory_is_reached_where_the_kernel_cannot_move_it(void)
 	arrive();
 	holds(has_text(in, "a/f", "outer"));
 	holds(has_text(a, "f", "outer"));
+}
+
+/* The kernel sends no rename whose source and target have one inode. */
+static void one_machine_wins_the_rename_of_a_directory(void)
+{
+	for (int i = 0; i < rounds(40) && !mode->lags; i++) {
+		char from[16], to[16];
+		snprintf(from, sizeof(from), "a%d", i);
+		snprintf(to, sizeof(to), "b%d", i);
+		make_there(from, "first");
+		make_there(path("c%d", i), "second");
+		holds(file_is(here(path("%s/f", from)), "first"));
+		move_there(from, to);
+		refused(ENOENT, rename(here(from), here(to)));
+		move_there(path("c%d", i), from);
+		holds(file_is(here(path("%s/f", to)), "first"));
+		works(renameat2(AT_FDCWD, there(from), AT_FDCWD, there(to), RENAME_EXCHANGE));
+		works(renameat2(AT_FDCWD, here(to), AT_FDCWD, here(from), RENAME_EXCHANGE));
+		holds(file_is(there(path("%s/f", to)), "first"));
+	}
 }
 
 static bool has_event_for(int watcher, const char *name)
@@ -478,6 +498,7 @@ int main(void)
 		TEST(new_files_follow_their_directory),
 		TEST(getcwd_follows_once_the_new_name_is_looked_up),
 		TEST(a_directory_is_reached_where_the_kernel_cannot_move_it),
+		TEST(one_machine_wins_the_rename_of_a_directory),
 		TEST(a_watch_follows_its_directory),
 		TEST(publish_and_rollback_keep_a_held_directory),
 	};
