@@ -281,8 +281,8 @@ struct command_attributes {
 	int64_t mtime_ns;
 	/* For a chmod that a WRITE carries: the file's permissions just before the writer's chmod.
 	 * If the stored mode or ACL differs from these at apply, another caller has changed it
-	 * since, and that change wins. If zeroed, the command's mode always applies. Only members of
-	 * 0.3.0 set this, and it goes in 0.5. */
+	 * since, and that change wins. If zeroed, the command's mode always applies. Only members
+	 * of 0.3.0 set this, and it goes in 0.5. */
 	struct permissions before;
 };
 
