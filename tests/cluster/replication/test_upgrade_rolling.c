@@ -392,7 +392,8 @@ static void a_cluster_that_still_uses_format_2_is_upgraded(void **state)
 	expect_equal_and_healthy(c);
 }
 
-/* Starts two members, one of each version, as a new cluster. n1 is old. */
+/* Starts two old members, and upgrades n2. A new cluster would take the format of its first
+ * leader. */
 static struct cluster *mixed_pair(void)
 {
 	require_old_programs();
@@ -401,9 +402,12 @@ static struct cluster *mixed_pair(void)
 	c->nodes[0].client_port = free_port();
 	c->nodes[1].client_port = free_port();
 	spawn_version(c, 0, OLD);
-	start_version(c, 1, NEW);
+	start_version(c, 1, OLD);
 	node_wait(c, 0);
-	script_says(c, "mkdir $m1/web; echo one >$m1/web/f; echo two >>$m2/web/f", "");
+	script_says(c, "mkdir $m1/web; echo one >$m1/web/f", "");
+	assert_int_equal(node_end(c, 1), 0);
+	start_version(c, 1, NEW);
+	script_says(c, "echo two >>$m2/web/f", "");
 	return c;
 }
 
