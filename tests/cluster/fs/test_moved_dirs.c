@@ -171,6 +171,11 @@ static void a_descriptor_follows_its_directory_and_the_one_above(void)
 	}
 }
 
+static bool is_new(void *dir)
+{
+	return file_is(here(path("%s/f", (char *)dir)), "new");
+}
+
 /* The call through the descriptor must not make the next call count as its repetition. */
 static void a_path_leads_to_what_has_it_now(void)
 {
@@ -183,8 +188,15 @@ static void a_path_leads_to_what_has_it_now(void)
 		make_there("new", "new");
 		int dir = hold(live);
 		holds(file_is(here(path("%s/f", live)), "old"));
-		move_there(live, path("old%d", i));
-		move_there("new", live);
+		/* A mount that lags could find the path missing between two renames. */
+		if (mode->lags) {
+			works(renameat2(AT_FDCWD, there("new"), AT_FDCWD, there(live),
+					RENAME_EXCHANGE));
+			move_there("new", path("old%d", i));
+		} else {
+			move_there(live, path("old%d", i));
+			move_there("new", live);
+		}
 		if (i % 2) {
 			holds(has_text(dir, "f", "old"));
 			works(close(dir));
@@ -195,8 +207,8 @@ static void a_path_leads_to_what_has_it_now(void)
 			arrive();
 			works(access(there(name), F_OK));
 		}
-		arrive();
-		holds(file_is(here(path("%s/f", live)), "new"));
+		/* A mount that lags must not need the 10 seconds after which a name times out. */
+		holds(mode->lags ? wait_until(is_new, live, 5000) : is_new(live));
 		if (i % 2 == 0)
 			works(close(dir));
 	}
