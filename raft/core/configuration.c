@@ -101,7 +101,10 @@ void configuration_dismiss(struct raft *r)
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		const struct progress *p = &r->members[i];
 		bool knows = index <= r->commit && p->commit_sent >= index;
-		if (p->departing && (knows || r->now_ms - p->departed_ms >= known_by_ms)) {
+		/* Reads depend on the slot of a member that may have committed more than the
+		 * leader. */
+		if (p->departing && !early_commit_possible(r, p, 0) &&
+		    (knows || r->now_ms - p->departed_ms >= known_by_ms)) {
 			free(p->inflight);
 			continue;
 		}

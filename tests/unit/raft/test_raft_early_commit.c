@@ -172,6 +172,29 @@ static void a_read_anywhere_waits_for_a_write_that_was_answered(void **state)
 	}
 }
 
+/* The leader waits for the disk of member 3, which still answers heartbeats. */
+static void a_read_waits_for_the_write_of_a_member_that_is_being_removed(void **state)
+{
+	(void)state;
+	struct net *n = led_by_1(3);
+	uint64_t index = forward_and_announce(n);
+	store_unheard(n);
+	net_crash(n, 2);
+	assert_int_equal(net_change(n, 1, "13"), 0);
+	net_store(n, 1);
+	for (uint64_t end_ms = n->now_ms + 3000; n->now_ms < end_ms; n->now_ms += 10) {
+		net_tick_one(n, 1);
+		deliver_all(n);
+	}
+	net_read(n, 1);
+	deliver_all(n);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
+	net_store(n, 3);
+	deliver_all(n);
+	assert_int_equal(net_at(n, 1)->read_index, index);
+	net_free(n);
+}
+
 static void reads_go_on_while_the_disks_of_both_followers_hang(void **state)
 {
 	(void)state;
@@ -270,6 +293,7 @@ int main(void)
 		cmocka_unit_test(only_the_lease_of_the_writer_allows_it),
 		cmocka_unit_test(a_new_lease_covers_what_was_announced),
 		cmocka_unit_test(a_read_anywhere_waits_for_a_write_that_was_answered),
+		cmocka_unit_test(a_read_waits_for_the_write_of_a_member_that_is_being_removed),
 		cmocka_unit_test(reads_go_on_while_the_disks_of_both_followers_hang),
 		cmocka_unit_test(a_request_without_a_durable_index_waits),
 		cmocka_unit_test(an_announcement_ends_with_its_term),
