@@ -107,9 +107,15 @@ static const char *below_root(int dir_fd, const char *name, char *path)
 {
 	char link[64];
 	size_t size = 0;
+	int fd, skipped = 0;
 
 	if (log_fd < 0)
 		return NULL;
+	/* LMDB takes only paths, so the store names a directory's descriptor in this way. */
+	if (sscanf(name, "/proc/self/fd/%d/%n", &fd, &skipped) == 1 && skipped > 0) {
+		dir_fd = fd;
+		name += skipped;
+	}
 	if (name[0] != '/') {
 		snprintf(link, sizeof(link), "/proc/self/fd/%d", dir_fd);
 		ssize_t n =

@@ -8,6 +8,7 @@
  * POWER_CUTS (cut points), POWER_IMAGES (per cut), POWER_OPS (per worker) and POWER_SEED lengthen
  * or vary the run. `make power` is such a run. POWER_KEEP=1 keeps the directory of a failed
  * image. */
+#include "raft/wal/wal.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
@@ -17,6 +18,7 @@
 #include "tests/power/trial.h"
 
 #include <fcntl.h>
+#include <glob.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,6 +28,7 @@
 
 #define WORKERS 3u
 #define TRIM_WAIT_MS 20000
+#define BALLAST_MIB 72u /* A database file shrinks only if 64 MiB of it are free. */
 
 struct recording {
 	struct cluster *cluster;
@@ -35,6 +38,7 @@ struct recording {
 	char gate[160];
 	struct load load;
 	struct journal journal;
+	unsigned long segment; /* The test waits until this segment of the log is trimmed. */
 };
 
 static uint32_t setting(const char *name, uint32_t normal)
@@ -93,12 +97,29 @@ static void run_killed(struct recording *r, uint32_t ops)
 	node_kill(r->cluster, r->node);
 }
 
-static bool first_segment_is_gone(void *ctx)
+/* Returns the number of the log's newest or oldest segment. */
+static unsigned long segment_number(const struct recording *r, bool newest)
 {
-	char names[4096];
+	glob_t found;
+	const char *pattern = path("%s/wal/[0-9]*-*", r->cluster->nodes[r->node].data);
+	assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+	const char *name = found.gl_pathv[newest ? found.gl_pathc - 1 : 0];
+	unsigned long number = strtoul(strrchr(name, '/') + 1, NULL, 16);
+	globfree(&found);
+	return number;
+}
+
+static bool segment_is_gone(void *ctx)
+{
 	const struct recording *r = ctx;
-	dir_names(path("%s/wal", r->cluster->nodes[r->node].data), names, sizeof(names));
-	return !strstr(names, "00000001-");
+	return segment_number(r, false) > r->segment;
+}
+
+static void wait_until_trimmed(struct recording *r, unsigned long segment)
+{
+	r->segment = segment;
+	if (!wait_until(segment_is_gone, r, TRIM_WAIT_MS))
+		cluster_fail("the log was not trimmed");
 }
 
 static void recording_end(struct recording *r)
@@ -137,8 +158,7 @@ static void record_whole_life(struct recording *r)
 	run_killed(r, 2 * ops);
 	start_recorded(r);
 	assert_int_equal(load_run(&r->load, WORKERS, ops), WORKERS * ops);
-	if (!wait_until(first_segment_is_gone, r, TRIM_WAIT_MS))
-		cluster_fail("the log was not trimmed");
+	wait_until_trimmed(r, 1);
 	assert_int_equal(node_end(r->cluster, r->node), 0);
 	start_recorded(r);
 	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
@@ -187,6 +207,62 @@ static void a_power_cut_during_the_recovery_from_another_loses_nothing(void **st
 	run_trial(&t, "recovery");
 	disk_free(t.base);
 	journal_free(&again.journal);
+}
+
+static bool file_has_shrunk(void *ctx)
+{
+	const struct recording *r = ctx;
+	return node_number(r->cluster, r->node, "db_bytes") < (BALLAST_MIB / 2) << 20;
+}
+
+/* Adds history that no worker needs. Zeros take little room in the journal and the images. */
+static void write_ballast(const struct recording *r, unsigned mib)
+{
+	script_says(r->cluster,
+		    path("for i in $(seq %u); do head -c 1M /dev/zero >$m1/z; rm $m1/z; done", mib),
+		    "");
+}
+
+/* Records writes before and after the switch to the smaller file. It ends once the log is trimmed
+ * beyond the switch, because until then the old file would be as good as the new one. */
+static void record_shrinking(struct recording *r)
+{
+	start_recorded(r);
+	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
+	assert_false(file_has_shrunk(r));
+	uint64_t revision = node_number(r->cluster, r->node, "revision");
+	script_says(r->cluster, path("ctl1 compact %d", (int)revision), NULL);
+	if (!wait_until(file_has_shrunk, r, TRIM_WAIT_MS))
+		cluster_fail("the database file did not shrink");
+	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
+	unsigned long segment = segment_number(r, true);
+	write_ballast(r, (WAL_SEGMENT_BYTES >> 20) + 1);
+	wait_until_trimmed(r, segment);
+	kill_recorded(r);
+	recording_end(r);
+}
+
+static void a_power_cut_while_the_database_file_shrinks_loses_nothing(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct recording r = {.cluster = cluster_new(1, NULL)};
+	recording_new(&r, "shrinks");
+	node_start(r.cluster, r.node);
+	write_ballast(&r, BALLAST_MIB);
+	assert_int_equal(node_end(r.cluster, r.node), 0);
+	const struct trial t = {.journal = &r.journal,
+				.base = disk_new(r.root),
+				.data = "data",
+				.start = &(struct progress){.load = &r.load},
+				.cuts_max = setting("POWER_CUTS", 260) / 4,
+				.images = setting("POWER_IMAGES", 1),
+				.seed = setting("POWER_SEED", 1)};
+	record_shrinking(&r);
+	run_trial(&t, "shrinking");
+	disk_free(t.base);
+	journal_free(&r.journal);
+	load_free(&r.load);
 }
 
 static struct mirror_load followed;
@@ -257,6 +333,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_power_cut_during_the_recovery_from_another_loses_nothing,
 			cluster_teardown),
+		cmocka_unit_test_teardown(a_power_cut_while_the_database_file_shrinks_loses_nothing,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_power_cut_takes_nothing_back_that_a_mirror_has_shown,
 					  mirror_teardown),
 	};
