@@ -29,6 +29,10 @@
  * half as much as compaction has freed. */
 #define SHRINK_FACTOR 3u
 #define FREE_BYTES_MIN (UINT64_C(64) << 20)
+/* The copy leaves this much of the disk free. That covers what the node sets aside for its log, its
+ * reserve and new writes (store/node/monitor/disk_space.c). */
+#define SPARE_EIGHTHS 3u
+#define SPARE_BYTES_MAX (UINT64_C(512) << 20)
 /* The file shrinks this long after a compaction, unless writers have filled it again by then. A
  * failed attempt also waits PASS_PAUSES times as long as it took. */
 #define SHRINK_PAUSE_NS INT64_C(2000000000)
@@ -266,13 +270,16 @@ static bool shrink_pays(struct mvcc *m)
 	return file / SHRINK_FACTOR >= used && file - used >= FREE_BYTES_MIN;
 }
 
-/* The copy must leave room for the log, which goes on growing. */
+/* Returns true if the disk has room for both files, without counting as nearly full. The old file
+ * keeps its space after the switch, until its last reader has finished. */
 static bool shrink_has_room(struct mvcc *m)
 {
 	struct statvfs disk;
-	return fstatvfs(m->backend->fd, &disk) == 0 &&
-	       (uint64_t)disk.f_bavail * disk.f_frsize >=
-		       atomic_load(&m->used_bytes) + FREE_BYTES_MIN;
+	if (fstatvfs(m->backend->fd, &disk) != 0)
+		return false;
+	uint64_t size = (uint64_t)disk.f_blocks * disk.f_frsize;
+	uint64_t spare = MIN(size / 8 * SPARE_EIGHTHS, SPARE_BYTES_MAX);
+	return (uint64_t)disk.f_bavail * disk.f_frsize >= atomic_load(&m->used_bytes) + spare;
 }
 
 /* Replaces the LMDB file by a copy without free pages. This thread is the only one that writes to

@@ -1,11 +1,28 @@
 /* Tests how much memory and disk the LMDB file takes. */
 #include "store/machine/mvcc/dump.h"
+#include "store/node/monitor/disk_space.h"
 #include "tests/unit/fixtures/mvcc.h"
 
+#include <stdatomic.h>
+#include <sys/statvfs.h>
 #include <time.h>
 
 #define MIB (UINT64_C(1) << 20)
 #define VERSIONS_PER_MIB 256
+#define DISK_MIB 8192u
+
+static const struct timespec nap = {.tv_nsec = 20000000};
+static atomic_uint free_mib = DISK_MIB;
+static atomic_uint measurements;
+
+/* Overrides the C library's function, by which the store learns whether a copy has room. */
+int fstatvfs(int fd, struct statvfs *out)
+{
+	(void)fd;
+	*out = (struct statvfs){.f_frsize = MIB, .f_blocks = DISK_MIB, .f_bavail = free_mib};
+	measurements++;
+	return 0;
+}
 
 /* Writes versions of one file until they take `mib`. */
 static void write_history(struct fixture *f, int mib)
@@ -91,7 +108,7 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 	begin(f);
 	mvcc_compact(f->m, mvcc_revision(f->m));
 	end(f);
-	for (; db_bytes(f) > 16 * MIB; nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL)) {
+	for (; db_bytes(f) > 16 * MIB; nanosleep(&nap, NULL)) {
 		assert_true(++writes < 6000);
 		snprintf(number, sizeof(number), "%d", writes);
 		put_file(f, number, number);
@@ -117,6 +134,29 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 	}
 }
 
+/* The old file keeps its space until its last reader has finished. If the disk counted as full
+ * meanwhile, all members would refuse writes and give up history. */
+static void the_file_does_not_shrink_if_the_disk_would_count_as_full(void **state)
+{
+	struct fixture *f = *state;
+	struct disk_measurement disk = {.size = DISK_MIB * MIB};
+	while (disk_space_of(&disk).left == 0)
+		disk.free += MIB;
+	free_mib = (unsigned)(disk.free / MIB);
+	measurements = 0;
+	write_history(f, 72);
+	begin(f);
+	mvcc_compact(f->m, mvcc_revision(f->m));
+	end(f);
+	for (int waits = 0; measurements < 2; nanosleep(&nap, NULL)) {
+		assert_true(++waits < 6000);
+		assert_true(db_bytes(f) > 70 * MIB);
+	}
+	free_mib = DISK_MIB;
+	for (int waits = 0; db_bytes(f) > 16 * MIB; nanosleep(&nap, NULL))
+		assert_true(++waits < 6000);
+}
+
 static void a_start_removes_an_unfinished_copy(void **state)
 {
 	struct fixture *f = *state;
@@ -136,6 +176,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_start_and_a_snapshot_leave_little_resident),
 		STORY(the_file_shrinks_after_a_compaction_while_it_is_used),
+		STORY(the_file_does_not_shrink_if_the_disk_would_count_as_full),
 		STORY(a_start_removes_an_unfinished_copy),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
