@@ -196,8 +196,9 @@ def find_a_fault():
     n[1].until(take("Find a fault", 0)[1])
     n[2].run("systemctl stop tallyfs@shared; touch /etc/shared/stray; chmod 644 /etc/tallyfs.key")
     status, out = n[2].attempt("unset TALLYCTL_ENDPOINTS; tallyctl doctor")
-    for words in ("run `systemctl start tallyfs@shared`", "its key file",
-                  "hidden below /etc/shared", "n3 accepts connections"):
+    # Without a tree, systemctl is a stand-in, and doctor sees no systemd.
+    start = "`systemctl start tallyfs@shared`" if args.tree else "/etc/tallyfs/shared.conf; tallyfs"
+    for words in (start, "its key file", "hidden below /etc/shared", "n3 accepts connections"):
         assert status == 1 and words in out, out
     n[2].run("rm /etc/shared/stray; chmod 600 /etc/tallyfs.key; systemctl start tallyfs@shared")
 

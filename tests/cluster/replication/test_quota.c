@@ -50,8 +50,10 @@ static void shell(struct cluster *c, const char *script)
 	run_done(&r);
 }
 
+/* Each save has a new first byte, because an unchanged save takes no room. */
 static int put_as(uid_t uid, const char *name, size_t size)
 {
+	bytes[0]++;
 	setfsuid(uid);
 	int error = file_put(name, O_TRUNC, bytes, size);
 	setfsuid(0);
