@@ -129,6 +129,7 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 
 	if (rq->name)
 		n->dentry.name_hash = inode_name_hash(rq->inode, rq->name);
+	n->dentry.looked_up_by = rq->pid;
 	prune_charge(rq, n);
 	request_record_reply(rq, 0);
 	/* ENOENT means that the kernel has aborted the request, so no FORGET will come for this

@@ -285,6 +285,8 @@ struct inode_pages {
 struct inode_dentry {
 	/* The monotonic time when the kernel last got any dentry for this inode. */
 	_Atomic int64_t looked_up_ns;
+	/* The thread that has last looked the inode up, or 0 if an open has followed since. */
+	_Atomic pid_t looked_up_by;
 	/* The monotonic time when the kernel last got a cacheable dentry for this inode. It is 0
 	 * after this mount has deleted the file. */
 	_Atomic int64_t named_ns;

@@ -332,10 +332,10 @@ static void truncate_file(struct request *rq, int error)
 
 static void truncate_by_path(struct request *rq, int error)
 {
-	if (!error && request_may_be_behind(rq))
-		request_barrier(rq, truncate_file);
+	if (error)
+		request_reply(rq, error);
 	else
-		truncate_file(rq, error);
+		writeback_before_truncation(rq, truncate_file);
 }
 
 /* Returns whether this user's attribute change may be merged into the file's uncommitted attribute

@@ -144,13 +144,23 @@ static void open_newest(struct request *rq, int error)
 	open_live(rq, error ? error : stale_name_check_open(rq, opens_for_writing(rq->file.flags)));
 }
 
+/* Returns whether an open may have come without a LOOKUP, as through /dev/stdout or a bind mount of
+ * the file. Each LOOKUP counts for one open only. */
+static bool may_lack_lookup(struct request *rq)
+{
+	struct inode *n = rq->inode;
+	pid_t thread = atomic_exchange(&n->dentry.looked_up_by, 0);
+
+	return n->open.writers || (!rq->by_cached_name && (thread == 0 || thread != rq->pid));
+}
+
 /* Opens a file of the current tree. On a linearizable mount, the same call has passed a read
  * barrier already. A writer needs a barrier on any mount. */
 static void open_named(struct request *rq, int error)
 {
 	request_step *next = rq->fs->config.linearizable ? open_live : open_newest;
-	/* `> /dev/stdout` sends no LOOKUP, but a truncation must know the newest version. */
-	bool reopens = rq->file.flags & O_TRUNC && rq->inode->open.writers;
+	/* A truncation must know the newest version, or it would yield to an earlier save. */
+	bool reopens = may_lack_lookup(rq) && rq->file.flags & O_TRUNC;
 
 	if (error)
 		request_reply(rq, error);

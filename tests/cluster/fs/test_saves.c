@@ -227,6 +227,29 @@ static void nor_to_an_earlier_one_that_has_created_the_file(void **state)
 	expect(1, "new", "");
 }
 
+/* No LOOKUP precedes a call through /proc, as with a bind mount of the file. A follower usually
+ * applies a save only after the leader's close(2) has returned. */
+static void nor_to_one_that_its_machine_has_not_heard_of(void **state)
+{
+	(void)state;
+	start(3, "timeout=20s,publish_idle=0");
+	int other = cluster_leader(c), late = (other + 1) % 3;
+	for (int i = 0; i < 20; i++) {
+		assert_int_equal(file_write(at(late, "f"), "old"), 0);
+		int reader = open_at(late, "f", O_RDONLY);
+		const char *link = path("/proc/self/fd/%d", reader);
+		assert_int_equal(file_write(at(other, "f"), "earlier"), 0);
+		if (i % 2) {
+			assert_int_equal(truncate(link, 0), 0);
+		} else {
+			int fd = open(link, O_WRONLY | O_TRUNC | O_CLOEXEC);
+			assert_int_equal(fsync(fd) + close(fd), 0);
+		}
+		expect(other, "f", "");
+		assert_int_equal(close(reader), 0);
+	}
+}
+
 static void the_loser_of_a_lock_leaves_the_winners_pid_file(void **state)
 {
 	(void)state;
@@ -408,6 +431,7 @@ int main(void)
 		STORY(a_truncation_yields_to_a_later_save),
 		STORY(but_not_to_an_earlier_one),
 		STORY(nor_to_an_earlier_one_that_has_created_the_file),
+		STORY(nor_to_one_that_its_machine_has_not_heard_of),
 		STORY(the_loser_of_a_lock_leaves_the_winners_pid_file),
 		STORY(a_stop_publishes_closed_files_and_no_open_one),
 		STORY(nor_a_file_whose_writer_gives_up_during_the_stop),
