@@ -281,9 +281,19 @@ static void truncate_reply(struct request *rq, int error)
 	request_attr(rq, &st, ATTR_DAY_SECONDS);
 }
 
-/* Records a truncation as a pending change of the content. No close follows truncate(2), so a file
- * without writers is written back at once. The truncation first waits for a writeback in flight,
- * which may reveal appends by other machines. */
+/* Returns whether a truncate(2) is part of a save that a later close completes. It is if the caller
+ * writes the file, or if a writer is replacing the content. The caller holds the file.lock. */
+static bool truncation_joins_save(const struct request *rq)
+{
+	const struct inode *n = rq->inode;
+
+	return handle_others_write(n, NULL) &&
+	       (n->writeback.emptied_ns || handle_writes(n, rq->pid, rq->uid));
+}
+
+/* Records a truncation as a pending change of the content. No close follows truncate(2), so it is
+ * written back at once unless it joins a save. The truncation first waits for a writeback in
+ * flight, which may reveal appends by other machines. */
 static void truncate_file(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -322,7 +332,7 @@ static void truncate_file(struct request *rq, int error)
 		if (h && shrinks)
 			writeback_note_emptied(n, h->appends);
 	}
-	bool publish = !error && !h && !handle_others_write(n, NULL);
+	bool publish = !error && !h && !truncation_joins_save(rq);
 	pthread_mutex_unlock(&n->file.lock);
 	if (publish)
 		writeback_start(rq, truncate_reply);

@@ -161,6 +161,31 @@ static void a_close_publishes_no_truncation_of_another_open_file(void **state)
 	assert_int_equal(close(fd), 0);
 }
 
+/* A late truncation would go with the next line of the log, and erase the save of node 1. */
+static void truncate_waits_although_another_program_has_the_file_open(void **state)
+{
+	int status = -1;
+
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int log = open_at(0, "f", O_WRONLY | O_APPEND);
+	pid_t child = fork();
+	if (child == 0) {
+		/* The child stays, because the close at its exit would publish the file. */
+		raise(truncate(at(0, "f"), 0) == 0 ? SIGSTOP : SIGKILL);
+		_exit(0);
+	}
+	assert_int_equal(waitpid(child, &status, WUNTRACED), child);
+	bool emptied = file_is(at(1, "f"), "");
+	int saved = file_write(at(1, "f"), "newer");
+	kill(child, SIGKILL);
+	waitpid(child, NULL, 0);
+	put(log, "-line");
+	assert_int_equal(close(log) + saved, 0);
+	expect(1, "f", "newer-line");
+	assert_true(WIFSTOPPED(status) && emptied);
+}
+
 static void a_writers_mode_undoes_no_later_chmod(void **state)
 {
 	(void)state;
@@ -427,6 +452,7 @@ int main(void)
 		STORY(an_empty_new_file_survives_its_daemon),
 		STORY(a_page_that_is_written_after_the_close_survives_its_daemon),
 		STORY(a_close_publishes_no_truncation_of_another_open_file),
+		STORY(truncate_waits_although_another_program_has_the_file_open),
 		STORY(a_writers_mode_undoes_no_later_chmod),
 		STORY(a_truncation_yields_to_a_later_save),
 		STORY(but_not_to_an_earlier_one),
