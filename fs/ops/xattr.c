@@ -49,14 +49,19 @@ static void reply_sized(struct request *rq, const void *data, size_t size)
 	}
 }
 
-/* Formats a virtual user.tallyfs.* attribute, which shows a revision or the version of the record.
- * Returns its length or -ENODATA. */
-static int virtual_xattr_value(const struct record *r, const char *name, char text[32])
+/* Formats the virtual attribute rq->name, which shows a revision or the version of the record, or
+ * the path of a directory. Returns its length or -ENODATA. */
+static int virtual_xattr_value(const struct request *rq, const struct record *r,
+			       char text[INODE_KEY_SIZE])
 {
+	const char *name = rq->name;
 	uint64_t number;
 
 	if (!r->modified.main)
 		return -ENODATA;
+	if (strcmp(name, OWN_PREFIX "path") == 0 && rq->inode->kind == INODE_DIR)
+		return snprintf(text, INODE_KEY_SIZE, "%.*s", (int)r->key.size,
+				r->key.size ? (const char *)r->key.data : "");
 	if (strcmp(name, OWN_PREFIX "mod_revision") == 0)
 		number = r->modified.main;
 	else if (strcmp(name, OWN_PREFIX "create_revision") == 0)
@@ -65,7 +70,7 @@ static int virtual_xattr_value(const struct record *r, const char *name, char te
 		number = r->version;
 	else
 		return -ENODATA;
-	return snprintf(text, 32, "%" PRIu64, number);
+	return snprintf(text, INODE_KEY_SIZE, "%" PRIu64, number);
 }
 
 /* Returns whether the store has a record for this inode. */
@@ -148,12 +153,12 @@ static struct span fit_to_mode(struct request *rq, struct span acl)
 
 static void reply_value(struct request *rq, const struct record *r)
 {
-	char text[32];
+	char text[INODE_KEY_SIZE];
 	struct span value = {0};
 	int error;
 
 	if (strncmp(rq->name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0) {
-		int size = virtual_xattr_value(r, rq->name, text);
+		int size = virtual_xattr_value(rq, r, text);
 		error = size < 0 ? size : 0;
 		value = (struct span){text, size < 0 ? 0 : (size_t)size};
 	} else {

@@ -331,7 +331,7 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 
 	*out = (struct ctl_location){0};
 	mount_table_read(&s.mounts);
-	s.lost = !path_working_directory(directory);
+	s.lost = !path_working_directory(&s.mounts, directory);
 	s.here = s.lost ? NULL : tallyfs_mount(&s, directory);
 	bool is_path = mark != MARK_KEY_FIRST && mark != MARK_KEY_SECOND;
 	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);

@@ -13,9 +13,11 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define LINKS_MAX 40
+#define DELETED " (deleted)"
 
 struct walk {
 	const struct mount_table *mounts;
@@ -27,18 +29,31 @@ struct walk {
 	enum path_links follow;
 };
 
-/* The result of readlink(2). It fits into one atomic write to a pipe. */
+/* The result of readlink(2) or getxattr(2). It fits into one atomic write to a pipe. */
 struct link {
 	int error;
 	uid_t owner;
 	char target[PIPE_BUF - sizeof(int) - sizeof(uid_t)];
 };
 
-bool path_working_directory(char out[PATH_MAX])
+/* Writes the last path that the kernel knew for a working directory that has lost its name. Returns
+ * false unless that path is in a tallyfs mount. */
+static bool former_directory(const struct mount_table *mounts, char out[PATH_MAX])
+{
+	ssize_t size = readlink("/proc/self/cwd", out, PATH_MAX) - (ssize_t)strlen(DELETED);
+
+	if (size <= 0 || memcmp(out + size, DELETED, strlen(DELETED)) != 0)
+		return false;
+	out[size] = '\0';
+	const struct mount_entry *m = mount_table_find(mounts, out);
+	return m && m->tallyfs;
+}
+
+bool path_working_directory(const struct mount_table *mounts, char out[PATH_MAX])
 {
 	const char *shell = getenv("PWD");
 
-	if (getcwd(out, PATH_MAX))
+	if (getcwd(out, PATH_MAX) || former_directory(mounts, out))
 		return true;
 	return shell && shell[0] == '/' && snprintf(out, PATH_MAX, "%s", shell) < PATH_MAX;
 }
@@ -62,23 +77,32 @@ static void link_read(const char *path, struct link *out)
 		close(fd);
 }
 
+/* Reads the key that a directory in a tallyfs mount has now. */
+static void key_read(const char *path, struct link *out)
+{
+	*out = (struct link){0};
+	if (getxattr(path, "user.tallyfs.path", out->target, sizeof(out->target) - 1) < 0)
+		out->error = -errno;
+}
+
 /*
- * Reads a link in a child process, because a hung FUSE mount can block its caller even after
+ * Calls `reader` in a child process, because a hung FUSE mount can block its caller even after
  * SIGKILL. The child closes the other descriptors, so that it can't keep a shell's pipe open.
  */
-static void link_read_until(const char *path, int64_t deadline_ns, struct link *out)
+static void read_until(void (*reader)(const char *, struct link *), const char *path,
+		       int64_t deadline_ns, struct link *out)
 {
 	int ends[2];
 	pid_t child;
 
 	if (pipe2(ends, O_CLOEXEC) != 0 || (child = fork()) < 0) {
-		link_read(path, out);
+		reader(path, out);
 		return;
 	}
 	if (child == 0) {
 		dup2(ends[1], 0);
 		closefrom(1);
-		link_read(path, out);
+		reader(path, out);
 		_exit(write(0, out, sizeof(*out)) < 0);
 	}
 	close(ends[1]);
@@ -135,7 +159,7 @@ static int walk_examine(struct walk *w)
 	if (shared && *w->next == '\0')
 		return 0;
 	if (shared)
-		link_read_until(w->done, w->deadline_ns, &link);
+		read_until(link_read, w->done, w->deadline_ns, &link);
 	else
 		link_read(w->done, &link);
 	if (link.error)
@@ -164,16 +188,38 @@ static int walk_step(struct walk *w)
 	return walk_examine(w);
 }
 
+/* Writes the path that the working directory has now. If another machine has moved it, the kernel
+ * still reports the old path, which may belong to another directory. So the mount is asked. */
+static int walk_start(const struct walk *w, char out[PATH_MAX])
+{
+	struct link key;
+
+	if (!path_working_directory(w->mounts, out))
+		return -ENOENT;
+	const struct mount_entry *m = mount_table_find(w->mounts, out);
+	if (!m || !m->tallyfs || !owner_trusted(m->owner) || strcmp(m->target, out) == 0)
+		return 0;
+	read_until(key_read, ".", w->deadline_ns, &key);
+	if (key.error)
+		return key.error == -ETIMEDOUT ? key.error : 0;
+	char from_top[PATH_MAX];
+	snprintf(from_top, sizeof(from_top), "/%s", key.target);
+	const char *below = path_below(m->root, from_top);
+	if (!below)
+		return -ENOENT;
+	return snprintf(out, PATH_MAX, "%s/%s", m->target, below) < PATH_MAX ? 0 : -ENAMETOOLONG;
+}
+
 int path_walk(const struct mount_table *mounts, const char *path, int64_t timeout_ns,
 	      enum path_links follow, char out[PATH_MAX])
 {
 	struct walk w = {
 		.mounts = mounts, .deadline_ns = clock_mono_ns() + timeout_ns, .follow = follow};
 	char start[PATH_MAX] = "";
-	int error = 0;
+	int error = path[0] == '/' ? 0 : walk_start(&w, start);
 
-	if (path[0] != '/' && !path_working_directory(start))
-		return -ENOENT;
+	if (error)
+		return error;
 	if (snprintf(w.rest, sizeof(w.rest), "%s/%s", start, path) >= (int)sizeof(w.rest))
 		return -ENAMETOOLONG;
 	for (w.next = w.rest; *w.next && !error;)

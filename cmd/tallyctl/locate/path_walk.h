@@ -8,10 +8,10 @@
 #include <stdint.h>
 
 /*
- * Writes the working directory into `out`. If that directory was deleted or its mount was detached,
- * $PWD takes its place. Returns false if both are unknown.
+ * Writes the working directory into `out`, as the kernel last knew it. It touches no mount. If the
+ * kernel does not tell, $PWD takes its place. Returns false if both are unknown.
  */
-bool path_working_directory(char out[PATH_MAX]);
+bool path_working_directory(const struct mount_table *mounts, char out[PATH_MAX]);
 
 /* Selects the symlinks to follow: those that the kernel would, or only those of the users whom
  * base/path_trust.h trusts. */
@@ -21,6 +21,7 @@ enum path_links { LINKS_LIKE_KERNEL, LINKS_TRUSTED };
  * Writes into `out` the absolute form of `path`, without symlinks, "." and "..". Components need
  * not exist. A symlink inside a tallyfs mount is not followed if it is the last component, because
  * such a link has its own history. Symlinks in another user's FUSE mount are never read.
+ * A relative path follows a working directory that another machine has moved.
  *
  * Errors: -ETIMEDOUT if a mount does not answer within `timeout_ns`; -EACCES for a symlink that the
  * kernel would not follow; -EPERM for a symlink that LINKS_TRUSTED excludes; -ENOENT without a

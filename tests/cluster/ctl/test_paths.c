@@ -69,6 +69,17 @@ static void a_path_means_what_it_means_to_the_shell(void **state)
 	     "1web/conf/a\n1\n");
 }
 
+static void a_path_follows_a_working_directory_that_another_machine_has_moved(void **state)
+{
+	(void)state;
+	c = cluster_up(2, PATIENT);
+	/* The kernel first keeps the old path. It has none once that path is used again. */
+	says("mkdir -p $m1/live/d $m1/new/d; touch $m1/live/d/a $m1/new/d/b; cd $m2/live/d\n"
+	     "mv $m1/live $m1/old; mv $m1/new $m1/live; ls; keys .\n"
+	     "ls $m2/live/d; keys .; env -u PWD $ctl diff 1 a --keys-only",
+	     "a\nold/d old/d/a\nb\nold/d old/d/a\nadded   old/d/a\n");
+}
+
 /* Starts two nodes with these options. Each is a cluster of its own. */
 static void start_two_clusters(const char *first, const char *second)
 {
@@ -212,6 +223,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_path_means_what_it_means_to_the_shell),
+		STORY(a_path_follows_a_working_directory_that_another_machine_has_moved),
 		STORY(the_node_is_that_of_the_path_of_the_directory_or_of_the_machine),
 		STORY(a_daemon_that_once_had_the_device_number_gets_no_command),
 		STORY(tallyctl_does_not_guess_between_daemons_with_the_same_fsname),
