@@ -311,9 +311,21 @@ bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id)
 
 	if (!rewalk_is_owed(t, thread, id, IN_FLIGHT_NS))
 		return false;
-	rewalk_begin(t, thread, 0);
+	rewalk_begin(t, thread, id);
 	request_refuse(req, -ESTALE);
 	return true;
+}
+
+bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id)
+{
+	struct rewalks *t = &fs_of(req)->rewalks;
+	pid_t thread = fuse_req_ctx(req)->pid;
+	uint64_t refused;
+
+	/* A call that has started over has sent a LOOKUP since, which takes that number. */
+	if (rewalk_since(t, thread, IN_FLIGHT_NS, &refused) && refused == id)
+		rewalk_owe(t, thread, id);
+	return stale_dir_refuses(req, id);
 }
 
 /* --- What the kernel may cache --- */

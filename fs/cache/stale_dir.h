@@ -44,6 +44,9 @@ void stale_dir_defer(const struct request *rq, const struct inode *n);
 /* Answers a request for the inode `id` with ESTALE if its LOOKUP has deferred that, and returns
  * whether it did. Each operation that can follow the LOOKUP of a file begins with this. */
 bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id);
+/* Does the same for a LINK. It also refuses if the GETATTR before it was refused, because the check
+ * of fs.protected_hardlinks ignores that error for root and the owner. */
+bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id);
 
 /* Returns whether a LOOKUP by `thread` may be for the target of a rename(2) whose source is the
  * directory `n`, under a name that `n` has lost. If that LOOKUP returned `n`, the kernel would

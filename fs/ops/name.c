@@ -202,7 +202,7 @@ static void link_begin(struct request *rq, int error)
 
 void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
 {
-	if (stale_dir_refuses(req, ino))
+	if (stale_dir_refuses_link(req, ino))
 		return;
 	struct request *rq = named_request(req, parent, name);
 	struct fs *fs = rq->fs;

@@ -193,8 +193,6 @@ static void get_live_value(struct request *rq, int error)
  * ACL is as public as the mode, and may be equally out of date. */
 void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
-	if (stale_dir_refuses(req, ino))
-		return;
 	struct fs *fs = fs_of(req);
 	int error = name_supported(fs, name);
 
@@ -202,6 +200,9 @@ void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 		request_refuse(req, error);
 		return;
 	}
+	/* This comes second, because chown(2) asks for security.capability and ignores an error. */
+	if (stale_dir_refuses(req, ino))
+		return;
 	struct request *rq = request_new(fs, req);
 	request_name(rq, inode_of(fs, ino), name);
 	rq->size = size;

@@ -140,6 +140,44 @@ static void opens_in_other_directories_stay_linearizable(void **state)
 	}
 }
 
+/* Replaces the directory `name`, whose name the first node's kernel goes on caching. Both
+ * directories have a file "f", and a link "l" to a file outside. These hold "old" and "new". */
+static void replace_cached_dir(struct cluster *c, const char *name)
+{
+	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *const texts[] = {"old", "new"};
+
+	for (int i = 0; i < 2; i++) {
+		if (i)
+			assert_int_equal(
+				rename(path("%s/%s", there, name), path("%s/%s.old", there, name)),
+				0);
+		assert_int_equal(mkdir(path("%s/%s", there, name), 0755), 0);
+		assert_int_equal(file_write(path("%s/%s/f", there, name), texts[i]), 0);
+		assert_int_equal(file_write(path("%s/%s", there, texts[i]), texts[i]), 0);
+		assert_int_equal(symlink(path("../%s", texts[i]), path("%s/%s/l", there, name)), 0);
+		if (!i)
+			assert_true(file_is(path("%s/%s/l", here, name), "old"));
+	}
+}
+
+/* In these calls, the kernel ignores the error of a request that comes before the change. */
+static void chown_and_link_reach_the_file_that_has_the_path_now(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_blocked_expiry("timeout=30s");
+	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	struct stat st;
+
+	replace_cached_dir(c, "a");
+	assert_int_equal(chown(path("%s/a/f", here), NOBODY, NOBODY), 0);
+	assert_int_equal(stat(path("%s/a/f", there), &st), 0);
+	assert_int_equal(st.st_uid, NOBODY);
+	replace_cached_dir(c, "b");
+	assert_int_equal(link(path("%s/b/f", here), path("%s/linked", here)), 0);
+	assert_true(file_is(path("%s/linked", there), "new"));
+}
+
 static void the_node_can_be_stopped_and_started(void **state)
 {
 	(void)state;
@@ -433,6 +471,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(opens_in_other_directories_stay_linearizable, teardown),
+		cmocka_unit_test_teardown(chown_and_link_reach_the_file_that_has_the_path_now,
+					  teardown),
 		cmocka_unit_test_teardown(the_node_can_be_stopped_and_started, teardown),
 		cmocka_unit_test_teardown(a_late_replay_opens_no_other_directory_to_a_held_one,
 					  teardown),
