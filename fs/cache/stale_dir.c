@@ -159,6 +159,23 @@ static bool may_be_stale(const struct inode *n, int64_t at_ns, int64_t in_flight
 	return n->dir.expiring || (n->dir.left_ns && at_ns < n->dir.expired_ns + in_flight_ns);
 }
 
+/* Returns whether the thread has started over since the stale name of `n` was expired. An earlier
+ * ESTALE counts only during the repetition itself, which uses no cached name. The thread's next call
+ * could still have passed the name. */
+static bool has_started_over(const struct request *rq, const struct inode *n)
+{
+	struct rewalks *t = &rq->fs->rewalks;
+
+	if (n->dir.expiring)
+		return false;
+	if (rewalk_last(t, rq->pid) > n->dir.expired_ns)
+		return true;
+	if (rewalk_since(t, rq->pid, INT64_MAX, NULL) <= n->dir.left_ns)
+		return false;
+	rewalk_renew(t, rq->pid);
+	return true;
+}
+
 /* Returns whether the thread's calls can't be using the stale name of `n`. Either the thread has
  * started over since that name was expired, or it has looked the directory up itself. */
 static bool is_past_name(const struct request *rq, const struct inode *n)
@@ -166,9 +183,8 @@ static bool is_past_name(const struct request *rq, const struct inode *n)
 	struct rewalks *t = &rq->fs->rewalks;
 	int64_t named_ns = n->dentry.named_ns, since_ns = rq->arrived_ns - IN_FLIGHT_NS;
 
-	return (!n->dir.expiring && rewalk_last(t, rq->pid) > n->dir.left_ns) ||
-	       rewalk_has_dir(t, rq->pid, n->number, REWALK_DIRS,
-			      named_ns > since_ns ? named_ns : since_ns);
+	return has_started_over(rq, n) || rewalk_has_dir(t, rq->pid, n->number, REWALK_DIRS,
+							 named_ns > since_ns ? named_ns : since_ns);
 }
 
 /* Returns a reference to the nearest directory at or above `from` whose stale name the call may

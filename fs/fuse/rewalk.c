@@ -20,6 +20,14 @@ void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number)
 	slot->sent_ns = clock_mono_ns();
 }
 
+void rewalk_renew(struct rewalks *t, pid_t thread)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+
+	if (slot->thread == thread)
+		slot->sent_ns = clock_mono_ns();
+}
+
 int64_t rewalk_last(struct rewalks *t, pid_t thread)
 {
 	struct rewalk *slot = rewalk_slot(t, thread);

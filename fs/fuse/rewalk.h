@@ -46,6 +46,8 @@ struct rewalks {
 
 /* Records that the thread is about to get ESTALE. */
 void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number);
+/* Makes the thread's last ESTALE count as sent now. */
+void rewalk_renew(struct rewalks *t, pid_t thread);
 /* Returns when the thread got ESTALE, or 0 if that was not within the last `limit_ns` or the call
  * has ended. Unless `number` is NULL, it gets the number that rewalk_begin was given. */
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number);

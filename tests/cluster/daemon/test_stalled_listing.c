@@ -178,6 +178,54 @@ static void chown_and_link_reach_the_file_that_has_the_path_now(void **state)
 	assert_true(file_is(path("%s/linked", there), "new"));
 }
 
+static bool main_thread_is_opening(void *unused)
+{
+	char text[256];
+	long number;
+
+	(void)unused;
+	return file_read(path("/proc/%d/syscall", getpid()), text, sizeof(text)) > 0 &&
+	       sscanf(text, "%ld", &number) == 1 && number == SYS_openat;
+}
+
+static bool expiry_is_idle(void *pid)
+{
+	return has_thread(pid, "(names) S");
+}
+
+/* Lets the names expire while the main thread's open(2) waits for a majority. */
+static void *expire_during_open(void *cluster)
+{
+	struct cluster *c = cluster;
+	bool opening = wait_until(main_thread_is_opening, NULL, CLUSTER_WAIT_MS);
+
+	end_listing(&listings[0]);
+	bool expired = wait_until(expiry_is_idle, &c->nodes[0].pid, CLUSTER_WAIT_MS);
+	node_continue(c, 1);
+	node_continue(c, 2);
+	return opening && expired ? c : NULL;
+}
+
+static void a_restart_before_the_expiry_does_not_count_for_the_next_call(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_blocked_expiry("timeout=30s");
+	const char *here = c->nodes[0].mount;
+	pthread_t thread;
+	void *arranged;
+
+	replace_cached_dir(c, "a");
+	replace_cached_dir(c, "b");
+	assert_true(file_is(path("%s/a/f", here), "new"));
+	node_stop(c, 1);
+	node_stop(c, 2);
+	assert_int_equal(pthread_create(&thread, NULL, expire_during_open, c), 0);
+	bool fresh = file_is(path("%s/b/f", here), "new");
+	assert_int_equal(pthread_join(thread, &arranged), 0);
+	assert_non_null(arranged);
+	assert_true(fresh);
+}
+
 static void the_node_can_be_stopped_and_started(void **state)
 {
 	(void)state;
@@ -473,6 +521,8 @@ int main(void)
 		cmocka_unit_test_teardown(opens_in_other_directories_stay_linearizable, teardown),
 		cmocka_unit_test_teardown(chown_and_link_reach_the_file_that_has_the_path_now,
 					  teardown),
+		cmocka_unit_test_teardown(
+			a_restart_before_the_expiry_does_not_count_for_the_next_call, teardown),
 		cmocka_unit_test_teardown(the_node_can_be_stopped_and_started, teardown),
 		cmocka_unit_test_teardown(a_late_replay_opens_no_other_directory_to_a_held_one,
 					  teardown),
