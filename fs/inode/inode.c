@@ -522,19 +522,34 @@ struct inode *inode_known(struct inodes *t, uint64_t ino, uint64_t version)
 	return n;
 }
 
+static struct inode *version_create(struct inodes *t, const struct record *r)
+{
+	struct inode *n = inode_allocate(t, INODE_FILE, r->mode);
+
+	n->ino = r->ino;
+	n->dentry.named_revision = file_version_of(r);
+	n->cached.permissions = permissions_of(r);
+	file_init(&n->file, r, 0);
+	n->file.dirty_budget = &t->dirty_budget;
+	table_add(t, n);
+	return n;
+}
+
 struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 {
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = version_find(t, r->ino, file_version_of(r), mine);
-	if (!n) {
-		n = inode_allocate(t, INODE_FILE, r->mode);
-		n->ino = r->ino;
-		n->dentry.named_revision = file_version_of(r);
-		n->cached.permissions = permissions_of(r);
-		file_init(&n->file, r, 0);
-		n->file.dirty_budget = &t->dirty_budget;
-		table_add(t, n);
-	}
+	if (!n)
+		n = version_create(t, r);
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+struct inode *inode_file_apart(struct inodes *t, const struct record *r)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = version_create(t, r);
+	n->version.apart = true;
 	pthread_mutex_unlock(&t->lock);
 	return n;
 }

@@ -435,6 +435,8 @@ struct inode *inode_dir_apart(struct inodes *t, struct inode *parent, const char
  * the most writers. If `mine` is true, `r` may be the result of a writeback still in flight on this
  * mount, so an inode with such a writeback also matches. */
 struct inode *inode_file(struct inodes *t, const struct record *r, bool mine);
+/* Creates an inode for the file version `r` that no other lookup returns. */
+struct inode *inode_file_apart(struct inodes *t, const struct record *r);
 /* Finds or creates the inode for the record `r` at the old revision `rev`. A directory gets a
  * separate inode for each `parent`. Otherwise the kernel would move its dentry, which fails with
  * ESTALE while the other parent is locked. */

@@ -27,7 +27,7 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
 	struct rev stored;
 	int error = mvcc_locate_in(rq->fs->mvcc, rq->inode->ino, rq->name, &ino, &stored);
 
-	*there = error ? NULL : inode_known(t, ino, stored.main);
+	*there = error || rq->defers_refusal ? NULL : inode_known(t, ino, stored.main);
 	if (error == -ESTALE)
 		return -ENOENT;
 	if (!error && !*there)

@@ -146,19 +146,17 @@ static void replace_cached_dir(struct cluster *c, const char *name)
 {
 	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
 	const char *const texts[] = {"old", "new"};
+	char dirs[2][PATH_MAX];
 
 	for (int i = 0; i < 2; i++) {
-		if (i)
-			assert_int_equal(
-				rename(path("%s/%s", there, name), path("%s/%s.old", there, name)),
-				0);
-		assert_int_equal(mkdir(path("%s/%s", there, name), 0755), 0);
-		assert_int_equal(file_write(path("%s/%s/f", there, name), texts[i]), 0);
+		snprintf(dirs[i], sizeof(dirs[i]), "%s/%s%s", there, name, i ? ".other" : "");
+		assert_int_equal(mkdir(dirs[i], 0755), 0);
+		assert_int_equal(file_write(path("%s/f", dirs[i]), texts[i]), 0);
 		assert_int_equal(file_write(path("%s/%s", there, texts[i]), texts[i]), 0);
-		assert_int_equal(symlink(path("../%s", texts[i]), path("%s/%s/l", there, name)), 0);
-		if (!i)
-			assert_true(file_is(path("%s/%s/l", here, name), "old"));
+		assert_int_equal(symlink(path("../%s", texts[i]), path("%s/l", dirs[i])), 0);
 	}
+	assert_true(file_is(path("%s/%s/l", here, name), "old"));
+	assert_int_equal(renameat2(AT_FDCWD, dirs[0], AT_FDCWD, dirs[1], RENAME_EXCHANGE), 0);
 }
 
 /* In these calls, the kernel ignores the error of a request that comes before the change. */
@@ -224,6 +222,28 @@ static void a_restart_before_the_expiry_does_not_count_for_the_next_call(void **
 	assert_int_equal(pthread_join(thread, &arranged), 0);
 	assert_non_null(arranged);
 	assert_true(fresh);
+}
+
+static void *read_link_in(void *dir)
+{
+	char target[16];
+
+	return readlinkat(*(int *)dir, "l", target, sizeof(target)) > 0 ? dir : NULL;
+}
+
+static void a_cached_symbolic_link_in_a_replaced_directory_is_not_followed(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_blocked_expiry("timeout=30s");
+	const char *here = c->nodes[0].mount;
+	pthread_t thread;
+
+	replace_cached_dir(c, "a");
+	/* Another thread makes the kernel cache the target of the link since the move. */
+	assert_int_equal(
+		pthread_create(&thread, NULL, read_link_in, (void *)path("%s/a.old/l", here)), 0);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	assert_true(file_is(path("%s/a/l", here), "new"));
 }
 
 static void the_node_can_be_stopped_and_started(void **state)
@@ -523,6 +543,8 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(
 			a_restart_before_the_expiry_does_not_count_for_the_next_call, teardown),
+		cmocka_unit_test_teardown(
+			a_cached_symbolic_link_in_a_replaced_directory_is_not_followed, teardown),
 		cmocka_unit_test_teardown(the_node_can_be_stopped_and_started, teardown),
 		cmocka_unit_test_teardown(a_late_replay_opens_no_other_directory_to_a_held_one,
 					  teardown),
