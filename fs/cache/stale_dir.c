@@ -160,8 +160,8 @@ static bool may_be_stale(const struct inode *n, int64_t at_ns, int64_t in_flight
 }
 
 /* Returns whether the thread has started over since the stale name of `n` was expired. An earlier
- * ESTALE counts only during the repetition itself, which uses no cached name. The thread's next call
- * could still have passed the name. */
+ * ESTALE counts only during the repetition itself, which uses no cached name. The thread's next
+ * call could still have passed the name. */
 static bool has_started_over(const struct request *rq, const struct inode *n)
 {
 	struct rewalks *t = &rq->fs->rewalks;
