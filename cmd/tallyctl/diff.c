@@ -357,6 +357,8 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 						order >= 0 ? &to->items[j++] : NULL},
 				       .revision = {from->revision, to->revision},
 				       .local = {from->tree, to->tree}};
+		if ((d.item[OLD] && d.item[OLD]->left) || (d.item[NEW] && d.item[NEW]->left))
+			continue;
 		if (order == 0 && (d.aspects = diff_aspects(d.item[OLD], d.item[NEW],
 							    !from->tree && !to->tree)) == 0)
 			continue;
@@ -398,6 +400,8 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 			    revisions[OLD], revisions[NEW]);
 		status = CTL_REFUSED;
 	}
+	if (status == CTL_DONE && (ctl->options->given & GIVEN_DRY_RUN))
+		listing_leave_leased(&trees[OLD], &trees[NEW]);
 	if (status == CTL_DONE)
 		status = listing_print_changes(ctl, &trees[OLD], &trees[NEW], content);
 	listing_free(&trees[OLD]);

@@ -7,6 +7,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+void listing_note_marked(struct listing *l, const struct response *response)
+{
+	for (uint32_t i = 0; i < response->kvs_count; i++)
+		writer_bytes(&l->marked, response->kvs[i].key.data, response->kvs[i].key.size);
+}
+
 int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
 		  struct listing *out)
 {
@@ -23,6 +29,7 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 		const struct response *page = &call.response;
 		status = ctl_call(ctl, &call, &r);
 		writer_raw(&out->bytes, page->text.data, page->text.size);
+		listing_note_marked(out, page);
 		out->exists |= page->count > 0;
 		out->revision = r.rev = page->revision;
 		r.from.size = page->next.size;
@@ -93,6 +100,7 @@ void listing_free(struct listing *l)
 {
 	free(l->items);
 	writer_free(&l->bytes);
+	writer_free(&l->marked);
 }
 
 const struct listing_item *listing_find(const struct listing *l, struct span key)

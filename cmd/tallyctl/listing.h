@@ -22,6 +22,7 @@ struct listing_item {
 	 */
 	const struct listing_item *first;
 	const struct listing_item *next;
+	bool left; /* True if --dry-run omits the key, because a commit would leave it alone. */
 };
 
 struct listing {
@@ -37,6 +38,8 @@ struct listing {
 	/* The borrowed directory of a local listing, or NULL for a listing from the cluster. */
 	const struct local_tree *tree;
 	struct writer bytes;
+	/* The files with a lease and the implicit directories, as keys with a length prefix. */
+	struct writer marked;
 };
 
 /*
@@ -47,6 +50,8 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 		  struct listing *out);
 /* Builds the sorted items from the encoded entries in l->bytes, which may be in any order. */
 int listing_index(struct listing *l);
+/* Adds the keys of a TREE response's pairs to l->marked. */
+void listing_note_marked(struct listing *l, const struct response *response);
 void listing_free(struct listing *l);
 /* Returns the item with this key, or NULL. */
 const struct listing_item *listing_find(const struct listing *l, struct span key);
@@ -72,6 +77,12 @@ int listing_scan(const struct local_tree *tree, struct listing *out);
  */
 int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 		 int (*fn)(void *ctx, struct span block), void *ctx);
+
+/* --- dry runs (listing_leases.c) --- */
+
+/* Sets `left` for the keys that replacing `now` by `wanted` would leave alone because of a lease.
+ * Names the files among them on standard error. */
+void listing_leave_leased(struct listing *now, struct listing *wanted);
 
 /* --- output (diff.c) --- */
 

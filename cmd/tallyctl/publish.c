@@ -275,7 +275,8 @@ static int publish_keep_inline(void *ctx, struct span content)
 	return CTL_DONE;
 }
 
-static int publish_entry(struct upload *u, const struct listing_item *item)
+/* Appends the entry of a local file to u->data. */
+static int publish_encode(struct upload *u, const struct listing_item *item)
 {
 	char content[MVCC_INLINE_MAX];
 	struct tree_entry e = item->entry;
@@ -286,9 +287,17 @@ static int publish_entry(struct upload *u, const struct listing_item *item)
 	int status = e.data.size > 0
 			     ? listing_read(&u->tree, &item->entry, publish_keep_inline, content)
 			     : CTL_DONE;
+	if (status == CTL_DONE)
+		tree_entry_encode(&u->data, &e);
+	return status;
+}
+
+static int publish_entry(struct upload *u, const struct listing_item *item)
+{
+	int status = publish_encode(u, item);
+
 	if (status != CTL_DONE)
 		return status;
-	tree_entry_encode(&u->data, &e);
 	return publish_flush(u, DRAFT_ENTRIES, item + 1 == u->local.items + u->local.count);
 }
 
@@ -332,6 +341,40 @@ static int publish_send(struct upload *u)
 			status = listing_read(&u->tree, &u->local.items[i].entry, publish_block, u);
 	}
 	return status == CTL_DONE ? upload_commit(u) : status;
+}
+
+/* Asks which of the entries in u->data are copies of keys with leases. */
+static int publish_find_copies(struct upload *u)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int status = ctl_call(u->ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_TREE,
+						    .key = u->path,
+						    .value = {u->data.data, u->data.size}});
+
+	listing_note_marked(&u->local, &call.response);
+	client_call_done(&call);
+	writer_clear(&u->data);
+	return status;
+}
+
+static int publish_dry_run(struct upload *u)
+{
+	int status = CTL_DONE;
+
+	for (size_t i = 0; i < u->local.count && status == CTL_DONE; i++) {
+		const struct listing_item *item = &u->local.items[i];
+		if (S_ISREG(item->entry.mode) && publish_source(u, item) != TREE_PAST)
+			status = publish_encode(u, item);
+		bool due = i + 1 == u->local.count ||
+			   u->data.size > PROTOCOL_PAGE_BYTES - ITEM_BYTES_MAX;
+		if (status == CTL_DONE && due && u->data.size > 0)
+			status = publish_find_copies(u);
+	}
+	if (status != CTL_DONE)
+		return status;
+	listing_leave_leased(&u->shared, &u->local);
+	return listing_print_changes(u->ctl, &u->shared, &u->local, false);
 }
 
 int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
@@ -411,9 +454,8 @@ int ctl_publish(struct ctl *ctl)
 	if (status == CTL_DONE)
 		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
 	if (status == CTL_DONE)
-		status = ctl->options->given & GIVEN_DRY_RUN
-				 ? listing_print_changes(ctl, &u.shared, &u.local, false)
-				 : publish_send(&u);
+		status = ctl->options->given & GIVEN_DRY_RUN ? publish_dry_run(&u)
+							     : publish_send(&u);
 	close(u.tree.fd);
 	return upload_end(&u, status);
 }

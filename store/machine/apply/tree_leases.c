@@ -5,11 +5,6 @@
  * and nobody would ever delete it. */
 #include "store/machine/apply/tree.h"
 
-/* A published file is compared with at most this many earlier versions of its key. */
-#define VERSIONS_MAX 256u
-/* Once a command has read this many versions, it looks only at the last two of each key. */
-#define VERSIONS_READ_MAX (1u << 18)
-
 static struct wanted *swap_parent_of(struct swap *s, struct span key)
 {
 	const struct wanted *parent = key.size > 0 ? swap_find(s, key_parent(key)) : NULL;
@@ -29,27 +24,6 @@ static struct record swap_past(struct swap *s, struct span key, uint64_t revisio
 	return r;
 }
 
-/* Returns true if an uploaded file is a copy of a key with a lease. The key's newest version with
- * the same content decides. Large files are compared by their size alone. */
-static bool swap_is_leased_copy(struct swap *s, const struct tree_entry *e)
-{
-	struct mvcc_version v = {.rev.main = mvcc_revision(s->p->m) + 1};
-	for (uint32_t left = s->versions_read < VERSIONS_READ_MAX ? VERSIONS_MAX : 2; left > 0;
-	     left--) {
-		if (mvcc_version_at(s->p->m, e->key, v.rev.main - 1, &v) < 0)
-			return false;
-		s->versions_read++;
-		if (v.tombstone)
-			continue;
-		struct record r = swap_past(s, e->key, v.rev.main);
-		bool leased = r.lease != 0, same = r.size == e->size && span_equal(r.data, e->data);
-		record_done(&r);
-		if (same)
-			return leased;
-	}
-	return false;
-}
-
 /* Returns true if the entry would bring back a state in which the key had a lease. */
 static bool swap_would_revive(struct swap *s, const struct wanted *w)
 {
@@ -57,7 +31,8 @@ static bool swap_would_revive(struct swap *s, const struct wanted *w)
 	if (!S_ISREG(w->entry.mode))
 		return false;
 	if (w->entry.source != TREE_PAST)
-		return swap_is_leased_copy(s, &w->entry);
+		return plan_checked(s->p,
+				    tree_is_leased_copy(s->p->m, &w->entry, &s->versions_read)) > 0;
 	if (swap_has_now(s, w->entry.key, &stored) && stored.main <= w->revision)
 		return false;
 	struct record r = swap_past(s, w->entry.key, w->revision);

@@ -14,6 +14,10 @@
 #include <sys/stat.h>
 
 #define FILE_BYTES_MAX (UINT64_C(1) << 40)
+/* A published file is compared with at most this many earlier versions of its key. */
+#define VERSIONS_MAX 256u
+/* Once a request has read this many versions, it looks only at the last two of each key. */
+#define VERSIONS_READ_MAX (1u << 18)
 
 void tree_entry_encode(struct writer *w, const struct tree_entry *e)
 {
@@ -123,4 +127,24 @@ int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revis
 	const struct span start = {first, size};
 	return mvcc_range(m, span_compare(from, start) > 0 ? from : start, (struct span){end, size},
 			  revision, 0, fn, ctx);
+}
+
+int tree_is_leased_copy(struct mvcc *m, const struct tree_entry *e, uint64_t *versions_read)
+{
+	struct mvcc_version v = {.rev.main = mvcc_revision(m) + 1};
+	uint32_t left = *versions_read < VERSIONS_READ_MAX ? VERSIONS_MAX : 2;
+	for (; left > 0 && mvcc_version_at(m, e->key, v.rev.main - 1, &v) == 0; left--) {
+		struct record r;
+		++*versions_read;
+		if (v.tombstone)
+			continue;
+		int err = mvcc_get(m, e->key, v.rev.main, &r);
+		if (err < 0)
+			return err;
+		bool leased = r.lease != 0, same = r.size == e->size && span_equal(r.data, e->data);
+		record_done(&r);
+		if (same)
+			return leased;
+	}
+	return 0;
 }

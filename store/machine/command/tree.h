@@ -49,4 +49,9 @@ bool tree_has(struct span path, struct span key);
 int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision,
 	      int (*fn)(void *ctx, const struct record *r), void *ctx);
 
+/* Returns 1 if a regular file to be published is a copy of a key with a lease, and otherwise 0.
+ * Errors are those of mvcc.h. The key's newest version with the same content decides. Large files
+ * are compared by their size alone. *versions_read starts at 0, and bounds a request's work. */
+int tree_is_leased_copy(struct mvcc *m, const struct tree_entry *e, uint64_t *versions_read);
+
 #endif

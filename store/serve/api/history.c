@@ -93,11 +93,18 @@ struct tree_page {
 	 * the same at both revisions are left out of the listing. With 0, all keys are listed.
 	 */
 	uint64_t other;
+	bool respects_leases; /* True if a commit leaves keys with leases alone (format 5). */
 	uint32_t seen;
 	uint64_t hashed_bytes;
 	int error;
 	struct answer *out;
 };
+
+static void history_tree_mark(struct answer *out, struct span key)
+{
+	kv_encode(&out->kvs, &(struct kv){.key = key}, 0);
+	out->head.kvs_count++;
+}
 
 static int history_tree_add(struct tree_page *p, const struct record *r)
 {
@@ -119,6 +126,8 @@ static int history_tree_add(struct tree_page *p, const struct record *r)
 	e.source = TREE_DIGESTS;
 	e.data = (struct span){digests, sizeof(digests)};
 	tree_entry_encode(&p->out->text, &e);
+	if (p->respects_leases && (r->lease != 0 || r->implicit_entries > 0))
+		history_tree_mark(p->out, r->key);
 	return 0;
 }
 
@@ -147,9 +156,31 @@ static int history_tree_record(void *ctx, const struct record *r)
 	return 1;
 }
 
-static int history_tree(struct mvcc *m, const struct rpc_request *r, struct answer *out)
+static int history_tree_copies(struct tree_page *p, struct span entries)
 {
-	struct tree_page p = {.m = m, .other = r->limit, .out = out};
+	uint64_t versions_read = 0;
+	struct tree_entry e;
+	for (struct reader r = reader_over(entries.data, entries.size); reader_left(&r) > 0;) {
+		tree_entry_decode(&r, &e);
+		int copy = r.failed ? -EINVAL : tree_is_leased_copy(p->m, &e, &versions_read);
+		if (copy < 0)
+			return copy;
+		if (copy && p->respects_leases)
+			history_tree_mark(p->out, e.key);
+	}
+	return 0;
+}
+
+static int history_tree(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	struct mvcc *m = store_mvcc(s);
+	struct tree_page p = {.m = m,
+			      .other = r->limit,
+			      .respects_leases = store_format(s) >= MVCC_FORMAT_INODES,
+			      .out = out};
+	if (r->value.size > 0)
+		return r->value.size > PROTOCOL_PAGE_BYTES ? -E2BIG
+							   : history_tree_copies(&p, r->value);
 	int error = sodium_init() < 0 ? -EIO
 				      : tree_each(m, r->key, r->from, out->head.revision,
 						  history_tree_record, &p);
@@ -187,7 +218,7 @@ void handler_history(struct store *s, const struct rpc_request *r, struct answer
 	else if (r->type == REQUEST_LOG)
 		error = history_log(m, r, out);
 	else if (r->type == REQUEST_TREE)
-		error = history_tree(m, r, out);
+		error = history_tree(s, r, out);
 	else if (r->limit != 0)
 		history_revision_at(m, (int64_t)r->limit, out);
 	else if (r->rev && revision < mvcc_compact_revision(m))

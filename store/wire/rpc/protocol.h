@@ -173,7 +173,11 @@ enum request_type {
 	/*
 	 * Lists the directory tree `key` at revision `rev` in pages, as entries
 	 * (store/machine/command/tree.h) in `text`. `limit` is a revision to compare with. Entries
-	 * that are the same at both revisions may be omitted, but `count` includes them.
+	 * that are the same at both revisions may be omitted, but `count` includes them. The
+	 * pairs name the listed files that have a lease, and the implicit directories.
+	 *
+	 * If `value` holds the entries of regular files, nothing is listed. The pairs then name
+	 * those for which tree_is_leased_copy holds.
 	 */
 	REQUEST_TREE = 25,
 	/*

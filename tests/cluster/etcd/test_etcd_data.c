@@ -134,6 +134,28 @@ static void undo_and_rollback_leave_keys_with_leases_alone_and_say_so(void **sta
 	       "beat setting 2bad\nsetting\n");
 }
 
+static void a_dry_run_omits_the_keys_that_the_real_run_leaves_alone(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	await_format(c);
+	expect(c,
+	       "exec 3>&1 >/dev/null; id=$(e lease grant 600 | cut -d' ' -f2)\n"
+	       "e put app/setting good; e put --lease $id app/dead/a 1; cp -r $M/app copy\n"
+	       "e put app/setting bad; e del app/dead/a; e put --lease $id app/living/b 1\n"
+	       "say() { ctl \"$@\" >out 2>err; cat err out | grep -v '^path\\|^rev' >&3; }\n"
+	       "say rollback app 3 --dry-run; say publish copy app --dry-run; say publish copy app",
+	       "tallyctl: would leave app/living/b alone because of a lease\n"
+	       "tallyctl: would leave app/dead/a alone because of a lease\n"
+	       "changed app/setting (content)\n"
+	       "tallyctl: would leave app/living/b alone because of a lease\n"
+	       "tallyctl: would leave app/dead/a alone because of a lease\n"
+	       "added   app/dead\nchanged app/setting (content)\n"
+	       "tallyctl: left app/living/b alone because of a lease\n"
+	       "tallyctl: left app/dead/a alone because of a lease\n"
+	       "1 added, 1 changed, 0 deleted\n2 left alone because of a lease\n");
+}
+
 static void each_call_is_a_save_of_its_own(void **state)
 {
 	(void)state;
@@ -315,6 +337,7 @@ int main(void)
 		TEST(keys_and_files_show_each_other_s_changes),
 		TEST(leases_expire_and_those_of_others_are_out_of_reach),
 		TEST(undo_and_rollback_leave_keys_with_leases_alone_and_say_so),
+		TEST(a_dry_run_omits_the_keys_that_the_real_run_leaves_alone),
 		TEST(each_call_is_a_save_of_its_own),
 		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
 		TEST(compact_holds_on_all_nodes_and_leaves_the_history_of_the_files),
