@@ -174,7 +174,9 @@ static void health_known(struct etcd_call *call, const struct command_result *re
 
 void etcd_health(struct etcd_call *call)
 {
-	if (store_cut_off(call->service->store))
+	if (call->serializable)
+		health_known(call, &(struct command_result){0});
+	else if (store_cut_off(call->service->store))
 		health_send(call, ETCD_NO_LEADER);
 	else
 		store_barrier(call->service->store, etcd_call_await(call, health_known));
@@ -185,11 +187,21 @@ static void ready_answer(struct etcd_call *call)
 	etcd_call_send_page(call, 200, PLAIN_TEXT_TYPE, "ok\n");
 }
 
+void etcd_ready_alone(struct etcd_call *call)
+{
+	if (store_readable(call->service->store) != 0)
+		etcd_call_finish(call, ETCD_CORRUPT);
+	else
+		ready_answer(call);
+}
+
 /* The port of metrics= judges the mount. This page judges the reads of etcd's clients, which need a
  * majority whatever the options say. */
 void etcd_ready(struct etcd_call *call)
 {
-	if (store_cut_off(call->service->store))
+	if (call->serializable)
+		etcd_ready_alone(call);
+	else if (store_cut_off(call->service->store))
 		etcd_call_finish(call, ETCD_NO_LEADER);
 	else
 		etcd_call_barrier(call, ready_answer);

@@ -13,6 +13,8 @@ void etcd_version(struct etcd_call *call);
 /* The pages /health and /readyz succeed if this node can serve a linearizable read. */
 void etcd_health(struct etcd_call *call);
 void etcd_ready(struct etcd_call *call);
+/* Answers the checks of /readyz that need no other node. */
+void etcd_ready_alone(struct etcd_call *call);
 /* Check and Watch of gRPC's health service. */
 void etcd_grpc_health(struct etcd_call *call);
 void etcd_authenticate(struct etcd_call *call);

@@ -343,12 +343,15 @@ static int on_message_complete(http_parser *parser)
 	struct conn *c = parser->data;
 	bool pages_only = c->server->pages_only;
 	char *path = g->request.url.text;
+	bool serializable =
+		strstr(path, "serializable=true") || strstr(path, "exclude=linearizable_read");
 
 	path[strcspn(path, "?")] = '\0';
 	g->owes_continue = false;
 	g->keep_alive = http_should_keep_alive(parser) && !pages_only;
 	g->chunked = parser->http_major == 1 && parser->http_minor >= 1;
 	g->call = call_open(c, route(pages_only, parser->method, path));
+	g->call->public.serializable = serializable;
 	g->call->needs_leader = g->request.needs_leader;
 	enum etcd_error error = feed_call(g->call, &g->request);
 	if (error && !pages_only)

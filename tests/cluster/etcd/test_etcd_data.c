@@ -256,6 +256,21 @@ static void calls_that_require_a_leader_end_on_a_node_without_one(void **state)
 	       "OK\n1\n");
 }
 
+static void probes_that_ask_for_no_majority_succeed_without_one(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(2, "timeout=2s");
+	expect(c,
+	       path("peer=%d; kill -STOP $peer\n"
+		    "for p in health readyz livez 'health?exclude=NOSPACE&serializable=true' \\\n"
+		    "  'readyz?exclude=linearizable_read' readyz/serializable_read \\\n"
+		    "  readyz/data_corruption\n"
+		    "do curl -so /dev/null -w '%%{http_code} ' \"http://$FIRST/$p\"; done\n"
+		    "kill -CONT $peer",
+		    (int)c->nodes[1].pid),
+	       "503 503 200 200 200 200 200 ");
+}
+
 static void reads_use_the_read_lease_and_are_serial_only_on_request(void **state)
 {
 	(void)state;
@@ -344,6 +359,7 @@ int main(void)
 		TEST(a_put_starts_on_change_and_an_idle_watcher_hears_of_progress),
 		TEST(a_put_does_not_overtake_a_held_save),
 		TEST(calls_that_require_a_leader_end_on_a_node_without_one),
+		TEST(probes_that_ask_for_no_majority_succeed_without_one),
 		TEST(reads_use_the_read_lease_and_are_serial_only_on_request),
 		TEST(random_requests_get_the_answers_and_events_of_etcd),
 		TEST(random_locks_and_elections_end_as_those_of_etcd),
