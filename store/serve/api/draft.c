@@ -63,6 +63,9 @@ static const char *draft_error_text(int error)
 	case -ENOTEMPTY:
 		return "a directory that would go has files that were added later; nothing was "
 		       "undone";
+	case -EEXIST:
+		return "a key of etcd's API would get two paths, such as NAME and %NAME=; nothing "
+		       "has changed: take the other files one by one";
 	case -EMLINK:
 		return "a file has more than 1000 hard links";
 	case -ENOENT:

@@ -156,6 +156,17 @@ static void a_dry_run_omits_the_keys_that_the_real_run_leaves_alone(void **state
 	       "1 added, 1 changed, 0 deleted\n2 left alone because of a lease\n");
 }
 
+static void a_rollback_that_would_double_a_living_key_says_so(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	expect(c,
+	       "exec 3>&1 >/dev/null; id=$(e lease grant 600 | cut -d' ' -f2)\n"
+	       "e put app/k plain; e del app/k; e put app/k/below 1; e put --lease $id app/k 1\n"
+	       "ctl rollback app 2 2>&1 | grep -o 'would get two paths' >&3 || :",
+	       "would get two paths\n");
+}
+
 static void each_call_is_a_save_of_its_own(void **state)
 {
 	(void)state;
@@ -353,6 +364,7 @@ int main(void)
 		TEST(leases_expire_and_those_of_others_are_out_of_reach),
 		TEST(undo_and_rollback_leave_keys_with_leases_alone_and_say_so),
 		TEST(a_dry_run_omits_the_keys_that_the_real_run_leaves_alone),
+		TEST(a_rollback_that_would_double_a_living_key_says_so),
 		TEST(each_call_is_a_save_of_its_own),
 		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
 		TEST(compact_holds_on_all_nodes_and_leaves_the_history_of_the_files),
