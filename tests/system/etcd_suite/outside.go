@@ -64,15 +64,6 @@ func (m *member) outsideStart() error {
 	o := &m.outside
 	daemon := dialer{network: "tcp", addr: o.address}
 	m.grpcURL = "http://" + o.address
-	if m.useBridge {
-		name := "localhost:" + m.Name + "0"
-		listener, err := transport.NewUnixListener(name)
-		if err != nil {
-			return err
-		}
-		m.grpcBridge, _ = newBridge(daemon, listener)
-		m.grpcURL = "unix://" + name
-	}
 	o.process = exec.Command(os.Getenv("TALLYFS"), o.directory+"/data", o.directory+"/mount",
 		"-f", "-o", o.options)
 	o.process.Stderr = os.Stderr
@@ -81,9 +72,22 @@ func (m *member) outsideStart() error {
 	}
 	for ; ; time.Sleep(outsidePause) {
 		if connection, err := daemon.Dial(); err == nil {
-			return connection.Close()
+			connection.Close()
+			break
 		}
 	}
+	if !m.useBridge {
+		return nil
+	}
+	// A bridge ends for good if it can't reach the daemon once. So it starts last.
+	name := "localhost:" + m.Name + "0"
+	listener, err := transport.NewUnixListener(name)
+	if err != nil {
+		return err
+	}
+	m.grpcURL = "unix://" + name
+	m.grpcBridge, err = newBridge(daemon, listener)
+	return err
 }
 
 func (m *member) outsideKill() {

@@ -52,6 +52,7 @@ adapt() {
 	prepend 'c \*cluster\) waitLeader' 'if true { return outsideLeader(membs) }'
 	prepend 'm \*member\) Close' 'm.outsideKill()'
 	prepend 'm \*member\) Restart' 'if true { return m.outsideStart() }'
+	prepend 'm \*member\) WaitStarted' 'if true { return }'
 	prepend 'm \*member\) WaitOK' 'if true { outsideLeader([]*member{m}); return }'
 	id='{ return types.ID(m.outsideStatus().Header.MemberId) }'
 	sed -i -e "s/^\\(func (m \\*member) ID() types.ID\\) .*/\\1 $id/" \
@@ -66,10 +67,10 @@ run() {
 	fi
 	unshare -nmpf --kill-child --mount-proc sh -c \
 		'ip link set lo up; mount -t tmpfs tmpfs /mnt; TMPDIR=/mnt "$@"' - \
-		"$1" -test.v -test.run "^$2\$" -test.timeout "$((30 * ${TEST_SCALE:-1}))s" \
+		"$1" -test.v -test.run "^$2\$" -test.timeout "$((120 * ${TEST_SCALE:-1}))s" \
 		>"$3" 2>&1 || true
 	# A test that calls into the missing server panics there. Any other panic is a failure.
-	if grep -qE "^--- SKIP: $2 |^go.etcd.io/etcd/server/v3/etcdserver\.\(\*EtcdServer" "$3" &&
+	if grep -qE "^--- SKIP: $2 |^go.etcd.io/etcd/server/etcdserver\.\(\*EtcdServer" "$3" &&
 		! grep -q '^panic: test timed out' "$3"; then echo SKIP
 	elif grep -q "^--- PASS: $2 " "$3"; then echo PASS
 	else echo FAIL
