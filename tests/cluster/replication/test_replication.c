@@ -446,7 +446,7 @@ static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 	assert_int_equal(try_open(there, O_WRONLY | O_CREAT | O_EXCL), 0);
 	assert_int_equal(close(fd), 0);
 	assert_int_equal(unlink(there), 0);
-	/* A writer without O_EXCL writes into the reserved file, and takes nothing from its creator. */
+	/* A writer without O_EXCL writes into the reserved file, so both saves succeed. */
 	fd = open(here, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, "HERE", 4), 4);
