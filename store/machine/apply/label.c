@@ -68,7 +68,8 @@ static int plan_register(struct plan *p, const struct command *c)
 
 	if (c->key2.size == 0 || c->key2.size > REGISTRY_NAME_BYTES)
 		return -EINVAL;
-	int error = registry_plan(p->m, &change, (uint64_t)p->time_ns, &p->label.page);
+	int error =
+		registry_plan(p->m, &change, &p->label.table, (uint64_t)p->time_ns, &p->label.page);
 	return error == -ENOSPC ? error : plan_checked(p, error);
 }
 

@@ -70,6 +70,35 @@ int registry_find(struct mvcc *m, struct span name, struct writer *page,
 	return error ? error : -ENOENT;
 }
 
+void registry_encode_label(struct writer *w, const struct label *label)
+{
+	writer_string(w, label->name);
+	for (unsigned i = 0; i < label_depth(label->name) && i < LABEL_DEPTH_MAX; i++)
+		writer_u64(w, label->stamps[i]);
+}
+
+bool registry_decode_label(struct reader *r, struct label *out)
+{
+	*out = (struct label){0};
+	if (!reader_text(r, out->name, sizeof(out->name)) || !label_valid(out->name))
+		return false;
+	for (unsigned i = 0; i < label_depth(out->name); i++)
+		out->stamps[i] = reader_u64(r);
+	return !r->failed;
+}
+
+static bool registry_is_over(const struct registry_record *record, const struct labels *labels,
+			     uint64_t now_ns)
+{
+	struct reader value = reader_over(record->value.data, record->value.size);
+	struct label label;
+
+	if (record->expires_ns != 0 && record->expires_ns <= now_ns)
+		return true;
+	return registry_page_of(record->name) != REGISTRY_TOKEN_PAGE &&
+	       (!registry_decode_label(&value, &label) || labels_revoked(labels, &label));
+}
+
 void registry_command(struct command *c, const struct registry_record *change)
 {
 	*c = (struct command){.type = COMMAND_LABEL,
@@ -80,8 +109,8 @@ void registry_command(struct command *c, const struct registry_record *change)
 			      .label.expires_ns = change->expires_ns};
 }
 
-int registry_plan(struct mvcc *m, const struct registry_record *change, uint64_t now_ns,
-		  struct writer *page)
+int registry_plan(struct mvcc *m, const struct registry_record *change, const struct labels *labels,
+		  uint64_t now_ns, struct writer *page)
 {
 	struct registry_record record;
 	struct writer old = {0};
@@ -91,7 +120,7 @@ int registry_plan(struct mvcc *m, const struct registry_record *change, uint64_t
 	for (struct reader r = reader_over(old.data, old.size); registry_next(&r, &record);) {
 		if (span_equal(record.name, change->name))
 			found = true;
-		else if (record.expires_ns == 0 || record.expires_ns > now_ns)
+		else if (!registry_is_over(&record, labels, now_ns))
 			registry_encode(page, &record);
 	}
 	writer_free(&old);

@@ -6,7 +6,7 @@
 #ifndef TALLY_STORE_MACHINE_STATE_REGISTRY_H
 #define TALLY_STORE_MACHINE_STATE_REGISTRY_H
 
-#include "store/machine/command/command.h"
+#include "store/machine/state/labels.h"
 
 #define REGISTRY_TOKEN_PREFIX "token/"
 #define REGISTRY_TOKEN_PAGE 0u
@@ -31,13 +31,19 @@ bool registry_next(struct reader *r, struct registry_record *out);
 int registry_find(struct mvcc *m, struct span name, struct writer *page,
 		  struct registry_record *out);
 
+/* The value of a mirror's record begins with the label of its key, in this encoding. */
+void registry_encode_label(struct writer *w, const struct label *label);
+/* Returns false if the label is malformed. */
+bool registry_decode_label(struct reader *r, struct label *out);
+
 /* Makes the command that stores or deletes a record. The command borrows from the record. Submit it
  * only if store_format is at least MVCC_FORMAT_INODES. */
 void registry_command(struct command *c, const struct registry_record *change);
 /* Writes the page of a record, as it is after the change, into the empty `page`. Returns -ENOENT if
- * there is no record to delete, and -ENOSPC if the page is full. */
-int registry_plan(struct mvcc *m, const struct registry_record *change, uint64_t now_ns,
-		  struct writer *page);
+ * there is no record to delete, and -ENOSPC if the page is full. The page loses its expired
+ * records, and the mirrors whose keys are revoked in `labels`. */
+int registry_plan(struct mvcc *m, const struct registry_record *change, const struct labels *labels,
+		  uint64_t now_ns, struct writer *page);
 /* Stores the planned page of the record `name`. Call it between mvcc_begin and mvcc_end. */
 void registry_store(struct mvcc *m, struct span name, const struct writer *page);
 

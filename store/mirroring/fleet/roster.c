@@ -1,20 +1,17 @@
-/* A record has the name "mirror/LABEL NAME". Its value is a row with only the name and the
- * label. */
+/* A record has the name "mirror/LABEL NAME". Its value has the label, and then the name. */
 #include "store/mirroring/fleet/roster.h"
 
 #include <stdio.h>
-#include <string.h>
 
 struct registry_record roster_record(const struct fleet_row *row, struct writer *bytes)
 {
-	struct fleet_row kept = {.label = row->label, .level = 1};
 	char name[REGISTRY_NAME_BYTES];
 	const size_t size = (size_t)snprintf(name, sizeof(name), "mirror/%s %s", row->label.name,
 					     row->sender.name);
 
-	memcpy(kept.sender.name, row->sender.name, sizeof(kept.sender.name));
 	writer_raw(bytes, name, size);
-	fleet_row_encode(bytes, &kept);
+	registry_encode_label(bytes, &row->label);
+	writer_string(bytes, row->sender.name);
 	return (struct registry_record){.name = {bytes->data, size},
 					.value = {bytes->data + size, bytes->size - size}};
 }
@@ -23,8 +20,7 @@ bool roster_row(const struct registry_record *record, struct fleet_row *out)
 {
 	struct reader r = reader_over(record->value.data, record->value.size);
 
-	if (!fleet_row_next(&r, out))
-		return false;
-	out->age_ns = FLEET_FORGET_NS + 1;
-	return true;
+	*out = (struct fleet_row){.level = 1, .age_ns = FLEET_FORGET_NS + 1};
+	return registry_decode_label(&r, &out->label) &&
+	       reader_text(&r, out->sender.name, sizeof(out->sender.name));
 }

@@ -1,5 +1,7 @@
 /* Tests COMMAND_LABEL, and the table of revoked labels. */
+#include "base/crc32c.h"
 #include "store/machine/state/labels.h"
+#include "store/mirroring/fleet/roster.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 static int issue(struct world *w, const char *label)
@@ -146,6 +148,50 @@ static void malformed_labels_are_refused(void **state)
 	assert_int_equal(issue(*state, "eu-1/web_2.example/c/d"), 0);
 }
 
+/* Records a mirror, as the member that hears of it does. All such records lie in one page. */
+static int record_mirror(struct world *w, struct label label, unsigned *number)
+{
+	struct fleet_row row = {.label = label};
+	struct registry_record record;
+	struct writer bytes = {0};
+	struct command c;
+
+	do {
+		writer_clear(&bytes);
+		snprintf(row.sender.name, sizeof(row.sender.name), "%060u", ++*number);
+		record = roster_record(&row, &bytes);
+	} while (crc32c(0, record.name.data, record.name.size) % (REGISTRY_PAGES - 1) != 0);
+	registry_command(&c, &record);
+	c.format5 = c.checks.present = true;
+	const int error = run(w, c);
+	writer_free(&bytes);
+	return error;
+}
+
+static void a_revocation_frees_the_room_of_its_mirrors_in_the_registry(void **state)
+{
+	struct world *w = *state;
+	const struct label honest = new_key(w, "db"), hostile = new_key(w, "web/x");
+	struct registry_record record;
+	struct writer page = {0};
+	unsigned number = 0, kept = 0;
+	int error;
+
+	assert_int_equal(issue(w, "web"), 0);
+	assert_int_equal(record_mirror(w, honest, &number), 0);
+	while ((error = record_mirror(w, hostile, &number)) == 0)
+		;
+	assert_int_equal(error, -ENOSPC);
+	assert_int_equal(revoke_label(w, "web"), 0);
+	assert_int_equal(record_mirror(w, new_key(w, "web/x"), &number), 0);
+	assert_int_equal(record_mirror(w, honest, &number), 0);
+	assert_int_equal(registry_load(w->m, 1, &page), 0);
+	for (struct reader r = reader_over(page.data, page.size); registry_next(&r, &record);)
+		kept++;
+	assert_int_equal(kept, 3);
+	writer_free(&page);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -156,6 +202,7 @@ int main(void)
 		TEST(a_stamp_grows_although_the_clock_goes_back),
 		TEST(an_issued_label_can_be_revoked_when_the_table_is_full),
 		TEST(a_mirror_learns_only_the_revocations_that_concern_it),
+		TEST(a_revocation_frees_the_room_of_its_mirrors_in_the_registry),
 		TEST(malformed_labels_are_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
