@@ -249,7 +249,7 @@ static int show_differences(struct adoption *a, const struct import *i)
 	setup_say(a->ctl,
 		  "%s exists, and stays as it is. Programs that read %s will see these changes:",
 		  a->target, a->directory);
-	return import_print_differences(a->ctl, i);
+	return import_print_differences(a->ctl, i, a->target);
 }
 
 /*
@@ -290,7 +290,7 @@ static int copy_or_compare(struct adoption *a, bool dry_run)
 		adopt_warn(&i);
 	if (status == CTL_DONE && dry_run && (vacant || a->ctl->options->json))
 		status = vacant ? listing_print_changes(a->ctl, &i.shared, &i.local, false)
-				: import_print_differences(a->ctl, &i);
+				: import_print_differences(a->ctl, &i, a->target);
 	else if (status == CTL_DONE && !vacant)
 		status = show_differences(a, &i);
 	else if (status == CTL_DONE && (status = copy_in(a, &i)) == CTL_REFUSED &&

@@ -268,7 +268,7 @@ static void warn_of_exposure(const struct import *i)
 {
 	char parent[PATH_MAX];
 
-	if ((i->local.items[0].entry.mode & S_IXOTH) && import_closed_parent(i, parent))
+	if ((i->local.items[0].entry.mode & S_IXOTH) && import_closed_parent(i->tree.name, parent))
 		ctl_message("warning: %s keeps other users out of %s, but not out of the shared "
 			    "copy: chmod o-rx %s would",
 			    parent, i->tree.name, i->tree.name);

@@ -41,7 +41,7 @@ void setup_report_kept_files(struct setup *s)
 		setup_say(&s->ctl, differ ? "The cluster's files differ from them:"
 					  : "The cluster's files are the same.");
 		if (differ)
-			import_print_differences(&s->ctl, &files);
+			import_print_differences(&s->ctl, &files, s->config.mountpoint);
 	}
 	import_close(&files);
 }

@@ -62,11 +62,11 @@ size_t import_count_differences(const struct import *i)
 	return differences + only_shared;
 }
 
-const char *import_closed_parent(const struct import *i, char out[PATH_MAX])
+const char *import_closed_parent(const char *path, char out[PATH_MAX])
 {
 	struct stat st;
 
-	snprintf(out, PATH_MAX, "%s", i->tree.name);
+	snprintf(out, PATH_MAX, "%s", path);
 	for (char *slash; (slash = strrchr(out, '/')) && slash != out;) {
 		*slash = '\0';
 		if (stat(out, &st) == 0 && !(st.st_mode & S_IXOTH))
@@ -75,9 +75,11 @@ const char *import_closed_parent(const struct import *i, char out[PATH_MAX])
 	return NULL;
 }
 
-int import_print_differences(struct ctl *ctl, const struct import *i)
+int import_print_differences(struct ctl *ctl, const struct import *i, const char *target)
 {
 	char parent[PATH_MAX];
+	const bool closed =
+		import_closed_parent(i->tree.name, parent) || import_closed_parent(target, parent);
 
-	return listing_print_changes(ctl, &i->local, &i->shared, !import_closed_parent(i, parent));
+	return listing_print_changes(ctl, &i->local, &i->shared, !closed);
 }

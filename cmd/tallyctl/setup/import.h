@@ -33,10 +33,10 @@ int import_commit(struct ctl *ctl, const struct import *i, struct published *out
 
 /* Returns the number of names whose presence, content, mode, owner or links differ. */
 size_t import_count_differences(const struct import *i);
-/* Returns `out` with a directory above the local one that keeps other users out, or NULL. */
-const char *import_closed_parent(const struct import *i, char out[PATH_MAX]);
+/* Returns `out` with a directory above `path` that keeps other users out, or NULL. */
+const char *import_closed_parent(const char *path, char out[PATH_MAX]);
 /* Prints, as `tallyctl diff` does, the changes that lead from the directory to the key. It prints
- * no line of a file that other users may not read. */
-int import_print_differences(struct ctl *ctl, const struct import *i);
+ * no line of a file that other users may not read. `target` is the key's path in the mount. */
+int import_print_differences(struct ctl *ctl, const struct import *i, const char *target);
 
 #endif

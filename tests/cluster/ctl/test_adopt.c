@@ -173,6 +173,9 @@ static void private_content_is_not_printed(void **state)
 	     "adopt 1 t >said; grep -c '^changed.*content' said; grep secret said\n"
 	     "adopt 1 vault/t | grep -c secret || :",
 	     "4\n-secret open t\n+secret open M1/t\n0\n");
+	says("mkdir -p u $m1/t/closed/u; chmod 750 $m1/t/closed; touch u/f\n"
+	     "echo secret >$m1/t/closed/u/f; adopt 1 u t/closed/u | grep -e secret -e content",
+	     "changed t/closed/u/f (content)\n");
 }
 
 int main(void)
