@@ -2,13 +2,16 @@
 #include "cmd/tallyctl/backup.h"
 
 #include "store/node/snapshot/file.h"
+#include "store/wire/rpc/address.h"
 
 #include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
 
-int backup_collect(const struct ctl *ctl, struct span told, struct writer *out)
+int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out)
 {
-	struct reader r = reader_over(told.data, told.size);
+	struct reader r = reader_over(begun->response.next.data, begun->response.next.size);
+	struct client_stats node;
 	char own_file[PATH_MAX], options[BACKUP_OPTIONS_BYTES];
 	struct span key = {0};
 	struct error why;
@@ -19,8 +22,12 @@ int backup_collect(const struct ctl *ctl, struct span told, struct writer *out)
 		ctl_message("backup: the node runs an older version: restart it with this one");
 		return CTL_REFUSED;
 	}
-	/* A node on another machine answers only with --secret, which is then the cluster's key. */
-	const char *file = ctl->options->secret ? ctl->options->secret : own_file;
+	/* A node on another machine answers only with --secret, which is then the cluster's key.
+	 * A local node does not check that file. */
+	client_stats(ctl->client, (unsigned)begun->endpoint, &node);
+	const char *file = ctl->options->secret && !address_is_local(node.name)
+				   ? ctl->options->secret
+				   : own_file;
 	if (file[0] && secret_file_read(file, &key, &why) != 0) {
 		ctl_message("backup: %s", why.text);
 		return CTL_REFUSED;
@@ -35,7 +42,14 @@ int backup_read(const char *path, struct backup_settings *out)
 {
 	struct snapshot_file *file;
 	struct error why;
+	struct stat st;
 
+	/* The restore reads the file a second time, which a pipe does not allow. */
+	if (stat(path, &st) == 0 && !S_ISREG(st.st_mode)) {
+		ctl_message("%s is not a regular file: put the backup into one, and give that",
+			    path);
+		return CTL_REFUSED;
+	}
 	if (snapshot_file_open(path, &file, &why) != 0) {
 		ctl_message("%s", why.text);
 		return CTL_REFUSED;

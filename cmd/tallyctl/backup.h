@@ -14,9 +14,9 @@ struct backup_settings {
 		[BACKUP_OPTIONS_BYTES]; /* The mount options that do not depend on the machine. */
 };
 
-/* Encodes the settings for a new backup. `told` is the field `next` of the response that has begun
- * the snapshot. The caller wipes `out`. */
-int backup_collect(const struct ctl *ctl, struct span told, struct writer *out);
+/* Encodes the settings for a new backup. `begun` is the call that has begun the snapshot. The
+ * caller wipes `out`. */
+int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out);
 /* Reads the settings of a backup into the zeroed *out, whose key the caller wipes. They stay empty
  * for a plain snapshot. */
 int backup_read(const char *path, struct backup_settings *out);

@@ -86,7 +86,7 @@ static int download_begin(struct download *f, const char *path)
 	const struct response *r = &f->call.response;
 	struct writer settings = {0};
 	if (f->backup)
-		status = backup_collect(f->ctl, r->next, &settings);
+		status = backup_collect(f->ctl, &f->call, &settings);
 	if (!status &&
 	    snapshot_file_create(path, r->text, (struct span){settings.data, settings.size},
 				 &f->file, &f->why))

@@ -308,6 +308,11 @@ static void one_backup_is_enough_for_a_new_machine(void **state)
 		  free_port(), free_port(), free_port()),
 	     "600\nchecksum: ok\n2\n1\ntwo:\nf\n\ntwo.local:\nlocal\nretain=30d\n1\n2\n");
 	refuses("enter two init --from saved", 1, "is set up already");
+	refuses("cat saved | enter four init --from /dev/stdin --address 127.0.0.1", 1,
+		"is not a regular file");
+	says("on two --secret three.conf/three.key backup again >/dev/null\n"
+	     "grep -cFf two.conf/two.key again",
+	     "1\n");
 	refuses("head -c -9 saved >cut; enter four init --from cut --address 127.0.0.1", 1,
 		"is damaged");
 	refuses("printf '!' | dd of=cut bs=1 seek=20 conv=notrunc status=none\n"
