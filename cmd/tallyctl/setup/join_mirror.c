@@ -315,14 +315,18 @@ static int join_or_resume(struct mirror_join *j)
 	const int error = fetch_key(j, &why);
 	const bool configured = service_conf_find(&s->config, is_this_mirror, j);
 	/* If this machine is a mirror already, `join` can start it even if no member answers or the
-	 * token has expired. */
-	const bool revoked = error == -EPERM && !token_expired(&j->token->terms, clock_wall_ns());
+	 * token has expired or is used up. */
+	const bool gone = error == -EPERM && strcmp(j->reply.refusal, JOIN_MIRROR_TOKEN_GONE) == 0;
+	const bool revoked =
+		error == -EPERM && !gone && !token_expired(&j->token->terms, clock_wall_ns());
 
 	if (error && (!configured || revoked || ctl_interrupted())) {
 		if (!ctl_interrupted())
 			ctl_message("%s", why.text);
 		return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 	}
+	if (gone)
+		ctl_message("note: the token was revoked or used, so this mirror keeps its key");
 	int status = configured ? resume_mirror(j, &renewed) : install_mirror(j);
 	if (status == CTL_DONE)
 		report_mirror(j, configured, renewed);

@@ -64,7 +64,7 @@ static const char *token_refusal(const struct join_gate *gate, const struct knoc
 		return "the token has expired: run tallyctl token --mirror on a member";
 	const int error = gate->pass(gate->ctx, k);
 	if (error == -ENOENT)
-		return "the token was revoked or used: run tallyctl token --mirror on a member";
+		return JOIN_MIRROR_TOKEN_GONE;
 	return error ? ASK_AGAIN : NULL;
 }
 

@@ -345,6 +345,10 @@ static void tokens_are_listed_revoked_and_used_once(void **state)
 	     "for n in w1 w2; do enter $n join $(cat t) >$n.said 2>&1 & done; wait\n"
 	     "cat w?.said | grep -c 'is a mirror'; cat w?.said | grep -c 'revoked or used'",
 	     "1\n1\n");
+	/* Without a service, the same command starts the mirror after a reboot. */
+	says("w=$(grep -l 'is a mirror' w?.said | cut -d. -f1); stop $w.data\n"
+	     "enter $w join $(cat t) 2>said | grep -c 'already'; grep -c 'revoked or used' said",
+	     "1\n1\n");
 	says(path("on one member list | wc -l; on one token | cut -d' ' -f3 >t\n"
 		  "enter three join $(cat t) %s >/dev/null; stop two.data\n"
 		  "enter four join $(cat t) --address 127.0.0.1:%d 2>said >/dev/null\n"
