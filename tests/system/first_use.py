@@ -10,7 +10,8 @@ from pathlib import Path
 from machines import Machine, isolate, shell
 
 WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
-SITE = "/etc/nginx/sites-available/default"
+DROP_IN = "/etc/nginx/conf.d"
+SITE = DROP_IN + "/site"  # nginx reads it through the link site.conf.
 n = {}  # the machines that run, by their numbers
 
 
@@ -44,7 +45,7 @@ def three_commands():
 def serves(text, *numbers):
     for i in numbers:
         n[i].run("systemctl reload nginx")
-        n[i].until(f"[ $(curl -fsS http://127.0.0.1/word) = {text} ]")
+        n[i].until(f"[ $(curl -fsS http://127.0.0.1:8080) = {text} ]")
 
 
 def three_machines_in_three_commands():
@@ -56,13 +57,13 @@ def three_machines_in_three_commands():
 
 
 def adopt_nginx():
+    n[1].run(f"printf 'server {{\nlisten 8080;\nreturn 200 green;\n}}\n' >{SITE}; "
+             f"ln -s site {SITE}.conf")
     for machine in n.values():
-        machine.fails("tallyctl adopt /etc/nginx", "/etc/nginx/conf.d")
-        assert "After=tallyfs@shared.service" in machine.run("tallyctl adopt /etc/nginx --force")
-        machine.prints("readlink /etc/nginx; "
-                       "diff -r --no-dereference /etc/nginx/ /etc/nginx.before-tallyfs",
-                       "/etc/shared/nginx")
-    n[1].run(f"sed -i 's|^\tserver_name _;|&\\n\tlocation /word {{ return 200 green; }}|' {SITE}")
+        machine.fails("tallyctl adopt /etc/nginx", DROP_IN)
+        assert "After=tallyfs@shared.service" in machine.run(f"tallyctl adopt {DROP_IN} nginx")
+        machine.prints("readlink " + DROP_IN, "/etc/shared/nginx")
+    n[1].run(f"diff -r --no-dereference {DROP_IN}/ {DROP_IN}.before-tallyfs")
     serves("green", 1, 2, 3)
 
 
@@ -71,13 +72,12 @@ def break_nginx_and_undo():
     n[2].run(f"sed -i 's/return 200 green/retrun 200 blue/' {SITE}")
     n[3].fails("nginx -t", 'unknown directive "retrun"')
     n[3].fails("systemctl reload nginx", "failed")
-    log = n[3].run("tallyctl log -p --limit 1 /etc/nginx")
-    assert " n2 " in log and "+\tlocation /word { retrun" in log, log
-    n[3].fails("tallyctl undo /etc/nginx/sites-enabled/default", "sites-available/default")
-    n[3].run("tallyctl undo /etc/nginx")
+    log = n[3].run("tallyctl log -p --limit 1 " + DROP_IN)
+    assert " n2 " in log and "+retrun 200" in log, log
+    n[3].fails(f"tallyctl undo {SITE}.conf", "nginx/site")
+    n[3].run("tallyctl undo " + DROP_IN)
     for machine in n.values():
-        machine.prints(f"nginx -tq; ls -A /etc/nginx/sites-available; cat {SITE}",
-                       "default\n" + good)
+        machine.prints(f"nginx -tq; ls -A {DROP_IN}/; cat {SITE}", "site\nsite.conf\n" + good)
     serves("green", 1, 2, 3)
 
 
@@ -87,7 +87,7 @@ def replace_a_machine():
     n[1].until("tallyctl doctor | grep -e '--replace n3'")
     n[4].run(n[1].run("tallyctl token") + " --replace n3")
     members("n1 10.0.0.1", "n2 10.0.0.2", "n4 10.0.0.4")
-    assert "return 200 green" in n[4].run("tallyctl adopt /etc/nginx --force")
+    assert "return 200 green" in n[4].run(f"tallyctl adopt {DROP_IN} nginx")
     serves("green", 4)
 
 
@@ -101,10 +101,10 @@ def change_an_address():
 
 def leave():
     out = n[4].run("tallyctl leave")
-    assert "/etc/nginx links into /etc/shared" in out, out
+    assert DROP_IN + " links into /etc/shared" in out, out
     n[4].fails("systemctl is-enabled tallyfs@shared", "disabled")
     n[4].fails("grep -c ' /etc/shared fuse.tallyfs' /proc/mounts", "0")
-    n[4].run("rm /etc/nginx; mv /etc/nginx.before-tallyfs /etc/nginx; systemctl reload nginx")
+    n[4].run(f"rm {DROP_IN}; mv {DROP_IN}.before-tallyfs {DROP_IN}; systemctl reload nginx")
     n.pop(4).power_off()
     members("n1 10.0.0.1", "n2 10.0.0.12")
     serves("green", 1, 2)
