@@ -25,7 +25,8 @@ fi
 
 cd "$own"
 mkdir upper work root
-mount -t overlay -o "lowerdir=$tree,upperdir=upper,workdir=work" overlay root
+# Without redirect_dir, the directories of TREE could not be renamed.
+mount -t overlay -o "lowerdir=$tree,upperdir=upper,workdir=work,redirect_dir=on" overlay root
 cd root
 echo "$name" >etc/hostname
 # Read-only, so that systemd changes no setting of the kernel.

@@ -1,6 +1,6 @@
 #!/bin/sh
-# check-deb.sh PACKAGE: makes a fresh system of this machine's Debian release, and lets first_use.py
-# and operations.py boot it and try the package. The script needs root.
+# check-deb.sh PACKAGE: makes a fresh system of this machine's Debian release, and lets first_use.py,
+# year.py and operations.py boot it and try the package. The script needs root.
 # DEBIAN_CACHE  a directory that keeps the bootstrapped system for later runs; by default, none
 set -eu
 package=$1 here=$(dirname "$0")
@@ -21,12 +21,13 @@ fresh=${DEBIAN_CACHE:-$tree}
 [ "$fresh" = "$tree" ] || cp -a "$fresh" "$tree"
 # The machines reach only each other. So nginx and what the package recommends wait in apt's cache.
 # The package's dependencies are installed once for all machines, which saves minutes.
-# The procedures also need ip(8).
+# The procedures also need ip(8), rsync and openssl.
 cp "$package" "$tree"
 quietly chroot "$tree" sh -c 'apt-get update &&
 	apt-get satisfy -y -o Dpkg::Options::=--force-unsafe-io \
-		"$(dpkg-deb -f tallyfs_*.deb Depends)" iproute2'
+		"$(dpkg-deb -f tallyfs_*.deb Depends)" iproute2 rsync openssl'
 quietly chroot "$tree" sh -c 'apt-get install -y --download-only ./tallyfs_*.deb nginx'
 mkdir "$work/machines"
 python3 -B "$here/first_use.py" "$work/machines" "$tree" "$cgroup"
+python3 -B "$here/year.py" "$work/machines" "$tree" "$cgroup"
 python3 -B "$here/operations.py" "$work/machines" --tree "$tree" --cgroup "$cgroup"
