@@ -1,6 +1,6 @@
 #!/bin/sh
-# check-deb.sh PACKAGE: makes a fresh system of this machine's Debian release, and lets first_use.py,
-# year.py and operations.py boot it and try the package. The script needs root.
+# check-deb.sh PACKAGE: makes a fresh system of this machine's Debian release, and lets
+# first_use.py, year.py and operations.py boot it and try the package. The script needs root.
 # DEBIAN_CACHE  a directory that keeps the bootstrapped system for later runs; by default, none
 set -eu
 package=$1 here=$(dirname "$0")
