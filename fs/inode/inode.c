@@ -5,10 +5,8 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 
-#include <errno.h>
 #include <fuse_lowlevel.h>
 #include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -762,109 +760,6 @@ void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, 
 	if (moves)
 		follow_rename(t, n, parent2, name2);
 	pthread_mutex_unlock(&t->lock);
-}
-
-void inode_begin_rename(struct inodes *t, struct inode *n, const struct inode *parent,
-			const char *name)
-{
-	struct inode_place *to = xmalloc(sizeof(*to));
-
-	to->dir = parent->ino;
-	snprintf(to->name, sizeof(to->name), "%s", name);
-	pthread_mutex_lock(&t->lock);
-	free(n->dir.renamed_to);
-	n->dir.renamed_to = to;
-	pthread_mutex_unlock(&t->lock);
-}
-
-void inode_end_rename(struct inodes *t, struct inode *n)
-{
-	pthread_mutex_lock(&t->lock);
-	if (n->dir.expiring)
-		n->dentry.named_ns = clock_mono_ns();
-	free(n->dir.renamed_to);
-	n->dir.renamed_to = NULL;
-	t->moves++;
-	pthread_mutex_unlock(&t->lock);
-}
-
-bool inode_destination(struct inodes *t, const struct inode *n, struct inode_place *out)
-{
-	pthread_mutex_lock(&t->lock);
-	bool renaming = n->dir.renamed_to;
-	if (renaming)
-		*out = *n->dir.renamed_to;
-	pthread_mutex_unlock(&t->lock);
-	return renaming;
-}
-
-void inode_place(struct inodes *t, const struct inode *n, struct inode_place *out)
-{
-	pthread_mutex_lock(&t->lock);
-	out->dir = n->parent ? n->parent->ino : 0;
-	snprintf(out->name, sizeof(out->name), "%s", n->parent ? n->name : "");
-	pthread_mutex_unlock(&t->lock);
-}
-
-/* Writes `start`, followed by the names from below `top` down to `n`. Returns the length, or
- * -ENAMETOOLONG. The caller holds the table's lock. */
-static int path_below(const struct inode *top, const char *start, const struct inode *n,
-		      char path[INODE_KEY_SIZE])
-{
-	size_t at = INODE_KEY_SIZE, size = strlen(start);
-
-	for (; n != top && n->parent; n = n->parent) {
-		size_t length = strlen(n->name);
-		if (size + length + 2 > at)
-			return -ENAMETOOLONG;
-		at -= length + 1;
-		path[at] = '/';
-		memcpy(path + at + 1, n->name, length);
-	}
-	memmove(path + size, path + at, INODE_KEY_SIZE - at);
-	memcpy(path, start, size);
-	size += INODE_KEY_SIZE - at;
-	path[size] = '\0';
-	return (int)size;
-}
-
-struct inode *inode_leave(struct inodes *t, struct inode *n, const struct inode_place *place)
-{
-	char path[INODE_KEY_SIZE];
-	struct inode *parent = NULL;
-
-	pthread_mutex_lock(&t->lock);
-	if (n->dentry.named_ns > n->dir.left_ns && !n->dir.gone && n->parent->ino == place->dir &&
-	    strcmp(n->name, place->name) == 0) {
-		parent = n->parent;
-		parent->refs++;
-		free(n->dir.left_path);
-		n->dir.left_path = path_below(&t->root, "", n, path) < 0 ? NULL : xstrdup(path);
-		n->dir.expiring++;
-		n->dir.left_ns = clock_mono_ns();
-		t->moves++;
-	}
-	pthread_mutex_unlock(&t->lock);
-	return parent;
-}
-
-void inode_expired(struct inodes *t, struct inode *n)
-{
-	pthread_mutex_lock(&t->lock);
-	ASSERT(n->dir.expiring > 0);
-	n->dir.expired_ns = clock_mono_ns();
-	n->dir.expiring--;
-	pthread_mutex_unlock(&t->lock);
-}
-
-int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,
-		      char path[INODE_KEY_SIZE])
-{
-	pthread_mutex_lock(&t->lock);
-	const char *start = left->dir.left_path;
-	int size = start ? path_below(left, start, n, path) : -ENAMETOOLONG;
-	pthread_mutex_unlock(&t->lock);
-	return size;
 }
 
 bool inodes_have_name(struct inodes *t, uint64_t name_hash)
