@@ -44,6 +44,7 @@ static void add_writing(struct inode *n, struct handle *h)
 {
 	h->opened_ns = clock_mono_ns();
 	h->in_writing = true;
+	n->open.merged = n->open.merged && !LIST_EMPTY(&n->open.writing);
 	LIST_INSERT_HEAD(&n->open.writing, h, writing);
 }
 

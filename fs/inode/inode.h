@@ -189,6 +189,8 @@ struct inode_open {
 	uint32_t of_root;
 	/* The list of handles that were opened for writing. */
 	LIST_HEAD(, handle) writing;
+	/* True if another machine has changed the content since the first of those was opened. */
+	bool merged;
 };
 
 /* The state of a new file that is not in the store yet. file.lock guards these fields. */

@@ -51,6 +51,23 @@ static void fill_open_reply(struct fuse_file_info *file, struct handle *h)
 	file->noflush = !h->writes;
 }
 
+/* The kernel ignores a new size if a write(2) to the file ends while it asks for that size. So beside
+ * a busy appender it does not learn what other machines have added, and would cut a read short. A
+ * read that bypasses the page cache does not depend on the size. */
+static void bypass_cache_of_shared_log(struct handle *h)
+{
+	struct inode *n = h->inode;
+
+	if (h->writable || h->executes)
+		return;
+	pthread_mutex_lock(&n->file.lock);
+	const struct handle *writer = n->open.merged ? LIST_FIRST(&n->open.writing) : NULL;
+	while (writer && !writer->appends)
+		writer = LIST_NEXT(writer, writing);
+	h->uncached = writer != NULL;
+	pthread_mutex_unlock(&n->file.lock);
+}
+
 /* Creates a handle for `n`, and applies O_TRUNC. The kernel leaves the ETXTBSY check for O_TRUNC to
  * the file system.
  *
@@ -81,6 +98,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		page_inval_attr(rq->fs, n);
 	if (!(rq->file.flags & O_TRUNC)) {
 		revalidate_opened(rq->fs, n);
+		bypass_cache_of_shared_log(*out);
 		return 0;
 	}
 	pthread_mutex_lock(&n->file.lock);

@@ -70,6 +70,7 @@ static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r
 	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
 
 	n->mapping.grown = n->mapping.grown || file_size(&n->file) > size;
+	n->open.merged = n->open.merged || file_size(&n->file) > size;
 	if (taken) {
 		permission_shown(fs, n, &n->file.record);
 		note_linked(fs, n);

@@ -278,6 +278,7 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	/* An open with O_TRUNC does not wait for the commit of a held save. That commit can report
 	 * a later save of another machine, which has another mtime. */
 	f->cut_overtaken = merged && r.mtime_ns != f->sent_written_ns;
+	n->open.merged = n->open.merged || merged;
 	file_writeback_done(f, &r);
 	if (merged)
 		page_inval(fs, n);

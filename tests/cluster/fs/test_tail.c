@@ -13,6 +13,9 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define SERIAL "consistency=serial"
@@ -394,6 +397,48 @@ static void the_end_that_lseek_tells_is_that_of_what_is_read(void **state)
 	assert_true(file_is(at(c, 1, "f"), "longer!?"));
 }
 
+struct appender {
+	int fd;
+	atomic_long written;
+	atomic_bool stop;
+};
+
+static void *append_bytes(void *arg)
+{
+	struct appender *a = arg;
+
+	while (!a->stop && write(a->fd, ".", 1) == 1)
+		a->written++;
+	return NULL;
+}
+
+/* The kernel ignores a new size if a write(2) to the file ends while it asks for that size. */
+static void a_read_beside_a_busy_appender_has_what_was_added_elsewhere(void **state)
+{
+	enum { ROUNDS = 100, PIECE = 8192, ROOM = 16 << 20 };
+	static char piece[PIECE], content[ROOM];
+	static struct appender a;
+	struct cluster *c = *state = cluster_up(2, NULL);
+	pthread_t thread;
+	int short_reads = 0;
+
+	assert_int_equal(file_write(at(c, 0, "log"), ""), 0);
+	a.fd = open(at(c, 0, "log"), O_WRONLY | O_APPEND | O_CLOEXEC);
+	assert_true(a.fd >= 0);
+	assert_int_equal(pthread_create(&thread, NULL, append_bytes, &a), 0);
+	for (long round = 1; round <= ROUNDS; round++) {
+		int error = file_put(at(c, 1, "log"), O_APPEND, piece, PIECE);
+		long least = MIN(round * PIECE + a.written, ROOM);
+		int fd = open(at(c, 0, "log"), O_RDONLY | O_CLOEXEC);
+		short_reads += error || read(fd, content, ROOM) < least;
+		close(fd);
+	}
+	a.stop = true;
+	pthread_join(thread, NULL);
+	assert_int_equal(close(a.fd), 0);
+	assert_int_equal(short_reads, 0);
+}
+
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
 int main(void)
@@ -401,6 +446,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(tail_works_on_one_linearizable_mount),
 		TEST(tail_works_on_one_serial_mount),
+		TEST(a_read_beside_a_busy_appender_has_what_was_added_elsewhere),
 		TEST(tail_works_among_three_linearizable_mounts),
 		TEST(tail_works_among_three_serial_mounts),
 		TEST(what_is_added_between_lookup_and_open_is_read),
