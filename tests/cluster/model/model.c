@@ -68,6 +68,30 @@ void model_save_missed(const struct sight *s, const struct call *open, const str
 	verdict_broken(moved ? NEW_FILE_FOLLOWS : UP_TO_DATE, s->call, open, stale);
 }
 
+/* Returns true if another open of the same file on the same machine overlaps this one. */
+static bool open_is_concurrent(const struct call *open)
+{
+	for (int i = 0; i < history_count(); i++) {
+		const struct call *c = history_call(i);
+		if (c != open && c->op == OP_OPEN && c->machine == open->machine &&
+		    file_compare(c->file, open->file) == 0 && c->begin < open->end &&
+		    c->end > open->begin)
+			return true;
+	}
+	return false;
+}
+
+/* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for concurrent opens in a
+ * directory that has just moved. The daemon may take half a second to expire the old name, and the
+ * limit lasts for a second after that. */
+static bool may_be_stale(const struct call *c)
+{
+	if (c->op == OP_FIND)
+		return model_rename_during(c->begin, c->end);
+	return c->op == OP_OPEN && c->file.directory != 0 &&
+	       model_rename_during(c->begin - 1.5, c->end) && open_is_concurrent(c);
+}
+
 /* Returns true for the errors that a healthy mount may give. Other parts judge some of them. */
 static bool error_is_expected(const struct call *c)
 {
@@ -81,8 +105,8 @@ static bool error_is_expected(const struct call *c)
 		return c->op == OP_LOCK;
 	case EIO: /* A slow machine can lose its lock at any time. */
 		return c->file.kind == KIND_LOCKED && call_opens_for_writing(c->open);
-	case ESTALE: /* The kernel walks a path only twice. */
-		return c->op == OP_FIND && model_rename_during(c->begin, c->end);
+	case ESTALE:
+		return may_be_stale(c);
 	default:
 		return false;
 	}
