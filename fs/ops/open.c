@@ -51,9 +51,9 @@ static void fill_open_reply(struct fuse_file_info *file, struct handle *h)
 	file->noflush = !h->writes;
 }
 
-/* The kernel ignores a new size if a write(2) to the file ends while it asks for that size. So beside
- * a busy appender it does not learn what other machines have added, and would cut a read short. A
- * read that bypasses the page cache does not depend on the size. */
+/* The kernel ignores a new size if a write(2) to the file ends while it asks for that size. So
+ * beside a busy appender it does not learn what other machines have added, and cuts a read short.
+ * A read that bypasses the page cache does not depend on the size. */
 static void bypass_cache_of_shared_log(struct handle *h)
 {
 	struct inode *n = h->inode;

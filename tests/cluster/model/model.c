@@ -81,9 +81,9 @@ static bool open_is_concurrent(const struct call *open)
 	return false;
 }
 
-/* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for concurrent opens in a
- * directory that has just moved. The daemon may take half a second to expire the old name, and the
- * limit lasts for a second after that. */
+/* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for concurrent opens in
+ * a directory that has just moved. The daemon may take half a second to expire the old name, and
+ * the limit lasts for a second after that. */
 static bool may_be_stale(const struct call *c)
 {
 	if (c->op == OP_FIND)
