@@ -68,28 +68,27 @@ void model_save_missed(const struct sight *s, const struct call *open, const str
 	verdict_broken(moved ? NEW_FILE_FOLLOWS : UP_TO_DATE, s->call, open, stale);
 }
 
-/* Returns true if another open of the same file on the same machine overlaps this one. */
-static bool open_is_concurrent(const struct call *open)
+/* Returns true if another call on the same file overlaps this open. */
+static bool file_is_busy(const struct call *open)
 {
 	for (int i = 0; i < history_count(); i++) {
 		const struct call *c = history_call(i);
-		if (c != open && c->op == OP_OPEN && c->machine == open->machine &&
-		    file_compare(c->file, open->file) == 0 && c->begin < open->end &&
-		    c->end > open->begin)
+		if (c != open && call_is_on_file(c) && file_compare(c->file, open->file) == 0 &&
+		    c->begin < open->end && c->end > open->begin)
 			return true;
 	}
 	return false;
 }
 
-/* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for concurrent opens in
- * a directory that has just moved. The daemon may take half a second to expire the old name, and
- * the limit lasts for a second after that. */
+/* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for the open of a busy
+ * file in a directory that has just moved. The daemon may take half a second to expire the old
+ * name, and the limit lasts for a second after that. */
 static bool may_be_stale(const struct call *c)
 {
 	if (c->op == OP_FIND)
 		return model_rename_during(c->begin, c->end);
 	return c->op == OP_OPEN && c->file.directory != 0 &&
-	       model_rename_during(c->begin - 1.5, c->end) && open_is_concurrent(c);
+	       model_rename_during(c->begin - 1.5, c->end) && file_is_busy(c);
 }
 
 /* Returns true for the errors that a healthy mount may give. Other parts judge some of them. */
