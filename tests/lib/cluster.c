@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
@@ -267,11 +268,39 @@ int node_end(struct cluster *c, int i)
 	return status;
 }
 
+/* Returns true if some threads of the process have stopped, and all others wait in the kernel
+ * (state D). Those stop before they run again. */
+static bool threads_rest(pid_t pid)
+{
+	char pattern[64], line[64], state;
+	glob_t threads = {0};
+	size_t stopped = 0, waiting = 0;
+
+	snprintf(pattern, sizeof(pattern), "/proc/%d/task/*/status", (int)pid);
+	glob(pattern, 0, NULL, &threads);
+	for (size_t i = 0; i < threads.gl_pathc; i++) {
+		FILE *status = fopen(threads.gl_pathv[i], "re");
+		state = 0;
+		while (status && !state && fgets(line, sizeof(line), status))
+			sscanf(line, "State: %c", &state);
+		stopped += state == 'T';
+		waiting += state == 'D';
+		if (status)
+			fclose(status);
+	}
+	bool rest = stopped > 0 && stopped + waiting == threads.gl_pathc;
+	globfree(&threads);
+	return rest;
+}
+
+/* waitid(2) alone is not enough. A notification can wait in the kernel for a caller who waits for
+ * the stopped daemon, and its thread then never stops. */
 static bool has_stopped(void *ctx)
 {
 	const struct cluster_node *n = ctx;
 	siginfo_t info = {0};
-	return waitid(P_PID, (id_t)n->pid, &info, WSTOPPED | WNOHANG) == 0 && info.si_pid == n->pid;
+	waitid(P_PID, (id_t)n->pid, &info, WSTOPPED | WNOHANG);
+	return info.si_pid == n->pid || threads_rest(n->pid);
 }
 
 void node_stop(struct cluster *c, int i)
