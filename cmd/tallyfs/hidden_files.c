@@ -22,7 +22,8 @@ void hidden_files_warn(const char *mountpoint)
 		escape_message(name);
 		fprintf(stderr,
 			"tallyfs: warning: %s is not empty: the mount hides its files, such as %s; "
-			"to share them, unmount, move them away, and use tallyctl publish\n",
+			"to share them, unmount, move them away, and use tallyctl publish DIR "
+			"PATH\n",
 			mountpoint, name);
 	}
 	closedir(dir);

@@ -272,7 +272,7 @@ static void widen_if_unreachable(struct peer_net *n, const struct peer_config *c
 		   host_port_can_bind(numeric) == -EADDRNOTAVAIL) {
 		error_set(warning,
 			  "this machine does not have the address %s, so this node listens on all "
-			  "addresses; if it has moved, run tallyctl member update",
+			  "addresses; if it has moved, run tallyctl member update NAME HOST:PORT",
 			  listen);
 		peer_url_widen(url);
 		snprintf(n->listen, sizeof(n->listen), "*%s", strrchr(listen, ':'));

@@ -34,7 +34,7 @@ void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint
 		     "the disk of %s has only %s of %s free", where,
 		     quantity_size_text(free_bytes, left), quantity_size_text(disk_bytes, all));
 	findings_remedy(f, "remove other files from this disk, enlarge it, or delete old history "
-			   "with `tallyctl compact`");
+			   "with `tallyctl compact REV`");
 }
 
 static void check_key_file(struct findings *f, const struct node_config *c)
@@ -53,7 +53,7 @@ static void check_key_file(struct findings *f, const struct node_config *c)
 		findings_add(f, FINDING_FAULT, "keys", "the node can't start with its key file: %s",
 			     why.text);
 		findings_remedy(f, "it must be %s, with owner root and mode 600",
-				c->mirror ? "the output of `tallyctl mirror key`"
+				c->mirror ? "the output of `tallyctl mirror key LABEL`"
 					  : "a copy of the other members' key");
 	}
 	findings_pass(f, "keys", "the key file is valid");

@@ -131,9 +131,9 @@ int ctl_leave(struct ctl *ctl)
 	 * another user can change. */
 	int error = path_trust_content(ctl->options->endpoints, &why);
 	if (error == -EPERM) {
-		ctl_message(
-			"%s. Or stop the node, and run tallyctl member remove on another member",
-			why.text);
+		ctl_message("%s. Or stop the node, and run tallyctl member remove NAME on another "
+			    "member",
+			    why.text);
 		return CTL_REFUSED;
 	}
 	bool local = !error && realpath(ctl->options->endpoints, data);
@@ -141,7 +141,7 @@ int ctl_leave(struct ctl *ctl)
 		return leave_as_mirror(ctl, data);
 	if (!local || !daemon_runs(data) || !setup_overview(ctl, &v)) {
 		ctl_message("%s: leave needs root and a node that runs on this machine; for a dead "
-			    "node, run tallyctl member remove on a member",
+			    "node, run tallyctl member remove NAME on a member",
 			    ctl->options->endpoints);
 		return CTL_REFUSED;
 	}

@@ -77,7 +77,7 @@ static const char *key_file_parse(struct span content, struct key_file *out)
 			       "the output of `tallyctl mirror key LABEL` on a member";
 		if (error)
 			return "the mirror's key is truncated or mistyped; copy the whole line "
-			       "that `tallyctl mirror key` prints";
+			       "that `tallyctl mirror key LABEL` prints";
 	}
 	return out->count > 0 ? NULL : "empty; `tallyctl mirror key LABEL` prints a mirror's key";
 }

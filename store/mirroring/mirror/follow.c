@@ -206,7 +206,7 @@ static void turn(struct follower *f)
 		source_set_health(
 			&f->source, true,
 			"not following: the key of '%s' is revoked; get a new one with `tallyctl "
-			"mirror key`",
+			"mirror key LABEL`",
 			f->grant.label.name);
 		source_sleep(&f->source, clock_mono_ns() + 1000 * MS, false);
 	} else if (f->reason != JUMP_NONE) {

@@ -36,7 +36,7 @@ static const struct reason refusals[FEED_STATUSES] = {
 		 "runs version 0.3.0, and feeds mirrors once it has heard all members"},
 	[FEED_REVOKED] =
 		{GRAVITY_LASTING,
-		 "says that this key is revoked; get a new one with `tallyctl mirror key`"},
+		 "says that this key is revoked; get a new one with `tallyctl mirror key LABEL`"},
 	[FEED_OTHER_CLUSTER] = {GRAVITY_LASTING, "belongs to another cluster; " RESET_ADVICE},
 	[FEED_OTHER_HISTORY] = {GRAVITY_LASTING, "has another history; " RESET_ADVICE},
 	[FEED_BEHIND] = {GRAVITY_PASSING, "is behind this mirror; " RESET_ADVICE},

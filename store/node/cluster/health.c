@@ -59,7 +59,7 @@ static void member_health(const struct membership *m, char *out, size_t size)
 		snprintf(out, size,
 			 "no leader: a majority of the %u voters is needed, but %s lost %s data: "
 			 "bring such data back, or make a "
-			 "new cluster with tallyctl recover",
+			 "new cluster with tallyctl recover DATA",
 			 voters, names, wiped > 1 ? "their" : "its");
 	else if (status.leader == 0 && wiped > 0)
 		snprintf(out, size,

@@ -316,7 +316,7 @@ static int complete_identity(const struct store_config *config, struct identity 
 	if (rc == 0 && i->former_id != 0)
 		return identity_error(
 			why, -EINVAL, config->data,
-			"was not recovered completely; run `tallyctl recover` on it again");
+			"was not recovered completely; run `tallyctl recover DATA` again");
 	if (rc == 0 && is_unnamed(i))
 		return describe_restored(config, i, why);
 	*changed = rc == 0 && i->id == 0 && config->members_count > 1;

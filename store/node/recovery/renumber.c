@@ -86,7 +86,10 @@ int store_renumber(const char *data, const struct store_member *moves, uint32_t 
 		error_set(why, "%s: this node is in no cluster yet", data);
 		rc = -ENODATA;
 	} else if (me.notes.lost) {
-		error_set(why, "%s/node: its format is too old: use recover --address", data);
+		error_set(why,
+			  "%s/node: its format is too old: use tallyctl recover DATA --address "
+			  "HOST:PORT",
+			  data);
 		rc = -ENOTSUP;
 	}
 	if (rc == 0)

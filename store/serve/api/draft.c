@@ -85,8 +85,8 @@ static void draft_refuse_unconfirmed(struct store *s, struct span path, struct a
 	if (d)
 		answer_refuse(out, -EALREADY,
 			      "revision %" PRIu64
-			      " is unconfirmed: keep it with `publish confirm %" PRIu64
-			      "`, or undo it with `lease revoke %016" PRIx64 "`",
+			      " is unconfirmed: keep it with `tallyctl publish confirm %" PRIu64
+			      "`, or undo it with `tallyctl lease revoke %016" PRIx64 "`",
 			      d->revision + 1, d->revision + 1, d->lease);
 	else
 		answer_refuse(out, -EALREADY,
@@ -110,7 +110,7 @@ void handler_draft_written(struct store *s, const struct rpc_request *r,
 		answer_refuse(out, error,
 			      "revision %" PRIu64
 			      " awaits no confirmation: if it was undone, `tallyctl log` shows a "
-			      "later change by the user -",
+			      "later change, by the user - if its time ran out",
 			      step.revision);
 	else if (error == -EEXIST && step.verb == DRAFT_COMMIT_NEW)
 		answer_refuse(out, error, "the path has just been filled, and is not replaced");

@@ -13,8 +13,8 @@ static const char *mirror_refusal(const struct rpc_request *r)
 	if (type == REQUEST_SNAPSHOT)
 		return "a backup of its copy would be partial: " USE_A_MEMBER;
 	if (type == REQUEST_HASH)
-		return "its hash would match no other: it checks its copy by itself, see `endpoint "
-		       "health`";
+		return "its hash would match no other: it checks its copy by itself, see `tallyctl "
+		       "endpoint health`";
 	if (type == REQUEST_TOKEN || (type == REQUEST_MIRROR_KEY && r->limit > 0) ||
 	    handler_changes_labels(type) || type == REQUEST_REGISTRY)
 		return "it can't make tokens or revoke keys: " USE_A_MEMBER;

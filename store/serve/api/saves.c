@@ -138,9 +138,9 @@ static int saves_undo(struct mvcc *m, const struct rpc_request *r, bool by_path,
 			      "no change is among the recent revisions: find one with `tallyctl "
 			      "log`, and undo that revision");
 	if (error == -EFBIG || (!error && out->kvs.size > PROTOCOL_VALUE_MAX))
-		answer_refuse(
-			out, -EFBIG,
-			"the save is too large to undo name by name: use `tallyctl rollback`");
+		answer_refuse(out, -EFBIG,
+			      "the save is too large to undo name by name: use `tallyctl rollback "
+			      "PATH REV`");
 	return out->head.error ? 0 : error;
 }
 

@@ -65,13 +65,13 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_CANCELED] = {CANCELLED, "etcdserver: request canceled"},
 	[ETCD_INTERNAL] = {INTERNAL, "tallyfs: the request failed; see tallyctl status"},
 	[ETCD_NO_SNAPSHOT] = {UNIMPLEMENTED,
-			      "tallyfs does not serve Snapshot; use tallyctl backup"},
+			      "tallyfs does not serve Snapshot; use tallyctl backup FILE"},
 	[ETCD_NO_DEFRAGMENT] =
 		{UNIMPLEMENTED,
-		 "tallyfs needs no Defragment; retain= and tallyctl compact free space"},
+		 "tallyfs needs no Defragment; retain= and tallyctl compact REV free space"},
 	[ETCD_NO_HASH] = {UNIMPLEMENTED, "tallyfs does not serve Hash; use tallyctl endpoint hash"},
-	[ETCD_NO_MOVE_LEADER] = {UNIMPLEMENTED,
-				 "tallyfs does not serve MoveLeader; use tallyctl move-leader"},
+	[ETCD_NO_MOVE_LEADER] =
+		{UNIMPLEMENTED, "tallyfs does not serve MoveLeader; use tallyctl move-leader NAME"},
 	[ETCD_NO_DOWNGRADE] = {UNIMPLEMENTED,
 			       "tallyfs does not serve Downgrade; see its docs/operations.md"},
 	[ETCD_NO_MEMBER_CHANGES] = {UNIMPLEMENTED,

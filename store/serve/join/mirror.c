@@ -37,9 +37,11 @@ static const char *format_keys(const struct secret *secret, struct mvcc *m,
 
 	if (mirror_key_descend_twin(&keys[0], count > 1 ? &keys[1] : NULL, tickets) != 0 ||
 	    labels_load(m, &revoked) != 0)
-		refusal = "the member cannot derive the key: run tallyctl token --mirror again";
+		refusal =
+			"the member cannot derive the key: run tallyctl token --mirror LABEL again";
 	else if (labels_revoked(&revoked, &keys[0].grant.label))
-		refusal = "the token's label was revoked: run tallyctl token --mirror on a member";
+		refusal = "the token's label was revoked: run tallyctl token --mirror LABEL on a "
+			  "member";
 	for (unsigned i = 0; !refusal && i < count; i++)
 		mirror_key_format(&keys[i], out);
 	labels_done(&revoked);
@@ -61,7 +63,7 @@ static void list_upstreams(struct store *s, char out[JOIN_OPTIONS_BYTES])
 static const char *token_refusal(const struct join_gate *gate, const struct knock *k)
 {
 	if (token_expired(&k->terms, clock_wall_ns()))
-		return "the token has expired: run tallyctl token --mirror on a member";
+		return "the token has expired: run tallyctl token --mirror LABEL on a member";
 	const int error = gate->pass(gate->ctx, k);
 	if (error == -ENOENT)
 		return JOIN_MIRROR_TOKEN_GONE;
@@ -228,7 +230,7 @@ int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_
 		error_set(
 			why,
 			"%s does not accept this token: it is of another cluster, or the cluster's "
-			"key has changed; run tallyctl token --mirror again",
+			"key has changed; run tallyctl token --mirror LABEL again",
 			denier);
 	else
 		error_set(why, "cannot reach %s%s: %s; check that the node runs, and the firewall",

@@ -13,7 +13,7 @@
 
 /* The refusal of a token whose record is gone. Keys that it has fetched stay valid. */
 #define JOIN_MIRROR_TOKEN_GONE                                                                     \
-	"the token was revoked or used: run tallyctl token --mirror on a member"
+	"the token was revoked or used: run tallyctl token --mirror LABEL on a member"
 
 /* Decides whether a valid token may be used. `pass` must not block. It returns 0, -ENOENT if the
  * token was revoked or used, or another error if the machine should knock again. */
