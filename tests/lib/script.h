@@ -8,6 +8,23 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/run.h"
 
+/* These shell functions run the command that a message proposes. They read the file "said".
+ *
+ *   fails COMMAND...            COMMAND must fail. All that it prints goes to "said".
+ *   proposed BEFORE [AFTER]     Prints the first text between these two Perl patterns. Without
+ *                               AFTER, the text ends at a backtick or with its line.
+ *   remedy BEFORE [AFTER [SED]] Runs that text. SED fills in words such as NAME.
+ *
+ * In that text, tallyctl asks the node in $at. This is $d1 at first. */
+#define SCRIPT_REMEDY                                                                              \
+	"at=$d1; tallyctl() { $ctl --timeout 30s --endpoints $at \"$@\"; }\n"                      \
+	"tallyfs() { ${ctl%ctl}fs \"$@\"; }\n"                                                     \
+	"fails() { if \"$@\" >said 2>&1; then echo \"succeeds: $*\" >&2; exit 1; fi; }\n"          \
+	"proposed() { grep -oP -e \"$1\\\\K.+?(?=${2:-\\`|\\$})\" said | grep -m1 '' ||\n"         \
+	"  { echo \"nothing follows '$1' in:\" | cat - said >&2; exit 1; }; }\n"                   \
+	"remedy() { text=$(proposed \"$1\" \"$2\") || exit\n"                                      \
+	"  eval \"$(printf %s \"$text\" | sed \"$3\")\"; }\n"
+
 void script_run(const struct cluster *c, struct run_result *r, const char *script);
 /* The script must succeed without a word on stderr. Unless `out` is NULL, it must print `out`. */
 void script_says(const struct cluster *c, const char *script, const char *out);

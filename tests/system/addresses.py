@@ -129,6 +129,13 @@ def a_clone_gets_in_by_no_command():
 def a_member_has_moved_and_is_down():
     before = ids()
     stop(3)
+    set_address(3, "10.0.0.14/24")
+    start(3)
+    n[3].until("grep 'if it has moved' /run/log")
+    remedy = n[3].run("sed -n 's/.*if it has moved, run //p' /run/log")
+    n[1].run(remedy.replace("NAME HOST:PORT", "n3 10.0.0.14:7701"))
+    share(3)
+    stop(3)
     set_address(3, "10.0.0.13/24")
     update(1, "n3", "10.0.0.13:7000")
     start(3)

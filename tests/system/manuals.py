@@ -110,6 +110,34 @@ def check_commands_in_docs():
                  used - COMMON - long_options(USAGE.get(name, "")), set())
 
 
+def messages():
+    """The string constants of the programs, without the help texts of tallyctl."""
+    for layer in "base", "raft", "store", "fs", "cmd":
+        for name in glob.glob(layer + "/**/*.[ch]", recursive=True):
+            if name == "cmd/tallyctl/commands.c":
+                continue
+            for parts in find(r"(?s:/\*.*?\*/)|'(?:\\.|[^'])'"
+                              r'|((?:"(?:\\.|[^"\\])*"(?:[\s\\]|PRI\w+)*)+)', read(name)):
+                yield name, "".join(re.findall(r'"((?:\\.|[^"\\])*)"', parts))
+
+
+def check_commands_in_messages():
+    """Each command that a message proposes is complete, so it gets as far as its dead endpoint."""
+    verbs = "|".join(set().union(*map(actions, COMMANDS)))
+    argument = r"--?[a-z][a-z-]*|[A-Z][A-Z:]+|%[\w.*]*"
+    # These texts only name commands, or describe them. init would also act without an endpoint.
+    others = "tallyctl init or join", "tallyctl join, leave and", "usage: tally"
+    lines = {(name, line) for name, text in messages() if not any(o in text for o in others)
+             for line in find(rf"tallyctl (?:--endpoints %s )?"
+                              rf"([a-z][a-z-]*(?: (?:{verbs})\b)?(?: (?:{argument}))*)", text)}
+    same("messages that propose a command", len(lines) > 40, True)
+    for name, line in sorted(lines):
+        words = re.sub(r"%\S*|[A-Z][A-Z:]+", "1", line.replace("HOST:PORT", "[::1]:1")).split()
+        said = run("tallyctl", "--endpoints", "127.0.0.1:1", "--timeout", "1ms", *words).stderr
+        same(f"{name}: tallyctl {line}",
+             find(r"^tallyctl: (?:usage: |\S+: no such command|\S+: removed in|-).*", said), set())
+
+
 def check_mount_options():
     entries = man_entries("tallyfs.8", "MOUNT OPTIONS")
     rows = find(r"^\| (`.*?) \|(.*?)\|(.*)", GUIDE.split("\n## Mount options")[1])
@@ -229,6 +257,7 @@ def check_shells():
             os.waitpid(shell.pid, 0)
 
 
-for check in check_tallyctl, check_commands_in_docs, check_mount_options, check_pages, check_shells:
+for check in (check_tallyctl, check_commands_in_docs, check_commands_in_messages,
+              check_mount_options, check_pages, check_shells):
     check()
 sys.exit("\n".join(failures) or 0)

@@ -207,8 +207,9 @@ def a_token_outlives_its_machine():
 
 def a_machine_that_lost_its_disk_founds_no_cluster():
     n[1].run(STOP + "rm -r /var/lib/tallyfs")
-    n[1].fails("tallyctl init /etc/shared", "has lost its data")
-    n[1].prints(f"tallyctl join {new_token(2)} >/dev/null; cat /etc/shared/conf/a", "one")
+    status, out = n[1].attempt("tallyctl init /etc/shared")
+    assert status != 0 and "has lost its data" in out, out
+    n[1].prints(n[2].run(out.split("`")[1]) + " >/dev/null; cat /etc/shared/conf/a", "one")
     assert members() == "n1 voter n2 voter n3 voter", members()
     # From now on, the node finds the others without a token.
     n[1].prints(STOP + "rm -r /var/lib/tallyfs; tallyctl init /etc/shared >/dev/null; "

@@ -3,6 +3,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 #include "tests/lib/wall_clock.h"
 
 #include <regex.h>
@@ -66,6 +67,13 @@ static void expect(const char *pattern)
 		cluster_fail("no %s in:\n%s", pattern, printed);
 }
 
+/* Runs a script with doctor's last output in the file "said". */
+static void follow(const char *script, const char *out)
+{
+	assert_int_equal(file_write(path("%s/said", c->dir), printed), 0);
+	script_says(c, path("%s%s", SCRIPT_REMEDY, script), out);
+}
+
 /* Requires a line for each check that docs/operations.md lists. */
 static void expect_all_checks(void)
 {
@@ -114,6 +122,10 @@ static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
 	wall_clock_set(c, 2, 95);
 	node_start(c, 2);
 	await_fault(2, "clocks +the clock of n3 is 9[45]\\.. s ahead");
+	/* A test must not set this machine's clock. So it only looks the arguments up. */
+	follow("set -- $(proposed 'for example with `'); [ \"$# $3\" = '3 true' ]\n"
+	       "! command -v $1 >/dev/null || $1 --help | grep -q \"^ *$2 BOOL\"",
+	       "");
 	await_fault(2, "options +n1 has quota=8G, but n3 has quota=1G$");
 	await_fault(2, "options +n2 has retain=7d, but n3 has retain=50$");
 	expect("^fault +mount +local files are hidden below .*: lost[^\033]*$");
@@ -140,6 +152,8 @@ static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(vo
 	await((struct awaited){0, "status", "json", 0, "\"reason\":\"connection refused"});
 	await_fault(1, "node +the node in .* is not running");
 	expect("^ok +addresses +n1 accepts connections");
+	await_fault(0, "addresses +.*n2");
+	follow("at=$d2; remedy 'if it runs, `' | grep -c '^fault .* is not running'", "1\n");
 
 	assert_int_equal(file_write(other, "another key of sufficient length"), 0);
 	assert_int_equal(chmod(other, 0600), 0);

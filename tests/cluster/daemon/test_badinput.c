@@ -3,6 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -118,8 +119,15 @@ static void a_mount_that_does_not_answer_is_refused_in_bounded_time(void **state
 	node_continue(c, 0);
 	assert_int_equal(r.status, 1);
 	assert_non_null(strstr(r.err, "umount -f"));
+	assert_int_equal(file_write(path("%s/said", c->dir), r.err), 0);
 	run_done(&r);
 	assert_true(mount_answers(c->nodes[0].mount));
+	node_stop(c, 0);
+	script_says(c,
+		    SCRIPT_REMEDY "remedy 'serves it; ' ' frees it' \"s|\\$| $m1|\"\n"
+				  "tallyfs new $m1; umount $m1; flock new/lock true",
+		    "");
+	node_kill(c, 0);
 }
 
 static void a_dead_mount_is_cleared(void **state)

@@ -4,6 +4,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -169,11 +170,11 @@ static void a_line_of_fstab_mounts_it(void **state)
 		expect_ended();
 		expect_shell("mount -a");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
-		/* The same fstab line mounts it again after a crash. */
+		/* The same fstab line mounts it again after a crash, by the command of doctor. */
 		int status, pid = process_with(data);
 		assert_int_equal(kill(pid, SIGKILL), 0);
 		assert_true(run_wait(pid, PROMPT_MS, &status));
-		expect_shell(path("mount %s", m));
+		script_says(c, SCRIPT_REMEDY "fails ctl1 doctor; remedy '-> run `(?=mount)'", "");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
 		expect_shell(path("umount %s", m));
 		expect_ended();
@@ -535,16 +536,21 @@ static void a_time_limit_for_requests_is_refused(void **state)
 	(void)state;
 	struct cluster *c = folders();
 	const char *value = path("%s/value", c->dir);
-	assert_int_equal(file_write(value, "60\n"), 0);
 	for (int i = 0; i < 2; i++) {
 		const char *setting = path("/proc/sys/fs/fuse/%s", names[i]);
 		if (access(setting, F_OK) != 0) {
 			printf("# skip: this kernel has no fs.fuse.%s\n", names[i]);
 			skip();
 		}
+		assert_int_equal(file_write(value, "60\n"), 0);
 		assert_int_equal(mount(value, setting, NULL, MS_BIND, NULL), 0);
 		expect_refused(c->nodes[0].data, c->nodes[0].mount,
 			       path("fs.fuse.%s is 60", names[i]));
+		script_says(c,
+			    SCRIPT_REMEDY
+			    "fails tallyfs $d1 $m1; remedy 'run ' ' first' >/dev/null\n"
+			    "tallyfs $d1 $m1; umount $m1; flock $d1/lock true",
+			    "");
 		assert_int_equal(umount2(setting, 0), 0);
 	}
 }

@@ -115,8 +115,15 @@ static void waiters_keep_nobody_out_and_refusals_name_the_way(void **state)
 	serve(c, false);
 	script_says(c, "python3 $tests/hostile.py waiters $e1", "");
 	script_says(c, "etcdctl --endpoints $e1 --user app:word put a 1 2>/dev/null", "OK\n");
-	script_says(c, "etcdctl --endpoints $e1 defrag 2>&1 | grep -q 'tallyctl compact'", "");
-	script_says(c, "curl -s -d '' $e1/v3/maintenance/snapshot | grep -q 'tallyctl backup'", "");
+	script_says(c,
+		    SCRIPT_REMEDY
+		    "fails etcdctl --endpoints $e1 defrag; remedy ' and ' ' free space' s/REV/2/\n"
+		    "ask() { curl -s -d '' $e1/v3/maintenance/$1 >said; }\n"
+		    "ask snapshot; remedy '; use ' '\"' s/FILE/saved/ >/dev/null\n"
+		    "tallyctl snapshot status saved | tail -n 1\n"
+		    "ask hash; remedy '; use ' '\"' | grep -c .\n"
+		    "ask transfer-leadership; remedy '; use ' '\"' s/NAME/n1/ >/dev/null",
+		    "compacted revision 2\nchecksum: ok\n1\n");
 }
 
 static void small_requests_cost_bounded_time_and_memory(void **state)

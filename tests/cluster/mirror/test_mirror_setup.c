@@ -43,7 +43,7 @@ static void make_machines(void)
 {
 	cluster_require();
 	cluster = cluster_new(1, NULL);
-	script_says(cluster, "cat >machines.sh <<'END'\n" MACHINES "END", "");
+	script_says(cluster, "cat >machines.sh <<'END'\n" SCRIPT_REMEDY MACHINES "END", "");
 }
 
 /* Starts a member with the files a/f, a/x/f and b/f. Its client address is in the file "client". */
@@ -416,21 +416,19 @@ static void a_clone_gets_its_own_row_and_is_missed_until_it_is_forgotten(void **
 	     "1\nforgot clone (web)\n2 of 2 mirrors have it\n");
 }
 
-/* `remedy N` prints the Nth command that the file "found" proposes. */
-#define REMEDY                                                                                     \
-	"remedy() { grep -e '->' found | grep -o '`[^`]*`' | sed -n \"$1s/.\\(.*\\)./\\1/p\"; }\n"
-
 static void the_remedies_for_a_stopped_node_work_without_systemd(void **state)
 {
 	(void)state;
 	make_machines();
-	says(path("cat >inside <<'END'\n" REMEDY
+	says(path("cat >inside <<'END'\n"
+		  ". ./machines.sh; unset -f tallyctl tallyfs\n"
 		  "mount --bind etc /etc; mount -t tmpfs run /run; mkdir -p deep/m\n"
 		  "tallyctl --timeout 30s init deep/m --data one.data --address 127.0.0.1:%d >out\n"
 		  "echo kept >deep/m/f; umount deep/m; flock one.data/lock true; rm -r deep\n"
-		  "tallyctl doctor >found || echo $?; grep -c 'systemctl\\|journalctl' found || :\n"
-		  "sh -c \"$(remedy 2)\"; sh -c \"$(remedy 1)\"; cat deep/m/f\n"
-		  "tallyctl doctor >found; umount deep/m\nEND\n"
+		  "tallyctl doctor >said || echo $?; grep -c 'systemctl\\|journalctl' said || :\n"
+		  "remedy 'run `(?=mkdir)'; remedy 'run `'; cat deep/m/f\n"
+		  "tallyctl doctor >said; umount deep/m\n"
+		  "END\n"
 		  "mkdir etc; cp /etc/passwd /etc/group etc\n"
 		  "PATH=${ctl%%/*}:$PATH unshare -m sh -e inside",
 		  free_port()),
@@ -441,19 +439,110 @@ static void the_remedies_for_a_mirror_work_as_printed(void **state)
 {
 	(void)state;
 	start_member(true);
-	says("enter web join $(token --mirror web) >/dev/null; ctl1 mirror revoke web "
-	     ">/dev/null\n" REMEDY "soon 'grep revoked web/@status'; ! on web doctor >found\n"
-	     "line=$(ctl1 $(remedy 1 | sed 's/tallyctl//; s/LABEL/web/'))\n"
-	     "enter web ${line#tallyctl} >/dev/null; on web doctor >found",
+	says("enter web join $(token --mirror web) >/dev/null; ctl1 mirror revoke web >/dev/null\n"
+	     "soon 'grep revoked web/@status'; fails on web doctor\n"
+	     "line=$(remedy '-> run `' '' s/LABEL/web/)\n"
+	     "enter web ${line#tallyctl} >/dev/null; on web doctor >found\n"
+	     "fails on web endpoint hash; at=web.data; remedy 'see `' | grep -c ' healthy'\n"
+	     "fails ctl1 mirror forget nobody; at=$d1; remedy 'see ' | grep -c '^web '",
+	     "1\n1\n");
+	assert_int_equal(node_end(cluster, 0), 0);
+	says("rm -r $d1", "");
+	node_start(cluster, 0);
+	says("echo wiped >$m1/f; soon 'grep reset web/@status'\n"
+	     "fails on web doctor; proposed '-> .*run `' >own; proposed '^fault .*run `' | cmp - "
+	     "own\n"
+	     "fails ctl1 doctor; proposed '-> run `' | cmp - own\n"
+	     "fails $ctl recover web.data; at=web.data; proposed 'then run ' ' here' | cmp - own\n"
+	     "remedy 'then run ' ' here' >/dev/null; cat web/f; on web doctor >found",
+	     "wiped\n");
+	/* doctor names only ten mirrors. */
+	says("for i in $(seq 10); do\n"
+	     "  tallyfs $i.data -o nomount,name=m$i,mirror=$(cat "
+	     "client),secret=$PWD/web.conf/web.key\n"
+	     "  soon \"on $i get f\"; done",
 	     "");
 	assert_int_equal(node_end(cluster, 0), 0);
 	says("rm -r $d1", "");
 	node_start(cluster, 0);
-	says(REMEDY
-	     "echo wiped >$m1/f; soon 'grep reset web/@status'; ! on web doctor >found\n"
-	     "remedy 1 >own; ! ctl1 doctor >found; remedy 1 | cmp - own\n"
-	     "on web $(remedy 1 | sed s/tallyctl//) >/dev/null; cat web/f; on web doctor >found",
-	     "wiped\n");
+	says("soon 'ctl1 doctor >said || grep \"more mirrors\" said' \n"
+	     "remedy '-> `(?=.*names them)' | grep -c refused",
+	     "11\n");
+}
+
+static void the_remedies_for_the_key_of_a_mirror_work_as_printed(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("start() { tallyfs $PWD/web.data web -o mirror=$(cat client)${1-,secret=$PWD/key}; }\n"
+	     "renew() { remedy \"$1\" '' s/LABEL/web/ >key; }\n"
+	     "mkdir web; touch key; chmod 600 key\n"
+	     "fails start ''; renew 'output of `'; start; stop web.data\n"
+	     "for spoil in ': >key' 'cp secret key' 'truncate -s -9 key'; do\n"
+	     "  eval \"$spoil\"; fails start; renew '`'; start; cat web/a/f; stop web.data; done\n"
+	     "start; : >key; fails on web doctor; renew '-> it must be the output of `'; on web "
+	     "doctor >found\n"
+	     "ctl1 mirror revoke web >/dev/null; soon 'grep revoked web/@status >said'\n"
+	     "renew 'new one with `'; signal HUP web.data; soon 'grep \"health: ok\" web/@status'",
+	     "a\na\na\n");
+	says("fails ctl1 mirror key site/web; remedy 'run ' ' first' >key; ctl1 mirror key "
+	     "site/web >key\n"
+	     "fails ctl1 mirror revoke forgotten; remedy 'see ' ';' | grep -c ' web  *0 "
+	     ".*current'\n"
+	     "remedy 'run ' ' first' >key; ctl1 mirror revoke forgotten",
+	     "1\nrevoked forgotten\n");
+}
+
+static void the_remedies_of_join_on_a_mirror_work_as_printed(void **state)
+{
+	(void)state;
+	start_member(true);
+	says("again() { line=$(remedy 'run ' ' (on a member|again)' s/LABEL/web/)\n"
+	     "  enter $1 ${line#tallyctl} >/dev/null; cat $1/a/f; }\n"
+	     "token --mirror web --ttl 1 >brief; made=$(date +%s)\n"
+	     "token --mirror web --once >t; enter w1 join $(cat t) >/dev/null\n"
+	     "fails enter w2 join $(cat t); again w2\n"
+	     "token --mirror web >t; ctl1 mirror revoke web >/dev/null\n"
+	     "fails enter w3 join $(cat t); again w3\n"
+	     "fails enter w4 init -o mirror=$(cat client) --address $(cat free); again "
+	     "w4\n"
+	     "soon '[ $(date +%s) -gt $((made + 1)) ]'; fails enter w5 join $(cat brief); again w5",
+	     "a\na\na\na\n");
+	says("leave() { at=$1.data; remedy 'run ' ' first' >left; mv left said; at=$d1; remedy "
+	     "'there: '; }\n"
+	     "fails enter w5 join $(token --mirror db); leave w5; enter w5 join $(token --mirror "
+	     "db) >found\n"
+	     "fails enter w4 init; leave w4; enter w4 init --address $(cat free) >found\n"
+	     "on w4 token --mirror web | cut -d' ' -f3 >t\n"
+	     "fails enter w3 join $(cat t); leave w3; enter w3 join $(cat t) >found",
+	     "forgot w5 (web)\nforgot w4 (web)\nforgot w3 (web)\n");
+}
+
+static void the_remedies_of_join_and_leave_on_a_member_work_as_printed(void **state)
+{
+	(void)state;
+	make_machines();
+	says(path("two='--address 127.0.0.1:%d'; three='--address 127.0.0.1:%d'; at=one.data\n"
+		  "again() { line=$(remedy 'run ' ' on a member'); n=$1; shift\n"
+		  "  enter $n ${line#tallyctl} \"$@\" >/dev/null; cat $n/f; }\n"
+		  "enter one init --address 127.0.0.1:%d >/dev/null; echo 1 >one/f\n"
+		  "on one token --ttl 1 | cut -d' ' -f3 >brief; made=$(date +%%s)\n"
+		  "on one token | cut -d' ' -f3 >t; fails on one token revoke 1; remedy 'see ' | "
+		  "grep -qw member\n"
+		  "on one token revoke $(cat t) >/dev/null; fails enter two join $(cat t) $two; "
+		  "again two $two\n"
+		  "soon '[ $(date +%%s) -gt $((made + 1)) ]'\n"
+		  "fails enter three join $(cat brief) $three; again three $three\n"
+		  "on one token | cut -d' ' -f3 >t\n"
+		  "remove() { on one member remove three >/dev/null\n"
+		  "  soon 'enter three init >said 2>&1 || :; grep \"was removed\" said'; }\n"
+		  "remove; remedy 'run ' ', or' \"s|tallyctl join TOKEN|enter three join $(cat t) "
+		  "$three|\" >found\n"
+		  "cat three/f; remove; at=three.data; remedy ', or ' >found; [ ! -e three.data ]\n"
+		  "enter three join $(cat t) $three >found; stop three.data; fails on three leave\n"
+		  "at=one.data; remedy 'run ' ' on a member' s/NAME/three/",
+		  free_port(), free_port(), free_port()),
+	     "1\n1\n1\nremoved three\n");
 }
 
 #define TEST(name) cmocka_unit_test_teardown(name, stop_machines)
@@ -478,6 +567,9 @@ int main(void)
 		TEST(a_clone_gets_its_own_row_and_is_missed_until_it_is_forgotten),
 		TEST(the_remedies_for_a_stopped_node_work_without_systemd),
 		TEST(the_remedies_for_a_mirror_work_as_printed),
+		TEST(the_remedies_for_the_key_of_a_mirror_work_as_printed),
+		TEST(the_remedies_of_join_on_a_mirror_work_as_printed),
+		TEST(the_remedies_of_join_and_leave_on_a_member_work_as_printed),
 		TEST(reset_fails_below_a_mirror_that_has_the_old_history),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

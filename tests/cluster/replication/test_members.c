@@ -3,6 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -572,6 +573,10 @@ static void a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files(v
 	node_start(c, 1);
 	assert_true(wait_until(has_applied_some, c, CLUSTER_WAIT_MS));
 	await_health(c, 1, "catching up");
+	script_says(c,
+		    SCRIPT_REMEDY "ctl2 doctor >said || :; at=$d2\n"
+				  "remedy 'wait; `' | grep -m1 -c '^n2 .* [0-9][0-9]*% '",
+		    "1\n");
 	node_kill(c, 0);
 	node_kill(c, 1);
 	assert_int_equal(mount("tmpfs", c->nodes[1].data, "tmpfs", MS_REMOUNT, "size=200m"), 0);
