@@ -185,8 +185,10 @@ def waiters():
         post(good, "lease/grant", json.dumps({"ID": lease, "TTL": 600}))
     held = post(good, "lock/lock", json.dumps({"name": encode("job"), "lease": 1}))[1]["key"]
     lock = framed(b"\x0a\x03job\x10\x02")
-    crowd = [connect() for _ in range(17)]
-    for sock in crowd:
+    crowd = []
+    for _ in range(17):
+        # Each client connects when its turn comes, because the node closes silent connections.
+        crowd.append(sock := connect())
         sock.sendall(PREFACE + b"".join(call(2 * i + 1, b"/v3lockpb.Lock/Lock", lock)
                                         for i in range(1000)) + frame(PING, 0, 0, bytes(8)))
         with sock.makefile("rb") as reader:
