@@ -399,7 +399,6 @@ static void the_end_that_lseek_tells_is_that_of_what_is_read(void **state)
 
 struct appender {
 	int fd;
-	atomic_long written;
 	atomic_bool stop;
 };
 
@@ -408,7 +407,7 @@ static void *append_bytes(void *arg)
 	struct appender *a = arg;
 
 	while (!a->stop && write(a->fd, ".", 1) == 1)
-		a->written++;
+		continue;
 	return NULL;
 }
 
@@ -428,9 +427,11 @@ static void a_read_beside_a_busy_appender_has_what_was_added_elsewhere(void **st
 	assert_int_equal(pthread_create(&thread, NULL, append_bytes, &a), 0);
 	for (long round = 1; round <= ROUNDS; round++) {
 		int error = file_put(at(c, 1, "log"), O_APPEND, piece, PIECE);
-		long least = MIN(round * PIECE + a.written, ROOM);
 		int fd = open(at(c, 0, "log"), O_RDONLY | O_CLOEXEC);
-		short_reads += error || read(fd, content, ROOM) < least;
+		long size = read(fd, content, ROOM), from_elsewhere = 0;
+		for (long i = 0; i < size; i++)
+			from_elsewhere += content[i] == 0;
+		short_reads += error || from_elsewhere != round * PIECE;
 		close(fd);
 	}
 	a.stop = true;
