@@ -370,8 +370,8 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 			diff_print_json(&d, printed++ == 0);
 		else
 			diff_print_text(&d);
-		/* Nobody has asked for the lines of a local directory, so they may end up in
-		 * logs. */
+		/* A comparison with a local directory prints lines unasked, and its output may
+		 * end up in a log. So it hides the content of private files. */
 		const bool hidden =
 			(from->tree || to->tree) &&
 			(diff_is_private(from, d.item[OLD]) || diff_is_private(to, d.item[NEW]));

@@ -125,7 +125,9 @@ static mode_t type_in(struct fs *fs, uint64_t dir, const char *name)
 
 enum likeness {
 	NAMES_MISSING, /* The name is in neither directory. */
-	NAMES_ALIKE,   /* It exists. The old path has one of the same type, or leads nowhere. */
+	/* The name exists in the moved directory. The directory at the old path has that name with
+	 * the same file type, or the old path leads nowhere. */
+	NAMES_ALIKE,
 	NAMES_DIFFER
 };
 

@@ -375,7 +375,7 @@ LIST_HEAD(inode_list, inode);
 struct inodes {
 	pthread_mutex_t lock;
 	struct inode_list *buckets;
-	struct inode_list *dirs;   /* As many buckets again, for directories by inode number. */
+	struct inode_list *dirs;   /* These buckets find directories by inode number. */
 	size_t buckets_count;      /* The number of hash buckets is a power of two. */
 	size_t count;              /* The number of inodes in the hash table. */
 	struct inode_list changed; /* The dirty files. */
@@ -427,7 +427,7 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
  * kernel moves its dentry there when it gets the reply. It can't if the dentry would be below
  * itself, or if the caller is in a rename(2) between directories. In the second case `thread`
  * repeats its LOOKUP without having used the directory. In both cases the result is a new inode,
- * and the old one goes on serving those who hold it. `thread` may be INODE_NO_THREAD. */
+ * and processes that hold the old inode can go on using it. `thread` may be INODE_NO_THREAD. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
 /* Creates another inode for the directory `ino`, which no later lookup gets. */

@@ -24,7 +24,7 @@ static int forget_row(struct ctl *ctl, const struct fleet_row *row, json_t *name
 
 int ctl_mirror_forget(struct ctl *ctl)
 {
-	const char *name = ctl->args[1]; /* It is NULL with --missing. */
+	const char *name = ctl->args[1]; /* With --missing, `name` is NULL. */
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	json_t *names = json_array();
 	struct census c;

@@ -517,8 +517,8 @@ void leases_list(struct leases *l, struct writer *ids)
 
 struct expiry {
 	int64_t remaining_ns;
-	/* One tick starts the timers of many leases. Their first renewal counts rise with each
-	 * grant, and so decide among them. */
+	/* The renewal count orders leases with equal remaining times. A lease that was granted
+	 * later starts with a higher count. */
 	uint64_t renewals;
 	uint64_t id;
 };

@@ -192,7 +192,7 @@ static void answer_history(struct store *s, const struct rpc_request *r, struct 
 	size_t count = 0;
 	uint64_t revision = mvcc_revision(m);
 
-	/* One version beyond the page shows that another page follows. */
+	/* This asks for one version more than a page holds, to learn if another page follows. */
 	int rc = mvcc_history_part(m, r->key, r->rev, PROTOCOL_PAGE_KEYS + 1, &versions, &count);
 	if (rc == -ENOENT && mvcc_compact_revision(m) > 0) {
 		answer_refuse(out, rc, "%.*s: no such key since revision %llu, the oldest",

@@ -13,7 +13,8 @@
 /* etcd sends the past in responses of any size. A watcher that catches up gets this size, unless
  * the server is short of memory. */
 #define CATCH_UP_BYTES (16u << 20)
-/* As in etcd, a fragment with several events stays below this size. */
+/* A client can ask for large watch responses to be split into fragments. As in etcd, a fragment
+ * stays below this size unless it has only one event. */
 #define FRAGMENT_BYTES (2u << 20)
 /* Encoded events are cached so that further watchers can reuse them. In one pass over the watchers,
  * the cache grows to at most this size. */

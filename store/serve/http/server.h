@@ -23,7 +23,8 @@
 /* The sources of /readyz and /metrics, which the daemon provides. */
 struct pages {
 	struct readiness *readiness;
-	void (*write_metrics)(void *ctx, struct writer *out); /* It must not block. */
+	/* This function writes the text of /metrics, and must not block. */
+	void (*write_metrics)(void *ctx, struct writer *out);
 	void *ctx;
 };
 

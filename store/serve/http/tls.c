@@ -29,7 +29,7 @@ struct tls_credentials {
 	unsigned references;
 	char dir[PATH_MAX];
 	uint32_t files_hash; /* The result of files_hash before the last attempt to read. */
-	bool outdated;       /* That attempt has failed. */
+	bool outdated;       /* True if the last attempt to read the files has failed. */
 	uint64_t expires_s;
 	gnutls_certificate_credentials_t certificates;
 	gnutls_priority_t priorities;
