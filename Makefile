@@ -264,7 +264,8 @@ check-etcd:
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,etcd_data)
 	@unshare --net --pid --mount-proc --kill-child sh -c \
 		'/usr/bin/python3 -B tests/system/etcd_clients.py $(BUILD)/tallyfs; exit $$?'
-	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} $(call cluster_tests,etcd_data)
+	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} TEST_ONLY='random_*' \
+		$(call cluster_tests,etcd_data)
 	@tests/system/etcd_suite/run.sh $(BUILD)/tallyfs
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.

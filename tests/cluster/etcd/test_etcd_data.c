@@ -377,7 +377,5 @@ int main(void)
 		TEST(random_locks_and_elections_end_as_those_of_etcd),
 		TEST(history_commands_at_random_respect_leases_and_locks),
 	};
-	if (getenv("ETCD_REQUESTS"))
-		cmocka_set_test_filter("random_*");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
