@@ -365,6 +365,8 @@ bool stale_dir_found(const struct request *rq, struct inode *n)
 	/* The directory may have moved since it was read. The event of that move expires only a
 	 * name that counts as cached, and may have come already. */
 	if (stale_dir_may_cache(n)) {
+		if (rq->name && n->dentry.looked_up_ns)
+			n->dir.renewed_ns = clock_mono_ns();
 		n->dentry.named_ns = clock_mono_ns();
 		dentry_inval_dir(rq->fs, n);
 	}

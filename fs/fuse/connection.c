@@ -126,9 +126,9 @@ static void connection_notify(struct fs *fs, int code, struct iovec body, struct
 	fs->notifying--;
 }
 
-void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name)
+void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, bool drop)
 {
-	struct notify_entry entry = {parent, (uint32_t)strlen(name), EXPIRE_ONLY};
+	struct notify_entry entry = {parent, (uint32_t)strlen(name), drop ? 0 : EXPIRE_ONLY};
 
 	connection_notify(fs, FUSE_NOTIFY_INVAL_ENTRY, (struct iovec){&entry, sizeof(entry)},
 			  (struct iovec){(char *)name, entry.name_size + 1});

@@ -13,9 +13,10 @@ int connection_open(struct fs *fs);
 /* Any thread may send the next four notifications, but not with a file's lock held. They have no
  * effect on an inode that the kernel does not know, or after connection_close. */
 
-/* Expires the dentry `name` in the directory `parent`, so that the kernel looks it up again. Linux
- * before 6.2 drops the dentry instead. The call waits for the kernel's lock of the directory. */
-void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name);
+/* Expires the dentry `name` in the directory `parent`, so that the kernel looks it up again. With
+ * `drop`, and always before Linux 6.2, the kernel drops the dentry and the mounts below it instead.
+ * The call waits for the kernel's lock of the directory. */
+void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, bool drop);
 /* Invalidates an inode's attributes, and `size` bytes of its pages from `offset` on. A size of 0
  * reaches to the end of the file, and a negative offset leaves all pages. The call waits for the
  * kernel's locks of these pages. */

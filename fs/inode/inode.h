@@ -140,6 +140,9 @@ struct inode_dir {
 	char *left_path;            /* The malloc'ed path that the kernel had for the directory. */
 	atomic_uint expiring;       /* The number of queued expiries of that name. */
 	_Atomic int64_t expired_ns; /* The monotonic time when the last of them was done. */
+	/* The monotonic time when a LOOKUP last let the kernel cache a dentry that it may have had
+	 * already, or 0. */
+	_Atomic int64_t renewed_ns;
 	/* The state of the tree in which stale_dir.c last found no stale name at or above this
 	 * directory. It saves repeated checks. */
 	_Atomic uint64_t placed;

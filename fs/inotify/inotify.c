@@ -125,7 +125,7 @@ static struct inode *place_directory(struct fs *fs, struct inode *parent, const 
 		n = entry_dir(fs, parent, name, ino, INODE_NO_THREAD);
 		inode_hold(&fs->inodes, n);
 		inode_forget(&fs->inodes, n, 1);
-		connection_expire_entry(fs, inode_id(&fs->inodes, parent), name);
+		connection_expire_entry(fs, inode_id(&fs->inodes, parent), name, false);
 	}
 	inode_put(&fs->inodes, parent);
 	return n;

@@ -31,3 +31,8 @@ struct cluster *cluster_up_with_gate(int count, const char *options)
 {
 	return cluster_up_with("stalled_invalidation", count, options);
 }
+
+struct cluster *cluster_up_with_late_entry(int count, const char *options)
+{
+	return cluster_up_with("late_entry", count, options);
+}

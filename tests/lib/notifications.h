@@ -9,5 +9,7 @@
 struct cluster *cluster_up_without_notifications(int count, const char *options);
 /* Like cluster_up, but a test can stall invalidations (tests/cluster/stalled_invalidation.c). */
 struct cluster *cluster_up_with_gate(int count, const char *options);
+/* Like cluster_up, but a test can delay a reply to a LOOKUP (tests/cluster/late_entry.c). */
+struct cluster *cluster_up_with_late_entry(int count, const char *options);
 
 #endif

@@ -1,0 +1,88 @@
+/* Tests that a late reply to a LOOKUP does not revive the name that a directory has left. */
+#include "tests/lib/files.h"
+#include "tests/lib/notifications.h"
+#include "tests/lib/run.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static struct cluster *c;
+static int held = -1;
+static int gate = -1; /* Closing this descriptor delivers the late reply. */
+static pthread_t caller;
+
+static const char *at(int node, const char *name)
+{
+	return path("%s/%s", c->nodes[node].mount, name);
+}
+
+static bool reply_is_taken(void *unused)
+{
+	(void)unused;
+	return access(path("%s.gate", c->nodes[1].data), F_OK) != 0;
+}
+
+static bool look_up(void *unused)
+{
+	close(open(at(1, "live"), O_PATH));
+	return reply_is_taken(unused);
+}
+
+static void *look_up_until_delayed(void *unused)
+{
+	wait_until(look_up, NULL, CLUSTER_WAIT_MS);
+	return unused;
+}
+
+static void deliver_reply(void)
+{
+	close(gate);
+	gate = -1;
+	if (caller)
+		pthread_join(caller, NULL);
+	caller = 0;
+}
+
+static int teardown(void **state)
+{
+	deliver_reply();
+	close(held);
+	return cluster_teardown(state);
+}
+
+static void a_path_finds_the_new_directory_after_a_late_reply(void **state)
+{
+	(void)state;
+	c = cluster_up_with_late_entry(2, "timeout=30s");
+	const char *fifo = path("%s.gate", c->nodes[1].data);
+	assert_int_equal(mkdir(at(0, "first"), 0755), 0);
+	assert_int_equal(mkdir(at(0, "second"), 0755), 0);
+	assert_int_equal(file_write(at(0, "first/f"), "first"), 0);
+	assert_int_equal(file_write(at(0, "second/f"), "second"), 0);
+	held = open(at(1, "first"), O_RDONLY | O_DIRECTORY);
+	/* The kernel revalidates the new name of a moved directory until it may cache that name. */
+	assert_int_equal(rename(at(0, "first"), at(0, "live")), 0);
+	assert_int_equal(mkfifo(fifo, 0600), 0);
+	gate = open(fifo, O_RDWR | O_CLOEXEC);
+	assert_int_equal(pthread_create(&caller, NULL, look_up_until_delayed, NULL), 0);
+	assert_true(wait_until(reply_is_taken, NULL, CLUSTER_WAIT_MS));
+
+	assert_int_equal(
+		renameat2(AT_FDCWD, at(0, "second"), AT_FDCWD, at(0, "live"), RENAME_EXCHANGE), 0);
+	/* This call waits for the expiry, and uses up the one ESTALE that a thread gets. */
+	close(openat(held, "f", O_RDONLY));
+	deliver_reply();
+	assert_true(file_is(at(1, "live/f"), "second"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_path_finds_the_new_directory_after_a_late_reply,
+					  teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
