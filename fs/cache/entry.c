@@ -191,7 +191,9 @@ struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, u
 	struct inode *known = inode_find_dir(t, ino), *here = inode_at(t, parent, name);
 
 	dentry_inval_dir(fs, known);
-	bool apart = known && known != here && thread != INODE_NO_THREAD &&
+	/* A replay for inotify moves a directory in the table before the kernel does. So the kernel
+	 * may still use a name that is expiring, wherever the table has the directory. */
+	bool apart = known && (known != here || known->dir.expiring) && thread != INODE_NO_THREAD &&
 		     stale_dir_may_be_source(fs, known, thread);
 	inode_put(t, known);
 	inode_put(t, here);
