@@ -146,7 +146,7 @@ static void write_message(struct writer *out, const struct outgoing *response)
 	ProtobufCMessage *message = protobuf_c_message_unpack(response->type, NULL, response->size,
 							      response->packed.data);
 	if (!message)
-		abort();
+		abort_because("cannot unpack a response for the JSON gateway");
 	etcd_json_encode(out, message);
 	protobuf_c_message_free_unpacked(message, NULL);
 }
