@@ -472,11 +472,14 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 		n->dir.moved_by = 0;
 		n = NULL;
 	}
+	/* If the kernel has another directory at this name, it only drops that dentry, and repeats
+	 * the LOOKUP. That repetition does not mean that a move has failed. */
+	bool repeats = before && before != n && before->lookups && thread != INODE_NO_THREAD;
 	if (before && before != n)
 		dir_hide(t, before);
 	if (n) {
 		if (n->dir.moved_by || (n->parent != parent && n->lookups))
-			n->dir.moved_by = thread + 1;
+			n->dir.moved_by = repeats ? -1 : thread + 1;
 		n->lookups++;
 		if (n != before)
 			inode_move(t, n, parent, name);

@@ -124,7 +124,7 @@ struct inode_dir {
 	 * table's lock. */
 	atomic_bool apart;
 	/* The thread whose LOOKUP has given the directory another parent, plus 1. It is 0 once the
-	 * kernel is known to have moved the dentry. */
+	 * kernel is known to have moved the dentry, and -1 if it will try at the next LOOKUP. */
 	_Atomic pid_t moved_by;
 	/* True if this mount has removed or replaced the directory. It is set under the table's
 	 * lock. */

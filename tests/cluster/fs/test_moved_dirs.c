@@ -360,6 +360,22 @@ static void getcwd_follows_once_the_new_name_is_looked_up(void)
 	holds(wait_until(works_in, expected, CLUSTER_WAIT_MS));
 }
 
+static void getcwd_follows_to_a_name_that_another_directory_had(void)
+{
+	char expected[PATH_MAX];
+
+	works(mkdir(there("p"), 0755));
+	make_there("p/live", "old");
+	make_there("new", "new");
+	hold("p/live");
+	works(fchdir(hold("new")));
+	move_there("p/live", "p/old");
+	move_there("new", "p/live");
+	snprintf(expected, sizeof(expected), "%s", here("p/live"));
+	arrive();
+	holds(wait_until(works_in, expected, CLUSTER_WAIT_MS));
+}
+
 /* The kernel can move no dentry during a rename between directories, nor below itself. */
 static void a_directory_is_reached_where_the_kernel_cannot_move_it(void)
 {
@@ -477,8 +493,14 @@ static void run_rule(void **state)
 		cluster = mirrors_cluster(1, "timeout=30s");
 		node = mirror_up(cluster, mirror_key_file(cluster, 0, "all"), "1", mode->options);
 	} else if (!cluster) {
-		cluster = cluster_up(2, path("%s,publish_idle=0,timeout=30s", mode->options));
+		cluster_require();
+		cluster = cluster_new(2, "publish_idle=0,timeout=30s");
 		node = 1;
+		/* The tests check their results there, so that mount must not lag. */
+		for (int i = mode->lags ? node : 0; i <= node; i++)
+			snprintf(cluster->nodes[i].options, sizeof(cluster->nodes[i].options), "%s",
+				 mode->options);
+		cluster_start(cluster);
 	}
 	posix_start();
 	for (int fd = 0; fd < FDS_MAX; fd++)
@@ -509,6 +531,7 @@ int main(void)
 		TEST(a_removed_directory_never_becomes_its_successor),
 		TEST(new_files_follow_their_directory),
 		TEST(getcwd_follows_once_the_new_name_is_looked_up),
+		TEST(getcwd_follows_to_a_name_that_another_directory_had),
 		TEST(a_directory_is_reached_where_the_kernel_cannot_move_it),
 		TEST(one_machine_wins_the_rename_of_a_directory),
 		TEST(a_watch_follows_its_directory),
