@@ -194,7 +194,8 @@ struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, u
 	/* A replay for inotify moves a directory in the table before the kernel does. So the kernel
 	 * may still use a name that is expiring, wherever the table has the directory. */
 	bool apart = known && (known != here || known->dir.expiring) && thread != INODE_NO_THREAD &&
-		     stale_dir_may_be_source(fs, known, thread);
+		     (stale_dir_may_be_source(fs, known, thread) ||
+		      stale_dir_must_stay(fs, known, parent));
 	inode_put(t, known);
 	inode_put(t, here);
 	return apart ? inode_dir_apart(t, parent, name, ino)

@@ -356,6 +356,20 @@ bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 	       rewalk_has_dir(&fs->rewalks, thread, n->number, 2, clock_mono_ns() - IN_FLIGHT_NS);
 }
 
+bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *parent)
+{
+	struct inode *above = inode_parent(&fs->inodes, n);
+	bool second = above != parent && above->ino == parent->ino;
+
+	while (second && above && !may_be_stale(above, clock_mono_ns(), IN_FLIGHT_NS)) {
+		struct inode *next = inode_parent(&fs->inodes, above);
+		inode_put(&fs->inodes, above);
+		above = next;
+	}
+	inode_put(&fs->inodes, above);
+	return second && above;
+}
+
 bool stale_dir_found(const struct request *rq, struct inode *n)
 {
 	struct rewalks *t = &rq->fs->rewalks;

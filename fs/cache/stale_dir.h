@@ -52,6 +52,10 @@ bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id);
  * directory `n`, under a name that `n` has lost. If that LOOKUP returned `n`, the kernel would
  * report success without sending the rename. */
 bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread);
+/* Returns whether the directory `n` must not move to `parent`, which is a second inode of its own
+ * parent. It must stay while a name above it is stale. Otherwise the calls that have passed that
+ * name would no longer be recognized. */
+bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *parent);
 /* Records that a reply gives the caller a name of the directory `n`. Returns whether the kernel may
  * cache that name. */
 bool stale_dir_found(const struct request *rq, struct inode *n);
