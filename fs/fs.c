@@ -464,6 +464,7 @@ void fs_free(struct fs *fs)
 	 * may have added one since. So this is repeated, while the FUSE session that the streams'
 	 * poll handles need still exists. */
 	streams_end(fs->streams);
+	inotify_end(fs->inotify);
 	event_thread_end(fs->changes);
 	dentry_inval_end(fs);
 	/* Stopping the page invalidation thread also answers the requests that were waiting for an
@@ -472,7 +473,6 @@ void fs_free(struct fs *fs)
 	ASSERT(fs->in_flight == 0);
 	if (fs->session)
 		connection_free(fs);
-	inotify_end(fs->inotify);
 	own_revisions_free(fs->own_revisions);
 	fuse_set_log_func(NULL);
 	handles_drop(fs);

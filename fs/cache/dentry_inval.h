@@ -25,6 +25,9 @@ void dentry_inval_queue(struct fs *fs, struct inode *parent, const char *name,
 /* Queues the dentry of the directory `n` for expiry, ahead of all files, if the kernel may have it
  * cached and the store no longer has the directory there. `n` may be NULL, or a file. */
 void dentry_inval_dir(struct fs *fs, struct inode *n);
+/* Does the same for the directory `ino`. It then blocks until no directory's dentry is queued, or
+ * for half a second. */
+void dentry_inval_dir_and_wait(struct fs *fs, uint64_t ino);
 /* Calls `next` on another thread once no directory's dentry is queued, or after half a second. It
  * overwrites rq->after. */
 void dentry_inval_await(struct request *rq, request_step *next);

@@ -4,6 +4,7 @@
 #include "fs/inotify/internal.h"
 
 #include "base/log.h"
+#include "fs/cache/dentry_inval.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/event_thread.h"
 #include "fs/cache/known_names.h"
@@ -76,6 +77,10 @@ const struct fuse_lowlevel_ops *inotify_operations(struct inotify *i)
 
 static void replay_begin(struct inotify *i, const struct replay *s)
 {
+	/* rename(2) and rmdir(2) lock the parent, and then wait for the requests in the directory.
+	 * Those may be waiting for an expiry, which needs the parent's lock. */
+	if (S_ISDIR(s->name.mode))
+		dentry_inval_dir_and_wait(i->fs, s->name.ino);
 	struct replay *to = inotify_replay_lock(i);
 
 	*to = *s;
