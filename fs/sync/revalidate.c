@@ -12,6 +12,7 @@
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
 #include "fs/sync/fence.h"
+#include "fs/sync/idle_timer.h"
 #include "fs/sync/writeback.h"
 
 #include <errno.h>
@@ -418,7 +419,7 @@ static void revalidate_root(void *ctx, uint64_t revision)
 
 static int run_idle_timer(void *ctx)
 {
-	return writeback_run_timer(ctx);
+	return idle_timer_run(ctx);
 }
 
 static bool is_unlinked(struct inode *n)

@@ -7,38 +7,19 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/cache/event_thread.h"
 #include "fs/cache/mapping.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/caller.h"
 #include "fs/sync/fence.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/idle_timer.h"
 #include "fs/sync/lock_lease.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
-
-/* The idle timer checks dirty files this many times in each publish_idle= period. */
-#define CHECKS_PER_IDLE 4
-/* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
-#define WRITEBACK_RETRY_NS INT64_C(1000000000)
-/* The idle timer skips a file for this long after it was created or truncated. Other machines then
- * don't see a part of the file while its writer pauses. */
-#define EMPTIED_NS INT64_C(60000000000)
-/* The idle timer renews the reservation of a new file's name at this age. It ends at 60 seconds. */
-#define RENEW_NS INT64_C(10000000000)
-
-/* Arms the timer that writes back idle dirty files. It wakes the event thread, which runs that
- * timer and sleeps while no file is dirty. */
-static void arm_idle_timer(struct fs *fs)
-{
-	if (!atomic_exchange(&fs->writeback_timer, true))
-		event_thread_wake(fs->changes);
-}
 
 void writeback_mark_dirty(struct fs *fs, struct inode *n)
 {
@@ -50,7 +31,7 @@ void writeback_mark_dirty(struct fs *fs, struct inode *n)
 	n->writeback.marked = true;
 	bool first = inode_mark_changed(&fs->inodes, n);
 	if ((first && fs->config.publish_idle_ns) || n->creation.reservation)
-		arm_idle_timer(fs);
+		idle_timer_arm(fs);
 }
 
 bool writeback_has_failed(const struct inode *n)
@@ -112,6 +93,11 @@ static void send_reserve(struct fs *fs, uint64_t reservation, uint8_t flags)
 void writeback_release_name(struct fs *fs, uint64_t reservation)
 {
 	send_reserve(fs, reservation, 0);
+}
+
+void writeback_renew_name(struct fs *fs, uint64_t reservation)
+{
+	send_reserve(fs, reservation, RESERVE_RENEWS);
 }
 
 uint64_t writeback_unlink(struct fs *fs, struct inode *n)
@@ -759,7 +745,7 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 		n->writeback.lost = 0;
 	pthread_mutex_unlock(&n->file.lock);
 	if (again)
-		arm_idle_timer(fs);
+		idle_timer_arm(fs);
 	if (!again || !known)
 		log_error("what was written to inode %llu could not be published, and nobody waits "
 			  "to hear it: error %d%s",
@@ -797,72 +783,6 @@ void writeback_background(struct fs *fs, struct inode *n)
 void writeback_deferred(struct fs *fs, struct inode *n)
 {
 	start_in_background(fs, n, true);
-}
-
-/* Returns whether the idle timer should skip a file that was recently created or truncated. */
-static bool is_being_filled(const struct inode *n, int64_t now_ns)
-{
-	return n->writeback.emptied_ns && !n->writeback.needs_retry &&
-	       now_ns - n->writeback.emptied_ns < EMPTIED_NS;
-}
-
-/* Keeps the name of a new file reserved for as long as the file is not committed. Before format 5,
- * the command would release the name. The caller holds n->file.lock. */
-static void renew_reservation(struct fs *fs, struct inode *n, int64_t now_ns)
-{
-	if (!n->creation.reservation || now_ns - n->creation.reserved_ns < RENEW_NS ||
-	    store_format(fs->store) < MVCC_FORMAT_INODES)
-		return;
-	n->creation.reserved_ns = now_ns;
-	send_reserve(fs, n->creation.reservation, RESERVE_RENEWS);
-}
-
-/* Starts a writeback of each file that has been idle for idle_ns. Returns whether the timer must
- * run again. */
-static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
-{
-	int64_t set_ns = fs->config.publish_idle_ns;
-	struct inode **changed;
-	bool waits = false;
-
-	size_t count = inodes_changed(&fs->inodes, &changed);
-	for (size_t i = 0; i < count; i++) {
-		struct inode *n = changed[i];
-		pthread_mutex_lock(&n->file.lock);
-		bool meant = (set_ns || n->writeback.needs_retry) && !writeback_has_failed(n);
-		bool due = meant && !n->writeback.in_flight &&
-			   now_ns - n->writeback.written_ns >= idle_ns &&
-			   !is_being_filled(n, now_ns);
-		/* The idle timer keeps running even for a file whose writeback has failed. A new
-		 * write to that file would not arm the timer again. */
-		waits = waits || meant || set_ns || n->creation.reservation;
-		renew_reservation(fs, n, now_ns);
-		pthread_mutex_unlock(&n->file.lock);
-		if (due)
-			writeback_background(fs, n);
-		inode_put(&fs->inodes, n);
-	}
-	free(changed);
-	return waits;
-}
-
-int writeback_run_timer(struct fs *fs)
-{
-	int64_t idle_ns = fs->config.publish_idle_ns ? fs->config.publish_idle_ns
-						     : WRITEBACK_RETRY_NS,
-		now_ns = clock_mono_ns();
-
-	if (fs->writeback_timer_ns && now_ns >= fs->writeback_timer_ns) {
-		fs->writeback_timer_ns = 0;
-		fs->writeback_timer = false;
-		if (write_back_idle_files(fs, idle_ns, now_ns))
-			fs->writeback_timer = true;
-	}
-	if (!fs->writeback_timer)
-		return -1;
-	if (!fs->writeback_timer_ns)
-		fs->writeback_timer_ns = now_ns + MIN(idle_ns / CHECKS_PER_IDLE, RENEW_NS);
-	return (int)((fs->writeback_timer_ns - now_ns) / 1000000) + 1;
 }
 
 /* Gives up the changes of a file that is not written back before the daemon ends. The caller holds

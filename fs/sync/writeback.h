@@ -59,9 +59,6 @@ bool writeback_is_replacing(const struct inode *n);
  * records whether a user other than the creator has done so. Returns false if the caller must first
  * wait for the writeback in flight. Takes n->file.lock. */
 bool writeback_note_user(struct inode *n, uint32_t uid);
-/* Runs the idle timer, which starts the writebacks that are due. Returns the milliseconds until the
- * next call, or -1 if the timer is not armed. */
-int writeback_run_timer(struct fs *fs);
 /* Discards the pending changes that are not in flight, after their writer has got an error. `told`
  * is that writer's handle, or NULL. Does nothing if other handles still write to the file. A file
  * that was never committed loses its name. The caller holds n->file.lock. */
@@ -79,6 +76,8 @@ void writeback_await(struct request *rq, request_step *next);
 uint64_t writeback_unlink(struct fs *fs, struct inode *n);
 /* Releases the reservation of a new file's name, in the background. */
 void writeback_release_name(struct fs *fs, uint64_t reservation);
+/* Renews the reservation of a new file's name, in the background. This needs format 5. */
+void writeback_renew_name(struct fs *fs, uint64_t reservation);
 
 /* Ends the work on all dirty files at unmount. It writes back the files that are closed, drops the
  * changes of the others, and withdraws their held saves. If the connection was lost, the kernel may
