@@ -224,6 +224,14 @@ bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread)
 	return count == OPENERS_MAX;
 }
 
+bool handle_has_changes(const struct handle *h)
+{
+	const struct inode *n = h->inode;
+
+	return h->wrote > n->writeback.published ||
+	       (h->mappable && n->mapping.wrote > n->writeback.published);
+}
+
 static bool handle_is_finished(const struct handle *h)
 {
 	return h->may_end_empty && h->inode->file.version &&

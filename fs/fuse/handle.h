@@ -118,6 +118,9 @@ bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid);
 bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread);
 /* Returns whether two threads belong to one process. It reads /proc, which is slow. */
 bool handle_same_process(pid_t thread, pid_t other);
+/* Returns whether the file has uncommitted changes that were made through this handle. The caller
+ * holds the inode's file.lock. */
+bool handle_has_changes(const struct handle *h);
 /* Returns whether a handle other than `but` (which may be NULL) is still writing the file. A closed
  * handle whose changes are all written back does not count, since its RELEASE may just be late. The
  * caller holds n->file.lock. */

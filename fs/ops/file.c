@@ -308,19 +308,9 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 		writeback_by_handle(file_request(req, ino, file), sync_reply);
 }
 
-/* Returns whether the file has uncommitted changes that were made through this handle. The caller
- * holds the inode's file.lock. */
-static bool has_own_changes(const struct handle *h)
-{
-	const struct inode *n = h->inode;
-
-	return h->wrote > n->writeback.published ||
-	       (h->mappable && n->mapping.wrote > n->writeback.published);
-}
-
 static bool closes_own_changes(const struct request *rq)
 {
-	return has_own_changes(rq->handle);
+	return handle_has_changes(rq->handle);
 }
 
 /* Returns whether a FLUSH waits for the cluster. Any close may be the last one, so each waits for
@@ -330,7 +320,7 @@ static bool flush_waits(const struct handle *h)
 {
 	const struct inode *n = h->inode;
 
-	if (!has_own_changes(h))
+	if (!handle_has_changes(h))
 		return false;
 	if (n->writeback.in_flight && h->wrote <= n->writeback.generation)
 		return true;
@@ -377,7 +367,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	 * file. */
 	if (error)
 		writeback_discard(fs, n, h);
-	else if (h->writes && !waits && !unlocks)
+	else if (h->writes && !waits && !unlocks && !writeback_is_refused(n))
 		n->writeback.failed = false;
 	h->may_end_empty = h->flushed = true;
 	pthread_mutex_unlock(&n->file.lock);

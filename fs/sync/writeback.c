@@ -39,6 +39,23 @@ bool writeback_has_failed(const struct inode *n)
 	return n->writeback.failed && !n->writeback.failed_in_child;
 }
 
+bool writeback_is_refused(const struct inode *n)
+{
+	bool refused = false;
+
+	/* Pending attributes, and the changes of a released handle, can be anybody's. */
+	if (n->file.attr.mask || n->writeback.unreported || write_buffer_empty(&n->file.written))
+		return false;
+	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		if (!handle_has_changes(h))
+			continue;
+		if (!h->refused)
+			return false;
+		refused = true;
+	}
+	return refused;
+}
+
 void writeback_note_emptied(struct inode *n, bool appends)
 {
 	if (!appends && !n->writeback.emptied_ns)
@@ -115,8 +132,11 @@ uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told)
 {
 	struct file *f = &n->file;
+	bool shared = handle_others_write(n, told);
 
-	if (!(n->writeback.in_flight || file_pending(f)) || handle_others_write(n, told))
+	if (!(n->writeback.in_flight || file_pending(f)))
+		return;
+	if (shared && !(told && told->refused && writeback_is_refused(n)))
 		return;
 	if (f->attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
@@ -134,7 +154,7 @@ void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told
 		return;
 	}
 	n->writeback.needs_retry = false;
-	if (!f->version && !f->unlinked) {
+	if (!f->version && !f->unlinked && !shared) {
 		uint64_t reservation = writeback_unlink(fs, n);
 		if (reservation)
 			writeback_release_name(fs, reservation);

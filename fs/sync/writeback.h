@@ -52,6 +52,9 @@ void writeback_note_emptied(struct inode *n, bool appends);
 /* Returns whether a writer has got an error for the pending changes. The idle timer skips such a
  * file. The caller holds n->file.lock. */
 bool writeback_has_failed(const struct inode *n);
+/* Returns whether all pending changes come from handles that had a write refused. The caller holds
+ * n->file.lock. */
+bool writeback_is_refused(const struct inode *n);
 /* Returns whether a writer has emptied the file, and is still filling it. The caller holds
  * n->file.lock. */
 bool writeback_is_replacing(const struct inode *n);
@@ -60,8 +63,9 @@ bool writeback_is_replacing(const struct inode *n);
  * wait for the writeback in flight. Takes n->file.lock. */
 bool writeback_note_user(struct inode *n, uint32_t uid);
 /* Discards the pending changes that are not in flight, after their writer has got an error. `told`
- * is that writer's handle, or NULL. Does nothing if other handles still write to the file. A file
- * that was never committed loses its name. The caller holds n->file.lock. */
+ * is that writer's handle, or NULL. Does nothing if other handles still write to the file, unless
+ * only handles with a refused write have changed it. A file that was never committed loses its name
+ * with its last writer. The caller holds n->file.lock. */
 void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told);
 /* Call this after a handle is closed. It drops the buffered data and cached pages that no other
  * handle needs. The caller holds n->file.lock. */

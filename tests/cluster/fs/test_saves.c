@@ -199,6 +199,24 @@ static void a_writers_mode_undoes_no_later_chmod(void **state)
 	assert_int_equal(stat_of(1, "f").st_mode & 07777, 0644);
 }
 
+static void an_idle_open_file_publishes_no_refused_save(void **state)
+{
+	const char *names[] = {"f", "new"}, *texts[] = {"old+", "+"};
+
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0,max_file=4096");
+	for (int i = 0; i < 2; i++) {
+		int fd = open_at(0, names[i], O_WRONLY | O_CREAT | O_TRUNC);
+		int idle = open_at(0, names[i], O_RDWR | O_APPEND);
+		put(fd, "half");
+		assert_int_equal(pwrite(fd, "x", 1, 4096), -1);
+		assert_int_equal(close(fd), -1);
+		put(idle, "+");
+		assert_int_equal(close(idle), 0);
+		expect(1, names[i], texts[i]);
+	}
+}
+
 /* --- a truncation yields --- */
 
 static void a_truncation_yields_to_a_later_save(void **state)
@@ -454,6 +472,7 @@ int main(void)
 		STORY(a_close_publishes_no_truncation_of_another_open_file),
 		STORY(truncate_waits_although_another_program_has_the_file_open),
 		STORY(a_writers_mode_undoes_no_later_chmod),
+		STORY(an_idle_open_file_publishes_no_refused_save),
 		STORY(a_truncation_yields_to_a_later_save),
 		STORY(but_not_to_an_earlier_one),
 		STORY(nor_to_an_earlier_one_that_has_created_the_file),

@@ -217,6 +217,8 @@ static void nothing_is_published_between_a_refused_write_and_the_close(void **st
 	int fd = open(path("%s/f", here), O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, "new", 3), 3);
 	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
+	/* The close of an open file that has written nothing changes nothing. */
+	assert_int_equal(close(open(path("%s/f", here), O_RDWR | O_CLOEXEC)), 0);
 	int later = open(path("%s/later", here), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
 	assert_int_equal(write(later, "text", 4), 4);
 	expect_soon(path("%s/later", there), "text");
