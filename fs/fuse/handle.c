@@ -257,10 +257,5 @@ bool handle_may_write_back(const struct handle *h, pid_t thread)
 
 bool handle_closed_by_opener(const struct handle *h, pid_t thread)
 {
-	char name[64];
-
-	if (thread <= 0 || h->opener <= 0 || handle_same_process(thread, h->opener))
-		return true;
-	snprintf(name, sizeof(name), "/proc/%d", (int)h->opener);
-	return access(name, F_OK) != 0 && errno == ENOENT;
+	return thread <= 0 || h->opener <= 0 || handle_same_process(thread, h->opener);
 }

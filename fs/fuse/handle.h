@@ -129,7 +129,7 @@ bool handle_others_write(const struct inode *n, const struct handle *but);
  * not write back what another process is still writing. The caller holds the inode's file.lock. */
 bool handle_may_write_back(const struct handle *h, pid_t thread);
 /* Returns whether `thread` belongs to the process that opened the file. It also returns true if
- * either thread id is unknown, or if the opener has exited. */
+ * either thread id is unknown. It returns false once the opening thread has exited. */
 bool handle_closed_by_opener(const struct handle *h, pid_t thread);
 
 #endif

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -215,6 +216,44 @@ static void an_idle_open_file_publishes_no_refused_save(void **state)
 		assert_int_equal(close(idle), 0);
 		expect(1, names[i], texts[i]);
 	}
+}
+
+struct opener {
+	const char *name;
+	pid_t thread;
+	int fd;
+};
+
+static void *open_and_exit(void *ctx)
+{
+	struct opener *o = ctx;
+
+	o->thread = gettid();
+	o->fd = open(o->name, O_WRONLY | O_TRUNC | O_CLOEXEC);
+	return NULL;
+}
+
+static bool has_exited(void *ctx)
+{
+	const struct opener *o = ctx;
+	return access(path("/proc/%d", (int)o->thread), F_OK) != 0;
+}
+
+static void a_save_stays_whole_after_the_opening_thread_has_exited(void **state)
+{
+	pthread_t thread;
+
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	struct opener o = {.name = at(0, "f")};
+	assert_int_equal(pthread_create(&thread, NULL, open_and_exit, &o), 0);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	assert_true(wait_until(has_exited, &o, CLUSTER_WAIT_MS));
+	assert_int_equal(save_in_child(o.fd, "a"), 0);
+	expect(1, "f", "old");
+	put(o.fd, "b");
+	assert_int_equal(close(o.fd), 0);
+	expect(1, "f", "ab");
 }
 
 /* --- a truncation yields --- */
@@ -473,6 +512,7 @@ int main(void)
 		STORY(truncate_waits_although_another_program_has_the_file_open),
 		STORY(a_writers_mode_undoes_no_later_chmod),
 		STORY(an_idle_open_file_publishes_no_refused_save),
+		STORY(a_save_stays_whole_after_the_opening_thread_has_exited),
 		STORY(a_truncation_yields_to_a_later_save),
 		STORY(but_not_to_an_earlier_one),
 		STORY(nor_to_an_earlier_one_that_has_created_the_file),
