@@ -212,7 +212,7 @@ static int punch_hole(struct fs *fs, struct handle *h, uint64_t offset, uint64_t
 }
 
 /* Implements fallocate(2) without reserving space. Mode 0 only grows the file. Like ftruncate(2),
- * it waits for a writeback in flight, which may reveal appends by other machines. */
+ * each mode waits for a writeback in flight, which may reveal appends by other machines. */
 static void fallocate_file(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -225,17 +225,16 @@ static void fallocate_file(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	if (!rq->flags)
-		revalidate_before_truncation(fs, n, COMMAND_NO_TRUNCATE);
+	revalidate_before_truncation(fs, n, COMMAND_NO_TRUNCATE);
 	if (fence_write(fs, n, rq->handle, rq->handle->uid) != 0)
 		error = -EIO;
-	else if (rq->flags == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
+	else if (end > file_size(&n->file) && n->writeback.in_flight)
+		waits = true;
+	else if (rq->flags & FALLOC_FL_PUNCH_HOLE)
 		error = record_write_result(
 			fs, rq->handle,
 			punch_hole(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
-	else if (rq->flags)
-		error = -EOPNOTSUPP;
-	else if (end > file_size(&n->file) && !(waits = n->writeback.in_flight) &&
+	else if (end > file_size(&n->file) &&
 		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0))) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = record_write_result(fs, rq->handle, file_truncate(&n->file, end, rq->uid));
@@ -255,10 +254,10 @@ void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t 
 	rq->flags = (unsigned)mode;
 	rq->offset = offset;
 	rq->size = (size_t)size;
-	if (mode == 0)
+	if (mode == 0 || mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
 		writeback_before_truncation(rq, fallocate_file);
 	else
-		fallocate_file(rq, 0);
+		request_reply(rq, -EOPNOTSUPP);
 }
 
 /* All files except @watch are always ready for reading and writing, as on any file system. */

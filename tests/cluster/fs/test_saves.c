@@ -346,6 +346,22 @@ static void the_loser_of_a_lock_leaves_the_winners_pid_file(void **state)
 	expect(1, "f", "pid");
 }
 
+static void a_hole_reaches_all_of_an_earlier_save(void **state)
+{
+	char found[8];
+
+	(void)state;
+	start(2, "timeout=20s,publish_idle=0");
+	int fd = open_at(0, "f", O_WRONLY);
+	assert_int_equal(file_write(at(1, "f"), "earlier"), 0);
+	assert_int_equal(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 1, 5), 0);
+	assert_int_equal(close(fd), 0);
+	fd = open_at(1, "f", O_RDONLY);
+	assert_int_equal(read(fd, found, sizeof(found)), 7);
+	assert_int_equal(close(fd), 0);
+	assert_memory_equal(found, "e\0\0\0\0\0r", 7);
+}
+
 /* --- a daemon stops --- */
 
 static void a_stop_publishes_closed_files_and_no_open_one(void **state)
@@ -518,6 +534,7 @@ int main(void)
 		STORY(nor_to_an_earlier_one_that_has_created_the_file),
 		STORY(nor_to_one_that_its_machine_has_not_heard_of),
 		STORY(the_loser_of_a_lock_leaves_the_winners_pid_file),
+		STORY(a_hole_reaches_all_of_an_earlier_save),
 		STORY(a_stop_publishes_closed_files_and_no_open_one),
 		STORY(nor_a_file_whose_writer_gives_up_during_the_stop),
 		STORY(a_forced_unmount_empties_no_file),
