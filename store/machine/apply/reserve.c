@@ -6,6 +6,7 @@
 #include "store/machine/state/user_share.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 /* Expired reservations are swept out when the number of reservations is a multiple of this
  * value. */
@@ -86,18 +87,33 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 	return slot < RESERVATIONS_MAX;
 }
 
+/* Returns how much weight a rename may add to the reservations. Half of the table stays free, so
+ * that no user can fill it by renames. */
+static uint32_t room_for_moves(const struct plan *p)
+{
+	const struct reservations *all = p->reservations;
+	uint32_t room = p->format5 ? RESERVATIONS_MAX / 2 : 0;
+	for (uint32_t slot = 0; slot < all->end; slot++)
+		if (all->slots[slot].key.data && slot_is_live(p, slot))
+			room -= MIN(room, reserve_weight(p, all->slots[slot].key.size));
+	return room;
+}
+
 /* Plans to move a name that open(O_EXCL) has reserved, because its directory `from` is renamed to
- * `to`. The reservation ends instead if the new path is too long, or would count for more in the
- * table. */
-static void move_reservation(struct plan *p, uint32_t slot, struct span from, struct span to)
+ * `to`. The reservation ends instead if the new path is too long, or adds more weight than is left
+ * in `room`. */
+static void move_reservation(struct plan *p, uint32_t slot, struct span from, struct span to,
+			     uint32_t *room)
 {
 	struct span key = p->reservations->slots[slot].key;
 	size_t rest = key.size - from.size;
-	if (to.size + rest > MVCC_KEY_MAX ||
-	    reserve_weight(p, to.size + rest) > reserve_weight(p, key.size)) {
+	uint32_t weight = reserve_weight(p, to.size + rest);
+	uint32_t more = weight - MIN(weight, reserve_weight(p, key.size));
+	if (to.size + rest > MVCC_KEY_MAX || more > (slot_is_live(p, slot) ? *room : 0)) {
 		writer_u32(&p->unreserved, slot);
 		return;
 	}
+	*room -= more;
 	writer_u32(&p->reserved_moves, slot);
 	writer_u32(&p->reserved_moves, (uint32_t)(to.size + rest));
 	writer_raw(&p->reserved_moves, to.data, to.size);
@@ -107,14 +123,15 @@ static void move_reservation(struct plan *p, uint32_t slot, struct span from, st
 void plan_move_reserved(struct plan *p, struct span from, struct span to)
 {
 	const struct reservations *all = p->reservations;
+	uint32_t room = room_for_moves(p);
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		struct span key = all->slots[slot].key;
 		if (!key.data)
 			continue;
 		if (key_is_below(key, from))
-			move_reservation(p, slot, from, to);
+			move_reservation(p, slot, from, to, &room);
 		else if (key_is_below(key, to) && p->swap)
-			move_reservation(p, slot, to, from);
+			move_reservation(p, slot, to, from, &room);
 		/* The reserved name lies in a directory that this rename replaces, or that was
 		 * removed earlier. So the reservation ends. */
 		else if (key_is_below(key, to))

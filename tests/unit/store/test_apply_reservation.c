@@ -396,6 +396,36 @@ static void a_directory_takes_along_what_is_reserved_in_it(void **state)
 	assert_int_equal(reserve(&b, "moved/sub/f"), 0);
 }
 
+/* Reserves names in a new directory, and gives it a long name. Returns how many stay reserved. */
+static int kept_by_long_rename(struct node *n, int count, bool format5)
+{
+	char name[256], key[300];
+	int kept = 0;
+	make_dir(n->w, "d");
+	for (int i = 0; i < count; i++) {
+		snprintf(key, sizeof(key), "d/%d", i);
+		reserved(n, key);
+	}
+	uint64_t last = n->sequence;
+	snprintf(name, sizeof(name), "%0255d", count);
+	assert_int_equal(ISSUE(n, .type = COMMAND_RENAME, .key = text("d"), .key2 = text(name),
+			       .checks.present = true, .format5 = format5),
+			 0);
+	snprintf(key, sizeof(key), "%s/0", name);
+	assert_true(!format5 || reserve(n, key) == -EEXIST);
+	for (int i = 0; i < count; i++)
+		kept += cancel(n, last - (uint64_t)i) == 0;
+	return kept;
+}
+
+static void a_longer_path_stays_reserved_while_half_the_table_is_free(void **state)
+{
+	struct node a = node_of(*state, 11);
+	assert_int_equal(kept_by_long_rename(&a, 1, false), 0);
+	assert_int_equal(kept_by_long_rename(&a, 2, true), 2);
+	assert_int_equal(kept_by_long_rename(&a, 1100, true), RESERVATIONS_MAX / 2 - 1100);
+}
+
 static void a_directory_with_nothing_but_reservations_is_empty(void **state)
 {
 	struct world *w = *state;
@@ -619,6 +649,7 @@ int main(void)
 		RULE(reservations_are_those_of_the_store_once_it_is_another),
 		RULE(an_operation_that_is_sent_twice_reserves_once),
 		RULE(a_directory_takes_along_what_is_reserved_in_it),
+		RULE(a_longer_path_stays_reserved_while_half_the_table_is_free),
 		RULE(a_directory_with_nothing_but_reservations_is_empty),
 		RULE(their_number_is_bounded_and_dead_ones_make_room),
 		RULE(each_user_has_a_share_of_them),
