@@ -5,6 +5,8 @@
  * and nobody would ever delete it. */
 #include "store/machine/apply/tree.h"
 
+#include "store/machine/kv/key.h"
+
 static struct wanted *swap_parent_of(struct swap *s, struct span key)
 {
 	const struct wanted *parent = key.size > 0 ? swap_find(s, key_parent(key)) : NULL;
@@ -75,6 +77,50 @@ static void swap_leave_empty_directories(struct swap *s)
 	}
 }
 
+struct living_search {
+	struct leases *leases;
+	bool found;
+};
+
+static int swap_note_living(void *ctx, const struct record *r)
+{
+	struct living_search *search = ctx;
+	return search->found = leases_has_key(search->leases, r->key);
+}
+
+/* Returns true if a path has the file type of `mode` now, and stays because of a lease. */
+static bool swap_keeps(struct swap *s, struct span key, uint32_t mode)
+{
+	struct living_search search = {.leases = s->p->leases};
+	struct record now = swap_past(s, key, 0);
+	bool same_type = (now.mode & S_IFMT) == (mode & S_IFMT);
+	record_done(&now);
+	if (!same_type)
+		return false;
+	const struct wanted *w = swap_find(s, key);
+	plan_checked(s->p, tree_each(s->p->m, key, (struct span){0}, 0, swap_note_living, &search));
+	return search.found || (w && swap_leaves(s, w));
+}
+
+/* Leaves out the entries whose other spelling stays, because they could hide a living key from
+ * etcd's clients. spelling.c refuses other such commits, but an automatic undo must not fail. */
+static void swap_leave_second_spellings(struct swap *s)
+{
+	struct writer other = {0};
+	for (const struct wanted *w = s->wanted; w < s->wanted + s->count; w++) {
+		const struct wanted *parent = swap_parent_of(s, w->entry.key);
+		const uint32_t mode = w->entry.mode;
+		writer_clear(&other);
+		bool has_other = w->entry.key.size > 0 && (S_ISREG(mode) || S_ISDIR(mode)) &&
+				 kv_other_spelling(w->entry.key, S_ISDIR(mode), &other) &&
+				 other.size <= MVCC_KEY_MAX;
+		if ((parent && parent->left) ||
+		    (has_other && swap_keeps(s, (struct span){other.data, other.size}, mode)))
+			s->wanted[w->first].left = true;
+	}
+	writer_free(&other);
+}
+
 void swap_leave_leased(struct swap *s)
 {
 	for (struct reader r = reader_over(s->unwanted.data, s->unwanted.size); reader_left(&r);) {
@@ -88,6 +134,10 @@ void swap_leave_leased(struct swap *s)
 		    swap_would_revive(s, w))
 			s->wanted[w->first].left = true;
 	}
+	/* If the first round leaves out the file `a`, a directory `a` stays in its place. The
+	 * second round then leaves out the directory `%a`. */
+	for (int round = 0; round < 2 && s->draft->undo_ns != 0; round++)
+		swap_leave_second_spellings(s);
 	for (const struct wanted *w = s->wanted; w < s->wanted + s->count; w++)
 		if (swap_leaves(s, w))
 			swap_report_left(s, w->entry.key);

@@ -195,6 +195,28 @@ static void the_undo_of_a_publish_keeps_the_living_and_revives_none(void **state
 	assert_true(is_there(w, "t/second"));
 }
 
+static void the_undo_of_a_publish_gives_no_key_a_second_path(void **state)
+{
+	struct world *w = *state;
+	grant(w, LEASE);
+	put_with(w, "t/a", "old", 0);
+	put_with(w, "t/%a/k", "old", 0);
+	put_with(w, "t/b/k", "old", 0);
+	put_with(w, "t/%b=", "old", 0);
+	put_with(w, "t/c", "old", 0);
+	publish(w, "t/%c=", "new", 60);
+	put_with(w, "t/a/k", "new", 0);
+	put_with(w, "t/%a=", "alive", LEASE);
+	put_with(w, "t/b", "new", 0);
+	put_with(w, "t/%b/k", "alive", LEASE);
+	end_lease(w, DRAFT);
+	assert_content(w, "t/%a=", "alive");
+	assert_content(w, "t/%b/k", "alive");
+	assert_true(S_ISDIR(stat_of(w, "t/a").mode) && S_ISREG(stat_of(w, "t/b").mode));
+	assert_false(is_there(w, "t/%a") || is_there(w, "t/%b=") || is_there(w, "t/%c="));
+	assert_content(w, "t/c", "old");
+}
+
 static void keys_keep_their_leases_when_a_directory_above_moves(void **state)
 {
 	struct world *w = *state;
@@ -239,6 +261,7 @@ int main(void)
 		STORY(a_lease_that_ends_during_a_publish_takes_its_key),
 		STORY(a_publish_leaves_out_the_copy_of_a_dead_key),
 		STORY(the_undo_of_a_publish_keeps_the_living_and_revives_none),
+		STORY(the_undo_of_a_publish_gives_no_key_a_second_path),
 		STORY(keys_keep_their_leases_when_a_directory_above_moves),
 		STORY(no_key_gets_the_lease_of_a_draft),
 	};
