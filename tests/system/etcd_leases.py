@@ -50,8 +50,9 @@ class World:
 
     def ctl(self, *arguments):
         """Runs tallyctl, which may refuse. Returns its output, or None after a refusal."""
-        result = subprocess.run([self.tallyctl, *map(str, arguments)], cwd=self.mount,
-                                stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        result = subprocess.run([self.tallyctl, "--timeout", "50s", *map(str, arguments)],
+                                cwd=self.mount, stdin=subprocess.DEVNULL, capture_output=True,
+                                text=True)
         assert result.returncode in (0, 1), f"{arguments}: {result}"
         self.done[arguments[0]] += result.returncode == 0
         self.done["left alone"] += "because of a lease" in result.stderr
@@ -61,6 +62,8 @@ class World:
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         answer = self.call("kv/range", key=b64(prefix.encode()), range_end=b64(end.encode()),
                            **more)
+        names = [pair["key"] for pair in answer.get("kvs", [])]
+        assert len(names) == len(set(names)), f"a key has two paths: {answer}"
         return {base64.b64decode(pair["key"]).decode():
                 Key(base64.b64decode(pair.get("value", "")), int(pair.get("lease", 0)),
                     int(pair["create_revision"])) for pair in answer.get("kvs", [])}
@@ -146,16 +149,18 @@ class World:
         """Renames a directory, and back. That makes new keys, so locks must have no waiters."""
         if not os.path.isdir(f"{self.mount}/app") or any(q[1:] for q in self.queues.values()):
             return
-        os.rename(f"{self.mount}/app", f"{self.mount}/moved")
+        # The name is new each time, because an undo can bring back an earlier one.
+        moved = f"{self.mount}/app.{self.revision}"
+        os.rename(f"{self.mount}/app", moved)
         self.end_session()
-        os.rename(f"{self.mount}/moved", f"{self.mount}/app")
+        os.rename(moved, f"{self.mount}/app")
         self.keys("app/")
         self.living = {name: key._replace(created=self.revision)
                        for name, key in self.living.items()}
         self.done["rename"] += 1
 
     def check(self):
-        found = {name: key for name, key in self.keys("app/").items()
+        found = {name: key for name, key in self.keys("app").items()
                  if key.value.startswith(ALIVE) or key.lease}
         assert found == self.living, f"differences: {found.items() ^ self.living.items()}"
         for lock, queue in self.queues.items():

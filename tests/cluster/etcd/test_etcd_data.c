@@ -22,19 +22,6 @@ static const char prelude[] =
 
 static int ports[CLUSTER_NODES_MAX];
 
-static struct cluster *etcd_up(int count, const char *options)
-{
-	cluster_require();
-	struct cluster *c = cluster_new(count, options);
-	for (int i = 0; i < count; i++) {
-		ports[i] = free_port();
-		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
-			 "etcd=127.0.0.1:%d,etcd_tls=off", ports[i]);
-	}
-	cluster_start(c);
-	return c;
-}
-
 /* Runs a script in the cluster's directory, and checks its output. $M is the last node's mount. */
 static void expect(const struct cluster *c, const char *script, const char *expected)
 {
@@ -42,7 +29,8 @@ static void expect(const struct cluster *c, const char *script, const char *expe
 	const struct cluster_node *last = &c->nodes[c->count - 1];
 	char *ctl = realpath(tallyctl_binary(), NULL);
 	const char *all = path("%sFIRST=127.0.0.1:%d LAST=127.0.0.1:%d M=%s; cd %s\n"
-			       "CTL='%s --endpoints %s'; ctl() { $CTL \"$@\"; }\n%s",
+			       "CTL='%s --timeout 30s --endpoints %s'\n"
+			       "ctl() { $CTL \"$@\"; }\n%s",
 			       prelude, ports[0], ports[c->count - 1], last->mount, c->dir, ctl,
 			       last->data, script);
 	free(ctl);
@@ -61,11 +49,24 @@ static void await_format(const struct cluster *c)
 		       "");
 }
 
+static struct cluster *etcd_up(int count, const char *options)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(count, options);
+	for (int i = 0; i < count; i++) {
+		ports[i] = free_port();
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
+			 "etcd=127.0.0.1:%d,etcd_tls=off", ports[i]);
+	}
+	cluster_start(c);
+	await_format(c);
+	return c;
+}
+
 static void keys_and_files_show_each_other_s_changes(void **state)
 {
 	(void)state;
 	struct cluster *c = etcd_up(3, "etcd_root=r,inotify");
-	await_format(c);
 	expect(c,
 	       "e put /a/b 1; cat $M/r/%/a/b; ctl log r/%/a/b | grep -c "
 	       "'n1[[:space:]]*etcd[[:space:]]'",
@@ -138,7 +139,6 @@ static void a_dry_run_omits_the_keys_that_the_real_run_leaves_alone(void **state
 {
 	(void)state;
 	struct cluster *c = etcd_up(1, NULL);
-	await_format(c);
 	expect(c,
 	       "exec 3>&1 >/dev/null; id=$(e lease grant 600 | cut -d' ' -f2)\n"
 	       "e put app/setting good; e put --lease $id app/dead/a 1; cp -r $M/app copy\n"
@@ -199,7 +199,6 @@ static void compact_holds_on_all_nodes_and_leaves_the_history_of_the_files(void 
 {
 	(void)state;
 	struct cluster *c = etcd_up(3, "etcd_root=r");
-	await_format(c);
 	expect(c,
 	       "e put a 1; e put a 2; e compact 3; FIRST=$LAST\n"
 	       "e get --rev 2 a 2>&1 | grep -c '^Error: .*has been compacted'; e get --rev 3 a\n"
@@ -234,7 +233,6 @@ static void a_put_does_not_overtake_a_held_save(void **state)
 {
 	(void)state;
 	struct cluster *c = etcd_up(3, "timeout=50s,publish_idle=0");
-	await_format(c);
 	expect(c,
 	       path("e put k old; daemon=%d\n"
 		    "hold='exec 8>$0; printf held >&8; mkdir ready; exec sleep 600'\n"
@@ -250,7 +248,6 @@ static void calls_that_require_a_leader_end_on_a_node_without_one(void **state)
 {
 	(void)state;
 	struct cluster *c = etcd_up(2, NULL);
-	await_format(c);
 	expect(c,
 	       path("e put a 1; create='{\"create_request\":{\"key\":\"YQ==\"}}'\n"
 		    "json() { out=$1; shift; start $out curl -sN -d $create \"$@\" \\\n"
@@ -271,22 +268,20 @@ static void probes_that_ask_for_no_majority_succeed_without_one(void **state)
 {
 	(void)state;
 	struct cluster *c = etcd_up(2, "timeout=2s");
+	node_stop(c, 1);
 	expect(c,
-	       path("peer=%d; kill -STOP $peer\n"
-		    "for p in health readyz livez 'health?exclude=NOSPACE&serializable=true' \\\n"
-		    "  'readyz?exclude=linearizable_read' readyz/serializable_read \\\n"
-		    "  readyz/data_corruption\n"
-		    "do curl -so /dev/null -w '%%{http_code} ' \"http://$FIRST/$p\"; done\n"
-		    "kill -CONT $peer",
-		    (int)c->nodes[1].pid),
+	       "for p in health readyz livez 'health?exclude=NOSPACE&serializable=true' \\\n"
+	       "  'readyz?exclude=linearizable_read' readyz/serializable_read \\\n"
+	       "  readyz/data_corruption\n"
+	       "do curl -so /dev/null -w '%{http_code} ' \"http://$FIRST/$p\"; done",
 	       "503 503 200 200 200 200 200 ");
+	node_continue(c, 1);
 }
 
-static void reads_use_the_read_lease_and_are_serial_only_on_request(void **state)
+static void reads_use_the_read_lease(void **state)
 {
 	(void)state;
-	struct cluster *c = etcd_up(2, "consistency=leased,degraded=serial,timeout=2s");
-	await_format(c);
+	struct cluster *c = etcd_up(2, "consistency=leased,timeout=50s");
 	/* Reading @metrics counts as leased reads too, but as far fewer than 100. */
 	expect(c,
 	       "count() { sed -n 's/^tallyfs_leased_reads_total //p' $M/@metrics; }\n"
@@ -295,16 +290,24 @@ static void reads_use_the_read_lease_and_are_serial_only_on_request(void **state
 	       "for value in 1 2 3; do e put a $value >/dev/null\n"
 	       "  get 1 | grep -o '\"value\":[^,}]*'; done",
 	       "\"value\":\"MQ==\"\n\"value\":\"Mg==\"\n\"value\":\"Mw==\"\n");
-	expect(c,
-	       path("peer=%d; kill -STOP $peer; await 'grep -q \"read_lease: none\" $M/@status'\n"
-		    "post kv/range '{\"key\":\"YQ==\"}' | grep -c 'timed out' || :\n"
-		    "post kv/range '{\"key\":\"YQ==\",\"serializable\":true}' | grep -c Mw== || :\n"
-		    "cat $M/a || :; kill -CONT $peer",
-		    (int)c->nodes[0].pid),
-	       "1\n1\n3");
 }
 
-/* ETCD_REQUESTS=100000 makes a long run, without the other tests. */
+static void reads_are_serial_only_on_request(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(2, "consistency=leased,degraded=serial,timeout=2s");
+	/* On a busy machine, a put can take longer than this short timeout. */
+	expect(c, "FIRST=$LAST; await 'e put a 3 >/dev/null'", "");
+	node_stop(c, 0);
+	expect(c,
+	       "await 'grep -q \"read_lease: none\" $M/@status'\n"
+	       "post kv/range '{\"key\":\"YQ==\"}' | grep -c 'timed out'\n"
+	       "post kv/range '{\"key\":\"YQ==\",\"serializable\":true}' | grep -c Mw==; cat $M/a",
+	       "1\n1\n3");
+	node_continue(c, 0);
+}
+
+/* ETCD_REQUESTS=100000 makes a long run. TEST_ONLY='random_*' omits the other tests. */
 static void compare_with_etcd(const char *script)
 {
 	struct run_result r;
@@ -314,7 +317,6 @@ static void compare_with_etcd(const char *script)
 		skip();
 	}
 	struct cluster *c = etcd_up(3, "timeout=50s");
-	await_format(c);
 	run_command(&r,
 		    (const char *[]){"python3", "-B", script, ETCD_PROGRAM, c->dir,
 				     requests ? requests : "1500", path("%d", ports[0]),
@@ -343,7 +345,6 @@ static void history_commands_at_random_respect_leases_and_locks(void **state)
 	(void)state;
 	struct run_result r;
 	struct cluster *c = etcd_up(3, "timeout=50s");
-	await_format(c);
 	run_command(&r,
 		    (const char *[]){"python3", "-B", "tests/system/etcd_leases.py",
 				     tallyctl_binary(), c->dir, "600", c->nodes[0].mount,
@@ -372,7 +373,8 @@ int main(void)
 		TEST(a_put_does_not_overtake_a_held_save),
 		TEST(calls_that_require_a_leader_end_on_a_node_without_one),
 		TEST(probes_that_ask_for_no_majority_succeed_without_one),
-		TEST(reads_use_the_read_lease_and_are_serial_only_on_request),
+		TEST(reads_use_the_read_lease),
+		TEST(reads_are_serial_only_on_request),
 		TEST(random_requests_get_the_answers_and_events_of_etcd),
 		TEST(random_locks_and_elections_end_as_those_of_etcd),
 		TEST(history_commands_at_random_respect_leases_and_locks),
