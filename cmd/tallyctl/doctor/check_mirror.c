@@ -5,14 +5,15 @@
 
 #include <string.h>
 
+/* Single words would also match host names, paths, and "Connection reset by peer". */
 static const char *health_remedy(const char *health)
 {
-	if (strstr(health, "revoked") || strstr(health, "key"))
+	if (strstr(health, " is revoked") || strstr(health, "refuses this key"))
 		return "run `tallyctl token --mirror LABEL` on a member, and the line that it "
 		       "prints here";
-	if (strstr(health, "reset"))
+	if (strstr(health, "mirror reset"))
 		return "if the cluster was restored or recovered, run `tallyctl mirror reset`";
-	if (strstr(health, "disk"))
+	if (strstr(health, "the disk of "))
 		return "make room on the disk of the data directory";
 	return "check that the nodes in mirror= run with client=, and the firewall on the way; if "
 	       "they are gone, run `tallyctl token --mirror LABEL` on a member, and the line that "

@@ -1,4 +1,4 @@
-/* Tests what tallyctl doctor concludes from the members' status reports. */
+/* Tests what tallyctl doctor concludes from the status of members and mirrors. */
 #include "cmd/tallyctl/doctor/checks.h"
 
 #include <setjmp.h>
@@ -42,10 +42,34 @@ static void a_member_without_a_report_is_not_said_to_agree(void **state)
 	assert_true(finds(&v, "the size of the disk of n2 is unknown"));
 }
 
+static bool proposes(const char *status, const char *words)
+{
+	struct findings f = {.list = json_array()};
+
+	check_mirror(&f, (struct span){status, strlen(status)});
+	const json_t *remedy = json_object_get(json_array_get(f.list, 1), "remedy");
+	const bool found = strstr(json_string_value(remedy), words);
+	json_decref(f.list);
+	return found;
+}
+
+#define CUT_OFF(why) "health: not following: " why "\n"
+
+static void no_stray_word_chooses_the_remedy_for_a_mirror(void **state)
+{
+	(void)state;
+	assert_true(proposes(CUT_OFF("a:1 does not answer: Connection reset by peer"), "firewall"));
+	assert_true(proposes(CUT_OFF("keystone:1 does not resolve"), "firewall"));
+	assert_true(proposes(CUT_OFF("disk1:1 does not resolve"), "firewall"));
+	assert_true(proposes(CUT_OFF("the disk of /srv/keys is full"), "make room"));
+	assert_false(proposes(CUT_OFF("a:1 refuses this key: it is wrong"), "firewall"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_member_without_a_report_is_not_said_to_agree),
+		cmocka_unit_test(no_stray_word_chooses_the_remedy_for_a_mirror),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
