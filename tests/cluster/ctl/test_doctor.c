@@ -152,7 +152,7 @@ static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(vo
 	await((struct awaited){0, "status", "json", 0, "\"reason\":\"connection refused"});
 	await_fault(1, "node +the node in .* is not running");
 	expect("^ok +addresses +n1 accepts connections");
-	await_fault(0, "addresses +.*n2");
+	await_fault(0, "addresses +n2 .* connection refused");
 	follow("at=$d2; remedy 'if it runs, `' | grep -c '^fault .* is not running'", "1\n");
 
 	assert_int_equal(file_write(other, "another key of sufficient length"), 0);

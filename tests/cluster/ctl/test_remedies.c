@@ -75,7 +75,7 @@ static void remedies_for_a_roll_that_has_stopped(void **state)
 	     "  $ctl --timeout 30s --endpoints $d on-change / --rolling --ttl 3 --settle 0 -- \\\n"
 	     "    sh -c 'echo >>runs; test -e mended && touch done' >>log 2>&1 & pids=\"$pids "
 	     "$!\"; done\n"
-	     "soon '[ $(grep -c watching log) = 2 ]'; touch $m1/f; soon 'grep \"go on with\" log "
+	     "soon '[ $(grep -c watching log) = 2 ]'; mkdir $m1/d; soon 'grep \"go on with\" log "
 	     ">said'\n"
 	     "wc -l <runs; touch mended; remedy 'go on with `' >out; soon 'test -e done'",
 	     "1\n");
@@ -129,11 +129,11 @@ static void remedies_for_members_that_are_added_by_hand(void **state)
 		  "second() { tallyfs b.data -f -o nomount,name=b,cluster=a=$a/b=$b >log 2>&1 & }\n"
 		  "first() { tallyfs a.data a -o name=a,cluster=a=$a,timeout=30s; }\n"
 		  "first; echo 1 >a/f; second; soon 'grep \"not a member\" log >said'\n"
-		  "remedy 'waits for ' >out; soon 'ctl1 --endpoints a.data member list | grep \"b "
-		  ".*voter\"'\n"
+		  "remedy 'waits for ' >out; soon 'ctl1 --endpoints a.data member list | grep \" b"
+		  " .*voter\"'\n"
 		  "stop a.data; stop b.data; $ctl recover a.data >said 2>&1; first; rm -r b.data\n"
 		  "remedy 'Here, run: ' '' \"s/NAME HOST:PORT/b $b/\" >out; second\n"
-		  "soon 'ctl1 --endpoints a.data member list | grep \"b .*voter\"'; cat a/f",
+		  "soon 'ctl1 --endpoints a.data member list | grep \" b .*voter\"'; cat a/f",
 		  free_port(), free_port()),
 	     "1\n");
 }
@@ -154,7 +154,8 @@ static void remedies_for_doctor_on_a_stopped_node(void **state)
 		  "fails touch disk/m/local; tallyfs $at disk/m -o timeout=30s\n"
 		  "for i in 1 2 3; do head -c 1M /dev/urandom >disk/m/f; done\n"
 		  "field() { sed -n \"s/^$1: //p\" disk/m/@status; }\n"
-		  "soon '[ $(field used_bytes) -gt 3000000 ]'; soon '! tallyctl doctor >said'\n"
+		  "soon '[ $(field used_bytes) -gt 3000000 ]'\n"
+		  "soon '! tallyctl doctor >said && grep \"^fault  *disks\" said'\n"
 		  "remedy 'old history with `' '' s/REV/$(field revision)/ >out\n"
 		  "soon '[ $(field used_bytes) -lt 2000000 ]'; stop $at\n"
 		  "tallyfs b.data -o nomount,name=b,cluster=b=127.0.0.1:$1\n"

@@ -246,8 +246,8 @@ static void reset_returns_when_the_mount_shows_the_new_history(void **state)
 	says("rm -r $d1", "");
 	node_start(cluster, 0);
 	refuses("ctl1 put $PWD/web/a/f x", 1, "another cluster");
-	says("ctl1 put a/f wiped >/dev/null; soon 'grep reset web/@status'; cat web/a/f\n"
-	     "on web mirror reset >/dev/null; cat web/a/f; ls web/a",
+	says("ctl1 put a/f wiped >/dev/null; soon 'grep \"mirror reset\" web/@status'\n"
+	     "cat web/a/f; on web mirror reset >/dev/null; cat web/a/f; ls web/a",
 	     "a\nwipedf\n");
 }
 
@@ -366,6 +366,8 @@ static void a_mirror_outlives_all_members_that_it_was_given(void **state)
 		  "enter web join $(on one token --mirror web | cut -d' ' -f3) >/dev/null\n"
 		  "enter two join $(on one token | cut -d' ' -f3) --address 127.0.0.1:%d "
 		  ">/dev/null\n"
+		  "port=$(grep -oP 'client=\\K:\\d+' two.conf/two.conf)\n"
+		  "soon 'grep $port web.data/upstreams'\n"
 		  "on one leave >/dev/null; echo 2 >two/f; soon 'grep -x 2 web/f'\n"
 		  "stop web.data; echo 3 >two/f; . web.conf/web.conf\n"
 		  "${ctl%%ctl}fs $DATA $MOUNTPOINT -o $OPTIONS; soon 'grep -x 3 web/f'\n"
@@ -449,7 +451,7 @@ static void the_remedies_for_a_mirror_work_as_printed(void **state)
 	assert_int_equal(node_end(cluster, 0), 0);
 	says("rm -r $d1", "");
 	node_start(cluster, 0);
-	says("echo wiped >$m1/f; soon 'grep reset web/@status'\n"
+	says("echo wiped >$m1/f; soon 'grep \"mirror reset\" web/@status'\n"
 	     "fails on web doctor; proposed '-> .*run `' >own; proposed '^fault .*run `' | cmp - "
 	     "own\n"
 	     "fails ctl1 doctor; proposed '-> run `' | cmp - own\n"
@@ -465,7 +467,8 @@ static void the_remedies_for_a_mirror_work_as_printed(void **state)
 	assert_int_equal(node_end(cluster, 0), 0);
 	says("rm -r $d1", "");
 	node_start(cluster, 0);
-	says("soon 'ctl1 doctor >said || grep \"more mirrors\" said' \n"
+	/* The wiped member knows no mirror until that asks again. */
+	says("soon '! ctl1 doctor >said && grep \"more mirrors\" said'\n"
 	     "remedy '-> `(?=.*names them)' | grep -c refused",
 	     "11\n");
 }
