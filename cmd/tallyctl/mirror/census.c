@@ -124,6 +124,7 @@ bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
 
 	*out = (struct census){0};
 	bool taken = census_take_own(ctl, call, out, &page);
+	out->of_mirror = taken && page.of_mirror;
 	if (taken && !page.of_mirror && !page.unused) {
 		client_call_done(call);
 		taken = client_call(ctl->client, call, &members) == 0 &&

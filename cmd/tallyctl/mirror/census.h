@@ -26,6 +26,7 @@ struct census {
 	/* The other members. There are none on a mirror, or in a cluster without mirrors. */
 	struct census_member members[STORE_MEMBERS_MAX + 1];
 	unsigned members_count;
+	bool of_mirror; /* The node that was asked is a mirror. */
 };
 
 /* Takes a census through call->endpoint, or through another endpoint if that one fails. Returns

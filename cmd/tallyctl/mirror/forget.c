@@ -30,6 +30,11 @@ int ctl_mirror_forget(struct ctl *ctl)
 	struct census c;
 	int status = census_take(ctl, &call, &c) ? CTL_DONE : census_report_failure(ctl, &call);
 
+	if (c.of_mirror) {
+		ctl_message("this machine is a mirror, so it can't forget mirrors: run this on a "
+			    "member, or name one with --endpoints");
+		status = CTL_REFUSED;
+	}
 	for (size_t i = 0; i < c.count && status == CTL_DONE; i++)
 		if (name ? strcmp(c.rows[i].sender.name, name) == 0
 			 : fleet_row_is_silent(&c.rows[i]))

@@ -224,6 +224,8 @@ static void the_commands_for_members_know_a_mirror(void **state)
 	     "1\na\na\n");
 	refuses("touch other/f; on web adopt other b", 1, "a mirror can't write");
 	refuses("on web snapshot save snap", 1, "mirror");
+	refuses("on web mirror forget web", 1, "on a member");
+	refuses("on web mirror forget --missing", 1, "on a member");
 	refuses("enter web init", 1, "is a mirror");
 	refuses("$ctl recover web.data", 1, "belongs to a mirror");
 	refuses("$ctl renumber web.data web=127.0.0.1:1", 1, "belongs to a mirror");
