@@ -171,10 +171,12 @@ static void opened(int fd, const char *name, bool existed, int flags, bool stdio
 {
 	struct stat st;
 	int saved = errno;
-	if (fd >= FDS_MAX || fstat(fd, &st) != 0)
+	/* A daemon that stops opens its dead mount, where fstat(2) can fail. */
+	bool known = fstat(fd, &st) == 0;
+	if (fd >= FDS_MAX || (name && !known))
 		abort();
 	errno = saved;
-	if (!name && !is_root(&st)) {
+	if (!name && !(known && is_root(&st))) {
 		fds[fd].on = false;
 		return;
 	}
