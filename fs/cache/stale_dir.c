@@ -359,7 +359,7 @@ bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *parent)
 {
 	struct inode *above = inode_parent(&fs->inodes, n);
-	bool second = above != parent && above->ino == parent->ino;
+	bool second = above && above != parent && above->ino == parent->ino;
 
 	while (second && above && !may_be_stale(above, clock_mono_ns(), IN_FLIGHT_NS)) {
 		struct inode *next = inode_parent(&fs->inodes, above);
