@@ -641,8 +641,8 @@ static int last_writer(int fd, int told, const void *data, size_t size)
 	return pid;
 }
 
-/* The parent opens and locks the file, and the child writes to it. Neither of their closes triggers
- * a writeback. */
+/* The parent opens and locks the file, and the child writes to it. Neither of their closes publishes
+ * the file. */
 static void who_gets_a_lock_finds_what_was_written_before_the_last_close(void **state)
 {
 	(void)state;
@@ -669,6 +669,27 @@ static void who_gets_a_lock_finds_what_was_written_before_the_last_close(void **
 	close(fds[2]);
 	close(told[0]);
 	close(told[1]);
+}
+
+static void closing_a_lock_publishes_what_another_descriptor_wrote_under_it(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "publish_idle=0");
+	struct waiter w;
+	int fds[3];
+	struct stat st;
+	open_everywhere(c, "f", fds);
+	int lock = open(path("%s/f", c->nodes[0].mount), O_RDONLY);
+	assert_int_equal(whole(lock, LOCK_EX), 0);
+	assert_int_equal(pwrite(fds[0], "x", 1, 99), 1);
+	waiter_start(&w, fds[1], false);
+	assert_int_equal(close(lock), 0);
+	waiter_join(&w);
+	assert_int_equal(w.result, 0);
+	assert_int_equal(fstat(fds[1], &st), 0);
+	assert_int_equal(st.st_size, 100);
+	for (int i = 0; i < 3; i++)
+		close(fds[i]);
 }
 
 static bool holds_old(void *name)
@@ -849,6 +870,7 @@ int main(void)
 		CLUSTER_TEST(who_gets_a_lock_reads_the_newest_below_what_was_written_here),
 		CLUSTER_TEST(a_file_that_cannot_be_published_holds_up_no_other),
 		CLUSTER_TEST(who_gets_a_lock_finds_what_was_written_before_the_last_close),
+		CLUSTER_TEST(closing_a_lock_publishes_what_another_descriptor_wrote_under_it),
 		CLUSTER_TEST(what_the_cluster_refuses_for_a_lost_lock_never_lands),
 		CLUSTER_TEST(a_file_can_be_written_again_after_its_lock_was_lost),
 		CLUSTER_TEST(a_killed_process_has_no_fcntl_lock_once_it_has_ended),

@@ -153,6 +153,11 @@ static int call_read(const char *dir)
 	return size < 0 ? (int)-size : strcmp(text, "newer") == 0 ? 0 : WRONG;
 }
 
+static int call_open_added(const char *dir)
+{
+	return -try_open(path("%s/d/sub/newer", dir), O_RDONLY);
+}
+
 static int call_stat(const char *dir)
 {
 	struct stat st;
@@ -496,6 +501,9 @@ static void a_call_below_a_replaced_directory_follows_the_new_path(void **state)
 	run(&s, &file, calls_below, COUNT(calls_below));
 	/* The daemon does not follow this link, so the calls from mkdir(2) on are left out. */
 	run(&s, &upwards, calls_below, 6);
+	const struct call added = {"open of a name that the old one lacks", call_open_added, NULL};
+	run(&s, &exchanged_link, &added, 1);
+	run(&s, &exchanged_directory, &added, 1);
 	s.uid = USER;
 	run(&s, &exchanged_link, calls_below, COUNT(calls_below));
 }
