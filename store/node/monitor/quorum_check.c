@@ -8,6 +8,9 @@
 /* A longer gap between two loop iterations means that the process was paused, because the loop
  * sleeps for a second at most. */
 #define PAUSE_NS INT64_C(1200000000)
+/* A shorter pause looks like a sleep of the loop. So no silence counts before this node has listened
+ * for this long, which lets it read the frames that arrived during a pause. */
+#define LISTEN_MIN_NS (3 * TURN_NS)
 
 void quorum_check_tick(struct quorum_check *r, int64_t now_ns)
 {
@@ -55,16 +58,20 @@ static bool quorum_check_majority(const struct quorum_check *r, const uint64_t *
 	return heard > count / 2;
 }
 
+static bool quorum_check_silent(const struct quorum_check *r, const struct raft_members *m,
+				uint64_t self, int64_t silence_ns)
+{
+	return !quorum_check_majority(r, m->voters, m->voters_count, self, silence_ns) ||
+	       (m->outgoing_count > 0 &&
+		!quorum_check_majority(r, m->outgoing, m->outgoing_count, self, silence_ns));
+}
+
 bool quorum_check_lost(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
 		       uint32_t election_ms)
 {
 	int64_t silence_ns = QUORUM_CHECK_SILENCE_NS + (int64_t)election_ms * 1000000;
 
-	if (m->voters_count == 0)
-		return false;
-	return !quorum_check_majority(r, m->voters, m->voters_count, self, silence_ns) ||
-	       (m->outgoing_count > 0 &&
-		!quorum_check_majority(r, m->outgoing, m->outgoing_count, self, silence_ns));
+	return m->voters_count > 0 && quorum_check_silent(r, m, self, silence_ns);
 }
 
 /* Counts the nodes that were heard from after `since_ns`. Only the node `id` counts, or every node
@@ -101,6 +108,8 @@ bool quorum_check_timed_out(const struct quorum_check *r, const struct raft_memb
 		return false;
 	if (m->voters_count == 0)
 		return quorum_check_count_since(r, 0, since_ns) < strangers;
+	if (!quorum_check_silent(r, m, self, LISTEN_MIN_NS))
+		return false;
 	return !quorum_check_majority_since(r, m->voters, m->voters_count, self, since_ns) ||
 	       !quorum_check_majority_since(r, m->outgoing, m->outgoing_count, self, since_ns);
 }

@@ -125,6 +125,18 @@ static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(vo
 	assert_true(timed_out(&r, &three));
 }
 
+static void a_pause_as_long_as_a_short_timeout_does_not_use_it_up(void **state)
+{
+	struct quorum_check r = {0};
+
+	(void)state;
+	turns(&r, 5000, 2, 3);
+	quorum_check_tick(&r, r.now_ns + 1100 * MS);
+	assert_false(quorum_check_timed_out(&r, &three, 1, 2, 1000 * MS));
+	turns(&r, 200, 0, 0);
+	assert_true(quorum_check_timed_out(&r, &three, 1, 2, 1000 * MS));
+}
+
 static void a_node_without_members_counts_strangers(void **state)
 {
 	const struct raft_members none = {.voters_count = 0};
@@ -147,6 +159,7 @@ int main(void)
 		cmocka_unit_test(both_majorities_of_a_joint_configuration_count),
 		cmocka_unit_test(a_node_alone_or_without_a_cluster_has_nobody_to_lose),
 		cmocka_unit_test(the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause),
+		cmocka_unit_test(a_pause_as_long_as_a_short_timeout_does_not_use_it_up),
 		cmocka_unit_test(a_node_without_members_counts_strangers),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
