@@ -18,8 +18,8 @@ struct inotify *inotify_start(struct fs *fs);
 /* Tells the replay thread to stop, without waiting. A replay in progress ends at the latest with
  * the unmount. `i` may be NULL. */
 void inotify_stop(struct inotify *i);
-/* Joins the replay thread and frees `i`, which may be NULL. Call it after the FUSE session is
- * destroyed, so that the thread cannot be blocked in the kernel. */
+/* Joins the replay thread and frees `i`, which may be NULL. Call it after the FUSE connection is
+ * closed, so that the thread cannot be blocked in the kernel. */
 void inotify_end(struct inotify *i);
 
 /* Returns the mount's FUSE handlers, wrapped so that the system calls that replay a remote change
