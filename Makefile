@@ -282,6 +282,7 @@ $(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
 		echo "the last release needs the libfuse of Debian 12:" \
 			"what needs that release cannot run"; \
 	elif git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
+		$(DEPS) previous && \
 		echo "  MAKE $(@D)" && rm -rf $(@D) && mkdir -p $(PREVIOUS_SOURCE) && \
 		git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_SOURCE) && \
 		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) \
@@ -382,7 +383,7 @@ bench: all $(BENCH) $(BUILD)/tests/bench/peers/mount_load $(BUILD)/tests/bench/p
 
 # Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
 bench-peers:
-	@$(DEPS)
+	@$(DEPS) $(if $(BASE),&& $(DEPS) previous)
 	@$(MAKE) --no-print-directory -j$$(nproc) all \
 		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh
