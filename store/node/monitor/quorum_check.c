@@ -8,8 +8,8 @@
 /* A longer gap between two loop iterations means that the process was paused, because the loop
  * sleeps for a second at most. */
 #define PAUSE_NS INT64_C(1200000000)
-/* A shorter pause looks like a sleep of the loop. So no silence counts before this node has listened
- * for this long, which lets it read the frames that arrived during a pause. */
+/* A shorter pause looks like a sleep of the loop. So no silence counts before this node has
+ * listened for this long, which lets it read the frames that arrived during a pause. */
 #define LISTEN_MIN_NS (3 * TURN_NS)
 
 void quorum_check_tick(struct quorum_check *r, int64_t now_ns)

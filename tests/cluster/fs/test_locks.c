@@ -641,8 +641,8 @@ static int last_writer(int fd, int told, const void *data, size_t size)
 	return pid;
 }
 
-/* The parent opens and locks the file, and the child writes to it. Neither of their closes publishes
- * the file. */
+/* The parent opens and locks the file, and the child writes to it. Neither of their closes
+ * publishes the file. */
 static void who_gets_a_lock_finds_what_was_written_before_the_last_close(void **state)
 {
 	(void)state;
