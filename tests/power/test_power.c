@@ -238,6 +238,8 @@ static void record_shrinking(struct recording *r)
 	unsigned long segment = segment_number(r, true);
 	write_ballast(r, (WAL_SEGMENT_BYTES >> 20) + 1);
 	wait_until_trimmed(r, segment);
+	/* These writes give cuts at which the trim is on the disk. */
+	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
 	kill_recorded(r);
 	recording_end(r);
 }
