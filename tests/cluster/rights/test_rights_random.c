@@ -344,6 +344,29 @@ static void renew_name_of_held_file(const struct call *c)
 	}
 }
 
+/* On any mount, the same holds for the old path of a moved directory that the process has open. */
+static void renew_name_of_held_dir(const struct call *c)
+{
+	int dir[2];
+	const char *name[2];
+	struct stat named[2] = {{0}}, held[2];
+
+	if (c->by || !c->dir || c->kind < CHMOD)
+		return;
+	for (int side = TALLY; side <= LOCAL; side++) {
+		dir[side] = c->from ? c->from->fd[side] : AT_FDCWD;
+		name[side] = c->from ? c->name : path("%s/%s", t.top[c->node][side], c->name);
+		fstatat(dir[side], name[side], &named[side], 0);
+	}
+	for (int i = 0; i < USERS * SLOTS; i++) {
+		const int *fd = t.dirs[i % USERS][c->node][i / USERS].fd;
+		if (fstat(fd[LOCAL], &held[LOCAL]) == 0 && fstat(fd[TALLY], &held[TALLY]) == 0 &&
+		    held[TALLY].st_ino == named[TALLY].st_ino &&
+		    held[LOCAL].st_ino != named[LOCAL].st_ino)
+			close(openat(dir[TALLY], name[TALLY], O_RDONLY));
+	}
+}
+
 /* The kernel takes set-group-ID out of a user's chmod by the group that it has cached, which may be
  * out of date (docs/security-details.md). This function takes the bit out on both sides then. */
 static void follow_cached_group(struct call *c)
@@ -396,6 +419,7 @@ static void make_call(unsigned number)
 	follow_cached_group(&c);
 	remember(&c, number);
 	renew_name_of_held_file(&c);
+	renew_name_of_held_dir(&c);
 	int error = call_on(&c, TALLY);
 	int local = error && held ? error : call_on(&c, LOCAL);
 
