@@ -131,6 +131,17 @@ def megabytes(node, field):
     return node.proc_field("status", field) * 1024 / 1e6
 
 
+def await_records(member):
+    """Waits until the log stands still. The cluster records each new mirror with one entry."""
+    indexes = [None]
+
+    def stands_still():
+        indexes.append(member.status()["applied_index"])
+        return indexes[-1] == indexes[-2]
+
+    wait_for("the records of the new mirrors", stands_still, step_s=1.5)
+
+
 def followers(work):
     """Measures what a save costs the member that has all followers."""
     count, saves = scaled(1000), 20
@@ -152,6 +163,7 @@ def followers(work):
         member, title = fleet.follower(), f"{count} followers"
         with Followers(fleet, fleet.key("web", "etc"), count, member) as crowd:
             crowd.await_revision(fleet.revision())
+            await_records(member)
             print(f"{title} on one member")
             inside = per(saves, cost_of(member, crowd, save_inside))
             idle = cost_of(member, crowd, lambda: time.sleep(2 * POLL_S))
