@@ -3,16 +3,42 @@
 
 #include "base/clock.h"
 
+/* A thread can have any slot in a set of this size. */
+#define WAYS 4u
+
+/* Returns the thread's slot. If it has none, returns the least recently used slot of its set. */
 static struct rewalk *rewalk_slot(struct rewalks *t, pid_t thread)
 {
-	return &t->slots[(size_t)thread % REWALK_SLOTS];
+	struct rewalk *set = &t->slots[(size_t)thread * WAYS % REWALK_SLOTS], *oldest = set;
+
+	for (struct rewalk *slot = set; slot < set + WAYS; slot++) {
+		if (slot->thread == thread)
+			return slot;
+		if (slot->used_ns < oldest->used_ns)
+			oldest = slot;
+	}
+	return oldest;
+}
+
+/* Returns the thread's slot, which it may take from another thread. */
+static struct rewalk *rewalk_claim(struct rewalks *t, pid_t thread)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+
+	slot->used_ns = clock_mono_ns();
+	if (slot->thread != thread) {
+		slot->sent_ns = 0;
+		slot->owed = 0;
+		slot->dirs_count = 0;
+		slot->thread = thread;
+	}
+	return slot;
 }
 
 void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number)
 {
-	struct rewalk *slot = rewalk_slot(t, thread);
+	struct rewalk *slot = rewalk_claim(t, thread);
 
-	slot->thread = thread;
 	slot->number = number;
 	slot->ended = false;
 	slot->owed = 0;
@@ -50,20 +76,6 @@ uint64_t rewalk_take(struct rewalks *t, pid_t thread, int64_t limit_ns)
 	return rewalk_since(t, thread, limit_ns, NULL)
 		       ? atomic_exchange(&rewalk_slot(t, thread)->number, 0)
 		       : 0;
-}
-
-/* Returns the thread's slot, which it may take from another thread. */
-static struct rewalk *rewalk_claim(struct rewalks *t, pid_t thread)
-{
-	struct rewalk *slot = rewalk_slot(t, thread);
-
-	if (slot->thread != thread) {
-		slot->sent_ns = 0;
-		slot->owed = 0;
-		slot->dirs_count = 0;
-		slot->thread = thread;
-	}
-	return slot;
 }
 
 void rewalk_owe(struct rewalks *t, pid_t thread, uint64_t number)

@@ -24,6 +24,8 @@ struct rewalk_dir {
 
 struct rewalk {
 	_Atomic pid_t thread;
+	/* The monotonic time when something was last recorded for the thread. */
+	_Atomic int64_t used_ns;
 	/* The monotonic time when the thread got ESTALE, or 0. */
 	_Atomic int64_t sent_ns;
 	/* True once the system call that got ESTALE is complete. */
