@@ -2,45 +2,51 @@
  * mount. */
 #include "fs/fuse/ino_alloc.h"
 
-static uint64_t ino_take_reserved(struct fs *fs)
-{
-	uint64_t number = 0;
+#include <errno.h>
 
-	pthread_mutex_lock(&fs->numbers_lock);
-	if (fs->numbers_next < fs->numbers_end)
-		number = fs->numbers_next++;
-	pthread_mutex_unlock(&fs->numbers_lock);
-	return number;
-}
-
-/* Receives a new batch of inode numbers, and gives the first number to the request. If two requests
- * fetched batches at once, the mount retains the later batch. The cluster accepts numbers from
- * both. */
+/* Receives a new batch of inode numbers, and gives the first number to the request. */
 static void ino_batch_received(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 
+	pthread_mutex_lock(&fs->numbers_lock);
+	fs->numbers_coming = false;
 	if (!error) {
 		rq->number = rq->op.result.count;
-		pthread_mutex_lock(&fs->numbers_lock);
-		if (fs->numbers_end < rq->number) {
-			fs->numbers_next = rq->number + 1;
-			fs->numbers_end = rq->number + COMMAND_NUMBERS_COUNT;
-		}
-		pthread_mutex_unlock(&fs->numbers_lock);
+		fs->numbers_next = rq->number + 1;
+		fs->numbers_end = rq->number + COMMAND_NUMBERS_COUNT;
 	}
+	pthread_mutex_unlock(&fs->numbers_lock);
 	rq->number_taken(rq, error);
+}
+
+static void ino_batch_awaited(struct request *rq, int error)
+{
+	if (error && error != -ENOENT)
+		rq->number_taken(rq, error);
+	else
+		ino_alloc_take(rq, rq->number_taken);
 }
 
 void ino_alloc_take(struct request *rq, request_step *next)
 {
-	rq->number = ino_take_reserved(rq->fs);
+	struct fs *fs = rq->fs;
+
+	pthread_mutex_lock(&fs->numbers_lock);
+	bool is_coming = fs->numbers_coming;
+	rq->number = fs->numbers_next < fs->numbers_end ? fs->numbers_next++ : 0;
+	fs->numbers_coming |= !rq->number;
+	pthread_mutex_unlock(&fs->numbers_lock);
 	rq->number_taken = next;
 	if (rq->number) {
 		next(rq, 0);
-		return;
+	} else if (is_coming) {
+		/* A second batch would displace one that is in use. So this request waits behind a
+		 * command without effect, which signals and timeout= can end as usual. */
+		request_submit(rq, &COMMAND_NOTHING, ino_batch_awaited);
+	} else {
+		struct command c = request_command(rq, COMMAND_NUMBERS);
+		c.numbers.count = COMMAND_NUMBERS_COUNT;
+		request_submit(rq, &c, ino_batch_received);
 	}
-	struct command c = request_command(rq, COMMAND_NUMBERS);
-	c.numbers.count = COMMAND_NUMBERS_COUNT;
-	request_submit(rq, &c, ino_batch_received);
 }

@@ -141,9 +141,7 @@ int kept_submit(struct fs *fs, const struct command *commands, size_t count)
  * it. Returns false if the cluster does not answer. */
 static bool shut_out_earlier_boots(struct fs *fs)
 {
-	const struct command release = {.type = COMMAND_RESERVE, .reserve.id = UINT64_MAX};
-
-	return kept_submit(fs, &release, 1) == -ENOENT;
+	return kept_submit(fs, &COMMAND_NOTHING, 1) == -ENOENT;
 }
 
 /* Waits until the store has all that the mount has shown. Returns -ESTALE if it never will. A

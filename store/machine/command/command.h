@@ -201,6 +201,9 @@ struct command_id {
 
 /* The number of inode numbers that one COMMAND_NUMBERS allocates. */
 #define COMMAND_NUMBERS_COUNT 256u
+/* A command without effect, for waiting until the earlier commands of a node are applied. It
+ * releases a reservation that never exists, and so fails with -ENOENT. */
+#define COMMAND_NOTHING ((const struct command){.type = COMMAND_RESERVE, .reserve.id = UINT64_MAX})
 
 /* A node's reservation of all free names in a directory (a delegation) expires after this much
  * cluster time, unless it is released earlier. */

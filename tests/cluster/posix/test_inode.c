@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -99,6 +100,58 @@ static void tar_brings_back_links(struct cluster *c)
 	run_done(&r);
 }
 
+#define CREATORS 16
+
+struct creator {
+	pthread_t thread;
+	pthread_barrier_t *round;
+	int dir;
+	int wrong; /* The number of files that have failed or changed their number. */
+};
+
+static void *create_in_rounds(void *arg)
+{
+	struct creator *self = arg;
+
+	for (int i = 0; i < MANY / CREATORS; i++) {
+		struct stat early, late;
+		char name[16];
+		snprintf(name, sizeof(name), "f%d", i);
+		pthread_barrier_wait(self->round);
+		int fd = openat(self->dir, name, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+		self->wrong += fstat(fd, &early) != 0 || write(fd, "x", 1) != 1 || fsync(fd) != 0 ||
+			       fstatat(self->dir, name, &late, 0) != 0 ||
+			       early.st_ino != late.st_ino;
+		close(fd);
+	}
+	return NULL;
+}
+
+/* All creators find the batch of numbers empty at once. Each has a directory of its own, because
+ * the kernel makes the creators in one directory take turns. */
+static void simultaneous_creators_keep_their_numbers(struct cluster *c)
+{
+	struct creator all[CREATORS];
+	pthread_barrier_t round;
+	int wrong = 0;
+
+	pthread_barrier_init(&round, NULL, CREATORS);
+	for (int i = 0; i < CREATORS; i++) {
+		const char *dir = path("%s/creator%d", c->nodes[0].mount, i);
+		assert_int_equal(mkdir(dir, 0755), 0);
+		all[i] = (struct creator){.round = &round, .dir = open(dir, O_PATH | O_CLOEXEC)};
+	}
+	for (int i = 0; i < CREATORS; i++)
+		pthread_create(&all[i].thread, NULL, create_in_rounds, &all[i]);
+	for (int i = 0; i < CREATORS; i++) {
+		pthread_join(all[i].thread, NULL);
+		close(all[i].dir);
+		wrong += all[i].wrong;
+	}
+	pthread_barrier_destroy(&round);
+	assert_int_equal(wrong, 0);
+}
+
 static void on_one_node(void **state)
 {
 	(void)state;
@@ -116,6 +169,7 @@ static void on_three_serial_nodes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial");
+	simultaneous_creators_keep_their_numbers(c);
 	numbers_are_kept_and_never_shared(c);
 	tar_brings_back_links(c);
 }
