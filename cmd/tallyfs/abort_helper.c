@@ -84,7 +84,7 @@ static bool abort_at_death(dev_t device, const char *data, pid_t daemon)
 	sigaddset(&signals, parent_death_signal());
 	while (sigwaitinfo(&signals, NULL) < 0 && errno == EINTR)
 		;
-	if (keep_mount_await_successor(data, daemon))
+	if (data && keep_mount_await_successor(data, daemon))
 		_exit(0);
 	return fd < 0 || write(fd, "1", 1) == 1;
 }
@@ -110,7 +110,7 @@ static _Noreturn void abort_helper_main(int daemon, const char *unmount, const c
 	bool failed = write(STDIN_FILENO, "", 1) == 1 &&
 		      read(STDIN_FILENO, &device, sizeof(device)) == sizeof(device) &&
 		      !abort_at_death(device, data, parent);
-	if (unmount && !keep_mount_await_successor(data, parent))
+	if (unmount && !(data && keep_mount_await_successor(data, parent)))
 		mountpoint_detach_dead(unmount);
 	_exit(failed);
 }

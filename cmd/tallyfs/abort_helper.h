@@ -29,6 +29,7 @@ struct abort_helper {
  * Forks the helper, and waits until it is ready. Call this from the main thread, before other
  * threads exist. The helper overwrites its copy of argv with its name. If the fork fails, the
  * daemon runs without a helper. `unmount` is the mount point to detach after a death, or NULL.
+ * `data` is DATA if a keeper can hold the mount, or NULL. The helper then needs no disk.
  */
 void abort_helper_start(struct abort_helper *g, const char *unmount, const char *data, int argc,
 			char **argv);

@@ -701,9 +701,11 @@ static void daemon_reset(struct daemon *d)
 
 static void daemon_start_helper(struct daemon *d, int argc, char **argv)
 {
+	bool has_keeper = d->options.keep_mount_ns || d->kept;
+
 	if (!d->options.nomount)
 		abort_helper_start(&d->abort_helper, d->options.auto_unmount ? d->mountpoint : NULL,
-				   d->data, argc, argv);
+				   has_keeper ? d->data : NULL, argc, argv);
 }
 
 static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **argv)

@@ -20,10 +20,12 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define WORKERS 3u
@@ -81,10 +83,28 @@ static void start_recorded(struct recording *r)
 	cluster_leader(r->cluster);
 }
 
+/* Returns a pidfd of the daemon's only child, tally-guard. */
+static int open_guard(int daemon)
+{
+	struct run_result children;
+
+	run_shell(&children, "pgrep -x -P %d tally-guard", daemon);
+	int fd = (int)syscall(SYS_pidfd_open, atoi(children.out), 0);
+	run_done(&children);
+	assert_true(fd >= 0);
+	return fd;
+}
+
 static void kill_recorded(struct recording *r)
 {
-	gate_kill(r->load.gate, r->cluster->nodes[r->node].pid);
+	int daemon = r->cluster->nodes[r->node].pid;
+	struct pollfd guard = {.fd = open_guard(daemon), .events = POLLIN};
+
+	gate_kill(r->load.gate, daemon);
 	node_kill(r->cluster, r->node);
+	/* DATA now blocks each call, as a hung disk does. The guard must not need it. */
+	assert_int_equal(poll(&guard, 1, CLUSTER_END_MS), 1);
+	close(guard.fd);
 }
 
 static void run_killed(struct recording *r, uint32_t ops)
