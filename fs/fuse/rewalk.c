@@ -46,19 +46,26 @@ void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number)
 	slot->sent_ns = clock_mono_ns();
 }
 
-void rewalk_renew(struct rewalks *t, pid_t thread)
+struct rewalk *rewalk_find(struct rewalks *t, pid_t thread)
 {
 	struct rewalk *slot = rewalk_slot(t, thread);
 
-	if (slot->thread == thread)
+	return slot->thread == thread ? slot : NULL;
+}
+
+void rewalk_renew(struct rewalks *t, pid_t thread)
+{
+	struct rewalk *slot = rewalk_find(t, thread);
+
+	if (slot)
 		slot->sent_ns = clock_mono_ns();
 }
 
 int64_t rewalk_last(struct rewalks *t, pid_t thread)
 {
-	struct rewalk *slot = rewalk_slot(t, thread);
+	struct rewalk *slot = rewalk_find(t, thread);
 
-	return slot->thread == thread ? slot->sent_ns : 0;
+	return slot ? slot->sent_ns : 0;
 }
 
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number)

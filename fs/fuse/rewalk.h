@@ -55,6 +55,8 @@ void rewalk_renew(struct rewalks *t, pid_t thread);
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number);
 /* Like rewalk_since, but returns the number or 0, and resets it to 0. */
 uint64_t rewalk_take(struct rewalks *t, pid_t thread, int64_t limit_ns);
+/* Returns the thread's slot, or NULL. */
+struct rewalk *rewalk_find(struct rewalks *t, pid_t thread);
 /* Returns when the thread last got ESTALE, even if that call has ended, or 0. */
 int64_t rewalk_last(struct rewalks *t, pid_t thread);
 /* Records that the thread is yet to get ESTALE for the file with the node id `number`. Any other

@@ -18,18 +18,16 @@ static void rewalk_fields(struct fields *c, struct rewalk *r)
 	}
 }
 
-/* Records the slot of `thread`, or with -1 all slots. */
-static void table_record(struct fs *fs, enum kept_kind kind, struct rewalks *t, pid_t thread)
+/* Records a slot of the table `t`, unless it is NULL or unused. */
+static void slot_record(struct fs *fs, enum kept_kind kind, struct rewalks *t, struct rewalk *slot)
 {
 	struct fields c;
 
-	for (uint32_t i = 0; i < REWALK_SLOTS; i++) {
-		if (!t->slots[i].used_ns || (thread >= 0 && t->slots[i].thread != thread))
-			continue;
-		fields_encode(&c);
-		rewalk_fields(&c, &t->slots[i]);
-		kept_put(fs, kind, i, &c);
-	}
+	if (!slot || !slot->used_ns)
+		return;
+	fields_encode(&c);
+	rewalk_fields(&c, slot);
+	kept_put(fs, kind, (uint64_t)(slot - t->slots), &c);
 }
 
 static bool has_recent_refusal(const struct request *rq, struct rewalks *t)
@@ -44,15 +42,17 @@ void kept_rewalks_follow(const struct request *rq)
 	struct fs *fs = rq->fs;
 
 	if (rq->defers_refusal || has_recent_refusal(rq, &fs->rewalks))
-		table_record(fs, KEPT_REWALK, &fs->rewalks, rq->pid);
+		slot_record(fs, KEPT_REWALK, &fs->rewalks, rewalk_find(&fs->rewalks, rq->pid));
 	if (has_recent_refusal(rq, &fs->walks))
-		table_record(fs, KEPT_WALK, &fs->walks, rq->pid);
+		slot_record(fs, KEPT_WALK, &fs->walks, rewalk_find(&fs->walks, rq->pid));
 }
 
 void kept_rewalks_record(struct fs *fs)
 {
-	table_record(fs, KEPT_REWALK, &fs->rewalks, -1);
-	table_record(fs, KEPT_WALK, &fs->walks, -1);
+	for (uint32_t i = 0; i < REWALK_SLOTS; i++) {
+		slot_record(fs, KEPT_REWALK, &fs->rewalks, &fs->rewalks.slots[i]);
+		slot_record(fs, KEPT_WALK, &fs->walks, &fs->walks.slots[i]);
+	}
 }
 
 static void table_restore(struct fs *fs, enum kept_kind kind, struct rewalks *t)
