@@ -79,7 +79,7 @@ struct fs {
 	pthread_mutex_t numbers_lock;
 	uint64_t numbers_next;
 	uint64_t numbers_end;
-	bool numbers_coming; /* True while a request fetches the next range. */
+	bool numbers_coming;       /* True while a request fetches the next range. */
 	pthread_mutex_t open_lock; /* This lock guards the next three fields. */
 	LIST_HEAD(, directory) directories;
 	LIST_HEAD(, handle) handles;

@@ -89,7 +89,7 @@ static int open_guard(int daemon)
 	struct run_result children;
 
 	run_shell(&children, "pgrep -x -P %d tally-guard", daemon);
-	int fd = (int)syscall(SYS_pidfd_open, atoi(children.out), 0);
+	int fd = (int)syscall(SYS_pidfd_open, strtol(children.out, NULL, 10), 0);
 	run_done(&children);
 	assert_true(fd >= 0);
 	return fd;
