@@ -254,6 +254,18 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 	f->st.st_mode &= S_IFMT;
 }
 
+/* Gives a file that has lost its changes the newest version. Those changes may have been a closed
+ * save, which the cluster has published since. Its readers must not get the version before it. */
+static void file_catch_up(struct fs *fs, struct inode *n)
+{
+	struct record r = {0};
+
+	if (n->file.version && file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
+	    file_version_of(&r) > n->file.version)
+		file_switch_to(&n->file, &r);
+	record_done(&r);
+}
+
 int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c)
 {
 	struct file *f = &n->file;
@@ -269,8 +281,10 @@ int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c)
 	if (!(n->creation.reservation & RESERVE_INHERITED_BIT))
 		n->creation.reservation = 0;
 	n->recorded &= RECORDED_STALE;
-	if (lost)
+	if (lost) {
 		kept_file_lose(n);
+		file_catch_up(fs, n);
+	}
 	if (f->version && n->type != S_IFDIR && !version_is_same(fs, n))
 		kept_file_replace_version(fs, n);
 	return 0;

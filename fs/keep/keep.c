@@ -137,11 +137,26 @@ int kept_submit(struct fs *fs, const struct command *commands, size_t count)
 	return error;
 }
 
+/* Waits for a read barrier, which covers all held saves. */
+static int await_barrier(struct fs *fs)
+{
+	sem_t done;
+	struct submission barrier = {.op.done = submission_done, .done = &done};
+
+	sem_init(&done, 0, 0);
+	store_barrier(fs->store, &barrier.op);
+	while (sem_wait(&done) != 0)
+		;
+	sem_destroy(&done);
+	return barrier.op.result.error;
+}
+
 /* Commits a command that changes nothing. The cluster ignores all commands of earlier boots after
- * it. Returns false if the cluster does not answer. */
+ * it. Then waits until their held saves are published. Returns false if the cluster does not
+ * answer. */
 static bool shut_out_earlier_boots(struct fs *fs)
 {
-	return kept_submit(fs, &COMMAND_NOTHING, 1) == -ENOENT;
+	return kept_submit(fs, &COMMAND_NOTHING, 1) == -ENOENT && await_barrier(fs) == 0;
 }
 
 /* Waits until the store has all that the mount has shown. Returns -ESTALE if it never will. A

@@ -226,6 +226,21 @@ static void finish_held_save(int held)
 	assert_true(file_is(here("held"), "ab"));
 }
 
+/* The daemon can't tell whether the last close(2) of this save has returned, so the cluster
+ * publishes it. A reader that has opened the file since must not fall back to the older version. */
+static void a_reader_keeps_a_held_save_after_a_kill(void **state)
+{
+	(void)state;
+	up(3, "");
+	assert_int_equal(file_write(here("held"), "old"), 0);
+	int held = begin_held_save(), reader = opened(here("held"), O_RDONLY);
+	restart(SIGKILL);
+	assert_true(file_is(here("held"), "a"));
+	assert_string_equal(next_bytes(reader, 10), "a");
+	close(reader);
+	close(held);
+}
+
 #define MAPPERS 16
 #define SYNCERS 64
 
@@ -735,6 +750,8 @@ int main(void)
 		cmocka_unit_test_teardown(busy_mappings_do_not_spoil_a_stop, cluster_teardown),
 		cmocka_unit_test_teardown(a_stop_without_rest_spares_other_saves, cluster_teardown),
 		cmocka_unit_test_teardown(a_change_in_flight_takes_effect_once, cluster_teardown),
+		cmocka_unit_test_teardown(a_reader_keeps_a_held_save_after_a_kill,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(mappings_listings_and_old_versions_go_on,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_listing_with_a_new_file_skips_no_name,
