@@ -16,6 +16,9 @@ void checks_forget(struct machine *m);
 /* Notes that the disk of `to` is now a copy of the disk of `from`, with the same entries and
  * votes. */
 void checks_copy(struct machine *to, const struct machine *from);
+/* Notes that `m` was rolled back, and that all machines restart. It may then lead a term once more,
+ * if that term has left no entry anywhere. The entries of such terms no longer bind later ones. */
+void checks_erase_lost_terms(const struct machine *m);
 /* Starts the audit, in which every running machine reads its whole store. */
 void checks_audit(void);
 /* Returns true if an entry was committed during the audit. Its results cannot be compared then. */

@@ -3,6 +3,8 @@
 #include "tests/sim/checks_view.h"
 #include "tests/sim/heap.h"
 
+#include <sys/param.h>
+
 #define SLOTS_MIN 4096u
 
 const struct raft_ready *__real_raft_ready(struct raft *r);
@@ -43,9 +45,9 @@ void checks_note_entry(const struct machine *m, const struct raft_entry *e, uint
 		grow_known();
 	struct known *k = slot_of(checks.known, checks.known_slots, e->index, e->term);
 	uint64_t hash = entry_hash(e);
-	if (k->index == 0) {
-		*k = (struct known){e->index, e->term, hash, term_before, world_now()};
-		checks.known_count++;
+	if (k->index == 0 || k->erased) {
+		checks.known_count += k->index == 0;
+		*k = (struct known){e->index, e->term, hash, term_before, world_now(), false};
 		return;
 	}
 	if (k->hash != hash)
@@ -61,6 +63,27 @@ void checks_note_entry(const struct machine *m, const struct raft_entry *e, uint
 			 (unsigned long long)k->term_before);
 	if (k->term_before == UINT64_MAX)
 		k->term_before = term_before;
+}
+
+/* Returns whether the durable log of any machine has an entry of this term, or of a later one. */
+static bool some_log_reaches(uint64_t term)
+{
+	for (uint32_t i = 0; i < machines_count; i++) {
+		const struct view *v = checks_view(&machines[i]);
+		if (v->last < v->terms_capacity && v->terms[v->last] >= term)
+			return true;
+	}
+	return false;
+}
+
+void checks_erase_lost_terms(const struct machine *m)
+{
+	const uint64_t committed = checks.committed_last;
+	const uint64_t remembered =
+		MAX(checks_view(m)->hard.term, committed ? checks.committed[committed].term : 0);
+
+	for (struct known *k = checks.known; k < checks.known + checks.known_slots; k++)
+		k->erased |= k->term > remembered && !some_log_reaches(k->term);
 }
 
 static void note_saved(const struct machine *m, const struct raft *r,

@@ -109,6 +109,8 @@ static void roll_back(void *arg, uint64_t tag)
 	copy_disk(copies.source, SHELF);
 	copies.went_back = true;
 	copies.committed = checks_committed();
+	if (all)
+		checks_erase_lost_terms(copies.source);
 	for (uint32_t i = 0; i < machines_count; i++) {
 		if (all)
 			machine_die(&machines[i], DEATH_KILL);
