@@ -452,4 +452,5 @@ clean:
 	bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean \
 	help buildable check-platforms
 .SECONDARY:
--include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
+# Only the folders of objects are searched, because $(BUILD)/deb has directories such as conf.d.
+-include $(shell find $(addprefix $(BUILD)/,base raft store fs cmd tests) -name '*.d' 2>/dev/null)

@@ -55,6 +55,8 @@ package() {
 	cmp build/tallyfs_*.deb build-again/tallyfs_*.deb
 	apt-get install -y --no-install-recommends ./build/tallyfs_*.deb
 	/usr/bin/tallyfs --version
+	# What the package's build leaves behind must not disturb a later make.
+	make help
 }
 
 cross_build() {
