@@ -114,6 +114,9 @@ class Cluster:
     """Runs for the time of a `with` block. The first node leads, and the second takes the load."""
 
     def __init__(self, build, *options, size=3, round_trip_ms=0, node_class=Node):
+        if build == BASELINE and not (build / "tallyfs").exists():
+            raise Unmeasured(f"{build} lacks the last release: "
+                             "run make bench in a full clone on Debian 12")
         self.build, self.options, self.round_trip_ms = build, options, round_trip_ms
         self.dir, self.relay = Path(tempfile.mkdtemp()), None
         self.nodes = [node_class(self, f"n{i}", round_trip_ms > 0) for i in range(size)]

@@ -6,15 +6,13 @@ A missed aim is a result, not a failure: the exit status is 0 if everything coul
 """
 import sys
 
-from parts import BASELINE, PARTS
+from parts import PARTS
 from runner import run_parts
 
 
 def main(names):
     if not set(names) <= set(PARTS):
         sys.exit(f"bench: the parts of the comparison are: {' '.join(PARTS)}")
-    if not (BASELINE / "tallyfs").exists():
-        sys.exit(f"bench: {BASELINE} lacks the last release: run make bench in a full clone")
     return run_parts(PARTS, names)
 
 

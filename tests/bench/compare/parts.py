@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from statistics import median, quantiles
 from subprocess import Popen
 
-from cluster import BASELINE, BUILD, Cluster, Node, old_and_new, run, wait_for
+from cluster import BUILD, Cluster, Node, old_and_new, run, wait_for
 from pairs import PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
 from scale import SCALE_PARTS
