@@ -295,7 +295,8 @@ $(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
 	fi
 
 # Longer still: the power is cut some thousand times.
-power: all $(POWER)
+power: deps
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(POWER)
 	@NOTES=1 POWER_CUTS=$${POWER_CUTS:-3000} POWER_IMAGES=$${POWER_IMAGES:-3} \
 		POWER_OPS=$${POWER_OPS:-150} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
 		tests/scripts/run.sh $(POWER)
@@ -363,7 +364,8 @@ faults: deps
 	@$(FAULTS_PROGRAM)
 
 # The holder of a lock is killed a hundred times, and cut off eleven times: LOCK_ROUNDS=n.
-locks: all $(BUILD)/tests/cluster/fs/test_locks $(BUILD)/tests/cluster/fs/test_lock_partition
+locks: deps
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,locks lock_partition)
 	@NOTES=1 LOCK_ROUNDS=$${LOCK_ROUNDS:-100} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
 		tests/scripts/run.sh $(BUILD)/tests/cluster/fs/test_locks \
 		$(BUILD)/tests/cluster/fs/test_lock_partition
@@ -377,8 +379,9 @@ stress:
 $(addprefix $(BUILD)/tests/bench/,bench load_main peers/etcd_load peers/mount_load): $(BENCH_OBJ)
 
 # BENCH_ONLY="name name" runs only these parts. tests/bench/run.sh tells where they are listed.
-bench: all $(BENCH) $(BUILD)/tests/bench/peers/mount_load $(BUILD)/tests/bench/peers/etcd_load \
-		$(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
+bench: deps $(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(BENCH) \
+		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/run.sh $(BENCH_ONLY)
 
 # Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
@@ -389,7 +392,8 @@ bench-peers:
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh
 
 # Two minutes, or SOAK_MINUTES=30: memory and disk under overwrites.
-bench-soak: all $(BENCH)
+bench-soak: deps
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(BENCH)
 	@BUILD="$(BUILD)" tests/bench/run.sh soak
 
 format:
