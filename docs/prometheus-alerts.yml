@@ -17,7 +17,7 @@ groups:
           severity: critical
         annotations:
           summary: >-
-            {{ $labels.instance }} has no leader, so writes fail.
+            {{ $labels.instance }} has no leader, so calls fail there.
             Start the other nodes, or repair the network.
 
       - alert: TallyfsUnhealthy
