@@ -321,6 +321,15 @@ static bool may_lag(const struct call *c)
 	return c->kind == REOPEN && c->flags == O_RDONLY;
 }
 
+/* True if a call can get this error until the kernel has been notified of the last change. With
+ * stat=cached, a name can still lead to a replaced file. If that file is open, it has no links, and
+ * the kernel refuses link(2) without a request (docs/semantics.md). */
+static bool may_refuse_at_first(const struct call *c, int error)
+{
+	return error == EACCES || error == EPERM || error == ESTALE ||
+	       (error == ENOENT && c->kind == LINK && c->node == NODES - 1);
+}
+
 /* With stat=cached, a process that has a replaced file open can change that file's attributes
  * through its old name, until the notification arrives (docs/semantics.md). An open gets past the
  * cached name. This function opens the name in that case only. */
@@ -423,8 +432,7 @@ static void make_call(unsigned number)
 	int error = call_on(&c, TALLY);
 	int local = error && held ? error : call_on(&c, LOCAL);
 
-	if (error && error != EACCES && error != EPERM && error != ESTALE && error != local &&
-	    local == 0)
+	if (error && !local && !may_refuse_at_first(&c, error))
 		fail_call(number, "tallyfs fails", error);
 	if (!error && local && !lags)
 		fail_call(number, "tallyfs allows it, and the local disk says", local);
