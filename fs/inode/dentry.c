@@ -107,6 +107,14 @@ void inode_expired(struct inodes *t, struct inode *n)
 	pthread_mutex_unlock(&t->lock);
 }
 
+int inode_path(struct inodes *t, const struct inode *n, char path[INODE_KEY_SIZE])
+{
+	pthread_mutex_lock(&t->lock);
+	int size = path_below(&t->root, "", n, path);
+	pthread_mutex_unlock(&t->lock);
+	return size;
+}
+
 int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,
 		      char path[INODE_KEY_SIZE])
 {

@@ -531,6 +531,9 @@ bool inode_destination(struct inodes *t, const struct inode *n, struct inode_pla
  * inode_expired. Returns NULL if the name is not cached, or if `place` is out of date. */
 struct inode *inode_leave(struct inodes *t, struct inode *n, const struct inode_place *place);
 void inode_expired(struct inodes *t, struct inode *n);
+/* Writes the NUL-terminated path of the directory `n` in the table, with a slash before each name.
+ * Returns the length, or -ENAMETOOLONG. */
+int inode_path(struct inodes *t, const struct inode *n, char path[INODE_KEY_SIZE]);
 /* Writes the NUL-terminated path that the kernel had for the directory `n`, before the directory
  * `left` left its name. `left` is `n` or above it. Returns the length, or -ENAMETOOLONG. */
 int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,

@@ -161,7 +161,7 @@ struct split_path {
 	char directory[MVCC_KEY_MAX + 1];
 	struct span key;
 	uint64_t parent; /* The inode number of the parent directory. */
-	uint64_t rev;    /* The revision at which the parent has the path `directory`. */
+	uint64_t rev;    /* The revision at which the parent has its path in `key`. */
 	/* The parent's inode, with a reference, or NULL if the kernel does not know the parent. */
 	struct inode *known;
 };
@@ -211,6 +211,55 @@ static bool place_parent(struct fs *fs, struct split_path *p)
 	inode_put(&fs->inodes, p->known);
 	p->known = n;
 	return n->ino == p->parent;
+}
+
+/* Returns whether the inode table has the directory `n` under the last name of `p`. */
+static bool has_name(struct fs *fs, struct inode *n, const struct split_path *p)
+{
+	struct inode *named = p && p->known ? inode_at(&fs->inodes, p->known, p->name) : NULL;
+	bool has = named == n;
+
+	inode_put(&fs->inodes, named);
+	return has;
+}
+
+/* Writes the path at which the inode table has the parent. Returns false if there is none, or if it
+ * leads through the file `changed` or the name `other`, which the replay shows as they once were.
+ * `other` may be NULL. */
+static bool find_parent(struct fs *fs, const struct split_path *p, uint64_t changed,
+			const struct split_path *other, char directory[INODE_KEY_SIZE])
+{
+	char path[INODE_KEY_SIZE];
+	int size = p->known ? inode_path(&fs->inodes, p->known, path) : -ENOENT;
+
+	if (size < 0)
+		return false;
+	snprintf(directory, INODE_KEY_SIZE, "%s", path + (size > 0));
+	struct inode *n = inode_walk(&fs->inodes, directory, strlen(directory));
+	bool found = n == p->known;
+	for (struct inode *above; n; n = above) {
+		found = found && n->ino != changed && !has_name(fs, n, other);
+		above = inode_parent(&fs->inodes, n);
+		inode_put(&fs->inodes, n);
+	}
+	return found;
+}
+
+/* Makes p->directory, and p2->directory unless p2 is NULL, lead to the parents of the file
+ * `changed`. They stay where they are if possible. This mount may have renamed them since the
+ * change, and no later replay would move them there again. */
+static bool reach_parents(struct fs *fs, uint64_t changed, struct split_path *p,
+			  struct split_path *p2)
+{
+	char directory[INODE_KEY_SIZE], directory2[INODE_KEY_SIZE];
+
+	if (!find_parent(fs, p, changed, p2, directory) ||
+	    (p2 && !find_parent(fs, p2, changed, p, directory2)))
+		return place_parent(fs, p) && (!p2 || place_parent(fs, p2));
+	memcpy(p->directory, directory, strlen(directory) + 1);
+	if (p2)
+		memcpy(p2->directory, directory2, strlen(directory2) + 1);
+	return true;
 }
 
 /* Splits a key of revision `rev` into *p. Returns false for a name that cannot be replayed, because
@@ -349,7 +398,7 @@ static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct 
 	/* A file that has only moved along with its exchanged directory raises no event. */
 	if (strcmp(p->directory, p2->directory) != 0 && p->parent == p2->parent)
 		return;
-	if (!place_parent(i->fs, p) || !place_parent(i->fs, p2))
+	if (!reach_parents(i->fs, e->ino, p, p2))
 		return;
 	replay_begin(i, &s);
 	replay_end(i, call_mount(i, (struct call){RENAME, &target, .target2 = &target2}));
@@ -385,13 +434,23 @@ static void replay_rename_event(struct inotify *i, const struct mvcc_event *e)
 		inode_put(&i->fs->inodes, p2.known);
 }
 
+/* Returns whether an exchange has brought the parent to its path in this very revision. */
+static bool has_arrived(struct fs *fs, const struct split_path *p, const struct mvcc_event *e)
+{
+	uint64_t before = entry_parent_at(fs, p->key, e->rev.main - 1);
+
+	return before != 0 && before != p->parent;
+}
+
 static void replay_put_or_delete(struct inotify *i, const struct mvcc_event *e)
 {
 	struct split_path p;
 
 	if (!split_key(i->fs, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT), &p))
 		return;
-	bool reached = p.known && place_parent(i->fs, &p);
+	bool reached =
+		p.known && (has_arrived(i->fs, &p, e) ? place_parent(i->fs, &p)
+						      : reach_parents(i->fs, e->ino, &p, NULL));
 	if (reached && e->type == MVCC_EVENT_PUT)
 		replay_put(i, e, &p);
 	else if (reached)

@@ -459,6 +459,48 @@ static void a_watch_follows_its_directory(void)
 	holds(has_event_for(watcher, "exchanged"));
 }
 
+/* The exchange moves no dentry, so the kernel has the rename's target under its source's name. */
+static void a_rename_into_an_exchanged_directory_raises_its_event(void)
+{
+	if (!mode->inotify)
+		return;
+	works(mkdir(there("a"), 0755));
+	works(mkdir(there("b"), 0755));
+	hold("a");
+	hold("b");
+	int watcher = (int)works(inotify_init());
+	works(inotify_add_watch(watcher, here("a"), IN_MOVED_TO));
+	works(renameat2(AT_FDCWD, there("a"), AT_FDCWD, there("b"), RENAME_EXCHANGE));
+	move_there("a", "b/sub");
+	holds(has_event_for(watcher, "sub"));
+}
+
+/* One revision has so many files that their replay is still under way at the rename. */
+static void a_late_replay_leaves_a_directory_where_this_mount_has_moved_it(void)
+{
+	struct run_result r;
+	char tree[PATH_MAX], now[PATH_MAX] = "";
+
+	if (!mode->inotify || mode->mirror)
+		return;
+	snprintf(tree, sizeof(tree), "%s/many", cluster->dir);
+	works(mkdir(tree, 0755));
+	for (int i = 0; i < 1000; i++)
+		equal(file_write(path("%s/%d", tree, i), ""), 0);
+	works(mkdir(there("p"), 0755));
+	works(mkdir(there("d"), 0755));
+	int watcher = (int)works(inotify_init());
+	works(inotify_add_watch(watcher, here(""), IN_CREATE));
+	works(fchdir(hold("d")));
+	tallyctl(cluster, 0, &r, "publish", tree, path("%d/d", number), NULL);
+	equal(r.status, 0);
+	run_done(&r);
+	works(rename(here("d"), here("p/e")));
+	equal(file_write(there("last"), "1"), 0);
+	holds(has_event_for(watcher, "last"));
+	holds(getcwd(now, sizeof(now)) && strcmp(now, here("p/e")) == 0);
+}
+
 static void publish_and_rollback_keep_a_held_directory(void)
 {
 	struct run_result r;
@@ -535,6 +577,8 @@ int main(void)
 		TEST(a_directory_is_reached_where_the_kernel_cannot_move_it),
 		TEST(one_machine_wins_the_rename_of_a_directory),
 		TEST(a_watch_follows_its_directory),
+		TEST(a_rename_into_an_exchanged_directory_raises_its_event),
+		TEST(a_late_replay_leaves_a_directory_where_this_mount_has_moved_it),
 		TEST(publish_and_rollback_keep_a_held_directory),
 	};
 	int failed = 0;
