@@ -27,7 +27,7 @@ _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__,
 
 void *writer_reserve(struct writer *w, size_t size)
 {
-	if (w->capacity - w->size < size) {
+	if (!w->data || w->capacity - w->size < size) {
 		size_t capacity = w->capacity * 2;
 		if (capacity < w->size + size)
 			capacity = w->size + size;
@@ -92,6 +92,12 @@ void writer_string(struct writer *w, const char *s)
 	writer_bytes(w, s, strlen(s));
 }
 
+struct span writer_span(const struct writer *w, size_t offset, size_t size)
+{
+	ASSERT(offset <= w->size && size <= w->size - offset);
+	return size > 0 ? (struct span){w->data + offset, size} : (struct span){"", 0};
+}
+
 void writer_patch_u32(struct writer *w, size_t offset, uint32_t v)
 {
 	ASSERT(offset + sizeof(v) <= w->size);
@@ -127,7 +133,8 @@ struct span reader_raw(struct reader *r, size_t size)
 		r->failed = true;
 		return (struct span){NULL, 0};
 	}
-	struct span s = {r->data + r->offset, size};
+	/* An empty input may have no address, and C allows no arithmetic on NULL. */
+	struct span s = {r->data ? r->data + r->offset : NULL, size};
 	r->offset += size;
 	return s;
 }

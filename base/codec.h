@@ -42,6 +42,9 @@ void writer_string(struct writer *w, const char *s);
 /* Appends `size` uninitialized bytes to the writer's buffer, and returns their address. The caller
  * must fill them before the next call on this writer. */
 void *writer_reserve(struct writer *w, size_t size);
+/* Returns `size` bytes that were written at `offset`. They are valid until the next write. The
+ * span's pointer is never NULL, even if the writer has no buffer yet. */
+struct span writer_span(const struct writer *w, size_t offset, size_t size);
 /* Overwrites the four bytes at `offset` in the buffer, which must have been written already. */
 void writer_patch_u32(struct writer *w, size_t offset, uint32_t v);
 /* Empties the writer, but retains its buffer for reuse. */

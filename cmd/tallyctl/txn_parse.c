@@ -114,7 +114,7 @@ static verdict split_words(const char *at, const char *end, struct line *l, stru
 		offsets[++l->count] = memory->size;
 	}
 	for (int i = 0; i < l->count; i++)
-		l->words[i] = (struct span){memory->data + offsets[i], offsets[i + 1] - offsets[i]};
+		l->words[i] = writer_span(memory, offsets[i], offsets[i + 1] - offsets[i]);
 	return NULL;
 }
 
@@ -191,7 +191,7 @@ static verdict split_compare(const char *at, const char *end, struct span words[
 	if (at != end || offsets[3] == offsets[2])
 		return "expected TARGET(\"KEY\") RELATION \"VALUE\"";
 	for (int i = 0; i < 4; i++)
-		words[i] = (struct span){memory->data + offsets[i], offsets[i + 1] - offsets[i]};
+		words[i] = writer_span(memory, offsets[i], offsets[i + 1] - offsets[i]);
 	return NULL;
 }
 

@@ -180,7 +180,7 @@ static void answer_fetch(struct wal_writer *t, const struct fetch *f)
 	if (rc < 0 && rc != -ERANGE)
 		fail_once(t, rc);
 	for (uint32_t i = 0; i < t->entries_count; i++) {
-		t->entries[i].data = t->entries_data.data + offset;
+		t->entries[i].data = writer_span(&t->entries_data, offset, t->entries[i].size).data;
 		offset += t->entries[i].size;
 	}
 	t->events.fetched(t->events.ctx, f->to, t->entries, t->entries_count);

@@ -625,6 +625,18 @@ static void feed_requests(struct mvcc *m)
 		}
 		seed_writer("feed", i % 2, &w);
 	}
+	/* These cursors lie inside the newest revision, where only records without a key remain. */
+	for (uint32_t sub = 1; sub <= 3; sub++) {
+		const struct feed_request r = {.type = FEED_FOLLOW,
+					       .sender = {1, 1, FEED_STORE_FIRST, "web1", "0.3.0"},
+					       .position = feed_store_position(m, newest - 1),
+					       .cursor.rev = {newest, sub}};
+		writer_clear(&body);
+		feed_request_encode(&body, &r);
+		writer_u8(&w, FEED_STEP_REQUEST);
+		writer_bytes(&w, body.data, body.size);
+		seed_writer("feed", 0, &w);
+	}
 	writer_free(&body);
 	writer_free(&w);
 }

@@ -156,8 +156,9 @@ static bool is_rename(const struct item *gone, const struct item *put)
 
 static struct mvcc_event event_from_item(const struct batch *b, const struct item *at)
 {
-	struct mvcc_event e = {
-		.rev = at->rev, .ino = at->ino, .key = {b->text.data + at->key, at->key_size}};
+	struct mvcc_event e = {.rev = at->rev,
+			       .ino = at->ino,
+			       .key = writer_span(&b->text, at->key, at->key_size)};
 
 	e.type = at->flags & RECORD_TOMBSTONE ? MVCC_EVENT_DELETE : MVCC_EVENT_PUT;
 	if (e.type == MVCC_EVENT_DELETE) {
@@ -186,7 +187,7 @@ static size_t deliver_events(const struct batch *b, size_t count,
 		if (!b->raw && i < b->count && is_rename(at, &b->items[i])) {
 			e.type = MVCC_EVENT_RENAME;
 			e.mode = b->items[i].mode;
-			e.to = (struct span){b->text.data + b->items[i].key, b->items[i].key_size};
+			e.to = writer_span(&b->text, b->items[i].key, b->items[i].key_size);
 			i++;
 		}
 		fn(ctx, &e);

@@ -96,6 +96,18 @@ static void reading_nothing_of_nothing_is_fine(void **state)
 	assert_true(reader_done(&r));
 }
 
+static void an_empty_writer_gives_no_null_pointer(void **state)
+{
+	struct writer w = {0};
+
+	(void)state;
+	assert_non_null(writer_span(&w, 0, 0).data);
+	assert_non_null(writer_reserve(&w, 0));
+	writer_raw(&w, "abc", 3);
+	assert_true(span_equal(writer_span(&w, 1, 2), (struct span){"bc", 2}));
+	writer_free(&w);
+}
+
 static void a_length_can_be_filled_in_later(void **state)
 {
 	struct writer w = {0};
@@ -159,6 +171,7 @@ int main(void)
 		cmocka_unit_test(a_length_over_the_limit_or_over_the_end_fails),
 		cmocka_unit_test(a_reader_told_to_fail_is_not_done),
 		cmocka_unit_test(reading_nothing_of_nothing_is_fine),
+		cmocka_unit_test(an_empty_writer_gives_no_null_pointer),
 		cmocka_unit_test(a_length_can_be_filled_in_later),
 		cmocka_unit_test(a_writer_grows_and_keeps_its_memory_when_cleared),
 		cmocka_unit_test(a_text_fits_whole_or_not_at_all_and_has_no_nul),
