@@ -80,6 +80,24 @@ static bool file_is_busy(const struct call *open)
 	return false;
 }
 
+/* Returns true if another machine has written the file since this machine last opened it. */
+static bool file_has_new_version(const struct call *open)
+{
+	double saved = 0, opened = 0;
+
+	for (int i = 0; i < history_count(); i++) {
+		const struct call *c = history_call(i);
+		if (!call_is_on_file(c) || file_compare(c->file, open->file) != 0 ||
+		    c->end >= open->begin)
+			continue;
+		if (c->machine != open->machine && call_opens_for_writing(c->open))
+			saved = fmax(saved, c->end);
+		else if (c->machine == open->machine && c->op == OP_OPEN && call_succeeded(c))
+			opened = fmax(opened, c->begin);
+	}
+	return opened > 0 && saved > opened;
+}
+
 /* Returns true if a call took over a second, as it can on a busy disk. A stop is no excuse. */
 static bool is_slow(const struct call *c)
 {
@@ -93,15 +111,18 @@ static bool is_slow(const struct call *c)
 
 /* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for the open of a busy
  * file in a directory that has just moved. The daemon may take half a second to expire the old
- * name, and the limit lasts for a second after that. It also allows ESTALE for a slow call. */
+ * name, and the limit lasts for a second after that. It also allows ESTALE for a slow call.
+ * A new version of the file costs an open a second LOOKUP, and a move can fall between the two. */
 static bool may_be_stale(const struct call *c)
 {
 	if (c->op == OP_FIND)
 		return model_rename_during(c->begin, c->end);
 	if (is_slow(c) && c->file.directory != 0 && model_rename_during(c->begin, c->end))
 		return c->op == OP_OPEN || c->op == OP_LIST || c->op == OP_IDENTIFY;
-	return c->op == OP_OPEN && c->file.directory != 0 &&
-	       model_rename_during(c->begin - 1.5, c->end) && file_is_busy(c);
+	if (c->op != OP_OPEN || c->file.directory == 0)
+		return false;
+	return (model_rename_during(c->begin - 1.5, c->end) && file_is_busy(c)) ||
+	       (model_rename_during(c->begin, c->end) && file_has_new_version(c));
 }
 
 /* Returns true if a read wanted unpublished bytes that a kill of its own daemon has lost. */
