@@ -90,7 +90,9 @@ static bool file_has_new_version(const struct call *open)
 		if (!call_is_on_file(c) || file_compare(c->file, open->file) != 0 ||
 		    c->end >= open->begin)
 			continue;
-		if (c->machine != open->machine && call_opens_for_writing(c->open))
+		if (c->machine != open->machine && call_succeeded(c->open) &&
+		    (c->open->flags & O_TRUNC || call_find(c->open, OP_WRITE) ||
+		     call_find(c->open, OP_TRUNCATE)))
 			saved = fmax(saved, c->end);
 		else if (c->machine == open->machine && c->op == OP_OPEN && call_succeeded(c))
 			opened = fmax(opened, c->begin);
