@@ -61,7 +61,8 @@ static void listing_group_hard_links(struct listing *l)
 	struct listing_item **linked = xcalloc(l->count + 1, sizeof(*linked));
 	size_t count = 0;
 
-	for (struct listing_item *item = l->items; item < l->items + l->count; item++) {
+	for (size_t i = 0; i < l->count; i++) {
+		struct listing_item *item = &l->items[i];
 		item->first = item;
 		if (item->entry.file != 0)
 			linked[count++] = item;

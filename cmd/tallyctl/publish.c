@@ -318,9 +318,11 @@ static uint64_t publish_live_bytes(const struct listing *l)
 {
 	uint64_t bytes = 0;
 
-	for (const struct listing_item *item = l->items; item < l->items + l->count; item++)
+	for (size_t i = 0; i < l->count; i++) {
+		const struct listing_item *item = &l->items[i];
 		bytes += MVCC_KEY_COST +
 			 (item == item->first && S_ISREG(item->entry.mode) ? item->entry.size : 0);
+	}
 	return bytes;
 }
 

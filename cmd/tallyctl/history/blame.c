@@ -127,7 +127,8 @@ static void blame_take_diff(struct blame *b, const struct name_change *newer)
 
 	rewind(diff);
 	bool more = blame_next_hunk(diff, &h);
-	for (struct blame_line *l = b->lines; l < b->lines + b->count; l++) {
+	for (size_t i = 0; i < b->count; i++) {
+		struct blame_line *l = &b->lines[i];
 		if (l->origin)
 			continue;
 		for (; more && l->number >= h.first + h.added; more = blame_next_hunk(diff, &h))

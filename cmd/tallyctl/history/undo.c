@@ -172,7 +172,8 @@ static void undo_print_text(struct ctl *ctl, const struct changes *plan,
 	changes_cells(&t, newest->revision[NEW], newest->time_ns, &newest->author);
 	table_row(&t);
 	table_end(&t);
-	for (const struct name_change *c = plan->all; c < plan->all + plan->count; c++) {
+	for (size_t i = 0; i < plan->count; i++) {
+		const struct name_change *c = &plan->all[i];
 		const struct name_change opposite = undo_opposite(c);
 		if (c->aspects)
 			diff_print_change(&opposite, undo_shown(ctl, c->key, shown));
@@ -191,7 +192,8 @@ static void undo_print_json(const struct changes *plan, const struct name_change
 	bool first = true;
 
 	ctl_json_list_begin(head, "changes");
-	for (const struct name_change *c = plan->all; c < plan->all + plan->count; c++) {
+	for (size_t i = 0; i < plan->count; i++) {
+		const struct name_change *c = &plan->all[i];
 		const struct name_change opposite = undo_opposite(c);
 		if (c->aspects)
 			ctl_json_list_item(diff_change_json(&opposite), first);

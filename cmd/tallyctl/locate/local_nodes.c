@@ -110,7 +110,8 @@ static bool find_data(pid_t pid, char data[PATH_MAX])
 static struct local_node *node_of_daemon(struct node_list *l, const char *data,
 					 const struct pidfile *record)
 {
-	for (struct local_node *n = l->nodes; n < l->nodes + l->count; n++) {
+	for (size_t i = 0; i < l->count; i++) {
+		struct local_node *n = &l->nodes[i];
 		/* A daemon that is still starting has not recorded its mount. */
 		if (!record->device && strcmp(n->data, data) == 0)
 			return n;

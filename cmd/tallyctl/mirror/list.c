@@ -31,7 +31,8 @@ static void list_print_table(const struct census *c)
 {
 	struct table t = table_begin("NAME LABEL >LAG VERSION >HEARD STATE KEY");
 
-	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++) {
+	for (size_t i = 0; i < c->count; i++) {
+		const struct fleet_row *row = &c->rows[i];
 		const struct mirror_state state = list_state(c, row);
 		table_cell(&t, COLOUR_NONE, "%s", row->sender.name[0] ? row->sender.name : "-");
 		table_cell(&t, COLOUR_NONE, "%s", row->label.name);
@@ -103,7 +104,8 @@ static struct fleet_counts summary_count(const struct census *c, uint64_t *old_k
 	struct fleet_counts counts = {0};
 
 	*old_keys = 0;
-	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++) {
+	for (size_t i = 0; i < c->count; i++) {
+		const struct fleet_row *row = &c->rows[i];
 		fleet_counts_add(&counts, row, c->revision);
 		*old_keys += row->old_key;
 	}

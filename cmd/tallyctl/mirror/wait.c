@@ -23,18 +23,20 @@ static bool wait_is_over(const struct census *c, uint64_t revision, int64_t wait
 	for (unsigned i = 0; i < c->members_count; i++)
 		if (c->members[i].up && !c->members[i].answered)
 			return false;
-	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++)
+	for (size_t i = 0; i < c->count; i++) {
+		const struct fleet_row *row = &c->rows[i];
 		if (fleet_row_lag(row, revision) > 0 &&
 		    (roster_is_missing(row) ? waited_ns < FLEET_SILENT_NS
 					    : !fleet_row_is_silent(row)))
 			return false;
+	}
 	return true;
 }
 
 static bool wait_reached_all(const struct census *c, uint64_t revision)
 {
-	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++)
-		if (fleet_row_lag(row, revision) > 0)
+	for (size_t i = 0; i < c->count; i++)
+		if (fleet_row_lag(&c->rows[i], revision) > 0)
 			return false;
 	return true;
 }
@@ -61,7 +63,8 @@ static void wait_print(const struct census *c, uint64_t revision, json_t *result
 	json_t *behind = json_array(), *silent = json_array(), *unanswered = json_array();
 	size_t reached = 0;
 
-	for (const struct fleet_row *row = c->rows; row < c->rows + c->count; row++) {
+	for (size_t i = 0; i < c->count; i++) {
+		const struct fleet_row *row = &c->rows[i];
 		if (fleet_row_lag(row, revision) == 0) {
 			reached++;
 			continue;

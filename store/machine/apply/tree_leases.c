@@ -107,7 +107,8 @@ static bool swap_keeps(struct swap *s, struct span key, uint32_t mode)
 static void swap_leave_second_spellings(struct swap *s)
 {
 	struct writer other = {0};
-	for (const struct wanted *w = s->wanted; w < s->wanted + s->count; w++) {
+	for (size_t i = 0; i < s->count; i++) {
+		const struct wanted *w = &s->wanted[i];
 		const struct wanted *parent = swap_parent_of(s, w->entry.key);
 		const uint32_t mode = w->entry.mode;
 		writer_clear(&other);
@@ -128,7 +129,8 @@ void swap_leave_leased(struct swap *s)
 		if (leases_has_key(s->p->leases, key))
 			swap_leave_above(s, key);
 	}
-	for (const struct wanted *w = s->wanted; w < s->wanted + s->count; w++) {
+	for (size_t i = 0; i < s->count; i++) {
+		const struct wanted *w = &s->wanted[i];
 		const struct wanted *parent = swap_parent_of(s, w->entry.key);
 		if ((parent && parent->left) || leases_has_key(s->p->leases, w->entry.key) ||
 		    swap_would_revive(s, w))
@@ -138,9 +140,9 @@ void swap_leave_leased(struct swap *s)
 	 * second round then leaves out the directory `%a`. */
 	for (int round = 0; round < 2 && s->draft->undo_ns != 0; round++)
 		swap_leave_second_spellings(s);
-	for (const struct wanted *w = s->wanted; w < s->wanted + s->count; w++)
-		if (swap_leaves(s, w))
-			swap_report_left(s, w->entry.key);
+	for (size_t i = 0; i < s->count; i++)
+		if (swap_leaves(s, &s->wanted[i]))
+			swap_report_left(s, s->wanted[i].entry.key);
 	if (s->draft->restores)
 		swap_leave_empty_directories(s);
 }

@@ -117,7 +117,8 @@ int kv_txn_choose(struct kv_txn *t, const struct kv_space *s, uint64_t revision)
 int kv_txn_check_revisions(const struct kv_txn *t, const struct kv_space *space, uint64_t revision)
 {
 	uint64_t oldest = 0;
-	for (const struct kv_step *s = t->steps; s < t->steps + t->count; s++) {
+	for (size_t i = 0; i < t->count; i++) {
+		const struct kv_step *s = &t->steps[i];
 		if (!s->runs || s->type != KV_RANGE || s->number <= 0)
 			continue;
 		if ((uint64_t)s->number > revision)

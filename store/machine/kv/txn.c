@@ -144,7 +144,8 @@ size_t kv_txn_put_bytes(struct span bytes)
 
 void kv_outcome_encode(struct writer *w, const struct kv_txn *t)
 {
-	for (const struct kv_step *s = t->steps; s < t->steps + t->count; s++) {
+	for (size_t i = 0; i < t->count; i++) {
+		const struct kv_step *s = &t->steps[i];
 		writer_u8(w, (uint8_t)(s->runs | s->succeeded << 1));
 		if (s->type == KV_DELETE)
 			writer_u64(w, s->deleted);
@@ -154,7 +155,8 @@ void kv_outcome_encode(struct writer *w, const struct kv_txn *t)
 int kv_outcome_decode(struct span bytes, struct kv_txn *t)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
-	for (struct kv_step *s = t->steps; s < t->steps + t->count; s++) {
+	for (size_t i = 0; i < t->count; i++) {
+		struct kv_step *s = &t->steps[i];
 		uint8_t flags = reader_u8(&r);
 		s->runs = flags & 1;
 		s->succeeded = flags & 2;

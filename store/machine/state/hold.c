@@ -108,8 +108,9 @@ struct hold_entry *hold_find(const struct hold_table *t, const struct hold_id *i
 static struct span hold_last_name(struct span key)
 {
 	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
-	size_t above = slash ? (size_t)(slash + 1 - (const char *)key.data) : 0;
-	return (struct span){(const char *)key.data + above, key.size - above};
+	if (!slash)
+		return key;
+	return (struct span){slash + 1, key.size - (size_t)(slash + 1 - (const char *)key.data)};
 }
 
 int hold_key(const struct hold_entry *h, struct mvcc *m, char *key)

@@ -115,8 +115,7 @@ static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries,
 	uint8_t *data = (uint8_t *)(f->entries + count);
 	for (uint32_t i = 0; i < count; i++) {
 		f->entries[i] = entries[i];
-		f->entries[i].data =
-			memcpy(data, entries[i].data ? entries[i].data : "", entries[i].size);
+		f->entries[i].data = memcpy(data, entries[i].data, entries[i].size);
 		data += entries[i].size;
 	}
 	pthread_mutex_lock(&s->loop.fetched_mutex);
