@@ -192,6 +192,27 @@ static int read_and_remember(struct actor *a, uint64_t key, const char *name, ui
 	return count;
 }
 
+/* --- forks of the test --- */
+
+/* The test forks to run commands, and each child inherits the actors' open files. If the child
+ * closes one first, the actor's close only holds the save. A serial read need not show it yet. */
+static atomic_uint forks_begun, forks_ended;
+
+static void fork_begins(void)
+{
+	forks_begun++;
+}
+
+static void fork_ends(void)
+{
+	forks_ended++;
+}
+
+__attribute__((constructor)) static void count_forks(void)
+{
+	pthread_atfork(fork_begins, fork_ends, NULL);
+}
+
 /* --- the kinds of files --- */
 
 static void name_of(char name[MIXED_NAME_MAX], char kind, uint32_t number, uint64_t generation)
@@ -212,14 +233,17 @@ static void count_up(struct actor *a)
 
 	name_of(name, 'c', (uint32_t)a->number, a->generation);
 	uint64_t key = MIXED_KEY('c', a->number, a->generation);
+	unsigned forks = forks_ended;
 	enum lin_outcome outcome = put_and_remember(a, LIN_WRITE, key, name, O_CREAT | O_TRUNC, id);
 	if (outcome == LIN_OK) {
 		a->counted = id;
+		if (forks_begun == forks)
+			a->published = id;
 		atomic_store(acked, (uint64_t)a->generation << 32 | (uint32_t)id);
 	} else if (outcome == LIN_UNKNOWN) {
 		atomic_store(acked, 0);
 		a->generation++;
-		a->counted = 0;
+		a->counted = a->published = 0;
 	}
 }
 
@@ -354,26 +378,26 @@ static void read_something(struct actor *a)
 
 /* --- serial reads, over the local endpoint --- */
 
-static void serial_answered(struct actor *a, const struct client_call *call, uint64_t counted,
+static void serial_answered(struct actor *a, const struct client_call *call, uint64_t published,
 			    uint32_t generation)
 {
 	const struct response *r = &call->response;
 	uint64_t id = r->kvs_count == 1 ? strtoull(r->kvs[0].value.data, NULL, 10) : 0;
 
 	a->serial_reads++;
-	if (r->revision < a->serial_revision || id < counted) {
+	if (r->revision < a->serial_revision || id < published) {
 		a->serial_broken++;
 		actor_complains(a,
 				"serial: c%d-%u on n%d: revision %" PRIu64 " after %" PRIu64
 				", value %" PRIu64 " after %" PRIu64,
 				a->number, generation, a->node + 1, r->revision, a->serial_revision,
-				id, counted);
+				id, published);
 	}
 	a->serial_revision = r->revision;
 }
 
 /* Reads the actor's own counter through its own node. The value must not be older than the last
- * acknowledged write, and the store's revision must never decrease. */
+ * published write, and the store's revision must never decrease. */
 static void read_serially(struct actor *a)
 {
 	char name[MIXED_NAME_MAX], key[64];
@@ -383,7 +407,7 @@ static void read_serially(struct actor *a)
 					     .timeout_ns = SERIAL_TIMEOUT_NS};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
-	if (a->counted == 0 || (!a->client && client_open(&config, &a->client, &why) != 0))
+	if (a->published == 0 || (!a->client && client_open(&config, &a->client, &why) != 0))
 		return;
 	name_of(name, 'c', (uint32_t)a->number, a->generation);
 	int size = snprintf(key, sizeof(key), "r%d/%s", a->load->round, name);
@@ -395,7 +419,7 @@ static void read_serially(struct actor *a)
 		a->boot = atomic_load(&a->load->boots[a->node]);
 		a->serial_revision = 0;
 	} else if (rc == 0 && (call.response.error == 0 || call.response.error == -ENOENT)) {
-		serial_answered(a, &call, a->counted, a->generation);
+		serial_answered(a, &call, a->published, a->generation);
 	}
 	client_call_done(&call);
 }

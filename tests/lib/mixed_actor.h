@@ -52,6 +52,7 @@ struct actor {
 	uint32_t uniques_count, uniques_capacity;
 	uint32_t generation; /* The generation of this actor's counter file. */
 	uint64_t counted;    /* The last acknowledged id in that file, or 0. */
+	uint64_t published;  /* The last of these ids that is known to be published, or 0. */
 
 	struct client *client; /* A client of the node's local endpoint. */
 	unsigned boot;
