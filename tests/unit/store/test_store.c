@@ -95,7 +95,7 @@ static struct command_result await(struct waiting *w)
 {
 	struct timespec until;
 	clock_gettime(CLOCK_REALTIME, &until);
-	until.tv_sec += 20;
+	until.tv_sec += 60; /* This is longer than the timeout of the store. */
 	pthread_mutex_lock(&w->mutex);
 	while (!w->over)
 		assert_int_equal(pthread_cond_timedwait(&w->done, &w->mutex, &until), 0);
