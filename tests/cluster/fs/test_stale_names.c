@@ -2,6 +2,7 @@
  *
  * Each call has its own directory. The daemon of the calling machine is stopped while the names are
  * replaced and the calls begin. So no notification can correct the kernel in time. */
+#include "base/clock.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -515,13 +516,18 @@ static void so_it_does_on_a_leased_mount(void **state)
 	run(&s, &exchanged_link, calls_below, COUNT(calls_below));
 }
 
-/* Reads until the file "end" is there. Both versions are always whole. */
+/* Reads until the file "end" is there. Both versions are always whole. A failed read reports its
+ * duration, because docs/semantics.md allows ESTALE for a call that takes over a second. */
 static int read_during_exchanges(const char *dir)
 {
 	while (access(path("%s/end", dir), F_OK) != 0) {
+		int64_t began_ns = clock_mono_ns();
 		int status = call_read(dir);
-		if (status != 0 && status != WRONG)
+		if (status != 0 && status != WRONG) {
+			dprintf(STDERR_FILENO, "# error: a read failed after %.0f ms: %s\n",
+				(double)(clock_mono_ns() - began_ns) / 1e6, strerror(status));
 			return status;
+		}
 	}
 	return 0;
 }
