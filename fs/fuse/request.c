@@ -85,9 +85,7 @@ static void request_on_interrupt(fuse_req_t req, void *data)
 
 	if (interrupt == INTERRUPT_IGNORED || interrupt == INTERRUPT_STOP)
 		return;
-	int64_t grace_ns = (interrupt == INTERRUPT_FATAL && !rq->patient) || rq->impatient
-				   ? 0
-				   : INTERRUPT_GRACE_NS;
+	int64_t grace_ns = interrupt == INTERRUPT_FATAL || rq->impatient ? 0 : INTERRUPT_GRACE_NS;
 	pthread_mutex_lock(&rq->lock);
 	rq->interrupt_at_ns = clock_mono_ns() + grace_ns;
 	if (rq->in_store)
@@ -164,7 +162,7 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	rq->next = next;
 	atomic_fetch_add(&rq->refs, 1);
 	uint32_t stage = rq->stage;
-	if (rq->req)
+	if (rq->req && !rq->uninterruptible)
 		fuse_req_interrupt_func(rq->req, request_on_interrupt, rq);
 	if (detached && c) {
 		detached->op.done = request_op_done;

@@ -2,7 +2,8 @@
  *
  * A FUSE worker creates the request. Each step may start a read barrier or a command, and the next
  * step then runs on a store thread. The last step sends the only reply. So no worker waits for the
- * cluster. A signal to the caller ends the current wait and later ones (interrupt.h). */
+ * cluster. A signal to the caller ends the current wait and later ones (interrupt.h), unless the
+ * request is uninterruptible. */
 #ifndef TALLY_FS_FUSE_REQUEST_H
 #define TALLY_FS_FUSE_REQUEST_H
 
@@ -50,9 +51,8 @@ struct request {
 	unsigned flags;
 	size_t size;
 	off_t offset;
-	/* True if the request releases a file lock. Even a fatal signal then ends the request's
-	 * wait only after INTERRUPT_GRACE_NS. */
-	bool patient;
+	/* True if no signal ends the request's waits, so that only timeout= bounds them. */
+	bool uninterruptible;
 	/* True if the request waits for other programs, as for a file lock. A caught signal then
 	 * interrupts it at once. */
 	bool impatient;

@@ -339,6 +339,8 @@ static void truncate_file(struct request *rq, int error)
 	}
 	bool publish = !error && !h && !truncation_joins_save(rq);
 	pthread_mutex_unlock(&n->file.lock);
+	/* The file is truncated now, and a signal could not take that back. */
+	rq->uninterruptible = true;
 	if (publish)
 		writeback_start(rq, truncate_reply);
 	else

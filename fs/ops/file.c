@@ -32,6 +32,17 @@ static struct request *file_request(fuse_req_t req, fuse_ino_t ino, struct fuse_
 	return rq;
 }
 
+/* Creates the request for a call that can't be repeated after EINTR. A close has released its
+ * descriptor by then, and a write has changed the file. */
+static struct request *uninterruptible_request(fuse_req_t req, fuse_ino_t ino,
+					       struct fuse_file_info *file)
+{
+	struct request *rq = file_request(req, ino, file);
+
+	rq->uninterruptible = true;
+	return rq;
+}
+
 static void read_file(struct request *rq, size_t size, off_t offset)
 {
 	struct inode *n = rq->inode;
@@ -184,9 +195,9 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	if (error)
 		request_refuse(req, error);
 	else if (h->uncached)
-		write_uncached(file_request(req, ino, file), size);
+		write_uncached(uninterruptible_request(req, ino, file), size);
 	else if (closed)
-		write_page_of_closed(file_request(req, ino, file), size);
+		write_page_of_closed(uninterruptible_request(req, ino, file), size);
 	else
 		fuse_reply_write(req, size);
 }
@@ -305,10 +316,14 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 	pthread_mutex_lock(&n->file.lock);
 	int error = h->refused ? h->refused : locks_lost(fs_of(req), h) ? -EIO : 0;
 	pthread_mutex_unlock(&n->file.lock);
-	if (error)
+	if (error) {
 		request_refuse(req, error);
-	else
-		writeback_by_handle(file_request(req, ino, file), sync_reply);
+		return;
+	}
+	struct request *rq = file_request(req, ino, file);
+	/* With O_SYNC or O_DSYNC, the kernel sends an FSYNC as the last part of each write(2). */
+	rq->uninterruptible = h->syncs;
+	writeback_by_handle(rq, sync_reply);
 }
 
 static bool closes_own_changes(const struct request *rq)
@@ -340,6 +355,8 @@ static bool flush_seems_last(const struct handle *h, bool by_opener)
 	return by_opener && !h->flushed && (h->may_end_empty || file_has_data(&h->inode->file));
 }
 
+/* A FLUSH ignores signals, because the kernel closes the files of a killed program with that signal
+ * still pending. The program's next close may release its lock, so its bytes must come first. */
 void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -375,12 +392,11 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	h->may_end_empty = h->flushed = true;
 	pthread_mutex_unlock(&n->file.lock);
 	if (unlocks) {
-		struct request *rq = file_request(req, ino, file);
+		struct request *rq = uninterruptible_request(req, ino, file);
 		locks_request_new(rq, LOCK_KIND_POSIX, file->lock_owner)->closes = true;
-		rq->patient = true;
 		locks_unlock(rq, error);
 	} else if (waits) {
-		struct request *rq = file_request(req, ino, file);
+		struct request *rq = uninterruptible_request(req, ino, file);
 		rq->holds = holds;
 		rq->in_child = in_child;
 		writeback_at_close(rq, closes_own_changes, sync_reply);

@@ -298,12 +298,12 @@ static void background_writeback_done(struct request *rq, int error);
 /* Completes a request that has waited for a writeback. If the caller gets a timeout, its changes
  * must not commit much later. So the command expires, and the timer does not retry it. The
  * exception is a command with changes of a program that has already closed the file, and so cannot
- * get an error. */
+ * get an error. A signal ends only the caller's wait, and has no effect on the changes. */
 static void complete_waiter(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 
-	if (is_unanswered(error) && rq->req && !rq->only_waits &&
+	if (is_unanswered(error) && error != -EINTR && rq->req && !rq->only_waits &&
 	    rq->after != background_writeback_done) {
 		pthread_mutex_lock(&n->file.lock);
 		if (rq->handle)
@@ -385,8 +385,8 @@ static void detach_writeback(struct request *rq, int error)
 	pthread_mutex_lock(&n->file.lock);
 	ASSERT(rq != n->writeback.detached);
 	if (n->writeback.in_flight && n->writeback.generation == rq->generation) {
-		n->writeback.failed =
-			n->writeback.failed || (!n->writeback.needs_retry && !rq->only_waits);
+		if (error != -EINTR && !n->writeback.needs_retry && !rq->only_waits)
+			n->writeback.failed = true;
 		waiting = n->writeback.waiting;
 		n->writeback.waiting = NULL;
 	}
@@ -450,6 +450,8 @@ static void settle_writeback(struct request *rq, int error)
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
 	bool unplaced = error == -ESTALE && !n->file.version;
+	/* A signal has ended the caller's wait before the command was sent. */
+	bool interrupted = error == -EINTR && rq->req;
 
 	pthread_mutex_lock(&n->file.lock);
 	struct request *spare = n->writeback.detached == rq ? NULL : n->writeback.detached;
@@ -477,7 +479,9 @@ static void settle_writeback(struct request *rq, int error)
 		restore_pending(n, file_thaw_held);
 	else if (!error)
 		error = settle_committed(fs, n, &rq->op.result);
-	if (error)
+	if (interrupted)
+		restore_pending(n, file_thaw);
+	else if (error)
 		settle_failed(fs, n, error, rq->op.decided);
 	struct request *waiting = n->writeback.waiting;
 	n->writeback.waiting = NULL;
@@ -491,7 +495,7 @@ static void settle_writeback(struct request *rq, int error)
 		held_save_adopt_next(fs, n, next);
 	bool released = held && !error && settle_held(fs, n, rq->op.result.revision);
 	pthread_mutex_unlock(&n->file.lock);
-	if (released)
+	if (released || interrupted)
 		writeback_background(fs, n);
 	if (rq->joined) {
 		rq->queued = waiting;

@@ -15,9 +15,9 @@
  * must hold a reference to the inode.
  *
  * Requests queue behind a writeback in flight without blocking a thread. Rejected changes stay
- * pending, so that fsync(2) can be retried. After -ETIMEDOUT or -EINTR the command stays in flight,
- * and takes effect at most once. Later requests wait for its outcome. Once a caller has got such an
- * error, the command expires (store_expire). */
+ * pending, so that fsync(2) can be retried. After -ETIMEDOUT the command stays in flight, and takes
+ * effect at most once. Later requests wait for its outcome. Once a caller has got that error, the
+ * command expires (store_expire). After -EINTR the writeback goes on in the background. */
 void writeback_start(struct request *rq, request_step *after);
 /* Like writeback_start, but while `condition` is false, the request only waits for a writeback in
  * flight. The condition is checked again after each wait, because a program may have begun the next
