@@ -99,6 +99,16 @@ void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 
 /* Returns this node's key-value store, for reading. */
 struct mvcc *store_mvcc(struct store *s);
+/* Returns how far this node has come in the cluster's history. On a member that is the applied
+ * index, and on a mirror the newest revision that changed its paths. DATA has all up to there. */
+uint64_t store_index(struct store *s);
+/* What DATA had when the store was opened, before any other node was heard. */
+struct store_opening {
+	/* The highest store_index and the highest revision that DATA alone can lead to. */
+	uint64_t index, revision_max;
+	int64_t time_ns; /* The time of the newest revision that was applied. */
+};
+struct store_opening store_opening(const struct store *s);
 /* Returns the mirror that this node is (store/mirroring/mirror/mirror.h), or NULL on a member. On a
  * mirror, each command and each change of the membership fails with -EROFS. */
 struct mirror *store_mirror(struct store *s);

@@ -10,7 +10,8 @@
 #include "fs/keep/keep.h"
 #include "fs/keep/keeper.h"
 
-/* Raise this number with any change to struct kept_state, to a record, or to the reply to INIT. */
+/* Raise this number with any change to struct kept_state, to a record, or to the reply to INIT. The
+ * exception is a new field at the end of that struct, where an older daemon leaves 0. */
 #define KEPT_VERSION UINT64_C(0x6b65707400000001)
 #define KEPT_REPEATERS 16u
 /* The table begins at this offset in handover.state, which suits all sizes of pages. */
@@ -31,6 +32,8 @@ struct kept_state {
 	atomic_uint attempts; /* The number of daemons in a row that died while taking over. */
 	/* The subprocess that each recent daemon has last used to raise inotify events. */
 	_Atomic pid_t repeaters[KEPT_REPEATERS];
+	_Atomic uint64_t shown_index; /* No reply or record depends on a later store_index. */
+	_Atomic int64_t shown_ns;     /* The time of the newest revision that was shown. */
 };
 
 /* The kinds of records. The index is the low half of an id, or a slot of fs->rewalks. */
@@ -92,6 +95,17 @@ void kept_delete(struct fs *fs, enum kept_kind kind, uint64_t id);
 bool kept_get(struct fs *fs, enum kept_kind kind, uint32_t index, struct fields *c);
 /* Submits commands, and waits for them. Returns the first error. */
 int kept_submit(struct fs *fs, const struct command *commands, size_t count);
+
+/* --- history.c --- */
+
+/* Notes which history the mount shows. It is a part of kept_progress. */
+void kept_history_note(struct fs *fs);
+/* Returns whether DATA lacked a part of that history when the store was opened. */
+bool kept_history_went_back(const struct fs *fs);
+/* Returns whether the store has applied as much as the mount has shown. */
+bool kept_history_is_reached(const struct fs *fs);
+/* Returns whether the store has the same history. Call it once that history is reached. */
+bool kept_history_is_same(const struct fs *fs);
 
 /* --- inodes.c, files.c and rewalks.c. The hooks are described in keep_hooks.h. --- */
 

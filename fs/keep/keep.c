@@ -31,6 +31,7 @@ void kept_progress(struct fs *fs)
 		state->cluster = mvcc_cluster_id(fs->mvcc);
 	while (shown < revision && !atomic_compare_exchange_weak(&state->shown, &shown, revision))
 		;
+	kept_history_note(fs);
 	if (state->followed != fs->followed)
 		state->followed = fs->followed;
 	if (state->root_getattrs < fs->root_getattrs)
@@ -99,6 +100,7 @@ static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 					.writer_failed = kept_writer_failed,
 					.closed = kept_closed,
 					.stream_read = kept_stream_read,
+					.followed = kept_progress,
 					.lease_chosen = note_lease,
 					.inotify_calls = note_repeater,
 					.inotify_passed = note_raised};
@@ -168,10 +170,10 @@ static int await_store(struct fs *fs)
 	bool member = !store_mirror(fs->store);
 
 	for (;;) {
-		bool quiet = k->state->stopped && mvcc_revision(fs->mvcc) >= k->state->shown;
+		bool quiet = k->state->stopped && kept_history_is_reached(fs);
 		k->settled = !member || quiet || shut_out_earlier_boots(fs);
-		if (mvcc_revision(fs->mvcc) >= k->state->shown)
-			return 0;
+		if (kept_history_is_reached(fs))
+			return kept_history_is_same(fs) ? 0 : -ESTALE;
 		if ((member && k->settled) ||
 		    (!fs->config.linearizable && clock_mono_ns() > end_ns))
 			return -ESTALE;
@@ -233,7 +235,8 @@ static const char *obstacle_of(struct fs *fs)
 		return DAMAGED;
 	if (!span_equal(options, (struct span){k->options.data, k->options.size}))
 		return "it has other options";
-	if (k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc))
+	if ((k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc)) ||
+	    kept_history_went_back(fs))
 		return "DATA was reset or restored";
 	return NULL;
 }
@@ -410,6 +413,9 @@ void keep_free(struct fs *fs)
 
 	if (!k)
 		return;
+	/* The store may have applied more since the mount was handed over. */
+	if (fs->keep_hooks)
+		kept_history_note(fs);
 	memory_close(k);
 	writer_free(&k->options);
 	writer_free(&k->free_slots);

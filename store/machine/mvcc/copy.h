@@ -14,6 +14,9 @@
 
 /* Gets the current revision and its time, in one step. */
 void mvcc_now(struct mvcc *m, uint64_t *revision, int64_t *time_ns);
+/* Returns the current revision, unless mvcc_skip has raised it since the store was opened. The
+ * result is then the last revision before that gap. */
+uint64_t mvcc_stored_revision(const struct mvcc *m);
 /* Works like mvcc_events, but gives one event for each record. It also reports the root and the
  * records with RECORD_TOUCH, and it reports a rename as a delete and a put. */
 int mvcc_records(struct mvcc *m, struct rev *from, uint32_t records_max,

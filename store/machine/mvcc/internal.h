@@ -127,9 +127,12 @@ struct mvcc {
 	/* The memory that mvcc_stage_borrow has lent to the apply thread, or NULL. */
 	struct stage_memory *borrowed;
 	struct committer committer;
+	uint64_t gap_end; /* The revision of the last call of mvcc_skip, or 0. */
+
 	/* These atomic values can be read without the store's lock. Several are copies of the
 	 * store's global counters in `state`. */
 	_Atomic uint64_t revision;
+	_Atomic uint64_t stored_revision;
 	_Atomic uint64_t directories_revision;
 	_Atomic uint64_t compact_revision;
 	_Atomic uint64_t applied;

@@ -21,6 +21,8 @@ static bool has_large_stage(const struct buffer *b)
 
 void mvcc_publish(struct mvcc *m)
 {
+	if (m->state.revision != m->gap_end)
+		atomic_store(&m->stored_revision, m->state.revision);
 	atomic_store(&m->revision, m->state.revision);
 	atomic_store(&m->compact_revision, m->state.compact_revision);
 	atomic_store(&m->applied, m->state.applied);

@@ -98,6 +98,8 @@ struct store {
 	struct mirror *mirror;
 	struct exports *dumps;
 
+	struct store_opening opening; /* This is constant once store_open has returned. */
+
 	/* The fields that connect this node to the other members. */
 	struct peer_net *net; /* The transport, or NULL on a single node without a network. */
 	struct membership *membership;
@@ -141,6 +143,8 @@ struct store {
 /* Opens the log, and starts Raft and the threads that need the node's id. Call it on the loop
  * thread, or before that thread runs. */
 int store_start_replica(struct store *s, struct error *why);
+/* Fills s->opening. Call it before the threads start that hear other nodes. */
+void store_note_opening(struct store *s);
 
 int loop_start(struct store *s);
 void loop_stop(struct store *s);

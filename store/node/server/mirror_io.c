@@ -89,6 +89,7 @@ int mirror_io_open(struct store *s, struct error *why)
 	if (error)
 		return error;
 	s->mvcc = mirror_mvcc(s->mirror);
+	store_note_opening(s);
 	s->watch = watch_hub_new(s->mvcc);
 	s->pending = inflight_new(0, 0, s->config.timeout_ns, chunked_write_admitted);
 	monitors_init(&s->monitors, &s->config, s->mvcc, NULL, &s->status.mutex);

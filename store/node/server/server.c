@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "store/machine/command/txn.h"
+#include "store/machine/mvcc/copy.h"
 #include "store/datadir.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/recovery/startup_check.h"
@@ -411,6 +412,17 @@ static void advise_recovery(const char *data, struct error *why)
 		     data);
 }
 
+void store_note_opening(struct store *s)
+{
+	uint64_t applied = store_index(s), logged = s->wal ? wal_last(s->wal) : 0;
+	uint64_t unapplied = logged > applied ? logged - applied : 0;
+
+	/* A log entry makes at most one revision. */
+	s->opening = (struct store_opening){.index = applied + unapplied,
+					    .revision_max = mvcc_revision(s->mvcc) + unapplied,
+					    .time_ns = mvcc_last_time(s->mvcc)};
+}
+
 static int open_member(const struct store_config *config, struct store **out, struct error *why)
 {
 	struct store *s = store_new(config);
@@ -430,8 +442,10 @@ static int open_member(const struct store_config *config, struct store **out, st
 		if (s->identity.id != 0)
 			rc = store_start_replica(s, why);
 	}
-	if (rc == 0)
+	if (rc == 0) {
+		store_note_opening(s);
 		loop_begin_catch_up(s);
+	}
 	if (rc == 0 && (rc = loop_start(s)) < 0)
 		error_set(why, "cannot start threads: %s", strerror(-rc));
 	if (rc < 0) {
@@ -703,6 +717,16 @@ void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns)
 {
 	inflight_interrupt(s->pending, op, at_ns);
 	waker_wake(&s->waker);
+}
+
+uint64_t store_index(struct store *s)
+{
+	return s->mirror ? mvcc_stored_revision(s->mvcc) : mvcc_applied(s->mvcc);
+}
+
+struct store_opening store_opening(const struct store *s)
+{
+	return s->opening;
 }
 
 struct mvcc *store_mvcc(struct store *s)

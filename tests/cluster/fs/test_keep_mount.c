@@ -28,6 +28,7 @@
 static struct cluster *c;
 static int kept; /* The node that the test restarts. */
 static sem_t start_wanted, start_done;
+static void (*starter_job)(void);
 
 /* A child of the test would close the test's files, and so wait for the daemon that it is to
  * become. This thread has a table of descriptors without them. */
@@ -36,14 +37,25 @@ static void *starter_run(void *arg)
 	if (unshare(CLONE_FILES) != 0)
 		abort();
 	for (sem_post(&start_done); sem_wait(&start_wanted) == 0; sem_post(&start_done))
-		node_spawn(c, kept);
+		starter_job();
 	return arg;
+}
+
+static void starter_do(void (*job)(void))
+{
+	starter_job = job;
+	sem_post(&start_wanted);
+	sem_wait(&start_done);
+}
+
+static void spawn_kept(void)
+{
+	node_spawn(c, kept);
 }
 
 static void start(void)
 {
-	sem_post(&start_wanted);
-	sem_wait(&start_done);
+	starter_do(spawn_kept);
 	node_wait(c, kept);
 }
 
@@ -702,6 +714,154 @@ static void other_options_or_other_data_get_a_new_mount(void **state)
 	expect_new_mount(fd, "because this daemon has no keep_mount=");
 }
 
+/* --- Other histories --- */
+
+/* Copies the log and the store of a stopped node. The keeper's socket in DATA stays as it is. */
+static void copy_data(const char *from, const char *to)
+{
+	static const char *const parts[] = {"wal", "store"};
+
+	mkdir(to, 0700);
+	for (size_t i = 0; i < sizeof(parts) / sizeof(*parts); i++) {
+		if (access(path("%s/%s", to, parts[i]), F_OK) == 0)
+			dir_remove(path("%s/%s", to, parts[i]));
+		if (access(path("%s/%s", from, parts[i]), F_OK) == 0)
+			dir_copy(path("%s/%s", from, parts[i]), path("%s/%s", to, parts[i]));
+	}
+}
+
+static void save_all(void)
+{
+	for (int i = 0; i < c->count; i++)
+		copy_data(c->nodes[i].data, path("%s.old", c->nodes[i].data));
+}
+
+static void put_all_back(void)
+{
+	for (int i = 0; i < c->count; i++)
+		copy_data(path("%s.old", c->nodes[i].data), c->nodes[i].data);
+}
+
+static void spawn_others(void)
+{
+	for (int i = 1; i < c->count; i++)
+		node_spawn(c, (kept + i) % c->count);
+}
+
+/* Stops all nodes, runs `job`, and starts all but the kept node. */
+static void while_all_are_stopped(void (*job)(void))
+{
+	for (int i = 0; i < c->count; i++)
+		assert_int_equal(node_end(c, (kept + i) % c->count), 0);
+	starter_do(job);
+	starter_do(spawn_others);
+	for (int i = 1; i < c->count; i++)
+		node_wait(c, (kept + i) % c->count);
+}
+
+static void compact_all(int node)
+{
+	struct run_result r;
+
+	assert_int_equal(file_write(path("%s/newest", c->nodes[node].mount), "x"), 0);
+	tallyctl(c, node, &r, "compact",
+		 path("%llu", (unsigned long long)node_number(c, node, "revision")), NULL);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+}
+
+static bool has_caught_up(void *ctx)
+{
+	struct run_result r;
+
+	(void)ctx;
+	tallyctl(c, kept, &r, "get", "secret0", NULL);
+	bool has = r.status == 0;
+	run_done(&r);
+	return has;
+}
+
+/* Lets the kept node follow the cluster for a while without its mount. */
+static void run_without_mount(void)
+{
+	c->nodes[kept].nomount = true;
+	start();
+	assert_true(wait_until(has_caught_up, NULL, CLUSTER_WAIT_MS));
+	end_by(SIGTERM);
+	c->nodes[kept].nomount = false;
+}
+
+enum { UNPUBLISHED = 1, COMPACTED = 2, UNMOUNTED = 4, MIRROR = 8 };
+
+/* All machines are put back, and give the numbers of a descriptor's file to other files. */
+static void expect_no_other_history(unsigned how)
+{
+	if (how & MIRROR) {
+		c = mirrors_cluster(1, OPTIONS);
+		kept = mirror_up(c, mirror_key_file(c, 0, "fleet"), "1", "keep_mount=60s");
+	} else {
+		up(3, "");
+	}
+	while_all_are_stopped(save_all);
+	start();
+	if (!(how & UNPUBLISHED))
+		assert_int_equal(file_write(how & MIRROR ? there("mine") : here("mine"), "mine"),
+				 0);
+	if (how & MIRROR)
+		mirror_sync(c, kept);
+	int fd = opened(here("mine"), how & UNPUBLISHED ? O_RDWR | O_CREAT : O_RDONLY);
+	while_all_are_stopped(put_all_back);
+	for (int i = 0; i < 10; i++)
+		assert_int_equal(file_write(there(path("secret%d", i)), "root"), 0);
+	if (how & COMPACTED)
+		compact_all((kept + 1) % c->count);
+	if (how & UNMOUNTED)
+		run_without_mount();
+	start();
+	int result = result_of(fsync(fd));
+	close(fd);
+	expect_log("is not kept, because");
+	assert_int_equal(result, -ENOTCONN);
+	assert_int_equal(cluster_teardown(NULL), 0);
+}
+
+static void no_descriptor_outlives_its_history(void **state)
+{
+	(void)state;
+	expect_no_other_history(0);
+	expect_no_other_history(COMPACTED);
+	expect_no_other_history(MIRROR);
+}
+
+/* The file has an inode number, which took a log entry but no revision. */
+static void no_new_file_outlives_its_history(void **state)
+{
+	(void)state;
+	expect_no_other_history(UNPUBLISHED);
+}
+
+static void another_history_is_found_after_data_has_caught_up_with_it(void **state)
+{
+	(void)state;
+	expect_no_other_history(UNMOUNTED);
+	expect_no_other_history(UNMOUNTED | COMPACTED);
+}
+
+static void a_mount_outlives_the_compaction_of_all_that_it_has_shown(void **state)
+{
+	(void)state;
+	up(3, "");
+	assert_int_equal(mkdir(here("d"), 0755), 0);
+	int dir = opened(here("d"), O_RDONLY);
+	for (int round = 0; round < 2; round++) {
+		end_by(round ? SIGKILL : SIGTERM);
+		compact_all((kept + 1) % c->count);
+		start();
+		assert_int_equal(mkdirat(dir, path("%d", round), 0755), 0);
+	}
+	close(dir);
+}
+
 /* Cuts each record of one kind short, and leaves its checksum valid. */
 static void damage_records(enum kept_kind kind)
 {
@@ -769,6 +929,12 @@ int main(void)
 		cmocka_unit_test_teardown(umount_and_the_end_of_the_keeper_end_all,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(other_options_or_other_data_get_a_new_mount,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_descriptor_outlives_its_history, cluster_teardown),
+		cmocka_unit_test_teardown(no_new_file_outlives_its_history, cluster_teardown),
+		cmocka_unit_test_teardown(another_history_is_found_after_data_has_caught_up_with_it,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_mount_outlives_the_compaction_of_all_that_it_has_shown,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(damaged_records_get_a_new_mount, cluster_teardown),
 	};

@@ -16,6 +16,11 @@ void mvcc_now(struct mvcc *m, uint64_t *revision, int64_t *time_ns)
 	mvcc_unlock_shared(m);
 }
 
+uint64_t mvcc_stored_revision(const struct mvcc *m)
+{
+	return atomic_load(&m->stored_revision);
+}
+
 static void note_first_revision(void *ctx, const struct mvcc_event *e)
 {
 	uint64_t *first = ctx;
@@ -120,7 +125,7 @@ void mvcc_skip(struct mvcc *m, uint64_t revision, int64_t time_ns)
 	pthread_rwlock_wrlock(&m->lock);
 	ASSERT(m->copy);
 	ASSERT(revision > m->state.revision);
-	m->state.revision = revision;
+	m->state.revision = m->gap_end = revision;
 	if (time_ns > m->state.last_time_ns)
 		m->state.last_time_ns = time_ns;
 	mvcc_publish(m);
