@@ -257,12 +257,10 @@ static const struct ctl_command commands[] = {
 		 "  --keys-only      print no content\n"
 		 "  --count-only     print only the number of keys\n",
 	 .example = "  tallyctl get conf/ --prefix --keys-only\n"},
-	{"put", "KEY [VALUE | -] [--lease ID]", 1, 2, GIVEN_LEASE, ctl_put, .path = MARK_KEY_FIRST,
+	{"put", "KEY [VALUE | -]", 1, 2, 0, ctl_put, .path = MARK_KEY_FIRST,
 	 .summary = "write a file",
 	 .help = "Writes VALUE to the file KEY, and creates missing directories. Without VALUE,\n"
-		 "or with \"-\", it reads standard input.\n"
-		 "\n"
-		 "  --lease ID  delete the file when this lease ends\n",
+		 "or with \"-\", it reads standard input.\n",
 	 .example = "  tallyctl put conf/app colour=green\n"},
 	{"del", "KEY [--recursive]", 1, 1, GIVEN_RECURSIVE | GIVEN_PREFIX, ctl_del,
 	 .path = MARK_KEY_FIRST, .summary = "delete a file or a directory",
@@ -270,36 +268,24 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --recursive  also delete everything below KEY\n",
 	 .example = "  tallyctl del conf --recursive\n"},
-	{"txn",
-	 "(reads comparisons, then, else from stdin: one a line, a blank line between the parts)",
-	 0, 0, 0, ctl_txn, .summary = "compare and write in one step",
-	 .help = "Runs the second part if all comparisons are true, and otherwise the third.\n"
-		 "Comparisons are version, create, mod and value, with =, !=, < or >.\n"
-		 "Operations are put, get and del. All writes become one revision.\n",
-	 .example = "  printf 'create(\"owner\") = \"0\"\\n\\nput owner n1\\n\\nget owner\\n' | "
-		    "tallyctl txn\n"},
-	{"lease", "grant TTL | revoke ID | keepalive ID [--once] | timetolive ID [--keys] | list",
-	 1, 2, GIVEN_ONCE | GIVEN_KEYS, ctl_lease,
-	 .summary = "manage leases, which delete their keys when they end",
-	 .help = "A lease deletes its keys unless it is renewed within TTL seconds.\n"
-		 "keepalive renews it until you interrupt it. revoke ends it now.\n"
-		 "\n"
-		 "  --once  renew it only once\n"
-		 "  --keys  also list its keys\n",
-	 .example = "  tallyctl lease grant 30\n"},
+	{"lease", "list | revoke ID", 1, 2, 0, ctl_lease, .summary = "list leases, or end one",
+	 .help = "list prints the IDs of all leases: those of locks, unconfirmed publishes,\n"
+		 "on-change --rolling and etcd's clients. revoke ends one, and deletes its keys.\n",
+	 .example = "  tallyctl lease list\n"},
 };
 
 #define COMMANDS_COUNT (sizeof(commands) / sizeof(commands[0]))
 
-/* Version 0.4.0 has removed these commands. The table goes in the release after it. */
+/* Version 0.5.0 has removed these commands. The table goes in the release after it. */
 static const struct {
 	const char *name;
-	const char *replacement;
+	const char *action; /* The first argument, or NULL if the whole command is gone. */
+	const char *message;
 } removed[] = {
-	{"history", "use tallyctl log --all PATH, or ls -l FILE@/ in a mount"},
-	{"lock", "use flock FILE COMMAND, with a FILE in the mount, on all machines at once"},
-	{"elect", "use flock FILE COMMAND in the mount, and let COMMAND write VALUE to FILE"},
-	{"check", "time some saves in the mount, or use etcdctl check perf with etcd="},
+	{"txn", NULL, REMOVED_FOR_ETCDCTL("txn", "txn")},
+	{"lease", "grant", REMOVED_FOR_ETCDCTL("lease grant", "lease grant")},
+	{"lease", "keepalive", REMOVED_FOR_ETCDCTL("lease keepalive", "lease keep-alive")},
+	{"lease", "timetolive", REMOVED_FOR_ETCDCTL("lease timetolive", "lease timetolive")},
 };
 
 const struct ctl_command *ctl_command_find(const char *name)
@@ -310,11 +296,14 @@ const struct ctl_command *ctl_command_find(const char *name)
 	return NULL;
 }
 
-const char *ctl_command_replacement(const char *name)
+const char *ctl_command_removed(char *const *args, int count)
 {
-	for (size_t i = 0; i < sizeof(removed) / sizeof(removed[0]); i++)
-		if (strcmp(name, removed[i].name) == 0)
-			return removed[i].replacement;
+	for (size_t i = 0; i < sizeof(removed) / sizeof(removed[0]); i++) {
+		const char *action = removed[i].action;
+		if (count > 0 && strcmp(args[0], removed[i].name) == 0 &&
+		    (!action || (count > 1 && strcmp(args[1], action) == 0)))
+			return removed[i].message;
+	}
 	return NULL;
 }
 

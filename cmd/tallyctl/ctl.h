@@ -23,32 +23,30 @@ enum ctl_given {
 	GIVEN_COUNT_ONLY = 1 << 5,
 	GIVEN_LEARNER = 1 << 6,
 	GIVEN_ONCE = 1 << 7,
-	GIVEN_KEYS = 1 << 8,
-	GIVEN_TTL = 1 << 9,
-	GIVEN_LEASE = 1 << 10,
-	GIVEN_RECURSIVE = 1 << 11,
-	GIVEN_SINCE = 1 << 12,
-	GIVEN_DRY_RUN = 1 << 13,
-	GIVEN_CONFIRM = 1 << 14,
-	GIVEN_EXCLUDE = 1 << 15,
-	GIVEN_WATCH = 1 << 16,
-	GIVEN_MISSING = 1 << 17,
+	GIVEN_TTL = 1 << 8,
+	GIVEN_RECURSIVE = 1 << 9,
+	GIVEN_SINCE = 1 << 10,
+	GIVEN_DRY_RUN = 1 << 11,
+	GIVEN_CONFIRM = 1 << 12,
+	GIVEN_EXCLUDE = 1 << 13,
+	GIVEN_WATCH = 1 << 14,
+	GIVEN_MISSING = 1 << 15,
 	/* This bit is set for any of --settle, --initial, --test, --verify, --rolling and
 	 * --max-time. */
-	GIVEN_TEST = 1 << 18,
-	GIVEN_ADDRESS = 1 << 19,
-	GIVEN_FORCE = 1 << 20,
-	GIVEN_FROM = 1 << 21,
-	GIVEN_WAIT = 1 << 22,
-	GIVEN_MIRROR = 1 << 23,
-	GIVEN_ONLY = 1 << 24,
-	GIVEN_PATCH = 1 << 25,
-	GIVEN_ALL = 1 << 26,
+	GIVEN_TEST = 1 << 16,
+	GIVEN_ADDRESS = 1 << 17,
+	GIVEN_FORCE = 1 << 18,
+	GIVEN_FROM = 1 << 19,
+	GIVEN_WAIT = 1 << 20,
+	GIVEN_MIRROR = 1 << 21,
+	GIVEN_ONLY = 1 << 22,
+	GIVEN_PATCH = 1 << 23,
+	GIVEN_ALL = 1 << 24,
 	/* This bit is set for any of --name, --data, --config and -o. */
-	GIVEN_SETUP = 1 << 27,
-	GIVEN_NO_SERVICE = 1 << 28,
-	GIVEN_REPLACE = 1 << 29,
-	GIVEN_WITNESS = 1 << 30,
+	GIVEN_SETUP = 1 << 25,
+	GIVEN_NO_SERVICE = 1 << 26,
+	GIVEN_REPLACE = 1 << 27,
+	GIVEN_WITNESS = 1 << 28,
 };
 
 #define CTL_EXCLUDES_MAX 64
@@ -73,7 +71,6 @@ struct ctl_options {
 	bool initial;
 	int64_t max_time_ns; /* The value of --max-time, or 0. */
 	bool serial;
-	uint64_t lease;
 	uint64_t ttl_s;
 	const char *since;
 	uint32_t confirm_s;
@@ -156,7 +153,6 @@ void ctl_print_restored(const struct ctl *ctl, const struct restored *r);
 /* Runs `tallyctl recover`, which works offline on a data directory. */
 int ctl_recover(struct ctl *ctl);
 int ctl_renumber(struct ctl *ctl);
-int ctl_txn(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);
 int ctl_move_leader(struct ctl *ctl);
 int ctl_watch(struct ctl *ctl);
@@ -193,14 +189,6 @@ bool ctl_status_is_mirror(struct span status);
 /* Asks the endpoints for their cluster ID, with a client of its own. Returns 0 after a failure. */
 uint64_t ctl_ask_cluster_id(const struct ctl *ctl);
 
-/* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
-bool ctl_lease_parse(const char *text, uint64_t *id);
-/*
- * Grants the lease *id. If *id is 0, it receives an ID that the node has picked. Returns CTL_DONE,
- * or prints the error and returns an exit status.
- */
-int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id);
-
 /*
  * Catches SIGINT, SIGTERM and SIGHUP. After such a signal, ctl_interrupted returns its number
  * instead of 0. Under nohup(1), SIGHUP stays ignored.
@@ -220,13 +208,6 @@ void ctl_pause(int64_t ms);
  * for control files such as @status. A file with such a key could not be reached through a mount.
  */
 bool ctl_key_reserved(struct span key);
-/* Reads all of stdin into `w`. Returns -EFBIG if the input exceeds `bytes_max`. */
-int ctl_read_stdin(struct writer *w, size_t bytes_max);
-/*
- * Returns a JSON object with the key and attributes of a file. If `value` is true, the object also
- * has the file's content.
- */
-json_t *ctl_kv_json(const struct kv *kv, bool value);
 /* Parses a decimal number. Signs, blanks and suffixes are rejected. */
 bool ctl_number_parse(const char *text, uint64_t *out);
 /* Prints one line on stderr, prefixed with "tallyctl: ". Control characters are replaced. */

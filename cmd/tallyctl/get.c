@@ -19,7 +19,8 @@ struct get_output {
 	bool begun;
 };
 
-json_t *ctl_kv_json(const struct kv *kv, bool value)
+/* Returns a JSON object with the key and attributes of a file, and with `value` its content. */
+static json_t *kv_json(const struct kv *kv, bool value)
 {
 	json_t *object = json_object();
 
@@ -69,7 +70,7 @@ static void page_print(struct get_output *l, const struct response *r)
 
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
 		if (o->json)
-			ctl_json_list_item(ctl_kv_json(&r->kvs[i], !(o->given & GIVEN_KEYS_ONLY)),
+			ctl_json_list_item(kv_json(&r->kvs[i], !(o->given & GIVEN_KEYS_ONLY)),
 					   !l->begun);
 		else
 			kv_text(o, &r->kvs[i]);

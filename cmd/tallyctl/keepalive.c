@@ -114,12 +114,28 @@ static void keepalive_free(struct keepalive *k)
 	free(k);
 }
 
+/* Grants the lease *id. If *id is 0, it receives an ID that the node has picked. */
+static int keepalive_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int status = ctl_call(
+		ctl, &call,
+		&(struct rpc_request){.type = REQUEST_LEASE_GRANT, .rev = *id, .limit = ttl_s});
+
+	if (status == CTL_DONE) {
+		struct reader in = reader_over(call.response.text.data, call.response.text.size);
+		*id = reader_u64(&in);
+	}
+	client_call_done(&call);
+	return status;
+}
+
 int keepalive_start(struct ctl *ctl, uint64_t id, uint64_t ttl_s, struct keepalive **out)
 {
 	struct keepalive *k = keepalive_new(ctl, ttl_s);
 	k->until_ns = clock_mono_ns() + keepalive_ttl_ns(k);
 	k->lease = id;
-	int status = ctl_lease_grant(ctl, ttl_s, &k->lease);
+	int status = keepalive_grant(ctl, ttl_s, &k->lease);
 	if (status == CTL_DONE &&
 	    (ctl_connect(ctl, &k->client, NULL) || keepalive_start_thread(k))) {
 		ctl_message("the lease cannot be kept alive");

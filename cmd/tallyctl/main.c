@@ -97,10 +97,10 @@ int main(int argc, char **argv)
 
 	ctl_json_init();
 	ctl_options_parse(argc, argv, &o);
-	/* This check comes first, because the options may be those of a removed command's child. */
-	const char *replacement = o.args_count > 0 ? ctl_command_replacement(o.args[0]) : NULL;
-	if (replacement) {
-		ctl_message("%s: removed in 0.4.0: %s", o.args[0], replacement);
+	/* This check comes first, because the options of a removed command are unknown too. */
+	const char *removed = ctl_command_removed(o.args, o.args_count);
+	if (removed) {
+		ctl_message("%s", removed);
 		return CTL_USAGE;
 	}
 	if (o.help)

@@ -168,11 +168,6 @@ static bool set_limit(struct ctl_options *o, const char *text)
 	return ctl_number_parse(text, &o->limit);
 }
 
-static bool set_lease(struct ctl_options *o, const char *text)
-{
-	return ctl_lease_parse(text, &o->lease);
-}
-
 static bool set_settle(struct ctl_options *o, const char *text)
 {
 	return quantity_duration(text, &o->settle_ns) == 0 && o->settle_ns <= TIMEOUT_MAX_NS;
@@ -310,9 +305,7 @@ static const struct option_rule {
 	{"count-only", no_argument, GIVEN_COUNT_ONLY, NULL, 0},
 	{"learner", no_argument, GIVEN_LEARNER, NULL, 0},
 	{"once", no_argument, GIVEN_ONCE, NULL, 0},
-	{"keys", no_argument, GIVEN_KEYS, NULL, 0},
 	{"ttl", required_argument, GIVEN_TTL, set_ttl, 0},
-	{"lease", required_argument, GIVEN_LEASE, set_lease, 0},
 	{"recursive", no_argument, GIVEN_RECURSIVE, NULL, 0},
 	{"since", required_argument, GIVEN_SINCE, set_since, 0},
 	{"patch", no_argument, GIVEN_PATCH, NULL, 'p'},
@@ -381,6 +374,9 @@ static void option_unknown(struct ctl_options *o, const char *text)
 	struct suggestion s = {.typed = name};
 
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
+	/* Version 0.5.0 has removed this option. The message goes in the release after it. */
+	if (strcmp(name, "lease") == 0 && !o->wrong[0])
+		snprintf(o->wrong, sizeof(o->wrong), REMOVED_FOR_ETCDCTL("--lease", "put --lease"));
 	for (size_t i = 0; i < OPTIONS_COUNT; i++)
 		suggestion_consider(&s, options[i].name);
 	if (s.best)

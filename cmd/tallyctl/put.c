@@ -9,7 +9,8 @@
 
 #define READ_BYTES 65536u
 
-int ctl_read_stdin(struct writer *w, size_t bytes_max)
+/* Reads all of stdin into `w`. Returns -EFBIG if the input exceeds `bytes_max`. */
+static int read_stdin(struct writer *w, size_t bytes_max)
 {
 	for (;;) {
 		char *room = writer_reserve(w, READ_BYTES);
@@ -70,15 +71,14 @@ int ctl_put(struct ctl *ctl)
 	const char *value = ctl->args_count > 1 ? ctl->args[1] : "-";
 	struct rpc_request r = {.type = REQUEST_PUT,
 				.key = {ctl->args[0], strlen(ctl->args[0])},
-				.value = {value, strlen(value)},
-				.rev = ctl->options->lease};
+				.value = {value, strlen(value)}};
 
 	if (ctl_key_reserved(r.key)) {
 		ctl_message("%s: a name reserved for revision and control paths", ctl->args[0]);
 		return CTL_REFUSED;
 	}
 	if (strcmp(value, "-") == 0) {
-		int rc = ctl_read_stdin(&from_stdin, PROTOCOL_VALUE_MAX);
+		int rc = read_stdin(&from_stdin, PROTOCOL_VALUE_MAX);
 		if (rc) {
 			ctl_message("standard input: %s", strerror(-rc));
 			writer_free(&from_stdin);

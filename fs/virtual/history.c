@@ -68,7 +68,7 @@ static void reply_versions(struct request *rq, struct span key)
 	struct mvcc_version *v;
 	size_t count;
 	struct stat st;
-	int error = mvcc_history_part(rq->fs->mvcc, key, 0, 1, &v, &count);
+	int error = mvcc_history_part(rq->fs->mvcc, key, 1, &v, &count);
 
 	if (error) {
 		request_reply(rq, error);

@@ -1,8 +1,10 @@
 /* cache.c: implements the benchmark that cache.h describes. */
 #include "base/codec.h"
 #include "tests/bench/cache.h"
+#include "tests/bench/keys.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"
+#include "tests/lib/etcdctl.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 
@@ -15,31 +17,24 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define BATCH 4000u
+#define BATCH BENCH_KEYS_BATCH
 #define LISTINGS 9
 #define READS 1000
 
 /* --- directories --- */
 
-static void make_batch(const struct cluster *c, const char *directory, unsigned first,
-		       unsigned count)
+static void make_batch(const char *directory, unsigned first, unsigned count)
 {
-	struct run_result r;
-	struct writer text = {0};
-	char line[96];
-	writer_raw(&text, "\n", 1);
-	for (unsigned i = first; i < first + count; i++)
-		writer_raw(&text, line,
-			   (size_t)snprintf(line, sizeof(line), "put %s/file-%06u \"%u\"\n",
-					    directory, i, i));
-	writer_raw(&text, "\n", 1);
-	const char *const argv[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "txn",
-				    NULL};
-	run_command(&r, argv, text.data, text.size, CLUSTER_WAIT_MS);
-	if (r.status != 0)
-		cluster_fail("%s cannot be filled: %s", directory, r.err);
-	run_done(&r);
-	writer_free(&text);
+	struct writer pairs = {0};
+	char text[96];
+	for (unsigned i = first; i < first + count; i++) {
+		snprintf(text, sizeof(text), "%s/file-%06u", directory, i);
+		writer_string(&pairs, text);
+		snprintf(text, sizeof(text), "%u", i);
+		writer_string(&pairs, text);
+	}
+	bench_keys_put(&pairs);
+	writer_free(&pairs);
 }
 
 static int compare(const void *a, const void *b)
@@ -84,7 +79,7 @@ static double directory(const struct cluster *c, const char *consistency, unsign
 	char name[24];
 	snprintf(name, sizeof(name), "d%u", count);
 	for (unsigned first = 0; first < count; first += BATCH)
-		make_batch(c, name, first, count - first < BATCH ? count - first : BATCH);
+		make_batch(name, first, count - first < BATCH ? count - first : BATCH);
 	const char *where = path("%s/%s", c->nodes[0].mount, name);
 	double names = list_median(where, count, false);
 	double first = list(where, count, true), again = list(where, count, true);
@@ -97,7 +92,7 @@ static double directory(const struct cluster *c, const char *consistency, unsign
 
 static unsigned directories(const char *consistency)
 {
-	struct cluster *c = cluster_up(1, path("consistency=%s", consistency));
+	struct cluster *c = etcdctl_cluster_up(1, path("consistency=%s", consistency));
 	double few = directory(c, consistency, 1000), many = directory(c, consistency, 100000);
 	bench_floor_most(path("%s_readdir_100000_seconds", consistency), many / 10, 1);
 	bench_floor_most(path("%s_readdir_100000_to_1000_per_entry", consistency), many / few, 1.5);

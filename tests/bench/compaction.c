@@ -4,6 +4,7 @@
 #include "tests/bench/keys.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"
+#include "tests/lib/etcdctl.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 
@@ -43,10 +44,10 @@ static double load_meanwhile(struct cluster *c, uint64_t revision, struct bench_
 
 unsigned bench_compaction_run(unsigned versions, double seconds)
 {
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = etcdctl_cluster_up(1, NULL);
 	struct bench_result without = {0}, with = {0};
 	for (unsigned round = 0; round < ROUNDS; round++)
-		bench_keys_load(c, versions / ROUNDS);
+		bench_keys_load(versions / ROUNDS);
 	int error = bench_load_prepare(c->nodes[0].mount);
 	if (!error)
 		error = bench_load_run(c->nodes[0].mount, BENCH_OVERWRITE, CLIENTS, seconds,
@@ -104,7 +105,7 @@ static struct footprint look(struct cluster *c, double minutes, const struct ben
 
 unsigned bench_soak_run(double minutes)
 {
-	struct cluster *c = cluster_up(1, "retain=20000");
+	struct cluster *c = etcdctl_cluster_up(1, "retain=20000");
 	struct bench_result all = {0};
 	struct footprint early = {0}, now = {0};
 	double begin = now_seconds();

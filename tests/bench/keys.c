@@ -1,28 +1,27 @@
 /* keys.c: implements the benchmark that keys.h describes. */
 #include "base/codec.h"
-#include "store/wire/rpc/protocol.h"
 #include "tests/bench/keys.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"
+#include "tests/lib/etcdctl.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
-#include "tests/lib/shorthand.h"
 
-#include <errno.h>
+#include <jansson.h>
 #include <math.h>
-#include <nanomsg/nn.h>
-#include <nanomsg/reqrep.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
-#define BATCH 1000u
+/* Each list of a transaction has at most 128 operations, nested ones included. */
+#define NESTED_PUTS 100u
 #define KEYS_IN_DIR 1000u
 #define KEY_BYTES 32u
 #define VALUE_BYTES 256u
 #define START_SECONDS_MAX 60.0
-#define REPLY_MS_MAX 10000
 
 static void key_of(unsigned i, char key[KEY_BYTES + 1])
 {
@@ -55,55 +54,52 @@ static void encode_batch(struct writer *w, unsigned first, unsigned count)
 	}
 }
 
-/* Waits for the reply to one transaction. Returns 0 or a negative errno. */
-static int take_reply(int socket, unsigned count)
+static json_t *base64_json(struct span bytes)
 {
-	void *message = NULL;
-	struct response r = {0};
-	int n = nn_recv(socket, &message, NN_MSG, 0);
-	if (n < 0)
-		return -nn_errno();
-	int error = response_decode((struct span){message, (size_t)n}, &r);
-	if (!error)
-		error = r.error ? r.error : r.kvs_count != count ? -EBADMSG : 0;
-	response_done(&r);
-	nn_freemsg(message);
-	return error;
+	char text[sodium_base64_ENCODED_LEN(VALUE_BYTES, sodium_base64_VARIANT_ORIGINAL)];
+	return json_string(sodium_bin2base64(text, sizeof(text), bytes.data, bytes.size,
+					     sodium_base64_VARIANT_ORIGINAL));
 }
 
-static int load_batch(int socket, struct writer *pairs, struct writer *message, unsigned first,
-		      unsigned count)
+/* Returns an operation of etcd's JSON API: a nested transaction that puts the next pairs. */
+static json_t *nested_puts(struct reader *pairs)
 {
-	encode_batch(pairs, first, count);
-	struct writer txn = txn_of_pairs(pairs);
-	writer_clear(message);
-	request_encode(message,
-		       &(struct rpc_request){.type = REQUEST_TXN, .value = {txn.data, txn.size}});
-	writer_free(&txn);
-	if (nn_send(socket, message->data, message->size, 0) < 0)
-		return -nn_errno();
-	return take_reply(socket, count);
+	json_t *puts = json_array();
+	while (reader_left(pairs) > 0 && json_array_size(puts) < NESTED_PUTS) {
+		json_t *key = base64_json(reader_bytes(pairs, VALUE_BYTES));
+		json_t *value = base64_json(reader_bytes(pairs, VALUE_BYTES));
+		json_array_append_new(puts, json_pack("{s:{s:o, s:o}}", "request_put", "key", key,
+						      "value", value));
+	}
+	return json_pack("{s:{s:o}}", "request_txn", "success", puts);
 }
 
-void bench_keys_load(struct cluster *c, unsigned count)
+void bench_keys_put(const struct writer *pairs)
 {
-	struct writer pairs = {0}, message = {0};
-	int timeout = REPLY_MS_MAX, unlimited = -1, never = 86400000, error = 0;
-	int socket = nn_socket(AF_SP, NN_REQ);
-	nn_setsockopt(socket, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout, sizeof(timeout));
-	nn_setsockopt(socket, NN_SOL_SOCKET, NN_RCVTIMEO, &timeout, sizeof(timeout));
-	nn_setsockopt(socket, NN_SOL_SOCKET, NN_RCVMAXSIZE, &unlimited, sizeof(unlimited));
-	nn_setsockopt(socket, NN_REQ, NN_REQ_RESEND_IVL, &never, sizeof(never));
-	if (socket < 0 || nn_connect(socket, path("ipc://%s/ctl", c->nodes[0].data)) < 0)
-		error = -nn_errno();
-	for (unsigned first = 0; first < count && !error; first += BATCH)
-		error = load_batch(socket, &pairs, &message, first,
-				   count - first < BATCH ? count - first : BATCH);
-	nn_close(socket);
+	const char *url = path("http://127.0.0.1:%d/v3/kv/txn", etcdctl_port(0));
+	const char *const argv[] = {"curl",      "-sS",  "--noproxy", "*",
+				    "-HExpect:", "-d@-", url,         NULL};
+	json_t *nested = json_array(), *txn = json_pack("{s:o}", "success", nested);
+	struct run_result r;
+	for (struct reader in = reader_over(pairs->data, pairs->size); reader_left(&in) > 0;)
+		json_array_append_new(nested, nested_puts(&in));
+	char *body = json_dumps(txn, JSON_COMPACT);
+	run_command(&r, argv, body, strlen(body), CLUSTER_WAIT_MS);
+	if (r.status != 0 || !strstr(r.out, "\"succeeded\":true"))
+		cluster_fail("the keys could not be loaded: %s%s", r.out, r.err);
+	run_done(&r);
+	free(body);
+	json_decref(txn);
+}
+
+void bench_keys_load(unsigned count)
+{
+	struct writer pairs = {0};
+	for (unsigned first = 0; first < count; first += BENCH_KEYS_BATCH) {
+		encode_batch(&pairs, first, MIN(count - first, BENCH_KEYS_BATCH));
+		bench_keys_put(&pairs);
+	}
 	writer_free(&pairs);
-	writer_free(&message);
-	if (error)
-		cluster_fail("the keys could not be loaded: %s", strerror(-error));
 }
 
 static bool key_is_right(const struct cluster *c, unsigned i)
@@ -165,9 +161,9 @@ static unsigned measure(struct cluster *c, unsigned count, double before_mb)
 
 unsigned bench_keys_run(unsigned count)
 {
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = etcdctl_cluster_up(1, NULL);
 	double begin = now_seconds();
-	bench_keys_load(c, count);
+	bench_keys_load(count);
 	double took = now_seconds() - begin;
 	bench_report_line("bench load_%u seconds=%.1f keys_per_s=%.0f", count, took, count / took);
 	for (unsigned i = 0; i < count; i += count / 10 + 1)

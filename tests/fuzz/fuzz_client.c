@@ -91,8 +91,8 @@ static void check_answer(const struct rpc_request *r, const struct answer *a)
  * and watches keep state in the endpoint, so they are skipped here. */
 static bool reads_at_once(const struct rpc_request *r)
 {
-	return r->type == REQUEST_GET || r->type == REQUEST_HISTORY || r->type == REQUEST_STATUS ||
-	       r->type == REQUEST_HEALTH || handler_is_history(r->type);
+	return r->type == REQUEST_GET || r->type == REQUEST_STATUS || r->type == REQUEST_HEALTH ||
+	       handler_is_history(r->type);
 }
 
 static void handle(struct span bytes)

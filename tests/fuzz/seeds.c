@@ -362,13 +362,10 @@ static void undo(void)
 
 static void client(void)
 {
-	struct writer w = {0}, t = {0};
-	transaction(&t);
+	struct writer w = {0};
 	for (uint8_t type = 1; type < REQUEST_TYPES; type++) {
 		struct rpc_request r = {
 			.type = type, .key = {"d/", 2}, .flags = REQUEST_PREFIX, .value = {"v", 1}};
-		if (type == REQUEST_TXN)
-			r.value = (struct span){t.data, t.size};
 		request_encode(&w, &r);
 		seed_writer("client", 0, &w);
 	}
@@ -385,7 +382,6 @@ static void client(void)
 	}
 	seed_writer("client", 3, &w);
 	writer_free(&w);
-	writer_free(&t);
 }
 
 static void lease_frames(void)

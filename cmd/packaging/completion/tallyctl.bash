@@ -56,7 +56,6 @@ _tallyctl_options() {
 	token) _tallyctl_words '--ttl --once --mirror --only' ;;
 	mirror) _tallyctl_words '--only --missing' ;;
 	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
-	put) _tallyctl_words --lease ;;
 	del) _tallyctl_words --recursive ;;
 	log) _tallyctl_words '--patch --all --since --limit' ;;
 	diff) _tallyctl_words --keys-only ;;
@@ -71,7 +70,6 @@ _tallyctl_options() {
 	status) _tallyctl_words --watch ;;
 	member) _tallyctl_words --learner ;;
 	recover) _tallyctl_words --address ;;
-	lease) _tallyctl_words '--once --keys' ;;
 	snapshot | backup) _tallyctl_words --consistency ;;
 	esac
 }
@@ -92,14 +90,14 @@ _tallyctl_value() {
 _tallyctl_argument() {
 	case ${#args[@]}:${args[0]-}:${args[1]-} in
 	0:*) _tallyctl_words 'init token join leave show blame undo
-		get put del log diff rollback publish adopt txn watch on-change status
+		get put del log diff rollback publish adopt watch on-change status
 		member mirror doctor move-leader lease compact endpoint
 		backup snapshot renumber recover' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:token:) _tallyctl_words 'list revoke' ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
 	1:mirror:) _tallyctl_words 'key list revoke forget reset' ;;
-	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
+	1:lease:) _tallyctl_words 'list revoke' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;
 	1:snapshot:) _tallyctl_words 'save restore status' ;;
 	1:publish:) _tallyctl_words confirm && _tallyctl_local -d ;;
@@ -134,8 +132,7 @@ _tallyctl() {
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
 		--endpoints | --secret | --balance | --timeout | --output | --rev | \
 			--consistency | --limit | --address | --name | --data | --config | \
-			--options | -o | --replace | --mirror | --only | --lease | --ttl | \
-			--from | \
+			--options | -o | --replace | --mirror | --only | --ttl | --from | \
 			--since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue

@@ -1,7 +1,7 @@
 /* txn.h: a transaction as in etcd: comparisons, and two branches of operations. It takes one log
  * entry, and makes at most one revision.
  *
- * txn.c describes the formats. A client's request and the command carry the same bytes. */
+ * txn.c describes the formats. Only members of 0.4.0 still issue this command. */
 #ifndef TALLY_STORE_MACHINE_COMMAND_TXN_H
 #define TALLY_STORE_MACHINE_COMMAND_TXN_H
 

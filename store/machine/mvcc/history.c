@@ -15,10 +15,10 @@
  * directory's times (RECORD_TOUCH). So the result does not depend on how much compaction has
  * deleted on this node. */
 static size_t visible_versions(const struct mark *marks, size_t count, uint64_t compact_rev,
-			       uint64_t after, size_t limit, struct mvcc_version *out)
+			       size_t limit, struct mvcc_version *out)
 {
-	size_t kept = 0, first = index_marks_until(marks, count, MAX(after, compact_rev));
-	if (after < compact_rev && first > 0)
+	size_t kept = 0, first = index_marks_until(marks, count, compact_rev);
+	if (first > 0)
 		first--;
 	for (size_t i = first; i < count && kept < limit; i++) {
 		struct mvcc_version v = {mark_rev(marks[i]), (marks[i].sub & MARK_TOMBSTONE) != 0};
@@ -33,8 +33,8 @@ static size_t visible_versions(const struct mark *marks, size_t count, uint64_t 
 	return kept;
 }
 
-int mvcc_history_part(struct mvcc *m, struct span key, uint64_t after, size_t limit,
-		      struct mvcc_version **out, size_t *count)
+int mvcc_history_part(struct mvcc *m, struct span key, size_t limit, struct mvcc_version **out,
+		      size_t *count)
 {
 	struct mark one;
 	struct mvcc_version oldest;
@@ -43,10 +43,10 @@ int mvcc_history_part(struct mvcc *m, struct span key, uint64_t after, size_t li
 	const uint64_t compact_rev = m->state.compact_revision;
 	const struct index_node *n = index_find(&m->index, key);
 	const struct mark *marks = n ? index_marks(n, &one, &marks_count) : NULL;
-	bool found = n && visible_versions(marks, marks_count, compact_rev, 0, 1, &oldest) > 0;
+	bool found = n && visible_versions(marks, marks_count, compact_rev, 1, &oldest) > 0;
 	if (found) {
 		*out = xmalloc(MIN(marks_count, limit) * sizeof **out);
-		*count = visible_versions(marks, marks_count, compact_rev, after, limit, *out);
+		*count = visible_versions(marks, marks_count, compact_rev, limit, *out);
 	}
 	mvcc_unlock_shared(m);
 	return found ? 0 : -ENOENT;
@@ -54,7 +54,7 @@ int mvcc_history_part(struct mvcc *m, struct span key, uint64_t after, size_t li
 
 int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, size_t *count)
 {
-	return mvcc_history_part(m, key, 0, SIZE_MAX, out, count);
+	return mvcc_history_part(m, key, SIZE_MAX, out, count);
 }
 
 int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct mvcc_version *out)

@@ -420,10 +420,9 @@ struct mvcc_version {
  * the compact revision, so that each can be read. The caller frees *out. Returns -ENOENT if the key
  * has no retained version. */
 int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, size_t *count);
-/* Like mvcc_history, but lists only the first `limit` versions after the revision `after`. `limit`
- * must not be 0. *count is 0 if the key has only earlier versions. */
-int mvcc_history_part(struct mvcc *m, struct span key, uint64_t after, size_t limit,
-		      struct mvcc_version **out, size_t *count);
+/* Like mvcc_history, but lists only the first `limit` versions. `limit` must not be 0. */
+int mvcc_history_part(struct mvcc *m, struct span key, size_t limit, struct mvcc_version **out,
+		      size_t *count);
 /* Finds the newest of the versions that mvcc_history lists, at or before `rev_main`. Only the
  * in-memory index is consulted. Returns -ENOENT if there is none. */
 int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct mvcc_version *out);

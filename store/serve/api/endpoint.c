@@ -284,10 +284,7 @@ static bool submit_to_store(struct endpoint *e, struct pending_request *incoming
 	}
 	if (handler_needs_barrier(&incoming->request)) {
 		struct pending_request *w = pending_request_add(e, incoming);
-		if (incoming->request.type == REQUEST_LEASE_TTL)
-			store_lease_barrier(e->store, incoming->request.rev, &w->op);
-		else
-			store_barrier(e->store, &w->op);
+		store_barrier(e->store, &w->op);
 		if (incoming->request.type == REQUEST_HEALTH)
 			limit_health_wait(e, w);
 		return true;
@@ -304,7 +301,7 @@ static bool submit_to_store(struct endpoint *e, struct pending_request *incoming
 
 static bool reads_files(uint8_t type)
 {
-	return type == REQUEST_GET || type == REQUEST_HISTORY || handler_is_history(type);
+	return type == REQUEST_GET || handler_is_history(type);
 }
 
 /*
@@ -328,6 +325,8 @@ static bool dispatch_request(struct endpoint *e, struct pending_request *incomin
 	else if (malformed)
 		answer_refuse(&e->answer, malformed,
 			      "malformed request, or one of another version of tallyfs");
+	else if (request_removed(call->type))
+		answer_refuse(&e->answer, -EOPNOTSUPP, "%s", request_removed(call->type));
 	else if (handler_mirror_refuses(e->store, &incoming->request, &e->answer)) {
 		/* The response is ready. */
 	} else if (handler_needs_barrier(&incoming->request) ||

@@ -1,7 +1,6 @@
-/* Handles the requests that grant, revoke, renew, inspect and list leases. */
+/* Handles the requests that grant, revoke, renew and list leases. */
 #include "store/serve/api/handler.h"
 
-#include "base/clock.h"
 #include "store/machine/state/lease.h"
 
 #include <errno.h>
@@ -79,35 +78,10 @@ void handler_lease_written(const struct rpc_request *r, int error,
 	out->head.text = (struct span){out->text.data, out->text.size};
 }
 
-static void answer_lease_ttl(struct store *s, const struct rpc_request *r, struct answer *out)
-{
-	uint32_t ttl_s;
-	int64_t remaining_ns;
-	size_t head = out->text.size;
-	writer_u64(&out->text, 0);
-	int rc = leases_get(store_leases(s), r->rev, clock_mono_ns(), &ttl_s, &remaining_ns,
-			    r->flags & REQUEST_KEYS_ONLY ? &out->text : NULL);
-	if (rc) {
-		refuse_lease(out, rc, r->rev);
-		return;
-	}
-	if (out->text.size > PROTOCOL_PAGE_BYTES) {
-		answer_refuse(out, -EMSGSIZE, "lease %016llx has too many keys to list",
-			      (unsigned long long)r->rev);
-		return;
-	}
-	writer_patch_u32(&out->text, head, (uint32_t)(remaining_ns / 1000000));
-	writer_patch_u32(&out->text, head + 4, (uint32_t)(remaining_ns / 1000000 >> 32));
-	out->head.count = ttl_s;
-}
-
 void handler_lease_read(struct store *s, const struct rpc_request *r, struct answer *out)
 {
+	(void)r;
 	out->head.revision = mvcc_revision(store_mvcc(s));
-	if (r->type == REQUEST_LEASE_TTL) {
-		answer_lease_ttl(s, r, out);
-		return;
-	}
 	leases_list(store_leases(s), &out->text);
 	out->head.count = out->text.size / 8;
 }

@@ -37,8 +37,7 @@ bool handler_mirror_refuses(struct store *s, const struct rpc_request *r, struct
 void handler_mirror_consistency(struct store *s, struct rpc_request *r)
 {
 	const struct store_config *config = store_settings(s);
-	bool reads = r->type == REQUEST_HISTORY || handler_is_history(r->type) ||
-		     (r->type == REQUEST_GET && r->value.size == 0);
+	bool reads = handler_is_history(r->type) || (r->type == REQUEST_GET && r->value.size == 0);
 
 	if (store_mirror(s) && config->serial && reads)
 		r->flags |= REQUEST_SERIAL;

@@ -1,11 +1,10 @@
-/* Dispatches read requests, and handles GET, HISTORY, STATUS, HEALTH and HASH. */
+/* Dispatches read requests, and handles GET, STATUS, HEALTH and HASH. */
 #include "store/serve/api/handler.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/monitor/report.h"
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -159,64 +158,6 @@ static void answer_get_prefix(struct store *s, const struct rpc_request *r, stru
 	}
 }
 
-static void history_page_add(struct mvcc *m, const struct rpc_request *r,
-			     const struct mvcc_version *v, struct answer *out)
-{
-	struct record at = {0};
-	struct kv kv = {
-		.key = r->key, .mod_revision = v->rev.main, .flags = v->tombstone ? KV_DELETED : 0};
-
-	if (!v->tombstone) {
-		/*
-		 * Skip a version of the key if compaction has deleted it since the versions were
-		 * listed.
-		 */
-		if (mvcc_get(m, r->key, v->rev.main, &at))
-			return;
-		kv.create_revision = at.created.main;
-		kv.version = at.version;
-		kv.mode = at.mode;
-		kv.size = at.size;
-		kv.mtime_ns = at.mtime_ns;
-		record_done(&at);
-	}
-	kv_encode(&out->kvs, &kv, 0);
-	out->head.kvs_count++;
-	out->head.count++;
-}
-
-static void answer_history(struct store *s, const struct rpc_request *r, struct answer *out)
-{
-	struct mvcc *m = store_mvcc(s);
-	struct mvcc_version *versions = NULL;
-	size_t count = 0;
-	uint64_t revision = mvcc_revision(m);
-
-	/* This asks for one version more than a page holds, to learn if another page follows. */
-	int rc = mvcc_history_part(m, r->key, r->rev, PROTOCOL_PAGE_KEYS + 1, &versions, &count);
-	if (rc == -ENOENT && mvcc_compact_revision(m) > 0) {
-		answer_refuse(out, rc, "%.*s: no such key since revision %llu, the oldest",
-			      (int)(r->key.size < 200 ? r->key.size : 200),
-			      (const char *)r->key.data,
-			      (unsigned long long)mvcc_compact_revision(m));
-		return;
-	}
-	if (rc) {
-		handler_refuse_read(s, r->key, 0, rc, out);
-		return;
-	}
-	for (size_t i = 0; i < count; i++) {
-		if (i == PROTOCOL_PAGE_KEYS || out->kvs.size >= PROTOCOL_PAGE_BYTES ||
-		    (r->limit > 0 && out->head.count >= r->limit)) {
-			out->head.flags |= PROTOCOL_MORE;
-			break;
-		}
-		history_page_add(m, r, &versions[i], out);
-	}
-	free(versions);
-	out->head.revision = revision;
-}
-
 static void answer_health(struct store *s, struct answer *out)
 {
 	struct store_status status = {0};
@@ -254,10 +195,8 @@ static bool reads_replicated_data(uint8_t type)
 {
 	switch (type) {
 	case REQUEST_GET:
-	case REQUEST_HISTORY:
 	case REQUEST_WATCH:
 	case REQUEST_SNAPSHOT:
-	case REQUEST_LEASE_TTL:
 	case REQUEST_LEASE_LIST:
 		return true;
 	default:
@@ -284,11 +223,10 @@ bool handler_needs_barrier(const struct rpc_request *r)
 		return true;
 	if (r->type == REQUEST_SNAPSHOT)
 		return r->rev == 0 && !(r->flags & REQUEST_SERIAL);
-	if (r->type == REQUEST_LEASE_TTL || r->type == REQUEST_LEASE_LIST ||
-	    r->type == REQUEST_REGISTRY || handler_is_history(r->type))
+	if (r->type == REQUEST_LEASE_LIST || r->type == REQUEST_REGISTRY ||
+	    handler_is_history(r->type))
 		return !(r->flags & REQUEST_SERIAL);
-	return (r->type == REQUEST_GET || r->type == REQUEST_HISTORY) &&
-	       !(r->flags & REQUEST_SERIAL);
+	return r->type == REQUEST_GET && !(r->flags & REQUEST_SERIAL);
 }
 
 static void handler_overview(struct store *s, struct answer *out)
@@ -349,8 +287,6 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 		answer_refuse(out, -EINVAL, "%.*s: not a valid key",
 			      (int)(r->key.size < 200 ? r->key.size : 200),
 			      r->key.data ? (const char *)r->key.data : "");
-	} else if (r->type == REQUEST_HISTORY) {
-		answer_history(s, r, out);
 	} else if (prefix) {
 		answer_get_prefix(s, r, out);
 	} else {

@@ -97,10 +97,20 @@ static bool request_type_known(uint8_t type)
 	return request_type_name(type) != request_type_name(0);
 }
 
+const char *request_removed(uint8_t type)
+{
+	static const char *const messages[REQUEST_TYPES] = {
+		[REQUEST_HISTORY] = "history: removed in 0.5.0: upgrade tallyctl",
+		[REQUEST_TXN] = REMOVED_FOR_ETCDCTL("txn", "txn"),
+		[REQUEST_LEASE_TTL] = REMOVED_FOR_ETCDCTL("lease timetolive", "lease timetolive"),
+	};
+	return type < REQUEST_TYPES ? messages[type] : NULL;
+}
+
 bool request_changes_files(uint8_t type)
 {
-	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_TXN ||
-	       type == REQUEST_LEASE_REVOKE || type == REQUEST_DRAFT;
+	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_LEASE_REVOKE ||
+	       type == REQUEST_DRAFT;
 }
 
 bool request_writes(uint8_t type)

@@ -41,21 +41,21 @@
  */
 #define PROTOCOL_UNMOUNTED 1u
 
+/* The message for a command or request that version 0.5.0 has left to etcdctl. */
+#define REMOVED_FOR_ETCDCTL(old, new)                                                              \
+	old ": removed in 0.5.0: use etcdctl " new ", on a node with the option etcd="
+
+/* A number never changes its meaning. A node refuses a removed type, and names the remedy. */
 enum request_type {
 	/* Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
 	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
 	 * Members ignore `value`. */
 	REQUEST_GET = 1,
-	/*
-	 * Writes `value` to `key`. If `rev` is not 0, the key is attached to the lease whose ID is
-	 * `rev`.
-	 */
+	/* Writes `value` to `key`. tallyctl 0.4.0 can name a lease in `rev`, which is refused. */
 	REQUEST_PUT = 2,
 	/* Deletes `key`. With REQUEST_RECURSIVE, also deletes all keys below it. */
 	REQUEST_DELETE = 3,
-	/* Lists the versions of `key` that are newer than revision `rev`. Only tallyctl 0.3.0 sends
-	 * this request. */
-	REQUEST_HISTORY = 4,
+	REQUEST_HISTORY = 4, /* Removed in 0.5.0. */
 	/*
 	 * Returns the text of the @status file, without a read barrier. If `limit` is 1, the
 	 * response's `count` is a random ID that tells the node's FUSE mount from earlier mounts.
@@ -69,13 +69,7 @@ enum request_type {
 	 */
 	REQUEST_HEALTH = 6,
 	/* The number 7 is retired. Do not use it again. */
-	/*
-	 * Runs the transaction in `value` (txn.h). The response's `count` is 1 if all comparisons
-	 * held. Each executed operation yields one key-value entry (kv) in the response, with an
-	 * empty key. For a delete, `size` is the number of deleted keys. For a get, the kv holds
-	 * the file, or has the flag KV_DELETED.
-	 */
-	REQUEST_TXN = 8,
+	REQUEST_TXN = 8, /* Removed in 0.5.0. */
 	/* In lease requests, `rev` holds the lease ID. */
 	/*
 	 * Grants a lease with a TTL of `limit` seconds. If `rev` is 0, the node picks the lease ID.
@@ -88,12 +82,7 @@ enum request_type {
 	REQUEST_LEASE_REVOKE = 10,
 	/* Renews a lease. The response's `count` is the TTL in seconds. */
 	REQUEST_LEASE_KEEPALIVE = 11,
-	/*
-	 * Inspects a lease. The response's `count` is the TTL in seconds. Its `text` is the
-	 * remaining time on this node, as a u64 in ms. With REQUEST_KEYS_ONLY, the attached keys
-	 * follow, each with a length prefix.
-	 */
-	REQUEST_LEASE_TTL = 12,
+	REQUEST_LEASE_TTL = 12, /* Removed in 0.5.0. */
 	/*
 	 * Lists all leases. The response has their number in `count`, and the u64 lease IDs in
 	 * `text`.
@@ -271,10 +260,7 @@ struct kv {
 	uint8_t flags;
 	uint64_t size;
 	int64_t mtime_ns;
-	/*
-	 * The content of the file. It is empty with REQUEST_KEYS_ONLY, and in a HISTORY response.
-	 */
-	struct span value;
+	struct span value; /* The content of the file. It is empty with REQUEST_KEYS_ONLY. */
 };
 
 enum response_flag { PROTOCOL_MORE = 1 };
@@ -296,6 +282,8 @@ struct response {
 
 /* Returns the name of a request type for logs and metrics. An unknown type is "malformed". */
 const char *request_type_name(uint8_t type);
+/* Returns the message with which a node refuses a removed type, or NULL for any other type. */
+const char *request_removed(uint8_t type);
 /* Returns true if requests of this type change the store, and so must be sent at most once. */
 bool request_writes(uint8_t type);
 /* Returns true if requests of this type can create a new revision. */

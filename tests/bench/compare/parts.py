@@ -14,7 +14,7 @@ from subprocess import Popen
 from cluster import BUILD, Cluster, Node, old_and_new, run, wait_for
 from pairs import PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
-from scale import SCALE_PARTS
+from scale import SCALE_PARTS, ApiNode, in_txns, put_operation
 
 MOUNT_LOAD = BUILD / "tests/bench/peers/mount_load"
 LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.15))
@@ -229,12 +229,12 @@ def memory(_):
         cluster.tallyctl("get", f"load/0000/key-{0:018}")
         return {"anonymous_mb": cluster.leader.proc_field("status", "RssAnon") * 1024 / 1e6}
 
-    with old_and_new(size=1) as sides:
+    with old_and_new(size=1, node_class=ApiNode) as sides:
         for first in range(0, count, batch):
-            puts = "".join(f"put load/{i // 1000:04}/key-{i:018} {i}\n"
-                           for i in range(first, min(first + batch, count)))
+            puts = [put_operation(f"load/{i // 1000:04}/key-{i:018}", str(i))
+                    for i in range(first, min(first + batch, count))]
             for cluster in sides.values():
-                cluster.tallyctl("txn", input=f"\n{puts}\n")
+                in_txns(cluster, puts)
         Pairs(f"memory with {count} keys", sides, measure).expect_ratio("anonymous_mb", "<= 1.05")
 
 

@@ -1,7 +1,11 @@
 """The parts about distance and size: members far apart, and large stores."""
+import base64
+import json
 import os
 import random
 import time
+from contextlib import closing
+from http.client import HTTPConnection
 from statistics import median
 
 from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports, run, wait_for
@@ -10,7 +14,7 @@ from pairs import PAIRS, Pairs, ratio_of_rates, timed, verdict
 from runner import scaled
 
 GRPC_SECONDS = 1
-TXN_KEYS = 4000
+TXN_KEYS = 2000
 
 
 class ApiNode(Node):
@@ -47,9 +51,31 @@ def seconds_of(call):
     return time.monotonic() - began
 
 
-def in_txns(cluster, lines):
-    for first in range(0, len(lines), TXN_KEYS):
-        cluster.tallyctl("txn", input="\n" + "\n".join(lines[first:first + TXN_KEYS]) + "\n\n")
+def base64_of(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def put_operation(key, value):
+    return {"request_put": {"key": base64_of(key), "value": base64_of(value)}}
+
+
+def delete_operation(key):
+    return {"request_delete_range": {"key": base64_of(key)}}
+
+
+def batches(items, size):
+    return [items[first:first + size] for first in range(0, len(items), size)]
+
+
+def in_txns(cluster, operations):
+    """Runs the operations through etcd's API. They are nested, since a list has at most 128."""
+    for batch in batches(operations, TXN_KEYS):
+        nested = [{"request_txn": {"success": part}} for part in batches(batch, 100)]
+        with closing(HTTPConnection("127.0.0.1", cluster.leader.api_port)) as connection:
+            connection.request("POST", "/v3/kv/txn", json.dumps({"success": nested}))
+            answer = json.load(connection.getresponse())
+        if not answer.get("succeeded"):
+            raise Unmeasured(f"a transaction failed: {answer}")
 
 
 def sites(_):
@@ -109,7 +135,7 @@ def million(_):
 
     with old_and_new(size=1, node_class=ApiNode) as sides:
         for cluster in sides.values():
-            in_txns(cluster, [f"put old/{i} x" for i in range(count // 10)])
+            in_txns(cluster, [put_operation(f"old/{i}", "x") for i in range(count // 10)])
             grpc(cluster.leader.api_port, "fill", 64, count)
         Pairs(f"{count // 10} keys in pages of 500", sides, pages).expect_speedup(">= 4")
         Pairs("log --limit 10 of an old directory", sides, log).expect_speedup(">= 20")
@@ -145,8 +171,8 @@ def add_revisions(cluster, count):
 
 
 def add_deleted(cluster, count):
-    in_txns(cluster, [f"put many/gone{i} x" for i in range(count)])
-    in_txns(cluster, [f"del many/gone{i}" for i in range(count)])
+    in_txns(cluster, [put_operation(f"many/gone{i}", "x") for i in range(count)])
+    in_txns(cluster, [delete_operation(f"many/gone{i}") for i in range(count)])
 
 
 # Each store has the file many/0000000, the directory `old`, and what the function adds to `many`.

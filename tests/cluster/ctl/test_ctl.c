@@ -231,11 +231,13 @@ static void status_and_health_answer_without_a_quorum(void **state)
 static void a_removed_command_names_the_new_way(void **state)
 {
 	static const char *const cases[][2] = {
-		{"history k", "history: removed in 0.4.0: use tallyctl log "},
-		{"lock l --ttl 5 ls -l -h", "lock: removed in 0.4.0: use flock "},
-		{"help lock", "lock: removed in 0.4.0: use flock "},
-		{"--json elect e v", "elect: removed in 0.4.0: use flock "},
-		{"check perf", "check: removed in 0.4.0: time some saves "},
+		{"txn", "txn: removed in 0.5.0: use etcdctl txn, "},
+		{"help txn", "txn: removed in 0.5.0: use etcdctl txn, "},
+		{"--json lease grant 5", "removed in 0.5.0: use etcdctl lease grant, "},
+		{"lease keepalive 1f --once", "removed in 0.5.0: use etcdctl lease keep-alive, "},
+		{"lease timetolive --keys 1f", "removed in 0.5.0: use etcdctl lease timetolive, "},
+		{"put k v --lease 1f", "removed in 0.5.0: use etcdctl put --lease, "},
+		{"put --lease=1f k v", "removed in 0.5.0: use etcdctl put --lease, "},
 	};
 	(void)state;
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {

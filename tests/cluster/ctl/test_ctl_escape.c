@@ -82,24 +82,6 @@ static void listings_escape_names(void **state)
 	assert_string_equal(piped(c, "get f --prefix --keys-only"), "f\n" RAW "\n");
 }
 
-static void txn_escapes_values(void **state)
-{
-	(void)state;
-	struct cluster *c = cluster_with("f", RAW);
-	assert_int_equal(file_write(path("%s/txn", c->dir), "\nget f\n\n"), 0);
-	expect_shown(c, path("txn < %s/txn", c->dir), SHOWN);
-	assert_non_null(strstr(piped(c, path("txn < %s/txn", c->dir)), "\nf\n" RAW "\n"));
-}
-
-static void lease_escapes_its_keys(void **state)
-{
-	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	const char *id = path("%.16s", piped(c, "lease grant 600") + strlen("lease "));
-	piped(c, path("put --lease %s 'f" RAW "' value", id));
-	expect_shown(c, path("lease timetolive %s --keys", id), "[f" SHOWN "]");
-}
-
 static void json_escapes_c1_controls(void **state)
 {
 	(void)state;
@@ -125,8 +107,6 @@ int main(void)
 		STORY(get_escapes_values),
 		STORY(diff_escapes_lines_and_link_targets),
 		STORY(listings_escape_names),
-		STORY(txn_escapes_values),
-		STORY(lease_escapes_its_keys),
 		STORY(json_escapes_c1_controls),
 		STORY(error_messages_hide_control_characters),
 	};

@@ -197,8 +197,8 @@ static void help_and_suggestions(void **state)
 	c = cluster_new(1, NULL);
 	says("t help | head -1; t help put | head -1; t version | cut -c1-9; t version --json | "
 	     "cut -c1-11",
-	     "usage: tallyctl [OPTION...] COMMAND [ARG...]\nusage: tallyctl put KEY [VALUE | -] "
-	     "[--lease ID]\ntallyctl \n{\"version\":\n");
+	     "usage: tallyctl [OPTION...] COMMAND [ARG...]\nusage: tallyctl put KEY [VALUE | -]\n"
+	     "tallyctl \n{\"version\":\n");
 	refuses("t stauts", 2, "did you mean status?");
 	refuses("t help rolback", 2, "did you mean rollback?");
 	says("t help remove | head -1 | cut -d' ' -f1-3; t help remove | grep -c 'remove NAME'",

@@ -1,7 +1,7 @@
 /* Tests that held locks and renewed leases write nothing to the disk of any member. */
 #include "tests/lib/cluster.h"
+#include "tests/lib/etcdctl.h"
 #include "tests/lib/files.h"
-#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -54,32 +54,6 @@ static bool data_is_at_rest(void *ctx)
 	return now_seconds() - w->changed > TTL_S * 2 / 3.0;
 }
 
-static bool has_a_line(void *ctx)
-{
-	char text[128] = "";
-	return file_read(ctx, text, sizeof(text)) > 0 && strchr(text, '\n');
-}
-
-/* Grants a lease, and starts a tallyctl that renews it. `lease` receives the ID. */
-static int hold_a_lease(const struct cluster *c, int node, char lease[32])
-{
-	struct run_result r;
-	tallyctl(c, node, &r, "lease", "grant", path("%d", TTL_S), NULL);
-	assert_int_equal(sscanf(r.out, "lease %31s granted", lease), 1);
-	run_done(&r);
-	const char *log = path("%s/holder", c->dir);
-	const char *const argv[] = {tallyctl_binary(),
-				    "--endpoints",
-				    c->nodes[node].data,
-				    "lease",
-				    "keepalive",
-				    lease,
-				    NULL};
-	int pid = run_spawn(argv, log);
-	assert_true(pid > 0 && wait_until(has_a_line, (void *)log, CLUSTER_WAIT_MS));
-	return pid;
-}
-
 static int hold_with_flock(const struct cluster *c, int node)
 {
 	int fd = open(path("%s/f%d", c->nodes[node].mount, node), O_RDWR | O_CLOEXEC);
@@ -88,10 +62,10 @@ static int hold_with_flock(const struct cluster *c, int node)
 }
 
 /* Returns the seconds that remain of a lease, according to a node. */
-static long remaining_s(const struct cluster *c, int node, const char *lease)
+static long remaining_s(int node, const char *lease)
 {
 	struct run_result r;
-	tallyctl(c, node, &r, "lease", "timetolive", lease, NULL);
+	etcdctl(node, &r, path("lease timetolive %s", lease), "");
 	const char *text = strstr(r.out, "remaining(");
 	if (r.status != 0 || !text)
 		cluster_fail("lease timetolive: %s%s", r.out, r.err);
@@ -105,14 +79,14 @@ static void held_locks_write_nothing(void **state)
 	(void)state;
 	const char *given = getenv("IDLE_SECONDS");
 	int seconds = given ? (int)strtol(given, NULL, 10) : TTL_S + 1, held[3], status;
-	struct cluster *c = cluster_up(3, path("lock_ttl=%ds", TTL_S));
+	struct cluster *c = etcdctl_cluster_up(3, path("lock_ttl=%ds", TTL_S));
 	int follower = (cluster_leader(c) + 1) % 3;
-	char lease[32];
 	for (int i = 0; i < 3; i++) {
 		assert_int_equal(file_write(path("%s/f%d", c->nodes[i].mount, i), "x"), 0);
 		held[i] = hold_with_flock(c, i);
 	}
-	int pid = hold_a_lease(c, follower, lease);
+	const char *lease = etcdctl_grant(follower, TTL_S), *log = path("%s/holder", c->dir);
+	int pid = etcdctl_keep_alive(follower, lease, log);
 	struct watched w = {watch_data(c), now_seconds()};
 	assert_true(wait_until(data_is_at_rest, &w, CLUSTER_WAIT_MS));
 	uint64_t index = node_number(c, follower, "raft_index");
@@ -120,8 +94,9 @@ static void held_locks_write_nothing(void **state)
 	assert_int_equal(node_number(c, follower, "raft_index"), index);
 	note("no write for %d s", seconds);
 
-	/* The third node has seen no renewal of tallyctl's lease, so it has to ask the leader. */
-	assert_true(remaining_s(c, (follower + 1) % 3, lease) > 0);
+	/* The third node has seen no renewal of etcdctl's lease, so it has to ask the leader. */
+	etcdctl_await_renewal(log);
+	assert_true(remaining_s((follower + 1) % 3, lease) > 0);
 	for (int i = 0; i < 3; i++) {
 		int other = open(path("%s/f%d", c->nodes[(i + 1) % 3].mount, i), O_RDWR);
 		assert_true(flock(other, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK);
@@ -131,7 +106,7 @@ static void held_locks_write_nothing(void **state)
 	}
 	assert_int_equal(kill(pid, SIGTERM), 0);
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
-	assert_int_equal(status, 0);
+	assert_int_equal(status, 128 + SIGTERM);
 	close(w.inotify_fd);
 }
 

@@ -442,25 +442,20 @@ static void a_revision_path_says_where_to_begin(void **state)
  * bytes. */
 static void change_much(const struct cluster *c)
 {
-	char *text = malloc(1 << 20), dirs[4000];
-	size_t at = 0;
-	for (int i = 0; i < 16; i++)
-		at += (size_t)snprintf(dirs + at, sizeof(dirs) - at, "%0240d/", i);
+	const char *local = path("%s/much", c->dir);
+	char dirs[4000] = "much";
+	for (size_t i = 0, at = strlen(dirs); i < 16; i++)
+		at += (size_t)snprintf(dirs + at, sizeof(dirs) - at, "/%0240zu", i);
+	assert_int_equal(mkdir(local, 0755), 0);
 	for (int i = 0; i < 12; i++) {
-		size_t size = (size_t)snprintf(text, 1 << 20, "\n");
 		for (int k = 0; k < 100; k++)
-			size += (size_t)snprintf(text + size, (1 << 20) - size, "put much/%s%d x\n",
-						 dirs, k);
-		size += (size_t)snprintf(text + size, (1 << 20) - size, "\n");
-		const char *const argv[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data,
-					    "txn", NULL};
+			assert_int_equal(file_write(path("%s/%d", local, k), path("%d", i)), 0);
 		struct run_result r;
-		run_command(&r, argv, text, size, CLUSTER_WAIT_MS);
-		if (r.status != 0 || strncmp(r.out, "SUCCESS", 7) != 0)
-			cluster_fail("txn: %s%s", r.out, r.err);
+		tallyctl(c, 0, &r, "publish", local, dirs, NULL);
+		if (r.status != 0)
+			cluster_fail("publish: %s%s", r.out, r.err);
 		run_done(&r);
 	}
-	free(text);
 }
 
 /* Writes a file and waits for epoll to report it. Only the thread that serves all watches wakes

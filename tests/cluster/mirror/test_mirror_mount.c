@@ -180,7 +180,7 @@ static void commands_for_members_say_where_to_go(void **state)
 					       "undo",
 					       "rollback etc/web/f $(cat first)",
 					       "publish local etc/web",
-					       "lease grant 5",
+					       "lease revoke 5",
 					       "lease list",
 					       "compact $(cat first)",
 					       "member add n9 127.0.0.1:1",

@@ -234,14 +234,29 @@ static void each_refusal_says_what_is_wrong(void **state)
 							.key = span_of("dir")},
 				  "use --recursive"),
 			 -EINVAL);
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_HISTORY, .key = span_of("never")},
-			 "no such key"),
-		-ENOENT);
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_TXN, .value = span_of("cut")},
-			 "malformed"),
-		-EBADMSG);
+}
+
+/* The numbers are those that older versions of tallyctl send. */
+static void a_removed_request_names_the_remedy_and_changes_nothing(void **state)
+{
+	(void)state;
+	static const struct {
+		struct rpc_request request;
+		const char *says;
+	} cases[] = {
+		{{.type = 4, .key = {"k", 1}}, "history: removed in 0.5.0: upgrade tallyctl"},
+		{{.type = 8}, "txn: removed in 0.5.0: use etcdctl txn"},
+		{{.type = 12, .rev = 7}, "removed in 0.5.0: use etcdctl lease timetolive"},
+		{{.type = 2, .rev = 7, .key = {"k", 1}},
+		 "removed in 0.5.0: use etcdctl put --lease"},
+	};
+	const struct rpc_request grant = {.type = REQUEST_LEASE_GRANT, .rev = 7, .limit = 600};
+
+	put("k", "v");
+	assert_int_equal(error_of(&grant, ""), 0);
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++)
+		assert_int_equal(error_of(&cases[i].request, cases[i].says), -EOPNOTSUPP);
+	assert_value("k", 0, 0, "v");
 }
 
 static void a_prefix_lists_files_and_no_directories(void **state)
@@ -286,28 +301,14 @@ static void a_prefix_lists_files_and_no_directories(void **state)
 /* Stores 300 keys of 8 KiB, which fill several pages of a range response. */
 static void load_pages(void)
 {
-	static char value[8192];
-	struct writer pairs = {0};
-	struct client_call call;
+	static char value[8192 + 1];
 	char key[16];
 
 	for (int i = 0; i < 300; i++) {
 		snprintf(key, sizeof(key), "page/%03d", i);
-		memset(value, 'a' + i % 26, sizeof(value));
-		writer_string(&pairs, key);
-		writer_bytes(&pairs, value, sizeof(value));
-		if (i % 30 < 29)
-			continue;
-		struct writer txn = txn_of_pairs(&pairs);
-		assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_TXN,
-								  .value = {txn.data, txn.size}}),
-				 0);
-		assert_int_equal(call.response.kvs_count, 30);
-		writer_free(&txn);
-		client_call_done(&call);
-		writer_clear(&pairs);
+		memset(value, 'a' + i % 26, sizeof(value) - 1);
+		put(key, value);
 	}
-	writer_free(&pairs);
 }
 
 static void a_long_listing_comes_in_pages_of_one_revision(void **state)
@@ -385,37 +386,17 @@ static void a_value_over_max_file_is_refused(void **state)
 	free(value);
 }
 
-static void history_and_delete_tell_what_happened(void **state)
+static void a_delete_tells_its_count_and_revision(void **state)
 {
 	(void)state;
 	struct client_call call;
-	uint64_t first = put("k", "one");
 
-	put("k", "three");
-	put("l", "x");
+	put("k", "one");
+	uint64_t last = put("l", "x");
 	assert_int_equal(
 		ask(&call, &(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("k")}), 0);
 	assert_int_equal(call.response.count, 1);
-	uint64_t deleted = call.response.revision;
-	client_call_done(&call);
-	assert_int_equal(
-		ask(&call, &(struct rpc_request){.type = REQUEST_HISTORY, .key = span_of("k")}), 0);
-	assert_int_equal(call.response.kvs_count, 3);
-	assert_true(call.response.kvs[0].mod_revision == first);
-	assert_int_equal(call.response.kvs[0].size, 3);
-	assert_int_equal(call.response.kvs[1].size, 5);
-	assert_int_equal(call.response.kvs[1].version, 2);
-	assert_int_equal(call.response.kvs[2].flags, KV_DELETED);
-	assert_true(call.response.kvs[2].mod_revision == deleted);
-	client_call_done(&call);
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_HISTORY,
-							  .limit = 1,
-							  .rev = first,
-							  .key = span_of("k")}),
-			 0);
-	assert_int_equal(call.response.kvs_count, 1);
-	assert_int_equal(call.response.kvs[0].size, 5);
-	assert_int_equal(call.response.flags, PROTOCOL_MORE);
+	assert_int_equal(call.response.revision, last + 1);
 	client_call_done(&call);
 }
 
@@ -554,8 +535,8 @@ static void an_endpoint_ends_with_requests_in_hand(void **state)
 static void a_node_that_diverged_shows_nothing_of_its_store(void **state)
 {
 	(void)state;
-	static const uint8_t shows[] = {REQUEST_GET,      REQUEST_HISTORY,   REQUEST_WATCH,
-					REQUEST_SNAPSHOT, REQUEST_LEASE_TTL, REQUEST_LEASE_LIST};
+	static const uint8_t shows[] = {REQUEST_GET, REQUEST_LOG, REQUEST_WATCH, REQUEST_SNAPSHOT,
+					REQUEST_LEASE_LIST};
 	struct client_call call;
 
 	put("k", "v");
@@ -578,11 +559,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(what_was_put_can_be_got_at_each_revision),
 		TEST(each_refusal_says_what_is_wrong),
+		TEST(a_removed_request_names_the_remedy_and_changes_nothing),
 		TEST(a_prefix_lists_files_and_no_directories),
 		TEST(a_long_listing_comes_in_pages_of_one_revision),
 		TEST(a_value_over_the_default_message_size_passes_both_ways),
 		TEST(a_value_over_max_file_is_refused),
-		TEST(history_and_delete_tell_what_happened),
+		TEST(a_delete_tells_its_count_and_revision),
 		TEST(status_and_health_answer),
 		TEST(many_requests_at_once_are_all_answered),
 		TEST(the_socket_is_private_and_gone_after_the_end),

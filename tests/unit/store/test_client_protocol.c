@@ -200,7 +200,6 @@ static void only_changes_count_as_writes(void **state)
 	static const bool writes[REQUEST_TYPES] = {
 		[REQUEST_PUT] = true,
 		[REQUEST_DELETE] = true,
-		[REQUEST_TXN] = true,
 		[REQUEST_MEMBER_ADD] = true,
 		[REQUEST_MEMBER_PROMOTE] = true,
 		[REQUEST_MEMBER_REMOVE] = true,

@@ -387,7 +387,7 @@ static void a_large_old_directory_costs_less_than_the_revisions_since(void **sta
 	world_end(&w);
 }
 
-static void the_versions_of_a_key_come_in_parts(void **state)
+static void the_first_versions_of_a_key_can_be_listed_alone(void **state)
 {
 	struct world w;
 	struct mvcc_version *all, *part;
@@ -399,15 +399,11 @@ static void the_versions_of_a_key_come_in_parts(void **state)
 		mvcc_compact(w.m, compact);
 		mvcc_end(w.m, 0);
 		assert_int_equal(mvcc_history(w.m, text("d/f"), &all, &count), 0);
-		for (uint64_t after = 0, next = 0; after <= mvcc_revision(w.m); after++) {
-			next += next < count && all[next].rev.main <= after;
-			assert_int_equal(mvcc_history_part(w.m, text("d/f"), after, 2, &part, &got),
-					 0);
-			assert_int_equal(got, count - next < 2 ? count - next : 2);
-			for (size_t i = 0; i < got; i++)
-				assert_int_equal(part[i].rev.main, all[next + i].rev.main);
-			free(part);
-		}
+		assert_int_equal(mvcc_history_part(w.m, text("d/f"), 2, &part, &got), 0);
+		assert_int_equal(got, count < 2 ? count : 2);
+		for (size_t i = 0; i < got; i++)
+			assert_int_equal(part[i].rev.main, all[i].rev.main);
+		free(part);
 		free(all);
 	}
 	world_end(&w);
@@ -430,7 +426,7 @@ int main(void)
 		cmocka_unit_test(another_user_ends_a_save_and_a_later_change_conflicts),
 		cmocka_unit_test(a_file_is_never_undone_beyond_its_previous_content),
 		cmocka_unit_test(a_large_old_directory_costs_less_than_the_revisions_since),
-		cmocka_unit_test(the_versions_of_a_key_come_in_parts),
+		cmocka_unit_test(the_first_versions_of_a_key_can_be_listed_alone),
 		cmocka_unit_test(a_version_that_the_reader_cannot_open_is_never_compared),
 	};
 	return cmocka_run_group_tests_name("saves", tests, NULL, end);
