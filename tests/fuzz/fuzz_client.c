@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
+#include "store/node/cluster/member_request.h"
 #include "store/serve/api/handler.h"
 #include "store/serve/api/replay_guard.h"
 #include "tests/lib/shorthand.h"
@@ -91,8 +92,8 @@ static void check_answer(const struct rpc_request *r, const struct answer *a)
  * and watches keep state in the endpoint, so they are skipped here. */
 static bool reads_at_once(const struct rpc_request *r)
 {
-	return r->type == REQUEST_GET || r->type == REQUEST_STATUS || r->type == REQUEST_HEALTH ||
-	       handler_is_history(r->type);
+	return request_info(r->type)->access == READS_FILES || r->type == REQUEST_STATUS ||
+	       r->type == REQUEST_HEALTH;
 }
 
 static void handle(struct span bytes)
@@ -108,7 +109,10 @@ static void handle(struct span bytes)
 	FUZZ_CHECK(w.size == bytes.size && memcmp(w.data, bytes.data, w.size) == 0);
 	writer_clear(&w);
 	answer_clear(&a);
-	if (request_writes(r.type)) {
+	if (request_info(r.type)->access == WRITES_MEMBERS) {
+		if (handler_member_request(&r, 1, &(struct member_request){0}, &a) != 0)
+			check_answer(&r, &a);
+	} else if (request_writes(r.type)) {
 		if (handler_command(the_node(), &r, &c, &a) == 0) {
 			/* The store sets these before it encodes a command. */
 			c.checks.present = c.format5 = true;

@@ -94,12 +94,11 @@ static void draft_refuse_unconfirmed(struct store *s, struct span path, struct a
 	drafts_done(&drafts);
 }
 
-void handler_draft_written(struct store *s, const struct rpc_request *r,
-			   const struct command_result *result, struct answer *out)
+void handler_draft_done(struct store *s, const struct rpc_request *r,
+			const struct command_result *result, struct answer *out)
 {
 	struct draft_step step = {0};
-	int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
-	answer_clear(out);
+	int error = result->error;
 	draft_step_decode(r->value, &step);
 	if (error == -ENODATA || error == -ERANGE)
 		handler_refuse_read(s, step.path, step.revision, error == -ERANGE ? -ENOENT : error,
@@ -119,6 +118,5 @@ void handler_draft_written(struct store *s, const struct rpc_request *r,
 	if (error)
 		return;
 	writer_raw(&out->text, result->reply.data, result->reply.size);
-	out->head.text = (struct span){out->text.data, out->text.size};
 	out->head.revision = result->revision;
 }

@@ -265,31 +265,12 @@ static void submit_deferred(struct endpoint *e, struct pending_request *w)
 	w->deferred = NULL;
 }
 
-/*
- * Submits a request to the store. Returns false if the request ends at once, with its response in
- * e->answer.
- */
-static bool submit_to_store(struct endpoint *e, struct pending_request *incoming)
+/* Starts a write. Returns false if the request is refused, with the reason in e->answer. */
+static bool start_write(struct endpoint *e, struct pending_request *incoming)
 {
 	struct command c;
 
-	/*
-	 * Report a known health problem at once, without a read barrier. The barrier would wait for
-	 * a quorum, or for the node to catch up.
-	 */
-	if (incoming->request.type == REQUEST_HEALTH) {
-		handler_read(e->store, &incoming->request, &e->answer);
-		if (e->answer.head.error || !store_complete(e->store))
-			return false;
-	}
-	if (handler_needs_barrier(&incoming->request)) {
-		struct pending_request *w = pending_request_add(e, incoming);
-		store_barrier(e->store, &w->op);
-		if (incoming->request.type == REQUEST_HEALTH)
-			limit_health_wait(e, w);
-		return true;
-	}
-	if (handler_changes_members(incoming->request.type))
+	if (request_info(incoming->request.type)->access == WRITES_MEMBERS)
 		return submit_member_change(e, incoming);
 	if (handler_command(e->store, &incoming->request, &c, &e->answer))
 		return false;
@@ -299,9 +280,61 @@ static bool submit_to_store(struct endpoint *e, struct pending_request *incoming
 	return true;
 }
 
-static bool reads_files(uint8_t type)
+/*
+ * Starts a health check. A known problem is reported at once, without a read barrier. The barrier
+ * would wait for a quorum, or for the node to catch up.
+ */
+static bool start_health_check(struct endpoint *e, struct pending_request *incoming)
 {
-	return type == REQUEST_GET || handler_is_history(type);
+	handler_read(e->store, &incoming->request, &e->answer);
+	if (e->answer.head.error || !store_complete(e->store))
+		return false;
+	struct pending_request *w = pending_request_add(e, incoming);
+	store_barrier(e->store, &w->op);
+	limit_health_wait(e, w);
+	return true;
+}
+
+static void answer_status(struct endpoint *e, const struct rpc_request *r)
+{
+	handler_read(e->store, r, &e->answer);
+	if (r->limit == 1)
+		e->answer.head.count = e->mount_id && e->mount_present(e->mount_ctx)
+					       ? e->mount_id
+					       : PROTOCOL_UNMOUNTED;
+}
+
+/* Starts a read. Returns true if it must wait, and false if its response is in e->answer. */
+static bool start_read(struct endpoint *e, struct pending_request *incoming)
+{
+	const struct rpc_request *r = &incoming->request;
+
+	/* These types need the state of the endpoint, which the handlers do not see. */
+	switch (r->type) {
+	case REQUEST_WATCH:
+		return start_long_poll(e, incoming);
+	case REQUEST_HEALTH:
+		return start_health_check(e, incoming);
+	case REQUEST_STATUS:
+		answer_status(e, r);
+		return false;
+	case REQUEST_FLEET:
+		if (r->rev == 0)
+			break;
+		store_fleet_ask(e->store, r->rev, (uint32_t)r->limit,
+				&pending_request_add(e, incoming)->op);
+		return true;
+	}
+	if (handler_needs_barrier(r)) {
+		store_barrier(e->store, &pending_request_add(e, incoming)->op);
+		return true;
+	}
+	if (request_info(r->type)->access == READS_FILES && store_has_held_saves(e->store)) {
+		store_await_held_saves(e->store, &pending_request_add(e, incoming)->op);
+		return true;
+	}
+	handler_read(e->store, r, &e->answer);
+	return false;
 }
 
 /*
@@ -312,6 +345,7 @@ static bool dispatch_request(struct endpoint *e, struct pending_request *incomin
 {
 	struct hook_call *call = &incoming->call;
 	int malformed = request_decode(incoming->body, &incoming->request);
+	bool waits = false;
 
 	call->type = malformed ? 0 : incoming->request.type;
 	int rc = hooks_before(&e->hooks, call);
@@ -325,33 +359,12 @@ static bool dispatch_request(struct endpoint *e, struct pending_request *incomin
 	else if (malformed)
 		answer_refuse(&e->answer, malformed,
 			      "malformed request, or one of another version of tallyfs");
-	else if (request_removed(call->type))
-		answer_refuse(&e->answer, -EOPNOTSUPP, "%s", request_removed(call->type));
-	else if (handler_mirror_refuses(e->store, &incoming->request, &e->answer)) {
-		/* The response is ready. */
-	} else if (handler_needs_barrier(&incoming->request) ||
-		   request_writes(incoming->request.type)) {
-		if (submit_to_store(e, incoming))
-			return true;
-	} else if (reads_files(incoming->request.type) && store_has_held_saves(e->store)) {
-		store_await_held_saves(e->store, &pending_request_add(e, incoming)->op);
-		return true;
-	} else if (incoming->request.type == REQUEST_FLEET && incoming->request.rev != 0) {
-		store_fleet_ask(e->store, incoming->request.rev, (uint32_t)incoming->request.limit,
-				&pending_request_add(e, incoming)->op);
-		return true;
-	} else if (incoming->request.type == REQUEST_WATCH) {
-		if (start_long_poll(e, incoming))
-			return true;
-	} else {
-		handler_read(e->store, &incoming->request, &e->answer);
-		if (incoming->request.type == REQUEST_STATUS && incoming->request.limit == 1)
-			e->answer.head.count = e->mount_id && e->mount_present(e->mount_ctx)
-						       ? e->mount_id
-						       : PROTOCOL_UNMOUNTED;
-	}
-	send_response(e, incoming);
-	return false;
+	else if (!handler_refuses(e->store, &incoming->request, &e->answer))
+		waits = request_writes(call->type) ? start_write(e, incoming)
+						   : start_read(e, incoming);
+	if (!waits)
+		send_response(e, incoming);
+	return waits;
 }
 
 /* Reassembles a large request that the client has sent in several pieces. */
@@ -451,22 +464,12 @@ static void answer_completed(struct endpoint *e)
 			w = next;
 			continue;
 		}
+		/* The endpoint interrupts a health check that takes too long, and any request when
+		 * the node stops. */
 		if (error == -EINTR)
-			error = w->request.type == REQUEST_HEALTH ? -ETIMEDOUT : -ESHUTDOWN;
-		if (handler_changes_members(w->request.type))
-			handler_member_done(&w->request, &w->op.result, &e->answer);
-		else if (w->request.type == REQUEST_FLEET)
-			handler_fleet_relayed(&w->op.result, &e->answer);
-		else if (w->request.type == REQUEST_DRAFT)
-			handler_draft_written(e->store, &w->request, &w->op.result, &e->answer);
-		else if (handler_changes_labels(w->request.type))
-			handler_label_written(e->store, &w->request, &w->op.result, &e->answer);
-		else if (request_writes(w->request.type))
-			handler_written(&w->request, &w->op.result, &e->answer);
-		else if (error)
-			handler_unreadable(e->store, &w->request, error, &e->answer);
-		else
-			handler_read(e->store, &w->request, &e->answer);
+			w->op.result.error =
+				w->request.type == REQUEST_HEALTH ? -ETIMEDOUT : -ESHUTDOWN;
+		handler_done(e->store, &w->request, &w->op.result, &e->answer);
 		send_response(e, w);
 		pending_request_remove(w);
 		w = next;

@@ -11,9 +11,11 @@ void handler_fleet(struct store *s, const struct rpc_request *r, struct answer *
 	store_fleet_page(s, (uint32_t)r->limit, &out->text);
 }
 
-void handler_fleet_relayed(const struct command_result *result, struct answer *out)
+void handler_fleet_relayed(struct store *s, const struct rpc_request *r,
+			   const struct command_result *result, struct answer *out)
 {
-	answer_clear(out);
+	(void)s;
+	(void)r;
 	if (result->error) {
 		/* A timeout is reported as -EHOSTDOWN, because the client would retry after
 		 * -ETIMEDOUT. */
@@ -23,5 +25,4 @@ void handler_fleet_relayed(const struct command_result *result, struct answer *o
 		return;
 	}
 	writer_raw(&out->text, result->reply.data, result->reply.size);
-	out->head.text = (struct span){out->text.data, out->text.size};
 }

@@ -204,25 +204,41 @@ static void history_revision_at(struct mvcc *m, int64_t time_ns, struct answer *
 					       : strerror(-error));
 }
 
+static int history_revision(struct mvcc *m, const struct rpc_request *r, struct answer *out)
+{
+	if (r->limit == 0)
+		return r->rev && r->rev < mvcc_compact_revision(m) ? -ENODATA : 0;
+	history_revision_at(m, (int64_t)r->limit, out);
+	return 0;
+}
+
+/* Answers a request for the revision out->head.revision, which is not in the future. */
+static int history_answer(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	struct mvcc *m = store_mvcc(s);
+	switch (r->type) {
+	case REQUEST_SAVES:
+		return handler_saves(m, r, out);
+	case REQUEST_LOG:
+		return history_log(m, r, out);
+	case REQUEST_TREE:
+		return history_tree(s, r, out);
+	default:
+		return history_revision(m, r, out);
+	}
+}
+
 void handler_history(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
 	uint64_t revision = out->head.revision = r->rev ? r->rev : mvcc_revision(m);
-	int error = 0;
+	int error;
 	if (r->key.size > 0 && !command_key_valid(r->key))
 		error = -EINVAL;
 	else if (revision > mvcc_revision(m))
 		error = -ENOENT;
-	else if (r->type == REQUEST_SAVES)
-		error = handler_saves(m, r, out);
-	else if (r->type == REQUEST_LOG)
-		error = history_log(m, r, out);
-	else if (r->type == REQUEST_TREE)
-		error = history_tree(s, r, out);
-	else if (r->limit != 0)
-		history_revision_at(m, (int64_t)r->limit, out);
-	else if (r->rev && revision < mvcc_compact_revision(m))
-		error = -ENODATA;
+	else
+		error = history_answer(s, r, out);
 	if (error)
 		handler_refuse_read(s, r->key, revision, error, out);
 }

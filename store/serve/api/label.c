@@ -137,10 +137,12 @@ void handler_mirror_key(struct store *s, const struct rpc_request *r, struct ans
 		answer_key(s, r, &w, keyring, out);
 }
 
-int handler_label_command(const struct rpc_request *r, struct command *c, struct answer *out)
+int handler_label_command(struct store *s, const struct rpc_request *r, struct command *c,
+			  struct answer *out)
 {
 	struct wanted w;
 
+	(void)s;
 	if (!wanted_decode(r, &w, out))
 		return -EINVAL;
 	c->type = COMMAND_LABEL;
@@ -150,12 +152,11 @@ int handler_label_command(const struct rpc_request *r, struct command *c, struct
 	return 0;
 }
 
-void handler_label_written(struct store *s, const struct rpc_request *r,
-			   const struct command_result *result, struct answer *out)
+void handler_label_done(struct store *s, const struct rpc_request *r,
+			const struct command_result *result, struct answer *out)
 {
-	const int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
+	const int error = result->error;
 
-	answer_clear(out);
 	if (error == -ENOSPC && r->type == REQUEST_REGISTER) {
 		answer_refuse(out, error,
 			      "the cluster remembers too many tokens or mirrors: see "
@@ -163,7 +164,6 @@ void handler_label_written(struct store *s, const struct rpc_request *r,
 	} else if (error == -ENOENT) {
 		out->head.error = error;
 		labels_issued(store_mvcc(s), &out->text);
-		out->head.text = (struct span){out->text.data, out->text.size};
 	} else if (error == -ENOSPC && r->type == REQUEST_MIRROR_ISSUE) {
 		answer_refuse(out, error, "the cluster has %u labels already: use one of them",
 			      LABELS_ISSUED_MAX);

@@ -20,24 +20,30 @@ static uint64_t random_lease_id(void)
 	return id;
 }
 
-int handler_lease_command(const struct rpc_request *r, struct command *c, struct answer *out)
+int handler_grant_command(struct store *s, const struct rpc_request *r, struct command *c,
+			  struct answer *out)
 {
-	c->lease.id = r->rev;
-	if (r->type == REQUEST_LEASE_GRANT) {
-		c->type = COMMAND_LEASE_GRANT;
-		c->lease.id = r->rev ? r->rev : random_lease_id();
-		c->lease.ttl_s = r->limit <= LEASE_TTL_S_MAX ? (uint32_t)r->limit : 0;
-		if (c->lease.ttl_s == 0) {
-			answer_refuse(out, -EINVAL, "a lease lives 1 s to %u s", LEASE_TTL_S_MAX);
-			return -EINVAL;
-		}
-		return 0;
+	(void)s;
+	if (r->limit == 0 || r->limit > LEASE_TTL_S_MAX) {
+		answer_refuse(out, -EINVAL, "a lease lives 1 s to %u s", LEASE_TTL_S_MAX);
+		return -EINVAL;
 	}
-	c->type = r->type == REQUEST_LEASE_REVOKE ? COMMAND_LEASE_REVOKE : COMMAND_LEASE_KEEPALIVE;
-	if (c->lease.id == 0) {
+	c->type = COMMAND_LEASE_GRANT;
+	c->lease.id = r->rev ? r->rev : random_lease_id();
+	c->lease.ttl_s = (uint32_t)r->limit;
+	return 0;
+}
+
+int handler_lease_command(struct store *s, const struct rpc_request *r, struct command *c,
+			  struct answer *out)
+{
+	(void)s;
+	if (r->rev == 0) {
 		answer_refuse(out, -EINVAL, "no lease has the id 0");
 		return -EINVAL;
 	}
+	c->type = r->type == REQUEST_LEASE_REVOKE ? COMMAND_LEASE_REVOKE : COMMAND_LEASE_KEEPALIVE;
+	c->lease.id = r->rev;
 	return 0;
 }
 
@@ -55,9 +61,12 @@ static void refuse_lease(struct answer *out, int error, uint64_t id)
 		answer_refuse(out, error, "lease: %s", handler_error_text(error));
 }
 
-void handler_lease_written(const struct rpc_request *r, int error,
-			   const struct command_result *result, struct answer *out)
+void handler_lease_done(struct store *s, const struct rpc_request *r,
+			const struct command_result *result, struct answer *out)
 {
+	const int error = result->error;
+
+	(void)s;
 	if (error == -ENOSPC && r->type == REQUEST_LEASE_REVOKE)
 		answer_refuse(out, error,
 			      "the undo of this publish does not fit the disk of a member: make "
@@ -75,10 +84,9 @@ void handler_lease_written(const struct rpc_request *r, int error,
 	out->head.count = result->count;
 	if (r->type == REQUEST_LEASE_GRANT)
 		writer_u64(&out->text, result->lease);
-	out->head.text = (struct span){out->text.data, out->text.size};
 }
 
-void handler_lease_read(struct store *s, const struct rpc_request *r, struct answer *out)
+void handler_lease_list(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	(void)r;
 	out->head.revision = mvcc_revision(store_mvcc(s));

@@ -5,12 +5,6 @@
 #include <errno.h>
 #include <string.h>
 
-bool handler_changes_members(uint8_t type)
-{
-	return (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER) ||
-	       type == REQUEST_MEMBER_UPDATE;
-}
-
 static bool copy_text(struct span from, char *to, size_t to_size)
 {
 	if (from.size >= to_size || (from.size > 0 && memchr(from.data, 0, from.size)))
@@ -24,11 +18,14 @@ static bool copy_text(struct span from, char *to, size_t to_size)
 int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struct member_request *q,
 			   struct answer *out)
 {
-	static const uint8_t types[] = {MEMBER_ADD, MEMBER_PROMOTE, MEMBER_REMOVE,
-					MEMBER_MOVE_LEADER};
-	*q = (struct member_request){.type = r->type == REQUEST_MEMBER_UPDATE
-						     ? MEMBER_UPDATE
-						     : types[r->type - REQUEST_MEMBER_ADD]};
+	static const uint8_t types[REQUEST_TYPES] = {
+		[REQUEST_MEMBER_ADD] = MEMBER_ADD,
+		[REQUEST_MEMBER_PROMOTE] = MEMBER_PROMOTE,
+		[REQUEST_MEMBER_REMOVE] = MEMBER_REMOVE,
+		[REQUEST_MEMBER_UPDATE] = MEMBER_UPDATE,
+		[REQUEST_MOVE_LEADER] = MEMBER_MOVE_LEADER,
+	};
+	*q = (struct member_request){.type = types[r->type]};
 	bool fits;
 	if (q->type == MEMBER_ADD) {
 		q->id = fresh_id;
@@ -50,15 +47,12 @@ int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struc
 	return -EINVAL;
 }
 
-void handler_member_done(const struct rpc_request *r, struct command_result *result,
-			 struct answer *out)
+void handler_member_done(struct store *s, const struct rpc_request *r,
+			 const struct command_result *result, struct answer *out)
 {
-	answer_clear(out);
-	if (result->error) {
-		int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
-		answer_refuse(out, error, "%s: %.*s", request_type_name(r->type),
+	(void)s;
+	if (result->error)
+		answer_refuse(out, result->error, "%s: %.*s", request_type_name(r->type),
 			      (int)result->reply.size,
 			      result->reply.size > 0 ? (const char *)result->reply.data : "");
-	}
-	writer_free(&result->reply);
 }

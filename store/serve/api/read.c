@@ -1,4 +1,4 @@
-/* Dispatches read requests, and handles GET, STATUS, HEALTH and HASH. */
+/* Handles the read requests GET, STATUS, HEALTH, HASH, MEMBER_LIST and MIRROR_RESET. */
 #include "store/serve/api/handler.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/monitor/report.h"
@@ -158,10 +158,25 @@ static void answer_get_prefix(struct store *s, const struct rpc_request *r, stru
 	}
 }
 
-static void answer_health(struct store *s, struct answer *out)
+void handler_get(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	bool prefix = r->flags & REQUEST_PREFIX;
+
+	if (prefix ? !prefix_valid(r->key) : !command_key_valid(r->key))
+		answer_refuse(out, -EINVAL, "%.*s: not a valid key",
+			      (int)(r->key.size < 200 ? r->key.size : 200),
+			      r->key.data ? (const char *)r->key.data : "");
+	else if (prefix)
+		answer_get_prefix(s, r, out);
+	else
+		answer_get_key(s, r, out);
+}
+
+void handler_health(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct store_status status = {0};
 
+	(void)r;
 	store_status(s, &status);
 	if (strcmp(status.health, "ok") != 0) {
 		answer_refuse(out, -EIO, "%s", status.health);
@@ -179,11 +194,12 @@ static void answer_health(struct store *s, struct answer *out)
  * Answers a HASH request with the hash of the applied state. The hash is the first field, so that
  * the lines of several nodes are easy to compare.
  */
-static void answer_hash(struct store *s, struct answer *out)
+void handler_hash(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc_hash now;
 	char line[LINE_MAX];
 
+	(void)r;
 	mvcc_hash_now(store_mvcc(s), &now);
 	int size = snprintf(line, sizeof(line), "%016llx %llu %llu", (unsigned long long)now.hash,
 			    (unsigned long long)now.revision, (unsigned long long)now.index);
@@ -191,122 +207,32 @@ static void answer_hash(struct store *s, struct answer *out)
 	out->head.revision = now.revision;
 }
 
-static bool reads_replicated_data(uint8_t type)
+void handler_status(struct store *s, const struct rpc_request *r, struct answer *out)
 {
-	switch (type) {
-	case REQUEST_GET:
-	case REQUEST_WATCH:
-	case REQUEST_SNAPSHOT:
-	case REQUEST_LEASE_LIST:
-		return true;
-	default:
-		return handler_is_history(type);
-	}
+	(void)r;
+	store_status_text(s, &out->text);
+	out->head.revision = mvcc_revision(store_mvcc(s));
 }
 
-bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out)
-{
-	struct store_status status;
-
-	bool lacks = (r->flags & REQUEST_SERIAL) && !store_complete(s);
-	if (!reads_replicated_data(r->type) || (!lacks && !store_readable(s)))
-		return false;
-	store_status(s, &status);
-	answer_refuse(out, lacks ? -ETIMEDOUT : -EIO, "%s: %s", request_type_name(r->type),
-		      status.health);
-	return true;
-}
-
-bool handler_needs_barrier(const struct rpc_request *r)
-{
-	if (r->type == REQUEST_HEALTH || r->type == REQUEST_MIRROR_KEY)
-		return true;
-	if (r->type == REQUEST_SNAPSHOT)
-		return r->rev == 0 && !(r->flags & REQUEST_SERIAL);
-	if (r->type == REQUEST_LEASE_LIST || r->type == REQUEST_REGISTRY ||
-	    handler_is_history(r->type))
-		return !(r->flags & REQUEST_SERIAL);
-	return r->type == REQUEST_GET && !(r->flags & REQUEST_SERIAL);
-}
-
-static void handler_overview(struct store *s, struct answer *out)
+void handler_member_list(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct overview overview;
 
+	if (r->limit != 1) {
+		store_members_text(s, &out->text);
+		out->head.revision = mvcc_revision(store_mvcc(s));
+		return;
+	}
 	store_overview(s, &overview);
 	overview_encode(&out->text, &overview);
 	out->head.count = overview.count;
 }
 
-static void answer_mirror_reset(struct store *s, const struct rpc_request *r, struct answer *out)
+void handler_mirror_reset(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	if (store_mirror(s))
 		mirror_reset(store_mirror(s), (uint32_t)r->limit);
 	else
 		answer_refuse(out, -EINVAL,
 			      "mirror reset: this node is a member: run this on the mirror");
-}
-
-void handler_read(struct store *s, const struct rpc_request *r, struct answer *out)
-{
-	bool prefix = r->flags & REQUEST_PREFIX;
-
-	answer_clear(out);
-	if (handler_read_blocked(s, r, out))
-		return;
-	if (r->type == REQUEST_HASH) {
-		answer_hash(s, out);
-	} else if (r->type == REQUEST_STATUS) {
-		store_status_text(s, &out->text);
-		out->head.revision = mvcc_revision(store_mvcc(s));
-	} else if (r->type == REQUEST_MEMBER_LIST && r->limit == 1) {
-		handler_overview(s, out);
-	} else if (r->type == REQUEST_MEMBER_LIST) {
-		store_members_text(s, &out->text);
-		out->head.revision = mvcc_revision(store_mvcc(s));
-	} else if (r->type == REQUEST_HEALTH) {
-		answer_health(s, out);
-	} else if (handler_is_lease(r->type)) {
-		handler_lease_read(s, r, out);
-	} else if (handler_is_history(r->type)) {
-		handler_history(s, r, out);
-	} else if (r->type == REQUEST_TOKEN) {
-		handler_token(s, r, NULL, out);
-	} else if (r->type == REQUEST_MIRROR_KEY) {
-		handler_mirror_key(s, r, out);
-	} else if (r->type == REQUEST_MIRROR_RESET) {
-		answer_mirror_reset(s, r, out);
-	} else if (r->type == REQUEST_REGISTRY) {
-		handler_registry(s, r, out);
-	} else if (r->type == REQUEST_FLEET) {
-		handler_fleet(s, r, out);
-	} else if (r->type == REQUEST_SNAPSHOT) {
-		handler_snapshot(s, r, out);
-	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key)
-						    : !command_key_valid(r->key)) {
-		answer_refuse(out, -EINVAL, "%.*s: not a valid key",
-			      (int)(r->key.size < 200 ? r->key.size : 200),
-			      r->key.data ? (const char *)r->key.data : "");
-	} else if (prefix) {
-		answer_get_prefix(s, r, out);
-	} else {
-		answer_get_key(s, r, out);
-	}
-	out->head.text = (struct span){out->text.data, out->text.size};
-}
-
-void handler_unreadable(struct store *s, const struct rpc_request *r, int error, struct answer *out)
-{
-	struct store_status status = {0};
-
-	store_status(s, &status);
-	if (r->type == REQUEST_HEALTH && strcmp(status.health, "ok") != 0)
-		answer_refuse(out, error, "%s", status.health);
-	else if (error == -ETIMEDOUT)
-		answer_refuse(out, error, "%s: the cluster did not answer in time (leader: %s)",
-			      request_type_name(r->type), status.leader);
-	else if (error == -EIO)
-		answer_refuse(out, error, "%s: %s", request_type_name(r->type), status.health);
-	else
-		answer_refuse(out, error, "%s: %s", request_type_name(r->type), strerror(-error));
 }

@@ -82,3 +82,8 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 	writer_raw(&out->text, text, strlen(text));
 	out->head.count = expires_s;
 }
+
+void handler_member_token(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	handler_token(s, r, NULL, out);
+}

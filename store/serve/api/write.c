@@ -15,8 +15,8 @@ static int refuse_key(struct answer *out, int error, struct span key, const char
 	return error;
 }
 
-static int put_command(struct store *s, const struct rpc_request *r, struct command *c,
-		       struct answer *out)
+int handler_put_command(struct store *s, const struct rpc_request *r, struct command *c,
+			struct answer *out)
 {
 	/* Without its lease, the key of an older tallyctl would stay forever. */
 	if (r->rev != 0) {
@@ -37,8 +37,10 @@ static int put_command(struct store *s, const struct rpc_request *r, struct comm
 	return 0;
 }
 
-static int delete_command(const struct rpc_request *r, struct command *c, struct answer *out)
+int handler_delete_command(struct store *s, const struct rpc_request *r, struct command *c,
+			   struct answer *out)
 {
+	(void)s;
 	/* Reject a delete by key prefix, which older versions of tallyctl still send. */
 	if (r->flags & REQUEST_PREFIX)
 		return refuse_key(out, -EINVAL, r->key,
@@ -51,8 +53,22 @@ static int delete_command(const struct rpc_request *r, struct command *c, struct
 	return 0;
 }
 
-static int compact_command(const struct rpc_request *r, struct command *c, struct answer *out)
+void handler_key_done(struct store *s, const struct rpc_request *r,
+		      const struct command_result *result, struct answer *out)
 {
+	(void)s;
+	if (result->error) {
+		refuse_key(out, result->error, r->key, handler_error_text(result->error));
+		return;
+	}
+	out->head.revision = result->revision;
+	out->head.count = r->type == REQUEST_PUT ? 1 : result->count;
+}
+
+int handler_compact_command(struct store *s, const struct rpc_request *r, struct command *c,
+			    struct answer *out)
+{
+	(void)s;
 	if (r->rev == 0) {
 		answer_refuse(out, -EINVAL, "compact: there is no revision 0");
 		return -EINVAL;
@@ -60,28 +76,6 @@ static int compact_command(const struct rpc_request *r, struct command *c, struc
 	c->type = COMMAND_COMPACT;
 	c->compact.revision = r->rev;
 	return 0;
-}
-
-int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
-		    struct answer *out)
-{
-	struct reader user = reader_over(r->from.data, r->from.size);
-
-	*c = (struct command){.write.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644};
-	author_decode_all(&user, &c->author);
-	if (r->type == REQUEST_DRAFT)
-		return handler_draft_command(s, r, c, out);
-	if (r->type == REQUEST_PUT)
-		return put_command(s, r, c, out);
-	if (r->type == REQUEST_DELETE)
-		return delete_command(r, c, out);
-	if (r->type == REQUEST_COMPACT)
-		return compact_command(r, c, out);
-	if (r->type == REQUEST_REGISTER)
-		return handler_register_command(s, r, c, out);
-	if (handler_changes_labels(r->type))
-		return handler_label_command(r, c, out);
-	return handler_lease_command(r, c, out);
 }
 
 static void refuse_compact(const struct rpc_request *r, const struct command_result *result,
@@ -104,30 +98,12 @@ static void refuse_compact(const struct rpc_request *r, const struct command_res
 		answer_refuse(out, error, "compact: %s", handler_error_text(error));
 }
 
-static void refuse_write(const struct rpc_request *r, const struct command_result *result,
-			 int error, struct answer *out)
+void handler_compact_done(struct store *s, const struct rpc_request *r,
+			  const struct command_result *result, struct answer *out)
 {
-	if (r->type == REQUEST_COMPACT)
-		refuse_compact(r, result, error, out);
+	(void)s;
+	if (result->error)
+		refuse_compact(r, result, result->error, out);
 	else
-		refuse_key(out, error, r->key, handler_error_text(error));
-}
-
-void handler_written(const struct rpc_request *r, const struct command_result *result,
-		     struct answer *out)
-{
-	/* -EINTR means shutdown here: the endpoint cancels a write only when it stops. */
-	int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
-
-	answer_clear(out);
-	if (handler_is_lease(r->type)) {
-		handler_lease_written(r, error, result, out);
-		return;
-	}
-	if (error) {
-		refuse_write(r, result, error, out);
-		return;
-	}
-	out->head.revision = result->revision;
-	out->head.count = r->type == REQUEST_PUT ? 1 : result->count;
+		out->head.revision = result->revision;
 }

@@ -445,7 +445,7 @@ static void call_advance(struct client *c, struct client_call *call, int64_t now
  */
 static void client_encode(struct client *c, struct rpc_request r, struct writer *out)
 {
-	if (c->signs && request_changes_files(r.type)) {
+	if (c->signs && request_info(r.type)->access == WRITES_FILES) {
 		if (c->author.size == 0) {
 			struct author a = {.uid = getuid()};
 			users_look_up(a.uid, a.user);

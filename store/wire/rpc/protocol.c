@@ -49,77 +49,9 @@
 #define KV_BYTES_MIN 49u
 #define ERRNO_MAX 4095
 
-const char *request_type_name(uint8_t type)
-{
-	static const char *const names[REQUEST_TYPES] = {
-		[0] = "malformed",
-		[REQUEST_GET] = "get",
-		[REQUEST_PUT] = "put",
-		[REQUEST_DELETE] = "delete",
-		[REQUEST_HISTORY] = "history",
-		[REQUEST_STATUS] = "status",
-		[REQUEST_HEALTH] = "health",
-		[REQUEST_TXN] = "txn",
-		[REQUEST_COMPACT] = "compact",
-		[REQUEST_HASH] = "hash",
-		[REQUEST_SNAPSHOT] = "snapshot",
-		[REQUEST_MEMBER_LIST] = "member list",
-		[REQUEST_MEMBER_ADD] = "member add",
-		[REQUEST_MEMBER_PROMOTE] = "member promote",
-		[REQUEST_MEMBER_REMOVE] = "member remove",
-		[REQUEST_MEMBER_UPDATE] = "member-update",
-		[REQUEST_MOVE_LEADER] = "move-leader",
-		[REQUEST_WATCH] = "watch",
-		[REQUEST_LEASE_GRANT] = "lease grant",
-		[REQUEST_LEASE_REVOKE] = "lease revoke",
-		[REQUEST_LEASE_KEEPALIVE] = "lease keepalive",
-		[REQUEST_LEASE_TTL] = "lease timetolive",
-		[REQUEST_LEASE_LIST] = "lease list",
-		[REQUEST_TOKEN] = "token",
-		[REQUEST_SAVES] = "saves",
-		[REQUEST_LOG] = "log",
-		[REQUEST_TREE] = "tree",
-		[REQUEST_REVISION] = "revision",
-		[REQUEST_DRAFT] = "draft",
-		[REQUEST_MIRROR_RESET] = "mirror reset",
-		[REQUEST_MIRROR_ISSUE] = "mirror issue",
-		[REQUEST_MIRROR_KEY] = "mirror key",
-		[REQUEST_MIRROR_REVOKE] = "mirror revoke",
-		[REQUEST_FLEET] = "mirror list",
-		[REQUEST_REGISTER] = "register",
-		[REQUEST_REGISTRY] = "registry",
-	};
-	return type < REQUEST_TYPES && names[type] ? names[type] : names[0];
-}
-
 static bool request_type_known(uint8_t type)
 {
-	return request_type_name(type) != request_type_name(0);
-}
-
-const char *request_removed(uint8_t type)
-{
-	static const char *const messages[REQUEST_TYPES] = {
-		[REQUEST_HISTORY] = "history: removed in 0.5.0: upgrade tallyctl",
-		[REQUEST_TXN] = REMOVED_FOR_ETCDCTL("txn", "txn"),
-		[REQUEST_LEASE_TTL] = REMOVED_FOR_ETCDCTL("lease timetolive", "lease timetolive"),
-	};
-	return type < REQUEST_TYPES ? messages[type] : NULL;
-}
-
-bool request_changes_files(uint8_t type)
-{
-	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_LEASE_REVOKE ||
-	       type == REQUEST_DRAFT;
-}
-
-bool request_writes(uint8_t type)
-{
-	return request_changes_files(type) || type == REQUEST_COMPACT ||
-	       type == REQUEST_LEASE_GRANT || type == REQUEST_LEASE_KEEPALIVE ||
-	       type == REQUEST_MEMBER_UPDATE || type == REQUEST_MIRROR_ISSUE ||
-	       type == REQUEST_MIRROR_REVOKE || type == REQUEST_REGISTER ||
-	       (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER);
+	return request_info(type) != request_info(0);
 }
 
 void request_encode(struct writer *w, const struct rpc_request *r)

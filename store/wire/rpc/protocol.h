@@ -280,14 +280,40 @@ struct response {
 	uint32_t kvs_count;
 };
 
-/* Returns the name of a request type for logs and metrics. An unknown type is "malformed". */
+/* What the requests of a type read or change. */
+enum request_access {
+	/* The request reads no files. Even a node that has diverged serves it. */
+	READS_NODE,
+	/* The request reads replicated data. A node refuses it if it has diverged, and refuses a
+	 * serial request until it has caught up. */
+	READS_STORE,
+	/* The request reads files or their history. It is refused like READS_STORE. Without a read
+	 * barrier, it waits for held saves. A mirror with consistency=serial makes it serial. */
+	READS_FILES,
+	WRITES_STORE,   /* The request becomes a command that makes no revision. */
+	WRITES_FILES,   /* The request can make a revision, so the client names its author. */
+	WRITES_MEMBERS, /* The request changes the membership or the leader. */
+	ACCESS_REMOVED  /* Every node refuses the request. */
+};
+
+/* Tells when a read must pass a read barrier first. */
+enum request_barrier { BARRIER_NEVER, BARRIER_UNLESS_SERIAL, BARRIER_ALWAYS };
+
+/* One row of the table of request types, which is in request_info.c. */
+struct request_info {
+	const char *name; /* The name for logs and metrics. */
+	enum request_access access;
+	enum request_barrier barrier;
+	/* Why a mirror refuses the type, or NULL if a mirror serves it. For ACCESS_REMOVED, this is
+	 * the whole message of every node. */
+	const char *refusal;
+};
+
+/* Describes a request type. An unknown type gets the row of type 0, whose name is "malformed". */
+const struct request_info *request_info(uint8_t type);
 const char *request_type_name(uint8_t type);
-/* Returns the message with which a node refuses a removed type, or NULL for any other type. */
-const char *request_removed(uint8_t type);
 /* Returns true if requests of this type change the store, and so must be sent at most once. */
 bool request_writes(uint8_t type);
-/* Returns true if requests of this type can create a new revision. */
-bool request_changes_files(uint8_t type);
 
 void request_encode(struct writer *w, const struct rpc_request *r);
 /* Decodes a request. The spans in *out point into `bytes`. */

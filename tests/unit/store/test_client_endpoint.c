@@ -259,6 +259,20 @@ static void a_removed_request_names_the_remedy_and_changes_nothing(void **state)
 	assert_value("k", 0, 0, "v");
 }
 
+/* A type that lacks a function in the table of handlers would end the process. */
+static void each_type_of_request_is_answered(void **state)
+{
+	(void)state;
+	struct client_call call;
+
+	for (uint8_t type = 1; type < REQUEST_TYPES; type++) {
+		const bool known = request_info(type) != request_info(0);
+		ask(&call, &(struct rpc_request){.type = type, .key = span_of("k")});
+		assert_int_equal(call.response.type, known ? type : 0);
+		client_call_done(&call);
+	}
+}
+
 static void a_prefix_lists_files_and_no_directories(void **state)
 {
 	(void)state;
@@ -560,6 +574,7 @@ int main(void)
 		TEST(what_was_put_can_be_got_at_each_revision),
 		TEST(each_refusal_says_what_is_wrong),
 		TEST(a_removed_request_names_the_remedy_and_changes_nothing),
+		TEST(each_type_of_request_is_answered),
 		TEST(a_prefix_lists_files_and_no_directories),
 		TEST(a_long_listing_comes_in_pages_of_one_revision),
 		TEST(a_value_over_the_default_message_size_passes_both_ways),

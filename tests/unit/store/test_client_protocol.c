@@ -220,6 +220,39 @@ static void only_changes_count_as_writes(void **state)
 	assert_string_equal(request_type_name(99), "malformed");
 }
 
+/* Older and newer programs talk to each other, so a number never changes its meaning. */
+static void each_type_keeps_its_number(void **state)
+{
+	(void)state;
+	struct writer names = {0};
+
+	for (uint8_t type = 1; type < REQUEST_TYPES; type++) {
+		writer_raw(&names, request_type_name(type), strlen(request_type_name(type)));
+		writer_u8(&names, ',');
+	}
+	assert_span(bytes_of(&names),
+		    "get,put,delete,history,status,health,malformed,txn,lease grant,lease revoke,"
+		    "lease keepalive,lease timetolive,lease list,watch,compact,hash,member list,"
+		    "member add,member promote,member remove,move-leader,snapshot,token,log,tree,"
+		    "revision,draft,member-update,saves,mirror reset,mirror issue,mirror key,"
+		    "mirror revoke,mirror list,register,registry,");
+	writer_free(&names);
+}
+
+static void a_mirror_serves_only_these_types(void **state)
+{
+	(void)state;
+	static const bool served[REQUEST_TYPES] = {
+		[REQUEST_GET] = true,          [REQUEST_LOG] = true,   [REQUEST_SAVES] = true,
+		[REQUEST_TREE] = true,         [REQUEST_WATCH] = true, [REQUEST_STATUS] = true,
+		[REQUEST_REVISION] = true,     [REQUEST_FLEET] = true, [REQUEST_HEALTH] = true,
+		[REQUEST_MIRROR_RESET] = true,
+	};
+	for (uint8_t type = 1; type < REQUEST_TYPES; type++)
+		if (request_info(type) != request_info(0))
+			assert_int_equal(request_info(type)->refusal == NULL, served[type]);
+}
+
 static void prefixes_follow_the_rules_of_keys_but_for_their_end(void **state)
 {
 	(void)state;
@@ -260,6 +293,8 @@ int main(void)
 		cmocka_unit_test(unknown_formats_types_and_flags_are_refused),
 		cmocka_unit_test(a_count_of_kvs_beyond_the_message_allocates_nothing),
 		cmocka_unit_test(only_changes_count_as_writes),
+		cmocka_unit_test(each_type_keeps_its_number),
+		cmocka_unit_test(a_mirror_serves_only_these_types),
 		cmocka_unit_test(prefixes_follow_the_rules_of_keys_but_for_their_end),
 		cmocka_unit_test(the_end_of_a_prefix_is_the_next_key_without_it),
 	};

@@ -1,0 +1,155 @@
+/* Finds the handler of a request, and applies the rules that request_info gives for its type. */
+#include "store/serve/api/handler.h"
+
+#include "base/assertion.h"
+
+#include <errno.h>
+#include <string.h>
+
+/* A read has `read`. A write has `done`, and `command` unless it changes the membership. The
+ * endpoint itself serves WATCH. */
+static const struct {
+	handler_read_fn *read;
+	handler_command_fn *command;
+	handler_done_fn *done;
+} handlers[REQUEST_TYPES] = {
+	[REQUEST_GET] = {.read = handler_get},
+	[REQUEST_LOG] = {.read = handler_history},
+	[REQUEST_SAVES] = {.read = handler_history},
+	[REQUEST_TREE] = {.read = handler_history},
+	[REQUEST_REVISION] = {.read = handler_history},
+	[REQUEST_SNAPSHOT] = {.read = handler_snapshot},
+	[REQUEST_LEASE_LIST] = {.read = handler_lease_list},
+	[REQUEST_STATUS] = {.read = handler_status},
+	[REQUEST_HEALTH] = {.read = handler_health},
+	[REQUEST_HASH] = {.read = handler_hash},
+	[REQUEST_MEMBER_LIST] = {.read = handler_member_list},
+	[REQUEST_TOKEN] = {.read = handler_member_token},
+	[REQUEST_MIRROR_KEY] = {.read = handler_mirror_key},
+	[REQUEST_MIRROR_RESET] = {.read = handler_mirror_reset},
+	[REQUEST_FLEET] = {.read = handler_fleet, .done = handler_fleet_relayed},
+	[REQUEST_REGISTRY] = {.read = handler_registry},
+
+	[REQUEST_PUT] = {NULL, handler_put_command, handler_key_done},
+	[REQUEST_DELETE] = {NULL, handler_delete_command, handler_key_done},
+	[REQUEST_DRAFT] = {NULL, handler_draft_command, handler_draft_done},
+	[REQUEST_LEASE_REVOKE] = {NULL, handler_lease_command, handler_lease_done},
+	[REQUEST_LEASE_GRANT] = {NULL, handler_grant_command, handler_lease_done},
+	[REQUEST_LEASE_KEEPALIVE] = {NULL, handler_lease_command, handler_lease_done},
+	[REQUEST_COMPACT] = {NULL, handler_compact_command, handler_compact_done},
+	[REQUEST_MIRROR_ISSUE] = {NULL, handler_label_command, handler_label_done},
+	[REQUEST_MIRROR_REVOKE] = {NULL, handler_label_command, handler_label_done},
+	[REQUEST_REGISTER] = {NULL, handler_register_command, handler_label_done},
+
+	[REQUEST_MEMBER_ADD] = {.done = handler_member_done},
+	[REQUEST_MEMBER_PROMOTE] = {.done = handler_member_done},
+	[REQUEST_MEMBER_REMOVE] = {.done = handler_member_done},
+	[REQUEST_MEMBER_UPDATE] = {.done = handler_member_done},
+	[REQUEST_MOVE_LEADER] = {.done = handler_member_done},
+};
+
+/* Returns true for the forms of a request that a mirror serves, although it refuses the type: a key
+ * without a token, and the report on the members. */
+static bool mirror_serves_form(const struct rpc_request *r)
+{
+	return (r->type == REQUEST_MIRROR_KEY && r->limit == 0) ||
+	       (r->type == REQUEST_MEMBER_LIST && r->limit == 1);
+}
+
+bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	const struct request_info *info = request_info(r->type);
+
+	if (info->access == ACCESS_REMOVED)
+		answer_refuse(out, -EOPNOTSUPP, "%s", info->refusal);
+	else if (store_mirror(s) && info->refusal && !mirror_serves_form(r))
+		answer_refuse(out, -EROFS, "this machine is a mirror, so %s", info->refusal);
+	else
+		return false;
+	return true;
+}
+
+void handler_mirror_consistency(struct store *s, struct rpc_request *r)
+{
+	bool wants_barrier = r->type == REQUEST_GET && r->value.size > 0;
+
+	if (store_mirror(s) && store_settings(s)->serial &&
+	    request_info(r->type)->access == READS_FILES && !wants_barrier)
+		r->flags |= REQUEST_SERIAL;
+}
+
+bool handler_needs_barrier(const struct rpc_request *r)
+{
+	const enum request_barrier barrier = request_info(r->type)->barrier;
+
+	/* Only the request that takes a snapshot needs a barrier, and those for its pages don't. */
+	if (r->type == REQUEST_SNAPSHOT && r->rev != 0)
+		return false;
+	return barrier == BARRIER_ALWAYS ||
+	       (barrier == BARRIER_UNLESS_SERIAL && !(r->flags & REQUEST_SERIAL));
+}
+
+bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	const enum request_access access = request_info(r->type)->access;
+	struct store_status status;
+
+	bool lacks = (r->flags & REQUEST_SERIAL) && !store_complete(s);
+	if ((access != READS_STORE && access != READS_FILES) || (!lacks && !store_readable(s)))
+		return false;
+	store_status(s, &status);
+	answer_refuse(out, lacks ? -ETIMEDOUT : -EIO, "%s: %s", request_type_name(r->type),
+		      status.health);
+	return true;
+}
+
+void handler_read(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	ASSERT(r->type < REQUEST_TYPES && handlers[r->type].read);
+	answer_clear(out);
+	if (!handler_read_blocked(s, r, out))
+		handlers[r->type].read(s, r, out);
+	out->head.text = (struct span){out->text.data, out->text.size};
+}
+
+int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
+		    struct answer *out)
+{
+	struct reader user = reader_over(r->from.data, r->from.size);
+
+	ASSERT(r->type < REQUEST_TYPES && handlers[r->type].command);
+	*c = (struct command){.write.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644};
+	author_decode_all(&user, &c->author);
+	return handlers[r->type].command(s, r, c, out);
+}
+
+static void refuse_failed_barrier(struct store *s, const struct rpc_request *r, int error,
+				  struct answer *out)
+{
+	struct store_status status = {0};
+
+	store_status(s, &status);
+	if (r->type == REQUEST_HEALTH && strcmp(status.health, "ok") != 0)
+		answer_refuse(out, error, "%s", status.health);
+	else if (error == -ETIMEDOUT)
+		answer_refuse(out, error, "%s: the cluster did not answer in time (leader: %s)",
+			      request_type_name(r->type), status.leader);
+	else if (error == -EIO)
+		answer_refuse(out, error, "%s: %s", request_type_name(r->type), status.health);
+	else
+		answer_refuse(out, error, "%s: %s", request_type_name(r->type), strerror(-error));
+}
+
+void handler_done(struct store *s, const struct rpc_request *r, const struct command_result *result,
+		  struct answer *out)
+{
+	ASSERT(r->type < REQUEST_TYPES);
+	answer_clear(out);
+	if (handlers[r->type].done)
+		handlers[r->type].done(s, r, result, out);
+	else if (result->error)
+		refuse_failed_barrier(s, r, result->error, out);
+	else
+		handler_read(s, r, out);
+	out->head.text = (struct span){out->text.data, out->text.size};
+}
