@@ -60,7 +60,7 @@ static int64_t keepalive_renew(struct keepalive *k)
 	int64_t asked_ns = clock_mono_ns();
 	int rc = client_call(
 		k->client, &call,
-		&(struct rpc_request){.type = REQUEST_LEASE_KEEPALIVE, .rev = k->lease});
+		&(struct rpc_request){.type = REQUEST_LEASE_KEEPALIVE, .lease_id = k->lease});
 	bool renewed = rc == 0 && call.response.error == 0;
 	bool gone = rc == 0 && call.response.error == -ENOENT;
 	client_call_done(&call);
@@ -118,9 +118,10 @@ static void keepalive_free(struct keepalive *k)
 static int keepalive_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int status = ctl_call(
-		ctl, &call,
-		&(struct rpc_request){.type = REQUEST_LEASE_GRANT, .rev = *id, .limit = ttl_s});
+	int status =
+		ctl_call(ctl, &call,
+			 &(struct rpc_request){
+				 .type = REQUEST_LEASE_GRANT, .lease_id = *id, .ttl_s = ttl_s});
 
 	if (status == CTL_DONE) {
 		struct reader in = reader_over(call.response.text.data, call.response.text.size);
@@ -168,7 +169,7 @@ void keepalive_stop(struct keepalive *k)
 	pthread_join(k->thread, NULL);
 	/* If the request to revoke the lease fails, the lease expires by itself. */
 	client_call(k->ctl->client, &call,
-		    &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = k->lease});
+		    &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .lease_id = k->lease});
 	client_call_done(&call);
 	keepalive_free(k);
 }

@@ -29,7 +29,7 @@ static int lease_revoke_command(struct ctl *ctl)
 		return CTL_USAGE;
 	}
 	int status = ctl_call(ctl, &call,
-			      &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = id});
+			      &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .lease_id = id});
 
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:o, s:o, s:o}", "id", ctl_json_hex(id), "revision",

@@ -20,7 +20,7 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 	struct rpc_request r = {.type = REQUEST_TREE,
 				.key = path,
 				.rev = revision,
-				.limit = other,
+				.other_rev = other,
 				.from = {next, 0}};
 	int status;
 

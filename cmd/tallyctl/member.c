@@ -127,7 +127,7 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 	const struct rpc_request r = {.type = type,
 				      .key = member_argument(ctl->args[1]),
 				      .value = member_argument(address),
-				      .limit = ctl->options->given & GIVEN_LEARNER ? 1 : 0};
+				      .stays_learner = ctl->options->given & GIVEN_LEARNER ? 1 : 0};
 	return request_member_change(ctl, &r, done);
 }
 

@@ -171,7 +171,7 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 				      .key = w->key,
 				      .rev = w->next,
 				      .value = {w->sub.data, w->sub.size},
-				      .limit = wait_ms};
+				      .wait_ms = wait_ms};
 	const struct response *answer = &w->call.response;
 	if (!on_change_call(w, &r))
 		return false;
@@ -180,8 +180,8 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 			on_change_note(w, answer->kvs[i].mod_revision);
 	w->next = answer->revision;
 	writer_clear(&w->sub);
-	if (answer->count > 0)
-		writer_u32(&w->sub, (uint32_t)answer->count);
+	if (answer->next_sub > 0)
+		writer_u32(&w->sub, (uint32_t)answer->next_sub);
 	return true;
 }
 
@@ -192,7 +192,7 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 static bool on_change_check_node(struct on_change *w)
 {
 	const struct response *answer = &w->call.response;
-	if (!on_change_call(w, &(struct rpc_request){.type = REQUEST_STATUS, .limit = 1}))
+	if (!on_change_call(w, &(struct rpc_request){.type = REQUEST_STATUS, .wants_mount_id = 1}))
 		return false;
 	if (w->ctl->options->rolling && ctl_status_is_mirror(answer->text)) {
 		ctl_message("on-change: this machine is a mirror, so it can't take turns: leave "
@@ -200,8 +200,8 @@ static bool on_change_check_node(struct on_change *w)
 		w->status = CTL_REFUSED;
 		return false;
 	}
-	if (answer->count != w->mount) {
-		w->mount = answer->count;
+	if (answer->mount_id != w->mount) {
+		w->mount = answer->mount_id;
 		on_change_note(w, w->changed ? w->changed : w->ran);
 		if (w->mount == PROTOCOL_UNMOUNTED)
 			ctl_message("on-change: waiting for the mount");
@@ -418,7 +418,7 @@ static uint64_t on_change_find_last(struct on_change *w)
 		if (!(page->flags & PROTOCOL_MORE))
 			break;
 		r.rev = page->revision;
-		writer_patch_u32(&query, 0, (uint32_t)page->count);
+		writer_patch_u32(&query, 0, (uint32_t)page->next_sub);
 	}
 	writer_free(&query);
 	return found ? found : 1;

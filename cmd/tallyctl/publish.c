@@ -103,7 +103,7 @@ static int upload_step(struct upload *u, struct draft_step step)
 	draft_step_encode(&value, &step);
 	int status = ctl_call(u->ctl, &call,
 			      &(struct rpc_request){.type = REQUEST_DRAFT,
-						    .rev = u->lease,
+						    .lease_id = u->lease,
 						    .value = {value.data, value.size}});
 	struct reader reply = reader_over(call.response.text.data, call.response.text.size);
 	draft_outcome_decode(&reply, &u->outcome);
@@ -196,8 +196,9 @@ static int upload_end(struct upload *u, int status)
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
 	if (u->begun && status == CTL_REFUSED) {
-		client_call(u->ctl->client, &call,
-			    &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = u->lease});
+		client_call(
+			u->ctl->client, &call,
+			&(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .lease_id = u->lease});
 		client_call_done(&call);
 	}
 	listing_free(&u->local);

@@ -8,7 +8,7 @@ int ctl_register(struct ctl *ctl, const struct registry_record *change, const ch
 	const struct rpc_request r = {.type = REQUEST_REGISTER,
 				      .key = change->name,
 				      .value = change->value,
-				      .limit = change->expires_ns};
+				      .expires_ns = change->expires_ns};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	int status = CTL_DONE;
 

@@ -42,7 +42,7 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	int status = ctl_call(ctl, &call,
 			      &(struct rpc_request){.type = REQUEST_REVISION,
 						    .rev = w.revision,
-						    .limit = (uint64_t)w.time_ns});
+						    .time_ns = (uint64_t)w.time_ns});
 	*revision = call.response.revision;
 	client_call_done(&call);
 	return status;

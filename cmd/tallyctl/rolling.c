@@ -80,8 +80,8 @@ static bool rolling_set(struct rolling *r, uint64_t id, bool present)
 {
 	struct client_call call;
 	const struct rpc_request grant = {
-		.type = REQUEST_LEASE_GRANT, .rev = id, .limit = LEASE_TTL_S_MAX};
-	const struct rpc_request revoke = {.type = REQUEST_LEASE_REVOKE, .rev = id};
+		.type = REQUEST_LEASE_GRANT, .lease_id = id, .ttl_s = LEASE_TTL_S_MAX};
+	const struct rpc_request revoke = {.type = REQUEST_LEASE_REVOKE, .lease_id = id};
 	int error = rolling_call(r, &call, present ? grant : revoke);
 	bool done = error == 0 || (!call.error && error == (present ? -EEXIST : -ENOENT));
 
@@ -117,10 +117,10 @@ static bool rolling_find_names(struct rolling *r, uint64_t suspect, bool *up)
 {
 	struct client_call call;
 	struct overview v;
-	bool found =
-		rolling_call(r, &call,
-			     (struct rpc_request){.type = REQUEST_MEMBER_LIST, .limit = 1}) == 0 &&
-		overview_decode(call.response.text, &v) == 0;
+	bool found = rolling_call(r, &call,
+				  (struct rpc_request){.type = REQUEST_MEMBER_LIST,
+						       .wants_report = 1}) == 0 &&
+		     overview_decode(call.response.text, &v) == 0;
 
 	client_call_done(&call);
 	if (!found)

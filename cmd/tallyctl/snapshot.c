@@ -66,7 +66,7 @@ static int download_call(struct download *f)
 {
 	for (int attempt = 1;; attempt++) {
 		client_call_done(&f->call);
-		if (attempt == PAGE_ATTEMPTS || f->request.rev == 0)
+		if (attempt == PAGE_ATTEMPTS || f->request.snapshot_id == 0)
 			return ctl_call(f->ctl, &f->call, &f->request);
 		if (client_call(f->ctl->client, &f->call, &f->request) == 0 &&
 		    f->call.response.error == 0)
@@ -95,7 +95,7 @@ static int download_begin(struct download *f, const char *path)
 	if (status)
 		return status;
 	f->request.flags = 0;
-	f->request.rev = r->count;
+	f->request.snapshot_id = r->snapshot_id;
 	f->request.from = (struct span){f->from, 0};
 	f->call.only = true;
 	return CTL_DONE;
@@ -107,7 +107,7 @@ static int download_store_page(struct download *f, bool *more)
 	const struct response *r = &f->call.response;
 	if (r->text.size > 0 && snapshot_file_add(f->file, r->text, &f->why))
 		return download_failed(f);
-	if (snapshot_file_progress(f->file)->sum != r->count || r->next.size > sizeof(f->from)) {
+	if (snapshot_file_progress(f->file)->sum != r->checksum || r->next.size > sizeof(f->from)) {
 		error_set(&f->why, "what was received is damaged");
 		return download_failed(f);
 	}
@@ -116,7 +116,7 @@ static int download_store_page(struct download *f, bool *more)
 		      snapshot_file_manifest(f->file)->bytes);
 	memcpy(f->from, r->next.data ? r->next.data : "", r->next.size);
 	f->request.from.size = r->next.size;
-	f->request.limit++;
+	f->request.page_number++;
 	*more = r->flags & PROTOCOL_MORE;
 	return CTL_DONE;
 }

@@ -172,7 +172,7 @@ static void status_json(const struct overview *v, const struct census *mirrors)
  */
 static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overview *v)
 {
-	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .limit = 1};
+	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
 	int count = (int)client_endpoints(ctl->client);
 	int answered = CLIENT_ANY;
 

@@ -77,8 +77,8 @@ static void position_set(struct position *p, const struct response *r)
 {
 	p->rev = r->revision;
 	writer_clear(&p->sub);
-	if (r->count > 0)
-		writer_u32(&p->sub, (uint32_t)r->count);
+	if (r->next_sub > 0)
+		writer_u32(&p->sub, (uint32_t)r->next_sub);
 }
 
 /*
@@ -106,7 +106,7 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 		 * The first WATCH request does not wait for an event, because tallyctl needs the
 		 * current revision from its response.
 		 */
-		r->limit = begun ? ctl_watch_wait_ms(ctl) : 0;
+		r->wait_ms = begun ? ctl_watch_wait_ms(ctl) : 0;
 		call.endpoint = CLIENT_ANY;
 		int rc = ctl_call_interruptible(ctl, &call, r);
 		if (rc == -EINTR)

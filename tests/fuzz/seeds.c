@@ -270,7 +270,8 @@ static void seed_draft_step(struct writer *all, const struct draft_step *s, bool
 	struct writer value = {0}, w = {0};
 	draft_step_encode(&value, s);
 	const struct span step = {value.data, value.size};
-	request_encode(&w, &(struct rpc_request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
+	request_encode(&w,
+		       &(struct rpc_request){.type = REQUEST_DRAFT, .lease_id = 1, .value = step});
 	seed_writer("client", 0, &w);
 	command_encode(&w, &(struct command){.type = COMMAND_DRAFT,
 					     .lease.id = 1,

@@ -25,7 +25,7 @@ static int changes_decode(struct changes *c)
 	}
 	c->more = page->flags & PROTOCOL_MORE;
 	c->revision = page->revision;
-	c->query.sub = (uint32_t)page->count;
+	c->query.sub = (uint32_t)page->next_sub;
 	return CTL_DONE;
 }
 

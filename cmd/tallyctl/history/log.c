@@ -156,7 +156,7 @@ static int log_revisions(struct log_output *out, struct span path, const struct 
 			status = log_print_revision(out, &call.response.kvs[i]);
 		more = status == CTL_DONE && (call.response.flags & PROTOCOL_MORE);
 		r.rev = call.response.revision;
-		writer_patch_u32(&value, 0, (uint32_t)call.response.count);
+		writer_patch_u32(&value, 0, (uint32_t)call.response.next_sub);
 		client_call_done(&call);
 	}
 	writer_free(&value);

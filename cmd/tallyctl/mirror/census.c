@@ -30,7 +30,7 @@ static bool census_take_page(struct census *c, const struct client_call *call,
 
 static void download_ask(struct download *d, uint32_t cursor)
 {
-	const struct rpc_request r = {.type = REQUEST_FLEET, .rev = d->id, .limit = cursor};
+	const struct rpc_request r = {.type = REQUEST_FLEET, .member_id = d->id, .cursor = cursor};
 
 	d->runs = client_submit(d->client, &d->call, &r) == 0;
 }
@@ -85,7 +85,7 @@ static bool census_take_own(struct ctl *ctl, struct client_call *call, struct ce
 	do {
 		client_call_done(call);
 		client_call(ctl->client, call,
-			    &(struct rpc_request){.type = REQUEST_FLEET, .limit = cursor});
+			    &(struct rpc_request){.type = REQUEST_FLEET, .cursor = cursor});
 		if (!census_take_page(c, call, page))
 			return false;
 		if (cursor == 0)
@@ -102,22 +102,22 @@ static bool census_fetch_roster(struct ctl *ctl, struct client_call *call, struc
 {
 	struct rpc_request r = {.type = REQUEST_REGISTRY,
 				.flags = REQUEST_SERIAL,
-				.rev = REGISTRY_TOKEN_PAGE + 1,
-				.limit = REGISTRY_PAGES};
+				.first_page = REGISTRY_TOKEN_PAGE + 1,
+				.end_page = REGISTRY_PAGES};
 
-	while (r.rev < r.limit) {
+	while (r.first_page < r.end_page) {
 		client_call_done(call);
 		if (client_call(ctl->client, call, &r) != 0 || call->response.error)
 			return call->response.error == -EBADMSG || call->error == -EBADMSG;
 		writer_raw(records, call->response.text.data, call->response.text.size);
-		r.rev = MAX(r.rev + 1, call->response.count);
+		r.first_page = MAX(r.first_page + 1, call->response.next_page);
 	}
 	return true;
 }
 
 bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
 {
-	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .limit = 1};
+	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
 	struct fleet_page page;
 	struct writer records = {0};
 	struct overview v;

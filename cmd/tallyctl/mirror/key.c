@@ -46,8 +46,8 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 {
 	struct rpc_request r = {.type = REQUEST_MIRROR_KEY,
 				.key = span_of(label),
-				.rev = ttl_s > 0,
-				.limit = ttl_s};
+				.can_register = ttl_s > 0,
+				.ttl_s = ttl_s};
 	struct client_call record = {.endpoint = CLIENT_ANY};
 	struct writer paths = {0};
 	int status = check_label(label);

@@ -68,8 +68,8 @@ static int refuse_silent(struct ctl *ctl, struct client_call *call)
 int mirror_reset_and_wait(struct ctl *ctl, struct sighting *now)
 {
 	const struct rpc_request r = {.type = REQUEST_MIRROR_RESET,
-				      .limit = (uint64_t)(STALL_TIMEOUTS - 1) *
-					       (uint64_t)ctl->options->timeout_ns / 1000000};
+				      .wait_ms = (uint64_t)(STALL_TIMEOUTS - 1) *
+						 (uint64_t)ctl->options->timeout_ns / 1000000};
 	struct client_call call = {.endpoint = 0, .only = true};
 
 	sighting_take(ctl, now);

@@ -25,11 +25,11 @@ static void read_status(struct span text, struct sighting *out)
 
 void sighting_take(struct ctl *ctl, struct sighting *out)
 {
-	const struct rpc_request r = {.type = REQUEST_STATUS, .limit = 1};
+	const struct rpc_request r = {.type = REQUEST_STATUS, .wants_mount_id = 1};
 	struct client_call call = {.endpoint = 0, .only = true};
 
 	if (ctl_call_interruptible(ctl, &call, &r) == 0 && call.response.error == 0) {
-		out->mount_id = call.response.count;
+		out->mount_id = call.response.mount_id;
 		out->revision = call.response.revision;
 		read_status(call.response.text, out);
 	}

@@ -61,7 +61,7 @@ int setup_end(struct setup *s, int status)
 
 bool setup_overview(struct ctl *ctl, struct overview *out)
 {
-	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .limit = 1};
+	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	bool read = client_call(ctl->client, &call, &r) == 0 && call.response.error == 0 &&
 		    overview_decode(call.response.text, out) == 0;

@@ -38,7 +38,7 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 int setup_print_token(struct ctl *ctl, uint64_t ttl_s)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request r = {.type = REQUEST_TOKEN, .rev = 1, .limit = ttl_s};
+	const struct rpc_request r = {.type = REQUEST_TOKEN, .can_register = 1, .ttl_s = ttl_s};
 	const char *label = ctl->options->mirror;
 	int status = label ? mirror_issue(ctl, label, ttl_s, &call) : ctl_call(ctl, &call, &r);
 	struct span text = call.response.text;
@@ -48,8 +48,8 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s)
 		status = token_record(ctl, text, name);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:o, s:o, s:o}", "token", ctl_json_string(text),
-					      "expires", ctl_json_u64(call.response.count), "id",
-					      ctl_json_string_or_null(name + PREFIX_BYTES)));
+					      "expires", ctl_json_u64(call.response.expires_s),
+					      "id", ctl_json_string_or_null(name + PREFIX_BYTES)));
 	else if (status == CTL_DONE)
 		printf("tallyctl join %.*s\n", (int)text.size, (const char *)text.data);
 	client_call_done(&call);
@@ -88,8 +88,8 @@ static void token_list_add(const struct registry_record *record, struct table *t
 static int token_list(struct ctl *ctl)
 {
 	const struct rpc_request r = {.type = REQUEST_REGISTRY,
-				      .rev = REGISTRY_TOKEN_PAGE,
-				      .limit = REGISTRY_TOKEN_PAGE + 1};
+				      .first_page = REGISTRY_TOKEN_PAGE,
+				      .end_page = REGISTRY_TOKEN_PAGE + 1};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct registry_record record;
 	const int status = ctl_call(ctl, &call, &r);

@@ -31,9 +31,9 @@ int handler_draft_command(struct store *s, const struct rpc_request *r, struct c
 {
 	struct draft_step step;
 	c->type = COMMAND_DRAFT;
-	c->lease.id = r->rev;
+	c->lease.id = r->lease_id;
 	c->value = r->value;
-	if (r->rev == 0 || draft_step_decode(r->value, &step) < 0) {
+	if (r->lease_id == 0 || draft_step_decode(r->value, &step) < 0) {
 		answer_refuse(out, -EBADMSG, "malformed step of a publish or rollback");
 		return -EBADMSG;
 	}

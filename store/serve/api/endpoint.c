@@ -298,10 +298,10 @@ static bool start_health_check(struct endpoint *e, struct pending_request *incom
 static void answer_status(struct endpoint *e, const struct rpc_request *r)
 {
 	handler_read(e->store, r, &e->answer);
-	if (r->limit == 1)
-		e->answer.head.count = e->mount_id && e->mount_present(e->mount_ctx)
-					       ? e->mount_id
-					       : PROTOCOL_UNMOUNTED;
+	if (r->wants_mount_id == 1)
+		e->answer.head.mount_id = e->mount_id && e->mount_present(e->mount_ctx)
+						  ? e->mount_id
+						  : PROTOCOL_UNMOUNTED;
 }
 
 /* Starts a read. Returns true if it must wait, and false if its response is in e->answer. */
@@ -319,9 +319,9 @@ static bool start_read(struct endpoint *e, struct pending_request *incoming)
 		answer_status(e, r);
 		return false;
 	case REQUEST_FLEET:
-		if (r->rev == 0)
+		if (r->member_id == 0)
 			break;
-		store_fleet_ask(e->store, r->rev, (uint32_t)r->limit,
+		store_fleet_ask(e->store, r->member_id, (uint32_t)r->cursor,
 				&pending_request_add(e, incoming)->op);
 		return true;
 	}

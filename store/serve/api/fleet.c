@@ -8,7 +8,7 @@
 
 void handler_fleet(struct store *s, const struct rpc_request *r, struct answer *out)
 {
-	store_fleet_page(s, (uint32_t)r->limit, &out->text);
+	store_fleet_page(s, (uint32_t)r->cursor, &out->text);
 }
 
 void handler_fleet_relayed(struct store *s, const struct rpc_request *r,

@@ -52,8 +52,8 @@ static const struct {
  * without a token, and the report on the members. */
 static bool mirror_serves_form(const struct rpc_request *r)
 {
-	return (r->type == REQUEST_MIRROR_KEY && r->limit == 0) ||
-	       (r->type == REQUEST_MEMBER_LIST && r->limit == 1);
+	return (r->type == REQUEST_MIRROR_KEY && r->ttl_s == 0) ||
+	       (r->type == REQUEST_MEMBER_LIST && r->wants_report == 1);
 }
 
 bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer *out)
@@ -83,7 +83,7 @@ bool handler_needs_barrier(const struct rpc_request *r)
 	const enum request_barrier barrier = request_info(r->type)->barrier;
 
 	/* Only the request that takes a snapshot needs a barrier, and those for its pages don't. */
-	if (r->type == REQUEST_SNAPSHOT && r->rev != 0)
+	if (r->type == REQUEST_SNAPSHOT && r->snapshot_id != 0)
 		return false;
 	return barrier == BARRIER_ALWAYS ||
 	       (barrier == BARRIER_UNLESS_SERIAL && !(r->flags & REQUEST_SERIAL));

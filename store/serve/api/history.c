@@ -80,7 +80,7 @@ static int history_log(struct mvcc *m, const struct rpc_request *r, struct answe
 		return 0;
 	out->head.flags = PROTOCOL_MORE;
 	out->head.revision = w.at.main;
-	out->head.count = w.at.sub;
+	out->head.next_sub = w.at.sub;
 	return 0;
 }
 
@@ -175,7 +175,7 @@ static int history_tree(struct store *s, const struct rpc_request *r, struct ans
 {
 	struct mvcc *m = store_mvcc(s);
 	struct tree_page p = {.m = m,
-			      .other = r->limit,
+			      .other = r->other_rev,
 			      .respects_leases = store_format(s) >= MVCC_FORMAT_INODES,
 			      .out = out};
 	if (r->value.size > 0)
@@ -206,9 +206,9 @@ static void history_revision_at(struct mvcc *m, int64_t time_ns, struct answer *
 
 static int history_revision(struct mvcc *m, const struct rpc_request *r, struct answer *out)
 {
-	if (r->limit == 0)
+	if (r->time_ns == 0)
 		return r->rev && r->rev < mvcc_compact_revision(m) ? -ENODATA : 0;
-	history_revision_at(m, (int64_t)r->limit, out);
+	history_revision_at(m, (int64_t)r->time_ns, out);
 	return 0;
 }
 

@@ -112,7 +112,7 @@ static void answer_key(struct store *s, const struct rpc_request *r, const struc
 		keyring_keys_wipe(keys);
 		return;
 	}
-	if (r->limit > 0) {
+	if (r->ttl_s > 0) {
 		handler_token(s, r, &keys[0], out);
 	} else {
 		mirror_key_format(&keys[0], &out->text);

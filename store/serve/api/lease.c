@@ -24,13 +24,13 @@ int handler_grant_command(struct store *s, const struct rpc_request *r, struct c
 			  struct answer *out)
 {
 	(void)s;
-	if (r->limit == 0 || r->limit > LEASE_TTL_S_MAX) {
+	if (r->ttl_s == 0 || r->ttl_s > LEASE_TTL_S_MAX) {
 		answer_refuse(out, -EINVAL, "a lease lives 1 s to %u s", LEASE_TTL_S_MAX);
 		return -EINVAL;
 	}
 	c->type = COMMAND_LEASE_GRANT;
-	c->lease.id = r->rev ? r->rev : random_lease_id();
-	c->lease.ttl_s = (uint32_t)r->limit;
+	c->lease.id = r->lease_id ? r->lease_id : random_lease_id();
+	c->lease.ttl_s = (uint32_t)r->ttl_s;
 	return 0;
 }
 
@@ -38,12 +38,12 @@ int handler_lease_command(struct store *s, const struct rpc_request *r, struct c
 			  struct answer *out)
 {
 	(void)s;
-	if (r->rev == 0) {
+	if (r->lease_id == 0) {
 		answer_refuse(out, -EINVAL, "no lease has the id 0");
 		return -EINVAL;
 	}
 	c->type = r->type == REQUEST_LEASE_REVOKE ? COMMAND_LEASE_REVOKE : COMMAND_LEASE_KEEPALIVE;
-	c->lease.id = r->rev;
+	c->lease.id = r->lease_id;
 	return 0;
 }
 
@@ -72,7 +72,7 @@ void handler_lease_done(struct store *s, const struct rpc_request *r,
 			      "the undo of this publish does not fit the disk of a member: make "
 			      "room, or confirm the publish");
 	else if (error)
-		refuse_lease(out, error, r->rev);
+		refuse_lease(out, error, r->lease_id);
 	else if (result->abandoned)
 		answer_refuse(out, -ENOTDIR,
 			      "the lease has ended, but revision %llu cannot be undone: a file is "
@@ -81,7 +81,10 @@ void handler_lease_done(struct store *s, const struct rpc_request *r,
 	if (error || result->abandoned)
 		return;
 	out->head.revision = result->revision;
-	out->head.count = result->count;
+	if (r->type == REQUEST_LEASE_REVOKE)
+		out->head.count = result->count;
+	else
+		out->head.ttl_s = result->count;
 	if (r->type == REQUEST_LEASE_GRANT)
 		writer_u64(&out->text, result->lease);
 }

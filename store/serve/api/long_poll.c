@@ -70,7 +70,7 @@ bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rp
 {
 	uint32_t sub;
 	bool prefix = r->flags & REQUEST_PREFIX;
-	uint64_t wait_ms = r->limit < LONG_POLL_WAIT_MS_MAX ? r->limit : LONG_POLL_WAIT_MS_MAX;
+	uint64_t wait_ms = r->wait_ms < LONG_POLL_WAIT_MS_MAX ? r->wait_ms : LONG_POLL_WAIT_MS_MAX;
 	if (!decode_sub_revision(r, &sub) ||
 	    !(prefix ? prefix_valid(r->key) : command_key_valid(r->key))) {
 		answer_refuse(out, -EINVAL, "%.*s: not a valid %s",
@@ -143,7 +143,7 @@ bool long_poll_answer(struct long_polls *ws, struct long_poll *w, int64_t now_ns
 		return true;
 	}
 	out->head.revision = w->watch.next.main;
-	out->head.count = w->watch.next.sub;
+	out->head.next_sub = w->watch.next.sub;
 	out->head.kvs_count = b.events;
 	/*
 	 * While a watch is still reading old revisions, respond with its new position even if no

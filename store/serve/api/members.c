@@ -29,7 +29,7 @@ int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struc
 	bool fits;
 	if (q->type == MEMBER_ADD) {
 		q->id = fresh_id;
-		q->votes = r->limit == 0;
+		q->votes = r->stays_learner == 0;
 		fits = copy_text(r->key, q->who.name, sizeof(q->who.name)) &&
 		       copy_text(r->value, q->who.address, sizeof(q->who.address));
 	} else if (q->type == MEMBER_UPDATE) {

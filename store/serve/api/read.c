@@ -218,7 +218,7 @@ void handler_member_list(struct store *s, const struct rpc_request *r, struct an
 {
 	struct overview overview;
 
-	if (r->limit != 1) {
+	if (r->wants_report != 1) {
 		store_members_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));
 		return;
@@ -231,7 +231,7 @@ void handler_member_list(struct store *s, const struct rpc_request *r, struct an
 void handler_mirror_reset(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	if (store_mirror(s))
-		mirror_reset(store_mirror(s), (uint32_t)r->limit);
+		mirror_reset(store_mirror(s), (uint32_t)r->wait_ms);
 	else
 		answer_refuse(out, -EINVAL,
 			      "mirror reset: this node is a member: run this on the mirror");

@@ -19,7 +19,7 @@ int handler_register_command(struct store *s, const struct rpc_request *r, struc
 		answer_refuse(out, -EINVAL, "not a valid record of a token or a mirror");
 		return -EINVAL;
 	}
-	registry_command(&made, &(struct registry_record){r->key, r->limit, r->value});
+	registry_command(&made, &(struct registry_record){r->key, r->expires_ns, r->value});
 	c->type = made.type;
 	c->label = made.label;
 	c->key2 = made.key2;
@@ -46,15 +46,15 @@ static int add_page(struct mvcc *m, unsigned number, const struct labels *labels
 
 void handler_registry(struct store *s, const struct rpc_request *r, struct answer *out)
 {
-	uint64_t page = r->rev;
+	uint64_t page = r->first_page;
 	struct labels labels = {0};
 	int error = labels_load(store_mvcc(s), &labels);
 
-	while (!error && page < r->limit && page < REGISTRY_PAGES &&
+	while (!error && page < r->end_page && page < REGISTRY_PAGES &&
 	       out->text.size + REGISTRY_PAGE_BYTES_MAX <= PROTOCOL_PAGE_BYTES)
 		error = add_page(store_mvcc(s), (unsigned)page++, &labels, &out->text);
 	labels_done(&labels);
-	out->head.count = page;
+	out->head.next_page = page;
 	if (error)
 		answer_refuse(out, error, "cannot read the tokens and mirrors: %s",
 			      strerror(-error));

@@ -37,7 +37,7 @@ static void saves_continue_at(struct answer *out, struct rev at)
 {
 	out->head.flags = PROTOCOL_MORE;
 	out->head.revision = at.main;
-	out->head.count = at.sub;
+	out->head.next_sub = at.sub;
 }
 
 static int saves_log_name(struct save_walk *w, const struct save *s, const struct save_name *n,

@@ -37,7 +37,7 @@ static void answer_snapshot_begin(struct store *s, struct answer *out)
 		return;
 	}
 	answer_backup_settings(store_settings(s), out);
-	out->head.count = id;
+	out->head.snapshot_id = id;
 	out->head.flags = PROTOCOL_MORE;
 	out->head.revision = mvcc_revision(store_mvcc(s));
 }
@@ -61,8 +61,8 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 	struct reader in = reader_over(r->from.data, r->from.size);
 	dump_position_decode(&in, &at);
 	bool valid = r->from.size == 0 || reader_done(&in);
-	int rc = valid ? export_page(store_dumps(s), clock_mono_ns(), r->rev, r->limit, &at,
-				     &out->text, &sum)
+	int rc = valid ? export_page(store_dumps(s), clock_mono_ns(), r->snapshot_id,
+				     r->page_number, &at, &out->text, &sum)
 		       : -EINVAL;
 	if (rc == -EIO) {
 		refuse_damaged_store(s, out);
@@ -79,16 +79,16 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 	memcpy(out->next, next.data, next.size);
 	out->head.next = (struct span){out->next, next.size};
 	writer_free(&next);
-	out->head.count = sum;
+	out->head.checksum = sum;
 	out->head.flags = rc ? PROTOCOL_MORE : 0;
 }
 
 void handler_snapshot(struct store *s, const struct rpc_request *r, struct answer *out)
 {
-	if (r->rev == 0)
+	if (r->snapshot_id == 0)
 		answer_snapshot_begin(s, out);
 	else if (r->flags & REQUEST_COUNT_ONLY)
-		export_end(store_dumps(s), r->rev);
+		export_end(store_dumps(s), r->snapshot_id);
 	else
 		answer_snapshot_page(s, r, out);
 }

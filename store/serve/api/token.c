@@ -50,11 +50,11 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 	const struct secret *key = store_settings(s)->secret;
 	/* The token's expiry time is rounded up to a second, so that the token lasts at least as
 	 * long as was asked. */
-	uint64_t expires_s = (uint64_t)clock_wall_ns() / 1000000000 + 1 + r->limit;
+	uint64_t expires_s = (uint64_t)clock_wall_ns() / 1000000000 + 1 + r->ttl_s;
 	char text[TOKEN_TEXT_BYTES];
 	struct token t = {0};
 
-	if (r->limit == 0 || r->limit > TOKEN_TTL_S_MAX || expires_s > UINT32_MAX) {
+	if (r->ttl_s == 0 || r->ttl_s > TOKEN_TTL_S_MAX || expires_s > UINT32_MAX) {
 		answer_refuse(out, -EINVAL, "token: not a valid lifetime");
 		return;
 	}
@@ -77,10 +77,11 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 				     : "token: start this node with secret= and listen= first");
 		return;
 	}
-	token_set_needs_record(key, r->rev == 1 && store_format(s) >= MVCC_FORMAT_INODES, &t);
+	token_set_needs_record(key, r->can_register == 1 && store_format(s) >= MVCC_FORMAT_INODES,
+			       &t);
 	token_format(&t, text);
 	writer_raw(&out->text, text, strlen(text));
-	out->head.count = expires_s;
+	out->head.expires_s = expires_s;
 }
 
 void handler_member_token(struct store *s, const struct rpc_request *r, struct answer *out)

@@ -19,7 +19,7 @@ int handler_put_command(struct store *s, const struct rpc_request *r, struct com
 			struct answer *out)
 {
 	/* Without its lease, the key of an older tallyctl would stay forever. */
-	if (r->rev != 0) {
+	if (r->lease_id != 0) {
 		answer_refuse(out, -EOPNOTSUPP, REMOVED_FOR_ETCDCTL("--lease", "put --lease"));
 		return -EOPNOTSUPP;
 	}

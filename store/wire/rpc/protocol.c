@@ -5,8 +5,8 @@
  *   u16    format   PROTOCOL_FORMAT
  *   u8     type     enum request_type
  *   u8     flags    enum request_flag
- *   u64    rev
- *   u64    limit
+ *   u64    rev      or another member of its union
+ *   u64    limit    or another member of its union
  *   bytes  key      <= PROTOCOL_KEY_MAX
  *   bytes  from     <= PROTOCOL_KEY_MAX
  *   bytes  value    <= PROTOCOL_VALUE_MAX
@@ -18,7 +18,7 @@
  *   u8     flags    enum response_flag
  *   u32    status   0, or an errno as two's complement of its negative
  *   u64    revision
- *   u64    count
+ *   u64    count    or another member of its union
  *   bytes  text     <= PROTOCOL_PAGE_BYTES
  *   bytes  next     <= PROTOCOL_KEY_MAX
  *   u32    kvs      how many follow:

@@ -36,8 +36,7 @@
 #define PROTOCOL_PAGE_KEYS 4096u
 
 /*
- * A STATUS response has this value in `count`, instead of a mount ID, while the node starts and
- * after its mount has gone.
+ * A STATUS response has this `mount_id` while the node starts, and after its mount has gone.
  */
 #define PROTOCOL_UNMOUNTED 1u
 
@@ -51,15 +50,15 @@ enum request_type {
 	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
 	 * Members ignore `value`. */
 	REQUEST_GET = 1,
-	/* Writes `value` to `key`. tallyctl 0.4.0 can name a lease in `rev`, which is refused. */
+	/* Writes `value` to `key`. tallyctl 0.4.0 can send a `lease_id`, which is refused. */
 	REQUEST_PUT = 2,
 	/* Deletes `key`. With REQUEST_RECURSIVE, also deletes all keys below it. */
 	REQUEST_DELETE = 3,
 	REQUEST_HISTORY = 4, /* Removed in 0.5.0. */
 	/*
-	 * Returns the text of the @status file, without a read barrier. If `limit` is 1, the
-	 * response's `count` is a random ID that tells the node's FUSE mount from earlier mounts.
-	 * Without a mount, it is PROTOCOL_UNMOUNTED.
+	 * Returns the text of the @status file, without a read barrier. If `wants_mount_id` is 1,
+	 * the response's `mount_id` is a random ID that tells the node's FUSE mount from earlier
+	 * mounts. Without a mount, it is PROTOCOL_UNMOUNTED.
 	 */
 	REQUEST_STATUS = 5,
 	/*
@@ -70,17 +69,16 @@ enum request_type {
 	REQUEST_HEALTH = 6,
 	/* The number 7 is retired. Do not use it again. */
 	REQUEST_TXN = 8, /* Removed in 0.5.0. */
-	/* In lease requests, `rev` holds the lease ID. */
 	/*
-	 * Grants a lease with a TTL of `limit` seconds. If `rev` is 0, the node picks the lease ID.
-	 * The response's `text` is the lease ID as a u64.
+	 * Grants a lease with the TTL `ttl_s`. If `lease_id` is 0, the node picks one. The
+	 * response's `text` is the lease ID as a u64.
 	 */
 	REQUEST_LEASE_GRANT = 9,
 	/*
-	 * Revokes a lease. The response's `count` is the number of attached keys that were deleted.
+	 * Revokes `lease_id`. The response's `count` is the number of keys that were deleted.
 	 */
 	REQUEST_LEASE_REVOKE = 10,
-	/* Renews a lease. The response's `count` is the TTL in seconds. */
+	/* Renews `lease_id`. The response has its `ttl_s`. */
 	REQUEST_LEASE_KEEPALIVE = 11,
 	REQUEST_LEASE_TTL = 12, /* Removed in 0.5.0. */
 	/*
@@ -91,16 +89,16 @@ enum request_type {
 	/*
 	 * A long poll for changes of `key`, or of a prefix, from revision `rev` on. `rev` 0 means
 	 * from now on, and `rev` 1 (the empty store) is treated as 2. The node responds at the
-	 * first change, or after `limit` ms. It needs no quorum.
+	 * first change, or after `wait_ms`. It needs no quorum.
 	 *
 	 * Each change is a key-value entry (kv) with its mod_revision. A delete has KV_DELETED. A
 	 * rename has KV_RENAMED, and the new key as its value.
 	 *
-	 * To continue, send the response's `revision` as `rev`. If the response's `count` is not 0,
-	 * a large revision was split: also send `count` as a u32 in `value`.
+	 * To continue, send the response's `revision` as `rev`. If the response's `next_sub` is not
+	 * 0, a large revision was split: also send `next_sub` as a u32 in `value`.
 	 *
 	 * -ENODATA means that `rev` was compacted. `revision` is then the oldest that can be
-	 * watched. A new watch has `limit` 0, and gets this error even if the node still has the
+	 * watched. A new watch has `wait_ms` 0, and gets this error even if the node still has the
 	 * events in memory.
 	 */
 	REQUEST_WATCH = 14,
@@ -111,14 +109,15 @@ enum request_type {
 	 */
 	REQUEST_HASH = 16,
 	/*
-	 * Returns the text of the @members file, without a read barrier. If `limit` is 1, `text` is
-	 * instead a binary report on all members (store/node/monitor/report.h), and `count` is
-	 * their number.
+	 * Returns the text of the @members file, without a read barrier. If `wants_report` is 1,
+	 * `text` is instead a binary report on all members (store/node/monitor/report.h), and
+	 * `count` is their number.
 	 */
 	REQUEST_MEMBER_LIST = 17,
 	/*
-	 * Adds the member named `key` at the HOST:PORT in `value`. If `limit` is 1, the member
-	 * stays a learner. All membership requests are answered once the change is committed.
+	 * Adds the member named `key` at the HOST:PORT in `value`. If `stays_learner` is 1, the
+	 * member stays a learner. All membership requests are answered once the change is
+	 * committed.
 	 */
 	REQUEST_MEMBER_ADD = 18,
 	/*
@@ -129,22 +128,23 @@ enum request_type {
 	/* Transfers leadership to the member whose name or ID is in `key`. */
 	REQUEST_MOVE_LEADER = 21,
 	/*
-	 * Downloads a snapshot. With `rev` 0, the node takes a snapshot, and returns its manifest
-	 * in `text` and a snapshot ID in `count`. Since 0.4.0, `next` has the path of the node's
+	 * Downloads a snapshot. With `snapshot_id` 0, the node takes a snapshot, and returns its
+	 * manifest in `text` and its `snapshot_id`. Since 0.4.0, `next` has the path of the node's
 	 * key file and its options for other machines, each with a length prefix.
 	 *
-	 * With the snapshot ID in `rev`, the node returns page number `limit` (from 0), which
-	 * starts after the position `from` (at first empty). The response has a chunk
+	 * With that `snapshot_id`, the node returns the page `page_number` (from 0), which starts
+	 * after the position `from` (at first empty). The response has a chunk
 	 * (store/machine/mvcc/dump.h) in `text`, the next position in `next`, and the checksum of
-	 * all pages so far in `count`.
+	 * all pages so far in `checksum`.
 	 *
 	 * With REQUEST_COUNT_ONLY, the client releases the snapshot.
 	 */
 	REQUEST_SNAPSHOT = 22,
 	/*
-	 * Issues a join token (store/serve/join/token.h) that lasts `limit` seconds. The response
-	 * has the token in `text`, and its expiry in `count`, in seconds since 1970. If `rev` is 1,
-	 * the token may be one that the client must put into the registry (token_needs_record).
+	 * Issues a join token (store/serve/join/token.h) that lasts `ttl_s`. The response has the
+	 * token in `text`, and its expiry in `expires_s`, in seconds since 1970. If `can_register`
+	 * is 1, the token may be one that the client must put into the registry
+	 * (token_needs_record).
 	 */
 	REQUEST_TOKEN = 23,
 	/*
@@ -156,28 +156,28 @@ enum request_type {
 	 * revision. Its value is the length-prefixed new key of a rename, followed by the author if
 	 * there is one (store/machine/command/author.h).
 	 *
-	 * With PROTOCOL_MORE, continue at the response's `revision`, with `count` as the offset.
+	 * With PROTOCOL_MORE, continue at the response's `revision`, with `next_sub` as the offset.
 	 */
 	REQUEST_LOG = 24,
 	/*
 	 * Lists the directory tree `key` at revision `rev` in pages, as entries
-	 * (store/machine/command/tree.h) in `text`. `limit` is a revision to compare with. Entries
-	 * that are the same at both revisions may be omitted, but `count` includes them. The
-	 * pairs name the listed files that have a lease, and the implicit directories.
+	 * (store/machine/command/tree.h) in `text`. `other_rev` is a revision to compare with.
+	 * Entries that are the same at both revisions may be omitted, but `count` includes them.
+	 * The pairs name the listed files that have a lease, and the implicit directories.
 	 *
 	 * If `value` holds the entries of regular files, nothing is listed. The pairs then name
 	 * those for which tree_is_leased_copy holds.
 	 */
 	REQUEST_TREE = 25,
 	/*
-	 * Returns the revision that was current at the time `limit`, in ns. If `limit` is 0, checks
-	 * that revision `rev` can be read, and returns it.
+	 * Returns the revision that was current at `time_ns`. If `time_ns` is 0, checks that
+	 * revision `rev` can be read, and returns it.
 	 */
 	REQUEST_REVISION = 26,
 	/*
 	 * Runs one step of `tallyctl publish` or `rollback`, which build a hidden tree, the draft
-	 * (store/machine/state/draft.h). `rev` is the ID of the draft's lease, and `value` is the
-	 * encoded step. The response's `text` is the result of the step.
+	 * (store/machine/state/draft.h). `lease_id` is the ID of the draft's lease, and `value` is
+	 * the encoded step. The response's `text` is the result of the step.
 	 */
 	REQUEST_DRAFT = 27,
 	/* Gives the member whose name or ID is in `key` the HOST:PORT in `value`. */
@@ -187,29 +187,38 @@ enum request_type {
 	 * the value of each kv is a struct name_change (store/machine/history/change.h). Pages
 	 * continue as for LOG. */
 	REQUEST_SAVES = 29,
-	/* Makes a mirror accept the history of an upstream that answers within `limit` ms. The
-	 * response does not wait for the new copy. */
+	/*
+	 * Makes a mirror accept the history of an upstream that answers within `wait_ms`. The
+	 * response does not wait for the new copy.
+	 */
 	REQUEST_MIRROR_RESET = 30,
 	/* Records that the label in `key` has a key for the paths in `value`
 	 * (store/mirroring/feed/paths.h). */
 	REQUEST_MIRROR_ISSUE = 31,
-	/* Returns in `text` the key file for the label in `key` and the paths in `value`. If
-	 * `limit` is not 0, the response is that of REQUEST_TOKEN, with a token for this key. If
+	/*
+	 * Returns in `text` the key file for the label in `key` and the paths in `value`. If
+	 * `ttl_s` is not 0, the response is that of REQUEST_TOKEN, with a token for this key. If
 	 * the response has `next`, the client must send it as the `value` of a
-	 * REQUEST_MIRROR_ISSUE. */
+	 * REQUEST_MIRROR_ISSUE.
+	 */
 	REQUEST_MIRROR_KEY = 32,
 	/* Revokes the keys of the label in `key`. After -ENOENT, `text` has all issued labels, each
 	 * with a NUL. */
 	REQUEST_MIRROR_REVOKE = 33,
-	/* Returns a page of a table of mirrors (store/mirroring/fleet/row.h) in `text`, from the
-	 * cursor `limit` on. `rev` is the ID of the member that has the table, or 0 for this
-	 * node. */
+	/*
+	 * Returns a page of a table of mirrors (store/mirroring/fleet/row.h) in `text`, from
+	 * `cursor` on. `member_id` is the ID of the member that has the table, or 0 for this node.
+	 */
 	REQUEST_FLEET = 34,
-	/* Stores the record `key` in the registry (store/machine/state/registry.h), with `value`
-	 * and the expiry `limit`. An empty value deletes the record, or fails with -ENOENT. */
+	/*
+	 * Stores the record `key` in the registry (store/machine/state/registry.h), with `value`
+	 * and the expiry `expires_ns`. An empty value deletes the record, or fails with -ENOENT.
+	 */
 	REQUEST_REGISTER = 35,
-	/* Returns in `text` the records of the registry's pages from `rev` on, and before page
-	 * `limit`. The response's `count` is the first page that it lacks. */
+	/*
+	 * Returns in `text` the records of the registry's pages from `first_page` on, and before
+	 * `end_page`. The response's `next_page` is the first page that it lacks.
+	 */
 	REQUEST_REGISTRY = 36
 };
 /*
@@ -227,19 +236,37 @@ enum request_flag {
 	REQUEST_RECURSIVE = 16 /* A delete with this flag also deletes all keys below its key. */
 };
 
+/*
+ * A request carries two numbers, and a response carries one beside its revision. Each is a union
+ * with a name for each use. All members of a union are uint64_t, so the codec handles them as one.
+ */
 struct rpc_request {
 	uint8_t type;
 	uint8_t flags;
-	/*
-	 * The revision to read at, or 0 for the current revision. Some request types put a lease ID
-	 * or snapshot ID here instead.
-	 */
-	uint64_t rev;
-	/*
-	 * The maximum number of keys to return, or 0 for all. Some request types redefine this
-	 * field.
-	 */
-	uint64_t limit;
+	union {
+		/* GET, WATCH, COMPACT, LOG, SAVES, TREE, REVISION: a revision, or 0 for the current
+		 * one. */
+		uint64_t rev;
+		uint64_t lease_id;     /* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, DRAFT, PUT */
+		uint64_t snapshot_id;  /* SNAPSHOT */
+		uint64_t member_id;    /* FLEET */
+		uint64_t first_page;   /* REGISTRY */
+		uint64_t can_register; /* TOKEN, MIRROR_KEY: 0 or 1. */
+	};
+	union {
+		uint64_t limit;          /* GET, LOG, SAVES: the most results, or 0 for all. */
+		uint64_t ttl_s;          /* LEASE_GRANT, TOKEN, MIRROR_KEY */
+		uint64_t wait_ms;        /* WATCH, MIRROR_RESET */
+		uint64_t other_rev;      /* TREE */
+		uint64_t time_ns;        /* REVISION: a time since 1970. */
+		uint64_t expires_ns;     /* REGISTER */
+		uint64_t page_number;    /* SNAPSHOT */
+		uint64_t end_page;       /* REGISTRY */
+		uint64_t cursor;         /* FLEET */
+		uint64_t wants_mount_id; /* STATUS: 0 or 1. */
+		uint64_t wants_report;   /* MEMBER_LIST: 0 or 1. */
+		uint64_t stays_learner;  /* MEMBER_ADD: 0 or 1. */
+	};
 	struct span key;
 	/*
 	 * In a listing, the key at which the page starts; empty for the first page. In a write, the
@@ -271,8 +298,18 @@ struct response {
 	int error; /* The result of the request: 0 or a negative errno. */
 	/* The revision at which a read was served, or the revision that a write has made. */
 	uint64_t revision;
-	/* The number of keys listed, deleted or loaded. Some request types redefine this field. */
-	uint64_t count;
+	union {
+		/* The number of keys, leases or members that were listed, written or deleted. */
+		uint64_t count;
+		/* WATCH, LOG, SAVES: the offset within `revision` at which to continue. */
+		uint64_t next_sub;
+		uint64_t next_page;   /* REGISTRY */
+		uint64_t mount_id;    /* STATUS */
+		uint64_t ttl_s;       /* LEASE_GRANT, LEASE_KEEPALIVE */
+		uint64_t expires_s;   /* TOKEN, MIRROR_KEY */
+		uint64_t snapshot_id; /* The first response to SNAPSHOT. */
+		uint64_t checksum;    /* The later responses to SNAPSHOT. */
+	};
 	/* One line that explains an error. On success, the payload depends on the request type. */
 	struct span text;
 	struct span next;

@@ -246,11 +246,11 @@ static void a_removed_request_names_the_remedy_and_changes_nothing(void **state)
 	} cases[] = {
 		{{.type = 4, .key = {"k", 1}}, "history: removed in 0.5.0: upgrade tallyctl"},
 		{{.type = 8}, "txn: removed in 0.5.0: use etcdctl txn"},
-		{{.type = 12, .rev = 7}, "removed in 0.5.0: use etcdctl lease timetolive"},
-		{{.type = 2, .rev = 7, .key = {"k", 1}},
+		{{.type = 12, .lease_id = 7}, "removed in 0.5.0: use etcdctl lease timetolive"},
+		{{.type = 2, .lease_id = 7, .key = {"k", 1}},
 		 "removed in 0.5.0: use etcdctl put --lease"},
 	};
-	const struct rpc_request grant = {.type = REQUEST_LEASE_GRANT, .rev = 7, .limit = 600};
+	const struct rpc_request grant = {.type = REQUEST_LEASE_GRANT, .lease_id = 7, .ttl_s = 600};
 
 	put("k", "v");
 	assert_int_equal(error_of(&grant, ""), 0);

@@ -84,7 +84,7 @@ static void ask(struct client_call *call, const char *key, uint8_t flags, uint64
 	const struct rpc_request r = {.type = REQUEST_WATCH,
 				      .flags = flags,
 				      .rev = rev,
-				      .limit = wait_ms,
+				      .wait_ms = wait_ms,
 				      .key = text(key)};
 	assert_int_equal(client_submit(client, call, &r), 0);
 }
@@ -117,7 +117,7 @@ static void what_has_happened_is_answered_at_once(void **state)
 		}
 		next = call.response.revision;
 		assert_in_range(next, first + told, first + 3);
-		assert_int_equal(call.response.count, 0);
+		assert_int_equal(call.response.next_sub, 0);
 		client_call_done(&call);
 	}
 }

@@ -701,12 +701,12 @@ static int fetch_snapshot(struct store *s)
 	struct answer a = {0};
 	handler_read(s, &r, &a);
 	assert_int_equal(a.head.error, 0);
-	r.rev = a.head.count;
+	r.snapshot_id = a.head.snapshot_id;
 	while (!a.head.error && (a.head.flags & PROTOCOL_MORE)) {
 		handler_read(s, &r, &a);
 		r.from = (struct span){from, a.head.next.size};
 		memcpy(from, a.next, a.head.next.size);
-		r.limit++;
+		r.page_number++;
 	}
 	error_set(&why, "%.*s", (int)a.text.size, (const char *)a.text.data);
 	answer_free(&a);
