@@ -111,14 +111,16 @@ static int append_bytes(struct journal *j, const void *bytes, size_t size)
 int journal_append(struct journal *j, struct span items, bool last)
 {
 	struct frame_head head = {.size = htole32((uint32_t)items.size | (last ? LAST_FRAME : 0))};
+	const uint32_t crc = frame_crc(j->crc, &head, items);
 
-	j->crc = frame_crc(j->crc, &head, items);
-	head.crc = htole32(j->crc);
+	head.crc = htole32(crc);
 	int error = append_bytes(j, &head, sizeof(head));
 	if (!error)
 		error = append_bytes(j, items.data, items.size);
 	if (!error && last && fdatasync(j->fd) != 0)
 		error = -errno;
+	if (!error)
+		j->crc = crc;
 	j->sealed = last && !error;
 	return error;
 }

@@ -21,7 +21,7 @@ struct journal {
 int journal_open(struct journal *j, const char *data);
 void journal_close(struct journal *j);
 /* Adds the items of one answer to a journal that is not sealed. `last` seals the journal. After an
- * error, call journal_clear. */
+ * error, call journal_clear unless `size` is still 0. */
 int journal_append(struct journal *j, struct span items, bool last);
 /* Calls `fn` for the items of each journal_append, in order, until it returns an error. */
 int journal_each(const struct journal *j, int (*fn)(void *ctx, struct span items), void *ctx);

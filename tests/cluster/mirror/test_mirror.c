@@ -297,6 +297,25 @@ static void on_a_full_disk_a_mirror_serves_what_it_has(void **state)
 	script_says(c, "cmp $m1/big $m2/big", "");
 }
 
+/* The disk has no room for the first byte of the journal. */
+static void a_full_disk_costs_no_new_copy(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	(void)state;
+	script_says(c, "echo one >$m1/f", "");
+	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
+	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=16m"), 0);
+	node_start(c, mirror);
+	script_says(c, "cat $m2/f; cat /dev/zero >$d2/ballast 2>/dev/null || true", "one\n");
+	script_says(c, "echo two >$m1/f", "");
+	mirror_await(c, mirror, "health", "is full");
+	script_says(c, "rm $d2/ballast", "");
+	await_file(c, mirror, "f", "two\n");
+	mirror_await(c, mirror, "health", "ok");
+	assert_int_equal(node_number(c, mirror, "jumps"), 1);
+}
+
 static void members_and_mirrors_refuse_each_others_data(void **state)
 {
 	const char *key;
@@ -326,6 +345,7 @@ int main(void)
 		TEST(a_new_key_brings_other_paths),
 		TEST(a_check_repairs_a_damaged_copy),
 		TEST(on_a_full_disk_a_mirror_serves_what_it_has),
+		TEST(a_full_disk_costs_no_new_copy),
 		TEST(members_and_mirrors_refuse_each_others_data),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
