@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <search.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,6 +23,7 @@
 struct linked_file {
 	uint64_t ino;
 	uint64_t main;
+	uint32_t blocks;
 };
 
 struct jump {
@@ -120,21 +122,23 @@ static int end_file(struct jump *j)
 
 static int by_version(const void *a, const void *b)
 {
-	return memcmp(a, b, sizeof(struct linked_file));
+	return memcmp(a, b, offsetof(struct linked_file, blocks));
 }
 
-/* Remembers a file with several hard links, and returns true if the jump has had it before. */
-static bool note_linked_file(struct jump *j, const struct record *r)
+/* Remembers a file with several hard links, and sets j->repeated if the jump has had it before. No
+ * blocks arrive for a repeated file, so a lying upstream could otherwise declare a huge size. */
+static int note_linked_file(struct jump *j, const struct record *r)
 {
 	struct linked_file *file = xmalloc(sizeof(*file));
 
-	*file = (struct linked_file){r->ino, r->stored.main};
+	*file = (struct linked_file){r->ino, r->stored.main, j->blocks};
 	struct linked_file **found = tsearch(file, &j->linked_files, by_version);
 	alloc_check(found);
 	if (*found == file)
-		return false;
+		return 0;
 	free(file);
-	return true;
+	j->repeated = true;
+	return (*found)->blocks == j->blocks ? 0 : mismatch(j);
 }
 
 /* Chooses the revision under which a new record is stored. The mount refers to records by that
@@ -184,8 +188,10 @@ static int add_record(struct jump *j, struct item *i)
 	j->file = (struct record){.ino = r->ino, .stored = r->stored};
 	j->blocks = record_blocks(r);
 	j->next_block = 0;
-	j->repeated = r->nlink > 1 && j->blocks > 0 && note_linked_file(j, r);
-	return mvcc_build_record(j->build, r);
+	j->repeated = false;
+	if (r->nlink > 1 && j->blocks > 0)
+		error = note_linked_file(j, r);
+	return error ? error : mvcc_build_record(j->build, r);
 }
 
 static int add_item(struct jump *j, struct item *i)

@@ -3,6 +3,7 @@
 #include "tests/unit/fixtures/mirror_store.h"
 
 #include "store/mirroring/mirror/internal.h"
+#include "store/mirroring/mirror/jump.h"
 #include "store/mirroring/mirror/replay.h"
 #include "tests/lib/files.h"
 
@@ -137,6 +138,47 @@ static void a_file_grows_only_by_blocks_that_have_arrived(void **state)
 	assert_int_equal(mvcc_revision(p->mirror.m), had);
 }
 
+/* Adds a jump with two names of one file. The first name has one block, which is a hole. The second
+ * name has no blocks, and claims `size` bytes. */
+static int jump_with_second_name(struct copy *c, uint64_t size)
+{
+	const struct feed_position to = {.revision = mvcc_revision(c->m) + 1};
+	struct item root = {.type = ITEM_RECORD,
+			    .record = {.ino = MVCC_ROOT_INO, .mode = S_IFDIR, .stored.main = 1}};
+	struct item file = {.type = ITEM_RECORD,
+			    .record = {.key = text("web/a"),
+				       .ino = 1000,
+				       .stored.main = to.revision,
+				       .mode = S_IFREG,
+				       .nlink = 2,
+				       .size = BLOCK}};
+	struct writer items = {0};
+	struct jump *j;
+
+	root.digest = item_digest_begin(&root.record);
+	file.digest = item_digest_add(item_digest_begin(&file.record), 0);
+	item_encode(&items, &root);
+	item_encode(&items, &file);
+	item_encode(&items, &(struct item){.type = ITEM_BLOCK});
+	file.record.key = text("web/b");
+	file.record.size = size;
+	item_encode(&items, &file);
+	assert_int_equal(jump_begin(c->m, c->dir, &c->paths, &to, true, &j), 0);
+	const int error = jump_add(j, (struct span){items.data, items.size});
+	jump_free(j);
+	writer_free(&items);
+	return error;
+}
+
+/* A jump sends no blocks for a further hard link, so that record could declare any size. */
+static void a_hard_link_in_a_jump_is_as_large_as_its_file(void **state)
+{
+	struct copy *c = &((struct pair *)*state)->mirror;
+
+	assert_int_equal(jump_with_second_name(c, BLOCK), 0);
+	assert_int_equal(jump_with_second_name(c, (uint64_t)BLOCK << 28), -EPROTO);
+}
+
 static struct keyring *keyring_for(const struct copy *c)
 {
 	const char *file = path("%s/key", c->dir);
@@ -233,6 +275,7 @@ int main(void)
 		TEST(a_journal_may_be_replayed_twice),
 		TEST(one_invalid_item_keeps_the_whole_journal_out),
 		TEST(a_file_grows_only_by_blocks_that_have_arrived),
+		TEST(a_hard_link_in_a_jump_is_as_large_as_its_file),
 		TEST(a_mirror_has_its_journal_before_it_serves),
 		TEST(a_check_finds_a_wrong_block),
 		TEST(a_check_finds_a_file_too_many),
