@@ -2,6 +2,7 @@
 #include "store/mirroring/feed/feed.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/mirroring/feed/page.h"
 #include "store/machine/mvcc/copy.h"
@@ -147,9 +148,11 @@ void feed_free(struct feed *f)
 		return;
 	struct queue *const queues[] = {&f->arrived, &f->polls,         &f->catch_ups,
 					&f->jumps,   &f->barriers_next, &f->barriers_running};
+	unsigned freed = 0;
 	for (size_t i = 0; i < sizeof(queues) / sizeof(queues[0]); i++)
-		for (struct waiter *w; (w = take_first(queues[i]));)
+		for (struct waiter *w; (w = take_first(queues[i])); freed++)
 			free(w);
+	ASSERT(freed == f->count);
 	free(f->shared);
 	page_free(&f->page);
 	labels_done(&f->labels);
@@ -172,6 +175,8 @@ static bool needs_members(const struct feed *f, const struct feed_request *r)
 /* Sends an answer, and frees the request, which must be in no queue. */
 static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 {
+	ASSERT(*w->label_count > 0 && *w->label_count <= f->count);
+	ASSERT(a->status < FEED_STATUSES);
 	a->position.cluster_id = f->head.cluster_id;
 	a->position.birth = f->head.birth;
 	a->stale = f->source.stale;
@@ -187,6 +192,8 @@ static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 	feed_answer_encode_head(&f->answer_head, a);
 	exchange_seal_answer(&w->exchange, (struct span){f->answer_head.data, f->answer_head.size},
 			     a->items, &f->message);
+	/* A mirror refuses a larger answer, and would ask for it again and again. */
+	ASSERT(f->message.size < FEED_ANSWER_BYTES_MAX);
 	f->ports.reply(f->ports.ctx, w->route, (struct span){f->message.data, f->message.size});
 	f->count--;
 	--*w->label_count;
@@ -202,6 +209,7 @@ static void refuse(struct feed *f, struct waiter *w, uint8_t status)
 static void reply_page(struct feed *f, struct waiter *w, int error, const struct page *p,
 		       struct feed_position position)
 {
+	ASSERT(!labels_revoked(&f->labels, &w->grant.label));
 	if (error) {
 		refuse(f, w, error == -ENODATA ? FEED_COMPACTED : FEED_UNAVAILABLE);
 		return;
@@ -268,6 +276,13 @@ static uint8_t verdict(struct feed *f, struct waiter *w)
 	return FEED_OK;
 }
 
+/* Returns true if `verdict` has found the request's position in this node's history. */
+static bool is_verified(const struct feed *f, const struct waiter *w)
+{
+	return w->scanned != 0 && w->scanned >= w->request.position.revision &&
+	       w->scanned <= f->head.revision;
+}
+
 /* Returns the counter for the open requests of a label. A mirror can make any number of labels
  * below its own, so only the first component below this node's label counts. */
 static unsigned *label_count_of(struct feed *f, const char *label)
@@ -295,6 +310,7 @@ bool feed_receive(struct feed *f, struct span route, struct span message, int64_
 		free(w);
 		return false;
 	}
+	ASSERT(f->count < FEED_REQUESTS_MAX);
 	f->count++;
 	w->label_count = label_count_of(f, w->grant.label.name);
 	++*w->label_count;
@@ -327,6 +343,7 @@ static void queue_jump(struct feed *f, struct waiter *w)
 	const bool is_check =
 		r->position.revision != 0 && r->cursor.rev.main == r->position.revision;
 
+	ASSERT((f->jumps_count == 0) == TAILQ_EMPTY(&f->jumps));
 	if (f->jumps_count >= (is_check ? JUMPS_MAX_FOR_CHECK : JUMPS_MAX)) {
 		refuse(f, w, FEED_UNAVAILABLE);
 		return;
@@ -373,6 +390,7 @@ static const struct shared_page *read_shared(struct feed *f, const struct waiter
 {
 	struct shared_page *s = &f->shared[(w->paths_hash + w->scanned) % SHARED_PAGES];
 
+	ASSERT(is_verified(f, w));
 	if (!s->valid || s->after != w->scanned || !paths_equal(&s->paths, &w->grant.paths)) {
 		s->valid = true;
 		s->after = w->scanned;
@@ -485,6 +503,7 @@ static void serve_bulk_request(struct feed *f, struct waiter *w)
 	} else if (w->request.type == FEED_JUMP) {
 		serve_jump(f, w);
 	} else {
+		ASSERT(is_verified(f, w));
 		int error = page_history(f->m, &w->grant.paths, w->scanned, f->head.revision,
 					 &w->request.cursor, &f->page);
 		reply_history(f, w, error, &f->page);
@@ -507,6 +526,7 @@ static void serve_bulk(struct feed *f)
 		struct waiter *w = take_first(&f->catch_ups);
 		if (!w) {
 			w = take_first(&f->jumps);
+			ASSERT(w && f->jumps_count > 0);
 			f->jumps_count--;
 		}
 		serve_bulk_request(f, w);
@@ -519,6 +539,7 @@ static void serve_bulk(struct feed *f)
 
 void feed_barrier_done(struct feed *f, int error)
 {
+	ASSERT(f->barrier_runs && !f->barrier_ended);
 	f->barrier_ended = f->probed = true;
 	f->barrier_error = error;
 	if (!error)
@@ -534,6 +555,7 @@ static void answer_barrier(struct feed *f, struct waiter *w)
 		refuse(f, w, status);
 		return;
 	}
+	ASSERT(is_verified(f, w));
 	/* If the last change in the mirror's paths can't be found, the mirror must wait for the
 	 * newest revision. Its long poll is ended, so that it learns that revision even if its
 	 * paths are unchanged. */
@@ -563,6 +585,8 @@ static void begin_barrier(struct feed *f)
 
 	if (f->barrier_runs || (!probe && TAILQ_EMPTY(&f->barriers_next)))
 		return;
+	/* A barrier answers only the requests that have arrived before it began. */
+	ASSERT(TAILQ_EMPTY(&f->barriers_running) && !f->barrier_ended);
 	TAILQ_CONCAT(&f->barriers_running, &f->barriers_next, link);
 	f->barrier_runs = true;
 	f->barrier_began_ns = f->now_ns;
@@ -587,6 +611,7 @@ static void refresh(struct feed *f)
 		f->source.stale = f->confirmed_ns == 0 || f->now_ns - f->confirmed_ns > STALE_NS;
 	}
 	mvcc_now(f->m, &f->head.revision, &f->head.time_ns);
+	ASSERT(f->head.revision >= before.revision);
 	const uint64_t applied = mvcc_applied(f->m) + 1;
 	if (applied != f->labels_applied && labels_load(f->m, &labels) == 0) {
 		labels_done(&f->labels);

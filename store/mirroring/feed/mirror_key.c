@@ -16,6 +16,7 @@
  *   u32   CRC32C of the label and of all bytes before */
 #include "store/mirroring/feed/mirror_key.h"
 
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "base/secret.h"
 
@@ -57,6 +58,7 @@ static int grant_narrow(struct grant *g, const char *component, uint64_t stamp,
 	if (!paths_cover(&g->paths, paths))
 		return -EACCES;
 	memcpy(g->label.name, name, strlen(name) + 1);
+	ASSERT(depth < LABEL_DEPTH_MAX);
 	g->label.stamps[depth] = stamp;
 	g->paths = *paths;
 	return 0;
@@ -67,6 +69,7 @@ static void key_add_ticket(struct mirror_key *k, struct span ticket)
 {
 	uint8_t child[MIRROR_KEY_BYTES];
 
+	ASSERT(k->tickets_size + 2 + ticket.size <= sizeof(k->tickets));
 	key_hash(k, for_child, ticket, child, sizeof(child));
 	memcpy(k->secret, child, sizeof(child));
 	sodium_memzero(child, sizeof(child));

@@ -2,6 +2,7 @@
 #include "store/mirroring/feed/page.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/mirroring/feed/item.h"
 #include "store/machine/mvcc/copy.h"
 
@@ -84,6 +85,7 @@ static void add_block(struct reading *r, const struct record *file, uint32_t ind
 	struct writer *data = &r->page->scratch;
 	struct mvcc_block b;
 
+	ASSERT(index < record_blocks(file));
 	r->work++;
 	if (index < known.blocks) {
 		r->error = mvcc_get_block(r->m, file, index, NULL, &b);
@@ -230,6 +232,7 @@ static void announce_revision(struct reading *r)
  * within the current one, and gets a cursor. */
 static void end_within_revision(struct reading *r, struct rev at, uint32_t part)
 {
+	ASSERT(is_full(r) && r->whole_size < FEED_PAGE_BYTES);
 	r->over = r->page->more = true;
 	if (r->whole_size > 0)
 		r->page->items.size = r->whole_size;
@@ -245,6 +248,7 @@ static void add_change(struct reading *r, const struct mvcc_event *e)
 	struct record stored = {0};
 	struct known known = {0};
 
+	ASSERT(paths_place(r->paths, e->key) != PATH_OUTSIDE);
 	if (!r->announced)
 		announce_revision(r);
 	if (r->error || (r->error = mvcc_load(r->m, e->rev, e->rev.main, &stored)))
@@ -299,6 +303,7 @@ int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t afte
 			    .revision = from->rev.main,
 			    .announced = resumes};
 
+	ASSERT(from != &out->cursor);
 	page_clear(out);
 	if (resumes && (from->rev.main <= after || from->rev.main > last))
 		return -ENODATA;
@@ -376,6 +381,7 @@ static bool add_state(struct reading *r, const struct record *stored, uint32_t *
 	struct known known = {.revision = r->base,
 			      .blocks = stored->created.main <= r->base ? UINT32_MAX : 0};
 
+	ASSERT(paths_place(r->paths, stored->key) != PATH_OUTSIDE);
 	if (*part == 0) {
 		if (is_full(r) || r->work > JUMP_WORK_MAX)
 			return false;
@@ -418,6 +424,9 @@ int page_jump(struct mvcc *m, const struct mirror_paths *paths, uint64_t base,
 	struct span at = from->key;
 	struct record root = {0};
 
+	ASSERT(from != &out->cursor);
+	/* The store takes 0 for its newest revision, which can change between two reads. */
+	ASSERT(r.last != 0);
 	page_clear(out);
 	if (at.size == 0 && !(r.error = mvcc_get(m, at, r.last, &root)))
 		jump_record(&r, &root);

@@ -2,6 +2,7 @@
  * outside a set. */
 #include "store/mirroring/feed/paths.h"
 
+#include "base/assertion.h"
 #include "base/escape.h"
 #include "store/machine/command/command.h"
 
@@ -113,6 +114,8 @@ bool paths_range(const struct mirror_paths *p, struct span from, struct key_rang
 {
 	size_t at = 0;
 
+	ASSERT(from.size <= sizeof(out->start));
+	ASSERT(from.data != out->start && from.data != out->end);
 	out->start_size = out->end_size = 0;
 	for (const char *path; (path = paths_next(p, &at));) {
 		const size_t size = strlen(path);

@@ -3,6 +3,7 @@
 #include "store/mirroring/fleet/fleet.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/mirroring/fleet/shares.h"
 
 #include <pthread.h>
@@ -83,6 +84,7 @@ static struct progress *progress_acquire(struct fleet *f, uint64_t hash)
 
 static void progress_release(struct fleet *f, struct progress *p)
 {
+	ASSERT(!p || p->references > 0);
 	if (!p || --p->references > 0)
 		return;
 	fleet_index_remove(&f->progresses, &p->link);
@@ -94,6 +96,7 @@ void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_
 {
 	const uint64_t hash = progress_hash(f, paths);
 
+	ASSERT(after <= last);
 	pthread_mutex_lock(&f->mutex);
 	struct progress *p = (struct progress *)fleet_index_find(&f->progresses, hash);
 	if (p && last >= p->after) {
@@ -119,6 +122,7 @@ static uint32_t slot_take(struct fleet *f)
 	const uint32_t slot = f->first_free;
 
 	if (slot != NO_SLOT) {
+		ASSERT(slot < f->slots_count && !f->slots[slot].entry);
 		f->first_free = f->slots[slot].next_free;
 		return slot;
 	}
@@ -143,6 +147,7 @@ static struct entry *entry_add(struct fleet *f, uint64_t hash, const char *label
 
 static void entry_drop(struct fleet *f, struct entry *e)
 {
+	ASSERT(f->slots[e->slot].entry == e);
 	f->slots[e->slot] = (struct slot){.next_free = f->first_free};
 	f->first_free = e->slot;
 	fleet_index_remove(&f->entries, &e->link);
@@ -167,6 +172,8 @@ static void entry_store(struct fleet *f, struct entry *e, const struct fleet_row
 {
 	struct progress *before = e->progress;
 
+	/* An upstream refuses a whole report if one row has another level. */
+	ASSERT(row->level >= 1 && row->level <= FLEET_LEVEL_MAX);
 	if (row->old_key != e->row.old_key || row->refused != e->row.refused)
 		e->reported = false;
 	if (row->sender.sequence < e->row.sender.sequence)
@@ -270,6 +277,9 @@ void fleet_heard(struct fleet *f, const struct fleet_contact *c)
 	fleet_merge(f, &row, paths_hash, c->now_ns);
 	if (c->request->type == FEED_REPORT && fleet_admit_report(f, &row))
 		fleet_merge_report(f, c, paths_hash);
+	ASSERT(f->entries.count <= f->rows_max);
+	/* Each entry refers to one set of paths, and an unused set is freed. */
+	ASSERT(f->progresses.count <= f->entries.count);
 	f->sweep = (f->sweep + 1) % f->slots_count;
 	fleet_visit(f, f->sweep, c->now_ns);
 	pthread_mutex_unlock(&f->mutex);
@@ -311,6 +321,7 @@ static bool listing_take(void *ctx, struct entry *e, const struct fleet_row *row
 
 	(void)e;
 	fleet_row_encode(l->out, row);
+	ASSERT(l->out->size <= l->end);
 	return l->out->size + FLEET_ROW_BYTES_MAX <= l->end;
 }
 

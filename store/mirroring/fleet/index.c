@@ -47,6 +47,7 @@ void fleet_index_init(struct fleet_index *x)
 
 void fleet_index_done(struct fleet_index *x)
 {
+	ASSERT(x->count == 0);
 	free(x->buckets);
 }
 
@@ -69,6 +70,7 @@ struct index_link *fleet_index_find(const struct fleet_index *x, uint64_t hash)
 
 void fleet_index_add(struct fleet_index *x, struct index_link *link, uint64_t hash)
 {
+	ASSERT(!fleet_index_find(x, hash));
 	if (++x->count > x->buckets_count)
 		index_resize(x, 2 * x->buckets_count);
 	link->hash = hash;
@@ -79,6 +81,7 @@ void fleet_index_remove(struct fleet_index *x, struct index_link *link)
 {
 	struct index_link **at = index_bucket(x, link->hash);
 
+	ASSERT(fleet_index_find(x, link->hash) == link);
 	while (*at != link)
 		at = &(*at)->next;
 	*at = link->next;

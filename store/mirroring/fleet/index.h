@@ -20,7 +20,7 @@ struct fleet_index {
 };
 
 void fleet_index_init(struct fleet_index *x);
-/* Frees the buckets, but not the structs that they link. */
+/* Frees the buckets. Each link must have been removed. */
 void fleet_index_done(struct fleet_index *x);
 uint64_t fleet_index_hash(const struct fleet_index *x, struct span key);
 /* Returns the link with this hash, or NULL. */

@@ -4,6 +4,8 @@
  *   answer    u8 2, u64 id, a page (row.c) up to the end */
 #include "store/mirroring/fleet/relay.h"
 
+#include "base/assertion.h"
+
 #include <errno.h>
 #include <sys/param.h>
 
@@ -51,6 +53,7 @@ void relay_ask(struct relay *r, uint64_t member, uint32_t cursor, struct store_o
  * gap. */
 static struct store_op *relay_remove(struct relay *r, unsigned index)
 {
+	ASSERT(index < r->count);
 	struct store_op *op = r->questions[index].op;
 
 	r->questions[index] = r->questions[--r->count];

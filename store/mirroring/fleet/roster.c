@@ -1,6 +1,8 @@
 /* A record has the name "mirror/LABEL NAME". Its value has the label, and then the name. */
 #include "store/mirroring/fleet/roster.h"
 
+#include "base/assertion.h"
+
 #include <stdio.h>
 
 struct registry_record roster_record(const struct fleet_row *row, struct writer *bytes)
@@ -9,6 +11,7 @@ struct registry_record roster_record(const struct fleet_row *row, struct writer 
 	const size_t size = (size_t)snprintf(name, sizeof(name), "mirror/%s %s", row->label.name,
 					     row->sender.name);
 
+	ASSERT(size < sizeof(name) && bytes->size == 0);
 	writer_raw(bytes, name, size);
 	registry_encode_label(bytes, &row->label);
 	writer_string(bytes, row->sender.name);

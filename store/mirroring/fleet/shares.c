@@ -2,6 +2,7 @@
 #include "store/mirroring/fleet/shares.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -66,12 +67,15 @@ void shares_add(struct shares *s, struct share_seat *seat, const char *label)
 
 void shares_remove(struct shares *s, struct share_seat *seat)
 {
+	ASSERT(seat->share->seats_count > 0 &&
+	       seat->share->seats_count <= seat->share->total_count);
 	TAILQ_REMOVE(&seat->share->seats, seat, link);
 	seat->share->seats_count--;
 	for (struct share *share = seat->share, *parent; share != &s->root; share = parent) {
 		parent = share->parent;
 		if (--share->total_count > 0)
 			continue;
+		ASSERT(TAILQ_EMPTY(&share->seats) && LIST_EMPTY(&share->children));
 		LIST_REMOVE(share, sibling);
 		fleet_index_remove(&s->labels, &share->link);
 		free(share);
@@ -91,5 +95,6 @@ struct share_seat *shares_victim(struct shares *s)
 
 	while ((child = LIST_FIRST(&share->children)) && child->total_count > share->seats_count)
 		share = child;
+	ASSERT(share->seats_count > 0);
 	return TAILQ_FIRST(&share->seats);
 }

@@ -3,6 +3,7 @@
  * The upstream passes a barrier, and names the last revision that concerns the mirror's paths. Once
  * the mirror has that revision, it adopts the upstream's revision number, and the reads proceed.
  * One barrier runs at a time, and all reads that arrive meanwhile share the next. */
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "store/mirroring/feed/feed.h"
 #include "store/mirroring/mirror/internal.h"
@@ -42,6 +43,7 @@ void barrier_settle(struct mirror *m)
 			mvcc_skip(m->mvcc, t.position.revision, t.position.time_ns);
 			m->events.applied(m->events.ctx);
 		}
+		ASSERT(mvcc_revision(m->mvcc) >= MAX(t.needs, t.position.revision));
 		m->events.confirmed(m->events.ctx, t.read_id);
 		pthread_mutex_lock(&m->lock);
 		m->confirmed_id = MAX(m->confirmed_id, t.read_id);
@@ -74,6 +76,8 @@ static void ask(struct mirror *m, uint64_t read_id)
 {
 	struct barrier *b = &m->barrier;
 
+	ASSERT(read_id != 0 && b->asked_id == 0);
+	ASSERT(b->route.serial != 0 && b->route.birth != 0);
 	b->reused = b->upstream.link.is_open;
 	int error = b->reused ? 0 : link_open(&b->upstream.link, b->route.address);
 	if (error) {

@@ -3,6 +3,7 @@
  *   no copy, other paths, reset, repair ---> jump ---> follow <---> check
  *                                             ^          |            |
  *                                             +--compacted, differs---+ */
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "store/mirroring/feed/item.h"
 #include "store/mirroring/mirror/follower.h"
@@ -54,6 +55,8 @@ static void advance(struct follower *f, const struct feed_answer *a)
 	struct mirror *m = f->m;
 	const uint64_t wanted = MIN(a->compact_revision, a->position.revision);
 
+	/* A skip over revisions that are still in the journal would lose them. */
+	ASSERT(m->journal.size == 0 && !m->journal.sealed);
 	pthread_mutex_lock(&m->writing);
 	if (a->position.revision > mvcc_revision(m->mvcc))
 		mvcc_skip(m->mvcc, a->position.revision, a->position.time_ns);
@@ -140,6 +143,9 @@ static void follow_turn(struct follower *f)
 		f->source.answers == 0 || f->behind || f->checks || barrier_waits(f->m);
 	struct feed_answer a = {0};
 
+	/* The journal holds a part of a revision if, and only if, the cursor asks for the rest. */
+	ASSERT(!f->m->journal.sealed);
+	ASSERT((f->m->journal.size > 0) == (f->revision.cursor.rev.main != 0));
 	r.wait_ms = hurries ? 0 : POLL_MS;
 	r.cursor = f->revision.cursor;
 	int error = follower_ask(f, &r, &a);
@@ -201,6 +207,10 @@ static void turn(struct follower *f)
 
 	notice_key(f);
 	notice_reset(f);
+	/* Only a jump runs without a whole copy of the key's paths. No check runs beside it. */
+	ASSERT(f->reason > JUMP_BEHIND ||
+	       (m->complete && paths_equal(&m->note.paths, &f->grant.paths)));
+	ASSERT(f->reason == JUMP_NONE ? !f->jump : !f->checks);
 	if (!follower_accepts_any(f) && labels_revoked(&m->labels, &f->grant.label)) {
 		source_close(&f->source);
 		source_set_health(

@@ -1,5 +1,6 @@
 /* Compares the mirror's checksums with the upstream's, one page between two requests for changes. A
  * difference starts a repair, which fetches all files again. */
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/mirroring/mirror/follower.h"
@@ -51,6 +52,9 @@ void follow_check_turn(struct follower *f)
 	struct feed_request r = mirror_request(m, FEED_JUMP, m->labels.birth);
 	struct feed_answer a = {0};
 
+	/* The end of a check changes the upstream, and no other can continue a revision. */
+	ASSERT(f->revision.cursor.rev.main == 0);
+	ASSERT(f->check.revision == f->check_position.revision);
 	r.position = f->check_position;
 	r.cursor = f->check_place.cursor;
 	int error = follower_ask(f, &r, &a);

@@ -1,5 +1,6 @@
 /* Fetches a snapshot of the mirror's paths (a jump) page by page, and replaces the old store by the
  * new one. */
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -28,6 +29,8 @@ static int switch_stores(struct follower *f, struct mvcc *next)
 		mvcc_close(next);
 		return error;
 	}
+	/* The revisions in a journal build on the old store. */
+	ASSERT(m->journal.size == 0 && !m->journal.sealed);
 	mvcc_replace(m->mvcc, next);
 	datadir_drop_old(m->config->data);
 	return 0;
@@ -42,6 +45,7 @@ static void adopt_jump(struct follower *f, const struct copy_note *note)
 		m->labels = f->jump_labels;
 		f->jump_labels = (struct labels){0};
 	}
+	ASSERT(m->labels.birth == f->jump_to.birth);
 	m->note = *note;
 	pthread_mutex_lock(&m->lock);
 	m->status.paths = note->paths;
@@ -127,6 +131,8 @@ void follow_jump_turn(struct follower *f)
 	struct feed_request r = mirror_request(f->m, FEED_JUMP, f->m->labels.birth);
 	struct feed_answer a = {0};
 
+	/* All pages of a jump come from one revision, and a new jump starts at the root. */
+	ASSERT(f->jump_place.cursor.rev.main == (f->jump ? f->jump_to.revision : 0));
 	r.everything = f->reason != JUMP_BEHIND;
 	r.cursor = f->jump_place.cursor;
 	int error = follower_ask(f, &r, &a);

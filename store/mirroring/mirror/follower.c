@@ -2,6 +2,7 @@
  * disk. */
 #include "store/mirroring/mirror/follower.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/random.h"
 #include "store/mirroring/feed/feed.h"
@@ -20,6 +21,7 @@
 
 void follower_set_place(struct place *p, const struct feed_cursor *cursor)
 {
+	ASSERT(cursor->key.size <= sizeof(p->key));
 	p->cursor = *cursor;
 	if (cursor->key.size > 0)
 		p->cursor.key.data = memcpy(p->key, cursor->key.data, cursor->key.size);

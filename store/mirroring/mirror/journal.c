@@ -8,6 +8,7 @@
  * frames before, so a frame that is left from an earlier journal is not intact. */
 #include "store/mirroring/mirror/journal.h"
 
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "base/dir_sync.h"
 #include "store/datadir.h"
@@ -113,6 +114,10 @@ int journal_append(struct journal *j, struct span items, bool last)
 	struct frame_head head = {.size = htole32((uint32_t)items.size | (last ? LAST_FRAME : 0))};
 	const uint32_t crc = frame_crc(j->crc, &head, items);
 
+	ASSERT(!j->sealed);
+	/* A reader begins with the checksum 0, and refuses a larger frame. */
+	ASSERT(j->size > 0 || j->crc == 0);
+	ASSERT(items.size <= FEED_ANSWER_BYTES_MAX);
 	head.crc = htole32(crc);
 	int error = append_bytes(j, &head, sizeof(head));
 	if (!error)

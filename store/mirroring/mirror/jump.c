@@ -2,6 +2,7 @@
 #include "store/mirroring/mirror/jump.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/datadir.h"
 #include "store/mirroring/feed/item.h"
@@ -60,6 +61,7 @@ int jump_begin(struct mvcc *old, const char *data, const struct mirror_paths *pa
 			   .to = *to,
 			   .everything = everything,
 			   .old_revision = mvcc_revision(old)};
+	ASSERT(to->revision != 0);
 	datadir_path(data, DATADIR_NEW, j->dir);
 	int error = mvcc_build_open(j->dir, to->time_ns, &j->build);
 	if (error)
@@ -91,6 +93,7 @@ static int add_block(struct jump *j, struct span data)
 {
 	const uint32_t block = j->next_block++;
 
+	ASSERT(block < j->blocks && !j->repeated);
 	j->digest = item_digest_add(j->digest, crc32c(0, data.data, data.size));
 	return data.size > 0 ? mvcc_build_block(j->build, &j->file, block, data) : 0;
 }
@@ -107,6 +110,8 @@ static int copy_blocks(struct jump *j, uint32_t end)
 		if (j->before.ino != j->file.ino || j->next_block >= record_blocks(&j->before) ||
 		    mvcc_get_block(j->old, &j->before, j->next_block, &j->block, &b) != 0)
 			return mismatch(j);
+		/* A repair takes nothing from the store that it replaces. */
+		ASSERT(!j->everything);
 		error = add_block(j, (struct span){j->block.data, j->block.size});
 	}
 	return error;
@@ -116,6 +121,7 @@ static int end_file(struct jump *j)
 {
 	int error = j->repeated ? 0 : copy_blocks(j, j->blocks);
 
+	ASSERT(error || j->repeated || j->next_block == j->blocks);
 	record_done(&j->before);
 	return error || j->repeated || j->digest == j->wanted_digest ? error : mismatch(j);
 }
@@ -148,6 +154,8 @@ static void place_record(struct jump *j, struct record *r)
 {
 	const bool is_root = r->key.size == 0;
 
+	ASSERT(is_root == (j->records == 0));
+	ASSERT(r->stored.main <= j->to.revision);
 	if (is_root && r->modified.main != j->to.revision)
 		r->flags = RECORD_TOUCH;
 	if (is_root || r->stored.main <= j->old_revision)
@@ -211,6 +219,7 @@ int jump_add(struct jump *j, struct span items)
 	struct reader in = reader_over(items.data, items.size);
 	int error = 0;
 
+	ASSERT(j->build);
 	for (struct item i; !error && reader_left(&in) > 0;)
 		error = item_decode(&in, &j->paths, &i) ? add_item(j, &i) : -EPROTO;
 	return error;
@@ -218,6 +227,7 @@ int jump_add(struct jump *j, struct span items)
 
 int jump_finish(struct jump *j, struct mvcc **out)
 {
+	ASSERT(j->build);
 	int error = j->records == 0 ? -EPROTO : end_file(j);
 
 	if (!error)

@@ -5,6 +5,7 @@
  *   message  u64 size of the rest, u32 request id with its top bit set, body */
 #include "store/mirroring/mirror/link.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/host_port.h"
 #include "store/mirroring/feed/message.h"
@@ -41,6 +42,7 @@ int link_open(struct link *l, const char *address)
 	struct addrinfo *to;
 	uint16_t port;
 
+	ASSERT(!l->is_open);
 	if (!host_port_split(address, host, &port))
 		return -EINVAL;
 	snprintf(service, sizeof(service), "%u", port);
@@ -74,6 +76,7 @@ void link_send(struct link *l, struct span message, int64_t patience_ns)
 {
 	const uint64_t size = htobe64(ID_BYTES + message.size);
 
+	ASSERT(l->is_open);
 	if (l->out_sent == l->out.size)
 		l->out_sent = l->out.size = 0;
 	writer_raw(&l->out, &size, sizeof(size));
@@ -113,6 +116,8 @@ static ssize_t missing_bytes(struct link *l)
 	size = be64toh(size);
 	if (size < ID_BYTES || size > FEED_ANSWER_BYTES_MAX)
 		return -EPROTO;
+	/* receive_some never reads beyond the end of an answer. */
+	ASSERT(l->in.size <= SIZE_BYTES + size);
 	return (ssize_t)(SIZE_BYTES + size - l->in.size);
 }
 
@@ -143,6 +148,7 @@ int link_receive(struct link *l, int wake_fd, int64_t until_ns, uint8_t **answer
 {
 	int error;
 
+	ASSERT(l->is_open);
 	while (!(error = send_some(l))) {
 		const int64_t left_ns = MIN(until_ns, deadline_ns(l)) - clock_mono_ns();
 		struct pollfd fds[] = {

@@ -1,5 +1,6 @@
 /* Opens and closes a mirror, and holds the state that its threads share. */
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -23,6 +24,8 @@ int mirror_write_meta(struct mvcc *store, const struct copy_note *note, const st
 {
 	struct writer w = {0};
 
+	/* The next start takes any stored note as proof of a whole copy. */
+	ASSERT(note->exists);
 	paths_encode(&w, &note->paths);
 	writer_u64(&w, (uint64_t)note->repaired_ns);
 	mvcc_begin(store, mvcc_applied(store) + 1, 0);

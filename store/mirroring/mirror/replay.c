@@ -2,6 +2,7 @@
 #include "store/mirroring/mirror/replay.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "store/mirroring/feed/item.h"
 #include "store/machine/mvcc/copy.h"
 
@@ -68,6 +69,7 @@ static int put_block(struct replay *r, uint32_t block, struct span data)
 {
 	struct mvcc_block old;
 
+	ASSERT(is_applying(r));
 	writer_clear(&r->old_block);
 	if (block < record_blocks(&r->old) &&
 	    mvcc_get_block(r->m, &r->old, block, &r->old_block, &old) == 0 &&
@@ -120,9 +122,15 @@ static int begin_file(struct replay *r)
 static void each_record(struct replay *r, void (*fn)(struct replay *r, struct record *record))
 {
 	struct reader in = reader_over(r->records.data, r->records.size);
+	struct item i;
 
-	for (struct item i; reader_left(&in) > 0 && item_decode(&in, r->paths, &i);)
+	for (size_t n = 0; n < r->records_count; n++) {
+		const bool decoded = item_decode(&in, r->paths, &i);
+		/* read_record has encoded these items, after they were validated. */
+		ASSERT(decoded && i.type == ITEM_RECORD);
 		fn(r, &i.record);
+	}
+	ASSERT(reader_left(&in) == 0);
 }
 
 static void put_record(struct replay *r, struct record *record)
@@ -233,6 +241,7 @@ static int read_block(struct replay *r, const struct item *i)
 	if (i->block < r->next_block || i->block >= r->blocks)
 		return -EPROTO;
 	r->next_block = i->block + 1;
+	ASSERT(r->blocks_missing <= r->blocks);
 	if (i->block == r->blocks - r->blocks_missing)
 		r->blocks_missing--;
 	return is_applying(r) ? put_block(r, i->block, i->data) : 0;
@@ -271,6 +280,7 @@ static int run_pass(struct replay r, const struct journal *j)
 
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j)
 {
+	ASSERT(j->sealed);
 	int error = run_pass((struct replay){.m = m, .paths = paths}, j);
 
 	return error ? error : run_pass((struct replay){.m = m, .paths = paths, .writes = true}, j);

@@ -1,6 +1,7 @@
 /* Rotates through the upstreams of a mirror, backs off, and writes the health text. */
 #include "store/mirroring/mirror/source.h"
 
+#include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -17,6 +18,8 @@
 #define PAUSE_NS_MAX (3000 * MS)
 
 #define RESET_ADVICE "if the cluster was restored, recovered or wiped, run `tallyctl mirror reset`"
+
+_Static_assert(MIRROR_ADDRESSES_MAX <= 32, "source.second_keys has a bit for each upstream");
 
 enum gravity { GRAVITY_UNREACHABLE = 1, GRAVITY_PASSING, GRAVITY_LASTING };
 
@@ -48,6 +51,7 @@ static struct reason reason_of(int error, uint8_t status)
 {
 	switch (-error) {
 	case 0:
+		ASSERT(status < FEED_STATUSES);
 		return refusals[status];
 	case EAGAIN:
 		return (struct reason){GRAVITY_PASSING, "did not confirm a read"};
@@ -73,6 +77,7 @@ static struct reason reason_of(int error, uint8_t status)
 
 static const char *upstream_name(const struct source *s)
 {
+	ASSERT(s->index < s->addresses.count);
 	return s->addresses.all[s->index];
 }
 
@@ -83,6 +88,8 @@ void source_offer_route(struct source *s, uint64_t birth)
 			      .second_key = s->upstream.second_key,
 			      .birth = birth};
 
+	/* Barriers go only to an upstream that has answered on the present connection. */
+	ASSERT(birth == 0 || (s->upstream.link.is_open && s->answers > 0));
 	memcpy(route.address, s->address, sizeof(route.address));
 	pthread_mutex_lock(&m->lock);
 	const bool changed = m->route.serial != route.serial;
