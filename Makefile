@@ -100,7 +100,8 @@ SLOWEST   := $(POWER) \
 	$(call cluster_tests,operations programs replication posix_nodes catchup kill members \
 	faults)
 # These tests repeat in rounds. `make check` runs a quarter of the rounds, `make check-long` all.
-LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c))
+LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c)) \
+	$(BUILD)/tests/cluster/replication/test_upgrade_stat_cached
 BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main mirrors/followers)
 BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c)))
 
@@ -234,7 +235,7 @@ unit: $(UNIT)
 
 $(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): \
 	| $(BUILD)/tests/cluster/wrong_clock.so
-$(call cluster_tests,cache cache_hunt stat_cached): | $(BUILD)/tests/cluster/no_notifications.so
+$(call cluster_tests,cache): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so
 $(call cluster_tests,late_entry): | $(BUILD)/tests/cluster/late_entry.so
 $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so

@@ -129,12 +129,8 @@ static uint32_t wanted_features(const struct fs *fs)
 	 * user keeps readahead in the background, which is much faster for large files. */
 	if (!fs->config.allow_other)
 		want |= FUSE_CAP_ASYNC_READ;
-	/* READDIRPLUS saves lookups only if the kernel caches names, which a linearizable mount
-	 * allows only with stat=cached. With that option every listing uses READDIRPLUS, and so
-	 * refreshes all cached names of the directory. */
-	if (fs->config.stat_cached)
-		want |= FUSE_CAP_READDIRPLUS;
-	else if (!fs->config.linearizable)
+	/* READDIRPLUS saves lookups only if the kernel caches the names of files. */
+	if (!fs->config.linearizable)
 		want |= FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO;
 	return want;
 }

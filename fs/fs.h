@@ -24,9 +24,6 @@ struct fs_config {
 	/* True if lookups pass a read barrier. It is also true with consistency=leased, where a
 	 * read lease lets the barrier pass without a round trip. */
 	bool linearizable;
-	/* True if the kernel caches the names of files although the mount is linearizable
-	 * (stat=cached). Calls that open or change a file then pass the read barrier. */
-	bool stat_cached;
 	bool read_only;
 	bool allow_other;
 	/* True if the kernel checks POSIX ACLs. Otherwise ACLs can be neither read nor set. */

@@ -10,7 +10,7 @@ static const char *const names[] = {
 	"consistency",  "degraded",    "timeout",     "heartbeat",     "election",   "lock_ttl",
 	"publish_idle", "max_file",    "quota",       "retain",        "rev_mark",   "inotify",
 	"acl",          "noacl",       "allow_other", "noallow_other", "allow_suid", "allow_dev",
-	"noexec",       "max_threads", "max_read",    "snapshot_rate", "stat"};
+	"noexec",       "max_threads", "max_read",    "snapshot_rate"};
 
 void inherited_add(struct inherited *in, const char *name, const char *value)
 {

@@ -84,7 +84,6 @@ static const char usage[] =
 	"  nomount               run a node without a file system\n"
 	"\n"
 	"tuning:\n"
-	"  stat=fresh|cached     cached: stat(2) of a known name may lag (fresh)\n"
 	"  timeout=T             how long an operation waits for the cluster (5s)\n"
 	"  lock_ttl=T            how long the locks of a dead node stay (10s)\n"
 	"  publish_idle=T        publish an open file after this pause (1s; 0: never)\n"
@@ -388,7 +387,6 @@ static int daemon_mount(struct daemon *d)
 		.fsname = mount_source(d),
 		.mount_options = d->mount_words,
 		.linearizable = !o->store.serial,
-		.stat_cached = o->stat_cached && !o->store.serial,
 		.read_only = o->read_only,
 		.allow_other = o->allow_other,
 		.acl = o->acl,
@@ -405,7 +403,6 @@ static int daemon_mount(struct daemon *d)
 		.ready_ctx = d,
 	};
 
-	options_warn_ignored(o);
 	options_mount_words(o, d->mount_words);
 	d->mounting_ns = clock_mono_ns();
 	int error = replace_mount(d, &config);
@@ -780,6 +777,7 @@ int main(int argc, char **argv)
 	daemon_start_helper(&d, argc, argv);
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
 		  !d.options.foreground);
+	options_warn_ignored(&d.options);
 	warn_hidden_loopback("client", d.options.client);
 	warn_hidden_loopback("metrics", d.options.metrics);
 	warn_hidden_loopback("etcd", d.options.etcd.address);

@@ -43,8 +43,8 @@ struct options {
 	/* True if the option dev was given but is ignored, because mount.fuse3 may have added
 	 * it. */
 	bool ignored_dev;
+	bool ignored_stat; /* True if the option stat= was given. */
 	bool acl;
-	bool stat_cached;
 	bool consistency_given;
 	uint32_t max_threads;
 	uint32_t lock_ttl_s;
@@ -101,7 +101,7 @@ int options_check_remount(int argc, char **argv, const struct options *running, 
  * SELinux contexts come last, escaped for libfuse.
  */
 void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX]);
-/* Logs a warning if the option suid or dev was given and has no effect. */
+/* Logs a warning if the option suid, dev or stat= was given and has no effect. */
 void options_warn_ignored(const struct options *o);
 
 #endif

@@ -220,17 +220,14 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 		return inode_file_apart(t, r);
 	/* A lookup may find a version of a file that this mount has just committed, while that
 	 * writeback still counts as in flight. The lookup must then return the writer's inode. The
-	 * case can't arise after a read barrier that a quorum has confirmed. With stat=cached,
-	 * listings and runs of stat(2) calls (scan.h) have no barrier of their own. */
-	bool waited = !rq->fs->config.stat_cached || (rq->name && rq->op.done);
-	bool settled = rq->fs->config.linearizable && waited && !rq->op.unconfirmed;
+	 * case can't arise after a read barrier that a quorum has confirmed. */
+	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
 	return inode_file(t, r, !settled);
 }
 
 static void reply_file(struct request *rq, int error)
 {
 	struct inode *n = rq->held;
-	double seconds = rq->caches_name ? ENTRY_NAME_SECONDS : entry_name_seconds(rq->fs, n);
 
 	(void)error;
 	if (rq->defers_refusal) {
@@ -238,7 +235,7 @@ static void reply_file(struct request *rq, int error)
 		stale_dir_defer(rq, n);
 		entry_reply(rq, n, &rq->attr, 0, 0);
 	} else {
-		entry_reply(rq, n, &rq->attr, seconds, entry_attr_seconds(n));
+		entry_reply(rq, n, &rq->attr, entry_name_seconds(rq->fs, n), entry_attr_seconds(n));
 	}
 }
 

@@ -55,7 +55,7 @@ struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, u
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
 			 struct stat *st);
 /* Returns how long the kernel may cache the dentry of an inode of the current tree, as opposed to
- * an old revision. With stat=cached, cached_name_bind can allow more for a file. */
+ * an old revision. */
 double entry_name_seconds(const struct fs *fs, const struct inode *n);
 /* Returns whether the kernel may have used a cached name of `n` for the call that sent `rq`. */
 bool entry_may_be_cached(const struct request *rq, const struct inode *n);

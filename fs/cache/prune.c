@@ -72,13 +72,12 @@ static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
 int prune_admit(struct request *rq, size_t count)
 {
 	struct inodes *t = &rq->fs->inodes;
-	uint64_t limit = rq->fs->config.stat_cached ? PRUNE_CACHED_BYTES : PRUNE_BYTES;
 
 	if (rq->uid && !budget_allows(&t->budget, rq->uid, 1)) {
 		prune_some(rq->fs, rq->uid, PRUNE_BATCH);
 		return -ENOMEM;
 	}
-	for (size_t left = count * PRUNE_PER_INODE; left && t->bytes > limit;) {
+	for (size_t left = count * PRUNE_PER_INODE; left && t->bytes > PRUNE_BYTES;) {
 		size_t pruned = prune_some(rq->fs, 0, left);
 		ASSERT(pruned <= left);
 		left = pruned ? left - pruned : 0;

@@ -11,8 +11,6 @@
 /* The daemon starts asking the kernel to forget unused inodes when all inodes together take more
  * memory than this. */
 #define PRUNE_BYTES (UINT64_C(128) << 20)
-/* The limit with stat=cached, where each listed file gets an inode. It fits 100,000 files. */
-#define PRUNE_CACHED_BYTES (UINT64_C(192) << 20)
 
 /* Asks the kernel to forget `n`, which stands for an outdated version of the file at `key`. The
  * caller holds a reference, but not the file's lock. Only the event thread of fs/sync/revalidate.c

@@ -59,7 +59,7 @@ bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *par
 /* Records that a reply gives the caller a name of the directory `n`. Returns whether the kernel may
  * cache that name. */
 bool stale_dir_found(const struct request *rq, struct inode *n);
-/* Returns whether the kernel may cache a name of the inode `n`. It may not while threads get
+/* Returns whether the kernel may cache a name of the directory `n`. It may not while threads get
  * ESTALE for `n`, or while a repeated call may be using it. */
 bool stale_dir_may_cache(const struct inode *n);
 /* Records that the caller gets ESTALE for a file. The kernel repeats a call only once, so that

@@ -5,7 +5,6 @@
 #include "fs/fs.h"
 #include "fs/fuse/keep_hooks.h"
 #include "fs/fuse/rewalk.h"
-#include "fs/fuse/scan.h"
 #include "fs/inode/inode.h"
 
 #include <fuse_lowlevel.h>
@@ -98,9 +97,8 @@ struct fs {
 	/* The LOOKUPs that timed out recently, indexed by thread (fs/ops/lookup.c). */
 	struct timed_out timeouts[TIMEOUTS];
 	/* The threads that got ESTALE because they reached a file through an outdated dentry
-	 * (stale_name.h, cached_name.h). */
+	 * (stale_name.h). */
 	struct rewalks walks;
-	struct scans scans;
 	/* The next three fields serve to detect calls that the kernel has checked against outdated
 	 * permissions (fs/cache/permission.c). */
 	/* The kernel has been notified of all changes up to this revision. */

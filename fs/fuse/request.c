@@ -119,19 +119,7 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 
 	if (rq->resumes)
 		return false;
-	/* With stat=cached, a LOOKUP can itself set the writer's inode apart (cached_name.h). */
-	out->may_miss_own_save = (rq->fs->config.stat_cached && !rq->by_cached_name) ||
-				 inodes_hide_changes(&rq->fs->inodes);
-	/* A call through a name that the kernel has cached sent no LOOKUP. So it waits for the
-	 * file's stored but invisible changes (held saves), as that LOOKUP would have. */
-	int named = rq->by_cached_name && n->kind == INODE_FILE
-			    ? mvcc_key_of(rq->fs->mvcc, n->ino, out->key)
-			    : -ENOENT;
-	if (named >= 0) {
-		out->ino = 0;
-		out->key_size = (size_t)named;
-		return true;
-	}
+	out->may_miss_own_save = inodes_hide_changes(&rq->fs->inodes);
 	/* Another machine may hold a file with the name of a new one, under another number. */
 	out->ino = n && n->kind == INODE_FILE && n->file.version ? n->ino : 0;
 	out->key_size = 0;
@@ -221,7 +209,7 @@ bool request_may_be_behind(const struct request *rq)
 {
 	struct inode *n = rq->inode;
 
-	if (rq->uid == 0 || rq->by_cached_name)
+	if (rq->uid == 0)
 		return !request_has_looked(rq);
 	pthread_mutex_lock(&n->file.lock);
 	bool held = n->open.handles && n->file.version;

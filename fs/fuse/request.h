@@ -67,12 +67,6 @@ struct request {
 	bool defers_refusal;
 	/* The monotonic time at which dentry_inval_await stops waiting. */
 	int64_t awaits_until_ns;
-	/* True if the kernel may cache the name of the file that this LOOKUP has found
-	 * (cached_name.h). */
-	bool caches_name;
-	/* True if the kernel used a cached name and sent no LOOKUP, so that this request must pass
-	 * the read barrier instead (cached_name.h). */
-	bool by_cached_name;
 	uint64_t number; /* The inode number that ino_alloc_take has allocated. */
 	request_step *number_taken;
 	/* The arguments of a lock request. The request frees them when it ends. */
@@ -130,8 +124,7 @@ void request_read(struct request *rq, request_step *next);
 /* Returns how long ago the request arrived from the kernel. */
 int64_t request_age_ns(const struct request *rq);
 /* Returns whether each LOOKUP on this mount passes a read barrier with a quorum. The rest of the
- * same system call then needs no other barrier. With stat=cached, a call that sends no LOOKUP
- * passes that barrier in cached_name_check. */
+ * same system call then needs no other barrier. */
 bool request_has_looked(const struct request *rq);
 /* Returns whether a call that changes the file rq->inode needs its own read barrier, because the
  * call may have sent no LOOKUP. For example, a user can reach an open file without a LOOKUP,

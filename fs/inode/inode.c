@@ -501,7 +501,6 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
 	     n = LIST_NEXT(n, chain)) {
 		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->version.apart &&
-			      (!n->bound.retired || n->open.writers || n->writeback.in_flight) &&
 			      (n->file.version == version || (mine && n->writeback.in_flight));
 		if (stands && (!best || n->open.writers > best->open.writers))
 			best = n;
@@ -813,7 +812,7 @@ bool inodes_hide_changes(struct inodes *t)
 {
 	pthread_mutex_lock(&t->lock);
 	const struct inode *n = LIST_FIRST(&t->changed);
-	while (n && !n->version.apart && !n->bound.retired)
+	while (n && !n->version.apart)
 		n = LIST_NEXT(n, changed);
 	pthread_mutex_unlock(&t->lock);
 	return n != NULL;

@@ -47,22 +47,6 @@ struct cached_permissions {
 	int64_t changed_ns;
 };
 
-/* The one name of a file that the kernel may cache with stat=cached (fs/cache/cached_name.h).
- * file.lock guards all but reads of atomics. */
-struct bound_name {
-	/* A revision at which the file had only this name, or 0 if no name was ever cached. */
-	_Atomic uint64_t revision;
-	/* The directory that contains the cached name, given by its inode's serial `number`. */
-	uint64_t parent;
-	/* A hash of the directory and the name under which the kernel has the dentry now. */
-	uint32_t dentry;
-	/* True if this mount has removed the name, so that the kernel has no dentry for it. */
-	bool removed;
-	/* True if the inode's cached name is outdated. Lookups then get a new inode for the file,
-	 * unless this inode is still being written. */
-	atomic_bool retired;
-};
-
 /* The state of the shared mappings of a file (mapping.h, mapping_claim.h). */
 struct mapping {
 	uint64_t writebacks; /* This counts the kernel's writes of mapped pages. */
@@ -370,7 +354,6 @@ struct inode {
 	struct inode_version version;
 	struct inode_pages pages;
 	struct mapping mapping;
-	struct bound_name bound;
 	/* Links the list of dirty files. le_prev is NULL while the inode is not in that list. The
 	 * table's lock guards it. */
 	LIST_ENTRY(inode) changed;

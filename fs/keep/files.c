@@ -149,11 +149,9 @@ static void file_fields(struct fields *c, struct inode *n)
 	FIELD(c, n->mapping.writebacks);
 	FIELD(c, n->mapping.shared_memory);
 	FIELD(c, mapping_wrote);
-	FIELD(c, n->bound.revision);
-	FIELD(c, n->bound.parent);
-	FIELD(c, n->bound.dentry);
-	FIELD(c, n->bound.removed);
-	FIELD(c, n->bound.retired);
+	/* Version 0.4.0 has five fields for stat=cached here. */
+	for (int i = 0; i < 5; i++)
+		FIELD(c, (uint64_t){0});
 	if (n->recorded & RECORDED_FINAL)
 		changes_fields(c, n);
 	if (c->decodes)

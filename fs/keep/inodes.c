@@ -121,7 +121,7 @@ void kept_looked_up(struct fs *fs, struct inode *n)
 {
 	if (has_file(n)) {
 		pthread_mutex_lock(&n->file.lock);
-		if (!(n->recorded & RECORDED_FILE) || fs->config.stat_cached)
+		if (!(n->recorded & RECORDED_FILE))
 			kept_file_changed(fs, n);
 		pthread_mutex_unlock(&n->file.lock);
 	}

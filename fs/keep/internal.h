@@ -64,7 +64,8 @@ struct keep {
 	struct writer init;    /* The kernel's INIT request. */
 	struct writer options; /* The options in which two daemons must agree, as text. */
 	bool inherits;
-	bool owns; /* True while the keeper holds the mount for this daemon. */
+	bool had_stat_cached; /* True if the earlier daemon ran with stat=cached. */
+	bool owns;            /* True while the keeper holds the mount for this daemon. */
 	/* True if no command of the earlier daemon can still take effect, and this node has applied
 	 * all that did. */
 	bool settled;
@@ -106,6 +107,11 @@ bool kept_history_went_back(const struct fs *fs);
 bool kept_history_is_reached(const struct fs *fs);
 /* Returns whether the store has the same history. Call it once that history is reached. */
 bool kept_history_is_same(const struct fs *fs);
+
+/* --- stat_cached.c --- */
+
+/* Waits until the kernel caches no name of a file, and keeps the lock lease alive meanwhile. */
+void kept_await_cached_names(struct fs *fs);
 
 /* --- inodes.c, files.c and rewalks.c. The hooks are described in keep_hooks.h. --- */
 

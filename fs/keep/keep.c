@@ -58,14 +58,25 @@ bool kept_get(struct fs *fs, enum kept_kind kind, uint32_t index, struct fields 
 	return record.size > 0;
 }
 
-/* Describes the options that the kernel got with the mount, or that its caches depend on. */
-static void describe_options(struct fs *fs, struct writer *out)
+/* Describes the options that the kernel got with the mount, or that its caches depend on. Only
+ * version 0.4.0 has recorded `stat_cached` as true. */
+static void describe_options(struct fs *fs, bool stat_cached, struct writer *out)
 {
 	const struct fs_config *c = &fs->config;
 
 	writer_line(out, "%s %s %d %d %d %d %d %d %d %c %u", c->fsname, c->mount_options,
-		    c->linearizable, c->stat_cached, c->read_only, c->allow_other, c->acl,
-		    c->inotify, store_mirror(fs->store) != NULL, c->rev_mark, c->max_read);
+		    c->linearizable, stat_cached, c->read_only, c->allow_other, c->acl, c->inotify,
+		    store_mirror(fs->store) != NULL, c->rev_mark, c->max_read);
+}
+
+static bool has_stat_cached(struct fs *fs, struct span options)
+{
+	struct writer with = {0};
+
+	describe_options(fs, true, &with);
+	bool same = span_equal(options, (struct span){with.data, with.size});
+	writer_free(&with);
+	return same;
 }
 
 static void mount_fields(struct fields *c, struct keep *k, struct span *options)
@@ -233,7 +244,9 @@ static const char *obstacle_of(struct fs *fs)
 	if (error || !options.size || !reader_done(&c.in) || k->state->attempts >= ATTEMPTS_MAX ||
 	    k->state->alive_ns < 0 || k->state->alive_ns > clock_mono_ns())
 		return DAMAGED;
-	if (!span_equal(options, (struct span){k->options.data, k->options.size}))
+	k->had_stat_cached = has_stat_cached(fs, options);
+	if (!k->had_stat_cached &&
+	    !span_equal(options, (struct span){k->options.data, k->options.size}))
 		return "it has other options";
 	if ((k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc)) ||
 	    kept_history_went_back(fs))
@@ -285,7 +298,7 @@ int keep_open(struct fs *fs, struct error *why)
 
 	pthread_mutex_init(&k->streams_lock, NULL);
 	pthread_mutex_init(&k->slots_lock, NULL);
-	describe_options(fs, &k->options);
+	describe_options(fs, false, &k->options);
 	if (keeper_ask(fs->settings->data, &k->mount)) {
 		const char *obstacle = obstacle_of(fs);
 		int error = obstacle ? 0 : await_store(fs);
@@ -339,10 +352,22 @@ static void begin_recording(struct fs *fs)
 	fs->inodes.observer = kept_inode_observer;
 }
 
+static void record_mount(struct fs *fs)
+{
+	struct keep *k = fs->keep;
+	struct fields c;
+
+	fields_encode(&c);
+	mount_fields(&c, k, &(struct span){k->options.data, k->options.size});
+	kept_put(fs, KEPT_MOUNT, 0, &c);
+}
+
 static int take_over(struct fs *fs)
 {
 	struct keep *k = fs->keep;
 
+	if (k->had_stat_cached)
+		kept_await_cached_names(fs);
 	k->state->attempts++;
 	k->resumed_ns = clock_mono_ns();
 	k->gap_ns = k->resumed_ns - k->state->alive_ns;
@@ -359,6 +384,7 @@ static int take_over(struct fs *fs)
 	k->state->stopped = 0;
 	k->state->alive_ns = clock_mono_ns();
 	begin_recording(fs);
+	record_mount(fs);
 	/* A writer must be recorded as failed before its file is recorded as clean. */
 	kept_handles_record(fs);
 	kept_inodes_record(fs, false);
@@ -376,12 +402,9 @@ int keep_start(struct fs *fs, struct error *why)
 				   .device = fs->device,
 				   .fuse_fd = fuse_session_fd(fs->session),
 				   .memory_fd = k->mount.memory_fd};
-	struct fields c;
 
 	if (!k->inherits) {
-		fields_encode(&c);
-		mount_fields(&c, k, &(struct span){k->options.data, k->options.size});
-		kept_put(fs, KEPT_MOUNT, 0, &c);
+		record_mount(fs);
 		begin_recording(fs);
 	}
 	snprintf(m.mountpoint, sizeof(m.mountpoint), "%s", fs->config.mountpoint);

@@ -1,7 +1,6 @@
 /* attr.c: GETATTR, SETATTR, READLINK and STATFS. */
 #include "fs/ops/ops.h"
 
-#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -48,7 +47,6 @@ static int stat_dir(struct request *rq, struct stat *st)
 	}
 	if (!error) {
 		permission_shown(rq->fs, n, &r);
-		cached_name_dir_shown(rq, &r);
 		entry_stat_dir(n, &r, st);
 	}
 	record_done(&r);
@@ -65,11 +63,6 @@ static void stat_file(struct inode *n, struct stat *st)
 static void getattr_file(struct request *rq, int error)
 {
 	(void)error;
-	/* A deleted file that the kernel may still reach by a cached name reports one link. With a
-	 * link count of 0, the kernel would refuse link(2) itself, and the daemon could not make it
-	 * look the name up again. */
-	if (rq->attr.st_nlink == 0 && cached_name_may_remain(rq->inode))
-		rq->attr.st_nlink = 1;
 	/* With O_DIRECT handles the kernel must not cache attributes, so that each read sees
 	 * whether the file has grown. */
 	if (rq->inode->open.direct_handles)

@@ -2,7 +2,6 @@
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
-#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
@@ -153,8 +152,7 @@ static size_t add_plus_entry(struct request *rq, char *at, size_t left, const ch
 	    !(S_ISDIR(r.mode) && is_known_elsewhere(rq, name, r.ino))) {
 		n = entry_live(rq, name, &r, &e.attr);
 		permission_follow_since(fs, n, revision);
-		double seconds = cached_name_bind(rq, name, &n) ? ENTRY_NAME_SECONDS
-								: entry_name_seconds(fs, n);
+		double seconds = entry_name_seconds(fs, n);
 		/* An inode that the kernel already caches is listed without attributes, because new
 		 * attributes would make the kernel forget the inode's cached ACL. */
 		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_listed_file(n, &e.attr))) {
@@ -204,11 +202,6 @@ static void readdir_now(struct request *rq, int error)
 	pthread_mutex_lock(&d->lock);
 	if (!error && (rq->offset == 0 || !d->filled))
 		error = directory_fill(rq->fs, d);
-	/* A listing includes the files' attributes only if the caller may search the directory, as
-	 * a LOOKUP would require. */
-	if (rq->fs->config.stat_cached && rq->inode->kind == INODE_DIR &&
-	    permission_check_found(rq, rq->inode) != 0)
-		rq->names_only = true;
 	if (!error)
 		error = directory_read(rq->fs, d, rq->offset, add_entry, &a);
 	pthread_mutex_unlock(&d->lock);
@@ -245,7 +238,9 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	rq->size = size;
 	rq->offset = offset;
 	rq->flags = plus;
-	rq->names_only = plus && prune_admit(rq, size / PLUS_ENTRY_MIN) != 0;
+	/* A linearizable mount gets READDIRPLUS only if version 0.4.0 made it with stat=cached. */
+	rq->names_only =
+		plus && (fs->config.linearizable || prune_admit(rq, size / PLUS_ENTRY_MIN) != 0);
 	pthread_mutex_lock(&d->lock);
 	bool again = offset == 0 && d->filled, begins = offset == 0 || !d->filled;
 	bool seeks = offset != 0 && !directory_is_near(d, offset);

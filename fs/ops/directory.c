@@ -122,7 +122,7 @@ static void revalidate_now(struct request *rq, int error)
 void directory_revalidate(struct request *rq, request_step *next)
 {
 	rq->then = next;
-	if (rq->inode == &rq->fs->inodes.root && !rq->fs->config.stat_cached)
+	if (rq->inode == &rq->fs->inodes.root)
 		next(rq, 0);
 	else if (rq->fs->config.linearizable)
 		request_read(rq, revalidate_now);

@@ -2,7 +2,6 @@
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
-#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
@@ -113,54 +112,6 @@ static bool may_name_a_time(const struct request *rq)
 	return path_parse_unreserved(rq->name, rq->fs->config.rev_mark, 0).shape != PATH_PLAIN;
 }
 
-/* Returns whether the kernel has a cached name for `n`. A LOOKUP then comes from a call that must
- * not rely on cached names, such as an open(2) with O_EXCL. */
-static bool has_cached_name(const struct request *rq, const struct inode *n)
-{
-	return n->dentry.named_ns &&
-	       rq->arrived_ns - n->dentry.named_ns < (int64_t)(ENTRY_NAME_SECONDS * 1e9);
-}
-
-/* With stat=cached, decides whether the kernel may cache the name that a LOOKUP has found after its
- * read barrier. *found is NULL if the LOOKUP has failed. */
-static void lookup_bind(struct request *rq, struct inode **found)
-{
-	rq->caches_name = *found && cached_name_bind(rq, rq->name, found);
-	if (!*found || (rq->caches_name && has_cached_name(rq, *found)))
-		scan_end(&rq->fs->scans, rq->pid);
-	else if (rq->caches_name)
-		scan_note_file(&rq->fs->scans, rq->pid, rq->arrived_ns);
-}
-
-/* Answers a LOOKUP without a read barrier if its thread is calling stat(2) on file after file
- * (scan.h), and returns whether it did. This applies only to a file whose name the kernel may
- * cache, because an open or a change of such a file passes a barrier of its own. Mounts with
- * lease-based reads skip no barrier, because theirs are cheap. */
-static bool lookup_in_scan(struct request *rq)
-{
-	struct fs *fs = rq->fs;
-	struct inode *n = NULL;
-	struct record r = {0};
-
-	if (!fs->config.stat_cached || fs->settings->leased ||
-	    !scan_shares_barrier(&fs->scans, rq->pid, rq->arrived_ns) ||
-	    cached_name_is_rewalk(rq) || store_readable(fs->store) != 0)
-		return false;
-	bool found = !stale_dir_is_possible(rq, rq->inode) && find_name(rq, &r, &n) == 0 &&
-		     permission_check_found(rq, rq->inode) == 0;
-	if (found && !n && S_ISREG(r.mode))
-		n = entry_live(rq, rq->name, &r, &rq->attr);
-	record_done(&r);
-	if (found && n && !has_cached_name(rq, n) && cached_name_bind(rq, rq->name, &n)) {
-		rq->caches_name = true;
-		entry_reply_live(rq, n);
-		return true;
-	}
-	if (n)
-		inode_forget(&fs->inodes, n, 1);
-	return false;
-}
-
 static void lookup_live(struct request *rq, int error);
 
 static void lookup_now(struct request *rq, int error)
@@ -189,22 +140,15 @@ static void lookup_now(struct request *rq, int error)
 		there = entry_live(rq, rq->name, &r, &rq->attr);
 		permission_follow_since(rq->fs, there, revision);
 	}
-	if (rq->fs->config.stat_cached && !rq->defers_refusal)
-		lookup_bind(rq, &there);
 	if (error == -ENOENT && may_name_a_time(rq)) {
 		record_done(&r);
 		offload(rq, lookup_revision);
 		return;
 	}
-	/* The LOOKUP of a path's last name normally ends the kernel's retry of a call after ESTALE.
-	 * With stat=cached, the retry lasts until the OPEN (cached_name_check). */
-	if (error ? error != -ESTALE
-		  : there->kind != INODE_DIR && there->type != S_IFLNK &&
-			    !rq->fs->config.stat_cached)
+	/* The LOOKUP of a path's last name ends the kernel's retry of a call after ESTALE. */
+	if (error ? error != -ESTALE : there->kind != INODE_DIR && there->type != S_IFLNK)
 		stale_dir_end_walk(rq);
-	if (error && rq->fs->config.stat_cached)
-		cached_name_lookup_failed(rq, error);
-	else if (error && error != -ESTALE)
+	if (error && error != -ESTALE)
 		rewalk_end(&rq->fs->walks, rq->pid);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
@@ -271,8 +215,6 @@ static void lookup_in_live(struct request *rq)
 
 	switch (p.shape) {
 	case PATH_PLAIN:
-		if (lookup_in_scan(rq))
-			break;
 		if (!call_has_timed_out(rq))
 			request_read(rq, lookup_live);
 		else if (!answer_known_dir(rq))

@@ -3,7 +3,6 @@
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
-#include "fs/cache/cached_name.h"
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
@@ -274,10 +273,8 @@ static void name_changed(struct request *rq, uint64_t ino)
 
 static void unlink_done(struct request *rq, int error)
 {
-	if (!error && rq->number) {
-		cached_name_moved(rq, rq->number, rq->inode, rq->name, NULL, NULL);
+	if (!error && rq->number)
 		name_changed(rq, rq->number);
-	}
 	request_reply(rq, error);
 }
 
@@ -366,9 +363,6 @@ static void unlink_check_created(struct request *rq, int error)
 
 static void unlink_begin(struct request *rq, int error)
 {
-	/* With stat=cached, no LOOKUP may have checked the directories above. */
-	if (!error && rq->fs->config.stat_cached)
-		error = permission_check_dir(rq, rq->inode, 0);
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -398,7 +392,7 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	if (error)
 		request_reply(rq, error);
 	else
-		check_dirs(rq, !rq->fs->config.stat_cached, unlink_begin);
+		check_dirs(rq, true, unlink_begin);
 }
 
 /* --- renaming --- */
@@ -455,11 +449,8 @@ static void rename_done(struct request *rq, int error)
 		return;
 	}
 	uint64_t moved = entry_ino(fs, rq->inode2, rq->name2);
-	const struct inode *exchanged_to = rq->flags & RENAME_EXCHANGE ? rq->inode : NULL;
-	cached_name_moved(rq, rq->number, rq->inode2, rq->name2, exchanged_to, rq->name);
-	cached_name_moved(rq, moved, rq->inode, rq->name, rq->inode2, rq->name2);
 	dentry_moved(fs, moved, rq->inode2, rq->name2);
-	if (exchanged_to)
+	if (rq->flags & RENAME_EXCHANGE)
 		dentry_moved(fs, rq->number, rq->inode, rq->name);
 	name_changed(rq, moved);
 	if (rq->number)
@@ -618,7 +609,7 @@ static bool replaces_created(struct request *rq)
 /* Returns whether the kernel may have taken the source of the rename from its cache. */
 static bool source_may_be_cached(const struct request *rq)
 {
-	return rq->fs->config.stat_cached || (rq->held && rq->held->kind == INODE_DIR);
+	return rq->held && rq->held->kind == INODE_DIR;
 }
 
 static void rename_begin(struct request *rq, int error)

@@ -3,7 +3,6 @@
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
-#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -170,7 +169,7 @@ static bool may_lack_lookup(struct request *rq)
 	struct inode *n = rq->inode;
 	pid_t thread = atomic_exchange(&n->dentry.looked_up_by, 0);
 
-	return n->open.writers || (!rq->by_cached_name && (thread == 0 || thread != rq->pid));
+	return n->open.writers || thread == 0 || thread != rq->pid;
 }
 
 /* Opens a file of the current tree. On a linearizable mount, the same call has passed a read
@@ -233,8 +232,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		/* On a serial mount, open_newest brings the inode up to date. */
 		if (fs->config.linearizable)
 			revalidate_catch_up(fs, rq->inode);
-		if (!cached_name_check(rq, CACHED_NAME_OPEN, open_named))
-			open_named(rq, 0);
+		open_named(rq, stale_name_check_inherited(rq));
 		break;
 	default:
 		request_reply(rq, -EISDIR);

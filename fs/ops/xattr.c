@@ -1,7 +1,6 @@
 /* xattr.c: GETXATTR, LISTXATTR, SETXATTR and REMOVEXATTR, including POSIX ACLs. */
 #include "fs/ops/ops.h"
 
-#include "fs/cache/cached_name.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/stale_dir.h"
 #include "fs/fuse/caller.h"
@@ -180,17 +179,6 @@ static void get_value(struct request *rq, int error)
 		reply_from_record(rq, reply_value);
 }
 
-static void get_live_value(struct request *rq, int error)
-{
-	if (!error && strncmp(rq->name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
-		held_save_await_closed(rq, get_value);
-	else
-		get_value(rq, error);
-}
-
-/* With stat=cached, the kernel may reach the file through an outdated name. For a user.* attribute,
- * that name is checked as for an open, because the value is protected like the file's content. An
- * ACL is as public as the mode, and may be equally out of date. */
 void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
 	struct fs *fs = fs_of(req);
@@ -208,8 +196,10 @@ void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 	rq->size = size;
 	if (rq->inode->kind == INODE_PAST && !is_acl(name))
 		past_enter(rq, get_value);
-	else if (is_acl(name) || !cached_name_check(rq, CACHED_NAME_ATTRIBUTES, get_live_value))
-		get_live_value(rq, 0);
+	else if (strncmp(name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
+		held_save_await_closed(rq, get_value);
+	else
+		get_value(rq, 0);
 }
 
 static int gather_name(void *ctx, struct span name, struct span value)

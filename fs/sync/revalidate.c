@@ -129,12 +129,8 @@ void revalidate_catch_up(struct fs *fs, struct inode *n)
 		return;
 	pthread_mutex_lock(&n->file.lock);
 	if (n->version.superseded && !n->open.handles && !n->writeback.in_flight &&
-	    !n->writeback.marked && clock_mono_ns() - n->version.superseded_ns > CATCH_UP_NS) {
-		/* With stat=cached, the kernel may have cached a name for this inode. Later lookups
-		 * of that name must return a new inode for the file's new version. */
-		n->bound.retired = n->bound.revision != 0;
+	    !n->writeback.marked && clock_mono_ns() - n->version.superseded_ns > CATCH_UP_NS)
 		advance_inode(fs, n);
-	}
 	pthread_mutex_unlock(&n->file.lock);
 }
 

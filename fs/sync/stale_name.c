@@ -3,7 +3,6 @@
 #include "fs/sync/stale_name.h"
 
 #include "base/clock.h"
-#include "fs/cache/cached_name.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/stale_dir.h"
 #include "fs/fuse/handle.h"
@@ -21,7 +20,7 @@
 /* Returns whether the kernel may have reached the file through a cached name. */
 static bool stale_name_is_cached(const struct request *rq)
 {
-	return !rq->fs->config.linearizable && entry_may_be_cached(rq, rq->inode);
+	return rq->inode->kind == INODE_FILE && entry_may_be_cached(rq, rq->inode);
 }
 
 /* Returns whether the file at `key` has only moved along with its directory, and the caller has not
@@ -101,6 +100,17 @@ int stale_name_check_open(const struct request *rq, bool writes)
 	return stale_name_refuse(rq, stale);
 }
 
+int stale_name_check_inherited(const struct request *rq)
+{
+	const struct inode_dentry *d = &rq->inode->dentry;
+
+	if (!rq->fs->config.linearizable || !stale_name_is_cached(rq))
+		return 0;
+	/* FUSE reports thread 0 for all callers outside the daemon's PID namespace. */
+	bool looked_up = rq->pid ? d->looked_up_by == rq->pid : d->looked_up_ns > d->named_ns;
+	return stale_name_refuse(rq, !looked_up);
+}
+
 static void stale_name_checked(struct request *rq, int error)
 {
 	rq->after(rq, error ? error : stale_name_check_open(rq, true));
@@ -108,8 +118,6 @@ static void stale_name_checked(struct request *rq, int error)
 
 void stale_name_check(struct request *rq, request_step *next)
 {
-	if (cached_name_check(rq, CACHED_NAME_PATH, next))
-		return;
 	rq->after = next;
 	if (stale_name_is_cached(rq))
 		request_barrier(rq, stale_name_checked);
@@ -140,9 +148,6 @@ static bool stale_name_is_writer(const struct request *rq)
 
 void stale_name_check_attributes(struct request *rq, request_step *next)
 {
-	if (rq->fs->config.stat_cached && !stale_name_is_writer(rq) &&
-	    cached_name_check(rq, CACHED_NAME_ATTRIBUTES, next))
-		return;
 	rq->after = next;
 	if (stale_name_is_cached(rq) && !stale_name_is_writer(rq))
 		request_barrier(rq, stale_name_attributes_checked);

@@ -4,8 +4,7 @@
  * The kernel caches the names of files on a serial mount. A call such as chmod(2) can therefore
  * arrive for a file that another machine has replaced, moved or deleted. Such a call passes a read
  * barrier, and gets ESTALE if the name may be stale. The kernel then walks the path again and
- * repeats the call (rewalk.h). With stat=cached, the checks are those of cached_name.h. Any
- * thread may call these functions. */
+ * repeats the call (rewalk.h). Any thread may call these functions. */
 #ifndef TALLY_FS_SYNC_STALE_NAME_H
 #define TALLY_FS_SYNC_STALE_NAME_H
 
@@ -23,6 +22,10 @@ void stale_name_check_attributes(struct request *rq, request_step *next);
 /* Checks whether an OPEN reached rq->inode through an outdated dentry, with consistency=serial. It
  * uses this node's state, without a read barrier. Returns 0 or -ESTALE. */
 int stale_name_check_open(const struct request *rq, bool writes);
+/* Returns -ESTALE if an OPEN on a linearizable mount may have come through a cached name, and
+ * otherwise 0. Only a mount that was just taken over from version 0.4.0 with stat=cached has such
+ * calls (fs/keep/stat_cached.c). */
+int stale_name_check_inherited(const struct request *rq);
 
 /* Records that this mount renamed or unlinked file `ino` in `revision`. The kernel's dentry is then
  * already correct. */

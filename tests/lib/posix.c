@@ -325,8 +325,3 @@ int posix_run(const struct posix_rule *rules, size_t count)
 	note("%u checks", checks);
 	return failed_tests;
 }
-
-int posix_run_cached(const struct posix_rule *rules, size_t count)
-{
-	return run_on(rules, count, "stat=cached", "stat=cached,");
-}

@@ -24,8 +24,6 @@ struct posix_rule {
 
 /* Runs each rule as a test, on a single node of each consistency. Returns main's exit status. */
 int posix_run(const struct posix_rule *rules, size_t count);
-/* Like posix_run, on a single node with stat=cached. */
-int posix_run_cached(const struct posix_rule *rules, size_t count);
 /* Returns the cluster, for rules that need more than their directory. */
 struct cluster *posix_cluster(void);
 bool posix_is_serial(void);

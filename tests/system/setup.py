@@ -86,7 +86,7 @@ def a_killed_init_is_finished_by_the_next():
 
 def init_makes_the_files_the_first_revision():
     out = n[1].run("tallyctl init /etc/shared "
-                   "-o retain=3d,timeout=30s,metrics=10.0.0.1:7702,stat=fresh,snapshot_rate=64M,"
+                   "-o retain=3d,timeout=30s,metrics=10.0.0.1:7702,degraded=fail,snapshot_rate=64M,"
                    "etcd=10.0.0.1,etcd_tls=off,etcd_root=/etc/shared/keys")
     assert len(out.split("\ntallyctl join ")[1]) == 48 and "/etc/shared.local" in out, out
     n[1].prints("stat -c %a /etc/shared/conf/a /etc/tallyfs/shared.key; "
@@ -147,7 +147,7 @@ def neither_the_token_nor_the_traffic_gives_the_key_later():
     n[2].prints("cat /etc/shared/conf/a /etc/shared.local/b", "one\nmine")
     options = n[2].run("cat /etc/tallyfs/shared.conf")
     assert all(option in options
-               for option in ("retain=3d", "stat=fresh", "snapshot_rate=64M")), options
+               for option in ("retain=3d", "degraded=fail", "snapshot_rate=64M")), options
     assert "metrics" not in options and "etcd" not in options, options
     key = n[1].file("/etc/tallyfs/shared.key").read_bytes().strip()
     assert n[2].file("/etc/tallyfs/shared.key").read_bytes().strip() == key

@@ -12,14 +12,13 @@ _tallyfs() {
 		compopt -o nospace 2>/dev/null
 		case $option in
 		consistency=*) how=(-W 'linearizable leased serial') ;;
-		stat=*) how=(-W 'fresh cached') ;;
 		degraded=*) how=(-W 'fail serial') ;;
 		secret=*) how=(-f) ;;
 		etcd_tls=*) how=(-d -W off) ;;
 		*=*) how=(-W '') ;;
 		*) how=(-W 'consistency= degraded= name= cluster= mirror= listen= client= metrics=
 			secret= timeout= heartbeat= election= lock_ttl= publish_idle= max_file=
-			quota= retain= rev_mark= inotify snapshot_rate= stat= existing nomount
+			quota= retain= rev_mark= inotify snapshot_rate= existing nomount
 			ro rw remount allow_other allow_suid allow_dev acl noacl auto_unmount
 			keep_mount= noallow_other context= fscontext= defcontext= rootcontext=
 			etcd= etcd_tls= etcd_root= fsname= max_threads= max_read=') ;;

@@ -19,6 +19,14 @@ static bool paths_match(const char *data, const char *mountpoint, const char *pa
 	       (realpath(data, real) && strcmp(path, real) == 0);
 }
 
+static void read_options(const char *list, struct node_config *c)
+{
+	char value[PATH_MAX];
+
+	option_list_get(list, "secret", c->secret);
+	c->has_stat |= option_list_get(list, "stat", value);
+}
+
 static bool service_matches(const struct service_conf *c, const void *path)
 {
 	return paths_match(c->data, c->mountpoint, path);
@@ -42,7 +50,7 @@ static bool find_service(const char *path, struct node_config *out)
 	if (service_manager_runs())
 		snprintf(out->unmount, sizeof(out->unmount), "systemctl stop tallyfs-keeper@%s",
 			 c.instance);
-	option_list_get(c.options, "secret", out->secret);
+	read_options(c.options, out);
 	return true;
 }
 
@@ -58,7 +66,7 @@ static bool find_fstab_line(const char *path, struct node_config *out)
 		snprintf(out->data, sizeof(out->data), "%s", m->mnt_fsname);
 		snprintf(out->mountpoint, sizeof(out->mountpoint), "%s", m->mnt_dir);
 		snprintf(out->start, sizeof(out->start), "mount %s", m->mnt_dir);
-		option_list_get(m->mnt_opts, "secret", out->secret);
+		read_options(m->mnt_opts, out);
 		found = paths_match(out->data, out->mountpoint, path);
 	}
 	if (f)
@@ -74,7 +82,7 @@ bool node_config_find(const char *path, struct node_config *out)
 	return false;
 }
 
-/* Takes the key file from the daemon's arguments. A relative path there can't be resolved. */
+/* Reads the options in the daemon's arguments. A relative path of the key can't be resolved. */
 static void read_arguments(pid_t pid, struct node_config *c)
 {
 	char file[64], *argument = NULL;
@@ -85,8 +93,7 @@ static void read_arguments(pid_t pid, struct node_config *c)
 	if (!f)
 		return;
 	while (getdelim(&argument, &size, '\0', f) > 0)
-		option_list_get(argument + (strncmp(argument, "-o", 2) == 0 ? 2 : 0), "secret",
-				c->secret);
+		read_options(argument + (strncmp(argument, "-o", 2) == 0 ? 2 : 0), c);
 	if (c->secret[0] != '/')
 		c->secret[0] = '\0';
 	free(argument);

@@ -12,6 +12,7 @@ struct node_config {
 	char mountpoint[PATH_MAX];
 	bool mounted;              /* True if the mount table shows the mount, which may be dead. */
 	bool mirror;               /* True if the data directory is that of a mirror. */
+	bool has_stat;             /* True if the mount options include stat=. */
 	char secret[PATH_MAX];     /* The path of the key file. */
 	char start[PATH_MAX + 32]; /* The command that starts the node. */
 	char unmount[PATH_MAX + 32]; /* The command that ends the mount, also without a daemon. */

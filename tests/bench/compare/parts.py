@@ -35,12 +35,6 @@ def make_tree(top):
     return 1 + sum(1 for _ in top.rglob("*"))
 
 
-def make_flat(top, count):
-    top.mkdir()
-    for i in range(count):
-        (top / f"file{i:06}").touch()
-
-
 def load_prepare(work, clusters):
     """Gives each cluster the files of the load generator, and reads them into the kernel."""
     run(MOUNT_LOAD, work, "read", 64, 0)
@@ -79,59 +73,14 @@ def walks(work):
     cases = [("ls -lR", "ls -lR tree"),
              ("find -mtime", "find tree -name .git -prune -o -mtime -1 -print"),
              ("git status", "git -C tree status")]
-    with old_and_new("stat=cached") as sides:
+    with old_and_new() as sides:
         for cluster in sides.values():
             cluster.publish(work / "tree", "tree")
             # The first git status rewrites the index, because all inode numbers are new.
             timed("git -C tree status", cluster.follower().mount)
         for name, script in cases:
-            Pairs(f"{name}, stat=cached", sides, lambda cluster, _:
+            Pairs(name, sides, lambda cluster, _:
                   counted(cluster.follower(), script, entries)).expect_speedup(AS_FAST)
-
-
-def distance(work):
-    """Lists a directory for the first time, with a round trip of 20 ms between all nodes."""
-    count = scaled(200)
-    make_flat(work / "flat", count)
-
-    def measure(cluster, turn):
-        cluster.publish(work / "flat", f"flat{turn}")
-        return counted(cluster.follower(), f"ls -l flat{turn}", count)
-
-    with old_and_new("stat=cached", round_trip_ms=20) as sides:
-        Pairs(f"ls -l of {count} files at 20 ms, stat=cached", sides, measure) \
-            .expect_speedup(AS_FAST)
-
-
-def leased(work):
-    """Opens, reads and closes files on a leased and on a serial mount of the new build."""
-    with Cluster(BUILD, "consistency=serial") as serial, \
-            Cluster(BUILD, "consistency=leased", "stat=cached") as cached:
-        wait_for("a read lease", lambda: cached.follower().status().get("read_lease") == "held")
-        load_prepare(work, (serial, cached))
-        for clients in 1, 64:
-            ratio = ratio_of_rates({"serial": serial, "leased": cached},
-                                   lambda cluster: load_rate(cluster, "read", clients),
-                                   PAIRS * SHORT_TURNS)
-            verdict(f"leased reads, stat=cached, clients={clients}: against serial", ratio,
-                    ">= 0.9")
-
-
-def listing(work):
-    """Lists a huge directory on the local disk, and on a follower that has just started."""
-    count = scaled(100_000)
-    make_flat(work / "many", count)
-
-    def measure(cluster, _):
-        if not cluster:
-            return timed("ls -l many", work)
-        cluster.follower().restart()
-        return counted(cluster.follower(), "ls -l many", count)
-
-    with Cluster(BUILD, "stat=cached", "noacl", "timeout=60s") as new:
-        new.publish(work / "many", "many")
-        Pairs(f"ls -l of {count} files, stat=cached,noacl", {"local": None, "new": new}, measure) \
-            .expect_ratio("seconds", "<= 1.5")
 
 
 def large(work):
@@ -320,5 +269,4 @@ def kept(work):
 
 
 PARTS = {part.__name__: part for part in
-         (trees, walks, distance, leased, listing, large, join, lock, memory, defaults, restart,
-          kept, *SCALE_PARTS)}
+         (trees, walks, large, join, lock, memory, defaults, restart, kept, *SCALE_PARTS)}

@@ -106,6 +106,14 @@ static void a_check_that_is_skipped_is_named_with_its_reason(void **state)
 	expect("^skipped +majority +this check needs a node that answers");
 }
 
+static void the_option_stat_gets_a_warning(void **state)
+{
+	(void)state;
+	c = cluster_up(1, "stat=cached");
+	await((struct awaited){0, "doctor", "text", 0, "^warning +options +option stat= is gone"});
+	expect("consistency=leased or consistency=serial");
+}
+
 static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
 {
 	(void)state;
@@ -210,6 +218,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_check_that_is_skipped_is_named_with_its_reason),
+		STORY(the_option_stat_gets_a_warning),
 		STORY(a_good_cluster_passes_and_each_difference_is_a_fault),
 		STORY(each_reason_for_a_member_that_is_down_is_named_without_a_majority),
 		STORY(a_firewall_that_blocks_one_direction_is_named_from_all_sides),

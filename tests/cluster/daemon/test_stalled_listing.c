@@ -125,7 +125,7 @@ static struct cluster *cluster_with_blocked_expiry(const char *options)
 static void opens_in_other_directories_stay_linearizable(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_with_blocked_expiry("stat=cached");
+	struct cluster *c = cluster_with_blocked_expiry("consistency=linearizable");
 	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
 
 	for (int i = 0; i < 5; i++) {

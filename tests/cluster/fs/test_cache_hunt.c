@@ -10,11 +10,9 @@
  *
  * The floor of a read is the oldest version that it may return. On a linearizable mount, that is
  * the last write completed on any node before the read began. On a serial mount, it is the newest
- * version that this mount has shown or written. With stat=cached, stat(2) by path may lag, and is
- * left out. */
+ * version that this mount has shown or written. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
-#include "tests/lib/notifications.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -43,7 +41,6 @@
 struct hunt {
 	struct cluster *c;
 	bool linearizable;
-	bool stat_lags;
 	double until;
 	_Atomic long begun[FILES];
 	_Atomic long done[FILES];
@@ -446,7 +443,7 @@ static void read_on(struct actor *a)
 			map_it(a);
 			break;
 		case 2:
-			a->h->stat_lags ? read_by_path(a) : stat_by_path(a);
+			stat_by_path(a);
 			break;
 		case 3:
 		case 4:
@@ -505,20 +502,6 @@ static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct act
 	_exit(0);
 }
 
-/* Stops one daemon after another for a moment, until the hunt is over. node_stop could wait
- * forever here, because a thread can't stop while its notification waits for a caller. */
-static void stop_daemons(struct hunt *h)
-{
-	const struct timespec stopped = {.tv_nsec = 30000000}, running = {.tv_nsec = 100000000};
-
-	for (int node = 0; goes_on(h); node = (node + 1) % NODES) {
-		assert_int_equal(kill(h->c->nodes[node].pid, SIGSTOP), 0);
-		nanosleep(&stopped, NULL);
-		assert_int_equal(kill(h->c->nodes[node].pid, SIGCONT), 0);
-		nanosleep(&running, NULL);
-	}
-}
-
 static void hunt(struct cluster *c)
 {
 	pid_t actors[FILES + NODES * READERS];
@@ -530,14 +513,11 @@ static void hunt(struct cluster *c)
 	assert_ptr_not_equal(h, MAP_FAILED);
 	h->c = c;
 	h->linearizable = !strstr(c->options, "consistency=serial");
-	h->stat_lags = strstr(c->options, "stat=cached");
 	make_files(h);
 	note("%s: seed %u", c->options, seed);
 	h->until = now_seconds() + rounds(4);
 	for (int i = 0; i < FILES + NODES * READERS; i++)
 		actors[i] = start(h, i, seed, i < FILES ? write_on : read_on);
-	if (h->stat_lags)
-		stop_daemons(h);
 	for (int i = 0; i < FILES + NODES * READERS; i++)
 		failed +=
 			actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;
@@ -568,18 +548,6 @@ static void serial_mounts_show_nothing_torn_and_never_go_back(void **state)
 	hunt(cluster_up(NODES, "timeout=30s,consistency=serial"));
 }
 
-static void cached_names_lead_to_nothing_torn_and_nothing_old(void **state)
-{
-	(void)state;
-	hunt(cluster_up(NODES, "timeout=30s,stat=cached,consistency=leased"));
-}
-
-static void nor_do_they_without_notifications(void **state)
-{
-	(void)state;
-	hunt(cluster_up_without_notifications(NODES, "timeout=30s,stat=cached"));
-}
-
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
 int main(void)
@@ -588,8 +556,6 @@ int main(void)
 		TEST(linearizable_mounts_show_nothing_torn_and_nothing_old),
 		TEST(leased_mounts_show_nothing_torn_and_nothing_old),
 		TEST(serial_mounts_show_nothing_torn_and_never_go_back),
-		TEST(cached_names_lead_to_nothing_torn_and_nothing_old),
-		TEST(nor_do_they_without_notifications),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -421,11 +421,11 @@ static void save_and_read_back(const char *script, const char *name)
 	}
 }
 
-/* After each of these changes, a lookup can return another inode than the writer's. */
+/* After some of these changes, a lookup can return another inode than the writer's. */
 static void a_mount_reads_its_closed_save_under_any_name(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s,stat=cached");
+	c = cluster_up(2, "timeout=20s");
 	save_and_read_back("chmod 600 $b/t/d/f", "t/d/f");
 	save_and_read_back("ln $a/t/d/f $a/t/g", "t/g");
 	save_and_read_back("mv $a/t/d $a/t/e", "t/e/f");

@@ -29,7 +29,6 @@ static const struct mode {
 	{
 		{"linearizable", "allow_other", false, false, false},
 		{"leased", "consistency=leased", false, false, false},
-		{"cached", "stat=cached", false, false, false},
 		{"serial", "consistency=serial", true, false, false},
 		{"inotify", "inotify", false, false, true},
 		{"mirror", "inotify", true, true, true},

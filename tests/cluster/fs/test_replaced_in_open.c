@@ -151,12 +151,6 @@ static void a_linearizable_mount_opens_the_file(void **state)
 	assert_all_open("consistency=linearizable", 1);
 }
 
-static void a_mount_with_cached_names_opens_the_file(void **state)
-{
-	(void)state;
-	assert_all_open("stat=cached", 1);
-}
-
 static void a_serial_mount_opens_the_file(void **state)
 {
 	(void)state;
@@ -176,7 +170,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(a_linearizable_mount_opens_the_file, teardown),
-		cmocka_unit_test_teardown(a_mount_with_cached_names_opens_the_file, teardown),
 		cmocka_unit_test_teardown(a_serial_mount_opens_the_file, teardown),
 		cmocka_unit_test_teardown(a_retry_that_waits_for_a_quorum_opens_the_file, teardown),
 	};

@@ -429,7 +429,7 @@ static struct scene scene_up(const char *consistency)
 static const struct replacement exchanged_directory = {
 	"an exchange of directories", exchange_directories, "d/sub", "next/sub", 0};
 
-static void change_replaced_files(const char *consistency)
+static void a_change_on_a_serial_mount_reaches_the_file_that_has_the_name(void **state)
 {
 	static const struct replacement replacements[] = {
 		{"a rename over the file", rename_over_file, "d/sub", NULL, 0},
@@ -437,7 +437,8 @@ static void change_replaced_files(const char *consistency)
 		{"a save that keeps a backup", keep_backup, "d/sub", ".", 0},
 		{"a deletion", delete_file, NULL, NULL, ENOENT},
 	};
-	struct scene s = scene_up(consistency);
+	(void)state;
+	struct scene s = scene_up("serial");
 	for (size_t i = 0; i < COUNT(replacements); i++)
 		run(&s, &replacements[i], file_changes, COUNT(file_changes));
 	run(&s, &exchanged_directory, file_changes, COUNT(file_changes));
@@ -445,18 +446,6 @@ static void change_replaced_files(const char *consistency)
 	s.uid = USER;
 	s.held = true;
 	run(&s, &replacements[1], file_changes, COUNT(file_changes));
-}
-
-static void a_change_on_a_serial_mount_reaches_the_file_that_has_the_name(void **state)
-{
-	(void)state;
-	change_replaced_files("serial");
-}
-
-static void so_it_does_with_cached_names(void **state)
-{
-	(void)state;
-	change_replaced_files("linearizable,stat=cached");
 }
 
 /* The kernel repeats no call through a descriptor, so ESTALE would reach the program. */
@@ -569,7 +558,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_change_on_a_serial_mount_reaches_the_file_that_has_the_name),
-		TEST(so_it_does_with_cached_names),
 		TEST(a_change_through_a_descriptor_stays_with_its_file),
 		TEST(a_call_below_a_replaced_directory_follows_the_new_path),
 		TEST(so_it_does_on_a_leased_mount),

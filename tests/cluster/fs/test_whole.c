@@ -158,12 +158,6 @@ static void on_leased_mounts(void **state)
 	try_ways(cluster_up(2, "timeout=20s,consistency=leased"), 1, false, true);
 }
 
-static void with_cached_names(void **state)
-{
-	(void)state;
-	try_ways(cluster_up(2, "timeout=20s,stat=cached"), 1, false, true);
-}
-
 static void on_serial_mounts(void **state)
 {
 	(void)state;
@@ -193,7 +187,6 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(on_linearizable_mounts, cluster_teardown),
 		cmocka_unit_test_teardown(on_leased_mounts, cluster_teardown),
-		cmocka_unit_test_teardown(with_cached_names, cluster_teardown),
 		cmocka_unit_test_teardown(on_serial_mounts, cluster_teardown),
 		cmocka_unit_test_teardown(with_the_daemon_in_a_container, cluster_teardown),
 	};

@@ -244,10 +244,10 @@ static void also_if_linearizable(void **state)
 	cross_the_border("consistency=linearizable");
 }
 
-static void also_with_cached_names_and_inotify(void **state)
+static void also_if_linearizable_with_inotify(void **state)
 {
 	(void)state;
-	cross_the_border("consistency=linearizable,stat=cached,inotify");
+	cross_the_border("consistency=linearizable,inotify");
 }
 
 /* A remount fails with EBUSY during a replay. So the test waits until the daemon has closed the
@@ -364,7 +364,7 @@ int main(void)
 		cmocka_unit_test_teardown(commands_for_members_say_where_to_go, cluster_teardown),
 		cmocka_unit_test_teardown(files_leave_and_come_back, cluster_teardown),
 		cmocka_unit_test_teardown(also_if_linearizable, cluster_teardown),
-		cmocka_unit_test_teardown(also_with_cached_names_and_inotify, cluster_teardown),
+		cmocka_unit_test_teardown(also_if_linearizable_with_inotify, cluster_teardown),
 		cmocka_unit_test_teardown(inotify_reports_moves_across_the_border,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_jump_raises_events_for_changed_files, cluster_teardown),

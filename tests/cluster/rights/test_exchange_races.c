@@ -392,5 +392,5 @@ int main(void)
 	};
 	size_t count = sizeof(rules) / sizeof(rules[0]);
 
-	return posix_run(rules, count) + posix_run_cached(rules, count);
+	return posix_run(rules, count);
 }

@@ -1,6 +1,6 @@
 /* Tests permissions against a local directory. Root and two users make random calls on three
  * mounts, and hold descriptors of files and directories across each other's changes. The same calls
- * run on the local directory. The last mount has stat=cached.
+ * run on the local directory.
  *
  * tallyfs must never allow what the local disk refuses. It may refuse more through a descriptor
  * whose file has changed elsewhere, and the local disk is then left alone. A call by path that the
@@ -314,46 +314,18 @@ static bool may_lag(const struct call *c)
 		return true;
 	if (c->by && fstat(c->by->fd[LOCAL], &st) == 0 && st.st_nlink == 0)
 		return true;
-	/* The kernel exchanges a cached name with itself without any request. */
-	if (c->kind == RENAME && c->gid == 0 && c->node == NODES - 1 && !c->dir &&
-	    strcmp(c->name, c->name2) == 0)
-		return true;
 	return c->kind == REOPEN && c->flags == O_RDONLY;
 }
 
-/* True if a call can get this error until the kernel has been notified of the last change. With
- * stat=cached, a name can still lead to a replaced file. If that file is open, it has no links, and
- * the kernel refuses link(2) without a request (docs/semantics.md). */
-static bool may_refuse_at_first(const struct call *c, int error)
+/* True if a call can get this error until the kernel has been notified of the last change. */
+static bool may_refuse_at_first(int error)
 {
-	return error == EACCES || error == EPERM || error == ESTALE ||
-	       (error == ENOENT && c->kind == LINK && c->node == NODES - 1);
+	return error == EACCES || error == EPERM || error == ESTALE;
 }
 
-/* With stat=cached, a process that has a replaced file open can change that file's attributes
- * through its old name, until the notification arrives (docs/semantics.md). An open gets past the
- * cached name. This function opens the name in that case only. */
-static void renew_name_of_held_file(const struct call *c)
-{
-	int dir = c->from ? c->from->fd[TALLY] : AT_FDCWD;
-	const char *name = c->from ? c->name : path("%s/%s", t.top[c->node][TALLY], c->name);
-	struct stat named, held;
-
-	if (c->node != NODES - 1 || c->by || c->dir || c->kind < CHMOD ||
-	    fstatat(dir, name, &named, 0) != 0)
-		return;
-	for (int i = 0; i < USERS * SLOTS; i++) {
-		if (fstat(t.files[i % USERS][c->node][i / USERS].fd[TALLY], &held) != 0 ||
-		    held.st_ino != named.st_ino)
-			continue;
-		int fd = openat(dir, name, O_RDONLY);
-		if (fd >= 0)
-			close(fd);
-		return;
-	}
-}
-
-/* On any mount, the same holds for the old path of a moved directory that the process has open. */
+/* A process that has a moved directory open can change its attributes through its old name, until
+ * the notification arrives (docs/semantics.md). An open gets past the cached name. This function
+ * opens the name in that case only. */
 static void renew_name_of_held_dir(const struct call *c)
 {
 	int dir[2];
@@ -427,12 +399,11 @@ static void make_call(unsigned number)
 
 	follow_cached_group(&c);
 	remember(&c, number);
-	renew_name_of_held_file(&c);
 	renew_name_of_held_dir(&c);
 	int error = call_on(&c, TALLY);
 	int local = error && held ? error : call_on(&c, LOCAL);
 
-	if (error && !local && !may_refuse_at_first(&c, error))
+	if (error && !local && !may_refuse_at_first(error))
 		fail_call(number, "tallyfs fails", error);
 	if (!error && local && !lags)
 		fail_call(number, "tallyfs allows it, and the local disk says", local);
@@ -476,7 +447,6 @@ static void no_user_gets_what_a_local_disk_refuses(void **state)
 	note("SEED=%u", t.seed);
 	cluster_require();
 	t.c = cluster_new(NODES, "allow_other,timeout=30s,election=2s");
-	snprintf(t.c->nodes[NODES - 1].options, sizeof(t.c->nodes[0].options), "stat=cached");
 	cluster_start(t.c);
 	for (int node = 0; node < NODES; node++) {
 		t.top[node][TALLY] = path("%s/top", t.c->nodes[node].mount);
