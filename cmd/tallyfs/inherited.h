@@ -10,9 +10,7 @@ struct inherited {
 	char mountpoint[PATH_MAX];
 };
 
-/* Records one mount option, if a new machine needs it. `value` is NULL if the option has none. */
-void inherited_note(struct inherited *in, const char *name, const char *value);
-/* Records a mount option whatever its name. An option that does not fit the list is left out. */
+/* Records a mount option, whose `value` may be NULL. An option that does not fit is left out. */
 void inherited_add(struct inherited *in, const char *name, const char *value);
 
 #endif
