@@ -272,18 +272,14 @@ check-etcd:
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
 # The benchmark's baseline is the same commit, compiled with the CFLAGS of this build.
-PREVIOUS_COMMIT := 409bfcae
+PREVIOUS_COMMIT := e5389c64
 PREVIOUS_SOURCE = $(@D)/source
 .PHONY: previous
 previous: $(BUILD)/previous/tallyfs
 $(BUILD)/previous/tallyfs: private PREVIOUS_CFLAGS = -O1
 $(BUILD)/baseline/tallyfs: private PREVIOUS_CFLAGS = $(CFLAGS)
 $(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
-	@if $(PKG_CONFIG) --atleast-version=3.15 fuse3; then \
-		echo "the last release needs the libfuse of Debian 12:" \
-			"what needs that release cannot run"; \
-	elif git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
-		$(DEPS) previous && \
+	@if git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
 		echo "  MAKE $(@D)" && rm -rf $(@D) && mkdir -p $(PREVIOUS_SOURCE) && \
 		git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_SOURCE) && \
 		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) \
@@ -387,7 +383,7 @@ bench: deps $(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
 
 # Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
 bench-peers:
-	@$(DEPS) $(if $(BASE),&& $(DEPS) previous)
+	@$(DEPS)
 	@$(MAKE) --no-print-directory -j$$(nproc) all \
 		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh

@@ -18,7 +18,7 @@
 #define STORE_HEALTH_BYTES 320
 #define STORE_UPSTREAMS_MAX 16
 
-#define TALLYFS_VERSION "0.4.0"
+#define TALLYFS_VERSION "0.5.0"
 
 struct keyring;
 

@@ -7,6 +7,8 @@ from statistics import median, stdev
 from cluster import run
 
 PAIRS = int(os.environ.get("PAIRS", 5))
+# The aim for speed against the last release.
+AS_FAST = ">= 0.95"
 verdicts = []
 
 

@@ -12,7 +12,7 @@ from statistics import median, quantiles
 from subprocess import Popen
 
 from cluster import BUILD, Cluster, Node, old_and_new, run, wait_for
-from pairs import PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
+from pairs import AS_FAST, PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
 from scale import SCALE_PARTS, ApiNode, in_txns, put_operation
 
@@ -21,8 +21,6 @@ LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.15))
 LOCK_SECONDS = float(os.environ.get("BENCH_LOCK_SECONDS", 10))
 FILES_IN_DIR = 20
 SHORT_TURNS = 8
-# The aim for speed against the last release.
-AS_FAST = ">= 0.95"
 
 
 def make_tree(top):
