@@ -137,7 +137,7 @@ int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t 
 int store_readable(struct store *s);
 
 /* Returns the newest version of the command format that all members can apply. The result never
- * decreases. It is at least MVCC_FORMAT_CHECKS. */
+ * decreases. It is at least MVCC_FORMAT_OLDEST. */
 uint32_t store_format(struct store *s);
 
 /* Returns -EIO while this node's clock is wrong. Commands that set timestamps are then refused.

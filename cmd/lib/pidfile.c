@@ -45,8 +45,6 @@ struct pidfile pidfile_read(const char *data)
 		size_t size = fread(record.source, 1, sizeof(record.source), f);
 		if (size > 0)
 			record.source[size - 1] = '\0';
-		else
-			snprintf(record.source, sizeof(record.source), "%s", data);
 		record.device = makedev(high, low);
 	}
 	fclose(f);

@@ -20,8 +20,7 @@
 struct pidfile {
 	int pid;      /* The daemon, or 0 if there is no record. The process may have exited. */
 	dev_t device; /* The device number that the daemon's mount has or had, or 0 for none. */
-	/* The source of that mount: DATA, or the value of fsname=. Version 0.3.0 records none,
-	 * and DATA is assumed then. */
+	/* The source of that mount: DATA, or the value of fsname=. */
 	char source[PATH_MAX];
 };
 

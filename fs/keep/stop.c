@@ -100,8 +100,7 @@ static bool withdraw(struct stop *s, struct inode *n)
 		held_save_end(s->fs, n, false);
 		return true;
 	}
-	if (!reservation || reservation & RESERVE_INHERITED_BIT ||
-	    store_format(s->fs->store) < MVCC_FORMAT_INODES)
+	if (!reservation || reservation & RESERVE_INHERITED_BIT)
 		return false;
 	const struct command c = {
 		.type = COMMAND_RESERVE,

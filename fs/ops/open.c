@@ -351,7 +351,7 @@ static bool must_reserve(const struct request *rq, const struct record *dir)
 {
 	bool shared = dir->mode & (S_IWGRP | S_IWOTH) || (dir->uid != 0 && dir->uid != rq->uid);
 
-	return shared && !rq->flags && store_format(rq->fs->store) >= MVCC_FORMAT_INODES;
+	return shared && !rq->flags;
 }
 
 /* Creates a file without O_EXCL. If the name has been taken since its LOOKUP, the existing file is

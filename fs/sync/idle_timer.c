@@ -31,12 +31,11 @@ static bool is_being_filled(const struct inode *n, int64_t now_ns)
 	       now_ns - n->writeback.emptied_ns < EMPTIED_NS;
 }
 
-/* Keeps the name of a new file reserved for as long as the file is not committed. Before format 5,
- * the command would release the name. The caller holds n->file.lock. */
+/* Keeps the name of a new file reserved for as long as the file is not committed. The caller
+ * holds n->file.lock. */
 static void renew_reservation(struct fs *fs, struct inode *n, int64_t now_ns)
 {
-	if (!n->creation.reservation || now_ns - n->creation.reserved_ns < RENEW_NS ||
-	    store_format(fs->store) < MVCC_FORMAT_INODES)
+	if (!n->creation.reservation || now_ns - n->creation.reserved_ns < RENEW_NS)
 		return;
 	n->creation.reserved_ns = now_ns;
 	writeback_renew_name(fs, n->creation.reservation);

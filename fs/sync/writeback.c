@@ -352,15 +352,6 @@ static int new_file_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE]
 	return place.dir ? mvcc_key_in(fs->mvcc, place.dir, place.name, key, NULL) : -ENOENT;
 }
 
-/* Returns whether the store still has a new file's directory. */
-static bool has_directory(struct fs *fs, struct inode *n)
-{
-	char key[INODE_KEY_SIZE];
-	uint64_t dir;
-
-	return new_file_key(fs, n, key, &dir) > 0;
-}
-
 /* Creates the background request that takes over a writeback if its caller stops waiting. It keeps
  * a reference to the inode until the outcome is known. */
 static struct request *detached_request_new(struct request *rq)
@@ -421,9 +412,6 @@ static bool is_retried(struct request *rq, int error, bool held)
 		rq->holds = false;
 	if (error == -ERANGE || (held && error == -EBUSY))
 		return true;
-	/* Before format 5, a command fails if the directory of its new file has just moved. */
-	if (error == -ESTALE)
-		return !n->file.version && has_directory(rq->fs, n);
 	return error == -EAGAIN && learn_groups(rq, n);
 }
 

@@ -80,7 +80,7 @@ void writeback_await(struct request *rq, request_step *next);
 uint64_t writeback_unlink(struct fs *fs, struct inode *n);
 /* Releases the reservation of a new file's name, in the background. */
 void writeback_release_name(struct fs *fs, uint64_t reservation);
-/* Renews the reservation of a new file's name, in the background. This needs format 5. */
+/* Renews the reservation of a new file's name, in the background. */
 void writeback_renew_name(struct fs *fs, uint64_t reservation);
 
 /* Ends the work on all dirty files at unmount. It writes back the files that are closed, drops the

@@ -115,7 +115,6 @@ static void handle(struct span bytes)
 	} else if (request_writes(r.type)) {
 		if (handler_command(the_node(), &r, &c, &a) == 0) {
 			/* The store sets these before it encodes a command. */
-			c.checks.present = c.format5 = true;
 			command_encode(&w, &c);
 			FUZZ_CHECK(command_decode((struct span){w.data, w.size}, &c) == 0);
 			command_done(&c);

@@ -151,8 +151,6 @@ static struct command draw_kv(struct reader *in)
 	uint16_t count = 1 + how % 8u, compares = 0;
 	if (how % 128u >= 120)
 		return (struct command){.type = COMMAND_KV_COMPACT,
-					.checks.present = true,
-					.format5 = true,
 					.key = {"d", how >> 7},
 					.compact.revision = how % 8u};
 	for (uint16_t i = 0; i < count; i++) {
@@ -176,10 +174,8 @@ static struct command draw_kv(struct reader *in)
 	writer_clear(&bytes);
 	kv_txn_encode(&bytes, &t);
 	kv_txn_done(&t);
-	return (struct command){.type = COMMAND_KV,
-				.checks.present = true,
-				.key = {"d", how >> 7},
-				.value = {bytes.data, bytes.size}};
+	return (struct command){
+		.type = COMMAND_KV, .key = {"d", how >> 7}, .value = {bytes.data, bytes.size}};
 }
 
 /* Uses only a few lease ids, so that commands often refer to the same lease. */
@@ -290,7 +286,6 @@ static struct command draw_command(struct reader *in, uint64_t revision)
 	c.mode = reader_u16(in);
 	c.ino = reader_u8(in) % 16 == 0 || c.type == COMMAND_LINK ? reader_u8(in) % 16u : 0;
 	uint8_t how = reader_u8(in);
-	c.delete.prefix = how % 4 == 0;
 	c.delete.recursive = how % 4 == 1;
 	c.rename.flags = reader_u8(in) % 4u;
 	c.xattr.flags = reader_u8(in) % 4u;
@@ -329,7 +324,6 @@ static void draw_budget(struct reader *in, struct command *c)
 	uint64_t *const limits[] = {&b->live_max,    &b->shared,   &b->revision_max,
 				    &b->written_max, &b->capacity, &b->written_free};
 	uint8_t which = reader_u8(in);
-	c->checks.present = true;
 	c->uid = which / 64u;
 	for (unsigned i = 0; i < sizeof(limits) / sizeof(limits[0]); i++)
 		*limits[i] = which >> i & 1 ? reader_u16(in) : 0;
@@ -345,7 +339,6 @@ static void draw_rights(struct reader *in, struct command *c)
 	c->checks.rights.caller.groups_count = how >> 2 & 1;
 	c->checks.outsider = how & 8;
 	c->write.shared = how & 16;
-	c->set.before = (struct permissions){.ino = how >> 5 & 1, .mode = S_IFREG | 0644};
 	if (c->type == COMMAND_WRITE && how & 64) {
 		c->write.flags |= WRITE_CREATE | WRITE_NUMBERED;
 		c->write.acl = how & 128 ? reader_bytes(in, 64) : (struct span){0};
@@ -362,7 +355,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		struct command c = how & 4 ? draw_kv(in) : draw_draft(in, w->m);
 		if (how >= 128)
 			draw_budget(in, &c);
-		c.format5 |= c.checks.present && how & 8;
+		c.format4 = (how & 24) == 24;
 		command_encode(out, &c);
 	} else if (kind == 0) {
 		struct span raw = reader_bytes(in, 1 << 16);
@@ -377,10 +370,19 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 			draw_budget(in, &c);
 		if (how >= 192)
 			draw_rights(in, &c);
-		c.format5 = c.checks.present && how & 8;
+		c.format4 = (how & 24) == 24;
 		command_encode(out, &c);
 	}
 	return (struct span){out->data, out->size};
+}
+
+/* Apply stops for good at such a command, so the fuzzer leaves it out. */
+static bool is_too_old(struct span bytes)
+{
+	struct command c = {0};
+	int error = command_decode(bytes, &c);
+	command_done(&c);
+	return error == -EPROTONOSUPPORT;
 }
 
 static void apply_one(struct world *w, uint64_t index, struct span bytes)
@@ -428,6 +430,8 @@ static void apply_all(struct reader in, bool twice)
 			command_stamp_id(bytes.data, &id);
 			command_stamp_time(bytes.data, (int64_t)index * 1000);
 		}
+		if (is_too_old(command))
+			command.size = 0;
 		apply_one(&a, index, command);
 		if (!twice)
 			continue;

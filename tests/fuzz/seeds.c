@@ -265,7 +265,7 @@ static void seed_command(struct writer *all, struct writer *command)
 }
 
 /* Writes a step of a draft as a request and as a command, which also joins the sequence `all`. */
-static void seed_draft_step(struct writer *all, const struct draft_step *s, bool checked)
+static void seed_draft_step(struct writer *all, const struct draft_step *s)
 {
 	struct writer value = {0}, w = {0};
 	draft_step_encode(&value, s);
@@ -275,7 +275,6 @@ static void seed_draft_step(struct writer *all, const struct draft_step *s, bool
 	seed_writer("client", 0, &w);
 	command_encode(&w, &(struct command){.type = COMMAND_DRAFT,
 					     .lease.id = 1,
-					     .checks.present = checked,
 					     .value = step,
 					     .space.room = 1u << 20,
 					     .author.known = true});
@@ -310,7 +309,7 @@ static void draft(void)
 		{.verb = DRAFT_COMMIT},
 	};
 	for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++)
-		seed_draft_step(&all, &steps[i], false);
+		seed_draft_step(&all, &steps[i]);
 	seed_writer("command", 1, &all);
 	struct writer *used[] = {&entries, &block, &all};
 	for (size_t i = 0; i < sizeof(used) / sizeof(*used); i++)
@@ -354,7 +353,7 @@ static void undo(void)
 					     .write.truncate_to = COMMAND_NO_TRUNCATE});
 	seed_command(&all, &w);
 	for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++)
-		seed_draft_step(&all, &steps[i], true);
+		seed_draft_step(&all, &steps[i]);
 	seed_writer("command", 1, &all);
 	writer_free(&names);
 	writer_free(&w);

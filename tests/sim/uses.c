@@ -18,8 +18,7 @@
 #define LEASES 4u
 #define EXCLUSIVE_MAX 1024u
 #define EXCLUSIVE_KEY "excl/%llu"
-/* The user who reserves one name for each O_EXCL create. Root instead reserves whole directories
- * (delegations). */
+/* The user who reserves one name for each O_EXCL create. */
 #define RESERVING_UID 1000u
 #define LINKED_NAMES 6u
 #define LINKED_BYTES 9000u /* This size needs blocks, and does not fit a record. */
@@ -272,14 +271,14 @@ static void compact(struct machine *m)
 
 /* --- exclusive creates --- */
 
-/* Writes a file that `uid` has won. The file is never deleted, so only one write may succeed. */
-static int write_exclusive(struct machine *m, uint64_t number, uint32_t uid, uint64_t sequence)
+/* Writes a reserved file. The file is never deleted, so only one write may succeed. */
+static int write_exclusive(struct machine *m, uint64_t number, uint64_t sequence)
 {
 	char key[32];
 	snprintf(key, sizeof(key), EXCLUSIVE_KEY, (unsigned long long)number);
 	struct command_range range = {0, {&sequence, sizeof(sequence)}};
 	struct command make = {.type = COMMAND_WRITE,
-			       .uid = uid,
+			       .uid = RESERVING_UID,
 			       .key = text(key),
 			       .write.flags = WRITE_CREATE | WRITE_EXCL,
 			       .write.ranges = &range,
@@ -306,44 +305,7 @@ static void make_exclusively(struct machine *m)
 	if (error == -ENOENT)
 		submit(m, &(struct command){.type = COMMAND_MKDIR, .key = text("excl")}, NULL);
 	if (error == 0)
-		write_exclusive(m, number, RESERVING_UID, sequence);
-}
-
-/* Returns the record of a key without its spans. `ino` is 0 if the key can't be read. */
-static struct record attributes_of(struct machine *m, const char *key)
-{
-	struct record r = {0};
-	mvcc_get(store_mvcc(m->store), text(key), 0, &r);
-	const struct record attributes = {.ino = r.ino, .uid = r.uid};
-	record_done(&r);
-	return attributes;
-}
-
-/* Creates a file as a mount of 0.3.0 does under a delegation: the name is won if the local store
- * lacks it. No client that reserves names singly may take the name while the delegation lasts. */
-static void make_under_delegation(struct machine *m)
-{
-	char key[32];
-	uint64_t delegation = 0;
-	int64_t before_ns = mvcc_last_time(store_mvcc(m->store));
-	struct command ask = {
-		.type = COMMAND_DELEGATE, .key = text("excl"), .ino = attributes_of(m, "excl").ino};
-	if (submit(m, &ask, &delegation) != 0 || uses.exclusive + 1 >= EXCLUSIVE_MAX)
-		return;
-	uint64_t number = ++uses.exclusive;
-	snprintf(key, sizeof(key), EXCLUSIVE_KEY, (unsigned long long)number);
-	happened(HAPPENED_delegated, m->number, number, 0);
-	fiber_sleep((int64_t)draw_below(400 * MS));
-	if (m->stopping)
-		return;
-	if (write_exclusive(m, number, 0, 0) == -EEXIST &&
-	    attributes_of(m, key).uid == RESERVING_UID &&
-	    mvcc_last_time(store_mvcc(m->store)) - before_ns < COMMAND_DELEGATION_NS)
-		violated("machine %u has lost %s during its delegation", m->number, key);
-	/* Sometimes the client never releases its delegation, which must then expire. */
-	if (!m->stopping && !one_in(10))
-		submit(m, &(struct command){.type = COMMAND_RESERVE, .reserve.id = delegation},
-		       NULL);
+		write_exclusive(m, number, sequence);
 }
 
 /* Appends to a shared file, or sometimes truncates it based on the version that this machine
@@ -379,7 +341,7 @@ void uses_act(struct machine *m)
 	else if (what < 11)
 		put_leased(m);
 	else if (what < 14)
-		one_in(6) ? make_under_delegation(m) : make_exclusively(m);
+		make_exclusively(m);
 	else if (what < 17)
 		append_or_cut(m);
 	else if (what < 18)

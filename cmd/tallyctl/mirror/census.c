@@ -96,8 +96,7 @@ static bool census_take_own(struct ctl *ctl, struct client_call *call, struct ce
 	return true;
 }
 
-/* Appends the registry's records of mirrors. Returns false if the node does not answer. A node of
- * version 0.3.0 refuses the request, and has no such records. */
+/* Appends the registry's records of mirrors. Returns false if the node does not answer. */
 static bool census_fetch_roster(struct ctl *ctl, struct client_call *call, struct writer *records)
 {
 	struct rpc_request r = {.type = REQUEST_REGISTRY,
@@ -108,7 +107,7 @@ static bool census_fetch_roster(struct ctl *ctl, struct client_call *call, struc
 	while (r.first_page < r.end_page) {
 		client_call_done(call);
 		if (client_call(ctl->client, call, &r) != 0 || call->response.error)
-			return call->response.error == -EBADMSG || call->error == -EBADMSG;
+			return false;
 		writer_raw(records, call->response.text.data, call->response.text.size);
 		r.first_page = MAX(r.first_page + 1, call->response.next_page);
 	}

@@ -64,7 +64,6 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_LINK] = apply_link,
 	[COMMAND_DRAFT] = apply_draft,
 	[COMMAND_HOLD_END] = apply_hold_end,
-	[COMMAND_DELEGATE] = apply_delegate,
 	[COMMAND_KV] = apply_kv,
 	[COMMAND_LABEL] = apply_label,
 	[COMMAND_KV_COMPACT] = apply_kv_compact,
@@ -256,8 +255,8 @@ static void step_plan(struct step *s)
 	struct plan *p = &s->a->plan;
 	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
 	bool seen = dedup_has_seen(s->window, s->c->id.epoch, s->c->id.sequence);
-	/* From format 5 on, a new file keeps its inode number if it passes to the next daemon. */
-	if (s->c->id.epoch > s->window->epoch && !s->c->format5)
+	/* A new file keeps its inode number if it passes to the next daemon, except in format 4. */
+	if (s->c->id.epoch > s->window->epoch && s->c->format4)
 		memset(s->window->numbers, 0, sizeof(s->window->numbers));
 	s->fresh = dedup_admit(s->window, &s->c->id, &s->moved);
 	if (!s->fresh)
@@ -267,14 +266,13 @@ static void step_plan(struct step *s)
 	ASSERT(s->window->epoch == s->c->id.epoch);
 	ASSERT(plan_is_empty(p));
 	p->time_ns = plan_time(p, s->c);
-	p->delegation_ns = plan_delegation_time(p, s->c);
 	const struct command *c = s->planned = plan_hold_begin(p, s->c);
 	p->clock_ns = c->clock_ns > 0 ? c->clock_ns : p->time_ns;
 	p->changed_ns = c->write.changed_ns > 0 && c->write.changed_ns < p->clock_ns
 				? c->write.changed_ns
 				: p->clock_ns;
-	p->format5 = c->format5;
-	p->budget = c->checks.present ? &c->checks.budget : NULL;
+	p->format4 = c->format4;
+	p->budget = &c->checks.budget;
 	s->error = c->type == COMMAND_STAGE ? check_stage(s->window, c) : plan_command(p, c);
 	if (s->error == 0)
 		s->error = plan_links(p);
@@ -294,7 +292,7 @@ static void store_stage_chunk(struct step *s)
 }
 
 /* Drops the chunks of a large write with its final command. Chunks that are still in the write
- * buffer then never reach LMDB. Older formats drop them only with the node's next command. */
+ * buffer then never reach LMDB. */
 static void drop_own_stage(struct step *s)
 {
 	mvcc_stage_drop_one(s->a->m,
@@ -341,8 +339,8 @@ static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
 	struct dedup_window *window = s->window;
-	if (s->c->checks.present)
-		mvcc_raise_format(a->m, s->c->format5 ? MVCC_FORMAT_INODES : MVCC_FORMAT_CHECKS);
+	if (!s->c->bare)
+		mvcc_raise_format(a->m, s->c->format4 ? MVCC_FORMAT_CHECKS : MVCC_FORMAT_INODES);
 	if (s->planned->author.known) {
 		writer_clear(&a->author_bytes);
 		author_encode(&a->author_bytes, &s->planned->author);
@@ -355,7 +353,7 @@ static void step_commit(struct step *s)
 		if (s->c->type == COMMAND_STAGE)
 			store_stage_chunk(s);
 	}
-	if (s->fresh && s->c->checks.present && s->c->write.flags & WRITE_STAGED)
+	if (s->fresh && s->c->write.flags & WRITE_STAGED)
 		drop_own_stage(s);
 	if (s->moved && window->stages)
 		drop_stages(s);
@@ -363,10 +361,10 @@ static void step_commit(struct step *s)
 		store_window(a, window);
 }
 
-static void outcome_stop(struct apply_outcome *out)
+static void outcome_stop(struct apply_outcome *out, int error)
 {
 	out->stopped = true;
-	out->result = (struct command_result){.error = -EIO};
+	out->result = (struct command_result){.error = error};
 }
 
 static void outcome_fill(const struct step *s, struct apply_outcome *out)
@@ -474,14 +472,10 @@ static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 	return hold_table_blocks(&a->holds, a->m, c);
 }
 
-/* Returns true if the command must wait because a node has reserved all free names of a directory
- * that it affects (a delegation). This serves members of 0.3.0, and goes in 0.5. */
-static bool awaits_recall(struct apply *a, const struct command *c)
+/* Returns true if only version 0.4.0 can decide the command, because of what 0.3.0 has left. */
+static bool meets_delegation(struct apply *a, const struct command *c)
 {
-	if (a->reservations.count == 0 ||
-	    apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
-		return false;
-	return plan_meets_delegation(&a->plan, c) && !a->plan.broken;
+	return c->type != 0 && reservations_may_delegate(&a->reservations, &a->dedup, c->time_ns);
 }
 
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
@@ -495,22 +489,24 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 	*out = (struct apply_outcome){.type = c.type, .result.error = err};
 	out->fresh = command.size > 0 && command_peek_id(command, &out->id) == 0;
 	name_resolve_dirs(a->m, &c, a->paths);
-	if (!a->plan.broken && is_from_non_member(a, &c)) {
+	if (a->plan.broken) {
+		outcome_stop(out, -EIO);
+	} else if (err == -EPROTONOSUPPORT || meets_delegation(a, &c)) {
+		apply_stop(a);
+		outcome_stop(out, -EPROTONOSUPPORT);
+	} else if (is_from_non_member(a, &c)) {
 		skip_entry(a, index, term, out);
 		out->fresh = false;
-	} else if (!a->plan.broken && is_blocked_by_hold(a, &c)) {
+	} else if (is_blocked_by_hold(a, &c)) {
 		skip_entry(a, index, term, out);
 		out->fresh = false;
 		out->blocked = true;
 		out->own_hold = c.hold.id.number;
-	} else if (!a->plan.broken && awaits_recall(a, &c)) {
+	} else if (c.type == 0) {
 		skip_entry(a, index, term, out);
-		out->fresh = false;
-		out->awaits_recall = true;
-	} else if (!a->plan.broken && c.type == 0)
-		skip_entry(a, index, term, out);
-	else if (a->plan.broken || !step_run(&s, index, term, out))
-		outcome_stop(out);
+	} else if (!step_run(&s, index, term, out)) {
+		outcome_stop(out, -EIO);
+	}
 	ASSERT(out->stopped || mvcc_applied(a->m) == index);
 	plan_reset(&a->plan);
 	command_done(&c);

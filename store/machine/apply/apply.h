@@ -25,17 +25,14 @@ struct apply_outcome {
 	 * `own_hold` is the number of the command's own held save, or 0. */
 	bool blocked;
 	uint64_t own_hold;
-	/* True if the command was not applied because it conflicts with a directory that is
-	 * delegated to a member of 0.3.0 (delegation.c). The issuing node must send the command
-	 * again. This field goes in 0.5. */
-	bool awaits_recall;
 	struct command_id id;
 	int64_t clock_ns; /* The time on the issuing node's clock when it issued the command. */
 	/* The enum command_type, or 0 if the entry can't be decoded. In that case result.error
 	 * is -EBADMSG, and `id` has the fields that could be read. */
 	uint8_t type;
 	/* True if this node's disk has failed or is corrupt. Neither this entry nor any later
-	 * entry is applied, and mvcc_applied does not advance. result.error is -EIO. */
+	 * entry is applied, and mvcc_applied does not advance. result.error is -EIO, or
+	 * -EPROTONOSUPPORT if the cause is instead an entry that is too old (command_decode). */
 	bool stopped;
 	struct command_result result; /* The caller frees result.reply. */
 };
@@ -70,7 +67,7 @@ int apply_share_locks(struct apply *a, struct locks *l);
 bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span members);
 #define APPLY_MEMBERS "members"
 /* Applies the log entry (index, term). An empty `command`, such as a new leader's first entry,
- * only advances the applied index. So does a command that can't be decoded, on every node alike. */
+ * only advances the applied index. So does a malformed command, on every node alike. */
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
 		 struct apply_outcome *out);
 

@@ -72,7 +72,7 @@ int apply_setattr(struct plan *p, const struct command *c)
 	if ((c->set.mask & SET_SIZE) && (err = set_size(p, c, at, &resized)) < 0)
 		return err;
 	p->target = at;
-	if (c->set.mask == 0 && (!c->checks.present || change_is_dir(at)))
+	if (c->set.mask == 0 && change_is_dir(at))
 		return 0;
 	plan_update(p, at);
 	if (c->set.mask == 0)

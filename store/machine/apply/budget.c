@@ -119,8 +119,6 @@ bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_roo
 {
 	const struct plan_cost *cost = &p->cost;
 	struct mvcc_stats stats;
-	if (!p->budget)
-		return true;
 	const struct hold_usage held = budget_held(p, c, more.cost);
 	uint64_t written =
 		p->ledger->written + held.all.cost + budget_stored(cost) + budget_tombstones(cost);
@@ -134,7 +132,7 @@ bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_roo
 
 int plan_check_budget(struct plan *p, const struct command *c)
 {
-	if (!p->budget || plan_is_empty(p))
+	if (plan_is_empty(p))
 		return 0;
 	plan_each_change(p, plan_cost_change);
 	if (budget_is_reserved(p, c))
@@ -153,7 +151,7 @@ void plan_commit_budget(struct plan *p, const struct command *c)
 	const struct command_budget *b = p->budget;
 	struct ledger *l = p->ledger;
 	struct mvcc_stats stats;
-	if (!b || budget_stored(&p->cost) == 0)
+	if (budget_stored(&p->cost) == 0)
 		return;
 	l->written += budget_stored(&p->cost) + budget_tombstones(&p->cost);
 	if (p->cost.replaces)

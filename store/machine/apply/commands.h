@@ -21,7 +21,6 @@ int apply_removexattr(struct plan *p, const struct command *c);
 int apply_put(struct plan *p, const struct command *c);
 int apply_delete(struct plan *p, const struct command *c);
 int apply_reserve(struct plan *p, const struct command *c);
-int apply_delegate(struct plan *p, const struct command *c);
 int apply_txn(struct plan *p, const struct command *c);
 int apply_kv(struct plan *p, const struct command *c);
 int apply_label(struct plan *p, const struct command *c);

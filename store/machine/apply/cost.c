@@ -1,8 +1,7 @@
 /* cost.c: sums up the bytes that a plan will store, and its effect on the size of the live data.
  *
  * The plan has no struct change for moved keys, recursively deleted keys, or the other hard
- * links of a file. These keys are counted during planning, and all other keys at the end. A
- * command older than format 4 (without `checks`) is not counted. */
+ * links of a file. These keys are counted during planning, and all other keys at the end. */
 #include "store/machine/apply/content.h"
 #include "store/machine/apply/plan.h"
 #include "store/machine/mvcc/cost.h"
@@ -73,8 +72,6 @@ static int cost_check(const struct plan *p)
 
 int plan_cost_move(struct plan *p, const struct record *r, size_t to_size)
 {
-	if (!p->budget)
-		return 0;
 	const struct cost_live was = cost_leave(p, r->key, r->ino);
 	cost_tombstone(p, r->key, &was);
 	cost_record(p, r, to_size);
@@ -86,8 +83,6 @@ int plan_cost_move(struct plan *p, const struct record *r, size_t to_size)
 
 int plan_cost_follower(struct plan *p, const struct record *r, struct span key)
 {
-	if (!p->budget)
-		return 0;
 	cost_leave(p, key, 0);
 	cost_record(p, r, key.size);
 	return cost_check(p);
@@ -95,8 +90,6 @@ int plan_cost_follower(struct plan *p, const struct record *r, struct span key)
 
 void plan_cost_deleted(struct plan *p, struct span key)
 {
-	if (!p->budget)
-		return;
 	const struct cost_live was = cost_leave(p, key, 0);
 	cost_tombstone(p, key, &was);
 	cost_unlink(p, &was);

@@ -117,9 +117,7 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 						    drafting_count, &d->count));
 		if (err < 0 || (err = plan_at(p, d->path, &now)) < 0)
 			return err;
-		return d->count > 0 || now->live || (c->checks.present && drafting_cancels_undo(g))
-			       ? 0
-			       : -ENOENT;
+		return d->count > 0 || now->live || drafting_cancels_undo(g) ? 0 : -ENOENT;
 	}
 	d->count = s->count;
 	if (d->count == 0 || d->count > DRAFT_RECORDS_BYTES_MAX / TREE_ENTRY_BYTES_MIN)
@@ -201,7 +199,7 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	struct draft *d = g->draft;
 	if (!d->restores && drafts_unconfirmed(&g->drafts, d->path))
 		return -EALREADY;
-	*s = (struct swap){.p = p, .draft = d, .checked = c->checks.present};
+	*s = (struct swap){.p = p, .draft = d};
 	if (d->by_name && g->step.confirm_s > 0)
 		return -EINVAL;
 	int err = d->by_name ? swap_read_names(s, &g->drafts) : swap_read(s);
@@ -240,8 +238,6 @@ int apply_draft(struct plan *p, const struct command *c)
 	struct drafting *g = p->drafting;
 	if (err < 0 || (err = draft_step_decode(c->value, &g->step)) < 0)
 		return err;
-	if (g->step.verb >= DRAFT_REVERT && !c->checks.present)
-		return -EBADMSG;
 	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK ||
 	    g->step.verb == DRAFT_REVERT)
 		return drafting_begin(p, c, g);
@@ -341,9 +337,8 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 	drafting_close(p, g->draft, &g->swap);
 	bool changes = !plan_is_empty(p);
 	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed
-	 * `tallyctl publish` that it reverts. For a command without `checks`, this happens only if
-	 * the user's rollback changes a key. */
-	if (g->draft->by_name || (!changes && !g->swap.checked))
+	 * `tallyctl publish` that it reverts. */
+	if (g->draft->by_name)
 		return;
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)
 		if (drafting_takes_back(undo.path, g->draft->revision, d))

@@ -71,12 +71,12 @@ int plan_check_lease(struct plan *p, uint64_t id)
 
 uint64_t plan_recorded_lease(struct plan *p, uint64_t id)
 {
-	return id == 0 || p->format5 || leases_scope(p->leases, id) != 0 ? id : 0;
+	return id == 0 || !p->format4 || leases_scope(p->leases, id) != 0 ? id : 0;
 }
 
 uint64_t plan_moved_lease(struct plan *p, struct span from)
 {
-	return p->format5 ? leases_of_key(p->leases, from) : 0;
+	return p->format4 ? 0 : leases_of_key(p->leases, from);
 }
 
 static void detach_all(struct plan *p, const struct writer *keys)
@@ -116,12 +116,11 @@ void plan_commit_lease(struct plan *p, const struct change *at)
 		leases_detach(p->leases, p->m, at->key);
 }
 
-/* A lease's renewal count starts at the log index of its grant, or at 1 in older formats. An expiry
- * command must match that count, so a late expiry of an earlier lease with the same id has no
- * effect. */
-static uint64_t first_renewal_count(const struct plan *p, const struct command *c)
+/* A lease's renewal count starts at the log index of its grant. An expiry command must match that
+ * count, so a late expiry of an earlier lease with the same id has no effect. */
+static uint64_t first_renewal_count(const struct plan *p)
 {
-	return c->checks.present ? mvcc_applied(p->m) + 1 : 1;
+	return mvcc_applied(p->m) + 1;
 }
 
 /* Revoking must come last, because it frees key names that the plan still points to. */
@@ -131,8 +130,7 @@ void plan_commit_leases(struct plan *p)
 	detach_all(p, &p->to_delete);
 	move_attached(p);
 	if (c && c->type == COMMAND_LEASE_GRANT)
-		leases_grant(p->leases, p->m, c->lease.id, c->lease.ttl_s,
-			     first_renewal_count(p, c));
+		leases_grant(p->leases, p->m, c->lease.id, c->lease.ttl_s, first_renewal_count(p));
 	else if (c && c->type == COMMAND_LEASE_KEEPALIVE)
 		leases_renew(p->leases, p->m, c->lease.id);
 	else if (c)

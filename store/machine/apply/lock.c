@@ -13,7 +13,7 @@ static bool lock_lease_ended(struct plan *p, uint64_t lease)
 
 int plan_check_fence(struct plan *p, const struct command *c)
 {
-	if (c->checks.present && c->checks.fence && lock_lease_ended(p, c->checks.fence))
+	if (c->checks.fence && lock_lease_ended(p, c->checks.fence))
 		return -EIO;
 	return (c->write.flags & WRITE_FENCED) && lock_lease_ended(p, c->lease.id) ? -EIO : 0;
 }

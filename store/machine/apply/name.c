@@ -19,7 +19,7 @@ static void resolve_dir(struct mvcc *m, uint64_t ino, struct span *key, char *pa
 
 void name_resolve_dirs(struct mvcc *m, struct command *c, char paths[2][MVCC_KEY_MAX + 1])
 {
-	if (!c->format5)
+	if (c->format4)
 		return;
 	resolve_dir(m, c->dir_ino, &c->key, paths[0]);
 	resolve_dir(m, c->dir2_ino, &c->key2, paths[1]);
@@ -151,8 +151,6 @@ int apply_delete(struct plan *p, const struct command *c)
 {
 	struct change *at;
 	struct change *parent;
-	if (c->delete.prefix)
-		return plan_delete_prefix(p, c->key, &p->done);
 	int err = find_existing_name(p, c, &at, &parent);
 	if (err < 0)
 		return err;

@@ -165,19 +165,17 @@ struct plan {
 	struct locks *locks;
 	struct draft_cache *drafts;
 	struct ledger *ledger;
-	/* The quota and disk space limits that the command carries. It is NULL for a command older
-	 * than format 4, which carries none. */
+	/* The quota and disk space limits that the command carries. */
 	const struct command_budget *budget;
 	struct plan_cost cost;
 	/* The time of the new revision, which is later than that of all earlier revisions. */
 	int64_t time_ns;
-	int64_t delegation_ns; /* The result of plan_delegation_time for the command. */
 	/* The time when the command was issued, by the clock of the node that issued it. */
 	int64_t clock_ns;
 	/* The time when the caller made the change on the issuing node. It is at most clock_ns. */
 	int64_t changed_ns;
 	bool broken;
-	bool format5; /* True if the command gets the rules of format 5 (command.format5). */
+	bool format4; /* True if the command gets the rules of format 4 (command.format4). */
 	/* The changes, in arrays of CHANGES_PER_CHUNK. The next command reuses the first array. */
 	struct change **chunks;
 	size_t chunks_count;
@@ -321,26 +319,16 @@ void plan_unreserve(struct plan *p, struct span key);
 bool plan_unreserve_own(struct plan *p, const struct command *c);
 /* Plans to move the name reservations below a renamed directory to their new keys. */
 void plan_move_reserved(struct plan *p, struct span from, struct span to);
-/* Returns the time by which delegations age. This is plan_time, unless the clocks were set back. */
-int64_t plan_delegation_time(const struct plan *p, const struct command *c);
-/* Returns whether a reservation or delegation is still in force for the planned command. */
-bool plan_reservation_is_live(const struct plan *p, const struct reservation *r);
-/* Plans to add the reservation of a RESERVE or DELEGATE command. Returns -EBUSY if the user's share
- * of the table is used up. */
-int plan_add_reservation(struct plan *p, const struct command *c);
-/* Returns whether the command conflicts with an unexpired delegation (delegation.c). Call it before
- * the command is planned. It serves members of 0.3.0, and goes in 0.5. */
-bool plan_meets_delegation(struct plan *p, const struct command *c);
 /* Updates the table of name reservations, as a step of plan_commit. */
 void plan_commit_reserved(struct plan *p);
 
 /* Returns 0 if the lease exists or `id` is 0, and -ENOENT otherwise. */
 int plan_check_lease(struct plan *p, uint64_t id);
-/* Returns record.lease for a key that is put with the lease `id`. Before format 5, a record names
+/* Returns record.lease for a key that is put with the lease `id`. In format 4, a record names
  * only a lease of etcd's API. */
 uint64_t plan_recorded_lease(struct plan *p, uint64_t id);
-/* Returns the lease that the key `from` keeps when a directory above it is renamed, or 0. Before
- * format 5, the key loses its lease. */
+/* Returns the lease that the key `from` keeps when a directory above it is renamed, or 0. In
+ * format 4, the key loses its lease. */
 uint64_t plan_moved_lease(struct plan *p, struct span from);
 /* These steps of plan_commit update the lease table. The first attaches or detaches one changed
  * key. The second follows deleted and moved subtrees, and then grants, renews or revokes a

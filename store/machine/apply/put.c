@@ -12,7 +12,7 @@ int put_whole(struct plan *p, const struct command *c, struct span key, struct s
 	struct change *parent;
 	bool changed;
 	/* The lease of a draft ends without deleting any key, so no key may rely on it. */
-	if (p->format5 && lease != 0 && draft_cache_has(p->drafts, lease))
+	if (!p->format4 && lease != 0 && draft_cache_has(p->drafts, lease))
 		return -ENOENT;
 	int err = plan_check_lease(p, lease);
 	if (err < 0 || (err = plan_at(p, key, &at)) < 0)

@@ -16,26 +16,15 @@
  * WEIGHT_BYTES of its path. So all reservations together take at most 2 MiB. */
 #define WEIGHT_BYTES 256u
 
-/* Returns how many times a reserved name of this length counts towards RESERVATIONS_MAX. For
- * commands older than format 4, each name counts once. */
-static uint32_t reserve_weight(const struct plan *p, size_t key_size)
+/* Returns how many times a reserved name of this length counts towards RESERVATIONS_MAX. */
+static uint32_t reserve_weight(size_t key_size)
 {
-	return p->budget ? 1 + (uint32_t)key_size / WEIGHT_BYTES : 1;
-}
-
-static int64_t reservation_time(const struct plan *p, bool delegation)
-{
-	return delegation ? p->delegation_ns : p->time_ns;
-}
-
-bool plan_reservation_is_live(const struct plan *p, const struct reservation *r)
-{
-	return reservation_is_live(r, p->dedup, reservation_time(p, r->delegation));
+	return 1 + (uint32_t)key_size / WEIGHT_BYTES;
 }
 
 static bool slot_is_live(const struct plan *p, uint32_t slot)
 {
-	return plan_reservation_is_live(p, &p->reservations->slots[slot]);
+	return reservation_is_live(&p->reservations->slots[slot], p->dedup, p->time_ns);
 }
 
 const struct reservation *plan_reserved(struct plan *p, const struct command *c, struct span key)
@@ -53,7 +42,7 @@ bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, ui
 	const struct reservations *all = p->reservations;
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		const struct reservation *r = &all->slots[slot];
-		if (!r->key.data || r->delegation || r->uid == uid ||
+		if (!r->key.data || r->uid == uid ||
 		    !(below ? key_is_below(r->key, key) : span_equal(r->key, key)))
 			continue;
 		if (slot_is_live(p, slot))
@@ -92,10 +81,10 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 static uint32_t room_for_moves(const struct plan *p)
 {
 	const struct reservations *all = p->reservations;
-	uint32_t room = p->format5 ? RESERVATIONS_MAX / 2 : 0;
+	uint32_t room = p->format4 ? 0 : RESERVATIONS_MAX / 2;
 	for (uint32_t slot = 0; slot < all->end; slot++)
 		if (all->slots[slot].key.data && slot_is_live(p, slot))
-			room -= MIN(room, reserve_weight(p, all->slots[slot].key.size));
+			room -= MIN(room, reserve_weight(all->slots[slot].key.size));
 	return room;
 }
 
@@ -107,8 +96,8 @@ static void move_reservation(struct plan *p, uint32_t slot, struct span from, st
 {
 	struct span key = p->reservations->slots[slot].key;
 	size_t rest = key.size - from.size;
-	uint32_t weight = reserve_weight(p, to.size + rest);
-	uint32_t more = weight - MIN(weight, reserve_weight(p, key.size));
+	uint32_t weight = reserve_weight(to.size + rest);
+	uint32_t more = weight - MIN(weight, reserve_weight(key.size));
 	if (to.size + rest > MVCC_KEY_MAX || more > (slot_is_live(p, slot) ? *room : 0)) {
 		writer_u32(&p->unreserved, slot);
 		return;
@@ -155,8 +144,7 @@ void plan_commit_reserved(struct plan *p)
 				   (uint32_t)(p->renewed - p->reservations->slots), p->time_ns,
 				   p->bequeaths);
 	if (p->reserve)
-		reservations_add(p->reservations, p->m, p->reserve, &p->reserved_file,
-				 reservation_time(p, p->reserve->type == COMMAND_DELEGATE));
+		reservations_add(p->reservations, p->m, p->reserve, &p->reserved_file, p->time_ns);
 }
 
 /* Plans to drop all expired reservations of file names. Returns true if the user may then add a
@@ -169,7 +157,7 @@ static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
 		if (!all->slots[slot].key.data)
 			continue;
 		if (slot_is_live(p, slot)) {
-			uint32_t counts = reserve_weight(p, all->slots[slot].key.size);
+			uint32_t counts = reserve_weight(all->slots[slot].key.size);
 			left += counts;
 			own += all->slots[slot].uid == uid ? counts : 0;
 		} else {
@@ -179,12 +167,12 @@ static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
 	return user_share_allows(uid, own, left, RESERVATIONS_MAX, more);
 }
 
-int plan_add_reservation(struct plan *p, const struct command *c)
+/* Returns -EBUSY if the user's share of the table is used up. */
+static int plan_add_reservation(struct plan *p, const struct command *c)
 {
 	ASSERT(!p->reserve);
 	uint32_t count = p->reservations->count;
-	uint32_t most = count * reserve_weight(p, MVCC_KEY_MAX),
-		 more = reserve_weight(p, c->key.size);
+	uint32_t most = count * reserve_weight(MVCC_KEY_MAX), more = reserve_weight(c->key.size);
 	/* Check the user's share of name reservations for the worst case, in which all existing
 	 * ones are this user's and have the longest paths. If even that fits, the table need not be
 	 * scanned. */

@@ -53,7 +53,7 @@ static int swap_published_xattrs(struct swap *s, const struct change *at, const 
 	uint32_t mode = want->mode;
 	struct writer inherited = {0};
 	struct span xattrs = at->record.xattrs;
-	if (!at->live || !swap_keeps_xattrs(s, &at->record, want)) {
+	if (!at->live || !swap_keeps_xattrs(&at->record, want)) {
 		struct change *parent;
 		int err = plan_at(p, key_parent(at->key), &parent);
 		if (err < 0)
@@ -154,7 +154,7 @@ static int swap_put(struct swap *s, struct wanted *w)
 }
 
 /* Keeps `tallyctl publish` and `rollback` from deleting a key that is attached to a lease, although
- * the new tree lacks the key. Its parent directories stay too. Before format 5, the key is not
+ * the new tree lacks the key. Its parent directories stay too. In format 4, the key is not
  * protected if the new tree replaces one of them with a file. */
 static int swap_spare(struct swap *s, struct span key)
 {

@@ -44,10 +44,6 @@ struct wanted {
 struct swap {
 	struct plan *p;
 	const struct draft *draft;
-	/* True if the command has format 4 or later (checks.present). Otherwise the tree is
-	 * replaced by the earlier rules, so that all members get the same result from an old
-	 * log. */
-	bool checked;
 	struct writer entries;
 	struct wanted *wanted;
 	uint32_t count;
@@ -108,7 +104,7 @@ int swap_record(struct swap *s, const struct wanted *w, struct record *out);
 /* Returns true if a file that `tallyctl publish` replaces keeps the extended attributes of its
  * current record `now`. A user's file or directory does not pass its ACLs on to another owner.
  * The root directory does, because it has no parent to inherit from. */
-bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want);
+bool swap_keeps_xattrs(const struct record *now, const struct record *want);
 /* Marks the entries that a commit of format 5 leaves alone because of a lease, and reports them in
  * the outcome. `unwanted` must be complete. A disk error sets p->broken. */
 void swap_leave_leased(struct swap *s);

@@ -144,7 +144,7 @@ static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct 
 	bool same = now->mode == want->mode && now->uid == want->uid && now->gid == want->gid;
 	bool public = judge_open_to_all(now->mode, now->xattrs, 044) &&
 		      acl_access(want->xattrs).size == 0;
-	return !s->checked || (same && public && judge_way_is_public(s, w->entry.key));
+	return same && public && judge_way_is_public(s, w->entry.key);
 }
 
 /* Returns true if a file with the wanted content may keep its inode for new attributes. A user may
@@ -156,7 +156,7 @@ static bool judge_may_relabel(const struct swap *s, const struct record *now,
 	bool other_file = s->draft->restores && now->ino != want->ino;
 	bool other_writers =
 		(now->uid != 0 && now->uid != want->uid) || now->mode & (S_IWGRP | S_IWOTH);
-	return !s->checked || S_ISDIR(now->mode) || !(other_file || other_writers);
+	return S_ISDIR(now->mode) || !(other_file || other_writers);
 }
 
 static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct record *now,
@@ -236,10 +236,9 @@ static uint32_t inherited_size_above(struct swap *s, struct span key)
 	return 0;
 }
 
-bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want)
+bool swap_keeps_xattrs(const struct record *now, const struct record *want)
 {
-	bool foreign =
-		s->checked && now->ino != MVCC_ROOT_INO && now->uid != 0 && now->uid != want->uid;
+	bool foreign = now->ino != MVCC_ROOT_INO && now->uid != 0 && now->uid != want->uid;
 	return ((now->mode ^ want->mode) & S_IFMT) == 0 && !foreign;
 }
 
@@ -249,7 +248,7 @@ bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const str
 static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now,
 				     const struct record *want)
 {
-	bool keeps = swap_keeps_xattrs(s, now, want);
+	bool keeps = swap_keeps_xattrs(now, want);
 	w->inherited_bytes = keeps ? inherited_size(now) : inherited_size_above(s, w->entry.key);
 	return keeps ? now->xattrs.size : w->inherited_bytes;
 }
@@ -297,7 +296,7 @@ int swap_judge(struct swap *s)
 	if (!s->draft->by_name)
 		err = plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0,
 						   swap_judge_present, s));
-	if (err == 0 && s->p->format5)
+	if (err == 0 && !s->p->format4)
 		swap_leave_leased(s);
 	for (uint32_t i = 0; i < s->count && err == 0; i++) {
 		if (swap_leaves(s, &s->wanted[i]))

@@ -101,7 +101,7 @@ static int write_made(const struct command *c, struct record *made, struct write
 
 static bool write_is_from_mount(const struct command *c)
 {
-	return c->checks.present && c->write.flags & WRITE_NUMBERED;
+	return c->write.flags & WRITE_NUMBERED;
 }
 
 /* Gives a new file the permissions that it had at open(2). The directory's default ACL may have
@@ -135,7 +135,7 @@ static int write_merge(struct plan *p, const struct command *c, struct change *a
 const struct reservation *write_joins(struct plan *p, const struct command *c)
 {
 	const struct reservation *r =
-		c->format5 && write_is_from_mount(c) ? plan_reserved(p, c, c->key) : NULL;
+		!c->format4 && write_is_from_mount(c) ? plan_reserved(p, c, c->key) : NULL;
 	return r && r->file.ino != 0 ? r : NULL;
 }
 
@@ -206,19 +206,11 @@ uint64_t write_appended_since(const struct command *c, const struct record *r)
 }
 
 /* A mount defers changes of an open file's attributes, such as a chmod, until close. Returns the
- * mask of those changes that still apply. Meanwhile the caller may have lost ownership of the file,
- * or another caller may have set the mode. `own` is true if the command creates its own file. */
+ * mask of those changes that still apply. Meanwhile the caller may have lost ownership of the file.
+ * `own` is true if the command creates its own file. */
 static uint32_t attributes_left(const struct command *c, const struct change *at, bool own)
 {
-	const struct permissions now = permissions_of(&at->record), *before = &c->set.before;
-	uint32_t set = c->set.mask & ~(uint32_t)SET_SIZE;
-	if (own)
-		return set;
-	if (!rights_may_own(c, &at->record))
-		return 0;
-	bool set_since =
-		before->ino != 0 && (now.mode != before->mode || now.acl_crc != before->acl_crc);
-	return set_since ? set & ~(uint32_t)SET_MODE : set;
+	return own || rights_may_own(c, &at->record) ? c->set.mask & ~(uint32_t)SET_SIZE : 0;
 }
 
 /* Handles a WRITE whose data was stored earlier (a held save), and has since been applied at
@@ -248,7 +240,7 @@ static bool write_is_overtaken(const struct plan *p, const struct command *c,
 static bool write_is_late(const struct command *c, const struct edit *e, const struct change *at)
 {
 	bool has_base = c->write.base != 0 || c->write.flags & WRITE_NUMBERED;
-	return c->format5 && e->count == 0 && !command_holds(c) && has_base && !at->created &&
+	return !c->format4 && e->count == 0 && !command_holds(c) && has_base && !at->created &&
 	       at->record.modified.main != c->write.base;
 }
 

@@ -2,7 +2,7 @@
  * the member and the account.
  *
  * u32 uid, bytes user, bytes node
- * from format 4 on, optionally the details: u8 own_save, u32 login_uid, bytes login
+ * optionally the details: u8 own_save, u32 login_uid, bytes login
  *
  * The names must fit their fields, and must not contain a NUL. */
 #ifndef TALLY_STORE_MACHINE_COMMAND_AUTHOR_H

@@ -14,8 +14,8 @@
  *       52     .  the fields of the type (table below), in the order of enum field; then the
  *                 optional fields, each a nonzero u64: dir_ino, dir2_ino, base, changed_ns,
  *                 umask, base_size, clock_ns. The next three bits of the mask announce the
- *                 author (author.h), the checks, and the author's details. Bit 14 is `format5`,
- *                 which needs the checks. Bit 15 is `settled`.
+ *                 author (author.h), the checks, and the author's details. Bit 14 marks format
+ *                 5, and needs the checks. Bit 15 is `settled`.
  *
  *   ino     u64
  *   key     bytes
@@ -25,7 +25,7 @@
  *   set     u32 mask; if it is not 0: u32 uid, u32 gid, u64 size, i64 atime_ns, i64 mtime_ns
  *   rename  u32 flags
  *   xattr   u32 flags
- *   prefix  u8: 1 prefix, 2 recursive, else 0
+ *   delete  u8: 2 if recursive, else 0
  *   write   u32 flags, u64 truncate_to, u64 extend_to; staged: u64 stage.id, u32 stage.chunk;
  *           else ranges; fenced: u64 lease.id, not 0
  *           with WRITE_NAMES_HOLD: u64 hold.id.number, not 0, u32 hold.parts
@@ -51,7 +51,7 @@
  *           rights (rights.h), u8 (1 outsider, 2 shared, 64 scoped, 128 fenced);
  *           if fenced: u64 fence, not 0; if scoped: u64 lease.scope, not 0;
  *           with WRITE_NUMBERED: bytes acl;
- *           in a WRITE that sets mode, owner or group: the permissions set.before
+ *           in a WRITE that sets mode, owner or group: 24 bytes of zeros
  *
  *   ranges  u32 count, then count times: u64 offset, bytes
  *   bytes   u32 length, then that many
@@ -78,6 +78,9 @@
 #define SEGMENT_MAX 255u
 #define NAME_FIELD_MAX 65536u
 #define RANGE_BYTES_MIN 12u
+#define DELETE_RECURSIVE 2u
+/* The type with which version 0.3.0 reserved all free names of a directory. */
+#define TYPE_DELEGATE 47u
 #define CHECKS_SCOPED 64u
 #define CHECKS_FENCED 128u
 
@@ -94,7 +97,7 @@ enum field {
 	FIELD_SET = 32,
 	FIELD_RENAME = 64,
 	FIELD_XATTR = 128,
-	FIELD_PREFIX = 256,
+	FIELD_DELETE = 256,
 	FIELD_WRITE = 512,
 	FIELD_STAGE = 1024,
 	FIELD_STAGED = 2048,
@@ -112,7 +115,7 @@ enum field {
 	FIELD_ROOM = 1048576
 };
 
-/* The number of optional fields that any command can carry. Older log entries carry none. */
+/* The number of optional fields that any command can carry. */
 #define OPTIONAL_FIELDS 7u
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
@@ -136,7 +139,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_REMOVEXATTR] = FIELD_INO | FIELD_KEY | FIELD_KEY2,
 	[COMMAND_STAGE] = FIELD_STAGE | FIELD_VALUE,
 	[COMMAND_PUT] = FIELD_KEY | FIELD_STAGED | FIELD_VALUE,
-	[COMMAND_DELETE] = FIELD_KEY | FIELD_PREFIX,
+	[COMMAND_DELETE] = FIELD_KEY | FIELD_DELETE,
 	[COMMAND_RESERVE] = FIELD_KEY | FIELD_RESERVE,
 	[COMMAND_COMPACT] = FIELD_REVISION,
 	[COMMAND_TXN] = FIELD_VALUE,
@@ -150,7 +153,6 @@ static const uint32_t fields_of[] = {
 	[COMMAND_LINK] = FIELD_INO | FIELD_KEY,
 	[COMMAND_DRAFT] = FIELD_VALUE | FIELD_LEASE | FIELD_ROOM,
 	[COMMAND_HOLD_END] = FIELD_HOLD,
-	[COMMAND_DELEGATE] = FIELD_INO | FIELD_KEY,
 	[COMMAND_KV] = FIELD_KEY | FIELD_STAGED | FIELD_VALUE,
 	[COMMAND_LABEL] = FIELD_KEY2 | FIELD_VALUE | FIELD_LABEL,
 	[COMMAND_KV_COMPACT] = FIELD_KEY | FIELD_REVISION,
@@ -294,8 +296,8 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 		writer_u32(w, c->rename.flags);
 	if (fields & FIELD_XATTR)
 		writer_u32(w, c->xattr.flags);
-	if (fields & FIELD_PREFIX)
-		writer_u8(w, c->delete.recursive ? 2 : c->delete.prefix);
+	if (fields & FIELD_DELETE)
+		writer_u8(w, c->delete.recursive ? DELETE_RECURSIVE : 0);
 	if (fields & FIELD_WRITE)
 		encode_write(w, c);
 	if (fields & FIELD_STAGE)
@@ -349,12 +351,12 @@ static void encode_checks(struct writer *w, const struct command *c)
 	if (c->type == COMMAND_WRITE && c->write.flags & WRITE_NUMBERED)
 		writer_bytes(w, c->write.acl.data, c->write.acl.size);
 	if (c->type == COMMAND_WRITE && c->set.mask & SET_PERMISSIONS)
-		permissions_encode(w, &c->set.before);
+		permissions_encode(w, &(struct permissions){0});
 }
 
 /* Returns the bit mask of the fields that a command of this type encodes. Revoking a lease may undo
- * a `tallyctl publish`, which needs disk space. So a LEASE_REVOKE also carries the free space,
- * except in the old format without an author. */
+ * a `tallyctl publish`, which needs disk space. So a LEASE_REVOKE with an author also carries
+ * the free space. */
 static unsigned command_fields(uint8_t type, unsigned present)
 {
 	return fields_of[type] |
@@ -371,9 +373,9 @@ void command_encode(struct writer *w, const struct command *c)
 		c->write.base,        (uint64_t)c->write.changed_ns,
 		c->create.umask,      c->write.base_size,
 		(uint64_t)c->clock_ns};
-	unsigned present = (c->author.known ? HAS_AUTHOR : 0) |
-			   (c->checks.present ? HAS_CHECKS : 0) | (c->format5 ? HAS_FORMAT5 : 0) |
-			   (c->settled ? HAS_SETTLED : 0);
+	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->settled ? HAS_SETTLED : 0);
+	if (!c->bare && c->type != COMMAND_STAGE)
+		present |= HAS_CHECKS | (c->format4 ? 0 : HAS_FORMAT5);
 	if (c->author.known && author_has_details(&c->author))
 		present |= HAS_AUTHOR_DETAILS;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
@@ -397,7 +399,7 @@ void command_encode(struct writer *w, const struct command *c)
 			writer_u64(w, optional[i]);
 	if (c->author.known)
 		author_encode(w, &c->author);
-	if (c->checks.present)
+	if (present & HAS_CHECKS)
 		encode_checks(w, c);
 }
 
@@ -511,13 +513,12 @@ static void decode_file(struct reader *r, struct command *c)
 		reader_fail(r);
 }
 
-static void decode_prefix(struct reader *r, struct command *c)
+static void decode_delete(struct reader *r, struct command *c)
 {
-	uint8_t prefix = reader_u8(r);
-	if (prefix > 2)
+	uint8_t how = reader_u8(r);
+	if (how != 0 && how != DELETE_RECURSIVE)
 		reader_fail(r);
-	c->delete.prefix = prefix == 1;
-	c->delete.recursive = prefix == 2;
+	c->delete.recursive = how == DELETE_RECURSIVE;
 }
 
 static void decode_lease(struct reader *r, struct command *c, unsigned fields)
@@ -579,8 +580,8 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 		c->rename.flags = reader_u32(r);
 	if (fields & FIELD_XATTR)
 		c->xattr.flags = reader_u32(r);
-	if (fields & FIELD_PREFIX)
-		decode_prefix(r, c);
+	if (fields & FIELD_DELETE)
+		decode_delete(r, c);
 	if (fields & FIELD_WRITE)
 		decode_write(r, c);
 	if (fields & FIELD_STAGE)
@@ -624,7 +625,6 @@ static void decode_budget(struct reader *r, struct command_budget *b)
 
 static void decode_checks(struct reader *r, struct command *c)
 {
-	c->checks.present = true;
 	decode_budget(r, &c->checks.budget);
 	rights_decode(r, &c->checks.rights);
 	uint8_t flags = reader_u8(r);
@@ -639,8 +639,6 @@ static void decode_checks(struct reader *r, struct command *c)
 	c->write.shared = flags & 2;
 	if (c->write.flags & WRITE_NUMBERED)
 		c->write.acl = reader_bytes(r, ACL_BYTES_MAX);
-	if (c->type == COMMAND_WRITE && c->set.mask & SET_PERMISSIONS)
-		permissions_decode(r, &c->set.before);
 }
 
 static void decode_optional(struct reader *r, struct command *c, unsigned present)
@@ -661,10 +659,11 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 		author_decode_details(r, &c->author);
 	if (present & HAS_CHECKS)
 		decode_checks(r, c);
-	c->format5 = present & HAS_FORMAT5;
+	c->format4 = !(present & HAS_FORMAT5);
+	c->bare = !(present & HAS_CHECKS);
 	c->settled = present & HAS_SETTLED;
 	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX ||
-	    (c->write.flags & WRITE_MERGES && !c->format5))
+	    (c->write.flags & WRITE_MERGES && c->format4))
 		reader_fail(r);
 }
 
@@ -708,20 +707,16 @@ static bool names_valid(const struct command *c)
 		return command_key_valid(c->key) &&
 		       (!(c->write.flags & WRITE_STAGED) || c->value.size == 0);
 	case COMMAND_KV:
-		return c->checks.present && (c->key.size == 0 || command_key_valid(c->key));
+		return c->key.size == 0 || command_key_valid(c->key);
 	case COMMAND_KV_COMPACT:
-		return c->format5 && (c->key.size == 0 || command_key_valid(c->key));
+		return !c->format4 && (c->key.size == 0 || command_key_valid(c->key));
 	case COMMAND_LABEL:
 		return c->label.action >= LABEL_BIRTH &&
-		       c->label.action <= (c->format5 ? LABEL_REGISTER : LABEL_REVOKE) &&
+		       c->label.action <= (c->format4 ? LABEL_REVOKE : LABEL_REGISTER) &&
 		       without_nul(c->key2);
-	/* The key prefix of a DELETE need not be a valid path. */
-	case COMMAND_DELETE:
-		return c->delete.prefix ? without_nul(c->key) : command_key_valid(c->key);
 	case COMMAND_RESERVE:
-		if (c->key.size == 0)
-			return c->reserve.id != 0;
-		return command_key_valid(c->key) && (c->reserve.id == 0 || c->checks.present);
+		return c->key.size == 0 ? c->reserve.id != 0
+					: c->reserve.id == 0 && command_key_valid(c->key);
 	case COMMAND_COMPACT:
 		return c->compact.revision > 0;
 	default:
@@ -760,21 +755,45 @@ static unsigned decode_header(struct reader *r, struct command *c)
 	return present;
 }
 
+/* Reads the last field of a WRITE that sets permissions. Returns true if the field makes the chmod
+ * conditional, as only version 0.3.0 does. */
+static bool decode_condition(struct reader *r, const struct command *c)
+{
+	struct permissions before = {0};
+	if (!c->bare && c->type == COMMAND_WRITE && c->set.mask & SET_PERMISSIONS)
+		permissions_decode(r, &before);
+	return before.ino != 0;
+}
+
+/* Returns true if a node of 0.4.0 or later never issues this command, although older ones do. */
+static bool is_too_old(const struct command *c)
+{
+	if (c->type == COMMAND_RESERVE && c->bare)
+		return c->key.size > 0 || c->reserve.id != COMMAND_NOTHING.reserve.id;
+	if (c->type == COMMAND_RESERVE)
+		return c->format4 && c->key.size > 0 && c->reserve.id != 0;
+	return c->bare && c->type != COMMAND_STAGE;
+}
+
 int command_decode(struct span bytes, struct command *out)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
 	struct command c = {.write.truncate_to = COMMAND_NO_TRUNCATE};
 	unsigned present = decode_header(&r, &c);
+	if (!r.failed && c.type == TYPE_DELEGATE)
+		return -EPROTONOSUPPORT;
 	if (r.failed || c.type >= TYPES_END || fields_of[c.type] == 0)
 		return -EBADMSG;
 	decode_fields(&r, &c, command_fields(c.type, present));
 	decode_optional(&r, &c, present);
-	if (!reader_done(&r) || !names_valid(&c) || !dirs_valid(&c)) {
+	int err = decode_condition(&r, &c) || is_too_old(&c) ? -EPROTONOSUPPORT : 0;
+	if (err == 0 && (!reader_done(&r) || !names_valid(&c) || !dirs_valid(&c)))
+		err = -EBADMSG;
+	if (err < 0)
 		command_done(&c);
-		return -EBADMSG;
-	}
-	*out = c;
-	return 0;
+	else
+		*out = c;
+	return err;
 }
 
 void command_done(struct command *c)

@@ -75,19 +75,12 @@ enum command_type {
 	/* Applies or drops the held save hold.id, if it still exists. A held save is a WRITE that
 	 * is stored but not applied yet (hold.h). */
 	COMMAND_HOLD_END = 40,
-	/* Reserves all free names below the directory `key`, whose inode number is `ino`, for the
-	 * issuer's user `uid`. Until this delegation ends, apply skips the commands that compete
-	 * for such names (store/machine/apply/delegation.c). A RESERVE releases the delegation like
-	 * the reservation of a name. Fails with -ESTALE, with -EPERM unless the user is root or
-	 * owns the directory, and with -EBUSY if others may be creating files there. Needs format
-	 * 4. Only members of 0.3.0 send this command, and it goes in 0.5. */
-	COMMAND_DELEGATE = 47,
+	/* The command type 47 is retired. Do not assign that number again. */
 	/* Runs a transaction of etcd's API (store/machine/kv/txn.h), which is encoded in `value`.
-	 * `key` is the directory that holds the keys, and may be empty. Needs format 4. */
+	 * `key` is the directory that holds the keys, and may be empty. */
 	COMMAND_KV = 50,
 	/* Changes what the cluster remembers about mirrors (store/machine/state/labels.h),
-	 * according to label.action. It makes no revision, and needs no free space. Needs format
-	 * 4. */
+	 * according to label.action. It makes no revision, and needs no free space. */
 	COMMAND_LABEL = 55,
 	/* Sets the oldest revision that etcd's clients may read below the directory `key` to
 	 * compact.revision (store/machine/kv/floor.h). Fails with -ERANGE for a future revision,
@@ -205,10 +198,6 @@ struct command_id {
  * releases a reservation that never exists, and so fails with -ENOENT. */
 #define COMMAND_NOTHING ((const struct command){.type = COMMAND_RESERVE, .reserve.id = UINT64_MAX})
 
-/* A node's reservation of all free names in a directory (a delegation) expires after this much
- * cluster time, unless it is released earlier. */
-#define COMMAND_DELEGATION_NS INT64_C(3000000000)
-
 struct command_range {
 	uint64_t offset;
 	struct span data;
@@ -246,10 +235,6 @@ struct command_budget {
 
 /* What apply checks before it runs a command. */
 struct command_checks {
-	/* True if apply checks permissions and free space by the fields below (format 4).
-	 * Otherwise those fields are not encoded. The store always sets this. But a node of version
-	 * 0.3.0 does not until it knows the cluster's format, and old logs hold such commands. */
-	bool present;
 	/* The space limits for this command, which the store fills in. */
 	struct command_budget budget;
 	/* The caller's credentials. In a WRITE, the caller is the user who created the file or
@@ -259,8 +244,8 @@ struct command_checks {
 	 * set-group-ID. */
 	bool outsider;
 	/* The id of the lease behind the caller's file locks, or 0. The command fails with -EIO if
-	 * that lease has ended, because the locks are then lost. A WRITE uses WRITE_FENCED instead,
-	 * which older formats have too. */
+	 * that lease has ended, because the locks are then lost. A WRITE uses WRITE_FENCED
+	 * instead. */
 	uint64_t fence;
 };
 
@@ -282,19 +267,14 @@ struct command_attributes {
 	uint64_t size;
 	int64_t atime_ns;
 	int64_t mtime_ns;
-	/* For a chmod that a WRITE carries: the file's permissions just before the writer's chmod.
-	 * If the stored mode or ACL differs from these at apply, another caller has changed it
-	 * since, and that change wins. If zeroed, the command's mode always applies. Only members
-	 * of 0.3.0 set this, and it goes in 0.5. */
-	struct permissions before;
 };
 
 /* The changes to a file's content. A WRITE first shrinks the file to truncate_to, unless that is
  * COMMAND_NO_TRUNCATE. It then writes the ranges in order, and pads the file with zeros to
  * extend_to. With WRITE_APPEND, the last range is appended after all of that.
  *
- * A WRITE without ranges may be sent after its close(2) has returned. So from format 5 on, it does
- * not change the size of a file that was rewritten since `base`. */
+ * A WRITE without ranges may be sent after its close(2) has returned. So it does not change the
+ * size of a file that was rewritten since `base`. */
 struct command_write {
 	uint32_t flags; /* enum command_write_flag and enum command_hold_flag */
 	uint64_t truncate_to;
@@ -353,20 +333,18 @@ struct command_hold {
  * ends the reservation. RESERVE fails with -EBUSY when the user has used up their share of the 4096
  * slots.
  *
- * From format 5 on, a reservation also has the inode number and the permissions of its file. A
- * mount's WRITE that creates the reserved key creates that file first, and then merges into it. */
+ * A reservation also has the inode number and the permissions of its file. A mount's WRITE that
+ * creates the reserved key creates that file first, and then merges into it. */
 struct command_reserve {
 	/* The sequence number of an earlier RESERVE from the same boot of the issuer, or 0. A
 	 * WRITE creates the reserved key and ends the reservation. If the reservation is gone or
 	 * the key exists, it is an ordinary WRITE. A RESERVE with an empty key releases the
-	 * reservation, or fails with -ENOENT. From format 4 on, a RESERVE with a key may choose
-	 * the id of its reservation here. Only members of 0.3.0 do so, when they give a delegation
-	 * back, and this choice goes in 0.5. */
+	 * reservation, or fails with -ENOENT. A RESERVE with a key has the id 0. */
 	uint64_t id;
-	/* In a RESERVE of format 5, the number that the new file has on its mount. Its permissions
-	 * follow from `mode` and create.umask. */
+	/* In a RESERVE, the number that the new file has on its mount. Its permissions follow from
+	 * `mode` and create.umask. */
 	uint64_t ino;
-	uint8_t flags; /* enum command_reserve_flag, in a RESERVE of format 5 */
+	uint8_t flags; /* enum command_reserve_flag, in a RESERVE */
 };
 
 enum command_reserve_flag {
@@ -392,8 +370,6 @@ struct command_xattr {
 
 struct command_delete {
 	bool recursive; /* Removes the whole tree below `key` too. */
-	/* Removes every key that begins with `key`. Only logs of older versions use this. */
-	bool prefix;
 };
 
 struct command_compact {
@@ -404,7 +380,7 @@ struct command_lease {
 	/* A PUT fails with -ENOENT if this lease does not exist. */
 	uint64_t id;
 	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/machine/state/lease.h). A
-	 * LEASE_REVOKE then fails with -ENOENT for a lease of another scope. Needs format 4. */
+	 * LEASE_REVOKE then fails with -ENOENT for a lease of another scope. */
 	uint64_t scope;
 	uint32_t ttl_s;    /* The TTL in a LEASE_GRANT. */
 	uint64_t renewals; /* The renewal count that a LEASE_REVOKE expects, or 0 for no check. */
@@ -447,20 +423,23 @@ struct command {
 	/* The cluster time at which the leader proposed the command. It becomes the revision's
 	 * time. */
 	int64_t time_ns;
-	/* The issuing node's clock, which sets file timestamps. Old log entries have 0, and use
-	 * the revision's time. */
+	/* The issuing node's clock, which sets file timestamps. With 0, they get the revision's
+	 * time. */
 	int64_t clock_ns;
 	/* The uid of the calling user. The command counts against this user's quota, and new files
 	 * belong to this user. */
 	uint32_t uid;
 	uint32_t gid;
 	/* The author of the change. The store fills in the node, and derives the user from `uid`
-	 * unless `known` is set. Format 2 has no author. */
+	 * unless `known` is set. */
 	struct author author;
 	struct command_checks checks;
-	/* True if the issuer knew that all members apply format 5 (MVCC_FORMAT_INODES). The store
-	 * sets it. Apply decides a command without it as release 0.3.0 does. */
-	bool format5;
+	/* True if the command gets the rules of format 4. A node of 0.4.0 issues such commands
+	 * until it has heard its cluster, even in a cluster that never ran another version. */
+	bool format4;
+	/* True if the command is encoded without `checks`, and so counts as one of format 4. Every
+	 * STAGE is encoded so. The only other such command is a withdrawal (COMMAND_NOTHING). */
+	bool bare;
 	/* Apply skips a command that conflicts with a stored but unapplied write (a held save). The
 	 * issuing node then waits for that save (hold_sync.h), and resends the command with this
 	 * flag, so that it is not skipped again. */
@@ -471,10 +450,9 @@ struct command {
 	struct span key2;
 	struct span value;
 	/* The inode numbers of the parent directories of `key` and `key2`, or 0 to go by the path.
-	 * With `format5`, only the last name of a key counts, and the directory may have moved.
-	 * Otherwise the directory must still have that path. If it is not found, the command fails
-	 * with -ESTALE, before any other error. A WRITE that finds its file by `ino` ignores
-	 * them. */
+	 * Only the last name of a key counts, and the directory may have moved. With `format4`, the
+	 * directory must still have that path. If it is not found, the command fails with -ESTALE,
+	 * before any other error. A WRITE that finds its file by `ino` ignores them. */
 	uint64_t dir_ino;
 	uint64_t dir2_ino;
 	/* The inode number of the target file, which finds it even after a rename. The command
@@ -498,7 +476,7 @@ struct command {
 	struct command_lease lease;
 	struct command_locking locking; /* LOCK, UNLOCK, LOCK_CANCEL */
 	struct command_numbers numbers; /* NUMBERS */
-	/* DRAFT; LEASE_REVOKE in a format with authors, because it may undo a `tallyctl publish` */
+	/* DRAFT; LEASE_REVOKE with an author, because it may undo a `tallyctl publish` */
 	struct command_space space;
 	struct command_label label; /* LABEL */
 };
@@ -536,7 +514,8 @@ struct command_result {
 
 void command_encode(struct writer *w, const struct command *c);
 /* Decodes a command, which borrows from `bytes`. Call command_done to free out->ranges. Returns
- * -EBADMSG if the input is malformed. */
+ * -EBADMSG if the input is malformed. Returns -EPROTONOSUPPORT for a command that only version
+ * 0.3.0 or an older one issues. Other nodes may apply that command, so it must not be skipped. */
 int command_decode(struct span bytes, struct command *out);
 void command_done(struct command *c);
 /* Decodes only the id of an encoded command. Returns -EBADMSG if the header is malformed. */

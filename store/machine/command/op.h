@@ -52,7 +52,6 @@ struct store_op {
 	/* Apply has skipped the command, because it conflicts with a write that is stored but not
 	 * applied yet (a held save). */
 	bool blocked;
-	bool awaits_recall; /* Apply has skipped the command, because of a delegation. */
 	/* After its barrier, the operation asks the leader about this lease, unless the id is 0. */
 	uint64_t lease;
 	bool renews; /* The leader is asked to restart the timer of `lease`. */

@@ -47,7 +47,8 @@ enum txn_op_type {
 struct txn_op {
 	uint8_t type; /* enum txn_op_type */
 	bool recursive;
-	/* Deletes every key that begins with `key`. Only logs of older versions use this. */
+	/* Deletes every key that begins with `key`. A node of 0.4.0 still accepts this
+	 * from an old client. */
 	bool prefix;
 	struct span key;
 	struct span value;

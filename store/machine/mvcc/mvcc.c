@@ -82,7 +82,6 @@ void mvcc_raise_format(struct mvcc *m, uint32_t format)
 {
 	ASSERT(mvcc_is_writer(m));
 	ASSERT(format <= MVCC_FORMAT_LATEST);
-	ASSERT(format != MVCC_FORMAT_RETIRED);
 	if (m->state.format < format)
 		m->state.format = format;
 }
@@ -147,9 +146,8 @@ void mvcc_tombstone(struct mvcc *m, struct span key)
 	struct record r = {.flags = RECORD_TOMBSTONE,
 			   .key = key,
 			   .ino = n->ino,
+			   .mode = index_node_type(n),
 			   .modified = {mvcc_next_revision(m), 0}};
-	if (m->state.format >= MVCC_FORMAT_CHECKS)
-		r.mode = index_node_type(n);
 	store_record(m, &r);
 }
 

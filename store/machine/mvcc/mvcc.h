@@ -48,22 +48,23 @@
 #define MVCC_STAGE_WAIT_BYTES (72u << 20)
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
-/* From version 4 of the store format on, extended attributes above this size are stored in blocks,
- * which all hard links of the file share. */
+/* Extended attributes above this size are stored in blocks, which all hard links of the file
+ * share. */
 #define MVCC_XATTRS_INLINE_MAX 512u
 #define MVCC_ROOT_INO 1u
 /* The format versions of the LMDB file. A new store has MVCC_FORMAT, until a command of a later
  * format raises it (mvcc_raise_format). */
 #define MVCC_FORMAT 2u
-/* Release 0.2.0 wrote this format, and it is refused. The first write under 0.3.0 raises it. */
-#define MVCC_FORMAT_RETIRED 3u
+/* The format of release 0.3.0. The store of a mirror has it too. */
 #define MVCC_FORMAT_CHECKS 4u
 /* The format of release 0.4.0. Its commands name a directory by its inode number. */
 #define MVCC_FORMAT_INODES 5u
+/* The oldest and the newest format that this release issues. */
+#define MVCC_FORMAT_OLDEST MVCC_FORMAT_INODES
 #define MVCC_FORMAT_LATEST MVCC_FORMAT_INODES
-/* The message for a store or a snapshot in MVCC_FORMAT_RETIRED. It follows the file's name. */
-#define MVCC_RETIRED_TEXT                                                                          \
-	"in the format of tallyfs 0.2.0; upgrade through 0.3.0: run that version on all "          \
+/* The message about data that is too old. It follows the name of that data. */
+#define MVCC_TOO_OLD_TEXT                                                                          \
+	"in the format of tallyfs 0.3.0 or older; upgrade through 0.4.0: run that version on all " \
 	"members, and change a file"
 #define MVCC_AUTHOR_MAX 255u
 /* The store remembers the hash of its changes for each recent log index. It remembers the hash for
@@ -158,8 +159,20 @@ struct mvcc_config {
 
 /* Opens or creates the store, rebuilds the index by one scan, and starts the backend thread. On
  * failure, writes a message to `why` and returns a negative errno. -EBADMSG means corruption,
- * -EPROTONOSUPPORT an unknown or retired format, and -EPERM a store of another cluster. */
+ * -EPROTONOSUPPORT an unknown format, and -EPERM a store of another cluster. */
 int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error *why);
+/* What mvcc_peek tells about a store. */
+struct mvcc_summary {
+	uint32_t format;
+	uint64_t applied;
+	uint64_t revision;
+};
+/* Reads the summary of the store in `dir`, and changes no file. No process may have that store
+ * open. Returns -ENOENT if there is no store, and otherwise the errors of mvcc_open. */
+int mvcc_peek(const char *dir, struct mvcc_summary *out);
+/* Returns true if a member's store or snapshot has changes from before MVCC_FORMAT_OLDEST, and none
+ * since. A store without a change is never too old, whatever its format. */
+bool mvcc_is_too_old(uint32_t format, uint64_t revision);
 /* The callback through which mvcc_salvage describes each deleted entry, in one line of text. */
 struct mvcc_salvage_events {
 	void *ctx;

@@ -167,6 +167,20 @@ out:
 	return error;
 }
 
+int mvcc_peek(const char *dir, struct mvcc_summary *out)
+{
+	struct state s;
+	int error = backend_peek(dir, &s);
+	if (!error)
+		*out = (struct mvcc_summary){s.format, s.applied, s.revision};
+	return error;
+}
+
+bool mvcc_is_too_old(uint32_t format, uint64_t revision)
+{
+	return format < MVCC_FORMAT_OLDEST && revision > 1;
+}
+
 uint64_t mvcc_cluster_id(struct mvcc *m)
 {
 	mvcc_lock_shared(m);

@@ -33,7 +33,7 @@ static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct spa
 
 bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 {
-	if (m->state.format < MVCC_FORMAT_CHECKS || (r->flags & RECORD_TOMBSTONE))
+	if (r->flags & RECORD_TOMBSTONE)
 		return false;
 	bool in_blocks = r->xattrs.size > MVCC_XATTRS_INLINE_MAX;
 	const struct index_node *before = ino_index_find(&m->index.inodes, r->ino);

@@ -49,13 +49,13 @@ enum draft_verb {
 	/* Confirms the tree that was published as `revision`, which cancels its undo. The
 	 * command's lease is ignored. */
 	DRAFT_CONFIRM,
-	/* Starts a draft that restores `count` single names, from format 4 on. `revision` is the
+	/* Starts a draft that restores `count` single names. `revision` is the
 	 * oldest revision that a name refers to. The commit fails with -ESTALE if a name has
 	 * changed, and with -ENOTEMPTY if a directory that must go has other children. */
 	DRAFT_REVERT,
 	/* Adds the names in `data` (struct draft_name) to such a draft. Can fail with -E2BIG. */
 	DRAFT_NAMES,
-	/* Commits like DRAFT_COMMIT, but replaces no files, from format 4 on. Fails with -EEXIST
+	/* Commits like DRAFT_COMMIT, but replaces no files. Fails with -EEXIST
 	 * unless the path is missing, or an empty directory that is unchanged since `revision` of
 	 * the draft. */
 	DRAFT_COMMIT_NEW

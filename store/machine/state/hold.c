@@ -41,7 +41,9 @@ static int hold_decode_command(struct hold_entry *h)
 {
 	const struct command *c = &h->command;
 	int err = command_decode((struct span){h->encoded.data, h->encoded.size}, &h->command);
-	if (err < 0 || c->type != COMMAND_WRITE || !(c->write.flags & WRITE_HOLD))
+	if (err < 0)
+		return err;
+	if (c->type != COMMAND_WRITE || !(c->write.flags & WRITE_HOLD))
 		return -EBADMSG;
 	h->id = (struct hold_id){c->id.origin, c->id.epoch, c->hold.id.number};
 	return 0;
@@ -71,9 +73,10 @@ static int hold_load(void *ctx, struct span name, struct span value)
 	if (!r.failed)
 		writer_raw(&h->encoded, (const char *)value.data + value.size - reader_left(&r),
 			   reader_left(&r));
-	if (r.failed || hold_decode_command(h) < 0) {
+	int err = r.failed ? -EBADMSG : hold_decode_command(h);
+	if (err < 0) {
 		hold_free(h);
-		return -EBADMSG;
+		return err;
 	}
 	pthread_mutex_lock(&t->mutex);
 	t->entries[t->count++] = h;

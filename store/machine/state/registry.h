@@ -2,7 +2,7 @@
  *
  * The records make no revision, and no mount shows them. They lie in pages of bounded size, each of
  * which is a metadata value. Tokens have a page of their own, so mirrors can't crowd them out. Only
- * members have a registry, from format 5 on. Any thread may read it. */
+ * members have a registry. Any thread may read it. */
 #ifndef TALLY_STORE_MACHINE_STATE_REGISTRY_H
 #define TALLY_STORE_MACHINE_STATE_REGISTRY_H
 
@@ -36,8 +36,7 @@ void registry_encode_label(struct writer *w, const struct label *label);
 /* Returns false if the label is malformed. */
 bool registry_decode_label(struct reader *r, struct label *out);
 
-/* Makes the command that stores or deletes a record. The command borrows from the record. Submit it
- * only if store_format is at least MVCC_FORMAT_INODES. */
+/* Makes the command that stores or deletes a record. The command borrows from the record. */
 void registry_command(struct command *c, const struct registry_record *change);
 /* Writes the page of a record, as it is after the change, into the empty `page`. Returns -ENOENT if
  * there is no record to delete, and -ENOSPC if the page is full. The page loses its expired

@@ -19,6 +19,10 @@
 
 #define PREFIX "reserve/"
 #define NAME_BYTES 24
+/* Version 0.4.0 honours a delegation while its clock is within this time of the delegation's. That
+ * clock can be ahead of the command's time by up to DELEGATION_LEAD_NS. */
+#define DELEGATION_NS INT64_C(3000000000)
+#define DELEGATION_LEAD_NS INT64_C(5000000000)
 
 enum { TAG_DELEGATION = 1, TAG_FILE = 2 };
 
@@ -120,14 +124,28 @@ bool reservation_is_own(const struct reservation *r, const struct command *c)
 	       is_for_boot(r, c->id.epoch);
 }
 
+static bool boot_still_runs(const struct reservation *r, const struct dedup_table *dedup)
+{
+	const struct dedup_window *origin = dedup_table_find(dedup, r->origin);
+	return origin && is_for_boot(r, origin->epoch);
+}
+
 bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
 			 int64_t now_ns)
 {
-	const struct dedup_window *origin = dedup_table_find(dedup, r->origin);
-	int64_t age_ns = now_ns - r->time_ns;
-	bool young =
-		r->delegation ? llabs(age_ns) < COMMAND_DELEGATION_NS : age_ns < RESERVATION_NS;
-	return young && origin && is_for_boot(r, origin->epoch);
+	return !r->delegation && now_ns - r->time_ns < RESERVATION_NS && boot_still_runs(r, dedup);
+}
+
+bool reservations_may_delegate(const struct reservations *r, const struct dedup_table *dedup,
+			       int64_t time_ns)
+{
+	for (const struct reservation *one = r->slots; one < r->slots + r->end; one++) {
+		int64_t age_ns = time_ns - one->time_ns;
+		if (one->delegation && age_ns < DELEGATION_NS &&
+		    age_ns > -DELEGATION_NS - DELEGATION_LEAD_NS && boot_still_runs(one, dedup))
+			return true;
+	}
+	return false;
 }
 
 static void persist_reservation(struct mvcc *m, uint32_t slot, const struct reservation *one)
@@ -160,10 +178,9 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 {
 	const struct reservation one = {.origin = c->id.origin,
 					.epoch = c->id.epoch,
-					.sequence = c->reserve.id ? c->reserve.id : c->id.sequence,
+					.sequence = c->id.sequence,
 					.time_ns = time_ns,
 					.uid = c->uid,
-					.delegation = c->type == COMMAND_DELEGATE,
 					.file = *file,
 					.key = c->key};
 	uint32_t slot = 0;

@@ -5,9 +5,8 @@
  * RESERVATION_NS of command time without a renewal, or when its node restarts. An expired one has
  * no effect, but occupies its slot until a command finds and removes it.
  *
- * A delegation is a reservation of all free names below a directory
- * (store/machine/apply/delegation.c). It expires once the time has moved by COMMAND_DELEGATION_NS,
- * forwards or backwards. Delegations serve members of 0.3.0, and go in 0.5.
+ * A store can still hold a delegation, with which version 0.3.0 reserved all free names below a
+ * directory for three seconds. It counts as an expired reservation.
  *
  * Only the apply thread uses these functions. Private to store/. */
 #ifndef TALLY_STORE_MACHINE_STATE_RESERVATION_H
@@ -28,8 +27,8 @@ struct reservation {
 	int64_t time_ns;
 	uint32_t uid; /* The user whose share of the table this reservation counts against. */
 	uint32_t hash;
-	bool delegation; /* True if `key` is a directory, whose free names are all reserved. */
-	/* The file that will have the name. It is zeroed for commands before format 5. */
+	bool delegation; /* True if version 0.3.0 has left this record of the directory `key`. */
+	/* The file that will have the name. It is zeroed for commands of format 4. */
 	struct permissions file;
 	/* An owned copy of the reserved key. key.data is NULL if the slot is free. */
 	struct span key;
@@ -54,9 +53,12 @@ uint32_t reservations_find(const struct reservations *r, struct span key, uint32
 bool reservation_is_own(const struct reservation *r, const struct command *c);
 bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
 			 int64_t now_ns);
+/* Returns true if version 0.4.0 may still honour a delegation, in a command with this time. */
+bool reservations_may_delegate(const struct reservations *r, const struct dedup_table *dedup,
+			       int64_t time_ns);
 
 /* Call the functions below between mvcc_begin and mvcc_end. */
-/* Adds the reservation of the RESERVE or DELEGATE command `c`. The table needs a free slot. */
+/* Adds the reservation of the RESERVE command `c`. The table needs a free slot. */
 void reservations_add(struct reservations *r, struct mvcc *m, const struct command *c,
 		      const struct permissions *file, int64_t time_ns);
 /* These functions change a reservation's time or key, or remove the reservation. They ignore a free

@@ -164,12 +164,10 @@ void feed_free(struct feed *f)
 
 /* --- answers --- */
 
-/* The first request of a connection has the labels_version 0. A mirror of version 0.3.0 would
- * refuse an answer with members. */
+/* The first request of a connection has the labels_version 0. */
 static bool needs_members(const struct feed *f, const struct feed_request *r)
 {
-	return (r->labels_version == 0 || f->now_ns - f->members_changed_ns < MEMBERS_NEWS_NS) &&
-	       strcmp(r->sender.version, "0.3.0") != 0;
+	return r->labels_version == 0 || f->now_ns - f->members_changed_ns < MEMBERS_NEWS_NS;
 }
 
 /* Sends an answer, and frees the request, which must be in no queue. */

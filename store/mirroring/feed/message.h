@@ -38,7 +38,7 @@ enum feed_status {
 	/* The upstream has no data yet, is overloaded, or could not pass a read barrier. */
 	FEED_UNAVAILABLE,
 	FEED_OTHER_FORMAT,  /* The upstream can't decode the request. */
-	FEED_OLD_MEMBERS,   /* An upstream of version 0.3.0 does not use format 4 yet. */
+	FEED_OLD_MEMBERS,   /* Only an upstream of version 0.3.0 sends this. */
 	FEED_REVOKED,       /* The request's key is revoked. */
 	FEED_OTHER_CLUSTER, /* The position names another cluster, or another birth number. */
 	/* The upstream has another time for the position's revision, so the two histories have

@@ -26,6 +26,7 @@ bool mirror_identity_read(const char *data, struct mirror_identity *out)
 	const int fields = fscanf(f, "tallyfs-mirror 1 id %" SCNx64 " name %63s machine %" SCNx64,
 				  &out->id, out->name, &out->machine);
 	fclose(f);
+	out->has_machine = fields == 3;
 	return fields >= 2;
 }
 
@@ -62,11 +63,10 @@ int mirror_identity_open(const struct store_config *config, struct mirror_identi
 			"out "
 			"mirror=",
 			data);
-	if (!mirror_identity_read(data, out) || strcmp(out->name, config->name) != 0 ||
-	    (out->machine != 0 && out->machine != config->machine))
-		out->id = random_nonzero();
-	else if (out->machine == config->machine)
+	if (mirror_identity_read(data, out) && strcmp(out->name, config->name) == 0 &&
+	    out->machine == config->machine)
 		return 0;
+	out->id = random_nonzero();
 	snprintf(out->name, sizeof(out->name), "%s", config->name);
 	out->machine = config->machine;
 	snprintf(text, sizeof(text),

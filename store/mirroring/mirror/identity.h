@@ -3,7 +3,7 @@
  *   tallyfs-mirror 1
  *   id 81c0...          a random number in 16 hex digits, drawn when DATA was new or cloned
  *   name web7
- *   machine 5e07...     the value of store_config.machine; version 0.3.0 wrote no such line */
+ *   machine 5e07...     the value of store_config.machine */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_IDENTITY_H
 #define TALLY_STORE_MIRRORING_MIRROR_IDENTITY_H
 
@@ -14,6 +14,7 @@ struct mirror_identity {
 	uint64_t id;
 	char name[STORE_NAME_MAX];
 	uint64_t machine;
+	bool has_machine; /* False if version 0.3.0 wrote the file, which lacks that line. */
 };
 
 /* Reads DATA/mirror without locking DATA. Returns false if the file is missing or malformed. */

@@ -16,7 +16,7 @@ enum member_request_type {
 	MEMBER_PROMOTE = 2,
 	MEMBER_REMOVE = 3,
 	MEMBER_MOVE_LEADER = 4,
-	MEMBER_UPDATE = 5 /* Changes a member's address. It needs format 4. */
+	MEMBER_UPDATE = 5 /* Changes a member's address. */
 };
 
 struct member_request {

@@ -23,16 +23,23 @@ struct cluster_version {
 	/* The monotonic time at which this node next announces its newest command format to the
 	 * other members. */
 	int64_t offer_ns;
+	/* The monotonic time of the last frame in a format that is too old, or 0. */
+	int64_t old_frame_ns;
+	int64_t warn_ns; /* If such frames go on until this time, a warning is due. */
 	_Atomic uint32_t format;
 };
 
-/* Sets the initial command format to that of the local store, but at least to MVCC_FORMAT_CHECKS.
- * Call it once the network is open, and before the other functions. */
+/* Sets the initial command format to that of the local store, but at least to MVCC_FORMAT_OLDEST.
+ * Call it once the node is a member. Until then its frames have no mark, so that even a cluster
+ * that is too old answers them. */
 void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
 /* Learns from a member's frame which command format that member already uses, and the newest one
  * that it announces. */
 void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
 			     int64_t now_ns);
+/* Notes that a member has sent a frame in a format that is too old. Returns true if a warning is
+ * due, because such frames keep coming. A member of 0.4.0 sends some until it hears this node. */
+bool cluster_version_note_old(struct cluster_version *v, int64_t now_ns);
 /* Announces this node's newest command format to the other members, if that is due. Switches to a
  * newer format once all members have announced it. Their announcements count only if this node has
  * caught up with the cluster (`complete`). */

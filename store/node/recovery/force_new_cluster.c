@@ -19,6 +19,7 @@
 #include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"
 #include "store/node/recovery/startup_check.h"
+#include "store/node/recovery/too_old.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -40,7 +41,8 @@ struct survivor {
 
 static int survivor_error(const struct survivor *s, int error, const char *part)
 {
-	return error_fail(s->why, error, "%s/%s: %s", s->data, part, strerror(-error));
+	return error_fail(s->why, error, "%s/%s: %s", s->data, part,
+			  error == -EPROTONOSUPPORT ? MVCC_TOO_OLD_TEXT : strerror(-error));
 }
 
 /* Draws a new random cluster id and member id, unless an interrupted recovery has already stored
@@ -121,7 +123,7 @@ static int survivor_apply(void *ctx, const struct raft_entry *e)
 		data.size = 0;
 	apply_entry(s->apply, e->index, e->term, data, &outcome);
 	writer_free(&outcome.result.reply);
-	return outcome.stopped ? -EIO : 0;
+	return outcome.stopped ? outcome.result.error : 0;
 }
 
 static int survivor_apply_log(struct survivor *s)
@@ -192,7 +194,9 @@ int store_recover(const char *data, const char *address, struct restored *out, s
 {
 	struct survivor s = {.data = data, .address = address, .why = why};
 	struct mvcc_stats stats;
-	int rc = identity_read(data, &s.me, why);
+	int rc = too_old_check(data, why);
+	if (rc == 0)
+		rc = identity_read(data, &s.me, why);
 	if (rc < 0)
 		return rc;
 	rc = survivor_run(&s);

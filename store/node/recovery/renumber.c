@@ -5,6 +5,7 @@
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/membership.h"
 #include "store/datadir.h"
+#include "store/node/recovery/too_old.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -79,7 +80,9 @@ int store_renumber(const char *data, const struct store_member *moves, uint32_t 
 {
 	struct identity me;
 	struct members now;
-	int rc = identity_read(data, &me, why);
+	int rc = too_old_check(data, why);
+	if (rc == 0)
+		rc = identity_read(data, &me, why);
 	if (rc < 0)
 		return rc;
 	if (me.id == 0 || me.former_id != 0) {

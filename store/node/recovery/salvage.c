@@ -8,6 +8,7 @@
 #include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"
 #include "store/node/recovery/startup_check.h"
+#include "store/node/recovery/too_old.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -124,7 +125,9 @@ static int salvage_read_all(struct salvage *s)
 int store_salvage(const char *data, const struct mvcc_salvage_events *events, struct error *why)
 {
 	struct identity me;
-	int rc = identity_read(data, &me, why);
+	int rc = too_old_check(data, why);
+	if (rc == 0)
+		rc = identity_read(data, &me, why);
 	if (rc < 0)
 		return rc;
 	struct salvage s = {.data = data,

@@ -389,7 +389,6 @@ bool admission_sets_times(const struct command *c)
 	switch (c->type) {
 	case COMMAND_STAGE:
 	case COMMAND_RESERVE:
-	case COMMAND_DELEGATE:
 	case COMMAND_COMPACT:
 	case COMMAND_KV_COMPACT:
 	case COMMAND_NUMBERS:

@@ -14,10 +14,6 @@
 /* This pseudo entry type tells the apply thread to install a snapshot. The queue item holds a
  * pointer to the store that was built from the snapshot. */
 #define REPLACE 0xff
-/* A command that conflicts with a directory delegated to a node is skipped, and resent after each
- * RESERVE, which may end the delegation. If that node is silent, the command is resent at this
- * interval until the delegation has expired. */
-#define RECALL_POLL_NS INT64_C(250000000)
 
 /* Queued entries lie in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
  * The apply thread swaps the buffer out, and processes it without the mutex. */
@@ -69,18 +65,6 @@ static void check_own_command(struct applier *a, const struct store_op *op,
 	}
 }
 
-/* Resends this node's commands that were skipped because of a delegation. This serves members of
- * 0.3.0, and goes in 0.5 (store/machine/apply/delegation.c). */
-static void follow_delegations(struct applier *a, const struct apply_outcome *outcome)
-{
-	if (outcome->awaits_recall && outcome->id.origin == a->self)
-		inflight_resend_at(a->pending, outcome->id.sequence,
-				   clock_mono_ns() + RECALL_POLL_NS);
-	else if (outcome->fresh && outcome->type == COMMAND_RESERVE &&
-		 inflight_resend_early(a->pending))
-		a->events.resends(a->events.ctx);
-}
-
 static void report_stopped(struct applier *a, int error)
 {
 	if (a->stopped)
@@ -105,7 +89,6 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 		report_stopped(a, outcome.result.error);
 	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
 		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
-	follow_delegations(a, &outcome);
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;
 	struct store_op *op = own ? inflight_take_write(a->pending, outcome.id.sequence) : NULL;
 	if (outcome.id.origin == a->self)

@@ -13,7 +13,8 @@ struct applier_events {
 	void *ctx;
 	/* A snapshot has replaced the store. All these callbacks run on the apply thread. */
 	void (*replaced)(void *ctx);
-	/* This node's disk has failed, and nothing more is applied. The applier calls this once. */
+	/* Nothing more is applied, with the error of apply_outcome.stopped. The applier calls this
+	 * once. */
 	void (*stopped)(void *ctx, int error);
 	/* The log holds a command with this node's id that this process did not issue. So the node
 	 * was rolled back to an earlier state. */
@@ -26,10 +27,6 @@ struct applier_events {
 	/* Apply has skipped a command of this node, because the command conflicts with a held save
 	 * (store/machine/state/hold.h). */
 	void (*blocked)(void *ctx, uint64_t sequence, uint64_t own_hold);
-	/* This callback reports that a directory's delegation may have ended. This node's commands
-	 * that were skipped because of it must be sent again. It serves members of 0.3.0, and
-	 * goes in 0.5. */
-	void (*resends)(void *ctx);
 	/* The applier records here how long each entry takes, without its callbacks. */
 	struct histogram *durations;
 };

@@ -9,8 +9,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define WARN_AGAIN_NS INT64_C(60000000000)
-
 static void boots_cb_send(void *ctx, uint64_t to, const char *address, struct span payload)
 {
 	struct store *s = ctx;
@@ -53,24 +51,11 @@ void loop_boots_open(struct store *s)
 	atomic_store(&s->health.boot_unchecked, true);
 }
 
-/* Version 0.2.0 lacks the handshake, so its frames are never accepted. Its epochs are plain counts
- * (wal_epoch), which no later version uses. */
-static void warn_of_old_member(struct store *s, uint64_t from, uint64_t epoch)
-{
-	if (epoch == 0 || epoch > UINT32_MAX || clock_mono_ns() < s->loop.warn_again_ns)
-		return;
-	const struct member *m = members_find(membership_now(s->membership), from);
-	s->loop.warn_again_ns = clock_mono_ns() + WARN_AGAIN_NS;
-	log_warn("%s runs tallyfs 0.2.0 or older, and is ignored: upgrade it through 0.3.0",
-		 m ? m->who.name : "a member");
-}
-
 bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch)
 {
 	struct store *s = ctx;
 	if (atomic_load(&s->health.boot_verdict) != BOOTS_OK)
 		return false;
-	warn_of_old_member(s, from, epoch);
 	return !s->boots || boots_accepts(s->boots, from, epoch);
 }
 

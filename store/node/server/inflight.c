@@ -43,7 +43,6 @@ struct inflight {
 	 * sent, or is withheld until its chunks are stored (inflight_release). */
 	uint64_t unsent_from;
 	_Atomic int64_t deferred_ns;
-	_Atomic int64_t resend_at_ns; /* When the writes that await a recall are resent, or 0. */
 	uint64_t new_reads;
 	uint64_t cancelled;
 	void (*admitted)(void *staging, uint64_t sequence);
@@ -121,7 +120,7 @@ static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind
 	op->reserve = 0;
 	op->staging = NULL;
 	op->blocked = op->withdrawn = op->interrupted = op->unconfirmed = op->inherited =
-		op->decided = op->awaits_recall = false;
+		op->decided = false;
 	op->result = (struct command_result){0};
 }
 
@@ -456,6 +455,7 @@ static void replace_by_noop(struct inflight *p, struct store_op *op)
 {
 	struct command original;
 	struct command nothing = {.type = INFLIGHT_WITHDRAWAL,
+				  .bare = true,
 				  .write.truncate_to = COMMAND_NO_TRUNCATE,
 				  .reserve.id = UINT64_MAX};
 	/* The applier recognizes this node's commands by their clock_ns, so the no-op must carry
@@ -491,23 +491,11 @@ static void mark_unsent(struct inflight *p, struct store_op *op)
 		p->unsent_from = op->sequence;
 }
 
-static void resend_recalling(struct inflight *p)
-{
-	p->resend_at_ns = 0;
-	for (struct store_op *op = p->writes.head; op; op = op->next) {
-		if (op->awaits_recall && op->state == STATE_SENT)
-			mark_unsent(p, op);
-		op->awaits_recall = false;
-	}
-}
-
 void inflight_send(struct inflight *p, int64_t now_ns,
 		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
 {
 	struct news news = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
-	if (p->resend_at_ns != 0 && p->resend_at_ns <= now_ns)
-		resend_recalling(p);
 	fill_window(p, &news);
 	if (p->unsent_from < lowest_open_sequence(p))
 		p->unsent_from = lowest_open_sequence(p);
@@ -556,25 +544,6 @@ void inflight_begin_term(struct inflight *p, uint64_t term)
 	cancel_earlier_terms(p, &p->writes, term);
 	cancel_earlier_terms(p, &p->waiting, term);
 	pthread_mutex_unlock(&p->mutex);
-}
-
-void inflight_resend_at(struct inflight *p, uint64_t sequence, int64_t at_ns)
-{
-	pthread_mutex_lock(&p->mutex);
-	struct store_op *op = find_write(p, sequence);
-	if (op)
-		op->awaits_recall = true;
-	if (op && p->resend_at_ns == 0)
-		p->resend_at_ns = at_ns;
-	pthread_mutex_unlock(&p->mutex);
-}
-
-bool inflight_resend_early(struct inflight *p)
-{
-	if (p->resend_at_ns == 0)
-		return false;
-	p->resend_at_ns = 1;
-	return true;
 }
 
 bool inflight_has_sent(struct inflight *p, int64_t before_ns)
@@ -759,7 +728,6 @@ struct store_op *inflight_take_passed(struct inflight *p,
 static void transfer_command(struct inflight *p, struct store_op *from, struct store_op *op)
 {
 	op->state = from->state;
-	op->awaits_recall = from->awaits_recall;
 	op->sequence = from->sequence;
 	op->resend_ns = from->resend_ns;
 	op->withdrawn = from->withdrawn;

@@ -85,12 +85,6 @@ bool inflight_hurry(struct inflight *p);
 void inflight_resend(struct inflight *p, int64_t before_ns);
 /* Cancels the writes whose op->only_in_term names a term before `term`. */
 void inflight_begin_term(struct inflight *p, uint64_t term);
-/* Makes inflight_send resend a write that apply has skipped because of a delegation. The resend is
- * due at `at_ns`, or with a resend that is scheduled already. This function and the next serve
- * members of 0.3.0, and go in 0.5. */
-void inflight_resend_at(struct inflight *p, uint64_t sequence, int64_t at_ns);
-/* Makes the resend that inflight_resend_at has scheduled due now. Returns false without one. */
-bool inflight_resend_early(struct inflight *p);
 /* Returns whether a write still waits that was last sent before `before_ns`. */
 bool inflight_has_sent(struct inflight *p, int64_t before_ns);
 

@@ -42,6 +42,9 @@
 	"keep DATA until another member leads, then stop this node, remove its DATA and start it " \
 	"with cluster="
 
+/* The health of a node whose apply thread has met a command that is too old. */
+#define STORE_LOG_TOO_OLD "this node takes no more part: the log has a command " MVCC_TOO_OLD_TEXT
+
 /* Log entries that the log writer has read from disk for a follower. */
 struct fetched {
 	struct fetched *next;
@@ -75,8 +78,6 @@ struct loop {
 	int64_t gave_way_ns;
 	/* If a full disk kept Raft from starting, the next attempt waits until this time. */
 	int64_t begin_again_ns;
-	/* The next warning about a member that is too old waits until this time. */
-	int64_t warn_again_ns;
 	int listen_error; /* The result of the last attempt to listen at a new address. */
 };
 

@@ -43,7 +43,10 @@ static void on_apply_stopped(void *ctx, int error)
 {
 	struct store *s = ctx;
 	int none = 0;
-	if (atomic_compare_exchange_strong(&s->health.disk_error, &none, error))
+	bool first = atomic_compare_exchange_strong(&s->health.disk_error, &none, error);
+	if (first && error == -EPROTONOSUPPORT)
+		log_error(STORE_LOG_TOO_OLD);
+	else if (first)
 		log_error("the store cannot be read: %s; this node takes no more part",
 			  strerror(-error));
 	waker_wake(&s->waker);
@@ -75,12 +78,6 @@ static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
 	hold_sync_write(s->hold_sync, sequence, own_hold);
 }
 
-static void on_resends(void *ctx)
-{
-	struct store *s = ctx;
-	waker_wake(&s->waker);
-}
-
 static void on_replaced(void *ctx)
 {
 	struct store *s = ctx;
@@ -100,7 +97,6 @@ struct applier_events loop_applier_events(struct store *s)
 				       .replaced = on_replaced,
 				       .reads = on_reads,
 				       .blocked = on_blocked,
-				       .resends = on_resends,
 				       .durations = &s->counts.applies};
 }
 
@@ -232,16 +228,29 @@ static bool take_hello(struct store *s, const struct peer_frame *frame)
 	return true;
 }
 
+static void warn_of_old_member(struct store *s, const struct peer_frame *frame)
+{
+	if (!s->replica || !membership_frame_is_old(frame))
+		return;
+	const struct member *m = members_find(membership_now(s->membership), frame->from);
+	if (m && cluster_version_note_old(&s->monitors.version, clock_mono_ns()))
+		log_warn("%s seems to run tallyfs 0.3.0 or older, which can't work with this "
+			 "version: "
+			 "upgrade it through 0.4.0",
+			 m->who.name);
+}
+
 static void take_frames(struct store *s)
 {
 	struct peer_frame frame;
 	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1;
 	     i++) {
+		warn_of_old_member(s, &frame);
 		if (take_hello(s, &frame)) {
 			peer_frame_done(&frame);
 			continue;
 		}
-		if (frame.known && store_format(s) < MVCC_FORMAT_LATEST)
+		if (frame.known && s->replica && store_format(s) < MVCC_FORMAT_LATEST)
 			cluster_version_receive(&s->monitors.version, &frame, clock_mono_ns());
 		if (!s->replica || (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS))
 			quorum_check_record(&s->monitors.liveness.reach, frame.from);

@@ -93,7 +93,6 @@ int mirror_io_open(struct store *s, struct error *why)
 	s->watch = watch_hub_new(s->mvcc);
 	s->pending = inflight_new(0, 0, s->config.timeout_ns, chunked_write_admitted);
 	monitors_init(&s->monitors, &s->config, s->mvcc, NULL, &s->status.mutex);
-	cluster_version_start(&s->monitors.version, MVCC_FORMAT_CHECKS);
 	error = thread_start(&s->loop.thread, "barrier", run_barriers, s);
 	s->loop.runs = !error;
 	if (error || (error = mirror_start(s->mirror)))

@@ -10,6 +10,7 @@
 #include "store/datadir.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/recovery/startup_check.h"
+#include "store/node/recovery/too_old.h"
 #include "store/node/server/internal.h"
 #include "store/machine/state/draft.h"
 #include "store/machine/state/lock.h"
@@ -78,6 +79,8 @@ static int open_apply(struct store *s, const char *dir, struct error *why)
 			  "its checksum; "
 			  "see \"Damaged data\" in docs/reference/failures.md",
 			  dir);
+	else if (rc == -EPROTONOSUPPORT)
+		error_set(why, "%s/data.mdb: " MVCC_TOO_OLD_TEXT, dir);
 	else if (rc < 0)
 		error_set(why, "%s/data.mdb: cannot be read: %s", dir, strerror(-rc));
 	return rc;
@@ -101,9 +104,30 @@ static int open_mvcc(struct store *s, struct error *why)
 	return open_apply(s, dir, why);
 }
 
+struct restoring {
+	struct raft *raft;
+	uint64_t applied;
+	uint64_t last_old; /* The index of the last applied command of an old format, or 0. */
+};
+
 static int restore_entry(void *ctx, const struct raft_entry *entry)
 {
-	return raft_restore(ctx, entry);
+	struct restoring *r = ctx;
+	if (entry->index <= r->applied && too_old_to_send(entry))
+		r->last_old = entry->index;
+	return raft_restore(r->raft, entry);
+}
+
+/* Gives Raft the log, but without the applied commands of old formats. A member that lacks them may
+ * be unable to apply them, and gets a snapshot instead. */
+static int restore_log(struct store *s)
+{
+	struct restoring r = {.raft = s->raft, .applied = mvcc_applied(s->mvcc)};
+	int rc = wal_read(s->wal, wal_first(s->wal), wal_last(s->wal) + 1, SIZE_MAX, restore_entry,
+			  &r);
+	if (rc == 0 && r.last_old > 0)
+		raft_trimmed(s->raft, r.last_old + 1);
+	return rc;
 }
 
 static int open_raft(struct store *s, const struct raft_members *members, struct error *why)
@@ -128,8 +152,7 @@ static int open_raft(struct store *s, const struct raft_members *members, struct
 	};
 	int rc = raft_new(&config, &s->raft);
 	if (rc == 0 && wal_last(s->wal) >= wal_first(s->wal))
-		rc = wal_read(s->wal, wal_first(s->wal), wal_last(s->wal) + 1, SIZE_MAX,
-			      restore_entry, s->raft);
+		rc = restore_log(s);
 	if (rc < 0)
 		return error_fail(why, rc, "%s/wal: the log cannot be replayed: %s", s->config.data,
 				  strerror(-rc));
@@ -295,6 +318,7 @@ int store_start_replica(struct store *s, struct error *why)
 	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch,
 				   &applier_events);
 	connect_replica_parts(s);
+	cluster_version_start(&s->monitors.version, mvcc_format(s->mvcc));
 	loop_boots_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->is_started, true);
@@ -437,7 +461,6 @@ static int open_member(const struct store_config *config, struct store **out, st
 		s->pending = inflight_new(0, 0, config->timeout_ns, chunked_write_admitted);
 		snprintf(s->author_node, sizeof(s->author_node), "%s", s->identity.name);
 		connect_parts(s);
-		cluster_version_start(&s->monitors.version, mvcc_format(s->mvcc));
 		loop_cluster_open(s);
 		if (s->identity.id != 0)
 			rc = store_start_replica(s, why);
@@ -472,10 +495,13 @@ static int open_member(const struct store_config *config, struct store **out, st
 
 int store_open(const struct store_config *config, struct store **out, struct error *why)
 {
+	int rc = too_old_check(config->data, why);
+	if (rc < 0)
+		return rc;
 	if (config->upstreams_count == 0)
 		return open_member(config, out, why);
 	struct store *s = store_new(config);
-	int rc = mirror_io_open(s, why);
+	rc = mirror_io_open(s, why);
 	if (rc < 0)
 		teardown(s);
 	else
@@ -634,8 +660,6 @@ static void store_stamp(struct store *s, struct command *c)
 	struct author *a = &c->author;
 	bool named = a->known;
 	c->clock_ns = clock_wall_ns();
-	c->checks.present = true;
-	c->format5 = store_format(s) >= MVCC_FORMAT_INODES;
 	a->known = admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE;
 	if (!a->known)
 		return;

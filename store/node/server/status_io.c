@@ -116,6 +116,8 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			diverged);
 	else if (describe_damage(s, out))
 		return;
+	else if (error == -EPROTONOSUPPORT)
+		snprintf(out->health, sizeof(out->health), STORE_LOG_TOO_OLD);
 	else if (error < 0)
 		snprintf(out->health, sizeof(out->health),
 			 "this node's disk failed: %s; it takes no more part", strerror(-error));

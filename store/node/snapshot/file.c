@@ -255,9 +255,11 @@ static int read_head(struct snapshot_file *f, struct error *why)
 	if (format != FORMAT || !ours ||
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
 		return snapshot_damaged(f, why, "its head fails its check");
-	if (f->manifest.format == MVCC_FORMAT_RETIRED)
-		return snapshot_error(why, -EPROTONOSUPPORT, f->path,
-				      MVCC_RETIRED_TEXT ", then save a new snapshot");
+	if (mvcc_is_too_old(f->manifest.format, f->manifest.revision))
+		return snapshot_error(
+			why, -EPROTONOSUPPORT, f->path,
+			"in the format of tallyfs 0.3.0 or older; upgrade through 0.4.0: "
+			"restore it with that version, change a file, and save it again");
 	return 0;
 }
 

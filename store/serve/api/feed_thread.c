@@ -223,8 +223,7 @@ static int64_t remember_mirrors(struct feed_thread *t, int64_t now_ns)
 	pthread_mutex_unlock(&t->lock);
 	if (due_ns > now_ns)
 		return due_ns;
-	while (fleet_find_unseen(fleet, now_ns, &t->recorded) &&
-	       store_format(t->store) >= MVCC_FORMAT_INODES) {
+	while (fleet_find_unseen(fleet, now_ns, &t->recorded)) {
 		if (begin_record(t))
 			return now_ns + RECORD_PAUSE_NS;
 		fleet_mark_seen(fleet, &t->recorded);

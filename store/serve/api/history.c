@@ -93,7 +93,6 @@ struct tree_page {
 	 * the same at both revisions are left out of the listing. With 0, all keys are listed.
 	 */
 	uint64_t other;
-	bool respects_leases; /* True if a commit leaves keys with leases alone (format 5). */
 	uint32_t seen;
 	uint64_t hashed_bytes;
 	int error;
@@ -126,7 +125,7 @@ static int history_tree_add(struct tree_page *p, const struct record *r)
 	e.source = TREE_DIGESTS;
 	e.data = (struct span){digests, sizeof(digests)};
 	tree_entry_encode(&p->out->text, &e);
-	if (p->respects_leases && (r->lease != 0 || r->implicit_entries > 0))
+	if (r->lease != 0 || r->implicit_entries > 0)
 		history_tree_mark(p->out, r->key);
 	return 0;
 }
@@ -165,7 +164,7 @@ static int history_tree_copies(struct tree_page *p, struct span entries)
 		int copy = r.failed ? -EINVAL : tree_is_leased_copy(p->m, &e, &versions_read);
 		if (copy < 0)
 			return copy;
-		if (copy && p->respects_leases)
+		if (copy)
 			history_tree_mark(p->out, e.key);
 	}
 	return 0;
@@ -174,10 +173,7 @@ static int history_tree_copies(struct tree_page *p, struct span entries)
 static int history_tree(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
-	struct tree_page p = {.m = m,
-			      .other = r->other_rev,
-			      .respects_leases = store_format(s) >= MVCC_FORMAT_INODES,
-			      .out = out};
+	struct tree_page p = {.m = m, .other = r->other_rev, .out = out};
 	if (r->value.size > 0)
 		return r->value.size > PROTOCOL_PAGE_BYTES ? -E2BIG
 							   : history_tree_copies(&p, r->value);

@@ -10,10 +10,7 @@ int handler_register_command(struct store *s, const struct rpc_request *r, struc
 {
 	struct command made;
 
-	if (store_format(s) < MVCC_FORMAT_INODES) {
-		answer_refuse(out, -EOPNOTSUPP, "this needs version 0.4.0 on all members");
-		return -EOPNOTSUPP;
-	}
+	(void)s;
 	if (r->key.size == 0 || r->key.size > REGISTRY_NAME_BYTES ||
 	    memchr(r->key.data, 0, r->key.size) || r->value.size > REGISTRY_PAGE_BYTES_MAX) {
 		answer_refuse(out, -EINVAL, "not a valid record of a token or a mirror");

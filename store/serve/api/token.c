@@ -77,8 +77,7 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 				     : "token: start this node with secret= and listen= first");
 		return;
 	}
-	token_set_needs_record(key, r->can_register == 1 && store_format(s) >= MVCC_FORMAT_INODES,
-			       &t);
+	token_set_needs_record(key, r->can_register == 1, &t);
 	token_format(&t, text);
 	writer_raw(&out->text, text, strlen(text));
 	out->head.expires_s = expires_s;

@@ -237,28 +237,14 @@ static void compact_answer(struct etcd_call *call, const struct command_result *
 		etcd_call_send(call, &response.base);
 }
 
-/* A member of 0.3.0 can't apply the command. Beside one, Compact succeeds and has no effect, as it
- * does on that member. */
-static void compact_submit(struct etcd_call *call)
-{
-	struct store *store = call->service->store;
-	struct command c = etcd_command(call, COMMAND_KV_COMPACT);
-	uint64_t now = mvcc_revision(store_mvcc(store));
-	c.key = call->service->root;
-	c.compact.revision = (uint64_t)((const Etcd__CompactionRequest *)call->request)->revision;
-	if (store_format(store) >= MVCC_FORMAT_INODES)
-		etcd_call_submit(call, &c, compact_answer);
-	else
-		compact_answer(call, &(struct command_result){
-					     .error = c.compact.revision > now ? -ERANGE : 0,
-					     .revision = now});
-}
-
-/* A node that has just started learns the cluster's format during the barrier. */
 void etcd_compact(struct etcd_call *call)
 {
-	if (((const Etcd__CompactionRequest *)call->request)->revision < 0)
+	const int64_t revision = ((const Etcd__CompactionRequest *)call->request)->revision;
+	struct command c = etcd_command(call, COMMAND_KV_COMPACT);
+	c.key = call->service->root;
+	c.compact.revision = (uint64_t)revision;
+	if (revision < 0)
 		etcd_call_finish(call, ETCD_COMPACTED);
 	else
-		etcd_call_barrier(call, compact_submit);
+		etcd_call_submit(call, &c, compact_answer);
 }

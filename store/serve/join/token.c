@@ -27,8 +27,8 @@
 
 #define BASE64 sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define CRC_BYTES 4u
-/* A token needs a record if its salt begins with these 16 bits. Version 0.3.0 can read such a
- * token, and its own tokens stay valid, but for one in 65,536. */
+/* A token needs a record if its salt begins with these 16 bits. The tokens that version 0.3.0
+ * has made have no record, and stay valid until they expire. */
 #define SALT_MARK 0x7a11u
 #define SALT_MARK_SHIFT 16
 

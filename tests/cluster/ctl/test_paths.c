@@ -132,8 +132,6 @@ static void a_daemon_that_once_had_the_device_number_gets_no_command(void **stat
 		   "cat saved >$d1/lock;"
 		   "claim $d2 $d1; t get $m1/f; ctl1 doctor | grep -c '^ok  *mount '",
 	     "2\n1\n1\n1\n");
-	/* A daemon of version 0.3.0 records no source. */
-	says("cut -d' ' -f1,2 $d2/lock >old; cat old >$d2/lock; t get $m1/f", "1\n");
 	node_kill(c, 0);
 	refuses("$ctl --timeout 100ms --endpoints $m1 get f", 3, c->nodes[0].data);
 }

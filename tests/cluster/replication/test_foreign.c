@@ -99,12 +99,12 @@ static bool old_member_is_named(void *ctx)
 {
 	const struct old_member *w = ctx;
 	char log[16384] = "";
-	peer_net_send(w->net, members_initial_id("n1"), PEER_CLOCK, (struct span){"", 1});
+	peer_net_send(w->net, members_initial_id("n1"), PEER_JOIN, (struct span){"", 1});
 	return file_read(w->c->nodes[0].log, log, sizeof(log)) > 0 &&
-	       strstr(log, "n3 runs tallyfs 0.2.0 or older");
+	       strstr(log, "n3 seems to run tallyfs 0.3.0 or older");
 }
 
-/* The test takes the place of n3, with an epoch that is a plain count. */
+/* The test takes the place of n3, with frames that lack the mark of format 5. */
 static void a_member_that_is_too_old_is_named_in_the_log(void **state)
 {
 	(void)state;

@@ -1,19 +1,22 @@
-/* Tests that today's programs read the data directories and a snapshot of version 0.3.0, and can
- * write on. They must refuse those of version 0.2.0.
+/* Tests that today's programs read the data directories and a snapshot of version 0.4.0, and can
+ * write on. They must refuse those of older versions.
  *
  * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
  * "stored" is in the store, and "logged" is only in the log. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
 #include "tests/lib/script.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#define FIXTURES "tests/fixtures/0.3.0"
-#define TOO_OLD "tests/fixtures/0.2.0"
+#define FIXTURES "tests/fixtures/0.4.0"
+#define TOO_OLD "tests/fixtures/0.3.0"
+#define REMEDY "upgrade through 0.4.0"
 /* The fixtures grow older every day, so history is kept by count and not by age. */
 #define OPTIONS "allow_other,retain=1000,timeout=25s"
 #define AS(uid) "setpriv --reuid " #uid " --regid " #uid " --clear-groups "
@@ -25,10 +28,12 @@ struct printed {
 	const char *logged_lease;
 };
 
-static const struct printed made = {"3b6721d93f491ca2 51\n", "1f86ec1ddf7e6920",
-				    "44ff72cfd8a289e7"};
-static const struct printed upgraded = {"573731694014326c 52\n", "22639fa54c85ee32",
-					"83bbe053dde7cb27"};
+static const struct printed made = {"2454ae4fd938e9fc 51\n", "9dbdbcd9945904f9",
+				    "59277593ab75a30a"};
+static const struct printed upgraded = {"d7d4bd2644252d2f 52\n", "1f86ec1ddf7e6920",
+					"44ff72cfd8a289e7"};
+static const struct printed twice = {"95e800fc4c637b5c 53\n", "22639fa54c85ee32",
+				     "83bbe053dde7cb27"};
 
 struct expectation {
 	const char *script;
@@ -148,13 +153,67 @@ static void records_from_before_an_earlier_upgrade_are_read(void **state)
 	check_and_write_on(node_with_data(FIXTURES "/upgraded.tar.gz"), &upgraded);
 }
 
-/* A new member applies the whole log in the same way. */
-static void commands_from_before_an_earlier_upgrade_give_the_same_store(void **state)
+static void records_from_before_two_upgrades_are_read(void **state)
+{
+	(void)state;
+	check_and_write_on(node_with_data(FIXTURES "/upgraded-twice.tar.gz"), &twice);
+}
+
+static uint64_t live_bytes(const struct cluster *c)
+{
+	return strtoull(on_node(c, "sed -n 's/^tallyfs_store_live_bytes //p' @metrics"), NULL, 10);
+}
+
+/* Version 0.2.0 stored the 20,000 bytes of an attribute under each of the file's two names. */
+static void old_attributes_are_converted_even_above_the_quota(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=1M");
+	cluster_start(c);
+	script_refuses(c, "mkdir $m1/full", 1, "No space left");
+	uint64_t before = live_bytes(c);
+	script_says(c, "chmod 600 $m1/stored/linked", "");
+	assert_in_range(before - live_bytes(c), 19000, 21000);
+	script_says(c,
+		    "getfattr --absolute-names --only-values -n user.long $m1/stored/link | cksum",
+		    "921393201 20000\n");
+}
+
+/* Version 0.4.0 issues commands of format 4 too. So this log of 0.3.0 can be applied. */
+static void commands_of_format_4_give_the_same_store(void **state)
 {
 	(void)state;
 	struct cluster *c = node_with_data(FIXTURES "/upgraded.tar.gz");
 	shell(path("rm -r %s/store", c->nodes[0].data));
 	check_and_write_on(c, &upgraded);
+}
+
+/* A node that first listens on a network tells its cluster the address a moment after its start. */
+static bool has_its_address(void *ctx)
+{
+	const struct cluster_node *n = ctx;
+	char members[1024] = "";
+	file_read(path("%s/@members", n->mount), members, sizeof(members));
+	return strstr(members, path("127.0.0.1:%d", n->port));
+}
+
+/* The log still begins with commands of version 0.2.0, which the new member could not apply. */
+static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
+	struct cluster_node *old = &c->nodes[0];
+	old->port = free_port();
+	snprintf(old->options, sizeof(old->options), "listen=127.0.0.1:%d", old->port);
+	cluster_start(c);
+	assert_true(wait_until(has_its_address, old, CLUSTER_WAIT_MS));
+	int added = cluster_add_node(c);
+	c->nodes[added].port = free_port();
+	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port), NULL);
+	node_start(c, added);
+	script_says(c, "echo new >$m2/f; cat $m1/f $m2/stored/conf@-2", "new\none");
+	script_says(c, path("grep -c 'a snapshot is in place' %s", c->nodes[added].log), "1\n");
 }
 
 static void old_snapshot_is_restored(void **state)
@@ -168,17 +227,73 @@ static void old_snapshot_is_restored(void **state)
 	check_and_write_on(c, &made);
 }
 
+/* Starts node i with `options`, and expects a refusal that changes nothing in its DATA. */
+static void expect_refusal(const struct cluster *c, int i, const char *options)
+{
+	const struct cluster_node *n = &c->nodes[i];
+	const char *sums = path(
+		"cd %s && find . -printf '%%p %%T@\\n' -type f -exec cksum {} + | sort", n->data);
+	const char *before = shell(sums);
+	const char *program = shell(path("realpath -z '%s'", tallyfs_binary()));
+	script_refuses(c, path("'%s' %s %s -f -o %s", program, n->data, n->mount, options), 1,
+		       REMEDY);
+	if (!n->mirror) {
+		script_refuses(c, path("$ctl recover %s", n->data), 1, REMEDY);
+		script_refuses(c, path("$ctl renumber %s n1=127.0.0.1:1", n->data), 1, REMEDY);
+	}
+	assert_string_equal(shell(sums), before);
+}
+
 static void data_that_was_never_upgraded_is_refused_and_left_alone(void **state)
 {
 	(void)state;
 	struct cluster *c = node_with_data(TOO_OLD "/data.tar.gz");
-	const char *sums = path("cd %s && find . -type f ! -name 'lock*' | sort | xargs cksum",
-				c->nodes[0].data);
-	const char *before = shell(sums);
-	const char *program = shell(path("realpath -z '%s'", tallyfs_binary()));
-	script_refuses(c, path("'%s' $d1 $m1 -f -o name=n1", program), 1, "upgrade through 0.3.0");
-	script_refuses(c, "$ctl recover $d1", 1, "upgrade through 0.3.0");
-	assert_string_equal(shell(sums), before);
+	expect_refusal(c, 0, "name=n1");
+	/* A node that knows other members would move damaged data aside. */
+	expect_refusal(c, 0, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2");
+	script_says(c, "mv $d1/wal wal", "");
+	expect_refusal(c, 0, "name=n1");
+	script_says(c, "mv wal $d1/wal; rm -r $d1/store $d1/lock", "");
+	expect_refusal(c, 0, "name=n1");
+}
+
+static void data_of_an_even_older_version_is_refused(void **state)
+{
+	(void)state;
+	expect_refusal(node_with_data("tests/fixtures/0.2.0/data.tar.gz"), 0, "name=n1");
+}
+
+static void a_log_with_an_old_command_to_apply_is_refused(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
+	script_says(c, "rm -r $d1/store", "");
+	expect_refusal(c, 0, "name=n1");
+}
+
+/* Version 0.4.0 was killed before it had committed its store, so only the log has its write. */
+static void an_old_store_with_an_upgraded_log_is_read(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(FIXTURES "/upgraded.tar.gz");
+	shell(path("tar -C %s -xzf " TOO_OLD "/data.tar.gz ./store", c->nodes[0].data));
+	check_and_write_on(c, &upgraded);
+}
+
+/* The stores of mirrors are alike in both versions. Only 0.3.0 does not record the machine. */
+static void a_mirror_that_was_never_upgraded_is_refused(void **state)
+{
+	(void)state;
+	struct cluster *c = mirrors_cluster(1, NULL);
+	const char *key = mirror_key_file(c, 0, "all");
+	int mirror = mirror_up(c, key, "1", NULL);
+	assert_int_equal(node_end(c, mirror), 0);
+	script_says(c, "sed -i /^machine/d $d2/mirror", "");
+	expect_refusal(c, mirror,
+		       path("name=n2,mirror=127.0.0.1:%d,secret=%s", c->nodes[0].client_port, key));
+	script_says(c, "rm -r $d2/*; echo new >$m1/f", "");
+	node_start(c, mirror);
+	script_says(c, "cat $m2/f", "new\n");
 }
 
 static void snapshot_that_was_never_upgraded_is_refused(void **state)
@@ -186,10 +301,13 @@ static void snapshot_that_was_never_upgraded_is_refused(void **state)
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(1, OPTIONS);
-	shell(path("gzip -dc " TOO_OLD "/snapshot.gz >%s/snapshot", c->dir));
-	script_refuses(c, "$ctl snapshot status snapshot", 1, "upgrade through 0.3.0");
-	script_refuses(c, "$ctl snapshot restore snapshot $d1", 1, "upgrade through 0.3.0");
-	script_says(c, "ls $d1", "");
+	for (int minor = 2; minor <= 3; minor++) {
+		shell(path("gzip -dc tests/fixtures/0.%d.0/snapshot.gz >%s/snapshot", minor,
+			   c->dir));
+		script_refuses(c, "$ctl snapshot status snapshot", 1, REMEDY);
+		script_refuses(c, "$ctl snapshot restore snapshot $d1", 1, REMEDY);
+		script_says(c, "ls $d1", "");
+	}
 }
 
 int main(void)
@@ -198,9 +316,16 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(old_data_directory_is_read),
 		STORY(records_from_before_an_earlier_upgrade_are_read),
-		STORY(commands_from_before_an_earlier_upgrade_give_the_same_store),
+		STORY(records_from_before_two_upgrades_are_read),
+		STORY(old_attributes_are_converted_even_above_the_quota),
+		STORY(commands_of_format_4_give_the_same_store),
+		STORY(a_new_member_gets_a_snapshot_instead_of_old_commands),
 		STORY(old_snapshot_is_restored),
 		STORY(data_that_was_never_upgraded_is_refused_and_left_alone),
+		STORY(data_of_an_even_older_version_is_refused),
+		STORY(a_log_with_an_old_command_to_apply_is_refused),
+		STORY(an_old_store_with_an_upgraded_log_is_read),
+		STORY(a_mirror_that_was_never_upgraded_is_refused),
 		STORY(snapshot_that_was_never_upgraded_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Tests a rolling upgrade of three nodes from version 0.3.0 to today's programs, while clients
+/* Tests a rolling upgrade of three nodes from version 0.4.0 to today's programs, while clients
  * write through the mounts and etcd's API, and a mirror follows. Also tests new clusters, new
  * members and mirrors with both versions.
  *
@@ -28,7 +28,7 @@
 #include <unistd.h>
 
 #define NODES 3
-#define OLD_VERSION "0.3.0"
+#define OLD_VERSION "0.4.0"
 /* On a slow machine, no lock may run out, and no idle file may get an extra version. */
 #define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,publish_idle=0"
 
@@ -381,9 +381,9 @@ static void upgrade_under_a_new_leader(void **state)
 	upgrade_under(0);
 }
 
-/* An old cluster that restarts before its first write issues commands of format 2, until it has
- * heard all members. These commands have no author. */
-static void a_cluster_that_still_uses_format_2_is_upgraded(void **state)
+/* An old cluster that restarts before its first write issues commands of format 4, until it has
+ * heard all members. Today's tallyctl refuses its snapshots until then. */
+static void a_cluster_that_still_uses_format_4_is_upgraded(void **state)
 {
 	(void)state;
 	require_old_programs();
@@ -398,21 +398,118 @@ static void a_cluster_that_still_uses_format_2_is_upgraded(void **state)
 	spawn_version(c, 0, OLD);
 	start_version(c, 1, OLD);
 	node_wait(c, 0);
-	script_says(c, "echo one >$m1/f; echo >$m2/g; rm $m2/g; ctl2 log --all f | cut -d' ' -f3-",
-		    "- - put f\n");
+	script_says(c,
+		    "echo one >$m1/f; mkdir $m2/d; seq 200000 >$m2/d/large; mv $m1/d $m1/e;"
+		    "ctl1 put e/g two; chmod 600 $m2/e/g; flock $m2/f rm $m2/e/g",
+		    NULL);
+	assert_null(try_shell(path("'%s' --endpoints %s snapshot save %s/file",
+				   old_program("tallyctl"), c->nodes[0].data, c->dir)));
+	script_refuses(c, "$ctl snapshot status file", 1, "upgrade through 0.4.0");
 
-	/* n2 has such commands in its store, and n3 gets them from the log. */
+	/* n3 gets these commands from the log. */
+	start_version(c, 2, NEW);
+	script_says(c, "echo two >>$m3/f; echo three >>$m2/f", "");
+	expect_equal_and_healthy(c);
 	assert_int_equal(node_end(c, 1), 0);
 	start_version(c, 1, NEW);
-	script_says(c, "echo two >>$m2/f; echo three >>$m1/f", "");
-	start_version(c, 2, NEW);
-	script_says(c, "cat $m3/f; ctl3 log --all f | cut -d' ' -f3",
-		    "one\ntwo\nthree\nn1\nn2\n-\n");
+	script_says(c, "cat $m2/f; seq 200000 | cmp - $m3/e/large", "one\ntwo\nthree\n");
 	expect_equal_and_healthy(c);
 }
 
-/* Starts two old members, and upgrades n2. A new cluster would take the format of its first
- * leader. */
+/* A node that first listens on a network tells its cluster the address a moment after its start. */
+static bool has_its_address(void *ctx)
+{
+	const struct cluster_node *n = ctx;
+	char members[1024] = "";
+	file_read(path("%s/@members", n->mount), members, sizeof(members));
+	return strstr(members, path("127.0.0.1:%d", n->port));
+}
+
+static bool names_the_remedy(void *ctx)
+{
+	const struct cluster_node *n = ctx;
+	return !try_shell(path("grep -q 'takes no more part.*upgrade through 0.4.0' %s", n->log));
+}
+
+/* An old leader sends a new member its whole log, which here begins with commands of 0.2.0. */
+static void an_old_command_stops_a_new_member_until_the_remedy(void **state)
+{
+	(void)state;
+	require_old_programs();
+	struct cluster *c = cluster_new(1, OPTIONS);
+	struct cluster_node *old = &c->nodes[0];
+	assert_null(try_shell(
+		path("tar -C %s -xzf tests/fixtures/0.4.0/upgraded-twice.tar.gz", old->data)));
+	old->port = free_port();
+	snprintf(old->options, sizeof(old->options), "retain=1000,listen=127.0.0.1:%d", old->port);
+	start_version(c, 0, OLD);
+	assert_true(wait_until(has_its_address, old, CLUSTER_WAIT_MS));
+	int added = cluster_add_node(c);
+	c->nodes[added].port = free_port();
+	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port), NULL);
+	spawn_version(c, added, NEW);
+	if (!wait_until(names_the_remedy, &c->nodes[added], CLUSTER_WAIT_MS))
+		cluster_fail("n2 does not name the remedy");
+	assert_int_equal(node_end(c, added), 0);
+
+	start_version(c, added, OLD);
+	script_says(c, "echo one >$m2/f", "");
+	assert_int_equal(node_end(c, added), 0);
+	start_version(c, added, NEW);
+	script_says(c, "echo two >>$m2/f; cat $m1/f $m2/stored/conf@-2", "one\ntwo\none");
+}
+
+static bool file_is_there(void *name)
+{
+	return access(name, F_OK) == 0;
+}
+
+/* A shell has its working directory, a half-read file and a lock in the mount of each node. */
+static void kept_mounts_are_taken_over(void **state)
+{
+	(void)state;
+	require_old_programs();
+	struct cluster *c = cluster_new(NODES, OPTIONS ",keep_mount=60s");
+	int shells[NODES];
+	for (int i = 0; i < NODES; i++)
+		spawn_version(c, i, OLD);
+	for (int i = 0; i < NODES; i++)
+		node_wait(c, i);
+	script_says(c, "mkdir $m1/d; seq 2 >$m1/d/f; mkfifo n1.go n2.go n3.go", "");
+	for (int i = 0; i < NODES; i++) {
+		const struct cluster_node *n = &c->nodes[i];
+		const char *outside = path("%s/%s", c->dir, n->name);
+		const char *script =
+			path("cd %s/d; exec 3<f 4>>%s.lock; flock 4; read a <&3; : >%s.ready;"
+			     "read go <%s.go; read b <&3; echo $a $b >>log",
+			     n->mount, n->name, outside, outside);
+		shells[i] = run_spawn((const char *[]){"/bin/sh", "-ec", script, NULL},
+				      path("%s.said", outside));
+		assert_true(wait_until(file_is_there, (void *)path("%s.ready", outside),
+				       CLUSTER_WAIT_MS));
+	}
+	for (int i = 0; i < NODES; i++) {
+		if (i == 1)
+			node_kill(c, i);
+		else
+			assert_int_equal(node_end(c, i), 0);
+		start_version(c, i, NEW);
+	}
+	for (int i = 0; i < NODES; i++) {
+		int status = -1;
+		script_says(c,
+			    path("flock -n $m%d/d/n%d.lock true || echo held", (i + 1) % NODES + 1,
+				 i + 1),
+			    "held\n");
+		script_says(c, path("echo >n%d.go", i + 1), "");
+		assert_true(run_wait(shells[i], CLUSTER_WAIT_MS, &status));
+		assert_int_equal(status, 0);
+	}
+	script_says(c, "cat $m1/d/log", "1 2\n1 2\n1 2\n");
+	expect_equal_and_healthy(c);
+}
+
+/* Starts two old members, and upgrades n2. */
 static struct cluster *mixed_pair(void)
 {
 	require_old_programs();
@@ -493,7 +590,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(upgrade_under_an_old_leader),
 		STORY(upgrade_under_a_new_leader),
-		STORY(a_cluster_that_still_uses_format_2_is_upgraded),
+		STORY(a_cluster_that_still_uses_format_4_is_upgraded),
+		STORY(an_old_command_stops_a_new_member_until_the_remedy),
+		STORY(kept_mounts_are_taken_over),
 		STORY(a_new_node_joins_an_old_leader),
 		STORY(an_old_node_joins_a_new_leader),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),

@@ -204,7 +204,6 @@ static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 	c.set.mask = roll(d, 256);
 	c.set.size = roll(d, 70000);
 	c.rename.flags = roll(d, 4) ? 0 : roll(d, 3);
-	c.delete.prefix = roll(d, 8) == 0;
 	c.delete.recursive = roll(d, 4) == 0;
 	fill_write(d, &c, &range);
 	c.value = (struct span){d->value, roll(d, 6000)};

@@ -341,37 +341,6 @@ static void a_move_that_would_make_a_key_too_long_is_refused(void **state)
 	assert_content(w, deep, "x");
 }
 
-static void a_prefix_deletes_every_key_that_begins_with_it(void **state)
-{
-	struct world *w = *state;
-	put(w, "a/b", "1");
-	put(w, "ab/c/d", "2");
-	put(w, "abc", "3");
-	put(w, "b\xff/x", "4");
-	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("ab"), .delete.prefix = true),
-			 0);
-	assert_int_equal(w->out.result.count, 4);
-	assert_int_equal(mvcc_revision(w->m), before + 1);
-	assert_content(w, "a/b", "1");
-	assert_false(is_there(w, "ab/c"));
-	assert_int_equal(stat_of(w, "").nlink, 4);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("ab"), .delete.prefix = true),
-			 0);
-	assert_int_equal(w->out.result.count, 0);
-	assert_int_equal(mvcc_revision(w->m), before + 1);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("a/"), .delete.prefix = true),
-			 0);
-	assert_int_equal(w->out.result.count, 1);
-	assert_true(is_there(w, "a"));
-	assert_int_equal(
-		RUN(w, .type = COMMAND_DELETE, .key = text("b\xff"), .delete.prefix = true), 0);
-	assert_int_equal(w->out.result.count, 2);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .delete.prefix = true), 0);
-	assert_int_equal(w->out.result.count, 1);
-	assert_int_equal(stat_of(w, "").nlink, 2);
-}
-
 static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
 {
 	struct world *w = *state;
@@ -438,28 +407,36 @@ static uint64_t fill_directory(struct world *w)
 	return stat_of(w, "d").ino;
 }
 
-static void assert_all_stale(struct world *w, uint64_t d)
+static void assert_all_stale(struct world *w, uint64_t d, bool format4)
 {
 	struct command all[16];
 	size_t count = in_directory(d, all);
 	uint64_t before = mvcc_revision(w->m);
-	for (size_t i = 0; i < count; i++)
+	for (size_t i = 0; i < count; i++) {
+		all[i].format4 = format4;
 		assert_int_equal(run_uncut(w, all[i]), -ESTALE);
+	}
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
+/* A command of format 4 does not follow its directory, so for it a move is like a removal. */
 static void a_name_is_changed_only_in_the_directory_that_was_meant(void **state)
 {
 	struct world *w = *state;
-	uint64_t d = fill_directory(w);
-	rename_to(w, "d", "old");
-	assert_all_stale(w, d);
-	put(w, "d", "a file");
-	assert_all_stale(w, d);
-	RUN(w, .type = COMMAND_UNLINK, .key = text("d"));
-	fill_directory(w);
-	assert_all_stale(w, d);
-	assert_content(w, "d/f", "x");
+	for (int format4 = 0; format4 <= 1; format4++) {
+		uint64_t d = fill_directory(w);
+		if (format4)
+			rename_to(w, "d", "old");
+		else
+			RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
+		assert_all_stale(w, d, format4);
+		put(w, "d", "a file");
+		assert_all_stale(w, d, format4);
+		RUN(w, .type = COMMAND_UNLINK, .key = text("d"));
+		fill_directory(w);
+		assert_all_stale(w, d, format4);
+		assert_content(w, "d/f", "x");
+	}
 }
 
 static void a_name_is_changed_in_the_directory_that_was_meant(void **state)
@@ -471,18 +448,17 @@ static void a_name_is_changed_in_the_directory_that_was_meant(void **state)
 		uint64_t d = fill_directory(w);
 		in_directory(d, all);
 		assert_int_equal(run_uncut(w, all[i]), 0);
-		RUN(w, .type = COMMAND_DELETE, .key = text(""), .delete.prefix = true);
+		RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
 	}
 }
 
-static void in_format_5_a_command_follows_its_directory(void **state)
+static void a_command_follows_its_directory(void **state)
 {
 	struct world *w = *state;
 	struct command all[16];
 	size_t count = in_directory(0, all);
 	for (size_t i = 0; i < count; i++) {
 		in_directory(fill_directory(w), all);
-		all[i].format5 = all[i].checks.present = true;
 		make_dir(w, "p");
 		rename_to(w, "d", "p/moved");
 		fill_directory(w);
@@ -492,7 +468,7 @@ static void in_format_5_a_command_follows_its_directory(void **state)
 		assert_content(w, "d/f", "x");
 		RUN(w, .type = COMMAND_DELETE, .key = text("p"), .delete.recursive = true);
 		assert_int_equal(run_uncut(w, all[i]), -ESTALE);
-		RUN(w, .type = COMMAND_DELETE, .key = text(""), .delete.prefix = true);
+		RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
 	}
 }
 
@@ -527,11 +503,10 @@ int main(void)
 		STORY(a_directory_moves_with_all_below_it_in_one_revision),
 		STORY(exchanged_trees_swap_all_that_is_below),
 		STORY(a_move_that_would_make_a_key_too_long_is_refused),
-		STORY(a_prefix_deletes_every_key_that_begins_with_it),
 		STORY(a_recursive_deletion_takes_a_key_and_what_is_below_it),
 		STORY(a_name_is_changed_only_in_the_directory_that_was_meant),
 		STORY(a_name_is_changed_in_the_directory_that_was_meant),
-		STORY(in_format_5_a_command_follows_its_directory),
+		STORY(a_command_follows_its_directory),
 		STORY(a_file_found_by_its_number_may_be_in_any_directory),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -185,6 +185,7 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 	stage(w, 2, 1, 0, (struct span){ranges.data, 7});
 	stage(w, 3, 1, 1, (struct span){ranges.data + 7, ranges.size - 7});
 	assert_int_equal(mvcc_revision(w->m), before);
+	assert_int_equal(staged_bytes(w, 1, 1), ranges.size);
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("f"),
 			    .mode = 0644,
@@ -197,9 +198,6 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 	assert_int_equal(size, 15);
 	assert_memory_equal(bytes, "hello\0\0\0\0\0world", 15);
 	free(bytes);
-	assert_int_equal(staged_bytes(w, 1, 1), ranges.size);
-	assert_int_equal(
-		apply_as(w, 4, 4, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
 	assert_int_equal(staged_bytes(w, 1, 1), 0);
 	writer_free(&ranges);
 }

@@ -92,11 +92,9 @@ static void a_reserved_key_is_not_there_and_makes_no_revision(void **state)
 	assert_int_equal(ISSUE(&a, .type = COMMAND_UNLINK, .key = text("f")), -ENOENT);
 }
 
-#define FORMAT5 .checks.present = true, .format5 = true
-
 static int renew_at(struct node *n, uint64_t reservation, int64_t time_ns)
 {
-	return ISSUE(n, FORMAT5, .type = COMMAND_RESERVE, .reserve.id = reservation,
+	return ISSUE(n, .type = COMMAND_RESERVE, .reserve.id = reservation,
 		     .reserve.flags = RESERVE_RENEWS, .time_ns = time_ns);
 }
 
@@ -114,9 +112,9 @@ static void a_reservation_is_renewed_until_it_has_expired(void **state)
 
 static int reserve_file(struct node *n, const char *key, uint32_t uid, uint32_t mode)
 {
-	return ISSUE(n, FORMAT5, .type = COMMAND_RESERVE, .key = text(key), .uid = uid,
-		     .mode = mode, .checks.rights.caller = {.uid = uid, .complete = true},
-		     .reserve.ino = 999, .reserve.flags = RESERVE_MERGES);
+	return ISSUE(n, .type = COMMAND_RESERVE, .key = text(key), .uid = uid, .mode = mode,
+		     .checks.rights.caller = {.uid = uid, .complete = true}, .reserve.ino = 999,
+		     .reserve.flags = RESERVE_MERGES);
 }
 
 static void a_bequeathed_reservation_passes_to_the_next_boot(void **state)
@@ -124,7 +122,7 @@ static void a_bequeathed_reservation_passes_to_the_next_boot(void **state)
 	struct world *w = *state;
 	struct node a = node_of(w, 11), b = node_of(w, 12);
 	assert_int_equal(reserve_file(&a, "f", 0, 0644), 0);
-	assert_int_equal(ISSUE(&a, FORMAT5, .type = COMMAND_RESERVE, .reserve.id = a.sequence,
+	assert_int_equal(ISSUE(&a, .type = COMMAND_RESERVE, .reserve.id = a.sequence,
 			       .reserve.flags = RESERVE_RENEWS | RESERVE_BEQUEATHS),
 			 0);
 	world_restart(w);
@@ -146,9 +144,9 @@ static void inode_numbers_outlast_a_boot_only_from_format_5_on(void **state)
 			0);
 		uint64_t ino = w->out.result.count;
 		a.epoch++;
-		assert_int_equal(ISSUE(&a, .checks.present = true, .format5 = format5,
-				       .type = COMMAND_WRITE, .key = text(format5 ? "new" : "old"),
-				       .ino = ino, .mode = S_IFREG,
+		assert_int_equal(ISSUE(&a, .format4 = !format5, .type = COMMAND_WRITE,
+				       .key = text(format5 ? "new" : "old"), .ino = ino,
+				       .mode = S_IFREG,
 				       .write.flags = WRITE_CREATE | WRITE_NUMBERED),
 				 0);
 		assert_int_equal(w->out.result.attr.ino == ino, format5);
@@ -445,7 +443,7 @@ static int kept_by_long_rename(struct node *n, int count, bool format5)
 	uint64_t last = n->sequence;
 	snprintf(name, sizeof(name), "%0255d", count);
 	assert_int_equal(ISSUE(n, .type = COMMAND_RENAME, .key = text("d"), .key2 = text(name),
-			       .checks.present = true, .format5 = format5),
+			       .format4 = !format5),
 			 0);
 	snprintf(key, sizeof(key), "%s/0", name);
 	assert_true(!format5 || reserve(n, key) == -EEXIST);
@@ -560,107 +558,47 @@ static void a_reservation_that_cannot_be_read_is_no_reservation(void **state)
 	}
 }
 
-/* --- delegations, which only members of 0.3.0 ask for --- */
-
-static int delegate(struct node *n, const char *dir, uint32_t uid)
+/* Stores the record of a delegation of the directory "d", as version 0.3.0 did. */
+static void leave_delegation(struct node *holder, int64_t time_ns)
 {
-	return ISSUE(n, .type = COMMAND_DELEGATE, .key = text(dir), .ino = stat_of(n->w, dir).ino,
-		     .uid = uid);
-}
-
-/* Returns true if apply skips the command because of a delegation. */
-#define WAITS(n, ...)                                                                              \
-	(submit((n), (struct command){.write.truncate_to = COMMAND_NO_TRUNCATE, __VA_ARGS__}),     \
-	 !(n)->w->out.fresh && (n)->w->out.awaits_recall)
-
-static void commands_that_compete_for_delegated_names_wait(void **state)
-{
-	struct world *w = *state;
-	struct node holder = node_of(w, 2), other = node_of(w, 3);
-	const struct span name = text("top/d/sub/x");
-	assert_int_equal(put(w, "top/d/sub/f", "") | put(w, "outside", ""), 0);
-	assert_int_equal(delegate(&holder, "top/d", 0), 0);
-	uint64_t delegation = holder.sequence;
+	struct world *w = holder->w;
+	struct writer record = {0};
+	assert_int_equal(ISSUE(holder, .type = COMMAND_MKDIR, .key = text("d")), 0);
+	writer_u64(&record, holder->origin);
+	writer_u64(&record, holder->epoch);
+	writer_u64(&record, holder->sequence);
+	writer_u64(&record, (uint64_t)time_ns);
+	writer_bytes(&record, "d", 1);
+	writer_u32(&record, 0);
+	writer_u8(&record, 1);
+	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_put_meta(w->m, text("reserve/0"), (struct span){record.data, record.size});
+	mvcc_end(w->m, mvcc_last_time(w->m));
+	writer_free(&record);
 	world_restart(w);
-
-	assert_true(WAITS(&other, .type = COMMAND_RESERVE, .key = name));
-	assert_true(WAITS(&other, .type = COMMAND_WRITE, .key = name, .write.flags = WRITE_CREATE));
-	assert_true(WAITS(&other, .type = COMMAND_MKDIR, .key = name));
-	assert_true(WAITS(&other, .type = COMMAND_MKNOD, .key = name));
-	assert_true(WAITS(&other, .type = COMMAND_SYMLINK, .key = name, .key2 = text("t")));
-	assert_true(WAITS(&other, .type = COMMAND_LINK, .key = name, .ino = 5));
-	assert_true(WAITS(&other, .type = COMMAND_RMDIR, .key = text("top/d")));
-	assert_true(WAITS(&other, .type = COMMAND_RENAME, .key = text("outside"), .key2 = name));
-	assert_true(WAITS(&other, .type = COMMAND_RENAME, .key = text("top"), .key2 = text("t")));
-	assert_true(WAITS(&holder, .type = COMMAND_RESERVE, .key = name, .uid = 1000));
-	assert_true(WAITS(&holder, .type = COMMAND_RENAME, .key = text("top/d/sub"),
-			  .key2 = text("s")));
-
-	assert_int_equal(rename_by(&holder, "top/d/sub/f", "top/d/g", 0), 0);
-	assert_int_equal(reserve(&other, "top/dd"), 0);
-	assert_int_equal(ISSUE(&other, .type = COMMAND_PUT, .key = text("top/d/put")), 0);
-	assert_int_equal(cancel(&holder, delegation), 0);
-	assert_int_equal(reserve(&other, "top/d/sub/x"), 0);
 }
 
-static void a_delegation_lapses(void **state)
+static void an_expired_delegation_reserves_nothing(void **state)
 {
 	struct world *w = *state;
 	struct node holder = node_of(w, 2), other = node_of(w, 3);
-	assert_int_equal(make_dir(w, "d"), 0);
-	int64_t end_ns = 100 * SECOND + COMMAND_DELEGATION_NS;
-	assert_int_equal(ISSUE(&holder, .type = COMMAND_DELEGATE, .key = text("d"),
-			       .ino = stat_of(w, "d").ino, .time_ns = 100 * SECOND),
-			 0);
-	assert_true(
-		WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/x"), .time_ns = end_ns - 1));
-	assert_int_equal(reserve_at(&other, "d/x", end_ns), 0);
+	leave_delegation(&holder, 100 * SECOND);
+	assert_int_equal(reserve_at(&other, "d/x", 103 * SECOND), 0);
+	assert_int_equal(reserve_at(&other, "d/y", 50 * SECOND), 0);
 }
 
-/* Revision times stand still after the clocks were set back, until the clocks have caught up. */
-static void a_delegation_lapses_after_the_clocks_were_set_back(void **state)
+/* A member of 0.4.0 would skip the command, so this node must not apply it. */
+static void a_delegation_in_force_stops_apply(void **state)
 {
 	struct world *w = *state;
 	struct node holder = node_of(w, 2), other = node_of(w, 3);
-	assert_int_equal(ISSUE(&other, .type = COMMAND_MKDIR, .key = text("d"),
-			       .mode = S_IFDIR | 0755, .time_ns = 3600 * SECOND),
-			 0);
-	assert_int_equal(ISSUE(&holder, .type = COMMAND_DELEGATE, .key = text("d"),
-			       .ino = stat_of(w, "d").ino, .time_ns = 100 * SECOND),
-			 0);
-	assert_true(WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/x"),
-			  .time_ns = 101 * SECOND));
-	assert_false(WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/x"),
-			   .time_ns = 100 * SECOND + COMMAND_DELEGATION_NS));
-	assert_false(
-		WAITS(&other, .type = COMMAND_RESERVE, .key = text("d/y"), .time_ns = 50 * SECOND));
-}
-
-static void only_an_uncontested_directory_is_delegated_to_its_owner(void **state)
-{
-	struct world *w = *state;
-	struct node holder = node_of(w, 2), other = node_of(w, 3);
-	assert_int_equal(put(w, "d/sub/f", ""), 0);
-	assert_int_equal(delegate(&holder, "d", 4242), -EPERM);
-	assert_int_equal(delegate(&holder, "d/sub/f", 0), -ESTALE);
-	uint64_t name = reserved(&other, "d/sub/x");
-	assert_int_equal(delegate(&holder, "d", 0), -EBUSY);
-	assert_int_equal(cancel(&other, name), 0);
-	assert_int_equal(delegate(&holder, "d", 0), 0);
-	assert_int_equal(delegate(&other, "d/sub", 0), -EBUSY);
-}
-
-static void a_holder_reserves_an_open_name_under_an_id_of_its_choice(void **state)
-{
-	struct world *w = *state;
-	struct node holder = node_of(w, 2), other = node_of(w, 3);
-	uint64_t id = UINT64_C(1) << 63 | 7; /* 0.3.0 derives the id from the inode number. */
-	assert_int_equal(ISSUE(&holder, .type = COMMAND_RESERVE, .key = text("x"),
-			       .checks.present = true, .reserve.id = id),
-			 0);
-	assert_int_equal(reserve(&other, "x"), -EEXIST);
-	assert_int_equal(cancel(&holder, id), 0);
-	assert_int_equal(reserve(&other, "x"), 0);
+	leave_delegation(&holder, 100 * SECOND);
+	submit(&other, (struct command){.type = COMMAND_RESERVE,
+					.key = text("d/x"),
+					.time_ns = 103 * SECOND - 1});
+	assert_true(w->out.stopped);
+	assert_int_equal(w->out.result.error, -EPROTONOSUPPORT);
+	assert_int_equal(mvcc_applied(w->m), w->index - 1);
 }
 
 int main(void)
@@ -691,11 +629,8 @@ int main(void)
 		RULE(a_directory_with_nothing_but_reservations_is_empty),
 		RULE(their_number_is_bounded_and_dead_ones_make_room),
 		RULE(each_user_has_a_share_of_them),
-		RULE(commands_that_compete_for_delegated_names_wait),
-		RULE(a_delegation_lapses),
-		RULE(a_delegation_lapses_after_the_clocks_were_set_back),
-		RULE(only_an_uncontested_directory_is_delegated_to_its_owner),
-		RULE(a_holder_reserves_an_open_name_under_an_id_of_its_choice),
+		RULE(an_expired_delegation_reserves_nothing),
+		RULE(a_delegation_in_force_stops_apply),
 		cmocka_unit_test(a_reservation_that_cannot_be_read_is_no_reservation),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

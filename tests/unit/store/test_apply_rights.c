@@ -29,7 +29,6 @@ static struct rights seen(struct world *w, const char *key)
 
 static int as_alice(struct world *w, const struct rights *rights, struct command c)
 {
-	c.checks.present = true;
 	c.checks.rights = *rights;
 	w->uid = w->gid = ALICE;
 	return run_uncut(w, c);
@@ -149,20 +148,23 @@ static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 	}
 }
 
-/* A node of version 0.3.0 issues such a command until it knows the cluster's format. */
-static void a_command_before_format_4_is_not_checked(void **state)
+/* Version 0.3.0 applies such a command unchecked. To skip it would make this node diverge. */
+static void a_command_without_checks_stops_apply(void **state)
 {
 	struct world *w = *state;
+	struct writer bytes = {0};
 
-	w->uid = ALICE;
-	assert_int_equal(
-		RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .checks.rights.caller.uid = ALICE),
-		0);
-	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT);
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("e"),
-			     .checks.rights.caller.uid = ALICE, .checks.present = true),
-			 -EACCES);
-	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT_CHECKS);
+	command_encode(&bytes, &(struct command){.type = COMMAND_MKDIR,
+						 .id = {ORIGIN, 1, 1, 1},
+						 .key = text("d"),
+						 .bare = true});
+	apply_bytes(w, (struct span){bytes.data, bytes.size});
+	writer_free(&bytes);
+	assert_true(w->out.stopped);
+	assert_int_equal(w->out.result.error, -EPROTONOSUPPORT);
+	apply_bytes(w, (struct span){0});
+	assert_true(w->out.stopped);
+	assert_int_equal(mvcc_applied(w->m), 0);
 }
 
 static void rights_are_decoded_as_they_were_encoded(void **state)
@@ -201,7 +203,7 @@ int main(void)
 		STORY(no_user_makes_a_program_run_as_root),
 		STORY(setgid_needs_the_group_that_the_file_has_now),
 		STORY(a_new_file_merges_unless_that_opens_it_to_others),
-		STORY(a_command_before_format_4_is_not_checked),
+		STORY(a_command_without_checks_stops_apply),
 		STORY(rights_are_decoded_as_they_were_encoded),
 	};
 

@@ -10,8 +10,6 @@
 #define MIB (1024 * KIB)
 #define USER 1000u
 
-#define CHECKED(w, ...) RUN(w, .checks.present = true, __VA_ARGS__)
-
 static const uint8_t zeros[2 * MIB];
 
 static struct span bytes_of(size_t size)
@@ -41,8 +39,8 @@ static uint64_t used_bytes(struct world *w)
 
 static int put_within(struct world *w, const char *key, size_t size, struct command_budget budget)
 {
-	return CHECKED(w, .type = COMMAND_PUT, .key = text(key), .value = bytes_of(size),
-		       .checks.budget = budget);
+	return RUN(w, .type = COMMAND_PUT, .key = text(key), .value = bytes_of(size),
+		   .checks.budget = budget);
 }
 
 static void put_size(struct world *w, const char *key, size_t size)
@@ -52,8 +50,8 @@ static void put_size(struct world *w, const char *key, size_t size)
 
 static void set_attribute(struct world *w, const char *key, const char *name, struct span value)
 {
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
-				 .value = value),
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
+			     .value = value),
 			 0);
 }
 
@@ -63,8 +61,7 @@ static void add_links(struct world *w, const char *key, int count)
 	uint64_t ino = stat_of(w, key).ino;
 	for (int i = 0; i < count; i++) {
 		snprintf(name, sizeof(name), "%s.%d", key, i);
-		assert_int_equal(CHECKED(w, .type = COMMAND_LINK, .ino = ino, .key = text(name)),
-				 0);
+		assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = ino, .key = text(name)), 0);
 	}
 }
 
@@ -79,8 +76,8 @@ static void fill_directory(struct world *w, const char *dir, int count, size_t s
 
 static void compact_all(struct world *w)
 {
-	assert_int_equal(
-		CHECKED(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+			 0);
 }
 
 /* --- what is charged --- */
@@ -101,8 +98,8 @@ static void the_quota_counts_what_lmdb_takes(void **state)
 			if (pairs.size < 384 * KIB && k + 1 < count)
 				continue;
 			struct writer txn = txn_of_pairs(&pairs);
-			assert_int_equal(
-				CHECKED(w, .type = COMMAND_TXN, .value = {txn.data, txn.size}), 0);
+			assert_int_equal(RUN(w, .type = COMMAND_TXN, .value = {txn.data, txn.size}),
+					 0);
 			writer_free(&txn);
 			writer_clear(&pairs);
 		}
@@ -144,7 +141,6 @@ static void plant(struct world *w)
 static void assert_exact(struct world *w, struct world *twin, struct command c)
 {
 	uint64_t revision = mvcc_revision(w->m), live = stats_of(w).live_bytes;
-	c.checks.present = true;
 	assert_int_equal(run_uncut(twin, c), 0);
 	const struct command_budget took = {.live_max = stats_of(twin).live_bytes,
 					    .written_max = apply_written(twin->a)};
@@ -196,10 +192,7 @@ static void commands_in_flight_share_one_budget(void **state)
 static void a_user_keeps_to_the_share_with_attributes_too(void **state)
 {
 	struct world *w = *state;
-	struct command c = {.type = COMMAND_SETXATTR,
-			    .key = text("f"),
-			    .key2 = text("user.a"),
-			    .checks.present = true};
+	struct command c = {.type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a")};
 	c.checks.budget.shared = 100000;
 	w->uid = USER;
 	put_size(w, "f", 1);
@@ -212,14 +205,8 @@ static void a_user_keeps_to_the_share_with_attributes_too(void **state)
 static void a_revision_has_a_largest_size(void **state)
 {
 	struct world *w = *state;
-	struct command rename = {.type = COMMAND_RENAME,
-				 .key = text("d"),
-				 .key2 = text("e"),
-				 .checks.present = true};
-	struct command chmod = {.type = COMMAND_SETATTR,
-				.key = text("f"),
-				.set.mask = SET_MODE,
-				.checks.present = true};
+	struct command rename = {.type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")};
+	struct command chmod = {.type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE};
 	fill_directory(w, "d", 100, 3000);
 	put_size(w, "f", 3000);
 	add_links(w, "f", 99);
@@ -239,15 +226,15 @@ static void deleting_needs_no_room_unless_it_rewrites_many_names(void **state)
 	plant(w);
 	put_size(w, "linked", 4000);
 	assert_int_equal(
-		CHECKED(w, .type = COMMAND_UNLINK, .key = text("small"), .checks.budget = none), 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("large"),
-				 .set.mask = SET_SIZE, .checks.budget = none),
+		RUN(w, .type = COMMAND_UNLINK, .key = text("small"), .checks.budget = none), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("large"), .set.mask = SET_SIZE,
+			     .checks.budget = none),
 			 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_DELETE, .key = text("d"),
-				 .delete.recursive = true, .checks.budget = none),
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true,
+			     .checks.budget = none),
 			 0);
 	assert_int_equal(
-		CHECKED(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .checks.budget = none),
+		RUN(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .checks.budget = none),
 		-ENOSPC);
 }
 
@@ -290,7 +277,6 @@ static void a_write_of_root_counts_for_root_despite_a_users_attributes(void **st
 	root_makes_history(w);
 	churn(w, USER, "a", 0);
 	touch.ino = stat_of(w, "a").ino;
-	touch.checks.present = true;
 	touch.checks.rights.caller.uid = USER;
 	touch.checks.budget.capacity = MIB;
 	assert_int_equal(run_uncut(w, touch), -ENOSPC);
@@ -348,10 +334,9 @@ static void large_attributes_are_stored_once_and_have_their_history(void **state
 	set_attribute(w, "d/f", "user.a", (struct span){first, sizeof(first)});
 	uint64_t before = mvcc_revision(w->m), used = used_bytes(w);
 	fill_directory(w, "d", 20, 1);
-	assert_int_equal(
-		CHECKED(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE), 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE),
 			 0);
+	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")), 0);
 	assert_in_range(used_bytes(w), used, used + 60 * KIB);
 	set_attribute(w, "e/f.3", "user.a", (struct span){second, sizeof(second)});
 	assert_attribute(w, "e/f.7", 0, (struct span){second, sizeof(second)});
@@ -374,29 +359,11 @@ static void the_blocks_of_attributes_go_when_nothing_needs_them(void **state)
 		if (i % 2 == 0)
 			set_attribute(w, name, "user.a", bytes_of(1));
 		else
-			assert_int_equal(CHECKED(w, .type = COMMAND_UNLINK, .key = text(name)), 0);
+			assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name)), 0);
 	}
 	assert_true(used_bytes(w) > used + 2 * MIB);
 	compact_all(w);
 	assert_in_range(used_bytes(w), 1, used + 100 * KIB);
-}
-
-static void old_commands_store_what_they_did_and_new_ones_convert_it(void **state)
-{
-	struct world *w = *state;
-	assert_int_equal(put(w, "f", "x"), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino, .key = text("g")),
-			 0);
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a"),
-			     .value = bytes_of(60000)),
-			 0);
-	assert_int_equal(apply_written(w->a), 0);
-	assert_in_range(stats_of(w).live_bytes, 120 * KIB, 121 * KIB);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE,
-				 .checks.budget.live_max = 1),
-			 0);
-	assert_in_range(stats_of(w).live_bytes, 60 * KIB, 61 * KIB);
-	assert_attribute(w, "g", 0, bytes_of(60000));
 }
 
 /* --- open files --- */
@@ -460,11 +427,11 @@ static void a_file_is_not_cut_in_steps_beyond_the_budget(void **state)
 	struct world *w = *state;
 	const struct command_budget none = {.written_max = 1};
 	put_size(w, "f", 4 * MVCC_BLOCK_BYTES);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
-				 .set.size = 3 * MVCC_BLOCK_BYTES, .checks.budget = none),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
+			     .set.size = 3 * MVCC_BLOCK_BYTES, .checks.budget = none),
 			 -ENOSPC);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
-				 .set.size = 0, .checks.budget = none),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
+			     .set.size = 0, .checks.budget = none),
 			 0);
 }
 
@@ -480,7 +447,7 @@ static void a_long_reserved_name_counts_as_several(void **state)
 	w->uid = USER;
 	do
 		snprintf(key + 4000, 16, "%d", count++);
-	while (CHECKED(w, .type = COMMAND_RESERVE, .key = text(key), .time_ns = SECOND) == 0);
+	while (RUN(w, .type = COMMAND_RESERVE, .key = text(key), .time_ns = SECOND) == 0);
 	assert_int_equal(w->out.result.error, -EBUSY);
 	assert_in_range(count, 120, 130);
 }
@@ -527,7 +494,6 @@ int main(void)
 		STORY(a_user_who_threatens_no_history_is_not_stopped),
 		STORY(large_attributes_are_stored_once_and_have_their_history),
 		STORY(the_blocks_of_attributes_go_when_nothing_needs_them),
-		STORY(old_commands_store_what_they_did_and_new_ones_convert_it),
 		STORY(an_open_version_counts_for_its_reader_once_the_file_gives_it_up),
 		STORY(an_open_version_keeps_no_attributes),
 		STORY(a_file_is_not_cut_in_steps_beyond_the_budget),

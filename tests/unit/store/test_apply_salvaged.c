@@ -11,11 +11,6 @@ static void lose(struct world *w, const char *key)
 	mvcc_end(w->m, mvcc_last_time(w->m) + 1);
 }
 
-static int delete_prefix(struct world *w, const char *prefix)
-{
-	return RUN(w, .type = COMMAND_DELETE, .key = text(prefix), .delete.prefix = true);
-}
-
 static void a_prefix_below_a_lost_directory_is_not_deleted(void **state)
 {
 	struct world *w = *state;

@@ -207,7 +207,7 @@ static void set_id_bits_do_not_survive_a_write_by_a_user(void **state)
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0755);
 }
 
-/* Members of 0.3.0 must decide their own commands alike, so only format 5 yields. */
+/* Version 0.4.0 decides its commands of format 4 like this, so only format 5 yields. */
 static void a_late_truncation_yields_from_format_5_on(void **state)
 {
 	struct world *w = *state;
@@ -216,8 +216,7 @@ static void a_late_truncation_yields_from_format_5_on(void **state)
 		const struct record old = stat_of(w, "f");
 		put(w, "f", "newer");
 		const struct command c = {.type = COMMAND_WRITE,
-					  .checks.present = true,
-					  .format5 = format5,
+					  .format4 = !format5,
 					  .ino = old.ino,
 					  .write.base = old.modified.main,
 					  .write.base_size = old.size};
@@ -232,7 +231,7 @@ static void a_write_sets_no_mode_for_a_user_who_has_lost_the_file(void **state)
 	struct world *w = *state;
 	put(w, "f", "old");
 	const struct record old = stat_of(w, "f");
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .ino = old.ino, .checks.present = true,
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .ino = old.ino,
 			     .checks.rights.caller.uid = old.uid + 1, .set.mask = SET_MODE,
 			     .mode = 0777),
 			 0);

@@ -90,13 +90,10 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_STAGE, .value = TEXT("chunk"), .stage.id = 4, .stage.chunk = 2},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .value = TEXT("value")},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write.flags = WRITE_STAGED, .stage.id = 11},
-	{.type = COMMAND_DELETE, .key = TEXT("a/"), .delete.prefix = true},
+	{.type = COMMAND_DELETE, .key = TEXT("a"), .format4 = true},
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .delete.recursive = true},
-	{.type = COMMAND_RMDIR,
-	 .key = TEXT("a"),
-	 .checks.present = true,
-	 .checks.budget = {1, 2, 3, UINT64_MAX, 5, 6}},
-	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checks.present = true, .checks.fence = 7},
+	{.type = COMMAND_RMDIR, .key = TEXT("a"), .checks.budget = {1, 2, 3, UINT64_MAX, 5, 6}},
+	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checks.fence = 7},
 	{.type = COMMAND_RESERVE, .key = TEXT("d/lock")},
 	{.type = COMMAND_RESERVE, .reserve.id = 12},
 	{.type = COMMAND_TXN, .value = TEXT("a transaction")},
@@ -197,7 +194,7 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_int_equal(c.set.mtime_ns, all[i].set.mtime_ns);
 		assert_int_equal(c.rename.flags, all[i].rename.flags);
 		assert_int_equal(c.xattr.flags, all[i].xattr.flags);
-		assert_int_equal(c.delete.prefix, all[i].delete.prefix);
+		assert_int_equal(c.format4, all[i].format4 || c.type == COMMAND_STAGE);
 		assert_int_equal(c.delete.recursive, all[i].delete.recursive);
 		assert_int_equal(c.write.flags, all[i].write.flags);
 		assert_int_equal(c.write.extend_to, all[i].write.extend_to);
@@ -331,8 +328,6 @@ static void the_root_is_a_target_of_attributes_only(void **state)
 		assert_int_equal(decode_of((struct command){.type = type, .key2 = text("x")}),
 				 allowed ? 0 : -EBADMSG);
 	}
-	assert_int_equal(decode_of((struct command){.type = COMMAND_DELETE, .delete.prefix = true}),
-			 0);
 	assert_int_equal(decode_of((struct command){.type = COMMAND_WRITE, .ino = 5}), 0);
 }
 
@@ -376,10 +371,8 @@ static void invalid_fields_are_refused(void **state)
 	assert_int_equal(decode_of((struct command){
 				 .type = COMMAND_SETXATTR, .key2 = text("/"), .dir2_ino = 1}),
 			 -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_DELETE,
-						    .key = text("a/"),
-						    .delete.prefix = true,
-						    .dir_ino = 1}),
+	assert_int_equal(decode_of((struct command){
+				 .type = COMMAND_DELETE, .key = text("a/"), .dir_ino = 1}),
 			 -EBADMSG);
 }
 
@@ -395,29 +388,50 @@ static void the_retired_type_is_refused(void **state)
 	writer_free(&w);
 }
 
-/* Entries had this format before optional fields were added. */
-static void an_entry_without_optional_fields_is_read_as_ever(void **state)
+static void commands_that_only_old_versions_issue_are_too_old(void **state)
 {
-	static const uint8_t entry[] =
-		"\x01\x03\0\0" /* format, RMDIR */
-		/* id */
-		"\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0"
-		"\7\0\0\0\0\0\0\0\4\0\0\0\5\0\0\0" /* time, uid, gid */
-		"\3\0\0\0a/b";
-	struct command c;
+	const struct command old[] = {
+		{.type = COMMAND_RMDIR, .key = text("a"), .bare = true},
+		{.type = COMMAND_RESERVE, .key = text("a"), .bare = true},
+		{.type = COMMAND_RESERVE, .reserve.id = 1, .bare = true},
+		{.type = COMMAND_RESERVE, .key = text("a"), .reserve.id = 1, .format4 = true}};
+	struct command c = {.type = COMMAND_WRITE, .ino = 5, .set.mask = SET_MODE, .format4 = true};
 	(void)state;
-	assert_int_equal(command_decode((struct span){entry, sizeof(entry) - 1}, &c), 0);
-	assert_int_equal(c.type, COMMAND_RMDIR);
-	assert_same(c.key, text("a/b"));
-	assert_int_equal(c.dir_ino, 0);
-	assert_int_equal(c.dir2_ino, 0);
-	assert_int_equal(c.write.base, 0);
-	assert_int_equal(c.write.base_size, 0);
-	assert_int_equal(c.create.umask, 0);
-	struct writer w = {0};
-	command_encode(&w, &c);
-	assert_same((struct span){w.data, w.size}, (struct span){entry, sizeof(entry) - 1});
+	for (size_t i = 0; i < sizeof(old) / sizeof(old[0]); i++)
+		assert_int_equal(decode_of(old[i]), -EPROTONOSUPPORT);
+	assert_int_equal(decode_of(c), 0);
+	struct writer w = encoded(c);
+	w.data[w.size - 24] = 5; /* The chmod depends on the permissions of inode 5. */
+	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
+	w.data[w.size - 24] = 0;
+	w.data[1] = 47; /* The command asks for a delegation. */
+	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
 	writer_free(&w);
+}
+
+#define ID_TIME_AND_USER                                                                           \
+	"\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0"                         \
+	"\7\0\0\0\0\0\0\0\4\0\0\0\5\0\0\0"
+
+/* Version 0.4.0 issues these two commands without checks, in a cluster of any format. */
+static void a_chunk_and_a_withdrawal_keep_their_bytes(void **state)
+{
+	static const char chunk[] =
+		"\x01\x0b\0\0" ID_TIME_AND_USER "\4\0\0\0\0\0\0\0\2\0\0\0\1\0\0\0x";
+	static const char withdrawal[] =
+		"\x01\x0f\0\0" ID_TIME_AND_USER "\0\0\0\0\xff\xff\xff\xff\xff\xff\xff\xff";
+	const struct span entries[] = {{chunk, sizeof(chunk) - 1},
+				       {withdrawal, sizeof(withdrawal) - 1}};
+	(void)state;
+	for (size_t i = 0; i < 2; i++) {
+		struct command c;
+		struct writer w = {0};
+		assert_int_equal(command_decode(entries[i], &c), 0);
+		assert_true(c.bare && c.format4);
+		command_encode(&w, &c);
+		assert_same((struct span){w.data, w.size}, entries[i]);
+		writer_free(&w);
+	}
 }
 
 static int join(void *ctx, struct span name, struct span value)
@@ -485,7 +499,8 @@ int main(void)
 		cmocka_unit_test(the_root_is_a_target_of_attributes_only),
 		cmocka_unit_test(invalid_fields_are_refused),
 		cmocka_unit_test(the_retired_type_is_refused),
-		cmocka_unit_test(an_entry_without_optional_fields_is_read_as_ever),
+		cmocka_unit_test(commands_that_only_old_versions_issue_are_too_old),
+		cmocka_unit_test(a_chunk_and_a_withdrawal_keep_their_bytes),
 		cmocka_unit_test(attributes_are_kept_in_order_of_name),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

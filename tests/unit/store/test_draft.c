@@ -13,7 +13,7 @@
 static char filler[LARGE];
 static struct draft_outcome outcome; /* The outcome of the last step. */
 static bool other_draft;             /* Steps go to a second draft. */
-static bool checked;                 /* Steps are commands of MVCC_FORMAT_CHECKS. */
+static bool format4;                 /* Steps are commands of format 4. */
 
 static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)
 {
@@ -21,7 +21,7 @@ static int step_within(struct world *w, uint64_t quota, uint64_t room, struct dr
 	draft_step_encode(&value, &s);
 	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft,
 		      .value = {value.data, value.size}, .space.quota = quota, .space.room = room,
-		      .checks.present = checked);
+		      .format4 = format4);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
@@ -201,7 +201,6 @@ static void an_abandoned_upload_leaves_nothing(void **state)
 static void a_new_tree_replaces_nothing_that_came_meanwhile(void **state)
 {
 	struct world *w = *state;
-	checked = true;
 	begin_publish(w, &directory, 1);
 	assert_int_equal(make_dir(w, "t"), 0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
@@ -212,8 +211,6 @@ static void a_new_tree_replaces_nothing_that_came_meanwhile(void **state)
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
 	assert_true(is_there(w, "t/f"));
-	checked = false;
-	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EBADMSG);
 }
 
 static void only_a_whole_upload_becomes_the_tree(void **state)
@@ -318,14 +315,23 @@ static void leased_keys_stay_with_their_directories(void **state)
 	assert_int_equal(put(w, "t/a/c/plain", "x"), 0);
 	roll_back(w, "t", 3);
 	assert_true(is_there(w, "t/a/b/held") && is_there(w, "t/a/b"));
-	assert_false(is_there(w, "t/a/c") || is_there(w, "t/file/b") ||
-		     is_there(w, "t/file/b/held"));
+	assert_false(is_there(w, "t/a/c"));
+	/* In format 4, the restored file replaces the directory with the leased key. */
+	assert_int_equal(is_there(w, "t/file/b/held"), !format4);
+	assert_int_equal(S_ISREG(stat_of(w, "t/file").mode), format4);
 	assert_int_equal(stat_of(w, "t/a").nlink, 3);
 	assert_int_equal(stat_of(w, "t/alive").size, 5);
 	roll_back(w, "t", 1);
-	assert_int_equal(outcome.deleted, 1);
+	assert_int_equal(outcome.deleted, format4 ? 1 : 0);
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 5), 0);
-	assert_int_equal(w->out.result.count, 2);
+	assert_int_equal(w->out.result.count, format4 ? 2 : 3);
+}
+
+static void in_format_4_a_file_replaces_a_directory_with_leased_keys(void **state)
+{
+	format4 = true;
+	leased_keys_stay_with_their_directories(state);
+	format4 = false;
 }
 
 static void an_undo_needs_room_when_it_is_promised_and_when_it_runs(void **state)
@@ -395,17 +401,16 @@ static void a_rollback_to_a_later_revision_leaves_the_undo(void **state)
 
 /* Publishes "t" with an undo and deletes it again. Then rolls `path` back to the revision before
  * the publish, which changes nothing. Returns whether the undo still deletes later work. */
-static bool undo_outlasts_rollback(struct world *w, const char *path, bool is_checked, int error)
+static bool undo_outlasts_rollback(struct world *w, const char *path, int error)
 {
 	uint64_t before = mvcc_revision(w->m);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t")), 0);
 	other_draft = true;
-	checked = is_checked;
 	int begun = STEP(w, DRAFT_ROLLBACK, .path = text(path), .revision = before);
 	int committed = begun ? begun : STEP(w, DRAFT_COMMIT);
-	other_draft = checked = false;
+	other_draft = false;
 	assert_int_equal(committed, error);
 	assert_int_equal(mvcc_revision(w->m), before + 2);
 	assert_int_equal(put(w, "t/later", "x"), 0);
@@ -419,13 +424,10 @@ static void a_rollback_with_nothing_to_change_cancels_the_undo(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(put(w, "u", "x"), 0);
-	assert_false(undo_outlasts_rollback(w, "", true, 0));
-	assert_false(undo_outlasts_rollback(w, "t", true, 0));
-	assert_true(undo_outlasts_rollback(w, "u", true, 0));
-	assert_true(undo_outlasts_rollback(w, "t/part", true, -ENOENT));
-	/* Commands that are not checked apply by the earlier rules. */
-	assert_true(undo_outlasts_rollback(w, "", false, 0));
-	assert_true(undo_outlasts_rollback(w, "t", false, -ENOENT));
+	assert_false(undo_outlasts_rollback(w, "", 0));
+	assert_false(undo_outlasts_rollback(w, "t", 0));
+	assert_true(undo_outlasts_rollback(w, "u", 0));
+	assert_true(undo_outlasts_rollback(w, "t/part", -ENOENT));
 }
 
 static void a_tree_of_many_keys_is_copied_in_larger_steps(void **state)
@@ -458,6 +460,7 @@ int main(void)
 		STORY(an_undo_keeps_its_revision_and_copies_in_steps),
 		STORY(a_rollback_needs_room_and_restores_the_directories_above),
 		STORY(leased_keys_stay_with_their_directories),
+		STORY(in_format_4_a_file_replaces_a_directory_with_leased_keys),
 		STORY(an_undo_needs_room_when_it_is_promised_and_when_it_runs),
 		STORY(records_and_edits_need_room_but_deletions_do_not),
 		STORY(a_rollback_to_a_later_revision_leaves_the_undo),

@@ -55,7 +55,7 @@ static void every_kind_of_change_is_told_in_order_and_touches_are_not(void **sta
 	RUN(w, .type = COMMAND_UNLINK, .key = text("l"));
 	put(w, "k", "x");
 	rename_flags(w, "k", "e/g", 0);
-	RUN(w, .type = COMMAND_DELETE, .key = text("e"), .delete.prefix = true);
+	RUN(w, .type = COMMAND_DELETE, .key = text("e"), .delete.recursive = true);
 	static const char all[] = "2 p d\n2 p d/f\n3 p d/f\n4 p e\n5 p d/f\n6 p l\n7 r d/f e/g\n8 "
 				  "p e/g\n8 p l\n9 d l\n10 p k\n11 r k e/g\n"
 				  "12 d e\n12 d e/g\n";

@@ -158,23 +158,6 @@ static void a_write_is_sent_once_until_it_is_to_be_sent_again(void **state)
 	end_all(p);
 }
 
-/* The other writes may be megabytes on a slow line. */
-static void a_recall_resends_only_the_skipped_write(void **state)
-{
-	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
-	struct sent sent = {.room = 8};
-	(void)state;
-
-	inflight_add_write(p, new_write(), 0);
-	inflight_add_write(p, new_write(), 0);
-	inflight_send(p, 0, note_sent, &sent);
-	inflight_resend_at(p, 2, SECOND);
-	inflight_send(p, SECOND, note_sent, &sent);
-	assert_int_equal(sent.count, 3);
-	assert_int_equal(sent.ids[2].sequence, 2);
-	end_all(p);
-}
-
 static void what_the_sender_refuses_is_offered_again(void **state)
 {
 	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
@@ -503,7 +486,6 @@ int main(void)
 		cmocka_unit_test(writes_that_a_snapshot_has_passed_end_and_the_others_wait_on),
 		cmocka_unit_test(a_write_is_stamped_with_origin_epoch_sequence_and_floor),
 		cmocka_unit_test(a_write_is_sent_once_until_it_is_to_be_sent_again),
-		cmocka_unit_test(a_recall_resends_only_the_skipped_write),
 		cmocka_unit_test(what_the_sender_refuses_is_offered_again),
 		cmocka_unit_test(at_most_a_window_of_sequences_is_open),
 		cmocka_unit_test(reads_are_released_in_order_of_id_and_index),

@@ -4,7 +4,6 @@
 #include "store/machine/kv/events.h"
 #include "store/machine/kv/query.h"
 
-#define CHECKED(w, ...) RUN(w, .checks.present = true, __VA_ARGS__)
 #define PUT(k, v, ...)                                                                             \
 	{                                                                                          \
 		.type = KV_PUT, .range.key = text(k), .value = text(v), __VA_ARGS__                \
@@ -23,8 +22,8 @@ static int run_steps(struct world *w, const char *root, struct kv_step *steps, u
 {
 	struct writer bytes = {0};
 	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
-	int error = CHECKED(w, .type = COMMAND_KV, .key = text(root),
-			    .value = {bytes.data, bytes.size});
+	int error =
+		RUN(w, .type = COMMAND_KV, .key = text(root), .value = {bytes.data, bytes.size});
 	writer_free(&w->out.result.reply);
 	writer_free(&bytes);
 	return error;
@@ -37,9 +36,9 @@ static void put_key(struct world *w, const char *root, const char *key)
 
 static void set_owner(struct world *w, const char *path, uint32_t uid, uint32_t mode)
 {
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text(path),
-				 .set.mask = SET_PERMISSIONS, .set.uid = uid, .set.gid = uid + 1,
-				 .mode = mode),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text(path),
+			     .set.mask = SET_PERMISSIONS, .set.uid = uid, .set.gid = uid + 1,
+			     .mode = mode),
 			 0);
 }
 
@@ -154,22 +153,19 @@ static void no_key_gets_two_paths(void **state)
 	struct writer escaped = {0};
 	assert_int_equal(
 		TXN(w, "", PUT("a", "", ), PUT("a/b", "", ), PUT("d/e", "", ), PUT("d", "", )), 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_MKNOD, .key = text("%a=")), -EEXIST);
-	assert_int_equal(CHECKED(w, .type = COMMAND_RESERVE, .key = text("%a=")), -EEXIST);
-	assert_int_equal(CHECKED(w, .type = COMMAND_MKDIR, .key = text("%d")), -EEXIST);
-	assert_int_equal(
-		CHECKED(w, .type = COMMAND_RENAME, .key = text("d/e"), .key2 = text("%a=")),
-		-EEXIST);
-	assert_int_equal(CHECKED(w, .type = COMMAND_RENAME, .key = text("a"), .key2 = text("%a=")),
-			 0);
+	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("%a=")), -EEXIST);
+	assert_int_equal(RUN(w, .type = COMMAND_RESERVE, .key = text("%a=")), -EEXIST);
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("%d")), -EEXIST);
+	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("d/e"), .key2 = text("%a=")),
+			 -EEXIST);
+	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("a"), .key2 = text("%a=")), 0);
 	assert_events(w, "", "-a+a");
-	assert_int_equal(CHECKED(w, .type = COMMAND_PUT, .key = text("a")), -EEXIST);
-	assert_int_equal(CHECKED(w, .type = COMMAND_PUT, .key = text("a/c")), -EEXIST);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a")), -EEXIST);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a/c")), -EEXIST);
 	memset(plain, 'n', sizeof(plain) - 1);
 	put_key(w, "", plain);
 	kv_segment_escape(text(plain), false, &escaped);
-	assert_int_equal(CHECKED(w, .type = COMMAND_PUT, .key = {escaped.data, escaped.size}),
-			 -EEXIST);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = {escaped.data, escaped.size}), -EEXIST);
 	writer_free(&escaped);
 }
 
@@ -181,8 +177,8 @@ static void implicit_directories_go_unless_they_were_changed(void **state)
 			 0);
 	world_restart(w);
 	set_owner(w, "r/m", 0, 0750);
-	assert_int_equal(
-		CHECKED(w, .type = COMMAND_SYMLINK, .key = text("r/f/l"), .key2 = text("1")), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("r/f/l"), .key2 = text("1")),
+			 0);
 	assert_int_equal(TXN(w, "r", DELETE("a/b/1", "")), 0);
 	assert_int_equal(TXN(w, "r", DELETE("a/b/2", ""), PUT("a/b/3", "", )), 0);
 	assert_true(is_there(w, "r/a/b/3"));
@@ -216,10 +212,10 @@ static void nothing_leads_out_of_the_root(void **state)
 	assert_int_equal(put(w, "out/secret", "s") | put(w, "r-sibling", "s") | make_dir(w, "r"),
 			 0);
 	assert_int_equal(
-		CHECKED(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("../out")), 0);
+		RUN(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("../out")), 0);
 	assert_keys(w, "r", "");
-	assert_int_equal(CHECKED(w, .type = COMMAND_LINK, .key = text("r/h"),
-				 .ino = stat_of(w, "out/secret").ino),
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .key = text("r/h"),
+			     .ino = stat_of(w, "out/secret").ino),
 			 0);
 	assert_int_equal(TXN(w, "r", PUT("../out/secret", "x", ), PUT("l/secret", "x", ),
 			     PUT("l", "x", ), PUT("h", "x", )),
@@ -257,7 +253,7 @@ static void reservations_and_the_quota_hold(void **state)
 	struct world *w = *state;
 	struct writer bytes = {0};
 	put_key(w, "", "d/k");
-	assert_int_equal(CHECKED(w, .type = COMMAND_RESERVE, .key = text("d/new")), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_RESERVE, .key = text("d/new")), 0);
 	assert_int_equal(TXN(w, "", PUT("d/new", "", )), -EBUSY);
 	assert_int_equal(TXN(w, "", DELETE("d/k", "")), 0);
 	assert_true(is_there(w, "d"));
@@ -265,29 +261,9 @@ static void reservations_and_the_quota_hold(void **state)
 	assert_true(is_there(w, "d/%new/below"));
 	kv_txn_encode(&bytes,
 		      &(struct kv_txn){.steps = &(struct kv_step)PUT("q", "v", ), .count = 1});
-	assert_int_equal(CHECKED(w, .type = COMMAND_KV, .value = {bytes.data, bytes.size},
-				 .checks.budget.live_max = 1),
+	assert_int_equal(RUN(w, .type = COMMAND_KV, .value = {bytes.data, bytes.size},
+			     .checks.budget.live_max = 1),
 			 -ENOSPC);
-	writer_free(&bytes);
-}
-
-static void a_put_recalls_a_delegation(void **state)
-{
-	struct world *w = *state;
-	struct writer txn = {0}, bytes = {0};
-	assert_int_equal(make_dir(w, "d"), 0);
-	assert_int_equal(
-		CHECKED(w, .type = COMMAND_DELEGATE, .key = text("d"), .ino = stat_of(w, "d").ino),
-		0);
-	kv_txn_encode(&txn,
-		      &(struct kv_txn){.steps = &(struct kv_step)PUT("d/k", "v", ), .count = 1});
-	command_encode(&bytes, &(struct command){.type = COMMAND_KV,
-						 .id = {ORIGIN + 1, 1, 1, 1},
-						 .checks.present = true,
-						 .value = {txn.data, txn.size}});
-	apply_bytes(w, (struct span){bytes.data, bytes.size});
-	assert_true(w->out.awaits_recall && !is_there(w, "d/k"));
-	writer_free(&txn);
 	writer_free(&bytes);
 }
 
@@ -295,17 +271,15 @@ static void clients_use_only_the_leases_of_their_root(void **state)
 {
 	struct world *w = *state;
 	uint64_t scope = kv_lease_scope(text("r"));
-	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_GRANT, .lease.id = 1, .lease.ttl_s = 9),
-			 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_LEASE_GRANT, .lease.id = 2, .lease.ttl_s = 9,
-				 .lease.scope = scope),
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 1, .lease.ttl_s = 9), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 2, .lease.ttl_s = 9,
+			     .lease.scope = scope),
 			 0);
 	world_restart(w);
 	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 1)), -ENOENT);
 	assert_int_equal(TXN(w, "other", PUT("d/k", "", .number = 2)), -ENOENT);
-	assert_int_equal(
-		CHECKED(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1, .lease.scope = scope),
-		-ENOENT);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1, .lease.scope = scope),
+			 -ENOENT);
 	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 2), PUT("written", "", .number = 2),
 			     PUT("moved", "", .number = 2)),
 			 0);
@@ -314,8 +288,8 @@ static void clients_use_only_the_leases_of_their_root(void **state)
 		write_at(w, "r/written", 0, 0, "x") | rename_flags(w, "r/moved", "r/to", 0), 0);
 	assert_int_equal(stat_of(w, "r/d/k").lease, 2);
 	assert_int_equal(stat_of(w, "r/written").lease | stat_of(w, "r/to").lease, 0);
-	assert_int_equal(
-		CHECKED(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 2, .lease.scope = scope), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 2, .lease.scope = scope),
+			 0);
 	assert_keys(w, "r", "to written ");
 	assert_false(is_there(w, "r/d"));
 }
@@ -329,8 +303,7 @@ static void changes_of_files_are_events_of_keys(void **state)
 	assert_events(w, "r", "-d/1-d/2+e/1+e/2");
 	assert_int_equal(rename_flags(w, "r/e/1", "out", 0), 0);
 	assert_events(w, "r", "-e/1");
-	assert_int_equal(CHECKED(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("e")),
-			 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("e")), 0);
 	assert_events(w, "r", "");
 	assert_int_equal(rename_flags(w, "r/l", "r/e/2", 0), 0);
 	assert_events(w, "r", "-e/2");
@@ -368,8 +341,7 @@ static void the_oldest_revision_has_its_events(void **state)
 
 static int compact_keys(struct world *w, const char *root, uint64_t revision)
 {
-	return CHECKED(w, .type = COMMAND_KV_COMPACT, .format5 = true, .key = text(root),
-		       .compact.revision = revision);
+	return RUN(w, .type = COMMAND_KV_COMPACT, .key = text(root), .compact.revision = revision);
 }
 
 static void compact_hides_history_from_one_root_and_deletes_none(void **state)
@@ -566,7 +538,6 @@ int main(void)
 		TEST(nothing_leads_out_of_the_root),
 		TEST(files_take_the_rights_of_their_directory),
 		TEST(reservations_and_the_quota_hold),
-		TEST(a_put_recalls_a_delegation),
 		TEST(clients_use_only_the_leases_of_their_root),
 		TEST(changes_of_files_are_events_of_keys),
 		TEST(a_batch_has_the_events_on_disk_and_those_in_memory),

@@ -14,7 +14,7 @@ static int revoke_label(struct world *w, const char *label)
 {
 	/* Commands are applied with the space limits of a full disk. */
 	return RUN(w, .type = COMMAND_LABEL, .label.action = LABEL_REVOKE, .key2 = text(label),
-		   .checks.present = true, .checks.budget = {.live_max = 1, .written_max = 1});
+		   .checks.budget = {.live_max = 1, .written_max = 1});
 }
 
 /* Returns the label of a key that is made now. */
@@ -162,7 +162,6 @@ static int record_mirror(struct world *w, struct label label, unsigned *number)
 		record = roster_record(&row, &bytes);
 	} while (crc32c(0, record.name.data, record.name.size) % (REGISTRY_PAGES - 1) != 0);
 	registry_command(&c, &record);
-	c.format5 = c.checks.present = true;
 	const int error = run(w, c);
 	writer_free(&bytes);
 	return error;

@@ -112,7 +112,7 @@ static void what_changes_a_key_without_the_lease_takes_it_out(void **state)
 	RUN(w, .type = COMMAND_UNLINK, .key = text("deleted"));
 	rename_flags(w, "moved", "over", 0);
 	put_with(x, "other", 8);
-	RUN(w, .type = COMMAND_DELETE, .key = text("prefix/"), .delete.prefix = true);
+	RUN(w, .type = COMMAND_DELETE, .key = text("prefix"), .delete.recursive = true);
 	put(w, "put", "v");
 	RUN(w, .type = COMMAND_SETATTR, .key = text("stays"), .set.mask = SET_MODE, .mode = 0600);
 	rename_flags(w, "swapped", "plain", RENAME_EXCHANGE);
@@ -128,13 +128,15 @@ static void what_changes_a_key_without_the_lease_takes_it_out(void **state)
 		    is_there(w, "swapped") && is_there(w, "written") && is_there(w, "other"));
 }
 
-static void before_format_5_keys_below_a_renamed_directory_are_taken_out(void **state)
+static void keys_below_a_renamed_directory_keep_their_lease_except_in_format_4(void **state)
 {
 	struct leased *x = *state;
 	grant(x, 7, 60);
 	put_with(x, "d/k", 7);
 	put_with(x, "d/sub/l", 7);
-	rename_flags(&x->w, "d", "e", 0);
+	rename_flags(&x->w, "d", "c", 0);
+	assert_string_equal(keys_of(x, 7), "c/k c/sub/l ");
+	RUN(&x->w, .type = COMMAND_RENAME, .key = text("c"), .key2 = text("e"), .format4 = true);
 	assert_string_equal(keys_of(x, 7), "");
 	assert_int_equal(end_lease(x, 7, 0), 0);
 	assert_true(is_there(&x->w, "e/k") && is_there(&x->w, "e/sub/l"));
@@ -219,7 +221,7 @@ static void a_lease_runs_out_after_its_time_and_not_before(void **state)
 	assert_int_equal(tick(x, 102.9, 1, true, due), 0);
 	assert_int_equal(tick(x, 103, 1, true, due), 1);
 	assert_int_equal(due[0].id, 8);
-	assert_int_equal(due[0].renewals, 1);
+	assert_int_equal(due[0].renewals, x->w.index); /* The count starts at the grant's index. */
 	/* The expiry is proposed once, and again only after a delay. */
 	assert_int_equal(tick(x, 103.1, 1, true, due), 0);
 	assert_int_equal(tick(x, 105, 1, true, due), 1);
@@ -283,14 +285,12 @@ static void a_late_expiry_spares_a_new_lease_with_the_same_id(void **state)
 {
 	struct leased *x = *state;
 	struct lease_due due[8];
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 10,
-			     .checks.present = true),
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 10),
 			 0);
 	assert_int_equal(tick(x, 100, 1, true, due), 0);
 	assert_int_equal(tick(x, 110, 1, true, due), 1);
 	assert_int_equal(end_lease(x, 7, 0), 0);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 10,
-			     .checks.present = true),
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 10),
 			 0);
 	assert_int_equal(end_lease(x, 7, due[0].renewals), -ESTALE);
 }
@@ -329,7 +329,7 @@ static void thousands_of_leases_and_keys_come_and_go(void **state)
 	for (uint64_t last = 0, id; reader_left(&in) > 0; last = id) {
 		id = reader_u64(&in);
 		assert_true(id > last);
-		assert_int_equal(end_lease(x, id, 1), 0);
+		assert_int_equal(end_lease(x, id, 0), 0);
 		assert_int_equal(x->w.out.result.count, 1);
 	}
 	writer_free(&ids);
@@ -377,7 +377,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_lease_ends_with_all_its_keys_in_one_revision),
 		STORY(what_changes_a_key_without_the_lease_takes_it_out),
-		STORY(before_format_5_keys_below_a_renamed_directory_are_taken_out),
+		STORY(keys_below_a_renamed_directory_keep_their_lease_except_in_format_4),
 		STORY(a_transaction_attaches_and_detaches_too),
 		STORY(nonsense_is_refused),
 		STORY(leases_and_what_is_attached_survive_a_restart),

@@ -6,8 +6,7 @@
 #define LEASE 5u
 #define DRAFT 77u
 
-#define RUN5(w, ...) RUN(w, .checks.present = true, .format5 = true, __VA_ARGS__)
-#define MUST(w, ...) assert_int_equal(RUN5(w, __VA_ARGS__), 0)
+#define MUST(w, ...) assert_int_equal(RUN(w, __VA_ARGS__), 0)
 
 /* The keys that the last step of a draft has left alone, each followed by a blank. */
 static char left_alone[256];
@@ -246,8 +245,8 @@ static void no_key_gets_the_lease_of_a_draft(void **state)
 {
 	struct world *w = *state;
 	upload(w, "t/f", "x");
-	assert_int_equal(RUN5(w, .type = COMMAND_PUT, .key = text("k"), .lease.id = DRAFT,
-			      .write.flags = WRITE_LEASED),
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .lease.id = DRAFT,
+			     .write.flags = WRITE_LEASED),
 			 -ENOENT);
 }
 

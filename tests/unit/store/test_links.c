@@ -318,9 +318,7 @@ static void a_deleted_prefix_takes_the_names_that_begin_with_it(void **state)
 	link_to(w, "d/1", "out2");
 	put(w, "d/3", "y");
 	link_to(w, "d/3", "d/4");
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d/"), .delete.prefix = true),
-			 0);
-	assert_int_equal(w->out.result.count, 4);
+	assert_int_equal(delete_prefix(w, "d/"), 0);
 	assert_string_equal(events(w), "d d/1, d d/2, d d/3, d d/4, p= out, p= out2, ");
 	assert_string_equal(names_of(w, "out"), "out out2 ");
 	assert_content(w, "out", "x");

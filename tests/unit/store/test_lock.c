@@ -354,14 +354,13 @@ static void a_name_does_not_change_under_a_lease_that_is_over(void **state)
 	struct locked *x = *state;
 	assert_int_equal(fenced_write(x, 1), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"),
-			     .checks.present = true, .checks.fence = 1),
+			     .checks.fence = 1),
 			 0);
 	assert_int_equal(end_lease(x, 1), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"),
-			     .checks.present = true, .checks.fence = 1),
+			     .checks.fence = 1),
 			 -EIO);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"),
-			     .checks.present = true, .checks.fence = 1),
+	assert_int_equal(RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checks.fence = 1),
 			 -EIO);
 	assert_true(is_there(&x->w, "g"));
 }

@@ -227,7 +227,10 @@ static void deliver(struct world *w)
 	struct node *n = &w->nodes[f.to];
 	if (!n->up)
 		return;
-	struct peer_frame frame = {.from = f.from, .kind = f.kind, .payload = {f.data, f.size}};
+	struct peer_frame frame = {.from = f.from,
+				   .kind = f.kind,
+				   .upgrades = PEER_UPGRADES_MAX,
+				   .payload = {f.data, f.size}};
 	membership_frame(n->membership, &frame);
 	look_after(w, f.to);
 }

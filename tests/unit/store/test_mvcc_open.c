@@ -201,16 +201,6 @@ static void a_store_of_another_format_is_refused(void **state)
 	expect_refusal(f, CLUSTER, -EBADMSG, "its state is damaged");
 }
 
-/* A node that stops while it replays an old log must not refuse its own store. */
-static void an_author_does_not_give_a_store_the_retired_format(void **state)
-{
-	struct fixture *f = *state;
-	mvcc_begin(f->m, mvcc_applied(f->m) + 1, 1);
-	mvcc_set_author(f->m, (struct span){"author", 6});
-	mvcc_end(f->m, 1);
-	assert_int_equal(mvcc_format(f->m), MVCC_FORMAT);
-}
-
 static void a_damaged_state_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -480,7 +470,6 @@ int main(void)
 		STORY(the_last_commit_is_not_called_durable_as_a_power_cut_may_undo_it),
 		STORY(a_store_of_another_cluster_is_refused),
 		STORY(a_store_of_another_format_is_refused),
-		STORY(an_author_does_not_give_a_store_the_retired_format),
 		STORY(a_damaged_state_is_refused),
 		STORY(a_file_that_is_not_lmdb_is_refused),
 		STORY(a_file_of_another_lmdb_version_is_refused),

@@ -138,7 +138,6 @@ static int step(struct world *w, struct draft_step s)
 	draft_step_encode(&value, &s);
 	int error = run_now(w, (struct command){.type = COMMAND_DRAFT,
 						.lease.id = 77,
-						.checks.present = true,
 						.space.room = UINT64_MAX,
 						.value = {value.data, value.size}});
 	writer_free(&w->out.result.reply);

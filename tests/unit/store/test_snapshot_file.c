@@ -38,6 +38,10 @@ static int save(struct fixture *f, int chunks)
 	struct mvcc_dump *d;
 	struct dump_position at = {0};
 	struct writer w = {0};
+	/* On a member, the first command has raised the format. */
+	mvcc_begin(f->m, mvcc_applied(f->m) + 1, 1);
+	mvcc_raise_format(f->m, MVCC_FORMAT_LATEST);
+	mvcc_end(f->m, mvcc_last_time(f->m));
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
 	struct snapshot_file *file = create(f, mvcc_dump_manifest(d));

@@ -25,6 +25,7 @@ struct opening {
 	const struct backend_config *config;
 	char file[PATH_MAX];
 	struct error *why;
+	bool peeks; /* The opening writes nothing, not even to LMDB's lock file. */
 };
 
 static int open_fail(const struct opening *o, int error, const char *what)
@@ -35,6 +36,8 @@ static int open_fail(const struct opening *o, int error, const char *what)
 static int env_try(struct backend *b, const struct opening *o, uint64_t map_bytes)
 {
 	unsigned flags = MDB_NOTLS | (o->config->no_sync ? MDB_NOSYNC : MDB_NOMETASYNC);
+	if (o->peeks)
+		flags |= MDB_RDONLY | MDB_NOLOCK;
 	int rc = mdb_env_create(&b->env);
 	if (rc)
 		return rc;
@@ -110,8 +113,6 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 			"%s: in format %" PRIu32
 			", this tallyfs reads up to format %u; start the tallyfs that wrote it",
 			o->file, out->format, MVCC_FORMAT_LATEST);
-	if (out->format == MVCC_FORMAT_RETIRED)
-		return open_fail(o, -EPROTONOSUPPORT, MVCC_RETIRED_TEXT);
 	if (o->config->cluster_id == BACKEND_ANY_CLUSTER)
 		return 0;
 	/* A store that has applied no log entry takes the configured cluster id. The store may have
@@ -241,6 +242,23 @@ static int begin_opening(struct backend *b, struct opening *o)
 	if (b->fd < 0)
 		return open_fail(o, -errno, strerror(errno));
 	return check_length(b, o);
+}
+
+int backend_peek(const char *dir, struct state *out)
+{
+	const struct backend_config config = {.dir = dir, .cluster_id = BACKEND_ANY_CLUSTER};
+	struct opening o = {.config = &config, .peeks = true};
+	struct backend b = {.env = NULL};
+	snprintf(o.file, sizeof o.file, "%s/data.mdb", dir);
+	/* LMDB enlarges this small map to the size of the data. */
+	int rc = env_try(&b, &o, 1);
+	if (rc)
+		return rc == ENOENT ? -ENOENT : backend_errno(rc);
+	int error = check_length(&b, &o);
+	if (!error)
+		error = open_existing(&b, &o, out);
+	mdb_env_close(b.env);
+	return error;
 }
 
 int backend_open_filling(struct backend *b, const struct backend_config *config, struct error *why)
