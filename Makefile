@@ -2,14 +2,16 @@
 #
 # For users:
 #   make                  builds build/tallyfs and build/tallyctl; V=1 shows the commands
-#   make demo             installs what it needs, builds, and walks through three nodes
+#   make demo             installs what it needs, builds quickly, and walks through three nodes
 #   make install          installs the programs: PREFIX=/usr/local DESTDIR=
 #   make deb              builds the Debian package, and checks it with lintian
 #   make clean            removes all that was built
 #   make help             prints this list
 #
 # For contributors, with warnings as errors (WERROR= turns that off):
-#   make check            installs what it needs, builds, and runs all tests
+#   make check            installs what it needs, builds quickly, and tests each layer and guarantee
+#   make check T=WORD     runs only the test programs with WORD in their name, of all that there are
+#   make check-all        runs all tests, on the optimized programs
 #   make deps             installs the Debian packages that the tests need
 #   make test             runs the unit tests and 20 simulated clusters, without root
 #   make unit, cluster    run one kind of test
@@ -36,6 +38,8 @@ CC := gcc
 endif
 PKG_CONFIG ?= pkg-config
 BUILD   ?= build
+# `make demo`, `make check` and `make test` share this build, which is not optimized.
+QUICK_BUILD := $(BUILD)-quick
 PREFIX  ?= /usr/local
 DESTDIR ?=
 # mount(8) looks for its helpers only in /sbin. An installation in a private place stays there.
@@ -62,7 +66,7 @@ export WERROR ?= $(if $(filter-out $(USER_GOALS),$(MAKECMDGOALS)),-Werror)
 ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. \
 	-Wall -Wextra $(WERROR) -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes \
 	-Wvla -Wformat-security -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) \
-	$(HARDENING) $(OBJECT_LTO) $(CPPFLAGS) $(CFLAGS)
+	$(HARDENING) $(OBJECT_LTO) $(CPPFLAGS) $(CFLAGS) $(OBJECT_OPT)
 # The programs get the flags of Debian's hardening=+all. A packager's own flags come later, and win.
 # The sanitizers have stricter checks of their own, which _FORTIFY_SOURCE would bypass.
 TARGET  = $(eval TARGET := $(shell $(CC) -dumpmachine))$(TARGET)
@@ -80,9 +84,14 @@ LIBS     = $(PKG_LIBS) -pthread -lm
 LTO     ?= $(if $(SAN)$(filter-out gcc,$(CC)),,-flto=auto -ffat-lto-objects)
 Q        = $(if $(V),,@)
 LINK     = $(CC) -fno-lto
+# gold links a test in half the time. From Debian 13 on, it is optional.
+TEST_LINKER := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 DEPS     = CC="$(CC)" AR="$(AR)" PKG_CONFIG="$(PKG_CONFIG)" tests/scripts/deps.sh
+QUICK_FLAGS = --no-print-directory -j$$(nproc) BUILD=$(QUICK_BUILD) OPT=-O0 LTO= \
+	DEBUG_INFO="$(if $(filter file,$(origin DEBUG_INFO)),-g1,$(DEBUG_INFO))"
 
 objects        = $(patsubst %.c,$(BUILD)/%.o,$1)
+quick          = $(patsubst $(BUILD)/%,$(QUICK_BUILD)/%,$1)
 cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
 
 LIB_SRC   := $(sort $(shell find base raft store fs -name '*.c'))
@@ -99,7 +108,8 @@ POWER     := $(BUILD)/tests/power/test_power
 SLOWEST   := $(POWER) \
 	$(call cluster_tests,operations programs replication posix_nodes catchup kill members \
 	faults)
-# These tests repeat in rounds. `make check` runs a quarter of the rounds, `make check-long` all.
+ALL_TESTS := $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
+# These tests repeat in rounds. `make check-all` runs a quarter of the rounds, `check-long` all.
 LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c)) \
 	$(BUILD)/tests/cluster/replication/test_upgrade_stat_cached
 BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main mirrors/followers)
@@ -152,11 +162,8 @@ $(ETCD_OBJ): private ALL_CFLAGS += -I$(BUILD)
 $(ETCD_OBJ): $(ETCD_PB).h
 
 $(BUILD)/libtally.a: $(LIB_OBJ)
-	@rm -f $@
-	@echo "  AR   $@"
-	$(Q)$(AR) qcs $@ $^
-
 $(BUILD)/libcmd.a: $(CMD_OBJ)
+$(BUILD)/libtally.a $(BUILD)/libcmd.a $(BUILD)/libfuzzed.a:
 	@rm -f $@
 	@echo "  AR   $@"
 	$(Q)$(AR) qcs $@ $^
@@ -176,9 +183,13 @@ $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libta
 # cmocka 2.0 deprecates assert_in_range, but cmocka 1.1 lacks its successors.
 $(BUILD)/tests/%.o: private ALL_CFLAGS += -DCMOCKA_DISABLE_DEPRECATION_WARNINGS
 
+# The cluster tests wait for daemons. Optimizing their own code would only slow the build.
+$(CLUSTER:=.o): private OBJECT_OPT = -O0
+
 $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	$(Q)$(LINK) $(SAN) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS) -lcmocka
+	$(Q)$(LINK) $(TEST_LINKER) $(SAN) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) \
+		$(LIBS) -lcmocka
 
 # $(call fixture,HEADER,OBJECTS) links these objects of tests/unit/fixtures into each unit test that
 # includes the header. They are no library, because several fixtures define the same names.
@@ -224,8 +235,8 @@ deps:
 # Installs nothing and needs no root.
 test:
 	@$(DEPS) --check unit
-	@$(MAKE) --no-print-directory -j$$(nproc) test-programs
-	@tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(UNIT)
+	@$(MAKE) $(QUICK_FLAGS) test-programs
+	@tests/scripts/run.sh $(call quick,$(BUILD)/tests/sim/test_sim $(UNIT))
 
 test-programs: $(UNIT) $(BUILD)/tests/sim/test_sim
 	@:
@@ -248,10 +259,35 @@ $(call cluster_tests,model): \
 cluster: all $(CLUSTER)
 	@tests/scripts/run.sh $(CLUSTER)
 
-check: deps
-	@$(MAKE) --no-print-directory -j$$(nproc) tests
-	@TEST_SCALE=4 POWER_CUTS=60 tests/scripts/run.sh $(SLOWEST) \
-		$(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
+# tests/quick.list says which programs `make check` runs, and why.
+listed   = $(foreach name,$(shell sed -n 's/^$1 \+\([^ ]*\).*/\1/p' tests/quick.list), \
+	$(or $(filter $(BUILD)/tests/$(name),$(ALL_TESTS)), \
+	$(error tests/quick.list names $(name), but tests/$(name).c is no test program)))
+QUICK_TESTS = $(call listed,+) $(filter-out $(call listed,-),$(UNIT))
+# T is a part of a program's name. With a slash, it is a part of the program's path below tests/.
+named    = $(if $(findstring /,$T),$(1:$(BUILD)/%=%),$(notdir $1))
+matching = $(strip $(foreach p,$(ALL_TESTS),$(if $(findstring $T,$(call named,$p)),$p)))
+no_match = $(error no test program has "$T" in its name: find tests -name 'test_*.c' lists them)
+check check-programs: private CHOSEN = $(if $T,$(or $(matching),$(no_match)),$(QUICK_TESTS))
+check-all check-all-programs: private CHOSEN = $(if $T,$(or $(matching),$(no_match)),$(ALL_TESTS))
+# Only the cluster tests and the power cuts start tallyfs and tallyctl.
+mounting = $(filter $(CLUSTER) $(POWER),$(CHOSEN))
+RUN_TESTS = TEST_SCALE=4 POWER_CUTS=60 tests/scripts/run.sh
+
+check: check-programs
+	@$(RUN_TESTS) $(call quick,$(CHOSEN))
+
+check-all: check-all-programs
+	@$(RUN_TESTS) $(CHOSEN)
+
+# Without -s, make would name each program that is up to date.
+check-programs:
+	@$(DEPS) $(if $(mounting),tests,unit)
+	@$(MAKE) $(if $V,,-s) $(QUICK_FLAGS) $(if $(mounting),all) $(call quick,$(CHOSEN))
+
+check-all-programs:
+	@$(DEPS) $(if $(mounting),tests,unit)
+	@$(MAKE) $(if $V,,-s) --no-print-directory -j$$(nproc) $(if $(mounting),all) $(CHOSEN)
 
 check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
@@ -304,8 +340,8 @@ mutants:
 
 demo:
 	@$(DEPS) demo
-	@$(MAKE) --no-print-directory -j$$(nproc) all
-	@BUILD="$(BUILD)" tests/scripts/demo.sh
+	@$(MAKE) $(QUICK_FLAGS) all
+	@BUILD="$(QUICK_BUILD)" tests/scripts/demo.sh
 
 # The sanitizers run the unit tests, and the cluster tests with a tenth of the rounds.
 # Warnings are off (-w), because instrumented code raises false ones.
@@ -333,7 +369,11 @@ lint:
 FUZZ_SAN := -fsanitize=address,undefined
 FUZZ     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/fuzz/fuzz_*.c))
 FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/fuzz/feed_store.o \
-	tests/lib/intern.o tests/lib/shorthand.o libcmd.a libtally.a)
+	tests/lib/intern.o tests/lib/shorthand.o libfuzzed.a)
+# The targets reach little of fs/ and cmd/, so the rest is not compiled for them.
+$(BUILD)/libfuzzed.a: $(filter-out $(BUILD)/fs/%,$(LIB_OBJ)) \
+	$(call objects,fs/inode/path.c $(wildcard cmd/lib/*.c))
+
 fuzz: fuzz-programs
 	@tests/fuzz/run.sh build-fuzz
 
@@ -451,7 +491,7 @@ clean:
 .PHONY: all tests deps test test-programs unit cluster sim check check-long check-etcd power \
 	mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers \
 	bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean \
-	help buildable check-platforms
+	help buildable check-platforms check-all check-programs check-all-programs
 .SECONDARY:
 # Only the folders of objects are searched, because $(BUILD)/deb has directories such as conf.d.
 -include $(shell find $(addprefix $(BUILD)/,base raft store fs cmd tests) -name '*.d' 2>/dev/null)

@@ -21,7 +21,7 @@ demo() {
 }
 
 fstab() {
-	make install
+	make -j"$(nproc)" install
 	mkdir /conf
 	echo "/data /conf tallyfs defaults 0 0" >/etc/fstab
 	mount /conf

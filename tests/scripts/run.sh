@@ -1,6 +1,7 @@
 #!/bin/sh
 # run.sh PROGRAM...: runs cmocka programs side by side, in the order given. The script prints a line
 # for each program when it ends, the output of those that failed, and the sum as the last line.
+# Each program's line tells how many have ended, as in "PASS [ 12/140]".
 # It fails if a test failed, or if a program crashed, ran past TEST_TIMEOUT seconds, ran no test, or
 # left something mounted.
 #
@@ -57,8 +58,8 @@ run() {
 	[ "$skip" -eq 0 ] || word=SKIP
 	[ "$bad" -eq 0 ] || word=FAIL
 	{
-		printf '%s %-28s %3d passed %d failed %d skipped %7s s%s\n' \
-			$word "${program#*/tests/}" "$ok" "$bad" "$skip" "$took" "${why:+  ($why)}"
+		printf '%-42s %3d passed %d failed %d skipped %5s s%s\n' \
+			"${program#*/tests/}" "$ok" "$bad" "$skip" "$took" "${why:+  ($why)}"
 		if [ "$bad" -ne 0 ]; then
 			sed 's/^/    /' "$out"
 			kept=$(mktemp -d "${scratch%/*}/tally-failed.${program##*/}.XXXXXX")
@@ -70,8 +71,12 @@ run() {
 		fi
 	} >"$report"
 	rm -rf "$logs"
-	flock "$scratch/sums" \
-		sh -c 'cat "$1"; echo "$2" >>"$3"' - "$report" "$ok $bad $skip" "$scratch/sums"
+	{
+		flock 3
+		echo "$ok $bad $skip" >&3
+		printf '%s [%*d/%d] ' $word ${#total} "$(wc -l <"$scratch/sums")" "$total"
+		cat "$report"
+	} 3>>"$scratch/sums"
 }
 
 # A worker takes programs from the list until none is left. The worker that creates a program's
@@ -79,7 +84,7 @@ run() {
 work() {
 	phase=$1
 	shift
-	child=
+	child= total=$#
 	trap '[ -z "$child" ] || { kill "$child"; wait "$child"; }; exit 143' INT TERM
 	number=0
 	for program in "$@"; do

@@ -15,9 +15,9 @@ export LSAN_OPTIONS="suppressions=$lib/lsan.supp:print_suppressions=0"
 export UBSAN_OPTIONS="print_stacktrace=1"
 export TSAN_OPTIONS="suppressions=$lib/tsan.supp:halt_on_error=0:second_deadlock_stack=1"
 export TEST_SCALE=10 TEST_TIMEOUT=600
-# Sanitized programs work more than they wait. More of them side by side would only slow each other
-# down.
-export JOBS="${JOBS:-$((2 * $(nproc)))}"
+# Sanitized programs work more than others, so fewer run side by side. The extra job makes up for
+# the programs that only wait for timeouts.
+export JOBS="${JOBS:-$((2 * $(nproc) + 1))}"
 
 # Some kernels place memory where the thread sanitizer does not expect it. The tests then run
 # without address randomization.

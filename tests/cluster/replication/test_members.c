@@ -19,12 +19,11 @@
 /* Sets node i's cluster= to the first `count` nodes. */
 static void list_for(struct cluster *c, int i, int count)
 {
-	char *list = c->nodes[i].cluster;
-	size_t at = 0;
+	const char *list = "";
 	for (int m = 0; m < count; m++)
-		at += (size_t)snprintf(list + at, sizeof(c->nodes[i].cluster) - at,
-				       "%s%s=127.0.0.1:%d", m ? "/" : "", c->nodes[m].name,
-				       c->nodes[m].port);
+		list = path("%s%s%s=127.0.0.1:%d", list, m ? "/" : "", c->nodes[m].name,
+			    c->nodes[m].port);
+	snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "%s", list);
 }
 
 static const char *address(const struct cluster *c, int i)
@@ -627,8 +626,8 @@ static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(2, NULL);
 	for (int i = 0; i < 2; i++) {
-		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "%s=%s",
-			 c->nodes[i].name, address(c, i));
+		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "%s",
+			 path("%s=%s", c->nodes[i].name, address(c, i)));
 		node_start(c, i);
 	}
 	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "its own"), 0);
