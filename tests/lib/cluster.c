@@ -26,6 +26,7 @@
 #define ARGV_MAX 16
 
 static struct cluster *live; /* The current cluster, for the signal handler and teardown. */
+static bool shared;          /* True if cluster_shared has started the current cluster. */
 
 static void end_now(int sig)
 {
@@ -84,20 +85,28 @@ int cluster_add_node(struct cluster *c)
 	return i;
 }
 
+/* Tells the reader of a failed program's output which logs belong to the running test. */
+static void name_logs(const struct cluster *c)
+{
+	if (!getenv("TEST_LOGS"))
+		return;
+	printf("# logs: %s-*\n", strrchr(c->dir, '/') + 1);
+	fflush(stdout);
+}
+
 struct cluster *cluster_new(int count, const char *options)
 {
 	const char *tmp = getenv("TMPDIR");
 	char dir[sizeof(((struct cluster *)0)->dir)];
+	if (shared)
+		assert_int_equal(cluster_teardown(NULL), 0);
 	struct cluster *c = calloc(1, sizeof(*c));
 	assert_non_null(c);
 	assert_null(live);
 	snprintf(dir, sizeof(dir), "%s/tally-XXXXXX", tmp && strlen(tmp) < 64 ? tmp : "/tmp");
 	assert_non_null(mkdtemp(dir));
 	memcpy(c->dir, dir, sizeof(dir));
-	if (getenv("TEST_LOGS")) {
-		printf("# logs: %s-*\n", strrchr(dir, '/') + 1);
-		fflush(stdout);
-	}
+	name_logs(c);
 	snprintf(c->options, sizeof(c->options), "%s", options ? options : "");
 	for (int i = 0; i < count; i++)
 		c->nodes[cluster_add_node(c)].port = count > 1 ? free_port() : 0;
@@ -133,6 +142,18 @@ struct cluster *cluster_up(int count, const char *options)
 	struct cluster *c = cluster_new(count, options);
 	cluster_start(c);
 	return c;
+}
+
+struct cluster *cluster_shared(int count, const char *options)
+{
+	if (shared && live->count == count && strcmp(live->options, options ? options : "") == 0) {
+		name_logs(live);
+		cluster_agree(live);
+		return live;
+	}
+	cluster_up(count, options);
+	shared = true;
+	return live;
 }
 
 void node_argv(const struct cluster *c, int i, const char **argv)
@@ -547,8 +568,27 @@ int cluster_teardown(void **state)
 		c->on_end();
 	dir_remove(c->dir);
 	live = NULL;
+	shared = false;
 	free(c);
 	return bad;
+}
+
+int cluster_leave(void **state)
+{
+	struct run_result r;
+	if (!shared)
+		return cluster_teardown(state);
+	/* The last node lists the tree, so the other nodes must first publish what they hold. */
+	wait_until(all_committed, live, COMMIT_MS);
+	run_shell(&r, "find %s -mindepth 1 -delete", live->nodes[live->count - 1].mount);
+	const int status = r.status;
+	fputs(r.err, stderr);
+	run_done(&r);
+	if (status == 0)
+		return 0;
+	fprintf(stderr, "cannot empty the shared cluster: status %d\n", status);
+	cluster_teardown(state);
+	return -1;
 }
 
 void cluster_fail(const char *format, ...)

@@ -72,6 +72,12 @@ void cluster_start(struct cluster *c);
 /* Calls cluster_require, cluster_new and cluster_start. */
 struct cluster *cluster_up(int count, const char *options);
 int cluster_teardown(void **state);
+/* Like cluster_up, but returns the cluster of the previous test if that test asked for the same.
+ * The tree is empty, but revisions, history and counters go on. The test must inject no fault, and
+ * must close its files. Its teardown is cluster_leave, and that of its group cluster_teardown. */
+struct cluster *cluster_shared(int count, const char *options);
+/* Empties a shared cluster for the next test. For any other cluster, it is cluster_teardown. */
+int cluster_leave(void **state);
 
 /* Fills `argv`, which must hold 16 pointers, with the command line of a node. The strings stay
  * valid as long as the cluster exists. */

@@ -60,7 +60,7 @@ static void put_elsewhere(const struct cluster *c, const char *key, const char *
 static void the_usual_commands_do_the_usual_things(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	struct run_result r;
 	run_shell(&r,
 		  "cd %s && mkdir config && echo hello > config/app && cat config/app && ls && ls "
@@ -102,7 +102,7 @@ static void each_command_that_writes_makes_exactly_one_revision(void **state)
 		"rmdir dir",
 	};
 	(void)state;
-	struct cluster *c = cluster_up(1, CLOSED);
+	struct cluster *c = cluster_shared(1, CLOSED);
 	for (size_t i = 0; i < sizeof(scripts) / sizeof(scripts[0]); i++) {
 		struct run_result r;
 		uint64_t before = revision(c);
@@ -137,7 +137,7 @@ static int shell_status(const char *script, const char *name)
 static void an_exclusive_creation_is_decided_at_open_and_published_at_close(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, CLOSED);
+	struct cluster *c = cluster_shared(1, CLOSED);
 	char names[64];
 	const char *f = path("%s/f", mnt(c));
 	uint64_t before = revision(c);
@@ -164,7 +164,7 @@ static void a_creation_without_a_write_makes_one_empty_file(void **state)
 	static const int ways[] = {O_WRONLY | O_CREAT | O_EXCL, O_WRONLY | O_CREAT,
 				   O_RDONLY | O_CREAT, O_RDWR | O_CREAT | O_TRUNC};
 	(void)state;
-	struct cluster *c = cluster_up(1, CLOSED);
+	struct cluster *c = cluster_shared(1, CLOSED);
 	const char *f = path("%s/lock", mnt(c));
 	uint64_t before = revision(c);
 	for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
@@ -182,7 +182,7 @@ static void a_creation_without_a_write_makes_one_empty_file(void **state)
 static void an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the_name(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, CLOSED);
+	struct cluster *c = cluster_shared(1, CLOSED);
 	char names[64];
 	char buffer[8];
 	const char *f = path("%s/tmp", mnt(c));
@@ -219,7 +219,7 @@ static void an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the
 static void a_process_with_an_unpublished_file_can_start_another(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, CLOSED);
+	struct cluster *c = cluster_shared(1, CLOSED);
 	uint64_t before = revision(c);
 	int deferred = open(path("%s/deferred", mnt(c)), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	int exclusive = open_exclusively(path("%s/exclusive", mnt(c)));
@@ -237,7 +237,7 @@ static void a_process_with_an_unpublished_file_can_start_another(void **state)
 static void a_temporary_file_can_be_renamed_before_its_close(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	char names[64];
 	const char *target = path("%s/target", mnt(c));
 	char temporary[256];
@@ -258,7 +258,7 @@ static void a_temporary_file_can_be_renamed_before_its_close(void **state)
 static void a_handle_with_nothing_to_publish_publishes_nothing(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "one"), 0);
 	uint64_t before = revision(c);
@@ -275,7 +275,7 @@ static void a_handle_with_nothing_to_publish_publishes_nothing(void **state)
 static void fsync_publishes_and_close_adds_nothing(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *f = path("%s/f", mnt(c));
 	uint64_t before = revision(c);
 	int fd = open(f, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -389,7 +389,7 @@ static void names_shaped_like_revision_paths_cannot_be_made(void **state)
 static void hidden_names_are_never_listed(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	char names[512];
 	char role[32];
 	assert_int_equal(file_write(path("%s/k", mnt(c)), "v"), 0);
@@ -502,7 +502,7 @@ static void renaming_a_directory_is_one_revision(void **state)
 static void an_open_file_shows_what_is_written_to_it_on_this_machine(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	char buffer[64];
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
@@ -528,7 +528,7 @@ static void an_open_file_shows_what_is_written_to_it_on_this_machine(void **stat
 static void an_open_file_that_is_rewritten_elsewhere_stays_what_it_was(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *f = path("%s/f", mnt(c));
 	char end[4], start[4];
 	assert_int_equal(file_write(f, "onetwo"), 0);
@@ -547,7 +547,7 @@ static void an_open_file_that_is_rewritten_elsewhere_stays_what_it_was(void **st
 static void of_two_machines_that_make_a_file_the_last_to_close_stands_whole(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, CLOSED);
+	struct cluster *c = cluster_shared(1, CLOSED);
 	const char *f = path("%s/f", mnt(c));
 	int a = open(f, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
 	assert_int_equal(write(a, "short\n", 6), 6);
@@ -561,7 +561,7 @@ static void of_two_machines_that_make_a_file_the_last_to_close_stands_whole(void
 static void o_trunc_empties_a_file_that_another_has_just_made(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, CLOSED);
+	struct cluster *c = cluster_shared(1, CLOSED);
 	const char *f = path("%s/f", mnt(c));
 	int a = open(f, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
 	assert_int_equal(write(a, "a longer text than that", 23), 23);
@@ -574,7 +574,7 @@ static void o_trunc_empties_a_file_that_another_has_just_made(void **state)
 static void an_unlinked_file_shows_what_was_written_to_it_since(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, ""), 0);
@@ -592,7 +592,7 @@ static void an_unlinked_file_shows_what_was_written_to_it_since(void **state)
 static void fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
 	int fd = open(f, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
@@ -612,7 +612,7 @@ static void fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller(void 
 static void access_tells_what_is_there_and_what_can_be_executed(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "x"), 0);
 	assert_int_equal(access(f, R_OK | W_OK), 0);
@@ -638,7 +638,7 @@ static void access_tells_what_is_there_and_what_can_be_executed(void **state)
 static void a_file_whose_directory_went_elsewhere_before_its_close_is_reported_lost(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, CLOSED);
+	struct cluster *c = cluster_shared(1, CLOSED);
 	struct run_result r;
 	assert_int_equal(mkdir(path("%s/d", mnt(c)), 0755), 0);
 	int fd = open(path("%s/d/f", mnt(c)), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -655,7 +655,7 @@ static void a_file_whose_directory_went_elsewhere_before_its_close_is_reported_l
 static void writers_of_different_ranges_and_appenders_merge(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "0123456789"), 0);
 	int a = open(f, O_WRONLY | O_CLOEXEC);
@@ -675,7 +675,7 @@ static void writers_of_different_ranges_and_appenders_merge(void **state)
 static void truncation_extension_and_holes_read_as_they_should(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	char buffer[64];
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
@@ -697,7 +697,7 @@ static void truncation_extension_and_holes_read_as_they_should(void **state)
 static void o_excl_finds_the_file_and_o_trunc_empties_it(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(try_open(f, O_WRONLY | O_CREAT | O_EXCL), 0);
 	assert_int_equal(try_open(f, O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
@@ -776,40 +776,41 @@ static void a_deleted_file_stays_readable_through_its_handle_and_its_history(voi
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
 		STORY(the_usual_commands_do_the_usual_things),
+		STORY(a_temporary_file_can_be_renamed_before_its_close),
+		STORY(a_handle_with_nothing_to_publish_publishes_nothing),
+		STORY(fsync_publishes_and_close_adds_nothing),
+		STORY(hidden_names_are_never_listed),
+		STORY(an_open_file_shows_what_is_written_to_it_on_this_machine),
+		STORY(an_open_file_that_is_rewritten_elsewhere_stays_what_it_was),
+		STORY(an_unlinked_file_shows_what_was_written_to_it_since),
+		STORY(fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller),
+		STORY(access_tells_what_is_there_and_what_can_be_executed),
+		STORY(writers_of_different_ranges_and_appenders_merge),
+		STORY(truncation_extension_and_holes_read_as_they_should),
+		STORY(o_excl_finds_the_file_and_o_trunc_empties_it),
 		STORY(each_command_that_writes_makes_exactly_one_revision),
 		STORY(an_exclusive_creation_is_decided_at_open_and_published_at_close),
 		STORY(a_creation_without_a_write_makes_one_empty_file),
 		STORY(an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the_name),
 		STORY(a_process_with_an_unpublished_file_can_start_another),
-		STORY(a_temporary_file_can_be_renamed_before_its_close),
-		STORY(a_handle_with_nothing_to_publish_publishes_nothing),
-		STORY(fsync_publishes_and_close_adds_nothing),
+		STORY(of_two_machines_that_make_a_file_the_last_to_close_stands_whole),
+		STORY(o_trunc_empties_a_file_that_another_has_just_made),
+		STORY(a_file_whose_directory_went_elsewhere_before_its_close_is_reported_lost),
+		/* These tests need a fresh history, other options, or a restart. */
 		STORY(every_revision_of_a_key_can_be_read_by_path),
 		STORY(a_whole_tree_can_be_read_as_it_was),
 		STORY(revision_paths_are_read_only),
 		STORY(names_shaped_like_revision_paths_cannot_be_made),
-		STORY(hidden_names_are_never_listed),
 		STORY(all_names_of_a_file_are_that_file),
 		STORY(a_file_over_max_file_is_refused_and_nothing_changes),
 		STORY(xattrs_tell_revisions_and_keep_what_users_set),
 		STORY(renaming_a_directory_is_one_revision),
-		STORY(an_open_file_shows_what_is_written_to_it_on_this_machine),
-		STORY(an_open_file_that_is_rewritten_elsewhere_stays_what_it_was),
-		STORY(of_two_machines_that_make_a_file_the_last_to_close_stands_whole),
-		STORY(o_trunc_empties_a_file_that_another_has_just_made),
-		STORY(an_unlinked_file_shows_what_was_written_to_it_since),
-		STORY(fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller),
-		STORY(access_tells_what_is_there_and_what_can_be_executed),
-		STORY(a_file_whose_directory_went_elsewhere_before_its_close_is_reported_lost),
-		STORY(writers_of_different_ranges_and_appenders_merge),
-		STORY(truncation_extension_and_holes_read_as_they_should),
-		STORY(o_excl_finds_the_file_and_o_trunc_empties_it),
 		STORY(modes_times_links_and_fifos_are_kept),
 		STORY(editors_leave_a_sane_history),
 		STORY(a_deleted_file_stays_readable_through_its_handle_and_its_history),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

@@ -95,7 +95,7 @@ static void a_mapping_is_of_what_its_handle_reads(void **state)
 {
 	(void)state;
 	char end;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_shared(2, NULL);
 	assert_int_equal(file_write(at(c, 0, "f"), pages_of('a')), 0);
 	int fd = open_at(c, 1, "f");
 	assert_reads(fd, 0, 'a');
@@ -125,7 +125,7 @@ static void a_mapping_is_of_what_its_handle_reads(void **state)
 static void a_mapped_file_can_be_opened_by_a_descriptor(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_shared(2, NULL);
 	assert_int_equal(file_write(at(c, 0, "f"), pages_of('a')), 0);
 	int fd = open_at(c, 1, "f");
 	const char *text = map(fd);
@@ -168,7 +168,7 @@ static void a_file_that_grows_is_mapped_again(void **state)
 {
 	(void)state;
 	char added[2];
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_shared(2, NULL);
 	assert_int_equal(file_write(at(c, 0, "f"), "some"), 0);
 	int fd = open_at(c, 1, "f");
 	const char *text = map(fd);
@@ -192,7 +192,7 @@ static void revisions_are_mapped_side_by_side(const char *options, int writer)
 	const bool local = writer == 1;
 	const char *maps[4];
 	struct stat first, st;
-	struct cluster *c = cluster_up(2, options);
+	struct cluster *c = cluster_shared(2, options);
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(file_write(at(c, writer, "f"), pages_of(letters[i])), 0);
 		cluster_agree(c);
@@ -297,7 +297,7 @@ static void a_program_runs_on_while_its_file_is_written_over(void **state)
 {
 	int status;
 	(void)state;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_shared(2, NULL);
 	install_program(c, "/bin/dash");
 	const char *const argv[] = {at(c, 1, "program"), "-c",
 				    "trap 'exec /proc/self/exe -c \"exit 7\"' TERM; while :; do "
@@ -323,7 +323,7 @@ static void a_program_runs_on_while_its_file_is_written_over(void **state)
 	unlink(path("%s/beats", c->dir));
 }
 
-#define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
+#define TEST(body) cmocka_unit_test_teardown(body, cluster_leave)
 
 static void write_to_mapping(const char *name, double until)
 {
@@ -359,7 +359,7 @@ static void a_file_is_cut_while_a_mapping_of_it_is_written_and_others_append(voi
 {
 	(void)state;
 	int status;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_shared(2, NULL);
 	static void (*const work[])(const char *name, double until) = {write_to_mapping, cut_on,
 								       append_on};
 	pid_t pids[3];
@@ -389,10 +389,10 @@ int main(void)
 		TEST(a_file_that_grows_is_mapped_again),
 		TEST(revisions_are_mapped_side_by_side_on_a_linearizable_mount),
 		TEST(and_if_that_mount_writes_them),
-		TEST(revisions_are_mapped_side_by_side_on_a_serial_mount),
-		TEST(and_if_a_serial_mount_writes_them),
 		TEST(a_program_runs_on_while_its_file_is_written_over),
 		TEST(a_file_is_cut_while_a_mapping_of_it_is_written_and_others_append),
+		TEST(revisions_are_mapped_side_by_side_on_a_serial_mount),
+		TEST(and_if_a_serial_mount_writes_them),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

@@ -66,7 +66,7 @@ static void expect_one_winner(struct racer *racers, int count, int lost)
 static void what_one_mount_writes_the_others_read(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, NULL);
 	for (int i = 0; i < NODES; i++) {
 		assert_int_equal(mkdir(path("%s/d%d", c->nodes[i].mount, i), 0755), 0);
 		assert_int_equal(
@@ -137,7 +137,7 @@ static void *remove_directories(void *arg)
 static void of_nodes_that_race_on_mkdir_and_on_rmdir_exactly_one_wins(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, NULL);
 	struct racer racers[NODES];
 	int count = rounds(200);
 	race(c, count, make_directories, racers);
@@ -160,7 +160,7 @@ static void *append_lines(void *arg)
 static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, NULL);
 	struct racer racers[NODES];
 	int count = rounds(1000);
 	int next[NODES] = {0};
@@ -189,7 +189,7 @@ static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, NULL);
 	int count = rounds(10000);
 	double begin = now_seconds();
 	for (int round = 0; round < count; round++) {
@@ -213,7 +213,7 @@ static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **
 static void a_directory_that_was_replaced_elsewhere_is_not_taken_for_the_new_one(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_shared(3, NULL);
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
 	int dir = open(path("%s/d", c->nodes[1].mount), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	assert_true(dir >= 0);
@@ -235,7 +235,7 @@ static void a_directory_that_was_replaced_elsewhere_is_not_taken_for_the_new_one
 static void stat_readdir_and_getxattr_see_it_too(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, NULL);
 	char names[64];
 	int count = rounds(300);
 	for (int round = 0; round < count; round++) {
@@ -260,7 +260,7 @@ static void stat_readdir_and_getxattr_see_it_too(void **state)
 static void writers_of_different_ranges_on_different_nodes_merge(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, NULL);
 	int count = rounds(100);
 	for (int round = 0; round < count; round++) {
 		int fds[NODES];
@@ -314,7 +314,7 @@ static void *watch_for_torn_content(void *arg)
 static void readers_never_see_torn_or_empty_content(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, NULL);
 	static char a[5000];
 	static char b[60000];
 	atomic_bool over = false;
@@ -496,10 +496,9 @@ static void a_serial_mount_includes_its_own_writes_and_never_goes_back(void **st
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
 		STORY(what_one_mount_writes_the_others_read),
-		STORY(of_nodes_that_race_on_o_excl_exactly_one_wins),
 		STORY(of_nodes_that_race_on_mkdir_and_on_rmdir_exactly_one_wins),
 		STORY(no_line_that_three_nodes_append_is_lost_or_torn),
 		STORY(a_read_anywhere_right_after_a_close_elsewhere_sees_the_value),
@@ -507,9 +506,11 @@ int main(void)
 		STORY(stat_readdir_and_getxattr_see_it_too),
 		STORY(writers_of_different_ranges_on_different_nodes_merge),
 		STORY(readers_never_see_torn_or_empty_content),
+		/* These tests leave many files, kill a node, or need other options. */
+		STORY(of_nodes_that_race_on_o_excl_exactly_one_wins),
 		STORY(a_reader_elsewhere_never_sees_a_new_file_empty),
 		STORY(a_name_reserved_on_one_node_is_refused_on_the_others),
 		STORY(a_serial_mount_includes_its_own_writes_and_never_goes_back),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }
