@@ -40,6 +40,7 @@ struct fs_config {
 	 * fsync write it back. */
 	int64_t publish_idle_ns;
 	uint32_t max_read; /* The largest READ request in bytes, or 0 for no limit. */
+	bool sync;         /* True if mount_options has `sync`. */
 	/* The value of keep_mount=, or 0. The keeper's socket is in the store's data directory. */
 	int64_t keep_ns;
 	/* fs_mount calls this function while the store is behind what an earlier daemon has shown.
@@ -53,6 +54,9 @@ struct fs_config {
 
 struct fs;
 
+/* Call this at once after store_open, even if no mount follows. If a keeper holds a mount that has
+ * shown more than DATA has, no daemon will take that mount over, however far DATA catches up. */
+void fs_check_kept_mount(struct store *s);
 /* Mounts the file system. Requests wait until fs_serve runs. On failure nothing stays mounted, and
  * `why` explains the error in one line. If a keeper holds the mount of an earlier daemon, that
  * mount is taken over or replaced (fs/keep/README.md). Returns -EINTR if `cancelled` gives up. */

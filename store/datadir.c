@@ -129,6 +129,14 @@ static int folder_rename(const char *data, const char *from, const char *to)
 	return rename(a, b) < 0 ? -errno : 0;
 }
 
+void datadir_forget_mount(const char *data)
+{
+	char path[DATADIR_PATH_BYTES];
+
+	datadir_path(data, DATADIR_KEPT_MOUNT, path);
+	unlink(path);
+}
+
 int datadir_switch(const char *data)
 {
 	int rc = datadir_drop_old(data);

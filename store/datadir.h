@@ -1,4 +1,4 @@
-/* datadir.h: the directories inside a node's data directory (DATA). Private to store/.
+/* datadir.h: the directories inside a node's data directory (DATA).
  *
  *   store          the LMDB store
  *   store.new      a snapshot that is being received, or waits to be installed
@@ -6,6 +6,7 @@
  *   wal            the Raft log
  *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
  *   wal.damaged    the log that was set aside with that store
+ *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
  *
  * A mirror has no log, but the files `mirror`, `upstreams` and `journal`
  * (store/mirroring/mirror).
@@ -30,6 +31,7 @@
 #define DATADIR_MIRROR "mirror"
 #define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
+#define DATADIR_KEPT_MOUNT "kept_mount"
 #define DATADIR_PATH_BYTES 4200
 void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES]);
 bool datadir_has(const char *data, const char *folder);
@@ -45,6 +47,9 @@ int datadir_lock(const char *data, int *fd, struct error *why);
 
 /* Removes a directory inside DATA, with its files. Errors are ignored. */
 void datadir_remove(const char *data, const char *folder);
+
+/* Removes the id of the kept mount, so that no daemon takes that mount over. */
+void datadir_forget_mount(const char *data);
 
 /* Durably renames store to store.old, and store.new to store. Both stores may be open. */
 int datadir_switch(const char *data);

@@ -104,9 +104,9 @@ struct mvcc *store_mvcc(struct store *s);
 uint64_t store_index(struct store *s);
 /* What DATA had when the store was opened, before any other node was heard. */
 struct store_opening {
-	/* The highest store_index and the highest revision that DATA alone can lead to. */
-	uint64_t index, revision_max;
-	int64_t time_ns; /* The time of the newest revision that was applied. */
+	uint64_t index; /* The value of store_index. */
+	uint64_t revision;
+	uint64_t unapplied; /* The number of log entries after `index`. */
 };
 struct store_opening store_opening(const struct store *s);
 /* Returns the mirror that this node is (store/mirroring/mirror/mirror.h), or NULL on a member. On a

@@ -397,6 +397,7 @@ static int daemon_mount(struct daemon *d)
 		.publish_idle_ns = o->publish_idle_ns,
 		.max_read = o->max_read,
 		.rev_mark = o->rev_mark,
+		.sync = options_are_synchronous(o),
 		.keep_ns = o->keep_mount_ns,
 		.cancelled = mount_cancelled,
 		.ready = daemon_ready,
@@ -423,10 +424,12 @@ static int daemon_open_store(struct daemon *d, const struct store_config *config
 
 	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
 		error = store_open(config, &d->store, &d->why);
-	if (!error)
+	if (!error) {
+		fs_check_kept_mount(d->store);
 		pidfile_write(d->data, 0, "");
-	else if (error == -EBUSY)
+	} else if (error == -EBUSY) {
 		pidfile_describe_owner(d->data, &d->why);
+	}
 	return error;
 }
 

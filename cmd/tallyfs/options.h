@@ -101,6 +101,8 @@ int options_check_remount(int argc, char **argv, const struct options *running, 
  * SELinux contexts come last, escaped for libfuse.
  */
 void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX]);
+/* Returns whether the kernel gets the option `sync`. */
+bool options_are_synchronous(const struct options *o);
 /* Logs a warning if the option suid, dev or stat= was given and has no effect. */
 void options_warn_ignored(const struct options *o);
 

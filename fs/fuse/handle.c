@@ -70,7 +70,7 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	struct handle *h = handle_new(fs, n, opener);
 	pthread_mutex_lock(&n->file.lock);
 	h->writes = (flags & O_ACCMODE) != O_RDONLY || flags & (O_CREAT | O_TRUNC);
-	h->syncs = flags & O_DSYNC;
+	h->syncs = flags & O_DSYNC || fs->config.sync;
 	h->kept.flags = flags;
 	h->executes = flags & OPEN_EXEC;
 	h->writable = (flags & O_ACCMODE) == O_WRONLY || (flags & O_ACCMODE) == O_RDWR;

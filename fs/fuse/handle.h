@@ -28,7 +28,7 @@ struct handle {
 	/* True if execve(2) opened the file. The program runs until the handle is released. */
 	bool executes;
 	bool appends;      /* True if the file was opened with O_APPEND. */
-	bool syncs;        /* True if the file was opened with O_SYNC or O_DSYNC. */
+	bool syncs;        /* True with O_SYNC, O_DSYNC, or the mount option `sync`. */
 	int64_t opened_ns; /* The monotonic time of the open(2). Only writers set it. */
 	/* The content of a control file, generated when the file was opened. */
 	struct writer text;

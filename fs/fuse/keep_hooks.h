@@ -49,8 +49,6 @@ struct keep_hooks {
 	/* A READ of an @watch file gets the lines between these positions. */
 	void (*stream_read)(struct request *rq, struct stream_position before,
 			    struct stream_position after);
-	/* The mount has followed the store's changes up to fs->followed. */
-	void (*followed)(struct fs *fs);
 	/* The mount is about to ask for the lock lease with this id. */
 	void (*lease_chosen)(struct fs *fs, uint64_t id);
 	/* The calling process is about to replay a change for inotify. */

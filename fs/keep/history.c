@@ -1,15 +1,60 @@
 /* history.c: finds out whether the store still has the history that the mount has shown.
  *
- * If DATA or the whole cluster is put back to older data, revisions and inode numbers are given out
- * again. A descriptor of the kept mount would then lead to another file. Two checks prevent that:
+ * If DATA or the whole cluster is put back to other data, revisions and inode numbers are given out
+ * again. A descriptor of the kept mount would then lead to another file. Three checks prevent that:
  *
- * 1. DATA must have all that was shown when the store is opened. That is true after any stop or
- *    crash, because a node applies only what its log or journal has.
- * 2. On a member, the newest revision that was shown must still have its time. Another history has
- *    other times, whatever has brought it here. An upstream makes this check for its mirrors. */
+ * 1. Each daemon gives the mount a new random id, which DATA must have too. A copy of DATA from
+ *    another daemon's time has another id. A mirror removes the id when it is reset.
+ * 2. DATA must have all that was shown when the store is opened, or it is an earlier copy. A crash
+ *    loses nothing there, because a node applies only what its log or journal has.
+ * 3. On a member, the newest revision that was shown must still have its time, unless it is
+ *    compacted. That finds a cluster which has replaced the end of this node's log. */
 #include "fs/keep/internal.h"
 
+#include "base/random.h"
+#include "store/datadir.h"
+
 #include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+static int id_open(const char *data, int flags)
+{
+	char path[DATADIR_PATH_BYTES];
+
+	datadir_path(data, DATADIR_KEPT_MOUNT, path);
+	return open(path, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
+}
+
+static uint64_t id_read(const char *data)
+{
+	uint64_t id = 0;
+	int fd = id_open(data, O_RDONLY);
+
+	if (fd < 0)
+		return 0;
+	bool whole = read(fd, &id, sizeof(id)) == sizeof(id);
+	close(fd);
+	return whole ? id : 0;
+}
+
+/* The file needs no sync, because the keeper does not outlive a power cut either. On a full disk
+ * the mount keeps its old id. If it has none, the other two checks must do. */
+void kept_history_begin(struct fs *fs)
+{
+	struct kept_state *state = fs->keep->state;
+	int fd = id_open(fs->settings->data, O_WRONLY | O_CREAT);
+
+	if (fd < 0)
+		return;
+	/* The last daemon may have been killed in this function. */
+	if (state->id)
+		state->id = id_read(fs->settings->data);
+	uint64_t id = state->next_id = random_nonzero();
+	if (write(fd, &id, sizeof(id)) == sizeof(id))
+		state->id = id;
+	close(fd);
+}
 
 void kept_history_note(struct fs *fs)
 {
@@ -24,15 +69,35 @@ void kept_history_note(struct fs *fs)
 		;
 }
 
-bool kept_history_went_back(const struct fs *fs)
+bool kept_history_went_back(struct store *s, const struct kept_state *state)
 {
-	const struct kept_state *state = fs->keep->state;
-	const struct store_opening opened = store_opening(fs->store);
+	const struct store_opening opened = store_opening(s);
+	uint64_t id = id_read(store_settings(s)->data);
 
+	if (state->id && id != state->id && id != state->next_id)
+		return true;
 	if (state->shown_index)
-		return opened.index < state->shown_index;
-	/* Release 0.4.0 has noted only the revision. A mirror that crashes can lose that number. */
-	return opened.revision_max < state->shown && (state->stopped || !store_mirror(fs->store));
+		return opened.index + opened.unapplied < state->shown_index;
+	/* Release 0.4.0 has noted only the revision. A stop has written it to the store. After a
+	 * crash, each log entry can have made one, and a mirror can have lost the number. */
+	if (state->stopped)
+		return opened.revision < state->shown;
+	return !store_mirror(s) && opened.revision + opened.unapplied < state->shown;
+}
+
+void fs_check_kept_mount(struct store *s)
+{
+	const char *data = store_settings(s)->data;
+	struct keeper_message held;
+
+	if (!keeper_ask(data, &held))
+		return;
+	struct handover *memory = handover_map(held.memory_fd);
+	const struct kept_state *state = memory ? (const void *)memory->state : NULL;
+	if (state && state->version == KEPT_VERSION && kept_history_went_back(s, state))
+		datadir_forget_mount(data);
+	handover_unmap(memory);
+	keeper_message_close(&held);
 }
 
 bool kept_history_is_reached(const struct fs *fs)
@@ -54,9 +119,5 @@ bool kept_history_is_same(const struct fs *fs)
 	int error = mvcc_revision_at(fs->mvcc, shown_ns, &revision);
 	if (!error)
 		error = mvcc_commit_of(fs->mvcc, revision, &commit);
-	/* The first check must do if the revision was compacted while the node was away. That check
-	 * proves nothing for DATA that has gone beyond the revision without this mount. */
-	if (error == -ENODATA)
-		return store_opening(fs->store).time_ns <= shown_ns;
-	return !error && commit.time_ns == shown_ns;
+	return error ? error == -ENODATA : commit.time_ns == shown_ns;
 }

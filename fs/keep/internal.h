@@ -34,6 +34,9 @@ struct kept_state {
 	_Atomic pid_t repeaters[KEPT_REPEATERS];
 	_Atomic uint64_t shown_index; /* No reply or record depends on a later store_index. */
 	_Atomic int64_t shown_ns;     /* The time of the newest revision that was shown. */
+	/* The random id of the mount, which DATA has too, or 0. While a daemon replaces it, DATA
+	 * can have the next one. */
+	_Atomic uint64_t id, next_id;
 };
 
 /* The kinds of records. The index is the low half of an id, or a slot of fs->rewalks. */
@@ -99,10 +102,12 @@ int kept_submit(struct fs *fs, const struct command *commands, size_t count);
 
 /* --- history.c --- */
 
+/* Gives the mount and its DATA a new id. */
+void kept_history_begin(struct fs *fs);
 /* Notes which history the mount shows. It is a part of kept_progress. */
 void kept_history_note(struct fs *fs);
 /* Returns whether DATA lacked a part of that history when the store was opened. */
-bool kept_history_went_back(const struct fs *fs);
+bool kept_history_went_back(struct store *s, const struct kept_state *state);
 /* Returns whether the store has applied as much as the mount has shown. */
 bool kept_history_is_reached(const struct fs *fs);
 /* Returns whether the store has the same history. Call it once that history is reached. */

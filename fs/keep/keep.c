@@ -111,7 +111,6 @@ static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 					.writer_failed = kept_writer_failed,
 					.closed = kept_closed,
 					.stream_read = kept_stream_read,
-					.followed = kept_progress,
 					.lease_chosen = note_lease,
 					.inotify_calls = note_repeater,
 					.inotify_passed = note_raised};
@@ -249,7 +248,7 @@ static const char *obstacle_of(struct fs *fs)
 	    !span_equal(options, (struct span){k->options.data, k->options.size}))
 		return "it has other options";
 	if ((k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc)) ||
-	    kept_history_went_back(fs))
+	    kept_history_went_back(fs->store, k->state))
 		return "DATA was reset or restored";
 	return NULL;
 }
@@ -348,6 +347,7 @@ uint64_t keep_inotify_revision(const struct fs *fs)
 
 static void begin_recording(struct fs *fs)
 {
+	kept_history_begin(fs);
 	fs->keep_hooks = &hooks;
 	fs->inodes.observer = kept_inode_observer;
 }
@@ -436,9 +436,6 @@ void keep_free(struct fs *fs)
 
 	if (!k)
 		return;
-	/* The store may have applied more since the mount was handed over. */
-	if (fs->keep_hooks)
-		kept_history_note(fs);
 	memory_close(k);
 	writer_free(&k->options);
 	writer_free(&k->free_slots);

@@ -321,7 +321,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 		return;
 	}
 	struct request *rq = file_request(req, ino, file);
-	/* With O_SYNC or O_DSYNC, the kernel sends an FSYNC as the last part of each write(2). */
+	/* The kernel sends an FSYNC as the last part of each synchronous write(2). */
 	rq->uninterruptible = h->syncs;
 	writeback_by_handle(rq, sync_reply);
 }

@@ -412,7 +412,6 @@ static void revalidate_root(void *ctx, uint64_t revision)
 	}
 	record_done(&r);
 	fs->followed = revision;
-	KEEP(fs, followed, fs);
 }
 
 static int run_idle_timer(void *ctx)

@@ -431,13 +431,23 @@ static bool settle_held(struct fs *fs, struct inode *n, uint64_t revision)
 	return false;
 }
 
+/* Returns the error that the callers get for an outcome of the state machine. */
+static int error_for_callers(const struct inode *n, int error)
+{
+	if (error != -ESTALE || n->file.version)
+		return error == -EAGAIN ? -EACCES : error;
+	log_warn("a new file of user %u is dropped: another machine has removed its directory; "
+		 "write the file again",
+		 n->file.st.st_uid);
+	return -ENOENT;
+}
+
 /* Handles the outcome of a writeback or of a held save (held_save.h): retries it, or updates the
  * inode and resumes the waiting requests. */
 static void settle_writeback(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
-	bool unplaced = error == -ESTALE && !n->file.version;
 	/* A signal has ended the caller's wait before the command was sent. */
 	bool interrupted = error == -EINTR && rq->req;
 
@@ -455,12 +465,7 @@ static void settle_writeback(struct request *rq, int error)
 			request_end(spare);
 		return;
 	}
-	if (unplaced)
-		log_warn("a new file of user %u is dropped: another machine has removed "
-			 "its directory; write the file again",
-			 n->file.st.st_uid);
-	if (unplaced || error == -EAGAIN)
-		error = unplaced ? -ENOENT : -EACCES;
+	error = error_for_callers(n, error);
 	if (held && error)
 		n->writeback.generation++;
 	else if (held)

@@ -21,6 +21,9 @@ static int switch_stores(struct follower *f, struct mvcc *next)
 	int error =
 		to < from && !follower_accepts_any(f) ? -ERANGE : journal_clear(&m->journal, true);
 
+	/* A kill before the restart must not leave the old mount to the new copy. */
+	if (!error && !replaces)
+		datadir_forget_mount(m->config->data);
 	if (!error) {
 		error = datadir_switch(m->config->data);
 		f->ended = error || !replaces;

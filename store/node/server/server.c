@@ -439,12 +439,10 @@ static void advise_recovery(const char *data, struct error *why)
 void store_note_opening(struct store *s)
 {
 	uint64_t applied = store_index(s), logged = s->wal ? wal_last(s->wal) : 0;
-	uint64_t unapplied = logged > applied ? logged - applied : 0;
 
-	/* A log entry makes at most one revision. */
-	s->opening = (struct store_opening){.index = applied + unapplied,
-					    .revision_max = mvcc_revision(s->mvcc) + unapplied,
-					    .time_ns = mvcc_last_time(s->mvcc)};
+	s->opening = (struct store_opening){.index = applied,
+					    .revision = mvcc_revision(s->mvcc),
+					    .unapplied = logged > applied ? logged - applied : 0};
 }
 
 static int open_member(const struct store_config *config, struct store **out, struct error *why)

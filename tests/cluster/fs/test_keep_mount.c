@@ -716,10 +716,10 @@ static void other_options_or_other_data_get_a_new_mount(void **state)
 
 /* --- Other histories --- */
 
-/* Copies the log and the store of a stopped node. The keeper's socket in DATA stays as it is. */
+/* Copies the data of a stopped node. The keeper's socket in DATA stays as it is. */
 static void copy_data(const char *from, const char *to)
 {
-	static const char *const parts[] = {"wal", "store"};
+	static const char *const parts[] = {"wal", "store", "kept_mount"};
 
 	mkdir(to, 0700);
 	for (size_t i = 0; i < sizeof(parts) / sizeof(*parts); i++) {
@@ -775,7 +775,7 @@ static bool has_caught_up(void *ctx)
 	struct run_result r;
 
 	(void)ctx;
-	tallyctl(c, kept, &r, "get", "secret0", NULL);
+	tallyctl(c, kept, &r, "get", "secret9", NULL);
 	bool has = r.status == 0;
 	run_done(&r);
 	return has;
@@ -793,36 +793,57 @@ static void run_without_mount(void)
 
 enum { UNPUBLISHED = 1, COMPACTED = 2, UNMOUNTED = 4, MIRROR = 8 };
 
-/* All machines are put back, and give the numbers of a descriptor's file to other files. */
-static void expect_no_other_history(unsigned how)
+static void up_member_or_mirror(bool mirror)
 {
-	if (how & MIRROR) {
+	if (mirror) {
 		c = mirrors_cluster(1, OPTIONS);
 		kept = mirror_up(c, mirror_key_file(c, 0, "fleet"), "1", "keep_mount=60s");
 	} else {
 		up(3, "");
 	}
-	while_all_are_stopped(save_all);
-	start();
-	if (!(how & UNPUBLISHED))
-		assert_int_equal(file_write(how & MIRROR ? there("mine") : here("mine"), "mine"),
-				 0);
+}
+
+static int open_own_file(unsigned how)
+{
+	if (how & UNPUBLISHED)
+		return opened(here("mine"), O_RDWR | O_CREAT);
+	assert_int_equal(file_write(how & MIRROR ? there("mine") : here("mine"), "mine"), 0);
 	if (how & MIRROR)
 		mirror_sync(c, kept);
-	int fd = opened(here("mine"), how & UNPUBLISHED ? O_RDWR | O_CREAT : O_RDONLY);
-	while_all_are_stopped(put_all_back);
+	return opened(here("mine"), O_RDONLY);
+}
+
+static void write_secrets(void)
+{
 	for (int i = 0; i < 10; i++)
 		assert_int_equal(file_write(there(path("secret%d", i)), "root"), 0);
+}
+
+/* Starts the kept node, which must end the mount of `fd`. Then ends the cluster. */
+static void expect_replaced(int fd)
+{
+	start();
+	int result = result_of(fsync(fd));
+	close(fd);
+	assert_int_equal(result, -ENOTCONN);
+	expect_log("is not kept, because");
+	assert_int_equal(cluster_teardown(NULL), 0);
+}
+
+/* All machines are put back, and give the numbers of a descriptor's file to other files. */
+static void expect_no_other_history(unsigned how)
+{
+	up_member_or_mirror(how & MIRROR);
+	while_all_are_stopped(save_all);
+	start();
+	int fd = open_own_file(how);
+	while_all_are_stopped(put_all_back);
+	write_secrets();
 	if (how & COMPACTED)
 		compact_all((kept + 1) % c->count);
 	if (how & UNMOUNTED)
 		run_without_mount();
-	start();
-	int result = result_of(fsync(fd));
-	close(fd);
-	expect_log("is not kept, because");
-	assert_int_equal(result, -ENOTCONN);
-	assert_int_equal(cluster_teardown(NULL), 0);
+	expect_replaced(fd);
 }
 
 static void no_descriptor_outlives_its_history(void **state)
@@ -847,15 +868,49 @@ static void another_history_is_found_after_data_has_caught_up_with_it(void **sta
 	expect_no_other_history(UNMOUNTED | COMPACTED);
 }
 
+/* Goes back to the data of save_all, and keeps the present data for put_all_back. */
+static void exchange_all(void)
+{
+	for (int i = 0; i < c->count; i++) {
+		const char *data = c->nodes[i].data;
+		copy_data(data, path("%s.new", data));
+		copy_data(path("%s.old", data), data);
+		copy_data(path("%s.new", data), path("%s.old", data));
+	}
+}
+
+/* The data that comes back is longer than what the mount has shown, and has earlier times. */
+static void no_descriptor_outlives_a_rollback_that_is_undone(void **state)
+{
+	(void)state;
+	for (int mirror = 0; mirror < 2; mirror++) {
+		up_member_or_mirror(mirror);
+		while_all_are_stopped(save_all);
+		start();
+		write_secrets();
+		compact_all((kept + 1) % c->count);
+		assert_true(wait_until(has_caught_up, NULL, CLUSTER_WAIT_MS));
+		while_all_are_stopped(exchange_all);
+		start();
+		int fd = open_own_file(mirror ? MIRROR : 0);
+		while_all_are_stopped(put_all_back);
+		expect_replaced(fd);
+	}
+}
+
 static void a_mount_outlives_the_compaction_of_all_that_it_has_shown(void **state)
 {
 	(void)state;
 	up(3, "");
 	assert_int_equal(mkdir(here("d"), 0755), 0);
 	int dir = opened(here("d"), O_RDONLY);
-	for (int round = 0; round < 2; round++) {
+	for (int round = 0; round < 3; round++) {
 		end_by(round ? SIGKILL : SIGTERM);
 		compact_all((kept + 1) % c->count);
+		if (round == 2) {
+			write_secrets();
+			run_without_mount();
+		}
 		start();
 		assert_int_equal(mkdirat(dir, path("%d", round), 0755), 0);
 	}
@@ -933,6 +988,8 @@ int main(void)
 		cmocka_unit_test_teardown(no_descriptor_outlives_its_history, cluster_teardown),
 		cmocka_unit_test_teardown(no_new_file_outlives_its_history, cluster_teardown),
 		cmocka_unit_test_teardown(another_history_is_found_after_data_has_caught_up_with_it,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_descriptor_outlives_a_rollback_that_is_undone,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_mount_outlives_the_compaction_of_all_that_it_has_shown,
 					  cluster_teardown),
