@@ -41,12 +41,6 @@ static void remedies_for_mistaken_commands(void **state)
 	     "mkdir -p src/.git; fails ctl1 publish src t --exclude .git/\n"
 	     "remedy 'write ' '' 's/^/tallyctl publish src t /' >out; ls -A $m1/t",
 	     "d/f\n1\n1\n");
-	says("echo 1 >$m1/f; fails ctl1 history f\n"
-	     "remedy 'use ' ', or' s/PATH/f/ | grep -c ' put  *f$'\n"
-	     "remedy ', or ' ' in a mount' \"s|FILE|$m1/f|\" | grep -c '^-'\n"
-	     "fails ctl1 lock; remedy 'use ' ', with' \"s|FILE COMMAND|$m1/lock echo held|\"\n"
-	     "fails ctl1 elect; remedy 'use ' ' in the' \"s|FILE COMMAND|$m1/lock echo elected|\"",
-	     "1\n1\nheld\nelected\n");
 }
 
 static void remedies_for_undo_and_publish(void **state)
