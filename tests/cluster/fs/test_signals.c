@@ -288,6 +288,17 @@ static void a_caught_signal_fails_no_close_and_no_synchronous_write(void **state
 	expect_bytes("synced", SMALL);
 }
 
+/* A daemon revokes the lease of its locks when it ends, and needs a majority for that. So the two
+ * nodes that have taken locks end first, one after the other. */
+static int end_cluster(void **state)
+{
+	int status = 0;
+
+	for (int node = 0; c && node < 2; node++)
+		status |= node_end(c, node);
+	return status | cluster_teardown(state);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -300,5 +311,5 @@ int main(void)
 
 	for (size_t i = 0; i < LARGE; i++)
 		bytes[i] = (char)('a' + i % 23);
-	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
+	return cmocka_run_group_tests(tests, NULL, end_cluster);
 }
