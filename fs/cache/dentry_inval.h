@@ -28,8 +28,7 @@ void dentry_inval_dir(struct fs *fs, struct inode *n);
 /* Does the same for the directory `ino`. It then blocks until no directory's dentry is queued, or
  * for half a second. */
 void dentry_inval_dir_and_wait(struct fs *fs, uint64_t ino);
-/* Calls `next` on another thread once no directory's dentry is queued, or after half a second. It
- * overwrites rq->after. */
+/* Calls `next` on another thread once no directory's dentry is queued, or after half a second. */
 void dentry_inval_await(struct request *rq, request_step *next);
 
 #endif

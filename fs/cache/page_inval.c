@@ -88,7 +88,7 @@ void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 	pthread_mutex_lock(&n->file.lock);
 	bool waits = n->pages.dropping;
 	if (waits) {
-		rq->after = next;
+		request_push(rq, next);
 		rq->queued = n->pages.answers;
 		n->pages.answers = rq;
 	} else {
@@ -150,7 +150,7 @@ static void resume_requests(struct request *answers, const struct stat *st)
 		answers = rq->queued;
 		rq->queued = NULL;
 		rq->attr = *st;
-		rq->after(rq, 0);
+		request_resume(rq, 0);
 	}
 }
 

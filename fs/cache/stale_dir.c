@@ -267,7 +267,7 @@ static void check_expired(struct request *rq, int error)
 	struct inode *stale = find_any_stale(rq);
 
 	if (!stale) {
-		rq->after_dirs(rq, error);
+		request_resume(rq, error);
 		return;
 	}
 	enum likeness names =
@@ -279,7 +279,7 @@ static void check_expired(struct request *rq, int error)
 		error = -ESTALE;
 	}
 	rq->defers_refusal = names == NAMES_ALIKE;
-	rq->after_dirs(rq, names == NAMES_MISSING ? -ENOENT : error);
+	request_resume(rq, names == NAMES_MISSING ? -ENOENT : error);
 }
 
 static void check_now(struct request *rq, int error)
@@ -297,20 +297,20 @@ static void check_now(struct request *rq, int error)
 	if (stale && !error)
 		dentry_inval_await(rq, check_expired);
 	else
-		rq->after_dirs(rq, error);
+		request_resume(rq, error);
 }
 
 void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next)
 {
 	rq->dir_use = use;
-	rq->after_dirs = next;
+	request_push(rq, next);
 	check_now(rq, 0);
 }
 
 void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_step *next)
 {
 	rq->dir_use = use;
-	rq->after_dirs = next;
+	request_push(rq, next);
 	if (rq->fs->config.linearizable)
 		request_read(rq, check_now);
 	else

@@ -17,15 +17,15 @@ static void ino_batch_received(struct request *rq, int error)
 		fs->numbers_end = rq->number + COMMAND_NUMBERS_COUNT;
 	}
 	pthread_mutex_unlock(&fs->numbers_lock);
-	rq->number_taken(rq, error);
+	request_resume(rq, error);
 }
 
 static void ino_batch_awaited(struct request *rq, int error)
 {
 	if (error && error != -ENOENT)
-		rq->number_taken(rq, error);
+		request_resume(rq, error);
 	else
-		ino_alloc_take(rq, rq->number_taken);
+		ino_alloc_take(rq, request_pop(rq));
 }
 
 void ino_alloc_take(struct request *rq, request_step *next)
@@ -37,9 +37,9 @@ void ino_alloc_take(struct request *rq, request_step *next)
 	rq->number = fs->numbers_next < fs->numbers_end ? fs->numbers_next++ : 0;
 	fs->numbers_coming |= !rq->number;
 	pthread_mutex_unlock(&fs->numbers_lock);
-	rq->number_taken = next;
+	request_push(rq, next);
 	if (rq->number) {
-		next(rq, 0);
+		request_resume(rq, 0);
 	} else if (is_coming) {
 		/* A second batch would displace one that is in use. So this request waits behind a
 		 * command without effect, which signals and timeout= can end as usual. */

@@ -64,7 +64,7 @@ static void offload_serve(struct request *rq)
 
 	if (!error && q->served_ns - rq->queue_served_ns > BACKLOG_NS_MAX)
 		error = -EBUSY;
-	rq->after(rq, error);
+	request_resume(rq, error);
 	q->served_ns += clock_thread_ns() - start_ns;
 }
 
@@ -82,7 +82,7 @@ static void offload_put(struct request *rq, int error)
 
 	ASSERT(!rq->queued);
 	if (error) {
-		rq->after(rq, error);
+		request_resume(rq, error);
 		return;
 	}
 	rq->queue_served_ns = q->served_ns;
@@ -96,22 +96,22 @@ static void offload_put(struct request *rq, int error)
 
 void offload(struct request *rq, request_step *next)
 {
-	rq->after = next;
+	request_push(rq, next);
 	if (rq->uid)
 		offload_put(rq, 0);
 	else
-		next(rq, store_readable(rq->fs->store));
+		request_resume(rq, store_readable(rq->fs->store));
 }
 
 void offload_read(struct request *rq, request_step *next)
 {
-	rq->after = next;
-	request_read(rq, rq->uid ? offload_put : next);
+	request_push(rq, next);
+	request_read(rq, rq->uid ? offload_put : request_resume);
 }
 
 void offload_read_always(struct request *rq, request_step *next)
 {
-	rq->after = next;
+	request_push(rq, next);
 	request_read(rq, offload_put);
 }
 

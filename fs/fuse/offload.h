@@ -15,8 +15,7 @@
 int offload_start(struct fs *fs);
 /* Finishes the queued requests and stops the thread. Call it when no new request can arrive. */
 void offload_end(struct fs *fs);
-/* Calls `next` on the offload thread, or directly if the caller is root. It overwrites
- * rq->after. */
+/* Calls `next` on the offload thread, or directly if the caller is root. */
 void offload(struct request *rq, request_step *next);
 /* Like offload, but it first waits until this node may serve a read (request_read). */
 void offload_read(struct request *rq, request_step *next);

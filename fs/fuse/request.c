@@ -55,6 +55,7 @@ static void request_unref(struct request *rq)
 	if (refs != 1)
 		return;
 	ASSERT(!rq->queued);
+	ASSERT(!rq->req || rq->steps_count == 0);
 	ASSERT(fs->in_flight > 0);
 	KEEP(fs, request_ended, rq);
 	record_done(&rq->op.result.attr);
@@ -74,6 +75,23 @@ void request_name(struct request *rq, struct inode *parent, const char *name)
 	ASSERT(!rq->name);
 	rq->inode = parent;
 	rq->name = xstrdup(name);
+}
+
+void request_push(struct request *rq, request_step *next)
+{
+	ASSERT(rq->steps_count < REQUEST_STEPS_MAX);
+	rq->steps[rq->steps_count++] = next;
+}
+
+request_step *request_pop(struct request *rq)
+{
+	ASSERT(rq->steps_count > 0);
+	return rq->steps[--rq->steps_count];
+}
+
+void request_resume(struct request *rq, int error)
+{
+	request_pop(rq)(rq, error);
 }
 
 /* Handles FUSE_INTERRUPT. libfuse holds a lock of `req` here, which fuse_req_interrupt_func also
@@ -105,7 +123,7 @@ static void request_op_done(struct store_op *op)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
 	if (op->result.changed && !op->result.error)
 		own_revisions_add(rq->fs->own_revisions, op->result.revision);
-	rq->next(rq, op->result.error);
+	request_resume(rq, op->result.error);
 }
 
 /* A read must wait for held saves: content that the cluster has stored at a close, but does not
@@ -117,7 +135,7 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
 	struct inode *n = rq->inode;
 
-	if (rq->resumes)
+	if (rq->awaits_all_saves)
 		return false;
 	out->may_miss_own_save = inodes_hide_changes(&rq->fs->inodes);
 	/* Another machine may hold a file with the name of a new one, under another number. */
@@ -147,14 +165,14 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	rq->op.done = request_op_done;
 	rq->op.scope = request_scope;
 	rq->op.deferred = rq->deferred;
-	rq->next = next;
+	request_push(rq, next);
 	atomic_fetch_add(&rq->refs, 1);
 	uint32_t stage = rq->stage;
 	if (rq->req && !rq->uninterruptible)
 		fuse_req_interrupt_func(rq->req, request_on_interrupt, rq);
 	if (detached && c) {
 		detached->op.done = request_op_done;
-		detached->next = next;
+		request_push(detached, next);
 		rq->op.successor = &detached->op;
 	}
 	if (c)
@@ -172,6 +190,8 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 			store_interrupt(rq->fs->store, &rq->op, rq->interrupt_at_ns);
 	}
 	pthread_mutex_unlock(&rq->lock);
+	if (!launched)
+		request_pop(rq);
 	if (!launched && rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
 	request_unref(rq);

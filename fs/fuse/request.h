@@ -3,12 +3,17 @@
  * A FUSE worker creates the request. Each step may start a read barrier or a command, and the next
  * step then runs on a store thread. The last step sends the only reply. So no worker waits for the
  * cluster. A signal to the caller ends the current wait and later ones (interrupt.h), unless the
- * request is uninterruptible. */
+ * request is uninterruptible.
+ *
+ * A function that waits takes the step `next` as its last argument. It saves that step with
+ * request_push, and goes on with it by request_resume. So waits nest as calls do. */
 #ifndef TALLY_FS_FUSE_REQUEST_H
 #define TALLY_FS_FUSE_REQUEST_H
 
 #include "fs/fuse/metrics.h"
 #include "fs/fuse/mount.h"
+
+#define REQUEST_STEPS_MAX 8u
 
 struct request;
 struct handle;
@@ -60,24 +65,16 @@ struct request {
 	uint32_t uid;
 	uint32_t gid;
 	int64_t arrived_ns; /* The monotonic time at which the request arrived. */
-	/* The step to run after stale_dir_check, and what kind of call it checks (stale_dir.h). */
-	request_step *after_dirs;
-	unsigned dir_use;
+	unsigned dir_use;   /* The kind of call that stale_dir_check checks (stale_dir.h). */
 	/* True if this LOOKUP leaves its ESTALE to the next request of the call (stale_dir.h). */
 	bool defers_refusal;
 	/* The monotonic time at which dentry_inval_await stops waiting. */
 	int64_t awaits_until_ns;
 	uint64_t number; /* The inode number that ino_alloc_take has allocated. */
-	request_step *number_taken;
 	/* The arguments of a lock request. The request frees them when it ends. */
 	struct lock_ask *ask;
-	/* The step to run after a wait, such as for a writeback or a page invalidation. */
-	request_step *after;
-	/* The step to run after writeback_quietly or directory_revalidate. */
-	request_step *then;
-	/* The step to run once the changes to files that were closed on this mount are committed
-	 * and visible (held_save_await_closed). */
-	request_step *resumes;
+	/* True if the request's read barrier waits for all held saves, whatever file it names. */
+	bool awaits_all_saves;
 	struct request *queued; /* The next request in the same wait queue. */
 	/* The CPU time that the offload thread (offload.h) had spent on this user's queue when the
 	 * request joined that queue. */
@@ -86,6 +83,8 @@ struct request {
 	writeback_condition *may_write_back;
 	/* True if the request waits for a writeback in flight, but starts none itself. */
 	bool only_waits;
+	/* True if no program learns whether the request's writeback has failed. */
+	bool quiet;
 	/* True if this close(2) may only store the changes in the cluster, without making them
 	 * visible yet (held_save.h). */
 	bool holds;
@@ -104,7 +103,8 @@ struct request {
 	/* With keep_mount=, the copy of the kernel's request that outlives this daemon. */
 	struct request_slot *slot;
 	/* The remaining fields are private to request.c. */
-	request_step *next;
+	request_step *steps[REQUEST_STEPS_MAX]; /* A stack of the steps that follow the waits. */
+	uint32_t steps_count;
 	pthread_mutex_t lock;
 	atomic_uint refs;
 	uint32_t stage;
@@ -116,6 +116,12 @@ struct request {
 /* Creates a request. With a NULL `req` it is a background request, whose uid, gid and pid are 0. */
 struct request *request_new(struct fs *fs, fuse_req_t req);
 void request_name(struct request *rq, struct inode *parent, const char *name);
+/* Saves the step that follows a wait. */
+void request_push(struct request *rq, request_step *next);
+/* Removes the step that was saved last, and returns it. */
+request_step *request_pop(struct request *rq);
+/* Removes the step that was saved last, and runs it. This function can itself serve as a step. */
+void request_resume(struct request *rq, int error);
 /* Waits until this node has applied all committed changes (a read barrier), then calls `next`. */
 void request_barrier(struct request *rq, request_step *next);
 /* Prepares a read, then calls `next`. It waits for the cluster on a linearizable mount

@@ -62,7 +62,10 @@ static void stat_file(struct inode *n, struct stat *st)
 
 static void getattr_file(struct request *rq, int error)
 {
-	(void)error;
+	if (error) {
+		request_reply(rq, error);
+		return;
+	}
 	/* With O_DIRECT handles the kernel must not cache attributes, so that each read sees
 	 * whether the file has grown. */
 	if (rq->inode->open.direct_handles)

@@ -101,7 +101,7 @@ static void revalidate_now(struct request *rq, int error)
 
 	if (error || !stale_dir_is_possible(rq, rq->inode)) {
 		stale_dir_end_walk(rq);
-		rq->then(rq, error);
+		request_resume(rq, error);
 		return;
 	}
 	pthread_mutex_lock(&fs->open_lock);
@@ -114,16 +114,16 @@ static void revalidate_now(struct request *rq, int error)
 	for (size_t i = 0; i < count && !opened; i++)
 		opened = handle_same_process(rq->pid, openers[i]);
 	if (opened)
-		rq->then(rq, 0);
+		request_resume(rq, 0);
 	else
-		stale_dir_check(rq, count ? STALE_DIR_DESCRIPTOR : STALE_DIR_CALL, rq->then);
+		stale_dir_check(rq, count ? STALE_DIR_DESCRIPTOR : STALE_DIR_CALL, request_resume);
 }
 
 void directory_revalidate(struct request *rq, request_step *next)
 {
-	rq->then = next;
+	request_push(rq, next);
 	if (rq->inode == &rq->fs->inodes.root)
-		next(rq, 0);
+		request_resume(rq, 0);
 	else if (rq->fs->config.linearizable)
 		request_read(rq, revalidate_now);
 	else

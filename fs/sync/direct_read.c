@@ -80,7 +80,7 @@ static void direct_read_resize(struct request *rq, int error)
 	struct record r = {0};
 
 	if (error) {
-		request_reply(rq, error);
+		request_resume(rq, error);
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
@@ -91,11 +91,11 @@ static void direct_read_resize(struct request *rq, int error)
 	if (resized && !revalidate_refresh(rq->fs, n))
 		writeback_await(rq, direct_read_resize);
 	else
-		page_inval_await(rq, n, rq->then);
+		page_inval_await(rq, n, request_resume);
 }
 
 void direct_read_size(struct request *rq, request_step *next)
 {
-	rq->then = next;
+	request_push(rq, next);
 	request_barrier(rq, direct_read_resize);
 }

@@ -208,7 +208,7 @@ static void held_save_next_done(struct request *rq, int error)
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (adopted)
-		rq->then(rq, error);
+		request_resume(rq, error);
 	else
 		request_submit(rq, &drop, request_reply);
 }
@@ -231,8 +231,8 @@ void held_save_send_next(struct request *rq, request_step *done)
 	next->inode = next->held = n;
 	inode_hold(&fs->inodes, n);
 	next->handle = rq->handle;
-	next->after = request_reply;
-	next->then = done;
+	request_push(next, request_reply);
+	request_push(next, done);
 	file_freeze(&frozen);
 	file_command(&frozen, &c);
 	c.ino = n->ino;
@@ -284,27 +284,25 @@ static bool held_save_has_closed(struct fs *fs)
 
 static void held_save_awaited(struct request *rq, int error)
 {
-	request_step *next = rq->resumes;
-
 	(void)error;
-	rq->resumes = NULL;
+	rq->awaits_all_saves = false;
 	pthread_mutex_lock(&rq->lock);
 	rq->interrupt_at_ns = 0;
 	pthread_mutex_unlock(&rq->lock);
-	next(rq, 0);
+	request_resume(rq, 0);
 }
 
 void held_save_await_closed(struct request *rq, request_step *next)
 {
 	struct fs *fs = rq->fs;
 
-	ASSERT(!rq->resumes);
 	if (!fs->holds || store_cut_off(fs->store) || rq->pid == fs->repeater ||
 	    !held_save_has_closed(fs)) {
 		next(rq, 0);
 		return;
 	}
-	rq->resumes = next;
+	request_push(rq, next);
+	rq->awaits_all_saves = true;
 	rq->interrupt_at_ns = clock_mono_ns() + AWAIT_NS;
 	store_hurry(fs->store);
 	request_barrier(rq, held_save_awaited);

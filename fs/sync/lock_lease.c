@@ -149,9 +149,9 @@ static void resume_lease_waiters(struct request *joins, uint64_t id, bool late, 
 		rq->queued = NULL;
 		rq->ask->lock.lease = id;
 		if (late && request_age_ns(rq) < rq->fs->settings->timeout_ns)
-			lock_lease_join(rq, rq->after);
+			lock_lease_join(rq, request_pop(rq));
 		else
-			rq->after(rq, error);
+			request_resume(rq, error);
 	}
 }
 
@@ -298,7 +298,6 @@ void lock_lease_join(struct request *rq, request_step *next)
 	int error = 0;
 
 	ASSERT(!rq->queued);
-	rq->after = next;
 	pthread_mutex_lock(&s->lock);
 	if (s->closing) {
 		error = -EIO;
@@ -306,6 +305,7 @@ void lock_lease_join(struct request *rq, request_step *next)
 		id = s->id;
 		s->users++;
 	} else {
+		request_push(rq, next);
 		rq->queued = s->joins;
 		s->joins = rq;
 		/* A lease that has expired is replaced by a new one here. The renewal thread

@@ -164,7 +164,7 @@ static void owner_released(struct request *rq, int error)
 	for (struct request *next; settling; settling = next) {
 		next = settling->queued;
 		settling->queued = NULL;
-		lock_owners_settle(settling, settling->after);
+		lock_owners_settle(settling, request_pop(settling));
 	}
 	request_end(rq);
 }
@@ -219,7 +219,7 @@ void lock_owners_settle(struct request *rq, request_step *next)
 		waits = waits || o->release;
 	}
 	if (waits) {
-		rq->after = next;
+		request_push(rq, next);
 		rq->queued = t->settling;
 		t->settling = rq;
 	}
@@ -284,7 +284,7 @@ static void owners_add(struct lock_owners *t)
 		LIST_INSERT_HEAD(&t->owners, o, link);
 	}
 	pthread_mutex_unlock(&t->lock);
-	rq->after(rq, 0);
+	request_resume(rq, 0);
 	pthread_mutex_lock(&t->lock);
 }
 
@@ -330,7 +330,7 @@ void lock_owners_watch(struct request *rq, request_step *next)
 		struct request **last = &t->granted;
 		while (*last)
 			last = &(*last)->queued;
-		rq->after = next;
+		request_push(rq, next);
 		rq->queued = NULL;
 		*last = rq;
 		pthread_cond_signal(&t->changed);

@@ -28,7 +28,7 @@ static void mapping_claimed(struct request *rq, int error)
 			 "machine: error %d; "
 			 "do not use it on another machine",
 			 (unsigned long long)rq->inode->ino, -error);
-	rq->after(rq, 0);
+	request_resume(rq, 0);
 }
 
 void mapping_claim(struct request *rq, request_step *next)
@@ -62,7 +62,7 @@ void mapping_claim(struct request *rq, request_step *next)
 				       .end = lock->handle,
 				       .kind = LOCK_KIND_POSIX};
 	ASSERT(c.locking.lock.lease != 0);
-	rq->after = next;
+	request_push(rq, next);
 	request_submit(rq, &c, mapping_claimed);
 }
 

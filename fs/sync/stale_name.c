@@ -113,16 +113,16 @@ int stale_name_check_inherited(const struct request *rq)
 
 static void stale_name_checked(struct request *rq, int error)
 {
-	rq->after(rq, error ? error : stale_name_check_open(rq, true));
+	request_resume(rq, error ? error : stale_name_check_open(rq, true));
 }
 
 void stale_name_check(struct request *rq, request_step *next)
 {
-	rq->after = next;
+	request_push(rq, next);
 	if (stale_name_is_cached(rq))
 		request_barrier(rq, stale_name_checked);
 	else
-		next(rq, 0);
+		request_resume(rq, 0);
 }
 
 static void stale_name_attributes_checked(struct request *rq, int error)
@@ -131,7 +131,7 @@ static void stale_name_attributes_checked(struct request *rq, int error)
 		error = stale_name_refuse(rq,
 					  stale_name_is_lost(rq) &&
 						  !handle_opened_by(rq->fs, rq->inode, rq->pid));
-	rq->after(rq, error);
+	request_resume(rq, error);
 }
 
 /* Returns whether the caller has the file open for writing. Such a caller sets attributes without a
@@ -148,11 +148,11 @@ static bool stale_name_is_writer(const struct request *rq)
 
 void stale_name_check_attributes(struct request *rq, request_step *next)
 {
-	rq->after = next;
+	request_push(rq, next);
 	if (stale_name_is_cached(rq) && !stale_name_is_writer(rq))
 		request_barrier(rq, stale_name_attributes_checked);
 	else
-		next(rq, 0);
+		request_resume(rq, 0);
 }
 
 void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision)

@@ -13,7 +13,7 @@
 /* Checks that the file rq->inode still has the name by which the kernel reached it. Use it for
  * calls that the kernel always repeats after ESTALE, such as truncate(2) or link(2). The inode must
  * also stand for the newest version. Calls `next` with 0, -ESTALE, or the error of the barrier.
- * If the kernel caches no name of the file, it calls `next` at once. It overwrites rq->after. */
+ * If the kernel caches no name of the file, it calls `next` at once. */
 void stale_name_check(struct request *rq, request_step *next);
 /* Like stale_name_check, for a change of attributes. FUSE does not tell chmod(2) from fchmod(2),
  * and the kernel repeats no call through a descriptor. So a process that has the file open never

@@ -293,8 +293,6 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	return 0;
 }
 
-static void background_writeback_done(struct request *rq, int error);
-
 /* Completes a request that has waited for a writeback. If the caller gets a timeout, its changes
  * must not commit much later. So the command expires, and the timer does not retry it. The
  * exception is a command with changes of a program that has already closed the file, and so cannot
@@ -303,8 +301,7 @@ static void complete_waiter(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 
-	if (is_unanswered(error) && error != -EINTR && rq->req && !rq->only_waits &&
-	    rq->after != background_writeback_done) {
+	if (is_unanswered(error) && error != -EINTR && rq->req && !rq->only_waits && !rq->quiet) {
 		pthread_mutex_lock(&n->file.lock);
 		if (rq->handle)
 			rq->handle->timed_out = error == -ETIMEDOUT;
@@ -318,7 +315,7 @@ static void complete_waiter(struct request *rq, int error)
 		}
 		pthread_mutex_unlock(&n->file.lock);
 	}
-	rq->after(rq, error);
+	request_resume(rq, error);
 }
 
 /* Resumes the requests that were queued behind a writeback. After a timeout or shutdown they all
@@ -334,9 +331,9 @@ static void resume_waiters(struct request *waiting, int error)
 			complete_waiter(waiting, error);
 		else if (waiting->only_waits)
 			/* An earlier request in this list may have started a new writeback. */
-			writeback_await(waiting, waiting->after);
+			writeback_await(waiting, request_pop(waiting));
 		else
-			writeback_start_if(waiting, waiting->may_write_back, waiting->after);
+			writeback_start_if(waiting, waiting->may_write_back, request_pop(waiting));
 		waiting = next;
 	}
 }
@@ -361,7 +358,7 @@ static struct request *detached_request_new(struct request *rq)
 	detached->inode = detached->held = rq->inode;
 	detached->uid = rq->uid;
 	detached->gid = rq->gid;
-	detached->after = request_reply;
+	request_push(detached, request_reply);
 	inode_hold(&rq->fs->inodes, rq->inode);
 	return detached;
 }
@@ -629,14 +626,14 @@ void writeback_await(struct request *rq, request_step *next)
 {
 	struct inode *n = rq->inode;
 
-	rq->after = next;
+	request_push(rq, next);
 	pthread_mutex_lock(&n->file.lock);
 	bool waits = n->writeback.in_flight;
 	if (waits)
 		queue_behind_writeback(rq, true);
 	pthread_mutex_unlock(&n->file.lock);
 	if (!waits)
-		next(rq, 0);
+		request_resume(rq, 0);
 }
 
 void writeback_start_if(struct request *rq, writeback_condition *condition, request_step *after)
@@ -644,7 +641,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	struct inode *n = rq->inode;
 
 	ASSERT(n->kind == INODE_FILE);
-	rq->after = after;
+	request_push(rq, after);
 	rq->may_write_back = condition;
 	pthread_mutex_lock(&n->file.lock);
 	rq->only_waits = condition && !condition(rq);
@@ -669,7 +666,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	n->writeback.failed = n->writeback.failed || fenced;
 	mark_clean(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
-	after(rq, error);
+	request_resume(rq, error);
 }
 
 void writeback_start(struct request *rq, request_step *after)
@@ -703,7 +700,7 @@ static void recheck_held(struct request *rq, int error)
 				  dir.modified.main > n->held.revision;
 	pthread_mutex_unlock(&n->file.lock);
 	record_done(&dir);
-	writeback_start_if(rq, rq->may_write_back, rq->after);
+	writeback_start_if(rq, rq->may_write_back, request_pop(rq));
 }
 
 void writeback_at_close(struct request *rq, writeback_condition *condition, request_step *after)
@@ -714,11 +711,11 @@ void writeback_at_close(struct request *rq, writeback_condition *condition, requ
 	bool held = !n->file.version && n->held.parts > 0 && held_save_is_current(n);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->may_write_back = condition;
-	rq->after = after;
+	request_push(rq, after);
 	if (held)
 		request_barrier(rq, recheck_held);
 	else
-		writeback_start_if(rq, condition, after);
+		writeback_start_if(rq, condition, request_pop(rq));
 }
 
 static bool has_lost_its_name(const struct request *rq)
@@ -735,14 +732,14 @@ static bool has_lost_its_name(const struct request *rq)
 static void merge_before_truncation(struct request *rq, int error)
 {
 	if (error)
-		rq->after(rq, error);
+		request_resume(rq, error);
 	else
-		writeback_start_if(rq, has_lost_its_name, rq->after);
+		writeback_start_if(rq, has_lost_its_name, request_pop(rq));
 }
 
 void writeback_before_truncation(struct request *rq, request_step *after)
 {
-	rq->after = after;
+	request_push(rq, after);
 	request_barrier(rq, merge_before_truncation);
 }
 
@@ -775,12 +772,14 @@ static void background_writeback_done(struct request *rq, int error)
 {
 	if (error && !rq->only_waits)
 		background_writeback_failed(rq->fs, rq->inode, error);
-	rq->then(rq, error);
+	rq->quiet = false;
+	request_resume(rq, error);
 }
 
 void writeback_quietly(struct request *rq, writeback_condition *condition, request_step *then)
 {
-	rq->then = then;
+	rq->quiet = true;
+	request_push(rq, then);
 	writeback_start_if(rq, condition, background_writeback_done);
 }
 
