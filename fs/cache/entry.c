@@ -8,7 +8,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
-#include "fs/cache/stale_dir.h"
+#include "fs/stale/stale_dir.h"
 #include "store/machine/kv/key.h"
 
 #include <errno.h>

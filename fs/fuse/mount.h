@@ -4,8 +4,8 @@
 
 #include "fs/fs.h"
 #include "fs/fuse/keep_hooks.h"
-#include "fs/fuse/rewalk.h"
 #include "fs/inode/inode.h"
+#include "fs/stale/rewalk.h"
 
 #include <fuse_lowlevel.h>
 #include <sys/queue.h>

@@ -119,7 +119,7 @@ struct inode_dir {
 	 * The table's lock guards it. */
 	struct inode_place *renamed_to;
 	/* The next four fields describe the last time that the directory left a name which the
-	 * kernel had cached (fs/cache/stale_dir.h). They are set under the table's lock. */
+	 * kernel had cached (fs/stale/stale_dir.h). They are set under the table's lock. */
 	_Atomic int64_t left_ns;    /* The monotonic time when the daemon noticed it, or 0. */
 	char *left_path;            /* The malloc'ed path that the kernel had for the directory. */
 	atomic_uint expiring;       /* The number of queued expiries of that name. */

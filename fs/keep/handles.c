@@ -3,10 +3,10 @@
 
 #include "base/alloc.h"
 #include "fs/ops/directory.h"
-#include "fs/sync/fence.h"
-#include "fs/sync/lock_lease.h"
-#include "fs/sync/lock_request.h"
-#include "fs/sync/locks.h"
+#include "fs/locks/fence.h"
+#include "fs/locks/lock_lease.h"
+#include "fs/locks/lock_request.h"
+#include "fs/locks/locks.h"
 #include "fs/virtual/watch_stream.h"
 #include "store/machine/watch/watch.h"
 

@@ -4,8 +4,8 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/sync/fence.h"
-#include "fs/sync/lock_lease.h"
+#include "fs/locks/fence.h"
+#include "fs/locks/lock_lease.h"
 #include "store/machine/state/lease.h"
 #include "store/machine/state/lock.h"
 

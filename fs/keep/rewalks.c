@@ -1,5 +1,5 @@
 /* rewalks.c: records and restores the threads that have got ESTALE, or are yet to get it
- * (fs/fuse/rewalk.h). One system call can span two daemons, and must get ESTALE exactly once. */
+ * (fs/stale/rewalk.h). One system call can span two daemons, and must get ESTALE exactly once. */
 #include "fs/keep/internal.h"
 
 static void rewalk_fields(struct fields *c, struct rewalk *r)

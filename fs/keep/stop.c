@@ -5,8 +5,8 @@
 #include "base/log.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/connection.h"
+#include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
-#include "fs/sync/lock_lease.h"
 
 #include <fcntl.h>
 #include <poll.h>

@@ -4,8 +4,8 @@
 
 #include "base/alloc.h"
 #include "fs/cache/entry.h"
-#include "fs/cache/stale_dir.h"
 #include "fs/fuse/handle.h"
+#include "fs/stale/stale_dir.h"
 #include "fs/virtual/history.h"
 
 #include <errno.h>

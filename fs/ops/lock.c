@@ -1,9 +1,9 @@
 /* lock.c: flock(2), and fcntl(2) with F_SETLK, F_SETLKW and F_GETLK. */
 #include "fs/ops/ops.h"
 
-#include "fs/sync/lock_lease.h"
-#include "fs/sync/lock_owners.h"
-#include "fs/sync/locks.h"
+#include "fs/locks/lock_lease.h"
+#include "fs/locks/lock_owners.h"
+#include "fs/locks/locks.h"
 
 #include <errno.h>
 #include <fcntl.h>

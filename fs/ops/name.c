@@ -6,11 +6,11 @@
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
-#include "fs/cache/stale_dir.h"
-#include "fs/sync/fence.h"
+#include "fs/locks/fence.h"
+#include "fs/stale/stale_dir.h"
+#include "fs/stale/stale_name.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"
-#include "fs/sync/stale_name.h"
 #include "fs/sync/writeback.h"
 
 #include <errno.h>

@@ -11,7 +11,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
-#include "fs/sync/fence.h"
+#include "fs/locks/fence.h"
 #include "fs/sync/idle_timer.h"
 #include "fs/sync/writeback.h"
 

@@ -11,10 +11,10 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/caller.h"
-#include "fs/sync/fence.h"
+#include "fs/locks/fence.h"
+#include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/idle_timer.h"
-#include "fs/sync/lock_lease.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -21,7 +21,7 @@ store/wire/rpc store/wire/client
 store/mirroring/feed store/mirroring/fleet store/mirroring/mirror
 store/node/cluster store/node/snapshot store/node/recovery store/node/monitor store/node/server
 store/serve/join store/serve/api store/serve/etcd store/serve/http
-fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/ops fs/inotify fs/keep fs
+fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/stale fs/locks fs/ops fs/inotify fs/keep fs
 cmd/lib cmd/tallyfs cmd/tallyctl"
 
 # shellcheck disable=SC2086
@@ -46,6 +46,10 @@ BEGIN {
 	home["raft/raft.h"] = "raft/core"
 	home["store/store.h"] = "store/node/server"
 	home["fs/fs.h"] = "fs/inode"
+	# Earlier folders of fs/ may ask these four modules.
+	home["fs/stale/rewalk.h"] = "fs/fuse"
+	home["fs/stale/stale_dir.h"] = "fs/cache"
+	home["fs/locks/fence.h"] = home["fs/locks/lock_lease.h"] = "fs/sync"
 	split("errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
 	for (i in pure) allowed[pure[i] ".h"] = 1
 	mvcc = "store/machine/mvcc"

@@ -1,5 +1,5 @@
 /* Tests the table of the threads that got ESTALE. */
-#include "fs/fuse/rewalk.h"
+#include "fs/stale/rewalk.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,11 +1,11 @@
 /* stale_name.c: detects calls that reached a file through an outdated dentry, and fails them with
  * ESTALE. */
-#include "fs/sync/stale_name.h"
+#include "fs/stale/stale_name.h"
 
 #include "base/clock.h"
 #include "fs/cache/entry.h"
-#include "fs/cache/stale_dir.h"
 #include "fs/fuse/handle.h"
+#include "fs/stale/stale_dir.h"
 #include "fs/sync/revalidate.h"
 
 #include <errno.h>

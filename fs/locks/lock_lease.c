@@ -1,12 +1,12 @@
 /* lock_lease.c: obtains, renews and revokes the lease to which this mount's file locks belong. */
-#include "fs/sync/lock_lease.h"
+#include "fs/locks/lock_lease.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "fs/sync/lock_request.h"
+#include "fs/locks/lock_request.h"
 #include "store/machine/state/lease.h"
 
 #include <errno.h>

@@ -9,8 +9,8 @@
  * This concerns only freshness. Rights never depend on it, because a request reads and changes only
  * the directory that it names. Any thread may call these functions. docs/design/rights.md gives
  * the reasons. */
-#ifndef TALLY_FS_CACHE_STALE_DIR_H
-#define TALLY_FS_CACHE_STALE_DIR_H
+#ifndef TALLY_FS_STALE_STALE_DIR_H
+#define TALLY_FS_STALE_STALE_DIR_H
 
 #include "fs/fuse/request.h"
 

@@ -10,8 +10,8 @@
  * rejects a write that names an ended lease (WRITE_FENCED).
  *
  * Any thread may call these functions. */
-#ifndef TALLY_FS_SYNC_LOCK_LEASE_H
-#define TALLY_FS_SYNC_LOCK_LEASE_H
+#ifndef TALLY_FS_LOCKS_LOCK_LEASE_H
+#define TALLY_FS_LOCKS_LOCK_LEASE_H
 
 #include "fs/fuse/request.h"
 

@@ -1,14 +1,14 @@
 /* fence.c: the table of fences, which reject changes to a file after a lock on the file is lost. */
-#include "fs/sync/fence.h"
+#include "fs/locks/fence.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/log.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
+#include "fs/locks/lock_lease.h"
+#include "fs/locks/lock_request.h"
 #include "fs/sync/held_save.h"
-#include "fs/sync/lock_lease.h"
-#include "fs/sync/lock_request.h"
 #include "fs/sync/writeback.h"
 
 #include <errno.h>

@@ -6,8 +6,8 @@
  *
  * Both functions take the file from rq->inode and keep their state in rq->ask. They then call
  * `next` with 0 or the error of a writeback. No thread waits. */
-#ifndef TALLY_FS_SYNC_LOCK_SYNC_H
-#define TALLY_FS_SYNC_LOCK_SYNC_H
+#ifndef TALLY_FS_LOCKS_LOCK_SYNC_H
+#define TALLY_FS_LOCKS_LOCK_SYNC_H
 
 #include "fs/fuse/request.h"
 

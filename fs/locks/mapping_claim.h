@@ -7,8 +7,8 @@
  * A mount recognises this use when a handle is left with only read locks after mapped pages were
  * changed. The handle then claims the file. A claim is an ordinary read lock in the cluster, on an
  * inode number that no file has. It counts while its handle also holds a lock on the file. */
-#ifndef TALLY_FS_SYNC_MAPPING_CLAIM_H
-#define TALLY_FS_SYNC_MAPPING_CLAIM_H
+#ifndef TALLY_FS_LOCKS_MAPPING_CLAIM_H
+#define TALLY_FS_LOCKS_MAPPING_CLAIM_H
 
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"

@@ -6,8 +6,8 @@
  *
  * A thread therefore checks 20 times a second whether the owners of these locks still run. The
  * table has an entry for each owner and file, so the limit on locks bounds it. */
-#ifndef TALLY_FS_SYNC_LOCK_OWNERS_H
-#define TALLY_FS_SYNC_LOCK_OWNERS_H
+#ifndef TALLY_FS_LOCKS_LOCK_OWNERS_H
+#define TALLY_FS_LOCKS_LOCK_OWNERS_H
 
 #include "fs/fuse/request.h"
 

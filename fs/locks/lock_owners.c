@@ -1,14 +1,14 @@
 /* lock_owners.c: polls the processes that own fcntl(2) read locks, and unlocks for those that have
  * exited. */
-#include "fs/sync/lock_owners.h"
+#include "fs/locks/lock_owners.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/thread.h"
-#include "fs/sync/fence.h"
-#include "fs/sync/lock_lease.h"
-#include "fs/sync/lock_request.h"
+#include "fs/locks/fence.h"
+#include "fs/locks/lock_lease.h"
+#include "fs/locks/lock_request.h"
 #include "store/machine/state/lock.h"
 
 #include <errno.h>

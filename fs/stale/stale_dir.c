@@ -1,5 +1,5 @@
 /* stale_dir.c: decides which calls may have come through the stale name of a directory. */
-#include "fs/cache/stale_dir.h"
+#include "fs/stale/stale_dir.h"
 
 #include "base/clock.h"
 #include "fs/cache/dentry_inval.h"

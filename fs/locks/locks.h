@@ -6,11 +6,11 @@
  *
  * Changes made under a lock are committed before the lock is released. A handle that gets a lock
  * reads the newest version of the file. */
-#ifndef TALLY_FS_SYNC_LOCKS_H
-#define TALLY_FS_SYNC_LOCKS_H
+#ifndef TALLY_FS_LOCKS_LOCKS_H
+#define TALLY_FS_LOCKS_LOCKS_H
 
 #include "fs/fuse/handle.h"
-#include "fs/sync/lock_request.h"
+#include "fs/locks/lock_request.h"
 
 struct lock_waits;
 /* Creates fs->lock_waits. The store's apply thread may wake waiters from then on, so the rest of

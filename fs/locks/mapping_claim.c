@@ -1,11 +1,11 @@
 /* mapping_claim.c: keeps a file that programs use as shared memory mapped on only one machine, by a
  * special lock called a claim. */
-#include "fs/sync/mapping_claim.h"
+#include "fs/locks/mapping_claim.h"
 
 #include "base/assertion.h"
 #include "base/log.h"
-#include "fs/sync/lock_lease.h"
-#include "fs/sync/lock_request.h"
+#include "fs/locks/lock_lease.h"
+#include "fs/locks/lock_request.h"
 
 /* An open checks at most this many claims, the locks by which machines reserve a file as shared
  * memory. One is not enough: a claim whose handle has unlocked the file no longer counts, but may

@@ -5,8 +5,8 @@
  * arrive for a file that another machine has replaced, moved or deleted. Such a call passes a read
  * barrier, and gets ESTALE if the name may be stale. The kernel then walks the path again and
  * repeats the call (rewalk.h). Any thread may call these functions. */
-#ifndef TALLY_FS_SYNC_STALE_NAME_H
-#define TALLY_FS_SYNC_STALE_NAME_H
+#ifndef TALLY_FS_STALE_STALE_NAME_H
+#define TALLY_FS_STALE_STALE_NAME_H
 
 #include "fs/fuse/request.h"
 

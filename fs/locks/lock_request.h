@@ -1,6 +1,6 @@
 /* lock_request.h: the state of one lock or unlock request. Only the modules for locks use it. */
-#ifndef TALLY_FS_SYNC_LOCK_REQUEST_H
-#define TALLY_FS_SYNC_LOCK_REQUEST_H
+#ifndef TALLY_FS_LOCKS_LOCK_REQUEST_H
+#define TALLY_FS_LOCKS_LOCK_REQUEST_H
 
 #include "fs/fuse/request.h"
 #include "store/machine/state/lock.h"

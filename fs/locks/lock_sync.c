@@ -1,10 +1,10 @@
 /* lock_sync.c: visits the in-memory inodes for all versions of a file, before and after a lock on
  * the file is taken or released. */
-#include "fs/sync/lock_sync.h"
+#include "fs/locks/lock_sync.h"
 
 #include "fs/cache/mapping.h"
 #include "fs/cache/page_inval.h"
-#include "fs/sync/lock_request.h"
+#include "fs/locks/lock_request.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
 

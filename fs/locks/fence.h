@@ -12,8 +12,8 @@
  *
  * A handle has at most one fence. Any thread may call these functions. The table's mutex is taken
  * after an inode's file.lock. Parameters named `lease` are ids of lock leases. */
-#ifndef TALLY_FS_SYNC_FENCE_H
-#define TALLY_FS_SYNC_FENCE_H
+#ifndef TALLY_FS_LOCKS_FENCE_H
+#define TALLY_FS_LOCKS_FENCE_H
 
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"

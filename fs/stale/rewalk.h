@@ -5,8 +5,8 @@
  * reaches the program. FUSE does not tell which request belongs to the repetition, so the daemon
  * goes by the calling thread. The table has a fixed size: a thread can lose its slot to another
  * one, and its repetition then counts as a new call. Any thread may call these functions. */
-#ifndef TALLY_FS_FUSE_REWALK_H
-#define TALLY_FS_FUSE_REWALK_H
+#ifndef TALLY_FS_STALE_REWALK_H
+#define TALLY_FS_STALE_REWALK_H
 
 #include <stdatomic.h>
 #include <stdbool.h>

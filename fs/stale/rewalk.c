@@ -1,5 +1,5 @@
 /* rewalk.c: a lock-free table of the threads that recently got ESTALE. */
-#include "fs/fuse/rewalk.h"
+#include "fs/stale/rewalk.h"
 
 #include "base/clock.h"
 
