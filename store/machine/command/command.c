@@ -716,7 +716,10 @@ static bool names_valid(const struct command *c)
 		       without_nul(c->key2);
 	case COMMAND_RESERVE:
 		return c->key.size == 0 ? c->reserve.id != 0
-					: c->reserve.id == 0 && command_key_valid(c->key);
+					: command_key_valid(c->key) &&
+						  (c->reserve.id == 0 ||
+						   c->reserve.id == (c->reserve.ino |
+								     RESERVE_INHERITED_BIT));
 	case COMMAND_COMPACT:
 		return c->compact.revision > 0;
 	default:

@@ -39,7 +39,8 @@ enum command_type {
 	COMMAND_DELETE = 13,
 	/* The command type 14 is retired. Do not assign that number again. */
 	/* Reserves the name `key`, which must not exist, for an open(O_CREAT) on the issuing node.
-	 * If reserve.id is set, the command instead releases or renews that earlier reservation. */
+	 * If reserve.id is reserve.ino with RESERVE_INHERITED_BIT, the reservation outlives the
+	 * node's boot. Without a key, the command releases or renews the reservation reserve.id. */
 	COMMAND_RESERVE = 15,
 	/* Discards the history below compact.revision. Fails with -ENODATA if it is already
 	 * compacted, -ENOENT for a future revision, and -EALREADY if a draft needs it. */

@@ -178,7 +178,7 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 {
 	const struct reservation one = {.origin = c->id.origin,
 					.epoch = c->id.epoch,
-					.sequence = c->id.sequence,
+					.sequence = c->reserve.id ? c->reserve.id : c->id.sequence,
 					.time_ns = time_ns,
 					.uid = c->uid,
 					.file = *file,

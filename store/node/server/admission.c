@@ -444,7 +444,7 @@ int admission_check(struct admission *a, const struct command *c)
 	case COMMAND_MKNOD:
 	case COMMAND_LINK:
 	case COMMAND_RESERVE:
-		return c->reserve.id ? 0 : admission_check_bytes(a, MVCC_KEY_COST, c->uid);
+		return c->key.size == 0 ? 0 : admission_check_bytes(a, MVCC_KEY_COST, c->uid);
 	default:
 		return 0;
 	}
