@@ -1,0 +1,61 @@
+/* shared_log.h: append-only logs of bytes in shared memory, which are valid whenever their writer
+ * is killed.
+ *
+ * A log is a chain of blocks. One word in its first block has the committed length and a checksum.
+ * The memory of a freed log goes back to the system, except for a few spare blocks.
+ *
+ * One thread at a time may use a log. Take the pool's lock after all other locks. */
+#ifndef TALLY_FS_KEEP_SHARED_LOG_H
+#define TALLY_FS_KEEP_SHARED_LOG_H
+
+#include "base/codec.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/types.h>
+
+#define SHARED_BLOCK_BYTES (64u << 10)
+#define SHARED_SPARE_BLOCKS 8u
+
+/* The pool of blocks. Blocks are numbered from 1. The owner sets the first five fields, and zeroes
+ * the others. */
+struct shared_blocks {
+	char *memory;
+	int fd;       /* The file that `memory` maps. */
+	off_t offset; /* The offset of `memory` in that file. */
+	uint32_t count_max;
+	_Atomic uint32_t *count; /* This shared word says how many blocks were ever used. */
+	pthread_mutex_t lock;    /* This lock guards the fields below. */
+	uint32_t spare[SHARED_SPARE_BLOCKS]; /* These free blocks still have their pages. */
+	uint32_t spare_count;
+	struct writer free; /* A stack of the numbers of the other free blocks. */
+	bool *adopted;      /* For each block, whether shared_log_adopt has found it in use. */
+};
+
+/* A zeroed struct is an empty log. */
+struct shared_log {
+	uint32_t first, last; /* The first block is the log's name for shared_log_adopt. */
+	uint32_t size, crc;   /* These include the bytes that are not committed yet. */
+	bool overflowed;      /* True once the pool had no room. The log is useless then. */
+};
+
+/* Frees all blocks that an earlier writer has used, except those of the adopted logs. Call it once,
+ * before the first append. */
+void shared_blocks_sweep(struct shared_blocks *b);
+/* Frees the pool's own memory, and leaves all logs as they are. */
+void shared_blocks_close(struct shared_blocks *b);
+
+void shared_log_append(struct shared_blocks *b, struct shared_log *log, struct span bytes);
+/* Makes the appended bytes a part of what the next process reads. */
+void shared_log_commit(struct shared_blocks *b, const struct shared_log *log);
+/* Appends all bytes of the log to `out`. */
+void shared_log_read(const struct shared_blocks *b, const struct shared_log *log,
+		     struct writer *out);
+/* Opens the log of an earlier writer, and appends its committed bytes to `out`. Returns false if it
+ * is damaged. The log may be read and freed, but takes no more bytes. */
+bool shared_log_adopt(struct shared_blocks *b, uint32_t first, struct shared_log *log,
+		      struct writer *out);
+/* Frees the log's blocks, and leaves it empty. */
+void shared_log_free(struct shared_blocks *b, struct shared_log *log);
+
+#endif
