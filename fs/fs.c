@@ -353,6 +353,7 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 		    dirty_max > DIRTY_LIMIT_BYTES_MIN ? dirty_max : DIRTY_LIMIT_BYTES_MIN);
 	pthread_mutex_init(&fs->numbers_lock, NULL);
 	pthread_mutex_init(&fs->open_lock, NULL);
+	pthread_mutex_init(&fs->losses.lock, NULL);
 	budget_init(&fs->open_budget, OPEN_BYTES_MAX);
 	lock_waits_begin(fs);
 	int error = keep_open(fs, why);

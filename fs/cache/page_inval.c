@@ -173,8 +173,8 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	uint64_t size = file_size(&n->file);
 	bool grown = n->mapping.grown;
 	n->mapping.grown = false;
-	if (size > 0)
-		file_read_at(&n->file, p->fs->mvcc, size - 1, &last, 1);
+	if (size > 0 && file_read_at(&n->file, p->fs->mvcc, size - 1, &last, 1) < 0)
+		size = 0;
 	pthread_mutex_unlock(&n->file.lock);
 	connection_invalidate(p->fs, inode_id(&p->fs->inodes, n), 0, 0);
 	push_size(p, n, size, last, grown);

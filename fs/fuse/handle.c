@@ -78,6 +78,7 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	h->direct = flags & O_DIRECT && n->kind == INODE_FILE;
 	n->open.direct_handles += h->direct;
 	h->appends = flags & O_APPEND;
+	h->fills = flags & O_TRUNC || (h->writes && !h->appends && file_size(&n->file) == 0);
 	if (h->writes)
 		add_writing(n, h);
 	n->open.writers += h->writes;
@@ -162,11 +163,6 @@ void handle_close(struct fs *fs, struct handle *h)
 		n->open.direct_handles -= h->direct;
 		if (LIST_EMPTY(&n->open.writing))
 			n->mapping.shared_memory = false;
-		/* writeback.lost is the error for written data that was dropped. It is cleared
-		 * once all writers have closed the file, because close(2) has returned it to each
-		 * of them. */
-		if (!n->open.writers)
-			n->writeback.lost = 0;
 		if (--n->open.handles == 0) {
 			ASSERT(n->open.writers == 0);
 			ASSERT(LIST_EMPTY(&n->open.writing));
@@ -241,14 +237,14 @@ bool handle_has_changes(const struct handle *h)
 {
 	const struct inode *n = h->inode;
 
-	return h->wrote > n->writeback.published ||
-	       (h->mappable && n->mapping.wrote > n->writeback.published);
+	return !writeback_is_published(n, h->wrote) ||
+	       (h->mappable && !writeback_is_published(n, n->mapping.wrote));
 }
 
 static bool handle_is_finished(const struct handle *h)
 {
 	return h->may_end_empty && h->inode->file.version &&
-	       h->wrote <= h->inode->writeback.published;
+	       writeback_is_published(h->inode, h->wrote);
 }
 
 bool handle_others_write(const struct inode *n, const struct handle *but)

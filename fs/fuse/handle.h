@@ -27,7 +27,10 @@ struct handle {
 	uint32_t login_uid;
 	/* True if execve(2) opened the file. The program runs until the handle is released. */
 	bool executes;
-	bool appends;      /* True if the file was opened with O_APPEND. */
+	bool appends; /* True if the file was opened with O_APPEND. */
+	/* True if the handle has emptied the file, or has found it empty and does not append. Its
+	 * writes are then the file's new content (losses.h). */
+	bool fills;
 	bool syncs;        /* True with O_SYNC, O_DSYNC, or the mount option `sync`. */
 	int64_t opened_ns; /* The monotonic time of the open(2). Only writers set it. */
 	/* The content of a control file, generated when the file was opened. */
@@ -53,7 +56,7 @@ struct handle {
 	/* True if the handle counts as a writer of the file: it is writable, or was opened with
 	 * O_CREAT or O_TRUNC. RELEASE clears the flag. */
 	bool writes;
-	/* The sequence number (writeback.generation) of the writeback that includes this handle's
+	/* The sequence number (writeback_next) of the writeback that includes this handle's
 	 * last change. It is 0 if the handle has changed nothing. */
 	uint64_t wrote;
 	/* True if the next close sends even a mere truncation. The first close does not, because a
@@ -77,8 +80,7 @@ struct handle {
 	/* True if the handle bypasses the page cache, which rules out shared mappings. */
 	bool uncached;
 	bool mappable; /* True if the handle allows a writable shared mapping. */
-	/* True if the handle's writes were discarded because the mount lost a file lock. Later
-	 * writes fail. */
+	/* True if writes through the handle were dropped, so that later ones fail. */
 	bool fenced;
 	/* The id of the lock lease under which this handle has claimed the file as shared memory,
 	 * or 0. The claim keeps other machines from mapping the file (mapping_claim.h). */

@@ -7,9 +7,11 @@
 
 #include "store/machine/mvcc/mvcc.h"
 
+struct command;
 struct fs;
 struct handle;
 struct inode;
+struct loss_mark;
 struct request;
 
 /* A position in the lines of an @watch file. */
@@ -22,13 +24,16 @@ struct stream_position {
 struct handle_kept {
 	int flags;          /* The flags of open(2). */
 	uint64_t opened_by; /* The kernel's id of the request that opened the file. */
-	/* True if writes through the handle were lost with an earlier daemon. This is constant. */
+	/* True if writes through the handle were lost between two daemons. This is constant. */
 	bool lost;
 	/* For an @watch file: the kernel's id for notifications of poll(2), the id of the last
 	 * READ, and the positions before and after that READ. */
 	uint64_t poll_id, read_by;
 	struct stream_position before, after;
 };
+
+/* What has become of a command with changes of a file. */
+enum kept_outcome { KEPT_PUBLISHED, KEPT_HELD, KEPT_FAILED };
 
 struct keep_hooks {
 	void (*request_begun)(struct request *rq);
@@ -37,13 +42,25 @@ struct keep_hooks {
 	void (*request_ended)(struct request *rq);
 	/* A reply is about to give the inode to the kernel. The caller holds no lock. */
 	void (*looked_up)(struct fs *fs, struct inode *n);
-	/* A program has changed the file. The caller holds n->file.lock. */
+	/* The caller of the next six hooks holds the file's lock. */
+	/* A program has changed the file. */
 	void (*file_written)(struct fs *fs, struct inode *n);
-	/* The file has another version, is clean, or has stale pages in the kernel. The caller
-	 * holds n->file.lock. */
+	/* The file has another version or state, or has stale pages in the kernel. */
 	void (*file_changed)(struct fs *fs, struct inode *n);
-	/* A write through the handle was refused or dropped. The caller holds the file's lock. */
-	void (*writer_failed)(struct fs *fs, struct handle *h);
+	/* The command `c` is about to carry changes of the file to the cluster. */
+	void (*file_sent)(struct fs *fs, struct inode *n, const struct command *c);
+	/* The command in flight has ended, and the file's buffers show that. */
+	void (*file_settled)(struct fs *fs, struct inode *n, enum kept_outcome outcome);
+	/* Bytes of the file were dropped. */
+	void (*file_dropped)(struct fs *fs, struct inode *n);
+	/* A writer has made its first change since a writeback, or has got an error. */
+	void (*handle_changed)(struct fs *fs, struct handle *h);
+	/* A slot of the table of marks has changed (losses.h). */
+	void (*mark_changed)(struct fs *fs, uint32_t slot, const struct loss_mark *mark);
+	/* A CREATE is about to reserve its name under this id. */
+	void (*reserving)(struct request *rq, uint64_t id);
+	/* Returns whether an earlier daemon has made the change of this thread's WRITE. */
+	bool (*write_is_done)(void);
 	/* The open file or directory with this id is closed. */
 	void (*closed)(struct fs *fs, uint64_t id);
 	/* A READ of an @watch file gets the lines between these positions. */

@@ -4,6 +4,7 @@
 
 #include "fs/fs.h"
 #include "fs/fuse/keep_hooks.h"
+#include "fs/fuse/losses.h"
 #include "fs/inode/inode.h"
 #include "fs/stale/rewalk.h"
 
@@ -62,6 +63,7 @@ struct fs {
 	struct lock_waits *lock_waits;
 	struct lock_owners *lock_owners;
 	struct fences *fences;
+	struct losses losses;
 	/* The endpoint for network clients, whose requests the file @metrics also counts, or
 	 * NULL. */
 	const struct endpoint *clients;

@@ -96,7 +96,7 @@ struct request {
 	bool deferred;
 	/* True if the request has joined a writeback that another request started. */
 	bool joined;
-	/* The sequence number (writeback.generation) of the writeback that the request waits
+	/* The sequence number (writeback_next) of the writeback that the request waits
 	 * for. */
 	uint64_t generation;
 	struct metrics_call call;

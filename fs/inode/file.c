@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 uint64_t file_version_of(const struct record *r)
 {
@@ -36,7 +37,22 @@ static void charge_dirty_bytes(struct file *f)
 {
 	if (f->dirty_budget)
 		budget_count(f->dirty_budget, &f->part, f->part.uid,
-			     write_buffer_cost(&f->sent) + write_buffer_cost(&f->written));
+			     write_buffer_cost(&f->sent) + write_buffer_cost(&f->written) +
+				     f->journal_bytes);
+}
+
+void file_charge_journal(struct file *f, uint64_t bytes)
+{
+	if (bytes == f->journal_bytes)
+		return;
+	f->journal_bytes = bytes;
+	charge_dirty_bytes(f);
+}
+
+static void tell_observer(struct file *f, const struct file_edit *edit)
+{
+	if (f->observer && f->observer->edited)
+		f->observer->edited(f->observer->ctx, f, edit);
 }
 
 void file_done(struct file *f)
@@ -45,6 +61,7 @@ void file_done(struct file *f)
 	writer_free(&f->inherited);
 	write_buffer_done(&f->sent);
 	write_buffer_done(&f->written);
+	f->journal_bytes = 0;
 	charge_dirty_bytes(f);
 	pthread_mutex_destroy(&f->lock);
 }
@@ -152,6 +169,7 @@ void file_stat(const struct file *f, struct stat *st)
 	*st = f->st;
 	if (f->changed_while_run)
 		st->st_mode = mode_without_privileges(st->st_mode);
+	st->st_size = (off_t)MAX(file_size(f), f->lost_size);
 	if (!is_changed(f))
 		return;
 	st->st_ctim = attr_time(f->changed_ns);
@@ -163,7 +181,6 @@ void file_stat(const struct file *f, struct stat *st)
 		st->st_mode &= ~(mode_t)S_ISGID;
 	attr_change_show(&f->sent_attr, st);
 	attr_change_show(&f->attr, st);
-	st->st_size = (off_t)file_size(f);
 	st->st_blocks = (blkcnt_t)((st->st_size + 511) / 512);
 }
 
@@ -225,6 +242,8 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 {
 	uint64_t end = file_size(f), below = (uint64_t)f->st.st_size;
 
+	if (f->lost_size)
+		return -EIO;
 	if (offset >= end)
 		return 0;
 	if (size > end - offset)
@@ -268,9 +287,12 @@ static bool buffers_can_merge(const struct file *f)
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append,
 		  uint32_t uid)
 {
+	uint64_t before = file_size(f);
+
 	if (append) {
-		*at = file_size(f);
+		*at = before;
 		write_buffer_append(&f->written, data, size);
+		f->lost_size += f->lost_size ? size : 0;
 	} else {
 		if (!buffers_can_merge(f))
 			return -EFBIG;
@@ -279,6 +301,9 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 			return error;
 	}
 	ASSERT(size == 0 || file_size(f) >= *at + size);
+	tell_observer(
+		f, &(struct file_edit){
+			   append ? FILE_EDIT_APPEND : FILE_EDIT_WRITE, before, *at, {data, size}});
 	if (append || *at < f->changed_from)
 		f->changed_from = append ? 0 : *at;
 	charge_dirty_bytes(f);
@@ -288,11 +313,14 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 
 int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 {
+	const struct file_edit edit = {FILE_EDIT_TRUNCATE, file_size(f), size, {0}};
+
 	if (!buffers_can_merge(f))
 		return -EFBIG;
 	int error = write_buffer_truncate(&f->written, size_with_sent(f), size);
 	if (error)
 		return error;
+	tell_observer(f, &edit);
 	charge_dirty_bytes(f);
 	/* An emptied file has no bytes of earlier writers, so their quota is not charged. The
 	 * writer of a set-ID file stays recorded, because that write must clear the bits. */
@@ -301,6 +329,7 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 	changed_by(f, uid);
 	f->changed_from = 0;
 	f->cut_overtaken = false;
+	f->lost_size = f->lost_size ? size : 0;
 	/* A truncation updates the mtime even if the size stays the same. */
 	if (!write_buffer_pending(&f->written, size_with_sent(f))) {
 		f->attr.mask |= SET_MTIME;
@@ -489,17 +518,11 @@ void file_discard(struct file *f)
 	f->outsider = f->outsider && f->sent_writer;
 }
 
-bool file_discard_deleted(struct file *f)
+void file_discard_sent(struct file *f)
 {
-	struct stat st;
-
-	ASSERT(f->unlinked);
-	if (write_buffer_empty(&f->written))
-		return false;
-	file_stat(f, &st);
-	file_discard(f);
-	f->st.st_mode &= st.st_mode;
-	return true;
+	write_buffer_done(&f->sent);
+	charge_dirty_bytes(f);
+	f->sent_attr = (struct attr_change){0};
 }
 
 void file_switch_to(struct file *f, struct record *r)

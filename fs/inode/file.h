@@ -22,6 +22,21 @@
 #define DIRTY_LIMIT_FILES 16u
 #define DIRTY_LIMIT_BYTES_MIN (UINT64_C(1) << 30)
 
+/* One change of a file's content, as file_write_at or file_truncate has made it. */
+struct file_edit {
+	enum { FILE_EDIT_WRITE, FILE_EDIT_APPEND, FILE_EDIT_TRUNCATE, FILE_EDIT_KINDS } kind;
+	uint64_t size_before;
+	uint64_t offset; /* The offset of a write, or the size after a truncation. */
+	struct span bytes;
+};
+
+struct file;
+/* Learns of each edit of a mount's files, under the file's lock. `edited` may be NULL. */
+struct file_observer {
+	void (*edited)(void *ctx, struct file *f, const struct file_edit *edit);
+	void *ctx;
+};
+
 struct file {
 	pthread_mutex_t lock; /* This lock guards the fields below. */
 	/* The revision that created this version (file_version_of), or 0 if the file is not in the
@@ -43,6 +58,8 @@ struct file {
 	struct budget *dirty_budget;
 	/* The memory that this file currently counts against the budget for dirty data. */
 	struct budget_part part;
+	uint64_t journal_bytes; /* The part of that memory which a journal takes (fs/keep). */
+	const struct file_observer *observer; /* This may be NULL. */
 	struct attr_change sent_attr;
 	struct attr_change attr;
 	/* The user whose quota is charged for keeping this version from compaction while the file
@@ -64,6 +81,9 @@ struct file {
 	/* True if another machine has saved the file since the pending truncation, and the file has
 	 * switched to that version. */
 	bool cut_overtaken;
+	/* If written bytes were dropped while the file was open, this is the size that it had with
+	 * them, and otherwise 0. stat(2) then shows at least this size, and reads fail with EIO. */
+	uint64_t lost_size;
 	/* No byte before this offset has changed since the content was last sent to the cluster as
 	 * a held save (held_save.h). */
 	uint64_t changed_from;
@@ -79,6 +99,9 @@ struct file {
 void file_init(struct file *f, const struct record *r, uint64_t rev);
 /* Frees the file's memory. No other thread may use the file, so this needs no lock. */
 void file_done(struct file *f);
+
+/* Counts `bytes` for the file's journal against the budget for dirty data. */
+void file_charge_journal(struct file *f, uint64_t bytes);
 
 /* Makes `r` the file's loaded record, and takes ownership of its memory. If the xattrs exceed
  * ACL_BYTES_MAX, only the access ACL is retained. file_record returns all xattrs. */
@@ -153,12 +176,10 @@ void file_thaw(struct file *f);
 /* Makes the changes in `sent` pending again, after the cluster has stored them without showing them
  * yet (a held save). Unlike file_thaw, it retains all attribute changes. */
 void file_thaw_held(struct file *f);
-/* Discards the pending changes. */
+/* These discard the pending changes, and those of a failed writeback (`sent`). Only
+ * fs/sync/writeback_drop.c calls them. */
 void file_discard(struct file *f);
-/* Frees the dirty data of a deleted file that is no longer open. Cleared permission bits stay
- * cleared, because an O_PATH descriptor can reopen the file. Returns whether the kernel's pages are
- * now stale. */
-bool file_discard_deleted(struct file *f);
+void file_discard_sent(struct file *f);
 /* Switches the file to the version in `r`, and takes ownership of `r`. Local changes stay on top of
  * the new version. */
 void file_switch_to(struct file *f, struct record *r);

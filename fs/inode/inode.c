@@ -148,6 +148,7 @@ static void inode_free(struct inode *n)
 	free(n->dir.left_path);
 	free(n->virt.key);
 	free(n->creation.creator);
+	free(n->journal);
 	free(n);
 }
 
@@ -162,7 +163,7 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 		 * other thread can reach the inode any more, so file.lock is not needed. */
 		ASSERT(!n->changed.le_prev);
 		ASSERT(n->open.handles == 0);
-		ASSERT(!n->writeback.in_flight);
+		ASSERT(!writeback_in_flight(n));
 		ASSERT(!n->pages.dropping);
 		ASSERT(t->bytes >= n->bytes);
 		inode_observe(t, n);
@@ -501,7 +502,7 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
 	     n = LIST_NEXT(n, chain)) {
 		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->version.apart &&
-			      (n->file.version == version || (mine && n->writeback.in_flight));
+			      (n->file.version == version || (mine && writeback_in_flight(n)));
 		if (stands && (!best || n->open.writers > best->open.writers))
 			best = n;
 	}
@@ -529,6 +530,7 @@ static struct inode *version_create(struct inodes *t, const struct record *r)
 	n->cached.permissions = permissions_of(r);
 	file_init(&n->file, r, 0);
 	n->file.dirty_budget = &t->dirty_budget;
+	n->file.observer = &t->edits;
 	table_add(t, n);
 	return n;
 }
@@ -596,6 +598,7 @@ struct inode *inode_create(struct inodes *t, struct inode *parent, const char *n
 	n->cached.permissions = permissions_of(r);
 	file_init(&n->file, r, 0);
 	n->file.dirty_budget = &t->dirty_budget;
+	n->file.observer = &t->edits;
 	inode_set_name(n, parent, name);
 	table_add(t, n);
 	pthread_mutex_unlock(&t->lock);
@@ -855,17 +858,15 @@ void inode_created_name(struct inodes *t, const struct inode *n, const struct in
 	pthread_mutex_unlock(&t->lock);
 }
 
-bool inode_mark_changed(struct inodes *t, struct inode *n)
+void inode_mark_changed(struct inodes *t, struct inode *n)
 {
 	ASSERT(n->kind == INODE_FILE);
 	pthread_mutex_lock(&t->lock);
-	bool first = LIST_EMPTY(&t->changed);
 	if (!n->changed.le_prev) {
 		n->refs++;
 		LIST_INSERT_HEAD(&t->changed, n, changed);
 	}
 	pthread_mutex_unlock(&t->lock);
-	return first;
 }
 
 void inode_clear_changed(struct inodes *t, struct inode *n)

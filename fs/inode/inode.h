@@ -14,6 +14,7 @@
 #include "fs/inode/file.h"
 #include "fs/inode/node_ids.h"
 #include "fs/inode/path.h"
+#include "fs/inode/writeback_state.h"
 
 #include <limits.h>
 #include <stdatomic.h>
@@ -37,6 +38,7 @@ enum inode_kind {
 };
 
 struct handle;
+struct journal;
 struct request;
 
 /* The permissions that the kernel has cached for an inode (fs/cache/permission.h). */
@@ -50,7 +52,7 @@ struct cached_permissions {
 /* The state of the shared mappings of a file (mapping.h, mapping_claim.h). */
 struct mapping {
 	uint64_t writebacks; /* This counts the kernel's writes of mapped pages. */
-	/* The sequence number (writeback.generation) of the writeback that includes the last mapped
+	/* The sequence number (writeback_next) of the writeback that includes the last mapped
 	 * page. The kernel does not tell through which handle that page was mapped. */
 	uint64_t wrote;
 	/* For each page, a malloc'ed copy of the content that the kernel still caches from an older
@@ -198,51 +200,6 @@ struct inode_creation {
 	bool shared;
 };
 
-/* The state of a file's writebacks (fs/sync/writeback.h). file.lock guards all but reads of
- * atomics. */
-struct inode_writeback {
-	/* The id of the lease of the file lock under which the pending writes were made, or 0. The
-	 * cluster commits them only while that lease lasts. */
-	uint64_t lease;
-	/* Like `lease`, but for the writes that the writeback in flight carries: the id of their
-	 * file lock's lease, or 0. */
-	uint64_t sent_lease;
-	/* This counter numbers the file's writebacks. */
-	uint64_t generation;
-	/* The sequence number (`generation`) of the last writeback that succeeded. */
-	uint64_t published;
-	/* True while a writeback is in flight. */
-	atomic_bool in_flight;
-	/* True if the last writeback failed, and its caller got the error. */
-	bool failed;
-	/* True if that caller was a child that closed an inherited descriptor, as at execve(2). The
-	 * writer knows of no error, so the idle timer does not skip the file. */
-	bool failed_in_child;
-	/* True if a background writeback failed. The timer retries it. */
-	bool needs_retry;
-	/* True if a program has closed the file with uncommitted changes, so that a failed
-	 * writeback can't be reported to it. */
-	bool unreported;
-	/* True if all programs whose changes are in the writeback in flight have already been given
-	 * an error. */
-	bool abandoned;
-	/* The error to report if written data was dropped without knowing whether the cluster
-	 * committed it, or 0. fsync(2) and close(2) return it while the file has writers. */
-	int lost;
-	/* The requests that wait for the end of the writeback. */
-	struct request *waiting;
-	/* The background request that awaits the writeback's outcome after its caller
-	 * has stopped waiting. It is NULL if no writeback is in flight. */
-	struct request *detached;
-	/* The monotonic time at which the file was created or truncated without O_APPEND. A
-	 * writeback resets it to 0. */
-	int64_t emptied_ns;
-	/* True if the file is on the dirty list. */
-	bool marked;
-	/* The monotonic time of the last write. */
-	int64_t written_ns;
-};
-
 /* Tells whether a file's inode still stands for the newest version. file.lock guards the field that
  * is not atomic. */
 struct inode_version {
@@ -346,6 +303,8 @@ struct inode {
 	struct inode_open open;
 	/* Flags that say what fs/keep has recorded of the file. file.lock guards them. */
 	uint8_t recorded;
+	/* The malloc'ed state of the file's journal (fs/keep), or NULL. file.lock guards it. */
+	struct journal *journal;
 
 	/* --- INODE_FILE. --- */
 	struct inode_creation creation;
@@ -383,6 +342,7 @@ struct inodes {
 
 	/* The budget for the dirty data of all files. It has its own lock. */
 	struct budget dirty_budget;
+	struct file_observer edits;
 	struct inode root;
 	/* This optional callback runs under the lock, when an inode's lookups, name or cached
 	 * permissions have changed. An inode without lookups and references is about to be
@@ -544,9 +504,8 @@ bool inode_has_created(struct inodes *t, const struct inode *dir);
  * `out`. */
 void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir,
 			struct writer *out);
-/* These add a file to the mount's list of dirty files, and remove it. The list holds a reference.
- * inode_mark_changed returns whether the list was empty before. */
-bool inode_mark_changed(struct inodes *t, struct inode *n);
+/* These add a file to the list of dirty files, and remove it. The list holds a reference. */
+void inode_mark_changed(struct inodes *t, struct inode *n);
 void inode_clear_changed(struct inodes *t, struct inode *n);
 
 #endif

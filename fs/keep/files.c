@@ -1,16 +1,15 @@
-/* files.c: records and restores the version that a file's inode stands for, and its unpublished
- * changes. While the daemon runs, a record says only whether there are changes. It gets the changes
- * themselves when the daemon stops. The caller holds file.lock, or is the only thread. */
-#include "fs/keep/internal.h"
+/* files.c: records and restores the version that a file's inode stands for, and keeps its journal
+ * up to date. A file has a journal while it has unpublished changes. One record names both the
+ * version and the journal, so they change in one step. The caller holds file.lock, or is the only
+ * thread. */
+#include "fs/keep/journal.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "fs/sync/writeback.h"
 #include "store/machine/command/acl.h"
 
 #include <errno.h>
-
-/* No offset in a file comes near this value. */
-#define OFFSET_MAX (UINT64_C(1) << 48)
 
 void kept_permissions_fields(struct fields *c, struct permissions *p)
 {
@@ -44,35 +43,31 @@ static void stat_fields(struct fields *c, struct stat *st)
 	timespec_field(c, &st->st_atim);
 	timespec_field(c, &st->st_mtim);
 	timespec_field(c, &st->st_ctim);
-	fields_check(c, (uint64_t)st->st_size < OFFSET_MAX);
+	fields_check(c, (uint64_t)st->st_size < KEPT_OFFSET_MAX);
 }
 
-/* Decoding repeats the writes, so the buffer is valid whatever the record says. */
-static void buffer_fields(struct fields *c, struct write_buffer *b, uint64_t base_size)
+/* Decodes the buffer in a record of 0.4.0. It repeats the writes, so the buffer is valid whatever
+ * the record says. */
+static void old_buffer_decode(struct fields *c, struct write_buffer *b, uint64_t base_size)
 {
-	struct span tail = {b->tail.data, b->tail.size};
-	uint32_t count = b->count;
+	struct span bytes = {0};
 
-	FIELD(c, count);
-	for (uint32_t i = 0; i < count && !c->in.failed; i++) {
-		struct written_range r = c->decodes ? (struct written_range){0} : b->ranges[i];
-		struct span bytes = {r.data, r.size};
-		FIELD(c, r.offset);
-		field_span(c, &bytes, OFFSET_MAX);
-		if (c->decodes && fields_check(c, r.offset < OFFSET_MAX))
-			fields_check(c, write_buffer_write(b, base_size, r.offset, bytes.data,
+	for (uint64_t left = fields_get(c); left > 0 && !c->in.failed; left--) {
+		uint64_t offset = fields_get(c);
+		field_span(c, &bytes, KEPT_OFFSET_MAX);
+		if (fields_check(c, offset < KEPT_OFFSET_MAX))
+			fields_check(c, write_buffer_write(b, base_size, offset, bytes.data,
 							   bytes.size) == 0);
 	}
 	FIELD(c, b->truncate_to);
 	FIELD(c, b->extend_to);
-	fields_check(c, b->extend_to < OFFSET_MAX && (b->truncate_to < OFFSET_MAX ||
-						      b->truncate_to == COMMAND_NO_TRUNCATE));
-	field_span(c, &tail, OFFSET_MAX);
-	if (c->decodes && tail.size)
-		write_buffer_append(b, tail.data, tail.size);
+	fields_check(c, b->extend_to < KEPT_OFFSET_MAX && (b->truncate_to < KEPT_OFFSET_MAX ||
+							   b->truncate_to == COMMAND_NO_TRUNCATE));
+	field_span(c, &bytes, KEPT_OFFSET_MAX);
+	write_buffer_append(b, bytes.data, bytes.size);
 }
 
-static void attr_fields(struct fields *c, struct attr_change *a)
+void kept_attr_fields(struct fields *c, struct attr_change *a)
 {
 	FIELD(c, a->mask);
 	FIELD(c, a->mode);
@@ -107,32 +102,63 @@ static void creation_fields(struct fields *c, struct inode_creation *made)
 		FIELD(c, user->groups[i]);
 }
 
-static void changes_fields(struct fields *c, struct inode *n)
+/* Returns whether a record goes on. Records of 0.4.0 lack the last fields of today's. */
+static bool has_more(const struct fields *c)
+{
+	return !c->decodes || reader_left(&c->in) > 0;
+}
+
+/* The changes of a command in flight count as pending, as they do again if it fails. */
+void kept_changes_fields(struct fields *c, struct inode *n)
 {
 	struct file *f = &n->file;
+	struct writeback_kept w = writeback_keep(n);
+	struct attr_change attr = f->sent_attr;
+	uint32_t writer = f->writer ? f->writer : f->sent_writer;
+	bool failed_in_child = false;
 
-	buffer_fields(c, &f->written, (uint64_t)f->st.st_size);
-	attr_fields(c, &f->attr);
+	if (f->writer)
+		attr.mode = mode_without_privileges(attr.mode);
+	attr_change_merge(&attr, &f->attr);
+	kept_attr_fields(c, &attr);
 	field_writer(c, &f->inherited, MVCC_XATTRS_MAX);
 	FIELD(c, f->part.uid);
-	FIELD(c, f->writer);
+	FIELD(c, writer);
 	FIELD(c, f->login_uid);
 	FIELD(c, f->outsider);
 	FIELD(c, f->cut_overtaken);
 	FIELD(c, f->written_ns);
 	FIELD(c, f->changed_ns);
 	creation_fields(c, &n->creation);
-	FIELD(c, n->writeback.lease);
-	FIELD(c, n->writeback.failed);
-	FIELD(c, n->writeback.failed_in_child);
-	FIELD(c, n->writeback.unreported);
-	FIELD_TIME(c, n->writeback.emptied_ns);
+	FIELD(c, w.save.lease);
+	FIELD(c, w.failed);
+	FIELD(c, failed_in_child);
+	FIELD(c, w.has_orphans);
+	FIELD_TIME(c, w.save.emptied_ns);
+	if (has_more(c)) {
+		FIELD(c, w.abandoned);
+		FIELD(c, w.save.kind);
+		FIELD(c, w.save.uid);
+		FIELD(c, w.save.error);
+		FIELD(c, w.save.reason);
+	}
+	if (!c->decodes ||
+	    !fields_check(c, w.save.kind <= SAVE_REWRITES && w.save.reason < LOSS_REASONS &&
+				     w.save.error <= 0 && w.save.error > -KEPT_ERRNO_END))
+		return;
+	f->attr = attr;
+	f->writer = writer;
+	n->recorded |= (w.failed && !failed_in_child ? RECORDED_FAILED : 0) |
+		       (w.abandoned ? RECORDED_ABANDONED : 0);
+	writeback_restore(n, &w);
 }
 
-static void file_fields(struct fields *c, struct inode *n)
+/* `journal` is the first block of the file's journal, or 0. */
+static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 {
 	/* The next daemon counts writebacks from 0, so pending pages are in its writeback 1. */
-	bool mapping_wrote = n->mapping.wrote > n->writeback.published;
+	bool mapping_wrote = !writeback_is_published(n, n->mapping.wrote);
+	struct writeback_kept w = writeback_keep(n);
 
 	FIELD(c, n->recorded);
 	FIELD(c, n->file.version);
@@ -145,71 +171,154 @@ static void file_fields(struct fields *c, struct inode *n)
 	FIELD(c, n->version.apart);
 	FIELD(c, n->version.superseded);
 	FIELD(c, n->open.merged);
-	FIELD(c, n->writeback.lost);
+	FIELD(c, w.lost);
 	FIELD(c, n->mapping.writebacks);
 	FIELD(c, n->mapping.shared_memory);
 	FIELD(c, mapping_wrote);
 	/* Version 0.4.0 has five fields for stat=cached here. */
 	for (int i = 0; i < 5; i++)
 		FIELD(c, (uint64_t){0});
-	if (n->recorded & RECORDED_FINAL)
-		changes_fields(c, n);
-	if (c->decodes)
+	if (c->decodes && fields_check(c, w.lost <= 0 && w.lost > -KEPT_ERRNO_END)) {
 		n->mapping.wrote = mapping_wrote;
-	fields_check(c, n->writeback.lost <= 0);
+		n->recorded &= RECORDED_DIRTY | RECORDED_STALE | RECORDED_FINAL;
+		writeback_restore(n, &w);
+	}
+	if (n->recorded & RECORDED_FINAL) {
+		old_buffer_decode(c, &n->file.written, (uint64_t)n->file.st.st_size);
+		kept_changes_fields(c, n);
+	} else if (has_more(c)) {
+		FIELD(c, *journal);
+		FIELD(c, n->file.lost_size);
+		fields_check(c, n->file.lost_size < KEPT_OFFSET_MAX);
+	}
 }
+
+/* --- Recording --- */
 
 static bool is_dirty(const struct inode *n)
 {
-	return n->kind == INODE_FILE && (n->writeback.in_flight || file_pending(&n->file) ||
+	return n->kind == INODE_FILE && (writeback_in_flight(n) || file_pending(&n->file) ||
 					 !write_buffer_empty(&n->file.written));
 }
 
-static void file_put(struct fs *fs, struct inode *n, uint8_t flags)
+/* Records the file, and then frees the log that its last record has named. */
+static void file_put(struct fs *fs, struct inode *n, struct shared_log old)
 {
+	uint32_t journal = n->journal && !n->journal->log.overflowed ? n->journal->log.first : 0;
 	struct fields c;
 
 	/* Nothing reports the end of an invalidation here, so RECORDED_STALE stays set. */
 	n->recorded = (n->recorded & RECORDED_STALE) | (n->pages.dropping ? RECORDED_STALE : 0) |
-		      RECORDED_FILE | flags;
+		      RECORDED_FILE | (n->journal ? RECORDED_DIRTY : 0);
 	fields_encode(&c);
-	file_fields(&c, n);
+	file_fields(&c, n, &journal);
 	kept_put(fs, KEPT_FILE, n->id, &c);
+	shared_log_free(&fs->keep->blocks, &old);
 }
 
-void kept_file_changed(struct fs *fs, struct inode *n)
+static bool is_final(const struct inode *n)
 {
-	if (!(n->recorded & RECORDED_FINAL))
-		file_put(fs, n, is_dirty(n) ? RECORDED_DIRTY : 0);
+	return n->recorded & RECORDED_FINAL;
+}
+
+static void file_rewrite(struct fs *fs, struct inode *n, enum journal_rewrite how)
+{
+	if (!is_final(n))
+		file_put(fs, n, is_dirty(n) ? journal_rewrite(fs, n, how) : journal_remove(fs, n));
+}
+
+/* Commits the journal's new records. `written_by` is the id of the WRITE that has made them, or 0.
+ * The file's record is written if the journal is new, or if `always` is true. */
+static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, bool always)
+{
+	if (is_final(n))
+		return;
+	if (!is_dirty(n)) {
+		file_put(fs, n, journal_remove(fs, n));
+	} else {
+		journal_commit(fs, n, written_by);
+		if (always || !(n->recorded & RECORDED_DIRTY) || n->journal->log.overflowed)
+			file_put(fs, n, (struct shared_log){0});
+	}
+	kept_write_is_journaled(fs, written_by);
+	if (!always && n->journal && journal_is_bloated(n))
+		file_rewrite(fs, n, JOURNAL_COMPACT);
+}
+
+void kept_file_edited(void *fs, struct file *f, const struct file_edit *edit)
+{
+	struct inode *n = (struct inode *)((char *)f - offsetof(struct inode, file));
+
+	if (!is_final(n))
+		journal_edit(fs, n, edit);
 }
 
 void kept_file_written(struct fs *fs, struct inode *n)
 {
-	if (!(n->recorded & RECORDED_DIRTY))
-		kept_file_changed(fs, n);
+	file_commit(fs, n, kept_write_in_progress(), false);
+}
+
+void kept_file_changed(struct fs *fs, struct inode *n)
+{
+	file_commit(fs, n, 0, true);
+}
+
+void kept_file_sent(struct fs *fs, struct inode *n, const struct command *c)
+{
+	if (is_final(n))
+		return;
+	kept_progress(fs);
+	journal_checkpoint(fs, n, c);
+	file_commit(fs, n, 0, false);
+}
+
+void kept_file_settled(struct fs *fs, struct inode *n, enum kept_outcome outcome)
+{
+	struct journal *j = n->journal;
+
+	if (!j)
+		return;
+	/* A later checkpoint than `sent` is that of the next held save (held_save_send_next). */
+	if (outcome == KEPT_HELD)
+		j->held = j->sent = j->newest;
+	else if (outcome == KEPT_PUBLISHED)
+		file_rewrite(fs, n,
+			     j->newest == j->sent ? JOURNAL_FROM_BUFFER : JOURNAL_AFTER_SENT);
+	else if (!n->held.parts && j->newest == j->sent)
+		file_rewrite(fs, n, JOURNAL_FROM_BUFFER);
+}
+
+void kept_file_dropped(struct fs *fs, struct inode *n)
+{
+	file_rewrite(fs, n, writeback_in_flight(n) ? JOURNAL_WITHOUT_LAST : JOURNAL_FROM_BUFFER);
+}
+
+void kept_file_record(struct fs *fs, struct inode *n)
+{
+	file_rewrite(fs, n, JOURNAL_FROM_BUFFER);
 }
 
 void kept_file_hand_over(struct fs *fs, struct inode *n)
 {
-	/* The cluster may still apply a writeback or a held save, so the next daemon must not. */
-	if (!is_dirty(n) || n->writeback.in_flight || n->held.number) {
+	/* The checkpoint of a withdrawn save goes, so that the next daemon need not look for it. */
+	if (n->journal && n->journal->newest && !writeback_in_flight(n) && !n->held.number)
+		kept_file_record(fs, n);
+	else
 		kept_file_changed(fs, n);
+	if (!n->journal)
 		return;
-	}
-	file_put(fs, n, RECORDED_FINAL);
+	n->recorded |= RECORDED_FINAL;
 	n->file.unlinked = true;
 }
 
-void kept_file_lose(struct inode *n)
+void kept_file_forget(struct fs *fs, struct inode *n)
 {
-	file_discard(&n->file);
-	n->file.unlinked |= !n->file.version;
-	n->mapping.wrote = 0;
-	n->recorded |= RECORDED_LOST | RECORDED_STALE;
-	/* The kernel's size and pages include the lost bytes, and its mode may be a lost one. */
-	n->version.apart = true;
-	n->cached = (struct cached_permissions){.changed_ns = clock_mono_ns()};
+	struct shared_log old = is_final(n) ? (struct shared_log){0} : journal_remove(fs, n);
+
+	shared_log_free(&fs->keep->blocks, &old);
 }
+
+/* --- Restoring --- */
 
 /* Returns false if the file's place in the store has another record now. A mirror that has
  * crashed may store the changes that it fetches again in another way. */
@@ -247,42 +356,50 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 	 * with the pages that the kernel has. */
 	n->kind = INODE_FILE;
 	f->version = 0;
-	kept_file_lose(n);
-	n->recorded &= ~RECORDED_STALE;
+	f->unlinked = true;
+	n->version.apart = true;
+	n->cached = (struct cached_permissions){.changed_ns = clock_mono_ns()};
+	n->recorded = (n->recorded | RECORDED_LOST) & ~RECORDED_STALE;
 	f->st.st_mode &= S_IFMT;
 }
 
-/* Gives a file that has lost its changes the newest version. Those changes may have been a closed
- * save, which the cluster has published since. Its readers must not get the version before it. */
-static void file_catch_up(struct fs *fs, struct inode *n)
+/* Restores the changes of a file whose record says that it has some. Release 0.4.0 has left them
+ * only at a stop. */
+static void changes_restore(struct fs *fs, struct inode *n, uint32_t journal)
 {
-	struct record r = {0};
+	int error = journal ? journal_replay(fs, n, journal) : -EBADMSG;
 
-	if (n->file.version && file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
-	    file_version_of(&r) > n->file.version)
-		file_switch_to(&n->file, &r);
-	record_done(&r);
+	/* The kernel's size is unknown, and must not shrink. */
+	if (error == -EBADMSG)
+		n->file.lost_size = fs->settings->max_file;
+	if (error)
+		n->recorded |= RECORDED_LOST;
+	if (error || !fs->keep->state->stopped)
+		n->recorded |= RECORDED_STALE;
+	if (error)
+		n->cached = (struct cached_permissions){.changed_ns = clock_mono_ns()};
 }
 
 int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c)
 {
 	struct file *f = &n->file;
+	uint32_t journal = 0;
 
-	file_fields(c, n);
+	file_fields(c, n, &journal);
 	if (!reader_done(&c->in) || f->version > mvcc_revision(fs->mvcc))
 		return -EBADMSG;
-	f->dirty_budget = &fs->inodes.dirty_budget;
-	budget_count(f->dirty_budget, &f->part, f->part.uid, write_buffer_cost(&f->written));
-	n->version.superseded_ns = clock_mono_ns();
-	bool lost = n->recorded & RECORDED_DIRTY;
 	/* Any other reservation has ended with the earlier daemon, and its id is used again. */
 	if (!(n->creation.reservation & RESERVE_INHERITED_BIT))
 		n->creation.reservation = 0;
-	n->recorded &= RECORDED_STALE;
-	if (lost) {
-		kept_file_lose(n);
-		file_catch_up(fs, n);
-	}
+	if (n->recorded & RECORDED_DIRTY && n->kind == INODE_FILE)
+		changes_restore(fs, n, journal);
+	n->recorded &= ~(RECORDED_DIRTY | RECORDED_FINAL);
+	/* A new file loses its name in the inode's record first. */
+	f->unlinked |= n->kind == INODE_FILE && !f->version && !n->name;
+	f->dirty_budget = &fs->inodes.dirty_budget;
+	f->observer = &fs->inodes.edits;
+	budget_count(f->dirty_budget, &f->part, f->part.uid, write_buffer_cost(&f->written));
+	n->version.superseded_ns = clock_mono_ns();
 	if (f->version && n->type != S_IFDIR && !version_is_same(fs, n))
 		kept_file_replace_version(fs, n);
 	return 0;

@@ -7,10 +7,12 @@
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_request.h"
 #include "fs/locks/locks.h"
+#include "fs/sync/writeback_drop.h"
 #include "fs/virtual/watch_stream.h"
 #include "store/machine/watch/watch.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -42,7 +44,7 @@ static void opening_fields(struct fields *c, struct opening *o)
 static void handle_fields(struct fields *c, struct handle *h, struct lock *lock, bool *has_fence)
 {
 	if (h->in_writing) {
-		bool wrote = h->wrote > h->inode->writeback.published;
+		bool wrote = !writeback_is_published(h->inode, h->wrote);
 		FIELD(c, wrote);
 		/* The next daemon counts writebacks from 0. */
 		if (c->decodes)
@@ -59,16 +61,21 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 	FIELD(c, h->kept.lost);
 	FIELD(c, h->uncached);
 	FIELD(c, h->lock_number);
-	if (!h->lock_number)
-		return;
-	FIELD(c, h->claim_lease);
-	FIELD(c, *has_fence);
-	FIELD(c, lock->lease);
-	FIELD(c, lock->owner);
-	FIELD(c, lock->kind);
-	FIELD(c, lock->exclusive);
-	FIELD(c, lock->uid);
-	fields_check(c, lock->lease || !*has_fence);
+	if (h->lock_number) {
+		FIELD(c, h->claim_lease);
+		FIELD(c, *has_fence);
+		FIELD(c, lock->lease);
+		FIELD(c, lock->owner);
+		FIELD(c, lock->kind);
+		FIELD(c, lock->exclusive);
+		FIELD(c, lock->uid);
+		fields_check(c, lock->lease || !*has_fence);
+	}
+	/* A record of 0.4.0 ends here. Its handle fills the file if it may have created it. */
+	if (!c->decodes || reader_left(&c->in))
+		FIELD(c, h->fills);
+	else
+		h->fills |= h->kept.flags & O_CREAT && !h->appends;
 }
 
 static void position_fields(struct fields *c, struct stream_position *p)
@@ -176,7 +183,7 @@ static void handle_record(struct fs *fs, struct handle *h, uint64_t opened_by)
 	pthread_mutex_unlock(guard);
 }
 
-void kept_writer_failed(struct fs *fs, struct handle *h)
+void kept_handle_changed(struct fs *fs, struct handle *h)
 {
 	/* A handle has no record before the reply to its open, and needs none after its RELEASE. */
 	if (h->kept.opened_by && h->writes)
@@ -213,6 +220,17 @@ static void stream_note_position(struct fs *fs, struct handle *h)
 	pthread_mutex_unlock(&fs->keep->streams_lock);
 }
 
+/* Some calls change what goes with a file's pending bytes, such as their mode or their lock. */
+static void changes_record(struct fs *fs, struct inode *n)
+{
+	if (!n || n->kind != INODE_FILE)
+		return;
+	pthread_mutex_lock(&n->file.lock);
+	if (n->journal)
+		kept_file_written(fs, n);
+	pthread_mutex_unlock(&n->file.lock);
+}
+
 void kept_replying(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -240,6 +258,9 @@ void kept_replying(struct request *rq, int error)
 		directory_record(fs, rq->directory, opens ? in->unique : 0);
 	else if (opens || rq->ask || in->opcode == FUSE_POLL)
 		handle_record(fs, h, opens ? in->unique : 0);
+	if (in->opcode == FUSE_SETATTR || in->opcode == FUSE_SETXATTR || in->opcode == FUSE_OPEN ||
+	    rq->ask)
+		changes_record(fs, rq->inode);
 }
 
 void kept_stream_read(struct request *rq, struct stream_position before,
@@ -307,17 +328,8 @@ static struct handle *file_reopen(struct fs *fs, struct inode *n, const struct o
 		lock_lease_use(fs->lock_lease, 1);
 	if (has_fence && !c->in.failed)
 		fence_restore(fs, h, &lock);
-	bool refused = fs->keep->memory->refused[h->id % HANDOVER_IDS] == h->id;
-	if (h->writes && (refused || n->recorded & RECORDED_LOST)) {
-		h->kept.lost = h->fenced = true;
-		h->refused = -EIO;
-		n->recorded |= n->file.version ? RECORDED_STALE : 0;
-	}
 	/* A lock on a new file that is lost would exclude nobody. */
 	h->kept.lost |= n->recorded & RECORDED_LOST && !n->file.version && !n->file.st.st_size;
-	/* The idle timer must not publish what such a writer has left. */
-	n->writeback.failed |= h->kept.lost && handle_has_changes(h);
-	fs->keep->has_lost |= h->kept.lost;
 	return h;
 }
 
@@ -344,6 +356,9 @@ static void stream_reopen(struct fs *fs, struct handle *h, struct fields *c)
 	    !fs->keep->state->stopped && at.taken == 0 &&
 	    (h->kept.poll_id || has_waiting_read(fs, h->id)))
 		at = (struct stream_position){.from.main = oldest};
+	/* A mirror that has crashed can lack the last revisions, which changed only other paths. */
+	if (at.from.main > mvcc_revision(fs->mvcc) + 1)
+		at = (struct stream_position){.from.main = mvcc_revision(fs->mvcc) + 1};
 	h->close_stream = stream_close;
 	fields_check(c, stream_open(fs->streams, reader, (struct span){virt->key, virt->key_size},
 				    virt->below, at, true, &h->stream) == 0);
@@ -385,8 +400,10 @@ static bool directory_restore(struct fs *fs, struct inode *n, const struct openi
 
 	/* A list of versions is read again by its next READDIR, which checks the caller's
 	 * rights. */
-	if (reader_left(&c->in) && n->kind != INODE_VERSIONS && directory_fill(fs, d) == 0)
+	if (reader_left(&c->in) && n->kind != INODE_VERSIONS && directory_fill(fs, d) == 0) {
 		listing_fields(c, d->listing);
+		d->listing->rev = MIN(d->listing->rev, mvcc_revision(fs->mvcc));
+	}
 	d->uid = o->uid;
 	if (o->uid)
 		budget_count(&fs->open_budget, &d->part, o->uid, DIRECTORY_COST);
@@ -412,6 +429,21 @@ static bool slot_restore(struct fs *fs, uint32_t index)
 		return false;
 	node_ids_reserve(&fs->handle_ids, o.id);
 	return is_dir ? directory_restore(fs, n, &o, &c) : handle_restore(fs, n, &o, &c);
+}
+
+void kept_handles_refuse(struct fs *fs)
+{
+	for (struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
+		if (!h->writes || h->refused ||
+		    fs->keep->memory->refused[h->id % HANDOVER_IDS] != h->id)
+			continue;
+		pthread_mutex_lock(&h->inode->file.lock);
+		writeback_refuse(fs, h, -EIO, LOSS_KEEPER);
+		/* A later write would lie behind a hole, unless it is an append. */
+		h->kept.lost = h->fenced = !h->appends;
+		h->inode->recorded |= h->inode->file.version ? RECORDED_STALE : 0;
+		pthread_mutex_unlock(&h->inode->file.lock);
+	}
 }
 
 int kept_handles_restore(struct fs *fs)

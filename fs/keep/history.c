@@ -94,7 +94,7 @@ void fs_check_kept_mount(struct store *s)
 		return;
 	struct handover *memory = handover_map(held.memory_fd);
 	const struct kept_state *state = memory ? (const void *)memory->state : NULL;
-	if (state && state->version == KEPT_VERSION && kept_history_went_back(s, state))
+	if (state && kept_is_readable(state) && kept_history_went_back(s, state))
 		datadir_forget_mount(data);
 	handover_unmap(memory);
 	keeper_message_close(&held);
@@ -104,6 +104,9 @@ bool kept_history_is_reached(const struct fs *fs)
 {
 	const struct kept_state *state = fs->keep->state;
 
+	/* A mirror that has passed the second check lacks only revisions of other paths. */
+	if (store_mirror(fs->store) && state->shown_index)
+		return true;
 	return mvcc_revision(fs->mvcc) >= state->shown &&
 	       (store_mirror(fs->store) || mvcc_last_time(fs->mvcc) >= state->shown_ns);
 }

@@ -9,6 +9,7 @@
 #include "fs/cache/permission.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
+#include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -100,6 +101,7 @@ void kept_inode_observer(struct inodes *t, struct inode *n)
 	if (!n->lookups && !n->refs) {
 		kept_delete(fs, KEPT_INODE, n->id);
 		kept_delete(fs, KEPT_FILE, n->id);
+		kept_file_forget(fs, n);
 		return;
 	}
 	/* No time in a record may lie in the future once the gap is added. */
@@ -151,7 +153,7 @@ void kept_inodes_record(struct fs *fs, bool final)
 		if (!has_file(n))
 			continue;
 		pthread_mutex_lock(&n->file.lock);
-		final ? kept_file_hand_over(fs, n) : kept_file_changed(fs, n);
+		final ? kept_file_hand_over(fs, n) : kept_file_record(fs, n);
 		pthread_mutex_unlock(&n->file.lock);
 	}
 }
@@ -245,21 +247,28 @@ int kept_inodes_restore(struct fs *fs)
 	return valid ? 0 : -EBADMSG;
 }
 
-void kept_inodes_release(struct fs *fs)
+void kept_inodes_resume(struct fs *fs)
 {
 	uint32_t index = 0;
 
 	for (struct inode *n; (n = inode_next(&fs->inodes, &index)); inode_put(&fs->inodes, n)) {
-		if (n->kind == INODE_FILE) {
-			pthread_mutex_lock(&n->file.lock);
-			bool failed = n->writeback.failed;
-			if (file_pending(&n->file))
-				writeback_mark_dirty(fs, n);
-			n->writeback.failed = failed;
-			pthread_mutex_unlock(&n->file.lock);
-		}
-		inode_put(&fs->inodes, n);
+		if (n->kind != INODE_FILE)
+			continue;
+		pthread_mutex_lock(&n->file.lock);
+		if (n->recorded & RECORDED_LOST)
+			writeback_drop_at_restart(fs, n);
+		else
+			writeback_resume(fs, n, n->recorded & RECORDED_FAILED);
+		pthread_mutex_unlock(&n->file.lock);
 	}
+}
+
+void kept_inodes_release(struct fs *fs)
+{
+	uint32_t index = 0;
+
+	for (struct inode *n; (n = inode_next(&fs->inodes, &index)); inode_put(&fs->inodes, n))
+		inode_put(&fs->inodes, n);
 }
 
 /* Queues the expiry of a directory's old name again, if the earlier daemon has not finished it
@@ -283,7 +292,9 @@ static void revalidate_file(struct fs *fs, struct inode *n)
 	pthread_mutex_lock(&n->file.lock);
 	bool behind = n->file.version && (mvcc_locate_inode(fs->mvcc, n->ino, &newest) != 0 ||
 					  newest.main != n->file.version);
-	bool closed = !n->open.writers && file_pending(&n->file) && !n->writeback.failed;
+	/* An open that has truncated the file runs again, and its writer is still to come. */
+	bool closed = !n->open.writers && file_pending(&n->file) && !writeback_has_failed(n) &&
+		      !kept_is_being_opened(fs, n);
 	/* A new file that was lost no longer needs its name. */
 	uint64_t unneeded = n->file.unlinked ? n->creation.reservation : 0;
 	if (unneeded)

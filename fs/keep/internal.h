@@ -6,16 +6,35 @@
 #include "fs/fuse/request.h"
 #include "fs/keep/fields.h"
 #include "fs/keep/handover.h"
+#include "fs/keep/shared_log.h"
 #include "fs/keep/shared_table.h"
 #include "fs/keep/keep.h"
 #include "fs/keep/keeper.h"
 
 /* Raise this number with any change to struct kept_state, to a record, or to the reply to INIT. The
  * exception is a new field at the end of that struct, where an older daemon leaves 0. */
-#define KEPT_VERSION UINT64_C(0x6b65707400000001)
+#define KEPT_VERSION UINT64_C(0x6b65707400000002)
+/* Release 0.4.0 has this version. Its records lack the last fields of today's, and it has no
+ * journals. */
+#define KEPT_VERSION_BEFORE UINT64_C(0x6b65707400000001)
+/* No offset in a file comes near this value. */
+#define KEPT_OFFSET_MAX (UINT64_C(1) << 48)
+/* The kernel accepts only error numbers below this one. */
+#define KEPT_ERRNO_END 512
 #define KEPT_REPEATERS 16u
 /* The table begins at this offset in handover.state, which suits all sizes of pages. */
 #define KEPT_RECORDS_ALIGN (UINT64_C(1) << 20)
+/* Each half of the table has 16 GiB, of which the table uses this much. The read buffers and the
+ * blocks of the journals follow in the first half. */
+#define KEPT_RECORDS_BYTES (UINT64_C(5) << 30)
+#define KEPT_BUFFERS_MAX 1024u
+#define KEPT_BLOCKS_BYTES (UINT64_C(9) << 30)
+
+/* A thread reads the end of a large request into its buffer. The beginning is in a slot. */
+struct read_buffer {
+	_Atomic uint32_t slot; /* The index of that slot plus 1, or 0. */
+	_Alignas(uint64_t) char bytes[MAX_WRITE + SHARED_BLOCK_BYTES - 8];
+};
 
 /* This struct is at the start of handover.state. */
 struct kept_state {
@@ -37,9 +56,12 @@ struct kept_state {
 	/* The random id of the mount, which DATA has too, or 0. While a daemon replaces it, DATA
 	 * can have the next one. */
 	_Atomic uint64_t id, next_id;
+	_Atomic uint32_t buffers_count; /* The number of read buffers that were ever used. */
+	_Atomic uint32_t blocks_count;  /* The same for the blocks of the journals. */
+	atomic_uint undecided;          /* The number of journals that have a checkpoint. */
 };
 
-/* The kinds of records. The index is the low half of an id, or a slot of fs->rewalks. */
+/* The kinds of records. The index is the low half of an id, or a slot of a table. */
 enum kept_kind {
 	KEPT_MOUNT,
 	KEPT_INODE,
@@ -47,7 +69,8 @@ enum kept_kind {
 	KEPT_HANDLE,
 	KEPT_DIRECTORY,
 	KEPT_REWALK,
-	KEPT_WALK
+	KEPT_WALK,
+	KEPT_MARK
 };
 
 /* The flags of inode.recorded. */
@@ -55,8 +78,13 @@ enum {
 	RECORDED_FILE = 1,  /* The file has a record. */
 	RECORDED_DIRTY = 2, /* That record says that the file has changes. */
 	RECORDED_STALE = 4, /* The kernel may have pages that differ from the file. */
-	RECORDED_FINAL = 8, /* The record has the changes themselves, and must stay. */
-	RECORDED_LOST = 16  /* The changes were lost with an earlier daemon. */
+	/* The next daemon has the file's changes, so record and journal must stay. In a record of
+	 * 0.4.0, the changes follow. */
+	RECORDED_FINAL = 8,
+	/* The other flags say what has become of a restored file's changes. */
+	RECORDED_LOST = 16,     /* They can't be published. */
+	RECORDED_FAILED = 32,   /* A writer has got an error for them. */
+	RECORDED_ABANDONED = 64 /* They were in WRITEBACK_ABANDONED. */
 };
 
 struct keep {
@@ -64,8 +92,11 @@ struct keep {
 	struct handover *memory;
 	struct kept_state *state;
 	struct shared_table records;
-	struct writer init;    /* The kernel's INIT request. */
-	struct writer options; /* The options in which two daemons must agree, as text. */
+	struct shared_blocks blocks;
+	struct read_buffer *buffers;
+	atomic_uint buffers_taken; /* The number of those that threads of this daemon have. */
+	struct writer init;        /* The kernel's INIT request. */
+	struct writer options;     /* The options in which two daemons must agree, as text. */
 	bool inherits;
 	bool had_stat_cached; /* True if the earlier daemon ran with stat=cached. */
 	bool owns;            /* True while the keeper holds the mount for this daemon. */
@@ -74,7 +105,6 @@ struct keep {
 	bool settled;
 	int64_t gap_ns;     /* The time that the mount was without a daemon. */
 	int64_t resumed_ns; /* The monotonic time at which that gap has ended. */
-	bool has_lost;      /* True if any handle was restored with kept.lost. */
 	unsigned repeater;  /* This daemon's index in state->repeaters. */
 	/* The slots of the requests that the earlier daemon has not answered, oldest first. */
 	struct request_slot **left;
@@ -90,6 +120,8 @@ struct keep {
 
 /* Does shared_table_open for the records in `memory`. */
 int kept_records_open(struct handover *memory, struct shared_table *out);
+/* Returns whether this daemon can read the state. */
+bool kept_is_readable(const struct kept_state *state);
 /* Notes how far the daemon has come. Call it before each reply and record. */
 void kept_progress(struct fs *fs);
 /* Stores the record that `c` has encoded, and frees `c`. */
@@ -125,20 +157,31 @@ void kept_looked_up(struct fs *fs, struct inode *n);
 /* Restores all inodes, each with a reference that kept_inodes_release drops. */
 int kept_inodes_restore(struct fs *fs);
 void kept_inodes_release(struct fs *fs);
-/* Records all inodes again. With `final`, the records get the unpublished changes too. */
+/* Lets the restored changes of all files go on, or drops them. The handles must be restored. */
+void kept_inodes_resume(struct fs *fs);
+/* Records all inodes again. With `final`, no later change is recorded. */
 void kept_inodes_record(struct fs *fs, bool final);
 /* Returns the inode with this node id, or NULL. */
 struct inode *kept_inode_find(struct fs *fs, uint64_t id);
 
 void kept_permissions_fields(struct fields *c, struct permissions *p);
+void kept_attr_fields(struct fields *c, struct attr_change *a);
+/* Encodes or decodes all that belongs to a file's unpublished changes, except for the bytes. */
+void kept_changes_fields(struct fields *c, struct inode *n);
+void kept_file_edited(void *fs, struct file *f, const struct file_edit *edit);
 void kept_file_written(struct fs *fs, struct inode *n);
 void kept_file_changed(struct fs *fs, struct inode *n);
-/* Records the file with its changes, which this daemon then never writes back. */
+void kept_file_sent(struct fs *fs, struct inode *n, const struct command *c);
+void kept_file_settled(struct fs *fs, struct inode *n, enum kept_outcome outcome);
+void kept_file_dropped(struct fs *fs, struct inode *n);
+/* Records a restored file, with a new journal. */
+void kept_file_record(struct fs *fs, struct inode *n);
+/* Records the file for the last time. This daemon then never writes its changes back. */
 void kept_file_hand_over(struct fs *fs, struct inode *n);
+/* Frees the journal of an inode that is about to be freed. */
+void kept_file_forget(struct fs *fs, struct inode *n);
 /* Decodes the record `c` into the file of `n`, and checks its version against the store. */
 int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c);
-/* Drops the file's changes, and makes its writers fail. */
-void kept_file_lose(struct inode *n);
 /* Makes a file whose version is gone ready for handle_open. */
 void kept_file_replace_version(struct fs *fs, struct inode *n);
 
@@ -149,14 +192,21 @@ void kept_rewalks_follow(const struct request *rq);
 void kept_rewalks_record(struct fs *fs);
 void kept_rewalks_restore(struct fs *fs);
 
-/* --- handles.c and locks.c --- */
+/* --- handles.c, locks.c and marks.c --- */
+
+void kept_mark_changed(struct fs *fs, uint32_t slot, const struct loss_mark *mark);
+int kept_marks_restore(struct fs *fs);
+/* Records all marks again. */
+void kept_marks_record(struct fs *fs);
 
 void kept_replying(struct request *rq, int error);
-void kept_writer_failed(struct fs *fs, struct handle *h);
+void kept_handle_changed(struct fs *fs, struct handle *h);
 void kept_closed(struct fs *fs, uint64_t id);
 void kept_stream_read(struct request *rq, struct stream_position before,
 		      struct stream_position after);
 int kept_handles_restore(struct fs *fs);
+/* Fails the writers whose calls the keeper has refused. */
+void kept_handles_refuse(struct fs *fs);
 /* Records all open files and directories again. */
 void kept_handles_record(struct fs *fs);
 /* Adopts the lock lease if it has lasted, and ends the waits and locks that no handle knows of. */
@@ -166,10 +216,23 @@ void kept_locks_restore(struct fs *fs);
 
 void kept_request_begun(struct request *rq);
 void kept_request_ended(struct request *rq);
+void kept_reserving(struct request *rq, uint64_t id);
+bool kept_write_is_done(void);
+/* Returns the id of the WRITE that this thread is processing, or 0. */
+uint64_t kept_write_in_progress(void);
+/* Notes in its slot that this WRITE is in a journal. `unique` is the id of the request that this
+ * thread is processing, or of one that the earlier daemon has left. */
+void kept_write_is_journaled(struct fs *fs, uint64_t unique);
+/* Gives the read buffers of the first `count` threads their pages. */
+void kept_buffers_prepare(struct fs *fs, uint32_t count);
 /* Finds the requests that the earlier daemon has not answered. */
 int kept_requests_find(struct fs *fs);
 /* Returns whether the request with this id is one of those. */
 bool kept_is_unanswered(const struct fs *fs, uint64_t unique);
+/* Returns whether one of those is an OPEN of the inode. */
+bool kept_is_being_opened(const struct fs *fs, const struct inode *n);
+/* Takes back what the earlier daemon has done for those that create a file. */
+void kept_creates_undo(struct fs *fs);
 /* Answers those of them that must not run again. Call it before the caches are corrected. */
 void kept_requests_settle(struct fs *fs);
 /* Leaves the request that this thread has just received to the next daemon. */
@@ -177,5 +240,7 @@ void kept_request_postpone(void);
 /* Answers a request that the earlier daemon had begun, if its change has taken effect, and returns
  * true then. It turns such a SETATTR into a GETATTR instead. */
 bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot);
+/* Returns whether this node has made the revision. Unless `uid` is NULL, it must match too. */
+bool kept_is_own_revision(struct fs *fs, uint64_t revision, const uint32_t *uid);
 
 #endif

@@ -22,6 +22,11 @@
 
 /* --- Records --- */
 
+bool kept_is_readable(const struct kept_state *state)
+{
+	return state->version == KEPT_VERSION || state->version == KEPT_VERSION_BEFORE;
+}
+
 void kept_progress(struct fs *fs)
 {
 	struct kept_state *state = fs->keep->state;
@@ -108,7 +113,13 @@ static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 					.looked_up = kept_looked_up,
 					.file_written = kept_file_written,
 					.file_changed = kept_file_changed,
-					.writer_failed = kept_writer_failed,
+					.file_sent = kept_file_sent,
+					.file_settled = kept_file_settled,
+					.file_dropped = kept_file_dropped,
+					.handle_changed = kept_handle_changed,
+					.mark_changed = kept_mark_changed,
+					.reserving = kept_reserving,
+					.write_is_done = kept_write_is_done,
 					.closed = kept_closed,
 					.stream_read = kept_stream_read,
 					.lease_chosen = note_lease,
@@ -171,21 +182,23 @@ static bool shut_out_earlier_boots(struct fs *fs)
 	return kept_submit(fs, &COMMAND_NOTHING, 1) == -ENOENT && await_barrier(fs) == 0;
 }
 
-/* Waits until the store has all that the mount has shown. Returns -ESTALE if it never will. A
- * serial mount could serve without the cluster, so it waits only for keep_mount=. */
+/* Waits until the store has all that the mount has shown, and tells what has become of the last
+ * daemon's writebacks. Returns -ESTALE if the mount has shown more than there will be. A mount that
+ * could serve without the cluster waits only for keep_mount=. */
 static int await_store(struct fs *fs)
 {
 	struct keep *k = fs->keep;
 	int64_t end_ns = clock_mono_ns() + MAX(fs->config.keep_ns, fs->settings->timeout_ns);
 	bool member = !store_mirror(fs->store);
+	bool serves_alone = !fs->config.linearizable || fs->settings->degraded_serial;
 
 	for (;;) {
 		bool quiet = k->state->stopped && kept_history_is_reached(fs);
 		k->settled = !member || quiet || shut_out_earlier_boots(fs);
-		if (kept_history_is_reached(fs))
+		bool ends = (member && k->settled) || (serves_alone && clock_mono_ns() > end_ns);
+		if (kept_history_is_reached(fs) && (ends || !k->state->undecided))
 			return kept_history_is_same(fs) ? 0 : -ESTALE;
-		if ((member && k->settled) ||
-		    (!fs->config.linearizable && clock_mono_ns() > end_ns))
+		if (ends)
 			return -ESTALE;
 		if (fs->config.cancelled(fs->config.ready_ctx) ||
 		    poll(&(struct pollfd){.fd = k->mount.fuse_fd}, 1, 0) != 0)
@@ -195,14 +208,21 @@ static int await_store(struct fs *fs)
 
 /* --- Opening --- */
 
+/* The offset of the table in the memory. */
+#define RECORDS_START                                                                              \
+	roundup(offsetof(struct handover, state) + sizeof(struct kept_state), KEPT_RECORDS_ALIGN)
+#define HALF_BYTES (HANDOVER_STATE_BYTES / 2 - KEPT_RECORDS_ALIGN)
+#define BUFFERS_START (RECORDS_START + KEPT_RECORDS_BYTES)
+#define BLOCKS_START (BUFFERS_START + KEPT_BUFFERS_MAX * sizeof(struct read_buffer))
+_Static_assert(BLOCKS_START + KEPT_BLOCKS_BYTES <= RECORDS_START + HALF_BYTES, "all fits one half");
+_Static_assert(BLOCKS_START % SHARED_BLOCK_BYTES == 0, "blocks begin with a page");
+
 int kept_records_open(struct handover *memory, struct shared_table *out)
 {
 	struct kept_state *state = (void *)memory->state;
-	size_t start =
-		roundup(offsetof(struct handover, state) + sizeof(*state), KEPT_RECORDS_ALIGN);
 
-	return shared_table_open(out, &state->records_head, (char *)memory + start,
-				 HANDOVER_STATE_BYTES / 2 - KEPT_RECORDS_ALIGN);
+	return shared_table_open(out, &state->records_head, (char *)memory + RECORDS_START,
+				 HALF_BYTES, KEPT_RECORDS_BYTES);
 }
 
 static int memory_open(struct keep *k)
@@ -211,6 +231,13 @@ static int memory_open(struct keep *k)
 	if (!k->memory)
 		return -ENOMEM;
 	k->state = (void *)k->memory->state;
+	k->buffers = (void *)((char *)k->memory + BUFFERS_START);
+	k->blocks = (struct shared_blocks){.memory = (char *)k->memory + BLOCKS_START,
+					   .fd = k->mount.memory_fd,
+					   .offset = BLOCKS_START,
+					   .count_max = KEPT_BLOCKS_BYTES / SHARED_BLOCK_BYTES,
+					   .count = &k->state->blocks_count,
+					   .lock = PTHREAD_MUTEX_INITIALIZER};
 	return kept_records_open(k->memory, &k->records);
 }
 
@@ -218,6 +245,7 @@ static void memory_close(struct keep *k)
 {
 	keeper_message_close(&k->mount);
 	shared_table_close(&k->records);
+	shared_blocks_close(&k->blocks);
 	handover_unmap(k->memory);
 	k->memory = NULL;
 	writer_free(&k->init);
@@ -236,7 +264,7 @@ static const char *obstacle_of(struct fs *fs)
 	if (!mountpoint_device(fs->config.mountpoint, &device) || device != k->mount.device)
 		return "it is not at the mount point";
 	int error = memory_open(k);
-	if (!k->memory || k->state->version != KEPT_VERSION)
+	if (!k->memory || !kept_is_readable(k->state))
 		return "this version of tallyfs can't read what the last daemon has left";
 	if (!error && kept_get(fs, KEPT_MOUNT, 0, &c))
 		mount_fields(&c, k, &options);
@@ -350,6 +378,9 @@ static void begin_recording(struct fs *fs)
 	kept_history_begin(fs);
 	fs->keep_hooks = &hooks;
 	fs->inodes.observer = kept_inode_observer;
+	fs->inodes.edits = (struct file_observer){kept_file_edited, fs};
+	/* One buffer is for the main thread, which reads requests during a stop. */
+	kept_buffers_prepare(fs, fs->config.max_threads + 1);
 }
 
 static void record_mount(struct fs *fs)
@@ -377,21 +408,28 @@ static int take_over(struct fs *fs)
 	       subprocess_exists(k->state->repeaters[k->repeater]))
 		k->repeater++;
 	if (kept_requests_find(fs) != 0 || kept_inodes_restore(fs) != 0 ||
-	    kept_handles_restore(fs) != 0)
+	    kept_handles_restore(fs) != 0 || kept_marks_restore(fs) != 0)
 		return -EBADMSG;
+	shared_blocks_sweep(&k->blocks);
 	kept_rewalks_restore(fs);
 	kept_locks_restore(fs);
+	kept_creates_undo(fs);
+	kept_inodes_resume(fs);
+	kept_handles_refuse(fs);
 	k->state->stopped = 0;
 	k->state->alive_ns = clock_mono_ns();
 	begin_recording(fs);
 	record_mount(fs);
 	/* A writer must be recorded as failed before its file is recorded as clean. */
+	kept_marks_record(fs);
 	kept_handles_record(fs);
 	kept_inodes_record(fs, false);
+	k->state->undecided = 0;
 	kept_inodes_release(fs);
 	log_info("took over the mount on %s, with %zu inodes and %zu requests",
 		 fs->config.mountpoint, fs->inodes.count, k->left_count);
 	kept_requests_settle(fs);
+	k->state->version = KEPT_VERSION;
 	return 0;
 }
 

@@ -2,21 +2,32 @@
  * earlier daemon has left there.
  *
  * A slot is freed some time after its reply. So the next daemon asks the kernel which of the
- * requests still wait. */
+ * requests still wait.
+ *
+ * A slot holds only the beginning of a large request. The rest goes into the thread's read buffer,
+ * which names that slot. A worker puts the bytes of a WRITE into a journal before it reads again.
+ * So the next daemon finds them in one of the two places. */
 #include "fs/keep/internal.h"
 
 #include "base/alloc.h"
+#include "base/assertion.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/subprocess.h"
 #include "fs/ops/directory.h"
+#include "fs/sync/writeback.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/uio.h>
 
 #define SLOT_ROOM (HANDOVER_SLOT_BYTES - offsetof(struct request_slot, in))
 #define BUFFER_BYTES (MAX_WRITE + HANDOVER_SLOT_BYTES)
+/* This bit in the flags of a WRITE says that a journal has its bytes. The kernel leaves it 0. */
+#define WRITE_IS_DONE (1u << 31)
+/* At most this many read buffers get their pages before a thread needs them. */
+#define BUFFERS_PREPARED_MAX 16u
 /* The id of a request's INTERRUPT is the request's id with this bit. */
 #define INTERRUPT_BIT 1
 /* The kernel never gives this id to a request, and ignores the reply. */
@@ -24,6 +35,43 @@
 
 /* The slot into which this thread reads, and the slot of the request that it is processing. */
 static _Thread_local struct request_slot *reading, *processing;
+static _Thread_local struct read_buffer *buffer;
+
+static struct fuse_write_in *write_of(struct request_slot *slot)
+{
+	return slot && slot->in.opcode == FUSE_WRITE ? (void *)slot->body : NULL;
+}
+
+/* Returns the last bytes of a CREATE's slot, which hold the id of its reservation, or 0. */
+static uint64_t *reservation_of(struct request_slot *slot)
+{
+	return (uint64_t *)(slot + 1) - 1;
+}
+
+/* A page fault in read(2) would fail the request if the daemon is being killed. */
+static void buffer_populate(struct read_buffer *b)
+{
+	for (size_t at = 0; at < BUFFER_BYTES + 4096; at += 4096)
+		((volatile char *)b->bytes)[at] = b->bytes[at];
+}
+
+void kept_buffers_prepare(struct fs *fs, uint32_t count)
+{
+	for (uint32_t i = 0; i < MIN(count, BUFFERS_PREPARED_MAX); i++)
+		buffer_populate(&fs->keep->buffers[i]);
+}
+
+static struct read_buffer *buffer_take(struct keep *k)
+{
+	uint32_t index = k->buffers_taken++;
+
+	ASSERT(index < KEPT_BUFFERS_MAX);
+	pthread_mutex_lock(&k->slots_lock);
+	k->state->buffers_count = MAX(k->state->buffers_count, index + 1);
+	pthread_mutex_unlock(&k->slots_lock);
+	buffer_populate(&k->buffers[index]);
+	return &k->buffers[index];
+}
 
 static struct request_slot *slot_take(struct keep *k)
 {
@@ -74,19 +122,42 @@ void kept_request_ended(struct request *rq)
 		slot_free(rq->fs->keep, rq->slot);
 }
 
+void kept_reserving(struct request *rq, uint64_t id)
+{
+	*reservation_of(rq->slot) = id;
+}
+
+bool kept_write_is_done(void)
+{
+	return write_of(processing) && write_of(processing)->write_flags & WRITE_IS_DONE;
+}
+
+uint64_t kept_write_in_progress(void)
+{
+	return write_of(processing) ? processing->in.unique : 0;
+}
+
 void kept_request_postpone(void)
 {
+	buffer->slot = 0;
 	reading = NULL;
 }
 
+/* request->mem gets only the part of the request that fits into a slot. */
 int keep_receive(struct fs *fs, struct fuse_buf *request)
 {
+	struct keep *k = fs->keep;
+
 	if (!request->mem)
-		request->mem = xmalloc(BUFFER_BYTES);
+		request->mem = xmalloc(SLOT_ROOM);
+	if (!buffer)
+		buffer = buffer_take(k);
 	if (!reading)
-		reading = slot_take(fs->keep);
+		reading = slot_take(k);
+	atomic_store_explicit(&buffer->slot, (uint32_t)(reading - k->memory->slots) + 1,
+			      memory_order_release);
 	const struct iovec parts[] = {{&reading->in, SLOT_ROOM},
-				      {(char *)request->mem + SLOT_ROOM, BUFFER_BYTES - SLOT_ROOM}};
+				      {buffer->bytes + SLOT_ROOM, BUFFER_BYTES - SLOT_ROOM}};
 	ssize_t size = readv(fuse_session_fd(fs->session), parts, 2);
 	/* ENODEV means an unmount, and ENOENT a request that was interrupted. */
 	if (size < 0)
@@ -115,14 +186,10 @@ static bool is_old_repeater(struct keep *k, pid_t pid)
 static int refusal_of(struct fs *fs, const struct fuse_in_header *in)
 {
 	pid_t pid = (pid_t)in->pid;
+	bool is_old =
+		fs->config.inotify && pid && pid != fs->repeater && is_old_repeater(fs->keep, pid);
 
-	if (fs->config.inotify && pid && pid != fs->repeater && is_old_repeater(fs->keep, pid))
-		return -ECANCELED;
-	if (!fs->keep->has_lost || (in->opcode != FUSE_READ && in->opcode != FUSE_WRITE))
-		return 0;
-	const struct handle *h =
-		handle_of(fs, &(struct fuse_file_info){.fh = handover_handle_of(in)});
-	return h->kept.lost ? -EIO : 0;
+	return is_old ? -ECANCELED : 0;
 }
 
 /* Runs the handler of a request. Returns true if no struct request needs the slot any more. */
@@ -137,6 +204,8 @@ static bool slot_process(struct fs *fs, struct request_slot *slot, const struct 
 		handover_reply(fuse_session_fd(fs->session), slot->in.unique, error);
 		return true;
 	}
+	if (slot->in.opcode == FUSE_CREATE)
+		*reservation_of(slot) = 0;
 	if (!slot->revision)
 		atomic_store_explicit(&slot->revision, MAX(mvcc_revision(fs->mvcc), 1),
 				      memory_order_release);
@@ -144,12 +213,19 @@ static bool slot_process(struct fs *fs, struct request_slot *slot, const struct 
 	processing = slot;
 	fuse_session_process_buf(fs->session, request);
 	processing = NULL;
+	/* Another thread can take the slot as soon as its last reference is gone. */
+	if (buffer)
+		atomic_store_explicit(&buffer->slot, 0, memory_order_release);
 	return --slot->refs == 0;
 }
 
 void keep_process(struct fs *fs, const struct fuse_buf *request)
 {
-	if (slot_process(fs, reading, request))
+	struct fuse_buf whole = *request;
+
+	if (request->size > SLOT_ROOM)
+		whole.mem = memcpy(buffer->bytes, request->mem, SLOT_ROOM);
+	if (slot_process(fs, reading, &whole))
 		slot_clear(reading);
 	else
 		reading = NULL;
@@ -184,29 +260,78 @@ int kept_requests_find(struct fs *fs)
 	k->left = xcalloc(count + 1, sizeof(*k->left));
 	for (uint32_t i = 0; i < count; i++) {
 		struct request_slot *slot = &k->memory->slots[i];
-		uint64_t handle = handover_handle_of(&slot->in);
 		if (!slot->refused && !slot_waits(fs, slot)) {
 			memset(slot->body, 0, sizeof(slot->body));
 			slot_free(k, slot);
 			continue;
 		}
 		k->left[k->left_count++] = slot;
-		/* The bytes of a WRITE may be cut off, or be published already. */
-		if (slot->in.opcode == FUSE_WRITE)
+		/* Release 0.4.0 has no read buffers, and may have published the bytes already. */
+		uint64_t handle = handover_handle_of(&slot->in);
+		if (write_of(slot) && k->state->version == KEPT_VERSION_BEFORE) {
 			k->memory->refused[handle % HANDOVER_IDS] = handle;
+			handover_reply(fuse_session_fd(fs->session), slot->in.unique, -EIO);
+			slot->refused = 1;
+		}
 	}
 	qsort(k->left, k->left_count, sizeof(*k->left), by_unique);
 	return 0;
 }
 
-bool kept_is_unanswered(const struct fs *fs, uint64_t unique)
+static struct request_slot *find_unanswered(const struct keep *k, uint64_t unique)
 {
 	static struct request_slot wanted;
 	const struct request_slot *key = &wanted;
 
 	wanted.in.unique = unique;
-	return unique &&
-	       bsearch(&key, fs->keep->left, fs->keep->left_count, sizeof(key), by_unique);
+	struct request_slot **found = bsearch(&key, k->left, k->left_count, sizeof(key), by_unique);
+	return unique && found ? *found : NULL;
+}
+
+bool kept_is_unanswered(const struct fs *fs, uint64_t unique)
+{
+	return find_unanswered(fs->keep, unique) != NULL;
+}
+
+bool kept_is_being_opened(const struct fs *fs, const struct inode *n)
+{
+	const struct keep *k = fs->keep;
+
+	for (size_t i = 0; i < k->left_count; i++)
+		if (k->left[i]->in.opcode == FUSE_OPEN && k->left[i]->in.nodeid == n->id)
+			return true;
+	return false;
+}
+
+void kept_write_is_journaled(struct fs *fs, uint64_t unique)
+{
+	if (!unique)
+		return;
+	struct fuse_write_in *write =
+		write_of(processing ? processing : find_unanswered(fs->keep, unique));
+	if (write)
+		write->write_flags |= WRITE_IS_DONE;
+	/* A rewrite of the journal forgets the id, so it must come after this store. */
+	atomic_signal_fence(memory_order_seq_cst);
+}
+
+/* Returns the read buffer with the end of this slot's request, or NULL. */
+static const struct read_buffer *buffer_of(const struct keep *k, const struct request_slot *slot)
+{
+	for (uint32_t i = 0; i < MIN(k->state->buffers_count, KEPT_BUFFERS_MAX); i++)
+		if (k->buffers[i].slot == slot - k->memory->slots + 1)
+			return &k->buffers[i];
+	return NULL;
+}
+
+/* Returns whether all bytes of a WRITE are in its slot, a read buffer or a journal. */
+static bool write_is_whole(const struct keep *k, struct request_slot *slot)
+{
+	const struct fuse_write_in *write = write_of(slot);
+	uint64_t size = sizeof(slot->in) + sizeof(*write) + write->size;
+
+	return size == slot->in.len && size <= BUFFER_BYTES &&
+	       (size <= SLOT_ROOM || write->write_flags & WRITE_IS_DONE || buffer_of(k, slot));
 }
 
 /* Returns whether a request is whole, and names only inodes and handles that were restored. */
@@ -216,14 +341,47 @@ static bool slot_is_usable(struct fs *fs, struct request_slot *slot)
 	uint64_t handle = handover_handle_of(&slot->in);
 	bool has_second = op == FUSE_LINK || op == FUSE_RENAME || op == FUSE_RENAME2;
 
-	if (size < sizeof(slot->in) || size + 2 > SLOT_ROOM || op == FUSE_WRITE)
+	if (op == FUSE_WRITE ? !write_is_whole(fs->keep, slot)
+			     : size < sizeof(slot->in) || size + 2 > SLOT_ROOM)
 		return false;
 	/* Each name ends within the slot. */
-	memset(slot->body + size - sizeof(slot->in), 0, SLOT_ROOM - size);
+	if (op != FUSE_WRITE)
+		memset(slot->body + size - sizeof(slot->in), 0, SLOT_ROOM - size);
 	if (!kept_inode_find(fs, slot->in.nodeid) ||
 	    (has_second && !kept_inode_find(fs, *(const uint64_t *)slot->body)))
 		return false;
 	return !handle || node_ids_search(&fs->handle_ids, handle);
+}
+
+/* The kernel has kept the directory locked, so no other call has seen the new file. */
+static void create_undo(struct fs *fs, struct request_slot *slot)
+{
+	const struct command release = {.type = COMMAND_RESERVE,
+					.reserve.id = *reservation_of(slot)};
+	const char *name = slot->body + sizeof(struct fuse_create_in);
+	struct inode *dir = kept_inode_find(fs, slot->in.nodeid);
+	struct inode *n = dir && strnlen(name, NAME_MAX + 1) <= NAME_MAX
+				  ? inode_created_at(&fs->inodes, dir, name)
+				  : NULL;
+
+	if (n && !n->open.handles) {
+		pthread_mutex_lock(&n->file.lock);
+		writeback_unlink(fs, n);
+		pthread_mutex_unlock(&n->file.lock);
+	}
+	inode_put(&fs->inodes, n);
+	if (release.reserve.id & RESERVE_INHERITED_BIT &&
+	    fs->keep->state->version == KEPT_VERSION && fs->keep->settled)
+		kept_submit(fs, &release, 1);
+}
+
+void kept_creates_undo(struct fs *fs)
+{
+	struct keep *k = fs->keep;
+
+	for (size_t i = 0; i < k->left_count; i++)
+		if (k->left[i]->in.opcode == FUSE_CREATE && k->left[i]->revision)
+			create_undo(fs, k->left[i]);
 }
 
 /* Makes up the RELEASE or RELEASEDIR of a handle, if the keeper has answered the real one. */
@@ -287,13 +445,21 @@ void keep_resume_requests(struct fs *fs)
 
 	resume_handles(fs);
 	for (size_t i = 0; i < k->left_count; i++) {
-		struct request_slot *slot = k->left[i], copy;
-		/* libfuse changes the arguments of some requests. */
-		memcpy(&copy, slot, sizeof(copy));
-		if (slot_process(fs, slot,
-				 &(struct fuse_buf){.mem = &copy.in, .size = copy.in.len}))
+		struct request_slot *slot = k->left[i];
+		const struct read_buffer *rest =
+			slot->in.len > SLOT_ROOM ? buffer_of(k, slot) : NULL;
+		/* libfuse changes the arguments of some requests, so it gets a copy. */
+		struct fuse_buf copy = {.mem = xcalloc(1, SLOT_ROOM + slot->in.len),
+					.size = slot->in.len};
+		if (rest)
+			memcpy(copy.mem, rest->bytes, copy.size);
+		memcpy(copy.mem, (char *)slot + offsetof(struct request_slot, in), SLOT_ROOM);
+		if (slot_process(fs, slot, &copy))
 			slot_free(k, slot);
+		free(copy.mem);
 	}
+	for (uint32_t i = 0; i < MIN(k->state->buffers_count, KEPT_BUFFERS_MAX); i++)
+		k->buffers[i].slot = 0;
 	k->left_count = 0;
 	k->state->attempts = 0;
 }

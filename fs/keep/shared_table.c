@@ -67,18 +67,19 @@ static void table_index(struct shared_table *t, struct table_entry *e)
 }
 
 int shared_table_open(struct shared_table *t, _Atomic uint64_t *head, char *memory,
-		      size_t half_bytes)
+		      size_t half_bytes, size_t used_max)
 {
 	uint64_t word = *head;
 
-	ASSERT(half_bytes < (UINT64_C(1) << END_BITS) - 1);
+	ASSERT(used_max <= half_bytes && half_bytes < (UINT64_C(1) << END_BITS) - 1);
 	*t = (struct shared_table){.head = head,
 				   .memory = memory,
 				   .half_bytes = half_bytes,
+				   .used_max = used_max,
 				   .lock = PTHREAD_MUTEX_INITIALIZER,
 				   .half = word >> END_BITS & 1,
 				   .end = word % (UINT64_C(1) << END_BITS)};
-	if ((word != 0 && word != table_head(t)) || t->end > half_bytes)
+	if ((word != 0 && word != table_head(t)) || t->end > used_max)
 		return -EBADMSG;
 	for (size_t at = 0; at < t->end; at += entry_bytes(table_at(t, at)->size)) {
 		struct table_entry *e = table_at(t, at);
@@ -125,7 +126,7 @@ static void table_compact(struct shared_table *t)
 
 static void table_append(struct shared_table *t, uint32_t kind, uint32_t index, struct span value)
 {
-	if (index >= SHARED_TABLE_INDEXES || entry_bytes(value.size) > t->half_bytes - t->end) {
+	if (index >= SHARED_TABLE_INDEXES || entry_bytes(value.size) > t->used_max - t->end) {
 		*t->head = OVERFLOWED;
 		t->sealed = true;
 		return;

@@ -21,7 +21,8 @@ struct shared_table {
 	_Atomic uint64_t
 		*head; /* This shared word has the current half, its end, and a checksum. */
 	char *memory;
-	size_t half_bytes;
+	size_t half_bytes;    /* The distance between the two halves. */
+	size_t used_max;      /* The table overflows rather than use more of a half. */
 	pthread_mutex_t lock; /* This lock guards the fields below. */
 	bool sealed;
 	unsigned half;
@@ -36,7 +37,7 @@ struct shared_table {
  * is 0. Returns -EBADMSG if it is damaged or has overflowed. shared_table_close is due in both
  * cases. */
 int shared_table_open(struct shared_table *t, _Atomic uint64_t *head, char *memory,
-		      size_t half_bytes);
+		      size_t half_bytes, size_t used_max);
 void shared_table_close(struct shared_table *t);
 /* Replaces a record. An empty value deletes it. */
 void shared_table_put(struct shared_table *t, uint32_t kind, uint32_t index, struct span value);

@@ -88,27 +88,16 @@ static bool may_be_closed(struct stop *s, struct inode *n)
 	return n->held.by && held_save_is_current(n) && !is_known_open(s, n->held.by);
 }
 
-/* Takes back what the cluster has for an open file: it would publish the held save of a node that
- * is gone, and would end the reservation of the name at the node's next start. */
+/* Takes back the held save of an open file. The cluster would publish it once this node is gone. */
 static bool withdraw(struct stop *s, struct inode *n)
 {
-	uint64_t reservation = n->creation.reservation;
+	bool holds = n->held.by;
 
-	if (n->writeback.in_flight)
+	if (writeback_in_flight(n))
 		return true;
-	if (n->held.by) {
+	if (holds)
 		held_save_end(s->fs, n, false);
-		return true;
-	}
-	if (!reservation || reservation & RESERVE_INHERITED_BIT)
-		return false;
-	const struct command c = {
-		.type = COMMAND_RESERVE,
-		.reserve = {.id = reservation, .flags = RESERVE_RENEWS | RESERVE_BEQUEATHS}};
-	n->creation.reservation = n->ino | RESERVE_INHERITED_BIT;
-	kept_file_changed(s->fs, n);
-	request_submit(request_new(s->fs, NULL), &c, request_reply);
-	return true;
+	return holds;
 }
 
 /* Calls `visit` for each dirty file, with its lock. Returns whether any call has returned true. */

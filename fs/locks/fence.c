@@ -4,12 +4,10 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/log.h"
-#include "fs/cache/page_inval.h"
-#include "fs/cache/permission.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_request.h"
-#include "fs/sync/held_save.h"
 #include "fs/sync/writeback.h"
+#include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -193,10 +191,10 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h)
 static bool fence_detach(struct fs *fs, struct inode *n, uint64_t lease)
 {
 	pthread_mutex_lock(&n->file.lock);
-	if (n->writeback.lease == lease && !fence_exists(fs, n->ino) &&
+	if (writeback_lease(n) == lease && !fence_exists(fs, n->ino) &&
 	    lock_lease_valid(fs->lock_lease, lease))
-		n->writeback.lease = 0;
-	bool in_flight = n->writeback.in_flight && n->writeback.sent_lease == lease;
+		writeback_set_lease(n, 0);
+	bool in_flight = writeback_sent_lease(n) == lease;
 	pthread_mutex_unlock(&n->file.lock);
 	return in_flight;
 }
@@ -331,28 +329,6 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 			: error;
 }
 
-void fence_drop_lost_writes(struct fs *fs, struct inode *n)
-{
-	if (!n->writeback.lease || lock_lease_valid(fs->lock_lease, n->writeback.lease))
-		return;
-	n->writeback.lease = 0;
-	if (!file_pending(&n->file))
-		return;
-	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
-		if (h->wrote > n->writeback.published) {
-			h->fenced = true;
-			h->refused = -EIO;
-			KEEP(fs, writer_failed, fs, h);
-		}
-	}
-	if (n->file.attr.mask & SET_PERMISSIONS)
-		permission_forget(fs, n);
-	if (!n->writeback.in_flight)
-		held_save_end(fs, n, false);
-	file_discard(&n->file);
-	page_inval(fs, n);
-}
-
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 {
 	uint64_t lease = h ? h->lock_lease : 0;
@@ -365,11 +341,11 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 	/* If the file's pending writes were made under an earlier file lock that is lost, they are
 	 * dropped before this write. Pending writes under the same lock lease stay: the cluster
 	 * accepts or rejects them together with this write. */
-	if (n->writeback.lease != lease)
-		fence_drop_lost_writes(fs, n);
+	if (writeback_lease(n) != lease)
+		writeback_drop_unlocked(fs, n);
 	if (h && h->fenced)
 		return -EIO;
 	if (lease)
-		n->writeback.lease = lease;
+		writeback_set_lease(n, lease);
 	return 0;
 }

@@ -53,9 +53,6 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h);
  * Returns -EIO if a lost lock forbids this user to change the file. A handle that holds a valid
  * lock passes the fences of other handles. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
-/* Drops the writes to `n` that were made under a lost lock lease, so that no later writeback
- * commits them. The handles that wrote them fail from then on. The caller holds n->file.lock. */
-void fence_drop_lost_writes(struct fs *fs, struct inode *n);
 /* Call this before a user creates, removes or replaces the path `key`. `ino` is the file at that
  * path, or 0. Returns -EIO if a lost lock forbids this user to change the path or the file. If this
  * mount has locked the file, *session becomes the id of the lock's lease, which the command must

@@ -11,6 +11,7 @@
 #include "fs/locks/mapping_claim.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
+#include "fs/sync/writeback_drop.h"
 #include "store/machine/state/lease.h"
 
 #include "base/clock.h"
@@ -123,7 +124,7 @@ static void release_unused_lease(struct fs *fs, struct handle *h, const struct l
 {
 	const struct inode *n = h->inode;
 
-	if (!h->lock_lease || h->lock_asks || n->writeback.in_flight || file_pending(&n->file) ||
+	if (!h->lock_lease || h->lock_asks || writeback_in_flight(n) || file_pending(&n->file) ||
 	    locks_lost(fs, h))
 		return;
 	if (locks_of_handle(lock_table_of(fs), lock) > 0)
@@ -532,8 +533,7 @@ static bool covers_writes(struct request *rq)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool under_lock = rq->ask->found_dirty || n->writeback.lease ||
-			  (n->writeback.in_flight && n->writeback.sent_lease);
+	bool under_lock = rq->ask->found_dirty || writeback_lease(n) || writeback_sent_lease(n);
 	pthread_mutex_unlock(&n->file.lock);
 	return under_lock && rq->ask->publishes;
 }
@@ -562,7 +562,7 @@ static bool is_bare_lock_file(const struct request *rq)
 {
 	const struct inode *n = rq->inode;
 
-	return !n->file.version && !file_has_data(&n->file) && !n->writeback.in_flight &&
+	return !n->file.version && !file_has_data(&n->file) && !writeback_in_flight(n) &&
 	       (!writeback_is_replacing(n) ||
 		(rq->ask->lock.exclusive && rq->handle->uid == n->file.st.st_uid));
 }
@@ -580,7 +580,7 @@ static void lock_after_page_flush(struct request *rq, int error)
 	struct file *f = &rq->inode->file;
 
 	pthread_mutex_lock(&f->lock);
-	fence_drop_lost_writes(rq->fs, rq->inode);
+	writeback_drop_unlocked(rq->fs, rq->inode);
 	bool publishes = !f->version || file_cuts(f);
 	/* A pending ftruncate(2), as programs call before mmap(2), is committed too. It would keep
 	 * the inode from switching to the file's newest version once the lock is granted. */
@@ -680,7 +680,7 @@ static void unlock_after_writeback(struct request *rq, int error)
 
 	pthread_mutex_lock(&rq->inode->file.lock);
 	if (!error && ask->closes)
-		error = rq->inode->writeback.lost;
+		error = writeback_lost(rq->inode);
 	pthread_mutex_unlock(&rq->inode->file.lock);
 	ask->error = error;
 	if (!ask->closes && !error && handle_lost(rq->fs, rq->handle))
@@ -695,7 +695,7 @@ static void unlock_after_writeback(struct request *rq, int error)
 	}
 	ask->lock.lease = lease;
 	ask->lock.ino = rq->inode->ino;
-	if (lock_is_unanswered(error) && rq->inode->writeback.in_flight) {
+	if (lock_is_unanswered(error) && writeback_in_flight(rq->inode)) {
 		unlock_later(rq);
 		request_reply(rq, error);
 		return;

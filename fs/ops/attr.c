@@ -13,6 +13,7 @@
 #include "fs/sync/direct_read.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
+#include "fs/sync/writeback_drop.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/watch_file.h"
 
@@ -246,7 +247,7 @@ static void setattr_submit(struct request *rq, int error)
 	}
 	if (n->kind == INODE_FILE) {
 		pthread_mutex_lock(&n->file.lock);
-		bool waits = n->writeback.in_flight;
+		bool waits = writeback_in_flight(n);
 		if (!waits)
 			setattr_prepare(rq, &a, &c);
 		pthread_mutex_unlock(&n->file.lock);
@@ -271,8 +272,7 @@ static void truncate_reply(struct request *rq, int error)
 
 	if (error) {
 		pthread_mutex_lock(&n->file.lock);
-		if (!n->writeback.needs_retry)
-			writeback_discard(rq->fs, n, NULL);
+		writeback_drop_truncation(rq->fs, n, error);
 		pthread_mutex_unlock(&n->file.lock);
 		request_reply(rq, error);
 		return;
@@ -289,7 +289,7 @@ static bool truncation_joins_save(const struct request *rq)
 	const struct inode *n = rq->inode;
 
 	return handle_others_write(n, NULL) &&
-	       (n->writeback.emptied_ns || handle_writes(n, rq->pid, rq->uid));
+	       (writeback_emptied_ns(n) || handle_writes(n, rq->pid, rq->uid));
 }
 
 /* Records a truncation as a pending change of the content. No close follows truncate(2), so it is
@@ -309,7 +309,7 @@ static void truncate_file(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	if (n->writeback.in_flight) {
+	if (writeback_in_flight(n)) {
 		pthread_mutex_unlock(&n->file.lock);
 		writeback_await(rq, truncate_file);
 		return;
@@ -324,15 +324,14 @@ static void truncate_file(struct request *rq, int error)
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, size, rq->uid);
 	}
-	if (!error) {
-		writeback_mark_dirty(fs, n);
-		if (h) {
-			h->wrote = n->writeback.generation + 1;
-			h->may_end_empty = true;
-		}
-		if (h && shrinks)
-			writeback_note_emptied(n, h->appends);
+	if (!error && h) {
+		h->may_end_empty = true;
+		h->fills |= size == 0 && !h->appends;
 	}
+	if (!error && shrinks)
+		writeback_note_cut(n, !h || h->appends);
+	if (!error)
+		writeback_note_change(fs, n, h, rq->uid);
 	bool publish = !error && !h && !truncation_joins_save(rq);
 	pthread_mutex_unlock(&n->file.lock);
 	/* The file is truncated now, and a signal could not take that back. */
@@ -372,7 +371,7 @@ static bool joins_content(const struct request *rq, bool *own)
 	if (f->unlinked || !f->version)
 		return true;
 	bool alone = may_join(&f->attr, rq->uid) && may_join(&f->sent_attr, rq->uid);
-	return *own && alone && (n->writeback.in_flight || file_pending(f));
+	return *own && alone && (writeback_in_flight(n) || file_pending(f));
 }
 
 /* The ways in which an attribute change reaches the store while the file has pending content. */
@@ -450,7 +449,7 @@ static void setattr_file(struct request *rq, int error)
 	bool gone = n->file.unlinked, made = !n->file.version;
 	/* The change waits for a writeback in flight, whose outcome decides when the change is
 	 * committed. So attributes are pending only together with content. */
-	waits = waits || n->writeback.in_flight;
+	waits = waits || writeback_in_flight(n);
 	enum route route = joins_content(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
 		route = own ? ROUTE_CLOSE : ROUTE_NOW;
@@ -461,7 +460,7 @@ static void setattr_file(struct request *rq, int error)
 	if (pends)
 		file_set_attr(&n->file, &a);
 	if (pends && !gone)
-		writeback_mark_dirty(rq->fs, n);
+		writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
 		writeback_await(rq, setattr_file);

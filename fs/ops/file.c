@@ -12,6 +12,7 @@
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
+#include "fs/sync/writeback_drop.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/watch_file.h"
 
@@ -78,24 +79,22 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 		read_file(rq, size, offset);
 }
 
+/* Tells why this mount itself has refused a write or a close. */
+static enum loss_reason reason_of(int error)
+{
+	return error == -EIO ? LOSS_LOCK : error == -ENOTCONN ? LOSS_UNMOUNT : LOSS_REFUSED;
+}
+
 /* Records the result of a write. After a failed write, the handle's close fails and commits
  * nothing. The idle timer also skips the file until the next successful write. The caller holds
  * n->file.lock. */
 static int record_write_result(struct fs *fs, struct handle *h, int error)
 {
-	struct inode *n = h->inode;
-
-	if (error) {
-		h->refused = error;
-		KEEP(fs, writer_failed, fs, h);
-		n->writeback.failed = true;
-		n->writeback.failed_in_child = false;
-		return error;
-	}
-	h->wrote = n->writeback.generation + 1;
-	h->timed_out = false;
-	writeback_mark_dirty(fs, n);
-	return 0;
+	if (error)
+		writeback_refuse(fs, h, error, reason_of(error));
+	else
+		writeback_note_change(fs, h->inode, h, h->uid);
+	return error;
 }
 
 static void write_synced(struct request *rq, int error)
@@ -149,44 +148,59 @@ static bool fills_by_appending(const struct handle *h)
 	       (exclusive || writeback_is_replacing(n));
 }
 
+/* Makes the change of a WRITE. *at is its offset, and receives the offset that the bytes have got.
+ * The caller holds the file's lock. */
+static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_file_info *file,
+			   struct span data, uint64_t *at)
+{
+	struct fs *fs = fs_of(req);
+	struct inode *n = h->inode;
+	/* The kernel writes a mapped page with the flags of an arbitrary handle, so O_APPEND is
+	 * ignored for such a page. */
+	bool append = file->flags & O_APPEND && !file->writepage;
+	int error = fs->ending ? -ENOTCONN : fence_write(fs, n, file->writepage ? NULL : h, h->uid);
+	uint64_t offset = *at, end = append ? file_size(&n->file) : *at;
+
+	if (append && fills_by_appending(h)) {
+		append = false;
+		*at = end;
+	}
+	if (!error)
+		error = file->writepage && locks_lost(fs, h)
+				? -EIO
+				: file_admit(&n->file, fs->store, h->uid, end + data.size,
+					     data.size);
+	if (!error && file->writepage) {
+		error = mapping_write(fs, n, *at, data.data, data.size, h->uid);
+	} else if (!error) {
+		permission_before_write(fs, n, fuse_req_ctx(req));
+		n->file.login_uid = h->login_uid;
+		error = file_write_at(&n->file, data.data, data.size, at, append,
+				      fuse_req_ctx(req)->uid);
+	}
+	error = record_write_result(fs, h, error);
+	if (!error && file->writepage)
+		n->mapping.wrote = h->wrote;
+	if (!error && !h->uncached)
+		mapping_cached(n, offset, data.data, data.size);
+	return error;
+}
+
 void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t offset,
 	      struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct handle *h = handle_of(fs, file);
 	struct inode *n = h->inode;
-	/* The kernel writes a mapped page with the flags of an arbitrary handle, so O_APPEND is
-	 * ignored for such a page. */
-	bool append = file->flags & O_APPEND && !file->writepage;
+	bool done = fs->keep_hooks && fs->keep_hooks->write_is_done();
 	uint64_t at = (uint64_t)offset;
 
 	pthread_mutex_lock(&n->file.lock);
-	int error = fs->ending ? -ENOTCONN : fence_write(fs, n, file->writepage ? NULL : h, h->uid);
-	uint64_t end = append ? file_size(&n->file) : at;
+	int error = done ? 0 : write_to_buffer(req, h, file, (struct span){data, size}, &at);
 	/* Under a lock, the unlock waits for the page. An invalidation sends one page at a time,
 	 * and must not wait for a commit of each. */
-	bool closed = file->writepage && h->flushed && !n->writeback.lease && !n->pages.dropping &&
+	bool closed = file->writepage && h->flushed && !writeback_lease(n) && !n->pages.dropping &&
 		      !fs->withdraws;
-	if (append && fills_by_appending(h)) {
-		append = false;
-		at = end;
-	}
-	if (!error)
-		error = file->writepage && locks_lost(fs, h)
-				? -EIO
-				: file_admit(&n->file, fs->store, h->uid, end + size, size);
-	if (!error && file->writepage) {
-		error = mapping_write(fs, n, at, data, size, h->uid);
-	} else if (!error) {
-		permission_before_write(fs, n, fuse_req_ctx(req));
-		n->file.login_uid = h->login_uid;
-		error = file_write_at(&n->file, data, size, &at, append, fuse_req_ctx(req)->uid);
-	}
-	error = record_write_result(fs, h, error);
-	if (!error && file->writepage)
-		n->mapping.wrote = h->wrote;
-	if (!error && !h->uncached)
-		mapping_cached(n, (uint64_t)offset, data, size);
 	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
 	 * wrong if other machines have appended, so that this append landed at another offset. */
 	if (error || h->uncached || at != (uint64_t)offset)
@@ -241,7 +255,7 @@ static void fallocate_file(struct request *rq, int error)
 	revalidate_before_truncation(fs, n, COMMAND_NO_TRUNCATE);
 	if (fence_write(fs, n, rq->handle, rq->handle->uid) != 0)
 		error = -EIO;
-	else if (end > file_size(&n->file) && n->writeback.in_flight)
+	else if (end > file_size(&n->file) && writeback_in_flight(n))
 		waits = true;
 	else if (rq->flags & FALLOC_FL_PUNCH_HOLE)
 		error = record_write_result(
@@ -297,7 +311,7 @@ static void sync_reply(struct request *rq, int error)
 	pthread_mutex_lock(&n->file.lock);
 	if (!error) {
 		rq->handle->timed_out = false;
-		error = n->writeback.lost;
+		error = writeback_lost(n);
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	request_reply(rq, error);
@@ -340,7 +354,7 @@ static bool flush_waits(const struct handle *h)
 
 	if (!handle_has_changes(h))
 		return false;
-	if (n->writeback.in_flight && h->wrote <= n->writeback.generation)
+	if (writeback_in_flight(n) && writeback_was_sent(n, h->wrote))
 		return true;
 	return h->may_end_empty || held_save_has_content(n);
 }
@@ -378,7 +392,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	int error = h->refused          ? h->refused
 		    : locks_lost(fs, h) ? -EIO
 					: 0,
-	    lost = n->writeback.lost;
+	    lost = writeback_lost(n);
 	bool waits = !error && flush_waits(h);
 	bool by_opener = !waits || handle_closed_by_opener(h, fuse_req_ctx(req)->pid);
 	bool holds = !flush_seems_last(h, by_opener),
@@ -386,9 +400,9 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	/* If a write through this handle failed, other machines must not see the incomplete
 	 * file. */
 	if (error)
-		writeback_discard(fs, n, h);
+		writeback_drop_at_close(fs, h, error, reason_of(error));
 	else if (h->writes && !waits && !unlocks && !writeback_is_refused(n))
-		n->writeback.failed = false;
+		writeback_forgive(fs, n);
 	h->may_end_empty = h->flushed = true;
 	pthread_mutex_unlock(&n->file.lock);
 	if (unlocks) {
@@ -411,41 +425,10 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct handle *h = handle_of(fs, file);
-	struct inode *n = h->inode;
-	bool publish = false, held = false;
 
 	(void)ino;
-	if (n->kind == INODE_FILE) {
-		pthread_mutex_lock(&n->file.lock);
-		bool wrote = h->wrote > n->writeback.generation;
-		held = held_save_release(n, h) && held_save_is_current(n) &&
-		       !n->writeback.in_flight;
-		wrote = wrote || held;
-		/* This handle's write or close may have failed, and the pending changes are then
-		 * discarded. If only a different handle got an error, they are kept if this handle
-		 * wrote some of them. */
-		if (h->writes && (h->refused || (n->writeback.failed && !wrote) ||
-				  (h->timed_out && !n->writeback.unreported && !held))) {
-			writeback_discard(fs, n, h);
-		} else if (h->writes) {
-			publish = (wrote || n->open.writers <= 1) && file_pending(&n->file);
-			/* The handle is closed, so if the writeback of its changes fails, no
-			 * program can be told. Changes that the cluster already stores as a held
-			 * save are not at that risk. */
-			n->writeback.unreported |=
-				!(held && n->held.parts) && h->wrote > n->writeback.published &&
-				(n->writeback.in_flight || file_pending(&n->file));
-		}
-		/* The released handle stops counting as a writer. Any later changes to the file are
-		 * committed by another handle's close, or by the idle timer. */
-		n->open.writers -= h->writes;
-		h->writes = false;
-		pthread_mutex_unlock(&n->file.lock);
-	}
-	if (publish && held && held_save_in_loop(fs, h))
-		writeback_deferred(fs, n);
-	else if (publish)
-		writeback_background(fs, n);
+	if (h->inode->kind == INODE_FILE)
+		writeback_release(fs, h);
 	locks_drop_handle(fs, h);
 	handle_close(fs, h);
 	fuse_reply_err(req, 0);

@@ -149,6 +149,8 @@ static void link_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_LINK);
 
+	if (!error)
+		error = losses_check(rq->fs, rq->inode2->ino);
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -173,7 +175,7 @@ static void link_write_back(struct request *rq, int error)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool harmless = link_disturbs_no_writer(rq), busy = n->writeback.in_flight;
+	bool harmless = link_disturbs_no_writer(rq), busy = writeback_in_flight(n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
 		request_reply(rq, error);
@@ -310,7 +312,7 @@ static void unlink_created(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	bool published = n->file.version, writing_back = !published && n->writeback.in_flight;
+	bool published = n->file.version, writing_back = !published && writeback_in_flight(n);
 	if (!published && !writing_back) {
 		if (n->held.number)
 			c = held_save_take(rq->fs, n, false);
@@ -479,6 +481,19 @@ static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
 	return known;
 }
 
+/* Returns the error of a file that the rename would move, if that file has lost a save. */
+static int rename_check_losses(struct request *rq)
+{
+	struct fs *fs = rq->fs;
+
+	if (!fs->losses.marked)
+		return 0;
+	int error = losses_check(fs, entry_ino(fs, rq->inode, rq->name));
+	if (!error && rq->flags & RENAME_EXCHANGE)
+		error = losses_check(fs, entry_ino(fs, rq->inode2, rq->name2));
+	return error;
+}
+
 static void rename_submit(struct request *rq, int error)
 {
 	char key[INODE_KEY_SIZE], key2[INODE_KEY_SIZE];
@@ -489,6 +504,8 @@ static void rename_submit(struct request *rq, int error)
 	int size2 = entry_key(rq->fs, rq->inode2, rq->name2, key2);
 	if (!error && (size < 0 || size2 < 0))
 		error = size < 0 ? size : size2;
+	if (!error)
+		error = rename_check_losses(rq);
 	if (!error && !is_known_dir(rq->fs, rq->inode, rq->name))
 		error = entry_check_spelling(rq->fs, rq->inode2, rq->name2, false);
 	if (!error && rq->flags & RENAME_EXCHANGE && !is_known_dir(rq->fs, rq->inode2, rq->name2))
@@ -557,9 +574,9 @@ static struct inode *changed_at(struct request *rq, struct inode *parent, const 
 	n = NULL;
 	for (size_t i = 0; i < count; i++) {
 		pthread_mutex_lock(&found[i]->file.lock);
-		bool marked = found[i]->writeback.marked;
+		bool dirty = writeback_state_of(found[i]) != WRITEBACK_CLEAN;
 		pthread_mutex_unlock(&found[i]->file.lock);
-		if (!n && marked)
+		if (!n && dirty)
 			n = found[i];
 		else
 			inode_put(t, found[i]);

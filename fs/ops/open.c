@@ -102,7 +102,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 	}
 	pthread_mutex_lock(&n->file.lock);
 	error = n->open.executors ? -ETXTBSY
-		: n->writeback.in_flight && !held_save_is_committing(n)
+		: writeback_in_flight(n) && !held_save_is_committing(n)
 			? -EAGAIN
 			: fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {
@@ -111,9 +111,8 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		error = file_truncate(&n->file, 0, rq->uid);
 	}
 	if (!error) {
-		(*out)->wrote = n->writeback.generation + 1;
-		writeback_note_emptied(n, (*out)->appends);
-		writeback_mark_dirty(rq->fs, n);
+		writeback_note_cut(n, (*out)->appends);
+		writeback_note_change(rq->fs, n, *out, rq->uid);
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
@@ -327,8 +326,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	 * another machine may write to the same name meanwhile. */
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
-	writeback_note_emptied(n, rq->file.flags & O_APPEND);
-	writeback_mark_dirty(rq->fs, n);
+	writeback_note_cut(n, rq->file.flags & O_APPEND);
+	writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->file.flags &= ~O_TRUNC;
 	create_reply(rq, n, true);
@@ -387,11 +386,18 @@ static void create_now(struct request *rq, int error)
 	record_done(&r);
 }
 
+/* Returns the id of a reservation that the next daemon of a kept mount inherits. Any other
+ * reservation has the number of its command, and ends with its daemon. */
+static uint64_t lasting_reservation(const struct request *rq)
+{
+	return rq->number | RESERVE_INHERITED_BIT;
+}
+
 /* Continues a create after the cluster has answered the request to reserve the name. */
 static void create_reserved(struct request *rq, int error)
 {
 	struct record dir = {0};
-	uint64_t reservation = rq->op.sequence;
+	uint64_t reservation = rq->fs->keep ? lasting_reservation(rq) : rq->op.sequence;
 
 	/* Without O_EXCL, the caller opens the file that exists, or makes one that will merge into
 	 * the reserved file. It also needs no free slot for a reservation. */
@@ -431,6 +437,8 @@ static void reserve_name(struct request *rq)
 	c.key = (struct span){key, (size_t)size};
 	c.dir_ino = rq->inode->ino;
 	c.reserve.ino = rq->number;
+	c.reserve.id = rq->fs->keep ? lasting_reservation(rq) : 0;
+	KEEP(rq->fs, reserving, rq, c.reserve.id);
 	c.reserve.flags = rq->file.flags & O_EXCL ? 0 : RESERVE_MERGES;
 	c.mode = rq->mode & 07777;
 	c.create.umask = fuse_req_ctx(rq->req)->umask;

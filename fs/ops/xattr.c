@@ -383,14 +383,14 @@ static bool defer_as_mode(struct request *rq)
 	file_stat(f, &st);
 	uint32_t mode = st.st_mode;
 	bool fresh =
-		!f->version && !f->unlinked && !n->writeback.in_flight && f->inherited.size == 0;
+		!f->version && !f->unlinked && !writeback_in_flight(n) && f->inherited.size == 0;
 	bool own = (rq->uid == 0 || rq->uid == f->st.st_uid) && n->open.writers &&
 		   handle_writes(n, rq->pid, rq->uid);
 	bool defers = fresh && own && !(mode & (S_ISUID | S_ISGID)) && acl_is_mode(rq, &mode);
 	if (defers) {
 		a.mode = mode & 07777;
 		file_set_attr(f, &a);
-		writeback_mark_dirty(rq->fs, n);
+		writeback_note_change(rq->fs, n, NULL, rq->uid);
 	}
 	pthread_mutex_unlock(&f->lock);
 	return defers;

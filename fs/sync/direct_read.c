@@ -27,7 +27,8 @@ static ssize_t direct_read_newest(struct request *rq, void *buffer)
 	const struct file *f = &rq->inode->file;
 	uint64_t offset = (uint64_t)rq->offset;
 	struct record r = {0};
-	int error = f->version ? file_newest_record(fs->mvcc, rq->inode->ino, &r) : -ENOENT;
+	int error = f->version && !f->lost_size ? file_newest_record(fs->mvcc, rq->inode->ino, &r)
+						: -ENOENT;
 
 	ASSERT(write_buffer_empty(&f->sent));
 	if (error)
@@ -55,7 +56,7 @@ static void direct_read_now(struct request *rq, int error)
 	}
 	char *buffer = xmalloc(rq->size);
 	pthread_mutex_lock(&n->file.lock);
-	bool waits = n->writeback.in_flight;
+	bool waits = writeback_in_flight(n);
 	ssize_t got = waits ? 0 : direct_read_newest(rq, buffer);
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)

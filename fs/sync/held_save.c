@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/page_inval.h"
+#include "fs/sync/writeback.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -29,7 +30,7 @@ static bool held_save_suits(const struct inode *n, const struct handle *h)
 	 * writes unfinished. */
 	for (const struct handle *other = LIST_FIRST(&n->open.writing); other;
 	     other = LIST_NEXT(other, writing))
-		if (other != h && other->writes && other->wrote > n->writeback.published)
+		if (other != h && other->writes && !writeback_is_published(n, other->wrote))
 			return false;
 	return true;
 }
@@ -120,7 +121,7 @@ void held_save_fill(const struct inode *n, struct command *c)
 
 static void held_save_forget(struct fs *fs, struct inode *n)
 {
-	ASSERT(!n->writeback.in_flight);
+	ASSERT(!writeback_in_flight(n));
 	ASSERT(!n->held.number || fs->holds > 0);
 	if (n->held.number)
 		fs->holds--;
@@ -201,7 +202,7 @@ static void held_save_next_done(struct request *rq, int error)
 	const struct command drop = {.type = COMMAND_HOLD_END, .hold.id.number = rq->number};
 
 	pthread_mutex_lock(&n->file.lock);
-	bool adopted = n->writeback.detached == rq;
+	bool adopted = writeback_is_carried_by(n, rq);
 	if (n->held.next == rq) {
 		n->held.next = NULL;
 		n->held.changed = true;
@@ -224,7 +225,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
 	if (!held_save_is_committing(n) || n->held.next || !replaces || frozen.attr.mask ||
-	    n->writeback.lease || !held_save_suits(n, rq->handle))
+	    writeback_lease(n) || !held_save_suits(n, rq->handle))
 		return;
 	struct request *next = n->held.next = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_WRITE);
@@ -241,6 +242,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	c.hold.id.number = next->number = ++fs->hold_numbers;
 	n->held.changed = false;
 	n->file.changed_from = UINT64_MAX;
+	KEEP(fs, file_sent, fs, n, &c);
 	request_submit(next, &c, held_save_next_done);
 	free((struct command_range *)c.write.ranges);
 }
@@ -248,19 +250,12 @@ void held_save_send_next(struct request *rq, request_step *done)
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 {
 	ASSERT(n->held.number == 0);
-	ASSERT(!n->writeback.in_flight);
-	ASSERT(write_buffer_empty(&n->file.sent));
 	n->held = (struct held){.number = next->number,
 				.by = next->handle,
 				.changed = n->held.changed,
 				.flags = WRITE_HOLD};
 	fs->holds++;
-	next->generation = n->writeback.generation;
-	n->writeback.detached = next;
-	n->writeback.in_flight = true;
-	n->writeback.sent_lease = n->writeback.lease;
-	n->writeback.lease = 0;
-	file_freeze(&n->file);
+	writeback_take_off(fs, n, next);
 }
 
 /* --- waiting until the held saves of closed files are committed --- */

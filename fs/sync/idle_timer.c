@@ -12,9 +12,6 @@
 #define CHECKS_PER_IDLE 4
 /* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
 #define WRITEBACK_RETRY_NS INT64_C(1000000000)
-/* The idle timer skips a file for this long after it was created or truncated. Other machines then
- * don't see a part of the file while its writer pauses. */
-#define EMPTIED_NS INT64_C(60000000000)
 /* The idle timer renews the reservation of a new file's name at this age. It ends at 60 seconds. */
 #define RENEW_NS INT64_C(10000000000)
 
@@ -22,13 +19,6 @@ void idle_timer_arm(struct fs *fs)
 {
 	if (!atomic_exchange(&fs->writeback_timer, true))
 		event_thread_wake(fs->changes);
-}
-
-/* Returns whether the idle timer should skip a file that was recently created or truncated. */
-static bool is_being_filled(const struct inode *n, int64_t now_ns)
-{
-	return n->writeback.emptied_ns && !n->writeback.needs_retry &&
-	       now_ns - n->writeback.emptied_ns < EMPTIED_NS;
 }
 
 /* Keeps the name of a new file reserved for as long as the file is not committed. The caller
@@ -53,10 +43,9 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		bool meant = (set_ns || n->writeback.needs_retry) && !writeback_has_failed(n);
-		bool due = meant && !n->writeback.in_flight &&
-			   now_ns - n->writeback.written_ns >= idle_ns &&
-			   !is_being_filled(n, now_ns);
+		enum writeback_state state = writeback_state_of(n);
+		bool meant = state == WRITEBACK_RETRY || state == WRITEBACK_SENDING_RETRY;
+		bool due = writeback_is_due(n, idle_ns, now_ns, set_ns == 0);
 		/* The idle timer keeps running even for a file whose writeback has failed. A new
 		 * write to that file would not arm the timer again. */
 		waits = waits || meant || set_ns || n->creation.reservation;

@@ -48,7 +48,7 @@ static void advance_inode(struct fs *fs, struct inode *n)
 	/* An inode of an old revision never changes its version. */
 	ASSERT(n->kind == INODE_FILE);
 	/* A writeback builds on the version that the inode had at its start. */
-	ASSERT(!n->writeback.in_flight);
+	ASSERT(!writeback_in_flight(n));
 	if (file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
 	    file_version_of(&r) > n->file.version) {
 		inode_set_apart(n, &r);
@@ -66,7 +66,7 @@ static void advance_inode(struct fs *fs, struct inode *n)
  * and returns whether it did. The caller holds n->file.lock, and must notify the kernel. */
 static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r)
 {
-	ASSERT(!n->writeback.in_flight);
+	ASSERT(!writeback_in_flight(n));
 	uint64_t size = file_size(&n->file);
 	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
 
@@ -98,7 +98,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 		struct record r = {0};
 		pthread_mutex_lock(&n->file.lock);
 		bool behind = n->file.version && n->file.version < file_version_of(attr) &&
-			      !n->writeback.in_flight;
+			      !writeback_in_flight(n);
 		if (behind && has_content_of(n, attr) &&
 		    mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
 			if (n == told) {
@@ -128,8 +128,8 @@ void revalidate_catch_up(struct fs *fs, struct inode *n)
 	if (!n->version.superseded)
 		return;
 	pthread_mutex_lock(&n->file.lock);
-	if (n->version.superseded && !n->open.handles && !n->writeback.in_flight &&
-	    !n->writeback.marked && clock_mono_ns() - n->version.superseded_ns > CATCH_UP_NS)
+	if (n->version.superseded && !n->open.handles && writeback_state_of(n) == WRITEBACK_CLEAN &&
+	    clock_mono_ns() - n->version.superseded_ns > CATCH_UP_NS)
 		advance_inode(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 }
@@ -142,13 +142,13 @@ bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink)
 	pthread_mutex_lock(&f->lock);
 	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
 	bool behind = file_version_of(&r) > f->version,
-	     busy = n->open.handles || n->writeback.in_flight || n->writeback.marked;
+	     busy = n->open.handles || writeback_state_of(n) != WRITEBACK_CLEAN;
 	if (behind && !busy && (may_shrink || r.size >= file_size(f)))
 		advance_inode(fs, n);
-	else if (behind && f->loaded && !n->writeback.in_flight && advance_if_appended(fs, n, &r))
+	else if (behind && f->loaded && !writeback_in_flight(n) && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);
-	bool current =
-		error != -ENOENT && (n->writeback.in_flight || f->version >= file_version_of(&r));
+	bool current = error != -ENOENT && !f->lost_size &&
+		       (writeback_in_flight(n) || f->version >= file_version_of(&r));
 	pthread_mutex_unlock(&f->lock);
 	record_done(&r);
 	return current;
@@ -159,7 +159,7 @@ bool revalidate_refresh(struct fs *fs, struct inode *n)
 	struct file *f = &n->file;
 
 	pthread_mutex_lock(&f->lock);
-	bool ready = !n->writeback.in_flight;
+	bool ready = !writeback_in_flight(n);
 	if (ready && f->version && !f->unlinked && f->written.truncate_to == COMMAND_NO_TRUNCATE)
 		advance_inode(fs, n);
 	pthread_mutex_unlock(&f->lock);
@@ -171,7 +171,7 @@ void revalidate_before_truncation(struct fs *fs, struct inode *n, uint64_t size)
 	const struct file *f = &n->file;
 
 	/* A pending truncation to a smaller size must not reach what was saved after it. */
-	if (f->version && !f->unlinked && !n->writeback.in_flight && size <= f->written.truncate_to)
+	if (f->version && !f->unlinked && !writeback_in_flight(n) && size <= f->written.truncate_to)
 		advance_inode(fs, n);
 }
 
@@ -190,7 +190,7 @@ static void follow_special(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
-	ASSERT(!n->writeback.in_flight);
+	ASSERT(!writeback_in_flight(n));
 	if (file_newest_record(fs->mvcc, n->ino, &r) == 0) {
 		permission_shown(fs, n, &r);
 		file_switch_to(&n->file, &r);
@@ -214,7 +214,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	pthread_mutex_lock(&n->file.lock);
 	uint64_t size = (uint64_t)n->file.st.st_size;
 	bool behind = n->file.version && n->file.version < revision;
-	if (behind && n->writeback.in_flight) {
+	if (behind && writeback_in_flight(n)) {
 		pthread_mutex_unlock(&n->file.lock);
 		struct request *rq = request_new(fs, NULL);
 		rq->inode = rq->held = n;
@@ -271,6 +271,7 @@ static void set_unlinked(struct fs *fs, uint64_t ino)
 	struct inode **found;
 	size_t count = inodes_of(&fs->inodes, ino, &found);
 
+	losses_unmark(fs, ino);
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = found[i];
 		pthread_mutex_lock(&n->file.lock);

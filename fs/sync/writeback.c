@@ -1,8 +1,8 @@
 /* writeback.c: sends a file's pending changes to the cluster as one command, and handles the
  * result.
  *
- * README.md draws the states: clean, dirty, in flight, detached, failed and needs retry. */
-#include "fs/sync/writeback.h"
+ * fs/inode/writeback_state.h has the states, and writeback_drop.c the rules for giving up. */
+#include "fs/sync/writeback_internal.h"
 
 #include "base/assertion.h"
 #include "base/clock.h"
@@ -15,88 +15,12 @@
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/idle_timer.h"
+#include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-
-void writeback_mark_dirty(struct fs *fs, struct inode *n)
-{
-	n->writeback.written_ns = clock_mono_ns();
-	n->writeback.failed = false;
-	n->held.changed = true;
-	KEEP(fs, file_written, fs, n);
-	if (n->writeback.marked || !file_pending(&n->file))
-		return;
-	n->writeback.marked = true;
-	bool first = inode_mark_changed(&fs->inodes, n);
-	if ((first && fs->config.publish_idle_ns) || n->creation.reservation)
-		idle_timer_arm(fs);
-}
-
-bool writeback_has_failed(const struct inode *n)
-{
-	return n->writeback.failed && !n->writeback.failed_in_child;
-}
-
-bool writeback_is_refused(const struct inode *n)
-{
-	bool refused = false;
-
-	/* Pending attributes, and the changes of a released handle, can be anybody's. */
-	if (n->file.attr.mask || n->writeback.unreported || write_buffer_empty(&n->file.written))
-		return false;
-	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
-		if (!handle_has_changes(h))
-			continue;
-		if (!h->refused)
-			return false;
-		refused = true;
-	}
-	return refused;
-}
-
-void writeback_note_emptied(struct inode *n, bool appends)
-{
-	if (!appends && !n->writeback.emptied_ns)
-		n->writeback.emptied_ns = clock_mono_ns();
-}
-
-bool writeback_is_replacing(const struct inode *n)
-{
-	return n->writeback.emptied_ns &&
-	       (n->file.written.truncate_to == 0 || n->file.sent.truncate_to == 0);
-}
-
-bool writeback_note_user(struct inode *n, uint32_t uid)
-{
-	pthread_mutex_lock(&n->file.lock);
-	bool first = !n->creation.shared && uid != 0 && uid != n->file.st.st_uid,
-	     late = first && n->writeback.in_flight;
-	n->creation.shared = n->creation.shared || (first && !late);
-	pthread_mutex_unlock(&n->file.lock);
-	return !late;
-}
-
-/* Moves a file without pending changes to the clean state. The caller holds n->file.lock. */
-static void mark_clean(struct fs *fs, struct inode *n)
-{
-	KEEP(fs, file_changed, fs, n);
-	if (file_pending(&n->file))
-		return;
-	n->writeback.emptied_ns = 0;
-	if (!n->writeback.in_flight)
-		held_save_end(fs, n, false);
-	/* The next writer may hold no file lock, so the file's next writeback must not depend on
-	 * the lease of an earlier lock. */
-	n->writeback.lease = 0;
-	n->writeback.unreported &= n->writeback.in_flight;
-	if (!n->writeback.marked)
-		return;
-	n->writeback.marked = false;
-	inode_clear_changed(&fs->inodes, n);
-}
 
 static void send_reserve(struct fs *fs, uint64_t reservation, uint8_t flags)
 {
@@ -119,75 +43,6 @@ void writeback_renew_name(struct fs *fs, uint64_t reservation)
 	send_reserve(fs, reservation, RESERVE_RENEWS);
 }
 
-uint64_t writeback_unlink(struct fs *fs, struct inode *n)
-{
-	uint64_t reservation = n->creation.reservation;
-
-	n->file.unlinked = true;
-	n->file.st.st_nlink = 0;
-	n->creation.reservation = 0;
-	inode_remove(&fs->inodes, n);
-	mark_clean(fs, n);
-	return reservation;
-}
-
-void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told)
-{
-	struct file *f = &n->file;
-	bool shared = handle_others_write(n, told);
-
-	if (!(n->writeback.in_flight || file_pending(f)))
-		return;
-	if (shared && !(told && told->refused && writeback_is_refused(n)))
-		return;
-	if (f->attr.mask & SET_PERMISSIONS)
-		permission_forget(fs, n);
-	/* Although the pending changes are discarded, a copy that the cluster already stores (a
-	 * held save) is committed, because close(2) has reported success for it. The copy is
-	 * dropped only if a later call has failed. */
-	if (!n->writeback.in_flight)
-		held_save_end(fs, n, !told && held_save_is_current(n));
-	n->held.changed = true;
-	file_discard(f);
-	/* A writeback in flight cannot be cancelled, so its changes may still be committed. */
-	if (n->writeback.in_flight) {
-		n->writeback.abandoned = !n->writeback.unreported;
-		page_inval(fs, n);
-		return;
-	}
-	n->writeback.needs_retry = false;
-	if (!f->version && !f->unlinked && !shared) {
-		uint64_t reservation = writeback_unlink(fs, n);
-		if (reservation)
-			writeback_release_name(fs, reservation);
-	}
-	mark_clean(fs, n);
-	page_inval(fs, n);
-}
-
-/* Frees the write buffer of a file that is deleted and no longer open. The caller holds
- * n->file.lock. */
-static void writeback_discard_deleted(struct fs *fs, struct inode *n)
-{
-	if (!n->file.unlinked || n->open.handles || !file_discard_deleted(&n->file))
-		return;
-	/* The discarded changes may include a chown that the kernel has cached. So the kernel's
-	 * cached permissions count as unknown. */
-	permission_forget(fs, n);
-	page_inval(fs, n);
-}
-
-void writeback_file_closed(struct fs *fs, struct inode *n)
-{
-	if (!n->open.executors && n->file.changed_while_run) {
-		n->file.changed_while_run = false;
-		page_inval(fs, n);
-	}
-	/* The kernel may keep the inode of a deleted file for a long time, so its buffer is freed
-	 * now. */
-	writeback_discard_deleted(fs, n);
-}
-
 /* Returns whether the wait ended without an answer from the cluster, so that the outcome is
  * unknown. */
 static bool is_unanswered(int error)
@@ -197,18 +52,63 @@ static bool is_unanswered(int error)
 
 static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 {
-	ASSERT(!n->writeback.in_flight);
+	ASSERT(!writeback_in_flight(n));
 	thaw(&n->file);
 	/* The changes of the unfinished writeback are pending again. If they were made under a file
 	 * lock, their next writeback must also fail once that lock's lease has ended. */
 	if (n->writeback.sent_lease)
-		n->writeback.lease = n->writeback.sent_lease;
+		n->writeback.save.lease = n->writeback.sent_lease;
 }
 
-/* Handles a failed writeback. `decided` is true if the command may have taken effect. Its changes
- * are then not sent again, because that could undo other machines' later changes. */
-static void settle_failed(struct fs *fs, struct inode *n, int error, bool decided)
+/* Ends the flight of a command. The outcome may move the file on. */
+static void land(struct fs *fs, struct inode *n)
 {
+	enum writeback_state state = n->writeback.state;
+
+	writeback_move(&fs->inodes, n,
+		       state == WRITEBACK_SENDING         ? WRITEBACK_DIRTY
+		       : state == WRITEBACK_SENDING_RETRY ? WRITEBACK_RETRY
+							  : WRITEBACK_FAILED);
+	n->writeback.detached = NULL;
+}
+
+void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached)
+{
+	struct inode_writeback *w = &n->writeback;
+
+	ASSERT(!w->detached);
+	ASSERT(write_buffer_empty(&n->file.sent));
+	ASSERT(n->file.sent_attr.mask == 0);
+	if (w->state == WRITEBACK_CLEAN)
+		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
+	writeback_move(&fs->inodes, n,
+		       w->state == WRITEBACK_RETRY ? WRITEBACK_SENDING_RETRY : WRITEBACK_SENDING);
+	w->detached = detached;
+	detached->generation = w->generation;
+	w->sent_lease = w->save.lease;
+	w->save.lease = 0;
+	file_freeze(&n->file);
+}
+
+bool writeback_is_carried_by(const struct inode *n, const struct request *rq)
+{
+	return n->writeback.detached == rq;
+}
+
+/* Tells why the cluster has rejected a command. */
+static enum loss_reason reason_of(const struct inode *n, int error)
+{
+	if (error == -EIO && n->writeback.sent_lease)
+		return LOSS_LOCK;
+	return error == -ENOENT && !n->file.version ? LOSS_NAME : LOSS_REFUSED;
+}
+
+/* Handles a failed command. Its changes become pending again, unless writeback_drop_sent drops
+ * them. If the cluster did not answer, the requests that have waited decide on the next state. */
+static void settle_failed(struct request *rq, int error, bool abandoned)
+{
+	struct fs *fs = rq->fs;
+	struct inode *n = rq->inode;
 	struct file *f = &n->file;
 
 	/* The kernel may have cached attributes that the file will now never have. */
@@ -219,30 +119,14 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 	if (error == -ESTALE) {
 		f->unlinked = true;
 		f->st.st_nlink = 0;
-	} else if (!f->version && (error == -EEXIST || error == -EACCES)) {
-		/* Another file has taken the name, or the creator has lost the right to it. The new
-		 * file is unlinked, so that no retry can take the name. */
-		uint64_t reservation = writeback_unlink(fs, n);
-		if (reservation)
-			writeback_release_name(fs, reservation);
-		log_warn("a new file of user %u is dropped: another machine has %s", f->st.st_uid,
-			 error == -EEXIST ? "taken its name" : "closed the name to this user");
-		n->writeback.lost = error;
-		page_inval_attr(fs, n);
 	} else {
-		n->writeback.failed = !n->writeback.needs_retry;
-		bool expired = error == -ECANCELED && n->writeback.abandoned && f->version;
-		if (expired || (decided && (f->version || f->sent.tail.size))) {
-			write_buffer_done(&f->sent);
-			f->sent_attr = (struct attr_change){0};
-			n->writeback.sent_lease = 0;
-			n->writeback.lost = expired ? n->writeback.lost : error;
-			page_inval(fs, n);
-		}
+		if (!is_unanswered(error) && error != -ECANCELED)
+			writeback_fail(fs, n, error, reason_of(n, error));
+		writeback_drop_sent(fs, n, error, rq->op.decided, abandoned);
 	}
 	restore_pending(n, file_thaw);
 	/* The file may have been deleted and closed during the writeback. */
-	writeback_discard_deleted(fs, n);
+	writeback_drop_deleted(fs, n);
 }
 
 /* Switches the inode to the committed version, which may include changes of other machines. Returns
@@ -256,7 +140,11 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 
 	ASSERT(n->writeback.published < n->writeback.generation);
 	n->writeback.published = n->writeback.generation;
-	n->writeback.needs_retry = false;
+	n->writeback.save.error = 0;
+	if (n->writeback.state == WRITEBACK_RETRY)
+		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
+	if (n->writeback.save.kind == SAVE_REWRITES && f->sent.truncate_to == 0)
+		losses_unmark(fs, n->ino);
 	if (made) {
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
 		inode_remove(&fs->inodes, n);
@@ -293,27 +181,36 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	return 0;
 }
 
-/* Completes a request that has waited for a writeback. If the caller gets a timeout, its changes
- * must not commit much later. So the command expires, and the timer does not retry it. The
- * exception is a command with changes of a program that has already closed the file, and so cannot
- * get an error. A signal ends only the caller's wait, and has no effect on the changes. */
-static void complete_waiter(struct request *rq, int error)
+/* Notes that a program gets a timeout for the file's changes. They must not commit much later, so
+ * the command expires, and the timer does not retry it. The exception is a command with changes of
+ * a program that has already closed the file, and so cannot get an error. */
+static void note_timeout(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 
+	if (rq->handle) {
+		rq->handle->timed_out = error == -ETIMEDOUT;
+		KEEP(rq->fs, handle_changed, rq->fs, rq->handle);
+	}
+	if (writeback_has_orphans(n))
+		return;
+	/* A child that closes an inherited descriptor, as at execve(2), tells no writer. */
+	if (!rq->in_child)
+		writeback_fail(rq->fs, n, error == -ETIMEDOUT ? error : -ENOTCONN,
+			       error == -ETIMEDOUT ? LOSS_TIMEOUT : LOSS_UNMOUNT);
+	if (n->writeback.detached)
+		store_expire(rq->fs->store, &n->writeback.detached->op, rq->arrived_ns);
+	KEEP(rq->fs, file_changed, rq->fs, n);
+}
+
+/* Completes a request that has waited for a writeback. A signal ends only the caller's wait, and
+ * has no effect on the changes. */
+static void complete_waiter(struct request *rq, int error)
+{
 	if (is_unanswered(error) && error != -EINTR && rq->req && !rq->only_waits && !rq->quiet) {
-		pthread_mutex_lock(&n->file.lock);
-		if (rq->handle)
-			rq->handle->timed_out = error == -ETIMEDOUT;
-		if (!n->writeback.unreported) {
-			n->writeback.needs_retry = false;
-			n->writeback.failed = true;
-			n->writeback.failed_in_child = rq->in_child;
-			if (n->writeback.detached)
-				store_expire(rq->fs->store, &n->writeback.detached->op,
-					     rq->arrived_ns);
-		}
-		pthread_mutex_unlock(&n->file.lock);
+		pthread_mutex_lock(&rq->inode->file.lock);
+		note_timeout(rq, error);
+		pthread_mutex_unlock(&rq->inode->file.lock);
 	}
 	request_resume(rq, error);
 }
@@ -338,9 +235,7 @@ static void resume_waiters(struct request *waiting, int error)
 	}
 }
 
-/* Writes the current path of a new file, and the inode number of its directory. Returns the length,
- * or -ESTALE if the directory was removed. */
-static int new_file_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir)
+int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir)
 {
 	struct inode_place place;
 
@@ -372,9 +267,7 @@ static void detach_writeback(struct request *rq, int error)
 
 	pthread_mutex_lock(&n->file.lock);
 	ASSERT(rq != n->writeback.detached);
-	if (n->writeback.in_flight && n->writeback.generation == rq->generation) {
-		if (error != -EINTR && !n->writeback.needs_retry && !rq->only_waits)
-			n->writeback.failed = true;
+	if (writeback_in_flight(n) && n->writeback.generation == rq->generation) {
 		waiting = n->writeback.waiting;
 		n->writeback.waiting = NULL;
 	}
@@ -414,29 +307,40 @@ static bool is_retried(struct request *rq, int error, bool held)
 
 /* Handles a held save that the cluster has stored, but does not show yet. Returns whether a
  * writeback must commit it now, because its close(2) timed out and RELEASE has arrived since. */
-static bool settle_held(struct fs *fs, struct inode *n, uint64_t revision)
+static bool settle_held(struct fs *fs, struct inode *n, uint64_t revision, bool abandoned)
 {
 	bool released = n->held.number && !n->held.by;
 
 	n->held.revision = revision;
-	if (!released || !n->writeback.abandoned)
+	if (!released || !abandoned)
 		return released;
 	/* The cluster is told to commit the copy of the changes that it stored at close(2). Sending
 	 * the changes again could overwrite a later save of the file. */
-	held_save_end(fs, n, true);
-	writeback_discard(fs, n, NULL);
+	writeback_drop_copied(fs, n);
 	return false;
 }
 
-/* Returns the error that the callers get for an outcome of the state machine. */
-static int error_for_callers(const struct inode *n, int error)
+/* Updates the inode with the outcome of a command that is not sent again. Returns the error for the
+ * requests that have waited. */
+static int settle_outcome(struct request *rq, int error, bool held, bool abandoned)
 {
-	if (error != -ESTALE || n->file.version)
-		return error == -EAGAIN ? -EACCES : error;
-	log_warn("a new file of user %u is dropped: another machine has removed its directory; "
-		 "write the file again",
-		 n->file.st.st_uid);
-	return -ENOENT;
+	struct inode *n = rq->inode;
+
+	if (error == -EAGAIN || (error == -ESTALE && !n->file.version))
+		error = error == -EAGAIN ? -EACCES : -ENOENT;
+	if (held && error)
+		n->writeback.generation++;
+	else if (!held && !error)
+		error = settle_committed(rq->fs, n, &rq->op.result);
+	if ((held && !error) || (error == -EINTR && rq->req))
+		restore_pending(n, error ? file_thaw : file_thaw_held);
+	else if (error)
+		settle_failed(rq, error, abandoned);
+	KEEP(rq->fs, file_settled, rq->fs, n,
+	     error  ? KEPT_FAILED
+	     : held ? KEPT_HELD
+		    : KEPT_PUBLISHED);
+	return error;
 }
 
 /* Handles the outcome of a writeback or of a held save (held_save.h): retries it, or updates the
@@ -450,10 +354,10 @@ static void settle_writeback(struct request *rq, int error)
 
 	pthread_mutex_lock(&n->file.lock);
 	struct request *spare = n->writeback.detached == rq ? NULL : n->writeback.detached;
-	n->writeback.in_flight = false;
-	n->writeback.detached = NULL;
-	bool held = n->held.flags & WRITE_HOLD;
 	struct request *next = n->held.next;
+	bool held = n->held.flags & WRITE_HOLD;
+	bool abandoned = n->writeback.state == WRITEBACK_ABANDONED;
+	land(fs, n);
 	held_save_settle(fs, n, error);
 	if (is_retried(rq, error, held)) {
 		restore_pending(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
@@ -462,28 +366,22 @@ static void settle_writeback(struct request *rq, int error)
 			request_end(spare);
 		return;
 	}
-	error = error_for_callers(n, error);
-	if (held && error)
-		n->writeback.generation++;
-	else if (held)
-		restore_pending(n, file_thaw_held);
-	else if (!error)
-		error = settle_committed(fs, n, &rq->op.result);
-	if (interrupted)
-		restore_pending(n, file_thaw);
-	else if (error)
-		settle_failed(fs, n, error, rq->op.decided);
+	error = settle_outcome(rq, error, held, abandoned);
 	struct request *waiting = n->writeback.waiting;
 	n->writeback.waiting = NULL;
 	/* `left` is true if the programs that wrote the changes have already got a timeout, and may
 	 * have closed the file. */
 	bool left = !spare || (rq->joined && rq->only_waits);
-	if (error && left && !waiting && !n->writeback.needs_retry && error != -ESHUTDOWN)
-		writeback_discard(fs, n, NULL);
-	mark_clean(fs, n);
+	if (error && left && !waiting && n->writeback.state != WRITEBACK_RETRY &&
+	    error != -ESHUTDOWN)
+		writeback_drop_unwanted(fs, n);
+	/* What is pending now comes from a later writer, which has got no error. */
+	if (abandoned && !(held && !error) && (n->open.writers || !error))
+		writeback_forgive(fs, n);
+	writeback_update(fs, n);
 	if (next && !error && !n->version.apart && file_pending(&n->file))
 		held_save_adopt_next(fs, n, next);
-	bool released = held && !error && settle_held(fs, n, rq->op.result.revision);
+	bool released = held && !error && settle_held(fs, n, rq->op.result.revision, abandoned);
 	pthread_mutex_unlock(&n->file.lock);
 	if (released || interrupted)
 		writeback_background(fs, n);
@@ -502,7 +400,7 @@ static void settle_writeback(struct request *rq, int error)
 
 static void writeback_command_done(struct request *rq, int error)
 {
-	ASSERT(rq->op.inherited || rq->inode->writeback.in_flight);
+	ASSERT(rq->op.inherited || writeback_in_flight(rq->inode));
 	if (rq->op.inherited)
 		detach_writeback(rq, error);
 	else
@@ -547,7 +445,7 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->ino = n->ino;
 		fill_setter(&n->file.sent_attr, &c->checks.rights);
 	} else {
-		int size = new_file_key(rq->fs, n, key, &c->dir_ino);
+		int size = writeback_new_key(rq->fs, n, key, &c->dir_ino);
 		if (size < 0)
 			return size;
 		c->key = (struct span){key, (size_t)size};
@@ -578,22 +476,17 @@ static void send_writeback(struct request *rq)
 	char key[INODE_KEY_SIZE];
 	bool holds = rq->holds && held_save_is_possible(n, rq->handle);
 
-	ASSERT(!n->writeback.in_flight);
-	ASSERT(!n->writeback.detached);
-	ASSERT(write_buffer_empty(&n->file.sent));
-	ASSERT(n->file.sent_attr.mask == 0);
 	held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
-	n->writeback.emptied_ns = holds ? n->writeback.emptied_ns : 0;
-	n->writeback.in_flight = true;
-	n->writeback.detached = detached;
-	n->writeback.abandoned = n->writeback.failed_in_child = false;
+	n->writeback.save.emptied_ns = holds ? n->writeback.save.emptied_ns : 0;
 	rq->generation = n->writeback.generation += !holds;
-	n->writeback.sent_lease = n->writeback.lease;
-	n->writeback.lease = 0;
-	file_freeze(&n->file);
+	writeback_take_off(rq->fs, n, detached);
 	int error = n->held.flags & WRITE_AS_HELD ? 0 : file_admit_sent(&n->file, rq->fs->store);
 	if (!error)
 		error = fill_write_command(rq, &c, key);
+	/* A mark has no content, and the content of a held save was sent before. */
+	if (!error && !(n->held.flags & WRITE_MARK) &&
+	    !(n->held.flags & WRITE_AS_HELD && n->held.parts))
+		KEEP(rq->fs, file_sent, rq->fs, n, &c);
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
 		settle_writeback(rq, error);
@@ -628,7 +521,7 @@ void writeback_await(struct request *rq, request_step *next)
 
 	request_push(rq, next);
 	pthread_mutex_lock(&n->file.lock);
-	bool waits = n->writeback.in_flight;
+	bool waits = writeback_in_flight(n);
 	if (waits)
 		queue_behind_writeback(rq, true);
 	pthread_mutex_unlock(&n->file.lock);
@@ -645,7 +538,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	rq->may_write_back = condition;
 	pthread_mutex_lock(&n->file.lock);
 	rq->only_waits = condition && !condition(rq);
-	if (n->writeback.in_flight) {
+	if (writeback_in_flight(n)) {
 		if (rq->holds)
 			held_save_send_next(rq, writeback_command_done);
 		queue_behind_writeback(rq, rq->only_waits);
@@ -654,8 +547,8 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	}
 	ASSERT(!n->writeback.waiting);
 	bool pending = !rq->only_waits && file_pending(&n->file);
-	bool fenced = pending && n->writeback.lease &&
-		      !lock_lease_is_current(rq->fs->lock_lease, n->writeback.lease);
+	bool fenced = pending && n->writeback.save.lease &&
+		      !lock_lease_is_current(rq->fs->lock_lease, n->writeback.save.lease);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
 	    !(rq->holds && held_save_is_current(n) && n->held.by == rq->handle)) {
@@ -663,8 +556,9 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 		send_writeback(rq);
 		return;
 	}
-	n->writeback.failed = n->writeback.failed || fenced;
-	mark_clean(rq->fs, n);
+	if (fenced)
+		writeback_fail(rq->fs, n, error, LOSS_LOCK);
+	writeback_update(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	request_resume(rq, error);
 }
@@ -694,8 +588,8 @@ static void recheck_held(struct request *rq, int error)
 	uint64_t ino;
 
 	pthread_mutex_lock(&n->file.lock);
-	if (!error && !n->file.version && held_save_is_current(n) && !n->writeback.in_flight)
-		n->held.changed = new_file_key(rq->fs, n, key, &ino) < 0 ||
+	if (!error && !n->file.version && held_save_is_current(n) && !writeback_in_flight(n))
+		n->held.changed = writeback_new_key(rq->fs, n, key, &ino) < 0 ||
 				  file_newest_record(rq->fs->mvcc, ino, &dir) != 0 ||
 				  dir.modified.main > n->held.revision;
 	pthread_mutex_unlock(&n->file.lock);
@@ -723,7 +617,7 @@ static bool has_lost_its_name(const struct request *rq)
 	char key[INODE_KEY_SIZE];
 	struct rev stored;
 	uint64_t ino;
-	int size = rq->inode->file.version ? 0 : new_file_key(rq->fs, rq->inode, key, &ino);
+	int size = rq->inode->file.version ? 0 : writeback_new_key(rq->fs, rq->inode, key, &ino);
 
 	return size > 0 &&
 	       mvcc_locate(rq->fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
@@ -749,23 +643,26 @@ void writeback_before_truncation(struct request *rq, request_step *after)
 static void background_writeback_failed(struct fs *fs, struct inode *n, int error)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool again = is_unanswered(error) && (n->writeback.in_flight || file_pending(&n->file)),
-	     known = n->writeback.needs_retry;
-	if (again)
+	enum writeback_state state = n->writeback.state, retry = writeback_in_flight(n)
+									 ? WRITEBACK_SENDING_RETRY
+									 : WRITEBACK_RETRY;
+	bool again =
+		is_unanswered(error) && state != WRITEBACK_CLEAN && state != WRITEBACK_ABANDONED;
+	if (again) {
 		n->writeback.written_ns = clock_mono_ns();
-	else
-		writeback_discard(fs, n, NULL);
-	n->writeback.needs_retry = again;
-	n->writeback.failed = n->writeback.failed && !again;
+		writeback_move(&fs->inodes, n, retry);
+	} else if (!is_unanswered(error)) {
+		writeback_drop_unwanted(fs, n);
+	}
 	if (!n->open.writers)
 		n->writeback.lost = 0;
 	pthread_mutex_unlock(&n->file.lock);
 	if (again)
 		idle_timer_arm(fs);
-	if (!again || !known)
-		log_error("what was written to inode %llu could not be published, and nobody waits "
-			  "to hear it: error %d%s",
-			  (unsigned long long)n->ino, -error, again ? "; it is tried again" : "");
+	if (again && state != retry)
+		log_warn("what was written to inode %llu could not be published, because the "
+			 "cluster did not answer; it is tried again",
+			 (unsigned long long)n->ino);
 }
 
 static void background_writeback_done(struct request *rq, int error)
@@ -803,22 +700,6 @@ void writeback_deferred(struct fs *fs, struct inode *n)
 	start_in_background(fs, n, true);
 }
 
-/* Gives up the changes of a file that is not written back before the daemon ends. The caller holds
- * n->file.lock. */
-static void abandon_file(struct fs *fs, struct inode *n, bool connected)
-{
-	bool publishes = n->held.parts > 0 && (!connected || !n->held.by);
-
-	if (file_pending(&n->file) && !(publishes && held_save_is_current(n)))
-		log_warn(
-			"the unpublished changes of inode %llu are dropped: it is still open; stop "
-			"the programs that write before you stop tallyfs",
-			(unsigned long long)n->ino);
-	held_save_end(fs, n, publishes);
-	if (n->creation.reservation && !publishes)
-		writeback_release_name(fs, n->creation.reservation);
-}
-
 void writeback_stop(struct fs *fs, bool connected)
 {
 	struct inode **changed;
@@ -827,9 +708,9 @@ void writeback_stop(struct fs *fs, bool connected)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		bool closed = !n->open.writers && !n->writeback.failed;
-		if (!closed && !n->writeback.in_flight)
-			abandon_file(fs, n, connected);
+		bool closed = !n->open.writers && !writeback_has_failed(n);
+		if (!closed && !writeback_in_flight(n))
+			writeback_drop_at_unmount(fs, n, connected);
 		pthread_mutex_unlock(&n->file.lock);
 		if (closed)
 			writeback_background(fs, n);

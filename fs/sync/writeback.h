@@ -3,7 +3,7 @@
  * A file is written back when it is closed or synced, and after publish_idle= without a write. It
  * is also written back before it is renamed, linked or unlocked. One command carries all changes by
  * this mount's programs since the last writeback. A file has at most one writeback in flight.
- * README.md draws the states. */
+ * fs/inode/writeback_state.h has the states, and writeback_drop.h the ways to give up. */
 #ifndef TALLY_FS_SYNC_WRITEBACK_H
 #define TALLY_FS_SYNC_WRITEBACK_H
 
@@ -43,15 +43,17 @@ void writeback_background(struct fs *fs, struct inode *n);
  * command (struct store_op). */
 void writeback_deferred(struct fs *fs, struct inode *n);
 
-/* Marks the file as dirty after a change, and arms the idle timer. The caller holds
- * n->file.lock. */
-void writeback_mark_dirty(struct fs *fs, struct inode *n);
-/* Records that a writer has created or truncated the file. Unless that writer `appends`, the idle
- * timer then gives it a minute to fill the file. The caller holds n->file.lock. */
-void writeback_note_emptied(struct inode *n, bool appends);
-/* Returns whether a writer has got an error for the pending changes. The idle timer skips such a
- * file. The caller holds n->file.lock. */
-bool writeback_has_failed(const struct inode *n);
+/* Call this after each change of the file by the user `uid`. `h` is the handle that has made the
+ * change, or NULL. The caller holds n->file.lock. */
+void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
+/* Call this before writeback_note_change if the file was created or made shorter. Unless the writer
+ * `appends`, the idle timer gives it a minute to fill the file. The caller holds n->file.lock. */
+void writeback_note_cut(struct inode *n, bool appends);
+/* Lets the idle timer publish the changes again after an error. The caller holds n->file.lock. */
+void writeback_forgive(struct fs *fs, struct inode *n);
+/* Returns whether the idle timer should start a writeback of a file after idle_ns without a change.
+ * The caller holds n->file.lock. */
+bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only);
 /* Returns whether all pending changes come from handles that had a write refused. The caller holds
  * n->file.lock. */
 bool writeback_is_refused(const struct inode *n);
@@ -62,11 +64,9 @@ bool writeback_is_replacing(const struct inode *n);
  * records whether a user other than the creator has done so. Returns false if the caller must first
  * wait for the writeback in flight. Takes n->file.lock. */
 bool writeback_note_user(struct inode *n, uint32_t uid);
-/* Discards the pending changes that are not in flight, after their writer has got an error. `told`
- * is that writer's handle, or NULL. Does nothing if other handles still write to the file, unless
- * only handles with a refused write have changed it. A file that was never committed loses its name
- * with its last writer. The caller holds n->file.lock. */
-void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told);
+/* Call this at the RELEASE of a file. It publishes or drops the handle's changes, and the handle no
+ * longer counts as a writer. Takes n->file.lock. */
+void writeback_release(struct fs *fs, struct handle *h);
 /* Call this after a handle is closed. It drops the buffered data and cached pages that no other
  * handle needs. The caller holds n->file.lock. */
 void writeback_file_closed(struct fs *fs, struct inode *n);
@@ -82,6 +82,25 @@ uint64_t writeback_unlink(struct fs *fs, struct inode *n);
 void writeback_release_name(struct fs *fs, uint64_t reservation);
 /* Renews the reservation of a new file's name, in the background. */
 void writeback_renew_name(struct fs *fs, uint64_t reservation);
+
+/* Freezes the pending changes for a command, whose outcome the background request `detached` gets
+ * if no caller waits. The caller holds n->file.lock, as for the next function. */
+void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached);
+/* Returns whether `rq` is that background request. */
+bool writeback_is_carried_by(const struct inode *n, const struct request *rq);
+
+/* What the next daemon needs to know of a file's writeback (fs/keep). */
+struct writeback_kept {
+	struct writeback_save save;
+	bool failed, abandoned, has_orphans;
+	int lost;
+};
+struct writeback_kept writeback_keep(const struct inode *n);
+/* Gives a restored inode these facts. The file stays clean until writeback_resume. */
+void writeback_restore(struct inode *n, const struct writeback_kept *kept);
+/* Lets the restored changes of a file go on their way. Its handles must be restored. `failed` is
+ * true if a writer has got an error. The caller holds n->file.lock. */
+void writeback_resume(struct fs *fs, struct inode *n, bool failed);
 
 /* Ends the work on all dirty files at unmount. It writes back the files that are closed, drops the
  * changes of the others, and withdraws their held saves. If the connection was lost, the kernel may

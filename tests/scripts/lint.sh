@@ -138,6 +138,18 @@ text ~ /^[ \t]*typedef[ \t]+(struct|union|enum)[^A-Za-z0-9_]/ {
 }
 END { exit found }' $sources || bad=1
 
+# The state of a writeback is private, and one file decides when bytes are dropped.
+if grep -rn 'writeback\.[a-z_]\{3\}' fs --include='*.c' | grep -v '^fs/[a-z]*/writeback[a-z_]*\.c:'
+then
+	echo "use the functions of fs/inode/writeback_state.h or fs/sync/writeback.h"
+	bad=1
+fi
+if grep -rn 'file_discard' fs --include='*.c' | grep -v '^fs/inode/file\.c:\|/writeback_drop\.c:'
+then
+	echo "only fs/sync/writeback_drop.c drops bytes"
+	bad=1
+fi
+
 # shellcheck disable=SC2086
 awk '
 /(^|[^A-Za-z0-9_])(T[O]DO|F[I]XME|X[X]X|H[A]CK)([^A-Za-z0-9_]|$)/ {

@@ -168,7 +168,7 @@ static void half_written_saves_pass_to_the_next_daemon(void **state)
 	assert_int_equal(after.st_mode, S_IFREG | 0600);
 }
 
-static void after_a_kill_only_writers_of_lost_bytes_fail(void **state)
+static void a_kill_fails_no_writer(void **state)
 {
 	(void)state;
 	up(1, "");
@@ -179,15 +179,12 @@ static void after_a_kill_only_writers_of_lost_bytes_fail(void **state)
 	assert_int_equal(put(old, "longer") | put(made, "b") | put(log, "c") | fsync(log), 0);
 	restart(SIGKILL);
 	restart(SIGKILL);
-	assert_int_equal(put(old, "1"), -EIO);
-	assert_int_equal(result_of(flock(made, LOCK_EX)), -EIO);
-	assert_int_equal(result_of(flock(old, LOCK_UN)), -EIO);
-	assert_true(file_is(here("old"), "old"));
-	assert_int_equal(result_of(close(old)), -EIO);
-	assert_int_equal(result_of(close(made)), -EIO);
-	assert_int_equal(put(log, "3") | close(log), 0);
-	assert_true(file_is(here("old"), "old") && file_is(here("log"), "c3"));
-	assert_int_equal(try_open(here("new"), O_RDONLY), -ENOENT);
+	assert_true(file_is(here("old"), "longer") && file_is(here("new"), "b"));
+	assert_int_equal(put(old, "1") | put(made, "2") | put(log, "3"), 0);
+	assert_int_equal(flock(made, LOCK_EX) | flock(made, LOCK_UN), 0);
+	assert_int_equal(close(old) | close(made) | close(log), 0);
+	assert_true(file_is(here("old"), "longer1") && file_is(here("new"), "b2") &&
+		    file_is(here("log"), "c3"));
 }
 
 /* The file has no unpublished bytes, so only the handle knows that a part is missing. */
@@ -209,15 +206,15 @@ static bool takes_name(void *name)
 	return file_put(name, O_EXCL, "", 0) == 0;
 }
 
-/* A stop passes the reservation on, and it would last for a minute. */
+/* The reservation outlives the daemon, and it would last for a minute. */
 static void a_lost_file_frees_its_name(void **state)
 {
 	(void)state;
-	up(1, "");
+	up(1, ",keep_mount=100ms");
 	int fd = opened(here("new"), O_WRONLY | O_CREAT | O_EXCL);
-	restart(SIGTERM);
-	restart(SIGKILL);
-	assert_int_equal(result_of(close(fd)), -EIO);
+	end_by(SIGKILL);
+	assert_int_equal(result_of(close(fd)), -ENOTCONN);
+	start();
 	assert_true(wait_until(takes_name, (void *)here("new"), CLUSTER_WAIT_MS));
 }
 
@@ -957,8 +954,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(half_written_saves_pass_to_the_next_daemon,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(after_a_kill_only_writers_of_lost_bytes_fail,
-					  cluster_teardown),
+		cmocka_unit_test_teardown(a_kill_fails_no_writer, cluster_teardown),
 		cmocka_unit_test_teardown(a_refused_write_fails_the_close_after_a_kill,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_lost_file_frees_its_name, cluster_teardown),

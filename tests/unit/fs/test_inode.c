@@ -234,7 +234,8 @@ static void a_file_that_is_being_published_may_be_the_newest_version(void **stat
 	struct inodes *t = *state;
 	struct record before = version_of(9, 5), after = version_of(9, 6);
 	struct inode *n = inode_file(t, &before, true);
-	n->writeback.in_flight = true;
+	writeback_move(t, n, WRITEBACK_DIRTY);
+	writeback_move(t, n, WRITEBACK_SENDING);
 	assert_ptr_equal(inode_file(t, &after, true), n);
 	assert_ptr_not_equal(inode_file(t, &after, false), n);
 }

@@ -31,7 +31,7 @@ static struct memory *memory_new(void)
 static int check_memory(struct memory *m)
 {
 	struct shared_table t;
-	int error = shared_table_open(&t, &m->head, m->halves, HALF_BYTES);
+	int error = shared_table_open(&t, &m->head, m->halves, HALF_BYTES, HALF_BYTES);
 
 	shared_table_close(&t);
 	return error;
@@ -54,7 +54,8 @@ static void a_kill_loses_at_most_the_put_in_progress(void **state)
 	(void)state;
 	for (int round = 0; round < 50; round++) {
 		const uint64_t puts = m->puts;
-		assert_int_equal(shared_table_open(&t, &m->head, m->halves, HALF_BYTES), 0);
+		assert_int_equal(shared_table_open(&t, &m->head, m->halves, HALF_BYTES, HALF_BYTES),
+				 0);
 		for (uint64_t back = 1; round > 0 && back < RECORDS; back++) {
 			const uint64_t value = puts - back;
 			const struct span got = shared_table_get(&t, 1, value % RECORDS);
@@ -81,7 +82,7 @@ static void each_flipped_bit_and_an_overflow_are_noticed(void **state)
 	struct shared_table t;
 
 	(void)state;
-	assert_int_equal(shared_table_open(&t, &m->head, m->halves, HALF_BYTES), 0);
+	assert_int_equal(shared_table_open(&t, &m->head, m->halves, HALF_BYTES, HALF_BYTES), 0);
 	shared_table_put(&t, 2, 7, (struct span){"12345678", 8});
 	shared_table_put(&t, 2, 7, (struct span){0});
 	assert_int_equal(shared_table_get(&t, 2, 7).size, 0);

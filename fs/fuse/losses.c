@@ -1,0 +1,131 @@
+/* losses.c: counts and logs dropped saves, and keeps the table of marks. */
+#include "fs/fuse/losses.h"
+
+#include "base/assertion.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "fs/fuse/mount.h"
+#include "store/machine/state/user_share.h"
+
+#include <string.h>
+
+static const struct {
+	const char *name, *text;
+} reasons[LOSS_REASONS] = {
+	[LOSS_REFUSED] = {"refused", "a write was refused"},
+	[LOSS_TIMEOUT] = {"timeout", "the cluster did not answer in time"},
+	[LOSS_LOCK] = {"lock", "its lock was lost"},
+	[LOSS_NAME] = {"name", "another machine has taken its name or its directory"},
+	[LOSS_KEEPER] = {"keeper", "no daemon came within keep_mount="},
+	[LOSS_CRASH] = {"crash", "it can't be restored after the last daemon's end"},
+	[LOSS_UNMOUNT] = {"unmount", "the mount ends while the file is open"},
+};
+
+const char *loss_reason_name(enum loss_reason reason)
+{
+	return reasons[reason].name;
+}
+
+void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes,
+		   enum loss_reason reason, int error)
+{
+	fs->losses.counts[reason]++;
+	log_error("a save of %llu bytes by user %u is dropped, because %s (%s); write the file "
+		  "again: %s/%s",
+		  (unsigned long long)bytes, uid, reasons[reason].text, strerror(-error),
+		  fs->config.mountpoint, path);
+}
+
+/* The caller of the next three functions holds the table's lock. */
+
+/* Returns the slot of the file's mark, or t->end. For the number 0, it finds a free slot. */
+static uint32_t slot_of(const struct losses *t, uint64_t ino)
+{
+	uint32_t slot = 0;
+
+	while (slot < t->end && t->marks[slot].ino != ino)
+		slot++;
+	return slot;
+}
+
+/* Returns a slot for another mark of this user, or LOSSES_MARKS_MAX. A user without a share gives
+ * up the oldest own mark. Root gives up the oldest of all. */
+static uint32_t slot_for(const struct losses *t, uint32_t uid)
+{
+	uint32_t own = 0, oldest = LOSSES_MARKS_MAX;
+
+	for (uint32_t slot = 0; slot < t->end; slot++) {
+		const struct loss_mark *m = &t->marks[slot];
+		if (!m->ino || (uid && m->uid != uid))
+			continue;
+		own++;
+		if (own == 1 || m->made_ns < t->marks[oldest].made_ns)
+			oldest = slot;
+	}
+	return user_share_allows(uid, own, t->marked, LOSSES_MARKS_MAX, 1) ? slot_of(t, 0) : oldest;
+}
+
+static void slot_set(struct fs *fs, uint32_t slot, struct loss_mark mark)
+{
+	struct losses *t = &fs->losses;
+
+	ASSERT(slot < LOSSES_MARKS_MAX);
+	t->marked += (mark.ino != 0) - (t->marks[slot].ino != 0);
+	t->marks[slot] = mark;
+	if (slot >= t->end)
+		t->end = slot + 1;
+	KEEP(fs, mark_changed, fs, slot, &mark);
+}
+
+void losses_mark(struct fs *fs, struct loss_mark mark)
+{
+	struct losses *t = &fs->losses;
+
+	ASSERT(mark.ino != 0 && mark.error < 0);
+	mark.made_ns = clock_mono_ns();
+	pthread_mutex_lock(&t->lock);
+	uint32_t slot = slot_of(t, mark.ino);
+	if (slot == t->end)
+		slot = slot_for(t, mark.uid);
+	else
+		mark.while_empty &= t->marks[slot].while_empty;
+	if (slot < LOSSES_MARKS_MAX)
+		slot_set(fs, slot, mark);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark)
+{
+	pthread_mutex_lock(&fs->losses.lock);
+	slot_set(fs, slot, mark);
+	pthread_mutex_unlock(&fs->losses.lock);
+}
+
+void losses_unmark(struct fs *fs, uint64_t ino)
+{
+	struct losses *t = &fs->losses;
+
+	if (!t->marked)
+		return;
+	pthread_mutex_lock(&t->lock);
+	uint32_t slot = slot_of(t, ino);
+	if (slot < t->end)
+		slot_set(fs, slot, (struct loss_mark){0});
+	pthread_mutex_unlock(&t->lock);
+}
+
+int losses_check(struct fs *fs, uint64_t ino)
+{
+	struct losses *t = &fs->losses;
+	struct record r = {0};
+
+	if (!t->marked)
+		return 0;
+	pthread_mutex_lock(&t->lock);
+	uint32_t slot = slot_of(t, ino);
+	const struct loss_mark mark = slot < t->end ? t->marks[slot] : (struct loss_mark){0};
+	pthread_mutex_unlock(&t->lock);
+	bool over = mark.while_empty && file_newest_record(fs->mvcc, ino, &r) == 0 && r.size > 0;
+	record_done(&r);
+	return over ? 0 : mark.error;
+}

@@ -1,0 +1,53 @@
+/* losses.h: what a mount remembers of the saves that it has dropped: their counts, and marks.
+ *
+ * A file is marked if it has lost a save that was to be its new content. rename(2) and link(2) of a
+ * marked file fail on this mount, so that no script puts an empty or half file into place. Marks go
+ * by inode number. fs/sync/writeback_drop.c decides when a save is dropped.
+ *
+ * Any thread may call these functions. Take the table's lock after a file's lock. */
+#ifndef TALLY_FS_FUSE_LOSSES_H
+#define TALLY_FS_FUSE_LOSSES_H
+
+#include "fs/inode/writeback_state.h"
+
+#include <pthread.h>
+#include <stddef.h>
+
+/* Each user has a share of the marks (user_share.h). Beyond it, that user's oldest mark goes. */
+#define LOSSES_MARKS_MAX 4096u
+
+struct fs;
+
+struct loss_mark {
+	uint64_t ino; /* This is 0 in a free slot. */
+	uint32_t uid; /* The user who has written the save. */
+	int error;    /* The negative errno of the save. */
+	/* True if the save was an append. The mark then lasts only while the file is empty. */
+	bool while_empty;
+	int64_t made_ns; /* The monotonic time at which the mark was made. */
+};
+
+struct losses {
+	_Atomic uint64_t counts[LOSS_REASONS]; /* The saves that this daemon has dropped. */
+	atomic_uint marked;                    /* The number of marks. */
+	pthread_mutex_t lock;                  /* This lock guards the fields below. */
+	uint32_t end;                          /* The slots from this index on were never used. */
+	struct loss_mark marks[LOSSES_MARKS_MAX];
+};
+
+/* Returns one word for the reason, which is a label of a metric. */
+const char *loss_reason_name(enum loss_reason reason);
+/* Counts and logs a dropped save of `bytes` bytes. `path` lies below the mount point. */
+void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes,
+		   enum loss_reason reason, int error);
+
+/* Adds a mark, or replaces that of the same file. */
+void losses_mark(struct fs *fs, struct loss_mark mark);
+/* Puts a mark of an earlier daemon back into its slot. */
+void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark);
+/* Clears the mark of a file, if it has one. */
+void losses_unmark(struct fs *fs, uint64_t ino);
+/* Returns the error of the file's mark, or 0 if the file may be renamed and linked. */
+int losses_check(struct fs *fs, uint64_t ino);
+
+#endif

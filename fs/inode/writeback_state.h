@@ -1,0 +1,117 @@
+/* writeback_state.h: where a file's local changes are on their way to the cluster.
+ *
+ * Only this module and fs/sync/writeback*.c use the fields of struct inode_writeback. The caller of
+ * each function holds the file's lock, except for writeback_in_flight. */
+#ifndef TALLY_FS_INODE_WRITEBACK_STATE_H
+#define TALLY_FS_INODE_WRITEBACK_STATE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct inode;
+struct inodes;
+struct request;
+
+/* writeback_state.c has the table of the allowed moves. */
+enum writeback_state {
+	/* In the first four states, no command carries changes of the file. */
+	WRITEBACK_CLEAN,  /* The file has no pending changes. */
+	WRITEBACK_DIRTY,  /* A close, fsync(2) or the idle timer will send the pending changes. */
+	WRITEBACK_FAILED, /* A writer has got an error. The idle timer skips the file. */
+	/* The cluster did not answer, and no program could be told. The timer tries again. */
+	WRITEBACK_RETRY,
+	/* In the other states, a command is in flight, and later changes are pending behind it. The
+	 * first three return to the three states above when the outcome is known. */
+	WRITEBACK_SENDING,
+	WRITEBACK_SENDING_FAILED,
+	WRITEBACK_SENDING_RETRY,
+	/* The writers have got an error, and closed the file. The command is never sent again. */
+	WRITEBACK_ABANDONED,
+	WRITEBACK_STATES
+};
+
+/* What a save does to the file. A save that fills or rewrites it leaves a mark if it is dropped. */
+enum save_kind {
+	SAVE_EDITS,   /* The save changes or appends to content that stays. */
+	SAVE_FILLS,   /* The save's writer began with an empty file. */
+	SAVE_REWRITES /* The save has emptied the file, so it clears a mark when it is published. */
+};
+
+/* Why a save is dropped. */
+enum loss_reason {
+	LOSS_REFUSED, /* This mount or the cluster has refused a write, as for lack of room. */
+	LOSS_TIMEOUT, /* The cluster did not answer in time, or the outcome is unknown. */
+	LOSS_LOCK,    /* The save was made under a lock that is lost. */
+	LOSS_NAME,    /* Another machine has taken the name or the directory of a new file. */
+	LOSS_KEEPER,  /* The keeper has refused a write or a close, because no daemon came. */
+	LOSS_CRASH,   /* A daemon has ended, and the next one can't restore the save. */
+	LOSS_UNMOUNT, /* The mount has ended while the file was open. */
+	LOSS_REASONS
+};
+
+/* The part of the state that outlives a daemon (fs/keep). */
+struct writeback_save {
+	enum save_kind kind;
+	uint32_t uid; /* The user who has made the last change. */
+	/* The id of the lease of the file lock under which the pending writes were made, or 0. The
+	 * cluster commits them only while that lease lasts. */
+	uint64_t lease;
+	/* The monotonic time at which the file was created or truncated without O_APPEND. A
+	 * writeback resets it to 0. */
+	int64_t emptied_ns;
+	/* The last error of the pending changes, or 0, and its reason. */
+	int error;
+	enum loss_reason reason;
+};
+
+struct inode_writeback {
+	_Atomic enum writeback_state state; /* Only writeback_move sets this field. */
+	struct writeback_save save;
+	uint64_t sent_lease; /* Like save.lease, for the writes of the command in flight. */
+	/* Each writeback of the file has a sequence number. These are the number of the last one
+	 * that was sent, and of the last one that succeeded. */
+	uint64_t generation, published;
+	/* The number of the writeback with the last change of a handle that is closed, or 0. No
+	 * program can be told if that writeback fails, so its command never expires. */
+	uint64_t orphaned;
+	/* The error of bytes that were dropped while their writers go on, or 0. fsync(2) and
+	 * close(2) return it until the last writer has closed the file. */
+	int lost;
+	/* The requests that wait for the end of the writeback. */
+	struct request *waiting;
+	/* The background request that awaits the writeback's outcome after its caller has stopped
+	 * waiting. It is NULL if no writeback is in flight. */
+	struct request *detached;
+	int64_t written_ns; /* The monotonic time of the last change. */
+};
+
+/* Gives the file another state, and asserts that the move is allowed. A file that is not clean is
+ * on the table's list of dirty files. */
+void writeback_move(struct inodes *t, struct inode *n, enum writeback_state to);
+bool writeback_may_move(enum writeback_state from, enum writeback_state to);
+const char *writeback_state_name(enum writeback_state state);
+
+enum writeback_state writeback_state_of(const struct inode *n);
+bool writeback_in_flight(const struct inode *n);
+/* Returns whether a writer has got an error for the pending changes. */
+bool writeback_has_failed(const struct inode *n);
+/* Returns whether the changes of a closed handle are not published yet. */
+bool writeback_has_orphans(const struct inode *n);
+/* Returns the sequence number of the writeback that will carry a change that is made now. */
+uint64_t writeback_next(const struct inode *n);
+/* These return whether the writeback with this sequence number has begun, and has succeeded. */
+bool writeback_was_sent(const struct inode *n, uint64_t number);
+bool writeback_is_published(const struct inode *n, uint64_t number);
+/* Returns the error that fsync(2) and close(2) owe for dropped bytes, or 0. */
+int writeback_lost(const struct inode *n);
+/* Returns the monotonic time at which a writer has emptied the file to fill it, or 0. */
+int64_t writeback_emptied_ns(const struct inode *n);
+
+/* These get and set the lease of the lock under which the pending writes were made, or 0. */
+uint64_t writeback_lease(const struct inode *n);
+void writeback_set_lease(struct inode *n, uint64_t lease);
+/* Returns that lease for the command in flight, or 0. */
+uint64_t writeback_sent_lease(const struct inode *n);
+
+#endif

@@ -1,0 +1,299 @@
+/* journal.c: writes, rewrites and decodes journals.
+ *
+ * A journal is a series of records in the encoding of fields.h. Each begins with its type:
+ *
+ *   WRITE, APPEND, TRUNCATE  the file's size before, the offset or the new size, the bytes
+ *   SHAPE                    a buffer's truncate_to and extend_to; it begins a rewritten part
+ *   STATE                    the id of a WRITE or 0, the bytes of kept_changes_fields
+ *   CHECKPOINT               struct checkpoint
+ *
+ * A valid journal has a STATE. */
+#include "fs/keep/journal.h"
+
+#include "base/alloc.h"
+#include "base/assertion.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+/* A journal may exceed twice its content by this many bytes. */
+#define SLACK_BYTES (SHARED_BLOCK_BYTES / 2)
+/* A journal counts at least this much, so that the budget also bounds the number of blocks. */
+#define COST_MIN (8u << 10)
+
+enum { RECORD_SHAPE = FILE_EDIT_KINDS, RECORD_STATE, RECORD_CHECKPOINT };
+
+static void checkpoint_fields(struct fields *c, struct checkpoint *p)
+{
+	FIELD(c, p->number);
+	FIELD(c, p->held);
+	FIELD(c, p->revision);
+	FIELD(c, p->size);
+	FIELD(c, p->ctime_ns);
+	FIELD(c, p->mtime_ns);
+	kept_attr_fields(c, &p->attr);
+}
+
+/* --- Writing --- */
+
+/* Appends any record but a checkpoint. Each has two numbers and bytes. */
+static void put(struct fs *fs, struct journal *j, uint64_t type, uint64_t first, uint64_t second,
+		struct span bytes)
+{
+	const uint64_t head[] = {type, first, second, bytes.size};
+
+	shared_log_append(&fs->keep->blocks, &j->log, (struct span){head, sizeof(head)});
+	shared_log_append(&fs->keep->blocks, &j->log, bytes);
+}
+
+static void put_checkpoint(struct fs *fs, struct journal *j, struct checkpoint *p)
+{
+	struct fields c;
+
+	fields_encode(&c);
+	fields_put(&c, RECORD_CHECKPOINT);
+	checkpoint_fields(&c, p);
+	shared_log_append(&fs->keep->blocks, &j->log, fields_record(&c));
+	writer_free(&c.out);
+}
+
+static void put_buffer(struct fs *fs, struct journal *j, const struct write_buffer *b)
+{
+	put(fs, j, RECORD_SHAPE, b->truncate_to, b->extend_to, (struct span){0});
+	for (uint32_t i = 0; i < b->count; i++)
+		put(fs, j, FILE_EDIT_WRITE, 0, b->ranges[i].offset,
+		    (struct span){b->ranges[i].data, b->ranges[i].size});
+	put(fs, j, FILE_EDIT_APPEND, 0, 0, (struct span){b->tail.data, b->tail.size});
+}
+
+static struct journal *journal_of(struct inode *n)
+{
+	if (!n->journal)
+		n->journal = xcalloc(1, sizeof(*n->journal));
+	return n->journal;
+}
+
+/* Sets the number of the newest checkpoint, and counts the journals that have one. */
+static void set_newest(struct fs *fs, struct journal *j, uint64_t number)
+{
+	fs->keep->state->undecided += (number != 0) - (j->newest != 0);
+	j->newest = number;
+}
+
+void journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit)
+{
+	put(fs, journal_of(n), edit->kind, edit->size_before, edit->offset, edit->bytes);
+}
+
+void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
+{
+	struct journal *j = journal_of(n);
+	struct checkpoint p = {.number = j->newest + 1,
+			       .held = n->held.parts ? j->held : 0,
+			       .revision = mvcc_revision(fs->mvcc),
+			       .size = file_size(&n->file),
+			       .ctime_ns = c->write.changed_ns,
+			       .mtime_ns = c->set.mask & SET_MTIME ? c->set.mtime_ns : 0,
+			       .attr = n->file.sent_attr};
+
+	/* The next held save can be sent while the previous save is still in flight. */
+	if (n->held.next)
+		p.held = j->sent;
+	else
+		j->sent = p.number;
+	set_newest(fs, j, p.number);
+	put_checkpoint(fs, j, &p);
+}
+
+void journal_commit(struct fs *fs, struct inode *n, uint64_t written_by)
+{
+	struct journal *j = journal_of(n);
+	struct fields c;
+
+	fields_encode(&c);
+	kept_changes_fields(&c, n);
+	put(fs, j, RECORD_STATE, written_by, 0, fields_record(&c));
+	writer_free(&c.out);
+	shared_log_commit(&fs->keep->blocks, &j->log);
+	file_charge_journal(&n->file, roundup((uint64_t)j->log.size, COST_MIN));
+}
+
+bool journal_is_bloated(const struct inode *n)
+{
+	const struct journal *j = n->journal;
+	uint64_t needed = write_buffer_cost(&n->file.sent) + write_buffer_cost(&n->file.written);
+
+	/* The parts before and after a held save can together be larger than the buffer. */
+	return !j->log.overflowed &&
+	       j->log.size > MAX(2 * needed, j->rewritten_size * UINT64_C(3) / 2) + SLACK_BYTES;
+}
+
+static void put_content(struct fs *fs, struct journal *j, struct journal_content *content,
+			enum journal_rewrite how)
+{
+	uint32_t last = content->checkpoints_count;
+
+	for (uint32_t i = last; how == JOURNAL_AFTER_SENT && i-- > 0;)
+		if (content->checkpoints[i].number == j->sent)
+			journal_skip(content, i);
+	last = content->checkpoints_count;
+	for (uint32_t i = 0; i < last; i++) {
+		put_buffer(fs, j, &content->parts[i]);
+		put_checkpoint(fs, j, &content->checkpoints[i]);
+	}
+	if (how != JOURNAL_WITHOUT_LAST)
+		put_buffer(fs, j, &content->parts[last]);
+}
+
+struct shared_log journal_rewrite(struct fs *fs, struct inode *n, enum journal_rewrite how)
+{
+	struct journal *j = journal_of(n);
+	struct journal_content content = {0};
+	const struct shared_log old = j->log;
+
+	if (how == JOURNAL_COMPACT && !j->newest && !writeback_in_flight(n))
+		how = JOURNAL_FROM_BUFFER;
+	if (how == JOURNAL_FROM_BUFFER) {
+		ASSERT(write_buffer_empty(&n->file.sent));
+		set_newest(fs, j, 0);
+		*j = (struct journal){0};
+		put_buffer(fs, j, &n->file.written);
+	} else {
+		shared_log_read(&fs->keep->blocks, &old, &content.bytes);
+		j->log = (struct shared_log){.overflowed =
+						     old.overflowed || !journal_decode(&content)};
+		if (!j->log.overflowed)
+			put_content(fs, j, &content, how);
+		journal_content_done(&content);
+	}
+	journal_commit(fs, n, 0);
+	j->rewritten_size = j->log.size;
+	return old;
+}
+
+struct shared_log journal_remove(struct fs *fs, struct inode *n)
+{
+	struct shared_log old = {0};
+
+	if (!n->journal)
+		return old;
+	old = n->journal->log;
+	set_newest(fs, n->journal, 0);
+	free(n->journal);
+	n->journal = NULL;
+	file_charge_journal(&n->file, 0);
+	return old;
+}
+
+/* --- Decoding --- */
+
+/* Moves the parts and checkpoints after `index` one place forward. */
+static void close_gap(struct journal_content *content, uint32_t part, uint32_t checkpoint)
+{
+	uint32_t count = content->checkpoints_count--;
+
+	for (uint32_t i = part; i < count; i++)
+		content->parts[i] = content->parts[i + 1];
+	write_buffer_init(&content->parts[count]);
+	for (uint32_t i = checkpoint; i + 1 < count; i++)
+		content->checkpoints[i] = content->checkpoints[i + 1];
+}
+
+bool journal_merge(struct journal_content *content, uint32_t index)
+{
+	struct write_buffer *part = &content->parts[index];
+	uint64_t base_size = content->checkpoints[index].size - part->tail.size;
+
+	ASSERT(index < content->checkpoints_count);
+	bool fits =
+		base_size < KEPT_OFFSET_MAX && write_buffer_merge(part, base_size, part + 1) == 0;
+	write_buffer_done(part + 1);
+	close_gap(content, index + 1, index);
+	return fits;
+}
+
+void journal_skip(struct journal_content *content, uint32_t index)
+{
+	ASSERT(index < content->checkpoints_count);
+	for (uint32_t i = 0; i <= index; i++) {
+		write_buffer_done(&content->parts[0]);
+		close_gap(content, 0, 0);
+	}
+}
+
+/* Ends the last part. Of the earlier checkpoints, only that of a held save can still count. */
+static void decode_checkpoint(struct fields *c, struct journal_content *content)
+{
+	struct checkpoint p = {0};
+
+	checkpoint_fields(c, &p);
+	for (uint32_t i = content->checkpoints_count; i-- > 0;)
+		if (content->checkpoints[i].number != p.held)
+			fields_check(c, journal_merge(content, i));
+	if (fields_check(c, content->checkpoints_count < JOURNAL_CHECKPOINTS_MAX))
+		content->checkpoints[content->checkpoints_count++] = p;
+}
+
+/* Repeats an edit. The file may have grown on other machines between two edits, so each record
+ * tells the size on which it has worked. */
+static bool repeat_edit(struct write_buffer *b, uint64_t type, uint64_t size_before,
+			uint64_t offset, struct span bytes)
+{
+	uint64_t base_size = size_before - MIN(size_before, b->tail.size);
+
+	if (size_before >= KEPT_OFFSET_MAX || offset >= KEPT_OFFSET_MAX)
+		return false;
+	if (type == FILE_EDIT_APPEND)
+		write_buffer_append(b, bytes.data, bytes.size);
+	if (type == FILE_EDIT_WRITE)
+		return write_buffer_write(b, base_size, offset, bytes.data, bytes.size) == 0;
+	if (type == FILE_EDIT_TRUNCATE)
+		return write_buffer_truncate(b, base_size, offset) == 0;
+	return type == FILE_EDIT_APPEND;
+}
+
+static void decode_record(struct fields *c, struct journal_content *content, uint64_t type)
+{
+	struct write_buffer *part = &content->parts[content->checkpoints_count];
+	uint64_t first = fields_get(c), second = fields_get(c);
+	struct span bytes = {0};
+
+	field_span(c, &bytes, KEPT_OFFSET_MAX);
+	if (c->in.failed)
+		return;
+	if (type == RECORD_STATE) {
+		content->state = bytes;
+		content->written_by = first ? first : content->written_by;
+	} else if (type == RECORD_SHAPE) {
+		part->truncate_to = first;
+		part->extend_to = second;
+		fields_check(c, second < KEPT_OFFSET_MAX &&
+					(first < KEPT_OFFSET_MAX || first == COMMAND_NO_TRUNCATE));
+	} else {
+		fields_check(c, repeat_edit(part, type, first, second, bytes));
+	}
+}
+
+bool journal_decode(struct journal_content *content)
+{
+	struct fields c;
+
+	for (uint32_t i = 0; i <= JOURNAL_CHECKPOINTS_MAX; i++)
+		write_buffer_init(&content->parts[i]);
+	fields_decode(&c, (struct span){content->bytes.data, content->bytes.size}, 0);
+	while (reader_left(&c.in) && !c.in.failed) {
+		uint64_t type = fields_get(&c);
+		if (type == RECORD_CHECKPOINT)
+			decode_checkpoint(&c, content);
+		else
+			decode_record(&c, content, type);
+	}
+	return reader_done(&c.in) && content->state.size > 0;
+}
+
+void journal_content_done(struct journal_content *content)
+{
+	for (uint32_t i = 0; i <= JOURNAL_CHECKPOINTS_MAX; i++)
+		write_buffer_done(&content->parts[i]);
+	writer_free(&content->bytes);
+}

@@ -1,0 +1,81 @@
+/* journal.h: the journal of a file's unpublished changes, in the keeper's memory.
+ *
+ * A journal records effects: each write, append and truncation, and after them the file's pending
+ * attributes. Before a command carries content to the cluster, the journal gets a checkpoint. The
+ * next daemon looks for each checkpoint in the store's history, and replays only what follows the
+ * last one that it finds (replay.c). So it sends no bytes twice.
+ *
+ * The file's record in the table names its journal. The caller of each function holds the file's
+ * lock, or is the only thread. Private to fs/keep. */
+#ifndef TALLY_FS_KEEP_JOURNAL_H
+#define TALLY_FS_KEEP_JOURNAL_H
+
+#include "fs/keep/internal.h"
+
+struct journal {
+	struct shared_log log;
+	uint32_t rewritten_size; /* The size of the log after its last rewrite. */
+	/* Checkpoints are numbered from 1. These are the newest one, that of the command in flight,
+	 * and that of the held save which the cluster stores. Each is 0 if there is none. */
+	uint64_t newest, sent, held;
+};
+
+/* Describes a command by the times that it gives the file. */
+struct checkpoint {
+	uint64_t number;
+	uint64_t held;     /* The one earlier checkpoint that may still be published, or 0. */
+	uint64_t revision; /* The command's revision comes after this one. */
+	uint64_t size;     /* The size of the file with the command's changes. */
+	int64_t ctime_ns;
+	int64_t mtime_ns;        /* This is 0 if the command sets no mtime. */
+	struct attr_change attr; /* The pending attributes that the command carries. */
+};
+
+#define JOURNAL_CHECKPOINTS_MAX 2u
+
+/* A journal's content. Each checkpoint ends the part with the same index, and one part follows. */
+struct journal_content {
+	struct writer bytes;
+	struct write_buffer parts[JOURNAL_CHECKPOINTS_MAX + 1];
+	struct checkpoint checkpoints[JOURNAL_CHECKPOINTS_MAX];
+	uint32_t checkpoints_count;
+	struct span state;   /* The last record of kept_changes_fields. It points into `bytes`. */
+	uint64_t written_by; /* The kernel's id of the last WRITE that is in the journal, or 0. */
+};
+
+/* Decodes content->bytes into the other fields, which are zeroed. Returns false if the bytes are
+ * invalid. journal_content_done is due in both cases. */
+bool journal_decode(struct journal_content *content);
+/* Merges part `index` with the next one, and removes the checkpoint between them. Returns false if
+ * no buffer can hold both. */
+bool journal_merge(struct journal_content *content, uint32_t index);
+/* Removes the parts up to `index`, with their checkpoints. */
+void journal_skip(struct journal_content *content, uint32_t index);
+void journal_content_done(struct journal_content *content);
+
+/* The next three functions append, and create the journal if the file has none. Only
+ * journal_commit makes the records count. `written_by` is the id of a WRITE, or 0. */
+void journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit);
+void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c);
+void journal_commit(struct fs *fs, struct inode *n, uint64_t written_by);
+/* Returns whether the journal has twice the size that the file's buffers need. */
+bool journal_is_bloated(const struct inode *n);
+
+enum journal_rewrite {
+	JOURNAL_COMPACT,      /* The new journal has the same content. */
+	JOURNAL_AFTER_SENT,   /* It lacks the changes up to the checkpoint `sent`. */
+	JOURNAL_WITHOUT_LAST, /* It lacks the changes after the last checkpoint. */
+	JOURNAL_FROM_BUFFER   /* It has the file's pending changes, and no checkpoint. */
+};
+/* Gives the file a new, committed journal. Returns the old log, which the caller frees once the
+ * file's record names the new one. */
+struct shared_log journal_rewrite(struct fs *fs, struct inode *n, enum journal_rewrite how);
+/* Takes the journal from the file, if it has one. Returns the log, as journal_rewrite does. */
+struct shared_log journal_remove(struct fs *fs, struct inode *n);
+
+/* Puts the changes that are not published into the buffer of a restored file (replay.c). Returns
+ * -EBADMSG if the journal is damaged, and -ETIMEDOUT if the history does not tell what is
+ * published. The buffer then has all changes. */
+int journal_replay(struct fs *fs, struct inode *n, uint32_t first_block);
+
+#endif

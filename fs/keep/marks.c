@@ -1,0 +1,49 @@
+/* marks.c: records and restores the marks of the files that have lost a save (losses.h). */
+#include "fs/keep/internal.h"
+
+#include <errno.h>
+
+static void mark_fields(struct fields *c, struct loss_mark *mark)
+{
+	FIELD(c, mark->ino);
+	FIELD(c, mark->uid);
+	FIELD(c, mark->error);
+	FIELD(c, mark->while_empty);
+	FIELD(c, mark->made_ns);
+	fields_check(c, mark->ino != 0 && mark->error < 0 && mark->error > -KEPT_ERRNO_END);
+}
+
+void kept_mark_changed(struct fs *fs, uint32_t slot, const struct loss_mark *mark)
+{
+	struct loss_mark copy = *mark;
+	struct fields c;
+
+	fields_encode(&c);
+	if (mark->ino)
+		mark_fields(&c, &copy);
+	kept_put(fs, KEPT_MARK, slot, &c);
+}
+
+int kept_marks_restore(struct fs *fs)
+{
+	struct fields c;
+
+	for (uint32_t slot = 0; slot < LOSSES_MARKS_MAX; slot++) {
+		struct loss_mark mark = {0};
+		if (!kept_get(fs, KEPT_MARK, slot, &c))
+			continue;
+		mark_fields(&c, &mark);
+		if (!reader_done(&c.in))
+			return -EBADMSG;
+		losses_restore(fs, slot, mark);
+	}
+	return 0;
+}
+
+void kept_marks_record(struct fs *fs)
+{
+	pthread_mutex_lock(&fs->losses.lock);
+	for (uint32_t slot = 0; slot < fs->losses.end; slot++)
+		kept_mark_changed(fs, slot, &fs->losses.marks[slot]);
+	pthread_mutex_unlock(&fs->losses.lock);
+}

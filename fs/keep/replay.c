@@ -1,0 +1,174 @@
+/* replay.c: gives a restored file those changes of its journal that the cluster lacks.
+ *
+ * The last daemon may have died with a command in flight, or with a held save, which the cluster
+ * has published since. To send those bytes again would double an append, or undo a later save of
+ * another machine. A command gives its file the times of the last change, in nanoseconds. So the
+ * store's history tells whether the command has taken effect, as it does in applied.c. */
+#include "fs/keep/journal.h"
+
+#include "base/alloc.h"
+#include "base/clock.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define BATCH_RECORDS 4096u
+
+/* The search for the last checkpoint that is published. */
+struct search {
+	struct fs *fs;
+	const struct inode *n;
+	const struct journal_content *content;
+	int found;            /* The index of that checkpoint, or -1. */
+	struct record record; /* The record that its command has made. */
+};
+
+/* Returns the index of the checkpoint whose command has made `r`, or -1. The store chooses another
+ * ctime if the file had a later one. Programs can choose the mtime, so it counts only from this
+ * node, and for the earliest checkpoint that has it. */
+static int checkpoint_of(const struct search *s, const struct record *r)
+{
+	const struct checkpoint *all = s->content->checkpoints;
+	int count = (int)s->content->checkpoints_count;
+
+	for (int i = count; i-- > 0;)
+		if (r->ctime_ns == all[i].ctime_ns && r->stored.main > all[i].revision)
+			return i;
+	for (int i = 0; i < count && !(r->flags & RECORD_ATTRIBUTES); i++)
+		if (all[i].mtime_ns && r->mtime_ns == all[i].mtime_ns &&
+		    r->stored.main > all[i].revision &&
+		    kept_is_own_revision(s->fs, r->stored.main, NULL))
+			return i;
+	return -1;
+}
+
+/* Takes ownership of `r`. */
+static void compare_record(struct search *s, struct record *r)
+{
+	int index = checkpoint_of(s, r);
+
+	if (index <= s->found) {
+		record_done(r);
+		return;
+	}
+	record_done(&s->record);
+	s->record = *r;
+	s->found = index;
+}
+
+/* A new file may have merged into another one, in a directory that has moved meanwhile. */
+static bool may_be_file(const struct inode *n, const struct mvcc_event *e)
+{
+	size_t size = !n->file.version && n->name ? strlen(n->name) : 0;
+
+	return e->ino == n->ino ||
+	       (size && e->key.size >= size &&
+		memcmp((const char *)e->key.data + e->key.size - size, n->name, size) == 0);
+}
+
+static void compare_event(void *ctx, const struct mvcc_event *e)
+{
+	struct search *s = ctx;
+	struct record r = {0};
+
+	if (e->type == MVCC_EVENT_PUT && may_be_file(s->n, e) &&
+	    mvcc_get_stored(s->fs->mvcc, e->rev, &r) == 0)
+		compare_record(s, &r);
+}
+
+/* Returns whether the history tells which checkpoint is published. */
+static bool search_history(struct search *s)
+{
+	struct mvcc *m = s->fs->mvcc;
+	const int last = (int)s->content->checkpoints_count - 1;
+	const uint64_t since = s->content->checkpoints[0].revision, end = mvcc_revision(m);
+	struct rev from = {since + 1, 0};
+	struct record newest = {0};
+	int error = 0;
+
+	while (!error && s->found < last && from.main <= end)
+		error = mvcc_events(m, &from, BATCH_RECORDS, compare_event, s);
+	/* After a compaction, the file's newest version can still tell. */
+	if (error && file_newest_record(m, s->n->ino, &newest) == 0) {
+		error = file_version_of(&newest) <= since ? 0 : error;
+		compare_record(s, &newest);
+	}
+	return s->found == last || (!error && s->fs->keep->settled);
+}
+
+/* Takes the attributes that a published command has set out of the pending ones. */
+static void forget_attr(struct attr_change *pending, const struct attr_change *set)
+{
+	uint32_t same = (pending->mode == set->mode ? SET_MODE : 0) |
+			(pending->uid == set->uid ? SET_UID : 0) |
+			(pending->gid == set->gid ? SET_GID : 0) |
+			(pending->atime_ns == set->atime_ns ? SET_ATIME : 0) |
+			(pending->mtime_ns == set->mtime_ns ? SET_MTIME : 0);
+
+	pending->mask &= ~(set->mask & same);
+	if (!pending->mask)
+		*pending = (struct attr_change){0};
+}
+
+/* Switches the file to the version that its command has made, as the last daemon would have. */
+static void take_version(struct inode *n, struct record *r)
+{
+	if (!n->file.version) {
+		n->ino = r->ino;
+		n->creation.reservation = 0;
+		free(n->creation.creator);
+		n->creation.creator = NULL;
+		free(n->name);
+		n->name = NULL;
+	}
+	/* The version can have other machines' changes too. */
+	n->cached = (struct cached_permissions){.changed_ns = clock_mono_ns()};
+	if (file_version_of(r) > n->file.version)
+		file_switch_to(&n->file, r);
+}
+
+static int replay_content(struct fs *fs, struct inode *n, struct journal_content *content)
+{
+	struct search s = {.fs = fs, .n = n, .content = content, .found = -1};
+	bool known = content->checkpoints_count == 0 || search_history(&s), fits = true;
+
+	if (s.found >= 0) {
+		take_version(n, &s.record);
+		forget_attr(&n->file.attr, &content->checkpoints[s.found].attr);
+		journal_skip(content, (uint32_t)s.found);
+	}
+	record_done(&s.record);
+	/* The writers of an abandoned command have got its error, so it must not come late. */
+	known &= !(n->recorded & RECORDED_ABANDONED) || s.found >= 0;
+	while (content->checkpoints_count)
+		fits &= journal_merge(content, 0);
+	n->file.written = content->parts[0];
+	write_buffer_init(&content->parts[0]);
+	if (s.found >= 0 && write_buffer_empty(&n->file.written))
+		n->file.writer = 0;
+	return !fits ? -EBADMSG : known ? 0 : -ETIMEDOUT;
+}
+
+int journal_replay(struct fs *fs, struct inode *n, uint32_t first_block)
+{
+	struct journal_content content = {0};
+	struct shared_log log;
+	struct fields c;
+	int error = -EBADMSG;
+
+	if (!shared_log_adopt(&fs->keep->blocks, first_block, &log, &content.bytes))
+		goto out;
+	n->journal = xcalloc(1, sizeof(*n->journal));
+	n->journal->log = log;
+	if (!journal_decode(&content))
+		goto out;
+	fields_decode(&c, content.state, fs->keep->gap_ns);
+	kept_changes_fields(&c, n);
+	if (!reader_done(&c.in))
+		goto out;
+	kept_write_is_journaled(fs, content.written_by);
+	error = replay_content(fs, n, &content);
+out:
+	journal_content_done(&content);
+	return error;
+}

@@ -1,0 +1,307 @@
+/* writeback_drop.c: decides when bytes that a program has written are dropped.
+ *
+ * No other file drops any. A signal never does, and with keep_mount= a crash does not. Bytes go
+ * only on these occasions, which have one public function each:
+ *
+ *   at_close, at_release  A write, close or fsync(2) of the handle has failed: it was refused,
+ *                         timed out, or lost its lock. Other machines must not see a part of it.
+ *   unwanted              A writeback has failed for good, and its writers have closed the file.
+ *   sent                  A command has expired, or may have taken effect. To send it again could
+ *                         undo later saves. Or a new file has lost its name.
+ *   truncation            A truncation has failed, and its caller has got the error.
+ *   unlocked              The bytes were written under a lock that is lost.
+ *   at_restart            The last daemon has left the save in a state that can't be restored.
+ *   at_unmount            The mount ends while the file is open.
+ *   copied, deleted       The cluster has a copy, or the file has no name and no descriptor any
+ *                         more. That is no loss.
+ *
+ * While another handle is writing the file, a failure of one handle drops nothing. The programs of
+ * a mount share one buffer, so the last writer decides.
+ *
+ * A loss belongs to the file. report() logs and counts it, and marks the file (losses.h). drop()
+ * makes the kernel's inode unreadable, because its readers would otherwise find less than was
+ * written. New opens get another inode, with the content that the cluster has. */
+#include "fs/sync/writeback_drop.h"
+
+#include "fs/cache/page_inval.h"
+#include "fs/cache/permission.h"
+#include "fs/locks/lock_lease.h"
+#include "fs/sync/held_save.h"
+#include "fs/sync/writeback_internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+/* --- What a loss does --- */
+
+/* Marks the file if the save was to be its new content. `bytes` of that save are lost. */
+static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
+{
+	struct writeback_save *save = &n->writeback.save;
+	bool appends = save->kind == SAVE_EDITS;
+
+	/* The cluster may have published a held part of a new file that has no name here. */
+	if ((n->file.unlinked && !n->held.parts) || (appends && (n->file.st.st_size || !bytes)))
+		return;
+	save->kind = appends ? SAVE_EDITS : SAVE_FILLS;
+	losses_mark(fs, (struct loss_mark){.ino = n->ino,
+					   .uid = save->uid,
+					   .error = save->error,
+					   .while_empty = appends});
+}
+
+/* Tells the operator that the save is lost, for the error that writeback_fail has noted. */
+static void report(struct fs *fs, struct inode *n, uint64_t bytes)
+{
+	const struct writeback_save *save = &n->writeback.save;
+	char path[INODE_KEY_SIZE];
+	struct inode_place place;
+	uint64_t dir;
+	int size = n->file.version ? mvcc_key_of(fs->mvcc, n->ino, path)
+				   : writeback_new_key(fs, n, path, &dir);
+
+	inode_place(&fs->inodes, n, &place);
+	if (size >= 0)
+		path[size] = '\0';
+	else
+		snprintf(path, sizeof(path), "(deleted)/%s", place.dir ? place.name : "");
+	losses_report(fs, path, save->uid, bytes, save->reason, save->error);
+	if (save->reason != LOSS_NAME)
+		mark(fs, n, bytes);
+}
+
+/* Drops `buffer`, which is the file's `written` or its `sent`, with its attributes. `is_loss` is
+ * false if the cluster has a copy, or if the file is deleted. */
+static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bool is_loss)
+{
+	struct file *f = &n->file;
+	bool sent = buffer == &f->sent;
+
+	if (is_loss)
+		report(fs, n, buffer->bytes);
+	if ((buffer->bytes || buffer->extend_to) && n->open.handles)
+		f->lost_size = MAX(f->lost_size, file_size(f));
+	if (f->lost_size)
+		n->version.apart = true;
+	/* The kernel may have cached an owner or a mode that the file will now never have. */
+	if (f->unlinked || (sent ? f->sent_attr.mask : f->attr.mask) & SET_PERMISSIONS)
+		permission_forget(fs, n);
+	if (sent)
+		file_discard_sent(f);
+	else
+		file_discard(f);
+	n->held.changed = true;
+	KEEP(fs, file_dropped, fs, n);
+	page_inval(fs, n);
+}
+
+/* Takes the name from a new file, so that no retry can publish it. */
+static void unlink_new_file(struct fs *fs, struct inode *n)
+{
+	uint64_t reservation = writeback_unlink(fs, n);
+
+	if (reservation)
+		writeback_release_name(fs, reservation);
+}
+
+/* Makes all later writes through the handle fail. They would lie behind a hole. */
+static void fence_handle(struct fs *fs, struct handle *h)
+{
+	h->fenced = true;
+	h->refused = h->refused ? h->refused : -EIO;
+	KEEP(fs, handle_changed, fs, h);
+}
+
+/* Gives up the pending changes, unless other handles than `told` still write the file. `told` is
+ * the handle that has got the error, or NULL. */
+static void give_up(struct fs *fs, struct inode *n, struct handle *told)
+{
+	struct file *f = &n->file;
+	bool shared = handle_others_write(n, told), in_flight = writeback_in_flight(n);
+	/* close(2) has reported success for a held save. So the cluster publishes its copy, unless
+	 * a later call has failed. */
+	bool copied = !in_flight && !told && held_save_is_current(n);
+
+	/* A save whose first part is published can lose all the rest by one refused write. */
+	if (!in_flight && !file_pending(f) &&
+	    !(told && told->refused && told->fills && !told->fenced && !f->unlinked))
+		return;
+	if (shared && !(told && told->refused && writeback_is_refused(n)))
+		return;
+	bool is_loss = in_flight ? f->attr.mask || !write_buffer_empty(&f->written)
+				 : !copied || !n->held.parts;
+	drop(fs, n, &f->written, is_loss);
+	/* A command in flight can't be cancelled, so its changes may still be committed. */
+	if (in_flight && !writeback_has_orphans(n))
+		writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
+	if (copied)
+		held_save_end(fs, n, true);
+	if (!in_flight && !f->version && !f->unlinked && !shared)
+		unlink_new_file(fs, n);
+	if (!in_flight)
+		held_save_end(fs, n, false);
+	if (told && told->refused && (!told->appends || told->fills || f->unlinked))
+		fence_handle(fs, told);
+	writeback_update(fs, n);
+}
+
+/* --- The occasions --- */
+
+void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason)
+{
+	struct inode *n = h->inode;
+
+	h->refused = error;
+	KEEP(fs, handle_changed, fs, h);
+	/* The save can't be whole any more, even if an earlier part of it is published. */
+	if (h->fills)
+		losses_mark(fs, (struct loss_mark){.ino = n->ino, .uid = h->uid, .error = error});
+	if (h->fills && n->writeback.save.kind == SAVE_REWRITES)
+		n->writeback.save.kind = SAVE_FILLS;
+	writeback_fail(fs, n, error, reason);
+	KEEP(fs, file_changed, fs, n);
+}
+
+void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum loss_reason reason)
+{
+	if (writeback_state_of(h->inode) == WRITEBACK_CLEAN)
+		h->inode->writeback.save.uid = h->uid;
+	writeback_note_error(h->inode, error, reason);
+	give_up(fs, h->inode, h);
+}
+
+bool writeback_drop_at_release(struct fs *fs, struct handle *h, bool held)
+{
+	struct inode *n = h->inode;
+	/* If only another handle has got an error, the changes stay if this one wrote some. */
+	bool failed = writeback_has_failed(n) && !held && writeback_was_sent(n, h->wrote);
+	bool timed_out = h->timed_out && !held && !writeback_has_orphans(n);
+
+	if (!h->refused && !failed && !timed_out)
+		return false;
+	writeback_drop_at_close(fs, h, h->refused ? h->refused : -ETIMEDOUT,
+				h->refused ? LOSS_REFUSED : LOSS_TIMEOUT);
+	return true;
+}
+
+void writeback_drop_unwanted(struct fs *fs, struct inode *n)
+{
+	writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
+	give_up(fs, n, NULL);
+}
+
+void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool decided, bool abandoned)
+{
+	struct file *f = &n->file;
+	bool expired = error == -ECANCELED && abandoned && f->version;
+
+	if (!f->version && (error == -EEXIST || error == -EACCES)) {
+		/* The descriptors keep the content, as those of any deleted file do. */
+		writeback_fail(fs, n, error, LOSS_NAME);
+		report(fs, n, f->sent.bytes + f->written.bytes);
+		n->writeback.lost = error;
+		unlink_new_file(fs, n);
+		page_inval_attr(fs, n);
+	} else if (expired || (decided && (f->version || f->sent.tail.size))) {
+		writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
+		n->writeback.sent_lease = 0;
+		n->writeback.lost = expired ? n->writeback.lost : error;
+		drop(fs, n, &f->sent, true);
+	}
+}
+
+void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
+{
+	enum writeback_state state = writeback_state_of(n);
+
+	/* The timer still owes the changes of an earlier writer. */
+	if (state == WRITEBACK_RETRY || state == WRITEBACK_SENDING_RETRY ||
+	    writeback_has_orphans(n) || handle_others_write(n, NULL))
+		return;
+	/* The file keeps its content, and the caller knows that. So it needs no mark. */
+	if (!n->file.written.bytes && !n->file.sent.bytes)
+		n->writeback.save.kind = SAVE_EDITS;
+	writeback_note_error(n, error, error == -ETIMEDOUT ? LOSS_TIMEOUT : LOSS_REFUSED);
+	give_up(fs, n, NULL);
+}
+
+void writeback_drop_unlocked(struct fs *fs, struct inode *n)
+{
+	if (!writeback_lease(n) || lock_lease_valid(fs->lock_lease, writeback_lease(n)))
+		return;
+	writeback_set_lease(n, 0);
+	if (!file_pending(&n->file))
+		return;
+	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing))
+		if (!writeback_is_published(n, h->wrote))
+			fence_handle(fs, h);
+	writeback_fail(fs, n, -EIO, LOSS_LOCK);
+	drop(fs, n, &n->file.written, true);
+	if (!writeback_in_flight(n))
+		held_save_end(fs, n, false);
+	writeback_update(fs, n);
+}
+
+void writeback_drop_at_restart(struct fs *fs, struct inode *n)
+{
+	struct file *f = &n->file;
+	struct writeback_save *save = &n->writeback.save;
+
+	writeback_fail(fs, n, -EIO, LOSS_CRASH);
+	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		save->uid = h->uid;
+		save->kind = h->fills ? SAVE_FILLS : save->kind;
+		if (!h->appends || !f->version || f->unlinked)
+			fence_handle(fs, h);
+		h->kept.lost |= h->fenced;
+	}
+	n->writeback.lost = n->open.writers ? -EIO : 0;
+	drop(fs, n, &f->written,
+	     f->lost_size || file_pending(f) || !write_buffer_empty(&f->written));
+	if (!f->version && !f->unlinked)
+		unlink_new_file(fs, n);
+	writeback_update(fs, n);
+	if (!n->open.handles)
+		f->lost_size = 0;
+}
+
+void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
+{
+	bool publishes = n->held.parts > 0 && (!connected || !n->held.by);
+
+	/* The bytes go with the process. */
+	writeback_note_error(n, -ENOTCONN, LOSS_UNMOUNT);
+	if (file_pending(&n->file) && !(publishes && held_save_is_current(n)))
+		report(fs, n, n->file.written.bytes);
+	held_save_end(fs, n, publishes);
+	if (n->creation.reservation && !publishes)
+		writeback_release_name(fs, n->creation.reservation);
+}
+
+void writeback_drop_copied(struct fs *fs, struct inode *n)
+{
+	bool has_content = n->held.parts > 0;
+
+	held_save_end(fs, n, true);
+	if (handle_others_write(n, NULL) || !file_pending(&n->file))
+		return;
+	writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
+	drop(fs, n, &n->file.written, !has_content);
+	if (!n->file.version)
+		unlink_new_file(fs, n);
+	writeback_update(fs, n);
+}
+
+void writeback_drop_deleted(struct fs *fs, struct inode *n)
+{
+	struct file *f = &n->file;
+	struct stat st;
+
+	if (!f->unlinked || n->open.handles || write_buffer_empty(&f->written))
+		return;
+	/* Cleared permission bits stay cleared, because O_PATH can reopen the file. */
+	file_stat(f, &st);
+	f->st.st_mode &= st.st_mode;
+	drop(fs, n, &f->written, false);
+}

@@ -1,0 +1,40 @@
+/* writeback_drop.h: the occasions on which a mount gives up bytes that a program has written.
+ * writeback_drop.c has the rules. The caller of each function holds n->file.lock. */
+#ifndef TALLY_FS_SYNC_WRITEBACK_DROP_H
+#define TALLY_FS_SYNC_WRITEBACK_DROP_H
+
+#include "fs/fuse/handle.h"
+
+/* Call this when a write through `h` fails. The handle's close will fail with the same error. */
+void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason);
+/* Call this when a close of `h` fails without asking the cluster. */
+void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum loss_reason reason);
+/* Call this at the RELEASE of a writer. `held` is true if the cluster stores all its changes.
+ * Returns false if the writer had no error, so that its changes are to be published. */
+bool writeback_drop_at_release(struct fs *fs, struct handle *h, bool held);
+/* Call this when a truncation has failed. */
+void writeback_drop_truncation(struct fs *fs, struct inode *n, int error);
+/* Drops the pending writes if they were made under a lock that is lost. */
+void writeback_drop_unlocked(struct fs *fs, struct inode *n);
+/* Drops the changes of a file that the last daemon has left, but that can't be published. Call it
+ * once the file's handles are restored. */
+void writeback_drop_at_restart(struct fs *fs, struct inode *n);
+/* Drops the changes of a file that is still open when the mount ends. `connected` is false if the
+ * kernel may have dropped the file's RELEASE. */
+void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected);
+
+/* Only writeback.c calls the rest. */
+
+/* Call this when a command has failed, and before its changes (`sent`) become pending again.
+ * `decided` is true if the command may have taken effect. `abandoned` is true if the file was in
+ * WRITEBACK_ABANDONED. */
+void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool decided, bool abandoned);
+/* Call this after a writeback has failed for good, if no program is waiting for it. */
+void writeback_drop_unwanted(struct fs *fs, struct inode *n);
+/* Call this when the cluster has stored a held save whose close(2) had timed out. The cluster is
+ * told to publish its copy. */
+void writeback_drop_copied(struct fs *fs, struct inode *n);
+/* Frees the buffer of a file that is deleted and no longer open. */
+void writeback_drop_deleted(struct fs *fs, struct inode *n);
+
+#endif

@@ -1,0 +1,234 @@
+/* writeback_events.c: moves a file's writeback when programs write, fail and close. writeback.c has
+ * the moves that a command causes. */
+#include "fs/sync/writeback_internal.h"
+
+#include "base/clock.h"
+#include "fs/cache/page_inval.h"
+#include "fs/sync/held_save.h"
+#include "fs/sync/idle_timer.h"
+#include "fs/sync/writeback_drop.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+/* The idle timer skips a file for this long after it was created or truncated. Other machines then
+ * don't see a part of the file while its writer pauses. */
+#define EMPTIED_NS INT64_C(60000000000)
+
+static void become_dirty(struct fs *fs, struct inode *n)
+{
+	if (n->writeback.state != WRITEBACK_CLEAN || !file_pending(&n->file))
+		return;
+	writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
+	if (fs->config.publish_idle_ns || n->creation.reservation)
+		idle_timer_arm(fs);
+}
+
+void writeback_update(struct fs *fs, struct inode *n)
+{
+	become_dirty(fs, n);
+	KEEP(fs, file_changed, fs, n);
+	if (file_pending(&n->file) || writeback_in_flight(n))
+		return;
+	held_save_end(fs, n, false);
+	/* The next writer may hold no file lock, so the lease goes too. */
+	n->writeback.save = (struct writeback_save){0};
+	n->writeback.orphaned = 0;
+	writeback_move(&fs->inodes, n, WRITEBACK_CLEAN);
+}
+
+void writeback_note_error(struct inode *n, int error, enum loss_reason reason)
+{
+	if (n->writeback.save.error)
+		return;
+	n->writeback.save.error = error;
+	n->writeback.save.reason = reason;
+}
+
+void writeback_fail(struct fs *fs, struct inode *n, int error, enum loss_reason reason)
+{
+	enum writeback_state state = n->writeback.state;
+
+	n->writeback.save.error = error;
+	n->writeback.save.reason = reason;
+	if (state != WRITEBACK_CLEAN && state != WRITEBACK_ABANDONED)
+		writeback_move(&fs->inodes, n,
+			       writeback_in_flight(n) ? WRITEBACK_SENDING_FAILED
+						      : WRITEBACK_FAILED);
+}
+
+void writeback_forgive(struct fs *fs, struct inode *n)
+{
+	if (writeback_has_failed(n))
+		writeback_move(&fs->inodes, n,
+			       writeback_in_flight(n) ? WRITEBACK_SENDING : WRITEBACK_DIRTY);
+}
+
+void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
+{
+	struct writeback_save *save = &n->writeback.save;
+	bool first = h && writeback_is_published(n, h->wrote), timed_out = h && h->timed_out;
+
+	if (n->writeback.state == WRITEBACK_CLEAN)
+		save->error = 0;
+	save->uid = uid;
+	if (h && h->fills)
+		save->kind = MAX(save->kind, SAVE_FILLS);
+	if (h) {
+		h->wrote = writeback_next(n);
+		h->timed_out = false;
+	}
+	if (first || timed_out)
+		KEEP(fs, handle_changed, fs, h);
+	n->writeback.written_ns = clock_mono_ns();
+	n->held.changed = true;
+	writeback_forgive(fs, n);
+	become_dirty(fs, n);
+	KEEP(fs, file_written, fs, n);
+}
+
+void writeback_note_cut(struct inode *n, bool appends)
+{
+	if (!appends && !n->writeback.save.emptied_ns)
+		n->writeback.save.emptied_ns = clock_mono_ns();
+	if (n->file.written.truncate_to == 0 && file_size(&n->file) == 0)
+		n->writeback.save.kind = SAVE_REWRITES;
+}
+
+bool writeback_is_replacing(const struct inode *n)
+{
+	return writeback_emptied_ns(n) &&
+	       (n->file.written.truncate_to == 0 || n->file.sent.truncate_to == 0);
+}
+
+bool writeback_is_refused(const struct inode *n)
+{
+	bool refused = false;
+
+	/* Pending attributes, and the changes of a released handle, can be anybody's. */
+	if (n->file.attr.mask || writeback_has_orphans(n) || write_buffer_empty(&n->file.written))
+		return false;
+	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		if (!handle_has_changes(h))
+			continue;
+		if (!h->refused)
+			return false;
+		refused = true;
+	}
+	return refused;
+}
+
+bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only)
+{
+	const struct inode_writeback *w = &n->writeback;
+	bool filling = w->save.emptied_ns && now_ns - w->save.emptied_ns < EMPTIED_NS;
+
+	return now_ns - w->written_ns >= idle_ns &&
+	       (w->state == WRITEBACK_RETRY ||
+		(w->state == WRITEBACK_DIRTY && !retries_only && !filling));
+}
+
+bool writeback_note_user(struct inode *n, uint32_t uid)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool first = !n->creation.shared && uid != 0 && uid != n->file.st.st_uid,
+	     late = first && writeback_in_flight(n);
+	n->creation.shared = n->creation.shared || (first && !late);
+	pthread_mutex_unlock(&n->file.lock);
+	return !late;
+}
+
+uint64_t writeback_unlink(struct fs *fs, struct inode *n)
+{
+	uint64_t reservation = n->creation.reservation;
+
+	/* The cluster has never had this file, unless it has published a held part. */
+	if (!n->file.version && !n->held.parts)
+		losses_unmark(fs, n->ino);
+	n->file.unlinked = true;
+	n->file.st.st_nlink = 0;
+	n->creation.reservation = 0;
+	inode_remove(&fs->inodes, n);
+	writeback_update(fs, n);
+	return reservation;
+}
+
+void writeback_release(struct fs *fs, struct handle *h)
+{
+	struct inode *n = h->inode;
+	bool publish = false;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool held = held_save_release(n, h) && held_save_is_current(n) && !writeback_in_flight(n);
+	if (h->writes && !writeback_drop_at_release(fs, h, held)) {
+		bool wrote = held || !writeback_was_sent(n, h->wrote);
+		publish = (wrote || n->open.writers <= 1) && file_pending(&n->file);
+		/* Changes that the cluster stores as a held save can't get lost any more. */
+		if (!(held && n->held.parts) && (writeback_in_flight(n) || file_pending(&n->file)))
+			n->writeback.orphaned = MAX(n->writeback.orphaned, h->wrote);
+	}
+	/* Another handle's close, or the idle timer, publishes any later changes. */
+	n->open.writers -= h->writes;
+	h->writes = false;
+	pthread_mutex_unlock(&n->file.lock);
+	if (publish && held && held_save_in_loop(fs, h))
+		writeback_deferred(fs, n);
+	else if (publish)
+		writeback_background(fs, n);
+}
+
+void writeback_file_closed(struct fs *fs, struct inode *n)
+{
+	bool stale = (!n->open.executors && n->file.changed_while_run) ||
+		     (!n->open.handles && n->file.lost_size);
+
+	if (!n->open.writers)
+		n->writeback.lost = 0;
+	if (!n->open.executors)
+		n->file.changed_while_run = false;
+	if (!n->open.handles)
+		n->file.lost_size = 0;
+	if (stale)
+		page_inval(fs, n);
+	/* The kernel may keep the inode of a deleted file for a long time. */
+	writeback_drop_deleted(fs, n);
+}
+
+/* --- What outlives a daemon --- */
+
+struct writeback_kept writeback_keep(const struct inode *n)
+{
+	struct writeback_kept kept = {.save = n->writeback.save,
+				      .failed = writeback_has_failed(n),
+				      .abandoned = n->writeback.state == WRITEBACK_ABANDONED,
+				      .has_orphans = writeback_has_orphans(n),
+				      .lost = n->writeback.lost};
+
+	if (writeback_sent_lease(n))
+		kept.save.lease = writeback_sent_lease(n);
+	return kept;
+}
+
+void writeback_restore(struct inode *n, const struct writeback_kept *kept)
+{
+	/* The next daemon counts writebacks from 0, so all pending changes are in writeback 1. */
+	n->writeback = (struct inode_writeback){.save = kept->save,
+						.orphaned = kept->has_orphans,
+						.lost = kept->lost,
+						.written_ns = clock_mono_ns()};
+}
+
+void writeback_resume(struct fs *fs, struct inode *n, bool failed)
+{
+	const struct writeback_save *save = &n->writeback.save;
+
+	n->held.changed = true;
+	become_dirty(fs, n);
+	if (failed && (n->open.writers || !writeback_has_orphans(n))) {
+		writeback_fail(fs, n, save->error ? save->error : -EIO, save->reason);
+		writeback_drop_unwanted(fs, n);
+	}
+	if (!n->open.writers)
+		n->writeback.orphaned = writeback_next(n);
+	writeback_update(fs, n);
+}

@@ -1,0 +1,19 @@
+/* writeback_internal.h: what writeback.c, writeback_events.c and writeback_drop.c share. The caller
+ * of each function holds n->file.lock. */
+#ifndef TALLY_FS_SYNC_WRITEBACK_INTERNAL_H
+#define TALLY_FS_SYNC_WRITEBACK_INTERNAL_H
+
+#include "fs/sync/writeback.h"
+
+/* Notes why the pending changes have failed, and makes the idle timer skip them. */
+void writeback_fail(struct fs *fs, struct inode *n, int error, enum loss_reason reason);
+/* Notes such an error only if none is known yet, and changes no state. */
+void writeback_note_error(struct inode *n, int error, enum loss_reason reason);
+/* Moves an idle file to WRITEBACK_CLEAN if it has no pending changes, and away from there if it has
+ * some. Call it at the end of each change of the state, which it also records (fs/keep). */
+void writeback_update(struct fs *fs, struct inode *n);
+/* Writes the current path of a new file, and the inode number of its directory. Returns the length,
+ * or a negative errno if the directory was removed. */
+int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir);
+
+#endif
