@@ -28,6 +28,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not healthy. The line health in @status tells why."
 
+      # A daemon can drop a save as it starts, so a counter that is new counts too.
+      - alert: TallyfsSaveDropped
+        expr: >-
+          increase(tallyfs_dropped_saves_total[1h]) > 0
+          or (tallyfs_dropped_saves_total > 0 unless tallyfs_dropped_saves_total offset 1h)
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has dropped a save ({{ $labels.reason }}).
+            Find the file in journalctl -t tallyfs there, and write it again.
+
       - alert: TallyfsMemberSilent
         expr: tallyfs_raft_peer_heard == 0
         for: 2m

@@ -70,6 +70,9 @@ void fs_show_clients(struct fs *fs, const struct endpoint *clients);
 /* Writes the text of @metrics to `out`. `fs` is NULL on a node without a mount, and `clients` may
  * be NULL too. Any thread may call this, and it never waits. */
 void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, struct writer *out);
+/* Writes the lines about dropped saves that REQUEST_STATUS can ask for. They have paths of all
+ * users, so @status lacks them. Any thread may call this until fs_free, and it never waits. */
+void fs_losses_text(struct fs *fs, struct writer *out);
 /* Serves requests until the file system is unmounted or a signal in `ends` arrives. `ends` must
  * include SIGTERM, and the calling thread must have these signals blocked. */
 int fs_serve(struct fs *fs, const sigset_t *ends);

@@ -555,11 +555,19 @@ static bool mount_present(void *ctx)
 	return !d->device || mountpoint_shows(d->device, mount_source(d));
 }
 
+static void write_losses(void *ctx, struct writer *out)
+{
+	const struct daemon *d = ctx;
+
+	if (d->fs)
+		fs_losses_text(d->fs, out);
+}
+
 static int daemon_serve(struct daemon *d, const sigset_t *ends)
 {
 	int number;
 
-	endpoint_show_mount(d->endpoint, mount_present, d);
+	endpoint_show_mount(d->endpoint, mount_present, write_losses, d);
 	if (d->fs) {
 		int error = fs_serve(d->fs, ends);
 		if (error)

@@ -29,6 +29,7 @@ const char *loss_reason_name(enum loss_reason reason)
 void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes,
 		   enum loss_reason reason, int error)
 {
+	fs->losses.reported_ns = clock_mono_ns();
 	fs->losses.counts[reason]++;
 	log_error("a save of %llu bytes by user %u is dropped, because %s (%s); write the file "
 		  "again: %s/%s",
@@ -128,4 +129,17 @@ int losses_check(struct fs *fs, uint64_t ino)
 	bool over = mark.while_empty && file_newest_record(fs->mvcc, ino, &r) == 0 && r.size > 0;
 	record_done(&r);
 	return over ? 0 : mark.error;
+}
+
+uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX])
+{
+	struct losses *t = &fs->losses;
+	uint32_t count = 0;
+
+	pthread_mutex_lock(&t->lock);
+	for (uint32_t slot = 0; slot < t->end; slot++)
+		if (t->marks[slot].ino)
+			inos[count++] = t->marks[slot].ino;
+	pthread_mutex_unlock(&t->lock);
+	return count;
 }

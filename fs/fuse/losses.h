@@ -29,6 +29,7 @@ struct loss_mark {
 
 struct losses {
 	_Atomic uint64_t counts[LOSS_REASONS]; /* The saves that this daemon has dropped. */
+	_Atomic int64_t reported_ns;           /* The monotonic time of the last of them. */
 	atomic_uint marked;                    /* The number of marks. */
 	pthread_mutex_t lock;                  /* This lock guards the fields below. */
 	uint32_t end;                          /* The slots from this index on were never used. */
@@ -49,5 +50,7 @@ void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark);
 void losses_unmark(struct fs *fs, uint64_t ino);
 /* Returns the error of the file's mark, or 0 if the file may be renamed and linked. */
 int losses_check(struct fs *fs, uint64_t ino);
+/* Copies the inode numbers of all marks to `inos`, and returns their count. */
+uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX]);
 
 #endif

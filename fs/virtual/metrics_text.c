@@ -306,6 +306,11 @@ static void write_mount_metrics(struct fs *fs, struct writer *out)
 	write_fuse_metrics(fs->metrics, out);
 	gauge(out, "fuse_requests_under_way", fs->in_flight,
 	      "Requests of the kernel that are being answered.");
+	family(out, "dropped_saves_total", "counter",
+	       "Saves that this mount has dropped. The log names each file.");
+	for (enum loss_reason reason = 0; reason < LOSS_REASONS; reason++)
+		writer_line(out, "tallyfs_dropped_saves_total{reason=\"%s\"} %" PRIu64,
+			    loss_reason_name(reason), atomic_load(&fs->losses.counts[reason]));
 }
 
 void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, struct writer *out)

@@ -19,6 +19,7 @@ FAULTS = {
     "TallyfsDown": ("up{", "0+0x20"),
     "TallyfsNoLeader": ("tallyfs_raft_has_leader", "0+0x20"),
     "TallyfsUnhealthy": ("tallyfs_healthy", "0+0x20"),
+    "TallyfsSaveDropped": ('tallyfs_dropped_saves_total{reason="refused"}', "0+0x9 1+0x10"),
     "TallyfsMemberSilent": ("tallyfs_raft_peer_heard", "0+0x20"),
     "TallyfsMemberBehind": ("tallyfs_raft_commit_index", "5000+0x20"),
     "TallyfsLeaderChangesOften": ("tallyfs_raft_leader_changes_total", "0+1x20"),
@@ -49,17 +50,19 @@ def promtool(*arguments, content):
     subprocess.run(["promtool", *arguments, file], check=True)
 
 
-def case(samples, alert=None, changed=(), values=None):
-    """Returns a promtool test in which only the series of the fault change for 20 minutes.
+def case(samples, alert=None, changed=(), values=None, minutes=20):
+    """Returns a promtool test in which only the series of the fault change.
 
-    The test expects the given alert to fire, and no other.
+    The test expects the given alert to fire after `minutes`, and no other.
     """
-    series = [{"series": name, "values": values if name.startswith(changed) else value + "+0x20"}
+    series = [{"series": name,
+               "values": values if name.startswith(changed) else f"{value}+0x{minutes}"}
               for name, value in samples.items() if name.split("{")[0] in rules]
     firing = [{"labels": '{alertname="%s"}' % alert, "value": 1}] if alert else []
     query = 'group by (alertname) (ALERTS{alertstate="firing"})'
     return {"interval": "1m", "input_series": series,
-            "promql_expr_test": [{"expr": query, "eval_time": "20m", "exp_samples": firing}]}
+            "promql_expr_test": [{"expr": query, "eval_time": f"{minutes}m",
+                                  "exp_samples": firing}]}
 
 
 leader, mirror = read_samples(metrics), read_samples(mirror_metrics)
@@ -71,6 +74,11 @@ assert set(re.findall(r"alert: (\w+)", rules)) == set(FAULTS | MIRROR_FAULTS), (
 cases = ([case(leader), case(mirror)]
          + [case(leader, a, *f) for a, f in FAULTS.items()]
          + [case(mirror, a, *f) for a, f in MIRROR_FAULTS.items()])
+# One dropped save fires the alert for an hour, even if the counter begins with it.
+CRASH = 'tallyfs_dropped_saves_total{reason="crash"}'
+cases += [case(leader, "TallyfsSaveDropped", CRASH, "_x80 1+0x10", 90),
+          case(leader, "TallyfsSaveDropped", CRASH, "0+0x79 1+0x10", 90),
+          case(leader, None, CRASH, "0+0x19 1+0x70", 90)]
 promtool("test", "rules", content={"rule_files": [str(RULES)], "tests": cases})
 
 config = metrics.with_name("prometheus.yml")

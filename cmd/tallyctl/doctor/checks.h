@@ -24,6 +24,10 @@ void check_known_addresses(struct findings *f, const struct node_config *c, bool
 /* Checks the majority, and the members' health, clocks, disks, versions and options. */
 void check_members(struct findings *f, const struct overview *v);
 
+/* Checks for dropped saves and marked files, from a node's answer to PROTOCOL_WANTS_LOSSES. `log`
+ * says where the daemon's log is. */
+void check_saves(struct findings *f, struct span status, const char *log);
+
 /* Checks a running mirror, from the text of its @status file. */
 void check_mirror(struct findings *f, struct span status);
 /* Checks, through a member, that no mirror is missing or refused. */

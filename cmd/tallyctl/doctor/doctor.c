@@ -133,6 +133,17 @@ static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *o
 	return doctor_ask(ctl, f, out);
 }
 
+static void doctor_check_saves(struct ctl *ctl, struct findings *f)
+{
+	const struct rpc_request r = {.type = REQUEST_STATUS,
+				      .wants_mount_id = PROTOCOL_WANTS_LOSSES};
+	struct client_call call = {.endpoint = 0, .only = true};
+
+	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error)
+		check_saves(f, call.response.text, doctor_log());
+	client_call_done(&call);
+}
+
 static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_config *config)
 {
 	struct client_call call = {.endpoint = 0, .only = true};
@@ -180,7 +191,9 @@ int ctl_doctor(struct ctl *ctl)
 		check_network(&f, &overview);
 		check_members(&f, &overview);
 		check_fleet(&f, ctl);
+		doctor_check_saves(ctl, &f);
 	}
+	findings_skip(&f, "saves", NEEDS_ANSWER);
 	if (local) {
 		check_machine(&f, &config, answers);
 	} else {

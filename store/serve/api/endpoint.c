@@ -90,10 +90,11 @@ struct endpoint {
 	struct feed_thread *feed;
 	struct long_polls long_polls;
 	bool (*mount_present)(void *ctx);
+	void (*mount_losses)(void *ctx, struct writer *out);
 	void *mount_ctx;
 	/*
 	 * A random ID by which clients can tell this FUSE mount from an earlier one. It is 0 until
-	 * `mount_present` and `mount_ctx` are set.
+	 * the three fields above are set.
 	 */
 	_Atomic uint64_t mount_id;
 	/* All requests that wait for the store. Only the endpoint thread uses this list. */
@@ -302,6 +303,10 @@ static void answer_status(struct endpoint *e, const struct rpc_request *r)
 		e->answer.head.mount_id = e->mount_id && e->mount_present(e->mount_ctx)
 						  ? e->mount_id
 						  : PROTOCOL_UNMOUNTED;
+	if (r->wants_mount_id == PROTOCOL_WANTS_LOSSES && e->mount_id) {
+		e->mount_losses(e->mount_ctx, &e->answer.text);
+		e->answer.head.text = (struct span){e->answer.text.data, e->answer.text.size};
+	}
 }
 
 /* Starts a read. Returns true if it must wait, and false if its response is in e->answer. */
@@ -676,9 +681,11 @@ void endpoint_stop(struct endpoint *e)
 	endpoint_free(e);
 }
 
-void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *ctx)
+void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx),
+			 void (*losses)(void *ctx, struct writer *out), void *ctx)
 {
 	e->mount_present = present;
+	e->mount_losses = losses;
 	e->mount_ctx = ctx;
 	e->mount_id = random_nonzero();
 }

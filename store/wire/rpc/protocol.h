@@ -39,6 +39,7 @@
  * A STATUS response has this `mount_id` while the node starts, and after its mount has gone.
  */
 #define PROTOCOL_UNMOUNTED 1u
+#define PROTOCOL_WANTS_LOSSES 2u /* See REQUEST_STATUS. */
 
 /* The message for a command or request that version 0.5.0 has left to etcdctl. */
 #define REMOVED_FOR_ETCDCTL(old, new)                                                              \
@@ -59,6 +60,11 @@ enum request_type {
 	 * Returns the text of the @status file, without a read barrier. If `wants_mount_id` is 1,
 	 * the response's `mount_id` is a random ID that tells the node's FUSE mount from earlier
 	 * mounts. Without a mount, it is PROTOCOL_UNMOUNTED.
+	 *
+	 * With PROTOCOL_WANTS_LOSSES in its place, a node with a mount adds the lines dropped_saves
+	 * and marked_files, which are counts. If the first is not 0, dropped_reasons and
+	 * dropped_seconds_ago follow. If the second is not 0, marked_paths has the first paths,
+	 * escaped as by ls -b. Version 0.4.0 adds nothing.
 	 */
 	REQUEST_STATUS = 5,
 	/*
@@ -263,7 +269,7 @@ struct rpc_request {
 		uint64_t page_number;    /* SNAPSHOT */
 		uint64_t end_page;       /* REGISTRY */
 		uint64_t cursor;         /* FLEET */
-		uint64_t wants_mount_id; /* STATUS: 0 or 1. */
+		uint64_t wants_mount_id; /* STATUS: 0, 1 or PROTOCOL_WANTS_LOSSES. */
 		uint64_t wants_report;   /* MEMBER_LIST: 0 or 1. */
 		uint64_t stays_learner;  /* MEMBER_ADD: 0 or 1. */
 	};

@@ -79,7 +79,7 @@ static void expect_all_checks(void)
 {
 	static const char *const checks[] = {"node",    "keys",   "addresses", "majority",
 					     "health",  "clocks", "disks",     "versions",
-					     "options", "mount",  "voters"};
+					     "options", "mount",  "voters",    "saves"};
 
 	for (size_t i = 0; i < sizeof(checks) / sizeof(*checks); i++)
 		expect(path("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
@@ -95,6 +95,7 @@ static void a_check_that_is_skipped_is_named_with_its_reason(void **state)
 	await((struct awaited){0, "doctor", "text", 0, "^ok +majority "});
 	expect_all_checks();
 	expect("^skipped +mount +no mount point of .*/data1 is in the mount table");
+	expect("^skipped +saves +the node has no mount");
 	expect("^skipped +keys +no key file");
 	expect("^skipped +clocks +no other member");
 	await((struct awaited){0, "doctor", "json", 0,
@@ -112,6 +113,33 @@ static void the_option_stat_gets_a_warning(void **state)
 	c = cluster_up(1, "stat=cached");
 	await((struct awaited){0, "doctor", "text", 0, "^warning +options +option stat= is gone"});
 	expect("consistency=leased or consistency=serial");
+}
+
+static void dropped_saves_are_counted_and_marked_files_are_named(void **state)
+{
+	(void)state;
+	c = cluster_up(1, "max_file=1M");
+	await((struct awaited){0, "doctor", "text", 0,
+			       "^ok +saves +this node has dropped no save"});
+	script_says(c,
+		    "grep -oP '^tallyfs_dropped_saves_total.reason=.\\K\\w+(?=.. 0$)' $m1/@metrics",
+		    "refused\ntimeout\nlock\nname\nkeeper\ncrash\nunmount\n");
+	script_says(c,
+		    "for f in \"$(printf 'a\\nb')\" c d e; do echo old >\"$m1/$f\"\n"
+		    "  if head -c 2M /dev/zero >\"$m1/$f\" 2>/dev/null; then exit 1; fi; done\n"
+		    "grep 'dropped_saves_total.*[1-9]$' $m1/@metrics; ! grep marked $m1/@status",
+		    "tallyfs_dropped_saves_total{reason=\"refused\"} 4\n");
+	await((struct awaited){0, "doctor", "text", 0,
+			       "^warning +saves +this node has dropped 4 saves .*\\(refused: 4\\)"
+			       ".*\n +-> search .* for \"is dropped\""});
+	expect("^warning +saves +4 files .*: /[^ ]*/a\\\\nb /[^ ]*/c /[^ ]*/d \\.\\.\\.\n +-> "
+	       "write ");
+	follow(path("grep -cF \"$(proposed ' for \"' '\"')\" %s", c->nodes[0].log), "4\n");
+	/* Each of the two remedies clears a mark. */
+	script_says(c, "echo new >$m1/c; rm $m1/a?b $m1/d", "");
+	await((struct awaited){0, "doctor", "json", 0,
+			       "\\{\"check\":\"saves\",\"result\":\"warning\",\"message\":"
+			       "\"1 file has [^\"]*: /[^ ]*/e\",\"remedy\":\"write "});
 }
 
 static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
@@ -219,6 +247,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_check_that_is_skipped_is_named_with_its_reason),
 		STORY(the_option_stat_gets_a_warning),
+		STORY(dropped_saves_are_counted_and_marked_files_are_named),
 		STORY(a_good_cluster_passes_and_each_difference_is_a_fault),
 		STORY(each_reason_for_a_member_that_is_down_is_named_without_a_majority),
 		STORY(a_firewall_that_blocks_one_direction_is_named_from_all_sides),

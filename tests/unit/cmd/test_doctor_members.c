@@ -65,11 +65,34 @@ static void no_stray_word_chooses_the_remedy_for_a_mirror(void **state)
 	assert_false(proposes(CUT_OFF("a:1 refuses this key: it is wrong"), "firewall"));
 }
 
+static unsigned warnings_about_saves(const char *status)
+{
+	struct findings f = {.list = json_array()};
+
+	check_saves(&f, (struct span){status, strlen(status)}, "the log");
+	assert_true(json_array_size(f.list) > 0);
+	json_decref(f.list);
+	return f.warnings;
+}
+
+static void a_dropped_save_warns_for_a_day_and_a_mark_while_it_lasts(void **state)
+{
+#define DROPPED "dropped_saves: 1\ndropped_reasons: lock: 1\ndropped_seconds_ago: "
+#define MARKED "marked_files: 1\nmarked_paths: /m/f\n"
+	(void)state;
+	assert_int_equal(warnings_about_saves(DROPPED "86399\nmarked_files: 0\n"), 1);
+	assert_int_equal(warnings_about_saves(DROPPED "86400\nmarked_files: 0\n"), 0);
+	assert_int_equal(warnings_about_saves(DROPPED "86400\n" MARKED), 1);
+	/* The marks of a kept mount outlast the daemon that has counted the saves. */
+	assert_int_equal(warnings_about_saves("dropped_saves: 0\n" MARKED), 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_member_without_a_report_is_not_said_to_agree),
 		cmocka_unit_test(no_stray_word_chooses_the_remedy_for_a_mirror),
+		cmocka_unit_test(a_dropped_save_warns_for_a_day_and_a_mark_while_it_lasts),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
