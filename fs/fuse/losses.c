@@ -37,6 +37,15 @@ void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes
 		  fs->config.mountpoint, path);
 }
 
+void losses_report_unnamed(struct fs *fs, uint64_t count)
+{
+	fs->losses.counts[LOSS_UNMOUNT] += count;
+	fs->losses.reported_ns = clock_mono_ns();
+	log_error("%llu saves are dropped with the old mount on %s; write the files again that "
+		  "were open there",
+		  (unsigned long long)count, fs->config.mountpoint);
+}
+
 /* The caller of the next three functions holds the table's lock. */
 
 /* Returns the slot of the file's mark, or t->end. For the number 0, it finds a free slot. */

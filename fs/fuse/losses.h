@@ -41,6 +41,8 @@ const char *loss_reason_name(enum loss_reason reason);
 /* Counts and logs a dropped save of `bytes` bytes. `path` lies below the mount point. */
 void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes,
 		   enum loss_reason reason, int error);
+/* Does the same for the saves of an earlier mount, whose files are unknown. */
+void losses_report_unnamed(struct fs *fs, uint64_t count);
 
 /* Adds a mark, or replaces that of the same file. */
 void losses_mark(struct fs *fs, struct loss_mark mark);

@@ -58,16 +58,15 @@ static void change_parse(struct change *c)
 	c->exchanges = c->slot->in.opcode == FUSE_RENAME2 && rename->flags & RENAME_EXCHANGE;
 }
 
-/* Returns whether `key` was `name` in the directory `dir` at this revision. */
-static bool is_entry(struct fs *fs, struct span key, uint64_t revision, const struct inode *dir,
-		     const char *name)
+bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t dir,
+		   const char *name)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
 	size_t from = slash ? (size_t)(slash - text) + 1 : 0;
 
 	return span_equal((struct span){text + from, key.size - from},
 			  (struct span){name, strlen(name)}) &&
-	       entry_parent_at(fs, key, revision) == dir->ino;
+	       entry_parent_at(fs, key, revision) == dir;
 }
 
 static bool has_attributes(const struct fuse_setattr_in *set, const struct record *r)
@@ -125,19 +124,19 @@ static bool is_change(const struct change *c, const struct mvcc_event *e)
 	case MAKES:
 		return e->type == MVCC_EVENT_PUT && e->created &&
 		       S_ISDIR(e->mode) == (c->slot->in.opcode == FUSE_MKDIR) &&
-		       is_entry(c->fs, e->key, revision, c->inode, c->name);
+		       kept_is_entry(c->fs, e->key, revision, c->inode->ino, c->name);
 	case REMOVES:
 		return e->type == MVCC_EVENT_DELETE &&
-		       is_entry(c->fs, e->key, revision - 1, c->inode, c->name);
+		       kept_is_entry(c->fs, e->key, revision - 1, c->inode->ino, c->name);
 	case RENAMES:
 		/* The history shows an exchange as new files under both names. */
 		if (c->exchanges)
 			return e->type == MVCC_EVENT_PUT &&
-			       is_entry(c->fs, e->key, revision, c->inode2, c->name2) &&
+			       kept_is_entry(c->fs, e->key, revision, c->inode2->ino, c->name2) &&
 			       replaces_file(c->fs, e);
 		return e->type == MVCC_EVENT_RENAME &&
-		       is_entry(c->fs, e->key, revision - 1, c->inode, c->name) &&
-		       is_entry(c->fs, e->to, revision, c->inode2, c->name2);
+		       kept_is_entry(c->fs, e->key, revision - 1, c->inode->ino, c->name) &&
+		       kept_is_entry(c->fs, e->to, revision, c->inode2->ino, c->name2);
 	default:
 		return e->type == MVCC_EVENT_PUT && e->ino == c->inode->ino && has_set(c, e);
 	}

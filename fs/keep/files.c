@@ -380,6 +380,19 @@ static void changes_restore(struct fs *fs, struct inode *n, uint32_t journal)
 		n->cached = (struct cached_permissions){.changed_ns = clock_mono_ns()};
 }
 
+void kept_files_report_lost(struct fs *fs)
+{
+	uint64_t count = 0;
+	struct fields c;
+
+	/* The flags are the first field of a record. Its numbers may belong to another history. */
+	for (uint32_t i = 0; i < fs->keep->records.counts[KEPT_FILE]; i++)
+		count += kept_get(fs, KEPT_FILE, i, &c) &&
+			 fields_get(&c) & (RECORDED_DIRTY | RECORDED_FINAL);
+	if (count)
+		losses_report_unnamed(fs, count);
+}
+
 int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c)
 {
 	struct file *f = &n->file;

@@ -180,6 +180,9 @@ void kept_file_record(struct fs *fs, struct inode *n);
 void kept_file_hand_over(struct fs *fs, struct inode *n);
 /* Frees the journal of an inode that is about to be freed. */
 void kept_file_forget(struct fs *fs, struct inode *n);
+/* Counts and logs the unpublished saves of a mount that is not taken over, if its records can be
+ * read. */
+void kept_files_report_lost(struct fs *fs);
 /* Decodes the record `c` into the file of `n`, and checks its version against the store. */
 int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c);
 /* Makes a file whose version is gone ready for handle_open. */
@@ -240,6 +243,9 @@ void kept_request_postpone(void);
 /* Answers a request that the earlier daemon had begun, if its change has taken effect, and returns
  * true then. It turns such a SETATTR into a GETATTR instead. */
 bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot);
+/* Returns whether `key` was `name` in the directory `dir` at this revision. */
+bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t dir,
+		   const char *name);
 /* Returns whether this node has made the revision. Unless `uid` is NULL, it must match too. */
 bool kept_is_own_revision(struct fs *fs, uint64_t revision, const uint32_t *uid);
 

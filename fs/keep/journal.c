@@ -29,6 +29,7 @@ static void checkpoint_fields(struct fields *c, struct checkpoint *p)
 	FIELD(c, p->held);
 	FIELD(c, p->revision);
 	FIELD(c, p->size);
+	FIELD(c, p->dir);
 	FIELD(c, p->ctime_ns);
 	FIELD(c, p->mtime_ns);
 	kept_attr_fields(c, &p->attr);
@@ -92,6 +93,7 @@ void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 			       .held = n->held.parts ? j->held : 0,
 			       .revision = mvcc_revision(fs->mvcc),
 			       .size = file_size(&n->file),
+			       .dir = c->dir_ino,
 			       .ctime_ns = c->write.changed_ns,
 			       .mtime_ns = c->set.mask & SET_MTIME ? c->set.mtime_ns : 0,
 			       .attr = n->file.sent_attr};

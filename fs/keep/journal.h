@@ -26,6 +26,7 @@ struct checkpoint {
 	uint64_t held;     /* The one earlier checkpoint that may still be published, or 0. */
 	uint64_t revision; /* The command's revision comes after this one. */
 	uint64_t size;     /* The size of the file with the command's changes. */
+	uint64_t dir;      /* The inode number of a new file's directory, or 0. */
 	int64_t ctime_ns;
 	int64_t mtime_ns;        /* This is 0 if the command sets no mtime. */
 	struct attr_change attr; /* The pending attributes that the command carries. */

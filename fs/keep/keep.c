@@ -298,6 +298,7 @@ static void end_old_mount(struct fs *fs, const char *reason)
 	struct keep *k = fs->keep;
 
 	warn_anew(k, reason);
+	kept_files_report_lost(fs);
 	tell_keeper_to_close(fs);
 	memory_close(k);
 	mountpoint_detach(k->mount.mountpoint, k->mount.device, k->mount.source);

@@ -56,14 +56,14 @@ static void compare_record(struct search *s, struct record *r)
 	s->found = index;
 }
 
-/* A new file may have merged into another one, in a directory that has moved meanwhile. */
-static bool may_be_file(const struct inode *n, const struct mvcc_event *e)
+/* A new file may have merged into another one with its name. */
+static bool is_of_file(const struct search *s, const struct mvcc_event *e)
 {
-	size_t size = !n->file.version && n->name ? strlen(n->name) : 0;
+	const struct inode *n = s->n;
+	uint64_t dir = s->content->checkpoints[0].dir;
 
 	return e->ino == n->ino ||
-	       (size && e->key.size >= size &&
-		memcmp((const char *)e->key.data + e->key.size - size, n->name, size) == 0);
+	       (dir && n->name && kept_is_entry(s->fs, e->key, e->rev.main, dir, n->name));
 }
 
 static void compare_event(void *ctx, const struct mvcc_event *e)
@@ -71,7 +71,7 @@ static void compare_event(void *ctx, const struct mvcc_event *e)
 	struct search *s = ctx;
 	struct record r = {0};
 
-	if (e->type == MVCC_EVENT_PUT && may_be_file(s->n, e) &&
+	if (e->type == MVCC_EVENT_PUT && is_of_file(s, e) &&
 	    mvcc_get_stored(s->fs->mvcc, e->rev, &r) == 0)
 		compare_record(s, &r);
 }

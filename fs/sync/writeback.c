@@ -648,7 +648,12 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 									 : WRITEBACK_RETRY;
 	bool again =
 		is_unanswered(error) && state != WRITEBACK_CLEAN && state != WRITEBACK_ABANDONED;
-	if (again) {
+	/* No timer runs any more. */
+	if (again && fs->ending && !n->open.writers && !writeback_in_flight(n) &&
+	    !n->file.unlinked) {
+		writeback_drop_at_unmount(fs, n, true);
+		again = false;
+	} else if (again) {
 		n->writeback.written_ns = clock_mono_ns();
 		writeback_move(&fs->inodes, n, retry);
 	} else if (!is_unanswered(error)) {

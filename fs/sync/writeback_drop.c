@@ -1,22 +1,26 @@
 /* writeback_drop.c: decides when bytes that a program has written are dropped.
  *
  * No other file drops any. A signal never does, and with keep_mount= a crash does not. Bytes go
- * only on these occasions, which have one public function each:
+ * only on these occasions, which have one function each:
  *
  *   at_close, at_release  A write, close or fsync(2) of the handle has failed: it was refused,
  *                         timed out, or lost its lock. Other machines must not see a part of it.
- *   unwanted              A writeback has failed for good, and its writers have closed the file.
- *   sent                  A command has expired, or may have taken effect. To send it again could
- *                         undo later saves. Or a new file has lost its name.
+ *   unwanted              The cluster has refused a writeback, or its command has expired after a
+ *                         timeout, and the writers have closed the file.
  *   truncation            A truncation has failed, and its caller has got the error.
+ *   sent                  A command has expired, or its result is unknown. To send it again could
+ *                         undo later saves. Or a new file has lost its name.
  *   unlocked              The bytes were written under a lock that is lost.
  *   at_restart            The last daemon has left the save in a state that can't be restored.
- *   at_unmount            The mount ends while the file is open.
+ *   at_unmount            The mount ends while the file is open. The bytes go with the process.
  *   copied, deleted       The cluster has a copy, or the file has no name and no descriptor any
  *                         more. That is no loss.
  *
- * While another handle is writing the file, a failure of one handle drops nothing. The programs of
- * a mount share one buffer, so the last writer decides.
+ * The programs of a mount share one buffer for a file. So the first three rows drop nothing while
+ * another handle is writing the file, unless all pending bytes come from refused handles.
+ *
+ * A held save is a copy that the cluster has stored at a close(2), but does not show yet
+ * (held_save.h). The cluster publishes it unless this mount withdraws it.
  *
  * A loss belongs to the file. report() logs and counts it, and marks the file (losses.h). drop()
  * makes the kernel's inode unreadable, because its readers would otherwise find less than was
@@ -39,16 +43,19 @@
 static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
 {
 	struct writeback_save *save = &n->writeback.save;
-	bool appends = save->kind == SAVE_EDITS;
+	bool edits = save->kind == SAVE_EDITS;
 
 	/* The cluster may have published a held part of a new file that has no name here. */
-	if ((n->file.unlinked && !n->held.parts) || (appends && (n->file.st.st_size || !bytes)))
+	if (n->file.unlinked && !n->held.parts)
 		return;
-	save->kind = appends ? SAVE_EDITS : SAVE_FILLS;
+	/* A file that has lost an edit keeps its content, unless it had none. */
+	if (edits && (n->file.st.st_size || !bytes))
+		return;
+	save->kind = edits ? SAVE_EDITS : SAVE_FILLS;
 	losses_mark(fs, (struct loss_mark){.ino = n->ino,
 					   .uid = save->uid,
 					   .error = save->error,
-					   .while_empty = appends});
+					   .while_empty = edits});
 }
 
 /* Tells the operator that the save is lost, for the error that writeback_fail has noted. */
@@ -113,35 +120,50 @@ static void fence_handle(struct fs *fs, struct handle *h)
 	KEEP(fs, handle_changed, fs, h);
 }
 
+/* Gives up a file whose command is in flight. That command can't be cancelled, so it may still be
+ * committed. It goes on if it carries bytes of a program that has closed the file without error. */
+static void give_up_in_flight(struct fs *fs, struct inode *n)
+{
+	struct file *f = &n->file;
+
+	drop(fs, n, &f->written, f->attr.mask || !write_buffer_empty(&f->written));
+	if (!writeback_has_orphans(n))
+		writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
+}
+
+/* Gives up a file without a command in flight. If `publishes` is true, the cluster is told to
+ * publish its held save. A new file loses its name, unless another handle is still writing it. */
+static void give_up_idle(struct fs *fs, struct inode *n, bool publishes, bool shared)
+{
+	bool is_copied = publishes && n->held.parts > 0;
+
+	drop(fs, n, &n->file.written, !is_copied);
+	if (publishes)
+		held_save_end(fs, n, true);
+	if (!n->file.version && !n->file.unlinked && !shared)
+		unlink_new_file(fs, n);
+	held_save_end(fs, n, false);
+}
+
 /* Gives up the pending changes, unless other handles than `told` still write the file. `told` is
  * the handle that has got the error, or NULL. */
 static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 {
 	struct file *f = &n->file;
-	bool shared = handle_others_write(n, told), in_flight = writeback_in_flight(n);
-	/* close(2) has reported success for a held save. So the cluster publishes its copy, unless
-	 * a later call has failed. */
-	bool copied = !in_flight && !told && held_save_is_current(n);
-
+	bool shared = handle_others_write(n, told), refused = told && told->refused;
 	/* A save whose first part is published can lose all the rest by one refused write. */
-	if (!in_flight && !file_pending(f) &&
-	    !(told && told->refused && told->fills && !told->fenced && !f->unlinked))
+	bool is_cut_short = refused && told->fills && !told->fenced && !f->unlinked;
+
+	if (shared && !(refused && writeback_is_refused(n)))
 		return;
-	if (shared && !(told && told->refused && writeback_is_refused(n)))
+	if (writeback_in_flight(n))
+		give_up_in_flight(fs, n);
+	else if (file_pending(f) || is_cut_short)
+		/* close(2) has reported success for a held save, unless a later call has failed. */
+		give_up_idle(fs, n, !told && held_save_is_current(n), shared);
+	else
 		return;
-	bool is_loss = in_flight ? f->attr.mask || !write_buffer_empty(&f->written)
-				 : !copied || !n->held.parts;
-	drop(fs, n, &f->written, is_loss);
-	/* A command in flight can't be cancelled, so its changes may still be committed. */
-	if (in_flight && !writeback_has_orphans(n))
-		writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
-	if (copied)
-		held_save_end(fs, n, true);
-	if (!in_flight && !f->version && !f->unlinked && !shared)
-		unlink_new_file(fs, n);
-	if (!in_flight)
-		held_save_end(fs, n, false);
-	if (told && told->refused && (!told->appends || told->fills || f->unlinked))
+	if (refused && (!told->appends || told->fills || f->unlinked))
 		fence_handle(fs, told);
 	writeback_update(fs, n);
 }
@@ -191,7 +213,7 @@ void writeback_drop_unwanted(struct fs *fs, struct inode *n)
 	give_up(fs, n, NULL);
 }
 
-void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool decided, bool abandoned)
+void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unknown, bool abandoned)
 {
 	struct file *f = &n->file;
 	bool expired = error == -ECANCELED && abandoned && f->version;
@@ -203,7 +225,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool decided
 		n->writeback.lost = error;
 		unlink_new_file(fs, n);
 		page_inval_attr(fs, n);
-	} else if (expired || (decided && (f->version || f->sent.tail.size))) {
+	} else if (expired || (is_unknown && (f->version || f->sent.tail.size))) {
 		writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
 		n->writeback.sent_lease = 0;
 		n->writeback.lost = expired ? n->writeback.lost : error;
@@ -219,11 +241,17 @@ void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
 	if (state == WRITEBACK_RETRY || state == WRITEBACK_SENDING_RETRY ||
 	    writeback_has_orphans(n) || handle_others_write(n, NULL))
 		return;
-	/* The file keeps its content, and the caller knows that. So it needs no mark. */
-	if (!n->file.written.bytes && !n->file.sent.bytes)
-		n->writeback.save.kind = SAVE_EDITS;
 	writeback_note_error(n, error, error == -ETIMEDOUT ? LOSS_TIMEOUT : LOSS_REFUSED);
-	give_up(fs, n, NULL);
+	/* The file keeps its content, and the caller knows that. So nothing is lost or marked. */
+	bool only_cuts = n->file.version && !n->file.written.bytes && !n->file.sent.bytes;
+	if (only_cuts)
+		n->writeback.save.kind = SAVE_EDITS;
+	if (only_cuts && !writeback_in_flight(n) && file_pending(&n->file)) {
+		drop(fs, n, &n->file.written, false);
+		writeback_update(fs, n);
+	} else {
+		give_up(fs, n, NULL);
+	}
 }
 
 void writeback_drop_unlocked(struct fs *fs, struct inode *n)
@@ -270,7 +298,6 @@ void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
 {
 	bool publishes = n->held.parts > 0 && (!connected || !n->held.by);
 
-	/* The bytes go with the process. */
 	writeback_note_error(n, -ENOTCONN, LOSS_UNMOUNT);
 	if (file_pending(&n->file) && !(publishes && held_save_is_current(n)))
 		report(fs, n, n->file.written.bytes);
@@ -281,15 +308,12 @@ void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
 
 void writeback_drop_copied(struct fs *fs, struct inode *n)
 {
-	bool has_content = n->held.parts > 0;
-
-	held_save_end(fs, n, true);
-	if (handle_others_write(n, NULL) || !file_pending(&n->file))
+	if (handle_others_write(n, NULL) || !file_pending(&n->file)) {
+		held_save_end(fs, n, true);
 		return;
+	}
 	writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
-	drop(fs, n, &n->file.written, !has_content);
-	if (!n->file.version)
-		unlink_new_file(fs, n);
+	give_up_idle(fs, n, true, false);
 	writeback_update(fs, n);
 }
 

@@ -26,9 +26,10 @@ void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected);
 /* Only writeback.c calls the rest. */
 
 /* Call this when a command has failed, and before its changes (`sent`) become pending again.
- * `decided` is true if the command may have taken effect. `abandoned` is true if the file was in
+ * `is_unknown` is true if the command may have taken effect. `abandoned` is true if the file was in
  * WRITEBACK_ABANDONED. */
-void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool decided, bool abandoned);
+void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unknown,
+			 bool abandoned);
 /* Call this after a writeback has failed for good, if no program is waiting for it. */
 void writeback_drop_unwanted(struct fs *fs, struct inode *n);
 /* Call this when the cluster has stored a held save whose close(2) had timed out. The cluster is
