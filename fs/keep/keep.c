@@ -414,8 +414,8 @@ static int take_over(struct fs *fs)
 	shared_blocks_sweep(&k->blocks);
 	kept_rewalks_restore(fs);
 	kept_locks_restore(fs);
-	kept_creates_undo(fs);
 	kept_inodes_resume(fs);
+	kept_creates_undo(fs);
 	kept_handles_refuse(fs);
 	k->state->stopped = 0;
 	k->state->alive_ns = clock_mono_ns();
