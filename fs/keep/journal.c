@@ -133,12 +133,10 @@ bool journal_is_bloated(const struct inode *n)
 static void put_content(struct fs *fs, struct journal *j, struct journal_content *content,
 			enum journal_rewrite how)
 {
-	uint32_t last = content->checkpoints_count;
-
-	for (uint32_t i = last; how == JOURNAL_AFTER_SENT && i-- > 0;)
+	for (uint32_t i = 0; how == JOURNAL_AFTER_SENT && i < content->checkpoints_count; i++)
 		if (content->checkpoints[i].number == j->sent)
 			journal_skip(content, i);
-	last = content->checkpoints_count;
+	const uint32_t last = content->checkpoints_count;
 	for (uint32_t i = 0; i < last; i++) {
 		put_buffer(fs, j, &content->parts[i]);
 		put_checkpoint(fs, j, &content->checkpoints[i]);
