@@ -57,7 +57,8 @@ struct keep_hooks {
 	void (*handle_changed)(struct fs *fs, struct handle *h);
 	/* A slot of the table of marks has changed (losses.h). */
 	void (*mark_changed)(struct fs *fs, uint32_t slot, const struct loss_mark *mark);
-	/* A CREATE is about to reserve its name under this id. */
+	/* A CREATE is about to reserve its name under this id. Or an UNLINK is about to remove a
+	 * new file, whose reservation has this id if it has one. */
 	void (*reserving)(struct request *rq, uint64_t id);
 	/* Returns whether an earlier daemon has made the change of this thread's WRITE. */
 	bool (*write_is_done)(void);

@@ -234,9 +234,10 @@ int kept_requests_find(struct fs *fs);
 bool kept_is_unanswered(const struct fs *fs, uint64_t unique);
 /* Returns whether one of those is an OPEN of the inode. */
 bool kept_is_being_opened(const struct fs *fs, const struct inode *n);
-/* Takes back what the earlier daemon has done for those that create a file. Call it after
- * kept_inodes_resume, because only a dirty file can be found by its new name. */
-void kept_creates_undo(struct fs *fs);
+/* Takes back what the earlier daemon has done for those that create a file, and answers those that
+ * have removed a new file. Call it after kept_inodes_resume, because only a dirty file can be found
+ * by its new name. */
+void kept_new_files_settle(struct fs *fs);
 /* Answers those of them that must not run again. Call it before the caches are corrected. */
 void kept_requests_settle(struct fs *fs);
 /* Leaves the request that this thread has just received to the next daemon. */

@@ -415,7 +415,7 @@ static int take_over(struct fs *fs)
 	kept_rewalks_restore(fs);
 	kept_locks_restore(fs);
 	kept_inodes_resume(fs);
-	kept_creates_undo(fs);
+	kept_new_files_settle(fs);
 	kept_handles_refuse(fs);
 	k->state->stopped = 0;
 	k->state->alive_ns = clock_mono_ns();

@@ -11,6 +11,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "fs/cache/entry.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/subprocess.h"
 #include "fs/ops/directory.h"
@@ -42,7 +43,8 @@ static struct fuse_write_in *write_of(struct request_slot *slot)
 	return slot && slot->in.opcode == FUSE_WRITE ? (void *)slot->body : NULL;
 }
 
-/* Returns the last bytes of a CREATE's slot, which hold the id of its reservation, or 0. */
+/* Returns the last bytes of the slot of a CREATE or an UNLINK. They hold the id of the new file's
+ * reservation, or 0. */
 static uint64_t *reservation_of(struct request_slot *slot)
 {
 	return (uint64_t *)(slot + 1) - 1;
@@ -204,7 +206,7 @@ static bool slot_process(struct fs *fs, struct request_slot *slot, const struct 
 		handover_reply(fuse_session_fd(fs->session), slot->in.unique, error);
 		return true;
 	}
-	if (slot->in.opcode == FUSE_CREATE)
+	if (slot->in.opcode == FUSE_CREATE || slot->in.opcode == FUSE_UNLINK)
 		*reservation_of(slot) = 0;
 	if (!slot->revision)
 		atomic_store_explicit(&slot->revision, MAX(mvcc_revision(fs->mvcc), 1),
@@ -353,14 +355,25 @@ static bool slot_is_usable(struct fs *fs, struct request_slot *slot)
 	return !handle || node_ids_search(&fs->handle_ids, handle);
 }
 
-/* The kernel has kept the directory locked, so no other call has seen the new file. */
-static void create_undo(struct fs *fs, struct request_slot *slot)
+/* Releases the reservation that a CREATE or an UNLINK has noted. Returns false if it noted none. */
+static bool release_noted(struct fs *fs, struct request_slot *slot)
 {
 	const struct command release = {.type = COMMAND_RESERVE,
 					.reserve.id = *reservation_of(slot)};
+
+	if (!(release.reserve.id & RESERVE_INHERITED_BIT) ||
+	    fs->keep->state->version != KEPT_VERSION)
+		return false;
+	if (fs->keep->settled)
+		kept_submit(fs, &release, 1);
+	return true;
+}
+
+/* The kernel has kept the directory locked, so no other call has seen the new file. */
+static void create_undo(struct fs *fs, struct request_slot *slot, struct inode *dir)
+{
 	const char *name = slot->body + sizeof(struct fuse_create_in);
-	struct inode *dir = kept_inode_find(fs, slot->in.nodeid);
-	struct inode *n = dir && strnlen(name, NAME_MAX + 1) <= NAME_MAX
+	struct inode *n = strnlen(name, NAME_MAX + 1) <= NAME_MAX
 				  ? inode_created_at(&fs->inodes, dir, name)
 				  : NULL;
 
@@ -370,18 +383,34 @@ static void create_undo(struct fs *fs, struct request_slot *slot)
 		pthread_mutex_unlock(&n->file.lock);
 	}
 	inode_put(&fs->inodes, n);
-	if (release.reserve.id & RESERVE_INHERITED_BIT &&
-	    fs->keep->state->version == KEPT_VERSION && fs->keep->settled)
-		kept_submit(fs, &release, 1);
+	release_noted(fs, slot);
 }
 
-void kept_creates_undo(struct fs *fs)
+/* The removal of a new file leaves no trace in the history, so applied.c would not find it. */
+static void unlink_finish(struct fs *fs, struct request_slot *slot, struct inode *dir)
+{
+	if (strnlen(slot->body, NAME_MAX + 1) > NAME_MAX)
+		return;
+	struct inode *n = inode_created_at(&fs->inodes, dir, slot->body);
+	if (!n && release_noted(fs, slot) && !entry_ino(fs, dir, slot->body)) {
+		handover_reply(fuse_session_fd(fs->session), slot->in.unique, 0);
+		slot->refused = 1;
+	}
+	inode_put(&fs->inodes, n);
+}
+
+void kept_new_files_settle(struct fs *fs)
 {
 	struct keep *k = fs->keep;
 
-	for (size_t i = 0; i < k->left_count; i++)
-		if (k->left[i]->in.opcode == FUSE_CREATE && k->left[i]->revision)
-			create_undo(fs, k->left[i]);
+	for (size_t i = 0; i < k->left_count; i++) {
+		struct request_slot *slot = k->left[i];
+		struct inode *dir = slot->revision ? kept_inode_find(fs, slot->in.nodeid) : NULL;
+		if (dir && dir->kind == INODE_DIR && slot->in.opcode == FUSE_CREATE)
+			create_undo(fs, slot, dir);
+		else if (dir && dir->kind == INODE_DIR && slot->in.opcode == FUSE_UNLINK)
+			unlink_finish(fs, slot, dir);
+	}
 }
 
 /* Makes up the RELEASE or RELEASEDIR of a handle, if the keeper has answered the real one. */
