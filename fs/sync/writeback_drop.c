@@ -276,7 +276,7 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n)
 	struct file *f = &n->file;
 	struct writeback_save *save = &n->writeback.save;
 
-	writeback_fail(fs, n, -EIO, LOSS_CRASH);
+	writeback_note_error(n, -EIO, LOSS_CRASH);
 	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
 		save->uid = h->uid;
 		save->kind = h->fills ? SAVE_FILLS : save->kind;
