@@ -1,0 +1,174 @@
+/* test_journal.c: after any series of edits, writebacks and rewrites, a decoded journal gives the
+ * content that the file's buffers give. */
+#include "fs/keep/journal.h"
+#include "tests/unit/fixtures/mvcc.h"
+
+#include <sys/mman.h>
+#include <sys/param.h>
+
+#define BLOCKS 256u
+#define FILE_MAX 40000u
+#define STEPS 400
+
+static struct fs fs;
+static struct inode inode;
+static struct file *const file = &inode.file;
+static unsigned seed;
+
+/* The file as the cluster has it, and as a program on a local disk would see it. */
+static struct image {
+	char bytes[FILE_MAX];
+	size_t size;
+} stored, expected, sent;
+
+static size_t below(size_t limit)
+{
+	return (size_t)rand_r(&seed) % limit;
+}
+
+static void edited(void *ctx, struct file *f, const struct file_edit *edit)
+{
+	(void)f;
+	journal_edit(ctx, &inode, edit);
+}
+
+static void resize(size_t size)
+{
+	if (size > expected.size)
+		memset(expected.bytes + expected.size, 0, size - expected.size);
+	expected.size = size;
+}
+
+static void edit(void)
+{
+	size_t kind = below(8), size = 1 + below(below(4) ? 50 : 9000);
+	bool appends = kind < 3;
+	uint64_t at = appends ? expected.size : below(expected.size + 100);
+
+	if (kind == 7 || at + size > FILE_MAX) {
+		size = below(3) ? below(MIN(expected.size + 100, FILE_MAX)) : 0;
+		assert_int_equal(file_truncate(file, size, 0), 0);
+		resize(size);
+		return;
+	}
+	resize(MAX(expected.size, at + size));
+	for (size_t i = 0, first = below(256); i < size; i++)
+		expected.bytes[at + i] = (char)(first + i);
+	assert_int_equal(file_write_at(file, expected.bytes + at, size, &at, appends, 0), 0);
+}
+
+static void rewrite(enum journal_rewrite how)
+{
+	struct shared_log old = journal_rewrite(&fs, &inode, how);
+
+	shared_log_free(&fs.keep->blocks, &old);
+}
+
+static void take_off(void)
+{
+	sent = expected;
+	inode.writeback.state = WRITEBACK_SENDING;
+	file_freeze(file);
+	journal_checkpoint(&fs, &inode, &(struct command){0});
+}
+
+/* Ends the writeback as kept_file_settled does. */
+static void land(enum kept_outcome outcome)
+{
+	inode.writeback.state = WRITEBACK_DIRTY;
+	if (outcome == KEPT_PUBLISHED) {
+		stored = sent;
+		file->st.st_size = (off_t)stored.size;
+		file_discard_sent(file);
+		inode.held.parts = 0;
+		rewrite(below(2) ? JOURNAL_FROM_BUFFER : JOURNAL_AFTER_SENT);
+		return;
+	}
+	file_thaw_held(file);
+	if (outcome == KEPT_HELD) {
+		inode.held.parts++;
+		inode.journal->held = inode.journal->newest;
+	}
+}
+
+/* Replays the journal on `base`. With `skips`, that already has the last checkpoint's changes. */
+static void expect_replay(const struct image *base, bool skips)
+{
+	static struct image got;
+	struct journal_content content = {0};
+
+	shared_log_read(&fs.keep->blocks, &inode.journal->log, &content.bytes);
+	assert_true(journal_decode(&content));
+	if (skips)
+		journal_skip(&content, content.checkpoints_count - 1);
+	while (content.checkpoints_count)
+		assert_true(journal_merge(&content, 0));
+	got.size = write_buffer_size(&content.parts[0], base->size);
+	assert_int_equal(got.size, expected.size);
+	memset(got.bytes, 0, got.size);
+	memcpy(got.bytes, base->bytes, MIN(base->size, got.size));
+	write_buffer_overlay(&content.parts[0], base->size, 0, got.bytes, got.size);
+	assert_true(memcmp(got.bytes, expected.bytes, got.size) == 0);
+	journal_content_done(&content);
+}
+
+static void run(void)
+{
+	const struct file_observer observer = {edited, &fs};
+
+	inode = (struct inode){.kind = INODE_FILE};
+	file_init(file, &(struct record){0}, 0);
+	file->observer = &observer;
+	stored.size = expected.size = 0;
+	for (int step = 0; step < STEPS; step++) {
+		if (step == 0 || below(6))
+			edit();
+		else if (!writeback_in_flight(&inode))
+			take_off();
+		else
+			land((enum kept_outcome[]){KEPT_PUBLISHED, KEPT_HELD,
+						   KEPT_FAILED}[below(3)]);
+		journal_commit(&fs, &inode, 0);
+		if (journal_is_bloated(&inode) || below(30) == 0)
+			rewrite(JOURNAL_COMPACT);
+		expect_replay(&stored, false);
+		if (writeback_in_flight(&inode))
+			expect_replay(&sent, true);
+	}
+	struct shared_log last = journal_remove(&fs, &inode);
+	shared_log_free(&fs.keep->blocks, &last);
+	file_done(file);
+	assert_int_equal(fs.keep->state->undecided, 0);
+}
+
+static void a_journal_gives_what_the_buffers_give(void **state)
+{
+	static struct kept_state shared;
+	static struct keep keep = {.state = &shared};
+	const size_t size = BLOCKS * SHARED_BLOCK_BYTES;
+
+	keep.blocks = (struct shared_blocks){.memory = mmap(NULL, size, PROT_READ | PROT_WRITE,
+							    MAP_SHARED | MAP_ANONYMOUS, -1, 0),
+					     .fd = -1,
+					     .count_max = BLOCKS,
+					     .count = &shared.blocks_count,
+					     .lock = PTHREAD_MUTEX_INITIALIZER};
+	fs.keep = &keep;
+	fs.mvcc = ((struct fixture *)*state)->m;
+	for (unsigned round = 1; round <= 25; round++) {
+		seed = round;
+		run();
+	}
+	assert_int_equal(munmap(keep.blocks.memory, size), 0);
+	shared_blocks_close(&keep.blocks);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(a_journal_gives_what_the_buffers_give,
+						fixture_setup, fixture_teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,79 @@
+/* test_loss_marks.c: no user can push another user's marks out of the table of lost saves. */
+#include "fs/fuse/mount.h"
+
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <cmocka.h>
+
+static struct fs fs;
+
+static int setup(void **state)
+{
+	(void)state;
+	fs.losses = (struct losses){.lock = PTHREAD_MUTEX_INITIALIZER};
+	return 0;
+}
+
+/* Marks `count` files from the inode number `first` on. */
+static void mark(uint32_t uid, uint64_t first, uint32_t count)
+{
+	for (uint64_t ino = first; ino < first + count; ino++)
+		losses_mark(&fs, (struct loss_mark){.ino = ino, .uid = uid, .error = -ENOSPC});
+}
+
+static void a_file_has_one_mark_with_its_last_error(void **state)
+{
+	(void)state;
+	mark(1, 10, 3);
+	/* An append that is lost later does not weaken the mark. */
+	losses_mark(&fs, (struct loss_mark){.ino = 11, .error = -EIO, .while_empty = true});
+	assert_int_equal(fs.losses.marked, 3);
+	assert_int_equal(losses_check(&fs, 11), -EIO);
+	losses_unmark(&fs, 11);
+	losses_unmark(&fs, 99);
+	assert_int_equal(fs.losses.marked, 2);
+	assert_int_equal(losses_check(&fs, 11), 0);
+	assert_int_equal(losses_check(&fs, 12), -ENOSPC);
+	/* A rename asks with the number 0 for a name that does not exist. */
+	assert_int_equal(losses_check(&fs, 0), 0);
+}
+
+static void a_user_beyond_the_share_gives_up_only_own_marks(void **state)
+{
+	(void)state;
+	mark(0, 1, 1);
+	mark(1, 2, 1);
+	mark(2, 10000, LOSSES_MARKS_MAX);
+	assert_int_equal(fs.losses.marked, 2 + (LOSSES_MARKS_MAX - 2) / 2);
+	assert_int_equal(losses_check(&fs, 10000), 0);
+	assert_int_equal(losses_check(&fs, 10000 + LOSSES_MARKS_MAX - 1), -ENOSPC);
+	mark(3, 3, 1);
+	for (uint64_t ino = 1; ino <= 3; ino++)
+		assert_int_equal(losses_check(&fs, ino), -ENOSPC);
+}
+
+static void root_takes_the_oldest_mark_of_a_full_table(void **state)
+{
+	(void)state;
+	mark(1, 1, 1);
+	mark(0, 10000, LOSSES_MARKS_MAX - 1);
+	assert_int_equal(losses_check(&fs, 1), -ENOSPC);
+	mark(0, 2, 1);
+	assert_int_equal(fs.losses.marked, LOSSES_MARKS_MAX);
+	assert_int_equal(losses_check(&fs, 1), 0);
+	assert_int_equal(losses_check(&fs, 2), -ENOSPC);
+	mark(1, 3, 1);
+	assert_int_equal(losses_check(&fs, 10000), -ENOSPC);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(a_file_has_one_mark_with_its_last_error, setup),
+		cmocka_unit_test_setup(a_user_beyond_the_share_gives_up_only_own_marks, setup),
+		cmocka_unit_test_setup(root_takes_the_oldest_mark_of_a_full_table, setup),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
