@@ -1,0 +1,310 @@
+/* victim.c: implements the functions that victim.h describes. */
+#include "tests/lib/victim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <sched.h>
+#include <semaphore.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+struct victim victim;
+
+static sem_t job_wanted, job_done;
+static void (*job)(void);
+
+static struct cluster_node *node(void)
+{
+	return &victim.cluster->nodes[victim.node];
+}
+
+static void *starter_run(void *arg)
+{
+	if (unshare(CLONE_FILES) != 0)
+		abort();
+	for (sem_post(&job_done); sem_wait(&job_wanted) == 0; sem_post(&job_done))
+		job();
+	return arg;
+}
+
+static void starter_do(void (*next)(void))
+{
+	job = next;
+	sem_post(&job_wanted);
+	sem_wait(&job_done);
+}
+
+void victim_choose(struct cluster *c, int index)
+{
+	static pthread_t starter;
+	static bool runs;
+
+	victim.cluster = c;
+	victim.node = index;
+	if (runs)
+		return;
+	runs = true;
+	assert_int_equal(sem_init(&job_wanted, 0, 0) | sem_init(&job_done, 0, 0), 0);
+	assert_int_equal(pthread_create(&starter, NULL, starter_run, NULL), 0);
+	sem_wait(&job_done);
+}
+
+static void spawn(void)
+{
+	const char *today = tallyfs_binary(), *asan = getenv("ASAN_OPTIONS");
+	const char *argv[20] = {"env",
+				path("LD_PRELOAD=%.*s/tests/cluster/breakpoints.so",
+				     (int)(strrchr(today, '/') - today), today),
+				path("ASAN_OPTIONS=%s:verify_asan_link_order=0", asan ? asan : "")};
+
+	node_argv(victim.cluster, victim.node, argv + 3);
+	argv[3] = victim.program ? victim.program : today;
+	for (const char **word = argv; victim.debug && *word; word++)
+		if (strcmp(*word, "-f") == 0)
+			*word = "-d";
+	node()->pid = run_spawn(argv, node()->log);
+}
+
+void victim_spawn(void)
+{
+	starter_do(spawn);
+	assert_true(node()->pid > 0);
+}
+
+static int other;
+
+static void spawn_other(void)
+{
+	struct cluster_node *n = &victim.cluster->nodes[other];
+	const char *argv[16];
+
+	node_argv(victim.cluster, other, argv);
+	argv[0] = victim.program ? victim.program : argv[0];
+	n->pid = run_spawn(argv, n->log);
+}
+
+void victim_spawn_other(int index)
+{
+	other = index;
+	starter_do(spawn_other);
+	assert_true(victim.cluster->nodes[index].pid > 0);
+}
+
+void victim_start(void)
+{
+	victim_spawn();
+	node_wait(victim.cluster, victim.node);
+}
+
+void victim_up(int count, const char *options)
+{
+	cluster_require();
+	victim_choose(cluster_new(count, options), 0);
+	for (int i = 1; i < count; i++)
+		victim_spawn_other(i);
+	victim_start();
+	for (int i = 1; i < count; i++)
+		node_wait(victim.cluster, i);
+	cluster_leader(victim.cluster);
+}
+
+static void breakpoints_clear(void)
+{
+	glob_t all = {0};
+
+	glob(path("%s.*", node()->data), 0, NULL, &all);
+	for (size_t i = 0; i < all.gl_pathc; i++)
+		unlink(all.gl_pathv[i]);
+	globfree(&all);
+}
+
+int victim_teardown(void **state)
+{
+	if (victim.cluster)
+		breakpoints_clear();
+	victim = (struct victim){0};
+	return cluster_teardown(state);
+}
+
+void victim_kill(void)
+{
+	node_kill(victim.cluster, victim.node);
+	breakpoints_clear();
+}
+
+void victim_crash(void)
+{
+	victim_kill();
+	victim_start();
+}
+
+void victim_restart(const char *options)
+{
+	assert_int_equal(node_end(victim.cluster, victim.node), 0);
+	snprintf(node()->options, sizeof(node()->options), "%s", options);
+	victim_start();
+}
+
+static const char *ctl_words;
+static struct run_result ctl_result;
+
+static void run_ctl(void)
+{
+	run_shell(&ctl_result, "ctl='%s --endpoints %s'; $ctl %s", tallyctl_binary(),
+		  victim.cluster->nodes[other].data, ctl_words);
+}
+
+void victim_ctl(int index, const char *words)
+{
+	other = index;
+	ctl_words = words;
+	starter_do(run_ctl);
+	if (ctl_result.status != 0)
+		fail_msg("tallyctl %s: %s", words, ctl_result.err);
+	run_done(&ctl_result);
+}
+
+const char *on_victim(const char *name)
+{
+	return path("%s/%s", node()->mount, name);
+}
+
+const char *on_other(const char *name)
+{
+	const struct cluster *c = victim.cluster;
+
+	return path("%s/%s", c->nodes[(victim.node + 1) % c->count].mount, name);
+}
+
+int victim_logged(const char *words)
+{
+	char *log = file_load(node()->log, &(size_t){0});
+	int count = 0;
+
+	for (const char *at = log; at && (at = strstr(at, words)); at++)
+		count++;
+	free(log);
+	return count;
+}
+
+struct wanted {
+	const char *words;
+	int count;
+};
+
+static bool is_logged(void *ctx)
+{
+	const struct wanted *w = ctx;
+
+	return victim_logged(w->words) >= w->count;
+}
+
+void victim_await_log(const char *words, int count)
+{
+	if (!wait_until(is_logged, &(struct wanted){words, count}, CLUSTER_WAIT_MS))
+		fail_msg("the log lacks: %s", words);
+}
+
+/* --- Breakpoints --- */
+
+static const char *file_of(const char *point)
+{
+	return path("%s.%s", node()->data, point);
+}
+
+void breakpoint_set(const char *point)
+{
+	assert_int_equal(file_put(file_of(point), O_EXCL, "", 0), 0);
+}
+
+static bool has_bytes(void *name)
+{
+	struct stat st;
+
+	return stat(name, &st) == 0 && st.st_size > 0;
+}
+
+void breakpoint_await(const char *point)
+{
+	if (!wait_until(has_bytes, (void *)file_of(point), CLUSTER_WAIT_MS))
+		fail_msg("the daemon does not come to the point %s", point);
+}
+
+void breakpoint_clear(const char *point)
+{
+	assert_int_equal(unlink(file_of(point)), 0);
+}
+
+/* --- Calls --- */
+
+int must_open(const char *name, int flags)
+{
+	int fd = open(name, flags | O_CLOEXEC, 0644);
+
+	if (fd < 0)
+		fail_msg("%s: %s", name, strerror(errno));
+	return fd;
+}
+
+int errno_of(long returned)
+{
+	return returned < 0 ? -errno : 0;
+}
+
+int write_text(int fd, const char *text)
+{
+	ssize_t written = write(fd, text, strlen(text));
+
+	return written < 0 ? -errno : (size_t)written == strlen(text) ? 0 : -EMSGSIZE;
+}
+
+static int call_make(const struct blocked_call *call)
+{
+	switch (call->kind) {
+	case CALL_WRITE:
+		return write_text(call->fd, call->text);
+	case CALL_FSYNC:
+		return errno_of(fsync(call->fd));
+	case CALL_CLOSE:
+		return errno_of(close(call->fd));
+	case CALL_RENAME:
+		return errno_of(rename(call->text, call->to));
+	case CALL_LINK:
+		return errno_of(link(call->text, call->to));
+	case CALL_FUNCTION:
+		return call->function(call->flags);
+	case CALL_OPEN:
+		break;
+	}
+	int fd = open(call->text, call->flags | O_CLOEXEC, 0644);
+	return fd < 0 ? -errno : fd;
+}
+
+static void *call_run(void *arg)
+{
+	struct blocked_call *call = arg;
+
+	call->result = call_make(call);
+	return NULL;
+}
+
+struct blocked_call *blocked_begin(struct blocked_call call)
+{
+	struct blocked_call *copy = malloc(sizeof(*copy));
+
+	*copy = call;
+	assert_int_equal(pthread_create(&copy->thread, NULL, call_run, copy), 0);
+	return copy;
+}
+
+int blocked_end(struct blocked_call *call)
+{
+	pthread_join(call->thread, NULL);
+	int result = call->result;
+	free(call);
+	return result;
+}

@@ -1,0 +1,94 @@
+/* victim.h: one node of a cluster, which a test holds at chosen points, kills and starts again.
+ * The test itself can have files open on that node's mount meanwhile.
+ *
+ * A child of the test would close those files at execve(2), and so flush them, or wait for a dead
+ * daemon. So a thread with a table of descriptors of its own starts all programs here.
+ *
+ * These functions fail the running test if a step fails, so only the main thread may call them. */
+#ifndef TALLY_TESTS_LIB_VICTIM_H
+#define TALLY_TESTS_LIB_VICTIM_H
+
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <linux/fuse.h>
+#include <pthread.h>
+
+extern struct victim {
+	struct cluster *cluster;
+	int node;
+	const char *program; /* The daemon of the next start of any node. NULL is today's. */
+	bool debug;          /* True if the next start gets -d. */
+} victim;
+
+/* Starts a cluster, whose first node is the victim. */
+void victim_up(int count, const char *options);
+/* Makes a node of another cluster the victim. Call it before the test opens any file. */
+void victim_choose(struct cluster *c, int node);
+int victim_teardown(void **state);
+
+/* Kills the daemon, and clears all breakpoints. */
+void victim_kill(void);
+void victim_spawn(void);
+/* Starts the daemon of another node, and does not wait. */
+void victim_spawn_other(int node);
+/* Calls victim_spawn, and waits until the mount answers. */
+void victim_start(void);
+/* Calls victim_kill and victim_start. */
+void victim_crash(void);
+/* Ends the daemon with SIGTERM, and starts one with these options in addition to the cluster's. */
+void victim_restart(const char *options);
+/* Runs tallyctl for a node. A shell reads `words`, in which $ctl runs tallyctl again. */
+void victim_ctl(int node, const char *words);
+
+/* These return the path of a file on the victim's mount, and on that of the next node. */
+const char *on_victim(const char *name);
+const char *on_other(const char *name);
+/* Returns how often the victim's log has these words. */
+int victim_logged(const char *words);
+void victim_await_log(const char *words, int count);
+
+/* The points at which a breakpoint holds the daemon's threads. The first two need keep_mount=. */
+#define AT_RECEIVED(opcode) path("received%d", opcode) /* A request is read, but not begun. */
+#define AT_REPLYING(opcode) path("replying%d", opcode) /* A request lacks only its reply. */
+#define AT_LOGGING "logging" /* A command is not in the Raft log yet, so a kill loses it. */
+#define AT_SYNCING "syncing" /* It is in the log, so a single node commits it after a kill. */
+#define AT_LOOPING "looping" /* The store sends no command, and lets none time out. */
+
+void breakpoint_set(const char *point);
+/* Waits until a thread has come to the point. */
+void breakpoint_await(const char *point);
+void breakpoint_clear(const char *point);
+
+/* Opens a file with O_CLOEXEC and the mode 0644. */
+int must_open(const char *name, int flags);
+/* These two return 0 or a negative errno, and any thread may call them. */
+int errno_of(long returned);
+int write_text(int fd, const char *text);
+
+/* A system call that a thread of its own makes, because it waits for the daemon. */
+struct blocked_call {
+	enum {
+		CALL_WRITE,
+		CALL_FSYNC,
+		CALL_CLOSE,
+		CALL_OPEN,
+		CALL_RENAME,
+		CALL_LINK,
+		CALL_FUNCTION
+	} kind;
+	int fd, flags;
+	const char *text; /* The bytes of a write, or a path. */
+	const char *to;
+	int (*function)(int flags);
+	pthread_t thread;
+	int result;
+};
+
+/* Starts a copy of the call. */
+struct blocked_call *blocked_begin(struct blocked_call call);
+/* Waits for the call, and frees it. Returns a negative errno, a new descriptor, or 0. */
+int blocked_end(struct blocked_call *call);
+
+#endif
