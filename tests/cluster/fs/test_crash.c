@@ -1,0 +1,763 @@
+/* test_crash.c: with keep_mount=, a crash is a stop. Writers go on without an error, no append
+ * doubles, and no old save overwrites a newer one. */
+#include "fs/keep/internal.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/victim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=0,election=200ms,heartbeat=20ms"
+#define DROPPED " is dropped, because "
+/* A slot holds 8 KiB of a request. The kernel sends this many bytes in one WRITE. */
+#define LARGE 100000u
+
+/* Returns a text in which no piece can move unnoticed. */
+static const char *text_of(size_t size)
+{
+	char *bytes = calloc(1, size + 1);
+
+	for (size_t i = 0; i < size; i++)
+		bytes[i] = (char)('a' + (i * i / 7 + i / 4093) % 26);
+	const char *text = path("%s", bytes);
+	free(bytes);
+	return text;
+}
+
+static void expect_content(const char *name, const char *text)
+{
+	size_t size;
+	char *found = file_load(name, &size);
+
+	if (!found || size != strlen(text) || memcmp(found, text, size) != 0)
+		fail_msg("%s has %zu bytes \"%.40s\" instead of %zu bytes \"%.40s\"", name,
+			 found ? size : 0, found ? found : strerror(errno), strlen(text), text);
+	free(found);
+}
+
+/* The path of a revision shows what the store has, whatever the mount has buffered or cached. */
+static void expect_published(const char *name, const char *text)
+{
+	uint64_t revision = node_number(victim.cluster, victim.node, "revision");
+
+	expect_content(on_victim(name), text);
+	expect_content(on_victim(path("%s@%d", name, (int)revision)), text);
+}
+
+static void expect_no_loss(void)
+{
+	assert_int_equal(victim_logged(DROPPED), 0);
+	assert_int_equal(victim_logged("mounting anew"), 0);
+}
+
+/* Kills the daemon once the call has brought it to the point. Returns the result of the call. */
+static int crash_at(const char *point, struct blocked_call call)
+{
+	breakpoint_set(point);
+	struct blocked_call *blocked = blocked_begin(call);
+	breakpoint_await(point);
+	victim_crash();
+	return blocked_end(blocked);
+}
+
+/* --- Bytes that no command has carried yet --- */
+
+static void unpublished_changes_outlive_two_crashes_in_a_row(void **state)
+{
+	const struct timespec times[2] = {{.tv_sec = 1000}, {.tv_sec = 2000}};
+	const char *large = text_of(3000000);
+	struct stat before, after;
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	assert_int_equal(file_write(on_victim("old"), "the old text") |
+				 file_write(on_victim("edit"), "0123456789") |
+				 file_write(on_victim("log"), "1"),
+			 0);
+	int old = must_open(on_victim("old"), O_WRONLY | O_TRUNC),
+	    edit = must_open(on_victim("edit"), O_WRONLY),
+	    log = must_open(on_victim("log"), O_WRONLY | O_APPEND),
+	    made = must_open(on_victim("new"), O_WRONLY | O_CREAT | O_EXCL);
+	assert_int_equal(write_text(old, "a") | write_text(log, "2") | write_text(made, large), 0);
+	assert_int_equal(ftruncate(edit, 5) | write_text(edit, "ab"), 0);
+	assert_int_equal(fchmod(made, 0640) | fchown(made, 12, 34) | futimens(made, times), 0);
+	assert_int_equal(fchmod(old, 0600) | fstat(made, &before), 0);
+	uint64_t revision = node_number(victim.cluster, 0, "revision");
+	victim_crash();
+	victim_crash();
+	assert_int_equal(node_number(victim.cluster, 0, "revision"), revision);
+	expect_content(on_victim("new"), large);
+	assert_int_equal(write_text(old, "b") | write_text(log, "3") | write_text(edit, "c"), 0);
+	victim_crash();
+	assert_int_equal(close(old) | close(edit) | close(log) | close(made), 0);
+	expect_published("old", "ab");
+	expect_published("edit", "abc34");
+	expect_published("log", "123");
+	expect_published("new", large);
+	assert_int_equal(stat(on_victim("new"), &after), 0);
+	assert_int_equal(after.st_ino, before.st_ino);
+	assert_true(after.st_mode == (S_IFREG | 0640) && after.st_uid == 12 && after.st_gid == 34);
+	assert_int_equal(after.st_mtime, 2000);
+	assert_int_equal(stat(on_victim("old"), &after), 0);
+	assert_int_equal(after.st_mode, S_IFREG | 0600);
+	expect_no_loss();
+}
+
+static void a_write_without_a_reply_counts_once(void **state)
+{
+	const char *points[] = {AT_RECEIVED(FUSE_WRITE), AT_REPLYING(FUSE_WRITE)};
+	const char *texts[] = {"small", text_of(LARGE)}, *all = "";
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	int log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
+	for (int i = 0; i < 8; i++) {
+		const char *point = points[i % 2], *text = texts[i / 2 % 2];
+		breakpoint_set(point);
+		struct blocked_call *call =
+			blocked_begin((struct blocked_call){CALL_WRITE, log, .text = text});
+		breakpoint_await(point);
+		victim_kill();
+		/* The next daemon dies too, with the same request. */
+		if (i >= 4) {
+			breakpoint_set(points[1]);
+			victim_spawn();
+			breakpoint_await(points[1]);
+			victim_kill();
+		}
+		victim_start();
+		assert_int_equal(blocked_end(call), 0);
+		all = path("%s%s", all, text);
+		/* The kernel splits a write that begins within a page. */
+		const char *padding = text_of(4096 - strlen(all) % 4096);
+		assert_int_equal(write_text(log, padding), 0);
+		all = path("%s%s", all, padding);
+	}
+	assert_int_equal(close(log), 0);
+	expect_published("log", all);
+	expect_no_loss();
+}
+
+/* The kernel counts a page as clean once the daemon has answered its WRITE. */
+static void mapped_pages_outlive_a_crash(void **state)
+{
+	(void)state;
+	victim_up(1, OPTIONS);
+	char *text = strdupa(text_of(3 * 4096));
+	assert_int_equal(file_write(on_victim("f"), text), 0);
+	int fd = must_open(on_victim("f"), O_RDWR);
+	char *map = mmap(NULL, strlen(text), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	assert_int_equal(madvise(map, strlen(text), MADV_DONTFORK), 0);
+	map[1] = text[1] = '1';
+	assert_int_equal(sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE_AND_WAIT), 0);
+	map[5000] = text[5000] = '2';
+	victim_crash();
+	map[9000] = text[9000] = '3';
+	assert_int_equal(munmap(map, strlen(text)) | close(fd), 0);
+	expect_published("f", text);
+	expect_no_loss();
+}
+
+static void deleted_files_keep_their_bytes(void **state)
+{
+	const char *names[] = {"old", "new"};
+	char text[8] = "";
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	assert_int_equal(file_write(on_victim("old"), "..."), 0);
+	for (int i = 0; i < 2; i++) {
+		int fd = must_open(on_victim(names[i]), O_RDWR | O_CREAT);
+		assert_int_equal(write_text(fd, "a") | unlink(on_victim(names[i])), 0);
+		assert_int_equal(write_text(fd, "b"), 0);
+		victim_crash();
+		assert_int_equal(write_text(fd, "c"), 0);
+		victim_crash();
+		assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
+		assert_int_equal(pread(fd, text, sizeof(text) - 1, 0), 3);
+		assert_string_equal(text, "abc");
+		assert_int_equal(close(fd), 0);
+		assert_int_equal(try_open(on_victim(names[i]), O_RDONLY), -ENOENT);
+	}
+	expect_no_loss();
+}
+
+/* --- Commands in flight --- */
+
+static void a_writeback_in_flight_takes_effect_once(void **state)
+{
+	const char *points[] = {AT_LOGGING, AT_SYNCING, AT_REPLYING(FUSE_FSYNC)};
+	const char *texts[] = {"small", text_of(2000000)};
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	for (int i = 0; i < 6; i++) {
+		const char *name = path("%d", i), *text = texts[i / 3];
+		int log = must_open(on_victim(name), O_WRONLY | O_CREAT | O_APPEND);
+		/* The first writeback creates the file. */
+		for (int round = 0; round < 2; round++) {
+			uint64_t revision = node_number(victim.cluster, 0, "revision");
+			assert_int_equal(write_text(log, text), 0);
+			assert_int_equal(crash_at(points[i % 3],
+						  (struct blocked_call){CALL_FSYNC, .fd = log}),
+					 0);
+			assert_int_equal(node_number(victim.cluster, 0, "revision"), revision + 1);
+		}
+		assert_int_equal(write_text(log, "end") | close(log), 0);
+		expect_published(name, path("%s%send", text, text));
+	}
+	expect_no_loss();
+}
+
+static void bytes_behind_a_writeback_in_flight_follow_it(void **state)
+{
+	const char *points[] = {AT_LOGGING, AT_SYNCING};
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	for (int i = 0; i < 2; i++) {
+		assert_int_equal(file_write(on_victim(points[i]), "1"), 0);
+		int log = must_open(on_victim(points[i]), O_WRONLY | O_APPEND),
+		    other = must_open(on_victim(points[i]), O_WRONLY | O_APPEND);
+		assert_int_equal(write_text(log, "2"), 0);
+		breakpoint_set(points[i]);
+		struct blocked_call *call =
+			blocked_begin((struct blocked_call){CALL_CLOSE, .fd = log});
+		breakpoint_await(points[i]);
+		assert_int_equal(write_text(other, "3"), 0);
+		victim_crash();
+		assert_int_equal(blocked_end(call) | write_text(other, "4") | close(other), 0);
+		expect_published(points[i], "1234");
+	}
+	expect_no_loss();
+}
+
+static int remove_scratch(int unused)
+{
+	(void)unused;
+	return errno_of(unlink(on_victim("scratch")));
+}
+
+/* One call of a program that saves files in several ways. None of them may fail. */
+static int program_step(int step)
+{
+	static int fd;
+
+	switch (step) {
+	case 0:
+		return errno_of(fd = open(on_victim("tmp"), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+	case 1:
+		return write_text(fd, "abcdef");
+	case 2:
+		return errno_of(ftruncate(fd, 3));
+	case 3:
+		return errno_of(fallocate(fd, 0, 0, 4));
+	case 4:
+		return errno_of(fchmod(fd, 0600));
+	case 5:
+		return errno_of(rename(on_victim("tmp"), on_victim("app")));
+	case 6:
+		return errno_of(pwrite(fd, "d", 1, 3));
+	case 7:
+		return errno_of(link(on_victim("app"), on_victim("link")));
+	case 8:
+		close(fd);
+		return errno_of(fd = open(on_victim("old"), O_WRONLY | O_TRUNC | O_CLOEXEC));
+	case 9:
+		return write_text(fd, "new") ? -errno : errno_of(close(fd));
+	case 10:
+		fd = open(on_victim("scratch"), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+		return write_text(fd, "x") || remove_scratch(0) ? -errno : errno_of(close(fd));
+	default:
+		return errno_of(truncate(on_victim("old"), 2));
+	}
+}
+
+static void no_call_fails_that_lacks_only_its_reply(void **state)
+{
+	const int opcodes[] = {FUSE_CREATE,  FUSE_WRITE,  FUSE_SETATTR, FUSE_FALLOCATE,
+			       FUSE_SETATTR, FUSE_RENAME, FUSE_WRITE,   FUSE_LINK,
+			       FUSE_OPEN,    FUSE_FLUSH,  FUSE_UNLINK,  FUSE_SETATTR};
+	struct stat st;
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	assert_int_equal(file_write(on_victim("old"), "the old text"), 0);
+	for (int i = 0; i < (int)(sizeof(opcodes) / sizeof(*opcodes)); i++) {
+		const struct blocked_call call = {CALL_FUNCTION, .flags = i,
+						  .function = program_step};
+		int error = crash_at(AT_REPLYING(opcodes[i]), call);
+		if (error)
+			fail_msg("step %d: %s", i, strerror(-error));
+	}
+	expect_published("app", "abcd");
+	expect_published("old", "ne");
+	assert_int_equal(stat(on_victim("link"), &st), 0);
+	assert_true(st.st_mode == (S_IFREG | 0600) && st.st_nlink == 2);
+	/* This daemon dies before the cluster has released the name. */
+	int fd = must_open(on_victim("scratch"), O_WRONLY | O_CREAT | O_EXCL);
+	assert_int_equal(crash_at(AT_LOGGING,
+				  (struct blocked_call){CALL_FUNCTION, .function = remove_scratch}),
+			 0);
+	assert_int_equal(close(fd) | file_put(on_victim("scratch"), O_EXCL, "", 0), 0);
+	expect_no_loss();
+}
+
+static struct logger {
+	pthread_t thread;
+	atomic_bool ends;
+	atomic_int lines, error;
+	int seen;
+} logger;
+
+static void *logger_run(void *fd)
+{
+	char line[16];
+
+	while (!logger.ends && !logger.error) {
+		snprintf(line, sizeof(line), "%07d\n", logger.lines);
+		logger.error = write_text(*(int *)fd, line);
+		if (!logger.error && ++logger.lines % 16 == 0)
+			logger.error = errno_of(fsync(*(int *)fd));
+	}
+	return NULL;
+}
+
+static bool logger_moves(void *ctx)
+{
+	(void)ctx;
+	return logger.error || logger.lines > logger.seen + 40;
+}
+
+/* These kills come at any moment, also while a journal is being written. */
+static void a_logger_loses_and_doubles_no_line(void **state)
+{
+	size_t size;
+
+	(void)state;
+	victim_up(1, OPTIONS ",publish_idle=5ms");
+	int fd = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
+	assert_int_equal(pthread_create(&logger.thread, NULL, logger_run, &fd), 0);
+	for (int i = 0; i < rounds(20) && !logger.error; i++) {
+		logger.seen = logger.lines;
+		assert_true(wait_until(logger_moves, NULL, CLUSTER_WAIT_MS));
+		victim_crash();
+	}
+	logger.ends = true;
+	pthread_join(logger.thread, NULL);
+	assert_int_equal(logger.error | close(fd), 0);
+	char *log = file_load(on_victim("log"), &size);
+	assert_int_equal(size, logger.lines * 8);
+	for (int i = 0; i < logger.lines; i++)
+		assert_int_equal(strtol(log + i * 8, NULL, 10), i);
+	expect_published("log", log);
+	free(log);
+	expect_no_loss();
+}
+
+/* --- Held saves and other machines --- */
+
+/* Saves as `echo TEXT > NAME` does, up to the last close. The cluster holds the text then. */
+static int begin_held_save(const char *name, const char *text)
+{
+	int fd = must_open(on_victim(name), O_WRONLY | O_CREAT | O_TRUNC);
+
+	assert_int_equal(close(dup(fd)), 0);
+	assert_int_equal(write_text(fd, text), 0);
+	assert_int_equal(close(dup(fd)), 0);
+	return fd;
+}
+
+static void the_rest_of_a_held_save_follows_it(void **state)
+{
+	const char *names[] = {"old", "new"};
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	assert_int_equal(file_write(on_victim("old"), "the old text"), 0);
+	for (int i = 0; i < 2; i++) {
+		int fd = begin_held_save(names[i], "a");
+		assert_int_equal(write_text(fd, "b"), 0);
+		victim_crash();
+		expect_content(on_victim(names[i]), "ab");
+		assert_int_equal(write_text(fd, "c"), 0);
+		/* The cluster gets the next part, and the daemon does not learn that. */
+		assert_int_equal(
+			crash_at(AT_SYNCING, (struct blocked_call){CALL_CLOSE, .fd = dup(fd)}), 0);
+		assert_int_equal(write_text(fd, "d") | close(fd), 0);
+		expect_published(names[i], "abcd");
+	}
+	expect_no_loss();
+}
+
+static void a_closed_file_is_published_without_its_release(void **state)
+{
+	(void)state;
+	victim_up(1, OPTIONS);
+	int fd = begin_held_save("f", "whole");
+	assert_int_equal(
+		crash_at(AT_RECEIVED(FUSE_RELEASE), (struct blocked_call){CALL_CLOSE, .fd = fd}),
+		0);
+	expect_published("f", "whole");
+	expect_no_loss();
+}
+
+static bool says_mine(void *name)
+{
+	return file_is(name, "mine");
+}
+
+static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
+{
+	const char *names[] = {"held", "held-new", "committed", "removed"};
+	int fds[4];
+
+	(void)state;
+	victim_up(3, OPTIONS);
+	assert_int_equal(file_write(on_victim("held"), "old"), 0);
+	fds[0] = begin_held_save(names[0], "mine");
+	fds[1] = begin_held_save(names[1], "mine");
+	fds[2] = must_open(on_victim(names[2]), O_WRONLY | O_CREAT);
+	fds[3] = begin_held_save(names[3], "mine");
+	assert_int_equal(write_text(fds[2], "mine"), 0);
+	cluster_agree(victim.cluster);
+	/* The others commit the command, and the victim can't apply what its own log lacks. */
+	breakpoint_set(AT_LOGGING);
+	struct blocked_call *call = blocked_begin((struct blocked_call){CALL_FSYNC, .fd = fds[2]});
+	breakpoint_await(AT_LOGGING);
+	assert_true(wait_until(says_mine, (void *)on_other(names[2]), CLUSTER_WAIT_MS));
+	victim_kill();
+	for (int i = 0; i < 4; i++) {
+		assert_true(wait_until(says_mine, (void *)on_other(names[i]), CLUSTER_WAIT_MS));
+		assert_int_equal(file_write(on_other(names[i]), "the later save"), 0);
+	}
+	assert_int_equal(unlink(on_other("removed")), 0);
+	victim_start();
+	assert_int_equal(blocked_end(call), 0);
+	assert_int_equal(close(fds[0]) | close(fds[1]) | close(fds[2]) | close(fds[3]), 0);
+	for (int i = 0; i < 3; i++) {
+		expect_content(on_victim(names[i]), "the later save");
+		expect_content(on_other(names[i]), "the later save");
+	}
+	assert_int_equal(try_open(on_victim("removed"), O_RDONLY), -ENOENT);
+	expect_no_loss();
+}
+
+static bool ends_with_2(void *name)
+{
+	char text[16];
+	ssize_t size = file_read(name, text, sizeof(text));
+
+	return size > 0 && text[size - 1] == '2';
+}
+
+/* The other members commit the append of "2", and the victim dies before it learns that. */
+static struct blocked_call *die_with_committed_append(int log)
+{
+	breakpoint_set(AT_LOGGING);
+	struct blocked_call *call = blocked_begin((struct blocked_call){CALL_FSYNC, .fd = log});
+	breakpoint_await(AT_LOGGING);
+	assert_true(wait_until(ends_with_2, (void *)on_other("log"), CLUSTER_WAIT_MS));
+	victim_kill();
+	return call;
+}
+
+static void no_append_doubles_among_those_of_other_machines(void **state)
+{
+	(void)state;
+	victim_up(3, OPTIONS);
+	assert_int_equal(file_write(on_victim("log"), "1"), 0);
+	int log = must_open(on_victim("log"), O_WRONLY | O_APPEND);
+	/* The file gets later times than those of the victim's command. */
+	assert_int_equal(write_text(log, "2") | file_append(on_other("log"), "a"), 0);
+	cluster_agree(victim.cluster);
+	struct blocked_call *call = die_with_committed_append(log);
+	assert_int_equal(file_append(on_other("log"), "b"), 0);
+	victim_start();
+	assert_int_equal(blocked_end(call) | write_text(log, "3") | fsync(log), 0);
+	expect_content(on_other("log"), "1a2b3");
+	expect_no_loss();
+
+	/* After a compaction, the outcome is unknown. That is a loss, but the writer goes on. */
+	assert_int_equal(write_text(log, "2"), 0);
+	call = die_with_committed_append(log);
+	assert_int_equal(file_append(on_other("log"), "c"), 0);
+	victim_ctl(1, path("compact %d", (int)node_number(victim.cluster, 1, "revision")));
+	victim_start();
+	assert_int_equal(blocked_end(call), -EIO);
+	assert_int_equal(victim_logged(DROPPED), 1);
+	assert_int_equal(write_text(log, "4"), 0);
+	assert_int_equal(errno_of(close(log)), -EIO);
+	expect_content(on_other("log"), "1a2b32c4");
+}
+
+static void expect_reserved_names_to_last(void)
+{
+	const char *points[] = {AT_RECEIVED(FUSE_CREATE), AT_LOGGING, AT_SYNCING,
+				AT_REPLYING(FUSE_CREATE)};
+	int fds[4];
+
+	for (int i = 0; i < 4; i++) {
+		fds[i] = crash_at(points[i],
+				  (struct blocked_call){CALL_OPEN, .text = on_victim(points[i]),
+							.flags = O_WRONLY | O_CREAT | O_EXCL});
+		assert_in_range(fds[i], 0, INT_MAX);
+		assert_int_equal(write_text(fds[i], "a"), 0);
+	}
+	victim_crash();
+	for (int i = 0; i < 4; i++) {
+		assert_int_equal(try_open(on_other(points[i]), O_RDONLY), -ENOENT);
+		assert_int_equal(file_put(on_other(points[i]), O_EXCL, "", 0), -EEXIST);
+		assert_int_equal(write_text(fds[i], "b") | close(fds[i]), 0);
+		expect_content(on_other(points[i]), "ab");
+	}
+	expect_no_loss();
+}
+
+static void reserved_names_outlive_a_crash(void **state)
+{
+	(void)state;
+	victim_up(2, OPTIONS);
+	expect_reserved_names_to_last();
+}
+
+/* --- What a crash can still cost --- */
+
+/* Changes one byte of the journal that has this text. */
+static void damage_journal(const char *text)
+{
+	static char block[SHARED_BLOCK_BYTES];
+	struct keeper_message held;
+	int found = 0;
+
+	assert_true(keeper_ask(victim.cluster->nodes[0].data, &held));
+	const int fd = held.memory_fd;
+	for (off_t at = offsetof(struct handover, state); (at = lseek(fd, at, SEEK_DATA)) >= 0;) {
+		ssize_t size = pread(fd, block, sizeof(block), at);
+		const char *hit = memmem(block, (size_t)size, text, strlen(text));
+		found += hit && pwrite(fd, "?", 1, at + (hit - block)) == 1;
+		at += size;
+	}
+	keeper_message_close(&held);
+	assert_true(found > 0);
+}
+
+/* `torn` has replaced "old" in the file of that name, and has lost its bytes. */
+static void expect_loss_by_crash(int torn)
+{
+	char byte;
+
+	assert_int_equal(write_text(torn, "rest"), -EIO);
+	assert_int_equal(posix_fadvise(torn, 0, 0, POSIX_FADV_DONTNEED), 0);
+	assert_int_equal(errno_of(pread(torn, &byte, 1, 5)), -EIO);
+	assert_int_equal(errno_of(close(torn)), -EIO);
+	expect_published("torn", "old");
+	assert_int_equal(errno_of(rename(on_victim("torn"), on_victim("app"))), -EIO);
+	assert_int_equal(victim_logged(DROPPED "it can't be restored"), 1);
+	assert_int_equal(victim_logged("mounting anew"), 0);
+}
+
+static void a_damaged_journal_costs_one_file(void **state)
+{
+	(void)state;
+	victim_up(1, OPTIONS);
+	assert_int_equal(file_write(on_victim("torn"), "old"), 0);
+	int torn = must_open(on_victim("torn"), O_RDWR | O_TRUNC),
+	    whole = must_open(on_victim("whole"), O_WRONLY | O_CREAT);
+	assert_int_equal(write_text(torn, "to be damaged") | write_text(whole, "a"), 0);
+	victim_kill();
+	damage_journal("to be damaged");
+	victim_start();
+	victim_crash();
+	assert_int_equal(write_text(whole, "b") | close(whole), 0);
+	expect_published("whole", "ab");
+	expect_loss_by_crash(torn);
+}
+
+/* `make previous` builds the old programs, or TALLYFS_PREVIOUS names their folder. */
+static void up_with_previous_release(int count)
+{
+	const char *given = getenv("TALLYFS_PREVIOUS");
+
+	victim.program = given && *given
+				 ? path("%s/tallyfs", given)
+				 : path("%s/previous/tallyfs", dirname(strdupa(tallyfs_binary())));
+	if (access(victim.program, X_OK) < 0) {
+		printf("# skip: the programs of 0.4.0 are missing: make previous\n");
+		skip();
+	}
+	victim_up(count, OPTIONS);
+	victim.program = NULL;
+}
+
+static void a_crash_of_the_previous_release_is_reported_as_a_loss(void **state)
+{
+	(void)state;
+	up_with_previous_release(1);
+	assert_int_equal(file_write(on_victim("torn"), "old"), 0);
+	int torn = must_open(on_victim("torn"), O_RDWR | O_TRUNC),
+	    log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
+	assert_int_equal(write_text(torn, "the new text") | write_text(log, "1") | fsync(log), 0);
+	victim_crash();
+	expect_loss_by_crash(torn);
+	/* The keeper is still the old one. */
+	assert_int_equal(write_text(log, "2"), 0);
+	victim_crash();
+	assert_int_equal(write_text(log, "3") | close(log), 0);
+	expect_published("log", "123");
+}
+
+static void bytes_from_a_stop_of_the_previous_release_get_a_journal(void **state)
+{
+	(void)state;
+	up_with_previous_release(1);
+	int fd = must_open(on_victim("f"), O_WRONLY | O_CREAT | O_EXCL);
+	assert_int_equal(write_text(fd, "a"), 0);
+	victim_restart("");
+	victim_crash();
+	assert_int_equal(write_text(fd, "b") | close(fd), 0);
+	expect_published("f", "ab");
+	expect_no_loss();
+}
+
+static void a_member_of_the_previous_release_knows_the_reserved_names(void **state)
+{
+	(void)state;
+	up_with_previous_release(2);
+	assert_int_equal(mkdir(on_victim("d"), 0755), 0);
+	victim_restart("");
+	expect_reserved_names_to_last();
+}
+
+/* --- Memory and waits --- */
+
+static int64_t keeper_bytes(void)
+{
+	struct keeper_message held;
+	struct stat st;
+
+	assert_true(keeper_ask(victim.cluster->nodes[0].data, &held));
+	assert_int_equal(fstat(held.memory_fd, &st), 0);
+	keeper_message_close(&held);
+	return st.st_blocks * 512;
+}
+
+static bool keeper_is_below(void *limit)
+{
+	return keeper_bytes() < *(int64_t *)limit;
+}
+
+static void the_keepers_memory_returns(void **state)
+{
+	const char *text = text_of(4 << 20);
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	/* Spare blocks keep their pages, and each thread gets a slot. */
+	const int64_t idle =
+		keeper_bytes() + SHARED_SPARE_BLOCKS * SHARED_BLOCK_BYTES + (512 << 10);
+	for (int way = 0; way < 4; way++) {
+		int fd = must_open(on_victim(path("%d", way)), O_WRONLY | O_CREAT);
+		for (int i = 0; i < (way ? 1 : 6); i++)
+			assert_int_equal(pwrite(fd, text, 4 << 20, 0), 4 << 20);
+		/* A journal is rewritten when it has twice the size of its file. */
+		assert_in_range(keeper_bytes(), idle + (2 << 20), idle + (10 << 20));
+		if (way % 2)
+			victim_crash();
+		if (way >= 2)
+			assert_int_equal(unlink(on_victim(path("%d", way))), 0);
+		assert_int_equal(close(fd), 0);
+		assert_true(wait_until(keeper_is_below, (void *)&idle, CLUSTER_WAIT_MS));
+	}
+}
+
+static void expect_kept_mount(int dir)
+{
+	char text[8] = "";
+	int fd = openat(dir, "conf", O_RDONLY | O_CLOEXEC);
+
+	assert_int_equal(read(fd, text, sizeof(text) - 1), 1);
+	assert_string_equal(text, "x");
+	assert_int_equal(close(fd) | close(dir), 0);
+	expect_no_loss();
+}
+
+static void a_mirror_does_not_wait_for_revisions_of_other_paths(void **state)
+{
+	(void)state;
+	struct cluster *c = mirrors_cluster(1, NULL);
+	victim_choose(
+		c, mirror_add(c, mirror_key_file(c, 0, "web --only web"), "1", "keep_mount=60s"));
+	assert_int_equal(mkdir(on_other("web"), 0755) | file_write(on_other("web/conf"), "x"), 0);
+	victim_start();
+	mirror_sync(c, victim.node);
+	assert_int_equal(file_write(on_other("other"), "y"), 0);
+	mirror_sync(c, victim.node);
+	int dir = must_open(on_victim("web"), O_RDONLY);
+	victim_kill();
+	node_kill(c, 0);
+	double began = now_seconds();
+	victim_start();
+	expect_kept_mount(dir);
+	assert_true(now_seconds() - began < CLUSTER_WAIT_MS / 1000);
+}
+
+static bool conf_is_readable(void *ctx)
+{
+	(void)ctx;
+	return file_is(on_victim("conf"), "x");
+}
+
+/* The node has shown a revision that it can't know to be committed, so it may mount anew. */
+static void a_degraded_member_serves_again_without_a_majority(void **state)
+{
+	(void)state;
+	victim_up(2, OPTIONS ",degraded=serial");
+	assert_int_equal(file_write(on_victim("conf"), "x"), 0);
+	/* A stop writes the store to its disk. */
+	victim_restart("");
+	assert_int_equal(file_write(on_victim("other"), "y"), 0);
+	victim_kill();
+	node_kill(victim.cluster, 1);
+	snprintf(victim.cluster->nodes[0].options, sizeof(victim.cluster->nodes[0].options),
+		 "keep_mount=1s,timeout=1s");
+	int decisions = victim_logged("the mount on ");
+	victim_spawn();
+	victim_await_log("the mount on ", decisions + 1);
+	assert_true(wait_until(conf_is_readable, NULL, CLUSTER_WAIT_MS));
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, victim_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(unpublished_changes_outlive_two_crashes_in_a_row),
+		TEST(a_write_without_a_reply_counts_once),
+		TEST(mapped_pages_outlive_a_crash),
+		TEST(deleted_files_keep_their_bytes),
+		TEST(a_writeback_in_flight_takes_effect_once),
+		TEST(bytes_behind_a_writeback_in_flight_follow_it),
+		TEST(no_call_fails_that_lacks_only_its_reply),
+		TEST(a_logger_loses_and_doubles_no_line),
+		TEST(the_rest_of_a_held_save_follows_it),
+		TEST(a_closed_file_is_published_without_its_release),
+		TEST(no_old_save_overwrites_a_later_one_of_another_machine),
+		TEST(no_append_doubles_among_those_of_other_machines),
+		TEST(reserved_names_outlive_a_crash),
+		TEST(a_damaged_journal_costs_one_file),
+		TEST(a_crash_of_the_previous_release_is_reported_as_a_loss),
+		TEST(bytes_from_a_stop_of_the_previous_release_get_a_journal),
+		TEST(a_member_of_the_previous_release_knows_the_reserved_names),
+		TEST(the_keepers_memory_returns),
+		TEST(a_mirror_does_not_wait_for_revisions_of_other_paths),
+		TEST(a_degraded_member_serves_again_without_a_majority),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
