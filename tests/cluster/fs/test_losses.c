@@ -1,0 +1,392 @@
+/* test_losses.c: a loss belongs to the file. A file that has lost its new content can't be put into
+ * place, no read is short without an error, and the log tells of it. */
+#include "tests/lib/victim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/fsuid.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define OPTIONS                                                                                    \
+	"keep_mount=60s,timeout=60s,lock_ttl=1h,publish_idle=0,allow_other,max_file=2M,quota=8M,"  \
+	"election=200ms,heartbeat=20ms"
+/* The victim has this option only while the cluster can't answer. */
+#define HASTY "timeout=300ms"
+#define USER 1234
+#define SMALL 5000
+#define LARGE 1500000 /* A save of this size takes several log entries. */
+#define DROPPED " is dropped, because "
+
+static char bytes[LARGE], found[LARGE + 1];
+
+/* The state of `t=$(mktemp); ./generate > "$t" && mv "$t" app` while generate is running. */
+static struct {
+	int writer, reader;
+	size_t size;
+} save;
+
+static void up(int count, const char *options)
+{
+	victim_up(count, path(OPTIONS "%s", options));
+	assert_int_equal(chmod(victim.cluster->dir, 0755), 0);
+	assert_int_equal(mkdir(on_victim("d"), 0) | chmod(on_victim("d"), 0777), 0);
+	assert_int_equal(file_write(on_victim("app"), "old"), 0);
+}
+
+static void save_open(void)
+{
+	setfsuid(USER);
+	assert_int_equal(file_put(on_victim("d/t"), O_EXCL, "", 0), 0);
+	save.writer = must_open(on_victim("d/t"), O_WRONLY | O_TRUNC);
+	setfsuid(0);
+	save.reader = must_open(on_victim("d/t"), O_RDONLY);
+}
+
+static void save_write(size_t size)
+{
+	save.size = size;
+	setfsuid(USER);
+	ssize_t written = write(save.writer, bytes, size);
+	setfsuid(0);
+	assert_int_equal(written, size);
+}
+
+static int refused_write(int fd)
+{
+	return errno_of(pwrite(fd, "x", 1, 4 << 20));
+}
+
+/* --- What each loss must do --- */
+
+static void expect_report(const char *reason, int error)
+{
+	const char *line =
+		path("a save of %zu bytes by user %d" DROPPED "%s (%s); write the file again: %s\n",
+		     save.size, USER, reason, strerror(-error), on_victim("d/t"));
+
+	victim_await_log(line, 1);
+}
+
+/* The kernel may still have the pages, so a read can also give all that was written. */
+static void expect_no_short_read(void)
+{
+	size_t done = 0;
+	ssize_t got;
+
+	while ((got = pread(save.reader, found + done, sizeof(found) - done, (off_t)done)) > 0)
+		done += (size_t)got;
+	assert_memory_equal(found, bytes, done);
+	if (got == 0)
+		assert_int_equal(done, save.size);
+	else
+		assert_int_equal(errno, EIO);
+	assert_int_equal(posix_fadvise(save.reader, 0, 0, POSIX_FADV_DONTNEED), 0);
+	assert_int_equal(errno_of(pread(save.reader, found, 10, 0)), -EIO);
+}
+
+static void expect_marked(int error)
+{
+	const char *t = on_victim("d/t"), *app = on_victim("app");
+
+	assert_int_equal(errno_of(rename(t, app)), error);
+	assert_int_equal(errno_of(link(t, on_victim("link"))), error);
+	assert_int_equal(errno_of(renameat2(AT_FDCWD, t, AT_FDCWD, app, RENAME_EXCHANGE)), error);
+	assert_int_equal(errno_of(renameat2(AT_FDCWD, app, AT_FDCWD, t, RENAME_EXCHANGE)), error);
+	assert_true(file_is(app, "old"));
+}
+
+/* A file handle has the id under which the kernel knows the inode. */
+static uint64_t node_id(const char *name)
+{
+	union {
+		struct file_handle head;
+		char room[sizeof(struct file_handle) + MAX_HANDLE_SZ];
+	} handle = {.head.handle_bytes = MAX_HANDLE_SZ};
+	uint64_t id;
+
+	assert_int_equal(name_to_handle_at(AT_FDCWD, name, &handle.head, &(int){0}, 0), 0);
+	memcpy(&id, handle.head.f_handle, sizeof(id));
+	return id;
+}
+
+/* A remount makes the kernel forget all inodes that are not in use. */
+static bool is_forgotten(void *id)
+{
+	return mount(NULL, on_victim(""), NULL, MS_REMOUNT | MS_NOSUID | MS_NODEV, NULL) == 0 &&
+	       node_id(on_victim("d/t")) != *(uint64_t *)id;
+}
+
+static bool takes_append(void *name)
+{
+	return file_append(name, "x") == 0;
+}
+
+static void expect_loss(int error)
+{
+	const char *t = on_victim("d/t");
+
+	expect_no_short_read();
+	assert_true(file_is(t, ""));
+	expect_no_short_read();
+	expect_marked(error);
+	victim_crash();
+	expect_no_short_read();
+	assert_true(file_is(t, ""));
+	assert_int_equal(close(save.reader), 0);
+	assert_true(wait_until(is_forgotten, &(uint64_t){node_id(t)}, CLUSTER_WAIT_MS));
+	expect_marked(error);
+	/* Neither an append nor an edit makes the file whole. */
+	assert_true(wait_until(takes_append, (void *)t, CLUSTER_WAIT_MS));
+	assert_int_equal(file_put(t, 0, "y", 1), 0);
+	victim_restart("");
+	expect_marked(error);
+	assert_int_equal(file_write(t, "new"), 0);
+	victim_crash();
+	assert_int_equal(link(t, on_victim("link")) | rename(t, on_victim("app")), 0);
+	assert_true(file_is(on_victim("app"), "new"));
+	assert_int_equal(victim_logged(path("again: %s\n", t)), 1);
+}
+
+/* --- The ways to lose a save --- */
+
+static void lose_by_refused_write(void)
+{
+	save_open();
+	save_write(SMALL);
+	assert_int_equal(refused_write(save.writer), -EFBIG);
+	assert_int_equal(errno_of(close(save.writer)), -EFBIG);
+	expect_report("a write was refused", -EFBIG);
+}
+
+static void a_refused_write_is_a_loss(void **state)
+{
+	up(1, *state);
+	lose_by_refused_write();
+	expect_loss(-EFBIG);
+}
+
+static void a_refused_close_is_a_loss(void **state)
+{
+	int count = 0;
+
+	up(1, *state);
+	save_open();
+	save_write(LARGE);
+	while (file_put(on_victim(path("fill%d", count)), 0, bytes, LARGE / 4) == 0)
+		count++;
+	assert_int_equal(errno_of(close(save.writer)), -ENOSPC);
+	expect_report("a write was refused", -ENOSPC);
+	/* Without room, rename(2) could fail with the same error for its own reasons. */
+	while (count-- > 0)
+		assert_int_equal(unlink(on_victim(path("fill%d", count))), 0);
+	expect_loss(-ENOSPC);
+}
+
+static bool has_passed(void *deadline)
+{
+	return now_seconds() > *(double *)deadline;
+}
+
+static void a_command_that_expires_is_a_loss(void **state)
+{
+	up(2, *state);
+	save_open();
+	victim_restart(HASTY);
+	int outages = victim_logged("no leader: ");
+	node_kill(victim.cluster, 1);
+	victim_await_log("no leader: ", outages + 1);
+	save_write(SMALL);
+	assert_int_equal(errno_of(close(save.writer)), -ETIMEDOUT);
+	/* The command expires after 1.5 times timeout=. Only a majority can confirm that. */
+	assert_true(wait_until(has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
+	victim_spawn_other(1);
+	expect_report("the cluster did not answer in time", -ETIMEDOUT);
+	victim_restart("");
+	expect_loss(-ETIMEDOUT);
+}
+
+static void a_lost_lock_is_a_loss(void **state)
+{
+	up(1, *state);
+	save_open();
+	assert_int_equal(flock(save.writer, LOCK_EX), 0);
+	save_write(SMALL);
+	victim_ctl(0, "lease revoke $($ctl lease list | sed -n 2p | cut -c -16)");
+	assert_int_equal(errno_of(close(save.writer)), -EIO);
+	expect_report("its lock was lost", -EIO);
+	expect_loss(-EIO);
+}
+
+static void a_refusal_by_the_keeper_is_a_loss(void **state)
+{
+	up(1, *state);
+	save_open();
+	save_write(SMALL);
+	victim_restart("keep_mount=50ms");
+	victim_kill();
+	assert_int_equal(errno_of(close(save.writer)), -ENOTCONN);
+	victim.cluster->nodes[0].options[0] = '\0';
+	victim_start();
+	expect_report("no daemon came within keep_mount=", -EIO);
+	expect_loss(-EIO);
+}
+
+/* --- Saves that are undecided --- */
+
+/* A rename that did not wait would stand in the log behind the save, and take effect later. */
+static void rename_and_link_wait_for_a_save_that_then_fails(void **state)
+{
+	const struct blocked_call calls[] = {{.kind = CALL_RENAME}, {.kind = CALL_LINK}};
+
+	up(1, *state);
+	for (int i = 0; i < 2; i++) {
+		save_open();
+		save_write(LARGE);
+		victim_restart(HASTY);
+		breakpoint_set(AT_LOGGING);
+		struct blocked_call *closing =
+			blocked_begin((struct blocked_call){CALL_CLOSE, .fd = save.writer});
+		breakpoint_await(AT_LOGGING);
+		struct blocked_call call = calls[i];
+		call.text = on_victim("d/t");
+		call.to = on_victim("new");
+		assert_int_equal(blocked_end(blocked_begin(call)), -ETIMEDOUT);
+		assert_int_equal(blocked_end(closing), -ETIMEDOUT);
+		victim_await_log(DROPPED "the cluster did not answer", i + 1);
+		breakpoint_clear(AT_LOGGING);
+		victim_restart("");
+		assert_int_equal(try_open(on_victim("new"), O_RDONLY), -ENOENT);
+		expect_no_short_read();
+		expect_marked(-ETIMEDOUT);
+		assert_int_equal(close(save.reader) | unlink(on_victim("d/t")), 0);
+	}
+}
+
+/* The writer gets a timeout and closes the file, while its command is held at this point. */
+static void abandon_save_at(const char *point)
+{
+	save_open();
+	save_write(SMALL);
+	victim.debug = true;
+	victim_restart(HASTY);
+	victim.debug = false;
+	int abandoned = victim_logged(" to abandoned");
+	breakpoint_set(point);
+	struct blocked_call *closing =
+		blocked_begin((struct blocked_call){CALL_CLOSE, .fd = save.writer});
+	breakpoint_await(point);
+	assert_int_equal(blocked_end(closing), -ETIMEDOUT);
+	victim_await_log(" to abandoned", abandoned + 1);
+	victim.cluster->nodes[0].options[0] = '\0';
+}
+
+static void a_save_that_commits_after_its_timeout_is_no_loss(void **state)
+{
+	up(1, *state);
+	for (int crashes = 0; crashes < 2; crashes++) {
+		abandon_save_at(AT_SYNCING);
+		if (crashes) {
+			victim_crash();
+		} else {
+			breakpoint_clear(AT_SYNCING);
+			victim_restart("");
+		}
+		assert_int_equal(rename(on_victim("d/t"), on_victim("app")) | close(save.reader),
+				 0);
+		assert_int_equal(file_read(on_victim("app"), found, sizeof(found)), SMALL);
+	}
+	assert_int_equal(victim_logged(DROPPED), 0);
+}
+
+/* The writer has got an error, so its save must not take effect much later. */
+static void a_crash_does_not_revive_a_save_that_has_timed_out(void **state)
+{
+	up(1, *state);
+	abandon_save_at(AT_LOGGING);
+	victim_crash();
+	expect_report("the cluster did not answer in time", -ETIMEDOUT);
+	expect_loss(-ETIMEDOUT);
+}
+
+/* --- What has no mark --- */
+
+static void a_mark_goes_with_its_file(void **state)
+{
+	const char *t;
+
+	up(1, *state);
+	t = on_victim("d/t");
+	lose_by_refused_write();
+	/* A marked file can be replaced. */
+	assert_int_equal(file_write(on_victim("other"), "new") | rename(on_victim("other"), t), 0);
+	assert_int_equal(rename(t, on_victim("app")) | close(save.reader), 0);
+	save_open();
+	assert_int_equal(refused_write(save.writer), -EFBIG);
+	assert_int_equal(errno_of(close(save.writer)), -EFBIG);
+	assert_int_equal(errno_of(rename(t, on_victim("app"))), -EFBIG);
+	assert_int_equal(unlink(t) | close(save.reader), 0);
+	assert_int_equal(file_put(t, O_EXCL, "newer", 5) | rename(t, on_victim("app")), 0);
+	assert_true(file_is(on_victim("app"), "newer"));
+}
+
+static void a_log_that_lost_an_append_can_be_rotated(void **state)
+{
+	up(1, *state);
+	const char *name = on_victim("log");
+	int log = must_open(name, O_WRONLY | O_CREAT | O_APPEND);
+	assert_int_equal(write(log, bytes, LARGE), LARGE);
+	assert_int_equal(fsync(log) | write_text(log, "lost"), 0);
+	while (write(log, bytes, 100000) > 0)
+		;
+	assert_int_equal(errno_of(close(log)), -EFBIG);
+	victim_await_log(path("%s\n", name), 1);
+	assert_int_equal(rename(name, on_victim("log.1")), 0);
+	assert_int_equal(file_read(on_victim("log.1"), found, sizeof(found)), LARGE);
+}
+
+/* `./generate >> "$t"` fills a file too. */
+static void an_empty_file_that_lost_an_append_is_marked(void **state)
+{
+	up(1, *state);
+	assert_int_equal(file_put(on_victim("d/t"), O_EXCL, "", 0), 0);
+	int fd = must_open(on_victim("d/t"), O_WRONLY | O_APPEND);
+	while (write(fd, bytes, 100000) > 0)
+		;
+	assert_int_equal(errno_of(close(fd)), -EFBIG);
+	expect_marked(-EFBIG);
+}
+
+#define TEST(name) cmocka_unit_test_prestate_setup_teardown(name, NULL, victim_teardown, "")
+#define SERIAL(name)                                                                               \
+	{                                                                                          \
+#name "_on_a_serial_mount", name, NULL, victim_teardown, ",consistency=serial"     \
+	}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_refused_write_is_a_loss),
+		SERIAL(a_refused_write_is_a_loss),
+		TEST(a_refused_close_is_a_loss),
+		SERIAL(a_refused_close_is_a_loss),
+		TEST(a_command_that_expires_is_a_loss),
+		TEST(a_lost_lock_is_a_loss),
+		TEST(a_refusal_by_the_keeper_is_a_loss),
+		TEST(rename_and_link_wait_for_a_save_that_then_fails),
+		TEST(a_save_that_commits_after_its_timeout_is_no_loss),
+		TEST(a_crash_does_not_revive_a_save_that_has_timed_out),
+		TEST(a_mark_goes_with_its_file),
+		TEST(a_log_that_lost_an_append_can_be_rotated),
+		TEST(an_empty_file_that_lost_an_append_is_marked),
+	};
+
+	for (size_t i = 0; i < sizeof(bytes); i++)
+		bytes[i] = (char)('a' + i % 23);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
