@@ -1,0 +1,225 @@
+/* test_writeback_moves.c: programs can cause each move that a writeback is allowed to make.
+ * The daemon asserts that it makes no other move, and logs each one with -d. */
+#include "fs/inode/writeback_state.h"
+#include "tests/lib/victim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* The idle timer starts no writeback, so only the test moves a file. */
+#define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=1h,max_file=4M"
+/* A save of this size takes several log entries. It ends at its timeout, while a small one stays in
+ * flight. */
+#define LARGE 1500000
+
+struct subject {
+	const char *name;
+	int fd;
+	unsigned long long ino;
+	char *map;
+};
+
+static struct subject subject_new(const char *name)
+{
+	struct subject s = {.name = on_victim(name)};
+	struct stat st;
+
+	/* A refused write waits for the last page, so that must not be the mapped one. */
+	assert_int_equal(file_write(s.name, path("%10000s", "old")), 0);
+	s.fd = must_open(s.name, O_RDWR);
+	assert_int_equal(fstat(s.fd, &st), 0);
+	s.ino = st.st_ino;
+	return s;
+}
+
+/* Waits for the file's first move of this kind. */
+static void moves(const struct subject *s, const char *move)
+{
+	victim_await_log(path("writeback of inode %llu: %s\n", s->ino, move), 1);
+}
+
+static void writes(const struct subject *s)
+{
+	assert_int_equal(pwrite(s->fd, "x", 1, 8192), 1);
+}
+
+static void is_refused(const struct subject *s)
+{
+	assert_int_equal(errno_of(pwrite(s->fd, "x", 1, 8 << 20)), -EFBIG);
+}
+
+static void closes_in_vain(const struct subject *s)
+{
+	assert_int_equal(s->map ? munmap(s->map, 1) : 0, 0);
+	assert_int_equal(errno_of(close(s->fd)), -EFBIG);
+}
+
+/* --- With a cluster that answers in the end --- */
+
+static void a_write_is_refused(void)
+{
+	const struct subject s = subject_new("refused");
+	int other = must_open(s.name, O_WRONLY);
+
+	writes(&s);
+	is_refused(&s);
+	moves(&s, "dirty to failed");
+	writes(&s);
+	moves(&s, "failed to dirty");
+	is_refused(&s);
+	assert_int_equal(fsync(other) | close(other), 0);
+	moves(&s, "failed to sending");
+	writes(&s);
+	is_refused(&s);
+	closes_in_vain(&s);
+	moves(&s, "failed to clean");
+}
+
+static void a_write_is_refused_during_a_writeback(bool writes_again, bool closes)
+{
+	const struct subject s = subject_new(path("flying%d%d", writes_again, closes));
+
+	writes(&s);
+	breakpoint_set(AT_LOGGING);
+	struct blocked_call *call =
+		blocked_begin((struct blocked_call){CALL_CLOSE, .fd = dup(s.fd)});
+	breakpoint_await(AT_LOGGING);
+	is_refused(&s);
+	moves(&s, "sending to sending-failed");
+	if (writes_again) {
+		writes(&s);
+		moves(&s, "sending-failed to sending");
+	}
+	if (closes) {
+		closes_in_vain(&s);
+		moves(&s, writes_again ? "sending to abandoned" : "sending-failed to abandoned");
+	}
+	breakpoint_clear(AT_LOGGING);
+	assert_int_equal(blocked_end(call), 0);
+	moves(&s, closes ? "abandoned to failed" : "sending-failed to failed");
+	if (!closes)
+		closes_in_vain(&s);
+}
+
+/* --- With a cluster that does not answer in time --- */
+
+static struct subject mapped_new(const char *name)
+{
+	struct subject s = subject_new(name);
+
+	s.map = mmap(NULL, 1, PROT_READ | PROT_WRITE, MAP_SHARED, s.fd, 0);
+	assert_int_equal(madvise(s.map, 1, MADV_DONTFORK) | close(dup(s.fd)), 0);
+	return s;
+}
+
+static void writes_much(const struct subject *s)
+{
+	static const char bytes[LARGE];
+
+	assert_int_equal(pwrite(s->fd, bytes, LARGE, 8192), LARGE);
+}
+
+/* A mapped page that is written after a close(2) starts a writeback of which no program hears. */
+static void sends_quietly(const struct subject *s)
+{
+	s->map[0]++;
+	assert_int_equal(
+		sync_file_range(s->fd, 0, 1, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE),
+		0);
+}
+
+static void quiet_writebacks_time_out(void)
+{
+	const struct subject late = mapped_new("late"), small = mapped_new("small"),
+			     abandoned = mapped_new("abandoned"), large = mapped_new("large"),
+			     failed = mapped_new("failed"), dropped = mapped_new("dropped");
+
+	is_refused(&abandoned);
+	is_refused(&dropped);
+	/* No page starts a writeback during the invalidation after a refusal. An open awaits it. */
+	assert_int_equal(try_open(abandoned.name, O_RDONLY) | try_open(dropped.name, O_RDONLY), 0);
+	victim_restart("timeout=300ms");
+	breakpoint_set(AT_LOGGING);
+	breakpoint_set(AT_LOOPING);
+	breakpoint_await(AT_LOOPING);
+	writes_much(&large);
+	writes_much(&failed);
+	writes_much(&dropped);
+	const struct subject *all[] = {&late, &small, &abandoned, &large, &failed, &dropped};
+	for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++) {
+		const char *sent = path("inode %llu: dirty to sending\n", all[i]->ino);
+		int before = victim_logged(sent);
+		sends_quietly(all[i]);
+		victim_await_log(sent, before + 1);
+	}
+	is_refused(&small);
+	is_refused(&failed);
+	breakpoint_clear(AT_LOOPING);
+
+	moves(&late, "sending to sending-retry");
+	moves(&small, "sending-failed to sending-retry");
+	is_refused(&small);
+	moves(&small, "sending-retry to sending-failed");
+	moves(&abandoned, "sending to sending-retry");
+	closes_in_vain(&abandoned);
+	moves(&abandoned, "sending-retry to abandoned");
+	moves(&failed, "failed to retry");
+	is_refused(&failed);
+	moves(&failed, "retry to failed");
+	moves(&dropped, "dirty to retry");
+	closes_in_vain(&dropped);
+	moves(&dropped, "retry to clean");
+	moves(&large, "dirty to retry");
+	sends_quietly(&large);
+	moves(&large, "retry to sending-retry");
+	moves(&large, "sending-retry to retry");
+
+	breakpoint_clear(AT_LOGGING);
+	moves(&late, "sending-retry to retry");
+	/* fsync(2) may time out, but its command is committed in the end. */
+	fsync(late.fd);
+	moves(&late, "retry to dirty");
+	victim_restart("");
+	closes_in_vain(&small);
+	closes_in_vain(&failed);
+	assert_int_equal(munmap(late.map, 1) | close(late.fd), 0);
+	assert_int_equal(munmap(large.map, 1) | close(large.fd), 0);
+}
+
+static void each_allowed_move_is_reached(void **state)
+{
+	int missing = 0;
+
+	(void)state;
+	victim.debug = true;
+	victim_up(1, OPTIONS);
+	a_write_is_refused();
+	a_write_is_refused_during_a_writeback(false, false);
+	a_write_is_refused_during_a_writeback(false, true);
+	a_write_is_refused_during_a_writeback(true, true);
+	quiet_writebacks_time_out();
+	for (enum writeback_state from = 0; from < WRITEBACK_STATES; from++) {
+		for (enum writeback_state to = 0; to < WRITEBACK_STATES; to++) {
+			const char *move = path(": %s to %s\n", writeback_state_name(from),
+						writeback_state_name(to));
+			if (!writeback_may_move(from, to) || victim_logged(move))
+				continue;
+			fprintf(stderr, "no scenario reaches this move%s", move);
+			missing++;
+		}
+	}
+	assert_int_equal(missing, 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(each_allowed_move_is_reached, victim_teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
