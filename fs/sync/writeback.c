@@ -359,7 +359,7 @@ static void settle_writeback(struct request *rq, int error)
 	bool abandoned = n->writeback.state == WRITEBACK_ABANDONED;
 	land(fs, n);
 	held_save_settle(fs, n, error);
-	if (is_retried(rq, error, held)) {
+	if (!abandoned && is_retried(rq, error, held)) {
 		restore_pending(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
 		send_writeback(rq);
 		if (spare)
