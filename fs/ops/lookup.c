@@ -8,6 +8,7 @@
 #include "fs/fuse/offload.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/revalidate.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/history.h"
 #include "fs/virtual/history_access.h"
@@ -27,6 +28,8 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
 	int error = mvcc_locate_in(rq->fs->mvcc, rq->inode->ino, rq->name, &ino, &stored);
 
 	*there = error || rq->defers_refusal ? NULL : inode_known(t, ino, stored.main);
+	if (!error && !*there && !rq->defers_refusal)
+		*there = revalidate_find_open(rq->fs, ino, stored.main);
 	if (error == -ESTALE)
 		return -ENOENT;
 	if (!error && !*there)

@@ -256,6 +256,37 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
+/* Returns whether `n` is open, and has advanced to `version` or beyond. */
+static bool open_inode_reaches(struct fs *fs, struct inode *n, uint64_t version)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool may_advance = n->open.handles && !writeback_in_flight(n);
+	pthread_mutex_unlock(&n->file.lock);
+	if (may_advance)
+		follow_file(fs, n, version);
+	pthread_mutex_lock(&n->file.lock);
+	bool reaches = n->open.handles && !n->version.apart && n->file.version >= version;
+	pthread_mutex_unlock(&n->file.lock);
+	return reaches;
+}
+
+struct inode *revalidate_find_open(struct fs *fs, uint64_t ino, uint64_t version)
+{
+	struct inode **found, *there = NULL;
+	size_t count = inodes_of(&fs->inodes, ino, &found);
+
+	for (size_t i = 0; i < count; i++) {
+		if (!there && open_inode_reaches(fs, found[i], version)) {
+			there = found[i];
+			there->dentry.named_revision = version;
+			inode_remember(&fs->inodes, there);
+		}
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
+	return there;
+}
+
 /* The thread that follows the store's events can miss an inode that a LOOKUP is just creating. So
  * the inode's first open asks the store for a newer version, and does not rely on `superseded`. */
 void revalidate_opened(struct fs *fs, struct inode *n)
