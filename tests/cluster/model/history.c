@@ -15,7 +15,7 @@ static struct {
 	struct call calls[HISTORY_CALLS_MAX];
 } * history;
 
-bool history_mounts_are_kept;
+bool history_mounts_are_kept, history_is_harsh;
 
 void history_reset(void)
 {
@@ -78,6 +78,14 @@ bool call_succeeded(const struct call *c)
 	return c && c->result >= 0;
 }
 
+bool call_wrote_all(const struct call *open)
+{
+	for (const struct call *c = open; c; c = c->next)
+		if (c->op == OP_WRITE && !call_succeeded(c))
+			return false;
+	return true;
+}
+
 bool call_opens_for_writing(const struct call *c)
 {
 	return c->op == OP_OPEN && (c->flags & O_ACCMODE) != O_RDONLY;
@@ -100,11 +108,19 @@ static void print_arguments(const struct call *c)
 			c->flags & O_TRUNC ? ", O_TRUNC" : "",
 			c->flags & O_APPEND ? ", O_APPEND" : "",
 			c->flags & O_EXCL ? ", O_EXCL" : "");
+	if (c->op == OP_WRITE)
+		fprintf(stderr, " of %d bytes", c->size);
+	if (c->op == OP_REPLACE)
+		fprintf(stderr, " the file of open #%d into place", call_number(c->source));
 	if (c->op == OP_CLOSE && c->next)
 		fputs(" of a duplicate", stderr);
 	if (c->open != c)
 		fprintf(stderr, " (open #%d%s)", call_number(c->open),
 			c->pid != c->open->pid ? ", in a child" : "");
+	if (c->signal)
+		fprintf(stderr, " with SIG%s", sigabbrev_np(c->signal));
+	if (c->at_exit)
+		fputs(" at exit", stderr);
 	if (c->op == OP_FIND)
 		fprintf(stderr, " slot%d/sub%s", c->slot, c->flags & O_DIRECTORY ? "" : "/id");
 	if (c->op == OP_IDENTIFY)
@@ -114,19 +130,28 @@ static void print_arguments(const struct call *c)
 			c->flags ? "<->" : "->", c->new_slot);
 }
 
+static void print_piece(const struct piece *p)
+{
+	if (p->write == GARBAGE || p->write >= history_count())
+		fprintf(stderr, " garbage(%d)", p->to - p->from);
+	else if (p->to - p->from == history_call(p->write)->size)
+		fprintf(stderr, " #%d", p->write);
+	else
+		fprintf(stderr, " #%d[%d..%d]", p->write, p->from, p->to);
+}
+
 static void print_result(const struct call *c)
 {
-	if (c->result < 0)
+	if (c->result == UNSEEN)
+		fputs(" = ?", stderr);
+	else if (c->result < 0)
 		fprintf(stderr, " = %s", strerrorname_np(-c->result));
 	else if (c->op == OP_FIND || c->op == OP_IDENTIFY)
 		fprintf(stderr, " = directory %d", c->result);
 	else if (c->op == OP_READ)
-		fputs(c->record_count ? " =" : " = empty", stderr);
-	for (int i = 0; i < c->record_count; i++)
-		if (c->records[i] < 0)
-			fputs(" garbage", stderr);
-		else
-			fprintf(stderr, " #%d", c->records[i]);
+		fputs(c->piece_count ? " =" : " = empty", stderr);
+	for (int i = 0; i < c->piece_count; i++)
+		print_piece(&c->pieces[i]);
 	fputs(c->cut ? " (daemon ends)\n" : "\n", stderr);
 }
 
@@ -135,6 +160,7 @@ void call_print(const struct call *c)
 	static const char *const names[] = {
 		[OP_OPEN] = "open",
 		[OP_LIST] = "list",
+		[OP_REPLACE] = "rename",
 		[OP_READ] = "read",
 		[OP_WRITE] = "write",
 		[OP_TRUNCATE] = "ftruncate",
@@ -147,6 +173,8 @@ void call_print(const struct call *c)
 		[OP_RENAME] = "rename",
 		[OP_PAUSE] = "THE DAEMON IS PAUSED",
 		[OP_ISOLATE] = "BOTH OTHER DAEMONS ARE PAUSED",
+		[OP_OUTAGE] = "BOTH OTHER DAEMONS ARE PAUSED FOR LONG",
+		[OP_FULL] = "THE STORE IS FULL",
 		[OP_HAND_OVER] = "THE DAEMON HANDS OVER",
 		[OP_STOP] = "THE DAEMON IS STOPPED",
 		[OP_KILL] = "THE DAEMON IS KILLED",
@@ -161,7 +189,8 @@ void call_print(const struct call *c)
 
 void file_name(struct file file, char name[FILE_NAME_SIZE])
 {
-	static const char *const kinds[KINDS] = {"saved", "log", "exclusive", "locked"};
+	static const char *const kinds[KINDS] = {"saved",     "log",    "replaced",
+						 "exclusive", "locked", "tmp"};
 	snprintf(name, FILE_NAME_SIZE, "%s%d", kinds[file.kind], file.number);
 }
 

@@ -1,15 +1,19 @@
 /* history.h: the calls and faults of one round, in memory that all processes of the load share.
  *
- * Each write(2) writes one record, which is a line with the number of that call. So the content of
- * a file names the calls that made it. */
+ * The content of a file names the calls that made it (records.h). */
 #ifndef TALLY_TESTS_CLUSTER_MODEL_HISTORY_H
 #define TALLY_TESTS_CLUSTER_MODEL_HISTORY_H
 
+#include <errno.h>
 #include <stdbool.h>
 
 #define MACHINES 3
 #define HISTORY_CALLS_MAX 100000
-#define RECORDS_MAX 32
+#define PIECES_MAX 64
+/* The result of a call that a signal has ended, or of a close at the end of a process. */
+#define UNSEEN (-EINPROGRESS)
+/* The machine that never has a short timeout=. The test's own calls use it. */
+#define PATIENT_MACHINE 0
 
 /* A round has directories that are known by their numbers. Each is "SLOT/sub" for one of the slots.
  * Directory n begins in slot n, and the last slot begins free. Slot 0 is never renamed. */
@@ -20,8 +24,10 @@
 enum kind {
 	KIND_SAVED,     /* They replace its content, or only truncate it. */
 	KIND_LOG,       /* They append to it. */
+	KIND_REPLACED,  /* They rename a temporary file to it. */
 	KIND_EXCLUSIVE, /* They create it with O_EXCL. */
 	KIND_LOCKED,    /* They lock it, read its only record, and overwrite that. */
+	KIND_TEMPORARY, /* One program creates it, fills it, and renames it. */
 	KINDS
 };
 
@@ -32,9 +38,10 @@ struct file {
 };
 
 enum op {
-	/* Calls on a file. All but the first two go through an open file. */
+	/* Calls on a file. All but the first three go through an open file. */
 	OP_OPEN,
-	OP_LIST, /* Lists the file's directory. The result is -ENOENT if the name is missing. */
+	OP_LIST,    /* Lists the file's directory. The result is -ENOENT if the name is missing. */
+	OP_REPLACE, /* Renames the temporary file of `source` to the file. */
 	OP_READ,
 	OP_WRITE,
 	OP_TRUNCATE,
@@ -49,10 +56,19 @@ enum op {
 	/* Faults. A stop and a kill end when the daemon has exited. */
 	OP_PAUSE,
 	OP_ISOLATE,   /* Both other daemons are paused, from before `begin` until after `end`. */
+	OP_OUTAGE,    /* The same, but until a call has timed out. */
+	OP_FULL,      /* The store is filled after `begin`, and has room again before `end`. */
 	OP_HAND_OVER, /* A daemon with keep_mount= is stopped, which no program may notice. */
 	OP_STOP,
 	OP_KILL,
 };
+
+/* A part of a file that has the bytes [from, to) of the record of one write. */
+struct piece {
+	int write; /* The number of the call, or GARBAGE. */
+	int from, to;
+};
+#define GARBAGE (-1)
 
 struct call {
 	enum op op;
@@ -61,22 +77,26 @@ struct call {
 	double begin, end; /* Seconds of the monotonic clock. */
 	int result;        /* A negative errno if the call failed. */
 	/* True if the daemon was told to end before the call returned. It may then fail with any
-	 * error, and may have taken effect all the same. With keep_mount=, it is true only for the
-	 * EIO that a writer gets after a kill. */
+	 * error, and may have taken effect all the same. With keep_mount=, it is never true. */
 	bool cut;
+	bool at_exit; /* True for a close whose process has ended without a look at the result. */
+	int signal;   /* The signal that has ended the process in this call or after it, or 0. */
 
 	struct file file;
 	int flags; /* The flags of open(2) or renameat2(2). */
 	/* The calls through one open file never overlap. Their list begins with the open,
 	 * and ends with the last close. */
 	struct call *open, *next;
-	int records[RECORDS_MAX]; /* What a read returned. Bytes that are no record count as -1. */
-	int record_count;
+	const struct call *source; /* The open through which a renamed file was filled. */
+	int size;                  /* The size of a write's record. */
+	int piece_count;
+	struct piece pieces[PIECES_MAX]; /* What a read returned. */
 	int slot, new_slot;
 };
 
-/* True if the mounts have keep_mount=. Set it before the first round. */
-extern bool history_mounts_are_kept;
+/* Set these before the first round. The first is true if the mounts have keep_mount=. The second is
+ * true if the store is small, and all machines but PATIENT_MACHINE have a short timeout=. */
+extern bool history_mounts_are_kept, history_is_harsh;
 
 /* Forgets all calls. The processes that share the new history must be forked after this. */
 void history_reset(void);
@@ -93,6 +113,8 @@ const struct call *call_find(const struct call *c, enum op op);
 /* Returns the last call through the same open file. */
 const struct call *call_last(const struct call *c);
 bool call_succeeded(const struct call *c); /* Returns false for NULL. */
+/* Returns true if no write through this open file has failed, or was ended by a signal. */
+bool call_wrote_all(const struct call *open);
 bool call_opens_for_writing(const struct call *c);
 bool call_is_on_file(const struct call *c);
 bool call_is_fault(const struct call *c);

@@ -14,6 +14,9 @@
 #define LOAD_OPTIONS "timeout=60s,lock_ttl=1s"
 /* With these options, the mounts and their locks outlive every fault. */
 #define LOAD_KEPT_OPTIONS "timeout=60s,lock_ttl=60s,keep_mount=120s"
+/* With these, the store can fill. All machines but PATIENT_MACHINE get the second line too. */
+#define LOAD_HARSH_OPTIONS LOAD_KEPT_OPTIONS ",quota=64M"
+#define LOAD_IMPATIENT_OPTIONS "timeout=1s"
 
 /* Resets the history, makes the round's directories, and starts the programs. */
 void load_begin(struct cluster *c, int round, unsigned seed);

@@ -2,7 +2,10 @@
  *
  * The model knows only what programs can know: their calls, the results, and the faults. A call
  * takes effect at some time between its begin and its end. A call that failed may take effect at
- * any later time, or never. So a slow machine can hide a fault, but can't cause a report. */
+ * any later time, or never. So a slow machine can hide a fault, but can't cause a report.
+ *
+ * The model expects what a local disk would give. So a close at the end of a process counts as a
+ * success, unless a program that had looked could have got an error (model_errors.c). */
 #ifndef TALLY_TESTS_CLUSTER_MODEL_MODEL_H
 #define TALLY_TESTS_CLUSTER_MODEL_MODEL_H
 
@@ -13,7 +16,7 @@ void model_check(void);
 
 /* --- for the parts of the model --- */
 
-/* The opens and listings of one file, in the order of their numbers. */
+/* The opens, listings and replacements of one file, in the order of their numbers. */
 struct uses {
 	const struct call *const *calls;
 	int count;
@@ -23,7 +26,7 @@ struct uses {
 struct sight {
 	const struct call *call;
 	double begin; /* The time from which on the call must be up to date. */
-	bool absent;  /* True if the file did not exist. Otherwise the call has its records. */
+	bool absent;  /* True if the file did not exist. Otherwise the call has its pieces. */
 };
 
 /* Returns true and fills `s` if this open or listing has found something that can be judged. */
@@ -32,17 +35,25 @@ bool model_sight(const struct call *use, struct sight *s);
 const struct call *model_daemon_end(const struct call *open);
 /* Returns the time by which the writes through this open file were acknowledged, or INFINITY. */
 double model_acknowledged(const struct call *open);
-/* Returns the write to this file that made a record, or NULL if there is none. */
-const struct call *model_write_of(int record, struct file file);
+/* Returns the first fault of this type that overlaps the time, or NULL. Each machine matches -1. */
+const struct call *model_fault_during(enum op fault, int machine, double begin, double end);
+/* Returns the write to this file that made a piece, or NULL if there is none. */
+const struct call *model_write_of(const struct piece *p, struct file file);
+/* Returns true if a change of another machine than that of `open` may have landed in this time. */
+bool model_has_rival(struct uses file, const struct call *open, double begin, double end);
 /* Reports that a sight lacks the save of `open`. `stale` is the older save that it shows, or
  * NULL. */
 void model_save_missed(const struct sight *s, const struct call *open, const struct call *stale);
 
-void model_check_content(struct uses file);  /* model_content.c */
-void model_check_log(struct uses file);      /* model_log.c */
-void model_check_creators(struct uses file); /* model_winners.c */
-void model_check_locks(struct uses file);    /* model_winners.c */
-void model_check_directories(void);          /* model_directories.c */
+/* Returns true if a close of this open file may fail, so that its bytes may be dropped. */
+bool model_may_lose(const struct call *open); /* model_errors.c */
+void model_check_error(const struct call *c); /* model_errors.c */
+void model_check_temporary(struct uses file); /* model_content.c */
+void model_check_content(struct uses file);   /* model_content.c */
+void model_check_log(struct uses file);       /* model_log.c */
+void model_check_creators(struct uses file);  /* model_winners.c */
+void model_check_locks(struct uses file);     /* model_winners.c */
+void model_check_directories(void);           /* model_directories.c */
 /* Returns a rename that overlaps this time, or NULL. */
 const struct call *model_rename_during(double begin, double end);
 

@@ -18,7 +18,8 @@ enum content {
 	CONTENT_ABSENT,
 	CONTENT_EMPTY,
 	CONTENT_WHOLE, /* All records of the writer, and no others. */
-	CONTENT_PART,  /* Any mixture with a record of the writer. */
+	CONTENT_PART,  /* The records of the writer up to the close of a duplicate. */
+	CONTENT_MIXED, /* Later records of the writer, on top of what another writer has left. */
 };
 
 /* A time that never comes is INFINITY. */
@@ -57,20 +58,20 @@ static bool may_have_been_silent(const struct call *open)
 {
 	const struct call *close = call_last(open);
 	const struct call *end = call_succeeded(close) ? NULL : model_daemon_end(open);
-	if (end && end->op == OP_KILL)
+	if (model_fault_during(OP_KILL, open->machine, open->begin, close->end))
 		return true;
 	return (end ? end->end : close->end) - open->begin > SILENCE_SECONDS;
 }
 
-static bool all_writes_succeeded(const struct call *open)
+static bool a_write_was_refused(const struct call *open)
 {
 	for (const struct call *c = open; c; c = c->next)
-		if (c->op == OP_WRITE && !call_succeeded(c))
-			return false;
-	return true;
+		if (c->op == OP_WRITE && !call_succeeded(c) && c->result != UNSEEN)
+			return true;
+	return false;
 }
 
-static void add_save(struct versions *vs, const struct call *open)
+static void add_save(struct versions *vs, struct uses file, const struct call *open)
 {
 	const struct call *hold = call_find(call_find(open, OP_WRITE), OP_CLOSE);
 	const double acknowledged = model_acknowledged(open);
@@ -78,7 +79,7 @@ static void add_save(struct versions *vs, const struct call *open)
 			    .begins = open->begin,   .shows = publication(open),
 			    .settled = acknowledged, .certain = acknowledged};
 
-	if (all_writes_succeeded(open))
+	if (!a_write_was_refused(open))
 		add(vs, v);
 	if (!may_have_been_silent(open))
 		return;
@@ -87,12 +88,23 @@ static void add_save(struct versions *vs, const struct call *open)
 	if ((open->flags & O_EXCL) && first != hold)
 		add(vs, (struct version){CONTENT_EMPTY, open, .shows = first->begin,
 					 .certain = INFINITY});
-	if (hold->next) {
-		v.content = CONTENT_PART;
-		v.shows = hold->begin;
-		v.certain = INFINITY;
+	if (!hold->next)
+		return;
+	v.content = CONTENT_PART;
+	v.shows = hold->begin;
+	v.certain = INFINITY;
+	add(vs, v);
+	v.content = CONTENT_MIXED;
+	if (call_find(hold, OP_WRITE) && model_has_rival(file, open, hold->begin, acknowledged))
 		add(vs, v);
-	}
+}
+
+/* A rename that has failed may show the file too, but only as a whole. */
+static void add_replacement(struct versions *vs, const struct call *rename)
+{
+	const double done = call_succeeded(rename) ? rename->end : INFINITY;
+	add(vs, (struct version){CONTENT_WHOLE, rename->source, .begins = rename->begin,
+				 .shows = rename->begin, .settled = done, .certain = done});
 }
 
 /* A truncation without a write may be published late, unless fsync(2) waits for it. It still takes
@@ -133,32 +145,49 @@ static void add_update(struct versions *vs, struct uses file, const struct call 
 static void add_writer(struct versions *vs, struct uses file, const struct call *open)
 {
 	const bool locks = open->file.kind == KIND_LOCKED, writes = call_find(open, OP_WRITE);
-	if (!call_succeeded(open) && !open->cut)
+	if (!call_succeeded(open) && !open->cut && open->result != -ETIMEDOUT)
 		return;
 	if (locks || !writes)
 		add_empty(vs, open);
 	if (writes && locks)
 		add_update(vs, file, open);
 	else if (writes)
-		add_save(vs, open);
+		add_save(vs, file, open);
 }
 
 /* --- what a read may find --- */
 
-static bool is_whole(const struct call *read, const struct call *open)
+/* Returns true if the read has the records that were written before the call `end`, and nothing
+ * else. Of a write that has not succeeded, any beginning will do. */
+static bool has_records_until(const struct call *read, const struct call *open,
+			      const struct call *end)
 {
-	int count = 0;
-	for (const struct call *c = open; (c = call_find(c->next, OP_WRITE)) != NULL; count++)
-		if (count == read->record_count || read->records[count] != call_number(c))
+	const struct piece *p = read->pieces, *after = p + read->piece_count;
+	for (const struct call *c = open; c != end; c = c->next) {
+		if (c->op != OP_WRITE)
+			continue;
+		const bool begins = p < after && p->write == call_number(c) && p->from == 0;
+		if (call_succeeded(c) && !(begins && p->to == c->size))
 			return false;
-	return count == read->record_count;
+		p += begins;
+	}
+	return p == after;
 }
 
-static bool has_record_of(const struct call *read, const struct call *open)
+static bool is_held_part(const struct call *read, const struct call *open)
 {
-	for (int i = 0; i < read->record_count; i++) {
-		const struct call *write = model_write_of(read->records[i], read->file);
-		if (write && write->open == open)
+	for (const struct call *c = call_find(open, OP_WRITE); c->next; c = c->next)
+		if (c->op == OP_CLOSE && has_records_until(read, open, c))
+			return true;
+	return false;
+}
+
+/* Returns true if the read has bytes of the call `first`, or of a later one on its open file. */
+static bool has_record_from(const struct call *read, const struct call *first)
+{
+	for (int i = 0; i < read->piece_count; i++) {
+		const struct call *write = model_write_of(&read->pieces[i], read->file);
+		if (write && write->open == first->open && write >= first)
 			return true;
 	}
 	return false;
@@ -168,11 +197,13 @@ static bool looks_like(const struct sight *s, const struct version *v)
 {
 	if (s->absent || v->content == CONTENT_ABSENT)
 		return s->absent && v->content == CONTENT_ABSENT;
-	if (v->content == CONTENT_EMPTY)
-		return s->call->record_count == 0;
-	if (v->content == CONTENT_PART)
-		return has_record_of(s->call, v->open);
-	return is_whole(s->call, v->open);
+	if (v->content == CONTENT_EMPTY || s->call->piece_count == 0)
+		return v->content == CONTENT_EMPTY && s->call->piece_count == 0;
+	if (v->content == CONTENT_PART) /* The rest of the save follows. */
+		return s->begin < v->settled && is_held_part(s->call, v->open);
+	if (v->content == CONTENT_MIXED)
+		return has_record_from(s->call, call_find(call_find(v->open, OP_WRITE), OP_CLOSE));
+	return has_records_until(s->call, v->open, NULL);
 }
 
 /* Returns the last version that had replaced one which was `settled`, before the sight began. */
@@ -207,20 +238,21 @@ static const struct call *stopped_writer(struct uses file, const struct versions
 		if (!call_opens_for_writing(open) || !call_succeeded(open) || !end ||
 		    end->op != OP_STOP || end->begin > s->call->end)
 			continue;
-		if (s->call->record_count
-			    ? has_record_of(s->call, open) && publication(open) > end->end
+		if (s->call->piece_count
+			    ? has_record_from(s->call, open) && publication(open) > end->end
 			    : !replacement(vs, end->end, s))
 			return open;
 	}
 	return NULL;
 }
 
-static const struct call *first_writer(struct uses file)
+/* Returns the writer of the first piece that a sight has, or else the file's first writer. */
+static const struct call *likely_writer(const struct versions *vs, const struct sight *s)
 {
-	for (int i = 0; i < file.count; i++)
-		if (call_opens_for_writing(file.calls[i]))
-			return file.calls[i];
-	return NULL;
+	const struct piece *p = s->call->pieces;
+	if (s->call->piece_count && p->write >= 0 && p->write < history_count())
+		return history_call(p->write)->open;
+	return vs->count > 1 ? vs->all[1].open : NULL;
 }
 
 /* Names the guarantee that an impossible sight breaks. `stale` is a replaced version that looks
@@ -235,24 +267,27 @@ static void report(struct uses file, const struct versions *vs, const struct sig
 	if (stopped)
 		verdict_broken(STOP_PUBLISHES_NOTHING, s->call, stopped, saved);
 	else if (!stale)
-		verdict_broken(WHOLE, s->call, saved ? saved : first_writer(file), NULL);
+		verdict_broken(s->call->file.kind == KIND_REPLACED ? RENAME_IS_WHOLE : WHOLE,
+			       s->call, saved, likely_writer(vs, s));
 	else if (stale->content == CONTENT_EMPTY && stale->settled > 0)
 		verdict_broken(TRUNCATION_YIELDS, s->call, stale->open, saved);
 	else
 		model_save_missed(s, saved, stale->open);
 }
 
-static void check_sight(struct uses file, const struct versions *vs, const struct sight *s)
+/* Returns false if it has reported the sight. */
+static bool check_sight(struct uses file, const struct versions *vs, const struct sight *s)
 {
 	const struct version *stale = NULL;
 	for (const struct version *v = vs->all; v < vs->all + vs->count; v++) {
 		if (!looks_like(s, v) || v->shows > s->call->end)
 			continue;
 		if (!replacement(vs, v->settled, s))
-			return;
+			return true;
 		stale = v;
 	}
 	report(file, vs, s, stale);
+	return false;
 }
 
 /* A save that another machine has seen whole has taken effect, whatever its writer was told. */
@@ -260,11 +295,47 @@ static void learn_from(struct versions *vs, const struct sight *s)
 {
 	for (struct version *v = vs->all; v < vs->all + vs->count; v++) {
 		if (v->content != CONTENT_WHOLE || v->open->machine == s->call->machine ||
-		    !looks_like(s, v))
+		    !call_wrote_all(v->open) || !looks_like(s, v))
 			continue;
 		v->certain = fmin(v->certain, s->call->end);
 		v->settled = fmin(v->settled, s->call->end);
 	}
+}
+
+/* A daemon that was only silent sends an unfinished save as a whole, though a part has shown. That
+ * save is then the later one. After a kill, only its rest may follow. */
+static bool may_send_again(const struct call *open, const struct call *read)
+{
+	const bool finished = call_wrote_all(open) && has_records_until(read, open, NULL);
+	return !finished &&
+	       !model_fault_during(OP_KILL, open->machine, open->begin, call_last(open)->end);
+}
+
+/* Once another machine has seen a write, it is published. So it must go with the next save. */
+static void check_sent_once(struct uses file, const struct versions *vs, const struct sight *s)
+{
+	struct sight earlier;
+	for (int i = 0; i < file.count; i++) {
+		if (!model_sight(file.calls[i], &earlier) || !earlier.call->piece_count)
+			continue;
+		const struct call *write = model_write_of(earlier.call->pieces, s->call->file);
+		const struct version *newer = replacement(vs, earlier.call->end, s);
+		if (write && write->machine != earlier.call->machine && newer &&
+		    s->call->piece_count && s->call->pieces[0].write == call_number(write) &&
+		    !may_send_again(write->open, earlier.call))
+			verdict_broken(SENT_ONCE, s->call, earlier.call, write);
+	}
+}
+
+/* The reader of a temporary file has opened it before its generator, and reads after that. */
+void model_check_temporary(struct uses file)
+{
+	const struct call *writer = file.calls[file.count - 1];
+	struct sight s;
+
+	if (file.count == 3 && model_sight(file.calls[1], &s) &&
+	    (s.absent || !has_records_until(s.call, writer, NULL)))
+		verdict_broken(READS_ALL, s.call, writer, NULL);
 }
 
 void model_check_content(struct uses file)
@@ -276,10 +347,13 @@ void model_check_content(struct uses file)
 	for (int i = 0; i < file.count; i++)
 		if (call_opens_for_writing(file.calls[i]))
 			add_writer(&vs, file, file.calls[i]);
+		else if (file.calls[i]->op == OP_REPLACE)
+			add_replacement(&vs, file.calls[i]);
 	for (int i = 0; i < file.count; i++)
 		if (model_sight(file.calls[i], &s))
 			learn_from(&vs, &s);
 	for (int i = 0; i < file.count; i++)
-		if (model_sight(file.calls[i], &s) && !meets_local_writer(file, &s))
-			check_sight(file, &vs, &s);
+		if (model_sight(file.calls[i], &s) && !meets_local_writer(file, &s) &&
+		    check_sight(file, &vs, &s))
+			check_sent_once(file, &vs, &s);
 }

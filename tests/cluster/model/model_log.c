@@ -2,14 +2,33 @@
  * be whole, so each record counts alone. */
 #include "tests/cluster/model/model.h"
 
+#include <math.h>
 #include <stddef.h>
 
-static bool has_record(const struct call *read, int record)
+/* The value of publish_idle=, with a margin. */
+#define IDLE_SECONDS 0.9
+
+/* Returns how much of a write's record the first `count` pieces of a read have. */
+static int bytes_of(const struct call *read, int count, const struct call *write)
 {
-	for (int i = 0; i < read->record_count; i++)
-		if (read->records[i] == record)
-			return true;
-	return false;
+	int bytes = 0;
+	for (int i = 0; i < count; i++)
+		if (read->pieces[i].write == call_number(write))
+			bytes = read->pieces[i].to;
+	return bytes;
+}
+
+static bool has_record(const struct call *read, const struct call *write)
+{
+	return bytes_of(read, read->piece_count, write) == write->size;
+}
+
+/* The kernel splits a long write. A signal or an error can come between its parts, and so can a
+ * reader on the same machine, or the idle timer. */
+static bool may_be_split(const struct call *write, const struct call *read)
+{
+	return !call_succeeded(write) || write->end - write->begin > IDLE_SECONDS ||
+	       (write->machine == read->machine && write->end > read->open->begin);
 }
 
 /* Returns true if the record of `first` must come before that of `second`. */
@@ -22,15 +41,17 @@ static bool precedes(const struct call *first, const struct call *second)
 
 static void check_order(const struct call *read)
 {
-	const struct call *writes[RECORDS_MAX];
-	for (int i = 0; i < read->record_count; i++) {
-		writes[i] = model_write_of(read->records[i], read->file);
-		if (!writes[i]) {
-			verdict_broken(APPENDS_IN_ORDER, read, NULL, NULL);
+	const struct call *writes[PIECES_MAX];
+	for (int i = 0; i < read->piece_count; i++) {
+		const struct piece *p = &read->pieces[i];
+		writes[i] = model_write_of(p, read->file);
+		if (!writes[i] || p->from != bytes_of(read, i, writes[i]) ||
+		    (p->to != writes[i]->size && !may_be_split(writes[i], read))) {
+			verdict_broken(APPENDS_IN_ORDER, read, writes[i], NULL);
 			return;
 		}
 		for (int k = 0; k < i; k++) {
-			if (writes[k] == writes[i] || precedes(writes[i], writes[k])) {
+			if (precedes(writes[i], writes[k])) {
 				verdict_broken(APPENDS_IN_ORDER, read, writes[k], writes[i]);
 				return;
 			}
@@ -38,14 +59,21 @@ static void check_order(const struct call *read)
 	}
 }
 
-/* Returns a write that was acknowledged through `open` before the sight, and that the sight
- * lacks. */
-static const struct call *missed_write(const struct sight *s, const struct call *open)
+/* Returns a write through `open` that the sight must have, but lacks. The writer's machine sees
+ * each write at once, unless its save fails. But another machine makes a newer version if it
+ * changes the file or moves its directory. An open can then get that one, without those writes. */
+static const struct call *missed_write(struct uses file, const struct sight *s,
+				       const struct call *open)
 {
-	if (model_acknowledged(open) >= s->begin)
-		return NULL;
+	const double acknowledged = model_acknowledged(open);
+	const bool local =
+		open->machine == s->call->machine && acknowledged < INFINITY &&
+		!model_has_rival(file, open, open->begin, s->call->end) &&
+		(open->file.directory == 0 || !model_rename_during(open->begin, s->call->end));
+
 	for (const struct call *c = open; c; c = c->next)
-		if (c->op == OP_WRITE && !has_record(s->call, call_number(c)))
+		if (c->op == OP_WRITE && call_succeeded(c) &&
+		    (local ? c->end : acknowledged) < s->begin && !has_record(s->call, c))
 			return c;
 	return NULL;
 }
@@ -56,10 +84,11 @@ static const struct call *vanished_write(const struct sight *s, const struct cal
 	struct sight earlier;
 	if (!model_sight(use, &earlier) || earlier.call->end >= s->begin)
 		return NULL;
-	for (int i = 0; i < earlier.call->record_count; i++) {
-		const struct call *write = model_write_of(earlier.call->records[i], use->file);
+	for (int i = 0; i < earlier.call->piece_count; i++) {
+		const struct piece *p = &earlier.call->pieces[i];
+		const struct call *write = model_write_of(p, use->file);
 		if (write && write->machine != use->machine &&
-		    !has_record(s->call, call_number(write)))
+		    bytes_of(s->call, s->call->piece_count, write) < p->to)
 			return write;
 	}
 	return NULL;
@@ -69,8 +98,8 @@ static void check_nothing_is_missing(struct uses file, const struct sight *s)
 {
 	for (int i = 0; i < file.count; i++) {
 		const struct call *use = file.calls[i];
-		const struct call *write =
-			call_opens_for_writing(use) ? missed_write(s, use) : vanished_write(s, use);
+		const struct call *write = call_opens_for_writing(use) ? missed_write(file, s, use)
+								       : vanished_write(s, use);
 		if (write) {
 			model_save_missed(s, write->open, use);
 			return;
@@ -84,7 +113,8 @@ void model_check_log(struct uses file)
 	for (int i = 0; i < file.count; i++) {
 		if (!model_sight(file.calls[i], &s))
 			continue;
-		check_order(s.call);
+		if (!s.absent)
+			check_order(s.call);
 		check_nothing_is_missing(file, &s);
 	}
 }

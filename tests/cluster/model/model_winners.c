@@ -51,8 +51,8 @@ void model_check_locks(struct uses file)
 		const struct call *read = read_before_update(file.calls[i]);
 		for (int k = 0; read && k < i; k++) {
 			const struct call *other = read_before_update(file.calls[k]);
-			if (other && other->record_count == read->record_count &&
-			    other->records[0] == read->records[0])
+			if (other && other->piece_count == read->piece_count &&
+			    other->pieces[0].write == read->pieces[0].write)
 				verdict_broken(ONE_LOCK_HOLDER, read, other, NULL);
 		}
 	}

@@ -32,23 +32,22 @@ static struct place place_on(int machine)
 	return (struct place){.machine = machine, .epoch = stage->epoch[machine], .fd = -1};
 }
 
-static bool has_same_daemon(const struct place *p)
-{
-	return p->epoch % 2 == 0 && p->epoch == stage->epoch[p->machine];
-}
-
 bool place_is_served(const struct place *p)
 {
-	return history_mounts_are_kept || has_same_daemon(p);
+	return p->epoch % 2 == 0 && p->epoch == stage->epoch[p->machine];
 }
 
 bool place_end_call(const struct place *p, struct call *c, long result)
 {
 	c->result = result < 0 ? -errno : (int)result;
+	c->cut = !place_is_served(p);
+	/* If a signal ends the process here, `end` tells whether the call is complete. */
+	atomic_signal_fence(memory_order_release);
 	c->end = now_seconds();
-	const bool lost_bytes =
-		c->result == -EIO && c->open && c->open != c && call_opens_for_writing(c->open);
-	c->cut = !has_same_daemon(p) && (!history_mounts_are_kept || lost_bytes);
+	stage->timeouts[p->machine] += c->result == -ETIMEDOUT;
+	/* These errors come at once, and would fill the history. */
+	if (c->result == -ETIMEDOUT || c->result == -ENOSPC)
+		nap_ms(10);
 	return result >= 0;
 }
 

@@ -21,7 +21,7 @@ bool place_enter(struct place *p, int machine, int slot);
 void place_make_current(struct place *p);
 /* Asks the directory for its number once more, and lets go of it. */
 void place_leave(struct place *p);
-/* Returns false once the daemon that served the place has been told to end. */
+/* Returns false once the mount of the place has been told to end. A kept mount never is. */
 bool place_is_served(const struct place *p);
 /* Ends a call that was made in this place. A negative `result` stands for errno. Returns true if
  * the call succeeded. */

@@ -9,13 +9,17 @@
 struct stage {
 	char top[MACHINES][160]; /* The round's directory on each mount. */
 	atomic_bool over;        /* True once the programs shall finish. */
-	/* Counts up before a daemon is told to end, and again when the next one has mounted. */
+	/* Counts up before a mount is told to end, and again when the next one answers. */
 	atomic_int epoch[MACHINES];
 
 	/* True while a fault is about to hit this machine. Programs can wait for it in the middle
 	 * of a save, and `waiting` counts them. */
 	atomic_bool fault_is_near[MACHINES];
 	atomic_int waiting;
+	/* True while a machine is away for long. Programs of the others leave its mount alone, or
+	 * they would soon all wait for it. */
+	atomic_bool away[MACHINES];
+	atomic_int timeouts[MACHINES]; /* Counts the calls that got ETIMEDOUT. */
 
 	/* Two programs of one machine that write to one file would mix their saves. So a machine
 	 * has one writer at a time for each kind of file in a directory. */

@@ -1,5 +1,6 @@
 /* test_model.c: random programs save files on three machines, while directories are renamed and
- * daemons are paused, stopped and killed. A model judges each round by the README's guarantees.
+ * daemons are paused, stopped and killed. The store fills, and the majority goes away. A model
+ * judges each round by what a local disk would give, and by the README's exceptions.
  * tests/README.md tells how to read a report, and which variables change a run. */
 #include "tests/cluster/model/load.h"
 #include "tests/cluster/model/model.h"
@@ -7,13 +8,20 @@
 #include "tests/lib/run.h"
 
 #include <stdlib.h>
+#include <stdio.h>
 
-#define CALLS_BETWEEN_FAULTS 800
 #define FAULTS 6
 
 static const enum op faults[FAULTS] = {OP_STOP, OP_ISOLATE, OP_STOP, OP_KILL, OP_STOP, OP_PAUSE};
-static const enum op kept_faults[FAULTS] = {OP_HAND_OVER, OP_KILL, OP_KILL,
-					    OP_HAND_OVER, OP_KILL, OP_KILL};
+static const enum op kept_faults[FAULTS] = {OP_KILL, OP_KILL, OP_HAND_OVER,
+					    OP_KILL, OP_KILL, OP_KILL};
+static const enum op harsh_faults[FAULTS] = {OP_FULL, OP_OUTAGE, OP_KILL,
+					     OP_FULL, OP_OUTAGE, OP_FULL};
+
+/* What the rounds of a test have met. */
+struct tally {
+	int calls, kills, signals, no_room, timeouts, refused_renames;
+};
 
 static int number_from(const char *variable, int otherwise)
 {
@@ -21,37 +29,70 @@ static int number_from(const char *variable, int otherwise)
 	return given && *given ? (int)strtol(given, NULL, 10) : otherwise;
 }
 
-static void run_round(struct cluster *c, int round, int seed)
+static void count_round(struct tally *t)
 {
+	for (int i = 0; i < history_count(); i++) {
+		const struct call *c = history_call(i);
+		t->calls++;
+		t->kills += c->op == OP_KILL;
+		t->signals += c->signal != 0;
+		t->no_room += c->result == -ENOSPC;
+		t->timeouts += c->result == -ETIMEDOUT;
+		t->refused_renames += c->op == OP_REPLACE && !call_succeeded(c);
+	}
+}
+
+static struct cluster *start_cluster(void **state, const char *base_options)
+{
+	const char *options = getenv("MODEL_OPTIONS");
+
+	cluster_require();
+	struct cluster *c = *state = cluster_new(
+		MACHINES, options ? path("%s,%s", base_options, options) : base_options);
+	for (int i = 0; i < MACHINES && history_is_harsh; i++)
+		if (i != PATIENT_MACHINE)
+			snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
+				 LOAD_IMPATIENT_OPTIONS);
+	cluster_start(c);
+	return c;
+}
+
+static void run_round(struct cluster *c, const enum op *round_faults, int round, int seed)
+{
+	const int calls = history_mounts_are_kept ? 300 : 800;
+
 	load_begin(c, round, (unsigned)seed);
 	for (int i = 0; i < FAULTS; i++) {
-		load_run(CALLS_BETWEEN_FAULTS);
-		load_fault(history_mounts_are_kept ? kept_faults[i] : faults[i]);
+		load_run(calls);
+		load_fault(round_faults[i]);
 	}
-	load_run(CALLS_BETWEEN_FAULTS);
+	load_run(calls);
 	load_end();
 	model_check();
 }
 
-static void run_rounds(void **state, const char *base_options, int wanted)
+static void run_rounds(void **state, const char *options, const enum op *round_faults, int wanted)
 {
-	const char *options = getenv("MODEL_OPTIONS");
 	const int first_seed = number_from("SEED", 1);
 	const bool go_on = number_from("MODEL_GO_ON", 0);
-	struct cluster *c = *state =
-		cluster_up(MACHINES, options ? path("%s,%s", base_options, options) : base_options);
-	int calls = 0, round = 0;
+	struct cluster *c = start_cluster(state, options);
+	struct tally t = {0};
+	int round = 0;
 
 	verdict_reset();
-	for (; calls < wanted && (go_on || verdict_count() == 0); round++) {
+	for (; t.calls < wanted && (go_on || verdict_count() == 0); round++) {
 		const int before = verdict_count();
-		run_round(c, round, first_seed + round);
-		calls += history_count();
+		run_round(c, round_faults, round, first_seed + round);
+		count_round(&t);
 		if (verdict_count() > before)
 			print_error("The round with SEED=%d broke guarantees.\n",
 				    first_seed + round);
 	}
-	note("%d calls and %d faults in %d rounds", calls, round * FAULTS, round);
+	note("%d calls, %d faults with %d kills, %d deaths by signal", t.calls, round * FAULTS,
+	     t.kills, t.signals);
+	if (history_is_harsh)
+		note("%d times ENOSPC, %d times ETIMEDOUT, %d refused renames", t.no_room,
+		     t.timeouts, t.refused_renames);
 	verdict_print_counts();
 	if (verdict_count() > 0)
 		cluster_fail("%d calls broke a guarantee", verdict_count());
@@ -59,14 +100,23 @@ static void run_rounds(void **state, const char *base_options, int wanted)
 
 static void random_programs_get_what_the_readme_guarantees(void **state)
 {
-	history_mounts_are_kept = false;
-	run_rounds(state, LOAD_OPTIONS, number_from("MODEL_CALLS", rounds(200000)));
+	history_mounts_are_kept = history_is_harsh = false;
+	run_rounds(state, LOAD_OPTIONS, faults, number_from("MODEL_CALLS", rounds(100000)));
 }
 
-static void kept_mounts_give_the_same_and_fail_only_writers_after_a_kill(void **state)
+static void kept_mounts_give_the_same_and_no_kill_fails_a_call(void **state)
 {
 	history_mounts_are_kept = true;
-	run_rounds(state, LOAD_KEPT_OPTIONS, number_from("MODEL_KEPT_CALLS", rounds(100000)));
+	history_is_harsh = false;
+	run_rounds(state, LOAD_KEPT_OPTIONS, kept_faults,
+		   number_from("MODEL_KEPT_CALLS", rounds(80000)));
+}
+
+static void a_full_store_and_a_lost_majority_drop_nothing_in_silence(void **state)
+{
+	history_mounts_are_kept = history_is_harsh = true;
+	run_rounds(state, LOAD_HARSH_OPTIONS, harsh_faults,
+		   number_from("MODEL_HARSH_CALLS", rounds(30000)));
 }
 
 int main(void)
@@ -74,9 +124,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(random_programs_get_what_the_readme_guarantees,
 					  load_teardown),
-		cmocka_unit_test_teardown(
-			kept_mounts_give_the_same_and_fail_only_writers_after_a_kill,
-			load_teardown),
+		cmocka_unit_test_teardown(kept_mounts_give_the_same_and_no_kill_fails_a_call,
+					  load_teardown),
+		cmocka_unit_test_teardown(a_full_store_and_a_lost_majority_drop_nothing_in_silence,
+					  load_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

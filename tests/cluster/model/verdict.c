@@ -12,6 +12,11 @@ static const char *const sentences[GUARANTEES] = {
 	[UP_TO_DATE] = "Opens and listings see every earlier save.",
 	[WHOLE] = "Other machines get all changes to a file in one step, when it is closed.",
 	[STOP_PUBLISHES_NOTHING] = "Stopping a daemon publishes no file that is still open.",
+	[RENAME_IS_WHOLE] = "A file that is renamed into place has all that was written to it.",
+	[READS_ALL] = "No read gives less than its own machine has written, without an error.",
+	[SENT_ONCE] = "Bytes that a later save has replaced never come back.",
+	[EXIT_KEEPS_BYTES] = "A program that exits or is killed loses nothing that it has written.",
+	[KILL_IS_A_STOP] = "With keep_mount=, no call fails because a daemon is killed.",
 	[TRUNCATION_YIELDS] = "A truncation without a write never erases a save that began later.",
 	[APPENDS_IN_ORDER] = "Each append lands once, behind the appends that came before it.",
 	[ONE_CREATOR] = "Of the programs that create a file with O_EXCL, exactly one succeeds.",
@@ -47,7 +52,8 @@ static bool matters(const struct excerpt *e, const struct call *c)
 		return true;
 	if (c->op == OP_RENAME)
 		return !call_is_on_file(witness) || witness->file.directory != 0;
-	return call_is_on_file(witness) && call_opens_for_writing(c->open) &&
+	return call_is_on_file(witness) &&
+	       (call_opens_for_writing(c->open) || c->op == OP_REPLACE) &&
 	       file_compare(c->file, witness->file) == 0;
 }
 
