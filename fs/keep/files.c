@@ -10,6 +10,7 @@
 #include "store/machine/command/acl.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 void kept_permissions_fields(struct fields *c, struct permissions *p)
 {
@@ -344,7 +345,13 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 	struct record r = {0};
 
 	if (n->kind == INODE_FILE && file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
-	    (r.rewritten <= f->version || f->written.truncate_to == 0)) {
+	    (r.rewritten <= f->version || f->written.truncate_to == 0 ||
+	     n->recorded & RECORDED_WRITTEN)) {
+		/* Writers go on in the newest version. Readers must not take it for theirs. */
+		if (r.rewritten > f->version && f->written.truncate_to != 0) {
+			f->lost_size = MAX(MAX(f->lost_size, file_size(f)), 1);
+			n->version.apart = true;
+		}
 		f->cut_overtaken |= r.rewritten > f->version;
 		n->recorded |= RECORDED_STALE;
 		n->cached = (struct cached_permissions){.changed_ns = clock_mono_ns()};

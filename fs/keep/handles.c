@@ -431,6 +431,22 @@ static bool slot_restore(struct fs *fs, uint32_t index)
 	return is_dir ? directory_restore(fs, n, &o, &c) : handle_restore(fs, n, &o, &c);
 }
 
+/* Finds the files that have a writer, before any handle needs the version of its file. */
+static void note_writers(struct fs *fs)
+{
+	struct opening o = {0};
+	struct fields c;
+
+	for (uint32_t i = 0; i < fs->keep->records.counts[KEPT_HANDLE]; i++) {
+		if (!kept_get(fs, KEPT_HANDLE, i, &c))
+			continue;
+		opening_fields(&c, &o);
+		struct inode *n = kept_inode_find(fs, o.node);
+		if (n && (o.flags & O_ACCMODE) != O_RDONLY)
+			n->recorded |= RECORDED_WRITTEN;
+	}
+}
+
 void kept_handles_refuse(struct fs *fs)
 {
 	for (struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
@@ -438,9 +454,7 @@ void kept_handles_refuse(struct fs *fs)
 		    fs->keep->memory->refused[h->id % HANDOVER_IDS] != h->id)
 			continue;
 		pthread_mutex_lock(&h->inode->file.lock);
-		writeback_refuse(fs, h, -EIO, LOSS_KEEPER);
-		/* A later write would lie behind a hole, unless it is an append. */
-		h->kept.lost = h->fenced = !h->appends;
+		writeback_drop_by_keeper(fs, h);
 		h->inode->recorded |= h->inode->file.version ? RECORDED_STALE : 0;
 		pthread_mutex_unlock(&h->inode->file.lock);
 	}
@@ -450,6 +464,7 @@ int kept_handles_restore(struct fs *fs)
 {
 	const struct shared_table *t = &fs->keep->records;
 
+	note_writers(fs);
 	for (uint32_t i = 0; i < MAX(t->counts[KEPT_HANDLE], t->counts[KEPT_DIRECTORY]); i++)
 		if (!slot_restore(fs, i))
 			return -EBADMSG;

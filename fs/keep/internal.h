@@ -82,9 +82,10 @@ enum {
 	 * 0.4.0, the changes follow. */
 	RECORDED_FINAL = 8,
 	/* The other flags say what has become of a restored file's changes. */
-	RECORDED_LOST = 16,     /* They can't be published. */
-	RECORDED_FAILED = 32,   /* A writer has got an error for them. */
-	RECORDED_ABANDONED = 64 /* They were in WRITEBACK_ABANDONED. */
+	RECORDED_LOST = 16,      /* They can't be published. */
+	RECORDED_FAILED = 32,    /* A writer has got an error for them. */
+	RECORDED_ABANDONED = 64, /* They were in WRITEBACK_ABANDONED. */
+	RECORDED_WRITTEN = 128   /* A handle may still add to them. */
 };
 
 struct keep {

@@ -11,6 +11,7 @@
  *   sent                  A command has expired, or its result is unknown. To send it again could
  *                         undo later saves. Or a new file has lost its name.
  *   unlocked              The bytes were written under a lock that is lost.
+ *   by_keeper             The keeper has refused a write or a close, because no daemon came.
  *   at_restart            The last daemon has left the save in a state that can't be restored.
  *   at_unmount            The mount ends while the file is open. The bytes go with the process.
  *   copied, deleted       The cluster has a copy, or the file has no name and no descriptor any
@@ -45,11 +46,10 @@ static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
 	struct writeback_save *save = &n->writeback.save;
 	bool edits = save->kind == SAVE_EDITS;
 
-	/* The cluster may have published a held part of a new file that has no name here. */
-	if (n->file.unlinked && !n->held.parts)
+	if (n->file.unlinked && !writeback_may_be_stored(fs, n))
 		return;
 	/* A file that has lost an edit keeps its content, unless it had none. */
-	if (edits && (n->file.st.st_size || !bytes))
+	if (edits && (n->file.st.st_size || !(bytes || n->file.lost_size)))
 		return;
 	save->kind = edits ? SAVE_EDITS : SAVE_FILLS;
 	losses_mark(fs, (struct loss_mark){.ino = n->ino,
@@ -65,9 +65,10 @@ static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 	char path[INODE_KEY_SIZE];
 	struct inode_place place;
 	uint64_t dir;
-	int size = n->file.version ? mvcc_key_of(fs->mvcc, n->ino, path)
-				   : writeback_new_key(fs, n, path, &dir);
+	int size = mvcc_key_of(fs->mvcc, n->ino, path);
 
+	if (size < 0)
+		size = writeback_new_key(fs, n, path, &dir);
 	inode_place(&fs->inodes, n, &place);
 	if (size >= 0)
 		path[size] = '\0';
@@ -177,12 +178,34 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 	h->refused = error;
 	KEEP(fs, handle_changed, fs, h);
 	/* The save can't be whole any more, even if an earlier part of it is published. */
-	if (h->fills)
-		losses_mark(fs, (struct loss_mark){.ino = n->ino, .uid = h->uid, .error = error});
+	if (h->fills || n->file.st.st_size == 0)
+		losses_mark(fs, (struct loss_mark){.ino = n->ino,
+						   .uid = h->uid,
+						   .error = error,
+						   .while_empty = !h->fills});
 	if (h->fills && n->writeback.save.kind == SAVE_REWRITES)
 		n->writeback.save.kind = SAVE_FILLS;
 	writeback_fail(fs, n, error, reason);
 	KEEP(fs, file_changed, fs, n);
+}
+
+void writeback_drop_by_keeper(struct fs *fs, struct handle *h)
+{
+	struct inode *n = h->inode;
+
+	writeback_refuse(fs, h, -EIO, LOSS_KEEPER);
+	/* A later write would lie behind a hole, unless it is an append. */
+	h->kept.lost = h->fenced = !h->appends;
+	/* The kernel has dropped any mapped page that the keeper has refused. */
+	if (h->mappable && file_size(&n->file) > 0) {
+		n->file.lost_size = MAX(n->file.lost_size, file_size(&n->file));
+		n->version.apart = true;
+	}
+	/* The handle's close will drop and report what is pending. */
+	if (file_pending(&n->file) || n->file.unlinked)
+		return;
+	n->writeback.save.uid = h->uid;
+	report(fs, n, 0);
 }
 
 void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum loss_reason reason)

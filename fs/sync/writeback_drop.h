@@ -7,6 +7,8 @@
 
 /* Call this when a write through `h` fails. The handle's close will fail with the same error. */
 void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason);
+/* Call this at a restart if the keeper has refused a write or a close of `h`. */
+void writeback_drop_by_keeper(struct fs *fs, struct handle *h);
 /* Call this when a close of `h` fails without asking the cluster. */
 void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum loss_reason reason);
 /* Call this at the RELEASE of a writer. `held` is true if the cluster stores all its changes.

@@ -6,6 +6,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/idle_timer.h"
+#include "fs/sync/revalidate.h"
 #include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
@@ -138,12 +139,16 @@ bool writeback_note_user(struct inode *n, uint32_t uid)
 	return !late;
 }
 
+bool writeback_may_be_stored(struct fs *fs, const struct inode *n)
+{
+	return n->held.parts > 0 || !revalidate_is_deleted(fs, n);
+}
+
 uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 {
 	uint64_t reservation = n->creation.reservation;
 
-	/* The cluster has never had this file, unless it has published a held part. */
-	if (!n->file.version && !n->held.parts)
+	if (fs->losses.marked && !writeback_may_be_stored(fs, n))
 		losses_unmark(fs, n->ino);
 	n->file.unlinked = true;
 	n->file.st.st_nlink = 0;

@@ -12,6 +12,9 @@ void writeback_note_error(struct inode *n, int error, enum loss_reason reason);
 /* Moves an idle file to WRITEBACK_CLEAN if it has no pending changes, and away from there if it has
  * some. Call it at the end of each change of the state, which it also records (fs/keep). */
 void writeback_update(struct fs *fs, struct inode *n);
+/* Returns whether the cluster has the file, or may get it. The cluster can publish a held part of a
+ * file that is still new here. */
+bool writeback_may_be_stored(struct fs *fs, const struct inode *n);
 /* Writes the current path of a new file, and the inode number of its directory. Returns the length,
  * or a negative errno if the directory was removed. */
 int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir);

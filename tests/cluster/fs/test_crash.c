@@ -496,6 +496,60 @@ static void no_append_doubles_among_those_of_other_machines(void **state)
 	expect_content(on_other("log"), "1a2b32c4");
 }
 
+static void compact_on_other(void)
+{
+	assert_int_equal(file_write(on_other("newest"), "x"), 0);
+	victim_ctl(1, path("compact %d", (int)node_number(victim.cluster, 1, "revision")));
+}
+
+static bool victim_has_compacted(void *ctx)
+{
+	(void)ctx;
+	return node_number(victim.cluster, 0, "compact_revision") > 0;
+}
+
+static bool other_has_half(void *ctx)
+{
+	(void)ctx;
+	return file_is(on_other("half"), "one");
+}
+
+/* The cluster publishes the first part, which the next daemon can't recognize any more. */
+static void half_a_new_file_with_an_unknown_outcome_is_marked(void **state)
+{
+	(void)state;
+	victim_up(3, OPTIONS);
+	int fd = must_open(on_victim("half"), O_WRONLY | O_CREAT | O_TRUNC);
+	assert_int_equal(close(dup(fd)) || write_text(fd, "one") || close(dup(fd)), 0);
+	assert_int_equal(write_text(fd, "two"), 0);
+	victim_kill();
+	assert_true(wait_until(other_has_half, NULL, CLUSTER_WAIT_MS));
+	assert_int_equal(chmod(on_other("half"), 0600), 0);
+	compact_on_other();
+	victim_start();
+	assert_int_equal(errno_of(close(fd)), -EIO);
+	assert_int_equal(errno_of(rename(on_victim("half"), on_victim("app"))), -EIO);
+	expect_content(on_other("half"), "one");
+}
+
+static void a_logger_outlives_the_version_that_it_has_opened(void **state)
+{
+	(void)state;
+	victim_up(3, OPTIONS);
+	int log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
+	assert_int_equal(write_text(log, "old") || fsync(log), 0);
+	assert_int_equal(truncate(on_other("log"), 0), 0);
+	compact_on_other();
+	assert_true(wait_until(victim_has_compacted, NULL, CLUSTER_WAIT_MS));
+	assert_int_equal(write_text(log, "1"), 0);
+	victim_restart("");
+	victim_crash();
+	assert_int_equal(write_text(log, "2"), 0);
+	assert_int_equal(close(log), 0);
+	expect_content(on_other("log"), "12");
+	expect_no_loss();
+}
+
 static void expect_reserved_names_to_last(void)
 {
 	const char *points[] = {AT_RECEIVED(FUSE_CREATE), AT_LOGGING, AT_SYNCING,
@@ -749,6 +803,8 @@ int main(void)
 		TEST(a_closed_file_is_published_without_its_release),
 		TEST(no_old_save_overwrites_a_later_one_of_another_machine),
 		TEST(no_append_doubles_among_those_of_other_machines),
+		TEST(half_a_new_file_with_an_unknown_outcome_is_marked),
+		TEST(a_logger_outlives_the_version_that_it_has_opened),
 		TEST(reserved_names_outlive_a_crash),
 		TEST(a_damaged_journal_costs_one_file),
 		TEST(a_crash_of_the_previous_release_is_reported_as_a_loss),

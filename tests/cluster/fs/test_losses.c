@@ -237,6 +237,23 @@ static void a_refusal_by_the_keeper_is_a_loss(void **state)
 	expect_loss(-EIO);
 }
 
+/* The buffer is empty, so the refusal itself is all that is lost. */
+static void a_refusal_by_the_keeper_after_a_sync_is_reported(void **state)
+{
+	up(1, *state);
+	save_open();
+	save_write(SMALL);
+	assert_int_equal(fsync(save.writer), 0);
+	victim_restart("keep_mount=50ms");
+	victim_kill();
+	assert_int_equal(write_text(save.writer, "rest"), -ENOTCONN);
+	victim.cluster->nodes[0].options[0] = '\0';
+	victim_start();
+	assert_int_equal(errno_of(close(save.writer)), -EIO);
+	assert_int_equal(victim_logged("no daemon came within keep_mount="), 1);
+	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("new"))), -EIO);
+}
+
 /* --- Saves that are undecided --- */
 
 /* A rename that did not wait would stand in the log behind the save, and take effect later. */
@@ -378,6 +395,7 @@ int main(void)
 		TEST(a_command_that_expires_is_a_loss),
 		TEST(a_lost_lock_is_a_loss),
 		TEST(a_refusal_by_the_keeper_is_a_loss),
+		TEST(a_refusal_by_the_keeper_after_a_sync_is_reported),
 		TEST(rename_and_link_wait_for_a_save_that_then_fails),
 		TEST(a_save_that_commits_after_its_timeout_is_no_loss),
 		TEST(a_crash_does_not_revive_a_save_that_has_timed_out),
