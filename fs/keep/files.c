@@ -198,8 +198,9 @@ static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 
 static bool is_dirty(const struct inode *n)
 {
-	return n->kind == INODE_FILE && (writeback_in_flight(n) || file_pending(&n->file) ||
-					 !write_buffer_empty(&n->file.written));
+	return n->kind == INODE_FILE &&
+	       (writeback_in_flight(n) || file_pending(&n->file) ||
+		!write_buffer_empty(&n->file.written) || !write_buffer_empty(&n->file.sent));
 }
 
 /* Records the file, and then frees the log that its last record has named. */

@@ -129,6 +129,25 @@ static void settle_failed(struct request *rq, int error, bool abandoned)
 	writeback_drop_deleted(fs, n);
 }
 
+/* Notes that the changes in `sent` are published. Those behind them are an edit, unless they belong
+ * to a writer that fills the file. So a busy log is not marked because it was once truncated. */
+static void note_published(struct fs *fs, struct inode *n)
+{
+	struct inode_writeback *w = &n->writeback;
+	const struct handle *h = LIST_FIRST(&n->open.writing);
+
+	w->published = w->generation;
+	w->save.error = 0;
+	if (w->state == WRITEBACK_RETRY)
+		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
+	if (w->save.kind == SAVE_REWRITES && n->file.sent.truncate_to == 0)
+		losses_unmark(fs, n->ino);
+	while (h && !h->fills)
+		h = LIST_NEXT(h, writing);
+	if (!h && !writeback_has_orphans(n) && n->file.written.truncate_to != 0)
+		w->save.kind = SAVE_EDITS;
+}
+
 /* Switches the inode to the committed version, which may include changes of other machines. Returns
  * -ESTALE if that version is already gone. */
 static int settle_committed(struct fs *fs, struct inode *n, const struct command_result *result)
@@ -139,12 +158,7 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	bool merged = result->merged || (made && other);
 
 	ASSERT(n->writeback.published < n->writeback.generation);
-	n->writeback.published = n->writeback.generation;
-	n->writeback.save.error = 0;
-	if (n->writeback.state == WRITEBACK_RETRY)
-		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
-	if (n->writeback.save.kind == SAVE_REWRITES && f->sent.truncate_to == 0)
-		losses_unmark(fs, n->ino);
+	note_published(fs, n);
 	if (made) {
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
 		inode_remove(&fs->inodes, n);
@@ -661,13 +675,14 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 	}
 	if (!n->open.writers)
 		n->writeback.lost = 0;
+	bool stays = !is_unanswered(error) && writeback_has_failed(n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (again)
 		idle_timer_arm(fs);
-	if (again && state != retry)
-		log_warn("what was written to inode %llu could not be published, because the "
-			 "cluster did not answer; it is tried again",
-			 (unsigned long long)n->ino);
+	if (stays || (again && state != retry))
+		log_warn("what was written to inode %llu could not be published: %s; %s",
+			 (unsigned long long)n->ino, strerror(-error),
+			 again ? "it is tried again" : "its writer's close tries again");
 }
 
 static void background_writeback_done(struct request *rq, int error)

@@ -550,6 +550,22 @@ static void a_logger_outlives_the_version_that_it_has_opened(void **state)
 	expect_no_loss();
 }
 
+static void a_file_that_has_lost_its_name_keeps_its_bytes(void **state)
+{
+	char text[8] = "";
+
+	(void)state;
+	victim_up(2, OPTIONS);
+	int fd = must_open(on_victim("f"), O_RDWR | O_CREAT | O_EXCL);
+	assert_int_equal(write_text(fd, "mine") | file_write(on_other("g"), "theirs"), 0);
+	assert_int_equal(rename(on_other("g"), on_other("f")), 0);
+	assert_int_equal(errno_of(fsync(fd)), -EEXIST);
+	victim_crash();
+	assert_int_equal(pread(fd, text, sizeof(text) - 1, 0), 4);
+	assert_string_equal(text, "mine");
+	close(fd);
+}
+
 static void expect_reserved_names_to_last(void)
 {
 	const char *points[] = {AT_RECEIVED(FUSE_CREATE), AT_LOGGING, AT_SYNCING,
@@ -805,6 +821,7 @@ int main(void)
 		TEST(no_append_doubles_among_those_of_other_machines),
 		TEST(half_a_new_file_with_an_unknown_outcome_is_marked),
 		TEST(a_logger_outlives_the_version_that_it_has_opened),
+		TEST(a_file_that_has_lost_its_name_keeps_its_bytes),
 		TEST(reserved_names_outlive_a_crash),
 		TEST(a_damaged_journal_costs_one_file),
 		TEST(a_crash_of_the_previous_release_is_reported_as_a_loss),
