@@ -327,13 +327,17 @@ static void check_sent_once(struct uses file, const struct versions *vs, const s
 	}
 }
 
-/* The reader of a temporary file has opened it before its generator, and reads after that. */
+/* The reader of a temporary file has opened it before its generator, and reads after that. A move
+ * of the directory makes a new version of the file, so the two opens can get different ones. */
 void model_check_temporary(struct uses file)
 {
 	const struct call *writer = file.calls[file.count - 1];
 	struct sight s;
 
-	if (file.count == 3 && model_sight(file.calls[1], &s) &&
+	if (file.count != 3 ||
+	    (writer->file.directory != 0 && model_rename_during(file.calls[1]->begin, writer->end)))
+		return;
+	if (model_sight(file.calls[1], &s) &&
 	    (s.absent || !has_records_until(s.call, writer, NULL)))
 		verdict_broken(READS_ALL, s.call, writer, NULL);
 }
