@@ -39,12 +39,29 @@ static bool precedes(const struct call *first, const struct call *second)
 	return model_acknowledged(first->open) < second->open->begin;
 }
 
-static void check_order(const struct call *read)
+/* Returns true if unpublished appends on the reader's machine can move while the reader has the
+ * file open. They move back when another machine's append lands before them. */
+static bool tail_may_move(struct uses file, const struct call *read)
+{
+	for (int i = 0; i < file.count; i++) {
+		const struct call *open = file.calls[i];
+		if (call_opens_for_writing(open) && open->machine == read->machine &&
+		    open->begin < read->end && model_acknowledged(open) > read->open->begin &&
+		    model_has_rival(file, open, read->open->begin, read->end))
+			return true;
+	}
+	return false;
+}
+
+static void check_order(struct uses file, const struct call *read)
 {
 	const struct call *writes[PIECES_MAX];
+	const bool moves = tail_may_move(file, read);
 	for (int i = 0; i < read->piece_count; i++) {
 		const struct piece *p = &read->pieces[i];
 		writes[i] = model_write_of(p, read->file);
+		if (moves && writes[i] && model_acknowledged(writes[i]->open) > read->open->begin)
+			continue;
 		if (!writes[i] || p->from != bytes_of(read, i, writes[i]) ||
 		    (p->to != writes[i]->size && !may_be_split(writes[i], read))) {
 			verdict_broken(APPENDS_IN_ORDER, read, writes[i], NULL);
@@ -114,7 +131,7 @@ void model_check_log(struct uses file)
 		if (!model_sight(file.calls[i], &s))
 			continue;
 		if (!s.absent)
-			check_order(s.call);
+			check_order(file, s.call);
 		check_nothing_is_missing(file, &s);
 	}
 }

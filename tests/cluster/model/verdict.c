@@ -46,7 +46,9 @@ static bool is_marked(const struct excerpt *e, const struct call *c)
 static bool matters(const struct excerpt *e, const struct call *c)
 {
 	const struct call *witness = e->marked[0];
-	if (call_last(c)->end < e->begin || c->open->begin > e->end)
+	/* A move can make a name stale for more than a second. */
+	const double begin = e->begin - (witness->result == -ESTALE ? 1.5 : 0);
+	if (call_last(c)->end < begin || c->open->begin > e->end)
 		return false;
 	if (call_is_fault(c))
 		return true;
