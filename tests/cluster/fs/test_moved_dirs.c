@@ -337,6 +337,39 @@ static void new_files_follow_their_directory(void)
 	works(rmdir(there("p/d")));
 }
 
+static bool has_event_for(int watcher, const char *name)
+{
+	char buffer[4096] __attribute__((aligned(8)));
+
+	while (poll(&(struct pollfd){watcher, POLLIN, 0}, 1, CLUSTER_WAIT_MS) == 1) {
+		const char *end = buffer + works(read(watcher, buffer, sizeof(buffer)));
+		for (const char *at = buffer; at < end;) {
+			const struct inotify_event *e = (const void *)at;
+			holds(e->len == 0 || strcmp(e->name, "foreign") != 0);
+			if (e->len && strcmp(e->name, name) == 0)
+				return true;
+			at += sizeof(*e) + e->len;
+		}
+	}
+	return false;
+}
+
+/* Waits until this mount has replayed all changes so far. A replay locks a directory, and the
+ * kernel moves no dentry out of a locked one. So the file that marks the end is in the root. */
+static void await_replays(void)
+{
+	char name[32];
+
+	arrive();
+	if (!mode->inotify)
+		return;
+	snprintf(name, sizeof(name), "last%d", number);
+	int watcher = (int)works(inotify_init());
+	works(inotify_add_watch(watcher, cluster->nodes[node].mount, IN_CREATE));
+	equal(file_write(path("%s/%s", cluster->nodes[0].mount, name), "1"), 0);
+	holds(has_event_for(watcher, name));
+}
+
 static bool works_in(void *expected)
 {
 	char now[PATH_MAX];
@@ -354,7 +387,7 @@ static void getcwd_follows_once_the_new_name_is_looked_up(void)
 	works(fchdir(hold("d")));
 	move_there("d", "p/e");
 	snprintf(expected, sizeof(expected), "%s", here("p/e"));
-	arrive();
+	await_replays();
 	/* The dentry moves only once the old name has expired. */
 	holds(wait_until(works_in, expected, CLUSTER_WAIT_MS));
 }
@@ -371,7 +404,7 @@ static void getcwd_follows_to_a_name_that_another_directory_had(void)
 	move_there("p/live", "p/old");
 	move_there("new", "p/live");
 	snprintf(expected, sizeof(expected), "%s", here("p/live"));
-	arrive();
+	await_replays();
 	holds(wait_until(works_in, expected, CLUSTER_WAIT_MS));
 }
 
@@ -418,23 +451,6 @@ static void one_machine_wins_the_rename_of_a_directory(void)
 		works(renameat2(AT_FDCWD, here(to), AT_FDCWD, here(from), RENAME_EXCHANGE));
 		holds(file_is(there(path("%s/f", to)), "first"));
 	}
-}
-
-static bool has_event_for(int watcher, const char *name)
-{
-	char buffer[4096] __attribute__((aligned(8)));
-
-	while (poll(&(struct pollfd){watcher, POLLIN, 0}, 1, CLUSTER_WAIT_MS) == 1) {
-		const char *end = buffer + works(read(watcher, buffer, sizeof(buffer)));
-		for (const char *at = buffer; at < end;) {
-			const struct inotify_event *e = (const void *)at;
-			holds(e->len == 0 || strcmp(e->name, "foreign") != 0);
-			if (e->len && strcmp(e->name, name) == 0)
-				return true;
-			at += sizeof(*e) + e->len;
-		}
-	}
-	return false;
 }
 
 static void a_watch_follows_its_directory(void)
