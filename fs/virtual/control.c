@@ -1,10 +1,12 @@
 /* control.c: serves LOOKUP, OPEN and READ for @status, @members and @metrics. */
 #include "fs/virtual/control.h"
 
+#include "base/alloc.h"
 #include "fs/cache/entry.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define CONTROL_MODE (S_IFREG | 0444)
@@ -70,5 +72,8 @@ void control_read(struct request *rq, const struct handle *h, size_t size, off_t
 		size = 0;
 	else if (size > h->text.size - at)
 		size = (size_t)(h->text.size - at);
-	request_data(rq, size ? (const char *)h->text.data + at : NULL, size);
+	/* Once the kernel has the reply, a RELEASE can free the handle. So the reply is a copy. */
+	char *copy = size ? memcpy(xmalloc(size), (const char *)h->text.data + at, size) : NULL;
+	request_data(rq, copy, size);
+	free(copy);
 }
