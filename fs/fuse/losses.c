@@ -58,8 +58,8 @@ static uint32_t slot_of(const struct losses *t, uint64_t ino)
 	return slot;
 }
 
-/* Returns a slot for another mark of this user, or LOSSES_MARKS_MAX. A user without a share gives
- * up the oldest own mark. Root gives up the oldest of all. */
+/* Returns a slot for another mark of this user, or LOSSES_MARKS_MAX. If the user's share is full,
+ * the slot is that of the user's oldest mark. For root, it is that of the oldest mark of all. */
 static uint32_t slot_for(const struct losses *t, uint32_t uid)
 {
 	uint32_t own = 0, oldest = LOSSES_MARKS_MAX;

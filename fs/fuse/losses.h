@@ -20,7 +20,7 @@ struct fs;
 
 struct loss_mark {
 	uint64_t ino; /* This is 0 in a free slot. */
-	uint32_t uid; /* The user who has written the save. */
+	uint32_t uid; /* This user wrote the save that was dropped. */
 	int error;    /* The negative errno of the save. */
 	/* True if the save was an append. The mark then lasts only while the file is empty. */
 	bool while_empty;

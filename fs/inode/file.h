@@ -22,7 +22,7 @@
 #define DIRTY_LIMIT_FILES 16u
 #define DIRTY_LIMIT_BYTES_MIN (UINT64_C(1) << 30)
 
-/* One change of a file's content, as file_write_at or file_truncate has made it. */
+/* An edit describes one change that file_write_at or file_truncate has made to a file. */
 struct file_edit {
 	enum { FILE_EDIT_WRITE, FILE_EDIT_APPEND, FILE_EDIT_TRUNCATE, FILE_EDIT_KINDS } kind;
 	uint64_t size_before;

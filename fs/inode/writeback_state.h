@@ -53,7 +53,7 @@ enum loss_reason {
 /* The part of the state that outlives a daemon (fs/keep). */
 struct writeback_save {
 	enum save_kind kind;
-	uint32_t uid; /* The user who has made the last change. */
+	uint32_t uid; /* This user made the last change to the file. */
 	/* The id of the lease of the file lock under which the pending writes were made, or 0. The
 	 * cluster commits them only while that lease lasts. */
 	uint64_t lease;

@@ -64,9 +64,9 @@ bool journal_is_bloated(const struct inode *n);
 
 enum journal_rewrite {
 	JOURNAL_COMPACT,      /* The new journal has the same content. */
-	JOURNAL_AFTER_SENT,   /* It lacks the changes up to the checkpoint `sent`. */
-	JOURNAL_WITHOUT_LAST, /* It lacks the changes after the last checkpoint. */
-	JOURNAL_FROM_BUFFER   /* It has the file's pending changes, and no checkpoint. */
+	JOURNAL_AFTER_SENT,   /* The new journal starts after the checkpoint `sent`. */
+	JOURNAL_WITHOUT_LAST, /* The new journal ends at the last checkpoint. */
+	JOURNAL_FROM_BUFFER   /* The new journal has the pending changes, and no checkpoint. */
 };
 /* Gives the file a new, committed journal. Returns the old log, which the caller frees once the
  * file's record names the new one. */

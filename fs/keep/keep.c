@@ -380,7 +380,7 @@ static void begin_recording(struct fs *fs)
 	fs->keep_hooks = &hooks;
 	fs->inodes.observer = kept_inode_observer;
 	fs->inodes.edits = (struct file_observer){kept_file_edited, fs};
-	/* One buffer is for the main thread, which reads requests during a stop. */
+	/* Each worker gets a buffer. So does the main thread, which reads requests in a stop. */
 	kept_buffers_prepare(fs, fs->config.max_threads + 1);
 }
 

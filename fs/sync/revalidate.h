@@ -30,8 +30,9 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
  * removed or renamed. If no name is left, the inodes are marked as unlinked. */
 void revalidate_names(struct fs *fs, uint64_t ino);
 /* Returns an open inode of the file that stands for `version` or a later one, with its lookup count
- * raised, or NULL. It first lets the open inodes advance, because the thread may lag. A second
- * inode would hide this machine's writes from those who have opened the first. */
+ * raised, or NULL. It first lets the open inodes advance, because the thread that follows the
+ * store's events may lag. Otherwise a LOOKUP would make a second inode for the file, and readers of
+ * the first inode would not see what this machine writes through the second. */
 struct inode *revalidate_find_open(struct fs *fs, uint64_t ino, uint64_t version);
 /* Call this after a file is opened. If bytes were appended to the file since its LOOKUP, the inode
  * switches to the version that has them. */

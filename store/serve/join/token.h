@@ -2,7 +2,7 @@
  *
  * A token holds a pre-shared key (PSK), its terms, and the addresses of some members. The PSK is a
  * one-way function of the cluster's key and the terms. So no PSK is stored anywhere, every member
- * can check one, and nobody can change its terms. A token is valid only while the
+ * can check a token, and nobody can change a token's terms. A token is valid only while the
  * registry (store/machine/state/registry.h) has a record for it. Any thread may call these
  * functions. */
 #ifndef TALLY_STORE_SERVE_JOIN_TOKEN_H

@@ -342,7 +342,7 @@ enum request_access {
 /* Tells when a read must pass a read barrier first. */
 enum request_barrier { BARRIER_NEVER, BARRIER_UNLESS_SERIAL, BARRIER_ALWAYS };
 
-/* One row of the table of request types, which is in request_info.c. */
+/* This struct describes one type of request. The table of all types is in request_info.c. */
 struct request_info {
 	const char *name; /* The name for logs and metrics. */
 	enum request_access access;
