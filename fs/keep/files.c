@@ -243,7 +243,10 @@ static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, boo
 			file_put(fs, n, (struct shared_log){0});
 	}
 	kept_write_is_journaled(fs, written_by);
-	if (!always && n->journal && journal_is_bloated(n))
+	/* A command that has just ended leaves its bytes in `sent` until it is settled. A rewrite
+	 * from the buffer would miss them. */
+	bool settling = !writeback_in_flight(n) && !write_buffer_empty(&n->file.sent);
+	if (!settling && n->journal && journal_is_bloated(n))
 		file_rewrite(fs, n, JOURNAL_COMPACT);
 }
 

@@ -746,6 +746,23 @@ static void the_keepers_memory_returns(void **state)
 	}
 }
 
+/* Each refusal changes the state of the file, and so adds a record to its journal. */
+static void refused_writes_do_not_fill_the_keepers_memory(void **state)
+{
+	(void)state;
+	victim_up(1, OPTIONS ",max_file=1M");
+	int fd = must_open(on_victim("f"), O_WRONLY | O_CREAT);
+	assert_int_equal(write_text(fd, "a"), 0);
+	const int64_t before = keeper_bytes();
+	for (int i = 0; i < 10000; i++)
+		assert_int_equal(errno_of(pwrite(fd, "x", 1, 4 << 20)), -EFBIG);
+	/* The table of records grows too, until it is compacted. */
+	assert_in_range(keeper_bytes() - before, 0, 3 << 20);
+	victim_crash();
+	expect_content(on_victim("f"), "a");
+	assert_int_equal(errno_of(close(fd)), -EFBIG);
+}
+
 static void expect_kept_mount(int dir)
 {
 	char text[8] = "";
@@ -828,6 +845,7 @@ int main(void)
 		TEST(bytes_from_a_stop_of_the_previous_release_get_a_journal),
 		TEST(a_member_of_the_previous_release_knows_the_reserved_names),
 		TEST(the_keepers_memory_returns),
+		TEST(refused_writes_do_not_fill_the_keepers_memory),
 		TEST(a_mirror_does_not_wait_for_revisions_of_other_paths),
 		TEST(a_degraded_member_serves_again_without_a_majority),
 	};
