@@ -40,13 +40,19 @@
 
 /* --- What a loss does --- */
 
+/* Returns whether the file is deleted for good. Nothing would ever clear a mark of such a file. */
+static bool is_gone(struct fs *fs, const struct inode *n)
+{
+	return n->file.unlinked && !writeback_may_be_stored(fs, n);
+}
+
 /* Marks the file if the save was to be its new content. `bytes` of that save are lost. */
 static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
 {
 	struct writeback_save *save = &n->writeback.save;
 	bool edits = save->kind == SAVE_EDITS;
 
-	if (n->file.unlinked && !writeback_may_be_stored(fs, n))
+	if (is_gone(fs, n))
 		return;
 	/* A file that has lost an edit keeps its content, unless it had none. */
 	if (edits && (n->file.st.st_size || !(bytes || n->file.lost_size)))
@@ -178,7 +184,7 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 	h->refused = error;
 	KEEP(fs, handle_changed, fs, h);
 	/* The save can't be whole any more, even if an earlier part of it is published. */
-	if (h->fills || n->file.st.st_size == 0)
+	if ((h->fills || n->file.st.st_size == 0) && !is_gone(fs, n))
 		losses_mark(fs, (struct loss_mark){.ino = n->ino,
 						   .uid = h->uid,
 						   .error = error,

@@ -1,5 +1,6 @@
 /* test_losses.c: a loss belongs to the file. A file that has lost its new content can't be put into
  * place, no read is short without an error, and the log tells of it. */
+#include "fs/fuse/losses.h"
 #include "tests/lib/victim.h"
 
 #include <errno.h>
@@ -352,6 +353,28 @@ static void a_mark_goes_with_its_file(void **state)
 	assert_true(file_is(on_victim("app"), "newer"));
 }
 
+/* A user's oldest mark goes when that user's share of the table is full. */
+static void deleted_files_do_not_displace_a_mark(void **state)
+{
+	up(1, *state);
+	const char *name = on_victim("own/scratch");
+	assert_int_equal(mkdir(on_victim("own"), 0755), 0);
+	assert_int_equal(chown(on_victim("own"), USER, 0), 0);
+	lose_by_refused_write();
+	for (int unlinks_first = 0; unlinks_first < 2; unlinks_first++) {
+		setfsuid(USER);
+		for (unsigned i = 0; i < LOSSES_MARKS_MAX / 2; i++) {
+			int fd = must_open(name, O_WRONLY | O_CREAT);
+			assert_int_equal(unlinks_first ? unlink(name) : 0, 0);
+			assert_int_equal(refused_write(fd), -EFBIG);
+			assert_int_equal(unlinks_first ? 0 : unlink(name), 0);
+			close(fd);
+		}
+		setfsuid(0);
+		expect_marked(-EFBIG);
+	}
+}
+
 static void a_log_that_lost_an_append_can_be_rotated(void **state)
 {
 	up(1, *state);
@@ -400,6 +423,7 @@ int main(void)
 		TEST(a_save_that_commits_after_its_timeout_is_no_loss),
 		TEST(a_crash_does_not_revive_a_save_that_has_timed_out),
 		TEST(a_mark_goes_with_its_file),
+		TEST(deleted_files_do_not_displace_a_mark),
 		TEST(a_log_that_lost_an_append_can_be_rotated),
 		TEST(an_empty_file_that_lost_an_append_is_marked),
 	};
