@@ -103,12 +103,6 @@ static void creation_fields(struct fields *c, struct inode_creation *made)
 		FIELD(c, user->groups[i]);
 }
 
-/* Returns whether a record goes on. Records of 0.4.0 lack the last fields of today's. */
-static bool has_more(const struct fields *c)
-{
-	return !c->decodes || reader_left(&c->in) > 0;
-}
-
 /* The changes of a command in flight count as pending, as they do again if it fails. */
 void kept_changes_fields(struct fields *c, struct inode *n)
 {
@@ -136,7 +130,7 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 	FIELD(c, failed_in_child);
 	FIELD(c, w.has_orphans);
 	FIELD_TIME(c, w.save.emptied_ns);
-	if (has_more(c)) {
+	if (fields_has_more(c)) {
 		FIELD(c, w.abandoned);
 		FIELD(c, w.save.kind);
 		FIELD(c, w.save.uid);
@@ -187,7 +181,7 @@ static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 	if (n->recorded & RECORDED_FINAL) {
 		old_buffer_decode(c, &n->file.written, (uint64_t)n->file.st.st_size);
 		kept_changes_fields(c, n);
-	} else if (has_more(c)) {
+	} else if (fields_has_more(c)) {
 		FIELD(c, *journal);
 		FIELD(c, n->file.lost_size);
 		fields_check(c, n->file.lost_size < KEPT_OFFSET_MAX);

@@ -72,7 +72,7 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 		fields_check(c, lock->lease || !*has_fence);
 	}
 	/* A record of 0.4.0 ends here. Its handle fills the file if it may have created it. */
-	if (!c->decodes || reader_left(&c->in))
+	if (fields_has_more(c))
 		FIELD(c, h->fills);
 	else
 		h->fills |= h->kept.flags & O_CREAT && !h->appends;
