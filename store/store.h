@@ -102,7 +102,7 @@ struct mvcc *store_mvcc(struct store *s);
 /* Returns how far this node has come in the cluster's history. On a member that is the applied
  * index, and on a mirror the newest revision that changed its paths. DATA has all up to there. */
 uint64_t store_index(struct store *s);
-/* What DATA had when the store was opened, before any other node was heard. */
+/* This struct tells what DATA had when the store was opened, before any other node was heard. */
 struct store_opening {
 	uint64_t index; /* The value of store_index. */
 	uint64_t revision;

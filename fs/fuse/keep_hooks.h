@@ -32,7 +32,7 @@ struct handle_kept {
 	struct stream_position before, after;
 };
 
-/* What has become of a command with changes of a file. */
+/* The outcome tells what has become of a command with changes of a file. */
 enum kept_outcome { KEPT_PUBLISHED, KEPT_HELD, KEPT_FAILED };
 
 struct keep_hooks {

@@ -13,7 +13,7 @@
 #include <pthread.h>
 #include <stddef.h>
 
-/* Each user has a share of the marks (user_share.h). Beyond it, that user's oldest mark goes. */
+/* Each user has a share of the marks (user_share.h). A full share loses its oldest mark. */
 #define LOSSES_MARKS_MAX 4096u
 
 struct fs;
@@ -28,8 +28,8 @@ struct loss_mark {
 };
 
 struct losses {
-	_Atomic uint64_t counts[LOSS_REASONS]; /* The saves that this daemon has dropped. */
-	_Atomic int64_t reported_ns;           /* The monotonic time of the last of them. */
+	_Atomic uint64_t counts[LOSS_REASONS]; /* These count this daemon's dropped saves. */
+	_Atomic int64_t reported_ns;           /* The monotonic time of the last drop. */
 	atomic_uint marked;                    /* The number of marks. */
 	pthread_mutex_t lock;                  /* This lock guards the fields below. */
 	uint32_t end;                          /* The slots from this index on were never used. */
@@ -41,7 +41,7 @@ const char *loss_reason_name(enum loss_reason reason);
 /* Counts and logs a dropped save of `bytes` bytes. `path` lies below the mount point. */
 void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes,
 		   enum loss_reason reason, int error);
-/* Does the same for the saves of an earlier mount, whose files are unknown. */
+/* Counts and logs `count` dropped saves of an earlier mount, whose files are unknown. */
 void losses_report_unnamed(struct fs *fs, uint64_t count);
 
 /* Adds a mark, or replaces that of the same file. */

@@ -96,8 +96,7 @@ struct request {
 	bool deferred;
 	/* True if the request has joined a writeback that another request started. */
 	bool joined;
-	/* The sequence number (writeback_next) of the writeback that the request waits
-	 * for. */
+	/* The sequence number (writeback_next) of the writeback that the request awaits. */
 	uint64_t generation;
 	struct metrics_call call;
 	/* With keep_mount=, the copy of the kernel's request that outlives this daemon. */

@@ -58,7 +58,7 @@ struct file {
 	struct budget *dirty_budget;
 	/* The memory that this file currently counts against the budget for dirty data. */
 	struct budget_part part;
-	uint64_t journal_bytes; /* The part of that memory which a journal takes (fs/keep). */
+	uint64_t journal_bytes; /* The file's journal (fs/keep) takes this much of `part`. */
 	const struct file_observer *observer; /* This may be NULL. */
 	struct attr_change sent_attr;
 	struct attr_change attr;

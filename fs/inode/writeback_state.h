@@ -31,14 +31,15 @@ enum writeback_state {
 	WRITEBACK_STATES
 };
 
-/* What a save does to the file. A save that fills or rewrites it leaves a mark if it is dropped. */
+/* The kind tells what a save does to its file. A dropped save that fills or rewrites the file
+ * leaves a mark. */
 enum save_kind {
 	SAVE_EDITS,   /* The save changes or appends to content that stays. */
 	SAVE_FILLS,   /* The save's writer began with an empty file. */
 	SAVE_REWRITES /* The save has emptied the file, so it clears a mark when it is published. */
 };
 
-/* Why a save is dropped. */
+/* The reason tells why a save is dropped. */
 enum loss_reason {
 	LOSS_REFUSED, /* This mount or the cluster has refused a write, as for lack of room. */
 	LOSS_TIMEOUT, /* The cluster did not answer in time, or the outcome is unknown. */
@@ -50,7 +51,7 @@ enum loss_reason {
 	LOSS_REASONS
 };
 
-/* The part of the state that outlives a daemon (fs/keep). */
+/* This part of a writeback's state outlives the daemon (fs/keep). */
 struct writeback_save {
 	enum save_kind kind;
 	uint32_t uid; /* This user made the last change to the file. */
@@ -68,7 +69,7 @@ struct writeback_save {
 struct inode_writeback {
 	_Atomic enum writeback_state state; /* Only writeback_move sets this field. */
 	struct writeback_save save;
-	uint64_t sent_lease; /* Like save.lease, for the writes of the command in flight. */
+	uint64_t sent_lease; /* The command in flight took this value from save.lease. */
 	/* Each writeback of the file has a sequence number. These are the number of the last one
 	 * that was sent, and of the last one that succeeded. */
 	uint64_t generation, published;
@@ -111,7 +112,7 @@ int64_t writeback_emptied_ns(const struct inode *n);
 /* These get and set the lease of the lock under which the pending writes were made, or 0. */
 uint64_t writeback_lease(const struct inode *n);
 void writeback_set_lease(struct inode *n, uint64_t lease);
-/* Returns that lease for the command in flight, or 0. */
+/* Returns the lease of the lock under which the writes in flight were made, or 0. */
 uint64_t writeback_sent_lease(const struct inode *n);
 
 #endif

@@ -57,7 +57,7 @@ struct kept_state {
 	 * can have the next one. */
 	_Atomic uint64_t id, next_id;
 	_Atomic uint32_t buffers_count; /* The number of read buffers that were ever used. */
-	_Atomic uint32_t blocks_count;  /* The same for the blocks of the journals. */
+	_Atomic uint32_t blocks_count;  /* The number of journal blocks that were ever used. */
 	atomic_uint undecided;          /* The number of journals that have a checkpoint. */
 };
 
@@ -82,10 +82,10 @@ enum {
 	 * 0.4.0, the changes follow. */
 	RECORDED_FINAL = 8,
 	/* The other flags say what has become of a restored file's changes. */
-	RECORDED_LOST = 16,      /* They can't be published. */
-	RECORDED_FAILED = 32,    /* A writer has got an error for them. */
-	RECORDED_ABANDONED = 64, /* They were in WRITEBACK_ABANDONED. */
-	RECORDED_WRITTEN = 128   /* A handle may still add to them. */
+	RECORDED_LOST = 16,      /* The changes can't be published. */
+	RECORDED_FAILED = 32,    /* A writer has got an error for the changes. */
+	RECORDED_ABANDONED = 64, /* The file was in WRITEBACK_ABANDONED. */
+	RECORDED_WRITTEN = 128   /* A handle may still add to the changes. */
 };
 
 struct keep {
@@ -95,7 +95,7 @@ struct keep {
 	struct shared_table records;
 	struct shared_blocks blocks;
 	struct read_buffer *buffers;
-	atomic_uint buffers_taken; /* The number of those that threads of this daemon have. */
+	atomic_uint buffers_taken; /* This daemon's threads have taken this many buffers. */
 	struct writer init;        /* The kernel's INIT request. */
 	struct writer options;     /* The options in which two daemons must agree, as text. */
 	bool inherits;
@@ -139,7 +139,7 @@ int kept_submit(struct fs *fs, const struct command *commands, size_t count);
 void kept_history_begin(struct fs *fs);
 /* Notes which history the mount shows. It is a part of kept_progress. */
 void kept_history_note(struct fs *fs);
-/* Returns whether DATA lacked a part of that history when the store was opened. */
+/* Returns whether DATA lacked a part of the shown history when the store was opened. */
 bool kept_history_went_back(struct store *s, const struct kept_state *state);
 /* Returns whether the store has applied as much as the mount has shown. */
 bool kept_history_is_reached(const struct fs *fs);
@@ -231,15 +231,15 @@ void kept_write_is_journaled(struct fs *fs, uint64_t unique);
 void kept_buffers_prepare(struct fs *fs, uint32_t count);
 /* Finds the requests that the earlier daemon has not answered. */
 int kept_requests_find(struct fs *fs);
-/* Returns whether the request with this id is one of those. */
+/* Returns whether the earlier daemon has left the request with this id unanswered. */
 bool kept_is_unanswered(const struct fs *fs, uint64_t unique);
-/* Returns whether one of those is an OPEN of the inode. */
+/* Returns whether the earlier daemon has left an OPEN of the inode unanswered. */
 bool kept_is_being_opened(const struct fs *fs, const struct inode *n);
-/* Takes back what the earlier daemon has done for those that create a file, and answers those that
- * have removed a new file. Call it after kept_inodes_resume, because only a dirty file can be found
- * by its new name. */
+/* Takes back what the earlier daemon has done for each unanswered CREATE, and answers each UNLINK
+ * that has removed a new file. Call it after kept_inodes_resume, because only a dirty file can be
+ * found by its new name. */
 void kept_new_files_settle(struct fs *fs);
-/* Answers those of them that must not run again. Call it before the caches are corrected. */
+/* Answers the left requests that must not run again. Call it before the caches are corrected. */
 void kept_requests_settle(struct fs *fs);
 /* Leaves the request that this thread has just received to the next daemon. */
 void kept_request_postpone(void);

@@ -20,7 +20,7 @@ struct journal {
 	uint64_t newest, sent, held;
 };
 
-/* Describes a command by the times that it gives the file. */
+/* A checkpoint describes a command by the times that the command gives the file. */
 struct checkpoint {
 	uint64_t number;
 	uint64_t held;     /* The one earlier checkpoint that may still be published, or 0. */
@@ -34,7 +34,8 @@ struct checkpoint {
 
 #define JOURNAL_CHECKPOINTS_MAX 2u
 
-/* A journal's content. Each checkpoint ends the part with the same index, and one part follows. */
+/* This struct holds a decoded journal. Each checkpoint ends the part with the same index, and one
+ * more part follows. */
 struct journal_content {
 	struct writer bytes;
 	struct write_buffer parts[JOURNAL_CHECKPOINTS_MAX + 1];

@@ -86,17 +86,17 @@ void writeback_renew_name(struct fs *fs, uint64_t reservation);
 /* Freezes the pending changes for a command, whose outcome the background request `detached` gets
  * if no caller waits. The caller holds n->file.lock, as for the next function. */
 void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached);
-/* Returns whether `rq` is that background request. */
+/* Returns whether `rq` is the background request of the file's command in flight. */
 bool writeback_is_carried_by(const struct inode *n, const struct request *rq);
 
-/* What the next daemon needs to know of a file's writeback (fs/keep). */
+/* This struct has what the next daemon needs to know of a file's writeback (fs/keep). */
 struct writeback_kept {
 	struct writeback_save save;
 	bool failed, abandoned, has_orphans;
 	int lost;
 };
 struct writeback_kept writeback_keep(const struct inode *n);
-/* Gives a restored inode these facts. The file stays clean until writeback_resume. */
+/* Gives a restored inode the state in `kept`. The file stays clean until writeback_resume. */
 void writeback_restore(struct inode *n, const struct writeback_kept *kept);
 /* Lets the restored changes of a file go on their way. Its handles must be restored. `failed` is
  * true if a writer has got an error. The caller holds n->file.lock. */

@@ -46,7 +46,7 @@ static bool is_gone(struct fs *fs, const struct inode *n)
 	return n->file.unlinked && !writeback_may_be_stored(fs, n);
 }
 
-/* Marks the file if the save was to be its new content. `bytes` of that save are lost. */
+/* Marks the file if the save was to be its new content. The save has lost `bytes` bytes. */
 static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
 {
 	struct writeback_save *save = &n->writeback.save;

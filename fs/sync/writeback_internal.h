@@ -7,7 +7,7 @@
 
 /* Notes why the pending changes have failed, and makes the idle timer skip them. */
 void writeback_fail(struct fs *fs, struct inode *n, int error, enum loss_reason reason);
-/* Notes such an error only if none is known yet, and changes no state. */
+/* Notes why the pending changes have failed, unless an error is known. The state stays. */
 void writeback_note_error(struct inode *n, int error, enum loss_reason reason);
 /* Moves an idle file to WRITEBACK_CLEAN if it has no pending changes, and away from there if it has
  * some. Call it at the end of each change of the state, which it also records (fs/keep). */

@@ -161,7 +161,7 @@ struct mvcc_config {
  * failure, writes a message to `why` and returns a negative errno. -EBADMSG means corruption,
  * -EPROTONOSUPPORT an unknown format, and -EPERM a store of another cluster. */
 int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error *why);
-/* What mvcc_peek tells about a store. */
+/* mvcc_peek describes a store with this struct. */
 struct mvcc_summary {
 	uint32_t format;
 	uint64_t applied;

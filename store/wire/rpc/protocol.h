@@ -323,7 +323,7 @@ struct response {
 	uint32_t kvs_count;
 };
 
-/* What the requests of a type read or change. */
+/* The access tells what the requests of a type read or change. */
 enum request_access {
 	/* The request reads no files. Even a node that has diverged serves it. */
 	READS_NODE,
