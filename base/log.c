@@ -54,7 +54,8 @@ void log_event(enum log_level level, const char *format, ...)
 	if (level > settings.level)
 		return;
 	va_start(args, format);
-	vsnprintf(text, sizeof(text), format, args);
+	if (vsnprintf(text, sizeof(text), format, args) >= (int)sizeof(text))
+		memcpy(text + sizeof(text) - sizeof("..."), "...", sizeof("..."));
 	va_end(args);
 	escape_message(text);
 	if (settings.to_syslog) {

@@ -1,4 +1,4 @@
-/* Tests that the daemon's logging does not block on the stdio lock of stderr. */
+/* Tests the daemon's logging: it takes no stdio lock of stderr, and marks a line that it cuts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -53,10 +53,30 @@ static void a_line_is_logged_while_the_stream_of_stderr_is_locked(void **state)
 	assert_non_null(strstr(line, "error: a line\n"));
 }
 
+/* A line may end with a path, and a part of a path could name another file. */
+static void a_line_that_is_cut_says_so(void **state)
+{
+	(void)state;
+	int ends[2];
+	char line[1024] = "";
+
+	assert_int_equal(pipe(ends), 0);
+	int saved = dup(STDERR_FILENO);
+	assert_int_equal(dup2(ends[1], STDERR_FILENO), STDERR_FILENO);
+	log_error("%0600d", 0);
+	dup2(saved, STDERR_FILENO);
+	close(saved);
+	close(ends[1]);
+	assert_true(read(ends[0], line, sizeof(line) - 1) > 0);
+	close(ends[0]);
+	assert_non_null(strstr(line, "000...\n"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_line_is_logged_while_the_stream_of_stderr_is_locked),
+		cmocka_unit_test(a_line_that_is_cut_says_so),
 	};
 	return cmocka_run_group_tests_name("log", tests, NULL, NULL);
 }
