@@ -67,6 +67,9 @@ struct handle {
 	bool timed_out;
 	/* True after the handle's first FLUSH, that is, after a descriptor was closed. */
 	bool flushed;
+	/* True if the cluster has published the first part of the handle's save, because an earlier
+	 * daemon had crashed. The rest must not be sent alone (held_save_prepare). */
+	bool resumes;
 	/* The error with which a write was refused, or 0. close(2) returns it too. */
 	int refused;
 	/* The handle's id in lock commands, or 0 if it never requested a lock. */

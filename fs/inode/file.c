@@ -338,6 +338,25 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 	return 0;
 }
 
+void file_buffer_all(struct file *f, struct mvcc *m)
+{
+	const uint64_t size = file_size(f), stored = (uint64_t)f->st.st_size;
+	void *bytes = xmalloc(size + 1);
+
+	ASSERT(write_buffer_empty(&f->sent));
+	if (f->loaded && file_read_at(f, m, 0, bytes, size) == (ssize_t)size) {
+		write_buffer_done(&f->written);
+		int error = write_buffer_truncate(&f->written, stored, 0) ||
+			    write_buffer_write(&f->written, stored, 0, bytes, size);
+		ASSERT(!error);
+		tell_observer(f, &(struct file_edit){FILE_EDIT_TRUNCATE, size, 0, {0}});
+		tell_observer(f, &(struct file_edit){FILE_EDIT_WRITE, 0, 0, {bytes, size}});
+		f->changed_from = 0;
+		charge_dirty_bytes(f);
+	}
+	free(bytes);
+}
+
 void file_drop_setgid(struct file *f)
 {
 	f->outsider = true;

@@ -1,5 +1,5 @@
 /* handles.c: records and restores open files, open directories and @watch streams. */
-#include "fs/keep/internal.h"
+#include "fs/keep/journal.h"
 
 #include "base/alloc.h"
 #include "fs/ops/directory.h"
@@ -72,10 +72,12 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 		fields_check(c, lock->lease || !*has_fence);
 	}
 	/* A record of 0.4.0 ends here. Its handle fills the file if it may have created it. */
-	if (fields_has_more(c))
-		FIELD(c, h->fills);
-	else
+	if (!fields_has_more(c)) {
 		h->fills |= h->kept.flags & O_CREAT && !h->appends;
+		return;
+	}
+	FIELD(c, h->fills);
+	FIELD(c, h->resumes);
 }
 
 static void position_fields(struct fields *c, struct stream_position *p)
@@ -323,6 +325,7 @@ static struct handle *file_reopen(struct fs *fs, struct inode *n, const struct o
 	handle_fields(c, h, &lock, &has_fence);
 	/* The record of a daemon that was killed does not tell whether a duplicate was closed. */
 	h->flushed |= !fs->keep->state->stopped;
+	h->resumes |= h->fills && n->journal && n->journal->holder == o->id;
 	h->lock_lease = lock.lease;
 	if (lock.lease)
 		lock_lease_use(fs->lock_lease, 1);

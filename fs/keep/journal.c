@@ -30,6 +30,7 @@ static void checkpoint_fields(struct fields *c, struct checkpoint *p)
 	FIELD(c, p->revision);
 	FIELD(c, p->size);
 	FIELD(c, p->dir);
+	FIELD(c, p->holder);
 	FIELD(c, p->ctime_ns);
 	FIELD(c, p->mtime_ns);
 	kept_attr_fields(c, &p->attr);
@@ -98,6 +99,8 @@ void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 			       .mtime_ns = c->set.mask & SET_MTIME ? c->set.mtime_ns : 0,
 			       .attr = n->file.sent_attr};
 
+	if (c->write.flags & WRITE_HOLD && c->write.truncate_to == 0)
+		p.holder = (n->held.next ? n->held.next->handle : n->held.by)->id;
 	/* The next held save can be sent while the previous save is still in flight. */
 	if (n->held.next)
 		p.held = j->sent;

@@ -18,6 +18,7 @@ struct journal {
 	/* Checkpoints are numbered from 1. These are the newest one, that of the command in flight,
 	 * and that of the held save which the cluster stores. Each is 0 if there is none. */
 	uint64_t newest, sent, held;
+	uint64_t holder; /* After a replay, this is `holder` of the published checkpoint, or 0. */
 };
 
 /* A checkpoint describes a command by the times that the command gives the file. */
@@ -27,6 +28,7 @@ struct checkpoint {
 	uint64_t revision; /* The command's revision comes after this one. */
 	uint64_t size;     /* The size of the file with the command's changes. */
 	uint64_t dir;      /* The inode number of a new file's directory, or 0. */
+	uint64_t holder;   /* The id of the handle whose held save replaces all content, or 0. */
 	int64_t ctime_ns;
 	int64_t mtime_ns;        /* This is 0 if the command sets no mtime. */
 	struct attr_change attr; /* The pending attributes that the command carries. */

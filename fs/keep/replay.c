@@ -135,6 +135,7 @@ static int replay_content(struct fs *fs, struct inode *n, struct journal_content
 	if (s.found >= 0) {
 		take_version(n, &s.record);
 		forget_attr(&n->file.attr, &content->checkpoints[s.found].attr);
+		n->journal->holder = content->checkpoints[s.found].holder;
 		journal_skip(content, (uint32_t)s.found);
 	}
 	record_done(&s.record);

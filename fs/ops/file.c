@@ -145,7 +145,7 @@ static bool fills_by_appending(const struct handle *h)
 	bool exclusive = !n->file.version && n->creation.flags & O_EXCL;
 
 	return !h->appends && !n->file.written.tail.size &&
-	       (exclusive || writeback_is_replacing(n));
+	       (exclusive || h->resumes || writeback_is_replacing(n));
 }
 
 /* Makes the change of a WRITE. *at is its offset, and receives the offset that the bytes have got.

@@ -66,6 +66,30 @@ static void held_save_date_parent(struct fs *fs, struct inode *n)
 	inode_put(&fs->inodes, parent);
 }
 
+/* Puts the first part of a save back in front of its rest, if a crash has published that part.
+ * Alone, the rest would land in the middle of what another machine has saved since. */
+static void held_save_resume(struct fs *fs, struct inode *n)
+{
+	const struct write_buffer *w = &n->file.written;
+	const struct handle *h = LIST_FIRST(&n->open.writing);
+
+	while (h && !h->resumes)
+		h = LIST_NEXT(h, writing);
+	if (h && w->count && w->truncate_to != 0 && !w->tail.size &&
+	    !writeback_is_published(n, h->wrote))
+		file_buffer_all(&n->file, fs->mvcc);
+}
+
+void held_save_end_resumed(struct fs *fs, struct inode *n)
+{
+	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		if (!h->resumes)
+			continue;
+		h->resumes = false;
+		KEEP(fs, handle_changed, fs, h);
+	}
+}
+
 void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 {
 	struct held *held = &n->held;
@@ -73,6 +97,7 @@ void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	ASSERT(held->flags == 0);
 	ASSERT(!held->next);
 	ASSERT(!by || !held->number || held->by == by);
+	held_save_resume(fs, n);
 	held->flags = by ? WRITE_HOLD : held_save_is_current(n) ? WRITE_AS_HELD : 0;
 	/* After a mere truncation, the cluster only marks the file as being saved, and stores no
 	 * content. A crash of this machine then leaves no empty file behind. */
@@ -138,6 +163,7 @@ void held_save_settle(struct fs *fs, struct inode *n, int error)
 	held->next = NULL;
 	if (!error && !(flags & WRITE_HOLD)) {
 		held_save_forget(fs, n);
+		held_save_end_resumed(fs, n);
 	} else if (!error && !(flags & WRITE_MARK)) {
 		held->parts = held->from > 0 ? held->parts + 1 : 1;
 	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {

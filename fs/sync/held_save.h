@@ -40,6 +40,9 @@ bool held_save_is_current(const struct inode *n);
 /* Prepares the file's next write command. Call it before file_freeze. With a handle `by`, the
  * cluster keeps the changes invisible until that handle's RELEASE. With NULL, it commits them. */
 void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by);
+/* Call this when all changes of the file are published on purpose. A save that a crash has split
+ * (`resumes` in struct handle) then ends, and later writes are sent without its bytes. */
+void held_save_end_resumed(struct fs *fs, struct inode *n);
 /* Makes a write command refer to the changes that the cluster stored at an earlier close (the held
  * save), and omits the byte ranges that are stored already. */
 void held_save_fill(const struct inode *n, struct command *c);

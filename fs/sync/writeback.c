@@ -572,6 +572,8 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	}
 	if (fenced)
 		writeback_fail(rq->fs, n, error, LOSS_LOCK);
+	if (rq->req && !rq->only_waits && !rq->holds && !pending)
+		held_save_end_resumed(rq->fs, n);
 	writeback_update(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	request_resume(rq, error);

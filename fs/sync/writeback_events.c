@@ -75,6 +75,9 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 	save->uid = uid;
 	if (h && h->fills)
 		save->kind = MAX(save->kind, SAVE_FILLS);
+	/* The idle timer spares the rest of a save as it would have spared the whole. */
+	if (h && h->resumes && !save->emptied_ns)
+		save->emptied_ns = clock_mono_ns();
 	if (h) {
 		h->wrote = writeback_next(n);
 		h->timed_out = false;

@@ -448,6 +448,62 @@ static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
 	expect_no_loss();
 }
 
+/* The save that is closed last wins, as after a stop. Its rest is written before the crash, after
+ * it, or after a second one. The other machine saves while no daemon runs, or afterwards. */
+static void a_save_that_goes_on_is_not_mixed_with_that_of_another_machine(void **state)
+{
+	const char *names[] = {"before", "before-new", "after", "after-new",
+			       "make",   "twice",      "late"};
+	int fds[7];
+
+	(void)state;
+	victim_up(3, OPTIONS);
+	assert_int_equal(file_write(on_victim("before"), "old"), 0);
+	assert_int_equal(file_write(on_victim("after"), "old"), 0);
+	for (int i = 0; i < 7; i++)
+		fds[i] = begin_held_save(names[i], "mine");
+	assert_int_equal(write_text(fds[0], " too") | write_text(fds[1], " too"), 0);
+	/* make(1) turns this flag on for its output. */
+	assert_int_equal(fcntl(fds[4], F_SETFL, O_APPEND), 0);
+	victim_kill();
+	for (int i = 0; i < 7; i++)
+		assert_true(wait_until(says_mine, (void *)on_other(names[i]), CLUSTER_WAIT_MS));
+	for (int i = 0; i < 6; i++)
+		assert_int_equal(file_write(on_other(names[i]), "the other save"), 0);
+	victim_start();
+	assert_int_equal(file_write(on_other("late"), "the other save"), 0);
+	for (int i = 0; i < 7; i++) {
+		if (i == 5)
+			victim_crash();
+		if (i >= 2)
+			assert_int_equal(write_text(fds[i], " too"), 0);
+		assert_int_equal(close(fds[i]), 0);
+		expect_content(on_other(names[i]), "mine too");
+		expect_published(names[i], "mine too");
+	}
+	expect_no_loss();
+}
+
+/* fsync(2) ends the save, so a later write changes only its own bytes. */
+static void a_save_that_is_synced_after_a_crash_is_not_sent_again(void **state)
+{
+	const char *names[] = {"nothing-pending", "rest-pending"};
+	int fds[2];
+
+	(void)state;
+	victim_up(2, OPTIONS);
+	fds[0] = begin_held_save(names[0], "mine");
+	fds[1] = begin_held_save(names[1], "mi");
+	victim_crash();
+	assert_int_equal(write_text(fds[1], "ne"), 0);
+	for (int i = 0; i < 2; i++) {
+		assert_int_equal(fsync(fds[i]) | file_write(on_other(names[i]), "theirs"), 0);
+		assert_int_equal(write_text(fds[i], "!") | close(fds[i]), 0);
+		expect_content(on_other(names[i]), "thei!s");
+	}
+	expect_no_loss();
+}
+
 static bool ends_with_2(void *name)
 {
 	char text[16];
@@ -835,6 +891,8 @@ int main(void)
 		TEST(the_rest_of_a_held_save_follows_it),
 		TEST(a_closed_file_is_published_without_its_release),
 		TEST(no_old_save_overwrites_a_later_one_of_another_machine),
+		TEST(a_save_that_goes_on_is_not_mixed_with_that_of_another_machine),
+		TEST(a_save_that_is_synced_after_a_crash_is_not_sent_again),
 		TEST(no_append_doubles_among_those_of_other_machines),
 		TEST(half_a_new_file_with_an_unknown_outcome_is_marked),
 		TEST(a_logger_outlives_the_version_that_it_has_opened),

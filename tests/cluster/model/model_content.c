@@ -95,7 +95,8 @@ static void add_save(struct versions *vs, struct uses file, const struct call *o
 	v.certain = INFINITY;
 	add(vs, v);
 	v.content = CONTENT_MIXED;
-	if (call_find(hold, OP_WRITE) && model_has_rival(file, open, hold->begin, acknowledged))
+	if (!(open->flags & O_TRUNC) && call_find(hold, OP_WRITE) &&
+	    model_has_rival(file, open, hold->begin, acknowledged))
 		add(vs, v);
 }
 
@@ -302,13 +303,14 @@ static void learn_from(struct versions *vs, const struct sight *s)
 	}
 }
 
-/* A daemon that was only silent sends an unfinished save as a whole, though a part has shown. That
- * save is then the later one. After a kill, only its rest may follow. */
+/* An unfinished save is sent as a whole, though a part has shown. That save is then the later one.
+ * After a kill, only the rest may follow, unless the save replaces the file. */
 static bool may_send_again(const struct call *open, const struct call *read)
 {
 	const bool finished = call_wrote_all(open) && has_records_until(read, open, NULL);
 	return !finished &&
-	       !model_fault_during(OP_KILL, open->machine, open->begin, call_last(open)->end);
+	       (open->flags & O_TRUNC ||
+		!model_fault_during(OP_KILL, open->machine, open->begin, call_last(open)->end));
 }
 
 /* Once another machine has seen a write, it is published. So it must go with the next save. */
