@@ -394,8 +394,10 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 					: 0,
 	    lost = writeback_lost(n);
 	bool waits = !error && flush_waits(h);
-	bool by_opener = !waits || handle_closed_by_opener(h, fuse_req_ctx(req)->pid);
-	bool holds = !flush_seems_last(h, by_opener),
+	const pid_t thread = fuse_req_ctx(req)->pid;
+	bool by_opener = !waits || handle_closed_by_opener(h, thread);
+	/* A thread of another PID namespace has the id 0, so it may always be a child. */
+	bool holds = thread <= 0 || h->opener <= 0 || !flush_seems_last(h, by_opener),
 	     in_child = !by_opener && !writeback_has_failed(n);
 	/* If a write through this handle failed, other machines must not see the incomplete
 	 * file. */

@@ -18,7 +18,7 @@
 struct way {
 	const char *needs;  /* a program that may be missing, or NULL */
 	const char *script; /* writes WHOLE to $f. $g is a script that prints WHOLE. */
-	enum { ALWAYS, WITH_PIDS, NEVER } whole;
+	enum { ALWAYS, WITHOUT_PIDS, NEVER } whole;
 };
 
 static const struct way ways[] = {
@@ -56,17 +56,18 @@ static const struct way ways[] = {
 		"b\"], stdin=-1, stdout=o);"
 		"o.close(); p.communicate(b\"\\n\")' $f",
 	 ALWAYS},
-	/* Without process IDs, the child's close counts as the opener's first close. */
+	/* The first close comes from a child, after a write. */
 	{"python3",
 	 PYTHON "o = open(f, \"wb\", 0); o.write(b\"a\\n\"); s.run(\"true\"); o.write(b\"b\\n\"); "
 		"o.close()' $f",
-	 WITH_PIDS},
-	/* The first close comes after a write, so it looks like a plain open, write and close. */
-	{NULL, "exec 3> $f; echo a >&3; echo b >&3; exec 3>&-", NEVER},
+	 ALWAYS},
+	/* The first close comes after a write, so it looks like a plain open, write and close.
+	 * Without process IDs, no close counts as the last one. */
+	{NULL, "exec 3> $f; echo a >&3; echo b >&3; exec 3>&-", WITHOUT_PIDS},
 	{"python3",
 	 PYTHON "o = os.open(f, 577); os.write(o, b\"a\\n\"); os.close(os.dup(o)); os.write(o, "
 		"b\"b\\n\"); os.close(o)' $f",
-	 NEVER},
+	 WITHOUT_PIDS},
 	/* Appends are never held. */
 	{NULL, "rm -f $f; { echo a; echo x >&2; echo b; } >> $f", NEVER},
 };
@@ -125,7 +126,7 @@ static void try_way(struct cluster *c, size_t i, bool is_new, bool serial, bool 
 		     : has_whole((void *)there)))
 		cluster_fail("after `%s`, another machine does not read the new file", w->script);
 	bool is_whole = count_partial(there, &whole) == 0 && whole == 1;
-	if (is_whole != (w->whole == ALWAYS || (w->whole == WITH_PIDS && pids)))
+	if (is_whole != (w->whole == ALWAYS || (w->whole == WITHOUT_PIDS && !pids)))
 		cluster_fail("`%s` is %s, unlike the table says", w->script,
 			     is_whole ? "whole" : "not whole");
 }
