@@ -7,6 +7,7 @@
 #include "fs/fuse/mount.h"
 #include "store/machine/state/user_share.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static const struct {
@@ -29,12 +30,15 @@ const char *loss_reason_name(enum loss_reason reason)
 void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes,
 		   enum loss_reason reason, int error)
 {
+	char size[40] = "";
+
 	fs->losses.reported_ns = clock_mono_ns();
 	fs->losses.counts[reason]++;
-	log_error("a save of %llu bytes by user %u is dropped, because %s (%s); write the file "
-		  "again: %s/%s",
-		  (unsigned long long)bytes, uid, reasons[reason].text, strerror(-error),
-		  fs->config.mountpoint, path);
+	/* The daemon has no bytes of a write that was refused, or of a damaged journal. */
+	if (bytes)
+		snprintf(size, sizeof(size), " of %llu bytes", (unsigned long long)bytes);
+	log_error("a save%s by user %u is dropped, because %s (%s); write the file again: %s/%s",
+		  size, uid, reasons[reason].text, strerror(-error), fs->config.mountpoint, path);
 }
 
 void losses_report_unnamed(struct fs *fs, uint64_t count)

@@ -685,6 +685,7 @@ static void expect_loss_by_crash(int torn)
 	expect_published("torn", "old");
 	assert_int_equal(errno_of(rename(on_victim("torn"), on_victim("app"))), -EIO);
 	assert_int_equal(victim_logged(DROPPED "it can't be restored"), 1);
+	assert_int_equal(victim_logged("of 0 bytes"), 0);
 	assert_int_equal(victim_logged("mounting anew"), 0);
 }
 
