@@ -144,9 +144,9 @@ static int connection_write(void *ctx)
 }
 
 /* Sends the notification `code`, which consists of `body` and an optional `tail`. `blocks` says
- * whether the kernel takes a lock for it that a caller can hold. */
-static void connection_notify(struct fs *fs, int code, bool blocks, struct iovec body,
-			      struct iovec tail)
+ * whether the kernel takes a lock for it that a caller can hold. Returns the kernel's error. */
+static int connection_notify(struct fs *fs, int code, bool blocks, struct iovec body,
+			     struct iovec tail)
 {
 	struct fuse_out_header head = {
 		.len = (uint32_t)(sizeof(head) + body.iov_len + tail.iov_len), .error = code};
@@ -161,6 +161,7 @@ static void connection_notify(struct fs *fs, int code, bool blocks, struct iovec
 	 * connection has ended. */
 	if (error && error != -ENOENT)
 		log_debug("the kernel refused notification %d: error %d", code, -error);
+	return error;
 }
 
 void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, bool drop)
@@ -177,6 +178,15 @@ void connection_invalidate(struct fs *fs, uint64_t node_id, off_t offset, off_t 
 
 	connection_notify(fs, FUSE_NOTIFY_INVAL_INODE, offset >= 0,
 			  (struct iovec){&range, sizeof(range)}, (struct iovec){0});
+}
+
+bool connection_has_inode(struct fs *fs, uint64_t node_id)
+{
+	struct fuse_notify_inval_inode_out attributes = {.ino = node_id, .off = -1};
+
+	return connection_notify(fs, FUSE_NOTIFY_INVAL_INODE, false,
+				 (struct iovec){&attributes, sizeof(attributes)},
+				 (struct iovec){0}) != -ENOENT;
 }
 
 void connection_store_byte(struct fs *fs, uint64_t node_id, off_t offset, uint8_t byte)

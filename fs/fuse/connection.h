@@ -20,7 +20,7 @@ int connection_call(struct fs *fs, int (*call)(void *ctx), void *ctx, int fd);
 /* Returns whether such a function or a notification is under way. */
 bool connection_has_calls(struct fs *fs);
 
-/* Any thread may send the next five notifications, but not with a file's lock held. They have no
+/* Any thread may send the next six notifications, but not with a file's lock held. They have no
  * effect on an inode that the kernel does not know, or after connection_close. */
 
 /* Expires the dentry `name` in the directory `parent`, so that the kernel looks it up again. With
@@ -31,6 +31,9 @@ void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, b
  * reaches to the end of the file, and a negative offset leaves all pages. The call waits for the
  * kernel's locks of these pages. */
 void connection_invalidate(struct fs *fs, uint64_t node_id, off_t offset, off_t size);
+/* Invalidates an inode's attributes, to learn whether the kernel still has the inode. A lookup
+ * count can't tell that: a FORGET may be on its way, and a crash can leave the count too high. */
+bool connection_has_inode(struct fs *fs, uint64_t node_id);
 /* Stores one byte in the inode's page cache, which extends the kernel's size of the file. */
 void connection_store_byte(struct fs *fs, uint64_t node_id, off_t offset, uint8_t byte);
 /* Asks the kernel to forget an unused inode, with its dentries and pages (FUSE_NOTIFY_PRUNE). The

@@ -140,16 +140,3 @@ struct inode *inode_parent(struct inodes *t, struct inode *n)
 	pthread_mutex_unlock(&t->lock);
 	return parent;
 }
-
-bool inodes_have_name(struct inodes *t, uint64_t name_hash)
-{
-	bool found = false;
-
-	pthread_mutex_lock(&t->lock);
-	for (uint32_t i = 0; i < t->ids.count && !found; i++) {
-		const struct inode *n = t->ids.slots[i].object;
-		found = n && n->lookups && n->dentry.name_hash == name_hash;
-	}
-	pthread_mutex_unlock(&t->lock);
-	return found;
-}

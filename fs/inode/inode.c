@@ -799,6 +799,21 @@ size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
 	return count;
 }
 
+size_t inodes_named(struct inodes *t, uint64_t name_hash, struct inode ***out)
+{
+	size_t count = 0;
+
+	*out = NULL;
+	pthread_mutex_lock(&t->lock);
+	for (uint32_t i = 0; i < t->ids.count; i++) {
+		struct inode *n = t->ids.slots[i].object;
+		if (n && n->lookups && n->dentry.name_hash == name_hash)
+			add_held(out, &count, n);
+	}
+	pthread_mutex_unlock(&t->lock);
+	return count;
+}
+
 size_t inodes_changed(struct inodes *t, struct inode ***out)
 {
 	size_t count = 0;

@@ -482,9 +482,9 @@ int inode_path(struct inodes *t, const struct inode *n, char path[INODE_KEY_SIZE
 int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,
 		      char path[INODE_KEY_SIZE]);
 uint64_t inode_name_hash(const struct inode *parent, const char *name);
-/* Returns whether an inode that the kernel knows has this dentry.name_hash. It reads the whole
- * table. */
-bool inodes_have_name(struct inodes *t, uint64_t name_hash);
+/* Like inodes_of, for the inodes that have this dentry.name_hash and a lookup count. It reads the
+ * whole table. */
+size_t inodes_named(struct inodes *t, uint64_t name_hash, struct inode ***out);
 
 /* Collects references to all in-memory inodes that stand for versions of the file `ino`, in a
  * malloc'ed array *out. Returns their count. A count of 0 allocates nothing. */

@@ -5,6 +5,7 @@
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/caller.h"
+#include "fs/fuse/connection.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -251,6 +252,21 @@ static bool is_lookup(const struct request *rq)
 	return rq->dir_use == STALE_DIR_LOOKUP || rq->dir_use == STALE_DIR_SPECIAL;
 }
 
+/* Returns whether the kernel has an inode that it has got under this name. */
+static bool kernel_has_name(struct fs *fs, uint64_t name_hash)
+{
+	struct inode **found;
+	size_t count = inodes_named(&fs->inodes, name_hash, &found);
+	bool has = false;
+
+	for (size_t i = 0; i < count; i++) {
+		has = has || connection_has_inode(fs, inode_id(&fs->inodes, found[i]));
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
+	return has;
+}
+
 /* If the kernel has a dentry for the name, it repeats the LOOKUP after ESTALE before it starts the
  * call over. That LOOKUP must get ESTALE too. Returns the number by which to recognize it, or 0. */
 static uint64_t repeated_lookup(const struct request *rq)
@@ -258,7 +274,7 @@ static uint64_t repeated_lookup(const struct request *rq)
 	if (!is_lookup(rq))
 		return 0;
 	uint64_t hash = inode_name_hash(rq->inode, rq->name);
-	return inodes_have_name(&rq->fs->inodes, hash) ? hash : 0;
+	return kernel_has_name(rq->fs, hash) ? hash : 0;
 }
 
 /* Ends the check once the stale names are expired, or the wait for that is over. */

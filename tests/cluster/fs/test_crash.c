@@ -761,6 +761,78 @@ static void a_member_of_the_previous_release_knows_the_reserved_names(void **sta
 	expect_reserved_names_to_last();
 }
 
+/* --- Inodes that the kernel has forgotten --- */
+
+static int held_dir;
+
+static int open_in_held_dir(int flags)
+{
+	int fd = openat(held_dir, "f", flags | O_CLOEXEC, 0644);
+
+	if (fd < 0)
+		return -errno;
+	int error = flags & O_WRONLY ? write_text(fd, "saved") : 0;
+	return errno_of(close(fd)) | error;
+}
+
+static const struct blocked_call reading = {CALL_FUNCTION, .function = open_in_held_dir},
+				 saving = {CALL_FUNCTION, .function = open_in_held_dir,
+					   .flags = O_WRONLY | O_CREAT | O_TRUNC};
+
+/* A LOOKUP that runs twice counts twice. So the daemon keeps the inode of "d/f" after its FORGET,
+ * as it does for a moment whenever a request overtakes a FORGET. */
+static void hold_dir_and_count_a_lookup_twice(void)
+{
+	victim_up(2, OPTIONS);
+	assert_int_equal(mkdir(on_other("d"), 0755) | mkdir(on_other("e"), 0755), 0);
+	assert_int_equal(file_write(on_other("d/f"), "old"), 0);
+	held_dir = must_open(on_victim("d"), O_RDONLY);
+	assert_int_equal(crash_at(AT_REPLYING(FUSE_LOOKUP), reading), 0);
+}
+
+static void exchange_held_dir(void)
+{
+	assert_int_equal(
+		renameat2(AT_FDCWD, on_other("d"), AT_FDCWD, on_other("e"), RENAME_EXCHANGE), 0);
+}
+
+static bool held_dir_has_left(void *ctx)
+{
+	struct stat held, named;
+
+	(void)ctx;
+	return fstat(held_dir, &held) == 0 && stat(on_victim("d"), &named) == 0 &&
+	       held.st_ino != named.st_ino;
+}
+
+static void an_open_in_a_moved_directory_outlives_the_dentry_of_its_file(void **state)
+{
+	(void)state;
+	hold_dir_and_count_a_lookup_twice();
+	exchange_held_dir();
+	/* A use of the old path makes the kernel drop the dentries below the directory. */
+	assert_true(wait_until(held_dir_has_left, NULL, CLUSTER_WAIT_MS));
+	assert_int_equal(blocked_end(blocked_begin(saving)), 0);
+	assert_int_equal(close(held_dir), 0);
+	expect_content(on_other("e/f"), "saved");
+}
+
+/* The first LOOKUP finds a new version, so the kernel drops its dentry and sends another. */
+static void a_directory_may_move_between_the_two_lookups_of_an_open(void **state)
+{
+	(void)state;
+	hold_dir_and_count_a_lookup_twice();
+	assert_int_equal(file_write(on_other("d/f"), "newer"), 0);
+	breakpoint_set(AT_REPLYING(FUSE_LOOKUP));
+	struct blocked_call *call = blocked_begin(saving);
+	breakpoint_await(AT_REPLYING(FUSE_LOOKUP));
+	exchange_held_dir();
+	breakpoint_clear(AT_REPLYING(FUSE_LOOKUP));
+	assert_int_equal(blocked_end(call), 0);
+	assert_int_equal(close(held_dir), 0);
+	expect_content(on_other("e/f"), "saved");
+}
+
 /* --- Memory and waits --- */
 
 static int64_t keeper_bytes(void)
@@ -903,6 +975,8 @@ int main(void)
 		TEST(a_crash_of_the_previous_release_is_reported_as_a_loss),
 		TEST(bytes_from_a_stop_of_the_previous_release_get_a_journal),
 		TEST(a_member_of_the_previous_release_knows_the_reserved_names),
+		TEST(an_open_in_a_moved_directory_outlives_the_dentry_of_its_file),
+		TEST(a_directory_may_move_between_the_two_lookups_of_an_open),
 		TEST(the_keepers_memory_returns),
 		TEST(refused_writes_do_not_fill_the_keepers_memory),
 		TEST(a_mirror_does_not_wait_for_revisions_of_other_paths),

@@ -69,6 +69,17 @@ static void assert_dir(struct inodes *t, uint64_t ino, const struct inode *expec
 	inode_put(t, n);
 }
 
+static size_t count_named(struct inodes *t, const char *name)
+{
+	struct inode **found;
+	size_t count = inodes_named(t, inode_name_hash(&t->root, name), &found);
+
+	for (size_t i = 0; i < count; i++)
+		inode_put(t, found[i]);
+	free(found);
+	return count;
+}
+
 /* Lets a directory with a cached name leave it. Returns whether that name must expire. */
 static bool leaves(struct inodes *t, struct inode *n)
 {
@@ -175,9 +186,9 @@ static void a_cached_name_is_left_once_and_its_path_is_kept(void **state)
 	a->dentry.named_ns = clock_mono_ns();
 	assert_true(leaves(t, a));
 	assert_false(leaves(t, a));
-	assert_true(inodes_have_name(t, inode_name_hash(&t->root, "a")));
+	assert_int_equal(count_named(t, "a"), 1);
 	assert_ptr_equal(dir_at(t, &t->root, "b", 2), a);
-	assert_false(inodes_have_name(t, inode_name_hash(&t->root, "a")));
+	assert_int_equal(count_named(t, "a"), 0);
 	assert_int_equal(inode_former_path(t, in, a, path), 5);
 	assert_string_equal(path, "/a/in");
 }
