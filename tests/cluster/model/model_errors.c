@@ -2,7 +2,6 @@
 #include "tests/cluster/model/model.h"
 
 #include <fcntl.h>
-#include <math.h>
 #include <stddef.h>
 
 /* Returns true if another program opens the same file during this open, or has it open. */
@@ -17,26 +16,6 @@ static bool file_is_busy(const struct call *open)
 	return false;
 }
 
-/* Returns true if another machine has written the file since this machine last opened it. */
-static bool file_has_new_version(const struct call *open)
-{
-	double saved = 0, opened = 0;
-
-	for (int i = 0; i < history_count(); i++) {
-		const struct call *c = history_call(i);
-		if (!call_is_on_file(c) || file_compare(c->file, open->file) != 0 ||
-		    c->end >= open->begin)
-			continue;
-		if (c->machine != open->machine && call_succeeded(c->open) &&
-		    (c->op == OP_REPLACE || c->open->flags & O_TRUNC ||
-		     call_find(c->open, OP_WRITE) || call_find(c->open, OP_TRUNCATE)))
-			saved = fmax(saved, c->end);
-		else if (c->machine == open->machine && c->op == OP_OPEN && call_succeeded(c))
-			opened = fmax(opened, c->begin);
-	}
-	return opened > 0 && saved > opened;
-}
-
 /* Returns true if a call took over a second, as it can on a busy disk. A restart is no
  * excuse. */
 static bool is_slow(const struct call *c)
@@ -47,8 +26,7 @@ static bool is_slow(const struct call *c)
 
 /* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for the open of a busy
  * file in a directory that has just moved. The daemon may take half a second to expire the old
- * name, and the limit lasts for a second after that. It also allows ESTALE for a slow call.
- * A new version of the file costs an open a second LOOKUP, and a move can fall between the two. */
+ * name, and the limit lasts for a second after that. It also allows ESTALE for a slow call. */
 static bool may_be_stale(const struct call *c)
 {
 	if (c->op == OP_FIND)
@@ -57,8 +35,7 @@ static bool may_be_stale(const struct call *c)
 		return c->op == OP_OPEN || c->op == OP_LIST || c->op == OP_IDENTIFY;
 	if (c->op != OP_OPEN || c->file.directory == 0)
 		return false;
-	return (model_rename_during(c->begin - 1.5, c->end) && file_is_busy(c)) ||
-	       (model_rename_during(c->begin, c->end) && file_has_new_version(c));
+	return model_rename_during(c->begin - 1.5, c->end) && file_is_busy(c);
 }
 
 /* Load alone can exhaust a short timeout=, so the model allows that at any time. */
