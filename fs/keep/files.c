@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "fs/sync/idle_timer.h"
 #include "fs/sync/writeback.h"
 #include "store/machine/command/acl.h"
 
@@ -197,6 +198,16 @@ static bool is_dirty(const struct inode *n)
 		!write_buffer_empty(&n->file.written) || !write_buffer_empty(&n->file.sent));
 }
 
+/* Frees a journal's log. The idle timer later gives its spare blocks back to the system. */
+static void log_free(struct fs *fs, struct shared_log *log)
+{
+	if (!log->first)
+		return;
+	shared_log_free(&fs->keep->blocks, log);
+	if (!fs->ending)
+		idle_timer_arm(fs);
+}
+
 /* Records the file, and then frees the log that its last record has named. */
 static void file_put(struct fs *fs, struct inode *n, struct shared_log old)
 {
@@ -209,7 +220,7 @@ static void file_put(struct fs *fs, struct inode *n, struct shared_log old)
 	fields_encode(&c);
 	file_fields(&c, n, &journal);
 	kept_put(fs, KEPT_FILE, n->id, &c);
-	shared_log_free(&fs->keep->blocks, &old);
+	log_free(fs, &old);
 }
 
 static bool is_final(const struct inode *n)
@@ -314,7 +325,7 @@ void kept_file_forget(struct fs *fs, struct inode *n)
 {
 	struct shared_log old = is_final(n) ? (struct shared_log){0} : journal_remove(fs, n);
 
-	shared_log_free(&fs->keep->blocks, &old);
+	log_free(fs, &old);
 }
 
 /* --- Restoring --- */

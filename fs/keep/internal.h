@@ -112,8 +112,9 @@ struct keep {
 	size_t left_count;
 	/* This lock guards handle.kept of @watch files. Take it after a stream's lock. */
 	pthread_mutex_t streams_lock;
-	pthread_mutex_t slots_lock; /* This lock guards the next two fields. */
+	pthread_mutex_t slots_lock; /* This lock guards the next three fields. */
 	struct writer free_slots;   /* A stack of pointers to slots. */
+	size_t trimmed_size;        /* The slots in this many bytes at its bottom have no pages. */
 	atomic_bool slots_frozen;   /* True once replies no longer reach the kernel. */
 };
 
@@ -229,6 +230,8 @@ uint64_t kept_write_in_progress(void);
 void kept_write_is_journaled(struct fs *fs, uint64_t unique);
 /* Gives the read buffers of the first `count` threads their pages. */
 void kept_buffers_prepare(struct fs *fs, uint32_t count);
+/* Gives the pages of the free slots back to the system. */
+void kept_slots_trim(struct keep *k);
 /* Finds the requests that the earlier daemon has not answered. */
 int kept_requests_find(struct fs *fs);
 /* Returns whether the earlier daemon has left the request with this id unanswered. */

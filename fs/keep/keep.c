@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "fs/fuse/mountpoint.h"
 #include "fs/fuse/subprocess.h"
+#include "fs/sync/idle_timer.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -107,6 +108,13 @@ static void note_raised(struct fs *fs, uint64_t revision)
 	fs->keep->state->raised = revision;
 }
 
+static void trim_memory(struct fs *fs)
+{
+	shared_blocks_trim(&fs->keep->blocks);
+	shared_table_trim(&fs->keep->records);
+	kept_slots_trim(fs->keep);
+}
+
 static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 					.replying = kept_replying,
 					.request_ended = kept_request_ended,
@@ -124,7 +132,8 @@ static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 					.stream_read = kept_stream_read,
 					.lease_chosen = note_lease,
 					.inotify_calls = note_repeater,
-					.inotify_passed = note_raised};
+					.inotify_passed = note_raised,
+					.idle = trim_memory};
 
 /* --- Waiting for the store --- */
 
@@ -431,6 +440,7 @@ static int take_over(struct fs *fs)
 		 fs->config.mountpoint, fs->inodes.count, k->left_count);
 	kept_requests_settle(fs);
 	k->state->version = KEPT_VERSION;
+	idle_timer_arm(fs);
 	return 0;
 }
 

@@ -18,6 +18,7 @@
 #include "fs/sync/writeback.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/param.h>
@@ -80,15 +81,18 @@ static struct request_slot *slot_take(struct keep *k)
 	struct request_slot *slot;
 
 	pthread_mutex_lock(&k->slots_lock);
+	bool has_pages = k->free_slots.size > k->trimmed_size;
 	if (k->free_slots.size) {
 		k->free_slots.size -= sizeof(slot);
 		memcpy(&slot, k->free_slots.data + k->free_slots.size, sizeof(slot));
+		k->trimmed_size = MIN(k->trimmed_size, k->free_slots.size);
 	} else {
 		alloc_check(k->memory->slots_count < HANDOVER_REQUESTS);
 		slot = &k->memory->slots[k->memory->slots_count++];
-		/* A page fault in read(2) would fail the request if the daemon is being killed. */
-		memset(slot, 0, sizeof(*slot));
 	}
+	/* A page fault in read(2) would fail the request if the daemon is being killed. */
+	if (!has_pages)
+		memset(slot, 0, sizeof(*slot));
 	pthread_mutex_unlock(&k->slots_lock);
 	return slot;
 }
@@ -106,6 +110,20 @@ static void slot_free(struct keep *k, struct request_slot *slot)
 	if (!k->slots_frozen) {
 		slot_clear(slot);
 		writer_raw(&k->free_slots, &slot, sizeof(slot));
+	}
+	pthread_mutex_unlock(&k->slots_lock);
+}
+
+/* madvise(2) would round a slot up to the size of a page, which can be larger. */
+void kept_slots_trim(struct keep *k)
+{
+	struct request_slot *slot;
+
+	pthread_mutex_lock(&k->slots_lock);
+	for (; k->trimmed_size < k->free_slots.size; k->trimmed_size += sizeof(slot)) {
+		memcpy(&slot, k->free_slots.data + k->trimmed_size, sizeof(slot));
+		fallocate(k->mount.memory_fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+			  (char *)slot - (char *)k->memory, sizeof(*slot));
 	}
 	pthread_mutex_unlock(&k->slots_lock);
 }

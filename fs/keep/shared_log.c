@@ -89,6 +89,19 @@ void shared_blocks_sweep(struct shared_blocks *b)
 	b->adopted = NULL;
 }
 
+void shared_blocks_trim(struct shared_blocks *b)
+{
+	uint32_t spare[SHARED_SPARE_BLOCKS];
+
+	pthread_mutex_lock(&b->lock);
+	uint32_t count = b->spare_count;
+	memcpy(spare, b->spare, sizeof(spare));
+	b->spare_count = 0;
+	pthread_mutex_unlock(&b->lock);
+	for (uint32_t i = 0; i < count; i++)
+		blocks_free(b, spare[i], spare[i]);
+}
+
 void shared_blocks_close(struct shared_blocks *b)
 {
 	writer_free(&b->free);

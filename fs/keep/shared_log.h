@@ -42,6 +42,8 @@ struct shared_log {
 /* Frees all blocks that an earlier writer has used, except those of the adopted logs. Call it once,
  * before the first append. */
 void shared_blocks_sweep(struct shared_blocks *b);
+/* Gives the pages of the spare blocks back to the system. */
+void shared_blocks_trim(struct shared_blocks *b);
 /* Frees the pool's own memory, and leaves all logs as they are. */
 void shared_blocks_close(struct shared_blocks *b);
 

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #define END_BITS 36
 /* A half may have this many outdated bytes, plus as many as are live. */
@@ -71,6 +72,7 @@ int shared_table_open(struct shared_table *t, _Atomic uint64_t *head, char *memo
 {
 	uint64_t word = *head;
 
+	ASSERT(used_max % (size_t)getpagesize() == 0);
 	ASSERT(used_max <= half_bytes && half_bytes < (UINT64_C(1) << END_BITS) - 1);
 	*t = (struct shared_table){.head = head,
 				   .memory = memory,
@@ -158,6 +160,20 @@ struct span shared_table_get(const struct shared_table *t, uint32_t kind, uint32
 	const struct table_entry *e = index < t->counts[kind] ? t->entries[kind][index] : NULL;
 
 	return e ? (struct span){e->value, e->size} : (struct span){0};
+}
+
+void shared_table_trim(struct shared_table *t)
+{
+	pthread_mutex_lock(&t->lock);
+	if (!t->sealed) {
+		/* A large table is not copied for a few outdated entries. */
+		if (t->end - t->live > t->live / 4)
+			table_compact(t);
+		size_t used = roundup(t->end, (size_t)getpagesize());
+		madvise(table_at(t, used), t->used_max - used, MADV_REMOVE);
+		madvise(t->memory + !t->half * t->half_bytes, t->used_max, MADV_REMOVE);
+	}
+	pthread_mutex_unlock(&t->lock);
 }
 
 void shared_table_seal(struct shared_table *t)

@@ -41,8 +41,10 @@ int shared_table_open(struct shared_table *t, _Atomic uint64_t *head, char *memo
 void shared_table_close(struct shared_table *t);
 /* Replaces a record. An empty value deletes it. */
 void shared_table_put(struct shared_table *t, uint32_t kind, uint32_t index, struct span value);
-/* Returns a record, or an empty span. The bytes are valid until the next shared_table_put. */
+/* Returns a record, or an empty span. The bytes are valid until the next put or trim. */
 struct span shared_table_get(const struct shared_table *t, uint32_t kind, uint32_t index);
+/* Gives the pages that no record needs back to the system. Any thread may call it. */
+void shared_table_trim(struct shared_table *t);
 /* Makes shared_table_put do nothing from now on. */
 void shared_table_seal(struct shared_table *t);
 

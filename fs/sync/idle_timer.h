@@ -1,6 +1,7 @@
 /* idle_timer.h: writes back the files that have had no write for publish_idle=.
  *
- * The timer also retries background writebacks, and renews the reserved names of new files. */
+ * The timer also retries background writebacks, and renews the reserved names of new files. With
+ * keep_mount=, its last run trims the keeper's memory. */
 #ifndef TALLY_FS_SYNC_IDLE_TIMER_H
 #define TALLY_FS_SYNC_IDLE_TIMER_H
 

@@ -857,9 +857,11 @@ static void the_keepers_memory_returns(void **state)
 
 	(void)state;
 	victim_up(1, OPTIONS);
-	/* Spare blocks keep their pages, and each thread gets a slot. */
-	const int64_t idle =
-		keeper_bytes() + SHARED_SPARE_BLOCKS * SHARED_BLOCK_BYTES + (512 << 10);
+	/* Each of the four workers keeps a slot once it has run, and the inodes have records. */
+	const int64_t idle = keeper_bytes() + 4 * HANDOVER_SLOT_BYTES + 4 * getpagesize();
+	for (int i = 0; i < 300; i++)
+		assert_int_equal(file_write(on_victim("small"), "text"), 0);
+	assert_true(wait_until(keeper_is_below, (void *)&idle, CLUSTER_WAIT_MS));
 	for (int way = 0; way < 4; way++) {
 		int fd = must_open(on_victim(path("%d", way)), O_WRONLY | O_CREAT);
 		for (int i = 0; i < (way ? 1 : 6); i++)
@@ -890,6 +892,49 @@ static void refused_writes_do_not_fill_the_keepers_memory(void **state)
 	victim_crash();
 	expect_content(on_victim("f"), "a");
 	assert_int_equal(errno_of(close(fd)), -EFBIG);
+}
+
+static bool keeper_is_above(void *limit)
+{
+	return keeper_bytes() > *(int64_t *)limit;
+}
+
+static int save_numbered(int number)
+{
+	char name[8];
+
+	snprintf(name, sizeof(name), "%d", number);
+	int fd = openat(held_dir, name, O_WRONLY | O_TRUNC | O_CLOEXEC);
+	if (fd < 0)
+		return -errno;
+	int error = write_text(fd, "x");
+	return errno_of(close(fd)) | error;
+}
+
+static void the_slots_of_many_waiting_calls_return(void **state)
+{
+	struct blocked_call *calls[64];
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	/* Each inode may have 1.6 KiB of records. */
+	const int64_t idle = keeper_bytes() + 4 * HANDOVER_SLOT_BYTES + 64 * 1600 + getpagesize();
+	for (int i = 0; i < 64; i++)
+		assert_int_equal(file_write(on_victim(path("%d", i)), ""), 0);
+	held_dir = must_open(on_victim(""), O_RDONLY);
+	for (int round = 0; round < 2; round++) {
+		breakpoint_set(AT_SYNCING);
+		for (int i = 0; i < 64; i++)
+			calls[i] = blocked_begin((struct blocked_call){
+				CALL_FUNCTION, .function = save_numbered, .flags = i});
+		assert_true(wait_until(keeper_is_above, &(int64_t){idle + 32 * HANDOVER_SLOT_BYTES},
+				       CLUSTER_WAIT_MS));
+		breakpoint_clear(AT_SYNCING);
+		for (int i = 0; i < 64; i++)
+			assert_int_equal(blocked_end(calls[i]), 0);
+		assert_true(wait_until(keeper_is_below, (void *)&idle, CLUSTER_WAIT_MS));
+	}
+	assert_int_equal(close(held_dir), 0);
 }
 
 static void expect_kept_mount(int dir)
@@ -979,6 +1024,7 @@ int main(void)
 		TEST(a_directory_may_move_between_the_two_lookups_of_an_open),
 		TEST(the_keepers_memory_returns),
 		TEST(refused_writes_do_not_fill_the_keepers_memory),
+		TEST(the_slots_of_many_waiting_calls_return),
 		TEST(a_mirror_does_not_wait_for_revisions_of_other_paths),
 		TEST(a_degraded_member_serves_again_without_a_majority),
 	};
