@@ -75,26 +75,27 @@ static void unpublished_changes_outlive_two_crashes_in_a_row(void **state)
 
 	(void)state;
 	victim_up(1, OPTIONS);
-	assert_int_equal(file_write(on_victim("old"), "the old text") |
-				 file_write(on_victim("edit"), "0123456789") |
+	assert_int_equal(file_write(on_victim("old"), "the old text") ||
+				 file_write(on_victim("edit"), "0123456789") ||
 				 file_write(on_victim("log"), "1"),
 			 0);
 	int old = must_open(on_victim("old"), O_WRONLY | O_TRUNC),
 	    edit = must_open(on_victim("edit"), O_WRONLY),
 	    log = must_open(on_victim("log"), O_WRONLY | O_APPEND),
 	    made = must_open(on_victim("new"), O_WRONLY | O_CREAT | O_EXCL);
-	assert_int_equal(write_text(old, "a") | write_text(log, "2") | write_text(made, large), 0);
-	assert_int_equal(ftruncate(edit, 5) | write_text(edit, "ab"), 0);
-	assert_int_equal(fchmod(made, 0640) | fchown(made, 12, 34) | futimens(made, times), 0);
-	assert_int_equal(fchmod(old, 0600) | fstat(made, &before), 0);
+	assert_int_equal(write_text(old, "a") || write_text(log, "2") || write_text(made, large),
+			 0);
+	assert_int_equal(ftruncate(edit, 5) || write_text(edit, "ab"), 0);
+	assert_int_equal(fchmod(made, 0640) || fchown(made, 12, 34) || futimens(made, times), 0);
+	assert_int_equal(fchmod(old, 0600) || fstat(made, &before), 0);
 	uint64_t revision = node_number(victim.cluster, 0, "revision");
 	victim_crash();
 	victim_crash();
 	assert_int_equal(node_number(victim.cluster, 0, "revision"), revision);
 	expect_content(on_victim("new"), large);
-	assert_int_equal(write_text(old, "b") | write_text(log, "3") | write_text(edit, "c"), 0);
+	assert_int_equal(write_text(old, "b") || write_text(log, "3") || write_text(edit, "c"), 0);
 	victim_crash();
-	assert_int_equal(close(old) | close(edit) | close(log) | close(made), 0);
+	assert_int_equal(close(old) || close(edit) || close(log) || close(made), 0);
 	expect_published("old", "ab");
 	expect_published("edit", "abc34");
 	expect_published("log", "123");
@@ -158,7 +159,7 @@ static void mapped_pages_outlive_a_crash(void **state)
 	map[5000] = text[5000] = '2';
 	victim_crash();
 	map[9000] = text[9000] = '3';
-	assert_int_equal(munmap(map, strlen(text)) | close(fd), 0);
+	assert_int_equal(munmap(map, strlen(text)) || close(fd), 0);
 	expect_published("f", text);
 	expect_no_loss();
 }
@@ -173,7 +174,7 @@ static void deleted_files_keep_their_bytes(void **state)
 	assert_int_equal(file_write(on_victim("old"), "..."), 0);
 	for (int i = 0; i < 2; i++) {
 		int fd = must_open(on_victim(names[i]), O_RDWR | O_CREAT);
-		assert_int_equal(write_text(fd, "a") | unlink(on_victim(names[i])), 0);
+		assert_int_equal(write_text(fd, "a") || unlink(on_victim(names[i])), 0);
 		assert_int_equal(write_text(fd, "b"), 0);
 		victim_crash();
 		assert_int_equal(write_text(fd, "c"), 0);
@@ -208,7 +209,7 @@ static void a_writeback_in_flight_takes_effect_once(void **state)
 					 0);
 			assert_int_equal(node_number(victim.cluster, 0, "revision"), revision + 1);
 		}
-		assert_int_equal(write_text(log, "end") | close(log), 0);
+		assert_int_equal(write_text(log, "end") || close(log), 0);
 		expect_published(name, path("%s%send", text, text));
 	}
 	expect_no_loss();
@@ -231,7 +232,7 @@ static void bytes_behind_a_writeback_in_flight_follow_it(void **state)
 		breakpoint_await(points[i]);
 		assert_int_equal(write_text(other, "3"), 0);
 		victim_crash();
-		assert_int_equal(blocked_end(call) | write_text(other, "4") | close(other), 0);
+		assert_int_equal(blocked_end(call) || write_text(other, "4") || close(other), 0);
 		expect_published(points[i], "1234");
 	}
 	expect_no_loss();
@@ -304,7 +305,7 @@ static void no_call_fails_that_lacks_only_its_reply(void **state)
 	assert_int_equal(crash_at(AT_LOGGING,
 				  (struct blocked_call){CALL_FUNCTION, .function = remove_scratch}),
 			 0);
-	assert_int_equal(close(fd) | file_put(on_victim("scratch"), O_EXCL, "", 0), 0);
+	assert_int_equal(close(fd) || file_put(on_victim("scratch"), O_EXCL, "", 0), 0);
 	expect_no_loss();
 }
 
@@ -389,7 +390,7 @@ static void the_rest_of_a_held_save_follows_it(void **state)
 		/* The cluster gets the next part, and the daemon does not learn that. */
 		assert_int_equal(
 			crash_at(AT_SYNCING, (struct blocked_call){CALL_CLOSE, .fd = dup(fd)}), 0);
-		assert_int_equal(write_text(fd, "d") | close(fd), 0);
+		assert_int_equal(write_text(fd, "d") || close(fd), 0);
 		expect_published(names[i], "abcd");
 	}
 	expect_no_loss();
@@ -439,7 +440,7 @@ static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
 	assert_int_equal(unlink(on_other("removed")), 0);
 	victim_start();
 	assert_int_equal(blocked_end(call), 0);
-	assert_int_equal(close(fds[0]) | close(fds[1]) | close(fds[2]) | close(fds[3]), 0);
+	assert_int_equal(close(fds[0]) || close(fds[1]) || close(fds[2]) || close(fds[3]), 0);
 	for (int i = 0; i < 3; i++) {
 		expect_content(on_victim(names[i]), "the later save");
 		expect_content(on_other(names[i]), "the later save");
@@ -462,7 +463,7 @@ static void a_save_that_goes_on_is_not_mixed_with_that_of_another_machine(void *
 	assert_int_equal(file_write(on_victim("after"), "old"), 0);
 	for (int i = 0; i < 7; i++)
 		fds[i] = begin_held_save(names[i], "mine");
-	assert_int_equal(write_text(fds[0], " too") | write_text(fds[1], " too"), 0);
+	assert_int_equal(write_text(fds[0], " too") || write_text(fds[1], " too"), 0);
 	/* make(1) turns this flag on for its output. */
 	assert_int_equal(fcntl(fds[4], F_SETFL, O_APPEND), 0);
 	victim_kill();
@@ -497,8 +498,8 @@ static void a_save_that_is_synced_after_a_crash_is_not_sent_again(void **state)
 	victim_crash();
 	assert_int_equal(write_text(fds[1], "ne"), 0);
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(fsync(fds[i]) | file_write(on_other(names[i]), "theirs"), 0);
-		assert_int_equal(write_text(fds[i], "!") | close(fds[i]), 0);
+		assert_int_equal(fsync(fds[i]) || file_write(on_other(names[i]), "theirs"), 0);
+		assert_int_equal(write_text(fds[i], "!") || close(fds[i]), 0);
 		expect_content(on_other(names[i]), "thei!s");
 	}
 	expect_no_loss();
@@ -530,12 +531,12 @@ static void no_append_doubles_among_those_of_other_machines(void **state)
 	assert_int_equal(file_write(on_victim("log"), "1"), 0);
 	int log = must_open(on_victim("log"), O_WRONLY | O_APPEND);
 	/* The file gets later times than those of the victim's command. */
-	assert_int_equal(write_text(log, "2") | file_append(on_other("log"), "a"), 0);
+	assert_int_equal(write_text(log, "2") || file_append(on_other("log"), "a"), 0);
 	cluster_agree(victim.cluster);
 	struct blocked_call *call = die_with_committed_append(log);
 	assert_int_equal(file_append(on_other("log"), "b"), 0);
 	victim_start();
-	assert_int_equal(blocked_end(call) | write_text(log, "3") | fsync(log), 0);
+	assert_int_equal(blocked_end(call) || write_text(log, "3") || fsync(log), 0);
 	expect_content(on_other("log"), "1a2b3");
 	expect_no_loss();
 
@@ -613,7 +614,7 @@ static void a_file_that_has_lost_its_name_keeps_its_bytes(void **state)
 	(void)state;
 	victim_up(2, OPTIONS);
 	int fd = must_open(on_victim("f"), O_RDWR | O_CREAT | O_EXCL);
-	assert_int_equal(write_text(fd, "mine") | file_write(on_other("g"), "theirs"), 0);
+	assert_int_equal(write_text(fd, "mine") || file_write(on_other("g"), "theirs"), 0);
 	assert_int_equal(rename(on_other("g"), on_other("f")), 0);
 	assert_int_equal(errno_of(fsync(fd)), -EEXIST);
 	victim_crash();
@@ -639,7 +640,7 @@ static void expect_reserved_names_to_last(void)
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(try_open(on_other(points[i]), O_RDONLY), -ENOENT);
 		assert_int_equal(file_put(on_other(points[i]), O_EXCL, "", 0), -EEXIST);
-		assert_int_equal(write_text(fds[i], "b") | close(fds[i]), 0);
+		assert_int_equal(write_text(fds[i], "b") || close(fds[i]), 0);
 		expect_content(on_other(points[i]), "ab");
 	}
 	expect_no_loss();
@@ -696,12 +697,12 @@ static void a_damaged_journal_costs_one_file(void **state)
 	assert_int_equal(file_write(on_victim("torn"), "old"), 0);
 	int torn = must_open(on_victim("torn"), O_RDWR | O_TRUNC),
 	    whole = must_open(on_victim("whole"), O_WRONLY | O_CREAT);
-	assert_int_equal(write_text(torn, "to be damaged") | write_text(whole, "a"), 0);
+	assert_int_equal(write_text(torn, "to be damaged") || write_text(whole, "a"), 0);
 	victim_kill();
 	damage_journal("to be damaged");
 	victim_start();
 	victim_crash();
-	assert_int_equal(write_text(whole, "b") | close(whole), 0);
+	assert_int_equal(write_text(whole, "b") || close(whole), 0);
 	expect_published("whole", "ab");
 	expect_loss_by_crash(torn);
 }
@@ -729,13 +730,13 @@ static void a_crash_of_the_previous_release_is_reported_as_a_loss(void **state)
 	assert_int_equal(file_write(on_victim("torn"), "old"), 0);
 	int torn = must_open(on_victim("torn"), O_RDWR | O_TRUNC),
 	    log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
-	assert_int_equal(write_text(torn, "the new text") | write_text(log, "1") | fsync(log), 0);
+	assert_int_equal(write_text(torn, "the new text") || write_text(log, "1") || fsync(log), 0);
 	victim_crash();
 	expect_loss_by_crash(torn);
 	/* The keeper is still the old one. */
 	assert_int_equal(write_text(log, "2"), 0);
 	victim_crash();
-	assert_int_equal(write_text(log, "3") | close(log), 0);
+	assert_int_equal(write_text(log, "3") || close(log), 0);
 	expect_published("log", "123");
 }
 
@@ -747,7 +748,7 @@ static void bytes_from_a_stop_of_the_previous_release_get_a_journal(void **state
 	assert_int_equal(write_text(fd, "a"), 0);
 	victim_restart("");
 	victim_crash();
-	assert_int_equal(write_text(fd, "b") | close(fd), 0);
+	assert_int_equal(write_text(fd, "b") || close(fd), 0);
 	expect_published("f", "ab");
 	expect_no_loss();
 }
@@ -784,7 +785,7 @@ static const struct blocked_call reading = {CALL_FUNCTION, .function = open_in_h
 static void hold_dir_and_count_a_lookup_twice(void)
 {
 	victim_up(2, OPTIONS);
-	assert_int_equal(mkdir(on_other("d"), 0755) | mkdir(on_other("e"), 0755), 0);
+	assert_int_equal(mkdir(on_other("d"), 0755) || mkdir(on_other("e"), 0755), 0);
 	assert_int_equal(file_write(on_other("d/f"), "old"), 0);
 	held_dir = must_open(on_victim("d"), O_RDONLY);
 	assert_int_equal(crash_at(AT_REPLYING(FUSE_LOOKUP), reading), 0);
@@ -944,7 +945,7 @@ static void expect_kept_mount(int dir)
 
 	assert_int_equal(read(fd, text, sizeof(text) - 1), 1);
 	assert_string_equal(text, "x");
-	assert_int_equal(close(fd) | close(dir), 0);
+	assert_int_equal(close(fd) || close(dir), 0);
 	expect_no_loss();
 }
 
@@ -954,7 +955,7 @@ static void a_mirror_does_not_wait_for_revisions_of_other_paths(void **state)
 	struct cluster *c = mirrors_cluster(1, NULL);
 	victim_choose(
 		c, mirror_add(c, mirror_key_file(c, 0, "web --only web"), "1", "keep_mount=60s"));
-	assert_int_equal(mkdir(on_other("web"), 0755) | file_write(on_other("web/conf"), "x"), 0);
+	assert_int_equal(mkdir(on_other("web"), 0755) || file_write(on_other("web/conf"), "x"), 0);
 	victim_start();
 	mirror_sync(c, victim.node);
 	assert_int_equal(file_write(on_other("other"), "y"), 0);

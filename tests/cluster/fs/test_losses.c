@@ -36,7 +36,7 @@ static void up(int count, const char *options)
 {
 	victim_up(count, path(OPTIONS "%s", options));
 	assert_int_equal(chmod(victim.cluster->dir, 0755), 0);
-	assert_int_equal(mkdir(on_victim("d"), 0) | chmod(on_victim("d"), 0777), 0);
+	assert_int_equal(mkdir(on_victim("d"), 0) || chmod(on_victim("d"), 0777), 0);
 	assert_int_equal(file_write(on_victim("app"), "old"), 0);
 }
 
@@ -149,7 +149,7 @@ static void expect_loss(int error)
 	expect_marked(error);
 	assert_int_equal(file_write(t, "new"), 0);
 	victim_crash();
-	assert_int_equal(link(t, on_victim("link")) | rename(t, on_victim("app")), 0);
+	assert_int_equal(link(t, on_victim("link")) || rename(t, on_victim("app")), 0);
 	assert_true(file_is(on_victim("app"), "new"));
 	assert_int_equal(victim_logged(path("again: %s\n", t)), 1);
 }
@@ -282,7 +282,7 @@ static void rename_and_link_wait_for_a_save_that_then_fails(void **state)
 		assert_int_equal(try_open(on_victim("new"), O_RDONLY), -ENOENT);
 		expect_no_short_read();
 		expect_marked(-ETIMEDOUT);
-		assert_int_equal(close(save.reader) | unlink(on_victim("d/t")), 0);
+		assert_int_equal(close(save.reader) || unlink(on_victim("d/t")), 0);
 	}
 }
 
@@ -315,7 +315,7 @@ static void a_save_that_commits_after_its_timeout_is_no_loss(void **state)
 			breakpoint_clear(AT_SYNCING);
 			victim_restart("");
 		}
-		assert_int_equal(rename(on_victim("d/t"), on_victim("app")) | close(save.reader),
+		assert_int_equal(rename(on_victim("d/t"), on_victim("app")) || close(save.reader),
 				 0);
 		assert_int_equal(file_read(on_victim("app"), found, sizeof(found)), SMALL);
 	}
@@ -342,14 +342,14 @@ static void a_mark_goes_with_its_file(void **state)
 	t = on_victim("d/t");
 	lose_by_refused_write();
 	/* A marked file can be replaced. */
-	assert_int_equal(file_write(on_victim("other"), "new") | rename(on_victim("other"), t), 0);
-	assert_int_equal(rename(t, on_victim("app")) | close(save.reader), 0);
+	assert_int_equal(file_write(on_victim("other"), "new") || rename(on_victim("other"), t), 0);
+	assert_int_equal(rename(t, on_victim("app")) || close(save.reader), 0);
 	save_open();
 	assert_int_equal(refused_write(save.writer), -EFBIG);
 	assert_int_equal(errno_of(close(save.writer)), -EFBIG);
 	assert_int_equal(errno_of(rename(t, on_victim("app"))), -EFBIG);
-	assert_int_equal(unlink(t) | close(save.reader), 0);
-	assert_int_equal(file_put(t, O_EXCL, "newer", 5) | rename(t, on_victim("app")), 0);
+	assert_int_equal(unlink(t) || close(save.reader), 0);
+	assert_int_equal(file_put(t, O_EXCL, "newer", 5) || rename(t, on_victim("app")), 0);
 	assert_true(file_is(on_victim("app"), "newer"));
 }
 
@@ -381,7 +381,7 @@ static void a_log_that_lost_an_append_can_be_rotated(void **state)
 	const char *name = on_victim("log");
 	int log = must_open(name, O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(log, bytes, LARGE), LARGE);
-	assert_int_equal(fsync(log) | write_text(log, "lost"), 0);
+	assert_int_equal(fsync(log) || write_text(log, "lost"), 0);
 	while (write(log, bytes, 100000) > 0)
 		;
 	assert_int_equal(errno_of(close(log)), -EFBIG);
