@@ -41,6 +41,23 @@ static int lease_revoke_command(struct ctl *ctl)
 	return status;
 }
 
+static bool lease_is_among(struct span ids, uint64_t id)
+{
+	for (struct reader r = reader_over(ids.data, ids.size); reader_left(&r) >= sizeof(id);)
+		if (reader_u64(&r) == id)
+			return true;
+	return false;
+}
+
+static json_t *lease_ids_json(struct span ids)
+{
+	json_t *array = json_array();
+	for (struct reader r = reader_over(ids.data, ids.size);
+	     reader_left(&r) >= sizeof(uint64_t);)
+		json_array_append_new(array, ctl_json_hex(reader_u64(&r)));
+	return array;
+}
+
 static int lease_list_command(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -48,14 +65,16 @@ static int lease_list_command(struct ctl *ctl)
 	struct reader ids = reader_over(call.response.text.data, call.response.text.size);
 
 	if (status == CTL_DONE && ctl->options->json) {
-		json_t *leases = json_array();
-		while (reader_left(&ids) > 0 && !ids.failed)
-			json_array_append_new(leases, ctl_json_hex(reader_u64(&ids)));
-		ctl_json_print_line(json_pack("{s:o}", "leases", leases));
+		ctl_json_print_line(json_pack("{s:o, s:o}", "leases",
+					      lease_ids_json(call.response.text), "expired",
+					      lease_ids_json(call.response.next)));
 	} else if (status == CTL_DONE) {
 		printf("found %" PRIu64 " leases\n", call.response.count);
-		while (reader_left(&ids) > 0 && !ids.failed)
-			printf("%016" PRIx64 "\n", reader_u64(&ids));
+		while (reader_left(&ids) > 0 && !ids.failed) {
+			uint64_t id = reader_u64(&ids);
+			printf("%016" PRIx64 "%s\n", id,
+			       lease_is_among(call.response.next, id) ? " expired" : "");
+		}
 	}
 	client_call_done(&call);
 	return status;

@@ -4,7 +4,7 @@
  *  4  u8   format (1)
  *  5  u8   seal: 0 for none, 1 for XChaCha20-Poly1305 (base/secret.h)
  *  6  u8   kind
- *  7  u8   upgrades of the store format that the sender has made (0 to 2)
+ *  7  u8   upgrades of the store format that the sender has made (0 to PEER_UPGRADES_MAX)
  *  8  u32  payload size
  * 12  u32  zero
  * 16  u64  cluster id

@@ -295,9 +295,12 @@ static struct command draw_command(struct reader *in, uint64_t revision)
 	c.stage.chunk = reader_u8(in) % 4u;
 	c.set.mask = reader_u8(in);
 	c.set.size = reader_u16(in);
+	/* The type 25 is unused, and stands for the expiry of a lease. */
+	if (c.type == 25)
+		c.type = COMMAND_LEASE_EXPIRE;
 	if (c.type == COMMAND_WRITE)
 		draw_content(in, &c);
-	if (c.type == COMMAND_PUT ||
+	if (c.type == COMMAND_PUT || c.type == COMMAND_LEASE_EXPIRE ||
 	    (c.type >= COMMAND_LEASE_GRANT && c.type <= COMMAND_LEASE_KEEPALIVE))
 		draw_lease(in, &c);
 	if (c.type >= COMMAND_LOCK && c.type <= COMMAND_LOCK_CANCEL)
@@ -364,13 +367,14 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		struct command c = draw_command(in, mvcc_revision(w->m));
 		/* The encoder cannot encode unknown command types, so only raw input covers
 		 * them. */
-		if (c.type > COMMAND_LINK || (c.type > COMMAND_DELETE && c.type < COMMAND_RESERVE))
+		if (c.type > COMMAND_DELETE && c.type < COMMAND_RESERVE)
 			c.type = COMMAND_PUT;
 		if (how >= 128)
 			draw_budget(in, &c);
 		if (how >= 192)
 			draw_rights(in, &c);
 		c.format4 = (how & 24) == 24;
+		c.format6 = !c.format4 && (how & 8 || c.type == COMMAND_LEASE_EXPIRE);
 		command_encode(out, &c);
 	}
 	return (struct span){out->data, out->size};

@@ -67,6 +67,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_KV] = apply_kv,
 	[COMMAND_LABEL] = apply_label,
 	[COMMAND_KV_COMPACT] = apply_kv_compact,
+	[COMMAND_LEASE_EXPIRE] = apply_lease_revoke,
 };
 
 static int load_members(struct apply *a)
@@ -335,12 +336,19 @@ static void commit_numbers(struct step *s)
 	dedup_allocate_inos(s->window, p->done);
 }
 
+static uint32_t format_of(const struct command *c)
+{
+	if (c->format6)
+		return MVCC_FORMAT_COURTESY;
+	return c->format4 ? MVCC_FORMAT_CHECKS : MVCC_FORMAT_INODES;
+}
+
 static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
 	struct dedup_window *window = s->window;
 	if (!s->c->bare)
-		mvcc_raise_format(a->m, s->c->format4 ? MVCC_FORMAT_CHECKS : MVCC_FORMAT_INODES);
+		mvcc_raise_format(a->m, format_of(s->c));
 	if (s->planned->author.known) {
 		writer_clear(&a->author_bytes);
 		author_encode(&a->author_bytes, &s->planned->author);
@@ -469,7 +477,9 @@ static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 	if (a->holds.count == 0 || c->type == 0 ||
 	    apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
 		return false;
-	return hold_table_blocks(&a->holds, a->m, c);
+	/* The end of a lease conflicts with every held save, whichever command causes it. */
+	return hold_table_blocks(&a->holds, a->m, c) ||
+	       (!c->settled && courtesy_may_end_lease(&a->plan, c));
 }
 
 /* Returns true if only version 0.4.0 can decide the command, because of what 0.3.0 has left. */

@@ -141,7 +141,7 @@ int plan_check_budget(struct plan *p, const struct command *c)
 		/* Revoking a lease deletes all its keys, and can't be split into smaller commands.
 		 * So it has no size limit. */
 		bool fits = p->cost.records <= DRAFT_RECORDS_BYTES_MAX;
-		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;
+		return fits || command_may_revoke(c->type) ? 0 : -ENOSPC;
 	}
 	return plan_budget_allows(p, c, (struct hold_room){0}) ? 0 : -ENOSPC;
 }

@@ -11,7 +11,7 @@ int apply_lease_grant(struct plan *p, const struct command *c)
 		return -EINVAL;
 	if (leases_renewals(p->leases, c->lease.id, &ttl_s) > 0)
 		return -EEXIST;
-	if (c->lease.scope ? leases_full_for_scopes(p->leases) : leases_full(p->leases))
+	if (c->lease.scope ? leases_full_for_scopes(p->leases) : !courtesy_find_lease_slot(p))
 		return -ENOSPC;
 	p->lease = c;
 	p->done = c->lease.ttl_s;
@@ -55,6 +55,10 @@ int apply_lease_revoke(struct plan *p, const struct command *c)
 		return -ENOENT;
 	if (c->lease.renewals != 0 && c->lease.renewals != renewals)
 		return -ESTALE;
+	if (c->type == COMMAND_LEASE_EXPIRE && courtesy_applies(p, c->lease.id)) {
+		p->expires = c->lease.id;
+		return 0;
+	}
 	int draft = plan_end_draft(p, c);
 	if (draft != 0)
 		return draft < 0 ? draft : 0;

@@ -1,4 +1,4 @@
-/* lock.c: applies lock commands, and refuses writes that were made under an expired lock lease. */
+/* lock.c: applies lock commands, and refuses writes that were made under a lease that has ended. */
 #include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/lock.h"
@@ -22,7 +22,7 @@ int apply_lock(struct plan *p, const struct command *c)
 {
 	if (lock_lease_ended(p, c->locking.lock.lease))
 		return -EIO;
-	int waits = locks_check(p->locks, &c->locking.lock, c->locking.flags & LOCK_WAITS);
+	int waits = courtesy_check_lock(p, c, &p->ended);
 	if (waits < 0)
 		return waits;
 	p->lock = c;
@@ -50,12 +50,15 @@ int apply_lock_cancel(struct plan *p, const struct command *c)
 void plan_commit_locks(struct plan *p)
 {
 	const struct command *c = p->lock;
-	if (p->lease && p->lease->type == COMMAND_LEASE_REVOKE)
+	if (p->lease && command_may_revoke(p->lease->type))
 		locks_end_lease(p->locks, p->m, p->lease->lease.id);
 	if (!c)
 		return;
 	/* A lock of an ended lease would never be released. */
 	ASSERT(!lock_lease_ended(p, c->locking.lock.lease));
+	/* An expired lease must not gain a waiter, or a lock for which another lease waits. */
+	if (c->type == COMMAND_LOCK && leases_expired(p->leases, c->locking.lock.lease))
+		leases_renew(p->leases, p->m, c->locking.lock.lease);
 	if (c->type == COMMAND_UNLOCK)
 		p->done = locks_release(p->locks, p->m, &c->locking.lock,
 					c->locking.flags & LOCK_BY_HANDLE);

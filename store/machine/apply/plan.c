@@ -115,6 +115,9 @@ void plan_reset(struct plan *p)
 	p->reserved_file = (struct permissions){0};
 	p->renewed = NULL;
 	p->lease = NULL;
+	p->expires = 0;
+	free(p->ended.ids);
+	p->ended = (struct lease_set){0};
 	p->lock = NULL;
 	p->first_put = p->last_put = NULL;
 	p->target = NULL;
@@ -480,7 +483,7 @@ static void commit_delete(struct plan *p, struct change *at)
  * Revoking a lease detaches all its keys at once, so they are skipped here. */
 static void commit_leases(struct plan *p)
 {
-	bool revokes = p->lease && p->lease->type == COMMAND_LEASE_REVOKE;
+	bool revokes = p->lease && command_may_revoke(p->lease->type);
 	for (size_t i = 0; i < p->count && !revokes; i++)
 		plan_commit_lease(p, plan_change(p, i));
 	plan_commit_leases(p);
@@ -500,6 +503,7 @@ void plan_commit(struct plan *p)
 	commit_moves(p);
 	commit_all(p, CHANGE_TOUCH, commit_touch);
 	plan_commit_reserved(p);
+	plan_commit_courtesy(p);
 	commit_leases(p);
 	plan_commit_locks(p);
 	plan_commit_draft(p);

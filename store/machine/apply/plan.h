@@ -16,6 +16,7 @@
 #include "store/machine/state/labels.h"
 #include "store/machine/state/lease.h"
 #include "store/machine/state/ledger.h"
+#include "store/machine/state/lock.h"
 #include "store/machine/state/reservation.h"
 
 #include <stdbool.h>
@@ -197,8 +198,10 @@ struct plan {
 	const struct command *kv_compact; /* The command, if it is a KV_COMPACT; else NULL. */
 	/* The command, if it grants, renews or revokes a lease; else NULL. */
 	const struct command *lease;
-	const struct command *lock;    /* The command, if it changes the lock table; else NULL. */
-	const struct command *reserve; /* The command, if it reserves a name; else NULL. */
+	uint64_t expires;           /* The lease that becomes expired and keeps its locks, or 0. */
+	struct lease_set ended;     /* The expired leases that end to make way for the command. */
+	const struct command *lock; /* The command, if it changes the lock table; else NULL. */
+	const struct command *reserve;     /* The command, if it reserves a name; else NULL. */
 	struct permissions reserved_file;  /* The file for which `reserve` reserves the name. */
 	const struct reservation *renewed; /* The reservation that the command renews, or NULL. */
 	bool bequeaths;                    /* True if that renewal has RESERVE_BEQUEATHS. */
@@ -339,6 +342,18 @@ void plan_commit_leases(struct plan *p);
 int plan_check_fence(struct plan *p, const struct command *c);
 /* Updates the lock table. plan_commit calls this after it has updated the leases. */
 void plan_commit_locks(struct plan *p);
+
+/* Returns true if an existing lease whose timer has run out may keep its locks. */
+bool courtesy_applies(struct plan *p, uint64_t lease);
+/* Works like locks_check for a COMMAND_LOCK. Adds the expired leases that must end for that result
+ * to `ended`. */
+int courtesy_check_lock(struct plan *p, const struct command *c, struct lease_set *ended);
+/* Returns true if another lease fits into the table. Plans to end an expired lease if need be. */
+bool courtesy_find_lease_slot(struct plan *p);
+/* Returns true if a LOCK or LEASE_GRANT may end an expired lease. The plan stays unchanged. */
+bool courtesy_may_end_lease(struct plan *p, const struct command *c);
+/* Stores p->ended and p->expires. plan_commit calls this before it adds a lease or a lock. */
+void plan_commit_courtesy(struct plan *p);
 
 /* Looks up the stored but unapplied write (held save) that the command refers to, if any. Returns
  * the command to plan. That is `c`, unless `c` is a HOLD_END that makes the stored WRITE take

@@ -14,7 +14,9 @@ int put_whole(struct plan *p, const struct command *c, struct span key, struct s
 	/* The lease of a draft ends without deleting any key, so no key may rely on it. */
 	if (!p->format4 && lease != 0 && draft_cache_has(p->drafts, lease))
 		return -ENOENT;
-	int err = plan_check_lease(p, lease);
+	/* The same holds for an expired lease (courtesy.c). */
+	int err = lease != 0 && leases_expired(p->leases, lease) ? -ENOENT
+								 : plan_check_lease(p, lease);
 	if (err < 0 || (err = plan_at(p, key, &at)) < 0)
 		return err;
 	bool first = at->action == CHANGE_NONE;

@@ -15,7 +15,8 @@
  *                 optional fields, each a nonzero u64: dir_ino, dir2_ino, base, changed_ns,
  *                 umask, base_size, clock_ns. The next three bits of the mask announce the
  *                 author (author.h), the checks, and the author's details. Bit 14 marks format
- *                 5, and needs the checks. Bit 15 is `settled`.
+ *                 5, and needs the checks. Bit 13 marks format 6, and needs bit 14. Bit 15 is
+ *                 `settled`.
  *
  *   ino     u64
  *   key     bytes
@@ -120,6 +121,7 @@ enum field {
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
 #define HAS_AUTHOR_DETAILS (HAS_CHECKS << 1)
+#define HAS_FORMAT6 0x2000u
 #define HAS_FORMAT5 0x4000u
 #define HAS_SETTLED 0x8000u
 #define HOLD_FLAGS (WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD)
@@ -156,6 +158,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_KV] = FIELD_KEY | FIELD_STAGED | FIELD_VALUE,
 	[COMMAND_LABEL] = FIELD_KEY2 | FIELD_VALUE | FIELD_LABEL,
 	[COMMAND_KV_COMPACT] = FIELD_KEY | FIELD_REVISION,
+	[COMMAND_LEASE_EXPIRE] = FIELD_LEASE | FIELD_RENEWALS,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -361,7 +364,7 @@ static unsigned command_fields(uint8_t type, unsigned present)
 {
 	return fields_of[type] |
 	       (type == COMMAND_RESERVE && (present & HAS_FORMAT5) ? FIELD_FILE : 0) |
-	       (type == COMMAND_LEASE_REVOKE && (present & HAS_AUTHOR) ? FIELD_ROOM : 0);
+	       (command_may_revoke(type) && (present & HAS_AUTHOR) ? FIELD_ROOM : 0);
 }
 
 void command_encode(struct writer *w, const struct command *c)
@@ -375,7 +378,8 @@ void command_encode(struct writer *w, const struct command *c)
 		(uint64_t)c->clock_ns};
 	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->settled ? HAS_SETTLED : 0);
 	if (!c->bare && c->type != COMMAND_STAGE)
-		present |= HAS_CHECKS | (c->format4 ? 0 : HAS_FORMAT5);
+		present |= HAS_CHECKS | (c->format4 ? 0 : HAS_FORMAT5) |
+			   (c->format6 ? HAS_FORMAT6 : 0);
 	if (c->author.known && author_has_details(&c->author))
 		present |= HAS_AUTHOR_DETAILS;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
@@ -660,6 +664,7 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 	if (present & HAS_CHECKS)
 		decode_checks(r, c);
 	c->format4 = !(present & HAS_FORMAT5);
+	c->format6 = present & HAS_FORMAT6;
 	c->bare = !(present & HAS_CHECKS);
 	c->settled = present & HAS_SETTLED;
 	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX ||
@@ -710,6 +715,8 @@ static bool names_valid(const struct command *c)
 		return c->key.size == 0 || command_key_valid(c->key);
 	case COMMAND_KV_COMPACT:
 		return !c->format4 && (c->key.size == 0 || command_key_valid(c->key));
+	case COMMAND_LEASE_EXPIRE:
+		return c->format6;
 	case COMMAND_LABEL:
 		return c->label.action >= LABEL_BIRTH &&
 		       c->label.action <= (c->format4 ? LABEL_REVOKE : LABEL_REGISTER) &&
@@ -742,7 +749,8 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if ((present & ~(HAS_FORMAT5 | HAS_SETTLED)) >= 2 * HAS_AUTHOR_DETAILS ||
+	if ((present & ~(HAS_FORMAT5 | HAS_FORMAT6 | HAS_SETTLED)) >= 2 * HAS_AUTHOR_DETAILS ||
+	    (present & (HAS_FORMAT5 | HAS_FORMAT6)) == HAS_FORMAT6 ||
 	    (present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_FORMAT5 ||
 	    (present & (HAS_AUTHOR | HAS_AUTHOR_DETAILS)) == HAS_AUTHOR_DETAILS)
 		reader_fail(r);

@@ -52,7 +52,7 @@ enum command_type {
 	/* Ends lease.id, and deletes its keys. Fails with -ESTALE if lease.renewals is nonzero and
 	 * differs from the lease's renewal count. */
 	COMMAND_LEASE_REVOKE = 19,
-	COMMAND_LEASE_KEEPALIVE = 20, /* Restarts the TTL of lease.id. */
+	COMMAND_LEASE_KEEPALIVE = 20, /* Restarts the TTL of lease.id, and revives it if expired. */
 	/* The three file lock commands (lock.h) use `locking`. They fail with -EIO if the lock's
 	 * lease has ended. */
 	/* Acquires a file lock. The result's count is 1 if it is granted, and 0 if it waits.
@@ -87,6 +87,10 @@ enum command_type {
 	 * compact.revision (store/machine/kv/floor.h). Fails with -ERANGE for a future revision,
 	 * and with -ENODATA unless the oldest revision rises. Needs format 5. */
 	COMMAND_KV_COMPACT = 60,
+	/* Reports that the leader's timer of lease.id has run out. The lease becomes expired if it
+	 * may keep its file locks (store/machine/apply/courtesy.c). Otherwise the command works like
+	 * LEASE_REVOKE. Needs format 6. */
+	COMMAND_LEASE_EXPIRE = 61,
 };
 
 enum command_label_action {
@@ -378,13 +382,14 @@ struct command_compact {
 };
 
 struct command_lease {
-	/* A PUT fails with -ENOENT if this lease does not exist. */
+	/* A PUT fails with -ENOENT if this lease does not exist, or is expired. */
 	uint64_t id;
 	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/machine/state/lease.h). A
 	 * LEASE_REVOKE then fails with -ENOENT for a lease of another scope. */
 	uint64_t scope;
-	uint32_t ttl_s;    /* The TTL in a LEASE_GRANT. */
-	uint64_t renewals; /* The renewal count that a LEASE_REVOKE expects, or 0 for no check. */
+	uint32_t ttl_s; /* The TTL in a LEASE_GRANT. */
+	/* The renewal count that a LEASE_REVOKE or LEASE_EXPIRE expects, or 0 for no check. */
+	uint64_t renewals;
 };
 
 struct command_locking {
@@ -438,6 +443,8 @@ struct command {
 	/* True if the command gets the rules of format 4. A node of 0.4.0 issues such commands
 	 * until it has heard its cluster, even in a cluster that never ran another version. */
 	bool format4;
+	/* True if the issuer knew that all members apply format 6. store_submit sets it. */
+	bool format6;
 	/* True if the command is encoded without `checks`, and so counts as one of format 4. Every
 	 * STAGE is encoded so. The only other such command is a withdrawal (COMMAND_NOTHING). */
 	bool bare;
@@ -472,12 +479,11 @@ struct command {
 	struct command_xattr xattr;     /* SETXATTR */
 	struct command_delete delete;   /* DELETE */
 	struct command_compact compact; /* COMPACT, KV_COMPACT */
-	/* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, DRAFT; WRITE with WRITE_FENCED; PUT with
-	 * WRITE_LEASED */
+	/* The LEASE commands, DRAFT; WRITE with WRITE_FENCED; PUT with WRITE_LEASED */
 	struct command_lease lease;
 	struct command_locking locking; /* LOCK, UNLOCK, LOCK_CANCEL */
 	struct command_numbers numbers; /* NUMBERS */
-	/* DRAFT; LEASE_REVOKE with an author, because it may undo a `tallyctl publish` */
+	/* DRAFT; LEASE_REVOKE and LEASE_EXPIRE with an author, because they may undo a publish */
 	struct command_space space;
 	struct command_label label; /* LABEL */
 };
@@ -485,6 +491,12 @@ struct command {
 static inline bool command_holds(const struct command *c)
 {
 	return c->type == COMMAND_WRITE && c->write.flags & WRITE_HOLD;
+}
+
+/* Returns true if a command of this type can revoke the lease that it names. */
+static inline bool command_may_revoke(uint8_t type)
+{
+	return type == COMMAND_LEASE_REVOKE || type == COMMAND_LEASE_EXPIRE;
 }
 
 struct command_result {

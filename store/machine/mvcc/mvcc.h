@@ -59,9 +59,11 @@
 #define MVCC_FORMAT_CHECKS 4u
 /* The format of release 0.4.0. Its commands name a directory by its inode number. */
 #define MVCC_FORMAT_INODES 5u
+/* The format of release 0.5.0. An expired lease can keep its file locks. */
+#define MVCC_FORMAT_COURTESY 6u
 /* The oldest and the newest format that this release issues. */
 #define MVCC_FORMAT_OLDEST MVCC_FORMAT_INODES
-#define MVCC_FORMAT_LATEST MVCC_FORMAT_INODES
+#define MVCC_FORMAT_LATEST MVCC_FORMAT_COURTESY
 /* The message about data that is too old. It follows the name of that data. */
 #define MVCC_TOO_OLD_TEXT                                                                          \
 	"in the format of tallyfs 0.3.0 or older; upgrade through 0.4.0: run that version on all " \

@@ -1,7 +1,7 @@
 /* Encodes and decodes the store's state, which is its global counters. In every format version, the
  * state starts with that version as a u32.
  *
- * In versions 2 to 4, eight u64 values follow: cluster id, applied index, term, revision, compact
+ * In versions 2 to 6, eight u64 values follow: cluster id, applied index, term, revision, compact
  * revision, next inode number, last time and hash. A u32 CRC32C of all preceding bytes ends the
  * state. */
 #include "store/machine/mvcc/state.h"

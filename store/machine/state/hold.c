@@ -176,6 +176,7 @@ static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 	case COMMAND_DRAFT:
 	case COMMAND_DELETE:
 	case COMMAND_LEASE_REVOKE:
+	case COMMAND_LEASE_EXPIRE:
 		return true;
 	case COMMAND_LOCK:
 		return h->command.ino == c->locking.lock.ino;

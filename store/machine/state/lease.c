@@ -3,7 +3,8 @@
  * lease/ID       u32 ttl_s, u64 renewals       ID has 16 hex digits, and is not 0
  * lease/ID/SLOT  a key attached to the lease   SLOT is decimal
  *
- * A scope other than 0 follows `renewals` as a u64.
+ * A scope other than 0 follows `renewals` as a u64. An expired lease has the scope 0 there, and then
+ * the u8 1. It needs format 6.
  *
  * ttl_s is 1 to LEASE_TTL_S_MAX, and renewals is not 0. Each key passes command_key_valid, occurs
  * once, and belongs to an existing lease. A new key takes the lowest free slot. */
@@ -40,6 +41,7 @@ struct lease {
 	uint32_t ttl_s;
 	uint64_t renewals;
 	uint64_t scope;
+	bool expired;
 	struct attached **slots;
 	/* One past the highest used index in `slots`, the array of the keys that are attached to
 	 * this lease. */
@@ -274,6 +276,9 @@ static int load_one(void *ctx, struct span name, struct span value)
 	one->ttl_s = reader_u32(&in);
 	one->renewals = reader_u64(&in);
 	one->scope = reader_left(&in) > 0 ? reader_u64(&in) : 0;
+	one->expired = reader_left(&in) > 0;
+	if (one->expired && (reader_u8(&in) != 1 || one->scope != 0))
+		return -EBADMSG;
 	bool valid = reader_done(&in) && one->ttl_s > 0 && one->ttl_s <= LEASE_TTL_S_MAX &&
 		     one->renewals > 0;
 	return valid ? 0 : -EBADMSG;
@@ -285,8 +290,10 @@ int leases_load(struct leases *l, struct mvcc *m)
 {
 	struct leases *loaded = leases_new();
 	int err = mvcc_each_meta(m, load_one, loaded);
-	for (uint32_t i = 0; i < loaded->has.count && err == 0; i++)
-		err = loaded->has.items[i]->renewals > 0 ? 0 : -EBADMSG;
+	for (uint32_t i = 0; i < loaded->has.count && err == 0; i++) {
+		const struct lease *one = loaded->has.items[i];
+		err = one->renewals == 0 || (one->expired && one->slots_count > 0) ? -EBADMSG : 0;
+	}
 	if (err == 0) {
 		pthread_mutex_lock(&l->lock);
 		struct table was = l->has;
@@ -313,6 +320,20 @@ bool leases_full(struct leases *l)
 bool leases_full_for_scopes(struct leases *l)
 {
 	return l->has.count >= LEASES_MAX - LEASES_MAX / 16;
+}
+
+uint64_t leases_first_expired(struct leases *l)
+{
+	for (uint32_t i = 0; i < l->has.count; i++)
+		if (l->has.items[i]->expired)
+			return l->has.items[i]->id;
+	return 0;
+}
+
+bool leases_may_linger(struct leases *l, uint64_t id)
+{
+	const struct lease *one = find_lease(l, id);
+	return !one->expired && one->slots_count == 0 && one->scope == 0;
 }
 
 bool leases_has_key(struct leases *l, struct span key)
@@ -347,8 +368,10 @@ static void persist_lease(struct mvcc *m, const struct lease *one, bool gone)
 		ASSERT(one->ttl_s <= LEASE_TTL_S_MAX);
 		writer_u32(&w, one->ttl_s);
 		writer_u64(&w, one->renewals);
-		if (one->scope != 0)
+		if (one->scope != 0 || one->expired)
 			writer_u64(&w, one->scope);
+		if (one->expired)
+			writer_u8(&w, 1);
 	}
 	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
 	writer_free(&w);
@@ -383,13 +406,26 @@ void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t sc
 	persist_lease(m, one, false);
 }
 
-void leases_renew(struct leases *l, struct mvcc *m, uint64_t id)
+/* Raising the count restarts the lease's timer, and voids each expiry that is still in flight. */
+static void begin_period(struct leases *l, struct mvcc *m, uint64_t id, bool expired)
 {
 	struct lease *one = find_lease(l, id);
 	pthread_mutex_lock(&l->lock);
 	one->renewals++;
+	one->expired = expired;
 	pthread_mutex_unlock(&l->lock);
 	persist_lease(m, one, false);
+}
+
+void leases_renew(struct leases *l, struct mvcc *m, uint64_t id)
+{
+	begin_period(l, m, id, false);
+}
+
+void leases_expire(struct leases *l, struct mvcc *m, uint64_t id)
+{
+	ASSERT(leases_may_linger(l, id));
+	begin_period(l, m, id, true);
 }
 
 void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id)
@@ -419,6 +455,7 @@ void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span ke
 {
 	struct lease *one = find_lease(l, id);
 	const struct attached *a = find_key(l, key);
+	ASSERT(!one->expired);
 	if (a && a->lease == one)
 		return;
 	leases_detach(l, m, key);
@@ -435,7 +472,8 @@ void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span ke
 static void restart_ttl(struct lease *one, int64_t now_ns)
 {
 	one->noted = one->renewals;
-	one->until_ns = now_ns + (int64_t)one->ttl_s * 1000000000;
+	one->until_ns =
+		now_ns + (int64_t)(one->expired ? LEASE_COURTESY_S : one->ttl_s) * 1000000000;
 	one->asked_ns = now_ns - LEASE_AGAIN_NS;
 	one->expiring = false;
 }
@@ -466,7 +504,7 @@ bool leases_prolong(struct leases *l, uint64_t id, int64_t now_ns)
 {
 	pthread_mutex_lock(&l->lock);
 	struct lease *one = find_lease(l, id);
-	bool lives = one && !one->expiring;
+	bool lives = one && !one->expired && !one->expiring;
 	if (lives)
 		restart_ttl(one, now_ns);
 	pthread_mutex_unlock(&l->lock);
@@ -486,6 +524,8 @@ void leases_set_expiry(struct leases *l, uint64_t id, int64_t until_ns)
 
 static int64_t remaining_time_ns(const struct lease *one, int64_t now_ns)
 {
+	if (one->expired)
+		return 0;
 	if (one->noted != one->renewals)
 		return (int64_t)one->ttl_s * 1000000000;
 	return one->until_ns > now_ns ? one->until_ns - now_ns : 0;
@@ -554,6 +594,15 @@ uint64_t leases_scope(struct leases *l, uint64_t id)
 	uint64_t scope = one ? one->scope : 0;
 	pthread_mutex_unlock(&l->lock);
 	return scope;
+}
+
+uint64_t leases_expired(struct leases *l, uint64_t id)
+{
+	pthread_mutex_lock(&l->lock);
+	const struct lease *one = find_lease(l, id);
+	uint64_t renewals = one && one->expired ? one->renewals : 0;
+	pthread_mutex_unlock(&l->lock);
+	return renewals;
 }
 
 bool leases_any(struct leases *l)

@@ -27,35 +27,106 @@ void locks_free(struct locks *l)
 	free(l);
 }
 
+bool lease_set_has(const struct lease_set *s, uint64_t lease)
+{
+	for (uint32_t i = 0; i < s->count; i++)
+		if (s->ids[i] == lease)
+			return true;
+	return false;
+}
+
+void lease_set_add(struct lease_set *s, uint64_t lease)
+{
+	if (lease_set_has(s, lease))
+		return;
+	s->ids = xrealloc(s->ids, (s->count + 1) * sizeof(*s->ids));
+	s->ids[s->count++] = lease;
+}
+
 /* Returns true if the user may take two more entries in the table of file locks. Two limits apply:
  * the user's share of the whole table, and of the entries allowed for one mount. */
-static bool has_room(const struct table *t, const struct lock *want)
+static bool has_room(const struct table *t, const struct lock *want, const struct lease_set *ended)
 {
-	uint32_t own = 0, own_here = 0;
+	uint32_t used = 0, own = 0, own_here = 0;
 	for (uint32_t i = 0; i < t->counts_count; i++) {
 		const struct lock_count *c = &t->counts[i];
+		if (lease_set_has(ended, c->lease))
+			continue;
+		used += c->count;
 		own += c->uid == want->uid ? c->count : 0;
 		own_here += c->uid == want->uid && c->lease == want->lease ? c->count : 0;
 	}
-	return user_share_allows(want->uid, own, t->held_count + t->waiting_count, LOCKS_MAX, 2) &&
+	return user_share_allows(want->uid, own, used, LOCKS_MAX, 2) &&
 	       user_share_allows(want->uid, own_here, table_count_of(t, want->lease),
 				 LOCKS_PER_LEASE_MAX, 2);
 }
 
+static bool is_blocked(const struct locked_file *f, const struct lock *want,
+		       const struct lease_set *ended)
+{
+	const struct entry *e;
+	uint32_t at = 0;
+	while (f && (e = rules_blocker(f, want, f->waiting.count, &at)))
+		if (!lease_set_has(ended, e->lock.lease))
+			return true;
+	return false;
+}
+
 /* A lock request needs two free table entries, because a new lock can split an existing lock of its
  * owner. */
-int locks_check(struct locks *l, const struct lock *want, bool waits)
+int locks_check(struct locks *l, const struct lock *want, bool waits, const struct lease_set *ended)
 {
 	const struct table *t = &l->has;
-	const struct locked_file *f = table_file(t, want->ino);
-	uint32_t at = 0;
-	if (!has_room(t, want))
+	if (!has_room(t, want, ended))
 		return -ENOLCK;
-	if (!f || !rules_blocker(f, want, f->waiting.count, &at))
+	if (!is_blocked(table_file(t, want->ino), want, ended))
 		return 0;
 	if (!waits)
 		return -EAGAIN;
 	return want->kind == LOCK_KIND_POSIX && rules_deadlock(t, want) ? -EDEADLK : 1;
+}
+
+void locks_conflicting_leases(struct locks *l, const struct lock *want, struct lease_set *out)
+{
+	const struct locked_file *f = table_file(&l->has, want->ino);
+	for (uint32_t i = 0; f && i < f->held.count; i++)
+		if (lock_conflicts(&f->held.items[i]->lock, want))
+			lease_set_add(out, f->held.items[i]->lock.lease);
+}
+
+uint64_t locks_next_lease(struct locks *l, uint64_t after)
+{
+	uint64_t next = 0;
+	for (uint32_t i = 0; i < l->has.counts_count; i++) {
+		uint64_t lease = l->has.counts[i].lease;
+		if (lease > after && (next == 0 || lease < next))
+			next = lease;
+	}
+	return next;
+}
+
+static bool blocks_other_lease(const struct locked_file *f, const struct lock *held)
+{
+	for (uint32_t i = 0; i < f->waiting.count; i++) {
+		const struct lock *wanted = &f->waiting.items[i]->lock;
+		if (wanted->lease != held->lease && lock_conflicts(held, wanted))
+			return true;
+	}
+	return false;
+}
+
+bool locks_uncontended(struct locks *l, uint64_t lease)
+{
+	bool holds = false;
+	for (uint32_t slot = 0; slot < l->has.slots_count; slot++) {
+		const struct entry *e = l->has.slots[slot];
+		if (!e || e->request != 0 || e->lock.lease != lease)
+			continue;
+		if (blocks_other_lease(table_file(&l->has, e->lock.ino), &e->lock))
+			return false;
+		holds = true;
+	}
+	return holds;
 }
 
 int locks_check_release(struct locks *l, const struct lock *what)
@@ -242,9 +313,9 @@ bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint
 	return holds;
 }
 
-/* Removes all locks and waiters of the lease first, and only then grants other waiters. So no
- * lock is granted to the ended lease. */
-void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease)
+/* Removes the waiters of a lease, and with `held` also its locks. Other waiters are granted only
+ * afterwards, so no lock is granted to this lease. */
+static void drop_entries(struct locks *l, struct mvcc *m, uint64_t lease, bool held)
 {
 	pthread_mutex_lock(&l->lock);
 	uint64_t *touched = NULL;
@@ -254,17 +325,28 @@ void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease)
 	for (uint32_t slot = l->has.slots_count;
 	     slot-- > 0 && table_count_of(&l->has, lease) > 0;) {
 		if (slot >= l->has.slots_count || !l->has.slots[slot] ||
-		    l->has.slots[slot]->lock.lease != lease)
+		    l->has.slots[slot]->lock.lease != lease ||
+		    (!held && l->has.slots[slot]->request == 0))
 			continue;
 		touched[count++] = l->has.slots[slot]->lock.ino;
 		table_drop(l, l->has.slots[slot]);
 	}
 	for (uint32_t i = 0; i < count; i++)
 		grant_waiters(l, touched[i]);
-	ASSERT(table_count_of(&l->has, lease) == 0);
+	ASSERT(!held || table_count_of(&l->has, lease) == 0);
 	l->turned |= count > 0;
 	free(touched);
 	unlock_and_persist(l, m);
+}
+
+void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease)
+{
+	drop_entries(l, m, lease, true);
+}
+
+void locks_drop_waiters(struct locks *l, struct mvcc *m, uint64_t lease)
+{
+	drop_entries(l, m, lease, false);
 }
 
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out)
@@ -289,6 +371,14 @@ bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request
 	bool waits = waiter(l, ino, lease, request) != NULL;
 	pthread_mutex_unlock(&l->lock);
 	return waits;
+}
+
+bool locks_holds(struct locks *l, const struct lock *want)
+{
+	pthread_mutex_lock(&l->lock);
+	bool holds = rules_covered(table_file(&l->has, want->ino), want);
+	pthread_mutex_unlock(&l->lock);
+	return holds;
 }
 
 bool locks_owner_has(struct locks *l, const struct lock *of)

@@ -32,10 +32,26 @@ int locks_load(struct locks *l, struct mvcc *m);
 
 /* --- Checks, for the apply thread only --- */
 
+/* A set of leases. Its owner frees `ids`. */
+struct lease_set {
+	uint64_t *ids;
+	uint32_t count;
+};
+bool lease_set_has(const struct lease_set *s, uint64_t lease);
+/* Adds a lease, unless the set has it already. */
+void lease_set_add(struct lease_set *s, uint64_t lease);
+
 /* Returns 0 if the lock can be granted now, and 1 if it must wait. Returns -EAGAIN instead of 1
  * if `waits` is false. Returns -ENOLCK if the table is full, and -EDEADLK if an fcntl(2) lock
- * would deadlock. */
-int locks_check(struct locks *l, const struct lock *want, bool waits);
+ * would deadlock. The leases in `ended` count as gone, and must neither have nor block waiters. */
+int locks_check(struct locks *l, const struct lock *want, bool waits,
+		const struct lease_set *ended);
+/* Adds each lease with a lock that conflicts with `want` to `out`. */
+void locks_conflicting_leases(struct locks *l, const struct lock *want, struct lease_set *out);
+/* Returns the lowest lease above `after` that has a lock or a waiter, or 0. */
+uint64_t locks_next_lease(struct locks *l, uint64_t after);
+/* Returns true if the lease holds a lock, and none of its locks blocks another lease's waiter. */
+bool locks_uncontended(struct locks *l, uint64_t lease);
 /* Returns -ENOLCK if the unlock would split a lock in two while the lease is at its limit.
  * Otherwise returns 0. */
 int locks_check_release(struct locks *l, const struct lock *what);
@@ -53,6 +69,8 @@ uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what,
  * lock. */
 bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request);
 void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease);
+/* Removes the waiters of a lease, and leaves its locks. */
+void locks_drop_waiters(struct locks *l, struct mvcc *m, uint64_t lease);
 
 /* --- For any thread --- */
 
@@ -60,6 +78,8 @@ void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease);
  * there is none. */
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out);
 bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request);
+/* Returns true if the owner of `want` holds a lock of that type on the whole range. */
+bool locks_holds(struct locks *l, const struct lock *want);
 /* Returns true if the owner of `of` holds any lock on the file. */
 bool locks_owner_has(struct locks *l, const struct lock *of);
 /* Returns the number of locks on the file that were set through the handle in `of`. */

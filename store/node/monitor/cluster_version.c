@@ -5,8 +5,6 @@
  * frame without hashes: u32 0, then u32 the format. */
 #include "store/node/monitor/cluster_version.h"
 
-#include "store/machine/mvcc/mvcc.h"
-
 #include <sys/param.h>
 
 #define OFFER_EVERY_NS INT64_C(200000000)
@@ -98,15 +96,12 @@ void cluster_version_start(struct cluster_version *v, uint32_t stored_format)
 	upgrade_to(v, MAX(stored_format, MVCC_FORMAT_OLDEST));
 }
 
-void cluster_version_tick(struct cluster_version *v, const struct raft_status *status,
-			  bool complete, int64_t now_ns)
+void cluster_version_tick(struct cluster_version *v, struct mvcc *m, bool complete, int64_t now_ns)
 {
-	if (cluster_version_format(v) == MVCC_FORMAT_LATEST)
+	if (cluster_version_format(v) == MVCC_FORMAT_LATEST || now_ns < v->offer_ns)
 		return;
-	if (status->role == RAFT_LEADER && status->commit == 0) {
-		upgrade_to(v, MVCC_FORMAT_LATEST);
-	} else if (now_ns >= v->offer_ns) {
-		v->offer_ns = now_ns + OFFER_EVERY_NS;
-		upgrade_to(v, upgrade_exchange(v, complete, now_ns));
-	}
+	v->offer_ns = now_ns + OFFER_EVERY_NS;
+	/* After a crash, the store reaches its format only when the log is applied again. */
+	upgrade_to(v, mvcc_format(m));
+	upgrade_to(v, upgrade_exchange(v, complete, now_ns));
 }

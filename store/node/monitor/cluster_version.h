@@ -6,6 +6,7 @@
 #define TALLY_STORE_NODE_MONITOR_CLUSTER_VERSION_H
 
 #include "store/config.h"
+#include "store/machine/mvcc/mvcc.h"
 #include "store/node/monitor/peers.h"
 
 #include <stdatomic.h>
@@ -42,9 +43,8 @@ void cluster_version_receive(struct cluster_version *v, const struct peer_frame 
 bool cluster_version_note_old(struct cluster_version *v, int64_t now_ns);
 /* Announces this node's newest command format to the other members, if that is due. Switches to a
  * newer format once all members have announced it. Their announcements count only if this node has
- * caught up with the cluster (`complete`). */
-void cluster_version_tick(struct cluster_version *v, const struct raft_status *status,
-			  bool complete, int64_t now_ns);
+ * caught up with the cluster (`complete`). It also switches to the format of the store `m`. */
+void cluster_version_tick(struct cluster_version *v, struct mvcc *m, bool complete, int64_t now_ns);
 /* Returns the newest format that all members can apply. The result never decreases. */
 uint32_t cluster_version_format(struct cluster_version *v);
 

@@ -243,7 +243,7 @@ static uint64_t quota_store_max(const struct admission *a, uint32_t uid)
  * the old tree may have to be retained too. */
 static bool quota_swaps_trees(const struct command *c)
 {
-	return c->type == COMMAND_DRAFT || c->type == COMMAND_LEASE_REVOKE;
+	return c->type == COMMAND_DRAFT || command_may_revoke(c->type);
 }
 
 static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t written,
@@ -280,7 +280,7 @@ void quota_stamp_budget(struct admission *a, struct command *c)
 	c->space.quota = admission_quota(a, 0);
 	c->space.room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->spare) : UINT64_MAX;
 	c->checks.budget = (struct command_budget){
-		.live_max = c->type == COMMAND_LEASE_REVOKE ? 0 : quota_live_max(a, &stats, c->uid),
+		.live_max = command_may_revoke(c->type) ? 0 : quota_live_max(a, &stats, c->uid),
 		.shared = quota_shared(a, &stats, c->uid),
 		.revision_max = quota_revision_max(a, c, stats.live_bytes),
 		.written_max = MAX(quota_written_max(a, c, written, kept), 1),
@@ -396,6 +396,7 @@ bool admission_sets_times(const struct command *c)
 	case COMMAND_LABEL:
 	case COMMAND_LEASE_GRANT:
 	case COMMAND_LEASE_REVOKE:
+	case COMMAND_LEASE_EXPIRE:
 	case COMMAND_LEASE_KEEPALIVE:
 	case COMMAND_LOCK:
 	case COMMAND_UNLOCK:

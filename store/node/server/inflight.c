@@ -163,10 +163,13 @@ struct store_op *inflight_take_lease_ops(struct inflight *p,
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->lease_ops.head, *next; op; op = next) {
 		next = op->next;
-		if (!ends(ctx, op))
+		bool ended = ends(ctx, op);
+		if (!ended && op->bytes.size == 0)
 			continue;
 		queue_remove(&p->lease_ops, op);
-		queue_push(&taken, op);
+		if (!ended)
+			op->state = STATE_NEW;
+		queue_push(ended ? &taken : &p->waiting, op);
 	}
 	pthread_mutex_unlock(&p->mutex);
 	return taken.head;
@@ -776,7 +779,9 @@ static void take_overdue_from(struct inflight *p, struct queue *from, int64_t no
 		next = op->next;
 		if (op->deadline_ns > now_ns)
 			continue;
-		if (op->kind == KIND_READ && op->state == STATE_NEW)
+		/* A renewal that has become a command keeps its kind, which store_cancel reads. */
+		bool writes = from == &p->writes || from == &p->waiting;
+		if (!writes && op->kind == KIND_READ && op->state == STATE_NEW)
 			p->new_reads--;
 		if (from == &p->writes)
 			end_write(p, op, now_ns);

@@ -110,7 +110,7 @@ struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied);
 struct store_op *inflight_take_parked(struct inflight *p);
 /* Calls `ends`, under the table's mutex, for each lease renewal or lease query that has passed its
  * read barrier. Removes and returns the operations for which `ends` has set a result and returned
- * true. */
+ * true. If `ends` encodes a command into op->bytes instead, the operation goes on as that write. */
 struct store_op *inflight_take_lease_ops(struct inflight *p,
 					 bool (*ends)(void *ctx, struct store_op *op), void *ctx);
 /* Removes and returns the reads that accept stale data when there is no quorum. Each is marked as

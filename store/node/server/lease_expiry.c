@@ -1,5 +1,5 @@
-/* lease_expiry.c: proposes a revoke command for each expired lease. No caller waits for these
- * commands. */
+/* lease_expiry.c: proposes a command for each lease whose timer has run out. No caller waits for
+ * these commands. */
 #include "store/node/server/lease_expiry.h"
 
 #include "base/alloc.h"
@@ -45,6 +45,9 @@ static void on_ended(struct store_op *op)
 						     &(int64_t){0}, NULL) == -ENOENT)
 		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id,
 			 (unsigned long long)op->result.count);
+	else if (op->result.error == 0 && leases_expired(e->expiry->leases, e->id))
+		log_info("lease %016llx has expired, and keeps its locks until they are asked for",
+			 (unsigned long long)e->id);
 	if (op->result.undone && op->result.left_alone)
 		log_warn("the undo of revision %llu has left %llu keys alone because of leases",
 			 (unsigned long long)op->result.undone,
@@ -54,11 +57,12 @@ static void on_ended(struct store_op *op)
 	free(e);
 }
 
-/* Proposes the revocation of an expired lease, in this Raft term only. A later leader may have
+/* Proposes the expiry or revocation of a lease, in this Raft term only. A later leader may have
  * renewed the lease, so the command must never be passed on to it. */
 static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *due, uint64_t term)
 {
-	struct command c = {.type = COMMAND_LEASE_REVOKE,
+	bool courtesy = cluster_version_format(expiry->version) >= MVCC_FORMAT_COURTESY;
+	struct command c = {.type = courtesy ? COMMAND_LEASE_EXPIRE : COMMAND_LEASE_REVOKE,
 			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .lease.id = due->id,
 			    .lease.renewals = due->renewals};

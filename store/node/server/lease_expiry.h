@@ -1,4 +1,4 @@
-/* lease_expiry.h: revokes expired leases, and undoes each `tallyctl publish --confirm` that was not
+/* lease_expiry.h: lets leases expire, and undoes each `tallyctl publish --confirm` that was not
  * confirmed in time.
  *
  * The loop thread calls these functions. Only the leader proposes commands. */
@@ -7,6 +7,7 @@
 
 #include "store/machine/apply/apply.h"
 #include "store/node/monitor/clock_skew.h"
+#include "store/node/monitor/cluster_version.h"
 #include "store/node/server/submitter.h"
 #include "store/machine/state/lease.h"
 
@@ -14,6 +15,7 @@ struct lease_expiry {
 	struct leases *leases;
 	struct apply *apply;
 	struct clock_monitor *clocks;
+	struct cluster_version *version;
 	struct submitter submitter;
 	int64_t due_ns;         /* The monotonic time at which the leases are checked next. */
 	atomic_bool undo_waits; /* The undo of a publish has failed for lack of disk space. */
@@ -21,7 +23,7 @@ struct lease_expiry {
 	atomic_uint endings;    /* The number of revoke commands in flight. */
 };
 
-/* Revokes the leases that have expired, if a check is due. */
+/* Proposes the expiry of the leases whose timers have run out, if a check is due. */
 void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *status,
 		       int64_t now_ns);
 /* Returns when lease_expiry_tick must be called next, or INT64_MAX if there are no leases. */

@@ -101,6 +101,16 @@ static bool renewal_set_result(const struct lease_renewal *r, struct store_op *o
 	return error == 0;
 }
 
+/* Turns a renewal into the command that revives its expired lease (inflight_take_lease_ops). */
+static void renewal_revive(struct store_op *op)
+{
+	const struct command c = {.type = COMMAND_LEASE_KEEPALIVE,
+				  .format6 = true,
+				  .clock_ns = clock_wall_ns(),
+				  .lease.id = op->lease};
+	command_encode(&op->bytes, &c);
+}
+
 /* Sends a waiting lease renewal or query to the leader, if it is time to send or repeat it. Returns
  * true if the operation is finished. */
 static bool renewal_ask(void *ctx, struct store_op *op)
@@ -109,7 +119,11 @@ static bool renewal_ask(void *ctx, struct store_op *op)
 	struct lease_renewal *r = pass->renewal;
 	struct lease_frame f = {
 		.renews = op->renews, .lease = op->lease, .read_id = op->request_id};
-	if (pass->now_ns >= op->resend_ns) {
+	if (op->renews && leases_expired(r->leases, op->lease)) {
+		renewal_revive(op);
+		/* The loop must turn again at once, to send the command. */
+		op->resend_ns = pass->now_ns;
+	} else if (pass->now_ns >= op->resend_ns) {
 		if (!renewal_set_result(r, op) || renewal_answer(r, &pass->status, &f))
 			return true;
 		if (pass->status.leader != 0 && pass->status.role != RAFT_LEADER)

@@ -539,7 +539,7 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 		inflight_hurry(s->pending);
 	replica_run(s->replica);
 	raft_status(s->raft, &t->status);
-	cluster_version_tick(&s->monitors.version, &t->status, store_complete(s), now_ns);
+	cluster_version_tick(&s->monitors.version, s->mvcc, store_complete(s), now_ns);
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
 	publish_status(s, &t->status);
 	publish_counts(s);

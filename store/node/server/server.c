@@ -265,6 +265,7 @@ static void connect_parts(struct store *s)
 	s->expiry = (struct lease_expiry){.leases = s->leases,
 					  .apply = s->apply,
 					  .clocks = &m->clocks,
+					  .version = &m->version,
 					  .submitter = submitter};
 	s->loop.renewal = (struct lease_renewal){
 		.leases = s->leases, .mvcc = s->mvcc, .pending = s->pending, .peers = &m->peers};
@@ -658,7 +659,8 @@ static void store_stamp(struct store *s, struct command *c)
 	struct author *a = &c->author;
 	bool named = a->known;
 	c->clock_ns = clock_wall_ns();
-	a->known = admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE;
+	c->format6 = store_format(s) >= MVCC_FORMAT_COURTESY;
+	a->known = admission_sets_times(c) || command_may_revoke(c->type);
 	if (!a->known)
 		return;
 	quota_stamp_budget(&s->admission, c);

@@ -95,4 +95,13 @@ void handler_lease_list(struct store *s, const struct rpc_request *r, struct ans
 	out->head.revision = mvcc_revision(store_mvcc(s));
 	leases_list(store_leases(s), &out->text);
 	out->head.count = out->text.size / 8;
+	size_t size = 0;
+	for (size_t at = 0; at < out->text.size && size + 8 <= sizeof(out->next); at += 8) {
+		struct reader id = reader_over(out->text.data + at, 8);
+		if (!leases_expired(store_leases(s), reader_u64(&id)))
+			continue;
+		memcpy(out->next + size, out->text.data + at, 8);
+		size += 8;
+	}
+	out->head.next = (struct span){out->next, size};
 }

@@ -89,7 +89,7 @@ enum request_type {
 	REQUEST_LEASE_TTL = 12, /* Removed in 0.5.0. */
 	/*
 	 * Lists all leases. The response has their number in `count`, and the u64 lease IDs in
-	 * `text`.
+	 * `text`. `next` repeats the IDs of the expired leases, as many as fit.
 	 */
 	REQUEST_LEASE_LIST = 13,
 	/*

@@ -110,6 +110,7 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 60},
 	{.type = COMMAND_LEASE_REVOKE, .lease.id = 7, .lease.renewals = 9},
 	{.type = COMMAND_LEASE_KEEPALIVE, .lease.id = 7},
+	{.type = COMMAND_LEASE_EXPIRE, .format6 = true, .lease.id = 7, .lease.renewals = 9},
 	{.type = COMMAND_WRITE,
 	 .key = TEXT("f"),
 	 .write.flags = WRITE_FENCED,
@@ -244,7 +245,7 @@ static void no_changed_byte_makes_decoding_read_outside_or_break_a_rule(void **s
 			random = random * 1664525u + 1013904223u;
 			*byte = (uint8_t)(random >> 24);
 			if (decode(&w, w.size, &c) == 0) {
-				assert_in_range(c.type, 1, COMMAND_NUMBERS);
+				assert_in_range(c.type, 1, COMMAND_LEASE_EXPIRE);
 				assert_true(c.key.size <= MVCC_KEY_MAX);
 				command_done(&c);
 			}

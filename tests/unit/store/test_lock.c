@@ -1,6 +1,7 @@
 /* Tests how apply grants, queues and releases locks. */
 #include "tests/unit/fixtures/apply_store.h"
 
+#include "store/machine/state/lease.h"
 #include "store/machine/state/lock.h"
 #include "store/machine/state/lock_internal.h"
 
@@ -11,12 +12,15 @@
 struct locked {
 	struct world w; /* This must be first, for the world's setup and teardown. */
 	struct locks *l;
+	struct leases *leases;
 };
 
 static void share(struct locked *x)
 {
 	x->l = locks_new();
 	assert_int_equal(apply_share_locks(x->w.a, x->l), 0);
+	x->leases = leases_new();
+	assert_int_equal(apply_share_leases(x->w.a, x->leases), 0);
 }
 
 static void begin(struct locked *x)
@@ -42,15 +46,18 @@ static int lock_teardown(void **state)
 {
 	struct locked *x = *state;
 	locks_free(x->l);
+	leases_free(x->leases);
 	return teardown(state);
 }
 
 static void restart(struct locked *x)
 {
 	struct locks *was = x->l;
+	struct leases *leases = x->leases;
 	world_restart(&x->w);
 	share(x);
 	locks_free(was);
+	leases_free(leases);
 }
 
 static struct lock posix(uint64_t lease, uint64_t owner, bool exclusive, uint64_t start,
@@ -119,7 +126,7 @@ static void assert_counts(struct locked *x, uint32_t held, uint32_t waiting)
 
 static bool holds(struct locked *x, struct lock l)
 {
-	return rules_covered(table_file(&x->l->has, l.ino), &l);
+	return locks_holds(x->l, &l);
 }
 
 static void one_writer_or_many_readers(void **state)
@@ -583,7 +590,243 @@ static void random_locks_are_those_of_a_model_and_the_same_after_a_restart(void 
 		assert_counts(x, 0, 0);
 	}
 	locks_free(other.l);
+	leases_free(other.leases);
 	world_end(&other.w);
+}
+
+/* --- expired leases --- */
+
+enum fate { ENDED, EXPIRED, LIVE };
+
+static uint64_t renewals(struct locked *x, uint64_t id)
+{
+	return leases_renewals(x->leases, id, &(uint32_t){0});
+}
+
+static enum fate fate(struct locked *x, uint64_t id)
+{
+	return renewals(x, id) == 0 ? ENDED : leases_expired(x->leases, id) ? EXPIRED : LIVE;
+}
+
+static int expire_at(struct locked *x, uint64_t id, uint64_t count)
+{
+	return RUN(&x->w, .type = COMMAND_LEASE_EXPIRE, .format6 = true, .lease.id = id,
+		   .lease.renewals = count);
+}
+
+static enum fate expire(struct locked *x, uint64_t id)
+{
+	assert_int_equal(expire_at(x, id, renewals(x, id)), 0);
+	return fate(x, id);
+}
+
+static void count_call(void *ctx)
+{
+	++*(int *)ctx;
+}
+
+static void an_expired_lease_keeps_its_locks_also_after_a_restart(void **state)
+{
+	struct locked *x = *state;
+	assert_int_equal(get(x, whole(1, true), 0), 0);
+	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_INODES);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	restart(x);
+	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_COURTESY);
+	assert_int_equal(get(x, posix(2, 1, true, 10, 19), 0), 0);
+	assert_true(holds(x, whole(1, true)));
+	assert_int_equal(fenced_write(x, 1), 0);
+	assert_int_equal(give(x, posix(1, 1, true, 0, 9)), 1);
+	assert_int_equal(cancel(x, whole(1, true), 1), 1);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_PUT, .key = text("k"),
+			     .write.flags = WRITE_LEASED, .lease.id = 1),
+			 -ENOENT);
+	assert_int_equal(fate(x, 1), EXPIRED);
+}
+
+static void a_lease_without_locks_or_with_keys_or_in_demand_ends_at_once(void **state)
+{
+	struct locked *x = *state;
+	assert_int_equal(get(x, whole(1, true), 0), 0);
+	assert_int_equal(get(x, whole(3, true), 1), WAITS);
+	assert_int_equal(get(x, whole(2, true), 1), WAITS);
+	assert_int_equal(expire(x, 3), ENDED);
+	assert_int_equal(expire(x, 1), ENDED);
+	assert_true(holds(x, whole(2, true)));
+	assert_int_equal(RUN(&x->w, .type = COMMAND_PUT, .key = text("k"),
+			     .write.flags = WRITE_LEASED, .lease.id = 2),
+			 0);
+	assert_int_equal(expire(x, 2), ENDED);
+	assert_false(is_there(&x->w, "k"));
+	assert_counts(x, 0, 0);
+}
+
+static void expiry_drops_the_waiters_of_its_lease_and_wakes_the_listener(void **state)
+{
+	struct locked *x = *state;
+	int calls = 0;
+	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(get(x, posix(1, 2, true, 0, 9), 1), WAITS);
+	assert_int_equal(get(x, whole(2, false), 0), 0);
+	assert_int_equal(get(x, whole(1, true), 2), WAITS);
+	assert_int_equal(get(x, whole(3, false), 1), WAITS);
+	locks_applied(x->l);
+	locks_listen(x->l, count_call, &calls);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	locks_applied(x->l);
+	assert_int_equal(calls, 1);
+	assert_true(holds(x, whole(3, false)));
+	assert_false(holds(x, whole(1, true)));
+	restart(x);
+	assert_counts(x, 3, 0);
+}
+
+static void a_conflicting_request_ends_each_expired_lease_in_its_way(void **state)
+{
+	struct locked *x = *state;
+	assert_int_equal(get(x, whole(1, false), 0), 0);
+	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(get(x, whole(2, false), 0), 0);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(expire(x, 2), EXPIRED);
+	assert_int_equal(get(x, whole(3, true), 0), 0);
+	restart(x);
+	assert_true(fate(x, 1) == ENDED && fate(x, 2) == ENDED);
+	assert_counts(x, 1, 0);
+	assert_int_equal(fenced_write(x, 1), -EIO);
+}
+
+static void a_refused_request_ends_no_lease_but_a_waiter_does(void **state)
+{
+	struct locked *x = *state;
+	assert_int_equal(get(x, whole(1, false), 0), 0);
+	assert_int_equal(get(x, whole(2, false), 0), 0);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(get(x, whole(3, true), 0), -EAGAIN);
+	assert_int_equal(give(x, posix(3, 1, true, 0, 0)), 0);
+	assert_int_equal(fate(x, 1), EXPIRED);
+	assert_int_equal(get(x, whole(3, true), 1), WAITS);
+	assert_int_equal(fate(x, 1), ENDED);
+	assert_int_equal(give(x, whole(2, false)), 0);
+	assert_true(holds(x, whole(3, true)));
+}
+
+static void a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke(void **state)
+{
+	struct locked *x = *state;
+	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	uint64_t seen = leases_expired(x->leases, 1);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = 1), 0);
+	restart(x);
+	assert_int_equal(
+		RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1, .lease.renewals = seen),
+		-ESTALE);
+	assert_int_equal(get(x, posix(2, 1, true, 0, 9), 0), -EAGAIN);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(get(x, posix(1, 2, true, 0, 9), 1), WAITS);
+	assert_int_equal(fate(x, 1), LIVE);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1,
+			     .lease.renewals = leases_expired(x->leases, 1)),
+			 0);
+	assert_counts(x, 0, 0);
+}
+
+static void an_expired_lease_ends_after_a_day_and_not_by_a_repeated_expiry(void **state)
+{
+	struct locked *x = *state;
+	const int64_t day_ns = 86400 * INT64_C(1000000000);
+	struct lease_due due;
+	assert_true(end_lease(x, 2) == 0 && end_lease(x, 3) == 0);
+	assert_int_equal(get(x, whole(1, true), 0), 0);
+	uint64_t before = renewals(x, 1);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(expire_at(x, 1, before), -ESTALE);
+	assert_int_equal(leases_tick(x->leases, 0, 1, true, &due, 1), 0);
+	assert_false(leases_prolong(x->leases, 1, 5));
+	assert_int_equal(leases_tick(x->leases, day_ns - 1, 1, true, &due, 1), 0);
+	assert_int_equal(leases_tick(x->leases, day_ns, 1, true, &due, 1), 1);
+	assert_int_equal(expire_at(x, due.id, due.renewals), 0);
+	assert_int_equal(fate(x, 1), ENDED);
+	assert_counts(x, 0, 0);
+}
+
+/* Takes a lock on a file that has no other lock. */
+static int get_fresh(struct locked *x, uint64_t lease)
+{
+	struct lock l = whole(lease, true);
+	l.ino = 100 + mvcc_applied(x->w.m);
+	return get(x, l, 0);
+}
+
+static void a_full_share_of_the_locks_ends_as_many_expired_leases_as_it_needs(void **state)
+{
+	struct locked *x = *state;
+	uint64_t last = LEASES;
+	x->w.uid = 1000;
+	/* The user fills one lease after the other, until a new lease can take no lock. */
+	for (bool grew = true; grew;) {
+		assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = ++last,
+				     .lease.ttl_s = 10),
+				 0);
+		for (grew = false; get_fresh(x, last) == 0;)
+			grew = true;
+	}
+	assert_true(expire(x, 5) == EXPIRED && expire(x, 6) == EXPIRED);
+	/* The end of other leases would not lift the limit for one lease. */
+	assert_int_equal(get_fresh(x, 4), -ENOLCK);
+	assert_int_equal(fate(x, 5), EXPIRED);
+	assert_int_equal(get_fresh(x, last), 0);
+	assert_true(fate(x, 4) == LIVE && fate(x, 5) == ENDED && fate(x, 6) == EXPIRED);
+}
+
+static int grant(struct locked *x, uint64_t id)
+{
+	return RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10);
+}
+
+static void a_full_table_of_leases_ends_an_expired_one(void **state)
+{
+	struct locked *x = *state;
+	assert_int_equal(get(x, whole(2, true), 0), 0);
+	assert_int_equal(expire(x, 2), EXPIRED);
+	for (uint64_t id = LEASES + 1; id <= LEASES_MAX; id++)
+		assert_int_equal(grant(x, id), 0);
+	assert_int_equal(fate(x, 2), EXPIRED);
+	assert_int_equal(grant(x, LEASES_MAX + 1), 0);
+	assert_int_equal(fate(x, 2), ENDED);
+	assert_counts(x, 0, 0);
+	assert_int_equal(grant(x, LEASES_MAX + 2), -ENOSPC);
+}
+
+static void held_saves_are_settled_before_a_request_ends_a_lease(void **state)
+{
+	struct locked *x = *state;
+	struct command_range range = {0, text("y")};
+	assert_int_equal(get(x, whole(1, true), 0), 0);
+	assert_int_equal(fenced_write(x, 1), 0);
+	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_WRITE, .key = text("f"), .ino = 2,
+			     .write.flags = WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_FENCED,
+			     .hold.id.number = 1, .lease.id = 1, .write.ranges = &range,
+			     .write.ranges_count = 1),
+			 0);
+	assert_int_equal(get(x, posix(2, 1, true, 0, 9), 0), 0);
+	struct writer bytes = {0};
+	uint64_t sequence = ++x->w.sequence;
+	command_encode(&bytes, &(struct command){.type = COMMAND_LOCK,
+						 .id = {ORIGIN, x->w.epoch, sequence, sequence},
+						 .locking.lock = whole(2, true)});
+	apply_bytes(&x->w, (struct span){bytes.data, bytes.size});
+	writer_free(&bytes);
+	assert_true(x->w.out.blocked);
+	assert_int_equal(fate(x, 1), EXPIRED);
+	assert_int_equal(
+		RUN(&x->w, .type = COMMAND_LOCK, .locking.lock = whole(2, true), .settled = true),
+		0);
+	assert_int_equal(fate(x, 1), ENDED);
 }
 
 #define LOCK_TEST(name) cmocka_unit_test_setup_teardown(name, lock_setup, lock_teardown)
@@ -608,6 +851,16 @@ int main(void)
 		LOCK_TEST(locks_are_bounded),
 		LOCK_TEST(each_user_has_a_share_of_the_locks),
 		LOCK_TEST(random_locks_are_those_of_a_model_and_the_same_after_a_restart),
+		LOCK_TEST(an_expired_lease_keeps_its_locks_also_after_a_restart),
+		LOCK_TEST(a_lease_without_locks_or_with_keys_or_in_demand_ends_at_once),
+		LOCK_TEST(expiry_drops_the_waiters_of_its_lease_and_wakes_the_listener),
+		LOCK_TEST(a_conflicting_request_ends_each_expired_lease_in_its_way),
+		LOCK_TEST(a_refused_request_ends_no_lease_but_a_waiter_does),
+		LOCK_TEST(a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke),
+		LOCK_TEST(an_expired_lease_ends_after_a_day_and_not_by_a_repeated_expiry),
+		LOCK_TEST(a_full_share_of_the_locks_ends_as_many_expired_leases_as_it_needs),
+		LOCK_TEST(a_full_table_of_leases_ends_an_expired_one),
+		LOCK_TEST(held_saves_are_settled_before_a_request_ends_a_lease),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,75 @@
+/* courtesy.c: lets an expired lease keep its file locks until they are in somebody's way. Linux's
+ * NFS server treats its silent clients like this, and calls them courtesy clients.
+ *
+ * An expired lease has no keys, no draft and no waiters, and it blocks no waiter. So any command can
+ * end it: that makes no revision, needs no space, and grants no other lock. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/state/draft.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+bool courtesy_applies(struct plan *p, uint64_t lease)
+{
+	return leases_may_linger(p->leases, lease) && locks_uncontended(p->locks, lease) &&
+	       !draft_cache_has(p->drafts, lease);
+}
+
+/* The lease of the request itself never yields, because the request revives it. */
+static void add_if_expired(struct plan *p, const struct lock *want, uint64_t lease,
+			   struct lease_set *ended)
+{
+	if (lease != want->lease && leases_expired(p->leases, lease))
+		lease_set_add(ended, lease);
+}
+
+int courtesy_check_lock(struct plan *p, const struct command *c, struct lease_set *ended)
+{
+	const struct lock *want = &c->locking.lock;
+	bool waits = c->locking.flags & LOCK_WAITS;
+	struct lease_set holders = {0};
+	locks_conflicting_leases(p->locks, want, &holders);
+	for (uint32_t i = 0; i < holders.count; i++)
+		add_if_expired(p, want, holders.ids[i], ended);
+	free(holders.ids);
+	int verdict = locks_check(p->locks, want, waits, ended);
+	for (uint64_t lease = 0;
+	     verdict == -ENOLCK && (lease = locks_next_lease(p->locks, lease));) {
+		add_if_expired(p, want, lease, ended);
+		verdict = locks_check(p->locks, want, waits, ended);
+	}
+	return verdict;
+}
+
+bool courtesy_find_lease_slot(struct plan *p)
+{
+	if (!leases_full(p->leases))
+		return true;
+	uint64_t lease = leases_first_expired(p->leases);
+	if (lease != 0)
+		lease_set_add(&p->ended, lease);
+	return lease != 0;
+}
+
+bool courtesy_may_end_lease(struct plan *p, const struct command *c)
+{
+	struct lease_set ended = {0};
+	if (c->type == COMMAND_LEASE_GRANT)
+		return leases_full(p->leases) && leases_first_expired(p->leases) != 0;
+	bool ends = c->type == COMMAND_LOCK && courtesy_check_lock(p, c, &ended) >= 0 &&
+		    ended.count > 0;
+	free(ended.ids);
+	return ends;
+}
+
+void plan_commit_courtesy(struct plan *p)
+{
+	for (uint32_t i = 0; i < p->ended.count; i++) {
+		leases_revoke(p->leases, p->m, p->ended.ids[i]);
+		locks_end_lease(p->locks, p->m, p->ended.ids[i]);
+	}
+	if (p->expires != 0) {
+		leases_expire(p->leases, p->m, p->expires);
+		locks_drop_waiters(p->locks, p->m, p->expires);
+	}
+}
