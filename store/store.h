@@ -64,8 +64,8 @@ bool store_cut_off(struct store *s);
  * but it enters no log more than half a timeout later.
  *
  * A LEASE_KEEPALIVE enters the log only to revive an expired lease
- * (store/node/server/lease_renewal.h). If it succeeds, the lease does not expire within its TTL from
- * the start of this call. It fails with -ENOENT if the lease has ended. */
+ * (store/node/server/lease_renewal.h). If it succeeds, the lease does not expire within its TTL
+ * from the start of this call. It fails with -ENOENT if the lease has ended. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
 /* Sends a command that was submitted with op->deferred now, without further delay. */
 void store_hurry(struct store *s);

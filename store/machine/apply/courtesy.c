@@ -1,8 +1,8 @@
 /* courtesy.c: lets an expired lease keep its file locks until they are in somebody's way. Linux's
  * NFS server treats its silent clients like this, and calls them courtesy clients.
  *
- * An expired lease has no keys, no draft and no waiters, and it blocks no waiter. So any command can
- * end it: that makes no revision, needs no space, and grants no other lock. */
+ * An expired lease has no keys, no draft and no waiters, and it blocks no waiter. So any command
+ * can end it: that makes no revision, needs no space, and grants no other lock. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/draft.h"
 

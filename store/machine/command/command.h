@@ -88,8 +88,8 @@ enum command_type {
 	 * and with -ENODATA unless the oldest revision rises. Needs format 5. */
 	COMMAND_KV_COMPACT = 60,
 	/* Reports that the leader's timer of lease.id has run out. The lease becomes expired if it
-	 * may keep its file locks (store/machine/apply/courtesy.c). Otherwise the command works like
-	 * LEASE_REVOKE. Needs format 6. */
+	 * may keep its file locks (store/machine/apply/courtesy.c). Otherwise the command works
+	 * like LEASE_REVOKE. Needs format 6. */
 	COMMAND_LEASE_EXPIRE = 61,
 };
 

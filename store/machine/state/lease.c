@@ -3,8 +3,8 @@
  * lease/ID       u32 ttl_s, u64 renewals       ID has 16 hex digits, and is not 0
  * lease/ID/SLOT  a key attached to the lease   SLOT is decimal
  *
- * A scope other than 0 follows `renewals` as a u64. An expired lease has the scope 0 there, and then
- * the u8 1. It needs format 6.
+ * A scope other than 0 follows `renewals` as a u64. An expired lease has the scope 0 there, and
+ * then the u8 1. It needs format 6.
  *
  * ttl_s is 1 to LEASE_TTL_S_MAX, and renewals is not 0. Each key passes command_key_valid, occurs
  * once, and belongs to an existing lease. A new key takes the lowest free slot. */

@@ -7,8 +7,8 @@
  * 2. The node asks the leader to restart the lease's timer, and repeats the question until the
  *    leader agrees. If the lease disappears from the node's table first, the result is -ENOENT.
  *
- * An expired lease is replicated state. So if the node's table shows the lease as expired in step 2,
- * the renewal becomes a LEASE_KEEPALIVE in the log, and keeps its deadline.
+ * An expired lease is replicated state. So if the node's table shows the lease as expired in
+ * step 2, the renewal becomes a LEASE_KEEPALIVE in the log, and keeps its deadline.
  *
  * A leader does not answer until it has applied the entries of earlier terms, which may hold an
  * expiry. It does not renew a lease that it has decided to expire.
