@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -552,6 +553,22 @@ static void an_old_node_joins_a_new_leader(void **state)
 	join_under(1, OLD);
 }
 
+static bool succeeds(void *script)
+{
+	return try_shell(script) == NULL;
+}
+
+/* Writes through n1 until the store has format 6, whose snapshots the old tallyctl refuses. */
+static void await_new_format(struct cluster *c)
+{
+	const char *save = path(
+		"echo >%s/f && rm -f %s/file && '%s' --endpoints %s snapshot save %s/file 2>&1 | "
+		"grep -q 'is no snapshot'",
+		c->nodes[0].mount, c->dir, old_program("tallyctl"), c->nodes[0].data, c->dir);
+	if (!wait_until(succeeds, (void *)save, CLUSTER_WAIT_MS))
+		cluster_fail("the store does not get the new format");
+}
+
 static void expect_mirrors_follow(struct cluster *c, const char *word)
 {
 	script_says(c, path("echo %s >>$m1/web/f; seq 100000 >$m2/web/%s", word, word), "");
@@ -570,11 +587,54 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 	start_version(c, mirror_add(c, key, "2", NULL), OLD);
 	expect_mirrors_follow(c, "three");
 
-	assert_int_equal(node_end(c, 3), 0);
-	start_version(c, 3, NEW);
 	assert_int_equal(node_end(c, 0), 0);
 	start_version(c, 0, NEW);
+	await_new_format(c);
 	expect_mirrors_follow(c, "four");
+	assert_int_equal(node_end(c, 3), 0);
+	start_version(c, 3, NEW);
+	expect_mirrors_follow(c, "five");
+}
+
+/* Kills n3 while it holds a lock, and waits until n1 lists the leases as `pattern` says. */
+static void abandon_lock(struct cluster *c, const char *pattern)
+{
+	int fd = open(path("%s/lock", c->nodes[2].mount), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+	assert_true(fd >= 0);
+	assert_int_equal(flock(fd, LOCK_EX), 0);
+	script_says(c, "ctl1 lease list | grep -c '^[0-9a-f]*$'", "1\n");
+	assert_int_equal(kill(c->nodes[2].pid, SIGKILL), 0);
+	close(fd);
+	node_kill(c, 2);
+	const char *list = path("'%s' --endpoints %s lease list | grep -q '%s'", tallyctl_binary(),
+				c->nodes[0].data, pattern);
+	if (!wait_until(succeeds, (void *)list, CLUSTER_WAIT_MS))
+		cluster_fail("the list of leases never shows \"%s\"", pattern);
+}
+
+/* The cluster begins with both versions. The leader is new, and only n2 is old. */
+static void locks_outlast_their_ttl_once_the_last_member_is_upgraded(void **state)
+{
+	(void)state;
+	require_old_programs();
+	struct cluster *c = cluster_new(NODES, "election=1s,timeout=25s,lock_ttl=3s");
+	spawn_version(c, 0, NEW);
+	start_version(c, 2, NEW);
+	start_version(c, 1, OLD);
+	clients[0].node = &c->nodes[0];
+	move_leader(c, 0);
+	abandon_lock(c, "found 0 leases");
+
+	start_version(c, 2, NEW);
+	assert_int_equal(node_end(c, 1), 0);
+	start_version(c, 1, NEW);
+	await_new_format(c);
+	abandon_lock(c, " expired$");
+	assert_null(try_shell(path("'%s' --endpoints %s lease list | grep -q 'found 1 leases'",
+				   old_program("tallyctl"), c->nodes[0].data)));
+	script_says(c, "flock -n $m2/lock true; ctl1 lease list | grep -c expired || true", "0\n");
+	start_version(c, 2, NEW);
+	expect_equal_and_healthy(c);
 }
 
 static int teardown(void **state)
@@ -596,6 +656,7 @@ int main(void)
 		STORY(a_new_node_joins_an_old_leader),
 		STORY(an_old_node_joins_a_new_leader),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
+		STORY(locks_outlast_their_ttl_once_the_last_member_is_upgraded),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
