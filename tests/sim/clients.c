@@ -6,6 +6,7 @@
 #include "tests/sim/clients.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/trees.h"
+#include "tests/sim/locks.h"
 #include "tests/sim/renewals.h"
 #include "tests/sim/uses.h"
 
@@ -56,6 +57,7 @@ static struct {
 	uint64_t values;
 	struct fiber *watcher[MACHINES_MAX];
 	struct fiber *renewer[MACHINES_MAX];
+	struct fiber *locker[MACHINES_MAX];
 	bool finishing;
 	bool finished[MACHINES_MAX];
 	struct version_seen *versions;
@@ -580,6 +582,8 @@ void clients_start(struct machine *m)
 		W->watcher[m->number - 1] = fiber_start(m, uses_watch, m);
 	if (W->habits.uses_more)
 		W->renewer[m->number - 1] = fiber_start(m, renewals_main, m);
+	if (W->habits.uses_more)
+		W->locker[m->number - 1] = fiber_start(m, lockers_main, m);
 }
 
 void clients_await_end(struct machine *m)
@@ -588,7 +592,8 @@ void clients_await_end(struct machine *m)
 		while (W->clients[m->number - 1][i].at_work)
 			fiber_sleep(MS);
 	while (W->habits.uses_more &&
-	       !(fiber_over(W->watcher[m->number - 1]) && fiber_over(W->renewer[m->number - 1])))
+	       !(fiber_over(W->watcher[m->number - 1]) && fiber_over(W->renewer[m->number - 1]) &&
+		 fiber_over(W->locker[m->number - 1])))
 		fiber_sleep(MS);
 }
 
@@ -607,6 +612,7 @@ void clients_machine_died(struct machine *m)
 void clients_finish(void)
 {
 	renewals_finish();
+	lockers.finishing = true;
 	W->finishing = true;
 }
 

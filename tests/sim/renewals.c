@@ -14,12 +14,6 @@
 #define FIRST_ID UINT64_C(0x7e000000)
 #define HELD_MAX 1024u
 
-/* The monotonic clocks of all machines at one moment. */
-struct moment {
-	bool known;
-	int64_t mono_ns[MACHINES_MAX];
-};
-
 struct held_lease {
 	uint32_t ttl_s;
 	struct moment renewed; /* The start of the last acknowledged grant or renewal. */
@@ -45,7 +39,7 @@ void renewals_finish(void)
 	held.finishing = true;
 }
 
-static struct moment moment_now(void)
+struct moment moment_now(void)
 {
 	struct moment now = {.known = true};
 	for (uint32_t i = 0; i < machines_count; i++)
@@ -53,13 +47,20 @@ static struct moment moment_now(void)
 	return now;
 }
 
+bool moments_span(const struct moment *from, const struct moment *to, int64_t ns)
+{
+	if (!from->known || !to->known)
+		return true;
+	for (uint32_t i = 0; i < machines_count; i++)
+		if (to->mono_ns[i] - from->mono_ns[i] >= ns)
+			return true;
+	return false;
+}
+
 static void check_lifetime(const struct held_lease *h)
 {
-	if (!h->renewed.known || !h->expired.known)
+	if (moments_span(&h->renewed, &h->expired, h->ttl_s * SECOND))
 		return;
-	for (uint32_t i = 0; i < machines_count; i++)
-		if (h->expired.mono_ns[i] - h->renewed.mono_ns[i] >= h->ttl_s * SECOND)
-			return;
 	violated("lease %llx has expired less than %u s after an acknowledged renewal began",
 		 (unsigned long long)(FIRST_ID + (uint64_t)(h - held.leases)), h->ttl_s);
 }

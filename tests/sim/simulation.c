@@ -8,6 +8,7 @@
 #include "tests/sim/feed_links.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/links.h"
+#include "tests/sim/locks.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/mirror_keys.h"
 #include "tests/sim/mirrors.h"
@@ -103,6 +104,7 @@ static void begin_clients(void)
 	clients_begin(&habits);
 	uses_begin();
 	renewals_begin();
+	lockers_begin();
 	trees_begin();
 }
 

@@ -28,6 +28,10 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_true(c.counts[HAPPENED_leased_read] > seeds);
 	assert_true(c.counts[HAPPENED_lease_renewed] > 10 * seeds);
 	assert_true(c.counts[HAPPENED_lease_expired] > seeds);
+	assert_true(c.counts[HAPPENED_locks_kept] > seeds);
+	assert_true(c.counts[HAPPENED_lease_revived] > seeds);
+	assert_true(c.counts[HAPPENED_locks_yielded] > seeds);
+	assert_true(c.counts[HAPPENED_write_fenced] > seeds);
 	assert_true(c.counts[HAPPENED_tree_published] > seeds);
 	assert_true(c.counts[HAPPENED_tree_rolled_back] > seeds / 2);
 	assert_true(c.counts[HAPPENED_tree_confirmed] > 0 && c.counts[HAPPENED_tree_undone] > 0);
