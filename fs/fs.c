@@ -344,7 +344,7 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 	choose_operations(fs);
 	fs->metrics = metrics_new();
 	fs->streams = streams_new(s);
-	fs->lock_lease = lock_lease_new(fs, lock_waits_lost);
+	fs->lock_lease = lock_lease_new(fs, locks_lease_ended);
 	fs->lock_owners = lock_owners_new(fs);
 	fs->fences = fences_new();
 	fs->file_closed = writeback_file_closed;

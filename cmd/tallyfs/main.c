@@ -559,8 +559,10 @@ static void write_losses(void *ctx, struct writer *out)
 {
 	const struct daemon *d = ctx;
 
-	if (d->fs)
-		fs_losses_text(d->fs, out);
+	if (!d->fs)
+		return;
+	fs_losses_text(d->fs, out);
+	fs_lost_locks_text(d->fs, out);
 }
 
 static int daemon_serve(struct daemon *d, const sigset_t *ends)

@@ -127,7 +127,7 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 		 double attr_seconds)
 {
 	if (rq->name)
-		n->dentry.name_hash = inode_name_hash(rq->inode, rq->name);
+		inode_note_name(n, rq->inode, rq->name);
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 	n->dentry.looked_up_by = rq->pid;
 	prune_charge(rq, n);

@@ -1,4 +1,4 @@
-/* caller.c: reads a caller's supplementary groups from /proc. */
+/* caller.c: reads a caller's process and supplementary groups from /proc. */
 #include "fs/fuse/caller.h"
 
 #include "base/alloc.h"
@@ -15,6 +15,21 @@ void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint3
 	c->complete = false;
 	c->groups[0] = gid;
 	c->groups_count = 1;
+}
+
+pid_t caller_process(pid_t thread)
+{
+	char name[64], line[128];
+	int process = 0;
+
+	snprintf(name, sizeof(name), "/proc/%d/status", (int)thread);
+	FILE *f = thread > 0 ? fopen(name, "re") : NULL;
+	if (!f)
+		return 0;
+	while (fgets(line, sizeof(line), f) && sscanf(line, "Tgid: %d", &process) != 1)
+		;
+	fclose(f);
+	return process;
 }
 
 /* Returns the malloc'ed rest of the line "Groups:" in /proc/PID/status. Returns NULL if the thread

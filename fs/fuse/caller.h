@@ -20,5 +20,7 @@ struct acl_user caller_user(uint32_t uid, uint32_t gid, pid_t thread);
 /* Returns whether the caller is root, or is known to be in the group. It reads /proc only if
  * needed. */
 bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid);
+/* Returns the id of the thread's process, or 0 if the thread has ended or can't be seen. */
+pid_t caller_process(pid_t thread);
 
 #endif

@@ -72,6 +72,7 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	h->writes = (flags & O_ACCMODE) != O_RDONLY || flags & (O_CREAT | O_TRUNC);
 	h->syncs = flags & O_DSYNC || fs->config.sync;
 	h->kept.flags = flags;
+	h->opened_as = inode_entry(n);
 	h->executes = flags & OPEN_EXEC;
 	h->writable = (flags & O_ACCMODE) == O_WRONLY || (flags & O_ACCMODE) == O_RDWR;
 	h->mappable = (flags & O_ACCMODE) == O_RDWR;

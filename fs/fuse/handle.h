@@ -76,7 +76,11 @@ struct handle {
 	uint64_t lock_number;
 	/* The id of the lease to which this handle's file locks belong (lock_lease.h), or 0. */
 	uint64_t lock_lease;
-	uint32_t lock_asks; /* The number of this handle's lock requests in flight. */
+	/* True while the handle holds a file lock, and for good once it has lost one. Only fence.c
+	 * clears the flag, and needs no file.lock for that. */
+	atomic_bool locked;
+	struct entry_id opened_as; /* The file was opened by this name. */
+	uint32_t lock_asks;        /* The number of this handle's lock requests in flight. */
 
 	bool writable; /* True if the access mode allows writes. This is constant. */
 	bool direct;   /* True if the file was opened with O_DIRECT. This is constant. */
@@ -89,8 +93,8 @@ struct handle {
 	 * or 0. The claim keeps other machines from mapping the file (mapping_claim.h). */
 	uint64_t claim_lease;
 
-	/* The entry that blocks changes to the file if this handle's locks are lost (fence.h), or
-	 * NULL if the handle has no locks. The mutex in fence.c guards this field. */
+	/* The entry that blocks changes if this handle's locks are lost (fence.h), or NULL if the
+	 * handle has no locks. The mutex in fence.c guards this field. */
 	struct fence *fence;
 
 	struct handle_kept kept;

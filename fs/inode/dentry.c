@@ -1,16 +1,36 @@
-/* dentry.c: follows the kernel's dentry of a directory that moves. It records a rename that is
- * under way, and the expiry of the name that the directory has left. inode.h declares the
- * functions. */
+/* dentry.c: follows the kernel's dentry of an inode. For a directory that moves, it records a
+ * rename that is under way, and the expiry of the name that the directory has left. inode.h
+ * declares the functions. */
 #include "fs/inode/inode.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "base/crc32c.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+struct entry_id entry_id_of(uint64_t dir, struct span name)
+{
+	return (struct entry_id){dir, crc32c(0, name.data, name.size)};
+}
+
+void inode_note_name(struct inode *n, const struct inode *parent, const char *name)
+{
+	const struct entry_id id = entry_id_of(parent->ino, (struct span){name, strlen(name)});
+
+	n->dentry.name_hash = inode_name_hash(parent, name);
+	n->dentry.dir = id.dir;
+	n->dentry.name_crc = id.name_crc;
+}
+
+struct entry_id inode_entry(const struct inode *n)
+{
+	return (struct entry_id){n->dentry.dir, n->dentry.name_crc};
+}
 
 void inode_begin_rename(struct inodes *t, struct inode *n, const struct inode *parent,
 			const char *name)

@@ -201,7 +201,7 @@ static void inode_set_name(struct inode *n, struct inode *parent, const char *na
 	free(n->name);
 	n->parent = parent;
 	n->name = copy;
-	n->dentry.name_hash = inode_name_hash(parent, name);
+	inode_note_name(n, parent, name);
 }
 
 static struct inode *dir_find(const struct inodes *t, const struct inode *parent, const char *name)

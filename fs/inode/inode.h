@@ -227,6 +227,12 @@ struct inode_pages {
 	struct inode *drop_next;
 };
 
+/* Identifies a name in a directory, wherever that directory is moved. */
+struct entry_id {
+	uint64_t dir; /* The inode number of the directory, or 0 if the name is unknown. */
+	uint32_t name_crc;
+};
+
 /* What the kernel was told about an inode's names. These fields need no lock. */
 struct inode_dentry {
 	/* The monotonic time when the kernel last got any dentry for this inode. */
@@ -241,6 +247,9 @@ struct inode_dentry {
 	_Atomic uint64_t named_revision;
 	/* The inode_name_hash of the name under which the kernel last got the inode. */
 	_Atomic uint64_t name_hash;
+	/* These are the fields of the struct entry_id of that name. */
+	_Atomic uint64_t dir;
+	_Atomic uint32_t name_crc;
 	/* True if the file had several hard links when the kernel got a dentry. */
 	atomic_bool named_linked;
 	/* The monotonic time when this inode was last looked up by a system call that the
@@ -482,6 +491,11 @@ int inode_path(struct inodes *t, const struct inode *n, char path[INODE_KEY_SIZE
 int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,
 		      char path[INODE_KEY_SIZE]);
 uint64_t inode_name_hash(const struct inode *parent, const char *name);
+struct entry_id entry_id_of(uint64_t dir, struct span name);
+/* Records that the kernel gets the inode as `name` in `parent`. */
+void inode_note_name(struct inode *n, const struct inode *parent, const char *name);
+/* Returns the name under which the kernel last got the inode from this daemon. */
+struct entry_id inode_entry(const struct inode *n);
 /* Like inodes_of, for the inodes that have this dentry.name_hash and a lookup count. It reads the
  * whole table. */
 size_t inodes_named(struct inodes *t, uint64_t name_hash, struct inode ***out);

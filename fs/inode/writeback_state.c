@@ -103,9 +103,20 @@ uint64_t writeback_lease(const struct inode *n)
 	return n->writeback.save.lease;
 }
 
-void writeback_set_lease(struct inode *n, uint64_t lease)
+uint32_t writeback_user(const struct inode *n)
+{
+	return n->writeback.save.uid;
+}
+
+bool writeback_is_under_lock(const struct inode *n)
+{
+	return n->writeback.under_lock && (writeback_lease(n) || writeback_sent_lease(n));
+}
+
+void writeback_set_lease(struct inode *n, uint64_t lease, bool under_lock)
 {
 	n->writeback.save.lease = lease;
+	n->writeback.under_lock = under_lock;
 }
 
 uint64_t writeback_sent_lease(const struct inode *n)

@@ -55,8 +55,8 @@ enum loss_reason {
 struct writeback_save {
 	enum save_kind kind;
 	uint32_t uid; /* This user made the last change to the file. */
-	/* The id of the lease of the file lock under which the pending writes were made, or 0. The
-	 * cluster commits them only while that lease lasts. */
+	/* The lease that the pending writes name because a fence covers them, or 0. The cluster
+	 * commits them only while that lease lasts. */
 	uint64_t lease;
 	/* The monotonic time at which the file was created or truncated without O_APPEND. A
 	 * writeback resets it to 0. */
@@ -70,6 +70,8 @@ struct inode_writeback {
 	_Atomic enum writeback_state state; /* Only writeback_move sets this field. */
 	struct writeback_save save;
 	uint64_t sent_lease; /* The command in flight took this value from save.lease. */
+	/* True if the file itself was locked when it was changed, and not only a neighbour. */
+	bool under_lock;
 	/* Each writeback of the file has a sequence number. These are the number of the last one
 	 * that was sent, and of the last one that succeeded. */
 	uint64_t generation, published;
@@ -109,10 +111,14 @@ int writeback_lost(const struct inode *n);
 /* Returns the monotonic time at which a writer has emptied the file to fill it, or 0. */
 int64_t writeback_emptied_ns(const struct inode *n);
 
-/* These get and set the lease of the lock under which the pending writes were made, or 0. */
+/* Returns the user who made the last change. */
+uint32_t writeback_user(const struct inode *n);
+
+/* These return the lease that the pending writes name, and that those in flight name, or 0. */
 uint64_t writeback_lease(const struct inode *n);
-void writeback_set_lease(struct inode *n, uint64_t lease);
-/* Returns the lease of the lock under which the writes in flight were made, or 0. */
 uint64_t writeback_sent_lease(const struct inode *n);
+/* Returns whether the file has unpublished changes that were made while it was locked. */
+bool writeback_is_under_lock(const struct inode *n);
+void writeback_set_lease(struct inode *n, uint64_t lease, bool under_lock);
 
 #endif

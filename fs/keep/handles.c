@@ -5,7 +5,6 @@
 #include "fs/ops/directory.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
-#include "fs/locks/lock_request.h"
 #include "fs/locks/locks.h"
 #include "fs/sync/writeback_drop.h"
 #include "fs/virtual/watch_stream.h"
@@ -78,6 +77,10 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 	}
 	FIELD(c, h->fills);
 	FIELD(c, h->resumes);
+	FIELD(c, h->opened_as.dir);
+	FIELD(c, h->opened_as.name_crc);
+	if (*has_fence)
+		FIELD(c, lock->pid);
 }
 
 static void position_fields(struct fields *c, struct stream_position *p)
@@ -299,13 +302,20 @@ void kept_handles_record(struct fs *fs)
 
 /* --- Restoring --- */
 
-static void fence_restore(struct fs *fs, struct handle *h, const struct lock *lock)
+static void locks_restore(struct fs *fs, struct handle *h, struct lock *lock, bool has_fence)
 {
-	struct lock_ask ask = {.lock = *lock};
-
-	ask.lock.ino = h->inode->ino;
-	ask.lock.handle = h->lock_number;
-	fence_add(&(struct request){.fs = fs, .handle = h, .ask = &ask, .uid = lock->uid});
+	lock->ino = h->inode->ino;
+	lock->handle = h->lock_number;
+	h->lock_lease = lock->lease;
+	h->locked = lock->lease != 0;
+	/* A handle without locks gets a new number. The sweep of locks.c may come late, and must
+	 * not release a lock that this daemon has granted. */
+	if (h->locked)
+		lock_lease_use(fs->lock_lease, 1);
+	else
+		h->lock_number = h->claim_lease = 0;
+	if (has_fence)
+		fence_add(fs, h, lock, lock->uid);
 }
 
 static struct handle *file_reopen(struct fs *fs, struct inode *n, const struct opening *o,
@@ -326,11 +336,7 @@ static struct handle *file_reopen(struct fs *fs, struct inode *n, const struct o
 	/* The record of a daemon that was killed does not tell whether a duplicate was closed. */
 	h->flushed |= !fs->keep->state->stopped;
 	h->resumes |= h->fills && n->journal && n->journal->holder == o->id;
-	h->lock_lease = lock.lease;
-	if (lock.lease)
-		lock_lease_use(fs->lock_lease, 1);
-	if (has_fence && !c->in.failed)
-		fence_restore(fs, h, &lock);
+	locks_restore(fs, h, &lock, has_fence && !c->in.failed);
 	/* A lock on a new file that is lost would exclude nobody. */
 	h->kept.lost |= n->recorded & RECORDED_LOST && !n->file.version && !n->file.st.st_size;
 	return h;

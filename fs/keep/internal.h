@@ -216,6 +216,8 @@ void kept_handles_refuse(struct fs *fs);
 void kept_handles_record(struct fs *fs);
 /* Adopts the lock lease if it has lasted, and ends the waits and locks that no handle knows of. */
 void kept_locks_restore(struct fs *fs);
+/* Begins to renew that lease, and reports the locks that are lost. Call it after the restore. */
+void kept_locks_resume(struct fs *fs);
 
 /* --- requests.c and applied.c --- */
 

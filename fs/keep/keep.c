@@ -438,6 +438,7 @@ static int take_over(struct fs *fs)
 	kept_inodes_release(fs);
 	log_info("took over the mount on %s, with %zu inodes and %zu requests",
 		 fs->config.mountpoint, fs->inodes.count, k->left_count);
+	kept_locks_resume(fs);
 	kept_requests_settle(fs);
 	k->state->version = KEPT_VERSION;
 	idle_timer_arm(fs);

@@ -1,19 +1,21 @@
 /* locks.c: takes over the file locks of an earlier daemon. The cluster has the locks themselves, so
- * only their lease and the numbers of their handles are recorded. */
+ * only their lease and the numbers of their handles are recorded.
+ *
+ * The lease is adopted in doubt, so its locks count as held even if the cluster does not answer. A
+ * sweep then removes what the earlier daemon has left in the cluster's lock table. */
 #include "fs/keep/internal.h"
 
-#include "base/clock.h"
-#include "base/log.h"
-#include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
-#include "store/machine/state/lease.h"
+#include "fs/locks/locks.h"
 #include "store/machine/state/lock.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 struct sweep {
-	struct writer known;    /* The sorted numbers of the handles that have locks. */
-	struct writer commands; /* An array of struct command. */
+	struct fs *fs;
+	const struct writer *known; /* The sorted numbers of the handles that had locks. */
+	struct writer commands;     /* An array of struct command. */
 };
 
 static int by_number(const void *a, const void *b)
@@ -28,7 +30,7 @@ static void cancel_waiter(void *ctx, const struct lock *lock, uint64_t request)
 	const struct command c = {.type = COMMAND_LOCK_CANCEL,
 				  .locking = {.lock = *lock, .request = request}};
 
-	if (request)
+	if (request && locks_id_is_inherited(s->fs, request))
 		writer_raw(&s->commands, &c, sizeof(c));
 }
 
@@ -39,50 +41,90 @@ static void release_unknown(void *ctx, const struct lock *lock, uint64_t request
 	const struct command c = {.type = COMMAND_UNLOCK,
 				  .locking = {.lock = *lock, .flags = LOCK_BY_HANDLE}};
 
-	if (!request && !bsearch(&lock->handle, s->known.data, s->known.size / sizeof(uint64_t),
-				 sizeof(uint64_t), by_number))
+	if (!request && locks_id_is_inherited(s->fs, lock->handle) &&
+	    !bsearch(&lock->handle, s->known->data, s->known->size / sizeof(uint64_t),
+		     sizeof(uint64_t), by_number))
 		writer_raw(&s->commands, &c, sizeof(c));
 }
 
-static int sweep_locks(struct fs *fs, uint64_t lease,
-		       void (*visit)(void *ctx, const struct lock *lock, uint64_t request))
+/* Returns the commands that are due next, which the caller frees. The waiters go first, because a
+ * release could grant them their locks. The result is empty once the sweep is done. */
+static struct writer sweep_commands(struct fs *fs, uint64_t lease, const struct writer *known)
 {
-	struct sweep s = {0};
+	struct sweep s = {.fs = fs, .known = known};
 
-	writer_u64(&s.known, 0);
-	for (const struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link))
-		if (h->lock_lease == lease)
-			writer_raw(&s.known, &h->lock_number, sizeof(uint64_t));
-	qsort(s.known.data, s.known.size / sizeof(uint64_t), sizeof(uint64_t), by_number);
-	locks_each(store_locks(fs->store), lease, visit, &s);
-	int error =
-		kept_submit(fs, (void *)s.commands.data, s.commands.size / sizeof(struct command));
-	writer_free(&s.known);
-	writer_free(&s.commands);
-	return error;
+	locks_each(store_locks(fs->store), lease, cancel_waiter, &s);
+	if (s.commands.size == 0)
+		locks_each(store_locks(fs->store), lease, release_unknown, &s);
+	return s.commands;
 }
 
-static bool adopt_lease(struct fs *fs, uint64_t lease)
+/* Sweeps before the mount serves requests. Returns false if the cluster has not answered. */
+static bool sweep_now(struct fs *fs, uint64_t lease, const struct writer *known)
 {
-	const struct command renewal = {.type = COMMAND_LEASE_KEEPALIVE, .lease.id = lease};
-	int64_t sent_ns = clock_mono_ns(), left_ns;
-	uint32_t ttl_s;
-
-	if (!fs->keep->settled ||
-	    leases_get(store_leases(fs->store), lease, sent_ns, &ttl_s, &left_ns, NULL) != 0)
-		return false;
-	if (kept_submit(fs, &renewal, 1) != 0 || sweep_locks(fs, lease, cancel_waiter) != 0 ||
-	    sweep_locks(fs, lease, release_unknown) != 0)
-		return false;
-	lock_lease_adopt(fs->lock_lease, lease, ttl_s, sent_ns);
+	for (size_t count = 1; count > 0;) {
+		struct writer commands = sweep_commands(fs, lease, known);
+		count = commands.size / sizeof(struct command);
+		int error = kept_submit(fs, (void *)commands.data, count);
+		writer_free(&commands);
+		if (error)
+			return false;
+	}
 	return true;
+}
+
+static void sweep_later(struct request *rq, int error);
+
+/* Commits a command that changes nothing, and fails with -ENOENT. No command of the earlier daemon
+ * can take effect after it. */
+static void sweep_shut_out(struct request *rq, int error)
+{
+	if (error || !lock_lease_valid(rq->fs->lock_lease, rq->number))
+		request_end(rq);
+	else
+		request_submit(rq, &COMMAND_NOTHING, sweep_later);
+}
+
+/* Sweeps in the background, one command at a time. rq->number is the lease, and rq->value has the
+ * known handles. */
+static void sweep_later(struct request *rq, int error)
+{
+	struct writer commands = {0};
+
+	if (!error || error == -ENOENT)
+		commands = sweep_commands(rq->fs, rq->number, &rq->value);
+	if (error == -ETIMEDOUT)
+		lock_lease_await_cluster(rq, sweep_shut_out);
+	else if (commands.size && !rq->fs->ending)
+		request_submit(rq, (void *)commands.data, sweep_later);
+	else
+		request_end(rq);
+	writer_free(&commands);
 }
 
 void kept_locks_restore(struct fs *fs)
 {
 	uint64_t lease = fs->keep->state->lease;
 
-	if (lease && !adopt_lease(fs, lease) && fence_any(fs))
-		log_warn("the locks of this mount have ended while it had no daemon: changes of "
-			 "the locked files fail until their holders close them");
+	if (!lease || !lock_lease_adopt(fs->lock_lease, lease))
+		return;
+	struct request *rq = request_new(fs, NULL);
+	struct writer *known = &rq->value;
+	rq->number = lease;
+	writer_u64(known, 0);
+	for (const struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link))
+		if (h->lock_lease == lease)
+			writer_raw(known, &h->lock_number, sizeof(uint64_t));
+	qsort(known->data, known->size / sizeof(uint64_t), sizeof(uint64_t), by_number);
+	if (fs->keep->settled && sweep_now(fs, lease, known))
+		request_end(rq);
+	else
+		lock_lease_await_cluster(rq, sweep_shut_out);
+}
+
+void kept_locks_resume(struct fs *fs)
+{
+	lock_lease_resume(fs->lock_lease);
+	/* The earlier daemon's lease, or one before that, may have ended. */
+	locks_lease_ended(fs);
 }

@@ -1,13 +1,12 @@
-/* fence.c: the table of fences, which reject changes to a file after a lock on the file is lost. */
+/* fence.c: the table of fences, and the checks of changes against it. */
 #include "fs/locks/fence.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/log.h"
+#include "fs/cache/entry.h"
 #include "fs/locks/lock_lease.h"
-#include "fs/locks/lock_request.h"
-#include "fs/sync/writeback.h"
 #include "fs/sync/writeback_drop.h"
+#include "store/machine/state/lock.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -16,29 +15,21 @@
 #define FENCE_BUCKETS 256u
 
 struct fence {
-	TAILQ_ENTRY(fence) by_age;
-	LIST_ENTRY(fence) by_ino;
-	struct handle *handle;
+	LIST_ENTRY(fence) link, by_ino, by_dir;
+	struct handle *handle; /* The handle is NULL after its RELEASE. */
 	/* The first file lock that the handle took. lock.owner is 0 if the handle has locks of
 	 * several lock owners. */
 	struct lock lock;
-	/* True if a loss of the lock blocks the changes of all users, not only those of
-	 * lock.uid. */
-	bool for_all;
-	bool logged; /* True once the daemon has logged that this fence rejected a change. */
-	size_t key_size;
-	char key[]; /* The file had this name when it was locked. */
+	struct entry_id entry; /* The file was opened by this name. */
+	bool for_all;          /* True if the fence covers the file and its name for all users. */
 };
+
+LIST_HEAD(fence_list, fence);
 
 struct fences {
 	pthread_mutex_t lock; /* Guards this table, and the `fence` field of each handle. */
-	/* The number of fences, one for each handle with file locks. Write paths read it without
-	 * the mutex. */
-	atomic_uint count;
-	/* All fences, oldest first. Only one lock lease is valid at a time, so the fences of lost
-	 * leases come first. */
-	TAILQ_HEAD(, fence) all;
-	LIST_HEAD(fence_bucket, fence) buckets[FENCE_BUCKETS];
+	atomic_uint count;    /* Write paths read the number of fences without the mutex. */
+	struct fence_list all, by_ino[FENCE_BUCKETS], by_dir[FENCE_BUCKETS];
 };
 
 struct fences *fences_new(void)
@@ -46,7 +37,6 @@ struct fences *fences_new(void)
 	struct fences *t = xcalloc(1, sizeof(*t));
 
 	pthread_mutex_init(&t->lock, NULL);
-	TAILQ_INIT(&t->all);
 	return t;
 }
 
@@ -54,103 +44,347 @@ void fences_free(struct fences *t)
 {
 	if (!t)
 		return;
-	for (struct fence *f = TAILQ_FIRST(&t->all), *next; f; f = next) {
-		next = TAILQ_NEXT(f, by_age);
+	for (struct fence *f = LIST_FIRST(&t->all), *next; f; f = next) {
+		next = LIST_NEXT(f, link);
 		free(f);
 	}
 	pthread_mutex_destroy(&t->lock);
 	free(t);
 }
 
-static struct fence_bucket *fence_bucket(struct fences *t, uint64_t ino)
+/* Returns the first fence of the hash chain that has the fences of the file `ino`. */
+static struct fence *first_by_ino(struct fences *t, uint64_t ino)
 {
-	return &t->buckets[ino % FENCE_BUCKETS];
+	return LIST_FIRST(&t->by_ino[ino % FENCE_BUCKETS]);
 }
 
-static bool fence_is_lost(struct fs *fs, const struct fence *f)
+static bool is_lost(struct fs *fs, const struct fence *f)
 {
 	return !lock_lease_valid(fs->lock_lease, f->lock.lease);
 }
 
-/* --- adding and removing --- */
-
-/* Creates the entry (a fence) that blocks changes to the file if the request's handle loses its
- * file lock. The caller holds the mutex of the table of fences. */
-static struct fence *fence_insert(struct fences *t, const struct request *rq, struct span key)
+/* Returns the name that ends the path `key` in the store. */
+static struct entry_id entry_of_key(struct fs *fs, struct span key)
 {
-	struct fence *f = xcalloc(1, sizeof(*f) + key.size);
+	const char *slash = memrchr(key.data, '/', key.size);
+	size_t skip = slash ? (size_t)(slash + 1 - (const char *)key.data) : 0;
 
-	/* A fence without a lease would count as lost at once. */
-	ASSERT(rq->ask->lock.lease != 0);
-	f->handle = rq->handle;
-	f->lock = rq->ask->lock;
-	f->lock.uid = rq->uid;
-	f->key_size = key.size;
-	memcpy(f->key, key.data, key.size);
-	TAILQ_INSERT_TAIL(&t->all, f, by_age);
-	LIST_INSERT_HEAD(fence_bucket(t, f->lock.ino), f, by_ino);
-	t->count++;
-	return rq->handle->fence = f;
+	return entry_id_of(entry_parent_at(fs, key, 0),
+			   (struct span){(const char *)key.data + skip, key.size - skip});
 }
 
-/* Unlinks and frees a fence. The caller holds t->lock. */
+/* --- Checking --- */
+
+/* A change that is checked against the fences. */
+struct check {
+	uint32_t uid;
+	/* The handle through which the change comes, if that handle holds a valid lock. */
+	const struct handle *holder;
+	/* The other fields are the result. */
+	uint64_t lease; /* The change must name this lease, unless it is 0. */
+	bool locked;    /* True if the change concerns a locked file, not only a neighbour. */
+	int error;
+};
+
+/* Notes what the fence `f` means for a change in its directory or of its file. `direct` is true for
+ * the locked file and its name. The caller holds the table's mutex. */
+static void check_fence(struct fs *fs, struct check *c, const struct fence *f, bool direct)
+{
+	if (f->lock.uid != c->uid && !(direct && f->for_all))
+		return;
+	if (f->lock.lease == c->lease || !is_lost(fs, f))
+		c->lease = f->lock.lease;
+	else if (f->handle && !(direct && c->holder))
+		c->error = -EIO;
+	c->locked = c->locked || (direct && f->handle);
+}
+
+/* Checks a change of the name `entry`, or of the file `ino` that has this name. Either may be 0. */
+static void check_place(struct fs *fs, struct check *c, uint64_t ino, struct entry_id entry)
+{
+	struct fences *t = fs->fences;
+	const struct fence *f;
+
+	pthread_mutex_lock(&t->lock);
+	for (f = first_by_ino(t, ino); f; f = LIST_NEXT(f, by_ino))
+		if (f->lock.ino == ino)
+			check_fence(fs, c, f, true);
+	for (f = LIST_FIRST(&t->by_dir[entry.dir % FENCE_BUCKETS]); f; f = LIST_NEXT(f, by_dir))
+		if (entry.dir && f->entry.dir == entry.dir && f->lock.ino != ino)
+			check_fence(fs, c, f, f->entry.name_crc == entry.name_crc);
+	pthread_mutex_unlock(&t->lock);
+}
+
+/* Checks a change of `n` under each of its names: those in the store, and the one by which the
+ * program knows it. Another machine may have moved or removed that one. `h` may be NULL. */
+static void check_inode(struct fs *fs, struct check *c, const struct inode *n,
+			const struct handle *h)
+{
+	struct mvcc_list names = {0};
+
+	if (!fence_any(fs))
+		return;
+	check_place(fs, c, n->ino, h ? h->opened_as : inode_entry(n));
+	if (n->ino == MVCC_ROOT_INO || mvcc_names_of(fs->mvcc, n->ino, &names) != 0)
+		return;
+	for (size_t i = 0; i < names.count; i++)
+		check_place(
+			fs, c, n->ino,
+			entry_of_key(fs, (struct span){names.names[i].name, names.names[i].size}));
+	mvcc_list_done(&names);
+}
+
+/* Checks a change of the content of `n`. The caller holds n->file.lock. */
+static struct check check_write(struct fs *fs, const struct inode *n, const struct handle *h,
+				uint32_t uid)
+{
+	struct check c = {.uid = uid};
+
+	if (h && h->locked && !lock_lease_valid(fs->lock_lease, h->lock_lease))
+		return (struct check){.locked = true, .error = -EIO};
+	if (h && h->locked)
+		c = (struct check){.uid = uid, .holder = h, .lease = h->lock_lease, .locked = true};
+	check_inode(fs, &c, n, h);
+	return c;
+}
+
+int fence_check(struct fs *fs, const struct handle *h, bool *locked)
+{
+	const struct check c = check_write(fs, h->inode, h, h->uid);
+
+	*locked = c.locked;
+	return c.error;
+}
+
+int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
+{
+	const struct check c = check_write(fs, n, h, uid);
+
+	if (c.error)
+		return c.error;
+	/* If the file's pending writes were made under an earlier file lock that is lost, they are
+	 * dropped before this write. Pending writes under the same lock lease stay: the cluster
+	 * accepts or rejects them together with this write. */
+	if (writeback_lease(n) != c.lease)
+		writeback_drop_unlocked(fs, n);
+	if (h && h->fenced)
+		return -EIO;
+	if (writeback_state_of(n) == WRITEBACK_CLEAN)
+		writeback_set_lease(n, c.lease, c.locked);
+	else if (c.lease)
+		writeback_set_lease(n, c.lease, c.locked || writeback_is_under_lock(n));
+	return 0;
+}
+
+int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, uint64_t *lease)
+{
+	struct check c = {.uid = uid};
+
+	check_inode(fs, &c, n, NULL);
+	*lease = c.lease;
+	return c.error;
+}
+
+int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
+	       uint64_t *lease)
+{
+	struct check c = {.uid = uid, .lease = *lease};
+
+	if (!fence_any(fs))
+		return 0;
+	check_place(fs, &c, entry_ino(fs, parent, name),
+		    entry_id_of(parent->ino, (struct span){name, strlen(name)}));
+	*lease = c.lease;
+	return c.error;
+}
+
+/* --- The pending changes of files --- */
+
+/* Makes the pending changes of `n` name the lease if a fence covers one of their writers, and
+ * otherwise frees them from it. The caller holds n->file.lock. */
+static void review_file(struct fs *fs, struct inode *n)
+{
+	struct check c = {.uid = writeback_user(n)};
+
+	writeback_drop_unlocked(fs, n);
+	if (writeback_state_of(n) == WRITEBACK_CLEAN)
+		return;
+	check_inode(fs, &c, n, NULL);
+	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		c.uid = h->uid;
+		if (handle_has_changes(h))
+			check_inode(fs, &c, n, h);
+	}
+	bool changes = c.lease != writeback_lease(n);
+	/* The lease may have ended since it was found valid above. Its changes must keep it. */
+	if (changes && writeback_lease(n) && !lock_lease_valid(fs->lock_lease, writeback_lease(n)))
+		return;
+	writeback_set_lease(n, c.lease, c.locked && writeback_is_under_lock(n));
+	if (changes)
+		KEEP(fs, file_changed, fs, n);
+}
+
+/* Reviews the dirty files after a fence has begun or ended for the file `ino` in `dir`. */
+static void review_files(struct fs *fs, uint64_t ino, uint64_t dir)
+{
+	struct inode **changed;
+	size_t count = inodes_changed(&fs->inodes, &changed);
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *n = changed[i];
+		if (n->ino == ino || inode_entry(n).dir == dir) {
+			pthread_mutex_lock(&n->file.lock);
+			review_file(fs, n);
+			pthread_mutex_unlock(&n->file.lock);
+		}
+		inode_put(&fs->inodes, n);
+	}
+	free(changed);
+}
+
+/* --- Beginning and ending --- */
+
+/* The caller of the next two functions holds the table's mutex. */
+
+static void fence_insert(struct fences *t, struct handle *h, const struct lock *lock,
+			 struct entry_id entry)
+{
+	struct fence *f = h->fence = xcalloc(1, sizeof(*f));
+
+	/* A fence without a lease would count as lost at once. */
+	ASSERT(lock->lease != 0);
+	*f = (struct fence){.handle = h, .lock = *lock, .entry = entry};
+	LIST_INSERT_HEAD(&t->all, f, link);
+	LIST_INSERT_HEAD(&t->by_ino[lock->ino % FENCE_BUCKETS], f, by_ino);
+	LIST_INSERT_HEAD(&t->by_dir[entry.dir % FENCE_BUCKETS], f, by_dir);
+	h->locked = true;
+	t->count++;
+}
+
 static void fence_delete(struct fences *t, struct fence *f)
 {
-	ASSERT(f->handle->fence == f);
-	TAILQ_REMOVE(&t->all, f, by_age);
+	ASSERT(!f->handle || f->handle->fence == f);
+	LIST_REMOVE(f, link);
 	LIST_REMOVE(f, by_ino);
+	LIST_REMOVE(f, by_dir);
 	t->count--;
-	ASSERT((t->count == 0) == TAILQ_EMPTY(&t->all));
-	f->handle->fence = NULL;
+	ASSERT((t->count == 0) == LIST_EMPTY(&t->all));
+	if (f->handle)
+		f->handle->fence = NULL;
 	free(f);
 }
 
-void fence_add(struct request *rq)
+/* Returns the name by which the handle was opened. After a restart that name can be unknown, and
+ * the file's first name in the store stands in for it. */
+static struct entry_id opened_name(struct fs *fs, const struct handle *h)
 {
-	struct fences *t = rq->fs->fences;
-	const struct lock *lock = &rq->ask->lock;
-	struct handle *h = rq->handle;
-	struct file *file = &h->inode->file;
 	char key[MVCC_KEY_MAX];
-	int size = mvcc_key_of(rq->fs->mvcc, lock->ino, key);
+	int size = h->opened_as.dir ? 0 : mvcc_key_of(fs->mvcc, h->inode->ino, key);
 
+	return size > 0 ? entry_of_key(fs, (struct span){key, (size_t)size}) : h->opened_as;
+}
+
+void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_t uid)
+{
+	struct fences *t = fs->fences;
+	struct file *file = &h->inode->file;
+	struct lock first = *lock;
+
+	first.uid = uid;
+	first.pid = lock->pid ? lock->pid : (uint32_t)h->opener;
 	pthread_mutex_lock(&file->lock);
-	bool may_write = h->writable || rq->uid == 0 || rq->uid == file->st.st_uid;
+	const struct entry_id entry = h->opened_as = opened_name(fs, h);
+	bool for_all = lock->exclusive && (h->writable || uid == 0 || uid == file->st.st_uid);
+	pthread_mutex_lock(&t->lock);
+	bool grows = !h->fence || (for_all && !h->fence->for_all);
+	if (!h->fence)
+		fence_insert(t, h, &first, entry);
+	if (h->fence->lock.owner != lock->owner)
+		h->fence->lock.owner = 0;
+	h->fence->for_all |= for_all;
+	pthread_mutex_unlock(&t->lock);
 	pthread_mutex_unlock(&file->lock);
-	pthread_mutex_lock(&t->lock);
-	struct fence *f = h->fence;
-	if (!f)
-		f = fence_insert(t, rq, (struct span){key, size > 0 ? (size_t)size : 0});
-	if (f->lock.owner != lock->owner)
-		f->lock.owner = 0;
-	f->for_all = f->for_all || (lock->exclusive && may_write);
-	pthread_mutex_unlock(&t->lock);
+	if (grows)
+		review_files(fs, lock->ino, entry.dir);
 }
 
-void fence_remove(struct fs *fs, struct handle *h)
+void fence_close(struct fs *fs, struct handle *h)
 {
-	struct fences *t = fs->fences;
-
-	if (!t->count)
-		return;
-	pthread_mutex_lock(&t->lock);
+	pthread_mutex_lock(&fs->fences->lock);
 	if (h->fence)
-		fence_delete(t, h->fence);
-	pthread_mutex_unlock(&t->lock);
+		h->fence->handle = NULL;
+	h->fence = NULL;
+	pthread_mutex_unlock(&fs->fences->lock);
 }
 
-void fence_remove_lost(struct fs *fs, struct handle *h, uint64_t owner)
+/* Ends one fence of the file whose locks are released, and writes its directory to *dir. Returns
+ * false if there is none. */
+static bool end_one_released(struct fs *fs, uint64_t ino, uint64_t *dir)
 {
 	struct fences *t = fs->fences;
 
-	if (!t->count)
+	pthread_mutex_lock(&t->lock);
+	struct fence *f = first_by_ino(t, ino);
+	/* The fence of an open handle must stay if its locks were lost. The state machine ends a
+	 * lease before it removes the lease's locks, so the locks are checked first. */
+	while (f && (f->lock.ino != ino || locks_of_handle(store_locks(fs->store), &f->lock) > 0 ||
+		     (f->handle && is_lost(fs, f))))
+		f = LIST_NEXT(f, by_ino);
+	bool found = f != NULL;
+	if (found && f->handle)
+		f->handle->locked = false;
+	if (found) {
+		*dir = f->entry.dir;
+		fence_delete(t, f);
+	}
+	pthread_mutex_unlock(&t->lock);
+	return found;
+}
+
+void fence_unlocked(struct fs *fs, uint64_t ino)
+{
+	for (uint64_t dir; end_one_released(fs, ino, &dir);)
+		review_files(fs, ino, dir);
+}
+
+void fence_let_go(struct fs *fs, const struct lock *of)
+{
+	struct fences *t = fs->fences;
+
+	if (!fence_any(fs))
 		return;
 	pthread_mutex_lock(&t->lock);
-	struct fence *f = h->fence;
-	if (f && f->lock.owner == owner && fence_is_lost(fs, f))
+	struct fence *f = first_by_ino(t, of->ino);
+	while (f && f->lock.handle != of->handle)
+		f = LIST_NEXT(f, by_ino);
+	if (f && f->lock.owner == of->owner && is_lost(fs, f))
 		fence_delete(t, f);
 	pthread_mutex_unlock(&t->lock);
 }
+
+void fence_lease_ended(struct fs *fs)
+{
+	struct fences *t = fs->fences;
+	struct inode **changed;
+	size_t count = inodes_changed(&fs->inodes, &changed);
+
+	for (size_t i = 0; i < count; i++) {
+		pthread_mutex_lock(&changed[i]->file.lock);
+		writeback_drop_unlocked(fs, changed[i]);
+		pthread_mutex_unlock(&changed[i]->file.lock);
+		inode_put(&fs->inodes, changed[i]);
+	}
+	free(changed);
+	pthread_mutex_lock(&t->lock);
+	for (struct fence *f = LIST_FIRST(&t->all), *next; f; f = next) {
+		next = LIST_NEXT(f, link);
+		if (!f->handle && is_lost(fs, f))
+			fence_delete(t, f);
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+/* --- Looking --- */
 
 bool fence_any(const struct fs *fs)
 {
@@ -159,13 +393,11 @@ bool fence_any(const struct fs *fs)
 
 bool fence_exists(struct fs *fs, uint64_t ino)
 {
-	struct fences *t = fs->fences;
-
-	pthread_mutex_lock(&t->lock);
-	const struct fence *f = LIST_FIRST(fence_bucket(t, ino));
-	while (f && f->lock.ino != ino)
+	pthread_mutex_lock(&fs->fences->lock);
+	const struct fence *f = first_by_ino(fs->fences, ino);
+	while (f && (f->lock.ino != ino || !f->handle))
 		f = LIST_NEXT(f, by_ino);
-	pthread_mutex_unlock(&t->lock);
+	pthread_mutex_unlock(&fs->fences->lock);
 	return f != NULL;
 }
 
@@ -180,172 +412,17 @@ struct lock fence_lock(struct fs *fs, const struct handle *h)
 
 bool fence_is_for_all(struct fs *fs, const struct handle *h)
 {
+	return fence_lock(fs, h).exclusive;
+}
+
+size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max)
+{
+	size_t count = 0;
+
 	pthread_mutex_lock(&fs->fences->lock);
-	bool for_all = h->fence && h->fence->for_all;
+	for (const struct fence *f = LIST_FIRST(&fs->fences->all); f; f = LIST_NEXT(f, link))
+		if (f->handle && is_lost(fs, f) && count++ < max)
+			out[count - 1] = (struct lost_fence){f->lock, f->entry.dir};
 	pthread_mutex_unlock(&fs->fences->lock);
-	return for_all;
-}
-
-/* After the file's last lock is released, lets its uncommitted writes commit even if the lease of
- * that lock ends. Returns whether a writeback in flight still depends on that lease. */
-static bool fence_detach(struct fs *fs, struct inode *n, uint64_t lease)
-{
-	pthread_mutex_lock(&n->file.lock);
-	if (writeback_lease(n) == lease && !fence_exists(fs, n->ino) &&
-	    lock_lease_valid(fs->lock_lease, lease))
-		writeback_set_lease(n, 0);
-	bool in_flight = writeback_sent_lease(n) == lease;
-	pthread_mutex_unlock(&n->file.lock);
-	return in_flight;
-}
-
-static void fence_writeback_done(struct request *rq, int error)
-{
-	(void)error;
-	fence_detach(rq->fs, rq->inode, rq->number);
-	lock_lease_use(rq->fs->lock_lease, -1);
-	request_end(rq);
-}
-
-/* Keeps the lock lease alive until the writeback in flight ends. Otherwise the mount could revoke
- * the unused lease first, and the writeback would fail. Takes over the reference to `n`. */
-static void fence_retain_lease(struct fs *fs, struct inode *n, uint64_t lease)
-{
-	struct request *rq = request_new(fs, NULL);
-
-	rq->inode = rq->held = n;
-	rq->number = lease;
-	lock_lease_use(fs->lock_lease, 1);
-	writeback_await(rq, fence_writeback_done);
-}
-
-void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t lease)
-{
-	struct fences *t = fs->fences;
-	struct inode **inodes = NULL;
-
-	ASSERT(lease != 0);
-	pthread_mutex_lock(&t->lock);
-	for (struct fence *f = LIST_FIRST(fence_bucket(t, ino)), *next; f; f = next) {
-		next = LIST_NEXT(f, by_ino);
-		/* A fence is removed if its locks were released, but must stay if they were lost.
-		 * The state machine ends a lease before it removes the lease's locks, so the locks
-		 * are checked first and the lease second. */
-		if (f->lock.ino == ino && locks_of_handle(store_locks(fs->store), &f->lock) == 0 &&
-		    !fence_is_lost(fs, f))
-			fence_delete(t, f);
-	}
-	pthread_mutex_unlock(&t->lock);
-	size_t count = inodes_of(&fs->inodes, ino, &inodes);
-	for (size_t i = 0; i < count; i++) {
-		if (fence_detach(fs, inodes[i], lease))
-			fence_retain_lease(fs, inodes[i], lease);
-		else
-			inode_put(&fs->inodes, inodes[i]);
-	}
-	free(inodes);
-}
-
-/* --- checking --- */
-
-/* Returns -EIO for a change that is refused because a lock on the file was lost. Only the first
- * refusal for each lock is logged. The caller holds the mutex of the table of fences. */
-static int fence_refuse(struct fence *f)
-{
-	if (!f->logged)
-		log_warn("changes of inode %llu fail with EIO: process %d of user %u has lost its "
-			 "lock on the file; "
-			 "end the programs that share its descriptor",
-			 (unsigned long long)f->lock.ino, (int)f->handle->opener, f->lock.uid);
-	f->logged = true;
-	return -EIO;
-}
-
-static bool fence_applies(const struct fence *f, uint32_t uid)
-{
-	return f->for_all || f->lock.uid == uid;
-}
-
-/* Checks whether a lost lock on the file `ino` forbids this user to change the file. The caller
- * holds the table's mutex. */
-static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t *lease)
-{
-	for (struct fence *f = LIST_FIRST(fence_bucket(fs->fences, ino)); f;
-	     f = LIST_NEXT(f, by_ino)) {
-		if (f->lock.ino != ino || !fence_applies(f, uid))
-			continue;
-		if (fence_is_lost(fs, f))
-			return fence_refuse(f);
-		*lease = f->lock.lease;
-	}
-	return 0;
-}
-
-/* Checks whether this mount has lost a lock on a file that had this path when it was locked. The
- * caller holds the table's mutex. */
-static int fence_check_key(struct fs *fs, struct span key, uint32_t uid)
-{
-	for (struct fence *f = TAILQ_FIRST(&fs->fences->all); f && fence_is_lost(fs, f);
-	     f = TAILQ_NEXT(f, by_age))
-		if (fence_applies(f, uid) && f->key_size == key.size &&
-		    memcmp(f->key, key.data, key.size) == 0)
-			return fence_refuse(f);
-	return 0;
-}
-
-int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint64_t *lease)
-{
-	struct fences *t = fs->fences;
-
-	if (!t->count)
-		return 0;
-	pthread_mutex_lock(&t->lock);
-	int error = fence_check_file(fs, ino, uid, lease);
-	if (!error)
-		error = fence_check_key(fs, key, uid);
-	pthread_mutex_unlock(&t->lock);
-	return error;
-}
-
-static int fence_check_inode(struct fs *fs, const struct inode *n, const struct handle *h,
-			     uint32_t uid, uint64_t *lease)
-{
-	struct fences *t = fs->fences;
-	char key[MVCC_KEY_MAX];
-
-	if (!t->count)
-		return 0;
-	pthread_mutex_lock(&t->lock);
-	/* A handle that has its own lock may write even if other handles have lost theirs.
-	 * fence_write has already checked that the lease of this handle's lock is valid. */
-	bool holds = h && h->fence && h->lock_lease;
-	bool any_lost = !TAILQ_EMPTY(&t->all) && fence_is_lost(fs, TAILQ_FIRST(&t->all));
-	int error = holds ? 0 : fence_check_file(fs, n->ino, uid, lease);
-	pthread_mutex_unlock(&t->lock);
-	/* A lost lock also blocks changes to the path that its file had. Finding this file's path
-	 * costs a read of the store, so it is done only if the mount has lost some lock. */
-	int size = !error && !holds && any_lost ? mvcc_key_of(fs->mvcc, n->ino, key) : 0;
-	return size > 0 ? fence_name(fs, (struct span){key, (size_t)size}, n->ino, uid, lease)
-			: error;
-}
-
-int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
-{
-	uint64_t lease = h ? h->lock_lease : 0;
-
-	if (lease && !lock_lease_is_current(fs->lock_lease, lease))
-		return -EIO;
-	int error = fence_check_inode(fs, n, h, uid, &lease);
-	if (error)
-		return error;
-	/* If the file's pending writes were made under an earlier file lock that is lost, they are
-	 * dropped before this write. Pending writes under the same lock lease stay: the cluster
-	 * accepts or rejects them together with this write. */
-	if (writeback_lease(n) != lease)
-		writeback_drop_unlocked(fs, n);
-	if (h && h->fenced)
-		return -EIO;
-	if (lease)
-		writeback_set_lease(n, lease);
-	return 0;
+	return count;
 }

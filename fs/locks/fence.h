@@ -1,17 +1,22 @@
-/* fence.h: keeps this mount from changing a file after it has lost a lock on the file.
+/* fence.h: keeps a machine that has lost a lock from changing the locked file and its neighbours.
  *
- * Programs often lock one descriptor and write through another, as `flock f sh -c '... > f'` does.
- * So a fence belongs to the file. While the lock lasts, each command that changes the file carries
- * the id of the lock's lease (lock_lease.h). The cluster rejects the change if that lease has
- * ended. Once the mount knows that the lease is lost, changes fail at once with EIO. The fence then
- * also covers the path that the file had when it was locked, because another machine may have
- * replaced the file.
+ * Programs lock one descriptor and write through another, as `flock f sh -c '... > f'` does. They
+ * also write other files beside the locked one, as SQLite writes its journal. So each handle with
+ * locks has a fence, which covers:
  *
- * A fence applies to the user who took the lock. It applies to all users if the lock is exclusive
- * and that user may write the file. So a user who may only read never stops another user's writes.
+ *   the file, and the name by which it was opened   for the user who took the lock
+ *   the other files and names in that directory     for the user who took the lock
+ *   the file and that name                          for all users, if the lock is exclusive and its
+ *                                                   user may write the file
  *
- * A handle has at most one fence. Any thread may call these functions. The table's mutex is taken
- * after an inode's file.lock. Parameters named `lease` are ids of lock leases. */
+ * Each command that changes what a fence covers names the lock's lease (lock_lease.h), and the
+ * cluster rejects it if that lease has ended. Once the mount knows of that end, the fence is lost,
+ * and changes fail at once with EIO.
+ *
+ * A fence ends when the cluster has confirmed the handle's last unlock. A lost fence ends when its
+ * holder lets go. Files and directories go by inode number, so no rename moves a fence.
+ *
+ * Any thread may call these functions. The table's mutex is taken after an inode's file.lock. */
 #ifndef TALLY_FS_LOCKS_FENCE_H
 #define TALLY_FS_LOCKS_FENCE_H
 
@@ -21,42 +26,57 @@
 struct fences *fences_new(void);
 void fences_free(struct fences *t);
 
-/* Call this after a file lock was granted to the request's handle. It adds a fence, which blocks
- * changes to the file if that lock is lost. Takes the inode's file.lock. */
-void fence_add(struct request *rq);
-/* Removes the handle's fence, if it has one. A lost lock of this handle then no longer blocks
- * changes to the file. */
-void fence_remove(struct fs *fs, struct handle *h);
-/* Removes the handle's fence if the handle's locks were lost with their lease, and all belonged to
- * this lock owner. */
-void fence_remove_lost(struct fs *fs, struct handle *h, uint64_t owner);
-/* Call this after the cluster has released locks of this lease on the file. It removes the fences
- * of handles that have no lock left. Once the file has no fence, pending writes no longer depend on
- * the lease. Takes file.lock of each in-memory inode that stands for a version of the file. */
-void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t lease);
+/* --- Beginning and ending. These take the file.lock of dirty files. --- */
 
-/* Returns whether this mount has any fence, that is, any handle with a current or lost file lock.
- * It takes no mutex. */
+/* Call this after the user `uid` was granted `lock` through the handle. The pending changes that
+ * the fence covers name the lock's lease from now on. */
+void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_t uid);
+/* Parts the fence from its handle at RELEASE. The fence stays until fence_unlocked. */
+void fence_close(struct fs *fs, struct handle *h);
+/* Call this after a release of locks on the file. It ends the fences of handles that have no lock
+ * left. The pending changes that no fence covers any more cease to name the lease. */
+void fence_unlocked(struct fs *fs, uint64_t ino);
+/* Ends the fence of the handle `of->handle` on the file `of->ino`, if the fence is lost and all its
+ * locks belonged to `of->owner`. The caller may hold a file.lock. */
+void fence_let_go(struct fs *fs, const struct lock *of);
+/* Call this after a lease has ended. It drops the pending changes that name such a lease. */
+void fence_lease_ended(struct fs *fs);
+
+/* --- Looking --- */
+
+/* Returns whether this mount has any fence. It takes no mutex. */
 bool fence_any(const struct fs *fs);
-/* Returns whether a handle of this mount has a fence on the file, because of a current or lost file
- * lock. */
+/* Returns whether an open handle of this mount holds a lock on the file, or has lost one. */
 bool fence_exists(struct fs *fs, uint64_t ino);
 /* Returns a lock from which fence_add would make the handle's fence. It is zeroed if the handle has
  * no fence. */
 struct lock fence_lock(struct fs *fs, const struct handle *h);
-/* Returns whether losing the handle's lock would block changes to the file by all users, not only
- * by the user who locked it. */
+/* Returns whether the handle's fence covers its file for all users. */
 bool fence_is_for_all(struct fs *fs, const struct handle *h);
 
-/* Call this before the content of `n` changes, with n->file.lock held. `h` is the handle that makes
- * the change. It is NULL if there is none, or for a mapped page, where the kernel picks any handle.
- * Returns -EIO if a lost lock forbids this user to change the file. A handle that holds a valid
- * lock passes the fences of other handles. */
+struct lost_fence {
+	/* The first lock of the handle. Its `pid` is that of the lock's owner, or else that of the
+	 * thread that opened the file. */
+	struct lock lock;
+	uint64_t dir; /* The inode number of the directory, or 0 if it is unknown. */
+};
+/* Writes at most `max` of the lost fences to `out`, newest first. Returns how many there are. */
+size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max);
+
+/* --- Checking. Each function returns -EIO if a lost fence covers the change, and otherwise 0. A
+ * parameter `lease` receives the lease that the command must name, if there is one. --- */
+
+/* Call this before a change of `n` becomes pending, with n->file.lock held. `h` is the handle that
+ * makes the change. It is NULL if there is none, or for a mapped page, where the kernel picks any
+ * handle. A handle that holds a valid lock passes the lost fences of its own file and name. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
-/* Call this before a user creates, removes or replaces the path `key`. `ino` is the file at that
- * path, or 0. Returns -EIO if a lost lock forbids this user to change the path or the file. If this
- * mount has locked the file, *session becomes the id of the lock's lease, which the command must
- * carry. */
-int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint64_t *lease);
+/* Call this before a command changes the attributes of the file or directory `n`. */
+int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, uint64_t *lease);
+/* Call this before a user creates, removes or replaces `name` in `parent`. */
+int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
+	       uint64_t *lease);
+/* Checks a write through the handle without making one. *locked tells whether a fence covers the
+ * file as the locked one, and not only as its neighbour. The caller holds file.lock. */
+int fence_check(struct fs *fs, const struct handle *h, bool *locked);
 
 #endif

@@ -4,13 +4,13 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
-#include "base/log.h"
 #include "base/thread.h"
 #include "fs/locks/lock_request.h"
 #include "store/machine/state/lease.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 /* The delay before a failed renewal is retried. */
@@ -18,7 +18,7 @@
 
 struct lock_lease {
 	struct fs *fs;
-	void (*lost)(struct fs *fs);
+	void (*ended)(struct fs *fs);
 	pthread_mutex_t lock; /* Guards all fields below. */
 	pthread_cond_t changed;
 	/* The thread that renews the lease of this mount's file locks. It starts with the first
@@ -26,18 +26,21 @@ struct lock_lease {
 	pthread_t thread;
 	bool runs;
 	bool closing;
-	int64_t ttl_ns;
 	uint64_t id; /* The id of the current lease, or 0 if there is none. */
-	/* The monotonic time at which the lease expires on this mount. */
+	int64_t ttl_ns;
+	/* The lease does not expire before this monotonic time. */
 	int64_t until_ns;
 	int64_t renew_ns;  /* The monotonic time of the next renewal. */
 	uint64_t granting; /* The id of the lease that is being granted, or 0. */
 	/* The number of commands in flight that grant, renew or revoke the lease. */
 	uint32_t in_flight;
-	bool renewing; /* True while a renewal is in flight. */
-	int users;     /* The number of handles and requests that need the lease. */
+	bool renewing;   /* True while a renewal is in flight. */
+	int users;       /* The number of handles and requests that need the lease. */
+	int64_t used_ns; /* The monotonic time at which the last of them has ended. */
 	/* The requests that wait for the lease to be granted, linked by rq->queued. */
 	struct request *joins;
+	/* The requests of lock_lease_await_cluster, oldest first, and the last of them. */
+	struct request *retries, *last_retry;
 };
 
 /* A lease command in flight: a grant, a renewal or a revocation. */
@@ -53,20 +56,34 @@ struct lease_command {
 
 static void *lease_thread_main(void *ctx);
 
-struct lock_lease *lock_lease_new(struct fs *fs, void (*lost)(struct fs *fs))
+struct lock_lease *lock_lease_new(struct fs *fs, void (*ended)(struct fs *fs))
 {
 	struct lock_lease *s = xcalloc(1, sizeof(*s));
 	pthread_condattr_t monotonic;
 
 	s->fs = fs;
-	s->lost = lost;
-	s->ttl_ns = (int64_t)fs->config.lock_ttl_s * 1000000000;
+	s->ended = ended;
 	pthread_mutex_init(&s->lock, NULL);
 	pthread_condattr_init(&monotonic);
 	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
 	pthread_cond_init(&s->changed, &monotonic);
 	pthread_condattr_destroy(&monotonic);
 	return s;
+}
+
+/* Resumes the requests that wait for the cluster. The caller holds no mutex. */
+static void resume_retries(struct lock_lease *s, int error)
+{
+	pthread_mutex_lock(&s->lock);
+	struct request *rq = s->retries;
+	s->retries = s->last_retry = NULL;
+	pthread_mutex_unlock(&s->lock);
+	for (struct request *next; rq; rq = next) {
+		next = rq->queued;
+		rq->queued = NULL;
+		s->fs->parked--;
+		request_resume(rq, error);
+	}
 }
 
 void lock_lease_stop(struct lock_lease *s)
@@ -79,6 +96,7 @@ void lock_lease_stop(struct lock_lease *s)
 	pthread_mutex_unlock(&s->lock);
 	if (runs)
 		pthread_join(s->thread, NULL);
+	resume_retries(s, -ESHUTDOWN);
 }
 
 void lock_lease_free(struct lock_lease *s)
@@ -87,19 +105,73 @@ void lock_lease_free(struct lock_lease *s)
 		return;
 	lock_lease_stop(s);
 	ASSERT(s->in_flight == 0);
-	ASSERT(!s->joins);
+	ASSERT(!s->joins && !s->retries);
 	pthread_cond_destroy(&s->changed);
 	pthread_mutex_destroy(&s->lock);
 	free(s);
 }
 
-/* After a grant or renewal, sets the lease's expiry, counting from the time at which that command
- * was sent. The caller holds s->lock. */
-static void start_ttl(struct lock_lease *s, int64_t sent_ns)
+/* Gets the lifetime of a lease from this node's store. Returns false if the lease has ended. */
+static bool find_lease(const struct lock_lease *s, uint64_t id, uint32_t *ttl_s)
 {
+	return leases_get(store_leases(s->fs->store), id, 0, ttl_s, &(int64_t){0}, NULL) == 0;
+}
+
+bool lock_lease_valid(struct lock_lease *s, uint64_t id)
+{
+	return id && lock_lease_current(s) == id && find_lease(s, id, &(uint32_t){0});
+}
+
+uint64_t lock_lease_current(struct lock_lease *s)
+{
+	pthread_mutex_lock(&s->lock);
+	uint64_t id = s->id;
+	pthread_mutex_unlock(&s->lock);
+	return id;
+}
+
+void lock_lease_use(struct lock_lease *s, int change)
+{
+	pthread_mutex_lock(&s->lock);
+	s->users += change;
+	s->used_ns = clock_mono_ns();
+	ASSERT(s->users >= 0);
+	pthread_mutex_unlock(&s->lock);
+}
+
+void lock_lease_notice_end(struct lock_lease *s)
+{
+	pthread_mutex_lock(&s->lock);
+	bool ended = s->id && !find_lease(s, s->id, &(uint32_t){0});
+	if (ended)
+		s->id = 0;
+	pthread_mutex_unlock(&s->lock);
+	if (!ended)
+		return;
+	s->ended(s->fs);
+	resume_retries(s, 0);
+}
+
+/* --- Granting and renewing --- */
+
+/* Notes a grant or renewal. The lifetime counts from a time before that command was sent. The
+ * caller holds s->lock. */
+static void start_ttl(struct lock_lease *s, uint64_t id, int64_t sent_ns)
+{
+	if (id != s->id || sent_ns + s->ttl_ns <= s->until_ns)
+		return;
 	s->until_ns = sent_ns + s->ttl_ns;
 	s->renew_ns = sent_ns + s->ttl_ns / 3;
 	pthread_cond_broadcast(&s->changed);
+}
+
+/* Makes `id` the mount's lease, in doubt. The caller holds s->lock. */
+static void set_lease(struct lock_lease *s, uint64_t id, uint32_t ttl_s)
+{
+	s->id = id;
+	s->ttl_ns = (int64_t)ttl_s * 1000000000;
+	s->until_ns = s->renew_ns = 0;
+	s->used_ns = clock_mono_ns();
 }
 
 /* Records the result of a grant, and returns the requests that waited for it. The caller holds
@@ -112,55 +184,34 @@ static struct request *lease_granted(struct lock_lease *s, const struct lease_co
 	s->joins = NULL;
 	s->granting = 0;
 	if (!error) {
-		s->id = t->id;
-		start_ttl(s, t->sent_ns);
+		set_lease(s, t->id, s->fs->config.lock_ttl_s);
+		start_ttl(s, t->id, t->sent_ns);
 	}
 	for (const struct request *rq = joins; rq && !error; rq = rq->queued)
 		s->users++;
 	return joins;
 }
 
-/* Records the result of a renewal, and returns whether the lease is lost. A failed renewal is
- * retried until the lease expires. The caller holds s->lock. */
-static bool lease_renewed(struct lock_lease *s, const struct lease_command *t, int error)
+/* Records the result of a renewal. A failed renewal is retried. The caller holds s->lock. */
+static void lease_renewed(struct lock_lease *s, const struct lease_command *t, int error)
 {
 	ASSERT(s->renewing);
 	s->renewing = false;
-	if (t->id != s->id)
-		return false;
-	if (!error) {
-		start_ttl(s, t->sent_ns);
-		return false;
-	}
-	if (error == -ENOENT) {
-		s->id = 0;
-		return true;
-	}
-	s->renew_ns = clock_mono_ns() + RENEW_RETRY_NS;
-	pthread_cond_broadcast(&s->changed);
-	return false;
+	if (!error)
+		start_ttl(s, t->id, t->sent_ns);
+	else if (t->id == s->id)
+		s->renew_ns = clock_mono_ns() + RENEW_RETRY_NS;
 }
 
-static void resume_lease_waiters(struct request *joins, uint64_t id, bool late, int error)
+static void resume_lease_waiters(struct request *joins, uint64_t id, int error)
 {
 	while (joins) {
 		struct request *rq = joins;
 		joins = rq->queued;
 		rq->queued = NULL;
 		rq->ask->lock.lease = id;
-		if (late && request_age_ns(rq) < rq->fs->settings->timeout_ns)
-			lock_lease_join(rq, request_pop(rq));
-		else
-			request_resume(rq, error);
+		request_resume(rq, error);
 	}
-}
-
-static void report_lease_lost(struct lock_lease *s, uint64_t id)
-{
-	log_warn("the session %016llx of this mount's locks is lost: changes of the locked files "
-		 "fail until their holders close them",
-		 (unsigned long long)id);
-	s->lost(s->fs);
 }
 
 static void lease_command_done(struct store_op *op)
@@ -169,22 +220,18 @@ static void lease_command_done(struct store_op *op)
 	struct lock_lease *s = t->s;
 	struct request *joins = NULL;
 	int error = op->result.error;
-	bool lost = false;
-	/* A slow cluster can grant a lease that has already expired. Its requests ask again. */
-	bool late = t->type == COMMAND_LEASE_GRANT && !error &&
-		    clock_mono_ns() >= t->sent_ns + s->ttl_ns;
 
-	if (late)
-		error = -ETIMEDOUT;
 	pthread_mutex_lock(&s->lock);
 	if (t->type == COMMAND_LEASE_GRANT)
 		joins = lease_granted(s, t, error);
 	else if (t->type == COMMAND_LEASE_KEEPALIVE)
-		lost = lease_renewed(s, t, error);
+		lease_renewed(s, t, error);
 	pthread_mutex_unlock(&s->lock);
-	if (lost)
-		report_lease_lost(s, t->id);
-	resume_lease_waiters(joins, t->id, late, error == -EINTR ? -ETIMEDOUT : error);
+	if (error == -ENOENT)
+		lock_lease_notice_end(s);
+	if (!error || t->type == COMMAND_LEASE_REVOKE)
+		resume_retries(s, 0);
+	resume_lease_waiters(joins, t->id, error == -EINTR ? -ETIMEDOUT : error);
 	pthread_mutex_lock(&s->lock);
 	ASSERT(s->in_flight > 0);
 	s->in_flight--;
@@ -212,11 +259,6 @@ static void submit_lease_command(struct lock_lease *s, enum command_type type, u
 	store_submit(s->fs->store, &c, &t->op);
 }
 
-static bool lease_is_alive(const struct lock_lease *s)
-{
-	return s->id && clock_mono_ns() < s->until_ns;
-}
-
 /* The caller holds s->lock. */
 static void start_lease_thread(struct lock_lease *s)
 {
@@ -225,15 +267,24 @@ static void start_lease_thread(struct lock_lease *s)
 	s->runs = true;
 }
 
-void lock_lease_adopt(struct lock_lease *s, uint64_t id, uint32_t ttl_s, int64_t renewed_ns)
+bool lock_lease_adopt(struct lock_lease *s, uint64_t id)
+{
+	uint32_t ttl_s;
+
+	/* The earlier daemon may have had another lock_ttl=. */
+	if (!find_lease(s, id, &ttl_s))
+		return false;
+	pthread_mutex_lock(&s->lock);
+	set_lease(s, id, ttl_s);
+	pthread_mutex_unlock(&s->lock);
+	return true;
+}
+
+void lock_lease_resume(struct lock_lease *s)
 {
 	pthread_mutex_lock(&s->lock);
-	s->id = id;
-	/* The earlier daemon may have had another lock_ttl=. */
-	if (ttl_s < s->fs->config.lock_ttl_s)
-		s->ttl_ns = (int64_t)ttl_s * 1000000000;
-	start_ttl(s, renewed_ns);
-	start_lease_thread(s);
+	if (s->id)
+		start_lease_thread(s);
 	pthread_mutex_unlock(&s->lock);
 }
 
@@ -248,16 +299,49 @@ static void request_new_lease(struct lock_lease *s)
 	submit_lease_command(s, COMMAND_LEASE_GRANT, s->granting);
 }
 
-/* Renews the lease, or revokes it if no handle or request needs it. The caller holds s->lock. */
+/* Returns whether an unpublished save may name the lease. The cluster would refuse that save after
+ * a revocation. A held save keeps the lease that it was stored with. */
+static bool saves_need_lease(struct fs *fs, uint64_t id)
+{
+	struct inode **changed;
+	size_t count = inodes_changed(&fs->inodes, &changed);
+	bool needed = fs->holds > 0;
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *n = changed[i];
+		pthread_mutex_lock(&n->file.lock);
+		needed = needed || writeback_lease(n) == id || writeback_sent_lease(n) == id;
+		pthread_mutex_unlock(&n->file.lock);
+		inode_put(&fs->inodes, n);
+	}
+	free(changed);
+	return needed;
+}
+
+/* Returns whether no handle or request has needed the lease for timeout=. By then, no caller waits
+ * for a command that names it. The caller holds s->lock. */
+static bool lease_is_idle(const struct lock_lease *s)
+{
+	return s->users == 0 && clock_mono_ns() - s->used_ns >= s->fs->settings->timeout_ns;
+}
+
+/* Renews the lease, or revokes it if nothing needs it. The caller holds s->lock, which is dropped
+ * temporarily. */
 static void renew_or_revoke(struct lock_lease *s)
 {
-	if (s->users > 0) {
-		s->renewing = true;
-		submit_lease_command(s, COMMAND_LEASE_KEEPALIVE, s->id);
-		return;
+	uint64_t id = s->id;
+	bool needed = !lease_is_idle(s);
+
+	if (!needed) {
+		pthread_mutex_unlock(&s->lock);
+		needed = saves_need_lease(s->fs, id);
+		pthread_mutex_lock(&s->lock);
 	}
-	submit_lease_command(s, COMMAND_LEASE_REVOKE, s->id);
-	s->id = 0;
+	if (id != s->id)
+		return;
+	s->renewing = needed || !lease_is_idle(s);
+	submit_lease_command(s, s->renewing ? COMMAND_LEASE_KEEPALIVE : COMMAND_LEASE_REVOKE, id);
+	s->id = s->renewing ? id : 0;
 }
 
 static void lease_wait_until(struct lock_lease *s, int64_t at_ns)
@@ -273,94 +357,103 @@ static void *lease_thread_main(void *ctx)
 
 	pthread_mutex_lock(&s->lock);
 	while (!s->closing) {
-		uint64_t id = s->id;
-		if (!id) {
+		if (!s->id || s->renewing)
 			pthread_cond_wait(&s->changed, &s->lock);
-		} else if (!lease_is_alive(s)) {
-			s->id = 0;
-			pthread_mutex_unlock(&s->lock);
-			report_lease_lost(s, id);
-			pthread_mutex_lock(&s->lock);
-		} else if (!s->renewing && clock_mono_ns() >= s->renew_ns) {
+		else if (clock_mono_ns() >= s->renew_ns)
 			renew_or_revoke(s);
-		} else {
-			lease_wait_until(s, s->renewing ? s->until_ns : s->renew_ns);
-		}
+		else
+			lease_wait_until(s, s->renew_ns);
 	}
 	pthread_mutex_unlock(&s->lock);
 	return NULL;
 }
 
-void lock_lease_join(struct request *rq, request_step *next)
+/* --- Requests --- */
+
+/* rq->number is the id of the lease. */
+static void lease_confirmed(struct request *rq, int error)
 {
 	struct lock_lease *s = rq->fs->lock_lease;
-	uint64_t id = 0;
-	int error = 0;
+
+	pthread_mutex_lock(&s->lock);
+	if (!error)
+		start_ttl(s, rq->number, rq->arrived_ns);
+	pthread_mutex_unlock(&s->lock);
+	lock_lease_notice_end(s);
+	if (!error)
+		resume_retries(s, 0);
+	request_resume(rq, error == -ENOENT ? 0 : error);
+}
+
+void lock_lease_confirm(struct request *rq, request_step *next)
+{
+	struct lock_lease *s = rq->fs->lock_lease;
+
+	lock_lease_notice_end(s);
+	pthread_mutex_lock(&s->lock);
+	rq->number = s->id;
+	bool in_doubt = s->id && clock_mono_ns() >= s->until_ns - s->ttl_ns / 3;
+	pthread_mutex_unlock(&s->lock);
+	if (!in_doubt) {
+		next(rq, 0);
+		return;
+	}
+	const struct command renewal = {.type = COMMAND_LEASE_KEEPALIVE,
+					.write.truncate_to = COMMAND_NO_TRUNCATE,
+					.lease.id = rq->number};
+	request_push(rq, next);
+	request_submit(rq, &renewal, lease_confirmed);
+}
+
+static void join_confirmed(struct request *rq, int error)
+{
+	struct lock_lease *s = rq->fs->lock_lease;
 
 	ASSERT(!rq->queued);
 	pthread_mutex_lock(&s->lock);
-	if (s->closing) {
-		error = -EIO;
-	} else if (lease_is_alive(s)) {
-		id = s->id;
-		s->users++;
-	} else {
-		request_push(rq, next);
+	error = s->closing ? -EIO : error;
+	bool waits = !error && !s->id;
+	rq->ask->lock.lease = s->id;
+	s->users += !error && s->id;
+	if (waits) {
 		rq->queued = s->joins;
 		s->joins = rq;
-		/* A lease that has expired is replaced by a new one here. The renewal thread
-		 * reports the loss of the old lease. */
-		if (!s->granting)
-			request_new_lease(s);
-		pthread_mutex_unlock(&s->lock);
-		return;
+	}
+	if (waits && !s->granting)
+		request_new_lease(s);
+	pthread_mutex_unlock(&s->lock);
+	if (!waits)
+		request_resume(rq, error);
+}
+
+void lock_lease_join(struct request *rq, request_step *next)
+{
+	request_push(rq, next);
+	lock_lease_confirm(rq, join_confirmed);
+}
+
+void lock_lease_await_cluster(struct request *rq, request_step *next)
+{
+	struct lock_lease *s = rq->fs->lock_lease;
+
+	ASSERT(!rq->req && !rq->queued);
+	pthread_mutex_lock(&s->lock);
+	int error = s->closing ? -ESHUTDOWN : 0;
+	bool waits = !error && s->id;
+	if (waits) {
+		request_push(rq, next);
+		*(s->retries ? &s->last_retry->queued : &s->retries) = rq;
+		s->last_retry = rq;
+		s->fs->parked++;
+		s->renew_ns = MIN(s->renew_ns, clock_mono_ns() + RENEW_RETRY_NS);
+		pthread_cond_broadcast(&s->changed);
 	}
 	pthread_mutex_unlock(&s->lock);
-	rq->ask->lock.lease = id;
-	next(rq, error);
+	if (!waits)
+		next(rq, error);
 }
 
-bool lock_lease_is_current(struct lock_lease *s, uint64_t id)
-{
-	return id && lock_lease_current(s) == id;
-}
-
-bool lock_lease_valid(struct lock_lease *s, uint64_t id)
-{
-	uint32_t ttl_s;
-	int64_t remaining_ns;
-
-	return lock_lease_is_current(s, id) &&
-	       leases_get(store_leases(s->fs->store), id, clock_mono_ns(), &ttl_s, &remaining_ns,
-			  NULL) == 0;
-}
-
-uint64_t lock_lease_current(struct lock_lease *s)
-{
-	pthread_mutex_lock(&s->lock);
-	uint64_t id = lease_is_alive(s) ? s->id : 0;
-	pthread_mutex_unlock(&s->lock);
-	return id;
-}
-
-void lock_lease_use(struct lock_lease *s, int change)
-{
-	pthread_mutex_lock(&s->lock);
-	s->users += change;
-	ASSERT(s->users >= 0);
-	pthread_mutex_unlock(&s->lock);
-}
-
-void lock_lease_lost(struct lock_lease *s, uint64_t id)
-{
-	pthread_mutex_lock(&s->lock);
-	bool lost = id && s->id == id;
-	if (lost)
-		s->id = 0;
-	pthread_mutex_unlock(&s->lock);
-	if (lost)
-		report_lease_lost(s, id);
-}
+/* --- Ending --- */
 
 /* Returns how long to wait for the revocation: until the deadline, or until the lease expires
  * anyway. */
@@ -368,7 +461,7 @@ static struct timespec revoke_deadline(const struct lock_lease *s, const struct 
 {
 	struct timespec runs_out = {s->until_ns / 1000000000, s->until_ns % 1000000000};
 
-	return lease_is_alive(s) && runs_out.tv_sec < until->tv_sec ? runs_out : *until;
+	return s->id && runs_out.tv_sec < until->tv_sec ? runs_out : *until;
 }
 
 void lock_lease_end(struct lock_lease *s, const struct timespec *until)
@@ -376,7 +469,7 @@ void lock_lease_end(struct lock_lease *s, const struct timespec *until)
 	lock_lease_stop(s);
 	pthread_mutex_lock(&s->lock);
 	struct timespec end = revoke_deadline(s, until);
-	if (lease_is_alive(s))
+	if (s->id)
 		submit_lease_command(s, COMMAND_LEASE_REVOKE, s->id);
 	s->id = 0;
 	while (s->in_flight && pthread_cond_timedwait(&s->changed, &s->lock, &end) == 0)

@@ -1,13 +1,15 @@
 /* lock_lease.h: the cluster lease to which all file locks of this mount belong.
  *
  * The lease is granted for the first lock, and renewed after each third of its lifetime. It is
- * revoked when no handle has locks any more, and at unmount. The mount counts the lifetime from
- * before it sent the last successful renewal. So the lease expires here before it expires on any
- * other node.
+ * revoked when nothing has needed it for timeout=, and at unmount.
  *
- * The lease is "lost" when it expires, or when the cluster reports its end. All its locks are then
- * gone, and the next lock obtains a new lease. Correctness does not depend on clocks: the cluster
- * rejects a write that names an ended lease (WRITE_FENCED).
+ * Only the cluster ends a lease that is in use. A lease is "in doubt" while its last renewal is
+ * older than two thirds of its lifetime. That is a third before the cluster can end it. In doubt,
+ * its locks count as held, and the renewal is repeated until the cluster answers. That is safe,
+ * because the cluster rejects each change that names an ended lease (fence.h).
+ *
+ * The lease is "lost" once this node has applied its end. All its locks are then gone, and the next
+ * lock obtains a new lease.
  *
  * Any thread may call these functions. */
 #ifndef TALLY_FS_LOCKS_LOCK_LEASE_H
@@ -19,33 +21,39 @@
 
 struct lock_lease;
 
-/* Creates the lease state. `lost` is called, with no mutex held, whenever a lease is lost. */
-struct lock_lease *lock_lease_new(struct fs *fs, void (*lost)(struct fs *fs));
+/* Creates the lease state. `ended` is called, with no mutex held, whenever a lease is lost. */
+struct lock_lease *lock_lease_new(struct fs *fs, void (*ended)(struct fs *fs));
 /* Frees the lease state. Call it after store_stop. */
 void lock_lease_free(struct lock_lease *s);
 
 /* Obtains the lease for this mount's file locks if there is none, and adds a reference to it. It
- * stores the lease's id in the request's lock parameters, and calls `next` with 0 or an error. */
+ * stores the lease's id in the request's lock parameters, and calls `next` with 0 or an error. A
+ * lease in doubt is confirmed first. */
 void lock_lease_join(struct request *rq, request_step *next);
-/* Returns whether `id` is the mount's current lease and has not expired by the local clock. */
-bool lock_lease_is_current(struct lock_lease *s, uint64_t id);
-/* Like lock_lease_is_current, but also checks that this node has not applied the end of the
- * lease. */
+/* Asks the cluster about a lease in doubt. `next` gets 0 if there was no doubt, or once the lease
+ * is renewed or lost. Without an answer it gets -ETIMEDOUT, or -EINTR after a signal. */
+void lock_lease_confirm(struct request *rq, request_step *next);
+/* Parks a background request whose command got no answer. Without a majority, commands fail at
+ * once, so a retry must wait. `next` gets 0 after the next renewal, or once the lease has ended. It
+ * gets -ESHUTDOWN if the mount stops first. */
+void lock_lease_await_cluster(struct request *rq, request_step *next);
+/* Returns whether `id` is the mount's lease, and this node has not applied its end. */
 bool lock_lease_valid(struct lock_lease *s, uint64_t id);
-/* Returns the id of the current lease, or 0 if there is none or it has expired. */
+/* Returns the id of the mount's lease, or 0 if it has none. */
 uint64_t lock_lease_current(struct lock_lease *s);
-/* Adds `change` to the number of handles and requests that need the lease. A lease that none needs
- * is revoked when its next renewal is due. */
+/* Adds `change` to the number of handles and requests that need the lease. */
 void lock_lease_use(struct lock_lease *s, int change);
-/* Marks the lease as lost, after the cluster has reported its end. */
-void lock_lease_lost(struct lock_lease *s, uint64_t id);
+/* Calls `ended` if this node has applied the end of the lease. The caller holds no file.lock. */
+void lock_lease_notice_end(struct lock_lease *s);
 /* Revokes the lease at unmount, and rejects further lock requests. Waits for the cluster until the
  * monotonic time `until`, or until the lease expires. */
 void lock_lease_end(struct lock_lease *s, const struct timespec *until);
 /* Stops the renewals and rejects further lock requests, but leaves the lease to the next daemon. */
 void lock_lease_stop(struct lock_lease *s);
-/* Takes over the lease of an earlier daemon. A renewal that was sent at the monotonic time
- * `renewed_ns` must have succeeded. */
-void lock_lease_adopt(struct lock_lease *s, uint64_t id, uint32_t ttl_s, int64_t renewed_ns);
+/* Takes over the lease of an earlier daemon, which is in doubt until lock_lease_resume has renewed
+ * it. Returns false if this node has applied its end. */
+bool lock_lease_adopt(struct lock_lease *s, uint64_t id);
+/* Begins to renew an adopted lease. Call it once the mount's state is restored. */
+void lock_lease_resume(struct lock_lease *s);
 
 #endif

@@ -138,7 +138,7 @@ static bool thread_locks_for_process(pid_t thread)
 
 /* --- releasing --- */
 
-static void owner_release(struct request *rq);
+static void owner_release(struct request *rq, int error);
 
 static void owner_released(struct request *rq, int error)
 {
@@ -146,12 +146,12 @@ static void owner_released(struct request *rq, int error)
 	const struct lock *lock = &rq->ask->lock;
 
 	if (error == -ETIMEDOUT && !rq->fs->ending &&
-	    lock_lease_is_current(rq->fs->lock_lease, lock->lease)) {
-		owner_release(rq);
+	    lock_lease_valid(rq->fs->lock_lease, lock->lease)) {
+		lock_lease_await_cluster(rq, owner_release);
 		return;
 	}
 	if (!error)
-		fence_unlocked(rq->fs, lock->ino, lock->lease);
+		fence_unlocked(rq->fs, lock->ino);
 	pthread_mutex_lock(&t->lock);
 	struct lock_owner *o = LIST_FIRST(&t->owners);
 	while (o->release != rq)
@@ -169,13 +169,16 @@ static void owner_released(struct request *rq, int error)
 	request_end(rq);
 }
 
-static void owner_release(struct request *rq)
+static void owner_release(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_UNLOCK);
 
 	ASSERT(rq->ask->lock.lease != 0);
 	c.locking.lock = rq->ask->lock;
-	request_submit(rq, &c, owner_released);
+	if (error)
+		owner_released(rq, error);
+	else
+		request_submit(rq, &c, owner_released);
 }
 
 /* Creates a background request that releases the locks of the exited owner `o`, and adds it to the
@@ -195,7 +198,7 @@ static void owners_release(struct request *releases)
 	for (struct request *next; releases; releases = next) {
 		next = releases->queued;
 		releases->queued = NULL;
-		owner_release(releases);
+		owner_release(releases, 0);
 	}
 }
 

@@ -44,7 +44,7 @@ static bool sync_commit(struct request *rq, bool dirty)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool under_lock = dirty || writeback_lease(n) || writeback_sent_lease(n);
+	bool under_lock = dirty || writeback_is_under_lock(n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (!under_lock || !rq->ask->publishes || n == rq->ask->sync.locked)
 		return false;

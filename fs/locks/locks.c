@@ -3,22 +3,25 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/clock.h"
 #include "fs/cache/page_inval.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_owners.h"
 #include "fs/locks/lock_sync.h"
+#include "fs/locks/lost_locks.h"
 #include "fs/locks/mapping_claim.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
 #include "fs/sync/writeback_drop.h"
-#include "store/machine/state/lease.h"
-
-#include "base/clock.h"
 #include "store/machine/state/lock.h"
 
 #include <errno.h>
 #include <stdlib.h>
+
+/* At most this many unlocks of one lock owner on one file are retried in the background. The close
+ * of the file releases what a further one leaves. */
+#define RETRIED_UNLOCKS_MAX 64u
 
 LIST_HEAD(waiter_list, lock_ask);
 
@@ -33,6 +36,7 @@ struct lock_waits {
 	uint64_t requests;
 	/* The last id that was given to a handle, to identify it in lock commands. */
 	uint64_t handles;
+	uint64_t ids_begin; /* Both kinds of id have begun after this value. It is constant. */
 };
 
 static void wake_lock_waiters(void *ctx);
@@ -44,7 +48,7 @@ void lock_waits_begin(struct fs *fs)
 
 	pthread_mutex_init(&w->lock, NULL);
 	/* The ids must differ from those of an earlier daemon, whose lease this one may adopt. */
-	w->requests = w->handles = (uint64_t)clock_mono_ns();
+	w->requests = w->handles = w->ids_begin = (uint64_t)clock_mono_ns();
 	fs->lock_waits = w;
 	locks_listen(store_locks(fs->store), wake_lock_waiters, fs);
 }
@@ -58,6 +62,11 @@ void lock_waits_free(struct fs *fs)
 	ASSERT(LIST_EMPTY(&fs->lock_waits->background));
 	pthread_mutex_destroy(&fs->lock_waits->lock);
 	free(fs->lock_waits);
+}
+
+bool locks_id_is_inherited(const struct fs *fs, uint64_t id)
+{
+	return id <= fs->lock_waits->ids_begin;
 }
 
 static struct locks *lock_table_of(const struct fs *fs)
@@ -92,7 +101,7 @@ struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint
 
 bool locks_lost(const struct fs *fs, const struct handle *h)
 {
-	return h->lock_lease && !lock_lease_is_current(fs->lock_lease, h->lock_lease);
+	return h->locked && !lock_lease_valid(fs->lock_lease, h->lock_lease);
 }
 
 /* --- a handle's use of the lock lease --- */
@@ -104,7 +113,8 @@ static int begin_lock_request(struct request *rq)
 
 	ASSERT(lease != 0);
 	pthread_mutex_lock(&h->inode->file.lock);
-	bool had = h->lock_lease, lost = had && h->lock_lease != lease;
+	bool uses = h->lock_lease, had = h->locked || h->lock_asks;
+	bool lost = had && h->lock_lease != lease;
 	if (!lost) {
 		rq->ask->had = had;
 		h->lock_lease = lease;
@@ -112,22 +122,18 @@ static int begin_lock_request(struct request *rq)
 	}
 	pthread_mutex_unlock(&h->inode->file.lock);
 	/* Each handle with file locks holds one reference to the mount's lock lease. If the handle
-	 * already had locks, the extra reference that this lock request took is dropped. */
-	if (had)
+	 * already has one, the extra reference that this lock request took is dropped. */
+	if (uses)
 		lock_lease_use(rq->fs->lock_lease, -1);
 	return lost ? -EIO : 0;
 }
 
-/* Drops the handle's reference to the lock lease if the handle has no locks and the file has no
- * uncommitted changes. The caller holds file.lock. */
+/* Drops the handle's reference to the lock lease if the handle has no locks, and has lost none. The
+ * caller holds file.lock. */
 static void release_unused_lease(struct fs *fs, struct handle *h, const struct lock *lock)
 {
-	const struct inode *n = h->inode;
-
-	if (!h->lock_lease || h->lock_asks || writeback_in_flight(n) || file_pending(&n->file) ||
-	    locks_lost(fs, h))
-		return;
-	if (locks_of_handle(lock_table_of(fs), lock) > 0)
+	if (!h->lock_lease || h->lock_asks || h->locked ||
+	    locks_of_handle(lock_table_of(fs), lock) > 0)
 		return;
 	h->lock_lease = 0;
 	lock_lease_use(fs->lock_lease, -1);
@@ -141,7 +147,7 @@ static void end_lock_request(struct request *rq)
 	 * lock. So even a lock request can leave the handle without locks, and its fence must then
 	 * go. */
 	if (locks_of_handle(lock_table_of(rq->fs), &rq->ask->lock) == 0)
-		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.lease);
+		fence_unlocked(rq->fs, rq->ask->lock.ino);
 	pthread_mutex_lock(&h->inode->file.lock);
 	ASSERT(h->lock_asks > 0);
 	/* Writes through the handle name h->lock_lease, so they end with the lock. */
@@ -176,24 +182,38 @@ static void refresh_locked_inode(struct request *rq, int error)
 	if (error) {
 		finish_refreshed(rq, error);
 	} else if (revalidate_refresh(rq->fs, rq->inode)) {
-		fence_add(rq);
+		fence_add(rq->fs, rq->handle, &rq->ask->lock, rq->uid);
 		page_inval_await(rq, rq->inode, finish_dropped);
 	} else {
 		writeback_await(rq, refresh_locked_inode);
 	}
 }
 
+static void submit_lock_command(struct request *rq, int error);
+
+/* Returns whether a request whose lease has ended asks again under a new one. It does if its handle
+ * had no lock to lose. So a standby that waits for a lock outlasts any outage of its machine. */
+static bool asks_again(const struct request *rq)
+{
+	return !rq->handle->locked &&
+	       (rq->ask->waits || request_age_ns(rq) < rq->fs->settings->timeout_ns);
+}
+
 static void finish_lock_request(struct request *rq, int error)
 {
+	bool lost = (!error || error == -EIO) &&
+		    !lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease);
+
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
-	if (!error && !lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease))
-		error = -EIO;
-	if (error) {
-		finish_refreshed(rq, error);
-		return;
+	if (lost && asks_again(rq)) {
+		end_lock_request(rq);
+		lock_lease_join(rq, submit_lock_command);
+	} else if (lost || error) {
+		finish_refreshed(rq, lost ? -EIO : error);
+	} else {
+		lock_sync_refresh(rq, refresh_locked_inode);
 	}
-	lock_sync_refresh(rq, refresh_locked_inode);
 }
 
 /* --- unlocks and cancellations, which are retried even if no caller waits --- */
@@ -234,16 +254,19 @@ static void end_background_lock_request(struct request *rq)
 	request_end(rq);
 }
 
-/* Returns whether a background request may still release locks of this owner on this file. */
-static bool release_is_outstanding(struct lock_waits *w, const struct lock *of)
+/* Returns the number of background requests that may still release locks of this owner on this
+ * file. */
+static uint32_t releases_outstanding(struct lock_waits *w, const struct lock *of)
 {
+	uint32_t count = 0;
+
 	pthread_mutex_lock(&w->lock);
-	const struct lock_ask *ask = LIST_FIRST(&w->background);
-	while (ask && (ask->by_handle || ask->lock.ino != of->ino || ask->lock.kind != of->kind ||
-		       ask->lock.owner != of->owner || ask->lock.lease != of->lease))
-		ask = LIST_NEXT(ask, link);
+	for (struct lock_ask *ask = LIST_FIRST(&w->background); ask; ask = LIST_NEXT(ask, link))
+		count += !ask->by_handle && ask->lock.ino == of->ino &&
+			 ask->lock.kind == of->kind && ask->lock.owner == of->owner &&
+			 ask->lock.lease == of->lease;
 	pthread_mutex_unlock(&w->lock);
-	return ask != NULL;
+	return count;
 }
 
 static bool lock_is_unanswered(int error)
@@ -256,7 +279,7 @@ static bool lock_is_unanswered(int error)
 static bool should_retry_lock(const struct request *rq, int error)
 {
 	return lock_is_unanswered(error) &&
-	       lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease);
+	       lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease);
 }
 
 static void release_submit(struct request *rq);
@@ -267,14 +290,34 @@ static bool should_retry_release(const struct request *rq, int error)
 	return should_retry_lock(rq, error) && !rq->fs->ending;
 }
 
+/* An unlock of the whole file shows that the program no longer relies on its lock. If that lock was
+ * lost, its fence ends. */
+static void let_go(const struct request *rq)
+{
+	const struct lock *lock = &rq->ask->lock;
+
+	if (lock->start == 0 && lock->end == UINT64_MAX)
+		fence_let_go(rq->fs, lock);
+}
+
+static void release_done(struct request *rq, int error);
+
+static void release_again(struct request *rq, int error)
+{
+	if (error)
+		release_done(rq, error);
+	else
+		release_submit(rq);
+}
+
 static void release_done(struct request *rq, int error)
 {
 	if (should_retry_release(rq, error)) {
-		release_submit(rq);
+		lock_lease_await_cluster(rq, release_again);
 		return;
 	}
-	if (!error)
-		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.lease);
+	let_go(rq);
+	fence_unlocked(rq->fs, rq->ask->lock.ino);
 	if (rq->ask->uses_lease)
 		lock_lease_use(rq->fs->lock_lease, -1);
 	end_background_lock_request(rq);
@@ -290,6 +333,14 @@ static void release_submit(struct request *rq)
 
 static void cancel_submit(struct request *rq);
 
+static void cancel_again(struct request *rq, int error)
+{
+	if (error)
+		end_background_lock_request(rq);
+	else
+		cancel_submit(rq);
+}
+
 /* Handles the result of the command that cancels a lock request. If the lock was granted before the
  * cancellation, a program that still waits keeps the lock. If no program waits, the lock is
  * released. The exception is a handle that had locks before, because the new lock may have upgraded
@@ -304,7 +355,7 @@ static void cancel_done(struct request *rq, int error)
 	if (caller)
 		finish_lock_request(caller, held ? 0 : failure);
 	if (should_retry_release(rq, error))
-		cancel_submit(rq);
+		lock_lease_await_cluster(rq, cancel_again);
 	else if (held && !caller && !rq->ask->had)
 		release_submit(rq);
 	else
@@ -357,6 +408,8 @@ static void parked_interrupted(fuse_req_t req, void *data)
 		cancel_lock_request(rq->fs, rq->ask, rq);
 }
 
+static void fail_lost_waiters(struct fs *fs);
+
 static void park_waiter(struct request *rq)
 {
 	struct lock_waits *w = rq->fs->lock_waits;
@@ -377,8 +430,8 @@ static void park_waiter(struct request *rq)
 		finish_lock_request(rq, -EIO);
 	else if (interrupted)
 		cancel_lock_request(rq->fs, ask, rq);
-	else if (!lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease))
-		lock_waits_lost(rq->fs);
+	else if (!lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease))
+		fail_lost_waiters(rq->fs);
 }
 
 /* Moves the waiting lock requests that the predicate `over` selects to the empty list `taken`,
@@ -406,7 +459,7 @@ static bool waiter_is_decided(struct fs *fs, const struct lock_ask *ask)
 
 static bool waiter_is_lost(struct fs *fs, const struct lock_ask *ask)
 {
-	return !lock_lease_is_current(fs->lock_lease, ask->lock.lease);
+	return !lock_lease_valid(fs->lock_lease, ask->lock.lease);
 }
 
 static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
@@ -416,26 +469,34 @@ static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
 	return true;
 }
 
-static bool lease_is_in_store(struct fs *fs, uint64_t lease)
-{
-	uint32_t ttl_s;
-	int64_t remaining_ns;
+static void lock_after_releases(struct request *rq, int error);
 
-	return leases_get(store_leases(fs->store), lease, clock_mono_ns(), &ttl_s, &remaining_ns,
-			  NULL) == 0;
+/* Goes on with a request that has left the cluster's queue. It was granted its lock, or its lease
+ * has ended. Or its lease has expired and kept its other locks, and the request queues again. */
+static void resume_waiter(struct request *rq)
+{
+	const struct lock *lock = &rq->ask->lock;
+
+	if (locks_holds(lock_table_of(rq->fs), lock) ||
+	    !lock_lease_valid(rq->fs->lock_lease, lock->lease)) {
+		finish_lock_request(rq, 0);
+		return;
+	}
+	fuse_req_interrupt_func(rq->req, NULL, NULL);
+	lock_after_releases(rq, 0);
 }
 
-/* Runs on the apply thread when waiters have left the store's lock table. Each of them was either
- * granted its lock, or its lease has ended. */
+/* Runs on the apply thread when waiters or the locks of a lease have left the store's table. */
 static void wake_lock_waiters(void *ctx)
 {
 	struct fs *fs = ctx;
 	struct waiter_list taken = {0};
 
+	lock_lease_notice_end(fs->lock_lease);
 	take_waiters(fs, waiter_is_decided, &taken);
 	for (struct lock_ask *ask; (ask = LIST_FIRST(&taken));) {
 		LIST_REMOVE(ask, link);
-		finish_lock_request(ask->waiter, lease_is_in_store(fs, ask->lock.lease) ? 0 : -EIO);
+		resume_waiter(ask->waiter);
 	}
 }
 
@@ -450,9 +511,16 @@ static void fail_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct
 	}
 }
 
-void lock_waits_lost(struct fs *fs)
+static void fail_lost_waiters(struct fs *fs)
 {
 	fail_waiters(fs, waiter_is_lost);
+}
+
+void locks_lease_ended(struct fs *fs)
+{
+	lost_locks_log(fs);
+	fence_lease_ended(fs);
+	fail_lost_waiters(fs);
 }
 
 void lock_waits_end(struct fs *fs)
@@ -479,8 +547,6 @@ static void lock_command_done(struct request *rq, int error)
 	}
 	if (error == -ETIMEDOUT)
 		cancel_lock_request(rq->fs, ask, NULL);
-	if (error == -EIO && !lease_is_in_store(rq->fs, ask->lock.lease))
-		lock_lease_lost(rq->fs->lock_lease, ask->lock.lease);
 	finish_lock_request(rq, error);
 }
 
@@ -490,7 +556,7 @@ static void lock_command_done(struct request *rq, int error)
 static void lock_after_releases(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
-	bool behind = release_is_outstanding(rq->fs->lock_waits, &ask->lock);
+	bool behind = releases_outstanding(rq->fs->lock_waits, &ask->lock) > 0;
 	struct command c = lock_command_of(rq, behind ? COMMAND_LOCK_CANCEL : COMMAND_LOCK);
 
 	if (!error && behind && request_age_ns(rq) > store_settings(rq->fs->store)->timeout_ns)
@@ -514,7 +580,6 @@ static void submit_lock_command(struct request *rq, int error)
 		return;
 	}
 	ask->lock.ino = rq->inode->ino;
-	rq->impatient = ask->waits;
 	lock_after_releases(rq, 0);
 }
 
@@ -533,7 +598,7 @@ static bool covers_writes(struct request *rq)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool under_lock = rq->ask->found_dirty || writeback_lease(n) || writeback_sent_lease(n);
+	bool under_lock = rq->ask->found_dirty || writeback_is_under_lock(n);
 	pthread_mutex_unlock(&n->file.lock);
 	return under_lock && rq->ask->publishes;
 }
@@ -550,6 +615,7 @@ static void lock_after_writeback(struct request *rq, int error)
 {
 	if (!error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
+	rq->impatient = rq->ask->waits;
 	if (error)
 		request_reply(rq, error);
 	else
@@ -628,14 +694,23 @@ void locks_get(struct request *rq)
 
 /* --- releasing a lock --- */
 
+/* Returns whether an unlock that got no answer goes on in the background. */
+static bool unlock_goes_on(const struct request *rq, int error)
+{
+	return should_retry_lock(rq, error) &&
+	       locks_owner_has(lock_table_of(rq->fs), &rq->ask->lock) &&
+	       releases_outstanding(rq->fs->lock_waits, &rq->ask->lock) < RETRIED_UNLOCKS_MAX;
+}
+
 static void unlock_done(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
 
-	if (should_retry_lock(rq, error))
+	if (unlock_goes_on(rq, error))
 		release_submit(background_lock_request(rq->fs, rq->ask));
+	let_go(rq);
 	if (!error)
-		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.lease);
+		fence_unlocked(rq->fs, rq->ask->lock.ino);
 	pthread_mutex_lock(&h->inode->file.lock);
 	if (!error)
 		release_unused_lease(rq->fs, h, &rq->ask->lock);
@@ -650,29 +725,49 @@ static void unlock_done(struct request *rq, int error)
 		mapping_claim(rq, request_reply);
 }
 
+static void unlock_settled(struct request *rq, int error);
+
+static void unlock_await_writeback(struct request *rq, int error)
+{
+	if (error)
+		release_done(rq, error);
+	else
+		writeback_await(rq, unlock_settled);
+}
+
 /* Releases the lock of a close whose writeback timed out. The data may still commit, so the lock is
  * kept until the outcome is known. */
 static void unlock_settled(struct request *rq, int error)
 {
 	if (should_retry_lock(rq, error))
-		writeback_await(rq, unlock_settled);
-	else if (lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease))
+		lock_lease_await_cluster(rq, unlock_await_writeback);
+	else if (lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease))
 		release_submit(rq);
 	else
-		end_background_lock_request(rq);
+		release_done(rq, -EIO);
 }
 
+static void drop_begin(struct request *rq, int error);
+
+/* Leaves an unlock whose writeback got no answer to the background. After an explicit unlock the
+ * changes stay pending in the open file, so they are published first. */
 static void unlock_later(const struct request *rq)
 {
 	struct request *later = background_lock_request(rq->fs, rq->ask);
 
 	later->inode = later->held = rq->inode;
 	inode_hold(&rq->fs->inodes, rq->inode);
-	writeback_await(later, unlock_settled);
+	pthread_mutex_lock(&rq->inode->file.lock);
+	later->flags = handle_may_write_back(rq->handle, rq->pid);
+	pthread_mutex_unlock(&rq->inode->file.lock);
+	if (rq->ask->closes)
+		unlock_await_writeback(later, 0);
+	else
+		drop_begin(later, 0);
 }
 
-/* Sends the unlock after the writeback. A close releases the lock even if the writeback failed. An
- * explicit unlock fails instead, so that the program can retry. */
+/* Sends the unlock after the writeback. A close releases the lock even if the writeback was
+ * refused. An explicit unlock fails instead, so that the program can retry. */
 static void unlock_after_writeback(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -685,18 +780,14 @@ static void unlock_after_writeback(struct request *rq, int error)
 	ask->error = error;
 	if (!ask->closes && !error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
-	/* An unlock of the whole file shows that the program no longer relies on its lock. If that
-	 * lock was lost, it stops blocking changes to the file from now on. */
-	if (ask->lock.start == 0 && ask->lock.end == UINT64_MAX)
-		fence_remove_lost(rq->fs, rq->handle, ask->lock.owner);
-	if (!lease || (error && !ask->closes)) {
-		request_reply(rq, error);
-		return;
-	}
 	ask->lock.lease = lease;
 	ask->lock.ino = rq->inode->ino;
-	if (lock_is_unanswered(error) && writeback_in_flight(rq->inode)) {
+	let_go(rq);
+	bool later = ask->closes ? lock_is_unanswered(error) && writeback_in_flight(rq->inode)
+				 : error == -ETIMEDOUT;
+	if (later && unlock_goes_on(rq, error))
 		unlock_later(rq);
+	if (later || !lease || (error && !ask->closes)) {
 		request_reply(rq, error);
 		return;
 	}
@@ -749,16 +840,14 @@ static void drop_start_writeback(struct request *rq)
 }
 
 /* While the writeback gets no answer, it is retried and the lock is kept, for as long as the lease
- * lasts. */
+ * lasts. If it is refused, only a handle that is closed gives up its locks. */
 static void drop_after_writeback(struct request *rq, int error)
 {
 	struct lock_lease *s = rq->fs->lock_lease;
 
-	if (should_retry_lock(rq, error)) {
-		drop_start_writeback(rq);
-		return;
-	}
-	if (lock_lease_is_current(s, rq->ask->lock.lease))
+	if (should_retry_lock(rq, error))
+		lock_lease_await_cluster(rq, drop_begin);
+	else if (lock_lease_valid(s, rq->ask->lock.lease) && (!error || rq->ask->by_handle))
 		release_submit(rq);
 	else
 		release_done(rq, -EIO);
@@ -767,9 +856,18 @@ static void drop_after_writeback(struct request *rq, int error)
 static void drop_after_page_flush(struct request *rq, int error)
 {
 	if (should_retry_lock(rq, error))
-		lock_sync_write_back(rq, drop_after_page_flush);
+		lock_lease_await_cluster(rq, drop_begin);
 	else
 		drop_start_writeback(rq);
+}
+
+/* Publishes what was written under the locks of a background request, and then releases them. */
+static void drop_begin(struct request *rq, int error)
+{
+	if (error)
+		release_done(rq, error);
+	else
+		lock_sync_write_back(rq, drop_after_page_flush);
 }
 
 static void drop_claim(struct fs *fs, const struct handle *h)
@@ -780,7 +878,7 @@ static void drop_claim(struct fs *fs, const struct handle *h)
 				 .ino = h->inode->ino | MAPPING_CLAIM_BIT,
 				 .handle = h->lock_number,
 				 .kind = LOCK_KIND_POSIX};
-	if (h->claim_lease && lock_lease_is_current(fs->lock_lease, h->claim_lease))
+	if (h->claim_lease && lock_lease_valid(fs->lock_lease, h->claim_lease))
 		release_submit(background_lock_request(fs, &ask));
 }
 
@@ -792,7 +890,7 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	if (!h->lock_number)
 		return;
 	ask.publishes = fence_is_for_all(fs, h);
-	fence_remove(fs, h);
+	fence_close(fs, h);
 	if (!h->lock_lease)
 		return;
 	ask.lock = (struct lock){.lease = h->lock_lease,
@@ -801,8 +899,9 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 				 .end = UINT64_MAX,
 				 .kind = LOCK_KIND_POSIX};
 	h->lock_lease = 0;
-	if (!lock_lease_is_current(fs->lock_lease, ask.lock.lease) ||
+	if (!lock_lease_valid(fs->lock_lease, ask.lock.lease) ||
 	    locks_of_handle(lock_table_of(fs), &ask.lock) == 0) {
+		fence_unlocked(fs, ask.lock.ino);
 		lock_lease_use(fs->lock_lease, -1);
 		return;
 	}
@@ -810,5 +909,5 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
 	rq->flags = h->opened_ns != 0;
-	lock_sync_write_back(rq, drop_after_page_flush);
+	drop_begin(rq, 0);
 }

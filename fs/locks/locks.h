@@ -1,8 +1,8 @@
 /* locks.h: cluster-wide flock(2) and fcntl(2) locks.
  *
  * A command in the log decides each lock. A request that must wait is parked, without a thread or a
- * timeout. The wait ends when this node applies the grant, a signal arrives, or the lock lease is
- * lost. A cancellation is a command too, so all nodes agree whether it or the grant came first.
+ * timeout. The wait ends when this node applies the grant, a signal arrives, or the handle loses a
+ * lock. A cancellation is a command too, so all nodes agree whether it or the grant came first.
  *
  * Changes made under a lock are committed before the lock is released. A handle that gets a lock
  * reads the newest version of the file. */
@@ -19,8 +19,11 @@ void lock_waits_begin(struct fs *fs);
 void lock_waits_free(struct fs *fs);
 /* Fails all waiting lock requests with -EIO at unmount. */
 void lock_waits_end(struct fs *fs);
-/* Fails all waiting lock requests that belong to a lease that has expired or ended, with -EIO. */
-void lock_waits_lost(struct fs *fs);
+/* Call this when the mount has lost a lease. It logs the lost locks, and drops the changes that
+ * were made under them. A waiter asks again, or gets -EIO if its handle has lost a lock. */
+void locks_lease_ended(struct fs *fs);
+/* Returns whether an earlier daemon has given this id to a handle or a waiting request. */
+bool locks_id_is_inherited(const struct fs *fs, uint64_t id);
 
 /* Allocates the parameters of a lock request, and attaches them to `rq`. They describe a lock on
  * the whole file through the request's handle, which must stay open until the reply. */
@@ -39,7 +42,7 @@ bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t own
  * back first. */
 void locks_drop_handle(struct fs *fs, struct handle *h);
 
-/* Returns whether the handle had locks under a lease that has expired or ended. Its writes must
+/* Returns whether the handle had locks under a lease that has ended. Its writes must
  * then never commit. The caller holds file.lock. */
 bool locks_lost(const struct fs *fs, const struct handle *h);
 

@@ -66,7 +66,7 @@ void mapping_claim(struct request *rq, request_step *next)
 	request_submit(rq, &c, mapping_claimed);
 }
 
-static bool is_claimed_elsewhere(struct fs *fs, uint64_t ino)
+uint64_t mapping_claimant(struct fs *fs, uint64_t ino)
 {
 	struct locks *table = store_locks(fs->store);
 	struct lock claim, all = {.lease = lock_lease_current(fs->lock_lease),
@@ -78,17 +78,17 @@ static bool is_claimed_elsewhere(struct fs *fs, uint64_t ino)
 	for (int i = 0; i < CLAIMS_CHECKED_MAX && locks_conflict(table, &all, &claim); i++) {
 		claim.ino = ino;
 		if (locks_of_handle(table, &claim) > 0)
-			return true;
+			return claim.lease;
 		all.start = claim.end + 1;
 	}
-	return false;
+	return 0;
 }
 
 void mapping_claim_check(struct fs *fs, struct handle *h)
 {
 	struct inode *n = h->inode;
 
-	if (!h->mappable || !is_claimed_elsewhere(fs, n->ino))
+	if (!h->mappable || !mapping_claimant(fs, n->ino))
 		return;
 	pthread_mutex_lock(&n->file.lock);
 	bool logged = n->mapping.refusal_logged;

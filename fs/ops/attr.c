@@ -241,6 +241,8 @@ static void setattr_submit(struct request *rq, int error)
 	 * which would reject the command, is detected first. */
 	if (!error)
 		error = store_writable(rq->fs->store);
+	if (!error)
+		error = fence_attributes(rq->fs, n, rq->uid, &c.checks.fence);
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -446,6 +448,7 @@ static void setattr_file(struct request *rq, int error)
 	}
 	bool waits = !n->file.version && !writeback_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
+	error = fence_write(rq->fs, n, NULL, rq->uid);
 	bool gone = n->file.unlinked, made = !n->file.version;
 	/* The change waits for a writeback in flight, whose outcome decides when the change is
 	 * committed. So attributes are pending only together with content. */
@@ -456,13 +459,15 @@ static void setattr_file(struct request *rq, int error)
 	if (!gone && !made && a.mask & SET_PERMISSIONS &&
 	    (route == ROUTE_CLOSE || file_overwrites(&n->file)))
 		route = route_permissions(rq->fs, n, &a, route == ROUTE_CLOSE);
-	bool pends = !waits && (route == ROUTE_CLOSE || route == ROUTE_NOW);
+	bool pends = !error && !waits && (route == ROUTE_CLOSE || route == ROUTE_NOW);
 	if (pends)
 		file_set_attr(&n->file, &a);
 	if (pends && !gone)
 		writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
-	if (waits)
+	if (error)
+		request_reply(rq, error);
+	else if (waits)
 		writeback_await(rq, setattr_file);
 	else if (route == ROUTE_NOW)
 		writeback_start(rq, setattr_reply);

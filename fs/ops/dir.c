@@ -157,7 +157,7 @@ static size_t add_plus_entry(struct request *rq, char *at, size_t left, const ch
 		 * attributes would make the kernel forget the inode's cached ACL. */
 		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_listed_file(n, &e.attr))) {
 			prune_charge(rq, n);
-			n->dentry.name_hash = inode_name_hash(rq->inode, name);
+			inode_note_name(n, rq->inode, name);
 			if (n->kind == INODE_DIR && !stale_dir_found(rq, n))
 				seconds = 0;
 			e = entry_param(fs, n, &e.attr, seconds, entry_attr_seconds(n));

@@ -7,6 +7,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/locks/fence.h"
+#include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
 #include "fs/sync/direct_read.h"
 #include "fs/sync/held_save.h"
@@ -199,8 +200,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	int error = done ? 0 : write_to_buffer(req, h, file, (struct span){data, size}, &at);
 	/* Under a lock, the unlock waits for the page. An invalidation sends one page at a time,
 	 * and must not wait for a commit of each. */
-	bool closed = file->writepage && h->flushed && !writeback_lease(n) && !n->pages.dropping &&
-		      !fs->withdraws;
+	bool closed = file->writepage && h->flushed && !writeback_is_under_lock(n) &&
+		      !n->pages.dropping && !fs->withdraws;
 	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
 	 * wrong if other machines have appended, so that this append landed at another offset. */
 	if (error || h->uncached || at != (uint64_t)offset)
@@ -313,31 +314,53 @@ static void sync_reply(struct request *rq, int error)
 		rq->handle->timed_out = false;
 		error = writeback_lost(n);
 	}
+	/* The lock's next holder may have removed the file, as SQLite removes its log. The writes
+	 * to a deleted file go nowhere, so the cluster has not refused them. */
+	if (!error && n->file.unlinked)
+		error = fence_check(rq->fs, rq->handle, &(bool){false});
 	pthread_mutex_unlock(&n->file.lock);
 	request_reply(rq, error);
 }
 
+/* Returns the error with which an fsync(2) fails at once. *locked is as for fence_check. */
+static int fsync_refusal(const struct request *rq, bool *locked)
+{
+	const struct handle *h = rq->handle;
+
+	pthread_mutex_lock(&h->inode->file.lock);
+	int lost = fence_check(rq->fs, h, locked);
+	int error = h->refused ? h->refused : *locked ? lost : 0;
+	pthread_mutex_unlock(&h->inode->file.lock);
+	return error;
+}
+
+static void fsync_confirmed(struct request *rq, int error)
+{
+	if (!error)
+		error = fsync_refusal(rq, &(bool){false});
+	if (error)
+		request_reply(rq, error);
+	else
+		writeback_by_handle(rq, sync_reply);
+}
+
+/* An fsync(2) of a locked file is how a holder asks whether its lock lasts. If the cluster does not
+ * answer that question, no writeback begins, and so none fails. */
 void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_info *file)
 {
-	struct handle *h = handle_of(fs_of(req), file);
-	struct inode *n = h->inode;
+	struct request *rq = file_request(req, ino, file);
+	bool locked = false;
+	int error = rq->inode->kind == INODE_FILE ? fsync_refusal(rq, &locked) : 0;
 
 	(void)data_only;
-	if (n->kind != INODE_FILE) {
-		request_refuse(req, 0);
-		return;
-	}
-	pthread_mutex_lock(&n->file.lock);
-	int error = h->refused ? h->refused : locks_lost(fs_of(req), h) ? -EIO : 0;
-	pthread_mutex_unlock(&n->file.lock);
-	if (error) {
-		request_refuse(req, error);
-		return;
-	}
-	struct request *rq = file_request(req, ino, file);
 	/* The kernel sends an FSYNC as the last part of each synchronous write(2). */
-	rq->uninterruptible = h->syncs;
-	writeback_by_handle(rq, sync_reply);
+	rq->uninterruptible = rq->handle->syncs;
+	if (error || rq->inode->kind != INODE_FILE)
+		request_reply(rq, error);
+	else if (locked)
+		lock_lease_confirm(rq, fsync_confirmed);
+	else
+		writeback_by_handle(rq, sync_reply);
 }
 
 static bool closes_own_changes(const struct request *rq)
@@ -384,8 +407,10 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	}
 	bool unlocks = locks_released_by_close(fs, h, file->lock_owner);
 
-	fence_remove_lost(fs, h, file->lock_owner);
 	pthread_mutex_lock(&n->file.lock);
+	fence_let_go(
+		fs,
+		&(struct lock){.ino = n->ino, .handle = h->lock_number, .owner = file->lock_owner});
 	/* A daemon that stops refuses each close, so that the RELEASE publishes nothing. */
 	if (fs->ending && !h->refused)
 		h->refused = -ENOTCONN;

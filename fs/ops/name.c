@@ -46,10 +46,8 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 {
 	char key[INODE_KEY_SIZE];
 	int size = entry_key(rq->fs, rq->inode, rq->name, key);
-	/* For an unlink, rq->number is the inode number of the file to remove. */
 	int error = size < 0 ? size
-			     : fence_name(rq->fs, (struct span){key, (size_t)size}, rq->number,
-					  rq->uid, &c->checks.fence);
+			     : fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c->checks.fence);
 
 	if (error) {
 		request_reply(rq, error);
@@ -432,7 +430,7 @@ static void dentry_moved(struct fs *fs, uint64_t ino, const struct inode *parent
 	size_t count = inodes_of(&fs->inodes, ino, &found);
 
 	for (size_t i = 0; i < count; i++) {
-		found[i]->dentry.name_hash = inode_name_hash(parent, name);
+		inode_note_name(found[i], parent, name);
 		inode_put(&fs->inodes, found[i]);
 	}
 	free(found);
@@ -527,11 +525,9 @@ static void rename_submit(struct request *rq, int error)
 		attach_moved(rq, rq->inode2, rq->name2, &c);
 	}
 	rq->number = entry_ino(rq->fs, rq->inode2, rq->name2);
-	if (fence_any(rq->fs))
-		error = fence_name(rq->fs, c.key, entry_ino(rq->fs, rq->inode, rq->name), rq->uid,
-				   &c.checks.fence);
+	error = fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
 	if (!error)
-		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.checks.fence);
+		error = fence_name(rq->fs, rq->inode2, rq->name2, rq->uid, &c.checks.fence);
 	if (error) {
 		request_reply(rq, error);
 		return;

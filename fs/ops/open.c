@@ -9,6 +9,7 @@
 #include "fs/cache/prune.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/ino_alloc.h"
+#include "fs/locks/courtesy.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/mapping_claim.h"
 #include "fs/stale/stale_dir.h"
@@ -128,6 +129,9 @@ static void open_now(struct request *rq, int error)
 
 	if (!error && rq->inode->kind == INODE_FILE)
 		error = permission_check_file(rq, rq->inode, access_for_flags(rq->file.flags));
+	if (!error && rq->inode->kind == INODE_FILE && (rq->file.flags & O_ACCMODE) == O_RDWR &&
+	    courtesy_end(rq, mapping_claimant(rq->fs, rq->inode->ino), open_live))
+		return;
 	if (!error)
 		error = open_file(rq, rq->inode, &h);
 	if (error == -EAGAIN) {
@@ -289,8 +293,9 @@ static struct credentials *creator_of(const struct request *rq)
 }
 
 /* Creates a file that exists only on this mount until its first writeback, so that no other machine
- * sees it empty. Then it replies to the CREATE. */
-static void create_new(struct request *rq, const struct record *dir, uint64_t reservation)
+ * sees it empty. Then it replies to the CREATE. `lease` comes from fence_name. */
+static void create_new(struct request *rq, const struct record *dir, uint64_t reservation,
+		       uint64_t lease)
 {
 	bool inherits = dir->mode & S_ISGID;
 	int64_t now = clock_wall_ns();
@@ -326,6 +331,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	 * another machine may write to the same name meanwhile. */
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
+	writeback_set_lease(n, lease, false);
 	writeback_note_cut(n, rq->file.flags & O_APPEND);
 	writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
@@ -334,12 +340,14 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 }
 
 /* Reads the record of the parent directory into *dir. Returns -ENOENT if the directory was removed,
- * and -EACCES if the caller may not create a file there. */
-static int find_directory(struct request *rq, struct record *dir)
+ * and -EACCES if the caller may not create a file there. Then it calls fence_name. */
+static int find_directory(struct request *rq, struct record *dir, uint64_t *lease)
 {
 	int error = entry_get(rq->fs, rq->inode, NULL, dir);
 
-	return error ? error : permission_check(rq, rq->inode, dir, W_OK | X_OK);
+	if (!error)
+		error = permission_check(rq, rq->inode, dir, W_OK | X_OK);
+	return error ? error : fence_name(rq->fs, rq->inode, rq->name, rq->uid, lease);
 }
 
 static void reserve_name(struct request *rq);
@@ -359,9 +367,10 @@ static void create_now(struct request *rq, int error)
 {
 	struct inodes *t = &rq->fs->inodes;
 	struct record dir = {0}, r = {0};
+	uint64_t lease = 0;
 
 	if (!error)
-		error = find_directory(rq, &dir);
+		error = find_directory(rq, &dir, &lease);
 	if (error) {
 		record_done(&dir);
 		request_reply(rq, error);
@@ -378,7 +387,7 @@ static void create_now(struct request *rq, int error)
 	else if (error == -ENOENT && must_reserve(rq, &dir))
 		reserve_name(rq);
 	else if (error == -ENOENT)
-		create_new(rq, &dir, 0);
+		create_new(rq, &dir, 0, lease);
 	else
 		request_reply(rq, error);
 	inode_put(t, made);
@@ -398,6 +407,7 @@ static void create_reserved(struct request *rq, int error)
 {
 	struct record dir = {0};
 	uint64_t reservation = rq->fs->keep ? lasting_reservation(rq) : rq->op.sequence;
+	uint64_t lease = 0;
 
 	/* Without O_EXCL, the caller opens the file that exists, or makes one that will merge into
 	 * the reserved file. It also needs no free slot for a reservation. */
@@ -407,9 +417,9 @@ static void create_reserved(struct request *rq, int error)
 		return;
 	}
 	if (!error)
-		error = find_directory(rq, &dir);
+		error = find_directory(rq, &dir, &lease);
 	if (!error) {
-		create_new(rq, &dir, reservation);
+		create_new(rq, &dir, reservation, lease);
 	} else {
 		/* The open fails, but the cluster may have reserved the name, so the reservation is
 		 * released. The store no longer retries the reserving command, so that command
@@ -426,12 +436,13 @@ static void reserve_name(struct request *rq)
 	struct command c = request_command(rq, COMMAND_RESERVE);
 	char key[INODE_KEY_SIZE];
 	int size = entry_key(rq->fs, rq->inode, rq->name, key);
-	struct inode *made =
-		size < 0 ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
+	int error =
+		size < 0 ? size : fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
+	struct inode *made = error ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
 
-	if (size < 0 || made) {
+	if (error || made) {
 		inode_put(&rq->fs->inodes, made);
-		request_reply(rq, made ? -EEXIST : size);
+		request_reply(rq, made ? -EEXIST : error);
 		return;
 	}
 	c.key = (struct span){key, (size_t)size};
@@ -475,18 +486,6 @@ static void create_numbered(struct request *rq, int error)
 		request_barrier(rq, create_current);
 }
 
-/* Returns -EIO if this mount has lost a lock on a file that had this name (fence.h). Another
- * machine may have removed that file since. */
-static int create_fenced(struct request *rq)
-{
-	char key[INODE_KEY_SIZE];
-	uint64_t lease;
-	int size = fence_any(rq->fs) ? entry_key(rq->fs, rq->inode, rq->name, key) : 0;
-
-	return size > 0 ? fence_name(rq->fs, (struct span){key, (size_t)size}, 0, rq->uid, &lease)
-			: 0;
-}
-
 void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	       struct fuse_file_info *file)
 {
@@ -499,8 +498,6 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	int error = entry_admissible(fs, rq->inode, name);
 	if (!error)
 		error = store_writable(fs->store);
-	if (!error)
-		error = create_fenced(rq);
 	if (!error)
 		error = entry_check_spelling(fs, rq->inode, name, true);
 	if (!error && rq->uid && !budget_allows(&fs->open_budget, rq->uid, HANDLE_COST))

@@ -3,6 +3,7 @@
 
 #include "fs/cache/permission.h"
 #include "fs/fuse/caller.h"
+#include "fs/locks/fence.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/sync/held_save.h"
 #include "fs/ops/directory.h"
@@ -303,6 +304,8 @@ static void change_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, rq->to_set ? COMMAND_SETXATTR : COMMAND_REMOVEXATTR);
 
+	if (!error)
+		error = fence_attributes(rq->fs, rq->inode, rq->uid, &c.checks.fence);
 	if (error) {
 		request_reply(rq, error);
 		return;

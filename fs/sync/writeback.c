@@ -125,6 +125,7 @@ static void settle_failed(struct request *rq, int error, bool abandoned)
 		writeback_drop_sent(fs, n, error, rq->op.decided, abandoned);
 	}
 	restore_pending(n, file_thaw);
+	writeback_drop_unlocked(fs, n);
 	/* The file may have been deleted and closed during the writeback. */
 	writeback_drop_deleted(fs, n);
 }
@@ -562,7 +563,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	ASSERT(!n->writeback.waiting);
 	bool pending = !rq->only_waits && file_pending(&n->file);
 	bool fenced = pending && n->writeback.save.lease &&
-		      !lock_lease_is_current(rq->fs->lock_lease, n->writeback.save.lease);
+		      !lock_lease_valid(rq->fs->lock_lease, n->writeback.save.lease);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
 	    !(rq->holds && held_save_is_current(n) && n->held.by == rq->handle)) {

@@ -10,7 +10,7 @@
  *   truncation            A truncation has failed, and its caller has got the error.
  *   sent                  A command has expired, or its result is unknown. To send it again could
  *                         undo later saves. Or a new file has lost its name.
- *   unlocked              The bytes were written under a lock that is lost.
+ *   unlocked              The bytes name the lease of a lock that is lost (fs/locks/fence.h).
  *   by_keeper             The keeper has refused a write or a close, because no daemon came.
  *   at_restart            The last daemon has left the save in a state that can't be restored.
  *   at_unmount            The mount ends while the file is open. The bytes go with the process.
@@ -287,14 +287,23 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 {
 	if (!writeback_lease(n) || lock_lease_valid(fs->lock_lease, writeback_lease(n)))
 		return;
-	writeback_set_lease(n, 0);
+	bool under_lock = writeback_is_under_lock(n);
+	writeback_set_lease(n, 0, false);
 	if (!file_pending(&n->file))
 		return;
-	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing))
-		if (!writeback_is_published(n, h->wrote))
+	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		if (writeback_is_published(n, h->wrote))
+			continue;
+		/* A log beside the locked file goes on, and its writer may be another user. */
+		if (h->appends && !h->fills && !under_lock && n->file.version)
+			n->writeback.lost = -EIO;
+		else
 			fence_handle(fs, h);
+	}
 	writeback_fail(fs, n, -EIO, LOSS_LOCK);
 	drop(fs, n, &n->file.written, true);
+	if (!writeback_in_flight(n) && !n->file.version && !n->file.unlinked)
+		unlink_new_file(fs, n);
 	if (!writeback_in_flight(n))
 		held_save_end(fs, n, false);
 	writeback_update(fs, n);

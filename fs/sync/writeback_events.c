@@ -221,6 +221,7 @@ void writeback_restore(struct inode *n, const struct writeback_kept *kept)
 {
 	/* The next daemon counts writebacks from 0, so all pending changes are in writeback 1. */
 	n->writeback = (struct inode_writeback){.save = kept->save,
+						.under_lock = kept->save.lease != 0,
 						.orphaned = kept->has_orphans,
 						.lost = kept->lost,
 						.written_ns = clock_mono_ns()};

@@ -27,6 +27,8 @@ void check_members(struct findings *f, const struct overview *v);
 /* Checks for dropped saves and marked files, from a node's answer to PROTOCOL_WANTS_LOSSES. `log`
  * says where the daemon's log is. */
 void check_saves(struct findings *f, struct span status, const char *log);
+/* Checks for processes that have lost a lock, from the same answer. */
+void check_locks(struct findings *f, struct span status);
 
 /* Checks a running mirror, from the text of its @status file. */
 void check_mirror(struct findings *f, struct span status);

@@ -133,14 +133,16 @@ static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *o
 	return doctor_ask(ctl, f, out);
 }
 
-static void doctor_check_saves(struct ctl *ctl, struct findings *f)
+static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS,
 				      .wants_mount_id = PROTOCOL_WANTS_LOSSES};
 	struct client_call call = {.endpoint = 0, .only = true};
 
-	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error)
+	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error) {
 		check_saves(f, call.response.text, doctor_log());
+		check_locks(f, call.response.text);
+	}
 	client_call_done(&call);
 }
 
@@ -191,9 +193,10 @@ int ctl_doctor(struct ctl *ctl)
 		check_network(&f, &overview);
 		check_members(&f, &overview);
 		check_fleet(&f, ctl);
-		doctor_check_saves(ctl, &f);
+		doctor_check_losses(ctl, &f);
 	}
 	findings_skip(&f, "saves", NEEDS_ANSWER);
+	findings_skip(&f, "locks", NEEDS_ANSWER);
 	if (local) {
 		check_machine(&f, &config, answers);
 	} else {

@@ -77,9 +77,9 @@ static void follow(const char *script, const char *out)
 /* Requires a line for each check that docs/reference/monitoring.md lists. */
 static void expect_all_checks(void)
 {
-	static const char *const checks[] = {"node",    "keys",   "addresses", "majority",
-					     "health",  "clocks", "disks",     "versions",
-					     "options", "mount",  "voters",    "saves"};
+	static const char *const checks[] = {"node",   "keys",  "addresses", "majority", "health",
+					     "clocks", "disks", "versions",  "options",  "mount",
+					     "voters", "saves", "locks"};
 
 	for (size_t i = 0; i < sizeof(checks) / sizeof(*checks); i++)
 		expect(path("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));

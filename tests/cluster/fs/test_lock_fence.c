@@ -58,6 +58,7 @@ static void lose_locks(const struct cluster *c)
 static int lock_file(const struct cluster *c)
 {
 	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
+	assert_int_equal(mkdir(at(c, 0, "sub"), 0755), 0);
 	int fd = open_ok(at(c, 0, "f"), O_RDONLY);
 	assert_int_equal(flock(fd, LOCK_EX), 0);
 	return fd;
@@ -70,8 +71,8 @@ static bool can_be_saved(void *name)
 
 static void assert_fenced(const struct cluster *c)
 {
-	const char *f = at(c, 0, "f"), *tmp = at(c, 0, "tmp");
-	assert_int_equal(file_write(tmp, "other files are not fenced"), 0);
+	const char *f = at(c, 0, "f"), *tmp = at(c, 0, "sub/tmp");
+	assert_int_equal(file_write(tmp, "other directories are not fenced"), 0);
 	assert_int_equal(file_write(f, "late"), -EIO);
 	assert_int_equal(file_append(f, "late"), -EIO);
 	assert_int_equal(file_put(f, 0, "late", 4), -EIO);
@@ -86,17 +87,18 @@ static void no_way_of_changing_the_file_passes_a_lost_lock(void **state)
 	int locked = lock_file(c), other = open_ok(f, O_RDWR);
 	char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, other, 0);
 	assert_ptr_not_equal(map, MAP_FAILED);
-	assert_int_equal(link(f, at(c, 0, "link")), 0);
+	assert_int_equal(link(f, at(c, 0, "sub/link")), 0);
 	lose_locks(c);
 	assert_fenced(c);
-	assert_int_equal(file_write(at(c, 0, "link"), "late"), -EIO);
+	assert_int_equal(file_write(at(c, 0, "sub/link"), "late"), -EIO);
 	assert_int_equal(outcome(truncate(f, 1)), -EIO);
 	assert_int_equal(outcome(ftruncate(other, 1)), -EIO);
 	assert_int_equal(outcome(fallocate(other, 0, 0, 100)), -EIO);
 	assert_int_equal(outcome(unlink(f)), -EIO);
-	assert_int_equal(outcome(rename(f, at(c, 0, "away"))), -EIO);
+	assert_int_equal(outcome(rename(f, at(c, 0, "sub/away"))), -EIO);
 	assert_int_equal(
-		outcome(renameat2(AT_FDCWD, at(c, 0, "tmp"), AT_FDCWD, f, RENAME_EXCHANGE)), -EIO);
+		outcome(renameat2(AT_FDCWD, at(c, 0, "sub/tmp"), AT_FDCWD, f, RENAME_EXCHANGE)),
+		-EIO);
 	map[0] = 'X';
 	assert_int_equal(outcome(msync(map, 3, MS_SYNC)), -EIO);
 	munmap(map, 3);
@@ -151,11 +153,9 @@ static void the_next_holder_does_not_publish_writes_of_a_lost_lock(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(1, OPTIONS);
 	const char *f = at(c, 0, "f");
-	int locked = lock_file(c), writer = open_ok(f, O_WRONLY), probe = open_ok(f, O_RDONLY);
+	int locked = lock_file(c), writer = open_ok(f, O_WRONLY);
 	assert_int_equal(pwrite(writer, "X", 1, 0), 1);
 	lose_locks(c);
-	/* The mount learns of the loss by its next request. */
-	assert_int_equal(outcome(flock(probe, LOCK_EX)), -EIO);
 	int next = open_ok(f, O_RDWR);
 	assert_int_equal(flock(next, LOCK_EX), 0);
 	assert_int_equal(pwrite(next, "Y", 1, 2), 1);
@@ -165,7 +165,6 @@ static void the_next_holder_does_not_publish_writes_of_a_lost_lock(void **state)
 	assert_int_equal(outcome(pwrite(writer, "X", 1, 0)), -EIO);
 	assert_int_equal(outcome(close(writer)), -EIO);
 	close(next);
-	close(probe);
 }
 
 static void writes_after_an_unlock_do_not_depend_on_the_lock(void **state)

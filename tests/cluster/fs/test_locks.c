@@ -615,11 +615,12 @@ static bool is_stored(void *ctx)
 static void a_file_that_cannot_be_published_holds_up_no_other(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=20ms,lock_ttl=1h");
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "old"), 0);
-	int fd = open_on(c, 0, "f", O_RDWR);
-	assert_int_equal(whole(fd, LOCK_EX), 0);
-	end_lease(c);
+	struct cluster *c = cluster_up(2, "publish_idle=20ms");
+	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
+	int fd = open_on(c, 0, "d/f", O_RDWR | O_CREAT);
+	assert_int_equal(rmdir(path("%s/d", c->nodes[1].mount)), 0);
+	/* The idle timer skips a new file until its first writeback. */
+	assert_int_equal(fsync(fd) == 0 ? 0 : -errno, -ENOENT);
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
 	assert_true(wait_until(is_logged, c, CLUSTER_WAIT_MS));
 	assert_false(is_stored(c));
@@ -697,8 +698,8 @@ static bool holds_old(void *name)
 	return file_is(name, "old");
 }
 
-/* The mount does not know yet that it has lost the lock, and retries the writeback. */
-static void what_the_cluster_refuses_for_a_lost_lock_never_lands(void **state)
+/* The program retries the writeback. */
+static void what_was_pending_under_a_lost_lock_never_lands(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "publish_idle=0,lock_ttl=1h");
@@ -716,10 +717,6 @@ static void what_the_cluster_refuses_for_a_lost_lock_never_lands(void **state)
 		 * is left. */
 		assert_true(wait_until(holds_old, (void *)f, CLUSTER_WAIT_MS));
 		assert_int_equal(xattr_number(f, "user.tallyfs.version"), 1);
-		/* Now the mount learns that the lock lease is gone. */
-		fd = open_on(c, 0, "f", O_RDWR);
-		assert_int_equal(whole(fd, LOCK_EX), -EIO);
-		close(fd);
 	}
 }
 
@@ -729,13 +726,12 @@ static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 	struct cluster *c = cluster_up(1, "publish_idle=0,lock_ttl=1h");
 	const char *f = path("%s/f", c->nodes[0].mount);
 	assert_int_equal(file_write(f, "old"), 0);
-	int fd = open_on(c, 0, "f", O_RDWR), other = open_on(c, 0, "other", O_RDWR | O_CREAT);
+	int fd = open_on(c, 0, "f", O_RDWR);
 	assert_int_equal(whole(fd, LOCK_EX), 0);
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
 	end_lease(c);
-	assert_int_equal(whole(other, LOCK_EX), -EIO);
+	assert_int_equal(whole(fd, LOCK_UN), -EIO);
 	assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
-	close(other);
 	assert_true(file_is(f, "old"));
 	assert_int_equal(file_write(f, "next"), 0);
 	assert_true(file_is(f, "next"));
@@ -871,7 +867,7 @@ int main(void)
 		CLUSTER_TEST(a_file_that_cannot_be_published_holds_up_no_other),
 		CLUSTER_TEST(who_gets_a_lock_finds_what_was_written_before_the_last_close),
 		CLUSTER_TEST(closing_a_lock_publishes_what_another_descriptor_wrote_under_it),
-		CLUSTER_TEST(what_the_cluster_refuses_for_a_lost_lock_never_lands),
+		CLUSTER_TEST(what_was_pending_under_a_lost_lock_never_lands),
 		CLUSTER_TEST(a_file_can_be_written_again_after_its_lock_was_lost),
 		CLUSTER_TEST(a_killed_process_has_no_fcntl_lock_once_it_has_ended),
 		CLUSTER_TEST(an_election_with_flock_has_one_winner_and_then_the_next),

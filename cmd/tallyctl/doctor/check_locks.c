@@ -1,0 +1,29 @@
+/* The check of doctor for the locks that processes on a node's mount have lost. */
+#include "cmd/tallyctl/doctor/checks.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+void check_locks(struct findings *f, struct span status)
+{
+	char name[32], text[512];
+	unsigned long shown = 0;
+
+	ctl_status_field(status, "lost_locks", text, sizeof(text));
+	if (!text[0])
+		findings_skip(f, "locks", "the node has no mount yet, or runs an older version");
+	unsigned long count = strtoul(text, NULL, 10);
+	for (; shown < count; shown++) {
+		snprintf(name, sizeof(name), "lost_lock_%lu", shown);
+		ctl_status_field(status, name, text, sizeof(text));
+		if (!text[0])
+			break;
+		findings_add(f, FINDING_WARNING, "locks",
+			     "%s; that user's changes in its directory fail with EIO", text);
+		findings_remedy(f, "end that process on its machine, and those that share its "
+				   "descriptor; fuser -v FILE lists them");
+	}
+	if (shown < count)
+		findings_add(f, FINDING_WARNING, "locks", "%lu more locks are lost", count - shown);
+	findings_pass(f, "locks", "no process on this node has lost a lock");
+}

@@ -1,0 +1,26 @@
+/* courtesy.c: revokes an expired lease of another mount. */
+#include "fs/locks/courtesy.h"
+
+#include "fs/locks/lock_lease.h"
+#include "store/machine/state/lease.h"
+
+#include <errno.h>
+
+static void courtesy_ended(struct request *rq, int error)
+{
+	request_resume(rq, error == -ENOENT || error == -ESTALE ? 0 : error);
+}
+
+bool courtesy_end(struct request *rq, uint64_t lease, request_step *next)
+{
+	uint64_t renewals = lease ? leases_expired(store_leases(rq->fs->store), lease) : 0;
+
+	if (!renewals || lease == lock_lease_current(rq->fs->lock_lease))
+		return false;
+	struct command c = request_command(rq, COMMAND_LEASE_REVOKE);
+	c.lease.id = lease;
+	c.lease.renewals = renewals;
+	request_push(rq, next);
+	request_submit(rq, &c, courtesy_ended);
+	return true;
+}
