@@ -98,6 +98,8 @@ struct request {
 	bool joined;
 	/* The sequence number (writeback_next) of the writeback that the request awaits. */
 	uint64_t generation;
+	/* The file's count of `lock_losses` when the request began to await that writeback. */
+	uint32_t lock_losses;
 	struct metrics_call call;
 	/* With keep_mount=, the copy of the kernel's request that outlives this daemon. */
 	struct request_slot *slot;

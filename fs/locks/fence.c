@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "fs/cache/entry.h"
+#include "fs/fuse/caller.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/writeback_drop.h"
 #include "store/machine/state/lock.h"
@@ -291,7 +292,9 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 	struct lock first = *lock;
 
 	first.uid = uid;
-	first.pid = lock->pid ? lock->pid : (uint32_t)h->opener;
+	/* flock(2) names no process. The thread that opened the file may end before its process. */
+	first.pid = lock->pid ? lock->pid : (uint32_t)caller_process(h->opener);
+	first.pid = first.pid ? first.pid : (uint32_t)h->opener;
 	pthread_mutex_lock(&file->lock);
 	const struct entry_id entry = h->opened_as = opened_name(fs, h);
 	bool for_all = lock->exclusive && (h->writable || uid == 0 || uid == file->st.st_uid);

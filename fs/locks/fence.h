@@ -56,7 +56,7 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h);
 
 struct lost_fence {
 	/* The first lock of the handle. Its `pid` is that of the lock's owner, or else that of the
-	 * thread that opened the file. */
+	 * process that opened the file. */
 	struct lock lock;
 	uint64_t dir; /* The inode number of the directory, or 0 if it is unknown. */
 };

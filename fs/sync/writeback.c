@@ -230,6 +230,18 @@ static void complete_waiter(struct request *rq, int error)
 	request_resume(rq, error);
 }
 
+/* Returns whether a lost lock has dropped the changes that the waiting request was to publish. The
+ * request would find nothing pending, and report success. */
+static bool has_lost_its_changes(const struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool lost = !rq->only_waits && rq->lock_losses != n->writeback.lock_losses;
+	pthread_mutex_unlock(&n->file.lock);
+	return lost;
+}
+
 /* Resumes the requests that were queued behind a writeback. After a timeout or shutdown they all
  * fail too, or each would wait for timeout= again. */
 static void resume_waiters(struct request *waiting, int error)
@@ -241,6 +253,8 @@ static void resume_waiters(struct request *waiting, int error)
 		waiting->queued = NULL;
 		if (fail || (waiting->only_waits && !error))
 			complete_waiter(waiting, error);
+		else if (has_lost_its_changes(waiting))
+			complete_waiter(waiting, -EIO);
 		else if (waiting->only_waits)
 			/* An earlier request in this list may have started a new writeback. */
 			writeback_await(waiting, request_pop(waiting));
@@ -522,6 +536,7 @@ static void queue_behind_writeback(struct request *rq, bool only_waits)
 	store_hurry(rq->fs->store);
 	rq->only_waits = only_waits;
 	rq->generation = n->writeback.generation;
+	rq->lock_losses = n->writeback.lock_losses;
 	rq->joined = true;
 	if (request_join(rq, n->writeback.detached, writeback_command_done))
 		return;

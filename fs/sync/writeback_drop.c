@@ -300,6 +300,7 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 		else
 			fence_handle(fs, h);
 	}
+	n->writeback.lock_losses++;
 	writeback_fail(fs, n, -EIO, LOSS_LOCK);
 	drop(fs, n, &n->file.written, true);
 	if (!writeback_in_flight(n) && !n->file.version && !n->file.unlinked)

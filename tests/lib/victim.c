@@ -1,9 +1,12 @@
 /* victim.c: implements the functions that victim.h describes. */
 #include "tests/lib/victim.h"
 
+#include "tests/lib/netns.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <libgen.h>
 #include <sched.h>
 #include <semaphore.h>
 #include <stdio.h>
@@ -62,10 +65,12 @@ static void spawn(void)
 				path("ASAN_OPTIONS=%s:verify_asan_link_order=0", asan ? asan : "")};
 
 	node_argv(victim.cluster, victim.node, argv + 3);
-	argv[3] = victim.program ? victim.program : today;
-	for (const char **word = argv; victim.debug && *word; word++)
-		if (strcmp(*word, "-f") == 0)
+	for (const char **word = argv; *word; word++) {
+		if (victim.program && strcmp(*word, today) == 0)
+			*word = victim.program;
+		if (victim.debug && strcmp(*word, "-f") == 0)
 			*word = "-d";
+	}
 	node()->pid = run_spawn(argv, node()->log);
 }
 
@@ -100,16 +105,45 @@ void victim_start(void)
 	node_wait(victim.cluster, victim.node);
 }
 
-void victim_up(int count, const char *options)
+static void start_all(void)
 {
-	cluster_require();
-	victim_choose(cluster_new(count, options), 0);
+	int count = victim.cluster->count;
+
 	for (int i = 1; i < count; i++)
 		victim_spawn_other(i);
 	victim_start();
 	for (int i = 1; i < count; i++)
 		node_wait(victim.cluster, i);
 	cluster_leader(victim.cluster);
+}
+
+void victim_up(int count, const char *options)
+{
+	cluster_require();
+	victim_choose(cluster_new(count, options), 0);
+	start_all();
+}
+
+void victim_up_on_hosts(const char *options, const char *own)
+{
+	victim_choose(netns_cluster(3, options), 0);
+	snprintf(node()->options, sizeof(node()->options), "%s", own);
+	start_all();
+}
+
+void victim_up_previous(int count, const char *options)
+{
+	const char *given = getenv("TALLYFS_PREVIOUS");
+
+	victim.program = given && *given
+				 ? path("%s/tallyfs", given)
+				 : path("%s/previous/tallyfs", dirname(strdupa(tallyfs_binary())));
+	if (access(victim.program, X_OK) < 0) {
+		printf("# skip: the programs of 0.4.0 are missing: make previous\n");
+		skip();
+	}
+	victim_up(count, options);
+	victim.program = NULL;
 }
 
 static void breakpoints_clear(void)
@@ -149,23 +183,35 @@ void victim_restart(const char *options)
 	victim_start();
 }
 
-static const char *ctl_words;
-static struct run_result ctl_result;
+static const char *shell_script;
+static struct run_result shell_result;
 
-static void run_ctl(void)
+static void run_script(void)
 {
-	run_shell(&ctl_result, "ctl='%s --endpoints %s'; $ctl %s", tallyctl_binary(),
-		  victim.cluster->nodes[other].data, ctl_words);
+	run_shell(&shell_result, "ctl='%s --endpoints %s'; %s", tallyctl_binary(),
+		  victim.cluster->nodes[other].data, shell_script);
+}
+
+const char *victim_shell(int index, const char *script)
+{
+	other = index;
+	shell_script = script;
+	starter_do(run_script);
+	if (shell_result.status != 0)
+		fail_msg("%s: %s", script, shell_result.err);
+	const char *out = path("%s", shell_result.out);
+	run_done(&shell_result);
+	return out;
 }
 
 void victim_ctl(int index, const char *words)
 {
-	other = index;
-	ctl_words = words;
-	starter_do(run_ctl);
-	if (ctl_result.status != 0)
-		fail_msg("tallyctl %s: %s", words, ctl_result.err);
-	run_done(&ctl_result);
+	victim_shell(index, path("$ctl %s", words));
+}
+
+void victim_link(int host, bool up)
+{
+	victim_shell(host, path("ip -n %s link set eth0 %s", netns_name(host), up ? "up" : "down"));
 }
 
 const char *on_victim(const char *name)
@@ -289,6 +335,7 @@ static void *call_run(void *arg)
 	struct blocked_call *call = arg;
 
 	call->result = call_make(call);
+	call->returned = true;
 	return NULL;
 }
 

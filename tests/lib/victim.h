@@ -14,6 +14,7 @@
 
 #include <linux/fuse.h>
 #include <pthread.h>
+#include <stdatomic.h>
 
 extern struct victim {
 	struct cluster *cluster;
@@ -26,6 +27,11 @@ extern struct victim {
 void victim_up(int count, const char *options);
 /* Makes a node of another cluster the victim. Call it before the test opens any file. */
 void victim_choose(struct cluster *c, int node);
+/* Like victim_up, for three hosts (netns.h). Only the victim gets the options `own`. */
+void victim_up_on_hosts(const char *options, const char *own);
+/* Like victim_up, with the daemon of 0.4.0. It skips the test if that daemon is missing. `make
+ * previous` builds it, or TALLYFS_PREVIOUS names its folder. */
+void victim_up_previous(int count, const char *options);
 int victim_teardown(void **state);
 
 /* Kills the daemon, and clears all breakpoints. */
@@ -41,6 +47,10 @@ void victim_crash(void);
 void victim_restart(const char *options);
 /* Runs tallyctl for a node. A shell reads `words`, in which $ctl runs tallyctl again. */
 void victim_ctl(int node, const char *words);
+/* Runs a script that must succeed, and returns its output. $ctl runs tallyctl for the node. */
+const char *victim_shell(int node, const char *script);
+/* Does what netns_link does, for any host. */
+void victim_link(int host, bool up);
 
 /* These return the path of a file on the victim's mount, and on that of the next node. */
 const char *on_victim(const char *name);
@@ -84,6 +94,7 @@ struct blocked_call {
 	int (*function)(int flags);
 	pthread_t thread;
 	int result;
+	atomic_bool returned; /* True once blocked_end would not wait. */
 };
 
 /* Starts a copy of the call. */

@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -707,26 +706,10 @@ static void a_damaged_journal_costs_one_file(void **state)
 	expect_loss_by_crash(torn);
 }
 
-/* `make previous` builds the old programs, or TALLYFS_PREVIOUS names their folder. */
-static void up_with_previous_release(int count)
-{
-	const char *given = getenv("TALLYFS_PREVIOUS");
-
-	victim.program = given && *given
-				 ? path("%s/tallyfs", given)
-				 : path("%s/previous/tallyfs", dirname(strdupa(tallyfs_binary())));
-	if (access(victim.program, X_OK) < 0) {
-		printf("# skip: the programs of 0.4.0 are missing: make previous\n");
-		skip();
-	}
-	victim_up(count, OPTIONS);
-	victim.program = NULL;
-}
-
 static void a_crash_of_the_previous_release_is_reported_as_a_loss(void **state)
 {
 	(void)state;
-	up_with_previous_release(1);
+	victim_up_previous(1, OPTIONS);
 	assert_int_equal(file_write(on_victim("torn"), "old"), 0);
 	int torn = must_open(on_victim("torn"), O_RDWR | O_TRUNC),
 	    log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
@@ -743,7 +726,7 @@ static void a_crash_of_the_previous_release_is_reported_as_a_loss(void **state)
 static void bytes_from_a_stop_of_the_previous_release_get_a_journal(void **state)
 {
 	(void)state;
-	up_with_previous_release(1);
+	victim_up_previous(1, OPTIONS);
 	int fd = must_open(on_victim("f"), O_WRONLY | O_CREAT | O_EXCL);
 	assert_int_equal(write_text(fd, "a"), 0);
 	victim_restart("");
@@ -756,7 +739,7 @@ static void bytes_from_a_stop_of_the_previous_release_get_a_journal(void **state
 static void a_member_of_the_previous_release_knows_the_reserved_names(void **state)
 {
 	(void)state;
-	up_with_previous_release(2);
+	victim_up_previous(2, OPTIONS);
 	assert_int_equal(mkdir(on_victim("d"), 0755), 0);
 	victim_restart("");
 	expect_reserved_names_to_last();

@@ -1,0 +1,566 @@
+/* Tests that a lost lock fences the directory of its file, for the user who held it.
+ *
+ * Each directory has the file "lock", and its neighbour "f", which holds "old". */
+#include "tests/lib/victim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/fsuid.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define OPTIONS "publish_idle=0,timeout=60s,heartbeat=40ms,election=200ms"
+#define LASTING OPTIONS ",lock_ttl=1h"
+#define USER 1234
+
+/* Makes the directory, and returns the descriptor by which the victim holds its lock. */
+static int lock_directory(const char *dir)
+{
+	const char *top = on_other(dir);
+
+	assert_int_equal(mkdir(top, 0777) || mkdir(path("%s/sub", top), 0777) ||
+				 mkdir(path("%s/empty", top), 0777),
+			 0);
+	assert_int_equal(file_write(path("%s/lock", top), "") ||
+				 file_write(path("%s/f", top), "old") ||
+				 file_write(path("%s/sub/f", top), "old"),
+			 0);
+	assert_int_equal(setxattr(path("%s/f", top), "user.old", "1", 1, 0), 0);
+	cluster_agree(victim.cluster);
+	int fd = must_open(on_victim(path("%s/lock", dir)), O_RDWR);
+	assert_int_equal(errno_of(flock(fd, LOCK_EX)), 0);
+	return fd;
+}
+
+static int shared_with_lock(void)
+{
+	victim_choose(cluster_shared(2, LASTING), 0);
+	return lock_directory("d");
+}
+
+static void lose_locks_through(int node)
+{
+	victim_ctl(node, "lease list | sed 1d | cut -c-16 | xargs -n1 $ctl lease revoke");
+}
+
+static void lose_locks(void)
+{
+	lose_locks_through(0);
+}
+
+static uint64_t revision(void)
+{
+	cluster_agree(victim.cluster);
+	return node_number(victim.cluster, 0, "revision");
+}
+
+static bool can_be_saved(void *name)
+{
+	return file_write(name, "next") == 0;
+}
+
+/* The kernel reports the last close a moment after close(2) has returned. */
+static void let_go(int lock, const char *name)
+{
+	close(lock);
+	assert_true(wait_until(can_be_saved, (void *)on_victim(name), CLUSTER_WAIT_MS));
+}
+
+/* --- Each kind of change --- */
+
+enum change {
+	SAVE,
+	WRITE,
+	APPEND,
+	TRUNCATE,
+	ALLOCATE,
+	MAP,
+	CREATE,
+	CREATE_EXCL,
+	MKDIR,
+	MKFIFO,
+	SYMLINK,
+	LINK_IN,
+	UNLINK,
+	RMDIR,
+	RENAME_WITHIN,
+	RENAME_IN,
+	RENAME_OUT,
+	CHMOD,
+	CHOWN,
+	UTIMES,
+	SET_XATTR,
+	REMOVE_XATTR,
+	CHANGES
+};
+
+static int change_open_file(const char *name, enum change kind)
+{
+	int fd = open(name, O_RDWR | O_CLOEXEC), error = errno_of(fd);
+
+	if (!error && kind == ALLOCATE)
+		error = errno_of(fallocate(fd, 0, 0, 100));
+	if (!error && kind == MAP) {
+		char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+		map[0] = 'X';
+		error = errno_of(msync(map, 3, MS_SYNC));
+		munmap(map, 3);
+	}
+	int closed = errno_of(close(fd));
+	return error ? error : closed;
+}
+
+/* Makes a change in the victim's directory `dir`. Returns 0 or a negative errno. */
+static int change_in(const char *dir, enum change kind)
+{
+	const char *top = on_victim(dir), *f = path("%s/f", top), *new = path("%s/new", top);
+
+	switch (kind) {
+	case SAVE:
+		return file_write(f, "late");
+	case WRITE:
+		return file_put(f, 0, "late", 4);
+	case APPEND:
+		return file_append(f, "late");
+	case TRUNCATE:
+		return errno_of(truncate(f, 1));
+	case CREATE:
+		return file_write(new, "late");
+	case CREATE_EXCL:
+		return file_put(new, O_EXCL, "", 0);
+	case MKDIR:
+		return errno_of(mkdir(new, 0755));
+	case MKFIFO:
+		return errno_of(mkfifo(new, 0644));
+	case SYMLINK:
+		return errno_of(symlink("f", new));
+	case LINK_IN:
+		return errno_of(link(path("%s/sub/f", top), new));
+	case UNLINK:
+		return errno_of(unlink(f));
+	case RMDIR:
+		return errno_of(rmdir(path("%s/empty", top)));
+	case RENAME_WITHIN:
+		return errno_of(rename(f, new));
+	case RENAME_IN:
+		return errno_of(rename(path("%s/sub/f", top), f));
+	case RENAME_OUT:
+		return errno_of(rename(f, path("%s/sub/new", top)));
+	case CHMOD:
+		return errno_of(chmod(f, 0600));
+	case CHOWN:
+		return errno_of(chown(f, USER, USER));
+	case UTIMES:
+		return errno_of(utimensat(AT_FDCWD, f, NULL, 0));
+	case SET_XATTR:
+		return errno_of(setxattr(f, "user.new", "1", 1, 0));
+	case REMOVE_XATTR:
+		return errno_of(removexattr(f, "user.old"));
+	default:
+		return change_open_file(f, kind);
+	}
+}
+
+static void expect_fenced(const char *dir)
+{
+	uint64_t before = revision();
+
+	for (int kind = 0; kind < CHANGES; kind++) {
+		int result = change_in(dir, kind);
+		if (result != -EIO)
+			fail_msg("change %d gives %d instead of EIO", kind, result);
+	}
+	assert_int_equal(revision(), before);
+	assert_true(file_is(on_victim(path("%s/f", dir)), "old"));
+}
+
+static void each_change_in_the_directory_fails_until_the_holder_lets_go(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock();
+	lose_locks();
+	expect_fenced("d");
+	let_go(lock, "d/f");
+}
+
+static int change_in_own_directory(int kind)
+{
+	return change_in(path("d%d", kind), kind);
+}
+
+/* A serial mount sends its commands without asking the cluster first. Each change has a directory
+ * of its own, because the kernel lets only one call at a time change a directory. */
+static void the_cluster_refuses_each_change_that_was_sent_before_the_mount_knew(void **state)
+{
+	struct blocked_call *calls[CHANGES];
+	int locks[CHANGES], wrong = 0;
+
+	(void)state;
+	victim_up_on_hosts(OPTIONS, "lock_ttl=2s,consistency=serial");
+	for (int kind = 0; kind < CHANGES; kind++)
+		locks[kind] = lock_directory(path("d%d", kind));
+	int next = must_open(on_other("d0/lock"), O_RDONLY);
+	uint64_t before = revision();
+	victim_link(0, false);
+	for (int kind = 0; kind < CHANGES; kind++)
+		calls[kind] = blocked_begin((struct blocked_call){
+			CALL_FUNCTION, .function = change_in_own_directory, .flags = kind});
+	assert_int_equal(errno_of(flock(next, LOCK_EX)), 0);
+	for (int kind = 0; kind < CHANGES; kind++)
+		assert_false(calls[kind]->returned);
+	victim_link(0, true);
+	for (int kind = 0; kind < CHANGES; kind++) {
+		int result = blocked_end(calls[kind]);
+		if (result != -EIO && ++wrong)
+			note("change %d gives %d instead of EIO", kind, result);
+	}
+	for (int kind = 0; kind < CHANGES; kind++)
+		close(locks[kind]);
+	close(next);
+	assert_int_equal(wrong, 0);
+	assert_int_equal(revision(), before);
+}
+
+/* --- Pending bytes --- */
+
+static void bytes_that_were_pending_at_the_grant_end_with_the_lock(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock();
+	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
+	int early = must_open(on_victim("d/f"), O_WRONLY);
+	int made = must_open(on_victim("d/new"), O_WRONLY | O_CREAT);
+	assert_int_equal(write_text(early, "new") || write_text(made, "new"), 0);
+	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
+	lose_locks();
+	let_go(lock, "d/other");
+	assert_int_equal(errno_of(close(early)), -EIO);
+	assert_int_equal(errno_of(close(made)), -EIO);
+	assert_true(file_is(on_other("d/f"), "old"));
+	assert_int_equal(try_open(on_other("d/new"), O_RDONLY), -ENOENT);
+}
+
+static void a_new_file_that_was_pending_never_appears(void **state)
+{
+	const int flags[] = {0, O_TRUNC, O_EXCL, O_APPEND};
+	int made[8];
+	char names[128];
+
+	(void)state;
+	int lock = shared_with_lock();
+	for (int i = 0; i < 8; i++) {
+		made[i] =
+			must_open(on_victim(path("d/new%d", i)), O_WRONLY | O_CREAT | flags[i / 2]);
+		assert_int_equal(i % 2 ? write_text(made[i], "new") : 0, 0);
+	}
+	lose_locks();
+	let_go(lock, "d/f");
+	for (int i = 0; i < 8; i++)
+		assert_int_equal(errno_of(close(made[i])), -EIO);
+	dir_names(on_victim("d"), names, sizeof(names));
+	assert_string_equal(names, "empty f lock sub ");
+	dir_names(on_other("d"), names, sizeof(names));
+	assert_string_equal(names, "empty f lock sub ");
+	/* No reservation of a name is left either. */
+	assert_int_equal(file_put(on_other("d/new4"), O_EXCL, "", 0), 0);
+}
+
+static void bytes_outlast_the_lease_once_the_unlock_is_confirmed(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock(), during = must_open(on_victim("d/f"), O_WRONLY);
+	assert_int_equal(write_text(during, "new"), 0);
+	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
+	int after = must_open(on_victim("d/new"), O_WRONLY | O_CREAT);
+	assert_int_equal(write_text(after, "new"), 0);
+	lose_locks();
+	assert_int_equal(close(during) || close(after) || close(lock), 0);
+	assert_true(file_is(on_other("d/f"), "new") && file_is(on_other("d/new"), "new"));
+}
+
+static bool is_answered(void *name)
+{
+	return try_open(name, O_RDONLY) == 0;
+}
+
+/* The fsync of "g" times out, so its bytes are pending again when the lock ends. */
+static void the_end_of_a_program_that_is_cut_off_frees_no_bytes(void **state)
+{
+	(void)state;
+	victim_up_on_hosts(LASTING, "timeout=2s");
+	int lock = lock_directory("d"), unsent = must_open(on_victim("d/f"), O_WRONLY);
+	assert_int_equal(file_write(on_victim("d/g"), "old"), 0);
+	int sent = must_open(on_victim("d/g"), O_WRONLY);
+	victim_link(0, false);
+	assert_int_equal(write_text(unsent, "new") || write_text(sent, "new"), 0);
+	assert_int_equal(errno_of(close(lock)), 0);
+	assert_int_equal(errno_of(fsync(sent)), -ETIMEDOUT);
+	lose_locks_through(1);
+	victim_link(0, true);
+	assert_true(wait_until(is_answered, (void *)on_victim("d/lock"), CLUSTER_WAIT_MS));
+	assert_int_equal(errno_of(close(unsent)), -EIO);
+	assert_int_equal(errno_of(close(sent)), -EIO);
+	assert_true(file_is(on_other("d/f"), "old") && file_is(on_other("d/g"), "old"));
+	assert_true(wait_until(can_be_saved, (void *)on_victim("d/f"), CLUSTER_WAIT_MS));
+}
+
+static int shorten(int fd)
+{
+	return errno_of(ftruncate(fd, 1));
+}
+
+/* The command of each file's first close is in flight when a second call comes. That call waits for
+ * the command, and its own change is dropped meanwhile. */
+static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
+{
+	struct blocked_call kinds[] = {
+		{.kind = CALL_FSYNC}, {.kind = CALL_CLOSE}, {CALL_FUNCTION, .function = shorten}};
+	struct blocked_call *first[3], *second[3];
+	int early[3], refused = 0;
+
+	(void)state;
+	victim_up(3, LASTING ",consistency=serial");
+	int lock = lock_directory("d");
+	for (int i = 0; i < 3; i++) {
+		const char *name = on_victim(path("d/f%d", i));
+		assert_int_equal(file_write(name, "old"), 0);
+		early[i] = must_open(name, O_WRONLY);
+		kinds[i].fd = kinds[i].flags = must_open(name, O_WRONLY);
+		assert_int_equal(write_text(early[i], "1") || write_text(kinds[i].fd, "2"), 0);
+	}
+	breakpoint_set(AT_LOOPING);
+	breakpoint_await(AT_LOOPING);
+	for (int i = 0; i < 3; i++)
+		first[i] = blocked_begin((struct blocked_call){CALL_CLOSE, .fd = early[i]});
+	victim_ctl(1, "--timeout 30s lease list");
+	for (int i = 0; i < 3; i++)
+		second[i] = blocked_begin(kinds[i]);
+	lose_locks_through(1);
+	breakpoint_clear(AT_LOOPING);
+	for (int i = 0; i < 3; i++)
+		refused += (blocked_end(first[i]) == -EIO) + (blocked_end(second[i]) == -EIO);
+	close(kinds[0].fd);
+	close(kinds[2].fd);
+	close(lock);
+	assert_int_equal(refused, 6);
+}
+
+static void a_lock_publishes_no_unfinished_save_of_a_neighbour(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock(), save = must_open(on_victim("d/f"), O_WRONLY | O_TRUNC);
+	assert_int_equal(write_text(save, "half"), 0);
+	assert_int_equal(flock(lock, LOCK_UN) || flock(lock, LOCK_EX) || fsync(lock), 0);
+	assert_int_equal(flock(lock, LOCK_SH) || close(lock), 0);
+	int next = must_open(on_other("d/lock"), O_RDONLY);
+	assert_int_equal(flock(next, LOCK_EX) || close(next), 0);
+	assert_true(file_is(on_other("d/f"), "old"));
+	assert_int_equal(write_text(save, " and half") || close(save), 0);
+	assert_true(file_is(on_other("d/f"), "half and half"));
+}
+
+/* --- Names that change --- */
+
+static void the_fence_moves_with_its_directory(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock();
+	assert_int_equal(rename(on_victim("d"), on_victim("e")), 0);
+	lose_locks();
+	expect_fenced("e");
+	assert_int_equal(rename(on_other("e"), on_other("moved")) || mkdir(on_other("d"), 0755), 0);
+	expect_fenced("moved");
+	assert_int_equal(file_write(on_victim("d/lock"), "free"), 0);
+	let_go(lock, "moved/f");
+}
+
+static void a_lock_on_a_file_that_was_replaced_fences_its_directory(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock();
+	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
+	assert_int_equal(file_write(on_other("d/tmp"), ""), 0);
+	assert_int_equal(rename(on_other("d/tmp"), on_other("d/lock")), 0);
+	cluster_agree(victim.cluster);
+	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
+	lose_locks();
+	expect_fenced("d");
+	assert_int_equal(file_write(on_victim("d/lock"), "late"), -EIO);
+	let_go(lock, "d/f");
+}
+
+static void no_commit_succeeds_in_a_neighbour_that_the_successor_has_deleted(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock(), dirty = must_open(on_victim("d/f"), O_WRONLY);
+	assert_int_equal(file_write(on_victim("d/g"), "old"), 0);
+	int clean = must_open(on_victim("d/g"), O_WRONLY);
+	assert_int_equal(write_text(dirty, "new"), 0);
+	assert_int_equal(unlink(on_other("d/f")) || unlink(on_other("d/g")), 0);
+	lose_locks();
+	assert_int_equal(errno_of(fsync(dirty)), -EIO);
+	assert_int_equal(write_text(clean, "new"), -EIO);
+	close(dirty);
+	close(clean);
+	let_go(lock, "d/f");
+}
+
+/* --- What the fence leaves alone --- */
+
+static void other_users_and_subdirectories_are_not_stopped(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock();
+	assert_int_equal(chmod(on_victim("d"), 0777) || chmod(on_victim("d/f"), 0666) ||
+				 chmod(on_victim("d/lock"), 0666),
+			 0);
+	assert_int_equal(chmod(victim.cluster->dir, 0711), 0);
+	setfsuid(USER);
+	int pending = open(on_victim("d/pending"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	int wrote = write_text(pending, "new");
+	setfsuid(0);
+	lose_locks();
+	assert_int_equal(file_write(on_victim("d/sub/f"), "new"), 0);
+	assert_int_equal(file_write(on_victim("above"), "new"), 0);
+	setfsuid(USER);
+	int beside = wrote || close(pending) || change_in("d", SAVE) || change_in("d", CREATE) ||
+		     change_in("d", RENAME_WITHIN) || change_in("d", RMDIR);
+	int write = file_append(on_victim("d/lock"), "late");
+	int replace = errno_of(rename(on_victim("d/new"), on_victim("d/lock")));
+	int removed = errno_of(unlink(on_other("d/lock")));
+	int create = file_write(on_victim("d/lock"), "late");
+	setfsuid(0);
+	assert_int_equal(beside || removed, 0);
+	assert_true(file_is(on_other("d/pending"), "new"));
+	assert_int_equal(write, -EIO);
+	assert_int_equal(replace, -EIO);
+	assert_int_equal(create, -EIO);
+	let_go(lock, "d/lock");
+}
+
+/* --- Restarts --- */
+
+static void the_fence_lasts_through_a_crash_and_two_restarts(void **state)
+{
+	(void)state;
+	victim_up(3, LASTING ",keep_mount=60s");
+	int lock = lock_directory("d"), pending = must_open(on_victim("d/f"), O_WRONLY);
+	assert_int_equal(write_text(pending, "new"), 0);
+	victim_kill();
+	lose_locks_through(1);
+	assert_int_equal(rename(on_other("d"), on_other("e")) || unlink(on_other("e/lock")), 0);
+	victim_start();
+	expect_fenced("e");
+	assert_int_equal(errno_of(close(pending)), -EIO);
+	victim_restart("");
+	/* The mount gets a new lease, which must not revive the lost lock. */
+	int fresh = lock_directory("fresh");
+	victim_restart("");
+	expect_fenced("e");
+	victim_crash();
+	expect_fenced("e");
+	assert_int_equal(errno_of(fsync(lock)), -EIO);
+	assert_int_equal(file_write(on_victim("fresh/f"), "new") || close(fresh), 0);
+	let_go(lock, "e/f");
+}
+
+static void a_lock_from_the_previous_release_gets_the_fence(void **state)
+{
+	(void)state;
+	victim_up_previous(1, LASTING ",keep_mount=60s");
+	int lock = lock_directory("d");
+	victim_restart("");
+	int rival = must_open(on_victim("d/lock"), O_RDONLY);
+	assert_int_equal(errno_of(flock(rival, LOCK_EX | LOCK_NB)), -EWOULDBLOCK);
+	assert_int_equal(close(rival) || fsync(lock) || file_write(on_victim("d/g"), "new"), 0);
+	lose_locks();
+	expect_fenced("d");
+	let_go(lock, "d/f");
+}
+
+/* --- Reports --- */
+
+static int open_and_lock(int flags)
+{
+	int fd = open(on_victim("d/lock"), flags | O_CLOEXEC);
+
+	return flock(fd, LOCK_EX) == 0 ? fd : -errno;
+}
+
+static pthread_barrier_t steps;
+static int thread_lock;
+
+static int lock_and_stay(int flags)
+{
+	thread_lock = open_and_lock(flags);
+	pthread_barrier_wait(&steps);
+	pthread_barrier_wait(&steps);
+	return 0;
+}
+
+static const char *doctor(void)
+{
+	return victim_shell(0, "$ctl doctor; true");
+}
+
+static void expect_named_until_closed(int lock)
+{
+	const char *words = path("process %d of user 0 has lost its lock on %s", (int)getpid(),
+				 on_victim("d/lock"));
+	int before = victim_logged(words);
+
+	assert_true(lock >= 0);
+	lose_locks();
+	if (!strstr(doctor(), words))
+		fail_msg("doctor does not say \"%s\":\n%s", words, doctor());
+	victim_await_log(words, before + 1);
+	let_go(lock, "d/f");
+	assert_null(strstr(doctor(), "has lost its lock"));
+}
+
+static void the_log_and_doctor_name_the_process_even_if_a_thread_took_the_lock(void **state)
+{
+	struct blocked_call call = {CALL_FUNCTION, .function = lock_and_stay, .flags = O_RDWR};
+
+	(void)state;
+	expect_named_until_closed(shared_with_lock());
+	pthread_barrier_init(&steps, NULL, 2);
+	struct blocked_call *thread = blocked_begin(call);
+	pthread_barrier_wait(&steps);
+	expect_named_until_closed(thread_lock);
+	pthread_barrier_wait(&steps);
+	blocked_end(thread);
+	/* This thread has ended by the time that its lock is lost. */
+	call.function = open_and_lock;
+	expect_named_until_closed(blocked_end(blocked_begin(call)));
+}
+
+#define SHARED(body) cmocka_unit_test_teardown(body, cluster_leave)
+#define OWN(body) cmocka_unit_test_teardown(body, victim_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		OWN(the_cluster_refuses_each_change_that_was_sent_before_the_mount_knew),
+		OWN(the_end_of_a_program_that_is_cut_off_frees_no_bytes),
+		OWN(a_call_that_waits_behind_a_refused_command_fails_too),
+		OWN(the_fence_lasts_through_a_crash_and_two_restarts),
+		OWN(a_lock_from_the_previous_release_gets_the_fence),
+		SHARED(each_change_in_the_directory_fails_until_the_holder_lets_go),
+		SHARED(bytes_that_were_pending_at_the_grant_end_with_the_lock),
+		SHARED(a_new_file_that_was_pending_never_appears),
+		SHARED(bytes_outlast_the_lease_once_the_unlock_is_confirmed),
+		SHARED(a_lock_publishes_no_unfinished_save_of_a_neighbour),
+		SHARED(the_fence_moves_with_its_directory),
+		SHARED(a_lock_on_a_file_that_was_replaced_fences_its_directory),
+		SHARED(no_commit_succeeds_in_a_neighbour_that_the_successor_has_deleted),
+		SHARED(other_users_and_subdirectories_are_not_stopped),
+		SHARED(the_log_and_doctor_name_the_process_even_if_a_thread_took_the_lock),
+	};
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
+}
