@@ -92,6 +92,8 @@ struct handle {
 	/* The id of the lock lease under which this handle has claimed the file as shared memory,
 	 * or 0. The claim keeps other machines from mapping the file (mapping_claim.h). */
 	uint64_t claim_lease;
+	/* True if mapped pages were changed since the handle last had no fcntl(2) lock. */
+	bool changed_pages;
 
 	/* The entry that blocks changes if this handle's locks are lost (fence.h), or NULL if the
 	 * handle has no locks. The mutex in fence.c guards this field. */

@@ -40,10 +40,11 @@ void mapping_claim(struct request *rq, request_step *next)
 	pthread_mutex_lock(&rq->inode->file.lock);
 	bool eligible =
 		h->mappable && lock->kind == LOCK_KIND_POSIX && h->claim_lease != lock->lease;
-	if (eligible && rq->ask->found_dirty && has_only_read_locks(rq->fs, lock))
+	bool holds = eligible && locks_owner_has(store_locks(rq->fs->store), lock);
+	h->changed_pages = holds && (h->changed_pages || rq->ask->found_dirty);
+	if (h->changed_pages && has_only_read_locks(rq->fs, lock))
 		m->shared_memory = true;
-	bool claims =
-		eligible && m->shared_memory && locks_owner_has(store_locks(rq->fs->store), lock);
+	bool claims = holds && m->shared_memory;
 	if (claims)
 		h->claim_lease = lock->lease;
 	pthread_mutex_unlock(&rq->inode->file.lock);

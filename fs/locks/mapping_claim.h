@@ -5,8 +5,9 @@
  * pages could be exchanged, so a second machine must not map such a file.
  *
  * A mount recognises this use when a handle is left with only read locks after mapped pages were
- * changed. The handle then claims the file. A claim is an ordinary read lock in the cluster, on an
- * inode number that no file has. It counts while its handle also holds a lock on the file. */
+ * changed. It may have released several write locks in between. The handle then claims the file. A
+ * claim is an ordinary read lock in the cluster, on an inode number that no file has. It counts
+ * while its handle also holds a lock on the file. */
 #ifndef TALLY_FS_LOCKS_MAPPING_CLAIM_H
 #define TALLY_FS_LOCKS_MAPPING_CLAIM_H
 

@@ -233,6 +233,27 @@ static void shared_memory_is_mapped_on_one_machine_only(void **state)
 	unmap(first);
 }
 
+/* SQLite sets up its WAL index like this. A connection that only reads changes nothing later. */
+static void shared_memory_is_recognised_if_it_was_set_up_under_two_write_locks(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_page(2, OPTIONS);
+	struct mapped first = map_on(c, 0);
+	/* A change under an earlier lock does not count. */
+	assert_true(lock_byte(first.fd, F_WRLCK, 0));
+	first.bytes[0] = 1;
+	assert_true(lock_byte(first.fd, F_UNLCK, 0) && lock_byte(first.fd, F_RDLCK, 0));
+	unmap(map_on(c, 1));
+	assert_true(lock_byte(first.fd, F_WRLCK, 1) && lock_byte(first.fd, F_WRLCK, 2));
+	first.bytes[0] = 2;
+	assert_true(lock_byte(first.fd, F_UNLCK, 2) && lock_byte(first.fd, F_UNLCK, 1));
+	int second = open_on(c, 1, O_RDWR);
+	void *map = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, second, 0);
+	assert_int_equal(map == MAP_FAILED ? errno : 0, ENODEV);
+	close(second);
+	unmap(first);
+}
+
 static void direct_reads_are_fresh(const char *options)
 {
 	static _Alignas(PAGE) char buffer[2 * PAGE], text[2 * PAGE];
@@ -287,6 +308,7 @@ int main(void)
 		TEST(a_mapping_takes_more_changes_than_a_command_has_ranges),
 		TEST(three_tdbtools_keep_all_keys),
 		TEST(shared_memory_is_mapped_on_one_machine_only),
+		TEST(shared_memory_is_recognised_if_it_was_set_up_under_two_write_locks),
 		TEST(direct_reads_are_fresh_on_a_linearizable_mount),
 		TEST(direct_reads_are_fresh_on_a_serial_mount),
 	};
