@@ -111,7 +111,8 @@ SLOWEST   := $(POWER) \
 ALL_TESTS := $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
 # These tests repeat in rounds. `make check-all` runs a quarter of the rounds, `check-long` all.
 LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c)) \
-	$(BUILD)/tests/cluster/replication/test_upgrade_stat_cached
+	$(BUILD)/tests/cluster/replication/test_upgrade_stat_cached \
+	$(BUILD)/tests/cluster/fs/test_lock_doubt
 BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main mirrors/followers)
 BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c)))
 
@@ -294,6 +295,7 @@ check-all-programs:
 check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
 	@TEST_TIMEOUT=$${TEST_TIMEOUT:-1500} SIM_SEEDS=200 MODEL_CALLS=$${MODEL_CALLS:-1000000} \
+		LOCK_OUTAGE_SECONDS=$${LOCK_OUTAGE_SECONDS:-60} \
 		tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
 # Real clients of etcd's API. The namespaces give fixed ports, and end every server with the test.

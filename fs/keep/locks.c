@@ -5,6 +5,7 @@
  * sweep then removes what the earlier daemon has left in the cluster's lock table. */
 #include "fs/keep/internal.h"
 
+#include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
 #include "store/machine/state/lock.h"
@@ -102,11 +103,25 @@ static void sweep_later(struct request *rq, int error)
 	writer_free(&commands);
 }
 
+/* Returns whether the store lacks the locks of a handle. After a crash, the store can be behind
+ * until the cluster answers. No unlock or close would release a lock that the store lacks. */
+static bool store_lacks_locks(struct fs *fs, uint64_t lease)
+{
+	for (const struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
+		const struct lock lock = fence_lock(fs, h);
+		if (lock.lease == lease && locks_of_handle(store_locks(fs->store), &lock) == 0)
+			return true;
+	}
+	return false;
+}
+
 void kept_locks_restore(struct fs *fs)
 {
 	uint64_t lease = fs->keep->state->lease;
 
-	if (!lease || !lock_lease_adopt(fs->lock_lease, lease))
+	/* A lease that is not adopted counts as lost, and expires. */
+	if (!lease || (!fs->keep->settled && store_lacks_locks(fs, lease)) ||
+	    !lock_lease_adopt(fs->lock_lease, lease))
 		return;
 	struct request *rq = request_new(fs, NULL);
 	struct writer *known = &rq->value;
