@@ -193,37 +193,63 @@ static int change_in_own_directory(int kind)
 	return change_in(path("d%d", kind), kind);
 }
 
-/* A serial mount sends its commands without asking the cluster first. Each change has a directory
- * of its own, because the kernel lets only one call at a time change a directory. */
-static void the_cluster_refuses_each_change_that_was_sent_before_the_mount_knew(void **state)
+static bool log_reaches(void *index)
+{
+	return node_number(victim.cluster, 0, "raft_index") >= *(uint64_t *)index;
+}
+
+static void await_commands(uint64_t since, uint64_t count)
+{
+	assert_true(wait_until(log_reaches, &(uint64_t){since + count}, CLUSTER_WAIT_MS));
+}
+
+/* Stalls the disk of a single node, and puts the end of the lease into its log. The mount learns of
+ * that end when AT_SYNCING is cleared. Returns the index of the log's last entry. */
+static uint64_t lose_locks_unnoticed(void)
+{
+	const char *lease = victim_shell(0, "$ctl lease list | sed 1d");
+	uint64_t index = node_number(victim.cluster, 0, "raft_index");
+
+	breakpoint_set(AT_SYNCING);
+	victim_shell(0, path("$ctl --timeout 60s lease revoke %.16s >/dev/null 2>&1 &", lease));
+	breakpoint_await(AT_SYNCING);
+	await_commands(index, 1);
+	return index + 1;
+}
+
+/* Each change has a directory of its own, because the kernel lets one call at a time change one. */
+static void expect_refusals(int first, int end)
 {
 	struct blocked_call *calls[CHANGES];
 	int locks[CHANGES], wrong = 0;
 
-	(void)state;
-	victim_up_on_hosts(OPTIONS, "lock_ttl=2s,consistency=serial");
-	for (int kind = 0; kind < CHANGES; kind++)
+	victim_up(1, LASTING);
+	for (int kind = first; kind < end; kind++)
 		locks[kind] = lock_directory(path("d%d", kind));
-	int next = must_open(on_other("d0/lock"), O_RDONLY);
-	uint64_t before = revision();
-	victim_link(0, false);
-	for (int kind = 0; kind < CHANGES; kind++)
+	uint64_t before = revision(), index = lose_locks_unnoticed();
+	for (int kind = first; kind < end; kind++)
 		calls[kind] = blocked_begin((struct blocked_call){
 			CALL_FUNCTION, .function = change_in_own_directory, .flags = kind});
-	assert_int_equal(errno_of(flock(next, LOCK_EX)), 0);
-	for (int kind = 0; kind < CHANGES; kind++)
-		assert_false(calls[kind]->returned);
-	victim_link(0, true);
-	for (int kind = 0; kind < CHANGES; kind++) {
+	await_commands(index, (uint64_t)(end - first));
+	breakpoint_clear(AT_SYNCING);
+	for (int kind = first; kind < end; kind++) {
 		int result = blocked_end(calls[kind]);
-		if (result != -EIO && ++wrong)
+		if (result != -EIO) {
 			note("change %d gives %d instead of EIO", kind, result);
-	}
-	for (int kind = 0; kind < CHANGES; kind++)
+			wrong++;
+		}
 		close(locks[kind]);
-	close(next);
+	}
 	assert_int_equal(wrong, 0);
 	assert_int_equal(revision(), before);
+}
+
+/* The kernel also allows only one rename between directories at a time. */
+static void the_cluster_refuses_each_change_that_was_sent_before_the_mount_knew(void **state)
+{
+	expect_refusals(0, RENAME_OUT);
+	victim_teardown(state);
+	expect_refusals(RENAME_OUT, CHANGES);
 }
 
 /* --- Pending bytes --- */
@@ -309,17 +335,13 @@ static void the_end_of_a_program_that_is_cut_off_frees_no_bytes(void **state)
 	assert_true(wait_until(can_be_saved, (void *)on_victim("d/f"), CLUSTER_WAIT_MS));
 }
 
-static int shorten(int fd)
-{
-	return errno_of(ftruncate(fd, 1));
-}
-
 /* The command of each file's first close is in flight when a second call comes. That call waits for
  * the command, and its own change is dropped meanwhile. */
 static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 {
+	/* The last close also releases an fcntl(2) lock. */
 	struct blocked_call kinds[] = {
-		{.kind = CALL_FSYNC}, {.kind = CALL_CLOSE}, {CALL_FUNCTION, .function = shorten}};
+		{.kind = CALL_FSYNC}, {.kind = CALL_CLOSE}, {.kind = CALL_CLOSE}};
 	struct blocked_call *first[3], *second[3];
 	int early[3], refused = 0;
 
@@ -330,7 +352,9 @@ static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 		const char *name = on_victim(path("d/f%d", i));
 		assert_int_equal(file_write(name, "old"), 0);
 		early[i] = must_open(name, O_WRONLY);
-		kinds[i].fd = kinds[i].flags = must_open(name, O_WRONLY);
+		kinds[i].fd = must_open(name, O_WRONLY);
+		if (i == 2)
+			assert_int_equal(lockf(kinds[i].fd, F_LOCK, 0), 0);
 		assert_int_equal(write_text(early[i], "1") || write_text(kinds[i].fd, "2"), 0);
 	}
 	breakpoint_set(AT_LOOPING);
@@ -345,7 +369,6 @@ static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 	for (int i = 0; i < 3; i++)
 		refused += (blocked_end(first[i]) == -EIO) + (blocked_end(second[i]) == -EIO);
 	close(kinds[0].fd);
-	close(kinds[2].fd);
 	close(lock);
 	assert_int_equal(refused, 6);
 }
