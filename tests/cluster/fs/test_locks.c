@@ -758,7 +758,7 @@ static bool winner_is_known(void *ctx)
 	return false;
 }
 
-/* This is the election of docs/tasks/locks.md. With -F, the winner is a single process. */
+/* With -F, the winner is a single process. */
 static void an_election_with_flock_has_one_winner_and_then_the_next(void **state)
 {
 	(void)state;

@@ -1,0 +1,132 @@
+/* Tests the election of docs/tasks/locks.md, as it stands there. Each fault hits the machine of the
+ * primary. Another machine must take over, and two must never run the command at once. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/netns.h"
+#include "tests/lib/run.h"
+#include "tests/lib/script.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define OPTIONS "lock_ttl=1s,heartbeat=40ms,election=200ms"
+/* The command has a lock on the local disk for as long as it runs. At its start, it appends the
+ * digit of its host to "terms", or a "!" if another command has that lock. */
+#define COMMAND "flock -n running sh -c 'printf %d >>terms; exec sleep 600' || printf ! >>terms"
+
+static struct cluster *c;
+static int candidates[3];
+
+static void candidates_up(const char *options)
+{
+	struct run_result r;
+
+	c = netns_cluster(3, options);
+	cluster_start(c);
+	run_shell(&r, "sed -n '/^    #!/,/^$/s/^    //p' docs/tasks/locks.md >%s/elect", c->dir);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	script_says(c, "test -s elect; chmod +x elect; mkdir $m1/primary; : >terms", "");
+	for (int i = 0; i < 3; i++) {
+		const char *dir = path("%s/primary", c->nodes[i].mount), *job = path(COMMAND, i);
+		candidates[i] = run_spawn((const char *[]){"setsid", "env", "-C", c->dir, "sh",
+							   "elect", dir, "sh", "-c", job, NULL},
+					  path("%s/candidate%d", c->dir, i));
+		assert_true(candidates[i] > 0);
+	}
+}
+
+static void candidates_end(void)
+{
+	for (int i = 0; i < 3; i++) {
+		if (candidates[i] > 0 && kill(-candidates[i], SIGTERM) == 0)
+			run_wait(candidates[i], CLUSTER_WAIT_MS, &(int){0});
+		candidates[i] = 0;
+	}
+}
+
+/* Returns the host that has started the command last, or -1. */
+static int primary(void)
+{
+	char terms[256];
+	ssize_t count = file_read(path("%s/terms", c->dir), terms, sizeof(terms));
+
+	if (count > 0 && strchr(terms, '!'))
+		cluster_fail("two machines ran the command at once: %s", terms);
+	return count > 0 ? terms[count - 1] - '0' : -1;
+}
+
+static bool is_replaced(void *host)
+{
+	return primary() != *(int *)host;
+}
+
+static int successor_of(int host)
+{
+	if (!wait_until(is_replaced, &host, 2 * CLUSTER_WAIT_MS))
+		cluster_fail("no machine takes over from n%d", host + 1);
+	return primary();
+}
+
+/* The end of the script must end its command too. */
+static void expect_clean_end(void)
+{
+	script_says(c, "hostname | cmp - $m1/primary/name", "");
+	candidates_end();
+	script_says(c, "flock -w 20 running true", "");
+	primary();
+}
+
+static void one_primary_runs_through_a_stop_a_kill_a_cut_link_and_a_pause(void **state)
+{
+	(void)state;
+	candidates_up(OPTIONS ",keep_mount=60s");
+	int stopped = successor_of(-1);
+	assert_int_equal(node_end(c, stopped), 0);
+	int killed = successor_of(stopped);
+	node_start(c, stopped);
+	node_kill(c, killed);
+	int cut = successor_of(killed);
+	node_start(c, killed);
+	netns_link(cut, false);
+	/* Three machines have given up by now, so one of them has queued again. */
+	int paused = successor_of(cut);
+	netns_link(cut, true);
+	node_stop(c, paused);
+	successor_of(paused);
+	node_continue(c, paused);
+	expect_clean_end();
+}
+
+/* A stop ends the lock at once. After a kill, the path of the lock leads to a new mount. */
+static void one_primary_runs_although_mounts_end(void **state)
+{
+	(void)state;
+	candidates_up(OPTIONS);
+	int stopped = successor_of(-1);
+	assert_int_equal(node_end(c, stopped), 0);
+	int killed = successor_of(stopped);
+	node_start(c, stopped);
+	node_kill(c, killed);
+	node_start(c, killed);
+	successor_of(killed);
+	expect_clean_end();
+}
+
+static int teardown(void **state)
+{
+	candidates_end();
+	return cluster_teardown(state);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(
+			one_primary_runs_through_a_stop_a_kill_a_cut_link_and_a_pause, teardown),
+		cmocka_unit_test_teardown(one_primary_runs_although_mounts_end, teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
