@@ -6,16 +6,22 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
-#include "base/crc32c.h"
 
 #include <errno.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 struct entry_id entry_id_of(uint64_t dir, struct span name)
 {
-	return (struct entry_id){dir, crc32c(0, name.data, name.size)};
+	/* The key is fixed, because a digest outlives the daemon. With a CRC, a user could make up a
+	 * name that stands for the name of another user's file. */
+	static const uint8_t key[crypto_shorthash_KEYBYTES];
+	struct entry_id id = {.dir = dir};
+
+	crypto_shorthash((uint8_t *)&id.name_digest, name.data, name.size, key);
+	return id;
 }
 
 void inode_note_name(struct inode *n, const struct inode *parent, const char *name)
@@ -24,12 +30,12 @@ void inode_note_name(struct inode *n, const struct inode *parent, const char *na
 
 	n->dentry.name_hash = inode_name_hash(parent, name);
 	n->dentry.dir = id.dir;
-	n->dentry.name_crc = id.name_crc;
+	n->dentry.name_digest = id.name_digest;
 }
 
 struct entry_id inode_entry(const struct inode *n)
 {
-	return (struct entry_id){n->dentry.dir, n->dentry.name_crc};
+	return (struct entry_id){n->dentry.dir, n->dentry.name_digest};
 }
 
 void inode_begin_rename(struct inodes *t, struct inode *n, const struct inode *parent,

@@ -62,8 +62,8 @@ struct mapping {
 	size_t bases_count;
 	/* The memory of the page copies in `bases`, which counts as dirty data. */
 	struct budget_part part;
-	/* If a page could not be copied to `bases`, the kernel's writes of mapped pages fail with
-	 * this error. */
+	/* The kernel's writes of mapped pages fail with this error until it has dropped its pages.
+	 * A page could not be copied to `bases`, or was changed under a lock that is lost. */
 	int error;
 	/* True if another machine has made the file longer since the kernel's pages were last
 	 * invalidated. */
@@ -230,7 +230,7 @@ struct inode_pages {
 /* Identifies a name in a directory, wherever that directory is moved. */
 struct entry_id {
 	uint64_t dir; /* The inode number of the directory, or 0 if the name is unknown. */
-	uint32_t name_crc;
+	uint64_t name_digest;
 };
 
 /* What the kernel was told about an inode's names. These fields need no lock. */
@@ -249,7 +249,7 @@ struct inode_dentry {
 	_Atomic uint64_t name_hash;
 	/* These are the fields of the struct entry_id of that name. */
 	_Atomic uint64_t dir;
-	_Atomic uint32_t name_crc;
+	_Atomic uint64_t name_digest;
 	/* True if the file had several hard links when the kernel got a dentry. */
 	atomic_bool named_linked;
 	/* The monotonic time when this inode was last looked up by a system call that the

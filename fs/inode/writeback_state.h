@@ -58,6 +58,7 @@ struct writeback_save {
 	/* The lease that the pending writes name because a fence covers them, or 0. The cluster
 	 * commits them only while that lease lasts. */
 	uint64_t lease;
+	uint64_t fenced_by; /* This value tells fs/locks/fence.c which fences those are. */
 	/* The monotonic time at which the file was created or truncated without O_APPEND. A
 	 * writeback resets it to 0. */
 	int64_t emptied_ns;
@@ -121,6 +122,7 @@ uint64_t writeback_lease(const struct inode *n);
 uint64_t writeback_sent_lease(const struct inode *n);
 /* Returns whether the file has unpublished changes that were made while it was locked. */
 bool writeback_is_under_lock(const struct inode *n);
-void writeback_set_lease(struct inode *n, uint64_t lease, bool under_lock);
+uint64_t writeback_fenced_by(const struct inode *n);
+void writeback_set_lease(struct inode *n, uint64_t lease, uint64_t fenced_by, bool under_lock);
 
 #endif

@@ -137,6 +137,7 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 		FIELD(c, w.save.uid);
 		FIELD(c, w.save.error);
 		FIELD(c, w.save.reason);
+		FIELD(c, w.save.fenced_by);
 	}
 	if (!c->decodes ||
 	    !fields_check(c, w.save.kind <= SAVE_REWRITES && w.save.reason < LOSS_REASONS &&

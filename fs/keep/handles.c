@@ -78,7 +78,7 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 	FIELD(c, h->fills);
 	FIELD(c, h->resumes);
 	FIELD(c, h->opened_as.dir);
-	FIELD(c, h->opened_as.name_crc);
+	FIELD(c, h->opened_as.name_digest);
 	if (*has_fence)
 		FIELD(c, lock->pid);
 }
@@ -191,7 +191,7 @@ static void handle_record(struct fs *fs, struct handle *h, uint64_t opened_by)
 void kept_handle_changed(struct fs *fs, struct handle *h)
 {
 	/* A handle has no record before the reply to its open, and needs none after its RELEASE. */
-	if (h->kept.opened_by && h->writes)
+	if (h->kept.opened_by && (h->writes || h->lock_number))
 		handle_put(fs, h);
 }
 

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/page_inval.h"
 #include "fs/fuse/caller.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/writeback_drop.h"
@@ -12,8 +13,14 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define FENCE_BUCKETS 256u
+/* A check looks at no more than this many hard links of a file, besides the name in use. */
+#define NAMES_CHECKED_MAX 16u
+/* The fences of one user in one directory form a group. Pending changes record the group that
+ * covers them, or this value if several do. */
+#define SEVERAL_GROUPS UINT64_MAX
 
 struct fence {
 	LIST_ENTRY(fence) link, by_ino, by_dir;
@@ -53,10 +60,15 @@ void fences_free(struct fences *t)
 	free(t);
 }
 
-/* Returns the first fence of the hash chain that has the fences of the file `ino`. */
+/* These return the first fence of the hash chain that has the fences of a file or a directory. */
 static struct fence *first_by_ino(struct fences *t, uint64_t ino)
 {
 	return LIST_FIRST(&t->by_ino[ino % FENCE_BUCKETS]);
+}
+
+static struct fence *first_by_dir(struct fences *t, uint64_t dir)
+{
+	return LIST_FIRST(&t->by_dir[dir % FENCE_BUCKETS]);
 }
 
 static bool is_lost(struct fs *fs, const struct fence *f)
@@ -74,16 +86,28 @@ static struct entry_id entry_of_key(struct fs *fs, struct span key)
 			   (struct span){(const char *)key.data + skip, key.size - skip});
 }
 
+static uint64_t group_of(const struct fence *f)
+{
+	return f->entry.dir << 32 | f->lock.uid;
+}
+
+static uint64_t groups_joined(uint64_t a, uint64_t b)
+{
+	return !a || !b || a == b ? a | b : SEVERAL_GROUPS;
+}
+
 /* --- Checking --- */
 
 /* A change that is checked against the fences. */
 struct check {
-	uint32_t uid;
-	/* The handle through which the change comes, if that handle holds a valid lock. */
-	const struct handle *holder;
+	/* The change counts for two users: the caller, and the opener of the descriptor. A daemon
+	 * may open its files as root, and lock them after it has given up its privileges. */
+	uint32_t caller, opener;
+	bool holds; /* True if the change comes through a handle that holds a valid lock. */
 	/* The other fields are the result. */
 	uint64_t lease; /* The change must name this lease, unless it is 0. */
-	bool locked;    /* True if the change concerns a locked file, not only a neighbour. */
+	uint64_t group;
+	bool locked; /* True if the change concerns a locked file, not only a neighbour. */
 	int error;
 };
 
@@ -91,12 +115,14 @@ struct check {
  * the locked file and its name. The caller holds the table's mutex. */
 static void check_fence(struct fs *fs, struct check *c, const struct fence *f, bool direct)
 {
-	if (f->lock.uid != c->uid && !(direct && f->for_all))
+	if (f->lock.uid != c->caller && f->lock.uid != c->opener && !(direct && f->for_all))
 		return;
-	if (f->lock.lease == c->lease || !is_lost(fs, f))
+	if (f->lock.lease == c->lease || !is_lost(fs, f)) {
 		c->lease = f->lock.lease;
-	else if (f->handle && !(direct && c->holder))
+		c->group = groups_joined(c->group, group_of(f));
+	} else if (f->handle && !(direct && c->holds)) {
 		c->error = -EIO;
+	}
 	c->locked = c->locked || (direct && f->handle);
 }
 
@@ -110,9 +136,9 @@ static void check_place(struct fs *fs, struct check *c, uint64_t ino, struct ent
 	for (f = first_by_ino(t, ino); f; f = LIST_NEXT(f, by_ino))
 		if (f->lock.ino == ino)
 			check_fence(fs, c, f, true);
-	for (f = LIST_FIRST(&t->by_dir[entry.dir % FENCE_BUCKETS]); f; f = LIST_NEXT(f, by_dir))
+	for (f = first_by_dir(t, entry.dir); f; f = LIST_NEXT(f, by_dir))
 		if (entry.dir && f->entry.dir == entry.dir && f->lock.ino != ino)
-			check_fence(fs, c, f, f->entry.name_crc == entry.name_crc);
+			check_fence(fs, c, f, f->entry.name_digest == entry.name_digest);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -121,40 +147,57 @@ static void check_place(struct fs *fs, struct check *c, uint64_t ino, struct ent
 static void check_inode(struct fs *fs, struct check *c, const struct inode *n,
 			const struct handle *h)
 {
-	struct mvcc_list names = {0};
+	struct mvcc_list list = {0};
 
 	if (!fence_any(fs))
 		return;
 	check_place(fs, c, n->ino, h ? h->opened_as : inode_entry(n));
-	if (n->ino == MVCC_ROOT_INO || mvcc_names_of(fs->mvcc, n->ino, &names) != 0)
+	if (n->ino == MVCC_ROOT_INO || mvcc_names_of(fs->mvcc, n->ino, &list) != 0)
 		return;
-	for (size_t i = 0; i < names.count; i++)
-		check_place(
-			fs, c, n->ino,
-			entry_of_key(fs, (struct span){names.names[i].name, names.names[i].size}));
-	mvcc_list_done(&names);
+	for (size_t i = 0; i < MIN(list.count, NAMES_CHECKED_MAX); i++) {
+		const struct span key = {list.names[i].name, list.names[i].size};
+		check_place(fs, c, n->ino, entry_of_key(fs, key));
+	}
+	mvcc_list_done(&list);
 }
 
 /* Checks a change of the content of `n`. The caller holds n->file.lock. */
 static struct check check_write(struct fs *fs, const struct inode *n, const struct handle *h,
 				uint32_t uid)
 {
-	struct check c = {.uid = uid};
+	struct check c = {.caller = uid, .opener = h ? h->uid : uid};
 
-	if (h && h->locked && !lock_lease_valid(fs->lock_lease, h->lock_lease))
-		return (struct check){.locked = true, .error = -EIO};
-	if (h && h->locked)
-		c = (struct check){.uid = uid, .holder = h, .lease = h->lock_lease, .locked = true};
-	check_inode(fs, &c, n, h);
+	c.holds = c.locked = h && h->locked;
+	c.lease = c.holds ? h->lock_lease : 0;
+	if (c.holds && !lock_lease_valid(fs->lock_lease, c.lease))
+		c.error = -EIO;
+	else
+		check_inode(fs, &c, n, h);
 	return c;
 }
 
-int fence_check(struct fs *fs, const struct handle *h, bool *locked)
+int fence_check(struct fs *fs, const struct handle *h, uint32_t uid, bool *locked)
 {
-	const struct check c = check_write(fs, h->inode, h, h->uid);
+	const struct check c = check_write(fs, h->inode, h, uid);
 
 	*locked = c.locked;
 	return c.error;
+}
+
+/* Makes the pending changes of `n` name the lease that `c` has found. The caller holds
+ * n->file.lock. */
+static void name_lease(struct fs *fs, struct inode *n, const struct check *c)
+{
+	/* If the file's pending writes were made under an earlier file lock that is lost, they are
+	 * dropped first. Pending writes under the same lock lease stay: the cluster accepts or
+	 * rejects them together with the new ones. */
+	if (writeback_lease(n) != c->lease)
+		writeback_drop_unlocked(fs, n);
+	if (writeback_state_of(n) == WRITEBACK_CLEAN)
+		writeback_set_lease(n, c->lease, c->group, c->locked);
+	else if (c->lease)
+		writeback_set_lease(n, c->lease, groups_joined(writeback_fenced_by(n), c->group),
+				    c->locked || writeback_is_under_lock(n));
 }
 
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
@@ -163,84 +206,142 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 
 	if (c.error)
 		return c.error;
-	/* If the file's pending writes were made under an earlier file lock that is lost, they are
-	 * dropped before this write. Pending writes under the same lock lease stay: the cluster
-	 * accepts or rejects them together with this write. */
-	if (writeback_lease(n) != c.lease)
-		writeback_drop_unlocked(fs, n);
-	if (h && h->fenced)
-		return -EIO;
-	if (writeback_state_of(n) == WRITEBACK_CLEAN)
-		writeback_set_lease(n, c.lease, c.locked);
-	else if (c.lease)
-		writeback_set_lease(n, c.lease, c.locked || writeback_is_under_lock(n));
-	return 0;
+	name_lease(fs, n, &c);
+	return h && h->fenced ? -EIO : 0;
+}
+
+int fence_page(struct fs *fs, struct inode *n)
+{
+	const struct handle *h = fence_any(fs) ? LIST_FIRST(&n->open.writing) : NULL, *last = NULL;
+	struct check c = {0};
+
+	for (; h; h = LIST_NEXT(h, writing)) {
+		if (!h->mappable || (last && last->uid == h->uid))
+			continue;
+		c.caller = c.opener = h->uid;
+		check_inode(fs, &c, n, last = h);
+	}
+	if (!c.error)
+		name_lease(fs, n, &c);
+	return c.error;
 }
 
 int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, uint64_t *lease)
 {
-	struct check c = {.uid = uid};
+	struct check c = {.caller = uid, .opener = uid};
 
 	check_inode(fs, &c, n, NULL);
 	*lease = c.lease;
 	return c.error;
+}
+
+static struct check check_name(struct fs *fs, const struct inode *parent, const char *name,
+			       uint32_t uid)
+{
+	struct check c = {.caller = uid, .opener = uid};
+
+	if (fence_any(fs))
+		check_place(fs, &c, entry_ino(fs, parent, name),
+			    entry_id_of(parent->ino, (struct span){name, strlen(name)}));
+	return c;
 }
 
 int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
 	       uint64_t *lease)
 {
-	struct check c = {.uid = uid, .lease = *lease};
+	const struct check c = check_name(fs, parent, name, uid);
 
-	if (!fence_any(fs))
-		return 0;
-	check_place(fs, &c, entry_ino(fs, parent, name),
-		    entry_id_of(parent->ino, (struct span){name, strlen(name)}));
-	*lease = c.lease;
+	*lease = c.lease ? c.lease : *lease;
 	return c.error;
 }
 
-/* --- The pending changes of files --- */
-
-/* Makes the pending changes of `n` name the lease if a fence covers one of their writers, and
- * otherwise frees them from it. The caller holds n->file.lock. */
-static void review_file(struct fs *fs, struct inode *n)
+void fence_created(struct fs *fs, struct inode *n, uint32_t uid, uint64_t lease)
 {
-	struct check c = {.uid = writeback_user(n)};
+	struct check c = check_write(fs, n, NULL, uid);
 
-	writeback_drop_unlocked(fs, n);
-	if (writeback_state_of(n) == WRITEBACK_CLEAN)
-		return;
-	check_inode(fs, &c, n, NULL);
-	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
-		c.uid = h->uid;
-		if (handle_has_changes(h))
-			check_inode(fs, &c, n, h);
-	}
-	bool changes = c.lease != writeback_lease(n);
-	/* The lease may have ended since it was found valid above. Its changes must keep it. */
-	if (changes && writeback_lease(n) && !lock_lease_valid(fs->lock_lease, writeback_lease(n)))
-		return;
-	writeback_set_lease(n, c.lease, c.locked && writeback_is_under_lock(n));
-	if (changes)
-		KEEP(fs, file_changed, fs, n);
+	/* The lease may have ended since fence_name, and then the cluster must refuse the file. */
+	writeback_set_lease(n, lease ? lease : c.lease, c.group, false);
 }
 
-/* Reviews the dirty files after a fence has begun or ended for the file `ino` in `dir`. */
-static void review_files(struct fs *fs, uint64_t ino, uint64_t dir)
+/* --- The changes that are pending when a fence begins or ends. These functions can run on the apply
+ * thread, so they look at each dirty file and handle only once. --- */
+
+/* Returns whether the fence covers changes through the handle. */
+static bool covers_handle(const struct fence *f, const struct handle *h)
+{
+	bool own = h->uid == f->lock.uid;
+
+	return h->inode->ino == f->lock.ino ? own || f->for_all
+					    : own && h->opened_as.dir == f->entry.dir;
+}
+
+/* The caller of the next three functions holds n->file.lock. */
+
+static bool covers_pending(const struct fence *f, const struct inode *n)
+{
+	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing))
+		if (handle_has_changes(h) && covers_handle(f, h))
+			return true;
+	return writeback_user(n) == f->lock.uid &&
+	       (n->ino == f->lock.ino || inode_entry(n).dir == f->entry.dir);
+}
+
+static void tie_pending(struct fs *fs, const struct fence *f, struct inode *n)
+{
+	if (writeback_state_of(n) == WRITEBACK_CLEAN || !covers_pending(f, n))
+		return;
+	name_lease(fs, n, &(struct check){.lease = f->lock.lease, .group = group_of(f)});
+	KEEP(fs, file_changed, fs, n);
+}
+
+static void free_pending(struct fs *fs, const struct fence *f, struct inode *n)
+{
+	if (writeback_fenced_by(n) != group_of(f) || writeback_lease(n) != f->lock.lease)
+		return;
+	writeback_set_lease(n, 0, 0, writeback_is_under_lock(n));
+	KEEP(fs, file_changed, fs, n);
+}
+
+static void drop_pending(struct fs *fs, const struct fence *f, struct inode *n)
+{
+	(void)f;
+	writeback_drop_unlocked(fs, n);
+}
+
+/* Calls `visit` for each dirty file. `f` is a copy of a fence. */
+static void each_dirty(struct fs *fs, const struct fence *f,
+		       void (*visit)(struct fs *fs, const struct fence *f, struct inode *n))
 {
 	struct inode **changed;
 	size_t count = inodes_changed(&fs->inodes, &changed);
 
 	for (size_t i = 0; i < count; i++) {
-		struct inode *n = changed[i];
-		if (n->ino == ino || inode_entry(n).dir == dir) {
-			pthread_mutex_lock(&n->file.lock);
-			review_file(fs, n);
-			pthread_mutex_unlock(&n->file.lock);
-		}
-		inode_put(&fs->inodes, n);
+		pthread_mutex_lock(&changed[i]->file.lock);
+		visit(fs, f, changed[i]);
+		pthread_mutex_unlock(&changed[i]->file.lock);
+		inode_put(&fs->inodes, changed[i]);
 	}
 	free(changed);
+}
+
+/* Refuses the mapped pages that a lost fence covers, and that the kernel has not sent yet. They
+ * would otherwise arrive after the fence has ended. `f` is a copy of that fence. */
+static void refuse_mapped_pages(struct fs *fs, const struct fence *f)
+{
+	pthread_mutex_lock(&fs->open_lock);
+	for (const struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
+		struct inode *n = h->inode;
+		if (n->kind != INODE_FILE)
+			continue;
+		pthread_mutex_lock(&n->file.lock);
+		if (h->mappable && !(h->locked && h->lock_lease != f->lock.lease) &&
+		    covers_handle(f, h)) {
+			n->mapping.error = -EIO;
+			page_inval(fs, n);
+		}
+		pthread_mutex_unlock(&n->file.lock);
+	}
+	pthread_mutex_unlock(&fs->open_lock);
 }
 
 /* --- Beginning and ending --- */
@@ -293,7 +394,7 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 
 	first.uid = uid;
 	/* flock(2) names no process. The thread that opened the file may end before its process. */
-	first.pid = lock->pid ? lock->pid : (uint32_t)caller_process(h->opener);
+	first.pid = lock->pid || h->locked ? lock->pid : (uint32_t)caller_process(h->opener);
 	first.pid = first.pid ? first.pid : (uint32_t)h->opener;
 	pthread_mutex_lock(&file->lock);
 	const struct entry_id entry = h->opened_as = opened_name(fs, h);
@@ -305,79 +406,123 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 	if (h->fence->lock.owner != lock->owner)
 		h->fence->lock.owner = 0;
 	h->fence->for_all |= for_all;
+	const struct fence copy = *h->fence;
 	pthread_mutex_unlock(&t->lock);
 	pthread_mutex_unlock(&file->lock);
 	if (grows)
-		review_files(fs, lock->ino, entry.dir);
+		each_dirty(fs, &copy, tie_pending);
 }
 
 void fence_close(struct fs *fs, struct handle *h)
 {
-	pthread_mutex_lock(&fs->fences->lock);
-	if (h->fence)
-		h->fence->handle = NULL;
-	h->fence = NULL;
-	pthread_mutex_unlock(&fs->fences->lock);
-}
-
-/* Ends one fence of the file whose locks are released, and writes its directory to *dir. Returns
- * false if there is none. */
-static bool end_one_released(struct fs *fs, uint64_t ino, uint64_t *dir)
-{
 	struct fences *t = fs->fences;
 
 	pthread_mutex_lock(&t->lock);
-	struct fence *f = first_by_ino(t, ino);
-	/* The fence of an open handle must stay if its locks were lost. The state machine ends a
-	 * lease before it removes the lease's locks, so the locks are checked first. */
-	while (f && (f->lock.ino != ino || locks_of_handle(store_locks(fs->store), &f->lock) > 0 ||
-		     (f->handle && is_lost(fs, f))))
-		f = LIST_NEXT(f, by_ino);
-	bool found = f != NULL;
-	if (found && f->handle)
-		f->handle->locked = false;
-	if (found) {
-		*dir = f->entry.dir;
-		fence_delete(t, f);
-	}
+	const struct fence copy = h->fence ? *h->fence : (struct fence){0};
 	pthread_mutex_unlock(&t->lock);
-	return found;
+	if (copy.handle && is_lost(fs, &copy))
+		refuse_mapped_pages(fs, &copy);
+	pthread_mutex_lock(&h->inode->file.lock);
+	pthread_mutex_lock(&t->lock);
+	if (h->fence)
+		h->fence->handle = NULL;
+	h->fence = NULL;
+	h->lock_number = h->lock_lease = 0;
+	h->locked = false;
+	pthread_mutex_unlock(&t->lock);
+	pthread_mutex_unlock(&h->inode->file.lock);
+}
+
+/* Says whether the fence `f` of the file of->ino ends. The caller holds the table's mutex. */
+typedef bool fence_test(struct fs *fs, const struct fence *f, const struct lock *of);
+
+/* The fence of an open handle must stay if its locks were lost. The state machine ends a lease
+ * before it removes the lease's locks, so the locks are checked first. */
+static bool is_released(struct fs *fs, const struct fence *f, const struct lock *of)
+{
+	(void)of;
+	return locks_of_handle(store_locks(fs->store), &f->lock) == 0 &&
+	       !(f->handle && is_lost(fs, f));
+}
+
+static bool is_let_go(struct fs *fs, const struct fence *f, const struct lock *of)
+{
+	return f->handle && f->lock.handle == of->handle && f->lock.owner == of->owner &&
+	       is_lost(fs, f);
+}
+
+/* Finds a fence that passes the test, and copies it. Returns false if there is none. *n receives a
+ * reference to the inode of its handle, or NULL. */
+static bool find_ending(struct fs *fs, fence_test *ends, const struct lock *of, struct fence *copy,
+			struct inode **n)
+{
+	pthread_mutex_lock(&fs->fences->lock);
+	const struct fence *f = first_by_ino(fs->fences, of->ino);
+	while (f && (f->lock.ino != of->ino || !ends(fs, f, of)))
+		f = LIST_NEXT(f, by_ino);
+	*copy = f ? *f : (struct fence){0};
+	*n = copy->handle ? copy->handle->inode : NULL;
+	if (*n)
+		inode_hold(&fs->inodes, *n);
+	pthread_mutex_unlock(&fs->fences->lock);
+	return f != NULL;
+}
+
+/* Ends the fence of which `copy` was made, if it still passes the test. The lock of the inode `n`
+ * keeps its handle open meanwhile. Returns whether that was the last fence of its group. */
+static bool end_fence(struct fs *fs, fence_test *ends, const struct fence *copy, struct inode *n)
+{
+	struct fences *t = fs->fences;
+
+	if (n)
+		pthread_mutex_lock(&n->file.lock);
+	pthread_mutex_lock(&t->lock);
+	struct fence *f = first_by_ino(t, copy->lock.ino);
+	while (f && f->lock.handle != copy->lock.handle)
+		f = LIST_NEXT(f, by_ino);
+	bool ended = f && ends(fs, f, &copy->lock);
+	struct handle *h = ended ? f->handle : NULL;
+	if (h)
+		h->locked = ends == is_let_go;
+	if (ended)
+		fence_delete(t, f);
+	for (f = first_by_dir(t, copy->entry.dir); f && group_of(f) != group_of(copy);)
+		f = LIST_NEXT(f, by_dir);
+	pthread_mutex_unlock(&t->lock);
+	if (h)
+		KEEP(fs, handle_changed, fs, h);
+	if (n)
+		pthread_mutex_unlock(&n->file.lock);
+	inode_put(&fs->inodes, n);
+	return ended && !f;
 }
 
 void fence_unlocked(struct fs *fs, uint64_t ino)
 {
-	for (uint64_t dir; end_one_released(fs, ino, &dir);)
-		review_files(fs, ino, dir);
+	struct fence copy;
+	struct inode *n;
+
+	while (fence_any(fs) && find_ending(fs, is_released, &(struct lock){.ino = ino}, &copy, &n))
+		if (end_fence(fs, is_released, &copy, n) && !is_lost(fs, &copy))
+			each_dirty(fs, &copy, free_pending);
 }
 
 void fence_let_go(struct fs *fs, const struct lock *of)
 {
-	struct fences *t = fs->fences;
+	struct fence copy;
+	struct inode *n;
 
-	if (!fence_any(fs))
+	if (!fence_any(fs) || !find_ending(fs, is_let_go, of, &copy, &n))
 		return;
-	pthread_mutex_lock(&t->lock);
-	struct fence *f = first_by_ino(t, of->ino);
-	while (f && f->lock.handle != of->handle)
-		f = LIST_NEXT(f, by_ino);
-	if (f && f->lock.owner == of->owner && is_lost(fs, f))
-		fence_delete(t, f);
-	pthread_mutex_unlock(&t->lock);
+	refuse_mapped_pages(fs, &copy);
+	end_fence(fs, is_let_go, &copy, n);
 }
 
 void fence_lease_ended(struct fs *fs)
 {
 	struct fences *t = fs->fences;
-	struct inode **changed;
-	size_t count = inodes_changed(&fs->inodes, &changed);
 
-	for (size_t i = 0; i < count; i++) {
-		pthread_mutex_lock(&changed[i]->file.lock);
-		writeback_drop_unlocked(fs, changed[i]);
-		pthread_mutex_unlock(&changed[i]->file.lock);
-		inode_put(&fs->inodes, changed[i]);
-	}
-	free(changed);
+	each_dirty(fs, NULL, drop_pending);
 	pthread_mutex_lock(&t->lock);
 	for (struct fence *f = LIST_FIRST(&t->all), *next; f; f = next) {
 		next = LIST_NEXT(f, link);

@@ -26,18 +26,19 @@
 struct fences *fences_new(void);
 void fences_free(struct fences *t);
 
-/* --- Beginning and ending. These take the file.lock of dirty files. --- */
+/* --- Beginning and ending. The caller holds no mutex. --- */
 
 /* Call this after the user `uid` was granted `lock` through the handle. The pending changes that
  * the fence covers name the lock's lease from now on. */
 void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_t uid);
-/* Parts the fence from its handle at RELEASE. The fence stays until fence_unlocked. */
+/* Parts the fence from its handle at RELEASE, and clears the handle's fields about locks. The fence
+ * stays until fence_unlocked. */
 void fence_close(struct fs *fs, struct handle *h);
 /* Call this after a release of locks on the file. It ends the fences of handles that have no lock
- * left. The pending changes that no fence covers any more cease to name the lease. */
+ * left. After a user's last fence in a directory, the changes there cease to name the lease. */
 void fence_unlocked(struct fs *fs, uint64_t ino);
 /* Ends the fence of the handle `of->handle` on the file `of->ino`, if the fence is lost and all its
- * locks belonged to `of->owner`. The caller may hold a file.lock. */
+ * locks belonged to `of->owner`. */
 void fence_let_go(struct fs *fs, const struct lock *of);
 /* Call this after a lease has ended. It drops the pending changes that name such a lease. */
 void fence_lease_ended(struct fs *fs);
@@ -66,17 +67,22 @@ size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max);
 /* --- Checking. Each function returns -EIO if a lost fence covers the change, and otherwise 0. A
  * parameter `lease` receives the lease that the command must name, if there is one. --- */
 
-/* Call this before a change of `n` becomes pending, with n->file.lock held. `h` is the handle that
- * makes the change. It is NULL if there is none, or for a mapped page, where the kernel picks any
- * handle. A handle that holds a valid lock passes the lost fences of its own file and name. */
+/* Call this before a change of `n` by the user `uid` becomes pending, with n->file.lock held. `h` is
+ * the handle that makes the change, or NULL. A handle that holds a valid lock passes the lost fences
+ * of its own file and name. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
+/* Does the same for a mapped page. The kernel does not tell who has changed it, so it counts for
+ * each user who may have mapped the file. */
+int fence_page(struct fs *fs, struct inode *n);
 /* Call this before a command changes the attributes of the file or directory `n`. */
 int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, uint64_t *lease);
 /* Call this before a user creates, removes or replaces `name` in `parent`. */
 int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
 	       uint64_t *lease);
+/* Call this for the new file `n` with the lease from fence_name, and with n->file.lock held. */
+void fence_created(struct fs *fs, struct inode *n, uint32_t uid, uint64_t lease);
 /* Checks a write through the handle without making one. *locked tells whether a fence covers the
  * file as the locked one, and not only as its neighbour. The caller holds file.lock. */
-int fence_check(struct fs *fs, const struct handle *h, bool *locked);
+int fence_check(struct fs *fs, const struct handle *h, uint32_t uid, bool *locked);
 
 #endif

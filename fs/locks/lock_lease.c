@@ -392,7 +392,8 @@ void lock_lease_confirm(struct request *rq, request_step *next)
 	lock_lease_notice_end(s);
 	pthread_mutex_lock(&s->lock);
 	rq->number = s->id;
-	bool in_doubt = s->id && clock_mono_ns() >= s->until_ns - s->ttl_ns / 3;
+	bool in_doubt = s->id && (clock_mono_ns() >= s->until_ns - s->ttl_ns / 3 ||
+				  store_cut_off(rq->fs->store));
 	pthread_mutex_unlock(&s->lock);
 	if (!in_doubt) {
 		next(rq, 0);

@@ -4,6 +4,7 @@
 
 #include "fs/cache/mapping.h"
 #include "fs/cache/page_inval.h"
+#include "fs/fuse/caller.h"
 #include "fs/locks/lock_request.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
@@ -85,6 +86,48 @@ static bool sync_write_back(struct request *rq)
 void lock_sync_write_back(struct request *rq, request_step *next)
 {
 	sync_begin(rq, sync_write_back, next);
+}
+
+/* Returns whether the caller has pending changes of rq->inode that a fence covers. The opening
+ * thread of a dying process may be gone already. */
+static bool has_own_fenced_changes(const struct request *rq)
+{
+	const struct inode *n = rq->inode;
+	const struct handle *h = LIST_FIRST(&n->open.writing);
+
+	if (!writeback_lease(n) && !writeback_sent_lease(n))
+		return false;
+	while (h && !(h->uid == rq->uid && handle_has_changes(h) && !h->refused))
+		h = LIST_NEXT(h, writing);
+	return h && (handle_writes(n, rq->pid, rq->uid) || !caller_process(h->opener));
+}
+
+/* The neighbour's own close reports its error. */
+static void sync_neighbour_done(struct request *rq, int error)
+{
+	(void)error;
+	sync_continue(rq, 0);
+}
+
+static bool sync_neighbour(struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool publishes = n != rq->ask->sync.locked && has_own_fenced_changes(rq);
+	pthread_mutex_unlock(&n->file.lock);
+	if (publishes)
+		writeback_quietly(rq, NULL, sync_neighbour_done);
+	return publishes;
+}
+
+void lock_sync_neighbours(struct request *rq, request_step *next)
+{
+	struct lock_sync *s = &rq->ask->sync;
+
+	*s = (struct lock_sync){.locked = rq->inode, .visit = sync_neighbour, .next = next};
+	s->count = inodes_changed(&rq->fs->inodes, &s->inodes);
+	sync_continue(rq, 0);
 }
 
 static void sync_advance(struct request *rq, int error)

@@ -4,7 +4,7 @@
  * A mount has several inodes for one file if programs opened different versions. A program may lock
  * one of them, and write to or map another.
  *
- * Both functions take the file from rq->inode and keep their state in rq->ask. They then call
+ * These functions take the file from rq->inode and keep their state in rq->ask. They then call
  * `next` with 0 or the error of a writeback. No thread waits. */
 #ifndef TALLY_FS_LOCKS_LOCK_SYNC_H
 #define TALLY_FS_LOCKS_LOCK_SYNC_H
@@ -17,6 +17,10 @@
  * (`found_dirty`). If the lock protects the writes of all users (`publishes`), the changes made
  * under it are then committed, except those of rq->inode, which the caller commits. */
 void lock_sync_write_back(struct request *rq, request_step *next);
+/* Call this before a close(2) releases fcntl(2) locks. It publishes what the calling process has
+ * written beside its locked files. A process that dies may close those files only afterwards, and
+ * its bytes would then overwrite those of the next holder. `next` always gets 0. */
+void lock_sync_neighbours(struct request *rq, request_step *next);
 /* Call this after a lock is granted. The caller may have mapped older versions of the file, which
  * have their own in-memory inodes. This function switches those inodes to the newest version. */
 void lock_sync_refresh(struct request *rq, request_step *next);

@@ -199,13 +199,11 @@ static bool asks_again(const struct request *rq)
 	       (rq->ask->waits || request_age_ns(rq) < rq->fs->settings->timeout_ns);
 }
 
-static void finish_lock_request(struct request *rq, int error)
+static void lock_decided(struct request *rq, int error)
 {
 	bool lost = (!error || error == -EIO) &&
 		    !lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease);
 
-	if (rq->req)
-		fuse_req_interrupt_func(rq->req, NULL, NULL);
 	if (lost && asks_again(rq)) {
 		end_lock_request(rq);
 		lock_lease_join(rq, submit_lock_command);
@@ -214,6 +212,27 @@ static void finish_lock_request(struct request *rq, int error)
 	} else {
 		lock_sync_refresh(rq, refresh_locked_inode);
 	}
+}
+
+static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struct request *caller);
+
+static void grant_confirmed(struct request *rq, int error)
+{
+	if (error)
+		cancel_lock_request(rq->fs, rq->ask, NULL);
+	lock_decided(rq, error);
+}
+
+/* A node that catches up can find a grant whose lease has ended since. So a grant counts only while
+ * the lease is not in doubt. */
+static void finish_lock_request(struct request *rq, int error)
+{
+	if (rq->req)
+		fuse_req_interrupt_func(rq->req, NULL, NULL);
+	if (error)
+		lock_decided(rq, error);
+	else
+		lock_lease_confirm(rq, grant_confirmed);
 }
 
 /* --- unlocks and cancellations, which are retried even if no caller waits --- */
@@ -803,13 +822,23 @@ static void unlock_after_page_flush(struct request *rq, int error)
 		writeback_for_lock(rq, unlock_after_writeback);
 }
 
+static void unlock_after_neighbours(struct request *rq, int error)
+{
+	(void)error;
+	if (rq->ask->error)
+		unlock_after_page_flush(rq, rq->ask->error);
+	else
+		lock_sync_write_back(rq, unlock_after_page_flush);
+}
+
 void locks_unlock(struct request *rq, int error)
 {
 	rq->ask->publishes = fence_is_for_all(rq->fs, rq->handle);
-	if (error)
-		unlock_after_page_flush(rq, error);
+	rq->ask->error = error;
+	if (rq->ask->closes)
+		lock_sync_neighbours(rq, unlock_after_neighbours);
 	else
-		lock_sync_write_back(rq, unlock_after_page_flush);
+		unlock_after_neighbours(rq, 0);
 }
 
 bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t owner)
@@ -820,6 +849,15 @@ bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t own
 			  .kind = LOCK_KIND_POSIX};
 
 	return of.lease && h->inode->kind == INODE_FILE && locks_owner_has(lock_table_of(fs), &of);
+}
+
+void locks_close(struct fs *fs, struct handle *h, uint64_t owner)
+{
+	if (!h->locked)
+		return;
+	const struct lock lock = fence_lock(fs, h);
+	if (lock.owner == owner)
+		fence_let_go(fs, &lock);
 }
 
 static void drop_after_writeback(struct request *rq, int error);
@@ -890,15 +928,14 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	if (!h->lock_number)
 		return;
 	ask.publishes = fence_is_for_all(fs, h);
-	fence_close(fs, h);
-	if (!h->lock_lease)
-		return;
 	ask.lock = (struct lock){.lease = h->lock_lease,
 				 .ino = h->inode->ino,
 				 .handle = h->lock_number,
 				 .end = UINT64_MAX,
 				 .kind = LOCK_KIND_POSIX};
-	h->lock_lease = 0;
+	fence_close(fs, h);
+	if (!ask.lock.lease)
+		return;
 	if (!lock_lease_valid(fs->lock_lease, ask.lock.lease) ||
 	    locks_of_handle(lock_table_of(fs), &ask.lock) == 0) {
 		fence_unlocked(fs, ask.lock.ino);

@@ -38,6 +38,8 @@ void locks_unlock(struct request *rq, int error);
 /* Returns whether this lock owner has fcntl(2) locks on the file, through any handle. POSIX
  * releases them at any close(2) of the file. */
 bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t owner);
+/* Call this at each FLUSH. If the lock owner has lost its locks on the handle, their fence ends. */
+void locks_close(struct fs *fs, struct handle *h, uint64_t owner);
 /* Releases all locks of a handle at its RELEASE, in the background. Pending changes are written
  * back first. */
 void locks_drop_handle(struct fs *fs, struct handle *h);

@@ -316,7 +316,7 @@ static void truncate_file(struct request *rq, int error)
 		writeback_await(rq, truncate_file);
 		return;
 	}
-	error = fence_write(fs, n, h, h ? h->uid : rq->uid);
+	error = fence_write(fs, n, h, rq->uid);
 	if (!error)
 		error = file_admit(&n->file, fs->store, rq->uid, size, 0);
 	if (!error)

@@ -159,7 +159,9 @@ static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_f
 	/* The kernel writes a mapped page with the flags of an arbitrary handle, so O_APPEND is
 	 * ignored for such a page. */
 	bool append = file->flags & O_APPEND && !file->writepage;
-	int error = fs->ending ? -ENOTCONN : fence_write(fs, n, file->writepage ? NULL : h, h->uid);
+	int error = fs->ending        ? -ENOTCONN
+		    : file->writepage ? fence_page(fs, n)
+				      : fence_write(fs, n, h, fuse_req_ctx(req)->uid);
 	uint64_t offset = *at, end = append ? file_size(&n->file) : *at;
 
 	if (append && fills_by_appending(h)) {
@@ -254,7 +256,7 @@ static void fallocate_file(struct request *rq, int error)
 	}
 	pthread_mutex_lock(&n->file.lock);
 	revalidate_before_truncation(fs, n, COMMAND_NO_TRUNCATE);
-	if (fence_write(fs, n, rq->handle, rq->handle->uid) != 0)
+	if (fence_write(fs, n, rq->handle, rq->uid) != 0)
 		error = -EIO;
 	else if (end > file_size(&n->file) && writeback_in_flight(n))
 		waits = true;
@@ -318,7 +320,7 @@ static void sync_reply(struct request *rq, int error)
 	/* The lock's next holder may have removed the file, as SQLite removes its log. The writes
 	 * to a deleted file go nowhere, so the cluster has not refused them. */
 	if (!error && n->file.unlinked)
-		error = fence_check(rq->fs, rq->handle, &(bool){false});
+		error = fence_check(rq->fs, rq->handle, rq->uid, &(bool){false});
 	pthread_mutex_unlock(&n->file.lock);
 	request_reply(rq, error);
 }
@@ -329,7 +331,7 @@ static int fsync_refusal(const struct request *rq, bool *locked)
 	const struct handle *h = rq->handle;
 
 	pthread_mutex_lock(&h->inode->file.lock);
-	int lost = fence_check(rq->fs, h, locked);
+	int lost = fence_check(rq->fs, h, rq->uid, locked);
 	int error = h->refused ? h->refused : *locked ? lost : 0;
 	pthread_mutex_unlock(&h->inode->file.lock);
 	return error;
@@ -408,10 +410,8 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	}
 	bool unlocks = locks_released_by_close(fs, h, file->lock_owner);
 
+	locks_close(fs, h, file->lock_owner);
 	pthread_mutex_lock(&n->file.lock);
-	fence_let_go(
-		fs,
-		&(struct lock){.ino = n->ino, .handle = h->lock_number, .owner = file->lock_owner});
 	/* A daemon that stops refuses each close, so that the RELEASE publishes nothing. */
 	if (fs->ending && !h->refused)
 		h->refused = -ENOTCONN;

@@ -331,7 +331,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	 * another machine may write to the same name meanwhile. */
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
-	writeback_set_lease(n, lease, false);
+	fence_created(rq->fs, n, rq->uid, lease);
 	writeback_note_cut(n, rq->file.flags & O_APPEND);
 	writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);

@@ -288,7 +288,7 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 	if (!writeback_lease(n) || lock_lease_valid(fs->lock_lease, writeback_lease(n)))
 		return;
 	bool under_lock = writeback_is_under_lock(n);
-	writeback_set_lease(n, 0, false);
+	writeback_set_lease(n, 0, 0, false);
 	if (!file_pending(&n->file))
 		return;
 	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {

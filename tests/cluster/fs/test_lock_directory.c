@@ -387,6 +387,111 @@ static void a_lock_publishes_no_unfinished_save_of_a_neighbour(void **state)
 	assert_true(file_is(on_other("d/f"), "half and half"));
 }
 
+/* A process that dies closes its files in the order of their descriptors. */
+static void a_close_that_releases_a_lock_first_publishes_the_neighbours(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock(), late = must_open(on_victim("d/f"), O_WRONLY);
+	assert_int_equal(flock(lock, LOCK_UN) || lockf(lock, F_LOCK, 0), 0);
+	assert_int_equal(write_text(late, "new") || close(lock), 0);
+	assert_true(file_is(on_other("d/f"), "new"));
+	assert_int_equal(errno_of(close(late)), 0);
+}
+
+static void pending_bytes_are_found_at_the_grant_after_a_restart(void **state)
+{
+	(void)state;
+	victim_up(2, LASTING ",keep_mount=60s");
+	int lock = lock_directory("d"), early = must_open(on_victim("d/f"), O_WRONLY);
+	assert_int_equal(flock(lock, LOCK_UN) || write_text(early, "new"), 0);
+	victim_crash();
+	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
+	lose_locks();
+	assert_int_equal(errno_of(close(early)), -EIO);
+	assert_true(file_is(on_other("d/f"), "old"));
+	close(lock);
+}
+
+/* The close of any descriptor releases the fcntl(2) locks of its process. */
+static void a_crash_brings_no_released_lock_back(void **state)
+{
+	(void)state;
+	victim_up(1, LASTING ",keep_mount=60s");
+	int lock = lock_directory("d"), second = must_open(on_victim("d/lock"), O_RDWR);
+	assert_int_equal(flock(lock, LOCK_UN) || lockf(lock, F_LOCK, 0) || close(second), 0);
+	victim_crash();
+	lose_locks();
+	assert_int_equal(file_write(on_victim("d/f"), "new"), 0);
+	close(lock);
+}
+
+/* --- Mappings and users --- */
+
+static char *map_neighbour(int *fd)
+{
+	*fd = must_open(on_victim("d/f"), O_RDWR);
+	char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, *fd, 0);
+
+	assert_ptr_not_equal(map, MAP_FAILED);
+	return map;
+}
+
+static void a_mapped_page_does_not_wait_for_the_end_of_the_fence(void **state)
+{
+	int fd;
+
+	(void)state;
+	int lock = shared_with_lock();
+	char *map = map_neighbour(&fd);
+	lose_locks();
+	map[0] = 'X';
+	assert_int_equal(errno_of(flock(lock, LOCK_UN)), -EIO);
+	munmap(map, 3);
+	assert_int_equal(errno_of(close(fd)), -EIO);
+	assert_true(file_is(on_other("d/f"), "old"));
+	close(lock);
+}
+
+/* The kernel sends the page through the descriptor that was mapped last. */
+static void a_mapped_page_does_not_pass_as_another_users(void **state)
+{
+	int own, foreign;
+
+	(void)state;
+	int lock = shared_with_lock();
+	assert_int_equal(chmod(on_victim("d/f"), 0666) || chmod(victim.cluster->dir, 0711), 0);
+	char *map = map_neighbour(&own);
+	setfsuid(USER);
+	char *other = map_neighbour(&foreign);
+	setfsuid(0);
+	lose_locks();
+	map[0] = 'X';
+	assert_int_equal(errno_of(msync(map, 3, MS_SYNC)), -EIO);
+	assert_int_equal(munmap(map, 3) || munmap(other, 3), 0);
+	close(own);
+	close(foreign);
+	assert_true(file_is(on_other("d/f"), "old"));
+	close(lock);
+}
+
+static void a_descriptor_from_before_setuid_is_fenced_too(void **state)
+{
+	(void)state;
+	int lock = shared_with_lock(), early = must_open(on_victim("d/f"), O_WRONLY);
+	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
+	setfsuid(USER);
+	int locked = errno_of(flock(lock, LOCK_EX));
+	setfsuid(0);
+	assert_int_equal(locked, 0);
+	lose_locks();
+	setfsuid(USER);
+	int wrote = write_text(early, "late");
+	setfsuid(0);
+	assert_int_equal(wrote, -EIO);
+	close(early);
+	close(lock);
+}
+
 /* --- Names that change --- */
 
 static void the_fence_moves_with_its_directory(void **state)
@@ -574,11 +679,17 @@ int main(void)
 		OWN(a_call_that_waits_behind_a_refused_command_fails_too),
 		OWN(the_fence_lasts_through_a_crash_and_two_restarts),
 		OWN(a_lock_from_the_previous_release_gets_the_fence),
+		OWN(pending_bytes_are_found_at_the_grant_after_a_restart),
+		OWN(a_crash_brings_no_released_lock_back),
 		SHARED(each_change_in_the_directory_fails_until_the_holder_lets_go),
 		SHARED(bytes_that_were_pending_at_the_grant_end_with_the_lock),
 		SHARED(a_new_file_that_was_pending_never_appears),
 		SHARED(bytes_outlast_the_lease_once_the_unlock_is_confirmed),
 		SHARED(a_lock_publishes_no_unfinished_save_of_a_neighbour),
+		SHARED(a_close_that_releases_a_lock_first_publishes_the_neighbours),
+		SHARED(a_mapped_page_does_not_wait_for_the_end_of_the_fence),
+		SHARED(a_mapped_page_does_not_pass_as_another_users),
+		SHARED(a_descriptor_from_before_setuid_is_fenced_too),
 		SHARED(the_fence_moves_with_its_directory),
 		SHARED(a_lock_on_a_file_that_was_replaced_fences_its_directory),
 		SHARED(no_commit_succeeds_in_a_neighbour_that_the_successor_has_deleted),

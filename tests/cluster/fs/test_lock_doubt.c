@@ -275,6 +275,38 @@ static void a_waiter_outlasts_an_outage_of_its_machine(void **state)
 	}
 }
 
+static struct blocked_call *standby;
+
+static bool is_queued_or_has_returned(void *probe)
+{
+	return standby->returned || is_queued(probe);
+}
+
+/* The large files make the victim apply the grant long before the end of its lease. */
+static void a_waiter_that_was_away_takes_no_grant_that_has_ended(void **state)
+{
+	static char filler[100000];
+
+	(void)state;
+	victim_up(3, FAST ",lock_ttl=2s,timeout=30s");
+	int fd = old_file("f"), holder = must_open(on_other("f"), O_RDWR);
+	int probe = must_open(on_other("f"), O_RDONLY);
+	assert_int_equal(errno_of(flock(holder, LOCK_SH)), 0);
+	standby = begin(first_byte_under_flock, fd);
+	assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
+	node_stop(victim.cluster, 0);
+	assert_int_equal(errno_of(flock(holder, LOCK_UN)), 0);
+	for (int i = 0; i < 40; i++)
+		assert_int_equal(file_put(on_other("large"), O_TRUNC, filler, sizeof(filler)), 0);
+	assert_int_equal(errno_of(flock(holder, LOCK_SH)), 0);
+	node_continue(victim.cluster, 0);
+	assert_true(wait_until(is_queued_or_has_returned, &probe, CLUSTER_WAIT_MS));
+	assert_int_equal(write_text(holder, "new") || close(holder), 0);
+	assert_int_equal(result_of(standby), 'n');
+	close(fd);
+	close(probe);
+}
+
 /* --- What ends an expired lease. Each function asks on the second node. --- */
 
 static int by_request(int fd)
@@ -425,6 +457,7 @@ int main(void)
 		TEST(a_holder_that_is_cut_off_is_in_doubt_and_keeps_its_lock),
 		TEST(an_unlock_that_timed_out_takes_effect_later_and_after_its_bytes),
 		TEST(a_waiter_outlasts_an_outage_of_its_machine),
+		TEST(a_waiter_that_was_away_takes_no_grant_that_has_ended),
 		TEST(each_way_of_asking_ends_an_expired_lease_even_without_privileges),
 		TEST(a_restart_while_cut_off_keeps_the_lock),
 		TEST(a_serial_mount_keeps_the_lock_through_a_crash_while_cut_off),
