@@ -81,7 +81,9 @@ int merge_check(const struct command *c, const struct record *dir, const struct 
 		const struct record *made)
 {
 	const struct credentials *caller = &c->checks.rights.caller;
-	bool exclusive = c->reserve.id && !(c->write.flags & WRITE_MERGES);
+	/* A RESERVE comes here only without O_EXCL. Its id says that it outlasts its daemon. */
+	bool exclusive =
+		c->type != COMMAND_RESERVE && c->reserve.id && !(c->write.flags & WRITE_MERGES);
 	if (S_ISDIR(there->mode))
 		return -EISDIR;
 	if (exclusive || !S_ISREG(there->mode) || merge_changes_owner(c, there))

@@ -977,6 +977,18 @@ static void a_degraded_member_serves_again_without_a_majority(void **state)
 	assert_true(wait_until(conf_is_readable, NULL, CLUSTER_WAIT_MS));
 }
 
+/* A create reserves its name in a directory that other users may write. */
+static void two_kept_mounts_create_the_same_name(void **state)
+{
+	(void)state;
+	victim_up(2, OPTIONS);
+	assert_int_equal(mkdir(on_victim("d"), 0) || chmod(on_victim("d"), 0777), 0);
+	int first = must_open(on_victim("d/f"), O_WRONLY | O_CREAT);
+	assert_int_equal(file_write(on_other("d/f"), "second"), 0);
+	assert_true(file_is(on_other("d/f"), "second"));
+	assert_int_equal(errno_of(close(first)), 0);
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, victim_teardown)
 
 int main(void)
@@ -985,6 +997,7 @@ int main(void)
 		TEST(unpublished_changes_outlive_two_crashes_in_a_row),
 		TEST(a_write_without_a_reply_counts_once),
 		TEST(mapped_pages_outlive_a_crash),
+		TEST(two_kept_mounts_create_the_same_name),
 		TEST(deleted_files_keep_their_bytes),
 		TEST(a_writeback_in_flight_takes_effect_once),
 		TEST(bytes_behind_a_writeback_in_flight_follow_it),
