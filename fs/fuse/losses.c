@@ -37,8 +37,11 @@ void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes
 	/* The daemon has no bytes of a write that was refused, or of a damaged journal. */
 	if (bytes)
 		snprintf(size, sizeof(size), " of %llu bytes", (unsigned long long)bytes);
-	log_error("a save%s by user %u is dropped, because %s (%s); write the file again: %s/%s",
-		  size, uid, reasons[reason].text, strerror(-error), fs->config.mountpoint, path);
+	log_error("a save%s by user %u is dropped, because %s (%s); %s: %s/%s", size, uid,
+		  reasons[reason].text, strerror(-error),
+		  reason == LOSS_LOCK ? "the lock's next holder may own the file now"
+				      : "write the file again",
+		  fs->config.mountpoint, path);
 }
 
 void losses_report_unnamed(struct fs *fs, uint64_t count)

@@ -15,8 +15,8 @@
 
 struct entry_id entry_id_of(uint64_t dir, struct span name)
 {
-	/* The key is fixed, because a digest outlives the daemon. With a CRC, a user could make up a
-	 * name that stands for the name of another user's file. */
+	/* The key is fixed, because a digest outlives the daemon. With a CRC, a user could make up
+	 * a name that stands for the name of another user's file. */
 	static const uint8_t key[crypto_shorthash_KEYBYTES];
 	struct entry_id id = {.dir = dir};
 

@@ -263,8 +263,8 @@ void fence_created(struct fs *fs, struct inode *n, uint32_t uid, uint64_t lease)
 	writeback_set_lease(n, lease ? lease : c.lease, c.group, false);
 }
 
-/* --- The changes that are pending when a fence begins or ends. These functions can run on the apply
- * thread, so they look at each dirty file and handle only once. --- */
+/* --- The changes that are pending when a fence begins or ends. These functions can run on the
+ * apply thread, so they look at each dirty file and handle only once. --- */
 
 /* Returns whether the fence covers changes through the handle. */
 static bool covers_handle(const struct fence *f, const struct handle *h)

@@ -67,9 +67,9 @@ size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max);
 /* --- Checking. Each function returns -EIO if a lost fence covers the change, and otherwise 0. A
  * parameter `lease` receives the lease that the command must name, if there is one. --- */
 
-/* Call this before a change of `n` by the user `uid` becomes pending, with n->file.lock held. `h` is
- * the handle that makes the change, or NULL. A handle that holds a valid lock passes the lost fences
- * of its own file and name. */
+/* Call this before a change of `n` by the user `uid` becomes pending, with n->file.lock held. `h`
+ * is the handle that makes the change, or NULL. A handle that holds a valid lock passes the lost
+ * fences of its own file and name. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
 /* Does the same for a mapped page. The kernel does not tell who has changed it, so it counts for
  * each user who may have mapped the file. */

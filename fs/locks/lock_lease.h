@@ -5,9 +5,9 @@
  *
  * Only the cluster ends a lease that is in use. A lease is "in doubt" while its last renewal is
  * older than two thirds of its lifetime. That is a third before the cluster can end it. It is also
- * in doubt while the node is cut off. In doubt, its locks count as held, and the renewal is repeated
- * until the cluster answers. That is safe, because the cluster rejects each change that names an
- * ended lease (fence.h).
+ * in doubt while the node is cut off. In doubt, its locks count as held, and the renewal is
+ * repeated until the cluster answers. That is safe, because the cluster rejects each change that
+ * names an ended lease (fence.h).
  *
  * The lease is "lost" once this node has applied its end. All its locks are then gone, and the next
  * lock obtains a new lease.

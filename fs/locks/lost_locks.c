@@ -57,7 +57,7 @@ void lost_locks_log(struct fs *fs)
 	for (size_t i = 0; i < MIN(count, LOCKS_SHOWN); i++) {
 		describe(fs, &lost[i], &text);
 		log_warn("%s; that user's changes in its directory fail with EIO: end the process, "
-			 "and those that share its descriptor",
+			 "its children, and all that have the file open",
 			 (const char *)text.data);
 	}
 	if (count > LOCKS_SHOWN)
@@ -73,7 +73,9 @@ void fs_lost_locks_text(struct fs *fs, struct writer *out)
 	struct writer text = {0};
 	size_t count = fence_list_lost(fs, lost, LOCKS_SHOWN);
 
-	writer_line(out, "lost_locks: %zu", count);
+	/* A node that is cut off can't tell that it has lost nothing. */
+	if (count || !fence_any(fs) || !store_cut_off(fs->store))
+		writer_line(out, "lost_locks: %zu", count);
 	for (size_t i = 0; i < MIN(count, LOCKS_SHOWN); i++) {
 		describe(fs, &lost[i], &text);
 		writer_line(out, "lost_lock_%zu: %.400s%s", i, (const char *)text.data,

@@ -11,7 +11,8 @@ void check_locks(struct findings *f, struct span status)
 
 	ctl_status_field(status, "lost_locks", text, sizeof(text));
 	if (!text[0])
-		findings_skip(f, "locks", "the node has no mount yet, or runs an older version");
+		findings_skip(f, "locks",
+			      "the node has no majority or no mount, or runs an older version");
 	unsigned long count = strtoul(text, NULL, 10);
 	for (; shown < count; shown++) {
 		snprintf(name, sizeof(name), "lost_lock_%lu", shown);
@@ -20,8 +21,8 @@ void check_locks(struct findings *f, struct span status)
 			break;
 		findings_add(f, FINDING_WARNING, "locks",
 			     "%s; that user's changes in its directory fail with EIO", text);
-		findings_remedy(f, "end that process on its machine, and those that share its "
-				   "descriptor; fuser -v FILE lists them");
+		findings_remedy(f, "on its machine, end that process, its children, and all that "
+				   "have the file open; ls -l /proc/*/fd shows them");
 	}
 	if (shown < count)
 		findings_add(f, FINDING_WARNING, "locks", "%lu more locks are lost", count - shown);

@@ -33,8 +33,8 @@ static void check_dropped(struct findings *f, struct span status, const char *lo
 	if (recent)
 		findings_remedy(
 			f,
-			"search %s on its machine for \"is dropped\", and write those files "
-			"again; this warning ends after a day",
+			"search %s on its machine for \"is dropped\", and do what those lines "
+			"say; this warning ends after a day",
 			log);
 }
 

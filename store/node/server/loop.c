@@ -431,7 +431,7 @@ static bool majority_timed_out(struct store *s)
 }
 
 /* Expires the operations in flight, which the next turn then fails. Writes fail in batches, because
- * failed unlocks are retried at once and would keep the loop busy. */
+ * callers that retry at once would keep the loop busy. */
 static void fail_at_once(struct store *s, struct turns *t)
 {
 	bool writes = s->monitors.liveness.reach.now_ns >= t->fail_writes_ns;

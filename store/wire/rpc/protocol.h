@@ -64,8 +64,9 @@ enum request_type {
 	 * With PROTOCOL_WANTS_LOSSES in its place, a node with a mount adds the lines dropped_saves
 	 * and marked_files, which are counts. If the first is not 0, dropped_reasons and
 	 * dropped_seconds_ago follow. If the second is not 0, marked_paths has the first paths,
-	 * escaped as by ls -b. The line lost_locks is a count too. The lines lost_lock_0,
-	 * lost_lock_1 and so on describe the newest of them. Version 0.4.0 adds nothing.
+	 * escaped as by ls -b. The line lost_locks is a count too, and is missing if the node
+	 * can't tell. The lines lost_lock_0, lost_lock_1 and so on describe the newest of them.
+	 * Version 0.4.0 adds nothing.
 	 */
 	REQUEST_STATUS = 5,
 	/*

@@ -67,9 +67,11 @@ static int refused_write(int fd)
 
 static void expect_report(const char *reason, int error)
 {
+	const char *advice = strstr(reason, "lock") ? "the lock's next holder may own the file now"
+						    : "write the file again";
 	const char *line =
-		path("a save of %zu bytes by user %d" DROPPED "%s (%s); write the file again: %s\n",
-		     save.size, USER, reason, strerror(-error), on_victim("d/t"));
+		path("a save of %zu bytes by user %d" DROPPED "%s (%s); %s: %s\n", save.size, USER,
+		     reason, strerror(-error), advice, on_victim("d/t"));
 
 	victim_await_log(line, 1);
 }
@@ -151,7 +153,7 @@ static void expect_loss(int error)
 	victim_crash();
 	assert_int_equal(link(t, on_victim("link")) || rename(t, on_victim("app")), 0);
 	assert_true(file_is(on_victim("app"), "new"));
-	assert_int_equal(victim_logged(path("again: %s\n", t)), 1);
+	assert_int_equal(victim_logged(path(": %s\n", t)), 1);
 }
 
 /* --- The ways to lose a save --- */
