@@ -206,6 +206,79 @@ def a_fleet():
     power_off(*n)
 
 
+def connect(number, database):
+    """Starts an sqlite3 that stays. Returns a function that gets its answer to a line."""
+    name = f"/run/sqlite{time.monotonic_ns()}"
+    n[number].run(f"mkfifo {name}; sqlite3 '{database}' 0<>{name} >>{name}.out 2>&1 &")
+
+    def ask(line):
+        n[number].run(f": >{name}.out; cat >{name} <<'END'\n{line}\n.print end\nEND")
+        n[number].until(f"grep -qx end {name}.out")
+        return n[number].run(f"sed '$d' {name}.out")
+    return ask
+
+
+def cost_of_commits(database, rows):
+    """Returns the revisions and the kilobytes of history for each commit of so many rows."""
+    def figures():
+        return [int(status(1, field).split()[1]) for field in ("revision", "used_bytes")]
+
+    before = figures()
+    n[1].run(f"yes 'insert into visits select 1 from generate_series(1, {rows});' | head -n 50 | "
+             f"sqlite3 -cmd 'pragma synchronous = full' {database}")
+    revisions, size = ((new - old) / 50 for old, new in zip(before, figures()))
+    print(f"{database}, {rows} rows a commit: {revisions} revisions, {size / 1000:.0f} KB")
+    return round(revisions), size / 1000
+
+
+def databases():
+    """n1 and n2 are members, and n4 is a mirror. test_sqlite_failover has the faults."""
+    def mirror_follows():
+        n[1].run(f"echo {(word := time.monotonic_ns())} >/etc/shared/word")
+        n[4].until(f"grep -x {word} /etc/shared/word")
+
+    wal, plain, count = "/etc/shared/app/db", "/etc/shared/plain/db", "select count(*) from visits;"
+    boot(1, 2, 4)
+    n[1].run("tallyctl init /etc/shared")
+    n[2].run(n[1].run("tallyctl token | grep '^tallyctl join'"))
+    n[4].run(n[1].run("tallyctl token --mirror site | grep '^tallyctl join'"))
+    follow("databases")
+    follow("databases: Fail over")
+    n[1].run(f"mkdir /etc/shared/plain; sqlite3 {plain} 'create table visits(host)'")
+    mirror_follows()
+    n[4].fails(f"sqlite3 {wal} '{count}'", "unable to open database file")
+
+    service = connect(1, wal)
+    assert service(count) == "2"
+    n[2].fails(f"sqlite3 {wal} '{count}'", "disk I/O error")
+    follow("databases: Hand a database to mirrors", 0)
+    mirror_follows()
+    assert follow("databases: Hand a database to mirrors", 1) == "n1\nn2"
+    reader = connect(4, "file:/etc/shared/export/app.db?immutable=1")
+    assert reader("select 1 from visits where 0;") == ""
+    assert service("insert into visits values ('new');") == ""
+    follow("databases: Hand a database to mirrors", 0)
+    mirror_follows()
+    assert reader(count) == "2"
+    assert follow("databases: Hand a database to mirrors", 1) == "n1\nn2\nnew"
+
+    writer, reader = connect(1, plain), connect(4, plain)
+    assert writer(count) == reader(count) == "0"
+    n[2].run(f"sqlite3 {plain} 'insert into visits values (2)'")
+    mirror_follows()
+    assert (writer(count), reader(count)) == ("1", "0")
+    # Pages that overflow the cache go to the file, as they do in a commit.
+    assert not writer("pragma cache_size = 1; begin; insert into visits values (zeroblob(99999));")
+    mirror_follows()
+    n[4].fails(f"sqlite3 {plain} '{count}'", "attempt to write a readonly database")
+    assert writer("rollback;") == ""
+
+    for database, revisions in (plain, 4), (wal, 3):
+        one, hundred = cost_of_commits(database, 1), cost_of_commits(database, 100)
+        assert one[0] == revisions and 30 < one[1] < 110 and hundred[1] < 2 * one[1]
+    power_off(*n)
+
+
 def set_up_by_hand():
     boot(1, 2, 3)
     follow("by-hand: The first members")
@@ -555,7 +628,7 @@ try:
                  services_follow_the_mount, a_dead_mount_of_another_type_stays, monitoring,
                  change_the_key, lost_disk, lost_disk_of_the_first_machine, delete_history, back_up,
                  restore, lost_majority, replace_a_machine, purge_spares_shared_files, uninstall,
-                 set_up_with_a_witness_and_leave, a_fleet, change_the_key_of_mirrors,
+                 set_up_with_a_witness_and_leave, a_fleet, change_the_key_of_mirrors, databases,
                  change_addresses, set_up_by_hand, restore_by_hand, lost_majority_by_hand, grow,
                  upgrade, mount_from_fstab, replace_a_machine_by_hand, a_witness_by_hand,
                  not_ready_without_a_majority, a_node_alone_with_damaged_data,
