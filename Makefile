@@ -46,7 +46,7 @@ DESTDIR ?=
 SBINDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/sbin
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 ZSHDIR  ?= $(PREFIX)/share/zsh/site-functions
-PKGS    := fuse3 lmdb nanomsg libsodium libisal mount
+PKGS    := fuse3 lmdb nanomsg libsodium libisal libzstd mount
 OPT     ?= -O2
 SAN     ?=
 # Only tallyctl links these libraries.
@@ -213,7 +213,7 @@ $(call fixture,wal_memory.h,wal_memory)
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	$(Q)$(LINK) $(SAN) $(LDFLAGS) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ \
-		$(shell $(PKG_CONFIG) --libs libisal libsodium) -pthread -lcmocka
+		$(shell $(PKG_CONFIG) --libs libisal libsodium libzstd) -pthread -lcmocka
 
 tests: all $(UNIT) $(CLUSTER) $(SIM) $(POWER)
 	@:
