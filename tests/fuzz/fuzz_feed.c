@@ -47,11 +47,28 @@ static void setup(void)
 	FUZZ_CHECK(mirror_key_derive(&key, "web", 0, &paths) == 0);
 }
 
+static int find_inside(void *ino, const struct record *r)
+{
+	if (r->ino == *(uint64_t *)ino && paths_place(&key.grant.paths, r->key) == PATH_INSIDE)
+		*(uint64_t *)ino = 0;
+	return 0;
+}
+
+/* The base of a delta must lie inside the paths in the revision before. */
+static void check_base(uint64_t ino, uint64_t revision)
+{
+	const struct span none = {NULL, 0};
+
+	FUZZ_CHECK(mvcc_range(store, none, none, revision - 1, 0, find_inside, &ino) == 0);
+	FUZZ_CHECK(ino == 0);
+}
+
 static void check_answer(struct span body)
 {
 	const struct mirror_paths *paths = &key.grant.paths;
 	struct feed_answer a;
 	struct item item;
+	uint64_t revision = 0;
 
 	FUZZ_CHECK(!memmem(body.data, body.size, FEED_STORE_HIDDEN, strlen(FEED_STORE_HIDDEN)));
 	FUZZ_CHECK(feed_answer_decode(body, &a) == 0);
@@ -60,6 +77,10 @@ static void check_answer(struct span body)
 	for (struct reader in = reader_over(a.items.data, a.items.size); reader_left(&in) > 0;) {
 		FUZZ_CHECK(item_decode(&in, paths, &item));
 		FUZZ_CHECK(paths_place(paths, item.record.key) != PATH_OUTSIDE);
+		if (item.type == ITEM_REVISION)
+			revision = item.revision;
+		if (item.type == ITEM_DELTA && revision != 0)
+			check_base(item.base_ino, revision);
 	}
 }
 

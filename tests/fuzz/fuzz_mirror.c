@@ -169,6 +169,7 @@ static void use_store(struct mvcc *m)
 	const uint64_t oldest = mvcc_compact_revision(m), newest = mvcc_revision(m);
 	const struct span none = {NULL, 0};
 	struct mvcc_list list;
+	struct delta_cache *deltas = delta_cache_new();
 	struct page page = {0};
 	uint64_t revision;
 
@@ -178,7 +179,8 @@ static void use_store(struct mvcc *m)
 		mvcc_list_done(&list);
 	mvcc_revision_at(m, mvcc_last_time(m) - 1, &revision);
 	watch(m);
-	page_history(m, &paths, oldest, newest, &(struct feed_cursor){0}, &page);
+	page_history(m, &paths, oldest, newest, &(struct feed_cursor){0}, deltas, &page);
+	delta_cache_free(deltas);
 	page_jump(m, &paths, oldest, &(struct feed_cursor){.rev.main = newest}, &page);
 	page_free(&page);
 }

@@ -612,6 +612,7 @@ static void feed_requests(struct mvcc *m)
 					       .sender = {1, 1, FEED_STORE_FIRST, "web1", "0.3.0"},
 					       .position = feed_store_position(m, FEED_STORE_FIRST),
 					       .wait_ms = i % 2 * 1000,
+					       .deltas = i < 4,
 					       .cursor = cursors[i % 3]};
 		writer_clear(&body);
 		feed_request_encode(&body, &r);
@@ -638,17 +639,19 @@ static void feed_requests(struct mvcc *m)
 }
 
 /* Adds the true answer for the revisions from `after` to `last`. Its blocks are cut short, so that
- * it fits into a seed. */
+ * it fits into a seed. Every other answer may have deltas, which stay whole. */
 static void add_feed_answer(struct writer *w, struct mvcc *m, uint64_t after, uint64_t last,
 			    enum mirror_step step)
 {
 	const struct mirror_paths paths = feed_store_paths();
 	struct writer answer = {0};
+	struct delta_cache *deltas = last % 2 ? delta_cache_new() : NULL;
 	struct page p = {0};
 	struct item item;
 
 	if (step == MIRROR_STEP_FOLLOW)
-		FUZZ_CHECK(page_history(m, &paths, after, last, &(struct feed_cursor){0}, &p) == 0);
+		FUZZ_CHECK(page_history(m, &paths, after, last, &(struct feed_cursor){0}, deltas,
+					&p) == 0);
 	else
 		FUZZ_CHECK(page_jump(m, &paths, after, &(struct feed_cursor){.rev.main = last},
 				     &p) == 0);
@@ -656,13 +659,15 @@ static void add_feed_answer(struct writer *w, struct mvcc *m, uint64_t after, ui
 				&(struct feed_answer){.position = feed_store_position(m, last)});
 	for (struct reader in = reader_over(p.items.data, p.items.size);
 	     item_decode(&in, &paths, &item);) {
-		item.data.size = MIN(item.data.size, 8);
+		if (item.type != ITEM_DELTA)
+			item.data.size = MIN(item.data.size, 8);
 		item_encode(&answer, &item);
 	}
 	writer_u8(w, step);
 	writer_bytes(w, answer.data, answer.size);
 	writer_free(&answer);
 	page_free(&p);
+	delta_cache_free(deltas);
 }
 
 static void feed_answers(struct mvcc *m)

@@ -1,4 +1,5 @@
 /* Implements simulation.h: draws a run's settings, and steps through faults, healing and audit. */
+#include "base/delta.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
@@ -30,6 +31,9 @@ void simulation_setup(void)
 {
 	heaps_setup();
 	mirror_keys_setup();
+	/* All fibers share the zstd contexts of the one real thread. This call allocates them now,
+	 * because a machine's heap ends with its next crash. */
+	delta_make((struct span){"", 0}, (struct span){"", 0}, (char[1]){0}, 1);
 }
 
 static enum admin_mode admin_mode_now;

@@ -58,10 +58,11 @@ struct waiter {
 };
 TAILQ_HEAD(queue, waiter);
 
-/* An answer that is cached for one round of long polls. All mirrors with the same paths and
- * position get the same page. */
+/* An answer that is cached for one round of long polls. All mirrors with the same paths,
+ * position and wish for deltas get the same page. */
 struct shared_page {
 	bool valid;
+	bool deltas;
 	uint64_t after;
 	struct mirror_paths paths;
 	int error;
@@ -110,6 +111,7 @@ struct feed {
 	int64_t bulk_ns;
 
 	struct shared_page *shared; /* SHARED_PAGES pages, or NULL until the first round. */
+	struct delta_cache *deltas; /* The cache is NULL until a mirror asks for deltas. */
 	struct page page;
 	struct writer labels_bytes;
 	struct writer answer_head;
@@ -154,6 +156,7 @@ void feed_free(struct feed *f)
 			free(w);
 	ASSERT(freed == f->count);
 	free(f->shared);
+	delta_cache_free(f->deltas);
 	page_free(&f->page);
 	labels_done(&f->labels);
 	writer_free(&f->labels_bytes);
@@ -229,6 +232,14 @@ static void reply_history(struct feed *f, struct waiter *w, int error, const str
 	    !(error = mvcc_commit_of(f->m, p->revision, &last)))
 		position = (struct feed_position){.revision = p->revision, .time_ns = last.time_ns};
 	reply_page(f, w, error, p, position);
+}
+
+/* Returns the argument `deltas` of page_history for a request. */
+static struct delta_cache *deltas_for(struct feed *f, const struct waiter *w)
+{
+	if (w->request.deltas && !f->deltas)
+		f->deltas = delta_cache_new();
+	return w->request.deltas ? f->deltas : NULL;
 }
 
 /* --- admission --- */
@@ -386,15 +397,19 @@ static bool is_quiet(const struct shared_page *s)
 
 static const struct shared_page *read_shared(struct feed *f, const struct waiter *w)
 {
-	struct shared_page *s = &f->shared[(w->paths_hash + w->scanned) % SHARED_PAGES];
+	const bool deltas = w->request.deltas;
+	const uint64_t slot = w->paths_hash + w->scanned + (deltas ? SHARED_PAGES / 2 : 0);
+	struct shared_page *s = &f->shared[slot % SHARED_PAGES];
 
 	ASSERT(is_verified(f, w));
-	if (!s->valid || s->after != w->scanned || !paths_equal(&s->paths, &w->grant.paths)) {
+	if (!s->valid || s->after != w->scanned || s->deltas != deltas ||
+	    !paths_equal(&s->paths, &w->grant.paths)) {
 		s->valid = true;
+		s->deltas = deltas;
 		s->after = w->scanned;
 		s->paths = w->grant.paths;
 		s->error = page_history(f->m, &s->paths, s->after, f->head.revision,
-					&(struct feed_cursor){0}, &s->page);
+					&(struct feed_cursor){0}, deltas_for(f, w), &s->page);
 		if (f->ports.quiet && is_quiet(s))
 			f->ports.quiet(f->ports.ctx, &s->paths, s->after, f->head.revision);
 	}
@@ -503,7 +518,7 @@ static void serve_bulk_request(struct feed *f, struct waiter *w)
 	} else {
 		ASSERT(is_verified(f, w));
 		int error = page_history(f->m, &w->grant.paths, w->scanned, f->head.revision,
-					 &w->request.cursor, &f->page);
+					 &w->request.cursor, deltas_for(f, w), &f->page);
 		reply_history(f, w, error, &f->page);
 	}
 }

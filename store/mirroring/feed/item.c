@@ -5,6 +5,7 @@
  *   ITEM_RECORD    u8 flags, bytes key; unless it is a tombstone: u64 stored, u32 digest, fields
  *   ITEM_BLOCK     u32 block, bytes data
  *   ITEM_SAME      bytes key, u32 digest
+ *   ITEM_DELTA     u32 block, u64 base_ino, u32 digest, bytes data (base/delta.h)
  *
  *   fields         u64 ino, modified, created, rdev, rewritten, size; i64 atime, mtime, ctime;
  *                  u32 version, mode, uid, gid, nlink; bytes xattrs, bytes data
@@ -88,6 +89,12 @@ void item_encode(struct writer *w, const struct item *i)
 		writer_u32(w, i->block);
 		writer_bytes(w, i->data.data, i->data.size);
 		break;
+	case ITEM_DELTA:
+		writer_u32(w, i->block);
+		writer_u64(w, i->base_ino);
+		writer_u32(w, i->digest);
+		writer_bytes(w, i->data.data, i->data.size);
+		break;
 	default:
 		writer_bytes(w, i->record.key.data, i->record.key.size);
 		writer_u32(w, i->digest);
@@ -165,6 +172,12 @@ bool item_decode(struct reader *r, const struct mirror_paths *paths, struct item
 		out->block = reader_u32(r);
 		out->data = reader_bytes(r, MVCC_BLOCK_BYTES);
 		return !r->failed;
+	case ITEM_DELTA:
+		out->block = reader_u32(r);
+		out->base_ino = reader_u64(r);
+		out->digest = reader_u32(r);
+		out->data = reader_bytes(r, MVCC_BLOCK_BYTES);
+		return !r->failed && out->base_ino != 0 && out->base_ino < FEED_NUMBER_MAX;
 	case ITEM_SAME:
 		out->record.key = reader_bytes(r, MVCC_KEY_MAX);
 		out->digest = reader_u32(r);

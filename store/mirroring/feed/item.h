@@ -17,16 +17,21 @@ enum item_type {
 	ITEM_REVISION = 1, /* A revision begins. */
 	ITEM_RECORD = 2,   /* A key gets a new record, or a tombstone. */
 	ITEM_BLOCK = 3,    /* A block of the last record. Empty data stands for a hole. */
-	ITEM_SAME = 4      /* The mirror has this key's record and blocks already. */
+	ITEM_SAME = 4,     /* The mirror has this key's record and blocks already. */
+	ITEM_DELTA = 5     /* Takes the place of an ITEM_BLOCK, if the mirror asks (deltas.h). */
 };
 
 struct item {
 	uint8_t type; /* An enum item_type. */
 	/* The record of ITEM_RECORD, without sub-revisions. ITEM_SAME sets only its key. */
 	struct record record;
-	uint32_t digest; /* In an answer to FEED_JUMP, the checksum of the file (item_digest). */
+	/* In an answer to FEED_JUMP, the checksum of the file (item_digest). In ITEM_DELTA, the
+	 * CRC32C of the unpacked block. */
+	uint32_t digest;
 	uint32_t block;
-	struct span data; /* The bytes of ITEM_BLOCK, or the author of ITEM_REVISION. */
+	uint64_t base_ino; /* The inode number of the file that ITEM_DELTA builds on. */
+	/* The bytes of ITEM_BLOCK or ITEM_DELTA, or the author of ITEM_REVISION. */
+	struct span data;
 	uint64_t revision;
 	int64_t time_ns;
 };

@@ -2,7 +2,7 @@
  * have a u32 length prefix.
  *
  *   request   u8 format, u8 type, sender, position, u64 labels_version, u32 wait_ms,
- *             u8 everything, cursor, bytes report
+ *             u8 wishes (1 everything, 2 deltas), cursor, bytes report
  *   answer    u8 format, u8 status, u8 flags (1 more, 2 stale, 4 members), position,
  *             u64 compact_revision, u64 needs, i64 current_ns, cursor, bytes labels,
  *             bytes members if their flag is set, items up to the end
@@ -11,7 +11,10 @@
  *   cursor    u64 main, u32 sub, u32 part, bytes key
  *
  * In a valid message, type, status and flags are known, and revisions are below FEED_NUMBER_MAX.
- * The time of a position is not negative. Name and version are printable words. */
+ * The time of a position is not negative. Name and version are printable words.
+ *
+ * Unknown wishes are ignored. Version 0.4.0 takes any wish for `everything`, but only in FEED_JUMP.
+ * So only FEED_FOLLOW may wish for deltas. */
 #include "store/mirroring/feed/message.h"
 
 #include <errno.h>
@@ -19,6 +22,8 @@
 #define FLAG_MORE 1u
 #define FLAG_STALE 2u
 #define FLAG_MEMBERS 4u
+#define WISH_EVERYTHING 1u
+#define WISH_DELTAS 2u
 
 static uint64_t revision_decode(struct reader *r)
 {
@@ -84,7 +89,7 @@ void feed_request_encode(struct writer *w, const struct feed_request *r)
 	position_encode(w, &r->position);
 	writer_u64(w, r->labels_version);
 	writer_u32(w, r->wait_ms);
-	writer_u8(w, r->everything);
+	writer_u8(w, (r->everything ? WISH_EVERYTHING : 0) | (r->deltas ? WISH_DELTAS : 0));
 	cursor_encode(w, &r->cursor);
 	writer_bytes(w, r->report.data, r->report.size);
 }
@@ -105,7 +110,9 @@ int feed_request_decode(struct span bytes, struct feed_request *out)
 	position_decode(&r, &q.position);
 	q.labels_version = reader_u64(&r);
 	q.wait_ms = reader_u32(&r);
-	q.everything = reader_u8(&r) != 0;
+	const uint8_t wishes = reader_u8(&r);
+	q.everything = wishes & WISH_EVERYTHING;
+	q.deltas = wishes & WISH_DELTAS;
 	cursor_decode(&r, &q.cursor);
 	q.report = reader_bytes(&r, FEED_REPORT_BYTES_MAX);
 	if (!reader_done(&r) || q.type < FEED_FOLLOW || q.type > FEED_REPORT)

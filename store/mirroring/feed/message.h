@@ -84,6 +84,7 @@ struct feed_request {
 	uint64_t labels_version; /* The version of the mirror's table of revoked labels. */
 	uint32_t wait_ms;
 	bool everything;
+	bool deltas; /* True if the answer to FEED_FOLLOW may have ITEM_DELTA. */
 	struct feed_cursor cursor;
 	struct span report; /* The content of a FEED_REPORT. */
 };

@@ -32,6 +32,7 @@ struct reading {
 	/* A tsearch(3) tree of struct first_name for the revision names_of, or NULL. */
 	void *first_names;
 	uint64_t names_of;
+	struct deltas deltas;
 	uint64_t work;
 	bool over;
 	int error;
@@ -67,7 +68,7 @@ static void page_clear(struct page *p)
 
 static bool is_full(const struct reading *r)
 {
-	return r->page->items.size >= FEED_PAGE_BYTES;
+	return r->page->items.size >= FEED_PAGE_BYTES || r->deltas.count >= DELTAS_PER_PAGE_MAX;
 }
 
 static int finish(const struct reading *r)
@@ -92,6 +93,8 @@ static void add_block(struct reading *r, const struct record *file, uint32_t ind
 		if (r->error || (!b.hole && b.main <= known.revision))
 			return;
 	}
+	if (deltas_add(&r->deltas, file, index, &r->page->items))
+		return;
 	writer_clear(data);
 	r->error = mvcc_get_block(r->m, file, index, data, &b);
 	item_encode(&r->page->items, &(struct item){.type = ITEM_BLOCK,
@@ -263,6 +266,7 @@ static void add_change(struct reading *r, const struct mvcc_event *e)
 		known.linked = is_repeated_in_revision(r, &stored);
 	if (!add_file(r, &file, known, &part))
 		end_within_revision(r, e->rev, part);
+	deltas_end_file(&r->deltas);
 	record_done(&stored);
 }
 
@@ -292,7 +296,7 @@ static void history_record(void *ctx, const struct mvcc_event *e)
 }
 
 int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t after, uint64_t last,
-		 const struct feed_cursor *from, struct page *out)
+		 const struct feed_cursor *from, struct delta_cache *deltas, struct page *out)
 {
 	const bool resumes = from->rev.main != 0;
 	struct reading r = {.m = m,
@@ -301,7 +305,8 @@ int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t afte
 			    .from = from,
 			    .last = last,
 			    .revision = from->rev.main,
-			    .announced = resumes};
+			    .announced = resumes,
+			    .deltas = {.m = m, .paths = paths, .cache = deltas}};
 
 	ASSERT(from != &out->cursor);
 	page_clear(out);

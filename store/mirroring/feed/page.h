@@ -6,6 +6,7 @@
 #ifndef TALLY_STORE_MIRRORING_FEED_PAGE_H
 #define TALLY_STORE_MIRRORING_FEED_PAGE_H
 
+#include "store/mirroring/feed/deltas.h"
 #include "store/mirroring/feed/message.h"
 #include "store/mirroring/feed/paths.h"
 
@@ -26,9 +27,10 @@ struct page {
 void page_free(struct page *p);
 
 /* Reads the revisions above `after`, up to `last`. A page holds either whole revisions, or a part
- * of one revision. `from` is zeroed, or the cursor of the page before. */
+ * of one revision. `from` is zeroed, or the cursor of the page before. With `deltas`, which may
+ * be NULL, blocks can go as deltas. */
 int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t after, uint64_t last,
-		 const struct feed_cursor *from, struct page *out);
+		 const struct feed_cursor *from, struct delta_cache *deltas, struct page *out);
 /* Reads the state at the revision from->rev.main. Of files that are unchanged since the revision
  * `base`, it gives only the checksum. */
 int page_jump(struct mvcc *m, const struct mirror_paths *paths, uint64_t base,

@@ -31,8 +31,12 @@ static bool apply_journal(struct follower *f)
 	pthread_mutex_lock(&m->writing);
 	int error = replay_journal(m->mvcc, &m->note.paths, &m->journal);
 	follower_end_writing(m);
-	if (!error)
-		error = mvcc_flush(m->mvcc);
+	/* Readers may have seen the revisions before a delta that does not fit. */
+	if (!error || error == -EILSEQ) {
+		const int flush_error = mvcc_flush(m->mvcc);
+		error = flush_error ? flush_error : error;
+	}
+	const bool differs = error == -EILSEQ;
 	if (error == -EIO && journal_each(&m->journal, NULL, NULL) != 0)
 		error = -EILSEQ;
 	const bool jumps = error == -E2BIG || error == -ENODATA || error == -EILSEQ;
@@ -40,6 +44,8 @@ static bool apply_journal(struct follower *f)
 		journal_clear(&m->journal, false);
 	if (error == -EPROTO)
 		follower_upstream_failed(f, error, 0);
+	else if (differs)
+		follow_check_repair(f);
 	else if (jumps)
 		follower_want_jump(f, error == -EILSEQ ? JUMP_REPAIR : JUMP_BEHIND);
 	else if (error)
@@ -147,6 +153,7 @@ static void follow_turn(struct follower *f)
 	ASSERT(!f->m->journal.sealed);
 	ASSERT((f->m->journal.size > 0) == (f->revision.cursor.rev.main != 0));
 	r.wait_ms = hurries ? 0 : POLL_MS;
+	r.deltas = true;
 	r.cursor = f->revision.cursor;
 	int error = follower_ask(f, &r, &a);
 	if (!error && a.status == FEED_COMPACTED) {

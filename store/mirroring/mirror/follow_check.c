@@ -33,7 +33,7 @@ void follow_check_begin(struct follower *f)
 	f->check_ns = follower_time_around(CHECK_AGAIN_NS);
 }
 
-static void begin_repair(struct follower *f)
+void follow_check_repair(struct follower *f)
 {
 	struct mirror *m = f->m;
 
@@ -66,7 +66,7 @@ void follow_check_turn(struct follower *f)
 	if (f->checks) {
 		follower_set_place(&f->check_place, &a.cursor);
 	} else if (error == -EILSEQ) {
-		begin_repair(f);
+		follow_check_repair(f);
 	} else if (error && error != -ENODATA) {
 		follower_upstream_failed(f, error, 0);
 	} else if (!error) {

@@ -83,5 +83,7 @@ void follow_jump_turn(struct follower *f);
 bool follow_check_is_due(struct follower *f);
 void follow_check_begin(struct follower *f);
 void follow_check_turn(struct follower *f);
+/* Reports that the store differs from the upstream's, and begins to fetch all files again. */
+void follow_check_repair(struct follower *f);
 
 #endif

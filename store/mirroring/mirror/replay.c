@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "store/mirroring/feed/deltas.h"
 #include "store/mirroring/feed/item.h"
 #include "store/machine/mvcc/copy.h"
 
@@ -79,6 +80,14 @@ static int put_block(struct replay *r, uint32_t block, struct span data)
 	mvcc_put_block(r->m, r->ino, block, data);
 	mvcc_end(r->m, 0);
 	return count_written(r, data.size);
+}
+
+static int put_delta(struct replay *r, const struct item *i)
+{
+	uint8_t data[MVCC_BLOCK_BYTES];
+	const ssize_t size = deltas_unpack(r->m, i, data);
+
+	return size < 0 ? (int)size : put_block(r, i->block, (struct span){data, (size_t)size});
 }
 
 /* Finds the store's version of the file. */
@@ -244,17 +253,21 @@ static int read_block(struct replay *r, const struct item *i)
 	ASSERT(r->blocks_missing <= r->blocks);
 	if (i->block == r->blocks - r->blocks_missing)
 		r->blocks_missing--;
-	return is_applying(r) ? put_block(r, i->block, i->data) : 0;
+	if (!is_applying(r))
+		return 0;
+	return i->type == ITEM_DELTA ? put_delta(r, i) : put_block(r, i->block, i->data);
 }
 
 static int read_items(void *ctx, struct span items)
 {
 	struct reader in = reader_over(items.data, items.size);
 	struct replay *r = ctx;
+	unsigned deltas = 0;
 	int error = 0;
 
 	for (struct item i; !error && reader_left(&in) > 0;) {
-		if (!item_decode(&in, r->paths, &i) || i.type == ITEM_SAME)
+		if (!item_decode(&in, r->paths, &i) || i.type == ITEM_SAME ||
+		    (i.type == ITEM_DELTA && ++deltas > DELTAS_PER_PAGE_MAX))
 			error = -EPROTO;
 		else if (i.type == ITEM_REVISION)
 			error = read_revision(r, &i);

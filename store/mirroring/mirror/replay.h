@@ -16,8 +16,11 @@
  * caller must be the store's only writer, and flushes the store afterwards.
  *
  * Returns -EPROTO for invalid items, -E2BIG for too many, and -ENODATA if blocks are left out that
- * the store can't have. Nothing has changed then. After any other error, such as -ENOSPC, the same
- * journal must be replayed again before any other. */
+ * the store can't have. Nothing has changed then.
+ *
+ * Returns -EILSEQ if a delta does not fit the store. The revisions before that delta are applied
+ * then, and the store needs a repair. After any other error, such as -ENOSPC, the same journal must
+ * be replayed again before any other. */
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j);
 
 /* If `r` is an ancestor directory of the paths, sets its times to `time_ns`. The feed hides the

@@ -89,7 +89,7 @@ static void a_large_change_arrives_as_one_revision(void **state)
 		    "");
 	mirror_sync(c, 1);
 	script_says(c, "diff -r $m1/web $m2/web", "");
-	assert_in_range(node_number(c, 1, "received_bytes") - received, 30000, 40000);
+	assert_in_range(node_number(c, 1, "received_bytes") - received, 1, 4000);
 }
 
 static void a_file_with_many_names_is_sent_once(void **state)

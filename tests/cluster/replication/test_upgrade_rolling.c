@@ -574,7 +574,12 @@ static void expect_mirrors_follow(struct cluster *c, const char *word)
 	script_says(c, path("echo %s >>$m1/web/f; seq 100000 >$m2/web/%s", word, word), "");
 	mirror_sync(c, 2);
 	mirror_sync(c, 3);
+	/* A new mirror gets this edit as deltas, but only from a new member. */
+	script_says(c, path("sed -i 1d $m2/web/%s", word), "");
+	mirror_sync(c, 2);
+	mirror_sync(c, 3);
 	script_says(c, "diff -r $m1/web $m3/web; diff -r $m1/web $m4/web", "");
+	assert_int_equal(node_number(c, 2, "jumps"), 1);
 }
 
 /* n3 follows the old member, and n4 the new one. */

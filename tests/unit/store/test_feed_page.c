@@ -90,7 +90,7 @@ static void no_forged_cursor_leads_outside(void **state)
 		}
 		for (uint32_t i = 0; i < 4 * (last + 2); i++) {
 			const struct feed_cursor c = {.rev = {i / 4, i % 4}, .part = part};
-			page_history(w->m, &p->mirror.paths, 1, last, &c, &page);
+			page_history(w->m, &p->mirror.paths, 1, last, &c, NULL, &page);
 			assert_false(holds(&page.items, "HIDDEN") || holds(&page.items, "db"));
 		}
 	}

@@ -64,7 +64,8 @@ static void journal_changes(struct pair *p, const struct item *more, size_t coun
 	struct page page = {0};
 
 	assert_int_equal(page_history(p->member.m, &p->mirror.paths, mvcc_revision(p->mirror.m),
-				      mvcc_revision(p->member.m), &(struct feed_cursor){0}, &page),
+				      mvcc_revision(p->member.m), &(struct feed_cursor){0}, NULL,
+				      &page),
 			 0);
 	for (size_t i = 0; i < count; i++)
 		item_encode(&page.items, &more[i]);

@@ -131,7 +131,7 @@ static void compact_at_random(struct model *t)
 	member_compact(t->member, newest - MIN(back, newest));
 }
 
-static void mirrors_equal_the_member_at_each_revision(void **state)
+static void run_model(void **state, bool deltas)
 {
 	const char *steps = getenv("MIRROR_STEPS"), *seed = getenv("SEED");
 	struct model t = {.member = &((struct pair *)*state)->member,
@@ -139,8 +139,10 @@ static void mirrors_equal_the_member_at_each_revision(void **state)
 
 	copy_make(&t.mirrors[0], "a b/a/a");
 	copy_make(&t.mirrors[1], "a/a a/b/b b/a/a");
-	for (unsigned level = 0; level < 2; level++)
+	for (unsigned level = 0; level < 2; level++) {
 		assert_int_equal(copy_jump(&t.mirrors[level], upstream_of(&t, level), true), 0);
+		t.mirrors[level].deltas = deltas ? delta_cache_new() : NULL;
+	}
 	for (long left = steps ? strtol(steps, NULL, 10) : 1500; left > 0; left--) {
 		run_command_at_random(&t);
 		if (pick(&t, 25) == 0)
@@ -158,10 +160,23 @@ static void mirrors_equal_the_member_at_each_revision(void **state)
 	copy_end(&t.mirrors[1]);
 }
 
+static void mirrors_equal_the_member_at_each_revision(void **state)
+{
+	run_model(state, false);
+}
+
+static void mirrors_equal_the_member_with_deltas(void **state)
+{
+	run_model(state, true);
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_setup_teardown(
-		mirrors_equal_the_member_at_each_revision, pair_setup, pair_teardown)};
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
+		TEST(mirrors_equal_the_member_at_each_revision),
+		TEST(mirrors_equal_the_member_with_deltas),
+	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,250 @@
+/* Tests which blocks the feed sends as deltas, and what a mirror does with deltas that are wrong.
+ * The files hold noise, so only the right base can make them smaller. */
+#include "tests/unit/fixtures/mirror_store.h"
+
+#include "store/mirroring/mirror/replay.h"
+
+#define BLOCK MVCC_BLOCK_BYTES
+#define SIZE (3 * BLOCK)
+#define LARGE ((DELTAS_PER_PAGE_MAX + 2) * BLOCK)
+/* A change that takes no more than this has travelled as deltas. */
+#define FEW_BYTES 1500
+
+static uint8_t noise[LARGE + SIZE];
+
+static int deltas_setup(void **state)
+{
+	const int error = pair_setup(state);
+
+	((struct pair *)*state)->mirror.deltas = delta_cache_new();
+	return error;
+}
+
+/* Writes the noise from `shift` on. Files with similar shifts are alike. */
+static void save(struct pair *p, const char *key, uint32_t mode, size_t shift, size_t size)
+{
+	for (size_t at = 0; at < size; at += 16 * BLOCK) {
+		const size_t part = size - at < 16 * BLOCK ? size - at : 16 * BLOCK;
+		const struct command_range range = {at, {noise + shift + at, part}};
+		assert_int_equal(RUN(&p->member, .type = COMMAND_WRITE, .key = text(key),
+				     .mode = mode, .write.flags = WRITE_CREATE,
+				     .write.ranges = &range, .write.ranges_count = 1),
+				 0);
+	}
+}
+
+/* Returns the number of bytes that the mirror needs to catch up. */
+static size_t follow(struct pair *p)
+{
+	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
+	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
+	return p->mirror.received.size;
+}
+
+static size_t cost(struct pair *p, const char *key, uint32_t mode, size_t shift)
+{
+	follow(p);
+	save(p, key, mode, shift, SIZE);
+	return follow(p);
+}
+
+static unsigned count_deltas(const struct copy *c, const struct writer *items)
+{
+	struct reader in = reader_over(items->data, items->size);
+	unsigned count = 0;
+
+	for (struct item i; reader_left(&in) > 0; count += i.type == ITEM_DELTA)
+		assert_true(item_decode(&in, &c->paths, &i));
+	return count;
+}
+
+static void a_file_builds_on_its_old_version_or_on_a_neighbour(void **state)
+{
+	struct pair *p = *state;
+
+	save(p, "web/a", 0644, 2 * SIZE, SIZE + 500);
+	save(p, "web/hosts", 0644, 0, SIZE);
+	assert_in_range(cost(p, "web/hosts", 0644, 10), 1, FEW_BYTES);
+	assert_in_range(cost(p, "web/sed123", 0644, 20), 1, FEW_BYTES);
+}
+
+static void a_mirror_that_does_not_ask_gets_no_delta(void **state)
+{
+	struct pair *p = *state;
+
+	delta_cache_free(p->mirror.deltas);
+	p->mirror.deltas = NULL;
+	save(p, "web/hosts", 0644, 0, SIZE);
+	assert_true(cost(p, "web/hosts", 0644, 10) > SIZE);
+}
+
+static void no_file_outside_the_paths_is_a_base(void **state)
+{
+	struct pair *p = *state;
+	struct world *w = &p->member;
+
+	/* The mirror's path `tls/web` becomes a file, whose neighbours are all outside. */
+	assert_int_equal(rename_flags(w, "tls/web", "db/web", 0), 0);
+	save(p, "tls/web~", 0644, 0, SIZE);
+	save(p, "tls/key", 0644, 0, SIZE);
+	assert_true(cost(p, "tls/web", 0644, 10) > SIZE);
+	assert_int_equal(rename_flags(w, "tls/key", "web/moved", 0), 0);
+	assert_true(follow(p) > SIZE);
+}
+
+static void a_hard_link_inside_the_paths_is_a_base(void **state)
+{
+	struct pair *p = *state;
+	struct world *w = &p->member;
+
+	save(p, "db/big", 0644, 0, SIZE);
+	const uint64_t ino = stat_of(w, "db/big").ino;
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .key = text("web/link"), .ino = ino), 0);
+	assert_true(follow(p) > SIZE);
+	assert_in_range(cost(p, "db/big", 0644, 10), 1, FEW_BYTES);
+}
+
+static void a_base_has_the_same_owner_and_permissions(void **state)
+{
+	struct pair *p = *state;
+
+	assert_int_equal(RUN(&p->member, .type = COMMAND_SETATTR, .key = text("web"),
+			     .set.mask = SET_MODE, .mode = 0777),
+			 0);
+	save(p, "web/secret", 0600, 0, SIZE);
+	assert_true(cost(p, "web/secret.guess", 0666, 10) > SIZE);
+	p->member.gid = 7;
+	assert_true(cost(p, "web/other-group", 0600, 10) > SIZE);
+	p->member.gid = 0;
+	p->member.uid = 7;
+	assert_true(cost(p, "web/secret.mine", 0600, 10) > SIZE);
+}
+
+static void a_private_temporary_file_builds_on_what_only_its_owner_writes(void **state)
+{
+	struct pair *p = *state;
+
+	save(p, "web/open", 0664, 0, SIZE);
+	assert_true(cost(p, "web/.open.a1B2c3", 0600, 10) > SIZE);
+	save(p, "web/hosts", 0644, 2 * SIZE, SIZE);
+	assert_in_range(cost(p, "web/.hosts.a1B2c3", 0600, 2 * SIZE + 10), 1, FEW_BYTES);
+}
+
+static void deltas_stop_at_the_first_block_that_does_not_shrink(void **state)
+{
+	struct pair *p = *state;
+
+	save(p, "web/big", 0644, 0, SIZE);
+	follow(p);
+	/* The second block of the next version has nothing in common with the old one. */
+	memcpy(noise + BLOCK + 10, noise + LARGE, BLOCK);
+	save(p, "web/big", 0644, 10, SIZE);
+	follow(p);
+	assert_int_equal(count_deltas(&p->mirror, &p->mirror.received), 1);
+}
+
+static void next_page(struct pair *p, struct page *page)
+{
+	assert_int_equal(page_history(p->member.m, &p->mirror.paths, mvcc_revision(p->mirror.m),
+				      mvcc_revision(p->member.m), &(struct feed_cursor){0},
+				      p->mirror.deltas, page),
+			 0);
+}
+
+static int replay(struct copy *c, const struct writer *items)
+{
+	assert_int_equal(journal_append(&c->journal, (struct span){items->data, items->size}, true),
+			 0);
+	const int error = replay_journal(c->m, &c->paths, &c->journal);
+	assert_int_equal(journal_clear(&c->journal, false), 0);
+	return error;
+}
+
+static void a_page_unpacks_to_a_bounded_size(void **state)
+{
+	struct pair *p = *state;
+	struct page page = {0};
+
+	save(p, "web/big", 0644, 0, LARGE);
+	follow(p);
+	save(p, "db/big", 0644, 10, LARGE);
+	assert_int_equal(rename_flags(&p->member, "db/big", "web/big", 0), 0);
+	next_page(p, &page);
+	assert_true(page.more);
+	assert_int_equal(count_deltas(&p->mirror, &page.items), DELTAS_PER_PAGE_MAX);
+	item_encode(
+		&page.items,
+		&(struct item){.type = ITEM_DELTA, .block = DELTAS_PER_PAGE_MAX, .base_ino = 1});
+	assert_int_equal(replay(&p->mirror, &page.items), -EPROTO);
+	assert_in_range(follow(p), 1, LARGE / 100);
+	page_free(&page);
+}
+
+static void a_wrong_base_is_detected(void **state)
+{
+	struct pair *p = *state;
+	struct copy *c = &p->mirror;
+	struct page page = {0};
+
+	save(p, "web/big", 0644, 0, SIZE);
+	follow(p);
+	const struct record file = stat_of(&p->member, "web/big");
+	mvcc_begin_at(c->m, mvcc_revision(c->m) + 1);
+	mvcc_put_block(c->m, file.ino, 1, (struct span){noise + LARGE, BLOCK});
+	mvcc_end(c->m, 0);
+	assert_int_equal(fill_xattr(&p->member, "web/big", 1, 'x'), 0);
+	assert_int_equal(copy_follow(c, p->member.m), 0);
+
+	save(p, "web/big", 0644, 10, SIZE);
+	next_page(p, &page);
+	assert_int_equal(replay(c, &page.items), -EILSEQ);
+	assert_int_equal(mvcc_revision(c->m), mvcc_revision(p->member.m) - 1);
+	assert_int_equal(copy_jump(c, p->member.m, true), 0);
+	assert_in_range(cost(p, "web/big", 0644, 20), 1, FEW_BYTES);
+	page_free(&page);
+}
+
+/* A cached delta needs no block. So this test can tell a hit by taking the blocks away. */
+static void a_second_mirror_gets_the_cached_deltas(void **state)
+{
+	struct pair *p = *state;
+	struct deltas d = {.m = p->member.m, .paths = &p->mirror.paths, .cache = p->mirror.deltas};
+	struct writer first = {0}, second = {0};
+	struct record file = {0};
+
+	save(p, "web/big", 0644, 0, SIZE);
+	save(p, "web/big", 0644, 10, SIZE);
+	assert_int_equal(mvcc_get(d.m, text("web/big"), 0, &file), 0);
+	assert_true(deltas_add(&d, &file, 1, &first));
+	deltas_end_file(&d);
+	file.size = BLOCK;
+	assert_true(deltas_add(&d, &file, 1, &second));
+	deltas_end_file(&d);
+	assert_true(span_equal((struct span){first.data, first.size},
+			       (struct span){second.data, second.size}));
+	record_done(&file);
+	writer_free(&first);
+	writer_free(&second);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, deltas_setup, pair_teardown)
+		TEST(a_file_builds_on_its_old_version_or_on_a_neighbour),
+		TEST(a_mirror_that_does_not_ask_gets_no_delta),
+		TEST(no_file_outside_the_paths_is_a_base),
+		TEST(a_hard_link_inside_the_paths_is_a_base),
+		TEST(a_base_has_the_same_owner_and_permissions),
+		TEST(a_private_temporary_file_builds_on_what_only_its_owner_writes),
+		TEST(deltas_stop_at_the_first_block_that_does_not_shrink),
+		TEST(a_page_unpacks_to_a_bounded_size),
+		TEST(a_wrong_base_is_detected),
+		TEST(a_second_mirror_gets_the_cached_deltas),
+	};
+	unsigned seed = 1;
+
+	for (size_t i = 0; i < sizeof(noise); i++)
+		noise[i] = (uint8_t)(rand_r(&seed) >> 16);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
