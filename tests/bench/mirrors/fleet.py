@@ -53,8 +53,8 @@ class Mirror(Node):
 class Fleet(Cluster):
     """Three members and their mirrors. All of them end with the `with` block."""
 
-    def __init__(self, *options):
-        super().__init__(BUILD, *options, node_class=Member)
+    def __init__(self, *options, build=BUILD, size=3):
+        super().__init__(build, *options, size=size, node_class=Member)
         self.mirrors, self.helpers = [], contextlib.ExitStack()
         self.secret = self.private_file("secret", os.urandom(32).hex())
         self.memory = Path(tempfile.mkdtemp())
