@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/event_thread.h"
+#include "fs/cache/missing_names.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/fusermount.h"
@@ -367,6 +368,7 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 		return error;
 	}
 	begin_inotify(fs);
+	missing_names_start(fs);
 	*out = fs;
 	return 0;
 }
@@ -507,6 +509,7 @@ void fs_free(struct fs *fs)
 	inotify_end(fs->inotify);
 	event_thread_end(fs->changes);
 	dentry_inval_end(fs);
+	missing_names_end(fs);
 	/* Stopping the page invalidation thread also answers the requests that were waiting for an
 	 * invalidation. */
 	page_inval_end(fs);

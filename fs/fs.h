@@ -107,4 +107,9 @@ bool mountpoint_shows(dev_t device, const char *source);
  * options that are not flags are ignored. */
 int mountpoint_remount(const char *path, bool read_only, const char *words, struct error *why);
 
+/* A missing name that a mirror's kernel has cached is gone this long after its LOOKUP. */
+#define FS_MISSING_NAME_NS INT64_C(2000000000)
+/* Returns whether a mirror with these options lets the kernel cache missing names. */
+bool fs_caches_missing_names(bool linearizable, bool inotify);
+
 #endif

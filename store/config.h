@@ -69,6 +69,9 @@ struct store_config {
 	/* The addresses from the option mirror=. The node is a mirror if there are any. */
 	char upstreams[STORE_UPSTREAMS_MAX][STORE_ADDRESS_MAX];
 	uint32_t upstreams_count;
+	/* A mirror that has a copy changes no file for this long after it has locked DATA. The
+	 * kernel of a kept mount may still cache missing names that only the last daemon knew. */
+	int64_t mirror_hold_ns;
 	/* A number that differs between a mirror and its clone, or 0 if that is unknown. */
 	uint64_t machine;
 	/* True if the mount reads this node's state without a read barrier, so reads may be stale.

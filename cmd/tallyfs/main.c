@@ -512,6 +512,8 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	config.shared_options = d->options.inherited.list;
 	config.went_back = went_back;
 	config.went_back_ctx = d;
+	if (d->kept && fs_caches_missing_names(!config.serial, d->options.inotify))
+		config.mirror_hold_ns = FS_MISSING_NAME_NS;
 	d->pages = (struct pages){&d->readiness, write_metrics, d};
 	int error = load_keys(d);
 	config.secret = d->secret;

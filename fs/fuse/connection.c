@@ -151,7 +151,7 @@ static int connection_notify(struct fs *fs, int code, bool blocks, struct iovec 
 	struct fuse_out_header head = {
 		.len = (uint32_t)(sizeof(head) + body.iov_len + tail.iov_len), .error = code};
 	struct notification n = {fuse_session_fd(fs->session), {{&head, sizeof(head)}, body, tail}};
-	int error = 0;
+	int error = -ENOTCONN;
 
 	if (!(fs->notifying++ & CLOSED))
 		error = blocks ? connection_call(fs, connection_write, &n, -1)
@@ -164,12 +164,13 @@ static int connection_notify(struct fs *fs, int code, bool blocks, struct iovec 
 	return error;
 }
 
-void connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, bool drop)
+int connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, bool drop)
 {
 	struct notify_entry entry = {parent, (uint32_t)strlen(name), drop ? 0 : EXPIRE_ONLY};
 
-	connection_notify(fs, FUSE_NOTIFY_INVAL_ENTRY, true, (struct iovec){&entry, sizeof(entry)},
-			  (struct iovec){(char *)name, entry.name_size + 1});
+	return connection_notify(fs, FUSE_NOTIFY_INVAL_ENTRY, true,
+				 (struct iovec){&entry, sizeof(entry)},
+				 (struct iovec){(char *)name, entry.name_size + 1});
 }
 
 void connection_invalidate(struct fs *fs, uint64_t node_id, off_t offset, off_t size)

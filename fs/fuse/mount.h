@@ -50,6 +50,7 @@ struct fs {
 	 * yet. */
 	int64_t writeback_timer_ns;
 	struct names *names;
+	struct missing_names *missing_names; /* This is NULL unless the kernel may cache them. */
 	struct offload *offload;
 	/* The state of -o inotify, or NULL if the option is off. */
 	struct inotify *inotify;

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/missing_names.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
 #include "fs/fuse/offload.h"
@@ -155,6 +156,8 @@ static void lookup_now(struct request *rq, int error)
 		rewalk_end(&rq->fs->walks, rq->pid);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
+	else if (error == -ENOENT)
+		missing_names_reply(rq);
 	else if (error)
 		request_reply(rq, error);
 	else

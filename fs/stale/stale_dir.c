@@ -190,6 +190,13 @@ static bool is_past_name(const struct request *rq, const struct inode *n)
 							 named_ns > since_ns ? named_ns : since_ns);
 }
 
+/* Returns a number that each move of a directory raises, and that is never 0. A removal does not
+ * raise it. */
+static uint64_t placement_state(struct fs *fs)
+{
+	return mvcc_directories_revision(fs->mvcc) + fs->inodes.moves + 1;
+}
+
 /* Returns a reference to the nearest directory at or above `from` whose stale name the call may
  * have used, or NULL. It queues the expiry of all stale names on the way. */
 static struct inode *find_stale(const struct request *rq, struct inode *from, int64_t in_flight_ns)
@@ -200,8 +207,7 @@ static struct inode *find_stale(const struct request *rq, struct inode *from, in
 
 	if (!from || from->kind != INODE_DIR || from == &fs->inodes.root || rq->pid == fs->repeater)
 		return NULL;
-	/* Each move raises `state`, which is never 0. A removal does not. */
-	uint64_t state = mvcc_directories_revision(fs->mvcc) + fs->inodes.moves + 1;
+	uint64_t state = placement_state(fs);
 	if (from->dir.placed == state && mvcc_locate_inode(fs->mvcc, from->ino, &stored) == 0)
 		return NULL;
 	bool quiet = true;
@@ -363,6 +369,11 @@ bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id)
 }
 
 /* --- What the kernel may cache --- */
+
+bool stale_dir_is_settled(struct fs *fs, const struct inode *n)
+{
+	return n == &fs->inodes.root || n->dir.placed == placement_state(fs);
+}
 
 bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 {

@@ -67,5 +67,8 @@ bool stale_dir_may_cache(const struct inode *n);
 void stale_dir_note_refusal(const struct request *rq);
 /* Records that the caller's system call walks no further path. */
 void stale_dir_end_walk(const struct request *rq);
+/* Returns whether the last check has found no stale name that leads to the directory `n`, and no
+ * directory has moved since. The store may have removed `n` itself. */
+bool stale_dir_is_settled(struct fs *fs, const struct inode *n);
 
 #endif

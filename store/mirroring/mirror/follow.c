@@ -12,24 +12,38 @@
 
 #include <errno.h>
 #include <malloc.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/param.h>
 
 #define POLL_MS 3000u
 /* A mirror that has caught up sends at most one request in this time. */
 #define PACE_NS (100 * MS)
+#define HOLD_STEP_MS 20
 #define FIRST_CHECK_NS (2000 * MS)
 
 /* --- following --- */
 
+/* Returns true, after a pause, if no file may change yet. */
+static bool is_held(struct follower *f)
+{
+	if (clock_mono_ns() >= f->m->held_until_ns)
+		return false;
+	f->behind = true;
+	poll(NULL, 0, HOLD_STEP_MS);
+	return true;
+}
+
 /* Applies the revisions in the sealed journal to the store, and empties the journal. Returns false
- * after an error, which this function has handled. */
+ * if a later turn must do that, or after an error, which this function has handled. */
 static bool apply_journal(struct follower *f)
 {
 	struct mirror *m = f->m;
 
+	if (is_held(f))
+		return false;
 	pthread_mutex_lock(&m->writing);
-	int error = replay_journal(m->mvcc, &m->note.paths, &m->journal);
+	int error = replay_journal_observed(m->mvcc, &m->note.paths, &m->journal, m->observer);
 	follower_end_writing(m);
 	/* Readers may have seen the revisions before a delta that does not fit. */
 	if (!error || error == -EILSEQ) {
@@ -227,7 +241,8 @@ static void turn(struct follower *f)
 			f->grant.label.name);
 		source_sleep(&f->source, clock_mono_ns() + 1000 * MS, false);
 	} else if (f->reason != JUMP_NONE) {
-		follow_jump_turn(f);
+		if (!is_held(f))
+			follow_jump_turn(f);
 	} else if (m->journal.sealed) {
 		apply_journal(f);
 	} else if (f->checks && f->check_is_next && !f->behind) {

@@ -78,7 +78,11 @@ static int finish_jump(struct follower *f)
 		return error;
 	}
 	pthread_mutex_lock(&m->writing);
+	if (m->observer)
+		m->observer->before(m->observer->ctx, true);
 	error = switch_stores(f, next);
+	if (m->observer)
+		m->observer->after(m->observer->ctx);
 	follower_end_writing(m);
 	if (!error)
 		log_info("has copied revision %" PRIu64 ", and received %" PRIu64 " bytes for it",

@@ -69,8 +69,10 @@ struct mirror {
 	struct journal journal;
 	struct copy_note note;
 	struct labels labels;
+	int64_t held_until_ns; /* No file changes before this time (config->mirror_hold_ns). */
 
 	struct barrier barrier;
+	const struct mirror_observer *observer; /* `writing` guards this pointer. It may be NULL. */
 
 	pthread_mutex_t writing; /* The thread that changes the store holds this mutex. */
 	pthread_mutex_t lock;    /* This mutex guards the fields below. */

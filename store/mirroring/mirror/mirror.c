@@ -11,6 +11,7 @@
 #include "store/machine/mvcc/copy.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -87,10 +88,14 @@ static int open_journal(struct mirror *m)
 {
 	int error = journal_open(&m->journal, m->config->data);
 
+	if (m->note.exists)
+		m->held_until_ns = clock_mono_ns() + m->config->mirror_hold_ns;
 	if (error || !m->journal.sealed)
 		return error;
 	if (!m->note.exists)
 		return journal_clear(&m->journal, true);
+	for (int64_t left_ns; (left_ns = m->held_until_ns - clock_mono_ns()) > 0;)
+		poll(NULL, 0, (int)(left_ns / MS) + 1);
 	replay_journal(m->mvcc, &m->note.paths, &m->journal);
 	return 0;
 }
@@ -200,6 +205,13 @@ void mirror_close(struct mirror *m)
 struct mvcc *mirror_mvcc(struct mirror *m)
 {
 	return m->mvcc;
+}
+
+void mirror_observe(struct mirror *m, const struct mirror_observer *observer)
+{
+	pthread_mutex_lock(&m->writing);
+	m->observer = observer;
+	pthread_mutex_unlock(&m->writing);
 }
 
 bool mirror_complete(struct mirror *m)

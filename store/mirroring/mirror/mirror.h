@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/mirroring/feed/message.h"
+#include "store/mirroring/mirror/observer.h"
 
 /* None of these callbacks may block. They run on the `follow` thread, or within
  * mirror_run_barrier. */
@@ -41,6 +42,9 @@ void mirror_stop(struct mirror *m);
  * released. */
 void mirror_close(struct mirror *m);
 struct mvcc *mirror_mvcc(struct mirror *m);
+/* Announces all later changes to `observer`, which is borrowed until mirror_stop. No change is
+ * under way when the call returns, unless it was announced. */
+void mirror_observe(struct mirror *m, const struct mirror_observer *observer);
 
 /* Makes the mirror replace its copy by that of the next upstream that answers, whatever cluster and
  * history that has. The reset is abandoned if no upstream answers within `wait_ms`. */

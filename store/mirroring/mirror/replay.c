@@ -21,6 +21,7 @@
 struct replay {
 	struct mvcc *m;
 	const struct mirror_paths *paths;
+	const struct mirror_observer *observer;
 	bool writes; /* False in the first pass, which only verifies. */
 	size_t unflushed;
 
@@ -195,6 +196,11 @@ static bool has_repeated_key(const struct replay *r)
 	return repeated;
 }
 
+static void announce_record(struct replay *r, struct record *record)
+{
+	r->observer->record(r->observer->ctx, record);
+}
+
 static int end_revision(struct replay *r)
 {
 	if (r->blocks_missing > 0)
@@ -203,11 +209,17 @@ static int end_revision(struct replay *r)
 		return r->records_count > 1 && has_repeated_key(r) ? -EPROTO : 0;
 	if (!is_applying(r))
 		return 0;
+	if (r->observer) {
+		each_record(r, announce_record);
+		r->observer->before(r->observer->ctx, false);
+	}
 	mvcc_begin_at(r->m, r->revision);
 	mvcc_set_author(r->m, (struct span){r->commit.author, r->commit.author_size});
 	each_record(r, put_record);
 	each_record(r, touch_parent);
 	mvcc_end(r->m, r->commit.time_ns);
+	if (r->observer)
+		r->observer->after(r->observer->ctx);
 	return count_written(r, r->records.size);
 }
 
@@ -293,8 +305,19 @@ static int run_pass(struct replay r, const struct journal *j)
 
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j)
 {
+	return replay_journal_observed(m, paths, j, NULL);
+}
+
+int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths,
+			    const struct journal *j, const struct mirror_observer *observer)
+{
 	ASSERT(j->sealed);
 	int error = run_pass((struct replay){.m = m, .paths = paths}, j);
 
-	return error ? error : run_pass((struct replay){.m = m, .paths = paths, .writes = true}, j);
+	return error ? error
+		     : run_pass((struct replay){.m = m,
+						.paths = paths,
+						.observer = observer,
+						.writes = true},
+				j);
 }

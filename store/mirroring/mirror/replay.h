@@ -7,6 +7,7 @@
 
 #include "store/mirroring/feed/paths.h"
 #include "store/mirroring/mirror/journal.h"
+#include "store/mirroring/mirror/observer.h"
 
 /* A revision whose records exceed this size is not replayed. The mirror fetches a snapshot of its
  * paths instead (jump.h). */
@@ -22,6 +23,9 @@
  * then, and the store needs a repair. After any other error, such as -ENOSPC, the same journal must
  * be replayed again before any other. */
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j);
+/* Does the same, and announces each revision to `observer`, unless that is NULL. */
+int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths,
+			    const struct journal *j, const struct mirror_observer *observer);
 
 /* If `r` is an ancestor directory of the paths, sets its times to `time_ns`. The feed hides the
  * real times of such directories. */

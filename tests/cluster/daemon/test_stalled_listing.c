@@ -4,12 +4,12 @@
 #include "fs/cache/permission.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/listing.h"
 #include "tests/lib/run.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/userfaultfd.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -18,8 +18,6 @@
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/inotify.h>
-#include <sys/ioctl.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/vfs.h>
@@ -27,58 +25,12 @@
 
 #define NOBODY 65534
 
-static struct listing {
-	int faults; /* The userfaultfd, or -1. Closing it lets the listing go on. */
-	int directory;
-	void *page;
-	pthread_t thread;
-} listings[2] = {{.faults = -1}, {.faults = -1}};
-
-static void *list(void *arg)
-{
-	struct listing *l = arg;
-
-	getdents64(l->directory, l->page, (size_t)getpagesize());
-	return NULL;
-}
-
-static void stall_listing(struct listing *l, const char *directory)
-{
-	size_t size = (size_t)getpagesize();
-	struct uffdio_api api = {.api = UFFD_API};
-	int faults = (int)syscall(SYS_userfaultfd, O_CLOEXEC | O_NONBLOCK);
-
-	if (faults < 0) {
-		note("userfaultfd(2) is not available");
-		skip();
-	}
-	l->page = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-	struct uffdio_register range = {.range = {(uintptr_t)l->page, size},
-					.mode = UFFDIO_REGISTER_MODE_MISSING};
-	assert_int_equal(ioctl(faults, UFFDIO_API, &api), 0);
-	assert_int_equal(ioctl(faults, UFFDIO_REGISTER, &range), 0);
-	l->directory = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	assert_int_equal(pthread_create(&l->thread, NULL, list, l), 0);
-	l->faults = faults;
-	assert_int_equal(poll(&(struct pollfd){.fd = faults, .events = POLLIN}, 1, CLUSTER_WAIT_MS),
-			 1);
-}
-
-static void end_listing(struct listing *l)
-{
-	if (l->faults < 0)
-		return;
-	close(l->faults);
-	l->faults = -1;
-	pthread_join(l->thread, NULL);
-	close(l->directory);
-	munmap(l->page, (size_t)getpagesize());
-}
+static struct listing listings[2] = {{.faults = -1}, {.faults = -1}};
 
 static int teardown(void **state)
 {
-	end_listing(&listings[0]);
-	end_listing(&listings[1]);
+	listing_end(&listings[0]);
+	listing_end(&listings[1]);
 	return cluster_teardown(state);
 }
 
@@ -116,7 +68,7 @@ static struct cluster *cluster_with_blocked_expiry(const char *options)
 
 	assert_int_equal(mkdir(path("%s/stalled", here), 0755), 0);
 	assert_int_equal(mkdir(path("%s/stalled/sub", here), 0755), 0);
-	stall_listing(&listings[0], path("%s/stalled", here));
+	listing_stall(&listings[0], path("%s/stalled", here));
 	assert_int_equal(rmdir(path("%s/stalled/sub", there)), 0);
 	assert_true(wait_until(expiry_is_blocked, &c->nodes[0].pid, CLUSTER_WAIT_MS));
 	return c;
@@ -197,7 +149,7 @@ static void *expire_during_open(void *cluster)
 	struct cluster *c = cluster;
 	bool opening = wait_until(main_thread_is_opening, NULL, CLUSTER_WAIT_MS);
 
-	end_listing(&listings[0]);
+	listing_end(&listings[0]);
 	bool expired = wait_until(expiry_is_idle, &c->nodes[0].pid, CLUSTER_WAIT_MS);
 	node_continue(c, 1);
 	node_continue(c, 2);
@@ -263,7 +215,7 @@ static void the_node_can_be_stopped_and_started(void **state)
 	c->nodes[0].pid = 0;
 	node_start(c, 0);
 	assert_true(file_is(name, "kept"));
-	end_listing(&listings[0]);
+	listing_end(&listings[0]);
 	assert_true(run_wait(old, CLUSTER_END_MS, &status));
 	assert_int_equal(status, 0);
 }
@@ -282,7 +234,7 @@ static struct cluster *cluster_with_replay(void)
 /* Holds up the replay of all later changes, until listings[i] ends. */
 static void stall_replay(struct cluster *c, int i)
 {
-	stall_listing(&listings[i], path("%s/stalled%d", c->nodes[0].mount, i));
+	listing_stall(&listings[i], path("%s/stalled%d", c->nodes[0].mount, i));
 	assert_int_equal(mkdir(path("%s/stalled%d/sub", c->nodes[1].mount, i), 0755), 0);
 }
 
@@ -294,7 +246,7 @@ static void finish_replay(struct cluster *c)
 	assert_true(inotify_add_watch(events.fd, path("%s/stalled1", c->nodes[0].mount),
 				      IN_CREATE) >= 0);
 	assert_int_equal(mkdir(path("%s/stalled1/last", c->nodes[1].mount), 0755), 0);
-	end_listing(&listings[0]);
+	listing_end(&listings[0]);
 	assert_int_equal(poll(&events, 1, CLUSTER_WAIT_MS), 1);
 	close(events.fd);
 }
@@ -359,7 +311,7 @@ static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
 	assert_int_equal(openat(held, "key", O_RDONLY), -1);
 	assert_int_equal(pthread_create(&thread, NULL, look_for_key, &held), 0);
 	assert_true(wait_until(is_looking_for_key, NULL, CLUSTER_WAIT_MS));
-	end_listing(&listings[0]);
+	listing_end(&listings[0]);
 	assert_int_equal(pthread_join(thread, &found), 0);
 	assert_true(wait_until(is_named_b, &held, CLUSTER_WAIT_MS));
 	close(held);
@@ -421,7 +373,7 @@ static void close_between_replays(int flags, const char *text)
 	int held = open(path("%s/a", here), O_RDONLY);
 	int fd = open(path("%s/a/sub/f", here), O_WRONLY | O_CREAT | flags, 0644);
 	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
-	end_listing(&listings[0]);
+	listing_end(&listings[0]);
 	assert_true(wait_until(is_named_b, &held, CLUSTER_WAIT_MS));
 	close(held);
 	assert_int_equal(close(fd), 0);
@@ -526,7 +478,7 @@ static void a_late_replay_makes_no_file_look_missing(void **state)
 	node_stop(c, 1);
 	assert_int_equal(pthread_create(&thread, NULL, find_file, &held), 0);
 	bool waits = wait_until(finder_waits, &self, CLUSTER_WAIT_MS);
-	end_listing(&listings[0]);
+	listing_end(&listings[0]);
 	bool moved = wait_until(is_named_b, &held, CLUSTER_WAIT_MS);
 	node_continue(c, 1);
 	assert_int_equal(pthread_join(thread, &found), 0);

@@ -1,0 +1,315 @@
+/* missing_names.c: the table of the kernel's negative dentries, and the thread that expires them.
+ */
+#include "fs/cache/missing_names.h"
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/crc32c.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "fs/cache/entry.h"
+#include "fs/fuse/connection.h"
+#include "fs/stale/stale_dir.h"
+#include "store/mirroring/mirror/mirror.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* The kernel caches a missing name for this long. It counts from when the caller runs again, so
+ * FS_MISSING_NAME_NS allows for a delay. */
+#define TIMEOUT_SECONDS 1.0
+/* A name can be in one of the WAYS slots of its set. Without a free slot, it is not cached. */
+#define SLOTS 16384u
+#define WAYS 4u
+/* A name gives way to another one this long after its last reply. */
+#define EVICT_NS (5 * FS_MISSING_NAME_NS)
+/* After the mirror has waited, no name is cached for this many times as long. So users who hold
+ * the locks of directories can take only a small share of the mirror's time. */
+#define PAUSE_FACTOR 10
+
+struct missing_name {
+	struct missing_name *next; /* The next name in the queue. */
+	uint64_t dir;              /* The directory's inode number in the store. */
+	uint64_t node_id;          /* The kernel can know one directory under several node ids. */
+	int64_t replied_ns;
+	char name[];
+};
+
+struct missing_names {
+	struct fs *fs;
+	struct mirror_observer observer;
+	pthread_t thread;
+	pthread_mutex_t lock; /* This lock guards the fields below. */
+	pthread_cond_t more;
+	pthread_cond_t done;
+	bool ending;
+
+	bool changing; /* True from the announcement of a change until the store has it. */
+	/* The inode numbers of the files and directories that lose their key in that change. */
+	struct writer leaving;
+	int64_t paused_until_ns;
+
+	struct missing_name *queue;
+	size_t expiring; /* This counts the queue, and the name that the thread is working on. */
+	/* No name is cached while any is expiring. So all of them have timed out at this time. */
+	int64_t timed_out_ns;
+	bool failed; /* True if a notification has failed since timed_out_ns was set. */
+
+	size_t count;
+	struct missing_name *slots[SLOTS];
+};
+
+static struct missing_name **missing_set(struct missing_names *t, uint64_t dir, struct span name)
+{
+	const uint32_t hash = crc32c(crc32c(0, &dir, sizeof(dir)), name.data, name.size);
+
+	return &t->slots[hash % (SLOTS / WAYS) * WAYS];
+}
+
+static bool missing_is(const struct missing_name *n, uint64_t dir, struct span name)
+{
+	return n && n->dir == dir && span_equal(name, (struct span){n->name, strlen(n->name)});
+}
+
+/* --- Replies --- */
+
+/* Enters the name of a LOOKUP into the table. Returns false if its set is full. */
+static bool missing_add(struct missing_names *t, const struct request *rq, int64_t now_ns)
+{
+	const struct span name = {rq->name, strlen(rq->name)};
+	const uint64_t dir = rq->inode->ino, node_id = inode_id(&t->fs->inodes, rq->inode);
+	struct missing_name **set = missing_set(t, dir, name), **slot = NULL;
+
+	for (size_t i = 0; i < WAYS; i++) {
+		if (missing_is(set[i], dir, name) && set[i]->node_id == node_id) {
+			set[i]->replied_ns = now_ns;
+			return true;
+		}
+		if (!set[i] || (!slot && now_ns - set[i]->replied_ns > EVICT_NS))
+			slot = &set[i];
+	}
+	if (!slot)
+		return false;
+	t->count += !*slot;
+	free(*slot);
+	*slot = xmalloc(sizeof(**slot) + name.size + 1);
+	**slot = (struct missing_name){.dir = dir, .node_id = node_id, .replied_ns = now_ns};
+	memcpy((*slot)->name, name.data, name.size + 1);
+	return true;
+}
+
+/* The store is read again under the lock, because a change may have passed since the LOOKUP has
+ * read it. A later expiry can't overtake the reply: the caller holds the directory's lock. */
+static bool missing_admit(struct missing_names *t, const struct request *rq)
+{
+	struct rev stored;
+	uint64_t ino;
+
+	pthread_mutex_lock(&t->lock);
+	const int64_t now_ns = clock_mono_ns();
+	const bool admitted =
+		!t->changing && t->expiring == 0 && now_ns >= t->paused_until_ns &&
+		stale_dir_is_settled(t->fs, rq->inode) &&
+		mvcc_locate_in(t->fs->mvcc, rq->inode->ino, rq->name, &ino, &stored) == -ENOENT &&
+		missing_add(t, rq, now_ns);
+	pthread_mutex_unlock(&t->lock);
+	return admitted;
+}
+
+void missing_names_reply(struct request *rq)
+{
+	if (!rq->fs->missing_names || !missing_admit(rq->fs->missing_names, rq)) {
+		request_reply(rq, -ENOENT);
+		return;
+	}
+	request_record_reply(rq, -ENOENT);
+	fuse_reply_entry(rq->req, &(struct fuse_entry_param){.entry_timeout = TIMEOUT_SECONDS});
+	request_end(rq);
+}
+
+/* --- Changes --- */
+
+/* Moves a name from the table to the queue. The caller holds t->lock. */
+static void missing_expire(struct missing_names *t, struct missing_name **slot)
+{
+	if (t->expiring++ == 0) {
+		t->timed_out_ns = clock_mono_ns() + FS_MISSING_NAME_NS;
+		t->failed = false;
+	}
+	(*slot)->next = t->queue;
+	t->queue = *slot;
+	*slot = NULL;
+	t->count--;
+}
+
+static void missing_expire_key(struct missing_names *t, struct span key)
+{
+	const char *text = key.data, *slash = memrchr(text, '/', key.size);
+	const size_t from = slash ? (size_t)(slash - text) + 1 : 0;
+	const struct span name = {text + from, key.size - from};
+	const uint64_t dir = entry_parent_at(t->fs, key, 0);
+	struct missing_name **set = missing_set(t, dir, name);
+
+	for (size_t i = 0; i < WAYS; i++)
+		if (missing_is(set[i], dir, name))
+			missing_expire(t, &set[i]);
+}
+
+/* A directory that leaves its key loses all its missing names. The kernel may still reach it by its
+ * old path, where another directory can have these names. */
+static void missing_on_record(void *ctx, const struct record *r)
+{
+	struct missing_names *t = ctx;
+	const bool deletes = r->flags & RECORD_TOMBSTONE;
+	struct rev stored;
+	uint64_t ino;
+
+	pthread_mutex_lock(&t->lock);
+	t->changing = true;
+	if (t->count > 0 && r->key.size > 0) {
+		if (mvcc_locate(t->fs->mvcc, r->key, &ino, &stored) != 0)
+			missing_expire_key(t, r->key);
+		else if (deletes || ino != r->ino)
+			writer_raw(&t->leaving, &ino, sizeof(ino));
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+static int missing_by_number(const void *a, const void *b)
+{
+	const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+	return (x > y) - (x < y);
+}
+
+/* Expires the names in the directories of t->leaving, or all names. */
+static void missing_expire_dirs(struct missing_names *t, bool all)
+{
+	const size_t size = sizeof(uint64_t), count = t->leaving.size / size;
+
+	if (count > 0)
+		qsort(t->leaving.data, count, size, missing_by_number);
+	for (size_t i = 0; (all || count > 0) && i < SLOTS; i++)
+		if (t->slots[i] && (all || bsearch(&t->slots[i]->dir, t->leaving.data, count, size,
+						   missing_by_number)))
+			missing_expire(t, &t->slots[i]);
+	writer_free(&t->leaving);
+}
+
+/* Waits until the queued names are expired, or have timed out. The caller holds t->lock. */
+static void missing_await(struct missing_names *t)
+{
+	const struct timespec until = attr_time(t->timed_out_ns);
+	const int64_t began_ns = clock_mono_ns();
+	int64_t now_ns = began_ns;
+
+	if (t->queue)
+		pthread_cond_signal(&t->more);
+	for (; (t->expiring > 0 || t->failed) && now_ns < t->timed_out_ns; now_ns = clock_mono_ns())
+		pthread_cond_clockwait(&t->done, &t->lock, CLOCK_MONOTONIC, &until);
+	t->paused_until_ns = MAX(t->paused_until_ns, now_ns + PAUSE_FACTOR * (now_ns - began_ns));
+}
+
+static void missing_before_change(void *ctx, bool jumps)
+{
+	struct missing_names *t = ctx;
+
+	pthread_mutex_lock(&t->lock);
+	t->changing = true;
+	missing_expire_dirs(t, jumps);
+	missing_await(t);
+	pthread_mutex_unlock(&t->lock);
+}
+
+static void missing_after_change(void *ctx)
+{
+	struct missing_names *t = ctx;
+
+	pthread_mutex_lock(&t->lock);
+	t->changing = false;
+	pthread_mutex_unlock(&t->lock);
+}
+
+/* --- The thread --- */
+
+static void *missing_names_main(void *arg)
+{
+	struct missing_names *t = arg;
+
+	pthread_mutex_lock(&t->lock);
+	while (t->queue || !t->ending) {
+		struct missing_name *n = t->queue;
+		if (!n) {
+			pthread_cond_wait(&t->more, &t->lock);
+			continue;
+		}
+		t->queue = n->next;
+		pthread_mutex_unlock(&t->lock);
+		const int error = connection_expire_entry(t->fs, n->node_id, n->name, false);
+		free(n);
+		pthread_mutex_lock(&t->lock);
+		t->failed |= error && error != -ENOENT;
+		if (--t->expiring == 0)
+			pthread_cond_signal(&t->done);
+	}
+	pthread_mutex_unlock(&t->lock);
+	return NULL;
+}
+
+bool fs_caches_missing_names(bool linearizable, bool inotify)
+{
+	/* With inotify, the replay of a deletion would stop at a negative dentry, and raise no
+	 * event. */
+	return !linearizable && !inotify;
+}
+
+static void missing_names_free(struct missing_names *t)
+{
+	for (size_t i = 0; i < SLOTS; i++)
+		free(t->slots[i]);
+	pthread_cond_destroy(&t->done);
+	pthread_cond_destroy(&t->more);
+	pthread_mutex_destroy(&t->lock);
+	free(t);
+}
+
+void missing_names_start(struct fs *fs)
+{
+	if (!store_mirror(fs->store) ||
+	    !fs_caches_missing_names(fs->config.linearizable, fs->config.inotify))
+		return;
+	struct missing_names *t = xcalloc(1, sizeof(*t));
+	t->fs = fs;
+	t->observer = (struct mirror_observer){t, missing_on_record, missing_before_change,
+					       missing_after_change};
+	pthread_mutex_init(&t->lock, NULL);
+	pthread_cond_init(&t->more, NULL);
+	pthread_cond_init(&t->done, NULL);
+	const int error = thread_start(&t->thread, "missing-names", missing_names_main, t);
+	if (error) {
+		log_warn("missing names are not cached: cannot start a thread: %s",
+			 strerror(-error));
+		missing_names_free(t);
+		return;
+	}
+	mirror_observe(store_mirror(fs->store), &t->observer);
+	fs->missing_names = t;
+}
+
+void missing_names_end(struct fs *fs)
+{
+	struct missing_names *t = fs->missing_names;
+
+	if (!t)
+		return;
+	mirror_stop(store_mirror(fs->store));
+	pthread_mutex_lock(&t->lock);
+	t->ending = true;
+	pthread_cond_signal(&t->more);
+	pthread_mutex_unlock(&t->lock);
+	pthread_join(t->thread, NULL);
+	missing_names_free(t);
+	fs->missing_names = NULL;
+}

@@ -1,0 +1,21 @@
+/* missing_names.h: lets the kernel of a mirror cache that a name is missing (a negative dentry).
+ *
+ * The mirror applies a revision only after the kernel has forgotten the missing names that it
+ * concerns. So no open misses a file of a revision that anybody has seen. README.md tells how. */
+#ifndef TALLY_FS_CACHE_MISSING_NAMES_H
+#define TALLY_FS_CACHE_MISSING_NAMES_H
+
+#include "fs/fuse/request.h"
+
+/* Starts the thread that expires missing names, if this mount may cache them. Call it before the
+ * first request. If no thread can be started, the mount caches none. */
+void missing_names_start(struct fs *fs);
+/* Undoes missing_names_start, and stops the mirror, because a kept mount still has its names. The
+ * thread may be blocked in the kernel until the FUSE connection is closed. */
+void missing_names_end(struct fs *fs);
+
+/* Answers the LOOKUP of an ordinary name with ENOENT, and ends the request. The kernel may cache
+ * the answer if that is safe. */
+void missing_names_reply(struct request *rq);
+
+#endif
