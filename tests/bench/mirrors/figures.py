@@ -9,6 +9,7 @@ from statistics import median
 from cluster import ports, run, wait_for
 from deltas import deltas
 from fleet import LOW_PRIORITY, Fleet, Followers, Mirror, Watches, cpu_ms
+from missing import missing
 from pairs import Pairs, timed, verdict
 from runner import scaled
 
@@ -334,4 +335,4 @@ def alone(work):
 
 
 PARTS = {part.__name__: part
-         for part in (tree, followers, saves, storm, table, idle, distance, alone, deltas)}
+         for part in (tree, followers, saves, storm, table, idle, distance, alone, deltas, missing)}
