@@ -178,3 +178,14 @@ bool copy_mapped(const char *from, size_t size, char *to)
 	close(pipes[1]);
 	return whole;
 }
+
+void noise_fill(void *data, size_t size, uint64_t seed)
+{
+	for (size_t at = 0; at < size; at += sizeof(uint64_t)) {
+		uint64_t x = ((seed << 32) + at + 1) * UINT64_C(0x9e3779b97f4a7c15);
+		x = (x ^ x >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
+		x = (x ^ x >> 27) * UINT64_C(0x94d049bb133111eb);
+		x ^= x >> 31;
+		memcpy((char *)data + at, &x, size - at < sizeof(x) ? size - at : sizeof(x));
+	}
+}

@@ -34,6 +34,8 @@ int try_open(const char *name, int flags);
 int64_t xattr_number(const char *name, const char *xattr);
 /* Copies from a mapping through a pipe, so that a missing page gives an error instead of SIGBUS. */
 bool copy_mapped(const char *from, size_t size, char *to);
+/* Fills memory with bytes that no delta and no compression shrinks. Each seed gives other bytes. */
+void noise_fill(void *data, size_t size, uint64_t seed);
 /* These functions copy or remove a tree of regular files, such as a node's data directory. */
 void dir_copy(const char *from, const char *to);
 void dir_remove(const char *name);

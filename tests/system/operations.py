@@ -275,7 +275,7 @@ def databases():
 
     for database, revisions in (plain, 4), (wal, 3):
         one, hundred = cost_of_commits(database, 1), cost_of_commits(database, 100)
-        assert one[0] == revisions and 30 < one[1] < 110 and hundred[1] < 2 * one[1]
+        assert one[0] == revisions and 2 < one[1] < 25 and hundred[1] < 2 * one[1]
     power_off(*n)
 
 

@@ -79,16 +79,20 @@ static size_t fill_buffered(const struct mvcc *m, const struct record *r, struct
 static int fill_stored(struct backend *b, MDB_txn *txn, const struct record *r,
 		       const struct piece *pieces, size_t count)
 {
-	for (size_t i = 0; i < count; i++) {
+	struct writer memory = {0};
+	int error = 0;
+	for (size_t i = 0; i < count && !error; i++) {
 		struct block_id id = {
 			.ino = r->ino, .block = pieces[i].block, .main = r->stored.main};
 		struct span content = {0};
-		int error = backend_find_block(b, txn, &id, &content);
-		if (error && error != -ENOENT)
-			return error;
-		piece_fill(&pieces[i], content);
+		error = pack_read(b, txn, &id, &memory, &content);
+		if (error == -ENOENT)
+			error = 0;
+		if (!error)
+			piece_fill(&pieces[i], content);
 	}
-	return 0;
+	writer_free(&memory);
+	return error;
 }
 
 /* Reads up to BATCH_BLOCKS blocks of a file. Returns the byte count or a negative errno. */

@@ -28,6 +28,7 @@ void buffer_free(struct buffer *b)
 	free(b->meta_heads);
 	free(b->stages);
 	writer_free(&b->dropped);
+	writer_free(&b->replaced);
 	arena_free(&b->memory);
 	*b = (struct buffer){0};
 }

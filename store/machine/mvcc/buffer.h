@@ -58,6 +58,16 @@ struct buffer_stage {
 	struct stage_memory *memory;
 };
 
+/* A large file that has lost its last name at the revision `main`. Its blocks are packed against
+ * those of the inode `successor` (pack/pack.h). */
+struct replaced_file {
+	uint64_t ino;
+	uint64_t size;
+	uint64_t successor;
+	uint64_t main;
+	uint32_t uid;
+};
+
 /* A zeroed buffer is empty and ready for use. */
 struct buffer {
 	struct arena memory;
@@ -91,6 +101,7 @@ struct buffer {
 	/* Ranges of inode numbers whose blocks the commit to LMDB deletes, after it has written the
 	 * buffered blocks. Each range is two u64 values, [from, end). */
 	struct writer dropped;
+	struct writer replaced; /* An array of struct replaced_file, in order of revision. */
 };
 
 void buffer_free(struct buffer *b);

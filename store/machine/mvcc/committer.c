@@ -172,6 +172,9 @@ static int commit_buffer(struct mvcc *m)
 	if (error)
 		return error;
 	histogram_add(&m->commit_durations, clock_mono_ns() - began_ns);
+	error = mvcc_packs(m, &state) ? pack_replaced(m->backend, m->committing) : 0;
+	if (error)
+		return error;
 	free_committed_buffer(m);
 	ASSERT(atomic_load(&m->durable) <= m->committer.committed);
 	atomic_store(&m->durable, m->committer.committed);

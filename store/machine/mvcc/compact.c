@@ -53,6 +53,7 @@ void compaction_free(struct compaction *c)
 	free(c->prunes.items);
 	free(c->deferred.items);
 	free(c->moved);
+	pack_bases_free(&c->bases);
 }
 
 /* --- Storing and loading the compaction progress --- */
@@ -365,9 +366,14 @@ static void examine_block(struct pruning *p, uint64_t end, bool newest)
 	/* An open file protects only its content blocks from compaction. Blocks of extended
 	 * attributes need no protection, because the reader already has a copy of them. */
 	bool content = b->id.block < XATTR_BLOCK_FIRST;
-	if (redundant)
+	if (b->id.block == PACK_NOTE_BLOCK) {
+		/* A chain note matters only while the chains that it describes can be read. */
+		needed = b->id.main > bound || c->to.has_base;
+	} else if (pack_bases_has(&c->bases, &b->id)) {
+		c->to.has_base = needed = true;
+	} else if (redundant) {
 		needed = false;
-	else if (!needed && content && pins_between(&p->m->pins, b->id.ino, b->id.main, end)) {
+	} else if (!needed && content && pins_between(&p->m->pins, b->id.ino, b->id.main, end)) {
 		c->to.spared = true;
 		needed = true;
 	}
@@ -396,12 +402,11 @@ static int next_block(void *ctx, const struct stored_block *b)
  * still pin some of these blocks, the file is revisited when a pin is released. */
 static void end_prune(struct mvcc *m, struct compaction *c, struct prune task)
 {
-	if (c->to.spared) {
+	if (c->to.spared || c->to.has_base)
 		prunes_add(&c->deferred, task);
-		if (!pins_await(&m->pins, task.ino))
-			atomic_store(&c->released, true);
-	}
-	c->to.spared = c->to.older_kept = false;
+	if (c->to.spared && !pins_await(&m->pins, task.ino))
+		atomic_store(&c->released, true);
+	c->to.spared = c->to.has_base = c->to.older_kept = false;
 	c->to.block = (struct block_id){0};
 	c->to.prune++;
 }
@@ -533,9 +538,13 @@ int compaction_step(struct mvcc *m)
 		return delete_victims(m);
 	if (atomic_exchange(&c->released, false)) {
 		requeue_deferred(c);
-		return 0;
+		return pack_bases_find(m, c->committed, &c->bases);
 	}
-	if (c->compact_rev == 0 && c->committed > c->done)
+	if (c->compact_rev == 0 && c->committed > c->done) {
+		int error = pack_bases_find(m, c->committed, &c->bases);
+		if (error)
+			return error;
 		begin_pass(c);
+	}
 	return c->compact_rev > 0 ? scan_for_obsolete(m) : 0;
 }

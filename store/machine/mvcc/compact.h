@@ -14,7 +14,7 @@
  * retains its newest version at or below the compact revision. If the file was deleted, all its
  * blocks are deleted. A file counts as deleted if its key gets a tombstone or another inode, and
  * the same command stores no other record of the file. Pinned versions (pins.h) retain their
- * blocks, and are revisited when they are unpinned.
+ * blocks and the bases of these (pack/pack.h), and are revisited when they are unpinned.
  *
  * Each step does a bounded amount of work. Blocks are deleted first, in separate transactions.
  * Their records are deleted last, in the transaction that stores the progress. So after a crash,
@@ -23,6 +23,7 @@
 #define TALLY_STORE_MACHINE_MVCC_COMPACT_H
 
 #include "store/machine/mvcc/buffer.h"
+#include "store/machine/mvcc/pack/pack.h"
 
 #include <stdatomic.h>
 
@@ -63,6 +64,8 @@ struct pruned_to {
 	bool older_kept;
 	/* True if a block of the current file was retained only because a reader pins it. */
 	bool spared;
+	/* True if a block of the current file is the base of a pinned block. */
+	bool has_base;
 };
 
 struct compaction {
@@ -87,6 +90,7 @@ struct compaction {
 	struct pruned_to to;
 	/* The files with obsolete blocks that were retained because readers pin them. */
 	struct prunes deferred;
+	struct pack_bases bases; /* The blocks that pinned blocks are packed against. */
 	/* True if a reader has released its pin on a file in `deferred`. Compaction then examines
 	 * those files again. */
 	atomic_bool released;

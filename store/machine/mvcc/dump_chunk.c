@@ -23,12 +23,14 @@
  *
  * In a valid stream, all keys have the right size and all checksums match. No record or block is
  * newer than the manifest's revision. Each record decodes, and has a valid path and an allocated
- * inode number. */
+ * inode number. A block may be packed from MVCC_FORMAT_PACKED on. Its base may be missing, because
+ * compaction deletes obsolete blocks in any order. */
 #include "store/machine/mvcc/dump_chunk.h"
 
 #include "base/crc32c.h"
 #include "store/machine/mvcc/backend/backend.h"
 #include "store/machine/mvcc/index.h"
+#include "store/machine/mvcc/pack/pack.h"
 
 #include <errno.h>
 #include <string.h>
@@ -172,8 +174,10 @@ static bool block_is_valid(const struct state *s, struct span key, struct span v
 	const uint8_t *k = key.data;
 	if (key.size != BLOCK_KEY_BYTES || value.size > MVCC_BLOCK_BYTES)
 		return false;
-	return backend_key_u64(k + 12) <= s->revision &&
-	       backend_key_u32(k + 20) == crc32c(0, value.data, value.size);
+	if (backend_key_u64(k + 12) > s->revision)
+		return false;
+	return backend_key_u32(k + 20) == crc32c(0, value.data, value.size) ||
+	       (s->format >= MVCC_FORMAT_PACKED && pack_is_valid(key, value));
 }
 
 bool dump_entry_is_valid(const struct state *s, uint8_t database, struct span key,

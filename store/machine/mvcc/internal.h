@@ -16,6 +16,7 @@
 #include "store/machine/mvcc/copy.h"
 #include "store/machine/mvcc/hash.h"
 #include "store/machine/mvcc/index.h"
+#include "store/machine/mvcc/pack/pack.h"
 #include "store/machine/mvcc/pins.h"
 #include "store/machine/mvcc/time_index.h"
 #include "store/machine/mvcc/view.h"
@@ -90,6 +91,8 @@ struct writing {
 	/* The inode numbers, each as a u64, of the files stored in blocks that lose a path (a hard
 	 * link) in this command. */
 	struct writer unnamed;
+	/* The candidates for buffer.replaced. Some of these files may have another name. */
+	struct writer replaced;
 	/* True if the command needs a prompt commit to LMDB, even though it buffered no change. */
 	bool urgent;
 };
@@ -163,6 +166,13 @@ void mvcc_unlock_shared(struct mvcc *m);
 /* Copies the revision, compact revision, applied index and the newest revision's time to the atomic
  * fields that are read without the store's lock. */
 void mvcc_publish(struct mvcc *m);
+
+/* Returns true if the store packs its history once it has this state. A mirror's store never
+ * does, so that an older release can open it. */
+static inline bool mvcc_packs(const struct mvcc *m, const struct state *state)
+{
+	return !m->copy && state->format >= MVCC_FORMAT_PACKED;
+}
 
 /* Resolves the revision of a read, where 0 means the newest. Returns -ENOENT for a future revision
  * and -ENODATA for a compacted one. The caller holds the store's lock. */

@@ -119,6 +119,7 @@ static void store_record(struct mvcc *m, struct record *r)
 	int error = record_peek((struct span){bytes, size}, &outline);
 	ASSERT(error == 0);
 	pin_usage_note(m, r);
+	pack_note_record(m, r);
 	index_put_record(&m->index, r->stored, &outline);
 }
 
@@ -192,6 +193,7 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	ASSERT(b->records_count == m->writing.records_first + m->writing.sub);
 	seal_records(m, time_ns);
 	pin_usage_end(m);
+	pack_end_command(m);
 	if (m->writing.sub > 0) {
 		s->revision = m->writing.main;
 		s->last_time_ns = time_ns > s->last_time_ns ? time_ns : s->last_time_ns;

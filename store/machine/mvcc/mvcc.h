@@ -11,7 +11,7 @@
  *
  * A file of at most MVCC_INLINE_MAX bytes is stored in its record. A larger file is stored in
  * blocks of MVCC_BLOCK_BYTES, keyed by inode number, block number and revision. A new version
- * stores only the changed blocks, and a rename stores none.
+ * stores only the changed blocks, and a rename stores none. A replaced block becomes a delta.
  *
  * Compaction: a command raises the compact revision, which is the oldest readable revision. Each
  * node's backend thread later deletes the unreachable data in small steps. A record that was read
@@ -61,6 +61,8 @@
 #define MVCC_FORMAT_INODES 5u
 /* The format of release 0.5.0. An expired lease can keep its file locks. */
 #define MVCC_FORMAT_COURTESY 6u
+/* From the same format on, the history of a member may be packed (pack/pack.h). */
+#define MVCC_FORMAT_PACKED MVCC_FORMAT_COURTESY
 /* The oldest and the newest format that this release issues. */
 #define MVCC_FORMAT_OLDEST MVCC_FORMAT_INODES
 #define MVCC_FORMAT_LATEST MVCC_FORMAT_COURTESY

@@ -193,3 +193,28 @@ bool pins_await(struct pins *t, uint64_t ino)
 	pthread_mutex_unlock(&t->lock);
 	return some;
 }
+
+struct pinned_version *pins_before(struct pins *t, uint64_t end, size_t *count)
+{
+	pthread_mutex_lock(&t->lock);
+	struct pinned_version *list = xcalloc(t->count + 1, sizeof *list);
+	*count = 0;
+	for (unsigned i = 0; i < PINS_BUCKETS; i++)
+		for (struct pin *h = LIST_FIRST(&t->buckets[i]); h; h = LIST_NEXT(h, link))
+			if (h->main < end && !pin_is_revoked(h))
+				list[(*count)++] =
+					(struct pinned_version){h->ino, h->main, h->size};
+	pthread_mutex_unlock(&t->lock);
+	return list;
+}
+
+bool pins_await_version(struct pins *t, const struct pinned_version *v)
+{
+	bool some = false;
+	pthread_mutex_lock(&t->lock);
+	for (struct pin *h = LIST_FIRST(pin_bucket(t, v->ino)); h; h = LIST_NEXT(h, link))
+		if (h->ino == v->ino && h->main == v->main && !pin_is_revoked(h))
+			some = h->awaited = true;
+	pthread_mutex_unlock(&t->lock);
+	return some;
+}

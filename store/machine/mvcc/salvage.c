@@ -98,6 +98,8 @@ int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_eve
 	int error = backend_open(&s.backend, &backend, &fresh, &nothing, &state, why);
 	if (!error) {
 		error = salvage_all(&s);
+		if (!error && state.format >= MVCC_FORMAT_PACKED)
+			error = pack_restore_current(&s.backend);
 		if (!error)
 			error = backend_sync(&s.backend);
 		if (error)

@@ -163,7 +163,7 @@ static void at_the_quota_history_yields_and_deleting_makes_room(void **state)
 	/* Versions of one file add up to ten times the quota, and no write is refused. Each
 	 * megabyte takes a while, so compaction keeps up. */
 	for (int i = 0; i < 80; i++) {
-		memset(data, 'a' + i % 26, 1 << 20);
+		noise_fill(data, 1 << 20, (uint64_t)i);
 		assert_int_equal(file_put(path("%s/f", m), O_TRUNC, data, 1 << 20), 0);
 		uint64_t bytes = node_number(c, 0, "db_bytes");
 		most = bytes > most ? bytes : most;

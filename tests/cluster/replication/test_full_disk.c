@@ -74,7 +74,7 @@ static pid_t start_user(const struct cluster *c, int node)
 	static char data[FILE_BYTES];
 	int error = chdir(mount) || setgid(1000) || setuid((uid_t)(1000 + node)) ? errno : 0;
 	for (int i = 0, refused = 0; error == 0 && refused < REFUSALS; i++) {
-		memset(data, 'a' + i % 26, sizeof(data));
+		noise_fill(data, sizeof(data), (uint64_t)i);
 		int rc = file_put(path("users/%d.%d", node, i % 120), O_TRUNC, data, sizeof(data));
 		refused += rc == -ENOSPC;
 		error = rc == -ENOSPC ? 0 : -rc;
@@ -249,7 +249,7 @@ static int write_often(const char *mount, int retry_ms)
 	struct put p = {data, sizeof(data),
 			chdir(mount) || setgid(1000) || setuid(1000) ? errno : 0};
 	for (int i = 0; i < 20 && p.error == 0; i++) {
-		memset(data, 'a' + i % 26, sizeof(data));
+		noise_fill(data, sizeof(data), (uint64_t)i);
 		wait_until(is_admitted, &p, retry_ms);
 	}
 	_exit(p.error);

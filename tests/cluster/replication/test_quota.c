@@ -50,10 +50,11 @@ static void shell(struct cluster *c, const char *script)
 	run_done(&r);
 }
 
-/* Each save has a new first byte, because an unchanged save takes no room. */
+/* Each save has new noise, because the history of similar saves takes little room. */
 static int put_as(uid_t uid, const char *name, size_t size)
 {
-	bytes[0]++;
+	static uint64_t saves;
+	noise_fill(bytes, size, saves++);
 	setfsuid(uid);
 	int error = file_put(name, O_TRUNC, bytes, size);
 	setfsuid(0);

@@ -9,6 +9,8 @@
  *             'l' and a name                                value, u32 CRC32C of key and value
  *   stages    u64 origin, u64 epoch, u64 number, u32 chunk  chunk, u32 CRC32C of key and chunk
  *
+ * A block that is history may be packed, and has another value then (pack/entry.h).
+ *
  * The 'u' values come from mvcc_put_meta. The 'l' values are local to this node, and are not part
  * of a snapshot.
  *
@@ -122,7 +124,8 @@ void backend_release_pages(struct backend *b, MDB_txn *txn);
 /* Looks up the encoded record at a revision. Returns -ENOENT if there is none, and -EIO if its
  * checksum is wrong. */
 int backend_find_record(struct backend *b, MDB_txn *txn, struct rev rev, struct span *out);
-/* Looks up the newest version of a file block whose revision is at most id->main. */
+/* Looks up the newest version of a file block whose revision is at most id->main. A packed block
+ * gives -EIO, so read the content of files with pack_read. */
 int backend_find_block(struct backend *b, MDB_txn *txn, const struct block_id *id,
 		       struct span *out);
 /* Gets only the revision of a file block's newest version at or below id->main, without its
@@ -145,6 +148,14 @@ struct stored_block {
 /* Describes the newest version of a file block whose revision is at most id->main. */
 int backend_describe_block(struct backend *b, MDB_txn *txn, const struct block_id *id,
 			   struct stored_block *out);
+/* One version of a file block with its value in LMDB, which may be packed or damaged. */
+struct block_entry {
+	struct stored_block block;
+	struct span value;
+};
+/* Works like backend_describe_block, and also gets the value. */
+int backend_find_block_entry(struct backend *b, MDB_txn *txn, const struct block_id *id,
+			     struct block_entry *out);
 /* Calls `fn` for the blocks from `from` on, in key order, until `fn` returns nonzero. The scan
  * continues into the blocks of other files. */
 int backend_scan_blocks(struct backend *b, MDB_txn *txn, const struct block_id *from,

@@ -89,6 +89,17 @@ int backend_describe_block(struct backend *b, MDB_txn *txn, const struct block_i
 	return error;
 }
 
+int backend_find_block_entry(struct backend *b, MDB_txn *txn, const struct block_id *id,
+			     struct block_entry *out)
+{
+	MDB_val key, value;
+	int error = lmdb_find_block(b, txn, id, &key, &value);
+	if (!error)
+		*out = (struct block_entry){stored_block_of(key.mv_data, value.mv_size),
+					    {value.mv_data, value.mv_size}};
+	return error;
+}
+
 int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id,
 			    uint64_t *out)
 {

@@ -75,13 +75,15 @@ static int get_stored_block(struct backend *b, MDB_txn *txn, const struct block_
 			    struct writer *data, struct mvcc_block *out)
 {
 	struct stored_block found;
+	struct writer memory = {0};
 	struct span bytes;
 	int error = backend_describe_block(b, txn, id, &found);
 	if (error)
 		return error == -ENOENT ? 0 : error;
 	*out = (struct mvcc_block){found.id.main, found.crc, found.hole};
-	if (data && !found.hole && !(error = backend_find_block(b, txn, id, &bytes)))
+	if (data && !found.hole && !(error = pack_read(b, txn, id, &memory, &bytes)))
 		writer_raw(data, bytes.data, bytes.size);
+	writer_free(&memory);
 	return error;
 }
 
