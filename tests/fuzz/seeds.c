@@ -3,6 +3,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "base/crc32c.h"
+#include "base/delta.h"
 #include "raft/raft.h"
 #include "raft/transport/frame.h"
 #include "raft/transport/peer.h"
@@ -530,6 +531,32 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 	writer_free(&stream);
 }
 
+/* Writes a chain of two packed blocks and a plain one. */
+static void pack(void)
+{
+	static const char text[] = "one line, and another line, and a third line of a hosts file";
+	struct writer w = {0}, value = {0};
+	uint8_t delta[200];
+
+	for (size_t i = 0; i < 2; i++) {
+		const struct span content = {text + i, sizeof(text) - i};
+		const struct span base = {text + i + 1, content.size - 1};
+		writer_clear(&value);
+		writer_u8(&value, (uint8_t)(i + 1));
+		writer_u64(&value, 2);
+		writer_u64(&value, i + 2);
+		writer_raw(&value, delta, delta_make(content, base, delta, sizeof(delta)));
+		writer_u32(&w, crc32c(0, content.data, content.size));
+		writer_bytes(&w, value.data, value.size);
+		writer_u8(&w, i == 0);
+	}
+	writer_u32(&w, crc32c(0, text + 2, sizeof(text) - 2));
+	writer_bytes(&w, text + 2, sizeof(text) - 2);
+	seed("pack", 1, w.data, w.size);
+	writer_free(&value);
+	writer_free(&w);
+}
+
 static void snapshot(uint8_t weak)
 {
 	struct mvcc *m;
@@ -720,5 +747,6 @@ int main(int argc, char **argv)
 	feed();
 	snapshot(0);
 	snapshot(1);
+	pack();
 	return 0;
 }

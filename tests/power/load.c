@@ -13,6 +13,9 @@
 #include "tests/lib/files.h"
 
 #define SMALL_BYTES_MAX 20000u
+#define EDITED_BYTES_MIN 40000u
+/* The contents of seeds with this bit differ only in 8 of each 512 bytes. */
+#define SEED_SIMILAR (1u << 31)
 #define LARGE_BYTES_MIN (500u << 10)
 #define LARGE_BYTES_MAX (900u << 10)
 
@@ -27,8 +30,9 @@ void load_content(uint32_t seed, uint8_t *out, size_t size)
 	uint64_t state = seed * 0x9e3779b97f4a7c15u + 1;
 	for (size_t i = 0; i < size; i += 8) {
 		state = state * 6364136223846793005u + 1442695040888963407u;
+		uint64_t word = (seed & SEED_SIMILAR) && i % 512 ? i * 0x9e3779b97f4a7c15u : state;
 		for (size_t k = i; k < size && k < i + 8; k++)
-			out[k] = (uint8_t)(state >> (8 * (k - i)));
+			out[k] = (uint8_t)(word >> (8 * (k - i)));
 	}
 }
 
@@ -88,6 +92,20 @@ static void plan(struct load_worker *w, uint32_t ops, uint32_t large_every)
 		load_apply(&s, &op);
 		w->ops[w->ops_count++] = op;
 	}
+}
+
+/* Plans saves of the file 0, in place and by rename. Each save has its own size. */
+static void plan_edits(struct load_worker *w, uint32_t ops)
+{
+	w->ops[w->ops_count++] = (struct load_op){.kind = LOAD_MKDIR};
+	for (uint32_t i = 1; i < ops && i < LOAD_OPS_MAX; i++)
+		w->ops[w->ops_count++] =
+			i % 4 == 0
+				? (struct load_op){.kind = LOAD_RENAME, .slot = 1}
+				: (struct load_op){.kind = LOAD_WRITE,
+						   .slot = i % 4 == 3,
+						   .seed = SEED_SIMILAR | (w->number * 100000 + i),
+						   .size = EDITED_BYTES_MIN + i};
 }
 
 static bool put(const char *name, int flags, const void *data, size_t size, bool sync)
@@ -174,7 +192,10 @@ uint32_t load_run(struct load *l, uint32_t count, uint32_t ops)
 			abort();
 		w->number = l->workers_count;
 		l->workers[l->workers_count++] = w;
-		plan(w, ops, l->large_every);
+		if (l->edits)
+			plan_edits(w, ops);
+		else
+			plan(w, ops, l->large_every);
 		jobs[i] = (struct job){.load = l, .worker = w, .done = &done};
 		if (pthread_create(&jobs[i].thread, NULL, work, &jobs[i]) != 0)
 			abort();

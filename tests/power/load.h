@@ -49,6 +49,9 @@ struct load {
 	const char *mount;
 	int log_fd;           /* The file descriptor of the journal. */
 	uint32_t large_every; /* Every Nth operation writes a large file. 0 means never. */
+	/* If true, workers save similar versions of a file, which the store packs. Each version
+	 * in the history is then checked too. */
+	bool edits;
 	struct load_worker *workers[LOAD_WORKERS_MAX];
 	uint32_t workers_count;
 	uint32_t kill_after;    /* The kill happens after this many operations of a run. */

@@ -287,6 +287,50 @@ static void a_power_cut_while_the_database_file_shrinks_loses_nothing(void **sta
 	load_free(&r.load);
 }
 
+static bool is_packed(const struct recording *r)
+{
+	const uint64_t used = node_number(r->cluster, r->node, "used_bytes");
+	/* Each worker leaves 40 KB of current data, and 600 KB of history before packing. */
+	return used > r->load.workers_count * 40000 &&
+	       used < 100000 + r->load.workers_count * 200000;
+}
+
+/* Records commits with their packing, and a compaction that ends within the chains. */
+static void record_packing(struct recording *r)
+{
+	r->load.edits = true;
+	start_recorded(r);
+	for (int round = 0; round < 3; round++) {
+		assert_int_equal(load_run(&r->load, 1, 21), 21);
+		uint64_t revision = node_number(r->cluster, r->node, "revision");
+		if (round == 1)
+			script_says(r->cluster, path("ctl1 compact %d", (int)revision - 10), NULL);
+		assert_int_equal(node_end(r->cluster, r->node), 0);
+		start_recorded(r);
+		assert_true(is_packed(r));
+	}
+	kill_recorded(r);
+	recording_end(r);
+}
+
+static void a_power_cut_while_history_is_packed_loses_no_version(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct recording r = {.cluster = cluster_new(1, NULL)};
+	recording_new(&r, "packs");
+	record_packing(&r);
+	const struct trial t = {.journal = &r.journal,
+				.data = "data",
+				.start = &(struct progress){.load = &r.load},
+				.cuts_max = setting("POWER_CUTS", 260) / 2,
+				.images = setting("POWER_IMAGES", 1),
+				.seed = setting("POWER_SEED", 1)};
+	run_trial(&t, "packing");
+	journal_free(&r.journal);
+	load_free(&r.load);
+}
+
 static struct mirror_load followed;
 
 /* Records a first copy, single revisions, a kill, and several revisions at once. Then follow a
@@ -356,6 +400,8 @@ int main(void)
 			a_power_cut_during_the_recovery_from_another_loses_nothing,
 			cluster_teardown),
 		cmocka_unit_test_teardown(a_power_cut_while_the_database_file_shrinks_loses_nothing,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_power_cut_while_history_is_packed_loses_no_version,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_power_cut_takes_nothing_back_that_a_mirror_has_shown,
 					  mirror_teardown),

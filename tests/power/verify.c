@@ -58,10 +58,10 @@ static int barrier(struct store *s)
 
 /* Returns the whole file in malloc'ed memory. On failure, returns NULL with a negative errno in
  * *size, which is -ENOENT for a missing file. */
-static uint8_t *load_key(struct store *s, const char *key, ssize_t *size)
+static uint8_t *load_key_at(struct store *s, const char *key, uint64_t revision, ssize_t *size)
 {
 	struct record r = {0};
-	int rc = mvcc_get(store_mvcc(s), (struct span){key, strlen(key)}, 0, &r);
+	int rc = mvcc_get(store_mvcc(s), (struct span){key, strlen(key)}, revision, &r);
 	if (rc < 0) {
 		*size = rc;
 		return NULL;
@@ -83,12 +83,18 @@ static uint8_t *load_key(struct store *s, const char *key, ssize_t *size)
 	return NULL;
 }
 
-static bool holds(struct store *s, uint32_t worker, uint32_t slot, const struct load_file *f)
+static uint8_t *load_key(struct store *s, const char *key, ssize_t *size)
+{
+	return load_key_at(s, key, 0, size);
+}
+
+static bool holds(struct store *s, uint32_t worker, uint32_t slot, uint64_t revision,
+		  const struct load_file *f)
 {
 	char key[64];
 	ssize_t size;
 	snprintf(key, sizeof(key), "w%u/f%u", worker, slot);
-	uint8_t *data = load_key(s, key, &size);
+	uint8_t *data = load_key_at(s, key, revision, &size);
 	bool ok = f->there ? size == (ssize_t)f->size : size == -ENOENT;
 	if (ok && f->there) {
 		uint8_t *expected = malloc(f->size);
@@ -114,7 +120,7 @@ static int differs(struct store *s, uint32_t worker, const struct load_state *st
 	if (dir != state->dir)
 		return LOAD_SLOTS;
 	for (uint32_t i = 0; i < LOAD_SLOTS; i++)
-		if (!holds(s, worker, i, &state->files[i]))
+		if (!holds(s, worker, i, 0, &state->files[i]))
 			return (int)i;
 	return -1;
 }
@@ -134,6 +140,31 @@ static bool check_worker(const struct progress *p, struct store *s, uint32_t wor
 			  slot, p->done[worker], worker,
 			  p->begun[worker] > p->done[worker] ? ", nor as the next one does" : "");
 	return slot < 0;
+}
+
+/* Checks that each kept version of a worker's file 0 is that of one of its saves. */
+static bool check_history(const struct progress *p, struct store *s, uint32_t worker,
+			  struct error *why)
+{
+	struct mvcc_version *versions = NULL;
+	size_t count = 0;
+	char key[32];
+	snprintf(key, sizeof(key), "w%u/f0", worker);
+	int rc = mvcc_history(store_mvcc(s), (struct span){key, strlen(key)}, &versions, &count);
+	bool ok = rc == 0 || rc == -ENOENT;
+	/* The versions are in the order of their saves. */
+	uint32_t next = 0;
+	for (size_t i = 0; ok && i < count; i++)
+		for (ok = false; !ok && next < p->begun[worker]; next++) {
+			const struct load_op *op = &p->load->workers[worker]->ops[next];
+			ok = op->kind == LOAD_WRITE &&
+			     holds(s, worker, 0, versions[i].rev.main,
+				   &(struct load_file){true, op->seed, op->size});
+		}
+	free(versions);
+	if (!ok)
+		error_set(why, "an old version of %s is not as it was saved", key);
+	return ok;
 }
 
 /* Parses a line of the shared file. Returns false if no worker could have written the line. */
@@ -204,7 +235,7 @@ static bool check_all(const struct progress *p, struct store *s, struct error *w
 		return false;
 	}
 	for (uint32_t w = 0; w < p->load->workers_count; w++)
-		if (!check_worker(p, s, w, why))
+		if (!check_worker(p, s, w, why) || (p->load->edits && !check_history(p, s, w, why)))
 			return false;
 	return check_shared(p, s, why);
 }

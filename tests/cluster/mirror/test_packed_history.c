@@ -1,0 +1,257 @@
+/* Saves versions of a large file on three members, which feed a site's mirror and its leaf. Each
+ * version that is kept must read back right on each node, after kills, compaction, a snapshot and a
+ * full disk. After a flipped bit, a version may give EIO instead. */
+#include "store/machine/mvcc/pack/pack.h"
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/script.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <unistd.h>
+
+#define FILE_BYTES 100000
+#define VERSIONS_MAX 200
+
+/* The faults hit the member VICTIM, which has a small disk. The first member takes the saves. */
+enum { VICTIM = 2, MEMBERS, SITE = MEMBERS, LEAF, NODES };
+
+static struct {
+	struct cluster *c;
+	char versions[VERSIONS_MAX][FILE_BYTES];
+	uint64_t revisions[VERSIONS_MAX];
+	int first, count; /* The versions from `first` on are kept. */
+} t;
+
+static const char *version_path(int node, int i)
+{
+	return path("%s/@%d/d/f", t.c->nodes[node].mount, (int)t.revisions[i]);
+}
+
+static void save_versions(int count)
+{
+	static const char *const ways[] = {
+		"cat new/f >$m1/d/f", "cp new/f $m1/d/tmp; mv $m1/d/tmp $m1/d/f",
+		"mv $m1/d/f $m1/d/f~; cp new/f $m1/d/f; rm $m1/d/f~", "ctl1 publish new d"};
+
+	for (; count-- > 0; t.count++) {
+		char *data = t.versions[t.count];
+
+		assert_true(t.count < VERSIONS_MAX);
+		noise_fill(data, t.count > 0 ? 16 : FILE_BYTES, (uint64_t)t.count);
+		if (t.count > 0)
+			memcpy(data + 16, t.versions[t.count - 1], FILE_BYTES - 16);
+		assert_int_equal(file_put(path("%s/new/f", t.c->dir), O_TRUNC, data, FILE_BYTES),
+				 0);
+		script_says(t.c, path("%s; ls $m1/d", ways[t.count % 4]), NULL);
+		t.revisions[t.count] = node_number(t.c, 0, "revision");
+	}
+}
+
+/* Returns false for EIO. Any other error, and any wrong byte, fails the test. */
+static bool reads_back(int fd, int i)
+{
+	static char got[FILE_BYTES];
+	ssize_t size = 0;
+
+	assert_true(fd >= 0);
+	posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+	for (size_t at = 0; at < FILE_BYTES; at += (size_t)size) {
+		size = pread(fd, got, FILE_BYTES - at, (off_t)at);
+		if (size < 0 && errno == EIO)
+			return false;
+		if (size <= 0 || memcmp(got, t.versions[i] + at, (size_t)size) != 0)
+			cluster_fail("version %d is wrong at byte %zu", i, at);
+	}
+	return true;
+}
+
+struct field_wait {
+	int node;
+	const char *field;
+	uint64_t least;
+};
+
+static bool field_is_reached(void *ctx)
+{
+	const struct field_wait *w = ctx;
+	char text[32];
+
+	return node_field(t.c, w->node, w->field, text, sizeof(text)) &&
+	       strtoull(text, NULL, 10) >= w->least;
+}
+
+static void await_field(int node, const char *field, uint64_t least)
+{
+	if (!wait_until(field_is_reached, &(struct field_wait){node, field, least},
+			CLUSTER_WAIT_MS))
+		cluster_fail("%s of n%d does not reach %d", field, node + 1, (int)least);
+}
+
+static int unreadable_versions(int node)
+{
+	int count = 0;
+
+	await_field(node, "revision", t.revisions[t.count - 1]);
+	for (int i = t.first; i < t.count; i++) {
+		const int fd = open(version_path(node, i), O_RDONLY | O_CLOEXEC);
+
+		count += !reads_back(fd, i);
+		close(fd);
+	}
+	return count;
+}
+
+static void check_all_nodes(void)
+{
+	for (int node = 0; node < NODES; node++)
+		assert_int_equal(unreadable_versions(node), 0);
+}
+
+static void compact(int kept)
+{
+	t.first = t.count - kept;
+	script_says(t.c, path("ctl1 compact %d", (int)t.revisions[t.first]), NULL);
+}
+
+static void start_nodes(void)
+{
+	cluster_require();
+	t.c = cluster_new(MEMBERS, "timeout=30s");
+	cluster_secret(t.c);
+	for (int i = 0; i < MEMBERS; i++)
+		t.c->nodes[i].client_port = free_port();
+	assert_int_equal(mount("tmpfs", t.c->nodes[VICTIM].data, "tmpfs", 0, "size=128m"), 0);
+	cluster_start(t.c);
+	script_says(t.c, "mkdir new $m1/d", "");
+	mirror_up(t.c, mirror_key_file(t.c, 0, "site --only d"), "123", NULL);
+	mirror_up(t.c, mirror_key_file(t.c, SITE, "site/leaf --only d"), "4", NULL);
+}
+
+static void kill_each_node(void)
+{
+	for (int node = 0; node < NODES; node++) {
+		save_versions(3);
+		node_kill(t.c, node);
+		if (node > 0)
+			save_versions(2);
+		node_start(t.c, node);
+	}
+	check_all_nodes();
+	/* Plain history would take twice this much. */
+	assert_int_equal(node_end(t.c, VICTIM), 0);
+	node_start(t.c, VICTIM);
+	assert_in_range(node_number(t.c, VICTIM, "used_bytes"), 1, t.count * FILE_BYTES / 2);
+}
+
+static void compact_under_open_files(bool fills_disk)
+{
+	const int held = t.first + 1;
+	int fds[NODES];
+
+	for (int node = 0; node < NODES; node++)
+		fds[node] = open(version_path(node, held), O_RDONLY | O_CLOEXEC);
+	save_versions(8);
+	check_all_nodes();
+	if (fills_disk)
+		script_says(t.c, "! cat /dev/zero >$d3/ballast 2>/dev/null", "");
+	compact(4);
+	if (fills_disk) {
+		mirror_await(t.c, VICTIM, "health", "full");
+		mirror_await(t.c, 0, "health", "full");
+		assert_true(reads_back(fds[VICTIM], held));
+		script_says(t.c, "rm $d3/ballast", "");
+		for (int node = 0; node < MEMBERS; node++)
+			mirror_await(t.c, node, "health", "ok");
+	}
+	for (int node = 0; node < NODES; node++) {
+		if (node < MEMBERS)
+			await_field(node, "deleted_revision", t.revisions[t.first]);
+		assert_true(reads_back(fds[node], held));
+		close(fds[node]);
+	}
+	check_all_nodes();
+}
+
+/* Flips a bit in the last packed block of the victim's store, which belongs to a kept version. */
+static void flip_a_bit(void)
+{
+	MDB_env *env;
+	MDB_txn *txn;
+	MDB_dbi dbi;
+	MDB_cursor *cursor;
+	MDB_val k, v;
+	char value[MVCC_BLOCK_BYTES];
+
+	assert_int_equal(mdb_env_create(&env), 0);
+	mdb_env_set_maxdbs(env, 8);
+	mdb_env_set_mapsize(env, (size_t)1 << 32);
+	assert_int_equal(mdb_env_open(env, path("%s/store", t.c->nodes[VICTIM].data), 0, 0600), 0);
+	assert_int_equal(mdb_txn_begin(env, NULL, 0, &txn), 0);
+	assert_int_equal(mdb_dbi_open(txn, "blocks", 0, &dbi), 0);
+	assert_int_equal(mdb_cursor_open(txn, dbi, &cursor), 0);
+	do
+		assert_int_equal(mdb_cursor_get(cursor, &k, &v, MDB_PREV), 0);
+	while (!pack_is_valid((struct span){k.mv_data, k.mv_size},
+			      (struct span){v.mv_data, v.mv_size}));
+	v.mv_data = memcpy(value, v.mv_data, v.mv_size);
+	value[v.mv_size / 2] ^= 1;
+	assert_int_equal(mdb_cursor_put(cursor, &k, &v, MDB_CURRENT), 0);
+	mdb_cursor_close(cursor);
+	assert_int_equal(mdb_txn_commit(txn), 0);
+	mdb_env_close(env);
+}
+
+static bool logs_are_trimmed(void *ctx)
+{
+	struct run_result r;
+
+	(void)ctx;
+	script_run(t.c, &r, "ls $d1/wal $d2/wal | grep -q '^0*1-'");
+	const bool trimmed = r.status == 1;
+	run_done(&r);
+	return trimmed;
+}
+
+static void damage_and_heal(void)
+{
+	save_versions(4);
+	check_all_nodes();
+	assert_int_equal(node_end(t.c, VICTIM), 0);
+	flip_a_bit();
+	node_start(t.c, VICTIM);
+	assert_in_range(unreadable_versions(VICTIM), 1, t.count - t.first - 1);
+	mirror_await(t.c, VICTIM, "health", "damaged");
+	/* These writes make the others trim their logs, so the empty victim needs a snapshot. */
+	script_says(t.c, "for i in $(seq 18); do head -c 1M /dev/zero >$m1/z; done", "");
+	if (!wait_until(logs_are_trimmed, NULL, CLUSTER_WAIT_MS))
+		cluster_fail("the logs were not trimmed");
+	assert_int_equal(node_end(t.c, VICTIM), 0);
+	script_says(t.c, "rm -r $d3/*", "");
+	node_start(t.c, VICTIM);
+	save_versions(4);
+	check_all_nodes();
+	script_says(t.c, "grep -q 'a snapshot is in place' log3", "");
+}
+
+static void every_kept_version_reads_back_right_or_gives_an_error(void **state)
+{
+	(void)state;
+	start_nodes();
+	kill_each_node();
+	compact_under_open_files(false);
+	compact_under_open_files(true);
+	damage_and_heal();
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
+		every_kept_version_reads_back_right_or_gives_an_error, cluster_teardown)};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,502 @@
+/* Tests that packed history takes little room, and that every version reads back as it was saved.
+ * SEED=n chooses other changes for the random test. */
+#include "tests/unit/fixtures/compact.h"
+
+#include "store/machine/mvcc/dump.h"
+#include "store/machine/mvcc/pack/pack.h"
+#include "tests/lib/files.h"
+
+#include <sys/param.h>
+
+#define BLOCK MVCC_BLOCK_BYTES
+#define FILE_BYTES_MAX (3 * BLOCK)
+#define VERSIONS_MAX 1000
+#define HELD 4
+
+enum how { IN_PLACE, BY_RENAME, AS_VIM, HOWS };
+
+/* The plain model has a full copy of each version of the file `f`. */
+static struct {
+	struct fixture *f;
+	unsigned seed;
+	uint32_t uid;
+	uint8_t data[FILE_BYTES_MAX];
+	size_t size;
+	struct saved {
+		uint64_t revision;
+		uint8_t *data;
+		size_t size;
+	} saved[VERSIONS_MAX];
+	size_t count;
+} t;
+
+static size_t pick(size_t count)
+{
+	return (size_t)rand_r(&t.seed) / 16 % count;
+}
+
+static void use_format(uint32_t format)
+{
+	begin(t.f);
+	mvcc_raise_format(t.f->m, format);
+	end(t.f);
+}
+
+static int setup_unpacked(void **state)
+{
+	memset(&t, 0, sizeof t);
+	fixture_setup(state);
+	t.f = *state;
+	t.seed = 1;
+	t.size = FILE_BYTES_MAX;
+	noise_fill(t.data, sizeof t.data, 0);
+	use_format(MVCC_FORMAT_INODES);
+	return 0;
+}
+
+static int setup(void **state)
+{
+	setup_unpacked(state);
+	use_format(MVCC_FORMAT_PACKED);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	while (t.count > 0)
+		free(t.saved[--t.count].data);
+	return fixture_teardown(state);
+}
+
+static void flush(void)
+{
+	assert_int_equal(mvcc_flush(t.f->m), 0);
+}
+
+/* --- Saving --- */
+
+static void put_record(const char *key, uint64_t ino, size_t size)
+{
+	struct record r = {.mode = S_IFREG | 0644, .nlink = 1, .uid = t.uid, .key = text(key)};
+	r.modified.main = r.created.main = mvcc_next_revision(t.f->m);
+	r.ino = ino;
+	r.size = size;
+	if (size <= MVCC_INLINE_MAX)
+		r.data = (struct span){t.data, size};
+	mvcc_put(t.f->m, &r);
+}
+
+/* Stores the blocks that differ from the file's last version `old`, which may be NULL. */
+static void write_file(const char *key, uint64_t ino, const struct saved *old)
+{
+	const size_t size = t.size > MVCC_INLINE_MAX ? t.size : 0;
+	const size_t before = old && old->size > MVCC_INLINE_MAX ? old->size : 0;
+	begin(t.f);
+	put_record(key, ino = ino ? ino : mvcc_next_ino(t.f->m), t.size);
+	for (size_t at = 0; at < MAX(size, before); at += BLOCK) {
+		const struct span now = {t.data + at, at < size ? MIN(size - at, BLOCK) : 0};
+		if (at >= before ||
+		    !span_equal(now, (struct span){old->data + at, MIN(before - at, BLOCK)}))
+			mvcc_put_block(t.f->m, ino, (uint32_t)(at / BLOCK), now);
+	}
+	end(t.f);
+}
+
+static uint64_t inode_of(const char *key)
+{
+	uint64_t ino = 0;
+	mvcc_locate(t.f->m, text(key), &ino, &(struct rev){0});
+	return ino;
+}
+
+static void add_name(const char *from, const char *to, size_t size, bool moves)
+{
+	const uint64_t ino = inode_of(from);
+	begin(t.f);
+	if (moves)
+		mvcc_tombstone(t.f->m, text(from));
+	put_record(to, ino, size);
+	end(t.f);
+}
+
+static void save(enum how how)
+{
+	const struct saved *old = t.count > 0 ? &t.saved[t.count - 1] : NULL;
+	if (how == IN_PLACE || !old) {
+		write_file("f", inode_of("f"), old);
+	} else if (how == BY_RENAME) {
+		write_file("new", 0, NULL);
+		add_name("new", "f", t.size, true);
+	} else {
+		add_name("f", "f~", old->size, true);
+		write_file("f", 0, NULL);
+		delete_key(t.f, "f~");
+	}
+	assert_true(t.count < VERSIONS_MAX);
+	t.saved[t.count++] = (struct saved){mvcc_revision(t.f->m),
+					    memcpy(malloc(t.size), t.data, t.size), t.size};
+}
+
+/* Inserts a few bytes near the start, which changes all blocks. */
+static void save_edits(enum how how, int count)
+{
+	while (count-- > 0) {
+		memmove(t.data + 20, t.data + 10, sizeof t.data - 20);
+		noise_fill(t.data + 10, 10, t.count + 1);
+		save(how);
+	}
+	flush();
+}
+
+/* --- Reading --- */
+
+static struct record open_version(size_t i)
+{
+	struct record r;
+	assert_int_equal(mvcc_get(t.f->m, text("f"), t.saved[i].revision, &r), 0);
+	return r;
+}
+
+/* Returns false for EIO. Any other error, and any wrong byte, fails the test. */
+static bool reads_back(const struct record *r, size_t i)
+{
+	static uint8_t got[FILE_BYTES_MAX];
+	const ssize_t size = mvcc_read(t.f->m, r, 0, got, sizeof got);
+	if (size == -EIO)
+		return false;
+	assert_int_equal(size, t.saved[i].size);
+	assert_true(memcmp(got, t.saved[i].data, t.saved[i].size) == 0);
+	return true;
+}
+
+static size_t unreadable_versions(void)
+{
+	size_t count = 0;
+	for (size_t i = 0; i < t.count; i++) {
+		if (t.saved[i].revision < mvcc_compact_revision(t.f->m))
+			continue;
+		struct record r = open_version(i);
+		count += !reads_back(&r, i);
+		record_done(&r);
+	}
+	return count;
+}
+
+/* --- The entries in LMDB --- */
+
+struct census {
+	size_t entries, content, packed, bytes;
+	size_t wanted; /* `key` and `value` get a copy of the entry with this number. */
+	struct writer key, value;
+};
+
+static int count_entry(void *ctx, struct span key, struct span value)
+{
+	struct census *c = ctx;
+	if (++c->entries == c->wanted) {
+		writer_raw(&c->key, key.data, key.size);
+		writer_raw(&c->value, value.data, value.size);
+	}
+	c->packed += pack_is_valid(key, value);
+	c->content += backend_key_u32((const uint8_t *)key.data + 8) != PACK_NOTE_BLOCK;
+	c->bytes += value.size;
+	return 0;
+}
+
+static struct census census_of(enum backend_database which, size_t wanted)
+{
+	struct census c = {.wanted = wanted};
+	struct backend *b = t.f->m->backend;
+	MDB_txn *txn;
+	assert_int_equal(backend_begin(b, &txn), 0);
+	assert_int_equal(backend_walk(b, txn, which, (struct span){0}, count_entry, &c), 0);
+	backend_end(b, txn);
+	return c;
+}
+
+static struct census census(void)
+{
+	return census_of(BACKEND_BLOCKS, 0);
+}
+
+/* Flips one bit in the value of an entry, which counts from 1. A `bit` of -1 deletes the entry. */
+static void damage(enum backend_database which, size_t entry, ssize_t bit)
+{
+	struct census c = census_of(which, entry);
+	struct backend *b = t.f->m->backend;
+	const MDB_dbi dbi = which == BACKEND_BLOCKS ? b->blocks : b->records;
+	MDB_val key = {c.key.size, c.key.data}, value = {c.value.size, c.value.data};
+	MDB_txn *txn;
+	if (bit >= 0 && c.value.size > 0)
+		c.value.data[(size_t)bit / 8 % c.value.size] ^= (uint8_t)(1 << bit % 8);
+	assert_int_equal(backend_fill_begin(b, &txn), 0);
+	assert_int_equal(
+		bit < 0 ? mdb_del(txn, dbi, &key, NULL) : mdb_put(txn, dbi, &key, &value, 0), 0);
+	assert_int_equal(backend_fill_commit(txn), 0);
+	writer_free(&c.key);
+	writer_free(&c.value);
+}
+
+static void await_content_blocks(size_t count)
+{
+	for (int i = 0; i < 4000 && census().content != count; i++)
+		poll(NULL, 0, 5);
+	assert_int_equal(census().content, count);
+}
+
+static void compact_all(void)
+{
+	compact_to(t.f, put_file(t.f, "other", "x"));
+}
+
+/* Replaces the store by one that is loaded from its snapshot. */
+static void pass_through_snapshot(void)
+{
+	const struct mvcc_load_config config = {
+		.dir = path("%s.new", t.f->dir), .cluster_id = CLUSTER, .no_sync = true};
+	struct dump_position at = {0};
+	struct writer w = {0};
+	struct mvcc_dump *d;
+	struct mvcc_load *l;
+	struct error why;
+	flush();
+	assert_int_equal(mvcc_dump_open(t.f->m, &d), 0);
+	assert_int_equal(mvcc_load_open(&config, text("x"), mvcc_dump_manifest(d), &l, &why), 0);
+	for (int more = 1; more; writer_clear(&w)) {
+		assert_in_range(more = mvcc_dump_read(d, &at, &w), 0, 1);
+		assert_int_equal(mvcc_load_chunk(l, (struct span){w.data, w.size}), 0);
+	}
+	assert_int_equal(mvcc_load_finish(l, mvcc_load_progress(l)->sum), 0);
+	mvcc_load_close(l);
+	mvcc_dump_close(d);
+	writer_free(&w);
+	mvcc_close(t.f->m);
+	store_remove(t.f);
+	assert_int_equal(rename(config.dir, t.f->dir), 0);
+	store_start(t.f);
+}
+
+/* --- Tests --- */
+
+/* Noise stays plain at the end of a chain. Reads fail if a chain is longer than the limit. */
+static void each_way_to_save_takes_little_room_and_keeps_chains_short(void **state)
+{
+	(void)state;
+	for (enum how how = 0; how < HOWS; how++) {
+		const size_t before = census().bytes;
+		save_edits(how, 70);
+		store_restart(t.f);
+		save_edits(how, 70);
+		assert_in_range(census().bytes - before, 2 * t.size, 5 * t.size);
+	}
+	assert_int_equal(unreadable_versions(), 0);
+	compact_all();
+	assert_int_equal(census().packed, 0);
+	delete_key(t.f, "f");
+	compact_all();
+	assert_int_equal(census().entries, 0);
+}
+
+static void chains_stay_short_if_the_ways_to_save_alternate(void **state)
+{
+	(void)state;
+	for (int i = 0; i < 50; i++)
+		save_edits((enum how)(i % HOWS), 1 + i % 5);
+	assert_int_equal(unreadable_versions(), 0);
+}
+
+static void nothing_is_packed_until_all_members_can_read_it(void **state)
+{
+	(void)state;
+	save_edits(IN_PLACE, 2);
+	save_edits(BY_RENAME, 2);
+	assert_int_equal(census().packed, 0);
+	use_format(MVCC_FORMAT_PACKED);
+	save_edits(IN_PLACE, 1);
+	assert_int_equal(census().packed, 3);
+}
+
+static void a_file_with_another_name_stays_plain(void **state)
+{
+	(void)state;
+	save_edits(IN_PLACE, 1);
+	add_name("f", "link", t.size, false);
+	save_edits(BY_RENAME, 1);
+	assert_int_equal(census().packed, 0);
+}
+
+static void a_file_is_not_packed_against_that_of_another_owner(void **state)
+{
+	(void)state;
+	save_edits(IN_PLACE, 1);
+	t.uid = 1000;
+	save_edits(BY_RENAME, 1);
+	assert_int_equal(census().packed, 0);
+}
+
+static void an_open_file_keeps_its_bases_until_it_is_closed(void **state)
+{
+	(void)state;
+	for (enum how how = 0; how < HOWS; how++) {
+		save_edits(how, 10);
+		const size_t held = t.count - 8;
+		struct record r = open_version(held);
+		for (int i = 0; i < 3; i++) {
+			compact_all();
+			assert_true(reads_back(&r, held));
+			save_edits(how, 30);
+		}
+		compact_all();
+		assert_true(reads_back(&r, held));
+		record_done(&r);
+		await_content_blocks(3);
+	}
+}
+
+static void a_missing_base_is_damage_and_no_hole(void **state)
+{
+	char key[MVCC_DAMAGED_BYTES];
+	(void)state;
+	save_edits(IN_PLACE, 4);
+	damage(BACKEND_BLOCKS, 3, -1);
+	struct record r = open_version(0);
+	assert_false(reads_back(&r, 0));
+	record_done(&r);
+	assert_true(mvcc_damaged(t.f->m, key));
+}
+
+static void each_flipped_bit_of_a_delta_is_found(void **state)
+{
+	(void)state;
+	save_edits(IN_PLACE, 3);
+	for (ssize_t bit = 0; bit < 8 * 80; bit++) {
+		damage(BACKEND_BLOCKS, 2, bit);
+		assert_int_equal(unreadable_versions(), 2);
+		damage(BACKEND_BLOCKS, 2, bit);
+	}
+}
+
+static void ignore_loss(void *ctx, const char *line)
+{
+	(void)ctx, (void)line;
+}
+
+static void a_version_that_salvage_makes_current_outlives_compaction(void **state)
+{
+	const struct mvcc_config config = {.dir = t.f->dir, .cluster_id = CLUSTER, .no_sync = true};
+	struct error why;
+	(void)state;
+	save_edits(BY_RENAME, 2);
+	damage(BACKEND_RECORDS, census_of(BACKEND_RECORDS, 0).entries, 0);
+	mvcc_close(t.f->m);
+	assert_int_equal(
+		mvcc_salvage(&config, &(struct mvcc_salvage_events){.lost = ignore_loss}, &why), 0);
+	store_start(t.f);
+	compact_all();
+	struct record r;
+	assert_int_equal(mvcc_get(t.f->m, text("f"), 0, &r), 0);
+	assert_true(reads_back(&r, 0));
+	record_done(&r);
+}
+
+static void edit_at_random(void)
+{
+	static const size_t sizes[] = {100, 5000, BLOCK, BLOCK + 100, 2 * BLOCK, FILE_BYTES_MAX};
+	const size_t at = pick(t.size), most = pick(8) ? 30 : pick(BLOCK);
+	const size_t size = MIN(t.size - at, most);
+	if (pick(2))
+		noise_fill(t.data + at, size, pick(1 << 20));
+	else
+		memset(t.data + at, (int)pick(256), size);
+	if (pick(12) == 0)
+		t.size = sizes[pick(6)];
+	save((enum how)pick(HOWS));
+}
+
+struct held {
+	struct record r;
+	size_t version;
+};
+
+static void check_held(struct held *held, bool closes)
+{
+	for (int i = 0; i < HELD; i++) {
+		assert_true(!held[i].r.memory || reads_back(&held[i].r, held[i].version));
+		if (closes) {
+			record_done(&held[i].r);
+			held[i] = (struct held){0};
+		}
+	}
+}
+
+static size_t any_readable_version(void)
+{
+	size_t i = t.count - 1 - pick(MIN(t.count, 40));
+	while (t.saved[i].revision < mvcc_compact_revision(t.f->m))
+		i++;
+	return i;
+}
+
+static void flip_and_mend(void)
+{
+	flush();
+	committer_pause(t.f->m);
+	const size_t entries = census().entries, entry = 1 + pick(entries + 1);
+	const ssize_t bit = (ssize_t)pick(8 * BLOCK);
+	for (int i = 0; i < 2 && entry <= entries; i++) {
+		damage(BACKEND_BLOCKS, entry, bit);
+		assert_true(unreadable_versions() == 0 || i == 0);
+	}
+	committer_resume(t.f->m);
+}
+
+static void random_histories_equal_a_plain_model(void **state)
+{
+	struct held held[HELD] = {0};
+	size_t most_packed = 0;
+	(void)state;
+	t.seed = getenv("SEED") ? (unsigned)strtoul(getenv("SEED"), NULL, 10) : 1;
+	while (t.count < VERSIONS_MAX) {
+		edit_at_random();
+		const size_t what = pick(100), version = any_readable_version();
+		if (what < 10) {
+			struct held *h = &held[pick(HELD)];
+			record_done(&h->r);
+			*h = (struct held){open_version(version), version};
+		} else if (what < 20 && t.saved[version].revision > mvcc_compact_revision(t.f->m)) {
+			(what < 15 ? compact_to : raise_floor)(t.f, t.saved[version].revision);
+			assert_int_equal(unreadable_versions(), 0);
+		} else if (what == 20 || what == 21) {
+			check_held(held, true);
+			what == 20 ? store_restart(t.f) : pass_through_snapshot();
+		} else if (what >= 22 && what < 26) {
+			flip_and_mend();
+		} else if (what < 50) {
+			flush();
+			most_packed = MAX(most_packed, census().packed);
+		}
+		check_held(held, false);
+	}
+	check_held(held, true);
+	assert_int_equal(unreadable_versions(), 0);
+	assert_true(most_packed > 20);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(each_way_to_save_takes_little_room_and_keeps_chains_short),
+		TEST(chains_stay_short_if_the_ways_to_save_alternate),
+		cmocka_unit_test_setup_teardown(nothing_is_packed_until_all_members_can_read_it,
+						setup_unpacked, teardown),
+		TEST(a_file_with_another_name_stays_plain),
+		TEST(a_file_is_not_packed_against_that_of_another_owner),
+		TEST(an_open_file_keeps_its_bases_until_it_is_closed),
+		TEST(a_missing_base_is_damage_and_no_hole),
+		TEST(each_flipped_bit_of_a_delta_is_found),
+		TEST(a_version_that_salvage_makes_current_outlives_compaction),
+		TEST(random_histories_equal_a_plain_model),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
