@@ -12,6 +12,7 @@ from statistics import median, quantiles
 from subprocess import Popen
 
 from cluster import BUILD, Cluster, Node, old_and_new, run, wait_for
+from history import packing
 from pairs import AS_FAST, PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
 from scale import SCALE_PARTS, ApiNode, in_txns, put_operation
@@ -267,4 +268,5 @@ def kept(work):
 
 
 PARTS = {part.__name__: part for part in
-         (trees, walks, large, join, lock, memory, defaults, restart, kept, *SCALE_PARTS)}
+         (trees, walks, large, join, lock, memory, defaults, restart, kept, packing,
+          *SCALE_PARTS)}
