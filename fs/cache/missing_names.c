@@ -53,8 +53,9 @@ struct missing_names {
 
 	struct missing_name *queue;
 	size_t expiring; /* This counts the queue, and the name that the thread is working on. */
-	/* No name is cached while any is expiring. So all of them have timed out at this time. */
+	/* The names that were cached before this time was set have all timed out at this time. */
 	int64_t timed_out_ns;
+	bool cached; /* True if a name was cached since timed_out_ns was set. */
 	bool failed; /* True if a notification has failed since timed_out_ns was set. */
 
 	size_t count;
@@ -114,6 +115,7 @@ static bool missing_admit(struct missing_names *t, const struct request *rq)
 		stale_dir_is_settled(t->fs, rq->inode) &&
 		mvcc_locate_in(t->fs->mvcc, rq->inode->ino, rq->name, &ino, &stored) == -ENOENT &&
 		missing_add(t, rq, now_ns);
+	t->cached |= admitted;
 	pthread_mutex_unlock(&t->lock);
 	return admitted;
 }
@@ -134,10 +136,11 @@ void missing_names_reply(struct request *rq)
 /* Moves a name from the table to the queue. The caller holds t->lock. */
 static void missing_expire(struct missing_names *t, struct missing_name **slot)
 {
-	if (t->expiring++ == 0) {
+	if (t->cached) {
 		t->timed_out_ns = clock_mono_ns() + FS_MISSING_NAME_NS;
-		t->failed = false;
+		t->cached = t->failed = false;
 	}
+	t->expiring++;
 	(*slot)->next = t->queue;
 	t->queue = *slot;
 	*slot = NULL;
@@ -209,7 +212,7 @@ static void missing_await(struct missing_names *t)
 		pthread_cond_signal(&t->more);
 	for (; (t->expiring > 0 || t->failed) && now_ns < t->timed_out_ns; now_ns = clock_mono_ns())
 		pthread_cond_clockwait(&t->done, &t->lock, CLOCK_MONOTONIC, &until);
-	t->paused_until_ns = MAX(t->paused_until_ns, now_ns + PAUSE_FACTOR * (now_ns - began_ns));
+	t->paused_until_ns = MAX(t->paused_until_ns, now_ns) + PAUSE_FACTOR * (now_ns - began_ns);
 }
 
 static void missing_before_change(void *ctx, bool jumps)

@@ -1,4 +1,6 @@
 /* Tests the missing names that a mirror's kernel caches. n1 is the member, and n2 its mirror. */
+#include "base/clock.h"
+#include "fs/fs.h"
 #include "tests/lib/files.h"
 #include "tests/lib/listing.h"
 #include "tests/lib/mirrors.h"
@@ -306,6 +308,24 @@ static void a_locked_directory_delays_the_mirror_until_the_timeout(void **state)
 	assert_found_despite_lock("d/new");
 }
 
+/* The user has asked for the coming names in advance, and locks the directory anew for each. */
+static void names_that_have_timed_out_delay_the_mirror_no_more(void **state)
+{
+	const int names = 6;
+
+	(void)state;
+	start(NULL);
+	for (int i = 0; i < names; i++)
+		cache(path("d/new%d", i));
+	const int64_t began_ns = clock_mono_ns();
+	for (int i = 0; i < names; i++) {
+		listing_stall(&listing, on(1, "d"));
+		by_status(path("d/new%d", i));
+		assert_found_despite_lock(path("d/new%d", i));
+	}
+	assert_in_range(clock_mono_ns() - began_ns, 0, (names - 1) * FS_MISSING_NAME_NS);
+}
+
 /* The lock of etc keeps the old directory's name in the kernel. */
 static void a_replaced_directory_loses_its_missing_names(void **state)
 {
@@ -368,6 +388,8 @@ int main(void)
 		cmocka_unit_test_teardown(nor_after_publish_has_waited, teardown),
 		cmocka_unit_test_teardown(nor_after_an_inotify_event, teardown),
 		cmocka_unit_test_teardown(a_locked_directory_delays_the_mirror_until_the_timeout,
+					  teardown),
+		cmocka_unit_test_teardown(names_that_have_timed_out_delay_the_mirror_no_more,
 					  teardown),
 		cmocka_unit_test_teardown(a_replaced_directory_loses_its_missing_names, teardown),
 		cmocka_unit_test_teardown(a_jump_expires_all_missing_names, teardown),
