@@ -17,7 +17,8 @@
 /* A search of a directory visits this many names, including deleted ones. */
 #define SEARCH_NAMES_MAX 16384u
 #define SEARCH_RECORDS_MAX 1024u
-/* A page begins no further search after this much work. Reading a record counts as 1. */
+/* A page searches no further after this much work. Reading a record counts as 1, and so does each
+ * KiB of its xattrs. */
 #define SEARCH_WORK_MAX 4096u
 #define LISTING_WORK 256u
 
@@ -116,6 +117,7 @@ static void consider(struct deltas *d, const struct record *file, struct span di
 	if (!command_key_valid(key) || paths_place(d->paths, key) != PATH_INSIDE ||
 	    mvcc_get(d->m, key, file->stored.main - 1, &other) != 0)
 		return;
+	d->search_work += (unsigned)(other.xattrs.size / 1024);
 	if (record_blocks(&other) > 0 && allowed(file, &other) &&
 	    (d->base.ino == 0 || size_distance(file, &other) < size_distance(file, &d->base))) {
 		record_done(&d->base);
@@ -154,7 +156,8 @@ static void search_directory(struct deltas *d, const struct record *file, struct
 		return;
 	d->search_work += LISTING_WORK;
 	mvcc_list_part(d->m, key, at.main - 1, (struct span){0}, SEARCH_NAMES_MAX, &list, NULL);
-	for (size_t i = 0; i < MIN(list.count, SEARCH_RECORDS_MAX); i++, d->search_work++)
+	const size_t count = MIN(list.count, SEARCH_RECORDS_MAX);
+	for (size_t i = 0; i < count && d->search_work < SEARCH_WORK_MAX; i++, d->search_work++)
 		if (S_ISREG(list.names[i].mode))
 			consider(d, file, dir,
 				 (struct span){list.names[i].name, list.names[i].size}, "",

@@ -130,6 +130,21 @@ static void a_private_temporary_file_builds_on_what_only_its_owner_writes(void *
 	assert_in_range(cost(p, "web/.hosts.a1B2c3", 0600, 2 * SIZE + 10), 1, FEW_BYTES);
 }
 
+/* Any user can fill a directory like this, and all mirrors would wait for each search. */
+static void a_search_reads_few_bytes_of_xattrs(void **state)
+{
+	struct pair *p = *state;
+	char key[32];
+
+	for (int i = 0; i < 100; i++) {
+		snprintf(key, sizeof(key), "web/a%d", i);
+		save(p, key, 0644, 0, 1);
+		assert_int_equal(fill_xattr(&p->member, key, 60000, 'x'), 0);
+	}
+	save(p, "web/last", 0644, 0, SIZE);
+	assert_true(cost(p, "web/sed123", 0644, 10) > SIZE);
+}
+
 static void deltas_stop_at_the_first_block_that_does_not_shrink(void **state)
 {
 	struct pair *p = *state;
@@ -237,6 +252,7 @@ int main(void)
 		TEST(a_hard_link_inside_the_paths_is_a_base),
 		TEST(a_base_has_the_same_owner_and_permissions),
 		TEST(a_private_temporary_file_builds_on_what_only_its_owner_writes),
+		TEST(a_search_reads_few_bytes_of_xattrs),
 		TEST(deltas_stop_at_the_first_block_that_does_not_shrink),
 		TEST(a_page_unpacks_to_a_bounded_size),
 		TEST(a_wrong_base_is_detected),
