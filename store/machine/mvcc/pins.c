@@ -194,27 +194,29 @@ bool pins_await(struct pins *t, uint64_t ino)
 	return some;
 }
 
-struct pinned_version *pins_before(struct pins *t, uint64_t end, size_t *count)
+uint64_t *pins_before(struct pins *t, uint64_t end, size_t *count)
 {
 	pthread_mutex_lock(&t->lock);
-	struct pinned_version *list = xcalloc(t->count + 1, sizeof *list);
+	uint64_t *inodes = xcalloc(t->count + 1, sizeof *inodes);
 	*count = 0;
 	for (unsigned i = 0; i < PINS_BUCKETS; i++)
 		for (struct pin *h = LIST_FIRST(&t->buckets[i]); h; h = LIST_NEXT(h, link))
 			if (h->main < end && !pin_is_revoked(h))
-				list[(*count)++] =
-					(struct pinned_version){h->ino, h->main, h->size};
+				inodes[(*count)++] = h->ino;
 	pthread_mutex_unlock(&t->lock);
-	return list;
+	return inodes;
 }
 
-bool pins_await_version(struct pins *t, const struct pinned_version *v)
+size_t pins_await_before(struct pins *t, uint64_t ino, uint64_t end)
 {
-	bool some = false;
+	size_t count = 0;
 	pthread_mutex_lock(&t->lock);
-	for (struct pin *h = LIST_FIRST(pin_bucket(t, v->ino)); h; h = LIST_NEXT(h, link))
-		if (h->ino == v->ino && h->main == v->main && !pin_is_revoked(h))
-			some = h->awaited = true;
+	for (struct pin *h = LIST_FIRST(pin_bucket(t, ino)); h; h = LIST_NEXT(h, link)) {
+		if (h->ino == ino && h->main < end && !pin_is_revoked(h)) {
+			h->awaited = true;
+			count++;
+		}
+	}
 	pthread_mutex_unlock(&t->lock);
-	return some;
+	return count;
 }

@@ -81,14 +81,10 @@ bool pins_between(struct pins *t, uint64_t ino, uint64_t from, uint64_t end);
  * can retry. Returns false if the file has no pins. */
 bool pins_await(struct pins *t, uint64_t ino);
 
-struct pinned_version {
-	uint64_t ino;
-	uint64_t main;
-	uint64_t size;
-};
-/* Lists the pinned versions below the revision `end`. The caller frees the result. */
-struct pinned_version *pins_before(struct pins *t, uint64_t end, size_t *count);
-/* Works like pins_await, for one version of the file. */
-bool pins_await_version(struct pins *t, const struct pinned_version *v);
+/* Lists the inode number of each pinned version below the revision `end`. The caller frees the
+ * result. */
+uint64_t *pins_before(struct pins *t, uint64_t end, size_t *count);
+/* Works like pins_await, for the versions below the revision `end`. Returns their number. */
+size_t pins_await_before(struct pins *t, uint64_t ino, uint64_t end);
 
 #endif

@@ -353,6 +353,25 @@ static void an_open_file_keeps_its_bases_until_it_is_closed(void **state)
 	}
 }
 
+/* No commit can run during the search for bases. A visit to each block of each open version would
+ * take minutes here, and compact_to gives up after 20 seconds. */
+static void open_versions_of_a_sparse_file_do_not_stall_compaction(void **state)
+{
+	static struct record open[10000];
+	(void)state;
+	save_edits(IN_PLACE, 1);
+	for (size_t i = 0; i < sizeof open / sizeof *open; i++) {
+		add_name("f", "f", i == 0 ? t.size : (size_t)UINT32_MAX, false);
+		assert_int_equal(mvcc_get(t.f->m, text("f"), 0, &open[i]), 0);
+	}
+	save_edits(IN_PLACE, 2);
+	compact_all();
+	assert_true(reads_back(&open[0], 0));
+	for (size_t i = 0; i < sizeof open / sizeof *open; i++)
+		record_done(&open[i]);
+	await_content_blocks(3);
+}
+
 static void a_missing_base_is_damage_and_no_hole(void **state)
 {
 	char key[MVCC_DAMAGED_BYTES];
@@ -493,6 +512,7 @@ int main(void)
 		TEST(a_file_with_another_name_stays_plain),
 		TEST(a_file_is_not_packed_against_that_of_another_owner),
 		TEST(an_open_file_keeps_its_bases_until_it_is_closed),
+		TEST(open_versions_of_a_sparse_file_do_not_stall_compaction),
 		TEST(a_missing_base_is_damage_and_no_hole),
 		TEST(each_flipped_bit_of_a_delta_is_found),
 		TEST(a_version_that_salvage_makes_current_outlives_compaction),

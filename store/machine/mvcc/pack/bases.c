@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <search.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 static int by_block_id(const void *a, const void *b)
 {
@@ -58,17 +59,64 @@ static int bases_add_chain(struct pack_bases *bases, struct backend *b, MDB_txn 
 	return error == -ENOENT || error == -EIO ? 0 : error;
 }
 
-static int bases_add_pin(struct pack_bases *bases, struct mvcc *m, MDB_txn *txn,
-			 const struct pinned_version *pin)
+/* A scan over the stored blocks of one file. Its cost does not grow with the number of the file's
+ * open versions, or with the size of its holes. */
+struct file_scan {
+	struct pack_bases *bases;
+	struct mvcc *m;
+	MDB_txn *txn;
+	uint64_t compact_rev;
+	struct block_id from; /* The scan starts or resumes here. */
+	struct block_id
+		last; /* The version that the scan saw last. `main` is 0 if there is none. */
+	bool some;    /* True if a pinned block has a base. */
+};
+
+enum { SCAN_ENDS = 1, SCAN_SKIPS };
+
+/* Adds the chain of s->last, if a pinned revision below `end` reads that version. */
+static int scan_end_version(struct file_scan *s, uint64_t end)
 {
-	struct block_id id = {.ino = pin->ino, .main = pin->main};
-	bool some = false;
-	int error = 0;
-	for (; !error && (uint64_t)id.block * MVCC_BLOCK_BYTES < pin->size; id.block++)
-		error = bases_add_chain(bases, m->backend, txn, &id, &some);
-	if (some && !pins_await_version(&m->pins, pin))
-		committer_unpinned(m);
-	return error;
+	const struct block_id id = s->last;
+	s->last.main = 0;
+	if (id.main == 0 || !pins_between(&s->m->pins, id.ino, id.main, MIN(end, s->compact_rev)))
+		return 0;
+	return bases_add_chain(s->bases, s->m->backend, s->txn, &id, &s->some);
+}
+
+static int scan_block(void *ctx, const struct stored_block *b)
+{
+	struct file_scan *s = ctx;
+	const bool content = b->id.ino == s->from.ino && b->id.block < XATTR_BLOCK_FIRST;
+	const bool follows = content && b->id.block == s->last.block;
+	int error = scan_end_version(s, follows ? b->id.main : UINT64_MAX);
+	if (error || !content)
+		return error ? error : SCAN_ENDS;
+	if (b->id.main < s->compact_rev) {
+		s->last = b->id;
+		return 0;
+	}
+	/* No pin below the compact revision reads this version of the block, or a later one. */
+	s->from.block = MAX(s->from.block, b->id.block) + 1;
+	return s->from.block < XATTR_BLOCK_FIRST ? SCAN_SKIPS : SCAN_ENDS;
+}
+
+static int scan_file(struct file_scan *s, uint64_t ino)
+{
+	int result;
+	s->from = (struct block_id){.ino = ino};
+	s->some = false;
+	do
+		result = backend_scan_blocks(s->m->backend, s->txn, &s->from, scan_block, s);
+	while (result == SCAN_SKIPS);
+	/* A damaged key ends the scan, as damage ends a chain. */
+	return result < 0 && result != -EIO ? result : scan_end_version(s, UINT64_MAX);
+}
+
+static int by_inode_number(const void *a, const void *b)
+{
+	const uint64_t *x = a, *y = b;
+	return (*x > *y) - (*x < *y);
 }
 
 int pack_bases_find(struct mvcc *m, uint64_t compact_rev, struct pack_bases *bases)
@@ -78,11 +126,18 @@ int pack_bases_find(struct mvcc *m, uint64_t compact_rev, struct pack_bases *bas
 	int error = backend_begin(m->backend, &txn);
 	if (error)
 		return error;
-	struct pinned_version *pins = pins_before(&m->pins, compact_rev, &count);
+	uint64_t *inodes = pins_before(&m->pins, compact_rev, &count);
 	pack_bases_free(bases);
-	for (size_t i = 0; i < count && !error; i++)
-		error = bases_add_pin(bases, m, txn, &pins[i]);
-	free(pins);
+	qsort(inodes, count, sizeof *inodes, by_inode_number);
+	struct file_scan s = {.bases = bases, .m = m, .txn = txn, .compact_rev = compact_rev};
+	for (size_t i = 0, next = 0; i < count && !error; i = next) {
+		while (next < count && inodes[next] == inodes[i])
+			next++;
+		error = scan_file(&s, inodes[i]);
+		if (s.some && pins_await_before(&m->pins, inodes[i], compact_rev) < next - i)
+			committer_unpinned(m);
+	}
+	free(inodes);
 	backend_end(m->backend, txn);
 	return error;
 }
