@@ -20,6 +20,8 @@
 /* A mirror that has caught up sends at most one request in this time. */
 #define PACE_NS (100 * MS)
 #define HOLD_STEP_MS 20
+/* A mirror whose history exceeds quota= deletes this share of its revisions at a time. */
+#define CROWDED_SHARE 4u
 #define FIRST_CHECK_NS (2000 * MS)
 
 /* --- following --- */
@@ -67,13 +69,34 @@ static bool apply_journal(struct follower *f)
 	return !error;
 }
 
-/* Advances the store to the upstream's revision, and compacts it as far as the upstream has. The
- * compact revision is rounded down to a revision with a record, because only those have a known
- * time. */
+/* Returns the revision to compact to because the history exceeds quota=, or 0. Members pack their
+ * history and mirrors do not, so the members' quota sets no bound here. */
+static uint64_t crowded_out(const struct follower *f)
+{
+	struct mvcc *store = f->m->mvcc;
+	const uint64_t quota = f->m->config->quota, oldest = mvcc_compact_revision(store);
+	struct mvcc_stats stats;
+
+	mvcc_stats(store, &stats);
+	const uint64_t needed = MIN(stats.live_bytes + stats.pinned_bytes, stats.used_bytes);
+	/* A check reads an old revision. The space that compaction will free still looks used. */
+	if (quota == 0 || stats.used_bytes - needed <= quota || f->checks ||
+	    stats.compacted < oldest)
+		return 0;
+	/* The last step may have ended in a gap, and then has not raised `oldest`. */
+	const uint64_t newest = mvcc_revision(store);
+	const uint64_t from = MIN(MAX(oldest, f->compact_revision), newest);
+	return from + howmany(newest - from, CROWDED_SHARE);
+}
+
+/* Advances the store to the upstream's revision, and compacts it at least as far as the upstream
+ * has. The compact revision is rounded down to a revision with a record, because only those have a
+ * known time. */
 static void advance(struct follower *f, const struct feed_answer *a)
 {
 	struct mirror *m = f->m;
-	const uint64_t wanted = MIN(a->compact_revision, a->position.revision);
+	const uint64_t crowded = crowded_out(f);
+	const uint64_t wanted = MIN(MAX(a->compact_revision, crowded), a->position.revision);
 
 	/* A skip over revisions that are still in the journal would lose them. */
 	ASSERT(m->journal.size == 0 && !m->journal.sealed);

@@ -28,7 +28,7 @@ struct follower {
 	/* True if the upstream has more changes than its last answer held. */
 	bool behind;
 	struct place revision;     /* The place within a revision that takes several answers. */
-	uint64_t compact_revision; /* The upstream's compact revision that the store has adopted. */
+	uint64_t compact_revision; /* The compact revision that was last wanted for the store. */
 	int64_t work_began_ns;     /* The time at which the journal or the jump was begun. */
 
 	enum jump_reason reason;

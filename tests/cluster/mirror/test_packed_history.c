@@ -248,10 +248,41 @@ static void every_kept_version_reads_back_right_or_gives_an_error(void **state)
 	damage_and_heal();
 }
 
+static bool history_is_small(void *ctx)
+{
+	return node_number(t.c, *(int *)ctx, "used_bytes") < 2 << 20;
+}
+
+static void a_mirror_keeps_no_more_history_than_its_quota(void **state)
+{
+	int mirror = 1;
+
+	(void)state;
+	cluster_require();
+	t.first = t.count = 0;
+	t.c = cluster_new(1, "timeout=30s");
+	cluster_secret(t.c);
+	t.c->nodes[0].client_port = free_port();
+	cluster_start(t.c);
+	script_says(t.c, "mkdir new $m1/d", "");
+	mirror_up(t.c, mirror_key_file(t.c, 0, "site --only d"), "1", "quota=1M");
+	save_versions(40);
+	await_field(mirror, "revision", t.revisions[t.count - 1]);
+	if (!wait_until(history_is_small, &mirror, CLUSTER_WAIT_MS))
+		cluster_fail("the mirror keeps all history");
+	assert_int_equal(unreadable_versions(0), 0);
+	t.first = t.count - 2;
+	assert_int_equal(unreadable_versions(mirror), 0);
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
-		every_kept_version_reads_back_right_or_gives_an_error, cluster_teardown)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(every_kept_version_reads_back_right_or_gives_an_error,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_mirror_keeps_no_more_history_than_its_quota,
+					  cluster_teardown),
+	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
