@@ -793,9 +793,8 @@ static void unlock_after_writeback(struct request *rq, int error)
 	uint64_t lease = lock_lease_current(rq->fs->lock_lease);
 
 	pthread_mutex_lock(&rq->inode->file.lock);
-	/* A lost lock may have dropped the handle's writes while the close waited for other files. */
 	if (!error && ask->closes)
-		error = rq->handle->fenced ? -EIO : writeback_lost(rq->inode);
+		error = writeback_error_owed(rq->handle);
 	pthread_mutex_unlock(&rq->inode->file.lock);
 	ask->error = error;
 	if (!ask->closes && !error && handle_lost(rq->fs, rq->handle))

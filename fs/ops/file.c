@@ -314,8 +314,7 @@ static void sync_reply(struct request *rq, int error)
 	pthread_mutex_lock(&n->file.lock);
 	if (!error) {
 		rq->handle->timed_out = false;
-		/* A lost lock may have dropped the handle's writes since the request began. */
-		error = rq->handle->fenced ? -EIO : writeback_lost(n);
+		error = writeback_error_owed(rq->handle);
 	}
 	/* The lock's next holder may have removed the file, as SQLite removes its log. The writes
 	 * to a deleted file go nowhere, so the cluster has not refused them. */

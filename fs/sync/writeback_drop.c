@@ -175,6 +175,11 @@ static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 	writeback_update(fs, n);
 }
 
+int writeback_error_owed(const struct handle *h)
+{
+	return h->fenced && h->refused == -EIO ? -EIO : writeback_lost(h->inode);
+}
+
 /* --- The occasions --- */
 
 void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason)

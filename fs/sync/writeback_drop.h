@@ -40,4 +40,8 @@ void writeback_drop_copied(struct fs *fs, struct inode *n);
 /* Frees the buffer of a file that is deleted and no longer open. */
 void writeback_drop_deleted(struct fs *fs, struct inode *n);
 
+/* Returns the error of an fsync(2) or close(2) that has found nothing left to publish. A lost lock
+ * may have dropped the handle's writes since the call began. */
+int writeback_error_owed(const struct handle *h);
+
 #endif
