@@ -826,11 +826,24 @@ size_t inodes_changed(struct inodes *t, struct inode ***out)
 	return count;
 }
 
+/* Returns whether lookups can get another inode for the version of `n`. A lock switches an inode to
+ * the newest version, which may have an inode already. The caller holds the table's lock. */
+static bool has_twin(const struct inodes *t, const struct inode *n)
+{
+	const struct inode *other =
+		LIST_FIRST(&t->buckets[hash_ino(n->ino) & (t->buckets_count - 1)]);
+
+	while (other && (other == n || other->kind != INODE_FILE || other->ino != n->ino ||
+			 other->version.apart || other->file.version != n->file.version))
+		other = LIST_NEXT(other, chain);
+	return other != NULL;
+}
+
 bool inodes_hide_changes(struct inodes *t)
 {
 	pthread_mutex_lock(&t->lock);
 	const struct inode *n = LIST_FIRST(&t->changed);
-	while (n && !n->version.apart)
+	while (n && !n->version.apart && !has_twin(t, n))
 		n = LIST_NEXT(n, changed);
 	pthread_mutex_unlock(&t->lock);
 	return n != NULL;

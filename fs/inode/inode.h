@@ -507,7 +507,7 @@ size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
 size_t inodes_of_dir(struct inodes *t, uint64_t ino, struct inode ***out);
 /* Collects references to the inodes of all dirty files. The result is as for inodes_of. */
 size_t inodes_changed(struct inodes *t, struct inode ***out);
-/* Returns whether any dirty file has an inode that lookups may no longer return. */
+/* Returns whether any dirty file has an inode that a lookup may fail to return. */
 bool inodes_hide_changes(struct inodes *t);
 /* Collects references to the inodes of all directories and files of the current tree, without old
  * revisions and control files. The result is as for inodes_of. */

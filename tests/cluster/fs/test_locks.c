@@ -737,6 +737,26 @@ static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 	assert_true(file_is(f, "next"));
 }
 
+/* The read gives the new version an inode, and the lock then switches a second inode to it. The
+ * close of a duplicate makes the last close a held save. */
+static void a_save_under_a_lock_shows_beside_another_inode_of_its_version(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, NULL);
+	const char *here = path("%s/f", c->nodes[0].mount),
+		   *there = path("%s/f", c->nodes[1].mount);
+	assert_int_equal(file_write(here, "old"), 0);
+	for (int i = 0; i < 20; i++) {
+		int fd = open_on(c, 0, "f", O_RDWR);
+		assert_int_equal(file_write(there, "two"), 0);
+		assert_true(file_is(here, "two"));
+		assert_int_equal(whole(fd, LOCK_EX) || close(dup(fd)), 0);
+		assert_int_equal(pwrite(fd, "new", 3, 0), 3);
+		assert_int_equal(close(fd), 0);
+		assert_true(file_is(here, "new"));
+	}
+}
+
 struct election {
 	const struct cluster *cluster;
 	bool over[3];
@@ -869,6 +889,7 @@ int main(void)
 		CLUSTER_TEST(closing_a_lock_publishes_what_another_descriptor_wrote_under_it),
 		CLUSTER_TEST(what_was_pending_under_a_lost_lock_never_lands),
 		CLUSTER_TEST(a_file_can_be_written_again_after_its_lock_was_lost),
+		CLUSTER_TEST(a_save_under_a_lock_shows_beside_another_inode_of_its_version),
 		CLUSTER_TEST(a_killed_process_has_no_fcntl_lock_once_it_has_ended),
 		CLUSTER_TEST(an_election_with_flock_has_one_winner_and_then_the_next),
 	};
