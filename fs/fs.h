@@ -73,7 +73,7 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
 /* Writes the lines about dropped saves that REQUEST_STATUS can ask for. They have paths of all
  * users, so @status lacks them. Any thread may call this until fs_free, and it never waits. */
 void fs_losses_text(struct fs *fs, struct writer *out);
-/* Does the same for the lines about lost locks. */
+/* Writes the lines about lost locks for REQUEST_STATUS, under the rules of fs_losses_text. */
 void fs_lost_locks_text(struct fs *fs, struct writer *out);
 /* Serves requests until the file system is unmounted or a signal in `ends` arrives. `ends` must
  * include SIGTERM, and the calling thread must have these signals blocked. */

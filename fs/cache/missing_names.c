@@ -25,8 +25,8 @@
 #define WAYS 4u
 /* A name gives way to another one this long after its last reply. */
 #define EVICT_NS (5 * FS_MISSING_NAME_NS)
-/* After the mirror has waited, no name is cached for this many times as long. So users who hold
- * the locks of directories can take only a small share of the mirror's time. */
+/* After the mirror has waited for an expiry, it caches no name for this multiple of that wait. So a
+ * process that keeps a directory locked can take only a small share of the mirror's time. */
 #define PAUSE_FACTOR 10
 
 struct missing_name {

@@ -1,7 +1,7 @@
 /* missing_names.h: lets the kernel of a mirror cache that a name is missing (a negative dentry).
  *
  * The mirror applies a revision only after the kernel has forgotten the missing names that it
- * concerns. So no open misses a file of a revision that anybody has seen. README.md tells how. */
+ * concerns. So no open misses a file of a revision that was reported. README.md tells how. */
 #ifndef TALLY_FS_CACHE_MISSING_NAMES_H
 #define TALLY_FS_CACHE_MISSING_NAMES_H
 

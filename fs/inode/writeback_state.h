@@ -114,7 +114,7 @@ int writeback_lost(const struct inode *n);
 /* Returns the monotonic time at which a writer has emptied the file to fill it, or 0. */
 int64_t writeback_emptied_ns(const struct inode *n);
 
-/* Returns the user who made the last change. */
+/* Returns the user ID behind the file's last pending change. */
 uint32_t writeback_user(const struct inode *n);
 
 /* These return the lease that the pending writes name, and that those in flight name, or 0. */

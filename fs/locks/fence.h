@@ -2,12 +2,12 @@
  *
  * Programs lock one descriptor and write through another, as `flock f sh -c '... > f'` does. They
  * also write other files beside the locked one, as SQLite writes its journal. So each handle with
- * locks has a fence, which covers:
+ * locks has a fence. The lock's user is the user ID of the call that took the lock.
  *
- *   the file, and the name by which it was opened   for the user who took the lock
- *   the other files and names in that directory     for the user who took the lock
- *   the file and that name                          for all users, if the lock is exclusive and its
- *                                                   user may write the file
+ * - For the lock's user, the fence covers the locked file, and all files and names in the directory
+ *   in which that file was opened.
+ * - For other users, it covers only the locked file and the name by which it was opened. It does so
+ *   only if the lock is exclusive, and the lock's user may write the file.
  *
  * Each command that changes what a fence covers names the lock's lease (lock_lease.h), and the
  * cluster rejects it if that lease has ended. Once the mount knows of that end, the fence is lost,
@@ -71,8 +71,8 @@ size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max);
  * is the handle that makes the change, or NULL. A handle that holds a valid lock passes the lost
  * fences of its own file and name. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
-/* Does the same for a mapped page. The kernel does not tell who has changed it, so it counts for
- * each user who may have mapped the file. */
+/* Works like fence_write, for a mapped page. The kernel does not tell which user has changed the
+ * page. So the check covers the user of each handle that allows a writable mapping. */
 int fence_page(struct fs *fs, struct inode *n);
 /* Call this before a command changes the attributes of the file or directory `n`. */
 int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, uint64_t *lease);

@@ -1,4 +1,4 @@
-/* courtesy.c: lets an expired lease keep its file locks until they are in somebody's way. Linux's
+/* courtesy.c: lets an expired lease keep its file locks until another lease needs them. Linux's
  * NFS server treats its silent clients like this, and calls them courtesy clients.
  *
  * An expired lease has no keys, no draft and no waiters, and it blocks no waiter. So any command

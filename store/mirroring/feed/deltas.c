@@ -78,8 +78,8 @@ static struct span acl_of(const struct record *r)
 	return acl;
 }
 
-/* The size of a delta tells how alike two files are. A user who could write only one of them could
- * so guess the content of the other. */
+/* A file and its base must have the same owner and permissions. Otherwise a user could write
+ * guesses into one file, and learn from the size of the delta what the other file contains. */
 static bool has_same_access(const struct record *file, const struct record *base)
 {
 	return file->uid == base->uid && file->gid == base->gid && file->mode == base->mode &&

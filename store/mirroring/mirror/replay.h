@@ -23,7 +23,7 @@
  * then, and the store needs a repair. After any other error, such as -ENOSPC, the same journal must
  * be replayed again before any other. */
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j);
-/* Does the same, and announces each revision to `observer`, unless that is NULL. */
+/* Works like replay_journal, and announces each revision to `observer`, which may be NULL. */
 int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths,
 			    const struct journal *j, const struct mirror_observer *observer);
 

@@ -1,10 +1,10 @@
 /* token.h: the token with which a new machine joins a cluster.
  *
  * A token holds a pre-shared key (PSK), its terms, and the addresses of some members. The PSK is a
- * one-way function of the cluster's key and the terms. So no PSK is stored anywhere, every member
- * can check a token, and nobody can change a token's terms. A token is valid only while the
- * registry (store/machine/state/registry.h) has a record for it. Any thread may call these
- * functions. */
+ * one-way function of the cluster's key and the terms. So no PSK is stored anywhere, and every
+ * member can check a token. A token with altered terms fails that check. A token is valid only
+ * while the registry (store/machine/state/registry.h) has a record for it. Any thread may call
+ * these functions. */
 #ifndef TALLY_STORE_SERVE_JOIN_TOKEN_H
 #define TALLY_STORE_SERVE_JOIN_TOKEN_H
 

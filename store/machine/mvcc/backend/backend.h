@@ -148,7 +148,7 @@ struct stored_block {
 /* Describes the newest version of a file block whose revision is at most id->main. */
 int backend_describe_block(struct backend *b, MDB_txn *txn, const struct block_id *id,
 			   struct stored_block *out);
-/* One version of a file block with its value in LMDB, which may be packed or damaged. */
+/* An entry pairs a version of a file block with its LMDB value, which may be packed or damaged. */
 struct block_entry {
 	struct stored_block block;
 	struct span value;

@@ -17,7 +17,7 @@
 #include <sys/statvfs.h>
 
 #define CONTENT_BYTES_MIN 256u
-/* One transaction examines at most this many blocks, which is 128 MiB. */
+/* A packing transaction examines at most this many blocks. They hold up to 128 MiB. */
 #define BLOCKS_MAX 4096u
 /* The old pages are free only after the transaction. So it writes at most this much, and at most
  * this share of the disk's free space. */
