@@ -338,13 +338,14 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 	return 0;
 }
 
-void file_buffer_all(struct file *f, struct mvcc *m)
+int file_buffer_all(struct file *f, struct mvcc *m)
 {
 	const uint64_t size = file_size(f), stored = (uint64_t)f->st.st_size;
 	void *bytes = xmalloc(size + 1);
 
 	ASSERT(write_buffer_empty(&f->sent));
-	if (f->loaded && file_read_at(f, m, 0, bytes, size) == (ssize_t)size) {
+	bool whole = (f->loaded || !stored) && file_read_at(f, m, 0, bytes, size) == (ssize_t)size;
+	if (whole) {
 		write_buffer_done(&f->written);
 		int error = write_buffer_truncate(&f->written, stored, 0) ||
 			    write_buffer_write(&f->written, stored, 0, bytes, size);
@@ -355,6 +356,7 @@ void file_buffer_all(struct file *f, struct mvcc *m)
 		charge_dirty_bytes(f);
 	}
 	free(bytes);
+	return whole ? 0 : -EIO;
 }
 
 void file_drop_setgid(struct file *f)

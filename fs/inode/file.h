@@ -150,8 +150,8 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 		  uint32_t uid);
 int file_truncate(struct file *f, uint64_t size, uint32_t uid);
 /* Makes the pending changes replace the whole file, by adding the stored bytes to them. What the
- * file reads as stays the same. Nothing changes if those bytes can't be read. */
-void file_buffer_all(struct file *f, struct mvcc *m);
+ * file reads as stays the same. Returns -EIO and changes nothing if those bytes can't be read. */
+int file_buffer_all(struct file *f, struct mvcc *m);
 /* Clears set-group-ID. Call it before a user outside the file's group changes the content. */
 void file_drop_setgid(struct file *f);
 void file_set_attr(struct file *f, const struct attr_change *a);

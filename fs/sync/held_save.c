@@ -68,7 +68,7 @@ static void held_save_date_parent(struct fs *fs, struct inode *n)
 
 /* Puts the first part of a save back in front of its rest, if a crash has published that part.
  * Alone, the rest would land in the middle of what another machine has saved since. */
-static void held_save_resume(struct fs *fs, struct inode *n)
+static int held_save_resume(struct fs *fs, struct inode *n)
 {
 	const struct write_buffer *w = &n->file.written;
 	const struct handle *h = LIST_FIRST(&n->open.writing);
@@ -77,7 +77,8 @@ static void held_save_resume(struct fs *fs, struct inode *n)
 		h = LIST_NEXT(h, writing);
 	if (h && w->count && w->truncate_to != 0 && !w->tail.size &&
 	    !writeback_is_published(n, h->wrote))
-		file_buffer_all(&n->file, fs->mvcc);
+		return file_buffer_all(&n->file, fs->mvcc);
+	return 0;
 }
 
 void held_save_end_resumed(struct fs *fs, struct inode *n)
@@ -90,14 +91,14 @@ void held_save_end_resumed(struct fs *fs, struct inode *n)
 	}
 }
 
-void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
+int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 {
 	struct held *held = &n->held;
 
 	ASSERT(held->flags == 0);
 	ASSERT(!held->next);
 	ASSERT(!by || !held->number || held->by == by);
-	held_save_resume(fs, n);
+	int error = held_save_resume(fs, n);
 	held->flags = by ? WRITE_HOLD : held_save_is_current(n) ? WRITE_AS_HELD : 0;
 	/* After a mere truncation, the cluster only marks the file as being saved, and stores no
 	 * content. A crash of this machine then leaves no empty file behind. */
@@ -114,6 +115,7 @@ void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 		held->by = by;
 	if (by && !n->file.version)
 		held_save_date_parent(fs, n);
+	return error;
 }
 
 void held_save_fill(const struct inode *n, struct command *c)

@@ -38,8 +38,10 @@ bool held_save_has_content(const struct inode *n);
  * exactly the file's uncommitted changes. */
 bool held_save_is_current(const struct inode *n);
 /* Prepares the file's next write command. Call it before file_freeze. With a handle `by`, the
- * cluster keeps the changes invisible until that handle's RELEASE. With NULL, it commits them. */
-void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by);
+ * cluster keeps the changes invisible until that handle's RELEASE. With NULL, it commits them.
+ * Returns -EIO if a crash has published the first part of the save, and that part is compacted. The
+ * caller must then fail the command without sending it. */
+int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by);
 /* Call this when all changes of the file are published on purpose. A save that a crash has split
  * (`resumes` in struct handle) then ends, and later writes are sent without its bytes. */
 void held_save_end_resumed(struct fs *fs, struct inode *n);

@@ -505,11 +505,12 @@ static void send_writeback(struct request *rq)
 	char key[INODE_KEY_SIZE];
 	bool holds = rq->holds && held_save_is_possible(n, rq->handle);
 
-	held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
+	int error = held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
 	n->writeback.save.emptied_ns = holds ? n->writeback.save.emptied_ns : 0;
 	rq->generation = n->writeback.generation += !holds;
 	writeback_take_off(rq->fs, n, detached);
-	int error = n->held.flags & WRITE_AS_HELD ? 0 : file_admit_sent(&n->file, rq->fs->store);
+	if (!error && !(n->held.flags & WRITE_AS_HELD))
+		error = file_admit_sent(&n->file, rq->fs->store);
 	if (!error)
 		error = fill_write_command(rq, &c, key);
 	/* A mark has no content, and the content of a held save was sent before. */

@@ -588,6 +588,26 @@ static void half_a_new_file_with_an_unknown_outcome_is_marked(void **state)
 	expect_content(on_other("half"), "one");
 }
 
+/* The rest of the save can't be sent with its first part, which compaction has removed. */
+static void a_save_whose_first_part_is_gone_fails_and_mixes_nothing(void **state)
+{
+	(void)state;
+	victim_up(3, OPTIONS);
+	int fd = begin_held_save("f", "mine");
+	victim_kill();
+	assert_true(wait_until(says_mine, (void *)on_other("f"), CLUSTER_WAIT_MS));
+	victim_start();
+	assert_int_equal(file_write(on_other("f"), "the other save"), 0);
+	compact_on_other();
+	assert_true(wait_until(victim_has_compacted, NULL, CLUSTER_WAIT_MS));
+	victim_restart("");
+	assert_int_equal(write_text(fd, " too"), 0);
+	assert_int_equal(errno_of(close(fd)), -EIO);
+	expect_content(on_other("f"), "the other save");
+	expect_content(on_victim("f"), "the other save");
+	assert_int_equal(victim_logged(DROPPED), 1);
+}
+
 static void a_logger_outlives_the_version_that_it_has_opened(void **state)
 {
 	(void)state;
@@ -1010,6 +1030,7 @@ int main(void)
 		TEST(a_save_that_is_synced_after_a_crash_is_not_sent_again),
 		TEST(no_append_doubles_among_those_of_other_machines),
 		TEST(half_a_new_file_with_an_unknown_outcome_is_marked),
+		TEST(a_save_whose_first_part_is_gone_fails_and_mixes_nothing),
 		TEST(a_logger_outlives_the_version_that_it_has_opened),
 		TEST(a_file_that_has_lost_its_name_keeps_its_bytes),
 		TEST(reserved_names_outlive_a_crash),
