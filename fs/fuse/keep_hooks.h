@@ -73,8 +73,8 @@ struct keep_hooks {
 	void (*inotify_calls)(struct fs *fs);
 	/* The inotify events of all changes up to this revision were raised. */
 	void (*inotify_passed)(struct fs *fs, uint64_t revision);
-	/* The idle timer has no file left to watch, so spare memory can go back to the system. */
-	void (*idle)(struct fs *fs);
+	/* The idle timer calls this hook at each run, to give spare memory back to the system. */
+	void (*trim)(struct fs *fs);
 };
 
 /* Calls a hook with the remaining arguments, if the mount has keep_mount=. */

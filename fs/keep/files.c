@@ -199,7 +199,8 @@ static bool is_dirty(const struct inode *n)
 		!write_buffer_empty(&n->file.written) || !write_buffer_empty(&n->file.sent));
 }
 
-/* Frees a journal's log. The idle timer later gives its spare blocks back to the system. */
+/* Frees a journal's log. The idle timer gives its pages back to the system later, because that
+ * takes 10 ms for 50 MB, and close(2) should not wait for it. */
 static void log_free(struct fs *fs, struct shared_log *log)
 {
 	if (!log->first)
@@ -252,8 +253,10 @@ static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, boo
 	/* A command that has just ended leaves its bytes in `sent` until it is settled. A rewrite
 	 * from the buffer would miss them. */
 	bool settling = !writeback_in_flight(n) && !write_buffer_empty(&n->file.sent);
-	if (!settling && n->journal && journal_is_bloated(n))
+	if (!settling && n->journal && journal_is_bloated(n)) {
 		file_rewrite(fs, n, JOURNAL_COMPACT);
+		shared_blocks_trim(&fs->keep->blocks);
+	}
 }
 
 void kept_file_edited(void *fs, struct file *f, const struct file_edit *edit)

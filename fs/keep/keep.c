@@ -133,7 +133,7 @@ static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 					.lease_chosen = note_lease,
 					.inotify_calls = note_repeater,
 					.inotify_passed = note_raised,
-					.idle = trim_memory};
+					.trim = trim_memory};
 
 /* --- Waiting for the store --- */
 

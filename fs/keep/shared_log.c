@@ -34,21 +34,26 @@ static struct block *block_at(const struct shared_blocks *b, uint32_t number)
 	return (struct block *)b->memory + (number - 1);
 }
 
-/* Returns the number of a free block, or 0. `*is_spare` tells whether it has its pages. */
-static uint32_t block_take(struct shared_blocks *b, bool *is_spare)
+/* Takes a block's number from the stack. Returns 0 if the stack is empty. */
+static uint32_t stack_pop(struct writer *stack)
 {
 	uint32_t number = 0;
 
-	pthread_mutex_lock(&b->lock);
-	*is_spare = b->spare_count > 0;
-	if (b->spare_count) {
-		number = b->spare[--b->spare_count];
-	} else if (b->free.size) {
-		b->free.size -= sizeof(number);
-		memcpy(&number, b->free.data + b->free.size, sizeof(number));
-	} else if (*b->count < b->count_max) {
-		number = ++*b->count;
+	if (stack->size) {
+		stack->size -= sizeof(number);
+		memcpy(&number, stack->data + stack->size, sizeof(number));
 	}
+	return number;
+}
+
+/* Returns the number of a free block, or 0. `*is_spare` tells whether it has its pages. */
+static uint32_t block_take(struct shared_blocks *b, bool *is_spare)
+{
+	pthread_mutex_lock(&b->lock);
+	*is_spare = b->spare.size > 0;
+	uint32_t number = stack_pop(*is_spare ? &b->spare : &b->free);
+	if (!number && *b->count < b->count_max)
+		number = ++*b->count;
 	pthread_mutex_unlock(&b->lock);
 	return number;
 }
@@ -62,16 +67,6 @@ static void blocks_free(struct shared_blocks *b, uint32_t low, uint32_t high)
 	for (uint32_t number = high; number >= low; number--)
 		writer_raw(&b->free, &number, sizeof(number));
 	pthread_mutex_unlock(&b->lock);
-}
-
-static bool block_keep_spare(struct shared_blocks *b, uint32_t number)
-{
-	pthread_mutex_lock(&b->lock);
-	bool kept = b->spare_count < SHARED_SPARE_BLOCKS;
-	if (kept)
-		b->spare[b->spare_count++] = number;
-	pthread_mutex_unlock(&b->lock);
-	return kept;
 }
 
 void shared_blocks_sweep(struct shared_blocks *b)
@@ -91,19 +86,25 @@ void shared_blocks_sweep(struct shared_blocks *b)
 
 void shared_blocks_trim(struct shared_blocks *b)
 {
-	uint32_t spare[SHARED_SPARE_BLOCKS];
-
 	pthread_mutex_lock(&b->lock);
-	uint32_t count = b->spare_count;
-	memcpy(spare, b->spare, sizeof(spare));
-	b->spare_count = 0;
+	struct writer spare = b->spare;
+	b->spare = (struct writer){0};
 	pthread_mutex_unlock(&b->lock);
-	for (uint32_t i = 0; i < count; i++)
-		blocks_free(b, spare[i], spare[i]);
+	/* A log's blocks mostly follow each other, in either direction. */
+	for (uint32_t next = stack_pop(&spare); next;) {
+		uint32_t low = next, high = next;
+		while ((next = stack_pop(&spare)) && (next == low - 1 || next == high + 1)) {
+			low = MIN(low, next);
+			high = MAX(high, next);
+		}
+		blocks_free(b, low, high);
+	}
+	writer_free(&spare);
 }
 
 void shared_blocks_close(struct shared_blocks *b)
 {
+	writer_free(&b->spare);
 	writer_free(&b->free);
 	free(b->adopted);
 	*b = (struct shared_blocks){0};
@@ -188,20 +189,13 @@ bool shared_log_adopt(struct shared_blocks *b, uint32_t first, struct shared_log
 
 void shared_log_free(struct shared_blocks *b, struct shared_log *log)
 {
-	uint32_t number = log->first, low = 0, high = 0;
+	uint32_t number = log->first;
 
+	pthread_mutex_lock(&b->lock);
 	for (size_t left = log->size; left; left -= MIN(left, ROOM)) {
-		uint32_t next = block_at(b, number)->next;
-		if (low && number == high + 1) {
-			high = number;
-		} else if (!block_keep_spare(b, number)) {
-			if (low)
-				blocks_free(b, low, high);
-			low = high = number;
-		}
-		number = next;
+		writer_raw(&b->spare, &number, sizeof(number));
+		number = block_at(b, number)->next;
 	}
-	if (low)
-		blocks_free(b, low, high);
+	pthread_mutex_unlock(&b->lock);
 	*log = (struct shared_log){0};
 }

@@ -2,7 +2,7 @@
  * is killed.
  *
  * A log is a chain of blocks. One word in its first block has the committed length and a checksum.
- * The memory of a freed log goes back to the system, except for a few spare blocks.
+ * The blocks of a freed log are spare. They keep their pages until shared_blocks_trim.
  *
  * One thread at a time may use a log. Take the pool's lock after all other locks. */
 #ifndef TALLY_FS_KEEP_SHARED_LOG_H
@@ -15,7 +15,6 @@
 #include <sys/types.h>
 
 #define SHARED_BLOCK_BYTES (64u << 10)
-#define SHARED_SPARE_BLOCKS 8u
 
 /* The pool of blocks. Blocks are numbered from 1. The owner sets the first five fields, and zeroes
  * the others. */
@@ -26,10 +25,9 @@ struct shared_blocks {
 	uint32_t count_max;
 	_Atomic uint32_t *count; /* This shared word says how many blocks were ever used. */
 	pthread_mutex_t lock;    /* This lock guards the fields below. */
-	uint32_t spare[SHARED_SPARE_BLOCKS]; /* These free blocks still have their pages. */
-	uint32_t spare_count;
-	struct writer free; /* A stack of the numbers of the other free blocks. */
-	bool *adopted;      /* For each block, whether shared_log_adopt has found it in use. */
+	struct writer spare; /* A stack of the numbers of the free blocks that have their pages. */
+	struct writer free;  /* A stack of the numbers of the other free blocks. */
+	bool *adopted;       /* For each block, whether shared_log_adopt has found it in use. */
 };
 
 /* A zeroed struct is an empty log. */

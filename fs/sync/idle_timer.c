@@ -70,8 +70,7 @@ int idle_timer_run(struct fs *fs)
 		fs->writeback_timer = false;
 		if (write_back_idle_files(fs, idle_ns, now_ns))
 			fs->writeback_timer = true;
-		else
-			KEEP(fs, idle, fs);
+		KEEP(fs, trim, fs);
 	}
 	if (!fs->writeback_timer)
 		return -1;

@@ -221,7 +221,12 @@ static void a_freed_log_gives_its_pages_back(void **state)
 		assert_int_equal(blocks_with_pages(), 40);
 		shared_log_free(&pool, &log);
 		assert_int_equal(log.first | log.size, 0);
-		assert_int_equal(blocks_with_pages(), SHARED_SPARE_BLOCKS);
+		/* The next log uses the same pages, in the opposite order. */
+		log = committed_log((size_t)(1 + round * 19) * (BLOCK - 16));
+		assert_int_equal(blocks_with_pages(), 40);
+		shared_log_free(&pool, &log);
+		shared_blocks_trim(&pool);
+		assert_int_equal(blocks_with_pages(), 0);
 	}
 }
 
