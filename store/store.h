@@ -58,6 +58,8 @@ bool store_has_held_saves(struct store *s);
 void store_await_held_saves(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. */
 bool store_cut_off(struct store *s);
+/* Returns the index of the last log entry that this node has received. A mirror returns 0. */
+uint64_t store_log_last(struct store *s);
 /* Proposes a copy of a command, and calls op->done once this node has applied it. The store sets
  * id, time_ns and clock_ns, and splits a large WRITE or PUT into chunks. A command is applied at
  * most once, however often the leader changes. After -ETIMEDOUT the command may still take effect,

@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/dentry_inval.h"
+#include "fs/cache/last_lookup.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
@@ -130,6 +131,8 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 		inode_note_name(n, rq->inode, rq->name);
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 	n->dentry.looked_up_by = rq->pid;
+	if (n->kind == INODE_FILE && rq->fs->config.linearizable)
+		last_lookup_note(rq, n);
 	prune_charge(rq, n);
 	request_record_reply(rq, 0);
 	/* ENOENT means that the kernel has aborted the request, so no FORGET will come for this

@@ -28,6 +28,16 @@ struct timed_out {
 	_Atomic uint64_t dir;
 };
 
+#define LAST_LOOKUPS 4096u
+
+/* A thread's last LOOKUP of a file (fs/cache/last_lookup.h). */
+struct last_lookup {
+	_Atomic pid_t thread;
+	_Atomic uint64_t number;   /* The serial number of the file's inode. */
+	_Atomic uint64_t log_last; /* The result of store_log_last at the reply. */
+	_Atomic int64_t at_ns;     /* The monotonic time of the reply, or 0 after an open. */
+};
+
 struct fs {
 	struct store *store;
 	struct mvcc *mvcc;
@@ -99,6 +109,7 @@ struct fs {
 	atomic_bool lookup_repeats;
 	/* The LOOKUPs that timed out recently, indexed by thread (fs/ops/lookup.c). */
 	struct timed_out timeouts[TIMEOUTS];
+	struct last_lookup last_lookups[LAST_LOOKUPS];
 	/* The threads that got ESTALE because they reached a file through an outdated dentry
 	 * (stale_name.h). */
 	struct rewalks walks;

@@ -2,6 +2,7 @@
 #include "fs/ops/ops.h"
 
 #include "fs/cache/entry.h"
+#include "fs/cache/last_lookup.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/caller.h"
@@ -104,7 +105,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	rq->inode = n;
 	switch (n->kind) {
 	case INODE_FILE:
-		revalidate_catch_up(fs, n);
+		revalidate_catch_up(fs, n, fs->config.linearizable && !last_lookup_counts(rq));
 		rq->handle = file ? handle_of(fs, file) : NULL;
 		/* An inode can lose its version between two daemons (fs/keep), while the kernel has
 		 * its name cached. ESTALE makes the kernel look that name up again. */

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/last_lookup.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
@@ -175,11 +176,24 @@ static bool may_lack_lookup(struct request *rq)
 	return n->open.writers || thread == 0 || thread != rq->pid;
 }
 
-/* Opens a file of the current tree. On a linearizable mount, the same call has passed a read
- * barrier already. A writer needs a barrier on any mount. */
+/* Opens a file on a linearizable mount, after the barrier that stands in for a LOOKUP. The caller
+ * can't get another inode, so this one switches to the newest version. */
+static void open_without_lookup(struct request *rq, int error)
+{
+	if (!error)
+		revalidate_newest(rq->fs, rq->inode, true);
+	open_live(rq, error);
+}
+
+/* Opens a file of the current tree. On a linearizable mount, a LOOKUP of the same call has usually
+ * passed a read barrier already. A writer needs a barrier on any mount. */
 static void open_named(struct request *rq, int error)
 {
-	request_step *next = rq->fs->config.linearizable ? open_live : open_newest;
+	bool linearizable = rq->fs->config.linearizable;
+	bool unchecked = linearizable && !last_lookup_take(rq) && rq->inode->file.version;
+	request_step *next = unchecked      ? open_without_lookup
+			     : linearizable ? open_live
+					    : open_newest;
 	/* A truncation must know the newest version, or it would yield to an earlier save. */
 	bool reopens = may_lack_lookup(rq) && rq->file.flags & O_TRUNC;
 
@@ -187,6 +201,8 @@ static void open_named(struct request *rq, int error)
 		request_reply(rq, error);
 	else if (reopens || (opens_for_writing(rq->file.flags) && request_may_be_behind(rq)))
 		request_barrier(rq, next);
+	else if (unchecked)
+		request_read(rq, next);
 	else
 		next(rq, store_readable(rq->fs->store));
 }
@@ -232,9 +248,6 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		past_enter(rq, open_past);
 		break;
 	case INODE_FILE:
-		/* On a serial mount, open_newest brings the inode up to date. */
-		if (fs->config.linearizable)
-			revalidate_catch_up(fs, rq->inode);
 		open_named(rq, stale_name_check_inherited(rq));
 		break;
 	default:

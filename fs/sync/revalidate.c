@@ -21,7 +21,8 @@
 #include <string.h>
 
 /* A reply with the attributes of an outdated file version may take this long to reach the kernel.
- * An inode that is not open switches to the newest version only after this time. */
+ * An inode that is not open switches to the newest version after this time, or when a call reaches
+ * it without a LOOKUP. */
 #define CATCH_UP_NS INT64_C(1000000000)
 
 bool revalidate_is_deleted(struct fs *fs, const struct inode *n)
@@ -123,13 +124,13 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 	free(found);
 }
 
-void revalidate_catch_up(struct fs *fs, struct inode *n)
+void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once)
 {
 	if (!n->version.superseded)
 		return;
 	pthread_mutex_lock(&n->file.lock);
 	if (n->version.superseded && !n->open.handles && writeback_state_of(n) == WRITEBACK_CLEAN &&
-	    clock_mono_ns() - n->version.superseded_ns > CATCH_UP_NS)
+	    (at_once || clock_mono_ns() - n->version.superseded_ns > CATCH_UP_NS))
 		advance_inode(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 }

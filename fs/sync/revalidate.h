@@ -39,10 +39,10 @@ struct inode *revalidate_find_open(struct fs *fs, uint64_t ino, uint64_t version
 void revalidate_opened(struct fs *fs, struct inode *n);
 /* Switches an inode to the file's newest version, if it is not open and its version was replaced
  * over a second ago. A bind-mounted file needs this, because the kernel never looks its name up
- * again. */
-void revalidate_catch_up(struct fs *fs, struct inode *n);
-/* Switches an inode to the file's newest version at once, for an open through a name that the
- * kernel has cached. An inode that is already open switches only if the existing bytes are
+ * again. Pass `at_once` for a call that is known to have made no LOOKUP. */
+void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once);
+/* Switches an inode to the file's newest version at once, for an open that has made no
+ * LOOKUP. An inode that is already open switches only if the existing bytes are
  * unchanged. Returns false if the inode is still out of date or the file is deleted. An inode with
  * a writeback in flight counts as up to date.
  *

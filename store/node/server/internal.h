@@ -58,9 +58,10 @@ struct fetched {
 struct loop {
 	pthread_t thread;
 	bool runs;
-	bool ended;           /* All threads of the node have exited. */
-	atomic_bool closing;  /* The node is shutting down, so a leader transfers its leadership. */
-	atomic_bool stopping; /* The loop thread must exit. */
+	bool ended;          /* All threads of the node have exited. */
+	atomic_bool closing; /* The node is shutting down, so a leader transfers its leadership. */
+	_Atomic uint64_t log_last; /* The index of the last entry in the log. */
+	atomic_bool stopping;      /* The loop thread must exit. */
 	/* The id of the last batch of Raft state and log entries that the log writer has made
 	 * durable. */
 	atomic_uint_fast64_t stored;

@@ -287,6 +287,7 @@ static void take_fetched(struct store *s)
 
 static void publish_status(struct store *s, const struct raft_status *now)
 {
+	atomic_store(&s->loop.log_last, now->log_last);
 	pthread_mutex_lock(&s->status.mutex);
 	bool changed = now->role != s->status.raft.role || now->leader != s->status.raft.leader ||
 		       now->term != s->status.raft.term;

@@ -654,6 +654,11 @@ bool store_cut_off(struct store *s)
 	return atomic_load(&s->monitors.liveness.cut_off);
 }
 
+uint64_t store_log_last(struct store *s)
+{
+	return atomic_load(&s->loop.log_last);
+}
+
 static void store_stamp(struct store *s, struct command *c)
 {
 	struct author *a = &c->author;

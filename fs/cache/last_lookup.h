@@ -1,0 +1,22 @@
+/* last_lookup.h: tells whether a request belongs to a system call that has looked its file up.
+ *
+ * On a linearizable mount, LOOKUP passes the read barrier for the whole call. The kernel sends no
+ * LOOKUP for a bind mount of a file, or for a link such as /proc/self/fd/3. FUSE does not tell
+ * which requests belong to one call, so the daemon remembers each thread's last LOOKUP of a file.
+ *
+ * That LOOKUP may belong to an earlier call, such as stat(2). So it counts only for a short time.
+ * A thread can also lose its slot to another one, which costs a second barrier. Any thread may call
+ * these functions. */
+#ifndef TALLY_FS_CACHE_LAST_LOOKUP_H
+#define TALLY_FS_CACHE_LAST_LOOKUP_H
+
+#include "fs/fuse/request.h"
+
+/* Records that the reply to `rq` gives the file `n` to the calling thread. */
+void last_lookup_note(const struct request *rq, const struct inode *n);
+/* Returns whether the calling thread has just looked up rq->inode. */
+bool last_lookup_counts(const struct request *rq);
+/* Works like last_lookup_counts, and forgets the LOOKUP, because each counts for one open only. */
+bool last_lookup_take(const struct request *rq);
+
+#endif
