@@ -131,6 +131,11 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 		inode_note_name(n, rq->inode, rq->name);
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 	n->dentry.looked_up_by = rq->pid;
+	if (rq->pid != rq->fs->repeater) {
+		if (!n->dentry.first_walked_ns)
+			n->dentry.first_walked_ns = n->dentry.looked_up_ns;
+		n->dentry.walked_ns = n->dentry.looked_up_ns;
+	}
 	if (n->kind == INODE_FILE && rq->fs->config.linearizable)
 		last_lookup_note(rq, n);
 	prune_charge(rq, n);

@@ -239,6 +239,10 @@ struct inode_dentry {
 	_Atomic int64_t looked_up_ns;
 	/* The thread that has last looked the inode up, or 0 if an open has followed since. */
 	_Atomic pid_t looked_up_by;
+	/* The monotonic times of the first and the last LOOKUP by a program, or 0. An open resets
+	 * the second. The replay for inotify spares a dentry that a call may still be using. */
+	_Atomic int64_t first_walked_ns;
+	_Atomic int64_t walked_ns;
 	/* The monotonic time when the kernel last got a cacheable dentry for this inode. It is 0
 	 * after this mount has deleted the file. */
 	_Atomic int64_t named_ns;

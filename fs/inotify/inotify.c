@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/vfs.h>
+#include <time.h>
 #include <unistd.h>
 
 /* A deleted directory whose replay is postponed until the deletions inside it, from the same
@@ -153,6 +154,23 @@ static int call_mount(struct inotify *i, struct call c)
 	int error = connection_call(i->fs, call_as_repeater, &c, i->clone);
 	i->fs->repeater = -1;
 	return error;
+}
+
+/* Makes the calls of the replay in progress, and repeats them while a LOOKUP postpones them. */
+static int call_replay(struct inotify *i, struct call c)
+{
+	static const struct timespec pause = {.tv_nsec = 10000000};
+
+	for (;;) {
+		int error = call_mount(i, c);
+		struct replay *s = inotify_replay_lock(i);
+		bool again = error && s->postponed;
+		s->postponed = s->name.looked_up = s->name2.looked_up = false;
+		inotify_replay_unlock(i);
+		if (!again || event_thread_stopping(i->follow))
+			return error;
+		nanosleep(&pause, NULL);
+	}
 }
 
 /* A path, split into its parent directory and its last name. Both strings end with a NUL. */
@@ -369,7 +387,7 @@ static void replay_put(struct inotify *i, const struct mvcc_event *e, const stru
 		c.content = S_ISREG(e->mode) && had_content(fs, e);
 	else
 		c.what = S_ISREG(e->mode) && !e->attributes ? MODIFY : TOUCH;
-	replay_end(i, call_mount(i, c));
+	replay_end(i, call_replay(i, c));
 }
 
 static void replay_delete(struct inotify *i, const struct mvcc_event *e, const struct split_path *p)
@@ -381,7 +399,7 @@ static void replay_delete(struct inotify *i, const struct mvcc_event *e, const s
 	if (s.name.ino == 0)
 		return;
 	replay_begin(i, &s);
-	replay_end(i, call_mount(i, (struct call){REMOVE, &target, .mode = s.name.mode}));
+	replay_end(i, call_replay(i, (struct call){REMOVE, &target, .mode = s.name.mode}));
 }
 
 static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct split_path *p,
@@ -401,7 +419,7 @@ static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct 
 	if (!reach_parents(i->fs, e->ino, p, p2))
 		return;
 	replay_begin(i, &s);
-	replay_end(i, call_mount(i, (struct call){RENAME, &target, .target2 = &target2}));
+	replay_end(i, call_replay(i, (struct call){RENAME, &target, .target2 = &target2}));
 }
 
 /* --- events --- */
@@ -549,8 +567,8 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	struct calls_target target = target_of(i, &p);
 	if (place_parent(i->fs, &p)) {
 		replay_begin(i, &s);
-		replay_end(i, call_mount(i, (struct call){S_ISREG(e->mode) ? MODIFY : TOUCH,
-							  .target = &target}));
+		replay_end(i, call_replay(i, (struct call){S_ISREG(e->mode) ? MODIFY : TOUCH,
+							   .target = &target}));
 	}
 	inode_put(&i->fs->inodes, p.known);
 }

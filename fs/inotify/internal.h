@@ -35,6 +35,8 @@ struct replay {
 	/* True once the replay thread has opened the changed file. Its handle is a dummy that
 	 * writes nothing. */
 	bool opened;
+	/* True if a LOOKUP was refused to spare a dentry in use. The thread then tries again. */
+	bool postponed;
 };
 
 /* Lock and unlock the state of the replay in progress. Any access to that state needs the lock. */

@@ -4,6 +4,7 @@
  * request. */
 #include "fs/inotify/internal.h"
 
+#include "base/clock.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/ops/ops.h"
@@ -12,6 +13,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+/* A call may use a dentry for this long after its LOOKUP. */
+#define IN_USE_NS INT64_C(100000000)
+/* A dentry is spared for at most this long after its first LOOKUP, because events must wait. */
+#define SPARED_NS INT64_C(1000000000)
 
 /* Reads the record of the file `ino` at the path n->key. It is the current record if the file is
  * still at that path, or else the record at revision `rev`. */
@@ -165,6 +171,41 @@ static void lookup_ancestor(fuse_req_t req, fuse_ino_t parent, const char *name)
 	inode_put(&fs->inodes, n);
 }
 
+static bool is_in_use(const struct inode *n)
+{
+	int64_t now_ns = clock_mono_ns();
+
+	return now_ns - n->dentry.walked_ns < IN_USE_NS &&
+	       now_ns - n->dentry.first_walked_ns < SPARED_NS;
+}
+
+/* Returns whether the answer to the replay's LOOKUP would make the kernel drop a dentry that a
+ * program has just got. mount(2) fails with ENOENT if that happens to its source. */
+static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const struct replay_name *n)
+{
+	struct inode **all, *answer = NULL;
+	uint64_t ino = entry_ino(fs, parent, n->name);
+	bool drops = false;
+
+	if (ino == 0 || (ino == n->ino && S_ISDIR(n->mode)))
+		return false;
+	if (ino == n->ino)
+		answer = known_file(fs, ino);
+	size_t count = inodes_of(&fs->inodes, ino, &all);
+	if (count == 0) {
+		free(all);
+		count = inodes_of_dir(&fs->inodes, ino, &all);
+	}
+	for (size_t i = 0; i < count; i++) {
+		drops = drops || (all[i] != answer && is_in_use(all[i]));
+		inode_put(&fs->inodes, all[i]);
+	}
+	free(all);
+	if (answer)
+		inode_forget(&fs->inodes, answer, 1);
+	return drops;
+}
+
 static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -179,6 +220,13 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 				: is_replayed_name(fs, &s->name2, parent, name) ? &s->name2
 										: NULL;
 	struct found f = {0};
+	if (n && would_drop_used_dentry(fs, inode_of(fs, parent), n)) {
+		s->postponed = true;
+		inotify_replay_unlock(fs->inotify);
+		/* After most other errors, the kernel would drop the dentry. */
+		request_refuse(req, -ENOMEM);
+		return;
+	}
 	if (n) {
 		n->looked_up = true;
 		if (n->ino)

@@ -239,6 +239,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	struct request *rq = request_new(fs, req);
 
 	rq->inode = inode_of(fs, ino);
+	rq->inode->dentry.walked_ns = 0;
 	rq->file = *file;
 	switch (rq->inode->kind) {
 	case INODE_CONTROL:

@@ -1,0 +1,240 @@
+/* Tests bind mounts of single files, and other opens for which the kernel sends no LOOKUP. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include "base/clock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/inotify.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define OPENERS 4
+#define OPENS 200
+
+static struct cluster *c;
+/* These are the file's paths on a follower, on the leader, and at the bind mount. */
+static const char *here, *there, *bound;
+static int follower;
+
+static void start(const char *options)
+{
+	c = cluster_up(3, options);
+	int leader = cluster_leader(c);
+	follower = (leader + 1) % 3;
+	here = path("%s/f", c->nodes[follower].mount);
+	there = path("%s/f", c->nodes[leader].mount);
+	bound = path("%s/bound", c->dir);
+	assert_int_equal(file_write(bound, ""), 0);
+	assert_int_equal(file_write(there, "first"), 0);
+	cluster_agree(c);
+}
+
+static int teardown(void **state)
+{
+	if (bound)
+		umount2(bound, MNT_DETACH);
+	return cluster_teardown(state);
+}
+
+/* The versions grow and shrink in turn. */
+static const char *version(int i)
+{
+	return path("%0*d", i % 2 ? 3 : 5000 + i, i);
+}
+
+static void expect(const char *name, const char *text)
+{
+	char got[8192] = "";
+	struct stat st;
+	int fd = open(name, O_RDONLY | O_CLOEXEC);
+	ssize_t size = read(fd, got, sizeof(got) - 1);
+	int error = fstat(fd, &st);
+
+	close(fd);
+	assert_int_equal(error, 0);
+	assert_int_equal(size, strlen(text));
+	assert_int_equal(st.st_size, size);
+	assert_string_equal(got, text);
+}
+
+static void each_open_is_up_to_date(const char *options, bool lags)
+{
+	struct stat st;
+
+	start(options);
+	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
+	for (int i = 0; i < 40; i++) {
+		/* The LOOKUP of an earlier call must not count for the open. */
+		if (i % 3 == 0)
+			assert_int_equal(stat(here, &st), 0);
+		assert_int_equal(file_write(there, version(i)), 0);
+		if (lags) {
+			expect(there, version(i));
+			cluster_agree(c);
+		}
+		if (i % 5 == 4)
+			assert_int_equal(stat(bound, &st), 0);
+		expect(bound, version(i));
+	}
+}
+
+static void a_bound_file_is_up_to_date_at_each_open(void **state)
+{
+	(void)state;
+	each_open_is_up_to_date(NULL, false);
+	assert_int_equal(file_write(there, "a"), 0);
+	assert_int_equal(file_append(bound, "b"), 0);
+	expect(there, "ab");
+	assert_int_equal(file_write(here, "local"), 0);
+	expect(bound, "local");
+}
+
+static void also_under_a_read_lease(void **state)
+{
+	(void)state;
+	each_open_is_up_to_date("consistency=leased", false);
+}
+
+static void also_on_a_serial_mount_that_has_the_revision(void **state)
+{
+	(void)state;
+	each_open_is_up_to_date("consistency=serial", true);
+}
+
+static void so_is_a_file_that_is_opened_through_proc(void **state)
+{
+	(void)state;
+	start(NULL);
+	int fd = open(here, O_PATH | O_CLOEXEC);
+	for (int i = 0; i < 20; i++) {
+		assert_int_equal(file_write(there, version(i)), 0);
+		expect(path("/proc/self/fd/%d", fd), version(i));
+	}
+	close(fd);
+}
+
+static void an_open_descriptor_keeps_its_version_until_it_is_closed(void **state)
+{
+	char got[8] = "";
+
+	(void)state;
+	start(NULL);
+	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
+	int fd = open(bound, O_RDONLY | O_CLOEXEC);
+	assert_int_equal(file_append(there, "+"), 0);
+	expect(bound, "first+");
+	assert_int_equal(file_write(there, "second"), 0);
+	assert_int_equal(try_open(bound, O_RDONLY), 0);
+	assert_int_equal(read(fd, got, sizeof(got) - 1), 6);
+	assert_string_equal(got, "first+");
+	close(fd);
+	cluster_agree(c);
+	expect(bound, "second");
+}
+
+static long barriers(void)
+{
+	static const char name[] = "\ntallyfs_read_barriers_total ";
+	size_t size;
+	char *text = file_load(path("%s/@metrics", c->nodes[follower].mount), &size);
+
+	assert_non_null(text);
+	const char *line = strstr(text, name);
+	assert_non_null(line);
+	long count = strtol(line + strlen(name), NULL, 10);
+	free(text);
+	return count;
+}
+
+static void *open_often(void *name)
+{
+	for (int i = 0; i < OPENS; i++)
+		if (try_open(name, O_RDONLY))
+			return name;
+	return NULL;
+}
+
+static long barriers_of_opens(const char *name)
+{
+	pthread_t threads[OPENERS];
+	long before = barriers();
+	void *failed;
+
+	for (int i = 0; i < OPENERS; i++)
+		assert_int_equal(
+			pthread_create(&threads[i], NULL, open_often, (void *)(uintptr_t)name), 0);
+	for (int i = 0; i < OPENERS; i++) {
+		assert_int_equal(pthread_join(threads[i], &failed), 0);
+		assert_null(failed);
+	}
+	return barriers() - before;
+}
+
+/* A thread that is not scheduled for long between LOOKUP and OPEN passes a second barrier. */
+static void an_open_passes_one_barrier_by_either_path(void **state)
+{
+	(void)state;
+	start(NULL);
+	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
+	assert_int_equal(barriers_of_opens(bound), OPENERS * OPENS);
+	assert_in_range(barriers_of_opens(here), OPENERS * OPENS, OPENERS * OPENS + OPENERS);
+}
+
+static void bind_for_a_while(const char *name)
+{
+	for (int64_t end_ns = clock_mono_ns() + 10000000; clock_mono_ns() < end_ns;) {
+		if (mount(name, bound, NULL, MS_BIND, NULL) < 0)
+			cluster_fail("binding %s: %s", name, strerror(errno));
+		assert_int_equal(umount2(bound, MNT_DETACH), 0);
+	}
+}
+
+static void with_inotify_a_new_file_can_be_bound_and_raises_its_event(void **state)
+{
+	const int files = 150;
+	char events[4096] __attribute__((aligned(__alignof__(struct inotify_event))));
+
+	(void)state;
+	start("inotify");
+	struct pollfd watch = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
+	assert_true(inotify_add_watch(watch.fd, c->nodes[follower].mount, IN_CREATE) > 0);
+	for (int i = 0; i < files; i++) {
+		assert_int_equal(file_write(path("%s%d", there, i), "text"), 0);
+		bind_for_a_while(path("%s%d", here, i));
+	}
+	for (int seen = 0; seen < files;) {
+		assert_int_equal(poll(&watch, 1, CLUSTER_WAIT_MS), 1);
+		ssize_t size = read(watch.fd, events, sizeof(events));
+		for (ssize_t at = 0; at < size;) {
+			const struct inotify_event *e = (const void *)(events + at);
+			if (strcmp(e->name, "f") != 0)
+				assert_string_equal(e->name, path("f%d", seen++));
+			at += (ssize_t)(sizeof(*e) + e->len);
+		}
+	}
+	close(watch.fd);
+}
+
+#define STORY(name) cmocka_unit_test_teardown(name, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		STORY(a_bound_file_is_up_to_date_at_each_open),
+		STORY(also_under_a_read_lease),
+		STORY(also_on_a_serial_mount_that_has_the_revision),
+		STORY(an_open_descriptor_keeps_its_version_until_it_is_closed),
+		STORY(an_open_passes_one_barrier_by_either_path),
+		STORY(with_inotify_a_new_file_can_be_bound_and_raises_its_event),
+		STORY(so_is_a_file_that_is_opened_through_proc),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
