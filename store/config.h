@@ -77,7 +77,8 @@ struct store_config {
 	/* True if the mount reads this node's state without a read barrier, so reads may be stale.
 	 * The store uses the flag only for its status text. */
 	bool serial;
-	bool leased; /* The node holds a read lease, under which store_read needs no other node. */
+	bool witness; /* The node has no mount, so it leaves leadership to a member with one. */
+	bool leased;  /* The node holds a read lease, under which store_read needs no other node. */
 	bool degraded_serial; /* store_read succeeds even without a quorum. */
 	/* The store calls this once if this node's disk or machine was rolled back to an earlier
 	 * state, and then stops replicating. The owner closes the store, which moves the data

@@ -1,7 +1,10 @@
 /* contacts.c: counts each member's working links, and picks a better leader.
  *
  * The payload of a PEER_CONTACTS frame is two bytes. The first is 1 if the sender receives the
- * addressee's frames, else 0. The second is the number of the sender's contacts. */
+ * addressee's frames, else 0. The second is the number of the sender's contacts.
+ *
+ * A payload of one byte is 1 if the sender is a witness, else 0. It has a frame of its own, because
+ * version 0.4 ignores a payload of any size but two. */
 #include "store/node/monitor/contacts.h"
 
 #include <string.h>
@@ -30,6 +33,10 @@ void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	struct contact *member = contacts_find(c, from);
+	if (member && payload.size == 1) {
+		member->witness = reader_u8(&r) == 1;
+		return;
+	}
 	uint8_t hears_us = reader_u8(&r), count = reader_u8(&r);
 	if (!member || !reader_done(&r) || hears_us > 1 || count >= RAFT_MEMBERS_MAX)
 		return;
@@ -64,30 +71,61 @@ void contacts_encode_note(const struct contacts *c, const struct contact *to, bo
 	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
 }
 
+void contacts_encode_witness(const struct contacts *c, struct writer *out)
+{
+	writer_u8(out, c->witness);
+}
+
+bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns)
+{
+	const struct contact *member = contacts_find(c, id);
+	return member && member->count > contacts_count(c, now_ns);
+}
+
+/* Returns whether the member can take over from this node because only the member has a mount. It
+ * must keep up with the log, so that writes wait only briefly. */
+static bool relieves_witness(const struct contacts *c, const struct contact *member,
+			     const struct raft_progress *progress, int64_t now_ns)
+{
+	return c->witness && !member->witness && member->count == contacts_count(c, now_ns) &&
+	       progress->recent && progress->match >= c->commit && now_ns >= member->retry_ns;
+}
+
+/* Orders the members that could lead: contacts count first, and then a mount. */
+static int contact_rank(const struct contact *member)
+{
+	return 2 * member->count + !member->witness;
+}
+
 uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
 				int64_t now_ns)
 {
-	const struct contact *best = NULL;
+	struct contact *best = NULL;
 	uint8_t own = contacts_count(c, now_ns);
 	for (uint32_t i = 0; i < status->members_count; i++) {
 		const struct raft_progress *progress = &status->members[i];
 		struct contact *member = contacts_find(c, progress->id);
 		if (!member)
 			continue;
+		if (status->leader != 0 && status->leader != status->id)
+			member->retry_ns = 0;
+		bool better = member->count > own || relieves_witness(c, member, progress, now_ns);
 		if (status->role != RAFT_LEADER || !progress->voter ||
-		    !contact_is_mutual(c, member, now_ns) || member->count <= own) {
+		    !contact_is_mutual(c, member, now_ns) || !better) {
 			member->better_ns = 0;
 		} else if (member->better_ns == 0) {
 			member->better_ns = now_ns;
 			member->commit = status->commit;
 		} else if (now_ns - member->better_ns >= CONTACTS_HOLD_NS &&
 			   progress->match >= member->commit) {
-			best = best && best->count >= member->count ? best : member;
+			best = best && contact_rank(best) >= contact_rank(member) ? best : member;
 		}
 	}
+	c->commit = status->commit;
 	if (!best || now_ns < c->attempt_ns)
 		return 0;
 	c->attempt_ns = now_ns + CONTACTS_PAUSE_NS;
+	best->retry_ns = now_ns + CONTACTS_RETRY_NS;
 	return best->id;
 }
 
@@ -98,6 +136,9 @@ void contacts_send_notes(const struct contacts *c, const struct peers *peers, bo
 	for (const struct contact *to = c->of; to < c->of + RAFT_MEMBERS_MAX; to++) {
 		if (to->id == 0)
 			continue;
+		writer_clear(&note);
+		contacts_encode_witness(c, &note);
+		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
 		writer_clear(&note);
 		contacts_encode_note(c, to, fit, now_ns, &note);
 		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});

@@ -5,6 +5,9 @@
  * number of contacts. The leader transfers leadership to a voter that has more contacts. The count
  * rises with each transfer, so leadership does not flap.
  *
+ * A witness also transfers leadership to a voter with a mount that has as many contacts. Only a
+ * higher count brings leadership back.
+ *
  * Only the loop thread uses this module. Times are monotonic. */
 #ifndef TALLY_STORE_NODE_MONITOR_CONTACTS_H
 #define TALLY_STORE_NODE_MONITOR_CONTACTS_H
@@ -22,6 +25,9 @@
 /* Writes wait during a leadership transfer, so a node lets this time pass between two of its
  * attempts. */
 #define CONTACTS_PAUSE_NS INT64_C(10000000000)
+/* A witness asks the same member again only after this time, unless another node has led since.
+ * So a transfer that keeps failing rarely makes writes wait. */
+#define CONTACTS_RETRY_NS INT64_C(600000000000)
 
 struct contact {
 	uint64_t id; /* The id of the member, or 0 if the slot is free. */
@@ -37,12 +43,17 @@ struct contact {
 	 * Leadership is transferred to the member only once it has stored the log up to this
 	 * index. */
 	uint64_t commit;
+	/* True if the member has said that it has no mount. Version 0.4 never says so. */
+	bool witness;
+	int64_t retry_ns; /* A witness does not ask this member to lead before this time. */
 };
 
 /* What this node knows about the network links of each other member. */
 struct contacts {
 	/* The time of each member's last frame. The owner sets this pointer and zeroes the rest. */
 	const struct liveness_table *heard;
+	bool witness;    /* True if this node has no mount. The owner sets this too. */
+	uint64_t commit; /* The commit index at the last call of contacts_better_leader. */
 	struct contact of[RAFT_MEMBERS_MAX];
 	int64_t attempt_ns; /* This node attempts no leadership transfer before this time. */
 	/* The monotonic time at which this node next tells the other members how many members it
@@ -59,8 +70,12 @@ void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);
  * that is not `fit` to lead reports 0. */
 void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
 			  int64_t now_ns, struct writer *out);
-/* Returns a voter that reaches more members than this leader and should lead now, or 0. Call it
- * after each contacts_send_notes. */
+/* Encodes the PEER_CONTACTS payload that tells a member whether this node is a witness. */
+void contacts_encode_witness(const struct contacts *c, struct writer *out);
+/* Returns whether the member `id` has more contacts than this node. */
+bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns);
+/* Returns a voter that should lead now in place of this leader, or 0. Call it after each
+ * contacts_send_notes. */
 uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
 				int64_t now_ns);
 

@@ -511,6 +511,7 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	s->monitors.contacts.due_ns = now_ns + CONTACTS_NOTE_NS;
 	if (!s->net)
 		return;
+	s->monitors.contacts.witness = s->config.witness;
 	contacts_set_members(&s->monitors.contacts, status);
 	bool fit = store_complete(s) && atomic_load(&s->health.disk_error) == 0 &&
 		   !atomic_load(&s->health.disk_stalls) && !atomic_load(&s->loop.closing);
@@ -520,9 +521,13 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 			     contacts_better_leader(&s->monitors.contacts, status, now_ns));
 	if (!better || raft_transfer(s->raft, better->id) < 0)
 		return;
-	log_warn("%s reaches members that this node does not, so it is asked to lead; check the "
-		 "network of this node",
-		 better->who.name);
+	if (contacts_reaches_more(&s->monitors.contacts, better->id, now_ns))
+		log_warn(
+			"%s reaches members that this node does not, so it is asked to lead; check "
+			"the network of this node",
+			better->who.name);
+	else
+		log_info("this node has no mount, so %s is asked to lead", better->who.name);
 	waker_wake(&s->waker);
 }
 

@@ -220,6 +220,28 @@ static void a_node_without_a_mount_stores_and_answers(void **state)
 	run_done(&r);
 }
 
+static bool a_mounted_node_leads(void *ctx)
+{
+	return cluster_leader(ctx) != 2;
+}
+
+static void a_witness_hands_the_lead_to_a_member_with_a_mount(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(3, NULL);
+	struct run_result r;
+	c->nodes[2].nomount = true;
+	cluster_start(c);
+	uint64_t term = node_number(c, 0, "term") + (cluster_leader(c) != 2);
+	tallyctl(c, 2, &r, "move-leader", "n3", NULL);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	assert_int_equal(file_write(path("%s/config", c->nodes[0].mount), "kept\n"), 0);
+	assert_true(wait_until(a_mounted_node_leads, c, CLUSTER_WAIT_MS));
+	assert_true(node_number(c, 0, "term") > term);
+}
+
 static void version_and_help_say_what_it_is(void **state)
 {
 	(void)state;
@@ -262,6 +284,7 @@ int main(void)
 		STORY(sigint_ends_it_cleanly),
 		STORY(a_read_only_mount_refuses_writes),
 		STORY(a_node_without_a_mount_stores_and_answers),
+		STORY(a_witness_hands_the_lead_to_a_member_with_a_mount),
 		STORY(version_and_help_say_what_it_is),
 		STORY(its_files_are_closed_to_others_whatever_the_umask),
 	};

@@ -17,6 +17,8 @@ struct world {
 	bool cut[NODES + 1][NODES + 1];
 	bool unfit[NODES + 1];
 	bool lags[NODES + 1];
+	bool old[NODES + 1]; /* The member does not say whether it is a witness. */
+	bool transfers_fail;
 	uint64_t leader;
 	int hand_overs;
 	int64_t now_ns;
@@ -25,6 +27,7 @@ struct world {
 static void run_node(struct world *w, uint64_t id)
 {
 	struct raft_status status = {.id = id,
+				     .leader = w->leader,
 				     .role = id == w->leader ? RAFT_LEADER : RAFT_FOLLOWER,
 				     .commit = 9,
 				     .members_count = NODES};
@@ -33,14 +36,18 @@ static void run_node(struct world *w, uint64_t id)
 	w->heard[id].count = NODES;
 	for (uint64_t i = 1; i <= NODES; i++) {
 		w->heard[id].of[i - 1].id = i;
-		status.members[i - 1] =
-			(struct raft_progress){.id = i, .voter = true, .match = w->lags[i] ? 8 : 9};
+		status.members[i - 1] = (struct raft_progress){
+			.id = i, .voter = true, .recent = true, .match = w->lags[i] ? 8 : 9};
 	}
 	contacts_set_members(c, &status);
 	for (const struct contact *to = c->of; to < c->of + NODES; to++) {
 		struct writer note = {0};
 		if (to->id == 0 || w->cut[id][to->id])
 			continue;
+		if (!w->old[id])
+			contacts_encode_witness(c, &note);
+		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
+		writer_clear(&note);
 		contacts_encode_note(c, to, !w->unfit[id], w->now_ns, &note);
 		liveness_record(&w->heard[to->id], id, w->now_ns);
 		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
@@ -48,7 +55,7 @@ static void run_node(struct world *w, uint64_t id)
 	}
 	uint64_t better = contacts_better_leader(c, &status, w->now_ns);
 	w->hand_overs += better != 0;
-	w->leader = better ? better : w->leader;
+	w->leader = better && !w->transfers_fail ? better : w->leader;
 }
 
 static void run_seconds(struct world *w, int seconds)
@@ -105,12 +112,62 @@ static void leadership_rests_if_nobody_reaches_everybody(void **state)
 	assert_int_equal(w.hand_overs, 0);
 }
 
+static void a_witness_hands_over_once_a_member_with_a_mount_can_lead(void **state)
+{
+	struct world w = {.leader = 1, .unfit[3] = true, .lags[4] = true, .old[4] = true};
+	(void)state;
+	w.contacts[1].witness = w.contacts[2].witness = w.contacts[5].witness = true;
+	run_seconds(&w, 100);
+	assert_int_equal(w.hand_overs, 0);
+	w.lags[4] = false;
+	run_seconds(&w, 5);
+	assert_int_equal(w.leader, 4);
+	run_seconds(&w, 100);
+	assert_int_equal(w.hand_overs, 1);
+}
+
+static void a_witness_leads_if_only_it_reaches_everybody(void **state)
+{
+	struct world w = {.leader = 2};
+	(void)state;
+	w.contacts[1].witness = w.cut[2][3] = w.cut[4][5] = true;
+	run_seconds(&w, 100);
+	assert_int_equal(w.leader, 1);
+	assert_int_equal(w.hand_overs, 1);
+}
+
+static void a_witness_asks_each_member_once_if_transfers_fail(void **state)
+{
+	struct world w = {.leader = 1, .transfers_fail = true};
+	(void)state;
+	w.contacts[1].witness = true;
+	run_seconds(&w, 590);
+	assert_int_equal(w.hand_overs, NODES - 1);
+	w.transfers_fail = false;
+	run_seconds(&w, 20);
+	assert_int_not_equal(w.leader, 1);
+}
+
+static void leadership_rests_among_witnesses(void **state)
+{
+	struct world w = {.leader = 1};
+	(void)state;
+	for (uint64_t i = 1; i <= NODES; i++)
+		w.contacts[i].witness = true;
+	run_seconds(&w, 100);
+	assert_int_equal(w.hand_overs, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_leader_hands_over_once_whichever_way_its_link_is_broken),
 		cmocka_unit_test(a_member_that_dies_and_returns_moves_nothing),
 		cmocka_unit_test(leadership_rests_if_nobody_reaches_everybody),
+		cmocka_unit_test(a_witness_hands_over_once_a_member_with_a_mount_can_lead),
+		cmocka_unit_test(a_witness_leads_if_only_it_reaches_everybody),
+		cmocka_unit_test(a_witness_asks_each_member_once_if_transfers_fail),
+		cmocka_unit_test(leadership_rests_among_witnesses),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
