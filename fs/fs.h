@@ -94,7 +94,7 @@ void fs_free(struct fs *fs);
 
 /* Checks that `path` is a directory that can be mounted on, after clearing any dead FUSE mount
  * there. Stores the absolute path in `real` (PATH_MAX bytes). Errors include -ENOENT, -ENOTDIR and
- * -EBUSY (already a mount point), with one line in `why`. Call it before fs_mount, and before a
+ * -EBUSY (a live FUSE mount, or "/"), with one line in `why`. Call it before fs_mount, and before a
  * fork that changes the working directory. */
 int mountpoint_check(const char *path, char *real, struct error *why);
 /* Detaches the mount on the canonical path `real` if no daemon serves it. It follows no symlink. */

@@ -32,6 +32,8 @@
 #define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
 #define DATADIR_KEPT_MOUNT "kept_mount"
+/* tallyctl can keep key and configuration here, so that one volume holds the whole node. */
+#define DATADIR_CONFIG "config"
 #define DATADIR_PATH_BYTES 4200
 void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES]);
 bool datadir_has(const char *data, const char *folder);

@@ -9,17 +9,22 @@
 #include <limits.h>
 #include <string.h>
 
-#define SETUP_TAKES (GIVEN_SETUP | GIVEN_ADDRESS | GIVEN_NO_SERVICE)
+#define SETUP_TAKES (GIVEN_SETUP | GIVEN_ADDRESS | GIVEN_NO_SERVICE | GIVEN_FOREGROUND)
 #define SETUP_ARGUMENTS                                                                            \
 	"[--name NAME] [--address HOST[:PORT]] [--data DIR] [--config DIR] [--options LIST] "      \
-	"[--no-service]"
+	"[--no-service] [--foreground]"
 #define SETUP_HELP                                                                                 \
 	"  --name NAME            the name of this node (the host name)\n"                         \
 	"  --address HOST[:PORT]  where others reach it (on the default route, port 7701)\n"       \
 	"  --data DIR             where it stores the files (/var/lib/tallyfs)\n"                  \
 	"  --config DIR           where its key and configuration go (/etc/tallyfs)\n"             \
 	"  --options, -o LIST     mount options, as in tallyfs -h\n"                               \
-	"  --no-service           start the daemon itself, not a systemd service\n"
+	"  --no-service           start the daemon itself, not a systemd service\n"                \
+	"  --foreground           become the daemon, as in a container; key and\n"                 \
+	"                         configuration then go to DATA/config\n"                          \
+	"\n"                                                                                       \
+	"Repeat the command to change options or address. TALLYCTL_NAME, TALLYCTL_ADDRESS\n"       \
+	"and TALLYCTL_OPTIONS stand in for --name, --address and --options.\n"
 
 static const struct ctl_command commands[] = {
 	{"init", "MOUNTPOINT [--from FILE] " SETUP_ARGUMENTS, 1, 1, SETUP_TAKES | GIVEN_FROM,
@@ -43,12 +48,14 @@ static const struct ctl_command commands[] = {
 		 "  --only PATH     the mirrors get only this file or directory; may be repeated\n",
 	 .example = "  tallyctl token --ttl 10m\n"
 		    "  tallyctl token --mirror web --only nginx --only tls/web\n"},
-	{"join", "TOKEN [MOUNTPOINT] [--replace NAME] [--witness] " SETUP_ARGUMENTS, 1, 2,
+	{"join", "[TOKEN] [MOUNTPOINT] [--replace NAME] [--witness] " SETUP_ARGUMENTS, 0, 2,
 	 SETUP_TAKES | GIVEN_REPLACE | GIVEN_WITNESS, ctl_join,
 	 .summary = "add this machine to a cluster",
 	 .help = "Fetches the key, starts the node, and returns when the files can be read. Mount\n"
 		 "point and options are those of the cluster, unless you give others. With - as\n"
 		 "TOKEN, reads the token from standard input, where other users can't see it.\n"
+		 "Without TOKEN, takes TALLYCTL_TOKEN, or reads the file TALLYCTL_TOKEN_FILE.\n"
+		 "A machine that has joined needs no token.\n"
 		 "\n"
 		 "  --replace NAME         take the place of this dead member\n"
 		 "  --witness              vote, but mount nothing\n" SETUP_HELP,

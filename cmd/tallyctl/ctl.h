@@ -47,6 +47,7 @@ enum ctl_given {
 	GIVEN_NO_SERVICE = 1 << 26,
 	GIVEN_REPLACE = 1 << 27,
 	GIVEN_WITNESS = 1 << 28,
+	GIVEN_FOREGROUND = 1 << 29,
 };
 
 #define CTL_EXCLUDES_MAX 64
@@ -195,6 +196,8 @@ uint64_t ctl_ask_cluster_id(const struct ctl *ctl);
  */
 void ctl_catch_interrupts(void);
 int ctl_interrupted(void);
+/* While `defers` is true, ctl_interrupted returns 0. It reports a signal of that time later. */
+void ctl_defer_interrupts(bool defers);
 /*
  * Sends a request and waits for the response, like client_call, but returns -EINTR after a signal.
  * It is then unknown whether the request was executed.

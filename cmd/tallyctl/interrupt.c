@@ -11,6 +11,7 @@
 #define SLICE_NS INT64_C(50000000)
 
 static volatile sig_atomic_t interrupted;
+static bool deferred;
 
 static void record_interrupt(int number)
 {
@@ -33,7 +34,12 @@ void ctl_catch_interrupts(void)
 
 int ctl_interrupted(void)
 {
-	return interrupted;
+	return deferred ? 0 : interrupted;
+}
+
+void ctl_defer_interrupts(bool defers)
+{
+	deferred = defers;
 }
 
 int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r)
@@ -44,7 +50,7 @@ int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const stru
 		return rc;
 	do
 		client_run(ctl->client, SLICE_NS);
-	while (!call->finished && !interrupted);
+	while (!call->finished && !ctl_interrupted());
 	if (call->finished)
 		return call->error;
 	client_cancel(ctl->client, call);
@@ -53,6 +59,6 @@ int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const stru
 
 void ctl_pause(int64_t ms)
 {
-	if (!interrupted)
+	if (!ctl_interrupted())
 		poll(NULL, 0, ms < INT_MAX ? (int)ms : INT_MAX);
 }

@@ -294,6 +294,7 @@ static const struct option_rule {
 	{"config", required_argument, GIVEN_SETUP, set_config, 0},
 	{"options", required_argument, GIVEN_SETUP, set_mount_options, 'o'},
 	{"no-service", no_argument, GIVEN_NO_SERVICE, NULL, 0},
+	{"foreground", no_argument, GIVEN_FOREGROUND, NULL, 0},
 	{"from", required_argument, GIVEN_FROM, set_from, 0},
 	{"replace", required_argument, GIVEN_REPLACE, set_replace, 0},
 	{"witness", no_argument, GIVEN_WITNESS, NULL, 0},

@@ -21,12 +21,16 @@
 
 bool keep_mount_is_keeper(int argc, char **argv)
 {
+	if (argc == 4 && (strcmp(argv[1], "-f") == 0 || strcmp(argv[2], "-f") == 0 ||
+			  strcmp(argv[3], "-f") == 0))
+		return strcmp(argv[1 + (strcmp(argv[1], "-f") == 0)], KEEPER_FLAG) == 0;
 	return argc == 3 && strcmp(argv[1], KEEPER_FLAG) == 0;
 }
 
 int keep_mount_run_keeper(char **argv)
 {
-	const char *path = argv[2];
+	const bool foreground = argv[3] != NULL;
+	const char *path = foreground && strcmp(argv[3], "-f") != 0 ? argv[3] : argv[2];
 	char data[PATH_MAX];
 	struct error why;
 	int error = 0;
@@ -38,7 +42,7 @@ int keep_mount_run_keeper(char **argv)
 	if (!error)
 		error = datadir_protect(data, &why);
 	if (!error)
-		error = keeper_start(data, &why);
+		error = keeper_start(data, foreground, &why);
 	if (error)
 		fprintf(stderr, "tallyfs: %s\n", why.text);
 	return error != 0;

@@ -8,6 +8,8 @@
 #include "base/log.h"
 #include "base/path_trust.h"
 #include "base/thread.h"
+#include "cmd/lib/cluster_option.h"
+#include "cmd/lib/foreground.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyfs/abort_helper.h"
 #include "cmd/tallyfs/catch_up.h"
@@ -22,10 +24,12 @@
 #include "cmd/tallyfs/options.h"
 #include "cmd/tallyfs/rekey.h"
 #include "cmd/tallyfs/remount.h"
+#include "cmd/tallyfs/setup_child.h"
 #include "fs/fs.h"
 #include "store/serve/api/endpoint.h"
 #include "store/machine/command/users.h"
 #include "store/mirroring/feed/keyring.h"
+#include "store/node/cluster/identity.h"
 #include "store/serve/join/server.h"
 
 #include <errno.h>
@@ -54,6 +58,7 @@ static const char usage[] =
 	"\n"
 	"  -f  stay in the foreground      -d  the same, and print each request\n"
 	"  -V  print the version           -h  print this help\n"
+	"  --check  only check the options\n"
 	"\n"
 	"options in common use (times take ms, s, m, h, d; sizes take K, M, G):\n"
 	"  consistency=linearizable|leased|serial\n"
@@ -501,6 +506,27 @@ static int load_keys(struct daemon *d)
 	return error;
 }
 
+static bool start_cancelled(void *ctx)
+{
+	struct daemon *d = ctx;
+
+	return catch_up_cancelled(&d->background, d->ends);
+}
+
+static int await_own_name(struct daemon *d)
+{
+	const struct options *o = &d->options;
+	const struct store_member *self = cluster_option_find(&o->store, o->name);
+	char address[STORE_ADDRESS_MAX] = "";
+
+	if (self)
+		memcpy(address, self->address, sizeof(address));
+	identity_read_address(d->data, address);
+	if (foreground_await_name(o->listen[0] ? o->listen : address, start_cancelled, d))
+		return 0;
+	return error_fail(&d->why, -EINTR, "ended before its address resolved");
+}
+
 static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
@@ -515,7 +541,9 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	if (d->kept && fs_caches_missing_names(!config.serial, d->options.inotify))
 		config.mirror_hold_ns = FS_MISSING_NAME_NS;
 	d->pages = (struct pages){&d->readiness, write_metrics, d};
-	int error = load_keys(d);
+	int error = d->options.foreground ? await_own_name(d) : 0;
+	if (!error)
+		error = load_keys(d);
 	config.secret = d->secret;
 	config.keyring = d->keyring;
 	if (!error && d->secret)
@@ -773,6 +801,8 @@ int main(int argc, char **argv)
 		puts("tallyfs " TALLYFS_VERSION);
 		return 0;
 	}
+	if (!error && d.options.check)
+		return 0;
 	bool changes = !error && d.options.remount;
 	if (changes)
 		error = remount(&d.options, argc, argv, &d.why);
@@ -799,9 +829,10 @@ int main(int argc, char **argv)
 	fd_limit_raise();
 	block_signals(d.secret_file[0] || d.etcd_paths.tls_dir[0], &ends);
 	d.ends = &ends;
+	setup_child_watch(d.options.setup_pid);
 	users_start();
 	error = daemon_run(&d, &ends, argc, argv);
 	if (error)
 		daemonize_failed(&d.background, d.why.text);
-	return error && error != -EINTR ? 1 : 0;
+	return (error && error != -EINTR) || setup_child_refused() ? 1 : 0;
 }

@@ -18,6 +18,8 @@
 
 struct options {
 	bool foreground;
+	bool check;      /* True with --check, which only checks the options. */
+	pid_t setup_pid; /* The child process that completes a set-up (setup_child.h), or 0. */
 	bool debug;
 	bool help;
 	bool version;

@@ -105,6 +105,7 @@ static void pin_unmount(const struct pin *p, const char *real)
 /* The properties of a mount, from the kernel's mount table. */
 struct mounted {
 	dev_t device;
+	bool fuse;
 	bool tallyfs;
 	char source[PATH_MAX];
 };
@@ -129,6 +130,8 @@ static bool find_mounted(const char *real, dev_t device, struct mounted *out)
 		const char *type = mnt_fs_get_fstype(entry), *source = mnt_fs_get_source(entry);
 
 		out->device = mnt_fs_get_devno(entry);
+		out->fuse = type && strncmp(type, "fuse", 4) == 0 &&
+			    (type[4] == '\0' || type[4] == '.');
 		out->tallyfs = type && strcmp(type, "fuse.tallyfs") == 0;
 		snprintf(out->source, sizeof(out->source), "%s", source ? source : "");
 	}
@@ -234,8 +237,8 @@ void mountpoint_detach_dead(const char *real)
 
 int mountpoint_check(const char *path, char *real, struct error *why)
 {
+	struct mounted below;
 	struct stat st;
-	dev_t device;
 
 	/* Dead mounts can be stacked, so several may have to be detached. */
 	enum state state = probe_mount(path);
@@ -260,7 +263,8 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 	int error = resolve_mountpoint(path, real);
 	if (error)
 		return error_fail(why, error, "mount point %s: %s", path, strerror(-error));
-	if (strcmp(real, "/") == 0 || mountpoint_device(real, &device))
+	/* A container's volume is a mount point too, so other file systems may lie below. */
+	if (strcmp(real, "/") == 0 || (find_mounted(real, 0, &below) && below.fuse))
 		return error_fail(why, -EBUSY, "%s is a mount point already", path);
 	return check_waits(why);
 }

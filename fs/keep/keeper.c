@@ -185,7 +185,7 @@ static _Noreturn void keeper_run(struct keeper *k, const sigset_t *ends)
 	_exit(0);
 }
 
-int keeper_start(const char *data, struct error *why)
+int keeper_start(const char *data, bool foreground, struct error *why)
 {
 	static struct keeper k = {.owner = -1, .held = {.fuse_fd = -1, .memory_fd = -1}};
 	struct stat st;
@@ -193,7 +193,7 @@ int keeper_start(const char *data, struct error *why)
 
 	close_range(STDERR_FILENO + 1, ~0u, 0);
 	if (keeper_socket(data, false) >= 0)
-		return 0;
+		return foreground ? error_fail(why, -EBUSY, "%s has a keeper already", data) : 0;
 	umask(077);
 	snprintf(k.path, sizeof(k.path), "%s/" KEEPER_SOCKET, data);
 	k.listener = keeper_socket(data, true);
@@ -205,7 +205,7 @@ int keeper_start(const char *data, struct error *why)
 	prctl(PR_SET_NAME, KEEPER_NAME);
 	bool listens = k.listener >= 0 && listen(k.listener, SOMAXCONN) == 0 &&
 		       lstat(k.path, &st) == 0 && chdir("/") == 0;
-	pid_t child = listens ? fork() : -1;
+	pid_t child = !listens ? -1 : foreground ? 0 : fork();
 	if (child < 0) {
 		int error = k.listener < 0 ? k.listener : -errno;
 		return error_fail(why, error, "cannot start a keeper on %s: %s", k.path,
@@ -214,6 +214,8 @@ int keeper_start(const char *data, struct error *why)
 	if (child > 0)
 		return 0;
 	k.socket_ino = st.st_ino;
+	if (foreground)
+		keeper_run(&k, &ends);
 	setsid();
 	for (int null = open("/dev/null", O_RDWR | O_CLOEXEC), fd = 0; fd <= STDERR_FILENO; fd++)
 		dup2(null, fd);

@@ -33,8 +33,9 @@ struct keeper_message {
 };
 
 /* Starts a keeper for DATA in the background, unless one runs. Returns once it listens. The calling
- * process must have one thread. */
-int keeper_start(const char *data, struct error *why);
+ * process must have one thread. With `foreground`, that process becomes the keeper, and the
+ * function returns only an error. */
+int keeper_start(const char *data, bool foreground, struct error *why);
 
 /* Asks the keeper of DATA what it holds. Returns false if there is no keeper or no mount. Otherwise
  * the caller must pass *out to keeper_message_close. */

@@ -92,7 +92,7 @@ def init_makes_the_files_the_first_revision():
     n[1].prints("stat -c %a /etc/shared/conf/a /etc/tallyfs/shared.key; "
                 "grep ^revision /etc/shared/@status", "640\n600\nrevision: 2")
     before = n[1].run("cat /etc/tallyfs/* /var/lib/tallyfs/lock")
-    assert "\ntallyctl join " in n[1].run("tallyctl init /etc/shared")
+    assert "tallyctl join " not in n[1].run("tallyctl init /etc/shared")
     n[1].prints("cat /etc/tallyfs/* /var/lib/tallyfs/lock", before)
     n[1].fails("tallyctl leave", "last voter")
     n[1].fails("setpriv --reuid 1000 tallyctl --endpoints /var/lib/tallyfs token", "tallyctl: ")

@@ -6,7 +6,10 @@
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/stat_option.h"
 #include "cmd/tallyctl/locate/path_walk.h"
+#include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "fs/fs.h"
+#include "store/datadir.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -17,7 +20,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#define DATA_DEFAULT "/var/lib/tallyfs"
 /* These addresses are reserved for documentation, so only a default route leads to them. */
 #define FAR_IPV4 "203.0.113.1:9"
 #define FAR_IPV6 "[2001:db8:ffff::1]:9"
@@ -87,7 +89,7 @@ static bool default_address(const char *member, char out[HOST_PORT_NUMERIC_BYTES
 	       interface_address(AF_INET, out) || interface_address(AF_INET6, out);
 }
 
-static int choose_address(struct setup *s, const char *member)
+int setup_choose_address(struct setup *s, const char *member)
 {
 	const char *given = s->options.address;
 	char *address = s->who.address, listen[PATH_MAX];
@@ -164,8 +166,8 @@ int setup_dir_has_files(const char *path)
 static int choose_data(struct setup *s)
 {
 	char *data = s->config.data;
-	int status = setup_path(s, s->options.data ? s->options.data : DATA_DEFAULT, data);
-	int used = status == CTL_DONE ? setup_dir_has_files(data) : 0;
+	int status = setup_path(s, s->options.data ? s->options.data : SETUP_DATA_DEFAULT, data);
+	int used = status == CTL_DONE ? data_is_used(data) : 0;
 
 	if (used < 0)
 		ctl_message("%s: %s", data, strerror(-used));
@@ -173,6 +175,11 @@ static int choose_data(struct setup *s)
 		ctl_message("%s holds the copy of a mirror with another label, cluster or mount "
 			    "point: run tallyctl leave first, or give another --data",
 			    data);
+	else if (used && setup_in_foreground(s) && datadir_has(data, "node"))
+		ctl_message(
+			"%s has a node, but its configuration is not in %s: give the --config of "
+			"its set-up",
+			data, s->config.dir);
 	else if (used)
 		ctl_message("%s is not empty: run tallyctl leave if a node of another cluster uses "
 			    "it, or move it away, or give another --data",
@@ -184,17 +191,31 @@ int setup_choose_member(struct setup *s, const char *member)
 {
 	int status = choose_name(s);
 
-	return status == CTL_DONE ? choose_address(s, member) : status;
+	if (status == CTL_DONE)
+		status = setup_choose_address(s, member);
+	return status == CTL_DONE ? setup_await_name(s) : status;
+}
+
+int setup_check_options(const struct setup *s, bool mirror)
+{
+	char options[NODE_OPTIONS_BYTES], value[PATH_MAX];
+
+	snprintf(options, sizeof(options), "%s", s->options.mount_options);
+	/* A mirror that only feeds others needs no mount. */
+	if (mirror)
+		option_list_remove(options, "nomount");
+	const int status = check_mount_options(options);
+	if (status != CTL_DONE || mirror || !option_list_get(options, "mirror", value))
+		return status;
+	ctl_message(
+		"-o mirror needs a mirror's token: run tallyctl token --mirror LABEL on a member");
+	return CTL_USAGE;
 }
 
 int setup_choose_mirror(struct setup *s)
 {
-	char options[NODE_OPTIONS_BYTES];
+	int status = setup_check_options(s, true);
 
-	/* A mirror that only feeds others needs no mount. */
-	snprintf(options, sizeof(options), "%s", s->options.mount_options);
-	option_list_remove(options, "nomount");
-	int status = check_mount_options(options);
 	if (status == CTL_DONE)
 		status = choose_name(s);
 	return status == CTL_DONE ? choose_data(s) : status;
@@ -230,25 +251,19 @@ void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES])
 
 int setup_choose(struct setup *s, const char *member)
 {
-	char value[PATH_MAX];
-	int status = check_mount_options(s->options.mount_options);
+	int status = setup_check_options(s, false);
 
-	if (status == CTL_DONE && option_list_get(s->options.mount_options, "mirror", value)) {
-		ctl_message("-o mirror needs a mirror's token: run tallyctl token --mirror LABEL "
-			    "on a member");
-		return CTL_USAGE;
-	}
 	if (status == CTL_DONE)
 		status = setup_choose_member(s, member);
 	return status == CTL_DONE ? choose_data(s) : status;
 }
 
-static bool is_in_tallyfs(const char *path)
+bool setup_is_in_tallyfs(const char *path)
 {
 	struct mount_table mounts;
 
 	mount_table_read(&mounts);
-	const struct mount_entry *m = mount_table_find(&mounts, path);
+	const struct mount_entry *m = path[0] ? mount_table_find(&mounts, path) : NULL;
 	bool inside = m && m->tallyfs;
 	mount_table_free(&mounts);
 	return inside;
@@ -258,8 +273,12 @@ int setup_check_place(const struct setup *s)
 {
 	const struct service_conf *c = &s->config;
 	const char *at = c->mountpoint;
+	const char *inside = path_below(c->data, c->dir);
 	char file[NODE_FILE_BYTES];
 
+	/* A killed container leaves its mount behind, even if its volume is gone. */
+	if (setup_is_in_tallyfs(at))
+		mountpoint_detach_dead(at);
 	if (access(service_conf_path(c, "conf", file), F_OK) == 0 ||
 	    access(service_conf_path(c, "key", file), F_OK) == 0)
 		ctl_message("%s belongs to another node: run tallyctl leave first, or give another "
@@ -268,9 +287,10 @@ int setup_check_place(const struct setup *s)
 	else if (at[0] && (path_below(at, c->dir) || path_below(at, c->data)))
 		ctl_message("a mount at %s would hide %s: give another mount point", at,
 			    path_below(at, c->dir) ? c->dir : c->data);
-	else if (path_below(c->data, c->dir) || (at[0] && path_below(c->data, at)))
+	else if ((inside && strcmp(inside, DATADIR_CONFIG) != 0) ||
+		 (at[0] && path_below(c->data, at)))
 		ctl_message("%s must hold only the node's data: give another --data", c->data);
-	else if (at[0] && is_in_tallyfs(at))
+	else if (at[0] && setup_is_in_tallyfs(at))
 		ctl_message("%s is in a tallyfs mount already: give another mount point", at);
 	else
 		return CTL_DONE;

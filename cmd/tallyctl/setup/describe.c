@@ -15,7 +15,8 @@ void setup_say(const struct ctl *ctl, const char *format, ...)
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	escape_message(text);
-	fprintf(ctl->options->json ? stderr : stdout, "%s\n", text);
+	const bool logs = ctl->options->json || ctl->options->given & GIVEN_FOREGROUND;
+	fprintf(logs ? stderr : stdout, "%s\n", text);
 }
 
 void setup_advise(const struct ctl *ctl, unsigned voters)
@@ -34,7 +35,7 @@ void setup_report_kept_files(struct setup *s)
 	struct import files;
 
 	setup_say(&s->ctl, "The local files that were there are now in %s.", s->kept);
-	if (s->options.json)
+	if (s->options.json || setup_in_foreground(s))
 		return;
 	if (import_open(&s->ctl, s->kept, (struct span){"", 0}, &files) == CTL_DONE) {
 		bool differ = import_count_differences(&files) > 0;
@@ -63,6 +64,6 @@ void setup_describe_service(const struct setup *s)
 	if (s->enabled)
 		setup_say(&s->ctl, "The service tallyfs@%s runs the node, as %s describes it.",
 			  c->instance, service_conf_path(c, "conf", file));
-	else
+	else if (!setup_in_foreground(s))
 		setup_say(&s->ctl, "No service runs the node: repeat this command after a reboot.");
 }

@@ -36,8 +36,9 @@ static int install_first_node(struct setup *s, const struct backup_settings *set
 	 * listen= instead, it would keep its old address after a later `tallyctl member update`. */
 	snprintf(own, sizeof(own), "cluster=%s=%s%s," SETUP_UNFINISHED "=%s", s->who.name,
 		 s->who.address, client, kept);
-	return setup_install(s, (struct span){settings->key.data, settings->key.size}, own,
-			     settings->options);
+	status = setup_install(s, (struct span){settings->key.data, settings->key.size}, own,
+			       settings->options);
+	return status == CTL_DONE ? setup_start(s) : status;
 }
 
 static int install_new_cluster(struct setup *s)
@@ -82,11 +83,16 @@ static int init_finish(struct setup *s)
 	return status == CTL_DONE ? setup_finish(s) : status;
 }
 
-/* Continues an init that was killed. Nothing is undone, because the mount may have been used. */
-static int init_continue(struct setup *s, const char *kept)
+int setup_continue_init(struct setup *s)
 {
+	char kept[PATH_MAX] = "";
+
+	option_list_get(s->config.options, SETUP_UNFINISHED, kept);
 	snprintf(s->kept, sizeof(s->kept), "%s", kept);
-	int status = daemon_runs(s->config.data) ? setup_resume(s) : setup_start(s);
+	/* A daemon that has mounted before has moved the files. Its mount may be kept or dead. */
+	const bool started =
+		daemon_runs(s->config.data) || setup_is_in_tallyfs(s->config.mountpoint);
+	int status = started ? setup_resume(s) : setup_start(s);
 
 	if (status == CTL_DONE)
 		status = init_finish(s);
@@ -140,46 +146,67 @@ static int refuse_restore(const struct setup *s)
 	return CTL_REFUSED;
 }
 
-static int init_or_resume(struct setup *s, const char *mountpoint)
+/* Runs `init` on a machine that is set up completely. */
+static int init_again(struct setup *s)
 {
-	char kept[PATH_MAX];
+	/* A container starts with the same arguments each time. */
+	if (s->options.from)
+		ctl_message("note: %s is set up already, so %s is not restored",
+			    s->config.mountpoint, s->options.from);
+	const int status = setup_resume(s);
 
-	if (service_conf_find(&s->config, mounts_at, mountpoint)) {
-		if (option_list_get(s->config.options, "mirror", kept)) {
-			ctl_message("%s is a mirror of a cluster: run tallyctl leave first",
-				    mountpoint);
-			return CTL_REFUSED;
-		}
-		if (option_list_get(s->config.options, SETUP_UNFINISHED, kept))
-			return init_continue(s, kept);
-		if (s->options.from)
-			return refuse_restore(s);
-		int status = setup_resume(s);
-		if (status == CTL_DONE)
-			setup_say(&s->ctl, "%s is set up already, and its node runs.", mountpoint);
-		if (s->removed)
-			ctl_message("this node was removed from the cluster: run tallyctl join "
-				    "TOKEN, or tallyctl leave");
-		return status;
+	if (status == CTL_DONE)
+		setup_say(&s->ctl, "%s is set up already, and its node runs.%s",
+			  s->config.mountpoint,
+			  s->is_child ? "" : " For a new token, run tallyctl token.");
+	if (s->removed)
+		ctl_message("this node was removed from the cluster: run tallyctl join "
+			    "TOKEN, or tallyctl leave");
+	return status;
+}
+
+/* Sets *founds if this run makes the cluster, or completes it. */
+static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
+{
+	char value[PATH_MAX];
+
+	*founds = true;
+	if (!service_conf_find(&s->config, mounts_at, mountpoint)) {
+		snprintf(s->config.mountpoint, PATH_MAX, "%s", mountpoint);
+		service_conf_name(&s->config, mountpoint);
+		return init_new(s);
 	}
-	snprintf(s->config.mountpoint, PATH_MAX, "%s", mountpoint);
-	service_conf_name(&s->config, mountpoint);
-	return init_new(s);
+	if (setup_is_mirror(s)) {
+		ctl_message("%s is a mirror of a cluster: run tallyctl leave first", mountpoint);
+		return CTL_REFUSED;
+	}
+	*founds = option_list_get(s->config.options, SETUP_UNFINISHED, value);
+	if (!*founds && s->options.from && !setup_in_foreground(s))
+		return refuse_restore(s);
+	const int status = setup_repeat(s, NULL);
+	if (status != CTL_DONE)
+		return status;
+	return *founds ? setup_continue_init(s) : init_again(s);
 }
 
 int ctl_init(struct ctl *ctl)
 {
 	char mountpoint[PATH_MAX];
 	struct setup s;
+	bool founds = false;
 	int status = setup_begin(&s, ctl);
 
 	if (status == CTL_DONE)
 		status = setup_path(&s, ctl->args[0], mountpoint);
 	if (status == CTL_DONE)
-		status = init_or_resume(&s, mountpoint);
-	if (status == CTL_DONE) {
+		status = init_or_resume(&s, mountpoint, &founds);
+	/* The output of a daemon is a log, where no token belongs. */
+	if (status == CTL_DONE && founds && !setup_in_foreground(&s)) {
 		setup_say(&s.ctl, "Within 24 hours, run this as root on each other machine:");
-		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT);
+		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT, true);
+	} else if (status == CTL_DONE && s.options.json) {
+		ctl_json_print_line(json_pack("{s:n, s:n, s:n, s:b, s:b}", "token", "expires", "id",
+					      "changed", s.changed, "founded", founds));
 	}
 	return setup_end(&s, status);
 }

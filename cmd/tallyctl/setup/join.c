@@ -21,6 +21,8 @@
 struct joining {
 	struct setup setup;
 	struct token token;
+	bool has_token;
+	const char *mountpoint;      /* The user's argument, or NULL. */
 	struct join_conn connection; /* The connection to the member that admits this machine. */
 	struct admit_reply reply;
 	bool configured; /* True if this machine had a configuration for the cluster already. */
@@ -67,6 +69,7 @@ static int change_member(struct setup *s, uint8_t type, const char *name, int do
 		bool done = error == 0 || error == done_before;
 		bool again =
 			(error == -ESTALE || error == -ETIMEDOUT) && clock_mono_ns() < deadline_ns;
+		s->changed |= error == 0;
 		s->removed = !done && error == -ENOENT;
 		if (!done && !again && !s->removed)
 			ctl_message(
@@ -158,14 +161,21 @@ static int ask_for_place(struct joining *j)
 	return error == 0 ? CTL_DONE : error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 }
 
+static int keep_place(struct joining *j)
+{
+	if (join_keep(&j->connection) == 0)
+		return CTL_DONE;
+	ctl_message("the member that admitted this machine is gone: try again");
+	return CTL_NO_ANSWER;
+}
+
 static int install_admitted(struct joining *j)
 {
 	struct setup *s = &j->setup;
 	const struct admit_reply *a = &j->reply;
 	char own[JOIN_OPTIONS_BYTES + PATH_MAX + 256], client[SETUP_CLIENT_BYTES] = "";
 	bool witness = (s->options.given & GIVEN_WITNESS) && !j->configured;
-	int status =
-		s->ctl.args_count > 1 || j->configured ? CTL_DONE : choose_place(j, a->mountpoint);
+	int status = j->mountpoint || j->configured ? CTL_DONE : choose_place(j, a->mountpoint);
 
 	if (!j->configured)
 		setup_choose_client(s, client);
@@ -177,13 +187,14 @@ static int install_admitted(struct joining *j)
 	if (status == CTL_DONE)
 		status = j->configured ? setup_reinstall(s, own)
 				       : setup_install(s, a->key, own, a->options);
+	/* A daemon in the foreground undoes nothing, so its next start needs the learner. */
+	if (status == CTL_DONE && setup_in_foreground(s))
+		status = keep_place(j);
+	if (status == CTL_DONE)
+		status = setup_start(s);
 	if (status == CTL_DONE)
 		status = setup_enable(s);
-	if (status == CTL_DONE && join_keep(&j->connection) != 0) {
-		ctl_message("the member that admitted this machine is gone: try again");
-		status = CTL_NO_ANSWER;
-	}
-	return status;
+	return status == CTL_DONE && !s->is_child ? keep_place(j) : status;
 }
 
 /* Asks a member to add this machine as a learner, and starts a node with no data. Undoes both after
@@ -193,11 +204,14 @@ static int enter_cluster(struct joining *j)
 	struct setup *s = &j->setup;
 	int status = ask_for_place(j);
 
+	/* The first start may have used the token up, and the cluster may still list the node. */
+	if (status != CTL_DONE && j->configured && setup_in_foreground(s) && !ctl_interrupted())
+		return setup_start(s);
 	if (status != CTL_DONE)
 		return status;
 	status = install_admitted(j);
-	if (status == CTL_DONE)
-		return CTL_DONE;
+	if (status == CTL_DONE || s->is_child)
+		return status;
 	setup_undo(s);
 	if (!join_undo(&j->connection))
 		ctl_message("the cluster may still list this machine: run tallyctl member remove "
@@ -211,8 +225,8 @@ static int join_new(struct joining *j)
 	struct setup *s = &j->setup;
 	int status = setup_choose(s, j->token.addresses[0]);
 
-	if (status == CTL_DONE && s->ctl.args_count > 1)
-		status = choose_place(j, s->ctl.args[1]);
+	if (status == CTL_DONE && j->mountpoint)
+		status = choose_place(j, j->mountpoint);
 	return status == CTL_DONE ? enter_cluster(j) : status;
 }
 
@@ -231,7 +245,8 @@ static int choose_as_configured(struct joining *j)
 	    cluster_option_parse(list, &first, NULL) == 0)
 		own = cluster_option_find(&first, name);
 	s->options.name = own ? own->name : given.name;
-	s->options.address = own && !given.address ? own->address : given.address;
+	const bool keeps = own && !given.address && !setup_has_lost_address(s, own->address);
+	s->options.address = keeps ? own->address : given.address;
 	if (option_list_get(s->config.options, "listen", list))
 		snprintf(s->options.mount_options, sizeof(given.mount_options), "listen=%.300s",
 			 list);
@@ -248,6 +263,8 @@ static int rejoin(struct joining *j)
 	int status = choose_as_configured(j);
 
 	s->removed = false;
+	if (status == CTL_DONE && setup_in_foreground(s))
+		return setup_take_over(s) == CTL_DONE ? enter_cluster(j) : CTL_REFUSED;
 	if (status == CTL_DONE && service_possible(&s->config))
 		service_disable(&s->config);
 	if (status == CTL_DONE)
@@ -263,42 +280,34 @@ static int resume(struct joining *j, unsigned *voters)
 
 	/* A node without data joins anew if the token is still valid. Otherwise it is started
 	 * anyway, because it can still contact the members listed in its cluster= option. */
-	s->removed = identity_read_cluster_id(s->config.data) == 0 &&
-		     !token_expired(&j->token.terms, clock_wall_ns());
-	int status = s->removed ? CTL_REFUSED : setup_resume(s);
+	if (identity_read_cluster_id(s->config.data) == 0 && j->has_token &&
+	    !token_expired(&j->token.terms, clock_wall_ns())) {
+		const int status = setup_merge(s, j->mountpoint);
+		s->removed = status == CTL_DONE;
+		return s->removed ? CTL_REFUSED : status;
+	}
+	char kept[PATH_MAX];
+	int status = setup_repeat(s, j->mountpoint);
+	if (status == CTL_DONE && setup_in_foreground(s) &&
+	    option_list_get(s->config.options, SETUP_UNFINISHED, kept) &&
+	    identity_read_cluster_id(s->config.data) != 0)
+		status = setup_continue_init(s);
+	else if (status == CTL_DONE)
+		status = setup_resume(s);
 	return status == CTL_DONE ? become_voter(s, voters) : status;
 }
 
-/* Parses the token, and erases it from the arguments, which any user can see with ps(1). */
-static int take_token(char *argument, struct token *out)
+static int check_arguments(const struct joining *j)
 {
-	char line[TOKEN_TEXT_BYTES + 32] = "", *word = argument, *rest = NULL;
+	const struct ctl_options *o = &j->setup.options;
 
-	/* Standard input may hold the whole line that `tallyctl token` prints. */
-	if (strcmp(argument, "-") == 0 && fgets(line, sizeof(line), stdin))
-		for (char *at = line; (at = strtok_r(at, " \t\r\n", &rest)); at = NULL)
-			word = at;
-	int error = token_parse(word, out);
-	memset(argument, 'x', strlen(argument));
-	return error;
-}
-
-static int check_arguments(const struct ctl *ctl, struct token *token)
-{
-	int error = take_token(ctl->args[0], token);
-
-	if (error == -EBADMSG)
-		ctl_message("the token is mistyped or cut off: copy it again");
-	else if (error)
-		ctl_message("the token is of a newer version of tallyfs: upgrade this machine");
-	else if ((ctl->options->given & GIVEN_WITNESS) && ctl->args_count > 1 &&
-		 token->terms.role == TOKEN_MEMBER)
+	if ((o->given & GIVEN_WITNESS) && j->mountpoint)
 		ctl_message("a witness has no mount point");
-	else if (ctl->options->replace && !cluster_option_name(ctl->options->replace))
-		ctl_message("--replace: '%s' is not the name of a node", ctl->options->replace);
+	else if (o->replace && !cluster_option_name(o->replace))
+		ctl_message("--replace: '%s' is not the name of a node", o->replace);
 	else
 		return CTL_DONE;
-	return error ? CTL_REFUSED : CTL_USAGE;
+	return CTL_USAGE;
 }
 
 /* A dead voter still counts for the majority, so the new one adds less safety than it seems. A new
@@ -333,41 +342,123 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 		setup_describe(s, "has joined");
 	if (s->kept[0])
 		setup_report_kept_files(s);
-	warn_of_dead_voters(s);
+	/* All containers may be starting at once. */
+	if (!again || !s->is_child)
+		warn_of_dead_voters(s);
 	setup_advise(&s->ctl, voters);
 	if (s->options.json)
-		ctl_json_print_line(json_pack("{s:s, s:s, s:o, s:o}", "joined", s->who.name,
-					      "address", s->who.address, "mountpoint",
-					      ctl_json_string_or_null(s->config.mountpoint), "kept",
-					      ctl_json_string_or_null(s->kept)));
+		ctl_json_print_line(json_pack(
+			"{s:s, s:s, s:o, s:o, s:b}", "joined", s->who.name, "address",
+			s->who.address, "mountpoint", ctl_json_string_or_null(s->config.mountpoint),
+			"kept", ctl_json_string_or_null(s->kept), "changed", s->changed));
+}
+
+static int join_member(struct joining *j)
+{
+	struct setup *s = &j->setup;
+	unsigned voters = 0;
+	int status = check_arguments(j);
+
+	if (status != CTL_DONE)
+		return status;
+	j->configured = j->configured || service_conf_find(&s->config, is_this_node, j);
+	if (j->configured)
+		status = resume(j, &voters);
+	const bool enters = !j->configured || (s->removed && j->has_token && !s->is_child);
+	if (enters)
+		status = j->configured ? rejoin(j) : join_new(j);
+	join_conn_close(&j->connection);
+	/* From here on nothing is undone, because the cluster may depend on this node's vote. */
+	if (enters && status == CTL_DONE)
+		status = become_voter(s, &voters);
+	if (s->removed && (s->is_child || !j->has_token))
+		ctl_message("this node was removed from the cluster: empty its volume, or run "
+			    "tallyctl join TOKEN once without --foreground");
+	else if (s->removed)
+		ctl_message(
+			"this node has just been removed from the cluster: run this command again");
+	if (status == CTL_DONE)
+		report_joined(s, !enters, voters);
+	return status;
+}
+
+static bool has_data(const struct service_conf *c, const void *data)
+{
+	return strcmp(c->data, data) == 0;
+}
+
+static bool mounts_at(const struct service_conf *c, const void *mountpoint)
+{
+	return !mountpoint || strcmp(c->mountpoint, mountpoint) == 0;
+}
+
+/* Looks for the node by its DATA, or without --data by its mount point. Sets j->configured. */
+static int find_by_place(struct joining *j)
+{
+	struct setup *s = &j->setup;
+	char path[PATH_MAX];
+	int status = setup_path(s, s->options.data ? s->options.data : SETUP_DATA_DEFAULT, path);
+
+	j->configured = status == CTL_DONE && service_conf_find(&s->config, has_data, path);
+	if (status != CTL_DONE || j->configured || s->options.data)
+		return status;
+	if (j->mountpoint && (status = setup_path(s, j->mountpoint, path)) != CTL_DONE)
+		return status;
+	j->configured = service_conf_find(&s->config, mounts_at, j->mountpoint ? path : NULL);
+	return CTL_DONE;
+}
+
+/* A container must start even with a token from before a change of the key. Such a token looks
+ * like that of another cluster. */
+static void drop_foreign_token(struct joining *j)
+{
+	const bool fits =
+		j->token.terms.role == TOKEN_MIRROR
+			? setup_is_mirror(&j->setup)
+			: !setup_is_mirror(&j->setup) && is_this_node(&j->setup.config, j);
+
+	if (fits)
+		return;
+	ctl_message("warning: the token is of another cluster, key or role, and is not used: this "
+		    "node stays as it is set up in %s",
+		    j->setup.config.data);
+	j->has_token = false;
+}
+
+/* `error` and `why` are the result of setup_take_token. */
+static int join_by_role(struct joining *j, int error, const struct error *why)
+{
+	struct setup *s = &j->setup;
+	const int status = error == -ENOENT || setup_in_foreground(s) ? find_by_place(j) : CTL_DONE;
+
+	if (status != CTL_DONE)
+		return status;
+	if (error && !j->configured) {
+		ctl_message("%s", why->text);
+		return error == -ENOENT ? CTL_USAGE : CTL_REFUSED;
+	}
+	if (error && error != -ENOENT)
+		ctl_message("note: this node is set up, and starts without a token: %s", why->text);
+	j->has_token = !error;
+	if (j->has_token && j->configured)
+		drop_foreign_token(j);
+	if (j->configured ? setup_is_mirror(s) : j->token.terms.role == TOKEN_MIRROR)
+		return setup_join_mirror(s, j->has_token ? &j->token : NULL, j->mountpoint,
+					 j->configured);
+	return join_member(j);
 }
 
 int ctl_join(struct ctl *ctl)
 {
 	struct joining j = {.connection = {.fd = -1, .cancelled = is_interrupted}};
-	struct setup *s = &j.setup;
-	unsigned voters = 0;
-	int status = check_arguments(ctl, &j.token);
+	/* A token has no slash, so a single argument with one is the mount point. */
+	const int tokens =
+		ctl->args_count == 2 || (ctl->args_count == 1 && !strchr(ctl->args[0], '/'));
+	struct error why;
 
-	if (status != CTL_DONE)
-		return status;
-	status = setup_begin(s, ctl);
-	if (status == CTL_DONE && j.token.terms.role == TOKEN_MIRROR)
-		return setup_end(s, setup_join_mirror(s, &j.token));
-	j.configured = status == CTL_DONE && service_conf_find(&s->config, is_this_node, &j);
-	if (j.configured)
-		status = resume(&j, &voters);
-	bool enters = j.configured ? s->removed : status == CTL_DONE;
-	if (enters)
-		status = j.configured ? rejoin(&j) : join_new(&j);
-	join_conn_close(&j.connection);
-	/* From here on nothing is undone, because the cluster may depend on this node's vote. */
-	if (enters && status == CTL_DONE)
-		status = become_voter(s, &voters);
-	if (s->removed)
-		ctl_message(
-			"this node has just been removed from the cluster: run this command again");
-	if (status == CTL_DONE)
-		report_joined(s, !enters, voters);
-	return setup_end(s, status);
+	ctl_catch_interrupts();
+	const int error = setup_take_token(tokens ? ctl->args[0] : NULL, &j.token, &why);
+	const int status = setup_begin(&j.setup, ctl);
+	j.mountpoint = ctl->args_count > tokens ? ctl->args[tokens] : NULL;
+	return setup_end(&j.setup, status == CTL_DONE ? join_by_role(&j, error, &why) : status);
 }

@@ -17,7 +17,7 @@
 
 struct mirror_join {
 	struct setup *setup;
-	const struct token *token;
+	const struct token *token; /* It may be NULL for a mirror that is set up. */
 	struct join_conn connection;
 	struct admit_reply reply;
 	/* The first key in the member's reply. Its label is empty if there is no reply. */
@@ -141,6 +141,8 @@ static int install_mirror(struct mirror_join *j)
 	inherit_options(j->reply.options, inherited);
 	status = setup_install(s, j->reply.key, own, inherited);
 	if (status == CTL_DONE)
+		status = setup_start(s);
+	if (status == CTL_DONE)
 		status = setup_enable(s);
 	if (status != CTL_DONE)
 		setup_undo(s);
@@ -165,23 +167,11 @@ static int renew_key(struct mirror_join *j)
 		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
 		return CTL_REFUSED;
 	}
+	s->changed = true;
 	const pid_t pid = pidfile_read_pid(s->config.data);
 	if (pid > 0)
 		kill(pid, SIGHUP);
 	return CTL_DONE;
-}
-
-/* Tells the user if the options of -o are missing from the existing configuration. */
-static void note_unused_options(const struct setup *s)
-{
-	char all[NODE_OPTIONS_BYTES + 2], given[NODE_OPTIONS_BYTES + 2], file[NODE_FILE_BYTES];
-
-	snprintf(all, sizeof(all), ",%s,", s->config.options);
-	snprintf(given, sizeof(given), ",%s,", s->options.mount_options);
-	if (s->options.mount_options[0] && !strstr(all, given))
-		ctl_message("note: -o changes nothing on a mirror that is set up: edit %s, and "
-			    "restart the node",
-			    service_conf_path(&s->config, "conf", file));
 }
 
 /* Restarts the mirror with the upstreams of -o mirror=, or else with the members in the reply. */
@@ -193,12 +183,20 @@ static int take_addresses(struct mirror_join *j)
 				     ? given
 				     : j->reply.voters;
 
+	char has[PATH_MAX];
+	if (s->is_child && option_list_get(options, "mirror", has) && strcmp(has, wanted) == 0)
+		return CTL_DONE;
 	option_list_remove(options, "mirror");
 	const size_t used = strlen(options), left = NODE_OPTIONS_BYTES - used;
 	const bool fits = (size_t)snprintf(options + used, left, ",mirror=%s", wanted) < left;
 	int error = fits && !strpbrk(wanted, "'\n") ? service_conf_replace(&s->config) : -EINVAL;
 	if (error) {
 		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
+		return CTL_REFUSED;
+	}
+	if (s->is_child) {
+		ctl_message("the mirror does not follow, and stops: its next start asks %s",
+			    wanted);
 		return CTL_REFUSED;
 	}
 	int status = daemon_stop_for_restart(s->config.data);
@@ -235,11 +233,11 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 
 	*renewed = j->reply.key.size > 0 &&
 		   !file_holds(service_conf_path(&s->config, "key", file), j->reply.key);
-	if (j->reply.key.size == 0)
+	int status = setup_repeat(s, j->mountpoint[0] ? j->mountpoint : NULL);
+	if (status == CTL_DONE && j->reply.key.size == 0)
 		return setup_resume(s);
 	/* Without a copy, the mirror can't serve before it is mended. */
-	int status = setup_wake(s);
-	if (status != CTL_DONE)
+	if (status != CTL_DONE || (status = setup_wake(s)) != CTL_DONE)
 		return status;
 	sighting_await_verdict(&s->ctl, &now);
 	if (now.follows && now.cluster_id != j->reply.cluster_id) {
@@ -253,8 +251,6 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	if (now.cluster_id != j->reply.cluster_id || (!now.follows && !*renewed) ||
 	    !sighting_await_following(&s->ctl, &j->key.grant.paths, &now))
 		status = mend_mirror(j);
-	if (status == CTL_DONE)
-		note_unused_options(s);
 	return status;
 }
 
@@ -280,19 +276,20 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 	if (s->kept[0])
 		setup_report_kept_files(s);
 	if (s->options.json)
-		ctl_json_print_line(json_pack(
-			"{s:s, s:n, s:o, s:o, s:o}", "joined", name, "address", "mountpoint",
-			ctl_json_string_or_null(s->config.mountpoint), "kept",
-			ctl_json_string_or_null(s->kept), "label", ctl_json_string_or_null(label)));
+		ctl_json_print_line(
+			json_pack("{s:s, s:n, s:o, s:o, s:o, s:b}", "joined", name, "address",
+				  "mountpoint", ctl_json_string_or_null(s->config.mountpoint),
+				  "kept", ctl_json_string_or_null(s->kept), "label",
+				  ctl_json_string_or_null(label), "changed", s->changed));
 }
 
-static int check_arguments(struct mirror_join *j)
+static int check_arguments(struct mirror_join *j, const char *mountpoint)
 {
 	const struct setup *s = j->setup;
 	const unsigned given = s->options.given;
 	int status = s->options.data ? setup_path(s, s->options.data, j->data) : CTL_DONE;
 
-	if (given & (GIVEN_REPLACE | GIVEN_WITNESS | GIVEN_ADDRESS)) {
+	if (given & (GIVEN_REPLACE | GIVEN_WITNESS) || s->options.address) {
 		ctl_message("this token makes a mirror, which %s",
 			    given & GIVEN_REPLACE ? "replaces no member: leave out --replace"
 			    : given & GIVEN_WITNESS
@@ -302,9 +299,36 @@ static int check_arguments(struct mirror_join *j)
 				      "lets it feed other mirrors");
 		return CTL_USAGE;
 	}
-	return status == CTL_DONE && s->ctl.args_count > 1
-		       ? setup_path(s, s->ctl.args[1], j->mountpoint)
-		       : status;
+	return status == CTL_DONE && mountpoint ? setup_path(s, mountpoint, j->mountpoint) : status;
+}
+
+/* Returns true if the member's reply has a key for the mirror that is set up. */
+static bool reply_fits(const struct mirror_join *j)
+{
+	char file[NODE_FILE_BYTES];
+
+	return key_file_matches(j, service_conf_path(&j->setup->config, "key", file));
+}
+
+/* Starts a mirror that was found by its place. It needs no token, so a bad one is only a note. */
+static int resume_found(struct mirror_join *j)
+{
+	struct error why;
+	bool renewed = false;
+	int error = j->token ? fetch_key(j, &why) : 0;
+
+	if (!error && j->token && !reply_fits(j))
+		error = error_fail(&why, -EPERM, "the token is for another label");
+	if (error && !ctl_interrupted())
+		ctl_message("note: this mirror keeps its key: %s", why.text);
+	if (error) {
+		j->reply.key.size = 0;
+		mirror_key_wipe(&j->key);
+	}
+	const int status = resume_mirror(j, &renewed);
+	if (status == CTL_DONE)
+		report_mirror(j, true, renewed);
+	return status;
 }
 
 static int join_or_resume(struct mirror_join *j)
@@ -333,14 +357,15 @@ static int join_or_resume(struct mirror_join *j)
 	return status;
 }
 
-int setup_join_mirror(struct setup *s, const struct token *token)
+int setup_join_mirror(struct setup *s, const struct token *token, const char *mountpoint,
+		      bool configured)
 {
 	struct mirror_join j = {
 		.setup = s, .token = token, .connection = {.fd = -1, .cancelled = is_interrupted}};
-	int status = check_arguments(&j);
+	int status = check_arguments(&j, mountpoint);
 
 	if (status == CTL_DONE)
-		status = join_or_resume(&j);
+		status = configured ? resume_found(&j) : join_or_resume(&j);
 	join_conn_close(&j.connection);
 	mirror_key_wipe(&j.key);
 	return status;

@@ -3,6 +3,7 @@
 #include "base/path_trust.h"
 #include "cmd/tallyctl/doctor/node_config.h"
 #include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -75,7 +76,7 @@ static void warn_of_link(void *mountpoint, const char *link, const char *target)
 static int dismantle(struct ctl *ctl, const char *name, const char *data,
 		     const struct service_conf *config)
 {
-	char old[PATH_MAX + 16];
+	char old[DATA_ASIDE_BYTES];
 
 	if (config && service_possible(config))
 		service_disable(config);
@@ -90,7 +91,7 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	}
 	setup_say(ctl, "%s has left the cluster, and its node is stopped.", name);
 	setup_say(ctl, "Its copy of the files is in %s. Delete that when you no longer need it.",
-		  setup_set_data_aside(data, old) == 0 ? old : data);
+		  data_set_aside(data, old) == 0 ? old : data);
 	if (!config)
 		setup_say(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
 	else if (config->mountpoint[0])

@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/mman.h>
@@ -96,8 +97,9 @@ static bool systemctl(const char *verb, const struct service_conf *c,
 	char unit[sizeof(c->instance) + 16];
 
 	snprintf(unit, sizeof(unit), "tallyfs@%s", c->instance);
-	return run_quietly((const char *[]){"systemctl", verb, "--now", unit, NULL}, give_up,
-			   &deadline_ns, line);
+	const char *now[] = {"systemctl", verb, "--now", unit, NULL};
+	const char *plain[] = {"systemctl", verb, unit, NULL};
+	return run_quietly(strcmp(verb, "stop") == 0 ? plain : now, give_up, &deadline_ns, line);
 }
 
 bool service_manager_runs(void)
@@ -121,6 +123,13 @@ int service_enable(const struct service_conf *c)
 			    "--no-service): %s",
 			    c->instance, line);
 	return CTL_REFUSED;
+}
+
+void service_stop(const struct service_conf *c)
+{
+	char line[LINE_BYTES];
+
+	systemctl("stop", c, is_late, line);
 }
 
 void service_disable(const struct service_conf *c)
@@ -178,6 +187,62 @@ int daemon_launch(const struct service_conf *c)
 	if (!ctl_interrupted())
 		ctl_message("the node does not start: %s", line);
 	return CTL_REFUSED;
+}
+
+int daemon_check_options(const struct service_conf *c)
+{
+	const int64_t deadline_ns = clock_mono_ns() + STOP_NS;
+	char program[PATH_MAX + 8], line[LINE_BYTES];
+	const char *argv[] = {daemon_program(program),
+			      "--check",
+			      "-o",
+			      c->options,
+			      c->data,
+			      c->mountpoint[0] ? c->mountpoint : NULL,
+			      NULL};
+
+	if (run_quietly(argv, is_late_or_interrupted, &deadline_ns, line))
+		return CTL_DONE;
+	if (!ctl_interrupted())
+		ctl_message("the node would not start: %s", line);
+	return CTL_REFUSED;
+}
+
+int daemon_exec(const struct service_conf *c)
+{
+	char program[PATH_MAX + 8];
+	const char *argv[] = {daemon_program(program),
+			      "-f",
+			      "-o",
+			      c->options,
+			      c->data,
+			      c->mountpoint[0] ? c->mountpoint : NULL,
+			      NULL};
+
+	execvp(argv[0], (char *const *)argv);
+	ctl_message("%s: %s", argv[0], strerror(errno));
+	return CTL_REFUSED;
+}
+
+bool daemon_is_detached(const char *data)
+{
+	char path[64], *word = NULL;
+	bool daemon = false, foreground = false;
+	size_t size = 0;
+
+	snprintf(path, sizeof(path), "/proc/%d/cmdline", pidfile_read_pid(data));
+	FILE *f = fopen(path, "re");
+	/* The process ID may be that of another namespace, so the arguments must name DATA. */
+	for (bool first = true; f && getdelim(&word, &size, '\0', f) > 0; first = false) {
+		if (first && strcmp(basename(word), "tallyfs") != 0)
+			break;
+		daemon |= strcmp(word, data) == 0;
+		foreground |= strcmp(word, "-f") == 0 || strcmp(word, "-d") == 0;
+	}
+	free(word);
+	if (f)
+		fclose(f);
+	return daemon && !foreground;
 }
 
 int daemon_stop_for_restart(const char *data)

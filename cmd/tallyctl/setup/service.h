@@ -13,6 +13,8 @@ bool service_manager_runs(void);
 bool service_possible(const struct service_conf *c);
 /* Enables and starts tallyfs@NAME, and waits until the node is ready. */
 int service_enable(const struct service_conf *c);
+/* Stops tallyfs@NAME, but not the keeper of its mount. Prints nothing. */
+void service_stop(const struct service_conf *c);
 /* Stops and disables tallyfs@NAME. The service need not run. Prints nothing. */
 void service_disable(const struct service_conf *c);
 
@@ -21,6 +23,13 @@ bool daemon_runs(const char *data);
 /* Starts the daemon in the background, and waits until it has mounted. The daemon itself gives up
  * if it makes no progress. After a signal, the daemon can be left running. */
 int daemon_launch(const struct service_conf *c);
+/* Asks the daemon's program whether it understands the options. Changes nothing. */
+int daemon_check_options(const struct service_conf *c);
+/* Replaces this process by the daemon, in the foreground. Returns only after an error. */
+int daemon_exec(const struct service_conf *c);
+/* Returns true if the daemon of this data directory runs in the background. Any other daemon
+ * belongs to a service, a terminal or a container. */
+bool daemon_is_detached(const char *data);
 /* Stops the daemon of this data directory, if one runs, and waits for its end. */
 int daemon_stop_for_restart(const char *data);
 /* Does the same, and ends a mount with keep_mount= too. */

@@ -60,6 +60,48 @@ void option_list_remove(char *list, const char *name)
 	}
 }
 
+void option_list_append(char *list, const char *options, size_t size)
+{
+	size_t used = strlen(list);
+
+	if (size > 0)
+		snprintf(list + used, NODE_OPTIONS_BYTES - used, "%s%.*s", used ? "," : "",
+			 (int)size, options);
+}
+
+static void merge_in_order(char *list, const char *given)
+{
+	char name[64], opposite[sizeof(name) + 2], has[PATH_MAX];
+
+	for (const char *at = given; *(at += strspn(at, ",")); at += strcspn(at, ",")) {
+		const size_t size = strcspn(at, ","), name_size = strcspn(at, ",=");
+		const size_t skip = name_size + (size > name_size);
+		snprintf(name, sizeof(name), "%.*s", (int)name_size, at);
+		if (strcmp(name, "ro") == 0 || strcmp(name, "rw") == 0)
+			snprintf(opposite, sizeof(opposite), "%s", name[1] == 'o' ? "rw" : "ro");
+		else if (strncmp(name, "no", 2) == 0)
+			snprintf(opposite, sizeof(opposite), "%s", name + 2);
+		else
+			snprintf(opposite, sizeof(opposite), "no%s", name);
+		option_list_remove(list, opposite);
+		if (option_list_get(list, name, has) &&
+		    span_equal((struct span){has, strlen(has)},
+			       (struct span){at + skip, size - skip}))
+			continue;
+		option_list_remove(list, name);
+		option_list_append(list, at, size);
+	}
+}
+
+void option_list_merge(char *list, const char *given)
+{
+	char last[NODE_OPTIONS_BYTES] = "";
+
+	/* An option that `given` itself overrides must not move anything in the list. */
+	merge_in_order(last, given);
+	merge_in_order(list, last);
+}
+
 /* If the line assigns to `name`, copies the value without its quotes. */
 static void read_setting(const char *line, const char *name, char *out, size_t out_size)
 {

@@ -49,5 +49,10 @@ int service_conf_delete(const struct service_conf *c);
 bool option_list_get(const char *list, const char *name, char value[PATH_MAX]);
 /* Removes each option of this name from a list. */
 void option_list_remove(char *list, const char *name);
+/* Appends `size` bytes of options to a list of NODE_OPTIONS_BYTES. */
+void option_list_append(char *list, const char *options, size_t size);
+/* Puts each option of `given` into such a list, in place of another value or of its opposite. A
+ * list that has all of them stays as it is. */
+void option_list_merge(char *list, const char *given);
 
 #endif

@@ -5,12 +5,13 @@
 #include "base/dir_sync.h"
 #include "base/error.h"
 #include "base/path_trust.h"
+#include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "store/datadir.h"
 
 #include <errno.h>
-#include <ftw.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,11 +20,11 @@
 #include <unistd.h>
 
 #define RETRY_MS 20
+#define STALLED_RETRY_MS 1000
 /* The set-up fails if the new node serves no reads, and has made no progress for this many times
  * --timeout. */
 #define STALL_TIMEOUTS 4
 #define KEPT_TRIES 1000
-#define WALK_FDS 16
 
 /* Runs a check of base/path_trust.h on `path`, unless that is missing, and prints a refusal. */
 static int check_trust(int (*check)(const char *path, struct error *why), const char *path)
@@ -37,6 +38,35 @@ static int check_trust(int (*check)(const char *path, struct error *why), const 
 	return CTL_REFUSED;
 }
 
+static bool has_given_data(const struct service_conf *c, const void *data)
+{
+	return !data || strcmp(c->data, data) == 0;
+}
+
+/* Chooses DATA/config if it exists. With --foreground, a new node gets that directory too. */
+static int choose_config_dir(struct setup *s)
+{
+	const char *given = s->options.config, *dir = given ? given : SERVICE_CONF_DIR;
+	const char *data = s->options.data ? s->options.data : SETUP_DATA_DEFAULT;
+	struct service_conf host = {.dir = SERVICE_CONF_DIR};
+	char inside[DATADIR_PATH_BYTES], real[PATH_MAX];
+
+	datadir_path(data, DATADIR_CONFIG, inside);
+	if (given ? strcmp(given, inside) != 0
+		  : !setup_in_foreground(s) && !datadir_has(data, DATADIR_CONFIG))
+		return setup_path(s, dir, s->config.dir);
+	int status = setup_path(s, data, real);
+	if (status != CTL_DONE)
+		return status;
+	if (!given && !datadir_has(real, DATADIR_CONFIG) &&
+	    service_conf_find(&host, has_given_data, s->options.data ? real : NULL))
+		return setup_path(s, dir, s->config.dir);
+	/* A new volume may be open to all users, and some runtimes open it again at each start. */
+	if (data_is_used(real) == 0 || datadir_has(real, DATADIR_CONFIG))
+		status = check_trust(datadir_protect, real);
+	return status == CTL_DONE ? setup_path(s, inside, s->config.dir) : status;
+}
+
 int setup_begin(struct setup *s, const struct ctl *ctl)
 {
 	*s = (struct setup){.ctl = *ctl, .options = *ctl->options};
@@ -44,8 +74,10 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 	s->options.endpoints = s->config.data;
 	ctl_catch_interrupts();
 	signal(SIGPIPE, SIG_IGN);
-	int status = setup_path(s, s->options.config ? s->options.config : SERVICE_CONF_DIR,
-				s->config.dir);
+	int status = setup_read_environment(&s->options);
+	setup_clear_environment();
+	if (status == CTL_DONE)
+		status = choose_config_dir(s);
 	return status == CTL_DONE ? check_trust(path_trust_content, s->config.dir) : status;
 }
 
@@ -130,20 +162,13 @@ static int keep_local_files(struct setup *s)
 		return status;
 	if (rename(s->config.mountpoint, kept) != 0) {
 		ctl_message("%s: cannot move its files aside: %s", s->config.mountpoint,
-			    strerror(errno));
+			    errno == EBUSY
+				    ? "it is a volume; empty it, or mount on a directory in it"
+				    : strerror(errno));
 		return CTL_REFUSED;
 	}
 	memcpy(s->kept, kept, sizeof(kept));
 	return CTL_DONE;
-}
-
-static void append_option(char *list, const char *option, size_t size)
-{
-	size_t used = strlen(list);
-
-	if (size > 0)
-		snprintf(list + used, NODE_OPTIONS_BYTES - used, "%s%.*s", used ? "," : "",
-			 (int)size, option);
 }
 
 static void compose_options(struct setup *s, const char *own, const char *inherited)
@@ -153,11 +178,11 @@ static void compose_options(struct setup *s, const char *own, const char *inheri
 
 	snprintf(list, NODE_OPTIONS_BYTES, "name=%s,secret=%s", s->who.name,
 		 service_conf_path(&s->config, "key", key_file));
-	/* A mirror takes its host's name at each start, so that a clone gets a name of its own. */
-	if (!s->options.name &&
+	/* A mirror takes its host's name at each start, so that a clone gets a name of its own. A container keeps its first name. */
+	if (!s->options.name && !setup_in_foreground(s) &&
 	    (option_list_get(own, "mirror", value) || option_list_get(given, "mirror", value)))
 		option_list_remove(list, "name");
-	append_option(list, own, strlen(own));
+	option_list_append(list, own, strlen(own));
 	for (const char *at = inherited; *at; at += strspn(at, ",")) {
 		size_t size = strcspn(at, ",");
 		snprintf(name, sizeof(name), "%.*s", (int)strcspn(at, ",="), at);
@@ -166,10 +191,10 @@ static void compose_options(struct setup *s, const char *own, const char *inheri
 				       ? option_list_get(given, "etcd", value)
 				       : strcmp(name, "stat") != 0;
 		if (applies && !option_list_get(given, name, value))
-			append_option(list, at, size);
+			option_list_append(list, at, size);
 		at += size;
 	}
-	append_option(list, given, strlen(given));
+	option_list_append(list, given, strlen(given));
 }
 
 /* Returns a number that rises while the node catches up, and copies the node's health. */
@@ -187,7 +212,7 @@ static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
 	return 0;
 }
 
-static bool is_mirror(const struct setup *s)
+bool setup_is_mirror(const struct setup *s)
 {
 	char value[PATH_MAX];
 
@@ -196,7 +221,7 @@ static bool is_mirror(const struct setup *s)
 
 /* Returns true if a member serves a linearizable read. The probe lists the leases, because that
  * read is small and needs no key to exist. */
-static bool member_serves(struct setup *s)
+bool setup_member_serves(struct setup *s)
 {
 	const struct rpc_request read = {.type = REQUEST_LEASE_LIST};
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -212,8 +237,8 @@ static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_H
 {
 	struct sighting mirror = {0};
 
-	if (!is_mirror(s)) {
-		const bool serves = member_serves(s);
+	if (!setup_is_mirror(s)) {
+		const bool serves = setup_member_serves(s);
 		*progress = serves || ctl_interrupted() ? 0 : node_progress(s, health);
 		return serves;
 	}
@@ -224,7 +249,7 @@ static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_H
 	return mirror.has_copy && mirror.mount_id != PROTOCOL_UNMOUNTED;
 }
 
-static int connect_node(struct setup *s)
+int setup_connect(struct setup *s)
 {
 	struct error why;
 
@@ -236,24 +261,26 @@ static int connect_node(struct setup *s)
 	return CTL_REFUSED;
 }
 
-static int await_readable(struct setup *s)
+int setup_await_readable(struct setup *s)
 {
 	char health[STORE_HEALTH_BYTES] = "it does not answer";
 	int64_t moved_ns = clock_mono_ns();
 	uint64_t progress = 0;
 
-	if (connect_node(s) != CTL_DONE)
+	if (setup_connect(s) != CTL_DONE)
 		return CTL_REFUSED;
-	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * s->options.timeout_ns) {
+	/* The child of a daemon waits for as long as that daemon runs. */
+	for (bool stalled = false; !stalled || s->is_child;) {
 		uint64_t now;
 		if (node_serves(s, &now, health) || ctl_interrupted())
 			return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
-		s->removed = !s->launched && setup_health_removed(health);
+		s->removed = (!s->launched || s->is_child) && setup_health_removed(health);
 		if (s->removed)
 			return CTL_REFUSED;
 		moved_ns = now != progress ? clock_mono_ns() : moved_ns;
 		progress = now;
-		ctl_pause(RETRY_MS);
+		ctl_pause(stalled ? STALLED_RETRY_MS : RETRY_MS);
+		stalled = clock_mono_ns() - moved_ns >= STALL_TIMEOUTS * s->options.timeout_ns;
 	}
 	ctl_message("the node in %s cannot be read: %s", s->config.data, health);
 	return CTL_NO_ANSWER;
@@ -268,14 +295,21 @@ static int write_config(struct setup *s, const struct span *key)
 	/* The option `existing` keeps a node with an empty data directory from founding a new
 	 * cluster. Only an unfinished `init` omits it; later, an empty directory means a lost
 	 * disk. */
-	if (!option_list_get(later.options, SETUP_UNFINISHED, value) && !is_mirror(s))
-		append_option(later.options, "existing", strlen("existing"));
+	if (!option_list_get(later.options, SETUP_UNFINISHED, value) && !setup_is_mirror(s))
+		option_list_merge(later.options, "existing");
 	int error = key ? service_conf_create(&later, *key) : service_conf_replace(&later);
 	s->configured |= key && !error;
+	s->changed |= !error;
+	s->unsaved = error != 0;
 	if (error)
 		ctl_message("cannot write to %s: %s%s", s->config.dir, strerror(-error),
 			    error == -EACCES ? "; run this command as root" : "");
 	return error ? CTL_REFUSED : CTL_DONE;
+}
+
+int setup_save(struct setup *s)
+{
+	return write_config(s, NULL);
 }
 
 int setup_finish(struct setup *s)
@@ -306,9 +340,8 @@ int setup_start(struct setup *s)
 		status = check_trust(datadir_protect, c->data);
 	if (status == CTL_DONE)
 		status = claim_data(c->data);
-	/* After an interrupted `init --from`, DATA is either complete or empty. */
-	if (status == CTL_DONE && s->options.from && setup_dir_has_files(c->data) == 0) {
-		status = ctl_restore(s->options.from, c->data, &(struct restored){0});
+	if (status == CTL_DONE && s->options.from) {
+		status = data_restore(s->options.from, c->data);
 		s->launched = status == CTL_DONE;
 	}
 	if (status == CTL_DONE && c->mountpoint[0])
@@ -318,30 +351,22 @@ int setup_start(struct setup *s)
 	if (status != CTL_DONE)
 		return status;
 	/* The first start is never left to systemd, which would hide an error and retry forever. */
-	s->launched = true;
-	status = daemon_launch(c);
-	return status == CTL_DONE ? await_readable(s) : status;
+	s->launched = s->changed = true;
+	status = setup_in_foreground(s) ? setup_become_daemon(s) : daemon_launch(c);
+	return status == CTL_DONE ? setup_await_readable(s) : status;
 }
 
 int setup_install(struct setup *s, struct span key, const char *own, const char *inherited)
 {
-	int status = make_directory(s, s->config.dir, 0755);
-
 	compose_options(s, own, inherited);
-	if (status == CTL_DONE)
-		status = write_config(s, &key);
-	return status == CTL_DONE ? setup_start(s) : status;
-}
+	/* Nothing is undone once this process has become the daemon. */
+	int status = setup_in_foreground(s) ? daemon_check_options(&s->config) : CTL_DONE;
 
-int setup_set_data_aside(const char *data, char old[PATH_MAX + 16])
-{
-	snprintf(old, PATH_MAX + 16, "%s.old.XXXXXX", data);
-	if (!mkdtemp(old))
-		return -errno;
-	int error = rename(data, old) != 0 ? -errno : dir_sync_parent(data);
-	if (error)
-		rmdir(old);
-	return error;
+	if (status == CTL_DONE && path_below(s->config.data, s->config.dir))
+		status = make_directory(s, s->config.data, 0700);
+	if (status == CTL_DONE)
+		status = make_directory(s, s->config.dir, 0755);
+	return status == CTL_DONE ? write_config(s, &key) : status;
 }
 
 /* Empties the node's data directory by moving it aside. A directory that holds only the lock file
@@ -349,13 +374,13 @@ int setup_set_data_aside(const char *data, char old[PATH_MAX + 16])
 static int clear_data(struct setup *s)
 {
 	const char *data = s->config.data;
-	char path[PATH_MAX + 16];
+	char path[DATA_ASIDE_BYTES];
 
 	snprintf(path, sizeof(path), "%s/lock", data);
 	unlink(path);
-	if (setup_dir_has_files(data) == 0)
+	if (data_is_used(data) == 0)
 		return CTL_DONE;
-	int error = setup_set_data_aside(data, path);
+	int error = data_set_aside(data, path);
 	if (error)
 		ctl_message("cannot move %s aside (%s): empty it, and run this command again", data,
 			    strerror(-error));
@@ -371,63 +396,63 @@ int setup_reinstall(struct setup *s, const char *cluster)
 	option_list_remove(s->config.options, "cluster");
 	option_list_remove(s->config.options, "existing");
 	option_list_remove(s->config.options, SETUP_UNFINISHED);
-	append_option(s->config.options, cluster, strlen(cluster));
-	if (status == CTL_DONE)
-		status = write_config(s, NULL);
-	return status == CTL_DONE ? setup_start(s) : status;
+	option_list_append(s->config.options, cluster, strlen(cluster));
+	return status == CTL_DONE ? write_config(s, NULL) : status;
 }
 
-static bool wants_service(const struct setup *s)
+bool setup_wants_service(const struct setup *s)
 {
-	return !(s->options.given & GIVEN_NO_SERVICE) && service_possible(&s->config);
+	return !(s->options.given & (GIVEN_NO_SERVICE | GIVEN_FOREGROUND)) &&
+	       service_possible(&s->config);
 }
 
 int setup_enable(struct setup *s)
 {
-	if (!wants_service(s))
+	if (!setup_wants_service(s))
 		return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
 	int status = daemon_terminate(s->config.data);
 	s->enabled = status == CTL_DONE;
 	if (status == CTL_DONE)
 		status = service_enable(&s->config);
-	return status == CTL_DONE ? await_readable(s) : status;
+	return status == CTL_DONE ? setup_await_readable(s) : status;
 }
 
 int setup_wake(struct setup *s)
 {
 	int status = CTL_DONE;
 
-	if (!daemon_runs(s->config.data))
-		status = wants_service(s) ? service_enable(&s->config) : daemon_launch(&s->config);
-	return status == CTL_DONE ? connect_node(s) : status;
+	if (setup_in_foreground(s) && !s->is_child) {
+		/* A new container may lack the mount point. Nothing may touch a kept mount. */
+		if (!setup_is_in_tallyfs(s->config.mountpoint))
+			status = make_directory(s, s->config.mountpoint, 0755);
+		return status == CTL_DONE ? setup_become_daemon(s) : status;
+	}
+	const bool starts = !daemon_runs(s->config.data);
+	s->changed |= starts;
+	if (starts)
+		status = setup_wants_service(s) ? service_enable(&s->config)
+						: daemon_launch(&s->config);
+	return status == CTL_DONE ? setup_connect(s) : status;
 }
 
 int setup_resume(struct setup *s)
 {
 	int status = setup_wake(s);
 
-	return status == CTL_DONE ? await_readable(s) : status;
-}
-
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
-{
-	(void)st;
-	(void)type;
-	if (walk->level > 0 && !strstr(path + walk->base, "lost+found") &&
-	    !strstr(path, "/lost+found/"))
-		remove(path);
-	return 0;
+	return status == CTL_DONE ? setup_await_readable(s) : status;
 }
 
 void setup_undo(struct setup *s)
 {
+	if (s->is_child)
+		return;
 	if (s->enabled)
 		service_disable(&s->config);
 	if (s->launched && daemon_terminate(s->config.data) != CTL_DONE)
 		return;
 	/* DATA was empty before, so it holds only what the new node has written. */
 	if (s->launched)
-		nftw(s->config.data, remove_entry, WALK_FDS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+		data_delete(s->config.data);
 	if (s->configured)
 		service_conf_delete(&s->config);
 	for (unsigned i = s->made_count; i-- > 0;)

@@ -10,6 +10,7 @@
 #include "store/serve/join/token.h"
 #include "store/node/monitor/report.h"
 
+#define SETUP_DATA_DEFAULT "/var/lib/tallyfs"
 #define SETUP_MADE_MAX 32
 #define SETUP_CLIENT_BYTES 24
 /* This mount option stays in the node's configuration until `init` has finished. Its value is the
@@ -24,6 +25,11 @@ struct setup {
 	struct store_member who;
 	char listen[PATH_MAX]; /* The address to bind: that of -o listen=, or who.address. */
 	bool removed;          /* True once the node is known to be no member any more. */
+	bool changed;          /* True if this command has changed the machine or the cluster. */
+	/* True in the child process that goes on after the command has become the daemon. */
+	bool is_child;
+	bool unsaved; /* True if `config` is to be written once the daemon has started with it. */
+	bool moves;   /* True while the cluster has yet to learn that the node is at who.address. */
 	/* The remaining fields record what setup_undo must take back. */
 	/* The directory to which the mount point's old files were moved, or an empty string. */
 	char kept[PATH_MAX + 32];
@@ -34,7 +40,7 @@ struct setup {
 	bool enabled;
 };
 
-/* Catches signals, and sets config.dir. Always call setup_end afterwards. */
+/* Catches signals, reads the environment, and sets config.dir. Always call setup_end afterwards. */
 int setup_begin(struct setup *s, const struct ctl *ctl);
 /* Closes the client, and returns `status`. Reports an interruption that has caused a failure. */
 int setup_end(struct setup *s, int status);
@@ -53,10 +59,16 @@ int setup_choose_mirror(struct setup *s);
 void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES]);
 /* Returns 1 if a directory has more than lost+found, 0 if not or if it is missing, or -errno. */
 int setup_dir_has_files(const char *path);
-/* Checks that config.mountpoint and config.instance are free for a new node. */
+/* Checks the user's -o options, for a mirror or for a member. */
+int setup_check_options(const struct setup *s, bool mirror);
+/* Sets who.address and `listen`, like setup_choose_member. */
+int setup_choose_address(struct setup *s, const char *member);
+/* Returns true if an absolute path is in a mount of tallyfs. Touches no mount. */
+bool setup_is_in_tallyfs(const char *path);
+/* Checks that config.mountpoint and config.instance are free for a new node. Clears a dead mount
+ * of tallyfs from the mount point. */
 int setup_check_place(const struct setup *s);
-/* Writes the key file and the configuration, moves the mount point's files aside, and starts the
- * daemon. Returns when the node serves reads. `own` holds the mount options for this node, and
+/* Writes the key file and the configuration. `own` holds the mount options for this node, and
  * `inherited` those from the cluster. The user's -o options override both. */
 int setup_install(struct setup *s, struct span key, const char *own, const char *inherited);
 /* Writes the name to which the mount point's files will move, or an empty string if it has none. */
@@ -65,12 +77,10 @@ int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32]);
 int setup_start(struct setup *s);
 /* Removes the option that marks an unfinished `init` from the node's configuration. */
 int setup_finish(struct setup *s);
-/* Starts a node afresh from its existing configuration, with `cluster` as the new value of
+/* Prepares a fresh start from the existing configuration, with `cluster` as the new value of
  * cluster=. Any old data is moved aside. The daemon must be stopped. setup_undo leaves the
  * configuration in place. */
 int setup_reinstall(struct setup *s, const char *cluster);
-/* Renames DATA to a free name beside it, which it writes into `old`. Returns 0 or -errno. */
-int setup_set_data_aside(const char *data, char old[PATH_MAX + 16]);
 /* Hands the running node over to systemd, if that is possible and wanted. */
 int setup_enable(struct setup *s);
 /* Starts the node of an existing configuration unless it runs, and waits until it can be read. If
@@ -78,14 +88,73 @@ int setup_enable(struct setup *s);
 int setup_resume(struct setup *s);
 /* Works like setup_resume, but only connects to the node, and does not wait for a read. */
 int setup_wake(struct setup *s);
-/* Stops the new node, and takes back all that setup_install and setup_enable have done. */
+/* Stops the new node, and takes back all that setup_install and the later steps have done. Does
+ * nothing in the child of a daemon: the next start completes the set-up. */
 void setup_undo(struct setup *s);
+
+/* Connects to the node, and waits until it can be read. Sets s->removed like setup_resume. */
+int setup_await_readable(struct setup *s);
+/* Connects s->ctl to the node. */
+int setup_connect(struct setup *s);
+/* Returns true if the connected member serves a linearizable read. */
+bool setup_member_serves(struct setup *s);
+/* Replaces the node's configuration by `config`. */
+int setup_save(struct setup *s);
+bool setup_is_mirror(const struct setup *s);
+/* Returns true if systemd can run the node, and the user has not asked for something else. */
+bool setup_wants_service(const struct setup *s);
+
+/* repeat.c: a command that finds the node set up already. */
+
+/* Refuses the arguments that differ from the configuration and can't be changed. `mountpoint` is
+ * the user's argument, or NULL. Then merges the user's options into `config`, but writes nothing. */
+int setup_merge(struct setup *s, const char *mountpoint);
+/* Does the same, and makes new options and a new address take effect. A daemon is restarted for
+ * that. If it fails with the new options, it goes back to the old ones. With --foreground, the
+ * options take effect when the daemon starts. */
+int setup_repeat(struct setup *s, const char *mountpoint);
+
+/* move.c: a member that gets a new address. */
+
+/* Returns true if the node starts in a container that no longer has this IP address. */
+bool setup_has_lost_address(const struct setup *s, const char *address);
+/* Sets s->moves and who.address if the member is to have another address than it has. */
+int setup_choose_move(struct setup *s);
+/* Asks the running node to change its address. Returns false without a message if it can't. */
+bool setup_move_running(struct setup *s);
+/* Tells the stopped node the new address, and the cluster too unless it was `told`. With
+ * --foreground, a cluster that does not answer is no error, and s->moves stays set. */
+int setup_move_stopped(struct setup *s, bool told);
+/* Repeats the request to the other members while the daemon runs, until they answer. */
+int setup_move_late(struct setup *s);
+
+/* foreground.c: the option --foreground. */
+
+bool setup_in_foreground(const struct setup *s);
+/* Makes sure that no daemon uses DATA. Stops a daemon that runs in the background. */
+int setup_take_over(const struct setup *s);
+/* Waits for a while until who.address resolves. Does nothing without --foreground. */
+int setup_await_name(const struct setup *s);
+/* Replaces this process by the daemon. The function returns in a child process, once the daemon has
+ * started. The child ends with the daemon, and stops it by exiting with CTL_REFUSED. */
+int setup_become_daemon(struct setup *s);
+
+/* environment.c: the variables that stand in for arguments. */
+
+/* Fills in the name, address and options that the arguments lack. */
+int setup_read_environment(struct ctl_options *o);
+/* Parses the token in `argument`, and erases it, or else that of the environment. `argument` may
+ * be NULL. Returns the errors of token_parse, or -ENOENT for no token, or -EIO for a file that
+ * can't be read, with one line in `why`. */
+int setup_take_token(char *argument, struct token *out, struct error *why);
+/* Removes the variables, so that no other program inherits them. */
+void setup_clear_environment(void);
 
 /* Reads the table of members from the node. Prints nothing, and returns false on failure. */
 bool setup_overview(struct ctl *ctl, struct overview *out);
 /* Returns true if this health text of a node says that the node was removed from the cluster. */
 bool setup_health_removed(const char *health);
-/* Prints a line for the user. With --json, the line goes to stderr. */
+/* Prints a line for the user. With --json or --foreground, the line goes to stderr. */
 void setup_say(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Tells the user about the new node. `what` is a verb phrase, such as "has joined". */
@@ -97,9 +166,14 @@ void setup_report_kept_files(struct setup *s);
 /* If the cluster has exactly two voters, tells the user that it needs a third to survive a
  * failure. */
 void setup_advise(const struct ctl *ctl, unsigned voters);
-/* Runs `tallyctl join` for a mirror's token, between setup_begin and setup_end. */
-int setup_join_mirror(struct setup *s, const struct token *token);
-/* Asks the node for a token, and prints the command that joins with it. */
-int setup_print_token(struct ctl *ctl, uint64_t ttl_s);
+/* Continues an `init` that was killed. Nothing is undone, because the mount may have been used. */
+int setup_continue_init(struct setup *s);
+/* Runs `tallyctl join` for a mirror, between setup_begin and setup_end. `mountpoint` may be NULL.
+ * `token` may be NULL if the mirror is `configured`, which means that s->config describes it. */
+int setup_join_mirror(struct setup *s, const struct token *token, const char *mountpoint,
+		      bool configured);
+/* Asks the node for a token, and prints the command that joins with it. For `init`, the JSON also
+ * has "changed" and "founded". */
+int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init);
 
 #endif

@@ -35,7 +35,7 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 	return ctl_register(ctl, &record, "the token was not recorded");
 }
 
-int setup_print_token(struct ctl *ctl, uint64_t ttl_s)
+int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const struct rpc_request r = {.type = REQUEST_TOKEN, .can_register = 1, .ttl_s = ttl_s};
@@ -47,9 +47,11 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s)
 	if (status == CTL_DONE)
 		status = token_record(ctl, text, name);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o, s:o, s:o}", "token", ctl_json_string(text),
-					      "expires", ctl_json_u64(call.response.expires_s),
-					      "id", ctl_json_string_or_null(name + PREFIX_BYTES)));
+		ctl_json_print_line(json_pack(
+			"{s:o, s:o, s:o, s:o*, s:o*}", "token", ctl_json_string(text), "expires",
+			ctl_json_u64(call.response.expires_s), "id",
+			ctl_json_string_or_null(name + PREFIX_BYTES), "changed",
+			for_init ? json_true() : NULL, "founded", for_init ? json_true() : NULL));
 	else if (status == CTL_DONE)
 		printf("tallyctl join %.*s\n", (int)text.size, (const char *)text.data);
 	client_call_done(&call);
@@ -143,7 +145,7 @@ static int token_make(struct ctl *ctl)
 		return CTL_USAGE;
 	}
 	if (ttl_s <= TOKEN_TTL_S_MAX)
-		return setup_print_token(ctl, ttl_s);
+		return setup_print_token(ctl, ttl_s, false);
 	ctl_message("--ttl: a token lasts at most %ud", TOKEN_TTL_S_MAX / 86400);
 	return CTL_USAGE;
 }

@@ -104,3 +104,23 @@ int store_renumber(const char *data, const struct store_member *moves, uint32_t 
 	identity_close(&me);
 	return rc;
 }
+
+int store_read_other_voters(const char *data, struct store_member out[STORE_MEMBERS_MAX],
+			    uint32_t *count, struct error *why)
+{
+	struct identity me;
+	struct members now;
+	int rc = too_old_check(data, why);
+	if (rc == 0)
+		rc = identity_read(data, &me, why);
+	if (rc < 0)
+		return rc;
+	rc = read_members(data, &me, &now, why);
+	*count = 0;
+	for (uint32_t i = 0; rc == 0 && i < now.count; i++)
+		if (now.table[i].flags & MEMBER_VOTES &&
+		    strcmp(now.table[i].who.name, me.name) != 0)
+			out[(*count)++] = now.table[i].who;
+	identity_close(&me);
+	return rc;
+}

@@ -97,8 +97,8 @@ static const struct overview_member *find_member(const struct overview *v, const
 }
 
 /* For `join --replace`, checks that the old member is down. If the new machine has the old member's
- * name, it takes that member over. If it has only the address, the old member is moved to an unused
- * port. */
+ * name, it takes that member over, and moves it to its own address. If it has only the address, the
+ * old member is moved to an unused port. */
 static int make_way(struct store *s, const struct admit_request *q, struct admission *done,
 		    char why[JOIN_WHY_BYTES])
 {
@@ -130,6 +130,8 @@ static int make_way(struct store *s, const struct admit_request *q, struct admis
 			return 0;
 	}
 	done->added = !same_name;
+	if (same_name && strcmp(old->who.address, q->who.address) != 0)
+		return move_member(s, q->who.name, q->who.address, why);
 	done->displaced = !same_name && strcmp(old->who.address, q->who.address) == 0;
 	return done->displaced ? displace_member(s, &old->who, why) : 0;
 }

@@ -1,0 +1,21 @@
+/* data.h: fills and empties DATA, which may be a volume, and may hold the configuration too. */
+#ifndef TALLY_CMD_TALLYCTL_SETUP_DATA_H
+#define TALLY_CMD_TALLYCTL_SETUP_DATA_H
+
+#include <limits.h>
+
+#define DATA_ASIDE_BYTES (PATH_MAX + 32)
+
+/* Returns 1 if DATA holds something of a node or of somebody else, 0 if not, or -errno. The
+ * configuration, a keeper's socket, lost+found and data that was set aside do not count. */
+int data_is_used(const char *data);
+/* Deletes all that data_is_used counts. */
+void data_delete(const char *data);
+/* Moves all that to a new directory, and writes its name into `old`. The directory lies beside
+ * DATA, or in DATA if that is a volume or has the configuration. Returns 0 or -errno. */
+int data_set_aside(const char *data, char old[DATA_ASIDE_BYTES]);
+/* Fills DATA from a backup, unless it has a node. Completes an earlier call that was killed.
+ * Returns an enum ctl_exit, and has printed any error. */
+int data_restore(const char *backup, const char *data);
+
+#endif

@@ -1,0 +1,130 @@
+/* Turns the process of `init` or `join` into the daemon, while a child completes the set-up. */
+#include "cmd/lib/foreground.h"
+
+#include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/setup/setup.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define RETRY_MS 20
+
+bool setup_in_foreground(const struct setup *s)
+{
+	return s->options.given & GIVEN_FOREGROUND;
+}
+
+int setup_take_over(const struct setup *s)
+{
+	const char *data = s->config.data;
+
+	if (daemon_runs(data) && daemon_is_detached(data))
+		return daemon_stop_for_restart(data);
+	for (int tries = 0; daemon_runs(data);) {
+		if (ctl_interrupted())
+			return CTL_REFUSED;
+		if (!pidfile_wait_for_exit(&tries)) {
+			ctl_message("another daemon uses %s: stop its service or container", data);
+			return CTL_REFUSED;
+		}
+	}
+	return CTL_DONE;
+}
+
+static bool is_interrupted(void *ctx)
+{
+	(void)ctx;
+	return ctl_interrupted();
+}
+
+int setup_await_name(const struct setup *s)
+{
+	return !setup_in_foreground(s) ||
+			       foreground_await_name(s->who.address, is_interrupted, NULL)
+		       ? CTL_DONE
+		       : CTL_REFUSED;
+}
+
+static int exec_daemon(const struct setup *s, pid_t child)
+{
+	struct service_conf c = s->config;
+	char option[STORE_ADDRESS_MAX + 32], value[PATH_MAX];
+
+	snprintf(option, sizeof(option), SETUP_PID_OPTION "=%d", (int)child);
+	option_list_append(c.options, option, strlen(option));
+	/* DATA still has the old address, whose name may be gone. */
+	snprintf(option, sizeof(option), "listen=%s", s->who.address);
+	if (s->moves && !option_list_get(c.options, "listen", value))
+		option_list_append(c.options, option, strlen(option));
+	const int status = daemon_exec(&c);
+	kill(child, SIGKILL);
+	waitpid(child, NULL, 0);
+	return status;
+}
+
+/* Waits until the daemon has mounted. The daemon bounds this wait, because it gives up if it makes
+ * no progress, and its end kills this process. */
+static int await_start(struct setup *s)
+{
+	struct sighting node = {0};
+	char socket[PATH_MAX + 8];
+
+	snprintf(socket, sizeof(socket), "%s/ctl", s->config.data);
+	while (pidfile_read_pid(s->config.data) != getppid() || access(socket, F_OK) != 0)
+		ctl_pause(RETRY_MS);
+	if (setup_connect(s) != CTL_DONE)
+		return CTL_REFUSED;
+	for (sighting_take(&s->ctl, &node); !node.mount_id || node.mount_id == PROTOCOL_UNMOUNTED;
+	     sighting_take(&s->ctl, &node))
+		ctl_pause(RETRY_MS);
+	return CTL_DONE;
+}
+
+static int continue_as_child(struct setup *s, pid_t daemon, const sigset_t *mask)
+{
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (getppid() != daemon)
+		_exit(0);
+	/* A signal to the whole process group is for the daemon. */
+	signal(SIGINT, SIG_IGN);
+	signal(SIGTERM, SIG_IGN);
+	signal(SIGHUP, SIG_IGN);
+	sigprocmask(SIG_SETMASK, mask, NULL);
+	s->is_child = s->changed = true;
+	int status = await_start(s);
+	if (status == CTL_DONE && s->unsaved)
+		status = setup_save(s);
+	return status == CTL_DONE && s->moves ? setup_move_late(s) : status;
+}
+
+int setup_become_daemon(struct setup *s)
+{
+	const pid_t daemon = getpid();
+	sigset_t ends, before;
+	int status = CTL_REFUSED;
+
+	/* The kernel drops a signal for which process 1 has no handler. A blocked signal stays
+	 * pending across the exec, until the daemon waits for it. */
+	sigemptyset(&ends);
+	sigaddset(&ends, SIGTERM);
+	sigaddset(&ends, SIGINT);
+	sigprocmask(SIG_BLOCK, &ends, &before);
+	signal(SIGCHLD, SIG_DFL);
+	fflush(NULL);
+	const pid_t child = ctl_interrupted() ? -1 : fork();
+	if (child == 0)
+		return continue_as_child(s, daemon, &before);
+	if (child > 0)
+		status = exec_daemon(s, child);
+	else if (!ctl_interrupted())
+		ctl_message("cannot fork: %s", strerror(errno));
+	sigprocmask(SIG_SETMASK, &before, NULL);
+	return status;
+}

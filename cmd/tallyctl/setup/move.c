@@ -1,0 +1,244 @@
+/* Gives a member that is set up another address, and tells the cluster. */
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/host_port.h"
+#include "cmd/lib/cluster_option.h"
+#include "cmd/tallyctl/setup/setup.h"
+#include "store/node/cluster/identity.h"
+#include "store/node/recovery/renumber.h"
+#include "store/serve/join/client.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define RETRY_MS 1000
+/* While the daemon has the member's port, the answer comes to a port that is this much higher. */
+#define SPARE_PORT_OFFSET 1000u
+
+/* The voters that this node knew when it stopped. Only a stopped node's store can be read, so
+ * setup_move_stopped leaves them here for setup_move_late. */
+static struct store_member others[STORE_MEMBERS_MAX];
+static uint32_t others_count;
+
+static bool read_first_members(const struct setup *s, struct store_config *out)
+{
+	char list[PATH_MAX];
+
+	return option_list_get(s->config.options, "cluster", list) &&
+	       cluster_option_parse(list, out, NULL) == 0;
+}
+
+/* Writes the new address into cluster=, which the node needs after it has lost its data. */
+static void update_cluster_option(struct setup *s)
+{
+	char option[PATH_MAX] = "cluster";
+	struct store_config first = {0};
+
+	if (!read_first_members(s, &first))
+		return;
+	for (uint32_t i = 0; i < first.members_count; i++) {
+		const struct store_member *m = &first.members[i];
+		const bool own = strcmp(m->name, s->who.name) == 0;
+		/* The member that had this address before has left it. */
+		if (!own && strcmp(m->address, s->who.address) == 0)
+			continue;
+		snprintf(option + strlen(option), sizeof(option) - strlen(option), "%c%s=%s",
+			 strchr(option, '=') ? '/' : '=', m->name,
+			 own ? s->who.address : m->address);
+	}
+	option_list_merge(s->config.options, option);
+	s->unsaved = true;
+}
+
+static bool is_foreign(const char *address)
+{
+	char numeric[HOST_PORT_NUMERIC_BYTES];
+
+	return host_port_resolve_local(address, numeric) != 0 ||
+	       host_port_can_bind(numeric) == -EADDRNOTAVAIL;
+}
+
+bool setup_has_lost_address(const struct setup *s, const char *address)
+{
+	char listen[PATH_MAX];
+
+	/* Without --foreground, the machine may only be waiting for its network. */
+	return setup_in_foreground(s) && !option_list_get(s->config.options, "listen", listen) &&
+	       host_port_is_numeric(address) && is_foreign(address);
+}
+
+/* Takes the address on the default route, with the port of `old`. */
+static int choose_default(struct setup *s, const char *old)
+{
+	char chosen[STORE_ADDRESS_MAX];
+	const int status = setup_choose_address(s, old);
+
+	memcpy(chosen, s->who.address, sizeof(chosen));
+	if (status == CTL_DONE)
+		host_port_join(chosen, strrchr(old, ':'), s->who.address, sizeof(s->who.address));
+	return status;
+}
+
+int setup_choose_move(struct setup *s)
+{
+	char old[STORE_ADDRESS_MAX] = "", listen[PATH_MAX];
+	const bool listens = option_list_get(s->config.options, "listen", listen);
+	struct store_config first = {0};
+	const struct store_member *own =
+		read_first_members(s, &first) ? cluster_option_find(&first, s->who.name) : NULL;
+
+	if (own)
+		memcpy(old, own->address, sizeof(old));
+	identity_read_address(s->config.data, old);
+	if (!s->options.address && !setup_has_lost_address(s, old))
+		return CTL_DONE;
+	int status = s->options.address ? setup_choose_address(s, NULL) : choose_default(s, old);
+	if (status != CTL_DONE || strcmp(old, s->who.address) == 0)
+		return status;
+	if ((status = setup_await_name(s)) != CTL_DONE)
+		return status;
+	if (!listens ||
+	    host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0)
+		snprintf(s->listen, sizeof(s->listen), "%s", s->who.address);
+	if (is_foreign(s->listen)) {
+		ctl_message("%s stays at %s, because this machine does not have the address %s%s",
+			    s->who.name, old, s->listen, listens ? " of listen=" : "");
+		return CTL_REFUSED;
+	}
+	update_cluster_option(s);
+	/* A node that has never started takes its address from cluster= alone. */
+	char name[STORE_NAME_MAX];
+	s->moves = identity_read_name(s->config.data, name);
+	return CTL_DONE;
+}
+
+static void report_move(struct setup *s)
+{
+	s->moves = false;
+	s->changed = true;
+	setup_say(&s->ctl, "%s has the address %s now.", s->who.name, s->who.address);
+}
+
+bool setup_move_running(struct setup *s)
+{
+	const struct rpc_request r = {.type = REQUEST_MEMBER_UPDATE,
+				      .key = {s->who.name, strlen(s->who.name)},
+				      .value = {s->who.address, strlen(s->who.address)}};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const bool done = ctl_call_interruptible(&s->ctl, &call, &r) == 0 && !call.response.error;
+
+	client_call_done(&call);
+	return done;
+}
+
+static bool is_interrupted(void *ctx)
+{
+	(void)ctx;
+	return ctl_interrupted();
+}
+
+/* Makes a token from the node's own key. It names the other voters from number `first` on. */
+static int issue_token(const struct setup *s, unsigned first, struct token *out, struct error *why)
+{
+	char file[PATH_MAX] = "";
+	struct secret *key = NULL;
+
+	option_list_get(s->config.options, "secret", file);
+	const int error = secret_load(file, &key, why);
+	if (error)
+		return error;
+	token_issue(key, (uint32_t)(clock_wall_ns() / 1000000000) + TOKEN_TTL_S_DEFAULT, out);
+	token_set_needs_record(key, false, out);
+	secret_free(key);
+	for (unsigned i = 0; i < others_count && i < TOKEN_ADDRESSES_MAX; i++)
+		snprintf(out->addresses[out->addresses_count++], TOKEN_ADDRESS_BYTES, "%s",
+			 others[(first + i) % others_count].address);
+	return 0;
+}
+
+/* Asks to replace the member of this node's own name, which moves that member. The node can't ask
+ * for that itself, because the others ignore it at an address that they don't know. */
+static int ask_others(const struct setup *s, unsigned first, const char *answer_at,
+		      const char *listen, struct error *why)
+{
+	struct join_conn c = {.fd = -1, .cancelled = is_interrupted};
+	struct admit_request q = {.who = s->who};
+	struct admit_reply reply;
+	struct token token;
+	int error = issue_token(s, first, &token, why);
+
+	memcpy(q.replaces, s->who.name, sizeof(s->who.name));
+	if (!error)
+		error = join_connect(&c, &token, answer_at, listen, s->options.timeout_ns, why);
+	if (!error)
+		error = join_admit(&c, &q, &reply, why);
+	/* The undo leaves the move in place. It keeps a member that was removed from being added
+	 * again with its old data. */
+	if (!error)
+		join_undo(&c);
+	join_conn_close(&c);
+	return error;
+}
+
+static int record_address(struct setup *s, struct error *why)
+{
+	/* DATA/node must be closed to other users. */
+	const mode_t mask = umask(077);
+	const int error = store_renumber(s->config.data, &s->who, 1, why);
+
+	umask(mask);
+	return error;
+}
+
+int setup_move_stopped(struct setup *s, bool told)
+{
+	struct error why;
+	int error = store_read_other_voters(s->config.data, others, &others_count, &why);
+	const bool asks = !error && !told && others_count > 0;
+
+	if (asks)
+		error = ask_others(s, 0, s->who.address, s->listen, &why);
+	if (!error && (error = record_address(s, &why)) == 0)
+		report_move(s);
+	if (!error || ctl_interrupted())
+		return error ? CTL_REFUSED : CTL_DONE;
+	char old[STORE_ADDRESS_MAX] = "";
+	identity_read_address(s->config.data, old);
+	ctl_message("%s can't move from %s to %s yet: %s. With a majority, tallyctl member update "
+		    "does that on another member; without one, see tallyctl renumber --help",
+		    s->who.name, old, s->who.address, why.text);
+	if (asks && setup_in_foreground(s))
+		return CTL_DONE;
+	return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
+}
+
+static void spare_address(const char *address, char out[STORE_ADDRESS_MAX])
+{
+	char host[HOST_BYTES], suffix[16];
+	uint16_t port = 0;
+
+	host_port_split(address, host, &port);
+	snprintf(suffix, sizeof(suffix), ":%u",
+		 port + SPARE_PORT_OFFSET > UINT16_MAX ? port - SPARE_PORT_OFFSET
+						       : port + SPARE_PORT_OFFSET);
+	host_port_join(address, suffix, out, STORE_ADDRESS_MAX);
+}
+
+int setup_move_late(struct setup *s)
+{
+	char answer_at[STORE_ADDRESS_MAX] = "", listen[STORE_ADDRESS_MAX] = "";
+	struct error why;
+
+	spare_address(s->who.address, answer_at);
+	spare_address(s->listen, listen);
+	/* The end of the daemon ends this loop. The node serves if somebody else has moved it. */
+	for (unsigned first = 0; ask_others(s, first, answer_at, listen, &why) != 0; first++) {
+		if (setup_member_serves(s) && setup_move_running(s))
+			break;
+		ctl_pause(RETRY_MS);
+	}
+	report_move(s);
+	return CTL_DONE;
+}

@@ -1,0 +1,183 @@
+/* Compares the arguments of `init` or `join` with a node that is set up, and applies new ones. */
+#include "cmd/lib/cluster_option.h"
+#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/setup/setup.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* The service gives its daemon this option too (cmd/packaging/system). */
+#define SERVICE_OPTIONS "keep_mount=30s"
+
+static int refuse_change(const char *what, const char *is, const char *given)
+{
+	ctl_message(
+		"this node is set up with %s %s, which can't become %s: run tallyctl leave first",
+		what, is, given);
+	return CTL_REFUSED;
+}
+
+static int check_same_path(const struct setup *s, const char *what, const char *is,
+			   const char *given)
+{
+	char path[PATH_MAX];
+	const int status = given ? setup_path(s, given, path) : CTL_DONE;
+
+	if (status != CTL_DONE || !given || strcmp(path, is) == 0)
+		return status;
+	return refuse_change(what, is[0] ? is : "(none)", path);
+}
+
+/* A member's name is its identity. A mirror can take another name. */
+static int merge_name(struct setup *s)
+{
+	const char *given = s->options.name;
+	char name[PATH_MAX] = "", option[STORE_NAME_MAX + 8];
+
+	if (!option_list_get(s->config.options, "name", name))
+		store_read_name(s->config.data, name);
+	snprintf(s->who.name, sizeof(s->who.name), "%.*s", STORE_NAME_MAX - 1, name);
+	if (!setup_is_mirror(s))
+		return given && name[0] && strcmp(given, name) != 0
+			       ? refuse_change("the name", name, given)
+			       : CTL_DONE;
+	if (given && (!cluster_option_name(given) || strchr(given, '\''))) {
+		ctl_message("'%s' is not a name for a node: give another --name", given);
+		return CTL_USAGE;
+	}
+	snprintf(option, sizeof(option), "name=%s", given ? given : s->who.name);
+	if (given || (setup_in_foreground(s) && name[0]))
+		option_list_merge(s->config.options, option);
+	return CTL_DONE;
+}
+
+int setup_merge(struct setup *s, const char *mountpoint)
+{
+	const struct service_conf before = s->config;
+	char value[PATH_MAX];
+	const bool unmounted = s->options.given & GIVEN_WITNESS ||
+			       option_list_get(s->options.mount_options, "nomount", value);
+	int status = setup_check_options(s, setup_is_mirror(s));
+
+	if (status == CTL_DONE)
+		status = check_same_path(s, "the data directory", before.data, s->options.data);
+	if (status == CTL_DONE)
+		status = check_same_path(s, "the mount point", before.mountpoint, mountpoint);
+	if (status == CTL_DONE && unmounted && before.mountpoint[0])
+		status = refuse_change("the mount point", before.mountpoint, "none");
+	if (status == CTL_DONE)
+		status = merge_name(s);
+	if (status != CTL_DONE)
+		return status;
+	option_list_merge(s->config.options, s->options.mount_options);
+	s->unsaved = strcmp(before.options, s->config.options) != 0;
+	return s->unsaved ? daemon_check_options(&s->config) : CTL_DONE;
+}
+
+/* Returns true if the node is in touch with its cluster. */
+static bool node_works(struct setup *s)
+{
+	struct sighting now = {0};
+
+	if (setup_connect(s) != CTL_DONE)
+		return false;
+	if (!setup_is_mirror(s))
+		return setup_member_serves(s);
+	sighting_take(&s->ctl, &now);
+	return now.follows;
+}
+
+static int await_working(struct setup *s)
+{
+	struct sighting now = {.health = "it does not answer"};
+	const int status = setup_await_readable(s);
+
+	if (status != CTL_DONE || !setup_is_mirror(s) ||
+	    sighting_await_following(&s->ctl, NULL, &now))
+		return status;
+	if (!ctl_interrupted())
+		ctl_message("with the new options, the mirror does not follow: %s", now.health);
+	return CTL_REFUSED;
+}
+
+/* Starts the daemon with the new configuration, and saves that if the node works as well as before.
+ * This start is never left to systemd, which would hide an error and retry for ever. */
+static int try_config(struct setup *s, bool by_service, bool worked)
+{
+	struct service_conf trial = s->config;
+
+	snprintf(trial.options, sizeof(trial.options), "%s", by_service ? SERVICE_OPTIONS : "");
+	option_list_append(trial.options, s->config.options, strlen(s->config.options));
+	int status = daemon_launch(&trial);
+	if (status == CTL_DONE && worked)
+		status = await_working(s);
+	return status == CTL_DONE ? setup_save(s) : status;
+}
+
+/* Starts the node from its saved configuration, in place of the daemon of a trial. */
+static int start_saved(struct setup *s, bool by_service)
+{
+	const int status = daemon_stop_for_restart(s->config.data);
+
+	if (status != CTL_DONE || service_conf_read(&s->config) != 0)
+		return CTL_REFUSED;
+	return by_service ? service_enable(&s->config) : daemon_launch(&s->config);
+}
+
+static int restart(struct setup *s)
+{
+	const char *data = s->config.data;
+	const bool ran = daemon_runs(data), attached = ran && !daemon_is_detached(data);
+	const bool by_service = attached ? service_possible(&s->config) : setup_wants_service(s);
+
+	if (attached && !by_service) {
+		ctl_message(
+			"the daemon of %s runs in the foreground, so this command can't restart "
+			"it: start that daemon with the new arguments",
+			data);
+		return CTL_REFUSED;
+	}
+	const bool worked = ran && node_works(s);
+	if (ctl_interrupted())
+		return CTL_REFUSED;
+	/* Only the node itself can move if the majority needs its vote. */
+	const bool told = s->moves && worked && setup_move_running(s);
+	/* A signal must not leave the node stopped. Each remaining step has a time limit. */
+	ctl_defer_interrupts(true);
+	if (by_service)
+		service_stop(&s->config);
+	int status = daemon_stop_for_restart(data);
+	if (status == CTL_DONE && s->moves)
+		status = setup_move_stopped(s, told);
+	if (status == CTL_DONE)
+		status = try_config(s, by_service, worked);
+	if (status == CTL_DONE && by_service)
+		status = start_saved(s, true);
+	else if (status != CTL_DONE && !ran)
+		daemon_stop_for_restart(data);
+	else if (status != CTL_DONE && start_saved(s, by_service) == CTL_DONE)
+		ctl_message("the node runs again with its earlier options");
+	ctl_defer_interrupts(false);
+	return status;
+}
+
+int setup_repeat(struct setup *s, const char *mountpoint)
+{
+	int status = setup_merge(s, mountpoint);
+
+	if (status == CTL_DONE && !setup_is_mirror(s))
+		status = setup_choose_move(s);
+	if (status == CTL_DONE && setup_in_foreground(s)) {
+		status = setup_take_over(s);
+		return status == CTL_DONE && s->moves ? setup_move_stopped(s, false) : status;
+	}
+	if (status != CTL_DONE || (!s->unsaved && !s->moves))
+		return status;
+	/* A node that has no data yet starts later, with the checks of a first start. */
+	char name[STORE_NAME_MAX];
+	status = store_read_name(s->config.data, name) ? restart(s) : setup_save(s);
+	if (status == CTL_DONE)
+		setup_say(&s->ctl, "The node has the new configuration.");
+	return status;
+}

@@ -1,0 +1,47 @@
+/* A thread that waits for the child process of a set-up, and stops the daemon if that refuses. */
+#include "cmd/tallyfs/setup_child.h"
+
+#include "base/log.h"
+#include "base/thread.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdint.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* With this status of tallyctl, the cluster has not answered. It may need this node's vote. */
+#define NO_ANSWER 3
+
+static atomic_bool refused;
+
+static void *setup_child_reap(void *pid)
+{
+	int status = 0;
+
+	while (waitpid((pid_t)(intptr_t)pid, &status, 0) < 0 && errno == EINTR)
+		;
+	if (!WIFEXITED(status) || WEXITSTATUS(status) == 0 || WEXITSTATUS(status) == NO_ANSWER)
+		return NULL;
+	refused = true;
+	kill(getpid(), SIGTERM);
+	return NULL;
+}
+
+void setup_child_watch(pid_t pid)
+{
+	pthread_t thread;
+
+	if (pid <= 0)
+		return;
+	if (thread_start(&thread, "setup_child", setup_child_reap, (void *)(intptr_t)pid) == 0)
+		pthread_detach(thread);
+	else
+		log_warn("cannot start a thread: a failed set-up will not stop this node");
+}
+
+bool setup_child_refused(void)
+{
+	return refused;
+}
