@@ -51,6 +51,7 @@
 static const char usage[] =
 	"usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d] [-V] [-h]\n"
 	"       tallyfs DATA -o nomount[,OPTION...]\n"
+	"       tallyfs --keeper DATA [-f]\n"
 	"\n"
 	"DATA is the directory for the data of this node. It is created if it is missing.\n"
 	"Without options, the node is a cluster of its own and uses no network.\n"

@@ -143,7 +143,8 @@ def a_backup_is_restored_into_a_volume_once():
     init = f"start tallyctl init {MOUNT} --foreground --from /run/tallyfs/saved"
     n[4].run(f"stop TERM; rm -r /var/lib/tallyfs/*; {init}")
     logs(4, "is a new cluster")
-    n[4].prints(f"cat {MOUNT}/f; echo three >{MOUNT}/f; stop TERM; move 10.0.0.44; {init}", "two\n0")
+    n[4].prints(f"cat {MOUNT}/f; echo three >{MOUNT}/f; stop TERM; move 10.0.0.44; {init}",
+                "two\n0")
     logs(4, "its node runs")
     n[4].prints(f"cat {MOUNT}/f", "three")
     assert "10.0.0.44:7701" in members(4), members(4)
@@ -174,7 +175,8 @@ def a_repeated_command_applies_or_refuses_its_arguments():
         n[1].fails(f"{init} {arguments}", words)
         n[1].prints("cat /etc/tallyfs/shared.conf /proc/$(cat /run/user)/cwd/f", conf + "\none")
     n[1].prints(mount, before)
-    n[1].run("grep -a 'keep_mount=30s,.*retain=2d' /proc/$(cut -d' ' -f1 /var/lib/tallyfs/lock)/cmdline")
+    n[1].run("grep -a 'keep_mount=30s,.*retain=2d' "
+             "/proc/$(cut -d' ' -f1 /var/lib/tallyfs/lock)/cmdline")
 
     join = f"tallyctl join {first['token']}"
     assert [answer(2, join)["changed"] for _ in range(2)] == [True, False]
@@ -186,8 +188,8 @@ def a_repeated_command_applies_or_refuses_its_arguments():
     assert "n2 10.0.0.2:7000 voter" in members(), members()
 
     join = n[1].run("tallyctl token --mirror web")
-    assert [answer(3, join + options)["changed"]
-            for options in ("", "", " -o timeout=9s", " -o timeout=9s")] == [True, False, True, False]
+    runs = "", "", " -o timeout=9s", " -o timeout=9s"
+    assert [answer(3, join + options)["changed"] for options in runs] == [True, False, True, False]
     n[3].fails(join + " --timeout 1s -o mirror=10.0.0.1:1", "earlier options")
     n[1].run("echo three >/etc/shared/f")
     n[3].until("grep three /etc/shared/f")

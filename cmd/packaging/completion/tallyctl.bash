@@ -48,10 +48,13 @@ _tallyctl_members() {
 _tallyctl_options() {
 	_tallyctl_words '--endpoints --secret --balance --timeout --output --json --help --version'
 	case ${args[0]-} in
-	init) _tallyctl_words '--name --address --data --config --options --no-service --from' ;;
+	init)
+		_tallyctl_words '--name --address --data --config --options --no-service
+			--foreground --from'
+		;;
 	join)
 		_tallyctl_words '--name --address --data --config --options --no-service
-			--replace --witness'
+			--foreground --replace --witness'
 		;;
 	token) _tallyctl_words '--ttl --once --mirror --only' ;;
 	mirror) _tallyctl_words '--only --missing' ;;

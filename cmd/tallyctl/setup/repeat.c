@@ -176,7 +176,8 @@ int setup_repeat(struct setup *s, const char *mountpoint)
 		return status;
 	/* A node that has no data yet starts later, with the checks of a first start. */
 	char name[STORE_NAME_MAX];
-	status = store_read_name(s->config.data, name) ? restart(s) : setup_save(s);
+	const bool exists = daemon_runs(s->config.data) || store_read_name(s->config.data, name);
+	status = exists ? restart(s) : setup_save(s);
 	if (status == CTL_DONE)
 		setup_say(&s->ctl, "The node has the new configuration.");
 	return status;

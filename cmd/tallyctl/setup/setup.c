@@ -178,7 +178,8 @@ static void compose_options(struct setup *s, const char *own, const char *inheri
 
 	snprintf(list, NODE_OPTIONS_BYTES, "name=%s,secret=%s", s->who.name,
 		 service_conf_path(&s->config, "key", key_file));
-	/* A mirror takes its host's name at each start, so that a clone gets a name of its own. A container keeps its first name. */
+	/* A mirror takes its host's name at each start, so that a clone gets a name of its own. A
+	 * container keeps its first name. */
 	if (!s->options.name && !setup_in_foreground(s) &&
 	    (option_list_get(own, "mirror", value) || option_list_get(given, "mirror", value)))
 		option_list_remove(list, "name");

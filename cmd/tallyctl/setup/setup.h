@@ -107,7 +107,7 @@ bool setup_wants_service(const struct setup *s);
 /* repeat.c: a command that finds the node set up already. */
 
 /* Refuses the arguments that differ from the configuration and can't be changed. `mountpoint` is
- * the user's argument, or NULL. Then merges the user's options into `config`, but writes nothing. */
+ * the user's argument, or NULL. Then merges the user's options into `config`, in memory. */
 int setup_merge(struct setup *s, const char *mountpoint);
 /* Does the same, and makes new options and a new address take effect. A daemon is restarted for
  * that. If it fails with the new options, it goes back to the old ones. With --foreground, the
@@ -143,9 +143,9 @@ int setup_become_daemon(struct setup *s);
 
 /* Fills in the name, address and options that the arguments lack. */
 int setup_read_environment(struct ctl_options *o);
-/* Parses the token in `argument`, and erases it, or else that of the environment. `argument` may
- * be NULL. Returns the errors of token_parse, or -ENOENT for no token, or -EIO for a file that
- * can't be read, with one line in `why`. */
+/* Parses and erases the token in `argument`, or takes that of the environment if it is NULL.
+ * Returns the errors of token_parse, or -ENOENT for no token, or -EIO for a file that can't be
+ * read, with one line in `why`. */
 int setup_take_token(char *argument, struct token *out, struct error *why);
 /* Removes the variables, so that no other program inherits them. */
 void setup_clear_environment(void);

@@ -272,8 +272,9 @@ static void join_returns_when_the_new_key_is_in_effect(void **state)
 	     "enter web join $(token --mirror web --only a) >/dev/null; grep health web/@status\n"
 	     "token --mirror web --only b >t; enter web join $(cat t) >/dev/null; cat web/b/f",
 	     "health: ok\nb\n");
-	refuses("enter web join $(cat t) -o mirror=$(cat free) >/dev/null", 0,
-		"-o changes nothing");
+	says("enter web join $(cat t) --timeout 1s -o mirror=$(cat free) >said 2>&1 || echo $?\n"
+	     "grep -c 'its earlier options' said; soon 'grep health:.ok web/@status'",
+	     "1\n1\nhealth: ok\n");
 	refuses("enter web join $(token --mirror db)", 1, "the copy of a mirror");
 }
 
