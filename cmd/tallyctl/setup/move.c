@@ -206,8 +206,8 @@ int setup_move_stopped(struct setup *s, bool told)
 		return error ? CTL_REFUSED : CTL_DONE;
 	char old[STORE_ADDRESS_MAX] = "";
 	identity_read_address(s->config.data, old);
-	ctl_message("%s can't move from %s to %s yet: %s. With a majority, tallyctl member update "
-		    "does that on another member; without one, see tallyctl renumber --help",
+	ctl_message("%s can't move from %s to %s yet: %s. On another member, run tallyctl member "
+		    "update NAME HOST:PORT, or without a majority see tallyctl renumber --help",
 		    s->who.name, old, s->who.address, why.text);
 	if (asks && setup_in_foreground(s))
 		return CTL_DONE;

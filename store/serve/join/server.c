@@ -123,8 +123,10 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	    (!error && span_equal(outcome, (struct span){&(uint8_t){ADMIT_KEEP}, 1})))
 		return;
 	error = admit_undo(j->store, q, admission);
-	log_info("join of %s was not finished: %s", q->who.name,
-		 error ? "it may still be a member" : "it is taken back");
+	/* A member that has only asked to move leaves nothing to take back. */
+	if (admission->added)
+		log_info("join of %s was not finished: %s", q->who.name,
+			 error ? "it may still be a member" : "it is taken back");
 	if (error)
 		return;
 	writer_u8(&done, ADMIT_UNDO);
