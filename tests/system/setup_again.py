@@ -108,10 +108,14 @@ def a_container_waits_for_its_name():
     logs(2, "resolves")
     n[2].prints(f"stop TERM; start {JOIN} --address two.test", "1")
     logs(2, "resolves")
-    for i in 1, 3, 2:
+    for i in 1, 3, 4, 2:
         n[i].run("echo 10.0.0.22 two.test >/run/hosts")
     logs(2, "n2 is a member already")
     assert "n2 two.test:7701 voter" in members(), members()
+    n[2].run(f"stop TERM; : >/run/hosts; start {JOIN}")
+    logs(2, "resolves")
+    n[2].run("echo 10.0.0.22 two.test >/run/hosts")
+    logs(2, "n2 is a member already")
 
 
 def a_wiped_founder_only_joins():
@@ -121,6 +125,19 @@ def a_wiped_founder_only_joins():
     n[1].run(f"move 10.0.0.11; start TALLYCTL_TOKEN={token} {JOIN} --name n1 --replace n1")
     logs(1, "has joined")
     n[1].prints(f"cat {MOUNT}/f", "two")
+
+
+def a_killed_set_up_is_completed_by_the_next_start():
+    token = n[1].run("tallyctl token").split()[2]
+    start = f"start TALLYCTL_TOKEN={token} {JOIN} --name n4"
+    for file in "config/m.conf", "node":
+        n[4].run(f"{start}; until [ -e /var/lib/tallyfs/{file} ]; do :; done; stop KILL")
+    n[4].run(start)
+    n[4].until("cat /run/log; tallyctl member list | grep 'n4 .* voter'")
+    n[4].until(f"grep two {MOUNT}/f")
+    n[4].until("! pgrep -x tallyctl")
+    n[4].prints("stop TERM; rm -r /var/lib/tallyfs/*", "0")
+    n[1].run("tallyctl member remove n4")
 
 
 def a_mirror_keeps_its_name_and_can_be_wiped():
@@ -200,6 +217,7 @@ install(WORK, BUILD)
 for step in (volumes_serve_as_data_and_mount_point, containers_join_and_show_no_token,
              a_killed_container_comes_back_at_a_new_address, all_come_back_without_a_majority,
              a_container_waits_for_its_name, a_wiped_founder_only_joins,
+             a_killed_set_up_is_completed_by_the_next_start,
              a_mirror_keeps_its_name_and_can_be_wiped, a_backup_is_restored_into_a_volume_once,
              a_repeated_command_applies_or_refuses_its_arguments):
     began = time.monotonic()

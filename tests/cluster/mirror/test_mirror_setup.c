@@ -274,7 +274,7 @@ static void join_returns_when_the_new_key_is_in_effect(void **state)
 	     "health: ok\nb\n");
 	says("enter web join $(cat t) --timeout 1s -o mirror=$(cat free) >said 2>&1 || echo $?\n"
 	     "grep -c 'its earlier options' said; soon 'grep health:.ok web/@status'",
-	     "1\n1\nhealth: ok\n");
+	     "1\n1\n");
 	refuses("enter web join $(token --mirror db)", 1, "the copy of a mirror");
 }
 
