@@ -111,6 +111,12 @@ struct run_result;
 void tallyctl(const struct cluster *c, int i, struct run_result *r, ...) __attribute__((sentinel));
 const char *tallyfs_binary(void);
 const char *tallyctl_binary(void);
+/* Returns BUILD/name, for a test program below BUILD/tests. */
+const char *build_file(const char *name);
+/* Skips the running test and prints the reason, if the programs under test are static. */
+void preload_require(void);
+/* Calls preload_require, and returns the absolute path of BUILD/tests/NAME.so. */
+const char *preload_library(const char *name);
 
 /* Returns `full` divided by TEST_SCALE, but at least 1. Runs with sanitizers set TEST_SCALE. */
 int rounds(int full);

@@ -3,21 +3,20 @@
 
 #include "tests/lib/files.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 static struct cluster *cluster_up_with(const char *library, int count, const char *options)
 {
-	const char *binary = tallyfs_binary(), *slash = strrchr(binary, '/'),
-		   *asan = getenv("ASAN_OPTIONS");
+	const char *asan = getenv("ASAN_OPTIONS");
 
 	cluster_require();
 	if (asan)
 		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
 	struct cluster *c = cluster_new(count, options);
-	assert_non_null(
-		realpath(path("%.*s/tests/cluster/%s.so", (int)(slash - binary), binary, library),
-			 c->preload));
+	snprintf(c->preload, sizeof(c->preload), "%s",
+		 preload_library(path("cluster/%s", library)));
 	cluster_start(c);
 	return c;
 }

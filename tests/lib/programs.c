@@ -5,6 +5,7 @@
 
 #include <ctype.h>
 #include <dirent.h>
+#include <elf.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -15,13 +16,9 @@
 #define TALLYCTL_ARGS_MAX 24
 #define TALLYCTL_LIMIT_MS 30000
 
-/* Returns $variable, or BUILD/name for a test program below BUILD/tests. */
-static const char *find_program(const char *variable, const char *name)
+const char *build_file(const char *name)
 {
 	char out[PATH_MAX];
-	const char *given = getenv(variable);
-	if (given && *given)
-		return given;
 	ssize_t length = readlink("/proc/self/exe", out, PATH_MAX - 1);
 	if (length < 0)
 		abort();
@@ -34,6 +31,12 @@ static const char *find_program(const char *variable, const char *name)
 	return path("%s/%s", out, name);
 }
 
+static const char *find_program(const char *variable, const char *name)
+{
+	const char *given = getenv(variable);
+	return given && *given ? given : build_file(name);
+}
+
 const char *tallyfs_binary(void)
 {
 	return find_program("TALLYFS", "tallyfs");
@@ -42,6 +45,43 @@ const char *tallyfs_binary(void)
 const char *tallyctl_binary(void)
 {
 	return find_program("TALLYCTL", "tallyctl");
+}
+
+/* A program is static if its ELF headers name no interpreter. */
+static bool is_static(const char *program)
+{
+	union {
+		Elf64_Ehdr file;
+		char bytes[4096];
+	} head = {0};
+	assert_true(file_read(program, head.bytes, sizeof(head.bytes)) > 0);
+	if (memcmp(head.file.e_ident, ELFMAG, SELFMAG) != 0)
+		return false;
+	for (size_t i = 0; i < head.file.e_phnum; i++) {
+		Elf64_Phdr segment;
+		size_t at = head.file.e_phoff + i * sizeof(segment);
+		assert_true(at + sizeof(segment) <= sizeof(head.bytes));
+		memcpy(&segment, head.bytes + at, sizeof(segment));
+		if (segment.p_type == PT_INTERP)
+			return false;
+	}
+	return true;
+}
+
+void preload_require(void)
+{
+	if (!is_static(tallyfs_binary()) && !is_static(tallyctl_binary()))
+		return;
+	printf("# skip: static programs ignore LD_PRELOAD\n");
+	skip();
+}
+
+const char *preload_library(const char *name)
+{
+	const char *library = build_file(path("tests/%s.so", name));
+	preload_require();
+	assert_int_equal(access(library, R_OK), 0);
+	return library;
 }
 
 void tallyctl(const struct cluster *c, int i, struct run_result *r, ...)

@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
-#include <libgen.h>
 #include <sched.h>
 #include <semaphore.h>
 #include <stdio.h>
@@ -60,8 +59,7 @@ static void spawn(void)
 {
 	const char *today = tallyfs_binary(), *asan = getenv("ASAN_OPTIONS");
 	const char *argv[20] = {"env",
-				path("LD_PRELOAD=%.*s/tests/cluster/breakpoints.so",
-				     (int)(strrchr(today, '/') - today), today),
+				path("LD_PRELOAD=%s", build_file("tests/cluster/breakpoints.so")),
 				path("ASAN_OPTIONS=%s:verify_asan_link_order=0", asan ? asan : "")};
 
 	node_argv(victim.cluster, victim.node, argv + 3);
@@ -135,9 +133,8 @@ void victim_up_previous(int count, const char *options)
 {
 	const char *given = getenv("TALLYFS_PREVIOUS");
 
-	victim.program = given && *given
-				 ? path("%s/tallyfs", given)
-				 : path("%s/previous/tallyfs", dirname(strdupa(tallyfs_binary())));
+	victim.program =
+		given && *given ? path("%s/tallyfs", given) : build_file("previous/tallyfs");
 	if (access(victim.program, X_OK) < 0) {
 		printf("# skip: the programs of 0.4.0 are missing: make previous\n");
 		skip();
@@ -264,6 +261,7 @@ static const char *file_of(const char *point)
 
 void breakpoint_set(const char *point)
 {
+	preload_require();
 	assert_int_equal(file_put(file_of(point), O_EXCL, "", 0), 0);
 }
 

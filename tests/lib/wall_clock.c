@@ -10,13 +10,10 @@
 
 void wall_clocks(struct cluster *c)
 {
-	const char *binary = tallyfs_binary(), *slash = strrchr(binary, '/'),
-		   *asan = getenv("ASAN_OPTIONS");
+	const char *asan = getenv("ASAN_OPTIONS");
 	if (asan)
 		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
-	assert_non_null(
-		realpath(path("%.*s/tests/cluster/wrong_clock.so", (int)(slash - binary), binary),
-			 c->preload));
+	snprintf(c->preload, sizeof(c->preload), "%s", preload_library("cluster/wrong_clock"));
 	for (int i = 0; i < c->count; i++)
 		wall_clock_set(c, i, 0);
 }

@@ -160,6 +160,7 @@ static void adopt_links_nothing_that_a_user_can_replace(void **state)
 static void a_link_in_tmp_is_not_followed_if_its_owner_removes_it_in_time(void **state)
 {
 	(void)state;
+	preload_require();
 	c = cluster_up(1, PATIENT);
 	says("mkdir -m 1777 tmp; echo kept > $m1/f; ln -s $m1 tmp/vanishing; give tmp/vanishing\n"
 	     "export ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0\n"

@@ -342,6 +342,7 @@ static void no_reader_on_any_node_sees_a_mixture(void **state)
 static void a_file_that_is_exchanged_during_a_publish_keeps_its_owner_and_mode(void **state)
 {
 	(void)state;
+	preload_require();
 	c = cluster_up(1, PATIENT);
 	says("publish() { ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 "
 	     "LD_PRELOAD=${ctl%/*}/tests/cluster/exchange_after_stat.so ctl1 publish $1 $1; }\n"

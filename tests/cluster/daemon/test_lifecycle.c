@@ -115,15 +115,12 @@ static void unmounting_a_busy_mount_is_refused_and_everything_goes_on(void **sta
 static void a_read_that_an_unmount_aborts_is_a_normal_end(void **state)
 {
 	(void)state;
-	const char *binary = tallyfs_binary(), *slash = strrchr(binary, '/'),
-		   *asan = getenv("ASAN_OPTIONS");
+	const char *asan = getenv("ASAN_OPTIONS");
 	cluster_require();
 	if (asan)
 		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
 	struct cluster *c = cluster_new(1, "consistency=serial");
-	assert_non_null(
-		realpath(path("%.*s/tests/cluster/aborted_read.so", (int)(slash - binary), binary),
-			 c->preload));
+	snprintf(c->preload, sizeof(c->preload), "%s", preload_library("cluster/aborted_read"));
 	cluster_start(c);
 	assert_int_equal(error_of(umount2(c->nodes[0].mount, 0)), 0);
 	expect_end(c, 0, PROMPT_MS);

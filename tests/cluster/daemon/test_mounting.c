@@ -435,9 +435,7 @@ static void auto_unmount_follows_no_symlink(void **state)
 static void fail_each_step(const char *environment, const char *options, const char *once)
 {
 	struct cluster *c = folders();
-	const char *binary = tallyfs_binary(), *m = c->nodes[0].mount;
-	const char *library = path("%.*s/tests/cluster/failing_start.so",
-				   (int)(strrchr(binary, '/') - binary), binary);
+	const char *library = preload_library("cluster/failing_start"), *m = c->nodes[0].mount;
 	bool started = false, said = false;
 	adopt(true);
 	for (int steps = 0; !started; steps++) {

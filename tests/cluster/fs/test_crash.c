@@ -418,6 +418,7 @@ static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
 	int fds[4];
 
 	(void)state;
+	preload_require();
 	victim_up(3, OPTIONS);
 	assert_int_equal(file_write(on_victim("held"), "old"), 0);
 	fds[0] = begin_held_save(names[0], "mine");

@@ -52,11 +52,10 @@ static struct client clients[NODES];
 
 static const char *old_program(const char *name)
 {
-	const char *given = getenv("TALLYFS_PREVIOUS"), *today = tallyfs_binary();
+	const char *given = getenv("TALLYFS_PREVIOUS");
 	if (given && *given)
 		return path("%s/%s", given, name);
-	const char *slash = strrchr(today, '/');
-	return path("%.*sprevious/%s", slash ? (int)(slash + 1 - today) : 0, today, name);
+	return build_file(path("previous/%s", name));
 }
 
 /* Runs a script. Returns NULL if it succeeds, and otherwise a description of the failure. */

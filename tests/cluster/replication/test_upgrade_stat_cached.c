@@ -7,7 +7,6 @@
 #include "tests/lib/run.h"
 #include "tests/lib/script.h"
 
-#include <libgen.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,9 +21,8 @@ static struct cluster *c;
 static void old_cluster_up(void)
 {
 	const char *given = getenv("TALLYFS_PREVIOUS"), *argv[16];
-	char *today = strdupa(tallyfs_binary());
-	const char *old = given && *given ? path("%s/tallyfs", given)
-					  : path("%s/previous/tallyfs", dirname(today));
+	const char *old =
+		given && *given ? path("%s/tallyfs", given) : build_file("previous/tallyfs");
 
 	cluster_require();
 	if (access(old, X_OK) < 0) {
