@@ -5,6 +5,8 @@
 #   make demo             installs what it needs, builds quickly, and walks through three nodes
 #   make install          installs the programs: PREFIX=/usr/local DESTDIR=
 #   make deb              builds the Debian package, and checks it with lintian
+#   make static           builds build/static/tallyfs and tallyctl, which run on any Linux
+#   make dist             packs those as an archive, an RPM and an image; ARCH=arm64 cross-builds
 #   make clean            removes all that was built
 #   make help             prints this list
 #
@@ -31,6 +33,8 @@
 # Before each release:
 #   make check-platforms  builds and mounts on fresh Debian systems: PLATFORMS="trixie arm64"
 #   make check-deb        follows the manual with the package, on fresh systems
+#   make check-static     runs the cluster tests on the static programs; takes T=WORD
+#   make check-dist       tries the archive, the RPM and the image, on fresh systems
 #   make check-etcd       runs Patroni, two Python libraries and etcd's tests; compares with etcd
 
 ifeq ($(origin CC),default)
@@ -61,7 +65,8 @@ PKG_LIBS   = $(eval PKG_LIBS := $(shell $(PKG_CONFIG) --libs $(PKGS)) $(ETCD_LIB
 DEBUG_INFO ?= -g
 CFLAGS  ?= $(DEBUG_INFO) $(OPT)
 # A new compiler has new warnings, which must not stop a user or a packager.
-USER_GOALS := all demo install deb clean help $(BUILD)/tallyfs $(BUILD)/tallyctl
+USER_GOALS := all demo install deb static static-programs dist clean help \
+	$(BUILD)/tallyfs $(BUILD)/tallyctl
 export WERROR ?= $(if $(filter-out $(USER_GOALS),$(MAKECMDGOALS)),-Werror)
 ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. \
 	-Wall -Wextra $(WERROR) -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes \
@@ -250,7 +255,8 @@ $(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): \
 	| $(BUILD)/tests/cluster/wrong_clock.so
 $(call cluster_tests,cache): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so
-$(call cluster_tests,crash losses writeback_moves): | $(BUILD)/tests/cluster/breakpoints.so
+$(call cluster_tests,crash lock_directory losses writeback_moves): \
+	| $(BUILD)/tests/cluster/breakpoints.so
 $(call cluster_tests,late_entry): | $(BUILD)/tests/cluster/late_entry.so
 $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so
 $(call cluster_tests,mounting): | $(BUILD)/tests/cluster/failing_start.so
@@ -482,6 +488,66 @@ deb:
 	lintian --fail-on error,warning $(BUILD)/deb/*.changes
 	@mv -v $(BUILD)/deb/*.deb $(BUILD)
 
+# ARCH is amd64 or arm64. The build for another architecture than this machine's is in build/ARCH.
+NATIVE_ARCH  = $(shell dpkg --print-architecture)
+ARCH         = $(NATIVE_ARCH)
+GNU_ARCH     = $(or $(GNU_ARCH_$(ARCH)),$(error ARCH must be amd64 or arm64, on Debian))
+GNU_ARCH_amd64 := x86_64-linux-gnu
+GNU_ARCH_arm64 := aarch64-linux-gnu
+FOREIGN_ARCH = $(filter-out $(NATIVE_ARCH),$(ARCH))
+STATIC_BUILD = $(BUILD)$(FOREIGN_ARCH:%=/%)
+STATIC       = $(STATIC_BUILD)/static
+# This folder keeps the libraries, which take minutes to build. Remove it to get Debian's fixes.
+STATIC_DEPS ?= $(BUILD)/static-deps
+STATIC_ROOT  = $(abspath $(STATIC_DEPS))/$(ARCH)/root
+# To add a library, name it here, and its package in cmd/packaging/static/libraries.sh.
+STATIC_LIBS := fuse3 lmdb nanomsg sodium isal zstd smartcols mount blkid nghttp2 protobuf-c \
+	jansson http_parser gnutls hogweed nettle gmp tasn1 m
+VERSION      = $(shell sed -n 's/^.define TALLYFS_VERSION "\(.*\)"/\1/p' store/config.h)
+
+static:
+	@ARCH=$(ARCH) GNU_ARCH=$(GNU_ARCH) $(DEPS) static
+	@cmd/packaging/static/libraries.sh $(ARCH) $(STATIC_DEPS)/$(ARCH)
+	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=$(STATIC_BUILD) STATIC_DEPS=$(STATIC_DEPS) \
+		$(if $(FOREIGN_ARCH),CC=$(GNU_ARCH)-gcc AR=$(GNU_ARCH)-ar) static-programs
+
+static-programs: $(addprefix $(BUILD)/static/,tallyfs tallyctl LIBRARIES)
+	@:
+
+$(BUILD)/static/LIBRARIES: $(STATIC_ROOT)/../LIBRARIES
+	@install -D -m 644 $< $@
+
+# The static programs have the same objects as the dynamic ones. NAME.debug keeps the symbols.
+# NAME.log has the warnings of glibc about NSS, which builtin_nss.c makes harmless.
+$(BUILD)/static/tallyfs $(BUILD)/static/tallyctl: $(BUILD)/static/%: $(BUILD)/cmd/%/main.o \
+	$(BUILD)/cmd/packaging/static/builtin_nss.o $(BUILD)/libcmd.a $(BUILD)/libtally.a \
+	$(BUILD)/static/LIBRARIES
+	@echo "  LD   $@"
+	$(Q)$(CC) $(or $(LTO),-fno-lto) $(filter-out -pie,$(PROGRAM_LDFLAGS)) -static-pie \
+		--sysroot=$(STATIC_ROOT) -B$(STATIC_ROOT)/usr/lib/$(GNU_ARCH) \
+		-L$(STATIC_ROOT)/usr/lib/$(GNU_ARCH) -Wl,--gc-sections,--cref,-Map=$@.map \
+		-o $@.debug $(filter %.o %.a,$^) $(STATIC_LIBS:%=-l%) -pthread 2>$@.log || \
+		{ cat $@.log; exit 1; }
+	$(Q)$(GNU_ARCH)-strip -o $@ $@.debug
+
+dist: static
+	@$(DEPS) dist
+	@cmd/packaging/dist/pack.sh $(STATIC) $(VERSION) $(ARCH) $(BUILD)/dist
+
+check-static check-static-programs: private CHOSEN = \
+	$(filter $(CLUSTER),$(if $T,$(or $(matching),$(no_match)),$(ALL_TESTS)))
+check-static: static check-static-programs
+	@TALLYFS=$(abspath $(STATIC))/tallyfs TALLYCTL=$(abspath $(STATIC))/tallyctl \
+		$(RUN_TESTS) $(CHOSEN)
+
+check-static-programs: static
+	@$(DEPS)
+	@$(MAKE) $(if $V,,-s) --no-print-directory -j$$(nproc) $(CHOSEN)
+
+check-dist: dist
+	@$(DEPS) check_dist
+	@tests/dist/run.sh $(STATIC) $(BUILD)/dist $(VERSION) $(ARCH) $(DIST_ONLY)
+
 check-deb: deb
 	@$(DEPS) systems
 	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb
@@ -496,7 +562,8 @@ clean:
 .PHONY: all tests deps test test-programs unit cluster sim check check-long check-etcd power \
 	mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers \
 	bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean \
-	help buildable check-platforms check-all check-programs check-all-programs
+	help buildable check-platforms check-all check-programs check-all-programs static \
+	static-programs dist check-static check-static-programs check-dist
 .SECONDARY:
 # Only the folders of objects are searched, because $(BUILD)/deb has directories such as conf.d.
 -include $(shell find $(addprefix $(BUILD)/,base raft store fs cmd tests) -name '*.d' 2>/dev/null)

@@ -12,7 +12,7 @@ exec unshare --mount --pid --kill-child sh -ec '
 	old=$(mktemp -d old.XXXXXX)
 	pivot_root . "$old"
 	cd /
-	umount --lazy "/$old"
+	umount -l "/$old"
 	rmdir "/$old"
 	# The shell stays as the first process, and reaps the daemons that go into the background.
 	env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin HOME=/root LANG=C.UTF-8 "$@"

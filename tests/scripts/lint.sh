@@ -22,7 +22,7 @@ store/mirroring/feed store/mirroring/fleet store/mirroring/mirror
 store/node/cluster store/node/snapshot store/node/recovery store/node/monitor store/node/server
 store/serve/join store/serve/api store/serve/etcd store/serve/http
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/stale fs/locks fs/ops fs/inotify fs/keep fs
-cmd/lib cmd/tallyfs cmd/tallyctl"
+cmd/lib cmd/tallyfs cmd/tallyctl cmd/packaging"
 
 # shellcheck disable=SC2086
 awk -v order="$(echo $order)" '

@@ -1,0 +1,49 @@
+# pack.sh defines tallyfs_version, stage and hooks. The programs are static, so one RPM serves all
+# distributions.
+Name: tallyfs
+Version: %{tallyfs_version}
+Release: 1
+Summary: Replicated file system for configuration
+License: The owner of tallyfs has not chosen a licence yet
+AutoReqProv: no
+Recommends: fuse3
+
+# Old releases of rpm can read gzip. The files are packed as they are.
+%global _binary_payload w9.gzdio
+%global __os_install_post %{nil}
+%global _build_id_links none
+%global debug_package %{nil}
+
+%description
+tallyfs is a file system that several machines share: /etc for a cluster.
+Every machine keeps a full copy, with the history of each file.
+
+/usr/share/doc/tallyfs/LIBRARIES lists the libraries inside the programs.
+
+%install
+cp -a "%{stage}/." "%{buildroot}"
+
+%post
+%include %{hooks}
+reload_units
+
+# The argument is the number of versions that stay installed.
+%preun
+%include %{hooks}
+[ "$1" != 0 ] || stop_units systemctl
+
+%postun
+%include %{hooks}
+reload_units
+
+%files
+%defattr(-,root,root,-)
+%config(noreplace) /etc/needrestart/conf.d/tallyfs.conf
+/usr/bin/*
+/usr/sbin/*
+/usr/lib/systemd/system/*
+/usr/libexec/tallyfs
+/usr/share/bash-completion/completions/*
+/usr/share/doc/tallyfs
+/usr/share/man/man?/*
+/usr/share/zsh/site-functions/*
