@@ -36,6 +36,7 @@
 #   make check-static     runs the cluster tests on the static programs; takes T=WORD
 #   make check-dist       tries the archive, the RPM and the image, on fresh systems
 #   make check-etcd       runs Patroni, two Python libraries and etcd's tests; compares with etcd
+#   make check-examples   runs the examples for podman, compose, Kubernetes and Ansible
 
 ifeq ($(origin CC),default)
 CC := gcc
@@ -316,6 +317,15 @@ check-etcd:
 	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} TEST_ONLY='random_*' \
 		$(call cluster_tests,etcd_data)
 	@tests/system/etcd_suite/run.sh $(BUILD)/tallyfs
+
+# The examples for containers and Ansible. IMAGE= names another archive than that of `make dist`.
+OWN_IMAGE = $(BUILD)/dist/tallyfs-$(VERSION)-$(NATIVE_ARCH).oci.tar
+.PHONY: check-examples
+check-examples:
+	@$(DEPS) examples
+	@$(MAKE) --no-print-directory -j$$(nproc) all
+	@$(if $(IMAGE),:,$(MAKE) --no-print-directory dist)
+	@python3 -B tests/system/deployments.py $(BUILD) $(or $(IMAGE),$(OWN_IMAGE)) $(EXAMPLES)
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
 # The benchmark's baseline is the same commit, compiled with the CFLAGS of this build.
