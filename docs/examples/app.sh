@@ -1,8 +1,5 @@
 #!/bin/sh
 # The application of podman.sh and compose.yaml. It saves numbered files, and reads each one back.
-#
-# While its node is away, /mnt/shared is an empty directory on the host's disk. So the application
-# writes only below /mnt/shared/app, which is missing then.
 trap exit TERM
 dir=/mnt/shared/app
 until [ -d $dir ] || (cd /mnt/shared && [ -e @status ] && mkdir app); do sleep 1; done

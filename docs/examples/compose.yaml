@@ -1,16 +1,18 @@
 # Three members and an application. The members are fixed, so they need a key, but no token.
 #
 #   mkdir -p /srv/tallyfs/n1/shared /srv/tallyfs/n2/shared /srv/tallyfs/n3/shared
+#   chattr +i /srv/tallyfs/n?/shared      refuses saves to the host's disk while a member is away
 #   (umask 077; head -c 32 /dev/urandom | base64 >shared.key)
-#   EXISTING= docker-compose up -d        makes the cluster; run this only once
+#   FIRST=ro docker-compose up -d         makes the cluster; run this only once
 #   docker-compose up -d                  run this when all three are healthy, and from then on
 #
-# The second start adds the option `existing`. Members that have lost their volumes then wait for
-# the others, and never make a second cluster. See ../tasks/containers.md.
+# Only the first start can make a cluster, and its mounts are read-only. Later starts have the
+# option `existing`, so members that have lost their volumes wait for the others.
+# See ../tasks/containers.md.
 x-member: &member
   image: localhost/tallyfs
   entrypoint: [tallyfs, -f, /var/lib/tallyfs, /mnt/shared, -o, "listen=*:7701", -o,
-               "cluster=n1=n1/n2=n2/n3=n3,secret=/run/secrets/key${EXISTING-,existing}"]
+               "cluster=n1=n1/n2=n2/n3=n3,secret=/run/secrets/key,${FIRST:-existing}"]
   pid: host
   devices: [/dev/fuse]
   cap_add: [SYS_ADMIN]

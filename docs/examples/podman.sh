@@ -15,7 +15,6 @@ node() {
 	shift
 	podman stop --ignore "$name" >/dev/null
 	podman rm --ignore "$name" >/dev/null
-	mkdir -p "/srv/tallyfs/$name"
 	# The name is the address, because each container gets a new IP address. The default profile
 	# of AppArmor forbids mounts.
 	podman run -d --name "$name" --network tallyfs --pid host \
@@ -55,6 +54,9 @@ join() {
 
 create() {
 	podman network create tallyfs >/dev/null # This fails if the cluster was made before.
+	# An immutable mount point refuses saves to the host's disk while its member is away.
+	mkdir -p /srv/tallyfs/n1/shared /srv/tallyfs/n2/shared /srv/tallyfs/n3/shared
+	chattr +i /srv/tallyfs/n[123]/shared
 	node n1 init /mnt/shared
 	start n1
 	join n2 n1

@@ -132,6 +132,11 @@ def replace_each_member(container, app, replace):
     passed(f"all members have all {check_saves(app)} acknowledged saves")
 
 
+def refuses_saves_while_away(app):
+    result = attempt(f"podman exec {app} touch /mnt/shared/lost")
+    assert "not permitted" in result.stderr, f"a save went to the host's disk: {result.stderr}"
+
+
 def podman():
     prepare_containers()
     script = f"sh {EXAMPLES}/podman.sh"
@@ -141,6 +146,7 @@ def podman():
     assert not errors, f"a call failed in spite of the keeper: {errors}"
 
     run("podman stop n1 n1-keeper; podman rm n1 n1-keeper; podman volume rm n1")
+    refuses_saves_while_away("app")
     assert attempt(f"{script} start n1").returncode != 0
     assert "token" in run("podman logs n1 2>&1").lower()
     assert not os.path.exists("/srv/tallyfs/n1/shared/@status")
@@ -160,10 +166,15 @@ def compose():
         run(command)
         for member in MEMBERS if "up -d" in command else ():
             healthy(container(member))
+            if not command.startswith("docker-compose"):
+                result = attempt(f"touch /srv/tallyfs/{member}/shared/early")
+                assert "Read-only" in result.stderr, "a member without `existing` took a save"
     replace_each_member(container, "x_app_1",
                         lambda member: run(f"docker-compose up -d --force-recreate {member}"))
 
-    run("""docker-compose rm -sf n1; podman volume rm x_n1; docker-compose up -d n1""")
+    run("docker-compose rm -sf n1; podman volume rm x_n1")
+    refuses_saves_while_away("x_app_1")
+    run("docker-compose up -d n1")
     passed(f"the wiped n1 came back to {check_saves('x_app_1')} saves")
 
     # Two empty members are a majority, so only `existing` keeps them from making a cluster.
