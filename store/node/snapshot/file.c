@@ -30,6 +30,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define MAGIC UINT64_C(0x706e73796c6c6174)        /* The magic number is "tallysnp" in ASCII. */
@@ -122,8 +123,13 @@ int snapshot_file_create(const char *path, struct span manifest, struct span set
 			 struct snapshot_file **out, struct error *why)
 {
 	struct dump_manifest m;
+	struct stat st;
 	if (strlen(path) >= PATH_MAX)
 		return snapshot_error(why, -ENAMETOOLONG, "the file", "its name is too long");
+	/* The final rename would replace a name such as /dev/null or /dev/stdout. */
+	if (lstat(path, &st) == 0 && !S_ISREG(st.st_mode))
+		return snapshot_error(why, -EINVAL, path,
+				      "not a regular file: give the name of a new file");
 	if (dump_manifest_decode(manifest, &m))
 		return snapshot_error(why, -EBADMSG, path, "what was received is no snapshot");
 	struct snapshot_file *f = file_new(path);

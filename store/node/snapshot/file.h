@@ -13,7 +13,8 @@
 struct snapshot_file;
 
 /* Starts writing a snapshot to PATH.tmp, and removes any leftover of an earlier attempt. With
- * `settings`, the file is a backup. The functions here do not look into the settings. */
+ * `settings`, the file is a backup. The functions here do not look into the settings.
+ * Returns -EINVAL if PATH exists and is not a regular file. */
 int snapshot_file_create(const char *path, struct span manifest, struct span settings,
 			 struct snapshot_file **out, struct error *why);
 /* Appends a chunk, which must have 1 to DUMP_CHUNK_BYTES_MAX bytes. */

@@ -250,6 +250,17 @@ static void what_a_user_has_planted_under_a_temporary_name_is_not_used(void **st
 	script_says(c, "test -f $d1/store/data.mdb", "");
 }
 
+static void a_backup_does_not_replace_a_device_a_pipe_or_a_link(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, NULL);
+	script_says(c, "mknod null c 1 3; mkfifo pipe; ln -s /proc/self/fd/1 stdout", "");
+	script_refuses(c, "ctl1 backup null", 1, "not a regular file");
+	script_refuses(c, "ctl1 snapshot save pipe", 1, "not a regular file");
+	script_refuses(c, "ctl1 backup stdout >file", 1, "not a regular file");
+	script_says(c, "test -c null; test -p pipe; test -L stdout", "");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -259,6 +270,7 @@ int main(void)
 		STORY(a_changed_file_is_refused_with_one_line),
 		STORY(without_a_majority_a_serial_snapshot_can_still_be_had),
 		STORY(what_a_user_has_planted_under_a_temporary_name_is_not_used),
+		STORY(a_backup_does_not_replace_a_device_a_pipe_or_a_link),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
