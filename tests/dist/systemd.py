@@ -77,7 +77,13 @@ def life(number, install, remove, prefix):
 isolate(WORK)
 shell('cd "$1"; SOURCE_DATE_EPOCH=$(date +%s) cmd/packaging/dist/pack.sh '
       '"$STATIC" "$VERSION.1" "$ARCH" "$2"', TOP, WORK / "newer")
-life(1, documented("The archive"), "tallyfs-*/install.sh --uninstall", "/usr/local")
+moved = life(1, documented("The archive"), "tallyfs-*/install.sh --uninstall", "/usr/local")
+# The archive and a package share two files, which the archive's removal must leave to the package.
+moved.run(documented("The RPM") + "tallyfs-*/install.sh --uninstall")
+moved.run("ls /sbin/mount.tallyfs /etc/needrestart/conf.d/tallyfs.conf")
+moved.run(f"systemctl start {NODE}")
+moved.prints(f"readlink /proc/{pid(moved, NODE)}/exe", "/usr/bin/tallyfs")
+moved.prints("cat /etc/shared/app", "one\ntwo")
 packaged = life(2, documented("The RPM"), "rpm -e tallyfs", "/usr")
 packaged.prints("command rpm -q --qf '%{VERSION}' tallyfs", os.environ["VERSION"] + ".1")
 packaged.fails(documented("The archive"), "upgrade that package instead")

@@ -61,7 +61,10 @@ install_files() {
 uninstall_files() {
 	[ -e $LIST ] || refuse "this installer has not installed tallyfs here"
 	stop_units systemctl
-	{ cat $LIST; echo $LIST; } | remove
+	# A package that was installed since then owns the files outside /usr/local.
+	below=/
+	[ ! -e /usr/bin/tallyfs ] || below=/usr/local/
+	{ cat $LIST; echo $LIST; } | grep "^$below" | remove
 	reload_units
 	echo "removed tallyfs; data, keys and /etc/tallyfs stay"
 }
