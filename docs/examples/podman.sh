@@ -2,10 +2,10 @@
 # Three members and an application under podman. Run this as root. See ../tasks/containers.md.
 #
 #   podman.sh create            makes the cluster, and starts n1, n2, n3 and app; run it only once
-#   podman.sh start NAME        replaces the container of a member, for example after an upgrade
+#   podman.sh start NAME [OPT]  replaces the container of a member, for a new image or new options
 #   podman.sh join NAME OTHER   brings back a member that has lost its volume; OTHER must run
 #
-# After a reboot, run `podman start --all`.
+# After a reboot, run `podman start n1-keeper n2-keeper n3-keeper; podman start --all`.
 # Only `create` runs `tallyctl init`. All lasting containers run `join`, which can't make a cluster.
 set -eu
 
@@ -39,9 +39,11 @@ keeper() {
 }
 
 start() {
+	# The node stops first, because a new keeper would end together with the old node.
+	podman stop --ignore "$1" >/dev/null
 	[ "$(podman inspect -f '{{.State.Running}}' "$1-keeper" 2>/dev/null)" = true ] ||
 		{ podman rm --ignore "$1-keeper" >/dev/null; keeper "$1"; }
-	node "$1" join -o keep_mount=30s
+	node "$1" join -o "keep_mount=30s${2:+,$2}"
 }
 
 join() {
@@ -68,6 +70,6 @@ create() {
 }
 
 case ${1:-}:$# in
-create:1 | start:2 | join:3) "$@" ;;
-*) echo "usage: podman.sh create | start NAME | join NAME OTHER" >&2; exit 2 ;;
+create:1 | start:[23] | join:3) "$@" ;;
+*) echo "usage: podman.sh create | start NAME [OPTIONS] | join NAME OTHER" >&2; exit 2 ;;
 esac

@@ -145,6 +145,12 @@ def podman():
     errors = attempt("podman logs app").stderr
     assert not errors, f"a call failed in spite of the keeper: {errors}"
 
+    run("podman kill n2-keeper")
+    run(f"{script} start n2 retain=3d")
+    assert run("podman inspect -f '{{.State.Running}}' n2-keeper") == "true"
+    run("grep retain=3d $(podman volume inspect -f '{{.Mountpoint}}' n2)/config/shared.conf")
+    passed("n2 got a new keeper and a new option")
+
     run("podman stop n1 n1-keeper; podman rm n1 n1-keeper; podman volume rm n1")
     refuses_saves_while_away("app")
     assert attempt(f"{script} start n1").returncode != 0
