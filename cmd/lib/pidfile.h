@@ -2,6 +2,9 @@
  * pidfile.h: records which daemon uses a data directory. The store holds a lock on DATA/lock, and
  * the daemon writes its process ID into this file. A second daemon that finds the directory locked
  * can then name this process in its error message.
+ *
+ * That number is only valid in the daemon's PID namespace. So the daemon also takes an fcntl(2)
+ * lock on the file, whose holder the kernel names in the namespace of each reader.
  */
 #ifndef TALLY_CMD_LIB_PIDFILE_H
 #define TALLY_CMD_LIB_PIDFILE_H
@@ -18,14 +21,15 @@
  * mount. A daemon outlives its mount, and the kernel gives the number to the next mount at once.
  */
 struct pidfile {
-	int pid;      /* The daemon, or 0 if there is no record. The process may have exited. */
+	int pid;      /* The daemon in the caller's PID namespace, or 0 if none is known. */
+	bool hidden;  /* True if the daemon runs outside that namespace. */
 	dev_t device; /* The device number that the daemon's mount has or had, or 0 for none. */
 	/* The source of that mount: DATA, or the value of fsname=. */
 	char source[PATH_MAX];
 };
 
 /* Writes this process and its mount into DATA/lock. Errors are ignored, because the daemon itself
- * does not need the record. */
+ * does not need the record. A process has only one DATA, and must not read its own record. */
 void pidfile_write(const char *data, dev_t device, const char *source);
 struct pidfile pidfile_read(const char *data);
 /* Returns only the field `pid` of the record. */

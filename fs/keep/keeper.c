@@ -172,8 +172,14 @@ static _Noreturn void keeper_run(struct keeper *k, const sigset_t *ends)
 	if (keeper_is_reachable(k))
 		unlink(k->path);
 	close(k->listener);
+	/* The number in the owner's message is only valid in the owner's PID namespace. */
+	struct ucred owner = {0};
+	getsockopt(k->owner, SOL_SOCKET, SO_PEERCRED, &owner, &(socklen_t){sizeof(owner)});
+	/* A daemon in another container can't be stopped from here, so it keeps its mount. */
+	if (k->owner >= 0 && owner.pid == 0)
+		_exit(0);
 	/* A daemon that stops and finds no keeper unmounts. */
-	if (k->owner >= 0 && kill((pid_t)k->held.owner, SIGTERM) == 0)
+	if (k->owner >= 0 && kill(owner.pid, SIGTERM) == 0)
 		poll(&(struct pollfd){.fd = k->owner, .events = POLLIN}, 1, OWNER_END_MS);
 	/* Once the connection has ended, the device number may belong to a later mount. */
 	bool mounted = k->memory && poll(&(struct pollfd){.fd = k->held.fuse_fd}, 1, 0) == 0;

@@ -171,6 +171,31 @@ def a_backup_is_restored_into_a_volume_once():
     n[4].power_off()
 
 
+def no_process_id_crosses_a_namespace():
+    """Each program in a container has the number 2, which another process has in the next one."""
+    for i in 1, 2:
+        boot(i)
+        n[i].run("mkdir -p /run/box; chmod 755 /run")
+    n[1].run(f"tallyctl init {MOUNT}")
+    token = n[1].run("tallyctl token --mirror web").split()[2]
+    box = "unshare --pid --fork --propagation unchanged"
+    n[2].run(f"""mkdir -m 700 /run/d
+                 {box} sh -c 'sleep 1000 & tallyfs --keeper /run/d -f; kill -0 $! && kill -9 $!
+                              wait $!; echo $? >/run/sleeper' >/dev/null 2>&1 &""")
+    n[2].until("[ -S /run/d/keeper ]")
+    n[2].run(f"""{box} sh -c 'tallyctl join {token} {MOUNT} --foreground --data /run/d \\
+                              -o keep_mount=30s & wait' >/run/log 2>&1 &""")
+    logs(2, "is a mirror with")
+    n[2].prints("cut -d' ' -f1 /run/d/lock; pkill -f '^tallyfs --keeper'", "2")
+    n[2].until("[ -s /run/sleeper ]")
+    n[2].prints(f"cat /run/sleeper; ls {MOUNT}/@status", f"137\n{MOUNT}/@status")
+    n[2].fails(f"{box} --mount-proc tallyctl --endpoints /run/d leave", "another PID namespace")
+    n[2].fails("tallyfs /run/d -o nomount", "process ID " + n[2].run("pgrep -xo tallyfs") + ";")
+    n[2].run("tallyctl --endpoints /run/d leave; [ ! -e /run/d/node ]")
+    for i in 1, 2:
+        n[i].power_off()
+
+
 def a_repeated_command_applies_or_refuses_its_arguments():
     for i in 1, 2, 3:
         boot(i)
@@ -203,6 +228,9 @@ def a_repeated_command_applies_or_refuses_its_arguments():
     assert answer(2, join + " --address 10.0.0.2:7000 -o consistency=serial")["changed"]
     n[2].run("grep 'consistency: serial' /etc/shared/@status; echo two >/etc/shared/f")
     assert "n2 10.0.0.2:7000 voter" in members(), members()
+    # The move stays although the option fails, so the next run must correct cluster=.
+    n[2].fails(join + " --address 10.0.0.2:7001 -o metrics=10.9.9.9:1", "earlier options")
+    n[2].run(join + " --address 10.0.0.2:7001; grep n2=10.0.0.2:7001 /etc/tallyfs/shared.conf")
 
     join = n[1].run("tallyctl token --mirror web")
     runs = "", "", " -o timeout=9s", " -o timeout=9s"
@@ -219,6 +247,7 @@ for step in (volumes_serve_as_data_and_mount_point, containers_join_and_show_no_
              a_container_waits_for_its_name, a_wiped_founder_only_joins,
              a_killed_set_up_is_completed_by_the_next_start,
              a_mirror_keeps_its_name_and_can_be_wiped, a_backup_is_restored_into_a_volume_once,
+             no_process_id_crosses_a_namespace,
              a_repeated_command_applies_or_refuses_its_arguments):
     began = time.monotonic()
     step()

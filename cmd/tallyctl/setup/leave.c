@@ -138,6 +138,8 @@ int ctl_leave(struct ctl *ctl)
 		return CTL_REFUSED;
 	}
 	bool local = !error && realpath(ctl->options->endpoints, data);
+	if (local && daemon_check_reachable(data) != CTL_DONE)
+		return CTL_REFUSED;
 	if (local && mirror_owns_data(data))
 		return leave_as_mirror(ctl, data);
 	if (!local || !daemon_runs(data) || !setup_overview(ctl, &v)) {

@@ -95,8 +95,14 @@ int setup_choose_move(struct setup *s)
 	if (!s->options.address && !setup_has_lost_address(s, old))
 		return CTL_DONE;
 	int status = s->options.address ? setup_choose_address(s, NULL) : choose_default(s, old);
-	if (status != CTL_DONE || strcmp(old, s->who.address) == 0)
+	if (status != CTL_DONE)
 		return status;
+	if (strcmp(old, s->who.address) == 0) {
+		/* An earlier run may have moved the member without saving the configuration. */
+		if (own && strcmp(own->address, old) != 0)
+			update_cluster_option(s);
+		return CTL_DONE;
+	}
 	if ((status = setup_await_name(s)) != CTL_DONE)
 		return status;
 	if (!listens ||

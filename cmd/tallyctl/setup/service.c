@@ -232,7 +232,7 @@ bool daemon_is_detached(const char *data)
 
 	snprintf(path, sizeof(path), "/proc/%d/cmdline", pidfile_read_pid(data));
 	FILE *f = fopen(path, "re");
-	/* The process ID may be that of another namespace, so the arguments must name DATA. */
+	/* In a container, the daemon knows DATA by another path. */
 	for (bool first = true; f && getdelim(&word, &size, '\0', f) > 0; first = false) {
 		if (first && strcmp(basename(word), "tallyfs") != 0)
 			break;
@@ -245,12 +245,23 @@ bool daemon_is_detached(const char *data)
 	return daemon && !foreground;
 }
 
+int daemon_check_reachable(const char *data)
+{
+	if (!pidfile_read(data).hidden)
+		return CTL_DONE;
+	ctl_message("the daemon of %s runs in another PID namespace: run this command on the host",
+		    data);
+	return CTL_REFUSED;
+}
+
 int daemon_stop_for_restart(const char *data)
 {
 	int64_t deadline_ns = clock_mono_ns() + STOP_NS;
 	int pid = 0;
 
 	while (daemon_runs(data)) {
+		if (daemon_check_reachable(data) != CTL_DONE)
+			return CTL_REFUSED;
 		/* A starting daemon locks its data directory before it records its process ID. So
 		 * the ID is read again until it appears. */
 		if (pid <= 0 && (pid = pidfile_read_pid(data)) > 0)
@@ -266,6 +277,8 @@ int daemon_stop_for_restart(const char *data)
 
 int daemon_terminate(const char *data)
 {
+	if (daemon_check_reachable(data) != CTL_DONE)
+		return CTL_REFUSED;
 	keeper_end(data);
 	return daemon_stop_for_restart(data);
 }

@@ -30,6 +30,8 @@ int daemon_exec(const struct service_conf *c);
 /* Returns true if the daemon of this data directory runs in the background. Any other daemon
  * belongs to a service, a terminal or a container. */
 bool daemon_is_detached(const char *data);
+/* Refuses a daemon that this process can't signal, because it runs in another PID namespace. */
+int daemon_check_reachable(const char *data);
 /* Stops the daemon of this data directory, if one runs, and waits for its end. */
 int daemon_stop_for_restart(const char *data);
 /* Does the same, and ends a mount with keep_mount= too. */
