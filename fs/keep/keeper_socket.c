@@ -161,6 +161,14 @@ int keeper_own(const char *data, struct keeper_message *m)
 	return 0;
 }
 
+bool keeper_dies_with_owner(void)
+{
+	struct ucred keeper = {0};
+
+	getsockopt(owner_socket, SOL_SOCKET, SO_PEERCRED, &keeper, &(socklen_t){sizeof(keeper)});
+	return getpid() == 1 && keeper.pid != 0;
+}
+
 void keeper_end(const char *data)
 {
 	struct keeper_message reply;

@@ -159,7 +159,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	struct keep *k = fs->keep;
 	struct stop s = {.fs = fs, .end_ns = end_ns};
 
-	if (!connection_is_open(fs) || !keeper_has_mount(fs))
+	if (!connection_is_open(fs) || !keeper_has_mount(fs) || keeper_dies_with_owner())
 		return false;
 	event_thread_join(fs->changes);
 	bool rests = stop_drain(&s);

@@ -172,13 +172,14 @@ def a_backup_is_restored_into_a_volume_once():
 
 
 def no_process_id_crosses_a_namespace():
-    """Each program in a container has the number 2, which another process has in the next one."""
+    """The daemon is process 2 of its container. A bystander has that number in the keeper's."""
     for i in 1, 2:
         boot(i)
-        n[i].run("mkdir -p /run/box; chmod 755 /run")
+        n[i].run("mkdir -p /run/box; chmod 755 /run; mount -t tmpfs -o mode=755 tmpfs /run/box; "
+                 "mount --make-shared /run/box")
     n[1].run(f"tallyctl init {MOUNT}")
     token = n[1].run("tallyctl token --mirror web").split()[2]
-    box = "unshare --pid --fork --propagation unchanged"
+    box = "unshare --pid --fork --mount-proc --propagation unchanged"
     n[2].run(f"""mkdir -m 700 /run/d
                  {box} sh -c 'sleep 1000 & tallyfs --keeper /run/d -f; kill -0 $! && kill -9 $!
                               wait $!; echo $? >/run/sleeper' >/dev/null 2>&1 &""")
@@ -189,9 +190,33 @@ def no_process_id_crosses_a_namespace():
     n[2].prints("cut -d' ' -f1 /run/d/lock; pkill -f '^tallyfs --keeper'", "2")
     n[2].until("[ -s /run/sleeper ]")
     n[2].prints(f"cat /run/sleeper; ls {MOUNT}/@status", f"137\n{MOUNT}/@status")
-    n[2].fails(f"{box} --mount-proc tallyctl --endpoints /run/d leave", "another PID namespace")
+    n[2].fails(f"{box} tallyctl --endpoints /run/d leave", "another PID namespace")
     n[2].fails("tallyfs /run/d -o nomount", "process ID " + n[2].run("pgrep -xo tallyfs") + ";")
     n[2].run("tallyctl --endpoints /run/d leave; [ ! -e /run/d/node ]")
+    for i in 1, 2:
+        n[i].power_off()
+
+
+def a_host_tells_a_container_from_its_own_node():
+    """Both nodes know their DATA as /var/lib/tallyfs."""
+    for i in 1, 2:
+        boot(i)
+    n[1].run("tallyctl init /etc/shared")
+    token = n[1].run("tallyctl token --mirror web").split()[2]
+    start = f"start TALLYCTL_TOKEN={token} sh -e /run/enter {JOIN} -o keep_mount=30s"
+    n[2].run(f"""tallyctl join {token}; mkdir -p /run/box /run/d; chmod 755 /run
+                 mount -t tmpfs -o mode=755 tmpfs /run/box; mount --make-shared /run/box
+                 echo 'mount --make-private "$(stat -c %m /var/lib/tallyfs)"
+                       mount --bind /run/d /var/lib/tallyfs; exec "$@"' >/run/enter
+                 {start}""")
+    logs(2, "is a mirror with")
+    n[2].fails(f"tallyctl --endpoints {MOUNT} leave", "hides the data directory")
+    n[2].run("tallyctl --endpoints /run/d leave; [ ! -e /run/d/config/m.key ]")
+    n[2].until("[ -s /run/status ]")
+    n[2].run(f"rm -r /run/d/*; {start}")
+    logs(2, "is a mirror with")
+    # The keeper ends with the container, so the daemon must not leave the mount to it.
+    n[2].prints(f"stop TERM; ls -A {MOUNT}; ls /etc/shared/@status", "0\n/etc/shared/@status")
     for i in 1, 2:
         n[i].power_off()
 
@@ -247,7 +272,7 @@ for step in (volumes_serve_as_data_and_mount_point, containers_join_and_show_no_
              a_container_waits_for_its_name, a_wiped_founder_only_joins,
              a_killed_set_up_is_completed_by_the_next_start,
              a_mirror_keeps_its_name_and_can_be_wiped, a_backup_is_restored_into_a_volume_once,
-             no_process_id_crosses_a_namespace,
+             no_process_id_crosses_a_namespace, a_host_tells_a_container_from_its_own_node,
              a_repeated_command_applies_or_refuses_its_arguments):
     began = time.monotonic()
     step()

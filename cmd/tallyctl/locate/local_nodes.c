@@ -141,6 +141,16 @@ static void add_daemon(struct node_list *l, pid_t pid)
 	n->pid = certain ? pid : 0;
 }
 
+/* A container's mount names DATA by the container's path, where the host may have another node. */
+static void drop_foreign_data(struct local_node *n)
+{
+	if (n->daemons || !n->data[0])
+		return;
+	const struct pidfile record = pidfile_read(n->data);
+	if ((record.pid || record.hidden) && record.device && record.device != n->device)
+		n->data[0] = '\0';
+}
+
 size_t local_nodes_list(struct local_node **out)
 {
 	struct node_list l = {0};
@@ -154,6 +164,8 @@ size_t local_nodes_list(struct local_node **out)
 	}
 	if (processes)
 		closedir(processes);
+	for (size_t i = 0; i < l.count; i++)
+		drop_foreign_data(&l.nodes[i]);
 	*out = l.nodes;
 	return l.count;
 }

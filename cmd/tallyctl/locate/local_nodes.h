@@ -10,7 +10,7 @@
 #include <sys/types.h>
 
 struct local_node {
-	/* The data directory. It is empty if fsname= hides it, and no single daemon is known. */
+	/* The data directory. It is empty if fsname= or a container hides it. */
 	char data[PATH_MAX];
 	/* Where the whole tree is mounted. It is empty for nomount, or if only a part is bound. */
 	char mountpoint[PATH_MAX];

@@ -85,8 +85,8 @@ static int endpoint_append(struct ctl_location *l, const char *endpoint, bool fi
 static int use_node(struct search *s, const struct local_node *n, bool first)
 {
 	if (!n->data[0]) {
-		ctl_message("%s: fsname= hides the data directory of this mount: give that "
-			    "directory in --endpoints",
+		ctl_message("%s: a container or fsname= hides the data directory of this mount: "
+			    "give that directory in --endpoints",
 			    n->mountpoint);
 		return CTL_USAGE;
 	}

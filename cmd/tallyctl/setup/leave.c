@@ -7,6 +7,7 @@
 #include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "store/datadir.h"
 
 #include <errno.h>
 #include <libgen.h>
@@ -22,11 +23,22 @@ static bool has_data(const struct service_conf *c, const void *data)
 	return realpath(c->data, real) && strcmp(real, data) == 0;
 }
 
-/* Looks for the node's configuration in /etc/tallyfs, and beside the key, where --config put it. */
+static bool is_any(const struct service_conf *c, const void *ctx)
+{
+	(void)c;
+	(void)ctx;
+	return true;
+}
+
+/* Looks for the node's configuration in DATA, in /etc/tallyfs, and beside the key. */
 static bool find_config(const char *data, struct service_conf *c)
 {
 	struct node_config running;
 
+	/* A container's configuration names DATA by another path. */
+	if ((size_t)snprintf(c->dir, sizeof(c->dir), "%s/" DATADIR_CONFIG, data) < sizeof(c->dir) &&
+	    service_conf_find(c, is_any, NULL))
+		return true;
 	snprintf(c->dir, sizeof(c->dir), SERVICE_CONF_DIR);
 	if (service_conf_find(c, has_data, data))
 		return true;
