@@ -553,7 +553,9 @@ def replace_a_machine_by_hand():
 
 
 def purge_spares_shared_files():
-    purge = "set -- purge\n" + (HERE.parents[1] / "cmd/packaging/debian/postrm").read_text()
+    packaging = HERE.parents[1] / "cmd/packaging"
+    hooks = (packaging / "system/hooks.sh").read_text()
+    purge = "set -- purge\n" + (packaging / "debian/postrm").read_text().replace("#HOOKS#", hooks)
     n[4].run(f"touch /etc/shared/app.conf; rm {KEY}; " + purge + "[ ! -e /etc/tallyfs ]")
     for way in "ln -s", "rm /etc/tallyfs; mkdir /etc/tallyfs; mount --bind":
         n[4].run(f"{way} /etc/shared /etc/tallyfs; {purge}[ -e /etc/shared/app.conf ]")
