@@ -2,7 +2,7 @@
  *
  * The metadata value is named "auth/SCOPE". SCOPE is the root's kv_lease_scope, in 16 hex digits.
  *
- *   u8 version (1), bytes root, u8 enabled, u64 revision, 32 bytes secret
+ *   u8 version (1), bytes root, u8 enabled, u64 revision, 16 bytes secret
  *   u32 count, and for each user: bytes name, bytes hash, u8 no_password, u64 generation,
  *                                 u32 count, and for each of its roles: bytes name
  *   u32 count, and for each role: bytes name,

@@ -10,11 +10,12 @@
 
 #include "store/machine/mvcc/mvcc.h"
 
-/* The limit on an encoded state. It also bounds the number of users, roles and grants. */
-#define AUTH_STATE_BYTES_MAX (1u << 20)
+/* The limit on an encoded state, which must fit into one chunk of a snapshot. It also bounds the
+ * number of users, roles and grants. */
+#define AUTH_STATE_BYTES_MAX (448u << 10)
 #define AUTH_NAME_MAX 255u /* The longest name of a user or a role, in bytes. */
 #define AUTH_HASH_MAX 127u
-#define AUTH_SECRET_BYTES 32u
+#define AUTH_SECRET_BYTES 16u
 #define AUTH_META_PREFIX "auth/"
 #define AUTH_META_NAME_BYTES 24u
 /* The name of the administrator, and of the role that has all rights. */
@@ -40,7 +41,7 @@ struct auth_user {
 	struct span name;
 	struct span hash; /* The bcrypt hash, such as "$2a$10$...". It may be empty. */
 	bool no_password; /* True if the user can only be named by a certificate. */
-	/* The auth revision at which the password was set. A token holds only while this stays. */
+	/* Tokens that were issued before this auth revision are void. */
 	uint64_t generation;
 	struct span *roles; /* The names are sorted. A role need not exist. */
 	uint32_t roles_count;
