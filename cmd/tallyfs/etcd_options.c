@@ -15,6 +15,11 @@ static bool has_tls(const struct etcd_options *o)
 	return strcmp(o->tls, "off") != 0;
 }
 
+static bool certs_optional(const struct etcd_options *o)
+{
+	return strcmp(o->client_certs, "optional") == 0;
+}
+
 int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], struct error *why)
 {
 	if (!o->address[0] && (o->root[0] || o->tls[0]))
@@ -26,6 +31,9 @@ int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], st
 			"etcd=%s needs etcd_tls=DIR, with ca.crt, server.crt and server.key; or "
 			"etcd_tls=off, which lets in anybody who reaches the port",
 			o->address);
+	if (o->client_certs[0] && (!o->address[0] || !has_tls(o)))
+		return error_fail(why, -EINVAL,
+				  "etcd_client_certs= needs etcd=HOST:PORT and etcd_tls=DIR");
 	if (o->address[0])
 		snprintf(url, STORE_URL_MAX, "%s://%s", has_tls(o) ? "https" : "http", o->address);
 	return 0;
@@ -92,6 +100,7 @@ int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *pa
 					   .pages = pages,
 					   .root = paths->root,
 					   .tls_dir = has_tls(o) ? paths->tls_dir : NULL,
+					   .client_certs_optional = certs_optional(o),
 					   .counters = endpoint_counters(endpoint)};
 
 	if (!o->address[0])
@@ -101,5 +110,9 @@ int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *pa
 		log_warn("etcd_tls=off: anybody who reaches %s can read and write every file %s%s, "
 			 "whatever its permissions",
 			 o->address, paths->root[0] ? "below " : "of the mount", paths->root);
+	if (!error && certs_optional(o))
+		log_info("etcd_client_certs=optional: unless etcd's authentication is on, anybody "
+			 "who reaches %s can read and write all keys",
+			 o->address);
 	return error;
 }

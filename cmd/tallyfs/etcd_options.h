@@ -1,4 +1,4 @@
-/* etcd_options.h: the options etcd=, etcd_root= and etcd_tls=, and the server that they start. */
+/* etcd_options.h: the options whose names begin with etcd, and the server that they start. */
 #ifndef TALLY_CMD_TALLYFS_ETCD_OPTIONS_H
 #define TALLY_CMD_TALLYFS_ETCD_OPTIONS_H
 
@@ -13,6 +13,7 @@ struct etcd_options {
 	char address[STORE_ADDRESS_MAX];
 	char root[PATH_MAX];
 	char tls[PATH_MAX];
+	char client_certs[sizeof("required")];
 };
 
 /* The paths that the options name, resolved before the daemon changes its directory. */

@@ -75,6 +75,8 @@ static const char usage[] =
 	"etcd's API:\n"
 	"  etcd=HOST:PORT        serve etcd's v3 API here, as gRPC and JSON\n"
 	"  etcd_tls=DIR          ca.crt, server.crt and server.key, or off; required\n"
+	"  etcd_client_certs=required|optional\n"
+	"                        whether clients need a certificate (required)\n"
 	"  etcd_root=DIR         the directory of etcd's keys (the whole mount)\n"
 	"\n"
 	"setting up a cluster by hand:\n"

@@ -99,6 +99,15 @@ static int set_text(struct options *o, const struct option_rule *r, const char *
 	return option_copy_text((char *)o + r->offset, r->size, r->name, value, why);
 }
 
+static int set_client_certs(struct options *o, const struct option_rule *r, const char *value,
+			    struct error *why)
+{
+	if (!value || (strcmp(value, "required") != 0 && strcmp(value, "optional") != 0))
+		return error_fail(why, -EINVAL, "%s=%s: give required or optional", r->name,
+				  value ? value : "");
+	return set_text(o, r, value, why);
+}
+
 static int set_address(struct options *o, const struct option_rule *r, const char *value,
 		       struct error *why)
 {
@@ -363,6 +372,7 @@ const struct option_rule option_table[] = {
 	{"etcd", set_address, AT(etcd.address), .port = ETCD_PORT},
 	{"etcd_root", set_text, AT(etcd.root)},
 	{"etcd_tls", set_text, AT(etcd.tls)},
+	{"etcd_client_certs", set_client_certs, AT(etcd.client_certs)},
 	{"secret", set_text, AT(secret)},
 	{"timeout", set_duration, AT(store.timeout_ns), OPTION_INHERITED, "5s"},
 	{"heartbeat", set_timer, AT(store.heartbeat_ms), OPTION_INHERITED, "50ms"},

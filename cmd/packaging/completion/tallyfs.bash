@@ -15,13 +15,15 @@ _tallyfs() {
 		degraded=*) how=(-W 'fail serial') ;;
 		secret=*) how=(-f) ;;
 		etcd_tls=*) how=(-d -W off) ;;
+		etcd_client_certs=*) how=(-W 'required optional') ;;
 		*=*) how=(-W '') ;;
 		*) how=(-W 'consistency= degraded= name= cluster= mirror= listen= client= metrics=
 			secret= timeout= heartbeat= election= lock_ttl= publish_idle= max_file=
 			quota= retain= rev_mark= inotify snapshot_rate= existing nomount
 			ro rw remount allow_other allow_suid allow_dev acl noacl auto_unmount
 			keep_mount= noallow_other context= fscontext= defcontext= rootcontext=
-			etcd= etcd_tls= etcd_root= fsname= max_threads= max_read=') ;;
+			etcd= etcd_tls= etcd_client_certs= etcd_root= fsname=
+			max_threads= max_read=') ;;
 		esac
 	elif [[ $cur == -* ]]; then
 		how=(-W '-o -f -d -V -h --version --help')

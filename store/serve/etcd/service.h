@@ -39,6 +39,8 @@ struct etcd_call {
 	/* The common name of the client's certificate, or "etcd" without TLS. The name fits
 	 * author.user. */
 	const char *user;
+	/* The exact common name of the client's verified certificate, or "" without one. */
+	const char *common_name;
 	bool serializable; /* True if the URL of a probe says that it needs no majority. */
 	/* The decoded request. That of a unary call lives as long as the call. That of a stream
 	 * lives until the next request is delivered. */

@@ -44,6 +44,7 @@ struct call *call_open(struct conn *c, const struct etcd_method *method)
 	call->public = (struct etcd_call){.service = &c->server->service,
 					  .method = method,
 					  .user = c->user,
+					  .common_name = c->common_name,
 					  .state = call->state};
 	call->server = c->server;
 	call->connection = c;

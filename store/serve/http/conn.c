@@ -1,5 +1,6 @@
 /* A client's connection: moves bytes between the socket, TLS, and the protocol. */
 #include "base/alloc.h"
+#include "base/escape.h"
 #include "store/serve/http/internal.h"
 #include "store/serve/http/tls.h"
 
@@ -102,7 +103,12 @@ static bool conn_greet(struct conn *c, struct span bytes)
 	conn_leave(c);
 	conn_enter(c, CONNECTION_ESTABLISHED);
 	if (c->tls)
-		tls_session_user(c->tls, c->user, sizeof(c->user));
+		tls_session_common_name(c->tls, c->common_name);
+	if (c->common_name[0]) {
+		snprintf(c->user, sizeof(c->user), "%.*s", (int)sizeof(c->user) - 1,
+			 c->common_name);
+		escape_message(c->user);
+	}
 	bool http2 = !c->server->pages_only &&
 		     memcmp(c->greeting.data, HTTP2_GREETING, GREETING_BYTES) == 0;
 	c->protocol = http2 ? &grpc_protocol : &gateway_protocol;

@@ -7,6 +7,7 @@
 #include "base/host_port.h"
 #include "store/serve/http/queue.h"
 #include "store/serve/http/server.h"
+#include "store/serve/http/tls.h"
 #include "store/serve/etcd/service.h"
 
 #include <pthread.h>
@@ -132,6 +133,7 @@ struct conn {
 	bool input_ended; /* The client has closed its side, and still waits for a page. */
 	bool closing;     /* The connection closes once `output` is written. */
 	char host[HOST_PORT_NUMERIC_BYTES];
+	char common_name[TLS_NAME_BYTES]; /* See etcd_call.common_name. */
 	char user[USERS_NAME_BYTES];
 };
 

@@ -104,7 +104,8 @@ int http_server_start(struct store *store, const struct http_config *config,
 	int error = 0;
 
 	if (config->tls_dir)
-		error = tls_credentials_load(config->tls_dir, &s->tls, why);
+		error = tls_credentials_load(config->tls_dir, config->client_certs_optional,
+					     &s->tls, why);
 	if (error)
 		goto out;
 	if (s->tls)

@@ -37,6 +37,7 @@ struct http_config {
 	const char *root;
 	/* The directory with ca.crt, server.crt and server.key, or NULL for no TLS. */
 	const char *tls_dir;
+	bool client_certs_optional; /* True if TLS admits clients without a certificate. */
 	/* The counters for the metrics. They must outlive the server. */
 	struct hook_counters *counters;
 };

@@ -1,10 +1,9 @@
-/* TLS with client certificates, over buffers. */
+/* The server's side of TLS, over buffers. */
 #include "store/serve/http/tls.h"
 
 #include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/error.h"
-#include "base/escape.h"
 #include "base/log.h"
 #include "base/path_trust.h"
 
@@ -30,6 +29,8 @@ struct tls_credentials {
 	char dir[PATH_MAX];
 	uint32_t files_hash; /* The result of files_hash before the last attempt to read. */
 	bool outdated;       /* True if the last attempt to read the files has failed. */
+	bool certs_optional; /* True if a client without a certificate is admitted. */
+	bool has_ca;         /* False if ca.crt is missing, which `certs_optional` permits. */
 	uint64_t expires_s;
 	gnutls_certificate_credentials_t certificates;
 	gnutls_priority_t priorities;
@@ -38,7 +39,6 @@ struct tls_credentials {
 struct tls_session {
 	gnutls_session_t session;
 	struct tls_credentials *credentials;
-	gnutls_typed_vdata_st purpose;
 	/* The encrypted input that the current call of tls_session_decrypt has yet to pass to
 	 * GnuTLS. */
 	struct reader input;
@@ -55,7 +55,8 @@ static const char *credentials_read(struct tls_credentials *c, const char *ca, c
 	    gnutls_priority_init2(&c->priorities, "-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2", NULL,
 				  GNUTLS_PRIORITY_INIT_DEF_APPEND) < 0)
 		return "GnuTLS cannot be set up for TLS 1.2 and 1.3";
-	if (gnutls_certificate_set_x509_trust_file(c->certificates, ca, GNUTLS_X509_FMT_PEM) <= 0)
+	if (c->has_ca &&
+	    gnutls_certificate_set_x509_trust_file(c->certificates, ca, GNUTLS_X509_FMT_PEM) <= 0)
 		return "ca.crt holds no certificate in PEM format";
 	int code = gnutls_certificate_set_x509_key_file(c->certificates, crt, key,
 							GNUTLS_X509_FMT_PEM);
@@ -103,14 +104,20 @@ static void credentials_note_expiry(struct tls_credentials *c, const char *path)
 	gnutls_free(pem.data);
 }
 
-int tls_credentials_load(const char *dir, struct tls_credentials **out, struct error *why)
+int tls_credentials_load(const char *dir, bool certs_optional, struct tls_credentials **out,
+			 struct error *why)
 {
 	const uint32_t hash = files_hash(dir);
 	char paths[FILES_COUNT][PATH_MAX + 16];
+	bool has_ca = true;
 
 	for (size_t i = 0; i < FILES_COUNT; i++) {
 		snprintf(paths[i], sizeof(paths[i]), "%s/%s", dir, file_names[i]);
-		if (access(paths[i], R_OK) != 0)
+		if (access(paths[i], R_OK) == 0)
+			continue;
+		if (i == 0 && errno == ENOENT && certs_optional)
+			has_ca = false;
+		else
 			return error_fail(
 				why, -EINVAL,
 				"etcd_tls=%s: cannot read %s: %s; docs/etcd.md shows how to make "
@@ -119,11 +126,13 @@ int tls_credentials_load(const char *dir, struct tls_credentials **out, struct e
 	}
 	/* The CA in ca.crt decides which clients are admitted. So a ca.crt that another user can
 	 * change is refused. */
-	if (path_trust_content(paths[0], why) != 0)
+	if (has_ca && path_trust_content(paths[0], why) != 0)
 		return -EINVAL;
 	struct tls_credentials *c = xcalloc(1, sizeof(*c));
 	c->references = 1;
 	c->files_hash = hash;
+	c->certs_optional = certs_optional;
+	c->has_ca = has_ca;
 	snprintf(c->dir, sizeof(c->dir), "%s", dir);
 	const char *problem = credentials_read(c, paths[0], paths[1], paths[2]);
 	if (problem) {
@@ -131,7 +140,8 @@ int tls_credentials_load(const char *dir, struct tls_credentials **out, struct e
 		tls_credentials_free(c);
 		return -EINVAL;
 	}
-	credentials_note_expiry(c, paths[0]);
+	if (has_ca)
+		credentials_note_expiry(c, paths[0]);
 	credentials_note_expiry(c, paths[1]);
 	*out = c;
 	return 0;
@@ -147,7 +157,7 @@ void tls_credentials_refresh(struct tls_credentials **credentials, bool retry)
 	if (!changed && !(retry && old->outdated))
 		return;
 	old->files_hash = hash;
-	if (tls_credentials_load(old->dir, credentials, &why) == 0) {
+	if (tls_credentials_load(old->dir, old->certs_optional, credentials, &why) == 0) {
 		log_info("etcd_tls=%s: read again", old->dir);
 		tls_credentials_free(old);
 		return;
@@ -198,6 +208,22 @@ static ssize_t session_push(gnutls_transport_ptr_t ctx, const void *data, size_t
 	return (ssize_t)size;
 }
 
+/* Decides during the handshake whether the client is admitted. A certificate that the client has
+ * shown must verify, also if the client needs none. */
+static int session_verify(gnutls_session_t session)
+{
+	const struct tls_session *t = gnutls_transport_get_ptr(session);
+	gnutls_typed_vdata_st purpose = {.type = GNUTLS_DT_KEY_PURPOSE_OID,
+					 .data = (unsigned char *)GNUTLS_KP_TLS_WWW_CLIENT};
+	unsigned count = 0, status = 0;
+
+	if (!gnutls_certificate_get_peers(session, &count) || count == 0)
+		return t->credentials->certs_optional ? 0 : GNUTLS_E_CERTIFICATE_REQUIRED;
+	if (gnutls_certificate_verify_peers(session, &purpose, 1, &status) < 0 || status != 0)
+		return GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR;
+	return 0;
+}
+
 struct tls_session *tls_session_new(struct tls_credentials *credentials, struct writer *wire)
 {
 	/* In ALPN, a client that offers both HTTP/1.1 and h2 gets HTTP/1.1, for the JSON gateway. A
@@ -222,10 +248,11 @@ struct tls_session *tls_session_new(struct tls_credentials *credentials, struct 
 		return NULL;
 	}
 	t->wire = wire;
-	t->purpose = (gnutls_typed_vdata_st){.type = GNUTLS_DT_KEY_PURPOSE_OID,
-					     .data = (unsigned char *)GNUTLS_KP_TLS_WWW_CLIENT};
-	gnutls_certificate_server_set_request(t->session, GNUTLS_CERT_REQUIRE);
-	gnutls_session_set_verify_cert2(t->session, &t->purpose, 1, 0);
+	if (credentials->has_ca)
+		gnutls_certificate_server_set_request(t->session, credentials->certs_optional
+									  ? GNUTLS_CERT_REQUEST
+									  : GNUTLS_CERT_REQUIRE);
+	gnutls_session_set_verify_function(t->session, session_verify);
 	gnutls_handshake_set_max_packet_length(t->session, HANDSHAKE_BYTES_MAX);
 	/* GnuTLS's own handshake timeout is turned off, because limits.c closes connections whose
 	 * handshake takes too long. */
@@ -301,22 +328,39 @@ bool tls_session_encrypt(struct tls_session *t, struct span plain)
 	return true;
 }
 
-void tls_session_user(struct tls_session *t, char *user, size_t user_size)
+/* Copies the text of a DER string. `name` becomes empty if the string is in another encoding than
+ * UTF-8 or ASCII, has a zero byte, or does not fit. */
+static void name_from_der(const uint8_t *der, size_t size, char name[TLS_NAME_BYTES])
+{
+	enum { UTF8_STRING = 12, PRINTABLE_STRING = 19, T61_STRING = 20, IA5_STRING = 22 };
+	const size_t head = size >= 2 && der[1] > 0x80 ? 2u + (der[1] & 0x7fu) : 2u;
+
+	name[0] = '\0';
+	if (size <= head || size - head >= TLS_NAME_BYTES || memchr(der + head, 0, size - head))
+		return;
+	if (der[0] == UTF8_STRING || der[0] == PRINTABLE_STRING || der[0] == T61_STRING ||
+	    der[0] == IA5_STRING)
+		*(char *)mempcpy(name, der + head, size - head) = '\0';
+}
+
+void tls_session_common_name(struct tls_session *t, char name[TLS_NAME_BYTES])
 {
 	unsigned count = 0;
 	const gnutls_datum_t *chain = gnutls_certificate_get_peers(t->session, &count);
 	gnutls_x509_crt_t certificate;
-	char name[512];
-	size_t size = sizeof(name);
 
-	if (count == 0 || gnutls_x509_crt_init(&certificate) < 0)
+	name[0] = '\0';
+	if (!chain || count == 0 || gnutls_x509_crt_init(&certificate) < 0)
 		return;
-	if (gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) == 0 &&
-	    gnutls_x509_crt_get_dn_by_oid(certificate, GNUTLS_OID_X520_COMMON_NAME, 0, 0, name,
-					  &size) == 0 &&
-	    name[0]) {
-		snprintf(user, user_size, "%s", name);
-		escape_message(user);
+	int code = gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER);
+	/* The names are read as DER, because GnuTLS's text has backslashes before commas. */
+	for (unsigned i = 0; code == 0; i++) {
+		uint8_t der[TLS_NAME_BYTES + 8];
+		size_t size = sizeof(der);
+		code = gnutls_x509_crt_get_dn_by_oid(certificate, GNUTLS_OID_X520_COMMON_NAME, i, 1,
+						     der, &size);
+		if (code != GNUTLS_E_REQUESTED_DATA_NOT_AVAILABLE)
+			name_from_der(der, code == 0 ? size : 0, name);
 	}
 	gnutls_x509_crt_deinit(certificate);
 }

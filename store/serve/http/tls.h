@@ -1,4 +1,4 @@
-/* tls.h: the server's side of TLS 1.2 and 1.3 with client certificates, by GnuTLS.
+/* tls.h: the server's side of TLS 1.2 and 1.3, by GnuTLS.
  *
  * A session does no I/O. It converts between buffers, so a connection makes the same system calls
  * with and without TLS. */
@@ -8,12 +8,17 @@
 #include "base/codec.h"
 #include "base/error.h"
 
+/* A common name has at most 64 characters (RFC 5280), each of up to four bytes. */
+#define TLS_NAME_BYTES 257u
+
 struct tls_credentials;
 struct tls_session;
 
-/* Reads ca.crt, server.crt and server.key from `dir`. On failure, returns -EINVAL and writes one
- * line into `why`. */
-int tls_credentials_load(const char *dir, struct tls_credentials **out, struct error *why);
+/* Reads ca.crt, server.crt and server.key from `dir`. With `certs_optional`, clients need no
+ * certificate, and ca.crt may be missing. On failure, returns -EINVAL and writes one line into
+ * `why`. */
+int tls_credentials_load(const char *dir, bool certs_optional, struct tls_credentials **out,
+			 struct error *why);
 /* Replaces *credentials if their files have changed. Files that can't be used are logged once, and
  * the old credentials stay. With `retry`, such files are tried again although they are
  * unchanged. */
@@ -27,13 +32,13 @@ void tls_credentials_free(struct tls_credentials *credentials);
 struct tls_session *tls_session_new(struct tls_credentials *credentials, struct writer *wire);
 void tls_session_free(struct tls_session *t); /* Accepts NULL. */
 /* Consumes all of `bytes`, and appends the data in them to `plain`. Data appears only after the
- * client has shown a certificate of the CA. Returns NULL while the session goes on. Otherwise the
+ * handshake has admitted the client. Returns NULL while the session goes on. Otherwise the
  * result is a static text that says why it has ended, and is empty if the client has closed it. */
 const char *tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain);
 /* Encrypts data for the client. Returns false if the session has failed. */
 bool tls_session_encrypt(struct tls_session *t, struct span plain);
-/* Writes the common name of the client's certificate, in printable characters and cut to fit. If
- * the certificate has no such name, `user` is unchanged. */
-void tls_session_user(struct tls_session *t, char *user, size_t user_size);
+/* Writes the exact common name of the client's verified certificate. Of several names, the last one
+ * counts, as in etcd. `name` becomes empty without a certificate, or without a usable name. */
+void tls_session_common_name(struct tls_session *t, char name[TLS_NAME_BYTES]);
 
 #endif

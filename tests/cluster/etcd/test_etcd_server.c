@@ -60,6 +60,47 @@ static void only_certificates_of_the_ca_get_in(void **state)
 	script_says(c, "python3 $tests/hostile.py strangers $e1", "");
 }
 
+/* Returns a node on which clients need no certificate. */
+static struct cluster *optional_cluster(const char *script)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(1, "etcd_client_certs=optional");
+	script_says(c, path("sh $tests/certificates.sh; %s", script), "");
+	serve(c, true);
+	return c;
+}
+
+static void an_optional_certificate_must_verify_and_gives_its_last_name(void **state)
+{
+	(void)state;
+	struct cluster *c = optional_cluster("mkdir other; (cd other; sh $tests/certificates.sh)");
+
+	script_says(
+		c,
+		"put() { curl -sfo /dev/null --cacert ca.crt -d '{\"key\":\"YQ==\"}' \"$@\" \\\n"
+		"  $e1/v3/kv/put && echo in || echo refused; }\n"
+		"for v in 1.2 1.3; do put --tls-max $v\n"
+		"  for who in client server other/client; do\n"
+		"    put --tls-max $v --cert $who.crt --key $who.key; done; done | xargs\n"
+		"openssl req -x509 -noenc -newkey ec -pkeyopt ec_paramgen_curve:P-256 \\\n"
+		"  -CA ca.crt -CAkey ca.key -subj /CN=first/CN=b,c -keyout two.key \\\n"
+		"  -out two.crt 2>openssl.out\n"
+		"put --cert two.crt --key two.key; ctl1 log keys/a | grep -c ' b,c'",
+		"in in refused refused in in refused refused\nin\n1\n");
+}
+
+static void optional_certificates_need_no_ca(void **state)
+{
+	(void)state;
+	struct cluster *c = optional_cluster("mv ca.crt trusted.crt");
+
+	script_says(c,
+		    "ctl() { etcdctl --endpoints $e1 --cacert trusted.crt \"$@\"; }\n"
+		    "ctl put a 1; ctl --cert client.crt --key client.key put a 2\n"
+		    "! ctl1 log keys/a | grep patroni",
+		    "OK\nOK\n");
+}
+
 static void renewed_certificates_are_used_and_their_end_is_announced(void **state)
 {
 	(void)state;
@@ -166,6 +207,9 @@ static void incomplete_options_are_refused(void **state)
 	script_refuses(c, START "etcd_root=a", 1, "needs etcd=");
 	script_refuses(c, START "etcd=127.0.0.1:1,etcd_tls=off,etcd_root=a/..", 1, "without '..'");
 	script_refuses(c, START "etcd=127.0.0.1:1,etcd_tls=.", 1, "cannot read ca.crt");
+	script_refuses(c, START "etcd_client_certs=no", 1, "give required or optional");
+	script_refuses(c, START "etcd=127.0.0.1:1,etcd_tls=off,etcd_client_certs=required", 1,
+		       "and etcd_tls=DIR");
 }
 
 int main(void)
@@ -174,6 +218,10 @@ int main(void)
 		cmocka_unit_test_teardown(etcdctl_works_over_tls_with_one_endpoint_dead,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(only_certificates_of_the_ca_get_in, cluster_teardown),
+		cmocka_unit_test_teardown(
+			an_optional_certificate_must_verify_and_gives_its_last_name,
+			cluster_teardown),
+		cmocka_unit_test_teardown(optional_certificates_need_no_ca, cluster_teardown),
 		cmocka_unit_test_teardown(renewed_certificates_are_used_and_their_end_is_announced,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(bad_input_and_floods_harm_nobody_else, cluster_teardown),
