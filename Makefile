@@ -56,8 +56,9 @@ OPT     ?= -O2
 SAN     ?=
 # Only tallyctl links these libraries.
 CTL_PKGS := jansson smartcols
-# store/serve/http needs these libraries. http-parser has no file for pkg-config.
-ETCD_LIBS = $(shell $(PKG_CONFIG) --libs libnghttp2 libprotobuf-c gnutls jansson) -lhttp_parser
+# store/serve/http and auth need these libraries. http-parser has no file for pkg-config.
+ETCD_LIBS = $(shell $(PKG_CONFIG) --libs libnghttp2 libprotobuf-c gnutls jansson libcrypt) \
+	-lhttp_parser
 
 # Asked for late, and once: `make check` may install these packages on its way.
 PKG_CFLAGS = $(eval PKG_CFLAGS := $(shell $(PKG_CONFIG) --cflags $(PKGS) $(CTL_PKGS)))$(PKG_CFLAGS)
@@ -512,7 +513,7 @@ STATIC_DEPS ?= $(BUILD)/static-deps
 STATIC_ROOT  = $(abspath $(STATIC_DEPS))/$(ARCH)/root
 # To add a library, name it here, and its package in cmd/packaging/static/libraries.sh.
 STATIC_LIBS := fuse3 lmdb nanomsg sodium isal zstd smartcols mount blkid nghttp2 protobuf-c \
-	jansson http_parser gnutls hogweed nettle gmp tasn1 m
+	jansson http_parser gnutls hogweed nettle gmp tasn1 crypt m
 VERSION      = $(shell sed -n 's/^.define TALLYFS_VERSION "\(.*\)"/\1/p' store/config.h)
 
 static:

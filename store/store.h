@@ -18,6 +18,7 @@
 #include "store/machine/mvcc/mvcc.h"
 
 struct store;
+struct auth_table;
 struct leases;
 struct mirror;
 struct watch_hub;
@@ -119,6 +120,9 @@ struct mirror *store_mirror(struct store *s);
 struct exports *store_dumps(struct store *s);
 /* Returns the leases that this node has applied, for reading only. */
 struct leases *store_leases(struct store *s);
+/* Returns the users and roles of etcd's clients, for reading only. A mirror has none, and gets
+ * NULL. */
+struct auth_table *store_auth(struct store *s);
 /* Returns the locks that this node has applied, for reading only. */
 struct locks *store_locks(struct store *s);
 /* Returns the hub that delivers each change to watchers as this node applies it. */

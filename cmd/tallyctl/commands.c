@@ -245,6 +245,12 @@ static const struct ctl_command commands[] = {
 		 "\n"
 		 "  --address HOST[:PORT]  the address of this machine, if it has changed\n",
 	 .example = "  tallyctl recover /var/lib/tallyfs\n"},
+	{"etcd-auth", "disable [DIR]", 1, 2, 0, ctl_etcd_auth,
+	 .summary = "let etcd's clients in without a password",
+	 .help = "Turns etcd's authentication off, for a lost password of the user root. Users "
+		 "and\n"
+		 "roles stay. Give the etcd_root= as DIR if it is on for several.\n",
+	 .example = "  tallyctl etcd-auth disable\n"},
 
 	{"get",
 	 "KEY [--prefix] [--rev N] [--consistency serial|linearizable] [--limit N] [--keys-only] "

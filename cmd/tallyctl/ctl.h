@@ -160,6 +160,7 @@ int ctl_watch(struct ctl *ctl);
 int ctl_on_change(struct ctl *ctl);
 int ctl_status(struct ctl *ctl);
 int ctl_lease(struct ctl *ctl);
+int ctl_etcd_auth(struct ctl *ctl);
 int ctl_init(struct ctl *ctl);
 int ctl_token(struct ctl *ctl);
 int ctl_join(struct ctl *ctl);

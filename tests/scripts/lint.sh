@@ -16,11 +16,11 @@ clang-format --dry-run -Werror --ferror-limit=3 $sources || bad=1
 # anything. docs/architecture.md says what each folder is for.
 order="base raft/core raft/wal raft/transport
 store/machine/mvcc store store/machine/command store/machine/history store/machine/state
-store/machine/kv store/machine/apply store/machine/watch
+store/machine/kv store/machine/auth store/machine/apply store/machine/watch
 store/wire/rpc store/wire/client
 store/mirroring/feed store/mirroring/fleet store/mirroring/mirror
 store/node/cluster store/node/snapshot store/node/recovery store/node/monitor store/node/server
-store/serve/join store/serve/api store/serve/etcd store/serve/http
+store/serve/join store/serve/api store/serve/auth store/serve/etcd store/serve/http
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/stale fs/locks fs/ops fs/inotify fs/keep fs
 cmd/lib cmd/tallyfs cmd/tallyctl cmd/packaging"
 

@@ -95,11 +95,12 @@ _tallyctl_argument() {
 	0:*) _tallyctl_words 'init token join leave show blame undo
 		get put del log diff rollback publish adopt watch on-change status
 		member mirror doctor move-leader lease compact endpoint
-		backup snapshot renumber recover' ;;
+		backup snapshot renumber recover etcd-auth' ;;
 	1:init: | 2:join:*) _tallyctl_local -d ;;
 	1:token:) _tallyctl_words 'list revoke' ;;
 	1:member:) _tallyctl_words 'list add update promote remove' ;;
 	1:mirror:) _tallyctl_words 'key list revoke forget reset' ;;
+	1:etcd-auth:) _tallyctl_words disable ;;
 	1:lease:) _tallyctl_words 'list revoke' ;;
 	1:endpoint:) _tallyctl_words 'status health hash' ;;
 	1:snapshot:) _tallyctl_words 'save restore status' ;;

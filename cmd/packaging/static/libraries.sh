@@ -10,6 +10,7 @@ set -euo pipefail
 # Debian has these libraries as .a files. Each line names a package and the licence of its library.
 PACKAGES='
 libc6-dev          LGPL-2.1-or-later
+libcrypt-dev       LGPL-2.1-or-later
 libfuse3-dev       LGPL-2.1-only
 libgmp-dev         LGPL-3.0-or-later OR GPL-2.0-or-later
 libhttp-parser-dev MIT

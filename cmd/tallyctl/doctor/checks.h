@@ -29,6 +29,8 @@ void check_members(struct findings *f, const struct overview *v);
 void check_saves(struct findings *f, struct span status, const char *log);
 /* Checks for processes that have lost a lock, from the same answer. */
 void check_locks(struct findings *f, struct span status);
+/* Checks, through a member, that the mount does not show keys that etcd's roles guard. */
+void check_etcd_auth(struct findings *f, struct ctl *ctl);
 
 /* Checks a running mirror, from the text of its @status file. */
 void check_mirror(struct findings *f, struct span status);

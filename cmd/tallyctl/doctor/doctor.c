@@ -193,6 +193,7 @@ int ctl_doctor(struct ctl *ctl)
 		check_network(&f, &overview);
 		check_members(&f, &overview);
 		check_fleet(&f, ctl);
+		check_etcd_auth(&f, ctl);
 		doctor_check_losses(ctl, &f);
 	}
 	findings_skip(&f, "saves", NEEDS_ANSWER);

@@ -25,6 +25,7 @@ struct apply {
 	struct draft_cache drafts;
 	struct hold_table holds;
 	struct ledger ledger;
+	struct auth_table auth;
 	/* The total bytes that commands have ever stored, copied from the ledger for other threads
 	 * to read. It is updated only once a command's revision is visible. */
 	_Atomic uint64_t written;
@@ -68,6 +69,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_LABEL] = apply_label,
 	[COMMAND_KV_COMPACT] = apply_kv_compact,
 	[COMMAND_LEASE_EXPIRE] = apply_lease_revoke,
+	[COMMAND_AUTH] = apply_auth,
 };
 
 static int load_members(struct apply *a)
@@ -108,9 +110,16 @@ static int load_tables(struct apply *a)
 	if (err == 0)
 		err = locks_load(a->plan.locks, a->m);
 	if (err == 0)
+		err = auth_table_load(&a->auth, a->m);
+	if (err == 0)
 		err = ledger_load(a->m, &a->ledger);
 	atomic_store(&a->written, a->ledger.written);
 	return err;
+}
+
+int apply_load_auth(struct apply *a, struct mvcc *next)
+{
+	return auth_table_load(&a->auth, next);
 }
 
 int apply_reload(struct apply *a)
@@ -143,6 +152,8 @@ int apply_open(struct mvcc *m, struct apply **out)
 	a->plan.drafts = &a->drafts;
 	a->plan.ledger = &a->ledger;
 	a->plan.holds = &a->holds;
+	a->plan.auth.table = &a->auth;
+	auth_table_init(&a->auth);
 	pthread_mutex_init(&a->holds.mutex, NULL);
 	pthread_mutex_init(&a->drafts.mutex, NULL);
 	a->plan.leases = a->own_leases = leases_new();
@@ -162,6 +173,7 @@ void apply_close(struct apply *a)
 		return;
 	plan_free(&a->plan);
 	hold_table_clear(&a->holds);
+	auth_table_done(&a->auth);
 	pthread_mutex_destroy(&a->holds.mutex);
 	pthread_mutex_destroy(&a->drafts.mutex);
 	reservations_done(&a->reservations);
@@ -181,6 +193,11 @@ struct draft_cache *apply_drafts(struct apply *a)
 struct hold_table *apply_holds(struct apply *a)
 {
 	return &a->holds;
+}
+
+struct auth_table *apply_auth_table(struct apply *a)
+{
+	return &a->auth;
 }
 
 uint64_t apply_written(struct apply *a)
@@ -244,6 +261,8 @@ static int plan_command(struct plan *p, const struct command *c)
 	int err = name_check_dirs(p, c);
 	if (err == 0)
 		err = rights_check(p, c);
+	if (err == 0)
+		err = plan_check_client(p, c);
 	if (err == 0 && c->checks.fence)
 		err = plan_check_fence(p, c);
 	if (err == 0)

@@ -40,6 +40,9 @@ struct apply_outcome {
 /* Creates the state machine, and loads its replicated tables from the store. */
 int apply_open(struct mvcc *m, struct apply **out);
 void apply_close(struct apply *a);
+/* Loads the users and roles of a snapshot before mvcc_replace installs it. So no reader sees the
+ * new keys with the old rights. */
+int apply_load_auth(struct apply *a, struct mvcc *next);
 /* Reloads the replicated tables after mvcc_replace has installed a snapshot. After an error, no
  * further entry is applied. */
 int apply_reload(struct apply *a);
@@ -53,6 +56,9 @@ struct draft_cache *apply_drafts(struct apply *a);
 /* Returns the table of held saves, the writes that are stored but not applied yet. The table lives
  * as long as `a`. Any thread may call this. */
 struct hold_table *apply_holds(struct apply *a);
+/* Returns the users and roles of etcd's clients. The table lives as long as `a`. Any thread may
+ * call this. */
+struct auth_table *apply_auth_table(struct apply *a);
 /* Returns the total bytes that commands have ever stored (ledger.h). Any thread may call this. */
 uint64_t apply_written(struct apply *a);
 /* Makes apply use the caller's lease table `l`, so that other threads can read the leases. The

@@ -107,4 +107,9 @@ void content_changed(const struct command *c, struct record *r);
  * if needed. *out is valid until the command ends. Returns -EIO if a chunk is missing. */
 int staged_join(struct plan *p, const struct command *c, struct span *out);
 
+/* auth.c: the users of etcd's API. plan_check_client precedes the function of each command. It
+ * leaves the steps of a COMMAND_KV to apply_kv, which checks them by p->auth.rights. */
+int plan_check_client(struct plan *p, const struct command *c);
+int apply_auth(struct plan *p, const struct command *c);
+
 #endif

@@ -4,6 +4,7 @@
  * A transaction changes only regular files below its root, and the directories above these files.
  * Besides the errors of store/machine/kv/txn.h and -ENOSPC, it can fail with:
  *
+ *   -EACCES        The client lacks a right.
  *   -ENOENT        The lease of a put does not exist in the client's scope.
  *   -ENOKEY        A put that keeps the value or the lease finds no key.
  *   -ENAMETOOLONG  The path of a new key would exceed MVCC_KEY_MAX.
@@ -290,6 +291,8 @@ int apply_kv(struct plan *p, const struct command *c)
 	int err = c->write.flags & WRITE_STAGED ? staged_join(p, c, &bytes) : 0;
 	if (err == 0)
 		err = kv_txn_decode(bytes, &t.txn);
+	if (err == 0 && !auth_allows_txn(&p->auth.rights, &t.txn, p->leases))
+		err = -EACCES;
 	mvcc_view_open(p->m, &t.space.view);
 	if (err == 0)
 		err = kv_run(&t);

@@ -128,6 +128,7 @@ void plan_reset(struct plan *p)
 	p->cost = (struct plan_cost){0};
 	plan_reset_draft(p);
 	plan_reset_label(p);
+	plan_reset_auth(p);
 	plan_reset_hold(p);
 }
 
@@ -508,6 +509,7 @@ void plan_commit(struct plan *p)
 	plan_commit_locks(p);
 	plan_commit_draft(p);
 	plan_commit_label(p);
+	plan_commit_auth(p);
 	if (p->compact_rev > 0)
 		mvcc_compact(p->m, p->compact_rev);
 	if (p->kv_compact)

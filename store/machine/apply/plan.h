@@ -12,6 +12,7 @@
 #ifndef TALLY_STORE_MACHINE_APPLY_PLAN_H
 #define TALLY_STORE_MACHINE_APPLY_PLAN_H
 
+#include "store/machine/auth/rights.h"
 #include "store/machine/state/hold.h"
 #include "store/machine/state/labels.h"
 #include "store/machine/state/lease.h"
@@ -154,7 +155,15 @@ struct plan_label {
 	struct writer page;  /* The page of the registry, as the command leaves it. */
 };
 
+struct plan_auth {
+	struct auth_table *table;
+	struct auth_view view;
+	struct auth_rights rights; /* The rights of the command's client (plan_check_client). */
+	struct writer changed; /* The encoded state that a COMMAND_AUTH leaves, if it differs. */
+};
+
 struct plan {
+	struct plan_auth auth;
 	struct hold_table *holds;
 	struct plan_hold hold;
 	struct plan_label label;
@@ -411,6 +420,9 @@ void plan_reset_draft(struct plan *p);
  * them. */
 void plan_commit_label(struct plan *p);
 void plan_reset_label(struct plan *p);
+/* These two functions store and drop the users and roles that a COMMAND_AUTH has planned. */
+void plan_commit_auth(struct plan *p);
+void plan_reset_auth(struct plan *p);
 
 /* Plans to delete every key that begins with `prefix`, and adds the number of keys to *count.
  * `prefix` is borrowed. Fails like plan_parent if the keys have no directory. */

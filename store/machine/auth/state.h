@@ -84,7 +84,7 @@ int auth_add_grant(struct auth_state *s, struct span role, const struct auth_gra
 struct span auth_state_keep(struct auth_state *s, struct span bytes);
 
 /* Appends the metadata value of a state to `w`. Returns -ENOSPC above AUTH_STATE_BYTES_MAX. Free
- * `w` with writer_wipe. A store that holds such a value needs MVCC_FORMAT_COURTESY. */
+ * `w` with writer_wipe. A store that holds such a value needs MVCC_FORMAT_AUTH. */
 int auth_state_encode(const struct auth_state *s, struct writer *w);
 /* Decodes a metadata value. Returns -EBADMSG if it is malformed. */
 int auth_state_decode(struct span bytes, struct auth_state *out);

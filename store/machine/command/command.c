@@ -16,7 +16,7 @@
  *                 umask, base_size, clock_ns. The next three bits of the mask announce the
  *                 author (author.h), the checks, and the author's details. Bit 14 marks format
  *                 5, and needs the checks. Bit 13 marks format 6, and needs bit 14. Bit 15 is
- *                 `settled`.
+ *                 `settled`. Bit 12 announces the client, which is last, and needs bit 13.
  *
  *   ino     u64
  *   key     bytes
@@ -54,6 +54,7 @@
  *           with WRITE_NUMBERED: bytes acl;
  *           in a WRITE that sets mode, owner or group: 24 bytes of zeros
  *
+ *   client  bytes root, bytes name, u64 token_revision
  *   ranges  u32 count, then count times: u64 offset, bytes
  *   bytes   u32 length, then that many
  *
@@ -121,6 +122,7 @@ enum field {
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
 #define HAS_AUTHOR_DETAILS (HAS_CHECKS << 1)
+#define HAS_CLIENT 0x1000u
 #define HAS_FORMAT6 0x2000u
 #define HAS_FORMAT5 0x4000u
 #define HAS_SETTLED 0x8000u
@@ -159,6 +161,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_LABEL] = FIELD_KEY2 | FIELD_VALUE | FIELD_LABEL,
 	[COMMAND_KV_COMPACT] = FIELD_KEY | FIELD_REVISION,
 	[COMMAND_LEASE_EXPIRE] = FIELD_LEASE | FIELD_RENEWALS,
+	[COMMAND_AUTH] = FIELD_KEY | FIELD_VALUE,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -357,6 +360,13 @@ static void encode_checks(struct writer *w, const struct command *c)
 		permissions_encode(w, &(struct permissions){0});
 }
 
+static void encode_client(struct writer *w, const struct command_client *client)
+{
+	writer_bytes(w, client->root.data, client->root.size);
+	writer_bytes(w, client->name.data, client->name.size);
+	writer_u64(w, client->token_revision);
+}
+
 /* Returns the bit mask of the fields that a command of this type encodes. Revoking a lease may undo
  * a `tallyctl publish`, which needs disk space. So a LEASE_REVOKE with an author also carries
  * the free space. */
@@ -382,6 +392,8 @@ void command_encode(struct writer *w, const struct command *c)
 			   (c->format6 ? HAS_FORMAT6 : 0);
 	if (c->author.known && author_has_details(&c->author))
 		present |= HAS_AUTHOR_DETAILS;
+	if (c->client.known && present & HAS_FORMAT6)
+		present |= HAS_CLIENT;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		present |= (unsigned)(optional[i] != 0) << i;
 	const size_t begin = w->size;
@@ -405,6 +417,8 @@ void command_encode(struct writer *w, const struct command *c)
 		author_encode(w, &c->author);
 	if (present & HAS_CHECKS)
 		encode_checks(w, c);
+	if (present & HAS_CLIENT)
+		encode_client(w, &c->client);
 }
 
 int command_ranges_decode(struct reader *r, struct command_range **out, uint32_t *count)
@@ -645,6 +659,14 @@ static void decode_checks(struct reader *r, struct command *c)
 		c->write.acl = reader_bytes(r, ACL_BYTES_MAX);
 }
 
+static void decode_client(struct reader *r, struct command_client *client)
+{
+	client->known = true;
+	client->root = reader_bytes(r, MVCC_KEY_MAX);
+	client->name = reader_bytes(r, NAME_FIELD_MAX);
+	client->token_revision = reader_u64(r);
+}
+
 static void decode_optional(struct reader *r, struct command *c, unsigned present)
 {
 	uint64_t *const optional[OPTIONAL_FIELDS] = {&c->dir_ino,
@@ -717,6 +739,8 @@ static bool names_valid(const struct command *c)
 		return !c->format4 && (c->key.size == 0 || command_key_valid(c->key));
 	case COMMAND_LEASE_EXPIRE:
 		return c->format6;
+	case COMMAND_AUTH:
+		return c->format6 && (c->key.size == 0 || command_key_valid(c->key));
 	case COMMAND_LABEL:
 		return c->label.action >= LABEL_BIRTH &&
 		       c->label.action <= (c->format4 ? LABEL_REVOKE : LABEL_REGISTER) &&
@@ -749,7 +773,9 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if ((present & ~(HAS_FORMAT5 | HAS_FORMAT6 | HAS_SETTLED)) >= 2 * HAS_AUTHOR_DETAILS ||
+	if ((present & ~(HAS_FORMAT5 | HAS_FORMAT6 | HAS_CLIENT | HAS_SETTLED)) >=
+		    2 * HAS_AUTHOR_DETAILS ||
+	    (present & (HAS_FORMAT6 | HAS_CLIENT)) == HAS_CLIENT ||
 	    (present & (HAS_FORMAT5 | HAS_FORMAT6)) == HAS_FORMAT6 ||
 	    (present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_FORMAT5 ||
 	    (present & (HAS_AUTHOR | HAS_AUTHOR_DETAILS)) == HAS_AUTHOR_DETAILS)
@@ -798,6 +824,8 @@ int command_decode(struct span bytes, struct command *out)
 	decode_fields(&r, &c, command_fields(c.type, present));
 	decode_optional(&r, &c, present);
 	int err = decode_condition(&r, &c) || is_too_old(&c) ? -EPROTONOSUPPORT : 0;
+	if (present & HAS_CLIENT)
+		decode_client(&r, &c.client);
 	if (err == 0 && (!reader_done(&r) || !names_valid(&c) || !dirs_valid(&c)))
 		err = -EBADMSG;
 	if (err < 0)

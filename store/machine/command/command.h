@@ -91,6 +91,9 @@ enum command_type {
 	 * may keep its file locks (store/machine/apply/courtesy.c). Otherwise the command works
 	 * like LEASE_REVOKE. Needs format 6. */
 	COMMAND_LEASE_EXPIRE = 61,
+	/* Changes the users and roles of etcd's clients below the directory `key`. `value` has the
+	 * change (store/machine/auth/change.h). Needs format 6. */
+	COMMAND_AUTH = 62,
 };
 
 enum command_label_action {
@@ -419,6 +422,18 @@ struct command_label {
 	};
 };
 
+/* The client of etcd's API for which a command is issued. Apply checks the client's rights
+ * (store/machine/auth/rights.h). */
+struct command_client {
+	/* False if the command has none of these fields, and so names no user. True needs format
+	 * 6. */
+	bool known;
+	struct span root; /* The directory of the client's keys. */
+	struct span name; /* The user that the issuer has verified, or an empty span. */
+	/* The auth revision at which the client's token was issued, or 0 for a certificate. */
+	uint64_t token_revision;
+};
+
 /* A command sets only the parts of its type. The other parts stay zero, but for write.truncate_to,
  * which is COMMAND_NO_TRUNCATE in a decoded command. The parts form no union, because a WRITE uses
  * several, and code that serves several types reads those zeros. */
@@ -485,7 +500,8 @@ struct command {
 	struct command_numbers numbers; /* NUMBERS */
 	/* DRAFT; LEASE_REVOKE and LEASE_EXPIRE with an author, because they may undo a publish */
 	struct command_space space;
-	struct command_label label; /* LABEL */
+	struct command_label label;   /* LABEL */
+	struct command_client client; /* KV, KV_COMPACT, AUTH; the LEASE commands with a scope */
 };
 
 static inline bool command_holds(const struct command *c)

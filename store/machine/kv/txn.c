@@ -8,6 +8,9 @@
  *   KV_PUT      u8 flags, bytes key, bytes value, i64 number
  *   KV_DELETE   bytes key, bytes end
  *
+ * The type of the last three may have the bit READS. A KV_RANGE then has bytes key and bytes end
+ * before its number.
+ *
  * Keys are not empty. A KV_IF lies wholly within the branch that contains it. Comparisons are the
  * steps between a KV_IF and its success branch, and no others.
  *
@@ -18,6 +21,8 @@
 
 #include <errno.h>
 #include <stdlib.h>
+
+#define READS 0x80u
 
 uint32_t kv_txn_add(struct kv_txn *t, const struct kv_step *step)
 {
@@ -37,7 +42,8 @@ void kv_txn_done(struct kv_txn *t)
 
 static void step_encode(struct writer *w, const struct kv_step *s)
 {
-	writer_u8(w, s->type);
+	const bool range_has_keys = s->type == KV_RANGE && s->reads;
+	writer_u8(w, s->type | (s->reads ? READS : 0));
 	if (s->type == KV_IF) {
 		writer_u16(w, s->success);
 		writer_u16(w, s->failure);
@@ -50,9 +56,9 @@ static void step_encode(struct writer *w, const struct kv_step *s)
 	}
 	if (s->type == KV_PUT)
 		writer_u8(w, s->flags);
-	if (s->type != KV_RANGE)
+	if (s->type != KV_RANGE || range_has_keys)
 		writer_bytes(w, s->range.key.data, s->range.key.size);
-	if (s->type == KV_COMPARE || s->type == KV_DELETE)
+	if (s->type == KV_COMPARE || s->type == KV_DELETE || range_has_keys)
 		writer_bytes(w, s->range.end.data, s->range.end.size);
 	if (s->type == KV_COMPARE || s->type == KV_PUT)
 		writer_bytes(w, s->value.data, s->value.size);
@@ -68,7 +74,12 @@ void kv_txn_encode(struct writer *w, const struct kv_txn *t)
 
 static void step_decode(struct reader *r, struct kv_step *s)
 {
-	s->type = reader_u8(r);
+	const uint8_t type = reader_u8(r);
+	s->type = type & (uint8_t)~READS;
+	s->reads = type & READS;
+	const bool range_has_keys = s->type == KV_RANGE && s->reads;
+	if (s->reads && s->type < KV_RANGE)
+		reader_fail(r);
 	if (s->type == KV_IF) {
 		s->success = reader_u16(r);
 		s->failure = reader_u16(r);
@@ -81,9 +92,10 @@ static void step_decode(struct reader *r, struct kv_step *s)
 	}
 	if (s->type == KV_PUT)
 		s->flags = reader_u8(r);
-	if (s->type != KV_RANGE && (s->range.key = reader_bytes(r, UINT32_MAX)).size == 0)
+	if ((s->type != KV_RANGE || range_has_keys) &&
+	    (s->range.key = reader_bytes(r, UINT32_MAX)).size == 0)
 		reader_fail(r);
-	if (s->type == KV_COMPARE || s->type == KV_DELETE)
+	if (s->type == KV_COMPARE || s->type == KV_DELETE || range_has_keys)
 		s->range.end = reader_bytes(r, UINT32_MAX);
 	if (s->type == KV_COMPARE || s->type == KV_PUT)
 		s->value = reader_bytes(r, UINT32_MAX);

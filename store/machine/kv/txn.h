@@ -25,6 +25,9 @@ struct kv_step {
 	uint8_t target;   /* The enum kv_target of a comparison. */
 	uint8_t relation; /* The enum kv_relation of a comparison. */
 	uint8_t flags;    /* The enum kv_put_flag of a put. */
+	/* True for a range, and for a write that returns previous values, if apply shall check the
+	 * right to read the keys. Needs format 6. */
+	bool reads;
 	/* For a KV_IF: the indexes at which its two branches begin, and the index after them. */
 	uint16_t success;
 	uint16_t failure;

@@ -63,6 +63,8 @@
 #define MVCC_FORMAT_COURTESY 6u
 /* From the same format on, the history of a member may be packed (pack/pack.h). */
 #define MVCC_FORMAT_PACKED MVCC_FORMAT_COURTESY
+/* From the same format on, etcd's clients can have users and roles. */
+#define MVCC_FORMAT_AUTH MVCC_FORMAT_COURTESY
 /* The oldest and the newest format that this release issues. */
 #define MVCC_FORMAT_OLDEST MVCC_FORMAT_INODES
 #define MVCC_FORMAT_LATEST MVCC_FORMAT_COURTESY

@@ -393,6 +393,7 @@ bool admission_sets_times(const struct command *c)
 	case COMMAND_KV_COMPACT:
 	case COMMAND_NUMBERS:
 	case COMMAND_HOLD_END:
+	case COMMAND_AUTH:
 	case COMMAND_LABEL:
 	case COMMAND_LEASE_GRANT:
 	case COMMAND_LEASE_REVOKE:

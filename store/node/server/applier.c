@@ -114,14 +114,16 @@ static void install_snapshot(struct applier *a, struct mvcc *with)
 {
 	/* A later entry with an earlier revision shows that one of the two stores is wrong. Readers
 	 * must not see the revision fall, so the node uses the snapshot only after a restart. */
-	if (mvcc_revision(with) < mvcc_revision(a->mvcc)) {
+	int error = mvcc_revision(with) < mvcc_revision(a->mvcc) ? -EBADMSG
+								 : apply_load_auth(a->apply, with);
+	if (error < 0) {
 		mvcc_close(with);
 		apply_stop(a->apply);
-		report_stopped(a, -EBADMSG);
+		report_stopped(a, error);
 		return;
 	}
 	mvcc_replace(a->mvcc, with);
-	int error = apply_reload(a->apply);
+	error = apply_reload(a->apply);
 	if (error < 0)
 		report_stopped(a, error);
 	/* Check whether the snapshot knows of a later start of this node, which means that this

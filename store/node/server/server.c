@@ -773,6 +773,11 @@ struct leases *store_leases(struct store *s)
 	return s->leases;
 }
 
+struct auth_table *store_auth(struct store *s)
+{
+	return s->mirror ? NULL : apply_auth_table(s->apply);
+}
+
 struct locks *store_locks(struct store *s)
 {
 	return s->locks;

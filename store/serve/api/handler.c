@@ -29,6 +29,7 @@ static const struct {
 	[REQUEST_MIRROR_RESET] = {.read = handler_mirror_reset},
 	[REQUEST_FLEET] = {.read = handler_fleet, .done = handler_fleet_relayed},
 	[REQUEST_REGISTRY] = {.read = handler_registry},
+	[REQUEST_ETCD_AUTH] = {.read = handler_port_auth},
 
 	[REQUEST_PUT] = {NULL, handler_put_command, handler_key_done},
 	[REQUEST_DELETE] = {NULL, handler_delete_command, handler_key_done},
@@ -40,6 +41,7 @@ static const struct {
 	[REQUEST_MIRROR_ISSUE] = {NULL, handler_label_command, handler_label_done},
 	[REQUEST_MIRROR_REVOKE] = {NULL, handler_label_command, handler_label_done},
 	[REQUEST_REGISTER] = {NULL, handler_register_command, handler_label_done},
+	[REQUEST_ETCD_AUTH_DISABLE] = {NULL, handler_port_auth_command, handler_port_auth_done},
 
 	[REQUEST_MEMBER_ADD] = {.done = handler_member_done},
 	[REQUEST_MEMBER_PROMOTE] = {.done = handler_member_done},

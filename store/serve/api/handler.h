@@ -75,14 +75,14 @@ typedef void handler_done_fn(struct store *s, const struct rpc_request *r,
 
 handler_read_fn handler_get, handler_history, handler_lease_list, handler_status, handler_health,
 	handler_hash, handler_member_list, handler_member_token, handler_mirror_key,
-	handler_mirror_reset, handler_fleet, handler_registry;
+	handler_mirror_reset, handler_fleet, handler_registry, handler_port_auth;
 /* The request that starts a snapshot download waits for a disk commit. */
 handler_read_fn handler_snapshot;
 handler_command_fn handler_put_command, handler_delete_command, handler_compact_command,
 	handler_draft_command, handler_grant_command, handler_lease_command, handler_label_command,
-	handler_register_command;
+	handler_register_command, handler_port_auth_command;
 handler_done_fn handler_key_done, handler_compact_done, handler_draft_done, handler_lease_done,
-	handler_label_done, handler_member_done, handler_fleet_relayed;
+	handler_label_done, handler_member_done, handler_fleet_relayed, handler_port_auth_done;
 
 /* --- what several handlers share --- */
 

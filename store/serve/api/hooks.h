@@ -85,7 +85,7 @@ struct hook hook_trace(void);
  * from 2^(i-1) up to 2^i microseconds. The last bucket also counts all slower requests.
  */
 #define HOOK_LATENCIES 24
-#define HOOK_TYPES (REQUEST_TYPES + 32)
+#define HOOK_TYPES (REQUEST_TYPES + 48)
 struct hook_counter {
 	/* The name of the method, if these counters are for a call of etcd's API. Otherwise
 	 * NULL. */

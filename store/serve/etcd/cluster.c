@@ -1,10 +1,10 @@
-/* The methods that tell about the cluster and this node: members, status, alarms, health and
- * authentication. */
+/* The methods that tell about the cluster and this node: members, status, alarms and health. */
 #include "store/serve/etcd/cluster.h"
 
 #include "base/host_port.h"
 #include "base/loopback.h"
 #include "store/node/monitor/report.h"
+#include "store/serve/etcd/guard.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -79,7 +79,10 @@ static void send_members(struct etcd_call *call)
 	struct listed_member members[STORE_MEMBERS_MAX + 1];
 	Etcd__Member *list[STORE_MEMBERS_MAX + 1];
 	struct overview overview;
+	struct auth_rights rights;
 
+	if (!guard_require_user(call, &rights))
+		return;
 	store_overview(call->service->store, &overview);
 	for (unsigned i = 0; i < overview.count; i++) {
 		struct overview_member *m = &overview.members[i];
@@ -219,20 +222,4 @@ void etcd_grpc_health(struct etcd_call *call)
 		etcd_call_send(call, &response.base);
 	else
 		etcd_call_finish(call, ETCD_UNKNOWN_SERVICE);
-}
-
-/* A client with a password in its settings goes on without one after this error. */
-void etcd_authenticate(struct etcd_call *call)
-{
-	etcd_call_finish(call, ETCD_AUTH_NOT_ENABLED);
-}
-
-void etcd_auth_status(struct etcd_call *call)
-{
-	Etcd__AuthStatusResponse response = ETCD__AUTH_STATUS_RESPONSE__INIT;
-	Etcd__ResponseHeader header = current_header(call);
-
-	response.header = &header;
-	response.authrevision = 1;
-	etcd_call_send(call, &response.base);
 }

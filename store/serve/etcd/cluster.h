@@ -17,7 +17,5 @@ void etcd_ready(struct etcd_call *call);
 void etcd_ready_alone(struct etcd_call *call);
 /* Check and Watch of gRPC's health service. */
 void etcd_grpc_health(struct etcd_call *call);
-void etcd_authenticate(struct etcd_call *call);
-void etcd_auth_status(struct etcd_call *call);
 
 #endif

@@ -31,12 +31,17 @@ static void lock_join(struct etcd_call *call)
 	queue_join(call, NULL, lock_answer);
 }
 
+static void lock_lease(struct etcd_call *call)
+{
+	queue_lease(call, ((const Etcd__LockRequest *)call->request)->lease, lock_join);
+}
+
 void etcd_lock(struct etcd_call *call)
 {
 	const Etcd__LockRequest *r = (const void *)call->request;
 
 	if (queue_name(call, r->name))
-		queue_lease(call, r->lease, lock_join);
+		queue_require(call, AUTH_READ_WRITE, lock_lease);
 }
 
 void etcd_unlock(struct etcd_call *call)
@@ -69,12 +74,17 @@ static void campaign_join(struct etcd_call *call)
 	queue_join(call, &((const Etcd__CampaignRequest *)call->request)->value, campaign_answer);
 }
 
+static void campaign_lease(struct etcd_call *call)
+{
+	queue_lease(call, ((const Etcd__CampaignRequest *)call->request)->lease, campaign_join);
+}
+
 void etcd_campaign(struct etcd_call *call)
 {
 	const Etcd__CampaignRequest *r = (const void *)call->request;
 
 	if (queue_name(call, r->name))
-		queue_lease(call, r->lease, campaign_join);
+		queue_require(call, AUTH_READ_WRITE, campaign_lease);
 }
 
 static void proclaim_answer(struct etcd_call *call, const struct command_result *result)
@@ -143,7 +153,7 @@ static void leader_read(struct etcd_call *call)
 void etcd_leader(struct etcd_call *call)
 {
 	if (queue_name(call, ((const Etcd__LeaderRequest *)call->request)->name))
-		etcd_call_barrier(call, leader_read);
+		queue_require(call, AUTH_READ, leader_read);
 }
 
 static void observe_read(struct etcd_call *call);
@@ -171,7 +181,7 @@ void etcd_observe(struct etcd_call *call)
 	if (((const struct etcd_queue *)call->state)->prefix.size > 0)
 		etcd_call_finish(call, ETCD_MALFORMED);
 	else if (queue_name(call, ((const Etcd__LeaderRequest *)call->request)->name))
-		etcd_call_barrier(call, observe_read);
+		queue_require(call, AUTH_READ, observe_read);
 }
 
 void etcd_observe_end(struct etcd_call *call)

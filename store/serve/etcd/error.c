@@ -17,6 +17,7 @@
 #define INTERNAL 13, 500
 #define UNAVAILABLE 14, 503
 #define DATA_LOSS 15, 500
+#define UNAUTHENTICATED 16, 401
 
 static const struct etcd_error_info errors[] = {
 	[ETCD_OK] = {0, 200, ""},
@@ -48,6 +49,39 @@ static const struct etcd_error_info errors[] = {
 				"tallyfs: a mount is creating the key's file; try again"},
 	[ETCD_AUTH_NOT_ENABLED] = {FAILED_PRECONDITION,
 				   "etcdserver: authentication is not enabled"},
+	[ETCD_USER_EMPTY] = {INVALID_ARGUMENT, "etcdserver: user name is empty"},
+	[ETCD_INVALID_TOKEN] = {UNAUTHENTICATED, "etcdserver: invalid auth token"},
+	[ETCD_AUTH_FAILED] = {INVALID_ARGUMENT,
+			      "etcdserver: authentication failed, invalid user ID or password"},
+	[ETCD_NO_PASSWORD_USER] =
+		{UNKNOWN, "auth: authentication failed, password was given for no password user"},
+	[ETCD_NO_ROOT_USER] = {FAILED_PRECONDITION, "etcdserver: root user does not exist"},
+	[ETCD_NO_ROOT_ROLE] = {FAILED_PRECONDITION,
+			       "etcdserver: root user does not have root role"},
+	[ETCD_USER_EXISTS] = {FAILED_PRECONDITION, "etcdserver: user name already exists"},
+	[ETCD_USER_NOT_FOUND] = {FAILED_PRECONDITION, "etcdserver: user name not found"},
+	[ETCD_ROLE_EMPTY] = {INVALID_ARGUMENT, "etcdserver: role name is empty"},
+	[ETCD_ROLE_EXISTS] = {FAILED_PRECONDITION, "etcdserver: role name already exists"},
+	[ETCD_ROLE_NOT_FOUND] = {FAILED_PRECONDITION, "etcdserver: role name not found"},
+	[ETCD_ROLE_NOT_GRANTED] = {FAILED_PRECONDITION,
+				   "etcdserver: role is not granted to the user"},
+	[ETCD_PERMISSION_NOT_GIVEN] = {INVALID_ARGUMENT, "etcdserver: permission not given"},
+	[ETCD_PERMISSION_NOT_GRANTED] = {FAILED_PRECONDITION,
+					 "etcdserver: permission is not granted to the role"},
+	[ETCD_INVALID_AUTH_CHANGE] = {INVALID_ARGUMENT, "etcdserver: invalid auth management"},
+	[ETCD_PASSWORD_EMPTY] = {INVALID_ARGUMENT,
+				 "tallyfs: the password is empty; give one, or no_password"},
+	[ETCD_PASSWORD_TOO_LONG] = {INVALID_ARGUMENT, "tallyfs: the password exceeds 72 bytes"},
+	[ETCD_PASSWORD_HASHED] = {INVALID_ARGUMENT,
+				  "tallyfs takes no hashedPassword; send the password"},
+	[ETCD_NAME_TOO_LONG] = {INVALID_ARGUMENT, "tallyfs: the name exceeds 255 bytes"},
+	[ETCD_AUTH_FULL] = {RESOURCE_EXHAUSTED,
+			    "tallyfs: there is no room for more users, roles or grants"},
+	[ETCD_MEMBERS_TOO_OLD] =
+		{FAILED_PRECONDITION,
+		 "tallyfs: users and roles need all members up, with 0.5.0 or later"},
+	[ETCD_ROOT_CLOSED] = {PERMISSION_DENIED,
+			      "tallyfs: authentication is on above or below this etcd_root"},
 	[ETCD_UNKNOWN_SERVICE] = {NOT_FOUND, "unknown service"},
 	[ETCD_SESSION_EXPIRED] = {UNKNOWN, "mutex: session is expired"},
 	[ETCD_ELECTION_NOT_LEADER] = {UNKNOWN, "election: not leader"},
@@ -79,8 +113,6 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_NO_ALARM_CHANGES] =
 		{UNIMPLEMENTED,
 		 "tallyfs ends an alarm when its cause is gone; see tallyctl doctor"},
-	[ETCD_NO_USERS] = {UNIMPLEMENTED,
-			   "tallyfs has no users or roles; use etcd_tls= and etcd_root="},
 	[ETCD_NO_V2] = {UNIMPLEMENTED, "tallyfs does not serve the v2 API; use the v3 API"},
 	[ETCD_NO_COMPRESSION] = {UNIMPLEMENTED,
 				 "tallyfs takes no compressed requests; turn compression off"},
@@ -107,6 +139,12 @@ enum etcd_error etcd_error_from_errno(int error)
 	case EACCES:
 	case EPERM:
 		return ETCD_PERMISSION_DENIED;
+	case EKEYREJECTED:
+		return ETCD_USER_EMPTY;
+	case EKEYEXPIRED:
+		return ETCD_INVALID_TOKEN;
+	case EKEYREVOKED:
+		return ETCD_ROOT_CLOSED;
 	case EFBIG:
 	case E2BIG:
 		return ETCD_REQUEST_TOO_LARGE;
@@ -131,7 +169,6 @@ enum etcd_error etcd_error_for_path(struct span path)
 		{{"Maintenance/MoveLeader", "/maintenance/transfer-leader"}, ETCD_NO_MOVE_LEADER},
 		{{"Maintenance/Downgrade", "/maintenance/downgrade"}, ETCD_NO_DOWNGRADE},
 		{{"Cluster/Member", "/cluster/member/"}, ETCD_NO_MEMBER_CHANGES},
-		{{".Auth/", "/auth/"}, ETCD_NO_USERS},
 		{{NULL, "/v2/"}, ETCD_NO_V2},
 	};
 

@@ -4,18 +4,31 @@
  * them here, usually after a barrier. In both cases this node then reads the results from the
  * revisions before and after. A view keeps compaction away from these revisions meanwhile. */
 #include "base/alloc.h"
+#include "base/escape.h"
 #include "store/serve/etcd/methods.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 struct command etcd_command(const struct etcd_call *call, enum command_type type)
 {
 	struct command c = {.type = (uint8_t)type,
 			    .write.truncate_to = COMMAND_NO_TRUNCATE,
-			    .author = {.known = true, .uid = AUTHOR_NOBODY}};
-	snprintf(c.author.user, sizeof(c.author.user), "%s", call->user);
+			    .author = {.known = true, .uid = AUTHOR_NOBODY},
+			    .client = guard_client(call)};
+	const struct span user = c.client.name;
+	/* A command of a lease names its root only in its client. */
+	c.client.known = (user.size > 0 || type != COMMAND_KV) &&
+			 store_format(call->service->store) >= MVCC_FORMAT_AUTH;
+	if (call->token_verified) {
+		memcpy(c.author.user, user.data, MIN(user.size, sizeof(c.author.user) - 1));
+		escape_message(c.author.user);
+	} else {
+		snprintf(c.author.user, sizeof(c.author.user), "%s", call->user);
+	}
 	return c;
 }
 
@@ -70,6 +83,16 @@ static void kv_describe_range(const Etcd__RangeRequest *r, struct kv_request *ou
 	}
 }
 
+/* Returns true if an operation of the transaction returns key-value pairs. */
+static bool kv_step_reads(const struct etcd_kv *kv, uint32_t index)
+{
+	const void *request = kv->steps[index].request;
+	const uint8_t type = kv->txn.steps[index].type;
+	return type == KV_RANGE ||
+	       (type == KV_PUT && ((const Etcd__PutRequest *)request)->prev_kv) ||
+	       (type == KV_DELETE && ((const Etcd__DeleteRangeRequest *)request)->prev_kv);
+}
+
 /* Starts reading the result of the transaction's next operation (kv->reading). Returns false if
  * that operation did not run, or returns no key-value pairs. */
 static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
@@ -82,11 +105,7 @@ static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
 				     .txn = kv->after > kv->before ? &kv->txn : NULL,
 				     .step = kv->reading,
 				     .bookmarks = &shared->bookmarks};
-	bool reads = s->type == KV_RANGE ||
-		     (s->type == KV_PUT && ((const Etcd__PutRequest *)step->request)->prev_kv) ||
-		     (s->type == KV_DELETE &&
-		      ((const Etcd__DeleteRangeRequest *)step->request)->prev_kv);
-	if (!s->runs || !reads)
+	if (!s->runs || !kv_step_reads(kv, kv->reading))
 		return false;
 	if (s->type == KV_RANGE)
 		kv_describe_range((const Etcd__RangeRequest *)step->request, &request);
@@ -148,8 +167,15 @@ static void kv_open_space(struct etcd_call *call, struct etcd_kv *kv)
 static void kv_read(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
+	struct auth_rights rights;
 	kv_open_space(call, kv);
 	kv->before = kv->after = mvcc_revision(kv->space.view.m);
+	if (!guard_require_user(call, &rights) ||
+	    !guard_require(
+		    call, auth_allows_txn(&rights, &kv->txn, store_leases(call->service->store)))) {
+		etcd_kv_release(call);
+		return;
+	}
 	int error = kv_txn_check_work(&kv->txn, &kv->space);
 	if (!error)
 		error = kv_txn_choose(&kv->txn, &kv->space, kv->before);
@@ -197,12 +223,23 @@ static void kv_write(struct etcd_call *call)
 		kv_fail(call, kv_error(error));
 		return;
 	}
+	for (uint32_t i = 0; c.client.known && i < kv->txn.count; i++)
+		kv->txn.steps[i].reads = kv_step_reads(kv, i);
 	kv_txn_encode(&bytes, &kv->txn);
 	c.uid = kv_payer(&kv->space);
 	c.key = call->service->root;
 	c.value = (struct span){bytes.data, bytes.size};
 	etcd_call_submit(call, &c, kv_written);
 	writer_free(&bytes);
+}
+
+/* Returns true if this node would refuse a read. The node may only lag behind a grant. */
+static bool kv_seems_denied(struct etcd_call *call, const struct etcd_kv *kv)
+{
+	struct auth_rights rights;
+	return guard_wants_barrier(call) &&
+	       (guard_identify(call, &rights) != ETCD_OK ||
+		!auth_allows_txn(&rights, &kv->txn, store_leases(call->service->store)));
 }
 
 void etcd_kv_request(struct etcd_call *call)
@@ -219,8 +256,8 @@ void etcd_kv_request(struct etcd_call *call)
 	if (error)
 		kv_fail(call, error);
 	else if (kv->writes)
-		kv_write(call);
-	else if (kv->linearizable || !store_complete(store))
+		guard_admit(call, kv_write);
+	else if (kv->linearizable || !store_complete(store) || kv_seems_denied(call, kv))
 		etcd_call_barrier(call, kv_read);
 	else
 		kv_read(call);

@@ -20,9 +20,13 @@ static bool lease_is_visible(const struct etcd_service *service, int64_t id)
 	       kv_lease_scope(service->root);
 }
 
-static Etcd__ResponseHeader lease_header(const struct etcd_service *service)
+/* Checks the client's rights to the keys of a lease. Returns false if it has finished the call. */
+static bool lease_require(struct etcd_call *call, enum auth_access access, int64_t id)
 {
-	return etcd_header(service, mvcc_revision(store_mvcc(service->store)));
+	struct leases *leases = store_leases(call->service->store);
+	struct auth_rights rights;
+	return guard_require_user(call, &rights) &&
+	       guard_require(call, auth_allows_lease(&rights, access, leases, (uint64_t)id));
 }
 
 static struct command lease_command(const struct etcd_call *call, enum command_type type,
@@ -107,7 +111,7 @@ static int64_t keep_alive_id(const struct etcd_call *call)
 /* An unknown lease gets the TTL 0, and no error. */
 static void keep_alive_answer(struct etcd_call *call, const struct command_result *result)
 {
-	Etcd__ResponseHeader header = lease_header(call->service);
+	Etcd__ResponseHeader header = etcd_current_header(call->service);
 	Etcd__LeaseKeepAliveResponse response = ETCD__LEASE_KEEP_ALIVE_RESPONSE__INIT;
 	response.header = &header;
 	response.id = keep_alive_id(call);
@@ -121,6 +125,9 @@ static void keep_alive_answer(struct etcd_call *call, const struct command_resul
 static void keep_alive_renew(struct etcd_call *call)
 {
 	const struct command c = lease_command(call, COMMAND_LEASE_KEEPALIVE, keep_alive_id(call));
+	/* A renewal does not pass through apply, so this node checks its rights. */
+	if (!lease_require(call, AUTH_WRITE, keep_alive_id(call)))
+		return;
 	if (lease_is_visible(call->service, keep_alive_id(call)))
 		etcd_call_submit(call, &c, keep_alive_answer);
 	else
@@ -130,7 +137,7 @@ static void keep_alive_renew(struct etcd_call *call)
 void etcd_lease_keep_alive(struct etcd_call *call)
 {
 	/* Another node may have granted the lease, and this node may not have applied that yet. */
-	if (lease_is_visible(call->service, keep_alive_id(call)))
+	if (lease_is_visible(call->service, keep_alive_id(call)) && !guard_wants_barrier(call))
 		keep_alive_renew(call);
 	else
 		etcd_call_barrier(call, keep_alive_renew);
@@ -155,11 +162,23 @@ static void lease_keys(struct span root, struct writer *paths, struct writer *li
 	}
 }
 
+/* Checks the very keys of the response, because the lease can get others at any time. */
+static bool time_to_live_allowed(struct etcd_call *call, const Etcd__LeaseTimeToLiveResponse *r)
+{
+	struct auth_rights rights;
+	bool allowed = guard_require_user(call, &rights);
+	for (size_t i = 0; allowed && i < r->n_keys; i++)
+		allowed = guard_require(
+			call, auth_allows(&rights, AUTH_READ,
+					  &(struct kv_range){.key = etcd_span(r->keys[i])}));
+	return allowed;
+}
+
 /* An unknown lease gets the TTL -1, and no error. */
 static void time_to_live_answer(struct etcd_call *call)
 {
 	const Etcd__LeaseTimeToLiveRequest *r = (const void *)call->request;
-	Etcd__ResponseHeader header = lease_header(call->service);
+	Etcd__ResponseHeader header = etcd_current_header(call->service);
 	Etcd__LeaseTimeToLiveResponse response = ETCD__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
 	struct writer paths = {0}, keys = {0};
 	uint32_t ttl_s = 0;
@@ -175,7 +194,8 @@ static void time_to_live_answer(struct etcd_call *call)
 	response.grantedttl = ttl_s;
 	response.keys = (ProtobufCBinaryData *)keys.data;
 	response.n_keys = keys.size / sizeof(*response.keys);
-	etcd_call_send(call, &response.base);
+	if (time_to_live_allowed(call, &response))
+		etcd_call_send(call, &response.base);
 	writer_free(&paths);
 	writer_free(&keys);
 }
@@ -197,7 +217,7 @@ void etcd_lease_time_to_live(struct etcd_call *call)
 
 static void leases_answer(struct etcd_call *call)
 {
-	Etcd__ResponseHeader header = lease_header(call->service);
+	Etcd__ResponseHeader header = etcd_current_header(call->service);
 	Etcd__LeaseLeasesResponse response = ETCD__LEASE_LEASES_RESPONSE__INIT;
 	struct writer ids = {0};
 	leases_list_by_expiry(store_leases(call->service->store), clock_mono_ns(), &ids);
@@ -212,6 +232,12 @@ static void leases_answer(struct etcd_call *call)
 		if (lease_is_visible(call->service, all[i].id))
 			response.leases[response.n_leases++] = &all[i];
 	}
+	struct auth_rights rights;
+	bool allowed = guard_require_user(call, &rights);
+	for (size_t i = 0; allowed && i < response.n_leases; i++)
+		allowed = guard_require(call, auth_allows_lease(&rights, AUTH_READ,
+								store_leases(call->service->store),
+								(uint64_t)response.leases[i]->id));
 	etcd_call_send(call, &response.base);
 	free(response.leases);
 	free(all);

@@ -1,25 +1,39 @@
 /* The table of the methods that tallyfs serves. error.c has the answers to all others. */
 #include "base/alloc.h"
+#include "store/serve/etcd/auth.h"
 #include "store/serve/etcd/cluster.h"
 #include "store/serve/etcd/queue.h"
 
 #include <stdlib.h>
+
+/* A row for a method of the service Auth. */
+#define AUTH_METHOD(function, grpc, json, message, need)                                           \
+	{                                                                                          \
+		.name = #function, .grpc_path = "/etcdserverpb.Auth/" grpc,                        \
+		.json_paths = {"auth/" json},                                                      \
+		.request_type = &etcd__##message##_request__descriptor, .needs = need,             \
+		.state_size = sizeof(struct etcd_auth), .request = function,                       \
+		.release = etcd_auth_release                                                       \
+	}
 
 const struct etcd_method etcd_methods[] = {
 	{.name = "etcd_member_list",
 	 .grpc_path = "/etcdserverpb.Cluster/MemberList",
 	 .json_paths = {"cluster/member/list"},
 	 .request_type = &etcd__member_list_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .request = etcd_member_list},
 	{.name = "etcd_status",
 	 .grpc_path = "/etcdserverpb.Maintenance/Status",
 	 .json_paths = {"maintenance/status"},
 	 .request_type = &etcd__status_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .request = etcd_status},
 	{.name = "etcd_alarm",
 	 .grpc_path = "/etcdserverpb.Maintenance/Alarm",
 	 .json_paths = {"maintenance/alarm"},
 	 .request_type = &etcd__alarm_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .request = etcd_alarm},
 	{.name = "etcd_version", .json_paths = {"/version"}, .request = etcd_version},
 	{.name = "etcd_health", .json_paths = {"/health"}, .request = etcd_health},
@@ -27,6 +41,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/etcdserverpb.KV/Range",
 	 .json_paths = {"kv/range"},
 	 .request_type = &etcd__range_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .state_size = sizeof(struct etcd_kv),
 	 .request = etcd_kv_request,
 	 .release = etcd_kv_release},
@@ -34,6 +49,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/etcdserverpb.KV/Put",
 	 .json_paths = {"kv/put"},
 	 .request_type = &etcd__put_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .state_size = sizeof(struct etcd_kv),
 	 .request = etcd_kv_request,
 	 .release = etcd_kv_release},
@@ -41,6 +57,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/etcdserverpb.KV/DeleteRange",
 	 .json_paths = {"kv/deleterange"},
 	 .request_type = &etcd__delete_range_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .state_size = sizeof(struct etcd_kv),
 	 .request = etcd_kv_request,
 	 .release = etcd_kv_release},
@@ -48,6 +65,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/etcdserverpb.KV/Txn",
 	 .json_paths = {"kv/txn"},
 	 .request_type = &etcd__txn_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .state_size = sizeof(struct etcd_kv),
 	 .request = etcd_kv_request,
 	 .release = etcd_kv_release},
@@ -60,6 +78,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/etcdserverpb.Watch/Watch",
 	 .json_paths = {"watch"},
 	 .request_type = &etcd__watch_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .stream = true,
 	 .state_size = sizeof(struct etcd_watch_stream),
 	 .request = etcd_watch_request,
@@ -69,16 +88,19 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/etcdserverpb.Lease/LeaseGrant",
 	 .json_paths = {"lease/grant"},
 	 .request_type = &etcd__lease_grant_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .request = etcd_lease_grant},
 	{.name = "etcd_lease_revoke",
 	 .grpc_path = "/etcdserverpb.Lease/LeaseRevoke",
 	 .json_paths = {"lease/revoke", "kv/lease/revoke"},
 	 .request_type = &etcd__lease_revoke_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .request = etcd_lease_revoke},
 	{.name = "etcd_lease_keep_alive",
 	 .grpc_path = "/etcdserverpb.Lease/LeaseKeepAlive",
 	 .json_paths = {"lease/keepalive"},
 	 .request_type = &etcd__lease_keep_alive_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .stream = true,
 	 .request = etcd_lease_keep_alive,
 	 .input_closed = etcd_lease_keep_alive_end},
@@ -86,16 +108,19 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/etcdserverpb.Lease/LeaseTimeToLive",
 	 .json_paths = {"lease/timetolive", "kv/lease/timetolive"},
 	 .request_type = &etcd__lease_time_to_live_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .request = etcd_lease_time_to_live},
 	{.name = "etcd_lease_leases",
 	 .grpc_path = "/etcdserverpb.Lease/LeaseLeases",
 	 .json_paths = {"lease/leases", "kv/lease/leases"},
 	 .request_type = &etcd__lease_leases_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .request = etcd_lease_leases},
 	{.name = "etcd_lock",
 	 .grpc_path = "/v3lockpb.Lock/Lock",
 	 .json_paths = {"lock/lock"},
 	 .request_type = &etcd__lock_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .waits = true,
 	 .state_size = sizeof(struct etcd_queue),
 	 .request = etcd_lock,
@@ -104,6 +129,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/v3lockpb.Lock/Unlock",
 	 .json_paths = {"lock/unlock"},
 	 .request_type = &etcd__unlock_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .state_size = sizeof(struct etcd_queue),
 	 .request = etcd_unlock,
 	 .release = etcd_queue_release},
@@ -111,6 +137,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/v3electionpb.Election/Campaign",
 	 .json_paths = {"election/campaign"},
 	 .request_type = &etcd__campaign_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .waits = true,
 	 .state_size = sizeof(struct etcd_queue),
 	 .request = etcd_campaign,
@@ -119,6 +146,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/v3electionpb.Election/Proclaim",
 	 .json_paths = {"election/proclaim"},
 	 .request_type = &etcd__proclaim_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .state_size = sizeof(struct etcd_queue),
 	 .request = etcd_proclaim,
 	 .release = etcd_queue_release},
@@ -126,6 +154,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/v3electionpb.Election/Resign",
 	 .json_paths = {"election/resign"},
 	 .request_type = &etcd__resign_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .state_size = sizeof(struct etcd_queue),
 	 .request = etcd_resign,
 	 .release = etcd_queue_release},
@@ -133,6 +162,7 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/v3electionpb.Election/Leader",
 	 .json_paths = {"election/leader"},
 	 .request_type = &etcd__leader_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .state_size = sizeof(struct etcd_queue),
 	 .request = etcd_leader,
 	 .release = etcd_queue_release},
@@ -140,21 +170,40 @@ const struct etcd_method etcd_methods[] = {
 	 .grpc_path = "/v3electionpb.Election/Observe",
 	 .json_paths = {"election/observe"},
 	 .request_type = &etcd__leader_request__descriptor,
+	 .needs = ETCD_NEEDS_USER,
 	 .stream = true,
 	 .state_size = sizeof(struct etcd_queue),
 	 .request = etcd_observe,
 	 .input_closed = etcd_observe_end,
 	 .drained = etcd_watch_drained,
 	 .release = etcd_queue_release},
-	{.name = "etcd_authenticate",
-	 .grpc_path = "/etcdserverpb.Auth/Authenticate",
-	 .json_paths = {"auth/authenticate"},
-	 .request_type = &etcd__status_request__descriptor,
-	 .request = etcd_authenticate},
+	AUTH_METHOD(etcd_authenticate, "Authenticate", "authenticate", auth_user,
+		    ETCD_NEEDS_NOTHING),
+	AUTH_METHOD(etcd_auth_enable, "AuthEnable", "enable", status, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_auth_disable, "AuthDisable", "disable", status, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_user_add, "UserAdd", "user/add", auth_user_add, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_user_delete, "UserDelete", "user/delete", auth_name, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_user_password, "UserChangePassword", "user/changepw", auth_user,
+		    ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_user_grant, "UserGrantRole", "user/grant", auth_user_grant_role,
+		    ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_user_revoke, "UserRevokeRole", "user/revoke", auth_user_revoke_role,
+		    ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_role_add, "RoleAdd", "role/add", auth_name, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_role_delete, "RoleDelete", "role/delete", auth_role, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_role_grant, "RoleGrantPermission", "role/grant",
+		    auth_role_grant_permission, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_role_revoke, "RoleRevokePermission", "role/revoke",
+		    auth_role_revoke_permission, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_user_get, "UserGet", "user/get", auth_name, ETCD_NEEDS_NOTHING),
+	AUTH_METHOD(etcd_user_list, "UserList", "user/list", status, ETCD_NEEDS_ROOT),
+	AUTH_METHOD(etcd_role_get, "RoleGet", "role/get", auth_role, ETCD_NEEDS_NOTHING),
+	AUTH_METHOD(etcd_role_list, "RoleList", "role/list", status, ETCD_NEEDS_ROOT),
 	{.name = "etcd_auth_status",
 	 .grpc_path = "/etcdserverpb.Auth/AuthStatus",
 	 .json_paths = {"auth/status"},
 	 .request_type = &etcd__status_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .request = etcd_auth_status},
 	{.name = "etcd_ready",
 	 .json_paths = {"/readyz", "/readyz/linearizable_read"},
@@ -165,10 +214,12 @@ const struct etcd_method etcd_methods[] = {
 	{.name = "etcd_health_check",
 	 .grpc_path = "/grpc.health.v1.Health/Check",
 	 .request_type = &etcd__health_check_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .request = etcd_grpc_health},
 	{.name = "etcd_health_watch",
 	 .grpc_path = "/grpc.health.v1.Health/Watch",
 	 .request_type = &etcd__health_check_request__descriptor,
+	 .needs = ETCD_NEEDS_NOTHING,
 	 .stream = true,
 	 .request = etcd_grpc_health},
 	{0},
@@ -178,19 +229,26 @@ void etcd_methods_start(struct etcd_service *service)
 {
 	struct etcd_shared *shared = xmalloc(sizeof(*shared));
 	*shared = (struct etcd_shared){.result_bytes_left = 2 * (size_t)ETCD_RESPONSE_BYTES_MAX,
-				       .watches = etcd_watches_new(service)};
+				       .watches = etcd_watches_new(service),
+				       .auths = etcd_auths_new(service)};
 	service->methods = shared;
 }
 
 void etcd_methods_tick(struct etcd_service *service, int64_t now_ns)
 {
 	etcd_watches_tick(((struct etcd_shared *)service->methods)->watches, now_ns);
+	etcd_auths_tick(((struct etcd_shared *)service->methods)->auths, now_ns);
 }
 
 void etcd_methods_stop(struct etcd_service *service)
 {
+	/* Posting a task writes to the last queued one. So no task is freed while a thread posts. */
+	etcd_auths_stop(((struct etcd_shared *)service->methods)->auths);
 	etcd_watches_free(((struct etcd_shared *)service->methods)->watches);
 	kv_bookmarks_done(&((struct etcd_shared *)service->methods)->bookmarks);
+	etcd_auths_free(((struct etcd_shared *)service->methods)->auths);
+	auth_view_done(&((struct etcd_shared *)service->methods)->view);
+	auth_token_uses_done(&((struct etcd_shared *)service->methods)->token_uses);
 	free(service->methods);
 	service->methods = NULL;
 }

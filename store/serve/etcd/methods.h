@@ -3,7 +3,7 @@
 #ifndef TALLY_STORE_SERVE_ETCD_METHODS_H
 #define TALLY_STORE_SERVE_ETCD_METHODS_H
 
-#include "store/serve/etcd/service.h"
+#include "store/serve/etcd/guard.h"
 #include "store/machine/kv/query.h"
 
 /* The state that the methods share, in service->methods. */
@@ -11,6 +11,9 @@ struct etcd_shared {
 	size_t result_bytes_left; /* The memory that the results of all KV calls may still take. */
 	struct kv_bookmarks bookmarks;
 	struct etcd_watches *watches;
+	struct etcd_auths *auths;
+	struct auth_view view; /* Only guard_view refreshes this. */
+	struct auth_token_uses token_uses;
 };
 
 static inline struct span etcd_span(ProtobufCBinaryData bytes)
@@ -21,6 +24,11 @@ static inline struct span etcd_span(ProtobufCBinaryData bytes)
 static inline ProtobufCBinaryData etcd_bytes(struct span span)
 {
 	return (ProtobufCBinaryData){span.size, (uint8_t *)span.data};
+}
+
+static inline Etcd__ResponseHeader etcd_current_header(const struct etcd_service *service)
+{
+	return etcd_header(service, mvcc_revision(store_mvcc(service->store)));
 }
 
 /* Returns a command whose author is the client of the call. */
@@ -79,6 +87,7 @@ struct etcd_watch_stream {
 	 * revision. A client resumes each watcher from the answer's revision, so no event that was
 	 * sent may be newer. */
 	uint64_t progress_revision;
+	uint64_t auth_version; /* The auth_view.version by which the watchers were last checked. */
 	/* The next two fields serve etcd_watch_once. */
 	void (*wake)(struct etcd_call *call);
 	uint64_t woken_at;

@@ -28,6 +28,30 @@ bool queue_name(struct etcd_call *call, ProtobufCBinaryData name)
 	return true;
 }
 
+static void queue_check_rights(struct etcd_call *call)
+{
+	const struct etcd_queue *q = call->state;
+	const struct kv_range range = queue_range(q);
+	struct auth_rights rights;
+
+	if (guard_require_user(call, &rights) &&
+	    guard_require(call, auth_allows(&rights, q->access, &range)))
+		q->then(call);
+}
+
+void queue_require(struct etcd_call *call, enum auth_access access,
+		   void (*then)(struct etcd_call *call))
+{
+	struct etcd_queue *q = call->state;
+
+	q->access = access;
+	q->then = then;
+	if (access == AUTH_READ || guard_wants_barrier(call))
+		etcd_call_barrier(call, queue_check_rights);
+	else
+		queue_check_rights(call);
+}
+
 static void queue_lease_granted(struct etcd_call *call, const struct command_result *result)
 {
 	struct etcd_queue *q = call->state;
@@ -101,6 +125,12 @@ static void queue_search(struct etcd_call *call, struct kv_request request,
 	struct etcd_queue *q = call->state;
 
 	request.range = queue_range(q);
+	enum etcd_error error = guard_recheck(call, q->access, &request.range);
+	if (error) {
+		etcd_call_finish(call, error);
+		queue_end_search(q);
+		return;
+	}
 	request.revision = q->revision;
 	request.sort = KV_BY_CREATE;
 	request.limit = 1;
@@ -126,6 +156,9 @@ static void queue_submit(struct etcd_call *call, struct kv_step *steps, uint32_t
 	struct command c = etcd_command(call, COMMAND_KV);
 	struct writer bytes = {0};
 
+	/* The token of a candidate that leaves may have ended while it waited. */
+	if (((const struct etcd_queue *)call->state)->waits)
+		c.client.token_revision = 0;
 	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
 	c.uid = kv_payer(&(struct kv_space){.view.m = store_mvcc(call->service->store),
 					    .root = call->service->root});

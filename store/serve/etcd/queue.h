@@ -19,6 +19,7 @@ struct etcd_queue {
 	struct writer prefix_end;
 	struct writer key; /* The candidate's own key. */
 	int64_t lease;
+	enum auth_access access; /* The access that the call needs to all keys of the queue. */
 	uint64_t created; /* The create revision of the candidate's key, or 0 before it exists. */
 	uint64_t before_join; /* The revision before the candidate's put. */
 	uint64_t revision;    /* The revision of the last search. */
@@ -43,6 +44,10 @@ static inline struct kv_range queue_range(const struct etcd_queue *q)
 
 /* Sets the name of the queue. Returns false if it has finished the call with an error. */
 bool queue_name(struct etcd_call *call, ProtobufCBinaryData name);
+/* Calls `then` if the client has this access to all keys of the queue. A candidate passes a barrier
+ * first only if authentication is on, and a reader always does. */
+void queue_require(struct etcd_call *call, enum auth_access access,
+		   void (*then)(struct etcd_call *call));
 /* Sets the candidate's lease. As in etcd, the id 0 asks for a new lease of 60 seconds. */
 void queue_lease(struct etcd_call *call, int64_t id, void (*then)(struct etcd_call *call));
 /* Puts the candidate's key unless it exists, and calls `then` once the key is the head. A `value`

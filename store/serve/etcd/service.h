@@ -10,6 +10,7 @@
 #ifndef TALLY_STORE_SERVE_ETCD_SERVICE_H
 #define TALLY_STORE_SERVE_ETCD_SERVICE_H
 
+#include "store/serve/auth/token.h"
 #include "store/serve/etcd/error.h"
 #include "store/serve/etcd/etcd.pb-c.h"
 #include "store/store.h"
@@ -41,12 +42,25 @@ struct etcd_call {
 	const char *user;
 	/* The exact common name of the client's verified certificate, or "" without one. */
 	const char *common_name;
+	const char *host;               /* The client's IP address. */
+	const struct auth_token *token; /* The token that the client has sent, or NULL. */
+	/* The next two fields belong to guard.c. */
+	bool token_verified;
+	void (*admitted)(struct etcd_call *call);
 	bool serializable; /* True if the URL of a probe says that it needs no majority. */
 	/* The decoded request. That of a unary call lives as long as the call. That of a stream
 	 * lives until the next request is delivered. */
 	const ProtobufCMessage *request;
 	/* The method's own state for this call: method->state_size bytes, zeroed at first. */
 	void *state;
+};
+
+/* What a client needs while authentication is on, before the method gets a request. The strictest
+ * value is the default. A method without a request_type needs nothing. */
+enum etcd_need {
+	ETCD_NEEDS_ROOT,    /* The role root, which is checked after a barrier. */
+	ETCD_NEEDS_USER,    /* Any user. The method checks further rights. */
+	ETCD_NEEDS_NOTHING, /* The method is open to all, or checks the client by itself. */
 };
 
 struct etcd_method {
@@ -57,6 +71,7 @@ struct etcd_method {
 	 * means GET /health. */
 	const char *json_paths[2];
 	const ProtobufCMessageDescriptor *request_type; /* NULL if the request is only a path. */
+	enum etcd_need needs;
 	bool stream; /* True if the call carries any number of requests and responses. */
 	/* True for a unary call that may wait for other clients without a limit in time. It counts
 	 * as a stream does, so that such calls can't keep out the call that they wait for. */
@@ -147,6 +162,8 @@ void etcd_post(struct etcd_service *service, struct etcd_task *task);
 extern const struct etcd_method etcd_methods[];
 /* Sets up service->methods before the first call. */
 void etcd_methods_start(struct etcd_service *service);
+/* Passes call->request to the method, if the client has what the method needs (guard.c). */
+void etcd_methods_request(struct etcd_call *call);
 /* Runs about once a second, with the monotonic time. */
 void etcd_methods_tick(struct etcd_service *service, int64_t now_ns);
 /* Frees service->methods after the last call was released. No task runs afterwards. */

@@ -28,9 +28,10 @@ struct etcd_watches {
 	struct etcd_task task;
 	struct etcd_service *service;
 	LIST_HEAD(, etcd_watch_stream) streams;
-	_Atomic size_t bytes; /* The memory of all watchers. The apply thread reads this too. */
-	uint64_t head;        /* The next revision of the watchers that are up to date. */
-	int64_t progress_ns;  /* The time of the next periodic progress notification. */
+	_Atomic size_t bytes;  /* The memory of all watchers. The apply thread reads this too. */
+	uint64_t head;         /* The next revision of the watchers that are up to date. */
+	uint64_t auth_version; /* The auth_view.version at the last tick. */
+	int64_t progress_ns;   /* The time of the next periodic progress notification. */
 };
 
 static struct etcd_watches *watches_of(const struct etcd_call *call)
@@ -96,6 +97,43 @@ static void stream_cancel(struct etcd_watch_stream *s, size_t index, int error)
 	stream_remove(s, index);
 }
 
+/* Returns the reason with which etcd ends or refuses a watcher for lack of rights. */
+static const char *watch_denial(enum etcd_error error)
+{
+	switch (error) {
+	case ETCD_USER_EMPTY:
+		return "rpc error: code = InvalidArgument desc = etcdserver: user name is empty";
+	case ETCD_INVALID_TOKEN:
+		return "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
+	case ETCD_PERMISSION_DENIED:
+		return "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
+	default:
+		return error ? etcd_error_info(error)->text : NULL;
+	}
+}
+
+/* Ends the watchers whose user may no longer read their range. */
+static void stream_check_rights(struct etcd_watch_stream *s, uint64_t auth_version)
+{
+	if (s->auth_version == auth_version)
+		return;
+	s->auth_version = auth_version;
+	for (size_t i = s->count; i > 0; i--) {
+		const struct etcd_watcher *w = s->watchers[i - 1];
+		Etcd__WatchResponse response = ETCD__WATCH_RESPONSE__INIT;
+		enum etcd_error error = guard_recheck(s->call, AUTH_READ, &w->range);
+		if (!error)
+			continue;
+		response.canceled = true;
+		response.cancel_reason = (char *)watch_denial(error);
+		if (s->wake)
+			etcd_call_finish(s->call, error);
+		else
+			watch_send(s->call, &response, w->id, watch_revision(s->call));
+		stream_remove(s, i - 1);
+	}
+}
+
 /* Answers the progress requests with a revision of which all watchers have sent all events. */
 static void stream_answer_progress(struct etcd_watch_stream *s)
 {
@@ -153,6 +191,7 @@ static void watches_run(struct etcd_task *task)
 	struct watch_round round;
 	watch_round_begin(&round, all->service, &all->head);
 	for (struct etcd_watch_stream *s = LIST_FIRST(&all->streams); s; s = LIST_NEXT(s, link)) {
+		stream_check_rights(s, round.auth_version);
 		if (readable)
 			lags |= s->wake ? stream_serve_waiter(s, &round) : stream_serve(s, &round);
 		else
@@ -188,6 +227,11 @@ void etcd_watches_free(struct etcd_watches *all)
 
 void etcd_watches_tick(struct etcd_watches *all, int64_t now_ns)
 {
+	/* A change of rights makes no revision, and so starts no round by itself. */
+	if (all->auth_version != guard_view(all->service)->version) {
+		all->auth_version = guard_view(all->service)->version;
+		watches_wake(&all->listener);
+	}
 	if (now_ns < all->progress_ns)
 		return;
 	all->progress_ns = now_ns + PROGRESS_INTERVAL_NS;
@@ -246,6 +290,15 @@ static const char *stream_refusal(const struct etcd_watch_stream *s, const struc
 	return NULL;
 }
 
+static const char *watch_check_rights(struct etcd_call *call, const struct kv_range *range)
+{
+	struct auth_rights rights;
+	enum etcd_error error = guard_identify(call, &rights);
+	if (!error && !auth_allows(&rights, AUTH_READ, range))
+		error = ETCD_PERMISSION_DENIED;
+	return watch_denial(error);
+}
+
 static void watch_create(struct etcd_call *call)
 {
 	const Etcd__WatchCreateRequest *r =
@@ -255,10 +308,12 @@ static void watch_create(struct etcd_call *call)
 	struct etcd_watch_stream *s = call->state;
 	struct etcd_watches *all = watches_of(call);
 	Etcd__WatchResponse response = ETCD__WATCH_RESPONSE__INIT;
-	const char *refusal = stream_refusal(s, &range, r->watch_id);
+	const char *refusal = watch_check_rights(call, &range);
 	uint64_t revision = watch_revision(call);
 	int64_t id = r->watch_id;
 	response.created = true;
+	if (!refusal)
+		refusal = stream_refusal(s, &range, r->watch_id);
 	if (refusal) {
 		response.canceled = true;
 		response.cancel_reason = (char *)refusal;
@@ -325,7 +380,7 @@ void etcd_watch_request(struct etcd_call *call)
 	const Etcd__WatchRequest *r = (const void *)call->request;
 	struct etcd_watch_stream *s = stream_of(call);
 	if (r->request_union_case == ETCD__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST) {
-		if (store_complete(call->service->store))
+		if (store_complete(call->service->store) && !guard_wants_barrier(call))
 			watch_create(call);
 		else
 			etcd_call_barrier(call, watch_create);

@@ -34,8 +34,10 @@ static int round_batch(struct watch_round *r, uint64_t revision, struct watch_ro
 	if (!*out || b < r->batches + r->batches_count)
 		return 0;
 	int error = kv_batch_read(&r->space, revision, &b->batch);
-	if (error) {
+	/* A batch can have events from after a change of rights. The next round checks them. */
+	if (error || guard_view(r->service)->version != r->auth_version) {
 		kv_batch_done(&b->batch);
+		*out = NULL;
 		return error;
 	}
 	b->encoded = xcalloc(b->batch.count + 1, sizeof(*b->encoded));
@@ -46,11 +48,13 @@ static int round_batch(struct watch_round *r, uint64_t revision, struct watch_ro
 void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint64_t *head)
 {
 	struct watch_round_batch *b;
-	*r = (struct watch_round){.space.root = service->root};
+	*r = (struct watch_round){.space.root = service->root,
+				  .service = service,
+				  .auth_version = guard_view(service)->version};
 	mvcc_view_open(store_mvcc(service->store), &r->space.view);
 	r->revision = mvcc_revision(r->space.view.m);
 	if (*head <= r->revision)
-		*head = round_batch(r, *head, &b) == 0 ? b->batch.end : r->revision + 1;
+		*head = round_batch(r, *head, &b) == 0 && b ? b->batch.end : r->revision + 1;
 }
 
 void watch_round_end(struct watch_round *r)

@@ -29,6 +29,9 @@ struct etcd_watcher {
 struct watch_round {
 	struct kv_space space;
 	uint64_t revision; /* The store's revision at the start of the round. */
+	struct etcd_service *service;
+	/* The auth_view.version at the start of the round. No event of the round is newer. */
+	uint64_t auth_version;
 	struct watch_round_batch {
 		struct kv_batch batch;
 		/* Each event's encodings without and with prev_kv, made on demand. */

@@ -44,6 +44,7 @@ struct call *call_open(struct conn *c, const struct etcd_method *method)
 	call->public = (struct etcd_call){.service = &c->server->service,
 					  .method = method,
 					  .user = c->user,
+					  .host = c->host,
 					  .common_name = c->common_name,
 					  .state = call->state};
 	call->server = c->server;
@@ -60,6 +61,15 @@ struct call *call_open(struct conn *c, const struct etcd_method *method)
 	c->calls_count++;
 	call_count_memory(call);
 	return call;
+}
+
+void call_set_token(struct call *call, struct span text)
+{
+	if (text.size == 0)
+		return;
+	struct auth_token *token = xmalloc(sizeof(*token));
+	auth_token_parse(text, token);
+	call->public.token = token;
 }
 
 void call_wake(struct call *call)
@@ -217,6 +227,7 @@ static void call_release(struct call *call)
 		TAILQ_REMOVE(&call->server->ready, call, ready_link);
 	TAILQ_REMOVE(&call->connection->calls, call, connection_link);
 	call->connection->calls_count--;
+	free((void *)call->public.token);
 	free(call);
 }
 
@@ -241,7 +252,7 @@ static enum etcd_error call_deliver(struct call *call, size_t size)
 	call->input_done = !method->stream;
 	if (method->stream && (byte_queue_size(&call->input) > 0 || call->input_ended))
 		call_wake(call);
-	method->request(&call->public);
+	etcd_methods_request(&call->public);
 	return ETCD_OK;
 }
 

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
+#include <sys/param.h>
 
 /* The limit on an HTTP request body. It exceeds the limit on a gRPC request, because base64 makes
  * keys and values a third longer. */
@@ -33,6 +34,9 @@ struct http_request {
 	bool from_browser;
 	bool needs_leader;
 	bool too_large;
+	bool in_token; /* True while the pieces of a token arrive. */
+	size_t token_size;
+	char token[AUTH_TOKEN_TEXT_BYTES]; /* A longer token is cut, and so is malformed. */
 	struct writer body;
 };
 
@@ -296,6 +300,7 @@ static int on_url(http_parser *parser, const char *data, size_t size)
 
 static int on_header_name(http_parser *parser, const char *data, size_t size)
 {
+	gateway_of(parser)->request.in_token = false;
 	prefix_append(&gateway_of(parser)->request.header_name, data, size);
 	return 0;
 }
@@ -304,6 +309,16 @@ static int on_header_value(http_parser *parser, const char *data, size_t size)
 {
 	struct http_request *request = &gateway_of(parser)->request;
 
+	if (strcasecmp(request->header_name.text, "Authorization") == 0 ||
+	    strcasecmp(request->header_name.text, "Grpc-Metadata-Token") == 0) {
+		request->in_token = true;
+		request->token_size = 0;
+	}
+	if (request->in_token) {
+		size_t taken = MIN(size, sizeof(request->token) - request->token_size);
+		memcpy(request->token + request->token_size, data, taken);
+		request->token_size += taken;
+	}
 	/* Only the first piece of a value gets here with its name, so "true" may be cut short. */
 	if (strcasecmp(request->header_name.text, "Grpc-Metadata-Hasleader") == 0)
 		request->needs_leader = size > 0 && size <= 4 && memcmp(data, "true", size) == 0;
@@ -353,6 +368,7 @@ static int on_message_complete(http_parser *parser)
 	g->call = call_open(c, route(pages_only, parser->method, path));
 	g->call->public.serializable = serializable;
 	g->call->needs_leader = g->request.needs_leader;
+	call_set_token(g->call, (struct span){g->request.token, g->request.token_size});
 	enum etcd_error error = feed_call(g->call, &g->request);
 	if (error && !pages_only)
 		etcd_call_finish(&g->call->public, error);

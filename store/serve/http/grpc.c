@@ -22,6 +22,8 @@ struct grpc {
 	enum etcd_error refusal; /* The answer if no method has the path. */
 	bool is_grpc;
 	bool needs_leader;
+	size_t token_size;
+	char token[AUTH_TOKEN_TEXT_BYTES]; /* A longer token is cut, and so is malformed. */
 };
 
 static nghttp2_session *session_of(const struct call *call)
@@ -106,9 +108,13 @@ static void grpc_send(struct call *call, const struct outgoing *response)
 
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
-	(void)frame;
-	*(struct grpc *)((struct conn *)ctx)->session =
-		(struct grpc){.session = session, .refusal = ETCD_UNIMPLEMENTED};
+	(void)session, (void)frame;
+	struct grpc *g = ((struct conn *)ctx)->session;
+
+	g->method = NULL;
+	g->refusal = ETCD_UNIMPLEMENTED;
+	g->is_grpc = g->needs_leader = false;
+	g->token_size = 0;
 	return 0;
 }
 
@@ -130,6 +136,10 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 			     text_is(value, strlen(content_type), content_type);
 	} else if (text_is(name, name_size, "hasleader")) {
 		g->needs_leader = text_is(value, size, "true");
+	} else if (text_is(name, name_size, "token") ||
+		   (text_is(name, name_size, "authorization") && g->token_size == 0)) {
+		g->token_size = size < sizeof(g->token) ? size : sizeof(g->token);
+		memcpy(g->token, value, g->token_size);
 	}
 	return 0;
 }
@@ -149,6 +159,7 @@ static int grpc_open_stream(struct conn *c, int32_t stream_id)
 	struct call *call = call_open(c, g->method);
 	call->stream_id = stream_id;
 	call->needs_leader = g->needs_leader;
+	call_set_token(call, (struct span){g->token, g->token_size});
 	if (!g->method)
 		etcd_call_finish(&call->public, g->refusal);
 	return nghttp2_session_set_stream_user_data(g->session, stream_id, call);

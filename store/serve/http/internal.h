@@ -241,6 +241,8 @@ void limits_warn(struct conn *c, const char *reason);
 
 /* Creates a call. Without a method, the caller must finish the call. */
 struct call *call_open(struct conn *c, const struct etcd_method *method);
+/* Gives a new call the token from its headers. An empty text is no token. */
+void call_set_token(struct call *call, struct span text);
 /* Adds bytes to call->input. */
 void call_receive(struct call *call, struct span bytes);
 void call_end_input(struct call *call);

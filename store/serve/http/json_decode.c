@@ -63,6 +63,13 @@ static bool parse_bytes(const json_t *value, struct writer *out)
 	       0;
 }
 
+static bool parse_string(const json_t *value, struct writer *out)
+{
+	if (json_is_string(value))
+		writer_raw(out, json_string_value(value), json_string_length(value));
+	return json_is_string(value);
+}
+
 static enum etcd_error convert_number(const ProtobufCFieldDescriptor *field, const json_t *value,
 				      struct writer *out)
 {
@@ -90,6 +97,8 @@ static enum etcd_error convert_value(const ProtobufCFieldDescriptor *field, json
 		error = convert_message(field->descriptor, value, depth + 1, &content);
 	else if (field->type == PROTOBUF_C_TYPE_BYTES)
 		error = parse_bytes(value, &content) ? ETCD_OK : ETCD_MALFORMED;
+	else if (field->type == PROTOBUF_C_TYPE_STRING)
+		error = parse_string(value, &content) ? ETCD_OK : ETCD_MALFORMED;
 	else
 		return convert_number(field, value, out);
 	write_varint(out, field->id << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);

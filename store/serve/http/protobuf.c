@@ -64,6 +64,10 @@ static enum etcd_error check_shape(const ProtobufCMessageDescriptor *type, struc
 			return ETCD_TOO_MANY_OPS;
 		const ProtobufCFieldDescriptor *field =
 			protobuf_c_message_descriptor_get_field(type, (unsigned)(tag >> 3));
+		/* protobuf-c would end a name or a password at its first NUL. */
+		if (field && field->type == PROTOBUF_C_TYPE_STRING && content.size > 0 &&
+		    memchr(content.data, 0, content.size))
+			return ETCD_MALFORMED;
 		if (field && field->type == PROTOBUF_C_TYPE_MESSAGE)
 			error = check_shape(field->descriptor, content, depth + 1, shape);
 	}

@@ -227,13 +227,20 @@ enum request_type {
 	 * Returns in `text` the records of the registry's pages from `first_page` on, and before
 	 * `end_page`. The response's `next_page` is the first page that it lacks.
 	 */
-	REQUEST_REGISTRY = 36
+	REQUEST_REGISTRY = 36,
+	/*
+	 * Lists the roots for which etcd's authentication is on, and has their number in `count`.
+	 * For each, `text` has the length-prefixed path, and a u8 that is 1 if users other than its
+	 * owner may enter it.
+	 */
+	REQUEST_ETCD_AUTH = 37,
+	REQUEST_ETCD_AUTH_DISABLE = 38 /* Turns etcd's authentication off for the root `key`. */
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 37
+#define REQUEST_TYPES 39
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

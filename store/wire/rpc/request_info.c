@@ -5,6 +5,7 @@
 #define NO_WRITES "it can't write, lock or use leases" USE_A_MEMBER
 #define NO_MEMBERS "it does not know the members" USE_A_MEMBER
 #define NO_TOKENS "it can't make tokens or revoke keys" USE_A_MEMBER
+#define NO_USERS "it does not know etcd's users" USE_A_MEMBER
 #define NO_BACKUP "a backup of its copy would be partial" USE_A_MEMBER
 #define NO_HASH                                                                                    \
 	"its hash would match no other: it checks its copy by itself, see `tallyctl endpoint "     \
@@ -32,6 +33,7 @@ static const struct request_info types[REQUEST_TYPES] = {
 	[REQUEST_MIRROR_RESET] = {"mirror reset", READS_NODE, BARRIER_NEVER, NULL},
 	[REQUEST_FLEET] = {"mirror list", READS_NODE, BARRIER_NEVER, NULL},
 	[REQUEST_REGISTRY] = {"registry", READS_NODE, BARRIER_UNLESS_SERIAL, NO_TOKENS},
+	[REQUEST_ETCD_AUTH] = {"etcd-auth", READS_NODE, BARRIER_UNLESS_SERIAL, NO_USERS},
 
 	[REQUEST_PUT] = {"put", WRITES_FILES, BARRIER_NEVER, NO_WRITES},
 	[REQUEST_DELETE] = {"delete", WRITES_FILES, BARRIER_NEVER, NO_WRITES},
@@ -44,6 +46,7 @@ static const struct request_info types[REQUEST_TYPES] = {
 	[REQUEST_MIRROR_ISSUE] = {"mirror issue", WRITES_STORE, BARRIER_NEVER, NO_TOKENS},
 	[REQUEST_MIRROR_REVOKE] = {"mirror revoke", WRITES_STORE, BARRIER_NEVER, NO_TOKENS},
 	[REQUEST_REGISTER] = {"register", WRITES_STORE, BARRIER_NEVER, NO_TOKENS},
+	[REQUEST_ETCD_AUTH_DISABLE] = {"etcd-auth disable", WRITES_STORE, BARRIER_NEVER, NO_USERS},
 
 	[REQUEST_MEMBER_ADD] = {"member add", WRITES_MEMBERS, BARRIER_NEVER, NO_MEMBERS},
 	[REQUEST_MEMBER_PROMOTE] = {"member promote", WRITES_MEMBERS, BARRIER_NEVER, NO_MEMBERS},

@@ -72,7 +72,7 @@ def clients():
         assert post(good, "kv/put", large)[1]["message"] == "etcdserver: request is too large"
     nested = '{"success":[{"request_txn":' * 30 + "{}" + "}]}" * 30
     assert "too many operations" in post(good, "kv/txn", nested)[1]["error"]
-    assert post(good, "auth/enable", "{}")[1]["code"] == 12
+    assert post(good, "maintenance/defragment", "{}")[1]["code"] == 12
     assert post(good, "kv/range", '{"key":"aw=="}', Origin="http://example.org")[0] == 403
 
     assert not fails(b"KV/Range", framed(b"\n\1x"))

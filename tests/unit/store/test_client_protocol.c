@@ -213,6 +213,7 @@ static void only_changes_count_as_writes(void **state)
 		[REQUEST_MIRROR_ISSUE] = true,
 		[REQUEST_MIRROR_REVOKE] = true,
 		[REQUEST_REGISTER] = true,
+		[REQUEST_ETCD_AUTH_DISABLE] = true,
 	};
 	for (uint8_t type = 0; type < REQUEST_TYPES; type++)
 		assert_int_equal(request_writes(type), writes[type]);
@@ -235,7 +236,7 @@ static void each_type_keeps_its_number(void **state)
 		    "lease keepalive,lease timetolive,lease list,watch,compact,hash,member list,"
 		    "member add,member promote,member remove,move-leader,snapshot,token,log,tree,"
 		    "revision,draft,member-update,saves,mirror reset,mirror issue,mirror key,"
-		    "mirror revoke,mirror list,register,registry,");
+		    "mirror revoke,mirror list,register,registry,etcd-auth,etcd-auth disable,");
 	writer_free(&names);
 }
 

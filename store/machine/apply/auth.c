@@ -1,0 +1,70 @@
+/* auth.c: checks the rights of etcd's clients, and applies changes of their users and roles. The
+ * errors are those of store/machine/auth/rights.h and change.h. */
+#include "store/machine/apply/commands.h"
+#include "store/machine/auth/change.h"
+
+#include <errno.h>
+
+static int check_lease_command(struct plan *p, const struct command *c)
+{
+	/* A node that has not learned of format 6 yet can't say which root the command is for. */
+	if (!c->client.known)
+		return -EKEYREJECTED;
+	auth_view_refresh(&p->auth.view, p->auth.table, c->client.root);
+	int err = auth_rights_of(&p->auth.view, &c->client, &p->auth.rights);
+	if (err < 0 || c->type == COMMAND_LEASE_GRANT)
+		return err;
+	return auth_allows_lease(&p->auth.rights, AUTH_WRITE, p->leases, c->lease.id) ? 0 : -EACCES;
+}
+
+static int check_client(struct plan *p, const struct command *c, bool needs_root)
+{
+	auth_view_refresh(&p->auth.view, p->auth.table, c->key);
+	int err = auth_rights_of(&p->auth.view, &c->client, &p->auth.rights);
+	return err == 0 && needs_root && !p->auth.rights.all ? -EACCES : err;
+}
+
+int plan_check_client(struct plan *p, const struct command *c)
+{
+	p->auth.rights = (struct auth_rights){.all = true};
+	if (!atomic_load_explicit(&p->auth.table->any_enabled, memory_order_relaxed))
+		return 0;
+	if (c->type == COMMAND_KV || c->type == COMMAND_KV_COMPACT)
+		return check_client(p, c, c->type == COMMAND_KV_COMPACT);
+	return c->lease.scope ? check_lease_command(p, c) : 0;
+}
+
+int apply_auth(struct plan *p, const struct command *c)
+{
+	struct auth_change change;
+	struct auth_state state;
+	int err = auth_change_decode(c->value, &change);
+	if (err == 0 && change.action != AUTH_FORCE_DISABLE)
+		err = check_client(p, c, true);
+	if (err < 0 || (err = plan_checked(p, auth_state_load(p->m, c->key, &state))) < 0)
+		return err;
+	const uint64_t revision = state.revision;
+	const bool enabled = state.enabled;
+	err = auth_change_apply(&state, &change);
+	if (err == 0 && (state.revision != revision || state.enabled != enabled))
+		err = auth_table_has_room(p->auth.table, c->key)
+			      ? auth_state_encode(&state, &p->auth.changed)
+			      : -ENOSPC;
+	auth_state_done(&state);
+	return err;
+}
+
+void plan_commit_auth(struct plan *p)
+{
+	const struct writer *changed = &p->auth.changed;
+	if (changed->size > 0)
+		auth_table_store(p->auth.table, p->m, writer_span(changed, 0, changed->size));
+}
+
+void plan_reset_auth(struct plan *p)
+{
+	if (p->auth.view.version != 0)
+		auth_view_done(&p->auth.view);
+	if (p->auth.changed.data)
+		writer_wipe(&p->auth.changed);
+}

@@ -1,0 +1,64 @@
+/* Handles the operator's requests about the authentication of etcd's clients. */
+#include "store/machine/auth/change.h"
+#include "store/machine/auth/table.h"
+#include "store/serve/api/handler.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+
+/* Returns true if users other than the owner may enter the directory of the keys. With an ACL, the
+ * group's bits are its mask. A directory above it may keep them out. */
+static bool root_admits_others(struct mvcc *m, struct span root)
+{
+	bool admits = true;
+
+	for (size_t size = 0; size <= root.size && admits; size++) {
+		struct record dir = {0};
+		if (size > 0 && size < root.size && ((const char *)root.data)[size] != '/')
+			continue;
+		admits = mvcc_get(m, (struct span){root.data, size}, 0, &dir) == 0 &&
+			 dir.mode & (S_IXGRP | S_IXOTH);
+		record_done(&dir);
+	}
+	return admits;
+}
+
+void handler_port_auth(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	struct writer roots = {0};
+
+	(void)r;
+	auth_table_enabled_roots(store_auth(s), &roots);
+	for (struct reader in = reader_over(roots.data, roots.size); reader_left(&in) > 0;) {
+		const struct span root = reader_bytes(&in, MVCC_KEY_MAX);
+		writer_bytes(&out->text, root.data, root.size);
+		writer_u8(&out->text, root_admits_others(store_mvcc(s), root));
+		out->head.count++;
+	}
+	writer_free(&roots);
+}
+
+int handler_port_auth_command(struct store *s, const struct rpc_request *r, struct command *c,
+			      struct answer *out)
+{
+	if (store_format(s) < MVCC_FORMAT_AUTH || (r->key.size > 0 && !command_key_valid(r->key))) {
+		answer_refuse(out, -EINVAL,
+			      "etcd-auth: authentication is not on for that directory");
+		return -EINVAL;
+	}
+	c->type = COMMAND_AUTH;
+	c->key = r->key;
+	c->value = auth_change_force_disable();
+	return 0;
+}
+
+void handler_port_auth_done(struct store *s, const struct rpc_request *r,
+			    const struct command_result *result, struct answer *out)
+{
+	(void)s, (void)r;
+	if (result->error)
+		answer_refuse(out, result->error, "etcd-auth: %s",
+			      handler_error_text(result->error));
+	else
+		out->head.revision = result->revision;
+}

@@ -1,0 +1,40 @@
+/* passwords.h: hashes and checks passwords with bcrypt, on a thread of their own.
+ *
+ * Anybody who reaches the port can ask for a check, which takes about 85 ms. So the queue has a
+ * bound, and after a burst the thread uses at most half of a processor. Each job has a party, and
+ * the parties take turns. A flood from one party therefore delays the others very little.
+ *
+ * One thread, the owner, calls all functions. */
+#ifndef TALLY_STORE_SERVE_AUTH_PASSWORDS_H
+#define TALLY_STORE_SERVE_AUTH_PASSWORDS_H
+
+#include "store/machine/auth/state.h"
+
+#define PASSWORD_BYTES_MAX 72u /* bcrypt ignores the rest of a longer password. */
+#define PASSWORD_JOBS_MAX 256u
+
+struct passwords;
+struct password_job;
+
+/* The thread calls `wake` when a job has ended. It is started with the first job. */
+struct passwords *passwords_new(void (*wake)(void *ctx), void *ctx);
+/* Drops all jobs, and waits for the thread. */
+void passwords_free(struct passwords *p);
+/* Queues a job, which checks the password against `hash`. With hash.data NULL, the job makes a new
+ * hash. `password` is a C string. `owner` comes back in the result, and must not be NULL. */
+struct password_job *passwords_submit(struct passwords *p, uint32_t party, const char *password,
+				      struct span hash, void *owner);
+/* Drops a job whose result has not been taken. */
+void passwords_cancel(struct passwords *p, struct password_job *job);
+
+struct password_result {
+	void *owner;
+	/* The error is -EACCES for a wrong password or an unusable hash, -EBUSY if the job was
+	 * pushed out of a full queue, and -EIO if the system can't run bcrypt. */
+	int error;
+	char hash[AUTH_HASH_MAX + 1]; /* The new hash. */
+};
+/* Takes the result of a job that has ended, and frees the job. Returns false if there is none. */
+bool passwords_take(struct passwords *p, struct password_result *out);
+
+#endif

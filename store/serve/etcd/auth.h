@@ -1,0 +1,55 @@
+/* auth.h: the methods of the service Auth. Private to store/serve/etcd/. */
+#ifndef TALLY_STORE_SERVE_ETCD_AUTH_H
+#define TALLY_STORE_SERVE_ETCD_AUTH_H
+
+#include "store/machine/auth/change.h"
+#include "store/serve/auth/passwords.h"
+#include "store/serve/etcd/methods.h"
+
+#include <string.h>
+
+/* The state of a login, or of a call that changes users or roles. */
+struct etcd_auth {
+	struct etcd_call *call;
+	struct password_job *job; /* The job that the call waits for, or NULL. */
+	void (*then)(struct etcd_call *call, const struct password_result *result);
+	struct auth_change change;
+	char secret[AUTH_HASH_MAX + 1]; /* The bytes of change.secret, or the hash of a login. */
+	/* A change waits until this monotonic time for all members to know its format, or 0. */
+	int64_t deadline_ns;
+	LIST_ENTRY(etcd_auth) link;
+};
+
+struct etcd_auths *etcd_auths_new(struct etcd_service *service);
+void etcd_auths_tick(struct etcd_auths *all, int64_t now_ns);
+/* Ends the thread of the passwords, which posts no task afterwards. */
+void etcd_auths_stop(struct etcd_auths *all);
+void etcd_auths_free(struct etcd_auths *all);
+void etcd_auth_release(struct etcd_call *call);
+
+void etcd_authenticate(struct etcd_call *call);
+void etcd_auth_enable(struct etcd_call *call);
+void etcd_auth_disable(struct etcd_call *call);
+void etcd_user_add(struct etcd_call *call);
+void etcd_user_delete(struct etcd_call *call);
+void etcd_user_password(struct etcd_call *call);
+void etcd_user_grant(struct etcd_call *call);
+void etcd_user_revoke(struct etcd_call *call);
+void etcd_role_add(struct etcd_call *call);
+void etcd_role_delete(struct etcd_call *call);
+void etcd_role_grant(struct etcd_call *call);
+void etcd_role_revoke(struct etcd_call *call);
+
+/* These methods only read (auth_read.c). */
+void etcd_auth_status(struct etcd_call *call);
+void etcd_user_get(struct etcd_call *call);
+void etcd_user_list(struct etcd_call *call);
+void etcd_role_get(struct etcd_call *call);
+void etcd_role_list(struct etcd_call *call);
+
+static inline struct span etcd_text(const char *text)
+{
+	return (struct span){text, strlen(text)};
+}
+
+#endif
