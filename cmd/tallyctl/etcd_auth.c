@@ -1,4 +1,4 @@
-/* tallyctl etcd-auth disable: turns off the authentication of etcd's clients, without a password. */
+/* tallyctl etcd-auth disable: turns off the authentication of the clients of etcd. */
 #include "base/escape.h"
 #include "cmd/tallyctl/ctl.h"
 

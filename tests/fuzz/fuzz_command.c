@@ -7,6 +7,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "store/machine/apply/apply.h"
+#include "store/machine/auth/change.h"
 #include "store/machine/command/acl.h"
 #include "store/machine/command/txn.h"
 #include "store/machine/kv/txn.h"
@@ -142,6 +143,24 @@ static struct span draw_txn(struct reader *in)
 	return (struct span){bytes.data, bytes.size};
 }
 
+/* Generates a change of etcd's users and roles, among two names. */
+static struct command draw_auth(struct reader *in, struct span root)
+{
+	static const struct span names[] = {{"root", 4}, {"d", 1}};
+	static struct writer bytes;
+	const uint8_t action = reader_u8(in), how = reader_u8(in);
+	writer_clear(&bytes);
+	auth_change_encode(&bytes,
+			   &(struct auth_change){
+				   .action = 1 + action % AUTH_ROLE_REVOKE,
+				   .user = names[how & 1],
+				   .role = names[how >> 1 & 1],
+				   .secret = {"0123456789abcdef", AUTH_SECRET_BYTES},
+				   .grant = {how % 3u, names[how >> 2 & 1], {"", how >> 3 & 1}}});
+	return (struct command){
+		.type = COMMAND_AUTH, .key = root, .value = {bytes.data, bytes.size}};
+}
+
 /* Generates a transaction of etcd's API. Its branches are often, but not always, valid. */
 static struct command draw_kv(struct reader *in)
 {
@@ -149,6 +168,8 @@ static struct command draw_kv(struct reader *in)
 	struct kv_txn t = {0};
 	uint8_t how = reader_u8(in);
 	uint16_t count = 1 + how % 8u, compares = 0;
+	if (how % 128u >= 104 && how % 128u < 120)
+		return draw_auth(in, (struct span){"d", how >> 7});
 	if (how % 128u >= 120)
 		return (struct command){.type = COMMAND_KV_COMPACT,
 					.key = {"d", how >> 7},
@@ -374,7 +395,11 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		if (how >= 192)
 			draw_rights(in, &c);
 		c.format4 = (how & 24) == 24;
-		c.format6 = !c.format4 && (how & 8 || c.type == COMMAND_LEASE_EXPIRE);
+		c.format6 = !c.format4 &&
+			    (how & 8 || c.type == COMMAND_LEASE_EXPIRE || c.type == COMMAND_AUTH);
+		if (how & 32)
+			c.client = (struct command_client){
+				true, .name = how & 64 ? AUTH_ROOT : (struct span){"d", 1}};
 		command_encode(out, &c);
 	}
 	return (struct span){out->data, out->size};

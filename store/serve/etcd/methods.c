@@ -242,7 +242,7 @@ void etcd_methods_tick(struct etcd_service *service, int64_t now_ns)
 
 void etcd_methods_stop(struct etcd_service *service)
 {
-	/* Posting a task writes to the last queued one. So no task is freed while a thread posts. */
+	/* A post writes to the last queued task. So no task is freed while a thread posts. */
 	etcd_auths_stop(((struct etcd_shared *)service->methods)->auths);
 	etcd_watches_free(((struct etcd_shared *)service->methods)->watches);
 	kv_bookmarks_done(&((struct etcd_shared *)service->methods)->bookmarks);

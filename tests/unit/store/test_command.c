@@ -110,6 +110,11 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 60},
 	{.type = COMMAND_LEASE_REVOKE, .lease.id = 7, .lease.renewals = 9},
 	{.type = COMMAND_LEASE_KEEPALIVE, .lease.id = 7},
+	{.type = COMMAND_AUTH,
+	 .format6 = true,
+	 .key = TEXT("keys"),
+	 .value = TEXT("change"),
+	 .client = {true, TEXT("keys"), TEXT("root"), 5}},
 	{.type = COMMAND_LEASE_EXPIRE, .format6 = true, .lease.id = 7, .lease.renewals = 9},
 	{.type = COMMAND_WRITE,
 	 .key = TEXT("f"),
@@ -161,7 +166,7 @@ static int decode(const struct writer *w, size_t size, struct command *out)
 
 static void what_is_encoded_is_decoded(void **state)
 {
-	struct command all[32];
+	struct command all[48];
 	size_t count = every_type(all);
 	(void)state;
 	for (size_t i = 0; i < count; i++) {
@@ -178,6 +183,9 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_same(c.key2, all[i].key2);
 		assert_int_equal(c.checks.fence, all[i].checks.fence);
 		assert_same(c.value, all[i].value);
+		assert_same(c.client.root, all[i].client.root);
+		assert_same(c.client.name, all[i].client.name);
+		assert_int_equal(c.client.token_revision, all[i].client.token_revision);
 		assert_int_equal(c.ino, all[i].ino);
 		assert_int_equal(c.dir_ino, all[i].dir_ino);
 		assert_int_equal(c.dir2_ino, all[i].dir2_ino);
@@ -216,7 +224,7 @@ static void what_is_encoded_is_decoded(void **state)
 
 static void a_command_cut_at_any_length_or_with_a_byte_too_many_is_refused(void **state)
 {
-	struct command all[32];
+	struct command all[48];
 	size_t count = every_type(all);
 	(void)state;
 	for (size_t i = 0; i < count; i++) {
@@ -232,7 +240,7 @@ static void a_command_cut_at_any_length_or_with_a_byte_too_many_is_refused(void 
 
 static void no_changed_byte_makes_decoding_read_outside_or_break_a_rule(void **state)
 {
-	struct command all[32];
+	struct command all[48];
 	size_t count = every_type(all);
 	uint32_t random = 1;
 	(void)state;

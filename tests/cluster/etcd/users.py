@@ -1,0 +1,137 @@
+"""users.py STORY PORT...: one story of test_etcd_auth.c, told through etcd's JSON API.
+
+The story "enable" comes first. Its user "app" may read and write below "a/", and write "w"."""
+import base64
+import http.client
+import json
+import sys
+
+NO_USER, DENIED, BAD_TOKEN = 3, 7, 16
+PORTS = [int(port) for port in sys.argv[2:]]
+
+
+def b64(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def post(port, token, path, **body):
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+    connection.request("POST", "/v3/" + path, json.dumps(body),
+                       {"Authorization": token} if token else {})
+    return connection.getresponse()
+
+
+def read(response):
+    answer = json.loads(response.readline())
+    return answer.get("result", answer)
+
+
+def call(port, token, path, code=0, **body):
+    answer = read(post(port, token, path, **body))
+    assert answer.get("code", 0) == code, (port, path, body, answer)
+    return answer
+
+
+def login(port, name):
+    return call(port, None, "auth/authenticate", name=name, password="word")["token"]
+
+
+def watch(port, token, key):
+    stream = post(port, token, "watch", create_request={"key": b64(key)})
+    assert "canceled" not in read(stream)
+    return stream
+
+
+def enable():
+    port = PORTS[0]
+    early = watch(PORTS[-1], None, "a/1")
+    for name in "root", "app":
+        call(port, None, "auth/user/add", name=name, password="word")
+        call(port, None, "auth/role/add", name=name)
+        call(port, None, "auth/user/grant", user=name, role=name)
+    for kind, key, end in ("READWRITE", "a/", "a0"), ("WRITE", "w", ""):
+        call(port, None, "auth/role/grant", name="app",
+             perm={"permType": kind, "key": b64(key), "range_end": b64(end)})
+    call(port, None, "auth/user/add", 3, name="empty")
+    call(port, None, "auth/user/add", 3, name="hashed", password="x", hashedPassword="y")
+    call(port, None, "auth/user/add", 3, name="n" * 256, password="x")
+    call(port, None, "auth/enable")
+    call(port, login(port, "app"), "kv/put", key=b64("a/1"))
+    assert "user name is empty" in read(early)["cancel_reason"]
+
+
+def guarded():
+    token = login(PORTS[0], "app")
+    for port in PORTS:
+        call(port, None, "kv/range", NO_USER, key=b64("a/1"), serializable=True)
+        call(port, None, "cluster/member/list", NO_USER)
+        call(port, token, "kv/range", DENIED, key=b64("w"))
+        call(port, token, "kv/compaction", DENIED, revision=1)
+        assert call(port, token, "kv/range", key=b64("a/1"))["count"] == "1"
+
+
+def changes():
+    """Each change holds on the next member at once."""
+    root, app = login(PORTS[0], "root"), login(PORTS[0], "app")
+    for turn in range(30):
+        here, there = PORTS[turn % 3], PORTS[(turn + 1) % 3]
+        stream = watch(there, app, "a/1")
+        call(here, root, "auth/user/revoke", name="app", role="app")
+        call(there, app, "kv/range", DENIED, key=b64("a/1"))
+        call(there, app, "kv/put", DENIED, key=b64("a/1"))
+        call(here, root, "kv/put", key=b64("a/1"))
+        assert "permission denied" in read(stream)["cancel_reason"]
+        call(here, root, "auth/user/grant", user="app", role="app")
+        call(there, app, "kv/range", key=b64("a/1"), serializable=True)
+    stream = watch(PORTS[1], app, "a/1")
+    call(PORTS[0], root, "auth/user/changepw", name="app", password="word")
+    call(PORTS[2], app, "kv/put", BAD_TOKEN, key=b64("a/1"))
+    call(PORTS[0], root, "kv/put", key=b64("a/1"))
+    assert read(stream)["events"]
+    call(PORTS[0], root, "auth/role/revoke", role="app", key=b64("a/"), range_end=b64("a0"))
+    assert read(stream)["canceled"]
+
+
+def rights():
+    port = PORTS[0]
+    root, app = login(port, "root"), login(port, "app")
+    nested = {"request_txn": {"failure": [{"request_range": {"key": b64("w")}}]}}
+    call(port, app, "kv/txn", DENIED, success=[{"request_put": {"key": b64("a/1")}}, nested])
+    call(port, None, "lease/grant", NO_USER, ID=7, TTL=600)
+    call(port, app, "lease/grant", ID=7, TTL=600)
+    call(port, app, "kv/put", key=b64("w"), lease=7)
+    assert call(port, app, "lease/keepalive", ID=7)["TTL"] == "600"
+    call(port, app, "lease/timetolive", ID=7)
+    call(port, app, "lease/timetolive", DENIED, ID=7, keys=True)
+    call(port, app, "lease/leases", DENIED)
+    call(port, root, "kv/put", key=b64("z"), lease=7)
+    call(port, app, "lease/keepalive", DENIED, ID=7)
+    call(port, app, "lease/revoke", DENIED, ID=7)
+    for path in "lock/lock", "election/campaign", "election/leader", "election/observe":
+        call(port, app, path, DENIED, name=b64("b"))
+    own = call(port, app, "lock/lock", name=b64("a/lock"))["key"]
+    call(port, app, "lock/unlock", key=own)
+    leader = call(port, root, "election/campaign", name=b64("b"))["leader"]
+    call(port, app, "lock/unlock", DENIED, key=leader["key"])
+    call(port, app, "election/proclaim", DENIED, leader=leader)
+    call(port, app, "election/resign", DENIED, leader=leader)
+
+
+def closed():
+    for port in PORTS:
+        for path in "kv/range", "kv/put", "lease/grant", "auth/enable", "auth/authenticate":
+            assert "above or below" in call(port, None, path, DENIED, key=b64("k"))["message"]
+        assert read(post(port, None, "watch", create_request={"key": b64("k")}))["canceled"]
+
+
+def too_early():
+    answer = call(PORTS[0], None, "auth/role/add", 9, name="r")
+    assert "all members" in answer["message"]
+
+
+def unguarded():
+    for port in PORTS:
+        call(port, None, "kv/put", key=b64("k"))
+
+
+globals()[sys.argv[1]]()

@@ -1,0 +1,362 @@
+/* Tests the users and roles of etcd's clients: state, checks in apply, tokens and passwords. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "store/machine/auth/change.h"
+#include "store/machine/auth/rights.h"
+#include "store/machine/mvcc/dump.h"
+#include "store/serve/auth/passwords.h"
+#include "store/serve/auth/token.h"
+
+#include <semaphore.h>
+
+#define ROOT "keys"
+#define CHANGE(w, by, ...) run_change(w, ROOT, by, (struct auth_change){__VA_ARGS__})
+#define STEP(w, by, ...) run_step(w, ROOT, by, (struct kv_step){__VA_ARGS__})
+
+static const struct command_client nobody;
+
+static struct command_client client(const char *name, uint64_t token_revision)
+{
+	return (struct command_client){true, text(ROOT), text(name), token_revision};
+}
+
+static int run_payload(struct world *w, struct command c, struct writer *payload)
+{
+	c.format6 = true;
+	c.value = writer_span(payload, 0, payload->size);
+	int error = run_uncut(w, c);
+	writer_free(&w->out.result.reply);
+	writer_free(payload);
+	return error;
+}
+
+static int run_change(struct world *w, const char *root, struct command_client by,
+		      struct auth_change change)
+{
+	struct writer bytes = {0};
+	auth_change_encode(&bytes, &change);
+	return run_payload(w, (struct command){COMMAND_AUTH, .key = text(root), .client = by},
+			   &bytes);
+}
+
+static int run_step(struct world *w, const char *root, struct command_client by,
+		    struct kv_step step)
+{
+	struct writer bytes = {0};
+	kv_txn_encode(&bytes, &(struct kv_txn){.steps = &step, .count = 1});
+	return run_payload(w, (struct command){COMMAND_KV, .key = text(root), .client = by},
+			   &bytes);
+}
+
+static int run_lease(struct world *w, uint8_t type, struct command_client by)
+{
+	return RUN(w, .type = type, .format6 = true, .client = by,
+		   .lease = {7, kv_lease_scope(text(ROOT)), 60});
+}
+
+/* Turns authentication on at the auth revision 8. The user "app" may read and write from "a" to
+ * "c", and write "w". */
+static void enable(struct world *w)
+{
+	const struct span app = text("app");
+	assert_int_equal(CHANGE(w, nobody, AUTH_USER_ADD, .user = AUTH_ROOT), 0);
+	assert_int_equal(CHANGE(w, nobody, AUTH_USER_GRANT, .user = AUTH_ROOT, .role = AUTH_ROOT),
+			 0);
+	assert_int_equal(CHANGE(w, nobody, AUTH_USER_ADD, .user = app), 0);
+	assert_int_equal(CHANGE(w, nobody, AUTH_ROLE_ADD, .role = app), 0);
+	assert_int_equal(CHANGE(w, nobody, AUTH_USER_GRANT, .user = app, .role = app), 0);
+	assert_int_equal(CHANGE(w, nobody, AUTH_ROLE_GRANT, .role = app,
+				.grant = {AUTH_READ_WRITE, text("a"), text("c")}),
+			 0);
+	assert_int_equal(CHANGE(w, nobody, AUTH_ROLE_GRANT, .role = app,
+				.grant = {AUTH_WRITE, .key = text("w")}),
+			 0);
+	assert_int_equal(CHANGE(w, nobody, AUTH_ENABLE, .secret = text("0123456789abcdef")), 0);
+}
+
+static void apply_checks_the_rights_of_writes_also_after_a_restart(void **state)
+{
+	struct world *w = *state;
+	const struct command_client app = client("app", 8);
+	const uint64_t revision = mvcc_revision(w->m);
+	enable(w);
+	assert_int_equal(mvcc_revision(w->m), revision);
+	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT_AUTH);
+	world_restart(w);
+	assert_int_equal(STEP(w, nobody, KV_PUT, .range.key = text("a")), -EKEYREJECTED);
+	assert_int_equal(STEP(w, client("stranger", 0), KV_PUT, .range.key = text("a")), -EACCES);
+	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("c")), -EACCES);
+	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("w"), .reads = true), -EACCES);
+	assert_int_equal(STEP(w, app, KV_RANGE, .range.key = text("w"), .reads = true), -EACCES);
+	assert_int_equal(STEP(w, app, KV_DELETE, .range = {text("a"), text("d")}), -EACCES);
+	assert_int_equal(mvcc_revision(w->m), revision);
+	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("w")), 0);
+	assert_int_equal(STEP(w, app, KV_DELETE, .range = {text("a"), text("c")}, .reads = true),
+			 0);
+	assert_int_equal(CHANGE(w, app, .action = AUTH_DISABLE), -EACCES);
+	assert_int_equal(RUN(w, .type = COMMAND_KV_COMPACT, .format6 = true, .key = text(ROOT),
+			     .client = app),
+			 -EACCES);
+	assert_int_equal(put(w, ROOT "/file", "of a mount"), 0);
+}
+
+static void a_lease_needs_the_right_to_write_all_its_keys(void **state)
+{
+	struct world *w = *state;
+	const struct command_client app = client("app", 8), root = client("root", 8);
+	enable(w);
+	assert_int_equal(run_lease(w, COMMAND_LEASE_GRANT, nobody), -EKEYREJECTED);
+	assert_int_equal(run_lease(w, COMMAND_LEASE_GRANT, app), 0);
+	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("a"), .number = 7), 0);
+	assert_int_equal(STEP(w, root, KV_PUT, .range.key = text("/z"), .number = 7), 0);
+	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("b"), .number = 7), -EACCES);
+	assert_int_equal(run_lease(w, COMMAND_LEASE_REVOKE, app), -EACCES);
+	assert_int_equal(STEP(w, root, KV_DELETE, .range.key = text("/z")), 0);
+	assert_int_equal(run_lease(w, COMMAND_LEASE_REVOKE, app), 0);
+}
+
+/* A node that lags can accept a token that has ended. */
+static void apply_refuses_a_token_that_has_ended(void **state)
+{
+	struct world *w = *state;
+	struct writer bytes = {0};
+	enable(w);
+	assert_int_equal(CHANGE(w, client("root", 8), AUTH_USER_PASSWORD, .user = text("app")), 0);
+	assert_int_equal(STEP(w, client("app", 8), KV_PUT, .range.key = text("a")), -EKEYEXPIRED);
+	assert_int_equal(STEP(w, client("app", 9), KV_PUT, .range.key = text("a")), 0);
+	const struct span disable = auth_change_force_disable();
+	writer_raw(&bytes, disable.data, disable.size);
+	assert_int_equal(run_payload(w, (struct command){COMMAND_AUTH, .key = text(ROOT)}, &bytes),
+			 0);
+	assert_int_equal(CHANGE(w, nobody, AUTH_ENABLE, .secret = text("fedcba9876543210")), 0);
+	assert_int_equal(STEP(w, client("app", 9), KV_PUT, .range.key = text("a")), -EKEYEXPIRED);
+	assert_int_equal(STEP(w, client("app", 0), KV_PUT, .range.key = text("a")), 0);
+}
+
+static void roots_above_and_below_are_closed(void **state)
+{
+	struct world *w = *state;
+	const struct kv_step step = {KV_PUT, .range.key = text("a")};
+	const struct auth_change add = {AUTH_ROLE_ADD, .role = text("r")};
+	enable(w);
+	assert_int_equal(run_step(w, "", nobody, step), -EKEYREVOKED);
+	assert_int_equal(run_step(w, ROOT "/sub", client("root", 0), step), -EKEYREVOKED);
+	assert_int_equal(run_change(w, ROOT "/sub", nobody, add), -EKEYREVOKED);
+	assert_int_equal(run_step(w, ROOT "2", nobody, step), 0);
+	for (unsigned i = 1; i <= AUTH_REALMS_MAX; i++) {
+		char root[16];
+		snprintf(root, sizeof(root), "r%u", i);
+		assert_int_equal(run_change(w, root, nobody, add),
+				 i < AUTH_REALMS_MAX ? 0 : -ENOSPC);
+	}
+}
+
+static void a_full_state_fits_into_a_snapshot_and_can_be_turned_off(void **state)
+{
+	struct world *w = *state;
+	const struct command_client root = client("root", 0);
+	char key[AUTH_GRANT_KEY_MAX] = {0};
+	int error = 0;
+	unsigned count = 0;
+	enable(w);
+	for (; !error && count < 1000; count++) {
+		memcpy(key, &count, sizeof(count));
+		error = CHANGE(w, root, AUTH_ROLE_GRANT, .role = text("app"),
+			       .grant.key = {key, sizeof(key)});
+	}
+	assert_int_equal(error, -ENOSPC);
+	assert_int_equal(count, AUTH_STATE_BYTES_MAX / sizeof(key));
+	assert_true(AUTH_STATE_BYTES_MAX + 8192 <= DUMP_CHUNK_BYTES_MAX);
+	world_restart(w);
+	assert_int_equal(CHANGE(w, root, .action = AUTH_DISABLE), 0);
+	assert_int_equal(STEP(w, nobody, KV_PUT, .range.key = text("z")), 0);
+}
+
+static void a_cut_state_is_refused(void **state)
+{
+	struct world *w = *state;
+	struct auth_state s;
+	struct writer bytes = {0};
+	enable(w);
+	assert_int_equal(auth_state_load(w->m, text(ROOT), &s), 0);
+	assert_int_equal(auth_state_encode(&s, &bytes), 0);
+	auth_state_done(&s);
+	for (size_t size = 0; size < bytes.size; size++)
+		assert_int_equal(auth_state_decode((struct span){bytes.data, size}, &s), -EBADMSG);
+	writer_free(&bytes);
+}
+
+/* The keys in order. Each gap between the first six has a key that is no bound. */
+static const struct span keys[] = {{"a", 1}, {"a", 2},  {"b", 1},  {"b", 2},  {"c", 1},
+				   {"d", 1}, {"aa", 2}, {"ba", 2}, {"ca", 2}, {"da", 2}};
+#define BOUNDS 6
+
+static struct kv_range random_range(unsigned *seed)
+{
+	unsigned from = (unsigned)rand_r(seed) % BOUNDS, to = (unsigned)rand_r(seed) % (BOUNDS + 1);
+	return (struct kv_range){keys[from], to == BOUNDS ? (struct span){"", 1}
+					     : to > from  ? keys[to]
+							  : (struct span){0}};
+}
+
+static bool grants_have(const struct auth_grant *grants, size_t count, uint8_t access,
+			struct span key)
+{
+	for (const struct auth_grant *g = grants; g < grants + count; g++)
+		if ((g->access == access || g->access == AUTH_READ_WRITE) &&
+		    kv_range_has(&(struct kv_range){g->key, g->end}, key))
+			return true;
+	return false;
+}
+
+static void a_range_is_covered_if_each_of_its_keys_is(void **state)
+{
+	static const struct span roles[] = {{"1", 1}, {"2", 1}, {"3", 1}};
+	(void)state;
+	for (unsigned seed = 1, round = 0; round < 3000; round++) {
+		struct auth_grant grants[6];
+		struct auth_state s;
+		struct auth_realm *realm;
+		struct writer bytes = {0};
+		auth_state_init(&s, text(""));
+		auth_add_user(&s, text("u"), text(""), false);
+		for (size_t i = 0; i < 6; i++) {
+			const struct kv_range r = random_range(&seed);
+			grants[i] = (struct auth_grant){(uint8_t)(rand_r(&seed) % 3), r.key, r.end};
+			auth_add_role(&s, roles[i % 3]);
+			auth_add_user_role(&s, text("u"), roles[i % 3]);
+			assert_int_equal(auth_add_grant(&s, roles[i % 3], &grants[i]), 0);
+		}
+		assert_int_equal(auth_state_encode(&s, &bytes), 0);
+		assert_int_equal(auth_realm_new(writer_span(&bytes, 0, bytes.size), &realm), 0);
+		const struct kv_range range = random_range(&seed);
+		bool covered = true;
+		for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++)
+			covered &= !kv_range_has(&range, keys[i]) ||
+				   grants_have(grants, 6, round % 2, keys[i]);
+		assert_int_equal(auth_realm_covers(realm, realm->state.users, round % 2, &range),
+				 covered);
+		auth_realm_release(realm);
+		auth_state_done(&s);
+		writer_free(&bytes);
+	}
+}
+
+static bool verifies(const struct auth_state *s, uint64_t cluster_id, const char *token)
+{
+	struct auth_token t;
+	auth_token_parse(text(token), &t);
+	return auth_token_verify(s, cluster_id, &t);
+}
+
+static void a_token_holds_only_unchanged_and_in_its_cluster(void **state)
+{
+	struct auth_state s = {.revision = 5, .secret = {1}};
+	char token[AUTH_TOKEN_TEXT_BYTES + 7] = "Bearer ";
+	(void)state;
+	auth_token_issue(&s, 9, text("app"), 1000, token + 7);
+	assert_true(verifies(&s, 9, token) && verifies(&s, 9, token + 7));
+	assert_false(verifies(&s, 10, token));
+	for (char *at = token + 7; *at; at++) {
+		const char old = *at;
+		*at = old == 'A' ? 'Q' : 'A';
+		assert_false(verifies(&s, 9, token));
+		*at = '\0';
+		assert_false(verifies(&s, 9, token));
+		*at = old;
+	}
+	s.secret[15] = 1;
+	assert_false(verifies(&s, 9, token));
+}
+
+static void a_token_lapses_after_five_minutes_without_use(void **state)
+{
+	struct auth_token_uses here = {0}, there = {0};
+	const struct auth_token t = {.revision = 1, .issued_s = 1000, .mac = {1, [8] = 1}};
+	(void)state;
+	for (int64_t s = 300; s <= 3000; s += 300)
+		assert_true(auth_token_use(&here, &t, (uint64_t)(1000 + s), s));
+	assert_false(auth_token_use(&there, &t, 4000, 3000));
+	assert_false(auth_token_use(&here, &t, 4301, 3301));
+	assert_false(auth_token_use(&here, &t, 4302, 3302));
+	auth_token_uses_done(&here);
+	auth_token_uses_done(&there);
+}
+
+static void wake(void *ended)
+{
+	sem_post(ended);
+}
+
+static struct password_result next_result(struct passwords *p, sem_t *ended)
+{
+	struct password_result result;
+	while (!passwords_take(p, &result))
+		sem_wait(ended);
+	return result;
+}
+
+static void only_the_right_password_fits_and_only_with_bcrypt(void **state)
+{
+	/* The first hash is a test vector for "U*U". The others are too costly, or no bcrypt. */
+	static const char *const hashes[] = {
+		"$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW",
+		"$2a$31$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW", "*0", ""};
+	sem_t ended;
+	(void)state;
+	sem_init(&ended, 0, 0);
+	struct passwords *p = passwords_new(wake, &ended);
+	for (size_t i = 0; i < 4; i++) {
+		passwords_submit(p, 0, "U*U", text(hashes[i]), p);
+		assert_int_equal(next_result(p, &ended).error, i == 0 ? 0 : -EACCES);
+	}
+	passwords_submit(p, 0, "word", (struct span){0}, p);
+	const struct password_result made = next_result(p, &ended);
+	assert_memory_equal(made.hash, "$2a$10$", 7);
+	passwords_submit(p, 0, "word", text(made.hash), p);
+	assert_int_equal(next_result(p, &ended).error, 0);
+	passwords_submit(p, 0, "wore", text(made.hash), p);
+	assert_int_equal(next_result(p, &ended).error, -EACCES);
+	passwords_free(p);
+}
+
+static void a_flood_of_logins_is_bounded_and_lets_others_pass(void **state)
+{
+	const struct span hash =
+		text("$2a$10$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW");
+	unsigned refused = 0, checked = 0;
+	int flood, other;
+	sem_t ended;
+	(void)state;
+	sem_init(&ended, 0, 0);
+	struct passwords *p = passwords_new(wake, &ended);
+	for (unsigned i = 0; i < 2 * PASSWORD_JOBS_MAX; i++)
+		passwords_submit(p, 1, "guess", hash, &flood);
+	passwords_submit(p, 2, "word", hash, &other);
+	struct password_result r;
+	while ((r = next_result(p, &ended)).owner == &flood)
+		++*(r.error == -EBUSY ? &refused : &checked);
+	assert_int_equal(r.error, -EACCES);
+	assert_true(refused > PASSWORD_JOBS_MAX / 2 && checked < PASSWORD_JOBS_MAX / 8);
+	passwords_free(p);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(apply_checks_the_rights_of_writes_also_after_a_restart),
+		TEST(a_lease_needs_the_right_to_write_all_its_keys),
+		TEST(apply_refuses_a_token_that_has_ended),
+		TEST(roots_above_and_below_are_closed),
+		TEST(a_full_state_fits_into_a_snapshot_and_can_be_turned_off),
+		TEST(a_cut_state_is_refused),
+		cmocka_unit_test(a_range_is_covered_if_each_of_its_keys_is),
+		cmocka_unit_test(a_token_holds_only_unchanged_and_in_its_cluster),
+		cmocka_unit_test(a_token_lapses_after_five_minutes_without_use),
+		cmocka_unit_test(only_the_right_password_fits_and_only_with_bcrypt),
+		cmocka_unit_test(a_flood_of_logins_is_bounded_and_lets_others_pass),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
