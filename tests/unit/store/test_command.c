@@ -253,7 +253,7 @@ static void no_changed_byte_makes_decoding_read_outside_or_break_a_rule(void **s
 			random = random * 1664525u + 1013904223u;
 			*byte = (uint8_t)(random >> 24);
 			if (decode(&w, w.size, &c) == 0) {
-				assert_in_range(c.type, 1, COMMAND_LEASE_EXPIRE);
+				assert_in_range(c.type, 1, COMMAND_AUTH);
 				assert_true(c.key.size <= MVCC_KEY_MAX);
 				command_done(&c);
 			}
