@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* A response takes whole revisions until it has this size, or this many revisions. */
+/* In one round, a watcher gets whole revisions until they have this size, or are this many. A
+ * watcher that lags by no more revisions counts as up to date. */
 #define RESPONSE_BYTES (256u << 10)
 #define RESPONSE_REVISIONS 1000u
 /* etcd sends the past in responses of any size. A watcher that catches up gets this size, unless
@@ -126,27 +127,36 @@ static bool watcher_wants(const struct etcd_watcher *w, const struct kv_event *e
 	       !(e->deletes ? w->no_deletions : w->no_puts);
 }
 
-/* Collects a watcher's events in r->response. *end gets the first revision that is left out. */
-static int round_collect(struct watch_round *r, struct watch_round_batch *b,
-			 const struct etcd_watcher *w, size_t bytes_max, uint64_t *end)
+/* A watcher's position among the events of a batch. */
+struct cursor {
+	struct watch_round_batch *b;
+	size_t first_rank, end_rank; /* The ranks of the watcher's range in the batch. */
+	size_t index;                /* The next event. */
+	uint64_t last;               /* The revision of the last collected event. */
+};
+
+/* Collects a watcher's next events in r->response: one revision, and then more while the response
+ * is below `bytes_max`. *end gets the first revision that is left out. */
+static int round_collect(struct watch_round *r, struct cursor *c, const struct etcd_watcher *w,
+			 size_t bytes_max, uint64_t *end)
 {
-	size_t first_rank, end_rank, revisions = 0, fragment_start = 0;
-	uint64_t last = 0;
+	size_t revisions = 0, fragment_start = 0;
 	int error = 0;
-	kv_batch_find(&b->batch, &w->range, &first_rank, &end_rank);
-	*end = b->batch.end;
-	for (size_t i = 0; first_rank < end_rank && i < b->batch.count && !error; i++) {
-		const struct kv_event *e = &b->batch.events[i];
+	writer_clear(&r->response);
+	writer_clear(&r->cuts);
+	*end = c->b->batch.end;
+	for (; c->first_rank < c->end_rank && c->index < c->b->batch.count && !error; c->index++) {
+		const struct kv_event *e = &c->b->batch.events[c->index];
 		size_t offset = r->response.size;
-		if (!watcher_wants(w, e, first_rank, end_rank))
+		if (!watcher_wants(w, e, c->first_rank, c->end_rank))
 			continue;
-		if (e->stored.main != last &&
+		if (e->stored.main != c->last &&
 		    (offset >= bytes_max || ++revisions > RESPONSE_REVISIONS)) {
 			*end = e->stored.main;
 			break;
 		}
-		last = e->stored.main;
-		error = round_add_event(r, b, i, w->prev_kv);
+		c->last = e->stored.main;
+		error = round_add_event(r, c->b, c->index, w->prev_kv);
 		if (w->fragment && offset > fragment_start &&
 		    r->response.size - fragment_start >= FRAGMENT_BYTES - HEAD_BYTES) {
 			writer_u64(&r->cuts, offset);
@@ -183,17 +193,33 @@ static void round_send(struct watch_round *r, struct etcd_call *call, int64_t id
 			      (struct span){r->response.data + start, r->response.size - start});
 }
 
-int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd_watcher *w)
+/* Sends a watcher that is up to date one response for each revision, as etcd does. The header has
+ * that revision. The responses of a round still share one write to the socket. */
+static int round_serve_current(struct watch_round *r, struct cursor *c, struct etcd_call *call,
+			       struct etcd_watcher *w)
 {
-	struct watch_round_batch *b;
+	for (size_t sent = 0; sent < RESPONSE_BYTES && w->next < c->b->batch.end;) {
+		uint64_t end;
+		int error = round_collect(r, c, w, 1, &end);
+		if (error)
+			return error;
+		w->next = end;
+		if (r->response.size > 0) {
+			round_send(r, call, w->id, c->last);
+			w->active = true;
+		}
+		sent += r->response.size;
+	}
+	return 0;
+}
+
+/* Sends a watcher that lags one response with many revisions. */
+static int round_serve_lagging(struct watch_round *r, struct cursor *c, struct etcd_call *call,
+			       struct etcd_watcher *w)
+{
 	bool large = w->catching_up && !etcd_memory_is_short(call->service);
 	uint64_t end;
-	writer_clear(&r->response);
-	writer_clear(&r->cuts);
-	int error = w->next < r->space.view.floor ? -ENODATA : round_batch(r, w->next, &b);
-	if (error || !b)
-		return error;
-	error = round_collect(r, b, w, large ? CATCH_UP_BYTES : RESPONSE_BYTES, &end);
+	int error = round_collect(r, c, w, large ? CATCH_UP_BYTES : RESPONSE_BYTES, &end);
 	if (error)
 		return error;
 	/* As in etcd, the header has the present revision while the watcher catches up.
@@ -206,6 +232,18 @@ int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd
 	round_send(r, call, w->id, revision);
 	w->active = true;
 	return 0;
+}
+
+int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd_watcher *w)
+{
+	struct cursor c = {0};
+	int error = w->next < r->space.view.floor ? -ENODATA : round_batch(r, w->next, &c.b);
+	if (error || !c.b)
+		return error;
+	kv_batch_find(&c.b->batch, &w->range, &c.first_rank, &c.end_rank);
+	if (w->catching_up || w->next + RESPONSE_REVISIONS <= r->revision)
+		return round_serve_lagging(r, &c, call, w);
+	return round_serve_current(r, &c, call, w);
 }
 
 int watch_round_seek(struct watch_round *r, struct etcd_watcher *w)

@@ -47,7 +47,7 @@ struct watch_round {
  * advances *head past them. Watchers that are up to date are at *head, so watchers that lag
  * never delay them. */
 void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint64_t *head);
-/* Sends a watcher at most one response, and advances the watcher. It may still lag afterwards.
+/* Sends a watcher a bounded number of events, and advances the watcher, which may still lag.
  * Returns -ENODATA if its next revision is compacted, -EMSGSIZE if one revision does not fit into a
  * response, or -EIO. */
 int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd_watcher *w);

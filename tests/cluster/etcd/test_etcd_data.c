@@ -195,6 +195,23 @@ static void a_watch_starts_at_the_oldest_revision_and_tells_its_progress(void **
 	       "id\":\"-1\"\n");
 }
 
+/* The puts are concurrent, so that several of them are applied at once. */
+static void a_watcher_that_is_up_to_date_gets_a_response_for_each_revision(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	expect(c,
+	       "create='{\"create_request\":{\"key\":\"YQ==\",\"start_revision\":2}}'\n"
+	       "start now curl -sN -d $create http://$LAST/v3/watch; await 'grep -q created now'\n"
+	       "curl -s -Z --parallel-immediate -d '{\"key\":\"YQ==\"}' \\\n"
+	       "  \"http://$LAST/v3/kv/put?[1-200]\" >puts 2>&1\n"
+	       "start past curl -sN -d $create http://$LAST/v3/watch\n"
+	       "for f in now past; do await \"grep -q 'mod_revision.:.201' $f\"; done\n"
+	       "grep -c '\"revision\":\\(\"[0-9]*\"\\).*\"mod_revision\":\\1' now; grep -c events "
+	       "past",
+	       "200\n1\n");
+}
+
 static void compact_holds_on_all_nodes_and_leaves_the_history_of_the_files(void **state)
 {
 	(void)state;
@@ -368,6 +385,7 @@ int main(void)
 		TEST(a_rollback_that_would_double_a_living_key_says_so),
 		TEST(each_call_is_a_save_of_its_own),
 		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
+		TEST(a_watcher_that_is_up_to_date_gets_a_response_for_each_revision),
 		TEST(compact_holds_on_all_nodes_and_leaves_the_history_of_the_files),
 		TEST(a_put_starts_on_change_and_an_idle_watcher_hears_of_progress),
 		TEST(a_put_does_not_overtake_a_held_save),

@@ -129,31 +129,3 @@ func outsideLeader(members []*member) int {
 		}
 	}
 }
-
-// A watch stream that gives one response for each revision. The API lets a response hold several
-// revisions. etcd sends such a response only to a watcher that lags, and tallyfs also if two
-// commits come close together.
-type outsideStream struct {
-	pb.Watch_WatchClient
-	rest *pb.WatchResponse
-}
-
-func outsideByRevision(s pb.Watch_WatchClient, err error) (pb.Watch_WatchClient, error) {
-	return &outsideStream{Watch_WatchClient: s}, err
-}
-
-func (s *outsideStream) Recv() (r *pb.WatchResponse, err error) {
-	if r, s.rest = s.rest, nil; r == nil {
-		r, err = s.Watch_WatchClient.Recv()
-	}
-	for i, event := range r.GetEvents() {
-		if revision := r.Events[0].Kv.ModRevision; event.Kv.ModRevision != revision {
-			first, header := *r, *r.Header
-			header.Revision = revision
-			first.Header, first.Events = &header, r.Events[:i]
-			r.Events, s.rest = r.Events[i:], r
-			return &first, nil
-		}
-	}
-	return r, err
-}

@@ -80,9 +80,6 @@ run() {
 [ -d "$suite" ] || unpack
 grep -q outsideLaunch "$suite/cluster.go" || adapt
 cp "$here/outside.go" "$suite"
-# This test expects one response for each revision, which the API does not promise.
-sed -i -E '/^func TestV3WatchFromCurrentRevision\(/,/^}/ s/:= (wAPI.*)/:= outsideByRevision(\1)/' \
-	"$suite/v3_watch_test.go"
 go=${GO:-$(ls "$root"/usr/lib/go-*/bin/go)}
 mkdir -p "$work/logs"
 : >"$work/results"
