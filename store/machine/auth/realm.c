@@ -105,11 +105,30 @@ static const struct auth_interval *key_set_find(const struct auth_key_set *set, 
 	return i && ends_after(i, key) ? i : NULL;
 }
 
+/* Returns true if a grant of the user begins at or after `from`, and before `to`. */
+static bool has_grant_between(const struct auth_realm *r, const struct auth_user *u,
+			      struct span from, struct span to)
+{
+	for (uint32_t k = 0; k < u->roles_count; k++) {
+		const struct auth_role *role = auth_find_role(&r->state, u->roles[k]);
+		for (uint32_t i = 0; role && i < role->grants_count; i++)
+			if (span_compare(role->grants[i].key, from) >= 0 &&
+			    span_compare(role->grants[i].key, to) < 0)
+				return true;
+	}
+	return false;
+}
+
 bool auth_realm_covers(const struct auth_realm *r, const struct auth_user *u,
 		       enum auth_access access, const struct kv_range *range)
 {
 	const bool open = kv_range_is_open(range);
 	struct span next = range->key; /* The first key that is not known to be covered. */
+	/* A range that ends before its key is empty. With a grant between its two ends, etcd's
+	 * answer depends on the shape of its tree of grants. So such a range is denied. */
+	if (!open && range->end.size > 0 && span_compare(range->end, range->key) < 0 &&
+	    has_grant_between(r, u, range->end, range->key))
+		return false;
 	for (bool advanced = true; advanced;) {
 		advanced = false;
 		for (uint32_t k = 0; k < u->roles_count; k++) {

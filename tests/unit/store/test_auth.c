@@ -242,6 +242,27 @@ static void a_range_is_covered_if_each_of_its_keys_is(void **state)
 	}
 }
 
+static void a_reversed_range_is_denied_across_the_start_of_a_grant(void **state)
+{
+	struct auth_state s;
+	struct auth_realm *realm;
+	struct writer bytes = {0};
+	(void)state;
+	auth_state_init(&s, text(""));
+	auth_add_user(&s, text("u"), text(""), true);
+	auth_add_role(&s, text("r"));
+	auth_add_user_role(&s, text("u"), text("r"));
+	auth_add_grant(&s, text("r"), &(struct auth_grant){AUTH_READ, text("b"), text("e")});
+	assert_int_equal(auth_state_encode(&s, &bytes), 0);
+	assert_int_equal(auth_realm_new(writer_span(&bytes, 0, bytes.size), &realm), 0);
+	const struct kv_range inside = {text("d"), text("c")}, across = {text("d"), text("a")};
+	assert_true(auth_realm_covers(realm, realm->state.users, AUTH_READ, &inside));
+	assert_false(auth_realm_covers(realm, realm->state.users, AUTH_READ, &across));
+	auth_realm_release(realm);
+	auth_state_done(&s);
+	writer_free(&bytes);
+}
+
 static bool verifies(const struct auth_state *s, uint64_t cluster_id, const char *token)
 {
 	struct auth_token t;
@@ -353,6 +374,7 @@ int main(void)
 		TEST(a_full_state_fits_into_a_snapshot_and_can_be_turned_off),
 		TEST(a_cut_state_is_refused),
 		cmocka_unit_test(a_range_is_covered_if_each_of_its_keys_is),
+		cmocka_unit_test(a_reversed_range_is_denied_across_the_start_of_a_grant),
 		cmocka_unit_test(a_token_holds_only_unchanged_and_in_its_cluster),
 		cmocka_unit_test(a_token_lapses_after_five_minutes_without_use),
 		cmocka_unit_test(only_the_right_password_fits_and_only_with_bcrypt),
