@@ -391,7 +391,7 @@ lint:
 FUZZ_SAN := -fsanitize=address,undefined
 FUZZ     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/fuzz/fuzz_*.c))
 FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/fuzz/feed_store.o \
-	tests/lib/intern.o tests/lib/shorthand.o libfuzzed.a)
+	tests/fuzz/etcd_node.o tests/lib/intern.o tests/lib/shorthand.o libfuzzed.a)
 # The targets reach little of fs/ and cmd/, so the rest is not compiled for them.
 $(BUILD)/libfuzzed.a: $(filter-out $(BUILD)/fs/%,$(LIB_OBJ)) \
 	$(call objects,fs/inode/path.c $(wildcard cmd/lib/*.c))

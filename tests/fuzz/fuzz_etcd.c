@@ -2,65 +2,20 @@
  *
  * The first byte chooses a mode and a method. The rest is all that a client sends, or one request
  * in JSON or protobuf. Each goes to the server of a single node, through its socket. */
-#include "base/error.h"
+#include "tests/fuzz/etcd_node.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "store/serve/http/protobuf.h"
-#include "store/serve/http/server.h"
 
-#include <arpa/inet.h>
+#include <sys/socket.h>
 #include <unistd.h>
-
-static struct store *node;
-static struct http_server *server;
-static struct sockaddr_in address = {.sin_family = AF_INET};
-
-static void stop(void)
-{
-	http_server_stop(server);
-	store_close(node);
-}
-
-static void write_metrics(void *ctx, struct writer *out)
-{
-	(void)ctx;
-	writer_line(out, "tallyfs_healthy 1");
-}
-
-static void start(void)
-{
-	static const struct pages pages = {.write_metrics = write_metrics};
-	static struct hook_counters counters;
-	const struct store_config config = {.data = fuzz_path("node"),
-					    .name = "n1",
-					    .timeout_ns = INT64_C(5000000000),
-					    .heartbeat_ms = 50,
-					    .election_ms = 500,
-					    .max_file = 1u << 20,
-					    .quota = 64u << 20};
-	char text[32];
-	struct error why;
-	const struct http_config etcd = {
-		.address = text, .pages = &pages, .root = "", .counters = &counters};
-	uint16_t port = 12379;
-
-	FUZZ_CHECK(store_open(&config, &node, &why) == 0);
-	do
-		snprintf(text, sizeof(text), "127.0.0.1:%u", ++port);
-	while (http_server_start(node, &etcd, &server, &why) != 0 && port < 12479);
-	FUZZ_CHECK(server);
-	address.sin_port = htons(port);
-	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	atexit(stop);
-}
 
 /* Sends the bytes on a new connection, and waits until the server has closed it. */
 static void converse(const void *data, size_t size)
 {
 	char response[4096];
-	int fd = socket(AF_INET, SOCK_STREAM, 0);
+	int fd = etcd_node_connect();
 
-	FUZZ_CHECK(connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0);
 	send(fd, data, size, MSG_NOSIGNAL);
 	shutdown(fd, SHUT_WR);
 	while (read(fd, response, sizeof(response)) > 0)
@@ -121,8 +76,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (size < 1)
 		return 0;
-	if (!server)
-		start();
 	while (etcd_methods[methods].name)
 		methods++;
 	const struct etcd_method *m = &etcd_methods[data[0] / 3 % methods];

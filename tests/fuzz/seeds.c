@@ -597,6 +597,9 @@ static void snapshot(uint8_t weak)
 	fuzz_weak_crc = false;
 }
 
+/* The targets take the number of a method modulo the count of methods, which is below this. */
+#define ETCD_METHODS_MAX 64
+
 /* fuzz_etcd.c describes the first byte. Each method gets the same JSON and the same protobuf. */
 static void etcd(void)
 {
@@ -616,10 +619,41 @@ static void etcd(void)
 
 	seed("etcd", 0, http1, sizeof(http1) - 1);
 	seed("etcd", 0, http2, sizeof(http2) - 1);
-	for (uint8_t method = 0; method < 28; method++) {
+	for (uint8_t method = 0; method < ETCD_METHODS_MAX; method++) {
 		seed("etcd", 3 * method + 1, json, sizeof(json) - 1);
 		seed("etcd", 3 * method + 2, "\n\3\n\1k\22\5\22\3\n\1k", 12);
 	}
+}
+
+/* fuzz_etcd_auth.c describes the input. The user may read a and b, and write b and c. */
+static void etcd_auth(void)
+{
+	static const struct {
+		uint8_t sender;
+		const char *bytes;
+	} requests[] = {
+		{0, "\n\1a\22\1e"},           /* A range of all keys, or a put of a. */
+		{0, "\n\1c\30\7"},            /* A put with a lease. */
+		{0, "\10\7\20\1"},            /* A lease. */
+		{0, "\n\10\n\1a\22\1c\30\2"}, /* A watch. */
+		{0, "\n\5\10\1\32\1a\22\11\42\7\22\5\22\3\n\1d"}, /* A nested Txn. */
+		{1, "\n\1b\32\2\10\1"},              /* A user without a password, or a role. */
+		{1, "\n\1b\22\10\10\2\22\1a\32\1c"}, /* A grant. */
+		{2, "\n\1a"},
+		{3, "\n\1a"},
+	};
+	struct writer w = {0};
+
+	for (uint8_t method = 0; method < ETCD_METHODS_MAX; method++) {
+		for (size_t i = 0; i < sizeof(requests) / sizeof(*requests); i++) {
+			const uint8_t head[] = {method, 1, 0x40, 2, 0x62, 0, 0};
+			writer_clear(&w);
+			writer_raw(&w, head, sizeof(head));
+			writer_raw(&w, requests[i].bytes, strlen(requests[i].bytes));
+			seed("etcd_auth", requests[i].sender, w.data, w.size);
+		}
+	}
+	writer_free(&w);
 }
 
 /* Each type of request is seeded with three cursors: at the beginning, within a file of two pages,
@@ -744,6 +778,7 @@ int main(int argc, char **argv)
 	lease_frames();
 	fleet_report_rows();
 	etcd();
+	etcd_auth();
 	feed();
 	snapshot(0);
 	snapshot(1);
