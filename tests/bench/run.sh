@@ -21,7 +21,8 @@ for part; do
 	compare | mirrors) $part ;;
 	mirrors-*) mirrors "${part#mirrors-}" ;;
 	trees | walks | distance | leased | listing | large | join | lock | memory | defaults | \
-		sites | gets | etcd | million | equal | growth | restart | kept | packing)
+		sites | gets | etcd | token | tokenless | million | equal | growth | restart | \
+		kept | packing)
 		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?

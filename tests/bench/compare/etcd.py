@@ -1,4 +1,5 @@
 """Starts three members of etcd on loopback, and drives any gRPC port with etcd_load."""
+import base64
 import contextlib
 import json
 import os
@@ -11,16 +12,35 @@ from cluster import BUILD, ports, run, start_relay, wait_for
 ETCD = os.environ.get("BENCH_ETCD")
 
 
-def grpc(port, operation, clients, amount):
+def grpc(port, operation, clients, amount, token=""):
     """Returns what etcd_load prints, which is a rate unless `amount` is a number of keys."""
-    return run(BUILD / "tests/bench/peers/etcd_load", port, operation, clients, amount)
+    return run(BUILD / "tests/bench/peers/etcd_load", port, operation, clients, amount,
+               env={**os.environ, "ETCD_TOKEN": token})
+
+
+def post(port, path, **body):
+    request = urllib.request.Request(f"http://127.0.0.1:{port}/v3/{path}",
+                                     json.dumps(body).encode())
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+        return json.load(answer)
+
+
+def enable_auth(port):
+    """Turns authentication on. Returns the token of a user with rights on etcd_load's keys only."""
+    for name in "root", "app":
+        post(port, "auth/user/add", name=name, password="word")
+        post(port, "auth/role/add", name=name)
+        post(port, "auth/user/grant", user=name, role=name)
+    first, end = (base64.b64encode(key).decode() for key in (b"dbench/", b"dbench0"))
+    post(port, "auth/role/grant", name="app",
+         perm={"permType": "READWRITE", "key": first, "range_end": end})
+    post(port, "auth/enable")
+    return post(port, "auth/authenticate", name="app", password="word")["token"]
 
 
 def is_follower(port):
-    request = urllib.request.Request(f"http://127.0.0.1:{port}/v3/maintenance/status", b"{}")
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
-            status = json.load(answer)
+        status = post(port, "maintenance/status")
     except OSError:
         return False
     return status.get("leader") not in (None, status["header"]["member_id"])

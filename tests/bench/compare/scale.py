@@ -9,11 +9,12 @@ from http.client import HTTPConnection
 from statistics import median
 
 from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports, run, wait_for
-from etcd import ETCD, etcd_follower, grpc
-from pairs import AS_FAST, PAIRS, Pairs, ratio_of_rates, timed, verdict
+from etcd import ETCD, enable_auth, etcd_follower, grpc
+from pairs import AS_FAST, PAIRS, Pairs, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
 
 GRPC_SECONDS = 1
+SHORT_TURNS, SHORT_SECONDS = 4, 0.25
 TXN_KEYS = 2000
 
 
@@ -118,6 +119,38 @@ def etcd(_):
             against_etcd(title, operation, new.follower().api_port, aim, round_trip_ms, clients)
 
 
+def token(_):
+    """Measures requests with a token to a follower, against etcd with a token."""
+    if not ETCD:
+        print("    token: set BENCH_ETCD to compare with etcd")
+        return
+    with Cluster(BUILD, node_class=ApiNode) as new, etcd_follower() as etcd_port:
+        sides = {"etcd": etcd_port, "new": new.follower().api_port}
+        grpc(sides["new"], "overwrite", 64, 0), grpc(etcd_port, "overwrite", 64, 0)
+        tokens = {port: enable_auth(port) for port in sides.values()}
+        for title, operation, aim in ("get", "read", ">= 2.5"), ("put", "overwrite", ">= 2"):
+            ratio = ratio_of_rates(
+                sides, lambda port: float(grpc(port, operation, 64, GRPC_SECONDS, tokens[port])),
+                PAIRS)
+            verdict(f"{title}, 64 clients with a token: times as fast as etcd", ratio, aim)
+
+
+def tokenless(_):
+    """Measures etcd's API with authentication off. As in `defaults`, each pair has new clusters."""
+    cases = {("read", 1): [], ("read", 64): [], ("overwrite", 1): [], ("overwrite", 64): [],
+             ("watch", 1000): []}
+    for _ in range(PAIRS):
+        with old_and_new(node_class=ApiNode) as clusters:
+            sides = {label: cluster.follower().api_port for label, cluster in clusters.items()}
+            for port in sides.values():
+                grpc(port, "overwrite", 64, 0)
+            for case, ratios in cases.items():
+                ratios.append(ratio_of_rates(
+                    sides, lambda port: float(grpc(port, *case, SHORT_SECONDS)), SHORT_TURNS))
+    for (operation, clients), ratios in cases.items():
+        expect_mean(f"gRPC {operation}, clients={clients}", ratios, ">= 0.97")
+
+
 def million(_):
     """Has a large, old directory, and then 1,000,000 keys of 256 bytes in a revision each."""
     count = scaled(1_000_000)
@@ -211,4 +244,4 @@ def growth(_):
         verdict(f"{name}: the largest growth", max(b / a for a, b in cells), "<= 5")
 
 
-SCALE_PARTS = (sites, gets, etcd, million, equal, growth)
+SCALE_PARTS = (sites, gets, etcd, token, tokenless, million, equal, growth)

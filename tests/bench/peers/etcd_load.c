@@ -10,7 +10,7 @@
  * Like etcd's own client, the program uses one gRPC connection and one stream per request. One
  * thread simulates all clients, which leaves the most CPU time to etcd. Keys and values match
  * tests/bench/load.h. Reads are linearizable, and a missing key is an error. If SECONDS is 0, the
- * program accesses each key once. */
+ * program accesses each key once. If ETCD_TOKEN is set, each request carries that token. */
 #include "base/clock.h"
 #include "tests/bench/load.h"
 
@@ -45,6 +45,7 @@ struct client {
 
 static enum operation { READ, OVERWRITE, FILL, PAGE, WATCH, REPEAT, WALK, OPERATIONS } operation;
 static bool writes, once;
+static const char *token;
 static uint64_t answers, filled, keys;
 static struct client clients[WATCHERS_MAX + 1]; /* With WATCH, the first client puts. */
 static unsigned watchers;
@@ -135,11 +136,12 @@ static void ask(nghttp2_session *s, struct client *c)
 				      HEADER(":path", method),
 				      HEADER(":authority", "localhost"),
 				      HEADER("content-type", "application/grpc"),
-				      HEADER("te", "trailers")};
+				      HEADER("te", "trailers"),
+				      HEADER("token", token)};
+	const size_t count = sizeof(headers) / sizeof(*headers) - (token[0] == '\0');
 	const nghttp2_data_provider body = {.source.ptr = c, .read_callback = on_body};
 	encode(c);
-	if (nghttp2_submit_request(s, NULL, headers, sizeof(headers) / sizeof(*headers), &body, c) <
-	    0)
+	if (nghttp2_submit_request(s, NULL, headers, count, &body, c) < 0)
 		errx(1, "cannot open a stream");
 }
 
@@ -283,6 +285,7 @@ int main(int argc, char **argv)
 	double seconds = strtod(argv[4], NULL);
 	FILE *out = connect_to((uint16_t)strtoul(argv[1], NULL, 10));
 	nghttp2_session *s = session_new();
+	token = getenv("ETCD_TOKEN") ? getenv("ETCD_TOKEN") : "";
 	writes = operation != READ && operation != PAGE && operation != WALK;
 	once = seconds == 0 || is_counted();
 	keys = is_counted() ? (uint64_t)seconds : count * BENCH_FILES;
