@@ -317,6 +317,11 @@ check-etcd:
 		'/usr/bin/python3 -B tests/system/etcd_clients.py $(BUILD)/tallyfs; exit $$?'
 	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} TEST_ONLY='random_*' \
 		$(call cluster_tests,etcd_data)
+	@[ -n "$(ETCD_NEWEST)" ] || tests/scripts/newest-etcd.sh build-etcd-newest
+	@unshare --net --pid --mount-proc --kill-child sh -c 'ip link set lo up; \
+		python3 -B tests/system/etcd_rights.py $(BUILD)/tallyfs \
+		$(or $(ETCD_NEWEST),build-etcd-newest/usr/bin/etcd) \
+		$${ETCD_REQUESTS:-30000}; exit $$?'
 	@tests/system/etcd_suite/run.sh $(BUILD)/tallyfs
 
 # The examples for containers and Ansible. IMAGE= names another archive than that of `make dist`.

@@ -35,9 +35,10 @@ class Connection:
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
 
-    def send(self, path, body):
-        head = f"POST /v3/{path} HTTP/1.1\r\nHost: test\r\nContent-Length: {len(body)}\r\n\r\n"
-        self.socket.sendall((head + body).encode())
+    def send(self, path, body, token=None):
+        head = f"POST /v3/{path} HTTP/1.1\r\nHost: test\r\nContent-Length: {len(body)}\r\n"
+        head += f"Authorization: {token}\r\n" if token else ""
+        self.socket.sendall(f"{head}\r\n{body}".encode())
 
     def fields(self):
         return dict(line.lower().partition(b":")[::2] for line in iter(self.line, b""))
@@ -341,7 +342,7 @@ def compare(ports, etcd_port, count, seed):
     print(f"# {count} equal answers: {dict(outcomes)}")
 
 
-def start_etcd(program, directory):
+def start_etcd(program, directory, *flags):
     """Returns the process and its client port, once etcd answers."""
     with socket.create_server(("127.0.0.1", 0)) as a, socket.create_server(("127.0.0.1", 0)) as b:
         port, peer_port = a.getsockname()[1], b.getsockname()[1]
@@ -353,7 +354,8 @@ def start_etcd(program, directory):
             ["setpriv", "--pdeathsig", "KILL", program, "--data-dir", f"{directory}/etcd",
              "--unsafe-no-fsync", "--listen-client-urls", client, "--advertise-client-urls", client,
              "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-             "--initial-cluster", f"default={peer}"], stdout=log, stderr=log, env=environment)
+             "--initial-cluster", f"default={peer}", *flags],
+            stdout=log, stderr=log, env=environment)
     deadline = time.monotonic() + WAIT_S
     while process.poll() is None and time.monotonic() < deadline:
         try:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/testutil"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"google.golang.org/grpc"
@@ -100,7 +101,7 @@ func (m *member) outsideKill() {
 	}
 }
 
-// Returns the status of a member, once it serves a linearizable read.
+// Returns the status of a member, once it serves a linearizable read or asks for a user.
 func (m *member) outsideStatus() *pb.StatusResponse {
 	for ; ; time.Sleep(outsidePause) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -109,7 +110,8 @@ func (m *member) outsideStatus() *pb.StatusResponse {
 		status, err := pb.NewMaintenanceClient(c).Status(ctx, &pb.StatusRequest{})
 		cancel()
 		c.Close()
-		if readErr == nil && err == nil {
+		served := readErr == nil || rpctypes.Error(readErr) == rpctypes.ErrUserEmpty
+		if served && err == nil {
 			return status
 		}
 	}

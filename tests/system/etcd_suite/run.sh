@@ -17,10 +17,12 @@ packages=". clientv3 clientv3/lease clientv3/concurrency clientv3/experimental/r
 export TALLYFS GOPATH="$root/usr/share/gocode" GO111MODULE=off GOCACHE="$work/gocache" CGO_ENABLED=0
 
 # These tests are about what tallyfs leaves out, or about the inside of etcd's cluster.
-left_out='Auth|User|Role|Member|Learner|TLS|Metric|V2|Discovery|MoveLeader|Quota|Alarm|HashKV'
+left_out='Authority|Member|Learner|TLS|Metric|V2|Discovery|MoveLeader|Quota|Alarm|HashKV'
 left_out="$left_out|LeaseCheckpoint|PeriodicCheck|CompactHashCheck|CompactionHash|Corrupt|Cluster"
 left_out="$left_out|Issue|Partition|Leader(ship)?Transfer|TransferLeader|Trac|RejectUnhealthy"
 left_out="$left_out|RestartRemoved|Speedy|SnapshotAndRestart|BeforeTest|FirstCommit|Launch|Pause"
+# These tests run although their names match.
+kept=V3AuthRestartMember
 
 trixie() {
 	apt-get -o Dir::Etc::SourceList="$work/deb/sources.list" \
@@ -88,7 +90,7 @@ for package in $packages; do
 	program=$work/$(basename "$PWD").test
 	"$go" test -vet=off -ldflags='-s -w' -c -o "$program"
 	for test in $("$program" -test.list '^Test' | grep '^Test' | grep -E "$only" |
-		grep -vE "$left_out"); do
+		awk -v kept="$kept" -v left_out="$left_out" '$0 ~ kept || $0 !~ left_out'); do
 		name=$(basename "$PWD").$test
 		result=$(run "$program" "$test" "$work/logs/$name") note=
 		if [ "$result" = FAIL ]; then
