@@ -16,7 +16,7 @@ clang-format --dry-run -Werror --ferror-limit=3 $sources || bad=1
 # anything. docs/architecture.md says what each folder is for.
 order="base raft/core raft/wal raft/transport
 store/machine/mvcc store store/machine/command store/machine/history store/machine/state
-store/machine/kv store/machine/auth store/machine/apply store/machine/watch
+store/machine/kv store/machine/auth store/machine/apply store/machine/watch store/machine/bolt
 store/wire/rpc store/wire/client
 store/mirroring/feed store/mirroring/fleet store/mirroring/mirror
 store/node/cluster store/node/snapshot store/node/recovery store/node/monitor store/node/server
