@@ -1,6 +1,7 @@
 /* Encodes the settings of a backup: the key file and the options, each with a u32 length. */
 #include "cmd/tallyctl/backup.h"
 
+#include "store/machine/bolt/read.h"
 #include "store/node/snapshot/file.h"
 #include "store/wire/rpc/address.h"
 
@@ -52,6 +53,8 @@ int backup_read(const char *path, struct backup_settings *out)
 			    path);
 		return CTL_REFUSED;
 	}
+	if (bolt_detect(path))
+		return CTL_DONE;
 	if (snapshot_file_open(path, &file, &why) != 0) {
 		ctl_message("%s", why.text);
 		return CTL_REFUSED;

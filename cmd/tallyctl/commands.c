@@ -33,7 +33,8 @@ static const struct ctl_command commands[] = {
 		 "which other machines join. Files in MOUNTPOINT become the first revision.\n"
 		 "\n"
 		 "  --from FILE            begin with the files, key and options of this "
-		 "backup\n" SETUP_HELP,
+		 "backup,\n"
+		 "                         or with a snapshot of etcd\n" SETUP_HELP,
 	 .example = "  tallyctl init /etc/shared\n"},
 	{"token", "[--ttl T] [--once] [--mirror LABEL [--only PATH]...] | list | revoke ID", 0, 2,
 	 GIVEN_ONCE | GIVEN_TTL | GIVEN_MIRROR | GIVEN_ONLY, ctl_token,
@@ -230,12 +231,17 @@ static const struct ctl_command commands[] = {
 		 "  --consistency C  serial needs no majority, but can save old data\n",
 	 .example = "  tallyctl backup /var/backups/shared.snap\n"},
 	{"snapshot",
-	 "save FILE [--consistency serial|linearizable] | restore FILE DATA | status FILE", 2, 3,
-	 GIVEN_CONSISTENCY, ctl_snapshot, .summary = "save, check or restore the store alone",
+	 "save FILE [--consistency serial|linearizable] | restore FILE DATA [--etcd-root DIR] "
+	 "[--quota SIZE] | status FILE",
+	 2, 3, GIVEN_CONSISTENCY | GIVEN_ETCD_ROOT, ctl_snapshot,
+	 .summary = "save, check or restore the store alone",
 	 .help = "save writes the whole store with its history to FILE. status checks FILE.\n"
 		 "restore makes the data directory DATA of a new cluster of one node from it.\n"
+		 "status and restore also take a snapshot of etcd.\n"
 		 "\n"
-		 "  --consistency C  serial needs no majority, but can save old data\n",
+		 "  --consistency C  serial needs no majority, but can save old data\n"
+		 "  --etcd-root DIR  the directory for the keys of etcd; the node's etcd_root=\n"
+		 "  --quota SIZE     the node's quota=, if etcd's data needs more than 8G\n",
 	 .example = "  tallyctl snapshot save /var/backups/shared.snap\n"},
 	{"recover", "DATA [--address HOST[:PORT]]", 1, 1, GIVEN_ADDRESS, ctl_recover,
 	 .summary = "make a new cluster from one survivor",

@@ -48,6 +48,7 @@ enum ctl_given {
 	GIVEN_REPLACE = 1 << 27,
 	GIVEN_WITNESS = 1 << 28,
 	GIVEN_FOREGROUND = 1 << 29,
+	GIVEN_ETCD_ROOT = 1 << 30, /* This bit is set for --etcd-root and for --quota. */
 };
 
 #define CTL_EXCLUDES_MAX 64
@@ -89,6 +90,8 @@ struct ctl_options {
 	const char *config;
 	const char *replace;
 	const char *from;         /* The backup in --from, or NULL. */
+	const char *etcd_root;    /* The value of --etcd-root, or NULL. */
+	const char *quota;        /* The value of --quota, or NULL. */
 	char mount_options[2048]; /* The values of all -o options, joined by commas. */
 	char **args; /* The command name and its arguments. The array ends with NULL. */
 	int args_count;

@@ -98,6 +98,18 @@ static bool set_config(struct ctl_options *o, const char *text)
 	return *text != '\0';
 }
 
+static bool set_etcd_root(struct ctl_options *o, const char *text)
+{
+	o->etcd_root = text;
+	return true;
+}
+
+static bool set_quota(struct ctl_options *o, const char *text)
+{
+	o->quota = text;
+	return *text != '\0';
+}
+
 static bool set_from(struct ctl_options *o, const char *text)
 {
 	o->from = text;
@@ -296,6 +308,8 @@ static const struct option_rule {
 	{"no-service", no_argument, GIVEN_NO_SERVICE, NULL, 0},
 	{"foreground", no_argument, GIVEN_FOREGROUND, NULL, 0},
 	{"from", required_argument, GIVEN_FROM, set_from, 0},
+	{"etcd-root", required_argument, GIVEN_ETCD_ROOT, set_etcd_root, 0},
+	{"quota", required_argument, GIVEN_ETCD_ROOT, set_quota, 0},
 	{"replace", required_argument, GIVEN_REPLACE, set_replace, 0},
 	{"witness", no_argument, GIVEN_WITNESS, NULL, 0},
 	{"prefix", no_argument, GIVEN_PREFIX, NULL, 0},

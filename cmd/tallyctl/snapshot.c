@@ -5,7 +5,9 @@
 #include "base/error.h"
 #include "cmd/tallyctl/backup.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/etcd_snapshot.h"
 #include "cmd/tallyctl/progress.h"
+#include "store/machine/bolt/read.h"
 #include "store/node/recovery/restore.h"
 #include "store/node/snapshot/file.h"
 
@@ -172,6 +174,8 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 	struct error why;
 	struct snapshot_file *file;
 	struct span chunk;
+	if (bolt_detect(path))
+		return etcd_snapshot_status(ctl, path);
 	int rc = snapshot_file_open(path, &file, &why);
 	if (rc < 0) {
 		ctl_message("%s", why.text);
@@ -223,6 +227,8 @@ int ctl_restore(const char *path, const char *data, struct restored *out)
 static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
 {
 	struct restored got;
+	if (bolt_detect(path) || ctl->options->given & GIVEN_ETCD_ROOT)
+		return etcd_snapshot_restore(ctl, path, data);
 	int status = ctl_restore(path, data, &got);
 	if (status == CTL_DONE)
 		ctl_print_restored(ctl, &got);
@@ -242,6 +248,10 @@ int ctl_backup(struct ctl *ctl)
 int ctl_snapshot(struct ctl *ctl)
 {
 	char **a = ctl->args;
+	if (ctl->options->given & GIVEN_ETCD_ROOT && strcmp(a[0], "restore") != 0) {
+		ctl_message("only snapshot restore takes --etcd-root and --quota");
+		return CTL_USAGE;
+	}
 	if (strcmp(a[0], "save") == 0 && ctl->args_count == 2)
 		return snapshot_save_command(ctl, a[1], false);
 	if (strcmp(a[0], "status") == 0 && ctl->args_count == 2)

@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/path_trust.h"
+#include "cmd/lib/etcd_root.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -39,45 +40,11 @@ int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], st
 	return 0;
 }
 
-/* Returns the rest of `path` after `top`, or NULL if the path is neither `top` nor below it. */
-static const char *path_below(const char *path, const char *top)
-{
-	size_t size = strlen(top);
-
-	return size > 0 && strncmp(path, top, size) == 0 && (!path[size] || path[size] == '/')
-		       ? path + size
-		       : NULL;
-}
-
-/* Copies a path without needless slashes and dots. Returns false for ".." or an overlong name. */
-static bool normalize(const char *path, char out[PATH_MAX])
-{
-	char *end = out;
-
-	for (size_t size; *(path += strspn(path, "/")); path += size) {
-		size = strcspn(path, "/");
-		if (size > NAME_MAX || (size == 2 && strncmp(path, "..", 2) == 0))
-			return false;
-		if (size == 1 && path[0] == '.')
-			continue;
-		if (end > out)
-			*end++ = '/';
-		end = mempcpy(end, path, size);
-	}
-	*end = '\0';
-	return true;
-}
-
 int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 			 struct etcd_paths *out, struct error *why)
 {
-	const char *in_mount = path_below(o->root, mountpoint);
-
-	if (!normalize(in_mount ? in_mount : o->root, out->root))
-		return error_fail(
-			why, -EINVAL,
-			"etcd_root=%s: give a directory from the top of the mount, without '..'",
-			o->root);
+	if (!etcd_root_resolve(o->root, mountpoint, out->root))
+		return error_fail(why, -EINVAL, "etcd_root=%s: " ETCD_ROOT_ADVICE, o->root);
 	if (!o->address[0] || !has_tls(o))
 		return 0;
 	if (!realpath(o->tls, out->tls_dir)) {
@@ -86,7 +53,7 @@ int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 			  strerror(error));
 		return -error;
 	}
-	if (path_below(out->tls_dir, mountpoint))
+	if (path_after(out->tls_dir, mountpoint))
 		return error_fail(why, -EINVAL, "etcd_tls=%s: give a directory outside the mount",
 				  o->tls);
 	return path_trust_content(o->tls, why);

@@ -381,7 +381,7 @@ const struct option_rule option_table[] = {
 	{"publish_idle", set_duration_or_off, AT(publish_idle_ns), OPTION_INHERITED, "1s"},
 	{"max_file", set_size, AT(store.max_file), OPTION_INHERITED, "64M"},
 	{"snapshot_rate", set_snapshot_rate, AT(store.snapshot_rate), OPTION_INHERITED, "128M"},
-	{"quota", set_size, AT(store.quota), OPTION_INHERITED, "8G"},
+	{"quota", set_size, AT(store.quota), OPTION_INHERITED, STORE_QUOTA_DEFAULT},
 	{"retain", set_retain, .flags = OPTION_INHERITED, "7d"},
 	{"existing", set_true, AT(store.existing)},
 	{"nomount", set_true, AT(nomount)},

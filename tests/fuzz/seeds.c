@@ -8,6 +8,7 @@
 #include "raft/transport/frame.h"
 #include "raft/transport/peer.h"
 #include "raft/wal/record.h"
+#include "store/machine/bolt/format.h"
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/bootstrap.h"
 #include "store/node/cluster/member_request.h"
@@ -757,6 +758,105 @@ static void feed(void)
 	fuzz_weak_crc = false;
 }
 
+#define BOLT_PAGE_BYTES 512u
+#define TEXT(literal)                                                                              \
+	{                                                                                          \
+		literal, sizeof(literal) - 1                                                       \
+	}
+#define ETCD_REVISION(main, sub) "\0\0\0\0\0\0\0" main "_\0\0\0\0\0\0\0" sub
+
+static void bolt_header(struct writer *w, uint64_t id, uint16_t type, size_t count)
+{
+	writer_u64(w, id);
+	writer_u16(w, type);
+	writer_u16(w, (uint16_t)count);
+	writer_u32(w, 0);
+}
+
+static void bolt_pad(struct writer *w)
+{
+	while (w->size % BOLT_PAGE_BYTES != 0)
+		writer_u8(w, 0);
+}
+
+/* Appends a leaf. `pairs` has a key and a value for each element. */
+static void bolt_leaf(struct writer *w, uint64_t id, uint32_t flags, const struct span *pairs,
+		      size_t count)
+{
+	size_t before = 0;
+	bolt_header(w, id, BOLT_PAGE_LEAF, count);
+	for (size_t i = 0; i < count; i++) {
+		writer_u32(w, flags);
+		writer_u32(w, (uint32_t)((count - i) * BOLT_ELEMENT_BYTES + before));
+		writer_u32(w, (uint32_t)pairs[2 * i].size);
+		writer_u32(w, (uint32_t)pairs[2 * i + 1].size);
+		before += pairs[2 * i].size + pairs[2 * i + 1].size;
+	}
+	for (size_t i = 0; i < 2 * count; i++)
+		writer_raw(w, pairs[i].data, pairs[i].size);
+}
+
+/* The bucket `key` has a branch in page 5, and its leaves in pages 6 and 7. The bucket `lease` is
+ * inline, and the others have a page each. */
+static const struct {
+	size_t count;
+	struct span pairs[8];
+} etcd_leaves[] = {
+	{2, {TEXT("authEnabled"), TEXT("\1"), TEXT("authRevision"), TEXT("\0\0\0\0\0\0\0\7")}},
+	{1, {TEXT("r"), TEXT("\n\1r\22\10\10\2\22\1a\32\1b")}},
+	{1, {TEXT("u"), TEXT("\n\1u\22\1h\32\1r\42\2\10\1")}},
+	{0, {{0}}},
+	{3,
+	 {TEXT(ETCD_REVISION("\2", "\0")), TEXT("\n\1a\20\2\30\2\40\1\52\1v\60\5"),
+	  TEXT(ETCD_REVISION("\4", "\0") "t"), TEXT("\n\3x/y"), TEXT(ETCD_REVISION("\5", "\0")),
+	  TEXT("\n\5a/b/c\20\5\30\5\40\1\60\6")}},
+	{4,
+	 {TEXT(ETCD_REVISION("\7", "\0") "t"), TEXT("\n\5a/b/c"), TEXT(ETCD_REVISION("\7", "\1")),
+	  TEXT("\n\3a/b\20\7\30\7\40\1"), TEXT(ETCD_REVISION("\7", "\2")),
+	  TEXT("\n\1a\20\2\30\7\40\2\52\1w"), TEXT(ETCD_REVISION("\10", "\0")), TEXT("")}},
+	{1, {TEXT("scheduledCompactRev"), TEXT(ETCD_REVISION("\4", "\0"))}},
+};
+
+static void etcd_buckets(struct writer *w, uint64_t id)
+{
+#define BUCKET(name, page) TEXT(name), TEXT(page "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0")
+	const struct span lease[] = {TEXT("\0\0\0\0\0\0\0\5"), TEXT("\10\5\20\74")};
+	struct span buckets[] = {BUCKET("auth", "\2"),      BUCKET("authRoles", "\3"),
+				 BUCKET("authUsers", "\4"), BUCKET("key", "\5"),
+				 BUCKET("lease", "\0"),     BUCKET("meta", "\10")};
+	struct writer inlined = {0};
+	writer_raw(&inlined, buckets[9].data, buckets[9].size);
+	bolt_leaf(&inlined, 0, 0, lease, 1);
+	buckets[9] = (struct span){inlined.data, inlined.size};
+	bolt_leaf(w, id, BOLT_LEAF_BUCKET, buckets, 6);
+	writer_free(&inlined);
+}
+
+static void etcd_snapshot(void)
+{
+	const uint64_t root = 9;
+	const uint32_t words[] = {BOLT_MAGIC, BOLT_VERSION, BOLT_PAGE_BYTES, 0};
+	const uint64_t numbers[] = {root, 0, BOLT_NO_FREELIST, root + 1};
+	struct writer w = {0};
+	for (uint64_t id = 0; id <= root; id++, bolt_pad(&w)) {
+		if (id < 2) {
+			bolt_header(&w, id, BOLT_PAGE_META, 0);
+			writer_raw(&w, words, sizeof(words));
+			writer_raw(&w, numbers, sizeof(numbers));
+		} else if (id == 5) {
+			bolt_header(&w, id, BOLT_PAGE_BRANCH, 2);
+			writer_raw(&w, (uint64_t[]){0, 6, 0, 7}, 2 * BOLT_ELEMENT_BYTES);
+		} else if (id < root) {
+			bolt_leaf(&w, id, 0, etcd_leaves[id - 2].pairs, etcd_leaves[id - 2].count);
+		} else {
+			etcd_buckets(&w, id);
+		}
+	}
+	seed("move_in", 0, w.data, w.size);
+	seed("move_in", 1, w.data, w.size);
+	writer_free(&w);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 2) {
@@ -783,5 +883,6 @@ int main(int argc, char **argv)
 	snapshot(0);
 	snapshot(1);
 	pack();
+	etcd_snapshot();
 	return 0;
 }

@@ -20,6 +20,7 @@ store/machine/kv store/machine/auth store/machine/apply store/machine/watch stor
 store/wire/rpc store/wire/client
 store/mirroring/feed store/mirroring/fleet store/mirroring/mirror
 store/node/cluster store/node/snapshot store/node/recovery store/node/monitor store/node/server
+store/node/move_in
 store/serve/join store/serve/api store/serve/auth store/serve/etcd store/serve/http
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/stale fs/locks fs/ops fs/inotify fs/keep fs
 cmd/lib cmd/tallyfs cmd/tallyctl cmd/packaging"

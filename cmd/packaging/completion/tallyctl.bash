@@ -73,7 +73,8 @@ _tallyctl_options() {
 	status) _tallyctl_words --watch ;;
 	member) _tallyctl_words --learner ;;
 	recover) _tallyctl_words --address ;;
-	snapshot | backup) _tallyctl_words --consistency ;;
+	backup) _tallyctl_words --consistency ;;
+	snapshot) _tallyctl_words '--consistency --etcd-root --quota' ;;
 	esac
 }
 
@@ -137,6 +138,7 @@ _tallyctl() {
 		--endpoints | --secret | --balance | --timeout | --output | --rev | \
 			--consistency | --limit | --address | --name | --data | --config | \
 			--options | -o | --replace | --mirror | --only | --ttl | --from | \
+			--etcd-root | --quota | \
 			--since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue

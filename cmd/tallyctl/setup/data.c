@@ -3,8 +3,10 @@
 
 #include "base/dir_sync.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/etcd_snapshot.h"
 #include "fs/keep/keeper.h"
 #include "store/datadir.h"
+#include "store/machine/bolt/read.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -112,16 +114,23 @@ int data_set_aside(const char *data, char old[DATA_ASIDE_BYTES])
 	return mkdtemp(old) ? move_entries(data, old) : -errno;
 }
 
-int data_restore(const char *backup, const char *data)
+static int restore_into(const char *backup, const struct service_conf *c, const char *dir)
 {
+	return bolt_detect(backup)
+		       ? etcd_snapshot_restore_for(backup, dir, c->options, c->mountpoint)
+		       : ctl_restore(backup, dir, &(struct restored){0});
+}
+
+int data_restore(const char *backup, const struct service_conf *c)
+{
+	const char *data = c->data;
 	char restored[DATADIR_PATH_BYTES];
 
 	if (datadir_has(data, "node"))
 		return CTL_DONE;
 	datadir_path(data, RESTORED, restored);
-	const int status = datadir_has(restored, "node")
-				   ? CTL_DONE
-				   : ctl_restore(backup, restored, &(struct restored){0});
+	const int status =
+		datadir_has(restored, "node") ? CTL_DONE : restore_into(backup, c, restored);
 	if (status != CTL_DONE)
 		return status;
 	const int error = move_entries(restored, data);

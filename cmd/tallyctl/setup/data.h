@@ -2,6 +2,8 @@
 #ifndef TALLY_CMD_TALLYCTL_SETUP_DATA_H
 #define TALLY_CMD_TALLYCTL_SETUP_DATA_H
 
+#include "cmd/tallyctl/setup/service_conf.h"
+
 #include <limits.h>
 
 #define DATA_ASIDE_BYTES (PATH_MAX + 32)
@@ -16,6 +18,6 @@ void data_delete(const char *data);
 int data_set_aside(const char *data, char old[DATA_ASIDE_BYTES]);
 /* Fills DATA from a backup, unless it has a node. Completes an earlier call that was killed.
  * Returns an enum ctl_exit, and has printed any error. */
-int data_restore(const char *backup, const char *data);
+int data_restore(const char *backup, const struct service_conf *c);
 
 #endif

@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/setup/import.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "store/machine/bolt/read.h"
 #include "store/serve/join/token.h"
 
 #include <sodium.h>
@@ -51,7 +52,7 @@ static int install_new_cluster(struct setup *s)
 		make_key(&settings.key);
 	if (status == CTL_DONE)
 		status = install_first_node(s, &settings);
-	if (status == CTL_DONE && s->options.from && !has_key)
+	if (status == CTL_DONE && s->options.from && !has_key && !bolt_detect(s->options.from))
 		setup_say(&s->ctl, "%s holds no key, so the cluster has a new one.",
 			  s->options.from);
 	writer_wipe(&settings.key);
@@ -117,7 +118,10 @@ static int init_new(struct setup *s)
 		return status;
 	}
 	setup_describe(s, "is a new cluster");
-	if (s->options.from)
+	if (s->options.from && bolt_detect(s->options.from))
+		setup_say(&s->ctl, "It has the keys, history, leases and users of %s.",
+			  s->options.from);
+	else if (s->options.from)
 		setup_say(&s->ctl,
 			  "It has the files of %s. Let each mirror join again, with a new token.",
 			  s->options.from);

@@ -342,7 +342,7 @@ int setup_start(struct setup *s)
 	if (status == CTL_DONE)
 		status = claim_data(c->data);
 	if (status == CTL_DONE && s->options.from) {
-		status = data_restore(s->options.from, c->data);
+		status = data_restore(s->options.from, c);
 		s->launched = status == CTL_DONE;
 	}
 	if (status == CTL_DONE && c->mountpoint[0])

@@ -185,6 +185,11 @@ void apply_close(struct apply *a)
 	free(a);
 }
 
+struct plan *apply_plan(struct apply *a)
+{
+	return &a->plan;
+}
+
 struct draft_cache *apply_drafts(struct apply *a)
 {
 	return &a->drafts;

@@ -112,4 +112,11 @@ int staged_join(struct plan *p, const struct command *c, struct span *out);
 int plan_check_client(struct plan *p, const struct command *c);
 int apply_auth(struct plan *p, const struct command *c);
 
+/* These two functions serve import.c. The second plans the changes of apply_import. */
+struct apply;
+struct import_revision;
+struct plan *apply_plan(struct apply *a);
+int kv_import(struct plan *p, const struct command *c, const struct import_revision *r,
+	      size_t *failed);
+
 #endif

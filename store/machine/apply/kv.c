@@ -14,6 +14,7 @@
  *   -E2BIG         The transaction deletes too many keys. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/content.h"
+#include "store/machine/apply/import.h"
 #include "store/machine/command/acl.h"
 #include "store/machine/kv/txn.h"
 
@@ -24,6 +25,8 @@
  * files with hard links, whose records stay in memory. */
 #define DELETED_KEYS_MAX (2u << 20)
 #define CHANGES_MAX (1u << 18)
+/* An imported revision has no budget, so this bounds the paths that its plan holds. */
+#define IMPORT_PATH_BYTES_MAX (64u << 20)
 
 struct transaction {
 	struct plan *p;
@@ -300,6 +303,58 @@ int apply_kv(struct plan *p, const struct command *c)
 		kv_outcome_encode(&p->reply, &t.txn);
 	mvcc_view_close(&t.space.view);
 	kv_txn_done(&t.txn);
+	writer_free(&t.path);
+	return err;
+}
+
+/* Plans a put that keeps the numbers of another server. The commit adds 1 to the version, and
+ * leaves the other fields alone unless the change counts as `created` or `replaced`. */
+static int kv_import_put(struct transaction *t, const struct import_change *change)
+{
+	struct change *parent = NULL, *at = NULL;
+	int err = kv_open(t, change->key, &parent, &at);
+	if (err < 0 || (err = kv_write(t, parent, at, change->value)) < 0)
+		return err;
+	at->created = false;
+	at->record.created = (struct rev){.main = change->create_revision};
+	at->record.version = change->version - 1;
+	at->record.lease = change->lease;
+	at->lease = plan_check_lease(t->p, change->lease) == 0 ? change->lease : 0;
+	return 0;
+}
+
+static int kv_import_delete(struct transaction *t, struct span key)
+{
+	struct mvcc_entry entry = {0};
+	writer_clear(&t->path);
+	int err = kv_find(&t->space, key, t->revision, &t->path, &entry);
+	if (err < 0 || entry.type == 0)
+		return plan_checked(t->p, err);
+	entry.path = kv_path(t);
+	return kv_delete_file(t, &entry);
+}
+
+int kv_import(struct plan *p, const struct command *c, const struct import_revision *r,
+	      size_t *failed)
+{
+	struct transaction t = {
+		.p = p, .c = c, .space.root = c->key, .revision = mvcc_revision(p->m)};
+	size_t counted = 0, path_bytes = 0;
+	int err = 0;
+	mvcc_view_open(p->m, &t.space.view);
+	for (size_t i = 0; i < r->count && err == 0; i++) {
+		const struct import_change *change = &r->changes[i];
+		*failed = i;
+		err = change->deletes ? kv_import_delete(&t, change->key)
+				      : kv_import_put(&t, change);
+		while (counted < p->count)
+			path_bytes += plan_change(p, counted++)->key.size;
+		if (err == 0 && (p->count > CHANGES_MAX || path_bytes > IMPORT_PATH_BYTES_MAX))
+			err = -E2BIG;
+	}
+	if (err == 0)
+		err = implicit_prune(p, t.space.root);
+	mvcc_view_close(&t.space.view);
 	writer_free(&t.path);
 	return err;
 }

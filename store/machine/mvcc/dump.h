@@ -132,6 +132,9 @@ int mvcc_load_finish(struct mvcc_load *l, uint32_t sum);
 void mvcc_load_close(struct mvcc_load *l);
 /* Removes a complete or partly loaded store, including its directory. */
 int mvcc_load_remove(const char *dir);
+/* Makes a closed store count as loaded from a snapshot at its applied index. A node then accepts
+ * the store without a log. */
+int mvcc_mark_loaded(const char *dir);
 
 /* Returns the term of the last applied log entry. Call it on the apply thread, or before that
  * thread starts. */

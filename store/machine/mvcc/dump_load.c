@@ -259,6 +259,16 @@ int mvcc_load_chunk(struct mvcc_load *l, struct span chunk)
 	return l->error;
 }
 
+static int put_origin(struct backend *b, MDB_txn *txn, uint64_t index, uint64_t term)
+{
+	struct writer w = {0};
+	writer_u64(&w, index);
+	writer_u64(&w, term);
+	int error = backend_fill_internal(b, txn, ORIGIN_META, (struct span){w.data, w.size});
+	writer_free(&w);
+	return error;
+}
+
 static int put_state(struct mvcc_load *l)
 {
 	struct writer w = {0};
@@ -269,12 +279,8 @@ static int put_state(struct mvcc_load *l)
 	if (!error)
 		error = backend_fill_internal(&l->backend, l->txn, META_STATE,
 					      (struct span){w.data, w.size});
-	writer_clear(&w);
-	writer_u64(&w, l->manifest.index);
-	writer_u64(&w, l->manifest.term);
 	if (!error)
-		error = backend_fill_internal(&l->backend, l->txn, ORIGIN_META,
-					      (struct span){w.data, w.size});
+		error = put_origin(&l->backend, l->txn, l->manifest.index, l->manifest.term);
 	writer_free(&w);
 	return error;
 }
@@ -315,6 +321,25 @@ void mvcc_load_close(struct mvcc_load *l)
 	else
 		load_commit(l);
 	load_free(l);
+}
+
+int mvcc_mark_loaded(const char *dir)
+{
+	struct backend b = {0};
+	struct state s;
+	MDB_txn *txn;
+	int error = backend_peek(dir, &s);
+	if (error)
+		return error;
+	error = backend_open_filling(&b, &(struct backend_config){.dir = dir}, NULL);
+	if (!error && !(error = backend_fill_begin(&b, &txn))) {
+		if ((error = put_origin(&b, txn, s.applied, s.term)))
+			backend_fill_abort(txn);
+		else if (!(error = backend_fill_commit(txn)))
+			error = backend_sync(&b);
+	}
+	backend_close(&b);
+	return error ? error : dir_sync_entries(dir);
 }
 
 uint64_t mvcc_applied_term(const struct mvcc *m)

@@ -24,6 +24,12 @@ struct restoring {
 	char part[PATH_MAX];
 	char store[PATH_MAX + 8];
 	struct error *why;
+};
+
+struct loading {
+	const char *path;
+	const char *store;
+	struct error *why;
 	struct snapshot_file *file;
 	struct mvcc_load *load;
 	struct dump_count *count;
@@ -108,7 +114,7 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 	return rc < 0 ? restore_error(r, rc, r->part, strerror(-rc)) : 0;
 }
 
-static int load_file_chunks(struct restoring *r)
+static int load_file_chunks(struct loading *r)
 {
 	struct span chunk;
 	int rc;
@@ -118,17 +124,20 @@ static int load_file_chunks(struct restoring *r)
 		dump_count_add(r->count, chunk);
 		rc = mvcc_load_chunk(r->load, chunk);
 		if (rc < 0)
-			return restore_error(r, rc, r->store, strerror(-rc));
+			return error_fail(r->why, rc, "%s: %s", r->store, strerror(-rc));
 	}
 	if (rc < 0)
 		return rc;
 	rc = mvcc_load_finish(r->load, snapshot_file_progress(r->file)->sum);
-	return rc < 0 ? restore_error(r, rc, r->store, strerror(-rc)) : 0;
+	return rc < 0 ? error_fail(r->why, rc, "%s: %s", r->store, strerror(-rc)) : 0;
 }
 
-static int fill_store(struct restoring *r, const char *file, struct restored *out)
+static int fill_store(void *ctx, const char *store, struct restored *out, struct error *why)
 {
-	int rc = snapshot_file_open(file, &r->file, r->why);
+	struct loading *r = ctx;
+	r->store = store;
+	r->why = why;
+	int rc = snapshot_file_open(r->path, &r->file, r->why);
 	if (rc < 0)
 		return rc;
 	struct mvcc_load_config config = {
@@ -156,16 +165,16 @@ static int rename_into_place(struct restoring *r, const char *data)
 	return rc < 0 ? restore_error(r, rc, data, strerror(-rc)) : 0;
 }
 
-int store_restore(const char *file, const char *data,
-		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
-		  struct error *why)
+int store_create(const char *data,
+		 int (*fill)(void *ctx, const char *store, struct restored *out, struct error *why),
+		 void *ctx, struct restored *out, struct error *why)
 {
-	struct restoring r = {.why = why, .progress = progress};
+	struct restoring r = {.why = why};
 	struct restored got = {.cluster_id = random_nonzero()};
 	int rc = create_temporary_dir(&r, data);
 	if (rc < 0)
 		return rc;
-	rc = fill_store(&r, file, &got);
+	rc = fill(ctx, r.store, &got, why);
 	if (rc == 0) {
 		rc = identity_write_unnamed(r.part, got.cluster_id);
 		if (rc < 0)
@@ -179,4 +188,12 @@ int store_restore(const char *file, const char *data,
 	}
 	*out = got;
 	return 0;
+}
+
+int store_restore(const char *file, const char *data,
+		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
+		  struct error *why)
+{
+	return store_create(data, fill_store, &(struct loading){.path = file, .progress = progress},
+			    out, why);
 }

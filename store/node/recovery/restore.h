@@ -24,4 +24,11 @@ int store_restore(const char *file, const char *data,
 		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
 		  struct error *why);
 
+/* Creates DATA like store_restore, but lets `fill` make the store in the directory `store`. That
+ * store must count as loaded from a snapshot (mvcc_origin), and belong to out->cluster_id. `fill`
+ * sets the other fields of `out`. */
+int store_create(const char *data,
+		 int (*fill)(void *ctx, const char *store, struct restored *out, struct error *why),
+		 void *ctx, struct restored *out, struct error *why);
+
 #endif

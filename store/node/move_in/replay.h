@@ -1,0 +1,14 @@
+/* replay.h: stores the rows of etcd's snapshot as revisions. Private to store/node/move_in/. */
+#ifndef TALLY_STORE_NODE_MOVE_IN_REPLAY_H
+#define TALLY_STORE_NODE_MOVE_IN_REPLAY_H
+
+#include "store/node/move_in/etcd_db.h"
+
+/* Fills a new store, which has its leases already, up to the snapshot's revision. It stops early
+ * if the store outgrows the quota. On failure, it writes one line to s->why. */
+int replay_rows(struct etcd_db *s, struct mvcc *m, struct apply *a, struct leases *leases);
+/* Returns the store's error, or -EDQUOT if the store is too large for the quota. `done_bytes` of
+ * the rows are stored so far. On failure, it writes one line to s->why. */
+int replay_check_store(const struct etcd_db *s, struct mvcc *m, uint64_t done_bytes);
+
+#endif
