@@ -1,7 +1,7 @@
 """etcd_move_in_random.py BUILD ETCD...: moves random histories of each real etcd in, and compares.
 
 ROUNDS=n (6) sets the number of histories, and SEED=n the first seed. Odd seeds stop etcd, and take
-its database instead of a snapshot."""
+its database instead of a snapshot. Each third seed turns authentication on."""
 import os
 import random
 import sys
@@ -44,9 +44,39 @@ def write_history(rng, etcd):
     return floor
 
 
-def observe(server, floor):
+def add_users(rng, etcd):
+    for role in "root", "r1", "r2":
+        etcd.must("auth/role/add", name=role)
+    for _ in range(8):
+        key = random_key(rng)
+        etcd.must("auth/role/grant", name=rng.choice(["r1", "r2"]), perm={
+            "permType": rng.randrange(3), "key": b64(key),
+            "range_end": b64(rng.choice([b"", b"\0", key + b"z"]))})
+    etcd.must("auth/user/add", name="certified", options={"no_password": True})
+    for user, roles in ("root", ["root"]), ("ann", rng.sample(["r1", "r2"], rng.randint(0, 2))):
+        etcd.must("auth/user/add", name=user, password=user + " knows")
+        for role in roles:
+            etcd.must("auth/user/grant", user=user, role=role)
+    etcd.must("auth/enable")
+
+
+def observe_users(server):
+    """Leaves the server with root's token."""
+    seen = {"answers to strangers": server("kv/range", key=b64("a")).get("code")}
+    for user in "ann", "root":
+        login = server.must("auth/authenticate", name=user, password=user + " knows")
+        server.token = login["token"]
+    for user in server.must("auth/user/list")["users"]:
+        seen[f"roles of {user}"] = server.must("auth/user/get", name=user).get("roles")
+    for role in "r1", "r2":
+        seen[f"grants of {role}"] = server.must("auth/role/get", role=role).get("perm")
+    return seen
+
+
+def observe(server, floor, has_users):
+    seen = observe_users(server) if has_users else {}
     head = server.revision()
-    seen = {"revision": head, "events": server.events(max(floor + 1, 2), head)}
+    seen.update(revision=head, events=server.events(max(floor + 1, 2), head))
     for at in range(max(floor, 1), head + 1):
         seen[f"keys at {at}"] = server.pairs(at)
     if floor > 1:
@@ -60,12 +90,16 @@ def observe(server, floor):
 def compare(build, program, seed):
     data = new_path()
     etcd = start_etcd(program, data)
-    floor = write_history(random.Random(seed), etcd)
-    wanted = observe(etcd, floor)
-    path = data + "/member/snap/db" if seed % 2 else save(etcd, program, new_path())
+    rng, has_users = random.Random(seed), seed % 3 == 0
+    floor = write_history(rng, etcd)
+    if has_users:
+        add_users(rng, etcd)
+    wanted = observe(etcd, floor, has_users)
+    login = ["--user=root:root knows"] if has_users else []
+    path = data + "/member/snap/db" if seed % 2 else save(etcd, program, new_path(), *login)
     etcd.stop()
     moved = move_in(build, path)
-    found = observe(moved, floor)
+    found = observe(moved, floor, has_users)
     for name, value in wanted.items():
         assert found[name] == value, f"{program}, SEED={seed}: the {name} differ"
     moved.must("kv/deleterange", key=b64("\0"), range_end=b64("\0"))

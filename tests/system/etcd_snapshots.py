@@ -190,10 +190,10 @@ def start_etcd(program, data, *flags):
                    *flags], port)
 
 
-def save(server, program, path):
+def save(server, program, path, *flags):
     """Saves a snapshot with the etcdctl that lies beside `program`."""
     run(os.path.join(os.path.dirname(shutil.which(program)), "etcdctl"), "--endpoints",
-        f"127.0.0.1:{server.port}", "--command-timeout=600s", "snapshot", "save", path)
+        f"127.0.0.1:{server.port}", "--command-timeout=600s", *flags, "snapshot", "save", path)
     return path
 
 
