@@ -9,7 +9,8 @@ import sys
 import time
 
 from etcd_snapshots import (PAGE, Server, as_file, b64, database, delete, free_port, lease, message,
-                            meta_page, move_in, new_path, put, revision, run, until, with_digest)
+                            meta_page, move_in, new_path, put, revision, run, start_tallyfs, until,
+                            with_digest)
 
 BUILD = os.path.abspath(sys.argv[1])
 CTL = BUILD + "/tallyctl"
@@ -90,6 +91,10 @@ def users():
     s.token = s.must("auth/authenticate", name="ann", password="word")["token"]
     assert s.must("kv/range", key=b64("a"))["count"] == "1"
     assert s("kv/range", key=b64("b"))["code"] == 7 and s("kv/put", key=b64("a"))["code"] == 7
+    s.stop()
+    # A node whose root contains the keys must not be an open door either.
+    above = start_tallyfs(BUILD, s.data, ",etcd_root=/")
+    assert "header" not in above("kv/range", key=b64("etcd/a"))
 
 
 def init(mount, *arguments):

@@ -139,7 +139,7 @@ class Server:
     def answers(self):
         assert self.process.poll() is None, run("tail", self.log)
         try:
-            return self("kv/range", key=b64("x")).get("code", 3) in (3, 7)
+            return self("kv/range", key=b64("x")).get("code", 3) in (3, 7, 9)
         except (OSError, ValueError):
             return False
 

@@ -57,7 +57,7 @@ static int move_in_settings(struct moving *mv)
 		secret_random(auth->secret, sizeof(auth->secret));
 	int error = auth_state_encode(auth, &bytes);
 	mvcc_begin(mv->m, mvcc_applied(mv->m) + 1, APPLY_IMPORT_TERM);
-	mvcc_raise_format(mv->m, MVCC_FORMAT_COURTESY);
+	mvcc_raise_format(mv->m, MVCC_FORMAT_AUTH);
 	if (!error &&
 	    (auth->enabled || auth->revision > 1 || auth->users_count || auth->roles_count))
 		mvcc_put_meta(mv->m, auth_meta_name(auth->root, name),
@@ -68,8 +68,8 @@ static int move_in_settings(struct moving *mv)
 	writer_wipe(&bytes);
 	if (error)
 		return error_fail(mv->db.why, error,
-				  "%s: its users and roles take over 1M: delete some in etcd",
-				  mv->db.request->file);
+				  "%s: its users and roles take over %uK: delete some in etcd",
+				  mv->db.request->file, AUTH_STATE_BYTES_MAX >> 10);
 	return 0;
 }
 

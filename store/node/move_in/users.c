@@ -14,8 +14,8 @@ static int users_result(struct etcd_db *s, int error, const char *kind, struct s
 {
 	if (error == -ENOSPC)
 		return error_fail(s->why, error,
-				  "%s: its users and roles take over 1M: delete some in etcd",
-				  s->request->file);
+				  "%s: its users and roles take over %uK: delete some in etcd",
+				  s->request->file, AUTH_STATE_BYTES_MAX >> 10);
 	if (error)
 		return etcd_db_refuse(s, -EBADMSG, kind, name,
 				      "is damaged, or has a name of over 255 bytes or with a NUL");
