@@ -56,6 +56,16 @@ static bool view_is_replaced(const struct mvcc_view *v)
 	return v->replacements != atomic_load(&v->m->replacements);
 }
 
+int mvcc_view_between_commands(const struct mvcc_view *v, void (*fn)(void *ctx), void *ctx)
+{
+	mvcc_lock_shared(v->m);
+	const bool replaced = view_is_replaced(v);
+	if (!replaced)
+		fn(ctx);
+	mvcc_unlock_shared(v->m);
+	return replaced ? -ENODATA : 0;
+}
+
 int view_check(const struct mvcc_view *v, uint64_t revision)
 {
 	return revision < (view_is_replaced(v) ? v->m->state.compact_revision : v->floor) ? -ENODATA

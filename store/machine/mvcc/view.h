@@ -25,6 +25,10 @@ struct mvcc_view {
 void mvcc_view_open(struct mvcc *m, struct mvcc_view *v);
 /* Accepts a view that is zeroed or already closed. */
 void mvcc_view_close(struct mvcc_view *v);
+/* Calls `fn` while no command is being applied, so that it sees the revision and apply's tables at
+ * one log index. `fn` must be quick, and may call no function of the store but mvcc_revision.
+ * Returns -ENODATA instead if a snapshot has replaced the store since the view was opened. */
+int mvcc_view_between_commands(const struct mvcc_view *v, void (*fn)(void *ctx), void *ctx);
 
 /* What the index knows about a path at one revision. */
 struct mvcc_entry {

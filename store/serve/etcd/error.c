@@ -98,8 +98,12 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_STOPPED] = {UNAVAILABLE, "etcdserver: server stopped"},
 	[ETCD_CANCELED] = {CANCELLED, "etcdserver: request canceled"},
 	[ETCD_INTERNAL] = {INTERNAL, "tallyfs: the request failed; see tallyctl status"},
-	[ETCD_NO_SNAPSHOT] = {UNIMPLEMENTED,
-			      "tallyfs does not serve Snapshot; use tallyctl backup FILE"},
+	[ETCD_SNAPSHOT_TOO_LARGE] =
+		{RESOURCE_EXHAUSTED,
+		 "tallyfs: the snapshot is too large for etcd; try etcdctl compact REV"},
+	[ETCD_SNAPSHOT_NO_SPACE] = {RESOURCE_EXHAUSTED,
+				    "tallyfs: the snapshot needs over half of this node's free "
+				    "disk; try etcdctl compact REV"},
 	[ETCD_NO_DEFRAGMENT] =
 		{UNIMPLEMENTED,
 		 "tallyfs needs no Defragment; retain= and tallyctl compact REV free space"},
@@ -163,7 +167,6 @@ enum etcd_error etcd_error_for_path(struct span path)
 		const char *parts[2]; /* A part of the path in gRPC, and one in HTTP. */
 		enum etcd_error error;
 	} hints[] = {
-		{{"Maintenance/Snapshot", "/maintenance/snapshot"}, ETCD_NO_SNAPSHOT},
 		{{"Maintenance/Defragment", "/maintenance/defragment"}, ETCD_NO_DEFRAGMENT},
 		{{"Maintenance/Hash", "/maintenance/hash"}, ETCD_NO_HASH},
 		{{"Maintenance/MoveLeader", "/maintenance/transfer-leader"}, ETCD_NO_MOVE_LEADER},

@@ -66,9 +66,10 @@ enum etcd_error {
 	ETCD_STOPPED,
 	ETCD_CANCELED,
 	ETCD_INTERNAL,
+	ETCD_SNAPSHOT_TOO_LARGE,
+	ETCD_SNAPSHOT_NO_SPACE,
 
 	/* Each of these names the way in tallyfs for a part of the API that is left out. */
-	ETCD_NO_SNAPSHOT,
 	ETCD_NO_DEFRAGMENT,
 	ETCD_NO_HASH,
 	ETCD_NO_MOVE_LEADER,

@@ -3,6 +3,7 @@
 #include "store/serve/etcd/auth.h"
 #include "store/serve/etcd/cluster.h"
 #include "store/serve/etcd/queue.h"
+#include "store/serve/etcd/snapshot/snapshot.h"
 
 #include <stdlib.h>
 
@@ -35,6 +36,16 @@ const struct etcd_method etcd_methods[] = {
 	 .request_type = &etcd__alarm_request__descriptor,
 	 .needs = ETCD_NEEDS_USER,
 	 .request = etcd_alarm},
+	{.name = "etcd_snapshot",
+	 .grpc_path = "/etcdserverpb.Maintenance/Snapshot",
+	 .json_paths = {"maintenance/snapshot"},
+	 .request_type = &etcd__snapshot_request__descriptor,
+	 .stream = true,
+	 .one_request = true,
+	 .state_size = sizeof(struct etcd_snapshot_call),
+	 .request = etcd_snapshot_request,
+	 .drained = etcd_snapshot_drained,
+	 .release = etcd_snapshot_release},
 	{.name = "etcd_version", .json_paths = {"/version"}, .request = etcd_version},
 	{.name = "etcd_health", .json_paths = {"/health"}, .request = etcd_health},
 	{.name = "etcd_range",
@@ -230,7 +241,8 @@ void etcd_methods_start(struct etcd_service *service)
 	struct etcd_shared *shared = xmalloc(sizeof(*shared));
 	*shared = (struct etcd_shared){.result_bytes_left = 2 * (size_t)ETCD_RESPONSE_BYTES_MAX,
 				       .watches = etcd_watches_new(service),
-				       .auths = etcd_auths_new(service)};
+				       .auths = etcd_auths_new(service),
+				       .snapshots = etcd_snapshots_new(service)};
 	service->methods = shared;
 }
 
@@ -238,13 +250,16 @@ void etcd_methods_tick(struct etcd_service *service, int64_t now_ns)
 {
 	etcd_watches_tick(((struct etcd_shared *)service->methods)->watches, now_ns);
 	etcd_auths_tick(((struct etcd_shared *)service->methods)->auths, now_ns);
+	etcd_snapshots_tick(((struct etcd_shared *)service->methods)->snapshots, now_ns);
 }
 
 void etcd_methods_stop(struct etcd_service *service)
 {
 	/* A post writes to the last queued task. So no task is freed while a thread posts. */
 	etcd_auths_stop(((struct etcd_shared *)service->methods)->auths);
+	etcd_snapshots_stop(((struct etcd_shared *)service->methods)->snapshots);
 	etcd_watches_free(((struct etcd_shared *)service->methods)->watches);
+	etcd_snapshots_free(((struct etcd_shared *)service->methods)->snapshots);
 	kv_bookmarks_done(&((struct etcd_shared *)service->methods)->bookmarks);
 	etcd_auths_free(((struct etcd_shared *)service->methods)->auths);
 	auth_view_done(&((struct etcd_shared *)service->methods)->view);

@@ -14,6 +14,7 @@ struct etcd_shared {
 	struct etcd_auths *auths;
 	struct auth_view view; /* Only guard_view refreshes this. */
 	struct auth_token_uses token_uses;
+	struct etcd_snapshots *snapshots;
 };
 
 static inline struct span etcd_span(ProtobufCBinaryData bytes)

@@ -73,6 +73,8 @@ struct etcd_method {
 	const ProtobufCMessageDescriptor *request_type; /* NULL if the request is only a path. */
 	enum etcd_need needs;
 	bool stream; /* True if the call carries any number of requests and responses. */
+	/* True for a stream that has exactly one request, as a unary call has. */
+	bool one_request;
 	/* True for a unary call that may wait for other clients without a limit in time. It counts
 	 * as a stream does, so that such calls can't keep out the call that they wait for. */
 	bool waits;
@@ -92,6 +94,11 @@ struct etcd_method {
 	 * zeroed if no request was delivered. */
 	void (*release)(struct etcd_call *call);
 };
+
+static inline bool etcd_takes_many_requests(const struct etcd_method *method)
+{
+	return method->stream && !method->one_request;
+}
 
 /* Responses. Each function encodes its message before it returns. Once a call is finished or its
  * client has left, these functions do nothing. */

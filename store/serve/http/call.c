@@ -249,8 +249,8 @@ static enum etcd_error call_deliver(struct call *call, size_t size)
 	call_count_memory(call);
 	if (error)
 		return error;
-	call->input_done = !method->stream;
-	if (method->stream && (byte_queue_size(&call->input) > 0 || call->input_ended))
+	call->input_done = !etcd_takes_many_requests(method);
+	if (!call->input_done && (byte_queue_size(&call->input) > 0 || call->input_ended))
 		call_wake(call);
 	etcd_methods_request(&call->public);
 	return ETCD_OK;
@@ -274,7 +274,7 @@ static enum etcd_error call_next_input(struct call *call)
 	}
 	if (!call->input_ended)
 		return ETCD_OK;
-	if (available > 0 || !method->stream)
+	if (available > 0 || !etcd_takes_many_requests(method))
 		return ETCD_MALFORMED;
 	call->input_done = true;
 	if (method->input_closed)

@@ -273,7 +273,7 @@ static enum etcd_error feed_call(struct call *call, const struct http_request *r
 	if (request->from_browser)
 		return ETCD_PERMISSION_DENIED;
 	enum etcd_error error =
-		etcd_json_decode(method->request_type, method->stream,
+		etcd_json_decode(method->request_type, etcd_takes_many_requests(method),
 				 (struct span){request->body.data, request->body.size}, &framed);
 	if (!error) {
 		call_receive(call, (struct span){framed.data, framed.size});

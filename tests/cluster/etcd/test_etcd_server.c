@@ -160,11 +160,9 @@ static void waiters_keep_nobody_out_and_refusals_name_the_way(void **state)
 		    SCRIPT_REMEDY
 		    "fails etcdctl --endpoints $e1 defrag; remedy ' and ' ' free space' s/REV/2/\n"
 		    "ask() { curl -s -d '' $e1/v3/maintenance/$1 >said; }\n"
-		    "ask snapshot; remedy '; use ' '\"' s/FILE/saved/ >/dev/null\n"
-		    "tallyctl snapshot status saved | tail -n 1\n"
 		    "ask hash; remedy '; use ' '\"' | grep -c .\n"
 		    "ask transfer-leadership; remedy '; use ' '\"' s/NAME/n1/ >/dev/null",
-		    "compacted revision 2\nchecksum: ok\n1\n");
+		    "compacted revision 2\n1\n");
 }
 
 static void small_requests_cost_bounded_time_and_memory(void **state)
