@@ -312,9 +312,12 @@ check-long: deps previous
 # reaped.
 check-etcd:
 	@$(DEPS) etcd
-	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,etcd_data)
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,etcd_data etcd_snapshot)
 	@unshare --net --pid --mount-proc --kill-child sh -c \
 		'/usr/bin/python3 -B tests/system/etcd_clients.py $(BUILD)/tallyfs; exit $$?'
+	@work=$$(mktemp -d); trap 'rmdir $$work' EXIT; /usr/bin/python3 -B \
+		tests/system/etcd_move_patroni.py $$work $(BUILD) build-etcd/usr/bin
+	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} $(call cluster_tests,etcd_snapshot)
 	@ETCD_REQUESTS=$${ETCD_REQUESTS:-100000} TEST_ONLY='random_*' \
 		$(call cluster_tests,etcd_data)
 	@[ -n "$(ETCD_NEWEST)" ] || tests/scripts/newest-etcd.sh build-etcd-newest

@@ -361,7 +361,8 @@ def start_etcd(program, directory, *flags):
         try:
             connection = Connection(port)
             connection.send("kv/range", json.dumps({"key": b64(b"a")}))
-            if "header" in connection.receive():
+            answer = connection.receive()
+            if "header" in answer or "user name is empty" in answer["message"]:
                 return process, port
         except ConnectionError:
             time.sleep(0.05)
