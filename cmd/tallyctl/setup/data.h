@@ -8,7 +8,7 @@
 
 #define DATA_ASIDE_BYTES (PATH_MAX + 32)
 
-/* Returns 1 if DATA holds something of a node or of somebody else, 0 if not, or -errno. The
+/* Returns 1 if DATA holds a node's files or any other files, 0 if not, or -errno. The
  * configuration, a keeper's socket, lost+found and data that was set aside do not count. */
 int data_is_used(const char *data);
 /* Deletes all that data_is_used counts. */

@@ -17,7 +17,7 @@
 
 struct mirror_join {
 	struct setup *setup;
-	const struct token *token; /* It may be NULL for a mirror that is set up. */
+	const struct token *token; /* A mirror that is set up needs no token, and may have NULL. */
 	struct join_conn connection;
 	struct admit_reply reply;
 	/* The first key in the member's reply. Its label is empty if there is no reply. */

@@ -239,7 +239,7 @@ int setup_move_late(struct setup *s)
 
 	spare_address(s->who.address, answer_at);
 	spare_address(s->listen, listen);
-	/* The end of the daemon ends this loop. The node serves if somebody else has moved it. */
+	/* The end of the daemon ends this loop. The node serves if an operator has moved it. */
 	for (unsigned first = 0; ask_others(s, first, answer_at, listen, &why) != 0; first++) {
 		if (setup_member_serves(s) && setup_move_running(s))
 			break;

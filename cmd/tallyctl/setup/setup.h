@@ -109,9 +109,9 @@ bool setup_wants_service(const struct setup *s);
 /* Refuses the arguments that differ from the configuration and can't be changed. `mountpoint` is
  * the user's argument, or NULL. Then merges the user's options into `config`, in memory. */
 int setup_merge(struct setup *s, const char *mountpoint);
-/* Does the same, and makes new options and a new address take effect. A daemon is restarted for
- * that. If it fails with the new options, it goes back to the old ones. With --foreground, the
- * options take effect when the daemon starts. */
+/* Calls setup_merge, and restarts the daemon so that new options and a new address take effect. If
+ * the daemon fails with the new options, it gets the old ones again. With --foreground, the options
+ * take effect when the daemon starts. */
 int setup_repeat(struct setup *s, const char *mountpoint);
 
 /* move.c: a member that gets a new address. */

@@ -22,7 +22,7 @@ struct import_change {
 };
 
 struct import_revision {
-	uint64_t number;                     /* It must be above the store's revision. */
+	uint64_t number;                     /* The number must exceed the store's revision. */
 	const struct import_change *changes; /* No two changes may have the same key. */
 	size_t count;
 };

@@ -22,7 +22,7 @@
 
 #define VERSION 1
 
-/* One copy that a state owns. */
+/* A state owns a list of these allocations, which hold the bytes that it has copied. */
 struct auth_memory {
 	struct auth_memory *next;
 	size_t total; /* The bytes of this and all earlier copies, with a length field for each. */

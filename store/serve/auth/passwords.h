@@ -1,6 +1,6 @@
 /* passwords.h: hashes and checks passwords with bcrypt, on a thread of their own.
  *
- * Anybody who reaches the port can ask for a check, which takes about 85 ms. So the queue has a
+ * A client needs no login to ask for a check, which takes about 85 ms. So the queue has a
  * bound, and after a burst the thread uses at most half of a processor. Each job has a party, and
  * the parties take turns. A flood from one party therefore delays the others very little.
  *
