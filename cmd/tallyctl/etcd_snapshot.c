@@ -102,16 +102,17 @@ int etcd_snapshot_restore(const struct ctl *ctl, const char *path, const char *d
 int etcd_snapshot_restore_for(const char *path, const char *data, const char *mount_options,
 			      const char *mountpoint)
 {
-	char value[PATH_MAX], root[PATH_MAX] = "";
+	char value[PATH_MAX], root[PATH_MAX];
 
-	if (!option_list_get(mount_options, "etcd", value)) {
+	/* The default root is the top of the mount, where each user could read the keys. */
+	if (!option_list_get(mount_options, "etcd", value) ||
+	    !option_list_get(mount_options, "etcd_root", value)) {
 		ctl_message("%s is a snapshot of etcd: give -o "
 			    "etcd=HOST:PORT,etcd_tls=DIR,etcd_root=DIR",
 			    path);
 		return CTL_USAGE;
 	}
-	if (option_list_get(mount_options, "etcd_root", value) &&
-	    !etcd_root_resolve(value, mountpoint, root)) {
+	if (!etcd_root_resolve(value, mountpoint, root)) {
 		ctl_message("etcd_root=%s: " ETCD_ROOT_ADVICE, value);
 		return CTL_USAGE;
 	}

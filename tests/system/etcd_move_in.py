@@ -1,4 +1,5 @@
 """etcd_move_in.py BUILD TEST: moves snapshots in that this script builds, and damaged ones."""
+import contextlib
 import json
 import os
 import resource
@@ -128,6 +129,52 @@ def cluster():
             mirror.terminate()
 
 
+def other_root():
+    s = move_in(BUILD, as_file(HISTORY))
+    s.stop()
+    assert b"moved in" not in read(s.log)
+    for root in "other", "/":
+        wrong = start_tallyfs(BUILD, s.data, ",etcd_root=" + root)
+        wrong.stop()
+        assert b"moved in with etcd_root=/etcd," in read(wrong.log), read(wrong.log)
+
+
+def init_in(place, path, options):
+    return subprocess.run([CTL, "init", place + "/m", "--from", path, "--data", place + "/d",
+                           "--config", place + "/c", "--address", f"127.0.0.1:{free_port()}",
+                           "--no-service", "-o",
+                           f"etcd=127.0.0.1:{free_port()},etcd_tls=off,{options}"],
+                          capture_output=True, text=True, timeout=60, check=False)
+
+
+@contextlib.contextmanager
+def node_place():
+    """Gives a directory for init_in, and ends the daemon that runs there afterwards."""
+    place = os.path.dirname(new_path())
+    try:
+        yield place
+    finally:
+        if os.path.ismount(place + "/m"):
+            os.kill(int(read(place + "/d/lock").split()[0]), signal.SIGTERM)
+            until(lambda: place.encode() not in read("/proc/self/mounts"))
+
+
+def no_root():
+    with node_place() as place:
+        done = init_in(place, as_file(HISTORY), "quota=1G")
+        assert done.returncode == 2 and "etcd_root=DIR" in done.stderr, done
+        assert not os.listdir(place)
+
+
+def local_files():
+    with node_place() as place:
+        os.mkdir(place + "/m")
+        os.rename(as_file(b"a local file"), place + "/m/local")
+        done = init_in(place, as_file(database(MANY)), "etcd_root=etcd")
+        assert done.returncode == 0 and place + "/m.local" in done.stdout, done
+        assert "etcd/k/" not in done.stdout, done
+
+
 def patched(data, offset, form, *values):
     new = struct.pack(form, *values)
     return data[:offset] + new + data[offset + len(new):]
@@ -182,10 +229,7 @@ def limits():
         assert words in out and out.count("\n") == 1, out
     for options, words in ("quota=4M", "give -o quota=1G"), ("etcd_root=..", "without '..'"):
         place = os.path.dirname(new_path())
-        done = subprocess.run([CTL, "init", place + "/m", "--from", path, "--data", place + "/d",
-                               "--config", place + "/c", "--address", f"127.0.0.1:{free_port()}",
-                               "-o", "etcd=127.0.0.1:1,etcd_tls=off," + options],
-                              capture_output=True, text=True, timeout=60, check=False)
+        done = init_in(place, path, "etcd_root=etcd," + options)
         assert done.returncode and words in done.stderr and not os.listdir(place), done
 
 

@@ -1,6 +1,7 @@
 /* move_in.c: opens a new store, and fills it with the leases, history and users of etcd. */
 #include "store/node/move_in/move_in.h"
 
+#include "store/machine/kv/origin.h"
 #include "store/machine/kv/space.h"
 #include "store/machine/mvcc/dump.h"
 #include "store/node/monitor/disk_space.h"
@@ -46,7 +47,7 @@ static int move_in_lease(void *ctx, const struct command_lease *found)
 	return 0;
 }
 
-/* Stores the users, the format and the compact revision. None of them takes a revision. */
+/* Stores the users, the root, the format and the compact revision. None takes a revision. */
 static int move_in_settings(struct moving *mv)
 {
 	struct auth_state *auth = &mv->db.auth;
@@ -62,6 +63,7 @@ static int move_in_settings(struct moving *mv)
 	    (auth->enabled || auth->revision > 1 || auth->users_count || auth->roles_count))
 		mvcc_put_meta(mv->m, auth_meta_name(auth->root, name),
 			      (struct span){bytes.data, bytes.size});
+	kv_origin_set(mv->m, mv->db.request->root);
 	if (compact_revision > 0)
 		mvcc_compact(mv->m, compact_revision);
 	mvcc_end(mv->m, mvcc_last_time(mv->m));

@@ -3,6 +3,7 @@
 #include "base/assertion.h"
 #include "base/error.h"
 #include "base/thread.h"
+#include "store/machine/kv/origin.h"
 #include "store/node/monitor/report.h"
 #include "store/serve/http/internal.h"
 #include "store/serve/http/tls.h"
@@ -108,6 +109,8 @@ int http_server_start(struct store *store, const struct http_config *config,
 					     &s->tls, why);
 	if (error)
 		goto out;
+	if (!s->pages_only)
+		kv_origin_check(store_mvcc(store), s->service.root);
 	if (s->tls)
 		store_set_certificate_expiry(store, tls_credentials_expiry(s->tls));
 	s->listen_fd = host_port_listen(s->name, config->address, ETCD_CONNECTIONS_MAX, why);

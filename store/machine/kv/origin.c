@@ -1,0 +1,33 @@
+/* origin.c: stores the metadata value "etcd_origin", which is a slash and then the root. */
+#include "store/machine/kv/origin.h"
+
+#include "base/log.h"
+
+#include <stdlib.h>
+
+#define NAME "etcd_origin"
+
+static const struct span name = {NAME, sizeof(NAME) - 1};
+
+void kv_origin_set(struct mvcc *m, struct span root)
+{
+	struct writer value = {0};
+	/* An empty value would delete the name. */
+	writer_u8(&value, '/');
+	writer_raw(&value, root.data, root.size);
+	mvcc_put_meta(m, name, (struct span){value.data, value.size});
+	writer_free(&value);
+}
+
+void kv_origin_check(struct mvcc *m, struct span root)
+{
+	void *value;
+	size_t size;
+	if (mvcc_get_meta(m, name, &value, &size) != 0)
+		return;
+	if (size > 0 && !span_equal(root, (struct span){(const char *)value + 1, size - 1}))
+		log_warn("etcd's data was moved in with etcd_root=%.*s, so clients miss their keys "
+			 "and leases here: start this node with that option",
+			 (int)size, (const char *)value);
+	free(value);
+}

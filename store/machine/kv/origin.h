@@ -1,0 +1,14 @@
+/* origin.h: the root below which the keys from a snapshot of etcd were stored.
+ *
+ * A node with another root serves the old revisions without the old keys, so it warns. */
+#ifndef TALLY_STORE_MACHINE_KV_ORIGIN_H
+#define TALLY_STORE_MACHINE_KV_ORIGIN_H
+
+#include "store/machine/mvcc/mvcc.h"
+
+/* Stores the root. Call it between mvcc_begin and mvcc_end. */
+void kv_origin_set(struct mvcc *m, struct span root);
+/* Logs a warning if the store began as a snapshot of etcd, and its keys lie in another root. */
+void kv_origin_check(struct mvcc *m, struct span root);
+
+#endif
