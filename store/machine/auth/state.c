@@ -12,6 +12,7 @@
 #include "store/machine/auth/state.h"
 
 #include "base/alloc.h"
+#include "base/secret.h"
 #include "store/machine/kv/space.h"
 
 #include <errno.h>
@@ -317,4 +318,45 @@ int auth_state_load(struct mvcc *m, struct span root, struct auth_state *out)
 	explicit_bzero(value, size);
 	free(value);
 	return error ? -EIO : 0;
+}
+
+/* Returns true if a corrupt value may have been a state. The names of all metadata values begin
+ * with small letters and slashes, so any other name may have been that of a state. */
+static bool may_have_been_state(struct span name, struct span value)
+{
+	const size_t prefix = strlen(AUTH_META_PREFIX);
+	const char *text = name.data;
+	struct auth_state s = {0};
+	bool may = auth_state_decode(value, &s) == 0 ||
+		   (name.size >= prefix && memcmp(text, AUTH_META_PREFIX, prefix) == 0);
+	auth_state_done(&s);
+	for (size_t i = 0; i < prefix && i < name.size; i++)
+		may |= text[i] != '/' && (text[i] < 'a' || text[i] > 'z');
+	return may;
+}
+
+/* An intact state of the top directory stays if it is enabled, because it closes the other roots
+ * already. Otherwise its users must go, or they could log in and read the keys of all roots. */
+static void encode_closed(struct span present, struct writer *out)
+{
+	struct auth_state s = {0};
+	if (auth_state_decode(present, &s) != 0 || !s.enabled) {
+		auth_state_done(&s);
+		auth_state_init(&s, (struct span){"", 0});
+		s.enabled = true;
+		secret_random(s.secret, sizeof(s.secret));
+	}
+	auth_state_encode(&s, out);
+	auth_state_done(&s);
+}
+
+struct mvcc_stand_in auth_stand_in(char name[AUTH_META_NAME_BYTES])
+{
+	return (struct mvcc_stand_in){
+		.format = MVCC_FORMAT_AUTH,
+		.replaces = may_have_been_state,
+		.name = auth_meta_name((struct span){"", 0}, name),
+		.encode = encode_closed,
+		.loss = "users and roles of etcd's API: its clients are refused until you run "
+			"`tallyctl etcd-auth disable /`"};
 }

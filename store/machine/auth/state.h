@@ -93,5 +93,8 @@ struct span auth_meta_name(struct span root, char name[AUTH_META_NAME_BYTES]);
 /* Reads the state of a root, on any thread. A root without a stored state gets a new one. Errors
  * are those of mvcc.h. */
 int auth_state_load(struct mvcc *m, struct span root, struct auth_state *out);
+/* Returns what mvcc_salvage stores if it deletes a state. That is a state of the top directory with
+ * authentication on and no user, which closes all roots. The result points into `name`. */
+struct mvcc_stand_in auth_stand_in(char name[AUTH_META_NAME_BYTES]);
 
 #endif

@@ -184,11 +184,22 @@ struct mvcc_salvage_events {
 	void *ctx;
 	void (*lost)(void *ctx, const char *line);
 };
+/* A metadata value that takes the place of corrupt ones whose mere absence would do harm. It is
+ * written in the transaction that deletes them, so an interrupted salvage can't leave it out. */
+struct mvcc_stand_in {
+	uint32_t format; /* A store of an older format never gets the stand-in. */
+	/* Returns true if a corrupt value calls for the stand-in. Its name may be corrupt too. */
+	bool (*replaces)(struct span name, struct span value);
+	struct span name;
+	/* Appends the stand-in to `out`. `present` is the intact value of its name, or empty. */
+	void (*encode)(struct span present, struct writer *out);
+	const char *loss; /* This line is reported if the stand-in was written. */
+};
 /* Deletes the records and metadata values that fail their checksums, so that mvcc_open accepts the
  * store again. Corrupt file blocks stay, and reading them returns -EIO. If the store cannot be read
- * at all, returns -EBADMSG and writes a message to `why`. */
-int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
-		 struct error *why);
+ * at all, returns -EBADMSG and writes a message to `why`. `stand_in` may be NULL. */
+int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *stand_in,
+		 const struct mvcc_salvage_events *events, struct error *why);
 /* Sets the store's cluster id, which the next commit persists. Use it for a store that was opened
  * before its cluster was known, or that founds a new cluster (force_new_cluster.h). */
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id);

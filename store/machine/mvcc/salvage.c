@@ -8,10 +8,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 struct salvage {
 	struct backend backend;
 	const struct mvcc_salvage_events *events;
+	const struct mvcc_stand_in *stand_in;
+	bool needs_stand_in;
 	uint64_t dropped;
 };
 
@@ -53,7 +56,10 @@ static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *ke
 		return false;
 	if (backend_check_keyed(name, key->mv_size, stored, &rest) == 0)
 		return false;
-	salvage_report(s, "what was noted as ", (struct span){name + 1, key->mv_size - 1});
+	const struct span noted = {name + 1, key->mv_size - 1};
+	salvage_report(s, "what was noted as ", noted);
+	rest = (struct span){stored.data, stored.size - MIN(stored.size, sizeof(uint32_t))};
+	s->needs_stand_in |= s->stand_in && s->stand_in->replaces(noted, rest);
 	return true;
 }
 
@@ -72,6 +78,24 @@ static int salvage_database(struct salvage *s, MDB_txn *txn, MDB_dbi dbi)
 	return rc == MDB_NOTFOUND ? 0 : rc;
 }
 
+static int salvage_put_stand_in(struct salvage *s, MDB_txn *txn)
+{
+	const struct mvcc_stand_in *in = s->stand_in;
+	struct writer key = {0}, value = {0};
+	struct span present;
+	if (backend_find_meta(&s->backend, txn, in->name, &present) != 0)
+		present = (struct span){0};
+	in->encode(present, &value);
+	writer_u8(&key, 'u');
+	writer_raw(&key, in->name.data, in->name.size);
+	int rc = backend_put_checked(txn, s->backend.metas, key.data, key.size,
+				     writer_span(&value, 0, value.size));
+	s->events->lost(s->events->ctx, in->loss);
+	writer_free(&key);
+	writer_wipe(&value);
+	return rc;
+}
+
 static int salvage_all(struct salvage *s)
 {
 	MDB_txn *txn;
@@ -81,11 +105,13 @@ static int salvage_all(struct salvage *s)
 	rc = salvage_database(s, txn, s->backend.records);
 	if (rc == 0)
 		rc = salvage_database(s, txn, s->backend.metas);
+	if (rc == 0 && s->needs_stand_in)
+		rc = salvage_put_stand_in(s, txn);
 	return backend_write_end(&s->backend, txn, rc);
 }
 
-int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
-		 struct error *why)
+int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *stand_in,
+		 const struct mvcc_salvage_events *events, struct error *why)
 {
 	const struct backend_config backend = {.dir = config->dir,
 					       .map_bytes = config->map_bytes,
@@ -97,6 +123,7 @@ int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_eve
 	struct state state;
 	int error = backend_open(&s.backend, &backend, &fresh, &nothing, &state, why);
 	if (!error) {
+		s.stand_in = stand_in && state.format >= stand_in->format ? stand_in : NULL;
 		error = salvage_all(&s);
 		if (!error && state.format >= MVCC_FORMAT_PACKED)
 			error = pack_restore_current(&s.backend);

@@ -6,6 +6,7 @@
 #include "raft/wal/wal.h"
 #include "store/node/cluster/identity.h"
 #include "store/datadir.h"
+#include "store/machine/auth/state.h"
 #include "store/machine/mvcc/dump.h"
 #include "store/node/recovery/startup_check.h"
 #include "store/node/recovery/too_old.h"
@@ -51,7 +52,9 @@ static int salvage_open_store(struct salvage *s)
 	int rc = mvcc_open(&config, &s->store, s->why);
 	if (rc != -EBADMSG)
 		return rc;
-	rc = mvcc_salvage(&config, s->events, s->why);
+	char name[AUTH_META_NAME_BYTES];
+	const struct mvcc_stand_in closed = auth_stand_in(name);
+	rc = mvcc_salvage(&config, &closed, s->events, s->why);
 	return rc == 0 ? mvcc_open(&config, &s->store, s->why) : rc;
 }
 

@@ -131,6 +131,35 @@ static void users_outlast_a_restore_and_reach_a_new_member(void **state)
 	story("guarded", "12");
 }
 
+/* Turns each copy of a text into capitals in the store of n1, and recovers that node. */
+static void damage_and_recover(struct cluster *c, const char *text)
+{
+	assert_int_equal(node_end(c, 0), 0);
+	script_says(c,
+		    path("LC_ALL=C sed -i 's|%s|\\U&|g' $d1/store/data.mdb\n"
+			 "$ctl recover $d1 2>&1 | grep -c 'etcd-auth disable /'",
+			 text),
+		    "1\n");
+	node_start(c, 0);
+	cluster_leader(c);
+}
+
+static void damaged_users_leave_the_port_closed(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_serving(1, "etcd_root=keys");
+
+	cluster_start(c);
+	story("enable", "1");
+	damage_and_recover(c, "$2a$10");
+	story("closed", "1");
+	script_says(c, "ctl1 etcd-auth disable / | grep -c 'off for /:'", "1\n");
+	story("enable", "1");
+	/* This time the damage hits the name under which the users are stored. */
+	damage_and_recover(c, "auth/");
+	story("closed", "1");
+}
+
 static void changes_wait_until_all_members_have_told_their_version(void **state)
 {
 	(void)state;
@@ -155,6 +184,7 @@ int main(void)
 		TEST(nodes_with_a_root_above_or_below_refuse_all_clients),
 		TEST(users_outlast_a_crash_but_reach_no_mirror),
 		TEST(users_outlast_a_restore_and_reach_a_new_member),
+		TEST(damaged_users_leave_the_port_closed),
 		TEST(changes_wait_until_all_members_have_told_their_version),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -336,7 +336,7 @@ static void salvage(struct fixture *f, struct losses *l)
 					   .map_bytes = (uint64_t)1 << 32,
 					   .no_sync = true};
 	const struct mvcc_salvage_events events = {l, note_loss};
-	if (mvcc_salvage(&config, &events, &why))
+	if (mvcc_salvage(&config, NULL, &events, &why))
 		fail_msg("%s", why.text);
 	store_start(f);
 }

@@ -408,8 +408,9 @@ static void a_version_that_salvage_makes_current_outlives_compaction(void **stat
 	save_edits(BY_RENAME, 2);
 	damage(BACKEND_RECORDS, census_of(BACKEND_RECORDS, 0).entries, 0);
 	mvcc_close(t.f->m);
-	assert_int_equal(
-		mvcc_salvage(&config, &(struct mvcc_salvage_events){.lost = ignore_loss}, &why), 0);
+	assert_int_equal(mvcc_salvage(&config, NULL,
+				      &(struct mvcc_salvage_events){.lost = ignore_loss}, &why),
+			 0);
 	store_start(t.f);
 	compact_all();
 	struct record r;
