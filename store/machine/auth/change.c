@@ -108,7 +108,10 @@ static int user_password(struct auth_state *s, const struct auth_change *change)
 static int user_add(struct auth_state *s, const struct auth_change *change)
 {
 	int error = auth_add_user(s, change->user, (struct span){0}, change->no_password);
-	return error ? error : user_password(s, change);
+	if (error)
+		return error;
+	auth_find_user(s, change->user)->added = s->revision + 1;
+	return user_password(s, change);
 }
 
 static int user_delete(struct auth_state *s, const struct auth_change *change)

@@ -4,7 +4,7 @@
  *
  *   u8 version (1), bytes root, u8 enabled, u64 revision, 16 bytes secret
  *   u32 count, and for each user: bytes name, bytes hash, u8 no_password, u64 generation,
- *                                 u32 count, and for each of its roles: bytes name
+ *                                 u64 added, u32 count, and for each of its roles: bytes name
  *   u32 count, and for each role: bytes name,
  *                                 u32 count, and for each grant: u8 access, bytes key, bytes end
  *
@@ -204,6 +204,7 @@ static void encode_user(struct writer *w, const struct auth_user *u)
 	write_span(w, u->hash);
 	writer_u8(w, u->no_password);
 	writer_u64(w, u->generation);
+	writer_u64(w, u->added);
 	writer_u32(w, u->roles_count);
 	for (uint32_t i = 0; i < u->roles_count; i++)
 		write_span(w, u->roles[i]);
@@ -253,7 +254,9 @@ static void decode_user(struct reader *r, struct auth_state *s)
 		reader_fail(r);
 		return;
 	}
-	auth_find_user(s, name)->generation = reader_u64(r);
+	struct auth_user *u = auth_find_user(s, name);
+	u->generation = reader_u64(r);
+	u->added = reader_u64(r);
 	for (uint32_t left = reader_u32(r); left > 0 && !r->failed; left--)
 		if (auth_add_user_role(s, name, reader_bytes(r, AUTH_NAME_MAX)) < 0)
 			reader_fail(r);

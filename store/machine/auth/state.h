@@ -43,6 +43,8 @@ struct auth_user {
 	bool no_password; /* True if the user can only be named by a certificate. */
 	/* Tokens that were issued before this auth revision are void. */
 	uint64_t generation;
+	/* Tokens from before this auth revision belong to an earlier user of the same name. */
+	uint64_t added;
 	struct span *roles; /* The names are sorted. A role need not exist. */
 	uint32_t roles_count;
 };

@@ -104,11 +104,15 @@ void guard_admit(struct etcd_call *call, void (*then)(struct etcd_call *call))
 enum etcd_error guard_recheck(struct etcd_call *call, enum auth_access access,
 			      const struct kv_range *range)
 {
-	const struct command_client client = {.name = guard_client(call).name};
+	const struct command_client client = guard_client(call);
 	struct auth_rights rights;
-	int error = auth_rights_of(guard_view(call->service), &client, &rights);
+	int error = auth_rights_of(guard_view(call->service),
+				   &(struct command_client){.name = client.name}, &rights);
 	if (error)
 		return etcd_error_from_errno(error);
+	/* This node may have applied the user's deletion and a new user of that name in one go. */
+	if (rights.user && client.token_revision != 0 && client.token_revision < rights.user->added)
+		return ETCD_PERMISSION_DENIED;
 	return auth_allows(&rights, access, range) ? ETCD_OK : ETCD_PERMISSION_DENIED;
 }
 

@@ -23,7 +23,7 @@ void guard_admit(struct etcd_call *call, void (*then)(struct etcd_call *call));
  * authentication is off, or the node has lost the majority. */
 bool guard_wants_barrier(struct etcd_call *call);
 /* Checks a range for a client that guard_identify has accepted earlier. The token need not hold any
- * more, so a watch and a wait for a lock outlast it. */
+ * more, so a watch and a wait for a lock outlast it. They never outlast the token's user. */
 enum etcd_error guard_recheck(struct etcd_call *call, enum auth_access access,
 			      const struct kv_range *range);
 /* Returns the client of a call, as far as it was verified. */

@@ -4,6 +4,7 @@
 #include "tests/lib/script.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 static int ports[CLUSTER_NODES_MAX];
 
@@ -63,6 +64,18 @@ static void rights_and_tokens_hold_on_all_members_at_once(void **state)
 		    "for d in $d1 $d2 $d3; do $ctl --endpoints $d endpoint hash |\n"
 		    "  grep -oE '[0-9a-f]{16}'; done | uniq | wc -l",
 		    "1\n");
+}
+
+static void a_watch_does_not_pass_to_a_new_user_of_the_same_name(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_serving(3, "");
+	cluster_start(c);
+
+	story("enable", "1");
+	const int leader = cluster_leader(c), follower = (leader + 1) % 3;
+	setenv("LAGGING_PID", path("%d", c->nodes[follower].pid), 1);
+	story("namesake", path("%d%d", leader + 1, follower + 1));
 }
 
 static void nodes_with_a_root_above_or_below_refuse_all_clients(void **state)
@@ -181,6 +194,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(rights_and_tokens_hold_on_all_members_at_once),
+		TEST(a_watch_does_not_pass_to_a_new_user_of_the_same_name),
 		TEST(nodes_with_a_root_above_or_below_refuse_all_clients),
 		TEST(users_outlast_a_crash_but_reach_no_mirror),
 		TEST(users_outlast_a_restore_and_reach_a_new_member),

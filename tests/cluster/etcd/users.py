@@ -4,6 +4,8 @@ The story "enable" comes first. Its user "app" may read and write below "a/", an
 import base64
 import http.client
 import json
+import os
+import signal
 import sys
 
 NO_USER, DENIED, BAD_TOKEN = 3, 7, 16
@@ -122,6 +124,21 @@ def closed():
         for path in "kv/range", "kv/put", "lease/grant", "auth/enable", "auth/authenticate":
             assert "above or below" in call(port, None, path, DENIED, key=b64("k"))["message"]
         assert read(post(port, None, "watch", create_request={"key": b64("k")}))["canceled"]
+
+
+def namesake():
+    """The second node is paused, so it applies the deletion and the new user in one go."""
+    port, lagging, pid = *PORTS, int(os.environ["LAGGING_PID"])
+    root = login(port, "root")
+    stream = watch(lagging, login(port, "app"), "a/1")
+    os.kill(pid, signal.SIGSTOP)
+    call(port, root, "auth/user/delete", name="app")
+    call(port, root, "auth/user/add", name="app", password="other")
+    call(port, root, "auth/user/grant", user="app", role="app")
+    call(port, root, "kv/put", key=b64("a/1"))
+    os.kill(pid, signal.SIGCONT)
+    answer = read(stream)
+    assert answer.get("canceled"), answer
 
 
 def too_early():
