@@ -325,7 +325,8 @@ check-etcd:
 		python3 -B tests/system/etcd_rights.py $(BUILD)/tallyfs \
 		$(or $(ETCD_NEWEST),build-etcd-newest/usr/bin/etcd) \
 		$${ETCD_REQUESTS:-30000}; exit $$?'
-	@python3 -B tests/system/etcd_move_in_random.py $(BUILD) etcd $(OTHER_ETCD)
+	@python3 -B tests/system/etcd_move_in_random.py $(BUILD) build-etcd/usr/bin/etcd \
+		$(OTHER_ETCD)
 	@tests/system/etcd_suite/run.sh $(BUILD)/tallyfs
 
 # The examples for containers and Ansible. IMAGE= names another archive than that of `make dist`.

@@ -30,7 +30,10 @@ start() {
 	etcd --data-dir "$1" --listen-client-urls $url --advertise-client-urls $url \
 		--listen-peer-urls http://127.0.0.1:27393 2>>log &
 	pid=$!
-	for _ in $(seq 200); do call kv/range '{"key": "YQ=="}' >/dev/null && return; sleep 0.1; done
+	for _ in $(seq 200); do
+		call kv/range '{"key": "YQ=="}' >/dev/null && return
+		sleep 0.1
+	done
 	return 1
 }
 show() {
