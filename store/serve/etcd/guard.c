@@ -11,7 +11,12 @@
 const struct auth_view *guard_view(struct etcd_service *service)
 {
 	struct etcd_shared *shared = service->methods;
-	auth_view_refresh(&shared->view, store_auth(service->store), service->root);
+	struct auth_table *table = store_auth(service->store);
+	/* A mirror has no users, and runs this service only for the pages of metrics=. */
+	if (table)
+		auth_view_refresh(&shared->view, table, service->root);
+	else
+		shared->view.closed = true;
 	return &shared->view;
 }
 
