@@ -191,9 +191,10 @@ def start_etcd(program, data, *flags):
 
 
 def save(server, program, path, *flags):
-    """Saves a snapshot with the etcdctl that lies beside `program`."""
-    run(os.path.join(os.path.dirname(shutil.which(program)), "etcdctl"), "--endpoints",
-        f"127.0.0.1:{server.port}", "--command-timeout=600s", *flags, "snapshot", "save", path)
+    """Saves a snapshot with the etcdctl that lies beside `program`, or else with that in PATH."""
+    beside = shutil.which("etcdctl", path=os.path.dirname(shutil.which(program)))
+    run(beside or "etcdctl", "--endpoints", f"127.0.0.1:{server.port}", "--command-timeout=600s",
+        *flags, "snapshot", "save", path)
     return path
 
 
