@@ -28,7 +28,7 @@ int setup_read_environment(struct ctl_options *o)
 		o->address = variable("TALLYCTL_ADDRESS");
 	if (!options)
 		return CTL_DONE;
-	/* Of two values of an option, the later one counts. */
+	/* The daemon uses an option's last value, so -o overrides TALLYCTL_OPTIONS. */
 	if ((size_t)snprintf(all, sizeof(all), "%s%s%s", options, o->mount_options[0] ? "," : "",
 			     o->mount_options) >= sizeof(all)) {
 		ctl_message("TALLYCTL_OPTIONS is too long");

@@ -29,7 +29,7 @@ struct setup {
 	/* True in the child process that goes on after the command has become the daemon. */
 	bool is_child;
 	bool unsaved; /* True if `config` is to be written once the daemon has started with it. */
-	bool moves;   /* True while the cluster has yet to learn that the node is at who.address. */
+	bool moves;   /* True until the cluster knows this node's new address. */
 	/* The remaining fields record what setup_undo must take back. */
 	/* The directory to which the mount point's old files were moved, or an empty string. */
 	char kept[PATH_MAX + 32];
@@ -61,7 +61,7 @@ void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES]);
 int setup_dir_has_files(const char *path);
 /* Checks the user's -o options, for a mirror or for a member. */
 int setup_check_options(const struct setup *s, bool mirror);
-/* Sets who.address and `listen`, like setup_choose_member. */
+/* Chooses this node's address (s->who.address) and the address on which it listens (s->listen). */
 int setup_choose_address(struct setup *s, const char *member);
 /* Returns true if an absolute path is in a mount of tallyfs. Touches no mount. */
 bool setup_is_in_tallyfs(const char *path);
@@ -118,7 +118,8 @@ int setup_repeat(struct setup *s, const char *mountpoint);
 
 /* Returns true if the node starts in a container that no longer has this IP address. */
 bool setup_has_lost_address(const struct setup *s, const char *address);
-/* Sets s->moves and who.address if the member is to have another address than it has. */
+/* Decides whether this member needs a new address. If so, the function stores that address in
+ * s->who.address, and sets s->moves. */
 int setup_choose_move(struct setup *s);
 /* Asks the running node to change its address. Returns false without a message if it can't. */
 bool setup_move_running(struct setup *s);
@@ -133,7 +134,8 @@ int setup_move_late(struct setup *s);
 bool setup_in_foreground(const struct setup *s);
 /* Makes sure that no daemon uses DATA. Stops a daemon that runs in the background. */
 int setup_take_over(const struct setup *s);
-/* Waits for a while until who.address resolves. Does nothing without --foreground. */
+/* Waits up to 30 seconds until this node's host name resolves. Without --foreground, the function
+ * returns at once. */
 int setup_await_name(const struct setup *s);
 /* Replaces this process by the daemon. The function returns in a child process, once the daemon has
  * started. The child ends with the daemon, and stops it by exiting with CTL_REFUSED. */

@@ -26,7 +26,8 @@ enum auth_access { AUTH_READ, AUTH_WRITE, AUTH_READ_WRITE };
 
 struct auth_grant {
 	uint8_t access; /* enum auth_access */
-	/* As in etcd, an empty `end` means the one key, and "\0" means all keys from `key` on. */
+	/* The grant covers the keys from `key` up to `end`, without `end` itself. With an empty
+	 * `end`, it covers only `key`. With the end "\0", it covers all keys from `key` on. */
 	struct span key;
 	struct span end;
 };

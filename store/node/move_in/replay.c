@@ -186,7 +186,8 @@ static int replay_gather(struct replay *r, const struct import_change *change)
 }
 
 /* A watch from the compact revision gets its deletions, but etcd has dropped the deleted keys. So
- * these keys are put in the revision before, which nobody can read. */
+ * this function puts them in the revision before. That revision is compacted, so no client sees
+ * these puts. */
 static int replay_revive(struct replay *r)
 {
 	const struct writer *keys = &r->s->deleted_at_compaction;

@@ -1,5 +1,5 @@
-/* guard.h: finds out who the client of a call is, and checks its rights on this node. Private to
- * store/serve/etcd/.
+/* guard.h: identifies the user of a call, and checks that user's rights on this node. This header
+ * is private to store/serve/etcd/.
  *
  * These checks decide reads. Apply decides writes, by the client that etcd_command names. */
 #ifndef TALLY_STORE_SERVE_ETCD_GUARD_H

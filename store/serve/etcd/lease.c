@@ -238,7 +238,8 @@ static void leases_answer(struct etcd_call *call)
 		allowed = guard_require(call, auth_allows_lease(&rights, AUTH_READ,
 								store_leases(call->service->store),
 								(uint64_t)response.leases[i]->id));
-	etcd_call_send(call, &response.base);
+	if (allowed)
+		etcd_call_send(call, &response.base);
 	free(response.leases);
 	free(all);
 	writer_free(&ids);
