@@ -203,3 +203,23 @@ bool reader_done(const struct reader *r)
 {
 	return !r->failed && r->offset == r->size;
 }
+
+void writer_varint(struct writer *w, uint64_t v)
+{
+	for (; v >= 0x80; v >>= 7)
+		writer_u8(w, (uint8_t)(v | 0x80));
+	writer_u8(w, (uint8_t)v);
+}
+
+uint64_t reader_varint(struct reader *r)
+{
+	uint64_t value = 0;
+	for (unsigned shift = 0; shift < 64; shift += 7) {
+		const uint8_t byte = reader_u8(r);
+		value |= (uint64_t)(byte & 0x7f) << shift;
+		if (byte < 0x80)
+			return value;
+	}
+	reader_fail(r);
+	return 0;
+}

@@ -12,13 +12,6 @@
 static enum etcd_error convert_message(const ProtobufCMessageDescriptor *type, json_t *object,
 				       unsigned depth, struct writer *out);
 
-static void write_varint(struct writer *out, uint64_t value)
-{
-	for (; value >= 0x80; value >>= 7)
-		writer_u8(out, (uint8_t)(value | 0x80));
-	writer_u8(out, (uint8_t)value);
-}
-
 static bool parse_integer(const json_t *value, bool is_signed, uint64_t *out)
 {
 	const char *text = json_string_value(value);
@@ -82,8 +75,8 @@ static enum etcd_error convert_number(const ProtobufCFieldDescriptor *field, con
 		valid = parse_enum(field->descriptor, value, &number);
 	else
 		valid = parse_integer(value, field->type == PROTOBUF_C_TYPE_INT64, &number);
-	write_varint(out, field->id << 3 | PROTOBUF_C_WIRE_TYPE_VARINT);
-	write_varint(out, number);
+	writer_varint(out, field->id << 3 | PROTOBUF_C_WIRE_TYPE_VARINT);
+	writer_varint(out, number);
 	return valid ? ETCD_OK : ETCD_MALFORMED;
 }
 
@@ -101,8 +94,8 @@ static enum etcd_error convert_value(const ProtobufCFieldDescriptor *field, json
 		error = parse_string(value, &content) ? ETCD_OK : ETCD_MALFORMED;
 	else
 		return convert_number(field, value, out);
-	write_varint(out, field->id << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
-	write_varint(out, content.size);
+	writer_varint(out, field->id << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
+	writer_varint(out, content.size);
 	writer_raw(out, content.data, content.size);
 	writer_free(&content);
 	return error;

@@ -13,30 +13,16 @@ struct shape {
 	size_t messages;
 };
 
-static uint64_t read_varint(struct reader *r)
-{
-	uint64_t value = 0;
-
-	for (unsigned shift = 0; shift < 64; shift += 7) {
-		uint8_t byte = reader_u8(r);
-		value |= (uint64_t)(byte & 0x7f) << shift;
-		if (byte < 0x80)
-			return value;
-	}
-	reader_fail(r);
-	return 0;
-}
-
 /* Skips the value of a field. Returns its content if it has a length, and else an empty span. */
 static struct span skip_value(struct reader *r, unsigned wire_type)
 {
 	if (wire_type == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED) {
-		uint64_t size = read_varint(r);
+		uint64_t size = reader_varint(r);
 		if (size <= reader_left(r))
 			return reader_raw(r, (size_t)size);
 		reader_fail(r);
 	} else if (wire_type == PROTOBUF_C_WIRE_TYPE_VARINT) {
-		read_varint(r);
+		reader_varint(r);
 	} else if (wire_type == PROTOBUF_C_WIRE_TYPE_64BIT) {
 		reader_u64(r);
 	} else if (wire_type == PROTOBUF_C_WIRE_TYPE_32BIT) {
@@ -56,7 +42,7 @@ static enum etcd_error check_shape(const ProtobufCMessageDescriptor *type, struc
 	if (depth > ETCD_REQUEST_DEPTH_MAX || ++shape->messages > ETCD_REQUEST_MESSAGES_MAX)
 		return ETCD_TOO_MANY_OPS;
 	while (!error && reader_left(&r) > 0) {
-		uint64_t tag = read_varint(&r);
+		uint64_t tag = reader_varint(&r);
 		struct span content = skip_value(&r, tag & 7);
 		if (r.failed || tag >> 3 == 0 || tag > UINT32_MAX)
 			return ETCD_MALFORMED;

@@ -43,26 +43,19 @@ struct exporter {
 	uint8_t piece[MVCC_BLOCK_BYTES];
 };
 
-static void proto_varint(struct writer *w, uint64_t number)
-{
-	for (; number > 0x7f; number >>= 7)
-		writer_u8(w, (uint8_t)(number | 0x80));
-	writer_u8(w, (uint8_t)number);
-}
-
 static void proto_number(struct writer *w, unsigned field, uint64_t number)
 {
 	if (number == 0)
 		return;
-	proto_varint(w, field << 3);
-	proto_varint(w, number);
+	writer_varint(w, field << 3);
+	writer_varint(w, number);
 }
 
 /* Appends the head of a field whose `size` bytes follow. */
 static void proto_length(struct writer *w, unsigned field, uint64_t size)
 {
-	proto_varint(w, field << 3 | 2);
-	proto_varint(w, size);
+	writer_varint(w, field << 3 | 2);
+	writer_varint(w, size);
 }
 
 static void proto_bytes(struct writer *w, unsigned field, struct span bytes)
