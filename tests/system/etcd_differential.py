@@ -17,6 +17,8 @@ import sys
 import threading
 import time
 
+from ports import free_port
+
 WAIT_S = 60
 SEGMENTS = [b"a", b"a", b"b", b"b", b"", b"", b".", b"..", b"%", b"%a", b"%a=", b"a-", b"a0", b"!",
             b"a@3", b"@watch", b"\0", b"\xff", b"x y\n", b"n" * 84, b"n" * 85, b"\1" * 300]
@@ -344,8 +346,7 @@ def compare(ports, etcd_port, count, seed):
 
 def start_etcd(program, directory, *flags):
     """Returns the process and its client port, once etcd answers."""
-    with socket.create_server(("127.0.0.1", 0)) as a, socket.create_server(("127.0.0.1", 0)) as b:
-        port, peer_port = a.getsockname()[1], b.getsockname()[1]
+    port, peer_port = free_port(), free_port()
     client, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{peer_port}"
     environment = {k: v for k, v in os.environ.items()
                    if not k.startswith("ETCD_") and not k.lower().endswith("_proxy")}

@@ -9,9 +9,10 @@ import subprocess
 import sys
 import time
 
-from etcd_snapshots import (PAGE, Server, as_file, b64, database, delete, free_port, lease, message,
-                            meta_page, move_in, new_path, put, revision, run, start_tallyfs, until,
+from etcd_snapshots import (PAGE, Server, as_file, b64, database, delete, lease, message, meta_page,
+                            move_in, new_path, put, revision, run, start_tallyfs, until,
                             with_digest)
+from ports import free_port
 
 BUILD = os.path.abspath(sys.argv[1])
 CTL = BUILD + "/tallyctl"

@@ -6,11 +6,12 @@ import http.client
 import json
 import os
 import shutil
-import socket
 import struct
 import subprocess
 import tempfile
 import time
+
+from ports import free_port
 
 PAGE = 4096
 WORK = tempfile.mkdtemp(prefix="tally-move-in.")
@@ -104,12 +105,6 @@ def as_file(data):
     with open(path, "wb") as f:
         f.write(data)
     return path
-
-
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
 
 
 def until(condition, seconds=60):
