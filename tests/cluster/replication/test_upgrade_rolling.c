@@ -307,10 +307,11 @@ static void require_old_programs(void)
 	}
 }
 
-static struct cluster *old_cluster_with_clients(void)
+/* Starts members of the old version that serve mirrors and etcd's API. */
+static struct cluster *old_cluster(const char *options)
 {
 	require_old_programs();
-	struct cluster *c = cluster_new(NODES, OPTIONS);
+	struct cluster *c = cluster_new(NODES, options);
 	cluster_secret(c);
 	for (int i = 0; i < NODES; i++) {
 		struct cluster_node *n = &c->nodes[i];
@@ -322,6 +323,12 @@ static struct cluster *old_cluster_with_clients(void)
 	}
 	for (int i = 0; i < NODES; i++)
 		node_wait(c, i);
+	return c;
+}
+
+static struct cluster *old_cluster_with_clients(void)
+{
+	struct cluster *c = old_cluster(OPTIONS);
 	assert_int_equal(file_write(path("%s/counter", c->nodes[0].mount), "0"), 0);
 	assert_int_equal(file_write(path("%s/log", c->nodes[0].mount), ""), 0);
 	for (int i = 0; i < NODES; i++) {
@@ -509,6 +516,121 @@ static void kept_mounts_are_taken_over(void **state)
 	expect_equal_and_healthy(c);
 }
 
+static bool succeeds(void *script)
+{
+	return try_shell(script) == NULL;
+}
+
+/* Writes through n1 until the store has format 6, whose snapshots the old tallyctl refuses. */
+static void await_new_format(struct cluster *c)
+{
+	const char *save = path(
+		"echo >%s/f && rm -f %s/file && '%s' --endpoints %s snapshot save %s/file 2>&1 | "
+		"grep -q 'is no snapshot'",
+		c->nodes[0].mount, c->dir, old_program("tallyctl"), c->nodes[0].data, c->dir);
+	if (!wait_until(succeeds, (void *)save, CLUSTER_WAIT_MS))
+		cluster_fail("the store does not get the new format");
+}
+
+/* These programs run without a pause until the file "stop" exists, and never leave the mount. Each
+ * one adds a line to the file $passes after a pass. A client of etcd's API can get an error from a
+ * node that stops, so that program notes only the puts that have succeeded. */
+static const char *const LOAD[] = {
+	"cd $m1; pass() { save n1; }",
+	"cd $m2; pass() { save n2; }",
+	"cd $m3; pass() { save n3; }",
+	"cd $m4; pass() { cat log counter >/dev/null; }",
+	"pass() { until etcdctl put etcd/$((key += 1)) $key; do [ ! -e stop ] || exit 0; done;"
+	"  echo etcd/$key >>acknowledged; }",
+};
+#define LOADS (sizeof(LOAD) / sizeof(*LOAD))
+
+static int load_spawn(const struct cluster *c, const char *name, const char *script)
+{
+	const char *all =
+		path("cd %s; export ETCDCTL_ENDPOINTS=127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d;"
+		     "m1=%s m2=%s m3=%s m4=%s; passes=$PWD/%s.passes stop=$PWD/stop n=0 key=0\n"
+		     "save() { echo $n >$1/$n; echo $1 $n >>log;"
+		     "  flock counter.lock sh -ec 'n=$(cat counter); echo $((n + 1)) >counter'; }\n"
+		     "%s; until [ -e $stop ]; do pass; echo $((n += 1)) >>$passes; done",
+		     c->dir, clients[0].etcd_port, clients[1].etcd_port, clients[2].etcd_port,
+		     c->nodes[0].mount, c->nodes[1].mount, c->nodes[2].mount, c->nodes[3].mount,
+		     name, script);
+	int pid = run_spawn((const char *[]){"/bin/sh", "-ec", all, NULL},
+			    path("%s/%s.said", c->dir, name));
+	assert_true(pid > 0);
+	return pid;
+}
+
+/* Waits until each program of LOAD has completed five more passes. */
+static void let_load_run(const struct cluster *c)
+{
+	for (size_t i = 0; i < LOADS; i++) {
+		const char *passes = path("%s/load%zu.passes", c->dir, i);
+		size_t size, count = 0;
+		char *text = file_load(passes, &size);
+		for (size_t at = 0; text && at < size; at++)
+			count += text[at] == '\n';
+		free(text);
+		if (!wait_until(succeeds, (void *)path("grep -qx %zu %s", count + 5, passes),
+				2 * CLUSTER_WAIT_MS))
+			cluster_fail("this program has ended or is stuck: %s", LOAD[i]);
+	}
+}
+
+/* Prints the ID and the device of each mount of the cluster. */
+#define LIST_MOUNTS "for m in $m1 $m2 $m3 $m4; do findmnt -nro ID,MAJ:MIN -M $m; done"
+
+static void no_mount_is_replaced_under_load(void **state)
+{
+	(void)state;
+	struct cluster *c = old_cluster(OPTIONS ",keep_mount=60s");
+	const int mirror = mirror_add(c, mirror_key_file(c, 0, "all"), "123", "keep_mount=60s");
+	start_version(c, mirror, OLD);
+	script_says(c, "cd $m1; mkdir n1 n2 n3 etcd; echo 0 >counter; echo >log", "");
+	mirror_sync(c, mirror);
+	script_says(c, LIST_MOUNTS " >mounts", "");
+	int status, pids[LOADS];
+	int watcher = load_spawn(c, "watch", "exec etcdctl watch --rev 1 --prefix etcd/ >events");
+	for (size_t i = 0; i < LOADS; i++)
+		pids[i] = load_spawn(c, path("load%zu", i), LOAD[i]);
+	let_load_run(c);
+
+	for (int i = 0; i <= mirror; i++) {
+		assert_int_equal(node_end(c, i), 0);
+		start_version(c, i, NEW);
+		let_load_run(c);
+	}
+	await_new_format(c);
+	let_load_run(c);
+
+	script_says(c, ": >stop", "");
+	for (size_t i = 0; i < LOADS; i++) {
+		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &status));
+		assert_int_equal(status, 0);
+	}
+	script_says(c, "echo >$m1/etcd/last", "");
+	assert_true(wait_until(succeeds, (void *)path("grep -qx etcd/last %s/events", c->dir),
+			       CLUSTER_WAIT_MS));
+	assert_int_equal(kill(watcher, SIGKILL), 0);
+	assert_true(run_wait(watcher, CLUSTER_WAIT_MS, &status));
+	mirror_sync(c, mirror);
+	script_says(c, LIST_MOUNTS " | diff mounts -; diff -r $m1 $m4", "");
+	script_says(c,
+		    "for i in 0 1 2; do name=n$((i + 1));"
+		    "  seq 0 $(($(wc -l <load$i.passes) - 1)) >expected;"
+		    "  sed \"s|^|$m1/$name/|\" expected | xargs cat | diff expected -;"
+		    "  sed -n \"s/^$name //p\" $m1/log | diff expected -; done;"
+		    "cat load[012].passes | wc -l | diff $m1/counter -;"
+		    "grep -xFf acknowledged events | diff acknowledged -;"
+		    "while read key; do [ etcd/$(cat $m2/$key) = $key ]; done <acknowledged",
+		    "");
+	char total[16] = "";
+	file_read(path("%s/counter", c->nodes[0].mount), total, sizeof(total));
+	note("%ld passes through the mounts of members", strtol(total, NULL, 10));
+	expect_equal_and_healthy(c);
+}
+
 /* Starts two old members, and upgrades n2. */
 static struct cluster *mixed_pair(void)
 {
@@ -550,22 +672,6 @@ static void an_old_node_joins_a_new_leader(void **state)
 {
 	(void)state;
 	join_under(1, OLD);
-}
-
-static bool succeeds(void *script)
-{
-	return try_shell(script) == NULL;
-}
-
-/* Writes through n1 until the store has format 6, whose snapshots the old tallyctl refuses. */
-static void await_new_format(struct cluster *c)
-{
-	const char *save = path(
-		"echo >%s/f && rm -f %s/file && '%s' --endpoints %s snapshot save %s/file 2>&1 | "
-		"grep -q 'is no snapshot'",
-		c->nodes[0].mount, c->dir, old_program("tallyctl"), c->nodes[0].data, c->dir);
-	if (!wait_until(succeeds, (void *)save, CLUSTER_WAIT_MS))
-		cluster_fail("the store does not get the new format");
 }
 
 static void expect_mirrors_follow(struct cluster *c, const char *word)
@@ -657,6 +763,7 @@ int main(void)
 		STORY(a_cluster_that_still_uses_format_4_is_upgraded),
 		STORY(an_old_command_stops_a_new_member_until_the_remedy),
 		STORY(kept_mounts_are_taken_over),
+		STORY(no_mount_is_replaced_under_load),
 		STORY(a_new_node_joins_an_old_leader),
 		STORY(an_old_node_joins_a_new_leader),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
