@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* vim creates and deletes a file of this name, to learn whether it may write to a directory. */
 #define VIM_PROBE "4913"
@@ -44,6 +45,9 @@ struct on_change {
 	struct writer sub;
 	/* The revision of the last change for which the command has not run yet, or 0. */
 	uint64_t changed;
+	/* With --rolling, true if the watch has missed revisions, so that `changed` may be too
+	 * old. */
+	bool missed;
 	/*
 	 * The revision for which the user's command last ran, or 0. The command runs again if the
 	 * node's mount went away or was replaced during that run.
@@ -74,6 +78,16 @@ static void on_change_note(struct on_change *w, uint64_t revision)
 }
 
 /*
+ * Calls for a run, because the revisions before w->next are unknown. That alone must not end the
+ * stop of a roll. So a roll looks up the last real change before it asks for its turn.
+ */
+static void on_change_note_missed(struct on_change *w)
+{
+	w->missed = w->ctl->options->rolling;
+	on_change_note(w, w->missed ? MAX(w->changed, 1) : w->next - 1);
+}
+
+/*
  * Moves the watch past revisions that cannot be read. The gap counts as a change, because an extra
  * run of the user's command is safer than a missed run.
  */
@@ -82,7 +96,9 @@ static void on_change_skip_to(struct on_change *w, uint64_t next, const char *wh
 	ctl_message("on-change: %s; that counts as a change", why);
 	w->next = next;
 	writer_clear(&w->sub);
-	on_change_note(w, next - 1);
+	/* A restore can take revisions back. */
+	w->changed = MIN(w->changed, next - 1);
+	on_change_note_missed(w);
 }
 
 /*
@@ -320,7 +336,7 @@ static void on_change_act(struct on_change *w)
 	 */
 	if ((o->test || o->rolling) && !on_change_is_quiet(w))
 		return;
-	if (o->rolling && !rolling_record_stop(&w->rolling))
+	if (o->rolling && !rolling_record_stop(&w->rolling, w->next - 1))
 		return;
 	bool runs = status == 0;
 	if (runs)
@@ -357,10 +373,76 @@ static void on_change_report_stop(const struct on_change *w)
 		    w->changed, r->failed[0] ? r->failed : "another machine", r->stop);
 }
 
+/* Stores the last change that the history has in *found, if any. Returns false after a failure. */
+static bool on_change_search_log(struct on_change *w, uint64_t *found)
+{
+	struct writer query = {0};
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .key = w->key, .rev = w->next - 1, .limit = LOG_PAGE};
+	const struct response *page = &w->call.response;
+	bool answered = true;
+
+	writer_u32(&query, 0);
+	writer_u64(&query, 0);
+	writer_u64(&query, 0);
+	r.value = (struct span){query.data, query.size};
+	while (!*found && (answered = on_change_call(w, &r))) {
+		for (uint32_t i = 0; i < page->kvs_count && !*found; i++) {
+			const struct kv *event = &page->kvs[i];
+			struct reader value = reader_over(event->value.data, event->value.size);
+			if (on_change_counts(w, event, reader_bytes(&value, PROTOCOL_KEY_MAX)))
+				*found = event->mod_revision;
+		}
+		if (!(page->flags & PROTOCOL_MORE))
+			break;
+		r.rev = page->revision;
+		writer_patch_u32(&query, 0, (uint32_t)page->next_sub);
+	}
+	writer_free(&query);
+	return answered;
+}
+
+/* Raises *found to the revision of the newest watched file. Returns false after a failure. */
+static bool on_change_search_files(struct on_change *w, uint64_t *found)
+{
+	char from[PROTOCOL_KEY_MAX];
+	struct rpc_request r = {
+		.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = w->key};
+	const struct response *page = &w->call.response;
+
+	while (on_change_call(w, &r)) {
+		for (uint32_t i = 0; i < page->kvs_count; i++)
+			if (on_change_watches(w, page->kvs[i].key))
+				*found = MAX(*found, page->kvs[i].mod_revision);
+		if (!(page->flags & PROTOCOL_MORE) || page->next.size == 0)
+			return true;
+		memcpy(from, page->next.data, page->next.size);
+		r.from = (struct span){from, page->next.size};
+	}
+	return false;
+}
+
+/*
+ * Sets w->changed to the last change that can be proved. A deletion leaves no trace once its
+ * history is compacted, so it then ends no stop. Returns false after a failure.
+ */
+static bool on_change_find_last(struct on_change *w)
+{
+	uint64_t found = 0;
+
+	if (!on_change_search_log(w, &found) || (!found && !on_change_search_files(w, &found)))
+		return false;
+	w->changed = MAX(w->changed, found);
+	w->missed = false;
+	return true;
+}
+
 /* With --rolling, runs the user's command if it is this machine's turn. Otherwise the change stays
  * pending, and the main loop retries. */
 static void on_change_act_in_turn(struct on_change *w)
 {
+	if (w->missed && !on_change_find_last(w))
+		return;
 	enum rolling_verdict verdict = rolling_try_turn(&w->rolling, w->cluster_id, w->changed);
 	bool news = verdict != w->told || w->changed != w->told_revision;
 
@@ -392,48 +474,14 @@ static uint64_t on_change_wait_ms(const struct on_change *w)
 	return w->changed && left_ms < most_ms ? left_ms : most_ms;
 }
 
-/*
- * Returns the revision of the last change before the watch began, or 1 if the history has none. A
- * failure returns 1 too, which every stop of a roll holds back.
- */
-static uint64_t on_change_find_last(struct on_change *w)
-{
-	struct writer query = {0};
-	struct rpc_request r = {
-		.type = REQUEST_LOG, .key = w->key, .rev = w->next - 1, .limit = LOG_PAGE};
-	const struct response *page = &w->call.response;
-	uint64_t found = 0;
-
-	writer_u32(&query, 0);
-	writer_u64(&query, 0);
-	writer_u64(&query, 0);
-	r.value = (struct span){query.data, query.size};
-	while (!found && on_change_call(w, &r)) {
-		for (uint32_t i = 0; i < page->kvs_count && !found; i++) {
-			const struct kv *event = &page->kvs[i];
-			struct reader value = reader_over(event->value.data, event->value.size);
-			if (on_change_counts(w, event, reader_bytes(&value, PROTOCOL_KEY_MAX)))
-				found = event->mod_revision;
-		}
-		if (!(page->flags & PROTOCOL_MORE))
-			break;
-		r.rev = page->revision;
-		writer_patch_u32(&query, 0, (uint32_t)page->next_sub);
-	}
-	writer_free(&query);
-	return found ? found : 1;
-}
-
 static void on_change_begin(struct on_change *w, const char *path)
 {
 	const struct ctl_options *o = w->ctl->options;
 
 	if (!on_change_check_node(w) || !on_change_read(w, 0))
 		return;
-	/* A stop holds only up to the revision that has failed. So the first run of a roll must be
-	 * for the last change of the watched path, and not for a later change elsewhere. */
 	if (o->initial && !w->changed)
-		on_change_note(w, o->rolling ? on_change_find_last(w) : w->next - 1);
+		on_change_note_missed(w);
 	ctl_message("on-change: watching %s", w->key.size > 0 ? path : "everything");
 }
 

@@ -49,11 +49,11 @@ static bool rolling_is(const struct rolling *r, uint8_t kind, uint64_t id)
 	return id == rolling_id(r, kind, (uint32_t)id);
 }
 
-/* The lease `id` records the revision for which the command failed. Returns how far that is ahead
- * of the revision that this process wants to run for. The 32 bits wrap around. */
-static int32_t rolling_stop_ahead(const struct rolling *r, uint64_t id)
+/* The lease `id` records the newest revision that a failed run saw. Returns how far that is ahead
+ * of `revision`. The 32 bits wrap around. */
+static int32_t rolling_stop_ahead(uint64_t id, uint64_t revision)
 {
-	return (int32_t)(uint32_t)(id - r->revision);
+	return (int32_t)(uint32_t)(id - revision);
 }
 
 static uint64_t rolling_suspect_id(const struct rolling *r, const char *name)
@@ -102,7 +102,7 @@ static bool rolling_read(struct rolling *r, struct rolling_state *out)
 		uint64_t id = reader_u64(&ids);
 		if (rolling_is(r, KIND_TURN, id))
 			out->taken |= !r->turn || id != keepalive_lease(r->turn);
-		else if (rolling_is(r, KIND_STOP, id) && rolling_stop_ahead(r, id) >= 0)
+		else if (rolling_is(r, KIND_STOP, id) && rolling_stop_ahead(id, r->revision) >= 0)
 			out->stop = id;
 		else if (rolling_is(r, KIND_SUSPECT, id))
 			out->suspect = id;
@@ -193,18 +193,19 @@ static bool rolling_revoke_all(struct rolling *r, uint8_t kind)
 	while (done && reader_left(&ids) >= sizeof(uint64_t)) {
 		uint64_t id = reader_u64(&ids);
 		if (rolling_is(r, kind, id) &&
-		    (kind != KIND_STOP || rolling_stop_ahead(r, id) <= 0))
+		    (kind != KIND_STOP || rolling_stop_ahead(id, r->seen) <= 0))
 			done = rolling_set(r, id, false);
 	}
 	client_call_done(&call);
 	return done;
 }
 
-bool rolling_record_stop(struct rolling *r)
+bool rolling_record_stop(struct rolling *r, uint64_t seen)
 {
+	r->seen = seen;
 	while (!ctl_interrupted() && !keepalive_lost(r->turn)) {
 		if (rolling_revoke_all(r, KIND_SUSPECT) && rolling_set(r, r->suspect, true) &&
-		    rolling_set(r, rolling_id(r, KIND_STOP, (uint32_t)r->revision), true))
+		    rolling_set(r, rolling_id(r, KIND_STOP, (uint32_t)seen), true))
 			return true;
 		ctl_pause(RETRY_MS);
 	}

@@ -6,7 +6,7 @@
  *
  * A machine records a stop before it runs the command, and lifts the stop after a success. So a
  * machine that dies in its turn stops the others, as a failure does. A stop holds only for the
- * revision that failed, and for earlier revisions.
+ * changes that the failed run could see. So only a later change of the watched files ends it.
  */
 #ifndef TALLY_CMD_TALLYCTL_ROLLING_H
 #define TALLY_CMD_TALLYCTL_ROLLING_H
@@ -40,6 +40,7 @@ struct rolling {
 	 * with each other. */
 	uint32_t group;
 	uint64_t revision;
+	uint64_t seen; /* The revision in the stop that this process has recorded last. */
 	/* The lease ID, derived from this node's name, that records that the command failed on this
 	 * node. */
 	uint64_t suspect;
@@ -53,9 +54,10 @@ struct rolling {
  * change of the watched path. */
 enum rolling_verdict rolling_try_turn(struct rolling *r, uint64_t cluster_id, uint64_t revision);
 /* Records a failure in advance, which stops the other machines until rolling_lift_stop. Call it
- * during this machine's turn, before the command. Returns false if the turn was lost or a signal
- * has arrived. The command must not run then. */
-bool rolling_record_stop(struct rolling *r);
+ * during this machine's turn, before the command. The stop holds for all changes up to the revision
+ * `seen`. Returns false if the turn was lost or a signal has arrived. The command must not run
+ * then. */
+bool rolling_record_stop(struct rolling *r, uint64_t seen);
 /* Removes the recorded failures after the command has succeeded, so that the other machines may run
  * it. It waits for the cluster until a signal arrives. */
 void rolling_lift_stop(struct rolling *r);

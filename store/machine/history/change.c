@@ -68,7 +68,9 @@ int change_of(struct mvcc *m, const struct save *s, const struct save_name *n,
 
 bool change_name_is_temporary(struct span name)
 {
-	static const char *const patterns[] = {".*.sw[a-px]", ".#*", "#*#", "*.tmp"};
+	static const char *const patterns[] = {".*.sw[a-px]", ".*.swpx",     ".sw[a-px]",
+					       ".swpx",       ".*.kate-swp", ".~lock.*#",
+					       ".#*",         "#*#",         "*.tmp"};
 	char text[256];
 
 	snprintf(text, sizeof(text), "%.*s", (int)name.size, (const char *)name.data);

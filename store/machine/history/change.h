@@ -81,8 +81,8 @@ static inline bool change_is_void(const struct name_change *c)
 {
 	return c->entry[OLD].mode == 0 && c->entry[NEW].mode == 0;
 }
-/* Returns true for the names of the temporary files that vim, nano, emacs and visudo keep while a
- * file is being edited. */
+/* Returns true for the names of the temporary files that vim, nano, emacs, Kate, LibreOffice and
+ * visudo keep while a file is being edited. */
 bool change_name_is_temporary(struct span name);
 /* Returns 1 if a change below `path` concerns a temporary file, such as an editor's swap file. A
  * file that was created or deleted together with its directory does not count. Nor does a file that

@@ -2,6 +2,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -206,19 +207,80 @@ static void verify_and_max_time_work_without_rolling(void **state)
 	await(0, path("{\"revision\":%d,\"event\":\"ran\",\"status\":124}", change("good")));
 }
 
+static void end_watch(int i, int signal)
+{
+	assert_int_equal(kill(pids[i], signal), 0);
+	waitpid(pids[i], NULL, 0);
+	pids[i] = 0;
+	assert_int_equal(unlink(path("%s/said%d", c->dir, i)), 0);
+}
+
 static void neither_a_swap_file_nor_a_new_start_ends_a_stop(void **state)
 {
 	(void)state;
 	start("--ttl=60");
 	const int bad = change("bad"), failed = first_runner(), other = (failed + 1) % NODES;
 	await_stop(failed, bad);
-	ctl("put", ".conf.swp", "x");
-	assert_int_equal(kill(pids[other], SIGKILL), 0);
-	waitpid(pids[other], NULL, 0);
-	assert_int_equal(unlink(path("%s/said%d", c->dir, other)), 0);
+	script_says(c,
+		    "cd $m1; vim -u NONE -i NONE -N -T dumb -c q conf </dev/null >/dev/null 2>&1\n"
+		    "ctl1 put .conf.swp x >/dev/null\n"
+		    "for f in .conf.swpx .swp .conf.kate-swp '.~lock.conf#' '#conf#' '.#conf'; do\n"
+		    "  echo x >$f; rm $f; done",
+		    "");
+	end_watch(other, SIGKILL);
 	watch(other, "--rolling", "--initial");
 	await_event(other, bad, "stopped");
 	assert_string_equal(runs(), path("%d", failed));
+}
+
+static void compact(void)
+{
+	ctl("compact", path("%d", (int)node_number(c, 0, "revision")), NULL);
+}
+
+/* Only n1 and n3 run on-change, and n3 misses each change. */
+static void a_compacted_history_ends_a_stop_only_if_a_file_has_changed(void **state)
+{
+	(void)state;
+	c = cluster_up(NODES, "timeout=30s");
+	cluster_agree(c);
+	watch(0, "--rolling", "--ttl=60");
+	watch(2, "--rolling", "--ttl=2");
+	assert_int_equal(node_end(c, 2), 0);
+	const int bad = change("bad");
+	await_event(0, bad, "verify_failed");
+	end_watch(0, SIGTERM);
+	script_says(c, "cd $m1; echo x >.conf.swo; rm .conf.swo; echo x >.conf.swp", "");
+	compact();
+	node_start(c, 2);
+	await_event(2, bad, "stopped");
+	assert_string_equal(runs(), "0");
+
+	end_watch(2, SIGTERM);
+	const int good = change("good");
+	ctl("del", ".conf.swp", NULL);
+	compact();
+	watch(2, "--rolling", "--initial");
+	watch(0, "--rolling", "--initial");
+	await_event(0, good, "verified");
+	await_event(2, good, "verified");
+}
+
+/* n1 does not count the last change, but its failure must stop n2, which does. */
+static void a_stop_holds_for_each_change_that_the_failed_run_could_see(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=30s");
+	cluster_agree(c);
+	watch(0, "--rolling", "--exclude=other");
+	assert_int_equal(kill(pids[0], SIGSTOP), 0);
+	const int bad = change("bad");
+	ctl("put", "other", "x");
+	assert_int_equal(kill(pids[0], SIGCONT), 0);
+	await_event(0, bad, "verify_failed");
+	watch(1, "--rolling", "--initial");
+	await_event(1, bad + 1, "stopped");
+	assert_string_equal(runs(), "0");
 }
 
 static int teardown(void **state)
@@ -243,6 +305,8 @@ int main(void)
 		STORY(a_death_in_the_turn_stops_all_until_the_stop_is_revoked),
 		STORY(a_node_that_was_down_delays_nobody_and_obeys_the_stop),
 		STORY(neither_a_swap_file_nor_a_new_start_ends_a_stop),
+		STORY(a_compacted_history_ends_a_stop_only_if_a_file_has_changed),
+		STORY(a_stop_holds_for_each_change_that_the_failed_run_could_see),
 		STORY(verify_and_max_time_work_without_rolling),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
