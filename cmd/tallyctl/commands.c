@@ -77,19 +77,23 @@ static const struct ctl_command commands[] = {
 		 "  --dry-run  only show the warnings, and what would change\n"
 		 "  --force    adopt DIR in spite of packages, owners and groups\n",
 	 .example = "  tallyctl adopt /etc/nginx/conf.d nginx\n"},
-	{"publish", "DIR PATH [--dry-run] [--confirm T] [--exclude NAME] [--wait] | confirm REV", 2,
-	 2, GIVEN_DRY_RUN | GIVEN_CONFIRM | GIVEN_EXCLUDE | GIVEN_WAIT, ctl_publish,
+	{"publish",
+	 "DIR PATH [--chown USER[:GROUP]] [--chmod MODES] [--dry-run] [--confirm T] "
+	 "[--exclude NAME] [--wait] | confirm REV",
+	 2, 2, GIVEN_DRY_RUN | GIVEN_PUBLISH | GIVEN_EXCLUDE | GIVEN_WAIT, ctl_publish,
 	 .path = MARK_PATH_SECOND, .summary = "replace a shared directory with a local one",
 	 .help = "Makes PATH what the local directory DIR holds, as one revision, with modes,\n"
 		 "owners and links. It deletes from PATH what DIR lacks.\n"
 		 "\n"
+		 "  --chown OWNER   give all files to USER, USER:GROUP or :GROUP\n"
+		 "  --chmod MODES   change all modes as rsync does: D755,F644 or go-w,a+rX\n"
 		 "  --dry-run       only list what would change\n"
 		 "  --confirm T     the cluster undoes it after T, unless you confirm its "
 		 "revision\n"
 		 "  --exclude NAME  treat names that match this pattern as absent from DIR\n"
 		 "  --wait          return when all mirrors have it, or fail and name\n"
 		 "                  those that lack it; waits at most 30s, or --timeout\n",
-	 .example = "  tallyctl publish ./checkout nginx --exclude .git --confirm 10m\n"
+	 .example = "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
 		    "  tallyctl publish confirm 121\n"},
 	{"on-change",
 	 "PATH [--settle T] [--test CMD] [--verify CMD] [--rolling] [--max-time T] [--ttl SECONDS] "
@@ -227,6 +231,7 @@ static const struct ctl_command commands[] = {
 	 .heading = "Back up and recover", .summary = "save all that new machines need in one file",
 	 .help = "Writes the files, their history, the cluster's key and its options to FILE.\n"
 		 "Guard FILE like the key. \"init MOUNTPOINT --from FILE\" makes a cluster of it.\n"
+		 "FILE must be outside all mounts of tallyfs.\n"
 		 "\n"
 		 "  --consistency C  serial needs no majority, but can save old data\n",
 	 .example = "  tallyctl backup /var/backups/shared.snap\n"},

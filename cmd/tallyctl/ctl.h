@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "cmd/tallyctl/json.h"
+#include "cmd/tallyctl/override.h"
 #include "store/wire/client/client.h"
 #include "store/node/recovery/restore.h"
 
@@ -27,7 +28,7 @@ enum ctl_given {
 	GIVEN_RECURSIVE = 1 << 9,
 	GIVEN_SINCE = 1 << 10,
 	GIVEN_DRY_RUN = 1 << 11,
-	GIVEN_CONFIRM = 1 << 12,
+	GIVEN_PUBLISH = 1 << 12, /* This bit is set for any of --confirm, --chown and --chmod. */
 	GIVEN_EXCLUDE = 1 << 13,
 	GIVEN_WATCH = 1 << 14,
 	GIVEN_MISSING = 1 << 15,
@@ -76,7 +77,8 @@ struct ctl_options {
 	uint64_t ttl_s;
 	const char *since;
 	uint32_t confirm_s;
-	const char *address; /* The value of --address as it was typed, or NULL. */
+	struct override override; /* The values of all --chown and --chmod options. */
+	const char *address;      /* The value of --address as it was typed, or NULL. */
 	/* The patterns of all --exclude options. The array ends with NULL. */
 	const char *excludes[CTL_EXCLUDES_MAX + 1];
 	unsigned excludes_count;

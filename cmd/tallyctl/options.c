@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define TIMEOUT_DEFAULT_NS INT64_C(5000000000)
 #define SETTLE_DEFAULT_NS INT64_C(1000000000)
@@ -50,7 +51,7 @@ static bool choice_parse(const char *text, const char *no, const char *yes, bool
 static void option_error(struct ctl_options *o, const char *what, const char *text)
 {
 	if (!o->wrong[0])
-		snprintf(o->wrong, sizeof(o->wrong), "%s: %s", text, what);
+		snprintf(o->wrong, sizeof(o->wrong), "%s: %.150s", text, what);
 }
 
 static void option_value_error(struct ctl_options *o, const char *name, const char *text)
@@ -240,6 +241,26 @@ static bool set_confirm(struct ctl_options *o, const char *text)
 	return true;
 }
 
+static bool set_chown(struct ctl_options *o, const char *text)
+{
+	struct error why;
+
+	if (override_add_owner(&o->override, text, &why) < 0)
+		option_error(o, why.text, "--chown");
+	return true;
+}
+
+static bool set_chmod(struct ctl_options *o, const char *text)
+{
+	const mode_t mask = umask(0);
+	struct error why;
+
+	umask(mask);
+	if (override_add_modes(&o->override, text, mask, &why) < 0)
+		option_error(o, why.text, "--chmod");
+	return true;
+}
+
 static bool set_exclude(struct ctl_options *o, const char *text)
 {
 	if (strchr(text, '/'))
@@ -327,7 +348,9 @@ static const struct option_rule {
 	{"all", no_argument, GIVEN_ALL, NULL, 0},
 	{"dry-run", no_argument, GIVEN_DRY_RUN, NULL, 0},
 	{"force", no_argument, GIVEN_FORCE, NULL, 0},
-	{"confirm", required_argument, GIVEN_CONFIRM, set_confirm, 0},
+	{"confirm", required_argument, GIVEN_PUBLISH, set_confirm, 0},
+	{"chown", required_argument, GIVEN_PUBLISH, set_chown, 0},
+	{"chmod", required_argument, GIVEN_PUBLISH, set_chmod, 0},
 	{"exclude", required_argument, GIVEN_EXCLUDE, set_exclude, 0},
 	{"wait", no_argument, GIVEN_WAIT, NULL, 0},
 	{"watch", no_argument, GIVEN_WATCH, NULL, 0},

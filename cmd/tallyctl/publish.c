@@ -10,6 +10,7 @@
 #include "cmd/tallyctl/mirror/wait.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/setup/owners.h"
 #include "cmd/tallyctl/table.h"
 
 #include <errno.h>
@@ -437,6 +438,29 @@ static int publish_confirm(struct ctl *ctl)
 	return status;
 }
 
+/* Applies --chown and --chmod to the local files, and warns of results that may surprise. */
+static void publish_override(struct upload *u)
+{
+	const struct override *o = &u->ctl->options->override;
+	bool warned = false;
+
+	for (size_t i = 0; i < u->local.count; i++) {
+		struct tree_entry *e = &u->local.items[i].entry;
+		const struct tree_entry was = *e;
+		override_apply(o, e);
+		const uint32_t moved =
+			(e->uid != was.uid ? S_ISUID : 0) | (e->gid != was.gid ? S_ISGID : 0);
+		if (warned || !S_ISREG(e->mode) || !(was.mode & e->mode & moved))
+			continue;
+		ctl_message("warning: %.*s keeps its set-ID bit, and so runs as %" PRIu32
+			    ":%" PRIu32 " now: --chmod Fug-s removes such bits",
+			    (int)MIN(e->key.size, 300), (const char *)e->key.data, e->uid, e->gid);
+		warned = true;
+	}
+	if (!o->has_uid)
+		owners_warn_changed(&u->local, &u->shared, !o->has_gid);
+}
+
 int ctl_publish(struct ctl *ctl)
 {
 	struct upload u = {.ctl = ctl,
@@ -456,6 +480,8 @@ int ctl_publish(struct ctl *ctl)
 	status = listing_scan(&u.tree, &u.local);
 	if (status == CTL_DONE)
 		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
+	if (status == CTL_DONE)
+		publish_override(&u);
 	if (status == CTL_DONE)
 		status = ctl->options->given & GIVEN_DRY_RUN ? publish_dry_run(&u)
 							     : publish_send(&u);

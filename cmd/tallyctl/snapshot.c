@@ -6,6 +6,7 @@
 #include "cmd/tallyctl/backup.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/etcd_snapshot.h"
+#include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/progress.h"
 #include "store/machine/bolt/read.h"
 #include "store/node/recovery/restore.h"
@@ -18,6 +19,7 @@
 #include <time.h>
 
 #define PAGE_ATTEMPTS 5
+#define STORE_SECRETS "all files and the hashes of passwords"
 
 /* The properties of a snapshot file that `tallyctl snapshot save` and `snapshot status` print. */
 struct snapshot_summary {
@@ -145,6 +147,8 @@ static int download_pages(struct download *f)
 
 static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 {
+	if (outside_require(ctl->options, path, backup ? "the cluster's key" : STORE_SECRETS))
+		return CTL_REFUSED;
 	struct download f = {.ctl = ctl,
 			     .backup = backup,
 			     .call = {.endpoint = CLIENT_ANY},
@@ -227,6 +231,8 @@ int ctl_restore(const char *path, const char *data, struct restored *out)
 static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
 {
 	struct restored got;
+	if (outside_require(ctl->options, data, STORE_SECRETS))
+		return CTL_REFUSED;
 	if (bolt_detect(path) || ctl->options->given & GIVEN_ETCD_ROOT)
 		return etcd_snapshot_restore(ctl, path, data);
 	int status = ctl_restore(path, data, &got);

@@ -64,7 +64,7 @@ _tallyctl_options() {
 	diff) _tallyctl_words --keys-only ;;
 	rollback | undo) _tallyctl_words --dry-run ;;
 	adopt) _tallyctl_words '--dry-run --force' ;;
-	publish) _tallyctl_words '--dry-run --confirm --exclude --wait' ;;
+	publish) _tallyctl_words '--chown --chmod --dry-run --confirm --exclude --wait' ;;
 	watch) _tallyctl_words '--prefix --rev' ;;
 	on-change)
 		_tallyctl_words '--settle --test --verify --rolling --max-time --ttl
@@ -138,7 +138,7 @@ _tallyctl() {
 		--endpoints | --secret | --balance | --timeout | --output | --rev | \
 			--consistency | --limit | --address | --name | --data | --config | \
 			--options | -o | --replace | --mirror | --only | --ttl | --from | \
-			--etcd-root | --quota | \
+			--etcd-root | --quota | --chown | --chmod | \
 			--since | --confirm | --exclude | --settle | --verify | --max-time | --test)
 			option=$word
 			continue

@@ -1,6 +1,7 @@
 /* tallyctl mirror key and tallyctl mirror revoke. */
 #include "cmd/lib/suggest.h"
 #include "cmd/tallyctl/locate/locate.h"
+#include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "store/machine/state/labels.h"
 
@@ -75,6 +76,8 @@ int ctl_mirror_key(struct ctl *ctl)
 	int status = mirror_issue(ctl, ctl->args[1], 0, &call);
 	const struct span lines = call.response.text;
 
+	if (status == CTL_DONE)
+		outside_warn_of_output("the key");
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack(
 			"{s:s, s:o}", "label", ctl->args[1], "key",

@@ -2,6 +2,7 @@
 #include "base/error.h"
 #include "base/host_port.h"
 #include "base/path_trust.h"
+#include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/stat_option.h"
@@ -292,7 +293,7 @@ int setup_check_place(const struct setup *s)
 		ctl_message("%s must hold only the node's data: give another --data", c->data);
 	else if (at[0] && setup_is_in_tallyfs(at))
 		ctl_message("%s is in a tallyfs mount already: give another mount point", at);
-	else
-		return CTL_DONE;
+	else if (outside_require(&s->options, c->data, "the node's data") == CTL_DONE)
+		return outside_require(&s->options, c->dir, "the key");
 	return CTL_REFUSED;
 }

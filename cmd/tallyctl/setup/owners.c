@@ -1,10 +1,14 @@
-/* Finds the files whose owner or group would get another name through a link into the mount. */
+/* Finds the files whose owner or group would change through `adopt` or `publish`. */
 #include "cmd/tallyctl/setup/owners.h"
+
+#include "base/alloc.h"
 
 #include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 /* Packages get the numbers of their users and groups from this range. */
 #define SYSTEM_ID_FIRST 100u
@@ -80,4 +84,58 @@ void owners_warn_unchecked(const struct listing *local, const struct listing *sh
 			return;
 		}
 	}
+}
+
+/* Returns for each item whether it is a file with a lease. The caller frees the array. */
+static bool *owners_find_leased(const struct listing *l)
+{
+	struct reader keys = reader_over(l->marked.data, l->marked.size);
+	bool *leased = xcalloc(l->count + 1, sizeof(*leased));
+
+	while (reader_left(&keys) > 0) {
+		const struct listing_item *item =
+			listing_find(l, reader_bytes(&keys, MVCC_KEY_MAX));
+		if (item)
+			leased[item - l->items] = !S_ISDIR(item->entry.mode);
+	}
+	return leased;
+}
+
+/* Returns true if it has warned. A publish leaves the files with leases alone. */
+static bool owners_warn_of(const struct listing *local, const struct listing *shared,
+			   enum account_kind kind)
+{
+	char before[ACCOUNT_BYTES], after[ACCOUNT_BYTES], more[64] = "";
+	const struct listing_item *first = NULL;
+	bool *leased = owners_find_leased(shared);
+	size_t count = 0;
+
+	for (size_t n = 0; n < shared->count; n++) {
+		const struct listing_item *there = &shared->items[n];
+		const struct listing_item *here = listing_find(local, there->entry.key);
+
+		if (!here || leased[n] || account_id(here, kind) == account_id(there, kind))
+			continue;
+		if (count++ == 0)
+			first = there;
+	}
+	free(leased);
+	if (!first)
+		return false;
+	const struct span key =
+		first->entry.key.size > 0 ? first->entry.key : (struct span){"/", 1};
+	if (count > 1)
+		snprintf(more, sizeof(more), ", and so does that of %zu more", count - 1);
+	ctl_message("warning: the %s of %.*s changes from %s to %s%s; to choose it, give --chown "
+		    "USER:GROUP",
+		    kind_names[kind], (int)MIN(key.size, 256), (const char *)key.data,
+		    account_text(first, kind, before),
+		    account_text(listing_find(local, first->entry.key), kind, after), more);
+	return true;
+}
+
+void owners_warn_changed(const struct listing *local, const struct listing *shared, bool groups)
+{
+	if (!owners_warn_of(local, shared, ACCOUNT_OWNER) && groups)
+		owners_warn_of(local, shared, ACCOUNT_GROUP);
 }

@@ -2,6 +2,7 @@
  * tokens. */
 #include "base/clock.h"
 #include "cmd/tallyctl/commands.h"
+#include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/registry.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -46,6 +47,8 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init)
 
 	if (status == CTL_DONE)
 		status = token_record(ctl, text, name);
+	if (status == CTL_DONE)
+		outside_warn_of_output("the token");
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack(
 			"{s:o, s:o, s:o, s:o*, s:o*}", "token", ctl_json_string(text), "expires",

@@ -135,6 +135,84 @@ static void a_published_tree_is_like_its_source_and_can_be_rolled_back(void **st
 	says(DIFFERENCES "a/ $m1/etc/t", "");
 }
 
+#define CHECKOUT                                                                                   \
+	"mkdir -p a/d; cd a; echo f >f; echo x >x; echo s >s; ln f hard; ln -s f link\n"           \
+	"mkfifo fifo; chown -hR 4711:4712 .; chmod 640 f; chmod 750 x; chmod 3750 d; cd ..\n"
+
+static void chown_and_chmod_give_what_rsync_gives(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says(CHECKOUT
+	     "chmod 7754 a/s; umask 027; n=0\n"
+	     "for o in --chown=root:root --chown=7 --chown=7: --chown=:daemon \\\n"
+	     "  '--chown=7:8 --chmod=D755,F644' '--chmod=Fgo-w --chmod=a+rX' --chmod=D2775,F0440 "
+	     "\\\n"
+	     "  --chmod=Dg+s,ug+w,Fo-w,+X --chmod=a-x,a+X --chmod=u=rw,go= --chmod==rw \\\n"
+	     "  --chmod=Fug-s,D-t --chmod=g=u,o+g --chmod=u=rws,g=t; do n=$((n + 1))\n"
+	     "  rsync -aH $o a/ want$n; ctl1 publish a t$n $o >/dev/null 2>&1\n"
+	     "  " DIFFERENCES "want$n/ $m1/t$n | sed \"s/^/$o: /\"\n"
+	     "  ctl1 publish a t$n $o 2>/dev/null | grep -q 'nothing to change'\n"
+	     "done",
+	     "");
+	refuses("ctl1 publish a t --chown no-such-user", 2, "--chown: found no user");
+	refuses("ctl1 publish a t --chown 0:no-such-group", 2, "--chown: found no group");
+	refuses("ctl1 publish a t --chown 4294967295", 2, "too large");
+	refuses("ctl1 publish a t --chown ''", 2, "write USER, USER:GROUP or :GROUP");
+	refuses("ctl1 publish a t --chmod D755,F888", 2, "--chmod: malformed mode \"F888\"");
+	refuses("ctl1 publish a t --chmod 17777", 2, "malformed mode");
+	refuses("ctl1 publish a t --chmod u+r,", 2, "malformed mode");
+	refuses("ctl1 rollback t1 2 --chown 0", 2, "usage");
+}
+
+static void publish_warns_of_an_owner_that_nobody_has_chosen(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says(CHECKOUT "ctl1 publish a new >/dev/null; ctl1 publish a new --chown 0:0",
+	     "revision 3\n0 added, 8 changed, 0 deleted\npath new\n");
+	says("ctl1 publish a new --chown 0:0 --chmod Fo+r --dry-run | grep new/x",
+	     "changed new/x (mode 0750 -> 0754)\n");
+	refuses("ctl1 publish a new --dry-run >out", 0,
+		"owner of new changes from root (0) to no name (4711), and so does that of 7 more");
+	refuses("ctl1 publish a new --chown :0 --json >out", 0, "the owner of new changes");
+	says("cut -d, -f3 out; ctl1 publish a new --chown :0 | grep nothing",
+	     "\"changed\":8\nnothing to change\n");
+	refuses("ctl1 publish a new >out", 0, "the group of new changes");
+	refuses("ctl1 publish a / --dry-run >out", 0, "the owner of / changes");
+	refuses("chmod u+s a/s; ctl1 publish a new --chown 0 >out", 0,
+		"new/s keeps its set-ID bit");
+	says("ctl1 publish a new --chown 0 --chmod Fug-s | grep added",
+	     "0 added, 1 changed, 0 deleted\n");
+}
+
+static void secrets_are_not_written_into_a_mount(void **state)
+{
+	(void)state;
+	static const char *const scripts[] = {
+		"ctl1 backup $m1/b",
+		"cd $m1/d; ctl1 backup b",
+		"ctl1 backup adopted/b",
+		"ctl1 backup adopted/../b",
+		"ctl1 backup dangling",
+		"ctl1 backup /dev/stdout >$m1/empty",
+		"mkdir bound; unshare -m sh -c \"mount --bind $m1/d bound; "
+		"$ctl --endpoints $d1 backup bound/b\"",
+		"mkdir other; ${ctl%ctl}fs other.data other 2>/dev/null; s=0\n"
+		"ctl1 backup other/b || s=$?; umount other; flock other.data/lock true; exit $s",
+		"ctl1 snapshot save $m1/b",
+		"$ctl snapshot restore local/b $m1/d/data",
+		"$ctl init fresh --no-service --address 127.0.0.1 --data $PWD/data --config $m1/d"};
+
+	c = cluster_up(1, PATIENT);
+	says("mkdir $m1/d local; ln -s $m1/d adopted; ln -s $m1/d/b dangling\n"
+	     "ln -s $PWD/local $m1/out; ctl1 backup $m1/out/b >$m1/said; test -s local/b",
+	     "");
+	for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++)
+		refuses(scripts[i], 1, "is inside a mount of tallyfs");
+	says("ctl1 log --all | awk '{print $NF}' | sort -u | xargs", "d empty out said\n");
+}
+
 static void what_is_refused_changes_nothing(void **state)
 {
 	(void)state;
@@ -360,6 +438,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(the_log_names_node_and_user_for_as_long_as_the_history_lasts),
 		STORY(a_published_tree_is_like_its_source_and_can_be_rolled_back),
+		STORY(chown_and_chmod_give_what_rsync_gives),
+		STORY(publish_warns_of_an_owner_that_nobody_has_chosen),
+		STORY(secrets_are_not_written_into_a_mount),
 		STORY(what_is_refused_changes_nothing),
 		STORY(the_cluster_undoes_what_is_not_confirmed),
 		STORY(a_restored_cluster_undoes_nothing),
