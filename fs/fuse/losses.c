@@ -3,6 +3,7 @@
 
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "base/crc32c.h"
 #include "base/log.h"
 #include "fs/fuse/mount.h"
 #include "store/machine/state/user_share.h"
@@ -53,7 +54,7 @@ void losses_report_unnamed(struct fs *fs, uint64_t count)
 		  (unsigned long long)count, fs->config.mountpoint);
 }
 
-/* The caller of the next three functions holds the table's lock. */
+/* The caller of the next four functions holds the table's lock. */
 
 /* Returns the slot of the file's mark, or t->end. For the number 0, it finds a free slot. */
 static uint32_t slot_of(const struct losses *t, uint64_t ino)
@@ -63,6 +64,11 @@ static uint32_t slot_of(const struct losses *t, uint64_t ino)
 	while (slot < t->end && t->marks[slot].ino != ino)
 		slot++;
 	return slot;
+}
+
+static bool goes_before(const struct loss_mark *a, const struct loss_mark *b)
+{
+	return !a->name == !b->name ? a->made_ns < b->made_ns : a->name != 0;
 }
 
 /* Returns a slot for another mark of this user, or LOSSES_MARKS_MAX. If the user's share is full,
@@ -76,7 +82,7 @@ static uint32_t slot_for(const struct losses *t, uint32_t uid)
 		if (!m->ino || (uid && m->uid != uid))
 			continue;
 		own++;
-		if (own == 1 || m->made_ns < t->marks[oldest].made_ns)
+		if (own == 1 || goes_before(m, &t->marks[oldest]))
 			oldest = slot;
 	}
 	return user_share_allows(uid, own, t->marked, LOSSES_MARKS_MAX, 1) ? slot_of(t, 0) : oldest;
@@ -102,10 +108,12 @@ void losses_mark(struct fs *fs, struct loss_mark mark)
 	mark.made_ns = clock_mono_ns();
 	pthread_mutex_lock(&t->lock);
 	uint32_t slot = slot_of(t, mark.ino);
-	if (slot == t->end)
+	if (slot == t->end) {
 		slot = slot_for(t, mark.uid);
-	else
+	} else {
 		mark.while_empty &= t->marks[slot].while_empty;
+		mark.name = mark.name ? mark.name : t->marks[slot].name;
+	}
 	if (slot < LOSSES_MARKS_MAX)
 		slot_set(fs, slot, mark);
 	pthread_mutex_unlock(&t->lock);
@@ -131,18 +139,48 @@ void losses_unmark(struct fs *fs, uint64_t ino)
 	pthread_mutex_unlock(&t->lock);
 }
 
-int losses_check(struct fs *fs, uint64_t ino)
+struct loss_mark losses_get(struct fs *fs, uint64_t ino)
 {
 	struct losses *t = &fs->losses;
-	struct record r = {0};
 
 	if (!t->marked)
-		return 0;
+		return (struct loss_mark){0};
 	pthread_mutex_lock(&t->lock);
 	uint32_t slot = slot_of(t, ino);
 	const struct loss_mark mark = slot < t->end ? t->marks[slot] : (struct loss_mark){0};
 	pthread_mutex_unlock(&t->lock);
+	return mark;
+}
+
+uint64_t losses_name(uint64_t dir, const char *name)
+{
+	return UINT64_C(1) << 63 | dir << 32 |
+	       crc32c(crc32c(0, &dir, sizeof(dir)), name, strlen(name));
+}
+
+struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid)
+{
+	struct losses *t = &fs->losses;
+	struct loss_mark mark = {0};
+
+	pthread_mutex_lock(&t->lock);
+	for (uint32_t slot = 0; slot < t->end; slot++) {
+		if (t->marks[slot].name != name || t->marks[slot].uid != uid)
+			continue;
+		if (clock_mono_ns() - t->marks[slot].made_ns < LOSSES_NAME_NS)
+			mark = t->marks[slot];
+		slot_set(fs, slot, (struct loss_mark){0});
+	}
+	pthread_mutex_unlock(&t->lock);
+	return mark;
+}
+
+int losses_check(struct fs *fs, uint64_t ino)
+{
+	const struct loss_mark mark = losses_get(fs, ino);
+	struct record r = {0};
 	bool over = mark.while_empty && file_newest_record(fs->mvcc, ino, &r) == 0 && r.size > 0;
+
 	record_done(&r);
 	return over ? 0 : mark.error;
 }

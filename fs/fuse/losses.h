@@ -4,6 +4,9 @@
  * marked file fail on this mount, so that no script puts an empty or half file into place. Marks go
  * by inode number. fs/sync/writeback_drop.c decides when a save is dropped.
  *
+ * A new file loses its name with its content. A later step of the script, such as `echo end >> t`,
+ * would create the name again without a mark. So the mark stays with the name for a while.
+ *
  * Any thread may call these functions. Take the table's lock after a file's lock. */
 #ifndef TALLY_FS_FUSE_LOSSES_H
 #define TALLY_FS_FUSE_LOSSES_H
@@ -13,8 +16,11 @@
 #include <pthread.h>
 #include <stddef.h>
 
-/* Each user has a share of the marks (user_share.h). A full share loses its oldest mark. */
+/* Each user has a share of the marks (user_share.h). A full share loses its oldest mark.
+ * The marks of names go before those of files. */
 #define LOSSES_MARKS_MAX 4096u
+/* A name keeps a mark for this long. */
+#define LOSSES_NAME_NS (INT64_C(600) * 1000000000)
 
 struct fs;
 
@@ -25,6 +31,7 @@ struct loss_mark {
 	/* True if the save was an append. The mark then lasts only while the file is empty. */
 	bool while_empty;
 	int64_t made_ns; /* The monotonic time at which the mark was made. */
+	uint64_t name;   /* The digest of the name that a new file has lost, or 0 (losses_name). */
 };
 
 struct losses {
@@ -50,6 +57,13 @@ void losses_mark(struct fs *fs, struct loss_mark mark);
 void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark);
 /* Clears the mark of a file, if it has one. */
 void losses_unmark(struct fs *fs, uint64_t ino);
+/* Returns the file's mark. Its `ino` is 0 if the file has none. */
+struct loss_mark losses_get(struct fs *fs, uint64_t ino);
+/* Returns the digest of a name in the directory `dir`. The digest is never 0. */
+uint64_t losses_name(uint64_t dir, const char *name);
+/* Removes and returns the mark that this user has left on a name. Its `ino` is 0 if there is none,
+ * or if it is older than LOSSES_NAME_NS. */
+struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid);
 /* Returns the error of the file's mark, or 0 if the file may be renamed and linked. */
 int losses_check(struct fs *fs, uint64_t ino);
 /* Copies the inode numbers of all marks to `inos`, and returns their count. */

@@ -10,6 +10,7 @@ static void mark_fields(struct fields *c, struct loss_mark *mark)
 	FIELD(c, mark->error);
 	FIELD(c, mark->while_empty);
 	FIELD(c, mark->made_ns);
+	FIELD(c, mark->name);
 	fields_check(c, mark->ino != 0 && mark->error < 0 && mark->error > -KEPT_ERRNO_END);
 }
 

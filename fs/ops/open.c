@@ -306,6 +306,18 @@ static struct credentials *creator_of(const struct request *rq)
 	return c;
 }
 
+/* A new file continues one that was lost under its name, unless its open begins anew (losses.h). */
+static void inherit_mark(struct request *rq, const struct inode *n)
+{
+	if (!rq->fs->losses.marked)
+		return;
+	struct loss_mark mark =
+		losses_take_name(rq->fs, losses_name(rq->inode->ino, rq->name), rq->uid);
+	if (mark.ino && !(rq->file.flags & (O_TRUNC | O_EXCL)))
+		losses_mark(rq->fs, (struct loss_mark){
+					    .ino = n->ino, .uid = mark.uid, .error = mark.error});
+}
+
 /* Creates a file that exists only on this mount until its first writeback, so that no other machine
  * sees it empty. Then it replies to the CREATE. `lease` comes from fence_name. */
 static void create_new(struct request *rq, const struct record *dir, uint64_t reservation,
@@ -346,6 +358,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
 	fence_created(rq->fs, n, rq->uid, lease);
+	inherit_mark(rq, n);
 	writeback_note_cut(n, rq->file.flags & O_APPEND);
 	writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);

@@ -35,6 +35,7 @@
 #include "fs/sync/writeback_internal.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/param.h>
 
@@ -110,13 +111,21 @@ static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bo
 	page_inval(fs, n);
 }
 
-/* Takes the name from a new file, so that no retry can publish it. */
+/* Takes the name from a new file, so that no retry can publish it. The name keeps the file's mark,
+ * unless a program that repeats its whole save would seem to continue the lost one. */
 static void unlink_new_file(struct fs *fs, struct inode *n)
 {
-	uint64_t reservation = writeback_unlink(fs, n);
+	struct loss_mark mark = losses_get(fs, n->ino);
+	struct inode_place place;
 
+	inode_place(&fs->inodes, n, &place);
+	uint64_t reservation = writeback_unlink(fs, n);
 	if (reservation)
 		writeback_release_name(fs, reservation);
+	if (mark.ino && !mark.while_empty && n->creation.flags & (O_TRUNC | O_EXCL | O_APPEND)) {
+		mark.name = losses_name(place.dir, place.name);
+		losses_mark(fs, mark);
+	}
 }
 
 /* Makes all later writes through the handle fail. They would lie behind a hole. */

@@ -334,6 +334,57 @@ static void a_crash_does_not_revive_a_save_that_has_timed_out(void **state)
 	expect_loss(-ETIMEDOUT);
 }
 
+/* --- New files, which lose their name with their content --- */
+
+static void lose_new_file(int flags)
+{
+	int fd = must_open(on_victim("d/t"), O_WRONLY | O_CREAT | flags);
+
+	while (write(fd, bytes, 100000) > 0)
+		;
+	assert_int_equal(errno_of(close(fd)), -EFBIG);
+	assert_int_equal(try_open(on_victim("d/t"), O_RDONLY), -ENOENT);
+}
+
+/* `./generate > t; echo end >> t; mv t app` must not put the last line alone into place. */
+static void a_file_that_continues_a_lost_one_is_marked(void **state)
+{
+	up(1, *state);
+	lose_new_file(O_TRUNC);
+	lose_new_file(O_APPEND);
+	victim_crash();
+	assert_int_equal(file_put(on_victim("d/t"), O_APPEND, "end", 3), 0);
+	expect_marked(-EFBIG);
+	assert_int_equal(unlink(on_victim("d/t")), 0);
+	/* These are the calls of cp(1) and touch(1). */
+	lose_new_file(O_EXCL);
+	assert_int_equal(file_put(on_victim("d/t"), 0, "", 0), 0);
+	expect_marked(-EFBIG);
+}
+
+static void expect_unmarked_after(int flags)
+{
+	assert_int_equal(file_put(on_victim("d/t"), flags, "new", 3), 0);
+	assert_int_equal(rename(on_victim("d/t"), on_victim("app")), 0);
+}
+
+static void a_file_that_begins_anew_is_not_marked(void **state)
+{
+	const int flags[] = {O_TRUNC, O_EXCL, O_APPEND, 0};
+
+	up(1, *state);
+	for (size_t i = 0; i < 4; i++) {
+		lose_new_file(flags[i]);
+		expect_unmarked_after(flags[i]);
+		expect_unmarked_after(O_APPEND);
+	}
+	lose_new_file(O_TRUNC);
+	setfsuid(USER);
+	int error = file_put(on_victim("d/t"), O_APPEND, "other user", 10);
+	setfsuid(0);
+	assert_int_equal(error || rename(on_victim("d/t"), on_victim("app")), 0);
+}
+
 /* --- What has no mark --- */
 
 static void a_mark_goes_with_its_file(void **state)
@@ -424,6 +475,9 @@ int main(void)
 		TEST(rename_and_link_wait_for_a_save_that_then_fails),
 		TEST(a_save_that_commits_after_its_timeout_is_no_loss),
 		TEST(a_crash_does_not_revive_a_save_that_has_timed_out),
+		TEST(a_file_that_continues_a_lost_one_is_marked),
+		SERIAL(a_file_that_continues_a_lost_one_is_marked),
+		TEST(a_file_that_begins_anew_is_not_marked),
 		TEST(a_mark_goes_with_its_file),
 		TEST(deleted_files_do_not_displace_a_mark),
 		TEST(a_log_that_lost_an_append_can_be_rotated),

@@ -67,12 +67,41 @@ static void root_takes_the_oldest_mark_of_a_full_table(void **state)
 	assert_int_equal(losses_check(&fs, 10000), -ENOSPC);
 }
 
+static void mark_name(uint64_t ino)
+{
+	losses_mark(&fs,
+		    (struct loss_mark){.ino = ino, .error = -EIO, .name = losses_name(ino, "t")});
+}
+
+static void names_displace_each_other_before_a_file(void **state)
+{
+	(void)state;
+	mark(0, 1, 1);
+	for (uint64_t ino = 2; ino < 2 + LOSSES_MARKS_MAX; ino++)
+		mark_name(ino);
+	assert_int_equal(losses_check(&fs, 1), -ENOSPC);
+	assert_int_equal(losses_take_name(&fs, losses_name(2, "t"), 0).error, 0);
+	assert_int_equal(losses_take_name(&fs, losses_name(3, "u"), 0).error, 0);
+	assert_int_equal(losses_take_name(&fs, losses_name(3, "t"), 0).error, -EIO);
+}
+
+static void the_mark_of_a_name_expires(void **state)
+{
+	(void)state;
+	mark_name(2);
+	fs.losses.marks[0].made_ns -= LOSSES_NAME_NS;
+	assert_int_equal(losses_take_name(&fs, losses_name(2, "t"), 0).error, 0);
+	assert_int_equal(fs.losses.marked, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(a_file_has_one_mark_with_its_last_error, setup),
 		cmocka_unit_test_setup(a_user_beyond_the_share_gives_up_only_own_marks, setup),
 		cmocka_unit_test_setup(root_takes_the_oldest_mark_of_a_full_table, setup),
+		cmocka_unit_test_setup(names_displace_each_other_before_a_file, setup),
+		cmocka_unit_test_setup(the_mark_of_a_name_expires, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
