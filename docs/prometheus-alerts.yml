@@ -82,6 +82,17 @@ groups:
             {{ $labels.instance }} uses over 80 % of its quota.
             Delete files, or raise quota=.
 
+      # The history of a young or compacted store is short too, so its age alone proves nothing.
+      - alert: TallyfsHistoryShort
+        expr: tallyfs_history_seconds and tallyfs_history_short == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The history of {{ $labels.instance }} reaches back only
+            {{ $value | humanizeDuration }}, less than retain=. Run tallyctl doctor there.
+
       - alert: TallyfsSlowDisk
         expr: histogram_quantile(0.99, rate(tallyfs_wal_sync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

@@ -219,7 +219,11 @@ struct store_status {
 	/* The names of the members that have gone silent, or "none". */
 	char silent[STORE_HEALTH_BYTES];
 };
-/* Returns a recent status of this node, without waiting for the cluster or the disk. */
+/* A health text that starts with these words is a warning. The node serves as usual. */
+#define STORE_HISTORY_SHORT "ok, but the history is shorter than retain="
+/* Returns true if a health text names no fault. */
+bool store_health_is_ok(const char *health);
+/* Returns a recent status of this node, without waiting for the cluster or a write to the disk. */
 void store_status(struct store *s, struct store_status *out);
 struct store_ids {
 	uint64_t cluster;

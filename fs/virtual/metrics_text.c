@@ -62,7 +62,7 @@ static void write_node_metrics(const char *consistency, const struct store_metri
 	family(out, "info", "gauge", "What this node is; always 1.");
 	writer_line(out, "tallyfs_info{name=\"%s\",version=\"%s\",consistency=\"%s\"} 1",
 		    f->status.name, TALLYFS_VERSION, consistency);
-	gauge(out, "healthy", strcmp(f->status.health, "ok") == 0,
+	gauge(out, "healthy", store_health_is_ok(f->status.health),
 	      "1 if @status says that the health is ok.");
 }
 
@@ -158,6 +158,8 @@ static void write_store_metrics(const struct store_metrics *f, struct writer *ou
 	      "The oldest revision that can be read; 0: all can.");
 	gauge(out, "store_deleted_revision", f->status.deleted_revision,
 	      "What was below this revision has been deleted.");
+	gauge(out, "history_seconds", (uint64_t)f->history_ns / 1000000000,
+	      "How far back the history reaches.");
 	gauge(out, "store_keys", f->status.keys, "Keys that are there now.");
 	gauge(out, "store_live_bytes", f->live_bytes, "What the live keys take of the quota.");
 	gauge(out, "store_db_size_bytes", f->status.db_bytes, "The file of the store.");
@@ -180,6 +182,8 @@ static void write_member_metrics(const struct store_metrics *f, struct writer *o
 	write_network_metrics(f, out);
 	write_wal_metrics(f, out);
 	gauge(out, "store_quota_bytes", f->quota_bytes, "The quota.");
+	gauge(out, "history_short", f->history_short,
+	      "1 if a full quota or disk keeps the history shorter than retain=.");
 }
 
 static void write_mirror_metrics(struct mirror *m, const struct store_metrics *f,

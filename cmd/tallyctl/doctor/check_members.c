@@ -1,6 +1,7 @@
 /* The checks of doctor that compare the members' status reports. */
 #include "base/clock.h"
 #include "cmd/tallyctl/doctor/checks.h"
+#include "store/store.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,7 +53,7 @@ static void check_health(struct findings *f, const struct overview_member *m)
 {
 	const char *health = m->report.health;
 
-	if (!health[0] || strcmp(health, "ok") == 0)
+	if (!health[0] || store_health_is_ok(health))
 		return;
 	bool passes = starts_with(health, "catching up");
 	findings_add(f, passes ? FINDING_WARNING : FINDING_FAULT, "health", "%s: %s", m->who.name,

@@ -70,6 +70,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_KV_COMPACT] = apply_kv_compact,
 	[COMMAND_LEASE_EXPIRE] = apply_lease_revoke,
 	[COMMAND_AUTH] = apply_auth,
+	[COMMAND_COMPACT_EARLY] = apply_compact,
 };
 
 static int load_members(struct apply *a)

@@ -16,6 +16,9 @@ int apply_compact(struct plan *p, const struct command *c)
 	if (c->compact.revision > draft_cache_oldest(p->drafts))
 		return -EALREADY;
 	p->compact_rev = c->compact.revision;
+	if (c->type == COMMAND_COMPACT_EARLY)
+		p->early = (struct early_compaction){c->compact.revision, c->clock_ns,
+						     c->space.quota, c->space.room};
 	return 0;
 }
 

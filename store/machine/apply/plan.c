@@ -123,6 +123,7 @@ void plan_reset(struct plan *p)
 	p->target = NULL;
 	p->done = p->undone = p->left_alone = p->abandoned = p->number = 0;
 	p->compact_rev = 0;
+	p->early.revision = 0;
 	p->kv_compact = NULL;
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};
@@ -512,6 +513,8 @@ void plan_commit(struct plan *p)
 	plan_commit_auth(p);
 	if (p->compact_rev > 0)
 		mvcc_compact(p->m, p->compact_rev);
+	if (p->early.revision > 0)
+		early_compaction_set(p->m, &p->early);
 	if (p->kv_compact)
 		kv_floor_set(p->m, p->kv_compact->key, p->kv_compact->compact.revision);
 }

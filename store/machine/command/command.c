@@ -162,6 +162,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_KV_COMPACT] = FIELD_KEY | FIELD_REVISION,
 	[COMMAND_LEASE_EXPIRE] = FIELD_LEASE | FIELD_RENEWALS,
 	[COMMAND_AUTH] = FIELD_KEY | FIELD_VALUE,
+	[COMMAND_COMPACT_EARLY] = FIELD_REVISION | FIELD_ROOM,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -753,6 +754,8 @@ static bool names_valid(const struct command *c)
 								     RESERVE_INHERITED_BIT));
 	case COMMAND_COMPACT:
 		return c->compact.revision > 0;
+	case COMMAND_COMPACT_EARLY:
+		return c->format6 && c->compact.revision > 0;
 	default:
 		return command_key_valid(c->key);
 	}

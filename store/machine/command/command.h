@@ -94,6 +94,9 @@ enum command_type {
 	/* Changes the users and roles of etcd's clients below the directory `key`. `value` has the
 	 * change (store/machine/auth/change.h). Needs format 6. */
 	COMMAND_AUTH = 62,
+	/* Works like COMPACT, and records that lack of room was the reason. space.quota is the
+	 * leader's quota=, and space.room its limit for live data plus history. Needs format 6. */
+	COMMAND_COMPACT_EARLY = 63,
 };
 
 enum command_label_action {
@@ -493,7 +496,7 @@ struct command {
 	struct command_rename rename;   /* RENAME */
 	struct command_xattr xattr;     /* SETXATTR */
 	struct command_delete delete;   /* DELETE */
-	struct command_compact compact; /* COMPACT, KV_COMPACT */
+	struct command_compact compact; /* COMPACT, COMPACT_EARLY, KV_COMPACT */
 	/* The LEASE commands, DRAFT; WRITE with WRITE_FENCED; PUT with WRITE_LEASED */
 	struct command_lease lease;
 	struct command_locking locking; /* LOCK, UNLOCK, LOCK_CANCEL */

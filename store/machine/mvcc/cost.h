@@ -52,4 +52,21 @@ struct cost_live cost_at_inode(struct mvcc *m, uint64_t ino);
  * without their blocks. Counting stops once the sum exceeds `most`. */
 uint64_t cost_below(struct mvcc *m, struct span dir, uint64_t most);
 
+#define COST_SURVEY_TOP 5u
+
+struct cost_share {
+	/* The path, which may be deleted. It is empty for a deleted file whose name is unknown. */
+	struct span key;
+	bool directory; /* If true, `bytes` is the sum for the files directly in this directory. */
+	uint64_t bytes;
+};
+
+/* Estimates which paths take the most space, with their history. Calls `fn` for the
+ * COST_SURVEY_TOP largest files, and then for as many directories below the root, largest first.
+ * The share is valid only during the callback.
+ *
+ * The survey reads at most 16,384 records and the keys of 262,144 blocks, whatever the store holds.
+ * It omits the write buffers. Any thread may call it. Errors are those of mvcc.h. */
+int cost_survey(struct mvcc *m, void (*fn)(void *ctx, const struct cost_share *share), void *ctx);
+
 #endif

@@ -7,6 +7,7 @@
 #include "base/random.h"
 #include "store/node/cluster/identity.h"
 #include "store/node/snapshot/file.h"
+#include "store/machine/state/early_compaction.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -49,12 +50,12 @@ static bool meta_has_prefix(struct span name, const char *prefix)
 /* Selects the metadata to restore from a snapshot. The records that detect duplicate commands are
  * dropped, because a new node may reuse an old name and number its commands from 1. Locks, O_EXCL
  * name reservations and writes that wait for a last close (held saves) are dropped too. They belong
- * to processes of the old cluster. */
+ * to processes of the old cluster, and the last early compaction belongs to its limits. */
 static bool restores_meta(struct span name)
 {
 	return !meta_has_prefix(name, "session/") && !meta_has_prefix(name, "reserve/") &&
 	       !meta_has_prefix(name, "lock/") && !meta_has_prefix(name, "members") &&
-	       !meta_has_prefix(name, "hold/");
+	       !meta_has_prefix(name, "hold/") && !meta_has_prefix(name, EARLY_COMPACTION_META);
 }
 
 /* Removes the temporary directory of a failed or interrupted restore. */

@@ -390,6 +390,7 @@ bool admission_sets_times(const struct command *c)
 	case COMMAND_STAGE:
 	case COMMAND_RESERVE:
 	case COMMAND_COMPACT:
+	case COMMAND_COMPACT_EARLY:
 	case COMMAND_KV_COMPACT:
 	case COMMAND_NUMBERS:
 	case COMMAND_HOLD_END:

@@ -23,11 +23,16 @@ static void on_compaction_done(struct store_op *op)
 	atomic_store(&compactor->compacting, false);
 }
 
-static void propose_compaction(struct compactor *compactor, uint64_t revision)
+/* `limit` is the limit for live data plus history if that is the reason to compact, or else 0. */
+static void propose_compaction(struct compactor *compactor, uint64_t revision, uint64_t limit)
 {
 	struct command c = {.type = COMMAND_COMPACT,
 			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .compact.revision = revision};
+	if (limit > 0 && cluster_version_format(compactor->version) >= MVCC_FORMAT_COURTESY) {
+		c.type = COMMAND_COMPACT_EARLY;
+		c.space = (struct command_space){.quota = compactor->config->quota, .room = limit};
+	}
 	atomic_store(&compactor->compacting, true);
 	compactor->op = (struct store_op){.done = on_compaction_done};
 	compactor->submitter.submit(compactor->submitter.ctx, &c, &compactor->op);
@@ -60,5 +65,6 @@ void compactor_tick(struct compactor *compactor)
 	if (needed < upto)
 		upto = needed;
 	if (upto > view.compact_rev)
-		propose_compaction(compactor, upto);
+		propose_compaction(compactor, upto,
+				   retention_is_tight(&rules, &view) ? rules.quota : 0);
 }

@@ -1,5 +1,5 @@
-/* metrics.h: the counters of a node, for @metrics. Reading them never waits for the cluster or the
- * disk. */
+/* metrics.h: the counters of a node, for @metrics. Reading them never waits for the cluster, or
+ * for a write to the disk. */
 #ifndef TALLY_STORE_NODE_SERVER_METRICS_H
 #define TALLY_STORE_NODE_SERVER_METRICS_H
 
@@ -45,6 +45,8 @@ struct store_metrics {
 	uint64_t syncs_made;
 	uint64_t live_bytes;
 	uint64_t quota_bytes;
+	int64_t history_ns; /* The age of the oldest readable revision. */
+	bool history_short; /* Lack of room keeps the history shorter than retain=. */
 	uint64_t watchers;
 	struct histogram_snapshot log_writes; /* The time to write and sync one batch of the log. */
 	struct histogram_snapshot applies;    /* The time to apply one log entry. */

@@ -10,6 +10,12 @@
  * deletes half. */
 #define TIGHT_SHARE 8u
 #define OVER_SHARE 2u
+/* A steady load needs an early compaction whenever the history has grown by a seventh. So the load
+ * has ended if a quarter of the history, and at least QUIET_NS, has passed without one. */
+#define QUIET_SHARE 4
+#define QUIET_NS INT64_C(86400000000000)
+/* The room on a disk varies. It counts as raised once it has grown by a quarter. */
+#define RAISED_SHARE 4u
 
 static uint64_t aged(const struct retention_rules *rules, const struct retention_view *v)
 {
@@ -64,4 +70,22 @@ uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
 		return 0;
 	r->last_ns = v->now_ns;
 	return upto;
+}
+
+static bool limit_is_raised(const struct retention_rules *rules, const struct retention_history *h)
+{
+	if (h->early.limit == h->early.quota)
+		return rules->quota == 0 || rules->quota > h->early.quota;
+	return h->capacity == 0 || h->capacity > h->early.limit + h->early.limit / RAISED_SHARE;
+}
+
+bool retention_falls_short(const struct retention_rules *rules, const struct retention_history *h)
+{
+	const int64_t quiet_ns = h->wall_ns - h->early.time_ns;
+	if (h->early.revision < h->compact_rev || limit_is_raised(rules, h) ||
+	    (quiet_ns > QUIET_NS && quiet_ns > h->age_ns / QUIET_SHARE))
+		return false;
+	if (rules->retain_revisions > 0 && h->revision - h->compact_rev >= rules->retain_revisions)
+		return false;
+	return rules->retain_ns == 0 || h->age_ns < rules->retain_ns;
 }

@@ -5,6 +5,8 @@
 #ifndef TALLY_STORE_NODE_SERVER_RETENTION_H
 #define TALLY_STORE_NODE_SERVER_RETENTION_H
 
+#include "store/machine/state/early_compaction.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -39,5 +41,19 @@ uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
 uint64_t retention_tight_bytes(uint64_t quota);
 /* Returns whether history must be deleted early because the store is near its quota. */
 bool retention_is_tight(const struct retention_rules *rules, const struct retention_view *view);
+
+/* The history that a member has, as the input for retention_falls_short. */
+struct retention_history {
+	int64_t wall_ns; /* The current time of the wall clock. */
+	int64_t age_ns;  /* The age of the compact revision. */
+	uint64_t revision;
+	uint64_t compact_rev;
+	uint64_t capacity; /* The current limit for live data plus history, or 0 for none. */
+	struct early_compaction early;
+};
+/* Returns true if lack of room has made the history shorter than the rules ask, and still limits
+ * it. rules->quota is the option quota=. The result is false once the limit was raised, another
+ * compaction has followed, or the store has long needed no early compaction. */
+bool retention_falls_short(const struct retention_rules *rules, const struct retention_history *h);
 
 #endif

@@ -261,6 +261,7 @@ static void connect_parts(struct store *s)
 					  .apply = s->apply,
 					  .clocks = &m->clocks,
 					  .disks = &m->disks,
+					  .version = &m->version,
 					  .submitter = submitter};
 	s->expiry = (struct lease_expiry){.leases = s->leases,
 					  .apply = s->apply,

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/mirroring/mirror/mirror.h"
+#include "store/node/server/history_io.h"
 #include "store/node/server/internal.h"
 #include "store/node/server/metrics.h"
 #include "store/machine/state/draft.h"
@@ -149,7 +150,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
 			 "; deleting works",
 			 mvcc->live_bytes + mvcc->pinned_bytes, s->config.quota);
-	else
+	else if (!history_describe_shortage(s, out->health))
 		snprintf(out->health, sizeof(out->health), "ok");
 }
 
@@ -219,6 +220,12 @@ void store_status(struct store *s, struct store_status *out)
 	else
 		describe_health(s, &raft, &shown, &mvcc, out);
 	describe_reads(s, &raft, out);
+}
+
+bool store_health_is_ok(const char *health)
+{
+	return strcmp(health, "ok") == 0 ||
+	       strncmp(health, STORE_HISTORY_SHORT, strlen(STORE_HISTORY_SHORT)) == 0;
 }
 
 struct store_ids store_ids(struct store *s)
@@ -534,6 +541,7 @@ static void describe_network(struct store *s, struct store_metrics *out)
 void store_metrics(struct store *s, struct store_metrics *out)
 {
 	struct mvcc_stats mvcc;
+	char text[STORE_HEALTH_BYTES];
 	*out = (struct store_metrics){.quota_bytes = s->config.quota};
 	store_status(s, &out->status);
 	describe_raft(s, out);
@@ -541,6 +549,8 @@ void store_metrics(struct store *s, struct store_metrics *out)
 	describe_network(s, out);
 	mvcc_stats(s->mvcc, &mvcc);
 	out->live_bytes = mvcc.live_bytes;
+	out->history_ns = history_age_ns(s->mvcc);
+	out->history_short = !s->mirror && history_describe_shortage(s, text);
 	mvcc_commit_durations(s->mvcc, &out->commits);
 	histogram_read(&s->counts.applies, &out->applies);
 	out->leased_reads = atomic_load(&s->counts.leased_reads);

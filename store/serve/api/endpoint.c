@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "store/serve/api/feed_thread.h"
+#include "store/node/server/history_io.h"
 #include "store/serve/api/handler.h"
 #include "store/serve/api/listener.h"
 #include "store/serve/api/local_author.h"
@@ -303,10 +304,11 @@ static void answer_status(struct endpoint *e, const struct rpc_request *r)
 		e->answer.head.mount_id = e->mount_id && e->mount_present(e->mount_ctx)
 						  ? e->mount_id
 						  : PROTOCOL_UNMOUNTED;
-	if (r->wants_mount_id == PROTOCOL_WANTS_LOSSES && e->mount_id) {
+	if (r->wants_mount_id == PROTOCOL_WANTS_LOSSES && e->mount_id)
 		e->mount_losses(e->mount_ctx, &e->answer.text);
-		e->answer.head.text = (struct span){e->answer.text.data, e->answer.text.size};
-	}
+	if (r->wants_mount_id == PROTOCOL_WANTS_SPACE)
+		history_space_text(e->store, &e->answer.text);
+	e->answer.head.text = (struct span){e->answer.text.data, e->answer.text.size};
 }
 
 /* Starts a read. Returns true if it must wait, and false if its response is in e->answer. */

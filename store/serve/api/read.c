@@ -178,7 +178,7 @@ void handler_health(struct store *s, const struct rpc_request *r, struct answer 
 
 	(void)r;
 	store_status(s, &status);
-	if (strcmp(status.health, "ok") != 0) {
+	if (!store_health_is_ok(status.health)) {
 		answer_refuse(out, -EIO, "%s", status.health);
 		return;
 	}

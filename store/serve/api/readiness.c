@@ -50,7 +50,7 @@ bool readiness_judge(struct readiness *r, int probe_error, char why[STORE_HEALTH
 	const char *otherwise =
 		readiness_started(r) ? "the cluster did not confirm a read in time" : "starting";
 	snprintf(why, STORE_HEALTH_BYTES, "%s",
-		 strcmp(status.health, "ok") != 0 ? status.health : otherwise);
+		 !store_health_is_ok(status.health) ? status.health : otherwise);
 	return false;
 }
 

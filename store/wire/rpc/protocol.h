@@ -40,6 +40,7 @@
  */
 #define PROTOCOL_UNMOUNTED 1u
 #define PROTOCOL_WANTS_LOSSES 2u /* See REQUEST_STATUS. */
+#define PROTOCOL_WANTS_SPACE 3u  /* See REQUEST_STATUS. */
 
 /* The message for a command or request that version 0.5.0 has left to etcdctl. */
 #define REMOVED_FOR_ETCDCTL(old, new)                                                              \
@@ -66,7 +67,11 @@ enum request_type {
 	 * dropped_seconds_ago follow. If the second is not 0, marked_paths has the first paths,
 	 * escaped as by ls -b. The line lost_locks is a count too, and is missing if the node
 	 * can't tell. The lines lost_lock_0, lost_lock_1 and so on describe the newest of them.
-	 * Version 0.4.0 adds nothing.
+	 *
+	 * With PROTOCOL_WANTS_SPACE, a node adds the line history, which is "ok" or the warning of
+	 * its health. After a warning come history_seconds, space_file_0 and so on, and
+	 * space_directory_0 and so on. These have a size in bytes and an escaped path, largest
+	 * first. Version 0.4.0 adds nothing in either case.
 	 */
 	REQUEST_STATUS = 5,
 	/*
@@ -278,7 +283,7 @@ struct rpc_request {
 		uint64_t page_number;    /* SNAPSHOT */
 		uint64_t end_page;       /* REGISTRY */
 		uint64_t cursor;         /* FLEET */
-		uint64_t wants_mount_id; /* STATUS: 0, 1 or PROTOCOL_WANTS_LOSSES. */
+		uint64_t wants_mount_id; /* STATUS: 0, 1 or a PROTOCOL_WANTS_ value. */
 		uint64_t wants_report;   /* MEMBER_LIST: 0 or 1. */
 		uint64_t stays_learner;  /* MEMBER_ADD: 0 or 1. */
 	};

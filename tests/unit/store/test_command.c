@@ -115,6 +115,10 @@ static const struct command one_of_each[] = {
 	 .key = TEXT("keys"),
 	 .value = TEXT("change"),
 	 .client = {true, TEXT("keys"), TEXT("root"), 5}},
+	{.type = COMMAND_COMPACT_EARLY,
+	 .format6 = true,
+	 .compact.revision = 7,
+	 .space = {.quota = 9, .room = 8}},
 	{.type = COMMAND_LEASE_EXPIRE, .format6 = true, .lease.id = 7, .lease.renewals = 9},
 	{.type = COMMAND_WRITE,
 	 .key = TEXT("f"),
@@ -253,7 +257,7 @@ static void no_changed_byte_makes_decoding_read_outside_or_break_a_rule(void **s
 			random = random * 1664525u + 1013904223u;
 			*byte = (uint8_t)(random >> 24);
 			if (decode(&w, w.size, &c) == 0) {
-				assert_in_range(c.type, 1, COMMAND_AUTH);
+				assert_in_range(c.type, 1, COMMAND_COMPACT_EARLY);
 				assert_true(c.key.size <= MVCC_KEY_MAX);
 				command_done(&c);
 			}

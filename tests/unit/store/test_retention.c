@@ -106,6 +106,41 @@ static void when_no_history_is_left_there_is_nothing_to_do(void **state)
 	assert_int_equal(retention_due(&r, &rules, &v), 9001);
 }
 
+static void a_shortage_ends_with_its_cause(void **state)
+{
+	const int64_t day = 86400 * SECOND;
+	const struct retention_rules week = {.retain_ns = 7 * day, .quota = 800};
+	const struct retention_history cut = {.wall_ns = 100 * day,
+					      .age_ns = day,
+					      .revision = 90,
+					      .compact_rev = 50,
+					      .capacity = 800,
+					      .early = {50, 100 * day, 800, 800}};
+	struct retention_history h = cut;
+	(void)state;
+	assert_true(retention_falls_short(&week, &h));
+	assert_false(retention_falls_short(&(struct retention_rules){7 * day, 0, 801}, &h));
+	assert_false(retention_falls_short(&(struct retention_rules){day, 0, 800}, &h));
+	assert_true(retention_falls_short(&(struct retention_rules){0, 41, 800}, &h));
+	assert_false(retention_falls_short(&(struct retention_rules){0, 40, 800}, &h));
+	h.compact_rev = 51;
+	assert_false(retention_falls_short(&week, &h));
+	/* A disk was the limit. */
+	h = cut;
+	h.early.limit = 400;
+	h.capacity = 450;
+	assert_true(retention_falls_short(&week, &h));
+	h.capacity = 800;
+	assert_false(retention_falls_short(&week, &h));
+	/* Two days without an early compaction end the load, unless the history is long. */
+	h = cut;
+	h.wall_ns += 2 * day;
+	h.age_ns += 2 * day;
+	assert_false(retention_falls_short(&week, &h));
+	h.age_ns = 20 * day;
+	assert_true(retention_falls_short(&(struct retention_rules){30 * day, 0, 800}, &h));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -115,6 +150,7 @@ int main(void)
 		cmocka_unit_test(by_age_what_is_older_goes),
 		cmocka_unit_test(near_the_quota_the_oldest_history_yields_step_by_step),
 		cmocka_unit_test(when_no_history_is_left_there_is_nothing_to_do),
+		cmocka_unit_test(a_shortage_ends_with_its_cause),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,79 @@
+/* history_io.c: describes the history for the health text, the metrics and doctor. */
+#include "store/node/server/history_io.h"
+
+#include "base/clock.h"
+#include "base/escape.h"
+#include "store/machine/mvcc/cost.h"
+#include "store/node/server/internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+/* writer_line cuts a line at 511 bytes, so a longer path is shortened visibly. */
+#define PATH_BYTES_MAX 440u
+
+int64_t history_age_ns(struct mvcc *m)
+{
+	/* Revision 1 is the empty tree, and has no time. */
+	const uint64_t oldest = MAX(mvcc_compact_revision(m), 2);
+	struct mvcc_commit commit;
+
+	if (oldest > mvcc_revision(m) || mvcc_commit_of(m, oldest, &commit) != 0)
+		return 0;
+	const int64_t now_ns = clock_wall_ns();
+	return commit.time_ns > 0 && commit.time_ns < now_ns ? now_ns - commit.time_ns : 0;
+}
+
+bool history_describe_shortage(struct store *s, char out[STORE_HEALTH_BYTES])
+{
+	const struct retention_rules rules = {s->config.retain_ns, s->config.retain_revisions,
+					      s->config.quota};
+	struct retention_history h = {.compact_rev = mvcc_compact_revision(s->mvcc),
+				      .revision = mvcc_revision(s->mvcc),
+				      .capacity = atomic_load(&s->monitors.disks.capacity),
+				      .wall_ns = clock_wall_ns()};
+
+	if (h.compact_rev == 0 || early_compaction_get(s->mvcc, &h.early) != 0 ||
+	    h.early.revision < h.compact_rev)
+		return false;
+	h.age_ns = history_age_ns(s->mvcc);
+	if (!retention_falls_short(&rules, &h))
+		return false;
+	snprintf(out, STORE_HEALTH_BYTES,
+		 STORE_HISTORY_SHORT " because %s was full; tallyctl doctor names what fills it",
+		 h.early.limit == h.early.quota ? "the quota" : "a member's disk");
+	return true;
+}
+
+struct space_lines {
+	struct writer *out;
+	unsigned files;
+	unsigned directories;
+};
+
+static void history_write_share(void *ctx, const struct cost_share *share)
+{
+	struct space_lines *l = ctx;
+	struct writer path = {0};
+
+	escape_name(&path, share->key);
+	writer_line(l->out, "space_%s_%u: %" PRIu64 " %.*s%s",
+		    share->directory ? "directory" : "file",
+		    share->directory ? l->directories++ : l->files++, share->bytes,
+		    (int)MIN(path.size, PATH_BYTES_MAX), path.size ? (const char *)path.data : "",
+		    path.size > PATH_BYTES_MAX ? "..." : "");
+	writer_free(&path);
+}
+
+void history_space_text(struct store *s, struct writer *out)
+{
+	char text[STORE_HEALTH_BYTES];
+	const bool is_short = !s->mirror && history_describe_shortage(s, text);
+
+	writer_line(out, "history: %s", is_short ? text : "ok");
+	if (!is_short)
+		return;
+	writer_line(out, "history_seconds: %" PRId64, history_age_ns(s->mvcc) / 1000000000);
+	cost_survey(s->mvcc, history_write_share, &(struct space_lines){.out = out});
+}
