@@ -7,6 +7,7 @@
  *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
  *   wal.damaged    the log that was set aside with that store
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
+ *   adopted        the links that `tallyctl adopt` has made (cmd/tallyctl/setup/adopted.h)
  *
  * A mirror has no log, but the files `mirror`, `upstreams` and `journal`
  * (store/mirroring/mirror).
@@ -32,6 +33,7 @@
 #define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
 #define DATADIR_KEPT_MOUNT "kept_mount"
+#define DATADIR_ADOPTED "adopted"
 /* tallyctl can keep key and configuration here, so that one volume holds the whole node. */
 #define DATADIR_CONFIG "config"
 #define DATADIR_PATH_BYTES 4200

@@ -1,6 +1,7 @@
 /* Checks the links below /etc that lead into the mount, for the harm that adopt refuses. */
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/mount_table.h"
+#include "cmd/tallyctl/setup/adopted.h"
 #include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/setup/owners.h"
 #include "cmd/tallyctl/setup/packages.h"
@@ -13,6 +14,7 @@ struct link_check {
 	struct findings *findings;
 	struct ctl *ctl; /* It is NULL if the node can't list files now. */
 	const char *mountpoint;
+	const char *data;
 	struct packages packages;
 	bool packages_read;
 };
@@ -21,6 +23,8 @@ static void check_link_packages(struct link_check *c, const char *link, const ch
 {
 	const char *failed = c->packages_read ? NULL : packages_read(LINKS_TOP, &c->packages);
 	const char *package = packages_owner_below(&c->packages, link);
+	char record[ADOPTED_FILE_BYTES];
+	const bool recorded = adopted_file(c->data, link, record);
 
 	c->packages_read = true;
 	if (failed)
@@ -32,14 +36,16 @@ static void check_link_packages(struct link_check *c, const char *link, const ch
 		     "change "
 		     "all machines",
 		     link, package);
-	if (strchr(link, '\'') || strchr(target, '\''))
+	if (strchr(link, '\'') || strchr(target, '\'') || strchr(record, '\''))
 		findings_remedy(c->findings, "replace the link with a copy of the directory");
 	else
-		findings_remedy(
-			c->findings,
-			"run `cp -aT '%s' '%s.copy' && rm '%s' && mv '%s.copy' '%s'`, and see "
-			"docs/tasks/local-copies.md",
-			target, link, link, link, link);
+		findings_remedy(c->findings,
+				"run `cp -aT '%s' '%s.copy' && rm '%s' && mv '%s.copy' "
+				"'%s'%s%s%s`, and see "
+				"docs/tasks/local-copies.md",
+				target, link, link, link, link,
+				recorded ? " && truncate -s 0 '" : "", recorded ? record : "",
+				recorded ? "'" : "");
 }
 
 /* Only the original that adopt has kept tells which owners this machine expects. */
@@ -77,14 +83,17 @@ static void check_link(void *ctx, const char *link, const char *target)
 
 void check_links(struct findings *f, const struct node_config *c, struct ctl *ctl)
 {
-	struct link_check check = {.findings = f, .ctl = ctl, .mountpoint = c->mountpoint};
+	struct link_check check = {
+		.findings = f, .ctl = ctl, .mountpoint = c->mountpoint, .data = c->data};
 
 	if (!c->mountpoint[0]) {
 		findings_skip(f, "links", "no mount point on this machine is known");
 		return;
 	}
+	check_adopted(f, c);
 	links_each(c->mountpoint, check_link, &check);
 	packages_free(&check.packages);
 	findings_pass(f, "links",
-		      "no link from " LINKS_TOP " shares a package's files, or changes owners");
+		      "no adopted link is gone, and none from " LINKS_TOP
+		      " shares a package's files, or changes owners");
 }

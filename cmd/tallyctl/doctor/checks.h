@@ -11,6 +11,10 @@
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
 /* Checks the links from /etc into the mount. `ctl` is NULL if the node can't list files now. */
 void check_links(struct findings *f, const struct node_config *c, struct ctl *ctl);
+/* Checks that the links which adopt has made are still there. check_links calls this function. */
+void check_adopted(struct findings *f, const struct node_config *c);
+/* Checks that no process watches the mount with inotify(7) while that option is off. */
+void check_inotify(struct findings *f, const struct node_config *c);
 /* Checks the free space of one disk. `where` names a member or a directory. */
 void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint64_t disk_bytes);
 
@@ -29,6 +33,8 @@ void check_members(struct findings *f, const struct overview *v);
 void check_saves(struct findings *f, struct span status, const char *log);
 /* Checks for processes that have lost a lock, from the same answer. */
 void check_locks(struct findings *f, struct span status);
+/* Checks, through a member, that lack of room does not keep the history shorter than retain=. */
+void check_history(struct findings *f, struct ctl *ctl);
 /* Checks, through a member, that the mount does not show keys that etcd's roles guard. */
 void check_etcd_auth(struct findings *f, struct ctl *ctl);
 

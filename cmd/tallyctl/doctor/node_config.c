@@ -1,6 +1,7 @@
 /* Reads a node's settings from /etc/tallyfs, /etc/fstab, the daemon's arguments and DATA/node. */
 #include "cmd/tallyctl/doctor/node_config.h"
 
+#include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/setup/service.h"
@@ -25,6 +26,8 @@ static void read_options(const char *list, struct node_config *c)
 
 	option_list_get(list, "secret", c->secret);
 	c->has_stat |= option_list_get(list, "stat", value);
+	c->inotify |= option_list_get(list, "inotify", value);
+	c->options_known = true;
 }
 
 static bool service_matches(const struct service_conf *c, const void *path)
@@ -92,6 +95,7 @@ static void read_arguments(pid_t pid, struct node_config *c)
 	FILE *f = fopen(file, "re");
 	if (!f)
 		return;
+	c->inotify = false; /* A file may have an option that the running daemon lacks. */
 	while (getdelim(&argument, &size, '\0', f) > 0)
 		read_options(argument + (strncmp(argument, "-o", 2) == 0 ? 2 : 0), c);
 	if (c->secret[0] != '/')
@@ -109,12 +113,24 @@ static void read_running_node(struct node_config *c)
 		if (strcmp(nodes[i].data, c->data) != 0)
 			continue;
 		c->mounted = nodes[i].mountpoint[0];
+		c->device = nodes[i].device;
 		if (c->mounted)
 			memcpy(c->mountpoint, nodes[i].mountpoint, sizeof(c->mountpoint));
 		if (nodes[i].pid)
 			read_arguments(nodes[i].pid, c);
 	}
 	free(nodes);
+	if (c->device)
+		return;
+	/* The mount of a daemon in a container may be missing from this process's mount table. */
+	const struct pidfile record = pidfile_read(c->data);
+	struct node_config other = {0};
+	if (!record.pid || !record.device)
+		return;
+	read_arguments(record.pid, &other);
+	c->device = record.device;
+	c->options_known = other.options_known;
+	c->inotify = other.inotify;
 }
 
 /* Adds a member. A later line of DATA/node replaces an earlier line with the same name. */

@@ -5,6 +5,7 @@
 #include "store/config.h"
 
 #include <limits.h>
+#include <sys/types.h>
 
 /* A string is empty if its value is unknown. */
 struct node_config {
@@ -13,6 +14,9 @@ struct node_config {
 	bool mounted;              /* True if the mount table shows the mount, which may be dead. */
 	bool mirror;               /* True if the data directory is that of a mirror. */
 	bool has_stat;             /* True if the mount options include stat=. */
+	bool options_known;        /* True if the daemon or a file has told the mount options. */
+	bool inotify;              /* True if they include inotify. */
+	dev_t device;              /* The device number of the mount, or 0 if it is unknown. */
 	char secret[PATH_MAX];     /* The path of the key file. */
 	char start[PATH_MAX + 32]; /* The command that starts the node. */
 	char unmount[PATH_MAX + 32]; /* The command that ends the mount, also without a daemon. */

@@ -6,6 +6,7 @@
  *   1. The directory is copied in as one revision, unless the cluster has the path already.
  *   2. A symlink into the mount is made beside the directory, as DIR.before-tallyfs.
  *   3. One rename exchanges the two names. So DIR always exists, and the original is kept.
+ *   4. The link is recorded in DATA, so that doctor notices if something replaces it.
  */
 #include "base/dir_sync.h"
 #include "base/error.h"
@@ -16,6 +17,7 @@
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
+#include "cmd/tallyctl/setup/adopted.h"
 #include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/setup/owners.h"
 #include "cmd/tallyctl/setup/service_conf.h"
@@ -132,6 +134,27 @@ static int find_target(struct adoption *a)
 	snprintf(a->target, sizeof(a->target), "%s/%.*s", mountpoint, (int)a->key.size,
 		 (const char *)a->key.data);
 	return CTL_DONE;
+}
+
+/* Records the link in the DATA of the node whose mount has the target. */
+static void record_link(const struct adoption *a)
+{
+	struct local_node *nodes;
+	struct mount_table mounts;
+	size_t count = local_nodes_list(&nodes);
+	const char *data = a->ctl->location->endpoints;
+
+	mount_table_read(&mounts);
+	const struct mount_entry *m = mount_table_find(&mounts, a->target);
+	for (size_t i = 0; m && i < count; i++)
+		if (nodes[i].device == m->device && nodes[i].data[0])
+			data = nodes[i].data;
+	int error = adopted_record(data, a->directory, a->original);
+	if (error)
+		ctl_message("warning: doctor may not notice if the link is replaced: %s/%s: %s",
+			    data, DATADIR_ADOPTED, strerror(-error));
+	mount_table_free(&mounts);
+	free(nodes);
 }
 
 /* Another user's symlink does not count, because that user could replace it later. */
@@ -322,6 +345,7 @@ static int adopt_directory(struct adoption *a, bool dry_run)
 		status = copy_or_compare(a, dry_run);
 	if (status != CTL_DONE || dry_run || (status = replace_with_link(a)) != CTL_DONE)
 		return status;
+	record_link(a);
 	if (a->revision)
 		warn_of_late_changes(a);
 	if (a->ctl->options->json)
@@ -356,6 +380,8 @@ static int adopt_missing(struct adoption *a, bool dry_run)
 		ctl_message("%s: cannot make the link: %s", a->directory, strerror(errno));
 		return CTL_REFUSED;
 	}
+	if (!dry_run)
+		record_link(a);
 	if (a->ctl->options->json)
 		print_json(a);
 	else
@@ -366,7 +392,7 @@ static int adopt_missing(struct adoption *a, bool dry_run)
 
 /* Handles `tallyctl adopt` of a path that already leads into a tallyfs mount. a->directory is the
  * resolved path inside that mount. */
-static int adopt_again(struct adoption *a)
+static int adopt_again(struct adoption *a, bool dry_run)
 {
 	const char *name = a->ctl->args[0];
 	struct stat st;
@@ -384,6 +410,8 @@ static int adopt_again(struct adoption *a)
 	}
 	snprintf(a->target, sizeof(a->target), "%s", a->directory);
 	snprintf(a->directory, sizeof(a->directory), "%s", name);
+	if (!dry_run)
+		record_link(a);
 	if (a->ctl->options->json)
 		print_json(a);
 	else
@@ -415,7 +443,7 @@ int ctl_adopt(struct ctl *ctl)
 		return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 	}
 	if (shared)
-		return adopt_again(&a);
+		return adopt_again(&a, dry_run);
 	bool missing = access(a.directory, F_OK) != 0 && errno == ENOENT;
 	int status = find_target(&a);
 	if (status == CTL_DONE)

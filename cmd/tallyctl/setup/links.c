@@ -13,7 +13,7 @@
 
 struct link_search {
 	struct mount_table mounts;
-	const char *mountpoint;
+	const char *mountpoint; /* It is NULL in a search for originals. */
 	void (*fn)(void *ctx, const char *link, const char *target);
 	void *ctx;
 };
@@ -24,6 +24,19 @@ static bool is_mount_point(const struct mount_table *t, const char *path)
 		if (strcmp(t->entries[i].target, path) == 0)
 			return true;
 	return false;
+}
+
+/* Reports `path` and returns true if the search is for originals, and `path` has their suffix. */
+static bool links_note_original(const struct link_search *s, const char *path)
+{
+	const size_t size = strlen(path), suffix = strlen(LINKS_ORIGINAL_SUFFIX);
+	char link[PATH_MAX];
+
+	if (s->mountpoint || size <= suffix || strcmp(path + size - suffix, LINKS_ORIGINAL_SUFFIX))
+		return false;
+	snprintf(link, sizeof(link), "%.*s", (int)(size - suffix), path);
+	s->fn(s->ctx, link, path);
+	return true;
 }
 
 static void links_walk(const struct link_search *s, const char *directory, unsigned depth)
@@ -37,9 +50,10 @@ static void links_walk(const struct link_search *s, const char *directory, unsig
 		    snprintf(path, sizeof(path), "%s/%s", directory, e->d_name) >= PATH_MAX ||
 		    is_mount_point(&s->mounts, path))
 			continue;
-		if (readlink(path, target, sizeof(target) - 1) <= 0)
+		const bool is_link = readlink(path, target, sizeof(target) - 1) > 0;
+		if (!is_link && !links_note_original(s, path))
 			links_walk(s, path, depth + 1);
-		else if (path_below(s->mountpoint, target))
+		else if (is_link && s->mountpoint && path_below(s->mountpoint, target))
 			s->fn(s->ctx, path, target);
 	}
 	if (dir)
@@ -54,4 +68,9 @@ void links_each(const char *mountpoint, void (*fn)(void *ctx, const char *link, 
 	mount_table_read(&s.mounts);
 	links_walk(&s, LINKS_TOP, 0);
 	mount_table_free(&s.mounts);
+}
+
+void links_each_original(void (*fn)(void *ctx, const char *link, const char *original), void *ctx)
+{
+	links_each(NULL, fn, ctx);
 }

@@ -10,5 +10,8 @@
  * below /etc, because a mount may hang. */
 void links_each(const char *mountpoint, void (*fn)(void *ctx, const char *link, const char *target),
 		void *ctx);
+/* Calls `fn` for each original directory that adopt has kept below /etc, with the path that the
+ * link had. This search touches no mount either. */
+void links_each_original(void (*fn)(void *ctx, const char *link, const char *original), void *ctx);
 
 #endif

@@ -145,6 +145,45 @@ static void the_files_of_a_package_stay_local(void **state)
 	     "1\netc/web/main.conf\n");
 }
 
+/* `fault WORDS` requires that doctor reports the link /etc/web/it's. `paste WORDS` runs the command
+ * that follows the words in doctor's output. */
+#define REPLACED                                                                                   \
+	"l=\"etc/web/it's\"; fine() { ./machine $ctl doctor >found; ! grep -F \"/$l\" found; }\n"  \
+	"fault() { if ./machine $ctl doctor >found; then exit 1; fi\n"                             \
+	"  grep -q \"^fault  *links  */$l is no longer shared: $1\" found; }\n"                    \
+	"paste() { ./machine sh -c \"$(grep -oP -e \"$1 .\\\\K[^\\`]*\" found)\"; }\n"
+
+static void doctor_finds_and_mends_a_link_that_is_gone(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	make_machine();
+	says(REPLACED "mkdir $l; echo shared >$l/f; ./machine $ctl adopt /$l web >out; fine\n"
+		      "for v in 1 2; do rm $l; mkdir $l; echo $v >$l/f\n"
+		      "  fault 'a local directory'; paste '-> run'; fine; done\n"
+		      "rm $l; echo 3 >$l; fault 'a local file'; paste '-> run'\n"
+		      "ln -sfT /usr $l; fault 'another link'; paste '-> run'\n"
+		      "rm $l; fault 'something has removed'; paste '-> run'; fine\n"
+		      "ln -sfT ../..$m1/web/ $l; fine; ln -sfT $m1/web $l\n"
+		      "cat $l/f $l.replaced/f $l.replaced-2/f $l.replaced-3",
+	     "shared\n1\n2\n3\n");
+	/* Going back is no fault. A new directory is, even with the original's inode number. */
+	says(REPLACED "./machine $ctl adopt /$l >out; rm $l; mv $l.before-tallyfs $l; fine\n"
+		      "./machine $ctl adopt /$l web >out; rm -r $l $l.before-tallyfs; mkdir $l\n"
+		      "fault 'a local directory'; paste 'purpose, use'; fine",
+	     "");
+	/* A link that the operator has made is recorded on request. */
+	says(REPLACED "rmdir $l; ln -s $m1/web/f $l; ./machine $ctl adopt /$l >out; fine\n"
+		      "sed -i s/s/S/ $l; fault 'a local file'; paste '-> run'; fine; cat $l",
+	     "shared\n");
+	/* Version 0.4.0 has left only the original. */
+	says("mkdir etc/old; ./machine $ctl adopt /etc/old >out; rm -r $d1/adopted\n"
+	     "warned() { ./machine $ctl doctor | grep -c '^warning  *links  */etc/old ' || :; }\n"
+	     "warned; rm etc/old; mkdir etc/old; warned; ./machine $ctl adopt /etc/old old >out\n"
+	     "warned",
+	     "0\n1\n0\n");
+}
+
 static void no_group_changes_its_name(void **state)
 {
 	(void)state;
@@ -185,6 +224,8 @@ int main(void)
 		cmocka_unit_test_teardown(of_two_first_adopts_one_wins, cluster_teardown),
 		cmocka_unit_test_teardown(adopt_warns_and_refuses, cluster_teardown),
 		cmocka_unit_test_teardown(the_files_of_a_package_stay_local, cluster_teardown),
+		cmocka_unit_test_teardown(doctor_finds_and_mends_a_link_that_is_gone,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(no_group_changes_its_name, cluster_teardown),
 		cmocka_unit_test_teardown(private_content_is_not_printed, cluster_teardown),
 	};

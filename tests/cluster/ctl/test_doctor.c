@@ -7,8 +7,10 @@
 #include "tests/lib/wall_clock.h"
 
 #include <regex.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -79,7 +81,7 @@ static void expect_all_checks(void)
 {
 	static const char *const checks[] = {"node",   "keys",  "addresses", "majority", "health",
 					     "clocks", "disks", "versions",  "options",  "mount",
-					     "voters", "saves", "locks"};
+					     "voters", "saves", "locks",     "history",  "inotify"};
 
 	for (size_t i = 0; i < sizeof(checks) / sizeof(*checks); i++)
 		expect(path("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
@@ -140,6 +142,104 @@ static void dropped_saves_are_counted_and_marked_files_are_named(void **state)
 	await((struct awaited){0, "doctor", "json", 0,
 			       "\\{\"check\":\"saves\",\"result\":\"warning\",\"message\":"
 			       "\"1 file has [^\"]*: /[^ ]*/e\",\"remedy\":\"write "});
+}
+
+static void await_short_history(int node, const char *files)
+{
+	await((struct awaited){node, "doctor", "text", 0,
+			       path("^warning +history +.* the quota was full: .*%s", files)});
+	script_says(
+		c,
+		path("m=$m%d; ctl%d endpoint health >out; grep ^health $m/@status | cut -c9-29\n"
+		     "grep -cE '^tallyfs_(healthy 1|history_short 1|history_seconds [0-9]+)$' "
+		     "$m/@metrics",
+		     node + 1, node + 1),
+		"ok, but the history i\n3\n");
+}
+
+static void await_whole_history(int node)
+{
+	await((struct awaited){node, "doctor", "text", 0, "^ok +history "});
+	script_says(c, path("grep ^health $m%d/@status", node + 1), "health: ok\n");
+}
+
+static void a_history_that_the_quota_shortens_is_a_warning_on_each_member(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "quota=8M,timeout=30s");
+	script_says(c, "echo 1 >$m1/conf; echo 2 >$m1/conf; ctl1 compact now >out", "");
+	await_whole_history(0);
+	script_says(c,
+		    "mkdir $m1/spool; for i in $(seq 24); do\n"
+		    "  head -c 400K /dev/urandom >$m1/busy\n"
+		    "  head -c 250K /dev/urandom >$m1/spool/$i; rm $m1/spool/$i; done",
+		    "");
+	const char *files = "versions: busy \\([0-9.]+M\\), spool/[0-9]+ .*by directory: spool \\(";
+	await_short_history(0, files);
+	assert_int_equal(node_end(c, 1), 0);
+	node_start(c, 1);
+	await_short_history(1, files);
+	script_says(c, "ctl1 compact now >out", "");
+	await_whole_history(0);
+	await_whole_history(1);
+}
+
+static void the_warning_follows_a_change_of_the_quota(void **state)
+{
+	(void)state;
+	c = cluster_up(1, "timeout=30s");
+	script_says(c,
+		    "mkdir $m1/keys; for i in $(seq 700); do\n"
+		    "  head -c 3000 /dev/urandom >$m1/keys/$((i % 100)); done",
+		    "");
+	await_whole_history(0);
+	assert_int_equal(node_end(c, 0), 0);
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=2M");
+	node_start(c, 0);
+	await_short_history(0, "by directory: keys \\(");
+	assert_int_equal(node_end(c, 0), 0);
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=1G");
+	node_start(c, 0);
+	await_whole_history(0);
+}
+
+static int watch(const char *directory)
+{
+	int fd = inotify_init1(IN_CLOEXEC);
+
+	assert_true(inotify_add_watch(fd, directory, IN_CLOSE_WRITE) > 0);
+	return fd;
+}
+
+static void a_watcher_is_named_while_the_option_inotify_is_off(void **state)
+{
+	struct run_result r;
+
+	(void)state;
+	c = cluster_up(1, "timeout=30s");
+	const char *named = path("^warning +inotify +.*: test_doctor \\(pid %d\\)$", (int)getpid());
+	int fd = watch(c->dir);
+	await((struct awaited){0, "doctor", "text", 0, "^(ok|skipped) +inotify "});
+	assert_false(has_printed("^warning +inotify"));
+	close(fd);
+	fd = watch(c->nodes[0].mount);
+	await((struct awaited){0, "doctor", "text", 0, named});
+
+	assert_int_equal(kill(c->nodes[0].pid, SIGSTOP), 0);
+	tallyctl(c, 0, &r, "doctor", "--timeout=1s", NULL);
+	assert_int_equal(kill(c->nodes[0].pid, SIGCONT), 0);
+	printed = path("%s", r.out);
+	run_done(&r);
+	expect("^fault +node +the node does not answer");
+	expect(named);
+	close(fd);
+
+	assert_int_equal(node_end(c, 0), 0);
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "inotify");
+	node_start(c, 0);
+	fd = watch(c->nodes[0].mount);
+	await((struct awaited){0, "doctor", "text", 0, "^ok +inotify +the mount has the option"});
+	close(fd);
 }
 
 static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
@@ -248,6 +348,9 @@ int main(void)
 		STORY(a_check_that_is_skipped_is_named_with_its_reason),
 		STORY(the_option_stat_gets_a_warning),
 		STORY(dropped_saves_are_counted_and_marked_files_are_named),
+		STORY(a_history_that_the_quota_shortens_is_a_warning_on_each_member),
+		STORY(the_warning_follows_a_change_of_the_quota),
+		STORY(a_watcher_is_named_while_the_option_inotify_is_off),
 		STORY(a_good_cluster_passes_and_each_difference_is_a_fault),
 		STORY(each_reason_for_a_member_that_is_down_is_named_without_a_majority),
 		STORY(a_firewall_that_blocks_one_direction_is_named_from_all_sides),

@@ -1,0 +1,121 @@
+/* Finds the links of adopt that something has replaced or removed, which ends the sharing. */
+#include "cmd/tallyctl/doctor/checks.h"
+#include "cmd/tallyctl/setup/adopted.h"
+#include "cmd/tallyctl/setup/links.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define ASIDE_SUFFIX ".replaced"
+#define ASIDE_MAX 100
+
+struct adopted_check {
+	struct findings *findings;
+	const struct node_config *config;
+	struct mount_table mounts;
+};
+
+/* Appends `words`, and then `path` as one word of the shell. The text ends in a NUL that its size
+ * does not count. */
+static void append(struct writer *w, const char *words, const char *path)
+{
+	writer_raw(w, words, strlen(words));
+	writer_u8(w, '\'');
+	for (; *path; path++)
+		writer_raw(w, *path == '\'' ? "'\\''" : path, *path == '\'' ? 4 : 1);
+	writer_raw(w, "'", 2);
+	w->size--;
+}
+
+static void find_free_name(const char *link, char aside[PATH_MAX + 32])
+{
+	struct stat st;
+
+	snprintf(aside, PATH_MAX + 32, "%s" ASIDE_SUFFIX, link);
+	for (int n = 2; n <= ASIDE_MAX && lstat(aside, &st) == 0; n++)
+		snprintf(aside, PATH_MAX + 32, "%s" ASIDE_SUFFIX "-%d", link, n);
+}
+
+static const char *fate_of(mode_t mode)
+{
+	if (S_ISDIR(mode))
+		return "a local directory has replaced the link";
+	return S_ISLNK(mode) ? "another link has replaced the link"
+			     : "a local file has replaced the link";
+}
+
+static void report_broken(void *ctx, const struct adopted_link *l)
+{
+	struct findings *f = ((struct adopted_check *)ctx)->findings;
+	struct writer mend = {0}, end = {0};
+	char aside[PATH_MAX + 32], parent[PATH_MAX];
+	struct stat st;
+	const bool replaced = lstat(l->link, &st) == 0;
+
+	if (!replaced && errno != ENOENT && errno != ENOTDIR) {
+		findings_add(f, FINDING_SKIPPED, "links", "%s: %s", l->link, strerror(errno));
+		return;
+	}
+	snprintf(parent, sizeof(parent), "%s", l->link);
+	if (replaced) {
+		find_free_name(l->link, aside);
+		append(&mend, "mv -nT ", l->link);
+		append(&mend, " ", aside);
+	} else {
+		append(&mend, "mkdir -p ", dirname(parent));
+	}
+	append(&mend, " && ln -sT ", l->target);
+	append(&mend, " ", l->link);
+	append(&end, "truncate -s 0 ", l->file);
+	findings_add(f, FINDING_FAULT, "links", "%s is no longer shared: %s to %s", l->link,
+		     replaced ? fate_of(st.st_mode) : "something has removed the link", l->target);
+	findings_remedy(f, "run `%s`%s; if you have ended the sharing on purpose, use `%s`",
+			(const char *)mend.data,
+			replaced ? ", and copy what you need from the local version" : "",
+			(const char *)end.data);
+	writer_free(&mend);
+	writer_free(&end);
+}
+
+/* Version 0.4.0 recorded no link, and a new DATA has no records. But the original that adopt has
+ * kept shows where a link was. */
+static void check_original(void *ctx, const char *link, const char *original)
+{
+	struct adopted_check *c = ctx;
+	char file[ADOPTED_FILE_BYTES], target[PATH_MAX];
+	struct writer mend = {0};
+
+	if (adopted_file(c->config->data, link, file) || errno != ENOENT)
+		return;
+	if (adopted_resolve(&c->mounts, link, target)) {
+		const struct mount_entry *m = mount_table_find(&c->mounts, target);
+		if ((m && m->tallyfs) || path_below(c->config->mountpoint, target))
+			return;
+	}
+	findings_add(c->findings, FINDING_WARNING, "links",
+		     "%s was adopted, as %s shows, but is no link into %s now", link, original,
+		     c->config->mountpoint);
+	append(&mend, "", link);
+	findings_remedy(
+		c->findings,
+		"run `tallyctl adopt %s PATH` with its path in the mount, which keeps the "
+		"local version; if you have ended the sharing on purpose, rename or delete %s",
+		(const char *)mend.data, original);
+	writer_free(&mend);
+}
+
+void check_adopted(struct findings *f, const struct node_config *c)
+{
+	struct adopted_check check = {.findings = f, .config = c};
+	int error = adopted_each_broken(c->data, report_broken, &check);
+
+	if (error)
+		findings_add(f, FINDING_SKIPPED, "links", "%s/" DATADIR_ADOPTED ": %s", c->data,
+			     strerror(-error));
+	mount_table_read(&check.mounts);
+	links_each_original(check_original, &check);
+	mount_table_free(&check.mounts);
+}

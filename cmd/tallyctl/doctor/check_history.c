@@ -1,0 +1,88 @@
+/* The check of doctor for a history that is shorter than retain=. */
+#include "cmd/lib/quantity.h"
+#include "cmd/tallyctl/doctor/checks.h"
+#include "store/store.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* A path is named unless the largest one takes this many times its space. */
+#define NEGLIGIBLE 50u
+#define LIST_BYTES 900u
+
+/* Lists the lines space_KIND_0, space_KIND_1 and so on, as far as they fit. */
+static void list_shares(struct span status, const char *kind, uint64_t *largest,
+			char list[LIST_BYTES])
+{
+	char name[32], line[512], size[QUANTITY_TEXT_BYTES], *path;
+
+	list[0] = '\0';
+	for (unsigned i = 0;; i++) {
+		const size_t used = strlen(list);
+		snprintf(name, sizeof(name), "space_%s_%u", kind, i);
+		ctl_status_field(status, name, line, sizeof(line));
+		uint64_t bytes = strtoull(line, &path, 10);
+		*largest = bytes > *largest ? bytes : *largest;
+		if (bytes == 0 || bytes < *largest / NEGLIGIBLE)
+			return;
+		path += *path == ' ';
+		if ((size_t)snprintf(list + used, LIST_BYTES - used, "%s%s (%s)", i ? ", " : "",
+				     *path ? path : "deleted files",
+				     quantity_size_text(bytes, size)) >= LIST_BYTES - used) {
+			list[used] = '\0';
+			return;
+		}
+	}
+}
+
+static void report_shortage(struct findings *f, struct span status, const char *health)
+{
+	char files[LIST_BYTES], directories[LIST_BYTES], digits[24];
+	const char *cause = health + strlen(STORE_HISTORY_SHORT);
+	uint64_t largest = 0;
+
+	list_shares(status, "file", &largest, files);
+	list_shares(status, "directory", &largest, directories);
+	ctl_status_field(status, "history_seconds", digits, sizeof(digits));
+	const uint64_t age_s = strtoull(digits, NULL, 10);
+	const uint64_t unit_s = age_s < 120 ? 1 : age_s < 7200 ? 60 : 3600;
+	findings_add(f, FINDING_WARNING, "history",
+		     "the history is shorter than retain=%.*s: it reaches back %" PRIu64
+		     " %s; these files take the most, with their old versions: %s%s%s",
+		     (int)strcspn(cause, ";"), cause, age_s / unit_s,
+		     unit_s == 1    ? "s"
+		     : unit_s == 60 ? "min"
+				    : "h",
+		     files[0] ? files : "unknown", directories[0] ? "; by directory: " : "",
+		     directories);
+	findings_remedy(f,
+			"move busy or large files out of the mount, %s, or lower retain=; see "
+			"docs/tasks/disk-space.md",
+			strstr(cause, "quota") ? "raise quota= on all members"
+					       : "make room on the disks");
+}
+
+static void check_answer(struct findings *f, struct span status)
+{
+	char text[STORE_HEALTH_BYTES];
+
+	ctl_status_field(status, "history", text, sizeof(text));
+	if (!text[0])
+		findings_skip(f, "history", "the node runs an older version");
+	else if (strncmp(text, STORE_HISTORY_SHORT, strlen(STORE_HISTORY_SHORT)) == 0)
+		report_shortage(f, status, text);
+	findings_pass(f, "history", "lack of room does not shorten the history");
+}
+
+void check_history(struct findings *f, struct ctl *ctl)
+{
+	const struct rpc_request r = {.type = REQUEST_STATUS,
+				      .wants_mount_id = PROTOCOL_WANTS_SPACE};
+	struct client_call call = {.endpoint = 0, .only = true};
+
+	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error)
+		check_answer(f, call.response.text);
+	client_call_done(&call);
+}
