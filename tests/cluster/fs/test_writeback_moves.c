@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The idle timer starts no writeback, so only the test moves a file. */
+/* With these options the idle timer starts no writeback, so only the test moves a file. */
 #define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=1h,max_file=4M"
 /* A save of this size takes several log entries. It ends at its timeout, while a small one stays in
  * flight. */
@@ -180,14 +180,26 @@ static void quiet_writebacks_time_out(void)
 
 	breakpoint_clear(AT_LOGGING);
 	moves(&late, "sending-retry to retry");
-	/* fsync(2) may time out, but its command is committed in the end. */
-	fsync(late.fd);
-	moves(&late, "retry to dirty");
 	victim_restart("");
 	closes_in_vain(&small);
 	closes_in_vain(&failed);
 	assert_int_equal(munmap(late.map, 1) | close(late.fd), 0);
 	assert_int_equal(munmap(large.map, 1) | close(large.fd), 0);
+}
+
+/* With publish_idle=0, the timer repeats a writeback until the cluster answers in time. */
+static void the_timer_retries(void)
+{
+	const struct subject s = mapped_new("retried");
+
+	victim_restart("timeout=300ms,publish_idle=0");
+	breakpoint_set(AT_LOGGING);
+	sends_quietly(&s);
+	moves(&s, "sending to sending-retry");
+	breakpoint_clear(AT_LOGGING);
+	moves(&s, "retry to dirty");
+	victim_restart("");
+	assert_int_equal(munmap(s.map, 1) | close(s.fd), 0);
 }
 
 static void each_allowed_move_is_reached(void **state)
@@ -202,6 +214,7 @@ static void each_allowed_move_is_reached(void **state)
 	a_write_is_refused_during_a_writeback(false, true);
 	a_write_is_refused_during_a_writeback(true, true);
 	quiet_writebacks_time_out();
+	the_timer_retries();
 	for (enum writeback_state from = 0; from < WRITEBACK_STATES; from++) {
 		for (enum writeback_state to = 0; to < WRITEBACK_STATES; to++) {
 			const char *move = path(": %s to %s\n", writeback_state_name(from),
