@@ -1,4 +1,5 @@
 /* Finds the links of adopt that something has replaced or removed, which ends the sharing. */
+#include "base/path_trust.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/setup/adopted.h"
 #include "cmd/tallyctl/setup/links.h"
@@ -52,6 +53,7 @@ static void report_broken(void *ctx, const struct adopted_link *l)
 	struct findings *f = ((struct adopted_check *)ctx)->findings;
 	struct writer mend = {0}, end = {0};
 	char aside[PATH_MAX + 32], parent[PATH_MAX];
+	struct error why;
 	struct stat st;
 	const bool replaced = lstat(l->link, &st) == 0;
 
@@ -60,8 +62,8 @@ static void report_broken(void *ctx, const struct adopted_link *l)
 		return;
 	}
 	snprintf(parent, sizeof(parent), "%s", l->link);
+	find_free_name(l->link, aside);
 	if (replaced) {
-		find_free_name(l->link, aside);
 		append(&mend, "mv -nT ", l->link);
 		append(&mend, " ", aside);
 	} else {
@@ -72,10 +74,18 @@ static void report_broken(void *ctx, const struct adopted_link *l)
 	append(&end, "truncate -s 0 ", l->file);
 	findings_add(f, FINDING_FAULT, "links", "%s is no longer shared: %s to %s", l->link,
 		     replaced ? fate_of(st.st_mode) : "something has removed the link", l->target);
-	findings_remedy(f, "run `%s`%s; if you have ended the sharing on purpose, use `%s`",
-			(const char *)mend.data,
-			replaced ? ", and copy what you need from the local version" : "",
-			(const char *)end.data);
+	/* A user who controls a parent could direct the commands at any other directory. */
+	if (path_trust_parents(aside, &why) < 0)
+		findings_remedy(
+			f,
+			"make the path safe, and run doctor again: %s; if you have ended the "
+			"sharing on purpose, use `%s`",
+			why.text, (const char *)end.data);
+	else
+		findings_remedy(f, "run `%s`%s; if you have ended the sharing on purpose, use `%s`",
+				(const char *)mend.data,
+				replaced ? ", and copy what you need from the local version" : "",
+				(const char *)end.data);
 	writer_free(&mend);
 	writer_free(&end);
 }
@@ -89,6 +99,9 @@ static void check_original(void *ctx, const char *link, const char *original)
 	struct writer mend = {0};
 
 	if (adopted_file(c->config->data, link, file) || errno != ENOENT)
+		return;
+	/* adopt refuses a directory that a user controls, so that user has made this name. */
+	if (path_trust_parents(original, NULL) < 0)
 		return;
 	if (adopted_resolve(&c->mounts, link, target)) {
 		const struct mount_entry *m = mount_table_find(&c->mounts, target);

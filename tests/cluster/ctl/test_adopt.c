@@ -184,6 +184,22 @@ static void doctor_finds_and_mends_a_link_that_is_gone(void **state)
 	     "0\n1\n0\n");
 }
 
+static void a_user_with_a_directory_in_etc_gets_no_command_into_doctor(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	make_machine();
+	says("mkdir -p etc/app/x.before-tallyfs; chown -R 4711 etc/app\n"
+	     "./machine $ctl doctor | grep /etc/app || :",
+	     "");
+	/* rsync -a has given a parent of the link to a user, who then redirects it. */
+	says("mkdir -p etc/a/b/web; ./machine $ctl adopt /etc/a/b/web web >out\n"
+	     "chown 4711 etc/a; rm -r etc/a/b; ln -s /etc etc/a/b\n"
+	     "./machine $ctl doctor >found || grep -c '^fault .*/etc/a/b/web is no longer' found\n"
+	     "grep -oE 'mv -nT|ln -sT|truncate' found",
+	     "1\ntruncate\n");
+}
+
 static void no_group_changes_its_name(void **state)
 {
 	(void)state;
@@ -226,6 +242,9 @@ int main(void)
 		cmocka_unit_test_teardown(the_files_of_a_package_stay_local, cluster_teardown),
 		cmocka_unit_test_teardown(doctor_finds_and_mends_a_link_that_is_gone,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_user_with_a_directory_in_etc_gets_no_command_into_doctor,
+			cluster_teardown),
 		cmocka_unit_test_teardown(no_group_changes_its_name, cluster_teardown),
 		cmocka_unit_test_teardown(private_content_is_not_printed, cluster_teardown),
 	};
