@@ -5,6 +5,7 @@
  * daemon. The check follows no link in /proc/PID/fd, and reads no /proc/PID/cmdline, because both
  * can wait for a mount that hangs.
  */
+#include "base/clock.h"
 #include "cmd/tallyctl/doctor/checks.h"
 
 #include <dirent.h>
@@ -35,8 +36,9 @@ static bool has_watch_on(int pid, const char *fd, dev_t device)
 	return found;
 }
 
-/* Returns 1 if the process watches a file on the device, -EACCES if it is private, and else 0. */
-static int process_watches(int pid, dev_t device)
+/* Returns 1 if the process watches a file on the device, -EACCES if it is private, and else 0.
+ * Returns -ETIMEDOUT once this thread's CPU time has passed `end_ns`. */
+static int process_watches(int pid, dev_t device, int64_t end_ns)
 {
 	static const char inotify[] = "anon_inode:inotify";
 	char path[64], link[sizeof(inotify)];
@@ -50,6 +52,8 @@ static int process_watches(int pid, dev_t device)
 		ssize_t size = readlinkat(dirfd(fds), e->d_name, link, sizeof(link));
 		if (size < 0 && errno == EACCES)
 			result = -EACCES;
+		else if (clock_thread_ns() > end_ns)
+			result = -ETIMEDOUT;
 		else if (size == sizeof(inotify) - 1 && memcmp(link, inotify, (size_t)size) == 0)
 			result = has_watch_on(pid, e->d_name, device);
 	}
@@ -84,10 +88,13 @@ static void report_watchers(struct findings *f, const struct node_config *c,
 			   "programs; docs/tasks/reload.md shows another way");
 }
 
-void check_inotify(struct findings *f, const struct node_config *c)
+void check_inotify(struct findings *f, const struct node_config *c, int64_t timeout_ns)
 {
+	/* Any user can make the search take hours, with many descriptors and watches. */
+	const int64_t end_ns = clock_thread_ns() + timeout_ns;
 	struct writer names = {0};
 	unsigned count = 0, private = 0;
+	int stopped_at = 0;
 
 	if (!c->device || !c->options_known) {
 		findings_skip(f, "inotify",
@@ -99,10 +106,11 @@ void check_inotify(struct findings *f, const struct node_config *c)
 		return;
 	}
 	DIR *processes = opendir("/proc");
-	for (const struct dirent *e; processes && (e = readdir(processes));) {
+	for (const struct dirent *e; processes && !stopped_at && (e = readdir(processes));) {
 		const int pid = (int)strtol(e->d_name, NULL, 10);
-		const int result = pid > 0 ? process_watches(pid, c->device) : 0;
-		private += result < 0;
+		const int result = pid > 0 ? process_watches(pid, c->device, end_ns) : 0;
+		private += result == -EACCES;
+		stopped_at = result == -ETIMEDOUT ? pid : 0;
 		if (result > 0 && count++ < WATCHERS_SHOWN)
 			append_process(&names, pid);
 	}
@@ -110,6 +118,11 @@ void check_inotify(struct findings *f, const struct node_config *c)
 		closedir(processes);
 	if (count > 0)
 		report_watchers(f, c, &names, count);
+	if (stopped_at)
+		findings_add(f, FINDING_SKIPPED, "inotify",
+			     "the search has used up --timeout at pid %d, so later processes are "
+			     "unchecked",
+			     stopped_at);
 	if (private > 0)
 		findings_add(f, FINDING_SKIPPED, "inotify",
 			     "doctor lacks the privilege to examine %u of the processes", private);

@@ -13,8 +13,9 @@ void check_machine(struct findings *f, const struct node_config *c, bool answers
 void check_links(struct findings *f, const struct node_config *c, struct ctl *ctl);
 /* Checks that the links which adopt has made are still there. check_links calls this function. */
 void check_adopted(struct findings *f, const struct node_config *c);
-/* Checks that no process watches the mount with inotify(7) while that option is off. */
-void check_inotify(struct findings *f, const struct node_config *c);
+/* Checks that no process watches the mount with inotify(7) while that option is off. The search
+ * ends after `timeout_ns` of CPU time. */
+void check_inotify(struct findings *f, const struct node_config *c, int64_t timeout_ns);
 /* Checks the free space of one disk. `where` names a member or a directory. */
 void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint64_t disk_bytes);
 

@@ -6,6 +6,7 @@
 #include "tests/lib/script.h"
 #include "tests/lib/wall_clock.h"
 
+#include <fcntl.h>
 #include <regex.h>
 #include <signal.h>
 #include <stdio.h>
@@ -242,6 +243,25 @@ static void a_watcher_is_named_while_the_option_inotify_is_off(void **state)
 	close(fd);
 }
 
+/* The kernel lists all watches again for each copy of the descriptor. */
+static void a_process_with_many_watches_does_not_hold_doctor_up(void **state)
+{
+	int fds[900];
+
+	(void)state;
+	c = cluster_up(1, "timeout=30s");
+	script_says(c, "mkdir many; cd many; seq 4000 | xargs touch", "");
+	fds[0] = watch(c->dir);
+	for (int i = 1; i <= 4000; i++)
+		assert_true(inotify_add_watch(fds[0], path("%s/many/%d", c->dir, i), IN_OPEN) > 0);
+	for (size_t i = 1; i < sizeof(fds) / sizeof(*fds); i++)
+		assert_true((fds[i] = fcntl(fds[0], F_DUPFD_CLOEXEC, 0)) >= 0);
+	script_says(c, "ctl1 doctor --timeout=100ms | grep -c '^skipped *inotify .*--timeout'",
+		    "1\n");
+	for (size_t i = 0; i < sizeof(fds) / sizeof(*fds); i++)
+		close(fds[i]);
+}
+
 static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
 {
 	(void)state;
@@ -351,6 +371,7 @@ int main(void)
 		STORY(a_history_that_the_quota_shortens_is_a_warning_on_each_member),
 		STORY(the_warning_follows_a_change_of_the_quota),
 		STORY(a_watcher_is_named_while_the_option_inotify_is_off),
+		STORY(a_process_with_many_watches_does_not_hold_doctor_up),
 		STORY(a_good_cluster_passes_and_each_difference_is_a_fault),
 		STORY(each_reason_for_a_member_that_is_down_is_named_without_a_majority),
 		STORY(a_firewall_that_blocks_one_direction_is_named_from_all_sides),
