@@ -1,6 +1,7 @@
-/* Finds the links of adopt that something has replaced or removed, which ends the sharing. */
+/* Finds the links of adopt that something has replaced or removed, or whose target is gone. */
 #include "base/path_trust.h"
 #include "cmd/tallyctl/doctor/checks.h"
+#include "cmd/tallyctl/listing.h"
 #include "cmd/tallyctl/setup/adopted.h"
 #include "cmd/tallyctl/setup/links.h"
 
@@ -16,6 +17,7 @@
 struct adopted_check {
 	struct findings *findings;
 	const struct node_config *config;
+	struct ctl *ctl; /* It is NULL if the node can't list files now. */
 	struct mount_table mounts;
 };
 
@@ -48,9 +50,8 @@ static const char *fate_of(mode_t mode)
 			     : "a local file has replaced the link";
 }
 
-static void report_broken(void *ctx, const struct adopted_link *l)
+static void report_broken(struct findings *f, const struct adopted_link *l)
 {
-	struct findings *f = ((struct adopted_check *)ctx)->findings;
 	struct writer mend = {0}, end = {0};
 	char aside[PATH_MAX + 32], parent[PATH_MAX];
 	struct error why;
@@ -90,6 +91,48 @@ static void report_broken(void *ctx, const struct adopted_link *l)
 	writer_free(&end);
 }
 
+/* Returns true if `key` is certainly missing. A symlink above it may lead to the file all the
+ * same, so the nearest parent that exists must be a directory. */
+static bool is_missing(struct ctl *ctl, const char *key)
+{
+	const size_t whole = strlen(key);
+
+	for (struct span part = {key, whole}; part.size > 0;) {
+		struct listing shared = {0};
+		const bool decides =
+			listing_fetch(ctl, part, 0, 0, &shared) != CTL_DONE || shared.exists;
+		const bool is_directory = shared.count > 0 && S_ISDIR(shared.items[0].entry.mode);
+		listing_free(&shared);
+		if (decides)
+			return part.size < whole && is_directory;
+		const char *slash = memrchr(key, '/', part.size);
+		part.size = slash ? (size_t)(slash - key) : 0;
+	}
+	return whole > 0;
+}
+
+static void check_recorded(void *ctx, const struct adopted_link *l)
+{
+	struct adopted_check *c = ctx;
+	const char *key = path_below(c->config->mountpoint, l->target);
+
+	if (!l->in_place) {
+		report_broken(c->findings, l);
+		return;
+	}
+	/* A name with an @ can be an old version or a control file, which has no key. */
+	if (!c->ctl || !key || strchr(key, '@') || !is_missing(c->ctl, key))
+		return;
+	struct writer look = {0};
+	append(&look, "tallyctl log ", l->target);
+	findings_add(c->findings, FINDING_FAULT, "links",
+		     "%s leads nowhere: %s was deleted or moved", l->link, l->target);
+	findings_remedy(c->findings,
+			"`%s` shows who did that, and docs/tasks/undo.md tells how to take it back",
+			(const char *)look.data);
+	writer_free(&look);
+}
+
 /* Version 0.4.0 recorded no link, and a new DATA has no records. But the original that adopt has
  * kept shows where a link was. */
 static void check_original(void *ctx, const char *link, const char *original)
@@ -120,10 +163,10 @@ static void check_original(void *ctx, const char *link, const char *original)
 	writer_free(&mend);
 }
 
-void check_adopted(struct findings *f, const struct node_config *c)
+void check_adopted(struct findings *f, const struct node_config *c, struct ctl *ctl)
 {
-	struct adopted_check check = {.findings = f, .config = c};
-	int error = adopted_each_broken(c->data, report_broken, &check);
+	struct adopted_check check = {.findings = f, .config = c, .ctl = ctl};
+	int error = adopted_each(c->data, check_recorded, &check);
 
 	if (error)
 		findings_add(f, FINDING_SKIPPED, "links", "%s/" DATADIR_ADOPTED ": %s", c->data,

@@ -58,7 +58,8 @@ static void report_shortage(struct findings *f, struct span status, const char *
 		     files[0] ? files : "unknown", directories[0] ? "; by directory: " : "",
 		     directories);
 	findings_remedy(f,
-			"move busy or large files out of the mount, %s, or lower retain=; see "
+			"move busy or large files out of the mount, %s, or lower retain=; after a "
+			"move, the warning can stay for a day or more; see "
 			"docs/tasks/disk-space.md",
 			strstr(cause, "quota") ? "raise quota= on all members"
 					       : "make room on the disks");

@@ -84,8 +84,9 @@ static void report_watchers(struct findings *f, const struct node_config *c,
 		     "changes of other machines: %.*s%s",
 		     c->mountpoint[0] ? c->mountpoint : "the mount", (int)names->size,
 		     (const char *)names->data, count > WATCHERS_SHOWN ? ", ..." : "");
-	findings_remedy(f, "add inotify to the node's options, and restart the node and then those "
-			   "programs; docs/tasks/reload.md shows another way");
+	findings_remedy(f, "add inotify to OPTIONS= in the node's file in /etc/tallyfs, and "
+			   "restart the node; that replaces the mount, so then restart all "
+			   "programs that use the mount; docs/tasks/reload.md shows another way");
 }
 
 void check_inotify(struct findings *f, const struct node_config *c, int64_t timeout_ns)

@@ -90,7 +90,7 @@ void check_links(struct findings *f, const struct node_config *c, struct ctl *ct
 		findings_skip(f, "links", "no mount point on this machine is known");
 		return;
 	}
-	check_adopted(f, c);
+	check_adopted(f, c, ctl);
 	links_each(c->mountpoint, check_link, &check);
 	packages_free(&check.packages);
 	findings_pass(f, "links",

@@ -170,24 +170,25 @@ int adopted_record(const char *data, const char *link, const char *original)
 	return write_record(data, file, bytes, (size_t)size + 1);
 }
 
-/* A link whose parent has been adopted since is no longer this machine's own. */
-static bool is_broken(const struct mount_table *t, const struct adopted_fields *r)
+/* Returns false if the link is no longer expected: its original is back, or its parent has been
+ * adopted since. */
+static bool is_expected(const struct mount_table *t, const struct adopted_fields *r, bool *in_place)
 {
 	char path[PATH_MAX], target[PATH_MAX], identity[IDENTITY_BYTES];
 
-	if (!resolve_parent(t, r->bytes, path) ||
-	    (adopted_resolve(t, path, target) && strcmp(target, r->target) == 0))
+	if (!resolve_parent(t, r->bytes, path))
 		return false;
+	*in_place = adopted_resolve(t, path, target) && strcmp(target, r->target) == 0;
 	identify(path, identity);
-	return !identity[0] || strcmp(identity, r->identity) != 0;
+	return *in_place || !identity[0] || strcmp(identity, r->identity) != 0;
 }
 
-int adopted_each_broken(const char *data, void (*fn)(void *ctx, const struct adopted_link *l),
-			void *ctx)
+int adopted_each(const char *data, void (*fn)(void *ctx, const struct adopted_link *l), void *ctx)
 {
 	char folder[DATADIR_PATH_BYTES], file[DATADIR_PATH_BYTES + NAME_MAX + 1];
 	struct adopted_fields r;
 	struct mount_table t;
+	bool in_place;
 	int error = 0;
 
 	datadir_path(data, DATADIR_ADOPTED, folder);
@@ -200,8 +201,8 @@ int adopted_each_broken(const char *data, void (*fn)(void *ctx, const struct ado
 		int found = strchr(e->d_name, '.') ? 0 : read_record(file, &r);
 		if (found < 0)
 			error = found;
-		else if (found && is_broken(&t, &r))
-			fn(ctx, &(struct adopted_link){r.bytes, r.target, file});
+		else if (found && is_expected(&t, &r, &in_place))
+			fn(ctx, &(struct adopted_link){r.bytes, r.target, file, in_place});
 	}
 	mount_table_free(&t);
 	closedir(dir);

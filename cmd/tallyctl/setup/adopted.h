@@ -14,11 +14,12 @@
 
 #define ADOPTED_FILE_BYTES (DATADIR_PATH_BYTES + 32)
 
-/* The strings are valid only during the callback of adopted_each_broken. */
+/* The strings are valid only during the callback of adopted_each. */
 struct adopted_link {
 	const char *link;
 	const char *target;
 	const char *file; /* The path of the record. */
+	bool in_place;    /* True if the link still leads to the target. */
 };
 
 /* Writes the path of the record of `link` into `out`. Returns true if that record exists. */
@@ -27,10 +28,9 @@ bool adopted_file(const char *data, const char *link, char out[ADOPTED_FILE_BYTE
  * replaced, or an empty string. Does nothing unless `link` is a local symlink into a mount. Returns
  * 0 or a negative errno. */
 int adopted_record(const char *data, const char *link, const char *original);
-/* Calls `fn` for each recorded link that no longer leads to its target, unless the original is back
- * in its place. Returns 0, or a negative errno if a record can't be read. */
-int adopted_each_broken(const char *data, void (*fn)(void *ctx, const struct adopted_link *l),
-			void *ctx);
+/* Calls `fn` for each recorded link, unless its original is back or its parent is shared now.
+ * Returns 0, or a negative errno if a record can't be read. */
+int adopted_each(const char *data, void (*fn)(void *ctx, const struct adopted_link *l), void *ctx);
 /* Writes into `out` where the absolute `path` leads, without reading a symlink in a FUSE mount of
  * tallyfs. Returns false for a loop or a path that is too long. */
 bool adopted_resolve(const struct mount_table *t, const char *path, char out[PATH_MAX]);

@@ -200,6 +200,20 @@ static void a_user_with_a_directory_in_etc_gets_no_command_into_doctor(void **st
 	     "1\ntruncate\n");
 }
 
+static void doctor_finds_a_link_whose_shared_directory_is_gone(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	make_machine();
+	says(REPLACED "gone() { if ./machine $ctl doctor >found; then exit 1; fi\n"
+		      "  grep -q \"^fault  *links  */$l leads nowhere: $m1/a/web \" found; }\n"
+		      "mkdir $l $m1/a; ./machine $ctl adopt /$l a/web >out; fine\n"
+		      "echo shared >$m1/a/web/f; mv $m1/a/web $m1/a/moved; gone\n"
+		      "mv $m1/a/moved $m1/a/web; fine; mv $m1/a $m1/b; gone\n"
+		      "ln -s b $m1/a; fine; cat $l/f",
+	     "shared\n");
+}
+
 static void no_group_changes_its_name(void **state)
 {
 	(void)state;
@@ -245,6 +259,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_user_with_a_directory_in_etc_gets_no_command_into_doctor,
 			cluster_teardown),
+		cmocka_unit_test_teardown(doctor_finds_a_link_whose_shared_directory_is_gone,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(no_group_changes_its_name, cluster_teardown),
 		cmocka_unit_test_teardown(private_content_is_not_printed, cluster_teardown),
 	};

@@ -177,6 +177,7 @@ static void a_history_that_the_quota_shortens_is_a_warning_on_each_member(void *
 		    "");
 	const char *files = "versions: busy \\([0-9.]+M\\), spool/[0-9]+ .*by directory: spool \\(";
 	await_short_history(0, files);
+	expect("-> move busy .* the warning can stay for a day or more");
 	assert_int_equal(node_end(c, 1), 0);
 	node_start(c, 1);
 	await_short_history(1, files);
@@ -225,6 +226,7 @@ static void a_watcher_is_named_while_the_option_inotify_is_off(void **state)
 	close(fd);
 	fd = watch(c->nodes[0].mount);
 	await((struct awaited){0, "doctor", "text", 0, named});
+	expect("-> add inotify to OPTIONS= .* restart all programs that use the mount");
 
 	assert_int_equal(kill(c->nodes[0].pid, SIGSTOP), 0);
 	tallyctl(c, 0, &r, "doctor", "--timeout=1s", NULL);
