@@ -220,7 +220,8 @@ struct store_status {
 	char silent[STORE_HEALTH_BYTES];
 };
 /* A health text that starts with these words is a warning. The node serves as usual. */
-#define STORE_HISTORY_SHORT "ok, but the history is shorter than retain="
+#define STORE_WARNING "ok, but "
+#define STORE_HISTORY_SHORT STORE_WARNING "the history is shorter than retain="
 /* Returns true if a health text names no fault. */
 bool store_health_is_ok(const char *health);
 /* Returns a recent status of this node, without waiting for the cluster or a write to the disk. */

@@ -104,19 +104,19 @@ json_t *ctl_status_json(struct span text)
 struct endpoint_query {
 	const char *name;
 	uint8_t type;
-	void (*json)(json_t *object, struct span text);
-	void (*plain)(struct span name, struct span text, bool first);
+	void (*json)(json_t *object, const struct response *r);
+	void (*plain)(struct span name, const struct response *r, bool first);
 };
 
-static void status_add_json(json_t *object, struct span text)
+static void status_add_json(json_t *object, const struct response *r)
 {
-	json_object_set_new(object, "status", ctl_status_json(text));
+	json_object_set_new(object, "status", ctl_status_json(r->text));
 }
 
-static void status_plain(struct span name, struct span text, bool first)
+static void status_plain(struct span name, const struct response *r, bool first)
 {
-	printf("%sendpoint: %s\n%.*s", first ? "" : "\n", (const char *)name.data, (int)text.size,
-	       text.data ? (const char *)text.data : "");
+	printf("%sendpoint: %s\n%.*s", first ? "" : "\n", (const char *)name.data,
+	       (int)r->text.size, r->text.data ? (const char *)r->text.data : "");
 }
 
 /*
@@ -129,37 +129,42 @@ static struct span silent_members(struct span text)
 			     : (struct span){"", 0};
 }
 
-static void health_add_json(json_t *object, struct span text)
+static void health_add_json(json_t *object, const struct response *r)
 {
-	struct span silent = silent_members(text);
+	struct span silent = silent_members(r->text);
 
 	json_object_set_new(object, "healthy", json_true());
 	if (silent.size > 0)
 		json_object_set_new(object, "silent", ctl_json_string(silent));
+	if (r->next.size > 0)
+		json_object_set_new(object, "warning", ctl_json_string(r->next));
 }
 
-static void health_plain(struct span name, struct span text, bool first)
+static void health_plain(struct span name, const struct response *r, bool first)
 {
-	struct span silent = silent_members(text);
+	struct span silent = silent_members(r->text);
 
 	(void)first;
-	printf("%s %shealthy%s%s%.*s\n", (const char *)name.data, colour_code(COLOUR_GREEN),
+	printf("%s %shealthy%s%s%.*s", (const char *)name.data, colour_code(COLOUR_GREEN),
 	       colour_code(COLOUR_NONE), silent.size > 0 ? ", but does not hear " : "",
 	       (int)silent.size, (const char *)silent.data);
+	if (r->next.size > 0)
+		printf("; warning: %.*s", (int)r->next.size, (const char *)r->next.data);
+	putchar('\n');
 }
 
 /*
  * Adds the fields of a node's hash response, "HASH REVISION INDEX", to a JSON object. The hash is a
  * string, because most JSON parsers cannot hold 64-bit numbers.
  */
-static void hash_add_json(json_t *object, struct span text)
+static void hash_add_json(json_t *object, const struct response *r)
 {
 	char hash[17];
 	uint64_t revision, index;
 	char line[128];
 
-	snprintf(line, sizeof(line), "%.*s", (int)text.size,
-		 text.data ? (const char *)text.data : "");
+	snprintf(line, sizeof(line), "%.*s", (int)r->text.size,
+		 r->text.data ? (const char *)r->text.data : "");
 	if (sscanf(line, "%16[0-9a-f] %" SCNu64 " %" SCNu64, hash, &revision, &index) != 3)
 		return;
 	json_object_set_new(object, "hash", json_string(hash));
@@ -167,11 +172,11 @@ static void hash_add_json(json_t *object, struct span text)
 	json_object_set_new(object, "applied_index", ctl_json_u64(index));
 }
 
-static void hash_plain(struct span name, struct span text, bool first)
+static void hash_plain(struct span name, const struct response *r, bool first)
 {
 	(void)first;
-	printf("%s %.*s\n", (const char *)name.data, (int)text.size,
-	       text.data ? (const char *)text.data : "");
+	printf("%s %.*s\n", (const char *)name.data, (int)r->text.size,
+	       r->text.data ? (const char *)r->text.data : "");
 }
 
 static void endpoint_print_json(const struct endpoint_query *q, const struct client_call *call,
@@ -180,7 +185,7 @@ static void endpoint_print_json(const struct endpoint_query *q, const struct cli
 	json_t *object = json_pack("{s:o}", "endpoint", ctl_json_string(name));
 
 	if (!call->error && !call->response.error) {
-		q->json(object, call->response.text);
+		q->json(object, &call->response);
 	} else {
 		if (q->type == REQUEST_HEALTH)
 			json_object_set_new(object, "healthy", json_false());
@@ -196,7 +201,7 @@ static void endpoint_print_text(const struct endpoint_query *q, const struct cli
 	struct span why = endpoint_error_text(call, name);
 
 	if (!call->error && !call->response.error)
-		q->plain(name, call->response.text, first);
+		q->plain(name, &call->response, first);
 	else if (q->type == REQUEST_HEALTH)
 		printf("%s %sunhealthy%s: %.*s\n", (const char *)name.data, colour_code(COLOUR_RED),
 		       colour_code(COLOUR_NONE), (int)why.size,

@@ -225,7 +225,7 @@ void store_status(struct store *s, struct store_status *out)
 bool store_health_is_ok(const char *health)
 {
 	return strcmp(health, "ok") == 0 ||
-	       strncmp(health, STORE_HISTORY_SHORT, strlen(STORE_HISTORY_SHORT)) == 0;
+	       strncmp(health, STORE_WARNING, strlen(STORE_WARNING)) == 0;
 }
 
 struct store_ids store_ids(struct store *s)

@@ -187,6 +187,11 @@ void handler_health(struct store *s, const struct rpc_request *r, struct answer 
 		writer_raw(&out->text, " ", 1);
 		writer_raw(&out->text, status.silent, strlen(status.silent));
 	}
+	if (strcmp(status.health, "ok") != 0) {
+		const char *warning = status.health + strlen(STORE_WARNING);
+		out->head.next =
+			(struct span){memcpy(out->next, warning, strlen(warning)), strlen(warning)};
+	}
 	out->head.revision = status.revision;
 }
 

@@ -77,7 +77,7 @@ enum request_type {
 	/*
 	 * Checks the health of the node. A known problem is returned at once as an error. Otherwise
 	 * a read barrier follows, and `text` is "ok". The names of any members that the node has
-	 * not heard from recently come after it.
+	 * not heard from recently come after it. `next` has the node's warning, if it has one.
 	 */
 	REQUEST_HEALTH = 6,
 	/* The number 7 is retired. Do not use it again. */

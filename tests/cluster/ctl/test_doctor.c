@@ -153,8 +153,10 @@ static void await_short_history(int node, const char *files)
 		c,
 		path("m=$m%d; ctl%d endpoint health >out; grep ^health $m/@status | cut -c9-29\n"
 		     "grep -cE '^tallyfs_(healthy 1|history_short 1|history_seconds [0-9]+)$' "
-		     "$m/@metrics",
-		     node + 1, node + 1),
+		     "$m/@metrics\n"
+		     "grep -q 'healthy.*; warning: the history is shorter' out\n"
+		     "ctl%d endpoint health --json | grep -q '\"warning\":\"the history is'",
+		     node + 1, node + 1, node + 1),
 		"ok, but the history i\n3\n");
 }
 
