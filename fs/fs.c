@@ -319,10 +319,10 @@ static int start_mount(struct fs *fs, struct error *why)
 
 static void begin_inotify(struct fs *fs)
 {
-	if (!fs->config.inotify)
-		return;
 	if (!fs->device) {
-		log_warn("remote changes raise no inotify events on a mount that cannot be found");
+		if (fs->config.inotify)
+			log_warn("remote changes raise no inotify events on a mount that cannot be "
+				 "found");
 		return;
 	}
 	fs->inotify =
@@ -354,6 +354,8 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 		    dirty_max > DIRTY_LIMIT_BYTES_MIN ? dirty_max : DIRTY_LIMIT_BYTES_MIN);
 	pthread_mutex_init(&fs->numbers_lock, NULL);
 	pthread_mutex_init(&fs->open_lock, NULL);
+	pthread_mutex_init(&fs->moved_dirs.lock, NULL);
+	STAILQ_INIT(&fs->moved_dirs.dirs);
 	pthread_mutex_init(&fs->losses.lock, NULL);
 	budget_init(&fs->open_budget, OPEN_BYTES_MAX);
 	lock_waits_begin(fs);
@@ -530,6 +532,7 @@ void fs_free(struct fs *fs)
 	lock_lease_free(fs->lock_lease);
 	keep_free(fs);
 	metrics_free(fs->metrics);
+	pthread_mutex_destroy(&fs->moved_dirs.lock);
 	pthread_mutex_destroy(&fs->open_lock);
 	pthread_mutex_destroy(&fs->numbers_lock);
 	free(fs);

@@ -22,6 +22,9 @@ void dentry_inval_end(struct fs *fs);
  * stale. */
 void dentry_inval_queue(struct fs *fs, struct inode *parent, const char *name,
 			const struct mvcc_event *e);
+/* Returns whether the store has the directory `n` under the parent and name that the inode table
+ * has for it. The destination of a rename that this mount is making counts too. */
+bool dentry_is_current(struct fs *fs, const struct inode *n);
 /* Queues the dentry of the directory `n` for expiry, ahead of all files, if the kernel may have it
  * cached and the store no longer has the directory there. `n` may be NULL, or a file. */
 void dentry_inval_dir(struct fs *fs, struct inode *n);

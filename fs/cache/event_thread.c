@@ -137,7 +137,7 @@ static void *event_thread_main(void *arg)
 	if (f->events.begun)
 		f->events.begun(f->events.ctx);
 	while (!f->stop) {
-		while (!f->stop && watch_ready(f->hub, &f->watch))
+		while (!f->stop && f->events.event && watch_ready(f->hub, &f->watch))
 			process_batch(f);
 		int wait_ms = !f->stop && f->events.idle ? f->events.idle(f->events.ctx) : -1;
 		wait_moved(f, wait_ms);
@@ -147,7 +147,8 @@ static void *event_thread_main(void *arg)
 
 static void event_thread_free(struct follow *f)
 {
-	watch_unlisten(f->hub, &f->listener);
+	if (f->events.event)
+		watch_unlisten(f->hub, &f->listener);
 	watch_end(&f->watch);
 	writer_free(&f->batch.out);
 	pthread_cond_destroy(&f->moved);
@@ -173,7 +174,8 @@ int event_thread_start(struct watch_hub *hub, const char *name,
 	pthread_condattr_destroy(&monotonic);
 	watch_begin(hub, &f->watch, (struct span){"", 0}, true,
 		    events->after ? events->after + 1 : 0);
-	watch_listen(hub, &f->listener);
+	if (events->event)
+		watch_listen(hub, &f->listener);
 	*out = f;
 	int error = thread_start(&f->thread, name, event_thread_main, f);
 	if (error) {

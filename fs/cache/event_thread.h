@@ -18,7 +18,7 @@ struct event_callbacks {
 	/* This optional callback runs on the thread before any other callback. */
 	void (*begun)(void *ctx);
 	/* This callback runs for each change of any key. e->rev.main is the revision. The spans in
-	 * `e` are valid only during the call. */
+	 * `e` are valid only during the call. Without it, the thread only calls `idle`. */
 	void (*event)(void *ctx, const struct mvcc_event *e);
 	/* This optional callback runs when no more events are ready, to do deferred work. It
 	 * returns the milliseconds until it wants another call, or -1 for no timer. */

@@ -126,6 +126,14 @@ int connection_call(struct fs *fs, int (*call)(void *ctx), void *ctx, int fd)
 	return result;
 }
 
+int connection_call_apart(struct fs *fs, int (*call)(void *ctx), void *ctx)
+{
+	int result = fs->notifying++ & CLOSED ? -ENOTCONN : subprocess_call(call, ctx, -1, -1);
+
+	fs->notifying--;
+	return result;
+}
+
 bool connection_has_calls(struct fs *fs)
 {
 	return (fs->notifying & ~CLOSED) != 0;

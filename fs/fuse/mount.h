@@ -38,6 +38,13 @@ struct last_lookup {
 	_Atomic int64_t at_ns;     /* The monotonic time of the reply, or 0 after an open. */
 };
 
+/* The queue of fs/cache/moved_dirs.h. */
+struct moved_dirs {
+	pthread_mutex_t lock; /* Take this lock before that of the inode table. */
+	STAILQ_HEAD(, inode) dirs;
+	struct follow *thread;
+};
+
 struct fs {
 	struct store *store;
 	struct mvcc *mvcc;
@@ -60,13 +67,14 @@ struct fs {
 	 * yet. */
 	int64_t writeback_timer_ns;
 	struct names *names;
+	struct moved_dirs moved_dirs;
 	struct missing_names *missing_names; /* This is NULL unless the kernel may cache them. */
 	struct offload *offload;
-	/* The state of -o inotify, or NULL if the option is off. */
+	/* The thread that makes system calls on this mount, or NULL if it could not start. */
 	struct inotify *inotify;
 	/* The revisions that this mount made. Only -o inotify needs them. */
 	struct own_revisions *own_revisions;
-	/* The id of the thread that replays remote changes for inotify, or -1. Its requests never
+	/* The id of the thread that makes such a call (fs/inotify), or -1. Its requests never
 	 * wait for the cluster. */
 	_Atomic pid_t repeater;
 	struct streams *streams; /* The open @watch files. */

@@ -157,6 +157,14 @@ void inode_reached(struct inode *n, pid_t thread)
 		n->dir.moved_by = 0;
 }
 
+bool inode_has_name(struct inodes *t, const struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	bool has = n->dir.found;
+	pthread_mutex_unlock(&t->lock);
+	return has;
+}
+
 struct inode *inode_parent(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);

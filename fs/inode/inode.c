@@ -439,7 +439,7 @@ static bool dir_can_move(const struct inode *n, const struct inode *parent, pid_
 {
 	if (n->parent != parent)
 		return !is_at_or_below(parent, n);
-	return n->dir.moved_by == 0 || n->dir.moved_by != thread + 1;
+	return n->dir.moved_by <= 0 || n->dir.moved_by != thread + 1;
 }
 
 static struct inode *dir_create(struct inodes *t, struct inode *parent, const char *name,
@@ -483,7 +483,9 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	if (before && before != n)
 		dir_hide(t, before);
 	if (n) {
-		if (n->dir.moved_by || (n->parent != parent && n->lookups))
+		/* A program whose move has failed must still be recognized at its next LOOKUP. */
+		bool stays = thread == INODE_FOLLOWER && n->parent == parent;
+		if (!stays && (n->dir.moved_by || (n->parent != parent && n->lookups)))
 			n->dir.moved_by = repeats ? -1 : thread + 1;
 		n->lookups++;
 		if (n != before)

@@ -22,6 +22,8 @@
 
 #define INODE_KEY_SIZE (MVCC_KEY_MAX + 1)
 #define INODE_NO_THREAD (-1)
+/* This stands for the thread that moves dentries. It tries again if the kernel refuses a move. */
+#define INODE_FOLLOWER (-2)
 /* Users other than root share this much memory for inodes. */
 #define INODES_BYTES_MAX (UINT64_C(320) << 20)
 
@@ -136,6 +138,11 @@ struct inode_dir {
 	 * would forget the directory with its last child. Only the thread that calls
 	 * prune_superseded uses this field. */
 	uint64_t spared_ino;
+	/* These link the queue of fs/cache/moved_dirs.h, whose lock guards them. */
+	STAILQ_ENTRY(inode) moved;
+	bool queued;
+	/* True while fs/inotify/follow.c tries to move the dentry. Only its thread uses this. */
+	bool attempted;
 };
 
 /* What an old revision, a list of versions or a control file shows. These fields are constant. */
@@ -400,7 +407,8 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
  * kernel moves its dentry there when it gets the reply. It can't if the dentry would be below
  * itself, or if the caller is in a rename(2) between directories. In the second case `thread`
  * repeats its LOOKUP without having used the directory. In both cases the result is a new inode,
- * and processes that hold the old inode can go on using it. `thread` may be INODE_NO_THREAD. */
+ * and processes that hold the old inode can go on using it. `thread` may be INODE_NO_THREAD or
+ * INODE_FOLLOWER. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
 /* Creates another inode for the directory `ino`, which no later lookup gets. */
@@ -445,6 +453,8 @@ struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
 struct inode *inode_find_dir(struct inodes *t, uint64_t ino);
 /* Records that `thread` has reached the directory `n`, so the kernel has moved its dentry. */
 void inode_reached(struct inode *n, pid_t thread);
+/* Returns false if another directory has taken the name of the directory `n` in the table. */
+bool inode_has_name(struct inodes *t, const struct inode *n);
 /* Returns a reference to the parent directory, or NULL if the inode has none. */
 struct inode *inode_parent(struct inodes *t, struct inode *n);
 struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n);

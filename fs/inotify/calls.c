@@ -161,14 +161,31 @@ int calls_rename(const struct calls_target *s, const struct calls_target *s2)
 	int to = from < 0 ? from : open_directory(s2);
 	int error = to < 0 ? to : check_on_mount(from, s->name, s->fs->device);
 
-	/* A user's lookup may have moved a directory's dentry to the new name already. The check
-	 * has moved it back, which the kernel can't do during a rename. */
+	/* The kernel may have had a directory under an earlier name. The check has moved its
+	 * dentry, which the kernel can't do during a rename. */
 	if (!error)
 		error = errno_of_call(renameat(from, s->name, to, s2->name));
 	if (to >= 0)
 		close(to);
 	if (from >= 0)
 		close(from);
+	return error;
+}
+
+int calls_look_up(const struct calls_target *s, uint64_t *ino)
+{
+	struct statx st;
+	int directory = open_directory(s);
+
+	if (directory < 0)
+		return directory;
+	int error = errno_of_call(statx(directory, s->name,
+					AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT,
+					STATX_INO, &st));
+	close(directory);
+	if (!error)
+		*ino = makedev(st.stx_dev_major, st.stx_dev_minor) == s->fs->device ? st.stx_ino
+										    : 0;
 	return error;
 }
 

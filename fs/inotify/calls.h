@@ -37,6 +37,9 @@ int calls_touch(const struct calls_target *s);
 int calls_remove(const struct calls_target *s, bool directory);
 /* Raises IN_MOVED_FROM and IN_MOVED_TO. */
 int calls_rename(const struct calls_target *s, const struct calls_target *s2);
+/* Looks the name up, and raises no event. *ino gets the file's inode number, or 0 if another file
+ * system is mounted there. */
+int calls_look_up(const struct calls_target *s, uint64_t *ino);
 /* Calls statfs(2) on the mount. No kernel cache answers this call, so it always reaches the
  * daemon. */
 int calls_statfs(struct fs *fs);

@@ -8,6 +8,7 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/event_thread.h"
 #include "fs/cache/known_names.h"
+#include "fs/cache/moved_dirs.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/own_revisions.h"
 #include "fs/inotify/calls.h"
@@ -39,6 +40,7 @@ struct inotify {
 	atomic_bool seen;
 	pthread_mutex_t replay_lock;
 	struct replay replay;
+	struct follower follower;
 	/* Only the replay thread uses the fields below. */
 	struct deleted_dir *deleted_dir;
 	/* The writable clone of a read-only mount, or -1. It lasts for one batch of events. */
@@ -62,6 +64,11 @@ struct replay *inotify_replay_lock(struct inotify *i)
 void inotify_replay_unlock(struct inotify *i)
 {
 	pthread_mutex_unlock(&i->replay_lock);
+}
+
+struct follower *inotify_follower(struct inotify *i)
+{
+	return &i->follower;
 }
 
 void inotify_seen(struct inotify *i)
@@ -89,10 +96,38 @@ static void replay_begin(struct inotify *i, const struct replay *s)
 	inotify_replay_unlock(i);
 }
 
+/* Queues the directory that has a replayed name now, if the replay has shown another file there.
+ * The kernel has then dropped its dentry. */
+static void restore_name(struct fs *fs, const struct replay *s, const struct replay_name *n)
+{
+	struct rev stored;
+	uint64_t ino;
+
+	if (!n->name || mvcc_locate_in(fs->mvcc, n->parent, n->name, &ino, &stored) != 0)
+		return;
+	struct inode *dir = inode_find_dir(&fs->inodes, ino);
+	if (dir && ino == s->ino)
+		moved_dirs_check(fs, dir);
+	else
+		moved_dirs_add(fs, dir);
+	inode_put(&fs->inodes, dir);
+}
+
 static void replay_end(struct inotify *i, int error)
 {
-	inotify_replay_lock(i)->on = false;
+	struct replay *locked = inotify_replay_lock(i);
+
+	locked->on = false;
+	const struct replay s = *locked;
 	inotify_replay_unlock(i);
+	restore_name(i->fs, &s, &s.name);
+	restore_name(i->fs, &s, &s.name2);
+	struct inode *dir = S_ISDIR(s.mode) ? inode_find_dir(&i->fs->inodes, s.ino) : NULL;
+	if (dir && error)
+		moved_dirs_add(i->fs, dir);
+	else if (dir)
+		moved_dirs_check(i->fs, dir);
+	inode_put(&i->fs->inodes, dir);
 	if (error && error != -ENOENT && error != -EXDEV && !event_thread_stopping(i->follow) &&
 	    i->refused++ == 0)
 		log_warn("a change made elsewhere raises no inotify event on this mount: %s",
@@ -192,14 +227,38 @@ static struct inode *place_directory(struct fs *fs, struct inode *parent, const 
 	struct inode *n = inode_at(&fs->inodes, parent, name);
 
 	if (!n || n->kind != INODE_DIR || n->ino != ino) {
+		if (n && n->kind == INODE_DIR)
+			moved_dirs_add(fs, n);
 		inode_put(&fs->inodes, n);
 		n = entry_dir(fs, parent, name, ino, INODE_NO_THREAD);
 		inode_hold(&fs->inodes, n);
 		inode_forget(&fs->inodes, n, 1);
 		connection_expire_entry(fs, inode_id(&fs->inodes, parent), name, false);
+		moved_dirs_add(fs, n);
 	}
 	inode_put(&fs->inodes, parent);
 	return n;
+}
+
+/* Writes the path of the directory `n` if the inode table and the store agree about all of it.
+ * Returns whether they do. `n` may be NULL. */
+static bool current_path(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZE])
+{
+	char key[INODE_KEY_SIZE];
+	bool current = n != NULL;
+
+	if (n)
+		inode_hold(&fs->inodes, n);
+	for (struct inode *at = n, *above; at; at = above) {
+		current = current && dentry_is_current(fs, at) &&
+			  (at == &fs->inodes.root || inode_has_name(&fs->inodes, at));
+		above = inode_parent(&fs->inodes, at);
+		inode_put(&fs->inodes, at);
+	}
+	int size = current ? entry_key(fs, n, NULL, key) : -ENOENT;
+	if (size >= 0)
+		memcpy(path, key, (size_t)size + 1);
+	return size >= 0;
 }
 
 /* Makes the path p->directory lead the replay to the parent, and sets p->known. The kernel may have
@@ -208,6 +267,14 @@ static struct inode *place_directory(struct fs *fs, struct inode *parent, const 
 static bool place_parent(struct fs *fs, struct split_path *p)
 {
 	char name[NAME_MAX + 1];
+
+	/* Only a parent that can't get its present path gets the one that it had at the change. */
+	if (current_path(fs, p->known, p->directory))
+		return true;
+	if (p->known)
+		follower_move(&fs->inotify->follower, p->known);
+	if (current_path(fs, p->known, p->directory))
+		return true;
 	size_t size = strlen(p->directory);
 	struct inode *n = inode_walk(&fs->inodes, p->directory, size);
 
@@ -382,6 +449,15 @@ static void replay_put(struct inotify *i, const struct mvcc_event *e, const stru
 		replay_delete(i, e, p);
 		s.name.ino = 0;
 	}
+	/* A directory that is in its present place gets new attributes there. */
+	char path[INODE_KEY_SIZE];
+	struct inode *dir = !made && S_ISDIR(e->mode) ? inode_find_dir(&fs->inodes, e->ino) : NULL;
+	if (current_path(fs, dir, path)) {
+		target.directory = path;
+		target.name = ".";
+		s.name.name = NULL;
+	}
+	inode_put(&fs->inodes, dir);
 	replay_begin(i, &s);
 	if (made)
 		c.content = S_ISREG(e->mode) && had_content(fs, e);
@@ -529,6 +605,7 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 		postpone_dir_delete(i, e);
 	else
 		replay_put_or_delete(i, e);
+	follower_run(&i->follower, e->rev.main - 1);
 }
 
 static int replay_idle(void *ctx)
@@ -539,7 +616,14 @@ static int replay_idle(void *ctx)
 	if (!event_thread_stopping(i->follow))
 		KEEP(i->fs, inotify_passed, i->fs, i->passed);
 	close_clone(i);
-	return -1;
+	return follower_run(&i->follower, i->passed);
+}
+
+static int follow_idle(void *ctx)
+{
+	struct inotify *i = ctx;
+
+	return follower_run(&i->follower, UINT64_MAX);
 }
 
 static void replay_passed(void *ctx, uint64_t revision)
@@ -550,6 +634,7 @@ static void replay_passed(void *ctx, uint64_t revision)
 	KEEP(i->fs, inotify_passed, i->fs,
 	     i->deleted_dir ? i->deleted_dir->event.rev.main - 1 : revision);
 	close_clone(i);
+	follower_run(&i->follower, revision);
 }
 
 /* Raises an inotify event for a name whose change events were lost. A regular file is reported as
@@ -624,8 +709,11 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 	i->clone = -1;
 	i->passed = after;
 	pthread_mutex_init(&i->replay_lock, NULL);
-	fs->own_revisions = own_revisions_new();
-	inotify_recognise(fs->operations, &i->operations);
+	follower_init(&i->follower, fs);
+	if (fs->config.inotify)
+		fs->own_revisions = own_revisions_new();
+	inotify_recognise(fs->operations, &i->operations, fs->config.inotify);
+	const struct event_callbacks no_events = {.ctx = i, .idle = follow_idle};
 	const struct event_callbacks events = {.ctx = i,
 					       .after = after,
 					       .begun = replay_thread_started,
@@ -633,10 +721,13 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 					       .idle = replay_idle,
 					       .passed = replay_passed,
 					       .lost = replay_lost};
-	int error = event_thread_start(store_watch(fs->store), "inotify", &events, &i->follow);
+	int error = event_thread_start(store_watch(fs->store), "inotify",
+				       fs->config.inotify ? &events : &no_events, &i->follow);
+	moved_dirs_serve(fs, i->follow);
 	if (!error)
 		return i;
-	log_warn("remote changes raise no inotify events: no thread can be made: %s",
+	log_warn("remote changes raise no inotify events, and getcwd(3) follows no move: no thread "
+		 "can be made: %s",
 		 strerror(-error));
 	inotify_end(i);
 	return NULL;
@@ -644,15 +735,19 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 
 void inotify_stop(struct inotify *i)
 {
-	if (i)
-		event_thread_stop(i->follow);
+	if (!i)
+		return;
+	i->follower.stopping = true;
+	event_thread_stop(i->follow);
 }
 
 void inotify_end(struct inotify *i)
 {
 	if (!i)
 		return;
+	moved_dirs_serve(i->fs, NULL);
 	event_thread_end(i->follow);
+	follower_done(&i->follower);
 	close_clone(i);
 	while (i->deleted_dir) {
 		struct deleted_dir *next = i->deleted_dir->next;

@@ -6,7 +6,10 @@
  * dentries end up matching the store. The kernel caches none of the names that a replay gives it.
  *
  * Only changes in directories that the kernel knows are replayed, since only those can have
- * watches. Changes made through this mount are skipped. */
+ * watches. Changes made through this mount are skipped.
+ *
+ * Without the option, the thread reads no events. It only moves the dentries of directories that
+ * other machines have moved (follow.h). */
 #ifndef TALLY_FS_INOTIFY_INOTIFY_H
 #define TALLY_FS_INOTIFY_INOTIFY_H
 

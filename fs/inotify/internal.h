@@ -8,6 +8,7 @@
 #ifndef TALLY_FS_INOTIFY_INTERNAL_H
 #define TALLY_FS_INOTIFY_INTERNAL_H
 
+#include "fs/inotify/follow.h"
 #include "fs/inotify/inotify.h"
 
 #include <sys/stat.h>
@@ -42,6 +43,7 @@ struct replay {
 /* Lock and unlock the state of the replay in progress. Any access to that state needs the lock. */
 struct replay *inotify_replay_lock(struct inotify *i);
 void inotify_replay_unlock(struct inotify *i);
+struct follower *inotify_follower(struct inotify *i);
 /* Records that a FUSE handler has recognised the STATFS request that the replay thread sends as a
  * test at startup. */
 void inotify_seen(struct inotify *i);
@@ -51,7 +53,8 @@ static inline bool inotify_is_replay(fuse_req_t req)
 	return fuse_req_ctx(req)->pid == fs_of(req)->repeater;
 }
 /* Copies the FUSE handlers from `from` to `to`, and wraps those that must recognise the replay
- * thread. */
-void inotify_recognise(const struct fuse_lowlevel_ops *from, struct fuse_lowlevel_ops *to);
+ * thread. Without `replays`, that is only LOOKUP. */
+void inotify_recognise(const struct fuse_lowlevel_ops *from, struct fuse_lowlevel_ops *to,
+		       bool replays);
 
 #endif

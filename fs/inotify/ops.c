@@ -5,6 +5,7 @@
 #include "fs/inotify/internal.h"
 
 #include "base/clock.h"
+#include "fs/cache/dentry_inval.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/ops/ops.h"
@@ -68,8 +69,30 @@ static struct inode *known_file(struct fs *fs, uint64_t ino)
 	return best;
 }
 
+/* Returns the inode that a replay gets for the directory `ino`, with its lookup count raised. If
+ * the kernel has the directory in its present place already, the replay must not take it from
+ * there. It then gets a separate inode, which serves the events of the parents as well. */
+static struct inode *replay_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
+				bool renames)
+{
+	struct inodes *t = &fs->inodes;
+	struct inode *known = inode_find_dir(t, ino), *here = inode_at(t, parent, name), *n = here;
+	bool late = known && dentry_is_current(fs, known) &&
+		    (renames || entry_ino(fs, parent, name) != ino);
+
+	if (!late)
+		n = entry_dir(fs, parent, name, ino, INODE_NO_THREAD);
+	else if (here && here->ino == ino && here->dir.apart)
+		inode_remember(t, here);
+	else
+		n = inode_dir_apart(t, parent, name, ino);
+	inode_put(t, known);
+	inode_put(t, here);
+	return n;
+}
+
 static struct found replay_inode(struct fs *fs, struct inode *parent, const struct replay_name *n,
-				 uint64_t rev, uint64_t ino, uint32_t mode)
+				 uint64_t rev, uint64_t ino, uint32_t mode, bool renames)
 {
 	struct record r = {.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	struct found f;
@@ -78,7 +101,7 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 		r = (struct record){.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	attr_from_record(&r, 0, &f.st);
 	if (S_ISDIR(mode)) {
-		f.inode = entry_dir(fs, parent, n->name, ino, INODE_NO_THREAD);
+		f.inode = replay_dir(fs, parent, n->name, ino, renames);
 		permission_shown(fs, f.inode, &r);
 	} else {
 		f.inode = known_file(fs, ino);
@@ -214,6 +237,10 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		op_lookup(req, parent, name);
 		return;
 	}
+	if (inotify_follower(fs->inotify)->calling) {
+		follower_lookup(inotify_follower(fs->inotify), req, parent, name);
+		return;
+	}
 	struct replay *s = inotify_replay_lock(fs->inotify);
 	struct replay_name *n = !s->on                                          ? NULL
 				: is_replayed_name(fs, &s->name, parent, name)  ? &s->name
@@ -230,7 +257,8 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 	if (n) {
 		n->looked_up = true;
 		if (n->ino)
-			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode);
+			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode,
+					 s->name2.name != NULL);
 	}
 	inotify_replay_unlock(fs->inotify);
 	if (!n) {
@@ -256,7 +284,7 @@ static struct found replay_create(fuse_req_t req, fuse_ino_t parent, const char 
 	if (!s)
 		return f;
 	if (is_replayed_name(fs, &s->name, parent, name) && !s->name.ino)
-		f = replay_inode(fs, inode_of(fs, parent), &s->name, s->at, s->ino, s->mode);
+		f = replay_inode(fs, inode_of(fs, parent), &s->name, s->at, s->ino, s->mode, false);
 	if (f.inode)
 		s->opened = true;
 	unlock_replay(req);
@@ -471,10 +499,13 @@ static void recognise_statfs(fuse_req_t req, fuse_ino_t ino)
 	op_statfs(req, ino);
 }
 
-void inotify_recognise(const struct fuse_lowlevel_ops *from, struct fuse_lowlevel_ops *to)
+void inotify_recognise(const struct fuse_lowlevel_ops *from, struct fuse_lowlevel_ops *to,
+		       bool replays)
 {
 	*to = *from;
 	to->lookup = recognise_lookup;
+	if (!replays)
+		return;
 	to->getattr = recognise_getattr;
 	to->mkdir = recognise_mkdir;
 	to->mknod = recognise_mknod;

@@ -8,6 +8,7 @@
 #include "fs/cache/event_thread.h"
 #include "fs/cache/known_names.h"
 #include "fs/cache/mapping.h"
+#include "fs/cache/moved_dirs.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
@@ -363,6 +364,11 @@ static void follow_directory(struct fs *fs, const struct mvcc_event *e)
 
 	for (size_t i = 0; i < count; i++) {
 		dentry_inval_dir(fs, found[i]);
+		/* A directory may have returned to a name whose dentry the kernel has dropped. */
+		if (found[i]->dir.left_ns && (e->type == MVCC_EVENT_RENAME || e->created))
+			moved_dirs_add(fs, found[i]);
+		else
+			moved_dirs_check(fs, found[i]);
 		page_inval_attr(fs, found[i]);
 		follow_permissions(fs, found[i], e->rev.main);
 		inode_put(&fs->inodes, found[i]);
@@ -464,6 +470,7 @@ void revalidate_inode(struct fs *fs, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
 		dentry_inval_dir(fs, n);
+		moved_dirs_check(fs, n);
 		follow_permissions(fs, n, UINT64_MAX);
 		page_inval_attr(fs, n);
 		return;

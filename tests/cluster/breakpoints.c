@@ -77,6 +77,8 @@ ssize_t writev(int fd, const struct iovec *iov, int count)
 
 	if (iov[0].iov_len == sizeof(*out) && out->unique)
 		pass("replying", opcode_of(out));
+	else if (iov[0].iov_len == sizeof(*out) && out->error == FUSE_NOTIFY_INVAL_ENTRY)
+		pass("expiring", 0);
 	return real_writev(fd, iov, count);
 }
 

@@ -62,6 +62,8 @@ void victim_await_log(const char *words, int count);
 /* The points at which a breakpoint holds the daemon's threads. The first two need keep_mount=. */
 #define AT_RECEIVED(opcode) path("received%d", opcode) /* A request is read, but not begun. */
 #define AT_REPLYING(opcode) path("replying%d", opcode) /* A request lacks only its reply. */
+#define AT_REPLYING_TO_ANY "replying" /* Without keep_mount=, any request lacks only its reply. */
+#define AT_EXPIRING "expiring"        /* The kernel is about to be told of a stale name. */
 #define AT_LOGGING "logging" /* A command is not in the Raft log yet, so a kill loses it. */
 #define AT_SYNCING "syncing" /* It is in the log, so a single node commits it after a kill. */
 #define AT_LOOPING "looping" /* The store sends no command, and lets none time out. */

@@ -8,6 +8,7 @@
 #include "tests/lib/run.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
@@ -354,58 +355,92 @@ static bool has_event_for(int watcher, const char *name)
 	return false;
 }
 
-/* Waits until this mount has replayed all changes so far. A replay locks a directory, and the
- * kernel moves no dentry out of a locked one. So the file that marks the end is in the root. */
-static void await_replays(void)
-{
-	char name[32];
-
-	arrive();
-	if (!mode->inotify)
-		return;
-	snprintf(name, sizeof(name), "last%d", number);
-	int watcher = (int)works(inotify_init());
-	works(inotify_add_watch(watcher, cluster->nodes[node].mount, IN_CREATE));
-	equal(file_write(path("%s/%s", cluster->nodes[0].mount, name), "1"), 0);
-	holds(has_event_for(watcher, name));
-}
-
-static bool works_in(void *expected)
+/* The next two functions send no request, so only the daemon can have moved the dentry. */
+static bool works_in(void *name)
 {
 	char now[PATH_MAX];
 
-	return access(path("%s/f", (char *)expected), F_OK) == 0 && getcwd(now, sizeof(now)) &&
-	       strcmp(now, expected) == 0;
+	return getcwd(now, sizeof(now)) && strcmp(now, here(name)) == 0;
 }
 
-static void getcwd_follows_once_the_new_name_is_looked_up(void)
+static bool works_nowhere(void *unused)
 {
-	char expected[PATH_MAX];
+	char now[PATH_MAX];
 
-	works(mkdir(there("p"), 0755));
+	(void)unused;
+	return !getcwd(now, sizeof(now)) && errno == ENOENT;
+}
+
+static void exchange_there(const char *a, const char *b)
+{
+	works(renameat2(AT_FDCWD, there(a), AT_FDCWD, there(b), RENAME_EXCHANGE));
+}
+
+static void getcwd_follows_into_a_closed_directory_that_the_kernel_does_not_know(void)
+{
 	make_there("d", "own");
 	works(fchdir(hold("d")));
-	move_there("d", "p/e");
-	snprintf(expected, sizeof(expected), "%s", here("p/e"));
-	await_replays();
-	/* The dentry moves only once the old name has expired. */
-	holds(wait_until(works_in, expected, CLUSTER_WAIT_MS));
+	works(mkdir(there("p"), 0700));
+	works(mkdir(there("p/q"), 0700));
+	if (geteuid() == 0)
+		works(chown(there("p"), 54321, 54321));
+	move_there("d", "p/q/e");
+	holds(wait_until(works_in, "p/q/e", CLUSTER_WAIT_MS));
+	equal(posix_stat("..").st_ino, posix_stat(there("p/q")).st_ino);
 }
 
 static void getcwd_follows_to_a_name_that_another_directory_had(void)
 {
-	char expected[PATH_MAX];
-
 	works(mkdir(there("p"), 0755));
 	make_there("p/live", "old");
 	make_there("new", "new");
-	hold("p/live");
+	int old = hold("p/live");
 	works(fchdir(hold("new")));
 	move_there("p/live", "p/old");
 	move_there("new", "p/live");
-	snprintf(expected, sizeof(expected), "%s", here("p/live"));
-	await_replays();
-	holds(wait_until(works_in, expected, CLUSTER_WAIT_MS));
+	holds(wait_until(works_in, "p/live", CLUSTER_WAIT_MS));
+	works(fchdir(old));
+	holds(wait_until(works_in, "p/old", CLUSTER_WAIT_MS));
+}
+
+static void getcwd_follows_exchanges_and_chains_of_moves_above_it(void)
+{
+	works(mkdir(there("a"), 0755));
+	works(mkdir(there("b"), 0755));
+	make_there("a/in", "a");
+	make_there("b/in", "b");
+	int a = hold("a/in"), b = hold("b/in");
+	exchange_there("a", "b");
+	works(fchdir(a));
+	holds(wait_until(works_in, "b/in", CLUSTER_WAIT_MS));
+	works(fchdir(b));
+	holds(wait_until(works_in, "a/in", CLUSTER_WAIT_MS));
+	for (int i = 0; i < 10; i++)
+		move_there(i ? path("c%d", i - 1) : "a", path("c%d", i));
+	holds(wait_until(works_in, "c9/in", CLUSTER_WAIT_MS));
+	/* The parent moves below its child. */
+	move_there("b/in", "out");
+	move_there("b", "out/b");
+	move_there("c9", "out/b/c");
+	holds(wait_until(works_in, "out/b/c/in", CLUSTER_WAIT_MS));
+}
+
+/* The old path would lead to the successor. */
+static void getcwd_fails_in_a_removed_directory(void)
+{
+	works(mkdir(there("d"), 0755));
+	works(mkdir(there("d/in"), 0755));
+	works(mkdir(there("next"), 0755));
+	works(mkdir(there("next/in"), 0755));
+	int outer = hold("d"), inner = hold("d/in"), next = hold("next");
+	works(rmdir(there("d/in")));
+	move_there("next", "d");
+	works(fchdir(inner));
+	holds(wait_until(works_nowhere, NULL, CLUSTER_WAIT_MS));
+	works(fchdir(outer));
+	holds(wait_until(works_nowhere, NULL, CLUSTER_WAIT_MS));
+	works(fchdir(next));
+	holds(wait_until(works_in, "d", CLUSTER_WAIT_MS));
 }
 
 /* The kernel can move no dentry during a rename between directories, nor below itself. */
@@ -490,11 +525,27 @@ static void a_rename_into_an_exchanged_directory_raises_its_event(void)
 	holds(has_event_for(watcher, "sub"));
 }
 
-/* One revision has so many files that their replay is still under way at the rename. */
+static char wrong_path[PATH_MAX];
+
+/* Records any path of the working directory other than the expected one. A replay can drop the
+ * dentry for a moment, and getcwd(3) then fails. */
+static void *keep_checking_path(void *expected)
+{
+	char now[PATH_MAX];
+
+	while (moving)
+		if (getcwd(now, sizeof(now)) && strcmp(now, expected) != 0)
+			memcpy(wrong_path, now, sizeof(now));
+	return NULL;
+}
+
+/* One revision has so many files that their replay is still under way at the rename. The events of
+ * the directory's own changes come after them. */
 static void a_late_replay_leaves_a_directory_where_this_mount_has_moved_it(void)
 {
 	struct run_result r;
-	char tree[PATH_MAX], now[PATH_MAX] = "";
+	char tree[PATH_MAX], expected[PATH_MAX];
+	pthread_t checker;
 
 	if (!mode->inotify || mode->mirror)
 		return;
@@ -510,10 +561,19 @@ static void a_late_replay_leaves_a_directory_where_this_mount_has_moved_it(void)
 	tallyctl(cluster, 0, &r, "publish", tree, path("%d/d", number), NULL);
 	equal(r.status, 0);
 	run_done(&r);
+	works(chmod(there("d"), 0750));
+	move_there("d", "c");
+	move_there("c", "d");
 	works(rename(here("d"), here("p/e")));
-	equal(file_write(there("last"), "1"), 0);
-	holds(has_event_for(watcher, "last"));
-	holds(getcwd(now, sizeof(now)) && strcmp(now, here("p/e")) == 0);
+	snprintf(expected, sizeof(expected), "%s", here("p/e"));
+	moving = true;
+	equal(pthread_create(&checker, NULL, keep_checking_path, expected), 0);
+	bool replayed = file_write(there("last"), "1") == 0 && has_event_for(watcher, "last");
+	moving = false;
+	pthread_join(checker, NULL);
+	holds(replayed);
+	assert_string_equal(wrong_path, "");
+	holds(works_in("p/e"));
 }
 
 static void publish_and_rollback_keep_a_held_directory(void)
@@ -587,7 +647,9 @@ int main(void)
 		TEST(threads_open_one_file_while_its_directory_is_moved),
 		TEST(a_removed_directory_never_becomes_its_successor),
 		TEST(new_files_follow_their_directory),
-		TEST(getcwd_follows_once_the_new_name_is_looked_up),
+		TEST(getcwd_follows_into_a_closed_directory_that_the_kernel_does_not_know),
+		TEST(getcwd_follows_exchanges_and_chains_of_moves_above_it),
+		TEST(getcwd_fails_in_a_removed_directory),
 		TEST(getcwd_follows_to_a_name_that_another_directory_had),
 		TEST(a_directory_is_reached_where_the_kernel_cannot_move_it),
 		TEST(one_machine_wins_the_rename_of_a_directory),

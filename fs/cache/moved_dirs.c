@@ -1,0 +1,49 @@
+/* moved_dirs.c: the queue of directories whose dentry must move. */
+#include "fs/cache/moved_dirs.h"
+
+#include "fs/cache/dentry_inval.h"
+#include "fs/cache/event_thread.h"
+
+void moved_dirs_add(struct fs *fs, struct inode *n)
+{
+	struct moved_dirs *q = &fs->moved_dirs;
+
+	if (!n || n == &fs->inodes.root || n->dir.apart || n->dir.gone)
+		return;
+	pthread_mutex_lock(&q->lock);
+	if (!n->dir.queued) {
+		n->dir.queued = true;
+		inode_hold(&fs->inodes, n);
+		STAILQ_INSERT_TAIL(&q->dirs, n, dir.moved);
+		event_thread_wake(q->thread);
+	}
+	pthread_mutex_unlock(&q->lock);
+}
+
+void moved_dirs_check(struct fs *fs, struct inode *n)
+{
+	if (n->dir.moved_by || !dentry_is_current(fs, n) || !inode_has_name(&fs->inodes, n))
+		moved_dirs_add(fs, n);
+}
+
+struct inode *moved_dirs_take(struct fs *fs)
+{
+	struct moved_dirs *q = &fs->moved_dirs;
+
+	pthread_mutex_lock(&q->lock);
+	struct inode *n = STAILQ_FIRST(&q->dirs);
+	if (n) {
+		STAILQ_REMOVE_HEAD(&q->dirs, dir.moved);
+		n->dir.queued = false;
+	}
+	pthread_mutex_unlock(&q->lock);
+	return n;
+}
+
+void moved_dirs_serve(struct fs *fs, struct follow *thread)
+{
+	pthread_mutex_lock(&fs->moved_dirs.lock);
+	fs->moved_dirs.thread = thread;
+	event_thread_wake(thread);
+	pthread_mutex_unlock(&fs->moved_dirs.lock);
+}

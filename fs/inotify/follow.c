@@ -1,0 +1,325 @@
+/* follow.c: looks up the new name of each directory that another machine has moved, so that the
+ * kernel moves its dentry. Every mount does this, also without -o inotify. */
+#include "fs/inotify/follow.h"
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "fs/cache/dentry_inval.h"
+#include "fs/cache/entry.h"
+#include "fs/cache/moved_dirs.h"
+#include "fs/cache/permission.h"
+#include "fs/fuse/connection.h"
+#include "fs/inotify/calls.h"
+#include "fs/ops/ops.h"
+#include "fs/stale/stale_dir.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+/* The pause after the n-th failed attempt is n times as long. All pauses add up to 100 seconds. */
+#define PAUSE_NS INT64_C(5000000)
+#define ATTEMPTS_MAX 200
+/* This many attempts, about 0.2 seconds, leave a moved directory to the replay of its rename. */
+#define ATTEMPTS_FOR_REPLAY 8
+/* The kernel keeps a dentry whose LOOKUP gets this error. Most others make it drop the dentry. */
+#define LATER (-ENOMEM)
+
+struct attempt {
+	STAILQ_ENTRY(attempt) link;
+	struct inode *dir; /* This struct holds a reference to the directory. */
+	int count;
+	int64_t due_ns;
+};
+
+static bool is_removed(struct fs *fs, const struct inode *n)
+{
+	struct rev stored;
+
+	return n != &fs->inodes.root && mvcc_locate_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
+}
+
+/* Writes the name under which a directory waits while another takes its place. The name has the
+ * form of a past revision, so no file can have it. */
+static void spare_name(struct fs *fs, uint64_t ino, char name[NAME_MAX + 1])
+{
+	snprintf(name, NAME_MAX + 1, "moving-%" PRIu64 "%c0", ino, fs->config.rev_mark);
+}
+
+/* --- The answers, on worker threads --- */
+
+/* Returns whether the dentry of the directory `n` may get a name in `parent` now. */
+static bool may_move(struct follower *f, struct inode *n, const struct inode *parent)
+{
+	struct rev stored;
+
+	dentry_inval_dir(f->fs, n);
+	if (n->dir.expiring || stale_dir_must_stay(f->fs, n, parent))
+		return false;
+	/* The replay of a rename moves the dentry itself, and raises IN_MOVE_SELF with it. */
+	return dentry_is_current(f->fs, n) ||
+	       mvcc_locate_inode(f->fs->mvcc, n->ino, &stored) != 0 || stored.main <= f->replayed;
+}
+
+static void reply_dir(struct follower *f, fuse_req_t req, struct inode *parent, const char *name,
+		      const struct record *r)
+{
+	struct fs *fs = f->fs;
+	struct inode *known = inode_find_dir(&fs->inodes, r->ino);
+	struct stat st;
+
+	if (known && !may_move(f, known, parent)) {
+		request_refuse(req, LATER);
+	} else {
+		struct inode *n = inode_dir(&fs->inodes, parent, name, r->ino, INODE_FOLLOWER);
+		permission_shown(fs, n, r);
+		entry_stat_dir(n, r, &st);
+		entry_reply(request_new(fs, req), n, &st, 0, 0);
+	}
+	inode_put(&fs->inodes, known);
+}
+
+/* Returns the inode number of a directory that the kernel has at this name, although the store has
+ * it elsewhere, or 0. A LOOKUP would drop that dentry, and detach the mounts below it. */
+static uint64_t occupant_of(struct fs *fs, struct inode *parent, const char *name, uint64_t ino)
+{
+	struct inode *n = inode_at(&fs->inodes, parent, name);
+	bool occupies =
+		n && n->kind == INODE_DIR && n->ino != ino && !n->dir.apart && !is_removed(fs, n);
+	uint64_t occupant = occupies ? n->ino : 0;
+
+	inode_put(&fs->inodes, n);
+	return occupant;
+}
+
+void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent_id, const char *name)
+{
+	struct fs *fs = f->fs;
+	struct inode *parent = inode_of(fs, parent_id);
+	struct record r = {0};
+	char spare[NAME_MAX + 1];
+	uint64_t evicted = f->evicted;
+
+	spare_name(fs, evicted, spare);
+	int error = parent->kind != INODE_DIR  ? -ENOTDIR
+		    : strcmp(name, spare) == 0 ? file_newest_record(fs->mvcc, evicted, &r)
+					       : entry_get(fs, parent, name, &r);
+	uint64_t occupant = occupant_of(fs, parent, name, r.ino);
+	if (occupant)
+		f->occupant = occupant;
+	if (occupant || (error && error != -ENOENT))
+		request_refuse(req, LATER);
+	else if (!error && S_ISDIR(r.mode))
+		reply_dir(f, req, parent, name, &r);
+	else
+		op_lookup(req, parent_id, name);
+	record_done(&r);
+}
+
+/* --- The calls, on the replay thread --- */
+
+struct lookup {
+	struct fs *fs;
+	char path[INODE_KEY_SIZE + NAME_MAX + 1];
+	uint64_t found; /* The inode number that the kernel has at the path. */
+};
+
+static int lookup_call(void *ctx)
+{
+	struct lookup *l = ctx;
+	char *slash = strrchr(l->path, '/');
+
+	if (slash)
+		*slash = '\0';
+	const struct calls_target target = {.fs = l->fs,
+					    .clone = -1,
+					    .directory = slash ? l->path : "",
+					    .name = slash ? slash + 1 : l->path};
+	l->fs->repeater = gettid();
+	return calls_look_up(&target, &l->found);
+}
+
+/* Walks the store's path of the directory `dir`, and then `name` unless that is NULL. Returns
+ * LATER if the walk has ended at another file than `expected`, unless that is 0. */
+static int look_up(struct follower *f, const struct inode *dir, const char *name, uint64_t expected)
+{
+	struct lookup l = {.fs = f->fs};
+	int error = entry_key(f->fs, dir, name, l.path);
+
+	if (error < 0)
+		return error;
+	f->occupant = 0;
+	f->calling = true;
+	error = connection_call_apart(f->fs, lookup_call, &l);
+	f->fs->repeater = -1;
+	f->calling = false;
+	return !error && expected && l.found && l.found != expected ? LATER : error;
+}
+
+/* Moves the dentry of `n` to its spare name. */
+static int evict(struct follower *f, struct inode *n)
+{
+	struct inode *parent = inode_parent(&f->fs->inodes, n);
+	char spare[NAME_MAX + 1];
+
+	spare_name(f->fs, n->ino, spare);
+	f->evicted = n->ino;
+	int error = look_up(f, parent, spare, n->ino);
+	f->evicted = 0;
+	inode_put(&f->fs->inodes, parent);
+	return error;
+}
+
+/* Moves the dentry of `n` to its place. A directory that is in the way moves to its own place
+ * first. If that one is taken too, as after an exchange, its occupant is evicted. */
+static int move_dentry(struct follower *f, struct inode *n, bool evicts)
+{
+	struct inodes *t = &f->fs->inodes;
+
+	dentry_inval_dir_and_wait(f->fs, n->ino);
+	int error = look_up(f, n, NULL, n->ino);
+	struct inode *occupant = f->occupant ? inode_find_dir(t, f->occupant) : NULL;
+	if (occupant) {
+		dentry_inval_dir_and_wait(f->fs, occupant->ino);
+		error = evicts ? evict(f, occupant) : move_dentry(f, occupant, true);
+		/* An occupant that can't reach its place must not keep this one. */
+		if (!evicts && error && error != LATER)
+			error = evict(f, occupant);
+		if (!error)
+			moved_dirs_check(f->fs, occupant);
+		error = error ? error : look_up(f, n, NULL, n->ino);
+	}
+	inode_put(t, occupant);
+	if (!error)
+		inode_reached(n, INODE_FOLLOWER);
+	return error;
+}
+
+/* Makes the kernel drop the dentry of a removed directory, so that getcwd(3) fails there. A LOOKUP
+ * spares a successor with the same name. No path leads into a removed parent, which has none. */
+static int drop_dentry(struct follower *f, struct inode *n)
+{
+	struct fs *fs = f->fs;
+	struct inode *parent = inode_parent(&fs->inodes, n);
+	struct inode_place place;
+	int error = 0;
+
+	inode_place(&fs->inodes, n, &place);
+	dentry_inval_dir_and_wait(fs, n->ino);
+	if (parent && is_removed(fs, parent))
+		connection_expire_entry(fs, inode_id(&fs->inodes, parent), place.name, true);
+	else if (parent && inode_has_name(&fs->inodes, n))
+		error = look_up(f, parent, place.name, 0);
+	bool done = error == -ENOENT && !is_removed(fs, parent);
+	inode_put(&fs->inodes, parent);
+	return done ? 0 : error;
+}
+
+/* Returns whether another attempt is needed. */
+static bool attempt_fails(struct follower *f, struct attempt *a)
+{
+	struct inode *n = a->dir;
+
+	if (n->dir.gone || n->dir.apart || !inode_lookups(&f->fs->inodes, n))
+		return false;
+	bool removed = is_removed(f->fs, n);
+	/* The event of this mount's own rmdir(2) can come before the directory counts as gone. */
+	if (removed && a->count == 0)
+		return true;
+	int error = removed ? drop_dentry(f, n) : move_dentry(f, n, false);
+	/* A daemon without root may be shut out of the new path. The old one must not remain. */
+	if (error == -EACCES && !removed && !dentry_is_current(f->fs, n))
+		evict(f, n);
+	/* The kernel gives ESTALE while it can't lock the old parent. The other errors mean that
+	 * the path has changed again. */
+	bool again = error == LATER || error == -ESTALE || error == -ENOENT || error == -ENOTDIR ||
+		     error == -ELOOP;
+	if (error && (!again || a->count == ATTEMPTS_MAX))
+		log_debug("the dentry of directory %" PRIu64 " stays behind: %s", (uint64_t)n->ino,
+			  strerror(-error));
+	return again && a->count < ATTEMPTS_MAX;
+}
+
+static void attempt_end(struct follower *f, struct attempt *a)
+{
+	a->dir->dir.attempted = false;
+	inode_put(&f->fs->inodes, a->dir);
+	free(a);
+}
+
+/* Makes one attempt, and schedules the next if that is needed. */
+static void attempt_run(struct follower *f, struct attempt *a, uint64_t replayed)
+{
+	if (a->due_ns <= clock_mono_ns()) {
+		f->replayed = a->count < ATTEMPTS_FOR_REPLAY ? replayed : UINT64_MAX;
+		if (!attempt_fails(f, a)) {
+			attempt_end(f, a);
+			return;
+		}
+		a->due_ns = clock_mono_ns() + ++a->count * PAUSE_NS;
+	}
+	f->due_ns = f->due_ns ? MIN(f->due_ns, a->due_ns) : a->due_ns;
+	STAILQ_INSERT_TAIL(&f->attempts, a, link);
+}
+
+/* Takes the new directories from the queue. One that awaits another attempt starts over. */
+static void take_queue(struct follower *f)
+{
+	struct attempt *a;
+
+	for (struct inode *n; (n = moved_dirs_take(f->fs)); f->due_ns = 1) {
+		if (n->dir.attempted) {
+			for (a = STAILQ_FIRST(&f->attempts); a->dir != n;)
+				a = STAILQ_NEXT(a, link);
+			a->count = 0;
+			a->due_ns = 0;
+			inode_put(&f->fs->inodes, n);
+			continue;
+		}
+		a = xcalloc(1, sizeof(*a));
+		a->dir = n;
+		n->dir.attempted = true;
+		STAILQ_INSERT_TAIL(&f->attempts, a, link);
+	}
+}
+
+int follower_run(struct follower *f, uint64_t replayed)
+{
+	take_queue(f);
+	if (f->due_ns && f->due_ns <= clock_mono_ns()) {
+		struct attempts round = STAILQ_HEAD_INITIALIZER(round);
+		STAILQ_CONCAT(&round, &f->attempts);
+		f->due_ns = 0;
+		for (struct attempt *a; (a = STAILQ_FIRST(&round));) {
+			STAILQ_REMOVE_HEAD(&round, link);
+			f->stopping ? attempt_end(f, a) : attempt_run(f, a, replayed);
+		}
+	}
+	return f->due_ns ? (int)(MAX(f->due_ns - clock_mono_ns(), 0) / 1000000 + 1) : -1;
+}
+
+void follower_move(struct follower *f, struct inode *n)
+{
+	f->replayed = UINT64_MAX;
+	if (!is_removed(f->fs, n) && move_dentry(f, n, false) != 0)
+		moved_dirs_add(f->fs, n);
+}
+
+void follower_init(struct follower *f, struct fs *fs)
+{
+	f->fs = fs;
+	STAILQ_INIT(&f->attempts);
+}
+
+void follower_done(struct follower *f)
+{
+	for (struct attempt *a; (a = STAILQ_FIRST(&f->attempts));) {
+		STAILQ_REMOVE_HEAD(&f->attempts, link);
+		attempt_end(f, a);
+	}
+}
