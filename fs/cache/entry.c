@@ -204,6 +204,8 @@ struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, u
 	bool apart = known && (known != here || known->dir.expiring) && thread != INODE_NO_THREAD &&
 		     (stale_dir_may_be_source(fs, known, thread) ||
 		      stale_dir_must_stay(fs, known, parent));
+	if (!apart && (!known || known != here) && thread != INODE_NO_THREAD)
+		apart = stale_dir_keeps_apart(fs, parent, thread);
 	inode_put(t, known);
 	inode_put(t, here);
 	return apart ? inode_dir_apart(t, parent, name, ino)

@@ -383,18 +383,45 @@ bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 	       rewalk_has_dir(&fs->rewalks, thread, n->number, 2, clock_mono_ns() - IN_FLIGHT_NS);
 }
 
+/* Returns whether `from` or a directory above it may have a stale name. It takes the reference to
+ * `from`, which may be NULL. */
+static bool is_below_stale(struct fs *fs, struct inode *from)
+{
+	while (from && !may_be_stale(from, clock_mono_ns(), IN_FLIGHT_NS)) {
+		struct inode *next = inode_parent(&fs->inodes, from);
+		inode_put(&fs->inodes, from);
+		from = next;
+	}
+	bool stale = from != NULL;
+	inode_put(&fs->inodes, from);
+	return stale;
+}
+
 bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *parent)
 {
 	struct inode *above = inode_parent(&fs->inodes, n);
-	bool second = above && above != parent && above->ino == parent->ino;
 
-	while (second && above && !may_be_stale(above, clock_mono_ns(), IN_FLIGHT_NS)) {
-		struct inode *next = inode_parent(&fs->inodes, above);
-		inode_put(&fs->inodes, above);
-		above = next;
-	}
+	if (above && above != parent && above->ino == parent->ino)
+		return is_below_stale(fs, above);
 	inode_put(&fs->inodes, above);
-	return second && above;
+	return false;
+}
+
+bool stale_dir_keeps_apart(struct fs *fs, struct inode *parent, pid_t thread)
+{
+	if (!parent->dir.apart)
+		return false;
+	bool keeps = rewalk_since(&fs->rewalks, thread, IN_FLIGHT_NS, NULL);
+	struct inode *n = parent;
+
+	inode_hold(&fs->inodes, n);
+	for (struct inode *above; !keeps && n && n->dir.apart; n = above) {
+		keeps = is_below_stale(fs, inode_find_dir(&fs->inodes, n->ino));
+		above = inode_parent(&fs->inodes, n);
+		inode_put(&fs->inodes, n);
+	}
+	inode_put(&fs->inodes, n);
+	return keeps;
 }
 
 bool stale_dir_found(const struct request *rq, struct inode *n)
