@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "fs/cache/dentry_inval.h"
+#include "fs/cache/moved_dirs.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/sync/revalidate.h"
@@ -328,6 +329,9 @@ void keep_revalidate(struct fs *fs)
 		} else {
 			expire_again(fs, live[i]);
 			revalidate_inode(fs, live[i]);
+			/* The reply that moves the dentry may never have reached the kernel. */
+			if (live[i]->dir.left_ns)
+				moved_dirs_add(fs, live[i]);
 		}
 		inode_put(&fs->inodes, live[i]);
 	}
