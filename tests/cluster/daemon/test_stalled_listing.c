@@ -258,13 +258,26 @@ static void rename_there(struct cluster *c, const char *from, const char *to)
 	assert_int_equal(rename(path("%s/%s", there, from), path("%s/%s", there, to)), 0);
 }
 
-/* Returns whether the kernel has given the descriptor *fd the name "b". */
-static bool is_named_b(void *fd)
+/* Returns whether the kernel has given the descriptor *fd the name "a". */
+static bool is_named_a(void *fd)
 {
 	char target[PATH_MAX] = "";
 
 	return readlink(path("/proc/self/fd/%d", *(int *)fd), target, sizeof(target) - 1) > 0 &&
-	       strcmp(strrchr(target, '/'), "/b") == 0;
+	       strcmp(strrchr(target, '/'), "/a") == 0;
+}
+
+/* Lets the replay go on after stall_replay(c, 0), until it has raised the event of the move of "a"
+ * to "b". Returns whether it has, and has left the directory `held` at "a", where it is again. */
+static bool replay_first_move(struct cluster *c, int held)
+{
+	struct pollfd events = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
+	bool watches = inotify_add_watch(events.fd, c->nodes[0].mount, IN_MOVED_TO) >= 0;
+
+	listing_end(&listings[0]);
+	bool raised = watches && poll(&events, 1, CLUSTER_WAIT_MS) == 1;
+	close(events.fd);
+	return raised && wait_until(is_named_a, &held, CLUSTER_WAIT_MS);
 }
 
 static atomic_int key_attempts;
@@ -286,7 +299,7 @@ static void *look_for_key(void *fd)
 	return close(key) == 0 ? fd : NULL;
 }
 
-/* The held directory is back at "a" when the replay moves it to "b", which is root's by then. */
+/* The held directory is back at "a" at the replay of its move to "b", which is root's by then. */
 static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
 {
 	(void)state;
@@ -311,9 +324,9 @@ static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
 	assert_int_equal(openat(held, "key", O_RDONLY), -1);
 	assert_int_equal(pthread_create(&thread, NULL, look_for_key, &held), 0);
 	assert_true(wait_until(is_looking_for_key, NULL, CLUSTER_WAIT_MS));
-	listing_end(&listings[0]);
+	bool replayed = replay_first_move(c, held);
 	assert_int_equal(pthread_join(thread, &found), 0);
-	assert_true(wait_until(is_named_b, &held, CLUSTER_WAIT_MS));
+	assert_true(replayed);
 	close(held);
 	assert_null(found);
 }
@@ -373,8 +386,7 @@ static void close_between_replays(int flags, const char *text)
 	int held = open(path("%s/a", here), O_RDONLY);
 	int fd = open(path("%s/a/sub/f", here), O_WRONLY | O_CREAT | flags, 0644);
 	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
-	listing_end(&listings[0]);
-	assert_true(wait_until(is_named_b, &held, CLUSTER_WAIT_MS));
+	assert_true(replay_first_move(c, held));
 	close(held);
 	assert_int_equal(close(fd), 0);
 	snprintf(name, sizeof(name), "%s/a/sub/f", there);
@@ -455,8 +467,8 @@ static bool finder_waits(void *pid)
 	return has_thread(pid, "(finder) S");
 }
 
-/* The replay moves "a" while a lookup in it waits for a majority. The descriptor stands for a call
- * by path that has just passed "a". The kernel repeats such a call after ESTALE. */
+/* A move of "a" is replayed while a lookup in it waits for a majority. The descriptor stands for a
+ * call by path that has just passed "a". The kernel repeats such a call after ESTALE. */
 static void a_late_replay_makes_no_file_look_missing(void **state)
 {
 	(void)state;
@@ -478,8 +490,7 @@ static void a_late_replay_makes_no_file_look_missing(void **state)
 	node_stop(c, 1);
 	assert_int_equal(pthread_create(&thread, NULL, find_file, &held), 0);
 	bool waits = wait_until(finder_waits, &self, CLUSTER_WAIT_MS);
-	listing_end(&listings[0]);
-	bool moved = wait_until(is_named_b, &held, CLUSTER_WAIT_MS);
+	bool moved = replay_first_move(c, held);
 	node_continue(c, 1);
 	assert_int_equal(pthread_join(thread, &found), 0);
 	close(held);
