@@ -3,7 +3,6 @@
 
 #include "base/error.h"
 #include "store/wire/client/client.h"
-#include "store/store.h"
 #include "tests/lib/etcd_load.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -125,7 +124,7 @@ static bool hashes_agree(const struct cluster *c)
 		if (!node_field(c, i, "role", role, sizeof(role)) || strcmp(role, "learner") == 0)
 			return false;
 		if (!node_field(c, i, "health", health, sizeof(health)) ||
-		    !store_health_is_ok(health))
+		    strncmp(health, "ok", 2) != 0)
 			return false;
 		if (!ask_hash(c, i, now) || (i > 0 && strcmp(first, now) != 0))
 			return false;
