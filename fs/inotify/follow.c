@@ -16,7 +16,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -42,13 +41,6 @@ static bool is_removed(struct fs *fs, const struct inode *n)
 	struct rev stored;
 
 	return n != &fs->inodes.root && mvcc_locate_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
-}
-
-/* Writes the name under which a directory waits while another takes its place. The name has the
- * form of a past revision, so no file can have it. */
-static void spare_name(struct fs *fs, uint64_t ino, char name[NAME_MAX + 1])
-{
-	snprintf(name, NAME_MAX + 1, "moving-%" PRIu64 "%c0", ino, fs->config.rev_mark);
 }
 
 /* --- The answers, on worker threads --- */
@@ -84,9 +76,7 @@ static void reply_dir(struct follower *f, fuse_req_t req, struct inode *parent, 
 	inode_put(&fs->inodes, known);
 }
 
-/* Returns the inode number of a directory that the kernel has at this name, although the store has
- * it elsewhere, or 0. A LOOKUP would drop that dentry, and detach the mounts below it. */
-static uint64_t occupant_of(struct fs *fs, struct inode *parent, const char *name, uint64_t ino)
+uint64_t follower_occupant(struct fs *fs, struct inode *parent, const char *name, uint64_t ino)
 {
 	struct inode *n = inode_at(&fs->inodes, parent, name);
 	bool occupies =
@@ -105,11 +95,11 @@ void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent_id, c
 	char spare[NAME_MAX + 1];
 	uint64_t evicted = f->evicted;
 
-	spare_name(fs, evicted, spare);
+	dentry_spare_name(fs, evicted, spare);
 	int error = parent->kind != INODE_DIR  ? -ENOTDIR
 		    : strcmp(name, spare) == 0 ? file_newest_record(fs->mvcc, evicted, &r)
 					       : entry_get(fs, parent, name, &r);
-	uint64_t occupant = occupant_of(fs, parent, name, r.ino);
+	uint64_t occupant = follower_occupant(fs, parent, name, r.ino);
 	if (occupant)
 		f->occupant = occupant;
 	if (occupant || (error && error != -ENOENT))
@@ -167,7 +157,7 @@ static int evict(struct follower *f, struct inode *n)
 	struct inode *parent = inode_parent(&f->fs->inodes, n);
 	char spare[NAME_MAX + 1];
 
-	spare_name(f->fs, n->ino, spare);
+	dentry_spare_name(f->fs, n->ino, spare);
 	f->evicted = n->ino;
 	int error = look_up(f, parent, spare, n->ino);
 	f->evicted = 0;

@@ -33,6 +33,9 @@ void follower_done(struct follower *f);
 int follower_run(struct follower *f, uint64_t replayed);
 /* Tries at once to move the dentry of the directory `n` to its present place. */
 void follower_move(struct follower *f, struct inode *n);
+/* Returns the inode number of the existing directory that the kernel has at this name, unless that
+ * is `ino`, or else 0. A LOOKUP that finds `ino` would drop its dentry, and detach its mounts. */
+uint64_t follower_occupant(struct fs *fs, struct inode *parent, const char *name, uint64_t ino);
 /* Answers a LOOKUP of the replay thread while f->calling is set. */
 void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent, const char *name);
 

@@ -23,6 +23,10 @@
 #include <time.h>
 #include <unistd.h>
 
+/* A program's lookup takes an evicted directory back. After this many evictions, a replay lets the
+ * kernel drop the dentry. */
+#define EVICTIONS_MAX 50
+
 /* A deleted directory whose replay is postponed until the deletions inside it, from the same
  * revision, have been replayed. */
 struct deleted_dir {
@@ -145,7 +149,7 @@ static bool is_open(void *ctx)
 
 /* The arguments for one function of calls.h or private_mount.h. */
 struct call {
-	enum { MAKE, MODIFY, TOUCH, REMOVE, RENAME, STATFS, ALLOW_WRITES } what;
+	enum { MAKE, MODIFY, TOUCH, REMOVE, RENAME, LOOK_UP, STATFS, ALLOW_WRITES } what;
 	const struct calls_target *target, *target2;
 	uint32_t mode;
 	bool content;
@@ -165,6 +169,8 @@ static int call_dispatch(const struct call *c)
 		return calls_remove(c->target, S_ISDIR(c->mode));
 	case RENAME:
 		return calls_rename(c->target, c->target2);
+	case LOOK_UP:
+		return calls_look_up(c->target, &(uint64_t){0});
 	case STATFS:
 		return calls_statfs(c->i->fs);
 	default:
@@ -191,21 +197,60 @@ static int call_mount(struct inotify *i, struct call c)
 	return error;
 }
 
-/* Makes the calls of the replay in progress, and repeats them while a LOOKUP postpones them. */
+/* Moves the dentry of the directory `ino` from the name of `target` to its spare name. */
+static void evict(struct inotify *i, const struct calls_target *target, uint64_t ino)
+{
+	struct calls_target beside = *target;
+	char spare[NAME_MAX + 1];
+
+	dentry_spare_name(i->fs, ino, spare);
+	beside.name = spare;
+	dentry_inval_dir_and_wait(i->fs, ino);
+	call_mount(i, (struct call){.what = LOOK_UP, .target = &beside});
+}
+
+static void end_eviction(struct inotify *i, uint64_t ino)
+{
+	struct inode *n = ino ? inode_find_dir(&i->fs->inodes, ino) : NULL;
+
+	if (n)
+		follower_move(&i->follower, n);
+	inode_put(&i->fs->inodes, n);
+}
+
+/* Makes the calls of the replay in progress, and repeats them while a LOOKUP postpones them. A
+ * directory that has a replayed name by now steps aside meanwhile, so that it keeps its mounts. */
 static int call_replay(struct inotify *i, struct call c)
 {
 	static const struct timespec pause = {.tv_nsec = 10000000};
+	uint64_t evicted[2] = {0};
+	int error;
 
+	inotify_replay_lock(i)->evictions = EVICTIONS_MAX;
+	inotify_replay_unlock(i);
 	for (;;) {
-		int error = call_mount(i, c);
+		error = call_mount(i, c);
 		struct replay *s = inotify_replay_lock(i);
-		bool again = error && s->postponed;
+		bool again = error && s->postponed, second = !s->name.occupant;
+		uint64_t occupant = second ? s->name2.occupant : s->name.occupant;
 		s->postponed = s->name.looked_up = s->name2.looked_up = false;
 		inotify_replay_unlock(i);
 		if (!again || event_thread_stopping(i->follow))
-			return error;
-		nanosleep(&pause, NULL);
+			break;
+		if (occupant) {
+			evicted[second] = occupant;
+			evict(i, second ? c.target2 : c.target, occupant);
+		} else {
+			nanosleep(&pause, NULL);
+		}
+		s = inotify_replay_lock(i);
+		s->name.occupant = s->name2.occupant = 0;
+		s->evictions -= occupant != 0;
+		inotify_replay_unlock(i);
 	}
+	end_eviction(i, evicted[0]);
+	end_eviction(i, evicted[1]);
+	return error;
 }
 
 /* A path, split into its parent directory and its last name. Both strings end with a NUL. */

@@ -21,6 +21,8 @@ struct replay_name {
 	uint64_t ino; /* The inode number of the file, or 0 if the name did not exist. */
 	uint32_t mode;
 	bool looked_up;
+	/* The inode number of the directory that a LOOKUP has found in the way, or 0. */
+	uint64_t occupant;
 };
 
 struct replay {
@@ -38,6 +40,8 @@ struct replay {
 	bool opened;
 	/* True if a LOOKUP was refused to spare a dentry in use. The thread then tries again. */
 	bool postponed;
+	/* The number of times that the thread may still move directories out of the way. */
+	int evictions;
 };
 
 /* Lock and unlock the state of the replay in progress. Any access to that state needs the lock. */

@@ -77,7 +77,7 @@ static struct inode *replay_dir(struct fs *fs, struct inode *parent, const char 
 {
 	struct inodes *t = &fs->inodes;
 	struct inode *known = inode_find_dir(t, ino), *here = inode_at(t, parent, name), *n = here;
-	bool late = known && dentry_is_current(fs, known) &&
+	bool late = known && (dentry_is_current(fs, known) || dentry_is_evicted(fs, known)) &&
 		    (renames || entry_ino(fs, parent, name) != ino);
 
 	if (!late)
@@ -229,6 +229,35 @@ static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const st
 	return drops;
 }
 
+/* Returns the inode number of the directory whose dentry the kernel would drop at the answer to the
+ * replay's LOOKUP, or 0. A directory that the replay creates gets its dentry back from that. */
+static uint64_t occupant_of(struct fs *fs, struct inode *parent, const struct replay *s,
+			    const struct replay_name *n)
+{
+	uint64_t ino = follower_occupant(fs, parent, n->name, 0);
+
+	/* The source of a rename gets a separate inode if the directory belongs there by now. */
+	if (s->name2.name)
+		return ino != n->ino || ino == entry_ino(fs, parent, n->name) ? ino : 0;
+	return ino != n->ino && ino != s->ino ? ino : 0;
+}
+
+/* Returns the occupant of `n` under its spare name, with its lookup count raised. The inode is NULL
+ * if the LOOKUP is for another name. */
+static struct found evict(struct fs *fs, struct inode *parent, const char *name,
+			  const struct replay_name *n)
+{
+	struct found f = {0};
+	char spare[NAME_MAX + 1];
+
+	dentry_spare_name(fs, n->occupant, spare);
+	if (n->occupant && parent->ino == n->parent && strcmp(name, spare) == 0) {
+		f.inode = inode_dir(&fs->inodes, parent, name, n->occupant, INODE_FOLLOWER);
+		stat_replay_dir(fs, f.inode, &f.st);
+	}
+	return f;
+}
+
 static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -247,7 +276,10 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 				: is_replayed_name(fs, &s->name2, parent, name) ? &s->name2
 										: NULL;
 	struct found f = {0};
-	if (n && would_drop_used_dentry(fs, inode_of(fs, parent), n)) {
+	bool used = n && would_drop_used_dentry(fs, inode_of(fs, parent), n);
+	if (n && !used && s->evictions > 0)
+		n->occupant = occupant_of(fs, inode_of(fs, parent), s, n);
+	if (used || (n && n->occupant)) {
 		s->postponed = true;
 		inotify_replay_unlock(fs->inotify);
 		/* After most other errors, the kernel would drop the dentry. */
@@ -259,9 +291,11 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		if (n->ino)
 			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode,
 					 s->name2.name != NULL);
+	} else if (s->on) {
+		f = evict(fs, inode_of(fs, parent), name, s->name.occupant ? &s->name : &s->name2);
 	}
 	inotify_replay_unlock(fs->inotify);
-	if (!n) {
+	if (!n && !f.inode) {
 		lookup_ancestor(req, parent, name);
 		return;
 	}

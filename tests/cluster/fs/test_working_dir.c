@@ -127,6 +127,57 @@ static void an_exchange_takes_the_mounts_below_along(void **state)
 		    "");
 }
 
+/* The replays of many files come first, so the directories have their new paths before their own
+ * replays. The script prints the events of the root, and then the mounts that are left. Its
+ * pause is RENEWAL_NS of dentry_inval.c: a name that was renewed since is dropped on any mount. */
+static void late_replays_keep_the_mounts_below_moved_directories(void **state)
+{
+	(void)state;
+	cluster_require();
+	if (geteuid() != 0)
+		skip();
+	struct cluster *c = cluster_new(2, "timeout=30s");
+	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "inotify");
+	cluster_start(c);
+	assert_int_equal(
+		file_write(
+			path("%s/script", c->dir),
+			"import ctypes, os, struct, subprocess, sys, time\n"
+			"m1, m2, ctl, d1 = sys.argv[1:]\n"
+			"def sh(text): subprocess.run(text, shell=True, check=True)\n"
+			"def events(last):\n"
+			"  sh(f'mkdir {m1}/{last}')\n"
+			"  while True:\n"
+			"    _, mask, _, size = struct.unpack('iIII', watcher.read(16))\n"
+			"    name = watcher.read(size).rstrip(b'\\0').decode()\n"
+			"    if name == last: return\n"
+			"    yield {0x40: '-', 0x80: '+'}.get(mask & 0xfff, '!') + name\n"
+			"libc = ctypes.CDLL(None)\n"
+			"watcher = open(libc.inotify_init(), 'rb')\n"
+			"libc.inotify_add_watch(watcher.fileno(), m2.encode(), 0x3c0)\n"
+			"sh(f'cd {m1}; mkdir -p many gone a/sub b/sub site/sub next/sub')\n"
+			"list(events('first'))\n"
+			"held = os.open(f'{m2}/many', os.O_PATH)\n"
+			"sh(f'for d in a b site next; do mount -t tmpfs was-$d {m2}/$d/sub; "
+			"done')\n"
+			"time.sleep(1.1)\n"
+			"sh(f'{ctl} --timeout 30s --endpoints {d1} publish tree many >/dev/null')\n"
+			"os.rename(f'{m1}/a', f'{m1}/a2')\n"
+			"os.rmdir(f'{m1}/gone')\n"
+			"for old, new in ('b', 'gone'), ('site', 'old'), ('next', 'site'):\n"
+			"  os.rename(f'{m1}/{old}', f'{m1}/{new}')\n"
+			"os.stat(f'{m2}/a2')\n"
+			"print(*events('last'))\n"
+			"print(*(l.split()[0] for l in open('/proc/mounts') if l[:4] == "
+			"'was-'))\n"),
+		0);
+	script_says(
+		c,
+		"mkdir tree; (cd tree; seq 3000 | xargs touch)\n"
+		"timeout 100 unshare -m python3 script $m1 $m2 $ctl $d1",
+		"-a +a2 !gone -b +gone -site +old -next +site\nwas-a was-b was-site was-next\n");
+}
+
 static int look_up_through_held(int flags)
 {
 	return errno_of(faccessat(held, "sub", F_OK, flags));
@@ -165,6 +216,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_read_only_mount_follows, cluster_teardown),
 		cmocka_unit_test_teardown(a_mirror_follows_after_a_jump, cluster_teardown),
 		cmocka_unit_test_teardown(an_exchange_takes_the_mounts_below_along,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(late_replays_keep_the_mounts_below_moved_directories,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_kept_mount_follows_a_move_that_no_daemon_has_seen,
 					  teardown),
