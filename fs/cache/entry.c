@@ -112,7 +112,8 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 	int64_t now_ns = clock_mono_ns();
 
 	n->dentry.looked_up_ns = now_ns;
-	if (name_seconds > 0)
+	/* stale_dir_found has done this for a directory, which may have left the name since. */
+	if (name_seconds > 0 && n->kind != INODE_DIR)
 		n->dentry.named_ns = now_ns;
 	if (n->kind == INODE_FILE && st->st_nlink > 1)
 		n->dentry.named_linked = true;

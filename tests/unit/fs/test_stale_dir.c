@@ -1,5 +1,6 @@
 /* Tests when the kernel may cache the name of a directory that another machine has moved. */
 #include "base/clock.h"
+#include "fs/cache/entry.h"
 #include "fs/stale/stale_dir.h"
 
 #include <setjmp.h>
@@ -26,10 +27,23 @@ static void a_new_name_is_not_cached_while_a_request_may_still_get_estale(void *
 	assert_true(may_cache_after(2000));
 }
 
+/* The event of a move can come between stale_dir_found and the reply. If the name counted as cached
+ * again, the directory would leave it twice, and a repeated call could get a second ESTALE. */
+static void a_reply_does_not_renew_a_name_that_the_directory_has_left(void **state)
+{
+	static struct fs fs;
+	static struct inode dir = {.kind = INODE_DIR, .dentry.named_ns = 1, .dir.left_ns = 2};
+
+	(void)state;
+	entry_param(&fs, &dir, &(struct stat){0}, ENTRY_NAME_SECONDS, 0);
+	assert_true(dir.dentry.named_ns <= dir.dir.left_ns);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_name_is_not_cached_while_a_request_may_still_get_estale),
+		cmocka_unit_test(a_reply_does_not_renew_a_name_that_the_directory_has_left),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
