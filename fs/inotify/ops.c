@@ -242,6 +242,29 @@ static uint64_t occupant_of(struct fs *fs, struct inode *parent, const struct re
 	return ino != n->ino && ino != s->ino ? ino : 0;
 }
 
+/* Returns whether the replay's LOOKUP of `n` must be postponed, and sets n->occupant. */
+static bool must_wait(struct fs *fs, struct inode *parent, const struct replay *s,
+		      struct replay_name *n)
+{
+	if (would_drop_used_dentry(fs, parent, n))
+		return true;
+	n->occupant = s->evictions > 0 ? occupant_of(fs, parent, s, n) : 0;
+	return n->occupant != 0;
+}
+
+/* A program's lookup moves a directory in the table before the kernel does. So a directory that the
+ * table has at the target of a rename may still be at the source, until it is evicted. */
+static bool must_wait_for_target(struct fs *fs, struct replay *s)
+{
+	if (!s->name2.name || !S_ISDIR(s->mode))
+		return false;
+	struct inode *parent = inode_find_dir(&fs->inodes, s->name2.parent);
+	bool waits = parent && must_wait(fs, parent, s, &s->name2);
+
+	inode_put(&fs->inodes, parent);
+	return waits;
+}
+
 /* Returns the occupant of `n` under its spare name, with its lookup count raised. The inode is NULL
  * if the LOOKUP is for another name. */
 static struct found evict(struct fs *fs, struct inode *parent, const char *name,
@@ -276,10 +299,8 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 				: is_replayed_name(fs, &s->name2, parent, name) ? &s->name2
 										: NULL;
 	struct found f = {0};
-	bool used = n && would_drop_used_dentry(fs, inode_of(fs, parent), n);
-	if (n && !used && s->evictions > 0)
-		n->occupant = occupant_of(fs, inode_of(fs, parent), s, n);
-	if (used || (n && n->occupant)) {
+	if (n && (must_wait(fs, inode_of(fs, parent), s, n) ||
+		  (n == &s->name && must_wait_for_target(fs, s)))) {
 		s->postponed = true;
 		inotify_replay_unlock(fs->inotify);
 		/* After most other errors, the kernel would drop the dentry. */

@@ -378,9 +378,11 @@ bool stale_dir_is_settled(struct fs *fs, const struct inode *n)
 bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 {
 	/* A rename locks its directories, so a cached source can't expire meanwhile. A source that
-	 * is not cached was looked up just before the target, which may be looked up twice. */
-	return n->dir.expiring ||
-	       rewalk_has_dir(&fs->rewalks, thread, n->number, 2, clock_mono_ns() - IN_FLIGHT_NS);
+	 * is not cached was looked up just before the target, which may be looked up twice. That
+	 * lookup has also taken it from its spare name. */
+	return n->dir.expiring || (rewalk_has_dir(&fs->rewalks, thread, n->number, 2,
+						  clock_mono_ns() - IN_FLIGHT_NS) &&
+				   !dentry_is_evicted(fs, n));
 }
 
 /* Returns whether `from` or a directory above it may have a stale name. It takes the reference to
