@@ -72,11 +72,13 @@ static void each_open_is_up_to_date(const char *options, bool lags)
 	start(options);
 	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
 	for (int i = 0; i < 40; i++) {
-		/* The LOOKUP of an earlier call must not count for the open. */
-		if (i % 3 == 0)
+		/* The LOOKUP of an earlier call must not count for the open, once the follower has
+		 * received the save. Until then it counts for 0.1 s (docs/semantics.md). */
+		bool looks_up = i % 3 == 0;
+		if (looks_up)
 			assert_int_equal(stat(here, &st), 0);
 		assert_int_equal(file_write(there, version(i)), 0);
-		if (lags) {
+		if (lags || looks_up) {
 			expect(there, version(i));
 			cluster_agree(c);
 		}
