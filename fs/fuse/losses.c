@@ -152,6 +152,17 @@ struct loss_mark losses_get(struct fs *fs, uint64_t ino)
 	return mark;
 }
 
+void losses_renumber(struct fs *fs, uint64_t from, uint64_t to)
+{
+	struct loss_mark mark = losses_get(fs, from);
+
+	if (!mark.ino || from == to)
+		return;
+	mark.ino = to;
+	losses_mark(fs, mark);
+	losses_unmark(fs, from);
+}
+
 uint64_t losses_name(uint64_t dir, const char *name)
 {
 	return UINT64_C(1) << 63 | dir << 32 |

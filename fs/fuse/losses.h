@@ -57,6 +57,8 @@ void losses_mark(struct fs *fs, struct loss_mark mark);
 void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark);
 /* Clears the mark of a file, if it has one. */
 void losses_unmark(struct fs *fs, uint64_t ino);
+/* Moves the mark of a new file, if it has one, to the inode number that the store has given it. */
+void losses_renumber(struct fs *fs, uint64_t from, uint64_t to);
 /* Returns the file's mark. Its `ino` is 0 if the file has none. */
 struct loss_mark losses_get(struct fs *fs, uint64_t ino);
 /* Returns the digest of a name in the directory `dir`. The digest is never 0. */

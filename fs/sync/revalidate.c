@@ -479,7 +479,9 @@ void revalidate_inode(struct fs *fs, struct inode *n)
 	 * attributes are invalidated. */
 	if (revalidate_is_deleted(fs, n) && !is_unlinked(n))
 		follow_file(fs, n, UINT64_MAX);
-	revalidate_names(fs, n->ino);
+	/* The store lacks a new file, which must keep its mark all the same. */
+	if (n->file.version)
+		revalidate_names(fs, n->ino);
 	follow_newest(fs, n);
 }
 

@@ -161,6 +161,7 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	ASSERT(n->writeback.published < n->writeback.generation);
 	note_published(fs, n);
 	if (made) {
+		losses_renumber(fs, n->ino, result->attr.ino);
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
 		inode_remove(&fs->inodes, n);
 		n->creation.reservation = 0;

@@ -362,6 +362,20 @@ static void a_file_that_continues_a_lost_one_is_marked(void **state)
 	expect_marked(-EFBIG);
 }
 
+/* Another machine creates the name meanwhile, so the file gets that machine's inode number. */
+static void a_mark_follows_a_file_that_merges_into_another(void **state)
+{
+	(void)state;
+	up(2, "");
+	assert_int_equal(chmod(on_victim("d"), 0755), 0);
+	lose_new_file(O_TRUNC);
+	int fd = must_open(on_victim("d/t"), O_WRONLY | O_CREAT | O_APPEND);
+	assert_int_equal(write(fd, "end", 3), 3);
+	assert_int_equal(file_put(on_other("d/t"), O_EXCL, "", 0), 0);
+	assert_int_equal(close(fd), 0);
+	expect_marked(-EFBIG);
+}
+
 static void expect_unmarked_after(int flags)
 {
 	assert_int_equal(file_put(on_victim("d/t"), flags, "new", 3), 0);
@@ -477,6 +491,7 @@ int main(void)
 		TEST(a_crash_does_not_revive_a_save_that_has_timed_out),
 		TEST(a_file_that_continues_a_lost_one_is_marked),
 		SERIAL(a_file_that_continues_a_lost_one_is_marked),
+		TEST(a_mark_follows_a_file_that_merges_into_another),
 		TEST(a_file_that_begins_anew_is_not_marked),
 		TEST(a_mark_goes_with_its_file),
 		TEST(deleted_files_do_not_displace_a_mark),
