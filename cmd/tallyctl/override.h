@@ -8,7 +8,7 @@
 
 #define OVERRIDE_CLAUSES_MAX 32
 
-/* One of the items between the commas of --chmod, such as "Fgo-w". */
+/* A clause is an item between the commas of --chmod, such as "Fgo-w". */
 struct mode_clause {
 	char only;        /* 'D' for directories, 'F' for other files, or 0 for both. */
 	char source;      /* The class 'u', 'g' or 'o' whose permissions are copied, or 0. */

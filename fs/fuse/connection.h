@@ -17,8 +17,8 @@ int connection_open(struct fs *fs, struct writer *init);
  * it runs in a subprocess (subprocess.h), which has /dev/fuse and `fd` open. Returns its result, or
  * -ENOTCONN after connection_close. */
 int connection_call(struct fs *fs, int (*call)(void *ctx), void *ctx, int fd);
-/* Does the same in a subprocess on every mount, and gives it no descriptor. So a killed daemon
- * closes /dev/fuse even while the function waits for a reply. */
+/* Works like connection_call, but uses a subprocess on every mount, and gives it no descriptor. So
+ * a killed daemon closes /dev/fuse even while the function waits for a reply. */
 int connection_call_apart(struct fs *fs, int (*call)(void *ctx), void *ctx);
 /* Returns whether such a function or a notification is under way. */
 bool connection_has_calls(struct fs *fs);

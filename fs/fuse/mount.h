@@ -38,7 +38,7 @@ struct last_lookup {
 	_Atomic int64_t at_ns;     /* The monotonic time of the reply, or 0 after an open. */
 };
 
-/* The queue of fs/cache/moved_dirs.h. */
+/* This struct is the queue that fs/cache/moved_dirs.h describes. */
 struct moved_dirs {
 	pthread_mutex_t lock; /* Take this lock before that of the inode table. */
 	STAILQ_HEAD(, inode) dirs;

@@ -17,7 +17,7 @@
 struct adopted_check {
 	struct findings *findings;
 	const struct node_config *config;
-	struct ctl *ctl; /* It is NULL if the node can't list files now. */
+	struct ctl *ctl; /* This field is NULL if the node can't list files now. */
 	struct mount_table mounts;
 };
 
@@ -75,7 +75,7 @@ static void report_broken(struct findings *f, const struct adopted_link *l)
 	append(&end, "truncate -s 0 ", l->file);
 	findings_add(f, FINDING_FAULT, "links", "%s is no longer shared: %s to %s", l->link,
 		     replaced ? fate_of(st.st_mode) : "something has removed the link", l->target);
-	/* A user who controls a parent could direct the commands at any other directory. */
+	/* The owner of a parent could direct the commands at any other directory. */
 	if (path_trust_parents(aside, &why) < 0)
 		findings_remedy(
 			f,

@@ -1,4 +1,4 @@
-/* The check of doctor for a history that is shorter than retain=. */
+/* Checks whether the history is shorter than retain=, and names the files that fill it. */
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "store/store.h"

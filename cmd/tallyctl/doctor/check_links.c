@@ -12,7 +12,7 @@
 
 struct link_check {
 	struct findings *findings;
-	struct ctl *ctl; /* It is NULL if the node can't list files now. */
+	struct ctl *ctl; /* This field is NULL if the node can't list files now. */
 	const char *mountpoint;
 	const char *data;
 	struct packages packages;

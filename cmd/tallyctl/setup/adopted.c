@@ -124,7 +124,7 @@ static int write_record(const char *data, const char *file, const char *bytes, s
 	return error ? error : dir_sync_entries(data);
 }
 
-/* The three strings of a record, in `bytes`. */
+/* The three strings of a record lie in `bytes`. */
 struct adopted_fields {
 	char bytes[RECORD_BYTES];
 	const char *target;

@@ -13,7 +13,7 @@
 
 struct link_search {
 	struct mount_table mounts;
-	const char *mountpoint; /* It is NULL in a search for originals. */
+	const char *mountpoint; /* This field is NULL in a search for originals. */
 	void (*fn)(void *ctx, const char *link, const char *target);
 	void *ctx;
 };

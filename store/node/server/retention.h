@@ -42,7 +42,7 @@ uint64_t retention_tight_bytes(uint64_t quota);
 /* Returns whether history must be deleted early because the store is near its quota. */
 bool retention_is_tight(const struct retention_rules *rules, const struct retention_view *view);
 
-/* The history that a member has, as the input for retention_falls_short. */
+/* This struct describes a member's history for retention_falls_short. */
 struct retention_history {
 	int64_t wall_ns; /* The current time of the wall clock. */
 	int64_t age_ns;  /* The age of the compact revision. */

@@ -192,7 +192,7 @@ static void a_user_with_a_directory_in_etc_gets_no_command_into_doctor(void **st
 	says("mkdir -p etc/app/x.before-tallyfs; chown -R 4711 etc/app\n"
 	     "./machine $ctl doctor | grep /etc/app || :",
 	     "");
-	/* rsync -a has given a parent of the link to a user, who then redirects it. */
+	/* rsync -a has given a parent of the link to a user. That user redirects it. */
 	says("mkdir -p etc/a/b/web; ./machine $ctl adopt /etc/a/b/web web >out\n"
 	     "chown 4711 etc/a; rm -r etc/a/b; ln -s /etc etc/a/b\n"
 	     "./machine $ctl doctor >found || grep -c '^fault .*/etc/a/b/web is no longer' found\n"
