@@ -60,12 +60,15 @@ int permission_check_setattr(const struct request *rq, struct inode *n,
 /* Returns whether all users can read the file, and it has neither an ACL nor a set-ID bit. */
 bool permission_is_public(const struct record *r);
 
+/* Checks that the caller may search the directories that the kernel has above the directory `n`.
+ * The kernel may use their old permissions for PERMISSION_SETTLE_NS after a change, and only such
+ * directories are checked. It fails as permission_check does. The state machine checks no ancestor,
+ * so a change calls this after its read barrier. */
+int permission_check_above(const struct request *rq, struct inode *n);
 /* Checks that the caller may use what the request has just read from the directory `n`. The
  * kernel's own check may have used old permissions. `n` is not a past version. It fails as
- * permission_check does, or with -ENOENT if `n` was removed. Root always passes.
- *
- * The kernel may use an ancestor's old permissions for PERMISSION_SETTLE_NS after a change. For
- * that long, this function also checks that the caller may search that ancestor. */
+ * permission_check does, or with -ENOENT if `n` was removed. It includes
+ * permission_check_above. */
 int permission_check_dir(const struct request *rq, struct inode *n, unsigned want);
 /* Like permission_check_dir with X_OK, for a LOOKUP that has found a name in `n`. If the
  * permissions have not changed for PERMISSION_SETTLE_NS, a success is cached until any directory

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/permission.h"
 #include "fs/fuse/handle.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/virtual/history.h"
@@ -119,9 +120,15 @@ static void revalidate_now(struct request *rq, int error)
 		stale_dir_check(rq, count ? STALE_DIR_DESCRIPTOR : STALE_DIR_CALL, request_resume);
 }
 
+static void check_ancestors(struct request *rq, int error)
+{
+	request_resume(rq, error ? error : permission_check_above(rq, rq->inode));
+}
+
 void directory_revalidate(struct request *rq, request_step *next)
 {
 	request_push(rq, next);
+	request_push(rq, check_ancestors);
 	if (rq->inode == &rq->fs->inodes.root)
 		request_resume(rq, 0);
 	else if (rq->fs->config.linearizable)

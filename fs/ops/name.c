@@ -28,17 +28,29 @@ static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const ch
 	return rq;
 }
 
-/* Checks that the call has passed no stale name of a directory, and calls `next`. `looked_up` says
- * whether the kernel has sent a LOOKUP for rq->name. */
+/* The kernel sends no LOOKUP for a name that it has cached. So no request before this one may have
+ * checked the directories above the name's parent. */
+static void check_parents_ancestors(struct request *rq, int error)
+{
+	if (!error)
+		error = permission_check_above(rq, rq->inode);
+	if (!error && rq->inode2 && rq->inode2->kind == INODE_DIR)
+		error = permission_check_above(rq, rq->inode2);
+	request_resume(rq, error);
+}
+
+/* Checks that the call has passed no directory by a stale name or by old permissions, and calls
+ * `next`. `looked_up` says whether the kernel has sent a LOOKUP for rq->name. */
 static void check_dirs(struct request *rq, bool looked_up, request_step *next)
 {
 	struct inode *root = &rq->fs->inodes.root;
 	bool in_root = rq->inode == root && (!rq->inode2 || rq->inode2 == root);
 
+	request_push(rq, next);
 	if (looked_up && (in_root || request_has_looked(rq)))
-		stale_dir_check(rq, STALE_DIR_CALL, next);
+		stale_dir_check(rq, STALE_DIR_CALL, check_parents_ancestors);
 	else
-		stale_dir_revalidate(rq, STALE_DIR_CALL, next);
+		stale_dir_revalidate(rq, STALE_DIR_CALL, check_parents_ancestors);
 }
 
 /* Submits `c` for rq->name. The command names the parent by its inode number. */
@@ -243,8 +255,6 @@ static void rmdir_submit(struct request *rq, int error)
 
 	if (!error && rq->held && inode_has_created(&rq->fs->inodes, rq->held))
 		error = -ENOTEMPTY;
-	if (!error)
-		error = permission_check_dir(rq, rq->inode, 0);
 	if (error)
 		request_reply(rq, error);
 	else
@@ -628,9 +638,6 @@ static bool source_may_be_cached(const struct request *rq)
 
 static void rename_begin(struct request *rq, int error)
 {
-	/* No LOOKUP has checked the directories above a cached source. */
-	if (!error && source_may_be_cached(rq))
-		error = permission_check_dir(rq, rq->inode, 0);
 	if (!error && !rq->flags && replaces_created(rq))
 		error = -ENOTEMPTY;
 	if (error) {

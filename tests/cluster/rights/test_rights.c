@@ -825,26 +825,76 @@ static void a_closed_directory_is_closed_at_once_on_other_machines(void)
 	}
 }
 
-/* The descriptor stands for a call by path, which the kernel has let pass "a" by its old mode. The
- * daemon checks ancestors only for a while after a change, so a late open says nothing. */
-static void a_call_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+/* Alice makes a call in "a/b" after root has closed "a" on the other machine. The descriptor `below`
+ * stands for a call by path, which the kernel has let pass "a" by its old mode. The kernel has the
+ * directory "a/b/c" cached, so a call on it sends no LOOKUP. The daemon checks ancestors only for a
+ * while after a change, so a late call says nothing. */
+static void expect_refusal_below_a_closed_directory(int (*call)(int below))
 {
-	works(mkdir(there("a"), 0755));
-	works(mkdir(there("a/b"), 0755));
-	put_there("a/b/f", "1", 0, 0644);
-	int below = (int)works(open(here("a/b"), O_PATH)), result = 0;
+	static const char *const names[] = {"a/b", "a/b/c", "open", "open/c"};
 	bool in_time = false;
+	int result = 0;
+
+	works(mkdir(there("a"), 0755));
+	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+		works(mkdir(there(names[i]), 0755));
+		works(chown(there(names[i]), ALICE, ALICE));
+	}
+	put_there("a/b/f", "1", 0, 0644);
+	int below = (int)works(open(here("a/b"), O_PATH));
 	for (int i = 0; i < 20 && !in_time; i++) {
 		works(chmod(here("a"), 0755));
+		posix_stat(here("a/b/c"));
 		double began = now_seconds();
 		works(chmod(there("a"), 0700));
 		as_alice();
-		result = openat(below, "f", O_RDONLY) < 0 ? -errno : 0;
+		result = call(below) < 0 ? -errno : 0;
 		in_time = now_seconds() - began < PERMISSION_SETTLE_NS / 1e9;
 		posix_as_root();
 	}
 	equal(in_time, true);
 	equal(result, -EACCES);
+}
+
+static int open_a_file(int below)
+{
+	return openat(below, "f", O_RDONLY);
+}
+
+static int chmod_a_directory(int below)
+{
+	return fchmodat(below, "c", 0777, 0);
+}
+
+static int set_an_acl_of_a_directory(int below)
+{
+	return setxattr(path("%s/c", through(below)), ACCESS, &for_bob, sizeof(for_bob), 0);
+}
+
+/* The kernel looks up the target of each rename, except that of an exchange. */
+static int exchange_with_a_directory(int below)
+{
+	return renameat2(AT_FDCWD, here("open/c"), below, "c", RENAME_EXCHANGE);
+}
+
+static void an_open_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+{
+	expect_refusal_below_a_closed_directory(open_a_file);
+}
+
+static void a_chmod_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+{
+	expect_refusal_below_a_closed_directory(chmod_a_directory);
+}
+
+static void a_setfacl_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+{
+	expect_refusal_below_a_closed_directory(set_an_acl_of_a_directory);
+}
+
+static void an_exchange_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+{
+	expect_refusal_below_a_closed_directory(exchange_with_a_directory);
 }
 
 static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
@@ -1267,7 +1317,10 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_new_file_has_the_default_acl_of_its_creation),
 	TEST(a_chmod_of_the_top_directory_arrives),
 	TEST(a_closed_directory_is_closed_at_once_on_other_machines),
-	TEST(a_call_that_has_passed_a_directory_is_refused_when_that_is_closed),
+	TEST(an_open_that_has_passed_a_directory_is_refused_when_that_is_closed),
+	TEST(a_chmod_that_has_passed_a_directory_is_refused_when_that_is_closed),
+	TEST(a_setfacl_that_has_passed_a_directory_is_refused_when_that_is_closed),
+	TEST(an_exchange_that_has_passed_a_directory_is_refused_when_that_is_closed),
 	TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
 	TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
 	TEST(a_directory_that_was_moved_away_and_back_can_be_closed),

@@ -385,8 +385,10 @@ static void remember(const struct call *c, unsigned number)
 		 c->name2, c->mode, (int)c->uid, (int)c->gid, c->flags);
 }
 
+/* The reason also comes first, because a report may show only the beginning of the output. */
 static void fail_call(unsigned number, const char *what, int error)
 {
+	fprintf(stderr, "call %u: %s: %s. The last calls were:\n", number, what, strerror(error));
 	for (unsigned i = 1; i <= RECENT; i++)
 		fprintf(stderr, "%s\n", t.recent[(number + i) % RECENT]);
 	cluster_fail("call %u: %s: %s", number, what, strerror(error));
