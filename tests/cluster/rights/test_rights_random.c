@@ -312,6 +312,8 @@ static bool may_lag(const struct call *c)
 
 	if (c->kind == CHOWN && c->uid == (uid_t)-1 && c->gid == (gid_t)-1)
 		return true;
+	if (c->kind == RENAME && strcmp(c->name, c->name2) == 0)
+		return true;
 	if (c->by && fstat(c->by->fd[LOCAL], &st) == 0 && st.st_nlink == 0)
 		return true;
 	return c->kind == REOPEN && c->flags == O_RDONLY;
