@@ -253,12 +253,14 @@ int permission_check_above(const struct request *rq, struct inode *n)
 	for (n = inode_parent(&fs->inodes, n); n;) {
 		if (behind || !permission_is_settled(rq, n))
 			error = permission_check_one(rq, n, X_OK);
+		/* A directory that is removed has no permissions to check. */
+		if (error == -ENOENT)
+			error = 0;
 		struct inode *above = error ? NULL : inode_parent(&fs->inodes, n);
 		inode_put(&fs->inodes, n);
 		n = above;
 	}
-	/* A directory that is removed has no permissions to check. */
-	return error == -ENOENT ? 0 : error;
+	return error;
 }
 
 int permission_check_dir(const struct request *rq, struct inode *n, unsigned want)

@@ -63,7 +63,7 @@ bool permission_is_public(const struct record *r);
 /* Checks that the caller may search the directories that the kernel has above the directory `n`.
  * The kernel may use their old permissions for PERMISSION_SETTLE_NS after a change, and only such
  * directories are checked. It fails as permission_check does. The state machine checks no ancestor,
- * so a change calls this after its read barrier. */
+ * so a change must call this after its read barrier. */
 int permission_check_above(const struct request *rq, struct inode *n);
 /* Checks that the caller may use what the request has just read from the directory `n`. The
  * kernel's own check may have used old permissions. `n` is not a past version. It fails as

@@ -105,7 +105,8 @@ static int find_xattr_record(struct request *rq, struct record *r)
 }
 
 /* Checks permission to read an attribute in the current tree. User attributes need read permission.
- * Access ACLs need none, because the kernel fetches them for its own checks. */
+ * Access ACLs need none, because the kernel fetches them for its own checks. A call on a directory
+ * may have sent no LOOKUP, so its ancestors are checked too. */
 static int check_live(struct request *rq, const struct record *r)
 {
 	struct inode *n = rq->inode;
@@ -116,7 +117,8 @@ static int check_live(struct request *rq, const struct record *r)
 	bool reads = rq->name && !is_acl(rq->name);
 	if (n->kind == INODE_FILE)
 		return reads ? permission_check_file(rq, n, R_OK) : 0;
-	return reads && r->ino ? permission_check(rq, n, r, R_OK) : 0;
+	int error = reads && r->ino ? permission_check(rq, n, r, R_OK) : 0;
+	return error ? error : permission_check_above(rq, n);
 }
 
 static void reply_from_record(struct request *rq,

@@ -877,6 +877,13 @@ static int exchange_with_a_directory(int below)
 	return renameat2(AT_FDCWD, here("open/c"), below, "c", RENAME_EXCHANGE);
 }
 
+/* getxattr(2) passes no barrier, so an open first makes this machine catch up. */
+static int get_an_xattr_of_a_directory(int below)
+{
+	equal(try_open(here("open"), O_RDONLY), 0);
+	return (int)getxattr(path("%s/c", through(below)), "user.a", NULL, 0);
+}
+
 static void an_open_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
 {
 	expect_refusal_below_a_closed_directory(open_a_file);
@@ -890,6 +897,11 @@ static void a_chmod_that_has_passed_a_directory_is_refused_when_that_is_closed(v
 static void a_setfacl_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
 {
 	expect_refusal_below_a_closed_directory(set_an_acl_of_a_directory);
+}
+
+static void a_getfattr_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+{
+	expect_refusal_below_a_closed_directory(get_an_xattr_of_a_directory);
 }
 
 static void an_exchange_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
@@ -1320,6 +1332,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(an_open_that_has_passed_a_directory_is_refused_when_that_is_closed),
 	TEST(a_chmod_that_has_passed_a_directory_is_refused_when_that_is_closed),
 	TEST(a_setfacl_that_has_passed_a_directory_is_refused_when_that_is_closed),
+	TEST(a_getfattr_that_has_passed_a_directory_is_refused_when_that_is_closed),
 	TEST(an_exchange_that_has_passed_a_directory_is_refused_when_that_is_closed),
 	TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
 	TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
