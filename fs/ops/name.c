@@ -630,10 +630,15 @@ static bool replaces_created(struct request *rq)
 	return has;
 }
 
-/* Returns whether the kernel may have taken the source of the rename from its cache. */
-static bool source_may_be_cached(const struct request *rq)
+/* Returns whether the kernel has sent a LOOKUP that serves the source of the rename. That of the
+ * target does if it has passed a barrier. But the kernel can take a directory from its cache also
+ * as the target, as it does for an exchange. */
+static bool rename_has_looked_up(struct request *rq)
 {
-	return rq->held && rq->held->kind == INODE_DIR;
+	bool source_may_be_cached = rq->held && rq->held->kind == INODE_DIR;
+
+	return !source_may_be_cached ||
+	       (request_has_looked(rq) && !is_known_dir(rq->fs, rq->inode2, rq->name2));
 }
 
 static void rename_begin(struct request *rq, int error)
@@ -668,7 +673,6 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 		request_reply(rq, error);
 		return;
 	}
-	/* The kernel always looks the target up, and that barrier serves the source too. */
 	rq->held = inode_at(&fs->inodes, rq->inode, name);
-	check_dirs(rq, request_has_looked(rq) || !source_may_be_cached(rq), rename_begin);
+	check_dirs(rq, rename_has_looked_up(rq), rename_begin);
 }

@@ -229,6 +229,13 @@ static bool is_private(const char *in)
 	return stat_of(in).st_mode == (S_IFDIR | 0700);
 }
 
+/* The kernel has both directories cached, and so sends no LOOKUP. */
+static int call_exchange_directory(const char *dir)
+{
+	return status_of(renameat2(AT_FDCWD, path("%s/private", dir), AT_FDCWD,
+				   path("%s/d/sub", dir), RENAME_EXCHANGE));
+}
+
 static const struct call file_changes[] = {
 	{"chmod", call_chmod, has_mode},        {"chown", call_chown, has_group},
 	{"utimes", call_utimes, has_time},      {"truncate", call_truncate, is_truncated},
@@ -254,6 +261,7 @@ static const struct call calls_below[] = {
 	{"chmod", call_chmod, has_mode},
 	{"overwrite", call_overwrite, is_truncated},
 	{"chmod of the directory", call_chmod_directory, is_private},
+	{"exchange of the directory", call_exchange_directory, is_private},
 };
 
 /* --- the replacements: d is the older version, and next is the newer one --- */
@@ -322,8 +330,10 @@ static void make_version(const char *dir, const char *text)
 
 static void make_versions(const struct scene *s, const char *dir)
 {
-	static const char *const owned[] = {".", "d/sub", "d/sub/f", "next/sub", "next/sub/f"};
+	static const char *const owned[] = {".",       "private", "d",        "d/sub",
+					    "d/sub/f", "next",    "next/sub", "next/sub/f"};
 	assert_int_equal(mkdir(dir, 0755), 0);
+	assert_int_equal(mkdir(path("%s/private", dir), 0700), 0);
 	make_version(path("%s/d", dir), "old");
 	make_version(path("%s/next", dir), "newer");
 	for (size_t i = 0; s->uid && i < COUNT(owned); i++)
@@ -333,7 +343,7 @@ static void make_versions(const struct scene *s, const char *dir)
 /* Makes the kernel cache the dentries and attributes of the whole path. */
 static void cache_path(const char *dir)
 {
-	static const char *const parts[] = {"..", ".", "d", "d/sub", "d/sub/f"};
+	static const char *const parts[] = {"..", ".", "private", "d", "d/sub", "d/sub/f"};
 	struct statx st;
 	for (size_t i = 0; i < COUNT(parts); i++)
 		assert_int_equal(statx(AT_FDCWD, path("%s/%s", dir, parts[i]), AT_STATX_FORCE_SYNC,
@@ -361,6 +371,14 @@ static pid_t begin_call(const struct scene *s, const struct call *call, const ch
 static const char *dir_of(const struct scene *s, int node, size_t call)
 {
 	return path("%s/%d-%zu", s->c->nodes[node].mount, s->rounds, call);
+}
+
+/* Returns the directory of a call at the newest revision. The present tree could still show what
+ * the kernel has cached. */
+static const char *outcome_of(const struct scene *s, size_t call)
+{
+	return path("%s/@%llu/%d-%zu", s->c->nodes[s->other].mount,
+		    (unsigned long long)node_number(s->c, s->other, "revision"), s->rounds, call);
 }
 
 /* Returns what is wrong with the outcome of a call, or NULL. */
@@ -407,7 +425,7 @@ static void run(struct scene *s, const struct replacement *r, const struct call 
 		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &statuses[i]));
 	cluster_agree(s->c);
 	for (size_t i = 0; i < count; i++) {
-		const char *wrong = judge(r, &calls[i], dir_of(s, s->other, i), statuses[i]);
+		const char *wrong = judge(r, &calls[i], outcome_of(s, i), statuses[i]);
 		if (wrong)
 			note("%s by user %d after %s: %s", calls[i].name, (int)s->uid, r->name,
 			     wrong);
