@@ -257,7 +257,7 @@ $(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): \
 	| $(BUILD)/tests/cluster/wrong_clock.so
 $(call cluster_tests,cache): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so
-$(call cluster_tests,crash lock_directory losses working_dir writeback_moves): \
+$(call cluster_tests,bound crash lock_directory losses working_dir writeback_moves): \
 	| $(BUILD)/tests/cluster/breakpoints.so
 $(call cluster_tests,late_entry): | $(BUILD)/tests/cluster/late_entry.so
 $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so

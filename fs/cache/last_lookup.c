@@ -24,12 +24,19 @@ void last_lookup_note(const struct request *rq, const struct inode *n)
 	last->at_ns = clock_mono_ns();
 }
 
+bool last_lookup_matches(const struct request *rq)
+{
+	const struct last_lookup *last = slot_of(rq, rq->inode);
+
+	return last->thread == rq->pid && last->number == rq->inode->number && last->at_ns != 0;
+}
+
 bool last_lookup_counts(const struct request *rq)
 {
 	const struct last_lookup *last = slot_of(rq, rq->inode);
 	bool quiet = last->log_last == store_log_last(rq->fs->store);
 
-	return last->thread == rq->pid && last->number == rq->inode->number &&
+	return last_lookup_matches(rq) &&
 	       rq->arrived_ns - last->at_ns < (quiet ? QUIET_NS : SURE_NS);
 }
 
@@ -37,7 +44,7 @@ bool last_lookup_take(const struct request *rq)
 {
 	bool counts = last_lookup_counts(rq);
 
-	if (counts)
+	if (last_lookup_matches(rq))
 		slot_of(rq, rq->inode)->at_ns = 0;
 	return counts;
 }

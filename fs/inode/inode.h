@@ -217,6 +217,9 @@ struct inode_version {
 	atomic_bool opened;
 	/* True if the store has a newer version of the file. */
 	atomic_bool superseded;
+	/* True if the inode has switched to a shorter version while it was not open. The kernel may
+	 * still have the old size (fs/cache/README.md). Such an inode is also apart. */
+	atomic_bool shrunk;
 	/* The monotonic time at which `superseded` was set. */
 	int64_t superseded_ns;
 };

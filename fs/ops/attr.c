@@ -26,7 +26,8 @@
 
 #define STATFS_BLOCK 4096u
 /* How long the kernel may cache the attributes of a file version that a newer one has replaced. It
- * is short, so that a bind mount of the file sees the next version. */
+ * is short, so that a bind mount of the file sees the next version. It also holds for a shrunk
+ * inode, whose attributes are not invalidated when a newer version comes. */
 #define SUPERSEDED_SECONDS 1.0
 
 /* --- reading attributes --- */
@@ -72,9 +73,10 @@ static void getattr_file(struct request *rq, int error)
 	 * whether the file has grown. */
 	if (rq->inode->open.direct_handles)
 		request_attr(rq, &rq->attr, 0);
+	else if (rq->inode->version.superseded || rq->inode->version.shrunk)
+		request_attr(rq, &rq->attr, SUPERSEDED_SECONDS);
 	else
-		request_attr(rq, &rq->attr,
-			     rq->inode->version.superseded ? SUPERSEDED_SECONDS : ATTR_DAY_SECONDS);
+		request_attr(rq, &rq->attr, ATTR_DAY_SECONDS);
 }
 
 static void getattr_dir(struct request *rq)

@@ -124,6 +124,24 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 
 static void open_live(struct request *rq, int error);
 
+/* An open by path can reach an inode that has become shorter since its LOOKUP. Its reads then bypass
+ * the page cache, because the kernel would fill them with zeros up to the old size. A bound file
+ * keeps the cache, since it could otherwise never be mapped again. rq->flags is nonzero if the open
+ * may have come by path. */
+static void open_answer(struct request *rq, int error)
+{
+	struct handle *h = rq->handle;
+
+	(void)error;
+	if (rq->flags && rq->inode->version.shrunk && !h->writable && !h->executes)
+		h->uncached = true;
+	fill_open_reply(&rq->file, h);
+	request_record_reply(rq, 0);
+	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+		handle_close(rq->fs, h);
+	request_end(rq);
+}
+
 static void open_now(struct request *rq, int error)
 {
 	struct handle *h = NULL;
@@ -144,11 +162,13 @@ static void open_now(struct request *rq, int error)
 		return;
 	}
 	rq->handle = h;
-	fill_open_reply(&rq->file, h);
-	request_record_reply(rq, 0);
-	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
-		handle_close(rq->fs, h);
-	request_end(rq);
+	/* Another call may have switched the inode to a new version before the handle was open. The
+	 * kernel then still has pages of the old one. After O_TRUNC it drops them itself, and an
+	 * invalidation would first write the dirty ones back. */
+	if (rq->inode->kind == INODE_FILE && !(rq->file.flags & O_TRUNC))
+		page_inval_await(rq, rq->inode, open_answer);
+	else
+		open_answer(rq, 0);
 }
 
 static void open_live(struct request *rq, int error)
@@ -190,6 +210,7 @@ static void open_without_lookup(struct request *rq, int error)
 static void open_named(struct request *rq, int error)
 {
 	bool linearizable = rq->fs->config.linearizable;
+	rq->flags = last_lookup_matches(rq);
 	bool unchecked = linearizable && !last_lookup_take(rq) && rq->inode->file.version;
 	request_step *next = unchecked      ? open_without_lookup
 			     : linearizable ? open_live

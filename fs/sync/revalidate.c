@@ -64,6 +64,17 @@ static void advance_inode(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
+/* Does advance_inode for an inode that is not open. If it becomes shorter, calls by path get a new
+ * inode from now on, for which the kernel has no old size. The caller holds n->file.lock. */
+static void advance_closed_inode(struct fs *fs, struct inode *n)
+{
+	uint64_t size = file_size(&n->file);
+
+	advance_inode(fs, n);
+	if (file_size(&n->file) < size)
+		n->version.shrunk = n->version.apart = true;
+}
+
 /* Switches the inode to the newer version `r` if that version leaves the existing bytes unchanged,
  * and returns whether it did. The caller holds n->file.lock, and must notify the kernel. */
 static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r)
@@ -132,7 +143,7 @@ void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once)
 	pthread_mutex_lock(&n->file.lock);
 	if (n->version.superseded && !n->open.handles && writeback_state_of(n) == WRITEBACK_CLEAN &&
 	    (at_once || clock_mono_ns() - n->version.superseded_ns > CATCH_UP_NS))
-		advance_inode(fs, n);
+		advance_closed_inode(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 }
 
@@ -146,7 +157,7 @@ bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink)
 	bool behind = file_version_of(&r) > f->version,
 	     busy = n->open.handles || writeback_state_of(n) != WRITEBACK_CLEAN;
 	if (behind && !busy && (may_shrink || r.size >= file_size(f)))
-		advance_inode(fs, n);
+		advance_closed_inode(fs, n);
 	else if (behind && f->loaded && !writeback_in_flight(n) && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);
 	bool current = error != -ENOENT && !f->lost_size &&
@@ -182,7 +193,10 @@ static void supersede(struct fs *fs, struct inode *n)
 	if (!n->version.superseded)
 		n->version.superseded_ns = clock_mono_ns();
 	n->version.superseded = true;
-	page_inval_attr(fs, n);
+	/* The attributes stay as they are, and must only expire soon. Those of a shrunk inode do that
+	 * anyway, and an invalidation could make the kernel discard the reply with its size. */
+	if (!n->version.shrunk)
+		page_inval_attr(fs, n);
 }
 
 /* Gives the inode of a FIFO, socket or device its newest attributes at once, because the kernel

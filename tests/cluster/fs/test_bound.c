@@ -2,6 +2,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/victim.h"
 
 #include "base/clock.h"
 
@@ -118,6 +119,9 @@ static void so_is_a_file_that_is_opened_through_proc(void **state)
 	int fd = open(here, O_PATH | O_CLOEXEC);
 	for (int i = 0; i < 20; i++) {
 		assert_int_equal(file_write(there, version(i)), 0);
+		/* The LOOKUP for O_PATH counts until the follower has received a save. */
+		if (i == 0)
+			cluster_agree(c);
 		expect(path("/proc/self/fd/%d", fd), version(i));
 	}
 	close(fd);
@@ -140,6 +144,78 @@ static void an_open_descriptor_keeps_its_version_until_it_is_closed(void **state
 	close(fd);
 	cluster_agree(c);
 	expect(bound, "second");
+}
+
+static int read_two_pages(int fd)
+{
+	char got[8192];
+	ssize_t size = read(fd, got, sizeof(got));
+
+	return size == (ssize_t)strlen("short") ? 0 : -ERANGE;
+}
+
+static bool has_grown(void *fd)
+{
+	struct stat st;
+
+	return fstat(*(int *)fd, &st) == 0 && st.st_size > 1;
+}
+
+/* With two nodes, the victim has received each save that has succeeded. */
+static void start_with_long_file(void)
+{
+	static const char zeros[20000];
+
+	victim_up(2, "keep_mount=60s");
+	assert_int_equal(file_put(on_other("f"), 0, zeros, sizeof(zeros)), 0);
+	assert_int_equal(file_write(on_other("later"), "1"), 0);
+}
+
+/* The kernel learns the shorter size from the reply to the READ, unless an invalidation overtakes
+ * that reply. The file "later" shows when the daemon has handled the next change. */
+static void expect_no_zeros(int fd, int (*change)(const char *name, const char *text))
+{
+	int later = must_open(on_victim("later"), O_RDONLY);
+
+	breakpoint_set(AT_REPLYING(FUSE_READ));
+	struct blocked_call *reader = blocked_begin((struct blocked_call){
+		.kind = CALL_FUNCTION, .function = read_two_pages, .flags = fd});
+	breakpoint_await(AT_REPLYING(FUSE_READ));
+	assert_int_equal(change(on_other("f"), "more"), 0);
+	assert_int_equal(file_append(on_other("later"), "2"), 0);
+	bool handled = wait_until(has_grown, &later, CLUSTER_WAIT_MS);
+	breakpoint_clear(AT_REPLYING(FUSE_READ));
+	int result = blocked_end(reader);
+	close(fd);
+	close(later);
+	assert_true(handled);
+	assert_int_equal(result, 0);
+}
+
+static void a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros(void **state)
+{
+	(void)state;
+	start_with_long_file();
+	int held = must_open(on_victim("f"), O_PATH);
+	assert_int_equal(try_open(on_victim("f"), O_RDONLY), 0);
+	assert_int_equal(file_write(on_other("f"), "short"), 0);
+	int fd = must_open(path("/proc/self/fd/%d", held), O_RDONLY);
+	close(held);
+	expect_no_zeros(fd, file_write);
+}
+
+/* The daemon takes this open for one without a LOOKUP, and so switches its inode. */
+static void nor_does_an_append_after_a_delayed_open_by_path(void **state)
+{
+	(void)state;
+	start_with_long_file();
+	breakpoint_set(AT_RECEIVED(FUSE_OPEN));
+	struct blocked_call *opener = blocked_begin((struct blocked_call){
+		.kind = CALL_OPEN, .text = on_victim("f"), .flags = O_RDONLY});
+	breakpoint_await(AT_RECEIVED(FUSE_OPEN));
+	assert_int_equal(file_write(on_other("f"), "short"), 0);
+	breakpoint_clear(AT_RECEIVED(FUSE_OPEN));
+	expect_no_zeros(blocked_end(opener), file_append);
 }
 
 static long barriers(void)
@@ -226,12 +302,15 @@ static void with_inotify_a_new_file_can_be_bound_and_raises_its_event(void **sta
 }
 
 #define STORY(name) cmocka_unit_test_teardown(name, teardown)
+#define HELD(name) cmocka_unit_test_teardown(name, victim_teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		STORY(a_bound_file_is_up_to_date_at_each_open),
 		STORY(also_under_a_read_lease),
+		HELD(a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros),
+		HELD(nor_does_an_append_after_a_delayed_open_by_path),
 		STORY(also_on_a_serial_mount_that_has_the_revision),
 		STORY(an_open_descriptor_keeps_its_version_until_it_is_closed),
 		STORY(an_open_passes_one_barrier_by_either_path),

@@ -286,7 +286,7 @@ struct watcher {
 	const char *name;
 	atomic_bool *over;
 	int reads;
-	char bad[64];
+	char bad[96];
 };
 
 /* Every read must return one letter throughout, and never an empty file. */
@@ -302,7 +302,9 @@ static void *watch_for_torn_content(void *arg)
 			snprintf(w->bad, sizeof(w->bad), "read gave %zd", got);
 		for (ssize_t i = 1; i < got && !w->bad[0]; i++)
 			if (buffer[i] != buffer[0])
-				snprintf(w->bad, sizeof(w->bad), "%zd bytes; torn at %zd", got, i);
+				snprintf(w->bad, sizeof(w->bad),
+					 "%zd bytes; %#x follows %#x at %zd", got, buffer[i],
+					 buffer[0], i);
 		if (got > 0 && got != (buffer[0] == 'a' ? 5000 : 60000) && !w->bad[0])
 			snprintf(w->bad, sizeof(w->bad), "%c has %zd bytes", buffer[0], got);
 		w->reads++;
