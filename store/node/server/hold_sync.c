@@ -62,6 +62,7 @@ struct hold_sync {
 	struct question sent[PEERS_MAX];
 	struct question received[PEERS_MAX];
 	int64_t tick_ns;
+	uint64_t boot_log_last; /* The last index of the log that this boot has found. */
 	/* The number of the latest query to the local mount, which asks which of its stored but
 	 * unapplied writes (held saves) belong to files that are still open. */
 	uint64_t round;
@@ -439,19 +440,29 @@ static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads
 	return h->waited > (h->urgent ? URGENT_TICKS : PATIENT_TICKS);
 }
 
+/* Returns whether this node is still applying the log of its earlier boots. A new leader may have
+ * cut that log short. */
+static bool hold_sync_replays(const struct hold_sync *s, const struct raft_status *status)
+{
+	uint64_t applied = mvcc_applied(s->node.mvcc);
+
+	return applied < s->boot_log_last && applied < status->log_last;
+}
+
 static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status, bool ticks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct hold_ending *endings[ENDINGS_MAX];
 	uint32_t count = 0;
-	bool sends[PEERS_MAX] = {0};
+	bool sends[PEERS_MAX] = {0}, replays = hold_sync_replays(s, status);
 
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
 		/* Without a leader, a missing answer does not count against the node that wrote the
-		 * held save. This node may be the one that is cut off. */
-		if (status->leader == 0)
+		 * held save. This node may be the one that is cut off. During a replay, the rest of the
+		 * log may end the save. */
+		if (status->leader == 0 || replays)
 			h->waited = 0;
 		else if (ticks && hold_sync_tick(s, h, status->role == RAFT_LEADER) &&
 			 s->endings < ENDINGS_MAX && count < ENDINGS_MAX) {
@@ -480,6 +491,8 @@ void hold_sync_run(struct hold_sync *s, const struct raft_status *status, int64_
 {
 	bool ticks = now_ns >= hold_sync_deadline_ns(s);
 
+	if (!s->boot_log_last)
+		s->boot_log_last = status->log_last;
 	if (ticks)
 		s->tick_ns = now_ns + TICK_NS;
 	hold_sync_answer(s);
