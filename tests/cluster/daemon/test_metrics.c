@@ -511,6 +511,13 @@ static void the_kernel_keeps_the_past_but_not_its_names(void **state)
 		assert_int_equal(symlink("d", path("%s/link", m)), 0);
 		unsigned long long then = node_number(c, 0, "revision");
 		assert_int_equal(file_write(path("%s/d/f0", m), "now"), 0);
+		/* The daemon could otherwise invalidate attributes for these changes much later. */
+		assert_int_equal(node_end(c, 0), 0);
+		cluster_start(c);
+		/* The attributes that come with the name of a directory would expire soon. */
+		assert_int_equal(statx(AT_FDCWD, path("%s/d", m), AT_STATX_FORCE_SYNC, STATX_MODE,
+				       &(struct statx){0}),
+				 0);
 		read_the_past(m, then);
 		read_the_past(m, then);
 		open_account(&a, c, 0);

@@ -545,6 +545,12 @@ static const char *const LOAD[] = {
 };
 #define LOADS (sizeof(LOAD) / sizeof(*LOAD))
 
+/* A watch is refused if it reconnects to a member that has no leader at that moment (docs/etcd.md).
+ * Only that error makes this program start over. */
+static const char WATCH[] =
+	"until setpriv --pdeathsig KILL etcdctl watch --rev 1 --prefix etcd/ >events 2>why; do"
+	"  cat why; grep -q 'no leader' why; done";
+
 static int load_spawn(const struct cluster *c, const char *name, const char *script)
 {
 	const char *all =
@@ -591,7 +597,7 @@ static void no_mount_is_replaced_under_load(void **state)
 	mirror_sync(c, mirror);
 	script_says(c, LIST_MOUNTS " >mounts", "");
 	int status, pids[LOADS];
-	int watcher = load_spawn(c, "watch", "exec etcdctl watch --rev 1 --prefix etcd/ >events");
+	int watcher = load_spawn(c, "watch", WATCH);
 	for (size_t i = 0; i < LOADS; i++)
 		pids[i] = load_spawn(c, path("load%zu", i), LOAD[i]);
 	let_load_run(c);
