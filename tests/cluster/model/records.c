@@ -60,15 +60,19 @@ int records_read(int fd, struct call *read)
 {
 	static struct cell cells[128 * KIB / CELL_BYTES];
 	ssize_t got = sizeof(cells);
+	off_t at = 0;
 
 	/* On a local disk, a short read has reached the end. */
-	for (off_t at = 0; got == sizeof(cells); at += got) {
+	for (; got == sizeof(cells); at += got) {
 		got = pread(fd, cells, sizeof(cells), at);
 		if (got < 0)
 			return -1;
 		for (int i = 0; i < got / CELL_BYTES; i++)
 			add_cell(read, cells[i]);
 	}
+	/* If a later page fails, the kernel returns those before it. The next read has the error. */
+	if (pread(fd, cells, 1, at) < 0)
+		return -1;
 	if (got % CELL_BYTES)
 		add_cell(read, (struct cell){GARBAGE, 0});
 	return 0;
