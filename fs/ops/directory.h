@@ -79,9 +79,9 @@ void directory_close(struct fs *fs, struct directory *d);
  * thread may be running. */
 void directories_drop(struct fs *fs);
 /* Prepares a change of the attributes of the directory rq->inode, and calls `next`. The kernel
- * caches the names of directories, so the call may have sent no LOOKUP (stale_dir.h). So this function
- * checks the names and permissions of the directories above. FUSE does not tell chmod(2) from
- * fchmod(2), so a process that has the directory open never gets ESTALE for a stale name. */
+ * caches the names of directories, so the call may have sent no LOOKUP (stale_dir.h). This function
+ * checks the names and permissions of the directories above instead. FUSE does not tell chmod(2)
+ * from fchmod(2), so a process that has the directory open never gets ESTALE for a stale name. */
 void directory_revalidate(struct request *rq, request_step *next);
 /* Begins a new listing. Returns -ENOENT if the directory was removed, or -ENOMEM if the user's
  * budget for open files is exhausted. The caller holds d->lock. */

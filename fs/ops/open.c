@@ -124,10 +124,10 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 
 static void open_live(struct request *rq, int error);
 
-/* An open by path can reach an inode that has become shorter since its LOOKUP. Its reads then bypass
- * the page cache, because the kernel would fill them with zeros up to the old size. A bound file
- * keeps the cache, since it could otherwise never be mapped again. rq->flags is nonzero if the open
- * may have come by path. */
+/* An open by path can reach an inode that has become shorter since its LOOKUP. Its reads then
+ * bypass the page cache, because the kernel would fill them with zeros up to the old size. A bound
+ * file keeps the cache, since it could otherwise never be mapped again. rq->flags is nonzero if the
+ * open may have come by path. */
 static void open_answer(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;

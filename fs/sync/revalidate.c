@@ -193,8 +193,8 @@ static void supersede(struct fs *fs, struct inode *n)
 	if (!n->version.superseded)
 		n->version.superseded_ns = clock_mono_ns();
 	n->version.superseded = true;
-	/* The attributes stay as they are, and must only expire soon. Those of a shrunk inode do that
-	 * anyway, and an invalidation could make the kernel discard the reply with its size. */
+	/* The inode keeps its attributes, which must only expire soon. Those of a shrunk inode do
+	 * so anyway, and an invalidation could make the kernel discard the reply with its size. */
 	if (!n->version.shrunk)
 		page_inval_attr(fs, n);
 }

@@ -35,8 +35,8 @@ bool shape_serial(void);
  * directory on the mount. Fails the test unless the script exits with `status` and prints `output`.
  * A NULL `output` matches anything. */
 void shell(int status, const char *output, const char *script);
-/* Waits until each node has applied all changes made on the other. Linearizable mounts need no wait.
- * The kernel of a serial mount can lag a little longer, so the next three functions wait there. */
+/* Waits until each node has applied all changes made on the other. Linearizable mounts need no
+ * wait. The kernel of a serial mount can lag longer, so the next three functions wait for that. */
 void shape_settle(void);
 /* Asserts that the file contains `text` on both nodes. */
 void expect_file(const char *name, const char *text);

@@ -460,8 +460,8 @@ static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status,
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
 		/* Without a leader, a missing answer does not count against the node that wrote the
-		 * held save. This node may be the one that is cut off. During a replay, the rest of the
-		 * log may end the save. */
+		 * held save. This node may be the one that is cut off. During a replay, the
+		 * rest of the log may end the save. */
 		if (status->leader == 0 || replays)
 			h->waited = 0;
 		else if (ticks && hold_sync_tick(s, h, status->role == RAFT_LEADER) &&

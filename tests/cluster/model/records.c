@@ -70,7 +70,7 @@ int records_read(int fd, struct call *read)
 		for (int i = 0; i < got / CELL_BYTES; i++)
 			add_cell(read, cells[i]);
 	}
-	/* If a later page fails, the kernel returns those before it. The next read has the error. */
+	/* If a page fails, the kernel returns those before it. The next read gets the error. */
 	if (pread(fd, cells, 1, at) < 0)
 		return -1;
 	if (got % CELL_BYTES)

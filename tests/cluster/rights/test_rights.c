@@ -825,10 +825,10 @@ static void a_closed_directory_is_closed_at_once_on_other_machines(void)
 	}
 }
 
-/* Alice makes a call in "a/b" after root has closed "a" on the other machine. The descriptor `below`
- * stands for a call by path, which the kernel has let pass "a" by its old mode. The kernel has the
- * directory "a/b/c" cached, so a call on it sends no LOOKUP. The daemon checks ancestors only for a
- * while after a change, so a late call says nothing. */
+/* Alice makes a call in "a/b" after root has closed "a" on the other machine. The descriptor
+ * `below` stands for a call by path, which the kernel has let pass "a" by its old mode. The kernel
+ * has the directory "a/b/c" cached, so a call on it sends no LOOKUP. The daemon checks ancestors
+ * only for a while after a change, so a late call says nothing. */
 static void expect_refusal_below_a_closed_directory(int (*call)(int below))
 {
 	static const char *const names[] = {"a/b", "a/b/c", "open", "open/c"};
