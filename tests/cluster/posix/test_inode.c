@@ -29,6 +29,15 @@ static ino_t number_at(const char *name)
 	return st.st_ino;
 }
 
+/* An open finds the newest file, also if the kernel of a serial mount still has an old name. */
+static ino_t number_when_opened(const char *name)
+{
+	int fd = open(name, O_RDONLY | O_CLOEXEC);
+	ino_t number = number_of(fd);
+	close(fd);
+	return number;
+}
+
 static int by_value(const void *a, const void *b)
 {
 	ino_t x = *(const ino_t *)a, y = *(const ino_t *)b;
@@ -51,7 +60,8 @@ static ino_t a_file_keeps_its_number(struct cluster *c, int node, const char *na
 	assert_int_equal(close(fd), 0);
 	cluster_agree(c);
 	for (int i = 0; i < c->count; i++)
-		assert_int_equal(number_at(path("%s/%s", c->nodes[i].mount, name)), number);
+		assert_int_equal(number_when_opened(path("%s/%s", c->nodes[i].mount, name)),
+				 number);
 	return number;
 }
 
