@@ -261,7 +261,12 @@ static void restarts_and_a_rollback_of_all_machines_are_not_mistaken(void **stat
 
 	for (int i = 0; i < 3; i++)
 		roll_back(c, i);
-	cluster_start(c);
+	/* The others wait only one election timeout for the machine with the newest snapshot. */
+	node_start(c, 2);
+	node_spawn(c, 0);
+	node_start(c, 1);
+	node_wait(c, 0);
+	cluster_leader(c);
 	for (int i = 0; i < 3; i++) {
 		assert_true(file_is(in(c, i, "f9"), "kept"));
 		assert_int_equal(file_write(in(c, i, "last"), "x"), 0);
