@@ -632,7 +632,7 @@ static bool replaces_created(struct request *rq)
 
 /* Returns whether the kernel has sent a LOOKUP that serves the source of the rename. That of the
  * target does if it has passed a barrier. But the kernel can take a directory from its cache also
- * as the target, as it does for an exchange. */
+ * as the target, as it does for an exchange (findings/fuse-exchange-skips-target-lookup.sh). */
 static bool rename_has_looked_up(struct request *rq)
 {
 	bool source_may_be_cached = rq->held && rq->held->kind == INODE_DIR;
