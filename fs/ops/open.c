@@ -124,17 +124,18 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 
 static void open_live(struct request *rq, int error);
 
-/* An open by path can reach an inode that has become shorter since its LOOKUP. Its reads then
- * bypass the page cache, because the kernel would fill them with zeros up to the old size. A bound
- * file keeps the cache, since it could otherwise never be mapped again. rq->flags is nonzero if the
- * open may have come by path. */
+/* rq->flags is nonzero if the open may have come by path. */
 static void open_answer(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
 
-	(void)error;
-	if (rq->flags && rq->inode->version.shrunk && !h->writable && !h->executes)
-		h->uncached = true;
+	if (rq->inode->kind == INODE_FILE && rq->fs->config.linearizable && !h->writes)
+		error = stale_name_check_shrunk(rq, rq->flags);
+	if (error) {
+		handle_close(rq->fs, h);
+		request_reply(rq, error);
+		return;
+	}
 	fill_open_reply(&rq->file, h);
 	request_record_reply(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)

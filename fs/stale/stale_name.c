@@ -111,6 +111,34 @@ int stale_name_check_inherited(const struct request *rq)
 	return stale_name_refuse(rq, !looked_up);
 }
 
+/* Returns whether the kernel may be repeating the call, which it does only once. The table of
+ * directories can't tell, because it ends a walk at the last LOOKUP. So any recent ESTALE for a
+ * directory counts. */
+static bool stale_name_may_be_repeated(const struct request *rq)
+{
+	struct fs *fs = rq->fs;
+	int64_t dir_ns = rewalk_last(&fs->rewalks, rq->pid);
+
+	return rewalk_since(&fs->walks, rq->pid, REPEAT_NS + request_age_ns(rq), NULL) ||
+	       (dir_ns > rewalk_last(&fs->walks, rq->pid) && rq->arrived_ns - dir_ns < REPEAT_NS);
+}
+
+int stale_name_check_shrunk(const struct request *rq, bool by_path)
+{
+	struct rewalks *walks = &rq->fs->walks;
+
+	if (by_path && rq->inode->version.shrunk && !stale_name_may_be_repeated(rq)) {
+		stale_dir_note_refusal(rq);
+		rewalk_begin(walks, rq->pid, rq->inode->number);
+		return -ESTALE;
+	}
+	if (rewalk_since(walks, rq->pid, INT64_MAX, NULL)) {
+		rewalk_end(walks, rq->pid);
+		stale_dir_end_walk(rq);
+	}
+	return 0;
+}
+
 static void stale_name_checked(struct request *rq, int error)
 {
 	request_resume(rq, error ? error : stale_name_check_open(rq, true));

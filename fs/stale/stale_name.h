@@ -26,6 +26,10 @@ int stale_name_check_open(const struct request *rq, bool writes);
  * otherwise 0. Only a mount that was just taken over from version 0.4.0 with stat=cached has such
  * calls (fs/keep/stat_cached.c). */
 int stale_name_check_inherited(const struct request *rq);
+/* Returns -ESTALE if a reader may have come by path to an inode that has switched to a shorter
+ * version, and otherwise 0. The kernel may still have the old size for that inode, and the repeated
+ * call gets a new one. Only linearizable mounts have such calls (fs/cache/README.md). */
+int stale_name_check_shrunk(const struct request *rq, bool by_path);
 
 /* Records that this mount renamed or unlinked file `ino` in `revision`. The kernel's dentry is then
  * already correct. */

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/inotify.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -173,7 +174,7 @@ static void start_with_long_file(void)
 
 /* The kernel learns the shorter size from the reply to the READ, unless an invalidation overtakes
  * that reply. The file "later" shows when the daemon has handled the next change. */
-static void expect_no_zeros(int fd, int (*change)(const char *name, const char *text))
+static void expect_no_zeros(int fd, bool saves)
 {
 	int later = must_open(on_victim("later"), O_RDONLY);
 
@@ -181,7 +182,7 @@ static void expect_no_zeros(int fd, int (*change)(const char *name, const char *
 	struct blocked_call *reader = blocked_begin((struct blocked_call){
 		.kind = CALL_FUNCTION, .function = read_two_pages, .flags = fd});
 	breakpoint_await(AT_REPLYING(FUSE_READ));
-	assert_int_equal(change(on_other("f"), "more"), 0);
+	assert_int_equal(saves ? file_write(on_other("f"), "more") : chmod(on_other("f"), 0600), 0);
 	assert_int_equal(file_append(on_other("later"), "2"), 0);
 	bool handled = wait_until(has_grown, &later, CLUSTER_WAIT_MS);
 	breakpoint_clear(AT_REPLYING(FUSE_READ));
@@ -201,11 +202,11 @@ static void a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros(void
 	assert_int_equal(file_write(on_other("f"), "short"), 0);
 	int fd = must_open(path("/proc/self/fd/%d", held), O_RDONLY);
 	close(held);
-	expect_no_zeros(fd, file_write);
+	expect_no_zeros(fd, true);
 }
 
 /* The daemon takes this open for one without a LOOKUP, and so switches its inode. */
-static void nor_does_an_append_after_a_delayed_open_by_path(void **state)
+static void nor_does_a_chmod_after_a_delayed_open_by_path(void **state)
 {
 	(void)state;
 	start_with_long_file();
@@ -215,7 +216,11 @@ static void nor_does_an_append_after_a_delayed_open_by_path(void **state)
 	breakpoint_await(AT_RECEIVED(FUSE_OPEN));
 	assert_int_equal(file_write(on_other("f"), "short"), 0);
 	breakpoint_clear(AT_RECEIVED(FUSE_OPEN));
-	expect_no_zeros(blocked_end(opener), file_append);
+	int fd = blocked_end(opener);
+	void *mapping = mmap(NULL, 1, PROT_READ, MAP_SHARED, fd, 0);
+	assert_ptr_not_equal(mapping, MAP_FAILED);
+	munmap(mapping, 1);
+	expect_no_zeros(fd, false);
 }
 
 static long barriers(void)
@@ -310,7 +315,7 @@ int main(void)
 		STORY(a_bound_file_is_up_to_date_at_each_open),
 		STORY(also_under_a_read_lease),
 		HELD(a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros),
-		HELD(nor_does_an_append_after_a_delayed_open_by_path),
+		HELD(nor_does_a_chmod_after_a_delayed_open_by_path),
 		STORY(also_on_a_serial_mount_that_has_the_revision),
 		STORY(an_open_descriptor_keeps_its_version_until_it_is_closed),
 		STORY(an_open_passes_one_barrier_by_either_path),
