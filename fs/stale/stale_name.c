@@ -111,9 +111,9 @@ int stale_name_check_inherited(const struct request *rq)
 	return stale_name_refuse(rq, !looked_up);
 }
 
-/* Returns whether the kernel may be repeating the call, which it does only once. The table of
- * directories can't tell, because it ends a walk at the last LOOKUP. So any recent ESTALE for a
- * directory counts. */
+/* Returns whether the kernel may be repeating the call, which it does only once. The last LOOKUP of
+ * a call ends its entry in fs->rewalks, before the OPEN comes. So any recent ESTALE for a directory
+ * counts as part of this call. */
 static bool stale_name_may_be_repeated(const struct request *rq)
 {
 	struct fs *fs = rq->fs;

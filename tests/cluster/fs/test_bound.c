@@ -198,7 +198,8 @@ static void a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros(void
 	(void)state;
 	start_with_long_file();
 	int held = must_open(on_victim("f"), O_PATH);
-	assert_int_equal(try_open(on_victim("f"), O_RDONLY), 0);
+	/* After a LOOKUP of another file, the open below is not taken for one by path. */
+	assert_int_equal(access(on_victim("later"), F_OK), 0);
 	assert_int_equal(file_write(on_other("f"), "short"), 0);
 	int fd = must_open(path("/proc/self/fd/%d", held), O_RDONLY);
 	close(held);
