@@ -64,9 +64,7 @@ static uint64_t disk_reserve(const struct admission *a, uint32_t uid)
 	return uid == 0 ? 0 : atomic_load(&a->disks->fullest_size) / ROOT_SHARE;
 }
 
-/* Returns the count of all bytes ever stored (apply_written) at which a member's disk is full for
- * this user. */
-static uint64_t disk_written_max(const struct admission *a, uint32_t uid)
+uint64_t admission_disk_limit(const struct admission *a, uint32_t uid)
 {
 	if (!atomic_load(&a->disks->known))
 		return UINT64_MAX;
@@ -246,10 +244,9 @@ static bool quota_swaps_trees(const struct command *c)
 	return c->type == COMMAND_DRAFT || command_may_revoke(c->type);
 }
 
-static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t written,
-				  uint64_t kept)
+static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t disks,
+				  uint64_t written, uint64_t kept)
 {
-	uint64_t disks = disk_written_max(a, c->uid);
 	if (quota_swaps_trees(c))
 		return disks;
 	if (c->uid == 0)
@@ -269,7 +266,7 @@ static uint64_t quota_revision_max(struct admission *a, const struct command *c,
 	return quota_swaps_trees(c) ? 0 : MIN(memory, room);
 }
 
-void quota_stamp_budget(struct admission *a, struct command *c)
+void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_limit)
 {
 	struct mvcc_stats stats;
 	/* Read the count of written bytes before the store's statistics. A command that is applied
@@ -283,7 +280,7 @@ void quota_stamp_budget(struct admission *a, struct command *c)
 		.live_max = command_may_revoke(c->type) ? 0 : quota_live_max(a, &stats, c->uid),
 		.shared = quota_shared(a, &stats, c->uid),
 		.revision_max = quota_revision_max(a, c, stats.live_bytes),
-		.written_max = MAX(quota_written_max(a, c, written, kept), 1),
+		.written_max = MAX(quota_written_max(a, c, disk_limit, written, kept), 1),
 	};
 	if (quota_trusts(a, c->uid))
 		return;
@@ -314,12 +311,11 @@ bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
 	return tight && (stats->compacted < compact_rev || upto > compact_rev);
 }
 
-bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid)
+bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid, uint64_t disk_limit)
 {
 	struct mvcc_stats stats;
 	uint64_t capacity = atomic_load(&a->disks->capacity);
-	uint64_t written = apply_written(a->apply),
-		 on_disks = beyond(disk_written_max(a, uid), written);
+	uint64_t written = apply_written(a->apply), on_disks = beyond(disk_limit, written);
 	mvcc_stats(a->mvcc, &stats);
 	/* A large write is briefly stored twice: as chunks, and as the file. */
 	bytes = 2 * bytes + atomic_load(&a->disks->staged);

@@ -35,14 +35,19 @@ size_t admission_content_bytes(const struct command *c);
 /* Returns whether the command is a write that is too large for one log entry. */
 bool admission_needs_chunks(const struct command *c);
 
+/* Returns the count of all bytes ever stored (apply_written) at which a member's disk is full for
+ * this user. Each measurement of the disks changes it. A write must use one reading both for its
+ * wait and for its budget. Otherwise it could skip the wait, and then be refused. */
+uint64_t admission_disk_limit(const struct admission *a, uint32_t uid);
 /* Writes into the command the space limits that apply enforces (c->checks.budget and
  * c->space). */
-void quota_stamp_budget(struct admission *a, struct command *c);
+void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_limit);
 /* Returns whether there is space for the user to start a chunked write of this size, besides the
  * chunked writes in flight. */
 bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid);
 /* Returns whether a write of this size should wait until compaction has freed space. */
-bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid);
+bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid,
+			     uint64_t disk_limit);
 /* Returns whether the store is short of space that compaction can free. */
 bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats);
 /* Estimates the size of the records that a command rewrites, from this node's index of keys. The

@@ -154,6 +154,9 @@ static size_t stage_chunk_bytes(struct chunked_writes *owner, size_t content_byt
 
 static void stage_begin(struct staging *g)
 {
+	if (g->content.size > 0 &&
+	    !quota_allows_stage(g->owner->admission, g->content.size, g->last.uid))
+		g->error = -ENOSPC;
 	pthread_mutex_lock(&g->mutex);
 	bool over = send_more_chunks(g);
 	struct chunked_writes *owner = g->owner;
@@ -164,12 +167,9 @@ static void stage_begin(struct staging *g)
 		waker_wake(owner->waker);
 }
 
-void chunked_write_resume(struct staging *g)
+void chunked_write_resume(struct staging *g, uint64_t disk_limit)
 {
-	quota_stamp_budget(g->owner->admission, &g->last);
-	if (g->content.size > 0 &&
-	    !quota_allows_stage(g->owner->admission, g->content.size, g->last.uid))
-		g->error = -ENOSPC;
+	quota_stamp_budget(g->owner->admission, &g->last, disk_limit);
 	stage_begin(g);
 }
 
@@ -185,7 +185,7 @@ void chunked_write_admitted(void *staging, uint64_t sequence)
 	if (g->waits)
 		throttle_add(g->owner->throttle, g, &g->need);
 	else
-		chunked_write_resume(g);
+		stage_begin(g);
 }
 
 /* Moves a large write's data out of its command `last` into g->content, from where it is sent in

@@ -660,7 +660,7 @@ uint64_t store_log_last(struct store *s)
 	return atomic_load(&s->loop.log_last);
 }
 
-static void store_stamp(struct store *s, struct command *c)
+static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 {
 	struct author *a = &c->author;
 	bool named = a->known;
@@ -669,7 +669,7 @@ static void store_stamp(struct store *s, struct command *c)
 	a->known = admission_sets_times(c) || command_may_revoke(c->type);
 	if (!a->known)
 		return;
-	quota_stamp_budget(&s->admission, c);
+	quota_stamp_budget(&s->admission, c, disk_limit);
 	if (!named)
 		a->uid = c->uid;
 	if (!a->user[0] && a->uid != AUTHOR_NOBODY)
@@ -684,13 +684,14 @@ static void store_stamp(struct store *s, struct command *c)
 		users_name(a->login_uid, a->login);
 }
 
-static bool store_must_wait(struct store *s, const struct command *c, struct throttle_need *need)
+static bool store_must_wait(struct store *s, const struct command *c, uint64_t disk_limit,
+			    struct throttle_need *need)
 {
 	if (!admission_sets_times(c))
 		return false;
 	*need = (struct throttle_need){admission_content_bytes(c), quota_estimate(&s->admission, c),
 				       c->uid, c->type == COMMAND_DRAFT};
-	return !throttle_passes(&s->throttle, need);
+	return !throttle_passes(&s->throttle, need, disk_limit);
 }
 
 void store_submit(struct store *s, const struct command *c, struct store_op *op)
@@ -699,15 +700,16 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	struct throttle_need need;
 	if (c->type == COMMAND_LEASE_KEEPALIVE && begin_lease_op(s, c->lease.id, true, op))
 		return;
+	uint64_t disk_limit = s->mirror ? 0 : admission_disk_limit(&s->admission, c->uid);
 	if (!s->mirror)
-		store_stamp(s, &stamped);
+		store_stamp(s, &stamped, disk_limit);
 	int error = s->mirror ? -EROFS : admission_check(&s->admission, &stamped);
 	op->bytes = (struct writer){0};
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
+	bool waits = !error && store_must_wait(s, &stamped, disk_limit, &need);
 	if (error < 0) {
 		inflight_add_failed(s->pending, op, error);
-	} else if (!chunked_write_submit(&s->chunked, &stamped,
-					 store_must_wait(s, &stamped, &need) ? &need : NULL, op)) {
+	} else if (!chunked_write_submit(&s->chunked, &stamped, waits ? &need : NULL, op)) {
 		command_encode(&op->bytes, &stamped);
 		inflight_add_write(s->pending, op, clock_mono_ns());
 		if (!group_commit_add(&s->loop.gather))

@@ -35,14 +35,16 @@ static bool throttle_awaits_log(struct throttle *throttle, const struct throttle
 	return atomic_load(&disks->log_is_long) || (taken > SMALL_BYTES && too_much);
 }
 
-bool throttle_passes(struct throttle *throttle, const struct throttle_need *need)
+bool throttle_passes(struct throttle *throttle, const struct throttle_need *need,
+		     uint64_t disk_limit)
 {
 	if (throttle_awaits_log(throttle, need))
 		return false;
 	/* The upload of a tree (a draft) never waits for compaction, because the draft itself may
 	 * keep history from being compacted. */
 	if (!need->draft &&
-	    quota_awaits_compaction(throttle->admission, need->content + need->records, need->uid))
+	    quota_awaits_compaction(throttle->admission, need->content + need->records, need->uid,
+				    disk_limit))
 		return false;
 	atomic_fetch_add(&throttle->admission->disks->log_taken, need->content);
 	return true;
@@ -81,11 +83,12 @@ void throttle_run(struct throttle *throttle, int64_t now_ns)
 {
 	for (struct throttled *t = throttle_take(throttle), *next; t; t = next) {
 		next = t->next;
-		if (now_ns < t->until_ns && !throttle_passes(throttle, &t->need)) {
+		uint64_t disk_limit = admission_disk_limit(throttle->admission, t->need.uid);
+		if (now_ns < t->until_ns && !throttle_passes(throttle, &t->need, disk_limit)) {
 			throttle_push(throttle, t);
 			continue;
 		}
-		throttle->resume(t->staging);
+		throttle->resume(t->staging, disk_limit);
 		free(t);
 	}
 }

@@ -8,7 +8,8 @@ struct staging;
 
 struct throttle {
 	struct admission *admission;
-	void (*resume)(struct staging *write); /* Continues a write whose wait is over. */
+	/* Continues a write whose wait is over, under the disk limit that has ended the wait. */
+	void (*resume)(struct staging *write, uint64_t disk_limit);
 	/* The list of waiting writes, with the newest first. */
 	_Atomic(struct throttled *) waiting;
 };
@@ -24,8 +25,9 @@ struct throttle_need {
 };
 
 /* Returns whether the write may proceed now. If so, its content is counted against the log's free
- * space. Any thread may call it. */
-bool throttle_passes(struct throttle *throttle, const struct throttle_need *need);
+ * space. `disk_limit` comes from admission_disk_limit. Any thread may call it. */
+bool throttle_passes(struct throttle *throttle, const struct throttle_need *need,
+		     uint64_t disk_limit);
 /* Queues a write until there is space for it, for two seconds at most. Any thread may call it. */
 void throttle_add(struct throttle *throttle, struct staging *staging,
 		  const struct throttle_need *need);

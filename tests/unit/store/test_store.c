@@ -9,6 +9,7 @@
 #include "store/machine/mvcc/dump.h"
 #include "store/node/recovery/force_new_cluster.h"
 #include "store/node/recovery/salvage.h"
+#include "store/node/server/internal.h"
 #include "store/machine/state/lease.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -313,6 +314,52 @@ static void a_large_write_that_was_refused_takes_no_room_from_the_next(void **st
 	store_close(s);
 	free(value);
 	disk_bytes = 0;
+}
+
+struct measurements {
+	atomic_uint_fast64_t *limit;
+	atomic_bool running;
+};
+
+/* Acts as measurements of the disks that alternate between no room and plenty of room. */
+static void *alternate_limit(void *ctx)
+{
+	struct measurements *m = ctx;
+	m->running = true;
+	while (m->running) {
+		*m->limit = 1;
+		*m->limit = UINT64_C(1) << 40;
+	}
+	return NULL;
+}
+
+/* A write waits if the disks have no room yet, and fits if they have. So it must not be refused,
+ * whichever measurement it meets. The larger size is sent in chunks. */
+static void a_new_measurement_of_the_disks_fails_no_write_that_could_wait(void **state)
+{
+	static char value[RAFT_ENTRY_BYTES_MAX];
+	(void)state;
+
+	struct store *s = start();
+	assert_int_equal(barrier(s), 0);
+	for (size_t i = 0; i < 60; i++) {
+		struct measurements m = {.limit = &s->monitors.disks.root_written_max};
+		struct waiting w = new_waiting();
+		struct command c = {.type = COMMAND_PUT,
+				    .key = {"k", 1},
+				    .value = {value, sizeof(value) / (1 + i % 2)},
+				    .write.truncate_to = COMMAND_NO_TRUNCATE};
+		pthread_t thread;
+		noise_fill(value, sizeof(value), i);
+		assert_int_equal(pthread_create(&thread, NULL, alternate_limit, &m), 0);
+		while (!m.running)
+			sched_yield();
+		store_submit(s, &c, &w.op);
+		m.running = false;
+		pthread_join(thread, NULL);
+		assert_int_equal(await(&w).error, 0);
+	}
+	store_close(s);
 }
 
 static void a_second_daemon_on_the_same_data_is_refused(void **state)
@@ -886,6 +933,9 @@ int main(void)
 			remove_data),
 		cmocka_unit_test_setup_teardown(
 			a_large_write_that_was_refused_takes_no_room_from_the_next, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(
+			a_new_measurement_of_the_disks_fails_no_write_that_could_wait, new_data,
 			remove_data),
 		cmocka_unit_test_setup_teardown(a_second_daemon_on_the_same_data_is_refused,
 						new_data, remove_data),
