@@ -68,6 +68,8 @@ void victim_await_log(const char *words, int count);
 #define AT_SYNCING "syncing" /* It is in the log, so a single node commits it after a kill. */
 #define AT_LOOPING "looping" /* The store sends no command, and lets none time out. */
 
+/* Skips the test if the programs are static. A test that holds a lock by then must call
+ * preload_require at its start, because the daemon would wait for a majority in the teardown. */
 void breakpoint_set(const char *point);
 /* Waits until a thread has come to the point. */
 void breakpoint_await(const char *point);

@@ -247,6 +247,7 @@ static void expect_refusals(int first, int end)
 /* The kernel also allows only one rename between directories at a time. */
 static void the_cluster_refuses_each_change_that_was_sent_before_the_mount_knew(void **state)
 {
+	preload_require();
 	expect_refusals(0, RENAME_OUT);
 	victim_teardown(state);
 	expect_refusals(RENAME_OUT, CHANGES);
@@ -346,6 +347,7 @@ static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 	int early[3], refused = 0;
 
 	(void)state;
+	preload_require();
 	victim_up(3, LASTING ",consistency=serial");
 	int lock = lock_directory("d");
 	for (int i = 0; i < 3; i++) {
