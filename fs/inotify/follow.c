@@ -95,6 +95,7 @@ void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent_id, c
 	char spare[NAME_MAX + 1];
 	uint64_t evicted = f->evicted;
 
+	f->searched = parent->ino;
 	dentry_spare_name(fs, evicted, spare);
 	int error = parent->kind != INODE_DIR  ? -ENOTDIR
 		    : strcmp(name, spare) == 0 ? file_newest_record(fs->mvcc, evicted, &r)
@@ -141,9 +142,9 @@ static int look_up(struct follower *f, const struct inode *dir, const char *name
 	struct lookup l = {.fs = f->fs};
 	int error = entry_key(f->fs, dir, name, l.path);
 
+	f->occupant = f->searched = 0;
 	if (error < 0)
 		return error;
-	f->occupant = 0;
 	f->calling = true;
 	error = connection_call_apart(f->fs, lookup_call, &l);
 	f->fs->repeater = -1;
@@ -190,6 +191,17 @@ static int move_dentry(struct follower *f, struct inode *n, bool evicts)
 	return error;
 }
 
+/* Makes the kernel look `name` up in the directory `dir`, whatever it finds there. Returns LATER if
+ * the path has led to another directory, or nowhere. */
+static int look_up_in(struct follower *f, const struct inode *dir, const char *name)
+{
+	int error = look_up(f, dir, name, 0);
+
+	if (error && error != -ENOENT)
+		return error;
+	return f->searched == dir->ino ? 0 : LATER;
+}
+
 /* Makes the kernel drop the dentry of a removed directory, so that getcwd(3) fails there. A LOOKUP
  * spares a successor with the same name. No path leads into a removed parent, which has none. */
 static int drop_dentry(struct follower *f, struct inode *n)
@@ -204,10 +216,9 @@ static int drop_dentry(struct follower *f, struct inode *n)
 	if (parent && is_removed(fs, parent))
 		connection_expire_entry(fs, inode_id(&fs->inodes, parent), place.name, true);
 	else if (parent && inode_has_name(&fs->inodes, n))
-		error = look_up(f, parent, place.name, 0);
-	bool done = error == -ENOENT && !is_removed(fs, parent);
+		error = look_up_in(f, parent, place.name);
 	inode_put(&fs->inodes, parent);
-	return done ? 0 : error;
+	return error;
 }
 
 /* Returns whether another attempt is needed. */

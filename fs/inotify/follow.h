@@ -21,6 +21,8 @@ struct follower {
 	_Atomic uint64_t replayed;
 	/* The inode number of the directory that was in the way of the last walk, or 0. */
 	_Atomic uint64_t occupant;
+	/* The inode number of the directory in which the last walk made its last LOOKUP, or 0. */
+	_Atomic uint64_t searched;
 	/* The inode number of the directory whose spare name is being looked up, or 0. */
 	_Atomic uint64_t evicted;
 };

@@ -92,6 +92,28 @@ static void a_kept_mount_follows_after_a_crash_in_its_own_lookup(void **state)
 	assert_true(wait_until(has_path, "old", CLUSTER_WAIT_MS));
 }
 
+/* The daemon walks to the parent of a removed directory, to drop its dentry there. The test holds
+ * that walk at its first LOOKUP, and replaces the parent meanwhile. */
+static void a_removed_directory_is_dropped_although_its_parent_is_replaced(void **state)
+{
+	(void)state;
+	hold_site("timeout=30s,keep_mount=60s");
+	close(held);
+	held = must_open(on_victim("site/sub"), O_PATH);
+	assert_int_equal(unlink(on_other("site/sub/f")), 0);
+	/* The kernel caches no name that the daemon itself has looked up. */
+	move_there("site", "old");
+	assert_true(wait_until(has_path, "old/sub", CLUSTER_WAIT_MS));
+	breakpoint_set(AT_RECEIVED(FUSE_LOOKUP));
+	assert_int_equal(rmdir(on_other("old/sub")), 0);
+	breakpoint_await(AT_RECEIVED(FUSE_LOOKUP));
+	assert_int_equal(mkdir(on_other("next"), 0755) || mkdir(on_other("next/sub"), 0755), 0);
+	move_there("next", "old");
+	victim_ctl(0, "lease list"); /* The victim applies all changes before it answers. */
+	breakpoint_clear(AT_RECEIVED(FUSE_LOOKUP));
+	assert_true(wait_until(has_path, "old/sub (deleted)", CLUSTER_WAIT_MS));
+}
+
 /* A thread that waits for a reply can't be killed, and would keep /dev/fuse open for good. */
 static void a_daemon_that_is_killed_in_its_own_lookup_ends(void **state)
 {
@@ -223,6 +245,8 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_kept_mount_follows_after_a_crash_in_its_own_lookup,
 					  teardown),
+		cmocka_unit_test_teardown(
+			a_removed_directory_is_dropped_although_its_parent_is_replaced, teardown),
 		cmocka_unit_test_teardown(a_daemon_that_is_killed_in_its_own_lookup_ends, teardown),
 		cmocka_unit_test_teardown(
 			a_walk_through_a_second_inode_stays_clear_of_the_stale_name, teardown),
