@@ -335,7 +335,7 @@ static void *alternate_limit(void *ctx)
 
 /* A write waits if the disks have no room yet, and fits if they have. So it must not be refused,
  * whichever measurement it meets. The larger size is sent in chunks. */
-static void a_new_measurement_of_the_disks_fails_no_write_that_could_wait(void **state)
+static void a_new_disk_measurement_fails_no_write(void **state)
 {
 	static char value[RAFT_ENTRY_BYTES_MAX];
 	(void)state;
@@ -934,9 +934,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_large_write_that_was_refused_takes_no_room_from_the_next, new_data,
 			remove_data),
-		cmocka_unit_test_setup_teardown(
-			a_new_measurement_of_the_disks_fails_no_write_that_could_wait, new_data,
-			remove_data),
+		cmocka_unit_test_setup_teardown(a_new_disk_measurement_fails_no_write, new_data,
+						remove_data),
 		cmocka_unit_test_setup_teardown(a_second_daemon_on_the_same_data_is_refused,
 						new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_start_that_fails_on_new_data_leaves_it_new,
