@@ -191,7 +191,9 @@ void file_name(struct file file, char name[FILE_NAME_SIZE])
 {
 	static const char *const kinds[KINDS] = {"saved",     "log",    "replaced",
 						 "exclusive", "locked", "tmp"};
-	snprintf(name, FILE_NAME_SIZE, "%s%d", kinds[file.kind], file.number);
+	const bool apart = file.kind == KIND_LOCKED && !history_mounts_are_kept;
+	snprintf(name, FILE_NAME_SIZE, "%s%s%d", apart ? LOCKS_DIRECTORY "/" : "", kinds[file.kind],
+		 file.number);
 }
 
 int file_compare(struct file a, struct file b)

@@ -121,7 +121,11 @@ bool call_is_fault(const struct call *c);
 /* Prints one line to standard error. */
 void call_print(const struct call *c);
 
+/* A lost lock drops the unpublished writes in its directory. So on mounts that can lose locks, the
+ * locked files are in this subdirectory, as the manual advises. */
+#define LOCKS_DIRECTORY "locks"
 #define FILE_NAME_SIZE 24
+/* Writes the path of the file, relative to its numbered directory. */
 void file_name(struct file file, char name[FILE_NAME_SIZE]);
 /* Orders files as strcmp(3) orders strings. */
 int file_compare(struct file a, struct file b);

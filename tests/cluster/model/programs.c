@@ -428,10 +428,11 @@ void program_read(const struct place *p, struct file file)
 	close_file(&f);
 }
 
-/* Returns 0 if the directory lists the name, or -1 with errno set. */
-static int find_in_listing(int directory_fd, const char *name)
+/* Returns 0 if the file's directory lists it, or -1 with errno set. */
+static int find_in_listing(int directory_fd, const char *file_path)
 {
-	const int fd = openat(directory_fd, ".", O_RDONLY | O_DIRECTORY);
+	const char *slash = strchr(file_path, '/'), *name = slash ? slash + 1 : file_path;
+	const int fd = openat(directory_fd, slash ? LOCKS_DIRECTORY : ".", O_RDONLY | O_DIRECTORY);
 	DIR *listing = fd < 0 ? NULL : fdopendir(fd);
 	const struct dirent *entry = NULL;
 	if (listing) {
