@@ -87,6 +87,17 @@ uint64_t follower_occupant(struct fs *fs, struct inode *parent, const char *name
 	return occupant;
 }
 
+/* Reads the record of the directory that is to get its spare name. Returns LATER if a program has
+ * taken the directory to its place meanwhile. */
+static int get_evicted(struct fs *fs, uint64_t ino, struct record *r)
+{
+	struct inode *n = inode_find_dir(&fs->inodes, ino);
+	bool placed = n && dentry_is_current(fs, n);
+
+	inode_put(&fs->inodes, n);
+	return placed ? LATER : file_newest_record(fs->mvcc, ino, r);
+}
+
 void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent_id, const char *name)
 {
 	struct fs *fs = f->fs;
@@ -98,7 +109,7 @@ void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent_id, c
 	f->searched = parent->ino;
 	dentry_spare_name(fs, evicted, spare);
 	int error = parent->kind != INODE_DIR  ? -ENOTDIR
-		    : strcmp(name, spare) == 0 ? file_newest_record(fs->mvcc, evicted, &r)
+		    : strcmp(name, spare) == 0 ? get_evicted(fs, evicted, &r)
 					       : entry_get(fs, parent, name, &r);
 	uint64_t occupant = follower_occupant(fs, parent, name, r.ino);
 	if (occupant)

@@ -242,6 +242,19 @@ static uint64_t occupant_of(struct fs *fs, struct inode *parent, const struct re
 	return ino != n->ino && ino != s->ino ? ino : 0;
 }
 
+/* Returns whether a rename(2) of this mount is taking a directory from this name. The kernel
+ * revalidates a dentry without the parent's lock. A separate inode would take the directory's name
+ * in the table, and the rename would move that inode instead. */
+static bool is_being_renamed(struct fs *fs, struct inode *parent, const char *name)
+{
+	struct inode *n = inode_at(&fs->inodes, parent, name);
+	struct inode_place to;
+	bool renamed = n && n->kind == INODE_DIR && inode_destination(&fs->inodes, n, &to);
+
+	inode_put(&fs->inodes, n);
+	return renamed;
+}
+
 /* Returns whether the replay's LOOKUP of `n` must be postponed, and sets n->occupant. */
 static bool must_wait(struct fs *fs, struct inode *parent, const struct replay *s,
 		      struct replay_name *n)
@@ -249,7 +262,7 @@ static bool must_wait(struct fs *fs, struct inode *parent, const struct replay *
 	if (would_drop_used_dentry(fs, parent, n))
 		return true;
 	n->occupant = s->evictions > 0 ? occupant_of(fs, parent, s, n) : 0;
-	return n->occupant != 0;
+	return n->occupant != 0 || is_being_renamed(fs, parent, n->name);
 }
 
 /* A program's lookup moves a directory in the table before the kernel does. So a directory that the
@@ -266,7 +279,8 @@ static bool must_wait_for_target(struct fs *fs, struct replay *s)
 }
 
 /* Returns the occupant of `n` under its spare name, with its lookup count raised. The inode is NULL
- * if the LOOKUP is for another name. */
+ * if the LOOKUP is for another name, or if the occupant has left since it was found. No rename(2)
+ * can take it away now, because the kernel holds the parent's lock for this LOOKUP. */
 static struct found evict(struct fs *fs, struct inode *parent, const char *name,
 			  const struct replay_name *n)
 {
@@ -274,7 +288,8 @@ static struct found evict(struct fs *fs, struct inode *parent, const char *name,
 	char spare[NAME_MAX + 1];
 
 	dentry_spare_name(fs, n->occupant, spare);
-	if (n->occupant && parent->ino == n->parent && strcmp(name, spare) == 0) {
+	if (n->occupant && parent->ino == n->parent && strcmp(name, spare) == 0 &&
+	    follower_occupant(fs, parent, n->name, 0) == n->occupant) {
 		f.inode = inode_dir(&fs->inodes, parent, name, n->occupant, INODE_FOLLOWER);
 		stat_replay_dir(fs, f.inode, &f.st);
 	}

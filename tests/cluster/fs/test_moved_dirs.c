@@ -539,13 +539,34 @@ static void *keep_checking_path(void *expected)
 	return NULL;
 }
 
+/* Renames the working directory into "p", and checks its path until all earlier changes are
+ * replayed. The path may lag behind those changes. But once it is the new one, it must stay. */
+static void rename_and_check_path(int watcher, const char *name)
+{
+	char to[NAME_MAX], last[NAME_MAX], expected[PATH_MAX];
+	pthread_t checker;
+
+	snprintf(to, sizeof(to), "p/%s", name);
+	snprintf(last, sizeof(last), "after-%s", name);
+	snprintf(expected, sizeof(expected), "%s", here(to));
+	works(rename(here(name), expected));
+	holds(wait_until(works_in, to, CLUSTER_WAIT_MS));
+	moving = true;
+	equal(pthread_create(&checker, NULL, keep_checking_path, expected), 0);
+	bool replayed = file_write(there(last), "1") == 0 && has_event_for(watcher, last);
+	moving = false;
+	pthread_join(checker, NULL);
+	holds(replayed);
+	assert_string_equal(wrong_path, "");
+	holds(works_in(to));
+}
+
 /* One revision has so many files that their replay is still under way at the rename. The events of
  * the directory's own changes come after them. */
 static void a_late_replay_leaves_a_directory_where_this_mount_has_moved_it(void)
 {
 	struct run_result r;
-	char tree[PATH_MAX], expected[PATH_MAX];
-	pthread_t checker;
+	char tree[PATH_MAX];
 
 	if (!mode->inotify || mode->mirror)
 		return;
@@ -564,16 +585,37 @@ static void a_late_replay_leaves_a_directory_where_this_mount_has_moved_it(void)
 	works(chmod(there("d"), 0750));
 	move_there("d", "c");
 	move_there("c", "d");
-	works(rename(here("d"), here("p/e")));
-	snprintf(expected, sizeof(expected), "%s", here("p/e"));
-	moving = true;
-	equal(pthread_create(&checker, NULL, keep_checking_path, expected), 0);
-	bool replayed = file_write(there("last"), "1") == 0 && has_event_for(watcher, "last");
-	moving = false;
-	pthread_join(checker, NULL);
-	holds(replayed);
-	assert_string_equal(wrong_path, "");
-	holds(works_in("p/e"));
+	rename_and_check_path(watcher, "d");
+}
+
+/* The daemon takes the directory to its passing name, for the replay of two moves or for an
+ * exchange. The pauses make the rename meet each step of that. */
+static void a_replay_under_way_leaves_a_directory_where_this_mount_has_moved_it(void)
+{
+	char name[16], other[16];
+
+	if (!mode->inotify || mode->mirror)
+		return;
+	works(mkdir(there("p"), 0755));
+	int watcher = (int)works(inotify_init());
+	works(inotify_add_watch(watcher, here(""), IN_CREATE));
+	for (int i = 0; i < 400; i++) {
+		bool exchanges = i % 2;
+		snprintf(name, sizeof(name), "d%d", i);
+		snprintf(other, sizeof(other), "other%d", i);
+		works(mkdir(there(name), 0755));
+		works(chdir(here(name)));
+		if (exchanges) {
+			works(mkdir(there(other), 0755));
+			works(chdir(here(other)));
+			exchange_there(name, other);
+		} else {
+			move_there(name, other);
+			move_there(other, name);
+		}
+		usleep((useconds_t)(i * 997 % (exchanges ? 1500 : 4000)));
+		rename_and_check_path(watcher, name);
+	}
 }
 
 static void publish_and_rollback_keep_a_held_directory(void)
@@ -656,6 +698,7 @@ int main(void)
 		TEST(a_watch_follows_its_directory),
 		TEST(a_rename_into_an_exchanged_directory_raises_its_event),
 		TEST(a_late_replay_leaves_a_directory_where_this_mount_has_moved_it),
+		TEST(a_replay_under_way_leaves_a_directory_where_this_mount_has_moved_it),
 		TEST(publish_and_rollback_keep_a_held_directory),
 	};
 	int failed = 0;
