@@ -613,7 +613,8 @@ static void a_replay_under_way_leaves_a_directory_where_this_mount_has_moved_it(
 			move_there(name, other);
 			move_there(other, name);
 		}
-		usleep((useconds_t)(i * 997 % (exchanges ? 1500 : 4000)));
+		long pause_us = i * 997 % (exchanges ? 1500 : 4000);
+		nanosleep(&(struct timespec){.tv_nsec = pause_us * 1000}, NULL);
 		rename_and_check_path(watcher, name);
 	}
 }
