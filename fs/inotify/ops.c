@@ -242,17 +242,18 @@ static uint64_t occupant_of(struct fs *fs, struct inode *parent, const struct re
 	return ino != n->ino && ino != s->ino ? ino : 0;
 }
 
-/* Returns whether a rename(2) of this mount is taking a directory from this name. The kernel
- * revalidates a dentry without the parent's lock. A separate inode would take the directory's name
- * in the table, and the rename would move that inode instead. */
-static bool is_being_renamed(struct fs *fs, struct inode *parent, const char *name)
+/* Returns the inode number of the directory that a rename(2) of this mount is taking from this
+ * name, or 0. The kernel revalidates a dentry without the parent's lock. A separate inode would
+ * take the directory's name in the table, and the rename would move that inode instead. */
+static uint64_t leaving_dir(struct fs *fs, struct inode *parent, const char *name)
 {
 	struct inode *n = inode_at(&fs->inodes, parent, name);
 	struct inode_place to;
-	bool renamed = n && n->kind == INODE_DIR && inode_destination(&fs->inodes, n, &to);
+	bool leaves = n && n->kind == INODE_DIR && inode_destination(&fs->inodes, n, &to);
+	uint64_t ino = leaves ? n->ino : 0;
 
 	inode_put(&fs->inodes, n);
-	return renamed;
+	return ino;
 }
 
 /* Returns whether the replay's LOOKUP of `n` must be postponed, and sets n->occupant. */
@@ -262,7 +263,10 @@ static bool must_wait(struct fs *fs, struct inode *parent, const struct replay *
 	if (would_drop_used_dentry(fs, parent, n))
 		return true;
 	n->occupant = s->evictions > 0 ? occupant_of(fs, parent, s, n) : 0;
-	return n->occupant != 0 || is_being_renamed(fs, parent, n->name);
+	/* The eviction waits for the parent's lock, and so for the end of the rename. */
+	if (s->evictions > 0 && !n->occupant)
+		n->occupant = leaving_dir(fs, parent, n->name);
+	return n->occupant != 0;
 }
 
 /* A program's lookup moves a directory in the table before the kernel does. So a directory that the
