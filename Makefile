@@ -118,7 +118,6 @@ SLOWEST   := $(POWER) \
 ALL_TESTS := $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
 # These tests repeat in rounds. `make check-all` runs a quarter of the rounds, `check-long` all.
 LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c)) \
-	$(BUILD)/tests/cluster/replication/test_upgrade_stat_cached \
 	$(BUILD)/tests/cluster/fs/test_lock_doubt
 BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main mirrors/followers)
 BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c)))
@@ -340,7 +339,7 @@ check-examples:
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
 # The benchmark's baseline is the same commit, compiled with the CFLAGS of this build.
-PREVIOUS_COMMIT := e5389c64
+PREVIOUS_COMMIT := d2fe6009
 PREVIOUS_SOURCE = $(@D)/source
 .PHONY: previous
 previous: $(BUILD)/previous/tallyfs

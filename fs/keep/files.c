@@ -48,27 +48,6 @@ static void stat_fields(struct fields *c, struct stat *st)
 	fields_check(c, (uint64_t)st->st_size < KEPT_OFFSET_MAX);
 }
 
-/* Decodes the buffer in a record of 0.4.0. It repeats the writes, so the buffer is valid whatever
- * the record says. */
-static void old_buffer_decode(struct fields *c, struct write_buffer *b, uint64_t base_size)
-{
-	struct span bytes = {0};
-
-	for (uint64_t left = fields_get(c); left > 0 && !c->in.failed; left--) {
-		uint64_t offset = fields_get(c);
-		field_span(c, &bytes, KEPT_OFFSET_MAX);
-		if (fields_check(c, offset < KEPT_OFFSET_MAX))
-			fields_check(c, write_buffer_write(b, base_size, offset, bytes.data,
-							   bytes.size) == 0);
-	}
-	FIELD(c, b->truncate_to);
-	FIELD(c, b->extend_to);
-	fields_check(c, b->extend_to < KEPT_OFFSET_MAX && (b->truncate_to < KEPT_OFFSET_MAX ||
-							   b->truncate_to == COMMAND_NO_TRUNCATE));
-	field_span(c, &bytes, KEPT_OFFSET_MAX);
-	write_buffer_append(b, bytes.data, bytes.size);
-}
-
 void kept_attr_fields(struct fields *c, struct attr_change *a)
 {
 	FIELD(c, a->mask);
@@ -131,14 +110,12 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 	FIELD(c, failed_in_child);
 	FIELD(c, w.has_orphans);
 	FIELD_TIME(c, w.save.emptied_ns);
-	if (fields_has_more(c)) {
-		FIELD(c, w.abandoned);
-		FIELD(c, w.save.kind);
-		FIELD(c, w.save.uid);
-		FIELD(c, w.save.error);
-		FIELD(c, w.save.reason);
-		FIELD(c, w.save.fenced_by);
-	}
+	FIELD(c, w.abandoned);
+	FIELD(c, w.save.kind);
+	FIELD(c, w.save.uid);
+	FIELD(c, w.save.error);
+	FIELD(c, w.save.reason);
+	FIELD(c, w.save.fenced_by);
 	if (!c->decodes ||
 	    !fields_check(c, w.save.kind <= SAVE_REWRITES && w.save.reason < LOSS_REASONS &&
 				     w.save.error <= 0 && w.save.error > -KEPT_ERRNO_END))
@@ -172,22 +149,17 @@ static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 	FIELD(c, n->mapping.writebacks);
 	FIELD(c, n->mapping.shared_memory);
 	FIELD(c, mapping_wrote);
-	/* Version 0.4.0 has five fields for stat=cached here. */
+	/* The record has five unused fields here. */
 	for (int i = 0; i < 5; i++)
 		FIELD(c, (uint64_t){0});
 	if (c->decodes && fields_check(c, w.lost <= 0 && w.lost > -KEPT_ERRNO_END)) {
 		n->mapping.wrote = mapping_wrote;
-		n->recorded &= RECORDED_DIRTY | RECORDED_STALE | RECORDED_FINAL;
+		n->recorded &= RECORDED_DIRTY | RECORDED_STALE;
 		writeback_restore(n, &w);
 	}
-	if (n->recorded & RECORDED_FINAL) {
-		old_buffer_decode(c, &n->file.written, (uint64_t)n->file.st.st_size);
-		kept_changes_fields(c, n);
-	} else if (fields_has_more(c)) {
-		FIELD(c, *journal);
-		FIELD(c, n->file.lost_size);
-		fields_check(c, n->file.lost_size < KEPT_OFFSET_MAX);
-	}
+	FIELD(c, *journal);
+	FIELD(c, n->file.lost_size);
+	fields_check(c, n->file.lost_size < KEPT_OFFSET_MAX);
 }
 
 /* --- Recording --- */
@@ -383,8 +355,7 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 	f->st.st_mode &= S_IFMT;
 }
 
-/* Restores the changes of a file whose record says that it has some. Release 0.4.0 has left them
- * only at a stop. */
+/* Restores the changes of a file whose record says that it has some. */
 static void changes_restore(struct fs *fs, struct inode *n, uint32_t journal)
 {
 	int error = journal ? journal_replay(fs, n, journal) : -EBADMSG;
@@ -407,8 +378,7 @@ void kept_files_report_lost(struct fs *fs)
 
 	/* The flags are the first field of a record. Its numbers may belong to another history. */
 	for (uint32_t i = 0; i < fs->keep->records.counts[KEPT_FILE]; i++)
-		count += kept_get(fs, KEPT_FILE, i, &c) &&
-			 fields_get(&c) & (RECORDED_DIRTY | RECORDED_FINAL);
+		count += kept_get(fs, KEPT_FILE, i, &c) && fields_get(&c) & RECORDED_DIRTY;
 	if (count)
 		losses_report_unnamed(fs, count);
 }
@@ -426,7 +396,7 @@ int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c)
 		n->creation.reservation = 0;
 	if (n->recorded & RECORDED_DIRTY && n->kind == INODE_FILE)
 		changes_restore(fs, n, journal);
-	n->recorded &= ~(RECORDED_DIRTY | RECORDED_FINAL);
+	n->recorded &= ~RECORDED_DIRTY;
 	/* A new file loses its name in the inode's record first. */
 	f->unlinked |= n->kind == INODE_FILE && !f->version && !n->name;
 	f->dirty_budget = &fs->inodes.dirty_budget;

@@ -70,11 +70,6 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 		FIELD(c, lock->uid);
 		fields_check(c, lock->lease || !*has_fence);
 	}
-	/* A record of 0.4.0 ends here. Its handle fills the file if it may have created it. */
-	if (!fields_has_more(c)) {
-		h->fills |= h->kept.flags & O_CREAT && !h->appends;
-		return;
-	}
 	FIELD(c, h->fills);
 	FIELD(c, h->resumes);
 	FIELD(c, h->opened_as.dir);

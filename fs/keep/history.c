@@ -76,13 +76,7 @@ bool kept_history_went_back(struct store *s, const struct kept_state *state)
 
 	if (state->id && id != state->id && id != state->next_id)
 		return true;
-	if (state->shown_index)
-		return opened.index + opened.unapplied < state->shown_index;
-	/* Release 0.4.0 has noted only the revision. A stop has written it to the store. After a
-	 * crash, each log entry can have made one, and a mirror can have lost the number. */
-	if (state->stopped)
-		return opened.revision < state->shown;
-	return !store_mirror(s) && opened.revision + opened.unapplied < state->shown;
+	return opened.index + opened.unapplied < state->shown_index;
 }
 
 void fs_check_kept_mount(struct store *s)

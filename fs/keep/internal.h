@@ -14,9 +14,6 @@
 /* Raise this number with any change to struct kept_state, to a record, or to the reply to INIT. The
  * exception is a new field at the end of that struct, where an older daemon leaves 0. */
 #define KEPT_VERSION UINT64_C(0x6b65707400000002)
-/* Release 0.4.0 has this version. Its records lack the last fields of today's, and it has no
- * journals. */
-#define KEPT_VERSION_BEFORE UINT64_C(0x6b65707400000001)
 /* No offset in a file comes near this value. */
 #define KEPT_OFFSET_MAX (UINT64_C(1) << 48)
 /* The kernel accepts only error numbers below this one. */
@@ -78,8 +75,7 @@ enum {
 	RECORDED_FILE = 1,  /* The file has a record. */
 	RECORDED_DIRTY = 2, /* That record says that the file has changes. */
 	RECORDED_STALE = 4, /* The kernel may have pages that differ from the file. */
-	/* The next daemon has the file's changes, so record and journal must stay. In a record of
-	 * 0.4.0, the changes follow. */
+	/* The next daemon has the file's changes, so record and journal must stay. */
 	RECORDED_FINAL = 8,
 	/* The other flags say what has become of a restored file's changes. */
 	RECORDED_LOST = 16,      /* The changes can't be published. */
@@ -99,8 +95,7 @@ struct keep {
 	struct writer init;        /* The kernel's INIT request. */
 	struct writer options;     /* The options in which two daemons must agree, as text. */
 	bool inherits;
-	bool had_stat_cached; /* True if the earlier daemon ran with stat=cached. */
-	bool owns;            /* True while the keeper holds the mount for this daemon. */
+	bool owns; /* True while the keeper holds the mount for this daemon. */
 	/* True if no command of the earlier daemon can still take effect, and this node has applied
 	 * all that did. */
 	bool settled;
@@ -146,11 +141,6 @@ bool kept_history_went_back(struct store *s, const struct kept_state *state);
 bool kept_history_is_reached(const struct fs *fs);
 /* Returns whether the store has the same history. Call it once that history is reached. */
 bool kept_history_is_same(const struct fs *fs);
-
-/* --- stat_cached.c --- */
-
-/* Waits until the kernel caches no name of a file, and keeps the lock lease alive meanwhile. */
-void kept_await_cached_names(struct fs *fs);
 
 /* --- inodes.c, files.c and rewalks.c. The hooks are described in keep_hooks.h. --- */
 

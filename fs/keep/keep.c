@@ -25,7 +25,7 @@
 
 bool kept_is_readable(const struct kept_state *state)
 {
-	return state->version == KEPT_VERSION || state->version == KEPT_VERSION_BEFORE;
+	return state->version == KEPT_VERSION;
 }
 
 void kept_progress(struct fs *fs)
@@ -64,25 +64,15 @@ bool kept_get(struct fs *fs, enum kept_kind kind, uint32_t index, struct fields 
 	return record.size > 0;
 }
 
-/* Describes the options that the kernel got with the mount, or that its caches depend on. Only
- * version 0.4.0 has recorded `stat_cached` as true. */
-static void describe_options(struct fs *fs, bool stat_cached, struct writer *out)
+/* Describes the options that the kernel got with the mount, or that its caches depend on. The
+ * fourth field is unused. */
+static void describe_options(struct fs *fs, struct writer *out)
 {
 	const struct fs_config *c = &fs->config;
 
-	writer_line(out, "%s %s %d %d %d %d %d %d %d %c %u", c->fsname, c->mount_options,
-		    c->linearizable, stat_cached, c->read_only, c->allow_other, c->acl, c->inotify,
+	writer_line(out, "%s %s %d 0 %d %d %d %d %d %c %u", c->fsname, c->mount_options,
+		    c->linearizable, c->read_only, c->allow_other, c->acl, c->inotify,
 		    store_mirror(fs->store) != NULL, c->rev_mark, c->max_read);
-}
-
-static bool has_stat_cached(struct fs *fs, struct span options)
-{
-	struct writer with = {0};
-
-	describe_options(fs, true, &with);
-	bool same = span_equal(options, (struct span){with.data, with.size});
-	writer_free(&with);
-	return same;
 }
 
 static void mount_fields(struct fields *c, struct keep *k, struct span *options)
@@ -280,9 +270,7 @@ static const char *obstacle_of(struct fs *fs)
 	if (error || !options.size || !reader_done(&c.in) || k->state->attempts >= ATTEMPTS_MAX ||
 	    k->state->alive_ns < 0 || k->state->alive_ns > clock_mono_ns())
 		return DAMAGED;
-	k->had_stat_cached = has_stat_cached(fs, options);
-	if (!k->had_stat_cached &&
-	    !span_equal(options, (struct span){k->options.data, k->options.size}))
+	if (!span_equal(options, (struct span){k->options.data, k->options.size}))
 		return "it has other options";
 	if ((k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc)) ||
 	    kept_history_went_back(fs->store, k->state))
@@ -335,7 +323,7 @@ int keep_open(struct fs *fs, struct error *why)
 
 	pthread_mutex_init(&k->streams_lock, NULL);
 	pthread_mutex_init(&k->slots_lock, NULL);
-	describe_options(fs, false, &k->options);
+	describe_options(fs, &k->options);
 	if (keeper_ask(fs->settings->data, &k->mount)) {
 		const char *obstacle = obstacle_of(fs);
 		int error = obstacle ? 0 : await_store(fs);
@@ -407,8 +395,6 @@ static int take_over(struct fs *fs)
 {
 	struct keep *k = fs->keep;
 
-	if (k->had_stat_cached)
-		kept_await_cached_names(fs);
 	k->state->attempts++;
 	k->resumed_ns = clock_mono_ns();
 	k->gap_ns = k->resumed_ns - k->state->alive_ns;

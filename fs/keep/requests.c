@@ -286,13 +286,6 @@ int kept_requests_find(struct fs *fs)
 			continue;
 		}
 		k->left[k->left_count++] = slot;
-		/* Release 0.4.0 has no read buffers, and may have published the bytes already. */
-		uint64_t handle = handover_handle_of(&slot->in);
-		if (write_of(slot) && k->state->version == KEPT_VERSION_BEFORE) {
-			k->memory->refused[handle % HANDOVER_IDS] = handle;
-			handover_reply(fuse_session_fd(fs->session), slot->in.unique, -EIO);
-			slot->refused = 1;
-		}
 	}
 	qsort(k->left, k->left_count, sizeof(*k->left), by_unique);
 	return 0;
@@ -379,8 +372,7 @@ static bool release_noted(struct fs *fs, struct request_slot *slot)
 	const struct command release = {.type = COMMAND_RESERVE,
 					.reserve.id = *reservation_of(slot)};
 
-	if (!(release.reserve.id & RESERVE_INHERITED_BIT) ||
-	    fs->keep->state->version != KEPT_VERSION)
+	if (!(release.reserve.id & RESERVE_INHERITED_BIT))
 		return false;
 	if (fs->keep->settled)
 		kept_submit(fs, &release, 1);

@@ -238,7 +238,8 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	rq->size = size;
 	rq->offset = offset;
 	rq->flags = plus;
-	/* A linearizable mount gets READDIRPLUS only if version 0.4.0 made it with stat=cached. */
+	/* A linearizable mount gets READDIRPLUS only if version 0.4.0 made it with stat=cached.
+	 * Such a mount can have been kept through all upgrades since. */
 	rq->names_only =
 		plus && (fs->config.linearizable || prune_admit(rq, size / PLUS_ENTRY_MIN) != 0);
 	pthread_mutex_lock(&d->lock);

@@ -208,7 +208,7 @@ static void open_without_lookup(struct request *rq, int error)
 
 /* Opens a file of the current tree. On a linearizable mount, a LOOKUP of the same call has usually
  * passed a read barrier already. A writer needs a barrier on any mount. */
-static void open_named(struct request *rq, int error)
+static void open_named(struct request *rq)
 {
 	bool linearizable = rq->fs->config.linearizable;
 	rq->flags = last_lookup_matches(rq);
@@ -219,9 +219,7 @@ static void open_named(struct request *rq, int error)
 	/* A truncation must know the newest version, or it would yield to an earlier save. */
 	bool reopens = may_lack_lookup(rq) && rq->file.flags & O_TRUNC;
 
-	if (error)
-		request_reply(rq, error);
-	else if (reopens || (opens_for_writing(rq->file.flags) && request_may_be_behind(rq)))
+	if (reopens || (opens_for_writing(rq->file.flags) && request_may_be_behind(rq)))
 		request_barrier(rq, next);
 	else if (unchecked)
 		request_read(rq, next);
@@ -271,7 +269,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		past_enter(rq, open_past);
 		break;
 	case INODE_FILE:
-		open_named(rq, stale_name_check_inherited(rq));
+		open_named(rq);
 		break;
 	default:
 		request_reply(rq, -EISDIR);

@@ -100,17 +100,6 @@ int stale_name_check_open(const struct request *rq, bool writes)
 	return stale_name_refuse(rq, stale);
 }
 
-int stale_name_check_inherited(const struct request *rq)
-{
-	const struct inode_dentry *d = &rq->inode->dentry;
-
-	if (!rq->fs->config.linearizable || !stale_name_is_cached(rq))
-		return 0;
-	/* FUSE reports thread 0 for all callers outside the daemon's PID namespace. */
-	bool looked_up = rq->pid ? d->looked_up_by == rq->pid : d->looked_up_ns > d->named_ns;
-	return stale_name_refuse(rq, !looked_up);
-}
-
 /* Returns whether the kernel may be repeating the call, which it does only once. The last LOOKUP of
  * a call ends its entry in fs->rewalks, before the OPEN comes. So any recent ESTALE for a directory
  * counts as part of this call. */

@@ -22,10 +22,6 @@ void stale_name_check_attributes(struct request *rq, request_step *next);
 /* Checks whether an OPEN reached rq->inode through an outdated dentry, with consistency=serial. It
  * uses this node's state, without a read barrier. Returns 0 or -ESTALE. */
 int stale_name_check_open(const struct request *rq, bool writes);
-/* Returns -ESTALE if an OPEN on a linearizable mount may have come through a cached name, and
- * otherwise 0. Only a mount that was just taken over from version 0.4.0 with stat=cached has such
- * calls (fs/keep/stat_cached.c). */
-int stale_name_check_inherited(const struct request *rq);
 /* Returns -ESTALE if a reader may have come by path to an inode that has switched to a shorter
  * version, and otherwise 0. The kernel may still have the old size for that inode, and the repeated
  * call gets a new one. Only linearizable mounts have such calls (fs/cache/README.md). */

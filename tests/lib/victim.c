@@ -136,7 +136,7 @@ void victim_up_previous(int count, const char *options)
 	victim.program =
 		given && *given ? path("%s/tallyfs", given) : build_file("previous/tallyfs");
 	if (access(victim.program, X_OK) < 0) {
-		printf("# skip: the programs of 0.4.0 are missing: make previous\n");
+		printf("# skip: the programs of 0.5.0 are missing: make previous\n");
 		skip();
 	}
 	victim_up(count, options);

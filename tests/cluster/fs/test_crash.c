@@ -727,7 +727,7 @@ static void a_damaged_journal_costs_one_file(void **state)
 	expect_loss_by_crash(torn);
 }
 
-static void a_crash_of_the_previous_release_is_reported_as_a_loss(void **state)
+static void a_crash_of_the_previous_release_loses_nothing(void **state)
 {
 	(void)state;
 	victim_up_previous(1, OPTIONS);
@@ -736,7 +736,8 @@ static void a_crash_of_the_previous_release_is_reported_as_a_loss(void **state)
 	    log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write_text(torn, "the new text") || write_text(log, "1") || fsync(log), 0);
 	victim_crash();
-	expect_loss_by_crash(torn);
+	assert_int_equal(write_text(torn, " goes on") || close(torn), 0);
+	expect_published("torn", "the new text goes on");
 	/* The keeper is still the old one. */
 	assert_int_equal(write_text(log, "2"), 0);
 	victim_crash();
@@ -744,7 +745,7 @@ static void a_crash_of_the_previous_release_is_reported_as_a_loss(void **state)
 	expect_published("log", "123");
 }
 
-static void bytes_from_a_stop_of_the_previous_release_get_a_journal(void **state)
+static void bytes_from_a_stop_of_the_previous_release_outlast_a_crash(void **state)
 {
 	(void)state;
 	victim_up_previous(1, OPTIONS);
@@ -1036,8 +1037,8 @@ int main(void)
 		TEST(a_file_that_has_lost_its_name_keeps_its_bytes),
 		TEST(reserved_names_outlive_a_crash),
 		TEST(a_damaged_journal_costs_one_file),
-		TEST(a_crash_of_the_previous_release_is_reported_as_a_loss),
-		TEST(bytes_from_a_stop_of_the_previous_release_get_a_journal),
+		TEST(a_crash_of_the_previous_release_loses_nothing),
+		TEST(bytes_from_a_stop_of_the_previous_release_outlast_a_crash),
 		TEST(a_member_of_the_previous_release_knows_the_reserved_names),
 		TEST(an_open_in_a_moved_directory_outlives_the_dentry_of_its_file),
 		TEST(a_directory_may_move_between_the_two_lookups_of_an_open),
