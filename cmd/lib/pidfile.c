@@ -4,11 +4,9 @@
 #include "base/error.h"
 #include "fs/fs.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
-#include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <time.h>
 #include <unistd.h>
@@ -38,26 +36,6 @@ void pidfile_write(const char *data, dev_t device, const char *source)
 	fcntl(fileno(f), F_SETLK, &(struct flock){.l_type = F_WRLCK});
 }
 
-/* Returns true if the process `pid` has the same file open as `fd`. */
-static bool has_open(int pid, int fd)
-{
-	char path[64];
-	struct stat wanted;
-	struct statx st;
-	bool found = false;
-
-	snprintf(path, sizeof(path), "/proc/%d/fd", pid);
-	DIR *fds = pid != getpid() && fstat(fd, &wanted) == 0 ? opendir(path) : NULL;
-	/* Cached attributes are enough, and a file system that hangs can't delay them. */
-	for (const struct dirent *e; fds && !found && (e = readdir(fds));)
-		found = statx(dirfd(fds), e->d_name, AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
-			st.stx_ino == wanted.st_ino &&
-			makedev(st.stx_dev_major, st.stx_dev_minor) == wanted.st_dev;
-	if (fds)
-		closedir(fds);
-	return found;
-}
-
 /* Replaces the recorded process ID by the one that the daemon has in the caller's namespace. */
 static void identify_daemon(int fd, struct pidfile *record)
 {
@@ -66,8 +44,7 @@ static void identify_daemon(int fd, struct pidfile *record)
 	if (fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid >= 0) {
 		record->pid = lock.l_pid;
 		record->hidden = lock.l_pid == 0;
-	} else if (!has_open(record->pid, fd)) {
-		/* Version 0.4.0 takes no record lock, so its number counts after this check. */
+	} else {
 		record->pid = 0;
 	}
 }

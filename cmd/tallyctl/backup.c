@@ -20,9 +20,7 @@ int backup_collect(const struct ctl *ctl, const struct client_call *begun, struc
 	reader_text(&r, own_file, sizeof(own_file));
 	reader_text(&r, options, sizeof(options));
 	if (!reader_done(&r)) {
-		ctl_message(
-			"backup: the node runs 0.3.0 or older: use `tallyctl snapshot save FILE`, "
-			"and upgrade through 0.4.0");
+		ctl_message("backup: the node's answer is malformed: check its version");
 		return CTL_REFUSED;
 	}
 	/* A node on another machine answers only with --secret, which is then the cluster's key.

@@ -300,34 +300,11 @@ static const struct ctl_command commands[] = {
 
 #define COMMANDS_COUNT (sizeof(commands) / sizeof(commands[0]))
 
-/* Version 0.5.0 has removed these commands. The table goes in the release after it. */
-static const struct {
-	const char *name;
-	const char *action; /* The first argument, or NULL if the whole command is gone. */
-	const char *message;
-} removed[] = {
-	{"txn", NULL, REMOVED_FOR_ETCDCTL("txn", "txn")},
-	{"lease", "grant", REMOVED_FOR_ETCDCTL("lease grant", "lease grant")},
-	{"lease", "keepalive", REMOVED_FOR_ETCDCTL("lease keepalive", "lease keep-alive")},
-	{"lease", "timetolive", REMOVED_FOR_ETCDCTL("lease timetolive", "lease timetolive")},
-};
-
 const struct ctl_command *ctl_command_find(const char *name)
 {
 	for (size_t i = 0; i < COMMANDS_COUNT; i++)
 		if (strcmp(name, commands[i].name) == 0)
 			return &commands[i];
-	return NULL;
-}
-
-const char *ctl_command_removed(char *const *args, int count)
-{
-	for (size_t i = 0; i < sizeof(removed) / sizeof(removed[0]); i++) {
-		const char *action = removed[i].action;
-		if (count > 0 && strcmp(args[0], removed[i].name) == 0 &&
-		    (!action || (count > 1 && strcmp(args[1], action) == 0)))
-			return removed[i].message;
-	}
 	return NULL;
 }
 

@@ -26,9 +26,6 @@ struct ctl_command {
 
 /* Returns the command with this name, or NULL. */
 const struct ctl_command *ctl_command_find(const char *name);
-/* If `args` begins with a command that this release has removed, returns a message that says what
- * to do instead. Otherwise returns NULL. */
-const char *ctl_command_removed(char *const *args, int count);
 /* Returns the only command that has the action `word`, as `member` has `remove`. Returns NULL if no
  * command has it, or several. */
 const struct ctl_command *ctl_command_find_by_action(const char *word);

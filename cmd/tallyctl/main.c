@@ -97,12 +97,6 @@ int main(int argc, char **argv)
 
 	ctl_json_init();
 	ctl_options_parse(argc, argv, &o);
-	/* This check comes first, because the options of a removed command are unknown too. */
-	const char *removed = ctl_command_removed(o.args, o.args_count);
-	if (removed) {
-		ctl_message("%s", removed);
-		return CTL_USAGE;
-	}
 	if (o.help)
 		return print_requested_help(&o);
 	if (o.version)

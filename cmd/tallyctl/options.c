@@ -412,9 +412,6 @@ static void option_unknown(struct ctl_options *o, const char *text)
 	struct suggestion s = {.typed = name};
 
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
-	/* Version 0.5.0 has removed this option. The message goes in the release after it. */
-	if (strcmp(name, "lease") == 0 && !o->wrong[0])
-		snprintf(o->wrong, sizeof(o->wrong), REMOVED_FOR_ETCDCTL("--lease", "put --lease"));
 	for (size_t i = 0; i < OPTIONS_COUNT; i++)
 		suggestion_consider(&s, options[i].name);
 	if (s.best)

@@ -5,7 +5,6 @@
 #include "base/host_port.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/quantity.h"
-#include "cmd/lib/stat_option.h"
 #include "fs/inode/path.h"
 
 #include <errno.h>
@@ -195,14 +194,6 @@ static int set_consistency(struct options *o, const struct option_rule *r, const
 	return 0;
 }
 
-static int set_stat(struct options *o, const struct option_rule *r, const char *value,
-		    struct error *why)
-{
-	if (!value || (strcmp(value, "fresh") != 0 && strcmp(value, "cached") != 0))
-		return option_reject(why, r->name, "is gone: " STAT_OPTION_REMEDY);
-	return set_true(o, r, NULL, why);
-}
-
 static int set_degraded(struct options *o, const struct option_rule *r, const char *value,
 			struct error *why)
 {
@@ -361,7 +352,6 @@ static int set_rev_mark(struct options *o, const struct option_rule *r, const ch
 
 const struct option_rule option_table[] = {
 	{"consistency", set_consistency, .flags = OPTION_INHERITED},
-	{"stat", set_stat, AT(ignored_stat), OPTION_GONE | OPTION_REMOUNTS},
 	{"degraded", set_degraded, AT(store.degraded_serial), OPTION_INHERITED},
 	{"name", set_name, AT(name)},
 	{"cluster", set_cluster, .size = 0},

@@ -11,7 +11,6 @@ enum option_flag {
 	OPTION_INHERITED = 1,
 	OPTION_REMOUNTS = 2, /* A remount may differ from the running daemon in this option. */
 	OPTION_CONTEXT = 4,  /* The field is an SELinux context, which the kernel gets. */
-	OPTION_GONE = 8      /* The option only causes a warning, and is never suggested. */
 };
 
 struct option_rule {

@@ -45,7 +45,6 @@ struct options {
 	/* True if the option dev was given but is ignored, because mount.fuse3 may have added
 	 * it. */
 	bool ignored_dev;
-	bool ignored_stat; /* True if the option stat= was given. */
 	bool acl;
 	bool consistency_given;
 	uint32_t max_threads;
@@ -105,7 +104,7 @@ int options_check_remount(int argc, char **argv, const struct options *running, 
 void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX]);
 /* Returns whether the kernel gets the option `sync`. */
 bool options_are_synchronous(const struct options *o);
-/* Logs a warning if the option suid, dev or stat= was given and has no effect. */
+/* Logs a warning if the option suid or dev was given and has no effect. */
 void options_warn_ignored(const struct options *o);
 
 #endif

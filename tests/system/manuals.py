@@ -74,7 +74,7 @@ TRIED = set(sorted(PARSED - COMMON)[::10 if "ASAN_OPTIONS" in os.environ else 1]
 WITH_VALUE = {"--" + name
               for name in find(r'\{"([a-z-]+)", required_', read("cmd/tallyctl/options.c"))}
 MOUNT_HELP = run("tallyfs", "-h").stdout
-MOUNT_OPTIONS = find(r'\{"(\w+)", set_(?!.*OPTION_GONE)', read("cmd/tallyfs/option_table.c"))
+MOUNT_OPTIONS = find(r'\{"(\w+)", set_', read("cmd/tallyfs/option_table.c"))
 MOUNT_FLAGS = find(r"(?:^  |   )(-\w)  ", MOUNT_HELP) | {"-o", "--help", "--version"}
 CHOICES = {name: set(values.split("|"))
            for name, values in find(r"^  (\w+)=(\w+\|\S+)", MOUNT_HELP)}

@@ -1,7 +1,6 @@
 /* The checks of doctor that look at this machine's files, and work while its node is down. */
 #include "base/error.h"
 #include "cmd/lib/quantity.h"
-#include "cmd/lib/stat_option.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "store/mirroring/feed/keyring.h"
 
@@ -144,10 +143,6 @@ static void check_data_directory(struct findings *f, const struct node_config *c
 void check_machine(struct findings *f, const struct node_config *c, bool answers)
 {
 	check_key_file(f, c);
-	if (c->has_stat) {
-		findings_add(f, FINDING_WARNING, "options", STAT_OPTION_IGNORED);
-		findings_remedy(f, STAT_OPTION_REMEDY);
-	}
 	if (!answers || c->mirror)
 		check_data_directory(f, c);
 	if (answers && c->mountpoint[0] && !c->mounted) {

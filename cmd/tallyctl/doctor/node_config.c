@@ -25,7 +25,6 @@ static void read_options(const char *list, struct node_config *c)
 	char value[PATH_MAX];
 
 	option_list_get(list, "secret", c->secret);
-	c->has_stat |= option_list_get(list, "stat", value);
 	c->inotify |= option_list_get(list, "inotify", value);
 	c->options_known = true;
 }

@@ -13,7 +13,6 @@ struct node_config {
 	char mountpoint[PATH_MAX];
 	bool mounted;              /* True if the mount table shows the mount, which may be dead. */
 	bool mirror;               /* True if the data directory is that of a mirror. */
-	bool has_stat;             /* True if the mount options include stat=. */
 	bool options_known;        /* True if the daemon or a file has told the mount options. */
 	bool inotify;              /* True if they include inotify. */
 	dev_t device;              /* The device number of the mount, or 0 if it is unknown. */

@@ -5,7 +5,6 @@
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/lib/cluster_option.h"
-#include "cmd/lib/stat_option.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -142,8 +141,6 @@ static int check_mount_options(const char *list)
 			return CTL_USAGE;
 		}
 	}
-	if (option_list_get(list, "stat", value))
-		ctl_message(STAT_OPTION_IGNORED ": " STAT_OPTION_REMEDY);
 	if (!strpbrk(list, "'\n"))
 		return CTL_DONE;
 	ctl_message("-o: single quotes and newlines are not allowed");

@@ -187,10 +187,9 @@ static void compose_options(struct setup *s, const char *own, const char *inheri
 	for (const char *at = inherited; *at; at += strspn(at, ",")) {
 		size_t size = strcspn(at, ",");
 		snprintf(name, sizeof(name), "%.*s", (int)strcspn(at, ",="), at);
-		/* The daemon refuses etcd_root= without etcd=. Version 0.4.0 passes stat= on. */
-		bool applies = strcmp(name, "etcd_root") == 0
-				       ? option_list_get(given, "etcd", value)
-				       : strcmp(name, "stat") != 0;
+		/* The daemon refuses etcd_root= without etcd=. */
+		bool applies =
+			strcmp(name, "etcd_root") != 0 || option_list_get(given, "etcd", value);
 		if (applies && !option_list_get(given, name, value))
 			option_list_append(list, at, size);
 		at += size;

@@ -62,12 +62,9 @@ bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer
 {
 	const struct request_info *info = request_info(r->type);
 
-	if (info->access == ACCESS_REMOVED)
-		answer_refuse(out, -EOPNOTSUPP, "%s", info->refusal);
-	else if (store_mirror(s) && info->refusal && !mirror_serves_form(r))
-		answer_refuse(out, -EROFS, "this machine is a mirror, so %s", info->refusal);
-	else
+	if (!store_mirror(s) || !info->refusal || mirror_serves_form(r))
 		return false;
+	answer_refuse(out, -EROFS, "this machine is a mirror, so %s", info->refusal);
 	return true;
 }
 

@@ -20,7 +20,7 @@ int handler_put_command(struct store *s, const struct rpc_request *r, struct com
 {
 	/* Without its lease, the key of an older tallyctl would stay forever. */
 	if (r->lease_id != 0) {
-		answer_refuse(out, -EOPNOTSUPP, REMOVED_FOR_ETCDCTL("--lease", "put --lease"));
+		answer_refuse(out, -EOPNOTSUPP, "a put takes no lease");
 		return -EOPNOTSUPP;
 	}
 	if (!command_key_valid(r->key))

@@ -42,21 +42,16 @@
 #define PROTOCOL_WANTS_LOSSES 2u /* See REQUEST_STATUS. */
 #define PROTOCOL_WANTS_SPACE 3u  /* See REQUEST_STATUS. */
 
-/* The message for a command or request that version 0.5.0 has left to etcdctl. */
-#define REMOVED_FOR_ETCDCTL(old, new)                                                              \
-	old ": removed in 0.5.0: use etcdctl " new ", on a node with the option etcd="
-
-/* A number never changes its meaning. A node refuses a removed type, and names the remedy. */
+/* A number never changes its meaning. The numbers 4, 7, 8 and 12 are retired. */
 enum request_type {
 	/* Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
 	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
 	 * Members ignore `value`. */
 	REQUEST_GET = 1,
-	/* Writes `value` to `key`. tallyctl 0.4.0 can send a `lease_id`, which is refused. */
+	/* Writes `value` to `key`. A `lease_id` is refused. */
 	REQUEST_PUT = 2,
 	/* Deletes `key`. With REQUEST_RECURSIVE, also deletes all keys below it. */
 	REQUEST_DELETE = 3,
-	REQUEST_HISTORY = 4, /* Removed in 0.5.0. */
 	/*
 	 * Returns the text of the @status file, without a read barrier. If `wants_mount_id` is 1,
 	 * the response's `mount_id` is a random ID that tells the node's FUSE mount from earlier
@@ -71,7 +66,7 @@ enum request_type {
 	 * With PROTOCOL_WANTS_SPACE, a node adds the line history, which is "ok" or the warning of
 	 * its health. After a warning come history_seconds, space_file_0 and so on, and
 	 * space_directory_0 and so on. These have a size in bytes and an escaped path, largest
-	 * first. Version 0.4.0 adds nothing in either case.
+	 * first.
 	 */
 	REQUEST_STATUS = 5,
 	/*
@@ -80,8 +75,6 @@ enum request_type {
 	 * not heard from recently come after it. `next` has the node's warning, if it has one.
 	 */
 	REQUEST_HEALTH = 6,
-	/* The number 7 is retired. Do not use it again. */
-	REQUEST_TXN = 8, /* Removed in 0.5.0. */
 	/*
 	 * Grants a lease with the TTL `ttl_s`. If `lease_id` is 0, the node picks one. The
 	 * response's `text` is the lease ID as a u64.
@@ -93,7 +86,6 @@ enum request_type {
 	REQUEST_LEASE_REVOKE = 10,
 	/* Renews `lease_id`. The response has its `ttl_s`. */
 	REQUEST_LEASE_KEEPALIVE = 11,
-	REQUEST_LEASE_TTL = 12, /* Removed in 0.5.0. */
 	/*
 	 * Lists all leases. The response has their number in `count`, and the u64 lease IDs in
 	 * `text`. `next` repeats the IDs of the expired leases, as many as fit.
@@ -350,7 +342,6 @@ enum request_access {
 	WRITES_STORE,   /* The request becomes a command that makes no revision. */
 	WRITES_FILES,   /* The request can make a revision, so the client names its author. */
 	WRITES_MEMBERS, /* The request changes the membership or the leader. */
-	ACCESS_REMOVED  /* Every node refuses the request. */
 };
 
 /* Tells when a read must pass a read barrier first. */
@@ -361,8 +352,7 @@ struct request_info {
 	const char *name; /* The name for logs and metrics. */
 	enum request_access access;
 	enum request_barrier barrier;
-	/* Why a mirror refuses the type, or NULL if a mirror serves it. For ACCESS_REMOVED, this is
-	 * the whole message of every node. */
+	/* Why a mirror refuses the type, or NULL if a mirror serves it. */
 	const char *refusal;
 };
 

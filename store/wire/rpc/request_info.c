@@ -53,12 +53,6 @@ static const struct request_info types[REQUEST_TYPES] = {
 	[REQUEST_MEMBER_REMOVE] = {"member remove", WRITES_MEMBERS, BARRIER_NEVER, NO_MEMBERS},
 	[REQUEST_MEMBER_UPDATE] = {"member-update", WRITES_MEMBERS, BARRIER_NEVER, NO_MEMBERS},
 	[REQUEST_MOVE_LEADER] = {"move-leader", WRITES_MEMBERS, BARRIER_NEVER, NO_MEMBERS},
-
-	[REQUEST_HISTORY] = {"history", ACCESS_REMOVED, BARRIER_NEVER,
-			     "history: removed in 0.5.0: upgrade tallyctl"},
-	[REQUEST_TXN] = {"txn", ACCESS_REMOVED, BARRIER_NEVER, REMOVED_FOR_ETCDCTL("txn", "txn")},
-	[REQUEST_LEASE_TTL] = {"lease timetolive", ACCESS_REMOVED, BARRIER_NEVER,
-			       REMOVED_FOR_ETCDCTL("lease timetolive", "lease timetolive")},
 };
 
 const struct request_info *request_info(uint8_t type)

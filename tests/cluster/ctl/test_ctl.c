@@ -228,29 +228,6 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	run_done(&r);
 }
 
-static void a_removed_command_names_the_new_way(void **state)
-{
-	static const char *const cases[][2] = {
-		{"txn", "txn: removed in 0.5.0: use etcdctl txn, "},
-		{"help txn", "txn: removed in 0.5.0: use etcdctl txn, "},
-		{"--json lease grant 5", "removed in 0.5.0: use etcdctl lease grant, "},
-		{"lease keepalive 1f --once", "removed in 0.5.0: use etcdctl lease keep-alive, "},
-		{"lease timetolive --keys 1f", "removed in 0.5.0: use etcdctl lease timetolive, "},
-		{"put k v --lease 1f", "removed in 0.5.0: use etcdctl put --lease, "},
-		{"put --lease=1f k v", "removed in 0.5.0: use etcdctl put --lease, "},
-	};
-	(void)state;
-	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		struct run_result r;
-		run_shell(&r, "%s %s", tallyctl_binary(), cases[i][0]);
-		assert_int_equal(r.status, 2);
-		assert_string_equal(r.out, "");
-		assert_non_null(strstr(r.err, cases[i][1]));
-		assert_string_equal(strchr(r.err, '\n'), "\n");
-		run_done(&r);
-	}
-}
-
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -260,7 +237,6 @@ int main(void)
 		STORY(a_terminal_gets_headings_colours_and_no_control_characters),
 		STORY(only_a_terminal_gets_progress_bars),
 		STORY(each_kind_of_failure_has_its_exit_status),
-		STORY(a_removed_command_names_the_new_way),
 		STORY(large_values_pass_in_both_directions),
 		STORY(status_and_health_answer_without_a_quorum),
 	};

@@ -110,14 +110,6 @@ static void a_check_that_is_skipped_is_named_with_its_reason(void **state)
 	expect("^skipped +majority +this check needs a node that answers");
 }
 
-static void the_option_stat_gets_a_warning(void **state)
-{
-	(void)state;
-	c = cluster_up(1, "stat=cached");
-	await((struct awaited){0, "doctor", "text", 0, "^warning +options +option stat= is gone"});
-	expect("consistency=leased or consistency=serial");
-}
-
 static void dropped_saves_are_counted_and_marked_files_are_named(void **state)
 {
 	(void)state;
@@ -370,7 +362,6 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_check_that_is_skipped_is_named_with_its_reason),
-		STORY(the_option_stat_gets_a_warning),
 		STORY(dropped_saves_are_counted_and_marked_files_are_named),
 		STORY(a_history_that_the_quota_shortens_is_a_warning_on_each_member),
 		STORY(the_warning_follows_a_change_of_the_quota),

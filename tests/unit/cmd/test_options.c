@@ -199,7 +199,7 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	assert_refused("noatime=3", "'noatime'");
 	assert_refused("consistency=strong", "consistency");
 	assert_refused("degraded=maybe", "degraded");
-	assert_refused("stat=maybe", "stat");
+	assert_refused("stat=cached", "unknown option 'stat'");
 	assert_refused("timeout=soon", "timeout");
 	assert_refused("timeout=0", "timeout");
 	assert_refused("heartbeat=500us", "heartbeat");
@@ -379,17 +379,13 @@ static void a_remount_may_repeat_any_option_and_change_few(void **state)
 	}
 }
 
-static void stat_is_ignored_and_not_passed_on(void **state)
+static void options_of_one_machine_are_not_passed_on(void **state)
 {
 	static struct options o;
 
 	(void)state;
-	assert_int_equal(parse_list("stat=fresh", &o), 0);
-	assert_true(o.ignored_stat);
-	assert_int_equal(parse_list("retain=3d,stat=cached,noexec,name=a,noacl", &o), 0);
-	assert_true(o.ignored_stat);
+	assert_int_equal(parse_list("retain=3d,noexec,name=a,noacl", &o), 0);
 	assert_string_equal(o.inherited.list, "retain=3d,noexec,noacl");
-	assert_int_equal(check_remount("name=a", "remount,stat=cached"), 0);
 }
 
 static void selinux_contexts_are_passed_on_with_their_commas(void **state)
@@ -457,7 +453,7 @@ int main(void)
 		cmocka_unit_test(max_read_is_at_least_one_page),
 		cmocka_unit_test(what_the_kernel_shows_of_a_mount_is_taken_back_to_change_it),
 		cmocka_unit_test(a_remount_may_repeat_any_option_and_change_few),
-		cmocka_unit_test(stat_is_ignored_and_not_passed_on),
+		cmocka_unit_test(options_of_one_machine_are_not_passed_on),
 		cmocka_unit_test(selinux_contexts_are_passed_on_with_their_commas),
 		cmocka_unit_test(flags_and_paths_may_come_in_any_order),
 	};

@@ -236,26 +236,15 @@ static void each_refusal_says_what_is_wrong(void **state)
 			 -EINVAL);
 }
 
-/* The numbers are those that older versions of tallyctl send. */
-static void a_removed_request_names_the_remedy_and_changes_nothing(void **state)
+static void a_put_with_a_lease_is_refused_and_changes_nothing(void **state)
 {
 	(void)state;
-	static const struct {
-		struct rpc_request request;
-		const char *says;
-	} cases[] = {
-		{{.type = 4, .key = {"k", 1}}, "history: removed in 0.5.0: upgrade tallyctl"},
-		{{.type = 8}, "txn: removed in 0.5.0: use etcdctl txn"},
-		{{.type = 12, .lease_id = 7}, "removed in 0.5.0: use etcdctl lease timetolive"},
-		{{.type = 2, .lease_id = 7, .key = {"k", 1}},
-		 "removed in 0.5.0: use etcdctl put --lease"},
-	};
+	const struct rpc_request leased = {.type = REQUEST_PUT, .lease_id = 7, .key = {"k", 1}};
 	const struct rpc_request grant = {.type = REQUEST_LEASE_GRANT, .lease_id = 7, .ttl_s = 600};
 
 	put("k", "v");
 	assert_int_equal(error_of(&grant, ""), 0);
-	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++)
-		assert_int_equal(error_of(&cases[i].request, cases[i].says), -EOPNOTSUPP);
+	assert_int_equal(error_of(&leased, "no lease"), -EOPNOTSUPP);
 	assert_value("k", 0, 0, "v");
 }
 
@@ -573,7 +562,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(what_was_put_can_be_got_at_each_revision),
 		TEST(each_refusal_says_what_is_wrong),
-		TEST(a_removed_request_names_the_remedy_and_changes_nothing),
+		TEST(a_put_with_a_lease_is_refused_and_changes_nothing),
 		TEST(each_type_of_request_is_answered),
 		TEST(a_prefix_lists_files_and_no_directories),
 		TEST(a_long_listing_comes_in_pages_of_one_revision),
