@@ -45,7 +45,7 @@ struct kept_state {
 	_Atomic int64_t alive_ns;  /* The monotonic time at which the daemon was last at work. */
 	atomic_uint root_getattrs; /* A copy of fs->root_getattrs. */
 	atomic_uint stopped;  /* This is 1 if the daemon has ended with no command in flight. */
-	atomic_uint attempts; /* The number of daemons in a row that died while taking over. */
+	atomic_uint attempts; /* The number of daemons in a row that died early (crash_loop.c). */
 	/* The subprocess that each recent daemon has last used to raise inotify events. */
 	_Atomic pid_t repeaters[KEPT_REPEATERS];
 	_Atomic uint64_t shown_index; /* No reply or record depends on a later store_index. */
@@ -128,6 +128,14 @@ void kept_delete(struct fs *fs, enum kept_kind kind, uint64_t id);
 bool kept_get(struct fs *fs, enum kept_kind kind, uint32_t index, struct fields *c);
 /* Submits commands, and waits for them. Returns the first error. */
 int kept_submit(struct fs *fs, const struct command *commands, size_t count);
+
+/* --- crash_loop.c --- */
+
+/* Call this when the takeover is complete. It resets state->attempts, and installs handlers that
+ * put the count back if the daemon crashes soon. */
+void kept_crashes_watch(struct fs *fs);
+/* Removes those handlers, if there are any. Call it before the state is unmapped. */
+void kept_crashes_unwatch(void);
 
 /* --- history.c --- */
 

@@ -16,7 +16,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-/* If this many daemons in a row die while they take a mount over, the next one mounts anew. */
+/* If this many daemons in a row die early (crash_loop.c), the next one mounts anew. */
 #define ATTEMPTS_MAX 5u
 #define INIT_BYTES_MAX 4096u
 #define DAMAGED "what the last daemon has left is damaged"
@@ -267,9 +267,11 @@ static const char *obstacle_of(struct fs *fs)
 		return "this version of tallyfs can't read what the last daemon has left";
 	if (!error && kept_get(fs, KEPT_MOUNT, 0, &c))
 		mount_fields(&c, k, &options);
-	if (error || !options.size || !reader_done(&c.in) || k->state->attempts >= ATTEMPTS_MAX ||
-	    k->state->alive_ns < 0 || k->state->alive_ns > clock_mono_ns())
+	if (error || !options.size || !reader_done(&c.in) || k->state->alive_ns < 0 ||
+	    k->state->alive_ns > clock_mono_ns())
 		return DAMAGED;
+	if (k->state->attempts >= ATTEMPTS_MAX)
+		return "each daemon that took it over has crashed";
 	if (!span_equal(options, (struct span){k->options.data, k->options.size}))
 		return "it has other options";
 	if ((k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc)) ||
@@ -472,6 +474,7 @@ void keep_free(struct fs *fs)
 
 	if (!k)
 		return;
+	kept_crashes_unwatch();
 	memory_close(k);
 	writer_free(&k->options);
 	writer_free(&k->free_slots);

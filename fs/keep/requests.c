@@ -500,5 +500,5 @@ void keep_resume_requests(struct fs *fs)
 	for (uint32_t i = 0; i < MIN(k->state->buffers_count, KEPT_BUFFERS_MAX); i++)
 		k->buffers[i].slot = 0;
 	k->left_count = 0;
-	k->state->attempts = 0;
+	kept_crashes_watch(fs);
 }

@@ -18,6 +18,7 @@
 #include <sys/inotify.h>
 #include <sys/mman.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/vfs.h>
 #include <sys/xattr.h>
@@ -711,6 +712,31 @@ static void other_options_or_other_data_get_a_new_mount(void **state)
 	expect_new_mount(fd, "because this daemon has no keep_mount=");
 }
 
+static void crash_by(int signal_number)
+{
+	int status, pid = c->nodes[kept].pid;
+
+	assert_int_equal(prlimit(pid, RLIMIT_CORE, &(struct rlimit){0}, NULL), 0);
+	assert_int_equal(kill(pid, signal_number), 0);
+	assert_true(run_wait(pid, CLUSTER_END_MS, &status));
+	c->nodes[kept].pid = 0;
+	assert_int_equal(status, 128 + signal_number);
+}
+
+/* Each daemon serves calls before it crashes, as it does if a timer fails an assertion. */
+static void five_crashes_in_a_row_get_a_new_mount_but_kills_do_not(void **state)
+{
+	(void)state;
+	up(1, "");
+	int fd = end_with_open_root();
+	for (const char *end = "AAAAKKKKKKAAAAA"; *end; end++) {
+		start();
+		assert_int_equal(mkdirat(fd, end, 0755), 0);
+		crash_by(*end == 'A' ? SIGABRT : SIGKILL);
+	}
+	expect_new_mount(fd, "because each daemon that took it over has crashed");
+}
+
 /* --- Other histories --- */
 
 /* Copies the data of a stopped node. The keeper's socket in DATA stays as it is. */
@@ -980,6 +1006,8 @@ int main(void)
 		cmocka_unit_test_teardown(umount_and_the_end_of_the_keeper_end_all,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(other_options_or_other_data_get_a_new_mount,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(five_crashes_in_a_row_get_a_new_mount_but_kills_do_not,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(no_descriptor_outlives_its_history, cluster_teardown),
 		cmocka_unit_test_teardown(no_new_file_outlives_its_history, cluster_teardown),
