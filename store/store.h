@@ -222,6 +222,10 @@ struct store_status {
 /* A health text that starts with these words is a warning. The node serves as usual. */
 #define STORE_WARNING "ok, but "
 #define STORE_HISTORY_SHORT STORE_WARNING "the history is shorter than retain="
+#define STORE_KEEPER_DEAD STORE_WARNING "the keeper has died, so the mount ends with this daemon"
+/* Makes a healthy node report STORE_KEEPER_DEAD while `is_dead` returns true. Any thread calls that
+ * function, and it must not block. */
+void store_watch_keeper(struct store *s, bool (*is_dead)(void));
 /* Returns true if a health text names no fault. */
 bool store_health_is_ok(const char *health);
 /* Returns a recent status of this node, without waiting for the cluster or a write to the disk. */

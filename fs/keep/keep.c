@@ -454,6 +454,7 @@ int keep_start(struct fs *fs, struct error *why)
 				  ": %s; end the process " KEEPER_NAME ", or give keep_mount=0",
 				  fs->settings->data, strerror(-error));
 	k->owns = true;
+	store_watch_keeper(fs->store, keeper_is_dead);
 	error = k->inherits ? take_over(fs) : 0;
 	if (error)
 		warn_anew(k, DAMAGED);

@@ -44,6 +44,8 @@ bool keeper_ask(const char *data, struct keeper_message *out);
  * reads no request after that. If `m` has a mount, a keeper is started if necessary. The caller
  * must have locked DATA. */
 int keeper_own(const char *data, struct keeper_message *m);
+/* Returns whether the keeper has ended since keeper_own. Any thread may call this. */
+bool keeper_is_dead(void);
 /* Returns true if this owner is process 1 of the keeper's PID namespace, which ends with it. */
 bool keeper_dies_with_owner(void);
 /* Ends the keeper of DATA, if there is one, with its mount and its daemon. Waits up to 10

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <spawn.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -20,7 +21,7 @@ union control {
 };
 
 /* The keeper learns of this process's end when the kernel closes this connection. */
-static int owner_socket = -1;
+static atomic_int owner_socket = -1;
 
 int keeper_socket(const char *data, bool binds)
 {
@@ -155,10 +156,17 @@ int keeper_own(const char *data, struct keeper_message *m)
 	if (fd < 0)
 		return fd;
 	keeper_message_close(&reply);
-	if (owner_socket >= 0)
-		close(owner_socket);
-	owner_socket = fd;
+	int before = atomic_exchange(&owner_socket, fd);
+	if (before >= 0)
+		close(before);
 	return 0;
+}
+
+bool keeper_is_dead(void)
+{
+	struct pollfd keeper = {.fd = owner_socket};
+
+	return poll(&keeper, 1, 0) == 1 && keeper.revents & POLLHUP;
 }
 
 bool keeper_dies_with_owner(void)

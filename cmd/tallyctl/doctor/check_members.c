@@ -49,10 +49,20 @@ static void check_voters(struct findings *f, const struct overview *v)
 	findings_pass(f, "voters", "the number of voters is odd");
 }
 
+void check_keeper(struct findings *f, const char *name, const char *health)
+{
+	if (!starts_with(health, STORE_KEEPER_DEAD))
+		return;
+	findings_add(f, FINDING_WARNING, "health", "%s: %s", name, health + strlen(STORE_WARNING));
+	findings_remedy(f, "at a good time, restart that node, and then the programs that use its "
+			   "mount");
+}
+
 static void check_health(struct findings *f, const struct overview_member *m)
 {
 	const char *health = m->report.health;
 
+	check_keeper(f, m->who.name, health);
 	if (!health[0] || store_health_is_ok(health))
 		return;
 	bool passes = starts_with(health, "catching up");

@@ -2,6 +2,7 @@
  * members. */
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/mirror.h"
+#include "store/store.h"
 
 #include <string.h>
 
@@ -31,7 +32,8 @@ void check_mirror(struct findings *f, struct span status)
 	ctl_status_field(status, "upstream", upstream, sizeof(upstream));
 	findings_add(f, FINDING_OK, "node", "%s answers, as a mirror with the label %s", name,
 		     label);
-	if (strcmp(health, "ok") == 0) {
+	check_keeper(f, name, health);
+	if (store_health_is_ok(health)) {
 		findings_add(f, FINDING_OK, "upstream", "the mirror follows %s", upstream);
 	} else {
 		findings_add(f, FINDING_FAULT, "upstream", "%s", health);

@@ -26,6 +26,8 @@ void check_listener(struct findings *f, const struct overview *v);
 /* Tries the addresses in DATA/node, for a local node that is down or knows no members yet. */
 void check_known_addresses(struct findings *f, const struct node_config *c, bool answers);
 
+/* Warns if the health text of the node `name` says that its keeper has died. */
+void check_keeper(struct findings *f, const char *name, const char *health);
 /* Checks the majority, and the members' health, clocks, disks, versions and options. */
 void check_members(struct findings *f, const struct overview *v);
 

@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/mirror/sighting.h"
 
 #include "base/clock.h"
+#include "store/store.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +21,7 @@ static void read_status(struct span text, struct sighting *out)
 	ctl_status_field(text, "received_bytes", value, sizeof(value));
 	out->received_bytes = strtoull(value, NULL, 10);
 	ctl_status_field(text, "upstream", value, sizeof(value));
-	out->follows = strcmp(out->health, "ok") == 0 && strcmp(value, "none") != 0;
+	out->follows = store_health_is_ok(out->health) && strcmp(value, "none") != 0;
 }
 
 void sighting_take(struct ctl *ctl, struct sighting *out)

@@ -154,6 +154,19 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 		snprintf(out->health, sizeof(out->health), "ok");
 }
 
+void store_watch_keeper(struct store *s, bool (*is_dead)(void))
+{
+	s->health.keeper_is_dead = is_dead;
+}
+
+static void describe_keeper(struct store *s, struct store_status *out)
+{
+	bool (*is_dead)(void) = s->health.keeper_is_dead;
+
+	if (is_dead && store_health_is_ok(out->health) && is_dead())
+		snprintf(out->health, sizeof(out->health), STORE_KEEPER_DEAD);
+}
+
 /* Appends a warning to any health message while reads may be stale. */
 static void describe_reads(struct store *s, const struct raft_status *raft,
 			   struct store_status *out)
@@ -219,6 +232,7 @@ void store_status(struct store *s, struct store_status *out)
 		mirror_io_status(s, out);
 	else
 		describe_health(s, &raft, &shown, &mvcc, out);
+	describe_keeper(s, out);
 	describe_reads(s, &raft, out);
 }
 

@@ -5,6 +5,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -128,7 +129,15 @@ static void expect_log(const char *words)
 
 static pid_t keeper_pid(void)
 {
-	return process_with(c->nodes[kept].data);
+	const char *argv[] = {"pgrep", "-f", path(" " KEEPER_FLAG " %s$", c->nodes[kept].data),
+			      NULL};
+	struct run_result r;
+
+	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
+	assert_in_range(r.status, 0, 1);
+	pid_t pid = (pid_t)strtol(r.out, NULL, 10);
+	run_done(&r);
+	return pid;
 }
 
 static bool keeper_is_gone(void *ctx)
@@ -826,6 +835,41 @@ static void up_member_or_mirror(bool mirror)
 	}
 }
 
+static bool doctor_warns_of_keeper(void *ctx)
+{
+	struct run_result r;
+
+	(void)ctx;
+	tallyctl(c, kept, &r, "doctor", NULL);
+	bool warns = strstr(r.out, ": the keeper has died") && strstr(r.out, "restart that node");
+	run_done(&r);
+	return warns;
+}
+
+static void health_and_doctor_report_a_dead_keeper(void **state)
+{
+	(void)state;
+	for (int mirror = 0; mirror < 2; mirror++) {
+		up_member_or_mirror(mirror);
+		end_by(SIGTERM);
+		pid_t keeper = keeper_pid();
+		start();
+		assert_false(doctor_warns_of_keeper(NULL));
+		assert_true(keeper > 0 && kill(keeper, SIGKILL) == 0);
+		assert_true(wait_until(doctor_warns_of_keeper, NULL, CLUSTER_WAIT_MS));
+		script_says(c, path("grep ^health: %s", here("@status")),
+			    "health: " STORE_KEEPER_DEAD "\n");
+		script_says(
+			c,
+			path("$ctl --endpoints %s endpoint health | grep -c 'warning: the keeper'",
+			     c->nodes[kept].data),
+			"1\n");
+		restart(SIGTERM);
+		assert_false(doctor_warns_of_keeper(NULL));
+		assert_int_equal(cluster_teardown(NULL), 0);
+	}
+}
+
 static int open_own_file(unsigned how)
 {
 	if (how & UNPUBLISHED)
@@ -1009,6 +1053,7 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(five_crashes_in_a_row_get_a_new_mount_but_kills_do_not,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(health_and_doctor_report_a_dead_keeper, cluster_teardown),
 		cmocka_unit_test_teardown(no_descriptor_outlives_its_history, cluster_teardown),
 		cmocka_unit_test_teardown(no_new_file_outlives_its_history, cluster_teardown),
 		cmocka_unit_test_teardown(another_history_is_found_after_data_has_caught_up_with_it,
