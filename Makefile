@@ -292,7 +292,7 @@ check-all: check-all-programs
 
 # Without -s, make would name each program that is up to date.
 check-programs:
-	@$(DEPS) $(if $(mounting),tests,unit)
+	@$(DEPS) $(if $(mounting),$(if $T,tests,check),unit)
 	@$(MAKE) $(if $V,,-s) $(QUICK_FLAGS) $(if $(mounting),all) $(call quick,$(CHOSEN))
 
 check-all-programs:

@@ -48,16 +48,17 @@ static void end_now(int sig)
 	raise(sig);
 }
 
+bool cluster_can_mount(void)
+{
+	const char *why = getenv("TEST_NO_MOUNT");
+	return !why || !*why;
+}
+
 void cluster_require(void)
 {
-	const char *why = NULL;
-	if (geteuid() != 0)
-		why = "mounting needs root";
-	else if (access("/dev/fuse", R_OK | W_OK) < 0)
-		why = "there is no /dev/fuse";
-	if (!why)
+	if (cluster_can_mount())
 		return;
-	printf("# skip: %s\n", why);
+	printf("# needs a mount\n");
 	skip();
 }
 

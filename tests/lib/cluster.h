@@ -56,8 +56,10 @@ struct cluster {
 	struct cluster_node nodes[CLUSTER_NODES_MAX];
 };
 
-/* Skips the running test and prints the reason, unless this machine can mount. Mounting needs root
- * and /dev/fuse. */
+/* Returns false if tests/scripts/run.sh has found that tests can't mount here. */
+bool cluster_can_mount(void);
+/* Skips the running test unless cluster_can_mount. The test's teardown still runs. Don't call this
+ * in a setup function, because cmocka takes a skip there for an error. */
 void cluster_require(void);
 /* Creates directories and reserves ports for `count` nodes, but starts no daemon. Only one cluster
  * may exist at a time. A single-node cluster does not listen on the network. */

@@ -274,6 +274,8 @@ void posix_finish(void)
 int posix_leave(void **state)
 {
 	(void)state;
+	if (!cluster_can_mount())
+		return 0;
 	posix_as_root();
 	return fchdir(home) + close(home);
 }

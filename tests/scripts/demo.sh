@@ -1,5 +1,6 @@
 #!/bin/bash
 # `make demo`: starts three nodes on this machine, and shows what a user would type.
+# Where it can't mount, it shows the cluster through tallyctl.
 # The exit status is 0 if every step did what it says. The script leaves nothing behind.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
@@ -59,7 +60,7 @@ must_time_out() {
 	echo "  (ETIMEDOUT after $took ms; timeout= is $timeout_ms)"
 }
 
-field() { sed -n "s/^$2: //p" "mnt$1/@status" 2>/dev/null; }
+field() { tallyctl --endpoints "data$1" endpoint status 2>/dev/null | sed -n "s/^$2: //p"; }
 # Waits until a command is true, for ten seconds at most.
 await() {
 	local end=$((SECONDS + 10))
@@ -81,14 +82,12 @@ even() { [ "$(field "$1" revision)" = "$(field "$2" revision)" ]; }
 
 # These options let three nodes share one machine. Real machines need none of them.
 apart() { echo "--name n$1 --address 127.0.0.1:${ports[$1]} --data data$1 --config etc$1"; }
+etcd_options() { echo "etcd=127.0.0.1:${ports[4]},etcd_tls=off,etcd_root=config"; }
 # Sets node N up. Without systemd, the same command starts it again.
 start() {
 	case $1 in
 	1) must "tallyctl init mnt1 $(apart 1) -o timeout=2s" ;;
-	2)
-		local etcd=etcd=127.0.0.1:${ports[4]},etcd_tls=off,etcd_root=config
-		must "tallyctl join $token mnt2 $(apart 2) -o $etcd"
-		;;
+	2) must "tallyctl join $token mnt2 $(apart 2) -o $(etcd_options)" ;;
 	3) must "tallyctl join $token mnt3 $(apart 3) -o consistency=serial" ;;
 	esac
 }
@@ -227,20 +226,85 @@ together_again() {
 	must "grep -h -E '^(name|role|revision)' mnt1/@status mnt2/@status mnt3/@status"
 }
 
-if [ "$(id -u)" != 0 ] || [ ! -w /dev/fuse ]; then die "it needs root and /dev/fuse"; fi
+with_mounts() {
+	three_nodes
+	edit_and_undo
+	write_and_read
+	etcd_clients
+	look_back
+	two_ways_to_read
+	death_of_the_leader
+	no_majority
+	together_again
+	say "All of them end when they are unmounted."
+	stop 1 && stop 2 && stop 3
+	[ -z "$(mounts)" ] || die "something is left mounted"
+}
+
+ctl() { echo "tallyctl --endpoints data$1"; }
+nomount_start() {
+	local members=n1=127.0.0.1:${ports[1]}/n2=127.0.0.1:${ports[2]}/n3=127.0.0.1:${ports[3]}
+	local options=nomount,name=n$1,cluster=$members
+	[ "$1" != 2 ] || options=$options,$(etcd_options)
+	must "tallyfs data$1 -o $options"
+}
+# The arguments are the signal and the node.
+nomount_kill() {
+	must "kill -$1 $(pid_of "$2")"
+	await ended "$2"
+}
+
+nomount_write_and_undo() {
+	say "Write a file on one node, and read it on the others."
+	must "echo colour=green | $(ctl 1) put config/app"
+	first=$(field 1 revision)
+	must_say "$(ctl 2) get config/app" "colour=green"
+	say "For etcd's clients, each file is a key."
+	must_say "etcdctl --endpoints 127.0.0.1:${ports[4]} get app" $'app\ncolour=green'
+	say "Every revision stays. The log shows a change, and undo takes it back."
+	must "echo colour=bleu | $(ctl 2) put config/app"
+	must_say "$(ctl 3) get config/app --rev $first" "colour=green"
+	must "$(ctl 3) log -p --limit 1 config/app"
+	grep -qx '+colour=bleu' <<<"$out" || die "the log should show the new line"
+	must "$(ctl 3) undo config/app"
+	must_say "$(ctl 1) get config/app" "colour=green"
+}
+
+nomount_failures() {
+	await led
+	local i old=$leader second=$((leader % 3 + 1)) last=$(((leader + 1) % 3 + 1))
+	say "The leader, n$old, dies. The others go on."
+	nomount_kill KILL "$old"
+	must "echo colour=red | $(ctl $second) put config/app"
+	must_say "$(ctl $last) get config/app" "colour=red"
+	say "n$second stops too, so n$last has no majority. Only a serial read still answers."
+	nomount_kill TERM $second
+	try "$(ctl $last) --timeout 2s get config/app"
+	[ $status -eq 3 ] || die "a read without a majority should time out"
+	must_say "$(ctl $last) get config/app --consistency serial" "colour=red"
+	say "They are started again, and all three agree."
+	nomount_start "$old" && nomount_start $second
+	await led
+	for i in 1 2 3; do must_say "$(ctl $i) get config/app" "colour=red"; done
+}
+
+without_mounts() {
+	local i
+	say "The demo can't mount here. So three nodes run without mounts, and tallyctl uses them."
+	for i in 1 2 3; do nomount_start $i; done
+	alive="1 2 3"
+	await led
+	must "$(ctl 1) status"
+	nomount_write_and_undo
+	nomount_failures
+	say "All of them end on a signal."
+	for i in 1 2 3; do nomount_kill TERM $i; done
+	say "The mounts were left out, since $no_mount."
+}
+
+no_mount=$(tests/scripts/can-mount.sh)
 pick_ports
 cd "$work" || exit 2
-three_nodes
-edit_and_undo
-write_and_read
-etcd_clients
-look_back
-two_ways_to_read
-death_of_the_leader
-no_majority
-together_again
-say "All of them end when they are unmounted."
-stop 1 && stop 2 && stop 3
-[ -z "$(mounts)" ] || die "something is left mounted"
+if [ -z "$no_mount" ]; then with_mounts; else without_mounts; fi
 echo
 echo "the demo did what it says"

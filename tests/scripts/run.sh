@@ -9,12 +9,14 @@
 # the program's output, and the logs that the program has put into the directory TEST_LOGS.
 #
 # JOBS        how many run at a time: 3 a processor by default, since they mostly wait
+# MUST_MOUNT  with 1, fails where tests can't mount; by default, those tests are skipped there
 # NOTES=1     prints the figures that programs note, also for the programs that passed
 # RUN_PREFIX  goes before each command (setarch -R, for example)
 #
 # Each program has its own TMPDIR, and as root its own mount namespace. So no program keeps the
 # mount of another busy. That namespace hides the tallyfs mounts of the machine from tallyctl.
 set -u
+PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin
 
 # These programs run alone, at the end. test_metrics counts requests exactly, and the kernel repeats
 # some requests when processor time is short.
@@ -54,6 +56,7 @@ run() {
 	fi
 	if unmount_left; then why="${why:+$why; }left mounted: $left"; fi
 	[ -z "$why" ] || bad=$((bad + 1))
+	unmounted=$(grep -c '^# needs a mount$' "$out")
 	word=PASS
 	[ "$skip" -eq 0 ] || word=SKIP
 	[ "$bad" -eq 0 ] || word=FAIL
@@ -73,7 +76,7 @@ run() {
 	rm -rf "$logs"
 	{
 		flock 3
-		echo "$ok $bad $skip" >&3
+		echo "$ok $bad $skip $unmounted" >&3
 		printf '%s [%*d/%d] ' $word ${#total} "$(wc -l <"$scratch/sums")" "$total"
 		cat "$report"
 	} 3>>"$scratch/sums"
@@ -103,6 +106,13 @@ if [ "${1:-}" = --worker ]; then
 	shift 2
 	[ -z "$OWN_MOUNTS" ] || umount --all --lazy --no-canonicalize --types fuse.tallyfs
 	work "$@"
+fi
+
+TEST_NO_MOUNT=$("$(dirname "$0")/can-mount.sh")
+export TEST_NO_MOUNT
+if [ -n "$TEST_NO_MOUNT" ] && [ "${MUST_MOUNT:-}" = 1 ]; then
+	echo "FAIL the tests must mount, but $TEST_NO_MOUNT"
+	exit 1
 fi
 
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/tally-run.XXXXXX")
@@ -137,11 +147,13 @@ start together "${JOBS:-$((3 * $(nproc)))}" "$@"
 start alone 1 "$@"
 cat "$scratch/kept"
 echo "took $(($(date +%s) - begin)) s"
-awk -v programs=$# '{ p += $1; f += $2; s += $3 }
+awk -v programs=$# '{ p += $1; f += $2; s += $3; unmounted += $4 }
 END {
 	if (NR == 0 || NR < programs) {
 		printf "%d of %d programs told how they ended\n", NR, programs; f++
 	}
+	if (unmounted)
+		print "skipped for lack of a mount: " unmounted ", since " ENVIRON["TEST_NO_MOUNT"]
 	printf "%d passed, %d failed, %d skipped\n", p, f, s
 	exit f > 0
 }' "$scratch/sums"

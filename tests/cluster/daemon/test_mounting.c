@@ -72,7 +72,7 @@ static int enter_own_namespace(void **state)
 {
 	struct stat st;
 	(void)state;
-	if (geteuid() != 0 || access("/dev/fuse", R_OK | W_OK) != 0)
+	if (!cluster_can_mount())
 		return 0;
 	if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
 		return -1;

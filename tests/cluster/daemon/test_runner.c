@@ -81,6 +81,28 @@ static void a_skipped_test_does_not_count_as_passed(void **state)
 	run_done(&r);
 }
 
+/* Runs this program under run.sh as root in an ordinary container, which can't mount. */
+static void run_without_mounts(const char *must_mount, int status, const char *words)
+{
+	struct run_result r;
+	cluster_require();
+	run_shell(
+		&r,
+		"RUNNER_FATE=pass MUST_MOUNT=%s setpriv --inh-caps -all --bounding-set -sys_admin "
+		"tests/scripts/run.sh %s",
+		must_mount, build_file("tests/cluster/daemon/test_runner"));
+	if (r.status != status || !strstr(r.out, words))
+		cluster_fail("status %d: %s%s", r.status, r.out, r.err);
+	run_done(&r);
+}
+
+static void a_missing_mount_is_counted_or_fails_if_it_is_required(void **state)
+{
+	(void)state;
+	run_without_mounts("", 0, "\nskipped for lack of a mount: 1, since root can't mount");
+	run_without_mounts("1", 1, "FAIL the tests must mount, but root can't mount");
+}
+
 static void a_program_that_fails_keeps_its_output_and_logs_and_says_where(void **state)
 {
 	static const char *const fates[] = {"message", "assertion", "timeout", "killed"};
@@ -115,6 +137,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_program_that_passes_leaves_nothing),
 		STORY(a_skipped_test_does_not_count_as_passed),
+		STORY(a_missing_mount_is_counted_or_fails_if_it_is_required),
 		STORY(a_program_that_fails_keeps_its_output_and_logs_and_says_where),
 	};
 	if (getenv("RUNNER_FATE"))

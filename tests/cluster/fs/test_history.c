@@ -539,6 +539,7 @@ static void the_settled_past_needs_no_quorum(void **state)
 static void another_mark(void **state)
 {
 	(void)state;
+	cluster_require();
 	struct cluster *c = cluster_new(1, "rev_mark=%");
 	node_spawn(c, 0);
 	const char *m = c->nodes[0].mount;

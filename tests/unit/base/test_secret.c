@@ -121,9 +121,11 @@ static void a_file_of_another_user_is_refused(void **state)
 {
 	(void)state;
 	write_file(SIXTEEN, 0600);
-	if (geteuid() != 0)
+	if (chown(file, geteuid() + 1, 0) != 0) {
+		assert_true(errno == EPERM || errno == EINVAL);
+		printf("# skip: this user can't give a file to another\n");
 		skip();
-	assert_int_equal(chown(file, 12345, 0), 0);
+	}
 	expect_refused(-EACCES, "another user");
 }
 

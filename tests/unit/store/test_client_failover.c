@@ -494,7 +494,9 @@ static void a_local_node_that_this_user_cannot_reach_is_not_waited_for(void **st
 	int status = -1;
 
 	(void)state;
-	if (geteuid() == 0) {
+	/* In a container, root may be unable to become another user. */
+	if (geteuid() == 0 && seteuid(65534) == 0) {
+		assert_int_equal(seteuid(0), 0);
 		server_start(0);
 		assert_int_equal(chmod(base_dir, 0755), 0);
 		assert_int_equal(chmod(servers[0].dir, 0700), 0);
