@@ -79,7 +79,6 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	h->direct = flags & O_DIRECT && n->kind == INODE_FILE;
 	n->open.direct_handles += h->direct;
 	h->appends = flags & O_APPEND;
-	h->fills = flags & O_TRUNC || (h->writes && !h->appends && file_size(&n->file) == 0);
 	if (h->writes)
 		add_writing(n, h);
 	n->open.writers += h->writes;

@@ -31,6 +31,9 @@ struct handle {
 	/* True if the handle has emptied the file, or has found it empty and does not append. Its
 	 * writes are then the file's new content (losses.h). */
 	bool fills;
+	/* During a replacing save, this is the sequence number of the writeback whose success ends
+	 * it. It is 0 if the handle writes a stream (fs/sync/writeback_stream.c). */
+	uint64_t replaces;
 	bool syncs;        /* True with O_SYNC, O_DSYNC, or the mount option `sync`. */
 	int64_t opened_ns; /* The monotonic time of the open(2). Only writers set it. */
 	/* The content of a control file, generated when the file was opened. */
@@ -70,8 +73,11 @@ struct handle {
 	/* True if the cluster has published the first part of the handle's save, because an earlier
 	 * daemon had crashed. The rest must not be sent alone (held_save_prepare). */
 	bool resumes;
-	/* The error with which a write was refused, or 0. close(2) returns it too. */
+	/* The error with which the handle has lost its replacing save or bytes in place, or 0. Each
+	 * later write, fsync(2) and close(2) fails. */
 	int refused;
+	/* These are true once an fsync(2), and a child's close, have reported dropped appends. */
+	bool told_by_sync, told_child;
 	/* The handle's id in lock commands, or 0 if it never requested a lock. */
 	uint64_t lock_number;
 	/* The id of the lease to which this handle's file locks belong (lock_lease.h), or 0. */
@@ -87,7 +93,7 @@ struct handle {
 	/* True if the handle bypasses the page cache, which rules out shared mappings. */
 	bool uncached;
 	bool mappable; /* True if the handle allows a writable shared mapping. */
-	/* True if writes through the handle were dropped, so that later ones fail. */
+	/* True if writes through the handle were dropped. `refused` is then set too. */
 	bool fenced;
 	/* The id of the lock lease under which this handle has claimed the file as shared memory,
 	 * or 0. The claim keeps other machines from mapping the file (mapping_claim.h). */

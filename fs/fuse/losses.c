@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 static const struct {
 	const char *name, *text;
@@ -21,6 +22,7 @@ static const struct {
 	[LOSS_KEEPER] = {"keeper", "no daemon came within keep_mount="},
 	[LOSS_CRASH] = {"crash", "it can't be restored after the last daemon's end"},
 	[LOSS_UNMOUNT] = {"unmount", "the mount ends while the file is open"},
+	[LOSS_DELETED] = {"deleted", "another machine has deleted or replaced the file"},
 };
 
 const char *loss_reason_name(enum loss_reason reason)
@@ -111,7 +113,9 @@ void losses_mark(struct fs *fs, struct loss_mark mark)
 	if (slot == t->end) {
 		slot = slot_for(t, mark.uid);
 	} else {
-		mark.while_empty &= t->marks[slot].while_empty;
+		enum loss_bars had = t->marks[slot].bars;
+		mark.bars =
+			had == BARS_ALL || mark.bars == BARS_ALL ? BARS_ALL : MAX(had, mark.bars);
 		mark.name = mark.name ? mark.name : t->marks[slot].name;
 	}
 	if (slot < LOSSES_MARKS_MAX)
@@ -188,9 +192,15 @@ struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid)
 
 int losses_check(struct fs *fs, uint64_t ino)
 {
+	return losses_get(fs, ino).bars == BARS_REPLACING ? 0 : losses_check_replacing(fs, ino);
+}
+
+int losses_check_replacing(struct fs *fs, uint64_t ino)
+{
 	const struct loss_mark mark = losses_get(fs, ino);
 	struct record r = {0};
-	bool over = mark.while_empty && file_newest_record(fs->mvcc, ino, &r) == 0 && r.size > 0;
+	bool over = mark.bars == BARS_WHILE_EMPTY && file_newest_record(fs->mvcc, ino, &r) == 0 &&
+		    r.size > 0;
 
 	record_done(&r);
 	return over ? 0 : mark.error;

@@ -24,12 +24,20 @@
 
 struct fs;
 
+/* These values say which calls of rename(2) and link(2) a mark makes fail. */
+enum loss_bars {
+	BARS_ALL,
+	BARS_WHILE_EMPTY, /* The file has lost an append. All calls fail while it is empty. */
+	/* A write of a stream was refused, and nothing was dropped. The file may be a log, so only a
+	 * rename over another file fails. */
+	BARS_REPLACING
+};
+
 struct loss_mark {
 	uint64_t ino; /* This is 0 in a free slot. */
 	uint32_t uid; /* This user wrote the save that was dropped. */
 	int error;    /* The negative errno of the save. */
-	/* True if the save was an append. The mark then lasts only while the file is empty. */
-	bool while_empty;
+	enum loss_bars bars;
 	int64_t made_ns; /* The monotonic time at which the mark was made. */
 	uint64_t name;   /* The digest of the name that a new file has lost, or 0 (losses_name). */
 };
@@ -66,8 +74,10 @@ uint64_t losses_name(uint64_t dir, const char *name);
 /* Removes and returns the mark that this user has left on a name. Its `ino` is 0 if there is none,
  * or if it is older than LOSSES_NAME_NS. */
 struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid);
-/* Returns the error of the file's mark, or 0 if the file may be renamed and linked. */
+/* Returns the error of the file's mark, or 0 if the file may get a name that is free. */
 int losses_check(struct fs *fs, uint64_t ino);
+/* Works like losses_check, for a name that another file has. */
+int losses_check_replacing(struct fs *fs, uint64_t ino);
 /* Copies the inode numbers of all marks to `inos`, and returns their count. */
 uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX]);
 

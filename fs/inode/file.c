@@ -11,6 +11,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#define PAGE_BYTES_MIN 4096u
+
 uint64_t file_version_of(const struct record *r)
 {
 	bool copied = !S_ISDIR(r->mode) && r->stored.main > r->modified.main;
@@ -289,6 +291,7 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 {
 	uint64_t before = file_size(f);
 
+	f->mid_write = (*at + size) % PAGE_BYTES_MIN == 0;
 	if (append) {
 		*at = before;
 		write_buffer_append(&f->written, data, size);

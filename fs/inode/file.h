@@ -81,6 +81,10 @@ struct file {
 	/* True if another machine has saved the file since the pending truncation, and the file has
 	 * switched to that version. */
 	bool cut_overtaken;
+	/* True if the last write has ended with a page, where the kernel may split a write(2). */
+	bool mid_write;
+	/* True if this mount is removing a name of the file, or has removed its last one. */
+	bool removed_here;
 	/* If written bytes were dropped while the file was open, this is the size that it had with
 	 * them, and otherwise 0. stat(2) then shows at least this size, and reads fail with EIO. */
 	uint64_t lost_size;

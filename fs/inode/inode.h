@@ -325,7 +325,7 @@ struct inode {
 	struct file file;
 	struct inode_open open;
 	/* Flags that say what fs/keep has recorded of the file. file.lock guards them. */
-	uint8_t recorded;
+	uint16_t recorded;
 	/* The malloc'ed state of the file's journal (fs/keep), or NULL. file.lock guards it. */
 	struct journal *journal;
 

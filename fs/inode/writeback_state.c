@@ -68,6 +68,13 @@ bool writeback_has_failed(const struct inode *n)
 	return state == WRITEBACK_FAILED || state == WRITEBACK_SENDING_FAILED;
 }
 
+bool writeback_is_retried(const struct inode *n)
+{
+	enum writeback_state state = n->writeback.state;
+
+	return state == WRITEBACK_RETRY || state == WRITEBACK_SENDING_RETRY;
+}
+
 bool writeback_has_orphans(const struct inode *n)
 {
 	return !writeback_is_published(n, n->writeback.orphaned);
@@ -86,11 +93,6 @@ bool writeback_was_sent(const struct inode *n, uint64_t number)
 bool writeback_is_published(const struct inode *n, uint64_t number)
 {
 	return number <= n->writeback.published;
-}
-
-int writeback_lost(const struct inode *n)
-{
-	return n->writeback.lost;
 }
 
 int64_t writeback_emptied_ns(const struct inode *n)

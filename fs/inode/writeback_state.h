@@ -19,7 +19,7 @@ enum writeback_state {
 	WRITEBACK_CLEAN,  /* The file has no pending changes. */
 	WRITEBACK_DIRTY,  /* A close, fsync(2) or the idle timer will send the pending changes. */
 	WRITEBACK_FAILED, /* A writer has got an error. The idle timer skips the file. */
-	/* The cluster did not answer, and no program could be told. The timer tries again. */
+	/* The timer tries again, because the changes are a stream or no program knows of the error. */
 	WRITEBACK_RETRY,
 	/* In the other states, a command is in flight, and later changes are pending behind it. The
 	 * first three return to the three states above when the outcome is known. */
@@ -48,6 +48,7 @@ enum loss_reason {
 	LOSS_KEEPER,  /* The keeper has refused a write or a close, because no daemon came. */
 	LOSS_CRASH,   /* A daemon has ended, and the next one can't restore the save. */
 	LOSS_UNMOUNT, /* The mount has ended while the file was open. */
+	LOSS_DELETED, /* Another machine has deleted or replaced the file. */
 	LOSS_REASONS
 };
 
@@ -81,8 +82,8 @@ struct inode_writeback {
 	/* The number of the writeback with the last change of a handle that is closed, or 0. No
 	 * program can be told if that writeback fails, so its command never expires. */
 	uint64_t orphaned;
-	/* The error of bytes that were dropped while their writers go on, or 0. fsync(2) and
-	 * close(2) return it until the last writer has closed the file. */
+	/* The error of bytes that were dropped while their writers go on, or 0. It lasts until
+	 * the last writer has closed the file (writeback_take_error). */
 	int lost;
 	/* The requests that wait for the end of the writeback. */
 	struct request *waiting;
@@ -90,6 +91,9 @@ struct inode_writeback {
 	 * waiting. It is NULL if no writeback is in flight. */
 	struct request *detached;
 	int64_t written_ns; /* The monotonic time of the last change. */
+	/* The monotonic time of the oldest change that no writeback has carried, or 0. A failed
+	 * writeback sets both times to when the wait for its next try begins. */
+	int64_t unsent_ns;
 };
 
 /* Gives the file another state, and asserts that the move is allowed. A file that is not clean is
@@ -102,6 +106,8 @@ enum writeback_state writeback_state_of(const struct inode *n);
 bool writeback_in_flight(const struct inode *n);
 /* Returns whether a writer has got an error for the pending changes. */
 bool writeback_has_failed(const struct inode *n);
+/* Returns whether a writeback has failed, and the timer repeats it. */
+bool writeback_is_retried(const struct inode *n);
 /* Returns whether the changes of a closed handle are not published yet. */
 bool writeback_has_orphans(const struct inode *n);
 /* Returns the sequence number of the writeback that will carry a change that is made now. */
@@ -109,8 +115,6 @@ uint64_t writeback_next(const struct inode *n);
 /* These return whether the writeback with this sequence number has begun, and has succeeded. */
 bool writeback_was_sent(const struct inode *n, uint64_t number);
 bool writeback_is_published(const struct inode *n, uint64_t number);
-/* Returns the error that fsync(2) and close(2) owe for dropped bytes, or 0. */
-int writeback_lost(const struct inode *n);
 /* Returns the monotonic time at which a writer has emptied the file to fill it, or 0. */
 int64_t writeback_emptied_ns(const struct inode *n);
 

@@ -90,7 +90,6 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 	struct writeback_kept w = writeback_keep(n);
 	struct attr_change attr = f->sent_attr;
 	uint32_t writer = f->writer ? f->writer : f->sent_writer;
-	bool failed_in_child = false;
 
 	if (f->writer)
 		attr.mode = mode_without_privileges(attr.mode);
@@ -107,7 +106,7 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 	creation_fields(c, &n->creation);
 	FIELD(c, w.save.lease);
 	FIELD(c, w.failed);
-	FIELD(c, failed_in_child);
+	FIELD(c, w.retried);
 	FIELD(c, w.has_orphans);
 	FIELD_TIME(c, w.save.emptied_ns);
 	FIELD(c, w.abandoned);
@@ -122,7 +121,7 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 		return;
 	f->attr = attr;
 	f->writer = writer;
-	n->recorded |= (w.failed && !failed_in_child ? RECORDED_FAILED : 0) |
+	n->recorded |= (w.failed ? RECORDED_FAILED : 0) | (w.retried ? RECORDED_RETRIED : 0) |
 		       (w.abandoned ? RECORDED_ABANDONED : 0);
 	writeback_restore(n, &w);
 }

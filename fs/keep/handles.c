@@ -39,6 +39,24 @@ static void opening_fields(struct fields *c, struct opening *o)
 	FIELD(c, o->uid);
 }
 
+/* A record of 0.5.0 lacks these fields. That release made each refused write final. */
+static void stream_writer_fields(struct fields *c, struct handle *h)
+{
+	bool replaces = h->replaces;
+
+	if (fields_has_more(c)) {
+		FIELD(c, replaces);
+		FIELD(c, h->told_by_sync);
+		FIELD(c, h->told_child);
+	} else {
+		replaces = h->fills && (h->resumes || writeback_emptied_ns(h->inode) ||
+					h->inode->file.st.st_size == 0);
+		h->refused = replaces || h->fenced || h->mappable ? h->refused : 0;
+	}
+	if (c->decodes)
+		h->replaces = replaces;
+}
+
 /* `lock` describes the handle's fence, and has the lease of its locks. */
 static void handle_fields(struct fields *c, struct handle *h, struct lock *lock, bool *has_fence)
 {
@@ -76,6 +94,8 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 	FIELD(c, h->opened_as.name_digest);
 	if (*has_fence)
 		FIELD(c, lock->pid);
+	if (h->in_writing)
+		stream_writer_fields(c, h);
 }
 
 static void position_fields(struct fields *c, struct stream_position *p)
@@ -291,6 +311,9 @@ void kept_handles_record(struct fs *fs)
 		if (h->stream)
 			stream_note_position(fs, h);
 		handle_record(fs, h, 0);
+		/* The record now tells what the keeper's refusal has done. */
+		if (fs->keep->memory->refused[h->id % HANDOVER_IDS])
+			fs->keep->memory->refused[h->id % HANDOVER_IDS] = 0;
 	}
 	pthread_mutex_unlock(&fs->open_lock);
 }
@@ -454,11 +477,11 @@ static void note_writers(struct fs *fs)
 void kept_handles_refuse(struct fs *fs)
 {
 	for (struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
-		if (!h->writes || h->refused ||
-		    fs->keep->memory->refused[h->id % HANDOVER_IDS] != h->id)
+		uint64_t refused = fs->keep->memory->refused[h->id % HANDOVER_IDS];
+		if (!h->writes || h->refused || (refused != h->id && refused != ~h->id))
 			continue;
 		pthread_mutex_lock(&h->inode->file.lock);
-		writeback_drop_by_keeper(fs, h);
+		writeback_drop_by_keeper(fs, h, refused == h->id);
 		h->inode->recorded |= h->inode->file.version ? RECORDED_STALE : 0;
 		pthread_mutex_unlock(&h->inode->file.lock);
 	}

@@ -259,7 +259,8 @@ void kept_inodes_resume(struct fs *fs)
 		if (n->recorded & RECORDED_LOST)
 			writeback_drop_at_restart(fs, n);
 		else
-			writeback_resume(fs, n, n->recorded & RECORDED_FAILED);
+			writeback_resume(fs, n, n->recorded & RECORDED_FAILED,
+					 n->recorded & RECORDED_RETRIED);
 		pthread_mutex_unlock(&n->file.lock);
 	}
 }
@@ -294,7 +295,7 @@ static void revalidate_file(struct fs *fs, struct inode *n)
 	bool behind = n->file.version && (mvcc_locate_inode(fs->mvcc, n->ino, &newest) != 0 ||
 					  newest.main != n->file.version);
 	/* An open that has truncated the file runs again, and its writer is still to come. */
-	bool closed = !n->open.writers && file_pending(&n->file) && !writeback_has_failed(n) &&
+	bool closed = !n->open.writers && writeback_state_of(n) == WRITEBACK_DIRTY &&
 		      !kept_is_being_opened(fs, n);
 	/* A new file that was lost no longer needs its name. */
 	uint64_t unneeded = n->file.unlinked ? n->creation.reservation : 0;

@@ -81,7 +81,8 @@ enum {
 	RECORDED_LOST = 16,      /* The changes can't be published. */
 	RECORDED_FAILED = 32,    /* A writer has got an error for the changes. */
 	RECORDED_ABANDONED = 64, /* The file was in WRITEBACK_ABANDONED. */
-	RECORDED_WRITTEN = 128   /* A handle may still add to the changes. */
+	RECORDED_WRITTEN = 128,  /* A handle may still add to the changes. */
+	RECORDED_RETRIED = 256   /* The timer was to send the changes again. */
 };
 
 struct keep {

@@ -56,6 +56,9 @@ static bool keeper_refuse(struct keeper *k, const struct fuse_in_header *in)
 {
 	uint64_t handle = handover_handle_of(in);
 	uint32_t op = in->opcode;
+	_Atomic uint64_t *refused = &k->memory->refused[handle % HANDOVER_IDS];
+	const struct fuse_write_in *written = (const void *)(in + 1);
+	bool is_page = op == FUSE_WRITE && written->write_flags & FUSE_WRITE_CACHE;
 
 	if (!handover_needs_reply(in) || !handover_reply(k->held.fuse_fd, in->unique, -ENOTCONN))
 		return false;
@@ -63,7 +66,7 @@ static bool keeper_refuse(struct keeper *k, const struct fuse_in_header *in)
 		k->memory->released[handle % HANDOVER_IDS] = handle;
 	else if (handle && (op == FUSE_WRITE || op == FUSE_FLUSH || op == FUSE_SETATTR ||
 			    op == FUSE_FALLOCATE))
-		k->memory->refused[handle % HANDOVER_IDS] = handle;
+		*refused = is_page || *refused == handle ? handle : ~handle;
 	return true;
 }
 

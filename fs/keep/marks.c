@@ -8,10 +8,11 @@ static void mark_fields(struct fields *c, struct loss_mark *mark)
 	FIELD(c, mark->ino);
 	FIELD(c, mark->uid);
 	FIELD(c, mark->error);
-	FIELD(c, mark->while_empty);
+	FIELD(c, mark->bars);
 	FIELD(c, mark->made_ns);
 	FIELD(c, mark->name);
-	fields_check(c, mark->ino != 0 && mark->error < 0 && mark->error > -KEPT_ERRNO_END);
+	fields_check(c, mark->ino != 0 && mark->bars <= BARS_REPLACING && mark->error < 0 &&
+				mark->error > -KEPT_ERRNO_END);
 }
 
 void kept_mark_changed(struct fs *fs, uint32_t slot, const struct loss_mark *mark)

@@ -207,7 +207,7 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 	if (c.error)
 		return c.error;
 	name_lease(fs, n, &c);
-	return h && h->fenced ? -EIO : 0;
+	return !h ? 0 : h->fenced ? -EIO : h->refused;
 }
 
 int fence_page(struct fs *fs, struct inode *n)
@@ -545,6 +545,21 @@ bool fence_exists(struct fs *fs, uint64_t ino)
 	const struct fence *f = first_by_ino(fs->fences, ino);
 	while (f && (f->lock.ino != ino || !f->handle))
 		f = LIST_NEXT(f, by_ino);
+	pthread_mutex_unlock(&fs->fences->lock);
+	return f != NULL;
+}
+
+bool fence_has_record_lock(struct fs *fs, const struct handle *h, pid_t thread)
+{
+	if (!fence_any(fs))
+		return false;
+	/* All processes of another PID namespace have the id 0, and only their users differ. */
+	uint32_t pid = thread > 0 ? (uint32_t)caller_process(thread) : 0;
+	pthread_mutex_lock(&fs->fences->lock);
+	const struct fence *f = first_by_dir(fs->fences, h->opened_as.dir);
+	while (f && !(f->entry.dir == h->opened_as.dir && f->lock.kind == LOCK_KIND_POSIX &&
+		      f->lock.pid == pid && (pid || f->lock.uid == h->uid)))
+		f = LIST_NEXT(f, by_dir);
 	pthread_mutex_unlock(&fs->fences->lock);
 	return f != NULL;
 }

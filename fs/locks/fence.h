@@ -49,6 +49,9 @@ void fence_lease_ended(struct fs *fs);
 bool fence_any(const struct fs *fs);
 /* Returns whether an open handle of this mount holds a lock on the file, or has lost one. */
 bool fence_exists(struct fs *fs, uint64_t ino);
+/* Returns whether the process of `thread` has an fcntl(2) lock in the directory in which `h` was
+ * opened. */
+bool fence_has_record_lock(struct fs *fs, const struct handle *h, pid_t thread);
 /* Returns a lock from which fence_add would make the handle's fence. It is zeroed if the handle has
  * no fence. */
 struct lock fence_lock(struct fs *fs, const struct handle *h);
@@ -69,7 +72,7 @@ size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max);
 
 /* Call this before a change of `n` by the user `uid` becomes pending, with n->file.lock held. `h`
  * is the handle that makes the change, or NULL. A handle that holds a valid lock passes the lost
- * fences of its own file and name. */
+ * fences of its own file and name. A handle that has lost bytes gets its error again. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
 /* Works like fence_write, for a mapped page. The kernel does not tell which user has changed the
  * page. So the check covers the user of each handle that allows a writable mapping. */

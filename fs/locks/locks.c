@@ -672,6 +672,9 @@ static void lock_after_page_flush(struct request *rq, int error)
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
 		       f->written.extend_to;
 	bool bare = is_bare_lock_file(rq);
+	/* A lock ends a replacing save even if it has nothing to publish, as of an empty database. */
+	if (!handle_has_changes(rq->handle))
+		rq->handle->replaces = 0;
 	pthread_mutex_unlock(&f->lock);
 	if (!error && bare)
 		writeback_start_if(rq, may_commit_lock_file, lock_after_writeback);
@@ -794,7 +797,7 @@ static void unlock_after_writeback(struct request *rq, int error)
 
 	pthread_mutex_lock(&rq->inode->file.lock);
 	if (!error && ask->closes)
-		error = writeback_error_owed(rq->handle);
+		error = writeback_take_error(rq->fs, rq->handle, NULL);
 	pthread_mutex_unlock(&rq->inode->file.lock);
 	ask->error = error;
 	if (!ask->closes && !error && handle_lost(rq->fs, rq->handle))

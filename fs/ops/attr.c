@@ -331,7 +331,9 @@ static void truncate_file(struct request *rq, int error)
 	}
 	if (!error && h) {
 		h->may_end_empty = true;
-		h->fills |= size == 0 && !h->appends;
+		if (size == 0 && !h->appends)
+			writeback_begin_replacing(fs, h, rq->pid);
+		KEEP(fs, handle_changed, fs, h);
 	}
 	if (!error && shrinks)
 		writeback_note_cut(n, !h || h->appends);

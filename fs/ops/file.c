@@ -86,13 +86,11 @@ static enum loss_reason reason_of(int error)
 	return error == -EIO ? LOSS_LOCK : error == -ENOTCONN ? LOSS_UNMOUNT : LOSS_REFUSED;
 }
 
-/* Records the result of a write. After a failed write, the handle's close fails and commits
- * nothing. The idle timer also skips the file until the next successful write. The caller holds
- * n->file.lock. */
-static int record_write_result(struct fs *fs, struct handle *h, int error)
+/* Records the result of a write. The caller holds n->file.lock. */
+static int record_write_result(struct fs *fs, struct handle *h, int error, bool is_page)
 {
 	if (error)
-		writeback_refuse(fs, h, error, reason_of(error));
+		writeback_refuse(fs, h, error, reason_of(error), is_page);
 	else
 		writeback_note_change(fs, h->inode, h, h->uid);
 	return error;
@@ -181,7 +179,7 @@ static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_f
 		error = file_write_at(&n->file, data.data, data.size, at, append,
 				      fuse_req_ctx(req)->uid);
 	}
-	error = record_write_result(fs, h, error);
+	error = record_write_result(fs, h, error, file->writepage);
 	if (!error && file->writepage)
 		n->mapping.wrote = h->wrote;
 	if (!error && !h->uncached)
@@ -263,11 +261,12 @@ static void fallocate_file(struct request *rq, int error)
 	else if (rq->flags & FALLOC_FL_PUNCH_HOLE)
 		error = record_write_result(
 			fs, rq->handle,
-			punch_hole(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
+			punch_hole(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)), false);
 	else if (end > file_size(&n->file) &&
 		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0))) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
-		error = record_write_result(fs, rq->handle, file_truncate(&n->file, end, rq->uid));
+		error = record_write_result(fs, rq->handle, file_truncate(&n->file, end, rq->uid),
+					    false);
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
@@ -307,14 +306,14 @@ void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file,
 
 /* Replies to FSYNC or FLUSH, with an error if earlier writes were lost. Later writes are still
  * committed, as on a disk that has lost a page. */
-static void sync_reply(struct request *rq, int error)
+static void sync_reply(struct request *rq, int error, bool *told)
 {
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
 	if (!error) {
 		rq->handle->timed_out = false;
-		error = writeback_error_owed(rq->handle);
+		error = writeback_take_error(rq->fs, rq->handle, told);
 	}
 	/* The lock's next holder may have removed the file, as SQLite removes its log. The writes
 	 * to a deleted file go nowhere, so the cluster has not refused them. */
@@ -322,6 +321,16 @@ static void sync_reply(struct request *rq, int error)
 		error = fence_check(rq->fs, rq->handle, rq->uid, &(bool){false});
 	pthread_mutex_unlock(&n->file.lock);
 	request_reply(rq, error);
+}
+
+static void fsync_reply(struct request *rq, int error)
+{
+	sync_reply(rq, error, &rq->handle->told_by_sync);
+}
+
+static void flush_reply(struct request *rq, int error)
+{
+	sync_reply(rq, error, rq->in_child ? &rq->handle->told_child : NULL);
 }
 
 /* Returns the error with which an fsync(2) fails at once. *locked is as for fence_check. */
@@ -343,7 +352,7 @@ static void fsync_confirmed(struct request *rq, int error)
 	if (error)
 		request_reply(rq, error);
 	else
-		writeback_by_handle(rq, sync_reply);
+		writeback_by_handle(rq, fsync_reply);
 }
 
 /* An fsync(2) of a locked file is how a holder asks whether its lock lasts. If the cluster does not
@@ -362,7 +371,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 	else if (locked)
 		lock_lease_confirm(rq, fsync_confirmed);
 	else
-		writeback_by_handle(rq, sync_reply);
+		writeback_by_handle(rq, fsync_reply);
 }
 
 static bool closes_own_changes(const struct request *rq)
@@ -417,10 +426,10 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	int error = h->refused          ? h->refused
 		    : locks_lost(fs, h) ? -EIO
 					: 0,
-	    lost = writeback_lost(n);
+	    lost = writeback_take_error(fs, h, NULL);
 	bool waits = !error && flush_waits(h);
 	const pid_t thread = fuse_req_ctx(req)->pid;
-	bool by_opener = !waits || handle_closed_by_opener(h, thread);
+	bool by_opener = !(waits || lost) || handle_closed_by_opener(h, thread);
 	/* A thread of another PID namespace has the id 0, so it may always be a child. */
 	bool holds = thread <= 0 || h->opener <= 0 || !flush_seems_last(h, by_opener),
 	     in_child = !by_opener && !writeback_has_failed(n);
@@ -440,9 +449,9 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		struct request *rq = uninterruptible_request(req, ino, file);
 		rq->holds = holds;
 		rq->in_child = in_child;
-		writeback_at_close(rq, closes_own_changes, sync_reply);
+		writeback_at_close(rq, closes_own_changes, flush_reply);
 	} else {
-		request_refuse(req, error ? error : lost);
+		request_refuse(req, error ? error : by_opener ? lost : 0);
 	}
 }
 

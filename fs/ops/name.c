@@ -62,7 +62,7 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 			     : fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c->checks.fence);
 
 	if (error) {
-		request_reply(rq, error);
+		next(rq, error);
 		return;
 	}
 	c->key = (struct span){key, (size_t)size};
@@ -281,10 +281,28 @@ static void name_changed(struct request *rq, uint64_t ino)
 	revalidate_names(rq->fs, ino);
 }
 
+/* Notes that this mount begins or ceases to remove a name of the file `ino`. Unpublished bytes are
+ * no loss if their own machine deletes the file. */
+static void note_removing(struct fs *fs, uint64_t ino, bool begins)
+{
+	struct inode **found;
+	size_t count = inodes_of(&fs->inodes, ino, &found);
+
+	for (size_t i = 0; i < count; i++) {
+		struct file *f = &found[i]->file;
+		pthread_mutex_lock(&f->lock);
+		f->removed_here = begins || f->unlinked;
+		pthread_mutex_unlock(&f->lock);
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
+}
+
 static void unlink_done(struct request *rq, int error)
 {
 	if (!error && rq->number)
 		name_changed(rq, rq->number);
+	note_removing(rq->fs, rq->number, false);
 	request_reply(rq, error);
 }
 
@@ -293,6 +311,7 @@ static void unlink_submit(struct request *rq)
 	struct command c = request_command(rq, COMMAND_UNLINK);
 
 	rq->number = entry_ino(rq->fs, rq->inode, rq->name);
+	note_removing(rq->fs, rq->number, true);
 	submit_named(rq, &c, unlink_done);
 }
 
@@ -456,6 +475,7 @@ static void rename_done(struct request *rq, int error)
 	end_move(fs, rq->renamed[0]);
 	end_move(fs, rq->renamed[1]);
 	if (error) {
+		note_removing(fs, rq->number, false);
 		request_reply(rq, error);
 		return;
 	}
@@ -466,6 +486,7 @@ static void rename_done(struct request *rq, int error)
 	name_changed(rq, moved);
 	if (rq->number)
 		name_changed(rq, rq->number);
+	note_removing(fs, rq->number, false);
 	request_reply(rq, 0);
 }
 
@@ -490,17 +511,23 @@ static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
 	return known;
 }
 
-/* Returns the error of a file that the rename would move, if that file has lost a save. */
+/* Returns the error of a file that the rename would move, if that file has lost a save. If the file
+ * may only get a free name, the cluster checks that again. */
 static int rename_check_losses(struct request *rq)
 {
 	struct fs *fs = rq->fs;
 
 	if (!fs->losses.marked)
 		return 0;
-	int error = losses_check(fs, entry_ino(fs, rq->inode, rq->name));
-	if (!error && rq->flags & RENAME_EXCHANGE)
-		error = losses_check(fs, entry_ino(fs, rq->inode2, rq->name2));
-	return error;
+	uint64_t ino = entry_ino(fs, rq->inode, rq->name),
+		 to = entry_ino(fs, rq->inode2, rq->name2);
+	int error = losses_check_replacing(fs, ino);
+	if (rq->flags & RENAME_EXCHANGE)
+		return error ? error : losses_check_replacing(fs, to);
+	if (!error || to)
+		return error;
+	rq->flags |= RENAME_NOREPLACE;
+	return losses_check(fs, ino);
 }
 
 static void rename_submit(struct request *rq, int error)
@@ -546,6 +573,7 @@ static void rename_submit(struct request *rq, int error)
 	if (rq->flags & RENAME_EXCHANGE)
 		rq->renamed[1] = begin_move(rq->fs, rq->inode2, rq->name2, rq->inode, rq->name);
 	stale_dir_end_walk(rq);
+	note_removing(rq->fs, rq->number, true);
 	request_submit(rq, &c, rename_done);
 }
 

@@ -69,6 +69,17 @@ static void bypass_cache_of_shared_log(struct handle *h)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
+/* A writer without O_APPEND that finds the file empty gives it new content, as after O_TRUNC. */
+static void replace_if_empty(struct request *rq, struct handle *h)
+{
+	if (!h->writes || h->appends)
+		return;
+	pthread_mutex_lock(&h->inode->file.lock);
+	if (file_size(&h->inode->file) == 0)
+		writeback_begin_replacing(rq->fs, h, rq->pid);
+	pthread_mutex_unlock(&h->inode->file.lock);
+}
+
 /* Creates a handle for `n`, and applies O_TRUNC. The kernel leaves the ETXTBSY check for O_TRUNC to
  * the file system.
  *
@@ -100,6 +111,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 	if (!(rq->file.flags & O_TRUNC)) {
 		revalidate_opened(rq->fs, n);
 		bypass_cache_of_shared_log(*out);
+		replace_if_empty(rq, *out);
 		return 0;
 	}
 	pthread_mutex_lock(&n->file.lock);
@@ -113,6 +125,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		error = file_truncate(&n->file, 0, rq->uid);
 	}
 	if (!error) {
+		writeback_begin_replacing(rq->fs, *out, rq->pid);
 		writeback_note_cut(n, (*out)->appends);
 		writeback_note_change(rq->fs, n, *out, rq->uid);
 	}

@@ -8,8 +8,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* The idle timer checks dirty files this many times in each publish_idle= period. */
+/* The idle timer checks dirty files this many times in each publish_idle= period, and at least as
+ * often as the age of appends needs. */
 #define CHECKS_PER_IDLE 4
+#define CHECK_MAX_NS INT64_C(250000000)
 /* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
 #define WRITEBACK_RETRY_NS INT64_C(1000000000)
 /* The idle timer renews the reservation of a new file's name at this age. It ends at 60 seconds. */
@@ -31,11 +33,24 @@ static void renew_reservation(struct fs *fs, struct inode *n, int64_t now_ns)
 	writeback_renew_name(fs, n->creation.reservation);
 }
 
-/* Starts a writeback of each file that has been idle for idle_ns. Returns whether the timer must
- * run again. */
-static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
+static int64_t idle_ns_of(const struct fs *fs)
 {
-	int64_t set_ns = fs->config.publish_idle_ns;
+	return fs->config.publish_idle_ns ? fs->config.publish_idle_ns : WRITEBACK_RETRY_NS;
+}
+
+static bool is_due(const struct fs *fs, const struct inode *n, int64_t now_ns)
+{
+	return writeback_is_due(n, idle_ns_of(fs), now_ns, !fs->config.publish_idle_ns);
+}
+
+static bool is_still_due(const struct request *rq)
+{
+	return is_due(rq->fs, rq->inode, clock_mono_ns());
+}
+
+/* Starts a writeback of each file that is due. Returns whether the timer must run again. */
+static bool write_back_due_files(struct fs *fs, int64_t now_ns)
+{
 	struct inode **changed;
 	bool waits = false;
 
@@ -43,16 +58,16 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		enum writeback_state state = writeback_state_of(n);
-		bool meant = state == WRITEBACK_RETRY || state == WRITEBACK_SENDING_RETRY;
-		bool due = writeback_is_due(n, idle_ns, now_ns, set_ns == 0);
+		writeback_age(fs, n);
+		bool due = is_due(fs, n, now_ns);
 		/* The idle timer keeps running even for a file whose writeback has failed. A new
 		 * write to that file would not arm the timer again. */
-		waits = waits || meant || set_ns || n->creation.reservation;
+		waits = waits || writeback_is_retried(n) || fs->config.publish_idle_ns ||
+			n->creation.reservation;
 		renew_reservation(fs, n, now_ns);
 		pthread_mutex_unlock(&n->file.lock);
 		if (due)
-			writeback_background(fs, n);
+			writeback_background_if(fs, n, is_still_due);
 		inode_put(&fs->inodes, n);
 	}
 	free(changed);
@@ -61,20 +76,19 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 
 int idle_timer_run(struct fs *fs)
 {
-	int64_t idle_ns = fs->config.publish_idle_ns ? fs->config.publish_idle_ns
-						     : WRITEBACK_RETRY_NS,
-		now_ns = clock_mono_ns();
+	int64_t now_ns = clock_mono_ns();
 
 	if (fs->writeback_timer_ns && now_ns >= fs->writeback_timer_ns) {
 		fs->writeback_timer_ns = 0;
 		fs->writeback_timer = false;
-		if (write_back_idle_files(fs, idle_ns, now_ns))
+		if (write_back_due_files(fs, now_ns))
 			fs->writeback_timer = true;
 		KEEP(fs, trim, fs);
 	}
 	if (!fs->writeback_timer)
 		return -1;
 	if (!fs->writeback_timer_ns)
-		fs->writeback_timer_ns = now_ns + MIN(idle_ns / CHECKS_PER_IDLE, RENEW_NS);
+		fs->writeback_timer_ns =
+			now_ns + MIN(idle_ns_of(fs) / CHECKS_PER_IDLE, CHECK_MAX_NS);
 	return (int)((fs->writeback_timer_ns - now_ns) / 1000000) + 1;
 }

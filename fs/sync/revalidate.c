@@ -15,6 +15,7 @@
 #include "fs/locks/fence.h"
 #include "fs/sync/idle_timer.h"
 #include "fs/sync/writeback.h"
+#include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -323,6 +324,7 @@ static void set_unlinked(struct fs *fs, uint64_t ino)
 		struct inode *n = found[i];
 		pthread_mutex_lock(&n->file.lock);
 		if (n->file.version && !n->file.unlinked) {
+			writeback_drop_removed(fs, n, 0);
 			writeback_unlink(fs, n);
 			page_inval_attr(fs, n);
 		}

@@ -5,7 +5,6 @@
 #include "fs/sync/writeback_internal.h"
 
 #include "base/assertion.h"
-#include "base/clock.h"
 #include "base/log.h"
 #include "fs/cache/mapping.h"
 #include "fs/cache/page_inval.h"
@@ -14,7 +13,6 @@
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
-#include "fs/sync/idle_timer.h"
 #include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
@@ -87,6 +85,8 @@ void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached
 	detached->generation = w->generation;
 	w->sent_lease = w->save.lease;
 	w->save.lease = 0;
+	if (!(n->held.flags & WRITE_HOLD))
+		w->unsent_ns = 0;
 	file_freeze(&n->file);
 }
 
@@ -117,6 +117,7 @@ static void settle_failed(struct request *rq, int error, bool abandoned)
 		page_inval_attr(fs, n);
 	}
 	if (error == -ESTALE) {
+		writeback_drop_removed(fs, n, f->sent.bytes);
 		f->unlinked = true;
 		f->st.st_nlink = 0;
 	} else {
@@ -139,6 +140,7 @@ static void note_published(struct fs *fs, struct inode *n)
 
 	w->published = w->generation;
 	w->save.error = 0;
+	writeback_end_replacing(fs, n, w->published);
 	if (w->state == WRITEBACK_RETRY)
 		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
 	if (w->save.kind == SAVE_REWRITES && n->file.sent.truncate_to == 0)
@@ -197,8 +199,8 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	return 0;
 }
 
-/* Notes that a program gets a timeout for the file's changes. They must not commit much later, so
- * the command expires, and the timer does not retry it. The exception is a command with changes of
+/* Notes that a program gets a timeout for the file's changes. The command must not commit much
+ * later, so it expires. The timer may then send a stream again (writeback_is_sent_again). The exception is a command with changes of
  * a program that has already closed the file, and so cannot get an error. */
 static void note_timeout(struct request *rq, int error)
 {
@@ -672,37 +674,27 @@ void writeback_before_truncation(struct request *rq, request_step *after)
 }
 
 /* Handles the failure of a background writeback. The timer retries it if the cluster did not
- * answer. Any other error would recur, so it is left for the close of a remaining writer to
- * report. */
+ * answer. After a refusal, writeback_fail has decided on that. */
 static void background_writeback_failed(struct fs *fs, struct inode *n, int error)
 {
 	pthread_mutex_lock(&n->file.lock);
-	enum writeback_state state = n->writeback.state, retry = writeback_in_flight(n)
-									 ? WRITEBACK_SENDING_RETRY
-									 : WRITEBACK_RETRY;
-	bool again =
-		is_unanswered(error) && state != WRITEBACK_CLEAN && state != WRITEBACK_ABANDONED;
+	bool again = is_unanswered(error) || writeback_is_retried(n);
 	/* No timer runs any more. */
 	if (again && fs->ending && !n->open.writers && !writeback_in_flight(n) &&
-	    !n->file.unlinked) {
+	    file_pending(&n->file))
 		writeback_drop_at_unmount(fs, n, true);
-		again = false;
-	} else if (again) {
-		n->writeback.written_ns = clock_mono_ns();
-		writeback_move(&fs->inodes, n, retry);
-	} else if (!is_unanswered(error)) {
+	else if (again)
+		writeback_retry_later(fs, n, error);
+	else
 		writeback_drop_unwanted(fs, n);
-	}
 	if (!n->open.writers)
 		n->writeback.lost = 0;
-	bool stays = !is_unanswered(error) && writeback_has_failed(n);
+	bool stays = !again && writeback_has_failed(n);
 	pthread_mutex_unlock(&n->file.lock);
-	if (again)
-		idle_timer_arm(fs);
-	if (stays || (again && state != retry))
-		log_warn("what was written to inode %llu could not be published: %s; %s",
-			 (unsigned long long)n->ino, strerror(-error),
-			 again ? "it is tried again" : "its writer's close tries again");
+	if (stays)
+		log_warn("what was written to inode %llu could not be published: %s; its writer's "
+			 "close tries again",
+			 (unsigned long long)n->ino, strerror(-error));
 }
 
 static void background_writeback_done(struct request *rq, int error)
@@ -720,24 +712,30 @@ void writeback_quietly(struct request *rq, writeback_condition *condition, reque
 	writeback_start_if(rq, condition, background_writeback_done);
 }
 
-static void start_in_background(struct fs *fs, struct inode *n, bool deferred)
+static void start_in_background(struct fs *fs, struct inode *n, writeback_condition *condition,
+				bool deferred)
 {
 	struct request *rq = request_new(fs, NULL);
 
 	rq->deferred = deferred;
 	rq->inode = rq->held = n;
 	inode_hold(&fs->inodes, n);
-	writeback_quietly(rq, NULL, request_reply);
+	writeback_quietly(rq, condition, request_reply);
 }
 
 void writeback_background(struct fs *fs, struct inode *n)
 {
-	start_in_background(fs, n, false);
+	start_in_background(fs, n, NULL, false);
+}
+
+void writeback_background_if(struct fs *fs, struct inode *n, writeback_condition *condition)
+{
+	start_in_background(fs, n, condition, false);
 }
 
 void writeback_deferred(struct fs *fs, struct inode *n)
 {
-	start_in_background(fs, n, true);
+	start_in_background(fs, n, NULL, true);
 }
 
 void writeback_stop(struct fs *fs, bool connected)

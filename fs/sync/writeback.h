@@ -39,6 +39,8 @@ void writeback_quietly(struct request *rq, writeback_condition *condition, reque
 /* Starts a writeback of `n` in the background. A failure is logged, and the writeback is retried if
  * the cluster did not answer. */
 void writeback_background(struct fs *fs, struct inode *n);
+/* Like writeback_background, but only if `condition` is true when the writeback would begin. */
+void writeback_background_if(struct fs *fs, struct inode *n, writeback_condition *condition);
 /* Like writeback_background, but the command may wait briefly to share a log commit with the next
  * command (struct store_op). */
 void writeback_deferred(struct fs *fs, struct inode *n);
@@ -49,10 +51,21 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 /* Call this before writeback_note_change if the file was created or made shorter. Unless the writer
  * `appends`, the idle timer gives it a minute to fill the file. The caller holds n->file.lock. */
 void writeback_note_cut(struct inode *n, bool appends);
+/* Call this when `thread` has emptied the file through `h`, or has opened it empty and without
+ * O_APPEND. The caller holds n->file.lock, as for the next four functions. */
+void writeback_begin_replacing(struct fs *fs, struct handle *h, pid_t thread);
+/* Turns into streams the replacing saves that began with the writeback `number` or earlier. */
+void writeback_end_replacing(struct fs *fs, struct inode *n, uint64_t number);
+/* Returns whether the file is being written, and none of its changes are all or nothing. */
+bool writeback_is_stream(const struct inode *n);
+/* Returns whether the unpublished changes are those of a stream that only grows at its end. */
+bool writeback_only_appends(const struct inode *n);
+/* Makes the moves that no call causes. The idle timer calls this for each dirty file. */
+void writeback_age(struct fs *fs, struct inode *n);
 /* Lets the idle timer publish the changes again after an error. The caller holds n->file.lock. */
 void writeback_forgive(struct fs *fs, struct inode *n);
-/* Returns whether the idle timer should start a writeback of a file after idle_ns without a change.
- * The caller holds n->file.lock. */
+/* Returns whether the idle timer should start a writeback: after idle_ns without a change, or for
+ * appends that have become too old. The caller holds n->file.lock. */
 bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only);
 /* Returns whether all pending changes come from handles that had a write refused. The caller holds
  * n->file.lock. */
@@ -92,15 +105,16 @@ bool writeback_is_carried_by(const struct inode *n, const struct request *rq);
 /* This struct has what the next daemon needs to know of a file's writeback (fs/keep). */
 struct writeback_kept {
 	struct writeback_save save;
-	bool failed, abandoned, has_orphans;
+	bool failed, retried, abandoned, has_orphans;
 	int lost;
 };
 struct writeback_kept writeback_keep(const struct inode *n);
 /* Gives a restored inode the state in `kept`. The file stays clean until writeback_resume. */
 void writeback_restore(struct inode *n, const struct writeback_kept *kept);
 /* Lets the restored changes of a file go on their way. Its handles must be restored. `failed` is
- * true if a writer has got an error. The caller holds n->file.lock. */
-void writeback_resume(struct fs *fs, struct inode *n, bool failed);
+ * true if a writer has got an error, and `retried` if the timer was to try again. The caller holds
+ * n->file.lock. */
+void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried);
 
 /* Ends the work on all dirty files at unmount. It writes back the files that are closed, drops the
  * changes of the others, and withdraws their held saves. If the connection was lost, the kernel may

@@ -3,22 +3,24 @@
  * No other file drops any. A signal never does, and with keep_mount= a crash does not. Bytes go
  * only on these occasions, which have one function each:
  *
- *   at_close, at_release  A write, close or fsync(2) of the handle has failed: it was refused,
- *                         timed out, or lost its lock. Other machines must not see a part of it.
+ *   at_close, at_release  The handle's replacing save or mapped page was refused, its lock is lost,
+ *                         or its last close has failed.
  *   unwanted              The cluster has refused a writeback, or its command has expired after a
  *                         timeout, and the writers have closed the file.
  *   truncation            A truncation has failed, and its caller has got the error.
  *   sent                  A command has expired, or its result is unknown. To send it again could
  *                         undo later saves. Or a new file has lost its name.
  *   unlocked              The bytes name the lease of a lock that is lost (fs/locks/fence.h).
- *   by_keeper             The keeper has refused a write or a close, because no daemon came.
+ *   removed               Another machine has deleted or replaced the file.
+ *   by_keeper             The keeper has refused a replacing save or a page, as no daemon came.
  *   at_restart            The last daemon has left the save in a state that can't be restored.
  *   at_unmount            The mount ends while the file is open. The bytes go with the process.
  *   copied, deleted       The cluster has a copy, or the file has no name and no descriptor any
  *                         more. That is no loss.
  *
  * The programs of a mount share one buffer for a file. So the first three rows drop nothing while
- * another handle is writing the file, unless all pending bytes come from refused handles.
+ * another handle is writing the file, unless all pending bytes come from refused handles. Nor
+ * do they drop appends that can still land (writeback_may_land_late).
  *
  * A held save is a copy that the cluster has stored at a close(2), but does not show yet
  * (held_save.h). The cluster publishes it unless this mount withdraws it.
@@ -62,7 +64,7 @@ static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
 	losses_mark(fs, (struct loss_mark){.ino = n->ino,
 					   .uid = save->uid,
 					   .error = save->error,
-					   .while_empty = edits});
+					   .bars = edits ? BARS_WHILE_EMPTY : BARS_ALL});
 }
 
 /* Tells the operator that the save is lost, for the error that writeback_fail has noted. */
@@ -71,6 +73,7 @@ static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 	const struct writeback_save *save = &n->writeback.save;
 	char path[INODE_KEY_SIZE];
 	struct inode_place place;
+	struct record last = {0};
 	uint64_t dir;
 	int size = mvcc_key_of(fs->mvcc, n->ino, path);
 
@@ -79,10 +82,14 @@ static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 	inode_place(&fs->inodes, n, &place);
 	if (size >= 0)
 		path[size] = '\0';
+	else if (n->file.version && mvcc_get_stored(fs->mvcc, n->file.stored, &last) == 0)
+		snprintf(path, sizeof(path), "%.*s", (int)last.key.size,
+			 (const char *)last.key.data);
 	else
 		snprintf(path, sizeof(path), "(deleted)/%s", place.dir ? place.name : "");
+	record_done(&last);
 	losses_report(fs, path, save->uid, bytes, save->reason, save->error);
-	if (save->reason != LOSS_NAME)
+	if (save->reason != LOSS_NAME && save->reason != LOSS_DELETED)
 		mark(fs, n, bytes);
 }
 
@@ -122,18 +129,36 @@ static void unlink_new_file(struct fs *fs, struct inode *n)
 	uint64_t reservation = writeback_unlink(fs, n);
 	if (reservation)
 		writeback_release_name(fs, reservation);
-	if (mark.ino && !mark.while_empty && n->creation.flags & (O_TRUNC | O_EXCL | O_APPEND)) {
+	if (mark.ino && mark.bars == BARS_ALL &&
+	    n->creation.flags & (O_TRUNC | O_EXCL | O_APPEND)) {
 		mark.name = losses_name(place.dir, place.name);
 		losses_mark(fs, mark);
 	}
 }
 
 /* Makes all later writes through the handle fail. They would lie behind a hole. */
-static void fence_handle(struct fs *fs, struct handle *h)
+static void fence_handle(struct fs *fs, struct handle *h, int error)
 {
 	h->fenced = true;
-	h->refused = h->refused ? h->refused : -EIO;
+	h->refused = h->refused ? h->refused : error;
 	KEEP(fs, handle_changed, fs, h);
+}
+
+/* Tells the handles whose unpublished bytes are being dropped. An append needs no earlier bytes, so
+ * its handle goes on if `appends_go_on` is true and the file keeps its name. */
+static void tell_writers(struct fs *fs, struct inode *n, int error, bool appends_go_on)
+{
+	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		if (!handle_has_changes(h))
+			continue;
+		if (appends_go_on && h->appends && !h->replaces && !n->file.unlinked) {
+			n->writeback.lost = error;
+			h->told_by_sync = h->told_child = false;
+			KEEP(fs, handle_changed, fs, h);
+		} else {
+			fence_handle(fs, h, error);
+		}
+	}
 }
 
 /* Gives up a file whose command is in flight. That command can't be cancelled, so it may still be
@@ -167,7 +192,7 @@ static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 {
 	struct file *f = &n->file;
 	bool shared = handle_others_write(n, told), refused = told && told->refused;
-	/* A save whose first part is published can lose all the rest by one refused write. */
+	/* A refused write can end a replacing save that has nothing pending. */
 	bool is_cut_short = refused && told->fills && !told->fenced && !f->unlinked;
 
 	if (shared && !(refused && writeback_is_refused(n)))
@@ -179,45 +204,73 @@ static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 		give_up_idle(fs, n, !told && held_save_is_current(n), shared);
 	else
 		return;
-	if (refused && (!told->appends || told->fills || f->unlinked))
-		fence_handle(fs, told);
+	if (refused)
+		fence_handle(fs, told, told->refused);
 	writeback_update(fs, n);
 }
 
-int writeback_error_owed(const struct handle *h)
+/* Leaves appends to the timer if they can still land. Returns whether they can. */
+static bool keep_appends(struct fs *fs, struct inode *n)
 {
-	return h->fenced && h->refused == -EIO ? -EIO : writeback_lost(h->inode);
+	if (writeback_state_of(n) == WRITEBACK_ABANDONED || !writeback_may_land_late(fs, n))
+		return false;
+	writeback_retry_later(fs, n, n->writeback.save.error);
+	return true;
+}
+
+int writeback_take_error(struct fs *fs, struct handle *h, bool *told)
+{
+	int lost = told && *told ? 0 : h->inode->writeback.lost;
+
+	if (lost && told) {
+		*told = true;
+		KEEP(fs, handle_changed, fs, h);
+	}
+	return h->fenced ? h->refused : lost;
 }
 
 /* --- The occasions --- */
 
-void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason)
+void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason,
+		      bool is_page)
 {
 	struct inode *n = h->inode;
+	bool ends = h->replaces || is_page;
 
-	h->refused = error;
-	KEEP(fs, handle_changed, fs, h);
-	/* The save can't be whole any more, even if an earlier part of it is published. */
+	if (h->refused)
+		return;
+	/* The file can't be whole any more, even if an earlier part of it is published. */
 	if ((h->fills || n->file.st.st_size == 0) && !is_gone(fs, n))
 		losses_mark(fs, (struct loss_mark){.ino = n->ino,
 						   .uid = h->uid,
 						   .error = error,
-						   .while_empty = !h->fills});
+						   .bars = ends ? BARS_ALL : BARS_REPLACING});
 	if (h->fills && n->writeback.save.kind == SAVE_REWRITES)
 		n->writeback.save.kind = SAVE_FILLS;
-	writeback_fail(fs, n, error, reason);
+	if (ends) {
+		h->refused = error;
+		KEEP(fs, handle_changed, fs, h);
+		writeback_fail(fs, n, error, reason);
+	}
 	KEEP(fs, file_changed, fs, n);
 }
 
-void writeback_drop_by_keeper(struct fs *fs, struct handle *h)
+void writeback_drop_by_keeper(struct fs *fs, struct handle *h, bool is_page)
 {
 	struct inode *n = h->inode;
 
-	writeback_refuse(fs, h, -EIO, LOSS_KEEPER);
-	/* A later write would lie behind a hole, unless it is an append. */
-	h->kept.lost = h->fenced = !h->appends;
+	is_page = is_page && h->mappable;
+	writeback_refuse(fs, h, -EIO, LOSS_KEEPER, is_page);
+	if (!h->refused) {
+		/* The refused call may have been the stream's last close. */
+		h->timed_out = handle_has_changes(h);
+		if (h->timed_out)
+			writeback_note_error(n, -EIO, LOSS_KEEPER);
+		return;
+	}
+	h->kept.lost = h->fenced = true;
 	/* The kernel has dropped any mapped page that the keeper has refused. */
-	if (h->mappable && file_size(&n->file) > 0) {
+	if (is_page && file_size(&n->file) > 0) {
 		n->file.lost_size = MAX(n->file.lost_size, file_size(&n->file));
 		n->version.apart = true;
 	}
@@ -245,6 +298,11 @@ bool writeback_drop_at_release(struct fs *fs, struct handle *h, bool held)
 
 	if (!h->refused && !failed && !timed_out)
 		return false;
+	if (!h->refused) {
+		writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
+		if (keep_appends(fs, n))
+			return false;
+	}
 	writeback_drop_at_close(fs, h, h->refused ? h->refused : -ETIMEDOUT,
 				h->refused ? LOSS_REFUSED : LOSS_TIMEOUT);
 	return true;
@@ -253,7 +311,8 @@ bool writeback_drop_at_release(struct fs *fs, struct handle *h, bool held)
 void writeback_drop_unwanted(struct fs *fs, struct inode *n)
 {
 	writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
-	give_up(fs, n, NULL);
+	if (!keep_appends(fs, n))
+		give_up(fs, n, NULL);
 }
 
 void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unknown, bool abandoned)
@@ -265,24 +324,22 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 		/* The descriptors keep the content, as those of any deleted file do. */
 		writeback_fail(fs, n, error, LOSS_NAME);
 		report(fs, n, f->sent.bytes + f->written.bytes);
-		n->writeback.lost = error;
+		tell_writers(fs, n, error, false);
 		unlink_new_file(fs, n);
 		page_inval_attr(fs, n);
 	} else if (expired || (is_unknown && (f->version || f->sent.tail.size))) {
 		writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
 		n->writeback.sent_lease = 0;
-		n->writeback.lost = expired ? n->writeback.lost : error;
+		if (!expired)
+			tell_writers(fs, n, error, true);
 		drop(fs, n, &f->sent, true);
 	}
 }
 
 void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
 {
-	enum writeback_state state = writeback_state_of(n);
-
 	/* The timer still owes the changes of an earlier writer. */
-	if (state == WRITEBACK_RETRY || state == WRITEBACK_SENDING_RETRY ||
-	    writeback_has_orphans(n) || handle_others_write(n, NULL))
+	if (writeback_is_retried(n) || writeback_has_orphans(n) || handle_others_write(n, NULL))
 		return;
 	writeback_note_error(n, error, error == -ETIMEDOUT ? LOSS_TIMEOUT : LOSS_REFUSED);
 	/* The file keeps its content, and the caller knows that. So nothing is lost or marked. */
@@ -305,15 +362,8 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 	writeback_set_lease(n, 0, 0, false);
 	if (!file_pending(&n->file))
 		return;
-	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
-		if (writeback_is_published(n, h->wrote))
-			continue;
-		/* A log beside the locked file goes on, and its writer may be another user. */
-		if (h->appends && !h->fills && !under_lock && n->file.version)
-			n->writeback.lost = -EIO;
-		else
-			fence_handle(fs, h);
-	}
+	/* A log beside the locked file goes on, and its writer may be another user. */
+	tell_writers(fs, n, -EIO, !under_lock && n->file.version);
 	n->writeback.lock_losses++;
 	writeback_fail(fs, n, -EIO, LOSS_LOCK);
 	drop(fs, n, &n->file.written, true);
@@ -322,6 +372,17 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 	if (!writeback_in_flight(n))
 		held_save_end(fs, n, false);
 	writeback_update(fs, n);
+}
+
+void writeback_drop_removed(struct fs *fs, struct inode *n, uint64_t sent_bytes)
+{
+	uint64_t bytes = sent_bytes + (n->file.unlinked ? 0 : n->file.written.bytes);
+
+	if (!bytes || n->file.removed_here)
+		return;
+	n->writeback.save.error = -ESTALE;
+	n->writeback.save.reason = LOSS_DELETED;
+	report(fs, n, bytes);
 }
 
 void writeback_drop_at_restart(struct fs *fs, struct inode *n)
@@ -333,8 +394,9 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n)
 	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
 		save->uid = h->uid;
 		save->kind = h->fills ? SAVE_FILLS : save->kind;
-		if (!h->appends || !f->version || f->unlinked)
-			fence_handle(fs, h);
+		if (!h->appends || h->replaces || !f->version || f->unlinked)
+			fence_handle(fs, h, -EIO);
+		h->told_by_sync = h->told_child = false;
 		h->kept.lost |= h->fenced;
 	}
 	n->writeback.lost = n->open.writers ? -EIO : 0;

@@ -5,17 +5,23 @@
 
 #include "fs/fuse/handle.h"
 
-/* Call this when a write through `h` fails. The handle's close will fail with the same error. */
-void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason);
-/* Call this at a restart if the keeper has refused a write or a close of `h`. */
-void writeback_drop_by_keeper(struct fs *fs, struct handle *h);
+/* Call this when a write through `h` fails. That ends a replacing save, but not a stream. `is_page`
+ * is true for a mapped page, which the kernel then drops. */
+void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason,
+		      bool is_page);
+/* Call this at a restart if the keeper has refused a write or a close of `h`. `is_page` is true if
+ * a mapped page may have been among them. */
+void writeback_drop_by_keeper(struct fs *fs, struct handle *h, bool is_page);
 /* Call this when a close of `h` fails without asking the cluster. */
 void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum loss_reason reason);
 /* Call this at the RELEASE of a writer. `held` is true if the cluster stores all its changes.
- * Returns false if the writer had no error, so that its changes are to be published. */
+ * Returns false if its changes are still to be published. */
 bool writeback_drop_at_release(struct fs *fs, struct handle *h, bool held);
 /* Call this when a truncation has failed. */
 void writeback_drop_truncation(struct fs *fs, struct inode *n, int error);
+/* Call this before the file counts as deleted, and when a command with `sent_bytes` has not found
+ * it. It reports the unpublished bytes, unless this mount has removed the file. */
+void writeback_drop_removed(struct fs *fs, struct inode *n, uint64_t sent_bytes);
 /* Drops the pending writes if they were made under a lock that is lost. */
 void writeback_drop_unlocked(struct fs *fs, struct inode *n);
 /* Drops the changes of a file that the last daemon has left, but that can't be published. Call it
@@ -40,8 +46,9 @@ void writeback_drop_copied(struct fs *fs, struct inode *n);
 /* Frees the buffer of a file that is deleted and no longer open. */
 void writeback_drop_deleted(struct fs *fs, struct inode *n);
 
-/* Returns the error of an fsync(2) or close(2) that has found nothing left to publish. A lost lock
- * may have dropped the handle's writes since the call began. */
-int writeback_error_owed(const struct handle *h);
+/* Returns the error of an fsync(2) or close(2) that has found nothing left to publish, because
+ * writes were dropped. A handle that goes on appending gets that error until *told is true, which
+ * this call sets. `told` is h->told_by_sync, h->told_child, or NULL for the opener's close. */
+int writeback_take_error(struct fs *fs, struct handle *h, bool *told);
 
 #endif

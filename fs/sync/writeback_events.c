@@ -12,10 +12,6 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* The idle timer skips a file for this long after it was created or truncated. Other machines then
- * don't see a part of the file while its writer pauses. */
-#define EMPTIED_NS INT64_C(60000000000)
-
 static void become_dirty(struct fs *fs, struct inode *n)
 {
 	if (n->writeback.state != WRITEBACK_CLEAN || !file_pending(&n->file))
@@ -35,6 +31,7 @@ void writeback_update(struct fs *fs, struct inode *n)
 	/* The next writer may hold no file lock, so the lease goes too. */
 	n->writeback.save = (struct writeback_save){0};
 	n->writeback.orphaned = 0;
+	n->writeback.unsent_ns = 0;
 	writeback_move(&fs->inodes, n, WRITEBACK_CLEAN);
 }
 
@@ -52,7 +49,9 @@ void writeback_fail(struct fs *fs, struct inode *n, int error, enum loss_reason 
 
 	n->writeback.save.error = error;
 	n->writeback.save.reason = reason;
-	if (state != WRITEBACK_CLEAN && state != WRITEBACK_ABANDONED)
+	if (writeback_is_sent_again(fs, n))
+		writeback_retry_later(fs, n, error);
+	else if (state != WRITEBACK_CLEAN && state != WRITEBACK_ABANDONED)
 		writeback_move(&fs->inodes, n,
 			       writeback_in_flight(n) ? WRITEBACK_SENDING_FAILED
 						      : WRITEBACK_FAILED);
@@ -70,7 +69,7 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 	struct writeback_save *save = &n->writeback.save;
 	bool first = h && writeback_is_published(n, h->wrote), timed_out = h && h->timed_out;
 
-	if (n->writeback.state == WRITEBACK_CLEAN)
+	if (n->writeback.state == WRITEBACK_CLEAN || writeback_is_retried(n))
 		save->error = 0;
 	save->uid = uid;
 	if (h && h->fills)
@@ -85,6 +84,8 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 	if (first || timed_out)
 		KEEP(fs, handle_changed, fs, h);
 	n->writeback.written_ns = clock_mono_ns();
+	if (!n->writeback.unsent_ns)
+		n->writeback.unsent_ns = n->writeback.written_ns;
 	n->held.changed = true;
 	writeback_forgive(fs, n);
 	become_dirty(fs, n);
@@ -120,16 +121,6 @@ bool writeback_is_refused(const struct inode *n)
 		refused = true;
 	}
 	return refused;
-}
-
-bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only)
-{
-	const struct inode_writeback *w = &n->writeback;
-	bool filling = w->save.emptied_ns && now_ns - w->save.emptied_ns < EMPTIED_NS;
-
-	return now_ns - w->written_ns >= idle_ns &&
-	       (w->state == WRITEBACK_RETRY ||
-		(w->state == WRITEBACK_DIRTY && !retries_only && !filling));
 }
 
 bool writeback_note_user(struct inode *n, uint32_t uid)
@@ -171,6 +162,8 @@ void writeback_release(struct fs *fs, struct handle *h)
 	if (h->writes && !writeback_drop_at_release(fs, h, held)) {
 		bool wrote = held || !writeback_was_sent(n, h->wrote);
 		publish = (wrote || n->open.writers <= 1) && file_pending(&n->file);
+		/* The timer first checks that changes whose close has failed still erase nothing. */
+		publish = publish && (held || !h->timed_out || !writeback_is_retried(n));
 		/* Changes that the cluster stores as a held save can't get lost any more. */
 		if (!(held && n->held.parts) && (writeback_in_flight(n) || file_pending(&n->file)))
 			n->writeback.orphaned = MAX(n->writeback.orphaned, h->wrote);
@@ -208,6 +201,7 @@ struct writeback_kept writeback_keep(const struct inode *n)
 {
 	struct writeback_kept kept = {.save = n->writeback.save,
 				      .failed = writeback_has_failed(n),
+				      .retried = writeback_is_retried(n),
 				      .abandoned = n->writeback.state == WRITEBACK_ABANDONED,
 				      .has_orphans = writeback_has_orphans(n),
 				      .lost = n->writeback.lost};
@@ -224,15 +218,18 @@ void writeback_restore(struct inode *n, const struct writeback_kept *kept)
 						.under_lock = kept->save.lease != 0,
 						.orphaned = kept->has_orphans,
 						.lost = kept->lost,
-						.written_ns = clock_mono_ns()};
+						.written_ns = clock_mono_ns(),
+						.unsent_ns = clock_mono_ns()};
 }
 
-void writeback_resume(struct fs *fs, struct inode *n, bool failed)
+void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried)
 {
 	const struct writeback_save *save = &n->writeback.save;
 
 	n->held.changed = true;
 	become_dirty(fs, n);
+	if (retried)
+		writeback_retry_later(fs, n, save->error ? save->error : -ETIMEDOUT);
 	if (failed && (n->open.writers || !writeback_has_orphans(n))) {
 		writeback_fail(fs, n, save->error ? save->error : -EIO, save->reason);
 		writeback_drop_unwanted(fs, n);

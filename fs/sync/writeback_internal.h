@@ -1,14 +1,20 @@
-/* writeback_internal.h: what writeback.c, writeback_events.c and writeback_drop.c share. The caller
+/* writeback_internal.h: what the files writeback*.c share. The caller
  * of each function holds n->file.lock. */
 #ifndef TALLY_FS_SYNC_WRITEBACK_INTERNAL_H
 #define TALLY_FS_SYNC_WRITEBACK_INTERNAL_H
 
 #include "fs/sync/writeback.h"
 
-/* Notes why the pending changes have failed, and makes the idle timer skip them. */
+/* Notes why the pending changes have failed. The timer then retries or skips them. */
 void writeback_fail(struct fs *fs, struct inode *n, int error, enum loss_reason reason);
 /* Notes why the pending changes have failed, unless an error is known. The state stays. */
 void writeback_note_error(struct inode *n, int error, enum loss_reason reason);
+/* Returns whether the timer sends the changes again, after the error that is noted for them. */
+bool writeback_is_sent_again(struct fs *fs, const struct inode *n);
+/* Returns whether the timer does so even after the last close has failed. */
+bool writeback_may_land_late(struct fs *fs, const struct inode *n);
+/* Leaves the changes to the timer, which repeats their writeback. `error` is only logged. */
+void writeback_retry_later(struct fs *fs, struct inode *n, int error);
 /* Moves an idle file to WRITEBACK_CLEAN if it has no pending changes, and away from there if it has
  * some. Call it at the end of each change of the state, which it also records (fs/keep). */
 void writeback_update(struct fs *fs, struct inode *n);

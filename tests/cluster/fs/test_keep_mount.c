@@ -197,16 +197,15 @@ static void a_kill_fails_no_writer(void **state)
 		    file_is(here("log"), "c3"));
 }
 
-/* The file has no unpublished bytes, so only the handle knows that a part is missing. */
 static void a_refused_write_fails_the_close_after_a_kill(void **state)
 {
 	(void)state;
 	up(1, ",max_file=1M");
 	assert_int_equal(file_write(here("f"), "old"), 0);
-	int fd = opened(here("f"), O_WRONLY);
+	int fd = opened(here("f"), O_WRONLY | O_TRUNC);
 	assert_int_equal(result_of(pwrite(fd, "a", 1, 2 << 20)), -EFBIG);
 	restart(SIGKILL);
-	assert_int_equal(put(fd, "b"), 0);
+	assert_int_equal(put(fd, "b"), -EFBIG);
 	assert_int_equal(result_of(close(fd)), -EFBIG);
 	assert_true(file_is(here("f"), "old"));
 }

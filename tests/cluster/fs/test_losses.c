@@ -240,8 +240,8 @@ static void a_refusal_by_the_keeper_is_a_loss(void **state)
 	expect_loss(-EIO);
 }
 
-/* The buffer is empty, so the refusal itself is all that is lost. */
-static void a_refusal_by_the_keeper_after_a_sync_is_reported(void **state)
+/* The save has become a stream, which loses nothing. But the file is not whole. */
+static void a_refusal_by_the_keeper_after_a_sync_bars_replacing(void **state)
 {
 	up(1, *state);
 	save_open();
@@ -252,9 +252,11 @@ static void a_refusal_by_the_keeper_after_a_sync_is_reported(void **state)
 	assert_int_equal(write_text(save.writer, "rest"), -ENOTCONN);
 	victim.cluster->nodes[0].options[0] = '\0';
 	victim_start();
-	assert_int_equal(errno_of(close(save.writer)), -EIO);
-	assert_int_equal(victim_logged("no daemon came within keep_mount="), 1);
-	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("new"))), -EIO);
+	assert_int_equal(write_text(save.writer, "more") || close(save.writer), 0);
+	assert_int_equal(victim_logged(DROPPED), 0);
+	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("app"))), -EIO);
+	assert_int_equal(rename(on_victim("d/t"), on_victim("new")), 0);
+	assert_int_equal(file_read(on_victim("new"), found, sizeof(found)), SMALL + 4);
 }
 
 /* --- Saves that are undecided --- */
@@ -351,7 +353,6 @@ static void a_file_that_continues_a_lost_one_is_marked(void **state)
 {
 	up(1, *state);
 	lose_new_file(O_TRUNC);
-	lose_new_file(O_APPEND);
 	victim_crash();
 	assert_int_equal(file_put(on_victim("d/t"), O_APPEND, "end", 3), 0);
 	expect_marked(-EFBIG);
@@ -384,10 +385,10 @@ static void expect_unmarked_after(int flags)
 
 static void a_file_that_begins_anew_is_not_marked(void **state)
 {
-	const int flags[] = {O_TRUNC, O_EXCL, O_APPEND, 0};
+	const int flags[] = {O_TRUNC, O_EXCL, 0};
 
 	up(1, *state);
-	for (size_t i = 0; i < 4; i++) {
+	for (size_t i = 0; i < 3; i++) {
 		lose_new_file(flags[i]);
 		expect_unmarked_after(flags[i]);
 		expect_unmarked_after(O_APPEND);
@@ -442,31 +443,33 @@ static void deleted_files_do_not_displace_a_mark(void **state)
 	}
 }
 
-static void a_log_that_lost_an_append_can_be_rotated(void **state)
+static void a_log_with_a_refused_append_can_be_rotated(void **state)
 {
 	up(1, *state);
 	const char *name = on_victim("log");
 	int log = must_open(name, O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(log, bytes, LARGE), LARGE);
-	assert_int_equal(fsync(log) || write_text(log, "lost"), 0);
-	while (write(log, bytes, 100000) > 0)
-		;
-	assert_int_equal(errno_of(close(log)), -EFBIG);
-	victim_await_log(path("%s\n", name), 1);
-	assert_int_equal(rename(name, on_victim("log.1")), 0);
-	assert_int_equal(file_read(on_victim("log.1"), found, sizeof(found)), LARGE);
+	assert_int_equal(fsync(log), 0);
+	ssize_t size = LARGE;
+	for (ssize_t written; (written = write(log, bytes, 100000)) > 0;)
+		size += written;
+	assert_int_equal(close(log) || rename(name, on_victim("app")), 0);
+	struct stat st;
+	assert_int_equal(stat(on_victim("app"), &st), 0);
+	assert_int_equal(st.st_size, size);
 }
 
 /* `./generate >> "$t"` fills a file too. */
-static void an_empty_file_that_lost_an_append_is_marked(void **state)
+static void an_empty_file_with_a_refused_append_replaces_none(void **state)
 {
 	up(1, *state);
 	assert_int_equal(file_put(on_victim("d/t"), O_EXCL, "", 0), 0);
 	int fd = must_open(on_victim("d/t"), O_WRONLY | O_APPEND);
 	while (write(fd, bytes, 100000) > 0)
 		;
-	assert_int_equal(errno_of(close(fd)), -EFBIG);
-	expect_marked(-EFBIG);
+	assert_int_equal(close(fd), 0);
+	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("app"))), -EFBIG);
+	assert_true(file_is(on_victim("app"), "old"));
 }
 
 #define TEST(name) cmocka_unit_test_prestate_setup_teardown(name, NULL, victim_teardown, "")
@@ -485,7 +488,7 @@ int main(void)
 		TEST(a_command_that_expires_is_a_loss),
 		TEST(a_lost_lock_is_a_loss),
 		TEST(a_refusal_by_the_keeper_is_a_loss),
-		TEST(a_refusal_by_the_keeper_after_a_sync_is_reported),
+		TEST(a_refusal_by_the_keeper_after_a_sync_bars_replacing),
 		TEST(rename_and_link_wait_for_a_save_that_then_fails),
 		TEST(a_save_that_commits_after_its_timeout_is_no_loss),
 		TEST(a_crash_does_not_revive_a_save_that_has_timed_out),
@@ -495,8 +498,8 @@ int main(void)
 		TEST(a_file_that_begins_anew_is_not_marked),
 		TEST(a_mark_goes_with_its_file),
 		TEST(deleted_files_do_not_displace_a_mark),
-		TEST(a_log_that_lost_an_append_can_be_rotated),
-		TEST(an_empty_file_that_lost_an_append_is_marked),
+		TEST(a_log_with_a_refused_append_can_be_rotated),
+		TEST(an_empty_file_with_a_refused_append_replaces_none),
 	};
 
 	for (size_t i = 0; i < sizeof(bytes); i++)

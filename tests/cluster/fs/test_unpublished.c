@@ -194,7 +194,7 @@ static void a_refused_write_fails_the_close_also_of_who_holds_a_lock(void **stat
 	struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 	int fd = open(path("%s/f", c->nodes[0].mount), O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
-	assert_int_equal(fcntl(fd, F_SETLK, &lock), 0);
+	assert_int_equal(fcntl(fd, F_SETLK, &lock) || ftruncate(fd, 0), 0);
 	assert_int_equal(write(fd, "new", 3), 3);
 	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
 	assert_int_equal(errno, EFBIG);
@@ -207,6 +207,14 @@ static void a_refused_write_fails_the_close_also_of_who_holds_a_lock(void **stat
 	assert_int_equal(close(fd), 0);
 }
 
+/* Begins a replacing save that the idle timer does not spare for a minute. */
+static int open_replacing(const char *name)
+{
+	int fd = open(name, O_WRONLY | O_TRUNC | O_APPEND | O_CLOEXEC);
+	assert_int_equal(fcntl(fd, F_SETFL, 0), 0);
+	return fd;
+}
+
 /* A later file is written back while the refused file stays open, which shows that the idle timer
  * ran. */
 static void nothing_is_published_between_a_refused_write_and_the_close(void **state)
@@ -214,7 +222,7 @@ static void nothing_is_published_between_a_refused_write_and_the_close(void **st
 	(void)state;
 	struct cluster *c = up("max_file=4096,publish_idle=100ms");
 	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
-	int fd = open(path("%s/f", here), O_WRONLY | O_CLOEXEC);
+	int fd = open_replacing(path("%s/f", here));
 	assert_int_equal(write(fd, "new", 3), 3);
 	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
 	/* The close of an open file that has written nothing changes nothing. */
@@ -307,7 +315,7 @@ static void a_writer_that_has_closed_the_file_holds_nothing_back(void **state)
 	assert_int_equal(close(fd), 0);
 	assert_int_equal(truncate(f, 2), 0);
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), "ne"));
-	fd = open(f, O_WRONLY | O_CLOEXEC);
+	fd = open(f, O_WRONLY | O_TRUNC | O_CLOEXEC);
 	assert_int_equal(write(fd, "N", 1), 1);
 	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
 	assert_int_equal(close(fd), -1);
@@ -354,14 +362,13 @@ static void a_lock_whose_holder_timed_out_is_free_once_the_data_are_there(void *
 	assert_int_equal(close(fd), 0);
 }
 
-/* Opens the file and writes beyond max_file=. Both the write and the close must fail. */
+/* Opens the file and writes beyond max_file=. The close fails only for a replacing save. */
 static void write_in_vain(const char *name, int flags)
 {
 	int fd = open(name, O_WRONLY | O_CLOEXEC | flags);
 	assert_true(fd >= 0);
 	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
-	assert_int_equal(close(fd), -1);
-	assert_int_equal(errno, EFBIG);
+	assert_int_equal(close(fd) ? errno : 0, flags & O_TRUNC ? EFBIG : 0);
 }
 
 /* A mapping keeps a file open after close(2). When it is unmapped, its own changes are written
@@ -429,6 +436,8 @@ static void a_refused_close_drops_what_was_written_during_a_publication(void **s
 	struct cluster *c = up("max_file=4096,publish_idle=100ms");
 	int node = follower(c);
 	const char *f = path("%s/f", c->nodes[node].mount);
+	/* The save of an empty file has nothing pending before its first write. */
+	assert_int_equal(truncate(f, 0), 0);
 	int fd = open(f, O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	stop_others(c, node);

@@ -18,20 +18,26 @@
 
 struct subject {
 	const char *name;
-	int fd;
+	int fd, second;
 	unsigned long long ino;
 	char *map;
 };
 
+/* Only a replacing save fails by a refused write, and only once. So both descriptors find the file
+ * empty, and its content comes from elsewhere. */
 static struct subject subject_new(const char *name)
 {
 	struct subject s = {.name = on_victim(name)};
 	struct stat st;
 
-	/* A refused write waits for the last page, so that must not be the mapped one. */
-	assert_int_equal(file_write(s.name, path("%10000s", "old")), 0);
+	assert_int_equal(mknod(s.name, 0644, 0), 0);
 	s.fd = must_open(s.name, O_RDWR);
+	s.second = must_open(s.name, O_WRONLY);
+	/* A refused write waits for the last page, so that must not be the mapped one. */
+	victim_ctl(0, path("put %s $(printf %%010000d 0)", name));
+	assert_int_equal(try_open(s.name, O_RDONLY), 0);
 	assert_int_equal(fstat(s.fd, &st), 0);
+	assert_int_equal(st.st_size, 10000);
 	s.ino = st.st_ino;
 	return s;
 }
@@ -52,6 +58,11 @@ static void is_refused(const struct subject *s)
 	assert_int_equal(errno_of(pwrite(s->fd, "x", 1, 8 << 20)), -EFBIG);
 }
 
+static void is_refused_again(const struct subject *s)
+{
+	is_refused(&(struct subject){.fd = s->second});
+}
+
 static void closes_in_vain(const struct subject *s)
 {
 	assert_int_equal(s->map ? munmap(s->map, 1) : 0, 0);
@@ -68,21 +79,25 @@ static void a_write_is_refused(void)
 	writes(&s);
 	is_refused(&s);
 	moves(&s, "dirty to failed");
-	writes(&s);
+	assert_int_equal(write_text(s.second, "x"), 0);
 	moves(&s, "failed to dirty");
-	is_refused(&s);
+	is_refused_again(&s);
 	assert_int_equal(fsync(other) | close(other), 0);
 	moves(&s, "failed to sending");
-	writes(&s);
-	is_refused(&s);
 	closes_in_vain(&s);
-	moves(&s, "failed to clean");
+
+	const struct subject given_up = subject_new("given-up");
+	writes(&given_up);
+	is_refused(&given_up);
+	closes_in_vain(&given_up);
+	moves(&given_up, "failed to clean");
 }
 
-static void a_write_is_refused_during_a_writeback(bool writes_again, bool closes)
+static void a_write_is_refused_during_a_writeback(bool forgiven, bool closes)
 {
-	const struct subject s = subject_new(path("flying%d%d", writes_again, closes));
+	const struct subject s = subject_new(path("flying%d%d", forgiven, closes));
 
+	assert_int_equal(forgiven ? 0 : close(s.second), 0);
 	writes(&s);
 	breakpoint_set(AT_LOGGING);
 	struct blocked_call *call =
@@ -90,13 +105,13 @@ static void a_write_is_refused_during_a_writeback(bool writes_again, bool closes
 	breakpoint_await(AT_LOGGING);
 	is_refused(&s);
 	moves(&s, "sending to sending-failed");
-	if (writes_again) {
-		writes(&s);
+	if (forgiven) {
+		assert_int_equal(close(s.second), 0);
 		moves(&s, "sending-failed to sending");
 	}
 	if (closes) {
 		closes_in_vain(&s);
-		moves(&s, writes_again ? "sending to abandoned" : "sending-failed to abandoned");
+		moves(&s, forgiven ? "sending to abandoned" : "sending-failed to abandoned");
 	}
 	breakpoint_clear(AT_LOGGING);
 	assert_int_equal(blocked_end(call), 0);
@@ -138,6 +153,8 @@ static void quiet_writebacks_time_out(void)
 			     abandoned = mapped_new("abandoned"), large = mapped_new("large"),
 			     failed = mapped_new("failed"), dropped = mapped_new("dropped");
 
+	assert_int_equal(close(abandoned.second) | close(dropped.second), 0);
+	writes_much(&dropped);
 	is_refused(&abandoned);
 	is_refused(&dropped);
 	/* No page starts a writeback during the invalidation after a refusal. An open awaits it. */
@@ -148,7 +165,6 @@ static void quiet_writebacks_time_out(void)
 	breakpoint_await(AT_LOOPING);
 	writes_much(&large);
 	writes_much(&failed);
-	writes_much(&dropped);
 	const struct subject *all[] = {&late, &small, &abandoned, &large, &failed, &dropped};
 	for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++) {
 		const char *sent = path("inode %llu: dirty to sending\n", all[i]->ino);
@@ -162,13 +178,13 @@ static void quiet_writebacks_time_out(void)
 
 	moves(&late, "sending to sending-retry");
 	moves(&small, "sending-failed to sending-retry");
-	is_refused(&small);
+	is_refused_again(&small);
 	moves(&small, "sending-retry to sending-failed");
 	moves(&abandoned, "sending to sending-retry");
 	closes_in_vain(&abandoned);
 	moves(&abandoned, "sending-retry to abandoned");
 	moves(&failed, "failed to retry");
-	is_refused(&failed);
+	is_refused_again(&failed);
 	moves(&failed, "retry to failed");
 	moves(&dropped, "dirty to retry");
 	closes_in_vain(&dropped);

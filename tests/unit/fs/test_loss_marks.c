@@ -27,7 +27,7 @@ static void a_file_has_one_mark_with_its_last_error(void **state)
 	(void)state;
 	mark(1, 10, 3);
 	/* An append that is lost later does not weaken the mark. */
-	losses_mark(&fs, (struct loss_mark){.ino = 11, .error = -EIO, .while_empty = true});
+	losses_mark(&fs, (struct loss_mark){.ino = 11, .error = -EIO, .bars = BARS_WHILE_EMPTY});
 	assert_int_equal(fs.losses.marked, 3);
 	assert_int_equal(losses_check(&fs, 11), -EIO);
 	losses_unmark(&fs, 11);

@@ -1,0 +1,193 @@
+/* writeback_stream.c: tells replacing saves from streams, and decides when the timer sends either.
+ *
+ * A replacing save, as by `./generate > app`, is all or nothing. It begins when a handle empties
+ * the file or finds it empty, and ends with its first publication. All other writing is a stream,
+ * as to a log or a database. An error fails only one call of a stream, and the timer sends the
+ * accepted bytes again. */
+#include "fs/sync/writeback_internal.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "fs/locks/fence.h"
+#include "fs/sync/idle_timer.h"
+#include "fs/sync/writeback_drop.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+/* The timer skips a file for this long after it was created or truncated. Other machines then
+ * don't see a part of the file while its writer pauses. */
+#define EMPTIED_NS INT64_C(60000000000)
+/* The timer sends appends at this age, however busy their writer is. It waits until the second age
+ * while a write(2) may be half done, so that another machine's append does not split a line. */
+#define APPEND_AGE_NS INT64_C(3000000000)
+#define APPEND_AGE_MAX_NS INT64_C(4250000000)
+/* Each byte of a failed writeback delays its next try by this long, or 1 s for 4 MB. */
+#define RETRY_NS_PER_BYTE 250
+
+/* --- Replacing saves --- */
+
+void writeback_begin_replacing(struct fs *fs, struct handle *h, pid_t thread)
+{
+	struct inode *n = h->inode;
+
+	h->fills = true;
+	/* A database makes its journal beside the file that it has locked. */
+	if ((h->kept.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR &&
+	    fence_has_record_lock(fs, h, thread))
+		return;
+	h->replaces = writeback_next(n);
+	/* The bytes that waited for another try are cut off, and their error goes with them. */
+	if (n->writeback.state == WRITEBACK_RETRY && n->writeback.save.error) {
+		n->writeback.orphaned = n->writeback.save.error = 0;
+		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
+	}
+}
+
+void writeback_end_replacing(struct fs *fs, struct inode *n, uint64_t number)
+{
+	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		if (!h->replaces || h->replaces > number)
+			continue;
+		h->replaces = 0;
+		KEEP(fs, handle_changed, fs, h);
+	}
+}
+
+/* Returns a handle whose unpublished changes are all or nothing, or NULL. */
+static const struct handle *replacing_handle(const struct inode *n)
+{
+	const struct handle *h = LIST_FIRST(&n->open.writing);
+
+	while (h && !((h->replaces || h->refused) && !h->fenced && handle_has_changes(h)))
+		h = LIST_NEXT(h, writing);
+	return h;
+}
+
+bool writeback_is_stream(const struct inode *n)
+{
+	return handle_others_write(n, NULL) && !replacing_handle(n);
+}
+
+/* --- Appends --- */
+
+static bool has_ranges(const struct file *f)
+{
+	return f->sent.count || f->written.count;
+}
+
+static bool has_truncation(const struct file *f)
+{
+	return f->sent.truncate_to != COMMAND_NO_TRUNCATE ||
+	       f->written.truncate_to != COMMAND_NO_TRUNCATE;
+}
+
+/* Returns whether the local changes add bytes behind the stored ones, and overwrite none. A writer
+ * with O_APPEND may have emptied its log first. */
+static bool only_grows(const struct file *f)
+{
+	return (f->sent.bytes || f->written.bytes) && !(has_ranges(f) && file_overwrites(f));
+}
+
+bool writeback_only_appends(const struct inode *n)
+{
+	return only_grows(&n->file) && !replacing_handle(n);
+}
+
+/* Returns whether the local changes are appends that would erase nothing if they landed now. Bytes
+ * without O_APPEND have fixed offsets, where another machine may have written meanwhile. */
+static bool erases_nothing(struct fs *fs, const struct inode *n)
+{
+	const struct file *f = &n->file;
+	struct record r = {0};
+
+	if (!writeback_only_appends(n) || has_truncation(f))
+		return false;
+	bool harmless = !has_ranges(f) ||
+			(f->st.st_size > 0 && file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
+			 r.rewritten <= f->version && r.size == (uint64_t)f->st.st_size);
+	record_done(&r);
+	return harmless;
+}
+
+/* --- After an error --- */
+
+bool writeback_may_land_late(struct fs *fs, const struct inode *n)
+{
+	const struct writeback_save *save = &n->writeback.save;
+	bool passes = save->error == -ENOSPC || save->error == -ETIMEDOUT ||
+		      save->error == -ENOTCONN ||
+		      (save->error == -EIO && save->reason != LOSS_LOCK);
+
+	return passes && erases_nothing(fs, n);
+}
+
+bool writeback_is_sent_again(struct fs *fs, const struct inode *n)
+{
+	int error = n->writeback.save.error;
+	bool locked = writeback_lease(n) || writeback_sent_lease(n);
+
+	/* After a timeout, only a lock rules out that other machines have written meanwhile. */
+	return writeback_may_land_late(fs, n) ||
+	       (writeback_is_stream(n) && (error == -ENOSPC || (error == -ETIMEDOUT && locked)));
+}
+
+void writeback_retry_later(struct fs *fs, struct inode *n, int error)
+{
+	struct inode_writeback *w = &n->writeback;
+	uint64_t bytes = n->file.sent.bytes + n->file.written.bytes;
+
+	if (w->state == WRITEBACK_CLEAN || w->state == WRITEBACK_ABANDONED)
+		return;
+	if (!writeback_is_retried(n))
+		log_warn("what was written to inode %llu could not be published: %s; it is tried "
+			 "again",
+			 (unsigned long long)n->ino, strerror(-error));
+	w->written_ns = w->unsent_ns = clock_mono_ns() + (int64_t)bytes * RETRY_NS_PER_BYTE;
+	writeback_move(&fs->inodes, n,
+		       writeback_in_flight(n) ? WRITEBACK_SENDING_RETRY : WRITEBACK_RETRY);
+	KEEP(fs, file_changed, fs, n);
+	idle_timer_arm(fs);
+}
+
+/* --- The timer --- */
+
+/* Returns whether a replacing save of a new or empty file has had its minute. */
+static bool becomes_stream(const struct inode *n, int64_t now_ns)
+{
+	const struct handle *h = replacing_handle(n);
+	int64_t emptied_ns = writeback_emptied_ns(n);
+
+	return h && !h->refused && n->file.st.st_size == 0 &&
+	       now_ns - (emptied_ns ? emptied_ns : h->opened_ns) >= EMPTIED_NS;
+}
+
+void writeback_age(struct fs *fs, struct inode *n)
+{
+	struct inode_writeback *w = &n->writeback;
+
+	if (w->state == WRITEBACK_DIRTY && fs->config.publish_idle_ns &&
+	    becomes_stream(n, clock_mono_ns()))
+		writeback_end_replacing(fs, n, writeback_next(n));
+	/* Another machine's write can turn an append into an overwrite. */
+	if (w->state == WRITEBACK_RETRY && w->save.error && !replacing_handle(n) &&
+	    !writeback_is_sent_again(fs, n))
+		writeback_move(&fs->inodes, n, WRITEBACK_FAILED);
+	if (w->state == WRITEBACK_FAILED && !n->open.writers && writeback_has_orphans(n))
+		writeback_drop_unwanted(fs, n);
+}
+
+bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only)
+{
+	const struct inode_writeback *w = &n->writeback;
+	bool retries = w->state == WRITEBACK_RETRY;
+	bool filling = w->save.emptied_ns && now_ns - w->save.emptied_ns < EMPTIED_NS;
+
+	if (!retries && (w->state != WRITEBACK_DIRTY || retries_only))
+		return false;
+	if (now_ns - w->written_ns >= idle_ns && (retries || !filling))
+		return true;
+	return now_ns - w->unsent_ns >= (n->file.mid_write ? APPEND_AGE_MAX_NS : APPEND_AGE_NS) &&
+	       writeback_only_appends(n);
+}
