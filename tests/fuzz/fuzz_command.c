@@ -379,7 +379,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		struct command c = how & 4 ? draw_kv(in) : draw_draft(in, w->m);
 		if (how >= 128)
 			draw_budget(in, &c);
-		c.format4 = (how & 24) == 24;
+		c.format6 = c.format7 = (how & 24) == 24;
 		command_encode(out, &c);
 	} else if (kind == 0) {
 		struct span raw = reader_bytes(in, 1 << 16);
@@ -394,9 +394,8 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 			draw_budget(in, &c);
 		if (how >= 192)
 			draw_rights(in, &c);
-		c.format4 = (how & 24) == 24;
-		c.format6 = !c.format4 &&
-			    (how & 8 || c.type == COMMAND_LEASE_EXPIRE || c.type == COMMAND_AUTH);
+		c.format7 = (how & 24) == 24;
+		c.format6 = how & 8 || c.type == COMMAND_LEASE_EXPIRE || c.type == COMMAND_AUTH;
 		if (how & 32)
 			c.client = (struct command_client){
 				true, .name = how & 64 ? AUTH_ROOT : (struct span){"d", 1}};

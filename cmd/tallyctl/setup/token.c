@@ -26,7 +26,8 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 	snprintf(word, sizeof(word), "%.*s", (int)text.size, (const char *)text.data);
 	if (token_parse(word, &t) != 0 || !token_needs_record(&t.terms)) {
 		if (once)
-			ctl_message("--once needs version 0.4.0 on all members");
+			ctl_message(
+				"--once does not work with this node's token: check its version");
 		return once ? CTL_REFUSED : CTL_DONE;
 	}
 	snprintf(value + 1, LABEL_BYTES, "%s", ctl->options->mirror ? ctl->options->mirror : "");

@@ -281,8 +281,9 @@ static void step_plan(struct step *s)
 	struct plan *p = &s->a->plan;
 	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
 	bool seen = dedup_has_seen(s->window, s->c->id.epoch, s->c->id.sequence);
-	/* A new file keeps its inode number if it passes to the next daemon, except in format 4. */
-	if (s->c->id.epoch > s->window->epoch && s->c->format4)
+	/* A new file keeps its inode number if it passes to the next daemon. Version 0.5.0
+	 * makes an exception if that daemon begins with a bare command, and all must agree. */
+	if (s->c->id.epoch > s->window->epoch && s->c->bare)
 		memset(s->window->numbers, 0, sizeof(s->window->numbers));
 	s->fresh = dedup_admit(s->window, &s->c->id, &s->moved);
 	if (!s->fresh)
@@ -297,7 +298,6 @@ static void step_plan(struct step *s)
 	p->changed_ns = c->write.changed_ns > 0 && c->write.changed_ns < p->clock_ns
 				? c->write.changed_ns
 				: p->clock_ns;
-	p->format4 = c->format4;
 	p->budget = &c->checks.budget;
 	s->error = c->type == COMMAND_STAGE ? check_stage(s->window, c) : plan_command(p, c);
 	if (s->error == 0)
@@ -363,9 +363,9 @@ static void commit_numbers(struct step *s)
 
 static uint32_t format_of(const struct command *c)
 {
-	if (c->format6)
-		return MVCC_FORMAT_COURTESY;
-	return c->format4 ? MVCC_FORMAT_CHECKS : MVCC_FORMAT_INODES;
+	if (c->format7)
+		return MVCC_FORMAT_7;
+	return c->format6 ? MVCC_FORMAT_COURTESY : MVCC_FORMAT_INODES;
 }
 
 static void step_commit(struct step *s)
@@ -507,12 +507,6 @@ static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 	       (!c->settled && courtesy_may_end_lease(&a->plan, c));
 }
 
-/* Returns true if only version 0.4.0 can decide the command, because of what 0.3.0 has left. */
-static bool meets_delegation(struct apply *a, const struct command *c)
-{
-	return c->type != 0 && reservations_may_delegate(&a->reservations, &a->dedup, c->time_ns);
-}
-
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
 		 struct apply_outcome *out)
 {
@@ -526,7 +520,7 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 	name_resolve_dirs(a->m, &c, a->paths);
 	if (a->plan.broken) {
 		outcome_stop(out, -EIO);
-	} else if (err == -EPROTONOSUPPORT || meets_delegation(a, &c)) {
+	} else if (err == -EPROTONOSUPPORT) {
 		apply_stop(a);
 		outcome_stop(out, -EPROTONOSUPPORT);
 	} else if (is_from_non_member(a, &c)) {

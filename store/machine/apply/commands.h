@@ -36,7 +36,7 @@ int apply_lock(struct plan *p, const struct command *c);
 int apply_unlock(struct plan *p, const struct command *c);
 int apply_lock_cancel(struct plan *p, const struct command *c);
 
-/* Gives a command of format 5 the paths that its names have now, in the directories `dir_ino` and
+/* Gives a command the paths that its names have now, in the directories `dir_ino` and
  * `dir2_ino`. `paths` receives the bytes. A key stays as it is if its directory is gone, or if the
  * path would be too long. name_check_dirs then refuses the command. */
 void name_resolve_dirs(struct mvcc *m, struct command *c, char paths[2][MVCC_KEY_MAX + 1]);

@@ -29,10 +29,7 @@ static bool hold_plan_forced(struct plan *p)
 	c->hold.parts = ph->entry->parts;
 	if (!hold_creates(ph->entry))
 		return true;
-	/* The new file keeps its inode number, so that its writer finds it again. In format 4, it
-	 * gets another. */
-	if (c->format4)
-		c->ino = 0;
+	/* The new file keeps its inode number, so that its writer finds it again. */
 	int size = hold_key(ph->entry, p->m, p->ino_key);
 	c->key = (struct span){p->ino_key, (size_t)MAX(size, 0)};
 	return size > 0;

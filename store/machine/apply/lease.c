@@ -73,16 +73,6 @@ int plan_check_lease(struct plan *p, uint64_t id)
 	return id == 0 || leases_renewals(p->leases, id, &ttl_s) > 0 ? 0 : -ENOENT;
 }
 
-uint64_t plan_recorded_lease(struct plan *p, uint64_t id)
-{
-	return id == 0 || !p->format4 || leases_scope(p->leases, id) != 0 ? id : 0;
-}
-
-uint64_t plan_moved_lease(struct plan *p, struct span from)
-{
-	return p->format4 ? 0 : leases_of_key(p->leases, from);
-}
-
 static void detach_all(struct plan *p, const struct writer *keys)
 {
 	struct reader in = reader_over(keys->data, keys->size);
@@ -96,7 +86,7 @@ static void move_attached(struct plan *p)
 {
 	struct writer attached = {0};
 	for (struct reader in = reader_over(p->moves.data, p->moves.size); reader_left(&in) > 0;) {
-		uint64_t id = plan_moved_lease(p, reader_bytes(&in, MVCC_KEY_MAX));
+		uint64_t id = leases_of_key(p->leases, reader_bytes(&in, MVCC_KEY_MAX));
 		const struct span to = reader_bytes(&in, MVCC_KEY_MAX);
 		if (id == 0)
 			continue;

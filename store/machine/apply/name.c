@@ -19,8 +19,6 @@ static void resolve_dir(struct mvcc *m, uint64_t ino, struct span *key, char *pa
 
 void name_resolve_dirs(struct mvcc *m, struct command *c, char paths[2][MVCC_KEY_MAX + 1])
 {
-	if (c->format4)
-		return;
 	resolve_dir(m, c->dir_ino, &c->key, paths[0]);
 	resolve_dir(m, c->dir2_ino, &c->key2, paths[1]);
 }

@@ -430,7 +430,7 @@ static void commit_put(struct plan *p, struct change *at)
 	if (!at->counted)
 		r->implicit_entries = 0;
 	if (at->created || at->replaced)
-		r->lease = plan_recorded_lease(p, at->lease);
+		r->lease = at->lease;
 	content_commit(p, at);
 	plan_commit_record(p, r, at->created, at->attributes);
 }
@@ -460,7 +460,7 @@ static void commit_moves(struct plan *p)
 		if (!p->swap || !lives_at(p, to, before))
 			mvcc_tombstone(p->m, from);
 		r.key = to;
-		r.lease = plan_moved_lease(p, from);
+		r.lease = leases_of_key(p->leases, from);
 		r.implicit_entries = 0;
 		plan_commit_record(p, &r, true, false);
 		record_done(&r);

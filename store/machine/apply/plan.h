@@ -186,7 +186,6 @@ struct plan {
 	/* The time when the caller made the change on the issuing node. It is at most clock_ns. */
 	int64_t changed_ns;
 	bool broken;
-	bool format4; /* True if the command gets the rules of format 4 (command.format4). */
 	/* The changes, in arrays of CHANGES_PER_CHUNK. The next command reuses the first array. */
 	struct change **chunks;
 	size_t chunks_count;
@@ -338,12 +337,6 @@ void plan_commit_reserved(struct plan *p);
 
 /* Returns 0 if the lease exists or `id` is 0, and -ENOENT otherwise. */
 int plan_check_lease(struct plan *p, uint64_t id);
-/* Returns record.lease for a key that is put with the lease `id`. In format 4, a record names
- * only a lease of etcd's API. */
-uint64_t plan_recorded_lease(struct plan *p, uint64_t id);
-/* Returns the lease that the key `from` keeps when a directory above it is renamed, or 0. In
- * format 4, the key loses its lease. */
-uint64_t plan_moved_lease(struct plan *p, struct span from);
 /* These steps of plan_commit update the lease table. The first attaches or detaches one changed
  * key. The second follows deleted and moved subtrees, and then grants, renews or revokes a
  * lease. */

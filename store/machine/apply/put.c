@@ -12,7 +12,7 @@ int put_whole(struct plan *p, const struct command *c, struct span key, struct s
 	struct change *parent;
 	bool changed;
 	/* The lease of a draft ends without deleting any key, so no key may rely on it. */
-	if (!p->format4 && lease != 0 && draft_cache_has(p->drafts, lease))
+	if (lease != 0 && draft_cache_has(p->drafts, lease))
 		return -ENOENT;
 	/* The same holds for an expired lease (courtesy.c). */
 	int err = lease != 0 && leases_expired(p->leases, lease) ? -ENOENT

@@ -81,7 +81,7 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 static uint32_t room_for_moves(const struct plan *p)
 {
 	const struct reservations *all = p->reservations;
-	uint32_t room = p->format4 ? 0 : RESERVATIONS_MAX / 2;
+	uint32_t room = RESERVATIONS_MAX / 2;
 	for (uint32_t slot = 0; slot < all->end; slot++)
 		if (all->slots[slot].key.data && slot_is_live(p, slot))
 			room -= MIN(room, reserve_weight(all->slots[slot].key.size));

@@ -154,8 +154,7 @@ static int swap_put(struct swap *s, struct wanted *w)
 }
 
 /* Keeps `tallyctl publish` and `rollback` from deleting a key that is attached to a lease, although
- * the new tree lacks the key. Its parent directories stay too. In format 4, the key is not
- * protected if the new tree replaces one of them with a file. */
+ * the new tree lacks the key. Its parent directories stay too. */
 static int swap_spare(struct swap *s, struct span key)
 {
 	const struct wanted *above = NULL;

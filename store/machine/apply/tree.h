@@ -105,7 +105,7 @@ int swap_record(struct swap *s, const struct wanted *w, struct record *out);
  * current record `now`. A user's file or directory does not pass its ACLs on to another owner.
  * The root directory does, because it has no parent to inherit from. */
 bool swap_keeps_xattrs(const struct record *now, const struct record *want);
-/* Marks the entries that a commit of format 5 leaves alone because of a lease, and reports them in
+/* Marks the entries that a commit leaves alone because of a lease, and reports them in
  * the outcome. `unwanted` must be complete. A disk error sets p->broken. */
 void swap_leave_leased(struct swap *s);
 int swap_judge(struct swap *s);

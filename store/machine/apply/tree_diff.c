@@ -296,7 +296,7 @@ int swap_judge(struct swap *s)
 	if (!s->draft->by_name)
 		err = plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0,
 						   swap_judge_present, s));
-	if (err == 0 && !s->p->format4)
+	if (err == 0)
 		swap_leave_leased(s);
 	for (uint32_t i = 0; i < s->count && err == 0; i++) {
 		if (swap_leaves(s, &s->wanted[i]))

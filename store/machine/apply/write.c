@@ -134,8 +134,7 @@ static int write_merge(struct plan *p, const struct command *c, struct change *a
 
 const struct reservation *write_joins(struct plan *p, const struct command *c)
 {
-	const struct reservation *r =
-		!c->format4 && write_is_from_mount(c) ? plan_reserved(p, c, c->key) : NULL;
+	const struct reservation *r = write_is_from_mount(c) ? plan_reserved(p, c, c->key) : NULL;
 	return r && r->file.ino != 0 ? r : NULL;
 }
 
@@ -240,7 +239,7 @@ static bool write_is_overtaken(const struct plan *p, const struct command *c,
 static bool write_is_late(const struct command *c, const struct edit *e, const struct change *at)
 {
 	bool has_base = c->write.base != 0 || c->write.flags & WRITE_NUMBERED;
-	return !c->format4 && e->count == 0 && !command_holds(c) && has_base && !at->created &&
+	return e->count == 0 && !command_holds(c) && has_base && !at->created &&
 	       at->record.modified.main != c->write.base;
 }
 

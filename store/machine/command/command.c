@@ -17,6 +17,7 @@
  *                 author (author.h), the checks, and the author's details. Bit 14 marks format
  *                 5, and needs the checks. Bit 13 marks format 6, and needs bit 14. Bit 15 is
  *                 `settled`. Bit 12 announces the client, which is last, and needs bit 13.
+ *                 Bit 11 marks format 7, and needs bit 13 too.
  *
  *   ino     u64
  *   key     bytes
@@ -81,8 +82,6 @@
 #define NAME_FIELD_MAX 65536u
 #define RANGE_BYTES_MIN 12u
 #define DELETE_RECURSIVE 2u
-/* The type with which version 0.3.0 reserved all free names of a directory. */
-#define TYPE_DELEGATE 47u
 #define CHECKS_SCOPED 64u
 #define CHECKS_FENCED 128u
 
@@ -122,6 +121,7 @@ enum field {
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
 #define HAS_AUTHOR_DETAILS (HAS_CHECKS << 1)
+#define HAS_FORMAT7 0x0800u
 #define HAS_CLIENT 0x1000u
 #define HAS_FORMAT6 0x2000u
 #define HAS_FORMAT5 0x4000u
@@ -389,8 +389,8 @@ void command_encode(struct writer *w, const struct command *c)
 		(uint64_t)c->clock_ns};
 	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->settled ? HAS_SETTLED : 0);
 	if (!c->bare && c->type != COMMAND_STAGE)
-		present |= HAS_CHECKS | (c->format4 ? 0 : HAS_FORMAT5) |
-			   (c->format6 ? HAS_FORMAT6 : 0);
+		present |= HAS_CHECKS | HAS_FORMAT5 | (c->format6 ? HAS_FORMAT6 : 0) |
+			   (c->format7 ? HAS_FORMAT7 : 0);
 	if (c->author.known && author_has_details(&c->author))
 		present |= HAS_AUTHOR_DETAILS;
 	if (c->client.known && present & HAS_FORMAT6)
@@ -686,12 +686,11 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 		author_decode_details(r, &c->author);
 	if (present & HAS_CHECKS)
 		decode_checks(r, c);
-	c->format4 = !(present & HAS_FORMAT5);
 	c->format6 = present & HAS_FORMAT6;
+	c->format7 = present & HAS_FORMAT7;
 	c->bare = !(present & HAS_CHECKS);
 	c->settled = present & HAS_SETTLED;
-	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX ||
-	    (c->write.flags & WRITE_MERGES && c->format4))
+	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX)
 		reader_fail(r);
 }
 
@@ -735,16 +734,14 @@ static bool names_valid(const struct command *c)
 		return command_key_valid(c->key) &&
 		       (!(c->write.flags & WRITE_STAGED) || c->value.size == 0);
 	case COMMAND_KV:
-		return c->key.size == 0 || command_key_valid(c->key);
 	case COMMAND_KV_COMPACT:
-		return !c->format4 && (c->key.size == 0 || command_key_valid(c->key));
+		return c->key.size == 0 || command_key_valid(c->key);
 	case COMMAND_LEASE_EXPIRE:
 		return c->format6;
 	case COMMAND_AUTH:
 		return c->format6 && (c->key.size == 0 || command_key_valid(c->key));
 	case COMMAND_LABEL:
-		return c->label.action >= LABEL_BIRTH &&
-		       c->label.action <= (c->format4 ? LABEL_REVOKE : LABEL_REGISTER) &&
+		return c->label.action >= LABEL_BIRTH && c->label.action <= LABEL_REGISTER &&
 		       without_nul(c->key2);
 	case COMMAND_RESERVE:
 		return c->key.size == 0 ? c->reserve.id != 0
@@ -776,9 +773,10 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if ((present & ~(HAS_FORMAT5 | HAS_FORMAT6 | HAS_CLIENT | HAS_SETTLED)) >=
+	if ((present & ~(HAS_FORMAT5 | HAS_FORMAT6 | HAS_FORMAT7 | HAS_CLIENT | HAS_SETTLED)) >=
 		    2 * HAS_AUTHOR_DETAILS ||
 	    (present & (HAS_FORMAT6 | HAS_CLIENT)) == HAS_CLIENT ||
+	    (present & (HAS_FORMAT6 | HAS_FORMAT7)) == HAS_FORMAT7 ||
 	    (present & (HAS_FORMAT5 | HAS_FORMAT6)) == HAS_FORMAT6 ||
 	    (present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_FORMAT5 ||
 	    (present & (HAS_AUTHOR | HAS_AUTHOR_DETAILS)) == HAS_AUTHOR_DETAILS)
@@ -805,13 +803,11 @@ static bool decode_condition(struct reader *r, const struct command *c)
 	return before.ino != 0;
 }
 
-/* Returns true if a node of 0.4.0 or later never issues this command, although older ones do. */
+/* Returns true if a node of 0.5.0 or later never issues this command, although older ones do. */
 static bool is_too_old(const struct command *c)
 {
 	if (c->type == COMMAND_RESERVE && c->bare)
 		return c->key.size > 0 || c->reserve.id != COMMAND_NOTHING.reserve.id;
-	if (c->type == COMMAND_RESERVE)
-		return c->format4 && c->key.size > 0 && c->reserve.id != 0;
 	return c->bare && c->type != COMMAND_STAGE;
 }
 
@@ -820,7 +816,8 @@ int command_decode(struct span bytes, struct command *out)
 	struct reader r = reader_over(bytes.data, bytes.size);
 	struct command c = {.write.truncate_to = COMMAND_NO_TRUNCATE};
 	unsigned present = decode_header(&r, &c);
-	if (!r.failed && c.type == TYPE_DELEGATE)
+	/* A command of format 4 has checks, but no mark. */
+	if (!r.failed && (present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_CHECKS)
 		return -EPROTONOSUPPORT;
 	if (r.failed || c.type >= TYPES_END || fields_of[c.type] == 0)
 		return -EBADMSG;

@@ -85,7 +85,7 @@ enum command_type {
 	COMMAND_LABEL = 55,
 	/* Sets the oldest revision that etcd's clients may read below the directory `key` to
 	 * compact.revision (store/machine/kv/floor.h). Fails with -ERANGE for a future revision,
-	 * and with -ENODATA unless the oldest revision rises. Needs format 5. */
+	 * and with -ENODATA unless the oldest revision rises. */
 	COMMAND_KV_COMPACT = 60,
 	/* Reports that the leader's timer of lease.id has run out. The lease becomes expired if it
 	 * may keep its file locks (store/machine/apply/courtesy.c). Otherwise the command works
@@ -108,7 +108,7 @@ enum command_label_action {
 	 * above it is issued, and with -ENOSPC if the table is full. */
 	LABEL_REVOKE = 3,
 	/* Stores the record `key2` in the registry (store/machine/state/registry.h), or deletes it
-	 * if `value` is empty. Needs format 5. */
+	 * if `value` is empty. */
 	LABEL_REGISTER = 4
 };
 
@@ -145,7 +145,7 @@ enum command_write_flag {
 	 * then lost. */
 	WRITE_FENCED = 64,
 	/* The file's name was reserved without O_EXCL. So the file may merge into another one,
-	 * although reserve.id is set. Needs format 5. */
+	 * although reserve.id is set. */
 	WRITE_MERGES = 1 << 16,
 	/* The ranges of a WRITE, or the value of a PUT or KV, were sent earlier in COMMAND_STAGE
 	 * chunks. */
@@ -458,12 +458,12 @@ struct command {
 	 * unless `known` is set. */
 	struct author author;
 	struct command_checks checks;
-	/* True if the command gets the rules of format 4. A node of 0.4.0 issues such commands
-	 * until it has heard its cluster, even in a cluster that never ran another version. */
-	bool format4;
-	/* True if the issuer knew that all members apply format 6. store_submit sets it. */
+	/* True if the issuer knew that all members apply format 6. store_submit always sets it. A
+	 * node of 0.5.0 issues format 5 until it has heard all members, even in a new cluster. */
 	bool format6;
-	/* True if the command is encoded without `checks`, and so counts as one of format 4. Every
+	/* True if the issuer knew that all members apply format 7. store_submit sets it. */
+	bool format7;
+	/* True if the command is encoded without `checks`, and without a mark of its format. Every
 	 * STAGE is encoded so. The only other such command is a withdrawal (COMMAND_NOTHING). */
 	bool bare;
 	/* Apply skips a command that conflicts with a stored but unapplied write (a held save). The
@@ -476,9 +476,9 @@ struct command {
 	struct span key2;
 	struct span value;
 	/* The inode numbers of the parent directories of `key` and `key2`, or 0 to go by the path.
-	 * Only the last name of a key counts, and the directory may have moved. With `format4`, the
-	 * directory must still have that path. If it is not found, the command fails with -ESTALE,
-	 * before any other error. A WRITE that finds its file by `ino` ignores them. */
+	 * Only the last name of a key counts, and the directory may have moved. If it is not found,
+	 * the command fails with -ESTALE, before any other error. A WRITE that finds its file by
+	 * `ino` ignores them. */
 	uint64_t dir_ino;
 	uint64_t dir2_ino;
 	/* The inode number of the target file, which finds it even after a rename. The command
@@ -547,7 +547,7 @@ struct command_result {
 void command_encode(struct writer *w, const struct command *c);
 /* Decodes a command, which borrows from `bytes`. Call command_done to free out->ranges. Returns
  * -EBADMSG if the input is malformed. Returns -EPROTONOSUPPORT for a command that only version
- * 0.3.0 or an older one issues. Other nodes may apply that command, so it must not be skipped. */
+ * 0.4.0 or an older one issues. Other nodes may apply that command, so it must not be skipped. */
 int command_decode(struct span bytes, struct command *out);
 void command_done(struct command *c);
 /* Decodes only the id of an encoded command. Returns -EBADMSG if the header is malformed. */

@@ -69,7 +69,7 @@ bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *move
  * nothing. */
 bool dedup_has_seen(const struct dedup_window *s, uint64_t epoch, uint64_t sequence);
 /* Preallocates a range of inode numbers, starting at `first`, to the node for its new files. The
- * range is valid until the node has two newer ranges. In format 4, a restart ends it too. */
+ * range is valid until the node has two newer ranges. */
 void dedup_allocate_inos(struct dedup_window *s, uint64_t first);
 bool dedup_ino_available(const struct dedup_window *s, uint64_t ino);
 void dedup_use_ino(struct dedup_window *s, uint64_t ino);

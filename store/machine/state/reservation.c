@@ -19,10 +19,6 @@
 
 #define PREFIX "reserve/"
 #define NAME_BYTES 24
-/* Version 0.4.0 honours a delegation while its clock is within this time of the delegation's. That
- * clock can be ahead of the command's time by up to DELEGATION_LEAD_NS. */
-#define DELEGATION_NS INT64_C(3000000000)
-#define DELEGATION_LEAD_NS INT64_C(5000000000)
 
 enum { TAG_DELEGATION = 1, TAG_FILE = 2 };
 
@@ -134,18 +130,6 @@ bool reservation_is_live(const struct reservation *r, const struct dedup_table *
 			 int64_t now_ns)
 {
 	return !r->delegation && now_ns - r->time_ns < RESERVATION_NS && boot_still_runs(r, dedup);
-}
-
-bool reservations_may_delegate(const struct reservations *r, const struct dedup_table *dedup,
-			       int64_t time_ns)
-{
-	for (const struct reservation *one = r->slots; one < r->slots + r->end; one++) {
-		int64_t age_ns = time_ns - one->time_ns;
-		if (one->delegation && age_ns < DELEGATION_NS &&
-		    age_ns > -DELEGATION_NS - DELEGATION_LEAD_NS && boot_still_runs(one, dedup))
-			return true;
-	}
-	return false;
 }
 
 static void persist_reservation(struct mvcc *m, uint32_t slot, const struct reservation *one)

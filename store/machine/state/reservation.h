@@ -53,9 +53,6 @@ uint32_t reservations_find(const struct reservations *r, struct span key, uint32
 bool reservation_is_own(const struct reservation *r, const struct command *c);
 bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
 			 int64_t now_ns);
-/* Returns true if version 0.4.0 may still honour a delegation, in a command with this time. */
-bool reservations_may_delegate(const struct reservations *r, const struct dedup_table *dedup,
-			       int64_t time_ns);
 
 /* Call the functions below between mvcc_begin and mvcc_end. */
 /* Adds the reservation of the RESERVE command `c`. The table needs a free slot. */

@@ -13,8 +13,7 @@
  * In a valid message, type, status and flags are known, and revisions are below FEED_NUMBER_MAX.
  * The time of a position is not negative. Name and version are printable words.
  *
- * Unknown wishes are ignored. Version 0.4.0 takes any wish for `everything`, but only in FEED_JUMP.
- * So only FEED_FOLLOW may wish for deltas. */
+ * Unknown wishes are ignored. Only FEED_FOLLOW may wish for deltas. */
 #include "store/mirroring/feed/message.h"
 
 #include <errno.h>

@@ -113,7 +113,7 @@ bool membership_frame_is_old(const struct peer_frame *f)
 }
 
 /* Returns true if this new node must ignore a leader's answer. That cluster may have members of
- * 0.3.0, which this node's frames and commands would cut off. */
+ * 0.4.0, which this node's frames and commands would cut off. */
 static bool shuns_leader(struct membership *m, const struct peer_frame *f,
 			 const struct join_answer *a)
 {

@@ -39,7 +39,7 @@ void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
 void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
 			     int64_t now_ns);
 /* Notes that a member has sent a frame in a format that is too old. Returns true if a warning is
- * due, because such frames keep coming. A member of 0.4.0 sends some until it hears this node. */
+ * due, because such frames keep coming. A member of 0.5.0 sends some until it hears this node. */
 bool cluster_version_note_old(struct cluster_version *v, int64_t now_ns);
 /* Announces this node's newest command format to the other members, if that is due. Switches to a
  * newer format once all members have announced it. Their announcements count only if this node has

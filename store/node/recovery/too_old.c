@@ -13,7 +13,7 @@
 enum age {
 	AGE_UNKNOWN, /* All versions write such an entry. */
 	AGE_REFUSED, /* This version can't apply the entry. */
-	AGE_FORMAT4, /* Versions 0.3.0 and 0.4.0 write such an entry. */
+	AGE_FORMAT5, /* Versions 0.4.0 and 0.5.0 write such an entry. */
 	AGE_PRESENT,
 	AGES
 };
@@ -34,13 +34,13 @@ static enum age age_of(const struct raft_entry *entry)
 	command_done(&c);
 	if (c.bare)
 		return AGE_UNKNOWN;
-	return c.format4 ? AGE_FORMAT4 : AGE_PRESENT;
+	return c.format6 ? AGE_PRESENT : AGE_FORMAT5;
 }
 
 bool too_old_to_send(const struct raft_entry *entry)
 {
 	enum age age = age_of(entry);
-	return age == AGE_REFUSED || age == AGE_FORMAT4;
+	return age == AGE_REFUSED || age == AGE_FORMAT5;
 }
 
 static int note_age(void *ctx, const struct raft_entry *entry)
@@ -72,7 +72,7 @@ static bool member_is_too_old(const char *data)
 	wal_peek(dir, note_age, &log);
 	if (log.last[AGE_PRESENT] == 0)
 		return mvcc_is_too_old(store.format, store.revision) || log.last[AGE_REFUSED] > 0 ||
-		       log.last[AGE_FORMAT4] > 0;
+		       log.last[AGE_FORMAT5] > 0;
 	/* A damaged store is replaced or salvaged, and tells nothing about what it has applied. */
 	return (rc == 0 || rc == -ENOENT) && log.last[AGE_REFUSED] > store.applied;
 }
@@ -86,11 +86,11 @@ static int check_formats(const char *data, struct error *why)
 			       : 0;
 	if (mirror.has_machine)
 		return 0;
-	return error_fail(
-		why, -EPROTONOSUPPORT,
-		"%s: a mirror's copy in the format of tallyfs 0.3.0; upgrade through "
-		"0.4.0: start this mirror once with that version, or empty this directory",
-		data);
+	return error_fail(why, -EPROTONOSUPPORT,
+			  "%s: a mirror's copy in the format of tallyfs 0.3.0; upgrade through "
+			  "0.5.0: start this mirror with 0.4.0 and then with 0.5.0, "
+			  "or empty this directory",
+			  data);
 }
 
 int too_old_check(const char *data, struct error *why)

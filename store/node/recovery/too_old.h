@@ -1,4 +1,4 @@
-/* too_old.h: recognizes the data of version 0.3.0 and older, which must pass through 0.4.0 first.
+/* too_old.h: recognizes the data of version 0.4.0 and older, which must pass through 0.5.0 first.
  * store/node/monitor/README.md has the rules, under "Versions". Private to store/. */
 #ifndef TALLY_STORE_NODE_RECOVERY_TOO_OLD_H
 #define TALLY_STORE_NODE_RECOVERY_TOO_OLD_H

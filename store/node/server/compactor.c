@@ -29,7 +29,7 @@ static void propose_compaction(struct compactor *compactor, uint64_t revision, u
 	struct command c = {.type = COMMAND_COMPACT,
 			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .compact.revision = revision};
-	if (limit > 0 && cluster_version_format(compactor->version) >= MVCC_FORMAT_COURTESY) {
+	if (limit > 0) {
 		c.type = COMMAND_COMPACT_EARLY;
 		c.space = (struct command_space){.quota = compactor->config->quota, .room = limit};
 	}

@@ -3,7 +3,6 @@
 #define TALLY_STORE_NODE_SERVER_COMPACTOR_H
 
 #include "store/node/monitor/clock_skew.h"
-#include "store/node/monitor/cluster_version.h"
 #include "store/node/monitor/disk_space.h"
 #include "store/node/server/retention.h"
 #include "store/node/server/submitter.h"
@@ -19,7 +18,6 @@ struct compactor {
 	struct apply *apply;
 	struct clock_monitor *clocks;
 	const struct disk_monitor *disks;
-	struct cluster_version *version;
 	struct submitter submitter;
 };
 

@@ -61,8 +61,7 @@ static void on_ended(struct store_op *op)
  * renewed the lease, so the command must never be passed on to it. */
 static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *due, uint64_t term)
 {
-	bool courtesy = cluster_version_format(expiry->version) >= MVCC_FORMAT_COURTESY;
-	struct command c = {.type = courtesy ? COMMAND_LEASE_EXPIRE : COMMAND_LEASE_REVOKE,
+	struct command c = {.type = COMMAND_LEASE_EXPIRE,
 			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .lease.id = due->id,
 			    .lease.renewals = due->renewals};

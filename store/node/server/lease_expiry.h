@@ -7,7 +7,6 @@
 
 #include "store/machine/apply/apply.h"
 #include "store/node/monitor/clock_skew.h"
-#include "store/node/monitor/cluster_version.h"
 #include "store/node/server/submitter.h"
 #include "store/machine/state/lease.h"
 
@@ -15,7 +14,6 @@ struct lease_expiry {
 	struct leases *leases;
 	struct apply *apply;
 	struct clock_monitor *clocks;
-	struct cluster_version *version;
 	struct submitter submitter;
 	int64_t due_ns;         /* The monotonic time at which the leases are checked next. */
 	atomic_bool undo_waits; /* The undo of a publish has failed for lack of disk space. */

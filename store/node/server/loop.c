@@ -234,8 +234,8 @@ static void warn_of_old_member(struct store *s, const struct peer_frame *frame)
 		return;
 	const struct member *m = members_find(membership_now(s->membership), frame->from);
 	if (m && cluster_version_note_old(&s->monitors.version, clock_mono_ns()))
-		log_warn("%s seems to run tallyfs 0.3.0 or older, which can't work with this "
-			 "version: upgrade it through 0.4.0",
+		log_warn("%s seems to run tallyfs 0.4.0 or older, which can't work with this "
+			 "version: upgrade it through 0.5.0",
 			 m->who.name);
 }
 

@@ -261,12 +261,10 @@ static void connect_parts(struct store *s)
 					  .apply = s->apply,
 					  .clocks = &m->clocks,
 					  .disks = &m->disks,
-					  .version = &m->version,
 					  .submitter = submitter};
 	s->expiry = (struct lease_expiry){.leases = s->leases,
 					  .apply = s->apply,
 					  .clocks = &m->clocks,
-					  .version = &m->version,
 					  .submitter = submitter};
 	s->loop.renewal = (struct lease_renewal){
 		.leases = s->leases, .mvcc = s->mvcc, .pending = s->pending, .peers = &m->peers};
@@ -665,7 +663,8 @@ static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 	struct author *a = &c->author;
 	bool named = a->known;
 	c->clock_ns = clock_wall_ns();
-	c->format6 = store_format(s) >= MVCC_FORMAT_COURTESY;
+	c->format6 = true;
+	c->format7 = store_format(s) >= MVCC_FORMAT_7;
 	a->known = admission_sets_times(c) || command_may_revoke(c->type);
 	if (!a->known)
 		return;

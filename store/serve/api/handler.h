@@ -29,8 +29,8 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 
 /* --- what the endpoint calls (handler.c) --- */
 
-/* Returns true if the request's type was removed, or if this node is a mirror and only a member can
- * serve the request. `out` then holds the error. */
+/* Returns true if this node is a mirror and only a member can serve the request. `out` then
+ * holds the error. */
 bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer *out);
 /* On a mirror with consistency=serial, lets a read of files or history skip the read barrier,
  * unless the request asks for a barrier. So tallyctl works without an upstream, as the mount

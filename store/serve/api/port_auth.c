@@ -41,7 +41,8 @@ void handler_port_auth(struct store *s, const struct rpc_request *r, struct answ
 int handler_port_auth_command(struct store *s, const struct rpc_request *r, struct command *c,
 			      struct answer *out)
 {
-	if (store_format(s) < MVCC_FORMAT_AUTH || (r->key.size > 0 && !command_key_valid(r->key))) {
+	(void)s;
+	if (r->key.size > 0 && !command_key_valid(r->key)) {
 		answer_refuse(out, -EINVAL,
 			      "etcd-auth: authentication is not on for that directory");
 		return -EINVAL;

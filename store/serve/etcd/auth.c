@@ -17,7 +17,6 @@ struct etcd_auths {
 	struct etcd_task task; /* This field is first, because its callback casts it. */
 	struct etcd_service *service;
 	struct passwords *passwords;
-	LIST_HEAD(, etcd_auth) waiting; /* The changes that wait for the format of the members. */
 };
 
 static struct etcd_auths *auths_of(const struct etcd_call *call)
@@ -66,8 +65,6 @@ void etcd_auth_release(struct etcd_call *call)
 	struct etcd_auth *a = call->state;
 	if (a->job)
 		passwords_cancel(auths_of(call)->passwords, a->job);
-	if (a->deadline_ns != 0)
-		LIST_REMOVE(a, link);
 	explicit_bzero(a, sizeof(*a));
 }
 
@@ -176,44 +173,17 @@ static void change_answer(struct etcd_call *call, const struct command_result *r
 		etcd_call_send(call, &response.base);
 }
 
-static bool members_know_users(const struct etcd_service *service)
-{
-	return store_format(service->store) >= MVCC_FORMAT_AUTH;
-}
-
 static void change_submit(struct etcd_call *call)
 {
 	struct etcd_auth *a = call->state;
 	struct writer bytes = {0};
 
-	if (!members_know_users(call->service)) {
-		a->call = call;
-		a->deadline_ns = clock_mono_ns() + store_settings(call->service->store)->timeout_ns;
-		LIST_INSERT_HEAD(&auths_of(call)->waiting, a, link);
-		return;
-	}
 	struct command c = etcd_command(call, COMMAND_AUTH);
 	auth_change_encode(&bytes, &a->change);
 	c.key = call->service->root;
 	c.value = writer_span(&bytes, 0, bytes.size);
 	etcd_call_submit(call, &c, change_answer);
 	writer_wipe(&bytes);
-}
-
-void etcd_auths_tick(struct etcd_auths *all, int64_t now_ns)
-{
-	for (struct etcd_auth *a = LIST_FIRST(&all->waiting), *next; a; a = next) {
-		const bool ready = members_know_users(all->service);
-		next = LIST_NEXT(a, link);
-		if (!ready && now_ns < a->deadline_ns)
-			continue;
-		LIST_REMOVE(a, link);
-		a->deadline_ns = 0;
-		if (ready && !etcd_call_closed(a->call))
-			change_submit(a->call);
-		else
-			etcd_call_finish(a->call, ETCD_MEMBERS_TOO_OLD);
-	}
 }
 
 /* Checks the sizes of a change, and stores it in the call. Returns false if it has finished the

@@ -15,13 +15,9 @@ struct etcd_auth {
 	void (*then)(struct etcd_call *call, const struct password_result *result);
 	struct auth_change change;
 	char secret[AUTH_HASH_MAX + 1]; /* The bytes of change.secret, or the hash of a login. */
-	/* A change waits until this monotonic time for all members to know its format, or 0. */
-	int64_t deadline_ns;
-	LIST_ENTRY(etcd_auth) link;
 };
 
 struct etcd_auths *etcd_auths_new(struct etcd_service *service);
-void etcd_auths_tick(struct etcd_auths *all, int64_t now_ns);
 /* Ends the thread of the passwords, which posts no task afterwards. */
 void etcd_auths_stop(struct etcd_auths *all);
 void etcd_auths_free(struct etcd_auths *all);

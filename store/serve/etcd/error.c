@@ -77,9 +77,6 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_NAME_TOO_LONG] = {INVALID_ARGUMENT, "tallyfs: the name exceeds 255 bytes"},
 	[ETCD_AUTH_FULL] = {RESOURCE_EXHAUSTED,
 			    "tallyfs: there is no room for more users, roles or grants"},
-	[ETCD_MEMBERS_TOO_OLD] =
-		{FAILED_PRECONDITION,
-		 "tallyfs: users and roles need all members up, with 0.5.0 or later"},
 	[ETCD_ROOT_CLOSED] = {PERMISSION_DENIED,
 			      "tallyfs: authentication is on above or below this etcd_root"},
 	[ETCD_UNKNOWN_SERVICE] = {NOT_FOUND, "unknown service"},

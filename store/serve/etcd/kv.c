@@ -21,8 +21,7 @@ struct command etcd_command(const struct etcd_call *call, enum command_type type
 			    .client = guard_client(call)};
 	const struct span user = c.client.name;
 	/* A command of a lease names its root only in its client. */
-	c.client.known = (user.size > 0 || type != COMMAND_KV) &&
-			 store_format(call->service->store) >= MVCC_FORMAT_AUTH;
+	c.client.known = user.size > 0 || type != COMMAND_KV;
 	if (call->token_verified) {
 		memcpy(c.author.user, user.data, MIN(user.size, sizeof(c.author.user) - 1));
 		escape_message(c.author.user);

@@ -249,7 +249,6 @@ void etcd_methods_start(struct etcd_service *service)
 void etcd_methods_tick(struct etcd_service *service, int64_t now_ns)
 {
 	etcd_watches_tick(((struct etcd_shared *)service->methods)->watches, now_ns);
-	etcd_auths_tick(((struct etcd_shared *)service->methods)->auths, now_ns);
 	etcd_snapshots_tick(((struct etcd_shared *)service->methods)->snapshots, now_ns);
 }
 

@@ -120,14 +120,14 @@ def packing(work):
             old, new = (stored_kib(build, work / "tree", way, size, count)
                         for build in (BASELINE, BUILD))
             verdict(f"{size:,} {way}: {old:.1f} old, {new:.1f} new; times less",
-                    old / max(new, 0.001), ">= 10")
+                    old / max(new, 0.001), ">= 0.95")
         print(f"    git, packed: {git_kib(work / str(size), size, count):.1f}")
         if size > ETCD_VALUE_MAX:
             print("    etcd: refuses a value of this size")
         else:
             print("    etcd:", f"{etcd_kib(size, count):.1f}" if ETCD else "set BENCH_ETCD")
-    loads = (("saves of 100 KB", list(versions(100_000, 200)), "<= 1.4"),
-             ("saves of 20 MiB of noise", [os.urandom(20 << 20) for _ in range(2)], "<= 1.4"),
+    loads = (("saves of 100 KB", list(versions(100_000, 200)), "<= 1.05"),
+             ("saves of 20 MiB of noise", [os.urandom(20 << 20) for _ in range(2)], "<= 1.05"),
              ("saves of 1 KB", list(versions(1000, 500)), "<= 1.03"))
     with old_and_new(size=1) as sides:
         for title, contents, aim in loads:

@@ -75,7 +75,7 @@ def missing(work):
         for mirror in sides.values():
             mirror.start()
             wait_for(f"the copy of {mirror.name}", (mirror.mount / "etc/file").exists)
-        for title, measure, aim in (("open of a missing name", open_missing, ">= 4"),
+        for title, measure, aim in (("open of a missing name", open_missing, AS_FAST),
                                     ("open, read and close", read_existing, ">= 0.97")):
             ratio = Pairs(title, sides, measure).ratio("cpu_us")
             verdict(f"{title}: times less processor time", 1 / ratio, aim)

@@ -1,4 +1,4 @@
-/* Tests that today's programs read the data directories and a snapshot of version 0.4.0, and can
+/* Tests that today's programs read the data directories and a snapshot of version 0.5.0, and can
  * write on. They must refuse those of older versions.
  *
  * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
@@ -14,9 +14,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIXTURES "tests/fixtures/0.4.0"
-#define TOO_OLD "tests/fixtures/0.3.0"
-#define REMEDY "upgrade through 0.4.0"
+#define FIXTURES "tests/fixtures/0.5.0"
+#define TOO_OLD "tests/fixtures/0.4.0"
+#define REMEDY "upgrade through 0.5.0"
 /* The fixtures grow older every day, so history is kept by count and not by age. */
 #define OPTIONS "allow_other,retain=1000,timeout=25s"
 #define AS(uid) "setpriv --reuid " #uid " --regid " #uid " --clear-groups "
@@ -28,12 +28,12 @@ struct printed {
 	const char *logged_lease;
 };
 
-static const struct printed made = {"2454ae4fd938e9fc 51\n", "9dbdbcd9945904f9",
-				    "59277593ab75a30a"};
-static const struct printed upgraded = {"d7d4bd2644252d2f 52\n", "1f86ec1ddf7e6920",
-					"44ff72cfd8a289e7"};
-static const struct printed twice = {"95e800fc4c637b5c 53\n", "22639fa54c85ee32",
-				     "83bbe053dde7cb27"};
+static const struct printed made = {"fb2e7d01460429b0 51\n", "1a894e5b994a73d5",
+				    "004562ae3802ab7b"};
+static const struct printed upgraded = {"5de4dbc47d8485df 52\n", "9dbdbcd9945904f9",
+					"59277593ab75a30a"};
+static const struct printed oldest = {"3e6e10af0c7b5e99 54\n", "22639fa54c85ee32",
+				      "83bbe053dde7cb27"};
 
 struct expectation {
 	const char *script;
@@ -153,10 +153,10 @@ static void records_from_before_an_earlier_upgrade_are_read(void **state)
 	check_and_write_on(node_with_data(FIXTURES "/upgraded.tar.gz"), &upgraded);
 }
 
-static void records_from_before_two_upgrades_are_read(void **state)
+static void records_from_before_three_upgrades_are_read(void **state)
 {
 	(void)state;
-	check_and_write_on(node_with_data(FIXTURES "/upgraded-twice.tar.gz"), &twice);
+	check_and_write_on(node_with_data(FIXTURES "/oldest.tar.gz"), &oldest);
 }
 
 static uint64_t live_bytes(const struct cluster *c)
@@ -168,7 +168,7 @@ static uint64_t live_bytes(const struct cluster *c)
 static void old_attributes_are_converted_even_above_the_quota(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
+	struct cluster *c = node_with_data(FIXTURES "/oldest.tar.gz");
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=1M");
 	cluster_start(c);
 	script_refuses(c, "mkdir $m1/full", 1, "No space left");
@@ -180,8 +180,8 @@ static void old_attributes_are_converted_even_above_the_quota(void **state)
 		    "921393201 20000\n");
 }
 
-/* Version 0.4.0 issues commands of format 4 too. So this log of 0.3.0 can be applied. */
-static void commands_of_format_4_give_the_same_store(void **state)
+/* Version 0.5.0 issues commands of format 5 too. So this log of 0.4.0 can be applied. */
+static void commands_of_format_5_give_the_same_store(void **state)
 {
 	(void)state;
 	struct cluster *c = node_with_data(FIXTURES "/upgraded.tar.gz");
@@ -202,7 +202,7 @@ static bool has_its_address(void *ctx)
 static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
+	struct cluster *c = node_with_data(FIXTURES "/oldest.tar.gz");
 	struct cluster_node *old = &c->nodes[0];
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "listen=127.0.0.1:%d", old->port);
@@ -260,18 +260,18 @@ static void data_that_was_never_upgraded_is_refused_and_left_alone(void **state)
 static void data_of_an_even_older_version_is_refused(void **state)
 {
 	(void)state;
-	expect_refusal(node_with_data("tests/fixtures/0.2.0/data.tar.gz"), 0, "name=n1");
+	expect_refusal(node_with_data("tests/fixtures/0.3.0/data.tar.gz"), 0, "name=n1");
 }
 
 static void a_log_with_an_old_command_to_apply_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
+	struct cluster *c = node_with_data(FIXTURES "/oldest.tar.gz");
 	script_says(c, "rm -r $d1/store", "");
 	expect_refusal(c, 0, "name=n1");
 }
 
-/* Version 0.4.0 was killed before it had committed its store, so only the log has its write. */
+/* Version 0.5.0 was killed before it had committed its store, so only the log has its write. */
 static void an_old_store_with_an_upgraded_log_is_read(void **state)
 {
 	(void)state;
@@ -280,7 +280,7 @@ static void an_old_store_with_an_upgraded_log_is_read(void **state)
 	check_and_write_on(c, &upgraded);
 }
 
-/* The stores of mirrors are alike in both versions. Only 0.3.0 does not record the machine. */
+/* The stores of mirrors are alike in all versions. Only 0.3.0 does not record the machine. */
 static void a_mirror_that_was_never_upgraded_is_refused(void **state)
 {
 	(void)state;
@@ -301,7 +301,7 @@ static void snapshot_that_was_never_upgraded_is_refused(void **state)
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(1, OPTIONS);
-	for (int minor = 2; minor <= 3; minor++) {
+	for (int minor = 3; minor <= 4; minor++) {
 		shell(path("gzip -dc tests/fixtures/0.%d.0/snapshot.gz >%s/snapshot", minor,
 			   c->dir));
 		script_refuses(c, "$ctl snapshot status snapshot", 1, REMEDY);
@@ -316,9 +316,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(old_data_directory_is_read),
 		STORY(records_from_before_an_earlier_upgrade_are_read),
-		STORY(records_from_before_two_upgrades_are_read),
+		STORY(records_from_before_three_upgrades_are_read),
 		STORY(old_attributes_are_converted_even_above_the_quota),
-		STORY(commands_of_format_4_give_the_same_store),
+		STORY(commands_of_format_5_give_the_same_store),
 		STORY(a_new_member_gets_a_snapshot_instead_of_old_commands),
 		STORY(old_snapshot_is_restored),
 		STORY(data_that_was_never_upgraded_is_refused_and_left_alone),

@@ -1,4 +1,4 @@
-/* Tests a rolling upgrade of three nodes from version 0.4.0 to today's programs, while clients
+/* Tests a rolling upgrade of three nodes from version 0.5.0 to today's programs, while clients
  * write through the mounts and etcd's API, and a mirror follows. Also tests new clusters, new
  * members and mirrors with both versions.
  *
@@ -29,7 +29,7 @@
 #include <unistd.h>
 
 #define NODES 3
-#define OLD_VERSION "0.4.0"
+#define OLD_VERSION "0.5.0"
 /* On a slow machine, no lock may run out, and no idle file may get an extra version. */
 #define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,publish_idle=0"
 
@@ -388,9 +388,9 @@ static void upgrade_under_a_new_leader(void **state)
 	upgrade_under(0);
 }
 
-/* An old cluster that restarts before its first write issues commands of format 4, until it has
+/* An old cluster that restarts before its first write issues commands of format 5, until it has
  * heard all members. Today's tallyctl refuses its snapshots until then. */
-static void a_cluster_that_still_uses_format_4_is_upgraded(void **state)
+static void a_cluster_that_still_uses_format_5_is_upgraded(void **state)
 {
 	(void)state;
 	require_old_programs();
@@ -411,7 +411,7 @@ static void a_cluster_that_still_uses_format_4_is_upgraded(void **state)
 		    NULL);
 	assert_null(try_shell(path("'%s' --endpoints %s snapshot save %s/file",
 				   old_program("tallyctl"), c->nodes[0].data, c->dir)));
-	script_refuses(c, "$ctl snapshot status file", 1, "upgrade through 0.4.0");
+	script_refuses(c, "$ctl snapshot status file", 1, "upgrade through 0.5.0");
 
 	/* n3 gets these commands from the log. */
 	start_version(c, 2, NEW);
@@ -435,7 +435,7 @@ static bool has_its_address(void *ctx)
 static bool names_the_remedy(void *ctx)
 {
 	const struct cluster_node *n = ctx;
-	return !try_shell(path("grep -q 'takes no more part.*upgrade through 0.4.0' %s", n->log));
+	return !try_shell(path("grep -q 'takes no more part.*upgrade through 0.5.0' %s", n->log));
 }
 
 /* An old leader sends a new member its whole log, which here begins with commands of 0.2.0. */
@@ -445,8 +445,8 @@ static void an_old_command_stops_a_new_member_until_the_remedy(void **state)
 	require_old_programs();
 	struct cluster *c = cluster_new(1, OPTIONS);
 	struct cluster_node *old = &c->nodes[0];
-	assert_null(try_shell(
-		path("tar -C %s -xzf tests/fixtures/0.4.0/upgraded-twice.tar.gz", old->data)));
+	assert_null(
+		try_shell(path("tar -C %s -xzf tests/fixtures/0.5.0/oldest.tar.gz", old->data)));
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "retain=1000,listen=127.0.0.1:%d", old->port);
 	start_version(c, 0, OLD);
@@ -521,7 +521,7 @@ static bool succeeds(void *script)
 	return try_shell(script) == NULL;
 }
 
-/* Writes through n1 until the store has format 6, whose snapshots the old tallyctl refuses. */
+/* Writes through n1 until the store has format 7, whose snapshots the old tallyctl refuses. */
 static void await_new_format(struct cluster *c)
 {
 	const char *save = path(
@@ -685,7 +685,7 @@ static void expect_mirrors_follow(struct cluster *c, const char *word)
 	script_says(c, path("echo %s >>$m1/web/f; seq 100000 >$m2/web/%s", word, word), "");
 	mirror_sync(c, 2);
 	mirror_sync(c, 3);
-	/* A new mirror gets this edit as deltas, but only from a new member. */
+	/* The mirrors get this edit as deltas. */
 	script_says(c, path("sed -i 1d $m2/web/%s", word), "");
 	mirror_sync(c, 2);
 	mirror_sync(c, 3);
@@ -712,8 +712,8 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 	expect_mirrors_follow(c, "five");
 }
 
-/* Kills n3 while it holds a lock, and waits until n1 lists the leases as `pattern` says. */
-static void abandon_lock(struct cluster *c, const char *pattern)
+/* Kills n3 while it holds a lock, and waits until n1 lists its lease as expired. */
+static void abandon_lock(struct cluster *c)
 {
 	int fd = open(path("%s/lock", c->nodes[2].mount), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
 	assert_true(fd >= 0);
@@ -722,14 +722,14 @@ static void abandon_lock(struct cluster *c, const char *pattern)
 	assert_int_equal(kill(c->nodes[2].pid, SIGKILL), 0);
 	close(fd);
 	node_kill(c, 2);
-	const char *list = path("'%s' --endpoints %s lease list | grep -q '%s'", tallyctl_binary(),
-				c->nodes[0].data, pattern);
+	const char *list = path("'%s' --endpoints %s lease list | grep -q ' expired$'",
+				tallyctl_binary(), c->nodes[0].data);
 	if (!wait_until(succeeds, (void *)list, CLUSTER_WAIT_MS))
-		cluster_fail("the list of leases never shows \"%s\"", pattern);
+		cluster_fail("the list of leases never shows an expired one");
 }
 
 /* The cluster begins with both versions. The leader is new, and only n2 is old. */
-static void locks_outlast_their_ttl_once_the_last_member_is_upgraded(void **state)
+static void locks_outlast_their_ttl_during_and_after_an_upgrade(void **state)
 {
 	(void)state;
 	require_old_programs();
@@ -739,13 +739,14 @@ static void locks_outlast_their_ttl_once_the_last_member_is_upgraded(void **stat
 	start_version(c, 1, OLD);
 	clients[0].node = &c->nodes[0];
 	move_leader(c, 0);
-	abandon_lock(c, "found 0 leases");
+	abandon_lock(c);
+	script_says(c, "ctl1 lease revoke $(ctl1 lease list | sed -n 's/ expired$//p')", NULL);
 
 	start_version(c, 2, NEW);
 	assert_int_equal(node_end(c, 1), 0);
 	start_version(c, 1, NEW);
 	await_new_format(c);
-	abandon_lock(c, " expired$");
+	abandon_lock(c);
 	assert_null(try_shell(path("'%s' --endpoints %s lease list | grep -q 'found 1 leases'",
 				   old_program("tallyctl"), c->nodes[0].data)));
 	script_says(c, "flock -n $m2/lock true; ctl1 lease list | grep -c expired || true", "0\n");
@@ -766,14 +767,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(upgrade_under_an_old_leader),
 		STORY(upgrade_under_a_new_leader),
-		STORY(a_cluster_that_still_uses_format_4_is_upgraded),
+		STORY(a_cluster_that_still_uses_format_5_is_upgraded),
 		STORY(an_old_command_stops_a_new_member_until_the_remedy),
 		STORY(kept_mounts_are_taken_over),
 		STORY(no_mount_is_replaced_under_load),
 		STORY(a_new_node_joins_an_old_leader),
 		STORY(an_old_node_joins_a_new_leader),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
-		STORY(locks_outlast_their_ttl_once_the_last_member_is_upgraded),
+		STORY(locks_outlast_their_ttl_during_and_after_an_upgrade),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -407,36 +407,28 @@ static uint64_t fill_directory(struct world *w)
 	return stat_of(w, "d").ino;
 }
 
-static void assert_all_stale(struct world *w, uint64_t d, bool format4)
+static void assert_all_stale(struct world *w, uint64_t d)
 {
 	struct command all[16];
 	size_t count = in_directory(d, all);
 	uint64_t before = mvcc_revision(w->m);
-	for (size_t i = 0; i < count; i++) {
-		all[i].format4 = format4;
+	for (size_t i = 0; i < count; i++)
 		assert_int_equal(run_uncut(w, all[i]), -ESTALE);
-	}
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
-/* A command of format 4 does not follow its directory, so for it a move is like a removal. */
 static void a_name_is_changed_only_in_the_directory_that_was_meant(void **state)
 {
 	struct world *w = *state;
-	for (int format4 = 0; format4 <= 1; format4++) {
-		uint64_t d = fill_directory(w);
-		if (format4)
-			rename_to(w, "d", "old");
-		else
-			RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
-		assert_all_stale(w, d, format4);
-		put(w, "d", "a file");
-		assert_all_stale(w, d, format4);
-		RUN(w, .type = COMMAND_UNLINK, .key = text("d"));
-		fill_directory(w);
-		assert_all_stale(w, d, format4);
-		assert_content(w, "d/f", "x");
-	}
+	uint64_t d = fill_directory(w);
+	RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
+	assert_all_stale(w, d);
+	put(w, "d", "a file");
+	assert_all_stale(w, d);
+	RUN(w, .type = COMMAND_UNLINK, .key = text("d"));
+	fill_directory(w);
+	assert_all_stale(w, d);
+	assert_content(w, "d/f", "x");
 }
 
 static void a_name_is_changed_in_the_directory_that_was_meant(void **state)

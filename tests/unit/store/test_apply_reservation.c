@@ -134,22 +134,23 @@ static void a_bequeathed_reservation_passes_to_the_next_boot(void **state)
 	assert_int_equal(reserve(&b, "f"), 0);
 }
 
-static void inode_numbers_outlast_a_boot_only_from_format_5_on(void **state)
+static void inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command(void **state)
 {
 	struct world *w = *state;
 	struct node a = node_of(w, 11);
-	for (int format5 = 0; format5 <= 1; format5++) {
+	for (int bare = 0; bare <= 1; bare++) {
 		assert_int_equal(
 			ISSUE(&a, .type = COMMAND_NUMBERS, .numbers.count = COMMAND_NUMBERS_COUNT),
 			0);
 		uint64_t ino = w->out.result.count;
 		a.epoch++;
-		assert_int_equal(ISSUE(&a, .format4 = !format5, .type = COMMAND_WRITE,
-				       .key = text(format5 ? "new" : "old"), .ino = ino,
-				       .mode = S_IFREG,
+		if (bare)
+			ISSUE(&a, .type = COMMAND_RESERVE, .reserve.id = UINT64_MAX, .bare = true);
+		assert_int_equal(ISSUE(&a, .type = COMMAND_WRITE, .key = text(bare ? "new" : "old"),
+				       .ino = ino, .mode = S_IFREG,
 				       .write.flags = WRITE_CREATE | WRITE_NUMBERED),
 				 0);
-		assert_int_equal(w->out.result.attr.ino == ino, format5);
+		assert_int_equal(w->out.result.attr.ino == ino, !bare);
 	}
 }
 
@@ -431,7 +432,7 @@ static void a_directory_takes_along_what_is_reserved_in_it(void **state)
 }
 
 /* Reserves names in a new directory, and gives it a long name. Returns how many stay reserved. */
-static int kept_by_long_rename(struct node *n, int count, bool format5)
+static int kept_by_long_rename(struct node *n, int count)
 {
 	char name[256], key[300];
 	int kept = 0;
@@ -442,11 +443,9 @@ static int kept_by_long_rename(struct node *n, int count, bool format5)
 	}
 	uint64_t last = n->sequence;
 	snprintf(name, sizeof(name), "%0255d", count);
-	assert_int_equal(ISSUE(n, .type = COMMAND_RENAME, .key = text("d"), .key2 = text(name),
-			       .format4 = !format5),
-			 0);
+	assert_int_equal(ISSUE(n, .type = COMMAND_RENAME, .key = text("d"), .key2 = text(name)), 0);
 	snprintf(key, sizeof(key), "%s/0", name);
-	assert_true(!format5 || reserve(n, key) == -EEXIST);
+	assert_int_equal(reserve(n, key), -EEXIST);
 	for (int i = 0; i < count; i++)
 		kept += cancel(n, last - (uint64_t)i) == 0;
 	return kept;
@@ -455,9 +454,8 @@ static int kept_by_long_rename(struct node *n, int count, bool format5)
 static void a_longer_path_stays_reserved_while_half_the_table_is_free(void **state)
 {
 	struct node a = node_of(*state, 11);
-	assert_int_equal(kept_by_long_rename(&a, 1, false), 0);
-	assert_int_equal(kept_by_long_rename(&a, 2, true), 2);
-	assert_int_equal(kept_by_long_rename(&a, 1100, true), RESERVATIONS_MAX / 2 - 1100);
+	assert_int_equal(kept_by_long_rename(&a, 2), 2);
+	assert_int_equal(kept_by_long_rename(&a, 1100), RESERVATIONS_MAX / 2 - 1100);
 }
 
 static void a_directory_with_nothing_but_reservations_is_empty(void **state)
@@ -587,27 +585,13 @@ static void an_expired_delegation_reserves_nothing(void **state)
 	assert_int_equal(reserve_at(&other, "d/y", 50 * SECOND), 0);
 }
 
-/* A member of 0.4.0 would skip the command, so this node must not apply it. */
-static void a_delegation_in_force_stops_apply(void **state)
-{
-	struct world *w = *state;
-	struct node holder = node_of(w, 2), other = node_of(w, 3);
-	leave_delegation(&holder, 100 * SECOND);
-	submit(&other, (struct command){.type = COMMAND_RESERVE,
-					.key = text("d/x"),
-					.time_ns = 103 * SECOND - 1});
-	assert_true(w->out.stopped);
-	assert_int_equal(w->out.result.error, -EPROTONOSUPPORT);
-	assert_int_equal(mvcc_applied(w->m), w->index - 1);
-}
-
 int main(void)
 {
 #define RULE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		RULE(a_reserved_key_is_not_there_and_makes_no_revision),
 		RULE(a_bequeathed_reservation_passes_to_the_next_boot),
-		RULE(inode_numbers_outlast_a_boot_only_from_format_5_on),
+		RULE(inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command),
 		RULE(a_reservation_is_renewed_until_it_has_expired),
 		RULE(a_later_creator_is_judged_by_the_reserved_file),
 		RULE(only_an_absent_key_in_a_directory_can_be_reserved),
@@ -630,7 +614,6 @@ int main(void)
 		RULE(their_number_is_bounded_and_dead_ones_make_room),
 		RULE(each_user_has_a_share_of_them),
 		RULE(an_expired_delegation_reserves_nothing),
-		RULE(a_delegation_in_force_stops_apply),
 		cmocka_unit_test(a_reservation_that_cannot_be_read_is_no_reservation),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -207,23 +207,19 @@ static void set_id_bits_do_not_survive_a_write_by_a_user(void **state)
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0755);
 }
 
-/* Version 0.4.0 decides its commands of format 4 like this, so only format 5 yields. */
-static void a_late_truncation_yields_from_format_5_on(void **state)
+static void a_late_truncation_yields(void **state)
 {
 	struct world *w = *state;
-	for (int format5 = 0; format5 < 2; format5++) {
-		put(w, "f", "old");
-		const struct record old = stat_of(w, "f");
-		put(w, "f", "newer");
-		const struct command c = {.type = COMMAND_WRITE,
-					  .format4 = !format5,
-					  .ino = old.ino,
-					  .write.base = old.modified.main,
-					  .write.base_size = old.size};
-		assert_int_equal(run(w, c), 0);
-		assert_true(w->out.result.merged);
-		assert_content(w, "f", format5 ? "newer" : "");
-	}
+	put(w, "f", "old");
+	const struct record old = stat_of(w, "f");
+	put(w, "f", "newer");
+	const struct command c = {.type = COMMAND_WRITE,
+				  .ino = old.ino,
+				  .write.base = old.modified.main,
+				  .write.base_size = old.size};
+	assert_int_equal(run(w, c), 0);
+	assert_true(w->out.result.merged);
+	assert_content(w, "f", "newer");
 }
 
 static void a_write_sets_no_mode_for_a_user_who_has_lost_the_file(void **state)
@@ -676,7 +672,7 @@ int main(void)
 		STORY(nothing_to_publish_makes_no_revision),
 		STORY(a_write_by_number_follows_a_rename_and_notices_a_deletion),
 		STORY(set_id_bits_do_not_survive_a_write_by_a_user),
-		STORY(a_late_truncation_yields_from_format_5_on),
+		STORY(a_late_truncation_yields),
 		STORY(a_write_sets_no_mode_for_a_user_who_has_lost_the_file),
 		STORY(attributes_travel_with_the_content),
 		STORY(times_are_those_of_the_change_and_never_stand_still),

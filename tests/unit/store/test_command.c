@@ -90,7 +90,7 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_STAGE, .value = TEXT("chunk"), .stage.id = 4, .stage.chunk = 2},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .value = TEXT("value")},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write.flags = WRITE_STAGED, .stage.id = 11},
-	{.type = COMMAND_DELETE, .key = TEXT("a"), .format4 = true},
+	{.type = COMMAND_DELETE, .key = TEXT("a"), .format6 = true, .format7 = true},
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .delete.recursive = true},
 	{.type = COMMAND_RMDIR, .key = TEXT("a"), .checks.budget = {1, 2, 3, UINT64_MAX, 5, 6}},
 	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checks.fence = 7},
@@ -207,7 +207,7 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_int_equal(c.set.mtime_ns, all[i].set.mtime_ns);
 		assert_int_equal(c.rename.flags, all[i].rename.flags);
 		assert_int_equal(c.xattr.flags, all[i].xattr.flags);
-		assert_int_equal(c.format4, all[i].format4 || c.type == COMMAND_STAGE);
+		assert_int_equal(c.format7, all[i].format7);
 		assert_int_equal(c.delete.recursive, all[i].delete.recursive);
 		assert_int_equal(c.write.flags, all[i].write.flags);
 		assert_int_equal(c.write.extend_to, all[i].write.extend_to);
@@ -403,12 +403,10 @@ static void the_retired_type_is_refused(void **state)
 
 static void commands_that_only_old_versions_issue_are_too_old(void **state)
 {
-	const struct command old[] = {
-		{.type = COMMAND_RMDIR, .key = text("a"), .bare = true},
-		{.type = COMMAND_RESERVE, .key = text("a"), .bare = true},
-		{.type = COMMAND_RESERVE, .reserve.id = 1, .bare = true},
-		{.type = COMMAND_RESERVE, .key = text("a"), .reserve.id = 1, .format4 = true}};
-	struct command c = {.type = COMMAND_WRITE, .ino = 5, .set.mask = SET_MODE, .format4 = true};
+	const struct command old[] = {{.type = COMMAND_RMDIR, .key = text("a"), .bare = true},
+				      {.type = COMMAND_RESERVE, .key = text("a"), .bare = true},
+				      {.type = COMMAND_RESERVE, .reserve.id = 1, .bare = true}};
+	struct command c = {.type = COMMAND_WRITE, .ino = 5, .set.mask = SET_MODE};
 	(void)state;
 	for (size_t i = 0; i < sizeof(old) / sizeof(old[0]); i++)
 		assert_int_equal(decode_of(old[i]), -EPROTONOSUPPORT);
@@ -417,7 +415,7 @@ static void commands_that_only_old_versions_issue_are_too_old(void **state)
 	w.data[w.size - 24] = 5; /* The chmod depends on the permissions of inode 5. */
 	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
 	w.data[w.size - 24] = 0;
-	w.data[1] = 47; /* The command asks for a delegation. */
+	w.data[3] ^= 0x40; /* The command has format 4. */
 	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
 	writer_free(&w);
 }
@@ -426,7 +424,7 @@ static void commands_that_only_old_versions_issue_are_too_old(void **state)
 	"\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0"                         \
 	"\7\0\0\0\0\0\0\0\4\0\0\0\5\0\0\0"
 
-/* Version 0.4.0 issues these two commands without checks, in a cluster of any format. */
+/* Version 0.5.0 issues these two commands without checks, in a cluster of any format. */
 static void a_chunk_and_a_withdrawal_keep_their_bytes(void **state)
 {
 	static const char chunk[] =
@@ -440,7 +438,7 @@ static void a_chunk_and_a_withdrawal_keep_their_bytes(void **state)
 		struct command c;
 		struct writer w = {0};
 		assert_int_equal(command_decode(entries[i], &c), 0);
-		assert_true(c.bare && c.format4);
+		assert_true(c.bare);
 		command_encode(&w, &c);
 		assert_same((struct span){w.data, w.size}, entries[i]);
 		writer_free(&w);

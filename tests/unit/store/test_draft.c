@@ -13,15 +13,13 @@
 static char filler[LARGE];
 static struct draft_outcome outcome; /* The outcome of the last step. */
 static bool other_draft;             /* Steps go to a second draft. */
-static bool format4;                 /* Steps are commands of format 4. */
 
 static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
 	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft,
-		      .value = {value.data, value.size}, .space.quota = quota, .space.room = room,
-		      .format4 = format4);
+		      .value = {value.data, value.size}, .space.quota = quota, .space.room = room);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
@@ -316,22 +314,14 @@ static void leased_keys_stay_with_their_directories(void **state)
 	roll_back(w, "t", 3);
 	assert_true(is_there(w, "t/a/b/held") && is_there(w, "t/a/b"));
 	assert_false(is_there(w, "t/a/c"));
-	/* In format 4, the restored file replaces the directory with the leased key. */
-	assert_int_equal(is_there(w, "t/file/b/held"), !format4);
-	assert_int_equal(S_ISREG(stat_of(w, "t/file").mode), format4);
+	assert_true(is_there(w, "t/file/b/held"));
+	assert_false(S_ISREG(stat_of(w, "t/file").mode));
 	assert_int_equal(stat_of(w, "t/a").nlink, 3);
 	assert_int_equal(stat_of(w, "t/alive").size, 5);
 	roll_back(w, "t", 1);
-	assert_int_equal(outcome.deleted, format4 ? 1 : 0);
+	assert_int_equal(outcome.deleted, 0);
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 5), 0);
-	assert_int_equal(w->out.result.count, format4 ? 2 : 3);
-}
-
-static void in_format_4_a_file_replaces_a_directory_with_leased_keys(void **state)
-{
-	format4 = true;
-	leased_keys_stay_with_their_directories(state);
-	format4 = false;
+	assert_int_equal(w->out.result.count, 3);
 }
 
 static void an_undo_needs_room_when_it_is_promised_and_when_it_runs(void **state)
@@ -460,7 +450,6 @@ int main(void)
 		STORY(an_undo_keeps_its_revision_and_copies_in_steps),
 		STORY(a_rollback_needs_room_and_restores_the_directories_above),
 		STORY(leased_keys_stay_with_their_directories),
-		STORY(in_format_4_a_file_replaces_a_directory_with_leased_keys),
 		STORY(an_undo_needs_room_when_it_is_promised_and_when_it_runs),
 		STORY(records_and_edits_need_room_but_deletions_do_not),
 		STORY(a_rollback_to_a_later_revision_leaves_the_undo),

@@ -128,7 +128,7 @@ static void what_changes_a_key_without_the_lease_takes_it_out(void **state)
 		    is_there(w, "swapped") && is_there(w, "written") && is_there(w, "other"));
 }
 
-static void keys_below_a_renamed_directory_keep_their_lease_except_in_format_4(void **state)
+static void keys_below_a_renamed_directory_keep_their_lease(void **state)
 {
 	struct leased *x = *state;
 	grant(x, 7, 60);
@@ -136,10 +136,8 @@ static void keys_below_a_renamed_directory_keep_their_lease_except_in_format_4(v
 	put_with(x, "d/sub/l", 7);
 	rename_flags(&x->w, "d", "c", 0);
 	assert_string_equal(keys_of(x, 7), "c/k c/sub/l ");
-	RUN(&x->w, .type = COMMAND_RENAME, .key = text("c"), .key2 = text("e"), .format4 = true);
-	assert_string_equal(keys_of(x, 7), "");
 	assert_int_equal(end_lease(x, 7, 0), 0);
-	assert_true(is_there(&x->w, "e/k") && is_there(&x->w, "e/sub/l"));
+	assert_false(is_there(&x->w, "c/k") || is_there(&x->w, "c/sub/l"));
 }
 
 static void a_transaction_attaches_and_detaches_too(void **state)
@@ -377,7 +375,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_lease_ends_with_all_its_keys_in_one_revision),
 		STORY(what_changes_a_key_without_the_lease_takes_it_out),
-		STORY(keys_below_a_renamed_directory_keep_their_lease_except_in_format_4),
+		STORY(keys_below_a_renamed_directory_keep_their_lease),
 		STORY(a_transaction_attaches_and_detaches_too),
 		STORY(nonsense_is_refused),
 		STORY(leases_and_what_is_attached_survive_a_restart),
