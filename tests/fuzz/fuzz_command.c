@@ -9,7 +9,6 @@
 #include "store/machine/apply/apply.h"
 #include "store/machine/auth/change.h"
 #include "store/machine/command/acl.h"
-#include "store/machine/command/txn.h"
 #include "store/machine/kv/txn.h"
 #include "store/machine/state/draft.h"
 
@@ -106,41 +105,6 @@ static void draw_content(struct reader *in, struct command *c)
 	c->write.flags = reader_u8(in) % 16u;
 	c->write.truncate_to = reader_u8(in) % 2 ? COMMAND_NO_TRUNCATE : reader_u16(in);
 	c->write.extend_to = reader_u16(in) % 4 ? 0 : reader_u16(in);
-}
-
-/* Generates a transaction with a few comparisons and operations. If it happens to write a key
- * twice, the whole transaction is refused. */
-static struct span draw_txn(struct reader *in)
-{
-	static struct writer bytes;
-	struct txn_compare compares[2];
-	struct txn_op ops[2][8];
-	struct txn t = {.compares = compares, .ops = {ops[0], ops[1]}};
-	t.compares_count = reader_u8(in) % 3u;
-	for (uint32_t i = 0; i < t.compares_count; i++) {
-		uint8_t kind = reader_u8(in);
-		compares[i] = (struct txn_compare){.target = 1 + kind % 4u,
-						   .relation = 1 + kind / 4u % 4u,
-						   .number = reader_u8(in) % 4u};
-		compares[i].key = draw_key(in);
-		compares[i].value = draw_bytes(in);
-	}
-	for (int branch = 0; branch < 2; branch++) {
-		t.ops_count[branch] = reader_u8(in) % 8u;
-		for (uint32_t i = 0; i < t.ops_count[branch]; i++) {
-			uint8_t kind = reader_u8(in);
-			ops[branch][i] =
-				(struct txn_op){.type = 1 + kind % 3u, .key = draw_key(in)};
-			ops[branch][i].prefix = ops[branch][i].type == TXN_DELETE && kind >= 192;
-			ops[branch][i].recursive =
-				ops[branch][i].type == TXN_DELETE && kind >= 128 && kind < 192;
-			ops[branch][i].lease = kind / 4u % 4u;
-			ops[branch][i].value = draw_bytes(in);
-		}
-	}
-	writer_clear(&bytes);
-	txn_encode(&bytes, &t);
-	return (struct span){bytes.data, bytes.size};
 }
 
 /* Generates a change of etcd's users and roles, among two names. */
@@ -330,7 +294,7 @@ static struct command draw_command(struct reader *in, uint64_t revision)
 		c.write.flags |= WRITE_FENCED;
 		c.lease.id = 1 + reader_u8(in) % 3u;
 	}
-	c.value = c.type == COMMAND_TXN ? draw_txn(in) : draw_bytes(in);
+	c.value = draw_bytes(in);
 	c.dir_ino = reader_u8(in) % 4 == 0 ? 1 + reader_u8(in) % 4u : 0;
 	c.dir2_ino = reader_u8(in) % 4 == 0 ? 1 + reader_u8(in) % 4u : 0;
 	c.write.base = reader_u8(in) % 2 ? reader_u8(in) % (revision + 2) : 0;
@@ -388,7 +352,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		struct command c = draw_command(in, mvcc_revision(w->m));
 		/* The encoder cannot encode unknown command types, so only raw input covers
 		 * them. */
-		if (c.type > COMMAND_DELETE && c.type < COMMAND_RESERVE)
+		if (c.type == 14 || c.type == 17)
 			c.type = COMMAND_PUT;
 		if (how >= 128)
 			draw_budget(in, &c);

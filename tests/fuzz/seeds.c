@@ -12,7 +12,6 @@
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/bootstrap.h"
 #include "store/node/cluster/member_request.h"
-#include "store/machine/command/txn.h"
 #include "store/mirroring/feed/item.h"
 #include "store/mirroring/feed/page.h"
 #include "store/mirroring/fleet/row.h"
@@ -215,24 +214,9 @@ static void command(void)
 	writer_free(&all);
 }
 
-static void transaction(struct writer *w)
-{
-	struct txn_compare compare = {
-		.target = TXN_VERSION, .relation = TXN_EQUAL, .key = {"a", 1}, .number = 1};
-	struct txn_op ops[] = {{.type = TXN_PUT, .key = {"a", 1}, .value = {"x", 1}},
-			       {.type = TXN_DELETE, .key = {"b", 1}},
-			       {.type = TXN_GET, .key = {"c", 1}}};
-	txn_encode(w, &(struct txn){.compares = &compare,
-				    .compares_count = 1,
-				    .ops = {ops, ops},
-				    .ops_count = {1, 3}});
-}
-
 static void entry(void)
 {
 	struct writer w = {0};
-	transaction(&w);
-	seed_writer("entry", 0, &w);
 	raft_members_encode(&w, &(struct raft_members){.voters = {1, 2, 3},
 						       .voters_count = 3,
 						       .learners = {4},
@@ -245,15 +229,10 @@ static void entry(void)
 						       .outgoing = {2, 3},
 						       .outgoing_count = 2});
 	seed_writer("entry", 1, &w);
-	memcpy(txn_result_encode(
-		       &w, &(struct txn_result){.type = TXN_GET, .found = true, .version = 1}, 1),
-	       "v", 1);
-	txn_result_encode(&w, &(struct txn_result){.type = TXN_DELETE, .deleted = 2}, 0);
-	seed_writer("entry", 2, &w);
 	static const char *const typed[] = {"n1=10.0.0.1:7701/n2=10.0.0.2:7701", "n1=[::1]:1",
 					    "50ms", "7d", "64M"};
 	for (size_t i = 0; i < sizeof(typed) / sizeof(typed[0]); i++)
-		seed("entry", 3, typed[i], strlen(typed[i]));
+		seed("entry", 0, typed[i], strlen(typed[i]));
 	writer_free(&w);
 }
 

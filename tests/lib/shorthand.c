@@ -3,7 +3,7 @@
 
 #include "base/error.h"
 #include "raft/wal/internal.h"
-#include "store/machine/command/txn.h"
+#include "store/machine/kv/txn.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -88,17 +88,15 @@ int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_
 struct writer txn_of_pairs(const struct writer *pairs)
 {
 	struct reader in = reader_over(pairs->data, pairs->size);
-	struct txn t = {.ops[TXN_THEN] = calloc(TXN_OPS_MAX, sizeof(struct txn_op))};
+	struct kv_txn t = {0};
 	struct writer out = {0};
-	assert(t.ops[TXN_THEN]);
-	while (reader_left(&in) > 0 && t.ops_count[TXN_THEN] < TXN_OPS_MAX) {
-		struct txn_op *op = &t.ops[TXN_THEN][t.ops_count[TXN_THEN]++];
-		op->type = TXN_PUT;
-		op->key = reader_bytes(&in, MVCC_KEY_MAX);
-		op->value = reader_bytes(&in, UINT32_MAX);
+	while (reader_left(&in) > 0 && t.count < KV_STEPS_MAX) {
+		struct kv_step put = {.type = KV_PUT, .range.key = reader_bytes(&in, MVCC_KEY_MAX)};
+		put.value = reader_bytes(&in, UINT32_MAX);
+		kv_txn_add(&t, &put);
 	}
 	assert(reader_done(&in));
-	txn_encode(&out, &t);
-	free(t.ops[TXN_THEN]);
+	kv_txn_encode(&out, &t);
+	kv_txn_done(&t);
 	return out;
 }

@@ -1,6 +1,6 @@
 /* Implements clients.h: runs random operations, and records them for the linearizability
  * checker. */
-#include "store/machine/command/txn.h"
+#include "store/machine/kv/txn.h"
 #include "tests/lib/lincheck.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/clients.h"
@@ -323,12 +323,15 @@ static void run(struct client *c, const struct lin_op *op, struct command *comma
 	char text[16], text2[16];
 	uint32_t number = invoke(c, op);
 	(void)number;
-	command->key = key_text(op->key, text);
+	/* The key of a transaction is its root. */
+	if (op->kind != LIN_SWAP)
+		command->key = key_text(op->key, text);
 	if (op->kind == LIN_RENAME)
 		command->key2 = key_text(op->other, text2);
 	command->mode = 0644;
 	int error = clients_submit(c->machine, command, &result, NULL);
-	bool held = result.count == 1; /* For a transaction, all comparisons were true. */
+	/* The outcome of a swap has a byte for each step. The last says whether the put has run. */
+	bool held = result.reply.size == 3 && result.reply.data[2];
 	writer_free(&result.reply);
 	if (error != 0 && error != -ENOENT && error != -EEXIST && error != -ETIMEDOUT &&
 	    error != -EINTR && error != -ESHUTDOWN && error != -EIO && error != -ENOSPC)
@@ -404,17 +407,16 @@ static void swap(struct client *c, uint64_t key)
 	if (look(c, key, &seen, &count) != 0 || count == LIN_ABSENT || count > SWAP_IDS_MAX ||
 	    seen_is_padded(c, key, count))
 		return;
-	struct txn_compare compare = {.target = TXN_VALUE,
-				      .relation = TXN_EQUAL,
-				      .key = key_text(key, name),
-				      .value = {seen, count * sizeof(*seen)}};
-	struct txn_op put_new = {.type = TXN_PUT, .key = compare.key, .value = {&id, sizeof(id)}};
-	struct txn t = {.compares = &compare,
-			.compares_count = 1,
-			.ops = {NULL, &put_new},
-			.ops_count = {0, 1}};
-	txn_encode(&w, &t);
-	struct command command = {.type = COMMAND_TXN,
+	const struct kv_range range = {.key = key_text(key, name)};
+	struct kv_step steps[] = {{.type = KV_IF, .success = 2, .failure = 3, .end = 3},
+				  {.type = KV_COMPARE,
+				   .target = KV_VALUE,
+				   .relation = KV_EQUAL,
+				   .range = range,
+				   .value = {seen, count * sizeof(*seen)}},
+				  {.type = KV_PUT, .range = range, .value = {&id, sizeof(id)}}};
+	kv_txn_encode(&w, &(struct kv_txn){.steps = steps, .count = 3});
+	struct command command = {.type = COMMAND_KV,
 				  .write.truncate_to = COMMAND_NO_TRUNCATE,
 				  .value = {w.data, w.size}};
 	run(c,

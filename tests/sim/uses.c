@@ -3,7 +3,7 @@
  * One transaction always writes the same value to a pair of keys, so no reader may see them differ.
  * All hard links of a file must show the same content at every revision. All watchers must receive
  * the same events for a revision, in order and without gaps. */
-#include "store/machine/command/txn.h"
+#include "store/machine/kv/txn.h"
 #include "store/machine/watch/watch.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/heap.h"
@@ -63,12 +63,11 @@ static void put_pair(struct machine *m)
 {
 	uint64_t value = ++uses.values;
 	struct span bytes = {&value, sizeof(value)};
-	struct txn_op ops[] = {{.type = TXN_PUT, .key = text("pair/a"), .value = bytes},
-			       {.type = TXN_PUT, .key = text("pair/b"), .value = bytes}};
-	struct txn t = {.ops = {NULL, ops}, .ops_count = {0, 2}};
+	struct kv_step steps[] = {{.type = KV_PUT, .range.key = text("pair/a"), .value = bytes},
+				  {.type = KV_PUT, .range.key = text("pair/b"), .value = bytes}};
 	struct writer w = {0};
-	txn_encode(&w, &t);
-	submit(m, &(struct command){.type = COMMAND_TXN, .value = {w.data, w.size}}, NULL);
+	kv_txn_encode(&w, &(struct kv_txn){.steps = steps, .count = 2});
+	submit(m, &(struct command){.type = COMMAND_KV, .value = {w.data, w.size}}, NULL);
 	writer_free(&w);
 }
 

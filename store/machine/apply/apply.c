@@ -54,7 +54,6 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_DELETE] = apply_delete,
 	[COMMAND_RESERVE] = apply_reserve,
 	[COMMAND_COMPACT] = apply_compact,
-	[COMMAND_TXN] = apply_txn,
 	[COMMAND_LEASE_GRANT] = apply_lease_grant,
 	[COMMAND_LEASE_REVOKE] = apply_lease_revoke,
 	[COMMAND_LEASE_KEEPALIVE] = apply_lease_keepalive,

@@ -21,7 +21,6 @@ int apply_removexattr(struct plan *p, const struct command *c);
 int apply_put(struct plan *p, const struct command *c);
 int apply_delete(struct plan *p, const struct command *c);
 int apply_reserve(struct plan *p, const struct command *c);
-int apply_txn(struct plan *p, const struct command *c);
 int apply_kv(struct plan *p, const struct command *c);
 int apply_label(struct plan *p, const struct command *c);
 int apply_lease_grant(struct plan *p, const struct command *c);
@@ -79,11 +78,6 @@ int name_free(struct plan *p, const struct command *c, struct change **parent, s
 /* Enforces the sticky bit of `parent`. Returns -EPERM unless the caller is root, or owns the
  * file or the directory. */
 int name_removable(const struct command *c, const struct change *parent, const struct change *at);
-/* Plans to replace the whole content of a key with `value`, which is borrowed until plan_commit.
- * A missing key is created with its parent directories. The key is attached to `lease`, or
- * detached if `lease` is 0. Returns -ENOENT for an unknown lease. */
-int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
-	      uint64_t lease);
 /* A key of etcd's API can be stored under a plain or an escaped file name
  * (store/machine/kv/README.md). Returns -EEXIST if the planned changes make both exist. Returns
  * -EINVAL if they rename a directory that holds a part of a long escaped name. */

@@ -1,6 +1,4 @@
-/* delete_tree.c: plans recursive deletes, of a directory or of all keys with a prefix.
- *
- * In both cases the deleted keys form whole subtrees below one surviving directory. */
+/* delete_tree.c: plans the recursive delete of a directory. */
 #include "base/assertion.h"
 #include "store/machine/apply/plan.h"
 
@@ -42,25 +40,6 @@ static struct span after_prefix(struct span prefix, uint8_t *end)
 	if (size > 0)
 		end[size - 1]++;
 	return (struct span){end, size};
-}
-
-int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count)
-{
-	ASSERT(prefix.size <= MVCC_KEY_MAX);
-	uint8_t end[MVCC_KEY_MAX];
-	struct deletion d = {.p = p, .parent_size = key_parent(prefix).size};
-	int err = plan_checked(
-		p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, add_to_delete, &d));
-	if (err < 0 || d.count == 0)
-		return err;
-	struct change *parent;
-	/* In a salvaged store, the keys can have lost their directory. */
-	if ((err = plan_parent(p, prefix, &parent)) < 0)
-		return err;
-	plan_touch(parent, -d.dirs);
-	writer_bytes(&p->prefixes, prefix.data, prefix.size);
-	*count += d.count;
-	return 0;
 }
 
 int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, uint64_t *count)

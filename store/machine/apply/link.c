@@ -39,20 +39,6 @@ void plan_note_link(struct plan *p, const struct record *r, struct change *at)
 		note_linked(p, r->ino, at);
 }
 
-const struct change *plan_file(const struct plan *p, const struct change *at, bool *changes)
-{
-	const struct change *file = at;
-	*changes = at->action == CHANGE_PUT;
-	for (size_t i = 0; has_links(&at->record) && i < p->linked_count; i++) {
-		if (p->linked[i].ino != at->record.ino)
-			continue;
-		*changes = true;
-		if (p->linked[i].at)
-			file = p->linked[i].at;
-	}
-	return file;
-}
-
 int apply_link(struct plan *p, const struct command *c)
 {
 	struct change *from;

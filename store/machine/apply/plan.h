@@ -310,10 +310,6 @@ void plan_update(struct plan *p, struct change *at);
  * later updates the file's other links. If `at` is NULL, the command removes one link. Does nothing
  * for a file with a single name. */
 void plan_note_link(struct plan *p, const struct record *r, struct change *at);
-/* Returns the plan's entry that holds the new state of the file at `at`. That is `at` itself,
- * unless the command changes the file through another hard link. *changes is true if the file gets
- * a new version. */
-const struct change *plan_file(const struct plan *p, const struct change *at, bool *changes);
 /* Extends each change of a file with hard links to all its names, after the command is planned.
  * Returns -EINVAL if the command writes one file through two names. */
 int plan_links(struct plan *p);
@@ -419,9 +415,6 @@ void plan_reset_label(struct plan *p);
 void plan_commit_auth(struct plan *p);
 void plan_reset_auth(struct plan *p);
 
-/* Plans to delete every key that begins with `prefix`, and adds the number of keys to *count.
- * `prefix` is borrowed. Fails like plan_parent if the keys have no directory. */
-int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count);
 /* Plans to delete an existing directory with all keys below it, and adds their number to *count. */
 int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, uint64_t *count);
 /* Returns true if a recursive delete in this plan covers the key. */

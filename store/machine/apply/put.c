@@ -5,8 +5,11 @@
 
 #include <errno.h>
 
-int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
-	      uint64_t lease)
+/* Plans to replace the whole content of a key with `value`, which is borrowed until plan_commit.
+ * A missing key is created with its parent directories. The key is attached to `lease`, or
+ * detached if `lease` is 0. Returns -ENOENT for an unknown lease. */
+static int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
+		     uint64_t lease)
 {
 	struct change *at;
 	struct change *parent;

@@ -126,6 +126,8 @@ enum field {
 #define HAS_FORMAT6 0x2000u
 #define HAS_FORMAT5 0x4000u
 #define HAS_SETTLED 0x8000u
+/* The type with which version 0.4.0 ran the transactions of tallyctl. */
+#define TYPE_TXN 17u
 #define HOLD_FLAGS (WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD)
 
 /* The fields that each command type encodes. 0 marks an unused type number. */
@@ -146,7 +148,6 @@ static const uint32_t fields_of[] = {
 	[COMMAND_DELETE] = FIELD_KEY | FIELD_DELETE,
 	[COMMAND_RESERVE] = FIELD_KEY | FIELD_RESERVE,
 	[COMMAND_COMPACT] = FIELD_REVISION,
-	[COMMAND_TXN] = FIELD_VALUE,
 	[COMMAND_LEASE_GRANT] = FIELD_LEASE | FIELD_TTL,
 	[COMMAND_LEASE_REVOKE] = FIELD_LEASE | FIELD_RENEWALS,
 	[COMMAND_LEASE_KEEPALIVE] = FIELD_LEASE,
@@ -727,8 +728,7 @@ static bool names_valid(const struct command *c)
 	case COMMAND_LOCK_CANCEL:
 	case COMMAND_DRAFT:
 	case COMMAND_HOLD_END:
-	/* These commands have no key. Apply validates their payloads. */
-	case COMMAND_TXN:
+		/* These commands have no key. Apply validates their payloads. */
 		return true;
 	case COMMAND_PUT:
 		return command_key_valid(c->key) &&
@@ -817,7 +817,8 @@ int command_decode(struct span bytes, struct command *out)
 	struct command c = {.write.truncate_to = COMMAND_NO_TRUNCATE};
 	unsigned present = decode_header(&r, &c);
 	/* A command of format 4 has checks, but no mark. */
-	if (!r.failed && (present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_CHECKS)
+	if (!r.failed &&
+	    ((present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_CHECKS || c.type == TYPE_TXN))
 		return -EPROTONOSUPPORT;
 	if (r.failed || c.type >= TYPES_END || fields_of[c.type] == 0)
 		return -EBADMSG;

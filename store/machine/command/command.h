@@ -45,7 +45,7 @@ enum command_type {
 	/* Discards the history below compact.revision. Fails with -ENODATA if it is already
 	 * compacted, -ENOENT for a future revision, and -EALREADY if a draft needs it. */
 	COMMAND_COMPACT = 16,
-	COMMAND_TXN = 17, /* Runs the transaction that is encoded in `value` (txn.h). */
+	/* The number 17 is retired. */
 	/* Creates the lease lease.id with a TTL of lease.ttl_s. Fails with -EEXIST, or with -ENOSPC
 	 * at LEASES_MAX leases. */
 	COMMAND_LEASE_GRANT = 18,
@@ -199,8 +199,7 @@ struct command_id {
 /* A node keeps sequence - low_water below this limit, which bounds the size of its dedup window. */
 #define COMMAND_WINDOW 4096u
 
-/* The maximum number of hard links to a file. Each change writes a record under every name. A
- * TXN that puts one file under two of its names fails with -EINVAL. */
+/* The maximum number of hard links to a file. Each change writes a record under every name. */
 #define COMMAND_LINKS_MAX 1000u
 
 /* The number of inode numbers that one COMMAND_NUMBERS allocates. */
@@ -525,9 +524,8 @@ struct command_result {
 	 * writer's cached content may be stale. It is false if the WRITE created the file. */
 	bool merged;
 	uint64_t revision; /* The store's revision after the command. */
-	/* The number of keys that DELETE or LEASE_REVOKE deleted. For TXN it is 1 if all
-	 * comparisons held. For other lease commands it is the TTL in seconds. enum command_type
-	 * describes the remaining cases. */
+	/* The number of keys that DELETE or LEASE_REVOKE deleted. For other lease commands it is
+	 * the TTL in seconds. enum command_type describes the remaining cases. */
 	uint64_t count;
 	/* The target's attributes after the command, without key or content. `ino` is 0 if there
 	 * is no target. */
@@ -540,7 +538,7 @@ struct command_result {
 	/* The revision of an unconfirmed `tallyctl publish` that a LEASE_REVOKE was permanently
 	 * unable to roll back, or 0. */
 	uint64_t abandoned;
-	/* The encoded results of a TXN (txn.h). The owner of this struct frees the buffer. */
+	/* The encoded outcome of a KV or a DRAFT. The owner of this struct frees the buffer. */
 	struct writer reply;
 };
 

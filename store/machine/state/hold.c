@@ -171,7 +171,6 @@ static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 	switch (c->type) {
 	/* These commands conflict with every held save, because they can read or change any key.
 	 * Revoking a lease also passes its file locks to waiters. */
-	case COMMAND_TXN:
 	case COMMAND_KV:
 	case COMMAND_DRAFT:
 	case COMMAND_DELETE:

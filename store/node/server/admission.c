@@ -6,7 +6,6 @@
 
 #include "base/assertion.h"
 #include "base/log.h"
-#include "store/machine/command/txn.h"
 #include "store/machine/kv/txn.h"
 #include "store/machine/mvcc/cost.h"
 #include "store/node/server/retention.h"
@@ -436,8 +435,6 @@ int admission_check(struct admission *a, const struct command *c)
 		return c->value.size > a->config->max_file
 			       ? -EFBIG
 			       : admission_check_value(a, c->key, c->value.size, c->uid);
-	case COMMAND_TXN:
-		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
 	case COMMAND_MKDIR:
 	case COMMAND_SYMLINK:
 	case COMMAND_MKNOD:

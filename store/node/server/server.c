@@ -5,7 +5,6 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
-#include "store/machine/command/txn.h"
 #include "store/machine/mvcc/copy.h"
 #include "store/datadir.h"
 #include "store/mirroring/mirror/mirror.h"

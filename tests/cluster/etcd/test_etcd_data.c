@@ -41,8 +41,8 @@ static void expect(const struct cluster *c, const char *script, const char *expe
 	run_done(&r);
 }
 
-/* The members need a moment to learn that they all have the newest format. */
-static void await_format(const struct cluster *c)
+/* Waits until each member accepts a write. */
+static void await_writes(const struct cluster *c)
 {
 	for (int i = 0; i < c->count; i++)
 		expect(c, path("FIRST=127.0.0.1:%d; await 'e del absent >/dev/null'", ports[i]),
@@ -59,7 +59,7 @@ static struct cluster *etcd_up(int count, const char *options)
 			 "etcd=127.0.0.1:%d,etcd_tls=off", ports[i]);
 	}
 	cluster_start(c);
-	await_format(c);
+	await_writes(c);
 	return c;
 }
 

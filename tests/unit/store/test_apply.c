@@ -190,7 +190,7 @@ static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 	struct command c = {.type = (uint8_t)(1 + roll(d, COMMAND_DELETE + 3)),
 			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	if (c.type == COMMAND_DELETE + 1)
-		c.type = COMMAND_TXN;
+		c.type = COMMAND_KV;
 	else if (c.type > COMMAND_DELETE)
 		c.type = COMMAND_LINK;
 	struct writer pairs = {0}, txn = {0};
@@ -211,12 +211,13 @@ static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 		c.write.flags = 0;
 	if (c.type == COMMAND_STAGE)
 		c.stage.id = sequence + roll(d, 2);
-	if (c.type == COMMAND_TXN) {
+	if (c.type == COMMAND_KV) {
 		writer_bytes(&pairs, c.key.data, c.key.size);
 		writer_bytes(&pairs, d->value, 5);
 		writer_bytes(&pairs, c.key2.data, c.key2.size);
 		writer_bytes(&pairs, d->value, 5000);
 		txn = txn_of_pairs(&pairs);
+		c.key = (struct span){0};
 		c.value = (struct span){txn.data, txn.size};
 	}
 	command_encode(out, &c);

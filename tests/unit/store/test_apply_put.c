@@ -55,23 +55,13 @@ static void a_put_replaces_the_content_and_nothing_else(void **state)
 static void a_file_and_a_directory_cannot_share_a_name(void **state)
 {
 	struct world *w = *state;
-	struct writer pairs = {0};
 	put(w, "f", "x");
 	make_dir(w, "d");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(put(w, "f/x", "x"), -ENOTDIR);
 	assert_int_equal(put(w, "f/x/y", "x"), -ENOTDIR);
 	assert_int_equal(put(w, "d", "x"), -EISDIR);
-	pair(&pairs, "fine", "x");
-	pair(&pairs, "n/x", "x");
-	pair(&pairs, "n", "x");
-	assert_int_equal(load(w, &pairs), -EISDIR);
-	pair(&pairs, "n", "x");
-	pair(&pairs, "n/x", "x");
-	assert_int_equal(load(w, &pairs), -ENOTDIR);
 	assert_int_equal(mvcc_revision(w->m), before);
-	assert_false(is_there(w, "fine"));
-	writer_free(&pairs);
 }
 
 static void many_puts_make_one_revision(void **state)

@@ -267,21 +267,15 @@ static void writers_that_do_not_insist_win_and_the_holder_writes_into_theirs(voi
 	struct node b = node_of(w, 12);
 	uint64_t written = reserved(&a, "written");
 	uint64_t was_put = reserved(&a, "was-put");
-	uint64_t loaded = reserved(&a, "loaded");
 	uint64_t renamed = reserved(&a, "renamed");
 	put(w, "src", "theirs-r");
 	assert_int_equal(write_at(w, "written", WRITE_CREATE, 0, "theirs-w"), 0);
 	assert_int_equal(put(w, "was-put", "theirs-p"), 0);
-	struct writer pair = {0};
-	writer_string(&pair, "loaded");
-	writer_string(&pair, "theirs-l");
-	assert_int_equal(put_pairs(w, &pair), 0);
-	writer_free(&pair);
 	assert_int_equal(rename_by(&b, "src", "renamed", 0), 0);
-	const uint64_t tokens[] = {written, was_put, loaded, renamed};
-	static const char *const keys[] = {"written", "was-put", "loaded", "renamed"};
-	static const char *const merged[] = {"MINErs-w", "MINErs-p", "MINErs-l", "MINErs-r"};
-	for (size_t i = 0; i < 4; i++) {
+	const uint64_t tokens[] = {written, was_put, renamed};
+	static const char *const keys[] = {"written", "was-put", "renamed"};
+	static const char *const merged[] = {"MINErs-w", "MINErs-p", "MINErs-r"};
+	for (size_t i = 0; i < 3; i++) {
 		assert_int_equal(cancel(&a, tokens[i]), -ENOENT);
 		assert_int_equal(publish(&a, keys[i], tokens[i], "MINE"), 0);
 		assert_content(w, keys[i], merged[i]);

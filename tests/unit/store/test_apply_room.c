@@ -95,12 +95,9 @@ static void the_quota_counts_what_lmdb_takes(void **state)
 			snprintf(name, sizeof(name), "%zu/%zu", i, k);
 			writer_string(&pairs, name);
 			writer_bytes(&pairs, zeros, sizes[i]);
-			if (pairs.size < 384 * KIB && k + 1 < count)
+			if (pairs.size < 192 * KIB && k + 1 < count)
 				continue;
-			struct writer txn = txn_of_pairs(&pairs);
-			assert_int_equal(RUN(w, .type = COMMAND_TXN, .value = {txn.data, txn.size}),
-					 0);
-			writer_free(&txn);
+			assert_int_equal(put_pairs(w, &pairs), 0);
 			writer_clear(&pairs);
 		}
 		writer_free(&pairs);

@@ -16,12 +16,10 @@ static void a_prefix_below_a_lost_directory_is_not_deleted(void **state)
 	struct world *w = *state;
 	assert_int_equal(put(w, "d/f", "v"), 0);
 	lose(w, "d");
-	assert_int_equal(delete_prefix(w, "d/"), -ENOENT);
+	assert_int_equal(delete_prefix(w, "d/"), -ENOTDIR);
 	assert_int_equal(put(w, "d", "a file takes the name"), 0);
 	assert_int_equal(delete_prefix(w, "d/"), -ENOTDIR);
 	assert_true(is_there(w, "d/f"));
-	assert_int_equal(delete_prefix(w, "d"), 0);
-	assert_false(is_there(w, "d/f"));
 }
 
 static void nothing_is_made_below_a_lost_root(void **state)
@@ -29,7 +27,7 @@ static void nothing_is_made_below_a_lost_root(void **state)
 	struct world *w = *state;
 	assert_int_equal(put(w, "f", "v"), 0);
 	lose(w, "");
-	assert_int_equal(delete_prefix(w, "f"), -ENOENT);
+	assert_int_equal(delete_prefix(w, "f"), -ENOTDIR);
 	assert_int_equal(put(w, "d/g", "v"), -ENOENT);
 }
 

@@ -96,7 +96,7 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checks.fence = 7},
 	{.type = COMMAND_RESERVE, .key = TEXT("d/lock")},
 	{.type = COMMAND_RESERVE, .reserve.id = 12},
-	{.type = COMMAND_TXN, .value = TEXT("a transaction")},
+	{.type = COMMAND_KV, .value = TEXT("a transaction")},
 	{.type = COMMAND_PUT,
 	 .key = TEXT("a/b"),
 	 .value = TEXT("value"),
@@ -391,7 +391,7 @@ static void invalid_fields_are_refused(void **state)
 
 static void the_retired_type_is_refused(void **state)
 {
-	struct writer w = encoded((struct command){.type = COMMAND_TXN});
+	struct writer w = encoded((struct command){.type = COMMAND_KV});
 	struct command c;
 	(void)state;
 	assert_int_equal(decode(&w, w.size, &c), 0);
@@ -415,6 +415,9 @@ static void commands_that_only_old_versions_issue_are_too_old(void **state)
 	w.data[w.size - 24] = 5; /* The chmod depends on the permissions of inode 5. */
 	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
 	w.data[w.size - 24] = 0;
+	w.data[1] = 17; /* The command is a transaction of tallyctl. */
+	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
+	w.data[1] = COMMAND_WRITE;
 	w.data[3] ^= 0x40; /* The command has format 4. */
 	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
 	writer_free(&w);

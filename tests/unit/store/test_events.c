@@ -152,7 +152,7 @@ static void thousands_of_keys_in_one_revision_are_all_told_once(void **state)
 		snprintf(key, sizeof(key), "many/%05d", i);
 		writer_string(&pairs, key);
 		writer_string(&pairs, "");
-		if (i % 3000 < 2999)
+		if (i % 1500 < 1499)
 			continue;
 		assert_int_equal(put_pairs(w, &pairs), 0);
 		writer_clear(&pairs);

@@ -1,7 +1,7 @@
 /* Tests leases: attached keys, renewal, expiry and restarts. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/command/txn.h"
+#include "store/machine/kv/txn.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/shorthand.h"
 
@@ -144,19 +144,20 @@ static void a_transaction_attaches_and_detaches_too(void **state)
 {
 	struct leased *x = *state;
 	struct writer bytes = {0};
-	struct txn_op ops[] = {
-		{.type = TXN_PUT, .key = text("lock"), .value = text("v"), .lease = 7},
-		{.type = TXN_PUT, .key = text("free"), .value = text("v")},
-		{.type = TXN_DELETE, .key = text("gone")}};
-	struct txn t = {.ops = {NULL, ops}, .ops_count = {0, 3}};
-	txn_encode(&bytes, &t);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size}),
+	struct kv_step ops[] = {
+		{.type = KV_PUT, .range.key = text("lock"), .value = text("v"), .number = 7},
+		{.type = KV_PUT, .range.key = text("free"), .value = text("v")},
+		{.type = KV_DELETE, .range.key = text("gone")}};
+	struct kv_txn t = {.steps = ops, .count = 3};
+	kv_txn_encode(&bytes, &t);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}),
 			 -ENOENT);
 	assert_false(is_there(&x->w, "lock"));
-	grant(x, 7, 60);
+	RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 60,
+	    .lease.scope = kv_lease_scope(text("")));
 	put_with(x, "free", 7);
 	put_with(x, "gone", 7);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size}), 0);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}), 0);
 	writer_free(&x->w.out.result.reply);
 	assert_string_equal(keys_of(x, 7), "lock ");
 	writer_free(&bytes);
@@ -339,23 +340,24 @@ static void thousands_of_leases_and_keys_come_and_go(void **state)
 static void a_lease_with_thousands_of_keys_ends_in_one_revision(void **state)
 {
 	struct leased *x = *state;
-	char(*keys)[32] = calloc(TXN_OPS_MAX, sizeof(*keys));
-	struct txn_op *ops = calloc(TXN_OPS_MAX, sizeof(*ops));
+	char(*keys)[32] = calloc(KV_STEPS_MAX, sizeof(*keys));
+	struct kv_step *ops = calloc(KV_STEPS_MAX, sizeof(*ops));
 	assert_non_null(keys);
 	assert_non_null(ops);
-	grant(x, 7, 60);
-	for (int round = 0; round < 5; round++) {
+	RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = 7, .lease.ttl_s = 60,
+	    .lease.scope = kv_lease_scope(text("")));
+	for (int round = 0; round < 10; round++) {
 		struct writer bytes = {0};
-		struct txn t = {.ops = {NULL, ops}, .ops_count = {0, TXN_OPS_MAX}};
-		for (uint32_t i = 0; i < TXN_OPS_MAX; i++) {
+		struct kv_txn t = {.steps = ops, .count = KV_STEPS_MAX};
+		for (uint32_t i = 0; i < KV_STEPS_MAX; i++) {
 			snprintf(keys[i], sizeof(keys[i]), "d%d/k%u", round, i);
-			ops[i] = (struct txn_op){.type = TXN_PUT,
-						 .key = text(keys[i]),
-						 .value = text("v"),
-						 .lease = 7};
+			ops[i] = (struct kv_step){.type = KV_PUT,
+						  .range.key = text(keys[i]),
+						  .value = text("v"),
+						  .number = 7};
 		}
-		txn_encode(&bytes, &t);
-		assert_int_equal(RUN(&x->w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size}),
+		kv_txn_encode(&bytes, &t);
+		assert_int_equal(RUN(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}),
 				 0);
 		writer_free(&x->w.out.result.reply);
 		writer_free(&bytes);
@@ -364,7 +366,7 @@ static void a_lease_with_thousands_of_keys_ends_in_one_revision(void **state)
 	free(ops);
 	uint64_t before = mvcc_revision(x->w.m);
 	assert_int_equal(end_lease(x, 7, 0), 0);
-	assert_int_equal(x->w.out.result.count, 5 * TXN_OPS_MAX);
+	assert_int_equal(x->w.out.result.count, 10 * KV_STEPS_MAX);
 	assert_int_equal(mvcc_revision(x->w.m), before + 1);
 	assert_false(is_there(&x->w, "d3/k77"));
 }

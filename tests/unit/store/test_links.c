@@ -2,7 +2,6 @@
  * revision. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/command/txn.h"
 #include "tests/lib/intern.h"
 
 #include <inttypes.h>
@@ -345,56 +344,6 @@ static void a_lease_takes_the_name_that_it_was_given(void **state)
 	assert_string_equal(names_of(w, "k"), "k l ");
 }
 
-static int run_ops(struct world *w, const struct txn_op *ops, uint32_t count)
-{
-	struct txn t = {.ops = {NULL, (struct txn_op *)ops}, .ops_count = {0, count}};
-	struct writer bytes = {0};
-	txn_encode(&bytes, &t);
-	int err = RUN(w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size});
-	writer_free(&bytes);
-	return err;
-}
-
-static void a_transaction_sees_the_file_through_all_names_and_writes_it_once(void **state)
-{
-	struct world *w = *state;
-	struct txn_result r;
-	put(w, "a", "x");
-	link_to(w, "a", "b");
-	link_to(w, "a", "c");
-	const struct txn_op ops[] = {{.type = TXN_GET, .key = text("b")},
-				     {.type = TXN_PUT, .key = text("a"), .value = text("new")},
-				     {.type = TXN_GET, .key = text("b")},
-				     {.type = TXN_DELETE, .key = text("b")},
-				     {.type = TXN_GET, .key = text("c")}};
-	static const char *const values[] = {"x", NULL, "new", NULL, "new"};
-	assert_int_equal(run_ops(w, ops, 5), 0);
-	struct reader in = reader_over(w->out.result.reply.data, w->out.result.reply.size);
-	for (int i = 0; i < 5; i++) {
-		txn_result_decode(&in, &r);
-		if (!values[i])
-			continue;
-		assert_int_equal(r.value.size, strlen(values[i]));
-		assert_memory_equal(r.value.data, values[i], r.value.size);
-		assert_int_equal(r.mod_revision, mvcc_revision(w->m) - (i == 0));
-	}
-	assert_int_equal(r.version, stat_of(w, "c").version);
-	writer_free(&w->out.result.reply);
-	assert_string_equal(names_of(w, "a"), "a c ");
-	assert_content(w, "c", "new");
-	const struct txn_op twice[] = {{.type = TXN_PUT, .key = text("a"), .value = text("1")},
-				       {.type = TXN_PUT, .key = text("c"), .value = text("2")}};
-	assert_int_equal(run_ops(w, twice, 2), -EINVAL);
-	assert_content(w, "c", "new");
-	/* A key that the transaction has read earlier is still deleted. */
-	const struct txn_op look_and_delete[] = {
-		{.type = TXN_GET, .key = text("a")},
-		{.type = TXN_DELETE, .prefix = true, .key = text("a")}};
-	assert_int_equal(run_ops(w, look_and_delete, 2), 0);
-	writer_free(&w->out.result.reply);
-	assert_int_equal(stat_of(w, "c").nlink, 1);
-}
-
 static void each_name_has_its_history(void **state)
 {
 	struct world *w = *state;
@@ -473,7 +422,6 @@ int main(void)
 		STORY(names_below_a_renamed_directory_move_with_it),
 		STORY(a_deleted_prefix_takes_the_names_that_begin_with_it),
 		STORY(a_lease_takes_the_name_that_it_was_given),
-		STORY(a_transaction_sees_the_file_through_all_names_and_writes_it_once),
 		STORY(each_name_has_its_history),
 		STORY(the_quota_of_format_3_counts_content_once),
 		STORY(an_open_file_goes_on_under_another_name),

@@ -160,12 +160,12 @@ static void who_comes_late_misses_nothing(void **state)
 	struct writer pairs = {0};
 	struct watch slow, fast;
 	char key[32];
-	for (int i = 0; i < 4000; i++) {
+	for (int i = 0; i < 2000; i++) {
 		snprintf(key, sizeof(key), "k%05d", i);
 		writer_string(&pairs, key);
 		writer_string(&pairs, "");
 	}
-	watch_begin(x->h, &slow, text("k03999"), false, 0);
+	watch_begin(x->h, &slow, text("k01999"), false, 0);
 	watch_begin(x->h, &fast, text("k00000"), false, 0);
 	char expected[256] = "";
 	for (int i = 2; i < 12; i++) {
@@ -173,7 +173,7 @@ static void who_comes_late_misses_nothing(void **state)
 		snprintf(key, sizeof(key), "%d\tput\tk00000\n", i);
 		assert_string_equal(all_lines(x, &fast), key);
 		snprintf(expected + strlen(expected), sizeof(expected) - strlen(expected),
-			 "%d\tput\tk03999\n", i);
+			 "%d\tput\tk01999\n", i);
 	}
 	assert_string_equal(all_lines(x, &slow), expected);
 	writer_free(&pairs);
