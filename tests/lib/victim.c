@@ -140,6 +140,7 @@ void victim_up_previous(int count, const char *options)
 		skip();
 	}
 	victim_up(count, options);
+	cluster_await_upgradable(victim.cluster);
 	victim.program = NULL;
 }
 

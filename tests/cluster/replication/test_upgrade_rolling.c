@@ -323,6 +323,7 @@ static struct cluster *old_cluster(const char *options)
 	}
 	for (int i = 0; i < NODES; i++)
 		node_wait(c, i);
+	cluster_await_upgradable(c);
 	return c;
 }
 
@@ -432,14 +433,8 @@ static bool has_its_address(void *ctx)
 	return strstr(members, path("127.0.0.1:%d", n->port));
 }
 
-static bool names_the_remedy(void *ctx)
-{
-	const struct cluster_node *n = ctx;
-	return !try_shell(path("grep -q 'takes no more part.*upgrade through 0.5.0' %s", n->log));
-}
-
-/* An old leader sends a new member its whole log, which here begins with commands of 0.2.0. */
-static void an_old_command_stops_a_new_member_until_the_remedy(void **state)
+/* The log begins with commands of 0.2.0, which the new member could not apply. */
+static void a_new_member_joins_an_old_leader_with_the_oldest_data(void **state)
 {
 	(void)state;
 	require_old_programs();
@@ -454,12 +449,7 @@ static void an_old_command_stops_a_new_member_until_the_remedy(void **state)
 	int added = cluster_add_node(c);
 	c->nodes[added].port = free_port();
 	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port), NULL);
-	spawn_version(c, added, NEW);
-	if (!wait_until(names_the_remedy, &c->nodes[added], CLUSTER_WAIT_MS))
-		cluster_fail("n2 does not name the remedy");
-	assert_int_equal(node_end(c, added), 0);
-
-	start_version(c, added, OLD);
+	start_version(c, added, NEW);
 	script_says(c, "echo one >$m2/f", "");
 	assert_int_equal(node_end(c, added), 0);
 	start_version(c, added, NEW);
@@ -482,6 +472,7 @@ static void kept_mounts_are_taken_over(void **state)
 		spawn_version(c, i, OLD);
 	for (int i = 0; i < NODES; i++)
 		node_wait(c, i);
+	cluster_await_upgradable(c);
 	script_says(c, "mkdir $m1/d; seq 2 >$m1/d/f; mkfifo n1.go n2.go n3.go", "");
 	for (int i = 0; i < NODES; i++) {
 		const struct cluster_node *n = &c->nodes[i];
@@ -648,6 +639,7 @@ static struct cluster *mixed_pair(void)
 	spawn_version(c, 0, OLD);
 	start_version(c, 1, OLD);
 	node_wait(c, 0);
+	cluster_await_upgradable(c);
 	script_says(c, "mkdir $m1/web; echo one >$m1/web/f", "");
 	assert_int_equal(node_end(c, 1), 0);
 	start_version(c, 1, NEW);
@@ -768,7 +760,7 @@ int main(void)
 		STORY(upgrade_under_an_old_leader),
 		STORY(upgrade_under_a_new_leader),
 		STORY(a_cluster_that_still_uses_format_5_is_upgraded),
-		STORY(an_old_command_stops_a_new_member_until_the_remedy),
+		STORY(a_new_member_joins_an_old_leader_with_the_oldest_data),
 		STORY(kept_mounts_are_taken_over),
 		STORY(no_mount_is_replaced_under_load),
 		STORY(a_new_node_joins_an_old_leader),
