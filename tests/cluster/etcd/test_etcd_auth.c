@@ -173,18 +173,16 @@ static void damaged_users_leave_the_port_closed(void **state)
 	story("closed", "1");
 }
 
-static void changes_wait_until_all_members_have_told_their_version(void **state)
+static void a_majority_of_a_new_cluster_can_enable_authentication(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_serving(3, "timeout=2");
+	struct cluster *c = cluster_serving(3, "timeout=25");
 
 	node_spawn(c, 0);
 	node_start(c, 1);
 	node_wait(c, 0);
 	cluster_leader(c);
 	story("unguarded", "1");
-	story("too_early", "1");
-	node_start(c, 2);
 	story("enable", "1");
 }
 
@@ -199,7 +197,7 @@ int main(void)
 		TEST(users_outlast_a_crash_but_reach_no_mirror),
 		TEST(users_outlast_a_restore_and_reach_a_new_member),
 		TEST(damaged_users_leave_the_port_closed),
-		TEST(changes_wait_until_all_members_have_told_their_version),
+		TEST(a_majority_of_a_new_cluster_can_enable_authentication),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

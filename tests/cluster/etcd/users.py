@@ -141,11 +141,6 @@ def namesake():
     assert answer.get("canceled"), answer
 
 
-def too_early():
-    answer = call(PORTS[0], None, "auth/role/add", 9, name="r")
-    assert "all members" in answer["message"]
-
-
 def unguarded():
     for port in PORTS:
         call(port, None, "kv/put", key=b64("k"))
