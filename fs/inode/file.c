@@ -589,10 +589,16 @@ void file_writeback_done(struct file *f, struct record *r)
 	f->outsider = f->outsider && f->writer;
 }
 
+bool file_has_content_of(const struct file *f, const struct record *r)
+{
+	return r->rewritten <= f->version && r->size == (uint64_t)f->st.st_size;
+}
+
 int file_take_over(struct file *f, struct mvcc *m, struct record *newer)
 {
 	ASSERT(f->loaded);
-	if (f->written.truncate_to != COMMAND_NO_TRUNCATE)
+	/* A pending truncation must not reach bytes that were saved after it. */
+	if (f->written.truncate_to != COMMAND_NO_TRUNCATE && !file_has_content_of(f, newer))
 		return 0;
 	int extends = mvcc_extends(m, &f->record, newer);
 	if (extends == 1)

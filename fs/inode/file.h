@@ -194,6 +194,8 @@ void file_switch_to(struct file *f, struct record *r);
 void file_show_attr(struct file *f, const struct record *r);
 /* Ends a successful writeback: switches the file to the resulting record `r`, and frees `sent`. */
 void file_writeback_done(struct file *f, struct record *r);
+/* Returns whether the later record `r` has the same content as the file's stored version. */
+bool file_has_content_of(const struct file *f, const struct record *r);
 /* Switches a loaded file to the record `newer`, if only attributes, names or appended bytes differ.
  * In that case it takes ownership of `newer` and returns 1. Otherwise it returns 0, or an error of
  * mvcc_extends. */

@@ -708,12 +708,23 @@ void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino)
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* Returns whether a kernel that goes on using the mode `old` grants nothing that `mode` refuses.
+ * The kernel ignores an ACL while the group has no bits, so others must have none then. */
+static bool mode_only_widens(mode_t old, mode_t mode)
+{
+	return !(old & ~mode) && !((old ^ mode) & (S_ISUID | S_ISGID)) &&
+	       (old & S_IRWXG || !(old & S_IRWXO));
+}
+
 void inode_set_apart(struct inode *n, const struct record *newer)
 {
 	const struct stat *st = &n->file.st;
+	struct stat shown;
 
-	if (n->open.writers &&
-	    (st->st_mode != newer->mode || st->st_uid != newer->uid || st->st_gid != newer->gid))
+	file_stat(&n->file, &shown);
+	bool safe = st->st_mode == newer->mode || (mode_only_widens(st->st_mode, newer->mode) &&
+						   mode_only_widens(shown.st_mode, newer->mode));
+	if (n->open.writers && (!safe || st->st_uid != newer->uid || st->st_gid != newer->gid))
 		n->version.apart = true;
 }
 
@@ -796,6 +807,19 @@ size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
 	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
 	     n = LIST_NEXT(n, chain))
 		if (n->kind == INODE_FILE && n->ino == ino)
+			add_held(out, &count, n);
+	pthread_mutex_unlock(&t->lock);
+	return count;
+}
+
+size_t inodes_apart_from(struct inodes *t, const struct inode *file, struct inode ***out)
+{
+	size_t count = 0;
+
+	*out = NULL;
+	pthread_mutex_lock(&t->lock);
+	for (struct inode *n = LIST_FIRST(bucket_of(t, file)); n; n = LIST_NEXT(n, chain))
+		if (n != file && n->ino == file->ino && n->version.apart && n->open.writers)
 			add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;

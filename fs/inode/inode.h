@@ -88,6 +88,10 @@ struct held {
 	 * cluster has stored. */
 	uint32_t parts;
 	uint64_t revision; /* The store's revision when it last accepted the held save. */
+	/* The time of the last write in the stored parts. It identifies the version that the
+	 * cluster makes of them if this daemon is silent. */
+	int64_t mtime_ns;
+	uint64_t forced; /* The revision of the last such version that was noticed, or 0. */
 	/* True if the file's pending changes differ from the held save that the cluster stores. */
 	bool changed;
 	/* The command_hold_flag bits of the file's write command in flight. They say whether it
@@ -466,7 +470,8 @@ void inode_set_permissions(struct inodes *t, struct inode *n,
 /* Sets the inode number that the store gave a new file. It is usually the preallocated number. */
 void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino);
 /* Call this before the file switches to the record `newer` from another machine. If the file has
- * writers and its owner or mode changes, later lookups get a new inode.
+ * writers, and gets a narrower mode or another owner, group or set-ID bit, later lookups get a new
+ * inode.
  *
  * The kernel discards attribute replies that race with a write. During constant writes it would
  * otherwise go on using the old permissions. The caller holds n->file.lock. */
@@ -520,6 +525,8 @@ size_t inodes_named(struct inodes *t, uint64_t name_hash, struct inode ***out);
 /* Collects references to all in-memory inodes that stand for versions of the file `ino`, in a
  * malloc'ed array *out. Returns their count. A count of 0 allocates nothing. */
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
+/* Like inodes_of, for the other inodes of `file` that have writers and are set apart. */
+size_t inodes_apart_from(struct inodes *t, const struct inode *file, struct inode ***out);
 /* Collects references to the inodes of the directory `ino`. The result is as for inodes_of. */
 size_t inodes_of_dir(struct inodes *t, uint64_t ino, struct inode ***out);
 /* Collects references to the inodes of all dirty files. The result is as for inodes_of. */

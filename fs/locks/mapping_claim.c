@@ -4,8 +4,11 @@
 
 #include "base/assertion.h"
 #include "base/log.h"
+#include "fs/cache/mapping.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_request.h"
+
+#include <stdlib.h>
 
 /* An open checks at most this many claims, the locks by which machines reserve a file as shared
  * memory. One is not enough: a claim whose handle has unlocked the file no longer counts, but may
@@ -85,11 +88,32 @@ uint64_t mapping_claimant(struct fs *fs, uint64_t ino)
 	return 0;
 }
 
+/* Returns whether a program may have mapped the file through another inode, which lookups no longer
+ * get (inode_set_apart). An inode that has lost bytes does not count, because its reads fail. */
+static bool is_mapped_apart(struct fs *fs, const struct inode *n)
+{
+	struct inode **found;
+	size_t count = inodes_apart_from(&fs->inodes, n, &found);
+	bool mapped = false;
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *other = found[i];
+		pthread_mutex_lock(&other->file.lock);
+		mapped = mapped || (mapping_possible(other) && !other->file.lost_size);
+		pthread_mutex_unlock(&other->file.lock);
+		inode_put(&fs->inodes, other);
+	}
+	free(found);
+	return mapped;
+}
+
 void mapping_claim_check(struct fs *fs, struct handle *h)
 {
 	struct inode *n = h->inode;
+	bool claimed = h->mappable && mapping_claimant(fs, n->ino);
+	bool reads = h->mappable || !(h->writable || h->executes);
 
-	if (!h->mappable || !mapping_claimant(fs, n->ino))
+	if (!claimed && !(reads && is_mapped_apart(fs, n)))
 		return;
 	pthread_mutex_lock(&n->file.lock);
 	bool logged = n->mapping.refusal_logged;
@@ -98,8 +122,10 @@ void mapping_claim_check(struct fs *fs, struct handle *h)
 	h->uncached = true;
 	pthread_mutex_unlock(&n->file.lock);
 	if (!logged)
-		log_warn("process %d cannot map inode %llu (ENODEV): another machine uses the file "
-			 "as shared memory; "
-			 "use such a database on one machine at a time",
-			 (int)h->opener, (unsigned long long)n->ino);
+		log_warn("process %d cannot map inode %llu (ENODEV): %s", (int)h->opener,
+			 (unsigned long long)n->ino,
+			 claimed ? "another machine uses the file as shared memory; "
+				   "use such a database on one machine at a time"
+				 : "its owner or mode has changed while a program here had it "
+				   "open for writing; restart that program");
 }

@@ -25,8 +25,9 @@ void mapping_claim(struct request *rq, request_step *next);
 /* Returns the lease of another mount that uses the file as shared memory, or 0. */
 uint64_t mapping_claimant(struct fs *fs, uint64_t ino);
 /* Call this for a newly opened handle. If another machine uses the file as shared memory, this
- * handle must not map it. The function then clears h->mappable, sets h->uncached and logs the
- * reason. Takes file.lock. */
+ * handle must not map it. The same holds if this machine may have it mapped through an inode with
+ * earlier permissions. The function then clears h->mappable, sets h->uncached and logs the reason.
+ * Takes file.lock. */
 void mapping_claim_check(struct fs *fs, struct handle *h);
 
 #endif

@@ -10,6 +10,7 @@
 #include "fs/stale/stale_dir.h"
 #include "fs/ops/directory.h"
 #include "fs/sync/revalidate.h"
+#include "fs/sync/revalidate.h"
 #include "fs/virtual/history.h"
 #include "fs/virtual/history_access.h"
 
@@ -150,7 +151,7 @@ static size_t add_plus_entry(struct request *rq, char *at, size_t left, const ch
 
 	if (!plain && entry_get(fs, rq->inode, name, &r) == 0 && attr_ino(r.ino, 0) == st->st_ino &&
 	    !(S_ISDIR(r.mode) && is_known_elsewhere(rq, name, r.ino))) {
-		n = entry_live(rq, name, &r, &e.attr);
+		n = revalidate_entry(rq, name, &r, &e.attr);
 		permission_follow_since(fs, n, revision);
 		double seconds = entry_name_seconds(fs, n);
 		/* An inode that the kernel already caches is listed without attributes, because new

@@ -29,8 +29,6 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
 	int error = mvcc_locate_in(rq->fs->mvcc, rq->inode->ino, rq->name, &ino, &stored);
 
 	*there = error || rq->defers_refusal ? NULL : inode_known(t, ino, stored.main);
-	if (!error && !*there && !rq->defers_refusal)
-		*there = revalidate_find_open(rq->fs, ino, stored.main);
 	if (error == -ESTALE)
 		return -ENOENT;
 	if (!error && !*there)
@@ -141,7 +139,7 @@ static void lookup_now(struct request *rq, int error)
 		there = NULL;
 	}
 	if (!error && !there) {
-		there = entry_live(rq, rq->name, &r, &rq->attr);
+		there = revalidate_entry(rq, rq->name, &r, &rq->attr);
 		permission_follow_since(rq->fs, there, revision);
 	}
 	if (error == -ENOENT && may_name_a_time(rq)) {

@@ -86,7 +86,7 @@ static void make_name_done(struct request *rq, int error)
 	/* The command's result lacks the ACL, which permission checks need, so the full record is
 	 * read. */
 	bool whole = mvcc_get_stored(rq->fs->mvcc, attr->stored, &r) == 0;
-	entry_reply_live(rq, entry_live(rq, rq->name, whole ? &r : attr, &rq->attr));
+	entry_reply_live(rq, revalidate_entry(rq, rq->name, whole ? &r : attr, &rq->attr));
 	record_done(&r);
 }
 

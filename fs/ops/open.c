@@ -65,7 +65,7 @@ static void bypass_cache_of_shared_log(struct handle *h)
 	const struct handle *writer = n->open.merged ? LIST_FIRST(&n->open.writing) : NULL;
 	while (writer && !writer->appends)
 		writer = LIST_NEXT(writer, writing);
-	h->uncached = writer != NULL;
+	h->uncached |= writer != NULL;
 	pthread_mutex_unlock(&n->file.lock);
 }
 
@@ -439,7 +439,7 @@ static void create_now(struct request *rq, int error)
 	error = entry_get(rq->fs, rq->inode, rq->name, &r);
 	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
-		create_reply(rq, inode_file(t, &r, false), false);
+		create_reply(rq, revalidate_entry(rq, rq->name, &r, &rq->attr), false);
 	else if (!error || made)
 		/* The kernel has not checked the caller's permission on the existing file. ESTALE
 		 * makes it look the name up again. */

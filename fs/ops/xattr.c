@@ -258,29 +258,10 @@ static bool has_cached_owner(const struct request *rq)
 	return cached.uid == r->uid && cached.gid == r->gid && !((cached.mode ^ r->mode) & S_ISVTX);
 }
 
-/* Returns whether an ACL change of a file that is being written has only added bits to its mode.
- * The kernel may go on using the old mode (inode_set_apart), which then grants nothing extra. So
- * the file can keep its inode, and other programs go on seeing its writes. The kernel ignores the
- * ACL while the group has no bits, so the old mode must not give others any in that case. */
-static bool only_widens_mode(const struct request *rq)
-{
-	struct inode *n = rq->inode;
-	const struct record *r = &rq->op.result.attr;
-
-	pthread_mutex_lock(&n->file.lock);
-	const struct stat *old = &n->file.st;
-	bool widens = n->open.writers && is_acl(rq->name) && old->st_uid == r->uid &&
-		      old->st_gid == r->gid && !(old->st_mode & ~r->mode) &&
-		      (old->st_mode & S_IRWXG || !(old->st_mode & S_IRWXO));
-	pthread_mutex_unlock(&n->file.lock);
-	return widens && permission_cached(rq->fs, n, rq->arrived_ns).ino != 0;
-}
-
 static void xattr_change_done(struct request *rq, int error)
 {
 	if (!error && rq->inode->kind == INODE_FILE)
-		revalidate_made_here(rq->fs, only_widens_mode(rq) ? rq->inode : NULL,
-				     &rq->op.result.attr);
+		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
 	/* After an ACL change, the kernel learns the directory's new ACL but not its owner, because
 	 * the reply carries no attributes. So the kernel's cached permissions count as current only
 	 * if it already had the right owner. */

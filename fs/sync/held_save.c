@@ -155,6 +155,39 @@ static void held_save_forget(struct fs *fs, struct inode *n)
 	n->held = (struct held){.changed = n->held.changed};
 }
 
+bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r)
+{
+	struct held *held = &n->held;
+	struct record saved = {0};
+
+	if (held->parts == 0 || r->rewritten <= n->file.version)
+		return false;
+	/* Only the record of its directory can precede the file in the revision of a save. */
+	for (uint32_t sub = 0; sub < 2 && saved.ino != n->ino; sub++) {
+		record_done(&saved);
+		mvcc_get_stored(fs->mvcc, (struct rev){r->rewritten, sub}, &saved);
+	}
+	bool whole = saved.ino == n->ino && saved.size == r->size;
+	if (whole && saved.mtime_ns == held->mtime_ns)
+		held->forced = r->rewritten;
+	record_done(&saved);
+	return whole && held->forced == r->rewritten;
+}
+
+/* Notes that the cluster has stored the changes in `sent`. It may have published the earlier parts
+ * before, which only their own mtime can tell. */
+static void held_save_note_part(struct fs *fs, struct inode *n)
+{
+	struct held *held = &n->held;
+	struct record r = {0};
+
+	if (held->parts > 0 && held->from == 0 && file_newest_record(fs->mvcc, n->ino, &r) == 0)
+		held_save_was_forced(fs, n, &r);
+	record_done(&r);
+	held->mtime_ns = n->file.sent_written_ns;
+	held->parts = held->from > 0 ? held->parts + 1 : 1;
+}
+
 void held_save_settle(struct fs *fs, struct inode *n, int error)
 {
 	struct held *held = &n->held;
@@ -167,7 +200,7 @@ void held_save_settle(struct fs *fs, struct inode *n, int error)
 		held_save_forget(fs, n);
 		held_save_end_resumed(fs, n);
 	} else if (!error && !(flags & WRITE_MARK)) {
-		held->parts = held->from > 0 ? held->parts + 1 : 1;
+		held_save_note_part(fs, n);
 	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {
 		/* The command that makes the file's stored changes (its held save) visible has
 		 * failed, but close(2) has already reported success for them. So the cluster is

@@ -51,6 +51,9 @@ void held_save_fill(const struct inode *n, struct command *c);
 /* Call this with the result of a file's write command. It updates the inode's record of which
  * changes the cluster stores but does not show yet (n->held). */
 void held_save_settle(struct fs *fs, struct inode *n, int error);
+/* Returns whether the content of the record `r` is the file's own held save, which the cluster
+ * has published because this daemon was silent. The pending changes still contain that save. */
+bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r);
 /* Call this at RELEASE of a handle. Returns whether that handle's closes have sent changes that the
  * cluster stores but does not show yet (a held save). */
 bool held_save_release(struct inode *n, const struct handle *h);

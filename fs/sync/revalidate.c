@@ -13,11 +13,13 @@
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
 #include "fs/locks/fence.h"
+#include "fs/sync/held_save.h"
 #include "fs/sync/idle_timer.h"
 #include "fs/sync/writeback.h"
 #include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,8 +44,20 @@ static void note_linked(struct fs *fs, struct inode *n)
 		n->file.unlinked = false;
 }
 
-/* Switches the inode to the file's newest version, and invalidates its pages. The caller holds
+/* Switches the inode to the version `r`, and invalidates its pages. The caller holds
  * n->file.lock. */
+static void switch_inode(struct fs *fs, struct inode *n, struct record *r)
+{
+	inode_set_apart(n, r);
+	permission_shown(fs, n, r);
+	mapping_save_bases(fs, n, r, fence_exists(fs, n->ino));
+	file_switch_to(&n->file, r);
+	note_linked(fs, n);
+	n->version.superseded = false;
+	page_inval(fs, n);
+}
+
+/* Does switch_inode with the file's newest version. */
 static void advance_inode(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
@@ -52,16 +66,8 @@ static void advance_inode(struct fs *fs, struct inode *n)
 	ASSERT(n->kind == INODE_FILE);
 	/* A writeback builds on the version that the inode had at its start. */
 	ASSERT(!writeback_in_flight(n));
-	if (file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
-	    file_version_of(&r) > n->file.version) {
-		inode_set_apart(n, &r);
-		permission_shown(fs, n, &r);
-		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
-		file_switch_to(&n->file, &r);
-		note_linked(fs, n);
-		n->version.superseded = false;
-		page_inval(fs, n);
-	}
+	if (file_newest_record(fs->mvcc, n->ino, &r) == 0 && file_version_of(&r) > n->file.version)
+		switch_inode(fs, n, &r);
 	record_done(&r);
 }
 
@@ -93,13 +99,38 @@ static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r
 	return taken;
 }
 
-/* Returns whether record `r` has the same content as the inode's version. The caller holds
- * n->file.lock. */
-static bool has_content_of(const struct inode *n, const struct record *r)
+/* Switches the inode to the newer version `r` if that is its own held save, and returns whether it
+ * did. The caller holds n->file.lock. */
+static bool advance_if_forced(struct fs *fs, struct inode *n, struct record *r)
 {
-	const struct file *f = &n->file;
+	if (!(n->file.written.bytes || n->file.sent.bytes) || !held_save_was_forced(fs, n, r))
+		return false;
+	switch_inode(fs, n, r);
+	return true;
+}
 
-	return r->rewritten <= f->version && r->size == (uint64_t)f->st.st_size;
+/* Lets an open inode with a command in flight advance, if no other machine has changed the content.
+ * Returns whether it did. The caller holds n->file.lock. */
+static bool advance_in_flight(struct fs *fs, struct inode *n)
+{
+	struct file *f = &n->file;
+	struct record r = {0};
+	/* Permissions that the command itself sets must not count as another machine's change. */
+	bool behind = !(f->sent_attr.mask & SET_PERMISSIONS) &&
+		      file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
+		      file_version_of(&r) > f->version;
+	bool taken = behind && file_has_content_of(f, &r);
+
+	if (taken) {
+		inode_set_apart(n, &r);
+		permission_shown(fs, n, &r);
+		file_switch_to(f, &r);
+		page_inval_attr(fs, n);
+	} else if (behind && !(n->held.flags & WRITE_AS_HELD)) {
+		taken = advance_if_forced(fs, n, &r);
+	}
+	record_done(&r);
+	return taken;
 }
 
 void revalidate_made_here(struct fs *fs, struct inode *told, const struct record *attr)
@@ -113,7 +144,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 		pthread_mutex_lock(&n->file.lock);
 		bool behind = n->file.version && n->file.version < file_version_of(attr) &&
 			      !writeback_in_flight(n);
-		if (behind && has_content_of(n, attr) &&
+		if (behind && file_has_content_of(&n->file, attr) &&
 		    mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
 			if (n == told) {
 				permission_set_here(fs, n, &r);
@@ -180,6 +211,31 @@ bool revalidate_refresh(struct fs *fs, struct inode *n)
 	return ready;
 }
 
+static bool is_updated_in_place(struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	const struct handle *h = n->file.lost_size ? NULL : LIST_FIRST(&n->open.writing);
+	while (h && (h->kept.flags & O_ACCMODE) != O_RDWR)
+		h = LIST_NEXT(h, writing);
+	pthread_mutex_unlock(&n->file.lock);
+	return h != NULL;
+}
+
+void revalidate_published(struct fs *fs, struct inode *n)
+{
+	struct inode **found = NULL;
+	size_t count = is_updated_in_place(n) ? inodes_of(&fs->inodes, n->ino, &found) : 0;
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *other = found[i];
+		if (other != n && (n->version.apart || other->version.apart) &&
+		    is_updated_in_place(other))
+			revalidate_refresh(fs, other);
+		inode_put(&fs->inodes, other);
+	}
+	free(found);
+}
+
 void revalidate_before_truncation(struct fs *fs, struct inode *n, uint64_t size)
 {
 	const struct file *f = &n->file;
@@ -220,41 +276,53 @@ static void follow_special(struct fs *fs, struct inode *n)
 
 static void follow_again(struct request *rq, int error);
 
-/* Updates an inode after its file has changed in `revision`. A writeback in flight may build on
- * that revision, so the update waits for the writeback. */
-static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
+static void follow_after_writeback(struct fs *fs, struct inode *n, uint64_t revision)
 {
+	struct request *rq = request_new(fs, NULL);
+
+	rq->inode = rq->held = n;
+	rq->number = revision;
+	inode_hold(&fs->inodes, n);
+	writeback_await(rq, follow_again);
+}
+
+/* Updates an inode that is behind the store, and has no writeback in flight. The caller holds
+ * n->file.lock. */
+static void follow_now(struct fs *fs, struct inode *n)
+{
+	uint64_t size = (uint64_t)n->file.st.st_size;
 	struct record r = {0};
 	bool taken = false;
 
-	ASSERT(n->kind == INODE_FILE);
-	pthread_mutex_lock(&n->file.lock);
-	uint64_t size = (uint64_t)n->file.st.st_size;
-	bool behind = n->file.version && n->file.version < revision;
-	if (behind && writeback_in_flight(n)) {
-		pthread_mutex_unlock(&n->file.lock);
-		struct request *rq = request_new(fs, NULL);
-		rq->inode = rq->held = n;
-		rq->number = revision;
-		inode_hold(&fs->inodes, n);
-		writeback_await(rq, follow_again);
-		return;
-	}
-	if (behind && n->open.handles && file_newest_record(fs->mvcc, n->ino, &r) == 0) {
+	if (n->open.handles && file_newest_record(fs->mvcc, n->ino, &r) == 0) {
 		inode_set_apart(n, &r);
-		taken = advance_if_appended(fs, n, &r);
+		taken = advance_if_forced(fs, n, &r) || advance_if_appended(fs, n, &r);
 		n->version.superseded = n->version.superseded && !taken;
 	}
 	if (taken && (uint64_t)n->file.st.st_size != size)
 		page_inval(fs, n);
 	else if (taken)
 		page_inval_attr(fs, n);
-	else if (behind && n->type != S_IFREG && n->type != S_IFLNK)
+	else if (n->type != S_IFREG && n->type != S_IFLNK)
 		follow_special(fs, n);
-	else if (behind)
+	else
 		supersede(fs, n);
-	pthread_mutex_unlock(&n->file.lock);
 	record_done(&r);
+}
+
+/* Updates an inode after its file has changed in `revision`. A writeback in flight may build on
+ * that revision, so the update waits for the writeback. */
+static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
+{
+	ASSERT(n->kind == INODE_FILE);
+	pthread_mutex_lock(&n->file.lock);
+	bool behind = n->file.version && n->file.version < revision;
+	bool waits = behind && writeback_in_flight(n);
+	if (behind && !waits)
+		follow_now(fs, n);
+	pthread_mutex_unlock(&n->file.lock);
+	if (waits)
+		follow_after_writeback(fs, n, revision);
 }
 
 static void follow_again(struct request *rq, int error)
@@ -273,25 +341,50 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
+/* Returns whether the store has nothing of the new file `n` but its own held save. The caller holds
+ * n->file.lock. */
+static bool is_new_and_forced(struct fs *fs, struct inode *n)
+{
+	struct record r = {0};
+	bool forced = !n->file.version && file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
+		      r.modified.main == r.rewritten && held_save_was_forced(fs, n, &r);
+
+	record_done(&r);
+	return forced;
+}
+
 /* Returns whether `n` is open, and has advanced to `version` or beyond. */
 static bool open_inode_reaches(struct fs *fs, struct inode *n, uint64_t version)
 {
-	pthread_mutex_lock(&n->file.lock);
-	bool may_advance = n->open.handles && !writeback_in_flight(n);
-	pthread_mutex_unlock(&n->file.lock);
-	if (may_advance)
-		follow_file(fs, n, version);
-	pthread_mutex_lock(&n->file.lock);
-	bool reaches = n->open.handles && !n->version.apart && n->file.version >= version;
-	pthread_mutex_unlock(&n->file.lock);
+	struct file *f = &n->file;
+
+	pthread_mutex_lock(&f->lock);
+	bool behind = n->open.handles && f->version && f->version < version;
+	bool early = behind && writeback_in_flight(n) && advance_in_flight(fs, n);
+	if (behind && !writeback_in_flight(n))
+		follow_now(fs, n);
+	uint64_t reached = f->version;
+	bool reaches = n->open.handles && !n->version.apart &&
+		       (reached >= version || is_new_and_forced(fs, n));
+	pthread_mutex_unlock(&f->lock);
+	/* The command's result can be older than the version that the inode has now. */
+	if (early)
+		follow_after_writeback(fs, n, reached);
 	return reaches;
 }
 
-struct inode *revalidate_find_open(struct fs *fs, uint64_t ino, uint64_t version)
+struct inode *revalidate_entry(struct request *rq, const char *name, const struct record *r,
+			       struct stat *st)
 {
-	struct inode **found, *there = NULL;
-	size_t count = inodes_of(&fs->inodes, ino, &found);
+	struct fs *fs = rq->fs;
+	const uint64_t version = file_version_of(r);
+	struct inode **found = NULL, *there = NULL;
 
+	if (!S_ISREG(r->mode))
+		return entry_live(rq, name, r, st);
+	attr_from_record(r, 0, st);
+	there = inode_known(&fs->inodes, r->ino, version);
+	size_t count = there ? 0 : inodes_of(&fs->inodes, r->ino, &found);
 	for (size_t i = 0; i < count; i++) {
 		if (!there && open_inode_reaches(fs, found[i], version)) {
 			there = found[i];
@@ -301,7 +394,7 @@ struct inode *revalidate_find_open(struct fs *fs, uint64_t ino, uint64_t version
 		inode_put(&fs->inodes, found[i]);
 	}
 	free(found);
-	return there;
+	return there ? there : entry_live(rq, name, r, st);
 }
 
 /* The thread that follows the store's events can miss an inode that a LOOKUP is just creating. So

@@ -29,11 +29,11 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 /* Updates the in-memory inodes for all versions of a file, after one of the file's names was added,
  * removed or renamed. If no name is left, the inodes are marked as unlinked. */
 void revalidate_names(struct fs *fs, uint64_t ino);
-/* Returns an open inode of the file that stands for `version` or a later one, with its lookup count
- * raised, or NULL. It first lets the open inodes advance, because the thread that follows the
- * store's events may lag. Otherwise a LOOKUP would make a second inode for the file, and readers of
- * the first inode would not see what this machine writes through the second. */
-struct inode *revalidate_find_open(struct fs *fs, uint64_t ino, uint64_t version);
+/* Like entry_live, but it first lets the file's open inodes advance, and may return one of a later
+ * version. The thread that follows the store's events may lag. The file would then get a second
+ * inode, and programs on this machine would not see each other's writes. */
+struct inode *revalidate_entry(struct request *rq, const char *name, const struct record *r,
+			       struct stat *st);
 /* Call this after a file is opened. If bytes were appended to the file since its LOOKUP, the inode
  * switches to the version that has them. */
 void revalidate_opened(struct fs *fs, struct inode *n);
@@ -53,6 +53,10 @@ bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink);
  * requires. Pending writes stay on top of that version. An inode with a pending truncation keeps
  * its version. Returns false, and does nothing, while a writeback is in flight. */
 bool revalidate_refresh(struct fs *fs, struct inode *n);
+/* Call this after a writeback of `n` has succeeded. If new permissions have given the file several
+ * inodes that are open read-write, the others switch to the new version. SQLite's WAL mode needs
+ * that, because it reads its files under a lock on another file. */
+void revalidate_published(struct fs *fs, struct inode *n);
 /* Switches the inode to the file's newest version before a truncation to `size`. A truncation
  * without a write yields to every later version, so the caller must have passed a read barrier. If
  * it is not known yet whether a truncation follows, `size` is COMMAND_NO_TRUNCATE. The caller holds

@@ -13,6 +13,7 @@
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/revalidate.h"
 #include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
@@ -415,6 +416,8 @@ static void settle_writeback(struct request *rq, int error)
 		held_save_adopt_next(fs, n, next);
 	bool released = held && !error && settle_held(fs, n, rq->op.result.revision, abandoned);
 	pthread_mutex_unlock(&n->file.lock);
+	if (!held && !error)
+		revalidate_published(fs, n);
 	if (released || interrupted)
 		writeback_background(fs, n);
 	if (rq->joined) {

@@ -1,0 +1,256 @@
+/* test_one_inode.c: on one machine an open file has one inode, so all programs there share its
+ * pages and its unpublished bytes. */
+#include "base/clock.h"
+#include "tests/lib/victim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define OPTIONS "timeout=60s,publish_idle=1h"
+
+enum use { READ, MAPPED, APPENDED, REPLACED, HELD, SYNCING, USES };
+
+/* Each script runs beside a directory that has one file for each use. `place` is their new path. */
+static const struct {
+	const char *script, *place;
+} changes[] = {
+	{"chmod g+w d/*", "d"},
+	{"chown 0:0 d/*", "d"},
+	{"touch -h d/*", "d"},
+	{"setfacl -m u:7:rwx d/*", "d"},
+	{"setfattr -n user.a -v b d/*", "d"},
+	{"mv d e", "e"},
+	{"mkdir d && mv e/* d", "d"},
+	{"ln d/* e", "e"},
+	{"mv e z", "z"},
+	{"mv z a", "d"},
+	{"mv a z", "d"},
+	{"rm d/*", "z"},
+};
+
+static int files[USES];
+static atomic_bool ending;
+static struct blocked_call *syncer;
+
+static int sync_all_the_time(int fd)
+{
+	int error = 0;
+
+	while (!error && !ending)
+		error = pwrite(fd, "n", 1, 0) == 1 ? errno_of(fsync(fd)) : -errno;
+	return error;
+}
+
+static int close_files(void)
+{
+	ending = true;
+	int error = syncer ? blocked_end(syncer) : 0;
+	syncer = NULL;
+	ending = false;
+	for (int i = 0; i < USES; i++)
+		error |= files[i] ? close(files[i]) : 0;
+	memset(files, 0, sizeof(files));
+	return error;
+}
+
+static int teardown(void **state)
+{
+	close_files();
+	return victim_teardown(state);
+}
+
+/* A file handle contains the kernel's node id. */
+static uint64_t node_id(int fd, const char *name)
+{
+	union {
+		struct file_handle handle;
+		char room[MAX_HANDLE_SZ];
+	} u = {.handle.handle_bytes = 64};
+	uint64_t id;
+	int mount;
+
+	assert_int_equal(errno_of(name_to_handle_at(fd, name, &u.handle, &mount, AT_EMPTY_PATH)),
+			 0);
+	memcpy(&id, u.handle.f_handle, sizeof(id));
+	return id;
+}
+
+static void write_and_hold(int fd, const char *text)
+{
+	assert_int_equal(close(dup(fd)), 0);
+	assert_int_equal(write_text(fd, text), 0);
+	assert_int_equal(close(dup(fd)), 0);
+}
+
+static void open_files(const char *dir)
+{
+	const int flags[USES] = {
+		O_RDONLY,           O_RDWR, O_WRONLY | O_APPEND, O_WRONLY | O_TRUNC,
+		O_WRONLY | O_TRUNC, O_RDWR};
+	const char *const before[USES] = {"new", "new", "n", "older", "older", "new"};
+
+	for (int i = 0; i < USES; i++) {
+		assert_int_equal(file_write(path("%s/%d", dir, i), before[i]), 0);
+		files[i] = must_open(path("%s/%d", dir, i), flags[i]);
+	}
+	assert_int_equal(write_text(files[APPENDED], "ew") | write_text(files[REPLACED], "new"), 0);
+	write_and_hold(files[HELD], "new");
+	syncer = blocked_begin((struct blocked_call){CALL_FUNCTION, .function = sync_all_the_time,
+						     .flags = files[SYNCING]});
+}
+
+static void change_files_on(int node)
+{
+	const char *here = on_victim(path("by%d", node));
+	const char *there = path("%s/by%d", victim.cluster->nodes[node].mount, node);
+	char names[64];
+
+	victim_shell(0, path("mkdir -p %s/d", here));
+	open_files(path("%s/d", here));
+	for (size_t c = 0; c < sizeof(changes) / sizeof(*changes); c++) {
+		const char *dir = path("%s/%s", here, changes[c].place);
+		victim_shell(node, path("cd %s && %s", there, changes[c].script));
+		dir_names(dir, names, sizeof(names));
+		for (int i = USES; i-- > 0;) {
+			const char *name = path("%s/%d", dir, i);
+			if (node_id(AT_FDCWD, name) != node_id(files[i], "") ||
+			    !file_is(name, "new"))
+				cluster_fail("%s is split after `%s`", name, changes[c].script);
+		}
+	}
+	assert_int_equal(close_files(), 0);
+	for (int i = 0; i < USES; i++)
+		assert_true(file_is(on_other(path("by%d/z/%d", node, i)), "new"));
+}
+
+static void other_names_and_wider_rights_keep_the_inode(void **state)
+{
+	(void)state;
+	victim_up(3, OPTIONS);
+	change_files_on(0);
+	change_files_on(1);
+}
+
+/* The other machine's change races with the writeback, which is nearly always in flight. */
+static void a_writeback_in_flight_keeps_the_inode(void **state)
+{
+	struct stat st;
+
+	(void)state;
+	victim_up(3, OPTIONS);
+	open_files(on_victim("."));
+	const char *name = path("%d", SYNCING);
+	for (int i = 1; i <= rounds(200); i++) {
+		const struct timespec times[] = {{.tv_sec = i}, {.tv_nsec = UTIME_OMIT}};
+		assert_int_equal(utimensat(AT_FDCWD, on_other(name), times, 0), 0);
+		assert_int_equal(node_id(AT_FDCWD, on_victim(name)), node_id(files[SYNCING], ""));
+		assert_int_equal(stat(on_victim(name), &st), 0);
+		assert_int_equal(st.st_atime, i);
+	}
+	assert_int_equal(close_files(), 0);
+}
+
+static int try_mapping(const char *name, int flags, int kind)
+{
+	int fd = must_open(name, flags);
+	void *map = mmap(NULL, 1, PROT_READ, kind, fd, 0);
+	int error = map == MAP_FAILED ? -errno : munmap(map, 1);
+
+	assert_int_equal(close(fd), 0);
+	return error;
+}
+
+static void narrower_rights_refuse_a_second_shared_mapping(void **state)
+{
+	const char *const scripts[] = {"chmod o-r", "chown 7", "chgrp 7", "chmod u+s",
+				       "setfacl -m m::-"};
+
+	(void)state;
+	victim_up(3, OPTIONS);
+	for (int i = 0; i < 5; i++) {
+		const char *name = on_victim(path("%d", i));
+		assert_int_equal(file_write(name, "text"), 0);
+		files[MAPPED] = must_open(name, O_RDWR);
+		victim_shell(1, path("%s %s", scripts[i], on_other(path("%d", i))));
+		assert_int_equal(try_mapping(name, O_RDWR, MAP_SHARED), -ENODEV);
+		assert_int_equal(try_mapping(name, O_RDONLY, MAP_SHARED), -ENODEV);
+		assert_int_equal(try_mapping(name, O_RDONLY, MAP_PRIVATE), 0);
+		assert_true(file_is(name, "text"));
+		victim_await_log("restart that program", i + 1);
+		assert_int_equal(close_files(), 0);
+		/* close(2) does not wait for RELEASE. */
+		int64_t end_ns = clock_mono_ns() + CLUSTER_WAIT_MS * INT64_C(1000000);
+		while (try_mapping(name, O_RDWR, MAP_SHARED) != 0)
+			assert_true(clock_mono_ns() < end_ns);
+	}
+}
+
+static void after_narrower_rights_writers_see_what_the_other_publishes(void **state)
+{
+	struct statx st;
+	char got;
+
+	(void)state;
+	victim_up(3, OPTIONS);
+	assert_int_equal(file_write(on_victim("f"), "-"), 0);
+	files[0] = must_open(on_victim("f"), O_RDWR);
+	assert_int_equal(chmod(on_other("f"), 0600), 0);
+	files[1] = must_open(on_victim("f"), O_RDWR);
+	for (char i = 0; i < 4; i++) {
+		int writer = files[i % 2], reader = files[1 - i % 2];
+		assert_int_equal(pwrite(writer, &i, 1, 0), 1);
+		assert_int_equal(fsync(writer), 0);
+		/* The reply to a GETATTR waits until the old pages are dropped. */
+		assert_int_equal(
+			statx(reader, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st), 0);
+		assert_int_equal(pread(reader, &got, 1, 0), 1);
+		assert_int_equal(got, i);
+	}
+}
+
+static void a_save_that_is_published_for_a_silent_daemon_keeps_the_inode(void **state)
+{
+	const char *const names[] = {"old", "new", "overtaken"};
+
+	(void)state;
+	victim_up(3, OPTIONS);
+	assert_int_equal(file_write(on_victim("old"), "the last run"), 0);
+	assert_int_equal(file_write(on_victim("overtaken"), "the last run"), 0);
+	for (int i = 0; i < 3; i++) {
+		files[i] = must_open(on_victim(names[i]), O_WRONLY | O_CREAT | O_TRUNC);
+		write_and_hold(files[i], "1");
+	}
+	node_stop(victim.cluster, victim.node);
+	bool published = file_is(on_other("old"), "1") && file_is(on_other("new"), "1");
+	int error = file_write(on_other("overtaken"), "x");
+	node_continue(victim.cluster, victim.node);
+	assert_true(published && !error);
+	assert_true(file_is(on_victim("overtaken"), "x"));
+	for (int i = 0; i < 2; i++) {
+		write_and_hold(files[i], "2");
+		assert_true(file_is(on_victim(names[i]), "12"));
+		assert_int_equal(file_append(on_victim(names[i]), "3"), 0);
+	}
+	assert_int_equal(close_files(), 0);
+	assert_true(file_is(on_other("old"), "123") && file_is(on_other("new"), "123"));
+	assert_true(file_is(on_other("overtaken"), "x"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(other_names_and_wider_rights_keep_the_inode, teardown),
+		cmocka_unit_test_teardown(a_writeback_in_flight_keeps_the_inode, teardown),
+		cmocka_unit_test_teardown(narrower_rights_refuse_a_second_shared_mapping, teardown),
+		cmocka_unit_test_teardown(
+			a_save_that_is_published_for_a_silent_daemon_keeps_the_inode, teardown),
+		cmocka_unit_test_teardown(
+			after_narrower_rights_writers_see_what_the_other_publishes, teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
