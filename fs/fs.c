@@ -486,11 +486,15 @@ bool fs_unmount(struct fs *fs)
 	if (kept)
 		return !connection_has_calls(fs);
 	keep_release(fs);
+	/* A request that never ends must not hold the appends back, so they go first. */
+	writeback_send_whole(fs);
 	/* Waiting callers can get their replies only while the connection is open. */
 	if (wind_down(fs, RELEASE_WAIT_NS, end_ns)) {
-		writeback_stop(fs, connection_is_open(fs));
+		writeback_send_whole(fs);
 		wind_down(fs, 0, end_ns);
 	}
+	writeback_stop(fs);
+	wind_down(fs, 0, end_ns);
 	held_save_stop(fs);
 	const struct timespec until = attr_time(end_ns);
 	lock_lease_end(fs->lock_lease, &until);

@@ -78,8 +78,8 @@ void fs_lost_locks_text(struct fs *fs, struct writer *out);
 /* Serves requests until the file system is unmounted or a signal in `ends` arrives. `ends` must
  * include SIGTERM, and the calling thread must have these signals blocked. */
 int fs_serve(struct fs *fs, const sigset_t *ends);
-/* Answers the requests in flight, writes back the files that were closed, and unmounts. It waits at
- * most the store's timeout= plus a second. Changes to files that are still open are dropped, and
+/* Answers the requests in flight, writes back closed files and appends, and unmounts. It waits at
+ * most the store's timeout= plus a second. Other changes to open files are dropped and logged, and
  * their held saves are withdrawn, because they may be incomplete.
  *
  * With keep_mount=, the mount and those changes pass to the keeper instead. Returns false if a

@@ -7,6 +7,7 @@
 #include "fs/fuse/connection.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/writeback.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -162,6 +163,9 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	if (!connection_is_open(fs) || !keeper_has_mount(fs) || keeper_dies_with_owner())
 		return false;
 	event_thread_join(fs->changes);
+	/* A command without an answer would make the next daemon wait for a majority. */
+	if (store_ids(fs->store).leader != 0)
+		writeback_send_whole(fs);
 	bool rests = stop_drain(&s);
 	free(s.request.mem);
 	writer_free(&s.open);
@@ -177,6 +181,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	shared_table_seal(&k->records);
 	k->state->stopped = rests;
 	lock_lease_stop(fs->lock_lease);
+	writeback_log_kept(fs);
 	log_info("%s stays mounted, and waits for the next daemon", fs->config.mountpoint);
 	return true;
 }

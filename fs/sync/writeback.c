@@ -682,11 +682,7 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 {
 	pthread_mutex_lock(&n->file.lock);
 	bool again = is_unanswered(error) || writeback_is_retried(n);
-	/* No timer runs any more. */
-	if (again && fs->ending && !n->open.writers && !writeback_in_flight(n) &&
-	    file_pending(&n->file))
-		writeback_drop_at_unmount(fs, n, true);
-	else if (again)
+	if (again)
 		writeback_retry_later(fs, n, error);
 	else
 		writeback_drop_unwanted(fs, n);
@@ -739,23 +735,4 @@ void writeback_background_if(struct fs *fs, struct inode *n, writeback_condition
 void writeback_deferred(struct fs *fs, struct inode *n)
 {
 	start_in_background(fs, n, NULL, true);
-}
-
-void writeback_stop(struct fs *fs, bool connected)
-{
-	struct inode **changed;
-	size_t count = inodes_changed(&fs->inodes, &changed);
-
-	for (size_t i = 0; i < count; i++) {
-		struct inode *n = changed[i];
-		pthread_mutex_lock(&n->file.lock);
-		bool closed = !n->open.writers && !writeback_has_failed(n);
-		if (!closed && !writeback_in_flight(n))
-			writeback_drop_at_unmount(fs, n, connected);
-		pthread_mutex_unlock(&n->file.lock);
-		if (closed)
-			writeback_background(fs, n);
-		inode_put(&fs->inodes, n);
-	}
-	free(changed);
 }

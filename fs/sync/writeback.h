@@ -116,10 +116,14 @@ void writeback_restore(struct inode *n, const struct writeback_kept *kept);
  * n->file.lock. */
 void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried);
 
-/* Ends the work on all dirty files at unmount. It writes back the files that are closed, drops the
- * changes of the others, and withdraws their held saves. If the connection was lost, the kernel may
- * have dropped the RELEASE of any file, so all held saves are committed. Call it when no request is
- * in flight and no new request can arrive. */
-void writeback_stop(struct fs *fs, bool connected);
+/* A daemon that stops calls the next three functions. The first starts a writeback of each file
+ * whose changes can't be half a save: it is closed, or has only appends. */
+void writeback_send_whole(struct fs *fs);
+/* Logs each file whose changes pass to the next daemon (fs/keep). */
+void writeback_log_kept(struct fs *fs);
+/* Drops and logs all changes that are left at unmount, and withdraws the held saves of open files.
+ * If the connection was lost, the kernel may have dropped the RELEASE of any file, so all held
+ * saves are committed. A file with a command in flight is only logged. */
+void writeback_stop(struct fs *fs);
 
 #endif

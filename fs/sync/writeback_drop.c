@@ -67,11 +67,8 @@ static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
 					   .bars = edits ? BARS_WHILE_EMPTY : BARS_ALL});
 }
 
-/* Tells the operator that the save is lost, for the error that writeback_fail has noted. */
-static void report(struct fs *fs, struct inode *n, uint64_t bytes)
+void writeback_path(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZE])
 {
-	const struct writeback_save *save = &n->writeback.save;
-	char path[INODE_KEY_SIZE];
 	struct inode_place place;
 	struct record last = {0};
 	uint64_t dir;
@@ -83,11 +80,20 @@ static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 	if (size >= 0)
 		path[size] = '\0';
 	else if (n->file.version && mvcc_get_stored(fs->mvcc, n->file.stored, &last) == 0)
-		snprintf(path, sizeof(path), "%.*s", (int)last.key.size,
+		snprintf(path, INODE_KEY_SIZE, "%.*s", (int)last.key.size,
 			 (const char *)last.key.data);
 	else
-		snprintf(path, sizeof(path), "(deleted)/%s", place.dir ? place.name : "");
+		snprintf(path, INODE_KEY_SIZE, "(deleted)/%s", place.dir ? place.name : "");
 	record_done(&last);
+}
+
+/* Tells the operator that the save is lost, for the error that writeback_fail has noted. */
+static void report(struct fs *fs, struct inode *n, uint64_t bytes)
+{
+	const struct writeback_save *save = &n->writeback.save;
+	char path[INODE_KEY_SIZE];
+
+	writeback_path(fs, n, path);
 	losses_report(fs, path, save->uid, bytes, save->reason, save->error);
 	if (save->reason != LOSS_NAME && save->reason != LOSS_DELETED)
 		mark(fs, n, bytes);

@@ -1,5 +1,5 @@
-/* writeback_internal.h: what the files writeback*.c share. The caller
- * of each function holds n->file.lock. */
+/* writeback_internal.h: what the files writeback*.c share. The caller of each function holds
+ * n->file.lock. */
 #ifndef TALLY_FS_SYNC_WRITEBACK_INTERNAL_H
 #define TALLY_FS_SYNC_WRITEBACK_INTERNAL_H
 
@@ -24,5 +24,7 @@ bool writeback_may_be_stored(struct fs *fs, const struct inode *n);
 /* Writes the current path of a new file, and the inode number of its directory. Returns the length,
  * or a negative errno if the directory was removed. */
 int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir);
+/* Writes the file's path below the mount point, for the log. */
+void writeback_path(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZE]);
 
 #endif

@@ -305,11 +305,24 @@ static void write_clients_metrics(const struct endpoint *e, const struct store_s
 		"Requests of clients over TCP that were dropped as seen before.");
 }
 
+static uint64_t count_unpublished(struct inodes *t)
+{
+	uint64_t count = 0;
+
+	pthread_mutex_lock(&t->lock);
+	for (const struct inode *n = LIST_FIRST(&t->changed); n; n = LIST_NEXT(n, changed))
+		count++;
+	pthread_mutex_unlock(&t->lock);
+	return count;
+}
+
 static void write_mount_metrics(struct fs *fs, struct writer *out)
 {
 	write_fuse_metrics(fs->metrics, out);
 	gauge(out, "fuse_requests_under_way", fs->in_flight,
 	      "Requests of the kernel that are being answered.");
+	gauge(out, "unpublished_files", count_unpublished(&fs->inodes),
+	      "Files with changes that only this mount shows so far.");
 	family(out, "dropped_saves_total", "counter",
 	       "Saves that this mount has dropped. The log names each file.");
 	for (enum loss_reason reason = 0; reason < LOSS_REASONS; reason++)

@@ -153,7 +153,8 @@ static void expect_loss(int error)
 	victim_crash();
 	assert_int_equal(link(t, on_victim("link")) || rename(t, on_victim("app")), 0);
 	assert_true(file_is(on_victim("app"), "new"));
-	assert_int_equal(victim_logged(path(": %s\n", t)), 1);
+	int kept = victim_logged(path("if the mount ends first: %s\n", t));
+	assert_int_equal(victim_logged(path(": %s\n", t)) - kept, 1);
 }
 
 /* --- The ways to lose a save --- */

@@ -1,0 +1,79 @@
+/* writeback_stop.c: what a daemon does with unpublished changes when it stops. */
+#include "fs/sync/writeback_internal.h"
+
+#include "base/log.h"
+#include "fs/fuse/connection.h"
+#include "fs/sync/writeback_drop.h"
+
+#include <stdlib.h>
+
+/* Calls `visit` for each dirty file, without its lock. */
+static void each_dirty(struct fs *fs, void (*visit)(struct fs *fs, struct inode *n))
+{
+	struct inode **dirty;
+	size_t count = inodes_changed(&fs->inodes, &dirty);
+
+	for (size_t i = 0; i < count; i++) {
+		visit(fs, dirty[i]);
+		inode_put(&fs->inodes, dirty[i]);
+	}
+	free(dirty);
+}
+
+static bool is_whole(const struct request *rq)
+{
+	const struct inode *n = rq->inode;
+
+	return writeback_only_appends(n) || (!n->open.writers && !writeback_has_failed(n));
+}
+
+static void send_if_whole(struct fs *fs, struct inode *n)
+{
+	writeback_background_if(fs, n, is_whole);
+}
+
+void writeback_send_whole(struct fs *fs)
+{
+	each_dirty(fs, send_if_whole);
+}
+
+/* The caller holds n->file.lock. */
+static void log_save(struct fs *fs, struct inode *n, const char *fate)
+{
+	char path[INODE_KEY_SIZE];
+
+	writeback_path(fs, n, path);
+	log_warn("a save by user %u %s: %s/%s", writeback_user(n), fate, fs->config.mountpoint,
+		 path);
+}
+
+static void log_kept(struct fs *fs, struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	if (writeback_state_of(n) != WRITEBACK_CLEAN)
+		log_save(fs, n, "waits for the next daemon, and is lost if the mount ends first");
+	pthread_mutex_unlock(&n->file.lock);
+}
+
+void writeback_log_kept(struct fs *fs)
+{
+	each_dirty(fs, log_kept);
+}
+
+static void give_up(struct fs *fs, struct inode *n)
+{
+	bool connected = connection_is_open(fs);
+
+	pthread_mutex_lock(&n->file.lock);
+	if (writeback_in_flight(n))
+		log_save(fs, n,
+			 "may be lost, because the cluster has not answered; check the file");
+	else
+		writeback_drop_at_unmount(fs, n, connected);
+	pthread_mutex_unlock(&n->file.lock);
+}
+
+void writeback_stop(struct fs *fs)
+{
+	each_dirty(fs, give_up);
+}
