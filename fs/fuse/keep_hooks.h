@@ -13,6 +13,7 @@ struct handle;
 struct inode;
 struct loss_mark;
 struct request;
+struct unlock;
 
 /* A position in the lines of an @watch file. */
 struct stream_position {
@@ -57,6 +58,8 @@ struct keep_hooks {
 	void (*handle_changed)(struct fs *fs, struct handle *h);
 	/* A slot of the table of marks has changed (losses.h). */
 	void (*mark_changed)(struct fs *fs, uint32_t slot, const struct loss_mark *mark);
+	/* A slot of the table of delayed unlocks has changed. `u` is NULL if the slot is free. */
+	void (*unlock_changed)(struct fs *fs, uint32_t slot, const struct unlock *u);
 	/* A CREATE is about to reserve its name under this id. Or an UNLINK is about to remove a
 	 * new file, whose reservation has this id if it has one. */
 	void (*reserving)(struct request *rq, uint64_t id);

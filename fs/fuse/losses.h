@@ -28,8 +28,8 @@ struct fs;
 enum loss_bars {
 	BARS_ALL,
 	BARS_WHILE_EMPTY, /* The file has lost an append. All calls fail while it is empty. */
-	/* A write of a stream was refused, and nothing was dropped. The file may be a log, so only a
-	 * rename over another file fails. */
+	/* A write of a stream was refused, and nothing was dropped. The file may be a log, so only
+	 * a rename over another file fails. */
 	BARS_REPLACING
 };
 

@@ -82,6 +82,7 @@ struct fs {
 	struct lock_waits *lock_waits;
 	struct lock_owners *lock_owners;
 	struct fences *fences;
+	struct delayed_unlocks *unlocks;
 	struct losses losses;
 	/* The endpoint for network clients, whose requests the file @metrics also counts, or
 	 * NULL. */

@@ -842,12 +842,19 @@ size_t inodes_named(struct inodes *t, uint64_t name_hash, struct inode ***out)
 
 size_t inodes_changed(struct inodes *t, struct inode ***out)
 {
+	return inodes_changed_if(t, NULL, out);
+}
+
+size_t inodes_changed_if(struct inodes *t, bool (*wanted)(const struct inode *n),
+			 struct inode ***out)
+{
 	size_t count = 0;
 
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
 	for (struct inode *n = LIST_FIRST(&t->changed); n; n = LIST_NEXT(n, changed))
-		add_held(out, &count, n);
+		if (!wanted || wanted(n))
+			add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;
 }

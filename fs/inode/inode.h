@@ -531,6 +531,10 @@ size_t inodes_apart_from(struct inodes *t, const struct inode *file, struct inod
 size_t inodes_of_dir(struct inodes *t, uint64_t ino, struct inode ***out);
 /* Collects references to the inodes of all dirty files. The result is as for inodes_of. */
 size_t inodes_changed(struct inodes *t, struct inode ***out);
+/* Works like inodes_changed, for the files that `wanted` selects. That function runs under the
+ * table's lock, and may read only atomic fields. */
+size_t inodes_changed_if(struct inodes *t, bool (*wanted)(const struct inode *n),
+			 struct inode ***out);
 /* Returns whether any dirty file has an inode that a lookup may fail to return. */
 bool inodes_hide_changes(struct inodes *t);
 /* Collects references to the inodes of all directories and files of the current tree, without old

@@ -117,12 +117,12 @@ bool writeback_is_under_lock(const struct inode *n)
 
 uint64_t writeback_fenced_by(const struct inode *n)
 {
-	return n->writeback.save.fenced_by;
+	return n->writeback.fenced_by;
 }
 
 void writeback_set_lease(struct inode *n, uint64_t lease, uint64_t fenced_by, bool under_lock)
 {
-	n->writeback.save.fenced_by = fenced_by;
+	n->writeback.fenced_by = fenced_by;
 	n->writeback.save.lease = lease;
 	n->writeback.under_lock = under_lock;
 }

@@ -1,7 +1,7 @@
 /* writeback_state.h: where a file's local changes are on their way to the cluster.
  *
  * Only this module and fs/sync/writeback*.c use the fields of struct inode_writeback. The caller of
- * each function holds the file's lock, except for writeback_in_flight. */
+ * each function holds the file's lock, unless the function reads only atomic fields. */
 #ifndef TALLY_FS_INODE_WRITEBACK_STATE_H
 #define TALLY_FS_INODE_WRITEBACK_STATE_H
 
@@ -19,7 +19,8 @@ enum writeback_state {
 	WRITEBACK_CLEAN,  /* The file has no pending changes. */
 	WRITEBACK_DIRTY,  /* A close, fsync(2) or the idle timer will send the pending changes. */
 	WRITEBACK_FAILED, /* A writer has got an error. The idle timer skips the file. */
-	/* The timer tries again, because the changes are a stream or no program knows of the error. */
+	/* The timer tries again, because the changes are a stream or no program knows of the
+	 * error. */
 	WRITEBACK_RETRY,
 	/* In the other states, a command is in flight, and later changes are pending behind it. The
 	 * first three return to the three states above when the outcome is known. */
@@ -59,7 +60,6 @@ struct writeback_save {
 	/* The lease that the pending writes name because a fence covers them, or 0. The cluster
 	 * commits them only while that lease lasts. */
 	uint64_t lease;
-	uint64_t fenced_by; /* This value tells fs/locks/fence.c which fences those are. */
 	/* The monotonic time at which the file was created or truncated without O_APPEND. A
 	 * writeback resets it to 0. */
 	int64_t emptied_ns;
@@ -72,6 +72,8 @@ struct inode_writeback {
 	_Atomic enum writeback_state state; /* Only writeback_move sets this field. */
 	struct writeback_save save;
 	uint64_t sent_lease; /* The command in flight took this value from save.lease. */
+	/* This value tells fs/locks/fence.c which fences have given those leases, or is 0. */
+	_Atomic uint64_t fenced_by;
 	/* True if the file itself was locked when it was changed, and not only a neighbour. */
 	bool under_lock;
 	/* Each writeback of the file has a sequence number. These are the number of the last one

@@ -20,12 +20,16 @@
 #define HANDOVER_IDS (1u << 24)
 #define HANDOVER_STATE_BYTES (UINT64_C(32) << 30)
 
+/* The keeper has answered this unlock with success, and the next daemon must carry it out. */
+#define SLOT_UNLOCKED 2u
+
 /* The kernel copies each request straight into a slot, so no kill can lose one. */
 struct request_slot {
 	/* The store's revision when a daemon began to work on the request, or 0 if none has. */
 	_Atomic uint64_t revision;
-	atomic_uint refs;         /* The daemon frees the slot when this count drops to 0. */
-	_Atomic uint32_t refused; /* This is 1 if the keeper has failed the request. */
+	atomic_uint refs; /* The daemon frees the slot when this count drops to 0. */
+	_Atomic uint32_t
+		refused; /* This is 1 if the keeper has failed the request, or SLOT_UNLOCKED. */
 	struct fuse_in_header in; /* Its field `unique` is 0 if the slot is free. */
 	/* The arguments. Those of a large WRITE or SETXATTR are cut off. */
 	char body[HANDOVER_SLOT_BYTES - 16 - sizeof(struct fuse_in_header)];

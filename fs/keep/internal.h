@@ -67,7 +67,8 @@ enum kept_kind {
 	KEPT_DIRECTORY,
 	KEPT_REWALK,
 	KEPT_WALK,
-	KEPT_MARK
+	KEPT_MARK,
+	KEPT_UNLOCK
 };
 
 /* The flags of inode.recorded. */
@@ -217,6 +218,9 @@ void kept_handles_record(struct fs *fs);
 void kept_locks_restore(struct fs *fs);
 /* Begins to renew that lease, and reports the locks that are lost. Call it after the restore. */
 void kept_locks_resume(struct fs *fs);
+void kept_unlock_changed(struct fs *fs, uint32_t slot, const struct unlock *u);
+/* Carries out an unlock that the keeper has answered. */
+void kept_unlock_finish(struct fs *fs, const struct request_slot *slot);
 
 /* --- requests.c and applied.c --- */
 

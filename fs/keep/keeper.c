@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "fs/fuse/mountpoint.h"
 #include "fs/keep/handover.h"
+#include "store/machine/state/user_share.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,6 +13,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -26,6 +28,8 @@
 #define REFUSALS_MAX 1024
 /* The kernel wants room for its largest request, whatever the daemon's version has allowed. */
 #define REQUEST_BYTES (16u << 20)
+/* The keeper passes at most this many unlocks on to the next daemon. Users share them. */
+#define UNLOCKS_MAX 2048u
 
 struct keeper {
 	char path[PATH_MAX + sizeof(KEEPER_SOCKET) + 1];
@@ -70,6 +74,44 @@ static bool keeper_refuse(struct keeper *k, const struct fuse_in_header *in)
 	return true;
 }
 
+static bool is_unlock(const struct fuse_in_header *in)
+{
+	const struct fuse_lk_in *lock = (const void *)(in + 1);
+
+	return (in->opcode == FUSE_SETLK || in->opcode == FUSE_SETLKW) && lock->lk.type == F_UNLCK;
+}
+
+/* No program repeats an unlock, so it succeeds, and its slot passes it on to the next daemon. */
+static void keeper_answer_slot(struct keeper *k, struct request_slot *slot)
+{
+	if (is_unlock(&slot->in) && handover_reply(k->held.fuse_fd, slot->in.unique, 0))
+		slot->refused = SLOT_UNLOCKED;
+	else if (keeper_refuse(k, &slot->in))
+		slot->refused = 1;
+}
+
+/* Returns a slot that has a copy of the unlock `in`, or NULL if its user has had its share. */
+static struct request_slot *keeper_store_unlock(struct keeper *k, const struct fuse_in_header *in)
+{
+	struct request_slot *slots = k->memory->slots, *found = NULL;
+	uint32_t count = MIN(k->memory->slots_count, HANDOVER_REQUESTS), own = 0, all = 0;
+
+	for (uint32_t i = 0; i < count; i++) {
+		bool stored = slots[i].refused == SLOT_UNLOCKED;
+		all += stored;
+		own += stored && slots[i].in.uid == in->uid;
+		if ((!found && !slots[i].in.unique) ||
+		    (stored && memcmp(slots[i].body, in + 1, sizeof(struct fuse_lk_in)) == 0))
+			found = &slots[i];
+	}
+	if (count == HANDOVER_REQUESTS || !user_share_allows(in->uid, own, all, UNLOCKS_MAX, 1))
+		return NULL;
+	found = found ? found : &slots[k->memory->slots_count++];
+	memcpy(found->body, in + 1, sizeof(struct fuse_lk_in));
+	found->in = *in;
+	return found;
+}
+
 /* Fails the requests that the last daemon has left, and then those in the kernel's queue. */
 static void keeper_refuse_all(struct keeper *k)
 {
@@ -81,14 +123,19 @@ static void keeper_refuse_all(struct keeper *k)
 
 	for (uint32_t i = 0; !k->refuses && i < count && count <= HANDOVER_REQUESTS; i++) {
 		struct request_slot *slot = &k->memory->slots[i];
-		if (slot->in.unique && keeper_refuse(k, &slot->in))
-			slot->refused = 1;
+		if (slot->in.unique)
+			keeper_answer_slot(k, slot);
 	}
 	k->refuses = true;
 	for (int i = 0; i < REFUSALS_MAX && read(k->held.fuse_fd, &request, sizeof(request)) > 0;
 	     i++) {
 		count_forgotten(k->memory, &request.in);
-		keeper_refuse(k, &request.in);
+		struct request_slot *slot =
+			is_unlock(&request.in) ? keeper_store_unlock(k, &request.in) : NULL;
+		if (slot)
+			keeper_answer_slot(k, slot);
+		else
+			keeper_refuse(k, &request.in);
 	}
 }
 

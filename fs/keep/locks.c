@@ -1,10 +1,11 @@
 /* locks.c: takes over the file locks of an earlier daemon. The cluster has the locks themselves, so
- * only their lease and the numbers of their handles are recorded.
+ * only their lease, the numbers of their handles and the delayed unlocks are recorded.
  *
  * The lease is adopted in doubt, so its locks count as held even if the cluster does not answer. A
  * sweep then removes what the earlier daemon has left in the cluster's lock table. */
 #include "fs/keep/internal.h"
 
+#include "fs/locks/delayed_unlock.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
@@ -115,18 +116,84 @@ static bool store_lacks_locks(struct fs *fs, uint64_t lease)
 	return false;
 }
 
+static void unlock_fields(struct fields *c, struct unlock *u)
+{
+	FIELD(c, u->lock.lease);
+	FIELD(c, u->lock.ino);
+	FIELD(c, u->lock.owner);
+	FIELD(c, u->lock.handle);
+	FIELD(c, u->lock.start);
+	FIELD(c, u->lock.end);
+	FIELD(c, u->lock.kind);
+	FIELD(c, u->lock.uid);
+	FIELD(c, u->dir);
+	FIELD(c, u->by_handle);
+	fields_check(c,
+		     u->lock.lease && u->lock.ino && u->lock.start <= u->lock.end &&
+			     (u->lock.kind == LOCK_KIND_FLOCK || u->lock.kind == LOCK_KIND_POSIX));
+}
+
+void kept_unlock_changed(struct fs *fs, uint32_t slot, const struct unlock *u)
+{
+	struct unlock copy = u ? *u : (struct unlock){0};
+	struct fields c;
+
+	fields_encode(&c);
+	if (u)
+		unlock_fields(&c, &copy);
+	kept_put(fs, KEPT_UNLOCK, slot, &c);
+}
+
+/* Restores the delayed unlocks. The sweep must leave their handles alone, so `known` gets them. */
+static void unlocks_restore(struct fs *fs, struct writer *known)
+{
+	struct fields c;
+
+	for (uint32_t slot = 0; slot < fs->keep->records.counts[KEPT_UNLOCK]; slot++) {
+		struct unlock u = {0};
+		if (!kept_get(fs, KEPT_UNLOCK, slot, &c))
+			continue;
+		unlock_fields(&c, &u);
+		if (!reader_done(&c.in))
+			continue;
+		delayed_unlock_restore(fs, slot, &u);
+		if (!u.by_handle || !u.dir)
+			continue;
+		fence_add_closed(fs, &u.lock, u.dir);
+		writer_raw(known, &u.lock.handle, sizeof(uint64_t));
+	}
+}
+
+void kept_unlock_finish(struct fs *fs, const struct request_slot *slot)
+{
+	const struct fuse_lk_in *in = (const void *)slot->body;
+	const struct lock range = {.kind = in->lk_flags & FUSE_LK_FLOCK ? LOCK_KIND_FLOCK
+									: LOCK_KIND_POSIX,
+				   .owner = in->owner,
+				   .start = in->lk.start,
+				   .end = in->lk.end == INT64_MAX ? UINT64_MAX : in->lk.end};
+	struct handle *h = node_ids_search(&fs->handle_ids, in->fh);
+
+	if (h && h->inode->kind == INODE_FILE)
+		locks_unlock_answered(fs, h, range);
+}
+
 void kept_locks_restore(struct fs *fs)
 {
 	uint64_t lease = fs->keep->state->lease;
-
-	/* A lease that is not adopted counts as lost, and expires. */
-	if (!lease || (!fs->keep->settled && store_lacks_locks(fs, lease)) ||
-	    !lock_lease_adopt(fs->lock_lease, lease))
-		return;
 	struct request *rq = request_new(fs, NULL);
 	struct writer *known = &rq->value;
+
 	rq->number = lease;
 	writer_u64(known, 0);
+	unlocks_restore(fs, known);
+	fence_adopt(fs, lease);
+	/* A lease that is not adopted counts as lost, and expires. */
+	if (!lease || (!fs->keep->settled && store_lacks_locks(fs, lease)) ||
+	    !lock_lease_adopt(fs->lock_lease, lease)) {
+		request_end(rq);
+		return;
+	}
 	for (const struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link))
 		if (h->lock_lease == lease)
 			writer_raw(known, &h->lock_number, sizeof(uint64_t));
@@ -142,4 +209,5 @@ void kept_locks_resume(struct fs *fs)
 	lock_lease_resume(fs->lock_lease);
 	/* The earlier daemon's lease, or one before that, may have ended. */
 	locks_lease_ended(fs);
+	delayed_unlocks_start(fs);
 }

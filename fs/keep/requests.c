@@ -458,7 +458,7 @@ static void resume_handles(struct fs *fs)
 static bool slot_settle(struct fs *fs, struct request_slot *slot)
 {
 	if (slot->refused)
-		return true;
+		return slot->refused != SLOT_UNLOCKED;
 	int error = slot_is_usable(fs, slot) ? refusal_of(fs, &slot->in) : -EIO;
 	if (error)
 		handover_reply(fuse_session_fd(fs->session), slot->in.unique, error);
@@ -485,6 +485,11 @@ void keep_resume_requests(struct fs *fs)
 	resume_handles(fs);
 	for (size_t i = 0; i < k->left_count; i++) {
 		struct request_slot *slot = k->left[i];
+		if (slot->refused == SLOT_UNLOCKED) {
+			kept_unlock_finish(fs, slot);
+			slot_free(k, slot);
+			continue;
+		}
 		const struct read_buffer *rest =
 			slot->in.len > SLOT_ROOM ? buffer_of(k, slot) : NULL;
 		/* libfuse changes the arguments of some requests, so it gets a copy. */

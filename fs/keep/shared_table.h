@@ -14,7 +14,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#define SHARED_TABLE_KINDS 8u
+#define SHARED_TABLE_KINDS 9u
 #define SHARED_TABLE_INDEXES (1u << 24)
 
 struct shared_table {

@@ -37,6 +37,10 @@ LIST_HEAD(fence_list, fence);
 struct fences {
 	pthread_mutex_t lock; /* Guards this table, and the `fence` field of each handle. */
 	atomic_uint count;    /* Write paths read the number of fences without the mutex. */
+	/* The lease of the newest fences. It becomes 0 once it is lost, and the changes that name
+	 * it are dropped. No lost fence ends before that, so a missing fence was unlocked in
+	 * time. */
+	_Atomic uint64_t lease;
 	struct fence_list all, by_ino[FENCE_BUCKETS], by_dir[FENCE_BUCKETS];
 };
 
@@ -86,9 +90,34 @@ static struct entry_id entry_of_key(struct fs *fs, struct span key)
 			   (struct span){(const char *)key.data + skip, key.size - skip});
 }
 
+uint64_t fence_group(uint64_t dir, uint32_t uid)
+{
+	return dir << 32 | uid;
+}
+
 static uint64_t group_of(const struct fence *f)
 {
-	return f->entry.dir << 32 | f->lock.uid;
+	return fence_group(f->entry.dir, f->lock.uid);
+}
+
+/* Returns whether a group has another fence than `but`. The caller holds the table's mutex. */
+static bool group_has_fence(struct fences *t, uint64_t group, const struct fence *but)
+{
+	const struct fence *f = first_by_dir(t, group >> 32);
+
+	while (f && (f == but || group_of(f) != group))
+		f = LIST_NEXT(f, by_dir);
+	return f != NULL;
+}
+
+uint64_t fence_group_of_writer(const struct inode *n)
+{
+	uint64_t group = writeback_fenced_by(n);
+	uint32_t uid = (uint32_t)group;
+	/* One user's lack of room must not hold back the other locks of another user. */
+	bool own = uid == writeback_user(n) || (uid && uid == n->file.writer);
+
+	return own ? group : fence_group(inode_entry(n).dir, writeback_user(n));
 }
 
 static uint64_t groups_joined(uint64_t a, uint64_t b)
@@ -191,7 +220,7 @@ static void name_lease(struct fs *fs, struct inode *n, const struct check *c)
 	/* If the file's pending writes were made under an earlier file lock that is lost, they are
 	 * dropped first. Pending writes under the same lock lease stay: the cluster accepts or
 	 * rejects them together with the new ones. */
-	if (writeback_lease(n) != c->lease)
+	if (writeback_lease(n) != c->lease || writeback_fenced_by(n) != c->group)
 		writeback_drop_unlocked(fs, n);
 	if (writeback_state_of(n) == WRITEBACK_CLEAN)
 		writeback_set_lease(n, c->lease, c->group, c->locked);
@@ -263,8 +292,7 @@ void fence_created(struct fs *fs, struct inode *n, uint32_t uid, uint64_t lease)
 	writeback_set_lease(n, lease ? lease : c.lease, c.group, false);
 }
 
-/* --- The changes that are pending when a fence begins or ends. These functions can run on the
- * apply thread, so they look at each dirty file and handle only once. --- */
+/* --- The changes that are pending when a fence begins or ends --- */
 
 /* Returns whether the fence covers changes through the handle. */
 static bool covers_handle(const struct fence *f, const struct handle *h)
@@ -275,7 +303,7 @@ static bool covers_handle(const struct fence *f, const struct handle *h)
 					    : own && h->opened_as.dir == f->entry.dir;
 }
 
-/* The caller of the next three functions holds n->file.lock. */
+/* The caller of the next two functions holds n->file.lock and the table's mutex. */
 
 static bool covers_pending(const struct fence *f, const struct inode *n)
 {
@@ -286,42 +314,78 @@ static bool covers_pending(const struct fence *f, const struct inode *n)
 	       (n->ino == f->lock.ino || inode_entry(n).dir == f->entry.dir);
 }
 
-static void tie_pending(struct fs *fs, const struct fence *f, struct inode *n)
+/* Returns a fence of `lease` that covers the pending changes, or NULL. */
+static const struct fence *find_covering(struct fences *t, const struct inode *n, uint64_t lease)
 {
-	if (writeback_state_of(n) == WRITEBACK_CLEAN || !covers_pending(f, n))
+	const struct handle *h = LIST_FIRST(&n->open.writing);
+	const uint64_t dirs[] = {inode_entry(n).dir, h ? h->opened_as.dir : 0};
+	const struct fence *f;
+
+	for (f = first_by_ino(t, n->ino); f; f = LIST_NEXT(f, by_ino))
+		if (f->lock.ino == n->ino && f->lock.lease == lease && covers_pending(f, n))
+			return f;
+	for (size_t i = 0; i < (dirs[0] == dirs[1] ? 1u : 2u); i++)
+		for (f = first_by_dir(t, dirs[i]); f; f = LIST_NEXT(f, by_dir))
+			if (f->entry.dir == dirs[i] && f->lock.lease == lease &&
+			    covers_pending(f, n))
+				return f;
+	return NULL;
+}
+
+void fence_refresh(struct fs *fs, struct inode *n)
+{
+	struct fences *t = fs->fences;
+	uint64_t named = writeback_lease(n), group = writeback_fenced_by(n);
+
+	if (writeback_state_of(n) == WRITEBACK_CLEAN || (!named && !fence_any(fs)))
 		return;
-	name_lease(fs, n, &(struct check){.lease = f->lock.lease, .group = group_of(f)});
-	KEEP(fs, file_changed, fs, n);
+	/* A new lock must not cost a closed file the appends that are waiting to land. */
+	bool may_tie = n->open.writers || !writeback_is_retried(n);
+	pthread_mutex_lock(&t->lock);
+	uint64_t lease = t->lease;
+	bool ended = named && named == lease && group && group != SEVERAL_GROUPS &&
+		     !group_has_fence(t, group, NULL);
+	const struct fence *f = may_tie && (ended || !named) ? find_covering(t, n, lease) : NULL;
+	if (f || ended)
+		writeback_set_lease(n, f ? lease : 0, f ? group_of(f) : 0,
+				    !ended && writeback_is_under_lock(n));
+	pthread_mutex_unlock(&t->lock);
+	if (f || ended)
+		KEEP(fs, file_changed, fs, n);
 }
 
-static void free_pending(struct fs *fs, const struct fence *f, struct inode *n)
-{
-	if (writeback_fenced_by(n) != group_of(f) || writeback_lease(n) != f->lock.lease)
-		return;
-	writeback_set_lease(n, 0, 0, writeback_is_under_lock(n));
-	KEEP(fs, file_changed, fs, n);
-}
-
-static void drop_pending(struct fs *fs, const struct fence *f, struct inode *n)
-{
-	(void)f;
-	writeback_drop_unlocked(fs, n);
-}
-
-/* Calls `visit` for each dirty file. `f` is a copy of a fence. */
-static void each_dirty(struct fs *fs, const struct fence *f,
-		       void (*visit)(struct fs *fs, const struct fence *f, struct inode *n))
+/* Drops the pending changes that name a lost lease. Those in flight keep their lease for good. */
+static void drop_lost_changes(struct fs *fs)
 {
 	struct inode **changed;
+	uint64_t lease = fs->fences->lease;
+	bool lost = !lock_lease_valid(fs->lock_lease, lease);
 	size_t count = inodes_changed(&fs->inodes, &changed);
 
 	for (size_t i = 0; i < count; i++) {
-		pthread_mutex_lock(&changed[i]->file.lock);
-		visit(fs, f, changed[i]);
-		pthread_mutex_unlock(&changed[i]->file.lock);
-		inode_put(&fs->inodes, changed[i]);
+		struct inode *n = changed[i];
+		pthread_mutex_lock(&n->file.lock);
+		writeback_drop_unlocked(fs, n);
+		if (lost && lease && writeback_sent_lease(n) == lease) {
+			writeback_set_lease(n, writeback_lease(n), SEVERAL_GROUPS,
+					    writeback_is_under_lock(n));
+			KEEP(fs, file_changed, fs, n);
+		}
+		pthread_mutex_unlock(&n->file.lock);
+		inode_put(&fs->inodes, n);
 	}
 	free(changed);
+	if (lost)
+		atomic_compare_exchange_strong(&fs->fences->lease, &lease, 0);
+}
+
+/* Does what fence_lease_ended is about to do, if this thread has noticed the loss first. */
+static void notice_loss(struct fs *fs)
+{
+	uint64_t lease = fs->fences->lease;
+
+	if (lease && !lock_lease_valid(fs->lock_lease, lease))
+		drop_lost_changes(fs);
 }
 
 /* Refuses the mapped pages that a lost fence covers, and that the kernel has not sent yet. They
@@ -351,7 +415,7 @@ static void refuse_mapped_pages(struct fs *fs, const struct fence *f)
 static void fence_insert(struct fences *t, struct handle *h, const struct lock *lock,
 			 struct entry_id entry)
 {
-	struct fence *f = h->fence = xcalloc(1, sizeof(*f));
+	struct fence *f = xcalloc(1, sizeof(*f));
 
 	/* A fence without a lease would count as lost at once. */
 	ASSERT(lock->lease != 0);
@@ -359,8 +423,11 @@ static void fence_insert(struct fences *t, struct handle *h, const struct lock *
 	LIST_INSERT_HEAD(&t->all, f, link);
 	LIST_INSERT_HEAD(&t->by_ino[lock->ino % FENCE_BUCKETS], f, by_ino);
 	LIST_INSERT_HEAD(&t->by_dir[entry.dir % FENCE_BUCKETS], f, by_dir);
-	h->locked = true;
 	t->count++;
+	if (h) {
+		h->fence = f;
+		h->locked = true;
+	}
 }
 
 static void fence_delete(struct fences *t, struct fence *f)
@@ -392,6 +459,7 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 	struct file *file = &h->inode->file;
 	struct lock first = *lock;
 
+	notice_loss(fs);
 	first.uid = uid;
 	/* flock(2) names no process. The thread that opened the file may end before its process. */
 	first.pid = lock->pid || h->locked ? lock->pid : (uint32_t)caller_process(h->opener);
@@ -400,17 +468,33 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 	const struct entry_id entry = h->opened_as = opened_name(fs, h);
 	bool for_all = lock->exclusive && (h->writable || uid == 0 || uid == file->st.st_uid);
 	pthread_mutex_lock(&t->lock);
-	bool grows = !h->fence || (for_all && !h->fence->for_all);
+	if (lock_lease_valid(fs->lock_lease, lock->lease))
+		t->lease = lock->lease;
 	if (!h->fence)
 		fence_insert(t, h, &first, entry);
 	if (h->fence->lock.owner != lock->owner)
 		h->fence->lock.owner = 0;
 	h->fence->for_all |= for_all;
-	const struct fence copy = *h->fence;
 	pthread_mutex_unlock(&t->lock);
 	pthread_mutex_unlock(&file->lock);
-	if (grows)
-		each_dirty(fs, &copy, tie_pending);
+}
+
+void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir)
+{
+	struct fences *t = fs->fences;
+
+	pthread_mutex_lock(&t->lock);
+	const struct fence *f = first_by_ino(t, lock->ino);
+	while (f && f->lock.handle != lock->handle)
+		f = LIST_NEXT(f, by_ino);
+	if (!f)
+		fence_insert(t, NULL, lock, (struct entry_id){.dir = dir});
+	pthread_mutex_unlock(&t->lock);
+}
+
+void fence_adopt(struct fs *fs, uint64_t lease)
+{
+	fs->fences->lease = lease;
 }
 
 void fence_close(struct fs *fs, struct handle *h)
@@ -469,11 +553,13 @@ static bool find_ending(struct fs *fs, fence_test *ends, const struct lock *of, 
 }
 
 /* Ends the fence of which `copy` was made, if it still passes the test. The lock of the inode `n`
- * keeps its handle open meanwhile. Returns whether that was the last fence of its group. */
-static bool end_fence(struct fs *fs, fence_test *ends, const struct fence *copy, struct inode *n)
+ * keeps its handle open meanwhile. If `bars` is true, the handle stays unusable. */
+static void end_fence(struct fs *fs, fence_test *ends, const struct fence *copy, struct inode *n,
+		      bool bars)
 {
 	struct fences *t = fs->fences;
 
+	notice_loss(fs);
 	if (n)
 		pthread_mutex_lock(&n->file.lock);
 	pthread_mutex_lock(&t->lock);
@@ -483,18 +569,15 @@ static bool end_fence(struct fs *fs, fence_test *ends, const struct fence *copy,
 	bool ended = f && ends(fs, f, &copy->lock);
 	struct handle *h = ended ? f->handle : NULL;
 	if (h)
-		h->locked = ends == is_let_go;
+		h->locked = bars;
 	if (ended)
 		fence_delete(t, f);
-	for (f = first_by_dir(t, copy->entry.dir); f && group_of(f) != group_of(copy);)
-		f = LIST_NEXT(f, by_dir);
 	pthread_mutex_unlock(&t->lock);
 	if (h)
 		KEEP(fs, handle_changed, fs, h);
 	if (n)
 		pthread_mutex_unlock(&n->file.lock);
 	inode_put(&fs->inodes, n);
-	return ended && !f;
 }
 
 void fence_unlocked(struct fs *fs, uint64_t ino)
@@ -503,11 +586,10 @@ void fence_unlocked(struct fs *fs, uint64_t ino)
 	struct inode *n;
 
 	while (fence_any(fs) && find_ending(fs, is_released, &(struct lock){.ino = ino}, &copy, &n))
-		if (end_fence(fs, is_released, &copy, n) && !is_lost(fs, &copy))
-			each_dirty(fs, &copy, free_pending);
+		end_fence(fs, is_released, &copy, n, false);
 }
 
-void fence_let_go(struct fs *fs, const struct lock *of)
+static void end_lost_fence(struct fs *fs, const struct lock *of, bool bars)
 {
 	struct fence copy;
 	struct inode *n;
@@ -515,14 +597,25 @@ void fence_let_go(struct fs *fs, const struct lock *of)
 	if (!fence_any(fs) || !find_ending(fs, is_let_go, of, &copy, &n))
 		return;
 	refuse_mapped_pages(fs, &copy);
-	end_fence(fs, is_let_go, &copy, n);
+	end_fence(fs, is_let_go, &copy, n, bars);
+}
+
+void fence_let_go(struct fs *fs, const struct lock *of)
+{
+	end_lost_fence(fs, of, true);
+}
+
+void fence_forget(struct fs *fs, const struct lock *of)
+{
+	if (of->start == 0 && of->end == UINT64_MAX)
+		end_lost_fence(fs, of, false);
 }
 
 void fence_lease_ended(struct fs *fs)
 {
 	struct fences *t = fs->fences;
 
-	each_dirty(fs, NULL, drop_pending);
+	drop_lost_changes(fs);
 	pthread_mutex_lock(&t->lock);
 	for (struct fence *f = LIST_FIRST(&t->all), *next; f; f = next) {
 		next = LIST_NEXT(f, link);
@@ -571,6 +664,14 @@ struct lock fence_lock(struct fs *fs, const struct handle *h)
 	lock.exclusive = h->fence && h->fence->for_all;
 	pthread_mutex_unlock(&fs->fences->lock);
 	return lock;
+}
+
+bool fence_is_last(struct fs *fs, const struct handle *h)
+{
+	pthread_mutex_lock(&fs->fences->lock);
+	bool last = h->fence && !group_has_fence(fs->fences, group_of(h->fence), h->fence);
+	pthread_mutex_unlock(&fs->fences->lock);
+	return last;
 }
 
 bool fence_is_for_all(struct fs *fs, const struct handle *h)

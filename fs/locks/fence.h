@@ -28,18 +28,24 @@ void fences_free(struct fences *t);
 
 /* --- Beginning and ending. The caller holds no mutex. --- */
 
-/* Call this after the user `uid` was granted `lock` through the handle. The pending changes that
- * the fence covers name the lock's lease from now on. */
+/* Call this after the user `uid` was granted `lock` through the handle. */
 void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_t uid);
+/* Restores the fence of a handle that an earlier daemon has closed, but not unlocked. */
+void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir);
+/* Call this at a restart with the earlier daemon's lease, once its fences are restored. */
+void fence_adopt(struct fs *fs, uint64_t lease);
 /* Parts the fence from its handle at RELEASE, and clears the handle's fields about locks. The fence
  * stays until fence_unlocked. */
 void fence_close(struct fs *fs, struct handle *h);
 /* Call this after a release of locks on the file. It ends the fences of handles that have no lock
- * left. After a user's last fence in a directory, the changes there cease to name the lease. */
+ * left. */
 void fence_unlocked(struct fs *fs, uint64_t ino);
 /* Ends the fence of the handle `of->handle` on the file `of->ino`, if the fence is lost and all its
  * locks belonged to `of->owner`. */
 void fence_let_go(struct fs *fs, const struct lock *of);
+/* Works like fence_let_go, if `of` has unlocked the whole file before its lock was lost. The
+ * program does not rely on that lock, so the handle can be used again. */
+void fence_forget(struct fs *fs, const struct lock *of);
 /* Call this after a lease has ended. It drops the pending changes that name such a lease. */
 void fence_lease_ended(struct fs *fs);
 
@@ -58,6 +64,13 @@ struct lock fence_lock(struct fs *fs, const struct handle *h);
 /* Returns whether the handle's fence covers its file for all users. */
 bool fence_is_for_all(struct fs *fs, const struct handle *h);
 
+/* The fences of one user in one directory form a group. This returns its number. */
+uint64_t fence_group(uint64_t dir, uint32_t uid);
+/* Returns the group of the file's writer that covers its changes. The caller holds n->file.lock. */
+uint64_t fence_group_of_writer(const struct inode *n);
+/* Returns whether the handle has a fence, and no other handle has one in the same group. */
+bool fence_is_last(struct fs *fs, const struct handle *h);
+
 struct lost_fence {
 	/* The first lock of the handle. Its `pid` is that of the lock's owner, or else that of the
 	 * process that opened the file. */
@@ -74,6 +87,10 @@ size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max);
  * is the handle that makes the change, or NULL. A handle that holds a valid lock passes the lost
  * fences of its own file and name. A handle that has lost bytes gets its error again. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
+/* Makes the pending changes of `n` name a lease if a fence covers them now, and none if their
+ * fences have ended. A lock does not visit the dirty files, so call this before that lease matters.
+ * The caller holds n->file.lock. */
+void fence_refresh(struct fs *fs, struct inode *n);
 /* Works like fence_write, for a mapped page. The kernel does not tell which user has changed the
  * page. So the check covers the user of each handle that allows a writable mapping. */
 int fence_page(struct fs *fs, struct inode *n);

@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/thread.h"
+#include "fs/locks/fence.h"
 #include "fs/locks/lock_request.h"
 #include "store/machine/state/lease.h"
 
@@ -310,6 +311,7 @@ static bool saves_need_lease(struct fs *fs, uint64_t id)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
+		fence_refresh(fs, n);
 		needed = needed || writeback_lease(n) == id || writeback_sent_lease(n) == id;
 		pthread_mutex_unlock(&n->file.lock);
 		inode_put(&fs->inodes, n);

@@ -20,6 +20,7 @@ struct lock_sync {
 	 * the inode's pages. A higher count afterwards shows that a program had changed pages
 	 * through mmap(2). */
 	uint64_t writebacks;
+	pid_t stranger; /* This opener is known to belong to another process than the caller. */
 	/* This callback runs for each in-memory inode that stands for a version of the locked file.
 	 * It returns false if that inode needs no work, and otherwise takes ownership of the
 	 * request. */
@@ -32,9 +33,8 @@ struct lock_ask {
 	struct lock lock;
 	uint64_t request; /* Identifies the request in the cluster's queue of lock waiters. */
 	bool waits;
-	bool by_handle; /* True if an unlock releases all locks of the handle. */
-	bool had;       /* True if the handle had locks before this request. */
-	bool closes;    /* True if close(2) caused this unlock. */
+	bool had;    /* True if the owner had a lock in the range before this request. */
+	bool closes; /* True if close(2) caused this unlock. */
 	/* True while the request is in the list of lock waiters. The mutex of struct lock_waits
 	 * guards this field and `interrupted`. */
 	bool parked;
@@ -55,8 +55,6 @@ struct lock_ask {
 	/* True if the kernel wrote dirty mapped pages back when this request made it drop the
 	 * file's pages. */
 	bool found_dirty;
-	/* True if this unlock keeps the lock lease alive until the cluster has answered. */
-	bool uses_lease;
 };
 
 #endif

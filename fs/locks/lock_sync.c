@@ -5,6 +5,7 @@
 #include "fs/cache/mapping.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/caller.h"
+#include "fs/locks/fence.h"
 #include "fs/locks/lock_request.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
@@ -88,18 +89,42 @@ void lock_sync_write_back(struct request *rq, request_step *next)
 	sync_begin(rq, sync_write_back, next);
 }
 
+void lock_sync_leave(struct request *rq, bool own, int error)
+{
+	struct inode **found;
+	size_t count = inodes_of(&rq->fs->inodes, rq->inode->ino, &found);
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *n = found[i];
+		pthread_mutex_lock(&n->file.lock);
+		if ((own && n == rq->inode) || (rq->ask->publishes && writeback_is_under_lock(n)))
+			writeback_after_unlock(rq->fs, n, error);
+		pthread_mutex_unlock(&n->file.lock);
+		inode_put(&rq->fs->inodes, n);
+	}
+	free(found);
+}
+
 /* Returns whether the caller has pending changes of rq->inode that a fence covers. The opening
  * thread of a dying process may be gone already. */
 static bool has_own_fenced_changes(const struct request *rq)
 {
-	const struct inode *n = rq->inode;
+	struct inode *n = rq->inode;
 	const struct handle *h = LIST_FIRST(&n->open.writing);
 
-	if (!writeback_lease(n) && !writeback_sent_lease(n))
-		return false;
 	while (h && !(h->uid == rq->uid && handle_has_changes(h) && !h->refused))
 		h = LIST_NEXT(h, writing);
-	return h && (handle_writes(n, rq->pid, rq->uid) || !caller_process(h->opener));
+	if (!h || (n->open.writers == 1 && h->opener == rq->ask->sync.stranger))
+		return false;
+	if (!rq->ask->closes && (h->appends || h->opened_as.dir != rq->handle->opened_as.dir ||
+				 !writeback_is_stream(n)))
+		return false;
+	if (!handle_writes(n, rq->pid, rq->uid) && caller_process(h->opener)) {
+		rq->ask->sync.stranger = h->opener;
+		return false;
+	}
+	fence_refresh(rq->fs, n);
+	return writeback_lease(n) || writeback_sent_lease(n);
 }
 
 /* The neighbour's own close reports its error. */
@@ -121,12 +146,18 @@ static bool sync_neighbour(struct request *rq)
 	return publishes;
 }
 
+static bool was_fenced(const struct inode *n)
+{
+	return writeback_fenced_by(n) != 0;
+}
+
 void lock_sync_neighbours(struct request *rq, request_step *next)
 {
 	struct lock_sync *s = &rq->ask->sync;
 
-	*s = (struct lock_sync){.locked = rq->inode, .visit = sync_neighbour, .next = next};
-	s->count = inodes_changed(&rq->fs->inodes, &s->inodes);
+	*s = (struct lock_sync){
+		.locked = rq->inode, .stranger = -1, .visit = sync_neighbour, .next = next};
+	s->count = inodes_changed_if(&rq->fs->inodes, was_fenced, &s->inodes);
 	sync_continue(rq, 0);
 }
 

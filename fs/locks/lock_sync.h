@@ -17,10 +17,14 @@
  * (`found_dirty`). If the lock protects the writes of all users (`publishes`), the changes made
  * under it are then committed, except those of rq->inode, which the caller commits. */
 void lock_sync_write_back(struct request *rq, request_step *next);
-/* Call this before a close(2) releases fcntl(2) locks. It publishes what the calling process has
- * written beside its locked files. A process that dies may close those files only afterwards, and
- * its bytes would then overwrite those of the next holder. `next` always gets 0. */
+/* Call this before a close(2) releases fcntl(2) locks, and before a user's last unlock in a
+ * directory. It publishes what the calling process has written beside its locked files, because
+ * those bytes could otherwise overwrite those of the next holder. An explicit unlock leaves out
+ * replacing saves and appends. `next` always gets 0. */
 void lock_sync_neighbours(struct request *rq, request_step *next);
+/* Leaves to the timer what an unlock could not publish, because of `error`. `own` is true if that
+ * includes all changes of rq->inode. */
+void lock_sync_leave(struct request *rq, bool own, int error);
 /* Call this after a lock is granted. The caller may have mapped older versions of the file, which
  * have their own in-memory inodes. This function switches those inodes to the newest version. */
 void lock_sync_refresh(struct request *rq, request_step *next);

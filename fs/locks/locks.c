@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/page_inval.h"
+#include "fs/locks/delayed_unlock.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_owners.h"
@@ -19,21 +20,17 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* At most this many unlocks of one lock owner on one file are retried in the background. The close
- * of the file releases what a further one leaves. */
-#define RETRIED_UNLOCKS_MAX 64u
-
 LIST_HEAD(waiter_list, lock_ask);
 
 struct lock_waits {
 	/* Guards this struct. Take it before the mutex of the store's lock table. */
 	pthread_mutex_t lock;
 	struct waiter_list parked;
-	/* The unlocks and cancellations that are running in the background. */
+	/* The cancellations that are running in the background. */
 	struct waiter_list background;
 	bool ended;
 	/* The last id that was given to a lock request, for the cluster's queue of lock waiters. */
-	uint64_t requests;
+	_Atomic uint64_t requests;
 	/* The last id that was given to a handle, to identify it in lock commands. */
 	uint64_t handles;
 	uint64_t ids_begin; /* Both kinds of id have begun after this value. It is constant. */
@@ -50,6 +47,7 @@ void lock_waits_begin(struct fs *fs)
 	/* The ids must differ from those of an earlier daemon, whose lease this one may adopt. */
 	w->requests = w->handles = w->ids_begin = (uint64_t)clock_mono_ns();
 	fs->lock_waits = w;
+	fs->unlocks = delayed_unlocks_new();
 	locks_listen(store_locks(fs->store), wake_lock_waiters, fs);
 }
 
@@ -62,6 +60,7 @@ void lock_waits_free(struct fs *fs)
 	ASSERT(LIST_EMPTY(&fs->lock_waits->background));
 	pthread_mutex_destroy(&fs->lock_waits->lock);
 	free(fs->lock_waits);
+	delayed_unlocks_free(fs->unlocks);
 }
 
 bool locks_id_is_inherited(const struct fs *fs, uint64_t id)
@@ -80,9 +79,7 @@ struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint
 	struct lock_ask *ask = xcalloc(1, sizeof(*ask));
 	struct handle *h = rq->handle;
 
-	pthread_mutex_lock(&w->lock);
 	ask->request = ++w->requests;
-	pthread_mutex_unlock(&w->lock);
 	pthread_mutex_lock(&h->inode->file.lock);
 	if (!h->lock_number) {
 		pthread_mutex_lock(&w->lock);
@@ -116,7 +113,6 @@ static int begin_lock_request(struct request *rq)
 	bool uses = h->lock_lease, had = h->locked || h->lock_asks;
 	bool lost = had && h->lock_lease != lease;
 	if (!lost) {
-		rq->ask->had = had;
 		h->lock_lease = lease;
 		h->lock_asks++;
 	}
@@ -143,6 +139,7 @@ static void end_lock_request(struct request *rq)
 {
 	struct handle *h = rq->handle;
 
+	delayed_unlock_resume(rq->fs, rq->ask->request, false);
 	/* A failed flock(2) conversion between shared and exclusive gives up the handle's earlier
 	 * lock. So even a lock request can leave the handle without locks, and its fence must then
 	 * go. */
@@ -175,13 +172,17 @@ static void finish_dropped(struct request *rq, int error)
 	mapping_claim(rq, finish_claimed);
 }
 
+static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struct request *caller);
+
 /* Switches the inode to the file's newest version, so that the new lock holder reads what the
  * previous holder wrote. A writeback in flight must end first. */
 static void refresh_locked_inode(struct request *rq, int error)
 {
 	if (error) {
+		cancel_lock_request(rq->fs, rq->ask, NULL);
 		finish_refreshed(rq, error);
 	} else if (revalidate_refresh(rq->fs, rq->inode)) {
+		delayed_unlock_resume(rq->fs, rq->ask->request, true);
 		fence_add(rq->fs, rq->handle, &rq->ask->lock, rq->uid);
 		page_inval_await(rq, rq->inode, finish_dropped);
 	} else {
@@ -214,8 +215,6 @@ static void lock_decided(struct request *rq, int error)
 	}
 }
 
-static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struct request *caller);
-
 static void grant_confirmed(struct request *rq, int error)
 {
 	if (error)
@@ -235,7 +234,7 @@ static void finish_lock_request(struct request *rq, int error)
 		lock_lease_confirm(rq, grant_confirmed);
 }
 
-/* --- unlocks and cancellations, which are retried even if no caller waits --- */
+/* --- cancellations, which are retried even if no caller waits --- */
 
 static struct command lock_command_of(const struct request *rq, enum command_type type)
 {
@@ -281,9 +280,8 @@ static uint32_t releases_outstanding(struct lock_waits *w, const struct lock *of
 
 	pthread_mutex_lock(&w->lock);
 	for (struct lock_ask *ask = LIST_FIRST(&w->background); ask; ask = LIST_NEXT(ask, link))
-		count += !ask->by_handle && ask->lock.ino == of->ino &&
-			 ask->lock.kind == of->kind && ask->lock.owner == of->owner &&
-			 ask->lock.lease == of->lease;
+		count += ask->lock.ino == of->ino && ask->lock.kind == of->kind &&
+			 ask->lock.owner == of->owner && ask->lock.lease == of->lease;
 	pthread_mutex_unlock(&w->lock);
 	return count;
 }
@@ -293,61 +291,22 @@ static bool lock_is_unanswered(int error)
 	return error == -ETIMEDOUT || error == -EINTR;
 }
 
-/* Returns whether to retry an unlock or cancel command that the cluster has not answered. A lock
- * that is never released would block other programs for as long as the lease lasts. */
-static bool should_retry_lock(const struct request *rq, int error)
+/* Returns whether to retry a cancellation that the cluster has not answered. A lock that is never
+ * released would block other programs for as long as the lease lasts. A mount that is ending
+ * revokes that lease instead. */
+static bool should_retry_cancel(const struct request *rq, int error)
 {
-	return lock_is_unanswered(error) &&
+	return lock_is_unanswered(error) && !rq->fs->ending &&
 	       lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease);
 }
 
-static void release_submit(struct request *rq);
-
-/* A mount that is ending does not retry. It revokes its lock lease, which ends all its locks. */
-static bool should_retry_release(const struct request *rq, int error)
+/* Releases in the background a lock under which nothing was written. */
+static void release_now(struct fs *fs, const struct unlock *u)
 {
-	return should_retry_lock(rq, error) && !rq->fs->ending;
-}
+	uint64_t request = ++fs->lock_waits->requests;
 
-/* An unlock of the whole file shows that the program no longer relies on its lock. If that lock was
- * lost, its fence ends. */
-static void let_go(const struct request *rq)
-{
-	const struct lock *lock = &rq->ask->lock;
-
-	if (lock->start == 0 && lock->end == UINT64_MAX)
-		fence_let_go(rq->fs, lock);
-}
-
-static void release_done(struct request *rq, int error);
-
-static void release_again(struct request *rq, int error)
-{
-	if (error)
-		release_done(rq, error);
-	else
-		release_submit(rq);
-}
-
-static void release_done(struct request *rq, int error)
-{
-	if (should_retry_release(rq, error)) {
-		lock_lease_await_cluster(rq, release_again);
-		return;
-	}
-	let_go(rq);
-	fence_unlocked(rq->fs, rq->ask->lock.ino);
-	if (rq->ask->uses_lease)
-		lock_lease_use(rq->fs->lock_lease, -1);
-	end_background_lock_request(rq);
-}
-
-static void release_submit(struct request *rq)
-{
-	struct command c = lock_command_of(rq, COMMAND_UNLOCK);
-
-	c.locking.flags = rq->ask->by_handle ? LOCK_BY_HANDLE : 0;
-	request_submit(rq, &c, release_done);
+	delayed_unlock_add(fs, u, request);
+	delayed_unlock_resume(fs, request, false);
 }
 
 static void cancel_submit(struct request *rq);
@@ -362,8 +321,8 @@ static void cancel_again(struct request *rq, int error)
 
 /* Handles the result of the command that cancels a lock request. If the lock was granted before the
  * cancellation, a program that still waits keeps the lock. If no program waits, the lock is
- * released. The exception is a handle that had locks before, because the new lock may have upgraded
- * them. */
+ * released. The exception is an owner that had a lock in the range, which the new one may have
+ * upgraded. */
 static void cancel_done(struct request *rq, int error)
 {
 	struct request *caller = rq->ask->rq;
@@ -373,10 +332,10 @@ static void cancel_done(struct request *rq, int error)
 	rq->ask->rq = NULL;
 	if (caller)
 		finish_lock_request(caller, held ? 0 : failure);
-	if (should_retry_release(rq, error))
+	if (held && !caller && !rq->ask->had)
+		release_now(rq->fs, &(struct unlock){.lock = rq->ask->lock});
+	if (should_retry_cancel(rq, error))
 		lock_lease_await_cluster(rq, cancel_again);
-	else if (held && !caller && !rq->ask->had)
-		release_submit(rq);
 	else
 		end_background_lock_request(rq);
 }
@@ -575,9 +534,15 @@ static void lock_command_done(struct request *rq, int error)
 static void lock_after_releases(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
-	bool behind = releases_outstanding(rq->fs->lock_waits, &ask->lock) > 0;
+	int held_up = releases_outstanding(rq->fs->lock_waits, &ask->lock) > 0
+			      ? -EAGAIN
+			      : delayed_unlock_suspend(rq->fs, &ask->lock, ask->request);
+	bool behind = held_up == -EAGAIN;
 	struct command c = lock_command_of(rq, behind ? COMMAND_LOCK_CANCEL : COMMAND_LOCK);
 
+	ask->had = locks_owner_overlaps(lock_table_of(rq->fs), &ask->lock);
+	if (!error && !behind)
+		error = held_up;
 	if (!error && behind && request_age_ns(rq) > store_settings(rq->fs->store)->timeout_ns)
 		error = -ETIMEDOUT;
 	if (error) {
@@ -672,7 +637,8 @@ static void lock_after_page_flush(struct request *rq, int error)
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
 		       f->written.extend_to;
 	bool bare = is_bare_lock_file(rq);
-	/* A lock ends a replacing save even if it has nothing to publish, as of an empty database. */
+	/* A lock ends a replacing save even if it has nothing to publish, as of an empty
+	 * database. */
 	if (!handle_has_changes(rq->handle))
 		rq->handle->replaces = 0;
 	pthread_mutex_unlock(&f->lock);
@@ -716,20 +682,57 @@ void locks_get(struct request *rq)
 
 /* --- releasing a lock --- */
 
-/* Returns whether an unlock that got no answer goes on in the background. */
-static bool unlock_goes_on(const struct request *rq, int error)
+/* An unlock of the whole file shows that the program no longer relies on its lock. */
+static bool is_whole(const struct lock *lock)
 {
-	return should_retry_lock(rq, error) &&
-	       locks_owner_has(lock_table_of(rq->fs), &rq->ask->lock) &&
-	       releases_outstanding(rq->fs->lock_waits, &rq->ask->lock) < RETRIED_UNLOCKS_MAX;
+	return lock->start == 0 && lock->end == UINT64_MAX;
+}
+
+/* Ends the fence of a lock that was lost. */
+static void let_go(const struct request *rq)
+{
+	if (is_whole(&rq->ask->lock))
+		fence_let_go(rq->fs, &rq->ask->lock);
+}
+
+/* Returns whether the error only delays an unlock. */
+static bool delays_unlock(int error)
+{
+	return lock_is_unanswered(error) || error == -ENOSPC;
+}
+
+static struct unlock unlock_of(struct fs *fs, struct handle *h, const struct lock *range)
+{
+	const struct lock fenced = fence_lock(fs, h);
+	struct unlock u = {.lock = *range};
+
+	u.lock.uid = fenced.lease ? fenced.uid : h->uid;
+	pthread_mutex_lock(&h->inode->file.lock);
+	u.dir = h->opened_as.dir;
+	pthread_mutex_unlock(&h->inode->file.lock);
+	return u;
+}
+
+/* Answers an unlock, and leaves it to the background. Only a close reports its writeback's
+ * error. */
+static void unlock_later(struct request *rq)
+{
+	const struct unlock u = unlock_of(rq->fs, rq->handle, &rq->ask->lock);
+	int error = locks_owner_overlaps(lock_table_of(rq->fs), &u.lock) || rq->handle->locked
+			    ? delayed_unlock_add(rq->fs, &u, 0)
+			    : 0;
+
+	request_reply(rq, rq->ask->closes ? rq->ask->error : error);
 }
 
 static void unlock_done(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
 
-	if (unlock_goes_on(rq, error))
-		release_submit(background_lock_request(rq->fs, rq->ask));
+	if (delays_unlock(error)) {
+		unlock_later(rq);
+		return;
+	}
 	let_go(rq);
 	if (!error)
 		fence_unlocked(rq->fs, rq->ask->lock.ino);
@@ -747,49 +750,7 @@ static void unlock_done(struct request *rq, int error)
 		mapping_claim(rq, request_reply);
 }
 
-static void unlock_settled(struct request *rq, int error);
-
-static void unlock_await_writeback(struct request *rq, int error)
-{
-	if (error)
-		release_done(rq, error);
-	else
-		writeback_await(rq, unlock_settled);
-}
-
-/* Releases the lock of a close whose writeback timed out. The data may still commit, so the lock is
- * kept until the outcome is known. */
-static void unlock_settled(struct request *rq, int error)
-{
-	if (should_retry_lock(rq, error))
-		lock_lease_await_cluster(rq, unlock_await_writeback);
-	else if (lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease))
-		release_submit(rq);
-	else
-		release_done(rq, -EIO);
-}
-
-static void drop_begin(struct request *rq, int error);
-
-/* Leaves an unlock whose writeback got no answer to the background. After an explicit unlock the
- * changes stay pending in the open file, so they are published first. */
-static void unlock_later(const struct request *rq)
-{
-	struct request *later = background_lock_request(rq->fs, rq->ask);
-
-	later->inode = later->held = rq->inode;
-	inode_hold(&rq->fs->inodes, rq->inode);
-	pthread_mutex_lock(&rq->inode->file.lock);
-	later->flags = handle_may_write_back(rq->handle, rq->pid);
-	pthread_mutex_unlock(&rq->inode->file.lock);
-	if (rq->ask->closes)
-		unlock_await_writeback(later, 0);
-	else
-		drop_begin(later, 0);
-}
-
-/* Sends the unlock after the writeback. A close releases the lock even if the writeback was
- * refused. An explicit unlock fails instead, so that the program can retry. */
+/* Sends the unlock after the writeback, unless writes under the lock have yet to land. */
 static void unlock_after_writeback(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -798,23 +759,26 @@ static void unlock_after_writeback(struct request *rq, int error)
 	pthread_mutex_lock(&rq->inode->file.lock);
 	if (!error && ask->closes)
 		error = writeback_take_error(rq->fs, rq->handle, NULL);
+	bool own = error && handle_may_write_back(rq->handle, rq->pid);
 	pthread_mutex_unlock(&rq->inode->file.lock);
-	ask->error = error;
-	if (!ask->closes && !error && handle_lost(rq->fs, rq->handle))
+	if (!ask->closes && (!error || delays_unlock(error)) && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
+	ask->error = error;
 	ask->lock.lease = lease;
 	ask->lock.ino = rq->inode->ino;
 	let_go(rq);
-	bool later = ask->closes ? lock_is_unanswered(error) && writeback_in_flight(rq->inode)
-				 : error == -ETIMEDOUT;
-	if (later && unlock_goes_on(rq, error))
+	bool delayed = !ask->closes && delays_unlock(error);
+	if (delayed)
+		lock_sync_leave(rq, own, error);
+	const struct unlock u = unlock_of(rq->fs, rq->handle, &ask->lock);
+	if (!lease || (error && !ask->closes && !delayed)) {
+		request_reply(rq, delayed ? 0 : error);
+	} else if (delayed || lock_is_unanswered(error) || delayed_unlock_is_needed(rq->fs, &u)) {
 		unlock_later(rq);
-	if (later || !lease || (error && !ask->closes)) {
-		request_reply(rq, error);
-		return;
+	} else {
+		struct command c = lock_command_of(rq, COMMAND_UNLOCK);
+		request_submit(rq, &c, unlock_done);
 	}
-	struct command c = lock_command_of(rq, COMMAND_UNLOCK);
-	request_submit(rq, &c, unlock_done);
 }
 
 static void unlock_after_page_flush(struct request *rq, int error)
@@ -828,6 +792,9 @@ static void unlock_after_page_flush(struct request *rq, int error)
 static void unlock_after_neighbours(struct request *rq, int error)
 {
 	(void)error;
+	/* No program learns of an error from an explicit unlock, so its writeback does not
+	 * expire. */
+	rq->quiet = !rq->ask->closes;
 	if (rq->ask->error)
 		unlock_after_page_flush(rq, rq->ask->error);
 	else
@@ -838,7 +805,7 @@ void locks_unlock(struct request *rq, int error)
 {
 	rq->ask->publishes = fence_is_for_all(rq->fs, rq->handle);
 	rq->ask->error = error;
-	if (rq->ask->closes)
+	if (rq->ask->closes || (is_whole(&rq->ask->lock) && fence_is_last(rq->fs, rq->handle)))
 		lock_sync_neighbours(rq, unlock_after_neighbours);
 	else
 		unlock_after_neighbours(rq, 0);
@@ -863,91 +830,88 @@ void locks_close(struct fs *fs, struct handle *h, uint64_t owner)
 		fence_let_go(fs, &lock);
 }
 
-static void drop_after_writeback(struct request *rq, int error);
-
 static bool has_no_writer(const struct request *rq)
 {
 	return !handle_others_write(rq->inode, NULL);
 }
 
-/* Writes the file back after a handle's RELEASE, before the handle's locks are released. Another
- * handle's unfinished writes are included only if this handle was open for writing (rq->flags), or
- * if its lock protects those writes. */
-static void drop_start_writeback(struct request *rq)
+static void release_after_writeback(struct request *rq, int error)
+{
+	if (delays_unlock(error))
+		lock_sync_leave(rq, false, error);
+	delayed_unlock_resume(rq->fs, rq->ask->request, false);
+	request_end(rq);
+}
+
+/* Another handle's unfinished writes are published only if the releasing handle was open for
+ * writing (rq->flags), or if its lock protects those writes. */
+static void release_after_page_flush(struct request *rq, int error)
 {
 	bool always = rq->flags || covers_writes(rq);
 
-	writeback_quietly(rq, always ? NULL : has_no_writer, drop_after_writeback);
+	if (delays_unlock(error))
+		lock_sync_leave(rq, false, error);
+	writeback_quietly(rq, always ? NULL : has_no_writer, release_after_writeback);
 }
 
-/* While the writeback gets no answer, it is retried and the lock is kept, for as long as the lease
- * lasts. If it is refused, only a handle that is closed gives up its locks. */
-static void drop_after_writeback(struct request *rq, int error)
+/* Publishes what was written under locks of `h`, and then releases them, all in the background.
+ * `publishes` is true if they protect the writes of all users. */
+static void release_in_background(struct fs *fs, const struct handle *h, const struct unlock *u,
+				  bool publishes)
 {
-	struct lock_lease *s = rq->fs->lock_lease;
+	struct request *rq = request_new(fs, NULL);
 
-	if (should_retry_lock(rq, error))
-		lock_lease_await_cluster(rq, drop_begin);
-	else if (lock_lease_valid(s, rq->ask->lock.lease) && (!error || rq->ask->by_handle))
-		release_submit(rq);
-	else
-		release_done(rq, -EIO);
+	rq->ask = xcalloc(1, sizeof(*rq->ask));
+	rq->ask->request = ++fs->lock_waits->requests;
+	rq->ask->publishes = publishes;
+	rq->inode = rq->held = h->inode;
+	inode_hold(&fs->inodes, h->inode);
+	rq->flags = h->opened_ns != 0;
+	delayed_unlock_add(fs, u, rq->ask->request);
+	lock_sync_write_back(rq, release_after_page_flush);
 }
 
-static void drop_after_page_flush(struct request *rq, int error)
+void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range)
 {
-	if (should_retry_lock(rq, error))
-		lock_lease_await_cluster(rq, drop_begin);
-	else
-		drop_start_writeback(rq);
-}
-
-/* Publishes what was written under the locks of a background request, and then releases them. */
-static void drop_begin(struct request *rq, int error)
-{
-	if (error)
-		release_done(rq, error);
-	else
-		lock_sync_write_back(rq, drop_after_page_flush);
+	range.lease = h->lock_lease;
+	range.ino = h->inode->ino;
+	range.handle = h->lock_number;
+	range.owner = range.kind == LOCK_KIND_FLOCK ? range.handle : range.owner;
+	const struct unlock u = unlock_of(fs, h, &range);
+	if (range.lease && !h->kept.lost)
+		release_in_background(fs, h, &u, fence_is_for_all(fs, h));
 }
 
 static void drop_claim(struct fs *fs, const struct handle *h)
 {
-	struct lock_ask ask = {.by_handle = true};
+	const struct lock claim = {.lease = h->claim_lease,
+				   .ino = h->inode->ino | MAPPING_CLAIM_BIT,
+				   .handle = h->lock_number,
+				   .kind = LOCK_KIND_POSIX};
 
-	ask.lock = (struct lock){.lease = h->claim_lease,
-				 .ino = h->inode->ino | MAPPING_CLAIM_BIT,
-				 .handle = h->lock_number,
-				 .kind = LOCK_KIND_POSIX};
-	if (h->claim_lease && lock_lease_valid(fs->lock_lease, h->claim_lease))
-		release_submit(background_lock_request(fs, &ask));
+	if (lock_lease_valid(fs->lock_lease, claim.lease))
+		release_now(fs, &(struct unlock){.lock = claim, .by_handle = true});
 }
 
 void locks_drop_handle(struct fs *fs, struct handle *h)
 {
-	struct lock_ask ask = {.by_handle = true, .uses_lease = true};
-
 	drop_claim(fs, h);
 	if (!h->lock_number)
 		return;
-	ask.publishes = fence_is_for_all(fs, h);
-	ask.lock = (struct lock){.lease = h->lock_lease,
+	const struct lock all = {.lease = h->lock_lease,
 				 .ino = h->inode->ino,
 				 .handle = h->lock_number,
 				 .end = UINT64_MAX,
 				 .kind = LOCK_KIND_POSIX};
+	struct unlock u = unlock_of(fs, h, &all);
+	bool publishes = fence_is_for_all(fs, h);
+	u.by_handle = true;
 	fence_close(fs, h);
-	if (!ask.lock.lease)
+	if (!all.lease)
 		return;
-	if (!lock_lease_valid(fs->lock_lease, ask.lock.lease) ||
-	    locks_of_handle(lock_table_of(fs), &ask.lock) == 0) {
-		fence_unlocked(fs, ask.lock.ino);
-		lock_lease_use(fs->lock_lease, -1);
-		return;
-	}
-	struct request *rq = background_lock_request(fs, &ask);
-	rq->inode = rq->held = h->inode;
-	inode_hold(&fs->inodes, h->inode);
-	rq->flags = h->opened_ns != 0;
-	drop_begin(rq, 0);
+	if (lock_lease_valid(fs->lock_lease, all.lease) && locks_of_handle(lock_table_of(fs), &all))
+		release_in_background(fs, h, &u, publishes);
+	else
+		fence_unlocked(fs, all.ino);
+	lock_lease_use(fs->lock_lease, -1);
 }

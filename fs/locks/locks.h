@@ -32,8 +32,13 @@ struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint
  * ends the request. */
 void locks_get(struct request *rq);
 /* Releases the file lock that the request describes, replies to the kernel, and ends the request.
- * The file's uncommitted changes are written back first, unless `error` is already set. */
+ * The file's uncommitted changes are written back first, unless `error` is already set. Without
+ * room or a majority, the unlock succeeds and takes effect later (delayed_unlock.h). */
 void locks_unlock(struct request *rq, int error);
+
+/* Carries out an unlock through `h` that the keeper has answered. `range` has its kind, owner and
+ * bytes. */
+void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range);
 
 /* Returns whether this lock owner has fcntl(2) locks on the file, through any handle. POSIX
  * releases them at any close(2) of the file. */

@@ -201,8 +201,9 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 }
 
 /* Notes that a program gets a timeout for the file's changes. The command must not commit much
- * later, so it expires. The timer may then send a stream again (writeback_is_sent_again). The exception is a command with changes of
- * a program that has already closed the file, and so cannot get an error. */
+ * later, so it expires. The timer may then send a stream again (writeback_is_sent_again). The
+ * exception is a command with changes of a program that has already closed the file, and so cannot
+ * get an error. */
 static void note_timeout(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -574,6 +575,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	request_push(rq, after);
 	rq->may_write_back = condition;
 	pthread_mutex_lock(&n->file.lock);
+	fence_refresh(rq->fs, n);
 	rq->only_waits = condition && !condition(rq);
 	if (writeback_in_flight(n)) {
 		if (rq->holds)

@@ -62,6 +62,12 @@ bool writeback_is_stream(const struct inode *n);
 bool writeback_only_appends(const struct inode *n);
 /* Makes the moves that no call causes. The idle timer calls this for each dirty file. */
 void writeback_age(struct fs *fs, struct inode *n);
+/* Call this when an unlock has succeeded without publishing the file, because of `error`. The
+ * changes become a stream that the timer sends again. The caller holds n->file.lock. */
+void writeback_after_unlock(struct fs *fs, struct inode *n, int error);
+/* Call this while an unlock waits for the file. It repeats a failed writeback without awaiting a
+ * pause, or drops changes that are still refused after their last close. Takes n->file.lock. */
+void writeback_hurry(struct fs *fs, struct inode *n);
 /* Lets the idle timer publish the changes again after an error. The caller holds n->file.lock. */
 void writeback_forgive(struct fs *fs, struct inode *n);
 /* Returns whether the idle timer should start a writeback: after idle_ns without a change, or for
@@ -105,7 +111,8 @@ bool writeback_is_carried_by(const struct inode *n, const struct request *rq);
 /* This struct has what the next daemon needs to know of a file's writeback (fs/keep). */
 struct writeback_kept {
 	struct writeback_save save;
-	bool failed, retried, abandoned, has_orphans;
+	uint64_t fenced_by;
+	bool failed, retried, abandoned, has_orphans, under_lock;
 	int lost;
 };
 struct writeback_kept writeback_keep(const struct inode *n);

@@ -11,6 +11,7 @@
  *   sent                  A command has expired, or its result is unknown. To send it again could
  *                         undo later saves. Or a new file has lost its name.
  *   unlocked              The bytes name the lease of a lock that is lost (fs/locks/fence.h).
+ *   for_unlock            The bytes are still refused after their last close, and keep a lock held.
  *   removed               Another machine has deleted or replaced the file.
  *   by_keeper             The keeper has refused a replacing save or a page, as no daemon came.
  *   at_restart            The last daemon has left the save in a state that can't be restored.
@@ -32,6 +33,7 @@
 
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
+#include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/writeback_internal.h"
@@ -232,7 +234,7 @@ int writeback_take_error(struct fs *fs, struct handle *h, bool *told)
 		*told = true;
 		KEEP(fs, handle_changed, fs, h);
 	}
-	return h->fenced ? h->refused : lost;
+	return h->fenced && (h->refused == -EIO || handle_has_changes(h)) ? h->refused : lost;
 }
 
 /* --- The occasions --- */
@@ -321,6 +323,16 @@ void writeback_drop_unwanted(struct fs *fs, struct inode *n)
 		give_up(fs, n, NULL);
 }
 
+void writeback_drop_for_unlock(struct fs *fs, struct inode *n)
+{
+	/* A script that builds a file by appends must not put it into place without these. */
+	losses_mark(fs, (struct loss_mark){.ino = n->ino,
+					   .uid = n->writeback.save.uid,
+					   .error = n->writeback.save.error,
+					   .bars = BARS_REPLACING});
+	give_up(fs, n, NULL);
+}
+
 void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unknown, bool abandoned)
 {
 	struct file *f = &n->file;
@@ -362,6 +374,7 @@ void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
 
 void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 {
+	fence_refresh(fs, n);
 	if (!writeback_lease(n) || lock_lease_valid(fs->lock_lease, writeback_lease(n)))
 		return;
 	bool under_lock = writeback_is_under_lock(n);

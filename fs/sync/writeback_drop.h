@@ -31,7 +31,7 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n);
  * kernel may have dropped the file's RELEASE. */
 void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected);
 
-/* Only writeback.c calls the rest. */
+/* Only the files writeback*.c call the rest. */
 
 /* Call this when a command has failed, and before its changes (`sent`) become pending again.
  * `is_unknown` is true if the command may have taken effect. `abandoned` is true if the file was in
@@ -40,6 +40,8 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 			 bool abandoned);
 /* Call this after a writeback has failed for good, if no program is waiting for it. */
 void writeback_drop_unwanted(struct fs *fs, struct inode *n);
+/* Call this if an unlock waits for changes that are refused, and whose writers are gone. */
+void writeback_drop_for_unlock(struct fs *fs, struct inode *n);
 /* Call this when the cluster has stored a held save whose close(2) had timed out. The cluster is
  * told to publish its copy. */
 void writeback_drop_copied(struct fs *fs, struct inode *n);

@@ -32,6 +32,7 @@ void writeback_update(struct fs *fs, struct inode *n)
 	n->writeback.save = (struct writeback_save){0};
 	n->writeback.orphaned = 0;
 	n->writeback.unsent_ns = 0;
+	n->writeback.fenced_by = 0;
 	writeback_move(&fs->inodes, n, WRITEBACK_CLEAN);
 }
 
@@ -162,7 +163,8 @@ void writeback_release(struct fs *fs, struct handle *h)
 	if (h->writes && !writeback_drop_at_release(fs, h, held)) {
 		bool wrote = held || !writeback_was_sent(n, h->wrote);
 		publish = (wrote || n->open.writers <= 1) && file_pending(&n->file);
-		/* The timer first checks that changes whose close has failed still erase nothing. */
+		/* The timer first checks that changes whose close has failed still erase
+		 * nothing. */
 		publish = publish && (held || !h->timed_out || !writeback_is_retried(n));
 		/* Changes that the cluster stores as a held save can't get lost any more. */
 		if (!(held && n->held.parts) && (writeback_in_flight(n) || file_pending(&n->file)))
@@ -200,6 +202,8 @@ void writeback_file_closed(struct fs *fs, struct inode *n)
 struct writeback_kept writeback_keep(const struct inode *n)
 {
 	struct writeback_kept kept = {.save = n->writeback.save,
+				      .fenced_by = n->writeback.fenced_by,
+				      .under_lock = n->writeback.under_lock,
 				      .failed = writeback_has_failed(n),
 				      .retried = writeback_is_retried(n),
 				      .abandoned = n->writeback.state == WRITEBACK_ABANDONED,
@@ -215,7 +219,8 @@ void writeback_restore(struct inode *n, const struct writeback_kept *kept)
 {
 	/* The next daemon counts writebacks from 0, so all pending changes are in writeback 1. */
 	n->writeback = (struct inode_writeback){.save = kept->save,
-						.under_lock = kept->save.lease != 0,
+						.fenced_by = kept->fenced_by,
+						.under_lock = kept->under_lock,
 						.orphaned = kept->has_orphans,
 						.lost = kept->lost,
 						.written_ns = clock_mono_ns(),

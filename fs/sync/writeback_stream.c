@@ -25,6 +25,8 @@
 #define APPEND_AGE_MAX_NS INT64_C(4250000000)
 /* Each byte of a failed writeback delays its next try by this long, or 1 s for 4 MB. */
 #define RETRY_NS_PER_BYTE 250
+/* A writeback for which an unlock waits is repeated this long after its failure. */
+#define HURRIED_RETRY_NS INT64_C(500000000)
 
 /* --- Replacing saves --- */
 
@@ -151,6 +153,36 @@ void writeback_retry_later(struct fs *fs, struct inode *n, int error)
 	idle_timer_arm(fs);
 }
 
+void writeback_after_unlock(struct fs *fs, struct inode *n, int error)
+{
+	const struct handle *h = replacing_handle(n);
+
+	if (h && h->refused)
+		return;
+	writeback_end_replacing(fs, n, writeback_next(n));
+	writeback_retry_later(fs, n, error);
+}
+
+static bool is_hurried(const struct request *rq)
+{
+	return rq->inode->writeback.state == WRITEBACK_RETRY;
+}
+
+void writeback_hurry(struct fs *fs, struct inode *n)
+{
+	const struct inode_writeback *w = &n->writeback;
+
+	pthread_mutex_lock(&n->file.lock);
+	if (w->state == WRITEBACK_RETRY && w->save.error == -ENOSPC && !n->open.writers)
+		writeback_drop_for_unlock(fs, n);
+	writeback_age(fs, n);
+	bool due =
+		w->state == WRITEBACK_RETRY && clock_mono_ns() - w->unsent_ns >= HURRIED_RETRY_NS;
+	pthread_mutex_unlock(&n->file.lock);
+	if (due)
+		writeback_background_if(fs, n, is_hurried);
+}
+
 /* --- The timer --- */
 
 /* Returns whether a replacing save of a new or empty file has had its minute. */
@@ -170,7 +202,9 @@ void writeback_age(struct fs *fs, struct inode *n)
 	if (w->state == WRITEBACK_DIRTY && fs->config.publish_idle_ns &&
 	    becomes_stream(n, clock_mono_ns()))
 		writeback_end_replacing(fs, n, writeback_next(n));
-	/* Another machine's write can turn an append into an overwrite. */
+	/* A lock may have ended, or another machine may have written where an append would land. */
+	if (w->state == WRITEBACK_RETRY && writeback_lease(n))
+		fence_refresh(fs, n);
 	if (w->state == WRITEBACK_RETRY && w->save.error && !replacing_handle(n) &&
 	    !writeback_is_sent_again(fs, n))
 		writeback_move(&fs->inodes, n, WRITEBACK_FAILED);

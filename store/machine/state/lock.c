@@ -383,11 +383,20 @@ bool locks_holds(struct locks *l, const struct lock *want)
 
 bool locks_owner_has(struct locks *l, const struct lock *of)
 {
+	struct lock whole = *of;
+	whole.start = 0;
+	whole.end = UINT64_MAX;
+	return locks_owner_overlaps(l, &whole);
+}
+
+bool locks_owner_overlaps(struct locks *l, const struct lock *of)
+{
 	bool has = false;
 	pthread_mutex_lock(&l->lock);
 	const struct locked_file *f = table_file(&l->has, of->ino);
 	for (uint32_t i = 0; f && i < f->held.count && !has; i++)
-		has = lock_same_owner(&f->held.items[i]->lock, of);
+		has = lock_same_owner(&f->held.items[i]->lock, of) &&
+		      lock_overlaps(&f->held.items[i]->lock, of);
 	pthread_mutex_unlock(&l->lock);
 	return has;
 }

@@ -74,6 +74,9 @@ void locks_drop_waiters(struct locks *l, struct mvcc *m, uint64_t lease);
 
 /* --- For any thread --- */
 
+/* These compare the owners, and the ranges, of two locks on one file. */
+bool lock_same_owner(const struct lock *a, const struct lock *b);
+bool lock_overlaps(const struct lock *a, const struct lock *b);
 /* Finds the conflicting lock with the lowest start offset, as for F_GETLK. Returns false if
  * there is none. */
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out);
@@ -82,6 +85,8 @@ bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request
 bool locks_holds(struct locks *l, const struct lock *want);
 /* Returns true if the owner of `of` holds any lock on the file. */
 bool locks_owner_has(struct locks *l, const struct lock *of);
+/* Returns true if the owner of `of` holds a lock on any byte of that range. */
+bool locks_owner_overlaps(struct locks *l, const struct lock *of);
 /* Returns the number of locks on the file that were set through the handle in `of`. */
 uint64_t locks_of_handle(struct locks *l, const struct lock *of);
 /* Calls `fn` for each lock and waiter of a lease, under the table's mutex. `request` is 0 for a

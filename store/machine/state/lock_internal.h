@@ -80,8 +80,6 @@ void lock_table_persist(struct locks *l, struct mvcc *m);
 
 /* --- lock_rules.c: pure functions that find conflicts and deadlocks --- */
 
-bool lock_same_owner(const struct lock *a, const struct lock *b);
-bool lock_overlaps(const struct lock *a, const struct lock *b);
 /* Returns true if the two locks cannot be held at the same time. */
 bool lock_conflicts(const struct lock *a, const struct lock *b);
 /* Iterates over what blocks the lock request `want`: the file's conflicting held locks, and the

@@ -212,8 +212,8 @@ static void an_unlock_that_timed_out_takes_effect_later_and_after_its_bytes(void
 	victim_link(0, false);
 	assert_int_equal(write_text(held[1], "new") || write_text(held[3], "new"), 0);
 	assert_int_equal(errno_of(close(held[3])), -ETIMEDOUT);
-	assert_int_equal(errno_of(flock(held[0], LOCK_UN)), -ETIMEDOUT);
-	assert_int_equal(errno_of(flock(held[1], LOCK_UN)), -ETIMEDOUT);
+	assert_int_equal(errno_of(flock(held[0], LOCK_UN)), 0);
+	assert_int_equal(errno_of(flock(held[1], LOCK_UN)), 0);
 	assert_int_equal(errno_of(close(held[2])), 0);
 	/* Commands fail at once by now. A retry without a pause would wake threads all the time. */
 	long before = wake_ups();

@@ -211,6 +211,7 @@ static void a_writers_chgrp_is_not_discarded_with_its_content(void)
 	    other = (int)works(open(here("f"), O_RDONLY));
 	works(write(fd, "2", 1));
 	works(fchown(fd, (uid_t)-1, ALICE));
+	works(ftruncate(fd, 0));
 	refused(EFBIG, pwrite(fd, "3", 1, (off_t)1 << 40));
 	refused(EFBIG, close(fd));
 	works(fchmod(other, 02755));

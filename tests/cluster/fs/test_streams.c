@@ -1,0 +1,321 @@
+/* test_streams.c: an error fails one call of a log or a database, and an unlock does not fail. */
+#include "tests/lib/victim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* With publish_idle=0, the timer only repeats what has failed. */
+#define OPTIONS                                                                                    \
+	"keep_mount=60s,timeout=60s,lock_ttl=1h,publish_idle=0,max_file=2M,quota=4M,"              \
+	"election=200ms,heartbeat=20ms"
+#define DROPPED " is dropped, because "
+#define MUCH 600000
+
+static const char bytes[MUCH];
+
+static void up(int count, const char *options)
+{
+	victim_up(count, path(OPTIONS "%s", options));
+	assert_int_equal(file_write(on_victim("f"), "old") || file_write(on_victim("lock"), "l"),
+			 0);
+	assert_int_equal(mkdir(on_victim("junk"), 0755), 0);
+}
+
+static void fill_store(void)
+{
+	for (int i = 0; file_put(on_victim(path("junk/%d", i)), 0, bytes, MUCH / 3) == 0;)
+		i++;
+}
+
+static void make_room(void)
+{
+	victim_ctl(0, "del --recursive junk");
+}
+
+static void begin_outage(void)
+{
+	victim_restart("timeout=300ms");
+	int outages = victim_logged("no leader: ");
+	node_kill(victim.cluster, 1);
+	victim_await_log("no leader: ", outages + 1);
+}
+
+static bool has_passed(void *deadline)
+{
+	return now_seconds() > *(double *)deadline;
+}
+
+static bool victim_answers(void *ctx)
+{
+	(void)ctx;
+	return file_write(on_victim("junk/probe"), "x") == 0;
+}
+
+/* The outage lasts until the commands that have timed out have expired. */
+static void end_outage(void)
+{
+	assert_true(wait_until(has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
+	victim_spawn_other(1);
+	assert_true(wait_until(victim_answers, NULL, CLUSTER_WAIT_MS));
+	victim_restart("");
+}
+
+static off_t published_size(const char *name)
+{
+	struct stat st;
+
+	return stat(on_other(name), &st) == 0 ? st.st_size : -1;
+}
+
+static bool f_has_size(void *size)
+{
+	return published_size("f") == *(off_t *)size;
+}
+
+static void await_size(off_t size)
+{
+	assert_true(wait_until(f_has_size, &size, CLUSTER_WAIT_MS));
+}
+
+/* The locks belong to the open file, so two descriptors of this process exclude each other. */
+static int lock_bytes(int fd, short type, off_t start, off_t size)
+{
+	struct flock range = {.l_type = type, .l_start = start, .l_len = size};
+
+	return errno_of(fcntl(fd, F_OFD_SETLK, &range));
+}
+
+static bool gets_first_byte(void *fd)
+{
+	return lock_bytes(*(int *)fd, F_WRLCK, 0, 1) == 0;
+}
+
+/* --- Errors --- */
+
+static void a_refused_write_fails_only_itself(void **state)
+{
+	(void)state;
+	up(1, "");
+	int fd = must_open(on_victim("f"), O_RDWR);
+	assert_int_equal(write_text(fd, "ne"), 0);
+	assert_int_equal(errno_of(pwrite(fd, "x", 1, 4 << 20)), -EFBIG);
+	victim_crash();
+	assert_int_equal(write_text(fd, "w") || fsync(fd) || close(fd), 0);
+	assert_true(file_is(on_victim("f"), "new"));
+}
+
+static void a_new_file_beside_a_record_lock_is_a_stream(void **state)
+{
+	(void)state;
+	up(1, "");
+	int db = must_open(on_victim("lock"), O_RDWR);
+	assert_int_equal(fcntl(db, F_SETLK, &(struct flock){.l_type = F_RDLCK}), 0);
+	int wal = must_open(on_victim("wal"), O_RDWR | O_CREAT);
+	int save = must_open(on_victim("junk/save"), O_RDWR | O_CREAT);
+	assert_int_equal(pwrite(wal, "x", 1, 4 << 20) + pwrite(save, "x", 1, 4 << 20), -2);
+	assert_int_equal(write_text(wal, "row") || close(wal) || close(db), 0);
+	assert_true(file_is(on_victim("wal"), "row"));
+	assert_int_equal(write_text(save, "part"), -EFBIG);
+	assert_int_equal(errno_of(close(save)), -EFBIG);
+}
+
+static void appends_outlast_a_refused_close(void **state)
+{
+	(void)state;
+	up(2, "");
+	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	assert_int_equal(write(log, bytes, MUCH), MUCH);
+	fill_store();
+	assert_int_equal(errno_of(close(log)), -ENOSPC);
+	assert_int_equal(errno_of(rename(on_victim("f"), on_victim("g"))), -ENOSPC);
+	/* Neither a later lock in the directory nor a crash costs the bytes. */
+	int lock = must_open(on_victim("lock"), O_RDWR);
+	assert_int_equal(flock(lock, LOCK_EX) || flock(lock, LOCK_UN) || close(lock), 0);
+	victim_crash();
+	make_room();
+	await_size(3 + MUCH);
+	assert_int_equal(victim_logged(path("%s\n", on_victim("f"))), 0);
+}
+
+static void appends_outlast_a_timeout_and_overwrites_expire(void **state)
+{
+	(void)state;
+	up(2, "");
+	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	int table = must_open(on_victim("lock"), O_WRONLY);
+	begin_outage();
+	assert_int_equal(write_text(log, "+") || write_text(table, "L"), 0);
+	assert_int_equal(errno_of(close(log)), -ETIMEDOUT);
+	assert_int_equal(errno_of(close(table)), -ETIMEDOUT);
+	end_outage();
+	await_size(4);
+	victim_await_log(path("%s\n", on_victim("lock")), 1);
+	assert_true(file_is(on_other("lock"), "l"));
+}
+
+static void a_late_write_at_the_end_erases_no_later_save(void **state)
+{
+	(void)state;
+	up(2, "");
+	int log = must_open(on_victim("f"), O_WRONLY);
+	assert_int_equal(pwrite(log, bytes, MUCH, 3), MUCH);
+	fill_store();
+	assert_int_equal(errno_of(close(log)), -ENOSPC);
+	assert_int_equal(file_write(on_other("f"), "a later save"), 0);
+	victim_await_log(path("%s\n", on_victim("f")), 1);
+	make_room();
+	assert_true(file_is(on_victim("f"), "a later save"));
+}
+
+static void only_a_deletion_elsewhere_is_a_loss(void **state)
+{
+	(void)state;
+	up(2, "");
+	int own = must_open(on_victim("lock"), O_WRONLY | O_APPEND);
+	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	assert_int_equal(write_text(own, "a") || write_text(log, "b"), 0);
+	assert_int_equal(unlink(on_victim("lock")) || unlink(on_other("f")), 0);
+	victim_await_log(path("%s\n", on_victim("f")), 1);
+	assert_int_equal(write_text(log, "c") || close(log) || close(own), 0);
+	assert_int_equal(victim_logged(DROPPED), 1);
+}
+
+/* --- Age --- */
+
+static bool appends_until_seen(void *fd)
+{
+	return write_text(*(int *)fd, "line\n") == 0 && published_size("f") > 3;
+}
+
+static void only_appends_are_published_without_a_pause(void **state)
+{
+	(void)state;
+	up(2, ",publish_idle=1h");
+	int table = must_open(on_victim("lock"), O_WRONLY);
+	int save = must_open(on_victim("new"), O_WRONLY | O_CREAT | O_TRUNC);
+	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	assert_int_equal(write_text(table, "half") || write_text(save, "half"), 0);
+	assert_true(wait_until(appends_until_seen, &log, CLUSTER_WAIT_MS));
+	assert_int_equal(published_size("lock"), 1);
+	assert_int_equal(published_size("new"), -1);
+	assert_int_equal(close(log) || close(save) || close(table), 0);
+}
+
+/* --- Unlocks. The state names the file whose lock covers the writes to "f". --- */
+
+static struct {
+	int lock, data, rival;
+} db;
+
+static void lock_and_write(const char *locked)
+{
+	up(2, "");
+	db.lock = must_open(on_victim(locked), O_RDWR);
+	db.data = must_open(on_victim("f"), O_RDWR);
+	assert_int_equal(lock_bytes(db.lock, F_WRLCK, 0, 0), 0);
+	assert_int_equal(write(db.data, bytes, MUCH), MUCH);
+}
+
+static void unlock_without_room(const char *locked)
+{
+	lock_and_write(locked);
+	fill_store();
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
+	db.rival = must_open(on_other(locked), O_RDWR);
+	assert_false(gets_first_byte(&db.rival));
+}
+
+static void expect_next_holder_finds(off_t size)
+{
+	assert_true(wait_until(gets_first_byte, &db.rival, CLUSTER_WAIT_MS));
+	assert_int_equal(published_size("f"), size);
+}
+
+static void an_unlock_waits_for_room_across_a_crash(void **state)
+{
+	unlock_without_room(*state);
+	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
+	victim_crash();
+	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
+	assert_false(gets_first_byte(&db.rival));
+	make_room();
+	expect_next_holder_finds(MUCH);
+	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
+}
+
+static void a_delayed_unlock_spares_what_is_locked_again(void **state)
+{
+	unlock_without_room(*state);
+	assert_int_equal(lock_bytes(db.lock, F_WRLCK, 5, 1), 0);
+	make_room();
+	expect_next_holder_finds(MUCH);
+	assert_int_equal(lock_bytes(db.rival, F_WRLCK, 5, 1), -EAGAIN);
+	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
+}
+
+static void bytes_that_are_refused_after_their_close_free_the_lock(void **state)
+{
+	unlock_without_room(*state);
+	assert_int_equal(errno_of(close(db.data)), -ENOSPC);
+	close(db.lock);
+	expect_next_holder_finds(3);
+	victim_await_log(path("%s\n", on_victim("f")), 1);
+	assert_int_equal(close(db.rival), 0);
+}
+
+static void an_unlock_needs_no_majority(void **state)
+{
+	lock_and_write(*state);
+	begin_outage();
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
+	end_outage();
+	db.rival = must_open(on_other(*state), O_RDWR);
+	expect_next_holder_finds(MUCH);
+	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
+}
+
+static void an_unlock_needs_no_daemon(void **state)
+{
+	lock_and_write(*state);
+	victim_restart("keep_mount=50ms");
+	victim_kill();
+	assert_int_equal(write_text(db.data, "refused"), -ENOTCONN);
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
+	victim.cluster->nodes[0].options[0] = '\0';
+	victim_start();
+	db.rival = must_open(on_other(*state), O_RDWR);
+	expect_next_holder_finds(MUCH);
+	assert_int_equal(write_text(db.data, "accepted"), 0);
+	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
+}
+
+#define TEST(name) cmocka_unit_test_prestate_setup_teardown(name, NULL, victim_teardown, "f")
+#define BESIDE(name) ((struct CMUnitTest){#name "_beside", name, NULL, victim_teardown, "lock"})
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_refused_write_fails_only_itself),
+		TEST(a_new_file_beside_a_record_lock_is_a_stream),
+		TEST(appends_outlast_a_refused_close),
+		TEST(appends_outlast_a_timeout_and_overwrites_expire),
+		TEST(a_late_write_at_the_end_erases_no_later_save),
+		TEST(only_a_deletion_elsewhere_is_a_loss),
+		TEST(only_appends_are_published_without_a_pause),
+		TEST(an_unlock_waits_for_room_across_a_crash),
+		BESIDE(an_unlock_waits_for_room_across_a_crash),
+		TEST(a_delayed_unlock_spares_what_is_locked_again),
+		TEST(bytes_that_are_refused_after_their_close_free_the_lock),
+		BESIDE(bytes_that_are_refused_after_their_close_free_the_lock),
+		TEST(an_unlock_needs_no_majority),
+		BESIDE(an_unlock_needs_no_majority),
+		TEST(an_unlock_needs_no_daemon),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
