@@ -118,7 +118,7 @@ static void dropped_saves_are_counted_and_marked_files_are_named(void **state)
 			       "^ok +saves +this node has dropped no save"});
 	script_says(c,
 		    "grep -oP '^tallyfs_dropped_saves_total.reason=.\\K\\w+(?=.. 0$)' $m1/@metrics",
-		    "refused\ntimeout\nlock\nname\nkeeper\ncrash\nunmount\n");
+		    "refused\ntimeout\nlock\nname\nkeeper\ncrash\nunmount\ndeleted\n");
 	script_says(c,
 		    "for f in \"$(printf 'a\\nb')\" c d e; do echo old >\"$m1/$f\"\n"
 		    "  if head -c 2M /dev/zero >\"$m1/$f\" 2>/dev/null; then exit 1; fi; done\n"
