@@ -30,6 +30,15 @@ const char *loss_reason_name(enum loss_reason reason)
 	return reasons[reason].name;
 }
 
+static const char *advice_for(enum loss_reason reason)
+{
+	if (reason == LOSS_LOCK)
+		return "the lock's next holder may own the file now";
+	if (reason == LOSS_DELETED)
+		return "later writes are lost too, so let the writer open the file again";
+	return "write the file again";
+}
+
 void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes,
 		   enum loss_reason reason, int error)
 {
@@ -41,10 +50,8 @@ void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes
 	if (bytes)
 		snprintf(size, sizeof(size), " of %llu bytes", (unsigned long long)bytes);
 	log_error("a save%s by user %u is dropped, because %s (%s); %s: %s/%s", size, uid,
-		  reasons[reason].text, strerror(-error),
-		  reason == LOSS_LOCK ? "the lock's next holder may own the file now"
-				      : "write the file again",
-		  fs->config.mountpoint, path);
+		  reasons[reason].text, strerror(-error), advice_for(reason), fs->config.mountpoint,
+		  path);
 }
 
 void losses_report_unnamed(struct fs *fs, uint64_t count)

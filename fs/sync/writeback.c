@@ -5,7 +5,6 @@
 #include "fs/sync/writeback_internal.h"
 
 #include "base/assertion.h"
-#include "base/log.h"
 #include "fs/cache/mapping.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
@@ -690,12 +689,10 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 		writeback_drop_unwanted(fs, n);
 	if (!n->open.writers)
 		n->writeback.lost = 0;
-	bool stays = !again && writeback_has_failed(n);
+	if (!again && writeback_has_failed(n))
+		writeback_warn(fs, n, "could not be published", error,
+			       "its writer's close tries again");
 	pthread_mutex_unlock(&n->file.lock);
-	if (stays)
-		log_warn("what was written to inode %llu could not be published: %s; its writer's "
-			 "close tries again",
-			 (unsigned long long)n->ino, strerror(-error));
 }
 
 static void background_writeback_done(struct request *rq, int error)

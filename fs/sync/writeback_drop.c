@@ -31,6 +31,7 @@
  * written. New opens get another inode, with the content that the cluster has. */
 #include "fs/sync/writeback_drop.h"
 
+#include "base/log.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/locks/fence.h"
@@ -41,6 +42,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 /* --- What a loss does --- */
@@ -87,6 +89,15 @@ void writeback_path(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZE])
 	else
 		snprintf(path, INODE_KEY_SIZE, "(deleted)/%s", place.dir ? place.name : "");
 	record_done(&last);
+}
+
+void writeback_warn(struct fs *fs, struct inode *n, const char *what, int error,
+		    const char *outcome)
+{
+	char path[INODE_KEY_SIZE];
+
+	writeback_path(fs, n, path);
+	log_warn("%s/%s %s: %s; %s", fs->config.mountpoint, path, what, strerror(-error), outcome);
 }
 
 /* Tells the operator that the save is lost, for the error that writeback_fail has noted. */
@@ -247,12 +258,16 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 
 	if (h->refused)
 		return;
+	bool was_marked = losses_get(fs, n->ino).ino;
 	/* The file can't be whole any more, even if an earlier part of it is published. */
 	if ((h->fills || n->file.st.st_size == 0) && !is_gone(fs, n))
 		losses_mark(fs, (struct loss_mark){.ino = n->ino,
 						   .uid = h->uid,
 						   .error = error,
 						   .bars = ends ? BARS_ALL : BARS_REPLACING});
+	if (!ends && !was_marked && losses_get(fs, n->ino).ino)
+		writeback_warn(fs, n, "has missed a write", error,
+			       "it can't be renamed over another file until it is written anew");
 	if (h->fills && n->writeback.save.kind == SAVE_REWRITES)
 		n->writeback.save.kind = SAVE_FILLS;
 	if (ends) {

@@ -26,5 +26,8 @@ bool writeback_may_be_stored(struct fs *fs, const struct inode *n);
 int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir);
 /* Writes the file's path below the mount point, for the log. */
 void writeback_path(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZE]);
+/* Logs a trouble that drops nothing, with the file's path. The caller holds n->file.lock. */
+void writeback_warn(struct fs *fs, struct inode *n, const char *what, int error,
+		    const char *outcome);
 
 #endif

@@ -7,14 +7,12 @@
 #include "fs/sync/writeback_internal.h"
 
 #include "base/clock.h"
-#include "base/log.h"
 #include "fs/locks/fence.h"
 #include "fs/sync/idle_timer.h"
 #include "fs/sync/writeback_drop.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 
 /* The timer skips a file for this long after it was created or truncated. Other machines then
  * don't see a part of the file while its writer pauses. */
@@ -143,9 +141,7 @@ void writeback_retry_later(struct fs *fs, struct inode *n, int error)
 	if (w->state == WRITEBACK_CLEAN || w->state == WRITEBACK_ABANDONED)
 		return;
 	if (!writeback_is_retried(n))
-		log_warn("what was written to inode %llu could not be published: %s; it is tried "
-			 "again",
-			 (unsigned long long)n->ino, strerror(-error));
+		writeback_warn(fs, n, "could not be published", error, "it is tried again");
 	w->written_ns = w->unsent_ns = clock_mono_ns() + (int64_t)bytes * RETRY_NS_PER_BYTE;
 	writeback_move(&fs->inodes, n,
 		       writeback_in_flight(n) ? WRITEBACK_SENDING_RETRY : WRITEBACK_RETRY);

@@ -109,6 +109,19 @@ static void a_refused_write_fails_only_itself(void **state)
 	assert_true(file_is(on_victim("f"), "new"));
 }
 
+static void the_log_says_once_why_a_stream_cannot_replace_a_file(void **state)
+{
+	(void)state;
+	up(1, "");
+	int fd = must_open(on_victim("t"), O_WRONLY | O_CREAT | O_TRUNC);
+	assert_int_equal(write_text(fd, "part") || fsync(fd), 0);
+	assert_int_equal(pwrite(fd, "x", 1, 4 << 20) + pwrite(fd, "x", 1, 4 << 20), -2);
+	assert_int_equal(close(fd), 0);
+	assert_int_equal(errno_of(rename(on_victim("t"), on_victim("f"))), -EFBIG);
+	victim_await_log(path("%s has missed a write: File too large", on_victim("t")), 1);
+	assert_int_equal(victim_logged("has missed a write"), 1);
+}
+
 static void a_new_file_beside_a_record_lock_is_a_stream(void **state)
 {
 	(void)state;
@@ -133,6 +146,7 @@ static void appends_outlast_a_refused_close(void **state)
 	fill_store();
 	assert_int_equal(errno_of(close(log)), -ENOSPC);
 	assert_int_equal(errno_of(rename(on_victim("f"), on_victim("g"))), -ENOSPC);
+	victim_await_log(path("%s could not be published: No space", on_victim("f")), 1);
 	/* Neither a later lock in the directory nor a crash costs the bytes. */
 	int lock = must_open(on_victim("lock"), O_RDWR);
 	assert_int_equal(flock(lock, LOCK_EX) || flock(lock, LOCK_UN) || close(lock), 0);
@@ -180,7 +194,7 @@ static void only_a_deletion_elsewhere_is_a_loss(void **state)
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
 	assert_int_equal(write_text(own, "a") || write_text(log, "b"), 0);
 	assert_int_equal(unlink(on_victim("lock")) || unlink(on_other("f")), 0);
-	victim_await_log(path("%s\n", on_victim("f")), 1);
+	victim_await_log(path("open the file again: %s\n", on_victim("f")), 1);
 	assert_int_equal(write_text(log, "c") || close(log) || close(own), 0);
 	assert_int_equal(victim_logged(DROPPED), 1);
 }
@@ -301,6 +315,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_refused_write_fails_only_itself),
+		TEST(the_log_says_once_why_a_stream_cannot_replace_a_file),
 		TEST(a_new_file_beside_a_record_lock_is_a_stream),
 		TEST(appends_outlast_a_refused_close),
 		TEST(appends_outlast_a_timeout_and_overwrites_expire),
