@@ -255,12 +255,13 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 {
 	struct inode *n = h->inode;
 	bool ends = h->replaces || is_page;
+	bool fills = h->fills || n->writeback.save.kind != SAVE_EDITS;
 
 	if (h->refused)
 		return;
 	bool was_marked = losses_get(fs, n->ino).ino;
 	/* The file can't be whole any more, even if an earlier part of it is published. */
-	if ((h->fills || n->file.st.st_size == 0) && !is_gone(fs, n))
+	if ((fills || n->file.st.st_size == 0) && !is_gone(fs, n))
 		losses_mark(fs, (struct loss_mark){.ino = n->ino,
 						   .uid = h->uid,
 						   .error = error,
@@ -268,7 +269,7 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 	if (!ends && !was_marked && losses_get(fs, n->ino).ino)
 		writeback_warn(fs, n, "has missed a write", error,
 			       "it can't be renamed over another file until it is written anew");
-	if (h->fills && n->writeback.save.kind == SAVE_REWRITES)
+	if (n->writeback.save.kind == SAVE_REWRITES)
 		n->writeback.save.kind = SAVE_FILLS;
 	if (ends) {
 		h->refused = error;

@@ -137,6 +137,19 @@ static void a_new_file_beside_a_record_lock_is_a_stream(void **state)
 	assert_int_equal(errno_of(close(save)), -EFBIG);
 }
 
+static void a_save_with_a_refused_append_replaces_nothing(void **state)
+{
+	(void)state;
+	up(1, "");
+	int save = must_open(on_victim("lock"), O_WRONLY | O_TRUNC);
+	int more = must_open(on_victim("lock"), O_WRONLY | O_APPEND);
+	while (write(more, bytes, MUCH) > 0)
+		continue;
+	assert_int_equal(errno, EFBIG);
+	assert_int_equal(close(more) || close(save), 0);
+	assert_int_equal(errno_of(rename(on_victim("lock"), on_victim("f"))), -EFBIG);
+}
+
 static void appends_outlast_a_refused_close(void **state)
 {
 	(void)state;
@@ -317,6 +330,7 @@ int main(void)
 		TEST(a_refused_write_fails_only_itself),
 		TEST(the_log_says_once_why_a_stream_cannot_replace_a_file),
 		TEST(a_new_file_beside_a_record_lock_is_a_stream),
+		TEST(a_save_with_a_refused_append_replaces_nothing),
 		TEST(appends_outlast_a_refused_close),
 		TEST(appends_outlast_a_timeout_and_overwrites_expire),
 		TEST(a_late_write_at_the_end_erases_no_later_save),
