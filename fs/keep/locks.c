@@ -170,6 +170,8 @@ void kept_unlock_finish(struct fs *fs, const struct request_slot *slot)
 	const struct lock range = {.kind = in->lk_flags & FUSE_LK_FLOCK ? LOCK_KIND_FLOCK
 									: LOCK_KIND_POSIX,
 				   .owner = in->owner,
+				   .uid = slot->in.uid,
+				   .pid = slot->in.pid,
 				   .start = in->lk.start,
 				   .end = in->lk.end == INT64_MAX ? UINT64_MAX : in->lk.end};
 	struct handle *h = node_ids_search(&fs->handle_ids, in->fh);

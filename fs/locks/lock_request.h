@@ -20,6 +20,7 @@ struct lock_sync {
 	 * the inode's pages. A higher count afterwards shows that a program had changed pages
 	 * through mmap(2). */
 	uint64_t writebacks;
+	uint64_t dir;   /* The inode number of the lock's directory. */
 	pid_t stranger; /* This opener is known to belong to another process than the caller. */
 	/* This callback runs for each in-memory inode that stands for a version of the locked file.
 	 * It returns false if that inode needs no work, and otherwise takes ownership of the

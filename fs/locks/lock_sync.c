@@ -116,8 +116,8 @@ static bool has_own_fenced_changes(const struct request *rq)
 		h = LIST_NEXT(h, writing);
 	if (!h || (n->open.writers == 1 && h->opener == rq->ask->sync.stranger))
 		return false;
-	if (!rq->ask->closes && (h->appends || h->opened_as.dir != rq->handle->opened_as.dir ||
-				 !writeback_is_stream(n)))
+	if (!rq->ask->closes &&
+	    (h->appends || h->opened_as.dir != rq->ask->sync.dir || !writeback_is_stream(n)))
 		return false;
 	if (!handle_writes(n, rq->pid, rq->uid) && caller_process(h->opener)) {
 		rq->ask->sync.stranger = h->opener;
@@ -151,12 +151,15 @@ static bool was_fenced(const struct inode *n)
 	return writeback_fenced_by(n) != 0;
 }
 
-void lock_sync_neighbours(struct request *rq, request_step *next)
+void lock_sync_neighbours(struct request *rq, uint64_t dir, request_step *next)
 {
 	struct lock_sync *s = &rq->ask->sync;
 
-	*s = (struct lock_sync){
-		.locked = rq->inode, .stranger = -1, .visit = sync_neighbour, .next = next};
+	*s = (struct lock_sync){.locked = rq->inode,
+				.dir = dir,
+				.stranger = -1,
+				.visit = sync_neighbour,
+				.next = next};
 	s->count = inodes_changed_if(&rq->fs->inodes, was_fenced, &s->inodes);
 	sync_continue(rq, 0);
 }

@@ -806,7 +806,7 @@ void locks_unlock(struct request *rq, int error)
 	rq->ask->publishes = fence_is_for_all(rq->fs, rq->handle);
 	rq->ask->error = error;
 	if (rq->ask->closes || (is_whole(&rq->ask->lock) && fence_is_last(rq->fs, rq->handle)))
-		lock_sync_neighbours(rq, unlock_after_neighbours);
+		lock_sync_neighbours(rq, rq->handle->opened_as.dir, unlock_after_neighbours);
 	else
 		unlock_after_neighbours(rq, 0);
 }
@@ -854,10 +854,17 @@ static void release_after_page_flush(struct request *rq, int error)
 	writeback_quietly(rq, always ? NULL : has_no_writer, release_after_writeback);
 }
 
-/* Publishes what was written under locks of `h`, and then releases them, all in the background.
+/* Publishes what was written under the locks, and then releases them. */
+static void release_start(struct request *rq, int error)
+{
+	(void)error;
+	lock_sync_write_back(rq, release_after_page_flush);
+}
+
+/* Returns a background request for release_start, which is to release locks of `h`.
  * `publishes` is true if they protect the writes of all users. */
-static void release_in_background(struct fs *fs, const struct handle *h, const struct unlock *u,
-				  bool publishes)
+static struct request *release_new(struct fs *fs, const struct handle *h, const struct unlock *u,
+				   bool publishes)
 {
 	struct request *rq = request_new(fs, NULL);
 
@@ -868,7 +875,7 @@ static void release_in_background(struct fs *fs, const struct handle *h, const s
 	inode_hold(&fs->inodes, h->inode);
 	rq->flags = h->opened_ns != 0;
 	delayed_unlock_add(fs, u, rq->ask->request);
-	lock_sync_write_back(rq, release_after_page_flush);
+	return rq;
 }
 
 void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range)
@@ -878,8 +885,16 @@ void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range)
 	range.handle = h->lock_number;
 	range.owner = range.kind == LOCK_KIND_FLOCK ? range.handle : range.owner;
 	const struct unlock u = unlock_of(fs, h, &range);
-	if (range.lease && !h->kept.lost)
-		release_in_background(fs, h, &u, fence_is_for_all(fs, h));
+	if (!range.lease || h->kept.lost)
+		return;
+	struct request *rq = release_new(fs, h, &u, fence_is_for_all(fs, h));
+	rq->uid = range.uid;
+	rq->pid = (pid_t)range.pid;
+	/* Any of the unlocks that the keeper has answered may have been the user's last one. */
+	if (is_whole(&range))
+		lock_sync_neighbours(rq, u.dir, release_start);
+	else
+		release_start(rq, 0);
 }
 
 static void drop_claim(struct fs *fs, const struct handle *h)
@@ -910,7 +925,7 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	if (!all.lease)
 		return;
 	if (lock_lease_valid(fs->lock_lease, all.lease) && locks_of_handle(lock_table_of(fs), &all))
-		release_in_background(fs, h, &u, publishes);
+		release_start(release_new(fs, h, &u, publishes), 0);
 	else
 		fence_unlocked(fs, all.ino);
 	lock_lease_use(fs->lock_lease, -1);

@@ -37,7 +37,7 @@ void locks_get(struct request *rq);
 void locks_unlock(struct request *rq, int error);
 
 /* Carries out an unlock through `h` that the keeper has answered. `range` has its kind, owner and
- * bytes. */
+ * bytes, and the user and thread of its caller. */
 void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range);
 
 /* Returns whether this lock owner has fcntl(2) locks on the file, through any handle. POSIX

@@ -344,6 +344,7 @@ int main(void)
 		TEST(an_unlock_needs_no_majority),
 		BESIDE(an_unlock_needs_no_majority),
 		TEST(an_unlock_needs_no_daemon),
+		BESIDE(an_unlock_needs_no_daemon),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
