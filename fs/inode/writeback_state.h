@@ -76,6 +76,8 @@ struct inode_writeback {
 	_Atomic uint64_t fenced_by;
 	/* True if the file itself was locked when it was changed, and not only a neighbour. */
 	bool under_lock;
+	/* True if no fence covered the changes when the timer began to repeat them. */
+	bool failed_unfenced;
 	/* Each writeback of the file has a sequence number. These are the number of the last one
 	 * that was sent, and of the last one that succeeded. */
 	uint64_t generation, published;

@@ -128,6 +128,7 @@ static void unlock_fields(struct fields *c, struct unlock *u)
 	FIELD(c, u->lock.uid);
 	FIELD(c, u->dir);
 	FIELD(c, u->by_handle);
+	FIELD(c, u->for_all);
 	fields_check(c,
 		     u->lock.lease && u->lock.ino && u->lock.start <= u->lock.end &&
 			     (u->lock.kind == LOCK_KIND_FLOCK || u->lock.kind == LOCK_KIND_POSIX));

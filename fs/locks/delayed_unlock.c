@@ -89,10 +89,17 @@ static struct blockers blockers_find(struct fs *fs)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = failed[i];
 		pthread_mutex_lock(&n->file.lock);
-		b.all[b.count++] = (struct blocker){.ino = n->ino, .inode = n};
-		b.all[b.count++] = (struct blocker){.group = fence_group_of_writer(n), .inode = n};
+		bool blocks = writeback_delays_unlocks(n);
+		if (blocks) {
+			b.all[b.count++] = (struct blocker){.ino = n->ino, .inode = n};
+			b.all[b.count++] =
+				(struct blocker){.group = fence_group_of_writer(n), .inode = n};
+		}
 		pthread_mutex_unlock(&n->file.lock);
-		inode_hold(&fs->inodes, n);
+		if (blocks)
+			inode_hold(&fs->inodes, n);
+		else
+			inode_put(&fs->inodes, n);
 	}
 	free(failed);
 	qsort(b.all, b.count, sizeof(*b.all), by_keys);
@@ -115,7 +122,7 @@ static bool blockers_mark(struct blockers *b, struct blocker keys)
 
 static bool blockers_hold_back(struct blockers *b, const struct unlock *u)
 {
-	bool by_file = blockers_mark(b, (struct blocker){.ino = u->lock.ino});
+	bool by_file = u->for_all && blockers_mark(b, (struct blocker){.ino = u->lock.ino});
 
 	return blockers_mark(b, (struct blocker){.group = fence_group(u->dir, u->lock.uid)}) ||
 	       by_file;

@@ -15,6 +15,7 @@
 struct unlock {
 	struct lock lock; /* The range to release. `uid` is the user of the lock's fence. */
 	uint64_t dir;     /* The inode number of the fence's directory. */
+	bool for_all;     /* True if the lock may cover other users' writes to its file. */
 	bool by_handle;   /* True if all locks of lock.handle are released. */
 };
 

@@ -704,7 +704,7 @@ static bool delays_unlock(int error)
 static struct unlock unlock_of(struct fs *fs, struct handle *h, const struct lock *range)
 {
 	const struct lock fenced = fence_lock(fs, h);
-	struct unlock u = {.lock = *range};
+	struct unlock u = {.lock = *range, .for_all = fenced.exclusive || h->writable};
 
 	u.lock.uid = fenced.lease ? fenced.uid : h->uid;
 	pthread_mutex_lock(&h->inode->file.lock);

@@ -65,6 +65,9 @@ void writeback_age(struct fs *fs, struct inode *n);
 /* Call this when an unlock has succeeded without publishing the file, because of `error`. The
  * changes become a stream that the timer sends again. The caller holds n->file.lock. */
 void writeback_after_unlock(struct fs *fs, struct inode *n, int error);
+/* Returns whether the failed changes keep the locks held whose fences cover them. Appends don't if
+ * they had failed before a lock was taken beside them. The caller holds n->file.lock. */
+bool writeback_delays_unlocks(const struct inode *n);
 /* Call this while an unlock waits for the file. It repeats a failed writeback without awaiting a
  * pause, or drops changes that are still refused after their last close. Takes n->file.lock. */
 void writeback_hurry(struct fs *fs, struct inode *n);

@@ -140,8 +140,10 @@ void writeback_retry_later(struct fs *fs, struct inode *n, int error)
 
 	if (w->state == WRITEBACK_CLEAN || w->state == WRITEBACK_ABANDONED)
 		return;
-	if (!writeback_is_retried(n))
+	if (!writeback_is_retried(n)) {
+		w->failed_unfenced = !writeback_fenced_by(n);
 		writeback_warn(fs, n, "could not be published", error, "it is tried again");
+	}
 	w->written_ns = w->unsent_ns = clock_mono_ns() + (int64_t)bytes * RETRY_NS_PER_BYTE;
 	writeback_move(&fs->inodes, n,
 		       writeback_in_flight(n) ? WRITEBACK_SENDING_RETRY : WRITEBACK_RETRY);
@@ -157,6 +159,12 @@ void writeback_after_unlock(struct fs *fs, struct inode *n, int error)
 		return;
 	writeback_end_replacing(fs, n, writeback_next(n));
 	writeback_retry_later(fs, n, error);
+}
+
+bool writeback_delays_unlocks(const struct inode *n)
+{
+	return !writeback_is_retried(n) || !n->writeback.failed_unfenced ||
+	       writeback_is_under_lock(n) || has_ranges(&n->file) || has_truncation(&n->file);
 }
 
 static bool is_hurried(const struct request *rq)

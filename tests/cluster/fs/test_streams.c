@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -321,6 +322,46 @@ static void an_unlock_needs_no_daemon(void **state)
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
 
+static void a_log_that_has_failed_earlier_delays_no_unlock(void **state)
+{
+	(void)state;
+	up(1, "");
+	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	assert_int_equal(write(log, bytes, MUCH), MUCH);
+	fill_store();
+	assert_int_equal(errno_of(fsync(log)), -ENOSPC);
+	db.lock = must_open(on_victim("lock"), O_RDWR);
+	db.rival = must_open(on_victim("lock"), O_RDWR);
+	assert_true(gets_first_byte(&db.lock));
+	assert_int_equal(errno_of(fsync(log)), -ENOSPC);
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
+	assert_true(gets_first_byte(&db.rival));
+	make_room();
+	assert_int_equal(close(db.rival) || close(db.lock) || close(log), 0);
+}
+
+static void the_unlock_of_a_reader_drops_nothing_of_another_user(void **state)
+{
+	(void)state;
+	if (geteuid() != 0)
+		skip();
+	up(2, ",allow_other");
+	db.lock = must_open(on_victim("lock"), O_RDWR);
+	assert_true(gets_first_byte(&db.lock));
+	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	int reader = must_open(on_victim("f"), O_RDONLY);
+	assert_int_equal(write(log, bytes, MUCH), MUCH);
+	fill_store();
+	assert_int_equal(errno_of(close(log)), -ENOSPC);
+	setfsuid(54321);
+	bool failed = flock(reader, LOCK_SH) || flock(reader, LOCK_UN);
+	setfsuid(0);
+	assert_false(failed);
+	make_room();
+	await_size(3 + MUCH);
+	assert_int_equal(close(reader) || close(db.lock), 0);
+}
+
 #define TEST(name) cmocka_unit_test_prestate_setup_teardown(name, NULL, victim_teardown, "f")
 #define BESIDE(name) ((struct CMUnitTest){#name "_beside", name, NULL, victim_teardown, "lock"})
 
@@ -345,6 +386,8 @@ int main(void)
 		BESIDE(an_unlock_needs_no_majority),
 		TEST(an_unlock_needs_no_daemon),
 		BESIDE(an_unlock_needs_no_daemon),
+		TEST(a_log_that_has_failed_earlier_delays_no_unlock),
+		TEST(the_unlock_of_a_reader_drops_nothing_of_another_user),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
