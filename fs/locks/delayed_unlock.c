@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
+#include "fs/locks/locks.h"
 #include "fs/sync/writeback.h"
 #include "store/machine/state/lock.h"
 #include "store/machine/state/user_share.h"
@@ -229,6 +230,7 @@ static void unlock_answered(struct request *rq, int error)
 	pthread_mutex_lock(&fs->unlocks->lock);
 	struct delayed *d = node_ids_find(&fs->unlocks->ids, rq->number);
 	const struct lock lock = d->unlock.lock;
+	bool by_handle = d->unlock.by_handle;
 	pthread_mutex_unlock(&fs->unlocks->lock);
 	bool again = error && (fs->ending || lock_lease_valid(fs->lock_lease, lock.lease));
 	if (!again) {
@@ -242,6 +244,8 @@ static void unlock_answered(struct request *rq, int error)
 	pthread_mutex_unlock(&fs->unlocks->lock);
 	if (again)
 		delayed_unlocks_start(fs);
+	else if (!error && !by_handle)
+		lock_waits_wake(fs);
 	request_end(rq);
 }
 
@@ -338,11 +342,12 @@ void delayed_unlock_restore(struct fs *fs, uint32_t slot, const struct unlock *u
 int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t request)
 {
 	struct delayed_unlocks *t = fs->unlocks;
-	int error = 0;
+	int error = 0, count = 0;
 
 	pthread_mutex_lock(&t->lock);
 	for (struct delayed *d = LIST_FIRST(&t->all); d && !error; d = LIST_NEXT(d, link)) {
 		const struct lock *own = &d->unlock.lock;
+		count += releases_part_of(d, wanted);
 		if (!releases_part_of(d, wanted) || d->waits_for == request)
 			continue;
 		bool splits = own->start < wanted->start || own->end > wanted->end;
@@ -356,7 +361,7 @@ int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t re
 		}
 	}
 	pthread_mutex_unlock(&t->lock);
-	return error;
+	return error ? error : count;
 }
 
 void delayed_unlock_resume(struct fs *fs, uint64_t request, bool granted)
@@ -373,4 +378,6 @@ void delayed_unlock_resume(struct fs *fs, uint64_t request, bool granted)
 	pthread_mutex_unlock(&fs->unlocks->lock);
 	if (any && !granted)
 		send_unlocks(fs, request);
+	else if (any)
+		lock_waits_wake(fs);
 }

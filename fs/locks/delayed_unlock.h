@@ -29,7 +29,7 @@ bool delayed_unlock_is_needed(struct fs *fs, const struct unlock *u);
 int delayed_unlock_add(struct fs *fs, const struct unlock *u, uint64_t request);
 /* Call this before the lock request with the id `request` is sent. Its owner's unlocks of that
  * range then wait for delayed_unlock_resume. Returns -EAGAIN if one of them is already on its way,
- * and -ENOLCK if there is no room to split one. */
+ * and -ENOLCK if there is no room to split one. Otherwise it returns how many wait. */
 int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t request);
 /* Lets the unlocks go on that have waited for `request`. If that request has got its lock, they are
  * forgotten instead. */

@@ -455,7 +455,7 @@ static void resume_waiter(struct request *rq)
 {
 	const struct lock *lock = &rq->ask->lock;
 
-	if (locks_holds(lock_table_of(rq->fs), lock) ||
+	if ((!rq->ask->retakes && locks_holds(lock_table_of(rq->fs), lock)) ||
 	    !lock_lease_valid(rq->fs->lock_lease, lock->lease)) {
 		finish_lock_request(rq, 0);
 		return;
@@ -464,18 +464,24 @@ static void resume_waiter(struct request *rq)
 	lock_after_releases(rq, 0);
 }
 
-/* Runs on the apply thread when waiters or the locks of a lease have left the store's table. */
-static void wake_lock_waiters(void *ctx)
+void lock_waits_wake(struct fs *fs)
 {
-	struct fs *fs = ctx;
 	struct waiter_list taken = {0};
 
-	lock_lease_notice_end(fs->lock_lease);
 	take_waiters(fs, waiter_is_decided, &taken);
 	for (struct lock_ask *ask; (ask = LIST_FIRST(&taken));) {
 		LIST_REMOVE(ask, link);
 		resume_waiter(ask->waiter);
 	}
+}
+
+/* Runs on the apply thread when waiters or the locks of a lease have left the store's table. */
+static void wake_lock_waiters(void *ctx)
+{
+	struct fs *fs = ctx;
+
+	lock_lease_notice_end(fs->lock_lease);
+	lock_waits_wake(fs);
 }
 
 static void fail_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask))
@@ -515,7 +521,12 @@ static void lock_command_done(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
 
-	if (!error && !rq->op.result.count) {
+	/* The lock's holder may be waiting for what this owner has unlocked. So that unlock goes
+	 * first, and the request joins the cluster's queue only afterwards. */
+	bool yields = error == -EAGAIN && ask->waits && ask->retakes;
+	if (yields)
+		delayed_unlock_resume(rq->fs, ask->request, false);
+	if (yields || (!error && !rq->op.result.count)) {
 		park_waiter(rq);
 		return;
 	}
@@ -541,15 +552,18 @@ static void lock_after_releases(struct request *rq, int error)
 	struct command c = lock_command_of(rq, behind ? COMMAND_LOCK_CANCEL : COMMAND_LOCK);
 
 	ask->had = locks_owner_overlaps(lock_table_of(rq->fs), &ask->lock);
-	if (!error && !behind)
+	if (!behind)
+		ask->retakes = held_up > 0;
+	if (!error && !behind && held_up < 0)
 		error = held_up;
-	if (!error && behind && request_age_ns(rq) > store_settings(rq->fs->store)->timeout_ns)
+	if (!error && behind && !ask->retakes &&
+	    request_age_ns(rq) > store_settings(rq->fs->store)->timeout_ns)
 		error = -ETIMEDOUT;
 	if (error) {
 		finish_lock_request(rq, error);
 		return;
 	}
-	c.locking.flags = ask->waits && !behind ? LOCK_WAITS : 0;
+	c.locking.flags = ask->waits && !behind && !ask->retakes ? LOCK_WAITS : 0;
 	request_submit(rq, &c, behind ? lock_after_releases : lock_command_done);
 }
 

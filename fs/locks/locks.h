@@ -36,6 +36,9 @@ void locks_get(struct request *rq);
  * room or a majority, the unlock succeeds and takes effect later (delayed_unlock.h). */
 void locks_unlock(struct request *rq, int error);
 
+/* Goes on with the waiting lock requests that are not in the cluster's queue. */
+void lock_waits_wake(struct fs *fs);
+
 /* Carries out an unlock through `h` that the keeper has answered. `range` has its kind, owner and
  * bytes, and the user and thread of its caller. */
 void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range);

@@ -3,6 +3,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -362,6 +364,44 @@ static void the_unlock_of_a_reader_drops_nothing_of_another_user(void **state)
 	assert_int_equal(close(reader) || close(db.lock), 0);
 }
 
+static atomic_int turns;
+
+static void *take_turn(void *fd)
+{
+	turns += fcntl(*(int *)fd, F_OFD_SETLKW, &(struct flock){.l_type = F_WRLCK}) == 0 &&
+		 lock_bytes(*(int *)fd, F_UNLCK, 0, 0) == 0;
+	return NULL;
+}
+
+static bool both_had_their_turn(void *ctx)
+{
+	(void)ctx;
+	return turns == 2;
+}
+
+static void two_waiters_do_not_wait_for_what_they_have_unlocked(void **state)
+{
+	(void)state;
+	pthread_t threads[2];
+	up(1, "");
+	db.lock = must_open(on_victim("lock"), O_RDWR);
+	db.rival = must_open(on_victim("lock"), O_RDWR);
+	db.data = must_open(on_victim("f"), O_RDWR);
+	assert_int_equal(lock_bytes(db.lock, F_RDLCK, 0, 0) || lock_bytes(db.rival, F_RDLCK, 0, 0),
+			 0);
+	assert_int_equal(write(db.data, bytes, MUCH), MUCH);
+	fill_store();
+	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0) || lock_bytes(db.rival, F_UNLCK, 0, 0),
+			 0);
+	assert_int_equal(pthread_create(&threads[0], NULL, take_turn, &db.lock), 0);
+	assert_int_equal(pthread_create(&threads[1], NULL, take_turn, &db.rival), 0);
+	make_room();
+	assert_true(wait_until(both_had_their_turn, NULL, CLUSTER_WAIT_MS));
+	assert_int_equal(pthread_join(threads[0], NULL) || pthread_join(threads[1], NULL), 0);
+	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
+}
+
 #define TEST(name) cmocka_unit_test_prestate_setup_teardown(name, NULL, victim_teardown, "f")
 #define BESIDE(name) ((struct CMUnitTest){#name "_beside", name, NULL, victim_teardown, "lock"})
 
@@ -388,6 +428,7 @@ int main(void)
 		BESIDE(an_unlock_needs_no_daemon),
 		TEST(a_log_that_has_failed_earlier_delays_no_unlock),
 		TEST(the_unlock_of_a_reader_drops_nothing_of_another_user),
+		TEST(two_waiters_do_not_wait_for_what_they_have_unlocked),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
