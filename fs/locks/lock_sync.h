@@ -18,9 +18,9 @@
  * under it are then committed, except those of rq->inode, which the caller commits. */
 void lock_sync_write_back(struct request *rq, request_step *next);
 /* Call this before a close(2) releases fcntl(2) locks, and before a user's last unlock in the
- * directory `dir`. It publishes what the calling process has written beside its locked files, because
- * those bytes could otherwise overwrite those of the next holder. An explicit unlock leaves out
- * replacing saves and appends. `next` always gets 0. */
+ * directory `dir`. It publishes what the calling process has written beside its locked files,
+ * because those bytes could otherwise overwrite those of the next holder. An explicit unlock leaves
+ * out replacing saves and appends. `next` always gets 0. */
 void lock_sync_neighbours(struct request *rq, uint64_t dir, request_step *next);
 /* Leaves to the timer what an unlock could not publish, because of `error`. `own` is true if that
  * includes all changes of rq->inode. */
