@@ -114,7 +114,7 @@ POWER     := $(BUILD)/tests/power/test_power
 # They take longest, so they start first.
 SLOWEST   := $(POWER) \
 	$(call cluster_tests,operations programs replication posix_nodes catchup kill members \
-	faults)
+	faults recovery)
 ALL_TESTS := $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
 # These tests repeat in rounds. `make check-all` runs a quarter of the rounds, `check-long` all.
 LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c)) \
@@ -263,8 +263,10 @@ $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so
 $(call cluster_tests,mounting): | $(BUILD)/tests/cluster/failing_start.so
 $(call cluster_tests,planted trees): | $(BUILD)/tests/cluster/exchange_after_stat.so
 
-$(call cluster_tests,model): \
+$(call cluster_tests,model model_twin): \
 	$(call objects,$(filter-out tests/cluster/model/test_%,$(wildcard tests/cluster/model/*.c)))
+$(call cluster_tests,recovery): \
+	$(call objects,$(addprefix tests/cluster/recovery/,programs.c service.c))
 
 cluster: all $(CLUSTER)
 	@tests/scripts/run.sh $(CLUSTER)
