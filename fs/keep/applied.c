@@ -6,6 +6,7 @@
 #include "fs/keep/internal.h"
 
 #include "fs/cache/entry.h"
+#include "fs/sync/revalidate.h"
 #include "store/machine/command/author.h"
 
 #include <errno.h>
@@ -225,6 +226,18 @@ static void follow_change(const struct change *c)
 	inode_put(t, other);
 }
 
+/* Moves the file's inodes to the version that the request has made. If that version counted as
+ * another machine's change, an open file would get a second inode. */
+static void follow_version(const struct change *c)
+{
+	struct inode *told = c->slot->in.opcode == FUSE_SETATTR ? c->inode : NULL;
+	struct record r = {0};
+
+	if (mvcc_get_stored(c->fs->mvcc, c->found, &r) == 0 && S_ISREG(r.mode))
+		revalidate_made_here(c->fs, told, &r);
+	record_done(&r);
+}
+
 bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot)
 {
 	struct change c = {.fs = fs, .slot = slot};
@@ -235,6 +248,8 @@ bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot)
 	int error = change_search(&c);
 	if (!error && !c.found.main)
 		return false;
+	if (!error && (c.what == SETS || c.what == MAKES))
+		follow_version(&c);
 	if (!error && slot->in.opcode == FUSE_SETATTR) {
 		memset(slot->body, 0, sizeof(struct fuse_getattr_in));
 		slot->in.opcode = FUSE_GETATTR;

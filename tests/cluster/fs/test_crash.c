@@ -237,6 +237,46 @@ static void bytes_behind_a_writeback_in_flight_follow_it(void **state)
 	expect_no_loss();
 }
 
+static int change_file(int way)
+{
+	const char *name = on_victim(path("%d", way)), *other = path("%s.other", name);
+
+	switch (way % 5) {
+	case 0:
+		return errno_of(chmod(name, 0600));
+	case 1:
+		return errno_of(chown(name, 12, 34));
+	case 2:
+		return errno_of(truncate(name, 0));
+	case 3:
+		return errno_of(link(name, other));
+	default:
+		return errno_of(rename(name, other));
+	}
+}
+
+/* The next daemon must not take the call for another machine's change. */
+static void a_call_in_flight_leaves_an_open_file_one_inode(void **state)
+{
+	char text[8];
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	for (int way = 0; way < 10; way++) {
+		const char *name = on_victim(path("%d", way));
+		assert_int_equal(file_write(name, "1"), 0);
+		int early = must_open(name, way < 5 ? O_RDWR : O_RDONLY);
+		const struct blocked_call call = {CALL_FUNCTION, .flags = way,
+						  .function = change_file};
+		assert_int_equal(crash_at(AT_SYNCING, call), 0);
+		int late = must_open(way % 5 < 3 ? name : path("%s.other", name), O_WRONLY);
+		assert_int_equal(write_text(late, "23"), 0);
+		if (pread(early, text, sizeof(text), 0) != 2)
+			fail_msg("way %d: the earlier descriptor misses a write", way);
+		assert_int_equal(close(early) || close(late), 0);
+	}
+}
+
 static int remove_scratch(int unused)
 {
 	(void)unused;
@@ -1022,6 +1062,7 @@ int main(void)
 		TEST(two_kept_mounts_create_the_same_name),
 		TEST(deleted_files_keep_their_bytes),
 		TEST(a_writeback_in_flight_takes_effect_once),
+		TEST(a_call_in_flight_leaves_an_open_file_one_inode),
 		TEST(bytes_behind_a_writeback_in_flight_follow_it),
 		TEST(no_call_fails_that_lacks_only_its_reply),
 		TEST(a_logger_loses_and_doubles_no_line),
