@@ -413,6 +413,7 @@ void file_freeze(struct file *f)
 	f->sent = f->written;
 	f->sent_attr = f->attr;
 	f->sent_writer = f->writer;
+	f->sent_changed_ns = f->changed_ns;
 	f->sent_written_ns = f->written_ns ? f->written_ns : attr_time_ns(f->st.st_mtim);
 	write_buffer_init(&f->written);
 	f->attr = (struct attr_change){0};

@@ -92,6 +92,7 @@ struct file {
 	 * a held save (held_save.h). */
 	uint64_t changed_from;
 	int64_t sent_written_ns;
+	int64_t sent_changed_ns; /* The value of changed_ns when `sent` was frozen. */
 	/* The wall-clock time of the last local change to the content. */
 	int64_t written_ns;
 	/* The wall-clock time of the last local change to content or attributes. */

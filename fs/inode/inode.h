@@ -89,8 +89,9 @@ struct held {
 	uint32_t parts;
 	uint64_t revision; /* The store's revision when it last accepted the held save. */
 	/* The time of the last write in the stored parts. It identifies the version that the
-	 * cluster makes of them if this daemon is silent. */
-	int64_t mtime_ns;
+	 * cluster makes of them if this daemon is silent. If a program has chosen another mtime,
+	 * the ctime does. */
+	int64_t mtime_ns, ctime_ns;
 	uint64_t forced; /* The revision of the last such version that was noticed, or 0. */
 	/* True if the file's pending changes differ from the held save that the cluster stores. */
 	bool changed;

@@ -168,14 +168,14 @@ bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r
 		mvcc_get_stored(fs->mvcc, (struct rev){r->rewritten, sub}, &saved);
 	}
 	bool whole = saved.ino == n->ino && saved.size == r->size;
-	if (whole && saved.mtime_ns == held->mtime_ns)
+	if (whole && (saved.mtime_ns == held->mtime_ns || saved.ctime_ns == held->ctime_ns))
 		held->forced = r->rewritten;
 	record_done(&saved);
 	return whole && held->forced == r->rewritten;
 }
 
 /* Notes that the cluster has stored the changes in `sent`. It may have published the earlier parts
- * before, which only their own mtime can tell. */
+ * before, which only their own times can tell. */
 static void held_save_note_part(struct fs *fs, struct inode *n)
 {
 	struct held *held = &n->held;
@@ -185,6 +185,7 @@ static void held_save_note_part(struct fs *fs, struct inode *n)
 		held_save_was_forced(fs, n, &r);
 	record_done(&r);
 	held->mtime_ns = n->file.sent_written_ns;
+	held->ctime_ns = n->file.sent_changed_ns;
 	held->parts = held->from > 0 ? held->parts + 1 : 1;
 }
 

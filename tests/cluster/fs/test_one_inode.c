@@ -240,6 +240,30 @@ static void a_save_that_is_published_for_a_silent_daemon_keeps_the_inode(void **
 	assert_true(file_is(on_other("overtaken"), "x"));
 }
 
+/* Both machines choose the same mtime, as `cp -p` can. */
+static void such_a_save_keeps_the_inode_with_a_chosen_mtime_too(void **state)
+{
+	const char *const names[] = {"kept", "overtaken"};
+	const struct timespec times[] = {{.tv_sec = 5}, {.tv_sec = 5}};
+
+	(void)state;
+	victim_up(3, OPTIONS);
+	for (int i = 0; i < 2; i++) {
+		files[i] = must_open(on_victim(names[i]), O_WRONLY | O_CREAT | O_TRUNC);
+		write_and_hold(files[i], "1");
+		assert_int_equal(futimens(files[i], times) || close(dup(files[i])), 0);
+	}
+	node_stop(victim.cluster, victim.node);
+	bool published = file_is(on_other("kept"), "1");
+	int fd = open(on_other("overtaken"), O_WRONLY | O_TRUNC | O_CLOEXEC);
+	bool failed = write_text(fd, "x") || futimens(fd, times) || close(fd);
+	node_continue(victim.cluster, victim.node);
+	assert_true(published && !failed);
+	assert_true(file_is(on_victim("overtaken"), "x"));
+	assert_int_equal(write_text(files[0], "2"), 0);
+	assert_true(file_is(on_victim("kept"), "12"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -250,6 +274,8 @@ int main(void)
 			a_save_that_is_published_for_a_silent_daemon_keeps_the_inode, teardown),
 		cmocka_unit_test_teardown(
 			after_narrower_rights_writers_see_what_the_other_publishes, teardown),
+		cmocka_unit_test_teardown(such_a_save_keeps_the_inode_with_a_chosen_mtime_too,
+					  teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
