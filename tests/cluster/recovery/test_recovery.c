@@ -216,13 +216,18 @@ static void begin(const char *options)
 		s->failures = 0;
 }
 
-/* Lets the trouble last for this time and some requests. The `victims` must get an error. */
+static bool has_failed(void *service)
+{
+	return ((struct service *)service)->failures > 0;
+}
+
+/* Lets the trouble last for this time, and until each of the `victims` has got an error. */
 static void endure(int ms, const char *victims)
 {
 	poll(NULL, 0, ms);
-	await_requests(2);
 	for (struct service *s = services; s < services + PROGRAMS; s++)
-		if (is_among(s, victims) && !s->failures && !may_be_slow(s))
+		if (is_among(s, victims) && !may_be_slow(s) &&
+		    !wait_until(has_failed, s, CLUSTER_WAIT_MS))
 			blame(s, "has not met the trouble");
 }
 
@@ -374,7 +379,7 @@ static void programs_go_on_after_a_stop_beyond_keep_mount(void **state)
 				      .drop = "sqlite-wal-normal|redirect",
 				      .lock_file = "git"};
 	assert_int_equal(node_end(c, HERE), 0);
-	endure(0, "!(sqlite-off)");
+	endure(1000 + BEYOND_IDLE_MS, "!(sqlite-off)");
 	node_start(c, HERE);
 	recover();
 }
@@ -416,7 +421,7 @@ static void programs_go_on_after_a_chmod_elsewhere(void **state)
 	/* Journals and lock files come and go, so chmod(1) can miss one. */
 	run_in(c->nodes[THERE].mount,
 	       "chmod -R g+w apps; find apps/lmdb/lock.mdb -perm -g+w | grep .");
-	endure(0, NULL);
+	await_requests(2);
 	recover();
 }
 
@@ -427,7 +432,7 @@ static void programs_go_on_after_a_move_elsewhere(void **state)
 	begin("");
 	allowed = (struct exceptions){.lock_file = "git"};
 	run_in(c->nodes[THERE].mount, "mv apps moved");
-	endure(0, "sqlite-delete");
+	endure(BEYOND_IDLE_MS, "sqlite-delete");
 	run_in(c->nodes[THERE].mount, "ln -sT moved apps");
 	recover();
 }
