@@ -390,6 +390,8 @@ static void programs_go_on_after_a_neighbour_has_lost_its_lock(void **state)
 {
 	(void)state;
 	begin(",lock_ttl=2s");
+	/* A new file that was never published would vanish with the lock, as the manual says. */
+	await_all(log_has_arrived, "does not reach the other machines while it runs");
 	allowed = (struct exceptions){.restart = "sqlite-wal*|lmdb|redirect*",
 				      .drop = "sqlite-wal-normal|append|redirect*|rsyslog"};
 	for (struct service *s = services; s < services + PROGRAMS; s++) {
