@@ -103,7 +103,7 @@ static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r
  * did. The caller holds n->file.lock. */
 static bool advance_if_forced(struct fs *fs, struct inode *n, struct record *r)
 {
-	if (!(n->file.written.bytes || n->file.sent.bytes) || !held_save_was_forced(fs, n, r))
+	if (!held_save_was_forced(fs, n, r))
 		return false;
 	switch_inode(fs, n, r);
 	return true;

@@ -264,6 +264,23 @@ static void such_a_save_keeps_the_inode_with_a_chosen_mtime_too(void **state)
 	assert_true(file_is(on_victim("kept"), "12"));
 }
 
+static void a_truncation_does_not_yield_to_its_own_save(void **state)
+{
+	(void)state;
+	victim_up(3, OPTIONS);
+	assert_int_equal(file_write(on_victim("f"), "the last run"), 0);
+	files[0] = must_open(on_victim("f"), O_WRONLY | O_TRUNC);
+	write_and_hold(files[0], "1");
+	assert_int_equal(ftruncate(files[0], 0), 0);
+	node_stop(victim.cluster, victim.node);
+	bool published = file_is(on_other("f"), "1");
+	node_continue(victim.cluster, victim.node);
+	assert_true(published);
+	assert_true(file_is(on_victim("f"), ""));
+	assert_int_equal(fsync(files[0]), 0);
+	assert_true(file_is(on_other("f"), ""));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -276,6 +293,7 @@ int main(void)
 			after_narrower_rights_writers_see_what_the_other_publishes, teardown),
 		cmocka_unit_test_teardown(such_a_save_keeps_the_inode_with_a_chosen_mtime_too,
 					  teardown),
+		cmocka_unit_test_teardown(a_truncation_does_not_yield_to_its_own_save, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
