@@ -195,7 +195,7 @@ static void sizes_have_limits(void)
 static void after_a_refused_write_the_close_fails_and_nothing_changes(void)
 {
 	posix_fill("f", "text", 4);
-	int fd = (int)works(open("f", O_RDWR));
+	int fd = (int)works(open("f", O_RDWR | O_TRUNC));
 	equal(pwrite(fd, "T", 1, 0), 1);
 	refused(EFBIG, pwrite(fd, "x", 1, 64 * MIB));
 	refused(EFBIG, close(fd));

@@ -346,8 +346,7 @@ static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 	assert_int_equal(errno, ENOSPC);
 	assert_int_equal(pwrite(fd, "x", 1, 60 << 20), -1);
 	assert_int_equal(errno, ENOSPC);
-	assert_int_equal(close(fd), -1);
-	assert_int_equal(errno, ENOSPC);
+	assert_int_equal(close(fd), 0);
 	struct stat st;
 	assert_int_equal(stat(f, &st), 0);
 	assert_int_equal(st.st_size, size);

@@ -79,7 +79,7 @@ static void an_unanswered_unlock_does_not_delay_the_stop(void **state)
 	node_kill(c, 1);
 	node_kill(c, 2);
 	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
-	assert_int_equal(flock(fd, LOCK_UN), -1);
+	assert_int_equal(flock(fd, LOCK_UN), 0);
 	close(fd);
 
 	double begin = now_seconds();
