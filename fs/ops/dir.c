@@ -10,7 +10,6 @@
 #include "fs/stale/stale_dir.h"
 #include "fs/ops/directory.h"
 #include "fs/sync/revalidate.h"
-#include "fs/sync/revalidate.h"
 #include "fs/virtual/history.h"
 #include "fs/virtual/history_access.h"
 

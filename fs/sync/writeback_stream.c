@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/param.h>
 
 /* The timer skips a file for this long after it was created or truncated. Other machines then
  * don't see a part of the file while its writer pauses. */
@@ -23,6 +24,8 @@
 #define APPEND_AGE_MAX_NS INT64_C(4250000000)
 /* Each byte of a failed writeback delays its next try by this long, or 1 s for 4 MB. */
 #define RETRY_NS_PER_BYTE 250
+/* A closed file without room waits an eighth of its age longer, but at most this long. */
+#define BACKOFF_MAX_NS INT64_C(10000000000)
 /* A writeback for which an unlock waits is repeated this long after its failure. */
 #define HURRIED_RETRY_NS INT64_C(500000000)
 
@@ -133,10 +136,19 @@ bool writeback_is_sent_again(struct fs *fs, const struct inode *n)
 	       (writeback_is_stream(n) && (error == -ENOSPC || (error == -ETIMEDOUT && locked)));
 }
 
+/* Each try can cost a log entry, and thousands of closed files may wait for room. */
+static int64_t retry_delay_ns(const struct inode *n, int error)
+{
+	const struct file *f = &n->file;
+	int64_t age_ns = error == -ENOSPC && !n->open.writers ? clock_wall_ns() - f->written_ns : 0;
+
+	return (int64_t)(f->sent.bytes + f->written.bytes) * RETRY_NS_PER_BYTE +
+	       MIN(MAX(age_ns / 8, 0), BACKOFF_MAX_NS);
+}
+
 void writeback_retry_later(struct fs *fs, struct inode *n, int error)
 {
 	struct inode_writeback *w = &n->writeback;
-	uint64_t bytes = n->file.sent.bytes + n->file.written.bytes;
 
 	if (w->state == WRITEBACK_CLEAN || w->state == WRITEBACK_ABANDONED)
 		return;
@@ -144,7 +156,7 @@ void writeback_retry_later(struct fs *fs, struct inode *n, int error)
 		w->failed_unfenced = !writeback_fenced_by(n);
 		writeback_warn(fs, n, "could not be published", error, "it is tried again");
 	}
-	w->written_ns = w->unsent_ns = clock_mono_ns() + (int64_t)bytes * RETRY_NS_PER_BYTE;
+	w->written_ns = w->unsent_ns = clock_mono_ns() + retry_delay_ns(n, error);
 	writeback_move(&fs->inodes, n,
 		       writeback_in_flight(n) ? WRITEBACK_SENDING_RETRY : WRITEBACK_RETRY);
 	KEEP(fs, file_changed, fs, n);
