@@ -57,7 +57,8 @@ void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op);
 bool store_has_held_saves(struct store *s);
 /* Works like store_barrier, but also succeeds while this node has no quorum. */
 void store_await_held_saves(struct store *s, struct store_op *op);
-/* Returns whether this node has recently been without a quorum. Operations may then time out. */
+/* Returns whether this node has recently been without a quorum. Operations may then time out. With
+ * degraded_serial, a disk that takes no writes has the same effect. */
 bool store_cut_off(struct store *s);
 /* Returns the index of the last log entry that this node has received. A mirror returns 0. */
 uint64_t store_log_last(struct store *s);

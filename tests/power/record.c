@@ -194,7 +194,10 @@ static int open_at(int dir_fd, const char *name, int flags, mode_t mode)
 	char path[2 * PATH_MAX];
 	struct stat st;
 	int saved = errno;
-	const char *below = below_root(dir_fd, name, path);
+	/* LMDB opens the store through a link from outside the root. */
+	char target[PATH_MAX] = "";
+	bool linked = readlinkat(dir_fd, name, target, sizeof(target) - 1) > 0 && target[0] == '/';
+	const char *below = below_root(dir_fd, linked ? target : name, path);
 	GATED(below != NULL);
 	bool existed = fstatat(dir_fd, name, &st, 0) == 0 || !(flags & O_CREAT);
 	errno = saved;

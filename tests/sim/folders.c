@@ -25,6 +25,7 @@ int __real_fstat(int fd, struct stat *st);
 int __wrap_access(const char *path, int mode);
 int __wrap_rename(const char *from, const char *to);
 int __wrap_open(const char *path, int flags, ...);
+char *__wrap_mkdtemp(char *template);
 int __wrap_fsync(int fd);
 int __wrap_unlink(const char *path);
 int __wrap_rmdir(const char *path);
@@ -126,6 +127,14 @@ int __wrap_open(const char *path, int flags, ...)
 	if (!(flags & O_DIRECTORY) && !is_called(path, "lock"))
 		violated("the daemon opens %s", path);
 	return strchr(path, '/') ? FD_FOLDER : FD_DATA;
+}
+
+/* A simulated machine has no /dev/shm. */
+char *__wrap_mkdtemp(char *template)
+{
+	(void)template;
+	errno = ENOENT;
+	return NULL;
 }
 
 int __wrap_fsync(int fd)

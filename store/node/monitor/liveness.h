@@ -46,7 +46,7 @@ struct liveness {
 	struct liveness_table heard;
 	struct quorum_check reach;
 	bool timed_out;      /* No majority has been heard from for the duration of timeout=. */
-	atomic_bool cut_off; /* This node has no leader and no quorum. Any thread may read it. */
+	atomic_bool cut_off; /* The result of store_cut_off. Any thread may read it. */
 };
 
 #endif

@@ -822,6 +822,18 @@ struct store_op *inflight_take_all(struct inflight *p, int error)
 	return list;
 }
 
+struct store_op *inflight_take_after_failure(struct inflight *p, bool readable)
+{
+	struct store_op *list = inflight_take_all(p, -EIO);
+	for (struct store_op *op = list; op && readable; op = op->next) {
+		if (op->kind != KIND_READ || !op->allow_stale)
+			continue;
+		op->unconfirmed = true;
+		op->result.error = 0;
+	}
+	return list;
+}
+
 bool inflight_overdue(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);

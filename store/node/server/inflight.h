@@ -128,6 +128,9 @@ struct store_op *inflight_take_passed(struct inflight *p,
  * been sent, op->successor stays in the table to receive the outcome. */
 struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns);
 struct store_op *inflight_take_all(struct inflight *p, int error);
+/* Takes all operations of a failed node, with -EIO. If the store is still `readable`, the reads
+ * that accept stale data succeed instead. */
+struct store_op *inflight_take_after_failure(struct inflight *p, bool readable);
 /* Returns whether a cancelled operation still waits for inflight_take_overdue. */
 bool inflight_overdue(struct inflight *p);
 bool inflight_empty(struct inflight *p);

@@ -187,6 +187,11 @@ static bool replica_cb_is_backlogged(void *ctx)
 	return applier_is_full(s->applier) || disk_monitor_log_must_wait(&s->monitors.disks);
 }
 
+static bool replica_cb_is_readable(void *ctx)
+{
+	return store_readable(ctx) == 0;
+}
+
 static bool replica_cb_date(void *ctx, struct span command)
 {
 	struct store *s = ctx;
@@ -443,6 +448,13 @@ static void fail_at_once(struct store *s, struct turns *t)
 	waker_wake(&s->waker);
 }
 
+/* Returns whether this node's disk keeps it from following the cluster, while its copy is valid. */
+static bool disk_cuts_off(struct store *s)
+{
+	return (atomic_load(&s->health.disk_error) != 0 || atomic_load(&s->health.disk_stalls)) &&
+	       store_readable(s) == 0;
+}
+
 /* Serves stale reads or fails operations if the quorum is lost. A missing leader is not enough,
  * because an election may soon produce one with newer data. */
 static void handle_lost_quorum(struct store *s, struct turns *t)
@@ -454,6 +466,7 @@ static void handle_lost_quorum(struct store *s, struct turns *t)
 		     quorum_check_lost(&s->monitors.liveness.reach, raft_members_now(s->raft),
 				       s->identity.id, s->config.election_ms));
 
+	lost |= s->config.degraded_serial && disk_cuts_off(s);
 	atomic_store(&s->monitors.liveness.cut_off, lost);
 	if (lost)
 		inflight_finish(inflight_take_stale_reads(s->pending));
@@ -608,6 +621,7 @@ void loop_make_replica(struct store *s)
 		.members = replica_cb_members,
 		.members_committed = replica_cb_members_committed,
 		.is_backlogged = replica_cb_is_backlogged,
+		.is_readable = replica_cb_is_readable,
 		.date = replica_cb_date,
 		.passes = loop_boots_passes,
 	};

@@ -459,7 +459,9 @@ void replica_tick(struct replica *r, int64_t now_ns)
 void replica_run(struct replica *r)
 {
 	if (r->failed) {
-		inflight_finish(inflight_take_all(r->pending, -EIO));
+		bool readable =
+			r->callbacks.is_readable && r->callbacks.is_readable(r->callbacks.ctx);
+		inflight_finish(inflight_take_after_failure(r->pending, readable));
 		return;
 	}
 	if (!r->defers)

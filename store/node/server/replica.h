@@ -50,6 +50,8 @@ struct replica_callbacks {
 	/* Returns whether the applier's queue is full, or the log must be trimmed first. The
 	 * replica then accepts no new entries, and their senders repeat them. */
 	bool (*is_backlogged)(void *ctx);
+	/* Returns whether stale reads may succeed after replica_fail. NULL means that none may. */
+	bool (*is_readable)(void *ctx);
 	/* Writes the cluster's time into a command before the leader proposes it. Returns false if
 	 * the command is malformed or the time is unknown. */
 	bool (*date)(void *ctx, struct span command);

@@ -168,11 +168,10 @@ static void describe_keeper(struct store *s, struct store_status *out)
 }
 
 /* Appends a warning to any health message while reads may be stale. */
-static void describe_reads(struct store *s, const struct raft_status *raft,
-			   struct store_status *out)
+static void describe_reads(struct store *s, struct store_status *out)
 {
 	size_t used = strlen(out->health);
-	if (raft->leader == 0 && s->config.degraded_serial && store_cut_off(s))
+	if (s->config.degraded_serial && store_cut_off(s))
 		snprintf(out->health + used, sizeof(out->health) - used,
 			 "; reads are answered from this node's own state, which may be old");
 }
@@ -233,7 +232,7 @@ void store_status(struct store *s, struct store_status *out)
 	else
 		describe_health(s, &raft, &shown, &mvcc, out);
 	describe_keeper(s, out);
-	describe_reads(s, &raft, out);
+	describe_reads(s, out);
 }
 
 bool store_health_is_ok(const char *health)

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -278,13 +279,11 @@ static bool first_node_is_well(void *c)
 	return node_field(c, 0, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
 }
 
-/* Nothing may fail the test while the disk is frozen, because the daemon could not be stopped
- * then. */
-static void a_node_whose_disk_has_stalled_says_so(void **state)
+/* Starts three nodes. The first has its data on an ext4 of its own, at DIR/disk. */
+static struct cluster *up_with_disk(const char *options)
 {
-	(void)state;
 	cluster_require();
-	struct cluster *c = cluster_new(3, "timeout=20s");
+	struct cluster *c = cluster_new(3, options);
 	const char *disk = path("%s/disk", c->dir);
 	if (!shell_succeeds(path("d=%s; mkdir $d && truncate -s 200M $d.img && mkfs.ext4 -q $d.img "
 				 "&& mount -o loop $d.img $d",
@@ -295,6 +294,16 @@ static void a_node_whose_disk_has_stalled_says_so(void **state)
 	snprintf(c->nodes[0].data, sizeof(c->nodes[0].data), "%.120s/data", disk);
 	cluster_start(c);
 	assert_true(wait_until(first_node_is_well, c, CLUSTER_WAIT_MS));
+	return c;
+}
+
+/* Nothing may fail the test while the disk is frozen, because the daemon could not be stopped
+ * then. */
+static void a_node_whose_disk_has_stalled_says_so(void **state)
+{
+	(void)state;
+	struct cluster *c = up_with_disk("timeout=20s");
+	const char *disk = path("%s/disk", c->dir);
 	assert_true(shell_succeeds(path("fsfreeze -f %s", disk)));
 	int error = file_write(file_on(c, 1), "one");
 	bool said = wait_until(first_node_stalls, c, CLUSTER_WAIT_MS);
@@ -303,6 +312,61 @@ static void a_node_whose_disk_has_stalled_says_so(void **state)
 	assert_true(shell_succeeds(path("umount -l %s", disk)));
 	assert_int_equal(error, 0);
 	assert_true(said && recovered);
+}
+
+static bool has_appeared(void *name)
+{
+	return access(name, F_OK) == 0;
+}
+
+/* The reader runs in the background, because no signal would end its wait for the disk. */
+static void degraded_reads_go_on_while_the_disk_is_frozen(void **state)
+{
+	(void)state;
+	struct cluster *c = up_with_disk("timeout=20s,degraded=serial");
+	assert_int_equal(file_write(file_on(c, 0), "one"), 0);
+	/* After a restart, the file is in LMDB and in no cache. */
+	assert_int_equal(node_end(c, 0), 0);
+	node_start(c, 0);
+	assert_true(wait_until(first_node_is_well, c, CLUSTER_WAIT_MS));
+	assert_true(shell_succeeds(path("fsfreeze -f %s/disk", c->dir)));
+	int error = file_write(path("%s/other", c->nodes[1].mount), "x");
+	shell_succeeds(path("m=%s; (grep one $m/f && grep health $m/@status && touch %s/read) "
+			    ">/dev/null 2>&1 &",
+			    c->nodes[0].mount, c->dir));
+	bool answered = wait_until(has_appeared, (void *)path("%s/read", c->dir), CLUSTER_WAIT_MS);
+	assert_true(shell_succeeds(path("d=%s/disk; fsfreeze -u $d && umount -l $d", c->dir)));
+	assert_int_equal(error, 0);
+	assert_true(answered);
+	assert_true(wait_until(first_node_is_well, c, CLUSTER_WAIT_MS));
+	assert_true(file_is(path("%s/other", c->nodes[0].mount), "x"));
+}
+
+static bool first_node_reads_from_a_failed_disk(void *c)
+{
+	char health[400];
+	return node_field(c, 0, "health", health, sizeof(health)) &&
+	       strstr(health, "disk failed") && strstr(health, "may be old");
+}
+
+#define EXT4_SHUTDOWN _IOR('X', 125, uint32_t)
+#define EXT4_SHUTDOWN_NO_FLUSH 2
+
+static void degraded_reads_go_on_after_the_disk_has_failed(void **state)
+{
+	(void)state;
+	struct cluster *c = up_with_disk("timeout=20s,degraded=serial");
+	assert_int_equal(file_write(file_on(c, 0), "one"), 0);
+	int fd = open(path("%s/disk", c->dir), O_RDONLY | O_CLOEXEC);
+	assert_true(shell_succeeds(path("umount -l %s/disk", c->dir)));
+	assert_int_equal(ioctl(fd, EXT4_SHUTDOWN, &(uint32_t){EXT4_SHUTDOWN_NO_FLUSH}), 0);
+	close(fd);
+	assert_int_equal(file_write(path("%s/other", c->nodes[1].mount), "x"), 0);
+	assert_true(wait_until(first_node_reads_from_a_failed_disk, c, CLUSTER_WAIT_MS));
+	for (int i = 0; i < CALLS; i++)
+		assert_true(file_is(file_on(c, 0), "one"));
+	assert_int_equal(file_write(file_on(c, 0), "two"), -EIO);
+	node_kill(c, 0);
 }
 
 int main(void)
@@ -319,6 +383,8 @@ int main(void)
 		STORY(a_save_crosses_a_slow_line_once),
 		STORY(a_member_whose_link_to_the_leader_is_broken_goes_on),
 		STORY(a_node_whose_disk_has_stalled_says_so),
+		STORY(degraded_reads_go_on_while_the_disk_is_frozen),
+		STORY(degraded_reads_go_on_after_the_disk_has_failed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -20,10 +21,12 @@
 #define PAGES_UNWRITTEN_MAX 256u
 /* The space to preallocate for lock.mdb, which is more than LMDB's reader table needs. */
 #define LOCK_BYTES 65536
+#define ALIAS_TEMPLATE "/dev/shm/tallyfs-lock.XXXXXX"
 
 struct opening {
 	const struct backend_config *config;
 	char file[PATH_MAX];
+	char alias[sizeof ALIAS_TEMPLATE]; /* The directory from make_alias, or "". */
 	struct error *why;
 	bool peeks; /* The opening writes nothing, not even to LMDB's lock file. */
 };
@@ -44,7 +47,9 @@ static int env_try(struct backend *b, const struct opening *o, uint64_t map_byte
 	mdb_env_set_maxdbs(b->env, 8);
 	mdb_env_set_maxreaders(b->env, BACKEND_READERS_MAX + 8);
 	mdb_env_set_mapsize(b->env, map_bytes);
-	if (o->config->file)
+	if (o->alias[0])
+		rc = mdb_env_open(b->env, o->alias, flags, 0600);
+	else if (o->config->file)
 		rc = mdb_env_open(b->env, o->file, flags | MDB_NOSUBDIR, 0600);
 	else
 		rc = mdb_env_open(b->env, o->config->dir, flags, 0600);
@@ -223,6 +228,31 @@ static int allocate_lock(const struct opening *o)
 	return full ? open_fail(o, -ENOSPC, strerror(ENOSPC)) : 0;
 }
 
+/* Makes a directory in memory through which LMDB opens the store: a lock file, and a link to the
+ * data. Each reader writes to the lock file, and so would wait for a frozen disk, or get SIGBUS
+ * from a failed one. No other process uses the store, so the directory can go once LMDB is open.
+ * Returns false if /dev/shm is missing or full. The lock file then lies beside the data. */
+static bool make_alias(struct opening *o)
+{
+	char dir[] = ALIAS_TEMPLATE, path[sizeof dir + 16], target[PATH_MAX + 16];
+	if (!mkdtemp(dir))
+		return false;
+	snprintf(path, sizeof path, "%s/lock.mdb", dir);
+	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	snprintf(path, sizeof path, "%s/data.mdb", dir);
+	snprintf(target, sizeof target, "%s%s", o->file[0] == '/' ? "" : "/proc/self/cwd/",
+		 o->file);
+	bool made = fd >= 0 && fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_BYTES) == 0 &&
+		    symlink(target, path) == 0;
+	if (fd >= 0)
+		close(fd);
+	if (made)
+		memcpy(o->alias, dir, sizeof dir);
+	else
+		backend_folder_clear(dir);
+	return made;
+}
+
 /* Creates the directory if needed, and opens the LMDB environment without looking at its
  * databases. */
 static int begin_opening(struct backend *b, struct opening *o)
@@ -231,10 +261,12 @@ static int begin_opening(struct backend *b, struct opening *o)
 		 o->config->file ? o->config->file : "data.mdb");
 	*b = (struct backend){.no_sync = o->config->no_sync, .fd = -1};
 	int error = make_folder(o);
-	if (!error)
+	if (!error && !make_alias(o))
 		error = allocate_lock(o);
 	if (!error)
 		error = env_open(b, o);
+	if (o->alias[0])
+		backend_folder_clear(o->alias);
 	if (error)
 		return error;
 	pool_init(b);
