@@ -38,6 +38,7 @@
 #include "base/loopback.h"
 #include "raft/transport/address.h"
 #include "raft/transport/frame.h"
+#include "raft/transport/outbound.h"
 #include "raft/transport/replay_window.h"
 #include "raft/transport/resolver.h"
 
@@ -72,6 +73,7 @@
 #define SLOW_BYTE_NS INT64_C(31250)
 #define BUSY_NS_MAX INT64_C(10000000000)
 #define SOURCE_CHECK_NS INT64_C(1000000000)
+#define TCP_CHECK_NS INT64_C(1000000000)
 #define NEW_SILENCE_NS INT64_C(10000000000)
 
 struct queued {
@@ -110,6 +112,9 @@ struct link {
 	/* Until this time, large frames may still be in transit to the peer. So this node does not
 	 * reconnect even if the peer is silent. */
 	int64_t busy_ns;
+	int tcp_fd;               /* The result of outbound_set_timeout, or -1. */
+	uint64_t tcp_connections; /* The number of connections made until tcp_fd was found. */
+	int64_t tcp_checked_ns;
 	struct queued backlog[BACKLOG_FRAMES_MAX];
 	uint32_t backlog_first;
 	uint32_t backlog_count;
@@ -431,6 +436,19 @@ static void watch_source(struct peer_net *n, struct link *l, int64_t now)
 		reconnect_link(n, l, now);
 }
 
+/* Gives each new connection a timeout. A firewall may block it while the peer's frames still arrive
+ * and hide the silence. TCP would then back off for up to two minutes. */
+static void watch_tcp(struct link *l, int64_t now)
+{
+	if (now - l->tcp_checked_ns < TCP_CHECK_NS)
+		return;
+	l->tcp_checked_ns = now;
+	uint64_t connections = nn_get_statistic(l->socket, NN_STAT_ESTABLISHED_CONNECTIONS);
+	if (connections != l->tcp_connections)
+		l->tcp_fd = outbound_set_timeout(peer_url_address(l->url));
+	l->tcp_connections = connections;
+}
+
 static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 {
 	int64_t now = clock_mono_ns();
@@ -448,6 +466,7 @@ static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
 	watch_source(n, l, now);
+	watch_tcp(l, now);
 	/* While this node has no cluster yet, it waits longer before it reconnects to a silent
 	 * peer. In that phase replies carry member ids that match none of its connections, so even
 	 * a peer that answers seems silent. */
@@ -469,7 +488,7 @@ static int open_link(struct peer_net *n, const struct peer_member *m, struct err
 	int rc = check_open(n, "member address ", m->address, why);
 	if (rc != 0)
 		return rc;
-	*l = (struct link){.id = m->id, .connection = -1};
+	*l = (struct link){.id = m->id, .connection = -1, .tcp_fd = -1};
 	memcpy(l->address, m->address, strlen(m->address) + 1);
 	l->socket = nn_socket(AF_SP, NN_PUSH);
 	if (l->socket < 0)
@@ -854,6 +873,8 @@ bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out)
 			.connected = is_connected(l),
 			.unresolved = l->unresolved,
 			.connect_errors = nn_get_statistic(l->socket, NN_STAT_CONNECT_ERRORS)};
+	if (l && l->tcp_fd >= 0)
+		outbound_measure(l->tcp_fd, peer_url_address(l->url), out);
 	return l != NULL;
 }
 

@@ -165,6 +165,10 @@ struct peer_link {
 	bool connected;
 	bool unresolved;         /* The last DNS lookup failed. */
 	uint64_t connect_errors; /* Counts the attempts to connect that have failed. */
+	/* These are TCP's figures for the present connection, or 0 if they are unknown. */
+	uint32_t packets;
+	uint32_t packets_lost;
+	uint32_t round_trip_ms;
 };
 /* Describes the connection to a member. Returns false if the transport does not know this id. */
 bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out);

@@ -21,6 +21,8 @@ void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint
 
 /* Checks each link between the members in both directions, from their reports. */
 void check_network(struct findings *f, const struct overview *v);
+/* Warns of members that are up, but are slow or lose packets. */
+void check_speed(struct findings *f, const struct overview *v);
 /* Checks that a running local node accepts connections at its member address. */
 void check_listener(struct findings *f, const struct overview *v);
 /* Tries the addresses in DATA/node, for a local node that is down or knows no members yet. */

@@ -192,6 +192,7 @@ int ctl_doctor(struct ctl *ctl)
 		findings_add(&f, FINDING_OK, "node", "%s answers at %s", overview.node,
 			     endpoint.name);
 		check_network(&f, &overview);
+		check_speed(&f, &overview);
 		check_members(&f, &overview);
 		check_fleet(&f, ctl);
 		check_etcd_auth(&f, ctl);
@@ -215,10 +216,11 @@ int ctl_doctor(struct ctl *ctl)
 	if (local && (!answers || (overview.count == 1 && overview.leader == 0)))
 		check_known_addresses(&f, &config, answers);
 	if (!answers)
-		findings_skip(&f,
-			      "addresses majority voters health clocks disks versions options "
-			      "mirrors tls",
-			      NEEDS_ANSWER);
+		findings_skip(
+			&f,
+			"addresses speed majority voters health clocks disks versions options "
+			"mirrors tls",
+			NEEDS_ANSWER);
 	findings_print(&f, ctl->options->json);
 	return f.faults > 0 ? CTL_REFUSED : CTL_DONE;
 }

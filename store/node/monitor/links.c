@@ -31,6 +31,22 @@ static enum link_state link_blame(struct link_monitor *m, struct peer_net *net, 
 	return foreign ? LINK_OTHER_CLUSTER : LINK_CONNECTED;
 }
 
+/* Adds a sample to the history. Returns true if 10 of the last 64 were bad, and one of the last 16.
+ * So neither one burst counts, nor trouble that has ended. */
+static bool keeps_happening(uint64_t *history, bool bad)
+{
+	*history = *history << 1 | bad;
+	return __builtin_popcountll(*history) >= 10 && (uint16_t)*history != 0;
+}
+
+/* Returns true if 2 % of the packets between two samples were lost. TCP itself causes some loss
+ * when it fills a line. */
+static bool has_lost_packets(const struct peer_link *before, const struct peer_link *now)
+{
+	return now->packets_lost > before->packets_lost &&
+	       now->packets_lost - before->packets_lost > (now->packets - before->packets) / 50;
+}
+
 struct link_report link_monitor_sample(struct link_monitor *m, struct peer_net *net, uint32_t index,
 				       uint64_t id, bool heard, int64_t now_ns)
 {
@@ -43,6 +59,9 @@ struct link_report link_monitor_sample(struct link_monitor *m, struct peer_net *
 		*h = (struct link_history){.id = id};
 	if (!peer_net_link(net, id, &link))
 		return r;
+	r.lossy = keeps_happening(&h->lossy, has_lost_packets(&h->last, &link));
+	r.slow = keeps_happening(&h->slow, link.round_trip_ms >= LINK_SLOW_MS);
+	h->last = link;
 	bool fails = counter_rises(&h->errors, link.connect_errors, now_ns);
 	if (link.connected)
 		h->connected_ns = now_ns;

@@ -22,10 +22,14 @@ enum link_state {
 	LINK_STATES
 };
 
+#define LINK_SLOW_MS 250
+
 struct link_report {
 	uint64_t id;   /* The id of the other member. */
 	bool heard;    /* The member's frames arrive. */
 	uint8_t state; /* An enum link_state. A later version may send higher numbers. */
+	bool lossy;    /* Packets to the member keep getting lost. */
+	bool slow;     /* Round trips keep taking LINK_SLOW_MS or more. */
 };
 
 /* A rising counter, and the monotonic time at which it last rose, or 0. */
@@ -42,7 +46,11 @@ struct link_monitor {
 	struct link_history {
 		uint64_t id;
 		struct link_counter errors;
-		int64_t connected_ns; /* The last monotonic time with a connection, or 0. */
+		int64_t connected_ns;  /* The last monotonic time with a connection, or 0. */
+		struct peer_link last; /* The previous sample. */
+		/* These have a bit for each of the last 64 samples. The lowest is the newest. */
+		uint64_t lossy;
+		uint64_t slow;
 	} of[STORE_MEMBERS_MAX];
 };
 

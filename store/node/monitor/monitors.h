@@ -6,6 +6,7 @@
 #include "store/node/monitor/clock_skew.h"
 #include "store/node/monitor/cluster_version.h"
 #include "store/node/monitor/contacts.h"
+#include "store/node/monitor/delay.h"
 #include "store/node/monitor/disk_space.h"
 #include "store/node/monitor/hash_check.h"
 #include "store/node/monitor/liveness.h"
@@ -20,6 +21,8 @@ struct monitors {
 	struct hash_monitor hashes;
 	struct report_monitor reports;
 	struct cluster_version version;
+	struct delay timer_delay; /* See struct member_report. */
+	struct delay disk_delay;
 };
 
 /* Initializes all monitor modules in a zeroed struct. All arguments are borrowed for the lifetime

@@ -9,8 +9,11 @@
  *	u8     matches, then for each: u64 id, index
  *	text   options
  *	u8     links, then for each: u64 id, u8 heard, u8 state
- *	text   etcd_url, client, unless both are empty
- *	u64    certificate_expires_s, only after those, and unless it is 0
+ *	text   etcd_url, client
+ *	u64    certificate_expires_s
+ *	u32    timer_delay_ms, disk_delay_ms, then for each link: u8 lossy, u8 slow
+ *
+ * Version 0.5.0 leaves out the last line, and may leave out the two before it.
  *
  * An overview:
  *
@@ -62,11 +65,24 @@ void member_report_encode(struct writer *w, const struct member_report *r)
 		writer_u8(w, r->links[i].heard);
 		writer_u8(w, r->links[i].state);
 	}
-	if (r->etcd_url[0] || r->client[0]) {
-		writer_string(w, r->etcd_url);
-		writer_string(w, r->client);
-		if (r->certificate_expires_s)
-			writer_u64(w, r->certificate_expires_s);
+	writer_string(w, r->etcd_url);
+	writer_string(w, r->client);
+	writer_u64(w, r->certificate_expires_s);
+	writer_u32(w, r->timer_delay_ms);
+	writer_u32(w, r->disk_delay_ms);
+	for (unsigned i = 0; i < r->links_count; i++) {
+		writer_u8(w, r->links[i].lossy);
+		writer_u8(w, r->links[i].slow);
+	}
+}
+
+static void decode_delays(struct reader *in, struct member_report *r)
+{
+	r->timer_delay_ms = reader_u32(in);
+	r->disk_delay_ms = reader_u32(in);
+	for (unsigned i = 0; i < r->links_count && !in->failed; i++) {
+		r->links[i].lossy = reader_u8(in);
+		r->links[i].slow = reader_u8(in);
 	}
 }
 
@@ -113,6 +129,8 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		reader_text(&in, r.client, sizeof(r.client));
 	if (reader_left(&in) >= sizeof(uint64_t))
 		r.certificate_expires_s = reader_u64(&in);
+	if (reader_left(&in) >= 2 * sizeof(uint32_t))
+		decode_delays(&in, &r);
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;

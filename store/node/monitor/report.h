@@ -48,6 +48,8 @@ struct member_report {
 	char client[STORE_ADDRESS_MAX];              /* The value of the member's option client=. */
 	/* The earliest expiry in the member's etcd_tls=, in seconds since 1970, or 0 for none. */
 	uint64_t certificate_expires_s;
+	uint32_t timer_delay_ms; /* How late the timers of the member's loop usually run. */
+	uint32_t disk_delay_ms;  /* How long its log has usually been waiting for the disk. */
 };
 
 struct overview_member {

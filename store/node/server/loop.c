@@ -521,9 +521,12 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 {
 	if (now_ns < s->monitors.contacts.due_ns)
 		return;
+	int64_t late_ns = now_ns - s->monitors.contacts.due_ns;
 	s->monitors.contacts.due_ns = now_ns + CONTACTS_NOTE_NS;
 	if (!s->net)
 		return;
+	delay_add(&s->monitors.timer_delay, late_ns);
+	delay_add(&s->monitors.disk_delay, replica_disk_wait_ns(s->replica));
 	s->monitors.contacts.witness = s->config.witness;
 	contacts_set_members(&s->monitors.contacts, status);
 	bool fit = store_complete(s) && atomic_load(&s->health.disk_error) == 0 &&

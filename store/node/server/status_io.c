@@ -408,6 +408,8 @@ static void build_own_report(struct store *s, struct member_report *r)
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
 	member_report_set_options(r, &s->config);
 	memcpy(r->etcd_url, s->config.etcd_url, sizeof(r->etcd_url));
+	r->timer_delay_ms = s->monitors.timer_delay.median_ms;
+	r->disk_delay_ms = s->monitors.disk_delay.median_ms;
 	r->certificate_expires_s = store_certificate_expiry(s);
 	memcpy(r->client, s->config.client, sizeof(r->client));
 	pthread_mutex_lock(&s->status.mutex);

@@ -266,6 +266,47 @@ static void a_member_whose_link_to_the_leader_is_broken_goes_on(void **state)
 	assert_true(wait_until(can_write, (void *)file_on(c, leader), CLUSTER_WAIT_MS));
 }
 
+static bool has_no_connection_to_the_third(void *ctx)
+{
+	const struct cluster *c = ctx;
+	return shell_succeeds(
+		path("s=$(ip netns exec %s ss -Htn state established dst %s:%d) && test -z \"$s\"",
+		     netns_name(0), netns_address(2), c->nodes[2].port));
+}
+
+/* TCP would keep the blocked connection, and back off for as long as the port was closed. The
+ * connection that the third node has opened stays. */
+static void a_connection_to_a_closed_port_is_given_up(void **state)
+{
+	(void)state;
+	struct cluster *c = hosts_up("timeout=1s");
+	assert_true(wait_until(can_write, (void *)file_on(c, 2), CLUSTER_WAIT_MS));
+	assert_true(
+		shell_succeeds(path("ip netns exec %s nft add rule ip tally in tcp dport %d drop",
+				    netns_name(2), c->nodes[2].port)));
+	assert_true(wait_until(has_no_connection_to_the_third, c, CLUSTER_WAIT_MS));
+	netns_heal();
+	assert_true(wait_until(can_write, (void *)file_on(c, 2), CLUSTER_WAIT_MS));
+}
+
+static bool doctor_names_the_third(void *c)
+{
+	struct run_result r;
+	tallyctl(c, 0, &r, "doctor", NULL);
+	bool named = strstr(r.out, "the network of n3 loses packets");
+	run_done(&r);
+	return named;
+}
+
+static void doctor_names_a_member_that_loses_packets(void **state)
+{
+	(void)state;
+	struct cluster *c = hosts_up("election=2s");
+	assert_false(doctor_names_the_third(c));
+	netns_lose(2, 20);
+	assert_true(wait_until(doctor_names_the_third, c, 3 * CLUSTER_WAIT_MS));
+}
+
 static bool first_node_stalls(void *c)
 {
 	char health[400];
@@ -382,6 +423,8 @@ int main(void)
 		STORY(a_forwarded_change_that_arrives_late_is_dropped),
 		STORY(a_save_crosses_a_slow_line_once),
 		STORY(a_member_whose_link_to_the_leader_is_broken_goes_on),
+		STORY(a_connection_to_a_closed_port_is_given_up),
+		STORY(doctor_names_a_member_that_loses_packets),
 		STORY(a_node_whose_disk_has_stalled_says_so),
 		STORY(degraded_reads_go_on_while_the_disk_is_frozen),
 		STORY(degraded_reads_go_on_after_the_disk_has_failed),

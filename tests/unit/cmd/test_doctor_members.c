@@ -12,6 +12,7 @@ static bool finds(const struct overview *v, const char *words)
 	struct findings f = {.list = json_array()};
 
 	check_members(&f, v);
+	check_speed(&f, v);
 	char *text = json_dumps(f.list, 0);
 	const bool found = strstr(text, words);
 	free(text);
@@ -40,6 +41,25 @@ static void a_member_without_a_report_is_not_said_to_agree(void **state)
 	assert_true(finds(&v, "n2 has not sent its time"));
 	assert_false(finds(&v, "have room"));
 	assert_true(finds(&v, "the size of the disk of n2 is unknown"));
+}
+
+static void only_a_member_that_stands_out_is_slow(void **state)
+{
+	static struct overview v = {
+		.node = "n1",
+		.count = 2,
+		.members = {{.id = 1, .who.name = "n1", .report.version = "1"},
+			    {.id = 2, .who.name = "n2", .report.version = "1"}}};
+
+	(void)state;
+	v.members[1].report.timer_delay_ms = 99;
+	assert_false(finds(&v, "is slow"));
+	v.members[1].report.timer_delay_ms = 450;
+	assert_true(finds(&v, "n2 is slow: its daemon"));
+	v.members[0].report.timer_delay_ms = 150;
+	assert_false(finds(&v, "is slow"));
+	v.members[0].report.disk_delay_ms = 150;
+	assert_true(finds(&v, "n1 is slow: its disk"));
 }
 
 static bool proposes(const char *status, const char *words)
@@ -91,6 +111,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_member_without_a_report_is_not_said_to_agree),
+		cmocka_unit_test(only_a_member_that_stands_out_is_slow),
 		cmocka_unit_test(no_stray_word_chooses_the_remedy_for_a_mirror),
 		cmocka_unit_test(a_dropped_save_warns_for_a_day_and_a_mark_while_it_lasts),
 	};

@@ -78,8 +78,9 @@ static void a_report_can_grow_and_is_never_taken_for_room(void **state)
 	struct free_space room;
 	struct writer w = {0};
 	member_report_encode(&w, &r);
-	/* The options and the links follow the matches. */
-	size_t matches_at = w.size - 6, links_at = w.size - 1;
+	/* The options and the links follow the matches, and then 24 bytes of optional fields. */
+	size_t matches_at = w.size - 30, links_at = w.size - 25;
+	assert_int_equal(member_report_decode((struct span){w.data, links_at + 1}, &r), 0);
 	assert_int_equal(member_report_decode((struct span){w.data, matches_at + 1}, &r), -EBADMSG);
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &room), -EBADMSG);
 	for (int i = 0; i < 100; i++)

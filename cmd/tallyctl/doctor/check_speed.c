@@ -1,0 +1,106 @@
+/* The check of doctor for members that are up, but are slow or lose packets. */
+#include "cmd/tallyctl/doctor/checks.h"
+
+#include <inttypes.h>
+
+/* A member is slow if it waits this long, and SLOW_FACTOR times as long as another member. So a
+ * load that all members share names none. */
+#define SLOW_MS 100
+#define SLOW_FACTOR 4
+
+static bool stands_out(uint32_t own_ms, uint32_t other_ms)
+{
+	return own_ms >= SLOW_MS && own_ms / SLOW_FACTOR >= other_ms;
+}
+
+static bool has_reported(const struct overview_member *m)
+{
+	return overview_is_up(m) && m->report.version[0];
+}
+
+static void check_delays(struct findings *f, const struct overview *v,
+			 const struct overview_member *m)
+{
+	bool timers = false, disk = false;
+
+	for (const struct overview_member *o = v->members; o < v->members + v->count; o++) {
+		if (!has_reported(o))
+			continue;
+		timers |= stands_out(m->report.timer_delay_ms, o->report.timer_delay_ms);
+		disk |= stands_out(m->report.disk_delay_ms, o->report.disk_delay_ms);
+	}
+	if (timers) {
+		findings_add(f, FINDING_WARNING, "speed",
+			     "%s is slow: its daemon usually runs %" PRIu32 " ms late", m->who.name,
+			     m->report.timer_delay_ms);
+		findings_remedy(f, "check the load, the swapping and the processor limits there");
+	} else if (disk) {
+		findings_add(f, FINDING_WARNING, "speed",
+			     "%s is slow: its disk usually takes over %" PRIu32 " ms for a write",
+			     m->who.name, m->report.disk_delay_ms);
+		findings_remedy(f, "check that disk, and what else writes to it");
+	}
+}
+
+/* Returns what is wrong between two members in either direction, or NULL. */
+static const char *link_trouble(const struct overview_member *a, const struct overview_member *b)
+{
+	const struct link_report out = member_report_link(&a->report, b->id),
+				 back = member_report_link(&b->report, a->id);
+
+	if (!has_reported(a) || !has_reported(b))
+		return NULL;
+	if (out.lossy || back.lossy)
+		return "loses packets";
+	return out.slow || back.slow ? "is slow" : NULL;
+}
+
+static unsigned count_troubled_links(const struct overview *v, const struct overview_member *m)
+{
+	unsigned count = 0;
+
+	for (const struct overview_member *o = v->members; o < v->members + v->count; o++)
+		count += link_trouble(m, o) != NULL;
+	return count;
+}
+
+/* Of the two ends of a bad link, the one with more bad links is named as its cause. */
+static void check_link_quality(struct findings *f, const struct overview *v,
+			       const struct overview_member *m)
+{
+	const unsigned own = count_troubled_links(v, m);
+	const char *own_trouble = NULL;
+
+	for (const struct overview_member *o = v->members; o < v->members + v->count; o++) {
+		const char *trouble = link_trouble(m, o);
+		const unsigned theirs = count_troubled_links(v, o);
+		if (trouble && own > theirs) {
+			own_trouble = trouble;
+		} else if (trouble && own == theirs && m < o) {
+			findings_add(f, FINDING_WARNING, "speed",
+				     "the network between %s and %s %s", m->who.name, o->who.name,
+				     trouble);
+			findings_remedy(f, "check the route between them with ping(8)");
+		}
+	}
+	if (!own_trouble)
+		return;
+	findings_add(f, FINDING_WARNING, "speed", "the network of %s %s", m->who.name, own_trouble);
+	findings_remedy(f, "check its cable, its switch port, its MTU and its other traffic");
+}
+
+void check_speed(struct findings *f, const struct overview *v)
+{
+	unsigned up = 0;
+
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		if (!has_reported(m))
+			continue;
+		up++;
+		check_delays(f, v, m);
+		check_link_quality(f, v, m);
+	}
+	if (up < 2)
+		findings_skip(f, "speed", "no other member is up to compare with");
+	findings_pass(f, "speed", "the members that are up keep pace with each other");
+}

@@ -1,0 +1,66 @@
+/* outbound.c: finds a link's TCP socket through /proc/self/fd. */
+#include "raft/transport/outbound.h"
+
+#include "base/host_port.h"
+
+#include <dirent.h>
+#include <linux/tcp.h>
+#include <netdb.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define UNACKNOWLEDGED_MS_MAX 5000
+
+/* Returns true and fills `info` if `fd` is a TCP connection to the address. */
+static bool leads_to(int fd, const char *address, struct tcp_info *info)
+{
+	struct sockaddr_storage peer;
+	socklen_t size = sizeof(peer), info_size = sizeof(*info);
+	char host[HOST_BYTES], peer_host[HOST_BYTES], peer_port[NI_MAXSERV];
+	uint16_t port;
+
+	return getpeername(fd, (struct sockaddr *)&peer, &size) == 0 &&
+	       getnameinfo((struct sockaddr *)&peer, size, peer_host, sizeof(peer_host), peer_port,
+			   sizeof(peer_port), NI_NUMERICHOST | NI_NUMERICSERV) == 0 &&
+	       host_port_split(address, host, &port) && strcmp(host, peer_host) == 0 &&
+	       port == strtoul(peer_port, NULL, 10) &&
+	       getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &info_size) == 0;
+}
+
+int outbound_set_timeout(const char *address)
+{
+	DIR *descriptors = opendir("/proc/self/fd");
+	uint32_t idle_ms = UINT32_MAX;
+	int found = -1;
+
+	if (!descriptors)
+		return -1;
+	for (struct dirent *e; (e = readdir(descriptors));) {
+		const int fd = (int)strtol(e->d_name, NULL, 10);
+		struct tcp_info info = {0};
+		if (!leads_to(fd, address, &info))
+			continue;
+		setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){UNACKNOWLEDGED_MS_MAX},
+			   sizeof(int));
+		if (info.tcpi_last_data_sent <= idle_ms) {
+			idle_ms = info.tcpi_last_data_sent;
+			found = fd;
+		}
+	}
+	closedir(descriptors);
+	return found;
+}
+
+void outbound_measure(int fd, const char *address, struct peer_link *out)
+{
+	struct tcp_info info = {0};
+
+	if (!leads_to(fd, address, &info))
+		return;
+	out->packets = info.tcpi_data_segs_out;
+	/* A packet that has arrived twice was only late, as happens on a busy machine. */
+	out->packets_lost =
+		info.tcpi_total_retrans - MIN(info.tcpi_dsack_dups, info.tcpi_total_retrans);
+	out->round_trip_ms = info.tcpi_rtt / 1000;
+}

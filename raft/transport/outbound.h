@@ -1,0 +1,16 @@
+/* outbound.h: reaches the TCP socket of a link, which nanomsg hides. Private to raft/transport.
+ *
+ * nanomsg may close the descriptor at any time, so each call checks where it leads. */
+#ifndef TALLY_RAFT_TRANSPORT_OUTBOUND_H
+#define TALLY_RAFT_TRANSPORT_OUTBOUND_H
+
+#include "raft/transport/peer.h"
+
+/* Makes the kernel end each connection of this process to the numeric HOST:PORT once its data has
+ * gone unacknowledged for 5 seconds. Returns the descriptor of the one that has sent last, or -1.
+ * The call visits all descriptors of the process. */
+int outbound_set_timeout(const char *address);
+/* Fills the figures of TCP in `out`, if `fd` is still connected to the address. */
+void outbound_measure(int fd, const char *address, struct peer_link *out);
+
+#endif
