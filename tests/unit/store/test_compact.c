@@ -147,6 +147,16 @@ static size_t entries_left(MDB_env *env)
 	return entries;
 }
 
+/* The child shares no lock file with this process, so it must pause while its store is read. */
+static size_t entries_left_by(pid_t child, MDB_env *env)
+{
+	kill(child, SIGSTOP);
+	waitpid(child, NULL, WUNTRACED);
+	size_t entries = entries_left(env);
+	kill(child, SIGCONT);
+	return entries;
+}
+
 /* Runs the store in a child process, which resumes compaction. Kills the child soon after it has
  * deleted more entries. Returns the number of entries left. */
 static size_t run_and_kill(struct model *m)
@@ -165,10 +175,10 @@ static size_t run_and_kill(struct model *m)
 	assert_int_equal(mdb_env_create(&env), 0);
 	mdb_env_set_maxdbs(env, 8);
 	mdb_env_set_mapsize(env, (size_t)1 << 32);
-	assert_int_equal(mdb_env_open(env, m->f->dir, MDB_RDONLY, 0600), 0);
-	size_t before = entries_left(env);
-	while (entries_left(env) == before && clock_mono_ns() < until_ns)
-		ppoll(NULL, 0, &(struct timespec){.tv_nsec = 50000}, NULL);
+	assert_int_equal(mdb_env_open(env, m->f->dir, MDB_RDONLY | MDB_NOLOCK, 0600), 0);
+	size_t before = entries_left_by(child, env);
+	while (entries_left_by(child, env) == before && clock_mono_ns() < until_ns)
+		ppoll(NULL, 0, &(struct timespec){.tv_nsec = 500000}, NULL);
 	ppoll(NULL, 0, &(struct timespec){.tv_nsec = (long)throw_dice(m, 1500000)}, NULL);
 	kill(child, SIGKILL);
 	waitpid(child, NULL, 0);
