@@ -261,6 +261,7 @@ $(call cluster_tests,bound crash lock_directory losses working_dir writeback_mov
 $(call cluster_tests,late_entry): | $(BUILD)/tests/cluster/late_entry.so
 $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so
 $(call cluster_tests,mounting): | $(BUILD)/tests/cluster/failing_start.so
+$(call cluster_tests,operations): | $(BUILD)/tests/cluster/poison.so
 $(call cluster_tests,planted trees): | $(BUILD)/tests/cluster/exchange_after_stat.so
 
 $(call cluster_tests,model model_twin): \

@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -186,10 +187,72 @@ int datadir_put_back(const char *data)
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
+int datadir_commit_recovery(const char *data)
+{
+	int rc = folder_rename(data, DATADIR_RECOVERY, DATADIR_RECOVERED);
+	if (rc == 0)
+		rc = dir_sync_entries(data);
+	return rc < 0 ? rc : folder_rename(data, DATADIR_RECOVERED "/node", "node");
+}
+
+/* Renames `folder` to `old`, and `with` to `folder`, as far as that has not happened yet. */
+static int folder_replace(const char *data, const char *folder, const char *with, const char *old)
+{
+	if (!datadir_has(data, with))
+		return 0;
+	int rc = datadir_has(data, folder) ? folder_rename(data, folder, old) : 0;
+	if (rc == 0)
+		rc = folder_rename(data, with, folder);
+	return rc < 0 ? rc : dir_sync_entries(data);
+}
+
+static int install_recovered(const char *data)
+{
+	char path[DATADIR_PATH_BYTES];
+	datadir_path(data, DATADIR_RECOVERED "/node", path);
+	if (access(path, F_OK) == 0)
+		return 0; /* The recovery was not committed. */
+	int rc = errno == ENOENT ? dir_sync_entries(data) : -errno;
+	if (rc == 0)
+		rc = dir_sync_parent(path);
+	if (rc == 0)
+		rc = folder_replace(data, DATADIR_LOG, DATADIR_RECOVERED "/" DATADIR_LOG,
+				    DATADIR_RECOVERED "/wal.old");
+	if (rc == 0)
+		rc = folder_replace(data, DATADIR_STORE, DATADIR_RECOVERED "/" DATADIR_STORE,
+				    DATADIR_RECOVERED "/" DATADIR_OLD);
+	if (rc < 0)
+		return rc;
+	datadir_remove(data, DATADIR_NEW);
+	/* Damaged data stays unless the recovery has used it. */
+	if (!datadir_has(data, DATADIR_RECOVERED "/" DATADIR_STORE_ASIDE))
+		datadir_drop_aside(data);
+	return 0;
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+	(void)st, (void)type, (void)walk;
+	return remove(path);
+}
+
+static int settle_recovery(const char *data)
+{
+	char path[DATADIR_PATH_BYTES];
+	int rc = 0;
+	/* The directory is renamed before its removal. Half of it could look committed. */
+	if (datadir_has(data, DATADIR_RECOVERED) && (rc = install_recovered(data)) == 0)
+		rc = folder_rename(data, DATADIR_RECOVERED, DATADIR_RECOVERY);
+	datadir_path(data, DATADIR_RECOVERY, path);
+	if (rc == 0 && datadir_has(data, DATADIR_RECOVERY) && (rc = dir_sync_entries(data)) == 0)
+		nftw(path, remove_entry, 4, FTW_DEPTH | FTW_PHYS);
+	return rc;
+}
+
 int datadir_settle(const char *data)
 {
-	int rc = 0;
-	if (datadir_has(data, DATADIR_LOG_ASIDE) && !datadir_has(data, DATADIR_LOG) &&
+	int rc = settle_recovery(data);
+	if (rc == 0 && datadir_has(data, DATADIR_LOG_ASIDE) && !datadir_has(data, DATADIR_LOG) &&
 	    !datadir_has(data, DATADIR_STORE_ASIDE) && datadir_has(data, DATADIR_STORE))
 		rc = folder_rename(data, DATADIR_STORE, DATADIR_STORE_ASIDE);
 	if (rc < 0)

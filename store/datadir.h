@@ -6,6 +6,8 @@
  *   wal            the Raft log
  *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
  *   wal.damaged    the log that was set aside with that store
+ *   recovery       the copy of node, wal and store on which `tallyctl recover` works
+ *   recovered      that copy when it is finished, until its parts are in their places
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
  *   adopted        the links that `tallyctl adopt` has made (cmd/tallyctl/setup/adopted.h)
  *
@@ -29,6 +31,8 @@
 #define DATADIR_LOG "wal"
 #define DATADIR_LOG_ASIDE "wal.damaged"
 #define DATADIR_STORE_ASIDE "store.damaged"
+#define DATADIR_RECOVERY "recovery"
+#define DATADIR_RECOVERED "recovered"
 #define DATADIR_MIRROR "mirror"
 #define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
@@ -66,7 +70,11 @@ int datadir_set_aside(const char *data);
 int datadir_put_back(const char *data);
 /* Removes wal.damaged and store.damaged. */
 void datadir_drop_aside(const char *data);
-/* Completes the renames that a crash has interrupted, and removes store.old. Call it at startup. */
+/* Replaces DATA/node by that of DATA/recovery. This one rename decides the recovery, and
+ * datadir_settle then moves log and store. After an error, the node has its old data. */
+int datadir_commit_recovery(const char *data);
+/* Completes the renames that a crash has interrupted. Removes store.old, and a recovery that was
+ * not committed. Call it at startup. */
 int datadir_settle(const char *data);
 
 #endif

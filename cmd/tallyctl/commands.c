@@ -248,13 +248,16 @@ static const struct ctl_command commands[] = {
 		 "  --etcd-root DIR  the directory for the keys of etcd; the node's etcd_root=\n"
 		 "  --quota SIZE     the node's quota=, if etcd's data needs more than 8G\n",
 	 .example = "  tallyctl snapshot save /var/backups/shared.snap\n"},
-	{"recover", "DATA [--address HOST[:PORT]]", 1, 1, GIVEN_ADDRESS, ctl_recover,
+	{"recover", "DATA [--address HOST[:PORT]] [--before INDEX]", 1, 1,
+	 GIVEN_ADDRESS | GIVEN_BEFORE, ctl_recover,
 	 .summary = "make a new cluster from one survivor",
 	 .help = "Makes the stopped node in DATA a cluster of its own. Use it only if the "
 		 "majority\n"
 		 "is lost for good. Changes that had not reached this node are lost.\n"
 		 "\n"
-		 "  --address HOST[:PORT]  the address of this machine, if it has changed\n",
+		 "  --address HOST[:PORT]  the address of this machine, if it has changed\n"
+		 "  --before INDEX         drop the log from this entry on, if it crashes "
+		 "members\n",
 	 .example = "  tallyctl recover /var/lib/tallyfs\n"},
 	{"etcd-auth", "disable [DIR]", 1, 2, 0, ctl_etcd_auth,
 	 .summary = "let etcd's clients in without a password",

@@ -51,6 +51,7 @@ enum ctl_given {
 	GIVEN_FOREGROUND = 1 << 29,
 	GIVEN_ETCD_ROOT = 1 << 30, /* This bit is set for --etcd-root and for --quota. */
 };
+#define GIVEN_BEFORE (1u << 31) /* An enum constant must fit into an int. */
 
 #define CTL_EXCLUDES_MAX 64
 #define CTL_ONLY_MAX 128
@@ -67,6 +68,7 @@ struct ctl_options {
 	unsigned given;  /* The options that the user has given, as bits of enum ctl_given. */
 	const char *rev; /* The revision or time in --rev. It is "0" without that option. */
 	uint64_t limit;
+	uint64_t before; /* The value of --before, or 0. */
 	int64_t settle_ns;
 	const char *test;
 	const char *verify;

@@ -181,6 +181,11 @@ static bool set_limit(struct ctl_options *o, const char *text)
 	return ctl_number_parse(text, &o->limit);
 }
 
+static bool set_before(struct ctl_options *o, const char *text)
+{
+	return ctl_number_parse(text, &o->before) && o->before > 0;
+}
+
 static bool set_settle(struct ctl_options *o, const char *text)
 {
 	return quantity_duration(text, &o->settle_ns) == 0 && o->settle_ns <= TIMEOUT_MAX_NS;
@@ -361,6 +366,7 @@ static const struct option_rule {
 	{"rolling", no_argument, GIVEN_TEST, set_rolling, 0},
 	{"max-time", required_argument, GIVEN_TEST, set_max_time, 0},
 	{"address", required_argument, GIVEN_ADDRESS, set_address, 0},
+	{"before", required_argument, GIVEN_BEFORE, set_before, 0},
 	{"mirror", required_argument, GIVEN_MIRROR, set_mirror, 0},
 	{"missing", no_argument, GIVEN_MISSING, NULL, 0},
 	{"only", required_argument, GIVEN_ONLY, set_only, 0},

@@ -9,15 +9,30 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "store/node/recovery/force_new_cluster.h"
-#include "store/node/recovery/salvage.h"
+#include "store/node/recovery/poison.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 
 static void print_lost_record(void *ctx, const char *line)
 {
 	(void)ctx;
 	ctl_message("damaged and lost: %s", line);
+}
+
+static void print_dropped_entry(uint64_t index, const struct command *c)
+{
+	if (!c) {
+		ctl_message("dropping entry %" PRIu64 ": no change of a file", index);
+		return;
+	}
+	char what[32];
+	snprintf(what, sizeof(what), "a command of type %u", c->type);
+	ctl_message("dropping entry %" PRIu64 ", by uid %" PRIu32 "%s%s: %.*s", index, c->uid,
+		    c->author.node[0] ? " on " : "", c->author.node,
+		    (int)(c->key.size ? c->key.size : sizeof(what)),
+		    c->key.size ? (const char *)c->key.data : what);
 }
 
 int ctl_recover(struct ctl *ctl)
@@ -38,12 +53,15 @@ int ctl_recover(struct ctl *ctl)
 		ctl_message("--address: '%s' is not HOST:PORT, nor a known host", typed);
 		return CTL_USAGE;
 	}
+	const struct recover_options options = {.address = typed ? address : NULL,
+						.before = ctl->options->before,
+						.dropped = print_dropped_entry,
+						.salvage = &events};
+	poison_watch();
 	int tries = 0;
-	int rc = store_salvage(data, &events, &why);
+	int rc = store_recover(data, &options, &got, &why);
 	while (rc == -EBUSY && pidfile_wait_for_exit(&tries))
-		rc = store_salvage(data, &events, &why);
-	if (rc == 0)
-		rc = store_recover(data, typed ? address : NULL, &got, &why);
+		rc = store_recover(data, &options, &got, &why);
 	if (rc == -EBUSY)
 		pidfile_describe_owner(data, &why);
 	if (rc < 0) {

@@ -26,6 +26,7 @@
 #include "cmd/tallyfs/remount.h"
 #include "cmd/tallyfs/setup_child.h"
 #include "fs/fs.h"
+#include "store/node/recovery/poison.h"
 #include "store/serve/api/endpoint.h"
 #include "store/machine/command/users.h"
 #include "store/mirroring/feed/keyring.h"
@@ -830,6 +831,7 @@ int main(int argc, char **argv)
 	warn_hidden_loopback("metrics", d.options.metrics);
 	warn_hidden_loopback("etcd", d.options.etcd.address);
 	fd_limit_raise();
+	poison_watch();
 	block_signals(d.secret_file[0] || d.etcd_paths.tls_dir[0], &ends);
 	d.ends = &ends;
 	setup_child_watch(d.options.setup_pid);

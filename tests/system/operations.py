@@ -3,12 +3,14 @@
 See tests/README.md.
 """
 import argparse
+import os
 import re
 import shutil
+import subprocess
 import time
 from pathlib import Path
 
-from machines import HERE, Machine, install, isolate
+from machines import HERE, LIMIT_S, Machine, install, isolate
 
 parser = argparse.ArgumentParser()
 parser.add_argument("work", type=Path, help="an empty directory")
@@ -52,7 +54,7 @@ def take(title, i):
     return BLOCKS[title][i]
 
 
-def follow(title, *which, token=""):
+def follow(title, *which, token="", index=""):
     """Runs these blocks of a section, or all. Returns what the last one printed.
 
     TOKEN stands for the token that an earlier one of these blocks has printed, or else for `token`.
@@ -60,7 +62,7 @@ def follow(title, *which, token=""):
     for i in which or range(len(BLOCKS[title])):
         where, commands = take(title, i)
         # The machines reach only each other. check-deb.sh has updated the lists of their tree.
-        commands = commands.replace("apt-get update\n", "")
+        commands = commands.replace("apt-get update\n", "").replace("INDEX", index)
         for name in where.split(", "):
             machine = n[int(name[1:])]
             out = machine.run('scp() { echo scp "$@"; }\n' + commands.replace("TOKEN", token))
@@ -621,6 +623,90 @@ def from_one_node_to_a_cluster():
     power_off(*n)
 
 
+def plant_a_bug_in_apply(library):
+    """The bug stays in the daemons and in tallyctl. Each machine crashes in another way."""
+    for i, how in enumerate(("abort", "stack", "trap"), 1):
+        shutil.copy(library, n[i].file("/run/poison.so"))
+        settings = ("LD_PRELOAD=/run/poison.so", f"POISON={how}",
+                    f"ASAN_OPTIONS={os.getenv('ASAN_OPTIONS', '')}:verify_asan_link_order=0"
+                    ":handle_abort=0:handle_segv=0:handle_sigill=0")
+        n[i].prelude += f"ulimit -c 0; export {' '.join(settings)}\n"
+        n[i].run("systemctl restart tallyfs@shared")
+
+
+def crash_all_members_twice():
+    """Returns the index that they name. The loop restarts the daemons, as systemd would."""
+    n[1].run("mkdir /etc/shared/poison >/dev/null 2>&1 &")
+    line = r"log entry at index (\d+); .* docs/tasks/poison-entry.md"
+    end = time.monotonic() + LIMIT_S
+    while True:
+        named = [re.findall(line, machine.run("journalctl")) for machine in n.values()]
+        if min(map(len, named)) >= 2:
+            break
+        assert time.monotonic() < end, named
+        for machine in n.values():
+            machine.run("[ -L /run/tallyfs@shared.pid ] || { rm -f /run/tallyfs@shared.notify; "
+                        "systemctl start --no-block tallyfs@shared; }")
+        time.sleep(0.1)
+    index, = {*sum(named, [])}
+    return index
+
+
+def a_failed_recovery_changes_nothing(index):
+    fresh = "cd /run; rm -rf d; cp -a /var/lib/tallyfs d; "
+    same = "diff -r -x 'recover*' -x ctl /var/lib/tallyfs /run/d"
+    for option, words in (("", f"at index {index}; "), ("--before 1", "has already applied"),
+                          ("--before 99999", " d: --before 99999: the log ends")):
+        n[1].fails(f"{fresh} tallyctl recover d {option}", words)
+        n[1].run(same)
+    n[1].fails("cd /run; mkdir small; mount -t tmpfs -o size=$(($(du -sk d | cut -f1) + 999))k "
+               "tmpfs small; cp -a d small; tallyctl recover small/d", "make room")
+    n[1].run("diff -r -x ctl /run/d /run/small/d; umount /run/small")
+    # After a kill at any rename, the data is either the old one, or starts as the new cluster.
+    outcomes = []
+    while status := n[1].attempt(f"{fresh} GOOD_RENAMES={len(outcomes)} "
+                                 f"tallyctl recover d --before {index}")[0]:
+        assert status == 137, status
+        outcomes.append(n[1].attempt(same)[0] == 0)
+        if outcomes[-1]:
+            n[1].run(f"tallyctl recover /run/d --before {index}")
+        n[1].run(f"""tallyfs /run/d -o nomount,secret={KEY}
+                    [ ! -e /run/d/recovery -a ! -e /run/d/recovered ]
+                    tallyctl --endpoints /run/d get save30 | grep -x 30
+                    read pid rest </run/d/lock; kill $pid; flock /run/d/lock true""")
+    assert outcomes[0] and not outcomes[-1], outcomes
+
+
+def a_poison_entry():
+    if args.tree or b"libc.so.6" not in subprocess.run(["ldd", args.build / "tallyfs"],
+                                                       capture_output=True).stdout:
+        print("skipped: no bug can be planted in packaged or static programs")
+        left_out.difference_update(("poison-entry", i) for i in range(len(BLOCKS["poison-entry"])))
+        return
+    boot(1, 2, 3)
+    follow("tutorial: 2. Make a cluster")
+    n[1].run("echo n1 n2 n3 >/etc/shared/hello")
+    plant_a_bug_in_apply(args.build / "tests/cluster/poison.so")
+    for i in n:
+        n[i].run(f"{MOUNTED}; for i in $(seq {i} 3 30); do echo $i >/etc/shared/save$i; done")
+    index = crash_all_members_twice()
+    assert f"at index {index}; " in follow("poison-entry", 0)
+    follow("poison-entry", 1)
+    n[1].run("systemctl stop tallyfs-keeper@shared")
+    for machine in n.values():
+        machine.run("rm -f /run/tallyfs@shared.notify")
+    a_failed_recovery_changes_nothing(index)
+    out = follow("poison-entry", 2, index=index)
+    assert out.startswith(f"tallyctl: dropping entry {index}, by uid 0 on n1: poison\n"), out
+    follow("poison-entry", 3, 4)
+    voters(1, 2, 3)
+    share(1, 2, 3)
+    for machine in n.values():
+        machine.prints("cd /etc/shared; [ ! -e poison ]; cat $(seq -f save%g 30)",
+                       "\n".join(map(str, range(1, 31))))
+    power_off(*n)
+
+
 isolate(args.work)
 if not args.tree:
     install(args.work, args.build)
@@ -634,7 +720,7 @@ try:
                  change_addresses, set_up_by_hand, restore_by_hand, lost_majority_by_hand, grow,
                  upgrade, mount_from_fstab, replace_a_machine_by_hand, a_witness_by_hand,
                  not_ready_without_a_majority, a_node_alone_with_damaged_data,
-                 from_one_node_to_a_cluster):
+                 from_one_node_to_a_cluster, a_poison_entry):
         began = time.monotonic()
         step()
         print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",

@@ -72,7 +72,7 @@ _tallyctl_options() {
 		;;
 	status) _tallyctl_words --watch ;;
 	member) _tallyctl_words --learner ;;
-	recover) _tallyctl_words --address ;;
+	recover) _tallyctl_words '--address --before' ;;
 	backup) _tallyctl_words --consistency ;;
 	snapshot) _tallyctl_words '--consistency --etcd-root --quota' ;;
 	esac
@@ -136,7 +136,8 @@ _tallyctl() {
 		case $ended${option:+$option=}$word in
 		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
 		--endpoints | --secret | --balance | --timeout | --output | --rev | \
-			--consistency | --limit | --address | --name | --data | --config | \
+			--consistency | --limit | --before | \
+			--address | --name | --data | --config | \
 			--options | -o | --replace | --mirror | --only | --ttl | --from | \
 			--etcd-root | --quota | --chown | --chmod | \
 			--since | --confirm | --exclude | --settle | --verify | --max-time | --test)

@@ -1,33 +1,40 @@
-/* force_new_cluster.c: the steps by which store_recover makes one node a new cluster. Each step can
- * be repeated, and is durable before the next step begins.
+/* force_new_cluster.c: the steps by which store_recover makes one node a new cluster.
  *
- * 1. DATA/node gets the new identity. It also names the former identity, which store and log
- *    still carry.
+ * 1. Identity, log and store are copied. The steps 2 to 4 change only the copy.
  * 2. The store applies the rest of the log. Then it gets the new cluster id, and a configuration
  *    with one member.
  * 3. A new, empty log begins after the store's applied index.
- * 4. The former identity is removed from DATA/node.
+ * 4. The node file gets the new identity.
+ * 5. The copy replaces the original (store/datadir.h).
+ *
+ * Version 0.5.0 worked in place. If it was interrupted, DATA/node names the new and the former
+ * identity, and that recovery is resumed.
  *
  * The node gets a new member id, so its new commands cannot be mistaken for duplicates of its old
  * commands. */
 #include "store/node/recovery/force_new_cluster.h"
 
 #include "base/error.h"
+#include "base/log.h"
 #include "base/random.h"
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/identity.h"
 #include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"
+#include "store/node/recovery/poison.h"
+#include "store/node/recovery/salvage.h"
 #include "store/node/recovery/startup_check.h"
 #include "store/node/recovery/too_old.h"
+#include "store/node/recovery/working_copy.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 struct survivor {
 	const char *data;
-	const char *address; /* The new address of the node, or NULL to keep the old one. */
+	const struct recover_options *options;
 	/* The cluster id, member id and name that the node has after the recovery. */
 	struct identity me;
 	bool resumed;
@@ -91,9 +98,7 @@ static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t i
  * not needed. */
 static int survivor_open(struct survivor *s)
 {
-	int rc = datadir_settle(s->data);
-	if (rc < 0)
-		return survivor_error(s, rc, DATADIR_STORE);
+	int rc = 0;
 	if (!s->resumed || survivor_open_store(s, s->me.cluster_id) < 0) {
 		rc = survivor_open_store(s, s->me.former_cluster_id);
 		if (rc == 0)
@@ -101,6 +106,9 @@ static int survivor_open(struct survivor *s)
 		if (rc == 0)
 			rc = startup_check_log(s->log, s->store, s->data, s->why);
 	}
+	/* A full disk must fail the recovery, and not make it wait. */
+	if (rc == 0)
+		mvcc_stop_waiting(s->store);
 	if (rc == 0 && (rc = apply_open(s->store, &s->apply)) < 0)
 		survivor_error(s, rc, DATADIR_STORE);
 	return rc;
@@ -112,9 +120,8 @@ static int survivor_persist(struct survivor *s)
 	return rc < 0 ? survivor_error(s, rc, "node") : 0;
 }
 
-static int survivor_apply(void *ctx, const struct raft_entry *e)
+static int survivor_apply_entry(struct survivor *s, const struct raft_entry *e)
 {
-	struct survivor *s = ctx;
 	struct apply_outcome outcome;
 	struct span data = {e->data, e->size};
 	if (e->type == RAFT_ENTRY_CONFIG)
@@ -124,6 +131,43 @@ static int survivor_apply(void *ctx, const struct raft_entry *e)
 	apply_entry(s->apply, e->index, e->term, data, &outcome);
 	writer_free(&outcome.result.reply);
 	return outcome.stopped ? outcome.result.error : 0;
+}
+
+static void survivor_drop_entry(const struct survivor *s, const struct raft_entry *e)
+{
+	struct command c;
+	bool decoded = e->type == RAFT_ENTRY_COMMAND &&
+		       command_decode((struct span){e->data, e->size}, &c) == 0;
+	s->options->dropped(e->index, decoded ? &c : NULL);
+	if (decoded)
+		command_done(&c);
+}
+
+static int survivor_apply(void *ctx, const struct raft_entry *e)
+{
+	struct survivor *s = ctx;
+	if (s->options->before && e->index >= s->options->before) {
+		survivor_drop_entry(s, e);
+		return 0;
+	}
+	poison_begin_entry(e->index);
+	int rc = survivor_apply_entry(s, e);
+	poison_end_entry();
+	return rc;
+}
+
+static int survivor_check_before(const struct survivor *s)
+{
+	uint64_t before = s->options->before, applied = mvcc_applied(s->store);
+	uint64_t last = s->log ? wal_last(s->log) : applied;
+	if (before == 0 || (before > applied && before <= last + 1))
+		return 0;
+	return error_fail(s->why, -ERANGE,
+			  "%s: --before %" PRIu64 ": %s entry %" PRIu64
+			  "; check the index, or recover another member",
+			  s->data, before,
+			  before <= applied ? "the store has already applied" : "the log ends with",
+			  before <= applied ? applied : last);
 }
 
 static int survivor_apply_log(struct survivor *s)
@@ -163,7 +207,6 @@ static int survivor_begin_log(struct survivor *s)
 	wal_close(s->log);
 	s->log = NULL;
 	datadir_remove(s->data, DATADIR_LOG);
-	datadir_remove(s->data, DATADIR_NEW);
 	int rc = survivor_open_log(s, s->me.cluster_id, s->me.id);
 	if (rc == 0 &&
 	    (rc = wal_reset(s->log, mvcc_applied(s->store), mvcc_applied_term(s->store))) < 0)
@@ -174,12 +217,12 @@ static int survivor_begin_log(struct survivor *s)
 static int survivor_run(struct survivor *s)
 {
 	int rc = survivor_plan(s);
-	if (s->address)
-		snprintf(s->me.first[0].address, STORE_ADDRESS_MAX, "%s", s->address);
+	if (s->options->address)
+		snprintf(s->me.first[0].address, STORE_ADDRESS_MAX, "%s", s->options->address);
 	if (rc == 0)
 		rc = survivor_open(s);
 	if (rc == 0)
-		rc = survivor_persist(s);
+		rc = survivor_check_before(s);
 	if (rc == 0)
 		rc = survivor_apply_log(s);
 	if (rc == 0)
@@ -190,11 +233,12 @@ static int survivor_run(struct survivor *s)
 	return rc < 0 ? rc : survivor_persist(s);
 }
 
-int store_recover(const char *data, const char *address, struct restored *out, struct error *why)
+static int recover_in_place(const char *data, const struct recover_options *options,
+			    struct restored *out, struct error *why)
 {
-	struct survivor s = {.data = data, .address = address, .why = why};
+	struct survivor s = {.data = data, .options = options, .why = why};
 	struct mvcc_stats stats;
-	int rc = too_old_check(data, why);
+	int rc = options->salvage ? store_salvage(data, options->salvage, why) : 0;
 	if (rc == 0)
 		rc = identity_read(data, &s.me, why);
 	if (rc < 0)
@@ -209,5 +253,39 @@ int store_recover(const char *data, const char *address, struct restored *out, s
 	if (s.store)
 		mvcc_close(s.store);
 	identity_close(&s.me);
+	return rc;
+}
+
+static int recover_through_copy(const char *data, const struct recover_options *options,
+				struct restored *out, struct error *why)
+{
+	char copy[DATADIR_PATH_BYTES];
+	datadir_path(data, DATADIR_RECOVERY, copy);
+	int rc = datadir_settle(data);
+	if (rc < 0)
+		return error_fail(why, rc, "%s: cannot put log and store in their places: %s", data,
+				  strerror(-rc));
+	rc = working_copy_make(data, why);
+	if (rc == 0 && (rc = recover_in_place(copy, options, out, why)) < 0)
+		working_copy_name_originals(data, why);
+	if (rc == 0 && (rc = datadir_commit_recovery(data)) < 0)
+		error_set(why, "%s/node: %s", data, strerror(-rc));
+	int settled = datadir_settle(data);
+	if (rc == 0 && settled < 0)
+		log_warn("%s: %s; the next start completes the recovery", data, strerror(-settled));
+	return rc;
+}
+
+int store_recover(const char *data, const struct recover_options *options, struct restored *out,
+		  struct error *why)
+{
+	struct identity locked;
+	int rc = too_old_check(data, why);
+	if (rc == 0)
+		rc = identity_read(data, &locked, why);
+	if (rc < 0)
+		return rc;
+	rc = recover_through_copy(data, options, out, why);
+	identity_close(&locked);
 	return rc;
 }

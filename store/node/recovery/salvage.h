@@ -1,5 +1,5 @@
-/* salvage.h: repairs the damaged data of a node when no other member has a copy. Only store/ and
- * tallyctl use it. */
+/* salvage.h: repairs the damaged data of a node when no other member has a copy. Only store/
+ * uses it. */
 #ifndef TALLY_STORE_NODE_RECOVERY_SALVAGE_H
 #define TALLY_STORE_NODE_RECOVERY_SALVAGE_H
 
@@ -10,7 +10,7 @@
  * has renamed them out of the way. Each loss and each unreadable file is reported through `events`.
  * Undamaged data is not changed.
  *
- * store_recover (force_new_cluster.h) must follow, because the node may have forgotten votes and
+ * The node then needs a new id (force_new_cluster.h), because it may have forgotten votes and
  * acknowledged entries. On failure, the function returns a negative errno and writes one line to
  * `why`. -EBUSY means that a daemon is running, and -ENODATA that neither log nor store exists. */
 int store_salvage(const char *data, const struct mvcc_salvage_events *events, struct error *why);

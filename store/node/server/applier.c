@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "raft/wal/wal.h"
+#include "store/node/recovery/poison.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -140,7 +141,9 @@ static void process_item(struct applier *a, const struct raft_entry *e)
 {
 	struct mvcc *with;
 	if (e->type != REPLACE) {
+		poison_begin_entry(e->index);
 		apply_one(a, e);
+		poison_end_entry();
 		return;
 	}
 	memcpy(&with, e->data, sizeof(with));

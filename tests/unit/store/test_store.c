@@ -579,7 +579,7 @@ static void recover_the_rest(struct losses *lost)
 	struct restored got;
 	assert_int_equal(store_open(&config, &s, &why), -EBADMSG);
 	assert_non_null(strstr(why.text, "tallyctl recover"));
-	if (store_salvage(data, &events, &why) < 0 || store_recover(data, NULL, &got, &why) < 0)
+	if (store_recover(data, &(struct recover_options){.salvage = &events}, &got, &why) < 0)
 		fail_msg("%s", why.text);
 }
 
@@ -685,7 +685,7 @@ static void a_survivor_gets_back_what_its_node_has_set_aside(void **state)
 			fail_msg("%s", why.text);
 		store_close(s);
 	}
-	if (store_salvage(data, &events, &why) < 0 || store_recover(data, NULL, &got, &why) < 0)
+	if (store_recover(data, &(struct recover_options){.salvage = &events}, &got, &why) < 0)
 		fail_msg("%s", why.text);
 	assert_string_equal(lost.lines, "revision 3 of b\n");
 	assert_int_equal(got.keys, 1);
@@ -785,7 +785,7 @@ static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **s
 static void recover_and_go_on(void)
 {
 	struct restored got;
-	if (store_recover(data, NULL, &got, &why) < 0)
+	if (store_recover(data, &(struct recover_options){0}, &got, &why) < 0)
 		fail_msg("%s", why.text);
 	assert_int_equal(got.keys, 2);
 	struct store *s = start();
@@ -804,8 +804,8 @@ static void shell(const char *script)
 	run_done(&r);
 }
 
-/* A crash may leave DATA in each of these states. The directory `old` is DATA before the recovery,
- * and `new` is DATA after it. */
+/* A crash of 0.5.0 may leave DATA in each of these states. The directory `old` is DATA before the
+ * recovery, and `new` is DATA after it. */
 static void a_recovery_that_was_interrupted_is_done_again(const struct identity *was,
 							  struct identity now)
 {
@@ -850,16 +850,16 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	(void)state;
 
 	snprintf(data, sizeof(data), "%s/d", base);
-	assert_int_equal(store_recover(data, NULL, &got, &why), -ENOENT);
+	assert_int_equal(store_recover(data, &(struct recover_options){0}, &got, &why), -ENOENT);
 	struct store *s = start();
 	put(s, "a", "1", 1);
-	assert_int_equal(store_recover(data, NULL, &got, &why), -EBUSY);
+	assert_int_equal(store_recover(data, &(struct recover_options){0}, &got, &why), -EBUSY);
 	uint64_t old_entries = mvcc_applied(store_mvcc(s));
 	store_close(s);
 	struct identity was = identity_now();
 	lose_the_majority(&was);
 	shell("cp -a d old");
-	assert_int_equal(store_recover(data, NULL, &got, &why), 0);
+	assert_int_equal(store_recover(data, &(struct recover_options){0}, &got, &why), 0);
 	shell("cp -a d new");
 	struct identity now = identity_now();
 	assert_int_not_equal(now.cluster_id, was.cluster_id);
