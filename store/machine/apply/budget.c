@@ -31,10 +31,14 @@ static uint64_t budget_tombstones(const struct plan_cost *cost)
 
 /* Returns the bytes of history (old versions and tombstones) to charge for a command. A deletion is
  * not refused for lack of space. So creating a key pays in advance for deleting it: for its
- * tombstone, and for the update of its directory. */
-static uint64_t budget_history_made(const struct plan_cost *cost)
+ * tombstone, and for the update of its directory.
+ *
+ * A client of etcd's API also pays in advance for its values. The end of a lease can turn any of
+ * them into history, and no user pays for that command. */
+static uint64_t budget_history_made(const struct plan_cost *cost, const struct command *c)
 {
-	int64_t made = (int64_t)budget_stored(cost) - cost->growth;
+	bool in_advance = c->type == COMMAND_KV && c->format7;
+	int64_t made = (int64_t)budget_stored(cost) - (in_advance ? 0 : cost->growth);
 	return (uint64_t)MAX(made, 0) + 2 * budget_tombstones(cost);
 }
 
@@ -99,7 +103,7 @@ static uint64_t budget_for_accounts(const struct command_budget *b, uint64_t liv
 	return MAX(b->capacity - MIN(live, b->capacity), b->capacity / HISTORY_PART_MIN);
 }
 
-static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live,
+static bool budget_spares_history(struct plan *p, const struct command *c, uint64_t live,
 				  const struct hold_usage *held)
 {
 	const struct command_budget *b = p->budget;
@@ -108,11 +112,11 @@ static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live,
 			   2 * budget_tombstones(&p->cost);
 	if (b->capacity == 0 || written <= b->written_free)
 		return true;
-	if (!ledger_others_have_history(p->ledger, uid, compact_rev))
+	if (!ledger_others_have_history(p->ledger, c->uid, compact_rev))
 		return true;
 	struct ledger now = *p->ledger;
 	ledger_decay(&now, p->time_ns, room, compact_rev);
-	return ledger_allows(&now, uid, held->own.cost + budget_history_made(&p->cost), room);
+	return ledger_allows(&now, c->uid, held->own.cost + budget_history_made(&p->cost, c), room);
 }
 
 bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_room more)
@@ -127,7 +131,7 @@ bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_roo
 		return false;
 	mvcc_stats(p->m, &stats);
 	return budget_allows_growth(p, c->uid, stats.live_bytes, more.growth) &&
-	       budget_spares_history(p, c->uid, stats.live_bytes, &held);
+	       budget_spares_history(p, c, stats.live_bytes, &held);
 }
 
 int plan_check_budget(struct plan *p, const struct command *c)
@@ -160,7 +164,7 @@ void plan_commit_budget(struct plan *p, const struct command *c)
 		mvcc_stats(p->m, &stats);
 		uint64_t room = budget_for_accounts(b, stats.live_bytes);
 		ledger_decay(l, p->time_ns, room, mvcc_compact_revision(p->m));
-		uint64_t made = budget_history_made(&p->cost);
+		uint64_t made = budget_history_made(&p->cost, c);
 		ledger_charge(l, c->uid, made, b->capacity, mvcc_next_revision(p->m));
 	}
 	ledger_save(p->m, l);

@@ -6,6 +6,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Users of etcd's API pay for their writes under these uids, by a hash of their name. The range
+ * lies far above the uids that systems assign, and ends before (uid_t)-2. */
+#define ETCD_UID_FIRST 0xff000000u
+#define ETCD_UID_COUNT 0x00fffffeu
+
+static inline bool user_is_of_etcd(uint32_t uid)
+{
+	return uid >= ETCD_UID_FIRST && uid - ETCD_UID_FIRST < ETCD_UID_COUNT;
+}
+
 /* Returns true if the user `uid` may take `more` units of a resource of size `total`. All users
  * together have taken `used` units, and this user has `own` of them.
  *

@@ -167,6 +167,9 @@ static uint64_t quota_shared(struct admission *a, const struct mvcc_stats *stats
 	total += beyond(stats->used_bytes, stats->live_bytes);
 	if (a->config->quota > 0)
 		total = MIN(total, a->config->quota);
+	/* A user of etcd's API owns no files, so the share rule would leave nothing to others. */
+	if (user_is_of_etcd(uid))
+		total -= total / 4;
 	uint64_t own = stats->pinned_bytes > 0 ? mvcc_pinned_bytes(a->mvcc, uid) : 0;
 	return MAX(beyond(total, quota_reserve(a, uid) + stats->pinned_bytes + own), 1);
 }

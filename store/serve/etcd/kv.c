@@ -4,7 +4,9 @@
  * them here, usually after a barrier. In both cases this node then reads the results from the
  * revisions before and after. A view keeps compaction away from these revisions meanwhile. */
 #include "base/alloc.h"
+#include "base/crc32c.h"
 #include "base/escape.h"
+#include "store/machine/state/user_share.h"
 #include "store/serve/etcd/methods.h"
 
 #include <errno.h>
@@ -12,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 struct command etcd_command(const struct etcd_call *call, enum command_type type)
 {
@@ -201,14 +204,20 @@ static void kv_written(struct etcd_call *call, const struct command_result *resu
 		kv_read_results(call);
 }
 
-/* Returns the owner of the directory that holds the keys (etcd_root=). The writes of etcd's clients
- * count against that user's quota. */
-uint32_t kv_payer(const struct kv_space *space)
+uint32_t kv_payer(const struct etcd_call *call)
 {
+	const struct command_client client = {.name = guard_client(call).name};
+	struct auth_rights rights;
 	struct record root = {0};
-	uint32_t uid = mvcc_get(space->view.m, space->root, 0, &root) == 0 ? root.uid : 0;
+	/* The first put creates the directory, which then belongs to the payer. */
+	if (mvcc_get(store_mvcc(call->service->store), call->service->root, 0, &root) != 0)
+		return 0;
+	const uint32_t owner = root.uid;
 	record_done(&root);
-	return uid;
+	if ((owner != 0 && owner != geteuid()) ||
+	    (auth_rights_of(guard_view(call->service), &client, &rights) == 0 && rights.all))
+		return owner;
+	return ETCD_UID_FIRST + crc32c(0, client.name.data, client.name.size) % ETCD_UID_COUNT;
 }
 
 static void kv_write(struct etcd_call *call)
@@ -225,7 +234,7 @@ static void kv_write(struct etcd_call *call)
 	for (uint32_t i = 0; c.client.known && i < kv->txn.count; i++)
 		kv->txn.steps[i].reads = kv_step_reads(kv, i);
 	kv_txn_encode(&bytes, &kv->txn);
-	c.uid = kv_payer(&kv->space);
+	c.uid = kv_payer(call);
 	c.key = call->service->root;
 	c.value = (struct span){bytes.data, bytes.size};
 	etcd_call_submit(call, &c, kv_written);

@@ -69,8 +69,9 @@ void etcd_kv_release(struct etcd_call *call);
 void etcd_compact(struct etcd_call *call);
 /* Translates an error of a transaction or a query. */
 enum etcd_error kv_error(int error);
-/* Returns the user whose quota pays for the writes of etcd's clients. */
-uint32_t kv_payer(const struct kv_space *space);
+/* Returns the uid whose quota pays for a write, which is the owner of etcd_root=. If that owner has
+ * no per-user limits, a client without the role root pays under a uid of its own. */
+uint32_t kv_payer(const struct etcd_call *call);
 
 /* --- Watch --- */
 

@@ -160,8 +160,7 @@ static void queue_submit(struct etcd_call *call, struct kv_step *steps, uint32_t
 	if (((const struct etcd_queue *)call->state)->waits)
 		c.client.token_revision = 0;
 	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
-	c.uid = kv_payer(&(struct kv_space){.view.m = store_mvcc(call->service->store),
-					    .root = call->service->root});
+	c.uid = kv_payer(call);
 	c.key = call->service->root;
 	c.value = queue_span(&bytes);
 	store_submit(call->service->store, &c, op);

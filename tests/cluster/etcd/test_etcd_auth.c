@@ -186,6 +186,26 @@ static void a_majority_of_a_new_cluster_can_enable_authentication(void **state)
 	story("enable", "1");
 }
 
+static void a_narrow_role_takes_neither_the_room_nor_the_history_of_root(void **state)
+{
+	static const char *const ways[] = {"add", "replace", "delete", "lease"};
+
+	for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
+		struct cluster *c = cluster_serving(1, "quota=16M");
+
+		cluster_start(c);
+		story("enable", "1");
+		script_says(c, "echo good >$m1/f", "");
+		const int good = (int)node_number(c, 0, "revision");
+		script_says(c, "echo bad >$m1/f", "");
+		setenv("WAY", ways[i], 1);
+		story("runaway", "1");
+		script_says(c, path("head -c 300K /dev/urandom >$m1/new; cat $m1/f@%d", good),
+			    "good\n");
+		assert_int_equal(cluster_teardown(state), 0);
+	}
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
 int main(void)
@@ -196,6 +216,7 @@ int main(void)
 		TEST(nodes_with_a_root_above_or_below_refuse_all_clients),
 		TEST(users_outlast_a_crash_but_reach_no_mirror),
 		TEST(users_outlast_a_restore_and_reach_a_new_member),
+		TEST(a_narrow_role_takes_neither_the_room_nor_the_history_of_root),
 		TEST(damaged_users_leave_the_port_closed),
 		TEST(a_majority_of_a_new_cluster_can_enable_authentication),
 	};

@@ -8,7 +8,7 @@ import os
 import signal
 import sys
 
-NO_USER, DENIED, BAD_TOKEN = 3, 7, 16
+NO_USER, DENIED, NO_SPACE, BAD_TOKEN = 3, 7, 8, 16
 PORTS = [int(port) for port in sys.argv[2:]]
 
 
@@ -139,6 +139,28 @@ def namesake():
     os.kill(pid, signal.SIGCONT)
     answer = read(stream)
     assert answer.get("canceled"), answer
+
+
+def runaway():
+    """The user "app" writes in the way that WAY names, and is refused within a quota of 16 MiB."""
+    port, way = PORTS[0], os.environ["WAY"]
+    root, app = login(port, "root"), login(port, "app")
+    for n in range(1, 80):
+        key = b64("a/1" if way == "replace" else f"a/{n}")
+        put = {"key": key, "value": base64.b64encode(os.urandom(200000)).decode()}
+        if way == "lease":
+            put["lease"] = call(port, app, "lease/grant", TTL=600)["ID"]
+        answer = read(post(port, app, "kv/txn", success=[{"request_put": put}]))
+        if "code" in answer:
+            break
+        if way == "lease":
+            call(port, app, "lease/revoke", ID=put["lease"])
+        if way == "delete":
+            call(port, app, "kv/deleterange", key=key)
+    assert answer.get("code") == NO_SPACE and n > 30, (n, answer)
+    call(port, app, "kv/put", NO_SPACE, **put)
+    call(port, root, "kv/put", **put)
+    call(port, app, "kv/deleterange", key=key)
 
 
 def unguarded():
