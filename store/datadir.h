@@ -11,7 +11,7 @@
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
  *   adopted        the links that `tallyctl adopt` has made (cmd/tallyctl/setup/adopted.h)
  *
- * A mirror has no log, but the files `mirror`, `upstreams` and `journal`
+ * A mirror has no log, but the files `mirror`, `upstreams`, `journal` and `reserve`
  * (store/mirroring/mirror).
  *
  * Installing a snapshot takes two renames, and so does setting log and store aside. After a
@@ -36,6 +36,7 @@
 #define DATADIR_MIRROR "mirror"
 #define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
+#define DATADIR_RESERVE "reserve"
 #define DATADIR_KEPT_MOUNT "kept_mount"
 #define DATADIR_ADOPTED "adopted"
 /* tallyctl can keep key and configuration here, so that one volume holds the whole node. */

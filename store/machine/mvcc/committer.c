@@ -29,8 +29,10 @@
  * half as much as compaction has freed. */
 #define SHRINK_FACTOR 3u
 #define FREE_BYTES_MIN (UINT64_C(64) << 20)
+/* A mirror gives space back sooner, because its journal and its jumps can't use free pages. */
+#define MIRROR_FREE_BYTES_MIN (UINT64_C(8) << 20)
 /* The copy leaves this much of the disk free. That covers what the node sets aside for its log, its
- * reserve and new writes (store/node/monitor/disk_space.c). */
+ * reserve and new writes (store/node/monitor/disk_space.c). A mirror has no log. */
 #define SPARE_EIGHTHS 3u
 #define SPARE_BYTES_MAX (UINT64_C(512) << 20)
 /* The file shrinks this long after a compaction, unless writers have filled it again by then. A
@@ -270,7 +272,8 @@ static bool committer_is_awaited(void *ctx)
 static bool shrink_pays(struct mvcc *m)
 {
 	uint64_t file = backend_file_bytes(m->backend), used = atomic_load(&m->used_bytes);
-	return file / SHRINK_FACTOR >= used && file - used >= FREE_BYTES_MIN;
+	return file / SHRINK_FACTOR >= used &&
+	       file - used >= (m->copy ? MIRROR_FREE_BYTES_MIN : FREE_BYTES_MIN);
 }
 
 /* Returns true if the disk has room for both files, without counting as nearly full. The old file
@@ -281,7 +284,7 @@ static bool shrink_has_room(struct mvcc *m)
 	if (fstatvfs(m->backend->fd, &disk) != 0)
 		return false;
 	uint64_t size = (uint64_t)disk.f_blocks * disk.f_frsize;
-	uint64_t spare = MIN(size / 8 * SPARE_EIGHTHS, SPARE_BYTES_MAX);
+	uint64_t spare = m->copy ? 0 : MIN(size / 8 * SPARE_EIGHTHS, SPARE_BYTES_MAX);
 	return (uint64_t)disk.f_bavail * disk.f_frsize >= atomic_load(&m->used_bytes) + spare;
 }
 

@@ -8,6 +8,7 @@
 #include "store/mirroring/feed/item.h"
 #include "store/mirroring/mirror/follower.h"
 #include "store/mirroring/mirror/replay.h"
+#include "store/mirroring/mirror/room.h"
 #include "store/machine/mvcc/copy.h"
 
 #include <errno.h>
@@ -20,8 +21,6 @@
 /* A mirror that has caught up sends at most one request in this time. */
 #define PACE_NS (100 * MS)
 #define HOLD_STEP_MS 20
-/* A mirror whose history exceeds quota= deletes this share of its revisions at a time. */
-#define CROWDED_SHARE 4u
 #define FIRST_CHECK_NS (2000 * MS)
 
 /* --- following --- */
@@ -41,9 +40,16 @@ static bool is_held(struct follower *f)
 static bool apply_journal(struct follower *f)
 {
 	struct mirror *m = f->m;
+	struct mvcc_stats stats;
 
 	if (is_held(f))
 		return false;
+	/* Behind a commit that fails, each replay would only add to the write buffer. */
+	mvcc_stats(m->mvcc, &stats);
+	if (stats.full) {
+		follower_disk_failed(f, -ENOSPC);
+		return false;
+	}
 	pthread_mutex_lock(&m->writing);
 	int error = replay_journal_observed(m->mvcc, &m->note.paths, &m->journal, m->observer);
 	follower_end_writing(m);
@@ -69,49 +75,23 @@ static bool apply_journal(struct follower *f)
 	return !error;
 }
 
-/* Returns the revision to compact to because the history exceeds quota=, or 0. Members pack their
- * history and mirrors do not, so the members' quota sets no bound here. */
-static uint64_t crowded_out(const struct follower *f)
-{
-	struct mvcc *store = f->m->mvcc;
-	const uint64_t quota = f->m->config->quota, oldest = mvcc_compact_revision(store);
-	struct mvcc_stats stats;
-
-	mvcc_stats(store, &stats);
-	const uint64_t needed = MIN(stats.live_bytes + stats.pinned_bytes, stats.used_bytes);
-	/* A check reads an old revision. The space that compaction will free still looks used. */
-	if (quota == 0 || stats.used_bytes - needed <= quota || f->checks ||
-	    stats.compacted < oldest)
-		return 0;
-	/* The last step may have ended in a gap, and then has not raised `oldest`. */
-	const uint64_t newest = mvcc_revision(store);
-	const uint64_t from = MIN(MAX(oldest, f->compact_revision), newest);
-	return from + howmany(newest - from, CROWDED_SHARE);
-}
-
 /* Advances the store to the upstream's revision, and compacts it at least as far as the upstream
- * has. The compact revision is rounded down to a revision with a record, because only those have a
- * known time. */
+ * has. */
 static void advance(struct follower *f, const struct feed_answer *a)
 {
 	struct mirror *m = f->m;
-	const uint64_t crowded = crowded_out(f);
-	const uint64_t wanted = MIN(MAX(a->compact_revision, crowded), a->position.revision);
+	const uint64_t wanted = MIN(a->compact_revision, a->position.revision);
 
 	/* A skip over revisions that are still in the journal would lose them. */
 	ASSERT(m->journal.size == 0 && !m->journal.sealed);
 	pthread_mutex_lock(&m->writing);
 	if (a->position.revision > mvcc_revision(m->mvcc))
 		mvcc_skip(m->mvcc, a->position.revision, a->position.time_ns);
-	const uint64_t oldest =
-		wanted != f->compact_revision ? mvcc_last_stored(m->mvcc, wanted) : 0;
-	f->compact_revision = wanted;
-	if (oldest > mvcc_compact_revision(m->mvcc)) {
-		mvcc_begin(m->mvcc, mvcc_applied(m->mvcc) + 1, 0);
-		mvcc_compact(m->mvcc, oldest);
-		mvcc_end(m->mvcc, 0);
-	}
 	follower_end_writing(m);
+	if (wanted != f->compact_revision)
+		room_compact(m, wanted);
+	f->compact_revision = wanted;
+	room_reserve(m);
 }
 
 /* Records when this mirror last had every completed write. The answer gives that time relative to
@@ -251,6 +231,9 @@ static void turn(struct follower *f)
 
 	notice_key(f);
 	notice_reset(f);
+	/* A check reads an old revision. quota= can wait for its end, but the disk can't. */
+	room_limit_history(m, f->checks ? 0 : m->config->quota);
+	f->checks = f->checks && f->check.revision >= mvcc_compact_revision(m->mvcc);
 	/* Only a jump runs without a whole copy of the key's paths. No check runs beside it. */
 	ASSERT(f->reason > JUMP_BEHIND ||
 	       (m->complete && paths_equal(&m->note.paths, &f->grant.paths)));

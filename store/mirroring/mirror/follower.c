@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "store/mirroring/feed/feed.h"
+#include "store/mirroring/mirror/room.h"
 
 #include <errno.h>
 #include <string.h>
@@ -78,10 +79,11 @@ void follower_upstream_failed(struct follower *f, int error, uint8_t status)
 void follower_disk_failed(struct follower *f, int error)
 {
 	const int64_t now_ns = clock_mono_ns();
+	const bool full = error == -ENOSPC || error == -EDQUOT;
 
 	follower_drop_revision(f);
 	source_close(&f->source);
-	if (error == -ENOSPC || error == -EDQUOT)
+	if (full)
 		source_set_health(&f->source, true,
 				  "not following: the disk of %s is full; free some space",
 				  f->m->config->data);
@@ -90,6 +92,8 @@ void follower_disk_failed(struct follower *f, int error)
 			&f->source, true,
 			"not following: the disk of %s has failed: %s; mend it, and restart",
 			f->m->config->data, strerror(-error));
+	if (full)
+		room_free_all(f->m);
 	source_sleep(&f->source,
 		     now_ns + MAX(DISK_PAUSE_NS, DISK_PAUSES * (now_ns - f->work_began_ns)), false);
 	f->work_began_ns = clock_mono_ns();

@@ -66,7 +66,8 @@ void follower_drop_jump(struct follower *f);
 void follower_want_jump(struct follower *f, enum jump_reason reason);
 /* Turns to another upstream. The arguments are those of source_failed. */
 void follower_upstream_failed(struct follower *f, int error, uint8_t status);
-/* Reports an error of this machine's disk in the health text, and pauses. */
+/* Reports an error of this machine's disk in the health text, and pauses. A full disk also costs
+ * the history (room_free_all). */
 void follower_disk_failed(struct follower *f, int error);
 
 /* Returns true during the first copy and during a reset, when the mirror accepts any cluster. */

@@ -8,6 +8,7 @@
 #include "store/datadir.h"
 #include "store/mirroring/mirror/internal.h"
 #include "store/mirroring/mirror/replay.h"
+#include "store/mirroring/mirror/room.h"
 #include "store/machine/mvcc/copy.h"
 
 #include <errno.h>
@@ -96,6 +97,8 @@ static int open_journal(struct mirror *m)
 		return journal_clear(&m->journal, true);
 	for (int64_t left_ns; (left_ns = m->held_until_ns - clock_mono_ns()) > 0;)
 		poll(NULL, 0, (int)(left_ns / MS) + 1);
+	/* Once the replay has found the disk full, no compaction could be committed. */
+	room_limit_history(m, 0);
 	replay_journal(m->mvcc, &m->note.paths, &m->journal);
 	return 0;
 }

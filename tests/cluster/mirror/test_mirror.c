@@ -316,6 +316,50 @@ static void a_full_disk_costs_no_new_copy(void **state)
 	assert_int_equal(node_number(c, mirror, "jumps"), 1);
 }
 
+/* Saves versions of 2 MiB, and waits until the mirror n2 has the last. */
+static void save_large_versions(struct cluster *c, int count)
+{
+	script_says(c,
+		    path("for i in $(seq %d); do head -c 2M /dev/urandom >$m1/big; done;"
+			 "echo %d >$m1/f",
+			 count, count),
+		    "");
+	await_file(c, 1, "f", path("%d\n", count));
+}
+
+static bool mirror_has_little_history(void *c)
+{
+	return node_number(c, 1, "used_bytes") < 17 << 20;
+}
+
+static void a_mirror_gives_up_history_for_its_disk(void **state)
+{
+	static const char fill[] = "! cat /dev/zero >>$d2/ballast 2>/dev/null";
+	struct cluster *c = mirrors_cluster(1, "");
+
+	(void)state;
+	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
+	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=56m"), 0);
+	node_start(c, mirror);
+	save_large_versions(c, 30);
+	script_says(c, "! grep 'is full' log2 && test $(df -m --output=avail $d2 | tail -1) -ge 10",
+		    "");
+	assert_false(mirror_has_little_history(c));
+	/* The mirror starts on a disk that another program has filled, and has no upstream. */
+	node_end(c, 0);
+	node_kill(c, mirror);
+	script_says(c, fill, "");
+	node_start(c, mirror);
+	if (!wait_until(mirror_has_little_history, c, CLUSTER_WAIT_MS))
+		cluster_fail("the mirror keeps its history");
+	node_start(c, 0);
+	cluster_leader(c);
+	script_says(c, fill, "");
+	save_large_versions(c, 6);
+	script_says(c, "cmp $m1/big $m2/big", "");
+	assert_int_equal(node_number(c, mirror, "jumps"), 0);
+}
+
 static void members_and_mirrors_refuse_each_others_data(void **state)
 {
 	const char *key;
@@ -346,6 +390,7 @@ int main(void)
 		TEST(a_check_repairs_a_damaged_copy),
 		TEST(on_a_full_disk_a_mirror_serves_what_it_has),
 		TEST(a_full_disk_costs_no_new_copy),
+		TEST(a_mirror_gives_up_history_for_its_disk),
 		TEST(members_and_mirrors_refuse_each_others_data),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

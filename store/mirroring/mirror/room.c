@@ -1,0 +1,160 @@
+/* Decides how much history a mirror keeps, and holds the space that deleting history needs. */
+#include "store/mirroring/mirror/room.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/datadir.h"
+#include "store/machine/mvcc/copy.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+/* A lack of disk space never costs a history of this size, because that would free too little. */
+#define SMALL_BYTES (UINT64_C(1) << 20)
+/* History may take this part of its space even if no second copy fits then. Without any history,
+ * the mirrors below would need a jump for each change. */
+#define HISTORY_PART_MIN 16u
+/* One step deletes this part of the revisions. */
+#define STEP_PART 4u
+/* Compaction can begin only after the commit that has found the disk full. The reserve holds that
+ * commit (FLUSH_BYTES in replay.c), and later the journal. */
+#define RESERVE_BYTES (UINT64_C(8) << 20)
+#define WAIT_NS (2000 * MS)
+#define WAIT_STEP_MS 5
+
+static uint64_t beyond(uint64_t value, uint64_t taken)
+{
+	return value > taken ? value - taken : 0;
+}
+
+/* Returns the free bytes of the disk. A disk that reports no size sets no limit. */
+static uint64_t disk_free_bytes(const struct mirror *m)
+{
+	struct statvfs disk;
+
+	if (fstatvfs(m->lock_fd, &disk) != 0 || disk.f_blocks == 0)
+		return INT64_MAX;
+	return (uint64_t)disk.f_bavail * disk.f_frsize;
+}
+
+static uint64_t history_bytes(const struct mvcc_stats *s)
+{
+	return beyond(s->used_bytes, s->live_bytes + s->pinned_bytes);
+}
+
+/* History may take half of the space that is left beside the files and a jump's copy of them. */
+static uint64_t history_bytes_max(const struct mirror *m, const struct mvcc_stats *s)
+{
+	const uint64_t space =
+		disk_free_bytes(m) + beyond(s->db_bytes, s->live_bytes + s->pinned_bytes);
+	const uint64_t least = MAX(space / HISTORY_PART_MIN, SMALL_BYTES);
+
+	return MAX(beyond(space, s->live_bytes) / 2, least);
+}
+
+bool room_compact(struct mirror *m, uint64_t revision)
+{
+	const uint64_t oldest = mvcc_last_stored(m->mvcc, revision);
+
+	if (oldest <= mvcc_compact_revision(m->mvcc))
+		return false;
+	pthread_mutex_lock(&m->writing);
+	mvcc_begin(m->mvcc, mvcc_applied(m->mvcc) + 1, 0);
+	mvcc_compact(m->mvcc, oldest);
+	mvcc_end(m->mvcc, 0);
+	pthread_mutex_unlock(&m->writing);
+	barrier_settle(m);
+	return true;
+}
+
+/* Returns false if no history is left. A step that ends in the first gap deletes nothing. */
+static bool delete_oldest(struct mirror *m)
+{
+	const uint64_t newest = mvcc_revision(m->mvcc);
+
+	for (uint64_t to = mvcc_compact_revision(m->mvcc); to < newest;) {
+		to += howmany(newest - to, STEP_PART);
+		if (room_compact(m, to))
+			return true;
+	}
+	return false;
+}
+
+/* Returns true once compaction has ended, and the store's statistics show the freed space. */
+static bool await_compaction(struct mirror *m, int64_t until_ns)
+{
+	struct mvcc_stats stats;
+
+	if (mvcc_flush(m->mvcc) != 0)
+		return false;
+	mvcc_compact_soon(m->mvcc);
+	while (!m->stopping && clock_mono_ns() < until_ns) {
+		mvcc_stats(m->mvcc, &stats);
+		/* The backend thread counts the used pages before it turns to this flush. */
+		if (stats.compacted >= mvcc_compact_revision(m->mvcc))
+			return mvcc_flush(m->mvcc) == 0;
+		poll(NULL, 0, WAIT_STEP_MS);
+	}
+	return false;
+}
+
+void room_limit_history(struct mirror *m, uint64_t quota)
+{
+	const int64_t until_ns = clock_mono_ns() + WAIT_NS;
+	struct mvcc_stats stats;
+	bool crowds_disk;
+
+	do {
+		mvcc_stats(m->mvcc, &stats);
+		const uint64_t history = history_bytes(&stats);
+		crowds_disk = history > history_bytes_max(m, &stats);
+		if (stats.full || stats.error || !(crowds_disk || (quota > 0 && history > quota)))
+			return;
+		/* The space that compaction will free still looks used. */
+		if (stats.compacted < mvcc_compact_revision(m->mvcc)) {
+			mvcc_compact_soon(m->mvcc);
+			return;
+		}
+	} while (delete_oldest(m) && crowds_disk && await_compaction(m, until_ns));
+}
+
+void room_reserve(struct mirror *m)
+{
+	char path[DATADIR_PATH_BYTES];
+	struct mvcc_stats stats;
+	struct stat st;
+
+	mvcc_stats(m->mvcc, &stats);
+	if (history_bytes(&stats) <= SMALL_BYTES || disk_free_bytes(m) < 3 * RESERVE_BYTES)
+		return;
+	datadir_path(m->config->data, DATADIR_RESERVE, path);
+	if (stat(path, &st) == 0 && (uint64_t)st.st_size >= RESERVE_BYTES)
+		return;
+	/* After an error the mirror goes on without a reserve, and the next call tries again. */
+	const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return;
+	(void)!fallocate(fd, 0, 0, RESERVE_BYTES);
+	close(fd);
+}
+
+void room_free_all(struct mirror *m)
+{
+	char path[DATADIR_PATH_BYTES];
+	struct mvcc_stats stats;
+
+	datadir_path(m->config->data, DATADIR_RESERVE, path);
+	unlink(path);
+	/* Behind a commit that still fails, a command could wait for ever. */
+	if (mvcc_flush(m->mvcc) != 0)
+		return;
+	mvcc_stats(m->mvcc, &stats);
+	if (history_bytes(&stats) <= SMALL_BYTES || !room_compact(m, mvcc_revision(m->mvcc)))
+		return;
+	log_warn("the disk of %s is full, so this mirror deletes its history", m->config->data);
+	await_compaction(m, clock_mono_ns() + WAIT_NS);
+}
