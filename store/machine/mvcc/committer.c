@@ -294,6 +294,14 @@ static int shrink_run(struct mvcc *m)
 {
 	struct backend *old = m->backend;
 	int sync_error;
+	/* A mirror has no log to trim, so only its free pages can make room on a full disk. */
+	if (m->copy && !shrink_has_room(m)) {
+		if ((sync_error = sync_all(m))) {
+			atomic_store(&m->error, sync_error);
+			return sync_error;
+		}
+		backend_punch_free_pages(old);
+	}
 	if (!shrink_has_room(m))
 		return -ENOSPC;
 	struct backend *copy = xcalloc(1, sizeof *copy);

@@ -332,12 +332,11 @@ static bool mirror_has_little_history(void *c)
 	return node_number(c, 1, "used_bytes") < 17 << 20;
 }
 
-static void a_mirror_gives_up_history_for_its_disk(void **state)
+static void follow_on_a_small_disk(bool loses_reserve)
 {
 	static const char fill[] = "! cat /dev/zero >>$d2/ballast 2>/dev/null";
 	struct cluster *c = mirrors_cluster(1, "");
 
-	(void)state;
 	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
 	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=56m"), 0);
 	node_start(c, mirror);
@@ -348,16 +347,28 @@ static void a_mirror_gives_up_history_for_its_disk(void **state)
 	/* The mirror starts on a disk that another program has filled, and has no upstream. */
 	node_end(c, 0);
 	node_kill(c, mirror);
+	script_says(c, loses_reserve ? "rm $d2/reserve" : "test -s $d2/reserve", "");
 	script_says(c, fill, "");
 	node_start(c, mirror);
 	if (!wait_until(mirror_has_little_history, c, CLUSTER_WAIT_MS))
 		cluster_fail("the mirror keeps its history");
 	node_start(c, 0);
 	cluster_leader(c);
-	script_says(c, fill, "");
 	save_large_versions(c, 6);
 	script_says(c, "cmp $m1/big $m2/big", "");
 	assert_int_equal(node_number(c, mirror, "jumps"), 0);
+}
+
+static void a_mirror_gives_up_history_for_its_disk(void **state)
+{
+	(void)state;
+	follow_on_a_small_disk(false);
+}
+
+static void a_mirror_gives_free_pages_back_to_a_full_disk(void **state)
+{
+	(void)state;
+	follow_on_a_small_disk(true);
 }
 
 static void members_and_mirrors_refuse_each_others_data(void **state)
@@ -391,6 +402,7 @@ int main(void)
 		TEST(on_a_full_disk_a_mirror_serves_what_it_has),
 		TEST(a_full_disk_costs_no_new_copy),
 		TEST(a_mirror_gives_up_history_for_its_disk),
+		TEST(a_mirror_gives_free_pages_back_to_a_full_disk),
 		TEST(members_and_mirrors_refuse_each_others_data),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -98,6 +98,10 @@ uint64_t backend_file_bytes(struct backend *b);
  * chunks of large writes that span several log entries. Only the thread that writes to LMDB may
  * call this function. */
 int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged);
+/* Gives the space of the free pages back to the file system, if that can punch holes and no read is
+ * under way. Only the thread that writes to LMDB may call this, and only right after backend_sync:
+ * the commit before the last still uses some of these pages. */
+void backend_punch_free_pages(struct backend *b);
 
 /* The records and blocks that compaction deletes in one LMDB transaction. */
 struct removal {

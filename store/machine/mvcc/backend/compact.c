@@ -1,6 +1,7 @@
 /* Deletes compacted records and blocks from LMDB, and counts the pages in use. */
 #include "store/machine/mvcc/backend/backend.h"
 
+#include <fcntl.h>
 #include <string.h>
 
 static int remove_key(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t size)
@@ -78,4 +79,46 @@ int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged)
 	*out = bytes - free_pages * stat.ms_psize;
 	*staged = (uint64_t)stat.ms_overflow_pages * stat.ms_psize;
 	return 0;
+}
+
+/* Punches a hole for each run of pages in one of LMDB's free lists, whose numbers descend. */
+static void punch_list(int fd, size_t page_bytes, MDB_val list)
+{
+	const char *words = list.mv_data;
+	size_t length = 0, page, low = 0, run = 0;
+	memcpy(&length, words, list.mv_size < sizeof length ? list.mv_size : sizeof length);
+	if (length >= list.mv_size / sizeof page)
+		return;
+	for (size_t i = 1; i <= length; i += run) {
+		for (run = 0; i + run <= length; run++, low = page) {
+			memcpy(&page, words + (i + run) * sizeof page, sizeof page);
+			if (run > 0 && page + 1 != low)
+				break;
+		}
+		if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+			      (off_t)(low * page_bytes), (off_t)(run * page_bytes)) != 0)
+			return;
+	}
+}
+
+void backend_punch_free_pages(struct backend *b)
+{
+	MDB_txn *txn;
+	MDB_cursor *cursor;
+	MDB_val k, v;
+	MDB_stat stat;
+	int fd;
+	/* Only a reader that has begun before the last commit can use a page that is free now. */
+	pthread_mutex_lock(&b->pool_lock);
+	const bool idle = b->pool_count == b->readers_count;
+	pthread_mutex_unlock(&b->pool_lock);
+	if (!idle || mdb_env_get_fd(b->env, &fd) || mdb_env_stat(b->env, &stat) ||
+	    backend_begin(b, &txn))
+		return;
+	if (mdb_cursor_open(txn, 0, &cursor) == 0) {
+		while (mdb_cursor_get(cursor, &k, &v, MDB_NEXT) == 0)
+			punch_list(fd, stat.ms_psize, v);
+		mdb_cursor_close(cursor);
+	}
+	backend_end(b, txn);
 }
