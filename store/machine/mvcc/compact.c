@@ -10,6 +10,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "store/machine/mvcc/backend/erased.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
@@ -32,6 +33,15 @@
  * mirror's paths (copy.h). */
 #define INODE_GONE (UINT64_C(1) << 63)
 
+static void prunes_append(struct prunes *p, struct prune item)
+{
+	if (p->count == p->capacity) {
+		p->capacity = p->capacity ? p->capacity * 2 : 16;
+		p->items = xrealloc(p->items, p->capacity * sizeof *p->items);
+	}
+	p->items[p->count++] = item;
+}
+
 static void prunes_add(struct prunes *p, struct prune item)
 {
 	for (size_t i = p->count; i-- > 0;) {
@@ -41,11 +51,7 @@ static void prunes_add(struct prunes *p, struct prune item)
 			p->items[i].bound = item.bound;
 		return;
 	}
-	if (p->count == p->capacity) {
-		p->capacity = p->capacity ? p->capacity * 2 : 16;
-		p->items = xrealloc(p->items, p->capacity * sizeof *p->items);
-	}
-	p->items[p->count++] = item;
+	prunes_append(p, item);
 }
 
 void compaction_free(struct compaction *c)
@@ -93,6 +99,37 @@ static int compaction_decode(struct span bytes, struct compaction *c)
 	return 0;
 }
 
+struct sweep {
+	struct erased erased;
+	struct prunes *found;
+	uint64_t last_ino; /* The file that was last added to `found`. */
+};
+
+static int sweep_block(void *ctx, const struct stored_block *b)
+{
+	struct sweep *s = ctx;
+	const uint64_t ino = b->id.ino, rev = s->erased.compact_rev;
+	if (ino <= s->last_ino || !erased_has_block(&s->erased, &b->id))
+		return 0;
+	const bool gone = erased_has_inode(&s->erased, ino);
+	prunes_append(s->found, (struct prune){ino, gone ? INODE_GONE | (rev - 1) : rev});
+	s->last_ino = ino;
+	return 0;
+}
+
+/* Queues the files with erased blocks. A snapshot of 0.5.0 has the blocks that its sender had
+ * pinned, and no record leads a pass to them. Damage only ends this search. */
+static void sweep_erased_blocks(struct mvcc *m, MDB_txn *txn)
+{
+	struct sweep s = {.erased = {.backend = m->backend,
+				     .txn = txn,
+				     .compact_rev = m->state.compact_revision},
+			  .found = &m->committer.compaction.deferred};
+	if (erased_find(&s.erased, false) == 0)
+		backend_scan_blocks(m->backend, txn, &(struct block_id){0}, sweep_block, &s);
+	erased_done(&s.erased);
+}
+
 int compaction_load(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -106,6 +143,8 @@ int compaction_load(struct mvcc *m)
 		error = compaction_decode(progress, c);
 	else if (error == -ENOENT)
 		error = 0;
+	if (!error && !m->copy && m->origin_index > 0)
+		sweep_erased_blocks(m, txn);
 	backend_end(m->backend, txn);
 	c->committed = m->state.compact_revision;
 	atomic_store(&c->released, c->deferred.count > 0);
@@ -525,7 +564,7 @@ static void begin_pass(struct compaction *c)
 static void requeue_deferred(struct compaction *c)
 {
 	for (size_t i = 0; i < c->deferred.count; i++)
-		prunes_add(&c->prunes, c->deferred.items[i]);
+		prunes_append(&c->prunes, c->deferred.items[i]);
 	c->deferred.count = 0;
 }
 

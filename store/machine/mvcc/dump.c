@@ -2,48 +2,72 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/dump_chunk.h"
+#include "store/machine/mvcc/backend/erased.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 struct mvcc_dump {
 	struct backend *backend;
 	MDB_txn *txn;
 	struct writer manifest;
 	struct state state;
+	struct erased erased;
+	uint64_t file_bytes; /* The size of the LMDB file when the dump was opened. */
 };
 
-static bool is_left_out(enum backend_database which, struct span key)
+static bool is_left_out(const struct mvcc_dump *d, enum backend_database which, struct span key)
 {
-	return which == BACKEND_METAS && *(const char *)key.data != 'u';
+	const uint8_t *k = key.data;
+	if (which == BACKEND_RECORDS && key.size == RECORD_KEY_BYTES)
+		return erased_has_record(&d->erased,
+					 (struct rev){backend_key_u64(k), backend_key_u32(k + 8)});
+	if (which == BACKEND_BLOCKS && key.size == BLOCK_KEY_BYTES)
+		return erased_has_block(&d->erased,
+					&(struct block_id){.ino = backend_key_u64(k),
+							   .block = backend_key_u32(k + 8),
+							   .main = backend_key_u64(k + 12)});
+	return which == BACKEND_METAS && *k != 'u';
 }
 
-static int count_meta(void *ctx, struct span key, struct span value)
+struct discounting {
+	const struct mvcc_dump *dump;
+	enum backend_database which;
+	struct dump_manifest *manifest;
+};
+
+static int discount_left_out(void *ctx, struct span key, struct span value)
 {
-	uint64_t *count = ctx;
-	(void)value;
-	if (!is_left_out(BACKEND_METAS, key))
-		++*count;
+	struct discounting *c = ctx;
+	if (is_left_out(c->dump, c->which, key)) {
+		c->manifest->entries[c->which - 1]--;
+		c->manifest->bytes -= MIN(value.size, c->manifest->bytes);
+	}
 	return 0;
 }
 
-static int fill_manifest(struct mvcc_dump *d, struct dump_manifest *m)
+/* `compacted` is the compact revision of a pass that had finished before the dump began. */
+static int fill_manifest(struct mvcc_dump *d, uint64_t compacted, struct dump_manifest *m)
 {
 	int error = backend_find_internal(d->backend, d->txn, META_STATE, &m->state);
 	if (!error && state_decode(m->state, &d->state))
 		error = -EIO;
-	for (unsigned i = 0; i < DUMP_DATABASES && !error; i++) {
-		uint64_t bytes = 0;
-		error = backend_size(d->backend, d->txn, BACKEND_RECORDS + i, &m->entries[i],
-				     &bytes);
-		m->bytes += bytes;
-	}
-	m->entries[BACKEND_METAS - 1] = 0;
+	d->erased = (struct erased){
+		.backend = d->backend, .txn = d->txn, .compact_rev = d->state.compact_revision};
 	if (!error)
-		error = backend_walk(d->backend, d->txn, BACKEND_METAS, (struct span){NULL, 0},
-				     count_meta, &m->entries[BACKEND_METAS - 1]);
+		error = erased_find(&d->erased, compacted < d->state.compact_revision);
+	for (unsigned i = 0; i < DUMP_DATABASES && !error; i++) {
+		struct discounting c = {d, BACKEND_RECORDS + i, m};
+		uint64_t bytes = 0;
+		error = backend_size(d->backend, d->txn, c.which, &m->entries[i], &bytes);
+		m->bytes += bytes;
+		if (!error)
+			error = backend_walk(d->backend, d->txn, c.which, (struct span){NULL, 0},
+					     discount_left_out, &c);
+	}
 	return error;
 }
 
@@ -53,13 +77,15 @@ int mvcc_dump_open(struct mvcc *m, struct mvcc_dump **out)
 	struct dump_manifest manifest = {0};
 	mvcc_lock_shared(m);
 	d->backend = m->backend;
+	const uint64_t compacted = atomic_load(&m->compacted);
 	int error = backend_begin(d->backend, &d->txn);
 	mvcc_unlock_shared(m);
 	if (error) {
 		free(d);
 		return error;
 	}
-	error = fill_manifest(d, &manifest);
+	d->file_bytes = backend_file_bytes(d->backend);
+	error = fill_manifest(d, compacted, &manifest);
 	if (error) {
 		mvcc_dump_close(d);
 		return error;
@@ -76,6 +102,7 @@ void mvcc_dump_close(struct mvcc_dump *d)
 		return;
 	backend_release_pages(d->backend, d->txn);
 	backend_end(d->backend, d->txn);
+	erased_done(&d->erased);
 	writer_free(&d->manifest);
 	free(d);
 }
@@ -85,8 +112,18 @@ struct span mvcc_dump_manifest(const struct mvcc_dump *d)
 	return (struct span){d->manifest.data, d->manifest.size};
 }
 
+struct dump_cost mvcc_dump_cost(const struct mvcc_dump *d)
+{
+	MDB_envinfo info = {0};
+	mdb_env_info(d->backend->env, &info);
+	const uint64_t bytes = MAX(backend_file_bytes(d->backend), d->file_bytes);
+	return (struct dump_cost){.commits = info.me_last_txnid - mdb_txn_id(d->txn),
+				  .file_bytes = bytes,
+				  .grown_bytes = bytes - d->file_bytes};
+}
+
 struct filling {
-	const struct state *state;
+	const struct mvcc_dump *dump;
 	enum backend_database which;
 	struct dump_position *at;
 	struct writer *out;
@@ -98,14 +135,14 @@ static bool receiver_accepts(const struct filling *f, struct span key, struct sp
 {
 	uint8_t database = (uint8_t)f->which;
 	return dump_entry_follows(f->at, database, key) &&
-	       dump_entry_is_valid(f->state, database, key, value);
+	       dump_entry_is_valid(&f->dump->state, database, key, value);
 }
 
 static int dump_entry(void *ctx, struct span key, struct span value)
 {
 	struct filling *f = ctx;
 	size_t size = f->out->size - f->begin;
-	if (is_left_out(f->which, key))
+	if (is_left_out(f->dump, f->which, key))
 		return 0;
 	if (key.size > DUMP_KEY_MAX || value.size > CHUNK_VALUE_MAX ||
 	    !receiver_accepts(f, key, value))
@@ -122,7 +159,7 @@ static int dump_entry(void *ctx, struct span key, struct span value)
 
 int mvcc_dump_read(struct mvcc_dump *d, struct dump_position *at, struct writer *out)
 {
-	struct filling f = {.state = &d->state, .at = at, .out = out, .begin = out->size};
+	struct filling f = {.dump = d, .at = at, .out = out, .begin = out->size};
 	unsigned from = at->database ? at->database : BACKEND_RECORDS;
 	for (unsigned which = from; which <= DUMP_DATABASES; which++) {
 		/* Copy the stream position at which the scan starts, because the scan's callback

@@ -2,7 +2,7 @@
  *
  * A dump shows the last LMDB commit. It consists of a manifest and of chunks, which can be read
  * from any position. A dump holds an LMDB read transaction, which blocks the reuse of pages. So do
- * not leave a dump open for long.
+ * not leave a dump open for long. It omits what the compact revision has erased (backend/erased.h).
  *
  * A load takes the chunks in order. It commits its progress together with the data, so it can
  * resume after a crash. It validates every entry, and the whole stream at the end.
@@ -68,6 +68,14 @@ struct span mvcc_dump_manifest(const struct mvcc_dump *d);
  * and 0 after the last chunk, which may be empty. Returns -EIO if an entry is unreadable or so
  * corrupt that the receiver would reject it. */
 int mvcc_dump_read(struct mvcc_dump *d, struct dump_position *at, struct writer *out);
+
+/* Describes what has happened to the LMDB file while a dump has blocked the reuse of its pages. */
+struct dump_cost {
+	uint64_t commits;
+	uint64_t grown_bytes;
+	uint64_t file_bytes; /* The current size of the file. */
+};
+struct dump_cost mvcc_dump_cost(const struct mvcc_dump *d);
 
 /* Records how much of a snapshot stream has been received and validated. */
 struct load_progress {

@@ -1,5 +1,6 @@
-/* Stores orphan blocks, which belong to files that have no record yet. Compaction finds blocks only
- * through records, so it never deletes orphan blocks. */
+/* Stores orphan blocks, which belong to files that have no record yet. The caller must keep the
+ * compact revision from passing the revision of such a block, as a draft does. An older block
+ * without a record counts as erased (backend/erased.h). */
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 

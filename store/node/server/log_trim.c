@@ -15,7 +15,7 @@ uint64_t trim_point(const struct trim_facts *f)
 {
 	uint64_t kept = f->last > TRIM_KEEP_ENTRIES ? f->last - TRIM_KEEP_ENTRIES : 0;
 	uint64_t point = greatest(f->everywhere, greatest(kept, f->recent));
-	if (f->bytes <= TRIM_HELD_BYTES_MAX && !f->cramped)
+	if (f->bytes <= least(f->store_bytes + TRIM_HELD_BYTES, TRIM_HELD_BYTES_MAX) && !f->cramped)
 		point = least(point, f->held);
 	return least(point, f->durable);
 }

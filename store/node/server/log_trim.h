@@ -8,8 +8,10 @@
 /* The log retains this many entries for absent members, within its newest WAL_KEEP_SEGMENTS
  * segments. A member that lacks more gets a snapshot. */
 #define TRIM_KEEP_ENTRIES 10000u
-/* While a snapshot is sent to a member, the log retains the entries after that snapshot, up to this
- * log size. A member that is too slow for that needs a second snapshot. */
+/* While a snapshot is sent to a member, the log retains the entries after that snapshot, until it
+ * exceeds the store by TRIM_HELD_BYTES, or reaches the maximum. A second snapshot is cheaper then.
+ * A member whose line is faster than the writes needs less log than the size of the store. */
+#define TRIM_HELD_BYTES (UINT64_C(128) << 20)
 #define TRIM_HELD_BYTES_MAX (UINT64_C(1) << 30)
 
 struct trim_facts {
@@ -17,9 +19,11 @@ struct trim_facts {
 	uint64_t durable;    /* The last index that the store would still have after a power cut. */
 	uint64_t everywhere; /* The last index that every member has stored. */
 	uint64_t recent;     /* The first index in the newest WAL_KEEP_SEGMENTS segments. */
-	/* The index of a snapshot that is being sent, or UINT64_MAX for none. */
+	/* The index of a snapshot that is being sent, or of a member that lags and answers.
+	 * It is UINT64_MAX for none. */
 	uint64_t held;
-	uint64_t bytes; /* The size of the log. */
+	uint64_t bytes;       /* The size of the log. */
+	uint64_t store_bytes; /* The used part of the store. */
 	/* The log is about to fill this node's disk, so it retains nothing for a snapshot. */
 	bool cramped;
 };

@@ -98,7 +98,7 @@ static int open_mvcc(struct store *s, struct error *why)
 	s->unreadable = rc == -EBADMSG;
 	if (rc < 0)
 		return rc;
-	s->dumps = export_new(s->mvcc, (uint64_t)clock_wall_ns());
+	s->dumps = export_new(s->mvcc, s->config.data, (uint64_t)clock_wall_ns());
 	s->watch = watch_hub_new(s->mvcc);
 	return open_apply(s, dir, why);
 }

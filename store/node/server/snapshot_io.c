@@ -116,7 +116,7 @@ int loop_switch_stores(void *ctx, uint64_t index, uint64_t term)
 static void note_caught_up(struct store *s, const struct raft_status *status,
 			   struct trim_facts facts)
 {
-	if (facts.held == UINT64_MAX || status->role != RAFT_LEADER)
+	if (snapshots_retain_index(s->snapshots) == UINT64_MAX || status->role != RAFT_LEADER)
 		return;
 	facts.held = UINT64_MAX;
 	uint64_t point = trim_point(&facts);
@@ -125,10 +125,30 @@ static void note_caught_up(struct store *s, const struct raft_status *status,
 			snapshots_caught_up(s->snapshots, status->members[i].id);
 }
 
+/* The log is retained for a lagging member only while the free disk is this many times larger. */
+#define LAGGING_FREE_TIMES 8u
+
+/* Returns the index after which members need the log. That can spare a member a snapshot, for
+ * which its disk may have no room. */
+static uint64_t held_index(struct store *s, const struct raft_status *status, uint64_t log_bytes)
+{
+	uint64_t held = snapshots_retain_index(s->snapshots);
+	if (log_bytes > atomic_load(&s->monitors.disks.own_free) / LAGGING_FREE_TIMES)
+		return held;
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		const struct raft_progress *p = &status->members[i];
+		if (p->recent && p->match + 1 >= status->log_first && p->match < held)
+			held = p->match;
+	}
+	return held;
+}
+
 void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *trimmed)
 {
 	struct wal_writer_stats stats;
+	struct mvcc_stats store;
 	wal_writer_stats(s->writer, &stats);
+	mvcc_stats(s->mvcc, &store);
 	const struct disk_monitor *disks = &s->monitors.disks;
 	bool cramped =
 		atomic_load(&disks->log_is_long) && stats.bytes > atomic_load(&disks->own_free);
@@ -136,7 +156,8 @@ void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *
 					 .durable = mvcc_durable(s->mvcc),
 					 .everywhere = status->everywhere,
 					 .recent = stats.recent,
-					 .held = snapshots_retain_index(s->snapshots),
+					 .held = held_index(s, status, stats.bytes),
+					 .store_bytes = store.used_bytes,
 					 .bytes = stats.bytes,
 					 .cramped = cramped};
 	uint64_t point = trim_point(&facts);

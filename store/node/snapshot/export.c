@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/crc32c.h"
+#include "store/node/snapshot/spool.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -12,7 +13,7 @@ struct slot {
 	/* The id by which the client names this snapshot download, or 0 if the table entry is
 	 * free. */
 	uint64_t id;
-	struct mvcc_dump *dump;
+	struct spool *dump;
 	int64_t begun_ns;
 	int64_t used_ns;
 	uint64_t pages; /* The number of snapshot pages that have been sent to the client. */
@@ -23,15 +24,17 @@ struct slot {
 
 struct exports {
 	struct mvcc *mvcc;
+	const char *dir;
 	pthread_mutex_t mutex;
 	uint64_t last_id;
 	struct slot slots[EXPORT_MAX];
 };
 
-struct exports *export_new(struct mvcc *m, uint64_t seed)
+struct exports *export_new(struct mvcc *m, const char *dir, uint64_t seed)
 {
 	struct exports *d = xcalloc(1, sizeof(*d));
 	d->mvcc = m;
+	d->dir = dir;
 	d->last_id = seed << 20;
 	pthread_mutex_init(&d->mutex, NULL);
 	return d;
@@ -39,7 +42,7 @@ struct exports *export_new(struct mvcc *m, uint64_t seed)
 
 static void end_slot(struct slot *s)
 {
-	mvcc_dump_close(s->dump);
+	spool_close(s->dump);
 	*s = (struct slot){0};
 }
 
@@ -63,19 +66,19 @@ static struct slot *find_export(struct exports *d, uint64_t id)
 
 int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer *manifest)
 {
-	struct mvcc_dump *dump;
+	struct spool *dump;
 	int rc = mvcc_flush(d->mvcc);
 	if (rc < 0)
 		return rc;
 	export_expire(d, now_ns);
 	pthread_mutex_lock(&d->mutex);
 	struct slot *s = find_export(d, 0);
-	rc = s ? mvcc_dump_open(d->mvcc, &dump) : -EBUSY;
+	rc = s ? spool_open(d->mvcc, d->dir, &dump) : -EBUSY;
 	if (rc == 0) {
 		*s = (struct slot){
 			.id = ++d->last_id, .dump = dump, .begun_ns = now_ns, .used_ns = now_ns};
 		*id = s->id;
-		writer_raw(manifest, mvcc_dump_manifest(dump).data, mvcc_dump_manifest(dump).size);
+		writer_raw(manifest, spool_manifest(dump).data, spool_manifest(dump).size);
 	}
 	pthread_mutex_unlock(&d->mutex);
 	return rc;
@@ -87,7 +90,7 @@ static int read_page(struct slot *s, uint64_t number, struct dump_position *at,
 	size_t from = chunk->size;
 	if (number != s->pages && number + 1 != s->pages)
 		return -EINVAL;
-	int rc = mvcc_dump_read(s->dump, at, chunk);
+	int rc = spool_read(s->dump, at, chunk);
 	if (rc < 0)
 		return rc;
 	if (number == s->pages) {

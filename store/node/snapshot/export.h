@@ -1,7 +1,7 @@
 /* export.h: snapshots that clients fetch page by page (`tallyctl snapshot save`). Private to
  * store/.
  *
- * Each such download (an export) holds an LMDB read transaction. So the number of exports is
+ * Each such download (an export) holds disk space (spool.h). So the number of exports is
  * limited, and idle exports expire. A client may request the last page again, because the answer
  * may get lost. Any thread may call these functions. One mutex guards all exports, also while a
  * page is read. */
@@ -17,8 +17,8 @@
 struct exports;
 
 /* Creates the table of snapshot downloads (exports). `seed` must differ for each start of the node,
- * so that export ids are not reused. */
-struct exports *export_new(struct mvcc *m, uint64_t seed);
+ * so that export ids are not reused. `dir` is borrowed, and takes temporary files. */
+struct exports *export_new(struct mvcc *m, const char *dir, uint64_t seed);
 /* Ends all exports, and frees the table. `d` may be NULL. */
 void export_free(struct exports *d);
 
@@ -32,7 +32,7 @@ int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer 
 int export_page(struct exports *d, int64_t now_ns, uint64_t id, uint64_t number,
 		struct dump_position *at, struct writer *chunk, uint32_t *sum);
 void export_end(struct exports *d, uint64_t id);
-/* Ends the snapshot downloads that are idle or too old. Never blocks. */
+/* Ends the snapshot downloads that are idle or too old. Waits for no write. */
 void export_expire(struct exports *d, int64_t now_ns);
 
 #endif

@@ -28,6 +28,10 @@ enum transfer_outcome {
 	TRANSFER_GONE = 5
 };
 
+/* No snapshot has this id. An OVER with it tells the sender that the receiver has room again, so
+ * that the next offer need not wait. A sender of 0.5.0 ignores that frame. */
+#define TRANSFER_ID_ROOM 0u
+
 struct transfer_frame {
 	uint8_t kind;
 	uint64_t id; /* The id that the sender gave the snapshot. */

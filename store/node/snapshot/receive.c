@@ -12,6 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
 
 enum receiver_state { IDLE, PULLING, HANDED_OVER };
 
@@ -33,6 +35,11 @@ struct receiver {
 	uint64_t resumed_bytes;
 	/* The time at which the receiver repeats its request for chunks, if no chunk arrives. */
 	int64_t again_ns;
+	int64_t heard_ns; /* The time of the last chunk, or of the start of the transfer. */
+	int64_t chunk_ns; /* How long the last chunk took to arrive, or -1 before the first. */
+	/* How many bytes the disk lacked when the last transfer failed, or 0. While this is set,
+	 * the idle receiver declines offers, and measures the disk at again_ns. */
+	uint64_t lacked_bytes;
 	uint32_t attempts;
 	bool gap; /* True if a lost chunk has been requested again, and has not arrived yet. */
 	uint64_t stuck_at; /* See struct receiver_stats. */
@@ -86,12 +93,37 @@ static void receiver_log(struct receiver *k, const char *format, ...)
 	k->callbacks.say(k->callbacks.ctx, line);
 }
 
+static int64_t patience_ns(const struct receiver *k)
+{
+	return MIN(MAX(2 * k->chunk_ns, RECEIVER_AGAIN_NS), RECEIVER_AGAIN_NS_MAX);
+}
+
+/* Estimates how many bytes the disk lacks for the snapshot that was last offered. */
+static uint64_t lacking_bytes(const struct receiver *k)
+{
+	struct statvfs disk;
+	if (statvfs(k->config.data, &disk) != 0)
+		return 0;
+	bool no_inodes = disk.f_files > 0 && disk.f_favail == 0;
+	uint64_t room = no_inodes ? 0 : (uint64_t)disk.f_bavail * disk.f_frsize;
+	return k->manifest.bytes - MIN(room, k->manifest.bytes);
+}
+
+/* Each attempt without room fills the disk for other programs. But the size of a snapshot is only
+ * an estimate, so another attempt is due once half of the lacking room is there. */
+static bool still_lacks_room(struct receiver *k)
+{
+	if (k->lacked_bytes > 0 && lacking_bytes(k) <= k->lacked_bytes / 2)
+		k->lacked_bytes = 0;
+	return k->lacked_bytes > 0;
+}
+
 static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
 {
 	ASSERT(k->state == PULLING);
 	const struct load_progress *p = mvcc_load_progress(k->load);
-	k->until = p->chunks + RECEIVER_AHEAD;
-	k->again_ns = now_ns + RECEIVER_AGAIN_NS;
+	k->until = p->chunks + (k->chunk_ns < 0 ? 1 : RECEIVER_AHEAD);
+	k->again_ns = now_ns + patience_ns(k);
 	send_to_sender(k, k->from,
 		       &(struct transfer_frame){.kind = TRANSFER_PULL,
 						.id = k->id,
@@ -123,6 +155,7 @@ static void fail_transfer(struct receiver *k, int error)
 	receiver_log(k, "a snapshot could not be taken: %s", k->why.text[0] ? k->why.text : what);
 	k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
 	discard_transfer(k, TRANSFER_FAILED);
+	k->lacked_bytes = error == -EBADMSG ? 0 : lacking_bytes(k);
 }
 
 /* Checks that the state machine can load its in-memory tables from the received store. A failure
@@ -181,8 +214,9 @@ static void begin_transfer(struct receiver *k, uint64_t from, const struct trans
 					  .no_sync = k->config.no_sync};
 	ASSERT(k->state == IDLE);
 	ASSERT(!k->load);
-	k->from = from;
 	k->id = f->id;
+	k->heard_ns = now_ns;
+	k->chunk_ns = -1;
 	k->attempts = 0;
 	k->gap = false;
 	k->why.text[0] = '\0';
@@ -231,24 +265,35 @@ static void receive_offer(struct receiver *k, uint64_t from, const struct transf
 	}
 	k->manifest = m;
 	k->manifest.state = (struct span){NULL, 0};
+	k->from = from;
+	if (still_lacks_room(k)) {
+		k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
+		send_over(k, from, f->id, TRANSFER_FAILED);
+		return;
+	}
 	begin_transfer(k, from, f, now_ns);
 }
 
 static void receive_chunk(struct receiver *k, const struct transfer_frame *f, int64_t now_ns)
 {
 	const struct load_progress *p = mvcc_load_progress(k->load);
+	k->attempts = 0;
+	k->chunk_ns = now_ns - k->heard_ns;
+	k->heard_ns = now_ns;
+	k->again_ns = now_ns + patience_ns(k);
 	if (f->number != p->chunks) {
 		/* The chunk is a duplicate, or an earlier chunk was lost. Drop it, and request a
 		 * lost chunk only once. */
 		if (f->number > p->chunks && !k->gap) {
 			k->gap = true;
 			request_chunks(k, true, now_ns);
+		} else if (k->chunk_ns >= RECEIVER_AGAIN_NS) {
+			/* The sender must not give up while a slow line delivers duplicates. */
+			request_chunks(k, false, now_ns);
 		}
 		return;
 	}
 	k->gap = false;
-	k->attempts = 0;
-	k->again_ns = now_ns + RECEIVER_AGAIN_NS;
 	int rc = f->chunk.size > 0 ? mvcc_load_chunk(k->load, f->chunk) : f->last ? 0 : -EBADMSG;
 	if (rc < 0)
 		fail_transfer(k, rc);
@@ -284,8 +329,14 @@ void receiver_settled(struct receiver *k, bool taken)
 
 void receiver_run(struct receiver *k, int64_t now_ns)
 {
-	if (k->state != PULLING || now_ns < k->again_ns)
+	if (now_ns < receiver_deadline_ns(k))
 		return;
+	if (k->state == IDLE) {
+		k->again_ns = now_ns + RECEIVER_AGAIN_NS;
+		if (!still_lacks_room(k))
+			send_over(k, k->from, TRANSFER_ID_ROOM, TRANSFER_BUSY);
+		return;
+	}
 	if (++k->attempts < RECEIVER_ATTEMPTS) {
 		request_chunks(k, true, now_ns);
 		return;
@@ -297,7 +348,7 @@ void receiver_run(struct receiver *k, int64_t now_ns)
 
 int64_t receiver_deadline_ns(const struct receiver *k)
 {
-	return k->state == PULLING ? k->again_ns : INT64_MAX;
+	return k->state == PULLING || k->lacked_bytes > 0 ? k->again_ns : INT64_MAX;
 }
 
 void receiver_stats(const struct receiver *k, struct receiver_stats *out)

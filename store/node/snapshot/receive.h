@@ -15,8 +15,10 @@
 
 /* The receiver requests at most this many chunks beyond those that it has stored. */
 #define RECEIVER_AHEAD 4u
-/* The receiver repeats its request for snapshot chunks after this time without a chunk. */
+/* The receiver repeats its request for snapshot chunks after this time without a chunk. On a slow
+ * line it waits twice as long as the last chunk took, so that duplicates do not fill the line. */
 #define RECEIVER_AGAIN_NS INT64_C(1000000000)
+#define RECEIVER_AGAIN_NS_MAX INT64_C(20000000000)
 /* The receiver gives up on the snapshot's sender after this many unanswered requests for chunks. */
 #define RECEIVER_ATTEMPTS 15u
 /* After this many unanswered requests for chunks, the receiver switches to a different member if

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/crc32c.h"
+#include "store/node/snapshot/spool.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -32,13 +33,14 @@ struct transfer {
 	uint64_t to;
 	uint64_t id;
 	/* The open snapshot. It exists only in the states OFFERED and SENDING. */
-	struct mvcc_dump *dump;
+	struct spool *dump;
 	uint64_t index; /* The last log index that the snapshot contains. */
 	/* The time of the transfer's next step. A queued transfer (WAITING) may start then, and an
 	 * open transfer offers its snapshot to the member again. A completed transfer (LINGERING)
 	 * stops retaining log entries. */
 	int64_t due_ns;
 	int64_t heard_ns;
+	int64_t backoff_ns; /* The delay after the last failure that the member reported, or 0. */
 	/* The number of the next chunk to send, which begins at the position `at`. */
 	uint64_t next;
 	struct dump_position at;
@@ -51,6 +53,7 @@ struct transfer {
 
 struct sender {
 	struct mvcc *mvcc;
+	const char *dir;
 	struct sender_callbacks callbacks;
 	uint64_t last_id;
 	bool leads;
@@ -65,11 +68,12 @@ struct sender {
 	struct writer chunk;
 };
 
-struct sender *sender_new(struct mvcc *m, uint64_t seed, uint64_t bytes_per_s,
+struct sender *sender_new(struct mvcc *m, const char *dir, uint64_t seed, uint64_t bytes_per_s,
 			  const struct sender_callbacks *callbacks)
 {
 	struct sender *s = xcalloc(1, sizeof(*s));
 	s->mvcc = m;
+	s->dir = dir;
 	s->bytes_per_s = bytes_per_s;
 	s->callbacks = *callbacks;
 	s->last_id = seed << 20;
@@ -78,7 +82,7 @@ struct sender *sender_new(struct mvcc *m, uint64_t seed, uint64_t bytes_per_s,
 
 static void close_dump(struct transfer *x)
 {
-	mvcc_dump_close(x->dump);
+	spool_close(x->dump);
 	x->dump = NULL;
 }
 
@@ -162,7 +166,7 @@ static void send_offer(struct sender *s, struct transfer *x, int64_t now_ns)
 	send_to_receiver(s, x->to,
 			 &(struct transfer_frame){.kind = TRANSFER_OFFER,
 						  .id = x->id,
-						  .manifest = mvcc_dump_manifest(x->dump)});
+						  .manifest = spool_manifest(x->dump)});
 }
 
 /* Ends an attempt to send a snapshot, and queues another attempt if this node is still the leader.
@@ -172,9 +176,11 @@ static void send_offer(struct sender *s, struct transfer *x, int64_t now_ns)
 static void defer_transfer(struct sender *s, struct transfer *x, int64_t until_ns)
 {
 	uint64_t to = x->to;
+	int64_t backoff_ns = x->backoff_ns;
 	end_transfer(x);
 	if (s->leads)
-		*x = (struct transfer){.state = WAITING, .to = to, .due_ns = until_ns};
+		*x = (struct transfer){
+			.state = WAITING, .to = to, .due_ns = until_ns, .backoff_ns = backoff_ns};
 	else
 		s->callbacks.over(s->callbacks.ctx, to);
 }
@@ -184,9 +190,9 @@ static void open_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
 	struct dump_manifest m;
 	ASSERT(s->leads);
 	ASSERT(!x->dump);
-	int rc = mvcc_dump_open(s->mvcc, &x->dump);
+	int rc = spool_open(s->mvcc, s->dir, &x->dump);
 	if (rc == 0)
-		rc = dump_manifest_decode(mvcc_dump_manifest(x->dump), &m);
+		rc = dump_manifest_decode(spool_manifest(x->dump), &m);
 	if (rc < 0) {
 		defer_transfer(s, x, now_ns + SENDER_FAILED_NS);
 		if (rc == -EIO)
@@ -204,10 +210,12 @@ static void open_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
 static void finish_transfer(struct sender *s, struct transfer *x, int64_t now_ns, uint8_t outcome)
 {
 	uint64_t to = x->to;
+	if (outcome == TRANSFER_FAILED)
+		x->backoff_ns = MIN(MAX(2 * x->backoff_ns, SENDER_FAILED_NS), SENDER_FAILED_NS_MAX);
 	if (outcome == TRANSFER_BUSY || outcome == TRANSFER_FAILED) {
 		defer_transfer(
 			s, x,
-			now_ns + (outcome == TRANSFER_BUSY ? SENDER_RETRY_NS : SENDER_FAILED_NS));
+			now_ns + (outcome == TRANSFER_BUSY ? SENDER_RETRY_NS : x->backoff_ns));
 		return;
 	}
 	close_dump(x);
@@ -255,6 +263,8 @@ void sender_frame(struct sender *s, uint64_t from, const struct transfer_frame *
 	if (f->kind == TRANSFER_OVER) {
 		if (known)
 			finish_transfer(s, x, now_ns, f->outcome);
+		else if (x && x->state == WAITING && f->id == TRANSFER_ID_ROOM)
+			x->due_ns = now_ns;
 		return;
 	}
 	if (f->kind != TRANSFER_PULL)
@@ -281,7 +291,7 @@ static void send_chunk(struct sender *s, struct transfer *x, int64_t now_ns)
 	/* The checksum covers the chunks in their order, so none may be left out. */
 	ASSERT(x->next <= x->summed);
 	writer_clear(&s->chunk);
-	int rc = mvcc_dump_read(x->dump, &x->at, &s->chunk);
+	int rc = spool_read(x->dump, &x->at, &s->chunk);
 	if (rc < 0) {
 		send_to_receiver(s, x->to,
 				 &(struct transfer_frame){.kind = TRANSFER_OVER,

@@ -22,8 +22,9 @@
  * log entries after the snapshot for this long after a successful transfer. */
 #define SENDER_IDLE_NS INT64_C(60000000000)
 /* The delay before the sender offers a member a snapshot again, after a snapshot was damaged or a
- * disk was full. */
+ * disk was full. It doubles with each failure in a row that the member reports, up to a limit. */
 #define SENDER_FAILED_NS INT64_C(5000000000)
+#define SENDER_FAILED_NS_MAX INT64_C(20000000000)
 /* The delay before the sender offers a member a snapshot again, after that member was busy loading
  * a different snapshot. */
 #define SENDER_RETRY_NS INT64_C(2000000000)
@@ -43,8 +44,9 @@ struct sender_callbacks {
 struct sender;
 
 /* Creates the sender. `seed` must differ for each start of the node, so that snapshot ids are not
- * reused. `bytes_per_s` is the rate limit, or 0 for none. */
-struct sender *sender_new(struct mvcc *m, uint64_t seed, uint64_t bytes_per_s,
+ * reused. `bytes_per_s` is the rate limit, or 0 for none. `dir` is borrowed, and takes temporary
+ * files (spool.h). */
+struct sender *sender_new(struct mvcc *m, const char *dir, uint64_t seed, uint64_t bytes_per_s,
 			  const struct sender_callbacks *callbacks);
 /* Frees the sender. `s` may be NULL. */
 void sender_free(struct sender *s);

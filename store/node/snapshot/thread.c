@@ -256,7 +256,8 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 	struct snapshots *t = xcalloc(1, sizeof(*t));
 	t->config = *config;
 	sender.ctx = receiver.ctx = t;
-	t->sender = sender_new(config->mvcc, config->epoch, config->bytes_per_s, &sender);
+	t->sender =
+		sender_new(config->mvcc, config->data, config->epoch, config->bytes_per_s, &sender);
 	t->receiver = receiver_new(&into, &receiver);
 	atomic_store(&t->retain_index, UINT64_MAX);
 	pthread_mutex_init(&t->mutex, NULL);

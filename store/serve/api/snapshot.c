@@ -68,6 +68,12 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 		refuse_damaged_store(s, out);
 		return;
 	}
+	if (rc == -ENOSPC) {
+		answer_refuse(out, rc,
+			      "snapshot: the node has no room to keep it during so many writes: "
+			      "free some space there, or use another endpoint");
+		return;
+	}
 	if (rc < 0) {
 		answer_refuse(out, rc, "snapshot: %s",
 			      rc == -ENOENT ? "the node does not have it any more (it waits for a "

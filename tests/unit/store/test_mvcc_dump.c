@@ -6,8 +6,10 @@
 #include "base/crc32c.h"
 #include "store/machine/mvcc/dump.h"
 #include "store/machine/mvcc/dump_chunk.h"
+#include "store/machine/mvcc/internal.h"
 #include "store/machine/mvcc/state.h"
 #include "tests/lib/shorthand.h"
+#include "tests/lib/run.h"
 
 #include <dirent.h>
 #include <endian.h>
@@ -581,6 +583,97 @@ static int teardown(void **state)
 	return fixture_teardown(state);
 }
 
+static uint64_t dumped_entries(struct fixture *f, enum backend_database which)
+{
+	struct dump_manifest m;
+	struct stream s = take_stream(f);
+	assert_int_equal(dump_manifest_decode(manifest_of(&s), &m), 0);
+	free_stream(&s);
+	return m.entries[which - 1];
+}
+
+static uint64_t stored_entries(struct fixture *f, enum backend_database which)
+{
+	MDB_txn *txn;
+	uint64_t entries, bytes;
+	assert_int_equal(backend_begin(f->m->backend, &txn), 0);
+	assert_int_equal(backend_size(f->m->backend, txn, which, &entries, &bytes), 0);
+	backend_end(f->m->backend, txn);
+	return entries;
+}
+
+struct awaited {
+	struct fixture *f;
+	enum backend_database which;
+	uint64_t count;
+};
+
+static bool has_awaited_entries(void *ctx)
+{
+	const struct awaited *a = ctx;
+	return stored_entries(a->f, a->which) == a->count;
+}
+
+static void await_stored_entries(struct fixture *f, enum backend_database which, uint64_t count)
+{
+	struct awaited a = {f, which, count};
+	assert_true(wait_until(has_awaited_entries, &a, 60000));
+}
+
+static void erase_history(struct fixture *f)
+{
+	uint64_t revision = mvcc_revision(f->m);
+	begin(f);
+	mvcc_compact(f->m, revision);
+	end(f);
+	assert_int_equal(mvcc_flush(f->m), 0);
+}
+
+static void put_orphan(struct fixture *f)
+{
+	begin(f);
+	mvcc_put_orphan_block(f->m, mvcc_next_ino(f->m), 0, text("orphan"));
+	end(f);
+}
+
+static void a_dump_omits_what_is_erased_but_not_yet_deleted(void **state)
+{
+	struct fixture *f = *state;
+	struct record open_file = {0};
+	struct mvcc_view view;
+	write_much(f);
+	assert_int_equal(mvcc_get(f->m, text("big"), 0, &open_file), 0);
+	mvcc_view_open(f->m, &view); /* The view delays the pass. */
+	erase_history(f);
+	assert_int_equal(dumped_entries(f, BACKEND_BLOCKS), 50);
+	delete_key(f, "big");
+	put_orphan(f);
+	erase_history(f);
+	assert_int_equal(dumped_entries(f, BACKEND_BLOCKS), 1);
+	uint64_t records = dumped_entries(f, BACKEND_RECORDS);
+	assert_true(records < stored_entries(f, BACKEND_RECORDS));
+	mvcc_view_close(&view);
+	await_stored_entries(f, BACKEND_RECORDS, records);
+	assert_true(stored_entries(f, BACKEND_BLOCKS) >= 50);
+	assert_int_equal(dumped_entries(f, BACKEND_BLOCKS), 1);
+	record_done(&open_file);
+}
+
+static void a_loaded_store_frees_erased_blocks_without_a_record(void **state)
+{
+	struct fixture *f = *state;
+	put_orphan(f);
+	put_file(f, "later", "x");
+	put_orphan(f); /* This block may still get its record. */
+	erase_history(f);
+	assert_int_equal(stored_entries(f, BACKEND_BLOCKS), 2);
+	mvcc_close(f->m);
+	assert_int_equal(mvcc_mark_loaded(f->dir), 0);
+	store_start(f);
+	await_stored_entries(f, BACKEND_BLOCKS, 1);
+	assert_int_equal(dumped_entries(f, BACKEND_BLOCKS), 1);
+}
+
 #define story(name) cmocka_unit_test_setup_teardown(name, fixture_setup, teardown)
 
 int main(void)
@@ -593,6 +686,8 @@ int main(void)
 		story(what_is_not_finished_is_no_store_and_what_is_of_another_stream_goes),
 		story(a_restored_store_begins_a_cluster_of_its_own),
 		story(chunks_out_of_order_twice_or_missing_are_refused),
+		story(a_dump_omits_what_is_erased_but_not_yet_deleted),
+		story(a_loaded_store_frees_erased_blocks_without_a_record),
 		story(no_byte_of_a_stream_changes_unseen),
 		story(entries_that_make_no_sense_are_refused),
 		cmocka_unit_test(a_manifest_with_impossible_counters_is_refused),

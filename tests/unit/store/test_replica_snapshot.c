@@ -222,6 +222,10 @@ static void the_log_is_trimmed_to_what_somebody_may_yet_need(void **state)
 	 * large. */
 	f.held = 20000;
 	assert_int_equal(trim_point(&f), 20000);
+	f.bytes = TRIM_HELD_BYTES + 1;
+	assert_int_equal(trim_point(&f), 47000);
+	f.store_bytes = TRIM_HELD_BYTES_MAX;
+	assert_int_equal(trim_point(&f), 20000);
 	f.bytes = TRIM_HELD_BYTES_MAX + 1;
 	assert_int_equal(trim_point(&f), 47000);
 	/* Entries that the store would lose in a power cut are always retained. */

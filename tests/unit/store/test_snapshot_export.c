@@ -3,7 +3,9 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
+#include "store/machine/mvcc/internal.h"
 #include "store/node/snapshot/export.h"
+#include "tests/lib/run.h"
 
 #define SECOND INT64_C(1000000000)
 
@@ -41,7 +43,7 @@ static void all_that_was_applied_is_in_it_and_every_page_can_be_had_twice(void *
 	uint64_t id = 0;
 	uint32_t sum = 0;
 	write_much(f);
-	struct exports *d = export_new(f->m, 1);
+	struct exports *d = export_new(f->m, f->dir, 1);
 	assert_int_equal(export_begin(d, 0, &id, &manifest), 0);
 	assert_int_equal(dump_manifest_decode((struct span){manifest.data, manifest.size}, &m), 0);
 	assert_int_equal(m.revision, mvcc_revision(f->m));
@@ -74,7 +76,7 @@ static void all_that_was_applied_is_in_it_and_every_page_can_be_had_twice(void *
 static void there_are_few_and_the_forgotten_ones_make_room(void **state)
 {
 	struct fixture *f = *state;
-	struct exports *d = export_new(f->m, 1);
+	struct exports *d = export_new(f->m, f->dir, 1);
 	struct writer w = {0};
 	uint64_t id, ids[EXPORT_MAX];
 	uint32_t sum;
@@ -103,12 +105,71 @@ static void there_are_few_and_the_forgotten_ones_make_room(void **state)
 	export_free(d);
 }
 
+static bool has_no_readers(void *ctx)
+{
+	struct backend *b = ctx;
+	pthread_mutex_lock(&b->pool_lock);
+	bool some = b->pool_count < b->readers_count;
+	pthread_mutex_unlock(&b->pool_lock);
+	return !some;
+}
+
+/* Writes about 10 MB, and waits until no snapshot keeps LMDB from reusing pages. */
+static void outrun_snapshots(struct fixture *f)
+{
+	for (int i = 0; i < 8; i++)
+		write_much(f);
+	assert_int_equal(mvcc_flush(f->m), 0);
+	assert_true(wait_until(has_no_readers, f->m->backend, 60000));
+}
+
+static void a_stalled_export_releases_the_store_and_stays_whole(void **state)
+{
+	struct fixture *f = *state;
+	struct dump_manifest m;
+	struct load_progress p = {0};
+	struct dump_position at = {0};
+	struct writer manifest = {0}, page = {0};
+	uint64_t id = 0;
+	uint32_t sum = 0;
+	write_much(f);
+	struct exports *d = export_new(f->m, f->dir, 1);
+	assert_int_equal(export_begin(d, 0, &id, &manifest), 0);
+	assert_int_equal(dump_manifest_decode((struct span){manifest.data, manifest.size}, &m), 0);
+	for (int more = 1; more;) {
+		writer_clear(&page);
+		more = export_page(d, 0, id, p.chunks, &at, &page, &sum);
+		assert_in_range(more, 0, 1);
+		assert_int_equal(dump_chunk_check(&m, (struct span){page.data, page.size}, &p), 0);
+		if (p.chunks == 1)
+			outrun_snapshots(f);
+	}
+	assert_int_equal(dump_end_check(&m, &p, sum), 0);
+	writer_free(&manifest);
+	writer_free(&page);
+	export_free(d);
+}
+
+static void a_stalled_export_that_cannot_be_copied_is_given_up(void **state)
+{
+	struct fixture *f = *state;
+	struct exports *d = export_new(f->m, "/dev/null", 1);
+	struct writer w = {0};
+	uint32_t sum;
+	uint64_t id = begin_dump(d, 0);
+	outrun_snapshots(f);
+	assert_int_equal(export_page(d, 0, id, 0, &(struct dump_position){0}, &w, &sum), -ENOSPC);
+	export_free(d);
+}
+
 #define story(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		story(all_that_was_applied_is_in_it_and_every_page_can_be_had_twice),
+		story(a_stalled_export_releases_the_store_and_stays_whole),
+		story(a_stalled_export_that_cannot_be_copied_is_given_up),
 		story(there_are_few_and_the_forgotten_ones_make_room),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

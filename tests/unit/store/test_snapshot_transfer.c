@@ -10,6 +10,8 @@
 #include "tests/lib/shorthand.h"
 #include "tests/lib/files.h"
 
+#include <sys/param.h>
+
 #define SOURCE 1u
 #define BYTES_PER_S (32u << 20)
 #define SINK 2u
@@ -29,6 +31,8 @@ struct world {
 	uint64_t random;
 	int loss_percent;
 	int64_t delay_ns; /* The maximum delay of a frame. */
+	int64_t chunk_ns; /* If set, each chunk occupies the line for this long. */
+	int64_t line_free_ns;
 	struct frame frames[FRAMES_MAX];
 	int frames_count;
 	struct sender *source;
@@ -86,6 +90,8 @@ static void put_on_wire(struct world *w, uint64_t from, uint64_t to, struct span
 				    .to = to,
 				    .due_ns = w->now_ns +
 					      (int64_t)(draw(w) % (uint64_t)(w->delay_ns + 1))};
+		if (w->chunk_ns > 0 && f.kind == TRANSFER_CHUNK)
+			x->due_ns = w->line_free_ns = MAX(w->line_free_ns, w->now_ns) + w->chunk_ns;
 		if (w->meddle && from == SOURCE)
 			w->meddle(w, &f);
 		transfer_encode(&x->bytes, &f);
@@ -138,7 +144,7 @@ static void sink_says(void *ctx, const char *line)
 static void start_source(struct world *w)
 {
 	const struct sender_callbacks ports = {w, source_sends, source_is_over, source_is_damaged};
-	w->source = sender_new(w->a.m, ++w->seed, BYTES_PER_S, &ports);
+	w->source = sender_new(w->a.m, w->a.dir, ++w->seed, BYTES_PER_S, &ports);
 }
 
 static void start_sink(struct world *w)
@@ -619,6 +625,39 @@ static void a_damaged_one_is_refused_removed_and_had_anew(void **state)
 	}
 }
 
+static void a_slow_line_is_not_filled_with_duplicates(void **state)
+{
+	struct world *w = world_of(state);
+	w->chunk_ns = 4000 * MS;
+	sender_want(w->source, SINK);
+	run_ms(w, 100000);
+	must_be_ready(w);
+	assert_in_range(w->chunks, 12, 24);
+}
+
+static void offers_slow_down_until_the_member_has_room(void **state)
+{
+	struct world *w = world_of(state);
+	static const int64_t delays_s[] = {5, 10, 20, 20};
+	struct transfer_frame over = {
+		.kind = TRANSFER_OVER, .id = w->seed << 20, .outcome = TRANSFER_FAILED};
+	w->loss_percent = 100;
+	sender_want(w->source, SINK);
+	for (size_t i = 0; i < 4; i++) {
+		w->now_ns = MAX(w->now_ns, sender_deadline_ns(w->source));
+		step(w);
+		over.id++;
+		sender_frame(w->source, SINK, &over, w->now_ns);
+		assert_int_equal(sender_deadline_ns(w->source) - w->now_ns,
+				 delays_s[i] * 1000 * MS);
+	}
+	w->loss_percent = 0;
+	over.id = TRANSFER_ID_ROOM;
+	sender_frame(w->source, SINK, &over, w->now_ns);
+	run_ms(w, 3000);
+	must_be_ready(w);
+}
+
 /* Flips a bit of the last record on the sender's disk. */
 static void flip_a_bit(struct mvcc *m)
 {
@@ -718,6 +757,8 @@ int main(void)
 		story(what_a_member_has_already_is_not_sent),
 		story(a_second_one_has_to_wait_until_the_first_is_taken),
 		story(a_busy_member_is_offered_a_fresh_one_later),
+		story(a_slow_line_is_not_filled_with_duplicates),
+		story(offers_slow_down_until_the_member_has_room),
 		story(only_so_many_are_sent_at_once),
 		story(when_leadership_goes_what_nobody_pulls_goes_and_the_rest_goes_on),
 		story(who_does_not_lead_any_more_takes_no_new_picture),

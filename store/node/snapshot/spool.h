@@ -1,0 +1,24 @@
+/* spool.h: a snapshot that costs a bounded amount of disk, however slowly it is read. Private to
+ * store/.
+ *
+ * A dump keeps LMDB from reusing pages, so each write makes the store's file grow. A spool begins
+ * as a dump. Once the store has moved on, a thread copies the chunks to a file without a name, and
+ * closes the dump. If the disk has no room for that file, the snapshot is given up when the store's
+ * file gets too large. One thread at a time may use a spool. */
+#ifndef TALLY_STORE_NODE_SNAPSHOT_SPOOL_H
+#define TALLY_STORE_NODE_SNAPSHOT_SPOOL_H
+
+#include "store/machine/mvcc/dump.h"
+
+struct spool;
+
+/* These functions work like those of a dump. `dir` is the directory for the file, and is copied. */
+int spool_open(struct mvcc *m, const char *dir, struct spool **out);
+struct span spool_manifest(const struct spool *s);
+/* *at must be the start of the stream, or the end of a chunk. Otherwise the result may be -EINVAL.
+ * Returns -ENOSPC if the snapshot was given up, and -ESTALE if its file cannot be read. */
+int spool_read(struct spool *s, struct dump_position *at, struct writer *out);
+/* Releases the store at once, and the file in the background. `s` may be NULL. */
+void spool_close(struct spool *s);
+
+#endif
