@@ -10,7 +10,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define UNACKNOWLEDGED_MS_MAX 5000
+/* A leader hands over after a link has been silent for 5 seconds. A shorter timeout would revive a
+ * bad link just often enough to prevent that. */
+#define UNACKNOWLEDGED_MS_MAX 8000
 
 /* Returns true and fills `info` if `fd` is a TCP connection to the address. */
 static bool leads_to(int fd, const char *address, struct tcp_info *info)

@@ -7,7 +7,7 @@
 #include "raft/transport/peer.h"
 
 /* Makes the kernel end each connection of this process to the numeric HOST:PORT once its data has
- * gone unacknowledged for 5 seconds. Returns the descriptor of the one that has sent last, or -1.
+ * gone unacknowledged for 8 seconds. Returns the descriptor of the one that has sent last, or -1.
  * The call visits all descriptors of the process. */
 int outbound_set_timeout(const char *address);
 /* Fills the figures of TCP in `out`, if `fd` is still connected to the address. */
