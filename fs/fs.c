@@ -454,7 +454,8 @@ static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 	uint32_t served = 0;
 
 	for (int64_t now_ns = busy_ns; now_ns < end_ns; now_ns = clock_mono_ns()) {
-		bool busy = fs->in_flight > 0, open = connection_is_open(fs);
+		/* A parked request waits for the lock lease, whose end releases all locks. */
+		bool busy = fs->in_flight > fs->parked, open = connection_is_open(fs);
 		busy_ns = busy ? now_ns : busy_ns;
 		bool waits = busy || (open && now_ns - busy_ns < linger_ns && has_dirty_files(fs));
 		bool came = open && connection_wind_down(fs, waits ? 1 : 0);
@@ -464,7 +465,7 @@ static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 		if (!open)
 			poll(NULL, 0, 1);
 	}
-	return fs->in_flight == 0;
+	return fs->in_flight <= fs->parked;
 }
 
 void fs_keep_mountpoint(struct fs *fs)
