@@ -93,6 +93,16 @@ groups:
             The history of {{ $labels.instance }} reaches back only
             {{ $value | humanizeDuration }}, less than retain=. Run tallyctl doctor there.
 
+      - alert: TallyfsMemberFull
+        expr: tallyfs_member_full == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} knows of a member whose disk is full.
+            Run tallyctl doctor there.
+
       - alert: TallyfsSlowDisk
         expr: histogram_quantile(0.99, rate(tallyfs_wal_sync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

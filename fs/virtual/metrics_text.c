@@ -182,6 +182,7 @@ static void write_member_metrics(const struct store_metrics *f, struct writer *o
 	write_network_metrics(f, out);
 	write_wal_metrics(f, out);
 	gauge(out, "store_quota_bytes", f->quota_bytes, "The quota.");
+	gauge(out, "member_full", f->member_full, "1 if the disk of any member is full.");
 	gauge(out, "history_short", f->history_short,
 	      "1 if a full quota or disk keeps the history shorter than retain=.");
 }

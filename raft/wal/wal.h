@@ -149,6 +149,7 @@ void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t h
 void wal_writer_trim(struct wal_writer *t, uint64_t index);
 /* The metrics of the log, for the virtual files @status and @metrics. */
 struct wal_writer_stats {
+	uint64_t room; /* The bytes that the log can take without more space from the disk. */
 	/* The disk space that the log takes. */
 	uint64_t bytes;
 	uint64_t saves;

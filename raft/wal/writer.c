@@ -71,6 +71,7 @@ struct wal_writer {
 	bool failed;
 
 	_Atomic uint64_t bytes;
+	_Atomic uint64_t room;
 	_Atomic uint64_t saves;
 	_Atomic uint64_t syncs;
 	_Atomic uint64_t first;
@@ -81,6 +82,10 @@ struct wal_writer {
 
 static void update_wal_metrics(struct wal_writer *t)
 {
+	const struct wal *w = t->wal;
+	uint64_t next = w->spare.filled >= w->segment_bytes ? w->spare.filled : 0;
+	atomic_store_explicit(&t->room, wal_current(w)->bytes - w->offset + next,
+			      memory_order_relaxed);
 	atomic_store_explicit(&t->bytes, wal_bytes(t->wal), memory_order_relaxed);
 	atomic_store_explicit(&t->syncs, t->wal->syncs, memory_order_relaxed);
 	atomic_store_explicit(&t->first, wal_first(t->wal), memory_order_relaxed);
@@ -360,6 +365,7 @@ void wal_writer_trim(struct wal_writer *t, uint64_t index)
 void wal_writer_stats(struct wal_writer *t, struct wal_writer_stats *out)
 {
 	out->bytes = atomic_load_explicit(&t->bytes, memory_order_relaxed);
+	out->room = atomic_load_explicit(&t->room, memory_order_relaxed);
 	out->saves = atomic_load_explicit(&t->saves, memory_order_relaxed);
 	out->syncs = atomic_load_explicit(&t->syncs, memory_order_relaxed);
 	out->first = atomic_load_explicit(&t->first, memory_order_relaxed);

@@ -25,6 +25,7 @@ FAULTS = {
     "TallyfsLeaderChangesOften": ("tallyfs_raft_leader_changes_total", "0+1x20"),
     "TallyfsQuotaNearlyReached": ("tallyfs_store_live_bytes", "8000000000+0x20"),
     "TallyfsHistoryShort": ("tallyfs_history_short", "1+0x20"),
+    "TallyfsMemberFull": ("tallyfs_member_full", "1+0x20"),
     "TallyfsSlowDisk": ('tallyfs_wal_sync_duration_seconds_bucket{le="+Inf"}', "0+60x20"),
     "TallyfsWrongKey": ('tallyfs_peer_frames_refused_total{reason="forged"}', "0+60x20"),
     "TallyfsCertificateExpires": ("tallyfs_certificate_expiry", "2500000+0x20"),

@@ -1,5 +1,6 @@
 /* The checks of doctor that compare the members' status reports. */
 #include "base/clock.h"
+#include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "store/store.h"
 
@@ -125,6 +126,30 @@ static void check_options(struct findings *f, const struct overview_member *self
 	}
 }
 
+/* The majority sets the limits, so the store can outgrow a disk that is much smaller than
+ * theirs. */
+static void check_small_disk(struct findings *f, const struct overview *v,
+			     const struct overview_member *m)
+{
+	const char *option = strstr(m->report.options, "quota=");
+	char text[32], size[QUANTITY_TEXT_BYTES];
+	uint64_t quota, disk = m->report.disk_bytes;
+	unsigned voters = 0, larger = 0;
+
+	for (const struct overview_member *o = v->members; o < v->members + v->count; o++) {
+		voters += o->voter;
+		larger += o->voter && o->report.disk_bytes / 8 * 7 > disk;
+	}
+	if (disk == 0 || larger <= voters / 2 || !option ||
+	    sscanf(option, "quota=%31[^,]", text) != 1 || quantity_size(text, &quota) != 0 ||
+	    (quota > 0 && quota <= disk / 3))
+		return;
+	findings_add(f, FINDING_WARNING, "disks",
+		     "the store can outgrow the disk of %s, which has only %s", m->who.name,
+		     quantity_size_text(disk, size));
+	findings_remedy(f, "enlarge it, or set quota= to a third of it on all members");
+}
+
 static void check_certificate(struct findings *f, const struct overview_member *m)
 {
 	const int64_t left_s =
@@ -174,6 +199,7 @@ void check_members(struct findings *f, const struct overview *v)
 		}
 		check_health(f, m);
 		check_disk(f, m->who.name, m->report.disk_free_bytes, m->report.disk_bytes);
+		check_small_disk(f, v, m);
 		check_certificate(f, m);
 		check_version(f, self, m);
 		check_options(f, self, m);

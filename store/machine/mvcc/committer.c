@@ -155,6 +155,11 @@ static void free_committed_buffer(struct mvcc *m)
 	buffer_free(&old);
 }
 
+void mvcc_allocate_ahead(struct mvcc *m, uint64_t bytes)
+{
+	atomic_store(&m->committer.ahead_bytes, bytes);
+}
+
 /* Commits one write buffer. With MDB_NOMETASYNC, LMDB does not sync its meta page, so a power cut
  * may undo this commit. Only the previous commit becomes durable here. */
 static int commit_buffer(struct mvcc *m)
@@ -178,6 +183,7 @@ static int commit_buffer(struct mvcc *m)
 	if (error)
 		return error;
 	free_committed_buffer(m);
+	backend_allocate_ahead(m->backend, atomic_load(&m->committer.ahead_bytes));
 	ASSERT(atomic_load(&m->durable) <= m->committer.committed);
 	atomic_store(&m->durable, m->committer.committed);
 	m->committer.committed = state.applied;

@@ -34,6 +34,7 @@ enum commit_urgency {
 /* The state of the backend thread, which commits to LMDB and compacts. Its mutex guards the fields
  * up to `busy`. Never take the store's rwlock while you hold this mutex. */
 struct committer {
+	_Atomic uint64_t ahead_bytes; /* See mvcc_allocate_ahead. */
 	pthread_t thread;
 	pthread_mutex_t lock;
 	pthread_cond_t wake;

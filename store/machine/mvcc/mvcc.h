@@ -214,6 +214,9 @@ void mvcc_close(struct mvcc *m);
 int mvcc_flush(struct mvcc *m);
 /* Asks the backend thread to commit and sync the buffered changes, without waiting for it. */
 void mvcc_flush_soon(struct mvcc *m);
+/* Makes later commits allocate up to `bytes` beyond the end of LMDB's file, as far as the disk
+ * allows. Other programs then can't take the space that deleting needs. Any thread may call it. */
+void mvcc_allocate_ahead(struct mvcc *m, uint64_t bytes);
 /* Makes a pending compaction pass start at once, even if it frees little. Call it when space is
  * short. */
 void mvcc_compact_soon(struct mvcc *m);

@@ -1,4 +1,4 @@
-/* disk_space.c: measures this node's disk, and derives limits from all members' disks. */
+/* disk_space.c: measures this node's disk, and derives limits from a majority's disks. */
 #include "store/node/monitor/disk_space.h"
 
 #include "raft/wal/wal.h"
@@ -8,6 +8,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #define MIB (UINT64_C(1) << 20)
 #define SEGMENTS_SHARE 32u /* A log segment takes 1/32 of a small disk. */
@@ -30,6 +31,10 @@
 /* History is compacted early on a nearly full disk only if the store takes at least 1/8 of that
  * disk. Otherwise compaction would hardly help. */
 #define HISTORY_SHARE 8u
+/* A full member keeps 1/4 of a log segment for its votes, and for entries that are on their way. */
+#define VOTES_SHARE 4u
+/* LMDB's file is allocated ahead by 1/128 of the disk, and by at most one log segment. */
+#define AHEAD_SHARE 128u
 
 static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
 {
@@ -74,15 +79,21 @@ uint64_t disk_log_growth_max(const struct disk_measurement *d)
 	return d->flushed ? MAX(most, segment) : most;
 }
 
+bool disk_is_full(const struct disk_measurement *d)
+{
+	bool last_segment = d->no_segment && d->log_room < disk_segment_bytes(d->size);
+	/* A Raft log that is larger than the space set aside for it is about to be trimmed. So it
+	 * does not make the disk count as full. */
+	return d->full || (d->log_full && d->log <= log_allowance(d)) ||
+	       (last_segment && d->log < log_allowance(d));
+}
+
 struct free_space disk_space_of(const struct disk_measurement *d)
 {
 	uint64_t log_most = log_allowance(d);
 	uint64_t held = within(d->size / HELD_SHARE, HELD_MIN, HELD_MAX);
 	uint64_t promised = d->buffered + d->deleting + beyond(log_most, d->log);
-	/* A Raft log that is larger than the space set aside for it is about to be trimmed. So it
-	 * does not make the disk count as full. */
-	bool full = d->full || (d->log_full && d->log <= log_most);
-	uint64_t free = full ? 0 : beyond(d->free + d->reusable, promised);
+	uint64_t free = disk_is_full(d) ? 0 : beyond(d->free + d->reusable, promised);
 	return (struct free_space){.left = beyond(free, held),
 				   .spare = beyond(free, held / 4),
 				   .size = d->size,
@@ -110,45 +121,53 @@ void disk_table_record(struct disk_table *r, uint64_t id, struct free_space byte
 	*place = (struct disk_table_entry){id, bytes, now_ns};
 }
 
-void disk_table_retain(struct disk_table *r, const struct raft_members *members, uint64_t own)
+/* Returns the recent report of a member, or NULL. */
+static const struct disk_table_entry *report_of(const struct disk_table *r, uint64_t id,
+						int64_t now_ns)
 {
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++)
-		if (r->members[i].id != own && !raft_members_has(members, r->members[i].id))
-			r->members[i] = (struct disk_table_entry){0};
+		if (r->members[i].id == id && is_known(&r->members[i], now_ns))
+			return &r->members[i];
+	return NULL;
 }
 
-/* Returns true if the disk `m` has less free space than the disk `than`. On a tie, as when both are
- * full, the disk with less of its emergency reserve left counts as fuller. */
-static bool has_less(const struct disk_table_entry *m, const struct disk_table_entry *than)
+/* Returns the position of the highest value that a majority of the voters reaches. If there are too
+ * few values for a majority, that is the lowest. */
+static uint32_t majority_position(const uint64_t *values, uint32_t count, uint32_t voters)
 {
-	return m->bytes.left < than->bytes.left ||
-	       (m->bytes.left == than->bytes.left && m->bytes.spare < than->bytes.spare);
-}
-
-const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns)
-{
-	const struct disk_table_entry *least = NULL;
-	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
-		const struct disk_table_entry *m = &r->members[i];
-		if (is_known(m, now_ns) && (!least || has_less(m, least)))
-			least = m;
+	uint32_t best = count;
+	for (uint32_t i = 0; i < count; i++) {
+		uint32_t reach = 0;
+		for (uint32_t k = 0; k < count; k++)
+			reach += values[k] >= values[i];
+		if (reach >= MIN(voters / 2 + 1, count) &&
+		    (best == count || values[i] > values[best]))
+			best = i;
 	}
-	return least;
+	return best;
 }
 
-uint64_t disk_table_written_max(const struct disk_table *r, uint64_t written, uint64_t written_min,
-				int64_t silence_ns, int64_t now_ns)
+struct disk_limits disk_table_limits(const struct disk_table *r, const struct raft_members *members,
+				     uint64_t written, int64_t now_ns)
 {
-	uint64_t most = UINT64_MAX;
-	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
-		const struct disk_table_entry *m = &r->members[i];
-		bool silent = now_ns - m->heard_ns >= silence_ns;
-		uint64_t seen = MAX(m->bytes.written, silent ? written : written_min);
+	const struct disk_table_entry *known[RAFT_MEMBERS_MAX];
+	uint64_t room[RAFT_MEMBERS_MAX], most[RAFT_MEMBERS_MAX];
+	uint32_t count = 0, voters = members->voters_count;
+	for (uint32_t i = 0; i < voters; i++) {
+		const struct disk_table_entry *m = report_of(r, members->voters[i], now_ns);
+		if (!m)
+			continue;
+		const struct free_space *b = &m->bytes;
 		/* The bytes that the member has yet to store pass through its log first. */
-		if (is_known(m, now_ns))
-			most = MIN(most, seen + beyond(m->bytes.spare, beyond(written, seen)));
+		most[count] = b->written + beyond(b->spare, beyond(written, b->written));
+		/* The reserve decides only among disks that have nothing else left. */
+		room[count] = b->left > 0 ? b->left + HELD_MAX : b->spare;
+		known[count++] = m;
 	}
-	return most;
+	if (count == 0)
+		return (struct disk_limits){0};
+	return (struct disk_limits){*known[majority_position(room, count, voters)],
+				    most[majority_position(most, count, voters)]};
 }
 
 /* Returns the free space that history may use. The rest is for writes that arrive during
@@ -158,18 +177,22 @@ static uint64_t left_for_history(const struct free_space *b)
 	return beyond(b->left, within(b->size / HISTORY_SHARE, 0, WRITES_MAX));
 }
 
-uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t compact_rev,
-				  int64_t now_ns)
+uint64_t disk_history_limit(struct free_space bytes, uint64_t used)
 {
-	uint64_t left = UINT64_MAX - used;
-	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
-		const struct disk_table_entry *m = &r->members[i];
-		bool matters =
-			used >= m->bytes.size / HISTORY_SHARE && m->bytes.compacted >= compact_rev;
-		if (is_known(m, now_ns) && matters && left_for_history(&m->bytes) < left)
-			left = left_for_history(&m->bytes);
+	return used >= bytes.size / HISTORY_SHARE ? used + left_for_history(&bytes) : UINT64_MAX;
+}
+
+uint64_t disk_table_history_limit(const struct disk_table *r, const struct raft_members *members,
+				  uint64_t used, uint64_t compact_rev, int64_t now_ns)
+{
+	uint64_t most[RAFT_MEMBERS_MAX];
+	uint32_t voters = members->voters_count;
+	for (uint32_t i = 0; i < voters; i++) {
+		const struct disk_table_entry *m = report_of(r, members->voters[i], now_ns);
+		bool counts = m && m->bytes.compacted >= compact_rev;
+		most[i] = counts ? disk_history_limit(m->bytes, used) : UINT64_MAX;
 	}
-	return used + left;
+	return voters > 0 ? most[majority_position(most, voters, voters)] : UINT64_MAX;
 }
 
 void disk_space_encode(struct writer *w, struct free_space bytes)
@@ -202,11 +225,6 @@ int disk_space_decode(struct span payload, struct free_space *out)
 #define TELL_NS INT64_C(1000000000)
 /* With more free disk space than this, a node reports to the other members only once a second. */
 #define PLENTY (UINT64_C(1) << 30)
-/* The free space that a node reports if its disk must not limit writes. Sums must not overflow. */
-#define NO_LIMIT (UINT64_C(1) << 60)
-/* Root's writes wait this long for a silent member. The time is longer than TELL_NS, and shorter
- * than the longest wait in throttle.c. */
-#define ROOT_SILENCE_NS INT64_C(1500000000)
 
 /* Returns the size of LMDB's file on disk. LMDB's own statistics lag behind during a commit. */
 static uint64_t store_bytes(const struct disk_monitor *m)
@@ -215,6 +233,14 @@ static uint64_t store_bytes(const struct disk_monitor *m)
 	struct stat st;
 	datadir_path(m->config->data, DATADIR_STORE "/data.mdb", path);
 	return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
+}
+
+static bool has_room_for_segment(const struct statvfs *st)
+{
+	uint64_t blocks = geteuid() == 0 ? st->f_bfree : st->f_bavail;
+	/* A file system without a limit for inodes reports none at all. */
+	return blocks * st->f_frsize >= disk_segment_bytes(st->f_blocks * st->f_frsize) &&
+	       (st->f_files == 0 || st->f_favail > 0);
 }
 
 static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
@@ -233,6 +259,8 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 		.buffered = stats->buffered_bytes,
 		.deleting = stats->delete_bytes,
 		.log = log.bytes,
+		.log_room = log.room,
+		.no_segment = !has_room_for_segment(&st),
 		.full = stats->full,
 		.log_full = log.full,
 		.flushed = mvcc_durable(m->mvcc) >= mvcc_applied(m->mvcc),
@@ -245,11 +273,7 @@ static void broadcast_free_space(struct disk_monitor *m, struct free_space bytes
 	struct writer w = {0};
 	if (!m->peers->net || (bytes.left > PLENTY && now_ns - m->sent_ns < TELL_NS))
 		return;
-	if (m->receives_snapshot && !m->stuck)
-		return;
 	m->sent_ns = now_ns;
-	if (m->stuck)
-		bytes.left = bytes.spare = NO_LIMIT;
 	disk_space_encode(&w, bytes);
 	peers_broadcast(m->peers, PEER_DISK_SPACE, (struct span){w.data, w.size});
 	writer_free(&w);
@@ -260,33 +284,92 @@ uint64_t disk_used_by_store(const struct mvcc_stats *stats)
 	return stats->used_bytes - MIN(stats->staged_bytes, stats->used_bytes);
 }
 
-/* Returns the limit for live data plus history: the option quota=, or less if a member's disk is
+/* Returns the limit for live data plus history: the option quota=, or less if the disks are
  * too small. A member's disk counts only once that member has deleted history up to `compact_rev`,
  * because until then it is about to free space. */
 static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_stats *stats,
 			      uint64_t compact_rev, int64_t now_ns)
 {
 	uint64_t quota = m->config->quota;
-	uint64_t most = disk_table_history_limit(
-		&m->room, stats->used_bytes + stats->buffered_bytes, compact_rev, now_ns);
+	uint64_t most = disk_table_history_limit(&m->room, peers_members(m->peers),
+						 stats->used_bytes + stats->buffered_bytes,
+						 compact_rev, now_ns);
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
 
-/* Returns what the count of all bytes ever stored (apply_written) was one to two DISK_FORGET_NS
- * ago. A member is not charged for older writes, or a member that never catches up would stop all
- * writes. */
-static uint64_t written_long_ago(struct disk_monitor *m, uint64_t written, int64_t now_ns)
+bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
 {
-	if (m->marked_ns == 0 || now_ns - m->marked_ns >= DISK_FORGET_NS) {
-		m->written_marks[0] = m->marked_ns == 0 ? written : m->written_marks[1];
-		m->written_marks[1] = written;
-		m->marked_ns = now_ns;
-	}
-	return m->written_marks[0];
+	const struct disk_table_entry *report = report_of(&m->room, id, now_ns);
+	return report && report->bytes.left > 0;
 }
 
-bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
-		       int64_t now_ns)
+/* Returns the id of a member whose disk has only its reserve left, or 0. This node comes first. */
+static uint64_t find_full_member(const struct disk_monitor *m, int64_t now_ns)
+{
+	if (!disk_monitor_has_room(m, m->peers->self, now_ns))
+		return m->peers->self;
+	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
+		const struct disk_table_entry *e = &m->room.members[i];
+		if (is_known(e, now_ns) && e->bytes.left == 0 &&
+		    raft_members_has(peers_members(m->peers), e->id))
+			return e->id;
+	}
+	return 0;
+}
+
+static void publish_limits(struct disk_monitor *m, struct free_space own, int64_t now_ns)
+{
+	struct disk_limits limits =
+		disk_table_limits(&m->room, peers_members(m->peers), own.written, now_ns);
+	if (limits.fullest.id == 0)
+		limits = (struct disk_limits){{m->peers->self, own, now_ns},
+					      own.written + own.spare};
+	atomic_store(&m->fullest_member, limits.fullest.id);
+	atomic_store(&m->fullest_size, limits.fullest.bytes.size);
+	atomic_store(&m->left, limits.fullest.bytes.left);
+	atomic_store(&m->spare, limits.fullest.bytes.spare);
+	atomic_store(&m->written_max, limits.written_max);
+	atomic_store(&m->full_member, find_full_member(m, now_ns));
+}
+
+/* The majority has not waited for a member that lags. Its backlog may fit on its disk only if it
+ * deletes history on the way, so it takes entries no faster than that. It takes some each second
+ * all the same, because a reader can hold compaction up. */
+static void pace_catching_up(struct disk_monitor *m, const struct disk_measurement *d,
+			     int64_t now_ns)
+{
+	uint64_t segment = disk_segment_bytes(d->size);
+	uint64_t most = disk_space_of(d).left / LOG_GROWTH_SHARE;
+	bool lags = false;
+	for (const struct disk_table_entry *e = m->room.members;
+	     e < m->room.members + STORE_MEMBERS_MAX; e++)
+		lags |= is_known(e, now_ns) && e->bytes.written > d->written + segment;
+	if (!lags || d->full || most >= log_allowance(d))
+		return;
+	bool compacts = d->compacted < mvcc_compact_revision(m->mvcc);
+	if (compacts)
+		mvcc_compact_soon(m->mvcc);
+	bool waits = compacts && m->measurements % DISK_MEASUREMENTS != 0;
+	m->log_growth_left = MIN(m->log_growth_left, waits ? 0 : MAX(most, segment / 2));
+}
+
+/* Decides what this node still does on its disk. If the majority needs this node, it uses up all
+ * that it has, so that deleting works. */
+static void judge_own_disk(struct disk_monitor *m, const struct disk_measurement *d,
+			   bool snapshot_failed)
+{
+	m->unfit_to_lead = disk_space_of(d).spare == 0 && atomic_load(&m->left) > 0;
+	m->full = disk_is_full(d);
+	bool left_out = m->full && m->unfit_to_lead;
+	if (left_out && d->no_segment)
+		m->log_growth_left = beyond(d->log_room, disk_segment_bytes(d->size) / VOTES_SHARE);
+	m->log_stands = snapshot_failed || d->log_full || m->log_growth_left == 0;
+	atomic_store(&m->left_out, left_out);
+	mvcc_allocate_ahead(m->mvcc, MIN(d->size / AHEAD_SHARE, WAL_SEGMENT_BYTES));
+}
+
+bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool snapshot_failed,
+		       struct mvcc_stats *stats, int64_t now_ns)
 {
 	struct disk_measurement disk;
 	uint64_t written = apply_written(m->apply);
@@ -295,31 +378,24 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct
 	if (!disk_measure(m, writer, stats, &disk))
 		return false;
 	disk.written = written;
+	disk.full |= snapshot_failed;
 	m->log_growth_left = disk_log_growth_max(&disk);
 	atomic_store(&m->own_free, disk.free);
 	atomic_store(&m->own_size, disk.size);
 	atomic_store(&m->log_taken, 0);
 	atomic_store(&m->log_is_long, disk_log_is_long(&disk));
 	struct free_space bytes = disk_space_of(&disk);
-	disk_table_retain(&m->room, peers_members(m->peers), m->peers->self);
 	disk_table_record(&m->room, m->peers->self, bytes, now_ns);
 	broadcast_free_space(m, bytes, now_ns);
-	const struct disk_table_entry *least = disk_table_fullest(&m->room, now_ns);
-	atomic_store(&m->fullest_member, least->id);
-	atomic_store(&m->fullest_size, least->bytes.size);
-	atomic_store(&m->left, least->bytes.left);
-	atomic_store(&m->spare, least->bytes.spare);
+	publish_limits(m, bytes, now_ns);
+	pace_catching_up(m, &disk, now_ns);
+	judge_own_disk(m, &disk, snapshot_failed);
 	atomic_store(&m->live, stats->live_bytes);
 	atomic_store(&m->admitted_before, atomic_exchange(&m->admitted, 0));
 	uint64_t capacity = disk_capacity(m, stats, 0, now_ns);
 	atomic_store(&m->capacity, capacity);
 	m->capacities[m->measurements++ % DISK_MEASUREMENTS] =
 		capacity == m->config->quota ? 0 : capacity;
-	uint64_t written_min = written_long_ago(m, written, now_ns);
-	atomic_store(&m->written_max, disk_table_written_max(&m->room, written, written_min,
-							     DISK_FORGET_NS, now_ns));
-	atomic_store(&m->root_written_max, disk_table_written_max(&m->room, written, written_min,
-								  ROOT_SILENCE_NS, now_ns));
 	m->written_last = written;
 	atomic_store(&m->known, true);
 	return true;

@@ -1,9 +1,11 @@
 /* disk_space.h: tracks how much more data the members' disks can take.
  *
- * Each node measures its own disk ten times a second, and informs the others. The smallest result
- * caps quota=, so writes are refused before a disk is full. Each disk keeps a reserve, because even
- * deleting needs log entries and copies of LMDB's pages. Overwrites may use a part of the reserve
- * until compaction has freed their old versions. */
+ * Each node measures its own disk ten times a second, and informs the others. The majority of the
+ * voters with the most room caps quota=, so writes are refused before those disks are full. Any
+ * other member that is full counts as down.
+ *
+ * Each disk keeps a reserve, because even deleting needs log entries and copies of LMDB's pages.
+ * Overwrites may use a part of the reserve until compaction has freed their old versions. */
 #ifndef TALLY_STORE_NODE_MONITOR_DISK_SPACE_H
 #define TALLY_STORE_NODE_MONITOR_DISK_SPACE_H
 
@@ -26,6 +28,8 @@ struct disk_measurement {
 	uint64_t buffered;  /* The size of the data that is applied, but not yet in LMDB. */
 	uint64_t deleting;  /* The space that tombstones for all live keys would take. */
 	uint64_t log;       /* The size of the Raft log. */
+	uint64_t log_room;  /* The space that the log has allocated, and not used yet. */
+	bool no_segment;    /* The disk lacks the space or the inode for another log segment. */
 	bool full;          /* The store is waiting for disk space. */
 	bool log_full;      /* The log is waiting for disk space. */
 	bool flushed;       /* All applied entries are durable in LMDB. */
@@ -47,6 +51,11 @@ struct free_space {
 	uint64_t written;
 };
 struct free_space disk_space_of(const struct disk_measurement *d);
+/* Returns whether the store or the log waits for space, or the log has begun its last segment. */
+bool disk_is_full(const struct disk_measurement *d);
+/* Returns the limit that one disk sets for live data plus history, which take `used` bytes now.
+ * Returns UINT64_MAX if that is below an eighth of the disk, as compaction would hardly help. */
+uint64_t disk_history_limit(struct free_space bytes, uint64_t used);
 /* Returns whether the Raft log takes space that the disk will need soon. */
 bool disk_log_is_long(const struct disk_measurement *d);
 /* Returns how many bytes the Raft log may take until the next measurement. The log can be trimmed
@@ -71,22 +80,23 @@ struct disk_table {
 #define DISK_FORGET_NS INT64_C(10000000000)
 
 void disk_table_record(struct disk_table *r, uint64_t id, struct free_space bytes, int64_t now_ns);
-/* Forgets the disks of all nodes except this node and `members`. */
-void disk_table_retain(struct disk_table *r, const struct raft_members *members, uint64_t own);
-/* Returns the member with the least free space, or NULL if none is known. */
-const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
-/* Returns the count of all bytes ever stored (apply_written) at which the first member's disk is
- * full. `written` is the present count. Each member is assumed to have stored at least
- * `written_min` bytes. A member that has been silent for `silence_ns` is assumed to have stored all
- * bytes. */
-uint64_t disk_table_written_max(const struct disk_table *r, uint64_t written, uint64_t written_min,
-				int64_t silence_ns, int64_t now_ns);
 
-/* Returns the limit that the members' disks set for live data plus history, or UINT64_MAX for none.
- * `used` is the current size of both, and `compact_rev` is the compact revision. A disk of which
- * the store takes less than an eighth is ignored, because compaction would hardly help it. */
-uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t compact_rev,
-				  int64_t now_ns);
+/* The limits for writes, which the majority of the voters with the most room sets. */
+struct disk_limits {
+	struct disk_table_entry fullest; /* The fullest disk of that majority. */
+	/* The count of all bytes ever stored (apply_written) up to which a majority has room. */
+	uint64_t written_max;
+};
+/* `written` is the present count. A silent voter is no part of the majority. Returns zeros if all
+ * voters are silent. */
+struct disk_limits disk_table_limits(const struct disk_table *r, const struct raft_members *members,
+				     uint64_t written, int64_t now_ns);
+
+/* Returns the highest disk_history_limit that a majority of the voters allows. A silent voter
+ * allows any size, so a minority of full disks never cuts the history. So does a voter that has yet
+ * to delete the history below `compact_rev`. */
+uint64_t disk_table_history_limit(const struct disk_table *r, const struct raft_members *members,
+				  uint64_t used, uint64_t compact_rev, int64_t now_ns);
 
 /* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted, and then u64
  * written unless that is 0. A longer payload is a status report (PEER_REPORT in report.h). */
@@ -107,30 +117,27 @@ struct disk_monitor {
 	struct mvcc *mvcc;
 	struct apply *apply;
 	struct disk_table room;
-	/* This node can't catch up, so refusing writes would not help it. The node then reports
-	 * unlimited free space, so it sets no limit, like a member that is down. */
-	bool stuck;
-	/* This node is receiving a snapshot. It reports nothing meanwhile, because the second copy
-	 * of the store takes space only until the transfer ends. */
-	bool receives_snapshot;
-	int64_t sent_ns; /* The time at which this node last reported its free space. */
+	bool full;          /* The result of disk_is_full for this node. */
+	bool log_stands;    /* This node's log takes no entries for lack of space. */
+	bool unfit_to_lead; /* This node has no room for new data, but a majority has. */
+	int64_t sent_ns;    /* The time at which this node last reported its free space. */
 	/* The most that live data plus history could take on the members' disks, for each disk
 	 * measurement of the last second. An item is 0 if the disks allowed more than quota=. */
 	uint64_t capacities[DISK_MEASUREMENTS];
 	uint32_t measurements;
 	/* The bytes that the Raft log may still take before the next measurement. */
 	uint64_t log_growth_left;
-	/* The count of all bytes ever stored (apply_written) is noted every DISK_FORGET_NS. These
-	 * are the last two values, the older first, and the time of the newer one. */
-	uint64_t written_marks[2];
-	int64_t marked_ns;
 
+	/* This node's disk is full, and a majority goes on without it. It changes no files. */
+	atomic_bool left_out;
+	/* The id of a member that has no room for new data, or 0. This node comes first. */
+	atomic_uint_fast64_t full_member;
 	atomic_bool known;             /* The disk has been measured at least once. */
 	atomic_uint_fast64_t own_size; /* The size of this node's disk. */
 	atomic_uint_fast64_t own_free; /* The free space on this node's disk. */
 	atomic_bool log_is_long; /* The Raft log takes space that this node's disk needs soon. */
-	atomic_uint_fast64_t fullest_member; /* The id of the member with the least free space. */
-	atomic_uint_fast64_t fullest_size;   /* The size of the disk with the least free space. */
+	atomic_uint_fast64_t fullest_member; /* The id in disk_limits.fullest. */
+	atomic_uint_fast64_t fullest_size;   /* The size of that member's disk. */
 	atomic_uint_fast64_t left;           /* How much new data the fullest disk can take. */
 	/* How much new data the fullest disk can take if the space that it keeps in reserve is used
 	 * too. */
@@ -141,8 +148,6 @@ struct disk_monitor {
 	/* A disk is full when the count of all bytes ever stored (apply_written) reaches this
 	 * value. */
 	atomic_uint_fast64_t written_max;
-	/* The same limit for root's writes, which a member that has just died must not stop. */
-	atomic_uint_fast64_t root_written_max;
 	/* The count of all bytes ever stored (apply_written) at the last disk measurement. */
 	atomic_uint_fast64_t written_last;
 
@@ -161,9 +166,12 @@ struct disk_monitor {
 };
 
 /* Measures the disk, informs the other members, and updates the limits. Call it ten times a second.
- * Fills `stats` with the store's statistics. Returns false if the disk cannot be measured. */
-bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
-		       int64_t now_ns);
+ * Fills `stats` with the store's statistics. Returns false if the disk cannot be measured.
+ * `snapshot_failed` says that this node needs a snapshot that it could not store. */
+bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool snapshot_failed,
+		       struct mvcc_stats *stats, int64_t now_ns);
+/* Returns whether a member has lately reported room for new data. */
+bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns);
 /* Counts a frame of this size, whose entries or commands go into the Raft log. */
 void disk_monitor_note_received(struct disk_monitor *m, uint64_t bytes);
 /* Returns whether this node must accept no new entries until the next measurement. */

@@ -86,9 +86,7 @@ static int move_in_check_disk(struct moving *mv, const char *dir, const struct m
 						  .free = disk.f_bavail * disk.f_frsize,
 						  .reusable = stats->db_bytes - stats->used_bytes,
 						  .deleting = stats->delete_bytes};
-	const struct disk_table disks = {
-		.members[0] = {.id = 1, .bytes = disk_space_of(&measured)}};
-	const uint64_t limit = disk_table_history_limit(&disks, stats->used_bytes, 0, 0);
+	const uint64_t limit = disk_history_limit(disk_space_of(&measured), stats->used_bytes);
 	if (measured.size == 0 || s->summary.revision == s->summary.compact_revision ||
 	    stats->used_bytes <= retention_tight_bytes(limit))
 		return 0;

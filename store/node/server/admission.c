@@ -67,8 +67,6 @@ uint64_t admission_disk_limit(const struct admission *a, uint32_t uid)
 {
 	if (!atomic_load(&a->disks->known))
 		return UINT64_MAX;
-	if (uid == 0)
-		return atomic_load(&a->disks->root_written_max);
 	return beyond(atomic_load(&a->disks->written_max), disk_reserve(a, uid));
 }
 
@@ -80,7 +78,7 @@ uint64_t admission_quota(const struct admission *a, uint32_t uid)
 	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
 }
 
-/* Returns whether every member's disk has room for a write of `bytes`. `staged` is the space that
+/* Returns whether a majority's disks have room for a write of `bytes`. `staged` is the space that
  * other large writes in progress still need. */
 static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t staged,
 			     uint32_t uid)
@@ -428,6 +426,11 @@ static size_t content_in_one_entry(const struct command *c)
  * such data only if a disk is full. */
 int admission_check(struct admission *a, const struct command *c)
 {
+	/* A full member deletes nothing either. Otherwise install(1) would delete its target on all
+	 * machines, and then fail to write the new file. */
+	bool changes = admission_sets_times(c) || (c->type == COMMAND_RESERVE && c->key.size > 0);
+	if (changes && atomic_load(&a->disks->left_out))
+		return -ENOSPC;
 	int error = admission_sets_times(c) ? admission_check_clock(a) : 0;
 	if (!error)
 		error = admit_disk_space(a, content_in_one_entry(c), c->uid);

@@ -654,28 +654,41 @@ void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-static void take_stale_reads_from(struct inflight *p, struct queue *from, struct queue *taken)
+static void take_reads_from(struct inflight *p, struct queue *from, bool stale, struct queue *taken)
 {
 	for (struct store_op *op = from->head, *next; op; op = next) {
 		next = op->next;
-		if (!op->allow_stale || op->deadline_ns == 0)
+		if (op->allow_stale != stale || op->deadline_ns == 0)
 			continue;
 		if (op->state == STATE_NEW)
 			p->new_reads--;
 		queue_remove(from, op);
-		op->unconfirmed = true;
+		op->unconfirmed = stale;
 		queue_push(taken, op);
 	}
 }
 
-struct store_op *inflight_take_stale_reads(struct inflight *p)
+static struct store_op *take_reads(struct inflight *p, bool stale)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
-	take_stale_reads_from(p, &p->reads, &taken);
-	take_stale_reads_from(p, &p->parked, &taken);
+	take_reads_from(p, &p->reads, stale, &taken);
+	take_reads_from(p, &p->parked, stale, &taken);
 	pthread_mutex_unlock(&p->mutex);
 	return taken.head;
+}
+
+struct store_op *inflight_take_stale_reads(struct inflight *p)
+{
+	return take_reads(p, true);
+}
+
+struct store_op *inflight_take_fresh_reads(struct inflight *p, int error)
+{
+	struct store_op *list = take_reads(p, false);
+	for (struct store_op *op = list; op; op = op->next)
+		op->result.error = error;
+	return list;
 }
 
 static void leave_window(struct inflight *p, struct store_op *op)

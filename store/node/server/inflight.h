@@ -116,6 +116,8 @@ struct store_op *inflight_take_lease_ops(struct inflight *p,
 /* Removes and returns the reads that accept stale data when there is no quorum. Each is marked as
  * possibly stale (op->unconfirmed). */
 struct store_op *inflight_take_stale_reads(struct inflight *p);
+/* Removes and returns the reads that accept no stale data, with `error` as their result. */
+struct store_op *inflight_take_fresh_reads(struct inflight *p, int error);
 struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence);
 /* Returns whether this boot of the node has assigned the sequence number. */
 bool inflight_has_issued(struct inflight *p, uint64_t sequence);

@@ -19,6 +19,8 @@
 #define DISK_CHECK_NS 100000000
 #define FETCH_BYTES_MAX (440u << 10)
 #define SLEEP_MS_MAX 1000
+/* A full member stops waiting for its disk once apply has stood still for this long. */
+#define FULL_WAIT_NS 1000000000
 #define FAIL_WRITES_NS 20000000
 
 /* --- the log writer's thread calls these --- */
@@ -404,6 +406,12 @@ struct turns {
 	/* While no majority is reachable, the next batch of waiting writes is failed at this
 	 * time. */
 	int64_t fail_writes_ns;
+	uint64_t applied;      /* The applied index at the last disk measurement. */
+	int64_t followed_ns;   /* The last time at which no full disk held apply up. */
+	int64_t transfer_ns;   /* A full leader tries to hand over no sooner than this. */
+	bool full_and_behind;  /* A full disk keeps this node from following the leader. */
+	int64_t committed_ns;  /* The last time at which no full member held commits up. */
+	bool majority_is_full; /* Nothing commits, because the majority needs a full member. */
 	bool failed;
 	bool handed_over;
 };
@@ -461,15 +469,18 @@ static void handle_lost_quorum(struct store *s, struct turns *t)
 {
 	bool leaderless = t->status.leader == 0;
 	s->monitors.liveness.timed_out = leaderless && majority_timed_out(s);
-	bool lost = s->monitors.liveness.timed_out ||
+	bool lost = t->full_and_behind || s->monitors.liveness.timed_out ||
 		    (leaderless &&
 		     quorum_check_lost(&s->monitors.liveness.reach, raft_members_now(s->raft),
 				       s->identity.id, s->config.election_ms));
 
-	lost |= s->config.degraded_serial && disk_cuts_off(s);
+	lost |= s->config.degraded_serial && (disk_cuts_off(s) || t->majority_is_full);
 	atomic_store(&s->monitors.liveness.cut_off, lost);
 	if (lost)
 		inflight_finish(inflight_take_stale_reads(s->pending));
+	/* A save begins with a lookup, which would otherwise wait until timeout=. */
+	if (t->full_and_behind)
+		inflight_finish(inflight_take_fresh_reads(s->pending, -ENOSPC));
 	if (s->monitors.liveness.timed_out)
 		fail_at_once(s, t);
 }
@@ -503,15 +514,50 @@ static void watch_disk(struct store *s)
 		log_info("the disk of %s takes writes again", s->config.data);
 }
 
-static void check_disk_space(struct store *s, int64_t now_ns)
+/* Asks the voter with room that has the longest log to lead. Writes wait during an attempt, so a
+ * failed one is not repeated at once. */
+static void hand_over_for_room(struct store *s, struct turns *t, int64_t now_ns)
+{
+	const struct raft_progress *best = NULL;
+	for (uint32_t i = 0; i < t->status.members_count; i++) {
+		const struct raft_progress *p = &t->status.members[i];
+		if (p->voter && p->recent && (!best || p->match > best->match) &&
+		    disk_monitor_has_room(&s->monitors.disks, p->id, now_ns))
+			best = p;
+	}
+	if (!best || now_ns < t->transfer_ns || raft_transfer(s->raft, best->id) < 0)
+		return;
+	t->transfer_ns = now_ns + 2 * INT64_C(1000000) * s->config.election_ms;
+	log_warn("the disk of %s is full, so another member is asked to lead", s->config.data);
+	waker_wake(&s->waker);
+}
+
+static void watch_full_disk(struct store *s, struct turns *t, int64_t now_ns)
+{
+	const struct disk_monitor *disks = &s->monitors.disks;
+	uint64_t applied = mvcc_applied(s->mvcc);
+	bool leads = t->status.role == RAFT_LEADER;
+	bool waits = disks->full && (disks->log_stands || applied < t->status.commit);
+	if (!waits || leads || applied != t->applied)
+		t->followed_ns = now_ns;
+	bool commits = t->status.leader != 0 && t->status.commit == t->status.log_last;
+	if (commits || applied != t->applied || atomic_load(&disks->full_member) == 0)
+		t->committed_ns = now_ns;
+	t->majority_is_full =
+		(now_ns - t->committed_ns) / 1000000 >= 2 * (int64_t)s->config.election_ms;
+	t->applied = applied;
+	t->full_and_behind = now_ns - t->followed_ns >= FULL_WAIT_NS && store_complete(s);
+	if (leads && disks->unfit_to_lead)
+		hand_over_for_room(s, t, now_ns);
+}
+
+static void check_disk_space(struct store *s, struct turns *t, int64_t now_ns)
 {
 	struct mvcc_stats stats;
-	uint64_t taken, total;
-	snapshots_taken(s->snapshots, &taken, &total);
-	s->monitors.disks.receives_snapshot = total > 0;
-	s->monitors.disks.stuck = snapshots_stuck(s->snapshots);
-	if (!disk_monitor_tick(&s->monitors.disks, s->writer, &stats, now_ns))
+	if (!disk_monitor_tick(&s->monitors.disks, s->writer, snapshots_stuck(s->snapshots), &stats,
+			       now_ns))
 		return;
+	watch_full_disk(s, t, now_ns);
 	quota_limit_holds(&s->admission, &stats);
 	if (quota_needs_compaction(&s->admission, &stats))
 		mvcc_compact_soon(s->mvcc);
@@ -529,7 +575,8 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	delay_add(&s->monitors.disk_delay, replica_disk_wait_ns(s->replica));
 	s->monitors.contacts.witness = s->config.witness;
 	contacts_set_members(&s->monitors.contacts, status);
-	bool fit = store_complete(s) && atomic_load(&s->health.disk_error) == 0 &&
+	bool fit = store_complete(s) && !s->monitors.disks.unfit_to_lead &&
+		   atomic_load(&s->health.disk_error) == 0 &&
 		   !atomic_load(&s->health.disk_stalls) && !atomic_load(&s->loop.closing);
 	contacts_send_notes(&s->monitors.contacts, &s->monitors.peers, fit, now_ns);
 	const struct member *better =
@@ -574,7 +621,7 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 		t->house_ns = now_ns;
 	}
 	if (now_ns - t->disk_check_ns >= DISK_CHECK_NS && !t->failed) {
-		check_disk_space(s, now_ns);
+		check_disk_space(s, t, now_ns);
 		shorten_log(s, &t->status, &t->trimmed);
 		if (t->status.role == RAFT_LEADER)
 			compactor_tick(&s->compactor);
@@ -589,7 +636,7 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 static void *loop_run(void *arg)
 {
 	struct store *s = arg;
-	struct turns t = {0};
+	struct turns t = {.followed_ns = clock_mono_ns(), .committed_ns = clock_mono_ns()};
 
 	while (!atomic_load(&s->loop.stopping)) {
 		t.began_boot_ns = clock_boot_ns();

@@ -80,7 +80,7 @@ static bool catch_up_describe(struct store *s, const struct raft_status *raft, c
 			 taken < total ? taken * 100 / total : 100, (double)total / 1e6);
 	else if (stuck)
 		snprintf(out, size,
-			 "this node cannot catch up: check that its disk has room for a second "
+			 "this node cannot catch up: its disk seems full; make room for a second "
 			 "copy of the store");
 	else if (!store_complete(s))
 		snprintf(out, size, "catching up: %" PRIu64 " of %" PRIu64 " log entries applied",
@@ -99,6 +99,26 @@ static void describe_full_disk(const struct store *s, const struct cluster_statu
 		 " KiB of new data; remove other files from its disk, or files from this file "
 		 "system",
 		 m ? m->who.name : other, (uint64_t)atomic_load(&s->monitors.disks.left) / 1024);
+}
+
+/* Describes a full disk outside the majority that sets the limits. Returns false if there is
+ * none. */
+static bool describe_full_member(const struct store *s, const struct cluster_status *shown,
+				 struct store_status *out)
+{
+	const struct member *m =
+		members_find(&shown->members, atomic_load(&s->monitors.disks.full_member));
+	if (m && m->id == shown->id)
+		snprintf(out->health, sizeof(out->health),
+			 "disk is nearly full: %s %s; remove other files from its disk",
+			 m->who.name,
+			 atomic_load(&s->monitors.disks.left_out)
+				 ? "refuses its own saves, and the others go on"
+				 : "lives on its reserve");
+	else if (m)
+		snprintf(out->health, sizeof(out->health),
+			 STORE_WARNING "%s is full: make room on its disk", m->who.name);
+	return m;
 }
 
 static void describe_health(struct store *s, const struct raft_status *raft,
@@ -122,7 +142,8 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 	else if (error < 0)
 		snprintf(out->health, sizeof(out->health),
 			 "this node's disk failed: %s; it takes no more part", strerror(-error));
-	else if (atomic_load(&s->health.disk_stalls) && !admission_disk_is_full(&s->admission))
+	else if (atomic_load(&s->health.disk_stalls) &&
+		 atomic_load(&s->monitors.disks.full_member) != shown->id)
 		snprintf(out->health, sizeof(out->health),
 			 "this node's disk has stalled: it has taken no write for over %d s; check "
 			 "the device and its free space",
@@ -150,7 +171,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
 			 "; deleting works",
 			 mvcc->live_bytes + mvcc->pinned_bytes, s->config.quota);
-	else if (!history_describe_shortage(s, out->health))
+	else if (!describe_full_member(s, shown, out) && !history_describe_shortage(s, out->health))
 		snprintf(out->health, sizeof(out->health), "ok");
 }
 
@@ -565,6 +586,7 @@ void store_metrics(struct store *s, struct store_metrics *out)
 	mvcc_stats(s->mvcc, &mvcc);
 	out->live_bytes = mvcc.live_bytes;
 	out->history_ns = history_age_ns(s->mvcc);
+	out->member_full = atomic_load(&s->monitors.disks.full_member) != 0;
 	out->history_short = !s->mirror && history_describe_shortage(s, text);
 	mvcc_commit_durations(s->mvcc, &out->commits);
 	histogram_read(&s->counts.applies, &out->applies);

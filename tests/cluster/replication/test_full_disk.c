@@ -4,6 +4,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -146,26 +147,6 @@ static void fill_beside(struct cluster *c, int node)
 	close(fd);
 }
 
-struct lag {
-	struct cluster *c;
-	int node;
-	int tries;
-};
-
-/* Root's xattr changes are not refused for lack of space. So they make the log grow until it no
- * longer fits on the full disk. */
-static bool falls_behind(void *ctx)
-{
-	static char value[60000];
-	struct lag *l = ctx;
-	const char *m = l->c->nodes[(l->node + 1) % 3].mount;
-	memset(value, 'a' + l->tries++ % 26, sizeof(value));
-	assert_int_equal(setxattr(path("%s/kept", m), "user.large", value, sizeof(value), 0), 0);
-	return node_number(l->c, l->node, "applied_index") + 20 <
-		       node_number(l->c, (l->node + 1) % 3, "applied_index") ||
-	       l->tries > 200;
-}
-
 static int set_xattr_as_user(const char *mount)
 {
 	int fd = open(path("%s/kept", mount), O_RDONLY | O_CLOEXEC);
@@ -177,27 +158,67 @@ static int set_xattr_as_user(const char *mount)
 	return error;
 }
 
-static void a_disk_that_others_fill_costs_no_restart(void **state)
+static bool third_node_follows(void *c)
+{
+	return cluster_leader(c) != 2;
+}
+
+/* Fills the disk of the third node while it leads, and saves more than its log can take. */
+static struct cluster *up_with_full_member(const char *options)
+{
+	struct cluster *c = up("size=40m", options);
+	script_says(c, "echo old >$m1/kept; ctl1 move-leader n3 >/dev/null; cat $m3/kept", "old\n");
+	fill_beside(c, 2);
+	await_health(c, 0, "ok, but n3 is full");
+	assert_true(wait_until(third_node_follows, c, CLUSTER_WAIT_MS));
+	script_says(c,
+		    "for i in $(seq 30); do head -c 100K /dev/urandom >$m1/$i; done\n"
+		    "echo new >new; install new $m2/kept; cmp new $m2/kept; cat $m1/kept",
+		    "new\n");
+	await_health(c, 2, "disk is nearly full: n3 refuses");
+	return c;
+}
+
+static void a_full_member_fails_only_its_own_calls(void **state)
+{
+	(void)state;
+	struct cluster *c = up_with_full_member("allow_other,timeout=30s");
+	const int pids[] = {c->nodes[0].pid, c->nodes[1].pid, c->nodes[2].pid};
+	assert_int_equal(file_write(path("%s/own", c->nodes[2].mount), "own"), -ENOSPC);
+	script_refuses(c, "cat $m3/kept", 1, "No space left");
+	assert_int_equal(set_xattr_as_user(c->nodes[0].mount), 0);
+	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
+	cluster_agree(c);
+	await_health(c, -1, "ok");
+	script_says(c, "test ! -e $m1/own; echo more >$m3/more; cat $m3/kept", "new\n");
+	same_daemons(c, pids);
+}
+
+static void a_full_member_reads_serially_deletes_nothing_and_votes(void **state)
+{
+	(void)state;
+	struct cluster *c = up_with_full_member("degraded=serial,timeout=30s");
+	script_says(c, "cat $m3/kept", "old\n");
+	script_refuses(c, "rm $m3/kept", 1, "No space left");
+	int leader = cluster_leader(c);
+	node_kill(c, leader);
+	assert_int_equal(cluster_leader(c), 1 - leader);
+	assert_true(file_is(path("%s/kept", c->nodes[1 - leader].mount), "new\n"));
+}
+
+static void a_majority_of_full_disks_refuses_writes(void **state)
 {
 	(void)state;
 	struct cluster *c = up("size=40m", "allow_other");
-	const int pids[] = {c->nodes[0].pid, c->nodes[1].pid, c->nodes[2].pid};
-	assert_int_equal(file_write(path("%s/kept", c->nodes[0].mount), "for all to read"), 0);
-	struct lag l = {.c = c, .node = cluster_leader(c)};
-	fill_beside(c, l.node);
+	const char *m = c->nodes[0].mount;
+	assert_int_equal(file_write(path("%s/kept", m), "for all to read"), 0);
+	fill_beside(c, 1);
+	fill_beside(c, 2);
 	await_health(c, -1, "disk is nearly full: ");
-	wait_until(falls_behind, &l, CLUSTER_WAIT_MS);
-	assert_int_equal(set_xattr_as_user(c->nodes[(l.node + 1) % 3].mount), -ENOSPC);
-	assert_int_equal(file_write(path("%s/more", c->nodes[(l.node + 1) % 3].mount), "more"),
-			 -ENOSPC);
-	for (int i = 0; i < 3; i++)
-		assert_true(i == l.node ||
-			    file_is(path("%s/kept", c->nodes[i].mount), "for all to read"));
-	assert_int_equal(unlink(path("%s/ballast", c->nodes[l.node].data)), 0);
-	await_health(c, -1, "ok");
-	assert_int_equal(file_write(path("%s/more", c->nodes[0].mount), "more"), 0);
-	cluster_agree(c);
-	same_daemons(c, pids);
+	assert_int_equal(set_xattr_as_user(m), -ENOSPC);
+	assert_int_equal(file_write(path("%s/more", m), "more"), -ENOSPC);
+	assert_true(file_is(path("%s/kept", c->nodes[2].mount), "for all to read"));
+	assert_int_equal(unlink(path("%s/kept", m)), 0);
 }
 
 /* The file is sent in 80 chunks. Before each chunk, only the remaining size is compared with the
@@ -257,8 +278,7 @@ static int write_often(const char *mount, int retry_ms)
 
 #define SMALL 2 /* The index of the node with the small disk. */
 
-/* The free space that statvfs(2) reports is limited by the fullest disk that a node has heard
- * of. */
+/* The free space that statvfs(2) reports is limited by the majority with the most room. */
 static bool knows_small_disk(void *mount)
 {
 	struct statvfs st;
@@ -266,14 +286,14 @@ static bool knows_small_disk(void *mount)
 	return st.f_bavail * st.f_frsize < 24 << 20;
 }
 
-/* Starts a cluster in which the first node leads, and only the node SMALL has a small disk. */
-static struct cluster *up_with_small_follower(void)
+/* Starts a cluster in which the first node leads, and the last `count` have small disks. */
+static struct cluster *up_with_small_followers(int count)
 {
 	struct run_result r;
 	cluster_require();
 	struct cluster *c = cluster_new(3, "allow_other");
 	for (int i = 0; i < c->count; i++) {
-		const char *size = i == SMALL ? "size=24m" : "size=4g";
+		const char *size = i > SMALL - count ? "size=24m" : "size=4g";
 		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, size), 0);
 	}
 	cluster_start(c);
@@ -281,14 +301,14 @@ static struct cluster *up_with_small_follower(void)
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	assert_int_equal(chmod(c->nodes[0].mount, 0777), 0);
-	assert_true(wait_until(knows_small_disk, c->nodes[0].mount, CLUSTER_WAIT_MS));
+	assert_true(count == 1 || wait_until(knows_small_disk, c->nodes[0].mount, CLUSTER_WAIT_MS));
 	return c;
 }
 
-static void history_makes_room_on_the_small_disk_of_a_follower(void **state)
+static void history_makes_room_on_the_small_disks_of_followers(void **state)
 {
 	(void)state;
-	struct cluster *c = up_with_small_follower();
+	struct cluster *c = up_with_small_followers(2);
 	assert_int_equal(write_often(c->nodes[0].mount, 5000), 0);
 	await_health(c, -1, "ok");
 }
@@ -298,7 +318,7 @@ static void history_makes_room_on_the_small_disk_of_a_follower(void **state)
 static void a_small_follower_catches_up_after_a_burst(void **state)
 {
 	(void)state;
-	struct cluster *c = up_with_small_follower();
+	struct cluster *c = up_with_small_followers(2);
 	node_stop(c, SMALL);
 	int error = write_often(c->nodes[0].mount, 500);
 	assert_true(error == 0 || error == ENOSPC);
@@ -308,11 +328,21 @@ static void a_small_follower_catches_up_after_a_burst(void **state)
 	await_health(c, -1, "ok");
 }
 
+static bool doctor_names_small_disk(void *c)
+{
+	struct run_result r;
+	tallyctl(c, 0, &r, "doctor", NULL);
+	bool named = strstr(r.out, "outgrow the disk of n3");
+	run_done(&r);
+	return named;
+}
+
 static void root_writes_on_after_a_small_follower_has_died(void **state)
 {
 	(void)state;
 	static char data[1 << 20];
-	struct cluster *c = up_with_small_follower();
+	struct cluster *c = up_with_small_followers(1);
+	assert_true(wait_until(doctor_names_small_disk, c, CLUSTER_WAIT_MS));
 	node_kill(c, SMALL);
 	for (int i = 0; i < 20; i++) {
 		memset(data, 'a' + i, sizeof(data));
@@ -333,12 +363,6 @@ static bool log_is_trimmed(void *c)
 {
 	return node_number(c, 0, "wal_bytes") <= 8 << 20 &&
 	       node_number(c, 1, "wal_bytes") <= 8 << 20;
-}
-
-static bool has_no_room(void *mount)
-{
-	struct statvfs st;
-	return statvfs(mount, &st) == 0 && st.f_bavail == 0;
 }
 
 /* All disks are equal, and a snapshot does not fit beside the old store of the third node. */
@@ -367,7 +391,8 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 	node_start(c, 2);
 	await_health(c, 2, "this node cannot catch up: ");
 	fill_beside(c, 2);
-	assert_true(wait_until(has_no_room, c->nodes[2].mount, CLUSTER_WAIT_MS));
+	await_health(c, 0, "ok, but n3 is full");
+	assert_int_equal(file_write(path("%s/own", c->nodes[2].mount), "own"), -ENOSPC);
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(file_put(path("%s/more", m), O_TRUNC, data, sizeof(data)), 0);
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
@@ -381,9 +406,11 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(users_who_fill_the_disks_stop_neither_readers_nor_root),
-		STORY(a_disk_that_others_fill_costs_no_restart),
+		STORY(a_full_member_fails_only_its_own_calls),
+		STORY(a_full_member_reads_serially_deletes_nothing_and_votes),
+		STORY(a_majority_of_full_disks_refuses_writes),
 		STORY(a_large_file_is_admitted_for_its_own_size),
-		STORY(history_makes_room_on_the_small_disk_of_a_follower),
+		STORY(history_makes_room_on_the_small_disks_of_followers),
 		STORY(a_small_follower_catches_up_after_a_burst),
 		STORY(root_writes_on_after_a_small_follower_has_died),
 		STORY(a_member_without_room_for_a_snapshot_stops_no_writes),

@@ -81,24 +81,36 @@ static void segments_of_the_log_are_smaller_on_a_small_disk(void **state)
 	assert_int_equal(disk_segment_bytes(1000000 * MIB), WAL_SEGMENT_BYTES);
 }
 
-static void the_member_with_the_least_room_counts_as_long_as_it_is_heard(void **state)
+static const struct raft_members three = {
+	.voters = {1, 2, 3}, .voters_count = 3, .learners = {4}, .learners_count = 1};
+
+static uint64_t fullest(const struct disk_table *r, const struct raft_members *members,
+			int64_t now_ns)
 {
+	return disk_table_limits(r, members, 0, now_ns).fullest.id;
+}
+
+static void the_majority_with_the_most_room_sets_the_limits(void **state)
+{
+	const struct raft_members five = {.voters = {1, 2, 3, 4, 5}, .voters_count = 5};
+	const struct raft_members two = {.voters = {1, 2}, .voters_count = 2};
+	const int64_t later = SECOND + DISK_FORGET_NS;
 	struct disk_table r = {0};
 	(void)state;
-	assert_null(disk_table_fullest(&r, SECOND));
-	disk_table_record(&r, 1, (struct free_space){.left = 500}, SECOND);
-	disk_table_record(&r, 2, (struct free_space){.left = 300}, SECOND);
-	disk_table_record(&r, 3, (struct free_space){.left = 400}, 2 * SECOND);
-	assert_int_equal(disk_table_fullest(&r, 2 * SECOND)->id, 2);
-	disk_table_record(&r, 2, (struct free_space){.left = 600}, 3 * SECOND);
-	assert_int_equal(disk_table_fullest(&r, 3 * SECOND)->id, 3);
-	disk_table_record(&r, 1, (struct free_space){.left = 500}, SECOND + DISK_FORGET_NS);
-	assert_int_equal(disk_table_fullest(&r, 2 * SECOND + DISK_FORGET_NS)->id, 1);
+	assert_int_equal(fullest(&r, &three, SECOND), 0);
+	for (uint64_t id = 1; id <= 5; id++)
+		disk_table_record(&r, id, (struct free_space){.left = 100 * id}, SECOND);
+	/* Neither the learner nor the former member counts. */
+	assert_int_equal(fullest(&r, &three, SECOND), 2);
+	assert_int_equal(fullest(&r, &five, SECOND), 3);
+	assert_int_equal(fullest(&r, &two, SECOND), 1);
+	/* With the third voter silent, the majority needs the fullest one. */
+	disk_table_record(&r, 1, (struct free_space){.spare = 9}, later);
+	disk_table_record(&r, 2, (struct free_space){.left = 1, .spare = 2}, later);
+	assert_int_equal(fullest(&r, &three, later), 1);
 	/* Of two full disks, the fullest is the one with less spare space. */
-	disk_table_record(&r, 1, (struct free_space){.left = 0, .spare = 9},
-			  2 * SECOND + DISK_FORGET_NS);
-	disk_table_record(&r, 2, (struct free_space){.left = 0}, 2 * SECOND + DISK_FORGET_NS);
-	assert_int_equal(disk_table_fullest(&r, 2 * SECOND + DISK_FORGET_NS)->id, 2);
+	disk_table_record(&r, 2, (struct free_space){0}, later);
+	assert_int_equal(fullest(&r, &three, later), 2);
 }
 
 static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void **state)
@@ -106,63 +118,29 @@ static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void *
 	struct disk_table r = {0};
 	(void)state;
 	for (uint64_t id = 1; id <= STORE_MEMBERS_MAX; id++)
-		disk_table_record(&r, id, (struct free_space){.left = 100 + id},
+		disk_table_record(&r, id, (struct free_space){.left = 100 - id},
 				  SECOND + (int64_t)id);
 	disk_table_record(&r, 99, (struct free_space){.left = 1000}, 2 * SECOND);
-	assert_int_equal(disk_table_fullest(&r, 2 * SECOND)->id, 2);
+	assert_int_equal(fullest(&r, &three, 2 * SECOND), 3);
 }
 
-static void a_former_member_does_not_count(void **state)
+static void history_yields_only_to_a_majority_of_the_disks(void **state)
 {
-	struct disk_table r = {0};
-	const struct raft_members members = {
-		.voters = {2, 4}, .voters_count = 2, .learners = {5}, .learners_count = 1};
-	(void)state;
-	for (uint64_t id = 1; id <= 5; id++)
-		disk_table_record(&r, id, (struct free_space){.left = 100 * id}, SECOND);
-	disk_table_retain(&r, &members, 3);
-	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 2);
-	disk_table_retain(&r, &(struct raft_members){.learners = {5}, .learners_count = 1}, 3);
-	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 3);
-	disk_table_record(&r, 3, (struct free_space){.left = 1000}, SECOND);
-	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 5);
-}
-
-static void history_yields_to_the_smallest_disk_of_any_member(void **state)
-{
+	const struct free_space small = {.left = 10 * MIB, .size = 64 * MIB, .compacted = 99};
 	struct disk_table r = {0};
 	(void)state;
-	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	disk_table_record(&r, 1, (struct free_space){.left = 70000 * MIB, .size = 76000 * MIB},
-			  SECOND);
-	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	disk_table_record(&r, 3, (struct free_space){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
-	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 0, SECOND), 42 * MIB);
-	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND + DISK_FORGET_NS) ==
+	disk_table_record(&r, 1, (struct free_space){.size = 64 * MIB, .compacted = 99}, SECOND);
+	disk_table_record(&r, 4, small, SECOND);
+	/* Compaction would not help a large disk that other files fill. The third voter is down. */
+	disk_table_record(&r, 2, (struct free_space){.size = 76000 * MIB}, SECOND);
+	assert_true(disk_table_history_limit(&r, &three, 40 * MIB, 0, SECOND) == UINT64_MAX);
+	disk_table_record(&r, 3, small, SECOND);
+	assert_int_equal(disk_table_history_limit(&r, &three, 40 * MIB, 99, SECOND), 42 * MIB);
+	assert_true(disk_table_history_limit(&r, &three, 7 * MIB, 0, SECOND) == UINT64_MAX);
+	/* Members that still delete history ask for no more, and silent members for none. */
+	assert_true(disk_table_history_limit(&r, &three, 40 * MIB, 100, SECOND) == UINT64_MAX);
+	assert_true(disk_table_history_limit(&r, &three, 40 * MIB, 0, SECOND + DISK_FORGET_NS) ==
 		    UINT64_MAX);
-}
-
-static void history_stays_where_it_makes_no_room(void **state)
-{
-	struct disk_table r = {0};
-	(void)state;
-	/* Other files fill a large disk. */
-	disk_table_record(&r, 1, (struct free_space){.left = 0, .size = 76000 * MIB}, SECOND);
-	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	/* The full large disk does not hide a small disk that has more free space. */
-	disk_table_record(&r, 3, (struct free_space){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
-	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 0, SECOND), 42 * MIB);
-	assert_true(disk_table_history_limit(&r, 7 * MIB, 0, SECOND) == UINT64_MAX);
-}
-
-static void a_member_that_still_deletes_history_asks_for_no_more(void **state)
-{
-	struct disk_table r = {0};
-	(void)state;
-	disk_table_record(&r, 3, (struct free_space){.left = 0, .size = 64 * MIB, .compacted = 99},
-			  SECOND);
-	assert_true(disk_table_history_limit(&r, 40 * MIB, 100, SECOND) == UINT64_MAX);
-	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 99, SECOND), 40 * MIB);
 }
 
 static void writes_that_a_member_has_not_seen_count_against_its_disk(void **state)
@@ -171,15 +149,12 @@ static void writes_that_a_member_has_not_seen_count_against_its_disk(void **stat
 	(void)state;
 	disk_table_record(&r, 1, (struct free_space){.spare = 50, .written = 1000}, SECOND);
 	disk_table_record(&r, 2, (struct free_space){.spare = 80, .written = 900}, SECOND);
-	assert_int_equal(disk_table_written_max(&r, 900, 0, SECOND, SECOND), 980);
+	assert_int_equal(disk_table_limits(&r, &three, 900, SECOND).written_max, 980);
 	/* Such writes count twice: for the log and for the store. */
-	assert_int_equal(disk_table_written_max(&r, 930, 0, SECOND, SECOND), 950);
-	/* A member is not charged for writes that are long past. */
-	assert_int_equal(disk_table_written_max(&r, 1000, 980, SECOND, SECOND), 1040);
-	assert_int_equal(disk_table_written_max(&r, 1000, 1000, SECOND, SECOND), 1050);
-	/* Nor is a member charged once it has been silent for the given time. */
-	assert_int_equal(disk_table_written_max(&r, 1000, 0, 2 * SECOND, 2 * SECOND), 900);
-	assert_int_equal(disk_table_written_max(&r, 1000, 0, 2 * SECOND, 3 * SECOND), 1050);
+	assert_int_equal(disk_table_limits(&r, &three, 930, SECOND).written_max, 950);
+	/* A member that lags is no part of the majority. */
+	disk_table_record(&r, 3, (struct free_space){.spare = 40, .written = 1000}, SECOND);
+	assert_int_equal(disk_table_limits(&r, &three, 1000, SECOND).written_max, 1040);
 }
 
 static void a_long_log_leaves_the_store_space_to_commit(void **state)
@@ -233,12 +208,9 @@ int main(void)
 		cmocka_unit_test(a_long_log_matters_only_on_a_disk_with_little_room),
 		cmocka_unit_test(a_disk_on_which_something_waits_for_room_has_none),
 		cmocka_unit_test(segments_of_the_log_are_smaller_on_a_small_disk),
-		cmocka_unit_test(the_member_with_the_least_room_counts_as_long_as_it_is_heard),
+		cmocka_unit_test(the_majority_with_the_most_room_sets_the_limits),
 		cmocka_unit_test(a_member_more_than_there_can_be_takes_the_place_of_the_oldest),
-		cmocka_unit_test(a_former_member_does_not_count),
-		cmocka_unit_test(history_yields_to_the_smallest_disk_of_any_member),
-		cmocka_unit_test(history_stays_where_it_makes_no_room),
-		cmocka_unit_test(a_member_that_still_deletes_history_asks_for_no_more),
+		cmocka_unit_test(history_yields_only_to_a_majority_of_the_disks),
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
 		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),
 		cmocka_unit_test(a_frame_of_another_length_is_refused),

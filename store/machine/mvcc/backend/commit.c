@@ -5,7 +5,9 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -202,6 +204,15 @@ int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 	if (rc && is_disk_full_error(b, rc) && fsync(b->fd) == 0)
 		return -EAGAIN;
 	return backend_errno(rc);
+}
+
+void backend_allocate_ahead(struct backend *b, uint64_t bytes)
+{
+	struct stat st;
+	int fd;
+	if (bytes > 0 && mdb_env_get_fd(b->env, &fd) == 0 && fstat(fd, &st) == 0 &&
+	    st.st_blocks * 512 < st.st_size + (off_t)bytes / 2)
+		fallocate(fd, FALLOC_FL_KEEP_SIZE, st.st_size, (off_t)bytes);
 }
 
 int backend_commit(struct backend *b, const struct buffer *changes, const struct state *state)
