@@ -17,6 +17,7 @@
 #include "store/machine/apply/import.h"
 #include "store/machine/command/acl.h"
 #include "store/machine/kv/txn.h"
+#include "store/machine/state/user_share.h"
 
 #include <errno.h>
 #include <string.h>
@@ -69,9 +70,13 @@ static int kv_make_root(struct transaction *t, struct change **root)
 		return err < 0 ? err : change_is_dir(*root) ? 0 : -ENOTDIR;
 	if (plan_reserved(t->p, t->c, t->space.root))
 		return -ENOTDIR;
-	if ((err = plan_make_parent(t->p, t->c, t->space.root, &parent)) < 0)
+	/* A user of etcd's API pays under its own uid, but must own nothing. */
+	struct command maker = *t->c;
+	if (maker.format7 && user_is_of_etcd(maker.uid))
+		maker.uid = 0;
+	if ((err = plan_make_parent(t->p, &maker, t->space.root, &parent)) < 0)
 		return err;
-	plan_create(t->p, t->c, parent, *root, S_IFDIR | 0700, 0);
+	plan_create(t->p, &maker, parent, *root, S_IFDIR | 0700, 0);
 	return 0;
 }
 

@@ -3,6 +3,7 @@
 
 #include "store/machine/kv/events.h"
 #include "store/machine/kv/query.h"
+#include "store/machine/state/user_share.h"
 
 #define PUT(k, v, ...)                                                                             \
 	{                                                                                          \
@@ -246,6 +247,24 @@ static void files_take_the_rights_of_their_directory(void **state)
 	put_key(w, "r", "d/k");
 	assert_true(stat_of(w, "r/d/k").uid == 0 && stat_of(w, "r/d/k").ino != file.ino);
 	assert_int_equal(stat_of(w, "r/d/k").mode, S_IFREG | 0622);
+}
+
+/* The node chooses the payer while the root exists. An rm -r can come before the put in the log. */
+static void a_new_root_does_not_belong_to_a_user_of_etcd(void **state)
+{
+	struct world *w = *state;
+	struct writer bytes = {0};
+	kv_txn_encode(&bytes,
+		      &(struct kv_txn){.steps = (struct kv_step[]){PUT("k", "v", )}, .count = 1});
+	w->uid = ETCD_UID_FIRST;
+	assert_int_equal(RUN(w, .type = COMMAND_KV, .key = text("above/r"), .format6 = true,
+			     .format7 = true, .value = {bytes.data, bytes.size}),
+			 0);
+	writer_free(&w->out.result.reply);
+	writer_free(&bytes);
+	assert_int_equal(stat_of(w, "above").uid, 0);
+	assert_int_equal(stat_of(w, "above/r").uid, 0);
+	assert_int_equal(stat_of(w, "above/r/k").uid, 0);
 }
 
 static void reservations_and_the_quota_hold(void **state)
@@ -537,6 +556,7 @@ int main(void)
 		TEST(a_transaction_runs_one_branch_wholly_or_not_at_all),
 		TEST(nothing_leads_out_of_the_root),
 		TEST(files_take_the_rights_of_their_directory),
+		TEST(a_new_root_does_not_belong_to_a_user_of_etcd),
 		TEST(reservations_and_the_quota_hold),
 		TEST(clients_use_only_the_leases_of_their_root),
 		TEST(changes_of_files_are_events_of_keys),
