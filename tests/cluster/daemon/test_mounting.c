@@ -132,6 +132,36 @@ static void mount_8_mounts_it_by_its_type(void **state)
 	adopt(false);
 }
 
+/* Returns true if a node that has such a /dev/shm puts LMDB's lock file beside its data. */
+static bool locks_beside_data(void **state, const char *options)
+{
+	struct cluster *c = folders();
+	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
+	adopt(true);
+	expect_shell(path("mount -t tmpfs -o %s none /dev/shm && trap 'umount -l /dev/shm' EXIT && "
+			  "mount -t fuse.tallyfs %s %s -o name=n1",
+			  options, data, m));
+	assert_true(mount_answers(m));
+	const bool beside = access(path("%s/store/lock.mdb", data), F_OK) == 0;
+	expect_shell(path("umount %s", m));
+	expect_ended();
+	adopt(false);
+	assert_int_equal(cluster_teardown(state), 0);
+	return beside;
+}
+
+static void dev_shm_is_not_used_if_other_users_can_swap_its_names(void **state)
+{
+	assert_false(locks_beside_data(state, "mode=1777"));
+	assert_true(locks_beside_data(state, "mode=777"));
+	assert_true(locks_beside_data(state, "mode=1777,uid=1"));
+}
+
+static void dev_shm_is_not_used_if_it_follows_no_links(void **state)
+{
+	assert_true(locks_beside_data(state, "nosymfollow"));
+}
+
 static void what_mount_8_is_told_wrong_is_said_in_a_line(void **state)
 {
 	(void)state;
@@ -659,6 +689,8 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, go_home)
 	const struct CMUnitTest tests[] = {
 		STORY(mount_8_mounts_it_by_its_type),
+		STORY(dev_shm_is_not_used_if_other_users_can_swap_its_names),
+		STORY(dev_shm_is_not_used_if_it_follows_no_links),
 		STORY(what_mount_8_is_told_wrong_is_said_in_a_line),
 		STORY(a_line_of_fstab_mounts_it),
 		STORY(what_is_mounted_can_be_made_read_only_and_writable_again),

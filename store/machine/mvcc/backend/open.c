@@ -1,5 +1,6 @@
 /* Opens and validates the LMDB file, or creates it atomically. */
 #include "base/error.h"
+#include "base/path_trust.h"
 #include "store/machine/mvcc/backend/backend.h"
 #include "store/machine/mvcc/backend/directory.h"
 #include "store/machine/mvcc/backend/empty_file.h"
@@ -231,19 +232,25 @@ static int allocate_lock(const struct opening *o)
 /* Makes a directory in memory through which LMDB opens the store: a lock file, and a link to the
  * data. Each reader writes to the lock file, and so would wait for a frozen disk, or get SIGBUS
  * from a failed one. No other process uses the store, so the directory can go once LMDB is open.
- * Returns false if /dev/shm is missing or full. The lock file then lies beside the data. */
+ * Returns false if /dev/shm is missing, full, unsafe, or mounted with nosymfollow. The lock file
+ * then lies beside the data. */
 static bool make_alias(struct opening *o)
 {
 	char dir[] = ALIAS_TEMPLATE, path[sizeof dir + 16], target[PATH_MAX + 16];
 	if (!mkdtemp(dir))
 		return false;
+	/* A user who can swap the directory could plant a store, or have the real one deleted. */
+	if (path_trust_content(dir, NULL) != 0) {
+		rmdir(dir);
+		return false;
+	}
 	snprintf(path, sizeof path, "%s/lock.mdb", dir);
 	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	snprintf(path, sizeof path, "%s/data.mdb", dir);
 	snprintf(target, sizeof target, "%s%s", o->file[0] == '/' ? "" : "/proc/self/cwd/",
 		 o->file);
 	bool made = fd >= 0 && fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_BYTES) == 0 &&
-		    symlink(target, path) == 0;
+		    symlink(target, path) == 0 && (access(path, F_OK) == 0 || errno == ENOENT);
 	if (fd >= 0)
 		close(fd);
 	if (made)
