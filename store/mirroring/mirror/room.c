@@ -102,6 +102,14 @@ static bool await_compaction(struct mirror *m, int64_t until_ns)
 	return false;
 }
 
+static void free_reserve(const struct mirror *m)
+{
+	char path[DATADIR_PATH_BYTES];
+
+	datadir_path(m->config->data, DATADIR_RESERVE, path);
+	unlink(path);
+}
+
 void room_limit_history(struct mirror *m, uint64_t quota)
 {
 	const int64_t until_ns = clock_mono_ns() + WAIT_NS;
@@ -112,6 +120,9 @@ void room_limit_history(struct mirror *m, uint64_t quota)
 		mvcc_stats(m->mvcc, &stats);
 		const uint64_t history = history_bytes(&stats);
 		crowds_disk = history > history_bytes_max(m, &stats);
+		/* Compaction needs room too, and no write may come that finds the disk full. */
+		if (crowds_disk && disk_free_bytes(m) < SMALL_BYTES)
+			free_reserve(m);
 		if (stats.full || stats.error || !(crowds_disk || (quota > 0 && history > quota)))
 			return;
 		/* The space that compaction will free still looks used. */
@@ -144,11 +155,9 @@ void room_reserve(struct mirror *m)
 
 void room_free_all(struct mirror *m)
 {
-	char path[DATADIR_PATH_BYTES];
 	struct mvcc_stats stats;
 
-	datadir_path(m->config->data, DATADIR_RESERVE, path);
-	unlink(path);
+	free_reserve(m);
 	/* Behind a commit that still fails, a command could wait for ever. */
 	if (mvcc_flush(m->mvcc) != 0)
 		return;

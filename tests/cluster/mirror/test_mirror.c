@@ -371,6 +371,35 @@ static void a_mirror_gives_free_pages_back_to_a_full_disk(void **state)
 	follow_on_a_small_disk(true);
 }
 
+static bool mirror_has_small_file(void *c)
+{
+	return node_number(c, 1, "db_bytes") < 17 << 20;
+}
+
+/* A store that has only grown has too few free pages for the commits of compaction. */
+static void an_idle_mirror_uses_its_reserve_to_delete_history(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	(void)state;
+	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
+	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=128m"), 0);
+	node_start(c, mirror);
+	script_says(c,
+		    "for i in $(seq 20); do for f in a b c d e f g h; do "
+		    "head -c 256K /dev/urandom >$m1/$f; done; done; echo end >$m1/f",
+		    "");
+	await_file(c, mirror, "f", "end\n");
+	node_end(c, mirror);
+	script_says(c,
+		    "ctl1 compact now && "
+		    "! cat /dev/zero >$d2/ballast 2>/dev/null",
+		    NULL);
+	node_start(c, mirror);
+	if (!wait_until(mirror_has_small_file, c, CLUSTER_WAIT_MS))
+		cluster_fail("the mirror keeps its history");
+}
+
 static void members_and_mirrors_refuse_each_others_data(void **state)
 {
 	const char *key;
@@ -403,6 +432,7 @@ int main(void)
 		TEST(a_full_disk_costs_no_new_copy),
 		TEST(a_mirror_gives_up_history_for_its_disk),
 		TEST(a_mirror_gives_free_pages_back_to_a_full_disk),
+		TEST(an_idle_mirror_uses_its_reserve_to_delete_history),
 		TEST(members_and_mirrors_refuse_each_others_data),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
