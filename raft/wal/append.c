@@ -92,14 +92,27 @@ static int fill_spare(struct wal *w, uint64_t bytes, bool zeros)
 			return fd;
 		w->spare = (struct wal_spare){.fd = fd};
 	}
-	if (w->spare.filled >= bytes)
+	uint64_t from = zeros ? w->spare.filled : w->spare.bytes;
+	if (from >= bytes)
 		return 0;
-	if (!zeros)
-		return wal_file_allocate(w->spare.fd, w->spare.filled, bytes);
-	int rc = wal_file_zero(w->spare.fd, w->spare.filled, bytes);
-	if (rc == 0)
+	int rc = zeros ? wal_file_zero(w->spare.fd, from, bytes)
+		       : wal_file_allocate(w->spare.fd, from, bytes);
+	if (rc != 0)
+		return rc;
+	w->spare.bytes = MAX(w->spare.bytes, bytes);
+	if (zeros)
 		w->spare.filled = bytes;
-	return rc;
+	return 0;
+}
+
+void wal_reserve(struct wal *w)
+{
+	if (w->spare.gave_up || w->offset <= wal_current(w)->bytes / 2)
+		return;
+	if (fill_spare(w, w->segment_bytes, false) != 0) {
+		wal_drop_spare(w);
+		w->spare.gave_up = true;
+	}
 }
 
 int wal_prepare(struct wal *w)

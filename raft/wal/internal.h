@@ -15,6 +15,7 @@
 /* The spare segment: a temporary file that becomes the next segment. Its first `filled` bytes have
  * been filled with zeros. */
 struct wal_spare {
+	uint64_t bytes; /* The space that the file has allocated. */
 	/* The descriptor of the file that is being prepared as the next segment, or -1 if there is
 	 * no such file. */
 	int fd;
@@ -118,6 +119,9 @@ int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term);
 /* Returns true if the next segment file should be filled with zeros now. An idle writer thread
  * starts that when the current segment is half full, and a busy one at three quarters. */
 bool wal_prepare_due(const struct wal *w, bool idle);
+/* Tries to allocate the next segment once half of the current one is used. So the log has room for
+ * votes whenever another program fills the disk. */
+void wal_reserve(struct wal *w);
 
 /* Removes the `count` oldest segments, starting with the oldest (wal.c). */
 int wal_drop_segments(struct wal *w, uint32_t count);

@@ -244,7 +244,7 @@ uint64_t wal_base_term(const struct wal *w)
 
 uint64_t wal_bytes(const struct wal *w)
 {
-	uint64_t sum = w->spare.filled;
+	uint64_t sum = w->spare.bytes;
 	for (uint32_t i = 0; i < w->segments_count; i++)
 		sum += w->segments[i].bytes;
 	return sum;

@@ -83,7 +83,7 @@ struct wal_writer {
 static void update_wal_metrics(struct wal_writer *t)
 {
 	const struct wal *w = t->wal;
-	uint64_t next = w->spare.filled >= w->segment_bytes ? w->spare.filled : 0;
+	uint64_t next = w->spare.bytes >= w->segment_bytes ? w->spare.bytes : 0;
 	atomic_store_explicit(&t->room, wal_current(w)->bytes - w->offset + next,
 			      memory_order_relaxed);
 	atomic_store_explicit(&t->bytes, wal_bytes(t->wal), memory_order_relaxed);
@@ -151,6 +151,7 @@ static void store_batch(struct wal_writer *t)
 		ASSERT(!b->reset);
 		histogram_add(&t->durations, clock_mono_ns() - began_ns);
 		atomic_fetch_add_explicit(&t->saves, b->saves, memory_order_relaxed);
+		wal_reserve(t->wal);
 		update_wal_metrics(t);
 		t->events.stored(t->events.ctx, b->save_id);
 	} else {

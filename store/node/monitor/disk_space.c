@@ -35,6 +35,10 @@
 #define VOTES_SHARE 4u
 /* LMDB's file is allocated ahead by 1/128 of the disk, and by at most one log segment. */
 #define AHEAD_SHARE 128u
+/* ext4 reports 2 percent of its device as free, up to 4096 blocks, that not even root can use. The
+ * device is larger than the size that statvfs(2) reports. */
+#define HIDDEN_SHARE 40u
+#define HIDDEN_BLOCKS_MAX 4096u
 
 static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
 {
@@ -235,9 +239,10 @@ static uint64_t store_bytes(const struct disk_monitor *m)
 	return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
 }
 
-static bool has_room_for_segment(const struct statvfs *st)
+bool disk_fits_segment(const struct statvfs *st, bool root)
 {
-	uint64_t blocks = geteuid() == 0 ? st->f_bfree : st->f_bavail;
+	uint64_t hidden = MIN(st->f_blocks / HIDDEN_SHARE, HIDDEN_BLOCKS_MAX);
+	uint64_t blocks = MAX(st->f_bavail, root ? beyond(st->f_bfree, hidden) : 0);
 	/* A file system without a limit for inodes reports none at all. */
 	return blocks * st->f_frsize >= disk_segment_bytes(st->f_blocks * st->f_frsize) &&
 	       (st->f_files == 0 || st->f_favail > 0);
@@ -260,7 +265,7 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 		.deleting = stats->delete_bytes,
 		.log = log.bytes,
 		.log_room = log.room,
-		.no_segment = !has_room_for_segment(&st),
+		.no_segment = !disk_fits_segment(&st, geteuid() == 0),
 		.full = stats->full,
 		.log_full = log.full,
 		.flushed = mvcc_durable(m->mvcc) >= mvcc_applied(m->mvcc),

@@ -456,6 +456,27 @@ static void a_full_disk_does_not_keep_the_writer_from_stopping(void **state)
 	assert_true(wal_last(f->wal) >= stored);
 }
 
+static void half_a_segment_is_allocated_ahead_under_large_frames(void **state)
+{
+	struct fixture *f = *state;
+	struct told t;
+	uint64_t least = UINT64_MAX;
+	f->segment_bytes = 1 << 20;
+	fixture_must_open(f);
+	struct wal_writer *w = start(f, &t);
+	for (uint64_t i = 1; i <= 12; i++) {
+		struct wal_writer_stats stats;
+		queue_entry(w, i, i, 1, 200000);
+		wait_for(&t, &t.stored, i);
+		wal_writer_stats(w, &stats);
+		least = stats.room < least ? stats.room : least;
+	}
+	wal_writer_stop(w);
+	assert_in_range(least, f->segment_bytes / 2, f->segment_bytes);
+	fixture_reopen(f);
+	fixture_must_read(f, 1, 13, 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
@@ -470,6 +491,7 @@ int main(void)
 		TEST(a_fetch_gives_at_most_one_append_of_entries),
 		TEST(trimming_shows_in_the_figures),
 		TEST(the_next_segment_is_ready_before_it_is_needed),
+		TEST(half_a_segment_is_allocated_ahead_under_large_frames),
 		TEST(a_reset_comes_between_the_saves_around_it),
 		TEST(a_snapshot_that_cannot_be_made_durable_leaves_the_log_and_stops_it),
 		TEST(a_failing_disk_is_told_once_and_nothing_is_stored_after),

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 #include <errno.h>
+#include <sys/statvfs.h>
 
 #include "raft/wal/wal.h"
 #include "store/node/monitor/disk_space.h"
@@ -199,6 +200,18 @@ static void a_frame_of_another_length_is_refused(void **state)
 	writer_free(&w);
 }
 
+static void blocks_that_ext4_keeps_from_root_hold_no_segment(void **state)
+{
+	(void)state;
+	struct statvfs st = {.f_frsize = 4096, .f_blocks = 250000, .f_bfree = 4096};
+	assert_false(disk_fits_segment(&st, true));
+	st.f_bfree += st.f_blocks / 20;
+	assert_true(disk_fits_segment(&st, true));
+	assert_false(disk_fits_segment(&st, false));
+	st.f_bfree = st.f_bavail = 4096;
+	assert_true(disk_fits_segment(&st, true));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -213,6 +226,7 @@ int main(void)
 		cmocka_unit_test(history_yields_only_to_a_majority_of_the_disks),
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
 		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),
+		cmocka_unit_test(blocks_that_ext4_keeps_from_root_hold_no_segment),
 		cmocka_unit_test(a_frame_of_another_length_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
