@@ -219,6 +219,12 @@ def a_machine_that_lost_its_disk_founds_no_cluster():
         n[i].run("tallyctl doctor")
 
 
+def join_warns_of_a_small_disk():
+    out = n[4].run("mkdir /run/small; mount -t tmpfs -o size=40m,mode=755 small /run/small; "
+                   f"tallyctl join {new_token()} --data /run/small/data")
+    assert out.count("outgrow") == 1 and "outgrow the disk of n4" in out, out
+
+
 def a_cluster_comes_up_over_ipv6_alone():
     for i in 5, 6:
         boot(i)
@@ -244,7 +250,8 @@ for step in (a_failed_init_leaves_the_files_where_they_were, a_killed_init_is_fi
              an_interrupted_or_killed_join_leaves_no_member,
              neither_the_token_nor_the_traffic_gives_the_key_later, a_second_join_does_no_harm,
              two_machines_join_at_once, a_token_outlives_its_machine,
-             a_machine_that_lost_its_disk_founds_no_cluster, a_cluster_comes_up_over_ipv6_alone):
+             a_machine_that_lost_its_disk_founds_no_cluster, join_warns_of_a_small_disk,
+             a_cluster_comes_up_over_ipv6_alone):
     began = time.monotonic()
     step()
     print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",

@@ -126,13 +126,10 @@ static void check_options(struct findings *f, const struct overview_member *self
 	}
 }
 
-/* The majority sets the limits, so the store can outgrow a disk that is much smaller than
- * theirs. */
-static void check_small_disk(struct findings *f, const struct overview *v,
-			     const struct overview_member *m)
+bool store_can_outgrow(const struct overview *v, const struct overview_member *m)
 {
 	const char *option = strstr(m->report.options, "quota=");
-	char text[32], size[QUANTITY_TEXT_BYTES];
+	char text[32];
 	uint64_t quota, disk = m->report.disk_bytes;
 	unsigned voters = 0, larger = 0;
 
@@ -140,13 +137,21 @@ static void check_small_disk(struct findings *f, const struct overview *v,
 		voters += o->voter;
 		larger += o->voter && o->report.disk_bytes / 8 * 7 > disk;
 	}
-	if (disk == 0 || larger <= voters / 2 || !option ||
-	    sscanf(option, "quota=%31[^,]", text) != 1 || quantity_size(text, &quota) != 0 ||
-	    (quota > 0 && quota <= disk / 3))
+	return disk > 0 && larger > voters / 2 && option &&
+	       sscanf(option, "quota=%31[^,]", text) == 1 && quantity_size(text, &quota) == 0 &&
+	       (quota == 0 || quota > disk / 3);
+}
+
+static void check_small_disk(struct findings *f, const struct overview *v,
+			     const struct overview_member *m)
+{
+	char size[QUANTITY_TEXT_BYTES];
+
+	if (!store_can_outgrow(v, m))
 		return;
 	findings_add(f, FINDING_WARNING, "disks",
 		     "the store can outgrow the disk of %s, which has only %s", m->who.name,
-		     quantity_size_text(disk, size));
+		     quantity_size_text(m->report.disk_bytes, size));
 	findings_remedy(f, "enlarge it, or set quota= to a third of it on all members");
 }
 

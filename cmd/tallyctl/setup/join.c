@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
+#include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/setup/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/node/cluster/identity.h"
@@ -334,6 +335,23 @@ static void warn_of_dead_voters(struct setup *s)
 	}
 }
 
+/* A new large disk can also put an older small one outside the majority. */
+static void warn_of_small_disks(struct setup *s)
+{
+	struct overview v;
+
+	if (ctl_interrupted() || !setup_overview(&s->ctl, &v))
+		return;
+	/* This node may not have applied its own promotion yet. */
+	for (struct overview_member *m = v.members; m < v.members + v.count; m++)
+		m->voter |= strcmp(m->who.name, v.node) == 0;
+	for (const struct overview_member *m = v.members; m < v.members + v.count; m++)
+		if (store_can_outgrow(&v, m))
+			ctl_message("warning: the store can outgrow the disk of %s; enlarge it, "
+				    "or set quota= to a third of it on all members",
+				    m->who.name);
+}
+
 static void report_joined(struct setup *s, bool again, unsigned voters)
 {
 	if (again)
@@ -345,6 +363,8 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 	/* All containers may be starting at once. */
 	if (!again || !s->is_child)
 		warn_of_dead_voters(s);
+	if (!again)
+		warn_of_small_disks(s);
 	setup_advise(&s->ctl, voters);
 	if (s->options.json)
 		ctl_json_print_line(json_pack(
