@@ -343,7 +343,7 @@ static void a_new_disk_measurement_fails_no_write(void **state)
 	struct store *s = start();
 	assert_int_equal(barrier(s), 0);
 	for (size_t i = 0; i < 60; i++) {
-		struct measurements m = {.limit = &s->monitors.disks.root_written_max};
+		struct measurements m = {.limit = &s->monitors.disks.written_max};
 		struct waiting w = new_waiting();
 		struct command c = {.type = COMMAND_PUT,
 				    .key = {"k", 1},
