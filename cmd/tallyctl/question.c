@@ -1,0 +1,50 @@
+/* Asks a person before a change, and names the way back after it. */
+#include "cmd/tallyctl/question.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* A terminal passes no longer line, so no rest of the answer reaches the shell. */
+#define ANSWER_BYTES 4097
+
+bool question_wanted(const struct ctl *ctl)
+{
+	return !ctl->options->json && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) &&
+	       isatty(STDERR_FILENO);
+}
+
+int question_ask(const struct ctl *ctl, const char *format, ...)
+{
+	char answer[ANSWER_BYTES];
+	va_list arguments;
+
+	if (!question_wanted(ctl))
+		return CTL_DONE;
+	fflush(stdout);
+	va_start(arguments, format);
+	vfprintf(stderr, format, arguments);
+	va_end(arguments);
+	fputs(" [y/N] ", stderr);
+	if (!fgets(answer, sizeof(answer), stdin))
+		fputc('\n', stderr);
+	else if (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0)
+		return CTL_DONE;
+	ctl_message("nothing has changed");
+	return CTL_REFUSED;
+}
+
+void question_way_back(const struct ctl *ctl, const char *format, ...)
+{
+	va_list arguments;
+
+	if (ctl->options->json || !isatty(STDERR_FILENO))
+		return;
+	fflush(stdout);
+	fputs("the way back: tallyctl ", stderr);
+	va_start(arguments, format);
+	vfprintf(stderr, format, arguments);
+	va_end(arguments);
+	fputc('\n', stderr);
+}

@@ -1,0 +1,18 @@
+/* question.h: asks a person before a change, and names the way back after it. */
+#ifndef TALLY_CMD_TALLYCTL_QUESTION_H
+#define TALLY_CMD_TALLYCTL_QUESTION_H
+
+#include "cmd/tallyctl/ctl.h"
+
+/* Returns true if all three standard streams are terminals, without --yes and --json. */
+bool question_wanted(const struct ctl *ctl);
+/* Prints the text and " [y/N] ", and reads the answer. Returns CTL_DONE after a yes, and at once
+ * if no question is wanted. Otherwise says that nothing has changed, and returns CTL_REFUSED. */
+int question_ask(const struct ctl *ctl, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+/* Prints the arguments of the tallyctl command that takes a change back, if standard error is a
+ * terminal. */
+void question_way_back(const struct ctl *ctl, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+#endif
